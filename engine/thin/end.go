@@ -48,7 +48,8 @@ type Stats struct {
 	BytesTwice    uint64 // BytesTwice is the size of the peer's frames that arrived both ways.
 }
 
-// Output holds what the caller must send, datagrams first, and then clear.
+// Output holds the data that the caller must send. The caller sends the datagrams first, and then clears
+// both fields.
 type Output struct {
 	Datagrams []Datagram
 	Stream    []byte
@@ -57,7 +58,7 @@ type Output struct {
 // New returns an End at the beginning of an epoch.
 func New(cfg Config) *End { return &End{cfg: cfg} }
 
-// Stats returns what was counted so far.
+// Stats returns the current counters.
 func (e *End) Stats() Stats { return e.stats }
 
 func (e *End) rtt() time.Duration { return max(e.cfg.RTT(), minRTT) }

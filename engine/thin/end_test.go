@@ -12,12 +12,13 @@ import (
 	"sheaf/engine/wire"
 )
 
-// What an exchange costs, and when its frames arrive, over 40 ms each way. A datagram is
-// unanswered after 90 + 250 + 100 ms, and overtaken after 10 + 2.
+// TestExchanges checks the cost of an exchange and the arrival times of its frames, with a delay of 40 ms
+// each way. An unanswered datagram counts as lost after 90 + 250 + 100 ms, and an overtaken one after 10 +
+// 2 ms.
 func TestExchanges(t *testing.T) {
 	for name, test := range map[string]struct {
 		play      func(l *link)
-		atB, atA  []time.Duration // in ms
+		atB, atA  []time.Duration // These are the arrival times in milliseconds.
 		datagrams uint64
 		writes    int
 	}{
@@ -71,11 +72,11 @@ func TestExchanges(t *testing.T) {
 	}
 }
 
-// How many of 200 frames are datagrams before the first that is not.
+// TestBounds checks how many of 200 frames travel as datagrams before the first one uses the stream.
 func TestBounds(t *testing.T) {
 	for name, test := range map[string]struct {
 		size  int
-		every time.Duration // the round trip is 2 ms
+		every time.Duration // every is the time between frames. The round trip is 2 ms.
 		deaf  bool
 		want  int
 	}{
@@ -118,7 +119,7 @@ func TestBusyLaneStaysOnTheStream(t *testing.T) {
 
 func TestCrowdsShunALossyPath(t *testing.T) {
 	for name, test := range map[string]struct {
-		sizes      []int // the first is lost, if it is a datagram
+		sizes      []int // The first frame is lost if it is a datagram.
 		lossMemory bool
 	}{
 		"unanswered":         {[]int{10}, true},
@@ -166,8 +167,8 @@ func TestPauses(t *testing.T) {
 	}
 }
 
-// Whatever happens to datagrams, and however late the stream is: frames come once and in order
-// (side.rebuild), what is awaited is acknowledged, and then both ends fall silent.
+// Under any loss or delay, each frame arrives once and in order, which side.rebuild checks. Every awaited
+// frame is acknowledged, and both ends then stop sending.
 func TestAnyFate(t *testing.T) { rapid.Check(t, anyFate) }
 
 func FuzzAnyFate(f *testing.F) { f.Fuzz(rapid.MakeFuzz(anyFate)) }
@@ -200,7 +201,7 @@ func anyFate(t *rapid.T) {
 	}
 }
 
-// The example of SPEC.md 11.4.
+// TestWorkedExample checks the example of SPEC.md 11.4.
 func TestWorkedExample(t *testing.T) {
 	e := newLink(t, ms, Config{}).a.End
 	frame := wire.AppendFrame(nil, wire.Frame{Digest: 0x44332211, Control: []byte{0xaa}})
@@ -219,7 +220,7 @@ func TestWorkedExample(t *testing.T) {
 	}
 }
 
-// An end that has written one frame and rebuilt one datagram.
+// TestMalformed passes invalid input to an End that has written one frame and decoded one datagram.
 func TestMalformed(t *testing.T) {
 	begin := func() *side {
 		l := newLink(t, ms, Config{})

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// Overhead is what a datagram costs beside its payload, in bytes: IPv4 20, UDP 8,
-	// flags 1, counter 1, tag 16.
+	// Overhead is the number of bytes that a datagram adds to its payload: IPv4 20, UDP 8, flags 1,
+	// counter 1 and tag 16.
 	Overhead = 46
 	// MaxPayload makes a datagram as large as every QUIC path allows (RFC 9000 section 14).
 	MaxPayload = 1200 - 18
@@ -17,14 +17,14 @@ const (
 	Window = 64
 )
 
-// A Datagram is one frame, as the tunnel seals it (SPEC.md 11.1).
+// A Datagram is one frame in the form that the tunnel encrypts (SPEC.md 11.1).
 type Datagram struct {
 	Number  uint64 // Number is the frame's number, starting at 1.
 	Flags   uint8
 	Payload []byte // Payload has at most MaxPayload bytes and is immutable.
 }
 
-// The flags of a datagram.
+// These are the flags of a datagram.
 const (
 	flagAsks     = 1 << iota // flagAsks requests an acknowledgement within Hold.
 	flagLiterals             // flagLiterals is the lowest bit of the omitted length field.

@@ -14,11 +14,11 @@ const ms = time.Millisecond
 
 type fataler interface{ Fatalf(string, ...any) }
 
-// A link is two Ends that are driven as an epoch drives them, and the way between them.
+// A link connects two Ends, and drives them as a lane does.
 type link struct {
 	t      fataler
 	now    time.Duration
-	delay  time.Duration // one way
+	delay  time.Duration // delay is the one-way delay.
 	a, b   *side
 	events []event
 }
@@ -32,17 +32,17 @@ type side struct {
 	*End
 	link *link
 	peer *side
-	fate func(Datagram) []time.Duration // how much later each copy of it arrives; none for a loss
-	lag  func() time.Duration           // of a write to the stream
+	fate func(Datagram) []time.Duration // fate returns the extra delay of each copy of a datagram, or none for a loss.
+	lag  func() time.Duration           // lag returns the extra delay of a write to the stream.
 
-	frames    [][]byte        // written
-	awaited   uint64          // number of the last that is
-	arrived   []time.Duration // when each of the peer's was rebuilt
-	heard     uint64          // how many the peer's frames have acknowledged
-	reportAt  time.Duration   // for what came on the stream
+	frames    [][]byte        // frames holds the frames that were written.
+	awaited   uint64          // awaited is the number of the last frame that awaits an acknowledgement.
+	arrived   []time.Duration // arrived holds the time at which each of the peer's frames was decoded.
+	heard     uint64          // heard counts the frames that the peer has acknowledged.
+	reportAt  time.Duration   // reportAt is when frames from the stream must be acknowledged.
 	held      []byte
-	streamEnd time.Duration // when the last write arrives
-	writes    int           // to the stream
+	streamEnd time.Duration // streamEnd is when the last write to the stream arrives.
+	writes    int           // writes counts the writes to the stream.
 }
 
 func newLink(t fataler, delay time.Duration, cfg Config) *link {
@@ -56,7 +56,7 @@ func newLink(t fataler, delay time.Duration, cfg Config) *link {
 	return l
 }
 
-// lose is the fate that takes the datagrams of these numbers.
+// lose returns a fate that drops the datagrams with these numbers.
 func lose(numbers ...uint64) func(Datagram) []time.Duration {
 	return func(d Datagram) []time.Duration {
 		if slices.Contains(numbers, d.Number) {
@@ -68,11 +68,11 @@ func lose(numbers ...uint64) func(Datagram) []time.Duration {
 
 func loseAll(Datagram) []time.Duration { return nil }
 
-// report is the size of the payload of a frame without packets. Each byte more is a packet.
+// report is the payload size of a frame without packets. Each further byte stands for one packet.
 const report = 8
 
-// write writes a frame whose datagram has a payload of size bytes, and tells whether it went
-// in one. Its digest is its number, and its control field says what was rebuilt.
+// write writes a frame with a payload of size bytes, and reports whether it travelled as a datagram. The
+// frame's digest holds its number, and its control field holds the number of decoded frames.
 func (s *side) write(size int, asks bool) bool {
 	control := binary.BigEndian.AppendUint32(nil, uint32(len(s.arrived)))
 	f := wire.Frame{Digest: wire.Digest(len(s.frames)), Control: append(control, make([]byte, size-report)...)}
@@ -154,7 +154,7 @@ func (s *side) rebuild(frame []byte) (packets bool) {
 	return packets
 }
 
-// timers returns what a side is going to do by itself.
+// timers returns the events that the side has scheduled.
 func (s *side) timers() []event {
 	repair, _ := s.RepairAt()
 	answer := s.reportAt
@@ -168,7 +168,7 @@ func (s *side) timers() []event {
 	}}, {answer, func() { s.write(report, false) }}}
 }
 
-// run lets time pass.
+// run advances the time by d.
 func (l *link) run(d time.Duration) {
 	end := l.now + d
 	for range 10_000 {

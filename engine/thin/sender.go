@@ -42,9 +42,9 @@ type sent struct {
 
 func (d Datagram) size() int { return Overhead + len(d.Payload) }
 
-// Write adds a frame, which is borrowed for the call, to out. With asks, its loss is
-// detected even if no frame follows. Write reports whether the peer will acknowledge the
-// packets without having traffic of its own.
+// Write adds a frame, which is borrowed for the call, to out. If asks is set, the frame requests an
+// acknowledgement, so that its loss is detected even if no frame follows. Write reports whether the peer
+// will acknowledge the packets without having traffic of its own.
 func (e *End) Write(out *Output, now time.Duration, frame []byte, packets int, asks bool) (awaited bool) {
 	if asks {
 		return e.Send(out, now, frame, packets, Ask)
@@ -56,11 +56,12 @@ func (e *End) Write(out *Output, now time.Duration, frame []byte, packets int, a
 type Request uint8
 
 const (
-	// NoAsk leaves it to the caller to ask in a later frame.
+	// NoAsk requests no acknowledgement. The caller requests one in a later frame.
 	NoAsk Request = iota
-	// AskIfOverdue asks if an earlier datagram has been unacknowledged for a second too long.
+	// AskIfOverdue requests one if an earlier datagram is still unacknowledged a second after its round
+	// trip.
 	AskIfOverdue
-	// Ask always asks.
+	// Ask always requests one.
 	Ask
 )
 
@@ -131,7 +132,7 @@ func (s *sender) acknowledge(frames uint64) {
 	s.land(n)
 }
 
-// land forgets the first n datagrams in flight.
+// land removes the first n datagrams from those in flight.
 func (s *sender) land(n int) {
 	for _, d := range s.flight[:n] {
 		s.inFlight -= d.size()

@@ -1,20 +1,21 @@
-// Package wire is the format of what goes over a lane: the hello that each end
-// says first, the limits that both then keep, and the envelope of a frame. SPEC.md
-// beside it has every byte, also of what is in the envelope, which the packages
-// engine/aggregate/codec and engine/aggregate/model write and read.
+// Package wire encodes and parses what travels on a lane: the hello that each end sends first, the
+// limits that both ends negotiate, and the envelope of a frame. SPEC.md in this directory specifies
+// every byte. That includes the envelope's content, which the packages engine/aggregate/codec and
+// engine/aggregate/model implement.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 //
-//	Hello -> AppendHello ~~> ParseHello -> Negotiate   once a lane
+//	Hello -> AppendHello ~~> ParseHello -> Negotiate   once for each lane
 //	Frame -> AppendFrame ~~> ParseFrame                from then on
 //
-// Everything here is a function of its input: no goroutine, clock, log or I/O,
-// and nothing but the standard library. Nothing allocates.
+// All functions depend only on their input. They use no goroutine, clock, log or I/O, and do not
+// allocate.
 //
-// Limitations:
-//   - A frame holds 1 MiB (MaxFrame), a packet 64 KiB (MaxPacket), and Limits are
-//     bounded by the constants beside them.
-//   - The frame's digest guards against memories that drifted apart and against
-//     the carrier's mistakes, not against an adversary.
-//   - Literals are carried as they are: compressing them is the caller's.
+// # Limitations
+//
+//   - A frame holds at most 1 MiB (MaxFrame), and a packet 64 KiB (MaxPacket). Further constants
+//     bound the fields of Limits.
+//   - A frame's digest detects accidents, such as compression states that have diverged. It does not
+//     protect against an attacker.
+//   - The caller compresses and decompresses the literals.
 package wire

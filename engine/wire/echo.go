@@ -8,23 +8,23 @@ import (
 	"sheaf/internal/record"
 )
 
-// An Echo stands between the frames of a stream: a request for an answer, or the reply, in
-// which an end tells about itself (SPEC.md section 13). Nothing that is remembered depends on it.
+// An Echo is a request or a reply between the frames of a stream (SPEC.md section 13). A reply describes
+// the gateway that sends it. The compression state does not depend on echoes.
 type Echo struct {
 	Reply bool
-	ID    uint32 // of a request, from 1; in a reply that of the last request read, or 0
+	ID    uint32 // ID numbers the requests from 1. A reply repeats that of the last request, or has 0.
 
-	// In a reply only.
+	// Only a reply has the following fields.
 
-	Clock   int64  // milliseconds since 1970, UTC
-	MTU     uint16 // of the packets that its hosts hand it, in bytes
-	Program string // its version, printable ASCII; bytes beyond MaxProgram are left out
+	Clock   int64  // Clock is the Unix time in milliseconds.
+	MTU     uint16 // MTU is the size limit of the hosts' packets in bytes.
+	Program string // Program is the release in printable ASCII. It is truncated to MaxProgram bytes.
 }
 
 const (
 	// EchoVersion is the first version that has echoes.
 	EchoVersion = 5
-	// MaxProgram is the most bytes of an Echo's Program.
+	// MaxProgram is the maximum length of an Echo's Program in bytes.
 	MaxProgram = 64
 
 	requestLen, replyLen = 1 + 4, 1 + 4 + 8 + 2 + 1
@@ -42,9 +42,9 @@ func AppendEcho(dst []byte, e Echo) []byte {
 	return append(append(dst, byte(n)), e.Program[:n]...)
 }
 
-// ParseEcho parses the Echo at the start of b, which is borrowed for the call, and returns its
-// length n: 0 where b begins with something else. What is not printable in its Program becomes
-// "?". The error is ErrShort, or matches ErrFrame.
+// ParseEcho parses the Echo at the start of b, which is borrowed for the call. It returns the length, or 0
+// if b begins with something else. Unprintable bytes in Program become "?". The error is ErrShort or
+// matches ErrFrame.
 func ParseEcho(b []byte) (e Echo, n int, err error) {
 	switch {
 	case len(b) == 0 || b[0] != record.EchoRequest && b[0] != record.EchoReply:

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The examples of SPEC.md section 13, and every beginning of them.
+// TestEcho checks the examples of SPEC.md section 13, and all their prefixes.
 func TestEcho(t *testing.T) {
 	for want, e := range map[string]Echo{
 		"0300000007":                             {ID: 7},

@@ -7,44 +7,44 @@ import (
 	"hash/crc32"
 )
 
-// A Frame is one aggregated unit on a lane (SPEC.md section 2). A message to 100
-// subscribers takes some 25 bytes in steady traffic: one of length, four of digest, and
-// the control field.
+// A Frame is the encoded form of a batch of packets (SPEC.md section 2). In steady traffic, a message to
+// 100 subscribers takes about 25 bytes: one for the length, four for the digest, and the control field.
+//
+// AppendFrame borrows the slices for the call. Those that ParseFrame returns are parts of its input.
 type Frame struct {
-	Digest   Digest // over the packets that the frame rebuilds
-	Control  []byte // what a model.Coder wrote. Borrowed: by AppendFrame for the call; ParseFrame's are parts of its input
-	Literals []byte // bytes that the control field counts, as coded. Borrowed, likewise
-	Coding   Coding // how Literals are coded; meaningless without any
+	Digest   Digest // Digest covers the packets that the frame encodes.
+	Control  []byte // Control is the output of a model.Coder.
+	Literals []byte // Literals holds the bytes that Control refers to, possibly compressed.
+	Coding   Coding // Coding is the compression of Literals. It is ignored if they are empty.
 }
 
-// Coding is the compression parameter of a frame's literals: 0 for none, else
-// the level that a zstd encoder (RFC 8878) was given, 1 to 22. To a decoder all levels
-// are the same; which one it was is for people who look at a frame.
+// Coding is the zstd level (RFC 8878) of a frame's literals, from 1 to 22, or 0 if they are not
+// compressed. The decoder treats all levels alike. The level is sent only for diagnosis.
 type Coding uint8
 
 // MaxCoding is the highest zstd level.
 const MaxCoding Coding = 22
 
 var (
-	// ErrShort tells that more bytes are needed before a frame or a hello can be
-	// parsed, and that what is there is the beginning of one. It is never wrapped.
+	// ErrShort reports that the input is a valid prefix of a frame or a hello, and that more bytes are
+	// needed. It is never wrapped.
 	ErrShort = errors.New("wire: frame incomplete")
-	// ErrFrame tells that the bytes cannot become a frame, whatever follows. The lane
-	// has no way to go on behind them: the epoch is over.
+	// ErrFrame reports that the input is not a prefix of any valid frame. The lane cannot resynchronise,
+	// so the epoch ends.
 	ErrFrame = errors.New("wire: malformed frame")
 )
 
 // digestLen is the length of the digest in a frame, in bytes.
 const digestLen = 4
 
-// MaxFrame is the largest frame, in bytes behind its length, that is ever written or
-// accepted. A reader holds one frame at a time, so this is what a peer can make it
-// hold before it has looked at a byte. The packets of a frame may have four times as
-// much together (DefaultLimits): all of it is alike, or the writer ends the frame.
+// MaxFrame is the size limit of a frame in bytes, without its length field. A reader buffers one frame at
+// a time, so this bounds the memory that a peer can claim before decoding starts. The decoded packets of a
+// frame may be four times as large (see DefaultLimits). If they do not compress that well, the writer ends
+// the frame earlier.
 const MaxFrame = 1 << 20
 
-// AppendFrame appends f to dst. A frame without literals does without the two fields
-// that tell where they begin, which saves two bytes in most.
+// AppendFrame appends f to dst. A frame without literals omits the two fields that locate them, which
+// saves two bytes in most frames.
 func AppendFrame(dst []byte, f Frame) []byte {
 	n := digestLen + len(f.Control)
 	var head [binary.MaxVarintLen64]byte
@@ -64,9 +64,9 @@ func AppendFrame(dst []byte, f Frame) []byte {
 	return append(dst, f.Literals...)
 }
 
-// ParseFrame parses the frame at the start of b and returns its length n, with the
-// padding before it. The frame's slices are parts of b. The error is ErrShort where b holds only the
-// beginning of a frame, and wraps ErrFrame where it cannot become one.
+// ParseFrame parses the frame at the start of b and returns its length, including the padding before it.
+// The frame's slices are parts of b. The error is ErrShort if b holds only a prefix of a frame, and
+// otherwise wraps ErrFrame.
 func ParseFrame(b []byte) (f Frame, n int, err error) {
 	pad := 0
 	for ; len(b) > 0 && b[0] == 0; b = b[1:] {
@@ -96,7 +96,7 @@ func ParseFrame(b []byte) (f Frame, n int, err error) {
 		return f, pad + n, nil
 	}
 	size, k := binary.Uvarint(body)
-	// a byte for the coding and one of literals follow the control field at least
+	// The control field must be followed by the coding byte and at least one literal.
 	if k <= 0 || len(body)-k < 2 || size > uint64(len(body)-k-2) {
 		return Frame{}, 0, fmt.Errorf("%w: control field longer than the frame", ErrFrame)
 	}
@@ -111,26 +111,25 @@ func ParseFrame(b []byte) (f Frame, n int, err error) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// A Digest is over the packets of one frame (SPEC.md 6.10), from 0 on: each one
-// of a flow adds the CRC-32C of all that its flow has had so far, and each one
-// that is carried verbatim continues the sum before it. So the order within a
-// flow counts, and the place among all of a packet whose flow nobody knows; the
-// order across flows does not. It guards against the two ends' having drifted apart in
-// what they remember, and against what overtakes; the carrier guards against everything
-// else. Of frames that are wrong it misses one in 2^32.
+// A Digest is the checksum of one frame's packets (SPEC.md 6.10). It starts at 0. A packet of a known flow
+// adds the CRC-32C of all that flow's packets so far. A verbatim packet continues the CRC of the digest
+// itself. The digest therefore covers the order within each flow and the position of verbatim packets, but
+// not the order between flows.
+//
+// It detects reordering, and differences between the two ends' compression states. The transport protects
+// against all other changes. One wrong frame in 2^32 goes undetected.
 type Digest uint32
 
-// Add adds a packet, borrowed for the call, of a flow whose packets so far have
-// the checksum flow, 0 for none. It returns the flow's checksum with this one.
+// Add adds a packet of a known flow. The packet is borrowed for the call. flow is the checksum of that
+// flow's earlier packets, or 0 if there are none. Add returns the flow's new checksum.
 func (d *Digest) Add(flow uint32, packet []byte) uint32 {
 	flow = crc(flow, packet)
 	*d += Digest(flow)
 	return flow
 }
 
-// AddVerbatim adds a packet, borrowed for the call, that is of no known flow.
+// AddVerbatim adds a packet that belongs to no known flow. The packet is borrowed for the call.
 func (d *Digest) AddVerbatim(packet []byte) { *d = Digest(crc(uint32(*d), packet)) }
 
-// crc returns the CRC-32C (RFC 3720 appendix B.4) of some bytes and b behind them,
-// where before is that of the former, 0 for none.
+// crc extends the CRC-32C (RFC 3720 appendix B.4) before with the bytes of b. The initial value is 0.
 func crc(before uint32, b []byte) uint32 { return crc32.Update(before, castagnoli, b) }

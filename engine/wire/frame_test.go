@@ -12,10 +12,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// varint returns v as SPEC.md section 1 writes it.
+// varint encodes v as in SPEC.md section 1.
 func varint(v uint64) string { return string(binary.AppendUvarint(nil, v)) }
 
-// parse is ParseFrame, with a panic as an error.
+// parse calls ParseFrame, and turns a panic into an error.
 func parse(t *testing.T, b []byte) (f Frame, n int, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -73,7 +73,7 @@ func TestParseFrameErrors(t *testing.T) {
 	}
 }
 
-// A short frame is the bare error, so that callers may compare it.
+// ErrShort is not wrapped, so that callers may compare it with ==.
 func TestShortIsBare(t *testing.T) {
 	if _, _, err := ParseFrame(nil); err != ErrShort {
 		t.Errorf("frame: %v", err)
@@ -95,7 +95,7 @@ var genFrame = rapid.Custom(func(t *rapid.T) Frame {
 	return f
 })
 
-// Frames come back from a stream of them, and at every cut are short.
+// A stream of frames parses into the same frames, and each prefix of a frame gives ErrShort.
 func TestFrames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		frames := rapid.SliceOfN(genFrame, 1, 4).Draw(t, "frames")
@@ -125,7 +125,7 @@ func TestFrames(t *testing.T) {
 }
 
 func TestDigest(t *testing.T) {
-	// RFC 3720 appendix B.4
+	// These vectors are from RFC 3720 appendix B.4.
 	zeros, ones := make([]byte, 32), bytes.Repeat([]byte{0xff}, 32)
 	var d Digest
 	if flow := d.Add(0, zeros); flow != 0x8a9136aa || d != 0x8a9136aa {
@@ -143,12 +143,12 @@ func TestDigest(t *testing.T) {
 	}
 }
 
-// The order within a flow and the place of what is carried as it is are covered,
-// the order across flows is not.
+// The digest covers the order within a flow and the position of verbatim packets, but not the order
+// between flows.
 func TestDigestCoversOrder(t *testing.T) {
-	// a packet is a letter for its flow, - for none, and a number
+	// A packet is written as a letter for its flow, or "-" for none, followed by a number.
 	digest := func(packets ...string) (d Digest) {
-		flows := map[byte]uint32{'b': 7} // of which there were packets in earlier frames
+		flows := map[byte]uint32{'b': 7} // Flow b has had packets in earlier frames.
 		for _, p := range packets {
 			if p[0] == '-' {
 				d.AddVerbatim([]byte(p))
@@ -181,7 +181,7 @@ func FuzzParseFrame(f *testing.F) {
 	f.Add(AppendFrame(nil, Frame{Digest: 1, Control: []byte("control")}))
 	f.Add(AppendFrame(nil, Frame{Digest: 1, Control: []byte("control"), Literals: []byte("literals"), Coding: 3}))
 	f.Add([]byte("\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80"))
-	f.Add([]byte("\x21abcd\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00x")) // a control length near 2^64
+	f.Add([]byte("\x21abcd\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00x")) // The control field's length is close to 2^64.
 	f.Add([]byte("\x1dabcd\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		fr, n, err := ParseFrame(b)

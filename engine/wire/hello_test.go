@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestHelloErrors goes as far as a handshake does: what is wrong is told by
-// ParseHello or, of the limits, by Negotiate.
+// TestHelloErrors follows the steps of a handshake. ParseHello reports a malformed Hello, and Negotiate
+// reports invalid limits.
 func TestHelloErrors(t *testing.T) {
 	good := Hello{Min: 1, Max: 2, Limits: DefaultLimits}
 	edit := func(change func(*Hello)) string {
@@ -81,8 +81,8 @@ func TestHelloErrors(t *testing.T) {
 	}
 }
 
-// Of the flags bit 0 means something from version 2 on and bit 1 from version 3 on: the
-// others are for later versions.
+// Bit 0 of the flags is defined from version 2, and bit 1 from version 3. The other bits belong to later
+// versions.
 func TestHelloFlags(t *testing.T) {
 	for _, tt := range []struct {
 		max, flags  byte
@@ -152,7 +152,7 @@ func TestNegotiate(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		a, b    Hello
-		version uint8 // 0 for no agreement
+		version uint8 // version is 0 if the negotiation fails.
 		limits  Limits
 	}{
 		{"equal", offer(1, Version, DefaultLimits), offer(1, Version, DefaultLimits), Version, DefaultLimits},
@@ -179,8 +179,8 @@ func TestNegotiate(t *testing.T) {
 	}
 }
 
-// A version that is not in common is told before anything else: the limits of
-// another version may mean something else.
+// A version mismatch is reported before invalid limits, because limits may mean something else in another
+// version.
 func TestVersionBeforeLimits(t *testing.T) {
 	here, there := Hello{Min: 2, Max: 2, Limits: DefaultLimits}, Hello{Min: 3, Max: 4}
 	h, _, err := ParseHello(AppendHello(nil, there))
@@ -197,7 +197,7 @@ func TestVersionBeforeLimits(t *testing.T) {
 	}
 }
 
-// Both ends come to the same result, which both accept.
+// Both ends negotiate the same result, and it is acceptable to both.
 func TestNegotiateAgrees(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := genHello.Draw(t, "a"), genHello.Draw(t, "b")

@@ -6,8 +6,8 @@ import (
 	"sheaf/internal/record"
 )
 
-// A Note stands between the frames of the messages lane, and concerns the settings that a hub gives
-// to a site (SPEC.md section 17). The compression state does not depend on it.
+// A Note is a record between the frames of the messages lane. It concerns the settings that a hub sends to
+// a site (SPEC.md section 17). The compression state does not depend on it.
 type Note struct {
 	Kind NoteKind
 	Body []byte // Body is borrowed: by AppendNote for the call, and by ParseNote from its input.
@@ -19,7 +19,7 @@ type NoteKind uint8
 const (
 	NoteHash     NoteKind = iota // The hub names the settings that it has for the site.
 	NoteSettings                 // The hub sends them.
-	NoteReport                   // The site says what has become of them.
+	NoteReport                   // The site reports whether it has applied them.
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 type Offer struct {
 	// Session is random. It changes whenever the gateway has lost its streams to this peer.
 	Session [8]byte
-	// Heartbeat is how long the gateway lets its peer be silent, in whole seconds from 1 to 65535.
+	// Heartbeat is how long the peer may be silent, in whole seconds from 1 to 65535.
 	Heartbeat time.Duration
 }
 

@@ -5,20 +5,19 @@ import (
 	"math/bits"
 )
 
-// Privacy is what an end does so that the sizes of its frames tell less, and asks of its
-// peer's too (SPEC.md section 7). No reader depends on it.
+// Privacy lists the measures that keep frame sizes from revealing content (SPEC.md section 7). An end
+// applies them to its own frames, and asks its peer to do the same. Decoding does not depend on them.
 type Privacy struct {
-	Isolate bool // the payloads of some flows are never compared with those of others
-	Flows   bool // those of no two flows are
-	Pad     int  // frames are padded to a multiple of so many bytes; see CheckPad
+	Isolate bool // Isolate keeps the payloads of some flows from being compared with those of others.
+	Flows   bool // Flows keeps the payloads of any two flows from being compared.
+	Pad     int  // Pad is the multiple of bytes to which frames are padded. See CheckPad.
 }
 
-// MaxPad is the largest step that frames are padded to, in bytes: one step still fits a
-// packet of the carrier.
+// MaxPad is the largest padding step in bytes. One step still fits into a packet of the transport.
 const MaxPad = 1 << 10
 
-// CheckPad tells whether frames can be padded to a step: 0 for none, or a power of two, so
-// that the larger of two steps is a multiple of the other.
+// CheckPad returns an error unless step is 0, which disables padding, or a valid power of two. The larger
+// of two steps is then a multiple of the smaller.
 func CheckPad(step int) error {
 	if step != 0 && (step < 2 || step > MaxPad || step&(step-1) != 0) {
 		return fmt.Errorf("%d: expected a power of two from 2 to %d bytes, or 0", step, MaxPad)
@@ -26,8 +25,8 @@ func CheckPad(step int) error {
 	return nil
 }
 
-// Pad puts zeros before the frame that is dst[start:], so that both together are a multiple
-// of step bytes long. The step is one that CheckPad accepts.
+// Pad inserts zeros before the frame in dst[start:], until the total length is a multiple of step. The
+// step must be valid according to CheckPad.
 func Pad(dst []byte, start, step int) []byte {
 	if step == 0 {
 		return dst
@@ -44,7 +43,7 @@ func (p Privacy) flags() byte {
 	return byte(b2i(p.Isolate)<<2 | b2i(p.Flows)<<3 | bits.Len(uint(p.Pad)>>1)<<4)
 }
 
-// privacyOf is the reverse. A step above MaxPad counts as that.
+// privacyOf decodes the result of flags. It reduces a step above MaxPad to MaxPad.
 func privacyOf(flags byte) Privacy {
 	return Privacy{Isolate: flags&(1<<2) != 0, Flows: flags&(1<<3) != 0, Pad: min(1<<(flags>>4), MaxPad) &^ 1}
 }

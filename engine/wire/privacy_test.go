@@ -30,7 +30,7 @@ func TestPad(t *testing.T) {
 	}
 }
 
-// Whatever a peer asks for can be granted.
+// Any flags that a peer sends decode to a valid Privacy.
 func TestPrivacyOfAnyFlags(t *testing.T) {
 	for flags := range 256 {
 		if p := privacyOf(byte(flags)); CheckPad(p.Pad) != nil || privacyOf(p.flags()) != p {

@@ -60,7 +60,7 @@ func TestHelloVectors(t *testing.T) {
 		copy(h.Instance[:], v.Bytes(t, "instance"))
 		h.Ends = v.Get("ends") == "true"
 		h.Seals = v.Get("seals") == "true"
-		_, _ = fmt.Sscan(v.Get("privacy"), &h.Privacy.Isolate, &h.Privacy.Flows, &h.Privacy.Pad) // none without a line
+		_, _ = fmt.Sscan(v.Get("privacy"), &h.Privacy.Isolate, &h.Privacy.Flows, &h.Privacy.Pad) // The values stay zero if the vector has no such line.
 		b := AppendHello(nil, h)
 		if got, n, err := ParseHello(b); err != nil || n != len(b) || got != h {
 			t.Errorf("%+v became %+v, %d bytes, %v", h, got, n, err)

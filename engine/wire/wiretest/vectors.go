@@ -1,7 +1,6 @@
-// Package wiretest runs the golden vectors: files in the testdata of the packages
-// that write a part of a frame, which say what bytes come of what values. Each vector
-// cites the section of SPEC.md that it is about, so that a second implementation can
-// be held to the same files.
+// Package wiretest runs golden vectors. They are files in the testdata of each package that encodes a part
+// of a frame, and list values with their encoded bytes. Each vector cites a section of SPEC.md, so that
+// another implementation can be tested with the same files.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package wiretest
@@ -18,21 +17,21 @@ import (
 
 var update = flag.Bool("update", false, "rewrite what the vectors in testdata expect")
 
-// A Vector is a block of lines "key: value". Blocks are parted by empty lines; a line
-// that begins with # is a comment. Every block has
+// A Vector is a block of lines of the form "key: value". Empty lines separate the blocks, and a line
+// that begins with # is a comment. Every block has these keys:
 //
 //	name: what it shows
 //	spec: the section of SPEC.md
 //	hex:  the bytes expected
 //
-// and else what its package reads.
+// Its other keys depend on the package that reads it.
 type Vector struct {
 	name, spec, hex string
-	line            int         // of hex in the file, from 1
-	fields          [][2]string // other keys and values, in turn
+	line            int         // line is the number of the hex line in the file, from 1.
+	fields          [][2]string // fields holds the other keys and their values, in order.
 }
 
-// All returns the values of a key, in turn.
+// All returns all values of a key, in order.
 func (v *Vector) All(key string) (values []string) {
 	for _, f := range v.fields {
 		if f[0] == key {
@@ -42,7 +41,7 @@ func (v *Vector) All(key string) (values []string) {
 	return values
 }
 
-// Get returns the value of a key, empty where the vector has none.
+// Get returns the value of a key, or "" if the vector has none.
 func (v *Vector) Get(key string) string {
 	if all := v.All(key); len(all) > 0 {
 		return all[0]
@@ -50,7 +49,7 @@ func (v *Vector) Get(key string) string {
 	return ""
 }
 
-// Bytes returns the value of a key that is in hexadecimal.
+// Bytes decodes the hexadecimal value of a key.
 func (v *Vector) Bytes(t testing.TB, key string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(v.Get(key))
@@ -60,9 +59,8 @@ func (v *Vector) Bytes(t testing.TB, key string) []byte {
 	return b
 }
 
-// Run runs check as a test for every vector of testdata/file; check returns the bytes
-// that come of the vector. Spec is the path of SPEC.md. With -update, the file gets
-// these bytes instead of being compared with them.
+// Run runs check as a subtest for every vector of testdata/file, and compares the bytes that it returns
+// with the vector's. spec is the path of SPEC.md. With -update, Run writes the bytes to the file instead.
 func Run(t *testing.T, spec, file string, check func(t *testing.T, v *Vector) []byte) {
 	path := filepath.Join("testdata", file)
 	b, err := os.ReadFile(path)
@@ -95,7 +93,7 @@ func Run(t *testing.T, spec, file string, check func(t *testing.T, v *Vector) []
 	}
 }
 
-// read returns the vectors of a file. Sections are those that they may cite.
+// read parses the vectors of a file. They may cite only the given sections.
 func read(lines []string, sections map[string]bool) (all []*Vector, err error) {
 	fresh := true
 	for i, line := range lines {

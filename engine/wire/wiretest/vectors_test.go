@@ -21,7 +21,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// A vector that says too little to be checked is a mistake, not one less.
+// An incomplete vector is an error, and is not silently skipped.
 func TestReadErrors(t *testing.T) {
 	for _, tt := range []struct{ file, want string }{
 		{"name: x\nspec: 2\nhex: 00\nno colon", "line 4: no key"},
