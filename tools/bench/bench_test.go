@@ -7,7 +7,7 @@ import (
 	"sheaf/tools/mkcapture/capgen"
 )
 
-// fanout is a trace whose messages go to 100 subscribers.
+// fanout returns a trace in which each message goes to 100 subscribers.
 func fanout(tb testing.TB, messages int) *trace {
 	tb.Helper()
 	t, err := makeTrace(capgen.Fanout, capgen.Config{Clients: 100, Messages: messages})
@@ -17,8 +17,7 @@ func fanout(tb testing.TB, messages int) *trace {
 	return t
 }
 
-// benchmark runs a source through new lanes again and again, and reports a part
-// of the cost for each packet.
+// benchmark repeatedly runs a source through new lanes, and reports one part of the cost per packet.
 func benchmark(b *testing.B, src source, warm int, part func(*cost) uint64) {
 	s, err := newSchedule(src, nil)
 	if err != nil {
@@ -39,7 +38,7 @@ func benchmark(b *testing.B, src source, warm int, part func(*cost) uint64) {
 		ns += part(&c)
 	}
 	b.ReportMetric(sum.each(ns), "ns/packet")
-	b.ReportMetric(0, "ns/op") // of both ends together, which says nothing
+	b.ReportMetric(0, "ns/op") // The total for both ends would be misleading.
 }
 
 func BenchmarkEncode(b *testing.B) {
@@ -52,7 +51,7 @@ func BenchmarkDecode(b *testing.B) {
 	benchmark(b, t.packets, t.warmUp(), func(c *cost) uint64 { return c.decode })
 }
 
-// BenchmarkFlows is encode and decode together.
+// BenchmarkFlows measures encoding and decoding together.
 func BenchmarkFlows(b *testing.B) {
 	for _, n := range flowNumbers(testing.Short()) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -62,7 +61,7 @@ func BenchmarkFlows(b *testing.B) {
 	}
 }
 
-// BenchmarkZstd is what BenchmarkEncode is compared with.
+// BenchmarkZstd is the baseline for BenchmarkEncode.
 func BenchmarkZstd(b *testing.B) {
 	t := fanout(b, 200)
 	s, err := newSchedule(t.packets, nil)

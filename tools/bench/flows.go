@@ -7,13 +7,13 @@ import (
 	"sheaf/engine/aggregate"
 )
 
-// The targets of scaling.
+// These are the targets for many flows.
 const (
-	targetGrowth = 2    // times what a packet takes with the fewest flows
-	targetMemory = 1024 // bytes that a gateway remembers of a flow and its acknowledgements
+	targetGrowth = 2    // This is the time per packet, relative to that with the fewest flows.
+	targetMemory = 1024 // This is the memory in bytes for one flow and its reverse flow of ACKs.
 )
 
-// flowNumbers are the numbers of flows to measure with.
+// flowNumbers returns the numbers of flows that are measured.
 func flowNumbers(short bool) []int {
 	n := []int{100, 1_000, 10_000, 100_000}
 	if short {
@@ -22,38 +22,37 @@ func flowNumbers(short bool) []int {
 	return n
 }
 
-// A Flows is what packets and flows take while so many flows are remembered.
+// A Flows holds the time per packet and the memory per flow at one number of flows.
 type Flows struct {
-	Flows   int     `json:"flows"` // each with the flow of its acknowledgements
+	Flows   int     `json:"flows"` // Each flow also has a reverse flow of ACKs.
 	Packets int     `json:"packets"`
-	Encode  float64 `json:"encode_ns"` // the least of the passes
+	Encode  float64 `json:"encode_ns"` // This is the minimum of all passes.
 	Decode  float64 `json:"decode_ns"`
-	Growth  float64 `json:"growth"` // of both together, against the first
-	// Heap is what a gateway has on the heap for a flow with that of its
-	// acknowledgements, in bytes: the end beside the clients, and the one beside
-	// the broker. An empty lane's is taken off.
+	Growth  float64 `json:"growth"` // Growth is the time to encode and decode, relative to the first row.
+	// Heap is the heap memory in bytes for one flow and its ACKs, at the clients' end and at the broker's.
+	// It excludes the memory of an empty lane.
 	Heap [2]float64 `json:"heap_bytes"`
-	// Lane is what an empty lane has on the heap, in bytes.
+	// Lane is the heap memory of an empty lane in bytes.
 	Lane int `json:"lane_bytes"`
 }
 
 const (
 	flowPasses = 3
-	flowAgain  = 3       // times that few flows run in each pass
-	flowFew    = 10_000  // flows are few
-	flowRounds = 2       // of warm-up, and of measurement, at least; a flow has two packets in each
-	flowLeast  = 100_000 // packets of the measurement, at least
+	flowAgain  = 3       // A small number of flows is measured this many times in each pass.
+	flowFew    = 10_000  // This is the limit of a small number.
+	flowRounds = 2       // The warm-up and the measurement each have at least this many rounds, of two packets per flow.
+	flowLeast  = 100_000 // The measurement has at least this many packets.
 )
 
-// flowSource returns a source of n flows, and how many of its packets are warm-up.
+// flowSource returns a source with n flows, and the number of its packets that are warm-up.
 func flowSource(n int) (src source, warm int) {
 	warm = max(2*n*flowRounds, flowLeast/5)
 	return flowPackets(n, warm+max(2*n*flowRounds, flowLeast)), warm
 }
 
-// measureFlows measures with each number of flows, in turn, so that what else
-// the machine does meets all of them alike. It calls full, if it is not nil,
-// while lanes with the last number are in memory.
+// measureFlows measures each number of flows. It alternates between them, so that other load on the
+// machine affects all equally. If full is not nil, it is called while the lanes with the last number are
+// in memory.
 func measureFlows(numbers []int, full func() error) ([]Flows, error) {
 	all := make([]Flows, len(numbers))
 	schedules := make([]*schedule, len(numbers))
@@ -82,8 +81,8 @@ func measureFlows(numbers []int, full func() error) ([]Flows, error) {
 	return all, nil
 }
 
-// pass runs the flows through new lanes, and keeps the least of the times. It
-// calls full, if it is not nil, while the lanes are in memory.
+// pass runs the flows through new lanes, and keeps the shortest times. If full is not nil, it is called
+// while the lanes are in memory.
 func (f *Flows) pass(s *schedule, full func() error) error {
 	src, warm := flowSource(f.Flows)
 	again := 1
@@ -127,11 +126,11 @@ func (f *Flows) pass(s *schedule, full func() error) error {
 	return nil
 }
 
-// heapBytes returns what is in use on the heap.
+// heapBytes returns the number of bytes in use on the heap.
 func heapBytes() int {
 	var m runtime.MemStats
 	runtime.GC()
-	runtime.GC() // what finalizers and pools held goes with the second
+	runtime.GC() // The second collection frees what finalizers and pools held.
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc)
 }
@@ -169,8 +168,8 @@ func flowTable(all []Flows) *table {
 	return t
 }
 
-// missedFlows returns the targets missed: that of memory, which counts with the
-// most flows, and those of time.
+// missedFlows returns the missed targets. The memory target is hard, and applies to the largest number of
+// flows. The time targets are soft.
 func missedFlows(all []Flows) (hard, soft []string) {
 	for i := range all {
 		f := &all[i]

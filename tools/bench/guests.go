@@ -11,34 +11,34 @@ import (
 	"sheaf/netstack/link"
 )
 
-// The targets of the ways between a guest and the gateway.
+// These are the targets for the links between a guest and the gateway.
 const (
-	targetRings  = 1500 // ns for a frame through the rings, driver's and device's work together
-	targetStream = 3    // how many times as many frames as through a stream
+	targetRings  = 1500 // This is the time in ns per frame through the rings, for driver and device together.
+	targetStream = 3    // The rings must carry this many times as many frames as a stream.
 )
 
 const (
-	guestFrame = 160 // bytes: a short publish with its headers
-	guestBatch = 64  // frames at once, as many as each link reads
+	guestFrame = 160 // This is the size in bytes of a short PUBLISH with its headers.
+	guestBatch = 64  // This is the number of frames that a link reads at once.
 )
 
-// A Guest is what frames take on one way between a guest and the gateway, in nanoseconds
-// and allocations for each, where one core does the work of both ends.
+// A Guest holds the nanoseconds and allocations per frame on one kind of link between a guest and the
+// gateway. One core does the work of both ends.
 type Guest struct {
 	Name   string     `json:"name"`
-	Frames int        `json:"frames"` // measured in a pass, each way
+	Frames int        `json:"frames"` // Frames is the number measured in one pass and direction.
 	Passes int        `json:"passes"`
-	Time   [2]Spread  `json:"ns"` // up, from the guest, and down
+	Time   [2]Spread  `json:"ns"` // The directions are up, from the guest, and down.
 	Allocs [2]float64 `json:"allocs"`
 }
 
-// A guestWay brings guestBatch frames from a guest to the gateway, up, or down.
+// A guestWay moves guestBatch frames up from a guest to the gateway, or down to the guest.
 type guestWay interface {
 	carry(dir int) error
 	close() error
 }
 
-// guestWays are the ways: the first has targets, one of them beside the last.
+// guestWays lists the kinds of link. Only the first has targets, one of which is relative to the last.
 var guestWays = []struct {
 	name string
 	open func(path string) (guestWay, error)
@@ -48,7 +48,7 @@ var guestWays = []struct {
 	{"stream", newStreamWay},
 }
 
-// measureGuests measures the ways in turn, so that the machine's other work is in all.
+// measureGuests alternates between the links, so that other load on the machine affects all equally.
 func measureGuests(o options) ([]Guest, error) {
 	passes, batches := 9, 500
 	if o.short {
@@ -88,7 +88,7 @@ func measureGuests(o options) ([]Guest, error) {
 	}
 	for i := range all {
 		for d := range 2 {
-			// The allocations are those of the whole process, so the lowest count is the truest.
+			// The allocations are counted for the whole process, so the lowest count is the most accurate.
 			all[i].Time[d], all[i].Allocs[d] = spread(times[i][d]), spread(allocs[i][d]).Min
 		}
 	}
@@ -113,14 +113,14 @@ func benchmarkRuns(n int, f func() error) (r testing.BenchmarkResult, err error)
 	return r, err
 }
 
-// A hypervisor is a guest's end of a link, for a batch of frames.
+// A hypervisor is a guest's end of a link. It sends and receives a batch of frames.
 type hypervisor interface {
 	send() error
 	receive() error
 	close()
 }
 
-// A linkWay leads over a Link.
+// A linkWay is a guestWay over a Link.
 type linkWay struct {
 	link   link.Link
 	guest  hypervisor
@@ -187,7 +187,7 @@ func (g *Guest) fast() bool {
 	return g.Time[up].Median <= targetRings && g.Time[down].Median <= targetRings
 }
 
-// allocates says where there are allocations.
+// allocates describes the first direction in which the link allocates, or returns "".
 func (g *Guest) allocates() string {
 	for d, n := range g.Allocs {
 		if n >= targetAllocs {
@@ -197,14 +197,14 @@ func (g *Guest) allocates() string {
 	return ""
 }
 
-// times returns how many times as long frames both ways together take by other.
+// times returns the time that other takes for both directions, as a multiple of the time that g takes.
 func (g *Guest) times(other *Guest) float64 {
 	return (other.Time[up].Median + other.Time[down].Median) / (g.Time[up].Median + g.Time[down].Median)
 }
 
 func (g *Guest) ahead(other *Guest) bool { return g.times(other) >= targetStream }
 
-// missedGuests returns the targets missed, as Speed's missed.
+// missedGuests returns the missed targets, divided as by [Speed.missed].
 func missedGuests(all []Guest) (hard, soft []string) {
 	if len(all) == 0 {
 		return nil, nil

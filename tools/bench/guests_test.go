@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestGuests holds that each way carries frames both ways without allocating.
+// Each kind of link carries frames in both directions without allocating.
 func TestGuests(t *testing.T) {
 	all, err := measureGuests(options{short: true})
 	if err != nil {
@@ -32,7 +32,7 @@ func TestGuests(t *testing.T) {
 	}
 }
 
-// TestMissedGuests holds which targets are missed, at each and past it.
+// TestMissedGuests checks each target at its bound and past it.
 func TestMissedGuests(t *testing.T) {
 	rings := func(up, down, allocs float64) Guest {
 		return Guest{Name: "rings", Time: [2]Spread{{Median: up}, {Median: down}}, Allocs: [2]float64{0, allocs}}

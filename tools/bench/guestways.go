@@ -14,18 +14,18 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// A ringWay is rings alone: a driver and a device that is nothing but its queues.
+// A ringWay measures only the virtio rings. Its device consists of nothing but the queues.
 type ringWay struct {
 	memory  *virtiotest.Memory
-	drivers [2]*virtiotest.Driver // by direction
+	drivers [2]*virtiotest.Driver // There is one driver for each direction.
 	queues  [2]*virtio.Queue
 	header  [virtio.NetHeaderLen]byte
 	frame   [guestFrame]byte
 	buf     [2048]byte
-	parts   [2][]byte // header and frame
+	parts   [2][]byte // parts holds the header and the frame.
 }
 
-// ringFeatures are those that a driver of today takes.
+// ringFeatures are the features that a current driver negotiates.
 const ringFeatures = virtio.FeaturesOfRings | virtio.FeatureMergeable
 
 func newRingWay(string) (guestWay, error) {
@@ -89,7 +89,7 @@ func (w *ringWay) carry(dir int) error {
 
 func (w *ringWay) close() error { return w.memory.Close() }
 
-// A vhostGuest has a NIC behind vhost-user.
+// A vhostGuest is a guest whose NIC uses vhost-user.
 type vhostGuest struct {
 	*vhosttest.Guest
 	frame [guestFrame]byte
@@ -127,11 +127,11 @@ func (g *vhostGuest) receive() error {
 
 func (g *vhostGuest) close() { g.Kill() }
 
-// A streamGuest has a NIC of QEMU's behind -netdev stream: each frame from it is a write,
-// and a read takes as many as there are.
+// A streamGuest is a guest whose NIC uses QEMU's -netdev stream. It writes each frame separately, and
+// reads all available frames at once.
 type streamGuest struct {
 	conn  net.Conn
-	frame [4 + guestFrame]byte // behind its length
+	frame [4 + guestFrame]byte // frame starts with its length.
 	buf   [guestBatch * (4 + guestFrame)]byte
 }
 

@@ -7,27 +7,26 @@ import (
 	"sheaf/engine/aggregate/seal"
 )
 
-// Content types of records (RFC 8446 section 5.1).
+// These are the content types of TLS records (RFC 8446 section 5.1).
 const (
 	changeCipherSpec = 20
 	handshake        = 22
 	applicationData  = 23
 )
 
-// maxFlights is how many flights a handshake has at most, those of TLS 1.2.
+// maxFlights is the number of flights in the longest handshake, which is that of TLS 1.2.
 const maxFlights = 4
 
-// What the messages of a handshake have for sizes, in bytes.
+// These are the sizes of the handshake's fields in bytes.
 const (
-	shareLen       = 32  // of X25519
-	certificateLen = 420 // a small one, ECDSA with P-256
-	signatureLen   = 71  // of such a key, in DER, most often
-	verifyLen      = 12  // of Finished in TLS 1.2 (RFC 5246 section 7.4.9)
+	shareLen       = 32  // This is an X25519 key share.
+	certificateLen = 420 // This is a small ECDSA P-256 certificate.
+	signatureLen   = 71  // This is the usual size of its signature in DER.
+	verifyLen      = 12  // This is the content of Finished in TLS 1.2 (RFC 5246 section 7.4.9).
 )
 
-// flights returns the payloads of a connection's handshake, the client's and the server's in
-// turn, and sets the keys of what comes behind it. Nothing is signed: the core judges
-// messages by their form.
+// flights returns the payloads of a connection's handshake, alternating between client and server, and
+// sets the keys for the application data. Nothing is signed, because the codec checks only the format.
 func (s *securer) flights(c *secureConn) ([][]byte, error) {
 	var client, server [seal.RandomLen]byte
 	s.fill(client[:])
@@ -41,7 +40,7 @@ func (s *securer) flights(c *secureConn) ([][]byte, error) {
 	return s.flights12(c, [2][seal.RandomLen]byte{client, server}, hello, answer)
 }
 
-// flights13 is RFC 8446 section 2, figure 1.
+// flights13 follows RFC 8446 section 2, figure 1.
 func (s *securer) flights13(c *secureConn, client [seal.RandomLen]byte, hello, answer []byte) ([][]byte, error) {
 	var all [4][]byte
 	for i := range all {
@@ -62,7 +61,7 @@ func (s *securer) flights13(c *secureConn, client [seal.RandomLen]byte, hello, a
 	return flights, s.keys(c, all[2], all[3])
 }
 
-// flights12 is RFC 5246 section 7.3, figure 1.
+// flights12 follows RFC 5246 section 7.3, figure 1.
 func (s *securer) flights12(c *secureConn, randoms [2][seal.RandomLen]byte, hello, answer []byte) ([][]byte, error) {
 	master := s.bytes(seal.MasterLen)
 	s.secrets[randoms[0]] = seal.Secrets{Master: master}
@@ -74,7 +73,7 @@ func (s *securer) flights12(c *secureConn, randoms [2][seal.RandomLen]byte, hell
 		return nil, err
 	}
 	share := append([]byte{shareLen}, s.bytes(shareLen)...)
-	exchange := slices.Concat([]byte{3, 0, 29}, share, s.signature()) // a named curve, X25519
+	exchange := slices.Concat([]byte{3, 0, 29}, share, s.signature()) // This selects the named curve X25519.
 	change := record(changeCipherSpec, []byte{1})
 	return [][]byte{
 		hello,
@@ -97,19 +96,19 @@ func (s *securer) keys(c *secureConn, client, server []byte) error {
 	return nil
 }
 
-// seal returns a record of content of a type.
+// seal returns an encrypted record with the given content type.
 func (f *secureFlow) seal(kind byte, content []byte) []byte {
 	if f.keys.Suite().TLS13() {
 		content, kind = append(slices.Clone(content), kind), applicationData
 	}
-	var nonce [8]byte // counts from anywhere, as OpenSSL's does
+	var nonce [8]byte // The nonce counts from an arbitrary value, as in OpenSSL.
 	binary.BigEndian.PutUint64(nonce[:], f.nonce+f.next)
 	b := f.keys.Seal(nil, [3]byte{kind, 3, 3}, &nonce, content, f.next)
 	f.next++
 	return b
 }
 
-func (s *securer) fill(b []byte) { _, _ = s.random.Read(b) } // never an error, says its documentation
+func (s *securer) fill(b []byte) { _, _ = s.random.Read(b) } // Read never fails.
 
 func (s *securer) bytes(n int) []byte {
 	b := make([]byte, n)
@@ -117,11 +116,11 @@ func (s *securer) bytes(n int) []byte {
 	return b
 }
 
-// hello is what a ClientHello or a ServerHello has before its extensions.
+// hello returns the part of a ClientHello or ServerHello that precedes the extensions.
 func (s *securer) hello(random [seal.RandomLen]byte, client bool) []byte {
 	b := append([]byte{3, 3}, random[:]...)
 	b = append(b, 32)
-	b = append(b, s.bytes(32)...) // the session id
+	b = append(b, s.bytes(32)...) // This is the session ID.
 	if client {
 		b = append(b, 0, 2)
 	}
@@ -129,11 +128,11 @@ func (s *securer) hello(random [seal.RandomLen]byte, client bool) []byte {
 	if client {
 		b = append(b, 1)
 	}
-	return append(b, 0) // no compression
+	return append(b, 0) // Compression is off.
 }
 
-// extensions are those of a hello: in TLS 1.3 version and key share, in 1.2
-// extended_master_secret.
+// extensions returns a hello's extensions. They are the version and the key share in TLS 1.3, and
+// extended_master_secret in TLS 1.2.
 func (s *securer) extensions(tls13, client bool) []byte {
 	e := []byte{0, 23, 0, 0}
 	if tls13 {
@@ -148,20 +147,20 @@ func (s *securer) extensions(tls13, client bool) []byte {
 	return append([]byte{0, byte(len(e))}, e...)
 }
 
-// certificate is the server's, the same for all connections.
+// certificate returns the server's Certificate message, which is the same for all connections.
 func (s *securer) certificate() []byte { return message(11, make([]byte, certificateLen)) }
 
-// signature is one by ECDSA with P-256 and SHA-256.
+// signature returns a signature in the format of ECDSA with P-256 and SHA-256.
 func (s *securer) signature() []byte {
 	return append([]byte{4, 3, 0, signatureLen}, s.bytes(signatureLen)...)
 }
 
-// message is a handshake message of a type.
+// message returns a handshake message of the given type.
 func message(kind byte, body []byte) []byte {
 	return append([]byte{kind, byte(len(body) >> 16), byte(len(body) >> 8), byte(len(body))}, body...)
 }
 
-// record is a record that is not protected.
+// record returns an unencrypted record.
 func record(kind byte, b []byte) []byte {
 	return append(binary.BigEndian.AppendUint16([]byte{kind, 3, 3}, uint16(len(b))), b...)
 }

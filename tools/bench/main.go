@@ -1,53 +1,49 @@
-// Bench measures what sheaf saves, how fast it is and what it costs to remember
-// many flows, and says which targets are met:
+// Bench measures the codec's savings, its speed and its memory for many flows, and reports which
+// targets are met:
 //
 //	go run ./tools/bench
 //	go run ./tools/bench -only speed -cpuprofile cpu.prof
 //
-// How it flows:
+// It has these sections:
 //
-//	feeds   message log -> replay.Replay      -> link bytes for a message by window, beside a bridge's
-//	sizes   capture -> replay.Replay          -> bytes on the wire for a message, beside zstd's,
-//	                                             and without the parsers
-//	speed   trace   -> schedule -> pass       -> time and allocations for a packet, beside zstd's
-//	sealing trace   -> TLS of it -> schedule -> pass -> what a TLS record costs beyond its content
-//	guests  frames  -> rings, or a socket -> time and allocations for a frame, each way
-//	flows   capgen  -> schedule -> pass       -> time for a packet and memory for a flow, by flows
+//	feeds   message log -> replay.Replay       link bytes per message by window, and those of a bridge
+//	sizes   capture -> replay.Replay           link bytes per message, with and without parsers, and with zstd
+//	speed   trace -> schedule -> pass          time and allocations per packet, and those of zstd
+//	sealing trace -> TLS -> schedule -> pass   extra time per TLS record
+//	guests  frames -> rings or a socket        time and allocations per frame, in each direction
+//	flows   capgen -> schedule -> pass         time per packet and memory per flow, by number of flows
 //
-// Times are taken once a frame and not once a packet. So a first pass finds out
-// which packets go into which frame, and when: the schedule. A timed pass then
-// puts the packets of a frame together, untimed, gives them to the Merger in one
-// go, flushes, and gives the frame to the Expander at the other end. Since a
-// Merger changes its memory only when it flushes, the frames are the same byte
-// for byte, which is checked. The packets of a frame lie in the processor's
-// cache when their time begins, as they do after a read. zstd gets the same
-// packets with the same flushes.
+// # Method
 //
-// Every pass begins with new lanes, warms up, and counts only then. Several
-// passes give a median and a minimum; the machine's other work is in the median. Sealing,
-// whose result is a small difference, counts the processor's time instead.
-// Speed, sealing, guests and flows run with GOMAXPROCS(1) on one locked thread, so the collection
-// of garbage counts too.
+// The clock is read for each frame, and not for each packet. A first pass therefore records which packets
+// go into which frame, and when. That is the schedule. A timed pass collects a frame's packets with
+// the clock stopped, passes them to the Merger, flushes it, and passes the frame to the Expander. It
+// checks that the frames equal those of the schedule, which holds because a Merger changes its state
+// only when it flushes. The packets are in the CPU's cache when the timing starts, as they are after a
+// read. zstd gets the same packets and the same flushes.
 //
-// The sizes in docs/benchmarks.md are those of the captures in testdata, which are the
-// same everywhere; -page stores them in docs/data. Captures of real brokers
-// have a table of their own, where there are any. What speed is measured with is
-// simulated otherwise.
+// Every pass starts with new lanes and a warm-up. Several passes give a median and a minimum, and
+// other load on the machine shows in the median. The sealing section measures CPU time instead,
+// because its result is a small difference. The speed, sealing, guests and flows sections run with
+// GOMAXPROCS(1) on a locked thread, so they include garbage collection.
+//
+// The sizes in docs/benchmarks.md come from the captures in testdata, so they are the same on every
+// machine. The -page flag stores them in docs/data. Captures of real brokers get a separate table, and
+// are also used to measure speed. Without them, that traffic is simulated.
 //
 // # Limits
 //
-//   - It measures the core. Reading from devices and writing to lanes, which
-//     cost more than the core does, are not in it.
-//   - The targets of speed are for a fan-out to 100 subscribers. Other traffic
-//     stands below it without targets: what is little alike takes longer.
-//   - Each end of the lane does a gateway's work for one of the directions; the
-//     times are sums over both ends, divided by the packets of both directions.
-//   - The handshakes of sealing are no more than what the core looks at: nothing is
-//     signed, and certificates are zeros.
-//   - A stream leads to the guest's hypervisor, whose own rings to the guest are not in
-//     its times; and what is sent to a guest is read by it in one go.
-//   - The zstd of the speed table is klauspost's SpeedDefault, in Go like sheaf;
-//     the reference in C is faster.
+//   - Only the codec is measured. Reading from the TUN interface and writing to lanes cost more.
+//   - The speed targets apply to a fan-out to 100 subscribers. Other traffic is listed without targets,
+//     and takes longer if its messages differ more.
+//   - Each end of the lane encodes one direction and decodes the other. The times are sums over both
+//     ends, divided by the packets of both directions.
+//   - The TLS handshakes contain only what the codec examines. Nothing is signed, and certificates
+//     consist of zeros.
+//   - The times of a stream to a guest exclude the hypervisor's own rings. The guest reads each batch
+//     with one call.
+//   - The speed table uses klauspost's zstd at SpeedDefault, which is written in Go like sheaf. The
+//     reference implementation in C is faster.
 package main
 
 import (
@@ -76,34 +72,34 @@ func main() {
 }
 
 var (
-	// errUsage is a mistake in the arguments that has been reported.
+	// errUsage means that the arguments are invalid, and that this has been reported.
 	errUsage = errors.New("wrong arguments")
-	// errMissed is the end of a run with -check that missed a target.
+	// errMissed means that a run with -check has missed a target.
 	errMissed = errors.New("targets missed")
 )
 
-// defaultCaptures is where captures are looked for, from the top of the repository.
+// defaultCaptures is the directory of the third-party captures, relative to the repository's root.
 const defaultCaptures = "../shared/captures"
 
-// defaultRecorded is where the repository's own are, from its top.
+// defaultRecorded is the directory of the repository's own captures, relative to its root.
 const defaultRecorded = "testdata/recorded"
 
-// options are the arguments.
+// options holds the command-line arguments.
 type options struct {
-	captures   string // directory of captures of real brokers; empty for none
-	feeds      string // directory of message logs; empty for none
-	recorded   string // directory of the repository's recorded captures
-	page       string // The page whose data files and tables are updated. It may be empty.
+	captures   string // captures is the directory of real brokers' captures. It may be empty.
+	feeds      string // feeds is the directory of message logs. It may be empty.
+	recorded   string // recorded is the directory of the repository's captures.
+	page       string // page is the page whose data files and tables are updated. It may be empty.
 	short      bool
 	check      bool
 	only       []string
-	passes     int // 0 for the default
+	passes     int // Zero selects the default.
 	json       string
 	cpuProfile string
 	memProfile string
 }
 
-// sections are what can be measured, in order.
+// sections lists the measurements in the order in which they run.
 var sections = []string{"feeds", "sizes", "speed", "sealing", "guests", "flows"}
 
 func run(args []string, stdout, stderr io.Writer) error {
@@ -188,19 +184,19 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	return o, nil
 }
 
-// A Result is all that was measured.
+// A Result holds all measurements of a run.
 type Result struct {
-	Captures string    `json:"captures"` // of real brokers: where from
+	Captures string    `json:"captures"` // Captures is the origin of the real brokers' captures.
 	Feeds    []Feed    `json:"feeds,omitempty"`
 	Sizes    []Size    `json:"sizes,omitempty"`
-	Real     []Size    `json:"real_sizes,omitempty"` // of real brokers' captures
-	Speed    []Speed   `json:"speed,omitempty"`      // the first has targets
+	Real     []Size    `json:"real_sizes,omitempty"` // Real holds the sizes of those captures.
+	Speed    []Speed   `json:"speed,omitempty"`      // Only the first entry has targets.
 	Sealing  []Sealing `json:"sealing,omitempty"`
-	Guests   []Guest   `json:"guests,omitempty"` // the first has targets
+	Guests   []Guest   `json:"guests,omitempty"` // Only the first entry has targets.
 	Flows    []Flows   `json:"flows,omitempty"`
 }
 
-// measure measures the sections asked for and prints each when it is done.
+// measure runs the selected sections, and prints each when it has finished.
 func measure(o options, w io.Writer) (*Result, error) {
 	r := &Result{Captures: o.captures}
 	fmt.Fprintf(w, "machine: %s/%s, %s, %d processors, times are of one of them\n",
@@ -269,7 +265,7 @@ func measure(o options, w io.Writer) (*Result, error) {
 	return r, err
 }
 
-// oneCore keeps the program to one core until the function that it returns is called.
+// oneCore limits the program to one core until undo is called.
 func oneCore() (undo func()) {
 	runtime.LockOSThread()
 	n := runtime.GOMAXPROCS(1)
@@ -279,7 +275,7 @@ func oneCore() (undo func()) {
 	}
 }
 
-// writeHeap writes what is on the heap now.
+// writeHeap writes a heap profile.
 func writeHeap(name string) error {
 	f, err := os.Create(name)
 	if err != nil {
@@ -290,8 +286,8 @@ func writeHeap(name string) error {
 	return errors.Join(err, f.Close())
 }
 
-// conclude prints which targets were missed. With check, those of size,
-// allocations and memory are an error; times depend on the machine.
+// conclude prints the missed targets. With check, a missed target for size, allocations or memory is an
+// error. A missed time is not, because times depend on the machine.
 func conclude(r *Result, check bool, w io.Writer) error {
 	var soft []string
 	hard := missedFeeds(r.Feeds)

@@ -12,7 +12,7 @@ import (
 	"sheaf/tools/mkcapture/capgen"
 )
 
-// tiny is a capture of some hundred packets.
+// tiny returns a capture of a few hundred packets.
 func tiny(t *testing.T) capture {
 	t.Helper()
 	f := capgen.File{Workload: capgen.Fanout, Config: capgen.Config{Clients: 10, Messages: 20}}
@@ -30,8 +30,7 @@ func tiny(t *testing.T) capture {
 	return capture{name: "tiny", must: 100, aim: 50, open: func() (io.ReadCloser, error) { return os.Open(name) }}
 }
 
-// TestSizes holds the order of the columns: each way is smaller than the one
-// before.
+// Each column of sizes is smaller than the one before it.
 func TestSizes(t *testing.T) {
 	all, err := measureSizes([]capture{tiny(t)})
 	if err != nil {
@@ -51,8 +50,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestSpeed holds that lanes allocate nothing in the steady state, and that a
-// pass makes the frames of its schedule.
+// Lanes do not allocate in the steady state, and a pass encodes the frames of its schedule.
 func TestSpeed(t *testing.T) {
 	s, err := speedOf("fanout", fanout(t, 300), 2)
 	if err != nil {
@@ -86,13 +84,13 @@ func TestFlows(t *testing.T) {
 	if last.Packets < flowLeast || last.Encode <= 0 || last.Growth <= 0 {
 		t.Errorf("%+v", last)
 	}
-	// A flow has to be remembered somewhere, and not more than by a lot.
+	// A flow needs some memory, but not far more than the target.
 	if last.Heap[up] < 100 || last.Heap[down] < 100 || last.heap() > 4*targetMemory {
 		t.Errorf("a flow takes %v bytes", last.Heap)
 	}
 }
 
-// TestScheduleIsRepeatable holds that a source gives the same schedule again.
+// A source gives the same schedule each time.
 func TestScheduleIsRepeatable(t *testing.T) {
 	src := fanout(t, 10).packets
 	var steps [2][]step
@@ -113,7 +111,7 @@ func TestScheduleIsRepeatable(t *testing.T) {
 	}
 }
 
-// TestFramesChecksItsSource holds that a schedule is not run over other packets.
+// A schedule refuses a source other than its own.
 func TestFramesChecksItsSource(t *testing.T) {
 	s, err := newSchedule(flowPackets(10, 100), nil)
 	if err != nil {
@@ -180,7 +178,7 @@ func TestConclude(t *testing.T) {
 	}
 }
 
-// A commandRun is what one run of the command printed and wrote.
+// A commandRun holds the output and the files of one run of the command.
 type commandRun struct {
 	text  string
 	files map[string][]byte
@@ -218,8 +216,7 @@ func runOnce(t *testing.T) *commandRun {
 	return r
 }
 
-// TestRun holds that the command runs where there are no captures but those of the
-// repository, and writes what it is asked to.
+// The command works with only the repository's captures, and writes the requested files.
 func TestRun(t *testing.T) {
 	r := runOnce(t)
 	for _, want := range []string{"sizes of the captures in testdata: ", "RabbitMQ, fan-out to 100 ", "over TLS, not decrypted ", "speed: ", "speed of other traffic: ", "telemetry-200", "sealing: "} {

@@ -18,25 +18,25 @@ import (
 // separately. Stopping a benchmark's timer that often would take longer than the frames do.
 type gauge func() uint64
 
-// clock reads nanoseconds.
+// clock returns a gauge of elapsed nanoseconds.
 func clock() gauge {
 	start := time.Now()
 	return func() uint64 { return uint64(time.Since(start)) }
 }
 
-// processor reads nanoseconds that the program has had of the processor, for what is small
-// beside what a busy machine adds to the clock's.
+// processor returns a gauge of the process's CPU time in nanoseconds. It is for differences that would
+// vanish in the elapsed time of a busy machine.
 func processor() gauge {
 	return func() uint64 {
 		var t unix.Timespec
 		if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
-			panic(err) // there is such a clock wherever this compiles
+			panic(err) // This clock exists on every system for which the file compiles.
 		}
 		return uint64(t.Nano())
 	}
 }
 
-// mallocs reads the objects allocated so far.
+// mallocs returns a gauge of allocated objects.
 func mallocs() gauge {
 	var m runtime.MemStats
 	return func() uint64 {
@@ -45,17 +45,16 @@ func mallocs() gauge {
 	}
 }
 
-// A cost is what a gauge showed for packets.
+// A cost holds a gauge's readings for a number of packets.
 type cost struct {
 	packets, frames int
-	bytes           int // of the frames
+	bytes           int // bytes is the total size of the frames.
 	encode, decode  uint64
 }
 
 func (c *cost) each(v uint64) float64 { return float64(v) / float64(max(c.packets, 1)) }
 
-// runLanes runs a source through lanes at the beginning of their lives. The
-// frames after the first warm packets are measured.
+// runLanes runs a source through new lanes. It measures the frames that follow the first warm packets.
 func (s *schedule) runLanes(ends [2]*aggregate.Lane, src source, warm int, g gauge) (cost, error) {
 	var c cost
 	frame := make([]byte, 0, 1<<16)
@@ -124,7 +123,7 @@ func (s *schedule) runZstd(src source, warm int, g gauge) (cost, error) {
 	})
 }
 
-// A Spread sums up the same figure from several passes.
+// A Spread summarises one figure over several passes.
 type Spread struct {
 	Median float64 `json:"median"`
 	Min    float64 `json:"min"`

@@ -10,11 +10,11 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// window is how long segments may wait in all that is measured.
+// window is the batching window of all measurements.
 const window = 5 * time.Millisecond
 
-// newLanes returns the ends of a lane. Where there are secrets of TLS connections, the
-// end beside the broker has them, and the other is told by it.
+// newLanes returns the two ends of a lane. The broker's end gets the TLS secrets, if there are any, and
+// sends the keys to the other end.
 func newLanes(known secrets) (ends [2]*aggregate.Lane, err error) {
 	for i := range ends {
 		cfg := aggregate.Config{Window: window, Registry: builtin.Registry()}
@@ -34,27 +34,27 @@ func newLanes(known secrets) (ends [2]*aggregate.Lane, err error) {
 	return ends, nil
 }
 
-// A schedule says which packets of a source go into which frame.
+// A schedule assigns the packets of a source to frames.
 type schedule struct {
 	steps   []step
 	packets int
-	bytes   int // of all frames
+	bytes   int // bytes is the total size of all frames.
 	known   secrets
 }
 
-// lanes returns the ends of a lane like the one that the schedule was made with.
+// lanes returns new ends with the settings that the schedule was made with.
 func (s *schedule) lanes() ([2]*aggregate.Lane, error) { return newLanes(s.known) }
 
-// A step is a frame: all packets of a direction that came since its last one.
+// A step is one frame. It holds all packets of a direction since that direction's previous frame.
 type step struct {
-	after int // packets of both directions before it
+	after int // after counts the packets of both directions that precede the frame.
 	dir   int
 	now   time.Duration
 	why   aggregate.Reason
 }
 
-// newSchedule runs a source through a lane as gateways would, which know the secrets of its
-// TLS connections; nil for none.
+// newSchedule runs a source through a lane as two gateways would. known holds the secrets of its TLS
+// connections, and may be nil.
 func newSchedule(src source, known secrets) (*schedule, error) {
 	s := &schedule{known: known}
 	ends, err := s.lanes()
@@ -63,8 +63,8 @@ func newSchedule(src source, known secrets) (*schedule, error) {
 	}
 	now := time.Duration(0)
 	var frame []byte
-	// advance flushes what is due before at, or at it too; what is due first
-	// goes first.
+	// advance flushes the frames that are due before at, earliest first. With inclusive, it also flushes
+	// those that are due exactly then.
 	advance := func(at time.Duration, inclusive bool) error {
 		for {
 			next, dir, why := at, -1, aggregate.FlushEnd
@@ -101,7 +101,7 @@ func newSchedule(src source, known secrets) (*schedule, error) {
 	return s, advance(1<<62, true)
 }
 
-// A batch is the packets of a frame.
+// A batch holds the packets of a frame.
 type batch struct {
 	bytes []byte
 	at    []time.Duration
@@ -116,7 +116,7 @@ func (b *batch) add(p *packet) {
 
 func (b *batch) reset() { b.bytes, b.at, b.ends = b.bytes[:0], b.at[:0], b.ends[:0] }
 
-// frames calls do for each frame with its packets, borrowed for the call.
+// frames calls do for each frame with its packets, which are borrowed for the call.
 func (s *schedule) frames(src source, do func(*step, *batch) error) error {
 	var batches [2]batch
 	next, n := 0, 0

@@ -8,44 +8,44 @@ import (
 	"sheaf/tools/mkcapture/capgen"
 )
 
-// The targets of sealing.
+// These are the targets for decrypting and re-encrypting TLS.
 const (
-	targetSealing = 1500 // ns for a record of some 150 bytes beyond what its content takes without TLS
+	targetSealing = 1500 // This is the extra time in ns for a record of about 150 bytes, compared with its content alone.
 
-	// targetSealingAllocs is for a packet: none but those of a flow's ring of records,
-	// which grows six times, and for clients that send little does so for long.
+	// targetSealingAllocs is the number of allocations per packet. Only a flow's ring of records may
+	// allocate. It grows six times, which takes long for a client that sends little.
 	targetSealingAllocs = 0.01
 )
 
-// A Sealing is what packets take whose payloads are TLS records, in nanoseconds for each,
-// and how that compares with the same payloads without TLS.
+// A Sealing holds the nanoseconds per packet for TLS traffic, and compares them with the same payloads
+// without TLS.
 type Sealing struct {
 	Name    string  `json:"name"`
-	Packets int     `json:"packets"` // measured in a pass
-	Records int     `json:"records"` // in them
+	Packets int     `json:"packets"` // Packets is the number measured in one pass.
+	Records int     `json:"records"` // Records counts the TLS records in them.
 	Bytes   float64 `json:"record_bytes"`
-	Encode  float64 `json:"encode_ns"` // the least of the passes
+	Encode  float64 `json:"encode_ns"` // This is the minimum of all passes.
 	Decode  float64 `json:"decode_ns"`
-	Allocs  float64 `json:"allocs"`          // both together
-	Beyond  float64 `json:"beyond_plain_ns"` // for a record, both together
-	Wire    float64 `json:"frame_bytes"`     // for a record, without carrier
-	Opened  bool    `json:"opened"`          // and sealed; else carried as they are
+	Allocs  float64 `json:"allocs"`          // Allocs covers encoding and decoding.
+	Beyond  float64 `json:"beyond_plain_ns"` // Beyond is the extra time per record to encode and decode.
+	Wire    float64 `json:"frame_bytes"`     // Wire is the bytes per record, without the transport's overhead.
+	Opened  bool    `json:"opened"`          // Opened is set if the records were decrypted and re-encrypted.
 }
 
-// A sealingRun is traffic whose Sealing is measured.
+// A sealingRun is the traffic for one Sealing.
 type sealingRun struct {
 	Sealing
 	trace    *trace
 	schedule *schedule
-	share    float64 // of its packets have a record
+	share    float64 // share is the fraction of its packets that hold a record.
 }
 
 const (
-	sealingMessages = 200 // to each of 100 subscribers
+	sealingMessages = 200 // Each of 100 subscribers gets this many.
 	sealingPasses   = 7
 )
 
-// sealed are the suites that are measured.
+// sealed lists the cipher suites that are measured.
 var sealed = []struct {
 	name  string
 	suite seal.Suite
@@ -55,7 +55,7 @@ var sealed = []struct {
 	{"TLS 1.2, AES-128-GCM", seal.ECDSAAES128GCM},
 }
 
-// measureSealing measures a fan-out to 100 with QoS 0, and with 1, without TLS and within.
+// measureSealing measures a fan-out to 100 subscribers at QoS 0 and 1, with and without TLS.
 func measureSealing(o options) ([]Sealing, error) {
 	passes, messages := sealingPasses, sealingMessages
 	if o.short {
@@ -71,7 +71,7 @@ func measureSealing(o options) ([]Sealing, error) {
 			return nil, err
 		}
 		for pass := range passes {
-			for _, r := range runs { // in turn, so that what else the machine does meets all of them alike
+			for _, r := range runs { // The runs alternate, so that other load on the machine affects all equally.
 				if err := r.pass(pass == 0); err != nil {
 					return nil, fmt.Errorf("%s: %w", r.Name, err)
 				}
@@ -90,7 +90,7 @@ func measureSealing(o options) ([]Sealing, error) {
 	return all, nil
 }
 
-// sealingRuns returns a fan-out without TLS, then within.
+// sealingRuns returns a fan-out without TLS, followed by the same traffic with TLS.
 func sealingRuns(cfg capgen.Config) ([]*sealingRun, error) {
 	plain, err := makeTrace(capgen.Fanout, cfg)
 	if err != nil {
@@ -128,8 +128,8 @@ func newSealingRun(name string, t *trace, known secrets) (*sealingRun, error) {
 	return r, nil
 }
 
-// payloads returns what part of a trace's packets behind the warm-up have a payload, and
-// the mean length of those that come down.
+// payloads returns the fraction of the packets after the warm-up that have a payload, and the mean payload
+// length towards the clients.
 func (t *trace) payloads() (share, length float64) {
 	var decoder parsers.Decoder
 	var seg parsers.Segment
@@ -148,8 +148,8 @@ func (t *trace) payloads() (share, length float64) {
 	return float64(some) / float64(max(packets-t.warmUp(), 1)), float64(bytes) / float64(max(fromBroker, 1))
 }
 
-// pass runs the traffic through new lanes, and keeps the least of the times. The first
-// pass counts allocations too.
+// pass runs the traffic through new lanes, and keeps the shortest times. The first pass also counts
+// allocations.
 func (r *sealingRun) pass(first bool) error {
 	run := func(g gauge) (cost, error) {
 		ends, err := r.schedule.lanes()
@@ -205,8 +205,7 @@ func sealingTable(all []Sealing) *table {
 	return t
 }
 
-// missedSealing returns the targets missed: allocations, which every machine has to meet,
-// and times.
+// missedSealing returns the missed targets. Those for allocations are hard, and those for times are soft.
 func missedSealing(all []Sealing) (hard, soft []string) {
 	for i := range all {
 		s := &all[i]

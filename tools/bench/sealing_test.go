@@ -14,9 +14,8 @@ import (
 	"sheaf/tools/mkcapture/capgen"
 )
 
-// TestSecured holds that a trace inside TLS is one that a network could show: checksums
-// and lengths are right, each direction's bytes follow one another, and what is sent is
-// acknowledged, and nothing else.
+// A trace that was converted to TLS is valid TCP. Its checksums and lengths are right, each direction's
+// bytes are contiguous, and exactly the bytes that were sent are acknowledged.
 func TestSecured(t *testing.T) {
 	plain, err := makeTrace(capgen.Fanout, capgen.Config{Clients: 5, Messages: 10, QoS: 1})
 	if err != nil {
@@ -73,7 +72,7 @@ func bits(flags, of uint8) int {
 	return 0
 }
 
-// TestSecuredRefuses holds what a securer does not take.
+// TestSecuredRefuses checks the traces that a securer rejects.
 func TestSecuredRefuses(t *testing.T) {
 	plain, err := makeTrace(capgen.Fanout, capgen.Config{Clients: 2, Messages: 3})
 	if err != nil {
@@ -81,7 +80,7 @@ func TestSecuredRefuses(t *testing.T) {
 	}
 	missing := &trace{}
 	for p := range plain.packets {
-		if !bytes.Contains(p.data, []byte("MQTT")) { // CONNECT
+		if !bytes.Contains(p.data, []byte("MQTT")) { // This leaves out the CONNECT.
 			missing.add(p.at, p.dir, p.data)
 		}
 	}
@@ -108,8 +107,8 @@ func TestSecuredRefuses(t *testing.T) {
 	}
 }
 
-// TestSealingRuns holds that all protected records but those before their secrets are told
-// are opened and sealed, to the same packets, and that nothing is opened without secrets.
+// Every record that follows the transfer of its keys is decrypted, and is re-encrypted to the same packet.
+// Without secrets, no record is decrypted.
 func TestSealingRuns(t *testing.T) {
 	runs, err := sealingRuns(capgen.Config{Clients: 10, Messages: 20})
 	if err != nil {
@@ -142,7 +141,7 @@ func TestSealingRuns(t *testing.T) {
 			s := &end.Merger.Stats().TLS
 			opened += s.Records
 			for why, n := range s.Carried {
-				if seal.Carried(why) != seal.CarriedShort { // a client's Finished
+				if seal.Carried(why) != seal.CarriedShort { // A client's Finished passes as too short.
 					carried += n
 				}
 			}
@@ -151,14 +150,15 @@ func TestSealingRuns(t *testing.T) {
 		if strings.HasPrefix(r.Name, "TLS 1.2") {
 			unverified = 10 // Each client's Finished passes before the keys are verified.
 		}
-		// A message each, and CONNECT, SUBSCRIBE and their answers; 0 or all were opened.
+		// Each client has its messages, a CONNECT, a SUBSCRIBE and two answers. Either all are decrypted
+		// or none.
 		if least := uint64(10 * (20 + 4)); r.Opened != (opened >= least) || r.Opened != (i > 1) || r.Opened && carried != unverified || !r.Opened && opened > 0 {
 			t.Errorf("%s: %d records opened, %d carried", r.Name, opened, carried)
 		}
 	}
 }
 
-// packets are those of a batch.
+// packets returns the packets of a batch.
 func (b *batch) packets() (all [][]byte) {
 	from := 0
 	for _, to := range b.ends {
@@ -168,15 +168,15 @@ func (b *batch) packets() (all [][]byte) {
 	return all
 }
 
-// sorted returns packets in an order that does not tell of that of flows among one another,
-// which a frame does not keep.
+// sorted sorts packets so that the order between flows, which a frame does not preserve, makes no
+// difference.
 func sorted(packets [][]byte) [][]byte {
 	out := slices.Clone(packets)
 	slices.SortFunc(out, bytes.Compare)
 	return out
 }
 
-// TestSealing holds that each row is measured and has its target.
+// Each row is measured and has a target.
 func TestSealing(t *testing.T) {
 	// The run must be long enough that the one-time growth of tables does not count per packet.
 	runs, err := sealingRuns(capgen.Config{Clients: 10, Messages: 600})

@@ -19,60 +19,59 @@ import (
 )
 
 const (
-	// securePort is the broker's, for MQTT inside TLS.
+	// securePort is the broker's port for MQTT over TLS.
 	securePort = 8883
 
-	// flightTime is how long a flight of the handshake takes to get an answer, so much
-	// later all that follows comes. It is longer than a frame waits: who answers has had what the
-	// frame told, as it has where the frame's packets go on to the one who answers.
+	// flightTime is how long a flight of the handshake waits for its answer. All later packets are delayed
+	// by that much. It exceeds the batching window, because a real host can answer only after the frame
+	// with the flight has arrived.
 	flightTime = 4 * window
 )
 
-// served says whether connections to a server are opened.
+// served reports whether the connections to a server are decrypted.
 func served(server netip.AddrPort) bool { return server.Port() == securePort }
 
-// secrets are those of a trace's connections. It is a seal.Source.
+// secrets holds the TLS secrets of a trace's connections. It implements seal.Source.
 type secrets map[[seal.RandomLen]byte]seal.Secrets
 
 // Secrets implements seal.Source.
 func (s secrets) Secrets(random *[seal.RandomLen]byte) seal.Secrets {
 	of := s[*random]
 	for _, b := range []*[]byte{&of.Master, &of.ClientHandshake, &of.ServerHandshake, &of.ClientTraffic, &of.ServerTraffic} {
-		*b = bytes.Clone(*b) // the caller clears them
+		*b = bytes.Clone(*b) // The caller clears the secrets that it gets.
 	}
 	return of
 }
 
-// A securer makes of a trace the one that there would be if its connections spoke TLS: a
-// handshake before a connection's first payload, then a record for each payload, and
-// sequence numbers, lengths and checksums as they are with these. It takes IPv4 from the
-// SYN on, nothing lost or repeated.
+// A securer converts a trace to TLS. It inserts a handshake before each connection's first payload, wraps
+// each payload in a record, and adjusts sequence numbers, lengths and checksums. It accepts only IPv4
+// connections that start with a SYN and have no loss or retransmission.
 type securer struct {
 	suite   seal.Suite
-	out     []packet // owned
+	out     []packet // The packets in out are owned.
 	secrets secrets
 	conns   map[parsers.FlowKey]*secureConn
 	random  *rand.ChaCha8
 	seg     parsers.Segment
 }
 
-// A secureConn is a connection, by its client's flow.
+// A secureConn is the state of one connection. It is indexed by the client's flow.
 type secureConn struct {
 	flows  [2]secureFlow
-	spoken bool // the handshake is over
+	spoken bool // spoken is set after the handshake.
 }
 
-// A secureFlow is one direction of it.
+// A secureFlow is one direction of a connection.
 type secureFlow struct {
-	shift map[uint32]uint32 // by how much TLS moves a sequence number at which a segment ends
-	begin uint32            // the first payload's
-	ids   uint16            // IP identifications that the handshake took
+	shift map[uint32]uint32 // shift maps the sequence number at the end of a segment to the bytes that TLS has added.
+	begin uint32            // begin is the sequence number of the first payload.
+	ids   uint16            // ids counts the IP identifications that the handshake used.
 	keys  *seal.Keys
-	next  uint64 // number of the next record
-	nonce uint64 // explicit nonce of record 0, where there is one
+	next  uint64 // next is the number of the next record.
+	nonce uint64 // nonce is the explicit nonce of record 0, if the suite has one.
 }
 
-// secured returns a trace inside TLS, and its secrets.
+// secured converts a trace to TLS, and also returns its secrets.
 func secured(t *trace, suite seal.Suite) (*trace, secrets, error) {
 	s := &securer{
 		suite: suite, secrets: make(secrets), conns: make(map[parsers.FlowKey]*secureConn),
@@ -97,7 +96,7 @@ func secured(t *trace, suite seal.Suite) (*trace, secrets, error) {
 	return out, s.secrets, nil
 }
 
-// packet writes what becomes of a packet, s.seg.
+// packet converts the packet that was parsed into s.seg.
 func (s *securer) packet(p *packet) error {
 	seg := &s.seg
 	key := seg.Key
@@ -145,16 +144,16 @@ func (s *securer) packet(p *packet) error {
 	return nil
 }
 
-// A rewrite is what changes of a packet.
+// A rewrite describes the changes to a packet.
 type rewrite struct {
 	seq, ack uint32
-	ids      uint16 // that are added to the IP identification
-	back     bool   // it goes the other way
+	ids      uint16 // ids is added to the IP identification.
+	back     bool   // back reverses the packet's direction.
 	payload  []byte
 	later    time.Duration
 }
 
-// write writes the packet s.seg as changed.
+// write appends the packet in s.seg with the given changes.
 func (s *securer) write(p *packet, r rewrite) {
 	size := s.seg.HeaderLen + s.seg.TransportLen
 	b := append(append([]byte(nil), p.data[:size]...), r.payload...)
@@ -188,8 +187,8 @@ func (s *securer) write(p *packet, r rewrite) {
 	s.out = append(s.out, packet{p.at + r.later, dir, b})
 }
 
-// swapTimes swaps TSval and TSecr, which stand behind two bytes of padding, kind and
-// length (RFC 7323 appendix A).
+// swapTimes swaps TSval and TSecr. They follow two bytes of padding, the kind and the length (RFC 7323
+// appendix A).
 func (s *securer) swapTimes(t header.TCP) {
 	if o := t.Options(); len(o) == 12 {
 		value, echo := binary.BigEndian.Uint32(o[4:]), binary.BigEndian.Uint32(o[8:])
@@ -198,7 +197,7 @@ func (s *securer) swapTimes(t header.TCP) {
 	}
 }
 
-// handshake writes the segments of a connection's handshake, before its first payload p.
+// handshake appends the segments of a connection's handshake. p is the connection's first payload.
 func (s *securer) handshake(p *packet, c *secureConn) error {
 	flights, err := s.flights(c)
 	if err != nil {
@@ -207,7 +206,7 @@ func (s *securer) handshake(p *packet, c *secureConn) error {
 	c.spoken = true
 	sent := [2]uint32{}
 	for i, payload := range flights {
-		dir := i % 2 // the client's is the first
+		dir := i % 2 // The client sends the first flight.
 		f, back := &c.flows[dir], &c.flows[1-dir]
 		s.write(p, rewrite{
 			seq: f.begin + sent[dir], ack: back.begin + sent[1-dir],

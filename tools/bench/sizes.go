@@ -19,21 +19,21 @@ import (
 	"sheaf/tools/replay"
 )
 
-// carrierOverhead is what a carrier packet costs beyond its payload, in bytes.
+// carrierOverhead is the number of bytes that the transport adds to each packet.
 const carrierOverhead = 45
 
-// A capture is one to take the size of.
+// A capture is an input of the size measurements.
 type capture struct {
 	name      string
 	open      func() (io.ReadCloser, error)
-	messages  int // that its bytes are divided by; 0 to count them
+	messages  int // messages is the divisor for the bytes. If it is 0, the messages are counted.
 	delivered bool
-	must, aim float64 // bytes for a message; 0 for none
-	noise     bool    // its messages cannot be compared without parsers: masked, encrypted or random
+	must, aim float64 // These are targets in bytes per message, or 0 for none.
+	noise     bool    // noise is set if the messages are masked, encrypted or random, so that they cannot be compared without parsers.
 }
 
-// recorded are the captures of the repository that the benchmark page's table is of, in its
-// order. What is in them, package record says.
+// recorded returns the repository's captures in the order of the benchmark page's table. Package record
+// describes their contents.
 func recorded(dir string) []capture {
 	simulated := filepath.Dir(dir)
 	return []capture{
@@ -63,17 +63,17 @@ func recorded(dir string) []capture {
 	}
 }
 
-// file opens a capture of a folder.
+// file returns a function that opens a capture in a directory.
 func file(dir, name string) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) { return os.Open(filepath.Join(dir, name+".pcap.gz")) }
 }
 
-// opened opens a capture of a folder that has the secrets of its TLS connections.
+// opened is like file, for a capture that includes the secrets of its TLS connections.
 func opened(dir, name string) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) { return os.Open(filepath.Join(dir, name+".pcapng.gz")) }
 }
 
-// realBrokers are the captures of real brokers, where there are any.
+// realBrokers returns the captures of real brokers, if there are any.
 func realBrokers(o options) []capture {
 	if o.captures == "" {
 		return nil
@@ -111,18 +111,18 @@ func realBrokers(o options) []capture {
 	return some
 }
 
-// What a full handshake may take on the wire, in bytes: what nobody can predict of it is
-// random numbers, key shares, signatures and tickets.
+// These are the link bytes that a full handshake may take. Its random values, key shares, signatures and
+// tickets cannot be compressed.
 const (
-	fullHandshake   = 2600 // TLS 1.3 with a key share of ML-KEM
-	mutualHandshake = 3400 // with a client's certificate, too
-	handshake12     = 800  // TLS 1.2
+	fullHandshake   = 2600 // This is TLS 1.3 with an ML-KEM key share.
+	mutualHandshake = 3400 // This adds a client certificate.
+	handshake12     = 800  // This is TLS 1.2.
 
-	insideTLS = 1.15 // times what the same messages take without TLS
+	insideTLS = 1.15 // Messages in TLS may take this many times their bytes without TLS.
 )
 
-// inTLS is a capture inside TLS that brings its secrets. plain are the bytes on the wire of
-// what is in its records, without TLS, and handshakes those that they may take.
+// inTLS describes a TLS capture that includes its secrets. plain is the link bytes of its content without
+// TLS, and handshakes is the allowance for its handshakes.
 func inTLS(name string, messages int, plain, handshakes float64) capture {
 	return capture{
 		name: "tls/" + name + ".pcapng.gz", messages: messages, noise: true,
@@ -130,8 +130,7 @@ func inTLS(name string, messages int, plain, handshakes float64) capture {
 	}
 }
 
-// A Size is what a message costs on the wire, in bytes: of both directions,
-// connection set-up included.
+// A Size holds the link bytes per message. They cover both directions, and include connection set-up.
 type Size struct {
 	Name     string  `json:"name"`
 	Packets  uint64  `json:"packets"`
@@ -141,8 +140,8 @@ type Size struct {
 	Zstd3    float64 `json:"zstd_3"`
 	Zstd19   float64 `json:"zstd_19"`
 	Sheaf    float64 `json:"sheaf"`
-	Steady   float64 `json:"steady"` // sheaf from the first pause of a second on: connection set-up excluded
-	Opaque   float64 `json:"opaque"` // sheaf without parsers: bodies compared by content alone
+	Steady   float64 `json:"steady"` // Steady excludes connection set-up, which ends at the first pause.
+	Opaque   float64 `json:"opaque"` // Opaque is the result without parsers, which compares only the payloads' bytes.
 	Noise    bool    `json:"noise,omitempty"`
 	Must     float64 `json:"must,omitempty"`
 	Aim      float64 `json:"aim,omitempty"`
@@ -160,11 +159,10 @@ func measureSizes(captures []capture) ([]Size, error) {
 	return all, nil
 }
 
-// Kept returns what part of its savings beyond zstd -19 sheaf has left without
-// its parsers.
+// Kept returns the fraction of sheaf's advantage over zstd -19 that remains without parsers.
 func (s *Size) Kept() float64 { return (s.Zstd19 - s.Opaque) / (s.Zstd19 - s.Sheaf) }
 
-// mustKeep is what part of them it has to be.
+// mustKeep is the target for Kept.
 const mustKeep = 0.5
 
 func sizeOf(c *capture) (Size, error) {
@@ -206,8 +204,8 @@ func sizeOf(c *capture) (Size, error) {
 	return s, nil
 }
 
-// newReplay returns a replay of a capture as sizes are measured, of messages told apart by
-// reg, with the secrets that the capture brings.
+// newReplay returns a replay with the settings for measuring sizes. It uses the parsers in reg, and any
+// TLS secrets in the capture.
 func newReplay(in *pcap.Reader, reg *parsers.Registry, compare bool) (*replay.Replay, error) {
 	secrets := keylog.NewStore(0)
 	in.KeyLog(secrets.Add)
@@ -219,7 +217,7 @@ func newReplay(in *pcap.Reader, reg *parsers.Registry, compare bool) (*replay.Re
 	})
 }
 
-// replayed replays a capture whose messages are told apart by reg.
+// replayed replays a capture with the parsers in reg.
 func replayed(c *capture, reg *parsers.Registry, compare bool) (*replay.Report, error) {
 	f, err := c.open()
 	if err != nil {
@@ -244,12 +242,11 @@ func replayed(c *capture, reg *parsers.Registry, compare bool) (*replay.Report, 
 	return report, nil
 }
 
-// pause is how long no packet comes between the set-up of connections and what
-// they are there for, in all captures that have both.
+// pause is the gap without packets that separates connection set-up from the messages, in all captures
+// that have both.
 const pause = 900 * time.Millisecond
 
-// setUp returns the bytes on the wire of what comes before a capture's first
-// pause; 0 if there is none.
+// setUp returns the link bytes before a capture's first pause, or 0 if it has none.
 func setUp(c *capture) (uint64, error) {
 	f, err := c.open()
 	if err != nil {
@@ -292,12 +289,10 @@ func setUp(c *capture) (uint64, error) {
 	return r.Report(c.name, nil).BytesWire, nil
 }
 
-// events are the messages that bear an event, by the names that protocols have for
-// them.
+// events lists each protocol's name for a message that has a topic.
 var events = []string{"PUBLISH", "MSG", "message", "basic.deliver"}
 
-// publishes returns how many of them a replay saw, of those delivered to
-// subscribers alone or of all.
+// publishes counts those messages in a report. With delivered, it counts only those to subscribers.
 func publishes(r *replay.Report, delivered bool) int {
 	n := uint64(0)
 	for i := range r.Rows {
@@ -308,7 +303,7 @@ func publishes(r *replay.Report, delivered bool) int {
 	return int(n)
 }
 
-// sizeTable is the table of sizes; its first columns are the benchmark page's.
+// sizeTable returns the table of sizes. Its first columns are those of the benchmark page.
 func sizeTable(of string, all []Size) *table {
 	t := &table{
 		title: fmt.Sprintf("sizes of %s: bytes on the wire for a message, window %v, transport overhead %d B per packet of up to %d B",
@@ -346,13 +341,12 @@ func sizeTable(of string, all []Size) *table {
 	return t
 }
 
-// figures are what the benchmark page shows of a size.
+// figures returns the values that the benchmark page shows for a size.
 func (s *Size) figures() []string {
 	return []string{figure(s.Plain), figure(s.Zstd3), figure(s.Zstd19), figure(s.Sheaf), figure(s.Steady)}
 }
 
-// figure writes bytes with a digit after the point, if there are fewer than a
-// hundred.
+// figure formats a number of bytes, with one decimal if it is below 100.
 func figure(v float64) string {
 	if v < 99.95 {
 		return fmt.Sprintf("%.1f", v)

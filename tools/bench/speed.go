@@ -7,17 +7,17 @@ import (
 	"sheaf/tools/mkcapture/capgen"
 )
 
-// The targets of speed. Times are for one core of a machine of 2020 or later.
+// These are the speed targets. The times are for one core of a machine from 2020 or later.
 const (
-	targetEncode = 1500  // ns for a packet
-	targetDecode = 1000  // ns for a packet
-	targetAllocs = 0.001 // for a packet: none but those of tables that still grow
+	targetEncode = 1500  // This is in ns per packet.
+	targetDecode = 1000  // This is in ns per packet.
+	targetAllocs = 0.001 // This is per packet. Only tables that are still growing may allocate.
 )
 
-// A Speed is what packets take, in nanoseconds and allocations for each.
+// A Speed holds the nanoseconds and allocations per packet.
 type Speed struct {
 	Name         string  `json:"name"`
-	Packets      int     `json:"packets"` // measured in a pass
+	Packets      int     `json:"packets"` // Packets is the number measured in one pass.
 	Frames       int     `json:"frames"`
 	Passes       int     `json:"passes"`
 	Encode       Spread  `json:"encode_ns"`
@@ -25,16 +25,16 @@ type Speed struct {
 	Zstd         Spread  `json:"zstd_ns"`
 	EncodeAllocs float64 `json:"encode_allocs"`
 	DecodeAllocs float64 `json:"decode_allocs"`
-	Ratio        float64 `json:"encode_zstd_ratio"` // of the medians
+	Ratio        float64 `json:"encode_zstd_ratio"` // Ratio compares the medians.
 }
 
-// A speedTrace is traffic whose speed is measured.
+// A speedTrace is the traffic for one Speed.
 type speedTrace struct {
 	name string
 	load func() (*trace, error)
 }
 
-// speedTraces returns the traffic to measure with, that with targets first.
+// speedTraces returns the traffic to measure. Only the first trace has targets.
 func speedTraces(o options) []speedTrace {
 	var all []speedTrace
 	if o.captures == "" {
@@ -70,8 +70,7 @@ func speedTraces(o options) []speedTrace {
 	return all
 }
 
-// measureSpeed measures the speed of the first trace, which has targets, and
-// in fewer passes that of the others.
+// measureSpeed measures all traces. Those without targets get fewer passes.
 func measureSpeed(o options) ([]Speed, error) {
 	passes, others := 9, 3
 	if o.short {
@@ -154,7 +153,7 @@ func (s *Speed) table() *table {
 	return t
 }
 
-// otherSpeeds is the table of what has no targets.
+// otherSpeeds returns the table of the traces without targets.
 func otherSpeeds(all []Speed) *table {
 	t := &table{
 		title: "speed of other traffic: one core, fastest pass, no targets",
@@ -173,8 +172,7 @@ func otherSpeeds(all []Speed) *table {
 	return t
 }
 
-// missed returns the targets missed: those that every machine has to meet, and
-// the times.
+// missed returns the missed targets. Hard ones apply on every machine, and soft ones are times.
 func (s *Speed) missed() (hard, soft []string) {
 	for _, a := range []struct {
 		name string

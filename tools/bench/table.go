@@ -7,8 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// A table is rows of cells under a heading. The first column stands at the left,
-// the others at the right.
+// A table holds rows of cells under a heading. The first column is aligned left, and the others right.
 type table struct {
 	title   string
 	notes   []string
@@ -45,7 +44,7 @@ func (t *table) write(w io.Writer) {
 	}
 }
 
-// verdict says whether a target was met.
+// verdict returns the word for a target that was met or missed.
 func verdict(met bool) string {
 	if met {
 		return "ok"
@@ -53,7 +52,7 @@ func verdict(met bool) string {
 	return "MISSED"
 }
 
-// grouped writes a number with its thousands apart.
+// grouped formats a number with thousands separators.
 func grouped(n int) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0; i -= 3 {

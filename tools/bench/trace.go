@@ -15,21 +15,20 @@ import (
 	"sheaf/tools/mkcapture/capgen"
 )
 
-// The directions of a lane, and the ends that send in them.
+// These are the directions of a lane. They also index the ends that send in them.
 const (
 	up   = 0
 	down = 1
 )
 
-// A packet is an IP packet on its way. Its data is borrowed until the next one.
+// A packet is an IP packet with its time and direction. Its data is borrowed until the next packet.
 type packet struct {
 	at   time.Duration
 	dir  int
 	data []byte
 }
 
-// A source gives the same packets, in order of time, every time it is run
-// through.
+// A source yields the same packets, in order of time, on every iteration.
 type source = iter.Seq[packet]
 
 // A trace is a capture in memory.
@@ -41,10 +40,10 @@ type trace struct {
 type traceEntry struct {
 	at  time.Duration
 	dir int
-	end int // in bytes
+	end int // end is the offset at which the packet's bytes end.
 }
 
-// packets is the trace as a source.
+// packets is the source that yields the trace's packets.
 func (t *trace) packets(yield func(packet) bool) {
 	from := 0
 	for _, e := range t.entries {
@@ -55,7 +54,7 @@ func (t *trace) packets(yield func(packet) bool) {
 	}
 }
 
-// warmUp returns how many packets are no part of the measurement: a fifth.
+// warmUp returns the number of packets that precede the measurement, which is a fifth of all.
 func (t *trace) warmUp() int { return len(t.entries) / 5 }
 
 func (t *trace) add(at time.Duration, dir int, data []byte) {
@@ -103,7 +102,7 @@ func collectTrace(next func() (pcap.Packet, error)) (*trace, error) {
 	}
 }
 
-// makeTrace makes a capture.
+// makeTrace generates a trace of a workload.
 func makeTrace(w capgen.Workload, cfg capgen.Config) (*trace, error) {
 	var b bytes.Buffer
 	f := capgen.File{Workload: w, Config: cfg}
@@ -113,11 +112,11 @@ func makeTrace(w capgen.Workload, cfg capgen.Config) (*trace, error) {
 	return readTrace(&b)
 }
 
-// A compass tells which way packets go.
+// A compass determines the direction of packets.
 type compass struct {
 	decoder parsers.Decoder
 	segment parsers.Segment
-	brokers map[uint16]bool // ports
+	brokers map[uint16]bool // brokers holds the brokers' ports.
 }
 
 func newCompass() *compass {
@@ -128,7 +127,7 @@ func newCompass() *compass {
 	return c
 }
 
-// direction is a guess where neither port is a broker's.
+// direction returns a packet's direction. It guesses if neither port is a broker's.
 func (c *compass) direction(data []byte) int {
 	if c.decoder.Decode(data, &c.segment) != nil {
 		return up
@@ -144,8 +143,8 @@ func (c *compass) direction(data []byte) int {
 	return down
 }
 
-// flowPackets is a source of n packets of so many flows, each of them with the
-// flow of its acknowledgements.
+// flowPackets returns a source of n packets in the given number of flows. Each flow has a reverse flow of
+// ACKs.
 func flowPackets(flows, n int) source {
 	return func(yield func(packet) bool) {
 		s := capgen.NewFlows(flows, 1)
@@ -153,7 +152,7 @@ func flowPackets(flows, n int) source {
 		for i := range n {
 			dir := down
 			if i%2 != 0 {
-				dir = up // the acknowledgement
+				dir = up // This packet is the ACK.
 			}
 			at, data := s.Next()
 			if !yield(packet{at, dir, data}) {
