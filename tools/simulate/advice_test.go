@@ -181,7 +181,7 @@ func billOfTLS(t *testing.T, s *simulator, noise int, decrypt bool) bill {
 	})
 }
 
-// What decryption saves lies in the range of the advice, whether the messages compress well or not.
+// The saving from decryption lies within the advised range, whether the messages compress well or not.
 func TestAdviceOnTLSIsTrue(t *testing.T) {
 	s := newSimulator(t)
 	for _, noise := range []int{0, 200} {

@@ -9,44 +9,44 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// A fault is a kind of fault at a time.
+// A fault is one occurrence of a kind of fault.
 type fault struct {
 	*kind
 	at, length time.Duration
-	site       int     // that it befalls, if not both
-	strength   float64 // above 0, at most 1
+	site       int     // site is the affected one, unless the kind affects both.
+	strength   float64 // strength is above 0 and at most 1.
 }
 
 func (f fault) String() string {
 	return fmt.Sprintf("%s (site %d, strength %.2f) at %v for %v", f.name, f.site, f.strength, f.at, f.length)
 }
 
-// A kind is a kind of fault.
+// A kind describes how a fault acts, and what the gateways may do in response.
 type kind struct {
 	name      string
-	mild      bool   // no reason for an epoch to end
-	lossy     bool   // each packet may be lost
-	cuts      bool   // nothing need move while it lasts
-	blocks    string // the carrier that does not pass
-	process   bool   // it befalls gateways; one such at a time
-	outage    bool   // packets expire in the queues even if the connection is kept
-	avoided   bool   // the gateways send nothing that it affects
-	exactOnly bool   // it needs the seeded runtime
+	mild      bool   // The fault must not end an epoch.
+	lossy     bool   // Any packet may be lost.
+	cuts      bool   // No traffic needs to pass while the fault lasts.
+	blocks    string // blocks names the transport that the fault blocks.
+	process   bool   // The fault affects a gateway's process. Only one such fault runs at a time.
+	outage    bool   // Packets expire in the queues even if the connection is kept.
+	avoided   bool   // The gateways send nothing that the fault affects.
+	exactOnly bool   // The fault needs the seeded runtime.
 
-	packet func(*fault, *transit) (struck bool) // what it does to each packet; or
-	begin  func(*fault, *site) (end func())     // what it does once; end may be nil
+	packet func(*fault, *transit) (struck bool) // packet, if set, is applied to each packet.
+	begin  func(*fault, *site) (end func())     // Otherwise begin runs once. Its result may be nil.
 }
 
 // available reports whether the current runtime can simulate the fault.
 func (k *kind) available() bool { return exact || !k.exactOnly }
 
-// narrowest is the smallest path MTU, that of IPv6.
+// narrowest is the smallest path MTU, which is the minimum for IPv6.
 const narrowest = 1280
 
 var kinds = []*kind{
 	{name: "loss", lossy: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(t, 0.05)) }},
 	{name: "bursts", lossy: true, packet: func(f *fault, t *transit) bool {
-		const every = 2718 * time.Millisecond // in step with nothing
+		const every = 2718 * time.Millisecond // This period is no multiple of any timer.
 		return t.drop((t.from.site.w.now()-f.at)%every < f.scale(300*time.Millisecond))
 	}},
 	{name: "heavy-loss", cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(t, 0.5)) }},
@@ -91,7 +91,7 @@ var kinds = []*kind{
 	{name: "datagrams-blocked", mild: true, packet: func(_ *fault, t *transit) bool { return t.drop(t.thin()) }},
 	{name: "datagrams-mangled", mild: true, packet: func(f *fault, t *transit) bool {
 		struck := t.thin() && f.chance(t, 0.3)
-		if struck { // lost, late, or late and twice
+		if struck { // The packet is lost, delayed, or delayed and duplicated.
 			t.copies, t.delay = t.from.random.IntN(3), t.delay+t.upTo(500*time.Millisecond)
 		}
 		return struck
@@ -144,7 +144,7 @@ func (t *transit) upTo(limit time.Duration) time.Duration {
 	return time.Duration(t.from.random.Int64N(int64(limit)))
 }
 
-// thin tells a thin datagram by its first byte (SPEC.md 11.1).
+// thin recognises a thin datagram by its first byte (SPEC.md 11.1).
 func (t *transit) thin() bool { return !t.tcp && (t.data[0] < 0x20 || t.data[0]&^3 == 0x28) }
 
 func (t *transit) drop(lost bool) bool {
@@ -154,7 +154,7 @@ func (t *transit) drop(lost bool) bool {
 	return lost
 }
 
-// flip turns a bit. TCP's checksum tells; UDP has none here.
+// flip inverts one bit. TCP's checksum detects that, but UDP has no checksum here.
 func (t *transit) flip() bool {
 	b := t.data
 	if t.tcp {
@@ -164,7 +164,7 @@ func (t *transit) flip() bool {
 	return true
 }
 
-// swap exchanges two bytes of the payload in a way that no checksum tells (RFC 1071).
+// swap exchanges two bytes of the payload in a way that the checksum does not detect (RFC 1071).
 func (t *transit) swap() bool {
 	b := t.data
 	if t.tcp {

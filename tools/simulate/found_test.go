@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// What seeds have found stays mended. The cases are plans, since what a seed leads to
-// changes with the code.
+// TestFound keeps the bugs that random seeds have found. Each case is a fixed plan, because the plan of a
+// seed changes with the code.
 func TestFound(t *testing.T) {
 	strike := func(p *plan, kind string, site int, at, length time.Duration) {
 		p.faults = append(p.faults, fault{kindNamed(kind), at, length, site, 1})
@@ -20,7 +20,7 @@ func TestFound(t *testing.T) {
 			p.sessions[1].begin = 10 * sec
 			strike(p, "blackout-one-way", 0, 10*sec+30*ms, 20*sec)
 		},
-		// The second carrier had 2 s of each attempt for its three round trips.
+		// The second transport had only 2 s of each attempt for its three round trips.
 		"long-path-without-udp": func(p *plan) {
 			p.link.Delay, p.wait = 400*ms, 20*sec
 			strike(p, "udp-blocked", 0, 0, 60*sec)
@@ -37,7 +37,7 @@ func TestFound(t *testing.T) {
 			strike(p, "address-change", 0, 23*sec, 0)
 			strike(p, "tcp-blocked", 0, 28*sec, 30*sec)
 		},
-		// Nobody left QUIC for a carrier that is preferred to it.
+		// A gateway stayed on QUIC although another transport was preferred.
 		"back-from-quic": func(p *plan) {
 			p.carriers = []string{"tls", "quic"}
 			strike(p, "tcp-blocked", 0, 10*sec, 20*sec)

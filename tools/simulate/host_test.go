@@ -29,11 +29,12 @@ import (
 	"sheaf/tunnel"
 )
 
-// A host is gVisor's TCP on one link: the machines of a site, or a gateway's kernel.
+// A host is a gVisor TCP stack on one link. It stands for the machines of a site, or for a gateway's
+// kernel.
 type host struct {
 	stack  *stack.Stack
 	link   *channel.Endpoint
-	send   func(packet []byte) // owns it, and does not block
+	send   func(packet []byte) // send takes ownership of the packet, and does not block.
 	states tcpStates           // states is kept up to date only for a gateway's kernel.
 
 	sendMu sync.Mutex // sendMu keeps outgoing packets in order.
@@ -41,10 +42,10 @@ type host struct {
 	closed bool
 }
 
-// linkMTU is that of every link, and socketBuffer what a socket holds each way.
+// linkMTU is the MTU of every link, and socketBuffer is the size of a socket's buffer in each direction.
 const linkMTU, socketBuffer = 1500, 32 << 10
 
-// must is for what only a mistake in the simulator makes fail.
+// must panics on an error that only a bug in the simulator can cause.
 func must(err any) {
 	if err != nil {
 		panic(err)
@@ -128,7 +129,7 @@ func (h *host) WriteNotify() {
 	h.send(b.Flatten())
 }
 
-// receive takes a packet, borrowed for the call, from the link.
+// receive takes a packet from the link. The packet is borrowed for the call.
 func (h *host) receive(packet []byte) {
 	p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(packet)})
 	defer p.DecRef()
@@ -149,7 +150,7 @@ func (h *host) socket(a netip.Addr) (tcpip.Endpoint, *waiter.Queue) {
 	return ep, queue
 }
 
-// dial connects; an mss of 0 is the link's.
+// dial opens a connection. An mss of 0 selects that of the link.
 func (h *host) dial(ctx context.Context, to netip.AddrPort, mss int) (tunnel.TCPConn, error) {
 	ep, queue := h.socket(to.Addr())
 	if mss != 0 {
@@ -175,7 +176,7 @@ func (h *host) dial(ctx context.Context, to netip.AddrPort, mss int) (tunnel.TCP
 	return &tcpConn{TCPConn: gonet.NewTCPConn(queue, ep), ep: ep, state: h.states.of(ep), remote: net.TCPAddrFromAddrPort(to)}, nil
 }
 
-// errno returns the error that Linux has for one of gVisor's, which gonet tells as a text.
+// errno returns Linux's error for a gVisor error, which gonet provides only as text.
 func errno(text string) error {
 	switch text {
 	case "i/o timeout":
@@ -244,7 +245,7 @@ func (c *tcpConn) Read(b []byte) (int, error)  { return c.result(c.TCPConn.Read(
 func (c *tcpConn) Write(b []byte) (int, error) { return c.result(c.TCPConn.Write(b)) }
 func (c *tcpConn) RemoteAddr() net.Addr        { return c.remote }
 
-// result makes errors those of package net.
+// result converts errors to those of package net.
 func (c *tcpConn) result(n int, err error) (int, error) {
 	if err != nil && c.closed.Load() {
 		return n, net.ErrClosed

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// liveness is after how long an idle gateway asks its peer, by default.
+	// liveness is the default time after which an idle gateway pings its peer.
 	liveness = 8 * tunnel.DefaultKeepAlive
-	// oneWay is what a packet takes at most when nothing is in its way.
+	// oneWay is the longest time that a packet takes without faults.
 	oneWay = 100 * ms
 )
 
-// idle simulates gateways without sessions, the caller behind a NAT, from when they are
-// connected until script returns.
+// idle simulates two gateways without sessions, with the initiator behind a NAT. The script starts once
+// they are connected, and the simulation ends when it returns.
 func idle(t *testing.T, profile engine.Profile, n nat, script func(*world)) {
 	t.Helper()
 	s := newSimulator(t)
@@ -36,7 +36,7 @@ func idle(t *testing.T, profile engine.Profile, n nat, script func(*world)) {
 	}
 }
 
-// cutOff lets time pass, and returns for how much of it the NAT had no way to the caller.
+// cutOff waits for d, and returns for how much of that time the NAT had no mapping to the initiator.
 func (w *world) cutOff(d time.Duration) (sum time.Duration) {
 	for end := w.now() + d; w.now() < end; time.Sleep(sec) {
 		w.locked(func() {
@@ -48,13 +48,13 @@ func (w *world) cutOff(d time.Duration) (sum time.Duration) {
 	return sum
 }
 
-// What an idle pair costs, in its first ten minutes and when it has learnt; and that learning
-// never leaves the caller without a way to it.
+// TestIdleCost measures the bytes of an idle pair in its first ten minutes, and after it has learnt the
+// NAT's timeout. The initiator must stay reachable while it learns.
 func TestIdleCost(t *testing.T) {
 	for _, c := range []struct {
 		profile      engine.Profile
 		timeout      time.Duration
-		first, later float64 // MB a day
+		first, later float64 // These are in MB a day.
 	}{
 		{"default", 0, 0.25, 0.08},
 		{"default", 30 * sec, 0.25, 0.19},
@@ -90,8 +90,8 @@ func TestIdleCost(t *testing.T) {
 	}
 }
 
-// The interval comes down where a NAT allows less than it did, or than is configured, also
-// where no new port tells of it.
+// The keepalive interval shrinks if a NAT's timeout becomes shorter, or is below the configured interval.
+// That also works if the NAT keeps its ports.
 func TestNATThatForgetsSooner(t *testing.T) {
 	for _, c := range []struct {
 		profile       engine.Profile
@@ -118,13 +118,13 @@ func TestNATThatForgetsSooner(t *testing.T) {
 	}
 }
 
-// After a fault that an idle pair has not noticed, with the longest interval, packets cross again.
+// Packets cross again after a fault that an idle pair with the longest keepalive interval has not noticed.
 func TestFaultWhileIdle(t *testing.T) {
 	for _, c := range []struct {
 		kind         string
 		length       time.Duration
 		from         int
-		during, most time.Duration // packets are sent from so long after its beginning, and take at most
+		during, most time.Duration // Packets are sent from during after the fault's start, and must arrive within most.
 	}{
 		{"address-change", 0, 0, sec, 1500 * ms},
 		{"address-change", 0, 1, sec, liveness + 3*sec},
@@ -153,7 +153,8 @@ func TestFaultWhileIdle(t *testing.T) {
 	}
 }
 
-// Either end reports a vanished peer as down: soon after a packet to it, or else after its idle ping.
+// Each end reports a vanished peer as down. It does so soon after sending a packet, or else after its idle
+// ping.
 func TestVanishedPeer(t *testing.T) {
 	for site := range 2 {
 		for traffic, within := range map[bool]time.Duration{true: 2500 * ms, false: liveness + 40*sec} {
@@ -180,7 +181,7 @@ func TestVanishedPeer(t *testing.T) {
 	}
 }
 
-// Traffic makes keepalives needless.
+// No keepalives are sent while there is traffic.
 func TestKeepaliveBesideTraffic(t *testing.T) {
 	idle(t, "", nat{timeout: 30 * sec}, func(w *world) {
 		before := read(w, &w.keepalives)

@@ -10,8 +10,8 @@ import (
 	"sheaf/tunnel"
 )
 
-// steady returns a plan without faults: 50 ms round trip, 10 Mbit/s, and for 40 s fan-out,
-// telemetry and bulk.
+// steady returns a plan without faults. The link has a 50 ms round trip and 10 Mbit/s, and carries a
+// fan-out, telemetry and bulk traffic for 40 s.
 func steady(seed uint64, carriers ...string) *plan {
 	p := &plan{seed: seed, link: newLink(50*ms, 10e6), carriers: carriers, broker: 1, wait: sec, sessions: []session{
 		{topic: 1, down: true, every: 2 * sec, noise: 8000},
@@ -32,14 +32,14 @@ func kindNamed(name string) *kind {
 	return kinds[slices.IndexFunc(kinds, func(k *kind) bool { return k.name == name })]
 }
 
-// A bound is what is promised of a kind of fault alone, at its full strength, beyond what
-// is of every mix.
+// A bound is the guarantee for one kind of fault that occurs alone and at full strength. It adds to the
+// guarantees for every mix.
 type bound struct {
-	wait   time.Duration // that a lane stands still: from the fault's end if it cuts, else at any time
-	epochs uint64        // of a lane in a gateway's last run; 1 means that the connection is kept
+	wait   time.Duration // wait is the longest stall of a lane. If the fault cuts the path, it counts from the fault's end.
+	epochs uint64        // epochs is the most that a lane has in a gateway's last run. 1 means that the connection is kept.
 }
 
-// bounds are those over QUIC and over TLS.
+// bounds holds each kind's bounds over QUIC and over TLS.
 var bounds = map[string][2]bound{
 	"loss":                     {{sec, 1}, {3 * sec, 2}},
 	"bursts":                   {{sec, 1}, {4 * sec, 4}},
@@ -66,8 +66,8 @@ var bounds = map[string][2]bound{
 	"clock-jump":               {{150 * ms, 1}, {150 * ms, 1}},
 }
 
-// Each kind of fault alone keeps within its bounds: over either carrier, at either site,
-// for 20 s and, if it cuts, for 1 s and 5 s too.
+// Each kind of fault stays within its bounds, over both transports and at both sites. It lasts for 20 s,
+// and also for 1 s and 5 s if it cuts the path.
 func TestFault(t *testing.T) {
 	s := newSimulator(t)
 	for _, k := range kinds {

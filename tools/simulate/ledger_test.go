@@ -15,14 +15,14 @@ import (
 	"sheaf/tunnel"
 )
 
-// A ledger holds what comes out of one gateway against what went into the other.
+// A ledger compares the packets that leave one gateway with those that entered the other.
 type ledger struct {
-	count     int                        // of packets that went in
-	owed      map[string]int             // by a packet's bytes: how often it went in, less how often it came out
-	flows     map[flow][]entry           // what went in after the flow's last that came out
-	lanes     [tunnel.NumClasses][]entry // likewise
-	delivered int                        // packets that came out
-	dropped   int                        // packets after which a later one of their flow came out
+	count     int                        // count is the number of packets that entered.
+	owed      map[string]int             // owed maps a packet's bytes to the copies that have entered but not left.
+	flows     map[flow][]entry           // flows holds the packets that entered after each flow's last delivered one.
+	lanes     [tunnel.NumClasses][]entry // lanes holds the same for each lane.
+	delivered int                        // delivered counts the packets that left.
+	dropped   int                        // dropped counts those that a later packet of their flow has overtaken.
 }
 
 type flow struct {
@@ -35,7 +35,7 @@ type entry struct {
 	packet string
 }
 
-// ports are a server's port for each lane.
+// ports holds a server port for each lane.
 var ports = [tunnel.NumClasses]uint16{tunnel.ClassMessages: 1883, tunnel.ClassBulk: 873}
 
 func newLedger() *ledger { return &ledger{owed: map[string]int{}, flows: map[flow][]entry{}} }
@@ -51,7 +51,7 @@ func flowOf(packet []byte) (flow, tunnel.Class) {
 	return f, tunnel.ClassMessages
 }
 
-// describe says in a line what a packet is.
+// describe returns a one-line description of a packet.
 func describe(packet []byte) string {
 	var h ip.Header
 	must(h.Parse(packet))
@@ -75,7 +75,7 @@ func (l *ledger) in(now time.Duration, packet []byte) {
 	l.lanes[class] = append(l.lanes[class], e)
 }
 
-// out returns the promise that a packet breaks by coming out, or "".
+// out records a packet that leaves. It returns the promise that this breaks, or "".
 func (l *ledger) out(packet []byte) promise {
 	switch n, ok := l.owed[string(packet)]; {
 	case !ok:
@@ -98,7 +98,7 @@ func (l *ledger) out(packet []byte) promise {
 	return ""
 }
 
-// probe returns a UDP packet, unlike any before, that takes a lane from a site.
+// probe returns a unique UDP packet from a site that travels on the given lane.
 func probe(from *site, class int) []byte {
 	packet := header.IPv4(make([]byte, header.IPv4MinimumSize+header.UDPMinimumSize))
 	packet = binary.BigEndian.AppendUint32(packet, uint32(from.ledger.count))

@@ -4,25 +4,25 @@ package simulate
 
 import "time"
 
-// A nat forgets flows of UDP in which nothing goes out (RFC 4787 section 4.3). At its zero
-// value it has no state, and passes all as it is. As Linux, it keeps a flow that lasted for
-// less than 2 s for 30 s at most.
+// A nat drops the mapping of a UDP flow that has no outgoing packets (RFC 4787 section 4.3). Like Linux,
+// it keeps a flow that lasted less than 2 s for at most 30 s. The zero value has no state, and passes all
+// packets unchanged.
 type nat struct {
 	timeout  time.Duration
-	samePort bool // a flow keeps its port, as through a firewall or Linux; else each has a new one
+	samePort bool // samePort keeps a flow's port, as a firewall or Linux does. Otherwise each flow gets a new one.
 	flows    []*binding
 }
 
 type binding struct {
-	inner, outer int           // ports
-	first, last  time.Duration // when a packet went out
+	inner, outer int           // These are the ports on each side.
+	first, last  time.Duration // These are the times of the first and the last outgoing packet.
 }
 
 func (n *nat) keeps(now time.Duration, b *binding) bool {
 	return now-b.last < n.timeout && (now-b.last < 30*sec || b.last-b.first > 2*sec)
 }
 
-// out returns the port that a packet leaves with.
+// out returns the source port of an outgoing packet after translation.
 func (n *nat) out(now time.Duration, port int) int {
 	if n.timeout == 0 {
 		return port
@@ -41,7 +41,7 @@ func (n *nat) out(now time.Duration, port int) int {
 	return b.outer
 }
 
-// in returns the port that a packet goes on to, or 0.
+// in returns the destination port of an incoming packet after translation, or 0 if it is dropped.
 func (n *nat) in(now time.Duration, port int) int {
 	if n.timeout == 0 {
 		return port

@@ -16,9 +16,9 @@ import (
 	"sheaf/tunnel"
 )
 
-// Each promise is found broken where a gateway breaks it.
+// The simulator detects a planted violation of each promise.
 func TestPlantedBugs(t *testing.T) {
-	// once has a bug befall one long segment, after 10 s.
+	// once applies a bug to one long segment after 10 s.
 	once := func(bug func(*site, []byte)) func(*site, []byte) {
 		var done atomic.Bool
 		return func(s *site, packet []byte) {
@@ -29,7 +29,7 @@ func TestPlantedBugs(t *testing.T) {
 			bug(s, packet)
 		}
 	}
-	// drops hands out nothing from 10 s on, for a time.
+	// drops discards all packets for the given time, starting at 10 s.
 	drops := func(length time.Duration) func(*site, []byte) {
 		return func(s *site, packet []byte) {
 			if now := s.w.now(); now < 10*sec || now > 10*sec+length {
@@ -67,8 +67,8 @@ func TestPlantedBugs(t *testing.T) {
 	}
 }
 
-// Every seed has at least three kinds of fault, and traffic for the shortest time; those
-// that `go test` runs have all kinds among them.
+// Every seed has at least three kinds of fault, and traffic for the minimum duration. The seeds that `go
+// test` runs cover all kinds.
 func TestMixes(t *testing.T) {
 	all := map[*kind]bool{}
 	for seed := uint64(1); seed <= 10_000; seed++ {

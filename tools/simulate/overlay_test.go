@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// A scheduler is what testdata/seeded.go adds to the runtime.
+// A scheduler gives access to the functions that testdata/seeded.go adds to the runtime.
 type scheduler struct {
 	seed  func(uint64)
 	enter func(process int)
@@ -30,23 +30,23 @@ var (
 	sched scheduler // sched is valid if exact is set.
 )
 
-// A patch replaces the one place in a file of the standard library that reads old. In
-// new, @ stands for old.
+// A patch replaces the only occurrence of old in a file of the standard library. In new, @ stands for old.
 type patch struct{ file, old, new string }
 
 var patches = []patch{
-	// Goroutines take turns, and belong to processes.
+	// Goroutines run in a seeded order, and each belongs to a simulated process.
 	{"runtime/proc.go", "gp.bubble.changegstatus(gp, oldval, newval)", "seededStatus(gp, newval); @"},
 	{"runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {", "@ if seededPut(gp) { return }"},
 	{"runtime/proc.go", "// Poll network.\n", "if gp := seededGet(); gp != nil { return gp, false, false } @"},
 	{"runtime/proc.go", "newg.bubble = callergp.bubble", "@; newg.process = callergp.process"},
 	{"runtime/runtime2.go", "valgrindStackID uintptr\n}", "valgrindStackID uintptr; process int\n}"},
 	{"runtime/synctest.go", "bubble.now = synctestBaseTime", "@; seeded.turn.set(gp)"},
-	// Time passes while they wait for a mutex, or as gVisor's do, which calls it a select.
+	// Time advances while goroutines wait for a mutex, or park in gVisor's way, which it labels as a
+	// select.
 	{"runtime/runtime2.go", "var isIdleInSynctest = [len(waitReasonStrings)]bool{", "@ waitReasonSelect: true, " +
 		"waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"},
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "@ if b := getg().bubble; b != nil { return b.now }"},
-	// The seed decides among the cases of a select, timers of one moment, and math/rand.
+	// The seed determines the choice among select cases, the order of simultaneous timers, and math/rand.
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededRand() % uint64(norder+1)"},
 	// A timer draws once, when it is first set. The runtime draws whenever it puts the timer on its
 	// heap, but whether a stopped timer is still there depends on when the heap was last tidied.
@@ -54,16 +54,17 @@ var patches = []patch{
 	{"runtime/time.go", `t.trace("modify")`, "@; if t.isFake && t.rand == 0 { t.rand = uint32(seededRand()) | 1 }"},
 	{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededRand"},
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededRand"},
-	// And the order of maps. They draw no numbers: some are made only once in a program.
+	// Map iteration has a fixed order. Maps draw no random numbers, because some are created only once in
+	// a process.
 	{"runtime/rand.go", "func rand() uint64 {", "@ if getg().bubble != nil { return seeded.seed }"},
 	{"runtime/alg.go", "uintptr(bootstrapRand())", "uintptr(seededNext())"},
 	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = seededNext()"},
-	// There is a monotonic clock beside the wall clock, as outside of a bubble.
+	// The monotonic clock is separate from the wall clock, as it is outside a bubble.
 	{"runtime/time.go", "return sec, nsec, 0", "wall := bubble.now + seeded.processes[getg().process].wall; return wall / 1e9, int32(wall % 1e9), bubble.now"},
 }
 
-// writeOverlay writes into dir what `go build -overlay` needs to build the sources under
-// src with patches, and returns the argument for it.
+// writeOverlay writes the patched copies of the sources under src into dir, and returns the argument for
+// `go build -overlay`.
 func writeOverlay(dir, src string, patches []patch) (string, error) {
 	replace := map[string]string{filepath.Join(src, "runtime/seeded.go"): "testdata/seeded.go"}
 	for _, p := range patches {
@@ -81,18 +82,19 @@ func writeOverlay(dir, src string, patches []patch) (string, error) {
 		}
 		replace[original] = patched
 	}
-	list, _ := json.Marshal(map[string]any{"Replace": replace}) // of strings
+	list, _ := json.Marshal(map[string]any{"Replace": replace}) // A map of strings always marshals.
 	name := filepath.Join(dir, "overlay.json")
 	return name, os.WriteFile(name, list, 0o600)
 }
 
-// buildSeeded builds these tests with the seeded runtime, in dir, and returns the program.
+// buildSeeded builds these tests with the seeded runtime in dir, and returns the path of the binary.
 func buildSeeded(dir string) (string, error) {
 	out, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		return "", err
 	}
-	// By another name: a toolchain may lie in the module cache, which takes no overlay.
+	// GOROOT gets another path, because a toolchain may lie in the module cache, where overlays are not
+	// allowed.
 	root := filepath.Join(dir, "go")
 	if err := os.Symlink(strings.TrimSpace(string(out)), root); err != nil {
 		return "", err
@@ -108,8 +110,8 @@ func buildSeeded(dir string) (string, error) {
 	return program, build.Run()
 }
 
-// replayFile is the variable that names a file with the command to replay what is being
-// simulated, for the case that it crashes.
+// replayFile is an environment variable. It names a file that holds the command to replay the current
+// simulation, in case that crashes.
 const replayFile = "SIMULATE_REPLAY"
 
 // runSeeded runs these tests, with the same arguments, on the seeded runtime.
@@ -160,7 +162,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// A patch that does not fit is an error, and not a simulator that replays less exactly.
+// A patch that does not apply is an error. Otherwise replays would silently become inexact.
 func TestPatchFitsOnce(t *testing.T) {
 	src := t.TempDir()
 	if err := os.WriteFile(filepath.Join(src, "a.go"), []byte("one two two"), 0o600); err != nil {

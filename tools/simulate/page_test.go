@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The page of guarantees has the bounds that TestFault holds, of every kind.
+// The page of guarantees lists the bounds that TestFault checks, for every kind of fault.
 func TestGuaranteesHaveTheBounds(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guarantees.md")
 	if err != nil {

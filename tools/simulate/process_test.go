@@ -23,21 +23,21 @@ import (
 	"sheaf/tunnel"
 )
 
-// A process is one run of a gateway. To the gateway it is the [engine.Port], the
-// [tunnel.Network] and the [slog.Handler].
+// A process is one run of a gateway. It acts as the gateway's [engine.Port], [tunnel.Network] and
+// [slog.Handler].
 type process struct {
 	site    *site
 	gateway *engine.Gateway
 	cancel  context.CancelFunc
 	exited  chan struct{}
-	device  chan []byte   // packets for it to read
+	device  chan []byte   // device holds the packets that the gateway has not yet read.
 	traffic chan struct{} // traffic wakes the workers of the splitStack.
-	closed  bool          // the device is
+	closed  bool          // closed is set once the port is closed.
 	sockets []io.Closer
-	killed  bool // nothing that it does has an effect
+	killed  bool // After killed is set, the gateway's actions have no effect.
 }
 
-// deviceQueue is how many packets wait in a TUN device.
+// deviceQueue is the number of packets that a TUN interface queues.
 const deviceQueue = 500
 
 func (p *process) BatchSize() int { return 4 }
@@ -79,7 +79,7 @@ func (p *process) Close() error {
 	return nil
 }
 
-// kill does what the kernel does for a process that dies: it closes its descriptors.
+// kill closes the process's descriptors, as the kernel does when a process dies.
 func (p *process) kill() {
 	p.site.w.locked(func() { p.killed = true })
 	p.Close()
@@ -160,8 +160,8 @@ func (p *process) Enabled(context.Context, slog.Level) bool { return !read(p.sit
 func (p *process) WithAttrs([]slog.Attr) slog.Handler       { return p }
 func (p *process) WithGroup(string) slog.Handler            { return p }
 
-// Handle judges a line of the log: no network is a reason for gateways to blame each
-// other, or themselves.
+// Handle checks a log record. No network fault may make a gateway report a protocol violation or an
+// internal error.
 func (p *process) Handle(_ context.Context, r slog.Record) error {
 	line := p.site.name + ": " + r.Message
 	for a := range r.Attrs {
@@ -178,8 +178,8 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// A udpConn is a [tunnel.UDPConn] over a [simnet.SimConn]. It takes every option, so that
-// quic-go does with it what it does on Linux: path MTU discovery, and segmentation offload.
+// A udpConn is a [tunnel.UDPConn] over a [simnet.SimConn]. It accepts every socket option, so that quic-go
+// uses path MTU discovery and segmentation offload as it does on Linux.
 type udpConn struct{ net.PacketConn }
 
 type anyOption struct{ syscall.RawConn }
@@ -191,7 +191,7 @@ func (udpConn) SetReadBuffer(int) error               { return nil }
 func (udpConn) SetWriteBuffer(int) error              { return nil }
 
 func (udpConn) ReadMsgUDP(_, _ []byte) (n, oobn, flags int, from *net.UDPAddr, err error) {
-	return 0, 0, 0, nil, errors.ErrUnsupported // quic-go reads batches
+	return 0, 0, 0, nil, errors.ErrUnsupported // quic-go uses ReadBatch instead.
 }
 
 func (c udpConn) ReadBatch(ms []ipv4.Message, _ int) (_ int, err error) {

@@ -18,8 +18,8 @@ func init() {
 	exact, sched = true, scheduler{runtime.SimSeed, runtime.SimEnter, runtime.SimJump, runtime.SimStop}
 }
 
-// A seed gives the same packets at the same times: after other seeds, and alone in another
-// program whose collector runs at other times.
+// A seed gives the same packets at the same times. That holds after other seeds have run, and in another
+// process whose garbage collector runs at other times.
 func TestReplayIsExact(t *testing.T) {
 	s := newSimulator(t)
 	var traces []uint64
@@ -38,8 +38,8 @@ func TestReplayIsExact(t *testing.T) {
 	}
 }
 
-// A jump moves a process's wall clock and not its monotonic one, and a process that is
-// stopped does nothing while time passes.
+// A clock jump moves a process's wall clock but not its monotonic clock. A stopped process does nothing
+// while time advances.
 func TestProcessFaultsAreReal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, woke := time.Now(), make(chan time.Time)

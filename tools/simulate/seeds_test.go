@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// fixedSeeds is how many seeds `go test` runs, from 1 on.
+// fixedSeeds is the number of seeds that `go test` runs, starting at 1.
 const fixedSeeds = 100
 
 func number(t *testing.T, variable string, otherwise uint64) uint64 {
@@ -27,8 +27,8 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 	return n
 }
 
-// No mix of faults breaks a promise, in SEEDS seeds from SEED on. SEEDS=0 is until told to
-// stop, and from any seed unless one is given.
+// TestSeeds checks that no mix of faults breaks a promise. It runs SEEDS seeds, starting at SEED. With
+// SEEDS=0 it runs until it is interrupted, and starts at a random seed unless SEED is set.
 func TestSeeds(t *testing.T) {
 	count, first := number(t, "SEEDS", fixedSeeds), uint64(1)
 	if testing.Short() {

@@ -18,23 +18,23 @@ import (
 	"sheaf/tunnel"
 )
 
-// A session is one TCP connection of MQTT, over which messages go one way with QoS 1.
-// Nobody connects again or sends again: what TCP does not bring is lost.
+// A session is one MQTT connection that carries QoS 1 messages in one direction. Its ends neither
+// reconnect nor resend, so a message that TCP does not deliver is lost.
 type session struct {
 	class    tunnel.Class
 	v6       bool
-	down     bool          // the broker publishes, not the client
-	topic    int           // sessions of one topic have the same messages
-	begin    time.Duration // when the client connects
-	offset   time.Duration // delays all messages
-	every    time.Duration // between messages
+	down     bool          // down makes the broker publish, and not the client.
+	topic    int           // Sessions with the same topic have the same messages.
+	begin    time.Duration // begin is when the client connects.
+	offset   time.Duration // offset delays all messages.
+	every    time.Duration // every is the time between messages.
 	messages int
-	noise    int // bytes of each message that cannot be compressed
+	noise    int // noise is the number of incompressible bytes in each message.
 
 	// The world's mutex guards the remaining fields.
-	latencies    []time.Duration // of the messages received
+	latencies    []time.Duration // latencies has an entry for each message received.
 	acknowledged int
-	ended        int // of its two ends
+	ended        int // ended counts the ends that have finished.
 }
 
 // message returns the i-th PUBLISH and its PUBACK.
@@ -50,14 +50,14 @@ func (s *session) message(i int) (publish, ack []byte) {
 
 var connack = mqttclient.Encode(packets.NewControlPacket(packets.Connack))
 
-// client is the client's end of the session of that number.
+// client runs the client of the session with the given number.
 func (w *world) client(number int) {
 	s := &w.sessions[number]
 	hosts, broker := w.sites[1-w.plan.broker].hosts, netip.AddrPortFrom(hostAddr(w.plan.broker, s.v6), ports[s.class])
 	for at := s.begin; w.sleepUntil(at); at = w.now() + time.Second {
 		c, err := hosts.dial(w.ctx, broker, 0)
 		if err != nil {
-			continue // a gateway without its peer refuses
+			continue // A gateway refuses connections while its peer is down.
 		}
 		defer c.Close()
 		if w.write(c, mqttclient.ConnectPacket(strconv.Itoa(number), false, 0)) && w.expect(c, connack) {
@@ -67,7 +67,7 @@ func (w *world) client(number int) {
 	}
 }
 
-// serve is the broker's end of all sessions of a port.
+// serve runs the broker for all sessions on a port.
 func (w *world) serve(l *tcpListener) {
 	for {
 		c, err := l.AcceptTCP()
@@ -78,7 +78,7 @@ func (w *world) serve(l *tcpListener) {
 			defer c.Close()
 			p, err := packets.ReadPacket(c)
 			if err != nil {
-				return // the client tells, if it took itself for connected
+				return // The client reports this if it had considered itself connected.
 			}
 			number, err := strconv.Atoi(p.(*packets.ConnectPacket).ClientIdentifier)
 			must(err)
@@ -89,7 +89,7 @@ func (w *world) serve(l *tcpListener) {
 	}
 }
 
-// talk is one end of a session, from CONNACK to the other end's FIN.
+// talk runs one end of a session, from the CONNACK to the other end's FIN.
 func (w *world) talk(c tunnel.TCPConn, s *session, publishes bool) {
 	if publishes {
 		go w.publish(c, s)

@@ -30,7 +30,7 @@ type simulator struct{ keys [3]key }
 
 func newSimulator(t *testing.T) *simulator {
 	t.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "1")
-	log.SetTarget(&log.Writer{Next: io.Discard}) // gVisor warns of every SYN that comes twice
+	log.SetTarget(&log.Writer{Next: io.Discard}) // gVisor would warn of every duplicate SYN.
 	cryptotest.SetGlobalRandom(t, 0)
 	var s simulator
 	for i := range s.keys {
@@ -51,7 +51,7 @@ func (s *simulator) run(t *testing.T, p *plan) (o outcome) {
 		panic("virtual time stands still: a goroutine spins, or waits for a mutex whose holder is blocked")
 	}).Stop()
 	defer func() {
-		if r := recover(); r != nil { // synctest's, about goroutines that remain
+		if r := recover(); r != nil { // synctest panics if goroutines remain.
 			stacks := make([]byte, 16<<10)
 			w.findings[leftover] = fmt.Sprintf("%v\n%s", r, stacks[:runtime.Stack(stacks, true)])
 		}

@@ -16,15 +16,15 @@ import (
 	"sheaf/netstack"
 )
 
-// A site is hosts behind a gateway. Site 0 dials, and site 1 is the hub, which listens.
+// A site is a gateway with the hosts behind it. Site 0 dials, and site 1 is the hub, which listens.
 type site struct {
 	w       *world
 	number  int
 	name    string
 	hosts   *host
 	uplink  *uplink
-	ledger  *ledger  // of what its hosts send
-	process *process // nil while no gateway runs
+	ledger  *ledger  // ledger tracks the packets that the site's hosts send.
+	process *process // process is nil while no gateway runs.
 	revoked bool     // revoked makes the next gateway start without its peer's key.
 }
 
@@ -59,13 +59,13 @@ func newSite(ctx context.Context, w *world, number int) *site {
 
 func (s *site) other() *site { return s.w.sites[1-s.number] }
 
-// pid is what the scheduler knows the gateway by; 0 is all the rest.
+// pid returns the gateway's process number in the scheduler. All other goroutines have 0.
 func (s *site) pid() int { return 1 + s.number }
 
-// config has the defaults wherever there are some.
+// config returns the gateway's configuration, which uses defaults wherever possible.
 func (s *site) config() *engine.Config {
 	plan, other := s.w.plan, s.other()
-	own := (s.number + int(plan.seed%2)) % 2 // either may have the smaller fingerprint
+	own := (s.number + int(plan.seed%2)) % 2 // Either site may have the smaller fingerprint.
 	c := &engine.Config{Key: s.w.keys[own].path, Control: "off", Carrier: plan.carriers, Profile: plan.profile}
 	c.StateFile = filepath.Join(s.w.dir, s.name)
 	peer := engine.Peer{Name: other.name, Fingerprint: engine.Fingerprints{s.w.keys[1-own].fingerprint}}
@@ -117,7 +117,7 @@ func (s *site) start() {
 // stopTime is how long a gateway may take to stop.
 const stopTime = 2 * time.Second
 
-// stop ends the gateway, as SIGKILL does or as SIGTERM.
+// stop ends the gateway. It acts like SIGKILL if kill is set, and otherwise like SIGTERM.
 func (s *site) stop(kill bool) {
 	p := read(s.w, &s.process)
 	defer s.w.locked(func() { s.process = nil }) // A gateway that drains still gets its hosts' packets.
@@ -139,7 +139,7 @@ func (s *site) stop(kill bool) {
 	}
 }
 
-// status returns what the gateway says of its peer.
+// status returns the gateway's status of its peer.
 func (s *site) status() engine.PeerStatus {
 	if exact {
 		sched.enter(s.pid())
@@ -148,7 +148,7 @@ func (s *site) status() engine.PeerStatus {
 	return read(s.w, &s.process).gateway.Status().Peers[0]
 }
 
-// toGateway takes a packet, and owns it, that a host sends.
+// toGateway takes ownership of a packet that a host sends.
 func (s *site) toGateway(packet []byte) { s.w.locked(func() { s.toGatewayLocked(packet) }) }
 
 func (s *site) toGatewayLocked(packet []byte) {
@@ -166,7 +166,7 @@ func (s *site) toGatewayLocked(packet []byte) {
 	}
 }
 
-// fromGateway takes a packet, borrowed for the call, that the gateway hands out.
+// fromGateway takes a packet that the gateway delivers. The packet is borrowed for the call.
 func (s *site) fromGateway(packet []byte) {
 	w := s.w
 	w.mu.Lock()
@@ -176,7 +176,7 @@ func (s *site) fromGateway(packet []byte) {
 	}
 	w.measureLocked()
 	if src, _, ok := netstack.Quoted(packet); ok && src == hostAddr(s.number, src.Is6()) {
-		w.refused++ // the gateway's own: it has no way for what the host sent
+		w.refused++ // The gateway itself sent this, because it has no route for the host's packet.
 	} else if w.plan.split == nil { // Split mode promises messages, not packets.
 		if broken := s.other().ledger.out(packet); broken != "" {
 			w.findLocked(broken, "%s hands out %x", s.name, packet[:min(len(packet), 80)])

@@ -19,7 +19,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// A promise is named by what breaks it.
+// A promise is a guarantee that the simulator checks. Its value describes the violation.
 type promise string
 
 const (
@@ -36,23 +36,23 @@ const (
 	leftover     promise = "something goes on running"
 )
 
-// An outcome is what became of a plan.
+// An outcome is the result of simulating a plan.
 type outcome struct {
-	findings   map[promise]string // the first of each
-	hash       uint64             // of all packets and their times
+	findings   map[promise]string // findings holds the first violation of each promise.
+	hash       uint64             // hash covers all packets and their times.
 	elapsed    time.Duration
-	packets    int           // that hosts sent
-	offered    int           // IP bytes that gateways sent, DNS included
-	carried    int           // the part of offered that no fault dropped
-	keepalives int           // packets of one byte that they sent
-	struck     int           // packets, and other things, that faults befell
-	waited     time.Duration // the longest that a lane stood still while nothing cut it
-	latest     time.Duration // the longest that a message took, but for the slow reader's
-	epochs     uint64        // the most of a lane, of the gateways that ran last
-	refused    int           // packets answered with ICMP
+	packets    int           // packets counts those that the hosts sent.
+	offered    int           // offered counts the IP bytes that the gateways sent, including DNS.
+	carried    int           // carried is the part of offered that no fault dropped.
+	keepalives int           // keepalives counts the gateways' one-byte packets.
+	struck     int           // struck counts the packets and other things that faults affected.
+	waited     time.Duration // waited is the longest stall of a lane while a path existed.
+	latest     time.Duration // latest is the highest latency of a message, except for the slow reader's.
+	epochs     uint64        // epochs is the highest count of any lane, in the gateways that ran last.
+	refused    int           // refused counts the packets that were answered with ICMP.
 }
 
-// A world is a plan being simulated.
+// A world is the state of a running simulation.
 type world struct {
 	plan    *plan
 	keys    [3]key
@@ -187,8 +187,8 @@ func (w *world) cutLocked() bool {
 	return true
 }
 
-// measureLocked looks for how long lanes have stood still: since a packet went in of which
-// neither itself nor a later one has come out.
+// measureLocked records how long the lanes have stalled. A stall begins when a packet enters, and ends
+// when that packet or a later one leaves.
 func (w *world) measureLocked() {
 	now := w.now()
 	if w.plan.wait == 0 || w.cutLocked() || w.ctx.Err() != nil {
@@ -211,11 +211,11 @@ func (w *world) measureLocked() {
 	}
 }
 
-// tick is how often a lane that stands still is probed, so that the time until it moves
-// is the gateways' and not that of the hosts' backoff. One that moves, or idles, is not.
+// tick is how often a stalled lane is probed. The measured stall then depends on the gateways, and not on
+// the hosts' retransmission backoff. Other lanes are not probed.
 const tick = 100 * ms
 
-// watch lets time pass until done, or for so long at most.
+// watch waits until done reports true, but for no longer than most.
 func (w *world) watch(most time.Duration, done func() bool) {
 	for end := w.now() + most; w.now() < end && !done(); {
 		time.Sleep(tick)
@@ -223,7 +223,7 @@ func (w *world) watch(most time.Duration, done func() bool) {
 	}
 }
 
-// probeLocked sends a packet on each lane that stands still.
+// probeLocked sends a packet on each stalled lane.
 func (w *world) probeLocked() {
 	w.measureLocked()
 	if w.plan.wait == 0 || w.cutLocked() || w.waited >= minute {
@@ -238,8 +238,8 @@ func (w *world) probeLocked() {
 	}
 }
 
-// patience is how long after the last fault all has to be well: gateways try their
-// preferred carrier at least every 5 minutes.
+// patience is the time after the last fault by which everything must have recovered. Gateways try their
+// preferred transport at least every 5 minutes.
 const patience = 10 * time.Minute
 
 func (w *world) run() {
@@ -317,7 +317,7 @@ func (w *world) settled() bool {
 	})
 }
 
-// judge looks at what can be known only in the end.
+// judge makes the checks that are possible only at the end of a simulation.
 func (w *world) judge() {
 	for _, s := range w.gateways() {
 		if status := s.status(); !status.Up || status.Carrier != w.plan.carriers[0] {
