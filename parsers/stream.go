@@ -185,7 +185,9 @@ func (st *Stream) recognise(reg *Registry, key *FlowKey, payload []byte) {
 	case st.port.bound:
 		return
 	}
-	if fits == Strong || (hint != Opaque && st.port.bound && (fits != None || !st.gaveUp)) {
+	configured := hint != Opaque && st.port.bound
+	disproved := fits == None && st.gaveUp
+	if fits == Strong || configured && !disproved {
 		st.adopt(reg, hint)
 		if fits == None {
 			st.scanner.Lost()

@@ -228,7 +228,9 @@ func (t term) matches(p *PeerSummary) bool {
 			slices.ContainsFunc(p.Allowed, func(subnet netip.Prefix) bool { return subnet.Contains(t.address) })
 	}
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), t.text) }
-	return p.Settings != nil && string(p.Settings.State) == t.text || in(p.Name) || in(p.Version) || in(p.Remote) || len(t.text) >= minFingerprintPart && in(p.Fingerprint) ||
+	isState := p.Settings != nil && string(p.Settings.State) == t.text
+	inFingerprint := len(t.text) >= minFingerprintPart && in(p.Fingerprint)
+	return isState || inFingerprint || in(p.Name) || in(p.Version) || in(p.Remote) ||
 		slices.ContainsFunc(p.Allowed, func(subnet netip.Prefix) bool { return in(subnet.String()) })
 }
 

@@ -76,7 +76,9 @@ func (s *stream) credit() uint32 {
 
 // hasPacket reports whether the stream has a packet to send.
 func (s *stream) hasPacket() bool {
-	return s.phase == broken || s.phase < broken && s.needs != 0 || s.phase == open && len(s.out) > 0 && s.credit() > 0
+	hasControl := s.phase == broken || s.phase < broken && s.needs != 0
+	hasData := s.phase == open && len(s.out) > 0 && s.credit() > 0
+	return hasControl || hasData
 }
 
 // read moves buffered data into b without blocking. It returns 0 and a nil error if there is none yet. After the

@@ -236,7 +236,11 @@ func (r *reader) filters(name Name, v5 bool) {
 			return
 		}
 		// [MQTT-3.8.3-5]. In 3.1.1, the only option is the QoS.
-		if o := r.b[r.at-1]; o&3 == 3 || v5 && (o&0xc0 != 0 || o&0x30 == 0x30) || !v5 && o > 2 {
+		options := r.b[r.at-1]
+		badQoS := options&3 == 3
+		badRetainHandling := options&0x30 == 0x30
+		reservedBits := options&0xc0 != 0 || !v5 && options > 3
+		if badQoS || badRetainHandling || reservedBits {
 			r.bad = faultOptions
 		}
 	}

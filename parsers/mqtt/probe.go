@@ -56,7 +56,9 @@ func resync(p []byte, version uint8, begin bool, budget *int) int {
 			break
 		}
 		c := weigh(p[i:], version, budget)
-		if c.good && (begin && i == 0 && c.begins() || c.weight >= insideWeight && (c.exact || c.whole > 1)) {
+		atStart := begin && i == 0 && c.begins()
+		convincing := c.weight >= insideWeight && (c.exact || c.whole > 1)
+		if c.good && (atStart || convincing) {
 			return i
 		}
 	}

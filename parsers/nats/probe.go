@@ -55,7 +55,9 @@ func resync(p []byte, begin bool, budget *int) int {
 				break
 			}
 			c := weigh(p[i:], budget)
-			if c.good && (i == 0 && c.begins() || c.weight >= insideWeight && (c.exact || c.conclusive)) {
+			atStart := i == 0 && c.begins()
+			convincing := c.weight >= insideWeight && (c.exact || c.conclusive)
+			if c.good && (atStart || convincing) {
 				return i
 			}
 		}

@@ -103,7 +103,10 @@ func checkHoles(t TB, sp parsers.Span, b string) {
 	t.Helper()
 	at := 0
 	for i, h := range sp.Holes[:sp.NumHoles] {
-		if h.Off < at || h.Len < 0 || h.Len == 0 && h.Kind != parsers.HoleMask || h.Off+h.Len > sp.Len || h.Counter >= parsers.NumCounters || h.Step > 1 {
+		outside := h.Off < at || h.Off+h.Len > sp.Len
+		empty := h.Len < 0 || h.Len == 0 && h.Kind != parsers.HoleMask
+		badCounter := h.Counter >= parsers.NumCounters || h.Step > 1
+		if outside || empty || badCounter {
 			t.Fatalf("hole out of bounds: %+v", sp)
 		}
 		at = h.Off + h.Len
@@ -121,7 +124,8 @@ func checkHoles(t TB, sp parsers.Span, b string) {
 				t.Fatalf("%q is no text: %+v", field, sp)
 			}
 		case parsers.HoleMask:
-			if i > 0 || h.Step != 0 || h.Phase > 3 || h.Len > 0 && (h.Phase > 0 || field != string(binary.BigEndian.AppendUint32(nil, h.Key))) {
+			wrongKey := h.Len > 0 && (h.Phase > 0 || field != string(binary.BigEndian.AppendUint32(nil, h.Key)))
+			if i > 0 || h.Step != 0 || h.Phase > 3 || wrongKey {
 				t.Fatalf("%q is no mask: %+v", field, sp)
 			}
 			b = string(parsers.Mask(append([]byte(nil), b[:at]...), []byte(b[at:]), h.Key, h.Phase))

@@ -68,7 +68,10 @@ func command(word []byte) Name {
 // nameable reports whether a word could be the name of a command.
 func nameable(word []byte) bool {
 	for _, c := range word {
-		if (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-' {
+		letter := c|0x20 >= 'a' && c|0x20 <= 'z'
+		digit := c >= '0' && c <= '9'
+		punctuation := c == '.' || c == '_' || c == '-'
+		if !letter && !digit && !punctuation {
 			return false
 		}
 	}

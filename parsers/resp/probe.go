@@ -45,12 +45,15 @@ func Probe(payload []byte) parsers.Confidence {
 func resync(p []byte, from side, begin bool, budget *int) int {
 	for i := 0; i < len(p); {
 		first := begin && i == 0
-		if first || i > 0 && i+1 < len(p) && (p[i] == '*' || p[i] == '>') && p[i+1]-'0' <= 9 {
+		startsArray := i+1 < len(p) && (p[i] == '*' || p[i] == '>') && p[i+1]-'0' <= 9
+		if first || i > 0 && startsArray {
 			if *budget <= 0 {
 				break
 			}
 			c := weigh(p[i:], from, budget)
-			if c.good && (first && c.begins() || c.named && (c.exact || c.validStrings >= 2)) {
+			atStart := first && c.begins()
+			convincing := c.named && (c.exact || c.validStrings >= 2)
+			if c.good && (atStart || convincing) {
 				return i
 			}
 		}

@@ -262,7 +262,8 @@ func scalar(kind byte, b []byte, end int) bool {
 	case '_':
 		return len(b) == 0
 	case '#':
-		return (len(b) == 1 || len(b) == 0 && end < 0) && (len(b) == 0 || b[0] == 't' || b[0] == 'f')
+		incomplete := len(b) == 0 && end < 0
+		return incomplete || string(b) == "t" || string(b) == "f"
 	}
 	for _, c := range b {
 		if c-'0' > 9 && c != '-' && c != '+' && (kind == ':' || !bytes.Contains([]byte(".eEinfa"), []byte{c})) {

@@ -88,7 +88,9 @@ func resync(p []byte, minor byte) int {
 			continue
 		}
 		c := follow(p[i:])
-		if c.whole > 1 || c.whole == 1 && (c.open || c.exact) || c.open && (i == 0 || h.name == ApplicationData && h.minor == minor) {
+		confirmed := c.whole > 1 || c.whole == 1 && (c.open || c.exact)
+		expected := i == 0 || h.name == ApplicationData && h.minor == minor
+		if confirmed || c.open && expected {
 			return i
 		}
 	}

@@ -105,7 +105,9 @@ func (c *chain) begins() bool { return c.good && (c.exact || c.weight >= beginWe
 // reaches reports whether the evidence reaches the given weight. The frames must also end exactly with the input,
 // or at least two must be complete.
 func (c *chain) reaches(weight int) bool {
-	return c.exact && c.weight+exactWeight >= weight || c.whole > 1 && c.good && c.weight >= weight
+	byExactEnd := c.exact && c.weight+exactWeight >= weight
+	byTwoFrames := c.whole > 1 && c.good && c.weight >= weight
+	return byExactEnd || byTwoFrames
 }
 
 // weigh parses b as consecutive frames and sums the evidence. It uses the spare capacity of *unmasked as scratch

@@ -58,7 +58,9 @@ func resync(p []byte, subscriber, begin bool, budget *int) int {
 			break
 		}
 		c := weigh(p[i:], subscriber, budget)
-		if c.good && (begin && i == 0 && c.begins() || c.conclusive || c.weight >= insideWeight && c.exact) {
+		atStart := begin && i == 0 && c.begins()
+		convincing := c.conclusive || c.weight >= insideWeight && c.exact
+		if c.good && (atStart || convincing) {
 			return i
 		}
 	}

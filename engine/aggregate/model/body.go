@@ -195,7 +195,9 @@ func (x *editCoder) literal(op edit, t token) bool {
 	h := x.ctx.hash(t.kind) + uint32(op.kind)<<8
 	n := int(x.fields.number(x.c, h, uint64(op.n)))
 	// Empty insertions make no progress, so they could repeat forever.
-	if x.c.reading && n < 0 || !x.room(n) || x.c.reading && n == 0 && op.kind == editInsert {
+	emptyInsertion := x.c.reading && n == 0 && op.kind == editInsert
+	overflowed := x.c.reading && n < 0
+	if overflowed || !x.room(n) || emptyInsertion {
 		return false
 	}
 	before := len(x.out)

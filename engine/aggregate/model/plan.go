@@ -198,7 +198,8 @@ func (s *planner) resync() (a, b int) {
 				continue
 			}
 			oldEnds, newEnds := i+1 == len(s.old), j+1 == len(s.new)
-			if s.new[j].n >= 3 || oldEnds && newEnds || !oldEnds && !newEnds && s.same(i+1, j+1) {
+			long, bothEnd, bothGoOn := s.new[j].n >= 3, oldEnds && newEnds, !oldEnds && !newEnds
+			if long || bothEnd || bothGoOn && s.same(i+1, j+1) {
 				return a, sum - a
 			}
 		}

@@ -104,7 +104,8 @@ func (r *Router) BelongsTo(a netip.Addr, p *peers.Peer) bool { return r.Locate(a
 // covers the gateway's host or a peer's subnet only if it is at least as specific as they are:
 // permitting 10.0.0.0/8 for the servers does not let the sites inside it talk to each other.
 func (l Location) Within(reach *config.Reach, a netip.Addr) bool {
-	if l.Zone == ZoneLocal && reach.Local || l.Zone == ZoneGateway && reach.Gateway || l.Zone == ZonePeers && reach.Peers {
+	switch {
+	case l.Zone == ZoneLocal && reach.Local, l.Zone == ZoneGateway && reach.Gateway, l.Zone == ZonePeers && reach.Peers:
 		return true
 	}
 	return slices.ContainsFunc(reach.Prefixes, func(p netip.Prefix) bool {

@@ -78,7 +78,9 @@ func (r *Report) Faults(g Guarantee) (faults []string) {
 	for _, s := range r.Subscribers {
 		mayLose := g == AtMostOnce && s.Reconnects+len(r.PublisherBreaks) > 0
 		mayRepeat := g == AtLeastOnce && s.Reconnects > 0
-		if s.Corrupted > 0 || s.Disordered > 0 || s.Lost > 0 && !mayLose || s.Duplicated > 0 && !mayRepeat {
+		damaged := s.Corrupted > 0 || s.Disordered > 0
+		miscounted := s.Lost > 0 && !mayLose || s.Duplicated > 0 && !mayRepeat
+		if damaged || miscounted {
 			faults = append(faults, fmt.Sprintf("%s: %v", s.Name, s.Counts))
 		}
 	}

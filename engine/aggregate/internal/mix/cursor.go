@@ -220,7 +220,9 @@ func (c *cursor) inLengthPrefix() bool { return c.mode == inHeader && c.ordinal 
 // isName reports whether the token that b ends is the name of a field. The date and hour of a
 // timestamp are not.
 func (c *cursor) isName(b byte) bool {
-	return c.classes&letter != 0 && (b == '=' || b == '>' || b == ':' && (c.classes&digit == 0 || byte(c.recent>>8) == '"'))
+	mayBeTime := c.classes&digit != 0 && byte(c.recent>>8) != '"'
+	endsName := b == '=' || b == '>' || b == ':' && !mayBeTime
+	return c.classes&letter != 0 && endsName
 }
 
 // endToken starts the next field and finds its previous values.

@@ -235,7 +235,9 @@ func (j *jsonFormat) value() (string, error) {
 		} else if err != nil {
 			return "", damaged(err)
 		}
-		if quoted && c == '\n' || !quoted && depth == 0 && strings.IndexByte(",}] \t\r\n", c) >= 0 {
+		unterminated := quoted && c == '\n'
+		endsValue := !quoted && depth == 0 && strings.IndexByte(",}] \t\r\n", c) >= 0
+		if unterminated || endsValue {
 			j.in.UnreadByte()
 			break
 		}

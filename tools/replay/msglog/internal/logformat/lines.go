@@ -52,7 +52,10 @@ func detectLines(t *text, lines []string) (best *linesFormat, likely bool) {
 			l := &linesFormat{text: t, separator: string(separator), time: place}
 			// A few lines without a time must not turn the time of the others into a topic.
 			f, keepsTime := l.fit(lines), best.time != timeAbsent && place == timeAbsent
-			if 2*f.lines > len(lines) && !keepsTime && (f.lines > bestFit.lines || f.lines == bestFit.lines && place == best.time && f.topicBytes < bestFit.topicBytes) {
+			fitsMost := 2*f.lines > len(lines)
+			tied := f.lines == bestFit.lines && place == best.time
+			better := f.lines > bestFit.lines || tied && f.topicBytes < bestFit.topicBytes
+			if fitsMost && !keepsTime && better {
 				best, bestFit = l, f
 			}
 		}
