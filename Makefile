@@ -98,8 +98,9 @@ compat: ## Check compatibility with the released commits (needs the git history)
 race: ## Test the concurrent packages with the race detector
 	$(GO) run ./tools/gotest -vet=off -race $(CONCURRENT)
 
-lint: ## Run gofmt, go vet and staticcheck
+lint: ## Run gofmt, go vet, staticcheck, and the check for statements in if and switch headers
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
+	@$(GO) run ./tools/headerlint $$(git ls-files '*.go')
 	$(GO) vet $(PACKAGES)
 	$(GO) tool staticcheck $(PACKAGES)
 
