@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/roster"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/configedit"
 	"sheaf/tunnel"
 )
@@ -27,7 +28,7 @@ func (g *Gateway) AddPeer(p Peer) error { return g.roster.Add(&p) }
 // file itself, because the gateway may have no write access to the directory. It reports whether a
 // running gateway has applied the file. The client may be nil.
 func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied bool, err error) {
-	if err := cmp.Or(checkPeersDir(cfg), config.CheckPeerName(p.Name)); err != nil {
+	if err := cmp.Or(checkPeersDir(cfg), tabledir.CheckName(p.Name)); err != nil {
 		return false, err
 	}
 	apply := func(name string) error {

@@ -19,6 +19,7 @@ import (
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/configedit"
 	"sheaf/tunnel"
 )
@@ -114,7 +115,7 @@ func (r *Roster) configure(peers []config.Peer, previous []netip.Prefix) error {
 		switch name, err := peers[i].Name, r.routes.Put(&peers[i]); {
 		case err == nil:
 		case r.dir.Has(name):
-			r.unrouted[name] = fmt.Errorf("%s: %w", config.PeerPath(r.path, name), err)
+			r.unrouted[name] = fmt.Errorf("%s: %w", tabledir.Path(r.path, name), err)
 		default:
 			errs = append(errs, err)
 		}
