@@ -85,7 +85,10 @@ func splitOptions(cfg *Config, protocols *parsers.Registry) (_ *split.Options, e
 		return nil, fmt.Errorf("[split]: urgent = %w", err)
 	}
 	servers, err := config.SplitServers(cfg.Split)
-	return &split.Options{Policy: hold.NewPolicy(settings, protocols), Heartbeat: cfg.SplitHeartbeat(), Servers: servers}, err
+	return &split.Options{
+		Policy: hold.NewPolicy(settings, protocols), Servers: servers,
+		Heartbeat: cfg.SplitHeartbeat(), FollowClients: cfg.Split.Heartbeat.Duration == 0,
+	}, err
 }
 
 // splitPeer returns the split connections of a server's next hop, or nil.

@@ -24,7 +24,7 @@ type SplitConfig struct {
 	// Urgent and Servers are like the keys urgent and server of [split].
 	Urgent  []string
 	Servers []netip.AddrPort
-	// Heartbeat is a minute if it is zero.
+	// Heartbeat is like the key heartbeat of [split], whose default applies if it is zero.
 	Heartbeat time.Duration
 	// MaxPackets, unless it is zero, abandons the prediction for a capture with more packets.
 	MaxPackets int
@@ -73,6 +73,7 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 		site := hold.NewPolicy(hold.Settings{Window: w.Window, ConfirmWindow: w.ConfirmWindow, Burst: window, Urgent: urgent}, registry)
 		link := splitLink{newCarrier(&r.cfg)}
 		model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(cfg.Heartbeat, time.Minute), Link: link}
+		model.FollowClients = cfg.Heartbeat == 0
 		for i := range model.Cores {
 			lane := r.cfg.Lane
 			if r.cfg.Secrets != nil {

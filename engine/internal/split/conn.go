@@ -30,6 +30,7 @@ type conn struct {
 	cancelDial         func() // cancelDial is set while the server's end connects.
 
 	local        bool // local is set while the connection counts in Peer.local.
+	steady       bool // steady is set while it counts in Peer.steady.
 	blocked      bool // blocked is set while Send waits.
 	hostFIN      bool // hostFIN is set once the host has sent a FIN, even if bytes before it are unread.
 	hostRST      bool // hostRST is the same for a reset.
@@ -74,14 +75,7 @@ func (c *conn) lock() time.Duration {
 func (c *conn) unlock() {
 	p := c.peer
 	now := p.now()
-	if local := c.mqtt.Local() && !c.aborted; local != c.local {
-		c.local = local
-		if local {
-			p.local[c.side]++
-		} else {
-			p.local[c.side]--
-		}
-	}
+	c.recount()
 	c.schedule(now)
 	p.update(now)
 	p.mu.Unlock()
@@ -134,7 +128,7 @@ func (c *conn) TryRead(b []byte) (int, error) {
 		return 0, netstack.ErrWouldBlock
 	}
 	if c.followed == 0 {
-		if ping := c.mqtt.Insert(now, p.alive(now)); ping != nil {
+		if ping := c.mqtt.Insert(now, c.isPeerAlive(now)); ping != nil {
 			c.meter.ping(&p.counts, c.side)
 			return copy(b, ping), nil
 		}
@@ -187,6 +181,7 @@ func (c *conn) Send(b []byte) error {
 		}
 		p.counts.Resent += uint64(c.mqtt.Resent() - resent)
 		c.sendHint(now)
+		c.probePeer(now, len(cross) == 0)
 		if len(cross) == 0 {
 			continue
 		}

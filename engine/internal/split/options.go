@@ -11,6 +11,8 @@ import (
 type Options struct {
 	Policy    *hold.Policy
 	Heartbeat time.Duration
+	// FollowClients replaces the heartbeats by a probe at each ping while all clients ping rarely.
+	FollowClients bool
 	// Servers lists the servers whose clients are split. If it is empty, Config.Ports does.
 	Servers []netip.AddrPort
 }

@@ -12,7 +12,6 @@ import (
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
-	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -52,6 +51,7 @@ type Peer struct {
 	lost     []stream.Key  // lost has the connections that the peer has reported, until their hosts have been probed.
 	probing  bool          // probing is set while a goroutine does that.
 	local    [2]int        // local counts the connections whose pings stay local, by keepalive.Host.
+	steady   [2]int        // steady counts those of them that need a steady heartbeat.
 	counts   status.SplitCounters
 	received uint64 // received counts the bytes that hosts have been given.
 
@@ -269,31 +269,9 @@ func (p *Peer) remoteOf(key stream.Key) netip.AddrPort {
 	return netip.AddrPortFrom(p.cfg.PrefixMap().Local(key.Remote.Addr()), key.Remote.Port())
 }
 
-// alive reports whether the peer is known to be alive. The caller holds mu.
-func (p *Peer) alive(now time.Duration) bool {
-	return p.agreed && now < p.session.LastHeard()+p.heartbeat*3/2
-}
-
-// revive lets the connections resume their pings and answers. The caller holds mu.
-func (p *Peer) revive(now time.Duration) {
-	for _, c := range p.conns {
-		if c.mqtt.Local() {
-			c.schedule(now)
-			signal(c.readable)
-		}
-	}
-}
-
 // update follows a change of the session. The caller holds mu.
 func (p *Peer) update(now time.Duration) {
-	switch {
-	case p.local[keepalive.Client] > 0:
-		p.session.SetHeartbeat(keepalive.Heartbeat(keepalive.Client, p.heartbeat))
-	case p.local[keepalive.Broker] > 0:
-		p.session.SetHeartbeat(keepalive.Heartbeat(keepalive.Broker, p.heartbeat))
-	default:
-		p.session.SetHeartbeat(0)
-	}
+	p.session.SetHeartbeat(p.heartbeatInterval())
 	if at := p.session.Deadline(); p.wakeWriter != nil && (at < p.deadline || at <= now) {
 		p.deadline = at
 		p.wakeWriter()

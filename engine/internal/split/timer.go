@@ -29,7 +29,7 @@ func (c *conn) keepaliveAt(now time.Duration) time.Duration {
 	if c.ending.resetAt != 0 {
 		return stream.Never
 	}
-	at := c.mqtt.Deadline(c.peer.alive(now))
+	at := c.mqtt.Deadline(c.isPeerAlive(now))
 	if bytes, since := c.mqtt.Unanswered(); bytes > 0 && now < since+deadHostTime {
 		at = min(at, since+deadHostTime)
 	}
@@ -62,7 +62,7 @@ func (c *conn) tickKeepalive(now time.Duration) {
 		c.mqtt.Excuse(now)
 	}
 	c.mqtt.PeerHeard(p.session.LastHeard())
-	if c.mqtt.Tick(now, p.alive(now)) || c.isBrokerHostDead(now) {
+	if c.mqtt.Tick(now, c.isPeerAlive(now)) || c.isBrokerHostDead(now) {
 		p.counts.Expired++
 		c.ending.expired = true
 		c.shutDown(now)

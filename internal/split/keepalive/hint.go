@@ -84,6 +84,21 @@ func (c *Conn) updatePace() (urgent bool) {
 	return urgent
 }
 
+// PingsRarely reports whether the client's keepalive is at least two heartbeats, and it is not known
+// to send much more often. Heartbeats would then cost more than its pings.
+func (c *Conn) PingsRarely(heartbeat time.Duration) bool {
+	return c.interval >= 2*heartbeat && (c.pace == 0 || c.pace >= maxPeriod)
+}
+
+// ProbeDelay returns how long the probe may wait that such a client causes in place of a heartbeat.
+// Only the answer to a ping waits for its result, so a message can keep a short window.
+func ProbeDelay(isPing bool, heartbeat time.Duration) time.Duration {
+	if isPing {
+		return 0
+	}
+	return heartbeat / 4
+}
+
 // SetHint takes the other gateway's hint.
 func (c *Conn) SetHint(hint uint16) {
 	if c.host == Client {

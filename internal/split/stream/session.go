@@ -329,6 +329,14 @@ func (ss *Session) LastHeard() time.Duration { return ss.timer.heardAt }
 // the interval. Zero turns that off.
 func (ss *Session) SetHeartbeat(interval time.Duration) { ss.timer.interval = interval }
 
+// Probe makes a frame ask for an acknowledgement by the given time, as a heartbeat does. It does
+// nothing if the peer has been heard or asked since the time since.
+func (ss *Session) Probe(by, since time.Duration) {
+	if t := &ss.timer; max(t.heardAt, t.askedAt) <= since {
+		t.revealAt = min(t.revealAt, by)
+	}
+}
+
 // Flush sends everything at once, and asks the peer to do the same.
 func (ss *Session) Flush(now time.Duration) { ss.timer.flush(now) }
 

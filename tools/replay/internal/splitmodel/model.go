@@ -46,7 +46,9 @@ type Config struct {
 	Cores     [2]lanecore.Config
 	Policies  [2]*hold.Policy
 	Heartbeat time.Duration
-	Link      Link
+	// FollowClients replaces the heartbeats by probes while all MQTT clients ping rarely.
+	FollowClients bool
+	Link          Link
 }
 
 // A Model is two gateways in split mode.
@@ -59,7 +61,7 @@ type Model struct {
 	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not arrived, by the opener's key.
 	inFlight []transmission       // inFlight has what the site has sent and the hub has not received.
 	ready    []*conn              // ready has the connections whose hosts may be able to act.
-	mqtt     int                  // mqtt counts the open connections of that protocol.
+	mqtt     int                  // mqtt counts the open connections of that protocol that need a steady heartbeat.
 	queued   int
 	draining bool
 	now      time.Duration
@@ -70,6 +72,7 @@ type conn struct {
 	captured            *captured
 	hosts               [2]host
 	opened, ready, mqtt bool
+	pingsRarely         bool
 }
 
 type host struct {
@@ -123,6 +126,9 @@ func (m *Model) Add(at time.Duration, w Write) error {
 	if w.mqtt && !c.mqtt {
 		m.followMQTT(c)
 	}
+	if c.pingsRarely && w.mqtt && w.from == Site && m.mqtt == 0 {
+		m.sessions[Site].Probe(m.now+keepalive.ProbeDelay(len(w.data) == 0, m.cfg.Heartbeat), m.now-m.cfg.Heartbeat)
+	}
 	if len(w.data) > 0 || w.fin || w.rst {
 		if !c.opened {
 			if err := m.open(c, w.from); err != nil {
@@ -144,8 +150,8 @@ func (m *Model) Add(at time.Duration, w Write) error {
 // because a client of split mode does not wait a round trip between its SYN and its data. A connection
 // that began before the capture needs no frame to open, so its SYN rides with that write, from either end.
 //
-// If an earlier connection still has the ports, a real client would repeat its SYN a second later. The
-// model gives it the next port instead.
+// If an earlier connection still has the ports, a real client would wait a round trip. The model gives
+// it the next port instead.
 func (m *Model) open(c *conn, writer End) error {
 	e, key, delivery := Site, c.captured.key, m.cfg.Policies[Site].Open()
 	if c.captured.resumed {
@@ -221,9 +227,13 @@ func (m *Model) runHosts() {
 		c.ready = false
 		m.runHost(&c.hosts[Site])
 		m.runHost(&c.hosts[Hub])
+		if m.cfg.FollowClients && c.mqtt && !c.pingsRarely && c.hosts[Site].keepalive.PingsRarely(m.cfg.Heartbeat) {
+			c.pingsRarely = true
+			m.countMQTT(-1)
+		}
 		if c.hosts[Site].done && c.hosts[Hub].done && m.conns[c.captured] == c {
 			delete(m.conns, c.captured)
-			if c.mqtt {
+			if c.mqtt && !c.pingsRarely {
 				m.countMQTT(-1)
 			}
 		}

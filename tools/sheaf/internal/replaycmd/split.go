@@ -43,7 +43,7 @@ func (o *options) splitConfig() (*replay.SplitConfig, error) {
 		cfg.Windows = append(cfg.Windows, own)
 	}
 	var err error
-	cfg.Urgent, cfg.Heartbeat = table.Urgent, o.gateway.SplitHeartbeat()
+	cfg.Urgent, cfg.Heartbeat = table.Urgent, table.Heartbeat.Duration
 	cfg.Servers, err = config.SplitServers(table)
 	return cfg, err
 }

@@ -1,0 +1,77 @@
+package split
+
+import (
+	"time"
+
+	"sheaf/internal/split/keepalive"
+)
+
+// The gateways keep MQTT's pings local only while each knows that the other is alive. A steady
+// heartbeat shows that. If all clients ping less often than it would beat, their own packets cause a
+// probe instead, and the answer to a ping waits for its result.
+
+// alive reports whether the peer is known to be alive. The caller holds mu.
+func (p *Peer) alive(now time.Duration) bool {
+	return p.agreed && now < p.session.LastHeard()+p.heartbeat*3/2
+}
+
+// isPeerAlive is like [Peer.alive] for one connection. A client that pings rarely may do so just too
+// early to cause a probe. The broker's end pings for longer then, so that the broker still waits for the next.
+func (c *conn) isPeerAlive(now time.Duration) bool {
+	p := c.peer
+	if c.side == keepalive.Broker && p.session.Extended() && c.mqtt.PingsRarely(p.heartbeat) {
+		return p.agreed && now < p.session.LastHeard()+2*p.heartbeat
+	}
+	return p.alive(now)
+}
+
+// revive lets the connections resume their pings and answers. The caller holds mu.
+func (p *Peer) revive(now time.Duration) {
+	for _, c := range p.conns {
+		if c.mqtt.Local() {
+			c.schedule(now)
+			signal(c.readable)
+		}
+	}
+}
+
+// heartbeatInterval returns how long the peer may be silent before it is asked, or 0 for no limit.
+// The caller holds mu.
+func (p *Peer) heartbeatInterval() time.Duration {
+	counts := &p.local
+	if o := p.proxy.options.Load(); o != nil && o.FollowClients && p.session.Extended() {
+		counts = &p.steady
+	}
+	for _, side := range [...]keepalive.Host{keepalive.Client, keepalive.Broker} {
+		if counts[side] > 0 {
+			return keepalive.Heartbeat(side, p.heartbeat)
+		}
+	}
+	return 0
+}
+
+// recount updates the connection's part in the peer's counts.
+func (c *conn) recount() {
+	p := c.peer
+	local := c.mqtt.Local() && !c.aborted
+	count(&p.local[c.side], &c.local, local)
+	count(&p.steady[c.side], &c.steady, local && !c.mqtt.PingsRarely(p.heartbeat))
+}
+
+// count changes a total when one of its members joins or leaves.
+func count(total *int, counted *bool, counts bool) {
+	switch {
+	case counts && !*counted:
+		*total++
+	case !counts && *counted:
+		*total--
+	}
+	*counted = counts
+}
+
+// probePeer stands in for the heartbeat when a client sends.
+func (c *conn) probePeer(now time.Duration, isPing bool) {
+	if p := c.peer; c.side == keepalive.Client && c.local && p.heartbeatInterval() == 0 {
+		p.session.Probe(now+keepalive.ProbeDelay(isPing, p.heartbeat), now-p.heartbeat)
+	}
+}
