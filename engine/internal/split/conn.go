@@ -108,10 +108,12 @@ func (c *conn) streamChanged() {
 // sendHint passes the keepalive's hint to the peer, if it has changed.
 func (c *conn) sendHint(now time.Duration) {
 	policy := c.peer.proxy.policy()
-	hint, urgent := c.mqtt.Hint(policy.Holds())
+	hint, due := c.mqtt.Hint(policy.Holds())
 	c.stream.SetHint(hint)
-	if urgent {
-		c.stream.Hasten(now, policy.Prompt())
+	if due != keepalive.Never {
+		delivery := policy.Prompt()
+		delivery.Wait = max(delivery.Wait, due-now)
+		c.stream.Hasten(now, delivery)
 	}
 }
 

@@ -41,32 +41,37 @@ func (c *Conn) period() time.Duration {
 	return c.usualPeriod()
 }
 
-// PeerHeard tells the broker's gateway when the other one was last heard. A client with a short pace
-// has sent something between one and two usual periods after its CONNACK, and that caused a report.
+// earlyEnd returns the earliest end of the early pings. By then, a client with a short pace has sent
+// something at least one usual period after its CONNACK, which causes the report.
+func (c *Conn) earlyEnd() time.Duration { return c.acceptedAt + 2*c.usualPeriod() }
+
+// PeerHeard tells the broker's gateway when the other one was last heard.
 func (c *Conn) PeerHeard(at time.Duration) {
-	if c.state == accepted && at >= c.acceptedAt+2*c.usualPeriod() {
+	if c.state == accepted && at >= c.earlyEnd() {
 		c.settled = true
 	}
 }
 
-// Hint returns the hint for the other gateway, and whether a new one must leave at once. It is
-// called after FromHost and Tick. If holds is set, the client's messages may wait for long.
-func (c *Conn) Hint(holds bool) (hint uint16, urgent bool) {
+// Hint returns the hint for the other gateway. If that has changed, it must leave by the time due, which
+// may be past or Never. Hint is called after FromHost and Tick. If holds is set, the client's messages
+// may wait for long.
+func (c *Conn) Hint(holds bool) (hint uint16, due time.Duration) {
 	if c.host == Broker {
 		if c.stalled {
-			return hintStalled, true
+			return hintStalled, 0
 		}
-		return 0, true
+		return 0, 0
 	}
+	due = Never
 	if c.state == accepted && (c.hasPinged || holds) {
-		urgent = c.updatePace()
+		due = c.updatePace()
 	}
-	return uint16(c.pace / paceUnit), urgent
+	return uint16(c.pace / paceUnit), due
 }
 
-// updatePace changes the reported pace if it is far from the truth. It reports whether the broker's
-// gateway would otherwise miss a ping. The longest silence never falls, so a connection has few reports.
-func (c *Conn) updatePace() (urgent bool) {
+// updatePace changes the reported pace if it is far from the truth. It returns when the broker's gateway
+// would miss a ping without the report. The longest silence never falls, so a connection has few reports.
+func (c *Conn) updatePace() (due time.Duration) {
 	usual := c.usualPeriod()
 	pace := min(max(c.longest, minPeriod), usual)
 	isShorter := func(period time.Duration) bool { return pace < period-period/8 }
@@ -76,12 +81,13 @@ func (c *Conn) updatePace() (urgent bool) {
 			c.pace = pace
 		}
 	case c.hasPinged && isShorter(min(earlyPeriod, usual)):
-		c.pace, urgent = pace, true
+		c.pace = pace
+		return 0
 	case c.heard-c.acceptedAt >= usual && isShorter(usual):
 		c.pace = pace
-		urgent = c.heard-c.acceptedAt >= 2*usual // The early pings may have ended.
+		return c.earlyEnd()
 	}
-	return urgent
+	return Never
 }
 
 // PingsRarely reports whether the client's keepalive is at least two heartbeats, and it is not known

@@ -12,8 +12,8 @@ func connectWith(keepalive uint16) string {
 	return packet(0x10, v311+"\x02"+string(binary.BigEndian.AppendUint16(nil, keepalive))+clientID)
 }
 
-// The client sends the same packet at a fixed interval. Nothing crosses, except a heartbeat once a
-// minute and urgent hints.
+// The client sends the same packet at a fixed interval. The hub hears the site all the time, but no
+// frame takes a hint along before it is due.
 func TestBrokerIsPingedAtTheClientsPace(t *testing.T) {
 	for name, test := range map[string]struct {
 		keepalive      uint16
@@ -36,23 +36,26 @@ func TestBrokerIsPingedAtTheClientsPace(t *testing.T) {
 		var sent uint16
 		var pingedAt, longest, final time.Duration
 		var hints, urgents int
+		sendBy := Never
 		for now := paceUnit; now <= 10*time.Minute; now += paceUnit {
 			if now%test.every == 0 {
 				send(site, now, test.packet)
 				deliver(site, now, true, "")
 			}
-			hint, urgent := site.Hint(test.holds)
-			if urgent {
+			hint, due := site.Hint(test.holds)
+			if due <= now {
 				urgents++
 			}
+			sendBy = min(sendBy, due)
 			if hint != sent {
 				sent = hint
 				hints++
 			}
-			if urgent || now%time.Minute == 0 {
+			if sendBy <= now {
 				hub.SetHint(hint)
-				hub.PeerHeard(now)
+				sendBy = Never
 			}
+			hub.PeerHeard(now)
 			hub.Tick(now, true)
 			if deliver(hub, now, true, "") == ping {
 				send(hub, now, pong)
