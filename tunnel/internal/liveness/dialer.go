@@ -65,8 +65,7 @@ type dialer struct {
 	recheckPause          time.Duration
 	rechecksLeft          int
 	refusal               refusal
-	upgradeAt             time.Time
-	upgradeBackoff        time.Duration
+	upgrader              upgrader
 	replacedBackoff       time.Duration
 	window                time.Duration // The reconnect window. It is zero once it has been used.
 }
@@ -172,6 +171,7 @@ func (d *dialer) reset() {
 	d.stop()
 	clear(d.attempts)
 	d.refusal, d.peerGone = refusal{}, false
+	d.retryUpgrade()
 }
 
 // search begins with a sweep, because no address or transport is known to work.
@@ -187,7 +187,7 @@ func (d *dialer) search() {
 func (d *dialer) stepSearch(conn *watch) {
 	if d.due(d.sweeps.next) {
 		d.do(Action{Op: Resolve})
-		d.sweep(Transport(len(d.attempts)))
+		d.sweep()
 		pause := max(d.cfg.FallbackDelay+4*d.path.RTT, d.sweeps.age(d.now)/sweepDivisor)
 		d.sweeps.advance(d.now, d.capped(min(pause, d.thrift(maxSweepInterval))))
 	}
@@ -210,22 +210,10 @@ func (d *dialer) stepSearch(conn *watch) {
 	}
 }
 
-func (d *dialer) stepUpgrade(current Transport) {
-	if d.due(d.upgradeAt) {
-		d.sweep(current)
-		d.postponeUpgrade()
-	}
-}
-
-func (d *dialer) postponeUpgrade() {
-	d.upgradeBackoff = min(max(2*d.upgradeBackoff, firstUpgrade), d.cfg.RetryPreferred)
-	d.upgradeAt = d.now.Add(jitter(d.upgradeBackoff))
-}
-
-// sweep probes the transports before end at all addresses. Now and then it also tries a
-// handshake over UDP, unless that could replace a connection that is only silent.
-func (d *dialer) sweep(end Transport) {
-	for t := range end {
+// sweep probes all transports at all addresses. Now and then it also tries a handshake over UDP,
+// unless that could replace a connection that is only silent.
+func (d *dialer) sweep() {
+	for t := range Transport(len(d.attempts)) {
 		d.probe(ProbeAll, t)
 		if a := &d.attempts[t]; d.cfg.Datagram[t] && d.goal != replace && !a.running() && !d.now.Before(d.blind.next) {
 			a.ready = d.now
@@ -356,7 +344,7 @@ func (d *dialer) failed(t Transport, refused bool) {
 	case !a.running():
 	case refused:
 		d.refused()
-	case a.answered:
+	case a.answered && d.goal != upgrade:
 		// Whoever answered would answer a probe too, and perhaps sooner than the peer at another
 		// address. Only a handshake can tell the two apart.
 		d.end(t)
@@ -373,6 +361,9 @@ func (d *dialer) end(t Transport) {
 		a.backoff = d.retryInterval(a.backoff)
 		a.notBefore = d.now.Add(jitter(a.backoff))
 	}
+	if a.rtt > 0 && d.goal == upgrade {
+		d.upgradeFailed()
+	}
 	if a.ready.IsZero() {
 		a.rtt = 0
 	}
@@ -385,15 +376,15 @@ func (d *dialer) end(t Transport) {
 func (d *dialer) connected(t Transport) {
 	d.stop()
 	d.primary, d.attempts[t], d.refusal, d.peerGone, d.stalls = t, attempt{}, refusal{}, false, 0
-	if t > 0 && !d.upgradeAt.After(d.now) {
-		d.postponeUpgrade()
+	if t > 0 {
+		d.fellBack()
 	}
 }
 
 func (d *dialer) disconnected(conn *watch, cause Cause) {
 	age := d.now.Sub(conn.since)
-	if conn.transport == 0 && age > d.upgradeBackoff {
-		d.upgradeBackoff, d.upgradeAt = 0, time.Time{}
+	if conn.transport == 0 && age > d.upgrader.probePause {
+		d.upgrader = upgrader{}
 	}
 	d.peerGone = cause == Gone
 	if d.running() {
@@ -435,4 +426,5 @@ func (d *dialer) routeChanged() {
 	for t := range d.attempts {
 		d.attempts[t].notBefore = time.Time{}
 	}
+	d.retryUpgrade()
 }

@@ -41,7 +41,9 @@
 //	handshake after a failure   doubles to 2 s, then +25 %      30 min   3 h
 //	handshake without a probe   doubles from 1 min              30 min   3 h
 //	handshake after a refusal   fourfold from 250 ms            3 h      3 h
-//	preferred transport         doubles from 10 s               5 min    5 min
+//	preferred transport: probe  doubles from 10 s               5 min    5 min
+//	  after a failed handshake  doubles from 10 s               1 day    1 day
+//	  handshake without a probe doubles from 1 h                1 day    1 day
 //
 // Host traffic brings the next probe forward, and a new route or source address causes one at once.
 // A refused initiator sends key queries over UDP, which the listener answers once it lists the key.

@@ -32,8 +32,6 @@ const (
 	// meteredFactor stretches the intervals of the expensive attempts on a metered link.
 	meteredFactor = 6
 
-	// firstUpgrade is how long after a fallback the preferred transport is first probed.
-	firstUpgrade = 10 * time.Second
 	// retention is how long a silent connection, and so the compression state, is kept.
 	retention = time.Hour
 	// notifyFor is how long after its start a listener keeps notifying an absent peer.
