@@ -6,8 +6,12 @@ import (
 	"sheaf/tunnel"
 )
 
-// fullRetry is how long a site leaves a hub alone that has no memory for it.
-const fullRetry = time.Minute
+const (
+	// fullRetry is how long a site leaves a hub alone that has no memory for it.
+	fullRetry = time.Minute
+	// crowdedRetention is how long a silent peer keeps its connection while memory is short.
+	crowdedRetention = time.Hour
+)
 
 // reserveMemory returns a deferral if there is no memory for a peer that wants to connect.
 func (g *Gateway) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
@@ -18,12 +22,22 @@ func (g *Gateway) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
 	return &tunnel.Deferral{Reason: tunnel.ReasonFull, RetryAfter: fullRetry}
 }
 
-// reclaimMemory releases the reservations and queue buffers that are no longer used.
+// reclaimMemory releases the reservations and queue buffers that are no longer used. If memory is
+// short, it also ends the connections of peers that have long been silent.
 func (g *Gateway) reclaimMemory() {
 	g.memory.Expire(g.clock.Now())
+	crowded := g.memory.Crowded()
 	for _, p := range g.peers.Active() {
+		if crowded && isAsleep(p.Tunnel.Status()) {
+			g.log.Info("dropping the connection of a silent peer to make room", "peer", p.Name)
+			p.Tunnel.Reconnect()
+		}
 		for _, l := range p.Lanes {
 			l.Queue.Trim()
 		}
 	}
+}
+
+func isAsleep(s tunnel.PeerStatus) bool {
+	return s.State == tunnel.StateSilent && time.Since(s.Since) > crowdedRetention
 }

@@ -24,7 +24,7 @@ const (
 	maxStreams = 8 * int64(NumClasses)
 	// idleTimeout leaves liveness to the state machine, because QUIC sees neither keepalives
 	// nor thin datagrams. If the peer's timeout is shorter, quic-go pings at half of that.
-	idleTimeout = 24 * time.Hour
+	idleTimeout = 2 * liveness.Retention
 )
 
 var quicVersions = []quic.Version{quic.Version1}

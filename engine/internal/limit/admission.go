@@ -46,6 +46,14 @@ func (b *Budget) Admit() bool {
 // admissible returns the part of a memory limit that reservations may fill.
 func admissible(limit int64) int64 { return limit / 16 * 11 }
 
+// Crowded reports whether reservations fill nearly all that they may. Memory that is released then
+// is free before a newcomer has to be refused.
+func (l *Ledger) Crowded() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.limit > 0 && l.committed+reservedBytes > admissible(l.limit)/8*7
+}
+
 // Expire releases the reservations of peers that have had no epoch for reservationTime. It must be
 // called regularly, and visits only those peers.
 func (l *Ledger) Expire(now time.Duration) {

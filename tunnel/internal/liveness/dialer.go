@@ -188,8 +188,7 @@ func (d *dialer) stepSearch(conn *watch) {
 	if d.due(d.sweeps.next) {
 		d.do(Action{Op: Resolve})
 		d.sweep()
-		pause := max(d.cfg.FallbackDelay+4*d.path.RTT, d.sweeps.age(d.now)/sweepDivisor)
-		d.sweeps.advance(d.now, d.capped(min(pause, d.thrift(maxSweepInterval))))
+		d.sweeps.advance(d.now, d.sweepInterval(d.sweeps.age(d.now)))
 	}
 	if d.due(d.probes.next) {
 		// Pings do this job for a silent QUIC connection. TCP cannot send one while it waits to
@@ -197,7 +196,7 @@ func (d *dialer) stepSearch(conn *watch) {
 		if d.goal == connect || !d.cfg.Datagram[d.primary] {
 			d.probe(Probe, d.primary)
 		}
-		d.probes.advance(d.now, d.probeInterval(d.probes.age(d.now)))
+		d.probes.advance(d.now, d.searchInterval(d.probes.age(d.now), d.idleLimit()))
 	}
 	if d.rechecksLeft > 0 && d.due(d.recheck.next) {
 		if d.goal == replace {
@@ -217,7 +216,7 @@ func (d *dialer) sweep() {
 		d.probe(ProbeAll, t)
 		if a := &d.attempts[t]; d.cfg.Datagram[t] && d.goal != replace && !a.running() && !d.now.Before(d.blind.next) {
 			a.ready = d.now
-			d.blind.advance(d.now, d.capped(min(d.blind.age(d.now), d.thrift(maxHandshakeInterval))))
+			d.blind.advance(d.now, d.blindInterval(d.blind.age(d.now)))
 		}
 	}
 }
@@ -418,6 +417,14 @@ func (d *dialer) spread() {
 		d.attempts[t].notBefore = later(d.attempts[t].notBefore, at)
 	}
 	d.window = 0
+}
+
+// demanded ends the long pauses of an idle link. The first probe gets a head start, because it is
+// the cheapest.
+func (d *dialer) demanded() {
+	d.probes.hasten(d.now)
+	d.sweeps.hasten(d.now.Add(d.cfg.FallbackDelay + 4*d.path.RTT))
+	d.blind.hasten(d.blind.last.Add(d.thrift(maxHandshakeInterval)))
 }
 
 // routeChanged searches again at once, since the failures so far were on another path.

@@ -8,7 +8,7 @@
 //	 | +------- failed ------+  v  | retry            v               | ACK
 //	 |                         Refused             Suspect -----------+
 //	 |                                                | no answer     |
-//	 |      closed, reset, or silent for an hour      v               |
+//	 |      closed, reset, or silent for two days     v               |
 //	 +--------------------------------------------- Silent -----------+
 //
 // A ping is a small authenticated packet on the connection. A probe needs no connection: it is a
@@ -44,6 +44,10 @@
 //	preferred transport: probe  doubles from 10 s               5 min    5 min
 //	  after a failed handshake  doubles from 10 s               1 day    1 day
 //	  handshake without a probe doubles from 1 h                1 day    1 day
+//
+// While no traffic waits, pings and probes are spaced by a quarter of the outage, up to the longest
+// keepalive interval or, at a listener, an hour. Sweeps and handshakes without a probe become six
+// times rarer. Traffic waits for 15 minutes after a host has sent it or an outage has interrupted it.
 //
 // Host traffic brings the next probe forward, and a new route or source address causes one at once.
 // A refused initiator sends key queries over UDP, which the listener answers once it lists the key.

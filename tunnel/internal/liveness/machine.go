@@ -130,7 +130,7 @@ type Machine struct {
 
 // New returns a machine in the state Down.
 func New(now time.Time, cfg Config) *Machine {
-	m := &Machine{agenda: agenda{cfg: cfg}, interval: cfg.KeepAlive}
+	m := &Machine{agenda: agenda{cfg: cfg, demand: now}, interval: cfg.KeepAlive}
 	m.dialer = dialer{agenda: &m.agenda, attempts: make([]attempt, len(cfg.Datagram))}
 	m.wakes = rate.NewLimiter(rate.Every(m.thrift(wakeInterval)), wakeBurst)
 	m.notify.start(now, 0)
@@ -200,6 +200,9 @@ func (m *Machine) SetReconnectWindow(window time.Duration) { m.dialer.window = w
 func (m *Machine) Disconnected(now time.Time, cause Cause) {
 	m.now = now
 	if m.conn != nil {
+		if m.conn.state != Silent {
+			m.demand = now
+		}
 		m.dialer.disconnected(m.conn, cause)
 		m.conn = nil
 	}
@@ -253,9 +256,17 @@ func (m *Machine) BindingTested(now time.Time, ok bool) {
 // Wake reports that hosts have traffic for the peer. It returns whether the next probe has
 // been brought forward.
 func (m *Machine) Wake(now time.Time) bool {
+	m.now = now
+	wasIdle := m.idle()
+	m.demand = now
 	s := &m.dialer.probes
 	if m.State() == Silent {
 		s = &m.conn.pings
+	}
+	if wasIdle {
+		s.hasten(now)
+		m.dialer.demanded()
+		return true
 	}
 	if now.Sub(s.last) >= minProbeInterval && s.next.Sub(now) > minProbeInterval && m.wakes.AllowN(now, 1) {
 		s.next = now
@@ -275,7 +286,7 @@ func (m *Machine) RouteChanged(now time.Time) {
 
 // Reconfigured reports new keys or a new endpoint. Earlier failures no longer count.
 func (m *Machine) Reconfigured(now time.Time) {
-	m.now = now
+	m.now, m.demand = now, now
 	m.dialer.reset()
 }
 
@@ -284,7 +295,7 @@ func (m *Machine) SetMetered(metered bool) { m.cfg.Metered = metered }
 
 // Search begins to look for a peer that may not be there, so it spends probes before a handshake.
 func (m *Machine) Search(now time.Time) {
-	m.now = now
+	m.now, m.demand = now, now
 	m.dialer.search()
 }
 
@@ -304,6 +315,7 @@ type agenda struct {
 	cfg      Config
 	path     estimate.Path // It describes the current connection, or else the last one.
 	now      time.Time
+	demand   time.Time // When traffic last waited for the peer, or a search began for another reason.
 	actions  []Action
 	deadline time.Time
 	fired    bool // A timer has fired, so the others must be looked at again.

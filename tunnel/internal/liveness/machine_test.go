@@ -23,6 +23,7 @@ type script struct {
 	seen  Observation
 	log   []timedAction
 	react func(Action)
+	busy  bool // Traffic waits all the time.
 }
 
 type timedAction struct {
@@ -49,7 +50,7 @@ func connectedScript(t *testing.T, over Transport, rtt time.Duration) *script {
 // silentScript returns a connection whose last packet has been unanswered for the given time.
 func silentScript(t *testing.T, rtt, outage time.Duration) *script {
 	s := connectedScript(t, udp, rtt)
-	s.seen.Awaiting = s.clock
+	s.seen.Awaiting, s.busy = s.clock, true
 	s.run(outage).wantState(Silent)
 	return s
 }
@@ -58,6 +59,9 @@ func silentScript(t *testing.T, rtt, outage time.Duration) *script {
 func (s *script) run(d time.Duration) *script {
 	s.log = nil
 	for end := s.clock.Add(d); ; {
+		if s.busy {
+			s.demand = s.clock
+		}
 		actions, deadline := s.Step(s.clock, s.seen)
 		for _, a := range actions {
 			s.log = append(s.log, timedAction{a, s.clock})
@@ -158,14 +162,14 @@ func TestFallbackAndUpgrade(t *testing.T) {
 func TestAbsentPeerCostsFewHandshakes(t *testing.T) {
 	for metered, most := range map[bool]int{false: 60, true: 20} {
 		s := newScript(t)
-		s.cfg.Metered = metered
+		s.cfg.Metered, s.busy = metered, true
 		s.run(24*time.Hour).want(Handshake, udp, 8, most).want(Handshake, tcp, 0, 0).want(Probe, udp, 1500, 3600)
 	}
 }
 
 func TestOutageKeepsTheConnection(t *testing.T) {
 	for _, rtt := range []time.Duration{ms, 600 * ms, 10 * sec} {
-		s := silentScript(t, rtt, retention)
+		s := silentScript(t, rtt, time.Hour)
 		s.wantHandshakes(0, 0).want(Suspend, udp, 1, 1).want(Abandon, udp, 0, 0).want(Ping, udp, 120, 200)
 		pings := s.times(Ping, udp)
 		for i, at := range pings[1:] {
@@ -180,7 +184,7 @@ func TestOutageKeepsTheConnection(t *testing.T) {
 		s.seen.Awaiting = time.Time{}
 		s.run(0).want(StopDialing, udp, 1, 1).wantState(Up)
 	}
-	silentScript(t, ms, retention+sec).want(Abandon, udp, 1, 1)
+	silentScript(t, ms, Retention).want(Abandon, udp, 0, 0).run(sec).want(Abandon, udp, 1, 1)
 }
 
 func TestSilentConnectionIsReplacedOnlyIfItStaysSilent(t *testing.T) {

@@ -32,8 +32,22 @@ const (
 	// meteredFactor stretches the intervals of the expensive attempts on a metered link.
 	meteredFactor = 6
 
-	// retention is how long a silent connection, and so the compression state, is kept.
-	retention = time.Hour
+	// longOutage is the age from which a metered link is probed half as often.
+	longOutage = time.Hour
+
+	// Traffic counts as waiting for demandLasts, which is about as long as TCP retransmits it.
+	// Without any, probes are spaced by a quarter of the outage, sweeps by all of it, and the
+	// limits for sweeps and handshakes are idleFactor times as long.
+	demandLasts = 15 * time.Minute
+	idleDivisor = 4
+	idleFactor  = 6
+	// maxListenerInterval limits a listener's pings while nothing waits. It can be long, because
+	// the initiator finds the end of the outage.
+	maxListenerInterval = time.Hour
+
+	// Retention is how long a silent connection, and so the compression state, is kept. It covers
+	// a terminal that is online once a day and misses a day.
+	Retention = 50 * time.Hour
 	// notifyFor is how long after its start a listener keeps notifying an absent peer.
 	notifyFor = 5 * time.Minute
 )
@@ -50,6 +64,13 @@ func (s *schedule) age(now time.Time) time.Duration { return now.Sub(s.began) }
 // advance records an attempt and plans the next.
 func (s *schedule) advance(now time.Time, pause time.Duration) {
 	s.last, s.next = now, now.Add(jitter(pause))
+}
+
+// hasten brings a planned attempt forward to the given time.
+func (s *schedule) hasten(to time.Time) {
+	if s.next.After(to) {
+		s.next = to
+	}
 }
 
 // thrift stretches an interval on a metered link.
@@ -71,10 +92,40 @@ func (a *agenda) capped(d time.Duration) time.Duration {
 // probeInterval returns the pause after a small probe, for an outage of the given age.
 func (a *agenda) probeInterval(age time.Duration) time.Duration {
 	limit := maxProbeInterval
-	if a.cfg.Metered && age > retention {
+	if a.cfg.Metered && age > longOutage {
 		limit *= 2
 	}
 	return a.capped(min(max(minProbeInterval, age/probeDivisor)+a.path.RTT/2, limit))
+}
+
+// idle reports whether no traffic waits for the peer.
+func (a *agenda) idle() bool { return a.now.Sub(a.demand) > demandLasts }
+
+// searchInterval is like probeInterval, but grows faster and up to limit while no traffic waits.
+func (a *agenda) searchInterval(age, limit time.Duration) time.Duration {
+	pause := a.probeInterval(age)
+	if a.idle() {
+		pause = max(pause, a.capped(min(age/idleDivisor, limit)))
+	}
+	return pause
+}
+
+// sweepInterval returns the pause after a sweep, for an outage of the given age.
+func (a *agenda) sweepInterval(age time.Duration) time.Duration {
+	pause, limit := age/sweepDivisor, a.thrift(maxSweepInterval)
+	if a.idle() {
+		pause, limit = age, idleFactor*limit
+	}
+	return a.capped(min(max(pause, a.cfg.FallbackDelay+4*a.path.RTT), limit))
+}
+
+// blindInterval returns the pause after a handshake that no probe had preceded.
+func (a *agenda) blindInterval(age time.Duration) time.Duration {
+	limit := a.thrift(maxHandshakeInterval)
+	if a.idle() {
+		limit *= idleFactor
+	}
+	return a.capped(min(age, limit))
 }
 
 // retryInterval returns the pause after one more failed handshake. It soon grows by only a

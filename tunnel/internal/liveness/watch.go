@@ -29,6 +29,7 @@ type watch struct {
 	pings    schedule
 	pinged   time.Time
 	prompted time.Time // When an event last caused a ping.
+	idlePing bool      // The last ping was sent because the connection was idle.
 	closing  bool
 
 	rhythm   rhythm
@@ -74,13 +75,16 @@ func (w *watch) step(o Observation) {
 
 func (w *watch) stepUp(o Observation) {
 	if w.keeper != nil && w.keeper.step(o.Sent) {
-		w.ping()
+		w.pingIdle()
 	}
 	if !o.Awaiting.IsZero() {
 		// A ping is cheap, so a large variance must not delay it for long.
 		if w.due(o.Awaiting.Add(min(w.timeout(), w.path.RTT+w.transmitTime()+2*minTimeout) * 3 / 2)) {
 			w.state, w.awaiting = Suspect, o.Awaiting
 			w.pings.start(w.now, 0)
+			if !w.idlePing || o.Heard.After(w.pinged) {
+				w.demand = w.now // The outage has interrupted traffic.
+			}
 		}
 		return
 	}
@@ -92,7 +96,7 @@ func (w *watch) stepUp(o Observation) {
 	}
 	switch {
 	case w.due(later(later(o.Heard, o.Data), later(w.pinged, w.since)).Add(idle)):
-		w.ping()
+		w.pingIdle()
 	case (o.CanDial || w.cfg.WatchInitiators) && w.due(w.rhythm.overdue()):
 		w.rhythm.checked = w.now
 		w.ping()
@@ -110,7 +114,7 @@ func (w *watch) stepUnanswered(o Observation) {
 		w.ping()
 	}
 	if w.state == Silent {
-		if w.due(w.pings.began.Add(retention)) {
+		if w.due(w.pings.began.Add(Retention)) {
 			w.close(Abandon)
 		}
 		return
@@ -129,10 +133,20 @@ func (w *watch) stepUnanswered(o Observation) {
 
 func (w *watch) ping() {
 	w.do(Action{Op: Ping})
-	w.pinged, w.arrivals = w.now, 0
-	if w.state != Up {
-		w.pings.advance(w.now, w.probeInterval(w.pings.age(w.now)))
+	w.pinged, w.arrivals, w.idlePing = w.now, 0, false
+	if w.state == Up {
+		return
 	}
+	limit := maxListenerInterval
+	if w.dialed {
+		limit = w.idleLimit() // The peer can then reach this end as soon as on an idle connection.
+	}
+	w.pings.advance(w.now, w.searchInterval(w.pings.age(w.now), limit))
+}
+
+func (w *watch) pingIdle() {
+	w.ping()
+	w.idlePing = true
 }
 
 // prompt pings at once, unless the last such ping cannot have been answered yet.
