@@ -54,8 +54,9 @@ type Config struct {
 	BackoffMax time.Duration
 
 	// KeepAlive is the idle time after which a packet is sent to keep NAT bindings open. The
-	// default is DefaultKeepAlive and the maximum is an hour. Over QUIC the interval then adapts
-	// to the path, from a quarter of this value to 8 times, or 18 times if Metered is set.
+	// default is DefaultKeepAlive and the maximum is an hour. The interval then adapts to the
+	// path, up to 8 times this value, or 18 times if Metered is set. Over QUIC it can also fall to
+	// a quarter. Over TCP it adapts only on Linux.
 	KeepAlive time.Duration
 
 	// Metered spends fewer bytes on an idle link and on a peer that is away.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"sheaf/tunnel/internal/liveness"
@@ -21,7 +22,7 @@ type connection interface {
 	// path returns the current estimates without a system call.
 	path() Path
 	// observe and act join the connection to the state machine. Neither waits for the network.
-	observe() liveness.Observation
+	observe() liveness.Conn
 	act(liveness.Action)
 	// close ends the connection, and sends the error's Reason or Deferral if the transport can.
 	// The caller must not hold the peer's mutex.
@@ -35,6 +36,7 @@ type connInfo struct {
 	keys    keys
 	dialed  bool          // This end is the initiator.
 	window  time.Duration // The reconnect window that the listener has sent.
+	silent  atomic.Bool   // The peer does not answer on this connection.
 
 	// The peer's mutex guards the following fields.
 	since   time.Time   // When the connection was installed.
@@ -141,13 +143,13 @@ func (s *connSet) remove(c connection) {
 	}
 }
 
-// observe returns the observation of the connection that has waited longest for an answer.
-func (s *connSet) observe() (worst liveness.Observation) {
-	for i, c := range s.all() {
-		o := c.observe()
-		if i == 0 || !o.Awaiting.IsZero() && (worst.Awaiting.IsZero() || o.Awaiting.Before(worst.Awaiting)) {
-			worst = o
-		}
+// index returns the state machine's number for a connection in use, which is its first class.
+func (s *connSet) index(c connection) int { return slices.Index(s.byClass[:], c) }
+
+// observe returns what the state machine needs to know about each connection.
+func (s *connSet) observe() (conns [liveness.MaxConns]liveness.Conn) {
+	for _, c := range s.all() {
+		conns[s.index(c)] = c.observe()
 	}
-	return worst
+	return conns
 }

@@ -26,37 +26,39 @@ func (ct *connTable) install(c connection, h header, l *Lane) error {
 	}
 	if !ct.has(c) {
 		ct.replaceRivals(c, h.class)
-		ct.connected(c)
+		ct.connected(c, h.class)
 	}
 	ct.add(c, h)
 	p.lanes.offer(h.class, l)
 	return nil
 }
 
-// replaceRivals ends the connections that c replaces. If the peer is silent, that is all.
+// replaceRivals ends the connections that c replaces. That includes the silent ones.
 func (ct *connTable) replaceRivals(c connection, class Class) {
 	p := ct.peer
 	rivals := ct.rivals(c, class)
-	if p.supervisor.silent.Load() {
-		rivals = ct.all()
-	}
-	for _, rival := range rivals {
+	for _, rival := range ct.all() {
+		if !slices.Contains(rivals, rival) && !rival.info().silent.Load() {
+			continue
+		}
 		why := ReasonSuperseded
 		if p.t.cfg.transport(c.info().carrier) < p.t.cfg.transport(rival.info().carrier) {
 			why = ReasonMoved
 		}
+		p.machine.Closed(time.Now(), ct.index(rival), false)
 		ct.remove(rival)
 		ct.disconnect(rival, &ResetError{Reason: why})
 	}
 }
 
-// connected records a new connection.
-func (ct *connTable) connected(c connection) {
+// connected records a new connection for a class.
+func (ct *connTable) connected(c connection, class Class) {
 	p := ct.peer
 	i, remote := c.info(), c.RemoteAddr()
 	i.since = time.Now()
 	p.gate.release(c)
 	if i.multiplexed() {
+		class = 0 // It carries all classes.
 		p.lanes.hurry()
 	}
 	if ct.first() == nil {
@@ -67,7 +69,7 @@ func (ct *connTable) connected(c connection) {
 	p.supervisor.activate()
 	p.t.connected.set(p, true)
 	p.journal.up(i.carrier)
-	p.machine.Connected(i.since, p.t.cfg.transport(i.carrier), i.dialed)
+	p.machine.Connected(i.since, int(class), p.t.cfg.transport(i.carrier), i.dialed)
 	p.machine.SetReconnectWindow(i.window)
 	p.dialer.connected(c)
 }
@@ -103,6 +105,7 @@ func (ct *connTable) forget(c connection, err error) {
 	if !ct.has(c) {
 		return
 	}
+	p.machine.Closed(time.Now(), ct.index(c), resetOf(err).Remote)
 	ct.remove(c)
 	if ct.first() == nil {
 		p.supervisor.silent.Store(false)

@@ -286,7 +286,7 @@ func (d *dialer) handshake(carrier Carrier) {
 	p, e, to, transport := d.peer, d.endpoint, d.best(), d.peer.t.cfg.transport(carrier)
 	attempt, cancel := context.WithCancel(d.ctx)
 	d.handshakes[carrier] = runningHandshake{to, cancel}
-	class, _ := p.lanes.wanted()
+	class := p.lanes.toDial()
 	progress := func() { p.event(attempt, func(now time.Time) { p.machine.Progress(now, transport) }) }
 	p.t.spawn(func() {
 		defer cancel()

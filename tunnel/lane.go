@@ -137,7 +137,7 @@ func (l *Lane) RemoteAddr() net.Addr { return l.conn.RemoteAddr() }
 func (l *Lane) RTT() time.Duration { return l.conn.path().RTT }
 
 // Path returns the current estimates for the lane's connection. It makes no system call.
-func (l *Lane) Path() Path { return l.peer.pathOf(l.conn) }
+func (l *Lane) Path() Path { return pathOf(l.conn) }
 
 // PathChanged receives a token when Path.Silent changes and, over QUIC, when an
 // acknowledgement arrives. The lanes of a class share the channel.

@@ -203,6 +203,20 @@ func (lt *laneTable) wanted() (Class, bool) {
 	return ClassMessages, false
 }
 
+// toDial returns the class that a new TCP connection should carry: one that waits for a connection,
+// or else the first whose connection is silent.
+func (lt *laneTable) toDial() Class {
+	if class, ok := lt.wanted(); ok {
+		return class
+	}
+	for class, c := range lt.peer.conns.byClass {
+		if c != nil && c.info().silent.Load() {
+			return Class(class)
+		}
+	}
+	return ClassMessages
+}
+
 // notifyPath tells the lanes that their path has changed. It does not need mu.
 func (lt *laneTable) notifyPath() {
 	for _, c := range lt.pathChanged {

@@ -142,7 +142,7 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		conn.CloseWithError(quic.ApplicationErrorCode(ReasonKey), "")
 		return
 	}
-	c := newQUICConn(connInfo{peer: p, carrier: QUIC, keys: keys{in.identity.Fingerprint, key}}, conn, l.socket)
+	c := newQUICConn(p, keys{in.identity.Fingerprint, key}, conn, l.socket)
 	if err := p.gate.expect(c); err != nil {
 		c.close(reasonOf(err))
 		return

@@ -66,4 +66,5 @@ func (t *Tunnel) SetMetered(metered bool) {
 }
 
 // Recheck pings a connected peer at once, unless an earlier such ping may still be answered.
+// If the peer then answers on only one of two TCP connections, the other is replaced without delay.
 func (p *Peer) Recheck() { p.event(p.ctx, func(now time.Time) { p.machine.Recheck(now) }) }

@@ -70,8 +70,9 @@ type bindingSocket struct {
 	close context.CancelFunc
 }
 
-func newQUICConn(info connInfo, conn *quic.Conn, s *socket.UDP) *quicConn {
-	c := &quicConn{connInfo: info, Conn: conn, socket: s, monitor: conn.QlogTrace().(*quicmon.Monitor)}
+func newQUICConn(p *Peer, k keys, conn *quic.Conn, s *socket.UDP) *quicConn {
+	c := &quicConn{connInfo: connInfo{peer: p, carrier: QUIC, keys: k}, Conn: conn, socket: s}
+	c.monitor = conn.QlogTrace().(*quicmon.Monitor)
 	c.monitor.Counter.ChargeTo(&c.peer.account)
 	state := conn.ConnectionState().TLS
 	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken)) // TLS 1.3 always can.
@@ -101,9 +102,9 @@ func (c *quicConn) close(why error) {
 
 func (c *quicConn) path() Path { return c.monitor.Snapshot().Path }
 
-func (c *quicConn) observe() liveness.Observation {
+func (c *quicConn) observe() liveness.Conn {
 	s := c.monitor.Snapshot()
-	return liveness.Observation{Path: s.Path, Awaiting: s.Awaiting, Heard: s.Heard, Sampled: s.Sampled, BlackHole: s.BlackHole, Sent: c.socket.LastSent()}
+	return liveness.Conn{Path: s.Path, Awaiting: s.Awaiting, Heard: s.Heard, Sampled: s.Sampled, BlackHole: s.BlackHole, Sent: c.socket.LastSent()}
 }
 
 func (c *quicConn) act(a liveness.Action) {

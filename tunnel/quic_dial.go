@@ -75,13 +75,14 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 	conf.MaxIncomingUniStreams = 1
 	conf.TokenStore = p.dialer.tokens
 	conf.KeepAlivePeriod = idleTimeout
-	info := connInfo{peer: p, carrier: QUIC, dialed: true}
-	conn, err := transport.Dial(ctx, net.UDPAddrFromAddrPort(to), p.dialer.tlsConfig(&info.keys), conf)
+	var k keys
+	conn, err := transport.Dial(ctx, net.UDPAddrFromAddrPort(to), p.dialer.tlsConfig(&k), conf)
 	if err != nil {
 		closeSocket()
 		return nil, unprovenError{err}
 	}
-	c := newQUICConn(info, conn, s.UDP)
+	c := newQUICConn(p, k, conn, s.UDP)
+	c.dialed = true
 	if err := c.readWelcome(ctx); err != nil {
 		c.close(cmp.Or(reasonOf(err), ReasonProtocol))
 		closeSocket()

@@ -71,7 +71,7 @@ func (p *Peer) Status() PeerStatus {
 	if c := p.conns.first(); c != nil {
 		i := c.info()
 		s.Fingerprint, s.Carrier, s.Remote, s.Dialed = i.keys.peer, i.carrier, c.RemoteAddr(), i.dialed
-		s.Path, s.Rival = p.pathOf(c), p.gate.contest.rival(time.Now())
+		s.Path, s.Rival = pathOf(c), p.gate.contest.rival(time.Now())
 		s.RTT, s.NotPreferred = s.Path.RTT, j.notPreferred(i, p.t.cfg.Carriers[0])
 	}
 	return s
@@ -84,9 +84,9 @@ func (p *Peer) Path() Path { return p.Status().Path }
 // over TCP. It is 0 if unknown.
 func (p *Peer) LatestRTT() time.Duration { return p.Path().LatestRTT }
 
-func (p *Peer) pathOf(c connection) Path {
+func pathOf(c connection) Path {
 	path := c.path()
-	path.Silent = p.supervisor.silent.Load()
+	path.Silent = c.info().silent.Load()
 	return path
 }
 

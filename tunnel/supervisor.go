@@ -52,6 +52,9 @@ func (a *activity) dataArrived() {
 	a.traffic()
 }
 
+// lastData returns when a lane last received data.
+func (a *activity) lastData() time.Time { return a.start.Add(time.Duration(a.data.Load())) }
+
 // notify puts a token into c if there is room.
 func notify(c chan<- struct{}) {
 	select {
@@ -113,14 +116,13 @@ func (s *supervisor) run() {
 func (s *supervisor) step() (deadline time.Time) {
 	p := s.peer
 	p.mu.Lock()
-	o := p.conns.observe()
-	o.CanDial, o.Data = p.dialer.endpoint != nil, p.activity.start.Add(time.Duration(p.activity.data.Load()))
+	o := liveness.Observation{CanDial: p.dialer.endpoint != nil, Data: p.activity.lastData(), Conns: p.conns.observe()}
 	_, o.Wanted = p.lanes.wanted()
 	actions, deadline := p.machine.Step(time.Now(), o)
-	s.setSilent(p.machine.State() == liveness.Silent)
+	s.markSilent()
 	p.activity.eager.Store(p.machine.State() != liveness.Up)
 	actions = slices.DeleteFunc(actions, p.dialer.act)
-	conns := p.conns.all()
+	conns := p.conns.byClass
 	changed := s.phase() != s.reported
 	s.reported = s.phase()
 	p.mu.Unlock()
@@ -132,18 +134,34 @@ func (s *supervisor) step() (deadline time.Time) {
 		if a.Op == liveness.Notify && p.t.udp != nil {
 			p.t.udp.notify(p, p.t.book.Get(p.name))
 		}
-		for _, c := range conns {
-			switch a.Op {
-			case liveness.Abandon:
-				p.conns.drop(c, &ResetError{Reason: ReasonLost})
-			case liveness.LeavePath:
-				p.conns.drop(c, &ResetError{Reason: ReasonPath})
-			default:
-				c.act(a)
-			}
+		switch c := conns[a.Conn]; {
+		case c == nil: // It has ended since the action was planned.
+		case a.Op == liveness.Abandon:
+			p.conns.drop(c, &ResetError{Reason: ReasonLost})
+		case a.Op == liveness.LeavePath:
+			p.conns.drop(c, &ResetError{Reason: ReasonPath})
+		default:
+			c.act(a)
 		}
 	}
 	return deadline
+}
+
+// markSilent passes the machine's verdicts on to the lanes. The caller holds mu.
+func (s *supervisor) markSilent() {
+	p := s.peer
+	s.setSilent(p.machine.State() == liveness.Silent)
+	for _, c := range p.conns.all() {
+		index := p.conns.index(c)
+		silent := p.machine.Silent(index)
+		if c.info().silent.Swap(silent) == silent {
+			continue
+		}
+		if silent && !s.silent.Load() {
+			p.t.cfg.Logger.Info("peer is not answering on one of its connections", "peer", p.name, "lane", Class(index))
+		}
+		p.lanes.notifyPath()
+	}
 }
 
 // setSilent records whether the connected peer has stopped answering. The caller holds mu.
@@ -159,7 +177,6 @@ func (s *supervisor) setSilent(silent bool) {
 		p.t.cfg.Logger.Info("peer is answering again", "peer", p.name, "silent_for", time.Since(p.journal.since).Round(time.Millisecond))
 		p.journal.up(p.conns.first().info().carrier)
 	}
-	p.lanes.notifyPath()
 }
 
 // deferredBy records a deferral from the peer. The caller holds mu.

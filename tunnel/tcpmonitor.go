@@ -10,35 +10,46 @@ import (
 	"sheaf/tunnel/internal/socket"
 )
 
-// maxKeepaliveProbes is the most that Linux allows. The state machine, not the kernel, should
-// decide when a silent connection ends.
-const maxKeepaliveProbes = 127
+const (
+	// maxKeepaliveProbes is the most that Linux allows. The state machine, not the kernel, should
+	// decide when a silent connection ends.
+	maxKeepaliveProbes = 127
+	// minKeepalive is the shortest keepalive time that kernels accept.
+	minKeepalive = time.Second
+	// maxKeepalive is about the longest that Linux accepts. The state machine always pings sooner.
+	maxKeepalive = 9 * time.Hour
+)
 
-// minKeepalive is the shortest keepalive time that kernels accept.
-const minKeepalive = time.Second
-
-// A tcpMonitor observes a TCP connection by polling the kernel's counters. On systems
-// without them, only the kernel's own timeouts detect a dead connection.
+// A tcpMonitor observes a TCP connection by polling the kernel's counters. The kernel's keepalive is
+// due only while a ping is unanswered. On systems without counters it runs at a fixed interval
+// instead, and only the kernel's own timeouts detect a dead connection.
 type tcpMonitor struct {
-	tcp       *socket.TCP
-	activity  *activity
-	keepalive net.KeepAliveConfig
+	tcp      *socket.TCP
+	activity *activity
 
 	mu        sync.Mutex
-	last      liveness.Observation
+	last      liveness.Conn
 	received  uint64    // The kernel's count of segments at the last poll.
 	written   bool      // There has been a write since the last observation.
 	pinged    time.Time // When the unanswered ping was sent, or zero.
+	blocked   bool      // The peer is not reading, so it owes no acknowledgement.
 	suspended bool      // The kernel must not repeat pings by itself.
 }
 
 func (m *tcpMonitor) start(conn *socket.TCP, p *Peer) {
-	interval := p.t.cfg.KeepAlive
 	m.tcp, m.activity = conn, &p.activity
-	m.keepalive = net.KeepAliveConfig{Enable: true, Idle: interval, Interval: interval, Count: maxKeepaliveProbes}
-	conn.SetKeepAliveConfig(m.keepalive)
-	m.poll(false)
+	if m.poll() {
+		m.postponeKeepalive()
+	} else {
+		m.setKeepalive(p.t.cfg.KeepAlive, p.t.cfg.KeepAlive)
+	}
 }
+
+func (m *tcpMonitor) setKeepalive(idle, interval time.Duration) {
+	m.tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: interval, Count: maxKeepaliveProbes})
+}
+
+func (m *tcpMonitor) postponeKeepalive() { m.setKeepalive(maxKeepalive, maxKeepalive) }
 
 func (m *tcpMonitor) path() Path {
 	m.mu.Lock()
@@ -53,65 +64,91 @@ func (m *tcpMonitor) writing() {
 	defer m.mu.Unlock()
 	if !m.written {
 		m.written = true
-		m.poll(true)
+		if m.poll() {
+			m.await(time.Now())
+		}
 	}
 }
 
-func (m *tcpMonitor) observe() liveness.Observation {
+func (m *tcpMonitor) observe() liveness.Conn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.written = false
-	m.poll(false)
+	m.poll()
 	return m.last
 }
 
-// act sends a ping by making the kernel's keepalive due.
 func (m *tcpMonitor) act(a liveness.Action) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	soon := m.keepalive
-	soon.Idle = minKeepalive
 	switch {
 	case a.Op == liveness.Suspend:
 		m.suspended = true
-		m.tcp.SetKeepAliveConfig(m.keepalive)
+		m.postponeKeepalive()
 	// On some systems each change restarts the timer, so the last one must have had its time.
-	case a.Op == liveness.Ping && m.poll(true) && time.Since(m.pinged) > 2*minKeepalive:
-		m.pinged = time.Now()
-		if !m.suspended {
-			soon.Interval = max(minKeepalive, m.last.Path.RTT)
-		}
-		m.tcp.SetKeepAliveConfig(soon)
+	case a.Op == liveness.Ping && m.poll() && time.Since(m.pinged) > 2*minKeepalive:
+		m.ping()
 	}
 }
 
-// poll updates the observation and reports whether the kernel has counters. If sending is
-// set, a segment is about to leave. The caller holds mu.
-func (m *tcpMonitor) poll(sending bool) bool {
+// ping makes the kernel's keepalive due. The caller holds mu.
+func (m *tcpMonitor) ping() {
+	m.pinged = time.Now()
+	repeat := max(minKeepalive, m.last.Path.RTT)
+	if m.suspended {
+		repeat = maxKeepalive
+	}
+	m.setKeepalive(minKeepalive, repeat)
+	// The kernel holds the segment back until the connection has been idle for long enough.
+	m.await(m.pinged.Add(max(minKeepalive-m.pinged.Sub(m.last.Heard), 0)))
+}
+
+// poll updates the observation and reports whether the kernel has counters. The caller holds mu.
+func (m *tcpMonitor) poll() bool {
 	o, now := &m.last, time.Now()
 	o.Sampled = now
 	info, ok := m.tcp.Info()
-	if !ok {
-		return false
+	if !ok || info.Closed { // The kernel counts a reset like any answer.
+		return ok
 	}
 	if info.Received != m.received {
-		m.received, o.Heard, o.Awaiting = info.Received, now, time.Time{}
-		m.suspended = false
-		if !m.pinged.IsZero() {
-			m.pinged = time.Time{}
-			m.tcp.SetKeepAliveConfig(m.keepalive)
-		}
-	}
-	if info.ZeroWindow {
-		o.Awaiting = time.Time{} // The peer is not reading, so it owes no acknowledgement.
-	} else if o.Awaiting.IsZero() && (sending || info.Unacked > 0) {
-		o.Awaiting = now
+		m.received = info.Received
+		m.heard(now)
 	}
 	o.Path = Path{RTT: info.RTT, MinRTT: min(cmp.Or(o.Path.MinRTT, info.RTT), info.RTT), LatestRTT: info.RTT, RTTVar: info.RTT / 2}
 	o.Path.Loss = min(float64(info.Resent)/float64(max(info.DataSent, 1)), 1)
-	if !o.Awaiting.IsZero() {
-		o.Path.InFlight = int(max(info.Unacked, 1)) * socket.MaxSegment
-		m.activity.traffic() // Nothing reports the acknowledgement, so polling must go on.
+	o.Path.InFlight = int(info.Unacked) * socket.MaxSegment
+	m.blocked = info.ZeroWindow
+	if m.blocked {
+		o.Awaiting = time.Time{}
+	} else if info.Unacked > 0 || !o.Awaiting.IsZero() {
+		m.await(now)
 	}
 	return true
+}
+
+// heard records that a segment has arrived. The caller holds mu.
+func (m *tcpMonitor) heard(now time.Time) {
+	o := &m.last
+	if !o.Awaiting.IsZero() {
+		o.Survived = max(o.Survived, o.Awaiting.Sub(o.Heard))
+	}
+	o.Heard, o.Awaiting, m.suspended = now, time.Time{}, false
+	if !m.pinged.IsZero() {
+		m.pinged = time.Time{}
+		m.postponeKeepalive()
+	}
+}
+
+// await records that a segment needs an acknowledgement from the given time on. The caller holds mu.
+func (m *tcpMonitor) await(from time.Time) {
+	o := &m.last
+	if m.blocked {
+		return
+	}
+	if o.Awaiting.IsZero() {
+		o.Awaiting = from
+	}
+	o.Path.InFlight = max(o.Path.InFlight, socket.MaxSegment)
+	m.activity.traffic() // Nothing reports the acknowledgement, so polling must go on.
 }

@@ -92,13 +92,14 @@ func (d *dialer) nextAttempt() time.Time {
 	return d.probes.next
 }
 
+// step looks for a connection if one is needed. The watch is that of the worst one, or nil.
 func (d *dialer) step(conn *watch, wanted bool) {
 	switch {
 	case conn != nil && conn.state == Silent:
 		d.pursue(replace)
 	case conn != nil && d.goal == replace && d.answered() && !d.cfg.Datagram[conn.transport]:
-		// The peer resets the old TCP connections when it accepts the new one. The kernel counts
-		// a reset like any answer, and that must not cancel the handshake.
+		// The peer resets the old TCP connections when it accepts the new one. Their end must
+		// not cancel the handshake.
 	case wanted:
 		d.pursue(connect)
 	case conn != nil && conn.dialed && conn.transport > 0:

@@ -16,6 +16,9 @@
 // every transport, from a new port. Signals are not authenticated, so they only prompt exchanges,
 // and never prove that a peer is alive.
 //
+// Over TCP each lane has a connection, and each connection has these states. The peer is silent only
+// if none of them answers. A connection that is silent alone is replaced, and the other one stays.
+//
 // # Timeouts
 //
 // T is the probe timeout of RFC 9002 for the measured round trip, plus the link time of up to two

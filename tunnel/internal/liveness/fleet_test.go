@@ -52,7 +52,7 @@ func TestClonesBackOffOnSlowLinks(t *testing.T) {
 	for range 10 {
 		s.run(20 * sec)
 		s.Disconnected(s.clock, Replaced)
-		s.Connected(s.clock, udp, true)
+		s.Connected(s.clock, 0, udp, true)
 	}
 	if got := s.dialer.replacedBackoff; got != maxProbeInterval {
 		t.Errorf("the pause is %v", got)

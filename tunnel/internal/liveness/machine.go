@@ -37,21 +37,29 @@ type Config struct {
 	BackoffMin, BackoffMax                                time.Duration
 }
 
-// An Observation is what the caller sees at one moment. All fields after Wanted describe
-// the current connection.
+// An Observation is what the caller sees at one moment.
 type Observation struct {
 	// CanDial reports that the peer has an endpoint.
 	CanDial bool
 	// Wanted reports that a lane is waiting for a new connection.
 	Wanted bool
+	// Data is when lane data last arrived.
+	Data time.Time
+	// Conns describes the connections, at the indexes that Connected was given.
+	Conns [MaxConns]Conn
+}
 
+// A Conn is what the caller sees of one connection.
+type Conn struct {
 	Path estimate.Path
 	// Awaiting is since when an acknowledgement has been outstanding, or zero. It changes
 	// whenever one arrives.
 	Awaiting time.Time
-	// Heard, Sent and Data are when a packet last arrived, a packet last left, and lane data
-	// last arrived. Sampled is when the round trip was last measured.
-	Heard, Sent, Data, Sampled time.Time
+	// Heard and Sent are when a packet last arrived and left. Sampled is when the round trip was
+	// last measured.
+	Heard, Sent, Sampled time.Time
+	// Survived is the longest silence after which a TCP connection was still answered.
+	Survived time.Duration
 	// BlackHole reports that the path drops full-size packets.
 	BlackHole bool
 }
@@ -77,7 +85,7 @@ const (
 	StopDialing
 )
 
-// These operations concern the current or the last connection.
+// These operations concern the connection in [Action.Conn], except for Notify.
 const (
 	// Ping sends a small authenticated packet that the peer must acknowledge.
 	Ping Op = StopDialing + 1 + iota
@@ -101,6 +109,7 @@ const (
 type Action struct {
 	Op        Op
 	Transport Transport
+	Conn      int
 	// Timeout is how long to wait for the answer to a probe, a query or a binding test.
 	Timeout time.Duration
 	Delay   time.Duration
@@ -121,7 +130,8 @@ const (
 // of the observation, and at the deadline that Step returned. It is not safe for concurrent use.
 type Machine struct {
 	agenda
-	conn     *watch // It is nil without a connection.
+	conns    watches
+	newest   *watch // It stays until Disconnected.
 	dialer   dialer
 	interval time.Duration // The keepalive interval, which outlives connections.
 	wakes    *rate.Limiter
@@ -140,8 +150,8 @@ func New(now time.Time, cfg Config) *Machine {
 // State returns the current state.
 func (m *Machine) State() State {
 	switch {
-	case m.conn != nil:
-		return m.conn.state
+	case m.conns.first() != nil:
+		return m.conns.state()
 	case m.dialer.running():
 		return Connecting
 	case m.dialer.refusal.backoff > 0:
@@ -150,11 +160,17 @@ func (m *Machine) State() State {
 	return Down
 }
 
+// Silent reports whether a connection is unusable, because either it or the peer does not answer.
+func (m *Machine) Silent(conn int) bool {
+	w := m.conns[conn]
+	return w != nil && (w.state == Silent || m.State() == Silent)
+}
+
 // NextAttempt returns when the peer is next probed or dialed, or zero if that is not planned.
 func (m *Machine) NextAttempt() time.Time {
 	switch m.State() {
 	case Silent:
-		return m.conn.pings.next
+		return m.conns.worst().pings.next
 	case Down, Refused:
 		return m.dialer.nextAttempt()
 	}
@@ -167,12 +183,12 @@ func (m *Machine) Step(now time.Time, o Observation) (actions []Action, deadline
 	m.now = now
 	for m.fired = true; m.fired; {
 		m.fired, m.deadline = false, time.Time{}
-		if m.conn != nil {
-			m.path = o.Path
-			m.conn.step(o)
+		m.conns.step(&o)
+		if w := m.conns.worst(); w != nil {
+			m.path = w.seen.Path
 		}
 		if o.CanDial {
-			m.dialer.step(m.conn, o.Wanted)
+			m.dialer.step(m.conns.worst(), o.Wanted)
 		} else if m.notify.age(m.notify.next) < notifyFor && m.due(m.notify.next) {
 			m.do(Action{Op: Notify})
 			m.notify.advance(now, max(minProbeInterval, m.notify.age(now)))
@@ -182,37 +198,57 @@ func (m *Machine) Step(now time.Time, o Observation) (actions []Action, deadline
 	return actions, m.deadline
 }
 
-// Connected reports a new connection, whichever end dialed it.
-func (m *Machine) Connected(now time.Time, t Transport, dialed bool) {
+// Connected reports a new connection, whichever end dialed it. Its index is below MaxConns.
+func (m *Machine) Connected(now time.Time, conn int, t Transport, dialed bool) {
 	m.now, m.notify = now, schedule{}
-	m.conn = &watch{agenda: &m.agenda, state: Up, transport: t, dialed: dialed, since: now}
+	w := &watch{agenda: &m.agenda, index: conn, state: Up, transport: t, dialed: dialed, since: now}
+	w.seen.Heard = now
 	if dialed && m.cfg.Datagram[t] {
-		m.conn.keeper = &keeper{agenda: &m.agenda, interval: &m.interval}
-		m.conn.keeper.restart()
+		w.keeper = &keeper{agenda: &m.agenda, interval: &m.interval}
+		w.keeper.restart()
 	}
+	m.conns[conn], m.newest = w, w
 	m.dialer.connected(t)
 }
 
 // SetReconnectWindow sets the time over which the peer wants its sites to return after a restart.
 func (m *Machine) SetReconnectWindow(window time.Duration) { m.dialer.window = window }
 
+// Closed reports the end of a connection, and whether the other end or the path has reset it.
+// If it was the last one and none takes its place, Disconnected must follow.
+func (m *Machine) Closed(now time.Time, conn int, reset bool) {
+	m.now = now
+	w := m.conns[conn]
+	m.conns[conn] = nil
+	if w == nil || !reset && w.state == Up {
+		return
+	}
+	if w.dialed && !m.cfg.Datagram[w.transport] {
+		w.lost()
+	}
+	if other := m.conns.first(); other != nil {
+		other.prompt() // It may have failed for the same reason.
+	}
+}
+
 // Disconnected reports that the last connection has ended.
 func (m *Machine) Disconnected(now time.Time, cause Cause) {
 	m.now = now
-	if m.conn != nil {
-		if m.conn.state != Silent {
-			m.demand = now
-		}
-		m.dialer.disconnected(m.conn, cause)
-		m.conn = nil
+	if m.newest == nil {
+		return
 	}
+	if m.newest.state != Silent {
+		m.demand = now
+	}
+	m.dialer.disconnected(m.newest, cause)
+	m.conns, m.newest = watches{}, nil
 }
 
 // Reached reports the answer to a probe that was sent at the given time. It returns whether a
 // handshake is planned because of it.
 func (m *Machine) Reached(now time.Time, t Transport, sent time.Time) bool {
 	m.now = now
-	return m.dialer.reached(t, sent, m.conn)
+	return m.dialer.reached(t, sent, m.conns.worst())
 }
 
 // Progress reports that the peer has advanced a handshake.
@@ -225,7 +261,7 @@ func (m *Machine) Progress(now time.Time, t Transport) {
 // key, and a retry would get it again.
 func (m *Machine) Failed(now time.Time, t Transport, refusal bool) {
 	m.now = now
-	m.dialer.failed(t, refusal && m.conn == nil)
+	m.dialer.failed(t, refusal && m.conns.first() == nil)
 }
 
 // Deferred reports that the peer has refused a handshake or ended the connection, and wants to be
@@ -238,18 +274,19 @@ func (m *Machine) Deferred(now time.Time, retryAfter time.Duration) {
 // Notified reports an unauthenticated request from the peer to check or make a connection.
 func (m *Machine) Notified(now time.Time, t Transport) {
 	m.now = now
-	if m.conn != nil {
-		m.conn.pathChanged(true)
-	} else {
+	if m.conns.first() == nil {
 		m.dialer.notified(t)
+	}
+	for w := range m.conns.all() {
+		w.pathChanged(true)
 	}
 }
 
 // BindingTested reports whether the echo for the last TestBinding arrived.
 func (m *Machine) BindingTested(now time.Time, ok bool) {
 	m.now = now
-	if m.conn != nil && m.conn.keeper != nil {
-		m.conn.keeper.tested(ok)
+	if w := m.conns.first(); w != nil && w.keeper != nil {
+		w.keeper.tested(ok)
 	}
 }
 
@@ -261,7 +298,7 @@ func (m *Machine) Wake(now time.Time) bool {
 	m.demand = now
 	s := &m.dialer.probes
 	if m.State() == Silent {
-		s = &m.conn.pings
+		s = &m.conns.worst().pings
 	}
 	if wasIdle {
 		s.hasten(now)
@@ -278,8 +315,8 @@ func (m *Machine) Wake(now time.Time) bool {
 // RouteChanged reports that the host has a new route or source address towards the peer.
 func (m *Machine) RouteChanged(now time.Time) {
 	m.now = now
-	if m.conn != nil {
-		m.conn.pathChanged(false)
+	for w := range m.conns.all() {
+		w.pathChanged(false)
 	}
 	m.dialer.routeChanged()
 }
@@ -299,11 +336,12 @@ func (m *Machine) Search(now time.Time) {
 	m.dialer.search()
 }
 
-// Recheck reports a hint that a silent connection may work again.
+// Recheck reports a hint that a connection may have failed, or that a silent one may work again.
 func (m *Machine) Recheck(now time.Time) {
 	m.now = now
-	if m.conn != nil {
-		m.conn.prompt()
+	for w := range m.conns.all() {
+		w.doubted = now
+		w.prompt()
 	}
 }
 
@@ -313,7 +351,8 @@ func (m *Machine) Answered() bool { return m.dialer.promising() }
 // An agenda is what the machine's parts share during a step.
 type agenda struct {
 	cfg      Config
-	path     estimate.Path // It describes the current connection, or else the last one.
+	path     estimate.Path // It describes the connection at hand, or else the last one.
+	mapping  mapping
 	now      time.Time
 	demand   time.Time // When traffic last waited for the peer, or a search began for another reason.
 	actions  []Action

@@ -42,15 +42,16 @@ func newScript(t *testing.T) *script {
 
 func connectedScript(t *testing.T, over Transport, rtt time.Duration) *script {
 	s := newScript(t)
-	s.seen = Observation{CanDial: true, Path: estimate.Path{RTT: rtt, RTTVar: rtt / 8}, Heard: s.clock, Sent: s.clock}
-	s.Connected(s.clock, over, true)
+	s.seen = Observation{CanDial: true}
+	s.seen.Conns[0] = Conn{Path: estimate.Path{RTT: rtt, RTTVar: rtt / 8}, Heard: s.clock, Sent: s.clock}
+	s.Connected(s.clock, 0, over, true)
 	return s
 }
 
 // silentScript returns a connection whose last packet has been unanswered for the given time.
 func silentScript(t *testing.T, rtt, outage time.Duration) *script {
 	s := connectedScript(t, udp, rtt)
-	s.seen.Awaiting, s.busy = s.clock, true
+	s.seen.Conns[0].Awaiting, s.busy = s.clock, true
 	s.run(outage).wantState(Silent)
 	return s
 }
@@ -152,7 +153,7 @@ func TestFallbackAndUpgrade(t *testing.T) {
 	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
 	s.run(sec).wantHandshakes(0, 0).want(Probe, udp, rechecks, rechecks+2)
 	s.run(sec).wantHandshakes(0, 1)
-	s.Connected(s.clock, tcp, true)
+	s.Connected(s.clock, 0, tcp, true)
 	s.seen.Wanted = false
 	s.run(firstUpgrade).want(ProbeAll, udp, 1, 1).wantHandshakes(0, 0)
 	s.Reached(s.clock, udp, s.clock)
@@ -174,14 +175,14 @@ func TestOutageKeepsTheConnection(t *testing.T) {
 		pings := s.times(Ping, udp)
 		for i, at := range pings[1:] {
 			// The ping and the data behind it take another one and a half round trips.
-			if gap, age := at.Sub(pings[i]), pings[i].Sub(s.seen.Awaiting); gap > rtt/2+min(max(2*sec, age/10), 30*sec) {
+			if gap, age := at.Sub(pings[i]), pings[i].Sub(s.seen.Conns[0].Awaiting); gap > rtt/2+min(max(2*sec, age/10), 30*sec) {
 				t.Errorf("round trip %v: a gap of %v after %v", rtt, gap, age)
 			}
 		}
 		if next := s.NextAttempt().Sub(s.clock); next <= 0 || next > maxProbeInterval {
 			t.Errorf("the next attempt is in %v", next)
 		}
-		s.seen.Awaiting = time.Time{}
+		s.seen.Conns[0].Awaiting = time.Time{}
 		s.run(0).want(StopDialing, udp, 1, 1).wantState(Up)
 	}
 	silentScript(t, ms, Retention).want(Abandon, udp, 0, 0).run(sec).want(Abandon, udp, 1, 1)
@@ -194,7 +195,7 @@ func TestSilentConnectionIsReplacedOnlyIfItStaysSilent(t *testing.T) {
 		s.Reached(s.clock, udp, s.clock.Add(-100*ms))
 		s.run(sec).want(Ping, udp, rechecks, rechecks+1).wantHandshakes(0, 0)
 		if recovers {
-			s.seen.Awaiting = time.Time{}
+			s.seen.Conns[0].Awaiting = time.Time{}
 		}
 		s.run(sec).wantHandshakes(handshakes, 0)
 	}
@@ -202,9 +203,9 @@ func TestSilentConnectionIsReplacedOnlyIfItStaysSilent(t *testing.T) {
 
 func TestOneWayFailureIsNoticed(t *testing.T) {
 	s := connectedScript(t, udp, 100*ms)
-	s.seen.Awaiting = s.clock
+	s.seen.Conns[0].Awaiting = s.clock
 	for _, want := range []State{Suspect, Suspect, Suspect, Suspect, Silent} {
-		s.seen.Heard = s.clock
+		s.seen.Conns[0].Heard = s.clock
 		s.run(sec).wantState(want)
 	}
 }
@@ -254,7 +255,7 @@ func TestClonedKeyBacksOff(t *testing.T) {
 	s := newScript(t)
 	s.react = func(a Action) {
 		if a.Op == Handshake {
-			s.Connected(s.clock, udp, true)
+			s.Connected(s.clock, 0, udp, true)
 			s.Disconnected(s.clock, Replaced)
 		}
 	}
@@ -271,7 +272,7 @@ func TestListenerNotifiesAfterItsStart(t *testing.T) {
 
 func TestBlackHoleEndsTheConnection(t *testing.T) {
 	s := connectedScript(t, udp, ms)
-	s.seen.BlackHole = true
+	s.seen.Conns[0].BlackHole = true
 	s.run(sec).want(LeavePath, udp, 1, 1)
 }
 
@@ -321,7 +322,7 @@ func TestRandomEvents(t *testing.T) {
 		for range 60 {
 			over, flag := Transport(r.IntN(2)), r.IntN(2) == 0
 			events := []func(){
-				func() { s.Connected(s.clock, over, flag) },
+				func() { s.Connected(s.clock, 0, over, flag) },
 				func() { s.Disconnected(s.clock, Cause(r.IntN(3))) },
 				func() { s.Reached(s.clock, over, s.clock.Add(-ms)) },
 				func() { s.Progress(s.clock, over) },
@@ -331,7 +332,7 @@ func TestRandomEvents(t *testing.T) {
 				func() { s.Reconfigured(s.clock) },
 				func() { s.Wake(s.clock) },
 				func() { s.seen.Wanted = flag },
-				func() { s.seen.Awaiting = s.clock },
+				func() { s.seen.Conns[0].Awaiting = s.clock },
 			}
 			events[r.IntN(len(events))]()
 			s.run(ms << r.IntN(16))
@@ -344,12 +345,12 @@ func TestRandomEvents(t *testing.T) {
 
 func TestResetOfOldTCPConnectionKeepsItsReplacement(t *testing.T) {
 	s := connectedScript(t, tcp, 50*ms)
-	s.seen.Awaiting = s.clock
+	s.seen.Conns[0].Awaiting = s.clock
 	s.run(10 * sec).wantState(Silent)
 	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
 	s.run(sec).wantHandshakes(0, 1)
 	s.Progress(s.clock, tcp)
-	s.seen.Awaiting, s.seen.Heard, s.seen.Wanted = time.Time{}, s.clock, true
+	s.seen.Conns[0].Awaiting, s.seen.Conns[0].Heard, s.seen.Wanted = time.Time{}, s.clock, true
 	s.run(ms).want(StopDialing, udp, 0, 0).wantHandshakes(0, 0)
 }
 
@@ -384,7 +385,7 @@ func TestStalledTCPHandshakeEndsSoonOnAKnownPath(t *testing.T) {
 		{estimate.Path{}, 20 * sec, 20 * sec},
 	} {
 		s := connectedScript(t, tcp, 0)
-		s.seen.Path = c.path
+		s.seen.Conns[0].Path = c.path
 		s.run(sec).Disconnected(s.clock, Reset)
 		s.seen.Wanted = true
 		s.react = func(a Action) {
@@ -399,7 +400,7 @@ func TestStalledTCPHandshakeEndsSoonOnAKnownPath(t *testing.T) {
 		if first, second := ended[0].Sub(began[0]), ended[1].Sub(began[1]); first != c.first || second != c.second {
 			t.Errorf("path %+v: the handshakes ended after %v and %v", c.path, first, second)
 		}
-		s.Connected(s.clock, tcp, true)
+		s.Connected(s.clock, 0, tcp, true)
 		if got := s.dialer.leastStall(tcp); got != c.first {
 			t.Errorf("path %+v: the limit is %v after the next connection", c.path, got)
 		}

@@ -8,12 +8,12 @@ import (
 // sleepingScript returns an idle connection whose link fails. The first ping is due at the end.
 func sleepingScript(t *testing.T, dialed bool) *script {
 	s := connectedScript(t, udp, 100*ms)
-	s.Connected(s.clock, udp, dialed)
+	s.Connected(s.clock, 0, udp, dialed)
 	s.seen.CanDial = dialed
 	s.run(time.Hour)
 	s.react = func(a Action) {
-		if a.Op == Ping && s.seen.Awaiting.IsZero() {
-			s.seen.Awaiting = s.clock
+		if a.Op == Ping && s.seen.Conns[0].Awaiting.IsZero() {
+			s.seen.Conns[0].Awaiting = s.clock
 		}
 	}
 	return s

@@ -25,7 +25,7 @@ func TestBlockedTransportCostsUnderAMegabyteAMonth(t *testing.T) {
 			}
 			for range month / lifetime {
 				s.run(lifetime).Disconnected(s.clock, Reset)
-				s.Connected(s.clock, tcp, true)
+				s.Connected(s.clock, 0, tcp, true)
 			}
 			if bytes < 30*2500 || bytes > 500e3 {
 				t.Errorf("probes pass: %v, connections last %v: %d bytes", probesPass, lifetime, bytes)

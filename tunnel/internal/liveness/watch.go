@@ -19,16 +19,19 @@ const (
 // A watch follows one connection through the states Up, Suspect and Silent.
 type watch struct {
 	*agenda
+	index     int // It is the place in watches.
 	transport Transport
 	dialed    bool
 	since     time.Time
 	keeper    *keeper // It is nil unless this end keeps a UDP binding open.
 
+	seen     Conn // It is the last observation.
 	state    State
 	awaiting time.Time // The observation's value that made the connection suspect.
 	pings    schedule
 	pinged   time.Time
 	prompted time.Time // When an event last caused a ping.
+	doubted  time.Time // When a hint last said that the connection may have failed.
 	idlePing bool      // The last ping was sent because the connection was idle.
 	closing  bool
 
@@ -55,25 +58,34 @@ func (a *agenda) idleLimit() time.Duration {
 	return 8 * a.cfg.KeepAlive
 }
 
-func (w *watch) step(o Observation) {
-	if w.state != Up && !o.Awaiting.Equal(w.awaiting) {
+func (w *watch) observe(c Conn) {
+	w.seen = c
+	if w.state != Up && !c.Awaiting.Equal(w.awaiting) {
 		w.state = Up
-	}
-	if w.rhythm.observe(o.Data) {
-		w.arrivals++
-	}
-	switch {
-	case w.closing:
-	case o.BlackHole:
-		w.close(LeavePath)
-	case w.state == Up:
-		w.stepUp(o)
-	default:
-		w.stepUnanswered(o)
 	}
 }
 
-func (w *watch) stepUp(o Observation) {
+// step follows observe. The connection is isolated if the peer answers only on the other one.
+func (w *watch) step(all *Observation, isolated bool) {
+	w.path = w.seen.Path
+	heard := w.seen.Heard
+	if w.cfg.Datagram[w.transport] {
+		heard = later(heard, all.Data) // The transport does not see thin datagrams.
+	}
+	switch {
+	case w.closing:
+	case w.seen.BlackHole:
+		w.close(LeavePath)
+	case w.state == Up:
+		w.stepUp(heard, all.CanDial || w.cfg.WatchInitiators)
+	default:
+		w.stepUnanswered(heard, isolated)
+	}
+}
+
+// stepUp pings a connection that is idle or late. With watchesRhythm, overdue data counts as late.
+func (w *watch) stepUp(heard time.Time, watchesRhythm bool) {
+	o := &w.seen
 	if w.keeper != nil && w.keeper.step(o.Sent) {
 		w.pingIdle()
 	}
@@ -89,15 +101,15 @@ func (w *watch) stepUp(o Observation) {
 		return
 	}
 	idle := w.idleLimit()
-	if !w.cfg.Datagram[w.transport] {
-		idle = 2 * w.cfg.KeepAlive // The kernel's keepalives should have been answered.
-	} else if !w.dialed {
+	if !w.dialed {
 		idle += w.cfg.KeepAlive + w.timeout() // The initiator pings first.
+	} else if !w.cfg.Datagram[w.transport] {
+		idle = w.tcpInterval()
 	}
 	switch {
-	case w.due(later(later(o.Heard, o.Data), later(w.pinged, w.since)).Add(idle)):
+	case w.due(later(heard, later(w.pinged, w.since)).Add(idle)):
 		w.pingIdle()
-	case (o.CanDial || w.cfg.WatchInitiators) && w.due(w.rhythm.overdue()):
+	case watchesRhythm && w.due(w.rhythm.overdue()):
 		w.rhythm.checked = w.now
 		w.ping()
 	case w.arrivals >= resampleArrivals && w.now.Sub(o.Sampled) >= resampleAfter:
@@ -105,8 +117,7 @@ func (w *watch) stepUp(o Observation) {
 	}
 }
 
-func (w *watch) stepUnanswered(o Observation) {
-	heard := later(o.Heard, o.Data)
+func (w *watch) stepUnanswered(heard time.Time, isolated bool) {
 	if w.state == Silent && heard.After(w.pinged) {
 		w.prompt()
 	}
@@ -122,9 +133,13 @@ func (w *watch) stepUnanswered(o Observation) {
 	// While packets still arrive, the acknowledgement may be queued behind them. That is no
 	// excuse for ever, because the path may have failed in one direction.
 	wait := max(2*w.timeout(), minProbeInterval+w.timeout())
-	if w.due(w.pings.began.Add(wait + min(max(w.pings.age(heard), 0), 2*wait))) {
+	wait += min(max(w.pings.age(heard), 0), 2*wait)
+	if isolated && w.doubted.After(heard) {
+		wait = 0 // The peer has already waited in vain on this connection.
+	}
+	if w.due(w.pings.began.Add(wait)) {
 		w.state = Silent
-		w.do(Action{Op: Suspend})
+		w.do(Action{Op: Suspend, Conn: w.index})
 		if w.keeper != nil {
 			w.keeper.interrupt()
 		}
@@ -132,7 +147,7 @@ func (w *watch) stepUnanswered(o Observation) {
 }
 
 func (w *watch) ping() {
-	w.do(Action{Op: Ping})
+	w.do(Action{Op: Ping, Conn: w.index})
 	w.pinged, w.arrivals, w.idlePing = w.now, 0, false
 	if w.state == Up {
 		return
@@ -172,7 +187,7 @@ func (w *watch) pathChanged(fromPeer bool) {
 
 func (w *watch) close(op Op) {
 	w.closing = true
-	w.do(Action{Op: op})
+	w.do(Action{Op: op, Conn: w.index})
 }
 
 const (
