@@ -80,6 +80,7 @@ type TCPConn = socket.TCPConn
 //	Resent, BytesResent      uint64 // retransmitted segments and their payload
 //	Disordered               uint64 // segments that arrived after a gap
 //	Unacked                  uint64 // segments in flight
+//	Cwnd                     uint64 // the congestion window, in segments
 //	RTT                      time.Duration
 //	Closed                   bool // Both directions have ended.
 //	Timestamps               bool // Segments carry the timestamp option.

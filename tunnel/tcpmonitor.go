@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"cmp"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -118,6 +119,9 @@ func (m *tcpMonitor) poll() bool {
 	o.Path = Path{RTT: info.RTT, MinRTT: min(cmp.Or(o.Path.MinRTT, info.RTT), info.RTT), LatestRTT: info.RTT, RTTVar: info.RTT / 2}
 	o.Path.Loss = min(float64(info.Resent)/float64(max(info.DataSent, 1)), 1)
 	o.Path.InFlight = int(info.Unacked) * socket.MaxSegment
+	if info.RTT > 0 {
+		o.Path.Pace = int(min(float64(info.Cwnd)*socket.MaxSegment/info.RTT.Seconds(), math.MaxInt32))
+	}
 	m.blocked = info.ZeroWindow
 	if m.blocked {
 		o.Awaiting = time.Time{}

@@ -22,6 +22,14 @@ const (
 	hurryTime     = 300 * time.Millisecond
 )
 
+// Nothing can overtake bytes that have been written, so the stream and the kernel each hold about
+// backlogTime of them. The rest waits in the lane's queue, where urgent packets go first.
+const (
+	backlogTime = 25 * time.Millisecond
+	minBacklog  = 256 // Small writes never wait for one another.
+	maxBacklog  = 2 * socket.MaxUnsent
+)
+
 // A tcpStream is a lane's connection. Writes go through a buffer and a goroutine
 // of their own, because crypto/tls does not survive a write that misses its
 // deadline, and a lane has to.
@@ -35,8 +43,10 @@ type tcpStream struct {
 
 	mu       sync.Mutex
 	buf      []byte // written, not yet taken by pump; at most socket.MaxUnsent
+	sending  int    // taken by pump, and not yet left to the kernel
 	err      error  // why nothing can be written any more
 	closing  bool
+	waiting  bool // a writer waits for changed
 	deadline time.Time
 	changed  chan struct{} // wakes writers: closed and replaced
 	work     chan struct{} // wakes pump; capacity 1
@@ -72,14 +82,18 @@ func (s *tcpStream) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// Write hands p to pump, blocking while it has socket.MaxUnsent bytes.
+// Write hands p to pump. It blocks until the backlog is within its limit, both before and
+// afterwards, so that the caller chooses its next bytes as late as possible.
 func (s *tcpStream) Write(p []byte) (n int, err error) {
+	limit := s.backlogLimit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var timer *time.Timer
 	for {
 		expired := !s.deadline.IsZero() && !time.Now().Before(s.deadline)
 		switch {
+		case n > 0 && n == len(p) && (s.err != nil || s.closing || expired):
+			return n, nil
 		case s.err != nil:
 			return n, s.err
 		case s.closing:
@@ -87,14 +101,16 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 		case expired:
 			return n, os.ErrDeadlineExceeded
 		}
-		if k := min(len(p)-n, socket.MaxUnsent-len(s.buf)); k > 0 {
+		begun := n > 0 || len(s.buf)+s.sending <= limit
+		if k := min(len(p)-n, socket.MaxUnsent-len(s.buf)); k > 0 && begun {
 			s.buf = append(s.buf, p[n:n+k]...)
 			n += k
 			notify(s.work)
 		}
-		if n == len(p) {
+		if n == len(p) && len(s.buf)+s.sending <= limit {
 			return n, nil
 		}
+		s.waiting = true
 		var expiry <-chan time.Time
 		if !s.deadline.IsZero() {
 			if timer == nil {
@@ -117,7 +133,7 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 
 func (s *tcpStream) wakeWriters() {
 	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed, s.waiting = make(chan struct{}), false
 }
 
 // pump writes what Write has taken, until the stream is closed or fails.
@@ -126,6 +142,7 @@ func (s *tcpStream) pump() {
 	for range s.work {
 		s.mu.Lock()
 		out, s.buf = s.buf, out[:0]
+		s.sending = len(out)
 		closing, err := s.closing, s.err
 		s.wakeWriters()
 		s.mu.Unlock()
@@ -138,7 +155,7 @@ func (s *tcpStream) pump() {
 		}
 		if len(out) > 0 {
 			s.monitor.writing()
-			if _, err := s.rw.Write(out); err != nil {
+			if err := s.send(out, closing); err != nil {
 				s.stop(err)
 				if closing {
 					s.tcp.Reset()
@@ -151,6 +168,30 @@ func (s *tcpStream) pump() {
 			return
 		}
 	}
+}
+
+// send writes b. Unless the stream is closing, it then waits until the kernel has sent nearly all.
+func (s *tcpStream) send(b []byte, closing bool) error {
+	_, err := s.rw.Write(b)
+	if err == nil && !closing {
+		err = s.tcp.AwaitSent(max(s.backlogLimit(), socket.MaxSegment))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sending = 0
+	if s.waiting {
+		s.wakeWriters()
+	}
+	return err
+}
+
+// backlogLimit returns how many bytes the path carries in backlogTime.
+func (s *tcpStream) backlogLimit() int {
+	pace := s.monitor.path().Pace
+	if pace == 0 {
+		return maxBacklog
+	}
+	return min(max(pace/int(time.Second/backlogTime), minBacklog), maxBacklog)
 }
 
 // finish says that nothing follows, and lets the other end take in the rest:

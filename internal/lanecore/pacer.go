@@ -69,8 +69,8 @@ func frameLimit(p tunnel.Path) int {
 	if p.Window > 0 && p.RTT > 0 {
 		rate = float64(p.Window) / p.RTT.Seconds()
 	}
-	if p.Pace > 0 {
-		rate = min(rate, float64(p.Pace))
+	if pace := float64(p.Pace); pace > 0 && (rate == 0 || pace < rate) {
+		rate = pace
 	}
 	if rate == 0 {
 		return wire.MaxFrame

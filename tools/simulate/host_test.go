@@ -235,15 +235,47 @@ func (l *tcpListener) AcceptTCP() (tunnel.TCPConn, error) {
 // A tcpConn is a [tunnel.TCPConn].
 type tcpConn struct {
 	*gonet.TCPConn
-	ep     tcpip.Endpoint
-	remote net.Addr
-	state  *tcpState
-	closed atomic.Bool
+	ep       tcpip.Endpoint
+	remote   net.Addr
+	state    *tcpState
+	closed   atomic.Bool
+	written  atomic.Int64
+	deadline atomic.Pointer[time.Time] // deadline is that for writes.
 }
 
-func (c *tcpConn) Read(b []byte) (int, error)  { return c.result(c.TCPConn.Read(b)) }
-func (c *tcpConn) Write(b []byte) (int, error) { return c.result(c.TCPConn.Write(b)) }
-func (c *tcpConn) RemoteAddr() net.Addr        { return c.remote }
+func (c *tcpConn) Read(b []byte) (int, error) { return c.result(c.TCPConn.Read(b)) }
+func (c *tcpConn) RemoteAddr() net.Addr       { return c.remote }
+
+func (c *tcpConn) Write(b []byte) (int, error) {
+	n, err := c.TCPConn.Write(b)
+	c.written.Add(int64(n))
+	return c.result(n, err)
+}
+
+func (c *tcpConn) SetWriteDeadline(t time.Time) error {
+	c.deadline.Store(&t)
+	return c.TCPConn.SetWriteDeadline(t)
+}
+
+// AwaitSent stands for TCP_NOTSENT_LOWAT, which gVisor lacks.
+func (c *tcpConn) AwaitSent(limit int) error {
+	for {
+		sent, more := c.state.sentBytes()
+		deadline := c.deadline.Load()
+		switch {
+		case c.written.Load()-sent < int64(limit), c.ep.Readiness(waiter.EventHUp|waiter.EventErr) != 0:
+			return nil
+		case c.closed.Load():
+			return net.ErrClosed
+		case deadline != nil && !deadline.IsZero() && time.Now().After(*deadline):
+			return os.ErrDeadlineExceeded
+		}
+		select {
+		case <-more:
+		case <-time.After(tick):
+		}
+	}
+}
 
 // result converts errors to those of package net.
 func (c *tcpConn) result(n int, err error) (int, error) {
@@ -283,6 +315,6 @@ func (c *tcpConn) Info() (tunnel.TCPInfo, bool) {
 	stats, state := c.ep.Stats().(*tcp.Stats), tcp.EndpointState(info.State)
 	return tunnel.TCPInfo{
 		Sent: stats.SegmentsSent.Value(), Received: stats.SegmentsReceived.Value(),
-		RTT: info.RTT, Unacked: c.state.inFlight(), Closed: state == tcp.StateClose || state == tcp.StateError,
+		RTT: info.RTT, Cwnd: uint64(info.SndCwnd), Unacked: c.state.inFlight(), Closed: state == tcp.StateClose || state == tcp.StateError,
 	}, !c.closed.Load()
 }

@@ -20,6 +20,8 @@ type tcpState struct {
 	mu      sync.Mutex
 	unacked []seqnum.Value // unacked holds the end of each segment in flight, in order.
 	next    seqnum.Value   // next follows the highest sequence number sent.
+	bytes   int64          // bytes counts the payload sent, without retransmissions.
+	more    chan struct{}  // more has a token when bytes has grown.
 	heard   time.Time
 	restore func() // restore, if set, undoes a shortened keepalive timer.
 }
@@ -35,7 +37,7 @@ func (t *tcpStates) get(local, remote uint16) *tcpState {
 	defer t.mu.Unlock()
 	ports := [2]uint16{local, remote}
 	if t.byPort[ports] == nil {
-		t.byPort[ports] = new(tcpState)
+		t.byPort[ports] = &tcpState{more: make(chan struct{}, 1)}
 	}
 	return t.byPort[ports]
 }
@@ -51,9 +53,14 @@ func (t *tcpStates) sent(segment header.TCP) {
 	defer s.mu.Unlock()
 	end := seqnum.Value(segment.SequenceNumber()).Add(seqnum.Size(len(segment.Payload())))
 	if segment.Flags().Contains(header.TCPFlagSyn) {
-		s.next, s.unacked = end, nil
+		s.next, s.unacked, s.bytes = end.Add(1), nil, 0
 	} else if len(segment.Payload()) > 0 && s.next.LessThan(end) {
+		s.bytes += int64(s.next.Size(end))
 		s.next, s.unacked = end, append(s.unacked, end)
+		select {
+		case s.more <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -72,6 +79,12 @@ func (t *tcpStates) received(ip header.IPv4) {
 	if restore != nil {
 		restore()
 	}
+}
+
+func (s *tcpState) sentBytes() (n int64, more <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes, s.more
 }
 
 func (s *tcpState) inFlight() uint64 {

@@ -20,6 +20,24 @@ func limitUnsent(conn *net.TCPConn, n int) {
 	})
 }
 
+// AwaitSent implements sendWaiter. A write alone does not wait long enough, because Linux applies
+// TCP_NOTSENT_LOWAT only when it starts a new buffer of up to 64 kB. Polling reports a socket as
+// writable below half of the option's value.
+func (c *hostTCP) AwaitSent(limit int) error {
+	if lowWater := min(2*limit, MaxUnsent); lowWater != c.lowWater {
+		c.lowWater = lowWater
+		limitUnsent(c.TCPConn, lowWater)
+	}
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return raw.Write(func(fd uintptr) (done bool) {
+		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+		return ready > 0 || err != nil
+	})
+}
+
 // limitSegment makes a socket announce a maximum segment size, which then applies in both
 // directions. If the option is missing, the interface MTU applies.
 func limitSegment(mss int) func(_, _ string, raw syscall.RawConn) error {
@@ -55,7 +73,7 @@ func pathMTU(to net.Addr) (mtu int) {
 }
 
 // Info asks the kernel about the connection.
-func (c hostTCP) Info() (info TCPInfo, ok bool) {
+func (c *hostTCP) Info() (info TCPInfo, ok bool) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return info, false
@@ -80,6 +98,6 @@ func tcpInfo(fd int) (TCPInfo, bool) {
 		BytesSent: i.Bytes_sent, BytesReceived: i.Bytes_received,
 		Resent: uint64(i.Total_retrans), BytesResent: i.Bytes_retrans,
 		Disordered: uint64(i.Rcv_ooopack), Timestamps: i.Options&timestamps != 0, Unacked: uint64(i.Unacked),
-		ZeroWindow: i.Notsent_bytes > 0 && i.Unacked == 0 && i.Snd_wnd < i.Snd_mss,
+		Cwnd: uint64(i.Snd_cwnd), ZeroWindow: i.Notsent_bytes > 0 && i.Unacked == 0 && i.Snd_wnd < i.Snd_mss,
 	}, true
 }

@@ -44,7 +44,7 @@ func TestSegmentSizeAppliesBothWays(t *testing.T) {
 	must(t, err)
 	for _, c := range []TCPConn{dialed.TCPConn, accepted} {
 		defer c.Close()
-		raw, err := c.(hostTCP).SyscallConn()
+		raw, err := c.(*hostTCP).SyscallConn()
 		must(t, err)
 		var mss int
 		raw.Control(func(fd uintptr) { mss, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) })

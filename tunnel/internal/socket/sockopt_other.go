@@ -25,7 +25,7 @@ func segmentSize([]byte) int { return 0 }
 func pathMTU(net.Addr) int { return 0 }
 
 // Info reports that there are no statistics.
-func (hostTCP) Info() (TCPInfo, bool) { return TCPInfo{}, false }
+func (*hostTCP) Info() (TCPInfo, bool) { return TCPInfo{}, false }
 
 // withoutTrafficClass leaves ECN marks in place, which costs 4 to 6 bytes per packet.
 func withoutTrafficClass(oob []byte) []byte { return oob }

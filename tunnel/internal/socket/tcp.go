@@ -113,6 +113,14 @@ func (c *TCP) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// AwaitSent blocks until fewer than limit bytes are unsent, if the system can tell. It fails like Write.
+func (c *TCP) AwaitSent(limit int) error {
+	if w, ok := c.TCPConn.(sendWaiter); ok {
+		return w.AwaitSent(limit)
+	}
+	return nil
+}
+
 func (c *TCP) moved(d Direction, n int) {
 	c.bytes[d].Add(uint64(n))
 	c.segments[d].Add(uint64(n+MaxSegment-1) / MaxSegment)
