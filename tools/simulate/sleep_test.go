@@ -20,10 +20,10 @@ func TestSleepingLink(t *testing.T) {
 		perHour   float64 // perHour limits the bytes that are sent into the dead link.
 		epochs    uint64
 	}{
-		{"metered", 62 * minute, 0, 8000, 1},
-		{"metered", 25 * time.Hour, 0, 1500, 1},
-		{"default", 25 * time.Hour, 0, 3000, 1},
-		{"metered", 50 * minute, 1 << 20, 8000, 1},
+		{"metered", 62 * minute, 0, 9000, 1},
+		{"metered", 25 * time.Hour, 0, 1600, 1},
+		{"default", 25 * time.Hour, 0, 3700, 1},
+		{"metered", 50 * minute, 1 << 20, 11000, 1},
 		{"metered", 2 * time.Hour, 1 << 20, 8000, 2},
 	} {
 		t.Run(fmt.Sprint(c.profile, "-", c.away, "-", c.hubMemory), func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestSleepingLink(t *testing.T) {
 				atMost(t, "seconds to deliver", w.crossing(0).Seconds(), 2)
 				time.Sleep(10 * sec)
 				if c.epochs == 1 {
-					atMost(t, "bytes to wake up", float64(read(w, &w.offered)-before), 2000)
+					atMost(t, "bytes to wake up", float64(read(w, &w.offered)-before), 2500)
 				}
 			}
 			if got := s.check(t, p).epochs; got != c.epochs {

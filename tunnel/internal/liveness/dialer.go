@@ -197,7 +197,7 @@ func (d *dialer) stepSearch(conn *watch) {
 		if d.goal == connect || !d.cfg.Datagram[d.primary] {
 			d.probe(Probe, d.primary)
 		}
-		d.probes.advance(d.now, d.searchInterval(d.probes.age(d.now), d.idleLimit()))
+		d.probes.advance(d.now, d.searchInterval(d.probes.age(d.now), true))
 	}
 	if d.rechecksLeft > 0 && d.due(d.recheck.next) {
 		if d.goal == replace {

@@ -49,13 +49,18 @@
 //	  handshake without a probe doubles from 1 h                1 day    1 day
 //
 // While no traffic waits, pings and probes are spaced by a quarter of the outage, up to the longest
-// keepalive interval or, at a listener, an hour. Sweeps and handshakes without a probe become six
-// times rarer. Traffic waits for 15 minutes after a host has sent it or an outage has interrupted it.
+// keepalive interval. A listener's pauses double up to an hour. Sweeps and handshakes without a probe become
+// at least six times rarer. Traffic waits for 15 minutes after a host has sent it or an outage has interrupted it.
 //
 // Host traffic brings the next probe forward, and a new route or source address causes one at once.
 // A refused initiator sends key queries over UDP, which the listener answers once it lists the key.
 // An answer from a server that has not proved the pinned key, such as a captive portal, is an
 // ordinary failure and not a refusal.
+//
+// # Keepalives
+//
+// The initiator keeps the path open, and the listener pings only after the longest interval. Over UDP
+// the keeper tests how long bindings last. Over TCP the interval doubles until a mapping is lost.
 //
 // # Restarts and address changes
 //

@@ -200,7 +200,7 @@ func (m *Machine) Step(now time.Time, o Observation) (actions []Action, deadline
 
 // Connected reports a new connection, whichever end dialed it. Its index is below MaxConns.
 func (m *Machine) Connected(now time.Time, conn int, t Transport, dialed bool) {
-	m.now, m.notify = now, schedule{}
+	m.now, m.notify, m.demand = now, schedule{}, time.Time{}
 	w := &watch{agenda: &m.agenda, index: conn, state: Up, transport: t, dialed: dialed, since: now}
 	w.seen.Heard = now
 	if dialed && m.cfg.Datagram[t] {
@@ -354,7 +354,7 @@ type agenda struct {
 	path     estimate.Path // It describes the connection at hand, or else the last one.
 	mapping  mapping
 	now      time.Time
-	demand   time.Time // When traffic last waited for the peer, or a search began for another reason.
+	demand   time.Time // When traffic last waited for the peer, or a search began. An answer clears it.
 	actions  []Action
 	deadline time.Time
 	fired    bool // A timer has fired, so the others must be looked at again.

@@ -36,13 +36,13 @@ const (
 	longOutage = time.Hour
 
 	// Traffic counts as waiting for demandLasts, which is about as long as TCP retransmits it.
-	// Without any, probes are spaced by a quarter of the outage, sweeps by all of it, and the
-	// limits for sweeps and handshakes are idleFactor times as long.
+	// Without any, probes are spaced by a quarter of the outage, and sweeps by idleFactor times
+	// the outage. The limits for sweeps and handshakes grow by that factor too.
 	demandLasts = 15 * time.Minute
 	idleDivisor = 4
 	idleFactor  = 6
-	// maxListenerInterval limits a listener's pings while nothing waits. It can be long, because
-	// the initiator finds the end of the outage.
+	// While nothing waits, a listener's pauses double up to maxListenerInterval, because the
+	// initiator finds the end of the outage.
 	maxListenerInterval = time.Hour
 
 	// Retention is how long a silent connection, and so the compression state, is kept. It covers
@@ -101,20 +101,25 @@ func (a *agenda) probeInterval(age time.Duration) time.Duration {
 // idle reports whether no traffic waits for the peer.
 func (a *agenda) idle() bool { return a.now.Sub(a.demand) > demandLasts }
 
-// searchInterval is like probeInterval, but grows faster and up to limit while no traffic waits.
-func (a *agenda) searchInterval(age, limit time.Duration) time.Duration {
-	pause := a.probeInterval(age)
-	if a.idle() {
-		pause = max(pause, a.capped(min(age/idleDivisor, limit)))
+// searchInterval is like probeInterval, but grows further while no traffic waits. An initiator can
+// then still be reached as soon as on an idle connection.
+func (a *agenda) searchInterval(age time.Duration, initiator bool) time.Duration {
+	var pause time.Duration
+	switch {
+	case !a.idle():
+	case initiator:
+		pause = min(age/idleDivisor, a.idleLimit())
+	default:
+		pause = min(age, maxListenerInterval)
 	}
-	return pause
+	return max(a.capped(pause), a.probeInterval(age))
 }
 
 // sweepInterval returns the pause after a sweep, for an outage of the given age.
 func (a *agenda) sweepInterval(age time.Duration) time.Duration {
 	pause, limit := age/sweepDivisor, a.thrift(maxSweepInterval)
 	if a.idle() {
-		pause, limit = age, idleFactor*limit
+		pause, limit = idleFactor*age, idleFactor*limit
 	}
 	return a.capped(min(max(pause, a.cfg.FallbackDelay+4*a.path.RTT), limit))
 }

@@ -21,7 +21,7 @@ func sleepingScript(t *testing.T, dialed bool) *script {
 
 func TestProbesBackOffWhileNothingWaits(t *testing.T) {
 	s := sleepingScript(t, true)
-	s.run(time.Hour).want(Ping, udp, 30, 50).want(ProbeAll, tcp, 5, 15).wantState(Silent)
+	s.run(time.Hour).want(Ping, udp, 30, 50).want(ProbeAll, tcp, 4, 8).wantState(Silent)
 	s.run(24*time.Hour).want(Ping, udp, 432, 540).want(ProbeAll, tcp, 48, 60)
 
 	hub := sleepingScript(t, false)

@@ -61,7 +61,7 @@ func (a *agenda) idleLimit() time.Duration {
 func (w *watch) observe(c Conn) {
 	w.seen = c
 	if w.state != Up && !c.Awaiting.Equal(w.awaiting) {
-		w.state = Up
+		w.state, w.demand = Up, time.Time{}
 	}
 }
 
@@ -149,14 +149,9 @@ func (w *watch) stepUnanswered(heard time.Time, isolated bool) {
 func (w *watch) ping() {
 	w.do(Action{Op: Ping, Conn: w.index})
 	w.pinged, w.arrivals, w.idlePing = w.now, 0, false
-	if w.state == Up {
-		return
+	if w.state != Up {
+		w.pings.advance(w.now, w.searchInterval(w.pings.age(w.now), w.dialed))
 	}
-	limit := maxListenerInterval
-	if w.dialed {
-		limit = w.idleLimit() // The peer can then reach this end as soon as on an idle connection.
-	}
-	w.pings.advance(w.now, w.searchInterval(w.pings.age(w.now), limit))
 }
 
 func (w *watch) pingIdle() {
