@@ -27,7 +27,7 @@ var layers = map[string]string{
 	"internal/usertext": "std",
 
 	"internal/estimate": "engine/thin internal/split/stream parsers/ip tunnel",
-	"internal/lanecore": "engine/aggregate engine/thin engine/wire tunnel",
+	"internal/lanecore": "internal/record engine/aggregate engine/thin engine/wire tunnel",
 
 	"internal/testbed/netem":      "std",
 	"internal/testbed/mqttclient": "",

@@ -67,11 +67,18 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		f.changes.Add(p)
 		f.local.laneUp()
 	}
+	failed := func() {
+		if !p.Tunnel.Status().Dialed { // The initiator replaces its connections by itself.
+			p.Lanes[tunnel.NumClasses-1-class].ReportOtherLane()
+		}
+	}
 	l := lane.Config{
 		Peer:       p.Name,
 		Class:      class,
 		Open:       open,
 		Wake:       p.Tunnel.Wake,
+		OnFailure:  failed,
+		Recheck:    p.Tunnel.Recheck,
 		Queue:      fairqueue.New(config.QueueLimits(f.cfg)),
 		Deliver:    func(packets [][]byte) { f.inbound.deliver(p, class, packets) },
 		OnUp:       up,

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
+	"sheaf/internal/record"
 	"sheaf/tunnel"
 )
 
@@ -11,11 +12,13 @@ import (
 //
 // This end owes the peer a report for frames on the stream, so that the peer can tell a lane that
 // makes progress from one that has stalled. It owes an answer, which is due sooner, for a datagram
-// that asks for one, so that the peer can repair a loss. Any frame pays both debts.
+// that asks for one, so that the peer can repair a loss. Any frame pays both debts. On a reliable
+// stream, only the frames that ask are owed a report.
 type channel struct {
 	path     *tunnel.Path  // path belongs to the End.
 	minStall time.Duration // minStall is Config.Stall.
 	thin     *thin.End     // thin is nil without datagrams.
+	requests *requests     // requests is nil unless Config.Reliable is set.
 
 	decoded  uint64        // decoded counts the peer's frames.
 	reportAt time.Duration // reportAt is when its stream frames need a report, or Never.
@@ -38,6 +41,9 @@ type outgoing struct {
 
 func newChannel(cfg *Config, path *tunnel.Path) channel {
 	c := channel{path: path, minStall: cfg.Stall, reportAt: Never}
+	if cfg.Reliable {
+		c.requests = new(requests)
+	}
 	if cfg.Datagrams {
 		c.thin = thin.New(thin.Config{
 			RTT:    func() time.Duration { return path.RTT },
@@ -65,6 +71,12 @@ func (c *channel) pathChanged(now time.Duration, wasSilent bool) {
 // send adds a frame to out, and reports whether it is a datagram.
 func (c *channel) send(out *thin.Output, now time.Duration, f outgoing) (datagram bool) {
 	awaited, datagrams := f.packets > 0, len(out.Datagrams)
+	if c.requests != nil {
+		awaited = c.requests.sent(now, f)
+		if awaited {
+			out.Stream = append(out.Stream, record.Ask)
+		}
+	}
 	if c.thin == nil {
 		out.Stream = append(out.Stream, f.data...)
 	} else {
@@ -95,6 +107,9 @@ func (c *channel) received(now time.Duration, f Frame, acked uint64) (reportDue 
 		c.thin.Rebuilt(now, f.Packets > 0, acked)
 	}
 	needsReport := !f.Datagram && f.Packets > 0 && c.detectsStalls()
+	if c.requests != nil {
+		needsReport = c.requests.received(acked)
+	}
 	if !needsReport || c.reportAt != Never {
 		return false
 	}
@@ -116,9 +131,12 @@ func (c *channel) repair(out *thin.Output, now time.Duration) {
 	}
 }
 
-// answerAt returns when the peer's datagrams must be acknowledged, or Never. A short stall
-// time brings that forward, since the peer probably has the same.
+// answerAt returns when the frames for which the peer has asked must be acknowledged, or Never. For
+// datagrams, a short stall time brings that forward, since the peer probably has the same.
 func (c *channel) answerAt() time.Duration {
+	if c.requests != nil {
+		return c.reportAt
+	}
 	if c.thin == nil {
 		return Never
 	}

@@ -28,6 +28,10 @@ type Config struct {
 	// this end from sending them, and Padded says that the codec pads its frames.
 	Datagrams, StreamOnly, Padded bool
 
+	// Reliable is set if the transport has no datagrams and both ends report only the frames that ask
+	// for it (SPEC.md 19).
+	Reliable bool
+
 	// OnFrame, if set, is called for each frame that this end sends. The arrivals say when its packets
 	// were queued, and are borrowed for the call.
 	OnFrame func(now time.Duration, f Frame, arrivals []Arrival)
@@ -55,6 +59,7 @@ type Packet struct {
 // Streams supplies the segments of split mode. They bypass the Queue, which may drop packets. The
 // methods are those of a Session of package internal/split/stream.
 type Streams interface {
+	SetReliable(bool)
 	Deadline() time.Duration
 	Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte
 	Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool)
@@ -101,7 +106,10 @@ func New(cfg Config) *End {
 
 // BeginSplit starts split mode. With afterOffer, the first segments travel on the stream, because a
 // datagram could overtake the offer that this end has just written there (SPEC.md 16.1).
-func (e *End) BeginSplit(s Streams, afterOffer bool) { e.streams, e.offerFirst = s, afterOffer }
+func (e *End) BeginSplit(s Streams, afterOffer bool) {
+	e.streams, e.offerFirst = s, afterOffer
+	s.SetReliable(e.cfg.Reliable)
+}
 
 // Retime replaces the codec's delays from the next frame on, unless timing is the same as last time.
 func (e *End) Retime(timing *aggregate.Config) { e.framer.timing = timing }

@@ -93,6 +93,7 @@ func (s *fakeStreams) Next(dst []byte, _ time.Duration, _ uint64, _ bool) []byte
 }
 
 func (s *fakeStreams) Flushed(time.Duration, uint64, int, bool) bool { return s.asks }
+func (s *fakeStreams) SetReliable(bool)                              {}
 func (s *fakeStreams) Heard(time.Duration, uint64, time.Duration)    {}
 
 // A script runs the ends a and b over a link without delay, and logs their frames.
@@ -224,6 +225,8 @@ func (s *script) wait(d time.Duration) {
 
 func withoutDatagrams(c *Config) { c.Datagrams = false }
 
+func reliable(c *Config) { c.Datagrams, c.Reliable = false, true }
+
 // slowPath has room for two packets, and carries one frame of the least size in 25 ms.
 var slowPath = tunnel.Path{RTT: time.Second, MinRTT: 400 * ms, Window: 2400}
 
@@ -353,6 +356,28 @@ func TestScripts(t *testing.T) {
 			s.send(a, 10)
 		},
 		want: []string{"10ms a: 1 by stream", "510ms b: report by stream", "1m0s b: 1 by stream", "1m0.5s a: report by stream"},
+	}, {
+		name:   "on a reliable stream, an answer is not reported",
+		change: reliable,
+		run: func(s *script) {
+			for end, e := range s.ends {
+				e.BeginSplit(&s.streams[end], false)
+			}
+			s.streams[a].asks = true
+			s.hold(a, 0)
+			s.hold(b, 20*ms)
+			s.wait(time.Second)
+			s.hold(a, 0)
+			s.hold(b, time.Minute)
+			s.wait(time.Second)
+			s.hold(a, 0)
+		},
+		want: []string{"0s a: 1 by stream", "20ms b: 1 by stream", "1s a: 1 by stream", "1.5s b: 1 by stream", "2s a: 1 by stream", "2.5s b: report by stream"},
+	}, {
+		name:   "on a reliable stream, a frame that asks finds a stall",
+		change: reliable,
+		run:    func(s *script) { s.cut[a] = true; s.send(a, 10) },
+		want:   []string{"10ms a: 1 by stream", "1.01s a: report by stream", "1.51s a: report by stream", "2.01s a: for 2s"},
 	}, {
 		name:   "new delays apply from the next frame on",
 		change: func(c *Config) { c.Stall, c.Datagrams = 0, false },

@@ -4,12 +4,17 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
+	"sheaf/internal/record"
 )
 
 // Skip examines the next bytes of the peer's stream, which are borrowed and must not be empty. It returns
 // 0 if they begin the next frame. Otherwise it returns the length of a mark or of a duplicate frame to
 // discard. The errors are those of [thin.End.Skip].
 func (e *End) Skip(now time.Duration, b []byte) (int, error) {
+	if r := e.channel.requests; r != nil && b[0] == record.Ask {
+		r.peerAsks = true
+		return 1, nil
+	}
 	if e.channel.thin == nil {
 		return 0, nil
 	}

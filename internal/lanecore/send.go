@@ -104,8 +104,8 @@ func (e *End) take(now time.Duration, limit int, sparseOnly bool) (taken int) {
 }
 
 // wantsSegments reports whether this turn takes segments. They ride on any frame that costs a datagram
-// anyway. They do not ride on the report for a stream frame, because that would be answered by the next
-// report, and so on.
+// anyway. They do not ride on a report that the peer has not asked for, because that would be answered
+// by the next report, and so on.
 func (e *End) wantsSegments(now time.Duration) bool {
 	if e.streams == nil {
 		return false

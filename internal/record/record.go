@@ -1,6 +1,6 @@
 // Package record lists what can stand between the frames on a lane's stream.
 //
-// A frame begins with its length. No frame is short enough to begin with one of these values, so the
+// A frame begins with its length. No valid frame begins with one of these values, so the
 // first byte is enough to tell the records from frames and from one another.
 package record
 
@@ -12,4 +12,6 @@ const (
 	EchoReply   = 4 // EchoReply describes its writer (13).
 	Offer       = 5 // Offer proposes split mode (16.1).
 	Note        = 6 // Note carries site settings (17).
+	Ask         = 7 // Ask requests a report for the next frame (19).
+	Recheck     = 9 // Recheck says that the writer's other lane has failed (19).
 )

@@ -17,7 +17,7 @@ import (
 const CarrierPayload = 1350
 
 const (
-	// probeKeepalives is how many keepalive intervals a QUIC peer may be silent before it is probed.
+	// probeKeepalives is how many keepalive intervals a peer may be silent before it is probed.
 	probeKeepalives = 8
 	// maxRepeated is the size of the largest packet that Link.Repeat sends twice.
 	maxRepeated = header.IPv4MinimumSize + header.UDPMinimumSize + linksize.UDPPayload/2
@@ -174,8 +174,8 @@ func (c *carrier) advance(now time.Duration) {
 		return int(n)
 	}
 	keep := func(d Direction, n, size int) { c.ways[d].BytesKeepalives += c.count(d, n, size) }
-	if c.tcp { // Each lane has a connection of its own.
-		n := periods(&c.sentAt[Down], c.Keepalive) + periods(&c.bulkAt, c.Keepalive)
+	if c.tcp { // Each lane has a connection of its own, whose interval soon reaches its limit.
+		n := periods(&c.sentAt[Down], probeKeepalives*c.Keepalive) + periods(&c.bulkAt, probeKeepalives*c.Keepalive)
 		keep(Up, n, c.Ack)
 		keep(Down, n, c.Ack)
 		return

@@ -35,6 +35,7 @@ func (c *Config) core(codec *aggregate.Lane) lanecore.Config {
 	core := lanecore.Config{Codec: codec, Class: tunnel.ClassMessages, Datagrams: c.Link.hasDatagrams(), Padded: c.Lane.Pad != 0}
 	if l := c.Link; l != nil {
 		core.Path, core.Stall = tunnel.Path{RTT: l.RTT, MinRTT: l.RTT}, l.Stall
+		core.Reliable = l.Carrier != tunnel.QUIC
 	}
 	return core
 }

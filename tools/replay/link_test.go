@@ -35,7 +35,7 @@ func TestCarrier(t *testing.T) {
 		"three":      {same, stream(3000), time.Second, Carried{3, 3180, 0, 0}, Carried{2, 2 * quicAck, 2 * quicAck, 0}},
 		"stream":     {same, stream(10), quicAckDelay - 1, Carried{1, 70, 0, 0}, Carried{}},
 		"twice":      {func(l *Link) { l.Repeat, l.IPv6 = true, true }, datagram(9), 0, Carried{2, 150, 0, 0}, Carried{}},
-		"tls":        {func(l *Link) { l.Carrier = tunnel.TLS }, stream(10), 26 * time.Second, Carried{3, 188, 0, 104}, Carried{3, 156, 52, 104}},
+		"tls":        {func(l *Link) { l.Carrier = tunnel.TLS }, stream(10), 201 * time.Second, Carried{3, 188, 0, 104}, Carried{3, 156, 52, 104}},
 	} {
 		cfg := Config{Link: usualLink()}
 		c.change(cfg.Link)

@@ -26,6 +26,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
+	"sheaf/internal/linksize"
 	"sheaf/tunnel"
 )
 
@@ -313,8 +314,10 @@ func (c *tcpConn) Info() (tunnel.TCPInfo, bool) {
 	var info tcpip.TCPInfoOption
 	must(c.ep.GetSockOpt(&info))
 	stats, state := c.ep.Stats().(*tcp.Stats), tcp.EndpointState(info.State)
+	// Linux does not grow a window that the receiver keeps it from using. gVisor offers half its buffer.
+	cwnd := uint64(min(info.SndCwnd, socketBuffer/2/linksize.TCPSegment))
 	return tunnel.TCPInfo{
 		Sent: stats.SegmentsSent.Value(), Received: stats.SegmentsReceived.Value(),
-		RTT: info.RTT, Cwnd: uint64(info.SndCwnd), Unacked: c.state.inFlight(), Closed: state == tcp.StateClose || state == tcp.StateError,
+		RTT: info.RTT, Cwnd: cwnd, Unacked: c.state.inFlight(), Closed: state == tcp.StateClose || state == tcp.StateError,
 	}, !c.closed.Load()
 }

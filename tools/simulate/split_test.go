@@ -40,7 +40,7 @@ var splitCases = []struct {
 	{[]string{"quic", "tls"}, longWindows}, {[]string{"tls", "quic"}, longWindows},
 }
 
-// adaptToFault allows for two limits of split mode.
+// adaptToFault allows for a limit of split mode.
 func adaptToFault(p *splitPlan, k *kind) {
 	// A ping or its answer cannot be inserted while the link stalls in the middle of a message. Such
 	// a stall must be shorter than the keepalive, as without sheaf.
@@ -48,11 +48,6 @@ func adaptToFault(p *splitPlan, k *kind) {
 		if d := &p.devices[i]; k.name == "heavy-loss" || k.cuts && !k.process && d.noise > 0 {
 			d.keepalive = minute
 		}
-	}
-	// Over TLS each lane is a connection. The site notices that the idle bulk lane has broken only at
-	// its next TCP keepalive, and until then the hub takes the site for silent and sends it no data.
-	if k.name == "address-change" && p.carriers[0] == "tls" {
-		p.slack += 25 * sec
 	}
 }
 

@@ -93,8 +93,8 @@ func TestSplitUrgentMessageOvertakesATransfer(t *testing.T) {
 				behind, took := longest(transfer.sentAt, transfer.receivedAt), longest(alarm.sentAt, alarm.receivedAt)
 				t.Logf("the transfer was up to %v behind, and an alarm took up to %v", behind.Round(ms), took.Round(ms))
 				limit := sec
-				if p.carriers[0] == "tls" { // gVisor lacks TCP_NOTSENT_LOWAT, so the socket's buffer is ahead too.
-					limit = p.link.TransmissionTime(socketBuffer)
+				if p.carriers[0] == "tls" { // TCP fills the link's queue with its whole window.
+					limit += p.link.TransmissionTime(socketBuffer / 2)
 				}
 				if behind < 20*sec || took > limit {
 					t.Errorf("want at least 20 s and at most %v", limit)

@@ -41,6 +41,9 @@ type Config struct {
 	// Wake, if set, asks the tunnel to probe or dial the peer. It is called for each
 	// packet that arrives while the lane is down.
 	Wake func()
+	// OnFailure is called when the lane's own TCP connection goes silent or is reset. It should call
+	// ReportOtherLane on the peer's other lane. Recheck is called when the peer has done that.
+	OnFailure, Recheck func()
 	// Queue holds the packets that wait for the encoder.
 	Queue *fairqueue.Queue
 	// Split, if set, offers split mode to the peer and supplies its segments.

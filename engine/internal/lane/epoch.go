@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/lanestatus"
+	"sheaf/engine/wire"
 	"sheaf/internal/lanecore"
 	"sheaf/tunnel"
 )
@@ -24,12 +25,14 @@ type epoch struct {
 	datagrams datagrams     // datagrams is nil if the transport or the peer has none.
 	overhead  int           // overhead is what the transport adds to a small frame.
 	notes     bool          // notes is set if the lane and the peer have them.
+	overTCP   bool          // overTCP is set if the rules of SPEC.md 19 apply.
 	expanding chan struct{} // expanding is a lock that a reader holds until it has delivered.
 	woken     chan struct{} // woken makes the writer take a turn.
 
 	counted  atomic.Pointer[lanestatus.Totals] // counted serves snapshots that cannot wait for mu.
 	counting singleflight.Group
 	buffered atomic.Int64 // buffered is the size of the stream reader's buffers.
+	recheck  atomic.Bool  // recheck is set while a record.Recheck waits to be sent.
 
 	mu       sync.Mutex // mu guards the fields below. It is never held during I/O.
 	core     *lanecore.End
@@ -44,10 +47,13 @@ type epoch struct {
 }
 
 // newEpoch returns an epoch that runs a codec over a stream, and over datagrams unless they are nil.
-func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config) (*epoch, error) {
+func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint8) (*epoch, error) {
 	e := &epoch{
 		lane: l, stream: s, datagrams: d, overhead: s.Overhead(), observer: newObserver(l, &cfg), tally: l.counters.NewTally(s.Overhead()),
 		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
+	}
+	if t, ok := s.(*tunnel.Lane); ok {
+		e.overTCP = version >= wire.TCPVersion && t.Carrier() != tunnel.QUIC
 	}
 	cfg.Observer = e.observer
 	var err error
@@ -56,7 +62,7 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config) (*epoch, err
 	}
 	e.core = lanecore.New(lanecore.Config{
 		Codec: e.codec, Queue: &coreQueue{queue: l.Queue}, Class: l.Class, Path: s.Path(), Stall: l.Stall,
-		Datagrams: d != nil, StreamOnly: l.StreamOnly, Padded: cfg.Pad != 0,
+		Datagrams: d != nil, StreamOnly: l.StreamOnly, Padded: cfg.Pad != 0, Reliable: e.overTCP,
 		OnFrame: e.countSent, Stopwatch: l.Clock,
 	})
 	return e, nil

@@ -192,6 +192,9 @@ func (l *Lane) runEpoch(ctx context.Context, s Stream) error {
 		loops.Go(func() { cancel(e.readDatagrams(ctx)) })
 	}
 	loops.Wait()
+	if reset, ok := errors.AsType[*tunnel.ResetError](context.Cause(ctx)); ok && reset.Remote && e.overTCP {
+		l.OnFailure()
+	}
 	return context.Cause(ctx)
 }
 
@@ -225,7 +228,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 	if version < wire.ThinVersion {
 		datagrams = nil
 	}
-	e, err := newEpoch(l, s, datagrams, cfg)
+	e, err := newEpoch(l, s, datagrams, cfg, version)
 	if err != nil {
 		return nil, err
 	}

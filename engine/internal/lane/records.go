@@ -17,6 +17,10 @@ func (e *epoch) appendRecords(dst []byte, now time.Duration) []byte {
 	if e.notes {
 		dst = e.lane.Settings.AppendNotes(dst)
 	}
+	if e.recheck.Load() && !e.core.Path().Silent {
+		e.recheck.Store(false)
+		dst = append(dst, record.Recheck)
+	}
 	if e.echoes != nil {
 		dst = e.appendEchoes(dst, now)
 	}
@@ -43,8 +47,22 @@ func (e *epoch) takeRecord(now time.Duration, b []byte) (int, error) {
 		if e.notes {
 			return e.takeNote(b)
 		}
+	case record.Recheck:
+		if e.overTCP {
+			e.lane.Recheck()
+			return 1, nil
+		}
 	}
-	return e.core.Skip(now, b) // This takes record.Skip, record.Lack and frames that came as datagrams first.
+	return e.core.Skip(now, b) // This takes the other records, and frames that came as datagrams first.
+}
+
+// ReportOtherLane tells the peer that the other lane has failed. Over TCP that is a connection of its
+// own, which only the initiator can replace, and an idle initiator does not know of the failure.
+func (l *Lane) ReportOtherLane() {
+	if e := l.currentEpoch(); e != nil && e.overTCP {
+		e.recheck.Store(true)
+		e.wake()
+	}
 }
 
 // beginNotes lets an epoch of the given wire version exchange notes, before it runs.

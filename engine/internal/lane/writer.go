@@ -52,7 +52,11 @@ func (w *writer) observe() {
 		w.acked = true
 	default:
 	}
+	wasSilent := w.path.Silent
 	w.path = w.stream.Path()
+	if w.overTCP && w.path.Silent && !wasSilent {
+		w.lane.OnFailure()
+	}
 	w.lane.observe(w.path)
 	w.mu.Lock()
 	defer w.mu.Unlock()

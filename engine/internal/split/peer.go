@@ -136,6 +136,13 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 	p.update(now)
 }
 
+// SetReliable is [stream.Session.SetReliable].
+func (p *Peer) SetReliable(reliable bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.session.SetReliable(reliable)
+}
+
 // Deadline returns when the next frame is due.
 func (p *Peer) Deadline() time.Duration {
 	p.mu.Lock()

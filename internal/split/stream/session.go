@@ -77,6 +77,10 @@ func (ss *Session) SetExtended(extended bool) {
 // Extended returns what SetExtended was given.
 func (ss *Session) Extended() bool { return ss.extended }
 
+// SetReliable says whether the transport of the current epoch repairs losses by itself. One-way bytes
+// then ask for no acknowledgement.
+func (ss *Session) SetReliable(reliable bool) { ss.timer.reliable = reliable }
+
 // Len returns the number of streams, including those that only wait for an acknowledgement.
 func (ss *Session) Len() int { return len(ss.streams) }
 

@@ -50,6 +50,8 @@ const (
 //   - one heartbeat interval after the peer was last heard or asked.
 type frameTimer struct {
 	burst time.Duration
+	// reliable is set if no frame can be lost.
+	reliable bool
 
 	// These fields describe what waits.
 	due     time.Duration
@@ -84,7 +86,7 @@ func newFrameTimer(burst time.Duration) frameTimer {
 }
 
 func (t *frameTimer) reset() {
-	*t = frameTimer{burst: t.burst, interval: t.interval, due: Never, meanGap: Never, revealAt: Never, content: 1, coded: 1}
+	*t = frameTimer{burst: t.burst, reliable: t.reliable, interval: t.interval, due: Never, meanGap: Never, revealAt: Never, content: 1, coded: 1}
 }
 
 // resume begins an epoch, whose frames are numbered from 1 again.
@@ -174,11 +176,12 @@ func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers,
 	} else {
 		t.meanGap += (gap - t.meanGap) / gapWeight
 	}
+	mayBeLost := t.kind == OneWay && !t.reliable
 	switch {
 	case t.kind == Request:
 		asks = true
 	case answers:
-	case t.kind == Reply, now >= t.probeAt(), t.kind == OneWay && t.meanGap > reveal*3/4:
+	case t.kind == Reply, now >= t.probeAt(), mayBeLost && t.meanGap > reveal*3/4:
 		asks = true
 	default: // A heartbeat that would soon be due can ride on this frame.
 		asks = t.interval > 0 && now-max(t.heardAt, t.askedAt) >= t.interval*3/4
@@ -188,7 +191,7 @@ func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers,
 		t.askedAt, t.revealAt = now, Never
 	case answers:
 		t.revealAt = Never
-	case t.kind == OneWay:
+	case mayBeLost:
 		t.unconfirmed, t.revealAt = frame, now+reveal
 	}
 	t.filled, t.payload, t.sentAt = false, 0, now

@@ -121,6 +121,20 @@ func TestLastOneWayMessageIsConfirmed(t *testing.T) {
 	}
 }
 
+func TestReliableTransportNeedsNoConfirmation(t *testing.T) {
+	p := newPair(t)
+	client, _ := p.connect(1)
+	p.site.SetReliable(true)
+	for _, gap := range []time.Duration{time.Second, time.Minute} {
+		for range 20 {
+			client.Write(p.now, []byte("m"), Delivery{0, OneWay})
+			if n := p.run(gap); n != 1 {
+				t.Fatalf("%d frames for a message every %v", n, gap)
+			}
+		}
+	}
+}
+
 func TestLateReplyAsks(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)
