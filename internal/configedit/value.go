@@ -73,7 +73,7 @@ func (l *layout) defines(table string) bool {
 	}) != nil
 }
 
-// AddElement adds a table to an array of tables. Each field has the form "key = value".
+// AddElement appends a table to an array of tables. Each field has the form "key = value".
 func AddElement(text, array string, fields ...string) (string, error) {
 	l, err := parseLayout(text)
 	if err != nil {
@@ -82,8 +82,11 @@ func AddElement(text, array string, fields ...string) (string, error) {
 	inline := "{ " + strings.Join(fields, ", ") + " }"
 	first, c := l.find(array+".0"), l.container(array)
 	switch e := l.find(array); {
-	case e != nil && text[e.value] == '[' && !e.isHeader():
-		return text[:e.value+1] + inline + ", " + text[e.value+1:], nil
+	case first != nil && first.inline:
+		end := l.last(func(o *entry) bool { return o.parent == e }).to
+		return text[:end] + ", " + inline + text[end:], nil
+	case e != nil && !e.isHeader() && text[e.value] == '[':
+		return text[:e.value+1] + inline + text[e.value+1:], nil
 	case e != nil:
 		return "", fmt.Errorf("%s: %w", array, ErrLayout)
 	case first != nil:

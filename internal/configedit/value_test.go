@@ -74,7 +74,8 @@ func TestAddElement(t *testing.T) {
 	for _, c := range []struct{ array, text, want string }{
 		{"s.h", "[s]\n", "[s]\n\n[[s.h]]\nk = 1\n"},
 		{"s.h", "s = {}\n", "s = {h = [{ k = 1 }]}\n"},
-		{"h", "h = [{ k = 0 }]\n", "h = [{ k = 1 }, { k = 0 }]\n"},
+		{"h", "h = [{ k = 0 }]\n", "h = [{ k = 0 }, { k = 1 }]\n"},
+		{"h", "h = []\n", "h = [{ k = 1 }]\n"},
 		{"p.0.h", "[[p]]\n[[p]]\n", "[[p]]\nh = [{ k = 1 }]\n[[p]]\n"},
 		{"p.0.h", "[[p]]\n[[p.h]]\nk = 0\n[[p]]\n", "[[p]]\n[[p.h]]\nk = 0\n\n[[p.h]]\nk = 1\n[[p]]\n"},
 	} {
