@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +12,8 @@ import (
 	"sheaf/engine"
 )
 
-// A settingsLab adds a second site to the operations lab. The hub has the page's [sites] table.
+// A settingsLab adds a second site to the operations lab. The hub sends its sites the
+// page's settings, their routes and its address.
 //
 //	client -- plant-7 --+-- hub -- broker
 //	             pump --+
@@ -19,8 +21,6 @@ type settingsLab struct {
 	*lab
 	hosts            map[string][]*freshHost
 	hub, plant, pump *freshHost
-	// rest holds the page's commands after the first change.
-	rest []instruction
 }
 
 func newSettingsLab(t *testing.T) *settingsLab {
@@ -31,9 +31,11 @@ func newSettingsLab(t *testing.T) *settingsLab {
 	l.hub.enrol("sheaf invite pump")
 	l.pump.enrol("sheaf join TOKEN --yes")
 	l.pump.startGateway("sheaf up")
-	first, rest := cutSteps(t, operationSteps(t, "Change settings on every site"), "peer list")
-	followSteps(t, hosts, first)
-	l.rest = rest
+	out := followSteps(t, hosts, operationSteps(t, "Change settings on every site"))
+	if !regexp.MustCompile(`(?s)In effect: 2 sites.*profile +metered +set for all sites.*ping_wait +2s +set for this site.*ping_wait +1s +default`).MatchString(out) {
+		t.Errorf("the page's commands print:\n%s", out)
+	}
+	l.hub.sh("sheaf set routes=10.99.0.1,10.2.0.0/24 hub.endpoint=gw.example.net")
 	l.awaitState(l.hub, "plant-7", "current")
 	l.awaitState(l.hub, "pump", "current")
 	return l
@@ -116,7 +118,7 @@ func TestSettingsMoveTheHub(t *testing.T) {
 	check := l.watch()
 	l.withPumpOffline("behind", func() {
 		l.hub.ip("addr add 192.0.2.9/24 dev wan0")
-		l.edit("s/gw.example.net/192.0.2.9/")
+		followSteps(t, l.hosts, operationSteps(t, "Move the hub"))
 	})
 	l.hub.run("nft", "table ip moved { chain in { type filter hook input priority -1; ip daddr 192.0.2.2 drop; }; }")
 	check()
@@ -128,7 +130,7 @@ func TestSettingsMoveTheHub(t *testing.T) {
 func TestSettingsRotateTheKey(t *testing.T) {
 	l := newSettingsLab(t)
 	check, old := l.watch(), l.hub.status().Fingerprint
-	rotate, retire := cutSteps(t, l.rest, "sheaf reload")
+	rotate, retire := cutSteps(t, operationSteps(t, "Rotate the hub's key"), "sheaf reload")
 	l.withPumpOffline("behind", func() { followSteps(t, l.hosts, rotate) })
 	followSteps(t, l.hosts, retire)
 	l.hub.wantOutput("grep -c BEGIN /etc/sheaf/key", "^1\n")
@@ -149,11 +151,11 @@ func TestSettingsAddAHub(t *testing.T) {
 	second.run("nft", "table ip lan { chain out { type nat hook postrouting priority 100; oifname lan0 masquerade; }; }")
 	key := strings.TrimSpace(second.sh("mkdir -p /etc/sheaf /var/lib/sheaf && sheaf keygen /etc/sheaf/key 2>/dev/null"))
 	l.withPumpOffline("behind", func() {
-		l.hub.sh(fmt.Sprintf(`printf '[[sites.hub]]\nname = "second"\nendpoint = "192.0.2.4:4747"\nfingerprint = %q\n' >>/etc/sheaf/sheaf.toml`, key))
+		l.hub.other.fingerprint = key // This stands for FINGERPRINT in the page's command.
+		followSteps(t, l.hosts, operationSteps(t, "Add a hub"))
 		l.hub.sh("cp -r /etc/sheaf/sheaf.toml /var/lib/sheaf/peers " + l.dir)
 		second.sh("cd " + l.dir + " && cp sheaf.toml /etc/sheaf && cp -r peers /var/lib/sheaf")
 		second.startGateway("sheaf up")
-		l.hub.sh("sheaf reload")
 	})
 	l.hub.stopGateway()
 	l.awaitState(second, "plant-7", "current")
@@ -170,7 +172,7 @@ func TestSettingsAddASubnet(t *testing.T) {
 	l.hub.run("nft", "insert rule inet filter forward ip daddr 10.3.0.0/24 accept; insert rule inet filter forward ip saddr 10.3.0.0/24 accept")
 	l.withPumpOffline("behind", func() {
 		l.hub.sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
-		l.edit(`/^routes/s|]|, "10.3.0.0/24"]|`)
+		followSteps(t, l.hosts, operationSteps(t, "Add a subnet"))
 	})
 	l.wantMessages("10.3.0.10")
 	check()
@@ -184,20 +186,34 @@ func TestSettingsAddASubnet(t *testing.T) {
 	check()
 }
 
-func TestSettingsEnableSplitMode(t *testing.T) {
+func TestSettingsSwitchSplitMode(t *testing.T) {
 	l := newSettingsLab(t)
-	check := l.watch()
-	l.withPumpOffline("unknown", func() {
-		l.hub.sh(`printf '[split]\n[sites.split]\nwindow = "2s"\n' >>/etc/sheaf/sheaf.toml`)
-		l.hub.startGateway("sheaf up")
-	})
+	broker := netip.MustParseAddrPort("10.2.0.10:1883")
+	connect := func() *pahoClient { return l.plant.lan.paho("device", netip.MustParseAddr("10.1.0.10"), broker, nil) }
+	earlier, absent := connect(), l.pump.paho("absent", netip.MustParseAddr("10.99.0.3"), broker, nil)
+	on, off := cutSteps(t, operationSteps(t, "Turn split mode on or off"), "sheaf status")
+	l.withPumpOffline("behind", func() { followSteps(t, l.hosts, on) })
+	earlier.wantClosed()
 	l.wantMessages("10.2.0.10")
 	for _, h := range []*freshHost{l.plant, l.pump} {
 		if s := h.status().Peers[0].Split; s == nil || !s.Active || s.Opened == 0 {
 			t.Errorf("%s has %+v", h.name, s)
 		}
 	}
-	check()
+	l.plant.wantOutput("sheaf set", "split.window +10s +the hub")
+
+	l.hub.wantOutput("sheaf status", "1 still in packet mode")
+	absent.publish("still", 1, "here")
+	l.hub.wantOutput("sheaf set --site pump --reconnect", "Resetting 1 connection.*exit 0")
+	absent.wantClosed()
+
+	split := connect()
+	followSteps(t, l.hosts, off)
+	split.wantClosed()
+	l.wantMessages("10.2.0.10")
+	if s := l.plant.status().Peers[0].Split; !s.Off || s.Connections > 0 || !l.pump.status().Peers[0].Split.Active {
+		t.Errorf("the site that was turned off has %+v, or the other has followed it", s)
+	}
 }
 
 func TestSettingsMistypedEndpoint(t *testing.T) {

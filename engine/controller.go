@@ -2,11 +2,14 @@ package engine
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/status"
+	"sheaf/internal/setting"
 )
 
 // controller adds the methods that [admin.Controller] needs beyond the public API.
@@ -50,4 +53,21 @@ func (c controller) RemovedPeers() []PeerSummary { return c.peers.Bills.Removed(
 func (c controller) SyncPeer(name string) (present bool, err error) {
 	err = c.roster.Sync(name)
 	return c.peers.ByName(name) != nil, err
+}
+
+func (c controller) Settings(name string) (status.SettingList, error) {
+	c.reloadMu.Lock()
+	defer c.reloadMu.Unlock()
+	var peer *Peer
+	if name != "" {
+		peer = c.roster.Lookup(name)
+		if peer == nil {
+			return status.SettingList{}, fmt.Errorf("the running gateway has no peer %q", name)
+		}
+	}
+	return status.SettingList{Local: setting.DescribeLocal(c.reloaded, c.inEffect()), Sites: setting.Describe(c.reloaded, peer)}, nil
+}
+
+func (c controller) Reconnect(ctx context.Context, name string) (status.Reconnection, error) {
+	return c.reconnect(ctx, name)
 }

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
+	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/enrol"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/limit"
@@ -56,11 +57,11 @@ type Gateway struct {
 	failover *hubs.Failover
 	drainer  *hubs.Drainer
 
-	// split is nil without a [split] table or settings_from.
 	split     *split.Proxy
+	resets    *conntrack.Pacer[*peers.Peer]
 	protocols *parsers.Registry
-	// site is nil without settings_from. It stores the delays that the hub has set in timing.
-	site   *settings.Site
+	site      *settings.Site // site is nil without settings_from.
+	// timing holds the delays that a reload or the hub has set.
 	timing atomic.Pointer[aggregate.Config]
 
 	tlsKeys    *tlskeys.Keys
@@ -72,8 +73,9 @@ type Gateway struct {
 	source     configSource
 	closers    closers
 
-	// reloadMu serialises calls to Reload, and guards key and site.
+	// reloadMu serialises calls to Reload, and guards site and the fields below.
 	reloadMu sync.Mutex
+	reloaded *Config // reloaded is own, as the last reload has changed it.
 	key      tunnel.Key
 }
 
@@ -99,7 +101,7 @@ func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*G
 		return nil, err
 	}
 	cfg = config.Normalize(cfg)
-	g := &Gateway{own: cfg, cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, port, log)}
+	g := &Gateway{own: cfg, cfg: cfg, reloaded: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, port, log)}
 	if err := g.setUp(network); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}
@@ -132,6 +134,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.local.maintain(running) })
 	parts.Go(func() { g.failover.Run(running) })
 	parts.Go(func() { g.drainer.Watch(running) })
+	parts.Go(func() { g.resets.Run(running) })
 
 	// The ports close before the tunnel, so that the resets of local connections are still read.
 	closePorts := sync.OnceFunc(g.local.closePorts) // A second caller waits for the first.

@@ -41,7 +41,7 @@ type inbound struct {
 // overwritten.
 func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) {
 	now := in.clock.Now()
-	if p.Split != nil && class == tunnel.ClassMessages {
+	if class == tunnel.ClassMessages && p.Split.WasEnabled() {
 		packets = in.takeSegments(now, p, packets)
 	}
 	n := p.Meter.Admit(now, class, packets)
@@ -118,6 +118,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 				in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.Name, "from", dst, "to", to.Addr(), "port", to.Port())
 			}
 			p.Symptoms.Observe(now, tunnel.Received, &h)
+			p.PacketMode.Received(now, &h)
 			p.Devices.Count(monitor.ClientOf(&h, dst), tunnel.Received, len(b))
 			continue
 		}

@@ -32,8 +32,7 @@ type outbound struct {
 	clock  peers.Clock
 	router *routes.Router
 	local  *localSide
-	// split is nil unless split mode can be on.
-	split *split.Proxy
+	split  *split.Proxy
 	// brokerPorts marks the server ports of pub-sub protocols. It does not change.
 	brokerPorts [1 << 16]bool
 
@@ -143,10 +142,14 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		return nil
 	}
 	p := route.NextHop
-	if o.split != nil && o.divert(now, &h, p) {
+	if o.divert(now, &h, p) {
 		return nil
 	}
-	l := p.Lanes[o.classify(&h)]
+	class := o.classify(&h)
+	if class == tunnel.ClassMessages {
+		p.TrackSent(now, &h)
+	}
+	l := p.Lanes[class]
 	enqueue, unreachable := l.Admit(now, &h)
 	if unreachable {
 		o.reject(now, &h, &p.ICMPReserve)

@@ -40,17 +40,15 @@ type peerFactory struct {
 	inbound *inbound
 	local   *localSide
 	changes *peers.Changes
-	split   *split.Proxy // split is nil unless split mode can be on.
+	split   *split.Proxy
 }
 
 // newPeer returns a peer whose lanes are not running yet.
 func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p := &peers.Peer{Name: name, Clock: f.clock, Tunnel: link, Budget: f.memory.NewBudget()}
-	if f.split != nil {
-		wake := func() { p.Lanes[tunnel.ClassMessages].WakeIfDown() }
-		isDown := func() bool { return p.Lanes[tunnel.ClassMessages].IsDown() }
-		p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown})
-	}
+	wake := func() { p.Lanes[tunnel.ClassMessages].WakeIfDown() }
+	isDown := func() bool { return p.Lanes[tunnel.ClassMessages].IsDown() }
+	p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown})
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
 	}

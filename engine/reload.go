@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"sheaf/engine/config"
@@ -13,9 +14,9 @@ import (
 // ErrInPart reports that a reload applied the peers and their keys, but not everything else.
 var ErrInPart = errors.New("partly applied")
 
-// Reload applies the key, peers, rate limits, tariff and VM ports of a new configuration. It does
-// not disturb unchanged ports, nor any peer whose key is still listed, unless the gateway's own key
-// has changed.
+// Reload applies the key, peers, rate limits, tariff, VM ports, delays and split mode of a new
+// configuration. It does not disturb unchanged ports, nor any peer whose key is still listed, unless
+// the gateway's own key has changed.
 //
 // If the error is nil or matches [ErrInPart], every peer that is no longer listed has been
 // disconnected. ErrInPart is returned, for example, if the key file is unreadable or a change needs
@@ -32,29 +33,52 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if keyErr != nil {
 		key, keyErr = g.key, fmt.Errorf("the gateway keeps its current key: %w", keyErr)
 	}
+	restart := config.NeedRestart(g.own, cfg)
+	if slices.Contains(restart, "split") {
+		cfg = new(*cfg)
+		cfg.Split = g.reloaded.Split
+	}
 	applied, err := g.reloadPeers(cfg, key)
 	if !applied {
 		return err
 	}
+	g.reloaded = cfg
 	err = errors.Join(
 		err,
 		keyErr,
 		config.CheckCredential(g.cfg, cfg),
 		g.setKey(key),
 		g.configureBilling(cfg),
+		g.configureDelays(g.inEffect()),
 	)
 	g.enrolment.Configure(cfg)
 	g.guard.Configure(cfg.Enrol)
 	if g.local.guests != nil && cfg.VM != nil {
 		err = errors.Join(err, g.local.guests.Reload(cfg.VM.Ports))
 	}
-	if keys := config.NeedRestart(g.own, cfg); len(keys) > 0 {
-		err = errors.Join(err, fmt.Errorf("restart the gateway to change %s", strings.Join(keys, ", ")))
+	if len(restart) > 0 {
+		err = errors.Join(err, fmt.Errorf("restart the gateway to change %s", strings.Join(restart, ", ")))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInPart, err)
 	}
 	return nil
+}
+
+// inEffect returns the reloaded configuration with the hub's settings. The caller holds reloadMu.
+func (g *Gateway) inEffect() *Config {
+	if g.site != nil {
+		return g.site.Config()
+	}
+	return g.reloaded
+}
+
+// configureDelays applies the profile, the batching delays and split mode. The caller holds reloadMu.
+func (g *Gateway) configureDelays(cfg *Config) error {
+	timing, _ := config.Lane(cfg, nil) // This was validated earlier.
+	g.timing.Store(&timing)
+	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
+	return g.configureSplit(cfg)
 }
 
 // setKey records the tunnel's new key and updates the fallback routes. Their metric and the name of

@@ -81,8 +81,8 @@ func TestRevocationComesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := newKey(t, filepath.Join(t.TempDir(), "key"))
-	err := broker.reload(t, "window = \"9ms\"\nstall = \"3s\""+texts[1], clients.g.key.Fingerprint().String(), other.String())
-	if !errors.Is(err, ErrInPart) || !errors.Is(err, os.ErrNotExist) || !strings.HasSuffix(err.Error(), "restart the gateway to change window, stall") {
+	err := broker.reload(t, "keepalive = \"9s\"\nstall = \"3s\""+texts[1], clients.g.key.Fingerprint().String(), other.String())
+	if !errors.Is(err, ErrInPart) || !errors.Is(err, os.ErrNotExist) || !strings.HasSuffix(err.Error(), "restart the gateway to change stall, keepalive") {
 		t.Error(err)
 	}
 	shutOut(t, clients, broker)

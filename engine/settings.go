@@ -101,9 +101,8 @@ func (g *Gateway) reloadPeers(cfg *Config, key tunnel.Key) (applied bool, err er
 		return false, errors.New("restart the gateway to change settings_from")
 	}
 	// These keys need a restart, so the hub's settings must not carry them into effect.
-	c, own := new(*cfg), g.own
-	c.Profile, c.Split, c.TLS, c.TUN = own.Profile, own.Split, own.TLS, own.TUN
-	c.Window, c.Quiet, c.AckWait, c.PingWait = own.Window, own.Quiet, own.AckWait, own.PingWait
+	c := new(*cfg)
+	c.TLS, c.TUN = g.own.TLS, g.own.TUN
 	g.site.Reload(c, func(merged *Config) bool {
 		applied, err = g.roster.Reload(merged, key)
 		return applied
@@ -147,10 +146,7 @@ func (g siteGateway) Apply(cfg *Config) (err error) {
 			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
 		}
 	}
-	timing, _ := config.Lane(cfg, nil) // This was validated earlier.
-	g.timing.Store(&timing)
-	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
-	return errors.Join(err, g.configureSplit(cfg))
+	return errors.Join(err, g.configureDelays(cfg))
 }
 
 // displacedPeerFile returns the fault of a peer file that only the next configuration conflicts with. A

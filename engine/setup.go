@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/roster"
@@ -138,6 +139,7 @@ func (g *Gateway) buildDataPath() error {
 	}
 	g.outbound = newOutbound(g.clock, g.router, g.local, brokerPorts)
 	g.outbound.split = g.split
+	g.resets = conntrack.NewPacer(g.resetOne)
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{

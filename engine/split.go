@@ -12,7 +12,6 @@ import (
 	"sheaf/internal/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers"
-	"sheaf/tunnel"
 )
 
 const whyRedirect = "the slim build needs redirect in [split], and a firewall rule; see docs/split.md"
@@ -22,22 +21,15 @@ func lacksRedirect(cfg *Config) bool {
 	return !netstack.HasStack && cfg.Split != nil && cfg.Split.Redirect == 0
 }
 
-// openSplit creates the proxy of split mode, if the configuration has a [split] table or the hub may
-// send one. The ports are those of pub-sub servers.
+// openSplit creates the proxy of split mode, which opens nothing until that is turned on. The ports are
+// those of pub-sub servers.
 func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err error) {
-	if g.cfg.Split == nil && g.site == nil {
-		return nil
-	}
 	terminated := make(map[netip.AddrPort]split.Termination)
 	g.tlsServers.EachAtSite(func(server, to netip.AddrPort, front *netstack.TLSFront) {
 		terminated[server] = split.Termination{Front: front, To: to}
 	})
 	if !netstack.HasStack && len(terminated) > 0 {
 		return errors.New("[[tls]]: the slim build has no TLS server; install the full build")
-	}
-	if lacksRedirect(g.cfg) {
-		g.log.Warn("using packet mode instead of split mode", "why", whyRedirect)
-		return nil
 	}
 	g.split = split.New(split.Config{
 		Ports: ports, TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer,
@@ -49,35 +41,33 @@ func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err er
 	return g.configureSplit(g.cfg)
 }
 
-// configureSplit applies a [split] table, or its absence, to the proxy if there is one.
+// configureSplit applies a [split] table, or its absence, to the proxy.
 func (g *Gateway) configureSplit(cfg *Config) error {
-	if g.split == nil {
-		return nil
+	if lacksRedirect(cfg) {
+		g.log.Warn("using packet mode instead of split mode", "why", whyRedirect)
 	}
 	options, err := splitOptions(cfg, g.protocols)
 	if err != nil {
 		return err
 	}
-	renew, err := g.split.Configure(options)
-	if err != nil {
+	if err := g.split.Configure(options); err != nil {
 		return fmt.Errorf("[split]: %w", err)
 	}
-	if !renew || g.peers == nil {
-		return nil
-	}
-	for _, p := range g.peers.Active() {
-		if options == nil {
-			p.Split.Drain()
+	if g.peers != nil {
+		for _, p := range g.peers.All() {
+			p.RenewSplit()
 		}
-		p.Lanes[tunnel.ClassMessages].Renew()
 	}
 	return nil
 }
 
-// splitOptions returns nil without a [split] table.
+// splitOptions gives a gateway without a [split] table the defaults, for the sites whose settings turn
+// split mode on.
 func splitOptions(cfg *Config, protocols *parsers.Registry) (_ *split.Options, err error) {
+	onRequest := cfg.Split == nil || lacksRedirect(cfg)
 	if cfg.Split == nil {
-		return nil, nil
+		cfg = new(*cfg)
+		cfg.Split = new(config.Split)
 	}
 	settings := hold.Settings{Burst: cfg.Times().Window}
 	settings.Window, settings.ConfirmWindow = cfg.SplitWindows()
@@ -86,7 +76,7 @@ func splitOptions(cfg *Config, protocols *parsers.Registry) (_ *split.Options, e
 	}
 	servers, err := config.SplitServers(cfg.Split)
 	return &split.Options{
-		Policy: hold.NewPolicy(settings, protocols), Servers: servers,
+		Policy: hold.NewPolicy(settings, protocols), Servers: servers, OnRequest: onRequest,
 		Heartbeat: cfg.SplitHeartbeat(), FollowClients: cfg.Split.Heartbeat.Duration == 0,
 	}, err
 }
@@ -102,9 +92,6 @@ func (g *Gateway) splitPeer(server netip.Addr) *split.Peer {
 // startSplit passes the proxy's packets to the hosts, and returns the function that ends that. It first
 // sends the messages that wait and closes the connections. A second caller waits for the first.
 func (g *Gateway) startSplit() (stop func()) {
-	if g.split == nil {
-		return func() {}
-	}
 	stopping, stopped := make(chan struct{}), make(chan struct{})
 	var reader sync.WaitGroup
 	reader.Go(func() {

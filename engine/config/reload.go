@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"reflect"
+	"slices"
 
 	"sheaf/engine/bill"
 )
@@ -14,12 +15,14 @@ import (
 // Deprecated: Only sheaf itself needs this.
 func NeedRestart(a, b *Config) (keys []string) {
 	fixed := func(c Config) reflect.Value {
+		c.Split = c.fixedSplit() // This needs the peers.
 		c.KeyOriginal = nil
 		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
 		c.Memory.Model, c.Memory.History = nil, nil
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		c.PeerBudget, c.BillingDay = bill.Budget{}, nil
 		c.Sites, c.SettingsReplace = nil, nil
+		c.Profile, c.Window, c.Quiet, c.AckWait, c.PingWait = "", Duration{}, Duration{}, Duration{}, Duration{}
 		if c.VM != nil {
 			c.VM = new(*c.VM)
 			c.VM.Ports = nil
@@ -36,6 +39,15 @@ func NeedRestart(a, b *Config) (keys []string) {
 		}
 	}
 	return keys
+}
+
+// fixedSplit returns the part of the [split] table that is in use from start-up on, or nil. That is the
+// port for redirected clients, and the table itself if it decides where a [[tls]] table decrypts.
+func (c *Config) fixedSplit() *Split {
+	if c.Split == nil || c.Split.Redirect == 0 && !slices.ContainsFunc(c.TLS, func(t TLS) bool { return c.isSiteTLS(&t) }) {
+		return nil
+	}
+	return &Split{Redirect: c.Split.Redirect}
 }
 
 var errStaleCredential = errors.New("the old key stays in use: the key file has changed, but systemd passes it to the gateway only at start-up; run: systemctl restart sheaf")

@@ -51,3 +51,27 @@ func TestKeyAsCredential(t *testing.T) {
 		t.Error("another key goes unnoticed")
 	}
 }
+
+func TestSplitNeedsARestartOnlyForWhatIsOpen(t *testing.T) {
+	const siteTLS = "[[tls]]\nserver = ['10.2.0.9:8883']\ncertificate = 'c'\nprivate_key = 'k'\nto = '10.2.0.9:1883'\n"
+	for _, test := range []struct {
+		both, before, after string
+		restart             bool
+	}{
+		{"", "", "[split]\nwindow = '9s'", false},
+		{"", "[split]\nredirect = 4748", "[split]\nredirect = 4748\nwindow = '9s'", false},
+		{"", "[split]\nredirect = 4748", "", true},
+		{siteTLS, "[split]", "[split]\nwindow = '9s'", false},
+		{siteTLS, "[split]", "", true},
+	} {
+		var configs [2]Config
+		for i, text := range []string{test.before, test.after} {
+			if _, err := decode([]byte("[[peer]]\nallowed = '10.2.0.0/24'\n"+test.both+text), &configs[i]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if keys := NeedRestart(&configs[0], &configs[1]); (keys != nil) != test.restart {
+			t.Errorf("%+v: a restart is needed for %q", test, keys)
+		}
+	}
+}

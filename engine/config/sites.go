@@ -27,6 +27,7 @@ type Sites struct {
 }
 
 // SiteSplit is the [sites.split] table. Its keys are those of [Split], and Enabled defaults to true.
+// The hub uses split mode with each site for which it is enabled, even without a [split] table.
 type SiteSplit struct {
 	Enabled       *bool    `toml:"enabled"`
 	Window        Duration `toml:"window"`
@@ -91,12 +92,7 @@ func (s *Sites) checkHub(i int) error {
 }
 
 // checkSites validates what a hub sends to its sites.
-func (c *Config) checkSites() error {
-	if s := c.Sites; s != nil && s.Split != nil && c.Split == nil && (s.Split.Enabled == nil || *s.Split.Enabled) {
-		return errors.New("[sites.split] needs split mode at this gateway too: add a [split] table")
-	}
-	return c.Sites.Check("sites")
-}
+func (c *Config) checkSites() error { return c.Sites.Check("sites") }
 
 // checkConsent validates the keys with which a site accepts settings.
 func (c *Config) checkConsent() error {

@@ -36,7 +36,7 @@ func TestSitesErrors(t *testing.T) {
 		{"", "[sites]\nroutes = '192.0.2.0/24'\n" + siteHubs(1), "routing loop"},
 		{"", "[sites]\nroutes = '10.0.0.0/7'", "line 11: [sites]: routes 10.0.0.0/7"},
 		{"", "[sites]\ncarrier = ['plain']", `unknown key "sites.carrier"`},
-		{"", "[sites.split]", "add a [split] table"},
+		{"", "[sites.split]", ""},
 		{"", "[split]\n[sites.split]\nwindow = '16m'", "line 12: [sites.split]: window"},
 		{"", urgent(65), "at most 4096 bytes"},
 		{"", "site.profile = 'cheap'", `line 10: [[peer]] "hub": [site]: profile "cheap"`},

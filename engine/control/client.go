@@ -138,6 +138,18 @@ func (c *Client) Reload(ctx context.Context) (r status.Reload, err error) {
 	return r, c.roundTrip(ctx, http.MethodPost, "/reload", nil, &r)
 }
 
+// Settings returns the settings that the gateway uses, and those that it has for the named peer, or
+// for all its sites if the name is empty.
+func (c *Client) Settings(ctx context.Context, peer string) (l status.SettingList, err error) {
+	return l, c.do(ctx, http.MethodGet, "/settings?peer="+url.QueryEscape(peer), nil, &l)
+}
+
+// Reconnect makes the gateway reset the connections that were open before split mode, those of the
+// named peer or, if the name is empty, of all. It returns when that has begun.
+func (c *Client) Reconnect(ctx context.Context, peer string) (r status.Reconnection, err error) {
+	return r, c.do(ctx, http.MethodPost, "/reconnect?peer="+url.QueryEscape(peer), nil, &r)
+}
+
 // Routes returns the gateway's routes.
 func (c *Client) Routes(ctx context.Context) (r []status.Route, err error) {
 	return r, c.do(ctx, http.MethodGet, "/routes", nil, &r)

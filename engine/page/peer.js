@@ -24,9 +24,11 @@ function showLink(p, now) {
 function showSplit(split) {
   $("split-row").hidden = !split;
   if (!split) return;
+  const remaining = split.packet_mode_connections &&
+    `still in packet mode: ${number(split.packet_mode_connections)}; to move them, run sudo sheaf set --reconnect`;
   put({
     split: split.active ? [number(split.connections), split.connections === 1 ? "connection" : "connections"] : "not in use",
-    "split-note": split.why ?? (split.pings_sent > split.pings_answered ?
+    "split-note": split.why ?? remaining ?? (split.pings_sent > split.pings_answered ?
       `pings sent in the clients' place: ${number(split.pings_sent)}` : `pings answered locally: ${number(split.pings_answered)}`),
   });
 }
@@ -51,7 +53,8 @@ function showSettings(settings) {
 function showAdvice({ advice = [] }) {
   $("advice").hidden = !advice.length;
   if (!advice.length) return;
-  fill($("advice-list"), () => "li", advice.map(a => a.text.split(/(?<=\.) (.*)/s, 2)));
+  const parts = ({ text, commands = [] }) => [text.split(/(?<=\.) (.*)/s, 2), ...commands.map(c => c.on ? `${c.line}    # on ${c.on}` : c.line)];
+  fill($("advice-list"), () => "li", advice.map(parts), (li, items) => fill(li, i => i ? "pre" : "div", items));
   put({ "advice-note": `The estimates rest on this peer's last ${lasting(advice[0].period_ns / 1e6)}, in which the link carried ${size(advice[0].bytes_link)}.` });
 }
 

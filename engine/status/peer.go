@@ -71,7 +71,7 @@ type Peer struct {
 	Devices []Device `json:"devices,omitempty"`
 	// Advice lists the settings that would cut the link's bytes markedly.
 	Advice []Advice `json:"advice,omitempty"`
-	// Split is nil unless this gateway has a [split] table.
+	// Split is nil unless this gateway has offered split mode to the peer.
 	Split *Split `json:"split,omitempty"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
@@ -190,6 +190,15 @@ type Advice struct {
 	Period    time.Duration `json:"period_ns"`
 	// Text gives the change, the estimate and the side effects in a few sentences.
 	Text string `json:"text"`
+	// Commands makes the change, if commands can.
+	Commands []Command `json:"commands,omitempty"`
+}
+
+// A Command is a line for a shell.
+type Command struct {
+	// On says where to run it. It is empty for this gateway's host.
+	On   string `json:"on,omitempty"`
+	Line string `json:"line"`
 }
 
 // About is what a peer has reported about itself.

@@ -7,6 +7,11 @@ type Split struct {
 	// Active is true if both gateways have agreed on split mode. Otherwise Why gives the reason.
 	Active bool   `json:"active"`
 	Why    string `json:"why,omitempty"`
+	// Off is true if split mode has been turned off on purpose.
+	Off bool `json:"off,omitempty"`
+	// PacketMode is the number of connections that stay in packet mode because they were open before
+	// split mode was. They gain from it only once their clients connect again.
+	PacketMode int `json:"packet_mode_connections,omitempty"`
 	// Heartbeat is the shorter of the two gateways' heartbeats.
 	Heartbeat time.Duration `json:"heartbeat_ns,omitempty"`
 	// Connections is the number of split connections that are open, and LocalKeepalives the number

@@ -26,6 +26,8 @@ type PeerSummary struct {
 	Link  uint64 `json:"bytes_link"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
+	// PacketMode is as in [Split].
+	PacketMode int `json:"packet_mode_connections,omitempty"`
 	// Bill covers the current billing month. PreviousBill is zero until a month has ended.
 	Bill         Bill `json:"bill,omitzero"`
 	PreviousBill Bill `json:"previous_bill,omitzero"`

@@ -206,10 +206,10 @@ func TestChangesAreLogged(t *testing.T) {
 	}
 	self, _ := os.FindProcess(os.Getpid()) // which is there
 	for changed, want := range map[string]string{
-		`key = "none.key"`:                    "the gateway keeps its current key",
-		`key = "broker.key"`:                  "fingerprint is this gateway's own",
-		"key = 'clients.key'\nwindow = '9ms'": "restart the gateway to change window",
-		"key = 'clients.key'\nwindow = 9":     "line 2: window = 9",
+		`key = "none.key"`:                  "the gateway keeps its current key",
+		`key = "broker.key"`:                "fingerprint is this gateway's own",
+		"key = 'clients.key'\nstall = '9s'": "restart the gateway to change stall",
+		"key = 'clients.key'\nwindow = 9":   "line 2: window = 9",
 	} {
 		clitest.WriteText(t, p.Clients, strings.Replace(string(text), `key = "clients.key"`, changed, 1))
 		if err := self.Signal(syscall.SIGHUP); err != nil {

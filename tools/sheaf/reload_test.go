@@ -48,8 +48,8 @@ func TestReloadReportsResult(t *testing.T) {
 	prepend("budgt = '8MB'")
 	expectOutput(t, cli.ExitUnusable, `line 1: unknown key "budgt"`, reload...)
 	expectOutput(t, cli.ExitOK, `"budget_bytes": 7000000`, "status", "--json", "-c", p.Clients)
-	prepend("window = '9 ms'")
-	expectOutput(t, cli.ExitFailing, "not applied: restart the gateway to change window", reload...)
+	prepend("stall = '9 s'")
+	expectOutput(t, cli.ExitFailing, "not applied: restart the gateway to change stall", reload...)
 	prepend("")
 	if err := os.WriteFile(filepath.Join(peers, "bad.toml"), []byte("allowed = 1"), 0o600); err != nil {
 		t.Fatal(err)

@@ -53,7 +53,7 @@ opposite direction. --top, --sort and --events imply --verbose.`,
   sheaf status --top 25 --sort link
   sheaf status --json | jq '.peers[] | {name, up, rtt_ns}'`,
 		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, peers []string) error {
-			o.Peers = peers
+			o.Peers, o.Gateway = peers, gateway.Flags()
 			given := cmd.Flags().Changed
 			if !given("verbose") {
 				o.Verbose = given("top") || given("sort") || given("events")

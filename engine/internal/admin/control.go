@@ -29,6 +29,9 @@ type Controller interface {
 	Try(ctx context.Context, server netip.AddrPort) status.Trial
 	SetDraining(bool) error
 	Reread() (status.Reload, error)
+	// Settings and Reconnect are about one peer, or about all if the name is empty.
+	Settings(peer string) (status.SettingList, error)
+	Reconnect(ctx context.Context, peer string) (status.Reconnection, error)
 	// SyncPeer applies a peer's file, or its absence, and reports whether the peer then exists.
 	SyncPeer(name string) (present bool, err error)
 	// RemovedPeers returns a row for each former peer that still has a bill.
@@ -96,6 +99,10 @@ func controlHandler(g Controller) http.Handler {
 	mux.Handle("POST /peers/sync", query(func(r *http.Request) (bool, error) { return g.SyncPeer(r.URL.Query().Get("peer")) }))
 	mux.Handle("POST /ping", query(func(r *http.Request) (status.Ping, error) { return g.Ping(r.Context(), r.URL.Query().Get("peer")) }))
 	mux.Handle("POST /reload", query(func(*http.Request) (status.Reload, error) { return g.Reread() }))
+	mux.Handle("GET /settings", query(func(r *http.Request) (status.SettingList, error) { return g.Settings(r.URL.Query().Get("peer")) }))
+	mux.Handle("POST /reconnect", query(func(r *http.Request) (status.Reconnection, error) {
+		return g.Reconnect(r.Context(), r.URL.Query().Get("peer"))
+	}))
 	mux.Handle("PUT /draining", command(g.SetDraining))
 	mux.Handle("POST /try", trialHandler(g))
 	mux.Handle("GET /routes", query(func(*http.Request) ([]status.Route, error) { return g.InspectRoutes(), nil }))

@@ -33,9 +33,9 @@ const (
 	// has been followed.
 	generation = time.Hour
 
-	// window is the one that is advised. The models use a little less, so that they do not join frames
+	// Window is the one that is advised. The models use a little less, so that they do not join frames
 	// that a peer with this window has sent with some jitter.
-	window, modelWindow = 10 * time.Second, 9500 * time.Millisecond
+	Window, modelWindow = 10 * time.Second, 9500 * time.Millisecond
 	// tagBytes is the part of each TLS record that decryption always saves.
 	tagBytes = 16
 )
@@ -178,7 +178,7 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 	base, mode := cost(present), ""
 	if !a.inSplit {
 		if saving := (base - cost(split)) / whole; saving >= minSaving {
-			add("split", "both", "Split mode", saving, 0, "Add a [split] table at both gateways.")
+			add("split", "both", "Split mode", saving, 0, "Connected clients must connect again to use it.")
 		}
 		base, mode = min(base, cost(split)), "split mode and "
 	}
@@ -189,8 +189,7 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 		// The window must also save markedly on what split mode alone would leave.
 		if base-cost(w.model) >= minSaving*(whole-cost(present)+base) {
 			add("window", w.where, fmt.Sprintf("Using %sa longer window at %s", mode, w.name), (cost(present)-cost(w.model))/whole, 0,
-				fmt.Sprintf("Set window = %q in its [split] table. Messages that nobody waits for, such as QoS 0, are then up to that late. "+
-					"The estimate assumes that no topic is urgent.", window))
+				fmt.Sprintf("Messages that nobody waits for, such as QoS 0, are then up to %v late. The estimate assumes that no topic is urgent.", Window))
 		}
 	}
 	// Decryption also lets the copies of a fan-out share their packets.

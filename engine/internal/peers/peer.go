@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
@@ -34,8 +35,10 @@ type Peer struct {
 	Mismatch lane.Mismatch
 	Role     Role
 	Settings settings.Link
-	// Split is nil unless split mode can be on.
-	Split *split.Peer
+	Split    *split.Peer
+	// PacketMode holds the pub-sub connections that do not use split mode.
+	PacketMode conntrack.Table
+	siteSplit  atomic.Pointer[siteSplit]
 
 	// These fields limit what the peer may do. Reach is nil until Configure is called.
 	Reach    atomic.Pointer[config.Reach]
@@ -108,11 +111,12 @@ func (p *Peer) Configure(cfg *config.Config, table *config.Peer) error {
 	rate := config.PeerRate(cfg, table)
 	p.Meter.SetRate(limit.Rate{Packets: rate.Packets, Bytes: rate.Bytes, CPU: rate.Processor, Burst: rate.Burst.Duration})
 	p.Budget.SetSize(cmp.Or(table.Memory, cfg.Memory.Peer), config.Sizes(cfg))
-	if p.Split != nil {
-		p.Split.SetMemory(cmp.Or(table.Memory, cfg.Memory.Peer, limit.DefaultBudget))
-	}
 	p.Reach.Store(&reach)
-	return nil
+	if p.Split == nil {
+		return nil
+	}
+	p.Split.SetMemory(cmp.Or(table.Memory, cfg.Memory.Peer, limit.DefaultBudget))
+	return p.configureSplit(cfg, table)
 }
 
 // CountSegment counts a segment of split mode that is sent to the peer as its client's traffic.

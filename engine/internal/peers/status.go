@@ -35,7 +35,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
 	}
 	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
-	row.Settings = s.Settings
+	row.Settings, row.PacketMode = s.Settings, p.countPacketMode()
 	if s.About != nil {
 		row.Version = s.About.Program
 	}
@@ -51,10 +51,13 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 	for class, l := range p.Lanes {
 		lanes[class] = l.Snapshot(timeout)
 	}
-	s.Split = p.Split.Status()
+	s.Split = p.splitStatus()
 	reportTraffic(s, lanes, p.Tunnel.Usage())
 	chargeTopics(s, lanes)
 	s.Advice = p.Lanes[tunnel.ClassMessages].Advisor.Advice(p.Clock.Now())
+	for i := range s.Advice {
+		s.Advice[i].Commands = adviceCommands(&s.Advice[i], p.Name, p.Settings.Role(), p.Split.Active())
+	}
 }
 
 // chargeTopics divides the overhead of the frames among the topics, by their shares of the link's

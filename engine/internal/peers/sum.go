@@ -31,7 +31,7 @@ func (s *Sum) Add(peers []*Peer) {
 		s.own.Memory.Sent += memory.Sent
 		s.own.Memory.Budget += memory.Budget
 		s.own.Memory.Ended += memory.Ended
-		s.addSplit(p.Split.Status())
+		s.addSplit(p.splitStatus())
 		s.usage.Add(new(p.Tunnel.Usage()))
 		for class, l := range p.Lanes {
 			l.AddTo(&s.lanes[class], ctx.Done())
@@ -46,6 +46,7 @@ func (s *Sum) addSplit(split *status.Split) {
 	sum := *cmp.Or(s.own.Split, new(status.Split))
 	sum.Connections += split.Connections
 	sum.LocalKeepalives += split.LocalKeepalives
+	sum.PacketMode += split.PacketMode
 	sum.Reserved += split.Reserved
 	sum.Add(split.SplitCounters)
 	s.own.Split = &sum

@@ -24,7 +24,7 @@ const (
 	attempts = 8
 )
 
-// A ConnectFunc opens a connection and closes it at once. A source port of 0 lets it choose one.
+// A ConnectFunc opens a connection and closes it at once.
 type ConnectFunc func(ctx context.Context, source, server netip.AddrPort) error
 
 // A Prober runs a gateway's probes. The zero value is ready, and is safe for concurrent use.
@@ -41,9 +41,6 @@ func (p *Prober) IsSource(source netip.AddrPort) bool {
 // Run tests with connect whether a server accepts connections. If this gateway terminates the
 // server's TLS, the test goes to the backend, because only that is behind the peer.
 func (p *Prober) Run(ctx context.Context, cfg *config.Config, connect ConnectFunc, source netip.Addr, server netip.AddrPort) (err error) {
-	if cfg.Split == nil && cfg.SettingsFrom == "" { // The hub can turn split mode on at any time.
-		return connect(ctx, netip.AddrPortFrom(source, 0), server)
-	}
 	server = backend(cfg, server)
 	for range attempts {
 		err = p.attempt(ctx, connect, netip.AddrPortFrom(source, firstPort+rand.N[uint16](ports)), server)

@@ -91,7 +91,7 @@ func idleMemory(b *testing.B, gateways bool) (heap, stacks float64) {
 func (l *link) newStackGateway(b *testing.B) *gateway {
 	g := new(gateway)
 	x := New(Config{Route: func(netip.Addr) *Peer { return g.Peer }, Clock: l.now, Log: slog.New(slog.DiscardHandler)})
-	_, err := x.Configure(&Options{Policy: hold.NewPolicy(hold.Settings{Burst: burst}, builtin.Registry()), Heartbeat: time.Minute})
+	err := x.Configure(&Options{Policy: hold.NewPolicy(hold.Settings{Burst: burst}, builtin.Registry()), Heartbeat: time.Minute})
 	check(b, err)
 	g.Peer = x.NewPeer(PeerConfig{PrefixMap: func() *prefixmap.Map { return nil }, Wake: func() {}})
 	g.SetMemory(1 << 30)

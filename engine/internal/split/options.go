@@ -15,25 +15,33 @@ type Options struct {
 	FollowClients bool
 	// Servers lists the servers whose clients are split. If it is empty, Config.Ports does.
 	Servers []netip.AddrPort
+	// OnRequest limits split mode to the peers for which [Peer.Request] has asked for it.
+	OnRequest bool
 }
 
-// Configure sets the options, or turns split mode off if they are nil. Open connections follow the new
-// policy. It reports whether the peers need a new offer. Calls must not overlap with each
-// other or with Close.
-func (x *Proxy) Configure(o *Options) (renew bool, err error) {
-	old := x.options.Load()
-	if o == nil {
-		return x.enabled.Swap(false), nil
-	}
+// Configure sets the options. Open connections follow the new policy. Afterwards, [Peer.UpdateOffer]
+// says which peers need a new offer.
+func (x *Proxy) Configure(o *Options) (err error) {
 	x.options.Store(o)
-	if old == nil {
-		if err := x.openHostSide(); err != nil {
-			x.options.Store(nil)
-			return false, err
-		}
-		close(x.started)
+	if !o.OnRequest {
+		err = x.ensureStarted()
 	}
-	return !x.enabled.Swap(true) || old.Heartbeat != o.Heartbeat, nil
+	x.enabled.Store(!o.OnRequest && err == nil)
+	return err
+}
+
+// ensureStarted opens the hosts' side when split mode is first on.
+func (x *Proxy) ensureStarted() error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.HasStarted() || x.ctx.Err() != nil {
+		return x.ctx.Err()
+	}
+	if err := x.openHostSide(); err != nil {
+		return err
+	}
+	close(x.started)
+	return nil
 }
 
 // Started returns a channel that is closed once split mode has been on. Only then is the proxy a port.
@@ -51,8 +59,5 @@ func (x *Proxy) HasStarted() bool {
 		return false
 	}
 }
-
-// Enabled reports whether split mode is on. The peer may be nil.
-func (p *Peer) Enabled() bool { return p != nil && p.proxy.enabled.Load() }
 
 func (x *Proxy) policy() *hold.Policy { return x.options.Load().Policy }

@@ -40,6 +40,7 @@ type Peer struct {
 	proxy  *Proxy
 	cfg    PeerConfig
 	budget stream.Budget
+	on     peerSwitch
 
 	mu       sync.Mutex // mu guards the fields below, and all conns. It is taken after the epoch's lock.
 	session  *stream.Session
@@ -287,7 +288,7 @@ func (p *Peer) update(now time.Duration) {
 
 // Status returns the state of split mode, or nil if that has never been on.
 func (p *Peer) Status() *status.Split {
-	if p == nil || !p.proxy.HasStarted() {
+	if !p.WasEnabled() {
 		return nil
 	}
 	p.mu.Lock()
@@ -297,7 +298,7 @@ func (p *Peer) Status() *status.Split {
 		Reserved: p.budget.Used(), SplitCounters: p.counts,
 	}
 	if !p.Enabled() {
-		s.Active, s.Why = false, "the hub has turned it off"
+		s.Active, s.Off, s.Why = false, true, "it has been turned off"
 	} else if p.agreed {
 		s.Heartbeat = p.heartbeat
 	} else if s.Why == "" {

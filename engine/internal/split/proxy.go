@@ -70,7 +70,7 @@ type Proxy struct {
 	redirected      *net.TCPListener // redirected is nil without Config.Redirect.
 	missedRule      sync.Once
 
-	options atomic.Pointer[Options] // options is nil until started is closed.
+	options atomic.Pointer[Options] // options is nil until Configure is called.
 	enabled atomic.Bool
 	started chan struct{}
 
@@ -82,7 +82,7 @@ type Proxy struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	mu     sync.Mutex // mu orders the start of a relay with Close.
+	mu     sync.Mutex // mu orders Close with the start of a relay and of the hosts' side.
 	relays sync.WaitGroup
 }
 
@@ -168,7 +168,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		x.noteFlags(h, p, client, server)
 		x.Input([][]byte{h.Packet})
 		return Taken
-	case !x.enabled.Load(), h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
+	case h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
 		return Pass
 	}
 	if t, ok := x.cfg.TLS[server]; ok {
@@ -178,7 +178,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		return Pass
 	}
 	switch {
-	case p == nil:
+	case !p.Enabled():
 		return Pass
 	case x.Stack == nil:
 		return x.passUnredirected(client, server)

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/display"
 )
 
 // DefaultConfig is the configuration file of a gateway unless -c names another.
@@ -40,6 +41,17 @@ func (g *Gateway) AddFlags(flags *pflag.FlagSet) {
 
 // ConfigPath returns the gateway's configuration file.
 func (g *Gateway) ConfigPath() string { return cmp.Or(g.config, DefaultConfig) }
+
+// Flags returns the flags that select the same gateway in another command, each after a space.
+func (g *Gateway) Flags() (text string) {
+	if g.config != "" {
+		text += " -c " + display.ShellQuote(g.config)
+	}
+	if g.flags.Changed("control") {
+		text += " --control " + display.ShellQuote(g.control)
+	}
+	return text
+}
 
 // Client returns a client for the socket that --control names, or else --config. Without either
 // flag it uses the default socket or, if that does not exist, the one in the default configuration.

@@ -1,12 +1,6 @@
 package display
 
-import "strings"
+import "sheaf/internal/usertext"
 
 // ShellQuote returns s as one word of a POSIX shell command. It adds quotes only if they are needed.
-func ShellQuote(s string) string {
-	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:=,+@"
-	if s != "" && strings.Trim(s, safe) == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+func ShellQuote(s string) string { return usertext.ShellQuote(s) }

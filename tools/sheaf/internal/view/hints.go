@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -58,10 +59,10 @@ const (
 	MinOpaqueShare = 0.3
 )
 
-// writeAdvice writes at most limit pieces of advice, with the peers in the given order. It reports
+// writeAdvice writes at most v.Top pieces of advice, with the peers in the given order. It reports
 // whether one of them is about TLS.
-func writeAdvice(w io.Writer, peers []engine.PeerStatus, limit int) (tls bool) {
-	n := 0
+func writeAdvice(w io.Writer, peers []engine.PeerStatus, v *Options) (tls bool) {
+	n, limit := 0, v.Top
 	for i := range peers {
 		for _, a := range peers[i].Advice {
 			n++
@@ -73,12 +74,24 @@ func writeAdvice(w io.Writer, peers []engine.PeerStatus, limit int) (tls bool) {
 			for sentence := range strings.SplitAfterSeq(display.Escape(a.Text), ". ") {
 				fmt.Fprintln(w, "   ", strings.TrimSpace(sentence))
 			}
+			writeCommands(w, a.Commands, v.Gateway)
 		}
 	}
 	if n > limit {
 		fmt.Fprintf(w, "\n  advice: %d more; name a PEER to see its own\n", n-limit)
 	}
 	return tls
+}
+
+// writeCommands writes lines for a shell. Those for this host get the flags that select the gateway.
+func writeCommands(w io.Writer, commands []status.Command, gateway string) {
+	for _, c := range commands {
+		if c.On == "" {
+			fmt.Fprintf(w, "      %s\n", display.Escape(c.Line+gateway))
+		} else {
+			fmt.Fprintf(w, "      %s    # on %s\n", display.Escape(c.Line), display.Escape(c.On))
+		}
+	}
 }
 
 // writeHints explains low savings that the configuration could improve. Advice about TLS replaces

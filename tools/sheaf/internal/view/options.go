@@ -19,6 +19,7 @@ type Options struct {
 	Topics  int      // Topics limits the rows of topics.
 	Sort    string   // Sort is one of SortKeys.
 	Peers   []string // Peers names the peers to show. If it is empty, all are shown.
+	Gateway string   // Gateway holds the flags that select this gateway in a suggested command.
 }
 
 // fewPeers is the largest number of peers whose details are shown separately by default.

@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"fmt"
+	"io"
 
 	"sheaf/engine"
 	"sheaf/engine/status"
@@ -17,6 +18,7 @@ func sumSplit(sum, p *engine.PeerStatus) {
 	sum.Split = cmp.Or(sum.Split, new(status.Split))
 	sum.Split.Active = sum.Split.Active || p.Split.Active
 	sum.Split.Connections += p.Split.Connections
+	sum.Split.PacketMode += p.Split.PacketMode
 	sum.Split.Add(p.Split.SplitCounters)
 }
 
@@ -26,6 +28,9 @@ func describeSplit(s *status.Split) string {
 		return "not in use"
 	}
 	text := display.Count(uint64(s.Connections), "connection")
+	if s.PacketMode > 0 {
+		text += fmt.Sprintf(", %s still in packet mode", display.Number(uint64(s.PacketMode)))
+	}
 	if s.PingsAnswered > 0 || s.PingsSent == 0 {
 		text += fmt.Sprintf(", %s answered locally", display.Count(s.PingsAnswered, "ping"))
 	}
@@ -33,6 +38,16 @@ func describeSplit(s *status.Split) string {
 		text += fmt.Sprintf(", %s sent in the clients' place", display.Count(s.PingsSent, "ping"))
 	}
 	return text
+}
+
+// writePacketMode says how to move the connections that have stayed in packet mode, if there are any.
+func writePacketMode(w io.Writer, all *engine.PeerStatus, v *Options) {
+	if all.Split == nil || all.Split.PacketMode == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n  hint: clients that connected before split mode was on stay in packet mode (%s).\n", display.Count(uint64(all.Split.PacketMode), "connection"))
+	fmt.Fprintln(w, "  To make them reconnect, run:")
+	writeCommands(w, []status.Command{{Line: "sudo sheaf set --reconnect"}}, v.Gateway)
 }
 
 // estimateMark returns what follows a figure of bytes without sheaf. Split mode can only estimate those.
@@ -48,7 +63,7 @@ func (l *warnings) addSplit(p *engine.PeerStatus) {
 	if s == nil {
 		return
 	}
-	if !s.Active && p.Up {
+	if !s.Active && !s.Off && p.Up {
 		l.addFault(p.Name+": using packet mode", s.Why)
 	}
 	if s.Resent+s.Abandoned > 0 {

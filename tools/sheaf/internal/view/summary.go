@@ -36,7 +36,8 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 	writeMonthField(w, s, peers, len(v.Peers) > 0)
 	writeGuestsField(w, s)
 	writeWarnings(w, s, peers, v.Top)
-	writeHints(w, all, writeAdvice(w, peers, v.Top))
+	writePacketMode(w, all, v)
+	writeHints(w, all, writeAdvice(w, peers, v))
 	if v.Verbose {
 		for i := range peers {
 			addOverhead(&peers[i])

@@ -1,0 +1,89 @@
+package peers
+
+import (
+	"cmp"
+	"net/netip"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+	"sheaf/internal/setting"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+// siteSplit is what this gateway's settings for a peer say about split mode.
+type siteSplit struct {
+	off     bool
+	servers []netip.AddrPort
+}
+
+// configureSplit offers split mode to a peer whose settings turn it on.
+func (p *Peer) configureSplit(cfg *config.Config, table *config.Peer) error {
+	on, off := setting.SplitMode(cfg.Sites, table.Site)
+	site := &siteSplit{off: off}
+	for _, t := range [...]*config.Sites{cfg.Sites, table.Site} {
+		if t != nil && t.Split != nil && t.Split.Servers != nil {
+			site.servers, _ = config.SplitServers(&config.Split{Servers: t.Split.Servers}) // This was validated earlier.
+		}
+	}
+	p.siteSplit.Store(site)
+	err := p.Split.Request(on)
+	p.RenewSplit()
+	return err
+}
+
+// RenewSplit starts a new epoch if this gateway's offer of split mode has changed. If split mode is now
+// off, the connections first end in good order, in the background.
+func (p *Peer) RenewSplit() {
+	lane := p.Lanes[tunnel.ClassMessages]
+	switch {
+	case !p.Split.UpdateOffer():
+	case p.Split.Enabled():
+		lane.Renew()
+	default:
+		go func() {
+			p.Split.Drain()
+			lane.Renew()
+		}()
+	}
+}
+
+// TrackSent records a packet of a pub-sub connection that goes to the peer in packet mode.
+func (p *Peer) TrackSent(now time.Duration, h *ip.Header) {
+	p.PacketMode.Sent(now, h, p.Split.Active)
+}
+
+// covers reports whether split mode would take a connection between two hosts.
+func (p *Peer) covers(local, remote netip.AddrPort) bool {
+	return p.Split.Covers(local, remote, cmp.Or(p.siteSplit.Load(), new(siteSplit)).servers)
+}
+
+// countPacketMode returns how many connections would move to split mode if they were reset.
+func (p *Peer) countPacketMode() int {
+	if !p.Split.Active() {
+		return 0
+	}
+	return p.PacketMode.Count(p.Clock.Now(), p.covers)
+}
+
+// MarkPacketMode selects those connections for a reset, and returns their number.
+func (p *Peer) MarkPacketMode() int {
+	if !p.Split.Active() {
+		return 0
+	}
+	return p.PacketMode.Mark(p.Clock.Now(), p.covers)
+}
+
+// splitStatus returns the state of split mode, or nil if it has never been on for the peer.
+func (p *Peer) splitStatus() *status.Split {
+	s := p.Split.Status()
+	if s == nil {
+		return nil
+	}
+	if site := p.siteSplit.Load(); site != nil && site.off && !s.Active {
+		s.Off, s.Why = true, "the hub's settings turn it off"
+	}
+	s.PacketMode = p.countPacketMode()
+	return s
+}

@@ -1,0 +1,75 @@
+package split
+
+import (
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// A peerSwitch records whether split mode is on for one peer. The methods in this file that only report
+// may be called on a nil Peer.
+type peerSwitch struct {
+	requested, wasOn atomic.Bool
+	// heartbeat is the one that is offered, or zero if there is no offer.
+	heartbeat atomic.Int64
+}
+
+// Request turns split mode on for this peer alone, or withdraws that.
+func (p *Peer) Request(on bool) (err error) {
+	if on {
+		err = p.proxy.ensureStarted()
+	}
+	p.on.requested.Store(on && err == nil)
+	return err
+}
+
+// UpdateOffer reports whether this end's offer has changed since the last call. Only a new epoch can
+// make it.
+func (p *Peer) UpdateOffer() (changed bool) {
+	var heartbeat time.Duration
+	if p.Enabled() {
+		p.on.wasOn.Store(true)
+		heartbeat = p.proxy.options.Load().Heartbeat
+	}
+	return p.on.heartbeat.Swap(int64(heartbeat)) != int64(heartbeat)
+}
+
+// Enabled reports whether this end offers split mode to the peer.
+func (p *Peer) Enabled() bool { return p != nil && (p.proxy.enabled.Load() || p.on.requested.Load()) }
+
+// WasEnabled reports whether it ever has.
+func (p *Peer) WasEnabled() bool { return p.Enabled() || p != nil && p.on.wasOn.Load() }
+
+// Active reports whether both ends have agreed on split mode.
+func (p *Peer) Active() bool {
+	if !p.Enabled() {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.agreed
+}
+
+// Undecided reports whether the peer has yet to answer this end's offer.
+func (p *Peer) Undecided() bool {
+	if !p.Enabled() {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.agreed && p.declined == ""
+}
+
+// Covers reports whether one of the two gateways would split a connection between a host at this end
+// and one behind the peer. The peer's own list of servers is empty if it has none, or if that is unknown.
+func (p *Peer) Covers(local, remote netip.AddrPort, peerServers []netip.AddrPort) bool {
+	x := p.proxy
+	if _, terminated := x.cfg.TLS[remote]; terminated || x.covers(remote) {
+		return true
+	}
+	if len(peerServers) > 0 {
+		return slices.Contains(peerServers, local)
+	}
+	return slices.Contains(x.cfg.Ports, local.Port())
+}

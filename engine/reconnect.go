@@ -1,0 +1,75 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/status"
+	"sheaf/netstack"
+)
+
+const (
+	// agreementTimeout is how long a request to reconnect waits for peers that have just been offered
+	// split mode, and agreementPoll how often it looks.
+	agreementTimeout = 5 * time.Second
+	agreementPoll    = 20 * time.Millisecond
+)
+
+// reconnect begins to reset the connections that were open before split mode, those of the named
+// peer or of all.
+func (g *Gateway) reconnect(ctx context.Context, name string) (r status.Reconnection, err error) {
+	selected := g.peers.Active()
+	if name != "" {
+		p, err := g.peers.Find(name)
+		if err != nil {
+			return r, err
+		}
+		selected = []*peers.Peer{p}
+	}
+	awaitAgreement(ctx, selected)
+	marked := map[*peers.Peer]int{}
+	for _, p := range selected {
+		if n := p.MarkPacketMode(); n > 0 {
+			marked[p] = n
+		}
+	}
+	r.Connections, r.Duration = g.resets.Add(marked)
+	return r, nil
+}
+
+// awaitAgreement waits until each connected peer has accepted or declined split mode.
+func awaitAgreement(ctx context.Context, all []*peers.Peer) {
+	ctx, cancel := context.WithTimeout(ctx, agreementTimeout)
+	defer cancel()
+	undecided := func(p *peers.Peer) bool { return p.Split.Undecided() && p.Tunnel.Status().Connected }
+	for tick := time.Tick(agreementPoll); slices.ContainsFunc(all, undecided); {
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// resetOne resets a marked connection of a peer at both its hosts, and reports false if there is none.
+// A host that expects another sequence number answers with an ACK (RFC 5961 section 3.2), and the
+// other host then resets it.
+func (g *Gateway) resetOne(p *peers.Peer) bool {
+	if !p.Split.Active() {
+		return false
+	}
+	c, ok := p.PacketMode.Take(g.clock.Now())
+	if !ok {
+		return false
+	}
+	from := fromHost
+	if guests := g.local.guests; guests != nil && guests.Spoofed(c.Local.Addr()) {
+		from = fromGuests
+	}
+	g.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", c.Local, "remote", c.Remote)
+	g.outbound.route(from, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
+	_ = g.local.write([][]byte{netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects)}) // The port fails only when it is closed.
+	return true
+}

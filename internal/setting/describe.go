@@ -1,0 +1,204 @@
+package setting
+
+import (
+	"cmp"
+	"encoding"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/bill"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+)
+
+// These are the sources of a [status.Setting].
+const (
+	SourceSite    = "site"
+	SourceFleet   = "fleet"
+	SourceLocal   = "local"
+	SourceHub     = "hub"
+	SourceDefault = "default"
+)
+
+// SplitMode returns what a hub's settings say about split mode at a site. If they say nothing, both
+// results are false. Either table may be nil.
+func SplitMode(fleet, site *config.Sites) (on, off bool) {
+	for _, table := range [...]*config.Sites{site, fleet} {
+		if table == nil || table.Split == nil {
+			continue
+		}
+		if enabled := table.Split.Enabled; enabled != nil {
+			return *enabled, !*enabled
+		}
+		on = true
+	}
+	return on, false
+}
+
+// A layer holds the values that one source sets.
+type layer struct {
+	source string
+	values map[string]string
+}
+
+// Describe returns the settings that a hub has for a peer, or for the fleet if that is nil.
+func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
+	fleet := sitesLayer(SourceFleet, hub.Sites)
+	fleet.putBill(hub.PeerBudget, hub.Price, hub.BillingDay)
+	peer = cmp.Or(peer, new(config.Peer))
+	site := siteLayer(peer)
+	hubs := fleet
+	if peer.Site != nil && peer.Site.Hubs != nil { // A site's list replaces the fleet's as a whole.
+		hubs = site
+	}
+	if on, _ := SplitMode(hub.Sites, peer.Site); on { // A table without the key also turns it on.
+		implied := site
+		if hub.Sites != nil && hub.Sites.Split != nil {
+			implied = fleet
+		}
+		if site.values[keyEnabled] == "" {
+			implied.values[keyEnabled] = "true"
+		}
+	}
+	all := resolve(site, fleet)
+	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
+		if Table(key) == tableHub {
+			all = append(all, status.Setting{Key: key, Value: hubs.values[key], Source: hubs.source})
+		}
+	}
+	return all
+}
+
+// Overrides reports whether a peer has its own value for a key that [Describe] lists.
+func Overrides(peer *config.Peer, key string) bool {
+	if Table(key) == tableHub {
+		return peer.Site != nil && peer.Site.Hubs != nil
+	}
+	return siteLayer(peer).values[key] != ""
+}
+
+// DescribeLocal returns the settings that a gateway uses itself. The configuration inEffect is its own
+// with the settings of its hub.
+func DescribeLocal(own, inEffect *config.Config) []status.Setting {
+	local, received := localLayer(SourceLocal, own), localLayer(SourceHub, inEffect)
+	if own.Split != nil && inEffect.Split == nil {
+		delete(local.values, keyEnabled)
+		received.values[keyEnabled] = "false"
+	}
+	if on, _ := SplitMode(own.Sites, nil); on && own.Split == nil {
+		return resolveLocal(local, received, layer{SourceFleet, map[string]string{keyEnabled: "true"}})
+	}
+	return resolveLocal(local, received)
+}
+
+func resolveLocal(layers ...layer) []status.Setting {
+	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return s.Key == keyRoutes || s.Key == keySerial })
+}
+
+// resolve takes each key's value from the first layer that has one, or else gives it its default.
+func resolve(layers ...layer) []status.Setting {
+	first := func(key string) status.Setting {
+		for _, l := range layers {
+			if value := l.values[key]; value != "" {
+				return status.Setting{Key: key, Value: value, Source: l.source}
+			}
+		}
+		return status.Setting{Key: key, Source: SourceDefault}
+	}
+	// Some defaults depend on these values, which are valid or empty.
+	basis := &config.Config{Profile: config.Profile(first(keyProfile).Value), Split: new(config.Split)}
+	_ = basis.Window.UnmarshalText([]byte(first("window").Value))
+	_ = basis.Split.Window.UnmarshalText([]byte(first("split.window").Value))
+	layers = append(layers, defaults(basis))
+	all := make([]status.Setting, len(keys))
+	for i, k := range keys {
+		all[i] = first(k.name)
+	}
+	return all
+}
+
+func defaults(basis *config.Config) layer {
+	times := basis.Times()
+	window, confirmWindow := basis.SplitWindows()
+	return layer{SourceDefault, map[string]string{
+		keyProfile: string(config.ProfileDefault), "window": times.Window.String(), "quiet": aggregate.Defaults().Quiet.String(),
+		"ack_wait": times.AckWait.String(), "ping_wait": times.PingWait.String(),
+		keyEnabled: "false", "split.window": window.String(), "split.confirm_window": confirmWindow.String(),
+		"split.heartbeat": basis.SplitHeartbeat().String(), keySerial: "0", keyDay: "1",
+	}}
+}
+
+func siteLayer(peer *config.Peer) layer {
+	l := sitesLayer(SourceSite, peer.Site)
+	l.putBill(peer.Budget, peer.Price, nil)
+	return l
+}
+
+func localLayer(source string, c *config.Config) layer {
+	table := &config.Sites{Profile: c.Profile, Window: c.Window, Quiet: c.Quiet, AckWait: c.AckWait, PingWait: c.PingWait}
+	if t := c.Split; t != nil {
+		table.Split = &config.SiteSplit{
+			Enabled: new(true), Window: t.Window, ConfirmWindow: t.ConfirmWindow, Urgent: t.Urgent, Servers: t.Servers, Heartbeat: t.Heartbeat,
+		}
+	}
+	l := sitesLayer(source, table)
+	l.putBill(c.Budget, c.Price, c.BillingDay)
+	return l
+}
+
+// sitesLayer returns the values of a table, which may be nil.
+func sitesLayer(source string, s *config.Sites) layer {
+	s = cmp.Or(s, new(config.Sites))
+	split := cmp.Or(s.Split, new(config.SiteSplit))
+	l := layer{source, map[string]string{
+		keyProfile: string(s.Profile), "window": duration(s.Window), "quiet": duration(s.Quiet),
+		"ack_wait": duration(s.AckWait), "ping_wait": duration(s.PingWait), keyRoutes: list(s.Routes),
+		"split.window": duration(split.Window), "split.confirm_window": duration(split.ConfirmWindow),
+		"split.urgent": list(split.Urgent), "split.server": list(split.Servers), "split.heartbeat": duration(split.Heartbeat),
+	}}
+	if split.Enabled != nil {
+		l.values[keyEnabled] = fmt.Sprint(*split.Enabled)
+	}
+	if s.Serial != 0 {
+		l.values[keySerial] = fmt.Sprint(s.Serial)
+	}
+	for _, hub := range s.Hubs {
+		l.values["hub."+hub.Name+".endpoint"] = hub.Endpoint
+		l.values["hub."+hub.Name+".fingerprint"] = list(hub.Fingerprint)
+	}
+	return l
+}
+
+func (l layer) putBill(budget bill.Budget, price bill.Price, day *bill.Day) {
+	l.values[keyBudget], l.values[keyPrice] = text(budget), text(price)
+	if day != nil {
+		l.values[keyDay] = fmt.Sprint(int(*day))
+	}
+}
+
+func text(v encoding.TextMarshaler) string {
+	b, _ := v.MarshalText() // Budgets and prices cannot fail.
+	return string(b)
+}
+
+func duration(d config.Duration) string {
+	if !d.Set {
+		return ""
+	}
+	return d.Duration.String()
+}
+
+// list tells an empty list from an absent one, because only the first overrides another.
+func list[S ~[]E, E string | config.Prefix](items S) string {
+	if items != nil && len(items) == 0 {
+		return "[]"
+	}
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = fmt.Sprint(item)
+	}
+	return strings.Join(texts, ",")
+}

@@ -1,0 +1,133 @@
+package setting
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"sheaf/engine/config"
+	"sheaf/internal/configedit"
+)
+
+// An editor applies changes to the text of a File. It keeps the first error, and then does nothing more.
+type editor struct {
+	file *File
+	text string
+	err  error
+	// hubs lists the scope's own hub tables in the order of the text.
+	hubs []config.EnrolHub
+}
+
+func newEditor(f *File) *editor {
+	e := &editor{file: f, text: f.text}
+	e.hubs = append(e.hubs, e.sites().Hubs...)
+	return e
+}
+
+// sites returns the scope's [sites] or site table, as it was before the changes.
+func (e *editor) sites() *config.Sites {
+	if peer := e.file.peer; peer != nil {
+		return cmp.Or(peer.Site, new(config.Sites))
+	}
+	return cmp.Or(e.file.cfg.Sites, new(config.Sites))
+}
+
+// place returns where a key is written. The fleet's and local keys get headers, and a site's are dotted.
+func (e *editor) place(name string) (table, key string) {
+	switch scope := e.file.scope; {
+	case scope.Site != "" && IsSent(name):
+		return e.file.table, "site." + name
+	case scope.Site != "":
+		return e.file.table, name
+	case !scope.Local && IsSent(name):
+		name = "sites." + name
+	case !scope.Local && name == keyBudget:
+		name = "peer_budget"
+	}
+	dot := strings.LastIndexByte(name, '.')
+	return name[:max(dot, 0)], name[dot+1:]
+}
+
+func (e *editor) path(name string) string {
+	table, key := e.place(name)
+	return strings.TrimPrefix(table+"."+key, ".")
+}
+
+func (e *editor) edit(do func(text string) (string, error)) {
+	if e.err == nil {
+		e.text, e.err = do(e.text)
+	}
+}
+
+func (e *editor) fail(err error) { e.err = cmp.Or(e.err, err) }
+
+func (e *editor) setIn(table, key, value string) {
+	e.edit(func(text string) (string, error) { return configedit.Set(text, table, key, value) })
+}
+
+func (e *editor) set(name, value string) {
+	table, key := e.place(name)
+	e.setIn(table, key, value)
+}
+
+func (e *editor) unset(path string) {
+	e.edit(func(text string) (string, error) { return configedit.Unset(text, path) })
+}
+
+func (e *editor) apply(c Change) {
+	scope := e.file.scope
+	switch {
+	case scope.Site != "" && c.Key == keyDay:
+		e.fail(errors.New("billing_day is the same for all sites: leave out --site"))
+	case scope.Local && (c.Key == tableHub || c.Key == keyRoutes || c.Key == keySerial):
+		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
+	case c.Key == tableHub:
+		e.applyHub(c)
+	case scope.Local && c.Key == keyEnabled:
+		e.switchLocalSplit(c.value == "true")
+	case c.Removes():
+		e.remove(c.Key)
+	default:
+		e.put(c.Key, c.value)
+	}
+}
+
+func (e *editor) isFleet() bool { return e.file.scope == Scope{} }
+
+func (e *editor) put(key, value string) {
+	// The first key of a split table turns split mode on. Saying so keeps it on when that key is removed.
+	inherited := e.file.peer != nil && e.file.cfg.Sites != nil && e.file.cfg.Sites.Split != nil
+	if Table(key) == tableSplit && !e.file.scope.Local && !inherited && !configedit.Has(e.text, e.path(tableSplit)) {
+		e.set(keyEnabled, "true")
+	}
+	e.set(key, value)
+	if key == keyProfile && e.isFleet() { // A link needs the profile at both ends.
+		e.setIn("", keyProfile, value)
+	}
+}
+
+func (e *editor) remove(key string) {
+	e.unset(e.path(key))
+	if fleet := e.sites().Profile; key == keyProfile && e.isFleet() && fleet != "" && fleet == e.file.cfg.Profile {
+		e.unset(keyProfile)
+	}
+	if table := e.path(tableSplit); key == keyEnabled && configedit.IsEmpty(e.text, table) { // An empty table would mean on.
+		e.unset(table)
+	}
+}
+
+// switchLocalSplit adds or removes the [split] table, which has no key for that.
+func (e *editor) switchLocalSplit(on bool) {
+	switch {
+	case on:
+		e.edit(func(text string) (string, error) { return configedit.AddTable(text, tableSplit) })
+	case configedit.IsEmpty(e.text, tableSplit):
+		e.unset(tableSplit)
+	default:
+		e.fail(errors.New("the keys in this gateway's [split] table keep split mode on: remove them all with --unset split"))
+	}
+}
+
+// raiseSerial makes the sites prefer the new settings to those that they have from another hub.
+func (e *editor) raiseSerial() { e.set(keySerial, fmt.Sprint(uint64(e.sites().Serial)+1)) }

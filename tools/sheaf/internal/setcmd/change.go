@@ -1,0 +1,152 @@
+package setcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/setting"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// change edits the file, applies it and reports the result. It reports false if the change is saved,
+// but is not in effect everywhere that it could be.
+func (c *command) change(ctx context.Context, changes []setting.Change) (complete bool, err error) {
+	before := c.file.Settings()
+	if err := c.file.Change(changes); err != nil {
+		return false, fmt.Errorf("%w; nothing has changed", err)
+	}
+	peers, err := c.peers(ctx)
+	if err != nil {
+		return false, err
+	}
+	inEffect, unapplied, err := c.commit(ctx)
+	if err != nil {
+		return false, err
+	}
+	shown := affected(before, c.file.Settings(), inEffect, changes)
+	if c.file.IsChanged() {
+		fmt.Fprintf(c.out, "Changed %s for %s:\n", c.file.Path, c.whom())
+	} else {
+		fmt.Fprintf(c.out, "%s is unchanged. For %s:\n", c.file.Path, c.whom())
+	}
+	writeSettings(c.out, shown, nil)
+	c.writeNotes(shown, inEffect)
+	for _, reason := range unapplied {
+		fmt.Fprintln(c.errs, "sheaf: not applied:", display.OneLine(reason))
+	}
+	complete = len(unapplied) == 0 && c.checkNotOverruled(shown, changes)
+
+	keys := sentKeys(shown, changes)
+	switch {
+	case c.client == nil:
+		fmt.Fprintln(c.out, "No gateway answered, so the change takes effect when it next starts or reloads.")
+	case c.scope.Local || len(keys) == 0:
+		fmt.Fprintln(c.out, "The gateway has applied it.")
+	default:
+		if peers, err = c.awaitSites(ctx, peers); err != nil {
+			return false, err
+		}
+		complete = c.writeSites(peers, keys) && complete
+	}
+	return complete, nil
+}
+
+// commit saves the file and makes the gateway apply it. It returns the settings in effect, and what else
+// the gateway could not apply. If the gateway does not take the change, the file is restored.
+func (c *command) commit(ctx context.Context) (inEffect []status.Setting, unapplied []string, err error) {
+	if c.file.IsChanged() {
+		if err := c.file.Save(); err != nil {
+			return nil, nil, err
+		}
+	}
+	unapplied, err = c.apply(ctx)
+	if err == nil {
+		inEffect, err = c.inEffect(ctx)
+	}
+	if err == nil && len(unapplied) == 0 && !c.agreesWithFile(inEffect) {
+		err = errors.New("the running gateway uses another configuration: name that with -c FILE")
+	}
+	if err != nil && c.file.IsChanged() {
+		return nil, nil, errors.Join(fmt.Errorf("%w; the change is taken back", err), c.file.Restore())
+	}
+	return inEffect, unapplied, err
+}
+
+func (c *command) apply(ctx context.Context) (unapplied []string, err error) {
+	if c.client == nil {
+		return nil, nil
+	}
+	if c.file.IsPeerFile { // This spares a large hub from reading all its files.
+		_, err := c.client.SyncPeer(ctx, c.scope.Site)
+		if inEffect, _ := c.inEffect(ctx); err == nil && c.agreesWithFile(inEffect) {
+			return nil, nil
+		}
+	}
+	result, err := c.client.Reload(ctx)
+	for _, warning := range result.Warnings {
+		fmt.Fprintln(c.errs, "sheaf: warning:", display.OneLine(warning))
+	}
+	return result.Unapplied, err
+}
+
+// affected returns the settings in effect that the changes name, or that have changed with them.
+func affected(before, after, inEffect []status.Setting, changes []setting.Change) []status.Setting {
+	return slices.DeleteFunc(slices.Clone(inEffect), func(s status.Setting) bool {
+		named := slices.ContainsFunc(changes, func(c setting.Change) bool { return c.Covers(s.Key) })
+		return !named && find(before, s.Key) == find(after, s.Key)
+	})
+}
+
+func find(all []status.Setting, key string) status.Setting {
+	if i := slices.IndexFunc(all, func(s status.Setting) bool { return s.Key == key }); i >= 0 {
+		return all[i]
+	}
+	return status.Setting{}
+}
+
+// sentKeys returns the changed keys that sites receive.
+func sentKeys(shown []status.Setting, changes []setting.Change) (keys []string) {
+	for _, change := range changes {
+		keys = append(keys, change.Key)
+	}
+	for _, s := range shown {
+		if s.Source != setting.SourceDefault {
+			keys = append(keys, s.Key)
+		}
+	}
+	return slices.DeleteFunc(keys, func(key string) bool { return !setting.IsSent(key) })
+}
+
+// writeNotes says what else it takes for a change to have its effect.
+func (c *command) writeNotes(shown, inEffect []status.Setting) {
+	setsSplitKey := slices.ContainsFunc(shown, func(s status.Setting) bool {
+		return setting.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setting.SourceDefault
+	})
+	if setsSplitKey && find(inEffect, keyEnabled).Value == "false" {
+		fmt.Fprintf(c.out, "Split mode is off. To turn it on, run:\n  %s\n", c.commandLine(keyEnabled+"=true --reconnect"))
+	}
+	if c.scope.Site != "" && find(shown, "profile").Value == string(engine.ProfileMetered) && c.cfg.Profile != engine.ProfileMetered {
+		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=metered%s\n", c.gateway.Flags())
+	}
+	if c.file.IsChanged() && c.file.HasSeveralHubs() {
+		fmt.Fprintln(c.out, "Make the same change on the other hubs.")
+	}
+}
+
+const keyEnabled = "split.enabled"
+
+// checkNotOverruled reports false, and says why, if a site's hub keeps split mode on against a change.
+func (c *command) checkNotOverruled(shown []status.Setting, changes []setting.Change) bool {
+	off, _ := setting.ParseSet(keyEnabled + "=false")
+	on, _ := setting.ParseSet(keyEnabled + "=true")
+	switch value := find(shown, keyEnabled).Value; {
+	case slices.Contains(changes, off) && value == "true", slices.Contains(changes, on) && value == "false":
+		fmt.Fprintln(c.errs, "sheaf: not applied: the hub's settings for its sites decide on split mode; change them on the hub, without --local")
+		return false
+	}
+	return true
+}

@@ -1,0 +1,249 @@
+// Package setcmd implements "sheaf set", which shows and changes the settings of a fleet, a site or
+// the gateway itself.
+package setcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/setting"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// defaultTimeout exceeds the time after which a site gives up on settings that do not work.
+const defaultTimeout = time.Minute
+
+type command struct {
+	gateway   cli.Gateway
+	scope     setting.Scope
+	unset     []string
+	reconnect bool
+	timeout   time.Duration
+
+	// The fields below are set while the command runs. client is nil unless a gateway is running.
+	out, errs io.Writer
+	cfg       *engine.Config
+	file      *setting.File
+	client    *engine.Client
+}
+
+// New returns the command.
+func New() *cobra.Command {
+	var c command
+	cmd := &cobra.Command{
+		Use:   "set [KEY=VALUE...]",
+		Short: "Show or change the settings of all sites, or of one",
+		Long: `Change settings on a hub, for all its sites or for one. set validates them, edits the
+file without losing comments, makes the gateway apply them, and reports which sites have
+them. Sites that are offline get them when they connect. If a value is invalid, nothing
+changes. Without arguments, set shows the settings and where each comes from.
+
+  profile                default or metered; for all sites it also sets the hub's own
+  split.enabled          true or false
+  split.window           how long a message may wait that nobody waits for
+  split.confirm_window   how long one may wait that awaits a reply
+  split.urgent           topics that are sent at once, with commas between them
+  split.server, split.heartbeat, window, quiet, ack_wait, ping_wait, routes, serial
+                         as in [sites]; see docs/configuration.md
+  hub.endpoint           the address at which sites dial this hub
+  hub.NAME.endpoint, hub.NAME.fingerprint
+                         any of the sites' hubs
+  budget, price          each site's monthly allowance, and what it pays
+  billing_day            the day on which the month begins, for all sites
+
+With --local, and always on a gateway that does not listen, set changes the gateway's
+own keys instead. A site's own keys win against those from its hub.
+
+Clients that were connected before split mode was turned on stay in packet mode.
+--reconnect resets their connections, four a second at each site, so that they connect
+again. The broker publishes their wills, and QoS 0 messages in flight can be lost.
+
+The exit code is 0 if every connected site has the change. It is 1 if the change is
+saved, but a site has declined it or has not answered in time. It is 2 after an error.`,
+		Example: `  sudo sheaf set
+  sudo sheaf set profile=metered split.enabled=true --reconnect
+  sudo sheaf set --site plant-7 split.window=10s 'split.urgent=alarm/#'
+  sudo sheaf set --site plant-7 --unset split.window
+  sudo sheaf set budget=50MB price=4EUR/GB billing_day=15`,
+		ValidArgsFunction: completeKeys,
+		RunE:              func(cmd *cobra.Command, args []string) error { return cli.Explain(c.run(cmd, args)) },
+	}
+	f := cmd.Flags()
+	f.SortFlags = false
+	f.StringVar(&c.scope.Site, "site", "", "only for the site with this `NAME`")
+	f.BoolVar(&c.scope.Local, "local", false, "for this gateway itself, and not for its sites")
+	f.StringSliceVar(&c.unset, "unset", nil, "remove `KEY`, or all keys of split or hub; may be repeated")
+	f.BoolVar(&c.reconnect, "reconnect", false, "reset the connections that have stayed in packet mode")
+	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "how long to wait for the next site's answer")
+	c.gateway.AddFlags(f)
+	// These calls fail only for an unknown flag.
+	_ = cmd.RegisterFlagCompletionFunc("site", c.gateway.CompletePeers)
+	_ = cmd.RegisterFlagCompletionFunc("unset", cobra.FixedCompletions(setting.Names(), cobra.ShellCompDirectiveNoFileComp))
+	return cmd
+}
+
+func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ cobra.ShellCompDirective) {
+	for _, name := range setting.Names() {
+		all = append(all, name+"=")
+	}
+	return all, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+}
+
+func (c *command) run(cmd *cobra.Command, args []string) error {
+	changes, err := c.parse(cmd, args)
+	if err != nil {
+		return cli.UsageError(cmd, err)
+	}
+	ctx := cmd.Context()
+	c.out, c.errs = cmd.OutOrStdout(), cmd.ErrOrStderr()
+	if err := c.open(ctx); err != nil {
+		return err
+	}
+	complete := true
+	switch {
+	case len(changes) > 0:
+		complete, err = c.change(ctx, changes)
+	case !c.reconnect:
+		err = c.show(ctx)
+	}
+	if err == nil {
+		err = c.handlePacketMode(ctx, len(changes) > 0)
+	}
+	if err == nil && !complete {
+		return cli.ExitCode(cli.ExitFailing)
+	}
+	return err
+}
+
+// parse returns the removals, followed by the new values.
+func (c *command) parse(cmd *cobra.Command, args []string) (changes []setting.Change, err error) {
+	switch hasSite := cmd.Flags().Changed("site"); {
+	case hasSite && c.scope.Site == "": // An unset variable in a script must not change the whole fleet.
+		return nil, errors.New("--site needs the name of a site")
+	case hasSite && c.scope.Local:
+		return nil, errors.New("choose either --site or --local")
+	}
+	for i, text := range slices.Concat(c.unset, args) {
+		parse := setting.ParseSet
+		if i < len(c.unset) {
+			parse = setting.ParseUnset
+		}
+		change, err := parse(text)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, change)
+	}
+	return changes, nil
+}
+
+// open reads the files, and finds out whether the gateway is running.
+func (c *command) open(ctx context.Context) (err error) {
+	path := c.gateway.ConfigPath()
+	if c.cfg, err = cli.LoadConfig(path); err != nil {
+		return err
+	}
+	if c.cfg.Listen == "" && c.scope.Site != "" {
+		return errors.New("this gateway does not listen, so it has no sites: run the command on the hub")
+	}
+	c.scope.Local = c.scope.Local || c.cfg.Listen == ""
+	if c.file, err = setting.Open(path, c.cfg, c.scope); err != nil || c.cfg.Control == "off" {
+		return err
+	}
+	if c.client, err = c.gateway.Client(); err != nil {
+		return err
+	}
+	if _, err = c.client.Settings(ctx, ""); errors.Is(err, engine.ErrNotRunning) {
+		c.client, err = nil, nil
+	}
+	return err
+}
+
+// inEffect returns the settings of the running gateway, or else those with which it would start.
+func (c *command) inEffect(ctx context.Context) ([]status.Setting, error) {
+	switch {
+	case c.client != nil:
+		list, err := c.client.Settings(ctx, c.scope.Site)
+		if c.scope.Local {
+			return list.Local, err
+		}
+		return list.Sites, err
+	case c.scope.Local:
+		own, err := cli.LoadConfig(c.gateway.ConfigPath())
+		if err != nil {
+			return nil, err
+		}
+		withHub, _ := engine.WithHubSettings(own) // A gateway also starts without settings that it cannot read.
+		return setting.DescribeLocal(own, withHub), nil
+	}
+	return c.file.Settings(), nil
+}
+
+// agreesWithFile reports whether the settings in effect are those of the file, apart from a hub's.
+func (c *command) agreesWithFile(inEffect []status.Setting) bool {
+	ignored := func(s status.Setting) bool {
+		return s.Source == setting.SourceDefault || slices.ContainsFunc(inEffect, func(o status.Setting) bool {
+			return o.Key == s.Key && o.Source == setting.SourceHub
+		})
+	}
+	return slices.Equal(slices.DeleteFunc(slices.Clone(inEffect), ignored), slices.DeleteFunc(c.file.Settings(), ignored))
+}
+
+// whom names the scope in a sentence.
+func (c *command) whom() string {
+	switch {
+	case c.scope.Local:
+		return "this gateway"
+	case c.scope.Site != "":
+		return display.Escape(c.scope.Site)
+	}
+	return "all sites"
+}
+
+// handlePacketMode resets the connections that have stayed in packet mode, or says how to.
+func (c *command) handlePacketMode(ctx context.Context, changed bool) error {
+	switch {
+	case c.client == nil && c.reconnect && !changed:
+		return engine.ErrNotRunning
+	case c.client == nil:
+		return nil
+	case c.reconnect:
+		r, err := c.client.Reconnect(ctx, c.scope.Site)
+		if err == nil && r.Connections == 0 {
+			fmt.Fprintln(c.out, "No connection is known that a reset would move to split mode.")
+		} else if err == nil {
+			fmt.Fprintf(c.out, "Resetting %s within about %s. The clients use split mode when they connect again.\n",
+				display.Count(uint64(r.Connections), "connection"), display.Duration(max(r.Duration, time.Second)))
+		}
+		return err
+	}
+	peers, err := c.peers(ctx)
+	remaining := 0
+	for i := range peers {
+		remaining += peers[i].PacketMode
+	}
+	if remaining > 0 {
+		fmt.Fprintf(c.out, "Still in packet mode: %s from before split mode. To reset them, run:\n  %s\n",
+			display.Count(uint64(remaining), "connection"), c.commandLine("--reconnect"))
+	}
+	return err
+}
+
+// commandLine returns a command for the same gateway and site.
+func (c *command) commandLine(arguments string) string {
+	words := []string{"sudo sheaf set"}
+	if c.scope.Site != "" {
+		words = append(words, "--site", display.ShellQuote(c.scope.Site))
+	}
+	return strings.Join(append(words, arguments), " ") + c.gateway.Flags()
+}

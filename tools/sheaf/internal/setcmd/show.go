@@ -1,0 +1,99 @@
+package setcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/setting"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+var sources = map[string]string{
+	setting.SourceSite:    "set for this site",
+	setting.SourceFleet:   "set for all sites",
+	setting.SourceLocal:   "this gateway's file",
+	setting.SourceHub:     "the hub",
+	setting.SourceDefault: "default",
+}
+
+// show writes the settings in effect, and the sites that deviate from them.
+func (c *command) show(ctx context.Context) error {
+	inEffect, err := c.inEffect(ctx)
+	if err != nil {
+		return err
+	}
+	peers, err := c.peers(ctx)
+	if err != nil {
+		return err
+	}
+	var kept []string
+	if c.scope.Site != "" && len(peers) == 1 && peers[0].Settings != nil {
+		kept = peers[0].Settings.Local
+	}
+	fmt.Fprintf(c.out, "Settings for %s, in %s:\n", c.whom(), c.file.Path)
+	writeSettings(c.out, inEffect, kept)
+	switch {
+	case c.client == nil:
+		fmt.Fprintln(c.out, "No gateway answered, so these are the settings with which it would start.")
+	case !c.agreesWithFile(inEffect):
+		fmt.Fprintln(c.out, `The files differ from these settings of the running gateway. "sheaf reload" applies them.`)
+	}
+	if c.scope.Local {
+		return nil
+	}
+	fmt.Fprintln(c.out, `A default applies unless the site's own file sets the key. "sheaf set" on the site shows that.`)
+	var keys []string
+	for _, s := range inEffect {
+		keys = append(keys, s.Key)
+	}
+	c.writeOverrides(keys)
+	c.writeSites(slices.DeleteFunc(peers, func(p engine.PeerSummary) bool { return p.Settings == nil }), nil)
+	return nil
+}
+
+// writeSettings writes a table of settings. The site has its own values for the keys or tables in kept.
+func writeSettings(w io.Writer, all []status.Setting, kept []string) {
+	t := display.NewTable("key", "value", "source")
+	for _, s := range all {
+		source := sources[s.Source]
+		if s.Source != setting.SourceDefault && slices.Contains(kept, setting.Table(s.Key)) {
+			source += ", but the site keeps its own " + setting.Table(s.Key)
+		}
+		t.Add(s.Key, display.OrDash(s.Value), source)
+	}
+	if len(all) > 0 {
+		t.Write(w)
+		fmt.Fprintln(w)
+	}
+}
+
+// overrides returns, by site, those of the keys that are set for that site alone. It is empty unless
+// the scope is the fleet.
+func (c *command) overrides(keys []string) map[string][]string {
+	if c.scope != (setting.Scope{}) {
+		return nil
+	}
+	found := map[string][]string{}
+	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
+	for i := range peers {
+		for _, key := range keys {
+			if name := peers[i].Name; setting.Overrides(&peers[i], key) && !slices.Contains(found[name], key) {
+				found[name] = append(found[name], key)
+			}
+		}
+	}
+	return found
+}
+
+func (c *command) writeOverrides(keys []string) {
+	var sites []string
+	for name, own := range c.overrides(keys) {
+		sites = append(sites, fmt.Sprintf("%s (%s)", name, strings.Join(own, ", ")))
+	}
+	writeGroup(c.out, "Set differently with --site", sites)
+}

@@ -1,0 +1,149 @@
+package setcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/setting"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+const (
+	pollInterval = 250 * time.Millisecond
+	// absence is how long a site may be down before it counts as offline. New settings can make it
+	// connect again.
+	absence = 10 * time.Second
+	// maxNames limits the sites that one line names.
+	maxNames = 10
+)
+
+// peers returns the peers in the scope, or none if no gateway is running.
+func (c *command) peers(ctx context.Context) ([]engine.PeerSummary, error) {
+	if c.client == nil {
+		return nil, nil
+	}
+	list, err := c.client.Peers(ctx, engine.PeerQuery{})
+	return slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return c.scope.Site != "" && p.Name != c.scope.Site }), err
+}
+
+// isPending reports whether a site has yet to decide on its settings.
+func isPending(p *engine.PeerSummary) bool {
+	return p.Settings != nil && slices.Contains([]status.SettingsState{status.SettingsBehind, status.SettingsUnknown, status.SettingsTrying}, p.Settings.State)
+}
+
+// awaitSites returns the sites once all that are connected have answered, or none has for the timeout.
+// It takes the sites as they were before the change.
+func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_ []engine.PeerSummary, err error) {
+	lastUp := map[string]time.Time{}
+	for i := range peers {
+		if state := peers[i].State; state == status.ConditionUp || state == status.ConditionFault {
+			lastUp[peers[i].Name] = time.Now()
+		}
+	}
+	fewest, progressed := len(peers)+1, time.Now()
+	for {
+		if peers, err = c.peers(ctx); err != nil {
+			return nil, err
+		}
+		awaited := 0
+		for i := range peers {
+			p := &peers[i]
+			if p.State == status.ConditionUp {
+				lastUp[p.Name] = time.Now()
+			}
+			at, wasUp := lastUp[p.Name]
+			if isPending(p) && wasUp && (time.Since(at) < absence || p.Settings.State == status.SettingsTrying) {
+				awaited++
+			}
+		}
+		if awaited < fewest {
+			fewest, progressed = awaited, time.Now()
+		}
+		if awaited == 0 || time.Since(progressed) >= c.timeout {
+			return peers, nil
+		}
+		time.Sleep(pollInterval)
+	}
+}
+
+// outcome says what a site has made of its settings, and whether that is as it should be. Only the
+// given keys matter, or all if there are none.
+func outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
+	s := p.Settings
+	if s == nil { // The last settings have been withdrawn.
+		return inEffectText, true
+	}
+	kept := slices.DeleteFunc(slices.Clone(s.Local), func(table string) bool {
+		return keys != nil && !slices.ContainsFunc(keys, func(key string) bool { return setting.Table(key) == table })
+	})
+	switch {
+	case s.State == status.SettingsCurrent && len(kept) == 0:
+		return inEffectText, true
+	case s.State == status.SettingsCurrent:
+		return "Not wholly in effect, because the site keeps its own " + strings.Join(kept, " and ") + ` ("sheaf set" there shows it)`, false
+	case isPending(p) && p.State != status.ConditionUp && s.State != status.SettingsTrying:
+		return "Offline, and updated at the next connection", true
+	case isPending(p):
+		return `Not confirmed yet ("sheaf peer list" follows it)`, false
+	case s.State == status.SettingsNoConsent:
+		return `Not accepted, because the site lacks settings_from (add that, or run "sheaf set" there)`, false
+	case s.State == status.SettingsTooOld:
+		return "Not accepted, because the site needs an upgrade", false
+	case s.State == status.SettingsOtherHub:
+		return "Not accepted, because the site has another hub's settings (raise serial)", false
+	case s.State == status.SettingsFellBack:
+		return "Taken back by the site (" + s.Why + ")", false
+	}
+	return "Refused (" + s.Why + ")", false
+}
+
+const inEffectText = "In effect"
+
+// writeSites writes a line for each outcome with its sites, and reports whether all are as they should be.
+func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complete bool) {
+	complete = true
+	groups := map[string][]string{}
+	var overrides map[string][]string
+	if keys != nil {
+		overrides = c.overrides(keys)
+	}
+	for i := range peers {
+		text, ok := outcome(&peers[i], keys)
+		if own := overrides[peers[i].Name]; own != nil && text == inEffectText {
+			text = "In effect except for " + strings.Join(own, " and ") + ", set with --site"
+		}
+		groups[text] = append(groups[text], peers[i].Name)
+		complete = complete && ok
+	}
+	texts := slices.Sorted(maps.Keys(groups))
+	for _, text := range texts[:min(len(texts), maxNames)] {
+		writeGroup(c.out, text, groups[text])
+	}
+	if len(texts) > maxNames {
+		fmt.Fprintln(c.out, `"sheaf peer list" shows the other sites.`)
+	}
+	if len(peers) == 0 && keys != nil {
+		fmt.Fprintln(c.out, "The hub has no sites yet. They get the settings when they join.")
+	}
+	return complete
+}
+
+// writeGroup writes a line that counts and names sites, unless there are none.
+func writeGroup(w io.Writer, text string, sites []string) {
+	if len(sites) == 0 {
+		return
+	}
+	slices.Sort(sites)
+	names := strings.Join(sites[:min(len(sites), maxNames)], ", ")
+	if len(sites) > maxNames {
+		names += ", ..."
+	}
+	fmt.Fprintln(w, display.OneLine(fmt.Sprintf("%s: %s (%s)", text, display.Count(uint64(len(sites)), "site"), names)))
+}
