@@ -55,7 +55,7 @@ func TestBenchSites(t *testing.T) {
 	measureConcurrently(t, all)
 	for _, row := range rows {
 		t.Logf("%s: split mode, {MB, of which keepalives}: live %.1f, replay %.1f, replay without the warm-up %.1f",
-			row.load.name, row.live[siteSplit:], row.predicted, row.untrained)
+			row.load.name, row.live[siteSplit:siteStored], row.predicted, row.untrained)
 		for _, miss := range row.misses() {
 			t.Errorf("%s: %s", row.load.name, miss)
 		}
@@ -83,7 +83,7 @@ func (r *siteRow) deviation(setting int) (total, rest float64, ok bool) {
 
 // misses describes the targets that were missed.
 func (r *siteRow) misses() (missed []string) {
-	for i, live := range r.live[siteSplit:] {
+	for i, live := range r.live[siteSplit:siteStored] {
 		way := siteWayNames[int(siteSplit)+i]
 		if live.total > r.load.targets[i] {
 			missed = append(missed, fmt.Sprintf("%s costs %.1f MB a month, and the target is %.0f", way, live.total, r.load.targets[i]))
@@ -96,7 +96,7 @@ func (r *siteRow) misses() (missed []string) {
 }
 
 // siteColumns are the headings of the ways, in the order of siteWayNames.
-var siteColumns = [len(siteWayNames)]string{"plain", "mosquitto bridge", "packet mode", "split mode", "split with 10 s windows"}
+var siteColumns = [len(siteWayNames)]string{"plain", "mosquitto bridge", "packet mode", "split mode", "split with 10 s windows", "store and forward"}
 
 // siteTable returns a row for each site.
 func siteTable(rows []*siteRow) *results.Table {
@@ -107,7 +107,7 @@ func siteTable(rows []*siteRow) *results.Table {
 				table.Set(r.load.title, siteColumns[way], results.Figure(v.total))
 			}
 		}
-		for i, column := range siteColumns[siteSplit:] {
+		for i, column := range siteColumns[siteSplit:siteStored] {
 			table.Set(r.load.title, "limit for "+column, fmt.Sprintf("%.0f", r.load.targets[i]))
 			if share, _, ok := r.deviation(i); ok {
 				table.Set(r.load.title, "replay's error in % for "+column, fmt.Sprint(int(math.Round(100*share))))

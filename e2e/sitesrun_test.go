@@ -29,9 +29,10 @@ const (
 	sitePacket
 	siteSplit
 	siteSplitWindows
+	siteStored // siteStored is the bridge of docs/store-and-forward.md, through siteSplitWindows.
 )
 
-var siteWayNames = [...]string{"plain", "bridge", "packet", "split", "split-10s"}
+var siteWayNames = [...]string{"plain", "bridge", "packet", "split", "split-10s", "stored"}
 
 const (
 	siteRTT    = 100 * time.Millisecond
@@ -76,10 +77,10 @@ func (r *siteRun) tables() map[*site]string {
 	if r.way >= siteSplit {
 		tables[site], tables[hub] = "[split]\n", "[split]\n"
 	}
-	if r.way == siteSplitWindows {
+	if r.way >= siteSplitWindows {
 		tables[site] += fmt.Sprintf("window = %q\nconfirm_window = %[1]q\n", siteWindow)
 	}
-	if r.load.tls {
+	if r.load.tls && r.way != siteStored {
 		server := fmt.Sprintf("[[tls]]\nserver = [%q]\n", l.secureBroker())
 		terminate := server + fmt.Sprintf("to = %q\ncertificate = %q\nprivate_key = %q\n", l.brokerAddress(), r.pki.path("server.pem"), r.pki.path("server.key"))
 		if r.way == sitePacket {
@@ -96,20 +97,28 @@ func (r *siteRun) start() {
 	switch l := r.lab; r.way {
 	case sitePlain:
 	case siteBridge:
-		l.clients().mosquitto(append(r.pki.listener(netip.AddrPortFrom(l.clients().host4, 8883)), "set_tcp_nodelay true",
-			"connection hub", "address "+l.secureBroker().String(), "bridge_cafile "+r.pki.path("ca.pem"), "notifications false",
+		r.startBridge("connection hub", "address "+l.secureBroker().String(), "bridge_cafile "+r.pki.path("ca.pem"), "notifications false",
 			"keepalive_interval 600", // With the default of 60 s, it pings in some runs just before each command.
-			fmt.Sprintf("topic site/# out %d", r.load.qos), fmt.Sprintf("topic spBv1.0/# out %d", r.load.qos), "topic cmd/# in 1")...)
-		eventually(l.t, hangGuard, func() string {
-			// The bridge forwards this once it has connected.
-			_, _ = l.broker().lan.try("mosquitto_pub", "-h", l.broker().host4.String(), "-t", "cmd/ready", "-m", "yes", "-r")
-			out, err := l.clients().lan.try("mosquitto_sub", "-h", l.clients().host4.String(), "-t", "cmd/ready", "-C", "1", "-W", "10")
-			return missingUnless(err == nil, "the bridge has not connected: "+out)
-		})
+			fmt.Sprintf("topic site/# out %d", r.load.qos), fmt.Sprintf("topic spBv1.0/# out %d", r.load.qos), "topic cmd/# in 1")
 	default:
 		r.gateways[0].start()
 		l.waitUp(r.gateways...)
+		if r.way == siteStored {
+			r.startBridge(exampleBridge(l.t, l.brokerAddress()))
+		}
 	}
+}
+
+// startBridge starts a broker at the site with the lines of a bridge, and waits until that has connected.
+func (r *siteRun) startBridge(lines ...string) {
+	l := r.lab
+	l.clients().mosquitto(slices.Concat(r.pki.listener(netip.AddrPortFrom(l.clients().host4, 8883)), []string{"set_tcp_nodelay true"}, lines)...)
+	eventually(l.t, hangGuard, func() string {
+		// The bridge forwards this once it has connected.
+		_, _ = l.broker().lan.try("mosquitto_pub", "-h", l.broker().host4.String(), "-t", "cmd/ready", "-m", "yes", "-r")
+		out, err := l.clients().lan.try("mosquitto_sub", "-h", l.clients().host4.String(), "-t", "cmd/ready", "-C", "1", "-W", "10")
+		return missingUnless(err == nil, "the bridge has not connected: "+out)
+	})
 }
 
 func (r *siteRun) newClients(t *testing.T) *siteClients {
@@ -121,7 +130,7 @@ func (r *siteRun) newClients(t *testing.T) *siteClients {
 		r.lab.orFatal(err)
 		c.tls.CurvePreferences = []tls.CurveID{tls.X25519} // Go's post-quantum key share would inflate the handshake.
 	}
-	if r.way == siteBridge {
+	if r.way == siteBridge || r.way == siteStored {
 		c.server = netip.AddrPortFrom(r.lab.clients().host4, c.server.Port())
 	}
 	for i := range r.load.devices {
