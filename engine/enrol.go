@@ -20,6 +20,7 @@ import (
 //	Brokers  []netip.AddrPort // single services that they may reach; a zero address is the hub's
 //	Split    bool             // turns split mode on, also at the sites that join
 //	Attached []netip.Prefix   // the addresses of the host's interfaces
+//	Metered  bool             // selects the metered profile and split mode, also for the sites
 type InitOptions = enrol.InitOptions
 
 // Invitation holds the terms of a token. Its fields and methods are:
@@ -76,7 +77,7 @@ type JoinOptions = enrol.JoinOptions
 //	Transports []string
 //	Hub        string // the name of the hub that the token pins
 //	OtherHubs  []EnrolHub
-//	Split      bool // set if the hub has a [split] table, which the site then gets too
+//	Split      bool // set if the hub uses split mode, so that the site gets a [split] table
 type Grant = enrol.Grant
 
 // These tables configure enrolment, which docs/enrolment.md describes. Package

@@ -33,6 +33,8 @@ type InitOptions struct {
 	Split   bool // Split turns split mode on, also at the sites that join.
 	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
 	Attached []netip.Prefix
+	// Metered selects the metered profile and split mode, at the hub and in the settings for its sites.
+	Metered bool
 }
 
 // Init creates a hub's key and configuration. It keeps an existing key. An existing
@@ -80,7 +82,7 @@ peers_dir = %q
 # Metrics cover the fleet as a whole. Set the metrics key to serve them.
 metrics_detail = "summary"
 #metrics = "127.0.0.1:9474"
-
+%s
 [tun]
 address = %s
 %s
@@ -103,6 +105,22 @@ const splitTable = `
 #window = "10s"
 `
 
+// meteredKeys and meteredTables set up the hub and its sites for links that are billed by volume.
+const (
+	meteredKeys = `# The links are billed by volume, so the gateways trade a little delay for fewer bytes.
+profile = "metered"
+`
+	meteredTables = `
+# The hub sends these settings to its sites. "sheaf set" shows and changes them.
+[sites]
+profile = "metered"
+
+# The gateways end the hosts' TCP connections, and only messages cross. docs/split.md explains the windows.
+[sites.split]
+enabled = true
+`
+)
+
 // render returns the text of a valid configuration.
 func (o *InitOptions) render() ([]byte, error) {
 	if err := cmp.Or(tabledir.CheckName(o.Name), config.CheckPublicEndpoint(o.Endpoint),
@@ -119,11 +137,14 @@ func (o *InitOptions) render() ([]byte, error) {
 		own, addresses = append(own, a), append(addresses, netip.PrefixFrom(a, pool.Bits()))
 	}
 	routes, reach := o.access(own)
-	split := ""
+	var keys, tables string
 	if o.Split {
-		split = splitTable
+		tables = splitTable
 	}
-	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), tomlList(addresses), split,
+	if o.Metered {
+		keys, tables = meteredKeys, tables+meteredTables
+	}
+	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), keys, tomlList(addresses), tables,
 		filepath.Join(o.StateDir, "invitations"), o.Name, o.Endpoint, tomlList(o.Pool), tomlList(reach), tomlList(routes))
 	_, err := config.Parse(text)
 	return text, cmp.Or(err, checkNoLoop(routes, o.Endpoint))

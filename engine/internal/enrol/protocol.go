@@ -91,7 +91,8 @@ type Grant struct {
 	Transports []string          `json:"transports,omitempty"`
 	Hub        string            `json:"hub"` // Hub is the name of the hub that the token pins.
 	OtherHubs  []config.EnrolHub `json:"other_hubs,omitempty"`
-	// Split is set if the hub has a [split] table, which the site then gets too.
+	// Split is set if the hub uses split mode. The site then gets an empty [split] table, so that its first
+	// clients do not connect in packet mode before the hub's settings arrive.
 	Split bool `json:"split,omitempty"`
 }
 

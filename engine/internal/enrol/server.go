@@ -16,6 +16,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
+	"sheaf/internal/setting"
 	"sheaf/tunnel"
 )
 
@@ -328,7 +329,9 @@ func refuseUnused(cause error) *Refusal { return refusef("%v; the token was not 
 // newGrant combines the fixed terms with the hubs that are configured now, which may be long
 // after a factory image was made. Its arguments have been validated.
 func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
-	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: inv.Routes, Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs, Split: cfg.Split != nil}
+	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: inv.Routes, Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs}
+	on, off := setting.SplitMode(cfg.Sites, nil)
+	g.Split = on || cfg.Split != nil && !off
 	reach, _ := config.ParseReach(inv.Reach)
 	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
 	transports, _ := config.Transports(cfg)

@@ -66,6 +66,24 @@ func TestInitSpellings(t *testing.T) {
 	}
 }
 
+func TestInitMetered(t *testing.T) {
+	for flag, metered := range map[string]bool{"": false, "--metered=false": false, "--split": false, "--metered": true, "--metered --split": true} {
+		h := newTestHost(t)
+		h.stdin = "y\n" // Nobody is asked without a terminal.
+		h.sheaf("init --broker "+flag, 0)
+		if got := h.isMetered(); got != metered {
+			t.Errorf("%q: metered is %v", flag, got)
+		}
+	}
+}
+
+// isMetered reports whether the hub and its sites have the metered profile and split mode.
+func (h *testHost) isMetered() bool {
+	cfg, err := cli.LoadConfig(h.DefaultConfig())
+	clitest.Must(h.t, err)
+	return cfg.Profile == "metered" && cfg.Sites != nil && cfg.Sites.Profile == "metered" && *cfg.Sites.Split.Enabled
+}
+
 func TestInitMistakesWriteNothing(t *testing.T) {
 	for flags, want := range map[string]string{
 		"": "add --broker", "hub": "unexpected argument", "--broker=65536": "--broker", "--broker mqtt.test": "IP address", "--subnet lan": "not a prefix",

@@ -27,7 +27,7 @@ type initCommand struct {
 	name, listen, endpoint string
 	brokers                []string
 	subnets, pool          cli.PrefixList
-	yes, split             bool
+	yes, split, metered    bool
 }
 
 func newInit(host func() *hostsetup.Host) *cobra.Command {
@@ -39,10 +39,14 @@ func newInit(host func() *hostsetup.Host) *cobra.Command {
 can reach what --broker and --subnet name, and nothing else, so one of them is required.
 Add sites with "sheaf invite". An existing key is used, and no file is overwritten.
 
+--metered sets up the hub and all its sites for links that are billed by volume, with
+split mode and the metered profile. "sheaf set" changes that later. In a terminal, init
+asks unless --metered, --split or --yes is given.
+
 init offers to enable IP forwarding and the service, and prints the firewall rules,
 broker settings and LAN routes that remain. Without a terminal and without --yes, it
 only prints them.`,
-		Example: `  sudo sheaf init --broker --endpoint gw.example.net
+		Example: `  sudo sheaf init --metered --broker --endpoint gw.example.net
   sudo sheaf init --broker=1883,8883 --yes
   sudo sheaf init --subnet 10.2.0.0/24 --endpoint gw.example.net`,
 	}
@@ -54,6 +58,7 @@ only prints them.`,
 	f.StringVar(&c.listen, "listen", "", "`[ADDR:]PORT` to listen on (default: the endpoint's port, or 4747)")
 	f.Var(&c.pool, "pool", "`PREFIX` for tunnel addresses, one per IP version (default "+defaultPool+")")
 	f.StringVar(&c.name, "name", "hub", "`NAME` by which sites know this hub")
+	f.BoolVar(&c.metered, "metered", false, "save most on paid links: use split mode and the metered profile, here and at all sites")
 	f.BoolVar(&c.split, "split", false, "use split mode, here and at the sites that join; it saves most at sites with few devices")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
 	c.bind(cmd, host, c.run)
@@ -75,6 +80,7 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	if i := slices.IndexFunc(c.pool, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 && c.host.LacksIPv6() {
 		return fmt.Errorf("--pool %v needs IPv6, which is turned off on this host", c.pool[i])
 	}
+	o.Metered = c.isMetered(cmd)
 	created, err := engine.Init(o)
 	if err != nil {
 		return suggestRoot(err)
@@ -85,6 +91,22 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	fmt.Fprintf(w, "\nTo add a site, run: %s\n", c.host.Command("invite NAME", c.config))
 	return err
+}
+
+const meteredQuestion = `Split mode and the metered profile cut the bill of a paid link several times more. In return,
+clients must reconnect after a gateway crashes, and messages wait up to 20 ms instead of 5.
+Are the sites' links billed by volume, as cellular and satellite links are?`
+
+// isMetered returns the value of --metered. If the flags leave it open in a terminal, it asks, or takes the
+// earlier answer from the configuration.
+func (c *initCommand) isMetered(cmd *cobra.Command) bool {
+	if slices.ContainsFunc([]string{"metered", "split", "yes"}, cmd.Flags().Changed) || !isTerminal(cmd.InOrStdin()) {
+		return c.metered
+	}
+	if cfg, err := engine.LoadConfig(c.config); err == nil {
+		return cfg.Profile == engine.ProfileMetered
+	}
+	return prompt(cmd.InOrStdin(), cmd.ErrOrStderr())(meteredQuestion)
 }
 
 // parseBrokers fills in the brokers. The flag's value is optional, so "--broker 8883" arrives as
@@ -165,6 +187,9 @@ func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
 	fmt.Fprintf(w, "Sites will dial %s. Any firewall or NAT in front of this host must pass that port for UDP and TCP.\n", o.Endpoint)
 	if c.endpoint == "" {
 		fmt.Fprintln(w, "That address is a guess. If sites cannot reach it, change endpoint in the file before you invite them.")
+	}
+	if o.Metered {
+		fmt.Fprintf(w, "The hub and its sites use split mode and the metered profile. To see or change that, run: %s\n", c.host.Command("set", c.config))
 	}
 	for _, b := range o.Brokers {
 		if !b.Addr().IsValid() {

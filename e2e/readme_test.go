@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"math"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"sheaf/internal/testbed/results"
+)
+
+// TestReadmeBill sets up two hosts with the README's commands. Five sensors there must then cost what its
+// table says for split mode, within 10 %. The load and the link are those of TestBenchSites.
+func TestReadmeBill(t *testing.T) {
+	const training, counted, tolerance = 400, time.Minute, 0.1
+	load := siteLoads[slices.IndexFunc(siteLoads, func(s siteLoad) bool { return s.name == "5x10s" })]
+	figures, err := results.Read("../docs/data/sites.csv") // Another test holds that the README quotes it.
+	if err != nil {
+		t.Fatal(err)
+	}
+	promised, _ := strconv.ParseFloat(figures.Get(load.title, siteColumns[siteSplit]), 64)
+
+	sideBySide(t)
+	l := newLab(t, 0)
+	plant, hub := l.freshGateways()
+	for _, h := range []*freshHost{plant, hub} {
+		h.plain("wan0")
+		h.sysctl("net.ipv6.conf.wan0.disable_ipv6=1") // Its router solicitations would be counted.
+		h.sh("install " + sheaf(t) + " /usr/bin/sheaf")
+	}
+	l.relay(wire{Delay: siteRTT / 2})
+	hub.restartMosquitto()
+	steps := instructions(pageSection(repositoryFile(t, "README.md"), "Set it up"))
+	steps = slices.DeleteFunc(steps, func(in instruction) bool { return in.on == "" || strings.HasPrefix(in.text, "make build") })
+	followSteps(t, map[string][]*freshHost{"the site": {plant}, "the hub": {hub}}, steps)
+
+	loopback := netip.MustParseAddrPort("127.0.0.1:1883")
+	app := hub.paho("app", loopback.Addr(), loopback, nil)
+	app.subscribe("site/#")
+	var devices []*pahoClient
+	var sources []messageSource
+	for i := range load.devices {
+		devices = append(devices, plant.paho("sensor-"+strconv.Itoa(i), netip.MustParseAddr("10.99.0.2"), netip.MustParseAddrPort("10.99.0.1:1883"),
+			func(o *mqtt.ClientOptions) {
+				o.SetUsername("site").SetPassword(brokerPassword).SetKeepAlive(load.keepalive(i))
+			}))
+		sources = append(sources, load.source(t, i))
+	}
+	// play publishes n messages, one from each device in turn, and waits for each.
+	play := func(n int, qos byte, interval time.Duration) {
+		var sent []string
+		start := time.Now()
+		for i := range n {
+			topic, body := sources[i%len(sources)]()
+			sent = append(sent, string(body))
+			devices[i%len(devices)].publish(topic, qos, string(body))
+			sleepUntil(start.Add(time.Duration(i+1) * interval))
+		}
+		var got []string
+		eventually(t, hangGuard, func() string {
+			got = append(got, app.take()...)
+			return missingUnless(len(got) >= n, "messages are missing")
+		})
+		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(sent))) {
+			t.Fatal("other messages have arrived than were sent")
+		}
+	}
+	interval := load.interval / time.Duration(load.devices)
+	play(training, 0, 10*time.Millisecond)
+	play(2*load.devices, load.qos, interval)
+	before := l.sentBytes()
+	play(int(counted/interval), load.qos, interval)
+	got := (&siteRun{duration: counted}).monthly(linkVolume{total: float64(l.sentBytes() - before)}).total
+	t.Logf("%.0f MB a month, and the README says %.0f", got, promised)
+	if math.Abs(got-promised) > tolerance*promised {
+		t.Error("that differs by more than 10 %")
+	}
+}
