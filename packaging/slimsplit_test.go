@@ -20,6 +20,11 @@ const redirectRules = `table inet sheaf_split {
 		iifname "br-lan" ip daddr 10.2.0.0/24 tcp dport 1883 redirect to :4748
 		iifname "br-lan" ip6 daddr fd00:2::/64 tcp dport 1883 redirect to :4748
 	}
+	chain programs {
+		type nat hook output priority -100;
+		ip daddr 10.2.0.0/24 tcp dport 1883 tcp sport != 12000-14999 redirect to :4748
+		ip6 daddr fd00:2::/64 tcp dport 1883 tcp sport != 12000-14999 redirect to :4748
+	}
 }`
 
 // outputRules would also redirect the gateway's own connections.
@@ -61,6 +66,22 @@ func TestSlimSplit(t *testing.T) {
 			}
 			if seen := lan.ask("10.3.0.1:4748"); seen != "" {
 				t.Errorf("a connection to the port itself reached a server as %s", seen)
+			}
+		})
+	}
+}
+
+// A program on the router itself uses split mode, or packet mode if the hub declines that.
+func TestSlimSplitOfLocalPrograms(t *testing.T) {
+	for hub, streams := range map[string]uint64{"[split]": 2, "": 0} {
+		t.Run("hub"+hub, func(t *testing.T) {
+			router, centre, _ := startSlimSite(t, "[split]\nredirect = 4748", hub, redirectRules)
+			centre.reportSources(mqttPort)
+			if seen := router.ask("10.2.0.1:1883") + " " + router.ask("[fd00:2::1]:1883"); seen != "10.1.0.1 fd00:1::1" {
+				t.Errorf("the broker saw %q", seen)
+			}
+			if got := router.streams(); got != streams {
+				t.Errorf("%d split connections, want %d", got, streams)
 			}
 		})
 	}

@@ -19,6 +19,7 @@ import (
 const (
 	// A probe must know its port before it connects. These ports lie below the ephemeral ones of
 	// Linux (32768) and of the gateway's own stack (16000), so no client takes one meanwhile.
+	// The firewall rule in docs/split.md names them.
 	firstPort, ports = 12000, 3000
 	// attempts is how many ports a probe tries if they are in use.
 	attempts = 8
@@ -40,16 +41,25 @@ func (p *Prober) IsSource(source netip.AddrPort) bool {
 
 // Run tests with connect whether a server accepts connections. If this gateway terminates the
 // server's TLS, the test goes to the backend, because only that is behind the peer.
-func (p *Prober) Run(ctx context.Context, cfg *config.Config, connect ConnectFunc, source netip.Addr, server netip.AddrPort) (err error) {
+func (p *Prober) Run(ctx context.Context, cfg *config.Config, connect ConnectFunc, source netip.Addr, server netip.AddrPort) error {
 	server = backend(cfg, server)
+	return FromOwnPort(func(port uint16) error { return p.attempt(ctx, connect, netip.AddrPortFrom(source, port), server) })
+}
+
+// FromOwnPort calls connect with a source port that is reserved for the gateway's own connections, and
+// with others while that is in use. A firewall rule can thus tell them from those of local programs.
+func FromOwnPort(connect func(port uint16) error) (err error) {
 	for range attempts {
-		err = p.attempt(ctx, connect, netip.AddrPortFrom(source, firstPort+rand.N[uint16](ports)), server)
+		err = connect(firstPort + rand.N[uint16](ports))
 		if !errors.Is(err, system.EADDRINUSE) {
 			break
 		}
 	}
 	return err
 }
+
+// IsOwnPort reports whether FromOwnPort may choose a port.
+func IsOwnPort(port uint16) bool { return firstPort <= port && port < firstPort+ports }
 
 func (p *Prober) attempt(ctx context.Context, connect ConnectFunc, source, server netip.AddrPort) error {
 	if _, taken := p.running.LoadOrStore(source, nil); taken {

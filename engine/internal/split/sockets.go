@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/engine/internal/probe"
 	"sheaf/netstack"
 )
 
@@ -23,7 +24,7 @@ const (
 
 var (
 	errNotBehindPeer = errors.New("its server is not behind a peer")
-	errOwnClient     = errors.New("it comes from this host and would be redirected again; redirect only in the prerouting hook")
+	errOwnClient     = errors.New("it is the gateway's own; the rule in the output hook must leave out its source ports, see docs/split.md")
 	errNotCovered    = errors.New("[split] does not cover the server")
 )
 
@@ -84,20 +85,29 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 	if x.cfg.IsOwn(server.Addr()) || server.Addr().IsLoopback() || x.cfg.Route(server.Addr()) == nil {
 		return errNotBehindPeer
 	}
+	if x.isOwnConnection(client) {
+		return errOwnClient
+	}
 	if stream := x.awaitStream(client, server); stream != nil {
 		x.relaySocket(stream, host)
 		return nil
 	}
-	if x.cfg.IsOwn(client.Addr()) {
-		return errOwnClient
-	}
-	far, err := x.dialSocket(x.ctx, server)
+	var far *socket
+	err = probe.FromOwnPort(func(port uint16) (err error) {
+		far, err = x.dialSocket(x.ctx, port, server)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	defer context.AfterFunc(x.ctx, far.Reset)()
 	x.sockets.SpliceSockets(host.end, far.end)
 	return nil
+}
+
+// isOwnConnection reports whether a client is the gateway itself, and not another program on its host.
+func (x *Proxy) isOwnConnection(client netip.AddrPort) bool {
+	return x.cfg.IsOwn(client.Addr()) && probe.IsOwnPort(client.Port())
 }
 
 // awaitStream opens a stream for a redirected client. It returns nil if the client must use packet mode.
@@ -138,7 +148,7 @@ func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 	default:
 		defer x.sockets.Release()
 		ctx, cancel := c.dialContext(x.ctx)
-		host, err = x.dialSocket(ctx, server)
+		host, err = x.dialSocket(ctx, 0, server)
 		cancel()
 	}
 	if err != nil {
@@ -151,8 +161,12 @@ func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 	x.relaySocket(c, host)
 }
 
-func (x *Proxy) dialSocket(ctx context.Context, server netip.AddrPort) (*socket, error) {
+// dialSocket connects from a port of the host, or from any if that is 0.
+func (x *Proxy) dialSocket(ctx context.Context, port uint16, server netip.AddrPort) (*socket, error) {
 	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: -1} // TCP keepalives could cross a metered link.
+	if port != 0 {
+		dialer.LocalAddr = &net.TCPAddr{Port: int(port)}
+	}
 	c, err := dialer.DialContext(ctx, "tcp", server.String())
 	if err != nil {
 		return nil, err
@@ -168,7 +182,7 @@ func (x *Proxy) relaySocket(c *conn, host *socket) {
 
 // passUnredirected leaves a client's SYN to packet mode, and reports the first that a rule has missed.
 func (x *Proxy) passUnredirected(client, server netip.AddrPort) Verdict {
-	if !x.cfg.IsOwn(client.Addr()) {
+	if !x.isOwnConnection(client) {
 		x.missedRule.Do(func() {
 			x.cfg.Log.Warn("a client uses packet mode because no firewall rule redirects it; see docs/split.md", "from", client, "to", server, "redirect", x.cfg.Redirect)
 		})
