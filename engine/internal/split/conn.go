@@ -23,6 +23,7 @@ type conn struct {
 	host   hostConn // host is nil until the connection is relayed.
 	order  order
 	ending ending
+	check  hostCheck
 
 	readable, writable chan struct{}
 	timer              *time.Timer
@@ -132,6 +133,7 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	if c.followed == 0 {
 		if ping := c.mqtt.Insert(now, c.isPeerAlive(now)); ping != nil {
 			c.meter.ping(&p.counts, c.side)
+			c.checkHostBy(now + checkInterval)
 			return copy(b, ping), nil
 		}
 	}
@@ -157,6 +159,7 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	c.meter.data(&p.counts, now, received)
 	c.delivering, c.deliveredAt = true, now
 	c.delivered += int64(n)
+	c.checkHostBy(now + checkInterval)
 	p.received += uint64(n)
 	return n, nil
 }
@@ -235,10 +238,17 @@ func (c *conn) CloseWrite() error {
 	now := c.lock()
 	defer c.unlock()
 	c.hostEnded()
-	// After a failed write, a reset reads like an end of file. The relay passes it on next.
-	if !c.ending.hostBroken || c.hostFIN {
+	switch {
+	case c.ending.hostBroken && !c.hostFIN: // A reset reads like an end of file after a failed write. The relay passes it on next.
+	case c.hasGivenUp(now):
+		c.stream.Reset(now, c.flow.Close(&c.mqtt))
+	default:
 		c.stream.CloseWrite(now, c.flow.Close(&c.mqtt))
 	}
+	if c.hostRST {
+		c.checkHostBy(now + pollInterval)
+	}
+	c.checkHostBy(now + checkInterval)
 	return nil
 }
 
@@ -260,10 +270,14 @@ func (c *conn) Reset() {
 	now := c.lock()
 	defer c.unlock()
 	if !c.aborted {
-		c.hostEnded()
-		c.stream.Reset(now, c.flow.Close(&c.mqtt))
-		c.abort()
+		c.reset(now)
 	}
+}
+
+func (c *conn) reset(now time.Duration) {
+	c.hostEnded()
+	c.stream.Reset(now, c.flow.Close(&c.mqtt))
+	c.abort()
 }
 
 // abort makes the relay's calls fail.

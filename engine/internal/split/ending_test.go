@@ -137,18 +137,49 @@ func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
 }
 
 // Without a keepalive, a broker may pause for any time. Only a host that is gone ends the connection.
-func TestPingThatTCPDoesNotAcknowledgeEndsTheConnection(t *testing.T) {
-	for backlog, want := range map[int]error{0: nil, len(ping): io.EOF} {
+func TestHostThatAcknowledgesNothingIsReset(t *testing.T) {
+	for retransmits, want := range map[bool]error{false: nil, true: net.ErrClosed} {
 		bubble(t, func(t *testing.T, l *link) {
 			client, server := l.connect(strings.Replace(connect, "\x1e", "\x00", 1))
-			attachSocket(server.conn).backlog.Store(int64(backlog))
-			server.mu.Lock()
-			server.answer = false
-			server.mu.Unlock()
-			time.Sleep(20 * sec)
-			client.send(ping)
-			time.Sleep(deadHostTime)
+			socket := attachSocket(server.conn)
+			socket.backlog.Store(2)
+			socket.retransmits.Store(retransmits)
+			time.Sleep(checkInterval + deadHostTime - sec)
+			client.want("", nil)
+			time.Sleep(2 * sec)
 			client.want("", want)
+		})
+	}
+}
+
+func TestSleepingClientMayMissAMessage(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(connectRare)
+		socket := attachSocket(client.conn)
+		socket.backlog.Store(2)
+		socket.retransmits.Store(true)
+		server.send(publish0)
+		time.Sleep(20 * time.Minute)
+		server.want("", nil)
+	})
+}
+
+// The relay no longer reads from a host that has closed its side.
+func TestResetAfterAHalfCloseCrosses(t *testing.T) {
+	for seen, within := range map[bool]time.Duration{true: sec, false: checkInterval + sec} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(tlsRecord)
+			socket, atServer := attachSocket(client.conn), attachSocket(server.conn)
+			client.hangUp()
+			time.Sleep(time.Minute)
+			socket.ended.Store(true)
+			if seen {
+				l.site.hostCloses(client.stream.Key().Local, broker, true)
+			}
+			time.Sleep(within)
+			if !atServer.reset.Load() {
+				t.Errorf("the server still has the connection after %v", within)
+			}
 		})
 	}
 }

@@ -15,6 +15,8 @@ type hostConn interface {
 	Reset()
 	// Unacknowledged returns how many of the bytes that were written the host has not acknowledged.
 	Unacknowledged() int
+	// Health reports whether bytes are being retransmitted after a timeout, and whether the connection has ended.
+	Health() (retransmits, ended bool)
 	// OnWriteError sets a function that a failed write calls before it returns.
 	OnWriteError(func())
 	SetKeepAliveConfig(net.KeepAliveConfig) error
@@ -23,13 +25,22 @@ type hostConn interface {
 // The gateway answers a host's TCP keepalives, so it must probe the other host in their place. Those
 // probes stay on the local network.
 const (
-	// deadHostTime is how long a host may be silent to TCP.
-	deadHostTime             = probeIdle + probeCount*probeInterval
 	probeIdle, probeInterval = 30 * time.Second, 5 * time.Second
 	probeCount               = 5
 	// maxProbeCount is the most probes that Linux allows.
 	maxProbeCount = 127
+
+	// The keepalive pauses while bytes are unacknowledged, and the relay stops reading at the host's end
+	// of file. In both states the host is checked at checkInterval instead. It counts as dead after
+	// deadHostTime of retransmissions.
+	checkInterval, deadHostTime = 15 * time.Second, 45 * time.Second
 )
+
+// A hostCheck is the state of those checks.
+type hostCheck struct {
+	at    time.Duration // at is when the next one is due, or 0.
+	stall stall
+}
 
 // attach names the host's connection, which is then reset together with c.
 func (c *conn) attach(host hostConn) {
@@ -40,18 +51,54 @@ func (c *conn) attach(host hostConn) {
 	c.configureProbes()
 }
 
-// configureProbes sets the TCP keepalive of the host's connection. An MQTT client may sleep for as
-// long as its own keepalive allows, so its silence is tolerated for longer. A reset still ends it at once.
+// maySleep reports whether the host is an MQTT client that may be silent for as long as its own
+// keepalive allows.
+func (c *conn) maySleep() bool {
+	hiddenKeepalive := !c.mqtt.IsMQTT() && c.peer.proxy.policy().IsMQTTPort(c.stream.Key().Remote.Port())
+	return c.side == keepalive.Client && (c.mqtt.Interval() > 0 || hiddenKeepalive)
+}
+
+// configureProbes sets the TCP keepalive of the host's connection. A host that may sleep is probed too,
+// so that its reset shows when it has restarted.
 func (c *conn) configureProbes() {
 	if c.host == nil {
 		return
 	}
 	config := net.KeepAliveConfig{Enable: true, Idle: probeIdle, Interval: probeInterval, Count: probeCount}
-	hiddenKeepalive := !c.mqtt.IsMQTT() && c.peer.proxy.policy().IsMQTTPort(c.stream.Key().Remote.Port())
-	if c.side == keepalive.Client && (c.mqtt.Interval() > 0 || hiddenKeepalive) {
+	if c.maySleep() {
 		config.Interval, config.Count = max(probeIdle, 2*c.mqtt.Interval()/maxProbeCount), maxProbeCount
 	}
 	_ = c.host.SetKeepAliveConfig(config) // It fails only if the connection has ended.
+}
+
+// checkHostBy makes the timer check the host no later than the given time.
+func (c *conn) checkHostBy(at time.Duration) {
+	if c.check.at == 0 || at < c.check.at {
+		c.check.at = at
+	}
+}
+
+// isHostGone runs the check if it is due, and reports whether the host has died or reset unnoticed.
+func (c *conn) isHostGone(now time.Duration) bool {
+	if c.check.at == 0 || now < c.check.at {
+		return false
+	}
+	c.check.at = 0
+	if c.host == nil {
+		return false
+	}
+	retransmits, ended := c.host.Health()
+	if c.hostEOF || c.hostBacklog() > 0 {
+		c.check.at = now + checkInterval
+	}
+	if ended {
+		return c.hostEOF && !c.sentEOF // Otherwise the relay notices.
+	}
+	if !retransmits || c.maySleep() || c.blocked {
+		c.check.stall = stall{}
+		return false
+	}
+	return c.check.stall.lasted(now, c.progress()) >= deadHostTime
 }
 
 // hostBacklog returns how many bytes the host has yet to acknowledge.
@@ -72,6 +119,8 @@ func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
 	}
 	if reset {
 		c.hostRST = true
+		c.checkHostBy(p.now() + pollInterval) // The stack decides whether the reset is valid.
+		c.schedule(p.now())
 	} else {
 		c.hostFIN = true
 	}

@@ -289,9 +289,10 @@ func (l *link) nextClient() netip.AddrPort {
 
 // A fakeSocket is a hostConn whose state the test sets.
 type fakeSocket struct {
-	backlog atomic.Int64
-	reset   atomic.Bool
-	probes  atomic.Pointer[net.KeepAliveConfig]
+	backlog            atomic.Int64
+	reset              atomic.Bool
+	retransmits, ended atomic.Bool
+	probes             atomic.Pointer[net.KeepAliveConfig]
 }
 
 func attachSocket(c *conn) *fakeSocket {
@@ -303,6 +304,8 @@ func attachSocket(c *conn) *fakeSocket {
 func (s *fakeSocket) Reset()              { s.reset.Store(true) }
 func (s *fakeSocket) Unacknowledged() int { return int(s.backlog.Load()) }
 func (s *fakeSocket) OnWriteError(func()) {}
+
+func (s *fakeSocket) Health() (retransmits, ended bool) { return s.retransmits.Load(), s.ended.Load() }
 
 func (s *fakeSocket) SetKeepAliveConfig(config net.KeepAliveConfig) error {
 	s.probes.Store(&config)

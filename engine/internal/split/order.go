@@ -26,6 +26,8 @@ const (
 	// client, that is all that the stack can have acknowledged. A connection that merely comes from the
 	// same address may be unrelated, and waits only for about what a TCP sender has in flight.
 	maxLeadOfClient, maxLeadOfAddress = 2 << 20, 128 << 10
+	// unheardTime is longer than the first retransmissions on a local network take.
+	unheardTime = time.Second
 	// quietTime is how long Send must not have waited before the host counts as having no backlog.
 	quietTime = 50 * time.Millisecond
 )
@@ -81,7 +83,7 @@ func (c *conn) identify(now time.Duration) {
 	if old != nil {
 		old.order.hasSuccessor = o.client.id != ""
 		o.predecessor, o.leadEnd = old, old.stream.Written()+lead
-		old.dropIfSuperseded(now)
+		old.dropIfAbandoned(now)
 		c.schedule(now)
 	}
 }
@@ -145,17 +147,25 @@ func (p *Peer) orderArrivals(now time.Duration) {
 		c.identify(now)
 		if c.stream.PeerClosed() {
 			c.noteClosed()
+			c.dropIfAbandoned(now)
 		}
 	}
 }
 
-// dropIfSuperseded ends an attempt that its client has given up and repeated, if the broker has seen
-// none of it and it consists only of a CONNECT. The broker would publish its will for nothing.
-func (c *conn) dropIfSuperseded(now time.Duration) {
+// hasGivenUp reports whether a client that closes has waited in vain for the answer to a CONNECT that
+// the link has not carried. Its close then crosses as a reset. An earlier close may be a half-close.
+func (c *conn) hasGivenUp(now time.Duration) bool {
+	isStuck := c.stream.Unacknowledged() > 0 && now-c.sentAt > c.peer.replyTime()
+	return c.side == keepalive.Client && c.mqtt.OnlyConnect() && isStuck
+}
+
+// dropIfAbandoned ends an attempt that its client has reset or repeated, if the broker has seen none of
+// it and it consists only of a CONNECT. The broker would publish its will for nothing.
+func (c *conn) dropIfAbandoned(now time.Duration) {
 	isUnseen := c.side == keepalive.Broker && c.delivered == 0 && !c.aborted
 	data, _ := c.stream.Peek()
 	onlyConnect := c.mqtt.OnlyConnect() && len(data) == c.followed && c.stream.PeerClosed()
-	if isUnseen && onlyConnect && c.order.hasSuccessor {
+	if isUnseen && onlyConnect && (c.order.hasSuccessor || c.stream.Err() != nil) {
 		c.stream.Reset(now, c.peer.proxy.policy().Prompt())
 		c.followed = 0
 	}
@@ -190,7 +200,7 @@ func (c *conn) waitsFor(now time.Duration, old *conn) bool {
 			return false
 		}
 		atWork = old.stream.Unacknowledged() > 0 // The link is slow or down, and would hold up c as well.
-	case old.isFinishedAtServer():
+	case old.isFinishedAtServer(now):
 		return false
 	default:
 		atWork = old.stream.Outcome() == stream.Pending // It is still connecting, for a bounded time.
@@ -211,12 +221,22 @@ func (c *conn) hasWrittenAll(now time.Duration) bool {
 
 // isFinishedAtServer reports whether a successor can no longer overtake anything at the server. A
 // broker shows by its own close that it has read a closed connection. Other servers need not close.
-func (c *conn) isFinishedAtServer() bool {
+func (c *conn) isFinishedAtServer(now time.Duration) bool {
 	switch {
-	case c.hostEOF, c.ending.expired:
+	case c.hostEOF, c.ending.expired, c.isUnheard(now):
 		return true
 	case c.order.client.id == "":
 		return c.hostHasAll()
 	}
 	return c.mqtt.Local() && !c.stream.PeerClosed() && c.hostHasAll()
+}
+
+// isUnheard reports whether the server has not acknowledged bytes for so long that it has probably
+// lost the connection. A server that is merely slow closes its window instead.
+func (c *conn) isUnheard(now time.Duration) bool {
+	if c.host == nil || now-c.deliveredAt < unheardTime {
+		return false
+	}
+	retransmits, _ := c.host.Health()
+	return retransmits
 }

@@ -178,3 +178,33 @@ func TestClientsAreForgotten(t *testing.T) {
 		}
 	})
 }
+
+func TestAttemptThatWasGivenUpFiresNoWill(t *testing.T) {
+	for patience, want := range map[time.Duration]string{0: connectWill, 30 * sec: ""} {
+		bubble(t, func(t *testing.T, l *link) {
+			l.down()
+			client := l.open()
+			client.send(connectWill)
+			time.Sleep(patience)
+			client.hangUp()
+			l.up()
+			server := l.newHost(<-l.hub.accepted, true)
+			time.Sleep(sec)
+			if got := string(locked(server, &server.got)); got != want {
+				t.Errorf("the client closed after %v, and the broker got %q", patience, got)
+			}
+		})
+	}
+}
+
+func TestConnectionThatTheServerHasLostDelaysNoOther(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		first, firstServer := l.connect(connect)
+		socket := attachSocket(firstServer.conn)
+		socket.backlog.Store(1)
+		socket.retransmits.Store(true)
+		first.hangUp()
+		time.Sleep(unheardTime)
+		l.connect(connect)
+	})
+}

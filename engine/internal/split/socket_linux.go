@@ -42,3 +42,15 @@ func (s *socket) Unacknowledged() (bytes int) {
 	}
 	return bytes
 }
+
+// Health implements hostConn.
+func (s *socket) Health() (retransmits, ended bool) {
+	var info *unix.TCPInfo
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { info, _ = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	}
+	if info == nil { // The socket is closed.
+		return false, true
+	}
+	return info.Retransmits > 0, info.State == unix.BPF_TCP_CLOSE
+}

@@ -14,3 +14,6 @@ func originalDestination(*net.TCPConn, bool) (netip.AddrPort, error) {
 
 // Unacknowledged implements hostConn. Only Linux reports the number.
 func (s *socket) Unacknowledged() int { return 0 }
+
+// Health implements hostConn. Only Linux reports it.
+func (s *socket) Health() (retransmits, ended bool) { return false, false }

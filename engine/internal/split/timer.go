@@ -10,6 +10,9 @@ import (
 // moved away is noticed only then, so that traffic does not keep resetting the timer.
 func (c *conn) schedule(now time.Duration) {
 	at := min(c.keepaliveAt(now), c.endingAt(now))
+	if c.check.at != 0 {
+		at = min(at, c.check.at)
+	}
 	if c.order.predecessor != nil {
 		at = min(at, now+pollInterval)
 	}
@@ -29,11 +32,7 @@ func (c *conn) keepaliveAt(now time.Duration) time.Duration {
 	if c.ending.resetAt != 0 {
 		return stream.Never
 	}
-	at := c.mqtt.Deadline(c.isPeerAlive(now))
-	if bytes, since := c.mqtt.Unanswered(); bytes > 0 && now < since+deadHostTime {
-		at = min(at, since+deadHostTime)
-	}
-	return at
+	return c.mqtt.Deadline(c.isPeerAlive(now))
 }
 
 func (c *conn) tick() {
@@ -43,7 +42,12 @@ func (c *conn) tick() {
 		c.tickKeepalive(now)
 	}
 	var host hostConn
-	if !c.aborted && c.isResetDue(now) {
+	switch {
+	case c.aborted:
+	case c.isHostGone(now):
+		host = c.host
+		c.reset(now)
+	case c.isResetDue(now):
 		host = c.host
 		c.abort()
 	}
@@ -62,20 +66,13 @@ func (c *conn) tickKeepalive(now time.Duration) {
 		c.mqtt.Excuse(now)
 	}
 	c.mqtt.PeerHeard(p.session.LastHeard())
-	if c.mqtt.Tick(now, c.isPeerAlive(now)) || c.isBrokerHostDead(now) {
+	if c.mqtt.Tick(now, c.isPeerAlive(now)) {
 		p.counts.Expired++
 		c.ending.expired = true
 		c.shutDown(now)
 		return
 	}
 	c.sendHint(now)
-}
-
-// isBrokerHostDead reports whether this gateway's pings have not even been acknowledged by TCP. They
-// suspend the TCP keepalive, which would otherwise have ended the connection by now.
-func (c *conn) isBrokerHostDead(now time.Duration) bool {
-	bytes, since := c.mqtt.Unanswered()
-	return bytes > 0 && now >= since+deadHostTime && c.hostBacklog() == bytes
 }
 
 // A stall measures how long a counter has not changed. Its zero value starts with the first reading.

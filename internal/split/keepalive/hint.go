@@ -121,12 +121,3 @@ func (c *Conn) stallsAt() time.Duration {
 	}
 	return max(c.awaitedSince, c.heard) + stallTime
 }
-
-// Unanswered returns how many bytes of pings the broker has not answered, if it is stalled and has
-// been sent nothing else since. Otherwise it returns 0.
-func (c *Conn) Unanswered() (bytes int, since time.Duration) {
-	if c.host == Client || !c.stalled || c.fed > c.pinged {
-		return 0, 0
-	}
-	return c.awaited * len(pingRequest), max(c.awaitedSince, c.heard)
-}

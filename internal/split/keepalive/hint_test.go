@@ -105,9 +105,6 @@ func TestAnswersWaitWhileTheBrokerIsStalled(t *testing.T) {
 	if pass(earlyPeriod+stallTime) != "" || pass(time.Hour) != "" {
 		t.Error("the client is answered without a broker")
 	}
-	if bytes, since := hub.Unanswered(); bytes != len(ping) || since != earlyPeriod {
-		t.Errorf("%d bytes are unanswered since %v", bytes, since)
-	}
 	send(hub, time.Hour, pong)
 	if got := pass(time.Hour); got != pong+pong+pong {
 		t.Errorf("the client got %q once the broker was back", got)

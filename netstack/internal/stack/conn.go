@@ -170,6 +170,15 @@ func (c *conn) writeError(err tcpip.Error) error {
 // Unacknowledged returns how many of the bytes that Send has taken the other side has not acknowledged.
 func (c *conn) Unacknowledged() int { return c.account.unacknowledged() }
 
+// Health reports whether the connection is recovering from a retransmission timeout, and whether it has
+// ended. A receive window of zero causes neither.
+func (c *conn) Health() (retransmits, ended bool) {
+	var info tcpip.TCPInfoOption
+	err := c.ep.GetSockOpt(&info)
+	state := tcp.EndpointState(info.State)
+	return info.CcState == tcpip.RTORecovery, err != nil || state == tcp.StateClose || state == tcp.StateError
+}
+
 // SetKeepAliveConfig is like that of [net.TCPConn], but all fields must be set.
 func (c *conn) SetKeepAliveConfig(config net.KeepAliveConfig) error {
 	c.ep.SocketOptions().SetKeepAlive(config.Enable)
