@@ -14,18 +14,18 @@ import (
 	"sheaf/tunnel"
 )
 
-// A plan is what is simulated.
+// A plan describes one simulation.
 type plan struct {
-	seed     uint64 // of all that is left to chance
+	seed     uint64 // seed determines all random choices.
 	link     links.Link
 	carriers []string
 	bothCall bool
-	broker   int       // its site
-	sessions []session // the first is the slow reader's
+	broker   int       // broker is the number of the broker's site.
+	sessions []session // The slow reader uses the first session.
 	faults   []fault
 	profile  engine.Profile
-	nat      nat          // before the caller
-	script   func(*world) // runs beside sessions and faults, or nil
+	nat      nat          // nat is in front of the initiator.
+	script   func(*world) // script, if set, runs beside the sessions and faults.
 
 	split     *config.Split               // split is the table of both gateways, or nil for packet mode.
 	configure func(*site, *engine.Config) // configure, if set, changes a gateway's configuration.
@@ -36,20 +36,20 @@ type plan struct {
 	useDNS     bool // useDNS configures the hub's endpoint by name.
 	linuxHosts bool // linuxHosts gives hosts CUBIC, large windows and Linux's retransmission limits.
 
-	wait      time.Duration // how long a lane may stand still that nothing cuts; 0 disables the check
-	idle      time.Duration // and how much longer towards a gateway that alone can call
-	unnoticed bool          // no epoch may end, nor a packet be dropped or refused
+	wait      time.Duration // wait is how long a lane may stall while a path exists. Zero disables the check.
+	idle      time.Duration // idle is added to wait for traffic towards a gateway that alone can dial.
+	unnoticed bool          // unnoticed means that no epoch may end, and no packet may be dropped or refused.
 
-	bug func(s *site, packet []byte) // a planted one: hands out in the gateway's place
+	bug func(s *site, packet []byte) // bug, if set, delivers packets in place of the gateway, to plant a violation.
 }
 
 const (
 	ms     = time.Millisecond
 	sec    = time.Second
 	minute = time.Minute
-	// shortest is how long every simulation lasts at least.
+	// shortest is the minimum duration of a simulation.
 	shortest = 60 * sec
-	// connected is by when gateways have found each other, if nothing is in the way.
+	// connected is the time by which the gateways have connected if there are no faults.
 	connected = 5 * sec
 )
 
@@ -82,7 +82,7 @@ func mixed(seed uint64) *plan {
 		carriers: oneOf(r, both, both, both, []string{"tls", "quic"}, both[:1], both[1:]), bothCall: r.IntN(4) == 0, broker: r.IntN(2),
 	}
 	p.wait = 8*sec + 20*p.link.RTT()
-	p.idle = 30 * sec // with nothing to send, it finds out by its keepalive
+	p.idle = 30 * sec // An idle initiator notices a fault only through its keepalive.
 	choice, first := slices.Clone(kinds), time.Duration(0)
 	p.unnoticed = r.IntN(10) == 0 && p.link.RTT() <= 50*ms
 	if p.unnoticed {
@@ -92,19 +92,20 @@ func mixed(seed uint64) *plan {
 	r.Shuffle(len(choice), func(i, j int) { choice[i], choice[j] = choice[j], choice[i] })
 	var last fault
 	for _, k := range choice[:min(3+r.IntN(4), len(choice))] {
-		// Half of them strike while the gateways deal with the one before, or with its end.
+		// Half of the faults begin while the gateways still react to the start or the end of the previous
+		// one.
 		soon := last.at + oneOf(r, 0, last.length) + between(r, 0, oneOf(r, 5*p.link.RTT(), 4*sec))
 		last = fault{
 			kind: k, at: oneOf(r, soon%(45*sec), between(r, 0, 45*sec)), length: between(r, 100*ms, oneOf(r, 3*sec, 10*sec, 40*sec)),
 			site: r.IntN(2), strength: 1 - 0.8*r.Float64(),
 		}
 		if !k.cuts {
-			last.length += 10 * sec // so that it meets some packets
+			last.length += 10 * sec // The fault must last long enough to hit some packets.
 		}
 		p.faults = append(p.faults, last)
 	}
 	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.lossy }) {
-		p.wait *= 2 // an attempt to connect may fail by chance
+		p.wait *= 2 // An attempt to connect may fail by chance.
 	}
 	for _, f := range p.faults {
 		switch f.name {
@@ -116,7 +117,7 @@ func mixed(seed uint64) *plan {
 	}
 
 	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.blocks == "quic" || p.bothCall && f.name == "address-change" }) {
-		p.idle = liveness + 40*sec // no keepalive tells: it is lost, or the end that moved sends none
+		p.idle = liveness + 40*sec // Keepalives do not reveal this fault, because they are lost or the end that moved sends none.
 	}
 
 	add := func(n int, s session) {
@@ -128,10 +129,10 @@ func mixed(seed uint64) *plan {
 		}
 	}
 	add(1, session{class: tunnel.ClassBulk, down: r.IntN(2) == 0, every: between(r, 10*sec, 20*sec), noise: r.IntN(20_000)})
-	add(2+r.IntN(5), session{down: true, every: between(r, sec, 5*sec)})                // fan-out
-	add(2, session{down: true, every: between(r, 10*sec, 20*sec), noise: r.IntN(4000)}) // of several segments
+	add(2+r.IntN(5), session{down: true, every: between(r, sec, 5*sec)})                // This is a fan-out.
+	add(2, session{down: true, every: between(r, 10*sec, 20*sec), noise: r.IntN(4000)}) // These messages span several segments.
 	for range r.IntN(3) {
-		add(1, session{every: between(r, sec, 8*sec)}) // telemetry
+		add(1, session{every: between(r, sec, 8*sec)}) // This is telemetry.
 	}
 	return p
 }
