@@ -111,6 +111,10 @@ vet-slim:
 vuln: ## Run govulncheck on the shipped programs, if its database is reachable
 	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/demo ./tools/passt
 
+.PHONY: api
+api: ## Regenerate testdata/api.txt, the list of public Go names
+	$(GO) test . -count=1 -run TestPublicAPIIsListed -api
+
 notices: ## Regenerate THIRD_PARTY_NOTICES
 	$(GO) test . -count=1 -run TestThirdPartyNotices -notices
 
