@@ -50,6 +50,9 @@
 // a will is published without a reason, late or never. Only a gateway that stops, or an outage of
 // more than half a heartbeat, may break a connection.
 //
+// TestDifferential generates clients, servers and link faults, runs them over a plain link and in
+// split mode, and compares what the hosts observe. diffpermit_test.go lists the permitted differences.
+//
 // # Exact replay
 //
 // A seed determines the link, the traffic and the faults. On the stock runtime, the order of

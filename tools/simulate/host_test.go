@@ -157,6 +157,11 @@ func (h *host) dial(ctx context.Context, to netip.AddrPort, mss int) (tunnel.TCP
 	if mss != 0 {
 		must(ep.SetSockOptInt(tcpip.MaxSegOption, mss))
 	}
+	return h.connect(ctx, ep, queue, to)
+}
+
+// connect connects a socket, and closes it if that fails.
+func (h *host) connect(ctx context.Context, ep tcpip.Endpoint, queue *waiter.Queue, to netip.AddrPort) (tunnel.TCPConn, error) {
 	entry, ready := waiter.NewChannelEntry(waiter.WritableEvents)
 	queue.EventRegister(&entry)
 	defer queue.EventUnregister(&entry)
@@ -188,6 +193,8 @@ func errno(text string) error {
 		return syscall.EHOSTUNREACH
 	case new(tcpip.ErrConnectionReset).String():
 		return syscall.ECONNRESET
+	case new(tcpip.ErrNetworkUnreachable).String():
+		return syscall.ENETUNREACH
 	case new(tcpip.ErrClosedForSend).String():
 		return syscall.EPIPE
 	case new(tcpip.ErrTimeout).String():

@@ -36,9 +36,11 @@ type plan struct {
 	useDNS     bool // useDNS configures the hub's endpoint by name.
 	linuxHosts bool // linuxHosts gives hosts CUBIC, large windows and Linux's retransmission limits.
 
-	wait      time.Duration // wait is how long a lane may stall while a path exists. Zero disables the check.
-	idle      time.Duration // idle is added to wait for traffic towards a gateway that alone can dial.
-	unnoticed bool          // unnoticed means that no epoch may end, and no packet may be dropped or refused.
+	wait time.Duration // wait is how long a lane may stall while a path exists. Zero disables the check.
+	idle time.Duration // idle is added to wait for traffic towards a gateway that alone can dial.
+	// draining is how much longer a gateway may take to stop, for hosts with a backlog.
+	draining  time.Duration
+	unnoticed bool // unnoticed means that no epoch may end, and no packet may be dropped or refused.
 
 	bug func(s *site, packet []byte) // bug, if set, delivers packets in place of the gateway, to plant a violation.
 }

@@ -65,10 +65,14 @@ func (s *simulator) run(t *testing.T, p *plan) (o outcome) {
 	return
 }
 
+func replayCommand(t *testing.T, seed uint64) string {
+	return fmt.Sprintf("make simulate RUN='^%s$$' SEED=%d SEEDS=1 TRACE=1", t.Name(), seed)
+}
+
 // check simulates a plan and fails the test with its findings.
 func (s *simulator) check(t *testing.T, p *plan) outcome {
 	t.Helper()
-	replay := fmt.Sprintf("make simulate RUN='^%s$$' SEED=%d SEEDS=1 TRACE=1", t.Name(), p.seed)
+	replay := replayCommand(t, p.seed)
 	_ = os.WriteFile(os.Getenv(replayFile), []byte(replay), 0o600)
 	o := s.run(t, p)
 	_ = os.Remove(os.Getenv(replayFile))

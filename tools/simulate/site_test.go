@@ -22,6 +22,7 @@ type site struct {
 	number  int
 	name    string
 	hosts   *host
+	lan     *lan // lan, if it is set, gets the packets instead of hosts.
 	uplink  *uplink
 	ledger  *ledger  // ledger tracks the packets that the site's hosts send.
 	process *process // process is nil while no gateway runs.
@@ -128,7 +129,7 @@ func (s *site) stop(kill bool) {
 	}
 	p.cancel()
 	defer p.kill()
-	limit := stopTime
+	limit := stopTime + s.w.plan.draining
 	if s.w.plan.split != nil {
 		limit += 8 * max(read(s.w, &s.w.link).RTT(), p.gateway.Status().Peers[0].RTT) // It first delivers what waits.
 	}
@@ -182,8 +183,11 @@ func (s *site) fromGateway(packet []byte) {
 			w.findLocked(broken, "%s hands out %x", s.name, packet[:min(len(packet), 80)])
 		}
 	}
+	lan := s.lan
 	w.mu.Unlock()
-	if !isProbe(packet) {
+	if lan != nil {
+		lan.receive(packet)
+	} else if !isProbe(packet) {
 		s.hosts.receive(packet)
 	}
 }

@@ -1,0 +1,402 @@
+//go:build linux
+
+package simulate
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+)
+
+// A role is the client's or the server's end of a connection.
+type role int
+
+const (
+	clientRole role = iota
+	serverRole
+)
+
+func (r role) other() role    { return 1 - r }
+func (r role) String() string { return [...]string{"client", "server"}[r] }
+
+// A party is the program at one end of a connection. The trial's mutex guards it, and the methods
+// whose names end in Locked need that.
+type party struct {
+	*attempt
+	role    role
+	machine *machine
+	conn    *tcpConn // conn is nil at a server that has not got the hello.
+	reader  *bufio.Reader
+	ctx     context.Context // ctx is cancelled when the party has ended.
+	cancel  func()
+
+	queue   chan *outgoing // queue holds what the party has yet to write.
+	unread  []*outgoing    // unread holds what the other end has yet to read.
+	bytes   int            // bytes counts what has been queued, and written what the socket has taken.
+	written int
+
+	heardAt, sentAt time.Duration
+	published       int
+	pings, replies  int  // These count the answers that the party waits for.
+	closing         bool // The party has said its last word.
+
+	endedAt time.Duration
+	why     string   // why explains an end that was not planned.
+	left    bool     // The party has ended of its own accord.
+	awaits  []*event // awaits holds the expectations that its end will meet.
+}
+
+// An outgoing is a pdu on its way.
+type outgoing struct {
+	pdu
+	bytes []byte
+	due   time.Duration
+	event *event
+}
+
+func (p *party) peer() *party    { return p.parties[p.role.other()] }
+func (p *party) habits() *habits { return &p.Ends[p.role] }
+
+// openLocked gives the party its socket.
+func (p *party) openLocked(m *machine, conn *tcpConn, reader *bufio.Reader) {
+	p.machine, p.conn, p.reader, p.queue = m, conn, reader, make(chan *outgoing, 1024)
+	p.heardAt, p.sentAt = p.w.now(), p.w.now()
+	p.ctx, p.cancel = context.WithCancel(p.w.ctx)
+	go p.write()
+}
+
+// run reads until the connection ends.
+func (p *party) run() {
+	if idle := p.habits().TCPKeepalive; idle > 0 {
+		must(p.conn.ep.SetSockOpt(new(tcpip.KeepaliveIdleOption(idle))))
+		must(p.conn.ep.SetSockOpt(new(tcpip.KeepaliveIntervalOption(idle))))
+		must(p.conn.ep.SetSockOptInt(tcpip.KeepaliveCountOption, 3))
+		p.conn.ep.SocketOptions().SetKeepAlive(true)
+	}
+	err := p.read()
+	if err == io.EOF && p.role == serverRole && !isMQTT(p.Dialect) && p.Ending == halfCloses {
+		p.locked(func() { p.sendLocked(pdu{verb: publish, seq: p.habits().Count}, 0) })
+		p.drain()
+	}
+	p.fail(explain(err))
+}
+
+// explain describes the error with which a connection has ended.
+func explain(err error) string {
+	var op *net.OpError
+	switch {
+	case err == io.EOF, err == io.ErrUnexpectedEOF:
+		return "is closed"
+	case errors.As(err, &op):
+		err = op.Err
+	}
+	return "fails: " + err.Error()
+}
+
+// sendLocked queues a pdu, which is written after the given delay.
+func (p *party) sendLocked(u pdu, delay time.Duration) {
+	if p.endedAt != 0 || p.closing {
+		return
+	}
+	u.from, u.client = p.role, p.actor
+	if u.verb == publish {
+		u.first, u.payload = p.published == 0, make([]byte, p.habits().Size)
+		rand.NewChaCha8([32]byte{byte(p.number), byte(p.index), byte(p.role), byte(u.seq)}).Read(u.payload)
+		p.published++
+	}
+	o := &outgoing{pdu: u, bytes: p.Dialect.encode(&u), due: max(p.w.now()+delay, p.sentAt)}
+	if o.bytes == nil {
+		return
+	}
+	if u.verb >= publish && u.verb != ping && u.verb != pong {
+		o.event = p.expect(o.category(), p.attempt, p.peer(), fmt.Sprintf("session %d: the %v's %s %d arrives", p.index, p.role, verbNames[u.verb], u.seq))
+		o.event.began, o.event.size, o.event.unwritten = o.due, len(o.bytes), true
+	}
+	if !p.isMQTTPing(o.bytes[0]) {
+		p.unread = append(p.unread, o)
+	}
+	p.sentAt, p.bytes = o.due, p.bytes+len(o.bytes)
+	if u.verb == publish {
+		p.sentAt += p.habits().WriteGap
+	}
+	p.queue <- o
+}
+
+func (u *pdu) category() category {
+	switch _, opaque := u.client.Dialect.(opaqueDialect); {
+	case opaque:
+		return prompt
+	case u.verb == bye:
+		return departure
+	case u.verb != publish || u.habits().Urgent:
+		return prompt
+	case u.habits().QoS == 0:
+		return unconfirmed
+	}
+	return confirmed
+}
+
+// isMQTTPing reports whether a pdu that begins with the given byte is one that a gateway may add or remove.
+func (p *party) isMQTTPing(first byte) bool {
+	return isMQTT(p.Dialect) && (first == byte(ping)<<4 || first == byte(pong)<<4)
+}
+
+// write writes the queue to the socket. It leaves errors to the reader.
+func (p *party) write() {
+	for {
+		var o *outgoing
+		select {
+		case o = <-p.queue:
+		case <-p.ctx.Done():
+			return
+		}
+		if !sleep(p.ctx, o.due-p.w.now()) {
+			return
+		}
+		rest := o.bytes
+		if gap := p.habits().WriteGap; gap > 0 && o.verb == publish {
+			head := len(rest) - len(o.payload)
+			p.conn.Write(rest[:head])
+			rest = rest[head:]
+			time.Sleep(gap)
+		}
+		_, err := p.conn.Write(rest)
+		p.locked(func() {
+			p.written += len(o.bytes)
+			if o.event != nil && err == nil {
+				o.event.unwritten = false
+			}
+		})
+	}
+}
+
+var errCorrupted = errors.New("the bytes are not those that were sent")
+
+func (p *party) read() error {
+	for p.ctx.Err() == nil {
+		first, err := p.reader.Peek(1)
+		if err != nil {
+			return err
+		}
+		want := p.next(first[0])
+		if want == nil {
+			return p.corrupt()
+		}
+		got := make([]byte, len(want.bytes))
+		if _, err := io.ReadFull(p.reader, got); err != nil {
+			return err
+		}
+		if !bytes.Equal(got, want.bytes) {
+			return p.corrupt()
+		}
+		p.locked(func() { p.receiveLocked(want) })
+		if want.verb == bye {
+			return io.EOF
+		}
+		if want.verb == publish {
+			sleep(p.ctx, p.habits().ReadPause)
+		}
+	}
+	return net.ErrClosed
+}
+
+// next returns the pdu that must come next if it begins with the given byte, or nil.
+func (p *party) next(first byte) (o *outgoing) {
+	if p.isMQTTPing(first) {
+		return &outgoing{pdu: pdu{verb: verb(first >> 4)}, bytes: []byte{first, 0}}
+	}
+	p.locked(func() {
+		if peer := p.peer(); len(peer.unread) > 0 {
+			o, peer.unread = peer.unread[0], peer.unread[1:]
+		}
+	})
+	return o
+}
+
+func (p *party) corrupt() error {
+	p.locked(func() { p.mishap(corrupted, p.attempt, fmt.Sprintf("the %v gets wrong bytes", p.role)) })
+	return errCorrupted
+}
+
+func (p *party) receiveLocked(o *outgoing) {
+	if p.endedAt != 0 {
+		return
+	}
+	p.heardAt = p.w.now()
+	p.meet(o.event)
+	reply := func(v verb) { p.sendLocked(pdu{verb: v, seq: o.seq}, p.habits().ReplyDelay) }
+	switch o.verb {
+	case welcome:
+		p.welcomedLocked()
+	case publish:
+		if qos := o.habits().QoS; qos > 0 {
+			reply(acknowledge + verb(qos-1))
+		}
+	case received, release, subscribe:
+		reply(o.verb + 1)
+	case acknowledge, complete:
+		p.replies--
+	case ping:
+		p.sendLocked(pdu{verb: pong}, 0)
+	case pong:
+		p.pings--
+	}
+	if p.pings < 0 || o.verb == ping && p.role == clientRole {
+		p.mishap(corrupted, p.attempt, fmt.Sprintf("the %v gets a %s without a reason", p.role, verbNames[o.verb]))
+	}
+}
+
+// await polls until done reports true, and reports false if the party ends first. It calls done with
+// the mutex held.
+func (p *party) await(done func() bool) (ok bool) {
+	for begin := p.w.now(); p.ctx.Err() == nil; {
+		p.locked(func() { ok = done() })
+		if ok {
+			return true
+		}
+		sleep(p.ctx, max(2*ms, (p.w.now()-begin)/20))
+	}
+	return false
+}
+
+// drain waits until the socket has taken all that has been queued.
+func (p *party) drain() bool { return p.await(func() bool { return p.written == p.bytes }) }
+
+// converse publishes the session's remaining messages, and ends the session if that is this party's job.
+func (p *party) converse() {
+	h := p.habits()
+	if p.role == clientRole && p.Ends[serverRole].Count > 0 {
+		p.locked(func() { p.sendLocked(pdu{verb: subscribe}, 0) })
+	}
+	for more := true; more; {
+		var due time.Duration
+		p.locked(func() {
+			next := &p.visit.next[p.role]
+			for p.endedAt == 0 && *next < h.Count && p.start+time.Duration(*next)*h.Every <= p.w.now() {
+				p.sendLocked(pdu{verb: publish, seq: *next}, 0)
+				p.replies += int(min(h.QoS, 1))
+				*next++
+			}
+			more, due = *next < h.Count, p.start+time.Duration(*next)*h.Every
+		})
+		if more && !sleep(p.ctx, due-p.w.now()) {
+			return
+		}
+	}
+	if p.role == p.Ender && sleep(p.ctx, p.start+p.Length-p.w.now()) && p.await(func() bool { return p.replies == 0 || p.Pipelines }) {
+		p.conclude()
+	}
+}
+
+// conclude ends the session in the way that the client's specification names.
+func (p *party) conclude() {
+	p.locked(func() {
+		c := prompt
+		switch p.Ending {
+		case freezes, switchesOff:
+			c = death
+		case saysBye, saysByeAndWaits:
+			c = departure
+			p.sendLocked(pdu{verb: bye}, 0)
+		}
+		p.closing, p.concluded = true, true
+		p.announceLocked(c, fmt.Sprintf("the end of session %d", p.index))
+	})
+	p.drain()
+	if p.Flushes {
+		p.await(func() bool { return p.machine.acknowledged(p.addrs[p.role], p.addrs[p.role.other()]) >= p.bytes })
+	}
+	waits := p.Ending == saysByeAndWaits || p.Ending == halfCloses
+	var ended bool
+	p.locked(func() {
+		ended = p.endedAt != 0
+		if !waits {
+			p.endLocked(true)
+		}
+	})
+	switch {
+	case ended, p.Ending == freezes:
+	case waits:
+		p.conn.CloseWrite()
+	case p.Ending == aborts:
+		p.conn.ep.Abort()
+	case p.Ending == switchesOff:
+		p.machine.powerOff()
+	default:
+		p.conn.Close()
+	}
+}
+
+// announceLocked expects the other end to notice that this one is ending.
+func (p *party) announceLocked(c category, what string) {
+	if peer := p.peer(); p.endedAt == 0 && peer.endedAt == 0 {
+		e := p.expect(c, p.attempt, peer, fmt.Sprintf("the %v notices %s", peer.role, what))
+		e.isEnd, peer.awaits = true, append(peer.awaits, e)
+	}
+}
+
+// endLocked stops the party, and reports whether it was still running. It leaves the socket open.
+func (p *party) endLocked(left bool) bool {
+	if p.endedAt != 0 {
+		return false
+	}
+	p.endedAt, p.left = p.w.now(), left
+	p.cancel()
+	for _, e := range p.awaits {
+		p.meet(e)
+	}
+	return true
+}
+
+// fail ends the party because of what it has seen, and closes the socket.
+func (p *party) fail(why string) { p.stop(why, false) }
+
+// stop is like fail. If left is set, the party no longer expects what is on its way.
+func (p *party) stop(why string, left bool) {
+	var running bool
+	p.locked(func() { running = p.stopLocked(why, left) })
+	if running {
+		p.conn.Close()
+	}
+}
+
+// stopLocked is like endLocked, and records a mishap unless the other end has caused this.
+func (p *party) stopLocked(why string, left bool) bool {
+	if !p.endLocked(left) {
+		return false
+	}
+	p.why = why
+	p.w.note("client %d, attempt %d: at the %v, the connection %s", p.number, p.serial, p.role, why)
+	switch peer := p.peer(); {
+	case p.closing:
+	case p.role == clientRole && p.welcomed == 0:
+		p.mishap(setUpFailed, p.attempt, "a connection fails before the welcome")
+	case peer.endedAt == 0 && !peer.closing:
+		p.mishap(broke, p.attempt, "a connection breaks")
+	}
+	return true
+}
+
+// expire calls timedOut when the time that deadline returns has come, unless the party ends first.
+// It calls deadline with the mutex held.
+func (p *party) expire(deadline func() time.Duration, timedOut func()) {
+	for {
+		var left time.Duration
+		p.locked(func() { left = deadline() - p.w.now() })
+		if left <= 0 {
+			timedOut()
+			return
+		}
+		if !sleep(p.ctx, left) {
+			return
+		}
+	}
+}

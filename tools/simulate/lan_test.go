@@ -1,0 +1,161 @@
+//go:build linux
+
+package simulate
+
+import (
+	"context"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
+	"sheaf/internal/testbed/netem"
+	"sheaf/tools/simulate/links"
+)
+
+// lanLink is the path between a machine and its gateway.
+var lanLink = links.Link{Delay: 500 * time.Microsecond, Rate: 100e6}
+
+// A lan connects machines to a site's gateway. Each has its own TCP stack, so it can lose power alone.
+type lan struct {
+	site *site
+
+	mu       sync.Mutex // mu guards the remaining fields, and those of the machines.
+	up, down *netem.Line
+	machines map[netip.Addr]*machine
+}
+
+func newLAN(s *site) *lan {
+	line := func() *netem.Line { return netem.NewLine(s.w.ctx, rand.New(rand.NewPCG(0, 0)), maxInFlight) }
+	l := &lan{site: s, up: line(), down: line(), machines: map[netip.Addr]*machine{}}
+	s.w.locked(func() { s.lan = l })
+	return l
+}
+
+// receive takes a packet, borrowed for the call, from the gateway.
+func (l *lan) receive(packet []byte) {
+	packet = slices.Clone(packet)
+	from, to, segment := dissect(packet)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.down.Send(lanLink, len(packet), func() {
+		l.mu.Lock()
+		m := l.machines[to.Addr()]
+		if m != nil && segment != nil {
+			m.progress[[2]netip.AddrPort{to, from}].follow(segment)
+		}
+		l.mu.Unlock()
+		if m != nil {
+			m.receive(packet)
+		}
+	})
+}
+
+// dissect returns the addresses of a packet, and its TCP segment or nil.
+func dissect(packet []byte) (from, to netip.AddrPort, segment header.TCP) {
+	var ip header.Network = header.IPv6(packet)
+	if header.IPVersion(packet) == 4 {
+		ip = header.IPv4(packet)
+	}
+	var fromPort, toPort uint16
+	if ip.TransportProtocol() == header.TCPProtocolNumber {
+		segment = ip.Payload()
+		fromPort, toPort = segment.SourcePort(), segment.DestinationPort()
+	}
+	join := func(a tcpip.Address, port uint16) netip.AddrPort {
+		addr, _ := netip.AddrFromSlice(a.AsSlice())
+		return netip.AddrPortFrom(addr, port)
+	}
+	return join(ip.SourceAddress(), fromPort), join(ip.DestinationAddress(), toPort), segment
+}
+
+// A machine is a host on a lan, from the time that it boots until it loses power.
+type machine struct {
+	*host
+	lan   *lan
+	addrs []netip.Addr
+	off   bool
+	// progress has the connections by local and remote address.
+	progress map[[2]netip.AddrPort]*sendProgress
+}
+
+// A sendProgress tells how many bytes the other TCP has acknowledged, as SIOCOUTQ does on Linux.
+type sendProgress struct{ first, acked seqnum.Value }
+
+// follow notes a segment from the other TCP. It may be called on nil.
+func (p *sendProgress) follow(segment header.TCP) {
+	const plausible = 1 << 20 // An ACK further ahead belongs to an earlier connection between these ports.
+	ack := seqnum.Value(segment.AckNumber())
+	if p != nil && segment.Flags().Contains(header.TCPFlagAck) && ack.InWindow(p.acked, plausible) {
+		p.acked = ack
+	}
+}
+
+// boot starts a machine with the given addresses.
+func (l *lan) boot(addrs ...netip.Addr) *machine {
+	m := &machine{lan: l, addrs: addrs, progress: map[[2]netip.AddrPort]*sendProgress{}}
+	m.host = newHost(m.transmit, addrs...)
+	// Linux keeps its retransmission timeout 200 ms above the round trip. It also lets a new connection
+	// replace one in TIME-WAIT, whatever its sequence number, which gVisor does not.
+	m.configure(new(tcpip.TCPMinRTOOption(l.site.w.plan.link.RTT()+200*ms)), new(tcpip.TCPTimeWaitTimeoutOption(10*ms)))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, a := range addrs {
+		l.machines[a] = m
+	}
+	return m
+}
+
+// powerOff ends the machine's connections without a packet.
+func (m *machine) powerOff() {
+	m.lan.mu.Lock()
+	wasOff := m.off
+	m.off = true
+	for _, a := range m.addrs {
+		if m.lan.machines[a] == m {
+			delete(m.lan.machines, a)
+		}
+	}
+	m.lan.mu.Unlock()
+	if !wasOff {
+		m.close()
+	}
+}
+
+func (m *machine) transmit(packet []byte) {
+	l := m.lan
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if m.off {
+		return
+	}
+	if from, to, segment := dissect(packet); segment != nil && segment.Flags().Contains(header.TCPFlagSyn) {
+		first := seqnum.Value(segment.SequenceNumber()).Add(1)
+		m.progress[[2]netip.AddrPort{from, to}] = &sendProgress{first, first}
+	}
+	l.up.Send(lanLink, len(packet), func() { l.site.toGateway(packet) })
+}
+
+// acknowledged returns how many bytes of a connection have been acknowledged.
+func (m *machine) acknowledged(local, remote netip.AddrPort) int {
+	m.lan.mu.Lock()
+	defer m.lan.mu.Unlock()
+	p := m.progress[[2]netip.AddrPort{local, remote}]
+	return int(p.first.Size(p.acked))
+}
+
+// dialFrom connects from a given port.
+func (m *machine) dialFrom(ctx context.Context, port uint16, to netip.AddrPort) (*tcpConn, error) {
+	ep, queue := m.socket(to.Addr())
+	must(ep.Bind(tcpip.FullAddress{Port: port}))
+	conn, err := m.connect(ctx, ep, queue, to)
+	if err != nil {
+		return nil, err
+	}
+	return conn.(*tcpConn), nil
+}
