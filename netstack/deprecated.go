@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"sheaf/internal/dial"
+	hostdial "sheaf/internal/dial"
 	"sheaf/internal/natsinfo"
 )
 
@@ -29,5 +29,5 @@ type NATSConn = natsinfo.Conn
 //
 // Deprecated: Use [net.Dialer].
 func DialUpstream(ctx context.Context, address string) (net.Conn, error) {
-	return dial.TCP(ctx, address)
+	return hostdial.TCP(ctx, address)
 }

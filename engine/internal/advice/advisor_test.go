@@ -76,7 +76,7 @@ func TestAdviceEndsOnceItIsFollowed(t *testing.T) {
 	s.publish(time.Second, minPeriod)
 	s.advises(t, "in split mode", "window peer")
 	// The frames of a site with the advised window may arrive a little less than that apart.
-	s.publish(window-200*time.Millisecond, 2*generation+time.Minute)
+	s.publish(Window-200*time.Millisecond, 2*generation+time.Minute)
 	s.advises(t, "with a window")
 	s.publish(time.Second, generation)
 	s.advises(t, "without it again", "window peer")
