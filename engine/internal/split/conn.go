@@ -111,10 +111,11 @@ func (c *conn) sendHint(now time.Duration) {
 	policy := c.peer.proxy.policy()
 	hint, due := c.mqtt.Hint(policy.Holds())
 	c.stream.SetHint(hint)
-	if due != keepalive.Never {
-		delivery := policy.Prompt()
-		delivery.Wait = max(delivery.Wait, due-now)
-		c.stream.Hasten(now, delivery)
+	switch {
+	case due <= now:
+		c.stream.Hasten(now, policy.Prompt())
+	case due != keepalive.Never: // It has no kind, so the frame that takes it along need not ask for an acknowledgement.
+		c.stream.Hasten(now, stream.Delivery{Wait: due - now})
 	}
 }
 
