@@ -56,6 +56,7 @@ type Link struct {
 	// ReportDelay is how long the receiver of a frame on the stream waits before it sends a report.
 	ReportDelay time.Duration
 	Thin        bool // Thin is set if small frames travel as thin datagrams.
+	Reliable    bool // Reliable is set if frames on the stream get a report only when they ask for one.
 	Split       bool // Split is set if both gateways have agreed on split mode.
 }
 

@@ -3,6 +3,7 @@ package advice
 import (
 	"time"
 
+	"sheaf/internal/linksize"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -12,7 +13,7 @@ const (
 	thinOverhead = 46 // thinOverhead is what a thin datagram adds to a frame.
 	framing      = 5  // framing is the part of a frame that a batch needs only once.
 	bareAck      = 52 // bareAck is an acknowledgement in a packet of its own, on any transport.
-	fullBatch    = 1050
+	fullBatch    = linksize.FullBatch
 
 	// An acknowledgement waits this long for a frame that can carry it, with and without thin datagrams.
 	thinHold, streamHold = 250 * time.Millisecond, 25 * time.Millisecond
@@ -26,12 +27,13 @@ const (
 type model struct {
 	bytes int64
 
-	batchEnd  [2]time.Duration // batchEnd is when the current batch of one-way messages leaves.
-	batchSize [2]int
-	answerBy  [2]time.Duration // Until answerBy, a frame can replace an acknowledgement that has been counted.
-	reportBy  [2]time.Duration // reportBy is the same for a report on the stream.
-	sentAt    [2]time.Duration
-	askedAt   time.Duration
+	batchEnd      [2]time.Duration // batchEnd is when the current batch of one-way messages leaves.
+	batchSize     [2]int
+	answerBy      [2]time.Duration // Until answerBy, a frame can replace an acknowledgement that has been counted.
+	reportBy      [2]time.Duration // reportBy is the same for a report on the stream.
+	sentAt        [2]time.Duration
+	askedAt       time.Duration
+	reportAskedAt time.Duration // reportAskedAt is when a frame on the stream last needed a report.
 }
 
 // add counts a frame of some size and kind. A one-way frame may wait for the window, and a frame of
@@ -62,7 +64,7 @@ func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream
 	}
 	m.sentAt[d] = now
 	if !link.Thin && kind != 0 {
-		m.addReport(now, d, link)
+		m.addReport(now, d, kind, link)
 	}
 
 	answers := !waits && now < m.answerBy[d]
@@ -86,12 +88,22 @@ func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream
 }
 
 // addReport counts the report that follows a frame on the stream, and takes back one that the frame replaces.
-func (m *model) addReport(now time.Duration, d tunnel.Direction, link *Link) {
+func (m *model) addReport(now time.Duration, d tunnel.Direction, kind stream.Kind, link *Link) {
 	cost := int64(link.Overhead + framing + bareAck)
-	if now < m.reportBy[d] {
+	answers := now < m.reportBy[d]
+	if answers {
 		m.bytes, m.reportBy[d] = m.bytes-cost, 0
 	}
-	if now >= m.reportBy[1-d] {
+	asks := !link.Reliable || kind == stream.Request
+	switch {
+	case asks, answers:
+	case kind == stream.Reply:
+		asks = true
+	case kind == stream.OneWay:
+		asks = now-m.reportAskedAt > askInterval
+	}
+	if asks && now >= m.reportBy[1-d] {
+		m.reportAskedAt = now
 		m.bytes, m.reportBy[1-d] = m.bytes+cost, now+link.ReportDelay
 		if d == tunnel.Sent {
 			m.reportBy[1-d] += link.RTT

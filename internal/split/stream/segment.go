@@ -64,6 +64,12 @@ func IsSegment(packet []byte) bool {
 	return header.IPv4(packet).TTL() == 0
 }
 
+// IsHint reports whether a packet is a segment that carries a hint.
+func IsHint(packet []byte) bool {
+	var g Segment
+	return g.Parse(packet) && g.flags&flagURG != 0
+}
+
 // Parse reports whether a packet from the peer is a segment. The segment borrows the packet.
 // Checksums are not verified, because the frame's digest has covered the packet.
 func (g *Segment) Parse(packet []byte) bool {
