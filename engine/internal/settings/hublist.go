@@ -62,16 +62,15 @@ func (l hubList) standingFor(file hubList) hubList {
 // the rest stays as it was learned, so a new endpoint does not bring back a retired key. Hubs that the
 // file does not have are dropped.
 //
-// A key that the site did not know may follow the theft of a hub's key, so no learned key outlasts it.
+// An edited key may follow the theft of a hub's key, so no key that is only learned outlasts it.
 // Either the learned endpoints or the file's may then be the right ones, and other has the latter.
 func (l hubList) edited(before, after hubList) (hubs, other hubList) {
 	if len(l) == 0 || len(before) == 0 {
 		return nil, nil
 	}
 	rekeyed := slices.ContainsFunc(after, func(hub config.EnrolHub) bool {
-		old, learned := before.find(hub), l.find(hub)
-		isNew := learned == nil || !shareKey(learned.Fingerprint, hub.Fingerprint)
-		return old != nil && !slices.Equal(old.Fingerprint, hub.Fingerprint) && isNew
+		old := before.find(hub)
+		return old != nil && !slices.Equal(old.Fingerprint, hub.Fingerprint)
 	})
 	for _, written := range after {
 		hub, keep := l.edit(before, written)
