@@ -39,8 +39,9 @@ type connInfo struct {
 	silent  atomic.Bool   // The peer does not answer on this connection.
 
 	// The peer's mutex guards the following fields.
-	since   time.Time   // When the connection was installed.
-	dropped *ResetError // Why this end is closing the connection, or nil.
+	since    time.Time   // When the connection was installed.
+	silentAt time.Time   // When it last became silent or was heard again.
+	dropped  *ResetError // Why this end is closing the connection, or nil.
 }
 
 func (c *connInfo) info() *connInfo { return c }

@@ -33,12 +33,22 @@ func (ct *connTable) install(c connection, h header, l *Lane) error {
 	return nil
 }
 
-// replaceRivals ends the connections that c replaces. That includes the silent ones.
+// recoveryTime is how long after a silence a connection with unacknowledged data still counts as stuck.
+const recoveryTime = 10 * time.Second
+
+// isStuck reports whether a connection is silent, or has only just been heard again. A TCP connection
+// hears the peer's segments while its own still wait for a retransmission timer that has backed off.
+func isStuck(c connection) bool {
+	i := c.info()
+	return i.silent.Load() || time.Since(i.silentAt) < recoveryTime && c.path().InFlight > 0
+}
+
+// replaceRivals ends the connections that c replaces. That includes the stuck ones.
 func (ct *connTable) replaceRivals(c connection, class Class) {
 	p := ct.peer
 	rivals := ct.rivals(c, class)
 	for _, rival := range ct.all() {
-		if !slices.Contains(rivals, rival) && !rival.info().silent.Load() {
+		if !slices.Contains(rivals, rival) && !isStuck(rival) {
 			continue
 		}
 		why := ReasonSuperseded

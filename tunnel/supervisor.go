@@ -157,6 +157,7 @@ func (s *supervisor) markSilent() {
 		if c.info().silent.Swap(silent) == silent {
 			continue
 		}
+		c.info().silentAt = time.Now()
 		if silent && !s.silent.Load() {
 			p.t.cfg.Logger.Info("peer is not answering on one of its connections", "peer", p.name, "lane", Class(index))
 		}
