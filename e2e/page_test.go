@@ -65,7 +65,7 @@ func TestPageInBrowser(t *testing.T) {
 		return b.lacks(site...)
 	})
 	pageLooks(b, "site")
-	pageIsRead(b, "RootWebArea:sheaf: gw1 is up", "link:All peers", "region:Link", "term:Last heard", "progressbar:The peer's budget used",
+	pageIsRead(b, "RootWebArea:sheaf: gw1 is up", "link:All peers", "region:Link", "term:Last heard", "progressbar:Budget used",
 		"table:Top topics from the peer", "columnheader:Delay p99", "rowheader:messages")
 	var faults []any // what the policy refuses is among them
 	var elsewhere []string
@@ -194,10 +194,10 @@ func pageNumbers(g *gateway) (fleet, site []string) {
 	p := s.Peers[0]
 	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
 	totals := slices.Clone(want)
-	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
-		copies(`saved today: #, #; this month: #, #`, "Saved today $1 $2", "Saved $3 $4")
-	}
 	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
+	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
+		copies(`saved today: #, #; this month: #, #`, "Saved $3 $4", "Saved today $1 $2")
+	}
 	fleet, want = want, append(totals, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
 	for _, topic := range []string{uplinkTopic, "plant/7/temperature"} {
 		copies(`PUBLISH (`+topic+`) (\S+) # # # (\S+ (?:less|more))`, "$1 mqtt PUBLISH $2 $3 $4 $6")
