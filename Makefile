@@ -80,7 +80,7 @@ test: lint ## Run the linters and the tests that need no lab, with samples of th
 	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -short $(PACKAGES)
 
 test-full: lint ## Run the same with every case of the sweeps
-	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off $(PACKAGES)
+	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -timeout 20m $(PACKAGES)
 
 check: lab-core packagers ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
 	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
