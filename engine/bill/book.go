@@ -18,13 +18,19 @@ var ErrDamaged = monthfile.ErrDamaged
 //
 // A gateway does not use a Book, but it keeps the same file and ends its months by the same rules.
 type Book struct {
-	file *monthfile.File  // file is nil while the book is kept in memory only.
-	read monthfile.Record // read is what the file held when the book was opened.
+	file *monthfile.File // file is nil while the book is kept in memory only.
+	read reading         // read is what the file held when the book was opened.
 
 	mu     sync.Mutex
 	record monthfile.Totals
 	total  uint64    // total is the running total of the last Count.
 	at     time.Time // at is the time of the last Count.
+}
+
+// A reading is the part of a file's record that shows whether another process has written since.
+type reading struct {
+	Serial  uint64
+	Current monthfile.Month
 }
 
 // Open returns the book that is stored at path, or a new one. A damaged file is renamed with the
@@ -38,7 +44,7 @@ func Open(path string, now time.Time) (*Book, error) {
 }
 
 func newBook(f *monthfile.File, r monthfile.Record, now time.Time) *Book {
-	b := &Book{file: f, read: r, record: r.Totals, at: now}
+	b := &Book{file: f, read: reading{r.Serial, r.Current}, record: r.Totals, at: now}
 	b.Count(now, 0)
 	return b
 }
@@ -65,7 +71,7 @@ func Read(path string, now time.Time) (Month, error) {
 func (b *Book) Attach(opened *Book) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if opened.read.Serial != b.read.Serial || opened.read.Current != b.read.Current {
+	if opened.read != b.read {
 		// The count did not start from this file, so this month's growth is added to the file's.
 		growth := b.record.Current.Bytes
 		if b.read.Current.Name == b.record.Current.Name && opened.read.Serial > 0 {
