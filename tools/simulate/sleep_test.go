@@ -22,7 +22,7 @@ func TestSleepingLink(t *testing.T) {
 	}{
 		{"metered", 62 * minute, 0, 9000, 1},
 		{"metered", 25 * time.Hour, 0, 1600, 1},
-		{"default", 25 * time.Hour, 0, 3700, 1},
+		{"default", 25 * time.Hour, 0, 12500, 1},
 		{"metered", 50 * minute, 1 << 20, 11000, 1},
 		{"metered", 2 * time.Hour, 1 << 20, 8000, 2},
 	} {

@@ -49,8 +49,8 @@
 //	  handshake without a probe doubles from 1 h                1 day    1 day
 //
 // While no traffic waits, pings and probes are spaced by a quarter of the outage, up to the longest
-// keepalive interval. A listener's pauses double up to an hour. Sweeps and handshakes without a probe become
-// at least six times rarer. Traffic waits for 15 minutes after a host has sent it or an outage has interrupted it.
+// keepalive interval. A listener's pauses double up to an hour. Handshakes without a probe become six
+// times rarer, and so do the sweeps of a metered link. Traffic waits for 15 minutes after a host has sent it or an outage has interrupted it.
 //
 // Host traffic brings the next probe forward, and a new route or source address causes one at once.
 // A refused initiator sends key queries over UDP, which the listener answers once it lists the key.

@@ -37,7 +37,8 @@ const (
 
 	// Traffic counts as waiting for demandLasts, which is about as long as TCP retransmits it.
 	// Without any, probes are spaced by a quarter of the outage, and sweeps by idleFactor times
-	// the outage. The limits for sweeps and handshakes grow by that factor too.
+	// the outage. The limit for handshakes grows by that factor too. That for sweeps does so only on a
+	// metered link, because only a sweep finds a peer that has lost the connection and cannot reset it.
 	demandLasts = 15 * time.Minute
 	idleDivisor = 4
 	idleFactor  = 6
@@ -119,7 +120,10 @@ func (a *agenda) searchInterval(age time.Duration, initiator bool) time.Duration
 func (a *agenda) sweepInterval(age time.Duration) time.Duration {
 	pause, limit := age/sweepDivisor, a.thrift(maxSweepInterval)
 	if a.idle() {
-		pause, limit = idleFactor*age, idleFactor*limit
+		pause = idleFactor * age
+	}
+	if a.idle() && a.cfg.Metered {
+		limit *= idleFactor
 	}
 	return a.capped(min(max(pause, a.cfg.FallbackDelay+4*a.path.RTT), limit))
 }

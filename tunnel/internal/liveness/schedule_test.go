@@ -21,15 +21,15 @@ func sleepingScript(t *testing.T, dialed bool) *script {
 
 func TestProbesBackOffWhileNothingWaits(t *testing.T) {
 	s := sleepingScript(t, true)
-	s.run(time.Hour).want(Ping, udp, 30, 50).want(ProbeAll, tcp, 4, 8).wantState(Silent)
-	s.run(24*time.Hour).want(Ping, udp, 432, 540).want(ProbeAll, tcp, 48, 60)
+	s.run(time.Hour).want(Ping, udp, 30, 50).want(ProbeAll, tcp, 12, 20).wantState(Silent)
+	s.run(24*time.Hour).want(Ping, udp, 432, 540).want(ProbeAll, tcp, 288, 360)
 
 	hub := sleepingScript(t, false)
 	hub.run(24 * time.Hour)
 	hub.run(24*time.Hour).want(Ping, udp, 24, 30).wantState(Silent)
 
 	absent := newScript(t).run(24 * time.Hour)
-	absent.run(24*time.Hour).want(Probe, udp, 432, 540).want(ProbeAll, tcp, 48, 60).want(Handshake, udp, 6, 10)
+	absent.run(24*time.Hour).want(Probe, udp, 432, 540).want(ProbeAll, tcp, 288, 360).want(Handshake, udp, 6, 10)
 }
 
 func TestTrafficEndsTheBackoffForAWhile(t *testing.T) {
