@@ -191,7 +191,8 @@ type Advice struct {
 	// Text gives the change, the estimate and the side effects in a few sentences.
 	Text string `json:"text"`
 	// Commands makes the change, if commands can.
-	Commands []Command `json:"commands,omitempty"`
+	// It is a pointer, so that an Advice stays comparable.
+	Commands *[]Command `json:"commands,omitempty"`
 }
 
 // A Command is a line for a shell.

@@ -56,7 +56,9 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 	chargeTopics(s, lanes)
 	s.Advice = p.Lanes[tunnel.ClassMessages].Advisor.Advice(p.Clock.Now())
 	for i := range s.Advice {
-		s.Advice[i].Commands = adviceCommands(&s.Advice[i], p.Name, p.Settings.Role(), p.Split.Active())
+		if commands := adviceCommands(&s.Advice[i], p.Name, p.Settings.Role(), p.Split.Active()); len(commands) > 0 {
+			s.Advice[i].Commands = &commands
+		}
 	}
 }
 

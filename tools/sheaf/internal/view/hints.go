@@ -74,7 +74,9 @@ func writeAdvice(w io.Writer, peers []engine.PeerStatus, v *Options) (tls bool) 
 			for sentence := range strings.SplitAfterSeq(display.Escape(a.Text), ". ") {
 				fmt.Fprintln(w, "   ", strings.TrimSpace(sentence))
 			}
-			writeCommands(w, a.Commands, v.Gateway)
+			if a.Commands != nil {
+				writeCommands(w, *a.Commands, v.Gateway)
+			}
 		}
 	}
 	if n > limit {

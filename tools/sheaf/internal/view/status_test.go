@@ -79,7 +79,7 @@ func sampleStatus(seconds uint64) *engine.Status {
 				Advice: []status.Advice{{
 					Setting: "split", BytesLink: 750_000, Period: time.Hour,
 					Text:     "Split mode would save an estimated 41% of the link's bytes. Connected clients must connect again to use it.",
-					Commands: []status.Command{{On: "the peer", Line: "sudo sheaf set --local split.enabled=true"}, {Line: "sudo sheaf set --local split.enabled=true --reconnect"}},
+					Commands: &[]status.Command{{On: "the peer", Line: "sudo sheaf set --local split.enabled=true"}, {Line: "sudo sheaf set --local split.enabled=true --reconnect"}},
 				}},
 				Datagrams: engine.DatagramStatus{Sent: 7000, Repeated: 5, Losses: 2},
 				Lanes: []engine.LaneStatus{
