@@ -26,6 +26,8 @@ var layers = map[string]string{
 	"internal/record":   "std",
 	"internal/usertext": "std",
 
+	"internal/prefixtable": "",
+
 	"internal/estimate": "engine/thin internal/split/stream parsers/ip tunnel",
 	"internal/lanecore": "internal/record engine/aggregate engine/thin engine/wire tunnel",
 
@@ -176,7 +178,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "engine/internal/tabledir internal/dial internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "engine/internal/tabledir internal/dial internal/prefixtable internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "internal/estimate internal/lanecore internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"
@@ -289,6 +291,15 @@ func TestGatewayHasNoBroker(t *testing.T) {
 	for _, dep := range goList(t, "-deps", "./tools/sheaf", "./tools/passt") {
 		if matches(dep, strings.Join(pubsub, " ")) {
 			t.Errorf("%s is linked into the gateway", dep)
+		}
+	}
+}
+
+// The compiler would instantiate bart again in every package above one that imports it.
+func TestOnlyOnePackageImportsBart(t *testing.T) {
+	for pkg, imports := range importGraph(t) {
+		if pkg != "internal/prefixtable" && slices.Contains(imports, "github.com/gaissmai/bart") {
+			t.Errorf("%s imports bart instead of internal/prefixtable", pkg)
 		}
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gaissmai/bart"
 	"golang.org/x/time/rate"
 
+	"sheaf/internal/prefixtable"
 	"sheaf/netstack"
 	"sheaf/netstack/link"
 )
@@ -49,10 +49,10 @@ type Router struct {
 	cancel context.CancelFunc
 	all    sync.WaitGroup
 
-	table   atomic.Pointer[bart.Table[*target]] // copy-on-write; replaced under mu
-	handoff chan *port                          // ports with a batch waiting for Read, each at most once
-	answers chan []byte                         // the router's replies to packets from Write, waiting for Read
-	errors  *rate.Limiter                       // limits the ICMP errors among those replies
+	table   atomic.Pointer[prefixtable.Table[*target]] // copy-on-write; replaced under mu
+	handoff chan *port                                 // ports with a batch waiting for Read, each at most once
+	answers chan []byte                                // the router's replies to packets from Write, waiting for Read
+	errors  *rate.Limiter                              // limits the ICMP errors among those replies
 	reading readCursor
 
 	mu      sync.Mutex // guards the fields below and the address fields of every port

@@ -10,7 +10,8 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/gaissmai/bart"
+
+	"sheaf/internal/prefixtable"
 )
 
 // This file tracks which guest owns each address, and assigns addresses to guests.
@@ -70,8 +71,8 @@ func addr4(n uint32) netip.Addr {
 func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
 // fixedTargets returns the initial routing table, which has no guests.
-func (r *Router) fixedTargets() *bart.Table[*target] {
-	t := &bart.Table[*target]{}
+func (r *Router) fixedTargets() *prefixtable.Table[*target] {
+	t := &prefixtable.Table[*target]{}
 	router, group, none := &target{kind: toRouter}, &target{kind: toGroup}, &target{kind: toNone}
 	for _, p := range specials {
 		t.Insert(p, none)
@@ -117,10 +118,10 @@ func (r *Router) inPrefix(a netip.Addr) bool {
 
 // assign routes a to port p, and release removes that route. Their callers must hold r.mu.
 func (r *Router) assign(a netip.Addr, p *port) {
-	r.table.Store(r.table.Load().InsertPersist(hostPrefix(a), &p.target))
+	r.table.Store(r.table.Load().With(hostPrefix(a), &p.target))
 }
 
-func (r *Router) release(a netip.Addr) { r.table.Store(r.table.Load().DeletePersist(hostPrefix(a))) }
+func (r *Router) release(a netip.Addr) { r.table.Store(r.table.Load().Without(hostPrefix(a))) }
 
 // checkPort validates the configuration of a new port. The caller must hold r.mu.
 func (r *Router) checkPort(cfg PortConfig) error {

@@ -18,7 +18,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gaissmai/bart"
+	"sheaf/internal/prefixtable"
 )
 
 var (
@@ -33,7 +33,7 @@ var (
 // all methods are safe for concurrent use.
 type Registry[K, P comparable] struct {
 	// routes is a persistent trie. A change copies one path of it, so packets never wait for mu.
-	routes atomic.Pointer[bart.Table[*Route[P]]]
+	routes atomic.Pointer[prefixtable.Table[*Route[P]]]
 
 	// mu guards the maps and serialises changes to routes.
 	mu      sync.RWMutex
@@ -93,7 +93,7 @@ func (r *Registry[K, P]) Remove(name string) {
 	}
 	e := r.entries[peer]
 	for prefix := range e.prefixes {
-		r.routes.Store(r.routes.Load().InsertPersist(prefix, r.Route(prefix).without(peer)))
+		r.routes.Store(r.routes.Load().With(prefix, r.Route(prefix).without(peer)))
 	}
 	for _, key := range e.keys {
 		delete(r.byKey, key)

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/gaissmai/bart"
+	"sheaf/internal/prefixtable"
 )
 
 // Route says where packets for a prefix are sent, and which peers may send packets from it. The two
@@ -59,7 +59,7 @@ func (r *Registry[K, P]) SetRoute(route Route[P]) error {
 	for _, p := range peers {
 		r.entries[p].prefixes[route.Prefix] = struct{}{}
 	}
-	r.routes.Store(r.table().InsertPersist(route.Prefix, &route))
+	r.routes.Store(r.table().With(route.Prefix, &route))
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (r *Registry[K, P]) DeleteRoute(prefix netip.Prefix) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.unlink(prefix)
-	r.routes.Store(r.table().DeletePersist(prefix))
+	r.routes.Store(r.table().Without(prefix))
 }
 
 // unlink removes a prefix from the entries of its current peers. The caller holds mu.
@@ -80,9 +80,9 @@ func (r *Registry[K, P]) unlink(prefix netip.Prefix) {
 	}
 }
 
-func (r *Registry[K, P]) table() *bart.Table[*Route[P]] {
+func (r *Registry[K, P]) table() *prefixtable.Table[*Route[P]] {
 	if r.routes.Load() == nil {
-		r.routes.CompareAndSwap(nil, new(bart.Table[*Route[P]]))
+		r.routes.CompareAndSwap(nil, new(prefixtable.Table[*Route[P]]))
 	}
 	return r.routes.Load()
 }
@@ -103,11 +103,11 @@ func (r *Registry[K, P]) Route(prefix netip.Prefix) *Route[P] {
 }
 
 // Overlaps reports whether any route shares an address with the prefix.
-func (r *Registry[K, P]) Overlaps(prefix netip.Prefix) bool { return r.table().OverlapsPrefix(prefix) }
+func (r *Registry[K, P]) Overlaps(prefix netip.Prefix) bool { return r.table().Overlaps(prefix) }
 
 // Routes yields a snapshot of all routes, sorted by prefix.
 func (r *Registry[K, P]) Routes(yield func(*Route[P]) bool) {
-	for _, route := range r.table().AllSorted() {
+	for _, route := range r.table().All() {
 		if !yield(route) {
 			return
 		}

@@ -15,10 +15,10 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/gaissmai/bart"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/prefixtable"
 	"sheaf/parsers/ip"
 )
 
@@ -28,7 +28,7 @@ type Map struct {
 	toLocal, toRemote table
 }
 
-type table = bart.Table[netip.Prefix]
+type table = prefixtable.Table[netip.Prefix]
 
 // Add adds a pair of prefixes.
 func (m *Map) Add(remote, local netip.Prefix) error {
@@ -40,7 +40,7 @@ func (m *Map) Add(remote, local netip.Prefix) error {
 	switch {
 	case remote.Addr().BitLen() != local.Addr().BitLen() || remote.Bits() != local.Bits():
 		return errors.New("expected two prefixes of the same IP version and length")
-	case m.toLocal.OverlapsPrefix(remote) || m.toRemote.OverlapsPrefix(local):
+	case m.toLocal.Overlaps(remote) || m.toRemote.Overlaps(local):
 		return errors.New("it overlaps another entry: map each address once")
 	}
 	m.toLocal.Insert(remote, local)

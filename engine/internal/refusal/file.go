@@ -143,7 +143,7 @@ func (g *Guard) snapshot() (f file, unsaved bool) {
 	}
 	g.unsaved, f.Version = false, fileVersion
 	now := time.Now()
-	for p, s := range g.subnets.AllSorted() {
+	for p, s := range g.subnets.All() {
 		stored := storedSubnet{Prefix: p, Peer: s.peer, Map: s.mapRange}
 		if !s.inUse() && !s.mapRange {
 			stored.Until = now.Add(s.until.Sub(now)).UTC() // This follows steps of the clock.

@@ -20,9 +20,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gaissmai/bart"
-
 	"sheaf/engine/status"
+	"sheaf/internal/prefixtable"
 )
 
 const (
@@ -62,7 +61,7 @@ type Guard struct {
 
 	// mu guards the fields below.
 	mu      sync.Mutex
-	subnets bart.Table[*subnet]
+	subnets prefixtable.Table[*subnet]
 	// kernel is nil until Start is called.
 	kernel      Kernel
 	pool        []netip.Prefix
@@ -200,7 +199,7 @@ func (g *Guard) List() []status.RefusedSubnet {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for p, s := range g.subnets.AllSorted() {
+	for p, s := range g.subnets.All() {
 		switch {
 		case !s.refused:
 		case s.pool:
@@ -218,7 +217,7 @@ func (g *Guard) List() []status.RefusedSubnet {
 func (g *Guard) Wanted() (all []netip.Prefix) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for p, s := range g.subnets.AllSorted() {
+	for p, s := range g.subnets.All() {
 		if g.wants(s) {
 			all = append(all, p)
 		}

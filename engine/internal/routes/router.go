@@ -7,11 +7,10 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/gaissmai/bart"
-
 	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/refusal"
+	"sheaf/internal/prefixtable"
 	"sheaf/netstack"
 )
 
@@ -44,7 +43,7 @@ type Location struct {
 
 // localNetworks describes this end. It is replaced when the host's addresses or routes change.
 type localNetworks struct {
-	table bart.Table[Location]
+	table prefixtable.Table[Location]
 	// forwarding is true in TUN mode, where a packet can go wherever the host routes it.
 	forwarding bool
 }

@@ -9,8 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gaissmai/bart"
-
+	"sheaf/internal/prefixtable"
 	"sheaf/parsers/ip"
 )
 
@@ -25,7 +24,7 @@ type exemptions struct {
 	// covered lists those whose remote address is in an added route, most recently used last.
 	covered []Exemption
 	// dormant holds the others by remote address, in case a route for them is added.
-	dormant      *bart.Table[[]Exemption]
+	dormant      *prefixtable.Table[[]Exemption]
 	dormantCount int
 
 	// guarded is a snapshot of listeners and covered for the packet path.
@@ -115,7 +114,7 @@ func (x *exemptions) add(e Exemption, covered bool) (changed bool) {
 		}
 		x.dormantCount++
 		if x.dormantCount > maxDormant {
-			x.dormant, x.dormantCount, same = new(bart.Table[[]Exemption]), 1, nil
+			x.dormant, x.dormantCount, same = new(prefixtable.Table[[]Exemption]), 1, nil
 		}
 		x.dormant.Insert(host, append(same, e))
 	}

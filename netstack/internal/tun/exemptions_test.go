@@ -7,8 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gaissmai/bart"
-
+	"sheaf/internal/prefixtable"
 	"sheaf/netstack/internal/nettest"
 	"sheaf/netstack/internal/packet"
 	"sheaf/parsers/ip"
@@ -91,15 +90,15 @@ func TestBypassOfCrashedGatewayIsRemoved(t *testing.T) {
 }
 
 func TestExemptionsAreBounded(t *testing.T) {
-	x := exemptions{dormant: new(bart.Table[[]Exemption])}
+	x := exemptions{dormant: new(prefixtable.Table[[]Exemption])}
 	a := netip.MustParseAddr("10.0.0.0")
 	for n := 1; n <= maxDormant+1; n++ {
 		a = a.Next()
 		e := Exemption{Remote: netip.AddrPortFrom(a, 1)}
 		x.add(e, false)
 		x.add(e, n <= maxCovered+1)
-		if len(x.covered) != min(n, maxCovered) || x.dormant.Size() != (n-1)%maxDormant+1 {
-			t.Fatalf("after %d: %d covered, %d dormant", n, len(x.covered), x.dormant.Size())
+		if len(x.covered) != min(n, maxCovered) || x.dormant.Len() != (n-1)%maxDormant+1 {
+			t.Fatalf("after %d: %d covered, %d dormant", n, len(x.covered), x.dormant.Len())
 		}
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/gaissmai/bart"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/prefixtable"
 )
 
 // hostRoutes indexes the routes that other programs have put into the main table, so that adding
@@ -20,7 +21,7 @@ type hostRoutes struct {
 	includes       func(route) bool
 
 	// index is nil if the last listing failed.
-	index *bart.Table[[]route]
+	index *prefixtable.Table[[]route]
 	// changes counts the announcements since the last listing.
 	changes int
 }
@@ -36,7 +37,7 @@ func (h *hostRoutes) reload() ([]route, error) {
 		h.index = nil
 		return nil, err
 	}
-	h.index, h.changes = new(bart.Table[[]route]), 0
+	h.index, h.changes = new(prefixtable.Table[[]route]), 0
 	for _, r := range routes {
 		h.insert(r)
 	}

@@ -11,9 +11,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/gaissmai/bart"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/prefixtable"
 )
 
 // FindDetours asks the kernel how it would route clients' packets to the prefixes, and returns one
@@ -50,10 +51,10 @@ type policy struct {
 	foreign   []netlink.Rule
 	hasBypass bool
 	// main holds the best route for each prefix of the main table.
-	main bart.Table[route]
+	main prefixtable.Table[route]
 	// narrow holds the destinations that foreign rules and their tables single out.
-	narrow bart.Lite
-	local  bart.Lite
+	narrow prefixtable.Set
+	local  prefixtable.Set
 	// ownAddresses are the addresses of the TUN interface.
 	ownAddresses []netip.Addr
 	// clientRoutes lead to the networks from which packets may be forwarded into the tunnel.
@@ -83,7 +84,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 		case table != unix.RT_TABLE_LOCAL && table != unix.RT_TABLE_MAIN && table != unix.RT_TABLE_DEFAULT:
 			p.foreign = append(p.foreign, r)
 			if to := prefixOfNet(r.Dst); to.IsValid() {
-				p.narrow.Insert(to)
+				p.narrow.Insert(to, struct{}{})
 			}
 		}
 	}
@@ -107,7 +108,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 func (p *policy) insert(r route) {
 	switch r.table {
 	case unix.RT_TABLE_LOCAL:
-		p.local.Insert(r.prefix)
+		p.local.Insert(r.prefix, struct{}{})
 		if r.kind == unix.RTN_LOCAL && r.link == p.index {
 			p.ownAddresses = append(p.ownAddresses, r.prefix.Addr())
 		}
@@ -119,7 +120,7 @@ func (p *policy) insert(r route) {
 			p.clientRoutes = append(p.clientRoutes, r)
 		}
 	default:
-		p.narrow.Insert(r.prefix)
+		p.narrow.Insert(r.prefix, struct{}{})
 	}
 }
 

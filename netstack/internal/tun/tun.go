@@ -14,12 +14,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gaissmai/bart"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 	wgtun "golang.zx2c4.com/wireguard/tun"
 
+	"sheaf/internal/prefixtable"
 	"sheaf/netstack/internal/packet"
 )
 
@@ -104,7 +104,7 @@ func newInterface(cfg *Config) (*Interface, error) {
 		failed:    make(chan struct{}, 1),
 		routes:    make(map[netip.Prefix]routeState),
 		held:      make(map[netip.Prefix]bool),
-		exempt:    exemptions{dormant: new(bart.Table[[]Exemption]), stale: make(chan struct{}, 1)},
+		exempt:    exemptions{dormant: new(prefixtable.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}
 	var errs [6]error
 	t.handle, errs[0] = netlink.NewHandle(unix.NETLINK_ROUTE)

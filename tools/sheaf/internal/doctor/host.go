@@ -9,8 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gaissmai/bart"
-
+	"sheaf/internal/prefixtable"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
@@ -86,13 +85,13 @@ type network struct {
 	addresses  []netEntry
 	routes     []netEntry
 
-	index *bart.Table[[]netEntry] // index is built from routes on first use.
+	index *prefixtable.Table[[]netEntry] // index is built from routes on first use.
 }
 
 // within returns the routes for p and for the prefixes inside it.
 func (n *network) within(p netip.Prefix) (routes []netEntry) {
 	if n.index == nil {
-		n.index = new(bart.Table[[]netEntry])
+		n.index = new(prefixtable.Table[[]netEntry])
 		for _, r := range n.routes {
 			same, _ := n.index.Get(r.prefix)
 			n.index.Insert(r.prefix, append(same, r))
