@@ -59,6 +59,7 @@ type Token = enrol.Token
 //	Config   string         // the path of the file to create
 //	Endpoint string         // If set, it is dialled and saved instead of the token's.
 //	Suffix   string         // It replaces the number in the name if the token has several uses.
+//	Forward  []Forward      // If set, a new configuration uses userspace mode. To defaults to the hub's broker.
 //	Attached []netip.Prefix // the addresses of the host's interfaces
 //	NoIPv6   bool           // It leaves IPv6 addresses and routes out of the configuration.
 //	Network  tunnel.Network // The default is the host's network.

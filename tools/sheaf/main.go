@@ -35,7 +35,7 @@ rebuilds them byte for byte, so clients and brokers need no changes.`,
 	}
 	root.AddCommand(newUp(), newDown(), newReload(), newDrain(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
 	root.AddCommand(newPing(), newBugreport(), newDemo(), newVersion(), newMan())
-	root.AddCommand(enrolcmd.New()...)
+	root.AddCommand(enrolcmd.New(runGateway)...)
 	root.AddCommand(peercmd.New(), setcmd.New())
 	addVersionFlag(root)
 	return root

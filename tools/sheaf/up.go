@@ -65,10 +65,7 @@ could not start or had to stop.`,
 			if refuse {
 				return refuseOnly(path, cmd.OutOrStdout())
 			}
-			signal.Ignore(syscall.SIGPIPE) // whoever reads the log may go; the gateway stays
-			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
-			defer stop()
-			return up(ctx, path, privilege.Drop, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return runGateway(cmd, path)
 		},
 	}
 	configFlag(cmd, &path)
@@ -76,6 +73,14 @@ could not start or had to stop.`,
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "add the unreachable routes for the peers' subnets, then exit; for use at boot")
 	cmd.MarkFlagsMutuallyExclusive("check", "refuse")
 	return cmd
+}
+
+// runGateway runs the gateway of a configuration file until the process is interrupted.
+func runGateway(cmd *cobra.Command, path string) error {
+	signal.Ignore(syscall.SIGPIPE) // The gateway outlasts the reader of its log.
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return up(ctx, path, privilege.Drop, cmd.OutOrStdout(), cmd.ErrOrStderr())
 }
 
 // checkOnly reads the configuration, and the files of guests' ports that it names. What is

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/netstack"
 	"sheaf/tunnel"
 )
 
@@ -24,6 +25,9 @@ type JoinOptions struct {
 	Endpoint string
 	// Suffix replaces the number in the site's name if the token has several uses.
 	Suffix string
+	// Forward, if set, makes a new configuration use userspace mode instead of a TUN interface. An
+	// entry without a server leads to the hub's broker.
+	Forward []config.Forward
 	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
 	Attached []netip.Prefix
 	NoIPv6   bool           // NoIPv6 leaves the IPv6 addresses and routes out of the configuration.
@@ -50,6 +54,9 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 		if err := config.CheckPublicEndpoint(o.Endpoint); err != nil {
 			return nil, false, err
 		}
+	}
+	if len(o.Forward) > 0 && !netstack.HasStack {
+		return nil, false, errors.New("the slim build cannot forward ports: join with a TUN interface, or install the full build")
 	}
 	earlier, err := o.readEarlier()
 	if err != nil {
@@ -79,7 +86,7 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 		err = o.update(g, key)
 	case err == nil:
 		var text []byte
-		if text, err = g.render(o.dialled(), key); err == nil {
+		if text, err = g.render(o.dialled(), key, o.Forward); err == nil {
 			err = dir.writeConfig(o.Config, text)
 		}
 	}
@@ -97,6 +104,9 @@ func (o *JoinOptions) dialled() Token {
 }
 
 func (o *JoinOptions) host() siteHost {
+	if len(o.Forward) > 0 { // Userspace mode takes nothing from the host.
+		return siteHost{}
+	}
 	h := siteHost{NoIPv6: o.NoIPv6}
 	for _, own := range o.Attached {
 		h.Addresses = append(h.Addresses, own.Addr())
@@ -161,17 +171,38 @@ settings_from = %q
 settings_replace = ["hubs", "routes"]
 `
 
+// redirectKey completes the [split] table of a slim site.
+const redirectKey = `# The slim build needs a firewall rule that redirects the clients to this port. "sheaf doctor" prints it.
+redirect = 4748
+`
+
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint
 // come from the token.
-func (g *Grant) render(t Token, key tunnel.Key) ([]byte, error) {
+func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]byte, error) {
 	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\nkey = %q\n", g.Name, keyName)
 	if len(g.Transports) > 0 {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
 	}
 	b = fmt.Appendf(b, consent, g.Hub)
-	b = fmt.Appendf(b, "\n[tun]\naddress = %s\n", tomlList(hostPrefixes(g.Addresses)))
+	if len(forwards) == 0 {
+		b = append(b, "\n[tun]\n"...)
+	}
+	b = fmt.Appendf(b, "address = %s\n", tomlList(hostPrefixes(g.Addresses)))
+	for _, f := range forwards {
+		server, err := g.serverOf(f)
+		if err != nil {
+			return nil, err
+		}
+		b = fmt.Appendf(b, "\n[[forward]]\nfrom = %q\nto = %q\n", f.From, server)
+		if f.Proxy {
+			b = append(b, "proxy = true\n"...)
+		}
+	}
 	if g.Split {
 		b = append(b, splitTable...)
+		if !netstack.HasStack {
+			b = append(b, redirectKey...)
+		}
 	}
 	first := config.EnrolHub{Name: g.Hub, Fingerprint: config.Fingerprints{t.Hub.String()}, Endpoint: t.Endpoint}
 	for _, hub := range append([]config.EnrolHub{first}, g.OtherHubs...) {
@@ -185,6 +216,33 @@ func (g *Grant) render(t Token, key tunnel.Key) ([]byte, error) {
 		return nil, err
 	}
 	return b, nil
+}
+
+// serverOf returns the server of a forward. The default is the hub's only broker, or else its only
+// broker with the forward's own port.
+func (g *Grant) serverOf(f config.Forward) (netip.AddrPort, error) {
+	if f.To != "" {
+		server, err := netip.ParseAddrPort(f.To)
+		if err == nil && !contains(g.Routes, server.Addr()) {
+			err = fmt.Errorf("the server %v is outside its routes %v", server, g.Routes)
+		}
+		return server, err
+	}
+	brokers := prefer(g.Brokers, func(b netip.AddrPort) bool { return strings.HasSuffix(f.From, fmt.Sprint(":", b.Port())) })
+	brokers = prefer(brokers, func(b netip.AddrPort) bool { return b.Addr().Is4() }) // A hub can have its own broker at two addresses.
+	if len(brokers) != 1 {
+		return netip.AddrPort{}, fmt.Errorf("the forward from %s must name its server, as in 1883=ADDR:PORT, because the hub offers the brokers %v and the routes %v",
+			f.From, g.Brokers, g.Routes)
+	}
+	return brokers[0], nil
+}
+
+// prefer returns the brokers that match, or all of them if none does.
+func prefer(brokers []netip.AddrPort, matches func(netip.AddrPort) bool) []netip.AddrPort {
+	if !slices.ContainsFunc(brokers, matches) {
+		return brokers
+	}
+	return slices.DeleteFunc(slices.Clone(brokers), func(b netip.AddrPort) bool { return !matches(b) })
 }
 
 // checkSite validates the text of a site's configuration.

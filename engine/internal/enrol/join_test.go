@@ -240,11 +240,34 @@ func FuzzReply(f *testing.F) {
 		if err != nil {
 			return
 		}
-		text, _ := g.render(sampleToken, tunnel.Key{})
+		text, _ := g.render(sampleToken, tunnel.Key{}, nil)
 		for line := range strings.Lines(string(text)) {
 			if words := strings.Fields(line); len(words) > 0 && !slices.Contains(allowed, words[0]) {
 				t.Errorf("the configuration has the line %q", line)
 			}
 		}
 	})
+}
+
+func TestServerOfAForward(t *testing.T) {
+	for _, c := range []struct{ brokers, to, want string }{
+		{"10.2.0.1:8883", "", `to = "10.2.0.1:8883"`},
+		{"10.2.0.1:4222 10.2.0.2:1883", "", `to = "10.2.0.2:1883"`},
+		{"[fd00::1]:1883 10.2.0.1:1883", "", `to = "10.2.0.1:1883"`},
+		{"10.2.0.1:1883", "10.2.0.9:80", `to = "10.2.0.9:80"`},
+		{"10.2.0.1:1883 10.2.0.2:1883", "", "must name its server"},
+		{"10.2.0.1:883 10.2.0.1:4222", "", "must name its server"},
+		{"", "", "must name its server"},
+		{"10.2.0.1:1883", "10.3.0.1:1883", "outside its routes"},
+	} {
+		g, err := parseReply(grantWith(`"name":"a"`))
+		must(t, err)
+		for _, broker := range strings.Fields(c.brokers) {
+			g.Brokers = append(g.Brokers, netip.MustParseAddrPort(broker))
+		}
+		text, err := g.render(sampleToken, tunnel.Key{}, []config.Forward{{From: "tcp::1883", To: c.to}})
+		if got := fmt.Sprint(string(text), err); !strings.Contains(got, c.want) || strings.Contains(got, "[tun]") {
+			t.Errorf("brokers %q, to %q: got %s, want %s", c.brokers, c.to, got, c.want)
+		}
+	}
 }

@@ -17,11 +17,14 @@ import (
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
-// New returns the three subcommands.
-func New() []*cobra.Command { return newCommands(hostsetup.Local) }
+// A Runner runs the gateway of a configuration file, as "sheaf up" does.
+type Runner func(cmd *cobra.Command, config string) error
 
-func newCommands(host func() *hostsetup.Host) []*cobra.Command {
-	return []*cobra.Command{newInit(host), newInvite(host), newJoin(host)}
+// New returns the three subcommands.
+func New(up Runner) []*cobra.Command { return newCommands(hostsetup.Local, up) }
+
+func newCommands(host func() *hostsetup.Host, up Runner) []*cobra.Command {
+	return []*cobra.Command{newInit(host), newInvite(host), newJoin(host, up)}
 }
 
 // A target is the host and the configuration file that a command works on.

@@ -38,7 +38,10 @@ func newTestHost(t *testing.T) *testHost {
 func (h *testHost) sheaf(line string, code int, wants ...string) string {
 	h.t.Helper()
 	root := &cobra.Command{Use: "sheaf"}
-	root.AddCommand(newCommands(func() *hostsetup.Host { return h.Host })...)
+	root.AddCommand(newCommands(func() *hostsetup.Host { return h.Host }, func(cmd *cobra.Command, _ string) error {
+		cmd.Println("the gateway runs")
+		return nil
+	})...)
 	var stdout, stderr strings.Builder
 	if got := cli.Execute(root, append(strings.Fields(line), "-c", h.DefaultConfig()), strings.NewReader(h.stdin), &stdout, &stderr); got != code {
 		h.t.Fatalf("%s: exit code %d\n%s%s", line, got, &stdout, &stderr)

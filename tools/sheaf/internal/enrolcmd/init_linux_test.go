@@ -39,7 +39,7 @@ func TestInitAsksInATerminal(t *testing.T) {
 		h := newTestHost(t)
 		for _, asks := range []bool{c.asks, false} { // A repeated command takes the answer from the file.
 			root := &cobra.Command{Use: "sheaf"}
-			root.AddCommand(newCommands(func() *hostsetup.Host { return h.Host })...)
+			root.AddCommand(newCommands(func() *hostsetup.Host { return h.Host }, nil)...)
 			var out strings.Builder
 			args := append(strings.Fields("init --broker "+c.flags), "-c", h.DefaultConfig())
 			code := cli.Execute(root, args, terminal(t, c.answer+"\nn\nn\n"), &out, &out)

@@ -1,18 +1,18 @@
 package enrolcmd
 
 import (
-	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
+	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/internal/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -20,24 +20,24 @@ import (
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
-// maxTokenInput is how many bytes of standard input may hold a token.
-const maxTokenInput = 4 << 10
-
 // defaultTimeout allows for several failed attempts on the worst supported link.
 const defaultTimeout = 5 * time.Minute
 
 type joinCommand struct {
 	target
-	suffix   string
-	endpoint string
-	timeout  time.Duration
-	yes      bool
+	suffix     string
+	endpoint   string
+	timeout    time.Duration
+	yes        bool
+	forward    []engine.Forward
+	up         bool
+	runGateway Runner
 	// updated means that an existing configuration was edited, and changed that a setting in it was.
 	updated, changed bool
 }
 
-func newJoin(host func() *hostsetup.Host) *cobra.Command {
-	var c joinCommand
+func newJoin(host func() *hostsetup.Host, runGateway Runner) *cobra.Command {
+	c := joinCommand{runGateway: runGateway}
 	cmd := &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Set up a site with a token from its hub",
@@ -49,8 +49,16 @@ A site that was removed can join its hub again with a new token. join then updat
 the addresses in the configuration, keeps all other settings, and saves a copy of the
 previous file. It overwrites no file that it did not write.
 
-If TOKEN is omitted or "-", it is read from standard input. That keeps it out of the
-process list and the shell's history.
+If TOKEN is omitted, it is taken from the variable SHEAF_TOKEN, from the file that
+SHEAF_TOKEN_FILE names, or else from standard input, which "-" also selects. That keeps
+it out of the process list and the shell's history.
+
+With --forward, the site needs no TUN interface and no privileges. Its clients connect
+to a local port, which leads to the hub's broker or to the server that you name. The port
+is open on loopback, or on all addresses if you write a colon before it.
+
+With --up, join runs the gateway itself, and does not set up the host. This suits a
+container, because the same command works without a token once the site has joined.
 
 join offers to enable IP forwarding and the service, and prints the firewall rules
 and LAN routes that remain. Without a terminal and without --yes, it only prints them.
@@ -59,13 +67,17 @@ The exit code is 0 on success, 1 if the hub did not answer or the path check fai
 and 2 after any other error, such as a refused token.`,
 		Example: `  sudo sheaf join TOKEN
   sudo sheaf join TOKEN --endpoint gw2.example.net
-  sudo sheaf join --yes --timeout 1h <token`,
+  sudo sheaf join --yes --timeout 1h <token
+  sheaf join --up -c site/sheaf.toml --forward 1883`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.endpoint, "endpoint", "", "dial the hub at `HOST[:PORT]` instead of the token's address, now and later")
 	f.StringVar(&c.suffix, "suffix", "", "with a token for several sites, end this site's name in `TEXT` instead of a number")
 	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "maximum time to try to enrol, and then to check the path")
+	f.Func("forward", "forward a local port to the broker or a server, as `[HOST:]PORT[=ADDR:PORT]`; may be repeated", c.addForward)
+	f.BoolVar(&c.up, "up", false, "run the gateway, and join first unless the site has already joined")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
+	cmd.MarkFlagsMutuallyExclusive("up", "yes")
 	c.bind(cmd, host, c.run)
 	return cmd
 }
@@ -74,24 +86,23 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	if c.timeout <= 0 {
 		return cli.UsageError(cmd, fmt.Errorf("--timeout %v: expected more than 0", c.timeout))
 	}
-	token, err := readToken(cmd, args)
+	if c.up {
+		return c.joinAndRun(cmd, args)
+	}
+	token, err := c.readToken(cmd, args)
 	if err != nil {
 		return err
 	}
-	if cmd.Flags().Changed("endpoint") {
-		if c.endpoint, err = overrideEndpoint(token.Endpoint, c.endpoint); err != nil {
-			return cli.UsageError(cmd, err)
-		}
-	}
 	grant, err := c.enrol(cmd, token)
-	if errors.Is(err, engine.ErrHubUnreachable) {
-		cli.PrintError(cmd.ErrOrStderr(), fmt.Errorf("%s; check that the hub is running and its port is open for UDP or TCP, then repeat the command", display.OneLine(err.Error())))
-		return cli.ExitCode(cli.ExitFailing)
-	} else if err != nil {
-		return suggestRoot(err)
+	if err != nil {
+		return explainFailure(cmd, err)
 	}
+	c.checkForwards(cmd)
 	w := cmd.OutOrStdout()
-	g := hostsetup.Gateway{Config: c.config, LANs: grant.Subnets, Remote: grant.Routes, Changed: c.changed}
+	g := hostsetup.Gateway{Config: c.config, Changed: c.changed}
+	if len(c.forward) == 0 {
+		g.LANs, g.Remote = grant.Subnets, grant.Routes
+	}
 	started, err := c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	if err != nil {
 		return err
@@ -100,13 +111,48 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	return doctor.CheckSite(cmd.Context(), doctor.Site{Config: c.config, Timeout: c.timeout, Started: started, Outdated: c.changed && !started, Brokers: grant.Brokers}, w)
 }
 
-func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (*engine.Grant, error) {
+// joinAndRun implements --up. A site that has a configuration starts whatever becomes of its token,
+// because a container often keeps an outdated one.
+func (c *joinCommand) joinAndRun(cmd *cobra.Command, args []string) error {
+	earlier, readErr := usertext.ReadFile(c.config, config.MaxFileSize)
+	token, err := c.readToken(cmd, args)
+	// Join records the ID of the token in the file.
+	if err == nil && !bytes.Contains(earlier, []byte(token.ID())) {
+		_, err = c.enrol(cmd, token)
+	}
+	switch {
+	case err == nil:
+	case errors.Is(readErr, fs.ErrNotExist):
+		return explainFailure(cmd, err)
+	case !errors.Is(err, errNoToken):
+		cmd.PrintErrln("sheaf: warning: starting with the existing configuration, because the token could not be used:", display.OneLine(err.Error()))
+	}
+	c.checkForwards(cmd)
+	return c.runGateway(cmd, c.config)
+}
+
+// explainFailure adds the remedy to an error of enrol, and selects the exit code.
+func explainFailure(cmd *cobra.Command, err error) error {
+	if !errors.Is(err, engine.ErrHubUnreachable) {
+		return suggestRoot(err)
+	}
+	cli.PrintError(cmd.ErrOrStderr(), fmt.Errorf("%s; check that the hub is running and its port is open for UDP or TCP, then repeat the command", display.OneLine(err.Error())))
+	return cli.ExitCode(cli.ExitFailing)
+}
+
+func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.Grant, err error) {
+	if cmd.Flags().Changed("endpoint") {
+		if c.endpoint, err = overrideEndpoint(token.Endpoint, c.endpoint); err != nil {
+			return nil, cli.UsageError(cmd, err)
+		}
+	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), c.timeout)
 	defer cancel()
 	w := cmd.OutOrStdout()
 	fmt.Fprintf(w, "Joining the hub at %s.\n", cmp.Or(c.endpoint, token.Endpoint))
 	g, created, err := engine.Join(ctx, engine.JoinOptions{
-		Token: token, Config: c.config, Endpoint: c.endpoint, Suffix: c.suffix, Attached: c.host.Attached, NoIPv6: c.host.LacksIPv6(),
+		Token: token, Config: c.config, Endpoint: c.endpoint, Suffix: c.suffix, Forward: c.forward,
+		Attached: c.host.Attached, NoIPv6: c.host.LacksIPv6(),
 		Retrying: func(err error) { fmt.Fprintln(cmd.ErrOrStderr(), "Trying again:", display.OneLine(err.Error())) },
 		Updated: func(previous string, changes []string) {
 			c.updated, c.changed = true, len(changes) > 0
@@ -124,7 +170,7 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (*engine.Gra
 		c.reportConfig(w, created)
 	}
 	fmt.Fprintf(w, "This site is %s, with the tunnel address %s. It sends %s through the tunnel.\n", g.Name, display.List(g.Addresses), display.List(g.Routes))
-	if c.host.LacksIPv6() {
+	if c.host.LacksIPv6() && len(c.forward) == 0 {
 		fmt.Fprintln(w, "IPv6 is turned off on this host, so the tunnel carries only IPv4.")
 	}
 	for i, mapped := range g.Mapped {
@@ -132,43 +178,8 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (*engine.Gra
 			fmt.Fprintf(w, "The hub sees %v as %v.\n", g.Subnets[i], mapped)
 		}
 	}
-	if len(g.Brokers) > 0 {
+	if len(g.Brokers) > 0 && len(c.forward) == 0 {
 		fmt.Fprintf(w, "Clients find the broker at %s.\n", display.List(g.Brokers))
 	}
 	return g, nil
-}
-
-// readToken takes the token from the arguments, into which a shell may have split it, or from
-// standard input.
-func readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
-	if text := strings.Join(args, ""); len(args) > 0 && text != "-" {
-		return engine.ParseToken(text)
-	}
-	in := io.LimitReader(cmd.InOrStdin(), maxTokenInput+1)
-	if isTerminal(cmd.InOrStdin()) {
-		return promptToken(in, cmd.ErrOrStderr())
-	}
-	b, err := io.ReadAll(in)
-	if len(b) > maxTokenInput {
-		err = fmt.Errorf("it has more than %d bytes", maxTokenInput)
-	}
-	if err != nil {
-		return engine.Token{}, fmt.Errorf("reading the token from standard input: %w", err)
-	}
-	return engine.ParseToken(string(usertext.Decode(b)))
-}
-
-// promptToken reads lines until they make up a token or one is empty, because a mail program
-// may have wrapped the token.
-func promptToken(in io.Reader, out io.Writer) (engine.Token, error) {
-	fmt.Fprint(out, "Token: ")
-	var text string
-	for lines := bufio.NewScanner(in); lines.Scan() && lines.Text() != ""; {
-		text += lines.Text()
-		if token, err := engine.ParseToken(text); err == nil {
-			return token, nil
-		}
-		fmt.Fprint(out, "Rest of the token, if any: ")
-	}
-	return engine.ParseToken(text)
 }
