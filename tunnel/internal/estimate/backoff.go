@@ -63,11 +63,13 @@ func (b *backoff) ceiling(now time.Time, size float64) float64 {
 		return maxWindow
 	}
 	b.reno += cubicAlpha * fullPacket
-	t := now.Sub(b.reduced).Seconds() - math.Cbrt((b.peak-b.from)/fullPacket/cubicC)
-	ceiling := max(b.peak+cubicC*t*t*t*fullPacket, b.reno)
 	if now.Before(b.policedUntil) {
-		// A TCP flow of a few packets waits for a timeout after most losses, and cannot grow as fast.
-		ceiling = min(ceiling, size*policedGrowth)
+		// A policer drops TCP's bursts and spares paced packets, so this window sees fewer losses
+		// than a TCP flow beside it. It makes up for that by growing no faster than NewReno. A TCP flow
+		// of a few packets waits for a timeout after most losses, and grows more slowly still.
+		return min(b.reno, size*policedGrowth, maxWindow)
 	}
-	return min(ceiling, maxWindow)
+	t := now.Sub(b.reduced).Seconds() - math.Cbrt((b.peak-b.from)/fullPacket/cubicC)
+	cubic := b.peak + cubicC*t*t*t*fullPacket
+	return min(max(cubic, b.reno), maxWindow)
 }

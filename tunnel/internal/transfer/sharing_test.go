@@ -40,7 +40,8 @@ func TestTransferSharesTheLinkWithTCP(t *testing.T) {
 		for name, discipline := range map[string]func(netem.Link) bottleneck{"policer": policer, "CoDel": codel} {
 			t.Run(fmt.Sprint(name, ", ", link), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					const measured = 100 * time.Second
+					// The shares swing for minutes on a slow link, so they are averaged over enough packets.
+					measured := max(100*time.Second, link.TransmissionTime(12e6))
 					a, b := newPair(t, netem.Link{Delay: link.Delay}, netem.Link{Delay: link.Delay}, 1)
 					a.locked(func() { a.shared = discipline(link) })
 					tcp := startRival(a)
@@ -55,8 +56,8 @@ func TestTransferSharesTheLinkWithTCP(t *testing.T) {
 					inside, outside := share(int(b.offset.Load()-before)), share(tcp.take())
 					t.Logf("inside %.2f, outside %.2f, alone %.2f", inside, outside, share(alone))
 					// On a long path, TCP's own bursts keep it from filling a policer.
-					if inside < 0.2 || outside < min(0.2, share(alone)/2) {
-						t.Error("want a fifth of the link for each, or for TCP half of what it gets alone")
+					if inside < 0.2 || outside < min(0.2, share(alone)*3/4) {
+						t.Error("want a fifth of the link for each, or for TCP three quarters of what it gets alone")
 					}
 					tcp.stop()
 					time.Sleep(time.Minute)
