@@ -115,7 +115,9 @@ func TestIdleCostOverTCP(t *testing.T) {
 			p.profile = "metered"
 			p.script = func(w *world) {
 				fw, remove := w.installFirewall(c.timeout)
-				time.Sleep(70 * minute)
+				// QUIC is tried without an answered probe after 60 to 65 minutes, and next after at least
+				// 108. The counted time lies between those handshakes, which package liveness prices.
+				time.Sleep(67 * minute)
 				atMost(t, "MB a day", w.megabytesPerDay(40*minute), c.perDay)
 				atMost(t, "reconnections", float64(w.epoch()-1), c.losses)
 				atMost(t, "seconds to reach the site", w.crossing(1).Seconds(), 0.1)
