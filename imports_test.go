@@ -57,7 +57,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
-	"engine":                            "internal/setting internal/configedit internal/split/hold parsers engine/ netstack netstack/system parsers/ip tunnel",
+	"engine":                            "internal/setting internal/configedit internal/split/hold internal/split/stream parsers engine/ netstack netstack/system parsers/ip tunnel",
 	"engine/internal/roster":            "engine/config internal/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
 	"engine/internal/settings":          "engine/config engine/status engine/wire tunnel",
 	"engine/internal/hubs":              "engine/config engine/internal/health engine/internal/peers engine/internal/routes engine/internal/selector engine/status tunnel",

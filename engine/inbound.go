@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/routes"
+	"sheaf/internal/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -117,7 +118,9 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 			if to, ok := netstack.Rejected(&h); ok && p.Symptoms.Rejected(now, to) {
 				in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.Name, "from", dst, "to", to.Addr(), "port", to.Port())
 			}
-			p.Symptoms.Observe(now, tunnel.Received, &h)
+			if netstack.HasStack || !stream.IsSegment(b) { // With kernel sockets, no packet shows a server's answer.
+				p.Symptoms.Observe(now, tunnel.Received, &h)
+			}
 			p.PacketMode.Received(now, &h)
 			p.Devices.Count(monitor.ClientOf(&h, dst), tunnel.Received, len(b))
 			continue

@@ -172,6 +172,8 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 	switch verdict := o.split.Divert(now, h, p.Split); verdict {
 	case split.Pass:
 		return false
+	case split.Taken:
+		p.Symptoms.ObserveReply(now, h)
 	case split.Forged:
 		o.malformed.Add(1)
 	case split.Open, split.Wait:

@@ -58,6 +58,15 @@ func TestSplitCarriesConnections(t *testing.T) {
 	}
 }
 
+// A server's answer to a split connection ends in the gateway, and must count although it never enters the tunnel.
+func TestSplitServerIsNotSilent(t *testing.T) {
+	_, broker, address := startSplitPair(t, echoServer(t), "quic", "[split]", "[split]")
+	echoAndClose(t, address, []byte("hello"))
+	if p := broker.g.Status().Peers[0]; p.Symptoms.Answered < p.Split.Opened {
+		t.Errorf("%d of %d connections count as answered", p.Symptoms.Answered, p.Split.Opened)
+	}
+}
+
 func TestSplitNeedsBothGateways(t *testing.T) {
 	for i, tables := range [][2]string{{"[split]", ""}, {"", "[split]"}} {
 		clients, broker, address := startSplitPair(t, echoServer(t), "quic", tables[0], tables[1])

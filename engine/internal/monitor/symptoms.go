@@ -76,6 +76,14 @@ func (s *Symptoms) Observe(now time.Duration, direction tunnel.Direction, h *ip.
 	slot.Tries++
 }
 
+// ObserveReply is like Observe for a host's packet that ends in split mode. Only a server's answer counts,
+// because the gateway itself answers a client's SYN.
+func (s *Symptoms) ObserveReply(now time.Duration, h *ip.Header) {
+	if _, reply := opening(h); reply {
+		s.Observe(now, tunnel.Sent, h)
+	}
+}
+
 // slot returns a host's entry, or else the entry to evict for it.
 func (s *Symptoms) slot(now time.Duration, direction tunnel.Direction, host netip.Addr) *awaitedHost {
 	least := &s.awaited[direction][0]

@@ -90,6 +90,11 @@ func (d *doctor) checkReturnPath(p *engine.PeerStatus) {
 		return
 	}
 	for _, h := range p.Symptoms.SilentHere {
+		if d.isOwnAddress(h.Host) { // Its replies need no route but the gateway's own.
+			d.warn("return path", "check the input rules of this host's firewall, and that the server accepts connections",
+				"this host has not answered %d SYNs or pings from peer %s to %v", h.Tries, p.Name, h.Host)
+			continue
+		}
 		subnet := netip.PrefixFrom(h.From, h.From.BitLen())
 		for _, text := range p.Allowed {
 			if a, err := netip.ParsePrefix(text); err == nil && a.Contains(h.From) {
@@ -102,6 +107,15 @@ func (d *doctor) checkReturnPath(p *engine.PeerStatus) {
 		}
 		d.warn("return path", fix, "%v has not answered %d SYNs or pings from peer %s, or its replies bypass this gateway", h.Host, h.Tries, p.Name)
 	}
+}
+
+func (d *doctor) isOwnAddress(a netip.Addr) bool {
+	for _, own := range d.net.addresses {
+		if own.prefix.Addr() == a {
+			return true
+		}
+	}
+	return false
 }
 
 // localAddressToward returns the local address on the interface that leads to host, or zero.
