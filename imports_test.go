@@ -36,7 +36,7 @@ var layers = map[string]string{
 	"internal/testbed/results":    "std",
 	"internal/testbed/pubsub":     "internal/testbed/mqttclient",
 
-	"tools/":           "internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
+	"tools/":           "internal/setting internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 

@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/logs"
 	"sheaf/internal/durable"
+	"sheaf/internal/setting"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -120,8 +121,36 @@ func checkOnly(ctx context.Context, path string, stdout, stderr io.Writer) error
 	if skipped > 0 {
 		verdict = "can start, but has " + display.Count(uint64(skipped), "error") + " in peer or port files; in effect"
 	}
-	_, err = fmt.Fprintf(stdout, "%s %s: %s\n  profile %s: %v\n%s", path, verdict, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), view.DescribeTariff(cfg))
+	_, err = fmt.Fprintf(stdout, "%s %s: %s\n  profile %s: %v\n  split mode %s\n%s",
+		path, verdict, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), describeSplit(cfg, peers), view.DescribeTariff(cfg))
 	return err
+}
+
+// describeSplit says for which peers a gateway would offer split mode, and with which windows.
+func describeSplit(cfg *engine.Config, peers []engine.Peer) string {
+	var sites uint64
+	for i := range peers {
+		if on, _ := setting.SplitMode(cfg.Sites, peers[i].Site); on {
+			sites++
+		}
+	}
+	var scope string
+	switch fleet, _ := setting.SplitMode(cfg.Sites, nil); {
+	case cfg.Split != nil && cfg.Split.Redirect == 0 && !netstack.HasStack:
+		return "off: the slim build needs redirect in [split]"
+	case cfg.Split != nil:
+		scope = "on"
+	case fleet && sites == uint64(len(peers)):
+		scope = "on for all sites"
+	case fleet || sites > 0:
+		scope = "on for " + display.Count(sites, "site")
+	default:
+		return "off"
+	}
+	own := *cfg
+	own.Split = cmp.Or(cfg.Split, new(config.Split))
+	window, confirmWindow := own.SplitWindows()
+	return fmt.Sprintf("%s: this gateway's window %v, confirm_window %v", scope, window, confirmWindow)
 }
 
 // refuseOnly adds the routes that refuse packets, and nothing else.

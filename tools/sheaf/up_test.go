@@ -217,6 +217,18 @@ func TestUpDeletesWhatAKillHasLeft(t *testing.T) {
 	}
 }
 
+func TestUpCheckDescribesSplitMode(t *testing.T) {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	for table, want := range map[string]string{
+		"":                          "off\n",
+		"[split]\nwindow = '10s'":   "on: this gateway's window 10s, confirm_window 200ms\n",
+		"[sites.split]":             "on for all sites: this gateway's window 5ms",
+		"site.split.enabled = true": "on for 1 site: ",
+	} {
+		expectOutput(t, 0, "  split mode "+want, "up", "--check", "-c", clitest.Edited(t, p.Broker, "[terminate]", table+"\n[terminate]"))
+	}
+}
+
 func TestUpCheck(t *testing.T) {
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	got := sheaf(t, nil, "up", "--check", "-c", p.Clients)
