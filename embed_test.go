@@ -11,7 +11,7 @@ import (
 // The example of package engine must work in another module, which cannot import internal packages.
 func TestExampleRunsInAnotherModule(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it may compile the whole gateway again")
+		t.Skip("building the example in another module is too slow for -short")
 	}
 	checkout, err := os.Getwd()
 	if err != nil {

@@ -130,7 +130,7 @@ func (s *Site) Reload(local *config.Config, reload func(*config.Config) bool) {
 	s.wake()
 }
 
-// followEdit gives way to an edit of the hubs in the site's own file, which listed before until now.
+// followEdit applies an edit of the hubs in the site's own file. The parameter is the file's previous list.
 // That is how an operator recovers a site that has missed a change. The next hub that the site reaches
 // becomes the source.
 func (s *Site) followEdit(before hubList) {
