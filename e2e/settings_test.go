@@ -187,6 +187,11 @@ func TestSettingsAddASubnet(t *testing.T) {
 }
 
 func TestSettingsSwitchSplitMode(t *testing.T) {
+
+	// A network that a site gains later takes the hub's route away, and no unreachable route stays in it.
+	l.pump.ip("addr add 10.1.7.1/16 dev wan0")
+	l.awaitState(l.hub, "pump", "routes)")
+	l.pump.wantOutput("ip route show 10.1.0.0/24", "^exit 0")
 	l := newSettingsLab(t)
 	broker := netip.MustParseAddrPort("10.2.0.10:1883")
 	connect := func() *pahoClient { return l.plant.lan.paho("device", netip.MustParseAddr("10.1.0.10"), broker, nil) }
