@@ -130,8 +130,11 @@ func TestSettingsMoveTheHub(t *testing.T) {
 func TestSettingsRotateTheKey(t *testing.T) {
 	l := newSettingsLab(t)
 	check, old := l.watch(), l.hub.status().Fingerprint
-	rotate, retire := cutSteps(t, operationSteps(t, "Rotate the hub's key"), "sheaf reload")
-	l.withPumpOffline("behind", func() { followSteps(t, l.hosts, rotate) })
+	rotate, retire := cutSteps(t, operationSteps(t, "Rotate the hub's key"), "sheaf rotate-key")
+	l.withPumpOffline("behind", func() {
+		followSteps(t, l.hosts, rotate)
+		l.hub.wantOutput("sheaf rotate-key --finish", "old key was kept.*pump: .*behind.*exit 1")
+	})
 	followSteps(t, l.hosts, retire)
 	l.hub.wantOutput("grep -c BEGIN /etc/sheaf/key", "^1\n")
 	check()
@@ -184,14 +187,14 @@ func TestSettingsAddASubnet(t *testing.T) {
 	l.plant.wantOutput("ip route show 10.1.0.0/24", "^exit 0")
 	l.pump.wantOutput("ip route show 10.1.0.0/24", "sheaf0")
 	check()
-}
-
-func TestSettingsSwitchSplitMode(t *testing.T) {
 
 	// A network that a site gains later takes the hub's route away, and no unreachable route stays in it.
 	l.pump.ip("addr add 10.1.7.1/16 dev wan0")
 	l.awaitState(l.hub, "pump", "routes)")
 	l.pump.wantOutput("ip route show 10.1.0.0/24", "^exit 0")
+}
+
+func TestSettingsSwitchSplitMode(t *testing.T) {
 	l := newSettingsLab(t)
 	broker := netip.MustParseAddrPort("10.2.0.10:1883")
 	connect := func() *pahoClient { return l.plant.lan.paho("device", netip.MustParseAddr("10.1.0.10"), broker, nil) }

@@ -30,6 +30,8 @@ type PeerStatus struct {
 	// Fingerprint is the key in use or, without a connection, the first configured one.
 	Fingerprint Fingerprint
 	Endpoint    string
+	// PreviousKey reports that this gateway has presented one of its previous keys on the connection.
+	PreviousKey bool
 	// Connected reports that there is a connection and that the peer answers on it.
 	Connected bool
 	// Since is when Connected last changed, or zero.
@@ -71,6 +73,7 @@ func (p *Peer) Status() PeerStatus {
 	if c := p.conns.first(); c != nil {
 		i := c.info()
 		s.Fingerprint, s.Carrier, s.Remote, s.Dialed = i.keys.peer, i.carrier, c.RemoteAddr(), i.dialed
+		s.PreviousKey = i.keys.own != p.t.Fingerprint()
 		s.Path, s.Rival = pathOf(c), p.gate.contest.rival(time.Now())
 		s.RTT, s.NotPreferred = s.Path.RTT, j.notPreferred(i, p.t.cfg.Carriers[0])
 	}

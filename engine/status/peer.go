@@ -73,6 +73,8 @@ type Peer struct {
 	Advice []Advice `json:"advice,omitempty"`
 	// Split is nil unless this gateway has offered split mode to the peer.
 	Split *Split `json:"split,omitempty"`
+	// PreviousKey is true if the peer is connected with a key of this gateway that is being rotated out.
+	PreviousKey bool `json:"previous_key,omitempty"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
 }

@@ -24,6 +24,8 @@ type PeerSummary struct {
 	// for them, which excludes tunnel set-up.
 	Plain uint64 `json:"bytes_plain"`
 	Link  uint64 `json:"bytes_link"`
+	// PreviousKey is true if the peer is connected with a key of this gateway that is being rotated out.
+	PreviousKey bool `json:"previous_key,omitempty"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
 	// PacketMode is as in [Split].

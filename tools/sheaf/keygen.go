@@ -25,6 +25,7 @@ has to leave the host. If FILE exists, its fingerprint is printed and nothing is
 written.
 
 With --next, create a replacement key in FILE.next and print the steps to rotate it.
+On a hub, "sheaf rotate-key" does all of that.
 
 The fingerprint goes to standard output, and the instructions to standard error.`,
 		Example: `  sudo sheaf keygen /etc/sheaf/key
@@ -94,13 +95,14 @@ func nextKey(path string, stdout, stderr io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(stderr, `The next key %[1]s.next %[2]s.
-To reload a gateway, send it SIGHUP or run: systemctl reload sheaf
+On a hub, run "sheaf rotate-key" now. It takes this key, and sends its fingerprint to the sites.
+On a site:
 
-1. On each peer, list both fingerprints for this gateway and reload:
+1. On each peer, list both fingerprints for this gateway, and run "sheaf reload":
 
     fingerprint = ["%[3]v", "%[4]v"]
 
-2. On this host, move the next key into place and reload (under systemd: restart):
+2. On this host, move the next key into place and reload. Restart the packaged service instead:
 
     mv %[1]s.next %[1]s
 

@@ -13,6 +13,7 @@ import (
 	"sheaf/tools/sheaf/internal/enrolcmd"
 	"sheaf/tools/sheaf/internal/peercmd"
 	"sheaf/tools/sheaf/internal/replaycmd"
+	"sheaf/tools/sheaf/internal/rotatecmd"
 	"sheaf/tools/sheaf/internal/setcmd"
 )
 
@@ -36,7 +37,7 @@ rebuilds them byte for byte, so clients and brokers need no changes.`,
 	root.AddCommand(newUp(), newDown(), newReload(), newDrain(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
 	root.AddCommand(newPing(), newBugreport(), newDemo(), newVersion(), newMan())
 	root.AddCommand(enrolcmd.New(runGateway)...)
-	root.AddCommand(peercmd.New(), setcmd.New())
+	root.AddCommand(peercmd.New(), setcmd.New(), rotatecmd.New())
 	addVersionFlag(root)
 	return root
 }

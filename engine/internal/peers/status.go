@@ -21,7 +21,7 @@ func (p *Peer) status() status.Peer {
 		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.pollHeard(link, p.Tunnel.Usage()),
 	}
 	p.reportLink(&s, link)
-	s.Settings = p.Settings.Status()
+	s.Settings, s.PreviousKey = p.Settings.Status(), link.PreviousKey
 	return s
 }
 
@@ -35,6 +35,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
 	}
 	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
+	row.PreviousKey = s.PreviousKey
 	row.Settings, row.PacketMode = s.Settings, p.countPacketMode()
 	if s.About != nil {
 		row.Version = s.About.Program

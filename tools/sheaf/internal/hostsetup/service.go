@@ -51,6 +51,16 @@ func (h *Host) serviceCommands(ctx context.Context, config string) []string {
 	return nil
 }
 
+// RestartForKey restarts the packaged systemd service if it is running with a configuration, because it gets
+// its key only at start-up. It returns once the gateway is ready, and reports whether it has restarted it.
+func (h *Host) RestartForKey(ctx context.Context, config string) (bool, error) {
+	if config != h.DefaultConfig() || !h.has("/run/systemd/system") || h.query(ctx, "systemctl show -P ActiveState sheaf") != "active" {
+		return false, nil
+	}
+	_, err := h.Run(ctx, "systemctl restart sheaf")
+	return err == nil, err
+}
+
 // Command returns the command line that runs a subcommand as root with a configuration.
 func (h *Host) Command(subcommand, config string) string {
 	if config != h.DefaultConfig() {

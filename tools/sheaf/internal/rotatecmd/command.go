@@ -1,0 +1,65 @@
+// Package rotatecmd implements "sheaf rotate-key", which replaces a hub's key without losing a site.
+//
+// A rotation has no state but the key file. While that holds more than one key, the first is the new
+// one, and the hub presents the others to the peers that still expect them. Each step can be repeated.
+package rotatecmd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+// New returns the subcommand.
+func New() *cobra.Command { return newCommand(hostsetup.Local) }
+
+func newCommand(host func() *hostsetup.Host) *cobra.Command {
+	var path string
+	var finish, force bool
+	cmd := &cobra.Command{
+		Use:   "rotate-key",
+		Short: "Replace a hub's key, and pass the new fingerprint to its sites",
+		Long: `Give the hub a new key, and send its fingerprint to the sites with their settings. The
+hub keeps the old key for the sites that still expect it, so those that are offline can
+catch up. Unused tokens stop working. If "sheaf keygen --next" has prepared a key, that
+one is used.
+
+With --finish, delete the old key. That is refused while a site may still need it.
+
+Both steps reload the gateway, or restart the packaged systemd service, which reads its
+key only at start-up. Both can be repeated.
+
+The exit code is 0 if the step is in effect, 1 if sites are not ready or the gateway has
+not applied everything, and 2 after an error.`,
+		Example: `  sudo sheaf rotate-key
+  sudo sheaf rotate-key --finish`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if force && !finish {
+				return cli.UsageError(cmd, errors.New("--force needs --finish"))
+			}
+			r, err := open(path, host(), cmd.OutOrStdout())
+			switch {
+			case err != nil:
+			case finish:
+				err = r.finish(cmd.Context(), force)
+			default:
+				err = r.begin(cmd.Context())
+			}
+			if errors.Is(err, fs.ErrPermission) {
+				return fmt.Errorf("%w; try sudo", err)
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVarP(&path, "config", "c", cli.DefaultConfig, "configuration `FILE`")
+	_ = cmd.MarkFlagFilename("config", "toml") // This fails only for an unknown flag.
+	cmd.Flags().BoolVar(&finish, "finish", false, "delete the old key, once every site has the new fingerprint")
+	cmd.Flags().BoolVar(&force, "force", false, "with --finish, delete it even if sites lose their connection")
+	return cmd
+}

@@ -1,0 +1,277 @@
+package rotatecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+	"sheaf/internal/setting"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tunnel"
+)
+
+// maxListed limits the peers that a message names.
+const maxListed = 10
+
+// A rotation carries out one step for the hub of a configuration file.
+type rotation struct {
+	path   string
+	cfg    *engine.Config
+	key    tunnel.Key
+	host   *hostsetup.Host
+	client *engine.Client
+	out    io.Writer
+}
+
+func open(path string, host *hostsetup.Host, out io.Writer) (_ *rotation, err error) {
+	r := &rotation{host: host, out: out}
+	if r.path, err = filepath.Abs(path); err != nil {
+		return nil, err
+	}
+	if r.cfg, err = cli.LoadConfig(r.path); err != nil {
+		return nil, err
+	}
+	if r.cfg.Listen == "" {
+		return nil, fmt.Errorf("this gateway does not listen, so it is no hub: for the steps at a site, run: sheaf keygen --next %s", display.ShellQuote(r.cfg.Key))
+	}
+	r.client = engine.NewClient(config.ControlPath(r.cfg))
+	r.key, err = tunnel.LoadKey(r.cfg.Key)
+	return r, err
+}
+
+func (r *rotation) printf(format string, args ...any) { fmt.Fprintf(r.out, format, args...) }
+
+// begin gives the gateway the new key before it sends the fingerprint, which the sites test at once.
+func (r *rotation) begin(ctx context.Context) error {
+	if len(r.key.Previous()) > 0 {
+		r.printf("A rotation has already begun, so no key is created. To replace the new key too, finish this rotation first.\n")
+	} else if err := r.addKey(); err != nil {
+		return err
+	}
+	current := r.key.Fingerprint()
+	if err := keyFile(r.cfg.Key).dropNext(current); err != nil {
+		return err
+	}
+	r.printf("The hub's key is now %v.\n", current)
+	running, err := r.activateKey(ctx)
+	if err != nil {
+		return fmt.Errorf("the sites do not get the new fingerprint yet: %w; fix that and repeat the command", err)
+	}
+	sent, err := announce(r.path, r.cfg, r.key.Previous(), current, (*setting.File).Save)
+	if err != nil {
+		return fmt.Errorf("not all sites get the new fingerprint yet: %w; fix that and repeat the command", err)
+	}
+	if running {
+		err = r.reload(ctx)
+	}
+	r.writeNextSteps(sent, running)
+	return err
+}
+
+// addKey puts a new key before the current one, unless it is certain that the rotation could not go on.
+func (r *rotation) addKey() error {
+	file, old := keyFile(r.cfg.Key), r.key.Fingerprint()
+	next, prepared, err := file.prepareNext()
+	if err != nil {
+		return err
+	}
+	if next.Fingerprint() == old {
+		return fmt.Errorf("%s holds the current key: delete it", file.nextPath())
+	}
+	peers, _ := engine.InspectPeers(r.cfg) // A bad peer file does not stand in the way of other sites.
+	if i := slices.IndexFunc(peers, func(p engine.Peer) bool { return p.Endpoint != "" }); i >= 0 && !prepared {
+		return fmt.Errorf("this gateway dials %s, which must list the new key first: run \"sheaf keygen --next %s\", add that fingerprint on the peer, and repeat this command",
+			peers[i].Name, display.ShellQuote(r.cfg.Key))
+	}
+	if _, err := announce(r.path, r.cfg, []tunnel.Fingerprint{old}, next.Fingerprint(), dryRun); err != nil {
+		return err
+	}
+	if prepared {
+		r.printf("Using the key that was prepared in %s.\n", file.nextPath())
+	} else if err := next.Save(file.nextPath()); err != nil {
+		return err
+	}
+	if err := file.promoteNext(); err != nil {
+		return err
+	}
+	r.key, err = tunnel.LoadKey(r.cfg.Key)
+	return err
+}
+
+// activateKey makes the gateway use the current key, and reports whether one is running.
+func (r *rotation) activateKey(ctx context.Context) (running bool, err error) {
+	active, err := r.isActive(ctx)
+	if errors.Is(err, engine.ErrNotRunning) {
+		return false, nil
+	}
+	if active || err != nil {
+		return true, err
+	}
+	restarted, err := r.restartService(ctx)
+	var result engine.ReloadResult
+	if err == nil && !restarted {
+		result, err = r.client.Reload(ctx)
+	}
+	if err != nil {
+		return true, err
+	}
+	active, err = r.isActive(ctx)
+	if err == nil && !active {
+		err = fmt.Errorf("the gateway still uses another key (%s)", strings.Join(result.Unapplied, "; "))
+	}
+	return true, err
+}
+
+// isActive reports whether the running gateway has the current key.
+func (r *rotation) isActive(ctx context.Context) (bool, error) {
+	s, err := r.client.SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
+	return s.Fingerprint == r.key.Fingerprint().String(), err
+}
+
+func (r *rotation) restartService(ctx context.Context) (bool, error) {
+	restarted, err := r.host.RestartForKey(ctx, r.path)
+	if restarted {
+		r.printf("Restarted the sheaf service.\n")
+	}
+	return restarted, err
+}
+
+func (r *rotation) reload(ctx context.Context) error {
+	result, err := r.client.Reload(ctx)
+	if err != nil {
+		return fmt.Errorf("reload failed: %w", err)
+	}
+	for _, reason := range result.Unapplied {
+		r.printf("Not applied: %s\n", display.OneLine(reason))
+	}
+	if len(result.Unapplied) > 0 {
+		return cli.ExitCode(cli.ExitFailing)
+	}
+	return nil
+}
+
+func (r *rotation) writeNextSteps(sent announcement, running bool) {
+	if sent.listed {
+		r.printf("Sites that take the hub's settings get the new fingerprint when they connect.\n")
+	}
+	if sent.created {
+		r.printf("For that, [sites] now has a list of the hubs in [enrol], which replaces the sites' own lists.\n")
+	}
+	r.printf("On any other peer, set fingerprint = \"%v\" for this hub, and reload.\n", r.key.Fingerprint())
+	if sent.severalHubs {
+		r.printf("Copy this hub's [sites] table to the other hubs, and put the new fingerprint into their [[enrol.hub]] tables.\n")
+	}
+	if n := r.deadTokens(); n > 0 {
+		r.printf("%s stopped working; \"sheaf invite --list\" shows them as old-key.\n", display.Count(n, "unused token"))
+	}
+	if !running {
+		r.printf("No gateway answers at the control socket, so start or restart it.\n")
+	}
+	r.printf("The old key stays valid until you run: %s\n", r.host.Command("rotate-key --finish", r.path))
+}
+
+func (r *rotation) deadTokens() (n uint64) {
+	store, err := engine.Invitations(r.cfg)
+	if err != nil {
+		return 0
+	}
+	all, _ := store.List() // An unreadable invitation did not work before either.
+	for _, e := range all {
+		if now := time.Now(); e.StateFor(now, r.key.Fingerprint()) != e.State(now) {
+			n++
+		}
+	}
+	return n
+}
+
+// finish deletes the previous keys. Without any, it only makes sure that the gateway has dropped them too.
+func (r *rotation) finish(ctx context.Context, force bool) error {
+	if previous := r.key.Previous(); len(previous) > 0 {
+		if !force {
+			if err := r.checkReady(ctx); err != nil {
+				return err
+			}
+		}
+		// A list that still has an old key would make the sites trust it for ever.
+		if _, err := announce(r.path, r.cfg, previous, r.key.Fingerprint(), (*setting.File).Save); err != nil {
+			return err
+		}
+		if err := keyFile(r.cfg.Key).dropPrevious(); err != nil {
+			return err
+		}
+		r.printf("Deleted the old key. Backups that were made before the rotation still have it.\n")
+	} else {
+		r.printf("The key file has no old key.\n")
+	}
+	if restarted, err := r.restartService(ctx); restarted || err != nil {
+		return err
+	}
+	if err := r.reload(ctx); !errors.Is(err, engine.ErrNotRunning) {
+		return err
+	}
+	r.printf("No gateway answers at the control socket, so start or restart it.\n")
+	return nil
+}
+
+// checkReady fails unless the running gateway has seen that every peer can do without the old key.
+func (r *rotation) checkReady(ctx context.Context) error {
+	active, err := r.isActive(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot tell which sites have the new fingerprint: %w", cli.Explain(err))
+	}
+	sent, err := announce(r.path, r.cfg, r.key.Previous(), r.key.Fingerprint(), dryRun)
+	if err != nil {
+		return err
+	}
+	if !active || sent.changed {
+		return fmt.Errorf("the rotation has not fully begun; run: %s", r.host.Command("rotate-key", r.path))
+	}
+	if _, err := r.client.Reload(ctx); err != nil { // The states must be about the settings in the files.
+		return fmt.Errorf("reload failed: %w", err)
+	}
+	list, err := r.client.Peers(ctx, engine.PeerQuery{})
+	if err != nil {
+		return err
+	}
+	waiting := slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return whyNotReady(&p, sent.reaches(p.Name)) == "" })
+	if len(waiting) == 0 {
+		return nil
+	}
+	r.printf("The old key was kept, because %s may still need it:\n", display.Count(uint64(len(waiting)), "peer"))
+	for _, p := range waiting[:min(len(waiting), maxListed)] {
+		r.printf("  %s\n", display.OneLine(p.Name+": "+whyNotReady(&p, sent.reaches(p.Name))))
+	}
+	if len(waiting) > maxListed {
+		r.printf("  and %d more\n", len(waiting)-maxListed)
+	}
+	r.printf("Repeat the command later. With --force, these peers connect again only once you have given them the new fingerprint.\n")
+	return cli.ExitCode(cli.ExitFailing)
+}
+
+// whyNotReady returns "" for a peer that is known to expect the current key. The peer's settings have
+// that key if listed is set.
+func whyNotReady(p *engine.PeerSummary, listed bool) string {
+	s := p.Settings
+	followsHub := listed && s != nil && s.State != status.SettingsNoConsent && s.State != status.SettingsTooOld && !slices.Contains(s.Local, "hub")
+	switch {
+	case p.PreviousKey && (!followsHub || s.State == status.SettingsCurrent):
+		return "it is connected with the old key; put the new fingerprint first in its own file"
+	case followsHub && s.State == status.SettingsCurrent, !followsHub && p.State == status.ConditionUp:
+		return ""
+	case followsHub && s.Why != "":
+		return fmt.Sprintf("its settings have the state %s: %s", s.State, s.Why)
+	case followsHub:
+		return fmt.Sprintf("it is %s, and its settings have the state %s", p.State, s.State)
+	}
+	return "it is " + p.State + ", so its fingerprint for this hub is unknown"
+}
