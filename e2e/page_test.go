@@ -59,6 +59,7 @@ func TestPageInBrowser(t *testing.T) {
 	subs.finish(nil)
 	l.clients().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.clients().host4, Topic: uplinkTopic, Rate: 100, For: time.Second}).wait(nil)
 	b.shows("Over budget:", "Top topics from the peer", uplinkTopic, "Top topics to the peer", hostileTopic, "Top devices", l.clients().host4.String())
+	pageUnfolds(b)
 	eventually(t, hangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
 		_, site := pageNumbers(broker)
@@ -91,7 +92,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
 	b.shows("Pause Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
-	b.press(keyTab + keyEnter)
+	b.press(keyTab + keyEnter + keyTab + keyEnter) // This unfolds the technical details, and the list within them.
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
 
@@ -144,6 +145,18 @@ func pageListsPeers(b *browser) {
 	b.press(keyUp + keyTab + keyEnter) // This clears the state, and sorts by name.
 	b.shows("Version gw1 up", "gw3 down", "1 to 2 of 2")
 	b.press(strings.Repeat(keyTab, 9) + keyEnter) // The first row follows the nine headings.
+}
+
+// pageUnfolds checks that a peer's view hides its technical cards, and then opens them with the keyboard.
+func pageUnfolds(b *browser) {
+	b.shows("Peer details", "Technical details")
+	for _, card := range []string{"Bytes on the link", "could not be merged", "Delays, drops and epochs"} {
+		if b.lacks(card) == "" {
+			b.t.Errorf("the card %q is not folded away", card)
+		}
+	}
+	b.eval(`document.querySelector("#technical > summary").focus()`, nil)
+	b.press(keyEnter)
 }
 
 // pageNavigates starts in the view of gw1, and ends there. Each view has its own URL.
@@ -207,13 +220,14 @@ func pageNumbers(g *gateway) (fleet, site []string) {
 			want = append(want, fmt.Sprintf("%v %d %.1f kB %.1f kB", d.Address, d.Packets, float64(d.BytesReceived)/1000, float64(d.BytesSent)/1000))
 		}
 	}
-	copies(`# encrypted, # verbatim, # unique`, "Encrypted $1", "Verbatim $2", "Unique $3")
-	copies(`messages lane: p50 #, p99 #`, fmt.Sprintf("messages $1 $2 %d %d", p.Lanes[0].Dropped, p.Lanes[0].Epochs))
 	want = append(want, "Routes "+strings.Join(p.Allowed, " "))
 	if p.About == nil {
 		return fleet, []string{"what the peer has not told yet"}
 	}
-	return fleet, append(want, "Version "+p.About.Program, "Clock", fmt.Sprint("MTU ", p.About.MTU))
+	want = append(want, "Version "+p.About.Program, "Clock", fmt.Sprint("MTU ", p.About.MTU))
+	copies(`# encrypted, # verbatim, # unique`, "Encrypted $1", "Verbatim $2", "Unique $3")
+	copies(`messages lane: p50 #, p99 #`, fmt.Sprintf("messages $1 $2 %d %d", p.Lanes[0].Dropped, p.Lanes[0].Epochs))
+	return fleet, want
 }
 
 // pageLooks holds that nothing sticks out, and all text has a contrast of 4.5 (WCAG 2.2, 1.4.10 and 1.4.3).
