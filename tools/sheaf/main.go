@@ -31,13 +31,28 @@ func newRoot() *cobra.Command {
 		Use:   "sheaf",
 		Short: "A tunnel that reduces the bandwidth of pub-sub traffic",
 		Long: `sheaf is a tunnel that reduces the bandwidth of MQTT, NATS, AMQP and other pub-sub
-traffic on slow or metered links. One gateway merges similar packets and the other
-rebuilds them byte for byte, so clients and brokers need no changes.`,
+traffic on slow or metered links. It runs as a gateway at each end of the link: a hub
+near the broker, and a site near the clients. You keep your client and broker software.`,
 	}
-	root.AddCommand(newUp(), newDown(), newReload(), newDrain(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
-	root.AddCommand(newPing(), newBugreport(), newDemo(), newVersion(), newMan())
-	root.AddCommand(enrolcmd.New(runGateway)...)
-	root.AddCommand(peercmd.New(), setcmd.New(), rotatecmd.New())
+	// The first three groups follow the manual's guide.
+	addGroup(root, "Find out whether it helps", replaycmd.New(), newDemo())
+	addGroup(root, "Set up a hub and its sites", append(enrolcmd.New(runGateway), newUp())...)
+	addGroup(root, "Watch the sites and lower the bill", newStatus(), peercmd.New(), setcmd.New(), newDoctor())
+	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), newDown())
+	addGroup(root, "Configure by hand", newKeygen(), newRoute(), newPort())
+	help := addGroup(root, "Diagnose and get help", newPing(), newBugreport(), newVersion(), newMan())
+	root.SetHelpCommandGroupID(help)
+	root.SetCompletionCommandGroupID(help)
 	addVersionFlag(root)
 	return root
+}
+
+// addGroup adds commands that the help lists under one title, and returns the group's ID.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) string {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+	}
+	root.AddCommand(commands...)
+	return title
 }

@@ -17,28 +17,39 @@ const referenceHeader = `# Commands
 
 Each command's --help and man page describe its flags, exit codes and examples. Errors go to standard error,
 and exit code 2 means that the command line or a file was invalid.
-
-| command | purpose |
-|---|---|
 `
 
-// TestCommandReference checks that docs/commands.md lists the commands.
+// TestCommandReference checks that docs/commands.md lists the commands in the groups of the help.
 func TestCommandReference(t *testing.T) {
 	root := newRoot()
 	root.InitDefaultCompletionCmd()
-	var rows strings.Builder
-	writeCommandRows(&rows, root)
-	clitest.GoldenFile(t, "../../docs/commands.md", referenceHeader+rows.String())
+	var tables strings.Builder
+	for _, group := range root.Groups() {
+		fmt.Fprintf(&tables, "\n## %s\n\n| command | purpose |\n|---|---|\n", strings.TrimSuffix(group.Title, ":"))
+		for _, cmd := range root.Commands() {
+			if cmd.GroupID == group.ID {
+				writeCommandRows(&tables, cmd)
+			}
+		}
+	}
+	clitest.GoldenFile(t, "../../docs/commands.md", referenceHeader+tables.String())
 }
 
-// writeCommandRows writes a table row for each command below parent. A group of commands is
-// replaced by its members, except for the shells of completion.
-func writeCommandRows(w io.Writer, parent *cobra.Command) {
-	for _, cmd := range parent.Commands() {
-		if cmd.HasAvailableSubCommands() && cmd.Name() != "completion" {
-			writeCommandRows(w, cmd)
-		} else if cmd.IsAvailableCommand() {
-			fmt.Fprintf(w, "| `%s` | %s |\n", cmd.CommandPath(), cmd.Short)
+// Cobra would list a command without a group under a heading of its own, and the reference would lack it.
+func TestEveryCommandHasAGroup(t *testing.T) {
+	if help := sheaf(t, nil, "--help").Stdout; strings.Contains(help, "Commands:") {
+		t.Errorf("a command has no group:\n%s", help)
+	}
+}
+
+// writeCommandRows writes a table row for a command, or for each of its subcommands. The shells of
+// completion share one row.
+func writeCommandRows(w io.Writer, cmd *cobra.Command) {
+	if cmd.HasAvailableSubCommands() && cmd.Name() != "completion" {
+		for _, sub := range cmd.Commands() {
+			writeCommandRows(w, sub)
 		}
+	} else if cmd.IsAvailableCommand() {
+		fmt.Fprintf(w, "| `%s` | %s |\n", cmd.CommandPath(), cmd.Short)
 	}
 }
