@@ -141,11 +141,8 @@ func TestDocsLimits(t *testing.T) {
 	m, b := engine.Limits(0, tunnel.ClassMessages), engine.Limits(0, tunnel.ClassBulk)
 	row("flows", m.Flows, b.Flows)
 	row("message templates (about one per topic)", m.Templates, b.Templates)
-	row("remembered bodies and receiver lists, KiB", m.Bodies>>10, b.Bodies>>10)
 	row("history, KiB", m.History>>10, b.History>>10)
 	row("body model, KiB", m.Model>>10, b.Model>>10)
-	row("packets per frame", m.Packets, b.Packets)
-	row("packet data per frame, KiB", m.Bytes>>10, b.Bytes>>10)
 	row("packet size, bytes", wire.MaxPacket, wire.MaxPacket)
 	if diff := cmp.Diff(want, rows(t, read(t, "docs", "guarantees.md"), "| limit | messages lane | bulk lane |")); diff != "" {
 		t.Errorf("docs/guarantees.md (-program +page):\n%s", diff)
@@ -214,6 +211,33 @@ func TestDocsReferences(t *testing.T) {
 			if !declared[m[1]] {
 				t.Errorf("%s cites %s, which does not exist", path, m[1])
 			}
+		}
+	}
+}
+
+// TestDocsUseReadersTerms checks that commits, tests and internal terms appear only on the pages whose readers need them.
+func TestDocsUseReadersTerms(t *testing.T) {
+	var (
+		hidden   = regexp.MustCompile(`<!--.*-->`)
+		commit   = regexp.MustCompile(`\b[\da-f]{7,40}\b`)
+		testName = regexp.MustCompile(`\b(?:Test|Benchmark|Fuzz)[A-Z]\w+`)
+		internal = regexp.MustCompile(`(?i)\b(?:lane|epoch|frame|datagram)s?\b`)
+
+		forContributors = []string{"architecture.md", "benchmarks.md", "contributing.md"}
+		guide           = []string{"replay.md", "getting-started.md", "lower-the-bill.md", "store-and-forward.md", "operations.md"}
+	)
+	for _, path := range pages(t) {
+		name, text := filepath.Base(path), hidden.ReplaceAllString(prose(t, path), "")
+		for _, found := range commit.FindAllString(text, -1) {
+			if _, err := strconv.ParseUint(found, 10, 64); err != nil && name != "upgrading.md" {
+				t.Errorf("%s names the commit %s instead of a version", path, found)
+			}
+		}
+		if found := testName.FindString(text); found != "" && !slices.Contains(forContributors, name) {
+			t.Errorf("%s names %s, but is not a page for contributors", path, found)
+		}
+		if found := internal.FindString(text); found != "" && slices.Contains(guide, name) {
+			t.Errorf("%s is part of the guide, but uses the internal term %q", path, found)
 		}
 	}
 }

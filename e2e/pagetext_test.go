@@ -11,8 +11,8 @@ import (
 // guides lists the pages whose commands TestPages runs, in order. The first sets up the hosts
 // for the others. The packaging tests cover installation.
 var guides = []string{
-	"docs/manual-setup.md", "docs/routing.md", "docs/lower-the-bill.md", "docs/tuning.md", "docs/monitoring.md",
-	"docs/troubleshooting.md", "docs/security.md", "docs/replay.md", "docs/vm.md",
+	"docs/manual-setup.md", "docs/routing.md", "docs/billing.md", "docs/tuning.md", "docs/monitoring.md",
+	"docs/troubleshooting.md", "docs/security.md", "docs/replay.md", "docs/replay-reference.md", "docs/vm.md",
 }
 
 // An instruction is a command on a page.
