@@ -10,8 +10,9 @@ import (
 var (
 	sectionHeading = regexp.MustCompile(`(?m)^## (.*)`)
 	outputBlock    = regexp.MustCompile("(?s)```output\n(.*?)```")
-	// varying matches what differs between two runs of a command: numbers, their units and fingerprints.
-	varying = regexp.MustCompile(`(\w{7}-){7}\w{7}|-?\d[\d.,]*( [kMG]?B\b)?`)
+	// varying matches what differs between two runs of a command: numbers with their units, and whether a
+	// byte count is estimated, which it is once the first connection has used split mode.
+	varying = regexp.MustCompile(`-?\d[\d.,]*( [kMG]?B\b( \(estimated\))?| min \d+ s\b| min\b| s\b)?`)
 )
 
 // publishReadings gives the site some traffic to report.
