@@ -11,7 +11,6 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/packet"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/prefixmap"
@@ -48,6 +47,7 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 	n := p.Meter.Admit(now, class, packets)
 	if excess := len(packets) - n; excess > 0 {
 		p.Refused.Rate.Add(uint64(excess))
+		p.CountRefused(now, packets[n:]...)
 		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.Name, "lane", class, "packets", excess)
 	}
 	if m := p.PrefixMap.Load(); m != nil {
@@ -122,9 +122,10 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 				p.Symptoms.Observe(now, tunnel.Received, &h)
 			}
 			p.PacketMode.Received(now, &h)
-			p.Devices.Count(monitor.ClientOf(&h, dst), tunnel.Received, len(b))
+			p.CountReceived(now, &h, b)
 			continue
 		}
+		p.CountRefused(now, b)
 		if len(keep) == i {
 			p.Symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
 			_, port := h.Ports()

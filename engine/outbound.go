@@ -9,7 +9,6 @@ import (
 
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
-	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/split"
@@ -160,7 +159,6 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	if h.Proto == ip.UDP && o.router.IsOwn(src) {
 		p.UDPFlows.Add(now, &h)
 	}
-	p.Devices.Count(monitor.ClientOf(&h, src), tunnel.Sent, len(packet))
 	p.Symptoms.Observe(now, tunnel.Sent, &h)
 	p.PrefixMap.Load().Outbound(packet)
 	return l

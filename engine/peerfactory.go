@@ -48,7 +48,7 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p := &peers.Peer{Name: name, Clock: f.clock, Tunnel: link, Budget: f.memory.NewBudget()}
 	wake := func() { p.Lanes[tunnel.ClassMessages].WakeIfDown() }
 	isDown := func() bool { return p.Lanes[tunnel.ClassMessages].IsDown() }
-	p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown})
+	p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided})
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
 	}
@@ -79,6 +79,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		Recheck:    p.Tunnel.Recheck,
 		Queue:      fairqueue.New(config.QueueLimits(f.cfg)),
 		Deliver:    func(packets [][]byte) { f.inbound.deliver(p, class, packets) },
+		OnSend:     p.CountSent,
 		OnUp:       up,
 		Hello:      lane.NewHello(f.instance, connectionsEndHere),
 		Self:       lane.Identity{Program: version.Get().Short(), MTU: config.MTU(f.cfg), Wall: time.Now},
@@ -96,7 +97,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	if class != tunnel.ClassMessages {
 		return lane.New(l)
 	}
-	l.Self.Announce, l.Split, l.OnSegment = true, p.Split, p.CountSegment
+	l.Self.Announce, l.Split = true, p.Split
 	l.Advisor, l.Settings = advice.New(f.rules, p.LinkBytes), &p.Settings
 	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
 	if c := f.tlsKeys.SealConfig(); c != nil {

@@ -128,7 +128,7 @@ type Route struct {
 
 // Totals counts the bytes of all peers in both directions.
 type Totals struct {
-	// Plain counts the original IP packets, which is what the link would carry without the tunnel.
+	// Plain is what the link would have carried without the tunnel, as in [Traffic].Bytes.
 	Plain uint64 `json:"plain"`
 	// Link counts what the link did carry for peers, without unauthenticated clients. Setup is the
 	// part of it that was spent on connecting.

@@ -124,7 +124,9 @@ type Unsaved struct {
 
 // Traffic counts one direction of a peer's traffic.
 type Traffic struct {
-	// Packets and Bytes count the original IP packets.
+	// Packets counts the IP packets that the tunnel has carried. Bytes is what the link would have carried
+	// without sheaf. It omits retransmissions that only the tunnel's delay caused, and in split mode it
+	// is an estimate.
 	Packets     uint64 `json:"packets"`
 	Bytes       uint64 `json:"bytes"`
 	Frames      uint64 `json:"frames"`
@@ -166,7 +168,7 @@ type Datagrams struct {
 	Losses   uint64 `json:"losses"`   // The datagram was unacknowledged or overtaken.
 }
 
-// Device counts the IP packets of one client in both directions.
+// Device counts the packets of one client in both directions, and its bytes as in [Traffic].
 type Device struct {
 	// Address is zero in the row that sums all unlisted clients.
 	Address netip.Addr `json:"address,omitzero"`

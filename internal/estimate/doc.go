@@ -1,5 +1,31 @@
-// Package estimate says what a gateway's traffic would cost without sheaf, or with other settings.
+// Package estimate says what a gateway's traffic would cost without sheaf.
 //
-// It takes the sizes of the tunnel's packets from the packages that define them. All sizes are in
-// bytes, from the IP header on. The package has no goroutine, clock or I/O.
+//	without sheaf = what the lanes' Counters count + what split mode's Tally adds
+//
+// A [Counter] takes the packets that a lane carries, and leaves out those that only sheaf's own delay
+// has caused. In split mode it takes just the payload, because the hosts' packets never enter the
+// tunnel. A [Tally] and its [Conn] values add the headers, ACKs and pings that those would have been.
+// Status, the page, the metrics, the bills and the list of devices all show this one sum.
+//
+// A [Transport] describes the tunnel's own packets, for advice and replay. It takes their sizes from
+// the packages that define them. All sizes are in bytes, from the IP header on.
+//
+// Limitations: split mode is compared with Linux's TCP with timestamps, on a link without loss. Each
+// write counts as a segment of its own, although Nagle's algorithm might have joined some. TCP
+// keepalives that a gateway answers locally are not counted. Where a gateway terminates TLS in packet
+// mode, its own handshake counts, which is shorter than most brokers'.
+//
+// The package has no goroutine, clock or I/O.
 package estimate
+
+// A Volume is a number of bytes for each tunnel.Direction.
+type Volume [2]uint64
+
+// Add adds other to v.
+func (v *Volume) Add(other Volume) {
+	v[0] += other[0]
+	v[1] += other[1]
+}
+
+// Sum returns the bytes of both directions.
+func (v Volume) Sum() uint64 { return v[0] + v[1] }

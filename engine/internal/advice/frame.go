@@ -47,8 +47,8 @@ func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []pars
 		return
 	}
 	isSegment := stream.IsSegment(seg.Packet)
-	if isSegment && stream.IsHint(seg.Packet) {
-		return // It rides on a frame that is sent anyway.
+	if isSegment && stream.RidesAlong(seg.Packet) {
+		return
 	}
 	f.hostTCP = f.hostTCP || !isSegment
 	if seg.Flags&(parsers.FlagFIN|parsers.FlagRST) != 0 || isSegment && len(payload) == 0 {

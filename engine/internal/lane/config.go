@@ -48,8 +48,9 @@ type Config struct {
 	Queue *fairqueue.Queue
 	// Split, if set, offers split mode to the peer and supplies its segments.
 	Split *split.Peer
-	// OnSegment is called with each segment that Split has supplied, which is borrowed for the call.
-	OnSegment func([]byte)
+	// OnSend, if set, is called with each packet that the lane takes from Queue or Split. The packet is
+	// borrowed for the call.
+	OnSend func(now time.Duration, packet []byte)
 	// Advisor, if set, is told about each frame.
 	Advisor *advice.Advisor
 	// Settings, if set, exchanges notes with the peer.

@@ -61,7 +61,7 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint
 		return nil, err
 	}
 	e.core = lanecore.New(lanecore.Config{
-		Codec: e.codec, Queue: &coreQueue{queue: l.Queue}, Class: l.Class, Path: s.Path(), Stall: l.Stall,
+		Codec: e.codec, Queue: &coreQueue{queue: l.Queue, onSend: l.OnSend}, Class: l.Class, Path: s.Path(), Stall: l.Stall,
 		Datagrams: d != nil, StreamOnly: l.StreamOnly, Padded: cfg.Pad != 0, Reliable: e.overTCP,
 		OnFrame: e.countSent, Stopwatch: l.Clock,
 	})
@@ -87,7 +87,6 @@ func (e *epoch) countReceived(now time.Duration, f lanecore.Frame, packets [][]b
 	for _, p := range packets {
 		bytes += uint64(len(p))
 	}
-	e.lane.packetBytes.Add(bytes)
 	e.tally.Received(now, f, bytes)
 	e.endFrame(now, tunnel.Received, f.Size, f.Packets)
 }

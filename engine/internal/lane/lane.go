@@ -39,11 +39,10 @@ type Lane struct {
 	flows  peerFlows // flows belongs to Run.
 	staged [][]byte  // staged belongs to the Batch that holds the lane.
 
-	health      lanestatus.Health
-	counters    lanestatus.Counters
-	reply       atomic.Pointer[reply]
-	packetBytes atomic.Uint64
-	grace       atomic.Int64 // grace is the stall time of the path as last observed.
+	health   lanestatus.Health
+	counters lanestatus.Counters
+	reply    atomic.Pointer[reply]
+	grace    atomic.Int64 // grace is the stall time of the path as last observed.
 
 	mu      sync.Mutex        // mu is taken after epoch.mu.
 	totals  lanestatus.Totals // totals covers the epochs that have ended.
@@ -96,9 +95,6 @@ func (l *Lane) observe(p tunnel.Path) {
 		l.OnUp()
 	}
 }
-
-// PacketBytes returns the size of all IP packets carried in both directions.
-func (l *Lane) PacketBytes() uint64 { return l.packetBytes.Load() }
 
 // LastHeard returns when the last frame arrived, or 0 if none has.
 func (l *Lane) LastHeard() time.Duration { return l.counters.LastHeard() }

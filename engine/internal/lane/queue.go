@@ -9,7 +9,8 @@ import (
 
 // A coreQueue is a lane's fair queue as a [lanecore.Queue].
 type coreQueue struct {
-	queue *fairqueue.Queue
+	queue  *fairqueue.Queue
+	onSend func(time.Duration, []byte) // onSend may be nil.
 	// These two hold the same packets, from Take until Recycle.
 	taken   []*fairqueue.Packet
 	packets []lanecore.Packet
@@ -21,6 +22,9 @@ func (q *coreQueue) Take(now time.Duration, budget int, sparseOnly bool) []lanec
 	q.taken = q.queue.Take(q.taken, now, budget, sparseOnly)
 	q.packets = q.packets[:0]
 	for _, p := range q.taken {
+		if q.onSend != nil {
+			q.onSend(now, p.Data)
+		}
 		q.packets = append(q.packets, lanecore.Packet{At: p.At, Data: p.Data})
 	}
 	return q.packets

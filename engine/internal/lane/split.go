@@ -50,7 +50,7 @@ func (e *epoch) takeOffer(b []byte) (int, error) {
 	e.split.awaited = false
 	if l := e.lane; e.split.offered {
 		e.split.agreed = true
-		e.core.BeginSplit(countedStreams{l.Split, l.OnSegment}, true)
+		e.core.BeginSplit(countedStreams{l.Split, l.OnSend}, true)
 		l.Split.Begin(offer, e.split.version, e.wake, e.stream.Reset)
 	}
 	return n, nil
@@ -67,13 +67,13 @@ func (e *epoch) missOffer() {
 // countedStreams are the peer's split connections as a lanecore.Streams that reports each segment.
 type countedStreams struct {
 	*split.Peer
-	onSegment func([]byte)
+	onSend func(time.Duration, []byte)
 }
 
 func (s countedStreams) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
 	segment := s.Peer.Next(dst, now, frame, sparseOnly)
-	if len(segment) > len(dst) {
-		s.onSegment(segment[len(dst):])
+	if len(segment) > len(dst) && s.onSend != nil {
+		s.onSend(now, segment[len(dst):])
 	}
 	return segment
 }

@@ -75,9 +75,7 @@ func (w *writer) turn() (out *thin.Output, err error) {
 		w.core.Retime(l.Timing.Load())
 	}
 	w.records = w.appendRecords(w.records[:0], now)
-	before := w.codec.Merger.Stats().BytesIn
 	out, err = w.core.Turn(now, w.records)
-	l.packetBytes.Add(w.codec.Merger.Stats().BytesIn - before)
 	w.chargeMemory()
 	return out, err
 }

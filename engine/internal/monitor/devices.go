@@ -36,19 +36,34 @@ func (c *deviceCounts) status(address netip.Addr) status.Device {
 	return status.Device{Address: address, Packets: c.packets, Bytes: sent + received, BytesSent: sent, BytesReceived: received}
 }
 
+func (c *deviceCounts) add(o deviceCounts) {
+	c.packets += o.packets
+	c.bytes[tunnel.Sent] += o.bytes[tunnel.Sent]
+	c.bytes[tunnel.Received] += o.bytes[tunnel.Received]
+}
+
 // Count adds one packet of a client.
 func (d *Devices) Count(client netip.Addr, direction tunnel.Direction, length int) {
-	n := uint64(length)
+	counts := deviceCounts{packets: 1}
+	counts.bytes[direction] = uint64(length)
+	d.add(client, counts)
+}
+
+// AddBytes adds bytes of a client that were in no packet, by tunnel.Direction.
+func (d *Devices) AddBytes(client netip.Addr, bytes [2]uint64) {
+	d.add(client, deviceCounts{bytes: bytes})
+}
+
+func (d *Devices) add(client netip.Addr, counts deviceCounts) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.all.packets++
-	d.all.bytes[direction] += n
-	if c, admitted := d.clients.Charge(client.As16(), n, cmp.Or(d.limit, maxDevices)); c != nil {
+	d.all.add(counts)
+	weight := counts.bytes[tunnel.Sent] + counts.bytes[tunnel.Received]
+	if c, admitted := d.clients.Charge(client.As16(), weight, cmp.Or(d.limit, maxDevices)); c != nil {
 		if admitted {
 			*c = deviceCounts{}
 		}
-		c.packets++
-		c.bytes[direction] += n
+		c.add(counts)
 	}
 }
 
@@ -70,7 +85,7 @@ func (d *Devices) Status() (list []status.Device) {
 		rest.BytesSent -= p.BytesSent
 		rest.BytesReceived -= p.BytesReceived
 	}
-	if rest.Packets > 0 {
+	if rest.Packets > 0 || rest.Bytes > 0 {
 		list = append(list, rest)
 	}
 	return list

@@ -21,7 +21,7 @@ import (
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
-	"sheaf/parsers/ip"
+	"sheaf/internal/estimate"
 	"sheaf/tunnel"
 )
 
@@ -55,6 +55,7 @@ type Peer struct {
 
 	// These fields feed the status report.
 	Refused   Refusals
+	carried   estimate.Counter
 	Devices   monitor.Devices
 	Symptoms  monitor.Symptoms
 	lastHeard monitor.LastHeard
@@ -117,19 +118,6 @@ func (p *Peer) Configure(cfg *config.Config, table *config.Peer) error {
 	}
 	p.Split.SetMemory(cmp.Or(table.Memory, cfg.Memory.Peer, limit.DefaultBudget))
 	return p.configureSplit(cfg, table)
-}
-
-// CountSegment counts a segment of split mode that is sent to the peer as its client's traffic.
-func (p *Peer) CountSegment(segment []byte) {
-	var h ip.Header
-	_ = h.Parse(segment) // The gateway has built it.
-	client := monitor.ClientOf(&h, h.Src())
-	if client == h.Dst() {
-		client = p.PrefixMap.Load().Local(client)
-	}
-	if !client.IsUnspecified() { // A heartbeat belongs to no client.
-		p.Devices.Count(client, tunnel.Sent, len(segment))
-	}
 }
 
 // Fault returns why a lane is down, or nil if all lanes are up.

@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/status"
+	"sheaf/internal/estimate"
 	"sheaf/tunnel"
 )
 
@@ -53,7 +54,7 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 		lanes[class] = l.Snapshot(timeout)
 	}
 	s.Split = p.splitStatus()
-	reportTraffic(s, lanes, p.Tunnel.Usage())
+	reportTraffic(s, lanes, p.Tunnel.Usage(), p.plainBytes())
 	chargeTopics(s, lanes)
 	s.Advice = p.Lanes[tunnel.ClassMessages].Advisor.Advice(p.Clock.Now())
 	for i := range s.Advice {
@@ -92,16 +93,13 @@ func (p *Peer) LinkBytes() (n uint64) {
 }
 
 // reportTraffic adds the counters of the lanes and the transport to s.
-func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot, usage tunnel.Usage) {
+func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot, usage tunnel.Usage, plain estimate.Volume) {
 	var frames lanestatus.LinkUsage
 	for _, l := range lanes {
 		addLane(s, l)
 		frames.Add(l.Link)
 	}
-	if s.Split != nil {
-		s.Sent.Bytes += s.Split.AvoidedSent
-		s.Received.Bytes += s.Split.AvoidedReceived
-	}
+	s.Sent.Bytes, s.Received.Bytes = plain[tunnel.Sent], plain[tunnel.Received]
 	setLinkBytes(&s.Sent, usage[tunnel.Sent], frames.Bytes[tunnel.Sent])
 	setLinkBytes(&s.Received, usage[tunnel.Received], frames.Bytes[tunnel.Received])
 	s.Datagrams = frames.Datagrams
@@ -152,11 +150,7 @@ func (p *Peer) pollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
 // addTotals adds the peer's packet, link and set-up bytes to t, and brings its bill up to date.
 func (p *Peer) addTotals(t *status.Totals) {
 	before := *t
-	for _, l := range p.Lanes {
-		t.Plain += l.PacketBytes()
-	}
-	split := p.Split.Counters()
-	t.Plain += split.AvoidedSent + split.AvoidedReceived
+	t.Plain += p.plainBytes().Sum()
 	for _, volume := range p.Tunnel.Usage() {
 		t.Link += volume.Bytes
 		t.Setup += volume.Kinds[tunnel.Handshakes]
@@ -170,11 +164,9 @@ func addLane(s *status.Peer, l *lanestatus.Snapshot) {
 	s.Unsaved.Verbatim += l.Sent.In[aggregate.PartVerbatim]
 	s.Unsaved.Unlike += l.Sent.Unlike
 	s.Sent.Packets += l.Sent.Packets
-	s.Sent.Bytes += l.Sent.BytesIn
 	s.Sent.Frames += l.Sent.Frames
 	s.Sent.BytesFrames += l.Sent.BytesFrames
 	s.Received.Packets += l.Received.Packets
-	s.Received.Bytes += l.Received.Bytes
 	s.Received.Frames += l.Received.Frames
 	s.Received.BytesFrames += l.Received.BytesFrames
 }

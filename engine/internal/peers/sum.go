@@ -6,6 +6,7 @@ import (
 
 	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/status"
+	"sheaf/internal/estimate"
 	"sheaf/tunnel"
 )
 
@@ -14,6 +15,7 @@ type Sum struct {
 	// own holds the fields that belong to neither the transport nor the lanes.
 	own   status.Peer
 	usage tunnel.Usage
+	plain estimate.Volume
 	lanes [tunnel.NumClasses]lanestatus.Sum
 }
 
@@ -32,6 +34,7 @@ func (s *Sum) Add(peers []*Peer) {
 		s.own.Memory.Budget += memory.Budget
 		s.own.Memory.Ended += memory.Ended
 		s.addSplit(p.splitStatus())
+		s.plain.Add(p.plainBytes())
 		s.usage.Add(new(p.Tunnel.Usage()))
 		for class, l := range p.Lanes {
 			l.AddTo(&s.lanes[class], ctx.Done())
@@ -54,7 +57,7 @@ func (s *Sum) addSplit(split *status.Split) {
 
 // Counters returns an independent copy without the memory that the peers hold.
 func (s *Sum) Counters() *Sum {
-	c := &Sum{own: s.own, usage: s.usage}
+	c := &Sum{own: s.own, usage: s.usage, plain: s.plain}
 	c.own.Memory = status.PeerMemory{Ended: s.own.Memory.Ended}
 	if split := s.own.Split; split != nil {
 		c.own.Split = &status.Split{SplitCounters: split.SplitCounters}
@@ -72,6 +75,6 @@ func (s *Sum) Status() status.Peer {
 		lanes[class] = s.lanes[class].Snapshot(tunnel.Class(class))
 	}
 	sum := s.own
-	reportTraffic(&sum, lanes, s.usage)
+	reportTraffic(&sum, lanes, s.usage, s.plain)
 	return sum
 }

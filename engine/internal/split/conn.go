@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"sheaf/internal/estimate"
 	"sheaf/internal/split/hold"
 	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
@@ -19,7 +20,7 @@ type conn struct {
 	stream *stream.Stream
 	flow   hold.Flow
 	mqtt   keepalive.Conn
-	meter  meter
+	meter  estimate.Conn
 	host   hostConn // host is nil until the connection is relayed.
 	order  order
 	ending ending
@@ -62,7 +63,7 @@ func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
 	s.Notify = c.streamChanged
 	p.conns[s] = c
 	p.counts.Opened++
-	c.meter.open(&p.counts, side)
+	c.openMeter()
 	return c
 }
 
@@ -77,6 +78,7 @@ func (c *conn) unlock() {
 	p := c.peer
 	now := p.now()
 	c.recount()
+	c.chargeClient()
 	c.schedule(now)
 	p.update(now)
 	p.mu.Unlock()
@@ -133,7 +135,7 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	}
 	if c.followed == 0 {
 		if ping := c.mqtt.Insert(now, c.isPeerAlive(now)); ping != nil {
-			c.meter.ping(&p.counts, c.side)
+			c.countPing(now)
 			c.checkHostBy(now + checkInterval)
 			return copy(b, ping), nil
 		}
@@ -157,7 +159,7 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	c.followed -= n
 	c.stream.Consume(now, n)
 	c.flow.Received(now, b[:n])
-	c.meter.data(&p.counts, now, received)
+	c.countRead(now, n)
 	c.delivering, c.deliveredAt = true, now
 	c.delivered += int64(n)
 	c.checkHostBy(now + checkInterval)
@@ -180,7 +182,7 @@ func (c *conn) Send(b []byte) error {
 	c.sentAt = now
 	for len(b) > 0 {
 		var cross []byte
-		resent, before := c.mqtt.Resent(), len(b)
+		resent, inFlight, before := c.mqtt.Resent(), c.mqtt.InFlight(), len(b)
 		cross, b = c.mqtt.FromHost(now, b)
 		if len(cross)+len(b) < before || c.mqtt.LeftQuietly() {
 			signal(c.readable)
@@ -191,10 +193,9 @@ func (c *conn) Send(b []byte) error {
 		if len(cross) == 0 {
 			continue
 		}
-		c.meter.data(&p.counts, now, sent)
-		c.meter.join(&p.counts, c.stream.Unsent() > 0)
 		c.flow.SetPolicy(c.peer.proxy.policy())
 		delivery := c.flow.Delivery(now, cross, c.stream.Unsent(), &c.mqtt)
+		c.countWrite(now, len(cross), delivery.Kind, inFlight)
 		if c.side == keepalive.Client {
 			c.identify(now)
 			if c.hostIsClosing() {
@@ -303,6 +304,7 @@ func (c *conn) close(now time.Duration) {
 	c.abort()
 	c.stream.Close(now, c.flow.Close(&c.mqtt))
 	c.host = nil
+	c.meter.Close()
 	delete(p.conns, c.stream)
 	if c.side == keepalive.Client && !c.stream.Detached() {
 		c.stream.Forgotten = c.unregister // A successor must still follow the bytes that are on their way.

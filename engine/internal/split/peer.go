@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
+	"sheaf/internal/estimate"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -31,6 +32,8 @@ type PeerConfig struct {
 	Wake func()
 	// IsDown reports whether the peer has stopped responding. It must not block.
 	IsDown func() bool
+	// OnAvoided, if set, receives the bytes of a client that split mode has kept off the link. It must not block.
+	OnAvoided func(client netip.Addr, v estimate.Volume)
 }
 
 // A Peer holds the split connections to one other gateway, across the epochs of its messages lane.
@@ -54,6 +57,8 @@ type Peer struct {
 	local    [2]int        // local counts the connections whose pings stay local, by keepalive.Host.
 	steady   [2]int        // steady counts those of them that need a steady heartbeat.
 	counts   status.SplitCounters
+	tally    estimate.Tally
+	frame    uint64 // frame is the number of the last frame that has taken a segment.
 	received uint64 // received counts the bytes that hosts have been given.
 
 	token, peerToken [8]byte
@@ -125,7 +130,7 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 		}
 		p.endSession()
 	}
-	p.version = version
+	p.version, p.frame = version, 0
 	p.session.SetExtended(version >= outcomeVersion)
 	now, o := p.now(), p.proxy.options.Load()
 	p.session.SetBurst(o.Policy.Settings().Burst)
@@ -152,17 +157,25 @@ func (p *Peer) Deadline() time.Duration {
 	return p.deadline
 }
 
-// Next is [stream.Session.Next].
+// Next is [stream.Session.Next]. A statement may follow a segment.
 func (p *Peer) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.session.Next(dst, now, frame, sparseOnly)
+	if statement := p.appendStatement(dst, frame); len(statement) > len(dst) {
+		return statement
+	}
+	segment := p.session.Next(dst, now, frame, sparseOnly)
+	if len(segment) > len(dst) {
+		p.frame = frame
+	}
+	return segment
 }
 
 // Flushed is [stream.Session.Flushed].
 func (p *Peer) Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.tally.Flushed(size)
 	return p.session.Flushed(now, frame, size, answers)
 }
 
@@ -226,6 +239,7 @@ func (p *Peer) reset() {
 // endSession resets all streams, and forgets what they have shown about the peer's servers. The caller holds mu.
 func (p *Peer) endSession() {
 	p.session.Reset()
+	p.tally.NewSession()
 	clear(p.servers.trusted)
 	p.orderArrivals(p.now())
 	p.wakeClients()
@@ -247,6 +261,9 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 			continue
 		}
 		bytes += len(b)
+		if p.takeStatement(now, &g) {
+			continue
+		}
 		permitted := g.IsHeartbeat() || permit(b)
 		if g.IsLost() && permitted {
 			p.noteLost(g.Key)
@@ -295,7 +312,7 @@ func (p *Peer) Status() *status.Split {
 	defer p.mu.Unlock()
 	s := &status.Split{
 		Active: p.agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.local[0] + p.local[1],
-		Reserved: p.budget.Used(), SplitCounters: p.counts,
+		Reserved: p.budget.Used(), SplitCounters: p.counters(),
 	}
 	if !p.Enabled() {
 		s.Active, s.Off, s.Why = false, true, "it has been turned off"
@@ -314,7 +331,7 @@ func (p *Peer) Counters() status.SplitCounters {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.counts
+	return p.counters()
 }
 
 // allConns returns a copy of the connections. The caller holds mu.

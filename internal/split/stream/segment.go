@@ -64,10 +64,10 @@ func IsSegment(packet []byte) bool {
 	return header.IPv4(packet).TTL() == 0
 }
 
-// IsHint reports whether a packet is a segment that carries a hint.
-func IsHint(packet []byte) bool {
+// RidesAlong reports whether a packet is a hint or a statement, which wait for a frame that is sent anyway.
+func RidesAlong(packet []byte) bool {
 	var g Segment
-	return g.Parse(packet) && g.flags&flagURG != 0
+	return g.Parse(packet) && (g.flags&flagURG != 0 || g.Key == statementKey)
 }
 
 // Parse reports whether a packet from the peer is a segment. The segment borrows the packet.

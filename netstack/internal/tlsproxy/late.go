@@ -2,6 +2,7 @@ package tlsproxy
 
 import (
 	"context"
+	"crypto/tls"
 	"net/netip"
 	"sync"
 	"time"
@@ -19,12 +20,18 @@ type LateBackend struct {
 	Memory *budget.Budget
 
 	infoEnd
+	stream  relay.Stream
 	opening sync.Once
 	openErr error
 	greeted chan struct{} // It is closed when the greeting no longer reads from the backend.
 
 	mu    sync.Mutex // mu orders the greeting with the client's first bytes.
 	spoke bool
+}
+
+// A handshakeObserver is a backend that accounts for the bytes of its client's handshake.
+type handshakeObserver interface {
+	Handshaken(fromClient, toClient int, state *tls.ConnectionState)
 }
 
 // Accept is like the function [Accept]. If it succeeds, b is the open end to splice the session to.
@@ -55,14 +62,16 @@ func (b *LateBackend) Accept(ctx context.Context, s *Server, client relay.Stream
 		client.Reset()
 		return nil, err
 	}
+	if observer, ok := b.stream.(handshakeObserver); ok {
+		observer.Handshaken(session.raw.read, session.raw.written, new(session.conn.ConnectionState()))
+	}
 	return session, nil
 }
 
 func (b *LateBackend) open() error {
 	b.opening.Do(func() {
-		var stream relay.Stream
-		stream, b.openErr = b.Open()
-		b.infoEnd = infoEnd{End: relay.StreamEnd{Stream: stream}, clientTLS: true}
+		b.stream, b.openErr = b.Open()
+		b.infoEnd = infoEnd{End: relay.StreamEnd{Stream: b.stream}, clientTLS: true}
 	})
 	return b.openErr
 }

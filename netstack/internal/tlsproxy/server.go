@@ -80,7 +80,7 @@ func Accept(ctx context.Context, s *Server, stream relay.Stream, client, server 
 
 func (s *Server) handshake(ctx context.Context, raw *streamConn) (*Session, error) {
 	cfg := s.cfg.Config()
-	session := &Session{Stream: raw.stream, server: s, conn: tls.Server(raw, cfg)}
+	session := &Session{Stream: raw.stream, server: s, conn: tls.Server(raw, cfg), raw: raw}
 	if err := session.conn.HandshakeContext(ctx); err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause

@@ -16,6 +16,7 @@ type Session struct {
 	relay.Stream
 	server      *Server
 	conn        *tls.Conn
+	raw         *streamConn
 	recordLimit int    // The client accepts this much data in one record.
 	proxyHeader []byte // proxyHeader is nil unless the server has Proxy set.
 }
@@ -81,6 +82,7 @@ type streamConn struct {
 	client, server netip.AddrPort
 	handshaking    bool   // During the handshake, Read waits instead of returning ErrWouldBlock.
 	flight         []byte // flight is a copy of the first bytes that the handshake has read.
+	read, written  int    // These count the bytes of the handshake.
 }
 
 func (c *streamConn) Read(b []byte) (int, error) {
@@ -89,6 +91,7 @@ func (c *streamConn) Read(b []byte) (int, error) {
 		if !c.handshaking {
 			return n, err
 		}
+		c.read += n
 		c.flight = append(c.flight, b[:min(n, maxHelloFlight-len(c.flight))]...)
 		if !errors.Is(err, relay.ErrWouldBlock) {
 			return n, err
@@ -102,6 +105,9 @@ func (c *streamConn) Read(b []byte) (int, error) {
 func (c *streamConn) Write(b []byte) (int, error) {
 	if err := c.stream.Send(b); err != nil {
 		return 0, err
+	}
+	if c.handshaking {
+		c.written += len(b)
 	}
 	return len(b), nil
 }
