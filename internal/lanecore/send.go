@@ -74,9 +74,11 @@ func (e *End) takePackets(now time.Duration, g grant) (blocked bool) {
 	if queue == nil {
 		return false
 	}
-	if e.framer.incompressible && g.admitsBacklog() && queue.Bytes() > g.frame {
+	fillsAFrame := g.admitsBacklog() && queue.Bytes() > g.frame
+	if fillsAFrame && e.framer.incompressible {
 		// A frame is decoded when its last byte has arrived, so sparse flows go ahead of a transfer's frame.
-		if e.take(now, g.frame, true) > 0 && e.framer.hasPromptPackets() {
+		tookSparse := e.take(now, g.frame, true) > 0
+		if tookSparse && e.framer.hasPromptPackets() {
 			e.flush(now, aggregate.FlushFull)
 		}
 	}
@@ -111,14 +113,19 @@ func (e *End) wantsSegments(now time.Duration) bool {
 		return false
 	}
 	frameAt, _ := e.FrameDue()
-	return min(frameAt, e.channel.answerAt()) <= now || e.streams.Deadline() <= now
+	leavesAnyway := min(frameAt, e.channel.answerAt()) <= now
+	return leavesAnyway || e.streams.Deadline() <= now
 }
 
 // takeSegments moves the segments that wait into frames. It reports whether some had to stay behind
 // until the path has room.
 func (e *End) takeSegments(now time.Duration, g grant) (blocked bool) {
 	start := len(e.out.Stream)
-	for used, taken := 0, 0; used < g.bytes && taken < maxSegmentBytes; used = len(e.out.Stream) - start {
+	for taken := 0; taken < maxSegmentBytes; {
+		used := len(e.out.Stream) - start
+		if used >= g.bytes {
+			break
+		}
 		e.segment = e.streams.Next(e.segment[:0], now, e.framer.frames()+1, g.sparseOnly)
 		if len(e.segment) == 0 {
 			return g.sparseOnly
@@ -173,8 +180,9 @@ func (e *End) encode(now time.Duration, why aggregate.Reason) []byte {
 // that for packets, and the streams decide it for segments.
 func (e *End) request(now time.Duration, f Frame) thin.Request {
 	isReport, hasHostPackets := f.Packets == 0, f.Packets > e.framer.segments
+	codecDecides := isReport || hasHostPackets
 	request := thin.AskIfOverdue
-	if (isReport || hasHostPackets) && e.framer.merger.Asks() {
+	if codecDecides && e.framer.merger.Asks() {
 		request = thin.Ask
 	}
 	if e.streams == nil {
