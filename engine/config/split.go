@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/internal/split/hold"
+	"sheaf/internal/split/keepalive"
 )
 
 // Split is the [split] table. If both gateways have it, they end the hosts' TCP connections, and only
@@ -43,7 +44,7 @@ func (s *Strings) UnmarshalTOML(b []byte) (err error) {
 }
 
 const (
-	defaultHeartbeat = time.Minute
+	defaultHeartbeat = keepalive.DefaultHeartbeat
 	// maxUrgent bounds the filters, because each message is compared with all of them.
 	maxUrgent = 256
 )

@@ -26,13 +26,13 @@ type conn struct {
 	ending ending
 	check  hostCheck
 
+	standing keepalive.Standing // standing is its part in Peer.census.
+
 	readable, writable chan struct{}
 	timer              *time.Timer
 	timerAt            time.Duration
 	cancelDial         func() // cancelDial is set while the server's end connects.
 
-	local        bool // local is set while the connection counts in Peer.local.
-	steady       bool // steady is set while it counts in Peer.steady.
 	blocked      bool // blocked is set while Send waits.
 	hostFIN      bool // hostFIN is set once the host has sent a FIN, even if bytes before it are unread.
 	hostRST      bool // hostRST is the same for a reset.

@@ -38,40 +38,20 @@ func (p *Peer) revive(now time.Duration) {
 // heartbeatInterval returns how long the peer may be silent before it is asked, or 0 for no limit.
 // The caller holds mu.
 func (p *Peer) heartbeatInterval() time.Duration {
-	counts := &p.local
-	if o := p.proxy.options.Load(); o != nil && o.FollowClients && p.session.Extended() {
-		counts = &p.steady
-	}
-	for _, side := range [...]keepalive.Host{keepalive.Client, keepalive.Broker} {
-		if counts[side] > 0 {
-			return keepalive.Heartbeat(side, p.heartbeat)
-		}
-	}
-	return 0
+	o := p.proxy.options.Load()
+	followClients := o != nil && o.FollowClients && p.session.Extended()
+	return p.census.Interval(p.heartbeat, followClients)
 }
 
-// recount updates the connection's part in the peer's counts.
+// recount updates the connection's part in the peer's census.
 func (c *conn) recount() {
 	p := c.peer
-	local := c.mqtt.Local() && !c.aborted
-	count(&p.local[c.side], &c.local, local)
-	count(&p.steady[c.side], &c.steady, local && !c.mqtt.PingsRarely(p.heartbeat))
-}
-
-// count changes a total when one of its members joins or leaves.
-func count(total *int, counted *bool, counts bool) {
-	switch {
-	case counts && !*counted:
-		*total++
-	case !counts && *counted:
-		*total--
-	}
-	*counted = counts
+	p.census.Update(c.side, &c.standing, keepalive.Standing{Local: c.mqtt.Local() && !c.aborted, PingsRarely: c.mqtt.PingsRarely(p.heartbeat)})
 }
 
 // probePeer stands in for the heartbeat when a client sends.
 func (c *conn) probePeer(now time.Duration, isPing bool) {
-	if p := c.peer; c.side == keepalive.Client && c.local && p.heartbeatInterval() == 0 {
+	if p := c.peer; c.side == keepalive.Client && c.standing.Local && p.heartbeatInterval() == 0 {
 		p.session.Probe(now+keepalive.ProbeDelay(isPing, p.heartbeat), now-p.heartbeat)
 	}
 }

@@ -66,7 +66,7 @@ func (c *conn) countPing(now time.Duration) {
 
 // assumePings brings the guess about the client's pings up to date, once they stay off the link.
 func (c *conn) assumePings(now time.Duration) {
-	if c.local {
+	if c.standing.Local {
 		c.meter.AssumePings(now, c.mqtt.Interval())
 	}
 }

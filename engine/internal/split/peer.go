@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/internal/estimate"
+	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -54,8 +55,7 @@ type Peer struct {
 	news     chan struct{} // news is closed when a waiting client may be able to go on. It is nil if none waits.
 	lost     []stream.Key  // lost has the connections that the peer has reported, until their hosts have been probed.
 	probing  bool          // probing is set while a goroutine does that.
-	local    [2]int        // local counts the connections whose pings stay local, by keepalive.Host.
-	steady   [2]int        // steady counts those of them that need a steady heartbeat.
+	census   keepalive.Census
 	counts   status.SplitCounters
 	tally    estimate.Tally
 	frame    uint64 // frame is the number of the last frame that has taken a segment.
@@ -311,7 +311,7 @@ func (p *Peer) Status() *status.Split {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &status.Split{
-		Active: p.agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.local[0] + p.local[1],
+		Active: p.agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.census.Local(),
 		Reserved: p.budget.Used(), SplitCounters: p.counters(),
 	}
 	if !p.Enabled() {

@@ -54,6 +54,9 @@ type Write struct {
 	fin, rst bool
 }
 
+// crosses reports whether anything of the write must cross the link.
+func (w *Write) crosses() bool { return len(w.data) > 0 || w.fin || w.rst }
+
 // NewCapture returns a Capture without connections.
 func NewCapture(registry *parsers.Registry) *Capture {
 	id, _ := registry.Lookup("mqtt")

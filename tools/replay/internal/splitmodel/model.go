@@ -61,7 +61,7 @@ type Model struct {
 	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not arrived, by the opener's key.
 	inFlight []transmission       // inFlight has what the site has sent and the hub has not received.
 	ready    []*conn              // ready has the connections whose hosts may be able to act.
-	mqtt     int                  // mqtt counts the open connections of that protocol that need a steady heartbeat.
+	census   keepalive.Census
 	queued   int
 	draining bool
 	now      time.Duration
@@ -72,7 +72,7 @@ type conn struct {
 	captured            *captured
 	hosts               [2]host
 	opened, ready, mqtt bool
-	pingsRarely         bool
+	standing            keepalive.Standing // standing is its part in Model.census.
 }
 
 type host struct {
@@ -126,10 +126,11 @@ func (m *Model) Add(at time.Duration, w Write) error {
 	if w.mqtt && !c.mqtt {
 		m.followMQTT(c)
 	}
-	if c.pingsRarely && w.mqtt && w.from == Site && m.mqtt == 0 {
+	clientSends := w.mqtt && w.from == Site
+	if clientSends && m.heartbeatInterval() == 0 {
 		m.sessions[Site].Probe(m.now+keepalive.ProbeDelay(len(w.data) == 0, m.cfg.Heartbeat), m.now-m.cfg.Heartbeat)
 	}
-	if len(w.data) > 0 || w.fin || w.rst {
+	if w.crosses() {
 		if !c.opened {
 			if err := m.open(c, w.from); err != nil {
 				return err
@@ -194,7 +195,7 @@ func (m *Model) attach(c *conn, e End, s *stream.Stream) {
 // had the plainest handshake, with a stored session.
 func (m *Model) followMQTT(c *conn) {
 	c.mqtt = true
-	m.countMQTT(1)
+	m.recount(c, true)
 	if c.captured.resumed {
 		connect, connack := []byte("\x10\x0c\x00\x04MQTT\x04\x00\x00\x00\x00\x00"), []byte("\x20\x02\x01\x00")
 		client, broker := &c.hosts[Site].keepalive, &c.hosts[Hub].keepalive
@@ -205,12 +206,18 @@ func (m *Model) followMQTT(c *conn) {
 	}
 }
 
-func (m *Model) countMQTT(change int) {
-	m.mqtt += change
-	if m.mqtt > 0 {
-		m.sessions[Site].SetHeartbeat(keepalive.Heartbeat(keepalive.Client, m.cfg.Heartbeat))
-	} else {
-		m.sessions[Site].SetHeartbeat(0)
+// heartbeatInterval returns how long the site lets the hub be silent, or 0 for no limit.
+func (m *Model) heartbeatInterval() time.Duration {
+	return m.census.Interval(m.cfg.Heartbeat, m.cfg.FollowClients)
+}
+
+// recount updates a connection's part in the census, and the heartbeat if that changes it.
+func (m *Model) recount(c *conn, open bool) {
+	before := m.heartbeatInterval()
+	pingsRarely := c.hosts[Site].keepalive.PingsRarely(m.cfg.Heartbeat)
+	m.census.Update(keepalive.Client, &c.standing, keepalive.Standing{Local: c.mqtt && open, PingsRarely: pingsRarely})
+	if interval := m.heartbeatInterval(); interval != before {
+		m.sessions[Site].SetHeartbeat(interval)
 	}
 }
 
@@ -227,19 +234,24 @@ func (m *Model) runHosts() {
 		c.ready = false
 		m.runHost(&c.hosts[Site])
 		m.runHost(&c.hosts[Hub])
-		if m.cfg.FollowClients && c.mqtt && !c.pingsRarely && c.hosts[Site].keepalive.PingsRarely(m.cfg.Heartbeat) {
-			c.pingsRarely = true
-			m.countMQTT(-1)
-		}
-		if c.hosts[Site].done && c.hosts[Hub].done && m.conns[c.captured] == c {
+		ended := c.hosts[Site].done && c.hosts[Hub].done
+		m.recount(c, !ended)
+		if ended && m.conns[c.captured] == c {
 			delete(m.conns, c.captured)
-			if c.mqtt && !c.pingsRarely {
-				m.countMQTT(-1)
-			}
 		}
 	}
 	clear(m.ready)
 	m.ready = m.ready[:0]
+}
+
+// mayAct reports whether the host has something to do, and no longer waits for its cause.
+func (h *host) mayAct(broken bool) bool {
+	if len(h.queue) == 0 {
+		return false
+	}
+	causeHasArrived := h.received >= h.queue[0].after
+	nothingWillArrive := broken || h.stream.PeerClosed()
+	return causeHasArrived || nothingWillArrive
 }
 
 func (m *Model) runHost(h *host) {
@@ -253,14 +265,15 @@ func (m *Model) runHost(h *host) {
 		h.received += int64(len(b))
 	}
 	broken := h.stream.Err() != nil
-	for ; len(h.queue) > 0 && (broken || h.received >= h.queue[0].after || h.stream.PeerClosed()); h.queue = h.queue[1:] {
+	for ; h.mayAct(broken); h.queue = h.queue[1:] {
 		w := &h.queue[0]
 		if h.rest == nil && len(w.data) > 0 {
 			h.keepalive.FromHost(m.now, w.data)
 			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, h.stream.Unsent(), &h.keepalive)
 		}
 		h.rest = h.rest[h.stream.Write(m.now, h.rest, h.delivery):]
-		if len(h.rest) > 0 && !broken && !h.done {
+		awaitsRoom := len(h.rest) > 0 && !broken && !h.done
+		if awaitsRoom {
 			return
 		}
 		h.rest, m.queued = nil, m.queued-len(w.data)
