@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"sheaf/engine/status"
+	"sheaf/internal/estimate"
+	"sheaf/internal/linksize"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -51,8 +53,8 @@ const (
 
 // A Link describes how a lane's frames travel.
 type Link struct {
-	Overhead int // Overhead is what the transport's stream adds to a small frame.
-	RTT      time.Duration
+	Stream estimate.Transport // Stream describes the packets of the transport's stream.
+	RTT    time.Duration
 	// ReportDelay is how long the receiver of a frame on the stream waits before it sends a report.
 	ReportDelay time.Duration
 	Thin        bool // Thin is set if small frames travel as thin datagrams.
@@ -107,7 +109,7 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 	switch {
 	case !a.started, link.Split != a.inSplit:
 		for i := range a.models {
-			a.models[i] = model{sentAt: [2]time.Duration{now, now}, askedAt: now}
+			a.models[i] = model{sentAt: [2]time.Duration{now, now}, acks: confirmations{askedAt: now}}
 		}
 		a.started, a.inSplit, a.from = true, link.Split, a.read(now)
 		a.next = a.from
@@ -194,7 +196,7 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 		}
 	}
 	// Decryption also lets the copies of a fan-out share their packets.
-	least, most := float64(tagBytes*(to.records-from.records))/whole, min(float64(to.encrypted-from.encrypted)*(1+float64(bareAck)/fullBatch)/whole, 1)
+	least, most := float64(tagBytes*(to.records-from.records))/whole, min(float64(to.encrypted-from.encrypted)*(1+float64(estimate.TCPHeaders)/linksize.FullBatch)/whole, 1)
 	if least < most && (least+most)/2 >= minSaving {
 		add("tls", "both", "Decrypting TLS", least, most, "The saving depends on how well the messages compress. See docs/tls.md.")
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/thin"
 	"sheaf/internal/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
@@ -31,7 +32,7 @@ func newSite(split bool) *site {
 func (s *site) frame(d tunnel.Direction, f Frame) {
 	f.Size = 10
 	s.Add(s.now, d, f, s.link)
-	s.bytes += 10 + thinOverhead
+	s.bytes += 10 + thin.Overhead
 }
 
 // publish sends a message at each interval. In packet mode, an ACK answers it.

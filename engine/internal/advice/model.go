@@ -3,52 +3,79 @@ package advice
 import (
 	"time"
 
+	"sheaf/engine/thin"
+	"sheaf/internal/estimate"
 	"sheaf/internal/linksize"
+	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
 
-// These constants follow packages thin and stream, and the tunnel's defaults.
-const (
-	thinOverhead = 46 // thinOverhead is what a thin datagram adds to a frame.
-	framing      = 5  // framing is the part of a frame that a batch needs only once.
-	bareAck      = 52 // bareAck is an acknowledgement in a packet of its own, on any transport.
-	fullBatch    = linksize.FullBatch
+// framing is the part of a frame that a batch needs only once. A report has nothing else.
+const framing = 5
 
-	// An acknowledgement waits this long for a frame that can carry it, with and without thin datagrams.
-	thinHold, streamHold = 250 * time.Millisecond, 25 * time.Millisecond
-	// One-way messages ask for an acknowledgement if their frames are this far apart, or if the peer
-	// has not been asked for most of a heartbeat.
-	minAskGap, askInterval = 7500 * time.Millisecond, 45 * time.Second
-)
+// packets describes the packets in which the link carries small frames.
+func (l *Link) packets() estimate.Transport {
+	if l.Thin {
+		return estimate.Transport{Overhead: thin.Overhead, Ack: estimate.Datagram(framing), AckDelay: thin.Hold}
+	}
+	return l.Stream
+}
 
 // A model adds up what a lane's frames would cost on the link if they were sent by the rules of split
 // mode. Its arrays are indexed by tunnel.Direction.
 type model struct {
 	bytes int64
 
-	batchEnd      [2]time.Duration // batchEnd is when the current batch of one-way messages leaves.
-	batchSize     [2]int
-	answerBy      [2]time.Duration // Until answerBy, a frame can replace an acknowledgement that has been counted.
-	reportBy      [2]time.Duration // reportBy is the same for a report on the stream.
-	sentAt        [2]time.Duration
-	askedAt       time.Duration
-	reportAskedAt time.Duration // reportAskedAt is when a frame on the stream last needed a report.
+	batchEnd  [2]time.Duration // batchEnd is when the current batch of one-way messages leaves.
+	batchSize [2]int
+	sentAt    [2]time.Duration
+	// acks are those of the transport or of thin datagrams. Frames on the stream also have reports.
+	acks, reports confirmations
+}
+
+// confirmations follows the requests for one kind of acknowledgement.
+type confirmations struct {
+	answerBy [2]time.Duration // Until answerBy, a frame can replace an acknowledgement that has been counted.
+	askedAt  time.Duration
+}
+
+// A request describes a frame to [confirmations.add].
+type request struct {
+	kind stream.Kind
+	// always is set if every frame is acknowledged, sparse if the next one would reveal a loss too late,
+	// and waits if it leaves too late to carry an acknowledgement.
+	always, sparse, waits bool
+	// hold is how long after now the other end may still send a frame that carries the acknowledgement.
+	hold time.Duration
+}
+
+// add returns by how many a frame changes the number of acknowledgements in packets of their own.
+func (c *confirmations) add(now time.Duration, d tunnel.Direction, r request) (change int) {
+	answers := !r.waits && now < c.answerBy[d]
+	if answers {
+		c.answerBy[d] = 0
+		change--
+	}
+	overdue := r.sparse || stream.HeartbeatIsNear(now-c.askedAt, keepalive.DefaultHeartbeat)
+	asks := r.always || r.kind.Asks(answers, r.kind == stream.OneWay && overdue)
+	if asks && now >= c.answerBy[1-d] {
+		c.answerBy[1-d], c.askedAt = now+r.hold, now
+		change++
+	}
+	return change
 }
 
 // add counts a frame of some size and kind. A one-way frame may wait for the window, and a frame of
 // kind 0 never asks for an acknowledgement.
 func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream.Kind, window time.Duration, link *Link) {
-	overhead, hold := link.Overhead, streamHold
-	if link.Thin {
-		overhead, hold = thinOverhead, thinHold
-	}
+	packets := link.packets()
 	if idle := now - max(m.sentAt[0], m.sentAt[1]); idle > tunnel.DefaultKeepAlive {
-		m.bytes += 2 * bareAck * int64(idle/tunnel.DefaultKeepAlive)
+		m.bytes += 2 * int64(packets.Ack) * int64(idle/tunnel.DefaultKeepAlive)
 	}
 	gap := now - m.sentAt[d]
 	waits := kind == stream.OneWay && window > 0
-	if now < m.batchEnd[d] && m.batchSize[d]+size <= fullBatch {
+	if now < m.batchEnd[d] && m.batchSize[d]+size <= linksize.FullBatch {
 		m.bytes += int64(max(size-framing, 0))
 		m.batchSize[d] += max(size-framing, 0)
 		if waits {
@@ -56,57 +83,22 @@ func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream
 		}
 		m.batchEnd[d] = 0 // The batch, which has been counted, leaves with this frame.
 	} else {
-		m.bytes += int64(size + overhead)
+		m.bytes += int64(size + packets.Overhead)
 		m.batchEnd[d] = 0
 		if waits {
 			m.batchEnd[d], m.batchSize[d] = now+window, size
 		}
 	}
 	m.sentAt[d] = now
+
+	var rtt time.Duration // The peer's frames are seen a round trip after those that they answer.
+	if d == tunnel.Sent {
+		rtt = link.RTT
+	}
+	ack := request{kind: kind, always: !link.Thin, sparse: stream.IsSparse(gap, window), waits: waits, hold: rtt + packets.AckDelay}
+	m.bytes += int64(m.acks.add(now, d, ack) * packets.Ack)
 	if !link.Thin && kind != 0 {
-		m.addReport(now, d, kind, link)
-	}
-
-	answers := !waits && now < m.answerBy[d]
-	if answers {
-		m.bytes, m.answerBy[d] = m.bytes-bareAck, 0
-	}
-	asks := !link.Thin || kind == stream.Request
-	switch {
-	case asks, answers:
-	case kind == stream.Reply:
-		asks = true
-	case kind == stream.OneWay:
-		asks = gap > max(minAskGap, 3*window/2) || now-m.askedAt > askInterval
-	}
-	if asks && now >= m.answerBy[1-d] {
-		if d == tunnel.Sent {
-			hold += link.RTT
-		}
-		m.bytes, m.answerBy[1-d], m.askedAt = m.bytes+bareAck, now+hold, now
-	}
-}
-
-// addReport counts the report that follows a frame on the stream, and takes back one that the frame replaces.
-func (m *model) addReport(now time.Duration, d tunnel.Direction, kind stream.Kind, link *Link) {
-	cost := int64(link.Overhead + framing + bareAck)
-	answers := now < m.reportBy[d]
-	if answers {
-		m.bytes, m.reportBy[d] = m.bytes-cost, 0
-	}
-	asks := !link.Reliable || kind == stream.Request
-	switch {
-	case asks, answers:
-	case kind == stream.Reply:
-		asks = true
-	case kind == stream.OneWay:
-		asks = now-m.reportAskedAt > askInterval
-	}
-	if asks && now >= m.reportBy[1-d] {
-		m.reportAskedAt = now
-		m.bytes, m.reportBy[1-d] = m.bytes+cost, now+link.ReportDelay
-		if d == tunnel.Sent {
-			m.reportBy[1-d] += link.RTT
-		}
+		report := request{kind: kind, always: !link.Reliable, hold: rtt + link.ReportDelay}
+		m.bytes += int64(m.reports.add(now, d, report) * (packets.Overhead + framing + packets.Ack))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/wire"
+	"sheaf/internal/estimate"
 	"sheaf/internal/lanecore"
 	"sheaf/tunnel"
 )
@@ -22,12 +23,12 @@ import (
 type epoch struct {
 	lane      *Lane
 	stream    Stream
-	datagrams datagrams     // datagrams is nil if the transport or the peer has none.
-	overhead  int           // overhead is what the transport adds to a small frame.
-	notes     bool          // notes is set if the lane and the peer have them.
-	overTCP   bool          // overTCP is set if the rules of SPEC.md 19 apply.
-	expanding chan struct{} // expanding is a lock that a reader holds until it has delivered.
-	woken     chan struct{} // woken makes the writer take a turn.
+	datagrams datagrams          // datagrams is nil if the transport or the peer has none.
+	transport estimate.Transport // transport describes the packets that carry the stream.
+	notes     bool               // notes is set if the lane and the peer have them.
+	overTCP   bool               // overTCP is set if the rules of SPEC.md 19 apply.
+	expanding chan struct{}      // expanding is a lock that a reader holds until it has delivered.
+	woken     chan struct{}      // woken makes the writer take a turn.
 
 	counted  atomic.Pointer[lanestatus.Totals] // counted serves snapshots that cannot wait for mu.
 	counting singleflight.Group
@@ -49,12 +50,16 @@ type epoch struct {
 // newEpoch returns an epoch that runs a codec over a stream, and over datagrams unless they are nil.
 func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint8) (*epoch, error) {
 	e := &epoch{
-		lane: l, stream: s, datagrams: d, overhead: s.Overhead(), observer: newObserver(l, &cfg), tally: l.counters.NewTally(s.Overhead()),
+		lane: l, stream: s, datagrams: d, observer: newObserver(l, &cfg), tally: l.counters.NewTally(s.Overhead()),
 		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
 	}
+	carrier := tunnel.QUIC
 	if t, ok := s.(*tunnel.Lane); ok {
-		e.overTCP = version >= wire.TCPVersion && t.Carrier() != tunnel.QUIC
+		carrier = t.Carrier()
 	}
+	e.overTCP = version >= wire.TCPVersion && carrier != tunnel.QUIC
+	e.transport = estimate.TransportOf(carrier)
+	e.transport.Overhead = s.Overhead() // It depends on the IP version.
 	cfg.Observer = e.observer
 	var err error
 	if e.codec, err = aggregate.NewLane(cfg); err != nil {

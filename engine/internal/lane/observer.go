@@ -52,7 +52,7 @@ func (e *epoch) endFrame(now time.Duration, d tunnel.Direction, n, packets int) 
 		path := e.core.Path()
 		o.frames[d].Size, o.frames[d].IsReport = n, packets == 0
 		o.advisor.Add(now, d, o.frames[d], advice.Link{
-			Overhead: e.overhead, RTT: path.RTT, ReportDelay: lanecore.ReportDelay(e.lane.Stall, path),
+			Stream: e.transport, RTT: path.RTT, ReportDelay: lanecore.ReportDelay(e.lane.Stall, path),
 			Thin: e.datagrams != nil && !e.lane.StreamOnly, Reliable: e.overTCP, Split: e.split.agreed,
 		})
 		o.frames[d] = advice.Frame{}

@@ -41,6 +41,25 @@ const (
 	gapWeight = 4
 )
 
+// Asks reports whether a frame of this kind asks for an acknowledgement. It answers if the peer has
+// asked for one. It is overdue if a loss or the peer's silence would otherwise be noticed too late.
+func (k Kind) Asks(answers, overdue bool) bool {
+	return k == Request || !answers && (k == Reply || overdue)
+}
+
+// revealTime returns how long the loss of one-way bytes with the given wait may stay unnoticed.
+func revealTime(wait time.Duration) time.Duration { return max(minReveal, 2*wait) }
+
+// IsSparse reports whether frames of one-way bytes with the given wait are too far apart for the next
+// one to reveal a loss.
+func IsSparse(gap, wait time.Duration) bool { return gap > revealTime(wait)*3/4 }
+
+// HeartbeatIsNear reports whether a heartbeat would soon be due, so that a frame should stand in for it.
+// The peer has been neither heard nor asked for the time silent. An interval of 0 means no heartbeats.
+func HeartbeatIsNear(silent, interval time.Duration) bool {
+	return interval > 0 && silent >= interval*3/4
+}
+
 // A frameTimer decides when a session's next frame is due, and whether that frame asks for an
 // acknowledgement. A frame takes along everything that waits. It is due at the earliest of:
 //
@@ -170,22 +189,16 @@ func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers,
 	if t.payload > 0 {
 		t.content, t.coded = t.content/2+int64(t.payload), t.coded/2+int64(size)
 	}
-	reveal := max(minReveal, 2*t.longest)
+	reveal := revealTime(t.longest)
 	if gap := min(now-t.sentAt, 2*reveal); t.meanGap == Never {
 		t.meanGap = 2 * reveal // The first frames ask, until a shorter gap has been seen.
 	} else {
 		t.meanGap += (gap - t.meanGap) / gapWeight
 	}
 	mayBeLost := t.kind == OneWay && !t.reliable
-	switch {
-	case t.kind == Request:
-		asks = true
-	case answers:
-	case t.kind == Reply, now >= t.probeAt(), mayBeLost && t.meanGap > reveal*3/4:
-		asks = true
-	default: // A heartbeat that would soon be due can ride on this frame.
-		asks = t.interval > 0 && now-max(t.heardAt, t.askedAt) >= t.interval*3/4
-	}
+	lossWouldLinger := mayBeLost && IsSparse(t.meanGap, t.longest)
+	probes := now >= t.probeAt() || HeartbeatIsNear(now-max(t.heardAt, t.askedAt), t.interval)
+	asks = t.kind.Asks(answers, lossWouldLinger || probes)
 	switch {
 	case asks:
 		t.askedAt, t.revealAt = now, Never
