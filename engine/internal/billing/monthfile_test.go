@@ -27,8 +27,8 @@ func (h *hub) reboot() {
 	h.put("a", "1", free)
 }
 
-// stranger counts link bytes that belong to no peer.
-func (h *hub) stranger(link uint64) { h.CountLink(h.billed + link) }
+// unidentified counts link bytes that belong to no peer.
+func (h *hub) unidentified(link uint64) { h.CountLink(h.billed + link) }
 
 // wantTotal compares the month as "PEERS+UNIDENTIFIED+CARRIED of PLAIN, PREVIOUS", and checks that all views agree.
 func (h *hub) wantTotal(want string) {
@@ -47,7 +47,7 @@ func (h *hub) wantTotal(want string) {
 func TestTotalIsThePeersAndTheRest(t *testing.T) {
 	for _, stored := range []bool{false, true} {
 		h := newSite(t, "2030-05-31", stored)
-		h.stranger(50)
+		h.unidentified(50)
 		h.wantTotal("0+50+0 of 0, 0")
 		h.send("a", 30) // These bytes were the handshake of a peer.
 		h.CountLink(50)
@@ -61,7 +61,7 @@ func TestTotalIsThePeersAndTheRest(t *testing.T) {
 
 		// A clock that was briefly ahead leaves no trace in any view.
 		h.setClock("2099-01-01")
-		h.stranger(2)
+		h.unidentified(2)
 		h.setClock("2030-06-02")
 		h.wantTotal("1+2+0 of 3, 50")
 		h.Close()
@@ -137,7 +137,7 @@ func TestEitherFileMayBeLost(t *testing.T) {
 	for lost, want := range map[string]string{"month": "100+7+0 of 300, 0", "bills": "0+0+107 of 300, 0"} {
 		h := newSite(t, "2030-06-01", true)
 		h.send("a", 100)
-		h.stranger(7)
+		h.unidentified(7)
 		h.Close()
 		must(t, os.Remove(map[string]string{"month": h.month, "bills": h.path}[lost]))
 		h.wall = at("2030-06-10")
@@ -189,7 +189,7 @@ func TestForecastWarnsOnce(t *testing.T) {
 	h := newSite(t, "2030-06-21", false)
 	h.tariff.Budget = 1000
 	h.reload()
-	h.stranger(120)
+	h.unidentified(120)
 	for _, c := range []struct{ link, forecast, warnings uint64 }{{80, 1000, 0}, {81, 1011, 1}, {400, 4520, 1}} {
 		h.Count(h.meters["a"], status.Totals{Link: c.link})
 		h.pass(0)
