@@ -97,10 +97,6 @@ const SuitesVersion = 6
 // section 18).
 const TransferVersion = 7
 
-// TCPVersion is the first version in which lanes over TCP report only the frames that ask for it, and
-// tell each other of a failed connection (SPEC.md section 19).
-const TCPVersion = 8
-
 // Versions are those of this specification that an end speaks, inclusive.
 type Versions struct{ Min, Max uint8 }
 

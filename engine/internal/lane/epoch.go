@@ -11,11 +11,14 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/lanestatus"
-	"sheaf/engine/wire"
 	"sheaf/internal/estimate"
 	"sheaf/internal/lanecore"
 	"sheaf/tunnel"
 )
+
+// tcpVersion is the first wire version in which lanes over TCP report only the frames that ask for it,
+// and tell each other of a failed connection (SPEC.md section 19).
+const tcpVersion = 8
 
 // An epoch is the lifetime of the compression state that both ends of a lane share. Its core decides
 // what to send and when. Up to three goroutines drive the core: the writer, the stream reader and the
@@ -57,7 +60,7 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint
 	if t, ok := s.(*tunnel.Lane); ok {
 		carrier = t.Carrier()
 	}
-	e.overTCP = version >= wire.TCPVersion && carrier != tunnel.QUIC
+	e.overTCP = version >= tcpVersion && carrier != tunnel.QUIC
 	e.transport = estimate.TransportOf(carrier)
 	e.transport.Overhead = s.Overhead() // It depends on the IP version.
 	cfg.Observer = e.observer
