@@ -122,7 +122,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 				p.Symptoms.Observe(now, tunnel.Received, &h)
 			}
 			p.PacketMode.Received(now, &h)
-			p.CountReceived(now, &h, b)
+			p.CountReceived(now, &h)
 			continue
 		}
 		p.CountRefused(now, b)

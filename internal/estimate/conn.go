@@ -192,14 +192,22 @@ func (c *Conn) Received(now time.Duration, bytes int) {
 	c.count(toward(tunnel.Received, c.record, 0))
 }
 
-// ping returns the cost of n PINGREQs with so much TLS overhead, their answers and the ACKs of those.
+// ping returns the cost of n PINGREQs with so much TLS overhead, their answers and the ACKs of those. A
+// broker that has not answered the client's last write acknowledges the first ping before it answers.
 func (c *Conn) ping(n, record int) Volume {
 	packet := c.headers + record + pingSize
-	return toward(c.client, n*(packet+c.headers), n*packet)
+	v := toward(c.client, n*(packet+c.headers), n*packet)
+	if c.hosts[1-c.client].owesAck {
+		v.Add(toward(c.client, 0, c.headers))
+	}
+	return v
 }
 
 // Pinged counts a ping of the local client that the gateway has answered.
-func (c *Conn) Pinged() { c.count(c.ping(1, c.record)) }
+func (c *Conn) Pinged() {
+	c.count(c.ping(1, c.record))
+	c.hosts[1-c.client].owesAck = false
+}
 
 // AssumePings makes the guess about the client's pings up to now. Most MQTT libraries ping when either
 // direction has been silent for the keepalive. It must be called before each write or ping is counted.
@@ -216,5 +224,6 @@ func (c *Conn) AssumePings(now, keepalive time.Duration) {
 		c.tally.mirror.guess(v)
 	} else {
 		c.guess(now, v)
+		c.hosts[1-c.client].owesAck = false
 	}
 }

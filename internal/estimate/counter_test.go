@@ -29,7 +29,7 @@ func (s step) packet(port uint16, ttl uint8) []byte {
 	b := make([]byte, 40+s.payload)
 	b[0], b[8], b[9] = 0x45, ttl, 6
 	binary.BigEndian.PutUint16(b[2:], uint16(len(b)))
-	b[15+4*s.d] = 1
+	b[15+4*s.d] = 1 // This is the local address.
 	fields := header.TCPFields{SrcPort: port, DstPort: 1883, SeqNum: s.seq, AckNum: s.ack, DataOffset: 20, Flags: s.flags}
 	if s.d == down {
 		fields.SrcPort, fields.DstPort = fields.DstPort, fields.SrcPort
@@ -41,7 +41,11 @@ func (s step) packet(port uint16, ttl uint8) []byte {
 func add(c *Counter, now time.Duration, d tunnel.Direction, packet []byte) {
 	var h ip.Header
 	_ = h.Parse(packet)
-	c.Add(now, d, &h, packet)
+	remote := h.Dst()
+	if d == down {
+		remote = h.Src()
+	}
+	c.Add(now, d, &h, remote)
 }
 
 func TestCounter(t *testing.T) {
@@ -49,6 +53,16 @@ func TestCounter(t *testing.T) {
 		"delayed ping": {
 			{up, ack, 10, 50, 2, 42}, {up, ack, 10, 50, 2, 0}, {down, ack, 50, 12, 2, 42}, {down, ack, 52, 12, 0, 0},
 			{down, ack, 50, 12, 2, 0}, {up, ack, 12, 52, 0, 40}, {up, ack, 12, 52, 0, 0}, {up, ack, 12, 52, 0, 40},
+		},
+		"early ACKs after a copy": {
+			{up, ack, 10, 50, 2, 42}, {down, ack, 50, 12, 2, 42}, {down, ack, 50, 12, 2, 0},
+			{up, ack, 12, 52, 2, 42}, {down, ack, 52, 14, 0, 40}, {down, ack, 52, 14, 2, 2},
+			{up, ack, 14, 54, 2, 42}, {down, ack, 54, 16, 0, 40}, {down, ack, 54, 16, 2, 2},
+			{up, ack, 16, 56, 2, 42}, {down, ack, 56, 18, 0, 40}, {down, ack, 56, 18, 2, 42},
+		},
+		"an ACK that Linux does not delay anyway": {
+			{down, ack, 48, 10, 2, 42}, {up, ack, 10, 50, 9, 49}, {up, ack, 10, 50, 9, 0}, {down, ack, 50, 19, 0, 40},
+			{up, ack, 19, 50, 2, 42}, {down, ack, 50, 21, 0, 40}, {down, ack, 50, 21, 2, 42},
 		},
 		"keepalives": {
 			{up, ack, 10, 50, 5, 45}, {down, ack, 50, 15, 0, 40},
@@ -84,13 +98,13 @@ func TestCounterTakesOnlyThePayloadOfSplitMode(t *testing.T) {
 	}
 }
 
-func TestCounterForgetsFlows(t *testing.T) {
+func TestCounterForgetsConnections(t *testing.T) {
 	message := step{flags: ack, payload: 9}
 	for _, test := range []struct {
 		others     int
 		gap        time.Duration
 		remembered bool
-	}{{2*maxFlows - 2, 0, true}, {2*maxFlows - 1, 0, false}, {1, generation - 1, true}, {1, generation, false}} {
+	}{{2*maxConnections - 2, 0, true}, {2*maxConnections - 1, 0, false}, {1, generation - 1, true}, {1, generation, false}} {
 		var c Counter
 		add(&c, 0, up, message.packet(0, 64))
 		for i := range test.others {
@@ -98,8 +112,8 @@ func TestCounterForgetsFlows(t *testing.T) {
 		}
 		before := c.Bytes()
 		add(&c, 2*test.gap, up, message.packet(0, 64))
-		if (c.Bytes() == before) != test.remembered || len(c.flows) > maxFlows {
-			t.Errorf("%+v: %v became %v, with %d flows", test, before, c.Bytes(), len(c.flows))
+		if (c.Bytes() == before) != test.remembered || len(c.conns) > maxConnections {
+			t.Errorf("%+v: %v became %v, with %d connections", test, before, c.Bytes(), len(c.conns))
 		}
 	}
 }

@@ -242,7 +242,7 @@ func TestTerminatedTLSAndIPv6(t *testing.T) {
 		c.Sent(time.Hour, Write{Len: 10})
 		c.Pinged()
 		c.Close()
-		const opening, message, ping, closing = 3, 2, 3, 4
+		const opening, message, ping, closing = 3, 2, 4, 4
 		want := (opening+test.packets+message+ping+closing)*(TCPHeaders+IPv6Extra) + 2*synOptions +
 			test.FromClient + test.ToClient + test.tickets*tlsTicket + 5*test.record + 2*pingSize + 2*tlsAlert
 		if got, taken := tally.Bytes().Sum(), c.Take().Sum(); got != uint64(want) || taken != got {

@@ -21,7 +21,6 @@ import (
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
-	"sheaf/internal/estimate"
 	"sheaf/tunnel"
 )
 
@@ -55,7 +54,7 @@ type Peer struct {
 
 	// These fields feed the status report.
 	Refused   Refusals
-	carried   estimate.Counter
+	carried   sharedCounter
 	Devices   monitor.Devices
 	Symptoms  monitor.Symptoms
 	lastHeard monitor.LastHeard
