@@ -28,8 +28,11 @@ var (
 // the site's NAT, while a live gateway tests the NAT in its first minutes and then sends fewer.
 const replayTolerance = 0.15
 
+// estimateTolerance is the share by which a gateway's bytes without sheaf may differ from the plain run.
+const estimateTolerance = 0.15
+
 // TestBenchSites is make bench-sites. It fails if a message is lost, repeated or reordered, if split
-// mode misses a target, or if replay does not predict it.
+// mode misses a target, if replay does not predict it, or if a gateway misjudges the bytes without sheaf.
 func TestBenchSites(t *testing.T) {
 	if *sitesNames == "" {
 		t.Skip("takes 6 minutes: run it with make bench-sites")
@@ -54,8 +57,11 @@ func TestBenchSites(t *testing.T) {
 	}
 	measureConcurrently(t, all)
 	for _, row := range rows {
-		t.Logf("%s: split mode, {MB, of which keepalives}: live %.1f, replay %.1f, replay without the warm-up %.1f",
+		t.Logf("%s: split mode, {MB, of which keepalives, shown without sheaf}: live %.1f, replay %.1f, replay without the warm-up %.1f",
 			row.load.name, row.live[siteSplit:siteStored], row.predicted, row.untrained)
+		for what, share := range row.estimates {
+			t.Logf("%s: %s: %+.1f %%", row.load.name, what, 100*share)
+		}
 		for _, miss := range row.misses() {
 			t.Errorf("%s: %s", row.load.name, miss)
 		}
@@ -81,6 +87,36 @@ func (r *siteRow) deviation(setting int) (total, rest float64, ok bool) {
 	return predicted.total/live.total - 1, (predicted.total-predicted.keepalives)/(live.total-live.keepalives) - 1, live.total > 0 && predicted.total > 0
 }
 
+// brokerHandshakeExtra is what mosquitto's TLS handshake takes beyond a gateway's, in bytes: two session
+// tickets in a packet each, and the certificate of the authority.
+const brokerHandshakeExtra = 2*(52+271) + 345
+
+// plainFor returns what a way's hosts would send without sheaf. In packet mode, the gateways count the
+// real packets of a handshake with the hub. They cannot know that the broker's would have been longer.
+func (r *siteRow) plainFor(way siteWay) float64 {
+	plain := r.live[sitePlain].total
+	if way == sitePacket && r.load.tls && r.load.wakes {
+		handshakes := float64(r.load.devices) * float64(30*24*time.Hour/r.load.interval)
+		plain -= handshakes * brokerHandshakeExtra / 1e6
+	}
+	return plain
+}
+
+// estimates yields the share by which each gateway's bytes without sheaf exceed the plain run.
+func (r *siteRow) estimates(yield func(what string, share float64) bool) {
+	for _, way := range []siteWay{sitePacket, siteSplit, siteSplitWindows} {
+		live, plain := r.live[way], r.plainFor(way)
+		if plain <= 0 || live.total == 0 {
+			continue
+		}
+		for i, end := range []string{"site", "hub"} {
+			if !yield(fmt.Sprintf("without sheaf at the %s in %s", end, siteWayNames[way]), live.shown[i]/plain-1) {
+				return
+			}
+		}
+	}
+}
+
 // misses describes the targets that were missed.
 func (r *siteRow) misses() (missed []string) {
 	for i, live := range r.live[siteSplit:siteStored] {
@@ -90,6 +126,11 @@ func (r *siteRow) misses() (missed []string) {
 		}
 		if _, share, ok := r.deviation(i); ok && math.Abs(share) > replayTolerance {
 			missed = append(missed, fmt.Sprintf("replay differs from %s by %+.1f %%", way, 100*share))
+		}
+	}
+	for what, share := range r.estimates {
+		if math.Abs(share) > estimateTolerance {
+			missed = append(missed, fmt.Sprintf("%s differs from the plain run by %+.1f %%", what, 100*share))
 		}
 	}
 	return missed
@@ -119,21 +160,35 @@ func siteTable(rows []*siteRow) *results.Table {
 
 func TestSiteRowNamesMisses(t *testing.T) {
 	type settings = [2]linkVolume
-	atTarget := settings{{200, 0}, {100, 0}}
+	atTarget := settings{{total: 200}, {total: 100}}
 	for _, c := range []struct {
 		live, predicted settings
 		want            []string
 	}{
-		{live: atTarget, predicted: settings{{229.9, 0}, {85.1, 0}}},
-		{live: settings{{200, 100}, {100, 0}}, predicted: settings{{100, 0}, {200, 100}}},
+		{live: atTarget, predicted: settings{{total: 229.9}, {total: 85.1}}},
+		{live: settings{{total: 200, keepalives: 100}, {total: 100}}, predicted: settings{{total: 100}, {total: 200, keepalives: 100}}},
 		{predicted: atTarget},
-		{live: settings{{200.1, 1}, {100, 0}}, want: []string{"split costs 200.1 MB a month, and the target is 200"}},
-		{live: atTarget, predicted: settings{{231, 0}, {84, 0}}, want: []string{"replay differs from split by +15.5 %", "replay differs from split-10s by -16.0 %"}},
+		{live: settings{{total: 200.1, keepalives: 1}, {total: 100}}, want: []string{"split costs 200.1 MB a month, and the target is 200"}},
+		{live: atTarget, predicted: settings{{total: 231}, {total: 84}}, want: []string{"replay differs from split by +15.5 %", "replay differs from split-10s by -16.0 %"}},
 	} {
 		row := siteRow{load: siteLoad{targets: [2]float64{200, 100}}, predicted: c.predicted}
 		copy(row.live[siteSplit:], c.live[:])
 		if got := row.misses(); !slices.Equal(got, c.want) {
 			t.Errorf("%+v: the misses are %q", c, got)
 		}
+	}
+}
+
+func TestSiteRowChecksTheEstimates(t *testing.T) {
+	row := siteRow{load: siteLoad{targets: [2]float64{1, 1}}}
+	row.live[sitePlain].total = 100
+	row.live[sitePacket] = linkVolume{total: 1, shown: [2]float64{114.9, 115.1}}
+	row.live[siteSplitWindows] = linkVolume{total: 1, shown: [2]float64{84.9, 85.1}}
+	want := []string{
+		"without sheaf at the hub in packet differs from the plain run by +15.1 %",
+		"without sheaf at the site in split-10s differs from the plain run by -15.1 %",
+	}
+	if got := row.misses(); !slices.Equal(got, want) {
+		t.Errorf("the misses are %q", got)
 	}
 }

@@ -185,17 +185,21 @@ type linkVolume struct {
 	total float64
 	// keepalives is the part that holds the NAT mapping open, or tests how long that lasts.
 	keepalives float64
+	// shown is what the site's gateway and the hub give as the traffic without sheaf.
+	shown [2]float64
 }
 
 func (v linkVolume) sub(o linkVolume) linkVolume {
-	return linkVolume{v.total - o.total, v.keepalives - o.keepalives}
+	return linkVolume{v.total - o.total, v.keepalives - o.keepalives, [2]float64{v.shown[0] - o.shown[0], v.shown[1] - o.shown[1]}}
 }
 
 // sent returns the bytes that have crossed the link.
 func (r *siteRun) sent() linkVolume {
 	v := linkVolume{total: float64(r.lab.sentBytes())}
-	for _, g := range r.gateways {
-		v.keepalives += float64(g.mustStatus().Peers[0].Sent.Link.Keepalives)
+	for i, g := range r.gateways {
+		peer := g.mustStatus().Peers[0]
+		v.keepalives += float64(peer.Sent.Link.Keepalives)
+		v.shown[i] = float64(peer.Sent.Bytes + peer.Received.Bytes)
 	}
 	return v
 }
@@ -203,7 +207,7 @@ func (r *siteRun) sent() linkVolume {
 // monthly converts the bytes of the counted period to MB in 30 days.
 func (r *siteRun) monthly(v linkVolume) linkVolume {
 	scale := 30 * 24 / r.duration.Hours() / 1e6
-	return linkVolume{v.total * scale, v.keepalives * scale}
+	return linkVolume{v.total * scale, v.keepalives * scale, [2]float64{v.shown[0] * scale, v.shown[1] * scale}}
 }
 
 // cutCapture returns the part of a capture between two times.
@@ -241,7 +245,7 @@ func predictSplit(t *testing.T, capture []byte) (predicted [2]linkVolume) {
 		t.Fatalf("replay did not predict split mode: %v: %s", err, text)
 	}
 	for i, s := range []replay.SplitReport{report.Split[0], report.Split[long]} {
-		predicted[i] = linkVolume{float64(s.BytesWire), float64(s.BytesKeepalives)}
+		predicted[i] = linkVolume{total: float64(s.BytesWire), keepalives: float64(s.BytesKeepalives)}
 	}
 	return predicted
 }
