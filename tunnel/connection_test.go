@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -273,10 +274,35 @@ type fakeConn struct {
 	connection
 	connInfo connInfo
 	rtt      time.Duration
+	inFlight int
 }
 
 func (c *fakeConn) info() *connInfo { return &c.connInfo }
-func (c *fakeConn) path() Path      { return Path{RTT: c.rtt} }
+func (c *fakeConn) path() Path      { return Path{RTT: c.rtt, InFlight: c.inFlight} }
+
+func TestConnectionIsStuckUntilItHasRecovered(t *testing.T) {
+	const rtt = 10 * time.Second
+	const limit = recoveryTime + recoveryTrips*rtt
+	for name, c := range map[string]struct {
+		silent   bool
+		since    time.Duration
+		inFlight int
+		want     bool
+	}{
+		"silent":                    {true, time.Hour, 0, true},
+		"heard again, data waits":   {false, limit - 1, 1, true},
+		"heard again, nothing sent": {false, 0, 0, false},
+		"recovered":                 {false, limit, 1, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			conn := &fakeConn{connInfo: connInfo{silentAt: time.Now().Add(-c.since)}, rtt: rtt, inFlight: c.inFlight}
+			conn.connInfo.silent.Store(c.silent)
+			if got := isStuck(conn); got != c.want {
+				t.Errorf("%s: stuck is %v", name, got)
+			}
+		})
+	}
+}
 
 // Whatever the transports and the order of arrival, the smaller fingerprint's connection wins
 // a crossing. After that window, which grows with the round trip, the newer one wins.

@@ -33,14 +33,19 @@ func (ct *connTable) install(c connection, h header, l *Lane) error {
 	return nil
 }
 
-// recoveryTime is how long after a silence a connection with unacknowledged data still counts as stuck.
-const recoveryTime = 10 * time.Second
+// After a silence, a connection with unacknowledged data still counts as stuck for recoveryTime and
+// recoveryTrips round trips.
+const (
+	recoveryTime  = 10 * time.Second
+	recoveryTrips = 4
+)
 
 // isStuck reports whether a connection is silent, or has only just been heard again. A TCP connection
 // hears the peer's segments while its own still wait for a retransmission timer that has backed off.
 func isStuck(c connection) bool {
-	i := c.info()
-	return i.silent.Load() || time.Since(i.silentAt) < recoveryTime && c.path().InFlight > 0
+	i, path := c.info(), c.path()
+	recovering := time.Since(i.silentAt) < recoveryTime+recoveryTrips*path.RTT
+	return i.silent.Load() || recovering && path.InFlight > 0
 }
 
 // replaceRivals ends the connections that c replaces. That includes the stuck ones.
