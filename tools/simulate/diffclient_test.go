@@ -117,13 +117,13 @@ func (a *attempt) dial() bool {
 	if err != nil {
 		a.parties[clientRole].endedAt, a.dialErr = a.w.now(), err
 		if !a.server.explains(err, a.began, a.w.now()) {
-			a.mishap(dialFailed, a, fmt.Sprintf("connecting fails: %v", err))
+			a.recordFailure(dialFailed, a, fmt.Sprintf("connecting fails: %v", err))
 		}
 		return false
 	}
 	a.connected = a.w.now()
 	if a.server.isDown(a.began, a.connected) {
-		a.mishap(falseAccept, a, fmt.Sprintf("connecting to %v succeeds although it is down", a.server.Addr))
+		a.recordFailure(falseAccept, a, fmt.Sprintf("connecting to %v succeeds although it is down", a.server.Addr))
 	}
 	a.parties[clientRole].openLocked(a.device, conn, bufio.NewReaderSize(conn, 16))
 	return true

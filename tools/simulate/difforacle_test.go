@@ -14,7 +14,7 @@ type difference struct {
 	*event
 	*trial
 	plain  time.Duration // plain is the longest that an expectation took over the plain link.
-	excess time.Duration // excess is how much longer it took in split mode. For a mishap, it is never.
+	excess time.Duration // excess is how much longer it took in split mode. For a failure, it is never.
 }
 
 func (d *difference) String() string {
@@ -37,10 +37,10 @@ func (d *difference) String() string {
 }
 
 // compare returns the differences in the order of their times. Whatever was achieved in every plain
-// run must be achieved in split mode, and no later. A mishap must not happen in split mode alone.
+// run must be achieved in split mode, and no later. A failure must not happen in split mode alone.
 func compare(split *trial, plain []*trial) (all []*difference) {
-	for s, e := range split.mishaps {
-		if !slices.ContainsFunc(plain, func(t *trial) bool { return t.mishaps[s] != nil }) {
+	for s, e := range split.failures {
+		if !slices.ContainsFunc(plain, func(t *trial) bool { return t.failures[s] != nil }) {
 			all = append(all, &difference{event: e, trial: split, excess: never})
 		}
 	}

@@ -222,7 +222,7 @@ func (p *party) next(first byte) (o *outgoing) {
 }
 
 func (p *party) corrupt() error {
-	p.locked(func() { p.mishap(corrupted, p.attempt, fmt.Sprintf("the %v gets wrong bytes", p.role)) })
+	p.locked(func() { p.recordFailure(corrupted, p.attempt, fmt.Sprintf("the %v gets wrong bytes", p.role)) })
 	return errCorrupted
 }
 
@@ -250,7 +250,7 @@ func (p *party) receiveLocked(o *outgoing) {
 		p.pings--
 	}
 	if p.pings < 0 || o.verb == ping && p.role == clientRole {
-		p.mishap(corrupted, p.attempt, fmt.Sprintf("the %v gets a %s without a reason", p.role, verbNames[o.verb]))
+		p.recordFailure(corrupted, p.attempt, fmt.Sprintf("the %v gets a %s without a reason", p.role, verbNames[o.verb]))
 	}
 }
 
@@ -368,7 +368,7 @@ func (p *party) stop(why string, left bool) {
 	}
 }
 
-// stopLocked is like endLocked, and records a mishap unless the other end has caused this.
+// stopLocked is like endLocked, and records a failure unless the other end has caused this.
 func (p *party) stopLocked(why string, left bool) bool {
 	if !p.endLocked(left) {
 		return false
@@ -378,9 +378,9 @@ func (p *party) stopLocked(why string, left bool) bool {
 	switch peer := p.peer(); {
 	case p.closing:
 	case p.role == clientRole && p.welcomed == 0:
-		p.mishap(setUpFailed, p.attempt, "a connection fails before the welcome")
+		p.recordFailure(setUpFailed, p.attempt, "a connection fails before the welcome")
 	case peer.endedAt == 0 && !peer.closing:
-		p.mishap(broke, p.attempt, "a connection breaks")
+		p.recordFailure(broke, p.attempt, "a connection breaks")
 	}
 	return true
 }

@@ -13,7 +13,7 @@ import (
 // A permission is a way in which split mode may differ from a plain link.
 type permission struct {
 	name string
-	// grant returns how much of a difference's excess the permission explains. To explain a mishap,
+	// grant returns how much of a difference's excess the permission explains. To explain a failure,
 	// or an expectation that is never met, it returns never.
 	grant func(*difference) time.Duration
 }

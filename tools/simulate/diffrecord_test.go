@@ -28,7 +28,7 @@ const (
 	death                       // An end notices that the other has fallen silent.
 	reset                       // An end notices that a gateway has lost the connection.
 
-	// These events are mishaps.
+	// These events are failures.
 	falseAccept // A connection succeeds although the server does not listen.
 	dialFailed  // A connection is refused or times out, and its server is not the cause.
 	setUpFailed // A connection fails before the welcome.
@@ -37,7 +37,7 @@ const (
 	corrupted   // An end receives something that the other has not sent.
 )
 
-// An event is an expectation or a mishap.
+// An event is an expectation or a failure.
 type event struct {
 	subject
 	category  category
@@ -75,8 +75,8 @@ func (e *event) until() time.Duration {
 
 // A record holds what the hosts have observed in one run.
 type record struct {
-	expectations, mishaps map[subject]*event
-	attempts              []*attempt
+	expectations, failures map[subject]*event
+	attempts               []*attempt
 }
 
 // expect begins an expectation. The caller holds the trial's mutex, as for the next two methods.
@@ -94,16 +94,16 @@ func (t *trial) meet(e *event) {
 	}
 }
 
-// mishap records a mishap. Breaks and false accepts are numbered, so that their counts are compared.
+// recordFailure records a failure. Breaks and false accepts are numbered, so that their counts are compared.
 // Of the other kinds, it only matters whether they happen.
-func (t *trial) mishap(c category, a *attempt, what string) {
+func (t *trial) recordFailure(c category, a *attempt, what string) {
 	s := subject{a.number, what}
-	t.w.note("MISHAP %v, in attempt %d", s, a.serial)
-	for n := 2; t.mishaps[s] != nil; n++ {
+	t.w.note("FAILURE %v, in attempt %d", s, a.serial)
+	for n := 2; t.failures[s] != nil; n++ {
 		if c != broke && c != falseAccept {
 			return
 		}
 		s.what = fmt.Sprintf("%s (%d times)", what, n)
 	}
-	t.mishaps[s] = &event{subject: s, category: c, attempt: a, began: a.began, ended: t.w.now()}
+	t.failures[s] = &event{subject: s, category: c, attempt: a, began: a.began, ended: t.w.now()}
 }

@@ -167,13 +167,13 @@ func (d *daemon) acceptLocked(p *party) {
 	d.w.note("client %d, attempt %d: the server has the hello", p.number, p.serial)
 	d.meet(p.reached)
 	if client := p.peer(); client.endedAt != 0 && !client.closing && isMQTT(p.Dialect) && p.Will {
-		d.mishap(ghost, p.attempt, "an attempt that was given up fires its will")
+		d.recordFailure(ghost, p.attempt, "an attempt that was given up fires its will")
 	}
 	for _, old := range d.parties {
 		// A broker drops a client's previous connection (MQTT 3.1.1 section 3.1.4).
 		if old.actor == p.actor && old.endedAt == 0 && isMQTT(p.Dialect) {
 			if old.serial > p.serial {
-				d.mishap(ghost, p.attempt, "an earlier attempt takes the session over")
+				d.recordFailure(ghost, p.attempt, "an earlier attempt takes the session over")
 			}
 			if old.stopLocked(takenOver, false) {
 				go old.conn.Close()

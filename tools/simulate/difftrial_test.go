@@ -70,7 +70,7 @@ func (t *trial) basePlan() *plan {
 func (t *trial) run(w *world) {
 	t.w, t.lans = w, [2]*lan{newLAN(w.sites[0]), newLAN(w.sites[1])}
 	w.note("RUN with the plain link: %v, shifted by %v", w.plan.plain, t.shift)
-	t.expectations, t.mishaps = map[subject]*event{}, map[subject]*event{}
+	t.expectations, t.failures = map[subject]*event{}, map[subject]*event{}
 	ctx, stopServers := context.WithCancel(w.ctx)
 	var servers, clients sync.WaitGroup
 	for _, spec := range t.servers {
