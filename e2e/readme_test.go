@@ -12,18 +12,19 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"sheaf/internal/testbed/results"
+	"sheaf/internal/testbed/sites"
 )
 
 // TestReadmeBill sets up two hosts with the README's commands. Five sensors there must then cost what its
 // table says for split mode, within 10 %. The load and the link are those of TestBenchSites.
 func TestReadmeBill(t *testing.T) {
-	const training, counted, tolerance = 400, time.Minute, 0.1
-	load := siteLoads[slices.IndexFunc(siteLoads, func(s siteLoad) bool { return s.name == "5x10s" })]
+	const counted, tolerance = time.Minute, 0.1
+	load := sites.LoadNamed("5x10s")
 	figures, err := results.Read("../docs/data/sites.csv") // Another test holds that the README quotes it.
 	if err != nil {
 		t.Fatal(err)
 	}
-	promised, _ := strconv.ParseFloat(figures.Get(load.title, siteColumns[siteSplit]), 64)
+	promised, _ := strconv.ParseFloat(figures.Get(load.Title, siteColumns[siteSplit]), 64)
 
 	sideBySide(t)
 	l := newLab(t, 0)
@@ -33,7 +34,7 @@ func TestReadmeBill(t *testing.T) {
 		h.sysctl("net.ipv6.conf.wan0.disable_ipv6=1") // Its router solicitations would be counted.
 		h.sh("install " + sheaf(t) + " /usr/bin/sheaf")
 	}
-	l.relay(wire{Delay: siteRTT / 2})
+	l.relay(wire{Delay: sites.RTT / 2})
 	hub.restartMosquitto()
 	steps := instructions(pageSection(repositoryFile(t, "README.md"), "Set it up"))
 	steps = slices.DeleteFunc(steps, func(in instruction) bool { return in.on == "" || strings.HasPrefix(in.text, "make build") })
@@ -43,13 +44,13 @@ func TestReadmeBill(t *testing.T) {
 	app := hub.paho("app", loopback.Addr(), loopback, nil)
 	app.subscribe("site/#")
 	var devices []*pahoClient
-	var sources []messageSource
-	for i := range load.devices {
+	var sources []sites.Source
+	for i := range load.Devices {
 		devices = append(devices, plant.paho("sensor-"+strconv.Itoa(i), netip.MustParseAddr("10.99.0.2"), netip.MustParseAddrPort("10.99.0.1:1883"),
 			func(o *mqtt.ClientOptions) {
-				o.SetUsername("site").SetPassword(brokerPassword).SetKeepAlive(load.keepalive(i))
+				o.SetUsername("site").SetPassword(brokerPassword).SetKeepAlive(load.Keepalive(i))
 			}))
-		sources = append(sources, load.source(t, i))
+		sources = append(sources, siteSource(t, load, i))
 	}
 	// play publishes n messages, one from each device in turn, and waits for each.
 	play := func(n int, qos byte, interval time.Duration) {
@@ -70,12 +71,12 @@ func TestReadmeBill(t *testing.T) {
 			t.Fatal("other messages have arrived than were sent")
 		}
 	}
-	interval := load.interval / time.Duration(load.devices)
-	play(training, 0, 10*time.Millisecond)
-	play(2*load.devices, load.qos, interval)
+	interval := load.Interval / time.Duration(load.Devices)
+	play(sites.Training, 0, sites.TrainingInterval)
+	play(2*load.Devices, load.QoS, interval)
 	before := l.sentBytes()
-	play(int(counted/interval), load.qos, interval)
-	got := (&siteRun{duration: counted}).monthly(linkVolume{total: float64(l.sentBytes() - before)}).total
+	play(int(counted/interval), load.QoS, interval)
+	got := sites.Monthly(float64(l.sentBytes()-before), counted)
 	t.Logf("%.0f MB a month, and the README says %.0f", got, promised)
 	if math.Abs(got-promised) > tolerance*promised {
 		t.Error("that differs by more than 10 %")

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"sheaf/internal/testbed/results"
+	"sheaf/internal/testbed/sites"
 )
 
 // These are the flags of TestBenchSites.
@@ -17,8 +19,8 @@ var (
 	sitesNames    = flag.String("sites.names", "", "a regular expression that selects sites by their whole name")
 	sitesWays     = flag.String("sites.ways", ".*", "a regular expression that selects among "+strings.Join(siteWayNames[:], ", "))
 	sitesProfile  = flag.String("sites.profile", "metered", "the profile of the gateways")
-	sitesWarmup   = flag.Duration("sites.warmup", 90*time.Second, "the time in which the devices connect")
-	sitesDuration = flag.Duration("sites.duration", 3*time.Minute, "the counted time, in whole minutes")
+	sitesWarmup   = flag.Duration("sites.warmup", sites.Warmup, "the time in which the devices connect")
+	sitesDuration = flag.Duration("sites.duration", sites.Counted, "the counted time, in whole minutes")
 	sitesCaptures = flag.String("sites.captures", "", "a folder that receives captures of the link, without a tunnel and in split mode")
 	sitesPage     = flag.String("sites.page", "", "a Markdown page whose data file and tables are updated")
 )
@@ -31,53 +33,75 @@ const replayTolerance = 0.15
 // estimateTolerance is the share by which a gateway's bytes without sheaf may differ from the plain run.
 const estimateTolerance = 0.15
 
-// TestBenchSites is make bench-sites. It fails if a message is lost, repeated or reordered, if split
+// TestBenchSites is the live half of make bench-sites. It fails if a message is lost, repeated or reordered, if split
 // mode misses a target, if replay does not predict it, or if a gateway misjudges the bytes without sheaf.
 func TestBenchSites(t *testing.T) {
 	if *sitesNames == "" {
 		t.Skip("takes 6 minutes: run it with make bench-sites")
 	}
 	require(t)
-	var rows []*siteRow
+	var rows, conditionRows []*siteRow
 	var all []labMeasurement
-	for _, load := range siteLoads {
-		if !matchesWhole(t, *sitesNames, load.name) {
-			continue
+	for _, load := range sites.Loads {
+		if matchesWhole(t, *sitesNames, load.Name) {
+			row := &siteRow{load: load}
+			rows, all = append(rows, row), append(all, row.measurements(t, sites.Condition{}, siteStored)...)
 		}
-		row := &siteRow{load: load}
-		rows = append(rows, row)
-		for way, name := range siteWayNames {
-			if r := (&siteRun{load: load, way: siteWay(way), warmup: *sitesWarmup, duration: *sitesDuration}); matchesWhole(t, *sitesWays, name) {
-				all = append(all, labMeasurement{load.name + "/" + name, r.prepare, r.start, func(t *testing.T) { r.measure(t, row) }})
-			}
+	}
+	for _, c := range sites.Cases {
+		if c.Live && matchesWhole(t, *sitesNames, c.Name()) {
+			row := rowOfCase(c)
+			conditionRows, all = append(conditionRows, row), append(all, row.measurements(t, c.Condition, siteSplit)...)
 		}
 	}
 	if len(all) == 0 || *sitesWarmup < 10*time.Second || *sitesDuration < time.Minute || *sitesDuration%time.Minute != 0 {
 		t.Fatal("the flags must select a site and a way, a warm-up of at least 10 s, and a duration in whole minutes")
 	}
 	measureConcurrently(t, all)
-	for _, row := range rows {
+	for _, row := range slices.Concat(rows, conditionRows) {
 		t.Logf("%s: split mode, {MB, of which keepalives, shown without sheaf}: live %.1f, replay %.1f, replay without the warm-up %.1f",
-			row.load.name, row.live[siteSplit:siteStored], row.predicted, row.untrained)
+			row.load.Name, row.live[siteSplit:siteStored], row.predicted, row.untrained)
 		for what, share := range row.estimates {
-			t.Logf("%s: %s: %+.1f %%", row.load.name, what, 100*share)
+			t.Logf("%s: %s: %+.1f %%", row.load.Name, what, 100*share)
 		}
 		for _, miss := range row.misses() {
-			t.Errorf("%s: %s", row.load.name, miss)
+			t.Errorf("%s: %s", row.load.Name, miss)
 		}
 	}
 	table := siteTable(rows)
 	fmt.Printf("MB a month, measured on %s for %.0f s after a warm-up of %.0f s.\n\n%v\n", results.Machine(), sitesDuration.Seconds(), sitesWarmup.Seconds(), table)
 	publishTable(t, table, *sitesPage, "sites")
+	table = liveTable(conditionRows)
+	fmt.Printf("The same under a carrier's conditions, without outages and power cuts.\n\n%v\n", table)
+	publishTable(t, table, *sitesPage, "conditions")
 }
 
 // A siteRow holds the results of one site, in MB a month. Zero means not measured.
 type siteRow struct {
-	load siteLoad
+	load sites.Load
 	live [len(siteWayNames)]linkVolume
 	// predicted is replay's figure for each setting of split mode. untrained is the same without
 	// the warm-up in the capture.
 	predicted, untrained [2]linkVolume
+}
+
+// rowOfCase returns the row for a load under a condition.
+func rowOfCase(c sites.Case) *siteRow {
+	row := &siteRow{load: c.Load}
+	row.load.Name, row.load.Title = c.Name(), c.Title()
+	row.load.Targets[0] = cmp.Or(c.Limit, math.Inf(1)) // The simulation compares a whole day with plain.
+	return row
+}
+
+// measurements returns the runs of the selected ways, up to the last one.
+func (r *siteRow) measurements(t *testing.T, condition sites.Condition, last siteWay) (all []labMeasurement) {
+	for way, name := range siteWayNames[:last+1] {
+		if matchesWhole(t, *sitesWays, name) {
+			run := &siteRun{load: r.load, condition: condition, way: siteWay(way), warmup: *sitesWarmup, duration: *sitesDuration}
+			all = append(all, labMeasurement{r.load.Name + "/" + name, run.prepare, run.start, func(t *testing.T) { run.measure(t, r) }})
+		}
+	}
+	return all
 }
 
 // deviation returns the shares by which replay exceeds the live figure of a setting of split mode,
@@ -95,8 +119,8 @@ const brokerHandshakeExtra = 2*(52+271) + 345
 // real packets of a handshake with the hub. They cannot know that the broker's would have been longer.
 func (r *siteRow) plainFor(way siteWay) float64 {
 	plain := r.live[sitePlain].total
-	if way == sitePacket && r.load.tls && r.load.wakes {
-		handshakes := float64(r.load.devices) * float64(30*24*time.Hour/r.load.interval)
+	if way == sitePacket && r.load.TLS && r.load.Wakes {
+		handshakes := float64(r.load.Devices) * float64(30*24*time.Hour/r.load.Interval)
 		plain -= handshakes * brokerHandshakeExtra / 1e6
 	}
 	return plain
@@ -121,8 +145,8 @@ func (r *siteRow) estimates(yield func(what string, share float64) bool) {
 func (r *siteRow) misses() (missed []string) {
 	for i, live := range r.live[siteSplit:siteStored] {
 		way := siteWayNames[int(siteSplit)+i]
-		if live.total > r.load.targets[i] {
-			missed = append(missed, fmt.Sprintf("%s costs %.1f MB a month, and the target is %.0f", way, live.total, r.load.targets[i]))
+		if live.total > r.load.Targets[i] {
+			missed = append(missed, fmt.Sprintf("%s costs %.1f MB a month, and the target is %.0f", way, live.total, r.load.Targets[i]))
 		}
 		if _, share, ok := r.deviation(i); ok && math.Abs(share) > replayTolerance {
 			missed = append(missed, fmt.Sprintf("replay differs from %s by %+.1f %%", way, 100*share))
@@ -139,19 +163,27 @@ func (r *siteRow) misses() (missed []string) {
 // siteColumns are the headings of the ways, in the order of siteWayNames.
 var siteColumns = [len(siteWayNames)]string{"plain", "mosquitto bridge", "packet mode", "split mode", "split with 10 s windows", "store and forward"}
 
-// siteTable returns a row for each site.
-func siteTable(rows []*siteRow) *results.Table {
+// liveTable returns the measured figures of each site.
+func liveTable(rows []*siteRow) *results.Table {
 	table := &results.Table{}
 	for _, r := range rows {
 		for way, v := range r.live {
 			if v.total > 0 {
-				table.Set(r.load.title, siteColumns[way], results.Figure(v.total))
+				table.Set(r.load.Title, siteColumns[way], results.Figure(v.total))
 			}
 		}
+	}
+	return table
+}
+
+// siteTable adds the limits and replay's errors to the measured figures.
+func siteTable(rows []*siteRow) *results.Table {
+	table := liveTable(rows)
+	for _, r := range rows {
 		for i, column := range siteColumns[siteSplit:siteStored] {
-			table.Set(r.load.title, "limit for "+column, fmt.Sprintf("%.0f", r.load.targets[i]))
+			table.Set(r.load.Title, "limit for "+column, fmt.Sprintf("%.0f", r.load.Targets[i]))
 			if share, _, ok := r.deviation(i); ok {
-				table.Set(r.load.title, "replay's error in % for "+column, fmt.Sprint(int(math.Round(100*share))))
+				table.Set(r.load.Title, "replay's error in % for "+column, fmt.Sprint(int(math.Round(100*share))))
 			}
 		}
 	}
@@ -171,7 +203,7 @@ func TestSiteRowNamesMisses(t *testing.T) {
 		{live: settings{{total: 200.1, keepalives: 1}, {total: 100}}, want: []string{"split costs 200.1 MB a month, and the target is 200"}},
 		{live: atTarget, predicted: settings{{total: 231}, {total: 84}}, want: []string{"replay differs from split by +15.5 %", "replay differs from split-10s by -16.0 %"}},
 	} {
-		row := siteRow{load: siteLoad{targets: [2]float64{200, 100}}, predicted: c.predicted}
+		row := siteRow{load: sites.Load{Targets: [2]float64{200, 100}}, predicted: c.predicted}
 		copy(row.live[siteSplit:], c.live[:])
 		if got := row.misses(); !slices.Equal(got, c.want) {
 			t.Errorf("%+v: the misses are %q", c, got)
@@ -180,7 +212,7 @@ func TestSiteRowNamesMisses(t *testing.T) {
 }
 
 func TestSiteRowChecksTheEstimates(t *testing.T) {
-	row := siteRow{load: siteLoad{targets: [2]float64{1, 1}}}
+	row := siteRow{load: sites.Load{Targets: [2]float64{1, 1}}}
 	row.live[sitePlain].total = 100
 	row.live[sitePacket] = linkVolume{total: 1, shown: [2]float64{114.9, 115.1}}
 	row.live[siteSplitWindows] = linkVolume{total: 1, shown: [2]float64{84.9, 85.1}}

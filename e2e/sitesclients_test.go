@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync"
@@ -15,15 +14,16 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/sites"
 )
 
-// siteClients are the Paho clients of a [siteLoad]: the devices, and an application beside the broker.
+// siteClients are the Paho clients of a [sites.Load]: the devices, and an application beside the broker.
 type siteClients struct {
 	lab     *lab
-	load    siteLoad
+	load    sites.Load
 	server  netip.AddrPort // server is the address that devices connect to.
 	tls     *tls.Config    // tls is nil unless devices use TLS.
-	sources []messageSource
+	sources []sites.Source
 	app     mqtt.Client
 	ledger  messageLedger
 }
@@ -52,11 +52,11 @@ func (c *siteClients) connect(at *site, from netip.Addr, name string, keepalive 
 
 func (c *siteClients) connectDevice(i int) (mqtt.Client, error) {
 	at := c.lab.clients()
-	return c.connect(at, addressAfter(at.host4, i), fmt.Sprintf("works-2-sensor-%02d", i), c.load.keepalive(i))
+	return c.connect(at, addressAfter(at.host4, i), sites.ClientID(i), c.load.Keepalive(i))
 }
 
 // publish sends a message, and waits for its PUBACK if it has one.
-func (c *siteClients) publish(client mqtt.Client, qos byte, next messageSource) error {
+func (c *siteClients) publish(client mqtt.Client, qos byte, next sites.Source) error {
 	topic, body := next()
 	c.ledger.sent(topic, body)
 	return mqttclient.Wait(client.Publish(topic, qos, false, body), hangGuard)
@@ -65,67 +65,54 @@ func (c *siteClients) publish(client mqtt.Client, qos byte, next messageSource) 
 // train connects the application, and sends as many of the site's messages as a compressor would
 // have seen after some time in service.
 func (c *siteClients) train() {
-	const messages = 400
 	l := c.lab
 	var err error
 	c.app, err = c.connect(l.broker(), l.broker().host4, "app", time.Minute)
 	l.orFatal(err)
 	l.t.Cleanup(func() { c.app.Disconnect(0) })
 	l.orFatal(mqttclient.Wait(c.app.SubscribeMultiple(map[string]byte{"site/#": 0, "spBv1.0/#": 0}, nil), hangGuard))
-	if c.load.idle {
+	if c.load.Idle {
 		return
 	}
-	trainer, err := c.connectDevice(c.load.devices)
+	trainer, err := c.connectDevice(c.load.Devices)
 	l.orFatal(err)
 	defer trainer.Disconnect(1000)
-	for i := range messages {
+	for i := range sites.Training {
 		l.orFatal(c.publish(trainer, 0, c.sources[i%len(c.sources)]))
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(sites.TrainingInterval)
 	}
 	eventually(l.t, hangGuard, c.ledger.missing)
 }
 
-// run plays the load from now until end. All devices connect in the first two thirds of the warm-up,
-// and they stay connected until the test ends.
+// run plays the load from now until end. The devices stay connected until the test ends.
 func (c *siteClients) run(warmup time.Duration, end time.Time) {
 	var all sync.WaitGroup
-	start, random := time.Now(), rand.New(rand.NewPCG(1, 2))
-	for i := range c.load.devices {
-		connectAt := start.Add(time.Duration(random.Float64() * float64(min(c.load.keepalive(i), warmup*2/3))))
-		if c.load.devices == 1 {
-			connectAt = start
-		}
-		// Each device has a slot of its own in the interval, because a chance cluster would favour windows.
-		first := start.Add(time.Duration((float64(i) + random.Float64()) / float64(c.load.devices) * float64(c.load.interval)))
+	start := time.Now()
+	for i, schedule := range c.load.Schedules(warmup) {
 		all.Go(func() {
-			if err := c.runDevice(i, connectAt, first, end); err != nil {
+			if err := c.runDevice(i, start.Add(schedule.Connect), start.Add(schedule.First), end); err != nil {
 				c.ledger.fault("device %d: %v", i, err)
 			}
 		})
 	}
-	if c.load.idle {
+	if c.load.Idle {
 		all.Wait()
-		n := 0
-		err := c.repeat(start.Add(warmup*9/10), end, func() error {
-			return c.publish(c.app, c.load.qos, func() (string, []byte) {
-				n++
-				return commandTopic(n * 11 % c.load.devices), fmt.Appendf(nil, `{"id":%d,"valve":%q}`, 4000+n, []string{"open", "shut"}[n%2])
-			})
-		})
+		commands := c.load.Commands()
+		err := c.repeat(start.Add(warmup*9/10), end, func() error { return c.publish(c.app, c.load.QoS, commands) })
 		c.lab.orFatal(err)
 	}
 	all.Wait()
 }
 
 func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
-	if c.load.wakes {
+	if c.load.Wakes {
 		return c.repeat(first, end, func() error {
 			client, err := c.connectDevice(i)
 			if err != nil {
 				return err
 			}
 			defer client.Disconnect(1000)
-			return c.publish(client, c.load.qos, c.sources[i])
+			return c.publish(client, c.load.QoS, c.sources[i])
 		})
 	}
 	sleepUntil(connectAt)
@@ -134,8 +121,8 @@ func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
 		return err
 	}
 	c.lab.t.Cleanup(func() { client.Disconnect(0) })
-	if c.load.idle {
-		return mqttclient.Wait(client.Subscribe(commandTopic(i), c.load.qos, nil), hangGuard)
+	if c.load.Idle {
+		return mqttclient.Wait(client.Subscribe(sites.CommandTopic(i), c.load.QoS, nil), hangGuard)
 	}
 	// A device does not wait for one PUBACK before it sends the next message.
 	var publishing sync.WaitGroup
@@ -143,7 +130,7 @@ func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
 	send := func() error {
 		topic, body := c.sources[i]()
 		c.ledger.sent(topic, body)
-		token := client.Publish(topic, c.load.qos, false, body)
+		token := client.Publish(topic, c.load.QoS, false, body)
 		publishing.Go(func() {
 			if err := mqttclient.Wait(token, hangGuard); err != nil {
 				c.ledger.fault("device %d: %v", i, err)
@@ -152,7 +139,7 @@ func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
 		return nil
 	}
 	for first.Before(time.Now()) {
-		first = first.Add(c.load.interval)
+		first = first.Add(c.load.Interval)
 	}
 	_ = send() // A device reports when it has connected.
 	return c.repeat(first, end, send)
@@ -160,7 +147,7 @@ func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
 
 // repeat calls f once per interval from first until end, or until it fails.
 func (c *siteClients) repeat(first, end time.Time, f func() error) error {
-	for at := first; at.Before(end); at = at.Add(c.load.interval) {
+	for at := first; at.Before(end); at = at.Add(c.load.Interval) {
 		sleepUntil(at)
 		if err := f(); err != nil {
 			return err

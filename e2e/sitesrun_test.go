@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/sites"
 	"sheaf/pcap"
 	"sheaf/tools/replay"
 )
@@ -34,14 +35,12 @@ const (
 
 var siteWayNames = [...]string{"plain", "bridge", "packet", "split", "split-10s", "stored"}
 
-const (
-	siteRTT    = 100 * time.Millisecond
-	siteWindow = 10 * time.Second
-)
+const siteWindow = 10 * time.Second
 
 // A siteRun measures one load over one way, in a lab of its own.
 type siteRun struct {
-	load             siteLoad
+	load             sites.Load
+	condition        sites.Condition // Its outages and power cuts are left to the simulation.
 	way              siteWay
 	warmup, duration time.Duration
 
@@ -57,14 +56,18 @@ func (r *siteRun) prepare(t *testing.T) {
 	r.lab, r.pki = l, l.newPKI()
 	l.pointToPoint(r.way < sitePacket)
 	l.wan.sysctl("net.ipv6.conf.all.disable_ipv6=1") // Its router solicitations would be captured.
-	l.relay(wire{Delay: siteRTT / 2})
+	l.relay(wire{Delay: sites.RTT / 2, Loss: r.condition.Loss, NoUDP: r.condition.BlocksUDP})
+	if timeout := r.condition.NATTimeout; timeout > 0 {
+		l.clients().nat(timeout, timeout)
+	}
 	l.broker().mosquitto(append(r.pki.listener(l.secureBroker()), "set_tcp_nodelay true")...)
 	if r.way >= sitePacket {
 		r.gateways = l.configure(tunnelOptions{offload: true, top: fmt.Sprintf("profile = %q", *sitesProfile), tables: r.tables()})
 		r.gateways[1].start()
 		r.gateways[1].awaitControlSocket()
 	}
-	if r.way == sitePlain || *sitesCaptures != "" && r.way >= siteSplit {
+	replayed := r.way == sitePlain && r.condition == sites.Condition{}
+	if replayed || *sitesCaptures != "" && r.way >= siteSplit {
 		r.capture = l.clients().captureOn("wan0", 1600)
 	}
 }
@@ -80,7 +83,7 @@ func (r *siteRun) tables() map[*site]string {
 	if r.way >= siteSplitWindows {
 		tables[site] += fmt.Sprintf("window = %q\nconfirm_window = %[1]q\n", siteWindow)
 	}
-	if r.load.tls && r.way != siteStored {
+	if r.load.TLS && r.way != siteStored {
 		server := fmt.Sprintf("[[tls]]\nserver = [%q]\n", l.secureBroker())
 		terminate := server + fmt.Sprintf("to = %q\ncertificate = %q\nprivate_key = %q\n", l.brokerAddress(), r.pki.path("server.pem"), r.pki.path("server.key"))
 		if r.way == sitePacket {
@@ -98,8 +101,8 @@ func (r *siteRun) start() {
 	case sitePlain:
 	case siteBridge:
 		r.startBridge("connection hub", "address "+l.secureBroker().String(), "bridge_cafile "+r.pki.path("ca.pem"), "notifications false",
-			"keepalive_interval 600", // With the default of 60 s, it pings in some runs just before each command.
-			fmt.Sprintf("topic site/# out %d", r.load.qos), fmt.Sprintf("topic spBv1.0/# out %d", r.load.qos), "topic cmd/# in 1")
+			fmt.Sprint("keepalive_interval ", sites.BridgeKeepalive.Seconds()),
+			fmt.Sprintf("topic site/# out %d", r.load.QoS), fmt.Sprintf("topic spBv1.0/# out %d", r.load.QoS), "topic cmd/# in 1")
 	default:
 		r.gateways[0].start()
 		l.waitUp(r.gateways...)
@@ -123,7 +126,7 @@ func (r *siteRun) startBridge(lines ...string) {
 
 func (r *siteRun) newClients(t *testing.T) *siteClients {
 	c := &siteClients{lab: r.lab, load: r.load, server: r.lab.brokerAddress()}
-	if r.load.tls {
+	if r.load.TLS {
 		var err error
 		c.server = r.lab.secureBroker()
 		c.tls, err = (&credentials{Authority: r.pki.path("ca.pem")}).config("")
@@ -133,8 +136,8 @@ func (r *siteRun) newClients(t *testing.T) *siteClients {
 	if r.way == siteBridge || r.way == siteStored {
 		c.server = netip.AddrPortFrom(r.lab.clients().host4, c.server.Port())
 	}
-	for i := range r.load.devices {
-		c.sources = append(c.sources, r.load.source(t, i))
+	for i := range r.load.Devices {
+		c.sources = append(c.sources, siteSource(t, r.load, i))
 	}
 	return c
 }
@@ -166,12 +169,12 @@ func (r *siteRun) measure(t *testing.T, row *siteRow) {
 	}
 	recorded := r.capture.bytes()
 	if *sitesCaptures != "" {
-		name := filepath.Join(*sitesCaptures, r.load.name+"-"+siteWayNames[r.way])
+		name := filepath.Join(*sitesCaptures, r.load.Name+"-"+siteWayNames[r.way])
 		r.lab.orFatal(os.WriteFile(name+"-warmup.pcap", cutCapture(t, recorded, time.Time{}, from), 0o644))
 		r.lab.orFatal(os.WriteFile(name+"-whole.pcap", cutCapture(t, recorded, time.Time{}, to), 0o644))
 		r.lab.orFatal(os.WriteFile(name+"-counted.pcap", cutCapture(t, recorded, from, to), 0o644))
 	}
-	if r.way == sitePlain && !r.load.tls { // Replay does not terminate TLS.
+	if r.way == sitePlain && !r.load.TLS { // Replay does not terminate TLS.
 		warmup, whole := predictSplit(t, cutCapture(t, recorded, time.Time{}, from)), predictSplit(t, cutCapture(t, recorded, time.Time{}, to))
 		alone := predictSplit(t, cutCapture(t, recorded, from, to))
 		for i := range row.predicted {
@@ -206,7 +209,7 @@ func (r *siteRun) sent() linkVolume {
 
 // monthly converts the bytes of the counted period to MB in 30 days.
 func (r *siteRun) monthly(v linkVolume) linkVolume {
-	scale := 30 * 24 / r.duration.Hours() / 1e6
+	scale := sites.Monthly(1, r.duration)
 	return linkVolume{v.total * scale, v.keepalives * scale, [2]float64{v.shown[0] * scale, v.shown[1] * scale}}
 }
 
@@ -233,7 +236,7 @@ func cutCapture(t *testing.T, capture []byte, from, to time.Time) []byte {
 
 // predictSplit returns the link bytes that replay predicts for an empty [split] table, and for siteWindow.
 func predictSplit(t *testing.T, capture []byte) (predicted [2]linkVolume) {
-	cmd := exec.Command(sheaf(t), "replay", "--json", "--split", "--profile", *sitesProfile, "--rtt", siteRTT.String(), "-")
+	cmd := exec.Command(sheaf(t), "replay", "--json", "--split", "--profile", *sitesProfile, "--rtt", sites.RTT.String(), "-")
 	cmd.Stdin = bytes.NewReader(capture)
 	var report struct{ Split []replay.SplitReport }
 	text, err := cmd.Output()
