@@ -185,10 +185,12 @@ bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (
 	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
 
 .PHONY: bench-sites
-SITES ?= -sites.page ../docs/benchmarks.md
-bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES selects (root, 6 minutes)
+SITES  ?= -sites.page ../docs/benchmarks.md
+MONTHS ?= .
+bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 16 minutes)
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
+	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md
 
 .PHONY: bench-fleet
 FLEET ?= -fleet.page ../docs/benchmarks.md

@@ -53,6 +53,9 @@
 // TestDifferential generates clients, servers and link faults, runs them over a plain link and in
 // split mode, and compares what the hosts observe. diffpermit_test.go lists the permitted differences.
 //
+// TestBenchMonths prices whole days of the sites and conditions in internal/testbed/sites, and compares
+// their first minutes with a live run. `make bench-sites` runs both.
+//
 // # Exact replay
 //
 // A seed determines the link, the traffic and the faults. On the stock runtime, the order of
@@ -67,6 +70,6 @@
 // Computation takes no virtual time, so only a queue can stand for overload. On the stock runtime,
 // time does not advance while a goroutine waits for a mutex. Flags such as -race do not reach the
 // overlay build. Functions started by [time.AfterFunc] are not affected by sigstop or clock-jump.
-// gVisor's TCP does not delay ACKs, so the baseline sends more bytes than Linux would. There is no
-// TUN interface, guest or TLS decryption, and the link carries IPv4.
+// gVisor's TCP does not delay ACKs, so outside the months the baseline sends more bytes than Linux
+// would. There is no TUN interface, guest or TLS decryption, and the link carries IPv4.
 package simulate

@@ -44,7 +44,7 @@ func hostAddr(site int, v6 bool) netip.Addr {
 
 func newSite(ctx context.Context, w *world, number int) *site {
 	s := &site{w: w, number: number, name: siteNames[number], ledger: newLedger()}
-	s.hosts = newHost(s.toGateway, hostAddr(number, false), hostAddr(number, true))
+	s.hosts = newHost(w.plan.sender(s.toGateway), hostAddr(number, false), hostAddr(number, true))
 	if w.plan.linuxHosts {
 		// Linux keeps its retransmission timeout at least 200 ms above the round trip.
 		s.hosts.configure(new(tcpip.CongestionControlOption("cubic")), new(tcpip.TCPMinRTOOption(2*w.plan.link.Delay+200*ms)))

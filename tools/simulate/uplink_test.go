@@ -51,7 +51,7 @@ func newUplink(ctx context.Context, s *site) *uplink {
 	if s.number == 0 {
 		u.nat = plan.nat
 	}
-	u.kernel = newHost(u.sendTCP, addr)
+	u.kernel = newHost(plan.sender(u.sendTCP), addr)
 	return u
 }
 

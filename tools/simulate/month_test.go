@@ -1,0 +1,292 @@
+//go:build linux
+
+package simulate
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"flag"
+	"fmt"
+	"io"
+	"math"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/eclipse/paho.mqtt.golang/packets"
+
+	"sheaf/engine/config"
+	"sheaf/internal/testbed/results"
+	"sheaf/internal/testbed/sites"
+	"sheaf/netstack/certtest"
+	"sheaf/tunnel"
+)
+
+var monthsPage = flag.String("months.page", "", "a Markdown page whose data file and tables TestBenchMonths updates")
+
+// A way is how a site reaches its broker. Its value is the heading of a column in the data files.
+type way string
+
+const (
+	plainWay  way = "plain"
+	bridgeWay way = "mosquitto bridge"
+	packetWay way = "packet mode"
+	splitWay  way = "split mode"
+)
+
+const (
+	day = 24 * time.Hour
+	// settling is the time from a gateway's first start to the day that is counted.
+	settling = time.Hour
+	// liveTolerance is the share by which the simulation may differ from a live run.
+	liveTolerance = 0.15
+	// mostMissing is the share of the messages that a bill may leave out. Commands are lost while a
+	// client is away, and so is what a device holds when its power fails.
+	mostMissing = 0.03
+)
+
+// TestBenchMonths is the second half of make bench-sites. It simulates a day of each case, and fails if
+// split mode misses its limit, or if the simulation differs from the live run of the first half.
+func TestBenchMonths(t *testing.T) {
+	if *monthsPage == "" {
+		t.Skip("a benchmark: run it with make bench-sites")
+	}
+	live, err := results.Read(filepath.Join(filepath.Dir(*monthsPage), "data", "conditions.csv"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, table := newSimulator(t), &results.Table{}
+	for _, c := range sites.Cases {
+		t.Run(c.Name(), func(t *testing.T) {
+			bills := map[way]monthBill{}
+			for _, way := range []way{plainWay, bridgeWay, packetWay, splitWay} {
+				bills[way] = s.simulateMonth(t, c, way)
+				table.Set(c.Title(), string(way), results.Figure(bills[way].month))
+			}
+			atMost(t, "MB a month in split mode", bills[splitWay].month, cmp.Or(c.Limit, bills[plainWay].month))
+			if !c.Live {
+				return
+			}
+			for _, way := range []way{plainWay, bridgeWay, packetWay, splitWay} {
+				measured, err := strconv.ParseFloat(live.Get(c.Title(), string(way)), 64)
+				if err != nil {
+					t.Fatalf("%s has no live figure: %v", way, err)
+				}
+				deviation := bills[way].minutes/measured - 1
+				table.Set(c.Title(), "simulation's error in % for "+string(way), fmt.Sprint(int(math.Round(100*deviation))))
+				atMost(t, "difference from the live run for "+string(way), math.Abs(deviation), liveTolerance)
+			}
+		})
+	}
+	fmt.Printf("MB a month, from a simulated day.\n\n%v\n", table)
+	if err := table.Publish(*monthsPage, "months"); err != nil {
+		t.Error(err)
+	}
+}
+
+// The sites with one device have few enough messages for a whole day in every run of the tests.
+func TestMonthOfOneDevice(t *testing.T) {
+	s := newSimulator(t)
+	for _, c := range sites.Cases {
+		if c.Load.Devices > 1 || testing.Short() && c.Load.Interval < minute {
+			continue
+		}
+		t.Run(c.Name(), func(t *testing.T) {
+			limit := c.Limit
+			if limit == 0 {
+				limit = s.simulateMonth(t, c, plainWay).month
+			}
+			atMost(t, "MB a month", s.simulateMonth(t, c, splitWay).month, limit)
+		})
+	}
+}
+
+// A monthBill is what a site pays, in MB a month.
+type monthBill struct {
+	minutes float64 // minutes is scaled from the minutes that a live run counts, which have no events.
+	month   float64 // month is scaled from a whole day.
+}
+
+// A month is the state of one simulated site.
+type month struct {
+	sites.Case
+	way     way
+	w       *world
+	tls     *tls.Config // tls serves both ends of a bridge, and is otherwise nil.
+	tally   *tally
+	sources []sites.Source
+	// unbilled counts the bytes that were sent while the link was down.
+	unbilled int
+}
+
+func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way) (b monthBill) {
+	m := &month{Case: c, way: way, tally: &tally{waiting: map[string]bool{}}}
+	for i := range c.Load.Devices {
+		m.sources = append(m.sources, c.Load.Readings(i))
+	}
+	if way == bridgeWay {
+		m.tls = &tls.Config{
+			Certificates:       []tls.Certificate{certtest.NewCA(t, "authority").Issue(t, certtest.Leaf{Hosts: []string{"broker"}})},
+			CurvePreferences:   []tls.CurveID{tls.X25519}, // Go's post-quantum key share would inflate the handshake.
+			InsecureSkipVerify: true,                      // The certificate is not valid in virtual time.
+		}
+	}
+	p := scripted(number(t, "SEED", 0), newLink(sites.RTT, 10e6))
+	p.profile, p.ownBroker, p.delayedAcks = "metered", true, true
+	p.nat.timeout, p.link.Loss = c.Condition.NATTimeout, c.Condition.Loss
+	p.plain = way == plainWay || way == bridgeWay
+	if way == splitWay {
+		p.split = &config.Split{}
+	}
+	p.script = func(w *world) {
+		m.w = w
+		b = m.run()
+	}
+	s.check(t, p)
+	if missing := m.tally.missing(); missing > mostMissing {
+		t.Errorf("%s: %.1f %% of the messages did not arrive", way, 100*missing)
+	}
+	t.Logf("%s: %.2f MB a month in the first minutes and %.2f over a day; %.2f %% of the messages are missing", way, b.minutes, b.month, 100*m.tally.missing())
+	return b
+}
+
+func (m *month) run() (b monthBill) {
+	w := m.w
+	broker := &thriftyBroker{tally: m.tally, tls: m.tls, clients: map[string]io.Closer{}, subscribers: map[string]io.Writer{}}
+	listener := w.sites[1].hosts.listen(ports[tunnel.ClassMessages], func(io.Closer) {})
+	defer listener.Close()
+	go broker.run(listener)
+	if m.Condition.BlocksUDP {
+		_, remove := w.installFirewall(2 * time.Hour) // RFC 5382 asks for that timeout.
+		defer remove()
+	}
+	m.train()
+
+	start := w.now()
+	commands, stopCommands := context.WithCancel(w.ctx)
+	defer stopCommands()
+	if m.Load.Idle {
+		source := m.Load.Commands()
+		go m.repeat(commands, start+sites.Warmup*9/10, func() { broker.command(m.tally.next(source, m.Load.QoS)) })
+	}
+	switchOff := m.switchOn(start)
+	time.Sleep(sites.Warmup)
+	b.minutes = sites.Monthly(w.bytesDuring(sites.Counted), sites.Counted)
+
+	w.sleepUntil(settling)
+	before := read(w, &w.offered)
+	events := m.Condition.Outages + m.Condition.PowerCuts
+	for i := range events {
+		// The events are spread over the day, and meet the devices' intervals at different points.
+		w.sleepUntil(settling + day*time.Duration(2*i+1)/time.Duration(2*events) + time.Duration(i)*3700*ms)
+		if i >= m.Condition.PowerCuts {
+			m.whileDown(sites.OutageLength, func() {})
+			continue
+		}
+		m.cutPower(switchOff)
+		switchOff = m.switchOn(start)
+	}
+	w.sleepUntil(settling + day)
+	b.month = sites.Monthly(float64(read(w, &w.offered)-before-m.unbilled), day)
+	switchOff()
+	return b
+}
+
+func (m *month) newClient(id string, keepalive time.Duration, topics ...string) *thriftyClient {
+	const stored = 1000 // mosquitto stores that many messages by default.
+	return &thriftyClient{w: m.w, id: id, keepalive: keepalive, topics: topics, tls: m.tls, tally: m.tally, outbox: make(chan *packets.PublishPacket, stored)}
+}
+
+// train waits for the gateways to connect, and sends the messages from which their compression learns.
+func (m *month) train() {
+	if m.w.plan.plain {
+		return
+	}
+	m.w.await("a connection", patience, func() bool { return m.w.sites[0].status().Up })
+	if m.Load.Idle {
+		return
+	}
+	ctx, cancel := context.WithCancel(m.w.ctx)
+	defer cancel()
+	trainer := m.newClient(sites.ClientID(m.Load.Devices), minute)
+	go trainer.run(ctx)
+	for i := range sites.Training {
+		trainer.outbox <- m.tally.next(m.sources[i%len(m.sources)], 0)
+		time.Sleep(sites.TrainingInterval)
+	}
+	m.w.await("the training messages", patience, func() bool { return m.tally.missing() == 0 })
+}
+
+// switchOn starts the site's devices, and its bridge if it has one. Their messages keep to the
+// schedule of a warm-up that began at start.
+func (m *month) switchOn(start time.Duration) (switchOff func()) {
+	ctx, cancel := context.WithCancel(m.w.ctx)
+	var running sync.WaitGroup
+	var bridge *thriftyClient
+	if m.way == bridgeWay {
+		bridge = m.newClient("works-2", sites.BridgeKeepalive, allCommands)
+		running.Go(func() { bridge.run(ctx) })
+	}
+	for i, schedule := range m.Load.Schedules(sites.Warmup) {
+		running.Go(func() {
+			sleep(ctx, schedule.Connect)
+			client := bridge
+			if client == nil {
+				client = m.newDevice(i)
+				running.Go(func() { client.run(ctx) })
+			}
+			if !m.Load.Idle {
+				m.repeat(ctx, start+schedule.First, func() { client.outbox <- m.tally.next(m.sources[i], m.Load.QoS) })
+			}
+		})
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (m *month) newDevice(i int) *thriftyClient {
+	if m.Load.Idle {
+		return m.newClient(sites.ClientID(i), m.Load.Keepalive(i), sites.CommandTopic(i))
+	}
+	return m.newClient(sites.ClientID(i), m.Load.Keepalive(i))
+}
+
+// repeat calls f at first and after each of the load's intervals, except at the times that have passed.
+func (m *month) repeat(ctx context.Context, first time.Duration, f func()) {
+	for at := first; ctx.Err() == nil; at += m.Load.Interval {
+		if at >= m.w.now() && sleep(ctx, at-m.w.now()) {
+			f()
+		}
+	}
+}
+
+// whileDown takes the link down for d, and calls f at the beginning of that time.
+func (m *month) whileDown(d time.Duration, f func()) {
+	w := m.w
+	end, before := w.now()+d, read(w, &w.offered)
+	w.strike("blackout", 0, d)
+	f()
+	w.sleepUntil(end)
+	m.unbilled += read(w, &w.offered) - before
+}
+
+// cutPower stops the site's devices and its gateway, and starts the gateway again.
+func (m *month) cutPower(switchOff func()) {
+	site, hasGateway := m.w.sites[0], !m.w.plan.plain
+	m.whileDown(sites.PowerCutLength, func() {
+		if hasGateway {
+			site.stop(true)
+		}
+		switchOff()
+	})
+	time.Sleep(ms) // The blackout ends.
+	if hasGateway {
+		m.w.strike("address-change", 0, 0)
+		site.start()
+	}
+}
