@@ -55,6 +55,11 @@ func TestSiteTerminatesTLS(t *testing.T) {
 		server, split := st.TLSServers[0], st.Peers[0].Split
 		return server.Stats.Opened == 1 && server.Stats.Active == 0 && server.Failed["no certificate"] == 1 && split.Opened > 0 && split.Connections == 0
 	})
+	// Without sheaf, the handshake with its two certificates would have crossed the link.
+	eventually(t, "both gateways count the handshake", func() bool {
+		site, hub := s.clients.g.Status().Peers[0], s.broker.g.Status().Peers[0]
+		return site.Sent.Bytes > 1000 && site.Received.Bytes > 1000 && hub.Sent.Bytes > 1000 && hub.Received.Bytes > 1000
+	})
 }
 
 func TestSiteLeavesTLSToAHubWithoutSplitMode(t *testing.T) {
