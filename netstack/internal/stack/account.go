@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"net/netip"
@@ -30,6 +31,8 @@ type account struct {
 	table  *accounts
 	budget *budget.Budget
 	flow   flow
+	// nic is set before watch if the connection has acquired one. The account releases it.
+	nic *nic
 
 	// mu guards the fields below. Take it after the endpoint's lock, whose holder may be waiting for Stack.Read.
 	// Never block while holding it, because Stack.Input takes it.
@@ -56,6 +59,7 @@ type flow struct{ local, remote netip.AddrPort }
 // accounts finds the account that an arriving segment is charged to.
 type accounts struct {
 	budget *budget.Budget
+	nics   *nics
 	mtu    int64
 
 	mu     sync.RWMutex // mu guards byFlow.
@@ -70,17 +74,23 @@ func (t *accounts) open() *account {
 	return &account{table: t, budget: t.budget, admitted: budget.ConnectionCost, wanted: firstBuffer}
 }
 
-// hasRoom reports whether a packet fits into its connection's share. Packets that belong to no
-// connection always fit.
-func (t *accounts) hasRoom(h *ip.Header) bool {
-	if h.Proto != ip.TCP {
-		return true
+// arrive returns the NIC for an arriving packet, and reports whether the packet fits into its
+// connection's share. Packets that belong to no connection always fit.
+func (t *accounts) arrive(h *ip.Header) (via *nic, fits bool) {
+	var a *account
+	if h.Proto == ip.TCP {
+		t.mu.RLock()
+		a = t.byFlow[flowOf(h)]
+		t.mu.RUnlock()
 	}
-	t.mu.RLock()
-	a := t.byFlow[flowOf(h)]
-	t.mu.RUnlock()
-	return a == nil || a.arrive(int64(len(h.Packet)))
+	if a == nil {
+		return t.nics.main, true
+	}
+	return a.via(), a.arrive(int64(len(h.Packet)))
 }
+
+// via returns the NIC that has the connection's local address.
+func (a *account) via() *nic { return cmp.Or(a.nic, a.table.nics.main) }
 
 // flowOf returns the flow of an arriving segment.
 func flowOf(h *ip.Header) flow {
@@ -241,8 +251,11 @@ func (a *account) review(due bool) {
 	a.scheduleReview()
 }
 
-// keep releases all but n bytes of the fixed reservation. The caller holds mu.
+// keep releases all but n bytes of the fixed reservation, and the NIC with the last of them. The caller holds mu.
 func (a *account) keep(n int64) {
+	if n == 0 && a.admitted > 0 {
+		a.table.nics.release(a.nic)
+	}
 	a.budget.Release(a.admitted - n)
 	a.admitted = n
 	if n == 0 {

@@ -61,13 +61,18 @@ func newConn(ep tcpip.Endpoint, queue *waiter.Queue, a *account) *conn {
 // Dial opens a TCP connection. The source need not be an address of the stack. If it is not
 // valid, the stack chooses one.
 func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stream, error) {
-	if source.IsValid() && !s.Owns(source.Addr()) {
-		s.useForeignAddresses()
-		s.dialsForeign.Store(true)
-	}
 	a := s.accounts.open()
 	if a == nil {
 		return nil, budget.ErrFull
+	}
+	if source.IsValid() && !s.Owns(source.Addr()) {
+		s.useForeignAddresses()
+		s.dialsForeign.Store(true)
+		var err error
+		if a.nic, err = s.nics.acquire(); err != nil {
+			a.close()
+			return nil, err
+		}
 	}
 	queue := new(waiter.Queue)
 	ep, terr := s.stack.NewEndpoint(tcp.ProtocolNumber, networkProtocol(to.Addr()), queue)
@@ -79,10 +84,10 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 	ep.SocketOptions().SetReceiveBufferSize(min(firstBuffer, s.memory.ReceiveBuffer()), false)
 	if source.IsValid() {
 		ep.SocketOptions().SetReuseAddress(source.Port() != 0) // One port may connect to several servers.
-		terr = ep.Bind(fullAddress(source))
+		terr = ep.Bind(a.via().address(source))
 	}
 	if terr == nil {
-		terr = ep.Connect(fullAddress(to))
+		terr = ep.Connect(a.via().address(to))
 	}
 	if _, started := terr.(*tcpip.ErrConnectStarted); started {
 		local, _ := ep.GetLocalAddress() // This cannot fail for TCP.

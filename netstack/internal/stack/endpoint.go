@@ -2,7 +2,6 @@ package stack
 
 import (
 	"os"
-	"sync"
 	"sync/atomic"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -10,7 +9,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An endpoint is the stack's network interface, which gVisor calls a link endpoint. It queues the packets that the
+// An endpoint is the link that the stack's NICs share. It queues the packets that the
 // stack emits. gVisor's own channel endpoint drops packets when it is full. This one blocks the writer, so that a
 // slow tunnel slows the sockets down.
 //
@@ -23,12 +22,7 @@ type endpoint struct {
 	closing chan struct{} // Once this is closed, writers no longer block.
 	closed  chan struct{} // Once this is closed, no more packets are queued.
 	dropped atomic.Uint64
-
-	mu         sync.RWMutex // mu guards dispatcher.
-	dispatcher stack.NetworkDispatcher
 }
-
-var _ stack.LinkEndpoint = (*endpoint)(nil)
 
 func newEndpoint(mtu, queue int) *endpoint {
 	return &endpoint{
@@ -117,30 +111,6 @@ func (e *endpoint) push(p *stack.PacketBuffer, wait bool) bool {
 // expendable reports whether an outgoing packet is dropped when the queue is full.
 func expendable(p *stack.PacketBuffer) bool {
 	return p.TransportProtocolNumber != header.TCPProtocolNumber && p.TransportProtocolNumber != header.UDPProtocolNumber
-}
-
-// deliver passes an incoming packet to gVisor.
-func (e *endpoint) deliver(protocol tcpip.NetworkProtocolNumber, p *stack.PacketBuffer) {
-	e.mu.RLock()
-	d := e.dispatcher
-	e.mu.RUnlock()
-	if d != nil {
-		d.DeliverNetworkPacket(protocol, p)
-	}
-}
-
-// Attach implements stack.LinkEndpoint.
-func (e *endpoint) Attach(d stack.NetworkDispatcher) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.dispatcher = d
-}
-
-// IsAttached implements stack.LinkEndpoint.
-func (e *endpoint) IsAttached() bool {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	return e.dispatcher != nil
 }
 
 // The remaining methods of stack.LinkEndpoint describe an interface without link-layer headers.

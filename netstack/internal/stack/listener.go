@@ -60,6 +60,7 @@ type Listener struct {
 // A pendingClient waits for its server or for the end of a handshake.
 type pendingClient struct {
 	owner string
+	nic   *nic   // nic is nil once the connection's account has taken it over.
 	quote []byte // An ICMP error would quote this part of its SYN.
 }
 
@@ -116,24 +117,42 @@ func (s *Stack) listener(addr netip.Addr) *Listener {
 	return nil
 }
 
-// addPending reports false if the client is already pending or would exceed a limit.
-func (l *Listener) addPending(f flow, quote []byte) bool {
+// addPending returns the NIC for a client's connection, or nil if the client is already pending or
+// would exceed a limit.
+func (l *Listener) addPending(f flow, quote []byte) *nic {
 	client, limit := f.remote.Addr(), l.cfg.Pending
 	owner := l.cfg.Owner(client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, repeated := l.pending[f]; repeated || l.perClient[client] >= limit-limit/4 || !l.shares.Take(owner, int64(limit-len(l.pending))) {
-		return false
+		return nil
 	}
-	l.pending[f] = pendingClient{owner, quote}
+	n, err := l.stack.nics.acquire()
+	if err != nil {
+		l.shares.Release(owner)
+		return nil
+	}
+	l.pending[f] = pendingClient{owner, n, quote}
 	l.perClient[client]++
-	return true
+	return n
+}
+
+// takeNIC passes a pending client's NIC to the caller, which must release it.
+func (l *Listener) takeNIC(f flow) *nic {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	client, ok := l.pending[f]
+	if ok {
+		l.pending[f] = pendingClient{owner: client.owner, quote: client.quote}
+	}
+	return client.nic
 }
 
 func (l *Listener) removePending(f flow) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.shares.Release(l.pending[f].owner)
+	l.stack.nics.release(l.pending[f].nic)
 	delete(l.pending, f)
 	client := f.remote.Addr()
 	l.perClient[client]--
@@ -149,9 +168,11 @@ func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bo
 	if l == nil || len(segment) < header.TCPMinimumSize || segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) != header.TCPFlagSyn {
 		return false
 	}
-	if !l.addPending(f, append(slices.Clone(p.NetworkHeader().Slice()), segment...)) {
+	n := l.addPending(f, append(slices.Clone(p.NetworkHeader().Slice()), segment...))
+	if n == nil {
 		return true // The client will retransmit its SYN.
 	}
+	p.NICID = n.id // gVisor binds a connection to the NIC of its SYN.
 	forwarder := s.fullWindow
 	if s.memory.ReceiveBuffer() < int64(min(firstBuffer, s.buffer)) {
 		forwarder = s.smallWindow

@@ -46,6 +46,7 @@ func (r *Request) Accept() (relay.Stream, error) {
 			return nil, budget.ErrFull
 		}
 	}
+	r.account.nic = r.listener.takeNIC(r.flow)
 	r.account.watch(r.flow)
 	deadline := time.AfterFunc(r.listener.cfg.Handshake, func() { // gVisor would wait two minutes.
 		if ep := s.findTCP(r.flow); ep != nil {

@@ -24,7 +24,6 @@ import (
 )
 
 const (
-	nicID         = 1
 	firstBuffer   = 1 << 18 // A connection starts with buffers of this many bytes.
 	errorQueue    = 64      // This many ICMP errors can wait for delivery.
 	abortInterval = 10 * time.Millisecond
@@ -42,13 +41,14 @@ type Config struct {
 	TimeWait time.Duration
 }
 
-// A Stack is a TCP/IP stack with one interface. Its methods may be called concurrently, but only
+// A Stack is a TCP/IP stack with one link. Its methods may be called concurrently, but only
 // one goroutine may call Read at a time.
 type Stack struct {
 	buffer   int
 	memory   *budget.Budget
 	accounts accounts
 	endpoint *endpoint
+	nics     nics
 	stack    *stack.Stack
 
 	// A window cannot be taken back once it is offered. While memory is short, SYNs therefore go to
@@ -87,6 +87,7 @@ func New(cfg Config) (*Stack, error) {
 			TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol, udp.NewProtocol, icmp.NewProtocol4, icmp.NewProtocol6},
 		}),
 	}
+	s.accounts.nics = &s.nics
 	s.own.Store(&map[netip.Addr]bool{})
 	s.listeners.Store(&[]*Listener{})
 	s.fullWindow = tcp.NewForwarder(s.stack, min(firstBuffer, s.buffer), maxInFlight, s.serveTCP)
@@ -114,14 +115,7 @@ func (s *Stack) setUp(timeWait time.Duration) error {
 			return fmt.Errorf("stack: %T: %s", option, err)
 		}
 	}
-	if err := s.stack.CreateNIC(nicID, s.endpoint); err != nil {
-		return fmt.Errorf("stack: interface: %s", err)
-	}
-	s.stack.SetRouteTable([]tcpip.Route{
-		{Destination: header.IPv4EmptySubnet, NIC: nicID},
-		{Destination: header.IPv6EmptySubnet, NIC: nicID},
-	})
-	return nil
+	return s.nics.open(s.stack, s.endpoint)
 }
 
 // AddAddress gives the stack an address of its own.
@@ -132,7 +126,7 @@ func (s *Stack) AddAddress(a netip.Addr) error {
 		Protocol:          networkProtocol(a),
 		AddressWithPrefix: tcpip.AddrFromSlice(a.AsSlice()).WithPrefix(),
 	}
-	if err := s.stack.AddProtocolAddress(nicID, address, stack.AddressProperties{}); err != nil {
+	if err := s.stack.AddProtocolAddress(s.nics.main.id, address, stack.AddressProperties{}); err != nil {
 		return fmt.Errorf("stack: address %s: %s", a, err)
 	}
 	own := maps.Clone(*s.own.Load())
@@ -148,7 +142,7 @@ func (s *Stack) RemoveAddress(a netip.Addr) error {
 	own := maps.Clone(*s.own.Load())
 	delete(own, a)
 	s.own.Store(&own)
-	if err := s.stack.RemoveAddress(nicID, tcpip.AddrFromSlice(a.AsSlice())); err != nil {
+	if err := s.stack.RemoveAddress(s.nics.main.id, tcpip.AddrFromSlice(a.AsSlice())); err != nil {
 		return fmt.Errorf("stack: address %s: %s", a, err)
 	}
 	return nil
@@ -166,7 +160,8 @@ func (s *Stack) Input(packets [][]byte) {
 			s.stray.Add(1)
 			continue
 		}
-		if !s.accounts.hasRoom(&h) {
+		via, fits := s.accounts.arrive(&h)
+		if !fits {
 			s.endpoint.dropped.Add(1)
 			continue
 		}
@@ -179,7 +174,7 @@ func (s *Stack) Input(packets [][]byte) {
 				s.stray.Add(1)
 			}
 		} else {
-			s.endpoint.deliver(networkProtocol(h.Dst()), pb)
+			via.deliver(networkProtocol(h.Dst()), pb)
 		}
 		pb.DecRef()
 	}
@@ -196,7 +191,7 @@ func (s *Stack) deliverErrors() {
 			if version == header.IPv6Version {
 				protocol = ipv6.ProtocolNumber
 			}
-			s.endpoint.deliver(protocol, pb)
+			s.nics.main.deliver(protocol, pb)
 			pb.DecRef()
 		case <-s.endpoint.closing:
 			return
@@ -207,10 +202,7 @@ func (s *Stack) deliverErrors() {
 // useForeignAddresses lets gVisor receive for and send from any address. Input still passes it only
 // the packets that Accepts allows.
 func (s *Stack) useForeignAddresses() {
-	s.foreign.Do(func() {
-		s.stack.SetPromiscuousMode(nicID, true)
-		s.stack.SetSpoofing(nicID, true)
-	})
+	s.foreign.Do(func() { s.nics.allowForeign(s.nics.main) })
 }
 
 // HasConnection reports whether the stack has state for a TCP connection, including one that is
@@ -222,7 +214,7 @@ func (s *Stack) HasConnection(local, remote netip.AddrPort) bool {
 func (s *Stack) findTCP(f flow) stack.TransportEndpoint {
 	local, remote := fullAddress(f.local), fullAddress(f.remote)
 	id := stack.TransportEndpointID{LocalAddress: local.Addr, LocalPort: local.Port, RemoteAddress: remote.Addr, RemotePort: remote.Port}
-	return s.stack.FindTransportEndpoint(networkProtocol(f.local.Addr()), tcp.ProtocolNumber, id, nicID)
+	return s.stack.FindTransportEndpoint(networkProtocol(f.local.Addr()), tcp.ProtocolNumber, id, s.nics.main.id)
 }
 
 // Accepts reports whether a packet is for the stack. For a listener's addresses it takes only TCP,
@@ -341,7 +333,7 @@ func networkProtocol(a netip.Addr) tcpip.NetworkProtocolNumber {
 }
 
 func fullAddress(a netip.AddrPort) tcpip.FullAddress {
-	return tcpip.FullAddress{NIC: nicID, Addr: tcpip.AddrFromSlice(a.Addr().AsSlice()), Port: a.Port()}
+	return tcpip.FullAddress{Addr: tcpip.AddrFromSlice(a.Addr().AsSlice()), Port: a.Port()}
 }
 
 func addrPort(a tcpip.Address, port uint16) netip.AddrPort {
