@@ -32,6 +32,7 @@ type conn struct {
 	timer              *time.Timer
 	timerAt            time.Duration
 	cancelDial         func() // cancelDial is set while the server's end connects.
+	turn               *turn  // turn is set at the server's end until the server has answered.
 
 	blocked      bool // blocked is set while Send waits.
 	hostFIN      bool // hostFIN is set once the host has sent a FIN, even if bytes before it are unread.
@@ -180,6 +181,7 @@ func (c *conn) Send(b []byte) error {
 	now := c.lock()
 	defer c.unlock()
 	c.sentAt = now
+	c.endTurn()
 	for len(b) > 0 {
 		var cross []byte
 		resent, inFlight, before := c.mqtt.Resent(), c.mqtt.InFlight(), len(b)
@@ -302,6 +304,7 @@ func (c *conn) Close() {
 func (c *conn) close(now time.Duration) {
 	p := c.peer
 	c.abort()
+	c.endTurn()
 	c.stream.Close(now, c.flow.Close(&c.mqtt))
 	c.host = nil
 	c.meter.Close()

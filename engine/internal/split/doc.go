@@ -5,7 +5,8 @@
 //	 1. [Proxy.Divert] takes a client's SYN out of the outbound path, and gives it to the proxy's stack.
 //	 2. A conn opens a stream to the server's [Peer] (client.go). The SYN is answered with the outcome
 //	    of that, or at once if the server is trusted to accept (servers.go).
-//	 3. The peer's proxy connects to the server from the client's own address and port (server.go).
+//	 3. The peer's proxy connects to the server from the client's own address and port (server.go), when
+//	    it is that connection's turn (dials.go).
 //	 4. Each end splices its host's connection to its conn. The first bytes wait for the end of the
 //	    client's previous connection (order.go), and a reset waits for the bytes before it (ending.go).
 //

@@ -77,6 +77,7 @@ type Proxy struct {
 	cfg    Config
 	budget stream.Budget
 	probes chan struct{} // probes is a semaphore for the probes of lost connections.
+	dials  dialQueue
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
 

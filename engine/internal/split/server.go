@@ -22,6 +22,7 @@ const dialTimeout = 35 * time.Second
 func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 	x, key := p.proxy, s.Key()
 	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
+	c.turn = x.dials.join(key.Local, p)
 	if p.draining > 0 || !x.start(func() { x.connect(c, client, key.Local) }) {
 		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then find a gateway that runs.
 		c.close(now)
@@ -29,9 +30,11 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 }
 
 func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
-	ctx, cancel := c.dialContext(x.ctx)
-	host, err := x.dial(ctx, client, server)
-	cancel()
+	var host netstack.Stream
+	err := c.dialInTurn(func(ctx context.Context) (err error) {
+		host, err = x.dial(ctx, client, server)
+		return err
+	})
 	if err != nil {
 		x.cfg.Log.Debug("split connection failed", "peer", c.peer.cfg.Name, "from", client, "to", server, "err", err)
 		c.fail(err)
@@ -52,16 +55,29 @@ func (x *Proxy) dial(ctx context.Context, client, server netip.AddrPort) (netsta
 	return x.Dial(ctx, client, server)
 }
 
-// dialContext returns the context for connecting to the server. It also ends if c is aborted.
-func (c *conn) dialContext(parent context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(parent, dialTimeout)
+// dialInTurn waits for the connection's turn and calls dial, whose context also ends if c is aborted.
+func (c *conn) dialInTurn(dial func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(c.peer.proxy.ctx, dialTimeout)
+	defer cancel()
 	c.lock()
-	defer c.unlock()
 	c.cancelDial = cancel
 	if c.aborted {
 		cancel()
 	}
-	return ctx, cancel
+	turn := c.turn
+	c.unlock()
+	if err := turn.wait(ctx); err != nil {
+		return err
+	}
+	return dial(ctx)
+}
+
+// endTurn lets the next connection dial, because the server has answered this one or it has ended.
+func (c *conn) endTurn() {
+	if c.turn != nil {
+		c.turn.end()
+		c.turn = nil
+	}
 }
 
 // connected reports to the peer that the server has accepted.
@@ -69,6 +85,7 @@ func (c *conn) connected() {
 	now := c.lock()
 	defer c.unlock()
 	c.cancelDial = nil
+	c.turn.connected()
 	c.stream.Connect(now, c.peer.proxy.policy().Prompt())
 }
 

@@ -147,9 +147,10 @@ func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 		err = netstack.ErrFull
 	default:
 		defer x.sockets.Release()
-		ctx, cancel := c.dialContext(x.ctx)
-		host, err = x.dialSocket(ctx, 0, server)
-		cancel()
+		err = c.dialInTurn(func(ctx context.Context) (err error) {
+			host, err = x.dialSocket(ctx, 0, server)
+			return err
+		})
 	}
 	if err != nil {
 		x.cfg.Log.Warn("split connection failed", "peer", c.peer.cfg.Name, "from", client, "to", server, "err", err)
