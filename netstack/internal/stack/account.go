@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"cmp"
 	"math"
 	"math/bits"
 	"net/netip"
@@ -31,8 +30,7 @@ type account struct {
 	table  *accounts
 	budget *budget.Budget
 	flow   flow
-	// nic is set before watch if the connection has acquired one. The account releases it.
-	nic *nic
+	nic    *nic // nic is nil unless the connection has acquired one, which the account then releases.
 
 	// mu guards the fields below. Take it after the endpoint's lock, whose holder may be waiting for Stack.Read.
 	// Never block while holding it, because Stack.Input takes it.
@@ -74,23 +72,17 @@ func (t *accounts) open() *account {
 	return &account{table: t, budget: t.budget, admitted: budget.ConnectionCost, wanted: firstBuffer}
 }
 
-// arrive returns the NIC for an arriving packet, and reports whether the packet fits into its
-// connection's share. Packets that belong to no connection always fit.
-func (t *accounts) arrive(h *ip.Header) (via *nic, fits bool) {
-	var a *account
-	if h.Proto == ip.TCP {
-		t.mu.RLock()
-		a = t.byFlow[flowOf(h)]
-		t.mu.RUnlock()
+// hasRoom reports whether a packet fits into its connection's share. Packets that belong to no
+// connection always fit.
+func (t *accounts) hasRoom(h *ip.Header) bool {
+	if h.Proto != ip.TCP {
+		return true
 	}
-	if a == nil {
-		return t.nics.main, true
-	}
-	return a.via(), a.arrive(int64(len(h.Packet)))
+	t.mu.RLock()
+	a := t.byFlow[flowOf(h)]
+	t.mu.RUnlock()
+	return a == nil || a.arrive(int64(len(h.Packet)))
 }
-
-// via returns the NIC that has the connection's local address.
-func (a *account) via() *nic { return cmp.Or(a.nic, a.table.nics.main) }
 
 // flowOf returns the flow of an arriving segment.
 func flowOf(h *ip.Header) flow {

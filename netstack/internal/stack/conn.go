@@ -74,6 +74,7 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 			return nil, err
 		}
 	}
+	via := cmp.Or(a.nic, s.nics.main)
 	queue := new(waiter.Queue)
 	ep, terr := s.stack.NewEndpoint(tcp.ProtocolNumber, networkProtocol(to.Addr()), queue)
 	if terr != nil {
@@ -84,10 +85,10 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 	ep.SocketOptions().SetReceiveBufferSize(min(firstBuffer, s.memory.ReceiveBuffer()), false)
 	if source.IsValid() {
 		ep.SocketOptions().SetReuseAddress(source.Port() != 0) // One port may connect to several servers.
-		terr = ep.Bind(a.via().address(source))
+		terr = ep.Bind(via.address(source))
 	}
 	if terr == nil {
-		terr = ep.Connect(a.via().address(to))
+		terr = ep.Connect(via.address(to))
 	}
 	if _, started := terr.(*tcpip.ErrConnectStarted); started {
 		local, _ := ep.GetLocalAddress() // This cannot fail for TCP.

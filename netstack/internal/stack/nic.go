@@ -10,20 +10,26 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// connectionsPerNIC bounds the foreign addresses that TCP connections add to one NIC.
-const connectionsPerNIC = 64
+const (
+	// connectionsPerNIC bounds the addresses that a new connection scans. It also scans the routes, of
+	// which each NIC has two.
+	connectionsPerNIC = 256
+	// connectionsOfMain bounds those that every packet scans. gVisor allocates a temporary address for a
+	// packet whose destination is on another NIC. One connection spares that if all share its address.
+	connectionsOfMain = 1
+)
 
 // A nic is one of gVisor's network interfaces. All of them send to the same endpoint.
 //
 // gVisor adds a connection's local address to its NIC, and scans all IPv4 addresses of the NIC for
 // every packet and every new connection. A gateway that stands in for thousands of hosts therefore
-// spreads their connections over many NICs. They share one table of connections, so a packet finds
-// its connection through any NIC.
+// spreads their connections over many NICs. All packets arrive on the main NIC, which has few
+// addresses. They find their connections because the NICs share one table of those.
 type nic struct {
 	*endpoint
 	id tcpip.NICID
 
-	connections int // nics.mu guards connections.
+	room int // room is how many more connections the NIC can take. nics.mu guards it.
 
 	mu         sync.RWMutex // mu guards dispatcher.
 	dispatcher stack.NetworkDispatcher
@@ -67,25 +73,25 @@ func (n *nic) IsAttached() bool {
 type nics struct {
 	stack    *stack.Stack
 	endpoint *endpoint
-	// main has the stack's own addresses, and receives the packets that belong to no TCP connection.
+	// main has the stack's own addresses, and receives all packets.
 	main *nic
 
 	mu      sync.Mutex // mu guards the fields below.
 	lastID  tcpip.NICID
-	hasRoom []*nic // hasRoom lists the NICs with fewer than connectionsPerNIC connections.
+	hasRoom []*nic // hasRoom lists the NICs that can take another connection.
 }
 
 // open creates the main NIC.
 func (t *nics) open(s *stack.Stack, e *endpoint) (err error) {
 	t.stack, t.endpoint = s, e
-	t.main, err = t.create()
+	t.main, err = t.create(connectionsOfMain)
 	t.hasRoom = []*nic{t.main}
 	return err
 }
 
-func (t *nics) create() (*nic, error) {
+func (t *nics) create(room int) (*nic, error) {
 	t.lastID++
-	n := &nic{endpoint: t.endpoint, id: t.lastID}
+	n := &nic{endpoint: t.endpoint, id: t.lastID, room: room}
 	if err := t.stack.CreateNIC(n.id, n); err != nil {
 		return nil, fmt.Errorf("stack: interface: %s", err)
 	}
@@ -105,7 +111,7 @@ func (t *nics) acquire() (*nic, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.hasRoom) == 0 {
-		n, err := t.create()
+		n, err := t.create(connectionsPerNIC)
 		if err != nil {
 			return nil, err
 		}
@@ -114,8 +120,8 @@ func (t *nics) acquire() (*nic, error) {
 	}
 	last := len(t.hasRoom) - 1
 	n := t.hasRoom[last]
-	n.connections++
-	if n.connections == connectionsPerNIC {
+	n.room--
+	if n.room == 0 {
 		t.hasRoom = t.hasRoom[:last]
 	}
 	return n, nil
@@ -128,8 +134,8 @@ func (t *nics) release(n *nic) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if n.connections == connectionsPerNIC {
+	if n.room == 0 {
 		t.hasRoom = append(t.hasRoom, n)
 	}
-	n.connections--
+	n.room++
 }

@@ -79,7 +79,7 @@ func sendByte(t testing.TB, from, to relay.Stream) {
 
 // Both the dialling and the listening stack keep few addresses on each NIC, and reuse their NICs.
 func TestDistinctAddressesAreSpreadOverNICs(t *testing.T) {
-	const connections = 3*connectionsPerNIC + 1
+	const connections = connectionsOfMain + connectionsPerNIC + 1
 	p := newPair(t)
 	for round := range 2 {
 		var streams []relay.Stream
@@ -95,7 +95,7 @@ func TestDistinctAddressesAreSpreadOverNICs(t *testing.T) {
 				local, _ := s.accounts.byFlow[f].ep.GetLocalAddress()
 				perNIC[int(local.NIC)]++
 			}
-			if len(perNIC) != 4 || s.nics.lastID != 4 || max(perNIC[1], perNIC[2], perNIC[3], perNIC[4]) != connectionsPerNIC {
+			if s.nics.lastID != 3 || perNIC[1] > connectionsOfMain || max(perNIC[2], perNIC[3]) > connectionsPerNIC {
 				t.Errorf("round %d: %d NICs have these connections: %v", round, s.nics.lastID, perNIC)
 			}
 		}

@@ -160,8 +160,7 @@ func (s *Stack) Input(packets [][]byte) {
 			s.stray.Add(1)
 			continue
 		}
-		via, fits := s.accounts.arrive(&h)
-		if !fits {
+		if !s.accounts.hasRoom(&h) {
 			s.endpoint.dropped.Add(1)
 			continue
 		}
@@ -174,7 +173,7 @@ func (s *Stack) Input(packets [][]byte) {
 				s.stray.Add(1)
 			}
 		} else {
-			via.deliver(networkProtocol(h.Dst()), pb)
+			s.nics.main.deliver(networkProtocol(h.Dst()), pb)
 		}
 		pb.DecRef()
 	}
