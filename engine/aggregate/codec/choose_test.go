@@ -22,6 +22,7 @@ type testEncoder struct {
 func newTestEncoder(t *testing.T, flows int) *testEncoder {
 	t.Helper()
 	e, _ := New(Config{Similarity: ByAll, Limits: withoutModel(wire.DefaultLimits)})
+	e.models = new(models)
 	c := &testEncoder{Encoder: e, flows: make([]Flow, flows), template: e.templates.take(9)}
 	for i := range c.flows {
 		f := &c.flows[i]

@@ -67,7 +67,10 @@ type pair struct {
 // codeHead codes whether the peer may refer to this frame, how many of the peer's frames the sender has decoded,
 // how far the clock advances, and any change in the sender's spare memory.
 func (x *codec) codeHead(h *head) {
-	md := &x.models
+	if x.models == nil {
+		x.models = new(models)
+	}
+	md := x.models
 	h.record = x.coder.Bool(&md.record, h.record)
 	h.acked = x.acked + md.acked.Uint(&x.coder, h.acked-x.acked)
 	x.acked = h.acked
@@ -81,7 +84,7 @@ func (x *codec) codeHead(h *head) {
 // codePairs codes the flows that the encoder has matched with their reverse direction since its last frame, and
 // records each pair in the state.
 func (x *codec) codePairs(h *head) error {
-	md := &x.models
+	md := x.models
 	if !x.coder.Bool(&md.paired, len(h.pairs) > 0) {
 		return nil
 	}
@@ -110,7 +113,7 @@ func (x *codec) codeMore(more bool) bool { return x.coder.Bool(&x.models.more, m
 // codeShape codes a group's basic properties: its header kind and TCP flags, whether it has payload, and whether
 // it has a single member.
 func (x *codec) codeShape(g *Group) error {
-	md := &x.models
+	md := x.models
 	x.group++
 	g.Kind = x.codeKind(g.Kind)
 	if g.Kind > IP6 {
@@ -147,7 +150,7 @@ const maxSecrets = 512
 // codeSecrets codes the TLS key material that accompanies a segment. Keys are sent only once, so they are neither
 // modelled nor stored in the compression state.
 func (x *codec) codeSecrets(g *Group) error {
-	md := &x.models
+	md := x.models
 	if !x.coder.Bool(&md.secrets, len(g.Secrets) > 0) {
 		return nil
 	}

@@ -18,6 +18,7 @@ func newCodecPair(t tester, n int) *codecPair {
 	p := &codecPair{t: t}
 	for _, x := range [...]*codec{&p.w, &p.r} {
 		x.init(wire.DefaultLimits)
+		x.models = new(models)
 		l := x.layouts.enter(stampedLayout(t), 0)
 		for i := range n {
 			x.enterContext(cidAt(uint32(i)), &context{

@@ -9,7 +9,7 @@ import (
 // flow refers to it, so the addresses and ports of a SYN-ACK cost only a few bits. Otherwise they are coded as
 // differences from the most recently announced flow.
 func (x *codec) codeContext(kind Kind, mb *Member) error {
-	md := &x.models
+	md := x.models
 	reuse := x.coder.Bool(&md.reuse, mb.cid.index() < uint32(len(x.contexts)))
 	switch {
 	case reuse:
@@ -70,7 +70,7 @@ func (x *codec) enterContext(c CID, f *context) {
 // if the client 10.1.0.8:51840 follows 10.1.0.7:40312 to the same broker, it costs a difference of 1 in one byte,
 // 16 bits for the port, and a dozen flags for the unchanged parts.
 func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
-	md := &x.models
+	md := x.models
 	old := &x.newest
 	n := 16
 	key.Version = 6
@@ -102,7 +102,7 @@ func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
 // the same length. A changed byte costs about ten bits, so an address in which most bytes differ is sent
 // uncompressed.
 func (x *codec) codeAddress(which int, old, b []byte) {
-	md := &x.models
+	md := x.models
 	others := 0
 	for i := range b {
 		if b[i] != old[i] {

@@ -104,7 +104,7 @@ func (x *codec) codeLayouts(g *Group) error {
 // codeLayout codes a member's layout when it differs from the flow's previous one. first is true if the segment
 // has SYN set.
 func (x *codec) codeLayout(mb *Member, first bool) error {
-	md := &x.models
+	md := x.models
 	t := &x.layouts
 	l := mb.layout // nil in the decoder
 	is := func(e *layout) bool { return l != nil && e != nil && e.same(l) }
@@ -141,7 +141,7 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 // codeNewLayout codes a layout's bytes, each predicted from the last layout that was coded. l is the layout to
 // write, or nil in the decoder.
 func (x *codec) codeNewLayout(l *layout, proto uint8) (*layout, error) {
-	md := &x.models
+	md := x.models
 	var b, was []byte
 	var ip int
 	if l != nil {

@@ -22,6 +22,7 @@ func newMatcher(t *testing.T, by Similarity, templates uint32) *matcher {
 	limits := wire.DefaultLimits
 	limits.Templates = templates
 	e, _ := New(Config{Similarity: by, Limits: limits})
+	e.models = new(models)
 	j := &matcher{Encoder: e, t: t}
 	for i := range j.flows {
 		j.flows[i] = Flow{Key: parsers.FlowKey{SrcPort: uint16(40000 + i), DstPort: 1883, Proto: ip.TCP, Version: 4}, cid: cidAt(uint32(10 + i))}

@@ -4,7 +4,7 @@ package codec
 // are present, and then lists the remaining members individually. If a message goes to the same hundred
 // subscribers as last time, this takes less than one bit in total.
 func (x *codec) codeMembers(g *Group) error {
-	md := &x.models
+	md := x.models
 	g.source = memberSource(x.coder.Symbol(md.source[g.payload][:], uint32(g.source)))
 	if g.source > sourceExpected {
 		return invalid("source of members")
@@ -67,7 +67,7 @@ func (x *codec) listMember(g *Group, i int, cid CID) error {
 // codeMember codes the CID of the i-th member, and announces its flow if that is new. The CID is predicted from
 // the order in which flows were listed before: after the sequence 4, 9, 2 has occurred once, 9 predicts 2.
 func (x *codec) codeMember(g *Group, i int) error {
-	md := &x.models
+	md := x.models
 	mb := g.member(i)
 	last := x.context(x.lastMember[g.payload])
 	mb.fresh = x.coder.Bool(&md.fresh[g.payload], mb.fresh)

@@ -108,10 +108,11 @@ func (s *state) evictExtras() {
 
 // These are the sizes, in bytes, of objects whose memory cannot be derived from a slice's capacity.
 const (
-	contextBytes  = int(unsafe.Sizeof(context{}))
-	templateBytes = int(unsafe.Sizeof(template{})+15)&^15 + 160 // as allocated, including its holes
-	unpairedBytes = 112                                         // an entry of Encoder.unpaired, just after the map has grown
-	notesBytes    = 240                                         // a template's entries in the Encoder's two maps, just after they have grown
+	fieldModelBytes = int(unsafe.Sizeof(models{}))
+	contextBytes    = int(unsafe.Sizeof(context{}))
+	templateBytes   = int(unsafe.Sizeof(template{})+15)&^15 + 160 // as allocated, including its holes
+	unpairedBytes   = 112                                         // an entry of Encoder.unpaired, just after the map has grown
+	notesBytes      = 240                                         // a template's entries in the Encoder's two maps, just after they have grown
 
 	// maxIntBytes bounds the memory that a direction's model.Int values allocate.
 	maxIntBytes = 128 << 10
@@ -119,6 +120,9 @@ const (
 
 // modelBytes returns the size of the shared body model.
 func (s *state) modelBytes() int {
+	if s.models == nil {
+		return 0
+	}
 	return s.models.mix.Size() + legacyModelBytes*b2i(s.models.body != nil)
 }
 
@@ -132,7 +136,7 @@ func maxModelBytes(l wire.Limits) int {
 // held returns the bytes that an Encoder or Decoder holds, excluding its own struct and the table of views.
 func (x *codec) held() int {
 	t := &x.templates
-	return x.modelBytes() + x.history.Held() + x.coder.Allocated() +
+	return fieldModelBytes*b2i(x.models != nil) + x.modelBytes() + x.history.Held() + x.coder.Allocated() +
 		Held(x.contexts) + len(x.contexts)*contextBytes + x.extras + Held(x.marks) +
 		Held(t.table) + len(t.table)*templateBytes + t.bytes + Held(t.free) + Held(x.ackSet) + len(x.layouts.table)*layoutBytes +
 		Held(x.items) + Held(x.texts) + Held(x.sacks) + Held(x.residuals) + Held(x.explicit) + Held(x.sacked) + Held(x.listed) +
@@ -175,5 +179,5 @@ func MostReceived(l wire.Limits) int {
 		MostHeld[sack](packets) + 5*MostHeld[int64](packets) // residuals, candidate lists and packet ends
 	payload := MostHeld[Span](MaxSpans) + MostHeld[Hole](MaxSpans*parsers.MaxHoles) + MostHeld[uint64](MaxValues) +
 		MostHeld[byte](min(MaxValues*parsers.MaxHoleText, int(l.Bytes))) + 3*MostHeld[byte](maxFilled)
-	return int(unsafe.Sizeof(Decoder{})) + maxIntBytes + contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))
+	return int(unsafe.Sizeof(Decoder{})) + fieldModelBytes + maxIntBytes + contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))
 }

@@ -52,7 +52,7 @@ func TestOnlyTheModelInUseIsAllocated(t *testing.T) {
 		x := newExchange(t, tt.cfg)
 		x.send(0, new(publisher).publish(event(0, 8))...)
 		x.send(1, codectest.Segment{Down: true, Flags: 0x10}.Packet())
-		if m := &x.decoder(0).models; (m.mix != nil) != tt.mixed || (m.body != nil) != tt.legacy {
+		if m := x.decoder(0).models; (m.mix != nil) != tt.mixed || (m.body != nil) != tt.legacy {
 			t.Errorf("%s: mixing model %t, legacy model %t", name, m.mix != nil, m.body != nil)
 		}
 		if n := x.decoder(1).modelBytes(); n != 0 {

@@ -23,7 +23,7 @@ type payloadCoding struct {
 
 // codeSpanCount codes how many spans a group has.
 func (x *codec) codeSpanCount(g *Group) (p payloadCoding, err error) {
-	md := &x.models
+	md := x.models
 	p.number = len(g.Spans)
 	if x.coder.Bool(&md.oneSpan[b2i(g.single)], p.number == 1) {
 		p.number = 1
@@ -68,7 +68,7 @@ func (g *Group) first() *context {
 // template whose body predicts the first one. The predicted template is the one that followed the previous
 // template last time, because a sensor that sends humidity after temperature does so every time.
 func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
-	md := &x.models
+	md := x.models
 	s := g.span(i)
 	which := b2i(g.single)
 	if i > 0 {
@@ -172,7 +172,7 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 
 // codeMethod codes whether a body repeats a stored one, is literal or is modelled.
 func (x *codec) codeMethod(s *Span, t *template, p *payloadCoding) {
-	switch md := &x.models; {
+	switch md := x.models; {
 	case x.mixes():
 		x.extendTrails(s.template, p)
 		x.codeMixedMethod(s, t)
@@ -205,7 +205,7 @@ func (x *codec) learnBody(s *Span) {
 // codeHoles codes the positions and types of a span's per-flow fields. They are usually the same as in the
 // template's previous span.
 func (x *codec) codeHoles(s *Span) error {
-	md := &x.models
+	md := x.models
 	was := x.templates.at(s.template).holes
 	if x.coder.Bool(&md.holesSame[b2i(len(was) > 0)], slices.Equal(s.Holes, was)) {
 		if x.coder.Reading() {

@@ -50,8 +50,8 @@ type state struct {
 	templates templates
 	ackSet    []setMember // the flows that recently sent segments without payload, such as pure ACKs
 	layouts   layouts
-	views     views // what is known about the flows in the reverse direction
-	models    models
+	views     views   // what is known about the flows in the reverse direction
+	models    *models // models is nil until the first frame, which an unused bulk lane never has.
 	history   dedup.History
 	afterLong bool // whether the last new body was stored in the history and had at least minStored bytes
 	private   bool // whether each template has its own payload model, to isolate flows

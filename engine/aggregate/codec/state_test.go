@@ -82,7 +82,7 @@ func TestDriftIsSeen(t *testing.T) {
 
 // modelWord returns a pointer to one word of an unexported table inside the context-mixing model.
 func modelWord(s *state) *uint32 {
-	v := reflect.ValueOf(s).Elem().FieldByName("models").FieldByName("mix").Elem().FieldByName("window").FieldByName("index").Index(711)
+	v := reflect.ValueOf(s).Elem().FieldByName("models").Elem().FieldByName("mix").Elem().FieldByName("window").FieldByName("index").Index(711)
 	return (*uint32)(v.Addr().UnsafePointer())
 }
 
@@ -101,9 +101,10 @@ func TestStateIsPlain(t *testing.T) {
 		case reflect.Pointer:
 			switch of.Elem() {
 			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[rareFields](), reflect.TypeFor[private](), reflect.TypeFor[template]():
-			case reflect.TypeFor[mix.Model](), reflect.TypeFor[model.Body]():
+			case reflect.TypeFor[models](), reflect.TypeFor[mix.Model](), reflect.TypeFor[model.Body]():
 			default:
-				if of.Elem().Kind() != reflect.Array { // The elements of an array are checked below.
+				isModelPart := of.Elem().PkgPath() == reflect.TypeFor[mix.Model]().PkgPath()
+				if of.Elem().Kind() != reflect.Array && !isModelPart { // What they contain is checked below.
 					t.Errorf("%s points to %v", path, of.Elem())
 				}
 			}

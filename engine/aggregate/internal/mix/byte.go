@@ -215,7 +215,7 @@ func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree
 			slope = min(max(log2(uint64(upper-middle)|1)-log2(uint64(middle-lower)|1), -maxSlope), maxSlope)
 			logit += slope * (*curveWeight >> 4) >> 12
 		}
-		w := &m.byteWeights[x.weights+isLow<<2+uint32(topic&1<<1|match&1)]
+		w := m.weightsAt(&m.byteWeights[x.weights+isLow<<2+uint32(topic&1<<1|match&1)], byteWeight)
 		y, step := m.mixer.code(coder, &s, w, uint32(node), logit, bit(t.sides[v&15][node] > 0))
 		*curveWeight += slope * step >> 13
 		step >>= 2

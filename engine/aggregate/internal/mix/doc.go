@@ -17,7 +17,7 @@
 //
 // All arithmetic is on integers of a fixed size, so every CPU produces the same bytes. Every
 // constant outside sizer.go is part of the wire format. The model allocates only when its
-// tables change size.
+// tables change size, and when it first needs a set of weights.
 //
 // Limitations:
 //   - All topics share the tables, so the cost of one message depends on the content of others.

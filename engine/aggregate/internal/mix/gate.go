@@ -10,6 +10,9 @@ type gate struct {
 	runs  [numSources]uint8
 }
 
+// gateBits model a gate's decision, by the class of its run, the sources that agree, and whether the token has diverged.
+type gateBits [8][8][2]model.Bit
+
 // A prediction is what is known about the next byte before it is coded.
 type prediction struct {
 	bytes    [numSources]byte
@@ -171,7 +174,11 @@ func (m *Model) confirmOrMix(coder *model.Coder, c *cursor, g *gate, p *predicti
 		reliable = reliableAgreed
 	}
 	if run := g.runs[best]; run >= reliable {
-		if coder.Bool(&m.gateBits[c.mode][p.margin][runClass[run]][agreement][bit(c.diverged)], v == guess) {
+		bits := &m.gateBits[c.mode][p.margin]
+		if *bits == nil {
+			*bits = newPart[gateBits](m)
+		}
+		if coder.Bool(&(*bits)[runClass[run]][agreement][bit(c.diverged)], v == guess) {
 			return guess
 		}
 		p.rejected = true

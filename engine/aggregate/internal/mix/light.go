@@ -31,6 +31,10 @@ func (c *cursor) inEncodedData() bool {
 
 // mixLight codes a byte under two contexts.
 func (m *Model) mixLight(coder *model.Coder, c *cursor, p *prediction, first, second uint32, v byte) byte {
+	if m.light == nil {
+		m.light = newPart[lightMixer](m)
+		m.light.init()
+	}
 	first, second = hash(first, 2), hash(second, 4)
 	p.loaded += m.mixer.prefetch([]uint32{first, second}, 0) + m.mixer.prefetch([]uint32{first, second}, leaf+v>>4)
 	topicAt, matchAt := c.bias(p, fromTopic), c.bias(p, fromMatch)

@@ -15,33 +15,37 @@ const (
 	// The tables may shrink once in shrinkPeriod messages.
 	shrinkPeriod = 1024
 
-	// Overhead is the size of a Model without its tables, in bytes.
-	Overhead = int(unsafe.Sizeof(Model{}))
+	// Overhead is the most that a Model holds beside its tables, in bytes.
+	Overhead = int(unsafe.Sizeof(Model{}) + unsafe.Sizeof(lightMixer{}) + uintptr(numModes)*(noDigit+1)*unsafe.Sizeof(gateBits{}) +
+		uintptr(numByteWeights+2*int(numPurposes))*unsafe.Sizeof(weights{}))
 )
 
 // A Model is the state of one direction of a lane. The writer and the reader each have one,
 // and make the same calls in the same order.
 type Model struct {
 	size, limit    int
+	overhead       int // overhead counts the bytes of the struct and of the parts that have been allocated.
 	version6       bool
 	messages       uint32
 	grows, shrinks model.Bit
 
 	mixer  mixer
-	light  lightMixer
 	window window
 	gates  []gate
 	trends []trend
 
-	gateBits      [numModes][noDigit + 1][8][8][2]model.Bit
-	tokenBits     [numSources][8][2]model.Bit
-	guessBits     [numPurposes][8]model.Bit
-	sameHeader    [2][2]model.Bit
-	sameShape     [sameTopic + 1]model.Bit
-	byteWeights   [numByteWeights]weights
-	numberWeights [numPurposes][2]weights
-	sourceBias    [numSources][numBiases]int32
-	curveWeights  [numCurveWeights]int32
+	// Light traffic needs few of these parts, so each is allocated on first use.
+	light         *lightMixer
+	gateBits      [numModes][noDigit + 1]*gateBits
+	byteWeights   [numByteWeights]*weights
+	numberWeights [numPurposes][2]*weights
+
+	tokenBits    [numSources][8][2]model.Bit
+	guessBits    [numPurposes][8]model.Bit
+	sameHeader   [2][2]model.Bit
+	sameShape    [sameTopic + 1]model.Bit
+	sourceBias   [numSources][numBiases]int32
+	curveWeights [numCurveWeights]int32
 
 	topics uint32 // topics counts the topics so far.
 	last   Topic  // last is the topic of the newest message.
@@ -53,17 +57,9 @@ type Model struct {
 // New returns a model whose tables may grow to limit bytes, a power of two of at least 16 KiB. The model of
 // wire version 6 lacks two short cuts: the light mixer, and the trust in sources that agree.
 func New(limit int, version6 bool) *Model {
-	m := &Model{limit: min(limit, maxSize), version6: version6}
-	m.light.init()
+	m := &Model{limit: min(limit, maxSize), version6: version6, overhead: int(unsafe.Sizeof(Model{}))}
 	m.allocate(min(initialSize, limit))
 	m.mixer.vacant = len(m.mixer.buckets) / 2
-	for i := range m.byteWeights {
-		m.byteWeights[i].init(1 << 14)
-	}
-	for i := range m.numberWeights {
-		m.numberWeights[i][0].init(5 << 12)
-		m.numberWeights[i][1].init(5 << 12)
-	}
 	for i := range m.curveWeights {
 		m.curveWeights[i] = 5 << 13
 	}
@@ -75,7 +71,31 @@ func (m *Model) Size() int {
 	if m == nil {
 		return 0
 	}
-	return Overhead + m.size
+	return m.overhead + m.size
+}
+
+// newPart allocates a part of the model and counts it.
+func newPart[T any](m *Model) *T {
+	part := new(T)
+	m.overhead += int(unsafe.Sizeof(*part))
+	return part
+}
+
+// These are the initial weights of the mixers, in units of 2^-16.
+const byteWeight, numberWeight = 1 << 14, 5 << 12
+
+// weightsAt returns *w, which it allocates with an initial weight on first use.
+func (m *Model) weightsAt(w **weights, initial int32) *weights {
+	if *w == nil {
+		*w = m.newWeights(initial)
+	}
+	return *w
+}
+
+func (m *Model) newWeights(initial int32) *weights {
+	w := newPart[weights](m)
+	w.init(initial)
+	return w
 }
 
 // resize codes whether full tables double, and periodically whether they halve. A writer
@@ -131,15 +151,15 @@ const (
 // most 24 otherwise.
 func (m *Model) Number(c *model.Coder, purpose Purpose, contexts *Contexts, guess, v uint32) uint32 {
 	var s selection
-	w, prefix := &m.numberWeights[purpose], uint32(purpose+1)<<24
 	if m.codeGuess(c, purpose, *contexts, guess, v == guess) {
 		return guess
 	}
+	w, prefix := m.weightsAt(&m.numberWeights[purpose][1], numberWeight), uint32(purpose+1)<<24
 	// The number of octal digits follows in unary, and then the digits.
 	m.mixer.find(&s, *contexts, prefix|1)
 	digits, want := uint32(1), uint32(bits.Len32(v)+2)/3
 	for ; digits < 6; digits++ {
-		if y, _ := m.mixer.code(c, &s, &w[1], digits, 0, bit(want > digits)); y == 0 {
+		if y, _ := m.mixer.code(c, &s, w, digits, 0, bit(want > digits)); y == 0 {
 			break
 		}
 	}
@@ -148,7 +168,7 @@ func (m *Model) Number(c *model.Coder, purpose Purpose, contexts *Contexts, gues
 		m.mixer.find(&s, *contexts, prefix|digits<<21|left<<18|out)
 		node := uint32(1)
 		for i := range uint32(3) {
-			y, _ := m.mixer.code(c, &s, &w[1], node, 0, v>>(3*left-1-i)&1)
+			y, _ := m.mixer.code(c, &s, w, node, 0, v>>(3*left-1-i)&1)
 			node = node<<1 | y
 		}
 		out = out<<3 | node&7
@@ -168,7 +188,7 @@ func (m *Model) codeGuess(c *model.Coder, purpose Purpose, contexts Contexts, gu
 		}
 		var s selection
 		m.mixer.find(&s, contexts, uint32(purpose+1)<<24)
-		y, _ := m.mixer.code(c, &s, &m.numberWeights[purpose][0], 1, 0, bit(right))
+		y, _ := m.mixer.code(c, &s, m.weightsAt(&m.numberWeights[purpose][0], numberWeight), 1, 0, bit(right))
 		right = y == 1
 	}
 	g.update(0, right)

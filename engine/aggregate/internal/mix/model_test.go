@@ -228,7 +228,7 @@ func TestTablesFollowTheTarget(t *testing.T) {
 	} {
 		m := roundTrip(t, tt.limit, tt.steps).model
 		held := held(m.mixer.buckets) + held(m.window.bytes) + held(m.window.index) + held(m.gates) + held(m.trends)
-		if held != tt.want || m.Size() != held+Overhead {
+		if held != tt.want || m.Size() != held+m.overhead {
 			t.Errorf("%s: the tables hold %d bytes and Size is %d, want %d", name, held, m.Size(), tt.want)
 		}
 	}
