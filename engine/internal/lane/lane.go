@@ -183,10 +183,10 @@ func (l *Lane) runEpoch(ctx context.Context, s Stream) error {
 
 	var loops sync.WaitGroup
 	loops.Go(func() { cancel(e.readStream(ctx)) })
-	loops.Go(func() { cancel(e.write(ctx)) })
 	if e.datagrams != nil {
 		loops.Go(func() { cancel(e.readDatagrams(ctx)) })
 	}
+	cancel(e.write(ctx))
 	loops.Wait()
 	if reset, ok := errors.AsType[*tunnel.ResetError](context.Cause(ctx)); ok && reset.Remote && e.overTCP {
 		l.OnFailure()
