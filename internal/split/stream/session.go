@@ -54,6 +54,7 @@ type Session struct {
 	extended bool
 	rtt      time.Duration
 	timer    frameTimer
+	bursts   burstPredictor
 }
 
 // NewSession returns a session without streams. The budget may be nil. Bytes that fill a datagram
@@ -231,6 +232,12 @@ func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Strea
 
 // submit queues a stream that has something new, of size bytes, to send.
 func (ss *Session) submit(now time.Duration, s *Stream, size int, d Delivery) {
+	if !ss.Unsent() {
+		ss.bursts.clear()
+	}
+	if burst := ss.timer.burst; size > 0 && d.Wait <= burst && burst <= maxBrief {
+		ss.bursts.wrote(now, burst, s, size)
+	}
 	ss.enqueue(s)
 	ss.timer.add(now, size, d)
 }
@@ -305,7 +312,12 @@ func (ss *Session) send(dst []byte, s *Stream, frame uint64) []byte {
 }
 
 // Deadline returns when the next frame is due, or [Never].
-func (ss *Session) Deadline() time.Duration { return ss.timer.deadline() }
+func (ss *Session) Deadline() time.Duration {
+	if !ss.Unsent() {
+		return ss.timer.deadline()
+	}
+	return min(ss.timer.deadline(), ss.bursts.deadline())
+}
 
 // Flushed records that a frame of size bytes was written, with or without segments. It answers if
 // the peer has asked for an acknowledgement. Flushed reports whether the frame must ask for one.

@@ -59,6 +59,8 @@ type Stream struct {
 	inFlight link   // inFlight is the place among those whose last frame is unacknowledged.
 	frame    uint64 // frame is the number of that frame.
 
+	wasLast bool // wasLast is set if the stream's previous write was the last of its burst.
+
 	detached bool // detached is set once nothing more will be sent or received.
 	closed   bool
 }
