@@ -167,7 +167,10 @@ func (g *Gateway) Memory() MemoryStatus { return g.memory.Status() }
 // SetMemoryLimit sets the soft memory limit of the process in bytes. Zero means no limit.
 // A Gateway starts with the configured limit. The caller chooses a default and informs
 // the garbage collector.
-func (g *Gateway) SetMemoryLimit(bytes int64) { g.memory.SetLimit(bytes) }
+func (g *Gateway) SetMemoryLimit(bytes int64) {
+	g.memory.SetLimit(bytes)
+	g.sizeSplitMemory()
+}
 
 // Probe takes and releases every lock on a packet's path, so it blocks while the gateway is stuck.
 // It is meant for a watchdog. It sends nothing, and a peer that is down does not delay it.

@@ -70,15 +70,15 @@ func newOutbound(c peers.Clock, r *routes.Router, local *localSide, brokerPorts 
 
 // run routes the packets of one port until reading fails.
 func (o *outbound) run(in input) error {
-	return readPort(in.port, func(packets [][]byte) { o.route(in.from, packets...) })
+	return readPort(in.port, wire.MaxPacket, func(packets [][]byte) { o.route(in.from, packets...) })
 }
 
 // readPort passes each batch of a port to handle, which borrows it, until reading fails.
-func readPort(port Port, handle func(packets [][]byte)) error {
+func readPort(port Port, maxPacket int, handle func(packets [][]byte)) error {
 	size := port.BatchSize()
 	bufs, sizes, packets := make([][]byte, size), make([]int, size), make([][]byte, size)
 	for i := range bufs {
-		bufs[i] = make([]byte, wire.MaxPacket)
+		bufs[i] = make([]byte, maxPacket)
 	}
 	for {
 		n, err := port.Read(bufs, sizes)

@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"sheaf/netstack"
 	"sheaf/tunnel"
 )
 
@@ -26,6 +27,7 @@ func (g *Gateway) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
 // short, it also ends the connections of peers that have long been silent.
 func (g *Gateway) reclaimMemory() {
 	g.memory.Expire(g.clock.Now())
+	g.sizeSplitMemory()
 	crowded := g.memory.Crowded()
 	for _, p := range g.peers.Active() {
 		if crowded && isAsleep(p.Tunnel.Status()) {
@@ -35,6 +37,14 @@ func (g *Gateway) reclaimMemory() {
 		for _, l := range p.Lanes {
 			l.Queue.Trim()
 		}
+	}
+}
+
+// sizeSplitMemory lets split connections have what the peers leave of the process's memory, unless
+// memory.connections is set. They never get less than the default of that key.
+func (g *Gateway) sizeSplitMemory() {
+	if g.cfg.Memory.Connections == 0 && netstack.HasStack {
+		g.split.SetMemory(max(g.memory.Uncommitted(), netstack.DefaultMemory))
 	}
 }
 

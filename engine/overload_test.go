@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/netstack"
 )
 
 func TestFullHubSaysWhyAtBothEnds(t *testing.T) {
@@ -20,6 +22,23 @@ func TestFullHubSaysWhyAtBothEnds(t *testing.T) {
 			}
 			if p.Connected || time.Since(began) > hangGuard {
 				t.Fatalf("peer %s is %s: %s", p.Name, p.State, p.Error)
+			}
+		}
+	}
+}
+
+func TestSplitMemoryFollowsTheProcess(t *testing.T) {
+	const gib = 1 << 30
+	for tables, want := range map[string][2]int64{
+		"[split]": {netstack.DefaultMemory, 8 * gib},
+		"[split]\n[memory]\nconnections = '1GiB'": {gib, gib},
+	} {
+		_, hub, _ := startSplitPair(t, echoServer(t), "quic", "[split]", tables)
+		for i, process := range []int64{gib / 4, 8 * gib} {
+			hub.g.SetMemoryLimit(process)
+			// The stack has four fifths, and the streams have the rest. The peer takes less than 2 MiB.
+			if got := hub.g.split.Stats().Memory.Limit / 4 * 5; got > want[i]+5 || got < want[i]-2<<20 {
+				t.Errorf("%q: split connections get %d of %d bytes, want %d", tables, got, process, want[i])
 			}
 		}
 	}

@@ -105,7 +105,7 @@ func (g *Gateway) startSplit() (stop func()) {
 		reader.Go(g.split.AcceptRedirected)
 		if netstack.HasStack {
 			// The port fails only when it is closed, and like any router the gateway drops what a link rejects.
-			_ = readPort(g.split, func(packets [][]byte) { _ = g.local.write(packets) })
+			_ = readPort(g.split, g.split.MTU(), func(packets [][]byte) { _ = g.local.write(packets) })
 		}
 	})
 	go func() {

@@ -141,6 +141,9 @@ func (s *Stack) Splice(a, b Stream) {
 	relay.Splice(relay.StreamEnd{Stream: a}, relay.StreamEnd{Stream: b}, s.memory)
 }
 
+// SetMemory changes StackConfig.Memory. Lowering it ends no connection.
+func (s *Stack) SetMemory(bytes int64) { s.memory.SetLimit(positiveOr(bytes, DefaultMemory)) }
+
 // Stats returns the current counters.
 func (s *Stack) Stats() StackStats {
 	packets := s.ip.Stats()

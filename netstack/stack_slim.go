@@ -34,6 +34,7 @@ type wholeStack interface {
 	HasConnection(local, remote netip.AddrPort) bool
 	ServeTLS(context.Context, Request, *TLSFront, func(Stream) (Stream, error))
 	Splice(a, b Stream)
+	SetMemory(bytes int64)
 	Stats() StackStats
 	Close() error
 }

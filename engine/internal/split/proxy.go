@@ -83,7 +83,7 @@ type Proxy struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	mu     sync.Mutex // mu orders Close with the start of a relay and of the hosts' side.
+	mu     sync.Mutex // mu guards cfg.Memory, and orders Close with the start of a relay and of the hosts' side.
 	relays sync.WaitGroup
 }
 
@@ -107,7 +107,7 @@ func (x *Proxy) openHostSide() (err error) {
 }
 
 func (x *Proxy) openStack(memory int64) (err error) {
-	if x.Stack, err = netstack.NewStack(netstack.StackConfig{MTU: max(x.cfg.MTU, minMTU), Memory: memory, TimeWait: timeWait}); err != nil {
+	if x.Stack, err = netstack.NewStack(netstack.StackConfig{MTU: x.MTU(), Memory: memory, TimeWait: timeWait}); err != nil {
 		return err
 	}
 	x.connect = x.connectServer
@@ -121,6 +121,20 @@ func newProxy(cfg Config, streamMemory int64) *Proxy {
 	x.budget.SetLimit(streamMemory)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
+}
+
+// MTU returns the size of the largest packet that the proxy sends to a host.
+func (x *Proxy) MTU() int { return max(x.cfg.MTU, minMTU) }
+
+// SetMemory changes Config.Memory of a proxy with a stack. Lowering it ends no connection.
+func (x *Proxy) SetMemory(bytes int64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.cfg.Memory = bytes
+	x.budget.SetLimit(bytes / streamShare)
+	if x.Stack != nil {
+		x.Stack.SetMemory(bytes - bytes/streamShare)
+	}
 }
 
 // Close resets all connections to the hosts.

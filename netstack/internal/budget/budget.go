@@ -39,18 +39,25 @@ var ErrFull = errors.New("stack: no memory for another connection")
 
 // A Budget counts the memory of a set of connections. It is safe for concurrent use.
 type Budget struct {
-	limit    int64
 	maxShare int64
+	limit    atomic.Int64
 	admitted atomic.Int64
 	buffered atomic.Int64 // buffered counts only what exceeds the floors.
 }
 
 // New returns a budget of limit bytes, in which one buffer never gets more than maxShare bytes.
-func New(limit, maxShare int64) *Budget { return &Budget{limit: limit, maxShare: maxShare} }
+func New(limit, maxShare int64) *Budget {
+	b := &Budget{maxShare: maxShare}
+	b.SetLimit(limit)
+	return b
+}
+
+// SetLimit changes the size of the budget. Lowering it takes nothing back.
+func (b *Budget) SetLimit(limit int64) { b.limit.Store(limit) }
 
 // Admit reserves n bytes until they are released, and reports whether there was room.
 func (b *Budget) Admit(n int64) bool {
-	if b.admitted.Add(n)+b.buffered.Load() > b.limit {
+	if b.admitted.Add(n)+b.buffered.Load() > b.Limit() {
 		b.Release(n)
 		return false
 	}
@@ -64,7 +71,7 @@ func (b *Budget) Release(n int64) { b.admitted.Add(-n) }
 func (b *Budget) Charge(n int64) { b.buffered.Add(n) }
 
 // Limit returns the size of the budget.
-func (b *Budget) Limit() int64 { return b.limit }
+func (b *Budget) Limit() int64 { return b.limit.Load() }
 
 // Admitted returns the bytes that Admit has reserved.
 func (b *Budget) Admitted() int64 { return b.admitted.Load() }
@@ -73,11 +80,11 @@ func (b *Budget) Admitted() int64 { return b.admitted.Load() }
 func (b *Budget) Buffered() int64 { return b.buffered.Load() }
 
 // Room returns how many times Admit would succeed for n bytes.
-func (b *Budget) Room(n int64) int64 { return (b.limit - b.admitted.Load() - b.buffered.Load()) / n }
+func (b *Budget) Room(n int64) int64 { return (b.Limit() - b.admitted.Load() - b.buffered.Load()) / n }
 
 // spare returns how much the buffers may still grow together.
 func (b *Budget) spare() int64 {
-	return min(b.limit/2, b.limit-b.admitted.Load()) - b.buffered.Load()
+	return min(b.Limit()/2, b.Limit()-b.admitted.Load()) - b.buffered.Load()
 }
 
 // Share returns how much one direction of a connection may hold now. It is a power of two so that
@@ -93,5 +100,5 @@ func (b *Budget) ReceiveBuffer() int64 { return max(b.Share()/2, MinReceive) }
 // Tight reports whether memory is scarce. Connections should then read only what they can send at
 // once, so that stalled connections leave the spare memory to active ones.
 func (b *Budget) Tight() bool {
-	return b.buffered.Load() > b.limit/16 || b.spare() < max(b.limit/16, 4*ChunkSize)
+	return b.buffered.Load() > b.Limit()/16 || b.spare() < max(b.Limit()/16, 4*ChunkSize)
 }
