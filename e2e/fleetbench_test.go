@@ -18,14 +18,16 @@ import (
 var (
 	fleetSites = flag.Int("fleet.sites", 0, "bench-fleet: the number of connected sites")
 	fleetPeers = flag.Int("fleet.peers", 10_000, "bench-fleet: the largest number of configured peers")
-	fleetOnly  = flag.String("fleet.only", "", "bench-fleet: the only part to run: configured, connected, settings or nat")
+	fleetOnly  = flag.String("fleet.only", ".*", "bench-fleet: a regular expression for the parts to run: configured, connected, settings, nat or large")
+	fleetLarge = flag.Int("fleet.large", 10_000, "bench-fleet: the number of sites with one device")
+	fleetIdle  = flag.Duration("fleet.idle", 2*time.Minute, "bench-fleet: how long idle sites are measured; the Go runtime collects garbage every two minutes")
 	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose data file and tables are updated")
 )
 
 // manifestMemory is the limit that a gateway derives from the 1 GiB of its unit or manifest.
 const manifestMemory = 1 << 30 / 10 * 9
 
-// A fleetTable has a row for each measurement, and a column for each build.
+// A fleetTable has a row for each measurement, and a column for each mode or earlier release.
 type fleetTable struct {
 	results.Table
 	t     *testing.T
@@ -58,11 +60,11 @@ func TestBenchFleet(t *testing.T) {
 	sheaf(t)
 	table := &fleetTable{t: t}
 	run := func(part string, f func(*testing.T)) {
-		if *fleetOnly == "" || *fleetOnly == part {
+		if chosen(*fleetOnly, part) {
 			t.Run(part, f)
 		}
 	}
-	for _, build := range []struct{ name, program string }{{"measured", ""}, {"previous", *benchPrevious}} {
+	for _, build := range []struct{ name, program string }{{"packet mode", ""}, {"previous", *benchPrevious}} {
 		if build.name == "previous" && build.program == "" {
 			continue
 		}
@@ -72,7 +74,7 @@ func TestBenchFleet(t *testing.T) {
 		}
 		n := *fleetSites
 		run("connected", func(t *testing.T) {
-			benchConnected(newFleetHub(t, build.program, manifestMemory, 3*n/2, 3*n/2), n, table)
+			benchConnected(newFleetHub(t, build.program, manifestMemory, offered(n), offered(n)), n, table)
 		})
 		if build.program == "" {
 			run("settings", func(t *testing.T) { benchSettings(newFleetHub(t, "", manifestMemory, n, n), table) })
@@ -82,14 +84,48 @@ func TestBenchFleet(t *testing.T) {
 			h.startAndWait()
 			h.startFleet(true)
 			h.order(fleetOrder{Sites: n, Talking: true, Wait: hangGuard})
-			time.Sleep(readingInterval)
-			benchRestart(h, "a crash, behind one NAT address", syscall.SIGKILL, true, table)
+			time.Sleep(busySites.Interval)
+			benchRestart(h, "all sites back after a crash, behind one NAT address", syscall.SIGKILL, true, table)
 		})
 	}
+	table.build = "split mode"
+	run("connected", func(t *testing.T) {
+		n, load := *fleetSites, busySites
+		load.Split = true
+		benchConnected(newFleetHub(t, "", manifestMemory, offered(n), offered(n)).setLoad(load), n, table)
+	})
+	run("large", func(t *testing.T) {
+		h := newFleetHub(t, "", 5*manifestMemory, *fleetLarge, *fleetLarge)
+		benchLarge(h.setLoad(fleetLoad{Split: true, Devices: 1, Interval: time.Minute}), table)
+	})
 	fmt.Printf("\n%v\n", table)
 	if !t.Failed() {
 		publishTable(t, &table.Table, *fleetPage, "fleet")
 	}
+}
+
+// offered returns how many sites try to connect to a hub that was measured with n.
+func offered(n int) int { return 5 * n / 2 }
+
+// benchLarge measures a hub with a tenth of its sites, with all of them, and after a crash.
+func benchLarge(h *fleetHub, table *fleetTable) {
+	h.startAndWait()
+	h.startFleet(false)
+	var costs []time.Duration
+	for _, n := range []int{h.peers / 10, h.peers} {
+		name := fmt.Sprintf("%d sites of one device: ", n)
+		h.connect(n, true)
+		percent, perMessage := h.measureCPU(true, h.load.Interval/2, 2*h.load.Interval) // This includes a garbage collection.
+		costs = append(costs, perMessage)
+		table.add(name+"CPU time", "", "%.1f %% of a core, %d µs per message", percent, perMessage.Microseconds())
+		table.add(name+"resident memory", "", "%.0f MB", float64(h.memory())/1e6)
+	}
+	name := fmt.Sprintf("%d sites of one device: ", h.peers)
+	table.add(name+"CPU time per message, relative to a tenth of them", "1.3", "%.2f", costs[1].Seconds()/costs[0].Seconds())
+	table.add(name+"connections broken before the crash", "0", "%d", h.order(fleetOrder{Talking: true}).Broken)
+	back := benchRestart(h, name+"all back after a crash", syscall.SIGKILL, true, table)
+	table.add(name+"resident memory after the crash", "5 GiB", "%.0f MB", float64(h.memory())/1e6)
+	table.add(name+"acknowledged readings lost", "0", "%d of %d", h.consumer.missing(back.Acknowledged), back.readings())
 }
 
 // benchConfigured measures a hub whose peers never connect.
@@ -116,38 +152,27 @@ func benchConfigured(h *fleetHub, table *fleetTable) {
 // benchConnected measures a hub with n sites, and then offers it all of its peers.
 func benchConnected(h *fleetHub, n int, table *fleetTable) {
 	sites := fmt.Sprintf("%d sites", n)
-	load := func(talking bool, warmUp, length time.Duration) (percent float64, perMessage time.Duration) {
-		h.order(fleetOrder{Talking: talking})
-		time.Sleep(warmUp)
-		first, cpu := h.order(fleetOrder{Talking: talking}), h.processor()
-		time.Sleep(length)
-		cpu = h.processor() - cpu
-		messages := h.order(fleetOrder{Talking: talking}).Acknowledged - first.Acknowledged
-		return 100 * cpu.Seconds() / length.Seconds(), cpu / time.Duration(max(messages, 1))
-	}
 	h.startAndWait()
 	resident, heap := h.memory(), h.heap()
 	h.startFleet(false)
-	if r := h.order(fleetOrder{Sites: n, Wait: hangGuard}); r.Up != n {
-		h.t.Errorf("only %d of %d sites are up", r.Up, n)
-	}
-	percent, perMessage := load(true, 2*readingInterval, 3*readingInterval)
+	table.add(sites+": connections broken at the start", "0", "%d", h.connect(n, false).Broken)
+	percent, perMessage := h.measureCPU(true, 2*busySites.Interval, 3*busySites.Interval)
 	table.add("resident memory / Go heap per site", "0.6 / 0.6 MB", "%.2f / %.2f MB", float64(h.memory()-resident)/1e6/float64(n), (h.heap()-heap)/1e6/float64(n))
 	table.add(sites+", talking: CPU time", "", "%.0f %% of a core, %d µs per message", percent, perMessage.Microseconds())
 	var metrics string
 	seconds := medianSeconds(func() { metrics = h.get(":9474/metrics") })
 	table.add(sites+": /metrics in summary mode", "0.5 MB, 0.1 s", "%.2f MB, %.2f s", float64(len(metrics))/1e6, seconds)
 	table.add(sites+": status", "", "%.2f s", medianSeconds(func() { h.command("status") }))
-	percent, _ = load(false, time.Minute, 2*time.Minute) // The Go runtime collects garbage every two minutes.
+	percent, _ = h.measureCPU(false, *fleetIdle/2, *fleetIdle)
 	table.add(sites+", idle: CPU time", "1.5 % of a core", "%.1f %% of a core", percent)
 
-	benchRestart(h, "a crash, silent", syscall.SIGKILL, false, table)
-	benchRestart(h, "a crash", syscall.SIGKILL, true, table)
-	before := benchRestart(h, "SIGTERM", syscall.SIGTERM, true, table)
+	benchRestart(h, "all sites back after a crash, silent", syscall.SIGKILL, false, table)
+	benchRestart(h, "all sites back after a crash", syscall.SIGKILL, true, table)
+	before := benchRestart(h, "all sites back after SIGTERM", syscall.SIGTERM, true, table)
 
 	full := time.Now()
 	h.order(fleetOrder{Sites: h.peers, Talking: true})
-	time.Sleep(2 * readingInterval)
+	time.Sleep(2 * busySites.Interval)
 	all, later := h.order(fleetOrder{Talking: true}), h.order(fleetOrder{Talking: true, Since: full})
 	table.add(fmt.Sprintf("sites admitted in 1 GiB, of %d", h.peers), "1200", "%d, in %.0f MB", all.Up, float64(h.memory())/1e6)
 	table.add("connected sites that the others disturbed", "0", "%d", max(before.Up-(all.Up-later.Up), int(all.Epochs-later.Epochs-before.Epochs)))
@@ -201,18 +226,28 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 	change("a new address of the hub, with the handshake", "", keys, moved)
 }
 
-// benchRestart measures from the end of the hub's process until the last site has connected again.
-func benchRestart(h *fleetHub, cause string, sig syscall.Signal, talking bool, table *fleetTable) fleetReport {
+// benchRestart measures from the end of the hub's process until the last site and device have connected again.
+func benchRestart(h *fleetHub, name string, sig syscall.Signal, talking bool, table *fleetTable) fleetReport {
 	before := h.order(fleetOrder{Talking: talking})
 	bytes := h.wanBytes()
 	h.end(sig)
 	ended := time.Now()
 	h.startAndWait()
-	r := h.order(fleetOrder{Talking: talking, Since: ended, Wait: hangGuard})
-	result := fmt.Sprintf("%.1f s, %.1f kB each", r.Last.Sub(ended).Seconds(), (h.wanBytes()-bytes)/1e3/float64(before.Up))
-	if r.Up < before.Up || r.Broken > 0 {
-		result += fmt.Sprintf("; %d sites are missing, %d connections broke", before.Up-r.Up, r.Broken)
+	r := h.order(fleetOrder{Talking: talking, Since: ended, Wait: fleetPatience(before.Up)})
+	last := slices.MaxFunc([]time.Time{r.Last, r.LastDevice}, time.Time.Compare)
+	result := fmt.Sprintf("%.1f s, %.1f kB each", last.Sub(ended).Seconds(), (h.wanBytes()-bytes)/1e3/float64(before.Up))
+	broken := r.Broken - before.Broken
+	if h.load.Split { // Each connection ends with the hub's process.
+		broken -= int64(before.Ready * h.load.Devices)
 	}
-	table.add("all sites back after "+cause, "20 s, 20 kB each", "%s", result)
+	if r.Ready < before.Ready || broken > 0 {
+		result += fmt.Sprintf("; %d sites are missing, %d connections broke needlessly", before.Ready-r.Ready, broken)
+	}
+	target := "20 s, 20 kB each"
+	if before.Up > *fleetSites {
+		target = ""
+	}
+	table.add(name, target, "%s", result)
+	h.wantNoneLost(r)
 	return r
 }

@@ -26,17 +26,23 @@ type fleetHub struct {
 	// tables means that the build has no peer directory, and needs [[peer]] tables.
 	tables bool
 	// managed means that the sites accept the hub's settings.
-	managed bool
-	peers   int
-	sites   *helper
+	managed  bool
+	peers    int
+	load     fleetLoad
+	args     fleetArgs
+	sites    []*helper // Each of these processes runs up to sitesPerProcess sites.
+	consumer *fleetConsumer
 }
+
+// sitesPerProcess keeps the sockets of the sites and their devices within a limit of 20,000 open files.
+const sitesPerProcess = 2500
 
 // newFleetHub configures a hub for the given number of peers, of which the first withKeys can
 // connect. A program other than "" is the path of an earlier release.
 func newFleetHub(t *testing.T, program string, memoryLimit, peers, withKeys int) *fleetHub {
 	l := newLab(t, 2)
 	s, dir := l.broker(), filepath.Join(l.dir, "peers")
-	h := &fleetHub{lab: l, tables: program != "", gateway: &gateway{
+	h := &fleetHub{lab: l, load: busySites, tables: program != "", gateway: &gateway{
 		site: s, program: program, config: filepath.Join(l.dir, "hub.toml"), control: filepath.Join(l.dir, "hub.sock"),
 		fingerprint: l.saveKey(filepath.Join(l.dir, "hub.key")).String(),
 	}}
@@ -52,6 +58,16 @@ func newFleetHub(t *testing.T, program string, memoryLimit, peers, withKeys int)
 			key = l.saveKey(siteKeyPath(l.dir, i))
 		}
 		h.writePeer(key)
+	}
+	return h
+}
+
+// setLoad sets what the sites do. It must be called before the hub starts.
+func (h *fleetHub) setLoad(load fleetLoad) *fleetHub {
+	h.load = load
+	if load.Split {
+		text, err := os.ReadFile(h.config)
+		h.lab.orFatal(err, os.WriteFile(h.config, append(text, "[split]\n"...), 0o600))
 	}
 	return h
 }
@@ -139,22 +155,71 @@ func (h *fleetHub) heap() float64 {
 	return n
 }
 
-// startFleet starts the broker, and the process of the sites with none of them running yet.
+// startFleet starts the broker, and its consumer. The sites start when they are ordered to.
 func (h *fleetHub) startFleet(oneAddress bool) {
 	l := h.lab
 	l.clients().gw.ip(fmt.Sprintf("route add local %v dev lo", fleetLANs), fmt.Sprintf("route add local %v dev lo", fleetWANs))
 	h.site.gw.ip(fmt.Sprintf("route add %v via %v", fleetWANs, l.clients().wan4))
-	h.sites = l.clients().gw.help("fleet", fleetArgs{
-		Dir: l.dir, Hub: netip.AddrPortFrom(h.site.wan4, 4747), Broker: h.site.mosquitto(), HubFingerprint: h.fingerprint, OneAddress: oneAddress, Managed: h.managed,
-	})
+	h.args = fleetArgs{
+		fleetLoad: h.load, Dir: l.dir, Hub: netip.AddrPortFrom(h.site.wan4, 4747), Broker: h.site.mosquitto(),
+		HubFingerprint: h.fingerprint, OneAddress: oneAddress, Managed: h.managed,
+	}
+	h.consumer = newFleetConsumer(h.site, h.args.Broker)
 }
 
 // order passes an order to the sites and waits for their report.
 func (h *fleetHub) order(o fleetOrder) (r fleetReport) {
-	h.lab.orFatal(json.NewEncoder(h.sites.stdin).Encode(o))
-	h.sites.waitReady()
-	h.lab.orFatal(json.Unmarshal(h.sites.result, &r))
+	for len(h.sites)*sitesPerProcess < o.Sites {
+		h.args.First, h.args.Interface = len(h.sites)*sitesPerProcess, fmt.Sprint("lans", len(h.sites))
+		h.sites = append(h.sites, h.lab.clients().gw.help("fleet", h.args))
+	}
+	for i, process := range h.sites {
+		part := o
+		part.Sites = min(o.Sites-i*sitesPerProcess, sitesPerProcess)
+		h.lab.orFatal(json.NewEncoder(process.stdin).Encode(part))
+	}
+	for _, process := range h.sites {
+		var part fleetReport
+		process.waitReady()
+		h.lab.orFatal(json.Unmarshal(process.result, &part))
+		r.add(part)
+	}
 	return r
+}
+
+// connect runs n sites, and waits until all their devices are connected.
+func (h *fleetHub) connect(n int, talking bool) fleetReport {
+	r := h.order(fleetOrder{Sites: n, Talking: talking, Wait: fleetPatience(n)})
+	if r.Ready != n {
+		h.t.Fatalf("of %d sites: %v", n, r)
+	}
+	return r
+}
+
+// fleetPatience is how long n sites may take to connect.
+func fleetPatience(n int) time.Duration { return hangGuard * time.Duration(1+n/sitesPerProcess) }
+
+// measureCPU returns the hub's use of a core in percent, and its CPU time per acknowledged reading.
+func (h *fleetHub) measureCPU(talking bool, warmUp, length time.Duration) (percent float64, perMessage time.Duration) {
+	h.order(fleetOrder{Talking: talking})
+	time.Sleep(warmUp)
+	first, cpu := h.order(fleetOrder{Talking: talking}), h.processor()
+	time.Sleep(length)
+	cpu = h.processor() - cpu
+	last := h.order(fleetOrder{Talking: talking})
+	readings, sent := last.readings()-first.readings(), int64(first.Up*h.load.Devices)*int64(length/h.load.Interval)
+	if talking && readings < sent*9/10 {
+		h.t.Errorf("the broker acknowledged %d of about %d readings", readings, sent)
+	}
+	return 100 * cpu.Seconds() / length.Seconds(), cpu / time.Duration(max(readings, 1))
+}
+
+// wantNoneLost checks that the consumer gets every reading that the broker has acknowledged.
+func (h *fleetHub) wantNoneLost(r fleetReport) {
+	eventually(h.t, hangGuard, func() string {
+		n := h.consumer.missing(r.Acknowledged)
+		return missingUnless(n == 0, fmt.Sprintf("%d acknowledged readings are lost", n))
+	})
 }
 
 // wanBytes returns the IP bytes that the hub has sent and received on the WAN.
@@ -163,11 +228,11 @@ func (h *fleetHub) wanBytes() float64 {
 	return float64(sent.bytes + received.bytes)
 }
 
-// A hub with room for 33 light sites refuses further ones without disturbing the others, and all of
+// A hub with room for 52 light sites refuses further ones without disturbing the others, and all of
 // those come back after a crash.
 func TestFleet(t *testing.T) {
 	sideBySide(t)
-	const room, limit = 33, 24 << 20
+	const room, limit = 52, 24 << 20
 	h := newFleetHub(t, "", limit, 2*room, 2*room)
 	h.startAndWait()
 	h.startFleet(true)
@@ -182,4 +247,23 @@ func TestFleet(t *testing.T) {
 	if before.Up != room || back.Up != room || full.Up != room || full.Epochs != back.Epochs || full.Broken > 0 {
 		t.Errorf("at first %+v\nafter the crash %+v\nwith too many sites %+v", before, back, full)
 	}
+}
+
+// In split mode, every device has an address of its own at the hub. They all come back after a crash,
+// and no acknowledged reading is lost.
+func TestSplitFleet(t *testing.T) {
+	sideBySide(t)
+	const sites = 20
+	h := newFleetHub(t, "", manifestMemory, sites, sites).setLoad(fleetLoad{Split: true, Devices: 10, Interval: time.Second})
+	h.startAndWait()
+	h.startFleet(false)
+	before := h.connect(sites, true)
+	h.end(syscall.SIGKILL)
+	restarted := time.Now()
+	h.startAndWait()
+	back := h.order(fleetOrder{Talking: true, Since: restarted, Wait: hangGuard})
+	if before.Broken > 0 || back.Ready != sites || back.Broken != int64(sites*h.load.Devices) {
+		t.Errorf("at first %v\nafter the crash %v", before, back)
+	}
+	h.wantNoneLost(back)
 }

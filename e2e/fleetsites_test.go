@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -17,12 +17,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/eclipse/paho.mqtt.golang/packets"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sync/errgroup"
 
 	"sheaf/engine"
-	"sheaf/internal/testbed/mqttclient"
+	"sheaf/engine/config"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -31,14 +30,19 @@ import (
 // WAN address, and MQTT devices that are sockets of the kernel. One TUN interface stands in for all
 // their LANs, and its packets go to a gateway by their source address.
 
-const (
-	devicesPerSite = 5
-	// readingInterval is how often a device publishes while the fleet is talking.
-	readingInterval = 10 * time.Second
-)
+// A fleetLoad is what each site does.
+type fleetLoad struct {
+	Split    bool
+	Devices  int
+	Interval time.Duration // Interval is how often a device publishes while the fleet is talking.
+}
+
+// busySites is the load of most measurements.
+var busySites = fleetLoad{Devices: 5, Interval: 10 * time.Second}
 
 var (
 	fleetLANs = netip.MustParsePrefix("10.128.0.0/9")
+	fleetTUNs = netip.MustParsePrefix("10.98.0.0/16")
 	fleetWANs = netip.MustParsePrefix("198.18.0.0/15") // RFC 2544 reserves this for benchmarks.
 )
 
@@ -58,6 +62,9 @@ const siteLANBits = 4
 func siteKeyPath(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("site-%d.key", i)) }
 
 type fleetArgs struct {
+	fleetLoad
+	First          int    // First is the number of the first site in this process.
+	Interface      string // Interface names its TUN interface.
 	Dir            string // Dir holds the sites' keys.
 	Hub, Broker    netip.AddrPort
 	HubFingerprint string
@@ -69,7 +76,7 @@ type fleetArgs struct {
 type fleetOrder struct {
 	Sites   int // Sites is how many gateways must run.
 	Talking bool
-	// The role waits until every site has connected after Since, but at most for Wait.
+	// The role waits until every site has connected after Since and is ready, but at most for Wait.
 	Since time.Time
 	Wait  time.Duration
 }
@@ -78,30 +85,53 @@ type fleetReport struct {
 	// Up counts the sites whose connection began after the order's Since, and Last is the latest.
 	Up   int
 	Last time.Time
-	// Acknowledged counts the readings that the broker has acknowledged.
-	Acknowledged int64
+	// Ready counts the sites whose devices are all connected too, and LastDevice is when the last one did.
+	Ready      int
+	LastDevice time.Time
+	// Acknowledged counts the readings that the broker has acknowledged, by topic.
+	Acknowledged map[string]int64
 	// Broken counts the devices' connections that failed, and Epochs those of all message lanes.
 	Broken int64
 	Epochs uint64
 }
 
+// readings returns the sum of Acknowledged.
+func (r *fleetReport) readings() (n int64) {
+	for _, count := range r.Acknowledged {
+		n += count
+	}
+	return n
+}
+
+// add adds the report of other sites.
+func (r *fleetReport) add(other fleetReport) {
+	r.Up, r.Ready, r.Broken, r.Epochs = r.Up+other.Up, r.Ready+other.Ready, r.Broken+other.Broken, r.Epochs+other.Epochs
+	r.Last = slices.MaxFunc([]time.Time{r.Last, other.Last}, time.Time.Compare)
+	r.LastDevice = slices.MaxFunc([]time.Time{r.LastDevice, other.LastDevice}, time.Time.Compare)
+	if r.Acknowledged == nil {
+		r.Acknowledged = make(map[string]int64)
+	}
+	maps.Copy(r.Acknowledged, other.Acknowledged)
+}
+
+func (r fleetReport) String() string {
+	return fmt.Sprintf("%d sites up and %d ready after %d epochs; %d readings, %d broken connections", r.Up, r.Ready, r.Epochs, r.readings(), r.Broken)
+}
+
 type fleet struct {
 	fleetArgs
-	lans                 *netstack.TUN
-	writeMu              sync.Mutex // writeMu serialises writes to lans.
-	sites                []*fleetSite
-	byLAN                sync.Map // byLAN maps a site's prefix to the site.
-	talking              atomic.Bool
-	acknowledged, broken atomic.Int64
+	lans    *netstack.TUN
+	writeMu sync.Mutex // writeMu serialises writes to lans.
+	sites   []*fleetSite
+	byLAN   sync.Map // byLAN maps a site's prefix to the site.
+	talking atomic.Bool
+	broken  atomic.Int64
 }
 
 func runFleet(args fleetArgs) (struct{}, error) {
 	f := &fleet{fleetArgs: args}
 	var err error
-	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: "lans", Addresses: []netip.Prefix{netip.MustParsePrefix("10.98.0.1/32")}}); err != nil {
-		return struct{}{}, err
-	}
-	if err := f.lans.AddRoute(netip.PrefixFrom(args.Broker.Addr(), 32)); err != nil {
+	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
 		return struct{}{}, err
 	}
 	go f.distribute()
@@ -140,14 +170,17 @@ func (f *fleet) distribute() {
 	}
 }
 
-// grow starts gateways until there are n. Each starts its devices when it is first up.
+// grow starts gateways until there are n.
 func (f *fleet) grow(n int) error {
 	var starting errgroup.Group
 	starting.SetLimit(20)
-	for i := len(f.sites); i < n; i++ {
+	for i := f.First + len(f.sites); i < f.First+n; i++ {
 		s := &fleetSite{fleet: f, packets: make(chan []byte, 256), source: fleetAddress(fleetWANs, 1+i)}
 		if f.OneAddress {
 			s.source = fleetAddress(fleetWANs, 1)
+		}
+		for d := range f.Devices {
+			s.devices = append(s.devices, &fleetDevice{fleet: f, address: fleetAddress(fleetLANs, i<<siteLANBits+1+d)})
 		}
 		f.sites = append(f.sites, s)
 		f.byLAN.Store(siteLAN(i), s)
@@ -157,50 +190,17 @@ func (f *fleet) grow(n int) error {
 }
 
 func (f *fleet) await(o fleetOrder) (r fleetReport) {
-	waiting := slices.Clone(f.sites)
-	for deadline := time.Now().Add(o.Wait); ; time.Sleep(500 * time.Millisecond) {
-		waiting = slices.DeleteFunc(waiting, func(s *fleetSite) bool {
-			hub := s.gateway.Status().Peers[0]
-			if !hub.Up || hub.Since.Before(o.Since) {
-				return false
-			}
-			r.Up, r.Epochs = r.Up+1, r.Epochs+hub.Lanes[0].Epochs
-			if hub.Since.After(r.Last) {
-				r.Last = hub.Since
-			}
-			return true
-		})
-		if len(waiting) == 0 || time.Now().After(deadline) {
-			r.Acknowledged, r.Broken = f.acknowledged.Load(), f.broken.Load()
-			return r
+	deadline := time.Now().Add(o.Wait)
+	for _, s := range f.sites {
+		for time.Now().Before(deadline) && s.report(o.Since).Ready == 0 {
+			time.Sleep(200 * time.Millisecond)
 		}
 	}
-}
-
-// runDevice keeps an MQTT connection, on which it publishes at QoS 1 while the fleet is talking.
-func (f *fleet) runDevice(address netip.Addr) {
-	defer f.broken.Add(1)
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: address.AsSlice()}, KeepAlive: -1}
-	c, err := dialer.Dial("tcp4", f.Broker.String())
-	if err != nil {
-		return
+	for _, s := range f.sites {
+		r.add(s.report(o.Since))
 	}
-	go func() {
-		_, err := c.Write(mqttclient.ConnectPacket(address.String(), true, 0))
-		time.Sleep(rand.N(readingInterval))
-		for n, tick := uint16(1), time.Tick(readingInterval); err == nil; <-tick {
-			if f.talking.Load() {
-				payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+rand.Float64(), 40+rand.N(5), n)
-				_, err = c.Write(mqttclient.PublishPacket(n, "telemetry/"+address.String(), payload))
-				n++
-			}
-		}
-	}()
-	for p, err := packets.ReadPacket(c); err == nil; p, err = packets.ReadPacket(c) {
-		if _, ok := p.(*packets.PubackPacket); ok {
-			f.acknowledged.Add(1)
-		}
-	}
+	r.Broken = f.broken.Load()
+	return r
 }
 
 // A fleetSite is one gateway. It is also that gateway's [engine.Port] and [tunnel.Network].
@@ -209,9 +209,11 @@ type fleetSite struct {
 	gateway *engine.Gateway
 	source  netip.Addr
 	packets chan []byte
+	devices []*fleetDevice
 }
 
-// start returns when the site is up, or after two seconds if the hub does not let it in yet.
+// start returns when the site is up, or after two seconds if the hub does not let it in yet. The
+// devices start when it is first up.
 func (s *fleetSite) start(i int) error {
 	const text = "key = %q\ncontrol = 'off'\nstate_file = 'off'\n[tun]\naddress = '10.99.0.1/24'\n" +
 		"[[peer]]\nname = 'hub'\nfingerprint = %q\nendpoint = '%v'\nallowed = ['%v']\nreach = ['%v']\n"
@@ -220,6 +222,9 @@ func (s *fleetSite) start(i int) error {
 	if err != nil {
 		return err
 	}
+	if f.Split {
+		cfg.Split = new(config.Split)
+	}
 	if f.Managed {
 		cfg.SettingsFrom, cfg.StateFile = "hub", siteKeyPath(f.Dir, i)+".state"
 	}
@@ -227,16 +232,40 @@ func (s *fleetSite) start(i int) error {
 		return err
 	}
 	go s.gateway.Run(context.Background())
-	for range 40 {
-		time.Sleep(50 * time.Millisecond)
-		if s.gateway.Status().Peers[0].Up {
-			for d := range devicesPerSite {
-				go f.runDevice(fleetAddress(fleetLANs, i<<siteLANBits+1+d))
-			}
-			break
+	up := make(chan struct{})
+	go func() {
+		for pause := 20 * time.Millisecond; !s.gateway.Status().Peers[0].Up; pause = min(2*pause, time.Second) {
+			time.Sleep(pause)
 		}
+		close(up)
+		for _, d := range s.devices {
+			go d.run()
+		}
+	}()
+	select {
+	case <-up:
+	case <-time.After(2 * time.Second):
 	}
 	return nil
+}
+
+// report describes the site. It counts as up only if it has connected after the given time.
+func (s *fleetSite) report(since time.Time) fleetReport {
+	r := fleetReport{Acknowledged: make(map[string]int64)}
+	if hub := s.gateway.Status().Peers[0]; hub.Up && !hub.Since.Before(since) {
+		r.Up, r.Ready, r.Last, r.Epochs = 1, 1, hub.Since, hub.Lanes[0].Epochs
+	}
+	for _, d := range s.devices {
+		r.Acknowledged[d.topic()] = d.acknowledged.Load()
+		// In split mode, a connection does not outlive the hub's process.
+		switch at := d.connected.Load(); {
+		case at == nil, s.fleet.Split && at.Before(since):
+			r.Ready = 0
+		case at.After(r.LastDevice):
+			r.LastDevice = *at
+		}
+	}
+	return r
 }
 
 func (s *fleetSite) Read(bufs [][]byte, sizes []int) (int, error) {

@@ -32,20 +32,9 @@ func loneMessageCPU(t *testing.T, program string) time.Duration {
 	h.lab.enableOffloads()
 	h.startAndWait()
 	h.startFleet(false)
-	if r := h.order(fleetOrder{Sites: hubCPUSites, Wait: hangGuard}); r.Up != hubCPUSites {
-		t.Fatalf("only %d of %d sites are up", r.Up, hubCPUSites)
-	}
-	h.order(fleetOrder{Talking: true})
-	time.Sleep(2 * readingInterval)
-	first, cpu := h.order(fleetOrder{Talking: true}), h.processor()
-	time.Sleep(readingInterval)
-	messages := h.order(fleetOrder{Talking: true}).Acknowledged - first.Acknowledged
-	cpu = h.processor() - cpu
-	if sent := int64(hubCPUSites * devicesPerSite); messages < sent*9/10 {
-		t.Fatalf("the broker acknowledged %d of about %d readings", messages, sent)
-	}
-	t.Logf("%d readings in %v of CPU time", messages, cpu)
-	return cpu / time.Duration(messages)
+	h.connect(hubCPUSites, false)
+	_, perMessage := h.measureCPU(true, 2*h.load.Interval, h.load.Interval)
+	return perMessage
 }
 
 // releaseProgram builds a commit of the git history, keeps the program in the user's cache, and

@@ -29,6 +29,7 @@ var rivals = []rival{
 	{name: "bridge", only: "mqtt", join: (*lab).mosquittoBridge},
 	{name: "leaf-node", only: "nats", join: (*lab).leafNode},
 	{name: "sheaf", join: sheafWith("", "")},
+	{name: "split", join: (*lab).splitMode},
 	{name: "metered", join: sheafWith("", `profile = "metered"`)},
 }
 
@@ -61,6 +62,12 @@ func sheafWith(program, line string) func(*lab, cell) []*process {
 		})
 		return []*process{gateways[0].process, gateways[1].process}
 	}
+}
+
+// splitMode joins by gateways whose [split] tables are empty.
+func (l *lab) splitMode(c cell) []*process {
+	c.config += "\nsplit = {}"
+	return sheafWith("", "")(l, c)
 }
 
 // writeLines writes a file into the lab's folder and returns its path.

@@ -41,6 +41,7 @@ var workloads = []workload{
 	{name: "rate-12000", protocol: "mqtt", length: 5 * time.Second, feeds: readings(200, 200*time.Second/12000)},
 	{name: "cpu-fan-out-100", protocol: "mqtt", length: 10 * time.Second, feeds: alarms("plant/4/alarms", 100), offloads: true},
 	{name: "cpu-telemetry-200", protocol: "mqtt", length: 20 * time.Second, qos: 1, feeds: readings(200, 2*time.Second), offloads: true},
+	{name: "lone-message", protocol: "mqtt", length: 10 * time.Second, qos: 1, feeds: readings(1, 100*time.Millisecond), offloads: true},
 	{name: "throughput", length: 5 * time.Second, bulk: true, offloads: true},
 	{name: "telemetry-20", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(20, 10*time.Second)},
 	{name: "telemetry-10", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(10, 5*time.Second)},

@@ -1,0 +1,126 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/eclipse/paho.mqtt.golang/packets"
+
+	"sheaf/internal/testbed/mqttclient"
+)
+
+// A fleetDevice is an MQTT client that publishes numbered readings at QoS 1 while the fleet is talking.
+// If its connection breaks, it connects again and repeats the reading that was not acknowledged.
+type fleetDevice struct {
+	fleet        *fleet
+	address      netip.Addr
+	ticks        <-chan time.Time          // ticks keeps the device's phase across connections.
+	acknowledged atomic.Int64              // acknowledged counts the readings, which are numbered from 1.
+	connected    atomic.Pointer[time.Time] // connected is when the CONNACK arrived. It is nil without a connection.
+	unconfirmed  []byte                    // unconfirmed is the PUBLISH that awaits its PUBACK.
+}
+
+func (d *fleetDevice) topic() string { return "telemetry/" + d.address.String() }
+
+func (d *fleetDevice) run() {
+	f := d.fleet
+	ticks := make(chan time.Time, 1)
+	d.ticks = ticks
+	go func() {
+		time.Sleep(rand.N(f.Interval))
+		for tick := time.Tick(f.Interval); ; <-tick {
+			if f.talking.Load() && len(ticks) == 0 {
+				ticks <- time.Now()
+			}
+		}
+	}()
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: d.address.AsSlice()}, KeepAlive: -1}
+	dialer.Control = func(_, _ string, c syscall.RawConn) (err error) {
+		c.Control(func(fd uintptr) { err = syscall.BindToDevice(int(fd), f.Interface) })
+		return err
+	}
+	for ; ; time.Sleep(time.Second) {
+		if c, err := dialer.Dial("tcp4", f.Broker.String()); err == nil {
+			d.serve(c)
+			c.Close()
+			d.connected.Store(nil)
+			f.broken.Add(1)
+		}
+	}
+}
+
+// serve returns when the connection breaks.
+func (d *fleetDevice) serve(c net.Conn) {
+	c.Write(mqttclient.ConnectPacket(d.address.String(), true, 0)) // The reader notices a failure.
+	if mqttclient.Expect[*packets.ConnackPacket](c) != nil {
+		return
+	}
+	d.connected.Store(new(time.Now()))
+	pubacks := make(chan struct{})
+	go func() {
+		defer close(pubacks)
+		for mqttclient.Expect[*packets.PubackPacket](c) == nil {
+			pubacks <- struct{}{}
+		}
+	}()
+	for {
+		for d.unconfirmed == nil {
+			select {
+			case <-d.ticks:
+			case <-pubacks:
+				return
+			}
+			n := d.acknowledged.Load() + 1
+			payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+rand.Float64(), 40+rand.N(5), n)
+			d.unconfirmed = mqttclient.PublishPacket(uint16(n), d.topic(), payload)
+		}
+		c.Write(d.unconfirmed)
+		if _, ok := <-pubacks; !ok {
+			return
+		}
+		d.unconfirmed = nil
+		d.acknowledged.Add(1)
+	}
+}
+
+// A fleetConsumer subscribes to all readings, beside the broker.
+type fleetConsumer struct {
+	mu       sync.Mutex
+	received map[string]int64 // received has the number of each topic's last reading before a gap.
+}
+
+func newFleetConsumer(s *site, broker netip.AddrPort) *fleetConsumer {
+	l, c := s.lan.lab, &fleetConsumer{received: make(map[string]int64)}
+	client, err := mqttclient.Connect(mqttclient.Options("tcp://"+broker.String(), s.lan.dial(s.host4), "consumer"))
+	l.orFatal(err)
+	l.t.Cleanup(func() { client.Disconnect(0) })
+	l.orFatal(mqttclient.Wait(client.Subscribe("telemetry/#", 0, c.receive), hangGuard))
+	return c
+}
+
+func (c *fleetConsumer) receive(_ mqtt.Client, m mqtt.Message) {
+	var reading struct{ Sequence int64 }
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if json.Unmarshal(m.Payload(), &reading) == nil && reading.Sequence == c.received[m.Topic()]+1 {
+		c.received[m.Topic()]++
+	}
+}
+
+// missing returns how many of the acknowledged readings have not arrived, or have arrived after a gap.
+func (c *fleetConsumer) missing(acknowledged map[string]int64) (n int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for topic, count := range acknowledged {
+		n += max(count-c.received[topic], 0)
+	}
+	return n
+}
