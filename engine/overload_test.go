@@ -12,7 +12,7 @@ import (
 func TestFullHubSaysWhyAtBothEnds(t *testing.T) {
 	texts, _ := userspaceTexts(t, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}, "quic")
 	hub := start(t, texts[1])
-	hub.g.SetMemoryLimit(1 << 20)
+	hub.g.SetMemoryLimit(512 << 10)
 	hub.g.memory.NewBudget().Admit() // Another site has the only place.
 	for _, end := range []*site{start(t, texts[0]), hub} {
 		for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {

@@ -90,9 +90,9 @@ func (p *pacer) stop() {
 	}
 }
 
-// garbagePerPeer is a part of each peer's reservation. Without it, a hub whose sites return together
+// garbagePerPeer is added to the goal for each peer. Without it, a hub whose sites return together
 // spends a third of its CPU time on collections, because its heap grows in many small steps.
-const garbagePerPeer = 128 << 10
+const garbagePerPeer = 64 << 10
 
 // gcPercent returns GOGC for a heap with the given live bytes. Twice the peers' peak counts as their
 // state, which includes the transports' buffers and an epoch that has just ended. That state leaves

@@ -9,10 +9,10 @@ import (
 const (
 	// transportBytes is what a connection costs outside the lanes' own accounts: QUIC or TLS state,
 	// goroutine stacks and monitors.
-	transportBytes = 200 << 10
-	// reservedBytes is set aside for each admitted peer. It covers a light site whose state has
-	// grown fully, so sites that connect together cannot overrun the limit later.
-	reservedBytes = 512 << 10
+	transportBytes = 140 << 10
+	// reservedBytes is set aside for each admitted peer. It covers a site with a few short messages
+	// a minute, so such sites cannot overrun the limit later. Busier ones are charged for what they hold.
+	reservedBytes = 320 << 10
 	// reservationTime is how long a peer without an epoch keeps its reservation.
 	reservationTime = time.Minute
 
@@ -52,6 +52,13 @@ func (l *Ledger) Crowded() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.limit > 0 && l.committed+reservedBytes > admissible(l.limit)/8*7
+}
+
+// Uncommitted returns the part of the limit that peers have neither used nor reserved. It is 0 without a limit.
+func (l *Ledger) Uncommitted() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(l.limit-l.committed, 0)
 }
 
 // Expire releases the reservations of peers that have had no epoch for reservationTime. It must be
