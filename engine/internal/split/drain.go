@@ -7,7 +7,8 @@ import (
 
 const (
 	// Drain waits for minDrain plus drainTrips round trips. While a backlog moves, it waits for
-	// drainPatience after each step. It never takes longer than maxDrain.
+	// drainPatience or drainTrips round trips after each step, whichever is longer. It never takes longer
+	// than maxDrain.
 	minDrain, maxDrain = 1500 * time.Millisecond, 30 * time.Second
 	drainTrips         = 8
 	drainPatience      = 5 * time.Second
@@ -106,6 +107,6 @@ func (d *drain) followBacklog(now time.Duration) {
 		moved = moved || known && d.progress[c] != before || !known && waitsForHost
 	}
 	if moved {
-		d.deadline = min(max(d.deadline, now+drainPatience), d.limit)
+		d.deadline = min(max(d.deadline, now+max(drainPatience, drainTrips*p.rtt)), d.limit)
 	}
 }

@@ -201,3 +201,19 @@ func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
 		}
 	})
 }
+
+func TestDrainPatienceFollowsTheRoundTrip(t *testing.T) {
+	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainPatience, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, _ := l.connect(connect)
+			now := client.lock()
+			defer client.unlock()
+			l.site.rtt, client.delivering, client.deliveredAt = rtt, true, now-slowWrite
+			d := drain{peer: l.site.Peer, limit: now + maxDrain, progress: make(map[*conn]int64)}
+			d.followBacklog(now)
+			if got := d.deadline - now; got != want {
+				t.Errorf("with a round trip of %v, a backlog gets %v, want %v", rtt, got, want)
+			}
+		})
+	}
+}

@@ -94,6 +94,27 @@ func TestPredecessorThatNeverStopsIsOvertaken(t *testing.T) {
 	})
 }
 
+func TestPredecessorFromTheSameAddressHasAShortLead(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		first, firstServer := l.connect(tlsRecord)
+		l.slowDown(10 * ms)
+		go first.Send([]byte(strings.Repeat(tlsRecord, maxLeadOfAddress)))
+		synctest.Wait()
+		l.site.hostCloses(first.stream.Key().Local, broker, false)
+		first.lock()
+		before := first.stream.Written()
+		first.unlock()
+		l.open().send(tlsRecord)
+		first.lock()
+		lead := first.stream.Written() - before
+		first.unlock()
+		if got := len(locked(firstServer, &firstServer.got)); lead < maxLeadOfAddress || lead > 2*maxLeadOfAddress {
+			t.Errorf("the old connection wrote %d more bytes, and its server has %d", lead, got)
+		}
+		first.Reset()
+	})
+}
+
 // The attempts share one frame, in which the link reverses them, and the newest is connected first.
 func TestAttemptsReachTheBrokerInOrder(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {

@@ -1,0 +1,32 @@
+package split
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"sheaf/internal/split/stream"
+	"sheaf/netstack"
+)
+
+func TestLostConnectionsAreBounded(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		p, x := l.hub.Peer, l.hub.proxy
+		x.Stack = new(netstack.Stack) // A probe that started would panic.
+		for range maxProbes {
+			x.probes <- struct{}{}
+		}
+		p.mu.Lock()
+		for range maxLost + 1 {
+			p.noteLost(stream.Key{Local: broker, Remote: l.nextClient()})
+		}
+		queued := len(p.lost)
+		p.mu.Unlock()
+		synctest.Wait()
+		if queued != maxLost || len(p.lost) != maxLost-1 {
+			t.Errorf("%d connections were queued, and %d are left while the first waits for its probe", queued, len(p.lost))
+		}
+		x.cancel()
+		<-x.probes
+		x.relays.Wait()
+	})
+}
