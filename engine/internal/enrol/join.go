@@ -172,7 +172,7 @@ settings_replace = ["hubs", "routes"]
 `
 
 // redirectKey completes the [split] table of a slim site.
-const redirectKey = `# The slim build needs a firewall rule that redirects the clients to this port. "sheaf doctor" prints it.
+const redirectKey = `# The slim build also needs firewall rules that redirect the clients to this port. "sheaf join" prints them.
 redirect = 4748
 `
 

@@ -16,6 +16,8 @@ type arrival struct {
 	port     int
 	v6       bool
 	iface    string // iface is empty for any interface but loopback.
+	// redirected is true for a client that a NAT rule has sent to the port. Peers connect to the port itself.
+	redirected bool
 }
 
 // A match says whether a condition holds. The lowest value of a rule's conditions is the rule's.
@@ -187,10 +189,10 @@ func (a arrival) matchesValue(field, value string) match {
 	case "-m":
 		return certainly // The module's options follow as conditions of their own.
 	case "state", "--state", "--ctstate":
-		return matchIf(strings.EqualFold(value, "new"))
+		return matchIf(strings.EqualFold(value, "new") || value == "DNAT" && a.redirected)
 	case "status":
-		if value == "dnat" { // Peers connect to the port itself.
-			return never
+		if value == "dnat" {
+			return matchIf(a.redirected)
 		}
 	case "-p", "l4proto", "protocol", "nexthdr":
 		return matchIf(value == a.protocol || value == "all" || value == map[string]string{"tcp": "6", "udp": "17"}[a.protocol])

@@ -133,6 +133,10 @@ var checkCases = map[string]struct {
 	"forward chains": {"FAIL firewall chain c of inet fw drops forwarded", func(x *trial) {
 		x.outputs["nft list ruleset"] = nftChain("forward", either(x, "accept", "drop"))
 	}},
+	"redirect": {"warn redirect no firewall rule", func(x *trial) {
+		x.config += "\n[split]\nredirect = 4748\n"
+		x.outputs["nft list ruleset"] = natChain("prerouting", "tcp dport 1883 redirect to :"+either(x, "4748", "4749"))
+	}},
 	"input chains": {"FAIL firewall chain c of inet fw drops connections to UDP and TCP port 4747", func(x *trial) {
 		x.top(`listen = ":4747"`)
 		x.config = strings.Replace(x.config, `endpoint = "127.0.0.1:9"`, "", 1)

@@ -87,6 +87,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"peers", valid, func() { d.checkPeers(ctx) }},
 		{"symptoms", valid, d.checkSymptoms},
 		{"split mode", valid, d.checkSplit},
+		{"redirect", usesTUN, func() { d.checkRedirect(ctx) }},
 		{"settings", valid, d.checkSettings},
 		{"server", valid, func() { d.checkServer(ctx) }},
 	}

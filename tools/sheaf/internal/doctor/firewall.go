@@ -41,9 +41,34 @@ type chain struct {
 	table, name string   // table is in command syntax: "inet filter" or "iptables -t filter".
 	forward     bool     // forward is true if the chain is attached to the forward hook.
 	input       bool     // input is true if the chain is attached to the input hook.
+	natHook     string   // natHook is "prerouting" or "output" if the chain is attached to that hook.
 	drops       bool     // drops is true if the default policy is to drop.
 	lines       []string // lines holds the text of each rule.
 }
+
+func (c *chain) setNATHook(hook string) {
+	if hook == "prerouting" || hook == "output" {
+		c.natHook = hook
+	}
+}
+
+// hookIn returns the natHook of the chain, or of the first chain that leads to it.
+func (c *chain) hookIn(all []*chain) string {
+	if c.natHook != "" {
+		return c.natHook
+	}
+	others := slices.DeleteFunc(slices.Clone(all), func(o *chain) bool { return o == c })
+	for _, o := range others {
+		if o.table == c.table && slices.ContainsFunc(o.lines, func(line string) bool { return slices.Contains(parseRule(line), c.name) }) {
+			return o.hookIn(others)
+		}
+	}
+	return ""
+}
+
+func (c *chain) isIPv6() bool { return strings.HasPrefix(c.table, "ip6") }
+
+func (c *chain) isDualStack() bool { return strings.HasPrefix(c.table, "inet ") }
 
 // A rule holds the words of a firewall rule, without counters, comments and punctuation.
 type rule []string
@@ -58,6 +83,15 @@ func parseRule(line string) rule {
 // has reports whether the rule contains any of the words, ignoring case.
 func (r rule) has(words ...string) bool {
 	return slices.ContainsFunc(r, func(w string) bool { return slices.Contains(words, strings.ToLower(w)) })
+}
+
+// valueOf returns the word after the first of the keywords, or "" if there is none or it is negated.
+func (r rule) valueOf(keywords ...string) string {
+	i := slices.IndexFunc(r, func(w string) bool { return slices.Contains(keywords, w) })
+	if i < 0 || i+1 == len(r) || r[i+1] == "!=" || i > 0 && r[i-1] == "!" {
+		return ""
+	}
+	return r[i+1]
 }
 
 // parseNft returns the chains in the output of nft list ruleset.
@@ -76,6 +110,7 @@ func parseNft(text string) (all []*chain) {
 		case c == nil || len(r) == 0:
 		case r[0] == "type":
 			c.forward, c.input, c.drops = r.has("forward"), r.has("input"), r.has("drop")
+			c.setNATHook(r.valueOf("hook"))
 		default:
 			c.lines = append(c.lines, line)
 		}
@@ -93,6 +128,7 @@ func parseIptables(program, text string) (all []*chain) {
 			table = program + " -t " + r[0][1:]
 		case len(r) > 1 && line[0] == ':':
 			c := &chain{table: table, name: r[0][1:], forward: r[0] == ":FORWARD", input: r[0] == ":INPUT", drops: r[1] == "DROP"}
+			c.setNATHook(strings.ToLower(c.name))
 			all, named[c.name] = append(all, c), c
 		case len(r) > 2 && strings.HasPrefix(line, "-A ") && len(strings.Fields(line)) > 2 && named[r[1]] != nil:
 			named[r[1]].lines = append(named[r[1]].lines, strings.Join(strings.Fields(line)[2:], " "))

@@ -27,12 +27,13 @@ type host struct {
 	detours func(iface string, prefixes []netip.Prefix) (found []netstack.Detour, untested bool, err error)
 	// links opens the connections that test the path to a peer.
 	links pathNetwork
+	slim  bool // slim is true in the slim build.
 }
 
 func localHost() *host {
 	return &host{
 		network: readNetwork, now: time.Now, output: commandOutput,
-		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{},
+		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{}, slim: !netstack.HasStack,
 	}
 }
 

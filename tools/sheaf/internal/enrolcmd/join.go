@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -101,7 +102,7 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	w := cmd.OutOrStdout()
 	g := hostsetup.Gateway{Config: c.config, Changed: c.changed}
 	if len(c.forward) == 0 {
-		g.LANs, g.Remote = grant.Subnets, grant.Routes
+		g.LANs, g.Remote, g.Redirect = grant.Subnets, grant.Routes, redirectOf(c.config)
 	}
 	started, err := c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	if err != nil {
@@ -109,6 +110,22 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	fmt.Fprint(w, "\nChecking the path:\n")
 	return doctor.CheckSite(cmd.Context(), doctor.Site{Config: c.config, Timeout: c.timeout, Started: started, Outdated: c.changed && !started, Brokers: grant.Brokers}, w)
+}
+
+// redirectOf returns the connections that a configuration expects the firewall to redirect. An operator
+// who has listed the servers by hand has also written the rules.
+func redirectOf(path string) hostsetup.Redirect {
+	cfg, err := cli.LoadConfig(path)
+	if err != nil || cfg.Split == nil || len(cfg.Split.Servers) > 0 {
+		return hostsetup.Redirect{} // The path check reports an error.
+	}
+	protocols, err := config.Registry(cfg)
+	if err != nil {
+		return hostsetup.Redirect{}
+	}
+	ports := protocols.ServerPorts()
+	slices.Sort(ports)
+	return hostsetup.Redirect{Port: uint16(cfg.Split.Redirect), ServerPorts: slices.Compact(ports)}
 }
 
 // joinAndRun implements --up. A site that has a configuration starts whatever becomes of its token,

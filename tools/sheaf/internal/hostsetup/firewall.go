@@ -15,10 +15,19 @@ import (
 
 // needs lists what a firewall must let through.
 type needs struct {
-	listen  []string // These are the protocols of port, which is open to everyone.
-	port    uint16
-	brokers []uint16 // These TCP ports are open to the tunnel.
-	lans    []lan    // Packets are forwarded between the tunnel and these.
+	listen   []string // These are the protocols of port, which is open to everyone.
+	port     uint16
+	brokers  []uint16 // These TCP ports are open to the tunnel.
+	lans     []lan    // Packets are forwarded between the tunnel and these.
+	redirect uint16   // This TCP port is open to the LANs, unless it is 0.
+}
+
+// redirected returns the LANs whose clients connect to the redirect port.
+func (n needs) redirected() []lan {
+	if n.redirect == 0 {
+		return nil
+	}
+	return n.lans
 }
 
 // A lan is a prefix with the interface that leads to it. The interface is empty if it is unknown.
@@ -35,8 +44,16 @@ func (l lan) pick(v4, v6 string) string {
 	return v6
 }
 
+// nftDevice returns the interface's name in quotes, without which nft may take it for a keyword.
+func (l lan) nftDevice() string {
+	if l.device == "" {
+		return ""
+	}
+	return strconv.Quote(l.device)
+}
+
 func (h *Host) needs(g Gateway) needs {
-	n := needs{port: g.Listen}
+	n := needs{port: g.Listen, redirect: g.Redirect.Port}
 	if g.Listen != 0 {
 		n.listen = []string{"udp", "tcp"}
 	}
@@ -105,6 +122,9 @@ func (c *commands) addUFW(n needs) {
 	for _, port := range n.brokers {
 		c.addf("ufw allow in on sheaf0 to any port %d", port)
 	}
+	for _, l := range n.redirected() {
+		c.addf("ufw allow%s from %v to any port %d proto tcp", option("in on", l.device), l.prefix, n.redirect)
+	}
 	for _, l := range n.lans {
 		c.addf("ufw route allow in on sheaf0%s to %v", option("out on", l.device), l.prefix)
 		c.addf("ufw route allow%s out on sheaf0 from %v", option("in on", l.device), l.prefix)
@@ -132,6 +152,10 @@ func (c *commands) addFirewalld(n needs, zoneOf func(device string) string) {
 			zone = zoneOf(l.device)
 		}
 		zones = append(zones, cmp.Or(zone, "ANY"))
+		if n.redirect != 0 {
+			c.addf("%s%s --add-rich-rule='rule family=%s source address=%v port port=%d protocol=tcp accept'",
+				change, option("--zone", zone), l.pick("ipv4", "ipv6"), l.prefix, n.redirect)
+		}
 	}
 	slices.Sort(zones)
 	if slices.Contains(zones, "ANY") { // firewalld allows no other zone beside it.
@@ -158,22 +182,26 @@ func (c *commands) addFirewalld(n needs, zoneOf func(device string) string) {
 
 // addOpenWrt gives the tunnel a zone of its own. The peer's reach setting limits its input.
 func (c *commands) addOpenWrt(n needs) {
-	section := func(name, kind, options string) {
-		c.addf("uci set firewall.%[1]s=%[2]s; for o in %[3]s; do uci set firewall.%[1]s.$o; done", name, kind, options)
-	}
 	for _, protocol := range n.listen {
-		section("sheaf_"+protocol, "rule", fmt.Sprintf("src=wan proto=%s dest_port=%d target=ACCEPT", protocol, n.port))
+		c.addUCISection("sheaf_"+protocol, "rule", fmt.Sprintf("src=wan proto=%s dest_port=%d target=ACCEPT", protocol, n.port))
 	}
 	if len(n.brokers)+len(n.lans) > 0 {
-		section("sheaf", "zone", "name=sheaf device=sheaf0 input=ACCEPT output=ACCEPT forward=REJECT")
+		c.addUCISection("sheaf", "zone", "name=sheaf device=sheaf0 input=ACCEPT output=ACCEPT forward=REJECT")
 	}
 	for i, l := range n.lans {
-		section(fmt.Sprint("sheaf_in", i+1), "rule", fmt.Sprintf("src=sheaf dest=lan dest_ip=%v proto=all target=ACCEPT", l.prefix))
-		section(fmt.Sprint("sheaf_out", i+1), "rule", fmt.Sprintf("src=lan dest=sheaf src_ip=%v proto=all target=ACCEPT", l.prefix))
+		c.addUCISection(fmt.Sprint("sheaf_in", i+1), "rule", fmt.Sprintf("src=sheaf dest=lan dest_ip=%v proto=all target=ACCEPT", l.prefix))
+		c.addUCISection(fmt.Sprint("sheaf_out", i+1), "rule", fmt.Sprintf("src=lan dest=sheaf src_ip=%v proto=all target=ACCEPT", l.prefix))
+	}
+	for i, l := range n.redirected() {
+		c.addUCISection(fmt.Sprint("sheaf_split", i+1), "rule", fmt.Sprintf("src=lan src_ip=%v proto=tcp dest_port=%d target=ACCEPT", l.prefix, n.redirect))
 	}
 	if len(*c) > 0 {
 		*c = append(*c, "uci commit firewall", "/etc/init.d/firewall reload")
 	}
+}
+
+func (c *commands) addUCISection(name, kind, options string) {
+	c.addf("uci set firewall.%[1]s=%[2]s; for o in %[3]s; do uci set firewall.%[1]s.$o; done", name, kind, options)
 }
 
 // addNft adds rules for every filter chain, because a packet must pass all of them. It leaves
@@ -199,12 +227,14 @@ func (c *commands) addNft(n needs, listing string) {
 			for _, port := range n.brokers {
 				c.addf("%s iifname sheaf0 tcp dport %d accept", insert, port)
 			}
+			for _, l := range n.redirected() {
+				if family := l.pick("ip", "ip6"); chain.Family == "inet" || chain.Family == family {
+					c.addf("%s%s %s saddr %v tcp dport %d accept", insert, option("iifname", l.nftDevice()), family, l.prefix, n.redirect)
+				}
+			}
 		case "forward":
 			for _, l := range n.lans {
-				family, device := l.pick("ip", "ip6"), l.device
-				if device != "" {
-					device = strconv.Quote(device) // Otherwise nft may take the name for a keyword.
-				}
+				family, device := l.pick("ip", "ip6"), l.nftDevice()
 				if chain.Family == "inet" || chain.Family == family {
 					c.addf("%s iifname sheaf0%s %s daddr %v accept", insert, option("oifname", device), family, l.prefix)
 					c.addf("%s%s oifname sheaf0 %s saddr %v accept", insert, option("iifname", device), family, l.prefix)
@@ -224,6 +254,11 @@ func (c *commands) addIptables(n needs, program, saved string) {
 	}
 	for _, port := range n.brokers {
 		c.addf("%s -I INPUT -i sheaf0 -p tcp --dport %d -j ACCEPT", program, port)
+	}
+	for _, l := range n.redirected() {
+		if l.pick("iptables", "ip6tables") == program {
+			c.addf("%s -I INPUT%s -s %v -p tcp --dport %d -j ACCEPT", program, option("-i", l.device), l.prefix, n.redirect)
+		}
 	}
 	for _, l := range n.lans {
 		if l.pick("iptables", "ip6tables") == program {

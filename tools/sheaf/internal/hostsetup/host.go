@@ -116,6 +116,8 @@ type Gateway struct {
 	LANs    []netip.Prefix   // LANs lists the networks for which it forwards.
 	Remote  []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
 	Changed bool             // Changed means that it may be running with an earlier configuration.
+
+	Redirect Redirect
 }
 
 // An offer is a change that needs the user's consent. If apply is nil, it is only printed.
@@ -141,7 +143,7 @@ func (s step) write(w io.Writer) {
 // Prepare makes the changes that agree accepts, and prints the remaining steps, including any
 // that failed. It reports whether it has started the gateway.
 func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question string) bool, w io.Writer) (started bool, err error) {
-	steps := []step{h.firewall(ctx, g)}
+	steps := []step{h.firewall(ctx, g), h.redirect(ctx, g)}
 	propose := func(o offer) bool {
 		if o.apply != nil && agree(o.question) {
 			report, failure := o.apply()

@@ -1,0 +1,127 @@
+package hostsetup
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// A gateway makes its own connections to servers from these source ports. A rule that redirected
+// them would send them back to the gateway.
+const FirstOwnPort, LastOwnPort = 12000, 14999
+
+const (
+	// firewall4 includes this file in its table. It and the script are kept by a firmware upgrade.
+	firewall4File   = "/etc/nftables.d/90-sheaf.nft"
+	firewall3Script = "/etc/sheaf/redirect.sh"
+	// maxMultiport is how many ports one iptables rule can list.
+	maxMultiport = 15
+)
+
+// A Redirect describes the connections that the firewall must send to a gateway for split mode.
+type Redirect struct {
+	Port        uint16   // Port is the gateway's port, or 0 if it needs no rule.
+	ServerPorts []uint16 // ServerPorts lists the ports that the clients connect to.
+}
+
+// redirect returns the commands that redirect the LANs' clients and the host's own programs. The rules
+// name the LANs, because a redirected connection bypasses the forward chain.
+func (h *Host) redirect(ctx context.Context, g Gateway) step {
+	if g.Redirect.Port == 0 || len(g.Redirect.ServerPorts) == 0 {
+		return step{}
+	}
+	var c commands
+	r, lans := g.Redirect, h.needs(g).lans
+	heading := "Redirect the clients to the gateway, or they will not use split mode"
+	hasNft := h.query(ctx, "nft --version") != ""
+	switch {
+	case h.isOpenWrt() && hasNft && h.has(path.Dir(firewall4File)):
+		c.addFile(firewall4File, r.nftChains(lans))
+		c.addf("/etc/init.d/firewall reload")
+	case h.isOpenWrt():
+		// firewall3 runs the script at every reload, and may have kept the earlier rules.
+		lines := []string{`add() { p=$1; shift; $p -t nat -C "$@" 2>/dev/null || $p -t nat -I "$@"; }`}
+		c.addFile(firewall3Script, append(lines, r.iptablesRules("add %s %s", lans, g.Remote)...))
+		c.addUCISection("sheaf_redirect", "include", "path="+firewall3Script+" reload=1")
+		c = append(c, "uci commit firewall", "/etc/init.d/firewall reload")
+	case hasNft:
+		for _, chain := range r.nftChains(lans) {
+			c.addf("nft %s", display.ShellQuote("table inet sheaf_split { "+chain+"; }"))
+		}
+	default:
+		c = r.iptablesRules("%s -t nat -I %s", lans, g.Remote)
+	}
+	if !h.isOpenWrt() {
+		heading += ". Also add the rules to the saved firewall configuration"
+	}
+	return step{heading, h.asRoot(c...)}
+}
+
+// addFile adds the commands that write a file. A here-document would not survive the indentation.
+func (c *commands) addFile(name string, lines []string) {
+	operator := ">"
+	for _, line := range lines {
+		c.addf("echo %s %s%s", display.ShellQuote(line), operator, name)
+		operator = ">>"
+	}
+}
+
+// nftChains returns chain definitions of one line each. Their rules ask the routing table whether a
+// server is behind the tunnel, so they stay correct when the hub changes the site's routes.
+func (r Redirect) nftChains(lans []lan) (chains []string) {
+	action := fmt.Sprintf("tcp dport { %s } redirect to :%d;", joinPorts(r.ServerPorts, ", "), r.Port)
+	var rules string
+	for _, l := range lans {
+		if l.device != "" {
+			rules += " iifname " + l.nftDevice()
+		}
+		rules += fmt.Sprintf(` %s saddr %v fib daddr oifname "sheaf0" %s`, l.pick("ip", "ip6"), l.prefix, action)
+	}
+	if rules != "" {
+		chains = append(chains, "chain sheaf_clients { type nat hook prerouting priority -100;"+rules+" }")
+	}
+	return append(chains, fmt.Sprintf(`chain sheaf_programs { type nat hook output priority -100; oifname "sheaf0" tcp sport != %d-%d %s }`,
+		FirstOwnPort, LastOwnPort, action))
+}
+
+// iptablesRules applies a format to the program and the text of each rule. iptables cannot match a
+// route before routing, so the rules for the LANs name the remote prefixes.
+func (r Redirect) iptablesRules(format string, lans []lan, remote []netip.Prefix) (rules commands) {
+	for ports := range slices.Chunk(r.ServerPorts, maxMultiport) {
+		action := fmt.Sprintf("-m multiport --dports %s -j REDIRECT --to-ports %d", joinPorts(ports, ","), r.Port)
+		for _, program := range []string{"iptables", "ip6tables"} {
+			var servers []string
+			for _, p := range remote {
+				if p.Addr().Is4() == (program == "iptables") {
+					servers = append(servers, p.String())
+				}
+			}
+			if len(servers) == 0 {
+				continue
+			}
+			for _, l := range lans {
+				for _, server := range servers {
+					if l.pick("iptables", "ip6tables") == program {
+						rules.addf(format, program, fmt.Sprintf("PREROUTING%s -s %v -d %s -p tcp %s", option("-i", l.device), l.prefix, server, action))
+					}
+				}
+			}
+			rules.addf(format, program, fmt.Sprintf("OUTPUT -o sheaf0 -p tcp ! --sport %d:%d %s", FirstOwnPort, LastOwnPort, action))
+		}
+	}
+	return rules
+}
+
+func joinPorts(ports []uint16, separator string) string {
+	var texts []string
+	for _, port := range ports {
+		texts = append(texts, strconv.Itoa(int(port)))
+	}
+	return strings.Join(texts, separator)
+}
