@@ -92,6 +92,9 @@ func (m *merged) mergeSplit(hub *config.SiteSplit) {
 	case !*hub.Enabled && m.Split == nil:
 	case !*hub.Enabled && reflect.ValueOf(*m.Split).IsZero() && !terminatesTLS:
 		m.Split = nil // Join writes a table without keys, which is no choice of the site's operator.
+	case !*hub.Enabled && m.Split.Redirect != 0 && reflect.DeepEqual(*m.Split, config.Split{Redirect: m.Split.Redirect}):
+		// Join writes this table at a slim site. It stays because the firewall still sends the clients
+		// to that port, and the hub declines split mode by itself.
 	case !*hub.Enabled, m.Split == nil && terminatesTLS, !m.host.HasStack && (m.Split == nil || m.Split.Redirect == 0):
 		m.kept |= keySplit
 	default:

@@ -89,4 +89,8 @@ func TestMerge(t *testing.T) {
 	if got := describe(m); got != "[split] 5ms split 9s 200ms []"+own || m.Split.Servers != nil {
 		t.Errorf("the slim build has %s for the servers %q", got, m.Split.Servers)
 	}
+	m = merge(siteConfig("split.redirect = 4748", ""), must(hubDocument("split.enabled = false").decode()), Host{})
+	if m.kept != 0 || m.Split == nil || m.Split.Redirect != 4748 {
+		t.Errorf("without split mode, the slim build keeps %q and has the table %v", m.kept.names(), m.Split)
+	}
 }
