@@ -1,0 +1,40 @@
+# A site in a container. Start one of the two services; see docs/install.md.
+#
+#   SHEAF_TOKEN=sheaf1_... docker compose up -d forward
+#
+# Only the first start needs the token. To keep it out of the environment, mount it as a secret
+# and set SHEAF_TOKEN_FILE to its path.
+services:
+  # This service has no privileges. Clients connect to its port 1883 instead of the broker.
+  forward:
+    image: sheaf:0.3.0
+    profiles: [forward]
+    command: [join, --up, -c, /var/lib/sheaf/sheaf.toml, --forward, ":1883"]
+    environment:
+      SHEAF_TOKEN: ${SHEAF_TOKEN:-}
+    cap_drop: [ALL]
+    # Remove the address to let other hosts connect.
+    ports: ["127.0.0.1:1883:1883"]
+    volumes: ["forward:/var/lib/sheaf"]
+    restart: unless-stopped
+
+  # This service routes the hub's subnets through a TUN interface on the host.
+  tun:
+    image: sheaf:0.3.0
+    profiles: [tun]
+    user: "0:0"
+    command: [join, --up, -c, /var/lib/sheaf/sheaf.toml]
+    environment:
+      SHEAF_TOKEN: ${SHEAF_TOKEN:-}
+    cap_drop: [ALL]
+    cap_add: [NET_ADMIN]
+    devices: [/dev/net/tun]
+    network_mode: host
+    # Without other capabilities, root cannot write to the image's directories. These two are its own.
+    tmpfs: [/run/sheaf]
+    volumes: ["tun:/var/lib/sheaf:nocopy"]
+    restart: unless-stopped
+
+volumes:
+  forward:
+  tun:

@@ -1,0 +1,94 @@
+package packaging
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"gopkg.in/yaml.v3"
+)
+
+// A service holds what is needed to run a service of compose.yaml without Docker.
+type service struct {
+	User                             string
+	Command, Devices, Volumes, Tmpfs []string
+	Environment                      map[string]string
+	Capabilities                     []string `yaml:"cap_add"`
+}
+
+// readService returns a service as Compose would with a token in its environment.
+func readService(t *testing.T, name, token string) service {
+	text := strings.ReplaceAll(read(t, "compose.yaml"), "${SHEAF_TOKEN:-}", token)
+	var file struct{ Services map[string]service }
+	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
+		t.Fatal(err)
+	}
+	return file.Services[name]
+}
+
+// runService runs a service in a new copy of the image. Its volume is moved in from the directory volume if
+// that exists, and stop moves it back there.
+func (n *node) runService(host shell, s service, volume string) (stop func()) {
+	t, root := n.t, n.buildah("mount", n.buildah("from", "--pull-never", "sheaf"))
+	_, mount, _ := strings.Cut(s.Volumes[0], ":")
+	mount, startsEmpty := strings.CutSuffix(mount, ":nocopy")
+	if startsEmpty {
+		s.Tmpfs = append(s.Tmpfs, mount)
+	}
+	for _, path := range s.Tmpfs {
+		run(t, "sh", "-ec", `rm -r "$0"; mkdir "$0"`, root+path)
+	}
+	run(t, "sh", "-ec", `[ ! -e "$0" ] || { rm -r "$1"; mv "$0" "$1"; }`, volume, root+mount)
+	for _, path := range s.Devices {
+		run(t, "sh", "-ec", `mkdir -p "${1%/*}"; cp -a "$0" "$1"`, path, root+path)
+	}
+	capabilities := "-all,+sys_chroot" // The program drops the capability that chroot needs.
+	for _, c := range s.Capabilities {
+		capabilities += ",+" + strings.ToLower(c)
+	}
+	command := "exec env"
+	for name, value := range s.Environment {
+		command += " " + name + "=" + value
+	}
+	if s.User == "0:0" {
+		command += fmt.Sprintf(" setpriv --bounding-set %s chroot", capabilities)
+	} else {
+		command += " chroot --userspec=" + cmp.Or(s.User, "65532:65532")
+	}
+	pid := background(t, append(host, fmt.Sprintf("%s %s /usr/bin/sheaf %s", command, root, strings.Join(s.Command, " ")))...)
+	return func() {
+		run(t, "kill", "-KILL", pid)
+		await(t, "grep", "-q", "State:.Z", "/proc/"+pid+"/status")
+		run(t, "mv", root+mount, volume)
+		if left := run(t, "find", root, "-type", "f", "!", "-path", root+"/usr/*", "!", "-path", root+"/run/*"); left != "" {
+			t.Errorf("the container keeps files outside its volume:\n%s", left)
+		}
+	}
+}
+
+// Each service joins with a token. A new container then starts from the volume, without the token.
+//
+//	site 192.0.2.2 -- 192.0.2.1 hub, with the web server at 10.99.0.1:1883
+func TestComposeInTheImage(t *testing.T) {
+	n := newNode(t)
+	pid := background(t, "unshare", "--net", "sh", "-ec", `touch "$0/site"; exec sleep infinity`, n.work)
+	await(t, "test", "-e", n.work+"/site")
+	site := shell{"nsenter", "--net", "--target", pid, "sh", "-ec"}
+	n.run(t, "ip link add wan type veth peer name wan netns "+pid+"; ip address add 192.0.2.1/24 dev wan; ip link set wan up")
+	site.run(t, "ip link set lo up; ip address add 192.0.2.2/24 dev wan; ip link set wan up")
+	hub := func(args string) string { return fmt.Sprintf("%s %s -c %s/hub/sheaf.toml", n.sheaf, args, n.work) }
+	n.run(t, hub("init --endpoint 192.0.2.1 --broker --metered"))
+	write(t, n.work+"/hub/sheaf.toml", "control = 'control'\n"+read(t, n.work+"/hub/sheaf.toml"))
+	background(t, append(n.shell, "exec "+hub("up"))...)
+	n.await(t, hub("peer list"))
+	background(t, append(n.shell, "exec busybox httpd -f -p 10.99.0.1:1883 -h "+n.work)...)
+
+	for name, server := range map[string]string{"forward": "127.0.0.1", "tun": "10.99.0.1"} {
+		for _, token := range []string{n.run(t, hub("invite "+name)), ""} {
+			stop := n.runService(site, readService(t, name, token), n.work+"/volume-"+name)
+			site.await(t, wget+"http://"+server+":1883/ | grep 'from afar'")
+			stop()
+		}
+	}
+}
