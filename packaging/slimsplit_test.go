@@ -2,11 +2,12 @@ package packaging
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"runtime"
-	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,14 +17,12 @@ import (
 // redirectRules are those of docs/split.md.
 const redirectRules = `table inet sheaf_split {
 	chain clients {
-		type nat hook prerouting priority dstnat;
-		iifname "br-lan" ip daddr 10.2.0.0/24 tcp dport 1883 redirect to :4748
-		iifname "br-lan" ip6 daddr fd00:2::/64 tcp dport 1883 redirect to :4748
+		type nat hook prerouting priority -100;
+		iifname "br-lan" fib daddr oifname "sheaf0" tcp dport 1883 redirect to :4748
 	}
 	chain programs {
 		type nat hook output priority -100;
-		ip daddr 10.2.0.0/24 tcp dport 1883 tcp sport != 12000-14999 redirect to :4748
-		ip6 daddr fd00:2::/64 tcp dport 1883 tcp sport != 12000-14999 redirect to :4748
+		oifname "sheaf0" tcp sport != 12000-14999 tcp dport 1883 redirect to :4748
 	}
 }`
 
@@ -97,24 +96,30 @@ func TestSlimSplitServesOnlyCoveredServers(t *testing.T) {
 	}
 }
 
-func startSlimSite(t *testing.T, siteTables, hubTables, rules string) (router, centre, lan *routerHost) {
+// newSlimSite creates the three hosts, and starts no gateway.
+func newSlimSite(t *testing.T) (router, centre, lan *routerHost) {
 	router, centre = newRouters(t, runtime.GOARCH+"-slim")
 	router.address6, router.subnets = "'fd00:1::1/64'", "'fd00:1::1', '10.3.0.0/24', 'fd00:3::/64'"
 	centre.address6, centre.subnets = "'fd00:2::1/64'", "'fd00:2::1'"
 	lan = &routerHost{t: t, ns: router.ns + "-lan"}
 	run(t, "ip", "netns", "add", lan.ns)
 	t.Cleanup(func() { run(t, "ip", "netns", "del", lan.ns) })
-	write(t, router.path("rules"), rules+"\n")
 	run(t, "ip", "netns", "exec", router.ns, "sh", "-ec", fmt.Sprintf(`
 		for f in ipv4/ip_forward ipv6/conf/all/forwarding; do echo 1 >/proc/sys/net/$f; done
 		echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad
 		ip link set lo up; ip link add br-lan up type veth peer name eth0 netns %s
-		ip address add 10.3.0.1/24 dev br-lan; ip address add fd00:3::1/64 dev br-lan nodad
-		nft -f %s`, lan.ns, router.path("rules")))
+		ip address add 10.3.0.1/24 dev br-lan; ip address add fd00:3::1/64 dev br-lan nodad`, lan.ns))
 	run(t, "ip", "netns", "exec", lan.ns, "sh", "-ec", `
 		ip link set eth0 up; ip address add 10.3.0.2/24 dev eth0; ip address add fd00:3::2/64 dev eth0 nodad
 		ip route add default via 10.3.0.1; ip route add default via fd00:3::1`)
 	run(t, "ip", "-n", centre.ns, "link", "set", "lo", "up") // The gateway detects IPv6 on that interface.
+	return router, centre, lan
+}
+
+func startSlimSite(t *testing.T, siteTables, hubTables, rules string) (router, centre, lan *routerHost) {
+	router, centre, lan = newSlimSite(t)
+	write(t, router.path("rules"), rules+"\n")
+	run(t, "ip", "netns", "exec", router.ns, "nft", "-f", router.path("rules"))
 	centre.start(router, hubTables)
 	router.start(centre, fmt.Sprintf("endpoint = '%s:4747'\n%s", centre.wan, siteTables))
 	await(t, "sh", "-c", `"$0" status --json --control "$1" | grep '"up": *true'`, centre.binary, router.path("sock"))
@@ -143,7 +148,7 @@ func (h *routerHost) reportSources(port string) {
 	})
 }
 
-// ask returns the answer of a server from reportSources, or "" if the connection is reset.
+// ask returns the answer of a server from reportSources, or "" if the connection is refused or reset.
 func (h *routerHost) ask(server string) string {
 	var answer []byte
 	h.inside(1, func(int) error {
@@ -155,7 +160,7 @@ func (h *routerHost) ask(server string) string {
 			c.(*net.TCPConn).CloseWrite()
 			answer, err = io.ReadAll(c)
 		}
-		if err != nil && strings.Contains(err.Error(), "reset") {
+		if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ECONNREFUSED) {
 			return nil
 		}
 		return err
