@@ -12,8 +12,8 @@ BEFORE    ?= HEAD
 SOAK      ?= 20m
 LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 dnsmasq-base nftables frr procps openssl gcc libc6-dev
 OTHERS    := nats-server redis-server rabbitmq-server openvpn
-PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-utils groff-base iproute2 openssl mosquitto mosquitto-clients
-TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim)
+PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-utils groff-base iproute2 nftables iptables openssl mosquitto mosquitto-clients
+TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim) mips-slim
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
 LIVE      ?= -workloads '.*' -scenarios '.*' -page ../docs/benchmarks.md
 BENCH     ?= -page docs/benchmarks.md
@@ -48,7 +48,7 @@ install: ## Install the programs, service and documentation below DESTDIR and PR
 uninstall: ## Remove what install wrote, and keep the key and the configuration
 	@packaging/install.sh uninstall '$(DESTDIR)' '$(PREFIX)'
 
-packages: ## Build .deb, .rpm and .tar.xz packages for TARGETS in bin/packages
+packages: ## Build .deb, .rpm, .ipk and .tar.xz packages for TARGETS in bin/packages
 	GO=$(GO) GOTOOLCHAIN=$(PACKAGE_GO) packaging/build.sh bin/packages $(TARGETS)
 
 packagers:
@@ -88,9 +88,10 @@ check: lab-core packagers ## Run what CI runs: test-full, race, compat and the c
 check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
 	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln vet-slim' 'test-packages-rest test-cross'
 
-test-cross: packagers ## Check the codec's golden vectors on arm64 and mipsle under qemu-user (root)
+test-cross: packagers ## Check the codec's golden vectors on arm64, mipsle and big-endian mips under qemu-user (root)
 	GOARCH=arm64 $(GO) test -exec qemu-aarch64 $(VECTORS)
 	GOARCH=mipsle GOMIPS=softfloat $(GO) test -exec qemu-mipsel $(VECTORS)
+	GOARCH=mips GOMIPS=softfloat $(GO) test -exec qemu-mips $(VECTORS)
 
 compat: ## Check compatibility with the released commits (needs the git history)
 	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # build.sh FOLDER TARGET... makes a .deb, an .rpm and a .tar.xz in FOLDER for each target, and
-# leaves what they hold in FOLDER/TARGET. Targets are amd64, arm64, armv7 and mipsle, each
-# also with -slim behind it. It needs Go, GNU tar, gzip and xz, and no root.
+# leaves what they hold in FOLDER/TARGET. Targets are amd64, arm64, armv7, mips and mipsle, each
+# also with -slim behind it. A slim target also gets .ipk files for OpenWrt.
+# It needs Go, GNU tar, gzip and xz, and no root.
 set -euo pipefail
 umask 022
 mkdir -p "${1:?usage: build.sh FOLDER TARGET...}"
@@ -30,8 +31,8 @@ for target; do
 	case $cpu in
 	amd64 | arm64) ARCH=$cpu for=(GOARCH="$cpu") ;;
 	armv7) ARCH=arm7 for=(GOARCH=arm GOARM=7) ;;
-	mipsle) ARCH=mipsle for=(GOARCH=mipsle GOMIPS=softfloat) ;;
-	*) echo "$0: $target: expected amd64, arm64, armv7 or mipsle, with or without -slim" >&2 && exit 2 ;;
+	mips | mipsle) ARCH=$cpu for=(GOARCH="$cpu" GOMIPS=softfloat) ;;
+	*) echo "$0: $target: expected amd64, arm64, armv7, mips or mipsle, with or without -slim" >&2 && exit 2 ;;
 	esac
 	root=$out/$target
 	rm -rf "$root"
@@ -55,5 +56,7 @@ for target; do
 	for format in deb rpm; do
 		(cd "$root" && "$tools/nfpm" package -f "$tools/nfpm.yaml" -p $format -t "$file.$format")
 	done
+	[ "$cpu" = "$target" ] || packaging/ipk.sh "$out" "$root" "$cpu"
 done
-cd "$out" && sha256sum ./*.deb ./*.rpm ./*.tar.xz >SHA256SUMS
+shopt -s nullglob
+cd "$out" && sha256sum ./*.deb ./*.rpm ./*.tar.xz ./*.ipk >SHA256SUMS

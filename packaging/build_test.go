@@ -92,11 +92,12 @@ func write(t *testing.T, path, text string) {
 }
 
 // cpus has what others call the processor of a target, and a setting that its build has.
-var cpus = map[string]struct{ goarch, deb, rpm, qemu, setting string }{
-	"amd64":  {"amd64", "amd64", "x86_64", "qemu-x86_64", "GOAMD64=v1"},
-	"arm64":  {"arm64", "arm64", "aarch64", "qemu-aarch64", "GOARM64=v8.0"},
-	"armv7":  {"arm", "armhf", "armv7hl", "qemu-arm", "GOARM=7"},
-	"mipsle": {"mipsle", "mipsel", "mipsel", "qemu-mipsel", "GOMIPS=softfloat"},
+var cpus = map[string]struct{ goarch, deb, rpm, ipk, qemu, setting string }{
+	"amd64":  {"amd64", "amd64", "x86_64", "x86_64", "qemu-x86_64", "GOAMD64=v1"},
+	"arm64":  {"arm64", "arm64", "aarch64", "aarch64_cortex-a53", "qemu-aarch64", "GOARM64=v8.0"},
+	"armv7":  {"arm", "armhf", "armv7hl", "arm_cortex-a7_neon-vfpv4", "qemu-arm", "GOARM=7"},
+	"mips":   {"mips", "mips", "mips", "mips_24kc", "qemu-mips", "GOMIPS=softfloat"},
+	"mipsle": {"mipsle", "mipsel", "mipsel", "mipsel_24kc", "qemu-mipsel", "GOMIPS=softfloat"},
 }
 
 // artifacts are the paths of what build.sh makes of a target.
@@ -137,7 +138,7 @@ func built(t *testing.T, target string) artifacts {
 // it is, and rebuilds a capture byte for byte.
 func TestTargets(t *testing.T) {
 	gate(t)
-	for _, target := range []string{"amd64", "arm64", "armv7", "mipsle", "mipsle-slim"} {
+	for _, target := range []string{"amd64", "arm64", "armv7", "mipsle", "mipsle-slim", "mips-slim"} {
 		t.Run(target, func(t *testing.T) {
 			a, cpu := built(t, target), cpus[strings.TrimSuffix(target, "-slim")]
 			contains(t, run(t, "dpkg-deb", "-f", a.deb), "Architecture: "+cpu.deb+"\n", "Version: "+version.Number+"\n")
@@ -149,6 +150,10 @@ func TestTargets(t *testing.T) {
 			for _, unpacked := range []string{tar, deb, rpm} {
 				run(t, "diff", "-r", a.root+"/usr", unpacked+"/usr")
 				run(t, "test", "-x", unpacked+"/usr/bin/sheaf")
+			}
+			if strings.HasSuffix(target, "-slim") {
+				_, ipk := unpackIPK(t, ipkPath(cpu.ipk))
+				run(t, "cmp", a.binary, ipk+"/usr/bin/sheaf")
 			}
 			checkStatic(t, a.binary)
 			info, err := buildinfo.ReadFile(a.binary)
@@ -204,7 +209,7 @@ func TestManPagesAndCompletions(t *testing.T) {
 
 func TestOneVersion(t *testing.T) {
 	for path, before := range map[string]string{
-		"openwrt/sheaf/Makefile": "PKG_VERSION:=", "Containerfile": "sheaf:", "../docs/install.md": "sheaf_",
+		"openwrt/sheaf/Makefile": "PKG_VERSION:=", "Containerfile": "sheaf:", "compose.yaml": "image: sheaf:", "../docs/install.md": "sheaf_",
 		"kubernetes/clients.yaml": "image: sheaf:", "kubernetes/broker.yaml": "image: sheaf:", "kubernetes/hubs.yaml": "image: sheaf:",
 	} {
 		contains(t, read(t, path), before+version.Number)

@@ -16,10 +16,22 @@ esac`
 // A router without /run boots, runs the gateway and has its package removed. Its peers' subnets are
 // blocked from before the network starts until the removal.
 func TestOpenWrtLifeCycle(t *testing.T) {
-	a, root := built(t, runtime.GOARCH+"-slim"), t.TempDir()
+	t.Run("feed", func(t *testing.T) { testLifeCycle(t, installFromFeed(t, runtime.GOARCH)) })
+	t.Run("ipk", func(t *testing.T) {
+		built(t, runtime.GOARCH+"-slim")
+		control, root := unpackIPK(t, ipkPath(cpus[runtime.GOARCH].ipk))
+		run(t, "rm", "-r", root+"/lib") // The router gets this machine's /lib.
+		write(t, root+"/offline/lib/functions.sh", `default_postinst() { echo "enables $1"; }`)
+		contains(t, run(t, "env", "IPKG_INSTROOT="+root+"/offline", control+"/postinst"), "enables "+control+"/postinst")
+		write(t, root+"/prerm", strings.Replace(read(t, control+"/prerm"), `. "$IPKG_INSTROOT/lib/functions.sh"`, "default_prerm() { :; }", 1))
+		testLifeCycle(t, root)
+	})
+}
+
+// testLifeCycle runs the package whose files and prerm script are in root.
+func testLifeCycle(t *testing.T, root string) {
+	a := built(t, runtime.GOARCH+"-slim")
 	needNamespaces(t)
-	arch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
-	run(t, "make", "-C", "openwrt/sheaf", "TOPDIR=../../testdata/sdk", "ARCH="+arch, "SHEAF_PACKAGES="+packages, "PKG_BUILD_DIR="+t.TempDir(), "ROOT="+root)
 	run(t, a.binary, "keygen", root+"/etc/sheaf/key")
 	write(t, root+"/etc/config/sheaf", strings.NewReplacer("enabled '0'", "enabled '1'", "gw.example.net", "127.0.0.1").Replace(read(t, root+"/etc/config/sheaf"))+
 		"\tlist allowed 'fd02::/64'\n")

@@ -7,9 +7,17 @@ import (
 	"testing"
 )
 
+// installFromFeed returns a directory with the files that the feed's package has for a CPU.
+func installFromFeed(t *testing.T, cpu string) (root string) {
+	built(t, cpu+"-slim")
+	root = t.TempDir()
+	arch := strings.TrimPrefix(cpus[cpu].qemu, "qemu-") // The SDK has the same names as qemu.
+	run(t, "make", "-C", "openwrt/sheaf", "TOPDIR=../../testdata/sdk", "ARCH="+arch, "SHEAF_PACKAGES="+packages, "PKG_BUILD_DIR="+t.TempDir(), "ROOT="+root)
+	return root
+}
+
 func TestOpenWrt(t *testing.T) {
-	router, sheaf, root := built(t, "mipsle-slim"), built(t, runtime.GOARCH).binary, t.TempDir()
-	run(t, "make", "-C", "openwrt/sheaf", "TOPDIR=../../testdata/sdk", "ARCH=mipsel", "SHEAF_PACKAGES="+packages, "PKG_BUILD_DIR="+t.TempDir(), "ROOT="+root)
+	router, sheaf, root := built(t, "mips-slim"), built(t, runtime.GOARCH).binary, installFromFeed(t, "mips")
 	run(t, "cmp", router.binary, root+"/usr/bin/sheaf")
 	run(t, sheaf, "keygen", root+"/etc/sheaf/key")
 	uci, toml, rc := root+"/etc/config/sheaf", root+"/var/etc/sheaf.toml", []string{"ash", "testdata/rc.sh", root, sheaf}
@@ -21,7 +29,7 @@ func TestOpenWrt(t *testing.T) {
 	if told := start(config); told != "" {
 		t.Errorf("it is not enabled, and starts: %s", told)
 	}
-	config = strings.Replace(config, "enabled '0'", "enabled '1'", 1)
+	config = strings.Replace(config, "enabled '0'", "enabled 'yes'", 1)
 	first := start(config)
 	contains(t, first, "command "+sheaf+" up -c "+toml, "respawn", "file "+sheaf)
 

@@ -7,7 +7,10 @@ list() { eval "uci_${current}_$1=\"\$uci_${current}_$1 \$2\""; }
 
 config_load() { . "$ROOT/etc/config/$1"; }
 config_get() { eval "$1=\${uci_$2_$3:-\$4}"; }
-config_get_bool() { config_get "$@"; }
+config_get_bool() {
+	config_get "$@"
+	case $(eval "echo \$$1") in 1 | on | true | yes | enabled) eval "$1=1" ;; *) eval "$1=0" ;; esac
+}
 config_foreach() { for each in $(eval "echo \$all_$2"); do "$1" "$each"; done; }
 
 procd_open_instance() { :; }

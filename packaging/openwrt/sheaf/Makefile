@@ -1,5 +1,5 @@
-# sheaf for OpenWrt; see docs/install.md. This packages the static slim binary from
-# `make packages`, because the SDK's Go may be too old to build it.
+# sheaf for the OpenWrt releases that use apk; see docs/install.md. This packages the static slim binary
+# from `make packages`, because the SDK's Go may be too old to build it.
 
 include $(TOPDIR)/rules.mk
 
@@ -12,6 +12,7 @@ SHEAF_PACKAGES?=$(realpath $(CURDIR))/../../../bin/packages
 SHEAF_CPU_x86_64:=amd64
 SHEAF_CPU_aarch64:=arm64
 SHEAF_CPU_arm:=armv7
+SHEAF_CPU_mips:=mips
 SHEAF_CPU_mipsel:=mipsle
 
 include $(INCLUDE_DIR)/package.mk
@@ -21,7 +22,7 @@ define Package/sheaf
   CATEGORY:=Network
   SUBMENU:=VPN
   TITLE:=Tunnel that reduces pub-sub bandwidth
-  DEPENDS:=@(x86_64||aarch64||mipsel||(arm_v7&&HAS_FPU)) +kmod-tun
+  DEPENDS:=@(x86_64||aarch64||mips||mipsel||(arm_v7&&HAS_FPU)) +kmod-tun
 endef
 
 define Package/sheaf/description
