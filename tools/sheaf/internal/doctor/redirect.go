@@ -51,7 +51,8 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 		}
 	}
 	slices.Sort(covered)
-	switch covered = slices.Compact(covered); {
+	covered = slices.Compact(covered)
+	switch {
 	case d.failures+d.warnings != before:
 	case len(covered) == 1:
 		d.ok("redirect", "the firewall has a rule for port %d, but only for %s", port, covered[0])

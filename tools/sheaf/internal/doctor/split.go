@@ -50,7 +50,11 @@ func (d *doctor) checkSplit() {
 		d.warn("split mode", "reload it if the table is new; the slim build also needs redirect, see docs/split.md", "the gateway does not apply its [split] table")
 	}
 	if waiting > 0 {
-		d.warn("split mode", "let the clients connect again, or run on the hub: sheaf set --reconnect", "packet mode still carries %s from before split mode was on", display.Count(waiting, "connection"))
+		fix := "let the clients connect again, or run on the hub: sheaf set --reconnect"
+		if d.redirectPort() != 0 {
+			fix = "make sure that the redirect rules match these clients; then " + fix
+		}
+		d.warn("split mode", fix, "packet mode still carries %s from before split mode was on", display.Count(waiting, "connection"))
 	}
 	if active > 0 && d.warnings == before {
 		d.ok("split mode", "agreed with %s; no MQTT client has repeated a message or left while one waited", display.Count(active, "peer"))
