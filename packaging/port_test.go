@@ -39,6 +39,37 @@ func TestSameFrames(t *testing.T) {
 	}
 }
 
+// A big-endian gateway exchanges packets with a little-endian one.
+//
+// qemu-user 7.2 leaves two things in the host's byte order. One is an empty attribute at the end of the
+// kernel's link messages, so the test sets up the TUN interface in place of sheaf. The other is the segment
+// size of UDP's offloads, so only TCP carries bulk data.
+func TestBigEndianCarries(t *testing.T) {
+	for transport, prepare := range map[string]string{
+		"quic": "ip link set wan gso_max_segs 1",
+		"tls":  "nft 'table ip wan { chain c { type filter hook input priority 0; udp dport 4747 reject; }; }'",
+	} {
+		t.Run(transport, func(t *testing.T) {
+			router, centre := newRouters(t, "mips-slim")
+			router.binary = router.path("plaintun")
+			goFor(t, "GOARCH=mips GOMIPS=softfloat", "build", "-tags=slim,nethttpomithttp2", "-o", router.binary, "./testdata/plaintun")
+			run(t, "ip", "netns", "exec", router.ns, "sh", "-ec",
+				`ip tuntap add sheaf0 mode tun; ip link set sheaf0 up; ip address add "$0" peer "$1" dev sheaf0`, router.address, centre.address)
+			run(t, "ip", "netns", "exec", centre.ns, "sh", "-ec", prepare)
+			centre.start(router, "")
+			router.start(centre, "endpoint = '"+centre.wan+":4747'")
+			conns := router.connect(centre, mqttPort, 5)
+			for round := range 10 {
+				converse(t, conns, round)
+			}
+			contains(t, run(t, centre.binary, "status", "--json", "--control", centre.path("sock")), `"`+transport+`"`)
+			if transport == "tls" {
+				fillLane(t, router.connect(centre, bulkPort, 1)[0])
+			}
+		})
+	}
+}
+
 // These tests of the parsers can fail only where an int has 32 bits.
 func TestParsersWith32Bits(t *testing.T) {
 	gate(t)
