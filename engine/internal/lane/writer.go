@@ -23,13 +23,19 @@ type writer struct {
 	path    tunnel.Path // path is what the core was last told.
 	acked   bool        // acked is set if the transport has had an acknowledgement since then.
 	records []byte      // records is the buffer for appendRecords.
+
+	// Resetting a pending timer to an earlier time makes the runtime scan all timers of its thread, and a
+	// hub has thousands. Waits of up to shortWait therefore do not share a timer with the heartbeats.
+	short, long *time.Timer
 }
+
+const shortWait = time.Second
 
 // write runs the writer until ctx ends, the stream fails or the peer stalls.
 func (e *epoch) write(ctx context.Context) error {
-	w := &writer{epoch: e}
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	w := &writer{epoch: e, short: time.NewTimer(0), long: time.NewTimer(0)}
+	defer w.short.Stop()
+	defer w.long.Stop()
 	for ctx.Err() == nil {
 		w.observe()
 		out, err := w.turn()
@@ -40,7 +46,7 @@ func (e *epoch) write(ctx context.Context) error {
 			return err
 		}
 		if len(out.Stream) == 0 {
-			w.sleep(ctx, timer)
+			w.sleep(ctx)
 		}
 	}
 	return context.Cause(ctx)
@@ -117,11 +123,13 @@ func (w *writer) writeStream(b []byte) error {
 	return nil
 }
 
-func (w *writer) sleep(ctx context.Context, timer *time.Timer) {
-	// An idle writer leaves its timer unset. Resetting a pending timer to an earlier time makes the
-	// runtime scan all timers of its thread, and a hub has thousands.
+func (w *writer) sleep(ctx context.Context) {
 	var due <-chan time.Time
 	if wait, ok := w.untilDeadline(); ok {
+		timer := w.long
+		if wait <= shortWait {
+			timer = w.short
+		}
 		timer.Reset(wait)
 		due = timer.C
 	}
