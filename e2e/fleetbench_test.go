@@ -233,7 +233,11 @@ func benchRestart(h *fleetHub, name string, sig syscall.Signal, talking bool, ta
 	h.end(sig)
 	ended := time.Now()
 	h.startAndWait()
-	r := h.order(fleetOrder{Talking: talking, Since: ended, Wait: fleetPatience(before.Up)})
+	var r fleetReport
+	for minutes := 0; r.Ready < before.Ready && minutes <= before.Up/sitesPerProcess; minutes++ {
+		r = h.order(fleetOrder{Talking: talking, Since: ended, Wait: time.Minute})
+		h.t.Logf("after %v: %v", time.Since(ended).Round(time.Second), r)
+	}
 	last := slices.MaxFunc([]time.Time{r.Last, r.LastDevice}, time.Time.Compare)
 	result := fmt.Sprintf("%.1f s, %.1f kB each", last.Sub(ended).Seconds(), (h.wanBytes()-bytes)/1e3/float64(before.Up))
 	broken := r.Broken - before.Broken

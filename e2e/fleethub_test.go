@@ -187,17 +187,17 @@ func (h *fleetHub) order(o fleetOrder) (r fleetReport) {
 	return r
 }
 
-// connect runs n sites, and waits until all their devices are connected.
-func (h *fleetHub) connect(n int, talking bool) fleetReport {
-	r := h.order(fleetOrder{Sites: n, Talking: talking, Wait: fleetPatience(n)})
-	if r.Ready != n {
-		h.t.Fatalf("of %d sites: %v", n, r)
+// connect runs n sites, and waits until all their devices are connected. One process starts sites at a time.
+func (h *fleetHub) connect(n int, talking bool) (r fleetReport) {
+	for sites := 0; sites < n; {
+		sites = min(sites+sitesPerProcess, n)
+		r = h.order(fleetOrder{Sites: sites, Talking: talking, Wait: hangGuard})
+		if r.Ready < sites {
+			h.t.Fatalf("of %d sites: %v", sites, r)
+		}
 	}
 	return r
 }
-
-// fleetPatience is how long n sites may take to connect.
-func fleetPatience(n int) time.Duration { return hangGuard * time.Duration(1+n/sitesPerProcess) }
 
 // measureCPU returns the hub's use of a core in percent, and its CPU time per acknowledged reading.
 func (h *fleetHub) measureCPU(talking bool, warmUp, length time.Duration) (percent float64, perMessage time.Duration) {

@@ -170,6 +170,10 @@ func (f *fleet) distribute() {
 	}
 }
 
+// startInterval paces new sites like a hub paces them after its restart. They share its two cores, and
+// would take an overloaded machine for a failing path.
+const startInterval = 10 * time.Millisecond
+
 // grow starts gateways until there are n.
 func (f *fleet) grow(n int) error {
 	var starting errgroup.Group
@@ -185,6 +189,7 @@ func (f *fleet) grow(n int) error {
 		f.sites = append(f.sites, s)
 		f.byLAN.Store(siteLAN(i), s)
 		starting.Go(func() error { return s.start(i) })
+		time.Sleep(startInterval)
 	}
 	return starting.Wait()
 }
