@@ -22,13 +22,18 @@ type siteSplit struct {
 func (p *Peer) configureSplit(cfg *config.Config, table *config.Peer) error {
 	on, off := setting.SplitMode(cfg.Sites, table.Site)
 	site := &siteSplit{off: off}
+	var heartbeat time.Duration
 	for _, t := range [...]*config.Sites{cfg.Sites, table.Site} {
-		if t != nil && t.Split != nil && t.Split.Servers != nil {
+		if t == nil || t.Split == nil {
+			continue
+		}
+		heartbeat = cmp.Or(t.Split.Heartbeat.Duration, heartbeat)
+		if t.Split.Servers != nil {
 			site.servers, _ = config.SplitServers(&config.Split{Servers: t.Split.Servers}) // This was validated earlier.
 		}
 	}
 	p.siteSplit.Store(site)
-	err := p.Split.Request(on)
+	err := p.Split.Request(on, heartbeat)
 	p.RenewSplit()
 	return err
 }

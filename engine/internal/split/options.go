@@ -11,7 +11,8 @@ import (
 type Options struct {
 	Policy    *hold.Policy
 	Heartbeat time.Duration
-	// FollowClients replaces the heartbeats by a probe at each ping while all clients ping rarely.
+	// FollowClients replaces the heartbeats by a probe at each ping while all clients ping rarely. It is
+	// set unless the configuration has a heartbeat.
 	FollowClients bool
 	// Servers lists the servers whose clients are split. If it is empty, Config.Ports does.
 	Servers []netip.AddrPort

@@ -100,7 +100,7 @@ func (p *Peer) Offer() wire.Offer {
 		p.expiry.Stop()
 		p.expiry = nil
 	}
-	return wire.Offer{Session: p.token, Heartbeat: p.proxy.options.Load().Heartbeat}
+	return wire.Offer{Session: p.token, Heartbeat: p.ownHeartbeat()}
 }
 
 // Decline records that the peer, which speaks the given wire version, has made no offer.
@@ -135,7 +135,7 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 	now, o := p.now(), p.proxy.options.Load()
 	p.session.SetBurst(o.Policy.Settings().Burst)
 	p.peerToken, p.agreed, p.declined = theirs.Session, true, ""
-	p.heartbeat, p.wakeWriter, p.endEpoch = min(theirs.Heartbeat, o.Heartbeat), wake, end
+	p.heartbeat, p.wakeWriter, p.endEpoch = min(theirs.Heartbeat, p.ownHeartbeat()), wake, end
 	p.session.Resume(now)
 	p.revive(now)
 	p.deadline = stream.Never

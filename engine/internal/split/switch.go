@@ -13,10 +13,14 @@ type peerSwitch struct {
 	requested, wasOn atomic.Bool
 	// heartbeat is the one that is offered, or zero if there is no offer.
 	heartbeat atomic.Int64
+	// siteHeartbeat is the one in this gateway's settings for the peer, or zero.
+	siteHeartbeat atomic.Int64
 }
 
-// Request turns split mode on for this peer alone, or withdraws that.
-func (p *Peer) Request(on bool) (err error) {
+// Request turns split mode on for this peer alone, or withdraws that. The heartbeat is the one in the
+// peer's settings, or zero.
+func (p *Peer) Request(on bool, heartbeat time.Duration) (err error) {
+	p.on.siteHeartbeat.Store(int64(heartbeat))
 	if on {
 		err = p.proxy.ensureStarted()
 	}
@@ -30,9 +34,19 @@ func (p *Peer) UpdateOffer() (changed bool) {
 	var heartbeat time.Duration
 	if p.Enabled() {
 		p.on.wasOn.Store(true)
-		heartbeat = p.proxy.options.Load().Heartbeat
+		heartbeat = p.ownHeartbeat()
 	}
 	return p.on.heartbeat.Swap(int64(heartbeat)) != int64(heartbeat)
+}
+
+// ownHeartbeat returns the heartbeat that this end offers. The shorter of the two offers applies, so a
+// mere default must not undercut the heartbeat that this gateway has sent to the peer as a setting.
+func (p *Peer) ownHeartbeat() time.Duration {
+	o := p.proxy.options.Load()
+	if isDefault := o.FollowClients; isDefault {
+		return max(o.Heartbeat, time.Duration(p.on.siteHeartbeat.Load()))
+	}
+	return o.Heartbeat
 }
 
 // Enabled reports whether this end offers split mode to the peer.
