@@ -127,7 +127,7 @@ func defaults(basis *config.Config) layer {
 		keyProfile: string(config.ProfileDefault), "window": times.Window.String(), "quiet": aggregate.Defaults().Quiet.String(),
 		"ack_wait": times.AckWait.String(), "ping_wait": times.PingWait.String(),
 		keyEnabled: "false", "split.window": window.String(), "split.confirm_window": confirmWindow.String(),
-		"split.heartbeat": basis.SplitHeartbeat().String(), keySerial: "0", keyDay: "1",
+		keyHeartbeat: basis.SplitHeartbeat().String(), keySerial: "0", keyDay: "1",
 	}}
 }
 
@@ -157,7 +157,7 @@ func sitesLayer(source string, s *config.Sites) layer {
 		keyProfile: string(s.Profile), "window": duration(s.Window), "quiet": duration(s.Quiet),
 		"ack_wait": duration(s.AckWait), "ping_wait": duration(s.PingWait), keyRoutes: list(s.Routes),
 		"split.window": duration(split.Window), "split.confirm_window": duration(split.ConfirmWindow),
-		"split.urgent": list(split.Urgent), "split.server": list(split.Servers), "split.heartbeat": duration(split.Heartbeat),
+		"split.urgent": list(split.Urgent), "split.server": list(split.Servers), keyHeartbeat: duration(split.Heartbeat),
 	}}
 	if split.Enabled != nil {
 		l.values[keyEnabled] = fmt.Sprint(*split.Enabled)

@@ -32,13 +32,14 @@ const (
 
 // These keys and tables need special care.
 const (
-	keyProfile = "profile"
-	keyEnabled = "split.enabled"
-	keyRoutes  = "routes"
-	keySerial  = "serial"
-	keyBudget  = "budget"
-	keyPrice   = "price"
-	keyDay     = "billing_day"
+	keyProfile   = "profile"
+	keyEnabled   = "split.enabled"
+	keyHeartbeat = "split.heartbeat"
+	keyRoutes    = "routes"
+	keySerial    = "serial"
+	keyBudget    = "budget"
+	keyPrice     = "price"
+	keyDay       = "billing_day"
 
 	tableSplit = "split"
 	tableHub   = "hub"
@@ -55,7 +56,7 @@ type key struct {
 var keys = []key{
 	{keyProfile, kindText}, {"window", kindText}, {"quiet", kindText}, {"ack_wait", kindText}, {"ping_wait", kindText},
 	{keyEnabled, kindBool}, {"split.window", kindText}, {"split.confirm_window", kindText},
-	{"split.urgent", kindList}, {"split.server", kindList}, {"split.heartbeat", kindText},
+	{"split.urgent", kindList}, {"split.server", kindList}, {keyHeartbeat, kindText},
 	{keyRoutes, kindList}, {keySerial, kindNumber},
 	{keyBudget, kindText}, {keyPrice, kindText}, {keyDay, kindNumber},
 }

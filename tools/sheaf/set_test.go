@@ -120,6 +120,24 @@ func TestSetSwitchesSplitMode(t *testing.T) {
 	}
 }
 
+func TestSetHeartbeat(t *testing.T) {
+	f := newTestFleet(t, consent, "")
+	await := func(want time.Duration) {
+		t.Helper()
+		f.awaitSplit("a heartbeat of "+want.String(), func(s status.Split) bool { return s.Heartbeat == want })
+	}
+	f.run(f.Broker, "set split.window=2m", cli.ExitOK, "Accepted, but the split.heartbeat of 1m0s can end split.window early: 1 site")
+	await(time.Minute)
+	f.run(f.Broker, "set split.heartbeat=5m", cli.ExitOK, "In effect: 1 site")
+	await(5 * time.Minute)
+	f.run(f.Broker, "set --site clients split.heartbeat=10m", cli.ExitOK, "In effect: 1 site")
+	await(10 * time.Minute)
+	f.run(f.Broker, "set --local split.heartbeat=3m", cli.ExitOK, "applied it, but", "a peer's split.heartbeat applies if it is shorter")
+	await(3 * time.Minute)
+	f.run(f.Broker, "set --site clients split.heartbeat=9m", cli.ExitOK, "Accepted, but the hub's own split.heartbeat of 3m0s is shorter")
+	f.run(f.Broker, "set", cli.ExitOK, "Accepted, but the hub's own split.heartbeat of 3m0s is shorter")
+}
+
 func TestSetLocal(t *testing.T) {
 	f := newTestFleet(t, "", "")
 	f.connect()
@@ -136,9 +154,11 @@ func TestSetReportsSitesWithoutTheChange(t *testing.T) {
 	f.run(f.Broker, "set window=7ms", cli.ExitFailing, "keeps its own window")
 	f.run(f.Broker, "set --site clients", cli.ExitOK, "7ms set for all sites, but the site keeps its own window")
 	f.run(f.Broker, "set split=on", cli.ExitOK, "In effect: 1 site")
-	f.run(f.Clients, "set split=off", cli.ExitFailing, "change them on the hub")
+	f.run(f.Clients, "set split=off", cli.ExitFailing, "change them on the hub", "saved, but it is not in effect")
 	f.run(f.Broker, "set --site clients budget=2GB", cli.ExitOK, "The gateway has applied it")
 	f.run(f.Broker, "peer list --bill", cli.ExitOK, "2.0 GB")
+	f.run(f.Broker, "set budget=1GB", cli.ExitOK, "Set differently with --site: 1 site (clients (budget))")
+	f.run(f.Broker, "set --unset window", cli.ExitOK, "window 5ms default", "unless the site's own file sets the key")
 
 	f.stopSite()
 	eventually(t, "the site to leave", func() bool { return !f.peer(f.Broker).Connected })
@@ -146,6 +166,13 @@ func TestSetReportsSitesWithoutTheChange(t *testing.T) {
 	f.run(f.Clients, "set", cli.ExitOK, "split.enabled true the hub", "No gateway answered")
 	f.run(f.Clients, "set ack_wait=0", cli.ExitOK, "when it next starts")
 	f.run(f.Clients, "set --reconnect", cli.ExitUnusable, "no gateway is running")
+}
+
+func TestSetKnowsNothingOfASiteThatHasNotConnected(t *testing.T) {
+	f := &testFleet{Pair: clitest.NewPair(t, "127.0.0.1:1"), t: t}
+	clitest.WriteText(t, f.Broker, clitest.ReadText(t, f.Broker)+"[[sites.hub]]\nname = 'broker'\nendpoint = '127.0.0.1:1'\nfingerprint = '"+f.Prints[1]+"'\n")
+	started(t, f.Broker)
+	f.run(f.Broker, "set --unset hub", cli.ExitOK, "Offline, and updated at the next connection: 1 site")
 }
 
 func TestSetMistakesChangeNothing(t *testing.T) {

@@ -1,14 +1,17 @@
 package setcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/setting"
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -27,6 +30,9 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 	if err != nil {
 		return false, err
 	}
+	if c.cfg, err = cli.LoadConfig(c.gateway.ConfigPath()); err != nil {
+		return false, err
+	}
 	shown := affected(before, c.file.Settings(), inEffect, changes)
 	if c.file.IsChanged() {
 		fmt.Fprintf(c.out, "Changed %s for %s:\n", c.file.Path, c.whom())
@@ -38,13 +44,18 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 	for _, reason := range unapplied {
 		fmt.Fprintln(c.errs, "sheaf: not applied:", display.OneLine(reason))
 	}
-	complete = len(unapplied) == 0 && c.checkNotOverruled(shown, changes)
+	applied := c.checkNotOverruled(shown, changes) && c.agreesWithFile(inEffect)
+	complete = applied && len(unapplied) == 0
 
 	keys := sentKeys(shown, changes)
 	switch {
 	case c.client == nil:
 		fmt.Fprintln(c.out, "No gateway answered, so the change takes effect when it next starts or reloads.")
-	case c.scope.Local || len(keys) == 0:
+	case !applied:
+		fmt.Fprintln(c.out, "The change is saved, but it is not in effect.")
+	case c.scope.Local:
+		fmt.Fprintln(c.out, withLimits("The gateway has applied it", setting.LocalLimits(inEffect, keys))+".")
+	case len(keys) == 0:
 		fmt.Fprintln(c.out, "The gateway has applied it.")
 	default:
 		if peers, err = c.awaitSites(ctx, peers); err != nil {
@@ -52,7 +63,16 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 		}
 		complete = c.writeSites(peers, keys) && complete
 	}
+	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setting.IsSent))
 	return complete, nil
+}
+
+// withLimits continues a sentence with the reasons for which a change lacks its full effect.
+func withLimits(text string, limits []string) string {
+	if len(limits) == 0 {
+		return text
+	}
+	return text + ", but " + strings.Join(limits, ", and ")
 }
 
 // commit saves the file and makes the gateway apply it. It returns the settings in effect, and what else
@@ -97,15 +117,8 @@ func (c *command) apply(ctx context.Context) (unapplied []string, err error) {
 func affected(before, after, inEffect []status.Setting, changes []setting.Change) []status.Setting {
 	return slices.DeleteFunc(slices.Clone(inEffect), func(s status.Setting) bool {
 		named := slices.ContainsFunc(changes, func(c setting.Change) bool { return c.Covers(s.Key) })
-		return !named && find(before, s.Key) == find(after, s.Key)
+		return !named && setting.Find(before, s.Key) == setting.Find(after, s.Key)
 	})
-}
-
-func find(all []status.Setting, key string) status.Setting {
-	if i := slices.IndexFunc(all, func(s status.Setting) bool { return s.Key == key }); i >= 0 {
-		return all[i]
-	}
-	return status.Setting{}
 }
 
 // sentKeys returns the changed keys that sites receive.
@@ -126,11 +139,15 @@ func (c *command) writeNotes(shown, inEffect []status.Setting) {
 	setsSplitKey := slices.ContainsFunc(shown, func(s status.Setting) bool {
 		return setting.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setting.SourceDefault
 	})
-	if setsSplitKey && find(inEffect, keyEnabled).Value == "false" {
+	if setsSplitKey && setting.Find(inEffect, keyEnabled).Value == "false" {
 		fmt.Fprintf(c.out, "Split mode is off. To turn it on, run:\n  %s\n", c.commandLine(keyEnabled+"=true --reconnect"))
 	}
-	if c.scope.Site != "" && find(shown, "profile").Value == string(engine.ProfileMetered) && c.cfg.Profile != engine.ProfileMetered {
-		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=metered%s\n", c.gateway.Flags())
+	if profile := setting.Find(shown, "profile").Value; !c.scope.Local && profile != "" && profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
+		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=%s%s\n", profile, c.gateway.Flags())
+	}
+	showsDefault := slices.ContainsFunc(shown, func(s status.Setting) bool { return s.Source == setting.SourceDefault && setting.IsSent(s.Key) })
+	if showsDefault && !c.scope.Local {
+		fmt.Fprintln(c.out, defaultNote)
 	}
 	if c.file.IsChanged() && c.file.HasSeveralHubs() {
 		fmt.Fprintln(c.out, "Make the same change on the other hubs.")
@@ -143,7 +160,7 @@ const keyEnabled = "split.enabled"
 func (c *command) checkNotOverruled(shown []status.Setting, changes []setting.Change) bool {
 	off, _ := setting.ParseSet(keyEnabled + "=false")
 	on, _ := setting.ParseSet(keyEnabled + "=true")
-	switch value := find(shown, keyEnabled).Value; {
+	switch value := setting.Find(shown, keyEnabled).Value; {
 	case slices.Contains(changes, off) && value == "true", slices.Contains(changes, on) && value == "false":
 		fmt.Fprintln(c.errs, "sheaf: not applied: the hub's settings for its sites decide on split mode; change them on the hub, without --local")
 		return false

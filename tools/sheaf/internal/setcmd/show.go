@@ -21,6 +21,10 @@ var sources = map[string]string{
 	setting.SourceDefault: "default",
 }
 
+// defaultNote qualifies the defaults that a hub shows, because a site reports only the keys in which it
+// differs from a setting.
+const defaultNote = `A default applies unless the site's own file sets the key. "sheaf set" on the site shows that.`
+
 // show writes the settings in effect, and the sites that deviate from them.
 func (c *command) show(ctx context.Context) error {
 	inEffect, err := c.inEffect(ctx)
@@ -46,14 +50,17 @@ func (c *command) show(ctx context.Context) error {
 	if c.scope.Local {
 		return nil
 	}
-	fmt.Fprintln(c.out, `A default applies unless the site's own file sets the key. "sheaf set" on the site shows that.`)
-	var keys []string
-	for _, s := range inEffect {
-		keys = append(keys, s.Key)
-	}
-	c.writeOverrides(keys)
+	fmt.Fprintln(c.out, defaultNote)
+	c.writeOverrides(keysOf(inEffect))
 	c.writeSites(slices.DeleteFunc(peers, func(p engine.PeerSummary) bool { return p.Settings == nil }), nil)
 	return nil
+}
+
+func keysOf(all []status.Setting) (keys []string) {
+	for _, s := range all {
+		keys = append(keys, s.Key)
+	}
+	return keys
 }
 
 // writeSettings writes a table of settings. The site has its own values for the keys or tables in kept.
@@ -75,7 +82,7 @@ func writeSettings(w io.Writer, all []status.Setting, kept []string) {
 // overrides returns, by site, those of the keys that are set for that site alone. It is empty unless
 // the scope is the fleet.
 func (c *command) overrides(keys []string) map[string][]string {
-	if c.scope != (setting.Scope{}) {
+	if c.scope != (setting.Scope{}) || len(keys) == 0 {
 		return nil
 	}
 	found := map[string][]string{}
@@ -86,6 +93,19 @@ func (c *command) overrides(keys []string) map[string][]string {
 				found[name] = append(found[name], key)
 			}
 		}
+	}
+	return found
+}
+
+// limits returns, by site, why the keys lack their full effect there. Without keys, all count.
+func (c *command) limits(keys []string) map[string][]string {
+	if keys == nil {
+		keys = setting.Names()
+	}
+	found := map[string][]string{}
+	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
+	for i := range peers {
+		found[peers[i].Name] = setting.Limits(c.cfg, &peers[i], keys)
 	}
 	return found
 }

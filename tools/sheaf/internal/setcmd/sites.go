@@ -77,7 +77,10 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 // given keys matter, or all if there are none.
 func outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
 	s := p.Settings
-	if s == nil { // The last settings have been withdrawn.
+	switch { // The hub has no settings for the site, but an absent one may still have earlier ones.
+	case s == nil && p.State != status.ConditionUp:
+		return offlineText, true
+	case s == nil:
 		return inEffectText, true
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.Local), func(table string) bool {
@@ -89,7 +92,7 @@ func outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
 	case s.State == status.SettingsCurrent:
 		return "Not wholly in effect, because the site keeps its own " + strings.Join(kept, " and ") + ` ("sheaf set" there shows it)`, false
 	case isPending(p) && p.State != status.ConditionUp && s.State != status.SettingsTrying:
-		return "Offline, and updated at the next connection", true
+		return offlineText, true
 	case isPending(p):
 		return `Not confirmed yet ("sheaf peer list" follows it)`, false
 	case s.State == status.SettingsNoConsent:
@@ -104,20 +107,23 @@ func outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
 	return "Refused (" + s.Why + ")", false
 }
 
-const inEffectText = "In effect"
+const inEffectText, offlineText = "In effect", "Offline, and updated at the next connection"
 
 // writeSites writes a line for each outcome with its sites, and reports whether all are as they should be.
 func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complete bool) {
 	complete = true
 	groups := map[string][]string{}
-	var overrides map[string][]string
-	if keys != nil {
-		overrides = c.overrides(keys)
-	}
+	overrides, limits := c.overrides(keys), c.limits(keys)
 	for i := range peers {
 		text, ok := outcome(&peers[i], keys)
-		if own := overrides[peers[i].Name]; own != nil && text == inEffectText {
-			text = "In effect except for " + strings.Join(own, " and ") + ", set with --site"
+		switch own, reasons := overrides[peers[i].Name], limits[peers[i].Name]; {
+		case text != inEffectText && text != offlineText:
+		case own != nil:
+			text = withLimits(text+" except for "+strings.Join(own, " and ")+", set with --site", reasons)
+		case reasons != nil && text == inEffectText:
+			text = withLimits("Accepted", reasons)
+		default:
+			text = withLimits(text, reasons)
 		}
 		groups[text] = append(groups[text], peers[i].Name)
 		complete = complete && ok
