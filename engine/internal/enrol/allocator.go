@@ -29,6 +29,11 @@ func (al allocator) assign(e *Entry, req *request) (a Assignment, err error) {
 	}
 	for _, pool := range config.List(al.cfg.Enrol.Pool) {
 		avoid := slices.Concat(al.reserved(pool), hostPrefixes(req.Addresses))
+		for _, lan := range req.LANs {
+			if pool.Overlaps(lan) && !covers(lan, pool) {
+				avoid = append(avoid, lan.Masked())
+			}
+		}
 		p, ok := al.choose(a.Name, pool, pool.Addr().BitLen(), func(match func(tenure) bool) []netip.Prefix {
 			// A peer's prefix that covers the whole pool is a route, and the pool is more specific.
 			return append(slices.DeleteFunc(al.ledger.overlapping(pool, match), func(p netip.Prefix) bool { return covers(p, pool) }), avoid...)

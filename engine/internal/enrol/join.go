@@ -28,7 +28,8 @@ type JoinOptions struct {
 	// Forward, if set, makes a new configuration use userspace mode instead of a TUN interface. An
 	// entry without a server leads to the hub's broker.
 	Forward []config.Forward
-	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
+	// Attached holds the addresses of the host's interfaces, with their prefix lengths. The tunnel
+	// must take neither these addresses nor a part of their networks.
 	Attached []netip.Prefix
 	NoIPv6   bool           // NoIPv6 leaves the IPv6 addresses and routes out of the configuration.
 	Network  tunnel.Network // The default is the host's network.
@@ -110,9 +111,16 @@ func (o *JoinOptions) host() siteHost {
 	h := siteHost{NoIPv6: o.NoIPv6}
 	for _, own := range o.Attached {
 		h.Addresses = append(h.Addresses, own.Addr())
+		if own.Bits() > modemBits && !own.IsSingleIP() {
+			h.LANs = append(h.LANs, own.Masked())
+		}
 	}
 	return h
 }
+
+// modemBits is the prefix length that many cellular modems report for an address in 10.0.0.0/8. Such a
+// network contains the default pool, but has no other hosts.
+const modemBits = 8
 
 // origin returns the comment by which a repeated join recognises its configuration.
 func origin(t Token, key tunnel.Key) []byte {
@@ -148,6 +156,7 @@ func (o *JoinOptions) ask(ctx context.Context, key tunnel.Key) (*Grant, error) {
 func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, retry bool, err error) {
 	t, host := o.dialled(), o.host()
 	host.Addresses = host.Addresses[:min(len(host.Addresses), maxHostAddresses)]
+	host.LANs = host.LANs[:min(len(host.LANs), maxHostAddresses)]
 	message, _ := json.Marshal(request{t.secret[:], o.Suffix, host}) // This type cannot fail.
 	answer, err := tunnel.Enrolment{Key: key, Endpoint: t.Endpoint, Listener: t.Hub, Network: o.Network}.Exchange(ctx, message)
 	switch {

@@ -115,8 +115,14 @@ func TestUnfitHostKeepsTheUse(t *testing.T) {
 	o.Attached = prefixes("10.2.0.7/24")
 	_, _, err := Join(t.Context(), o)
 	wantError(t, err, "10.2.0.7; the token was not used")
-	o.Attached, o.Config = prefixes("10.99.0.2/30"), filepath.Join(t.TempDir(), "sheaf.toml") // This is another host.
-	if g, _, err := Join(t.Context(), o); err != nil || g.Addresses[0].String() != "10.99.0.3" {
+	o.Attached = prefixes("10.2.1.7/23")
+	_, _, err = Join(t.Context(), o)
+	wantError(t, err, "10.2.0.0/24 lies inside this host's network 10.2.0.0/23")
+	o.Attached = prefixes("10.64.0.7/9")
+	_, _, err = Join(t.Context(), o)
+	wantError(t, err, "lies inside this host's network 10.0.0.0/9")
+	o.Attached, o.Config = prefixes("10.99.0.2/31"), filepath.Join(t.TempDir(), "sheaf.toml") // This is another host.
+	if g, _, err := Join(t.Context(), o); err != nil || g.Addresses[0].String() != "10.99.0.4" {
 		t.Errorf("got %v, %v", g, err)
 	}
 }

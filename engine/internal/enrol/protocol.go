@@ -25,10 +25,12 @@ type request struct {
 // there before it takes a use.
 type siteHost struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"` // Addresses lists those of its interfaces.
-	NoIPv6    bool         `json:"no_ipv6,omitempty"`
+	// LANs lists the networks that are attached to them.
+	LANs   []netip.Prefix `json:"lans,omitempty"`
+	NoIPv6 bool           `json:"no_ipv6,omitempty"`
 }
 
-// maxHostAddresses limits the addresses in a request, and thereby its size.
+// maxHostAddresses limits the addresses and the LANs in a request, and thereby its size.
 const maxHostAddresses = 64
 
 // fit removes from a grant what the host cannot use. It returns an error if nothing useful is
@@ -43,6 +45,11 @@ func (h siteHost) fit(g *Grant) error {
 	for _, p := range slices.Concat(g.Routes, hostPrefixes(g.Addresses)) {
 		if i := slices.IndexFunc(h.Addresses, p.Contains); i >= 0 {
 			return fmt.Errorf("the tunnel's prefix %v conflicts with this host's address %v", p, h.Addresses[i])
+		}
+		// A prefix that overlaps a LAN without containing the host's address lies inside the LAN.
+		if i := slices.IndexFunc(h.LANs, p.Overlaps); i >= 0 {
+			return fmt.Errorf("the tunnel's prefix %v lies inside this host's network %v, and would cut off the hosts that use it there "+
+				"(join --allow-overlap accepts that)", p, h.LANs[i])
 		}
 	}
 	return nil

@@ -208,7 +208,7 @@ func (s *Server) serve(from netip.Addr, key tunnel.Fingerprint, message []byte) 
 // redeem answers a first or a repeated request. The caller holds mu.
 func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) {
 	var req request
-	if json.Unmarshal(message, &req) != nil || len(req.Secret) != len(secret{}) || len(req.Addresses) > maxHostAddresses {
+	if json.Unmarshal(message, &req) != nil || len(req.Secret) != len(secret{}) || max(len(req.Addresses), len(req.LANs)) > maxHostAddresses {
 		return nil, refusef("the request is malformed")
 	}
 	store, id := s.store(), secret(req.Secret).id()

@@ -241,6 +241,11 @@ func TestHostAddressesAreBounded(t *testing.T) {
 		_, err := parseReply(h.server.Handle(netip.IPv6Loopback(), tunnel.Fingerprint{1}, message))
 		wantError(t, err, want)
 	}
+	for n, want := range map[int]string{maxHostAddresses: "lies inside", maxHostAddresses + 1: "malformed"} {
+		message, _ := json.Marshal(request{Secret: token.secret[:], siteHost: siteHost{LANs: slices.Repeat(prefixes("10.2.0.0/16"), n)}})
+		_, err := parseReply(h.server.Handle(netip.IPv6Loopback(), tunnel.Fingerprint{1}, message))
+		wantError(t, err, want)
+	}
 }
 
 func TestConcurrentJoins(t *testing.T) {

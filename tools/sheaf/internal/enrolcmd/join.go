@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -26,13 +27,14 @@ const defaultTimeout = 5 * time.Minute
 
 type joinCommand struct {
 	target
-	suffix     string
-	endpoint   string
-	timeout    time.Duration
-	yes        bool
-	forward    []engine.Forward
-	up         bool
-	runGateway Runner
+	suffix       string
+	endpoint     string
+	timeout      time.Duration
+	yes          bool
+	forward      []engine.Forward
+	up           bool
+	allowOverlap bool
+	runGateway   Runner
 	// updated means that an existing configuration was edited, and changed that a setting in it was.
 	updated, changed bool
 }
@@ -77,6 +79,7 @@ and 2 after any other error, such as a refused token.`,
 	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "maximum time to try to enrol, and then to check the path")
 	f.Func("forward", "forward a local port to the broker or a server, as `[HOST:]PORT[=ADDR:PORT]`; may be repeated", c.addForward)
 	f.BoolVar(&c.up, "up", false, "run the gateway, and join first unless the site has already joined")
+	f.BoolVar(&c.allowOverlap, "allow-overlap", false, "accept routes that lie inside this host's networks, although they cut off the hosts there")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
 	cmd.MarkFlagsMutuallyExclusive("up", "yes")
 	c.bind(cmd, host, c.run)
@@ -157,6 +160,18 @@ func explainFailure(cmd *cobra.Command, err error) error {
 	return cli.ExitCode(cli.ExitFailing)
 }
 
+// attached returns the host's addresses. Each has the length of its network only if the tunnel must stay
+// out of that network.
+func (c *joinCommand) attached() []netip.Prefix {
+	all := slices.Clone(c.host.Attached)
+	for i, own := range all {
+		if c.allowOverlap || c.host.Interfaces[own.Addr()].PointToPoint {
+			all[i] = netip.PrefixFrom(own.Addr(), own.Addr().BitLen())
+		}
+	}
+	return all
+}
+
 func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.Grant, err error) {
 	if cmd.Flags().Changed("endpoint") {
 		if c.endpoint, err = overrideEndpoint(token.Endpoint, c.endpoint); err != nil {
@@ -169,7 +184,7 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.G
 	fmt.Fprintf(w, "Joining the hub at %s.\n", cmp.Or(c.endpoint, token.Endpoint))
 	g, created, err := engine.Join(ctx, engine.JoinOptions{
 		Token: token, Config: c.config, Endpoint: c.endpoint, Suffix: c.suffix, Forward: c.forward,
-		Attached: c.host.Attached, NoIPv6: c.host.LacksIPv6(),
+		Attached: c.attached(), NoIPv6: c.host.LacksIPv6(),
 		Retrying: func(err error) { fmt.Fprintln(cmd.ErrOrStderr(), "Trying again:", display.OneLine(err.Error())) },
 		Updated: func(previous string, changes []string) {
 			c.updated, c.changed = true, len(changes) > 0

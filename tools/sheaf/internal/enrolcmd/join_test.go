@@ -1,0 +1,21 @@
+package enrolcmd
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+func TestJoinProtectsOnlyLANs(t *testing.T) {
+	var c joinCommand
+	c.host = newTestHost(t).Host
+	c.host.Interfaces = map[netip.Addr]hostsetup.Interface{netip.MustParseAddr("192.0.2.2"): {Name: "wwan0", PointToPoint: true}}
+	for allow, want := range map[bool]string{false: "[10.2.0.1/24 192.0.2.2/32]", true: "[10.2.0.1/32 192.0.2.2/32]"} {
+		c.allowOverlap = allow
+		if got := fmt.Sprint(c.attached()); got != want {
+			t.Errorf("with --allow-overlap=%v: got %s, want %s", allow, got, want)
+		}
+	}
+}
