@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -173,6 +174,20 @@ func TestSetKnowsNothingOfASiteThatHasNotConnected(t *testing.T) {
 	clitest.WriteText(t, f.Broker, clitest.ReadText(t, f.Broker)+"[[sites.hub]]\nname = 'broker'\nendpoint = '127.0.0.1:1'\nfingerprint = '"+f.Prints[1]+"'\n")
 	started(t, f.Broker)
 	f.run(f.Broker, "set --unset hub", cli.ExitOK, "Offline, and updated at the next connection: 1 site")
+}
+
+func TestSetCommandsTakeTurns(t *testing.T) {
+	f := newTestFleet(t, consent, "")
+	var commands sync.WaitGroup
+	for _, key := range []string{"window", "quiet", "ack_wait", "ping_wait"} {
+		commands.Go(func() {
+			if got := sheaf(t, nil, "set", key+"=7ms", "-c", f.Broker); got.Code != cli.ExitOK {
+				t.Errorf("%s: %+v", key, got)
+			}
+		})
+	}
+	commands.Wait()
+	f.run(f.Clients, "set", cli.ExitOK, "window 7ms the hub", "quiet 7ms", "ack_wait 7ms", "ping_wait 7ms")
 }
 
 func TestSetMistakesChangeNothing(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/durable"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -43,6 +44,7 @@ not applied everything, and 2 after an error.`,
 			if force && !finish {
 				return cli.UsageError(cmd, errors.New("--force needs --finish"))
 			}
+			defer durable.TakeTurn(cmd.Context(), path)()
 			r, err := open(path, host(), cmd.OutOrStdout())
 			switch {
 			case err != nil:

@@ -9,12 +9,14 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/durable"
 	"sheaf/internal/setting"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -35,6 +37,8 @@ type command struct {
 	cfg       *engine.Config
 	file      *setting.File
 	client    *engine.Client
+	// endTurn lets other commands edit the files.
+	endTurn func()
 }
 
 // New returns the command.
@@ -106,6 +110,10 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 	}
 	ctx := cmd.Context()
 	c.out, c.errs = cmd.OutOrStdout(), cmd.ErrOrStderr()
+	if len(changes) > 0 { // Two commands at once must not undo each other's edits.
+		c.endTurn = sync.OnceFunc(durable.TakeTurn(ctx, c.gateway.ConfigPath()))
+		defer c.endTurn()
+	}
 	if err := c.open(ctx); err != nil {
 		return err
 	}
