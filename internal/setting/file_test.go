@@ -144,18 +144,20 @@ func TestEveryKeyOfSitesIsKnown(t *testing.T) {
 
 func TestSpellings(t *testing.T) {
 	for word, want := range map[string]string{
-		"Sites.Split.Confirm-Window = '1,5 s'": "split.confirm_window=1.5s/fleet",
-		"split=ON":                             "split.enabled=true/fleet",
-		"split=no":                             "split.enabled=false/fleet",
-		`profile="Metered"`:                    "ping_wait=1s/default",
-		"split.window=1min":                    "split.confirm_window=200ms/default",
-		"split.urgent=a/#, b":                  "split.urgent=a/#,b/fleet",
-		"split.urgent=[a/#, b]":                "split.urgent=a/#,b/fleet",
-		`split.urgent=["a/#", 'b']`:            "split.urgent=a/#,b/fleet",
-		"split.urgent=":                        "split.urgent=[]/fleet",
-		"split.server=[fd00::1]:1883":          "split.server=[fd00::1]:1883/fleet",
-		"peer_budget=1.5GB":                    "budget=1500 MB/month/fleet",
-		"billing_day=07":                       "billing_day=7/fleet",
+		"Sites.Split.Confirm-Window = '1,5 s'":  "split.confirm_window=1.5s/fleet",
+		"split=ON":                              "split.enabled=true/fleet",
+		"split=disabled":                        "split.enabled=false/fleet",
+		"routes=10.2.0.0/24 10.3.0.1; 10.4.0.1": "routes=10.2.0.0/24,10.3.0.1/32,10.4.0.1/32/fleet",
+		"split=no":                              "split.enabled=false/fleet",
+		`profile="Metered"`:                     "ping_wait=1s/default",
+		"split.window=1min":                     "split.confirm_window=200ms/default",
+		"split.urgent=a/#, b":                   "split.urgent=a/#,b/fleet",
+		"split.urgent=[a/#, b]":                 "split.urgent=a/#,b/fleet",
+		`split.urgent=["a/#", 'b']`:             "split.urgent=a/#,b/fleet",
+		"split.urgent=":                         "split.urgent=[]/fleet",
+		"split.server=[fd00::1]:1883":           "split.server=[fd00::1]:1883/fleet",
+		"peer_budget=1.5GB":                     "budget=1500 MB/month/fleet",
+		"billing_day=07":                        "billing_day=7/fleet",
 	} {
 		h := newTestHub(t, "")
 		h.must(h.change(fleet, word))

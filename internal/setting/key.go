@@ -28,6 +28,7 @@ const (
 	kindNumber
 	kindBool
 	kindList
+	kindWords // A list whose items contain no spaces, which can therefore separate them.
 )
 
 // These keys and tables need special care.
@@ -56,8 +57,8 @@ type key struct {
 var keys = []key{
 	{keyProfile, kindText}, {"window", kindText}, {"quiet", kindText}, {"ack_wait", kindText}, {"ping_wait", kindText},
 	{keyEnabled, kindBool}, {"split.window", kindText}, {"split.confirm_window", kindText},
-	{"split.urgent", kindList}, {"split.server", kindList}, {keyHeartbeat, kindText},
-	{keyRoutes, kindList}, {keySerial, kindNumber},
+	{"split.urgent", kindList}, {"split.server", kindWords}, {keyHeartbeat, kindText},
+	{keyRoutes, kindWords}, {keySerial, kindNumber},
 	{keyBudget, kindText}, {keyPrice, kindText}, {keyDay, kindNumber},
 }
 
@@ -161,7 +162,9 @@ func (k kind) literal(value string) (string, error) {
 	case !isPrintable(value):
 		return "", errNotPrintable
 	case k == kindList:
-		return listLiteral(value)
+		return listLiteral(value, ",")
+	case k == kindWords:
+		return listLiteral(value, ",; ")
 	}
 	value = unquote(value)
 	switch n, err := strconv.ParseInt(value, 10, 64); {
@@ -193,17 +196,17 @@ func unquote(value string) string {
 
 func boolLiteral(value string) (string, error) {
 	switch usertext.Keyword(value) {
-	case "true", "on", "yes", "1":
+	case "true", "on", "yes", "enabled", "1":
 		return "true", nil
-	case "false", "off", "no", "0":
+	case "false", "off", "no", "disabled", "0":
 		return "false", nil
 	}
 	return "", errors.New("expected true or false")
 }
 
-// listLiteral accepts a TOML array, or items with commas between them and optional brackets. A shell
+// listLiteral accepts a TOML array, or items with separators between them and optional brackets. A shell
 // turns the first into the second, unless the array is in quotes.
-func listLiteral(value string) (string, error) {
+func listLiteral(value, separators string) (string, error) {
 	var doc struct{ V []string }
 	if toml.Unmarshal([]byte("V = "+value), &doc) == nil {
 		if !isPrintable(strings.Join(doc.V, "")) {
@@ -215,7 +218,7 @@ func listLiteral(value string) (string, error) {
 		value = value[1 : len(value)-1]
 	}
 	var items []string
-	for item := range strings.SplitSeq(unquote(value), ",") {
+	for item := range strings.FieldsFuncSeq(unquote(value), func(r rune) bool { return strings.ContainsRune(separators, r) }) {
 		if item := unquote(strings.TrimSpace(item)); item != "" {
 			items = append(items, item)
 		}
