@@ -38,6 +38,11 @@ func SplitMode(fleet, site *config.Sites) (on, off bool) {
 	return on, false
 }
 
+// IsPending reports whether a site has yet to decide on its settings, which may be nil.
+func IsPending(s *status.Settings) bool {
+	return s != nil && (s.State == status.SettingsBehind || s.State == status.SettingsUnknown || s.State == status.SettingsTrying)
+}
+
 // A layer holds the values that one source sets.
 type layer struct {
 	source string
@@ -191,10 +196,12 @@ func duration(d config.Duration) string {
 	return d.Duration.String()
 }
 
+const emptyList = "[]"
+
 // list tells an empty list from an absent one, because only the first overrides another.
 func list[S ~[]E, E string | config.Prefix](items S) string {
 	if items != nil && len(items) == 0 {
-		return "[]"
+		return emptyList
 	}
 	texts := make([]string, len(items))
 	for i, item := range items {

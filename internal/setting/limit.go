@@ -35,6 +35,9 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 		}
 		reasons = append(reasons, windowLimits(all, heartbeat, keys)...)
 	}
+	if Find(all, keyRoutes).Value == emptyList && isNamed(keyRoutes) {
+		reasons = append(reasons, "an empty list leaves the site the routes of its own file")
+	}
 	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(keyRoutes) {
 		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and "))
 	}

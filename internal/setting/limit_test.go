@@ -25,6 +25,7 @@ func TestLimits(t *testing.T) {
 		{"sites.routes = ['10.99.0.1', '10.2.0.0/24', '10.3.0.0/24']", "reach = ['10.2.0.10:1883']", "routes", "the site's reach at the hub excludes 10.3.0.0/24"},
 		{"sites.routes = ['10.3.0.0/24']", "reach = ['10.2.0.0/16']\nsite.routes = ['10.2.0.0/24']", "routes", ""},
 		{"sites.routes = ['10.3.0.0/24']", "", "routes", ""},
+		{"sites.routes = []", "", "routes", "an empty list leaves the site the routes of its own file"},
 	} {
 		hub, err := config.Parse([]byte("key = 'key'\nlisten = ':4747'\ntun.address = '10.99.0.1/16'\n" + test.tables + "\n" + peer + test.peer))
 		if err != nil {

@@ -194,12 +194,13 @@ func TestSetMistakesChangeNothing(t *testing.T) {
 	f := newTestFleet(t, consent, "")
 	before, other := clitest.ReadText(t, f.Broker), clitest.Edited(t, f.Broker)
 	for line, want := range map[string]string{
-		"set profile=metered split.window=16m": "at most 15m; nothing has changed",
-		"set profile":                          "expected KEY=VALUE",
-		"set --site nobody window=1ms":         `no site "nobody"`,
-		"set --site= window=1ms":               "needs the name",
-		"set --site clients --local":           "either",
-		"set --unset windows":                  "unknown key",
+		"set profile=metered split.window=16m":   "at most 15m; nothing has changed",
+		"set profile":                            "expected KEY=VALUE",
+		"set --site nobody window=1ms":           `no site "nobody"`,
+		"set --site= window=1ms":                 "needs the name",
+		"set --site a --site clients window=1ms": "once for each site",
+		"set --site clients --local":             "either",
+		"set --unset windows":                    "unknown key",
 	} {
 		f.run(f.Broker, line, cli.ExitUnusable, want)
 	}

@@ -41,7 +41,7 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 		fmt.Fprintf(c.out, "%s is unchanged. For %s:\n", c.file.Path, c.whom())
 	}
 	writeSettings(c.out, shown, nil)
-	c.writeNotes(shown, inEffect)
+	c.writeNotes(shown, inEffect, changes)
 	for _, reason := range unapplied {
 		fmt.Fprintln(c.errs, "sheaf: not applied:", display.OneLine(reason))
 	}
@@ -117,9 +117,12 @@ func (c *command) apply(ctx context.Context) (unapplied []string, err error) {
 // affected returns the settings in effect that the changes name, or that have changed with them.
 func affected(before, after, inEffect []status.Setting, changes []setting.Change) []status.Setting {
 	return slices.DeleteFunc(slices.Clone(inEffect), func(s status.Setting) bool {
-		named := slices.ContainsFunc(changes, func(c setting.Change) bool { return c.Covers(s.Key) })
-		return !named && setting.Find(before, s.Key) == setting.Find(after, s.Key)
+		return !isNamed(changes, s.Key) && setting.Find(before, s.Key) == setting.Find(after, s.Key)
 	})
+}
+
+func isNamed(changes []setting.Change, key string) bool {
+	return slices.ContainsFunc(changes, func(c setting.Change) bool { return c.Covers(key) })
 }
 
 // sentKeys returns the changed keys that sites receive.
@@ -136,7 +139,7 @@ func sentKeys(shown []status.Setting, changes []setting.Change) (keys []string) 
 }
 
 // writeNotes says what else it takes for a change to have its effect.
-func (c *command) writeNotes(shown, inEffect []status.Setting) {
+func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setting.Change) {
 	setsSplitKey := slices.ContainsFunc(shown, func(s status.Setting) bool {
 		return setting.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setting.SourceDefault
 	})
@@ -146,8 +149,10 @@ func (c *command) writeNotes(shown, inEffect []status.Setting) {
 	if profile := setting.Find(shown, "profile").Value; !c.scope.Local && profile != "" && profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
 		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=%s%s\n", profile, c.gateway.Flags())
 	}
-	showsDefault := slices.ContainsFunc(shown, func(s status.Setting) bool { return s.Source == setting.SourceDefault && setting.IsSent(s.Key) })
-	if showsDefault && !c.scope.Local {
+	restoresDefault := slices.ContainsFunc(shown, func(s status.Setting) bool {
+		return s.Source == setting.SourceDefault && setting.IsSent(s.Key) && isNamed(changes, s.Key)
+	})
+	if restoresDefault && !c.scope.Local {
 		fmt.Fprintln(c.out, defaultNote)
 	}
 	if c.file.IsChanged() && c.file.HasSeveralHubs() {

@@ -37,6 +37,8 @@ type command struct {
 	cfg       *engine.Config
 	file      *setting.File
 	client    *engine.Client
+	// lastUp has the time at which each site was last seen to be connected, while a change was awaited.
+	lastUp map[string]time.Time
 	// endTurn lets other commands edit the files.
 	endTurn func()
 }
@@ -84,7 +86,7 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&c.scope.Site, "site", "", "only for the site with this `NAME`")
+	f.Func("site", "only for the site with this `NAME`", c.chooseSite)
 	f.BoolVar(&c.scope.Local, "local", false, "for this gateway itself, and not for its sites")
 	f.StringSliceVar(&c.unset, "unset", nil, "remove `KEY`, or all keys of split or hub; may be repeated")
 	f.BoolVar(&c.reconnect, "reconnect", false, "reset the connections that have stayed in packet mode")
@@ -104,7 +106,7 @@ func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ c
 }
 
 func (c *command) run(cmd *cobra.Command, args []string) error {
-	changes, err := c.parse(cmd, args)
+	changes, err := c.parse(args)
 	if err != nil {
 		return cli.UsageError(cmd, err)
 	}
@@ -133,12 +135,20 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 	return err
 }
 
+func (c *command) chooseSite(name string) error {
+	switch {
+	case name == "": // An unset variable in a script must not change the whole fleet.
+		return errors.New("it needs the name of a site")
+	case c.scope.Site != "":
+		return errors.New("run the command once for each site")
+	}
+	c.scope.Site = name
+	return nil
+}
+
 // parse returns the removals, followed by the new values.
-func (c *command) parse(cmd *cobra.Command, args []string) (changes []setting.Change, err error) {
-	switch hasSite := cmd.Flags().Changed("site"); {
-	case hasSite && c.scope.Site == "": // An unset variable in a script must not change the whole fleet.
-		return nil, errors.New("--site needs the name of a site")
-	case hasSite && c.scope.Local:
+func (c *command) parse(args []string) (changes []setting.Change, err error) {
+	if c.scope.Site != "" && c.scope.Local {
 		return nil, errors.New("choose either --site or --local")
 	}
 	for i, text := range slices.Concat(c.unset, args) {

@@ -33,18 +33,13 @@ func (c *command) peers(ctx context.Context) ([]engine.PeerSummary, error) {
 	return slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return c.scope.Site != "" && p.Name != c.scope.Site }), err
 }
 
-// isPending reports whether a site has yet to decide on its settings.
-func isPending(p *engine.PeerSummary) bool {
-	return p.Settings != nil && slices.Contains([]status.SettingsState{status.SettingsBehind, status.SettingsUnknown, status.SettingsTrying}, p.Settings.State)
-}
-
 // awaitSites returns the sites once all that are connected have answered, or none has for the timeout.
-// It takes the sites as they were before the change.
+// It takes the sites as they were before the change, and records those that it has seen connected.
 func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_ []engine.PeerSummary, err error) {
-	lastUp := map[string]time.Time{}
+	c.lastUp = map[string]time.Time{}
 	for i := range peers {
 		if state := peers[i].State; state == status.ConditionUp || state == status.ConditionFault {
-			lastUp[peers[i].Name] = time.Now()
+			c.lastUp[peers[i].Name] = time.Now()
 		}
 	}
 	fewest, progressed := len(peers)+1, time.Now()
@@ -56,10 +51,10 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 		for i := range peers {
 			p := &peers[i]
 			if p.State == status.ConditionUp {
-				lastUp[p.Name] = time.Now()
+				c.lastUp[p.Name] = time.Now()
 			}
-			at, wasUp := lastUp[p.Name]
-			if isPending(p) && wasUp && (time.Since(at) < absence || p.Settings.State == status.SettingsTrying) {
+			at, wasUp := c.lastUp[p.Name]
+			if setting.IsPending(p.Settings) && wasUp && (time.Since(at) < absence || p.Settings.State == status.SettingsTrying) {
 				awaited++
 			}
 		}
@@ -75,7 +70,7 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 
 // outcome says what a site has made of its settings, and whether that is as it should be. Only the
 // given keys matter, or all if there are none.
-func outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
+func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
 	s := p.Settings
 	switch { // The hub has no settings for the site, but an absent one may still have earlier ones.
 	case s == nil && p.State != status.ConditionUp:
@@ -90,10 +85,13 @@ func outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
 	case s.State == status.SettingsCurrent && len(kept) == 0:
 		return inEffectText, true
 	case s.State == status.SettingsCurrent:
-		return "Not wholly in effect, because the site keeps its own " + strings.Join(kept, " and ") + ` ("sheaf set" there shows it)`, false
-	case isPending(p) && p.State != status.ConditionUp && s.State != status.SettingsTrying:
+		return "Not wholly in effect, because the site " + describeKept(kept), false
+	case setting.IsPending(p.Settings) && p.State != status.ConditionUp && !c.lastUp[p.Name].IsZero():
+		// The hub cannot tell whether the change has caused that, or the link had already failed.
+		return `Offline since this command began, and not confirmed ("sheaf peer list" follows it)`, true
+	case setting.IsPending(p.Settings) && p.State != status.ConditionUp && s.State != status.SettingsTrying:
 		return offlineText, true
-	case isPending(p):
+	case setting.IsPending(p.Settings):
 		return `Not confirmed yet ("sheaf peer list" follows it)`, false
 	case s.State == status.SettingsNoConsent:
 		return `Not accepted, because the site lacks settings_from (add that, or run "sheaf set" there)`, false
@@ -107,6 +105,22 @@ func outcome(p *engine.PeerSummary, keys []string) (text string, ok bool) {
 	return "Refused (" + s.Why + ")", false
 }
 
+// describeKept says how a site differs from its settings in the given keys or tables, and how to see that.
+func describeKept(kept []string) string {
+	var clauses []string
+	for _, key := range kept {
+		switch key {
+		case "routes":
+			clauses = append(clauses, `skips a route into its own networks or keeps its own routes ("sheaf route list" there shows them)`)
+		case "hub":
+			clauses = append(clauses, "keeps the hubs of its own file")
+		default:
+			clauses = append(clauses, "keeps its own "+key+` ("sheaf set" there shows it)`)
+		}
+	}
+	return strings.Join(clauses, " and ")
+}
+
 const inEffectText, offlineText = "In effect", "Offline, and updated at the next connection"
 
 // writeSites writes a line for each outcome with its sites, and reports whether all are as they should be.
@@ -115,7 +129,7 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 	groups := map[string][]string{}
 	overrides, limits := c.overrides(keys), c.limits(keys)
 	for i := range peers {
-		text, ok := outcome(&peers[i], keys)
+		text, ok := c.outcome(&peers[i], keys)
 		switch own, reasons := overrides[peers[i].Name], limits[peers[i].Name]; {
 		case text != inEffectText && text != offlineText:
 		case own != nil:
@@ -134,6 +148,11 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 	}
 	if len(texts) > maxNames {
 		fmt.Fprintln(c.out, `"sheaf peer list" shows the other sites.`)
+	}
+	if slices.ContainsFunc(peers, func(p engine.PeerSummary) bool {
+		return p.Settings != nil && p.Settings.State == status.SettingsFellBack
+	}) {
+		fmt.Fprintln(c.out, "The hub still has these settings. If one is wrong, correct it, because a site takes all of them or none.")
 	}
 	if len(peers) == 0 && keys != nil {
 		fmt.Fprintln(c.out, "The hub has no sites yet. They get the settings when they join.")

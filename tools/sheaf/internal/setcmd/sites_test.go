@@ -1,0 +1,30 @@
+package setcmd
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+)
+
+func TestOutcome(t *testing.T) {
+	c := command{lastUp: map[string]time.Time{"lost": time.Now()}}
+	behind := &status.Settings{State: status.SettingsBehind}
+	kept := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "window"}}
+	for _, test := range []struct {
+		peer      engine.PeerSummary
+		key, want string
+		ok        bool
+	}{
+		{engine.PeerSummary{Name: "absent", State: "down", Settings: behind}, "hub", "Offline, and updated", true},
+		{engine.PeerSummary{Name: "lost", State: "down", Settings: behind}, "hub", "Offline since this command began", true},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: kept}, "routes", "skips a route", false},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: kept}, "quiet", "In effect", true},
+	} {
+		if got, ok := c.outcome(&test.peer, []string{test.key}); !strings.Contains(got, test.want) || ok != test.ok {
+			t.Errorf("%+v: got %q, %v", test, got, ok)
+		}
+	}
+}
