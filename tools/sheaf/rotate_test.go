@@ -48,6 +48,14 @@ func TestRotateKeyWaitsForAnAbsentSite(t *testing.T) {
 	finishRotation(t, p)
 }
 
+func TestRotateKeyFinishesAtOnceWithConnectedSites(t *testing.T) {
+	f := newTestFleet(t, consent, "")
+	f.run(f.Broker, "set hub.broker.endpoint="+f.Listen+" hub.broker.fingerprint="+f.Prints[1], 0, "In effect")
+	f.run(f.Broker, "rotate-key", 0)
+	f.run(f.Broker, "rotate-key --finish", 0, "Deleted the old key")
+	finishRotation(t, f.Pair)
+}
+
 func TestRotateKeyWaitsForAPeerWithoutSettings(t *testing.T) {
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	startPair(t, p)

@@ -30,7 +30,8 @@ hub keeps the old key for the sites that still expect it, so those that are offl
 catch up. Unused tokens stop working. If "sheaf keygen --next" has prepared a key, that
 one is used.
 
-With --finish, delete the old key. That is refused while a site may still need it.
+With --finish, wait for the connected sites to use the new key, and delete the old one.
+That is refused while any site may still need it.
 
 Both steps reload the gateway, or restart the packaged systemd service, which reads its
 key only at start-up. Both can be repeated.

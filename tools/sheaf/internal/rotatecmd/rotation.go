@@ -20,8 +20,13 @@ import (
 	"sheaf/tunnel"
 )
 
-// maxListed limits the peers that a message names.
-const maxListed = 10
+const (
+	// maxListed limits the peers that a message names.
+	maxListed = 10
+	// The last step waits at most maxWait for sites that are connected, or were within reconnectTime.
+	maxWait, reconnectTime = 45 * time.Second, 10 * time.Second
+	pollInterval           = 250 * time.Millisecond
+)
 
 // A rotation carries out one step for the hub of a configuration file.
 type rotation struct {
@@ -172,7 +177,7 @@ func (r *rotation) writeNextSteps(sent announcement, running bool) {
 		r.printf("Copy this hub's [sites] table to the other hubs, and put the new fingerprint into their [[enrol.hub]] tables.\n")
 	}
 	if n := r.deadTokens(); n > 0 {
-		r.printf("%s stopped working; \"sheaf invite --list\" shows them as old-key.\n", display.Count(n, "unused token"))
+		r.printf("Tokens for an earlier key do not work. \"sheaf invite --list\" shows %s as old-key.\n", display.Count(n, "unused token"))
 	}
 	if !running {
 		r.printf("No gateway answers at the control socket, so start or restart it.\n")
@@ -239,13 +244,9 @@ func (r *rotation) checkReady(ctx context.Context) error {
 	if _, err := r.client.Reload(ctx); err != nil { // The states must be about the settings in the files.
 		return fmt.Errorf("reload failed: %w", err)
 	}
-	list, err := r.client.Peers(ctx, engine.PeerQuery{})
-	if err != nil {
+	waiting, err := r.awaitPeers(ctx, &sent)
+	if err != nil || len(waiting) == 0 {
 		return err
-	}
-	waiting := slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return whyNotReady(&p, sent.reaches(p.Name)) == "" })
-	if len(waiting) == 0 {
-		return nil
 	}
 	r.printf("The old key was kept, because %s may still need it:\n", display.Count(uint64(len(waiting)), "peer"))
 	for _, p := range waiting[:min(len(waiting), maxListed)] {
@@ -256,6 +257,26 @@ func (r *rotation) checkReady(ctx context.Context) error {
 	}
 	r.printf("Repeat the command later. With --force, these peers connect again only once you have given them the new fingerprint.\n")
 	return cli.ExitCode(cli.ExitFailing)
+}
+
+// awaitPeers returns the peers that may still need the old key. It first waits for those that are about to
+// be ready, because a new key makes every site connect twice.
+func (r *rotation) awaitPeers(ctx context.Context, sent *announcement) ([]engine.PeerSummary, error) {
+	deadline := time.Now().Add(maxWait)
+	for {
+		list, err := r.client.Peers(ctx, engine.PeerQuery{})
+		if err != nil {
+			return nil, err
+		}
+		waiting := slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return whyNotReady(&p, sent.reaches(p.Name)) == "" })
+		isCatchingUp := func(p engine.PeerSummary) bool {
+			return setting.IsPending(p.Settings) && (p.State == status.ConditionUp || time.Since(p.Heard) < reconnectTime)
+		}
+		if !slices.ContainsFunc(waiting, isCatchingUp) || time.Now().After(deadline) {
+			return waiting, nil
+		}
+		time.Sleep(pollInterval)
+	}
 }
 
 // whyNotReady returns "" for a peer that is known to expect the current key. The peer's settings have
