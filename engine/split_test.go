@@ -61,7 +61,9 @@ func TestSplitCarriesConnections(t *testing.T) {
 // A server's answer to a split connection ends in the gateway, and must count although it never enters the tunnel.
 func TestSplitServerIsNotSilent(t *testing.T) {
 	_, broker, address := startSplitPair(t, echoServer(t), "quic", "[split]", "[split]")
-	echoAndClose(t, address, []byte("hello"))
+	for range 10 { // The answer to one probe in packet mode would be enough for a single connection.
+		echoAndClose(t, address, []byte("hello"))
+	}
 	if p := broker.g.Status().Peers[0]; p.Symptoms.Answered < p.Split.Opened {
 		t.Errorf("%d of %d connections count as answered", p.Symptoms.Answered, p.Split.Opened)
 	}
