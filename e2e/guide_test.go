@@ -41,6 +41,8 @@ func TestGuideOutput(t *testing.T) {
 	followSteps(t, hosts, []instruction{{publishReadings, "a client"}})
 	follow("docs/lower-the-bill.md")
 	follow("docs/store-and-forward.md")
+	// The page leaves it to the reader to permit the subnet that it adds.
+	hosts["the hub"][0].sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml && sheaf reload`)
 	follow(operationsPage)
 }
 
