@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
@@ -20,7 +19,7 @@ import (
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Options returns the options of a client that does not reconnect, so that a broken connection is
-// noticed. The broker is a URL, and dial is used if its scheme is tcp.
+// noticed. The broker is a URL, and dial is used if its scheme is tcp, which is the default.
 func Options(broker string, dial DialFunc, id string) *mqtt.ClientOptions {
 	o := mqtt.NewClientOptions().
 		AddBroker(broker).
@@ -31,7 +30,7 @@ func Options(broker string, dial DialFunc, id string) *mqtt.ClientOptions {
 		SetConnectTimeout(20 * time.Second).
 		SetAutoReconnect(false).
 		SetOrderMatters(true)
-	if strings.HasPrefix(broker, "tcp:") {
+	if len(o.Servers) == 1 && o.Servers[0].Scheme == "tcp" {
 		o.SetCustomOpenConnectionFn(func(uri *url.URL, o mqtt.ClientOptions) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), o.ConnectTimeout)
 			defer cancel()
