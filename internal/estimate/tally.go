@@ -116,7 +116,7 @@ func (t *Tally) Flushed(size int) { t.debt = max(t.debt-Datagram(size), 0) }
 // Statement returns a statement if one is needed and paid for. The caller sends it in a frame that
 // leaves anyway.
 func (t *Tally) Statement() (s stream.Statement, due bool) {
-	if t.debt > (maxAdvance-1)*statementPrice || !t.needsStatement() {
+	if t.debt > (t.advance()-1)*statementPrice || !t.needsStatement() {
 		return s, false
 	}
 	t.debt += statementPrice
@@ -137,6 +137,17 @@ func (t *Tally) Statement() (s stream.Statement, due bool) {
 	}
 	t.mirror, t.opened, t.handshakes = newReckoning(t.own, s), 0, Volume{}
 	return s, true
+}
+
+// advance returns how many statements may be unpaid. A figure that is too low can be corrected later, but
+// the peer cannot take back one that is too high, such as after a burst. That has a second advance.
+func (t *Tally) advance() int {
+	for d, own := range t.own {
+		if t.mirror.total[d] >= own+minError {
+			return 2 * maxAdvance
+		}
+	}
+	return maxAdvance
 }
 
 func (t *Tally) needsStatement() bool {

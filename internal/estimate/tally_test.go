@@ -250,3 +250,22 @@ func TestTerminatedTLSAndIPv6(t *testing.T) {
 		}
 	}
 }
+
+// A long burst teaches the peer a large scale, and uses up the advance for statements.
+func TestThePeerDoesNotExtrapolateABurst(t *testing.T) {
+	p := newPair()
+	for i := range maxAdvance {
+		for j := range 100 + 50*i {
+			p.client.Sent(p.now, Write{Len: 30, Joined: j > 0})
+		}
+		p.frame(&p.client, &p.broker, 300)
+	}
+	for range 10 {
+		p.now += time.Minute
+		p.client.Sent(p.now, Write{Len: 30})
+		p.frame(&p.client, &p.broker, 30)
+		if site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum(); hub > site+2*minError {
+			t.Fatalf("the site counts %d bytes, and the hub %d", site, hub)
+		}
+	}
+}
