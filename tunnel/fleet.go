@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,10 @@ const (
 	// reconnectRate is how many sites per second should return to a listener that has restarted.
 	// Their handshakes take about a quarter of a core.
 	reconnectRate = 100
+	// notifyRate is how many sites per second a listener notifies of its restart. Each answers with a ping.
+	// quic-go queues only four stateless resets, and a site that gets none takes its path for broken and
+	// dials outside the reconnect window.
+	notifyRate = 500
 	// A reconnect window travels as one byte: windowFlag plus the number of seconds.
 	windowFlag, maxWindow = 0x80, 0x7f
 )
@@ -21,6 +26,14 @@ func encodeWindow(connected int) byte {
 		return 0
 	}
 	return windowFlag | byte(min(connected/reconnectRate, maxWindow))
+}
+
+// notifyDelay returns how long a restarted listener waits before it notifies one of its known sites.
+func notifyDelay(known int) time.Duration {
+	if known < reconnectRate {
+		return 0
+	}
+	return rand.N(time.Duration(known) * time.Second / notifyRate)
 }
 
 func decodeWindow(b byte) time.Duration { return time.Duration(b&maxWindow) * time.Second }

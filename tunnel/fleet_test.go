@@ -135,3 +135,15 @@ func TestAttemptCoversEveryTransport(t *testing.T) {
 		}
 	})
 }
+
+func TestNotificationsAreSpreadOverTheFleet(t *testing.T) {
+	for known, want := range map[int]time.Duration{99: 0, 100: 200 * time.Millisecond, 10_000: 20 * time.Second} {
+		var latest time.Duration
+		for range 1000 {
+			latest = max(latest, notifyDelay(known))
+		}
+		if latest > want || latest < want/2 {
+			t.Errorf("%d sites are notified within %v, want %v", known, latest, want)
+		}
+	}
+}

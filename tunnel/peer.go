@@ -52,6 +52,7 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	last := t.book.Get(p.name).Remote
 	if last.IsValid() {
 		t.networks.Add(p.name, last.Addr())
+		p.machine.DelayNotify(notifyDelay(t.book.Len()))
 	}
 	if cfg.Endpoint != "" || last.IsValid() {
 		p.mu.Lock()

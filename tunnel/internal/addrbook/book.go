@@ -99,6 +99,13 @@ func (b *Book) Get(peer string) Entry {
 	return b.entries[peer]
 }
 
+// Len returns the number of entries.
+func (b *Book) Len() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.entries)
+}
+
 // Put replaces a peer's entry. The zero Entry removes it.
 func (b *Book) Put(peer string, e Entry) {
 	b.mu.Lock()

@@ -214,6 +214,9 @@ func (m *Machine) Connected(now time.Time, conn int, t Transport, dialed bool) {
 // SetReconnectWindow sets the time over which the peer wants its sites to return after a restart.
 func (m *Machine) SetReconnectWindow(window time.Duration) { m.dialer.window = window }
 
+// DelayNotify makes a listener's notifications begin later. It must be called before the first Step.
+func (m *Machine) DelayNotify(delay time.Duration) { m.notify.start(m.notify.began.Add(delay), 0) }
+
 // Closed reports the end of a connection, and whether the other end or the path has reset it.
 // If it was the last one and none takes its place, Disconnected must follow.
 func (m *Machine) Closed(now time.Time, conn int, reset bool) {

@@ -270,6 +270,15 @@ func TestListenerNotifiesAfterItsStart(t *testing.T) {
 	s.run(time.Hour).want(Notify, udp, 0, 0)
 }
 
+func TestListenerOfAFleetNotifiesLater(t *testing.T) {
+	s := newScript(t)
+	s.seen.CanDial = false
+	s.DelayNotify(10 * sec)
+	s.run(10*sec-ms).want(Notify, udp, 0, 0)
+	s.run(ms).want(Notify, udp, 1, 1)
+	s.run(notifyFor).want(Notify, udp, 8, 12)
+}
+
 func TestBlackHoleEndsTheConnection(t *testing.T) {
 	s := connectedScript(t, udp, ms)
 	s.seen.Conns[0].BlackHole = true
