@@ -14,7 +14,7 @@ import (
 
 func TestRemovedPeerIsReleased(t *testing.T) {
 	var memory limit.Ledger
-	memory.SetLimit(1 << 20) // This has room for one peer.
+	memory.SetLimit(640 << 10) // This has room for one peer.
 	log := slog.New(slog.DiscardHandler)
 	s := NewSet(new(Registry), &memory, func(name string, link *tunnel.Peer) *Peer {
 		p := &Peer{Name: name, Tunnel: link, Budget: memory.NewBudget()}
