@@ -27,7 +27,8 @@ type Book struct {
 	at     time.Time // at is the time of the last Count.
 }
 
-// A reading is the part of a file's record that shows whether another process has written since.
+// A reading holds the fields of a file's record that change with each write. Comparing two readings
+// shows whether another process has written to the file.
 type reading struct {
 	Serial  uint64
 	Current monthfile.Month
@@ -95,8 +96,9 @@ func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
 	return Month(b.record.Current), Month(b.record.Previous)
 }
 
-// SetDay changes the billing day. The bytes of a month cannot be divided afterwards, so a count
-// that began before the new month's start becomes the previous month. Later counts are kept.
+// SetDay changes the billing day. The bytes of a month cannot be divided afterwards. If the count began
+// before the start of the new billing month, all of it therefore becomes the previous month. A count
+// that began later is kept.
 func (b *Book) SetDay(day Day, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -34,7 +34,7 @@ func savedBook(t *testing.T) (*Book, string) {
 	return b, path
 }
 
-// wantKept holds what a kill would leave.
+// wantKept checks the count in the file, which is what would remain if the process were killed.
 func wantKept(t *testing.T, path string, want uint64) {
 	t.Helper()
 	if m, err := Read(path, may); err != nil || m.Bytes != want {

@@ -3,8 +3,8 @@
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 //
-// A small frame on a QUIC stream costs about 60 bytes, plus 50 for the packet that
-// acknowledges it. A thin datagram costs 45 bytes and needs no separate acknowledgement,
+// A small frame on a QUIC stream has about 60 bytes of overhead, plus 50 for the packet that
+// acknowledges it. A thin datagram has 46 bytes of overhead. It needs no separate acknowledgement,
 // because every frame reports how many of the peer's frames have been decoded.
 //
 //	ping     --- datagram 7 --->   requests an acknowledgement

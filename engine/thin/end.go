@@ -10,7 +10,8 @@ const (
 	// Hold is how long a requested acknowledgement waits for a frame that can carry it. It
 	// depends on the hosts, which answer within 200 ms, and not on the path.
 	Hold = 250 * time.Millisecond
-	// grace is the least that a sender waits beyond Hold and the round trip.
+	// grace is the minimum time that a sender waits for an acknowledgement, on top of Hold and the round
+	// trip.
 	grace = 100 * time.Millisecond
 	// minRTT replaces a round trip that is shorter or unknown.
 	minRTT = time.Millisecond

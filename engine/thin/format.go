@@ -11,9 +11,10 @@ const (
 	// Overhead is the number of bytes that a datagram adds to its payload: IPv4 20, UDP 8, flags 1,
 	// counter 1 and tag 16.
 	Overhead = 46
-	// MaxPayload makes a datagram as large as every QUIC path allows (RFC 9000 section 14).
+	// MaxPayload is the largest payload whose datagram fits every path that QUIC supports (RFC 9000
+	// section 14).
 	MaxPayload = 1200 - 18
-	// Window is how far a datagram's number may be beyond the frames acknowledged.
+	// Window is the most by which a datagram's number may exceed that of the last acknowledged frame.
 	Window = 64
 )
 

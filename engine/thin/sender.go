@@ -132,7 +132,7 @@ func (s *sender) acknowledge(frames uint64) {
 	s.land(n)
 }
 
-// land removes the first n datagrams from those in flight.
+// land removes the first n datagrams from s.flight.
 func (s *sender) land(n int) {
 	for _, d := range s.flight[:n] {
 		s.inFlight -= d.size()

@@ -8,86 +8,86 @@ import (
 	"fmt"
 )
 
-// A Hello is the first thing that each end writes on a lane (SPEC.md section 7):
-// which versions it speaks and how much it is willing to remember.
+// A Hello is the first thing that each end writes on a lane (SPEC.md section 7). It says which versions
+// that end speaks, and how much compression state it is willing to keep.
 type Hello struct {
-	Min, Max uint8 // versions of this specification, inclusive, from 1
+	Min, Max uint8 // Min and Max are the oldest and the newest version, starting at 1.
 	Limits   Limits
 
-	// What follows is there from version 2 on, and zero where Max is 1.
+	// The remaining fields exist from version 2 on. They are zero if Max is 1.
 
-	Instance [8]byte // random, one for each run of the gateway's process
-	Ends     bool    // TCP connections end in the gateway itself, and so with its run
+	Instance [8]byte // Instance is random, and changes when the gateway restarts.
+	Ends     bool    // Ends is set if TCP connections end in the gateway, so a restart loses them.
 
-	// Seals is there from version 3 on: TLS records may come opened (SPEC.md section
-	// 10). They do where both ends say so.
+	// Seals is set if the end accepts decrypted TLS records (SPEC.md section 10). Records are decrypted
+	// only if both ends set it. It exists from version 3 on.
 	Seals bool
 
-	Privacy Privacy // from version 4 on
+	Privacy Privacy // Privacy exists from version 4 on.
 }
 
-// The versions of SPEC.md that this implementation speaks, and the first that has thin
-// datagrams (section 11).
+// This implementation speaks the versions from MinVersion to Version. ThinVersion is the first version
+// that has thin datagrams (SPEC.md section 11).
 const (
 	MinVersion  = 4
 	Version     = 8
 	ThinVersion = 5
 )
 
-// Limits bound what one direction of a lane may ask of its receiver. Both ends
-// use the smaller of the two values for each, since what one end forgets the other
-// must not refer to.
+// Limits bound the resources that one direction of a lane may use at its receiver. Both ends use the
+// smaller value of each limit, because a sender must not refer to state that the receiver has evicted.
 type Limits struct {
-	Flows     uint32 // contexts held at once, 1 to MaxFlows; a TCP connection is one in each direction
-	Templates uint32 // templates held at once, 1 to MaxTemplates; one for each event, such as a topic
-	Bodies    uint32 // bytes held for the templates' bodies and sets, 0 to MaxBodies
-	Packets   uint32 // packets in a frame, 1 to MaxPackets
-	Bytes     uint32 // bytes of the packets of one frame, MaxPacket to MaxBytes
+	Flows     uint32 // Flows limits the flows, from 1 to MaxFlows. A TCP connection is one in each direction.
+	Templates uint32 // Templates limits the templates, from 1 to MaxTemplates. Each topic needs about one.
+	Bodies    uint32 // Bodies limits the bytes of the templates' bodies and sets, from 0 to MaxBodies.
+	Packets   uint32 // Packets limits the packets in a frame, from 1 to MaxPackets.
+	Bytes     uint32 // Bytes limits their total size, from MaxPacket to MaxBytes.
 
-	// Model and History are the sizes in bytes to which the body model and the history of
-	// literals may grow. Each is a power of two from MinSize to MaxSize, or 0 to do without.
-	// If both are 0, as they are with an older peer, frames are those of version 5.
+	// Model and History are the sizes in bytes to which the body model and the history of literals may
+	// grow. Each is a power of two from MinSize to MaxSize, or 0 to turn that feature off. If both are
+	// 0, as they are with an older peer, frames have the format of version 5.
 	Model, History uint32
 
-	// Version6 is set by Negotiate if there is a body model and the common version is 6. The model and the head
-	// of a frame are then those of that version (SPEC.md section 15). It is not part of a Hello.
+	// Version6 is set by Negotiate if there is a body model and the common version is 6. The model and
+	// the head of a frame then have the format of that version (SPEC.md section 15). This field is not
+	// sent in a Hello.
 	Version6 bool
 }
 
-// Absolute limits, whatever a peer proposes: what a lane could hold of a peer's is
-// bounded by them also where the other end's configuration is not known.
+// These limits apply whatever a peer proposes. They bound the state that a lane can hold for a peer,
+// even if that peer's configuration is unknown.
 const (
-	MaxPacket    = 40 + 65535 // bytes of the longest IP packet: IPv6 has its header beyond a length of 16 bits (RFC 8200 section 3)
+	MaxPacket    = 40 + 65535 // MaxPacket is the longest IP packet. IPv6's length field excludes the header (RFC 8200 section 3).
 	MaxFlows     = 1 << 20
 	MaxTemplates = 1 << 15
-	MaxBodies    = 1 << 28 // 256 MiB
+	MaxBodies    = 1 << 28 // This is 256 MiB.
 	MaxPackets   = 1 << 16
-	MaxBytes     = 1 << 24 // 16 MiB
+	MaxBytes     = 1 << 24 // This is 16 MiB.
 )
 
-// DefaultLimits serve a gateway with up to a hundred thousand connections and four
-// thousand topics in use at a time, of 2 kB for all the bodies remembered of each. They
-// are for lanes without a budget of memory: a gateway proposes what fits its own.
+// DefaultLimits are enough for a hundred thousand connections and four thousand active topics, with 2 kB
+// of remembered bodies for each topic. They are for lanes without a memory budget. A gateway proposes
+// the limits that fit its budget instead.
 var DefaultLimits = Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20, Model: 4 << 20, History: 4 << 20}
 
-// magic opens a Hello, so that a stranger's bytes are told from a gateway's.
+// magic begins every Hello, and distinguishes a gateway from any other program.
 var magic = []byte("sheaf\x00")
 
-// HelloLen is the length of a Hello on the wire, in bytes, and HelloLen1 the length of
-// one whose writer speaks version 1 only.
+// HelloLen is the length of an encoded Hello in bytes. HelloLen1 is the length if its sender speaks only
+// version 1.
 const (
 	HelloLen1 = 6 + 2 + 5*4
 	HelloLen  = HelloLen1 + 8 + 1
 )
 
-// The bits of a Hello's flags. The others are its Privacy.
+// These are the two lowest bits of a Hello's flags. The other bits hold its Privacy.
 const (
 	helloEnds  = 1
 	helloSeals = 2
 )
 
-// ErrHello tells that a peer's Hello cannot be understood or agreed with. Errors that
-// match it say why.
+// ErrHello reports that a peer's Hello is malformed, or that the two ends cannot agree. The errors that
+// wrap it give the reason.
 var ErrHello = errors.New("wire: negotiation with the peer failed")
 
 // SuitesVersion is the first version that has TLS suites with CCM or without ECDHE.
@@ -97,25 +97,25 @@ const SuitesVersion = 6
 // section 18).
 const TransferVersion = 7
 
-// Versions are those of this specification that an end speaks, inclusive.
+// Versions is the inclusive range of wire versions that an end speaks.
 type Versions struct{ Min, Max uint8 }
 
-// String returns "1 to 2".
+// String returns the range in the form "1 to 2".
 func (v Versions) String() string { return fmt.Sprintf("%d to %d", v.Min, v.Max) }
 
-// A VersionError tells that two ends have no version in common, and which each of them
-// speaks, so that somebody can tell which one to renew. It matches [ErrHello].
+// A VersionError reports that two ends have no version in common. It holds the versions of both, so that
+// an operator can see which gateway to upgrade. It matches [ErrHello].
 type VersionError struct{ Here, There Versions }
 
 func (e *VersionError) Error() string {
 	return fmt.Sprintf("versions %v here, %v there", e.Here, e.There)
 }
 
-// Is makes errors.Is see ErrHello.
+// Is reports whether target is ErrHello.
 func (e *VersionError) Is(target error) bool { return target == ErrHello }
 
-// AppendHello appends h to dst. An end that speaks version 1 only writes what version 1
-// reads, without instance and flags.
+// AppendHello appends h to dst. If h.Max is 1, it uses the format of version 1, which has neither the
+// instance nor the flags.
 func AppendHello(dst []byte, h Hello) []byte {
 	dst = append(dst, magic...)
 	dst = append(dst, h.Min, h.Max)
@@ -130,13 +130,13 @@ func AppendHello(dst []byte, h Hello) []byte {
 	return append(dst, byte(b2i(h.Ends))*helloEnds|byte(b2i(h.Seals))*helloSeals|h.Privacy.flags())
 }
 
-// Versions returns the versions that the end speaks which says h.
+// Versions returns the versions that the sender of h speaks.
 func (h Hello) Versions() Versions { return Versions{h.Min, h.Max} }
 
-// ParseHello parses the Hello at the start of b and returns its length n,
-// HelloLen1 or HelloLen. The error is ErrShort where b is only the beginning of
-// one, and else matches ErrHello. The limits may be any: another version may have
-// other bounds, so Negotiate looks at them once it knows that there is a common one.
+// ParseHello parses the Hello at the start of b and returns its length n, which is HelloLen1 or
+// HelloLen. The error is ErrShort if b holds only a prefix of a Hello, and otherwise matches ErrHello.
+// ParseHello does not check the limits, because their bounds depend on the version. Negotiate checks
+// them once it has found a common version.
 func ParseHello(b []byte) (h Hello, n int, err error) {
 	if k := min(len(b), len(magic)); !bytes.Equal(b[:k], magic[:k]) {
 		return Hello{}, 0, fmt.Errorf("%w: the peer is not a sheaf gateway", ErrHello)
@@ -167,9 +167,9 @@ func ParseHello(b []byte) (h Hello, n int, err error) {
 	return h, HelloLen, nil
 }
 
-// Negotiate returns the version and the limits that both ends will use, of the
-// Hello written here and the one read. The error is a *VersionError, or matches
-// ErrHello where a limit is outside its absolute bounds.
+// Negotiate returns the version and the limits that both ends will use, given this end's Hello and the
+// peer's. The error is a *VersionError if they have no version in common. If a limit is outside its
+// absolute bounds, the error matches ErrHello.
 func Negotiate(here, there Hello) (version uint8, limits Limits, err error) {
 	version = min(here.Max, there.Max)
 	if version < max(here.Min, there.Min) {
@@ -188,13 +188,13 @@ func Negotiate(here, there Hello) (version uint8, limits Limits, err error) {
 	return version, l, l.Check()
 }
 
-// fields returns the limits in the order of a Hello's bytes.
+// fields returns the limits in the order in which a Hello encodes them.
 func (l *Limits) fields() [5]*uint32 {
 	return [5]*uint32{&l.Flows, &l.Templates, &l.Bodies, &l.Packets, &l.Bytes}
 }
 
-// Check tells whether the limits are inside the absolute ones. The error matches
-// ErrHello and names the first one that is not.
+// Check returns an error if a limit is outside its absolute bounds. The error matches ErrHello, and
+// names the first such limit.
 func (l Limits) Check() error {
 	ranges := [5]struct {
 		name     string

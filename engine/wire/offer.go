@@ -8,7 +8,7 @@ import (
 	"sheaf/internal/record"
 )
 
-// An Offer says that a gateway carries connections in split mode. It is the first thing after the
+// An Offer says that a gateway is willing to carry connections in split mode. It directly follows the
 // Hello of a messages lane (SPEC.md section 16).
 type Offer struct {
 	// Session is random. It changes whenever the gateway has lost its streams to this peer.

@@ -24,7 +24,7 @@ func TestFeeds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const plain = 52 + 10 + 52 // A segment with one PUBLISH, and its ACK.
+	const plain = 52 + 10 + 52 // This is the size of a segment with one PUBLISH, and of its ACK.
 	if f := all[0]; f.Name != "counter" || f.Plain != plain || f.Bodies <= 0 || f.Speed <= 0 || len(missedFeeds(all)) > 0 {
 		t.Errorf("got %+v, which misses %q", f, missedFeeds(all))
 	}

@@ -39,7 +39,7 @@ type Flows struct {
 const (
 	flowPasses = 3
 	flowAgain  = 3       // A small number of flows is measured this many times in each pass.
-	flowFew    = 10_000  // This is the limit of a small number.
+	flowFew    = 10_000  // A number of flows up to this limit counts as small.
 	flowRounds = 2       // The warm-up and the measurement each have at least this many rounds, of two packets per flow.
 	flowLeast  = 100_000 // The measurement has at least this many packets.
 )

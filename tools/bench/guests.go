@@ -204,7 +204,7 @@ func (g *Guest) times(other *Guest) float64 {
 
 func (g *Guest) ahead(other *Guest) bool { return g.times(other) >= targetStream }
 
-// missedGuests returns the missed targets, divided as by [Speed.missed].
+// missedGuests returns the missed targets. Hard ones apply on every machine, and soft ones are times.
 func missedGuests(all []Guest) (hard, soft []string) {
 	if len(all) == 0 {
 		return nil, nil

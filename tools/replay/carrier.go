@@ -42,9 +42,10 @@ func (c *Carried) add(o *Carried) {
 	c.BytesKeepalives += o.BytesKeepalives
 }
 
-// A carrier models the transport of a Link. It counts the packets with frames, the acknowledgements
-// that find no such packet to ride on (RFC 9000 section 13.2.2, RFC 9293 section 3.8.6.3), and
-// keepalives. Without a Link, it counts only the first kind. Its arrays are indexed by Direction.
+// A carrier models the transport of a Link. It counts the packets that carry frames, the keepalives, and
+// the acknowledgements that need a packet of their own (RFC 9000 section 13.2.2, RFC 9293 section
+// 3.8.6.3). Without a Link, it counts only the packets that carry frames. Its arrays are indexed by
+// Direction.
 type carrier struct {
 	Link
 	estimate.Transport
@@ -57,16 +58,16 @@ type carrier struct {
 	acker  [2]acker
 }
 
-// An acker models when Linux's TCP delays an ACK. After a pause, it acknowledges several segments at
-// once, unless it has recently answered with data soon enough to save an ACK (see TCP_QUICKACK in
-// tcp(7)).
+// An acker models when Linux's TCP delays an ACK. After a pause, Linux acknowledges each of the next few
+// segments immediately. It does not do so if its recent replies came soon enough to carry the ACK (see
+// TCP_QUICKACK in tcp(7)).
 type acker struct {
 	cameAt  time.Duration // cameAt is when the last data arrived.
-	quick   int           // quick is how many more segments are acknowledged at once.
+	quick   int           // quick is how many more segments are acknowledged immediately.
 	answers bool
 }
 
-// came records the arrival of a segment, and reports whether it is acknowledged at once.
+// came records the arrival of a segment, and reports whether it is acknowledged immediately.
 func (a *acker) came(now time.Duration) bool {
 	const pause, quickAcks = 200 * time.Millisecond, 16
 	a.quick--
@@ -105,7 +106,7 @@ func (c *carrier) count(d Direction, n, size int) uint64 {
 // A burst is what one end of a lane sends at one moment.
 type burst struct {
 	*thin.Output
-	// extra is added to its size. It stands for packets that the capture lacks.
+	// extra is added to the burst's size. It stands for packets that are missing from the capture.
 	extra int
 	// isReport is set if its frames have no packets.
 	isReport bool

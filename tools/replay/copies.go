@@ -17,7 +17,7 @@ const (
 	// copyWithin is how long after a packet its copy may appear on another interface. The copy has
 	// passed through a bridge, a router or NAT, and their queues.
 	copyWithin = 50 * time.Millisecond
-	// twiceWithin is the same for a capture that does not distinguish interfaces. No host retransmits
+	// twiceWithin replaces copyWithin for a capture that does not name interfaces. No host retransmits
 	// that soon.
 	twiceWithin = time.Millisecond
 

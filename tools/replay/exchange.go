@@ -91,8 +91,8 @@ func (r *Replay) ask(at time.Duration, c captured) {
 }
 
 // crossed records that the packets in a direction's ledger have crossed the link. It returns how many
-// retransmissions the hosts would have sent while they waited for them. It also reports whether the
-// frame is a lone acknowledgement that has not waited long.
+// retransmissions the hosts would have sent while those packets waited. It also reports whether the
+// frame holds only an acknowledgement, and one that has not waited long.
 func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
 	for i, e := range r.ways[d].ledger.entries {
 		x := &e.flow.of.exchange

@@ -249,10 +249,10 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 	return nil
 }
 
-// foresee gives both ends what live gateways would know about a TLS handshake. A capture is taken at
-// one place, so a reply can appear in it before the request has crossed the lane. The far end therefore
-// sees a hello before it is decoded. The near end receives the session keys that the far end is about
-// to send.
+// foresee gives both ends what live gateways would know about a TLS handshake. A capture is taken at one
+// place, so a reply can appear in it before the request has crossed the lane. To make up for that, the
+// receiving end is shown a hello before it has decoded it. If only that end has the session keys, it
+// sends its waiting frame at once, so that the sending end gets them in time.
 func (r *Replay) foresee(dir Direction, packet []byte) error {
 	near, far := r.tables[dir], r.tables[1-dir]
 	if near == nil || !r.parsePayload(packet) || r.seg.TransportLen == 0 {
@@ -341,7 +341,7 @@ func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 	middle := time.Now()
 	var packets [][]byte
 	err := r.cores[1-dir].Deliver(r.now, out, func(decoded [][]byte) error {
-		packets = decoded // They stay valid, because no other frame follows.
+		packets = decoded // The packets stay valid, because no other frame follows.
 		return nil
 	})
 	r.Decode += time.Since(middle)

@@ -31,7 +31,7 @@ type Report struct {
 	Where        map[string]Share           `json:"where"`
 	Guests       []GuestReport              `json:"guests,omitempty"`  // Guests has the most bytes first.
 	Secrets      *SecretsReport             `json:"secrets,omitempty"` // Secrets describes the TLS session keys, if any.
-	Contexts     uint64                     `json:"contexts"`          // Contexts counts the flows that were announced.
+	Contexts     uint64                     `json:"contexts"`          // Contexts counts the flows that a frame has introduced to the decoder.
 	Verbatim     uint64                     `json:"verbatim"`          // Verbatim counts the packets with uncompressed headers.
 	EncodeNs     float64                    `json:"encode_ns_per_packet"`
 	DecodeNs     float64                    `json:"decode_ns_per_packet"`
@@ -213,7 +213,8 @@ func (p *Report) countMessages() {
 	}
 }
 
-// blame stores err as a fault of the codec, damage to the capture, or another error.
+// blame stores err in the report, as a fault of the codec, as damage to the capture, or as another
+// error.
 func (p *Report) blame(err error) {
 	var fault *FaultError
 	var damage *pcap.FileError

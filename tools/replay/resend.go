@@ -14,13 +14,13 @@ const resentBytes, resentFrameBytes = 3, 13
 // resentPacket is the size of a thin datagram with only a retransmission or only its D-SACK.
 const resentPacket = 55
 
-// minTimeout is the least by which Linux's retransmission timeout exceeds the round trip.
+// minTimeout is the minimum margin that Linux adds to the round trip for its retransmission timeout.
 const minTimeout = 200 * time.Millisecond
 
 // A tcpSender models how a host's TCP reacts to the gateways' delay.
 type tcpSender struct {
 	seq             uint32        // seq is the sequence number of its last payload.
-	awaits          bool          // awaits is set if that has crossed the link, and nothing has come back.
+	awaits          bool          // awaits is set if that payload has crossed the link, and has not been answered.
 	waited          time.Duration // waited is how long it waited for its frame.
 	smooth, scatter time.Duration // These are SRTT and RTTVAR of RFC 6298.
 }
@@ -32,7 +32,7 @@ func (s *tcpSender) answered(waited time.Duration) (copies uint64) {
 		return 0
 	}
 	delay := s.waited + waited
-	// The first is a tail loss probe (RFC 8985), after which the timeout starts again.
+	// The first retransmission is a tail loss probe (RFC 8985), after which the timeout starts again.
 	timeout := s.smooth + max(minTimeout, 4*s.scatter)
 	for at := min(2*s.smooth+minTimeout, timeout); at < delay; at, timeout = at+timeout, 2*timeout {
 		copies++
@@ -58,8 +58,8 @@ func (r *resent) charges(copies uint64) bool {
 }
 
 // resend counts the retransmissions that the wait for a frame has caused, and returns by how many bytes
-// they enlarge that frame. If the frame is a lone acknowledgement, they find no frame to ride on
-// either, and need datagrams of their own.
+// they enlarge that frame. If the frame holds only an acknowledgement, the retransmissions have no frame
+// to share, and need datagrams of their own.
 func (r *Replay) resend(copies uint64, lone bool) int {
 	switch {
 	case !r.resent.charges(copies):

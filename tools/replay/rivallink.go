@@ -17,7 +17,7 @@ type rivalLink struct {
 	blank  []byte
 }
 
-// A rivalFrame describes what a rival makes of the packets of one of sheaf's frames.
+// A rivalFrame describes the frame that a rival builds from the packets of one of sheaf's frames.
 type rivalFrame struct {
 	size, packets int
 	asks          bool // asks is the result of aggregate.Merger.Asks.

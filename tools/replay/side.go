@@ -123,7 +123,7 @@ func (s *sides) flow(packet []byte) *flow {
 	return f
 }
 
-// meet creates a flow and its reverse.
+// meet creates the state of a new flow and of its reverse.
 func (s *sides) meet(packet []byte, key parsers.FlowKey) *flow {
 	reverse := key.Reverse()
 	hosts := parsers.FlowKey{Src: key.Src, Dst: key.Dst, Version: key.Version}

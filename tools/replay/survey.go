@@ -85,7 +85,7 @@ func (s *survey) finish(r *Replay) error {
 	})
 }
 
-// try takes a step in each trial.
+// try applies one step of the replay to each trial.
 func (s *survey) try(step func(*Replay) error) error {
 	for _, t := range s.trials {
 		if err := step(t); err != nil {

@@ -96,7 +96,8 @@ func TestAdviceIsTrue(t *testing.T) {
 	s := newSimulator(t)
 	for name, test := range map[string]struct {
 		devices []device
-		// low is by how much an estimate may fall short. It may be 8 points too high.
+		// low is how far an estimate may fall below the real saving. It may also be up to 8 points too
+		// high.
 		low float64
 	}{
 		"PLC":         {several(1, device{name: "plc", every: sec, noise: 20}), 0.1},

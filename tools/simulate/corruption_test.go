@@ -19,8 +19,9 @@ type damage struct {
 // TLS records begin with their type and a version (RFC 8446 section 5.1).
 var clientHelloRecord, dataRecord = []byte{22, 3, 1}, []byte{23, 3, 3}
 
-// corruptionScript has each way in which TLS fails: at once on a wrong tag, and by waiting for the
-// rest of a record whose length has grown, in a handshake and on a lane.
+// corruptionScript covers both ways in which damage breaks TLS. A wrong tag fails at once, and an
+// enlarged length makes the reader wait for the rest of the record. Each happens in a handshake and on a
+// lane.
 var corruptionScript = []damage{
 	{0, dataRecord, swapTag},
 	{0, clientHelloRecord, lengthenRecord},

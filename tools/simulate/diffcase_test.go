@@ -62,7 +62,7 @@ type clientSpec struct {
 	Will                        bool
 	Keepalive, Ping, PongWithin time.Duration
 	PingsWhenBusy               bool
-	IdleCut                     time.Duration // IdleCut is the timeout of a balancer before the servers.
+	IdleCut                     time.Duration // IdleCut is the idle timeout of a load balancer in front of the servers.
 
 	Ends [2]habits // Ends is indexed by role.
 }
@@ -80,9 +80,9 @@ const (
 	switchesOff     farewell = "switches off"
 )
 
-// habits describes one end of a client's connections.
+// habits describes how one end of a client's connections behaves.
 type habits struct {
-	// The end publishes Count messages of Size bytes in each session, one after each Every.
+	// In each session, the end publishes Count messages of Size bytes, at intervals of Every.
 	Count, Size int
 	Every       time.Duration
 	QoS         byte

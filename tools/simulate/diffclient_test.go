@@ -26,7 +26,7 @@ type visit struct {
 	index            int
 	start            time.Duration
 	next             [2]int // next has the number of each role's next message.
-	reached, settled *event // These expect a server to get the hello, and the client to get the welcome.
+	reached, settled *event // These are the expectations that a server gets the hello, and that the client gets the welcome.
 	concluded        bool
 }
 

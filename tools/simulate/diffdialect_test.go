@@ -32,7 +32,7 @@ var verbNames = map[verb]string{
 	ping: "ping", pong: "pong", bye: "bye",
 }
 
-// A pdu is what one end of a connection says to the other, in any dialect.
+// A pdu is a protocol data unit that one end of a connection sends to the other, in any dialect.
 type pdu struct {
 	verb   verb
 	seq    int // seq numbers the messages of a session. In a hello, it numbers the attempts.

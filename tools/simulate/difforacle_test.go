@@ -56,8 +56,8 @@ func compare(split *trial, plain []*trial) (all []*difference) {
 	return all
 }
 
-// visitHas reports whether d is about the set-up of a session with an attempt that matches, or about
-// such an attempt itself.
+// visitHas reports whether d concerns an attempt that matches, or the set-up of a session that has such
+// an attempt.
 func (d *difference) visitHas(match func(*attempt) bool) bool {
 	if d.category == setUp {
 		return slices.ContainsFunc(d.attempts, func(a *attempt) bool { return a.visit == d.attempt.visit && match(a) })
@@ -73,11 +73,11 @@ func (a *attempt) isInterrupted() bool {
 	return a.server.Failure != "" && hits(a.server.At) || slices.ContainsFunc(a.past, func(f fault) bool { return hits(f.at) })
 }
 
-// reference returns the longest time in which the plain runs have met an expectation. It reports
-// false if one of them has not, or if the servers were in another state when it began there.
+// reference returns the longest time that an expectation took in the plain runs. It reports false if one
+// of those runs did not meet it, or if the servers were in a different state when it began in that run.
 func reference(e *event, split *trial, plain []*trial) (longest time.Duration, ok bool) {
 	if e.category == reset {
-		return 0, true // A plain link has no gateway, so this is a promise of its own.
+		return 0, true // A plain link has no gateway, so there is no run to compare this with.
 	}
 	for _, t := range plain {
 		same := t.expectations[e.subject]
@@ -101,8 +101,8 @@ func (t *trial) phase(at time.Duration) (n int) {
 	return n
 }
 
-// isPermitted reports whether the permitted differences together explain d. It counts in used those
-// without which they would not.
+// isPermitted reports whether the permissions together explain d. It counts in used each permission that
+// is necessary for that.
 func (d *difference) isPermitted(used map[string]int) bool {
 	var total time.Duration
 	grants := make([]time.Duration, len(permitted))

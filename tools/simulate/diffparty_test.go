@@ -46,15 +46,15 @@ type party struct {
 	heardAt, sentAt time.Duration
 	published       int
 	pings, replies  int  // These count the answers that the party waits for.
-	closing         bool // The party has said its last word.
+	closing         bool // The party has queued its last pdu.
 
 	endedAt time.Duration
 	why     string   // why explains an end that was not planned.
-	left    bool     // The party has ended of its own accord.
+	left    bool     // The party has ended by its own choice.
 	awaits  []*event // awaits holds the expectations that its end will meet.
 }
 
-// An outgoing is a pdu on its way.
+// An outgoing is a pdu that one party has queued, and the other has not yet read.
 type outgoing struct {
 	pdu
 	bytes []byte

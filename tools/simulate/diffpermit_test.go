@@ -47,7 +47,7 @@ func grantLatency(d *difference) time.Duration {
 	return 100*ms + d.link.RTT() + d.link.TransmissionTime(500) + onlyIf(d.isEnd || d.category == setUp, 250*ms)
 }
 
-// A message waits for its window, and a DISCONNECT that concerns nobody for 30 s.
+// A message may wait for its window. A DISCONNECT that affects no other client may wait for 30 s.
 func grantWindow(d *difference) time.Duration {
 	switch a := d.attempt; d.category {
 	case unconfirmed:
@@ -89,7 +89,7 @@ func (t *trial) resumed(f fault) time.Duration {
 	return f.end() + 3*sec + f.length/4 + 10*t.link.RTT() + t.link.TransmissionTime(10e3)
 }
 
-// After an outage, the gateways need a moment to find each other again.
+// After an outage, the gateways need a moment to reconnect.
 func grantOutage(d *difference) time.Duration {
 	for _, f := range d.past {
 		if d.began < d.resumed(f) && d.until() > f.at {
@@ -184,8 +184,8 @@ func grantRunningAhead(d *difference) time.Duration {
 	}), never)
 }
 
-// A client's next connection can reach the broker sooner than over TCP. Only a close can make it
-// wait until a slow broker has read the previous one.
+// A client's next connection can reach the broker sooner than over TCP. It waits for a slow broker to
+// read the previous connection only if the client closed that one, and not if it reset it.
 func grantEarlyReconnect(d *difference) time.Duration {
 	a := d.attempt
 	isOrderly := a.Ending == saysByeAndWaits || a.Ending == halfCloses

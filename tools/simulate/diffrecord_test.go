@@ -50,8 +50,8 @@ type event struct {
 	isEnd     bool          // isEnd marks the expectation that the observer notices the end of the connection.
 }
 
-// took returns how long an expectation has lasted. If the observer has left before it was met, that
-// is the least that it would have lasted.
+// took returns how long an expectation has lasted. If the observer left before the expectation was met,
+// the result is a lower bound.
 func (e *event) took() time.Duration {
 	switch server := e.attempt.server; {
 	case e.ended != 0:

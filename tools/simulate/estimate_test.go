@@ -47,7 +47,7 @@ func plainBytes(t *testing.T, s *simulator, p *plan, devices []device) (shown [2
 			for _, d := range peer.Devices {
 				ofDevices += d.Bytes
 			}
-			// Statements correct the total, and cannot say for which device.
+			// Statements correct the total, but do not say which device the bytes belong to.
 			if all := peer.Sent.Bytes + peer.Received.Bytes; math.Abs(float64(ofDevices)/float64(all)-1) > estimateTolerance {
 				t.Errorf("the %s shows %d bytes, and %d for its devices", siteNames[i], all, ofDevices)
 			}

@@ -84,7 +84,7 @@ type machine struct {
 	progress map[[2]netip.AddrPort]*sendProgress
 }
 
-// A sendProgress tells how many bytes the other TCP has acknowledged, as SIOCOUTQ does on Linux.
+// A sendProgress tracks how many bytes the other TCP has acknowledged, as SIOCOUTQ does on Linux.
 type sendProgress struct{ first, acked seqnum.Value }
 
 // follow notes a segment from the other TCP. It may be called on nil.

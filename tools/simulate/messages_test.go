@@ -46,13 +46,14 @@ type splitPlan struct {
 	devices []device
 	// slack is how long anything may take beyond its window, or beyond a fault that cuts the path.
 	slack time.Duration
-	// lossless means that no datagram is lost, so that QoS 0 gets no time for a loss to be revealed.
+	// lossless is set if no datagram is lost. Messages at QoS 0 then get no extra time for the detection
+	// of a loss.
 	lossless bool
 	during   func(*world) // during runs beside the devices, if it is set.
 
 	connections []*connection // connections has the records once the plan has run.
 	past        []fault       // past has the faults as they happened.
-	worst       time.Duration // worst is then the most of slack that was needed.
+	worst       time.Duration // worst is the largest part of slack that the run has needed.
 }
 
 // build returns the plan to simulate.

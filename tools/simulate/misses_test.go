@@ -14,7 +14,7 @@ import (
 type miss struct {
 	cell   string // cell is the name of the test.
 	figure string
-	// oneIn says that the figure misses in about one of so many runs, or is always. Figures vary
+	// oneIn is n if the figure misses in about one of n runs, or the constant always. Figures vary
 	// because of the gateways' jitter and the order of goroutines.
 	oneIn int
 	bound float64 // bound is the figure beyond which the test reports a regression.

@@ -30,7 +30,7 @@ type plan struct {
 	split     *config.Split               // split is the table of both gateways, or nil for packet mode.
 	configure func(*site, *engine.Config) // configure, if set, changes a gateway's configuration.
 
-	uplinkRate int  // uplinkRate narrows the link from the site, unless it is zero.
+	uplinkRate int  // uplinkRate limits the rate from the site, unless it is zero.
 	plain      bool // plain forwards the hosts' packets over the link without gateways.
 	ownBroker  bool // ownBroker leaves the broker's ports to the script, as split mode does.
 	useDNS     bool // useDNS configures the hub's endpoint by name.

@@ -22,7 +22,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// A managed is a cluster whose site knows only the first hub, and accepts its settings.
+// A managed is a cluster in which the site knows only the first hub, and accepts that hub's settings.
 type managed struct {
 	*cluster
 	state string // state is the site's state file.
@@ -86,7 +86,8 @@ func (m *member) restart(settings string) {
 	m.start(settings)
 }
 
-// want checks that the site is connected to a hub, and what that says about its settings.
+// want checks that the site is connected to a hub, and checks the state of the settings that this hub
+// reports.
 func (c *managed) want(hub int, state status.SettingsState) *status.Settings {
 	c.t.Helper()
 	p := c.hubs[hub].Status().Peers[0]

@@ -40,7 +40,7 @@ var splitCases = []struct {
 	{[]string{"quic", "tls"}, longWindows}, {[]string{"tls", "quic"}, longWindows},
 }
 
-// adaptToFault allows for a limit of split mode.
+// adaptToFault adjusts a plan to a known limit of split mode.
 func adaptToFault(p *splitPlan, k *kind) {
 	// A ping or its answer cannot be inserted while the link stalls in the middle of a message. Such
 	// a stall must be shorter than the keepalive, as without sheaf.

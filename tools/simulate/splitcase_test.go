@@ -216,7 +216,8 @@ func TestSplitObeysPeerSettings(t *testing.T) {
 	for name, test := range map[string]struct {
 		site   int
 		change func(*engine.Peer)
-		// sources has the address from which the broker sees a client of each server, or "" if it must not.
+		// sources maps each server to the address from which the broker must see its client. It is "" if
+		// the client must not reach the broker.
 		sources map[string]string
 	}{
 		"reach":   {1, func(p *engine.Peer) { p.Reach = []string{"10.1.0.1:8883", broker6} }, map[string]string{broker4: "", broker6: "fd00::1"}},

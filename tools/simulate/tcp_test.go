@@ -73,7 +73,7 @@ func (w *world) crossingOn(site int, class tunnel.Class) time.Duration {
 	})
 }
 
-// Only the site can dial, so the hub must tell it if the hub is the one that finds the connection dead.
+// Only the site can dial. If the hub finds a connection dead, it must therefore report that to the site.
 func TestForgottenTCPConnectionIsReplacedAlone(t *testing.T) {
 	s := newSimulator(t)
 	for dead := range tunnel.NumClasses {
@@ -102,7 +102,7 @@ func TestForgottenTCPConnectionIsReplacedAlone(t *testing.T) {
 	}
 }
 
-// An idle pair behind a firewall that blocks UDP, with the default transports.
+// Two idle gateways use the default transports behind a firewall that blocks UDP.
 func TestIdleCostOverTCP(t *testing.T) {
 	s := newSimulator(t)
 	for _, c := range []struct {
@@ -115,8 +115,9 @@ func TestIdleCostOverTCP(t *testing.T) {
 			p.profile = "metered"
 			p.script = func(w *world) {
 				fw, remove := w.installFirewall(c.timeout)
-				// QUIC is tried without an answered probe after 60 to 65 minutes, and next after at least
-				// 108. The counted time lies between those handshakes, which package liveness prices.
+				// Without an answered probe, QUIC is tried after 60 to 65 minutes, and again after at
+				// least 108. The test counts the bytes between those two handshakes. The tests of
+				// package liveness cover the cost of the handshakes.
 				time.Sleep(67 * minute)
 				atMost(t, "MB a day", w.megabytesPerDay(40*minute), c.perDay)
 				atMost(t, "reconnections", float64(w.epoch()-1), c.losses)

@@ -24,7 +24,7 @@ func TestTargetTransfer(t *testing.T) {
 		{links.Downloads[0], tunnel.ClassBulk, 46},
 		{links.Downloads[1], tunnel.ClassMessages, 9.7},
 		{links.Downloads[2], tunnel.ClassMessages, 14.7},
-		{near, tunnel.ClassBulk, 14.7}, // It is held to the baseline of the far link with this uplink.
+		{near, tunnel.ClassBulk, 14.7}, // This case uses the baseline of the high-latency link with the same uplink.
 	} {
 		t.Run(c.profile.Name, func(t *testing.T) {
 			p := scripted(number(t, "SEED", 0), c.profile.Link)

@@ -17,8 +17,8 @@ const (
 	maxClientName = 256
 	maxClients    = 1 << 16
 
-	// sortMemory bounds the messages that are held for sorting. Each counts recordOverhead more
-	// than its text. A longer log is sorted in a window that advances by half its size.
+	// sortMemory bounds the memory of the messages that are held for sorting. Each message counts as its
+	// text plus recordOverhead. A longer log is sorted in a window that advances by half its size.
 	sortMemory     = 128 << 20
 	recordOverhead = 128
 	// maxStepBack tolerates a clock adjustment that reaches back beyond the window.

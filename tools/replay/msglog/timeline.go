@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// A log may begin with retained messages if it has at least leastBurst of them, on different
-	// topics, within burstTime. Counting stops at mostBurst.
+	// A log is suspected of beginning with retained messages if its first burstTime has at least
+	// leastBurst messages on different topics. Counting stops at mostBurst.
 	leastBurst, mostBurst = 10, 1000
 	burstTime             = 250 * time.Millisecond
 	// longGap is a silence that suggests a wrong time, or several recordings in one file.
@@ -38,8 +38,9 @@ type timeline struct {
 
 func (t *timeline) of(rec logformat.Record) int64 { return rec.Stamp.Readings[t.reading] }
 
-// chooseReading prefers the reading that is possible for longest. If both orders of a date are
-// possible throughout, it takes the one that makes the log shorter.
+// chooseReading decides how to interpret ambiguous times. It prefers the reading that stays valid for
+// the most records. If both orders of day and month are valid throughout, it takes the one that makes
+// the log shorter.
 func (t *timeline) chooseReading(records []logformat.Record) {
 	var valid [2]int
 	var span [2]int64

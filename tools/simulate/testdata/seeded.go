@@ -1,22 +1,22 @@
 // This file is added to package runtime; ../overlay_test.go has the lines that call it.
 //
-// The goroutines of a synctest bubble take turns. One has the turn until it blocks or
-// ends, whatever interrupts it meanwhile (the collector, a system call, preemption), and
-// a seeded generator chooses the next. GOMAXPROCS is 1, so nothing here needs a lock.
+// The goroutines of a synctest bubble take turns. A goroutine keeps its turn until it blocks or ends,
+// even if the garbage collector, a system call or preemption interrupts it. A seeded generator then
+// chooses the next one. GOMAXPROCS is 1, so nothing here needs a lock.
 
 package runtime
 
-import _ "unsafe" // for go:linkname
+import _ "unsafe" // The directive go:linkname needs this import.
 
 var seeded struct {
 	seed, state uint64
 	turn        guintptr
-	ready       [1 << 14]guintptr // wait for their turn
-	n           int               // of ready
+	ready       [1 << 14]guintptr // ready holds the goroutines that wait for their turn.
+	n           int               // n is the number of entries in ready.
 	processes   [3]struct {
 		stopped bool
-		held    gQueue // would be ready
-		wall    int64  // by how many nanoseconds its wall clock is off
+		held    gQueue // held has the goroutines that could run if the process were not stopped.
+		wall    int64  // wall is the offset of the process's wall clock in nanoseconds.
 	}
 }
 
@@ -33,7 +33,7 @@ func SimEnter(process int) { getg().process = process }
 // SimJump moves the wall clock of a process.
 func SimJump(process int, nanoseconds int64) { seeded.processes[process].wall += nanoseconds }
 
-// SimStop has a process stand still while time passes, or go on.
+// SimStop suspends a process while time passes, or resumes it.
 func SimStop(process int, stopped bool) {
 	systemstack(func() {
 		p := &seeded.processes[process]
@@ -62,7 +62,7 @@ func seededRand() uint64 {
 	return seededNext()
 }
 
-// seededStatus follows whose turn it is.
+// seededStatus tracks which goroutine has the turn.
 func seededStatus(gp *g, status uint32) {
 	switch {
 	case status == _Grunning:
@@ -72,7 +72,7 @@ func seededStatus(gp *g, status uint32) {
 	}
 }
 
-// seededPut takes a goroutine that can run, if it has to wait for its turn.
+// seededPut queues a runnable goroutine that must wait for its turn, and reports whether it has done so.
 func seededPut(gp *g) bool {
 	if gp.bubble == nil || gp == seeded.turn.ptr() {
 		return false
@@ -94,7 +94,7 @@ func seededGet() *g {
 			return gp
 		}
 		p.held.pushBack(gp)
-		gp.bubble.changegstatus(gp, _Grunnable, _Gdead) // time does not wait for it
+		gp.bubble.changegstatus(gp, _Grunnable, _Gdead) // A held goroutine must not keep virtual time from advancing.
 	}
 	return nil
 }

@@ -11,7 +11,8 @@ import (
 )
 
 // maxConnections bounds the connections that are followed. Further ones stay in packet mode, as they
-// would at a gateway. The rest of a session's streams are for connections that are closing.
+// would at a gateway. The bound leaves some of a session's streams free for connections that are
+// closing.
 const maxConnections = stream.MaxStreams / 2
 
 // A Capture turns the segments of a capture into what the applications wrote. Several models can
@@ -49,12 +50,12 @@ type Write struct {
 	from End
 	data []byte // data is borrowed until the next call to Capture.Add.
 	mqtt bool
-	// The host acted only once it had received so many bytes.
+	// after is how many bytes the host had received when it acted. It does not act before they arrive.
 	after    int64
 	fin, rst bool
 }
 
-// crosses reports whether anything of the write must cross the link.
+// crosses reports whether the write has data, a FIN or a reset that must cross the link.
 func (w *Write) crosses() bool { return len(w.data) > 0 || w.fin || w.rst }
 
 // NewCapture returns a Capture without connections.
@@ -120,9 +121,10 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 
 // scan fills in the data of w, without MQTT's pings.
 //
-// A capture shows a reply right behind its request, but in split mode the request may wait for a
-// window first. Everything but pings and messages is therefore taken for a reaction to all that the
-// other host has sent before. So is a connection's first message, which follows its handshake.
+// A capture shows a reply directly after its request, but in split mode the request may first wait for a
+// window. The model therefore treats each write as a reaction to all that the other host has sent before
+// it. Pings and messages are exceptions, apart from a connection's first message, which depends on its
+// handshake.
 func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 	way := &w.conn.ways[w.from]
 	c.spans, c.data = way.scanner.ScanInner(c.registry, key, payload, c.spans[:0]), c.data[:0]

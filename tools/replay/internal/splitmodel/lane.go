@@ -86,7 +86,7 @@ func (m *Model) Finish(at time.Duration) error {
 	return m.Advance(m.now + m.rtt() + time.Second) // The last frames are acknowledged.
 }
 
-// drain sends frames without waiting, until the hosts have nothing more to say.
+// drain sends frames without waiting, until the hosts have nothing more to send.
 func (m *Model) drain() error {
 	m.draining = true
 	defer func() { m.draining = false }()

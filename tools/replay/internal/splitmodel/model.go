@@ -30,12 +30,13 @@ type End int
 // The clients are at the Site, and the broker is at the Hub.
 const Site, Hub End = 0, 1
 
-// maxQueued bounds the bytes of reactions that wait for their cause. Beyond it, hosts do not wait.
+// maxQueued bounds the bytes of writes that wait for the data to which they react. Beyond it, hosts
+// write without waiting.
 const maxQueued = 16 << 20
 
 // A Link counts what the gateways send.
 type Link interface {
-	// Carry takes the output of one turn, which is borrowed for the call. It is a report if its frames
+	// Carry takes the output of one turn, which is borrowed for the call. isReport is set if its frames
 	// have no packets.
 	Carry(from End, now time.Duration, out *thin.Output, isReport bool)
 }
@@ -72,7 +73,7 @@ type conn struct {
 	captured            *captured
 	hosts               [2]host
 	opened, ready, mqtt bool
-	standing            keepalive.Standing // standing is its part in Model.census.
+	standing            keepalive.Standing // standing is how the connection is counted in Model.census.
 }
 
 type host struct {
@@ -81,7 +82,8 @@ type host struct {
 	keepalive keepalive.Conn
 	queue     []Write // queue holds what the host has yet to do. Its data is owned.
 	received  int64
-	// rest is the part of queue[0].data for which the stream had no room, with its delivery.
+	// rest is the part of queue[0].data for which the stream had no room, and delivery says how it is
+	// sent.
 	rest     []byte
 	delivery stream.Delivery
 	done     bool
@@ -149,7 +151,8 @@ func (m *Model) Add(at time.Duration, w Write) error {
 
 // open opens the stream of a connection for its first write. The SYN is not sent at its captured time,
 // because a client of split mode does not wait a round trip between its SYN and its data. A connection
-// that began before the capture needs no frame to open, so its SYN rides with that write, from either end.
+// that began before the capture needs no frame to open, so its SYN is sent together with that write,
+// from either end.
 //
 // If an earlier connection still has the ports, a real client would wait a round trip. The model gives
 // it the next port instead.
@@ -191,8 +194,8 @@ func (m *Model) attach(c *conn, e End, s *stream.Stream) {
 	m.wake(c)
 }
 
-// followMQTT starts the heartbeat. A connection that began before the capture is assumed to have
-// had the plainest handshake, with a stored session.
+// followMQTT starts the heartbeat. If a connection began before the capture, the model assumes that it
+// had a minimal handshake with a stored session.
 func (m *Model) followMQTT(c *conn) {
 	c.mqtt = true
 	m.recount(c, true)
@@ -211,7 +214,7 @@ func (m *Model) heartbeatInterval() time.Duration {
 	return m.census.Interval(m.cfg.Heartbeat, m.cfg.FollowClients)
 }
 
-// recount updates a connection's part in the census, and the heartbeat if that changes it.
+// recount updates how a connection is counted in the census, and adjusts the heartbeat if necessary.
 func (m *Model) recount(c *conn, open bool) {
 	before := m.heartbeatInterval()
 	pingsRarely := c.hosts[Site].keepalive.PingsRarely(m.cfg.Heartbeat)
@@ -244,7 +247,7 @@ func (m *Model) runHosts() {
 	m.ready = m.ready[:0]
 }
 
-// mayAct reports whether the host has something to do, and no longer waits for its cause.
+// mayAct reports whether the host has something to do, and has received the data to which that reacts.
 func (h *host) mayAct(broken bool) bool {
 	if len(h.queue) == 0 {
 		return false

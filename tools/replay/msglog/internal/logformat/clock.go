@@ -93,7 +93,8 @@ func (c *clock) parse(text string, unit time.Duration, spreadsheet bool) (s Stam
 }
 
 var (
-	// grouped matches a number with thousands separators. With only one, it needs a fraction as well.
+	// grouped matches a number with thousands separators. A number with a single separator matches only
+	// if it also has a fraction.
 	grouped        = regexp.MustCompile(`^(\d{1,3}(?:,\d{3}){2,}|\d{1,3}(?:\.\d{3}){2,}|\d{1,3}(?:[ '\x{a0}\x{202f}]\d{3})+)([.,]\d+)?$|^(\d{1,3},\d{3})(\.\d+)$|^(\d{1,3}\.\d{3})(,\d+)$`)
 	maybeGrouped   = regexp.MustCompile(`^[1-9]\d{0,2},\d{3}$`)
 	roundedByExcel = regexp.MustCompile(`^\d([.,]\d{1,7})?E\+(09|1\d)$`)
@@ -113,7 +114,8 @@ func parseNumber(text string) (float64, error) {
 	return strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64)
 }
 
-// epochUnits holds the smallest number that is taken for each unit. They all mean March 1973.
+// epochUnits holds the smallest number that is interpreted in each unit. Each of these numbers means
+// March 1973.
 var epochUnits = []struct {
 	from float64
 	unit time.Duration

@@ -87,8 +87,8 @@ func (d *Decoder) Next() (r Record, err error) {
 	return r, nil
 }
 
-// IsLog reports whether a file that begins with head is probably a log. That includes the logs
-// for which a Decoder can only explain why it does not read them.
+// IsLog reports whether a file that begins with head is probably a log. That includes some unsupported
+// logs, for which a Decoder returns an error that explains the problem.
 func IsLog(head []byte) bool {
 	_, likely, _ := detect(newText(bytes.NewReader(head)))
 	return likely

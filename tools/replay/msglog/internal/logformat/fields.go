@@ -32,7 +32,8 @@ const (
 	roles
 )
 
-// roleNames lists the names of each role. If a record has several, the earlier one counts.
+// roleNames lists the names of each role. If a record has several of them, the one that is listed first
+// is used.
 var roleNames = [roles]string{
 	roleTime: "t tst timestamp ts datetime time createat createdat created receivedat received publishedat publishreceivedat arrived " +
 		"epoch unix elapsed zeitstempel zeit uhrzeit horodatage heure hora",
@@ -64,7 +65,7 @@ var units = map[string]time.Duration{
 type column struct {
 	name string
 	role role
-	rank int           // The lowest rank counts.
+	rank int           // If several columns have the same role, the one with the lowest rank is used.
 	unit time.Duration // unit is zero unless the name states the unit of a time.
 }
 
@@ -131,7 +132,7 @@ func (f *fields) keyword(r role) string { return strings.ToLower(strings.TrimSpa
 
 // record interprets the fields. The clock is nil if times are ignored.
 func (f *fields) record(t *text, c *clock) (r Record, err error) {
-	// The copies let go of the rest of the line, which may be much longer.
+	// The fields are copied so that they do not keep the whole line in memory, which may be much longer.
 	r.Client, r.Topic = strings.Clone(strings.TrimSpace(f.values[roleClient].text)), strings.Clone(f.values[roleTopic].text)
 	if t.utf16 {
 		r.Topic = t.restore(r.Topic)

@@ -156,7 +156,7 @@ func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
 	}
 }
 
-// inside is like skipSpace, where the text must not end.
+// inside is like skipSpace, but the end of the text is an error.
 func (j *jsonFormat) inside() (byte, error) {
 	c, err := j.skipSpace()
 	if err == io.EOF {
