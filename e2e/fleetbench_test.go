@@ -244,8 +244,11 @@ func benchRestart(h *fleetHub, name string, sig syscall.Signal, talking bool, ta
 	if h.load.Split { // Each connection ends with the hub's process.
 		broken -= int64(before.Ready * h.load.Devices)
 	}
-	if r.Ready < before.Ready || broken > 0 {
-		result += fmt.Sprintf("; %d sites are missing, %d connections broke needlessly", before.Ready-r.Ready, broken)
+	if broken > 0 {
+		result += fmt.Sprintf("; %d connections broke needlessly", broken)
+	}
+	if r.Ready < before.Ready {
+		h.t.Errorf("%s: %d sites are missing", name, before.Ready-r.Ready)
 	}
 	target := "20 s, 20 kB each"
 	if before.Up > *fleetSites {
