@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/gopacket"
 	"github.com/google/gopacket/layers"
@@ -69,6 +70,8 @@ func TestDissectorFields(t *testing.T) {
 	lane = format.AppendEcho(lane, format.Echo{Reply: true, ID: 6, Clock: 1e12, MTU: 1400, Program: "1.0"})
 	lane = format.AppendFrame(append(lane, 1, 0xac, 2, 0, 0, 0), format.Frame{Digest: 0xf1020304, Control: make([]byte, 200), Literals: []byte{0xab}, Coding: 3})
 	lane = format.AppendEcho(format.AppendFrame(append(lane, 2, 5), format.Frame{}), format.Echo{ID: 7})
+	lane = format.AppendOffer(lane, format.Offer{Heartbeat: time.Minute})
+	lane = format.AppendNote(append(lane, 7, 9), format.Note{Kind: format.NoteReport, Body: []byte{0xef}})
 	sizes := []int{1, 2, 3, 7, 50, 100, 1000}
 	for _, size := range sizes {
 		tcp := layers.TCP{SrcPort: layers.TCPPort(50000 + size), DstPort: 4747, ACK: true, Window: 9999}
@@ -89,6 +92,7 @@ func TestDissectorFields(t *testing.T) {
 		"echo.reply": "6", "echo.clock": "1000000000000", "echo.mtu": "1400", "echo.program": "1.0", "echo.request": "7",
 		"frame.length": "208 4", "frame.digest": "0xf1020304 0x00000000", "frame.size": "200", "frame.coding": "3", "frame.literals": "ab",
 		"mark.skip": "300", "mark.lack": "5", "signal.type": "0x20 0x21 0x22 0x23", "signal.delay": "8 8", "thin.counter": "42", "thin.sealed": "cd",
+		"offer.heartbeat": "60", "note.kind": "2", "note.body": "ef", "request": "7 9",
 	}
 	fields := []string{"malformed"}
 	for f := range want {

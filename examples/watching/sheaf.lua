@@ -1,7 +1,7 @@
 -- A Wireshark dissector for the traffic between two sheaf gateways, wire versions 4 to 8.
 -- docs/troubleshooting.md explains its use. Section numbers refer to engine/wire/SPEC.md.
 --
---   TCP  plain ---------------------------> lane: opening, hello, then frames, marks and echoes
+--   TCP  plain ---------------------------> lane: opening, hello, then frames and the records between them
 --        TLS, decrypted by Wireshark -----> lane
 --   UDP  QUIC, decrypted by Wireshark ----> lane, one for each stream
 --        thin datagrams, chunks, receipts and signals: headers only
@@ -49,6 +49,11 @@ field("uint32", "echo.reply", "In reply to")
 field("int64", "echo.clock", "Clock, in ms since 1970")
 field("uint16", "echo.mtu", "MTU")
 field("string", "echo.program", "Program")
+field("bytes", "offer.session", "Session")
+field("uint16", "offer.heartbeat", "Heartbeat, in seconds")
+field("uint8", "note.kind", "Kind", base.DEC, { [0] = "hash", [1] = "settings", [2] = "report" })
+field("bytes", "note.body", "Body")
+field("uint8", "request", "Request", base.DEC, { [7] = "acknowledge the next frame", [9] = "check the other connection" })
 field("bool", "thin.asks", "Acknowledgement requested", 8, nil, 0x01)
 field("bool", "thin.literals", "Has literals", 8, nil, 0x02)
 field("bool", "thin.whole", "Has length and padding", 8, nil, 0x04)
@@ -155,6 +160,13 @@ local function next_unit(b)
 		local n = b:range(15, 1):uint()
 		if n > MAX_PROGRAM then return garbage(b) end
 		return { "Echo reply", { 1 }, { 4, "echo.reply" }, { 8, "echo.clock" }, { 2, "echo.mtu" }, { 1 }, { n, "echo.program" } }
+	elseif first == 5 then -- section 16.1
+		return { "Offer", { 1 }, { 8, "offer.session" }, { 2, "offer.heartbeat" } }
+	elseif first == 6 then -- section 17
+		if b:len() < 4 then return nil end
+		return { "Note", { 1 }, { 1, "note.kind" }, { 2 }, { b:range(2, 2):uint(), "note.body" } }
+	elseif first == 7 or first == 9 then -- section 19
+		return { first == 7 and "Ask" or "Recheck", { 1, "request" } }
 	end
 	local mark = ({ "mark.skip", "mark.lack" })[first] -- section 11.2
 	local v, k = varint(b, mark and 1 or 0)
