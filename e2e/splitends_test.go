@@ -80,16 +80,14 @@ func (p *splitPath) wantRefusal() {
 	}
 	conn, err := p.dial()
 	if err == nil {
-		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(hangGuard))
-		_, err = conn.Read(make([]byte, 1))
+		conn.Close()
 	}
-	want, failed := syscall.ECONNRESET, uint64(1)
+	if !errors.Is(err, syscall.ECONNREFUSED) {
+		p.t.Errorf("without a server: got %v, want a refusal", err)
+	}
+	failed := uint64(1)
 	if p.entry != p.server { // A forward does not listen while its server is down.
-		want, failed = syscall.ECONNREFUSED, 0
-	}
-	if !errors.Is(err, want) {
-		p.t.Errorf("without a server: got %v, want %v", err, want)
+		failed = 0
 	}
 	p.hub.awaitSplit(fmt.Sprint(failed, " failed connections"), func(s status.Split) bool { return s.Failed == failed })
 }
