@@ -132,7 +132,8 @@ func (a *attempt) isMisled() bool {
 			return b.addrs[serverRole] == a.addrs[serverRole] && b != a && b.connected != 0 && from <= b.began && b.began < to
 		})
 	}
-	overdue := 600*ms + 3*a.link.RTT() + a.link.TransmissionTime(linkMTU)
+	// The gateway waits for two measured round trips, and each may include a full packet.
+	overdue := 600*ms + 3*a.link.RTT() + a.link.TransmissionTime(2*linkMTU)
 	return a.connected != 0 && slices.ContainsFunc(failedAt, func(at time.Duration) bool {
 		return anyEarlier(0, at) && !anyEarlier(at, a.began-overdue)
 	})
