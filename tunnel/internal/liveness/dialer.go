@@ -67,7 +67,8 @@ type dialer struct {
 	refusal               refusal
 	upgrader              upgrader
 	replacedBackoff       time.Duration
-	window                time.Duration // The reconnect window. It is zero once it has been used.
+	window                time.Duration // The reconnect window.
+	turn                  time.Time     // The time that was drawn from it, or zero.
 }
 
 func (d *dialer) running() bool {
@@ -94,6 +95,9 @@ func (d *dialer) nextAttempt() time.Time {
 
 // step looks for a connection if one is needed. The watch is that of the worst one, or nil.
 func (d *dialer) step(conn *watch, wanted bool) {
+	if conn != nil && conn.state == Up {
+		d.cancelSpread()
+	}
 	switch {
 	case conn != nil && conn.state == Silent:
 		d.pursue(replace)
@@ -376,6 +380,7 @@ func (d *dialer) end(t Transport) {
 func (d *dialer) connected(t Transport) {
 	d.stop()
 	d.primary, d.attempts[t], d.refusal, d.peerGone, d.stalls = t, attempt{}, refusal{}, false, 0
+	d.turn = time.Time{}
 	if t > 0 {
 		d.fellBack()
 	}
@@ -387,6 +392,9 @@ func (d *dialer) disconnected(conn *watch, cause Cause) {
 		d.upgrader = upgrader{}
 	}
 	d.peerGone = cause == Gone
+	if cause == Restarted {
+		defer d.spread()
+	}
 	if d.running() {
 		d.goal = connect // The peer may have closed the old connection in favour of this one.
 		if d.probes.next.IsZero() {
@@ -402,22 +410,30 @@ func (d *dialer) disconnected(conn *watch, cause Cause) {
 	for t := range d.attempts {
 		d.attempts[t].backoff, d.attempts[t].notBefore = 0, conn.since.Add(jitter(d.replacedBackoff))
 	}
-	if cause == Restarted {
-		d.spread()
-	}
 }
 
-// spread delays all handshakes to a random time in the reconnect window. It is called at the first
-// sign that the peer is back, which all of its sites see at about the same time.
+// spread delays all further handshakes to a random time in the reconnect window. It is called at each
+// sign that the peer is back, which all of its sites see at about the same time. The first sign counts.
 func (d *dialer) spread() {
 	if d.window == 0 {
 		return
 	}
-	at := d.now.Add(rand.N(d.window))
-	for t := range d.attempts {
-		d.attempts[t].notBefore = later(d.attempts[t].notBefore, at)
+	if d.turn.IsZero() {
+		d.turn = d.now.Add(rand.N(d.window))
 	}
-	d.window = 0
+	for t := range d.attempts {
+		d.attempts[t].notBefore = later(d.attempts[t].notBefore, d.turn)
+	}
+}
+
+// cancelSpread is called when the connection has answered, which shows that the peer has not restarted.
+func (d *dialer) cancelSpread() {
+	for t := range d.attempts {
+		if d.attempts[t].notBefore.Equal(d.turn) {
+			d.attempts[t].notBefore = time.Time{}
+		}
+	}
+	d.turn = time.Time{}
 }
 
 // demanded ends the long pauses of an idle link. The first probe gets a head start, because it is
