@@ -35,7 +35,7 @@ type fleetHub struct {
 }
 
 // sitesPerProcess keeps the sockets of the sites and their devices within a limit of 20,000 open files.
-const sitesPerProcess = 2500
+const sitesPerProcess = 2000
 
 // newFleetHub configures a hub for the given number of peers, of which the first withKeys can
 // connect. A program other than "" is the path of an earlier release.
@@ -162,7 +162,7 @@ func (h *fleetHub) startFleet(oneAddress bool) {
 	h.site.gw.ip(fmt.Sprintf("route add %v via %v", fleetWANs, l.clients().wan4))
 	h.args = fleetArgs{
 		fleetLoad: h.load, Dir: l.dir, Hub: netip.AddrPortFrom(h.site.wan4, 4747), Broker: h.site.mosquitto(),
-		HubFingerprint: h.fingerprint, OneAddress: oneAddress, Managed: h.managed,
+		HubFingerprint: h.fingerprint, OneAddress: oneAddress, Managed: h.managed, LowPriority: *fleetSites > 0,
 	}
 	h.consumer = newFleetConsumer(h.site, h.args.Broker)
 }
