@@ -162,7 +162,7 @@ func (h *fleetHub) startFleet(oneAddress bool) {
 	h.site.gw.ip(fmt.Sprintf("route add %v via %v", fleetWANs, l.clients().wan4))
 	h.args = fleetArgs{
 		fleetLoad: h.load, Dir: l.dir, Hub: netip.AddrPortFrom(h.site.wan4, 4747), Broker: h.site.mosquitto(),
-		HubFingerprint: h.fingerprint, OneAddress: oneAddress, Managed: h.managed, LowPriority: *fleetSites > 0,
+		HubFingerprint: h.fingerprint, OneAddress: oneAddress, Managed: h.managed,
 	}
 	h.consumer = newFleetConsumer(h.site, h.args.Broker)
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -14,10 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/net/ipv4"
@@ -73,7 +70,6 @@ type fleetArgs struct {
 	HubFingerprint string
 	OneAddress     bool // OneAddress puts all sites behind one NAT address.
 	Managed        bool // Managed makes the sites accept and store the hub's settings.
-	LowPriority    bool // LowPriority is for benchmarks. Tests that run side by side would starve the sites.
 }
 
 // A fleetOrder is a line of the role's input. The role answers it with a [fleetReport].
@@ -134,11 +130,6 @@ type fleet struct {
 
 func runFleet(args fleetArgs) (struct{}, error) {
 	f := &fleet{fleetArgs: args}
-	if args.LowPriority {
-		if err := lowerPriority(); err != nil {
-			return struct{}{}, err
-		}
-	}
 	var err error
 	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
 		return struct{}{}, err
@@ -158,18 +149,6 @@ func runFleet(args fleetArgs) (struct{}, error) {
 			return struct{}{}, err
 		}
 	}
-}
-
-// lowerPriority lets the hub run before this process, since real sites do not take their hub's CPU time.
-// Linux keeps a priority for each thread, and new threads inherit it.
-func lowerPriority() error {
-	const niceness = 19
-	threads, err := os.ReadDir("/proc/self/task")
-	for _, thread := range threads {
-		id, _ := strconv.Atoi(thread.Name())
-		err = errors.Join(err, syscall.Setpriority(syscall.PRIO_PROCESS, id, niceness))
-	}
-	return err
 }
 
 // distribute passes the devices' packets to their gateways.
