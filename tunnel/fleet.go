@@ -13,8 +13,8 @@ const (
 	// Their handshakes take about a quarter of a core.
 	reconnectRate = 100
 	// notifyRate is how many sites per second a listener notifies of its restart. Each answers with a ping.
-	// quic-go queues only four stateless resets, and a site that gets none takes its path for broken and
-	// dials outside the reconnect window.
+	// quic-go queues only four stateless resets, and a site that gets none repeats its ping and
+	// probes every transport.
 	notifyRate = 500
 	// A reconnect window travels as one byte: windowFlag plus the number of seconds.
 	windowFlag, maxWindow = 0x80, 0x7f

@@ -270,7 +270,10 @@ func (d *dialer) reached(t Transport, sent time.Time, conn *watch) bool {
 		return false
 	}
 	a.rtt, a.ready = rtt, d.now
-	if conn == nil && !d.running() {
+	// An overloaded listener drops datagrams while its kernel still answers probes over TCP. All of its
+	// sites then find their connections silent, and their handshakes would keep it overloaded.
+	isLost := conn == nil || d.goal == replace && d.cfg.Datagram[conn.transport]
+	if isLost && !d.running() {
 		d.spread()
 	}
 	switch {
@@ -426,7 +429,7 @@ func (d *dialer) spread() {
 	}
 }
 
-// cancelSpread is called when the connection has answered, which shows that the peer has not restarted.
+// cancelSpread is called when the connection has answered, so that it needs no replacement.
 func (d *dialer) cancelSpread() {
 	for t := range d.attempts {
 		if d.attempts[t].notBefore.Equal(d.turn) {

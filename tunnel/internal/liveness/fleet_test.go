@@ -28,17 +28,16 @@ func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 	}
 }
 
-// A hub that is busy after its restart may notify a site, and then drop its pings.
-func TestNotifiedSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
+// An overloaded hub drops the pings of all its sites.
+func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 	seconds := map[time.Duration]bool{}
 	for range 300 {
 		s := silentScript(t, 50*ms, 5*sec)
 		s.SetReconnectWindow(10 * sec)
-		notified := s.clock
-		s.Notified(s.clock, udp)
+		reached := s.clock
 		s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
 		s.run(10*sec).wantHandshakes(0, 1)
-		seconds[s.times(Handshake, tcp)[0].Sub(notified)/sec] = true
+		seconds[s.times(Handshake, tcp)[0].Sub(reached)/sec] = true
 	}
 	if len(seconds) < 9 { // The first second is left to the silent connection.
 		t.Errorf("handshakes in the seconds %v", seconds)
@@ -48,9 +47,11 @@ func TestNotifiedSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 func TestAnswerCancelsTheReconnectWindow(t *testing.T) {
 	s := silentScript(t, 50*ms, 5*sec)
 	s.SetReconnectWindow(1000 * time.Hour)
-	s.Notified(s.clock, udp)
+	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
+	s.run(time.Minute).wantHandshakes(0, 0)
 	s.seen.Conns[0].Awaiting = time.Time{}
 	s.run(sec).wantState(Up)
+	s.SetReconnectWindow(sec)
 	s.seen.Conns[0].Awaiting = s.clock
 	s.run(5 * sec).wantState(Silent)
 	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))

@@ -277,11 +277,8 @@ func (m *Machine) Deferred(now time.Time, retryAfter time.Duration) {
 // Notified reports an unauthenticated request from the peer to check or make a connection.
 func (m *Machine) Notified(now time.Time, t Transport) {
 	m.now = now
-	switch {
-	case m.conns.first() == nil:
+	if m.conns.first() == nil {
 		m.dialer.notified(t)
-	case m.State() != Up:
-		m.dialer.spread() // The peer has probably restarted, and is too busy to reset the connection.
 	}
 	for w := range m.conns.all() {
 		w.pathChanged(true)
