@@ -190,6 +190,9 @@ func (f *fleet) grow(n int) error {
 		f.byLAN.Store(siteLAN(i), s)
 		starting.Go(func() error { return s.start(i) })
 		time.Sleep(startInterval)
+		if f.First > 0 { // Thousands of running sites leave less CPU time for new ones.
+			time.Sleep(startInterval)
+		}
 	}
 	return starting.Wait()
 }
