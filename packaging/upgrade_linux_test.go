@@ -9,7 +9,7 @@ import (
 )
 
 // The packages of this release are the ones that TestUpgrade starts from.
-const previousCommit, previousVersion = "789a015", "0.1.0"
+const previousCommit, previousVersion = "7a216be", "0.2.0"
 
 // builtPrevious builds the previous release's packages with its own scripts, and returns their
 // path without the extension.
@@ -26,12 +26,17 @@ func TestUpgrade(t *testing.T) {
 	a, root := built(t, runtime.GOARCH), filepath.Join(t.TempDir(), "root")
 	needNamespaces(t)
 	old := builtPrevious(t)
-	run(t, "unshare", "--mount", "debootstrap", "--variant=minbase", "--include=systemd,busybox,rpm", "bookworm", root)
+	run(t, "unshare", "--mount", "debootstrap", "--variant=minbase", "--include=systemd,iproute2,rpm", "bookworm", root)
 	for name, path := range map[string]string{"old.deb": old + ".deb", "old.rpm": old + ".rpm", "new.deb": a.deb, "new.rpm": a.rpm} {
 		run(t, "cp", path, root+"/srv/"+name)
 	}
 	write(t, root+"/etc/systemd/system/service.d/patient.conf", "[Service]\nTimeoutSec=infinity\nWatchdogSec=0\n")
 	m := boot(t, root)
+	// The sites join from a network namespace of their own, where they do not see the hub's tunnel address.
+	m.run(t, `ip netns add sites
+		ip link add wan up type veth peer name uplink netns sites
+		ip address add 192.0.2.1/24 dev wan
+		nsenter --net=/run/netns/sites sh -ec 'ip address add 192.0.2.2/24 dev uplink; ip link set uplink up'`)
 
 	// rpm knows nothing of Debian's packages, so it cannot check dependencies.
 	for _, format := range []struct{ name, install, list, remove string }{
@@ -41,10 +46,9 @@ func TestUpgrade(t *testing.T) {
 		t.Run(format.name, func(t *testing.T) {
 			defer m.run(t, format.remove+"; rm -rf /etc/sheaf /var/lib/sheaf /srv/sites")
 			contains(t, m.run(t, format.install+"/srv/old."+format.name+"; sheaf version"), previousVersion+", commit "+previousCommit)
-			token := m.run(t, "sheaf init --broker --endpoint 127.0.0.1 --yes >&2; sheaf invite pump --uses 2")
-			// The sites share the hub's host, so they must not see its tunnel address as their own.
+			token := m.run(t, "sheaf init --broker --endpoint 192.0.2.1 --yes >&2; sheaf invite pump --uses 2")
 			join := func(site string) string {
-				return m.run(t, "busybox ip address flush dev sheaf0; sheaf join -c /srv/sites/"+site+"/sheaf.toml "+token)
+				return m.run(t, "nsenter --net=/run/netns/sites sheaf join -c /srv/sites/"+site+"/sheaf.toml "+token)
 			}
 			contains(t, join("a"), "This site is pump-1")
 			const files = "cd /etc/sheaf; stat -c '%n %U:%G %a' . *; sha256sum * /var/lib/sheaf/peers/*"
@@ -61,6 +65,7 @@ func TestUpgrade(t *testing.T) {
 			}
 			contains(t, m.run(t, "sheaf peer list"), "pump-1")
 			contains(t, join("b"), "This site is pump-2", "hub answers")
+			contains(t, m.run(t, "sheaf set split=on profile=metered"), "2 sites")
 		})
 	}
 }
