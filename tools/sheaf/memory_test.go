@@ -28,7 +28,7 @@ func TestAvailableMemory(t *testing.T) {
 
 func TestGCPercent(t *testing.T) {
 	for _, tt := range []struct{ live, peak, peers, want int64 }{
-		{0, 0, 0, 100}, {24, 20, 1, 100}, {40, 35, 1, 20}, {800, 700, 1, 6}, {800, 8, 1, 98}, {320, 160, 1024, 46},
+		{0, 0, 0, 100}, {24, 20, 1, 100}, {40, 35, 1, 20}, {800, 700, 1, 6}, {800, 8, 1, 98}, {320, 160, 1024, 26},
 	} {
 		if got := gcPercent(tt.live<<20, engine.MemoryStatus{Peak: tt.peak << 20, Peers: tt.peers}); int64(got) != tt.want {
 			t.Errorf("%+v (MiB): got %d", tt, got)

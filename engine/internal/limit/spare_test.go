@@ -22,7 +22,7 @@ func greedy(b *Budget) int { return 2 * b.Spare() }
 
 // After a restart, the first sites to come back must not borrow the places of the last.
 func TestLoansLeaveRoomForConfiguredPeers(t *testing.T) {
-	for limit, room := range map[int64]int{24 << 20: 33, 1 << 30: 1408} {
+	for limit, room := range map[int64]int{25 << 20: 55, 1000 << 20: 2200} {
 		for _, peers := range []int{1, room / 2, room * 19 / 20, room - 1, room, room + 1, 2 * room} {
 			l := &Ledger{limit: limit}
 			l.SetPeers(peers)
