@@ -63,6 +63,9 @@ type sender struct {
 	large   *recordBuffer // large, if set, was taken from freeRecords to hold them.
 	cursor  int64
 
+	// Chunks that were sent before overtaker, which has arrived, count as lost at lossAt if that is set.
+	overtaker, lossAt time.Time
+
 	progress  time.Time // progress is when the timeout last started.
 	probed    time.Time // probed is when the unanswered probe was sent, or zero.
 	probes    int       // probes counts those since a chunk last arrived.
@@ -189,25 +192,44 @@ func (s *sender) receive(now time.Time, r receipt, p estimate.Path) {
 	}
 
 	var overtaken time.Time // Chunks that were sent before this time are lost.
+	reordering := max(d.RTT/reorderDivisor, time.Millisecond)
 	if d.RTT > 0 {
-		overtaken = d.Newest.Sent().Add(-max(d.RTT/reorderDivisor, time.Millisecond))
+		overtaken = d.Newest.Sent().Add(-reordering)
 	}
 	if r.probed && s.probeSent.After(overtaken) {
 		overtaken, s.progress, s.probed = s.probeSent, now, time.Time{}
 	}
+	reported := int64(maxOffset)
+	if len(r.held) == maxReported { // The receipt had no room for the rest.
+		reported = r.held[maxReported-1].to
+	}
+	s.lose(&d, overtaken, reported)
+	s.trim()
+	if d.RTT > 0 {
+		s.overtaker, s.lossAt = d.Newest.Sent(), time.Time{}
+		// At the end of a transfer, no later chunk reveals the last losses (RFC 9002 section 6.1.2).
+		if reported == maxOffset && slices.ContainsFunc(s.chunks, func(c chunk) bool { return c.wasLaunchedBefore(s.overtaker) }) {
+			s.lossAt = now.Add(reordering + p.ReceiptInterval())
+		}
+	}
+	s.path.Settle(now, d)
+}
+
+// wasLaunchedBefore reports whether the chunk is in flight and was sent before the given time.
+func (c chunk) wasLaunchedBefore(t time.Time) bool {
+	return c.state == flying && c.flight.Sent().Before(t)
+}
+
+// lose queues the chunks again that were sent before a time and start below an offset, and adds them to d.
+func (s *sender) lose(d *estimate.Delivery, before time.Time, below int64) {
 	for i := range s.chunks {
 		c := &s.chunks[i]
-		if len(r.held) == maxReported && c.from >= r.held[maxReported-1].to {
-			break // The receipt had no room for the rest.
-		}
-		if c.state == flying && c.flight.Sent().Before(overtaken) {
+		if c.from < below && c.wasLaunchedBefore(before) {
 			d.Lost.Add(c.flight)
 			s.flying -= c.len()
 			c.state, s.waiting, s.next = waiting, s.waiting+1, min(s.next, i)
 		}
 	}
-	s.trim()
-	s.path.Settle(now, d)
 }
 
 func (s *sender) settle(c *chunk) {
@@ -224,7 +246,7 @@ func (s *sender) settle(c *chunk) {
 func (s *sender) trim() {
 	n := slices.IndexFunc(s.chunks, func(c chunk) bool { return c.state != settled })
 	if n < 0 {
-		s.chunks, s.next = nil, 0
+		s.chunks, s.next, s.lossAt = nil, 0, time.Time{}
 		s.data.release(s.written, true)
 		return
 	}
@@ -232,14 +254,26 @@ func (s *sender) trim() {
 	s.data.release(s.chunks[0].from, false)
 }
 
-// expiry returns when a receipt is overdue. It applies while there are chunks.
+// expiry returns when overtaken chunks count as lost, or else when a receipt is overdue. It applies while
+// there are chunks.
 func (s *sender) expiry(p estimate.Path) time.Time {
+	if !s.lossAt.IsZero() {
+		return s.lossAt
+	}
 	return s.progress.Add(p.Timeout() + p.ReceiptInterval() + p.TransmitTime(2*maxChunk))
 }
 
-// expire handles an overdue receipt. It sends a probe unless QUIC is still trying to deliver the last.
+// expire repeats overtaken chunks. For an overdue receipt it sends a probe, unless QUIC is still trying
+// to deliver the last.
 func (s *sender) expire(now time.Time) {
 	s.progress = now
+	if !s.lossAt.IsZero() {
+		var d estimate.Delivery
+		s.lose(&d, s.overtaker, maxOffset)
+		s.lossAt = time.Time{}
+		s.path.Settle(now, d)
+		return
+	}
 	if !s.probed.IsZero() && !s.path.AckedSince(s.probed) {
 		return
 	}

@@ -44,6 +44,28 @@ func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
 	}
 }
 
+// The last chunks of a burst leave too close together for the receipt itself to show their loss.
+func TestLostTailIsRepeatedWithoutAProbe(t *testing.T) {
+	const rtt = 400 * time.Millisecond
+	now, p := time.Unix(1, 0), estimate.Path{Pace: 1e6, RTT: rtt}
+	s, r := sender{path: new(end)}, receiver{}
+	for range 3 {
+		now = now.Add(time.Millisecond)
+		s.addChunks(now, []byte{0})
+		s.launch(now, p)
+	}
+	r.addChunk(now, 2, []byte{0})
+	s.receive(now.Add(rtt), r.receipt(now, 0), p)
+	due := now.Add(rtt + rtt/reorderDivisor + p.ReceiptInterval())
+	if s.waiting != 0 || !s.expiry(p).Equal(due) {
+		t.Fatalf("%d chunks count as lost at once, and the timer expires after %v", s.waiting, s.expiry(p).Sub(now))
+	}
+	s.expire(due)
+	if s.waiting != 2 || s.probes != 0 || !s.expiry(p).After(due) {
+		t.Errorf("%d chunks count as lost after %d probes", s.waiting, s.probes)
+	}
+}
+
 func TestPauseDoublesUpToItsLimit(t *testing.T) {
 	s, now := sender{path: new(end)}, time.Unix(1, 0)
 	var pauses []time.Duration
