@@ -107,7 +107,9 @@ func (c *Conn) count(v Volume) {
 // guess adds what the host at the peer has probably caused.
 func (c *Conn) guess(now time.Duration, v Volume) {
 	if now >= c.tally.coveredUntil {
-		c.tally.theirs.guess(v)
+		c.tally.theirs.guess(now, v)
+	} else {
+		c.tally.theirs.noteTime(now)
 	}
 	c.added.Add(c.tally.theirs.scale(v))
 }
@@ -180,7 +182,7 @@ func (c *Conn) Sent(now time.Duration, w Write) {
 	c.count(v)
 	switch {
 	case !w.Joined:
-		c.tally.mirror.guess(v)
+		c.tally.mirror.guess(now, v)
 	case w.Request: // The reply would have had a segment and an ACK of its own.
 		c.count(toward(tunnel.Sent, c.headers, 0))
 	}
@@ -221,7 +223,7 @@ func (c *Conn) AssumePings(now, keepalive time.Duration) {
 		c.hosts[d].wroteAt = max(c.hosts[d].wroteAt, silentSince+n*keepalive)
 	}
 	if v := c.ping(int(n), 0); c.client == tunnel.Sent {
-		c.tally.mirror.guess(v)
+		c.tally.mirror.guess(now, v)
 	} else {
 		c.guess(now, v)
 		c.hosts[1-c.client].owesAck = false

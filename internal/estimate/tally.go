@@ -25,6 +25,10 @@ const (
 	statementPrice = 100 * statementSize
 	maxAdvance     = 6
 
+	// A scale ends with a pause that is pauseFactor times as long as any in the period that it was learnt from,
+	// and at least minPause. Writes that a burst has joined say nothing about the sparse ones after it.
+	pauseFactor, minPause = 8, time.Second
+
 	// deliveryTime is how long the hosts take to read the bytes that arrived with a statement.
 	deliveryTime = 50 * time.Millisecond
 )
@@ -68,6 +72,25 @@ type reckoning struct {
 	excess [2]float64
 	// handshake is what each new connection of a client there adds.
 	handshake Volume
+	// guessedAt is the time of the last guess. longestPause is that between two guesses since the last
+	// statement, and learntPause is the same for the period before it.
+	guessedAt, longestPause, learntPause time.Duration
+}
+
+// isStale reports whether the traffic has become much sparser than the one that the scale was learnt from.
+func (r *reckoning) isStale() bool {
+	return r.learntPause > 0 && r.longestPause > max(pauseFactor*r.learntPause, minPause)
+}
+
+// noteTime records that something is guessed at now.
+func (r *reckoning) noteTime(now time.Duration) {
+	if r.guessedAt != 0 {
+		r.longestPause = max(r.longestPause, now-r.guessedAt)
+	}
+	r.guessedAt = now
+	if r.isStale() {
+		r.excess = [2]float64{}
+	}
 }
 
 // scale returns a guess as the last statement has scaled it.
@@ -79,19 +102,19 @@ func (r *reckoning) scale(v Volume) Volume {
 }
 
 // guess adds a guess.
-func (r *reckoning) guess(v Volume) {
+func (r *reckoning) guess(now time.Duration, v Volume) {
+	r.noteTime(now)
 	r.guessed.Add(v)
 	r.total.Add(r.scale(v))
 }
 
-// newReckoning begins again after a statement, whose directions must be those of this end.
-func newReckoning(stated Volume, s stream.Statement) reckoning {
-	r := reckoning{stated: stated, total: stated}
+// restart begins again after a statement, whose directions must be those of this end.
+func (r *reckoning) restart(stated Volume, s stream.Statement) {
+	*r = reckoning{stated: stated, total: stated, guessedAt: r.guessedAt, learntPause: r.longestPause}
 	for d, part := range s {
 		r.excess[d] = math.Exp2(float64(part.Scale)/scaleSteps) - 1
 		r.handshake[d] = uint64(part.Handshake) * statementUnit
 	}
-	return r
 }
 
 // Bytes returns the estimate for both gateways' hosts. It never decreases.
@@ -116,10 +139,13 @@ func (t *Tally) Flushed(size int) { t.debt = max(t.debt-Datagram(size), 0) }
 // Statement returns a statement if one is needed and paid for. The caller sends it in a frame that
 // leaves anyway.
 func (t *Tally) Statement() (s stream.Statement, due bool) {
-	if t.debt > (t.advance()-1)*statementPrice || !t.needsStatement() {
+	if t.debt > (maxAdvance-1)*statementPrice || !t.needsStatement() {
 		return s, false
 	}
 	t.debt += statementPrice
+	if t.mirror.isStale() {
+		t.lastScale = [2]int8{}
+	}
 	for d, own := range t.own {
 		handshake := t.mirror.handshake[d]
 		if t.opened > 0 {
@@ -135,19 +161,9 @@ func (t *Tally) Statement() (s stream.Statement, due bool) {
 		}
 		t.lastScale[d] = scale
 	}
-	t.mirror, t.opened, t.handshakes = newReckoning(t.own, s), 0, Volume{}
+	t.mirror.restart(t.own, s)
+	t.opened, t.handshakes = 0, Volume{}
 	return s, true
-}
-
-// advance returns how many statements may be unpaid. A figure that is too low can be corrected later, but
-// the peer cannot take back one that is too high, such as after a burst. That has a second advance.
-func (t *Tally) advance() int {
-	for d, own := range t.own {
-		if t.mirror.total[d] >= own+minError {
-			return 2 * maxAdvance
-		}
-	}
-	return maxAdvance
 }
 
 func (t *Tally) needsStatement() bool {
@@ -180,7 +196,8 @@ func (t *Tally) Receive(now time.Duration, s stream.Statement) {
 			stated[d] += uint64(growth) * statementUnit
 		}
 	}
-	t.theirs, t.last, t.coveredUntil = newReckoning(stated, s), s, now+deliveryTime
+	t.theirs.restart(stated, s)
+	t.last, t.coveredUntil = s, now+deliveryTime
 }
 
 // toward returns the volume of some bytes in one direction, and others in the opposite one.

@@ -196,7 +196,7 @@ func TestWhenAStatementIsNeeded(t *testing.T) {
 		{maxUnstated - 1, maxUnstated - 1, false}, {maxUnstated, maxUnstated, true},
 	} {
 		tally := Tally{own: Volume{test.own}}
-		tally.mirror.guess(Volume{test.guessed})
+		tally.mirror.guess(0, Volume{test.guessed})
 		if _, got := tally.Statement(); got != test.want {
 			t.Errorf("%+v: due is %v", test, got)
 		}
@@ -216,7 +216,7 @@ func TestTallyNeverDecreases(t *testing.T) {
 			tally.Receive(0, stream.Statement{{Total: n}})
 		}
 	}
-	tally.theirs.guess(Volume{0, 5 * statementUnit})
+	tally.theirs.guess(0, Volume{0, 5 * statementUnit})
 	want(5)
 	receive(3)
 	want(5)
@@ -261,11 +261,13 @@ func TestThePeerDoesNotExtrapolateABurst(t *testing.T) {
 		p.frame(&p.client, &p.broker, 300)
 	}
 	for range 10 {
+		site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum()
 		p.now += time.Minute
 		p.client.Sent(p.now, Write{Len: 30})
 		p.frame(&p.client, &p.broker, 30)
-		if site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum(); hub > site+2*minError {
-			t.Fatalf("the site counts %d bytes, and the hub %d", site, hub)
+		site, hub = p.site.Bytes().Sum()-site, p.hub.Bytes().Sum()-hub
+		if hub != site {
+			t.Fatalf("for one message the site counts %d bytes, and the hub %d", site, hub)
 		}
 	}
 }
