@@ -188,14 +188,14 @@ bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (
 .PHONY: bench-sites
 SITES  ?= -sites.page ../docs/benchmarks.md
 MONTHS ?= .
-bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 16 minutes)
+bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 12 minutes)
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
 	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md
 
 .PHONY: bench-fleet
 FLEET ?= -fleet.page ../docs/benchmarks.md
-bench-fleet: ## Measure a hub with 1,000 connected sites and 10,000 configured peers; FLEET selects (root, 9 minutes)
+bench-fleet: ## Measure a hub with 1,000 sites in both modes, and with 10,000; FLEET selects (root, 30 minutes, 16 GB of memory)
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 $(FLEET)
 
