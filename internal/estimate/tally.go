@@ -25,7 +25,7 @@ const (
 	statementPrice = 100 * statementSize
 	maxAdvance     = 6
 
-	// A scale ends with a pause that is pauseFactor times as long as any in the period that it was learnt from,
+	// A scale ends with a pause that is pauseFactor times as long as any in the periods that it was learnt from,
 	// and at least minPause. Writes that a burst has joined say nothing about the sparse ones after it.
 	pauseFactor, minPause = 8, time.Second
 
@@ -73,8 +73,9 @@ type reckoning struct {
 	// handshake is what each new connection of a client there adds.
 	handshake Volume
 	// guessedAt is the time of the last guess. longestPause is that between two guesses since the last
-	// statement, and learntPause is the same for the period before it.
-	guessedAt, longestPause, learntPause time.Duration
+	// statement. previousPause is the same for the period before it, and learntPause for the two periods
+	// that the scale was learnt from.
+	guessedAt, longestPause, previousPause, learntPause time.Duration
 }
 
 // isStale reports whether the traffic has become much sparser than the one that the scale was learnt from.
@@ -110,7 +111,10 @@ func (r *reckoning) guess(now time.Duration, v Volume) {
 
 // restart begins again after a statement, whose directions must be those of this end.
 func (r *reckoning) restart(stated Volume, s stream.Statement) {
-	*r = reckoning{stated: stated, total: stated, guessedAt: r.guessedAt, learntPause: r.longestPause}
+	*r = reckoning{
+		stated: stated, total: stated, guessedAt: r.guessedAt,
+		previousPause: r.longestPause, learntPause: max(r.longestPause, r.previousPause),
+	}
 	for d, part := range s {
 		r.excess[d] = math.Exp2(float64(part.Scale)/scaleSteps) - 1
 		r.handshake[d] = uint64(part.Handshake) * statementUnit
@@ -196,6 +200,7 @@ func (t *Tally) Receive(now time.Duration, s stream.Statement) {
 			stated[d] += uint64(growth) * statementUnit
 		}
 	}
+	t.theirs.noteTime(now) // The statement covers the bytes that arrive with it, and so the pause before them.
 	t.theirs.restart(stated, s)
 	t.last, t.coveredUntil = s, now+deliveryTime
 }
