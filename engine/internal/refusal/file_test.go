@@ -80,14 +80,30 @@ func TestFileSurvivesPowerFailure(t *testing.T) {
 	}
 	g, err := open(filepath.Join(dir, "state", "first"))
 	must(t, err)
-	g.Start(kernel{&gateway{routes: map[netip.Prefix]bool{}}}, prefixes("10.1.0.0/24"), prefixes("10.2.0.0/24"))
-	disk.Check(g.Save, read("first"))
+	start := func() error {
+		g.Start(kernel{&gateway{routes: map[netip.Prefix]bool{}}}, prefixes("10.1.0.0/24"), prefixes("10.2.0.0/24"))
+		return nil
+	}
+	disk.Check(start, read("first"))
 	disk.Check(func() error { return g.Release(prefix("10.2.0.0/24")) }, read("first"))
 	disk.Check(func() error { return g.Move(filepath.Join(dir, "state", "second")) }, read("second"))
 	if got := read("first")(disk.Crash()); got != "[] <nil>" {
 		t.Errorf("the old file remains with %s", got)
 	}
 	disk.Check(func() error { return Delete(filepath.Join(dir, "state", "second")) }, read("second"))
+}
+
+// A gateway may be killed before Run has done anything, and lose a subnet while it is stopped.
+func TestStartRecordsTheSubnets(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "subnets")
+	killed, err := open(path)
+	must(t, err)
+	killed.Start(kernel{&gateway{routes: map[netip.Prefix]bool{}}}, prefixes("10.1.0.0/24"), nil)
+	next, err := open(path)
+	must(t, err)
+	if got := fmt.Sprint(next.Wanted()); got != "[10.1.0.0/24]" {
+		t.Errorf("the next run refuses %s", got)
+	}
 }
 
 func TestIdleSiteDoesNotPoll(t *testing.T) {

@@ -100,8 +100,14 @@ func Open(path string, log *slog.Logger) (*Guard, error) {
 
 // Start installs the unreachable routes. The routed prefixes are all that now lead into the tunnel.
 // The leftovers are the unreachable routes of the previous run. Those that the file does not
-// explain count as just removed.
+// explain count as just removed. The file is written before Start returns, so that it knows each subnet
+// before that carries a packet.
 func (g *Guard) Start(kernel Kernel, routed, leftovers []netip.Prefix) {
+	g.install(kernel, routed, leftovers)
+	_ = g.Save() // Run tries again, and reports a failure.
+}
+
+func (g *Guard) install(kernel Kernel, routed, leftovers []netip.Prefix) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, p := range routed {
