@@ -107,7 +107,7 @@ func (c *Conn) count(v Volume) {
 // guess adds what the host at the peer has probably caused.
 func (c *Conn) guess(now time.Duration, v Volume) {
 	if now >= c.tally.coveredUntil {
-		c.tally.theirs.guess(now, v)
+		c.tally.guess(now, v)
 	} else {
 		c.tally.theirs.noteTime(now)
 	}

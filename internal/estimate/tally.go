@@ -20,7 +20,8 @@ const (
 	minError, errorShare, maxUnstated = 256, 16, 64 << 10
 
 	// A statement adds about statementSize bytes to a frame. To keep that within 1 % of the link's bytes,
-	// statementPrice bytes must be sent for each one. The tunnel's set-up pays for the first maxAdvance.
+	// statementPrice bytes must be sent for each one. The tunnel's set-up pays for the first maxAdvance,
+	// and for one more that is kept for the end of a burst.
 	statementSize  = 12
 	statementPrice = 100 * statementSize
 	maxAdvance     = 6
@@ -28,6 +29,10 @@ const (
 	// A scale ends with a pause that is pauseFactor times as long as any in the periods that it was learnt from,
 	// and at least minPause. Writes that a burst has joined say nothing about the sparse ones after it.
 	pauseFactor, minPause = 8, time.Second
+
+	// While the surplus is at most one part in surplusShare of the total, one part in repayShare of each guess
+	// repays it. That keeps both the total and the current rate near the truth. A larger one takes whole guesses.
+	surplusShare, repayShare = 8, 16
 
 	// deliveryTime is how long the hosts take to read the bytes that arrived with a statement.
 	deliveryTime = 50 * time.Millisecond
@@ -44,7 +49,8 @@ const (
 type Tally struct {
 	// settled is what both ends know, and what earlier sessions have counted.
 	settled Volume
-	shown   Volume // shown keeps Bytes from decreasing when a guess was too high.
+	// surplus is what guesses have added beyond the truth. Bytes cannot decrease, so later guesses repay it.
+	surplus Volume
 
 	// own is this session's count for the local hosts, and mirror is what the peer shows for it.
 	own    Volume
@@ -123,10 +129,23 @@ func (r *reckoning) restart(stated Volume, s stream.Statement) {
 
 // Bytes returns the estimate for both gateways' hosts. It never decreases.
 func (t *Tally) Bytes() Volume {
-	for d := range t.shown {
-		t.shown[d] = max(t.shown[d], t.settled[d]+t.own[d]+t.theirs.total[d])
+	all := t.settled
+	all.Add(t.own)
+	all.Add(t.theirs.total)
+	all.Add(t.surplus)
+	return all
+}
+
+// guess adds a guess for the peer's hosts, and takes a part of it to repay the surplus.
+func (t *Tally) guess(now time.Duration, v Volume) {
+	isSmall := t.surplus.Sum() <= t.Bytes().Sum()/surplusShare
+	t.theirs.guess(now, v)
+	for d, part := range t.theirs.scale(v) {
+		if isSmall {
+			part /= repayShare
+		}
+		t.surplus[d] -= min(part, t.surplus[d])
 	}
-	return t.shown
 }
 
 // NewSession makes the statements of both gateways begin at zero again.
@@ -134,7 +153,7 @@ func (t *Tally) NewSession() {
 	settled := t.settled
 	settled.Add(t.own)
 	settled.Add(t.theirs.total)
-	*t = Tally{settled: settled, shown: t.shown}
+	*t = Tally{settled: settled, surplus: t.surplus}
 }
 
 // Flushed records that a frame of some size has been sent, which pays for statements.
@@ -143,13 +162,14 @@ func (t *Tally) Flushed(size int) { t.debt = max(t.debt-Datagram(size), 0) }
 // Statement returns a statement if one is needed and paid for. The caller sends it in a frame that
 // leaves anyway.
 func (t *Tally) Statement() (s stream.Statement, due bool) {
-	if t.debt > (maxAdvance-1)*statementPrice || !t.needsStatement() {
+	switch {
+	case t.mirror.isStale() && t.debt <= maxAdvance*statementPrice:
+		// The error that a burst has left would outweigh the sparse traffic after it, so it is corrected at once.
+		t.lastScale = [2]int8{}
+	case t.debt > (maxAdvance-1)*statementPrice || !t.needsStatement():
 		return s, false
 	}
 	t.debt += statementPrice
-	if t.mirror.isStale() {
-		t.lastScale = [2]int8{}
-	}
 	for d, own := range t.own {
 		handshake := t.mirror.handshake[d]
 		if t.opened > 0 {
@@ -199,6 +219,8 @@ func (t *Tally) Receive(now time.Duration, s stream.Statement) {
 		if growth := (s[d].Total - t.last[d].Total) % stream.TotalModulus; growth < stream.TotalModulus/2 {
 			stated[d] += uint64(growth) * statementUnit
 		}
+		shown := t.theirs.total[d] + t.surplus[d]
+		t.surplus[d] = shown - min(stated[d], shown)
 	}
 	t.theirs.noteTime(now) // The statement covers the bytes that arrive with it, and so the pause before them.
 	t.theirs.restart(stated, s)

@@ -2,6 +2,7 @@ package estimate
 
 import (
 	"math"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -261,13 +262,87 @@ func TestThePeerDoesNotExtrapolateABurst(t *testing.T) {
 		p.frame(&p.client, &p.broker, 300)
 	}
 	for range 10 {
-		site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum()
 		p.now += time.Minute
 		p.client.Sent(p.now, Write{Len: 30})
 		p.frame(&p.client, &p.broker, 30)
-		site, hub = p.site.Bytes().Sum()-site, p.hub.Bytes().Sum()-hub
-		if hub != site {
-			t.Fatalf("for one message the site counts %d bytes, and the hub %d", site, hub)
+		site, hub := p.site.Bytes(), p.hub.Bytes()
+		for d := range site {
+			if rounding := site[d] - hub[1-d]; rounding >= statementUnit {
+				t.Fatalf("the site counts %v, and the hub %v", site, hub)
+			}
+		}
+	}
+}
+
+// burst joins a random number of writes in each of its frames.
+func (p *pair) burst(random *rand.Rand) {
+	for range 20 + random.IntN(100) {
+		writes := 1 + random.IntN(8)
+		for i := range writes {
+			p.client.Sent(p.now, Write{Len: 30, Joined: i > 0})
+		}
+		p.frame(&p.client, &p.broker, 30*writes)
+	}
+}
+
+// A burst leaves the peer's figure too high or too low, by more than a sensor sends in minutes.
+func TestThePeerFollowsASensorAfterABurst(t *testing.T) {
+	for seed := range uint64(200) {
+		p := newPair()
+		p.burst(rand.New(rand.NewPCG(seed, 0)))
+		report := func() {
+			p.now += 30 * time.Second
+			p.exchange(Write{Len: 100, Request: true})
+		}
+		p.hub.Bytes()
+		report()
+		for range 40 {
+			site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum()
+			report()
+			farTooHigh := hub > site+site/surplusShare // The total then matters more than the rate.
+			site, hub = p.site.Bytes().Sum()-site, p.hub.Bytes().Sum()-hub
+			if math.Abs(float64(hub)/float64(site)-1) > 0.1 && !farTooHigh {
+				t.Fatalf("seed %d: for one message the site counts %d bytes, and the hub %d", seed, site, hub)
+			}
+		}
+		if site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum(); math.Abs(float64(hub)/float64(site)-1) > 0.15 {
+			t.Fatalf("seed %d: in all the site counts %d bytes, and the hub %d", seed, site, hub)
+		}
+	}
+}
+
+func TestWhichPauseEndsABurst(t *testing.T) {
+	for _, test := range []struct {
+		learnt, pause time.Duration
+		want          bool
+	}{
+		{time.Millisecond, minPause, false}, {time.Millisecond, minPause + 1, true},
+		{time.Second, pauseFactor * time.Second, false}, {time.Second, pauseFactor*time.Second + 1, true},
+	} {
+		r := reckoning{guessedAt: time.Hour, learntPause: test.learnt, excess: [2]float64{1, 1}}
+		r.guess(time.Hour+test.pause, Volume{100})
+		if unscaled := r.total[0] == 100; unscaled != test.want {
+			t.Errorf("%+v: a guess of 100 bytes adds %d", test, r.total[0])
+		}
+	}
+}
+
+func TestHowFastASurplusIsRepaid(t *testing.T) {
+	const surplus, guess = 1000, 10 * repayShare
+	for settled, want := range map[uint64]uint64{(surplusShare - 1) * surplus: guess - 10, (surplusShare-1)*surplus - 1: 0} {
+		tally := Tally{settled: Volume{settled}, surplus: Volume{surplus}}
+		tally.guess(0, Volume{guess})
+		if got := tally.Bytes().Sum() - settled - surplus; got != want {
+			t.Errorf("beside %d bytes, a guess of %d adds %d, want %d", settled, guess, got, want)
+		}
+	}
+}
+
+func TestOneStatementIsKeptForTheEndOfABurst(t *testing.T) {
+	for debt, want := range map[int]bool{maxAdvance * statementPrice: true, maxAdvance*statementPrice + 1: false} {
+		tally := Tally{debt: debt, mirror: reckoning{learntPause: time.Millisecond, longestPause: time.Minute}}
+		if _, due := tally.Statement(); due != want {
+			t.Errorf("with a debt of %d bytes, due is %v", debt, due)
 		}
 	}
 }
