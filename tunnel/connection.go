@@ -34,14 +34,14 @@ type connInfo struct {
 	peer    *Peer
 	carrier Carrier
 	keys    keys
-	dialed  bool          // This end is the initiator.
-	window  time.Duration // The reconnect window that the listener has sent.
-	silent  atomic.Bool   // The peer does not answer on this connection.
+	dialed  bool        // This end is the initiator.
+	silent  atomic.Bool // The peer does not answer on this connection.
 
 	// The peer's mutex guards the following fields.
-	since    time.Time   // When the connection was installed.
-	silentAt time.Time   // When it last became silent or was heard again.
-	dropped  *ResetError // Why this end is closing the connection, or nil.
+	window   time.Duration // The reconnect window that the listener has sent.
+	since    time.Time     // When the connection was installed.
+	silentAt time.Time     // When it last became silent or was heard again.
+	dropped  *ResetError   // Why this end is closing the connection, or nil.
 }
 
 func (c *connInfo) info() *connInfo { return c }

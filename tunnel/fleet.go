@@ -10,7 +10,7 @@ import (
 
 const (
 	// reconnectRate is how many sites per second should return to a listener that has restarted.
-	// Their handshakes take about a quarter of a core.
+	// Their handshakes, lanes and split connections take about one core.
 	reconnectRate = 100
 	// notifyRate is how many sites per second a listener notifies of its restart. Each answers with a ping.
 	// quic-go queues only four stateless resets, and a site that gets none repeats its ping and
@@ -19,6 +19,13 @@ const (
 	// A reconnect window travels as one byte: windowFlag plus the number of seconds.
 	windowFlag, maxWindow = 0x80, 0x7f
 )
+
+// reconnectWindow returns the encoded window for the listener's sites. It also counts those in the state
+// file, because few are connected when the first ones return after a restart.
+func (t *Tunnel) reconnectWindow() byte { return encodeWindow(max(t.connected.len(), t.book.Len())) }
+
+// hasOutgrown reports whether a window exceeds the one that a site has by more than a quarter.
+func hasOutgrown(window, sent time.Duration) bool { return window > sent+sent/4 }
 
 // encodeWindow returns the reconnect window for a fleet of the given size, or 0 if it needs none.
 func encodeWindow(connected int) byte {

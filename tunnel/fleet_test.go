@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sheaf/tunnel/internal/addrbook"
 )
 
 func TestReconnectWindowGrowsWithTheFleet(t *testing.T) {
@@ -30,6 +32,35 @@ func TestReconnectWindowGrowsWithTheFleet(t *testing.T) {
 				t.Error("a peer that has left still counts")
 			}
 		}
+	}
+}
+
+func TestConnectedSiteLearnsALongerWindow(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	a, b := p.lanes(t, ClassMessages)
+	for _, want := range []time.Duration{time.Second, 4 * time.Second, 9 * time.Second} {
+		for p.b.connected.len() < int(want/time.Second)*reconnectRate {
+			p.b.connected.set(new(Peer), true)
+		}
+		say(t, b, a, "traffic wakes the supervisor")
+		eventually(t, fmt.Sprint("a window of ", want), func() bool {
+			p.toB.mu.Lock()
+			defer p.toB.mu.Unlock()
+			return a.conn.info().window == want
+		})
+	}
+	if hasOutgrown(5*time.Second, 4*time.Second) || !hasOutgrown(5*time.Second+1, 4*time.Second) {
+		t.Error("a window is not renewed at a quarter more")
+	}
+}
+
+func TestRestartedListenerCountsTheSitesThatItKnows(t *testing.T) {
+	p := newPair(t, nil, nil)
+	for i := range 3 * reconnectRate {
+		p.b.book.Put(fmt.Sprint(i), addrbook.Entry{Remote: netip.MustParseAddrPort("192.0.2.1:1")})
+	}
+	if got := decodeWindow(p.b.reconnectWindow()); got != 3*time.Second {
+		t.Errorf("a window of %v", got)
 	}
 }
 

@@ -54,13 +54,14 @@ func quicConfig(m *quicmon.Monitor) *quic.Config {
 type quicConn struct {
 	connInfo
 	*quic.Conn
-	socket    *socket.UDP
-	own       *quicSocket // It is nil if the connection uses the listening socket.
-	monitor   *quicmon.Monitor
-	echoToken socket.EchoToken
-	datagrams atomic.Pointer[Datagrams]                   // They belong to the newest lane that asked for them.
-	transfers [NumClasses]atomic.Pointer[transfer.Stream] // They belong to the newest lanes.
-	binding   bindingSocket                               // Only the supervisor uses it.
+	socket     *socket.UDP
+	own        *quicSocket // It is nil if the connection uses the listening socket.
+	monitor    *quicmon.Monitor
+	echoToken  socket.EchoToken
+	datagrams  atomic.Pointer[Datagrams]                   // They belong to the newest lane that asked for them.
+	transfers  [NumClasses]atomic.Pointer[transfer.Stream] // They belong to the newest lanes.
+	binding    bindingSocket                               // Only the supervisor uses it.
+	sentWindow atomic.Int64                                // It is the reconnect window of the last welcome, as a time.Duration.
 }
 
 // A bindingSocket is the second socket from which NAT binding lifetimes are tested.
@@ -177,20 +178,10 @@ func (c *quicConn) testBinding(a liveness.Action) {
 	})
 }
 
-// acceptLanes serves a connection that the peer dialed, until it ends. It first sends the
-// version and the reconnect window on a unidirectional stream. That confirms the peer's key,
-// which a TLS 1.3 client cannot learn from the handshake.
+// acceptLanes serves a connection that the peer dialed, until it ends.
 func (c *quicConn) acceptLanes() {
 	t := c.peer.t
-	welcome, err := c.OpenUniStream()
-	if err == nil {
-		b := []byte{laneVersion}
-		if window := encodeWindow(t.connected.len()); window != 0 {
-			b = append(b, window)
-		}
-		_, err = welcome.Write(b)
-		welcome.Close()
-	}
+	err := c.sendWelcome(t.reconnectWindow())
 	for pace := rate.NewLimiter(rate.Every(inboundEvery), inboundBurst); err == nil; {
 		_ = pace.Wait(c.Context()) // AcceptStream reports the end of the connection.
 		var s *quic.Stream

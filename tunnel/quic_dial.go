@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -83,7 +81,7 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 	}
 	c := newQUICConn(p, k, conn, s.UDP)
 	c.dialed = true
-	if err := c.readWelcome(ctx); err != nil {
+	if c.window, err = c.readWelcome(ctx); err != nil {
 		c.close(cmp.Or(reasonOf(err), ReasonProtocol))
 		closeSocket()
 		return nil, err
@@ -95,7 +93,7 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 	p.t.wg.Go(func() {
 		defer closeSocket()
 		defer release()
-		<-conn.Context().Done()
+		c.followWindow()
 		c.ended()
 		p.event(held, func(time.Time) {
 			if p.dialer.home != s {
@@ -105,26 +103,6 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 		<-held.Done()
 	})
 	return c, nil
-}
-
-// readWelcome reads the listener's version and reconnect window. See quicConn.acceptLanes.
-func (c *quicConn) readWelcome(ctx context.Context) error {
-	s, err := c.AcceptUniStream(ctx)
-	if err != nil {
-		return err
-	}
-	defer context.AfterFunc(ctx, func() { s.SetReadDeadline(time.Now()) })()
-	b, err := io.ReadAll(io.LimitReader(s, 2))
-	if err != nil {
-		return err
-	}
-	if len(b) == 0 {
-		return fmt.Errorf("%w: it sent no version", ErrProtocol)
-	}
-	if len(b) > 1 {
-		c.window = decodeWindow(b[1])
-	}
-	return checkVersion(b[0])
 }
 
 // connectionIDs issues two-byte IDs for a socket with one connection. The peer puts one into

@@ -130,6 +130,9 @@ func (s *supervisor) step() (deadline time.Time) {
 	if changed && p.t.cfg.OnChange != nil {
 		p.t.cfg.OnChange(p)
 	}
+	if c, ok := conns[0].(*quicConn); ok {
+		c.renewWindow()
+	}
 	for _, a := range actions {
 		if a.Op == liveness.Notify && p.t.udp != nil {
 			p.t.udp.notify(p, p.t.book.Get(p.name))

@@ -151,7 +151,7 @@ func serveTCP(in *incoming, carrier Carrier, conn *socket.TCP) error {
 	}
 	var window byte
 	if in.hinted {
-		window = encodeWindow(in.t.connected.len())
+		window = in.t.reconnectWindow()
 	}
 	if err := c.acceptLane(window); err != nil {
 		c.peer.event(c.peer.ctx, func(time.Time) { c.peer.conns.forget(c, err) })

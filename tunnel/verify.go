@@ -47,7 +47,8 @@ type verification struct{}
 
 func (verification) overQUIC(ctx context.Context, conn *quic.Conn) ([]byte, error) {
 	c := quicConn{Conn: conn}
-	return nil, c.readWelcome(ctx)
+	_, err := c.readWelcome(ctx)
+	return nil, err
 }
 
 // overTLS ends the stream where a lane's header is due. A listener that has refused the key has sent an

@@ -429,7 +429,7 @@ func (d *dialer) spread() {
 	}
 }
 
-// cancelSpread is called when the connection has answered, so that it needs no replacement.
+// cancelSpread undoes spread. It is called while the connection works, because no handshake is needed then.
 func (d *dialer) cancelSpread() {
 	for t := range d.attempts {
 		if d.attempts[t].notBefore.Equal(d.turn) {

@@ -67,7 +67,7 @@
 // A listener answers a keepalive from an unknown address with a one-byte notification. The initiator
 // then pings. That either moves the connection to the new address, or brings a stateless reset
 // (RFC 9000 section 10.3) followed by a new handshake. A restarted listener also notifies the
-// addresses in its state file, for 5 minutes. For a large fleet, it begins with them one after another.
+// addresses in its state file, for 5 minutes. In a large fleet, each site's first notification waits for a random time.
 //
 // # Limits
 //
