@@ -189,7 +189,20 @@ func (d *dialer) search() {
 	d.probes.start(d.now, d.capped(minProbeInterval)+d.path.RTT)
 }
 
+// awaitsTurn reports whether the primary transport's handshake waits for its time in the reconnect window,
+// or still has its head start. The peer has then been found, and a search would only add to its load.
+func (d *dialer) awaitsTurn() bool {
+	a := &d.attempts[d.primary]
+	isPlanned := d.goal == connect && (!a.ready.IsZero() || a.running())
+	hasTurn := !d.turn.IsZero() && a.notBefore.Equal(d.turn)
+	end := d.turn.Add(d.cfg.FallbackDelay + d.path.RTT)
+	return isPlanned && hasTurn && d.now.Before(end) && !d.due(end) // The call of due schedules a step at the end.
+}
+
 func (d *dialer) stepSearch(conn *watch) {
+	if d.awaitsTurn() {
+		return
+	}
 	if d.due(d.sweeps.next) {
 		d.do(Action{Op: Resolve})
 		d.sweep()

@@ -28,6 +28,18 @@ func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 	}
 }
 
+// The reset has shown that UDP works. Probes would load the hub, and use up UDP's head start.
+func TestSiteSendsNothingBeforeItsTurn(t *testing.T) {
+	s := connectedScript(t, udp, 50*ms)
+	s.SetReconnectWindow(1000 * time.Hour)
+	s.run(10 * sec)
+	s.Disconnected(s.clock, Restarted)
+	s.seen.Wanted = true
+	s.run(s.dialer.turn.Sub(s.clock)).wantHandshakes(1, 0).want(ProbeAll, tcp, 0, 0).want(Probe, udp, 0, 0)
+	s.run(s.cfg.FallbackDelay+50*ms-1).want(ProbeAll, tcp, 0, 0)
+	s.run(1).want(ProbeAll, tcp, 1, 1)
+}
+
 // An overloaded hub drops the pings of all its sites.
 func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 	seconds := map[time.Duration]bool{}
