@@ -226,6 +226,9 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 	change("a new address of the hub, with the handshake", "", keys, moved)
 }
 
+// slowestReturn is the number of sites per minute below which benchRestart gives up.
+const slowestReturn = 1000
+
 // benchRestart measures from the end of the hub's process until the last site and device have connected again.
 func benchRestart(h *fleetHub, name string, sig syscall.Signal, talking bool, table *fleetTable) fleetReport {
 	before := h.order(fleetOrder{Talking: talking})
@@ -234,7 +237,7 @@ func benchRestart(h *fleetHub, name string, sig syscall.Signal, talking bool, ta
 	ended := time.Now()
 	h.startAndWait()
 	var r fleetReport
-	for minutes := 0; r.Ready < before.Ready && minutes <= before.Up/sitesPerProcess; minutes++ {
+	for minutes := 0; r.Ready < before.Ready && minutes <= before.Up/slowestReturn; minutes++ {
 		r = h.order(fleetOrder{Talking: talking, Since: ended, Wait: time.Minute})
 		h.t.Logf("after %v: %v", time.Since(ended).Round(time.Second), r)
 	}
