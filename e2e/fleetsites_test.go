@@ -12,7 +12,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -129,12 +128,7 @@ type fleet struct {
 	broken  atomic.Int64
 }
 
-// fleetGCPercent limits the sites' garbage. With Go's default, 10,000 of them exhaust the machine's memory,
-// and the hub then stalls together with them.
-const fleetGCPercent = 25
-
 func runFleet(args fleetArgs) (struct{}, error) {
-	debug.SetGCPercent(fleetGCPercent)
 	f := &fleet{fleetArgs: args}
 	var err error
 	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
