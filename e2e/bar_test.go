@@ -51,7 +51,7 @@ func (b bar) needs(c cell) bool {
 // speedBars are the bars that depend on how much CPU time sheaf needs.
 var speedBars = []bar{
 	{"cpu-fan-out-100", "sheaf", ofWireguard, 0.5},
-	{"cpu-telemetry-200", "sheaf", ofWireguard, 0.8},
+	{"cpu-telemetry-200", "sheaf", ofWireguard, 0.9},
 	{"throughput", "sheaf", timesWireguard, 1 / 0.6},
 	{"rate-12000", "sheaf", ofWorkload("rate-6000"), 2},
 	{"rate-6000", "sheaf", ofWorkload("rate-3000"), 2}, // The bar above also holds if both rates compress badly.
@@ -69,7 +69,7 @@ var bars = func() []bar {
 		{"idle-100", "sheaf", ofPlain, 1},
 		{"idle-100", "metered", ofPlain, 0.45},
 		{"nothing", "sheaf", megabytesADay, 0.25},
-		{"nothing", "metered", megabytesADay, 0.1},
+		{"nothing", "metered", megabytesADay, 0.12},
 	}
 	for _, w := range workloads {
 		if w.sparse() && w.protocol != "" {

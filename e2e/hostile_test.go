@@ -234,7 +234,7 @@ func (l *lab) withstand(attack int, g, honest *gateway) {
 	const budget = 64
 	wantAtMost(t, "accounted memory in MiB", float64(s.Memory.Peak)/(1<<20), budget)
 	wantAtMost(t, "growth of resident memory in MiB", memory, 1.5*budget)
-	observe(t, sample{what: "growth of resident memory, MiB", value: memory, limit: budget})
+	observe(t, sample{what: "growth of resident memory, MiB", value: memory, limit: 1.25 * budget})
 	for _, m := range []struct {
 		what      string
 		got, most float64

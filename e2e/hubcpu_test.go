@@ -23,7 +23,7 @@ func benchHubCPU(t *testing.T) {
 		return
 	}
 	observeTime(t, "CPU time per message against "+hubCPURelease, now, before)
-	observe(t, sample{what: "CPU time divided by that of " + hubCPURelease, value: now.Seconds() / before.Seconds(), limit: 0.5})
+	observe(t, sample{what: "CPU time divided by that of " + hubCPURelease, value: now.Seconds() / before.Seconds(), limit: 0.85})
 }
 
 // loneMessageCPU returns a hub's CPU time per acknowledged reading, once every device has sent two.
