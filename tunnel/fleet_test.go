@@ -54,6 +54,24 @@ func TestConnectedSiteLearnsALongerWindow(t *testing.T) {
 	}
 }
 
+// The listener may open another stream only after the site has read the last one to its end.
+func TestWelcomeWhoseEndArrivesLate(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	a, b := p.lanes(t, ClassMessages)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	for i := range 2 {
+		s, err := b.conn.(*quicConn).OpenUniStreamSync(ctx)
+		if err != nil {
+			t.Fatalf("after %d further welcomes: %v", i, err)
+		}
+		s.Write([]byte{laneVersion, windowFlag | 1})
+		say(t, b, a, "the welcome crosses")
+		say(t, a, b, "and its end does not")
+		s.Close()
+	}
+}
+
 func TestRestartedListenerCountsTheSitesThatItKnows(t *testing.T) {
 	p := newPair(t, nil, nil)
 	for i := range 3 * reconnectRate {

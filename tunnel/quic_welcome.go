@@ -15,12 +15,12 @@ import (
 
 // sendWelcome sends a welcome. It does not wait for the network.
 func (c *quicConn) sendWelcome(window byte) error {
-	c.sentWindow.Store(int64(decodeWindow(window)))
 	s, err := c.OpenUniStream()
 	if err != nil {
 		return err
 	}
 	defer s.Close()
+	c.sentWindow.Store(int64(decodeWindow(window)))
 	b := []byte{laneVersion}
 	if window != 0 {
 		b = append(b, window)
@@ -37,7 +37,7 @@ func (c *quicConn) renewWindow() {
 	}
 	window := c.peer.t.reconnectWindow()
 	if hasOutgrown(decodeWindow(window), time.Duration(c.sentWindow.Load())) {
-		_ = c.sendWelcome(window) // If the site takes no further stream, it keeps its window.
+		_ = c.sendWelcome(window) // If the site allows no further stream yet, the next call tries again.
 	}
 }
 
@@ -48,7 +48,8 @@ func (c *quicConn) readWelcome(ctx context.Context) (window time.Duration, err e
 		return 0, err
 	}
 	defer context.AfterFunc(ctx, func() { s.SetReadDeadline(time.Now()) })()
-	b, err := io.ReadAll(io.LimitReader(s, 2))
+	// A welcome has at most two bytes. Reading on to its end lets the listener open the next stream.
+	b, err := io.ReadAll(io.LimitReader(s, 3))
 	if err != nil {
 		return 0, err
 	}
