@@ -30,8 +30,8 @@ const (
 	// and at least minPause. Writes that a burst has joined say nothing about the sparse ones after it.
 	pauseFactor, minPause = 8, time.Second
 
-	// While the surplus is at most one part in surplusShare of the total, one part in repayShare of each guess
-	// repays it. That keeps both the total and the current rate near the truth. A larger one takes whole guesses.
+	// A surplus of up to 1/surplusShare of the total is repaid with 1/repayShare of each guess, which keeps
+	// the current rate near the truth. A larger surplus is repaid with whole guesses.
 	surplusShare, repayShare = 8, 16
 
 	// deliveryTime is how long the hosts take to read the bytes that arrived with a statement.

@@ -294,7 +294,6 @@ func TestThePeerFollowsASensorAfterABurst(t *testing.T) {
 			p.now += 30 * time.Second
 			p.exchange(Write{Len: 100, Request: true})
 		}
-		p.hub.Bytes()
 		report()
 		for range 40 {
 			site, hub := p.site.Bytes().Sum(), p.hub.Bytes().Sum()

@@ -100,8 +100,8 @@ func Open(path string, log *slog.Logger) (*Guard, error) {
 
 // Start installs the unreachable routes. The routed prefixes are all that now lead into the tunnel.
 // The leftovers are the unreachable routes of the previous run. Those that the file does not
-// explain count as just removed. The file is written before Start returns, so that it knows each subnet
-// before that carries a packet.
+// explain count as just removed. Start writes the file before it returns, so that a crash
+// right after the start loses no subnet.
 func (g *Guard) Start(kernel Kernel, routed, leftovers []netip.Prefix) {
 	g.install(kernel, routed, leftovers)
 	_ = g.Save() // Run tries again, and reports a failure.
