@@ -16,15 +16,32 @@ import (
 )
 
 func TestReconnectWindowGrowsWithTheFleet(t *testing.T) {
+	for connected, seconds := range map[int]time.Duration{99: 0, 100: 1, 1000: 10, 12_700: 127, 12_800: 127} {
+		if got := decodeWindow(encodeWindow(connected)); got != seconds*time.Second {
+			t.Errorf("%d sites get a window of %v", connected, got)
+		}
+	}
+}
+
+// windowOf returns the reconnect window that a site's lane has been told.
+func windowOf(l *Lane) time.Duration {
+	i := l.conn.info()
+	i.peer.mu.Lock()
+	defer i.peer.mu.Unlock()
+	return i.window
+}
+
+// The new site does not change the window of these fleets, so it does not matter whether it already counts.
+func TestSiteLearnsTheReconnectWindow(t *testing.T) {
 	for _, carrier := range DefaultCarriers {
-		for connected, seconds := range map[int]time.Duration{99: 0, 100: 1, 1000: 10, 12_700: 127, 12_800: 127} {
+		for connected, seconds := range map[int]time.Duration{0: 0, 100: 1, 12_700: 127} {
 			p := newPair(t, []Carrier{carrier}, nil)
 			for range connected {
 				p.b.connected.set(new(Peer), true)
 			}
 			a, b := p.lanes(t, ClassMessages)
 			say(t, b, a, "the lane starts after the window")
-			if got := a.conn.info().window; got != seconds*time.Second || p.b.connected.len() != connected+1 {
+			if got := windowOf(a); got != seconds*time.Second || p.b.connected.len() != connected+1 {
 				t.Errorf("%v with %d sites: a window of %v", carrier, connected, got)
 			}
 			p.b.Close()
@@ -43,11 +60,7 @@ func TestConnectedSiteLearnsALongerWindow(t *testing.T) {
 			p.b.connected.set(new(Peer), true)
 		}
 		say(t, b, a, "traffic wakes the supervisor")
-		eventually(t, fmt.Sprint("a window of ", want), func() bool {
-			p.toB.mu.Lock()
-			defer p.toB.mu.Unlock()
-			return a.conn.info().window == want
-		})
+		eventually(t, fmt.Sprint("a window of ", want), func() bool { return windowOf(a) == want })
 	}
 	if hasOutgrown(5*time.Second, 4*time.Second) || !hasOutgrown(5*time.Second+1, 4*time.Second) {
 		t.Error("a window is not renewed at a quarter more")
