@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"sync"
 )
 
 // Number is the version of this source, and of the packages that are made of it.
@@ -28,13 +29,16 @@ type Build struct {
 }
 
 // Get describes the running program.
-func Get() Build {
+func Get() Build { return running() }
+
+// running parses the build information only once, because a hub needs it for each peer.
+var running = sync.OnceValue(func() Build {
 	var settings []debug.BuildSetting
 	if info, ok := debug.ReadBuildInfo(); ok {
 		settings = info.Settings
 	}
 	return describe(commit, settings)
-}
+})
 
 func describe(stamped string, settings []debug.BuildSetting) Build {
 	noted := map[string]string{}
