@@ -126,15 +126,15 @@ func (t *Table) Retry() bool {
 	return full
 }
 
-// rivals returns copies of the entries in e's pool, and of those among them with the same
-// source. The caller holds mu.
+// rivals returns the entries in e's pool, which are borrowed while the caller holds mu, and a copy of
+// those among them with the same source.
 func (t *Table) rivals(e *Entry) (all, sameSource []*Entry) {
 	for _, o := range t.pools[e.pool] {
 		if o.source == e.source && e.pool != unproven {
 			sameSource = append(sameSource, o)
 		}
 	}
-	return slices.Clone(t.pools[e.pool]), sameSource
+	return t.pools[e.pool], sameSource
 }
 
 // places returns the capacity of e's pool.
@@ -183,8 +183,8 @@ func (t *Table) place(e *Entry) {
 	sameSource = slices.DeleteFunc(sameSource, evicted)
 	if len(sameSource) >= t.share(e) {
 		t.evict(sameSource[rand.N(len(sameSource))])
-	} else {
-		all = slices.DeleteFunc(all, evicted)
+	} else if len(all) >= t.places(e) {
+		all = slices.DeleteFunc(slices.Clone(all), evicted)
 		if len(all) >= t.places(e) {
 			t.evict(all[rand.N(len(all))])
 		}
