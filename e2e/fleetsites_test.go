@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -129,6 +130,9 @@ type fleet struct {
 }
 
 func runFleet(args fleetArgs) (struct{}, error) {
+	// Several such processes share the machine with the hub. With more threads, each would spend
+	// a third of its CPU time on waking them.
+	runtime.GOMAXPROCS(1)
 	f := &fleet{fleetArgs: args}
 	var err error
 	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
@@ -174,6 +178,9 @@ func (f *fleet) distribute() {
 // would take an overloaded machine for a failing path.
 const startInterval = 10 * time.Millisecond
 
+// halfRateSites is the number of running sites that leave only half of the CPU time for new ones.
+const halfRateSites = 4000
+
 // grow starts gateways until there are n.
 func (f *fleet) grow(n int) error {
 	var starting errgroup.Group
@@ -189,10 +196,7 @@ func (f *fleet) grow(n int) error {
 		f.sites = append(f.sites, s)
 		f.byLAN.Store(siteLAN(i), s)
 		starting.Go(func() error { return s.start(i) })
-		time.Sleep(startInterval)
-		if f.First > 0 { // Thousands of running sites leave less CPU time for new ones.
-			time.Sleep(startInterval)
-		}
+		time.Sleep(startInterval + startInterval*time.Duration(f.First)/halfRateSites)
 	}
 	return starting.Wait()
 }
