@@ -307,16 +307,26 @@ func (d *dialer) handshake(carrier Carrier) {
 		if err != nil {
 			err = dialError(err, p.t.Fingerprint())
 			p.event(attempt, func(now time.Time) {
-				if deferral, ok := errors.AsType[*Deferral](err); ok {
-					p.supervisor.deferredBy(now, deferral)
-				} else {
-					p.journal.deferred = ReasonUnknown
-					p.machine.Failed(now, transport, isRefusal(err))
-				}
+				d.reportFailure(now, transport, err)
 				d.handshakeFailed(carrier, err)
 			})
 		}
 	})
+}
+
+// reportFailure tells the state machine how a handshake has failed.
+func (d *dialer) reportFailure(now time.Time, transport liveness.Transport, err error) {
+	p := d.peer
+	if deferral, ok := errors.AsType[*Deferral](err); ok {
+		p.supervisor.deferredBy(now, deferral)
+		return
+	}
+	p.journal.deferred = ReasonUnknown
+	if errors.Is(err, errPeerBusy) {
+		p.machine.Busy(now, transport)
+	} else {
+		p.machine.Failed(now, transport, isRefusal(err))
+	}
 }
 
 func (d *dialer) handshakeFailed(carrier Carrier, err error) {

@@ -36,7 +36,7 @@
 //	quicmon    follows quic-go's events and withholds futile retransmissions
 //	socket     sockets, signals and byte counting
 //	identity   keys, fingerprints and the TLS configuration
-//	admission  limits on unauthenticated handshakes
+//	admission  limits on unauthenticated handshakes, and load shedding
 //	datagram   encryption of the datagrams beside QUIC
 //	transfer   reliable delivery of large writes in such datagrams
 //	addrbook   resolved endpoints and the state file
@@ -49,6 +49,8 @@
 //   - Each transport admits 128 handshakes from unknown networks, 16 per /32 or /64, and as
 //     many from the networks of peers. Those with a peer's token have their own places. A
 //     random one is evicted for a newcomer; see [CallStats].
+//   - A listener that is short of CPU time answers 100 peers at once and then 10 per second.
+//     The others get a TLS alert, and try again later.
 //   - A class may start 8 epochs at once and then 2 per second. A peer may dial 48
 //     connections at once and then 10 per second, and 12 per transport may be without a lane.
 //   - QUIC needs a path MTU of 1,228 bytes (1,248 over IPv6), and TCP needs 1,200. Neither

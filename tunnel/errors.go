@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -185,6 +186,10 @@ func (e unprovenError) Unwrap() error { return e.error }
 
 func isUnproven(err error) bool { return errors.As(err, new(unprovenError)) }
 
+// errPeerBusy reports a refusal that applies to all transports. In contrast, QUIC's CONNECTION_REFUSED
+// only means that the listener's table for that transport is full.
+var errPeerBusy = errors.New("the peer is probably too busy for a handshake")
+
 // dialError says what a failed handshake means to whoever reads the log.
 func dialError(err error, own Fingerprint) error {
 	const portalHint = "check for a captive portal or a proxy on the path"
@@ -203,22 +208,16 @@ func dialError(err error, own Fingerprint) error {
 	case errors.Is(err, ErrWrongKey), errors.Is(err, ErrRefused), errors.Is(err, ErrProtocol):
 		return err
 	}
-	if e, ok := errors.AsType[*quic.TransportError](err); ok && e.Remote && e.ErrorCode.IsCryptoError() {
-		switch tls.AlertError(e.ErrorCode & 0xff) {
-		case alertBadCertificate:
-			return refused()
-		case alertNoALPN:
-			return noALPN()
-		}
-	}
 	if e, ok := errors.AsType[*quic.TransportError](err); ok && e.Remote && e.ErrorCode == quic.ConnectionRefused {
 		return fmt.Errorf("%w there: %w", admission.ErrBusy, err)
 	}
-	switch tcpAlert(err) {
+	switch cmp.Or(quicAlert(err), tcpAlert(err)) {
 	case alertBadCertificate:
 		return refused()
 	case alertNoALPN:
 		return noALPN()
+	case alertInternalError: // It is the only alert with which crypto/tls can refuse a ClientHello.
+		return fmt.Errorf("%w: %w", errPeerBusy, err)
 	}
 	if e, ok := errors.AsType[*quic.ApplicationError](err); ok && e.Remote {
 		if d := parseDeferral(e); d != nil {
@@ -260,8 +259,18 @@ func causeOf(err error) liveness.Cause {
 // TLS alerts (RFC 8446 section 6, RFC 7301 section 3.2).
 const (
 	alertBadCertificate tls.AlertError = 42
+	alertInternalError  tls.AlertError = 80
 	alertNoALPN         tls.AlertError = 120
 )
+
+// quicAlert returns the alert with which the other end ended a QUIC handshake, or 0.
+func quicAlert(err error) tls.AlertError {
+	e, ok := errors.AsType[*quic.TransportError](err)
+	if !ok || !e.Remote || !e.ErrorCode.IsCryptoError() {
+		return 0
+	}
+	return tls.AlertError(e.ErrorCode & 0xff)
+}
 
 // tcpAlert returns which of the alerts above ended a TLS handshake over TCP from the
 // other end, or 0. crypto/tls gives a received alert an unexported type there, so its
@@ -271,7 +280,7 @@ func tcpAlert(err error) tls.AlertError {
 	if !ok || e.Op != "remote error" {
 		return 0
 	}
-	for _, alert := range []tls.AlertError{alertBadCertificate, alertNoALPN} {
+	for _, alert := range []tls.AlertError{alertBadCertificate, alertInternalError, alertNoALPN} {
 		if e.Err.Error() == alert.Error() {
 			return alert
 		}

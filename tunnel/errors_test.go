@@ -37,7 +37,7 @@ func TestAlertsOverTCP(t *testing.T) {
 			t.Errorf("%q is alert %d, not %d", err, got, want)
 		}
 	}
-	for _, err := range []error{nil, net.ErrClosed, &net.OpError{Op: "remote error", Err: errors.New("tls: internal error")}, &net.OpError{Op: "local error", Err: alertNoALPN}} {
+	for _, err := range []error{nil, net.ErrClosed, &net.OpError{Op: "remote error", Err: errors.New("tls: handshake failure")}, &net.OpError{Op: "local error", Err: alertNoALPN}} {
 		if got := tcpAlert(err); got != 0 {
 			t.Errorf("%v is alert %d", err, got)
 		}

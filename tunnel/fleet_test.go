@@ -85,6 +85,22 @@ func TestWelcomeWhoseEndArrivesLate(t *testing.T) {
 	}
 }
 
+func TestSiteRecognisesABusyListener(t *testing.T) {
+	for _, carrier := range DefaultCarriers {
+		p := newPair(t, []Carrier{carrier}, nil)
+		p.toA.gate.inbound.SetBurst(0)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go p.toB.Lane(ctx, ClassMessages)
+		eventually(t, fmt.Sprint("a refusal over ", carrier), func() bool {
+			return errors.Is(p.toB.Status().LastError, errPeerBusy)
+		})
+		p.toA.gate.inbound.SetBurst(inboundBurst)
+		cancel()
+		p.lanes(t, ClassBulk)
+	}
+}
+
 func TestRestartedListenerCountsTheSitesThatItKnows(t *testing.T) {
 	p := newPair(t, nil, nil)
 	for i := range 3 * reconnectRate {

@@ -116,6 +116,9 @@ func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if p.gate.inbound.Tokens() < 1 {
 				return nil, in.refuse(admission.ErrBusy)
 			}
+			if !in.t.shedder.Allow(admission.QueueDelay()) {
+				return nil, in.refuse(fmt.Errorf("%w: this gateway is short of CPU time", admission.ErrBusy))
+			}
 		}
 	}
 	if !in.table.Hello(in.entry, name) {

@@ -33,6 +33,7 @@ type Tunnel struct {
 	udp        *udpListener // It is nil unless the tunnel listens for QUIC.
 	tcp        TCPListener  // It is nil unless the tunnel listens on TCP.
 	handshakes map[Carrier]*admission.Table
+	shedder    *admission.Shedder
 	enrolments *admission.Table
 	networks   admission.Networks
 	refusals   admission.Refusals
@@ -63,6 +64,7 @@ func New(cfg Config) (*Tunnel, error) {
 	for _, c := range cfg.Carriers {
 		t.handshakes[c] = admission.NewTable(admission.DefaultLimits, t.peers.Len)
 	}
+	t.shedder = admission.NewShedder()
 	t.enrolments = admission.NewTable(enrolLimits, t.peers.Len)
 	rand.Read(t.instance[:])
 	t.ctx, t.cancel = context.WithCancel(context.Background())

@@ -24,6 +24,9 @@ const (
 	// by another gateway. Two such gateways would replace each other without end.
 	// The other gateway's handshake may take stallTrips round trips in addition.
 	stableAfter = 5 * time.Second
+	// After a busy peer's refusal, the next handshake waits for a random part of a window. That
+	// doubles with each refusal, between these limits.
+	minBusyWindow, maxBusyWindow = 2 * time.Second, time.Minute
 )
 
 // A goal is the reason to look for a new connection.
@@ -68,7 +71,8 @@ type dialer struct {
 	upgrader              upgrader
 	replacedBackoff       time.Duration
 	window                time.Duration // The reconnect window.
-	turn                  time.Time     // The time that was drawn from it, or zero.
+	busyWindow            time.Duration // The window after the last refusal by a busy peer, or zero.
+	turn                  time.Time     // The time that was drawn from either window, or zero.
 }
 
 func (d *dialer) running() bool {
@@ -396,7 +400,7 @@ func (d *dialer) end(t Transport) {
 func (d *dialer) connected(t Transport) {
 	d.stop()
 	d.primary, d.attempts[t], d.refusal, d.peerGone, d.stalls = t, attempt{}, refusal{}, false, 0
-	d.turn = time.Time{}
+	d.turn, d.busyWindow = time.Time{}, 0
 	if t > 0 {
 		d.fellBack()
 	}
@@ -437,6 +441,27 @@ func (d *dialer) spread() {
 	if d.turn.IsZero() {
 		d.turn = d.now.Add(rand.N(d.window))
 	}
+	d.holdUntilTurn()
+}
+
+// busy gives the site another turn, because a quick retry or another transport would only add to the
+// peer's load. It starts with half of the reconnect window, since many sites are back by then. The refusal
+// is not authenticated, so one over a transport that did not work before must not hold up the one that did.
+func (d *dialer) busy(t Transport) {
+	a := &d.attempts[t]
+	getsTurn := a.running() && t >= d.primary
+	d.failed(t, false)
+	if !getsTurn {
+		return
+	}
+	d.busyWindow = min(max(2*d.busyWindow, d.window/2, minBusyWindow), maxBusyWindow)
+	a.ready = d.now
+	d.turn = later(a.notBefore, d.now.Add(rand.N(d.busyWindow)))
+	d.holdUntilTurn()
+}
+
+// holdUntilTurn keeps all transports from starting a handshake before the turn.
+func (d *dialer) holdUntilTurn() {
 	for t := range d.attempts {
 		d.attempts[t].notBefore = later(d.attempts[t].notBefore, d.turn)
 	}

@@ -40,6 +40,59 @@ func TestSiteSendsNothingBeforeItsTurn(t *testing.T) {
 	s.run(1).want(ProbeAll, tcp, 1, 1)
 }
 
+// refuseAsBusy refuses the running handshake over UDP, and runs until the next one. It returns the pause.
+func refuseAsBusy(s *script) time.Duration {
+	s.Busy(s.clock, udp)
+	pause := s.NextAttempt().Sub(s.clock)
+	s.run(pause).wantHandshakes(1, 0).want(Probe, udp, 0, 0).want(ProbeAll, tcp, 0, 0)
+	return pause
+}
+
+func TestBusyHubIsLeftAloneUntilAnotherTurn(t *testing.T) {
+	for window, limits := range map[time.Duration][]time.Duration{
+		0:         {2 * sec, 4 * sec, 8 * sec},
+		20 * sec:  {10 * sec, 20 * sec, 40 * sec, time.Minute, time.Minute},
+		127 * sec: {time.Minute},
+	} {
+		longest := make([]time.Duration, len(limits))
+		for range 200 {
+			s := connectedScript(t, udp, 50*ms)
+			for range 2 { // A connection makes the site start again with the shortest pause.
+				s.SetReconnectWindow(window)
+				s.run(10 * sec)
+				s.Disconnected(s.clock, Reset)
+				s.seen.Wanted = true
+				s.run(0).wantHandshakes(1, 0)
+				for i := range limits {
+					longest[i] = max(longest[i], refuseAsBusy(s))
+				}
+				s.Connected(s.clock, 0, udp, true)
+				s.seen.Wanted = false
+			}
+		}
+		for i, limit := range limits {
+			if longest[i] > limit || longest[i] < limit*9/10 {
+				t.Errorf("with a window of %v, refusal %d causes pauses of up to %v", window, i+1, longest[i])
+			}
+		}
+	}
+}
+
+// Another server may have the UDP port of a hub that is reached over TCP.
+func TestBusyStrangerDoesNotDelayTheTransportThatWorked(t *testing.T) {
+	s := connectedScript(t, tcp, 50*ms)
+	s.Disconnected(s.clock, Gone)
+	s.seen.Wanted = true
+	s.run(sec)
+	s.Reached(s.clock, udp, s.clock.Add(-50*ms))
+	s.run(0).wantHandshakes(1, 0)
+	s.Busy(s.clock, udp)
+	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
+	if held := s.dialer.attempts[tcp].notBefore; held.After(s.clock) {
+		t.Errorf("TCP is held for %v", held.Sub(s.clock))
+	}
+}
+
 // An overloaded hub drops the pings of all its sites.
 func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 	seconds := map[time.Duration]bool{}

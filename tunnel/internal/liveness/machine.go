@@ -267,6 +267,12 @@ func (m *Machine) Failed(now time.Time, t Transport, refusal bool) {
 	m.dialer.failed(t, refusal && m.conns.first() == nil)
 }
 
+// Busy reports that a handshake has ended because the peer had no time for it, over any transport.
+func (m *Machine) Busy(now time.Time, t Transport) {
+	m.now = now
+	m.dialer.busy(t)
+}
+
 // Deferred reports that the peer has refused a handshake or ended the connection, and wants to be
 // left alone for the given time.
 func (m *Machine) Deferred(now time.Time, retryAfter time.Duration) {
