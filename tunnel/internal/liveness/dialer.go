@@ -99,7 +99,8 @@ func (d *dialer) nextAttempt() time.Time {
 
 // step looks for a connection if one is needed. The watch is that of the worst one, or nil.
 func (d *dialer) step(conn *watch, wanted bool) {
-	if conn != nil && conn.state == Up {
+	awaitsBusyPeer := wanted && d.busyWindow > 0 // Over TCP, it may have refused only one lane.
+	if conn != nil && conn.state == Up && !awaitsBusyPeer {
 		d.cancelSpread()
 	}
 	switch {
@@ -474,7 +475,7 @@ func (d *dialer) cancelSpread() {
 			d.attempts[t].notBefore = time.Time{}
 		}
 	}
-	d.turn = time.Time{}
+	d.turn, d.busyWindow = time.Time{}, 0
 }
 
 // demanded ends the long pauses of an idle link. The first probe gets a head start, because it is

@@ -78,6 +78,18 @@ func TestBusyHubIsLeftAloneUntilAnotherTurn(t *testing.T) {
 	}
 }
 
+// Over TCP, a hub may accept one lane and refuse the other.
+func TestWorkingLaneDoesNotCancelThePauseOfTheOther(t *testing.T) {
+	s := connectedScript(t, tcp, 50*ms)
+	s.SetReconnectWindow(100 * sec)
+	s.seen.Wanted = true
+	s.run(0).wantHandshakes(0, 1)
+	s.Busy(s.clock, tcp)
+	turn := s.dialer.turn
+	s.run(turn.Sub(s.clock)-1).wantHandshakes(0, 0)
+	s.run(1).wantHandshakes(0, 1)
+}
+
 // Another server may have the UDP port of a hub that is reached over TCP.
 func TestBusyStrangerDoesNotDelayTheTransportThatWorked(t *testing.T) {
 	s := connectedScript(t, tcp, 50*ms)
