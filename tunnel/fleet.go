@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// reconnectRate is how many sites per second should return to a listener that has restarted.
-	// Their handshakes, lanes and split connections take about one core.
+	// reconnectRate is how many sites per second should return to a listener that has just restarted.
+	// Their handshakes, lanes and split connections take about one core. Later sites return more slowly.
 	reconnectRate = 100
 	// notifyRate is how many sites per second a listener notifies of its restart. Each answers with a ping.
 	// quic-go queues only four stateless resets, and a site that gets none repeats its ping and

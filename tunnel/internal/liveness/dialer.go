@@ -1,7 +1,6 @@
 package liveness
 
 import (
-	"math/rand/v2"
 	"slices"
 	"time"
 )
@@ -24,9 +23,6 @@ const (
 	// by another gateway. Two such gateways would replace each other without end.
 	// The other gateway's handshake may take stallTrips round trips in addition.
 	stableAfter = 5 * time.Second
-	// After a busy peer's refusal, the next handshake waits for a random part of a window. That
-	// doubles with each refusal, between these limits.
-	minBusyWindow, maxBusyWindow = 2 * time.Second, time.Minute
 )
 
 // A goal is the reason to look for a new connection.
@@ -192,16 +188,6 @@ func (d *dialer) search() {
 	d.sweeps.start(d.now, 0)
 	d.blind.start(d.now, d.capped(d.thrift(minBlindInterval)))
 	d.probes.start(d.now, d.capped(minProbeInterval)+d.path.RTT)
-}
-
-// awaitsTurn reports whether the primary transport's handshake waits for its time in the reconnect window,
-// or still has its head start. The peer has then been found, and a search would only add to its load.
-func (d *dialer) awaitsTurn() bool {
-	a := &d.attempts[d.primary]
-	isPlanned := d.goal == connect && (!a.ready.IsZero() || a.running())
-	hasTurn := !d.turn.IsZero() && a.notBefore.Equal(d.turn)
-	end := d.turn.Add(d.cfg.FallbackDelay + d.path.RTT)
-	return isPlanned && hasTurn && d.now.Before(end) && !d.due(end) // The call of due schedules a step at the end.
 }
 
 func (d *dialer) stepSearch(conn *watch) {
@@ -431,51 +417,6 @@ func (d *dialer) disconnected(conn *watch, cause Cause) {
 	for t := range d.attempts {
 		d.attempts[t].backoff, d.attempts[t].notBefore = 0, conn.since.Add(jitter(d.replacedBackoff))
 	}
-}
-
-// spread delays all further handshakes to a random time in the reconnect window. It is called at each
-// sign that the peer is back, which all of its sites see at about the same time. The first sign counts.
-func (d *dialer) spread() {
-	if d.window == 0 {
-		return
-	}
-	if d.turn.IsZero() {
-		d.turn = d.now.Add(rand.N(d.window))
-	}
-	d.holdUntilTurn()
-}
-
-// busy gives the site another turn, because a quick retry or another transport would only add to the
-// peer's load. It starts with half of the reconnect window, since many sites are back by then. The refusal
-// is not authenticated, so one over a transport that did not work before must not hold up the one that did.
-func (d *dialer) busy(t Transport) {
-	a := &d.attempts[t]
-	getsTurn := a.running() && t >= d.primary
-	d.failed(t, false)
-	if !getsTurn {
-		return
-	}
-	d.busyWindow = min(max(2*d.busyWindow, d.window/2, minBusyWindow), maxBusyWindow)
-	a.ready = d.now
-	d.turn = later(a.notBefore, d.now.Add(rand.N(d.busyWindow)))
-	d.holdUntilTurn()
-}
-
-// holdUntilTurn keeps all transports from starting a handshake before the turn.
-func (d *dialer) holdUntilTurn() {
-	for t := range d.attempts {
-		d.attempts[t].notBefore = later(d.attempts[t].notBefore, d.turn)
-	}
-}
-
-// cancelSpread undoes spread. It is called while the connection works, because no handshake is needed then.
-func (d *dialer) cancelSpread() {
-	for t := range d.attempts {
-		if d.attempts[t].notBefore.Equal(d.turn) {
-			d.attempts[t].notBefore = time.Time{}
-		}
-	}
-	d.turn, d.busyWindow = time.Time{}, 0
 }
 
 // demanded ends the long pauses of an idle link. The first probe gets a head start, because it is

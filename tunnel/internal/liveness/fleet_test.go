@@ -7,7 +7,7 @@ import (
 
 func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 	for _, cause := range []Cause{Restarted, Gone, Reset} {
-		seconds := map[time.Duration]bool{}
+		tenths := map[time.Duration]bool{}
 		for range 300 {
 			s := connectedScript(t, udp, 50*ms)
 			s.SetReconnectWindow(10 * sec)
@@ -19,11 +19,19 @@ func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 				s.Notified(s.clock, udp)
 			}
 			back := s.clock
-			s.run(10*sec).wantHandshakes(1, 0)
-			seconds[s.times(Handshake, udp)[0].Sub(back)/sec] = true
+			s.run(stretch(10*sec)).wantHandshakes(1, 0)
+			tenths[s.times(Handshake, udp)[0].Sub(back)*10/stretch(10*sec)] = true
 		}
-		if want := map[Cause]int{Restarted: 10, Gone: 10, Reset: 1}[cause]; len(seconds) != want {
-			t.Errorf("cause %d: handshakes in the seconds %v", cause, seconds)
+		if want := map[Cause]int{Restarted: 10, Gone: 10, Reset: 1}[cause]; len(tenths) != want {
+			t.Errorf("cause %d: handshakes in the tenths %v of the window", cause, tenths)
+		}
+	}
+}
+
+func TestLateSitesReturnMoreSlowly(t *testing.T) {
+	for place, want := range map[time.Duration]time.Duration{0: 0, 10 * sec: 11250 * ms, 80 * sec: 160 * sec, 100 * sec: 225 * sec} {
+		if got := stretch(place); got != want {
+			t.Errorf("place %v has a delay of %v, want %v", place, got, want)
 		}
 	}
 }
@@ -31,7 +39,7 @@ func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 // The reset has shown that UDP works. Probes would load the hub, and use up UDP's head start.
 func TestSiteSendsNothingBeforeItsTurn(t *testing.T) {
 	s := connectedScript(t, udp, 50*ms)
-	s.SetReconnectWindow(1000 * time.Hour)
+	s.SetReconnectWindow(24 * time.Hour)
 	s.run(10 * sec)
 	s.Disconnected(s.clock, Restarted)
 	s.seen.Wanted = true
@@ -113,7 +121,7 @@ func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 		s.SetReconnectWindow(10 * sec)
 		reached := s.clock
 		s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
-		s.run(10*sec).wantHandshakes(0, 1)
+		s.run(stretch(10*sec)).wantHandshakes(0, 1)
 		seconds[s.times(Handshake, tcp)[0].Sub(reached)/sec] = true
 	}
 	if len(seconds) < 9 { // The first second is left to the silent connection.
@@ -123,7 +131,8 @@ func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 
 func TestAnswerCancelsTheReconnectWindow(t *testing.T) {
 	s := silentScript(t, 50*ms, 5*sec)
-	s.SetReconnectWindow(1000 * time.Hour)
+	s.SetReconnectWindow(24 * time.Hour)
+	s.dialer.turn = s.clock.Add(time.Hour) // A random turn might come within the next minute.
 	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
 	s.run(time.Minute).wantHandshakes(0, 0)
 	s.seen.Conns[0].Awaiting = time.Time{}

@@ -1,0 +1,76 @@
+package liveness
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+const (
+	// stretchScale is the place in the reconnect window whose delay is doubled. With it, sites return at
+	// the full rate at first, at half of it after 4,000 of them, and at a third after 8,000.
+	stretchScale = 80 * time.Second
+	// After a busy peer's refusal, the next handshake waits for a random part of a window. That
+	// doubles with each refusal, between these limits.
+	minBusyWindow, maxBusyWindow = 2 * time.Second, time.Minute
+)
+
+// stretch returns the delay for a place in the reconnect window. The sites that are back take CPU time
+// at the listener, which leaves less and less for the handshakes of the others.
+func stretch(place time.Duration) time.Duration {
+	return place + time.Duration(float64(place)*float64(place)/float64(stretchScale))
+}
+
+// awaitsTurn reports whether the primary transport's handshake waits for its time in the reconnect window,
+// or still has its head start. The peer has then been found, and a search would only add to its load.
+func (d *dialer) awaitsTurn() bool {
+	a := &d.attempts[d.primary]
+	isPlanned := d.goal == connect && (!a.ready.IsZero() || a.running())
+	hasTurn := !d.turn.IsZero() && a.notBefore.Equal(d.turn)
+	end := d.turn.Add(d.cfg.FallbackDelay + d.path.RTT)
+	return isPlanned && hasTurn && d.now.Before(end) && !d.due(end) // The call of due schedules a step at the end.
+}
+
+// spread delays all further handshakes to a random turn from the reconnect window. It is called at each
+// sign that the peer is back, which all of its sites see at about the same time. The first sign counts.
+func (d *dialer) spread() {
+	if d.window == 0 {
+		return
+	}
+	if d.turn.IsZero() {
+		d.turn = d.now.Add(stretch(rand.N(d.window)))
+	}
+	d.holdUntilTurn()
+}
+
+// busy gives the site another turn, because a quick retry or another transport would only add to the
+// peer's load. It starts with half of the reconnect window, since many sites are back by then. The refusal
+// is not authenticated, so one over a transport that did not work before must not hold up the one that did.
+func (d *dialer) busy(t Transport) {
+	a := &d.attempts[t]
+	getsTurn := a.running() && t >= d.primary
+	d.failed(t, false)
+	if !getsTurn {
+		return
+	}
+	d.busyWindow = min(max(2*d.busyWindow, d.window/2, minBusyWindow), maxBusyWindow)
+	a.ready = d.now
+	d.turn = later(a.notBefore, d.now.Add(rand.N(d.busyWindow)))
+	d.holdUntilTurn()
+}
+
+// holdUntilTurn keeps all transports from starting a handshake before the turn.
+func (d *dialer) holdUntilTurn() {
+	for t := range d.attempts {
+		d.attempts[t].notBefore = later(d.attempts[t].notBefore, d.turn)
+	}
+}
+
+// cancelSpread undoes spread. It is called while the connection works, because no handshake is needed then.
+func (d *dialer) cancelSpread() {
+	for t := range d.attempts {
+		if d.attempts[t].notBefore.Equal(d.turn) {
+			d.attempts[t].notBefore = time.Time{}
+		}
+	}
+	d.turn, d.busyWindow = time.Time{}, 0
+}
