@@ -124,7 +124,7 @@ func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 		s.run(stretch(10*sec)).wantHandshakes(0, 1)
 		seconds[s.times(Handshake, tcp)[0].Sub(reached)/sec] = true
 	}
-	if len(seconds) < 9 { // The first second is left to the silent connection.
+	if len(seconds) < 10 { // The first second is left to the silent connection.
 		t.Errorf("handshakes in the seconds %v", seconds)
 	}
 }
