@@ -216,7 +216,7 @@ func dialError(err error, own Fingerprint) error {
 		return refused()
 	case alertNoALPN:
 		return noALPN()
-	case alertInternalError: // It is the only alert with which crypto/tls can refuse a ClientHello.
+	case alertInternalError: // crypto/tls sends this alert when the listener refuses a ClientHello.
 		return fmt.Errorf("%w: %w", errPeerBusy, err)
 	}
 	if e, ok := errors.AsType[*quic.ApplicationError](err); ok && e.Remote {

@@ -12,7 +12,7 @@ const (
 	// It is below QUIC's shortest probe timeout, after which retransmissions add to the load.
 	maxQueueDelay = 10 * time.Millisecond
 	// An overloaded listener still answers reserveBurst peers at once, and then reserveRate per second.
-	// A small fleet is thus never refused, and a large one returns even to a hub that is always busy.
+	// A small fleet thus returns without refusals, and a large one returns even to a hub that is always busy.
 	reserveRate, reserveBurst = 10, 100
 )
 

@@ -42,7 +42,7 @@
 //	ping or probe               a twelfth of the outage         28 s     56 s after an hour
 //	sweep                       a quarter of the outage         5 min    30 min
 //	handshake after a failure   doubles to 2 s, then +25 %      30 min   3 h
-//	handshake at a busy peer    random, limit doubles from 2 s  1 min    1 min
+//	handshake at a busy peer    random, limit doubles from 2 s  1 min    1 min, or as after a failure if that is longer
 //	handshake without a probe   doubles from 1 min              30 min   3 h
 //	handshake after a refusal   fourfold from 250 ms            3 h      3 h
 //	preferred transport: probe  doubles from 10 s               5 min    5 min

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// stretchScale is the place in the reconnect window whose delay is doubled. With it, sites return at
-	// the full rate at first, at half of it after 4,000 of them, and at a third after 8,000.
+	// A site that draws stretchScale from the reconnect window waits twice that long. Sites thus return
+	// at the full rate at first, at half of it once 4,000 are back, and at a third once 8,000 are.
 	stretchScale = 80 * time.Second
 	// After a busy peer's refusal, the next handshake waits for a random part of a window. That
 	// doubles with each refusal, between these limits.
@@ -43,8 +43,10 @@ func (d *dialer) spread() {
 }
 
 // busy gives the site another turn, because a quick retry or another transport would only add to the
-// peer's load. It starts with half of the reconnect window, since many sites are back by then. The refusal
-// is not authenticated, so one over a transport that did not work before must not hold up the one that did.
+// peer's load. The first such turn is drawn from half of the reconnect window, since many sites are back by then.
+//
+// The refusal is not authenticated, and may come from another server. If the site had already fallen back
+// from that transport, the refusal therefore counts as an ordinary failure and delays no other transport.
 func (d *dialer) busy(t Transport) {
 	a := &d.attempts[t]
 	getsTurn := a.running() && t >= d.primary
