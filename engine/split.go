@@ -111,11 +111,11 @@ func (g *Gateway) startSplit() (stop func()) {
 	go func() {
 		defer close(stopped)
 		<-stopping
-		var drains sync.WaitGroup
+		var peers []*split.Peer
 		for _, p := range g.peers.Active() {
-			drains.Go(p.Split.Drain)
+			peers = append(peers, p.Split)
 		}
-		drains.Wait()
+		g.split.Drain(peers)
 		_ = g.split.Close()
 		reader.Wait()
 	}()

@@ -40,7 +40,7 @@ func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 		return Pass
 	}
 	switch err := p.session.CanOpen(now, p.keyOf(client, server)); {
-	case !p.agreed, p.draining > 0:
+	case !p.agreed, p.isDraining():
 		return Wait
 	case err == stream.ErrFull:
 		p.counts.Overflowed++
@@ -123,7 +123,7 @@ func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*con
 		err := p.session.CanOpen(now, key)
 		p.update(now)
 		switch {
-		case !p.agreed, p.draining > 0, err == stream.ErrFull:
+		case !p.agreed, p.isDraining(), err == stream.ErrFull:
 			return nil, netstack.ErrNoAnswer // admit decides on the next SYN.
 		case err == stream.ErrInUse:
 			p.servers.awaitingPorts++

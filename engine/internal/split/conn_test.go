@@ -298,6 +298,25 @@ func TestDrainDeliversWhatWaitsAtBothEnds(t *testing.T) {
 	}
 }
 
+// One peer's drain can end long before the gateway does, if another peer is slower.
+func TestStoppingGatewayTakesNoNewConnection(t *testing.T) {
+	for _, name := range []string{"site", "hub"} {
+		for _, hadConnection := range []bool{false, true} {
+			bubble(t, func(t *testing.T, l *link) {
+				if hadConnection {
+					l.connect(connect)
+				}
+				stopping := map[string]*gateway{"site": l.site, "hub": l.hub}[name]
+				stopping.proxy.Drain([]*Peer{stopping.Peer})
+				a := <-l.syn(l.nextClient())
+				if a.err != netstack.ErrNoAnswer || len(l.hub.accepted) > 0 {
+					t.Errorf("the %s has drained (with a connection: %v), and a new client gets %+v", name, hadConnection, a)
+				}
+			})
+		}
+	}
+}
+
 func TestDrainGivesUp(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.connect(connect) // Its hosts never close.

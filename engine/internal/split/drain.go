@@ -2,6 +2,7 @@ package split
 
 import (
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -25,6 +26,21 @@ type drain struct {
 	unacknowledged int
 	progress       map[*conn]int64
 }
+
+// Drain calls [Peer.Drain] for all the peers at once, because the gateway stops. From then on the proxy
+// takes no new connection. Otherwise a client that reconnects while another peer is still draining would
+// get a connection that [Proxy.Close] resets.
+func (x *Proxy) Drain(peers []*Peer) {
+	x.stopping.Store(true)
+	var drains sync.WaitGroup
+	for _, p := range peers {
+		drains.Go(p.Drain)
+	}
+	drains.Wait()
+}
+
+// isDraining reports whether new connections must wait. The caller holds mu.
+func (p *Peer) isDraining() bool { return p.draining > 0 || p.proxy.stopping.Load() }
 
 // Drain ends the peer's connections in good order, because the gateway stops or sends the peer away.
 // Both gateways send the messages that they hold, and then the connections are closed. Drain returns

@@ -73,6 +73,8 @@ type Proxy struct {
 	options atomic.Pointer[Options] // options is nil until Configure is called.
 	enabled atomic.Bool
 	started chan struct{}
+	// stopping is set by Drain, and is never cleared.
+	stopping atomic.Bool
 
 	cfg    Config
 	budget stream.Budget

@@ -23,7 +23,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 	x, key := p.proxy, s.Key()
 	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
 	c.turn = x.dials.join(key.Local, p)
-	if p.draining > 0 || !x.start(func() { x.connect(c, client, key.Local) }) {
+	if p.isDraining() || !x.start(func() { x.connect(c, client, key.Local) }) {
 		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then find a gateway that runs.
 		c.close(now)
 	}
