@@ -56,8 +56,8 @@ changes. Without arguments, set shows the settings and where each comes from.
 
   profile                default or metered; for all sites it also sets the hub's own
   split.enabled          true or false
-  split.window           how long a message may wait that nobody waits for
-  split.confirm_window   how long one may wait that awaits a reply
+  split.window           the longest delay of a message that needs no reply, such as QoS 0
+  split.confirm_window   the longest delay of a message that awaits a reply
   split.urgent           topics that are sent at once, with commas between them
   split.server, split.heartbeat, window, quiet, ack_wait, ping_wait, routes, serial
                          as in [sites]; see docs/configuration.md
