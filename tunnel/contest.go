@@ -36,11 +36,11 @@ type contest struct {
 // enter decides about a lane that the peer has opened from an address. It returns a [Deferral] or
 // nil. The argument held says whether a connection that the peer dialed is still answering.
 func (c *contest) enter(now time.Time, h header, from net.Addr, held bool) error {
-	if now.Sub(c.due) > maxContestPause {
+	if c.isOver(now) {
 		*c = contest{holder: c.holder}
 	}
-	if held && h.instance != c.holder && h.epoch > firstLanes {
-		if c.takeovers == freeTakeovers {
+	if held && c.challenges(h) {
+		if c.defers(now, h) {
 			c.pause = min(max(contestFactor*c.pause, minContestPause), maxContestPause)
 			c.waiting, c.due = from, now.Add(c.pause*5/4+admission.HandshakeTimeout) // The peer stretches the pause.
 			return &Deferral{Reason: ReasonSuperseded, RetryAfter: c.pause}
@@ -52,6 +52,17 @@ func (c *contest) enter(now time.Time, h header, from net.Addr, held bool) error
 	}
 	return nil
 }
+
+// defers reports whether a lane must wait for as long as the holder answers.
+func (c *contest) defers(now time.Time, h header) bool {
+	return c.challenges(h) && c.takeovers == freeTakeovers && !c.isOver(now)
+}
+
+// challenges reports whether a lane comes from a process that runs beside the holder.
+func (c *contest) challenges(h header) bool { return h.instance != c.holder && h.epoch > firstLanes }
+
+// isOver reports whether the gateway that lost last has stayed away.
+func (c *contest) isOver(now time.Time) bool { return now.Sub(c.due) > maxContestPause }
 
 // rival returns the address of a gateway that is waiting for the connection, or nil.
 func (c *contest) rival(now time.Time) net.Addr {

@@ -1,10 +1,13 @@
 package tunnel
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"sheaf/tunnel/internal/admission"
 )
 
 // maxWaiting is how many of a peer's connections per transport may wait for their first lane.
@@ -97,17 +100,40 @@ func (g *gate) check(c connection, h header) error {
 }
 
 // checkInbound returns the reason why a connection that the peer dialed may not carry the lane
-// with header h. The caller holds mu, and installs the lane if the result is nil.
+// with header h. The caller holds mu, which may be released meanwhile, and installs the lane if
+// the result is nil.
 func (g *gate) checkInbound(c connection, h header) error {
-	p := g.peer
+	g.verifyHolder(h)
 	if err := g.check(c, h); err != nil {
 		return err
 	}
-	now, current := time.Now(), p.conns.first()
-	err := g.contest.enter(now, h, c.RemoteAddr(), current != nil && !current.info().dialed && !p.supervisor.silent.Load())
-	if err != nil {
-		p.machine.Recheck(now) // If the holder has gone unnoticed, the next attempt succeeds.
-		p.activity.wake()
+	return g.contest.enter(time.Now(), h, c.RemoteAddr(), g.held())
+}
+
+// held reports whether a connection that the peer dialed is still answering. The caller holds mu.
+func (g *gate) held() bool {
+	p := g.peer
+	current := p.conns.first()
+	return current != nil && !current.info().dialed && !p.supervisor.silent.Load()
+}
+
+// verifyHolder pings the connected gateway before another one is told to wait for it, because an
+// idle connection can be dead for many minutes before a keepalive shows it. It releases mu until
+// that gateway has answered or is silent, for at most the time of a handshake.
+func (g *gate) verifyHolder(h header) {
+	p := g.peer
+	recently := time.Now().Add(-minContestPause)
+	inDoubt := func() bool {
+		return g.held() && g.contest.defers(time.Now(), h) && !p.machine.HeardSince(recently)
 	}
-	return err
+	if !inDoubt() {
+		return
+	}
+	p.machine.Recheck(time.Now())
+	p.activity.wake()
+	ctx, cancel := context.WithTimeout(p.ctx, admission.HandshakeTimeout)
+	defer cancel()
+	for inDoubt() && ctx.Err() == nil {
+		p.supervisor.awaitStep(ctx)
+	}
 }

@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"context"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -69,8 +70,9 @@ type supervisor struct {
 	peer     *Peer
 	active   bool // The goroutine has been started.
 	onActive []func()
-	reported phase       // It is what Config.OnChange was last called for.
-	silent   atomic.Bool // The connected peer does not answer. Reading it needs no lock.
+	reported phase         // It is what Config.OnChange was last called for.
+	silent   atomic.Bool   // The connected peer does not answer. Reading it needs no lock.
+	stepped  chan struct{} // The next step closes it. It is nil unless somebody waits for that.
 }
 
 // activate starts the supervisor once, and runs the waiting callbacks. The caller holds mu.
@@ -125,6 +127,10 @@ func (s *supervisor) step() (deadline time.Time) {
 	conns := p.conns.byClass
 	changed := s.phase() != s.reported
 	s.reported = s.phase()
+	if s.stepped != nil {
+		close(s.stepped)
+		s.stepped = nil
+	}
 	p.mu.Unlock()
 
 	if changed && p.t.cfg.OnChange != nil {
@@ -148,6 +154,20 @@ func (s *supervisor) step() (deadline time.Time) {
 		}
 	}
 	return deadline
+}
+
+// awaitStep releases mu until the state machine has had its next observation, or ctx ends.
+func (s *supervisor) awaitStep(ctx context.Context) {
+	if s.stepped == nil {
+		s.stepped = make(chan struct{})
+	}
+	stepped := s.stepped
+	s.peer.mu.Unlock()
+	defer s.peer.mu.Lock()
+	select {
+	case <-stepped:
+	case <-ctx.Done():
+	}
 }
 
 // markSilent passes the machine's verdicts on to the lanes. The caller holds mu.

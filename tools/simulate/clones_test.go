@@ -51,6 +51,40 @@ func TestTargetClones(t *testing.T) {
 	}
 }
 
+// The connected gateway crashes just before the other one asks again, when the hub has not yet
+// missed a keepalive. The other one must not be told to wait for a connection that is dead.
+func TestTargetCloneFindsDeadHolder(t *testing.T) {
+	s := newSimulator(t)
+	for _, transport := range []string{"quic", "tls"} {
+		for _, lead := range []time.Duration{10 * sec, minute} {
+			t.Run(fmt.Sprint(transport, "/", lead), func(t *testing.T) {
+				p := scripted(0, newLink(100*ms, 1e6))
+				p.profile, p.carriers = "metered", []string{transport}
+				p.script = func(w *world) {
+					site := w.sites[0]
+					w.awaitConnection()
+					waiter := read(w, &site.process)
+					site.start()
+					time.Sleep(time.Hour)
+					if clone := read(w, &site.process); !site.status().Up {
+						w.locked(func() { site.process, waiter = waiter, clone })
+					}
+					untilAttempt := func() time.Duration { return time.Until(waiter.gateway.Status().Peers[0].NextAttempt) }
+					for untilAttempt() < lead {
+						time.Sleep(lead)
+					}
+					time.Sleep(untilAttempt() - lead)
+					w.strike("blackout", 0, 100*ms) // The hub misses the kernel's resets.
+					site.stop(true)
+					w.locked(func() { site.process = waiter })
+					atMost(t, "seconds from its attempt until the other one takes over", (w.awaitConnection() - lead).Seconds(), 10)
+				}
+				s.check(t, p)
+			})
+		}
+	}
+}
+
 // The hub still holds the old connection each time, and must not take the new process for a clone.
 func TestTargetCrashLoop(t *testing.T) {
 	s := newSimulator(t)

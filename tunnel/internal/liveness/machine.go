@@ -166,6 +166,16 @@ func (m *Machine) Silent(conn int) bool {
 	return w != nil && (w.state == Silent || m.State() == Silent)
 }
 
+// HeardSince reports whether the last observation showed a packet from the peer at or after t.
+func (m *Machine) HeardSince(t time.Time) bool {
+	for w := range m.conns.all() {
+		if !w.seen.Heard.Before(t) {
+			return true
+		}
+	}
+	return false
+}
+
 // NextAttempt returns when the peer is next probed or dialed, or zero if that is not planned.
 func (m *Machine) NextAttempt() time.Time {
 	switch m.State() {
