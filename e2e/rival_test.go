@@ -18,6 +18,8 @@ type rival struct {
 	// only is the protocol of one that is a second broker, on the clients' gateway. Those
 	// run without TLS, which is in their favour.
 	only string
+	// messagesOnly is set if the rival would leave a bulk stream to another one, such as packet mode.
+	messagesOnly bool
 	// join is called once the broker runs, and returns the processes that it takes.
 	join func(*lab, cell) []*process
 }
@@ -29,12 +31,17 @@ var rivals = []rival{
 	{name: "bridge", only: "mqtt", join: (*lab).mosquittoBridge},
 	{name: "leaf-node", only: "nats", join: (*lab).leafNode},
 	{name: "sheaf", join: sheafWith("", "")},
-	{name: "split", join: (*lab).splitMode},
+	{name: "split", messagesOnly: true, join: (*lab).splitMode},
 	{name: "metered", join: sheafWith("", `profile = "metered"`)},
 }
 
 // carries tells whether the rival is of use for a workload.
-func (r rival) carries(w workload) bool { return r.only == "" || r.only == w.protocol }
+func (r rival) carries(w workload) bool {
+	if r.messagesOnly && w.bulk {
+		return false
+	}
+	return r.only == "" || r.only == w.protocol
+}
 
 // rivalNamed returns one of rivals, and panics if there is none.
 func rivalNamed(name string) rival {
