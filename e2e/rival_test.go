@@ -18,7 +18,7 @@ type rival struct {
 	// only is the protocol of one that is a second broker, on the clients' gateway. Those
 	// run without TLS, which is in their favour.
 	only string
-	// messagesOnly is set if the rival would leave a bulk stream to another one, such as packet mode.
+	// messagesOnly excludes the bulk workloads. With split mode, they would cross in packet mode.
 	messagesOnly bool
 	// join is called once the broker runs, and returns the processes that it takes.
 	join func(*lab, cell) []*process
