@@ -40,8 +40,8 @@ type Rate struct {
 	Burst     Duration `toml:"burst"`              // Burst is the depth of the token buckets.
 }
 
-// DefaultRate exceeds what one peer can normally carry, and lets a message to 50,000 subscribers
-// pass in one burst.
+// DefaultRate allows each peer 1 Gbit/s, and lets a message to 50,000 subscribers pass in one
+// burst.
 var DefaultRate = Rate{Packets: 100_000, Bytes: 125_000_000, Processor: 0.5, Burst: Duration{500 * time.Millisecond, true}}
 
 // MinProcessor is the smallest share of a CPU core that a peer can be given.
