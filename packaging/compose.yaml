@@ -7,7 +7,7 @@
 services:
   # This service has no privileges. Clients connect to its port 1883 instead of the broker.
   forward:
-    image: sheaf:0.3.0
+    image: sheaf:0.4.0
     profiles: [forward]
     command: [join, --up, -c, /var/lib/sheaf/sheaf.toml, --forward, ":1883"]
     environment:
@@ -20,7 +20,7 @@ services:
 
   # This service routes the hub's subnets through a TUN interface on the host.
   tun:
-    image: sheaf:0.3.0
+    image: sheaf:0.4.0
     profiles: [tun]
     user: "0:0"
     command: [join, --up, -c, /var/lib/sheaf/sheaf.toml]

@@ -41,7 +41,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: sheaf
-          image: sheaf:0.3.0
+          image: sheaf:0.4.0
           env:
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials}
           ports:
