@@ -157,6 +157,9 @@ var checkCases = map[string]struct {
 		x.config += "[enrol]\ndirectory = '.'\nendpoint = 'hub.test:4747'\npool = '10.99.0.0/24'\nroutes = '10.99.0.1'\nreach = ['10.99.0.1:1883']\n"
 		x.set(x.T, "/proc/net/tcp", "0: "+either(x, "00000000", "7F00007F")+":075B 00000000:0000 0A\n")
 	}},
+	"mosquitto": {"warn mosquitto /etc/mosquitto/conf.d/sheaf.conf has", func(x *trial) {
+		x.set(x.T, "/etc/mosquitto/conf.d/sheaf.conf", "per_listener_settings "+either(x, "false", "true"))
+	}},
 	"key logs": {"warn TLS", func(x *trial) {
 		x.config += fmt.Sprintf("[[tls]]\nserver = [%q]\n", either(x, "10.2.0.10:8883", "10.7.0.10:8883"))
 	}},

@@ -79,6 +79,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"UDP buffers", valid, d.checkBuffers},
 		{"listen", valid, d.checkListen},
 		{"local brokers", usesTUN, d.checkLocalBrokers},
+		{"mosquitto", func() bool { return d.host.setup().HasMosquitto() }, d.checkMosquitto},
 		{"key logs", valid, d.checkTLS},
 		{"userspace", valid, func() { d.checkUserspace(ctx) }},
 		{"TLS servers", valid, func() { d.checkTLSServers(ctx) }},

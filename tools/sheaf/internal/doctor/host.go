@@ -11,6 +11,7 @@ import (
 
 	"sheaf/internal/prefixtable"
 	"sheaf/netstack"
+	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
 )
@@ -35,6 +36,18 @@ func localHost() *host {
 		network: readNetwork, now: time.Now, output: commandOutput,
 		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{}, slim: !netstack.HasStack,
 	}
+}
+
+// setup returns the host as "sheaf init" sees it, so that doctor can give the same advice.
+func (h *host) setup() *hostsetup.Host {
+	run := func(ctx context.Context, command string) (string, error) {
+		out, err := h.output(ctx, command)
+		if err != nil {
+			return "", err
+		}
+		return strings.TrimSpace(out), nil
+	}
+	return &hostsetup.Host{Root: h.root, Run: run}
 }
 
 // file returns the location of a system file.

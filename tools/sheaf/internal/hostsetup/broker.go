@@ -8,23 +8,14 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"sheaf/netstack/boundedfile"
 	"sheaf/tools/sheaf/internal/display"
 )
 
-const (
-	mqttPort           = 1883
-	mosquittoMain      = "/etc/mosquitto/mosquitto.conf"
-	mosquittoFile      = "/etc/mosquitto/conf.d/sheaf.conf"
-	mosquittoPasswords = "/etc/mosquitto/sheaf.passwd"
-	maxMosquittoSize   = 1 << 20
-)
+const mqttPort = 1883
 
 // Listeners holds the local addresses of a host's servers.
 type Listeners []netip.AddrPort
@@ -99,45 +90,12 @@ func (h *Host) BrokerAdvice(at []netip.AddrPort) (advice string, run []string) {
 	if at[0].Port() != mqttPort || !h.hasStockMosquitto() {
 		example := ""
 		if at[0].Port() == mqttPort {
-			example = fmt.Sprintf(` (mosquitto: "listener %d %v", "allow_anonymous false" and "password_file FILE")`, mqttPort, at[0].Addr())
+			example = fmt.Sprintf(` (mosquitto: "listener %d %v", "allow_anonymous false" and "password_file FILE", which apply to all its listeners)`, mqttPort, at[0].Addr())
 		}
 		return fmt.Sprintf("Make the broker listen on %s and require authentication there%s. So that it can start before the tunnel, run", display.List(at), example), run
 	}
-	// The first listener line ends mosquitto's default, so the one for local clients is restated.
-	lines := []string{"per_listener_settings true", fmt.Sprint("listener ", mqttPort, " 127.0.0.1"), "allow_anonymous true"}
-	if h.sysctl("net/ipv6/conf/lo/disable_ipv6") == "0" {
-		lines = append(lines, fmt.Sprint("listener ", mqttPort, " ::1"), "allow_anonymous true")
-	}
-	for _, a := range at {
-		lines = append(lines, fmt.Sprint("listener ", mqttPort, " ", a.Addr()), "allow_anonymous false", "password_file "+mosquittoPasswords)
-	}
-	run = append(run,
-		fmt.Sprintf(`printf '%%s\n' '%s' | %s`, strings.Join(lines, "' '"), h.asRoot("tee " + mosquittoFile)[0]),
-		strings.Join(h.asRoot("touch "+mosquittoPasswords, "chown mosquitto "+mosquittoPasswords, "chmod 600 "+mosquittoPasswords), " && "),
-		// The prompt is on the last line, because it would read any further pasted lines.
-		strings.Join(h.asRoot("mosquitto_passwd "+mosquittoPasswords+" site", "service mosquitto restart"), " && "))
-	return fmt.Sprintf(`Make mosquitto listen on %s, also after a reboot, and choose a password for the user "site"`, display.List(at)), run
-}
-
-// mosquittoAccess matches the options that our file would conflict with or override.
-var mosquittoAccess = regexp.MustCompile(`(?m)^\s*(listener|port|bind_address|per_listener_settings|allow_\w+|(password|acl|psk)_file|(auth_|global_)?plugin|auto_id_prefix)\s`)
-
-// hasStockMosquitto reports whether mosquitto reads our file, and has no other settings for
-// listeners or authentication.
-func (h *Host) hasStockMosquitto() bool {
-	main, _ := boundedfile.Read(h.file(mosquittoMain), maxMosquittoSize)
-	if !strings.Contains(string(main), "\ninclude_dir "+filepath.Dir(mosquittoFile)) || mosquittoAccess.Match(main) {
-		return false
-	}
-	dir := h.file(filepath.Dir(mosquittoFile))
-	files, err := os.ReadDir(dir)
-	return err == nil && !slices.ContainsFunc(files, func(f fs.DirEntry) bool {
-		if filepath.Ext(f.Name()) != ".conf" || f.Name() == filepath.Base(mosquittoFile) {
-			return false
-		}
-		text, err := boundedfile.Read(filepath.Join(dir, f.Name()), maxMosquittoSize)
-		return err != nil || mosquittoAccess.Match(text)
-	})
+	advice = fmt.Sprintf(`Make mosquitto listen on %s, also after a reboot, and choose a password for the user "site". %s`, display.List(at), localClientsNote)
+	return advice, append(run, h.mosquittoRecipe(at)...)
 }
 
 // ByPort groups addresses by their port, in the order of first appearance.

@@ -1,0 +1,16 @@
+package doctor
+
+// checkMosquitto looks in the local mosquitto's files for settings that lose messages. It warns
+// whichever release is installed, because the next upgrade may bring an affected one.
+func (d *doctor) checkMosquitto() {
+	hazards, err := d.host.setup().MosquittoHazards()
+	for _, hazard := range hazards {
+		d.warn("mosquitto", hazard.Repair, "%s", hazard.Problem)
+	}
+	switch {
+	case err != nil:
+		d.skip("mosquitto", "not all of its files were checked: %v", err)
+	case len(hazards) == 0:
+		d.ok("mosquitto", "/etc/mosquitto has no outdated recipe of sheaf")
+	}
+}
