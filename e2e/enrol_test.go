@@ -44,10 +44,11 @@ func (h *freshHost) restartMosquitto() {
 	if h.broker != nil {
 		h.finish(h.broker, true)
 	}
-	h.broker = h.begin("install -d -o mosquitto /run/mosquitto /var/log/mosquitto && exec mosquitto -c /etc/mosquitto/mosquitto.conf")
-	eventually(h.lab.t, time.Minute, func() string {
+	h.broker = h.begin("install -d -o mosquitto /run/mosquitto /var/log/mosquitto /var/lib/mosquitto && exec mosquitto -c /etc/mosquitto/mosquitto.conf")
+	eventually(h.lab.t, hangGuard, func() string {
 		out, err := h.try("mosquitto_pub", "-t", "hello", "-m", "local")
-		return missingUnless(err == nil, out+h.broker.log.String())
+		answers := err == nil || strings.Contains(out, "not authorised")
+		return missingUnless(answers, out+h.broker.log.String())
 	})
 }
 

@@ -15,6 +15,14 @@ import (
 	"sheaf/internal/testbed/sites"
 )
 
+// followReadme sets up two hosts that have the program with the README's commands.
+func followReadme(plant, hub *freshHost) {
+	t := hub.lab.t
+	steps := instructions(pageSection(repositoryFile(t, "README.md"), "Set it up"))
+	steps = slices.DeleteFunc(steps, func(in instruction) bool { return in.on == "" || strings.HasPrefix(in.text, "make build") })
+	followSteps(t, map[string][]*freshHost{"the site": {plant}, "the hub": {hub}}, steps)
+}
+
 // TestReadmeBill sets up two hosts with the README's commands. Five sensors there must then cost what its
 // table says for split mode, within 10 %. The load and the link are those of TestBenchSites.
 func TestReadmeBill(t *testing.T) {
@@ -36,12 +44,10 @@ func TestReadmeBill(t *testing.T) {
 	}
 	l.relay(wire{Delay: sites.RTT / 2})
 	hub.restartMosquitto()
-	steps := instructions(pageSection(repositoryFile(t, "README.md"), "Set it up"))
-	steps = slices.DeleteFunc(steps, func(in instruction) bool { return in.on == "" || strings.HasPrefix(in.text, "make build") })
-	followSteps(t, map[string][]*freshHost{"the site": {plant}, "the hub": {hub}}, steps)
+	followReadme(plant, hub)
 
 	loopback := netip.MustParseAddrPort("127.0.0.1:1883")
-	app := hub.paho("app", loopback.Addr(), loopback, nil)
+	app := hub.paho("app", loopback.Addr(), loopback, asUser("site"))
 	app.subscribe("site/#")
 	var devices []*pahoClient
 	var sources []sites.Source

@@ -132,14 +132,15 @@ func (l *splitLab) observer(filter string) *pahoClient {
 	return c
 }
 
+func (c *pahoClient) record(_ mqtt.Client, m mqtt.Message) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.payloads = append(c.payloads, string(m.Payload()))
+}
+
 func (c *pahoClient) subscribe(filter string) {
 	c.t.Helper()
-	record := func(_ mqtt.Client, m mqtt.Message) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.payloads = append(c.payloads, string(m.Payload()))
-	}
-	if err := mqttclient.Wait(c.Subscribe(filter, 2, record), hangGuard); err != nil {
+	if err := mqttclient.Wait(c.Subscribe(filter, 2, c.record), hangGuard); err != nil {
 		c.t.Fatal(err)
 	}
 }
