@@ -99,6 +99,7 @@ var layers = map[string]string{
 	"engine/internal/prefixmap":         "parsers/ip",
 	"engine/internal/packet":            "parsers/ip",
 	"engine/internal/packet/packettest": "parsers/ip",
+	"engine/internal/flash":             "std",
 	"engine/internal/tabledir":          "std",
 
 	"engine/bill":          "std engine/internal/calendar engine/internal/monthfile",
@@ -180,7 +181,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "engine/internal/tabledir internal/dial internal/prefixtable internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "engine/internal/flash engine/internal/tabledir internal/dial internal/prefixtable internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "internal/estimate internal/lanecore internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"

@@ -1,8 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"crypto/rand"
+	"errors"
 	"net/netip"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -15,6 +18,7 @@ import (
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/conntrack"
+	"sheaf/engine/internal/flash"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/roster"
@@ -178,7 +182,19 @@ func (g *Gateway) openAccount() error {
 		g.peers.Bills.Close()
 		return nil
 	})
+	if err := adoptCounts(g.cfg); err != nil {
+		g.log.Warn("cannot move the month's counts from memory to flash; counting restarts without them", "err", err)
+	}
 	return g.configureBilling(g.cfg)
+}
+
+// adoptCounts moves the month file and the bills file from where earlier releases kept them on OpenWrt.
+func adoptCounts(cfg *Config) error {
+	besideBills := cmp.Or(config.StatePath(cfg, tunnel.Fingerprint{}), DefaultMonthFile)
+	return errors.Join(
+		flash.Adopt(cfg.MonthPath(), filepath.Dir(DefaultMonthFile)),
+		flash.Adopt(config.BillsPath(cfg), filepath.Dir(besideBills)),
+	)
 }
 
 // configureBilling applies the billing day and the gateway's own tariff, and opens the files.

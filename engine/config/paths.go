@@ -9,14 +9,16 @@ import (
 	"strings"
 
 	"sheaf/engine/bill"
+	"sheaf/engine/internal/flash"
 	"sheaf/tunnel"
 )
 
-// These paths are used unless the configuration names others.
+// These paths are used unless the configuration names others. On OpenWrt, the month file is in /etc/sheaf.
 const (
 	DefaultControl   = "/run/sheaf/control"
-	DefaultMonthFile = systemStateDir + "/month"
+	DefaultMonthFile = systemStateDir + monthName
 	systemStateDir   = "/var/lib/sheaf"
+	monthName        = "/month"
 )
 
 // FallbackControl is the default control socket on a system without /run.
@@ -95,7 +97,7 @@ func StatePath(c *Config, own tunnel.Fingerprint) string {
 
 // BillsPath returns the file that keeps the peers' bills, or "" for none. It lies beside the state
 // file or the month file. It is named after the configuration file, so that gateways can share a
-// directory and the bills outlast a change of key.
+// directory and the bills outlast a change of key. On OpenWrt, its default directory is in flash.
 //
 // Deprecated: Only sheaf itself needs this.
 func BillsPath(c *Config) string {
@@ -106,7 +108,11 @@ func BillsPath(c *Config) string {
 	if beside == "" || !wanted {
 		return ""
 	}
-	return filepath.Join(filepath.Dir(beside), cmp.Or(c.baseName, filepath.Base(cmp.Or(c.MonthPath(), beside)))+".bills")
+	dir := filepath.Dir(beside)
+	if c.StateFile == "" && c.MonthFile == "" {
+		dir = flash.Dir(dir)
+	}
+	return filepath.Join(dir, cmp.Or(c.baseName, filepath.Base(cmp.Or(c.MonthPath(), beside)))+".bills")
 }
 
 // ControlPath returns the path of the control socket, or "" if it is turned off.
@@ -136,7 +142,7 @@ func (c *Config) MonthPath() string {
 	if c.Tariff().IsZero() {
 		return c.MonthFile
 	}
-	return cmp.Or(c.MonthFile, DefaultMonthFile)
+	return cmp.Or(c.MonthFile, flash.Dir(systemStateDir)+monthName)
 }
 
 // useCredential replaces a key in dir with the systemd credential of the same name, if there is

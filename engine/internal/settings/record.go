@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/flash"
 	"sheaf/internal/durable"
 	"sheaf/netstack/boundedfile"
 	"sheaf/tunnel"
@@ -48,10 +48,7 @@ func recordPath(c *config.Config) string {
 	if state == "" {
 		return ""
 	}
-	dir, addresses := filepath.Dir(state), c.Address
-	if _, err := os.Stat("/etc/openwrt_release"); err == nil && strings.HasPrefix(dir, "/var/") {
-		dir = "/etc/sheaf" // OpenWrt keeps /var in memory.
-	}
+	dir, addresses := flash.Dir(filepath.Dir(state)), c.Address
 	if c.TUN != nil {
 		addresses = c.TUN.Address
 	} else if len(addresses) == 0 && c.VM != nil {
