@@ -32,7 +32,10 @@ func newRoot() *cobra.Command {
 		Short: "A tunnel that reduces the bandwidth of pub-sub traffic",
 		Long: `sheaf is a tunnel that reduces the bandwidth of MQTT, NATS, AMQP and other pub-sub
 traffic on slow or metered links. It runs as a gateway at each end of the link: a hub
-near the broker, and a site near the clients. You keep your client and broker software.`,
+near the broker, and a site near the clients. You keep your client and broker software.
+
+A gateway's configuration is /etc/sheaf/sheaf.toml, unless -c or the variable
+SHEAF_CONFIG names another file.`,
 	}
 	// The first three groups follow the manual's guide.
 	addGroup(root, "Find out whether it helps", replaycmd.New(), newDemo())

@@ -31,7 +31,7 @@ import (
 
 // configFlag adds the flag that names the configuration.
 func configFlag(cmd *cobra.Command, path *string) {
-	cmd.Flags().StringVarP(path, "config", "c", cli.DefaultConfig, "configuration `FILE`")
+	cmd.Flags().StringVarP(path, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
 	_ = cmd.MarkFlagFilename("config", "toml") // fails only for a flag that is not there
 }
 

@@ -17,8 +17,11 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// DefaultConfig is the configuration file of a gateway unless -c names another.
-const DefaultConfig = "/etc/sheaf/sheaf.toml"
+// configVariable replaces -c where the configuration cannot be in /etc, as in a container's volume.
+const configVariable = "SHEAF_CONFIG"
+
+// DefaultConfig returns the configuration file of a gateway unless -c names another.
+func DefaultConfig() string { return cmp.Or(os.Getenv(configVariable), "/etc/sheaf/sheaf.toml") }
 
 // Gateway holds the flags that select a running gateway.
 type Gateway struct {
@@ -34,13 +37,13 @@ func (g *Gateway) AddFlags(flags *pflag.FlagSet) {
 	if flags.ShorthandLookup(letter) != nil {
 		letter = ""
 	}
-	flags.StringVarP(&g.config, "config", letter, "", "select the gateway by its configuration `FILE`")
+	flags.StringVarP(&g.config, "config", letter, os.Getenv(configVariable), "select the gateway by its configuration `FILE`")
 	flags.StringVar(&g.control, "control", engine.DefaultControlPath(), "`PATH` of the gateway's control socket")
 	_ = cobra.MarkFlagFilename(flags, "config", "toml") // This fails only for an unknown flag.
 }
 
 // ConfigPath returns the gateway's configuration file.
-func (g *Gateway) ConfigPath() string { return cmp.Or(g.config, DefaultConfig) }
+func (g *Gateway) ConfigPath() string { return cmp.Or(g.config, DefaultConfig()) }
 
 // Flags returns the flags that select the same gateway in another command, each after a space.
 func (g *Gateway) Flags() (text string) {
@@ -66,7 +69,7 @@ func (g *Gateway) Client() (*engine.Client, error) {
 		g.control = control
 	default:
 		if _, err := os.Stat(g.control); errors.Is(err, fs.ErrNotExist) {
-			if control, err := engine.ReadControlPath(DefaultConfig); err == nil {
+			if control, err := engine.ReadControlPath(DefaultConfig()); err == nil {
 				g.control = control
 			}
 		}

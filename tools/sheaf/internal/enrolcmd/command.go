@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -36,7 +37,7 @@ type target struct {
 // bind adds the --config flag to a command, and makes it fill in the target before it runs.
 func (t *target) bind(cmd *cobra.Command, host func() *hostsetup.Host, run func(*cobra.Command, []string) error) {
 	cmd.Flags().SortFlags = false
-	cmd.Flags().StringVarP(&t.config, "config", "c", new(hostsetup.Host).DefaultConfig(), "configuration `FILE`")
+	cmd.Flags().StringVarP(&t.config, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		t.host = host()
 		if t.config, err = filepath.Abs(t.config); err != nil {

@@ -60,7 +60,7 @@ not applied everything, and 2 after an error.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&path, "config", "c", cli.DefaultConfig, "configuration `FILE`")
+	cmd.Flags().StringVarP(&path, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
 	_ = cmd.MarkFlagFilename("config", "toml") // This fails only for an unknown flag.
 	cmd.Flags().BoolVar(&finish, "finish", false, "delete the old key, once every site has the new fingerprint")
 	cmd.Flags().BoolVar(&force, "force", false, "with --finish, delete it even if sites lose their connection")
