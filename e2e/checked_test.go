@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"runtime"
 	"slices"
 	"time"
 
@@ -24,22 +23,7 @@ func (n *node) inside(f func() error) error {
 		return err
 	}
 	defer there.Close()
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread() // a thread that ended would take the processes with it that it started
-	here, err := netns.Get()
-	if err != nil {
-		return err
-	}
-	defer here.Close()
-	if err := netns.Set(there); err != nil {
-		return err
-	}
-	defer func() {
-		if err := netns.Set(here); err != nil {
-			panic(err)
-		}
-	}()
-	return f()
+	return inNamespace(there, f)
 }
 
 // dial lets the test's own process connect from an address of the node.

@@ -115,8 +115,8 @@ func TestDissectorFields(t *testing.T) {
 func TestDissectorLive(t *testing.T) {
 	sideBySide(t)
 	debug := filepath.Join(t.TempDir(), "sheaf")
-	if out, err := exec.Command("go", "build", "-tags", "debug", "-ldflags", "-w", "-o", debug, "sheaf/tools/sheaf").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	if _, err := download(exec.Command("go", "build", "-tags", "debug", "-ldflags", "-w", "-o", debug, "sheaf/tools/sheaf")); err != nil {
+		t.Fatal(err)
 	}
 	t.Run("plain", func(t *testing.T) { dissectLive(t, "plain", sheaf(t), debug) })
 	t.Run("quic", func(t *testing.T) { dissectLive(t, "quic", sheaf(t), debug) })

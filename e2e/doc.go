@@ -22,6 +22,10 @@
 // kernel counts at the gateway's interface, less the 14 bytes of each Ethernet
 // header; offloads are off there, so that a packet counted is a packet sent.
 //
+// The test binary itself runs in a namespace that has only a loopback interface, so that a mistake
+// in a test cannot reach the host's network. Only apt and go leave it, to download what the tests
+// need (isolation_test.go).
+//
 // The processes inside, publishers, subscribers, the relay, are this package's
 // test binary run anew with a role (TestMain). What they measure they write to
 // their output as JSON. All clocks are one machine's.

@@ -39,9 +39,7 @@ func sheaf(t *testing.T) string {
 			return
 		}
 		program.path = filepath.Join(dir, "sheaf")
-		if out, err := exec.Command("go", "build", "-o", program.path, "sheaf/tools/sheaf").CombinedOutput(); err != nil {
-			program.err = fmt.Errorf("go build: %w\n%s", err, out)
-		}
+		_, program.err = download(exec.Command("go", "build", "-o", program.path, "sheaf/tools/sheaf"))
 	})
 	if program.err != nil {
 		t.Fatal(program.err)

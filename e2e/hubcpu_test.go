@@ -53,11 +53,13 @@ func releaseProgram(t *testing.T, commit string) string {
 	for _, cmd := range []*exec.Cmd{
 		exec.Command("git", "-C", "..", "archive", "-o", archive, commit),
 		exec.Command("tar", "-C", source, "-xf", archive),
-		exec.Command("go", "build", "-C", source, "-buildvcs=false", "-o", program, "./tools/sheaf"),
 	} {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", cmd, err, out)
 		}
+	}
+	if _, err := download(exec.Command("go", "build", "-C", source, "-buildvcs=false", "-o", program, "./tools/sheaf")); err != nil {
+		t.Fatal(err)
 	}
 	return program
 }

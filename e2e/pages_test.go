@@ -250,8 +250,8 @@ func (l *lab) freshHosts() map[string][]*freshHost {
 func pagesLab(t *testing.T) *lab {
 	require(t)
 	warm := exec.Command("sh", "-c", "CGO_ENABLED=0 go build -trimpath -o "+os.DevNull+" sheaf/tools/sheaf && go build sheaf/tools/demo sheaf/tools/checker")
-	if out, err := warm.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if _, err := download(warm); err != nil {
+		t.Fatal(err)
 	}
 	sideBySide(t)
 	l := newLab(t, 0)

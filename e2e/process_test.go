@@ -225,6 +225,11 @@ func role[A, R any](f func(A) (R, error)) func([]byte) (any, error) {
 func TestMain(m *testing.M) {
 	name := os.Getenv(roleEnv)
 	if name == "" {
+		if os.Getenv("E2E") != "" {
+			if err := isolate(); err != nil {
+				log.Fatalf("end to end: needs root for an empty network namespace: %v", err)
+			}
+		}
 		_ = flag.Set("test.parallel", sideBySideMost) // unless the command line says otherwise
 		code := m.Run()
 		removeProgram()

@@ -65,8 +65,8 @@ func makeImage(dir string) (i image, err error) {
 	program := filepath.Join(dir, "guest")
 	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "sheaf/e2e/guest")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return i, fmt.Errorf("go build: %w\n%s", err, out)
+	if _, err := download(build); err != nil {
+		return i, err
 	}
 	i = image{kernel: filepath.Join(dir, "kernel"), initramfs: filepath.Join(dir, "initramfs"), broker: filepath.Join(dir, "broker")}
 	if err := os.WriteFile(i.kernel, unpackedKernel(files["vmlinuz"]), 0o644); err != nil {
@@ -111,8 +111,8 @@ func kernelPackage(dir string) (map[string][]byte, error) {
 	name, _, _ = strings.Cut(name, "\n")
 	get := exec.Command("apt-get", "-q", "-o", "Acquire::Retries=3", "-o", "APT::Sandbox::User=root", "download", name)
 	get.Dir = dir
-	if out, err := get.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("apt-get download %s: %w\n%s", name, err, out)
+	if _, err := download(get); err != nil {
+		return nil, err
 	}
 	packages, err := filepath.Glob(filepath.Join(dir, "linux-image-*.deb"))
 	if err != nil || len(packages) != 1 {

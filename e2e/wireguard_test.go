@@ -16,8 +16,8 @@ import (
 // wireguardProgram builds wireguard-go, from the module whose package tun the tunnel uses,
 // and returns its path in Go's cache.
 var wireguardProgram = sync.OnceValues(func() (string, error) {
-	out, err := exec.Command("go", "tool", "-n", "wireguard").Output()
-	return strings.TrimSpace(string(out)), err
+	out, err := download(exec.Command("go", "tool", "-n", "wireguard"))
+	return strings.TrimSpace(out), err
 })
 
 // wireguard joins the first two sites by wireguard-go, what the tunnel is compared with, until
