@@ -5,6 +5,8 @@
 package pubsub
 
 import (
+	"net/http"
+
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 	"github.com/nats-io/nats.go"
 
@@ -36,7 +38,12 @@ var Protocols = pubsub.Protocols
 // MQTTOptions returns the options of a client that does not reconnect. The broker is a URL, and
 // dial is used if its scheme is tcp.
 func MQTTOptions(broker string, dial DialFunc, id string) *mqtt.ClientOptions {
-	return mqttclient.Options(broker, dial, id)
+	o := mqttclient.Options(broker, dial, id)
+	if len(o.Servers) == 1 && o.Servers[0].Scheme != "tcp" {
+		o.CustomOpenConnectionFn = nil
+		o.SetWebsocketOptions(&mqtt.WebsocketOptions{Proxy: http.ProxyURL(nil)})
+	}
+	return o
 }
 
 // ConnectMQTT connects, and waits up to 30 s for the CONNACK.

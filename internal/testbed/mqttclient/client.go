@@ -8,36 +8,64 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"net/url"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"golang.org/x/net/websocket"
 )
 
 // A DialFunc connects, like DialContext of a net.Dialer.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Options returns the options of a client that does not reconnect, so that a broken connection is
-// noticed. The broker is a URL, and dial is used if its scheme is tcp, which is the default.
+// noticed. The broker is a URL with the scheme tcp, which is the default, or ws. The client connects
+// only through dial, which may add TLS.
 func Options(broker string, dial DialFunc, id string) *mqtt.ClientOptions {
-	o := mqtt.NewClientOptions().
+	return mqtt.NewClientOptions().
 		AddBroker(broker).
 		SetClientID(id).
-		SetWebsocketOptions(&mqtt.WebsocketOptions{Proxy: func(*http.Request) (*url.URL, error) { return nil, nil }}).
 		SetKeepAlive(120 * time.Second).
 		SetPingTimeout(60 * time.Second).
 		SetConnectTimeout(20 * time.Second).
 		SetAutoReconnect(false).
-		SetOrderMatters(true)
-	if len(o.Servers) == 1 && o.Servers[0].Scheme == "tcp" {
-		o.SetCustomOpenConnectionFn(func(uri *url.URL, o mqtt.ClientOptions) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(context.Background(), o.ConnectTimeout)
-			defer cancel()
-			return dial(ctx, "tcp", uri.Host)
-		})
+		SetOrderMatters(true).
+		SetCustomOpenConnectionFn(dial.open)
+}
+
+// open connects to a broker. It replaces paho's own function, which would use the process's network.
+func (dial DialFunc) open(broker *url.URL, o mqtt.ClientOptions) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), o.ConnectTimeout)
+	defer cancel()
+	switch broker.Scheme {
+	case "tcp":
+		return dial(ctx, "tcp", broker.Host)
+	case "ws":
+		return dial.openWebSocket(ctx, broker)
 	}
-	return o
+	return nil, fmt.Errorf("%s: the scheme must be tcp or ws", broker)
+}
+
+// openWebSocket connects with the subprotocol and the binary frames of MQTT 3.1.1, section 6.
+func (dial DialFunc) openWebSocket(ctx context.Context, broker *url.URL) (net.Conn, error) {
+	config, err := websocket.NewConfig(broker.String(), "http://"+broker.Host)
+	if err != nil {
+		return nil, err
+	}
+	config.Protocol = []string{"mqtt"}
+	conn, err := dial(ctx, "tcp", broker.Host)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	defer stop()
+	ws, err := websocket.NewClient(config, conn)
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	ws.PayloadType = websocket.BinaryFrame
+	return ws, nil
 }
 
 // Connect connects, and waits up to 30 s for the CONNACK.

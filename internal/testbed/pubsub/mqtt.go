@@ -3,6 +3,7 @@ package pubsub
 import (
 	"fmt"
 	"iter"
+	"net"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
@@ -10,13 +11,15 @@ import (
 	"sheaf/internal/testbed/mqttclient"
 )
 
-// mqttDriver drives paho, over TCP or a WebSocket. A WebSocket is dialled by paho
-// itself, and so from the machine's own address.
+// mqttDriver drives paho, over TCP or a WebSocket.
 type mqttDriver struct {
 	url string // with %s for the broker's address and port
 }
 
 func (d mqttDriver) options(c Caller) *mqtt.ClientOptions {
+	if c.Dial == nil { // Users of tools/pubsub need no dialer for a WebSocket.
+		c.Dial = new(net.Dialer).DialContext
+	}
 	return mqttclient.Options(fmt.Sprintf(d.url, c.Broker), c.dial, c.Name)
 }
 
