@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,7 +38,7 @@ type Peer struct {
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p := &Peer{
 		t: t, name: cfg.Name,
-		machine: liveness.New(time.Now(), t.cfg.liveness()),
+		machine: liveness.New(time.Now(), t.cfg.liveness(), rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		journal: journal{log: t.cfg.Logger, peer: cfg.Name},
 	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)

@@ -197,7 +197,7 @@ func (d *dialer) stepSearch(conn *watch) {
 	if d.due(d.sweeps.next) {
 		d.do(Action{Op: Resolve})
 		d.sweep()
-		d.sweeps.advance(d.now, d.sweepInterval(d.sweeps.age(d.now)))
+		d.sweeps.advance(d.agenda, d.sweepInterval(d.sweeps.age(d.now)))
 	}
 	if d.due(d.probes.next) {
 		// Pings do this job for a silent QUIC connection. TCP cannot send one while it waits to
@@ -205,7 +205,7 @@ func (d *dialer) stepSearch(conn *watch) {
 		if d.goal == connect || !d.cfg.Datagram[d.primary] {
 			d.probe(Probe, d.primary)
 		}
-		d.probes.advance(d.now, d.searchInterval(d.probes.age(d.now), true))
+		d.probes.advance(d.agenda, d.searchInterval(d.probes.age(d.now), true))
 	}
 	if d.rechecksLeft > 0 && d.due(d.recheck.next) {
 		if d.goal == replace {
@@ -214,7 +214,7 @@ func (d *dialer) stepSearch(conn *watch) {
 			d.probe(Probe, 0)
 		}
 		d.rechecksLeft--
-		d.recheck.advance(d.now, d.recheckPause)
+		d.recheck.advance(d.agenda, d.recheckPause)
 	}
 }
 
@@ -225,7 +225,7 @@ func (d *dialer) sweep() {
 		d.probe(ProbeAll, t)
 		if a := &d.attempts[t]; d.cfg.Datagram[t] && d.goal != replace && !a.running() && !d.now.Before(d.blind.next) {
 			a.ready = d.now
-			d.blind.advance(d.now, d.blindInterval(d.blind.age(d.now)))
+			d.blind.advance(d.agenda, d.blindInterval(d.blind.age(d.now)))
 		}
 	}
 }
@@ -370,7 +370,7 @@ func (d *dialer) end(t Transport) {
 	a := &d.attempts[t]
 	if a.rtt > 0 { // Somebody was there, so probing will not hold the next handshake back.
 		a.backoff = d.retryInterval(a.backoff)
-		a.notBefore = d.now.Add(jitter(a.backoff))
+		a.notBefore = d.now.Add(d.jitter(a.backoff))
 	}
 	if a.rtt > 0 && d.goal == upgrade {
 		d.upgradeFailed()
@@ -415,7 +415,7 @@ func (d *dialer) disconnected(conn *watch, cause Cause) {
 	}
 	d.replacedBackoff = d.doubled(d.replacedBackoff, maxProbeInterval)
 	for t := range d.attempts {
-		d.attempts[t].backoff, d.attempts[t].notBefore = 0, conn.since.Add(jitter(d.replacedBackoff))
+		d.attempts[t].backoff, d.attempts[t].notBefore = 0, conn.since.Add(d.jitter(d.replacedBackoff))
 	}
 }
 

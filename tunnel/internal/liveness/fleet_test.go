@@ -8,8 +8,8 @@ import (
 func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 	for _, cause := range []Cause{Restarted, Gone, Reset} {
 		tenths := map[time.Duration]bool{}
-		for range 300 {
-			s := connectedScript(t, udp, 50*ms)
+		for seed := range 300 {
+			s := connectedScript(t, udp, 50*ms).seeded(seed)
 			s.SetReconnectWindow(10 * sec)
 			s.run(10 * sec)
 			s.Disconnected(s.clock, cause)
@@ -63,8 +63,8 @@ func TestBusyHubIsLeftAloneUntilAnotherTurn(t *testing.T) {
 		127 * sec: {time.Minute},
 	} {
 		longest := make([]time.Duration, len(limits))
-		for range 200 {
-			s := connectedScript(t, udp, 50*ms)
+		for seed := range 200 {
+			s := connectedScript(t, udp, 50*ms).seeded(seed)
 			for range 2 { // A connection makes the site start again with the shortest pause.
 				s.SetReconnectWindow(window)
 				s.run(10 * sec)
@@ -116,8 +116,8 @@ func TestBusyStrangerDoesNotDelayTheTransportThatWorked(t *testing.T) {
 // An overloaded hub drops the pings of all its sites.
 func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
 	seconds := map[time.Duration]bool{}
-	for range 300 {
-		s := silentScript(t, 50*ms, 5*sec)
+	for seed := range 300 {
+		s := silentScript(t, 50*ms, 5*sec).seeded(seed)
 		s.SetReconnectWindow(10 * sec)
 		reached := s.clock
 		s.Reached(s.clock, tcp, s.clock.Add(-50*ms))

@@ -138,9 +138,9 @@ type Machine struct {
 	notify   schedule
 }
 
-// New returns a machine in the state Down.
-func New(now time.Time, cfg Config) *Machine {
-	m := &Machine{agenda: agenda{cfg: cfg, demand: now}, interval: cfg.KeepAlive}
+// New returns a machine in the state Down. It draws all random delays from source, which it then owns.
+func New(now time.Time, cfg Config, source rand.Source) *Machine {
+	m := &Machine{agenda: agenda{cfg: cfg, random: rand.New(source), demand: now}, interval: cfg.KeepAlive}
 	m.dialer = dialer{agenda: &m.agenda, attempts: make([]attempt, len(cfg.Datagram))}
 	m.wakes = rate.NewLimiter(rate.Every(m.thrift(wakeInterval)), wakeBurst)
 	m.notify.start(now, 0)
@@ -201,7 +201,7 @@ func (m *Machine) Step(now time.Time, o Observation) (actions []Action, deadline
 			m.dialer.step(m.conns.worst(), o.Wanted)
 		} else if m.notify.age(m.notify.next) < notifyFor && m.due(m.notify.next) {
 			m.do(Action{Op: Notify})
-			m.notify.advance(now, max(minProbeInterval, m.notify.age(now)))
+			m.notify.advance(&m.agenda, max(minProbeInterval, m.notify.age(now)))
 		}
 	}
 	actions, m.actions = m.actions, nil
@@ -370,6 +370,7 @@ func (m *Machine) Answered() bool { return m.dialer.promising() }
 // An agenda is what the machine's parts share during a step.
 type agenda struct {
 	cfg      Config
+	random   *rand.Rand
 	path     estimate.Path // It describes the connection at hand, or else the last one.
 	mapping  mapping
 	now      time.Time
@@ -396,7 +397,12 @@ func (a *agenda) due(t time.Time) bool {
 }
 
 // jitter shortens d by up to a fifth, so that gateways that lost one hub drift apart.
-func jitter(d time.Duration) time.Duration { return d - rand.N(d/5+1) }
+func (a *agenda) jitter(d time.Duration) time.Duration { return d - a.below(d/5+1) }
+
+// below returns a random duration that is shorter than d.
+func (a *agenda) below(d time.Duration) time.Duration {
+	return time.Duration(a.random.Int64N(int64(d)))
+}
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {

@@ -36,7 +36,13 @@ func newScript(t *testing.T) *script {
 	s.Machine = New(s.clock, Config{
 		Datagram: []bool{true, false}, DialTimeout: 20 * sec, FallbackDelay: 3 * sec,
 		RetryPreferred: 5 * time.Minute, KeepAlive: 25 * sec, BackoffMin: 250 * ms,
-	})
+	}, rand.NewPCG(0, 1))
+	return s
+}
+
+// seeded gives the script other random delays, for tests that repeat it.
+func (s *script) seeded(seed int) *script {
+	s.random = rand.New(rand.NewPCG(uint64(seed), 1))
 	return s
 }
 
@@ -315,7 +321,7 @@ func TestKeepaliveFitsTheBinding(t *testing.T) {
 // still dials a peer that is wanted.
 func TestRandomEvents(t *testing.T) {
 	for seed := range uint64(300) {
-		r, s := rand.New(rand.NewPCG(seed, 0)), newScript(t)
+		r, s := rand.New(rand.NewPCG(seed, 0)), newScript(t).seeded(int(seed))
 		var running [2]bool
 		s.react = func(a Action) {
 			switch a.Op {

@@ -22,7 +22,7 @@ func (d *dialer) refused() {
 		r.queries.start(d.now, minProbeInterval)
 	}
 	r.backoff = d.doubled(d.thrift(2*r.backoff), maxRefusedInterval)
-	r.retry = d.now.Add(jitter(r.backoff))
+	r.retry = d.now.Add(d.jitter(r.backoff))
 	d.stop()
 	d.do(Action{Op: Resolve})
 	d.peerGone = false
@@ -40,7 +40,7 @@ func (d *dialer) deferred(retryAfter time.Duration) {
 	if retryAfter >= maxDeferredInterval { // Such a pause is cheap enough as it is.
 		r.backoff = retryAfter
 	}
-	r.quiet = d.now.Add(jitter(retryAfter * 5 / 4))
+	r.quiet = d.now.Add(d.jitter(retryAfter * 5 / 4))
 	r.retry, r.queries.next, r.notified = r.quiet.Add(r.backoff-retryAfter), r.quiet, false
 	d.stop()
 	d.do(Action{Op: Resolve})
@@ -54,7 +54,7 @@ func (d *dialer) stepRefused() {
 		d.stop()
 	} else if t := slices.Index(d.cfg.Datagram, true); t >= 0 && !r.notified && d.due(r.queries.next) {
 		d.do(Action{Op: QueryKey, Transport: Transport(t), Timeout: d.cfg.DialTimeout})
-		r.queries.advance(d.now, 2*d.probeInterval(r.queries.age(d.now)))
+		r.queries.advance(d.agenda, 2*d.probeInterval(r.queries.age(d.now)))
 	}
 }
 

@@ -63,8 +63,8 @@ func (s *schedule) start(now time.Time, first time.Duration) {
 func (s *schedule) age(now time.Time) time.Duration { return now.Sub(s.began) }
 
 // advance records an attempt and plans the next.
-func (s *schedule) advance(now time.Time, pause time.Duration) {
-	s.last, s.next = now, now.Add(jitter(pause))
+func (s *schedule) advance(a *agenda, pause time.Duration) {
+	s.last, s.next = a.now, a.now.Add(a.jitter(pause))
 }
 
 // hasten brings a planned attempt forward to the given time.

@@ -1,9 +1,6 @@
 package liveness
 
-import (
-	"math/rand/v2"
-	"time"
-)
+import "time"
 
 const (
 	// A site that draws stretchScale from the reconnect window waits twice that long. Sites thus return
@@ -37,7 +34,7 @@ func (d *dialer) spread() {
 		return
 	}
 	if d.turn.IsZero() {
-		d.turn = d.now.Add(stretch(rand.N(d.window)))
+		d.turn = d.now.Add(stretch(d.below(d.window)))
 	}
 	d.holdUntilTurn()
 }
@@ -56,7 +53,7 @@ func (d *dialer) busy(t Transport) {
 	}
 	d.busyWindow = min(max(2*d.busyWindow, d.window/2, minBusyWindow), maxBusyWindow)
 	a.ready = d.now
-	d.turn = later(a.notBefore, d.now.Add(rand.N(d.busyWindow)))
+	d.turn = later(a.notBefore, d.now.Add(d.below(d.busyWindow)))
 	d.holdUntilTurn()
 }
 

@@ -43,7 +43,7 @@ func (d *dialer) stepUpgrade(current Transport) {
 	}
 	blind := !d.now.Before(u.blind.next)
 	if blind {
-		u.blind.advance(d.now, d.capped(min(u.blind.age(d.now), maxUpgradeInterval)))
+		u.blind.advance(d.agenda, d.capped(min(u.blind.age(d.now), maxUpgradeInterval)))
 	}
 	for t := range current {
 		if blind || u.probePause < d.cfg.RetryPreferred {
@@ -61,14 +61,14 @@ func (d *dialer) stepUpgrade(current Transport) {
 func (d *dialer) postponeUpgrade() {
 	u := &d.upgrader
 	u.probePause = min(max(2*u.probePause, firstUpgrade), d.cfg.RetryPreferred)
-	u.probeAt = d.now.Add(jitter(u.probePause))
+	u.probeAt = d.now.Add(d.jitter(u.probePause))
 }
 
 // upgradeFailed pauses the probes, because their answers only lead to handshakes that fail.
 func (d *dialer) upgradeFailed() {
 	u := &d.upgrader
 	u.failurePause = d.capped(min(max(2*u.failurePause, firstUpgrade), maxUpgradeInterval))
-	u.probeAt = later(u.probeAt, d.now.Add(jitter(u.failurePause)))
+	u.probeAt = later(u.probeAt, d.now.Add(d.jitter(u.failurePause)))
 }
 
 // retryUpgrade forgets the failed handshakes, because the path or the settings have changed.

@@ -150,7 +150,7 @@ func (w *watch) ping() {
 	w.do(Action{Op: Ping, Conn: w.index})
 	w.pinged, w.arrivals, w.idlePing = w.now, 0, false
 	if w.state != Up {
-		w.pings.advance(w.now, w.searchInterval(w.pings.age(w.now), w.dialed))
+		w.pings.advance(w.agenda, w.searchInterval(w.pings.age(w.now), w.dialed))
 	}
 }
 
