@@ -282,13 +282,7 @@ func ownGoroutines() (own []string) {
 // newRelay returns a relay without delay or loss in front of target.
 func newRelay(t testing.TB, target net.Addr) *netem.Relay {
 	t.Helper()
-	return newSlowRelay(t, target, netem.Link{})
-}
-
-// newSlowRelay returns a relay whose direction to target has the given link.
-func newSlowRelay(t testing.TB, target net.Addr, link netem.Link) *netem.Relay {
-	t.Helper()
-	r, err := netem.NewRelay(netip.MustParseAddrPort(porttest.Free(t)), target, link, netem.Link{})
+	r, err := netem.NewRelay(netip.MustParseAddrPort(porttest.Free(t)), target, netem.Link{}, netem.Link{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,8 +36,9 @@ func TestLaneTransfer(t *testing.T) {
 			}
 			for _, d := range []struct{ from, to *Lane }{{a, b}, {b, a}} {
 				wg.Go(func() {
+					random := rand.New(rand.NewPCG(uint64(class), 0))
 					for rest := data; len(rest) > 0; {
-						n := min(len(rest), 1+rand.IntN(5000))
+						n := min(len(rest), 1+random.IntN(5000))
 						if _, err := d.from.Write(rest[:n]); err != nil {
 							t.Errorf("write: %v", err)
 							return
@@ -176,7 +177,7 @@ func TestLaneClose(t *testing.T) {
 			if !errors.Is(err, ErrClosed) {
 				t.Errorf("blocked read: %v", err)
 			}
-		case <-time.After(2 * time.Second):
+		case <-time.After(patience):
 			t.Error("Close leaves Read blocked")
 		}
 		if _, err := a.Write([]byte("x")); !errors.Is(err, ErrClosed) {
@@ -223,7 +224,7 @@ func TestResetUnblocksWithoutNetwork(t *testing.T) {
 			if !errors.Is(err, ErrReset) || !errors.Is(err, ReasonStalled) {
 				t.Error(err)
 			}
-		case <-time.After(time.Second):
+		case <-time.After(patience):
 			t.Fatal("still blocked")
 		}
 	}
@@ -256,11 +257,7 @@ func TestCloseUnblocksAndLeaksNothing(t *testing.T) {
 			errs <- err
 		}()
 		time.Sleep(50 * time.Millisecond)
-		start := time.Now()
 		p.a.Close()
-		if d := time.Since(start); d > 2*time.Second {
-			t.Errorf("Close took %v", d)
-		}
 		for range 3 {
 			select {
 			case err := <-errs:

@@ -40,6 +40,14 @@ var (
 	fleetLink = links.Link{Delay: 25 * ms, Rate: 1e9, Queue: 1e7}
 )
 
+func newFleet(t *testing.T, ingress links.Link) *fleet {
+	return &fleet{
+		ingress: ingress, sockets: map[string]simnet.PacketReceiver{},
+		toHub:   netem.NewLine(t.Context(), rand.New(rand.NewPCG(1, 1)), maxInFlight),
+		fromHub: netem.NewLine(t.Context(), rand.New(rand.NewPCG(1, 2)), maxInFlight),
+	}
+}
+
 // A fleetHost is the [tunnel.Network] of one of a fleet's tunnels.
 type fleetHost struct {
 	tunnel.Network
@@ -103,11 +111,7 @@ func holdLane(p *tunnel.Peer) {
 // crashHub connects the sites and then replaces the hub with one behind the given ingress. It
 // returns the times that the sites took to return, in ascending order, and their mean bytes.
 func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duration, bytes int) {
-	f := &fleet{
-		ingress: fleetLink, sockets: map[string]simnet.PacketReceiver{},
-		toHub:   netem.NewLine(t.Context(), rand.New(rand.NewPCG(1, 1)), maxInFlight),
-		fromHub: netem.NewLine(t.Context(), rand.New(rand.NewPCG(1, 2)), maxInFlight),
-	}
+	f := newFleet(t, fleetLink)
 	keys := make([]tunnel.Key, 1+sites)
 	cfg := tunnel.Config{Listen: fleetHub.String(), StateFile: filepath.Join(t.TempDir(), "state")}
 	for i := range keys {
