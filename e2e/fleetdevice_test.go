@@ -22,6 +22,7 @@ import (
 type fleetDevice struct {
 	fleet        *fleet
 	address      netip.Addr
+	random       *rand.Rand
 	ticks        <-chan time.Time          // ticks keeps the device's phase across connections.
 	acknowledged atomic.Int64              // acknowledged counts the readings, which are numbered from 1.
 	connected    atomic.Pointer[time.Time] // connected is when the CONNACK arrived. It is nil without a connection.
@@ -34,8 +35,10 @@ func (d *fleetDevice) run() {
 	f := d.fleet
 	ticks := make(chan time.Time, 1)
 	d.ticks = ticks
+	d.random = randomFor(d.topic())
+	phase := below(d.random, f.Interval)
 	go func() {
-		time.Sleep(rand.N(f.Interval))
+		time.Sleep(phase)
 		for tick := time.Tick(f.Interval); ; <-tick {
 			if f.talking.Load() && len(ticks) == 0 {
 				ticks <- time.Now()
@@ -79,7 +82,7 @@ func (d *fleetDevice) serve(c net.Conn) {
 				return
 			}
 			n := d.acknowledged.Load() + 1
-			payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+rand.Float64(), 40+rand.N(5), n)
+			payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+d.random.Float64(), 40+d.random.IntN(5), n)
 			d.unconfirmed = mqttclient.PublishPacket(uint16(n), d.topic(), payload)
 		}
 		c.Write(d.unconfirmed)

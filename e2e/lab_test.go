@@ -26,7 +26,8 @@ type lab struct {
 	nodes []*node
 	sites []*site
 
-	bypass sync.Once // of besides
+	bypass  sync.Once    // of besides
+	helpers atomic.Int64 // helpers counts the roles that were started.
 }
 
 // A node is a machine: a network namespace.

@@ -30,11 +30,12 @@ func sendOdd(a oddities) (sent int, err error) {
 		return 0, err
 	}
 	sayReady()
+	random := randomFor("odd")
 	for i := range a.Count {
-		p := oddPacket(i, a.From, a.To)
+		p := oddPacket(random, i, a.From, a.To)
 		err = unix.Sendto(raw4, p, 0, &unix.SockaddrInet4{Addr: a.To.As4()})
 		if err == nil {
-			err = unix.Sendto(raw6, oddPacket6(i, a.From6, a.To6), 0, &unix.SockaddrInet6{Addr: a.To6.As16()})
+			err = unix.Sendto(raw6, oddPacket6(random, i, a.From6, a.To6), 0, &unix.SockaddrInet6{Addr: a.To6.As16()})
 		}
 		if err != nil {
 			return sent, fmt.Errorf("packet %d: %w", i, err)
@@ -47,35 +48,27 @@ func sendOdd(a oddities) (sent int, err error) {
 	return sent, nil
 }
 
-func noise(n int) []byte {
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rand.Uint32())
-	}
-	return b
-}
-
 // oddPayload returns a transport header and payload, and its protocol.
-func oddPayload(i int) (protocol byte, b []byte) {
+func oddPayload(random *rand.Rand, i int) (protocol byte, b []byte) {
 	switch i % 8 {
 	case 0: // GRE
-		return unix.IPPROTO_GRE, append([]byte{0, 0, 8, 0}, noise(rand.IntN(1400))...)
+		return unix.IPPROTO_GRE, append([]byte{0, 0, 8, 0}, noise(random, random.IntN(1400))...)
 	case 1: // for experiments, RFC 3692
-		return 253, noise(rand.IntN(1400))
+		return 253, noise(random, random.IntN(1400))
 	case 2: // SCTP in name only
-		return unix.IPPROTO_SCTP, noise(64)
+		return unix.IPPROTO_SCTP, noise(random, 64)
 	case 3, 4: // TCP to the broker in the middle of nothing, the checksum wrong
-		options := noise(rand.IntN(11) * 4)
-		b = append(noise(20), options...)
+		options := noise(random, random.IntN(11)*4)
+		b = append(noise(random, 20), options...)
 		binary.BigEndian.PutUint16(b, uint16(40000+i%3))
 		binary.BigEndian.PutUint16(b[2:], 1883)
 		b[12] = byte(len(b)/4) << 4
-		return unix.IPPROTO_TCP, append(b, noise(rand.IntN(1300))...)
+		return unix.IPPROTO_TCP, append(b, noise(random, random.IntN(1300))...)
 	case 5: // TCP cut short
-		b = noise(12)
+		b = noise(random, 12)
 		return unix.IPPROTO_TCP, b
 	case 6: // UDP without or with a wrong checksum
-		b = noise(8 + rand.IntN(600))
+		b = noise(random, 8+random.IntN(600))
 		binary.BigEndian.PutUint16(b, uint16(41000+i%2))
 		binary.BigEndian.PutUint16(b[2:], 9)
 		binary.BigEndian.PutUint16(b[4:], uint16(len(b)))
@@ -87,13 +80,13 @@ func oddPayload(i int) (protocol byte, b []byte) {
 	return 59, nil // nothing at all
 }
 
-func oddPacket(i int, from, to netip.Addr) []byte {
-	protocol, payload := oddPayload(i)
+func oddPacket(random *rand.Rand, i int, from, to netip.Addr) []byte {
+	protocol, payload := oddPayload(random, i)
 	ihl := 5 + i/8%3
 	p := append(make([]byte, ihl*4), payload...)
 	p[0] = 0x40 | byte(ihl)
-	p[1] = byte(rand.Uint32()) // DSCP and ECN
-	binary.BigEndian.PutUint16(p[4:], uint16(rand.Uint32()|1))
+	p[1] = byte(random.Uint32()) // DSCP and ECN
+	binary.BigEndian.PutUint16(p[4:], uint16(random.Uint32()|1))
 	switch i % 5 {
 	case 0:
 		p[6] = 0x40 // do not fragment
@@ -101,7 +94,7 @@ func oddPacket(i int, from, to netip.Addr) []byte {
 		p[6] = 0x20
 		p[7] = byte(i % 2 * 100)
 	}
-	p[8] = byte(16 + rand.IntN(200))
+	p[8] = byte(16 + random.IntN(200))
 	p[9] = protocol
 	copy(p[12:], from.AsSlice())
 	copy(p[16:], to.AsSlice())
@@ -111,17 +104,17 @@ func oddPacket(i int, from, to netip.Addr) []byte {
 	return p // the kernel puts in length and checksum
 }
 
-func oddPacket6(i int, from, to netip.Addr) []byte {
-	next, payload := oddPayload(i)
+func oddPacket6(random *rand.Rand, i int, from, to netip.Addr) []byte {
+	next, payload := oddPayload(random, i)
 	if i%3 == 0 { // destination options before it, padding only
 		payload = append([]byte{next, 0, 1, 4, 0, 0, 0, 0}, payload...)
 		next = unix.IPPROTO_DSTOPTS
 	}
 	p := append(make([]byte, 40), payload...)
-	binary.BigEndian.PutUint32(p, 6<<28|rand.Uint32N(1<<28)) // class and flow label
+	binary.BigEndian.PutUint32(p, 6<<28|random.Uint32N(1<<28)) // class and flow label
 	binary.BigEndian.PutUint16(p[4:], uint16(len(payload)))
 	p[6] = next
-	p[7] = byte(16 + rand.IntN(200))
+	p[7] = byte(16 + random.IntN(200))
 	copy(p[8:], from.AsSlice())
 	copy(p[24:], to.AsSlice())
 	return p

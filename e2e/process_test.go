@@ -119,7 +119,7 @@ func (n *node) help(role string, args any) *helper {
 		t.Fatal(err)
 	}
 	cmd := n.command(self)
-	cmd.Env = append(os.Environ(), roleEnv+"="+role, argsEnv+"="+string(b))
+	cmd.Env = append(os.Environ(), roleEnv+"="+role, argsEnv+"="+string(b), fmt.Sprint(seedEnv, "=", n.lab.helpers.Add(1)))
 	h := &helper{lines: make(chan string, 16)}
 	out, w := io.Pipe()
 	cmd.Stdout = w

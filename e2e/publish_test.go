@@ -43,31 +43,29 @@ type sensor struct {
 	seq    int
 	value  float64
 	trace  int // bytes
+	random *rand.Rand
 }
 
 // next returns the next reading's body, about 120 bytes beside the trace.
 func (s *sensor) next() []byte {
-	s.value += rand.Float64() - 0.5
+	s.value += s.random.Float64() - 0.5
 	b, _ := json.Marshal(reading{
 		Device: s.device, Seq: s.seq, Sent: time.Now().UnixNano(),
-		Temperature: float64(int(s.value*100)) / 100, State: "running", Trace: randomText(s.trace),
+		Temperature: float64(int(s.value*100)) / 100, State: "running", Trace: randomText(s.random, s.trace),
 	})
 	s.seq++
 	return b
 }
 
 // randomText returns n characters that nothing can predict or compress much.
-func randomText(n int) string {
-	b := make([]byte, (3*n+3)/4)
-	for i := range b {
-		b[i] = byte(rand.Uint32())
-	}
+func randomText(random *rand.Rand, n int) string {
+	b := noise(random, (3*n+3)/4)
 	return base64.RawStdEncoding.EncodeToString(b)[:n]
 }
 
 func publish(a publisher) (*check.Log, error) {
 	p := &check.Log{}
-	s := &sensor{device: "plant-7/line-3/press-12", value: 180, trace: a.Trace}
+	s := &sensor{device: "plant-7/line-3/press-12", value: 180, trace: a.Trace, random: randomFor("press")}
 	bodies := func(yield func([]byte) bool) {
 		sayReady()
 		tick := time.NewTicker(time.Second / time.Duration(a.Rate))
@@ -121,10 +119,10 @@ func reportTelemetry(a reporters) (*published, error) {
 		}
 		caller := pubsub.Caller{Broker: a.Broker, Dial: dialerFrom(from).DialContext, TLS: config, Name: name}
 		c, err := mqttclient.Connect(caller.MQTTOptions())
-		s := &sensor{device: fmt.Sprintf("meter-%05d", 10000+i), value: 20}
+		s := &sensor{device: fmt.Sprintf("meter-%05d", 10000+i), value: 20, random: randomFor(name)}
 		devices[i] = device{func() error {
 			return mqttclient.Wait(c.Publish(fmt.Sprintf("meters/%05d/reading", 10000+i), 1, false, s.next()), 10*time.Second)
-		}, rand.N(a.Every)}
+		}, below(s.random, a.Every)}
 		return err
 	})
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -181,13 +180,14 @@ func (l *lab) spew(n int, to netip.Addr) {
 	defer unix.Close(fd)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+	random := randomFor(fmt.Sprint(to, n))
 	for i := range n {
 		if i%40 == 0 {
 			<-tick.C
 		}
 		p := make([]byte, 160)
 		for at := 0; at < len(p); at += 8 {
-			binary.BigEndian.PutUint64(p[at:], rand.Uint64())
+			binary.BigEndian.PutUint64(p[at:], random.Uint64())
 		}
 		copy(p, []byte{0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, unix.IPPROTO_TCP, 0, 0, 10, 1, p[14] | 0x80}) // the kernel completes it
 		copy(p[16:], to.AsSlice())
@@ -196,7 +196,7 @@ func (l *lab) spew(n int, to netip.Addr) {
 		} else {
 			binary.BigEndian.PutUint16(p[22:], 1883)
 			p[32], p[33] = 5<<4, 0x18 // ACK, PSH
-			copy(p[40:], fmt.Sprintf("\x30\x76\x00\x10%016x", rand.Uint64()))
+			copy(p[40:], fmt.Sprintf("\x30\x76\x00\x10%016x", random.Uint64()))
 		}
 		switch i % 8 {
 		case 1:

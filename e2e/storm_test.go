@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -67,6 +66,7 @@ func storm(a storming) (*stormed, error) {
 
 // stormClient connects for ever, and says since when it is.
 func stormClient(w reachingWay, id string, note func(time.Time)) {
+	random := randomFor(id)
 	for pause := stormPing / 4; ; pause = min(2*pause, stormPing) {
 		dialer := dialerFrom(w.From)
 		dialer.Timeout = stormAnswer
@@ -77,7 +77,7 @@ func stormClient(w reachingWay, id string, note func(time.Time)) {
 			note(time.Time{})
 			c.Close()
 		}
-		time.Sleep(pause/2 + rand.N(pause))
+		time.Sleep(pause/2 + below(random, pause))
 	}
 }
 

@@ -223,7 +223,7 @@ func TestTLSExact(t *testing.T) {
 func (l *secureLab) publishLarge(version string) {
 	t := l.t
 	t.Helper()
-	body := randomText(100_000)
+	body := randomText(randomFor("body"), 100_000)
 	path := filepath.Join(l.dir, "large")
 	if err := os.WriteFile(path, []byte(body), 0o600); err != nil {
 		t.Fatal(err)

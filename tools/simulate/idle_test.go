@@ -185,9 +185,10 @@ func TestVanishedPeer(t *testing.T) {
 func TestKeepaliveBesideTraffic(t *testing.T) {
 	idle(t, "", nat{timeout: 30 * sec}, func(w *world) {
 		before := read(w, &w.keepalives)
+		random := rand.New(rand.NewPCG(1, 0))
 		for range 100 {
 			w.crossing(0)
-			time.Sleep(rand.N(20 * sec))
+			time.Sleep(between(random, 0, 20*sec))
 		}
 		if read(w, &w.keepalives) > before {
 			t.Errorf("%d keepalives", read(w, &w.keepalives)-before)

@@ -16,6 +16,9 @@ const (
 	relayInFlight = 4096
 )
 
+// Each direction has its own seed, so it loses the same datagrams in every run.
+const seedToServer, seedToClient = 1, 2
+
 // A Relay passes UDP datagrams between one client and a server over an emulated link.
 type Relay struct {
 	// Down makes the relay drop all datagrams while it is true.
@@ -45,7 +48,7 @@ func NewRelay(listen netip.AddrPort, server net.Addr, toServer, toClient Link) (
 		return nil, err
 	}
 	r.readers.Go(func() {
-		r.forward(r.listener, toServer, func(b []byte, from netip.AddrPort) {
+		r.forward(r.listener, toServer, seedToServer, func(b []byte, from netip.AddrPort) {
 			r.client.Store(&from)
 			_, _ = r.upstream.Load().Write(b)
 		})
@@ -71,7 +74,7 @@ func (r *Relay) Rebind(server net.Addr) error {
 		old.Close()
 	}
 	r.readers.Go(func() {
-		r.forward(conn, r.toClient, func(b []byte, _ netip.AddrPort) {
+		r.forward(conn, r.toClient, seedToClient, func(b []byte, _ netip.AddrPort) {
 			if to := r.client.Load(); to != nil {
 				_, _ = r.listener.WriteToUDPAddrPort(b, *to)
 			}
@@ -81,8 +84,8 @@ func (r *Relay) Rebind(server net.Addr) error {
 }
 
 // forward passes the datagrams from conn over the link until conn is closed.
-func (r *Relay) forward(conn *net.UDPConn, link Link, deliver func(b []byte, from netip.AddrPort)) {
-	line := NewLine(r.ctx, rand.New(rand.NewPCG(rand.Uint64(), 0)), relayInFlight)
+func (r *Relay) forward(conn *net.UDPConn, link Link, seed uint64, deliver func(b []byte, from netip.AddrPort)) {
+	line := NewLine(r.ctx, rand.New(rand.NewPCG(seed, 0)), relayInFlight)
 	buf := make([]byte, 1<<16)
 	for {
 		n, from, err := conn.ReadFromUDPAddrPort(buf)
