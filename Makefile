@@ -57,6 +57,12 @@ packages: ## Build .deb, .rpm, .ipk and .tar.xz packages for TARGETS in bin/pack
 packagers:
 	@$(INSTALL) $(PACKAGING)
 
+# The broker recipes are also tested on a newer mosquitto than Debian's, if micromamba can install it.
+.PHONY: newer-mosquitto
+newer-mosquitto:
+	@[ -x bin/mosquitto/sbin/mosquitto ] || ! command -v micromamba >/dev/null || \
+		micromamba create -qy -p $(abspath bin/mosquitto) -c conda-forge mosquitto
+
 # Debian has no Kubernetes server. Without micromamba, the test looks for the programs on the PATH.
 kubernetes-tools:
 	@[ -x bin/kubernetes/bin/kube-apiserver ] || ! command -v micromamba >/dev/null || \
@@ -162,7 +168,7 @@ lab-core:
 	@$(INSTALL) $(LAB) qemu-system-x86 $(BROWSER_PACKAGES)
 
 # The tests start their own brokers in their own namespaces, and ignore Debian's services.
-lab: lab-core
+lab: lab-core newer-mosquitto
 	@$(INSTALL) $(OTHERS) sudo curl tshark prometheus
 
 e2e: lab ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
