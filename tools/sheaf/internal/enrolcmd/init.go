@@ -160,6 +160,7 @@ func (c *initCommand) parseAddresses(o *engine.InitOptions, g *hostsetup.Gateway
 	if public == "" {
 		return errors.New("cannot tell at which address sites reach this host: add --endpoint HOST")
 	}
+	g.Endpoint, _ = netip.ParseAddr(public) // A name leaves it zero.
 	o.Listen, o.Endpoint, g.Listen = joinAddress(local, port), joinAddress(public, cmp.Or(publicPort, port)), port
 	return nil
 }

@@ -89,7 +89,7 @@ func (h *Host) firewall(ctx context.Context, g Gateway) step {
 	case h.isOpenWrt():
 		rules.addOpenWrt(n)
 	case h.query(ctx, "firewall-cmd --state") == "running":
-		rules.addFirewalld(n, func(device string) string { return h.query(ctx, "firewall-cmd --get-zone-of-interface="+device) })
+		rules = h.FirewalldCommands(ctx, g)
 	case strings.HasPrefix(h.query(ctx, "env LC_ALL=C ufw status"), "Status: active"):
 		rules.addUFW(n)
 	default:
@@ -100,6 +100,14 @@ func (h *Host) firewall(ctx context.Context, g Gateway) step {
 		}
 	}
 	return step{heading, h.asRoot(rules...)}
+}
+
+// FirewalldCommands returns the commands that open firewalld for a gateway.
+func (h *Host) FirewalldCommands(ctx context.Context, g Gateway) []string {
+	var rules commands
+	zoneOf := func(device string) string { return h.query(ctx, "firewall-cmd --get-zone-of-interface="+device) }
+	rules.addFirewalld(h.needs(g), h.uplinks(ctx, g), zoneOf)
+	return rules
 }
 
 // commands collects command lines.
@@ -132,11 +140,25 @@ func (c *commands) addUFW(n needs) {
 }
 
 // addFirewalld gives the tunnel a zone of its own, because a policy for a shared zone such as
-// trusted would also open the other interfaces in it.
-func (c *commands) addFirewalld(n needs, zoneOf func(device string) string) {
+// trusted would also open the other interfaces in it. zoneOf returns "" for the default zone.
+func (c *commands) addFirewalld(n needs, uplinks []string, zoneOf func(device string) string) {
 	const change = "firewall-cmd --permanent"
-	for _, protocol := range n.listen {
-		c.addf("%s --add-port=%d/%s", change, n.port, protocol)
+	var outside []string
+	for _, uplink := range uplinks {
+		if zone := zoneOf(uplink); !slices.Contains(outside, zone) {
+			outside = append(outside, zone)
+		}
+	}
+	if len(outside) == 0 {
+		outside = []string{""}
+	}
+	for _, zone := range outside {
+		if zone != "" {
+			zone = " --zone=" + display.ShellQuote(zone)
+		}
+		for _, protocol := range n.listen {
+			c.addf("%s%s --add-port=%d/%s", change, zone, n.port, protocol)
+		}
 	}
 	if len(n.brokers)+len(n.lans) > 0 {
 		c.addf("%s --new-zone=sheaf", change)

@@ -110,12 +110,13 @@ func (h *Host) StateDir(config string) string {
 
 // A Gateway describes what a new gateway needs from its host.
 type Gateway struct {
-	Config  string           // Config is the absolute path of its configuration.
-	Listen  uint16           // Listen is the port on which it accepts peers, or 0.
-	Brokers []netip.AddrPort // Brokers lists the host's own addresses and ports that peers use.
-	LANs    []netip.Prefix   // LANs lists the networks for which it forwards.
-	Remote  []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
-	Changed bool             // Changed means that it may be running with an earlier configuration.
+	Config   string           // Config is the absolute path of its configuration.
+	Listen   uint16           // Listen is the port on which it accepts peers, or 0.
+	Endpoint netip.Addr       // Endpoint is the address that peers dial, unless they use a name.
+	Brokers  []netip.AddrPort // Brokers lists the host's own addresses and ports that peers use.
+	LANs     []netip.Prefix   // LANs lists the networks for which it forwards.
+	Remote   []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
+	Changed  bool             // Changed means that it may be running with an earlier configuration.
 
 	Redirect Redirect
 }
