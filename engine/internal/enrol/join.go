@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/internal/configedit"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -188,7 +189,7 @@ redirect = 4748
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint
 // come from the token.
 func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]byte, error) {
-	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\nkey = %q\n", g.Name, keyName)
+	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\n%s\nkey = %q\n", g.Name, configedit.LANNote(g.Subnets), keyName)
 	if len(g.Transports) > 0 {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
 	}
