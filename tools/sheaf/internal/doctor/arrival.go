@@ -13,9 +13,10 @@ import (
 // may not hold, so they find a packet dropped only if that is certain.
 type arrival struct {
 	protocol string // protocol is "udp" or "tcp".
-	port     int
+	port     int    // port is 0 for any port.
 	v6       bool
 	iface    string // iface is empty for any interface but loopback.
+	egress   string // egress is the interface on which a forwarded packet leaves, or empty for any other than iface.
 	// redirected is true for a client that a NAT rule has sent to the port. Peers connect to the port itself.
 	redirected bool
 }
@@ -112,7 +113,7 @@ var (
 // expandRule splits a rule into words, of which a set is one, with commas between its elements. A
 // rule with an anonymous verdict map becomes one rule for each element.
 func expandRule(line string) (rules []rule) {
-	line = ruleNoise.ReplaceAllString(line, " ")
+	line = stripRule(line)
 	lines := []string{line}
 	if m := verdictMap.FindStringSubmatch(line); m != nil {
 		lines = nil
@@ -205,15 +206,23 @@ func (a arrival) matchesValue(field, value string) match {
 		}
 		low, errLow := strconv.Atoi(from)
 		high, errHigh := strconv.Atoi(to)
-		if errLow == nil && errHigh == nil {
+		if a.port != 0 && errLow == nil && errHigh == nil {
 			return matchIf(low <= a.port && a.port <= high)
 		}
 	case "iif", "iifname", "-i":
-		if a.iface == "" && value != "lo" {
-			return perhaps
-		}
-		same, _ := path.Match(strings.Replace(value, "+", "*", 1), a.iface)
-		return matchIf(same)
+		return matchInterface(value, a.iface, a.egress)
+	case "oif", "oifname", "-o":
+		return matchInterface(value, a.egress, a.iface)
 	}
 	return perhaps
+}
+
+// matchInterface compares a pattern with one of a packet's interfaces. An empty name stands for any
+// interface except loopback and the packet's opposite one.
+func matchInterface(pattern, name, opposite string) match {
+	if name == "" && pattern != "lo" && pattern != opposite {
+		return perhaps
+	}
+	same, _ := path.Match(strings.Replace(pattern, "+", "*", 1), name)
+	return matchIf(same)
 }

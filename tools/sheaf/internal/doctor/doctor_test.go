@@ -253,7 +253,7 @@ func TestDoctorHost(t *testing.T) {
 		{"IPv4 not forwarded", set("/proc/sys/net/ipv4/ip_forward", "0\n"), nil, "warn forwarding net.ipv4.ip_forward is 0", "sysctl -w net.ipv4.ip_forward=1"},
 		{"IPv6 not forwarded", set("/proc/sys/net/ipv6/conf/all/forwarding", "0\n"), nil, "warn forwarding net.ipv6.conf.all.forwarding is 0", "accept_ra"},
 		{"no IPv6", remove("/proc/sys/net/ipv6/conf/all/forwarding"), nil, "warn forwarding net.ipv6.conf.all.forwarding does not exist", "kernel"},
-		{"gateways only", replace(`"10.2.0.0/24", "10.99.0.2", "fd00:2::/64"`, `"10.99.0.2", "fd99::2"`), nil, "ok forwarding not needed", ""},
+		{"gateways only", replace(`"10.2.0.0/24", "10.99.0.2", "fd00:2::/64"`, `"10.99.0.2", "fd99::2"`), nil, "skip forwarding not checked", ""},
 		{"strict", set("/proc/sys/net/ipv4/conf/default/rp_filter", "1\n"), nil, "warn rp_filter net.ipv4.conf.default.rp_filter is 1", "sysctl -w net.ipv4.conf.all.rp_filter=2"},
 		{"all strict", func(t *testing.T, p *fakeHost) {
 			p.set(t, "/proc/sys/net/ipv4/conf/default/rp_filter", "0")

@@ -3,139 +3,16 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os/exec"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hostsetup"
 )
-
-// The firewall checks parse the output of nft and iptables-save, which covers nftables and both
-// iptables backends. In forward chains they only look for rules that mention the tunnel.
-
-// commandTimeout limits how long a firewall command may run.
-const commandTimeout = 30 * time.Second
-
-// commandOutput runs a system administration command and returns its standard output.
-func commandOutput(ctx context.Context, command string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
-	defer cancel()
-	args := strings.Fields(command)
-	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
-		if program, err := exec.LookPath(dir + args[0]); err == nil {
-			out, err := exec.CommandContext(ctx, program, args[1:]...).Output()
-			return string(out), err
-		}
-	}
-	return "", exec.ErrNotFound
-}
-
-// A chain is a list of a firewall's rules.
-type chain struct {
-	table, name string   // table is in command syntax: "inet filter" or "iptables -t filter".
-	forward     bool     // forward is true if the chain is attached to the forward hook.
-	input       bool     // input is true if the chain is attached to the input hook.
-	natHook     string   // natHook is "prerouting" or "output" if the chain is attached to that hook.
-	drops       bool     // drops is true if the default policy is to drop.
-	lines       []string // lines holds the text of each rule.
-}
-
-func (c *chain) setNATHook(hook string) {
-	if hook == "prerouting" || hook == "output" {
-		c.natHook = hook
-	}
-}
-
-// hookIn returns the natHook of the chain, or of the first chain that leads to it.
-func (c *chain) hookIn(all []*chain) string {
-	if c.natHook != "" {
-		return c.natHook
-	}
-	others := slices.DeleteFunc(slices.Clone(all), func(o *chain) bool { return o == c })
-	for _, o := range others {
-		if o.table == c.table && slices.ContainsFunc(o.lines, func(line string) bool { return slices.Contains(parseRule(line), c.name) }) {
-			return o.hookIn(others)
-		}
-	}
-	return ""
-}
-
-func (c *chain) isIPv6() bool { return strings.HasPrefix(c.table, "ip6") }
-
-func (c *chain) isDualStack() bool { return strings.HasPrefix(c.table, "inet ") }
-
-// A rule holds the words of a firewall rule, without counters, comments and punctuation.
-type rule []string
-
-// ruleNoise matches the parts of a rule that do not affect a packet.
-var ruleNoise = regexp.MustCompile(`(-m comment --)?comment ("[^"]*"|\S+)|counter( packets \d+ bytes \d+)?|log( prefix "[^"]*")?\s|-j |[";]`)
-
-func parseRule(line string) rule {
-	return strings.FieldsFunc(ruleNoise.ReplaceAllString(line, " "), func(c rune) bool { return strings.ContainsRune(" \t\r\n,{}", c) })
-}
-
-// has reports whether the rule contains any of the words, ignoring case.
-func (r rule) has(words ...string) bool {
-	return slices.ContainsFunc(r, func(w string) bool { return slices.Contains(words, strings.ToLower(w)) })
-}
-
-// valueOf returns the word after the first of the keywords, or "" if there is none or it is negated.
-func (r rule) valueOf(keywords ...string) string {
-	i := slices.IndexFunc(r, func(w string) bool { return slices.Contains(keywords, w) })
-	if i < 0 || i+1 == len(r) || r[i+1] == "!=" || i > 0 && r[i-1] == "!" {
-		return ""
-	}
-	return r[i+1]
-}
-
-// parseNft returns the chains in the output of nft list ruleset.
-func parseNft(text string) (all []*chain) {
-	var table string
-	var c *chain
-	for line := range strings.Lines(text) {
-		switch r, f := parseRule(line), strings.Fields(line); {
-		case len(f) == 1 && f[0] == "}":
-			c = nil
-		case len(f) > 2 && f[0] == "table":
-			table = f[1] + " " + f[2]
-		case len(f) > 1 && f[0] == "chain":
-			c = &chain{table: table, name: f[1]}
-			all = append(all, c)
-		case c == nil || len(r) == 0:
-		case r[0] == "type":
-			c.forward, c.input, c.drops = r.has("forward"), r.has("input"), r.has("drop")
-			c.setNATHook(r.valueOf("hook"))
-		default:
-			c.lines = append(c.lines, line)
-		}
-	}
-	return all
-}
-
-// parseIptables returns the chains in the output of iptables-save or ip6tables-save.
-func parseIptables(program, text string) (all []*chain) {
-	var table string
-	named := map[string]*chain{}
-	for line := range strings.Lines(text) {
-		switch r := parseRule(line); {
-		case len(r) == 1 && line[0] == '*':
-			table = program + " -t " + r[0][1:]
-		case len(r) > 1 && line[0] == ':':
-			c := &chain{table: table, name: r[0][1:], forward: r[0] == ":FORWARD", input: r[0] == ":INPUT", drops: r[1] == "DROP"}
-			c.setNATHook(strings.ToLower(c.name))
-			all, named[c.name] = append(all, c), c
-		case len(r) > 2 && strings.HasPrefix(line, "-A ") && len(strings.Fields(line)) > 2 && named[r[1]] != nil:
-			named[r[1]].lines = append(named[r[1]].lines, strings.Join(strings.Fields(line)[2:], " "))
-		}
-	}
-	return all
-}
 
 // A chainWalk records how a forward chain and its jump targets treat tunnel traffic.
 type chainWalk struct {
@@ -208,37 +85,6 @@ func (p *chainWalk) names(word string) bool {
 	})
 }
 
-// A ruleset holds the host's firewall chains for some IP versions.
-type ruleset struct {
-	iptables, nft []*chain
-	listed        bool  // listed is true if any program listed its rules.
-	err           error // err is the failure of a program that is installed.
-}
-
-// readRuleset lists the chains that apply to the given IP versions.
-func (h *host) readRuleset(ctx context.Context, v4, v6 bool) (s ruleset) {
-	list := func(command string) string {
-		text, err := h.output(ctx, command)
-		if err != nil && !errors.Is(err, exec.ErrNotFound) {
-			s.err = fmt.Errorf("%s: %w", command, err)
-		}
-		s.listed = s.listed || err == nil
-		return text
-	}
-	viaNft := false // With the nf_tables backend, nft also lists the iptables chains.
-	for i, program := range []string{"iptables", "ip6tables"} {
-		if []bool{v4, v6}[i] {
-			text := list(program + "-save")
-			s.iptables, viaNft = append(s.iptables, parseIptables(program, text)...), viaNft || strings.Contains(text, "(nf_tables)")
-		}
-	}
-	s.nft = slices.DeleteFunc(parseNft(list("nft list ruleset")), func(c *chain) bool {
-		family, _, _ := strings.Cut(c.table, " ")
-		return family != "inet" && (viaNft && (c.name == "FORWARD" || c.name == "INPUT") || !(family == "ip" && v4 || family == "ip6" && v6))
-	})
-	return s
-}
-
 // reportUnblocked reports that no chain in s is at fault, unless the rules could not be read.
 func (d *doctor) reportUnblocked(s ruleset, hook, finding string) {
 	switch {
@@ -259,13 +105,13 @@ const forEachLAN = ", where LAN is each prefix on this side that uses the tunnel
 
 // checkFirewall checks whether the host's firewall lets packets be forwarded to and from the tunnel.
 func (d *doctor) checkFirewall(ctx context.Context) {
-	v4, v6 := d.families()
-	if !v4 && !v6 {
+	t := d.transit()
+	if !t.needed() {
 		return
 	}
-	before, s := d.failures+d.warnings, d.host.readRuleset(ctx, v4, v6)
-	d.checkChains(s.iptables, "%[1]s -I %[2]s -i %[3]s -d LAN -j ACCEPT && %[1]s -I %[2]s -o %[3]s -s LAN -j ACCEPT")
-	d.checkChains(s.nft, "nft insert rule %[1]s %[2]s iifname %[3]s ip daddr LAN accept && nft insert rule %[1]s %[2]s oifname %[3]s ip saddr LAN accept")
+	before, s := d.failures+d.warnings, d.host.readRuleset(ctx, t.v4, t.v6)
+	d.checkChains(ctx, t, s.iptables, "%[1]s -I %[2]s -i %[3]s -d LAN -j ACCEPT && %[1]s -I %[2]s -o %[3]s -s LAN -j ACCEPT")
+	d.checkChains(ctx, t, s.nft, "nft insert rule %[1]s %[2]s iifname %[3]s ip daddr LAN accept && nft insert rule %[1]s %[2]s oifname %[3]s ip saddr LAN accept")
 	if d.failures+d.warnings == before {
 		d.reportUnblocked(s, "forward", "no forward chain appears to block the tunnel")
 	}
@@ -273,24 +119,64 @@ func (d *doctor) checkFirewall(ctx context.Context) {
 
 // checkChains checks the forward chains. admit is the format of the commands that allow tunnel
 // traffic. Its arguments are the table, the chain and the interface.
-func (d *doctor) checkChains(all []*chain, admit string) {
+func (d *doctor) checkChains(ctx context.Context, t transit, all []*chain, admit string) {
 	for _, c := range all {
 		if !c.forward {
 			continue
 		}
-		p := chainWalk{device: cmp.Or(d.runningInterface(), d.cfg.TUN.Name, "sheaf0"), peers: d.cfg.Peers, unread: slices.Clone(all)}
+		p := chainWalk{device: d.tunnelInterface(), peers: d.cfg.Peers, unread: slices.Clone(all)}
 		drops := c.drops
 		if last := p.read(c); last != nil {
 			drops = !last.has("accept")
 		}
-		if !drops || p.in && p.out || p.replies && (p.in || p.out) {
+		admitted := p.in && p.out || p.replies && (p.in || p.out)
+		if (!drops || admitted) && !t.isDroppedBy(c, all, p.device) {
 			continue
 		}
 		say := d.fail
-		if p.others {
+		if p.others || t.unknown {
 			say = d.warn
 		}
-		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+forEachLAN+saveRules,
-			"chain %s of %s drops forwarded packets by default and does not allow %s in both directions", c.name, c.table, p.device)
+		fix := fmt.Sprintf(admit, c.table, c.name, p.device) + forEachLAN + saveRules
+		if c.isFirewalld() {
+			fix = cmp.Or(d.firewalldFix(ctx, hostsetup.Gateway{LANs: t.lans}),
+				"give "+p.device+" a zone with firewall-cmd, and add a policy for each direction between it and the LAN's zone")
+		}
+		say("firewall", fix, "chain %s of %s drops forwarded packets by default and does not allow %s in both directions", c.name, c.table, p.device)
 	}
+}
+
+// isDroppedBy reports whether a forward chain is certain to drop new connections both into and out
+// of the tunnel. A rule that mentions the tunnel may only lead to a zone that rejects everything.
+func (t *transit) isDroppedBy(c *chain, all []*chain, tunnel string) bool {
+	v6 := c.isIPv6() || !t.v4
+	for _, protocol := range []string{"tcp", "udp"} {
+		inbound := arrival{protocol: protocol, v6: v6, iface: tunnel}
+		outbound := arrival{protocol: protocol, v6: v6, egress: tunnel}
+		if !inbound.isDroppedBy(c, all) || !outbound.isDroppedBy(c, all) {
+			return false
+		}
+	}
+	return true
+}
+
+// tunnelInterface returns the name that the TUN interface has or will have.
+func (d *doctor) tunnelInterface() string {
+	return cmp.Or(d.runningInterface(), d.cfg.TUN.Name, "sheaf0")
+}
+
+// firewalldFix returns the commands that "sheaf init" would print for a gateway's needs. They go on
+// after an error, because the tunnel's zone or policies may exist already.
+func (d *doctor) firewalldFix(ctx context.Context, g hostsetup.Gateway) string {
+	h := d.host.setup()
+	h.Interfaces = map[netip.Addr]hostsetup.Interface{}
+	for _, a := range d.ownAddresses() {
+		h.Attached = append(h.Attached, a.prefix)
+		h.Interfaces[a.prefix.Addr()] = hostsetup.Interface{Name: a.iface}
+	}
+	fix := strings.Join(h.FirewalldCommands(ctx, g), "; ")
+	if d.cfg.TUN != nil {
+		fix = strings.ReplaceAll(fix, "=sheaf0", "="+display.ShellQuote(d.tunnelInterface()))
+	}
+	return fix
 }

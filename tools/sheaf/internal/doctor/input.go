@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
 // checkInput checks whether the host's firewall lets peers connect to the listening port.
@@ -40,17 +41,55 @@ func (d *doctor) checkInput(ctx context.Context) {
 	if up := n.uplink(); up != nil {
 		first.iface = up.name
 	}
-	if i := slices.IndexFunc(n.addresses, func(a netEntry) bool { return a.prefix.Addr() == address }); i >= 0 {
+	if i := slices.IndexFunc(n.addresses, func(a netEntry) bool { return a.prefix.Addr() == d.dialledAddress() }); i >= 0 {
 		first.iface = n.addresses[i].iface
 	}
 	before, s := d.failures+d.warnings, d.host.readRuleset(ctx, !first.v6, first.v6)
-	d.checkInputChains(s, first, d.awaitsPeers())
+	d.checkInputChains(ctx, s, first, d.awaitsPeers())
 	if dualStack && d.failures+d.warnings == before {
 		first.v6 = true
-		d.checkInputChains(d.host.readRuleset(ctx, false, true), first, false)
+		d.checkInputChains(ctx, d.host.readRuleset(ctx, false, true), first, false)
 	}
 	if d.failures+d.warnings == before {
 		d.reportUnblocked(s, "input", fmt.Sprintf("no input chain drops all connections to port %d", port))
+	}
+	d.checkBrokerInput(ctx)
+}
+
+// dialledAddress returns the address at which peers reach this gateway, if the configuration has it.
+func (d *doctor) dialledAddress() netip.Addr {
+	at, err := netip.ParseAddrPort(d.cfg.Listen)
+	if (err != nil || at.Addr().IsUnspecified()) && d.cfg.Enrol != nil {
+		at, _ = netip.ParseAddrPort(d.cfg.Enrol.Endpoint)
+	}
+	return at.Addr()
+}
+
+// checkBrokerInput reports the input chains that keep the sites from a broker on this host.
+func (d *doctor) checkBrokerInput(ctx context.Context) {
+	for _, at := range localBrokers(d.cfg) {
+		// A NAT rule may send the clients to a container, past the input chains.
+		listeners, _ := d.host.setup().Listeners(at.Port())
+		if !listeners.Serve(at) {
+			continue
+		}
+		a := arrival{protocol: "tcp", port: int(at.Port()), v6: at.Addr().Is6(), iface: d.tunnelInterface()}
+		s := d.host.readRuleset(ctx, !a.v6, a.v6)
+		all := slices.Concat(s.iptables, s.nft)
+		for _, c := range all {
+			if !c.input || !a.isDroppedBy(c, all) {
+				continue
+			}
+			format := "nft insert rule %s %s iifname %s tcp dport %d accept"
+			if slices.Contains(s.iptables, c) {
+				format = "%s -I %s -i %s -p tcp --dport %d -j ACCEPT"
+			}
+			fix := fmt.Sprintf(format, c.table, c.name, a.iface, a.port) + saveRules
+			if c.isFirewalld() {
+				fix = d.firewalldFix(ctx, hostsetup.Gateway{Brokers: []netip.AddrPort{at}})
+			}
+			d.warn("firewall", fix, "chain %s of %s drops TCP connections from the tunnel to %v", c.name, c.table, at)
+		}
 	}
 }
 
@@ -61,7 +100,7 @@ func (d *doctor) awaitsPeers() bool {
 
 // checkInputChains reports the chains that drop a for any of the transports. If required is set, it
 // is a failure when no transport can pass on any interface.
-func (d *doctor) checkInputChains(s ruleset, a arrival, required bool) {
+func (d *doctor) checkInputChains(ctx context.Context, s ruleset, a arrival, required bool) {
 	var protocols []string
 	if d.hasQUIC() {
 		protocols = append(protocols, "udp")
@@ -101,6 +140,10 @@ func (d *doctor) checkInputChains(s ruleset, a arrival, required bool) {
 		} else if required && len(blocked) == len(protocols) {
 			say = d.fail
 		}
-		say("firewall", strings.Join(fixes, " && ")+saveRules, "chain %s of %s drops connections to %s port %d%s", c.name, c.table, strings.Join(blocked, " and "), a.port, where)
+		fix := strings.Join(fixes, " && ") + saveRules
+		if c.isFirewalld() {
+			fix = d.firewalldFix(ctx, hostsetup.Gateway{Listen: uint16(a.port), Endpoint: d.dialledAddress()})
+		}
+		say("firewall", fix, "chain %s of %s drops connections to %s port %d%s", c.name, c.table, strings.Join(blocked, " and "), a.port, where)
 	}
 }

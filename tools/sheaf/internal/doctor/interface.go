@@ -163,59 +163,6 @@ func (d *doctor) overlap(p netip.Prefix) *netstack.OverlapError {
 	return nil
 }
 
-// families reports which IP versions have peer subnets outside the tunnel's own subnet.
-func (d *doctor) families() (v4, v6 bool) {
-	for i := range d.cfg.Peers {
-		for _, a := range d.cfg.Peers[i].Allowed {
-			gateway := false
-			for _, t := range d.cfg.TUN.Address {
-				gateway = gateway || t.Contains(a.Addr()) && t.Bits() <= a.Bits() || t.IsSingleIP() && a.IsSingleIP()
-			}
-			if !gateway {
-				v4, v6 = v4 || a.Addr().Is4(), v6 || a.Addr().Is6()
-			}
-		}
-	}
-	return v4, v6
-}
-
-// checkForwarding checks whether the host forwards packets between its network
-// and the tunnel.
-func (d *doctor) checkForwarding() {
-	v4, v6 := d.families()
-	if !v4 && !v6 {
-		d.ok("forwarding", "not needed: only the gateway hosts use the tunnel")
-	}
-	check := func(name, more string) {
-		switch value := d.host.sysctl(name); value {
-		case "":
-			d.warn("forwarding", "check that the kernel supports this IP version", "%s does not exist on this host", name)
-		case "0":
-			d.warn("forwarding", fmt.Sprintf("sysctl -w %s=1, and add it to /etc/sysctl.d/sheaf.conf to make it permanent%s", name, more),
-				"%s is 0: only local programs can use the tunnel; packets from other hosts are dropped", name)
-		default:
-			d.ok("forwarding", "%s is %s", name, value)
-		}
-	}
-	if v4 {
-		check("net.ipv4.ip_forward", "")
-	}
-	if v6 {
-		check("net.ipv6.conf.all.forwarding", "; if the host relies on router advertisements, first set accept_ra to 2 on that interface")
-	}
-	for _, a := range d.cfg.TUN.Address {
-		if !a.Addr().Is6() {
-			continue
-		}
-		for _, which := range []string{"all", "default"} {
-			if name := "net.ipv6.conf." + which + ".disable_ipv6"; d.host.sysctl(name) == "1" {
-				d.fail("address", fmt.Sprintf("sysctl -w %s=0, or use only IPv4 addresses", name), "%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
-				return
-			}
-		}
-	}
-}
-
 // rpFilterStrict is the rp_filter value for strict reverse-path filtering (RFC 3704 section 2.2).
 const rpFilterStrict = 1
 

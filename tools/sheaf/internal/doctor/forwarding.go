@@ -1,0 +1,160 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/internal/configedit"
+	"sheaf/internal/usertext"
+)
+
+// A transit describes the traffic that this host must forward between the tunnel and other hosts.
+// It depends on what the peers may reach on this side, and not on their own subnets.
+type transit struct {
+	v4, v6 bool
+	lans   []netip.Prefix // lans lists the networks on this side that the configuration names.
+	// unknown is true if nothing says whether other hosts use the tunnel.
+	unknown bool
+}
+
+func (t *transit) needed() bool { return t.v4 || t.v6 }
+
+func (t *transit) addVersionOf(p netip.Prefix) {
+	t.v4 = t.v4 || p.Addr().Is4()
+	t.v6 = t.v6 || p.Addr().Is6()
+}
+
+// transit works out what this host must forward.
+func (d *doctor) transit() (t transit) {
+	peers := d.cfg.Peers
+	if d.cfg.Enrol != nil { // This peer stands for the sites that have yet to join.
+		peers = append(slices.Clone(peers), engine.Peer{Reach: d.cfg.Enrol.Reach})
+	}
+	text, _ := usertext.ReadFile(d.path, config.MaxFileSize) // Without it, the LANs are unknown.
+	invited, recorded := configedit.ParseLANNote(string(text))
+	var unrestricted []engine.Prefix
+	for _, p := range peers {
+		reach, _ := config.ParseReach(p.Reach) // The configuration is valid.
+		destinations := reach.Prefixes
+		for _, s := range reach.Services {
+			if !d.terminates(s) {
+				destinations = append(destinations, netip.PrefixFrom(s.Addr(), s.Addr().BitLen()))
+			}
+		}
+		if reach.Local && recorded {
+			destinations = append(destinations, invited...)
+		} else if reach.Local {
+			unrestricted = append(unrestricted, p.Allowed...)
+			t.unknown = true
+		}
+		for _, lan := range destinations {
+			if !slices.Contains(t.lans, lan) && !d.isGatewayAddress(lan) {
+				t.lans = append(t.lans, lan)
+				t.addVersionOf(lan)
+			}
+		}
+	}
+	d.guessTransit(&t, unrestricted)
+	return t
+}
+
+// guessTransit covers the prefixes of the peers that may reach any network on this side. A tunnel to
+// a whole subnet usually connects two LANs, and a host in several networks is usually a router.
+func (d *doctor) guessTransit(t *transit, allowed []engine.Prefix) {
+	hasHostAddress := slices.ContainsFunc(d.cfg.TUN.Address, engine.Prefix.IsSingleIP)
+	for _, a := range allowed {
+		if d.isGatewayAddress(a.Prefix) || hasHostAddress && a.IsSingleIP() {
+			continue
+		}
+		t.addVersionOf(a.Prefix)
+	}
+	t.unknown = t.unknown && !t.needed()
+	if t.unknown && d.isMultihomed() {
+		for _, a := range allowed {
+			t.addVersionOf(a.Prefix)
+		}
+	}
+}
+
+// ownAddresses returns the host's addresses outside the tunnel, if they could be read.
+func (d *doctor) ownAddresses() []netEntry {
+	if d.net == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(d.net.addresses), func(a netEntry) bool {
+		return !a.prefix.Addr().IsGlobalUnicast() || a.iface == d.runningInterface()
+	})
+}
+
+func (d *doctor) isMultihomed() bool {
+	own := d.ownAddresses()
+	return slices.ContainsFunc(own, func(a netEntry) bool { return a.iface != own[0].iface })
+}
+
+// isGatewayAddress reports whether p is an address of this host, or lies in the tunnel's own subnet.
+func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
+	inTunnel := slices.ContainsFunc(d.cfg.TUN.Address, func(t engine.Prefix) bool { return t.Contains(p.Addr()) && t.Bits() <= p.Bits() })
+	own := slices.ContainsFunc(d.ownAddresses(), func(a netEntry) bool { return a.prefix.Addr() == p.Addr() })
+	return inTunnel || own && p.IsSingleIP()
+}
+
+// terminates reports whether the gateway itself accepts the connections to a server.
+func (d *doctor) terminates(server netip.AddrPort) bool {
+	var servers []string
+	for _, t := range d.cfg.TLS {
+		if t.Certificate != "" {
+			servers = append(servers, t.Servers...)
+		}
+	}
+	for _, u := range d.cfg.Upstreams {
+		servers = append(servers, u.Servers...)
+	}
+	return slices.ContainsFunc(servers, func(text string) bool {
+		s, _ := netip.ParseAddrPort(text)
+		return s == server
+	})
+}
+
+// checkForwarding checks whether the host forwards packets between its network
+// and the tunnel.
+func (d *doctor) checkForwarding() {
+	t := d.transit()
+	switch {
+	case t.needed():
+	case t.unknown:
+		d.skip("forwarding", "not checked: the configuration does not say whether other hosts use the tunnel")
+	default:
+		d.ok("forwarding", "not needed: the tunnel was set up for no other host on this side")
+	}
+	check := func(name, more string) {
+		switch value := d.host.sysctl(name); value {
+		case "":
+			d.warn("forwarding", "check that the kernel supports this IP version", "%s does not exist on this host", name)
+		case "0":
+			d.warn("forwarding", fmt.Sprintf("sysctl -w %s=1, and add it to /etc/sysctl.d/sheaf.conf to make it permanent%s", name, more),
+				"%s is 0: only local programs can use the tunnel; packets from other hosts are dropped", name)
+		default:
+			d.ok("forwarding", "%s is %s", name, value)
+		}
+	}
+	if t.v4 {
+		check("net.ipv4.ip_forward", "")
+	}
+	if t.v6 {
+		check("net.ipv6.conf.all.forwarding", "; if the host relies on router advertisements, first set accept_ra to 2 on that interface")
+	}
+	for _, a := range d.cfg.TUN.Address {
+		if !a.Addr().Is6() {
+			continue
+		}
+		for _, which := range []string{"all", "default"} {
+			if name := "net.ipv6.conf." + which + ".disable_ipv6"; d.host.sysctl(name) == "1" {
+				d.fail("address", fmt.Sprintf("sysctl -w %s=0, or use only IPv4 addresses", name), "%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
+				return
+			}
+		}
+	}
+}

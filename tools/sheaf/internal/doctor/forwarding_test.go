@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"sheaf/internal/configedit"
+)
+
+// reaching gives the only peer these prefixes and keys.
+func (x *trial) reaching(allowed, keys string) {
+	x.config = strings.Replace(x.config, `"10.2.0.0/24", "10.99.0.2", "fd00:2::/64"`, fmt.Sprintf("%q", allowed), 1) + keys + "\n"
+}
+
+func TestForwardingDependsOnThisSide(t *testing.T) {
+	const off, unneeded = "warn forwarding net.ipv4.ip_forward is 0", "ok forwarding not needed"
+	lan := configedit.LANNote([]netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")})
+	for name, test := range map[string]struct {
+		allowed, keys        string
+		router               bool
+		forwarding, firewall string
+	}{
+		"site with a LAN":              {"10.99.0.2", lan, false, off, "FAIL"},
+		"site without a LAN":           {"10.2.0.0/24", configedit.LANNote(nil), true, unneeded, ""},
+		"earlier site":                 {"10.99.0.2", "", false, "skip forwarding", ""},
+		"earlier site on a router":     {"10.99.0.2", "", true, off, "warn"},
+		"broker on the tunnel address": {"10.2.0.0/24", "reach = ['10.99.0.1:1883']", true, unneeded, ""},
+		"broker on another address":    {"10.2.0.0/24", "reach = ['10.1.0.1:1883', 'gateway']", true, unneeded, ""},
+		"broker in the LAN":            {"10.99.0.2", "reach = ['10.1.0.10:1883']", false, off, "FAIL"},
+		"whole LAN":                    {"10.99.0.2", "reach = ['10.1.0.0/16']", false, off, "FAIL"},
+		"IPv6 LAN":                     {"10.2.0.0/24", "reach = ['fd01::/64']", false, "ok forwarding net.ipv6", "FAIL"},
+	} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		x.reaching(test.allowed, test.keys)
+		x.set(t, "/proc/sys/net/ipv4/ip_forward", "0")
+		x.outputs["nft list ruleset"] = nftChain("forward", "drop")
+		if test.router {
+			x.net.addresses = append(x.net.addresses, netEntry{prefix: netip.MustParsePrefix("192.0.2.1/24"), iface: "eth1"})
+		}
+		forwarding := strings.Join(x.findings("forwarding"), " ")
+		firewall, _, _ := strings.Cut(strings.Join(x.findings("forward chains"), " "), " ")
+		if !strings.HasPrefix(forwarding, test.forwarding) || firewall != test.firewall {
+			t.Errorf("%s: got %q and %q, want %q and %q", name, forwarding, firewall, test.forwarding, test.firewall)
+		}
+	}
+}
