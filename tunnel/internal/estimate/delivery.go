@@ -39,7 +39,7 @@ type Delivery struct {
 
 // Launch records a datagram whose IP packet has the given size.
 func (e *Estimator) Launch(now time.Time, size int) Flight {
-	f := Flight{now, size, e.path.InFlight, e.delivered}
+	f := Flight{now, size, e.ahead(now), e.delivered}
 	e.path.InFlight += size
 	return f
 }

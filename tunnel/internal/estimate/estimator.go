@@ -62,6 +62,8 @@ type Estimator struct {
 	window    window
 	judged    int // The number of packets in the loss average, up to lossWindow.
 
+	untrackedUntil time.Time // By then the untracked datagrams have probably passed the bottleneck.
+
 	returnQueue time.Duration // It is what the last Delivery reported, at returnAt.
 	returnAt    time.Time
 
@@ -103,13 +105,26 @@ func (e *Estimator) Sent(now time.Time, p Packet) {
 		e.land(&e.history[0])
 		e.history = e.history[1:]
 	}
-	e.history = append(e.history, record{Packet: p, sent: now, delivered: e.delivered, ahead: e.path.InFlight})
+	e.history = append(e.history, record{Packet: p, sent: now, delivered: e.delivered, ahead: e.ahead(now)})
 	if !p.Withheld {
 		e.path.InFlight += p.Size
 	}
 	if e.awaiting.IsZero() {
 		e.awaiting = now
 	}
+}
+
+// SentUntracked records a datagram whose fate will not be reported. It takes no room in the window,
+// but the time that later packets wait behind it must not be taken for the path's own delay.
+func (e *Estimator) SentUntracked(now time.Time, size int) {
+	queue := max(e.untrackedUntil.Sub(now), 0) + e.path.TransmitTime(size)
+	e.untrackedUntil = now.Add(min(queue, e.path.Timeout())) // The rate may be underestimated.
+}
+
+// ahead returns the bytes that are on the path before a packet that is sent now.
+func (e *Estimator) ahead(now time.Time) int {
+	queue := max(e.untrackedUntil.Sub(now), 0)
+	return e.path.InFlight + int(queue.Seconds()*float64(e.path.Rate))
 }
 
 // Acked processes an acknowledgement and reports whether it settled any packet.

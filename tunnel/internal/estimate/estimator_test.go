@@ -66,3 +66,22 @@ func TestHistoryIsBounded(t *testing.T) {
 		t.Errorf("%d packets, %d bytes in flight", len(x.history), x.Path().InFlight)
 	}
 }
+
+func TestQueueOfUntrackedDatagramsIsNotTheBaseDelay(t *testing.T) {
+	const rtt = 100 * time.Millisecond
+	var x exchange
+	x.round(rtt, 100)
+	x.round(2*rtt, 1200)
+	x.round(rtt, 100)
+	for range 1000 {
+		x.SentUntracked(x.now, 1200)
+	}
+	x.round(5*rtt, 100)
+	if x.window.base != rtt || x.Path().InFlight != 0 {
+		t.Errorf("behind datagrams, the base is %v with %d bytes in flight", x.window.base, x.Path().InFlight)
+	}
+	x.round(5*rtt, 100)
+	if x.window.base != 5*rtt {
+		t.Errorf("a timeout later, the base is %v", x.window.base)
+	}
+}

@@ -103,6 +103,13 @@ func (m *Monitor) AckedSince(t time.Time) bool {
 	return !m.estimator.Confirmed().Before(t)
 }
 
+// SentUntracked records a thin datagram, whose fate only its lane learns.
+func (m *Monitor) SentUntracked(now time.Time, size int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.estimator.SentUntracked(now, size)
+}
+
 // Launch records a datagram that is sent beside QUIC.
 func (m *Monitor) Launch(now time.Time, size int) estimate.Flight {
 	m.mu.Lock()
