@@ -127,7 +127,9 @@ func isUDP(b []byte) bool {
 }
 
 // isThin tells a thin datagram over IPv4 by its first byte (SPEC.md 11.1).
-func isThin(b []byte) bool { return isUDP(b) && b[ethernet] == 0x45 && len(b) > 42 && b[42] < 0x20 }
+func isThin(b []byte) bool {
+	return isUDP(b) && b[ethernet] == 0x45 && len(b) > 42 && (b[42] < 0x20 || b[42]&0xf0 == 0x30)
+}
 
 // openPort opens a device for whole frames, received ones only.
 func openPort(name string) (int, error) {

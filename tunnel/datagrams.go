@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"net"
+	"time"
 
 	"github.com/quic-go/quic-go"
 
@@ -22,10 +23,10 @@ type Datagrams struct {
 }
 
 // Datagrams returns the lane's thin datagrams, which are accepted from the first call on.
-// Only a message lane over QUIC has them. For other lanes it returns nil.
+// Only a lane over QUIC has them. For other lanes it returns nil.
 func (l *Lane) Datagrams() *Datagrams {
 	if d := l.datagrams; d != nil && l.ended.Load() == nil {
-		d.conn.datagrams.Store(d)
+		d.conn.datagrams[l.class].Store(d)
 	}
 	return l.datagrams
 }
@@ -36,14 +37,15 @@ func (c *quicConn) session(stream quic.StreamID) datagram.Session {
 	return datagram.Session{Export: state.ExportKeyingMaterial, Suite: state.CipherSuite, Stream: uint64(stream)}
 }
 
-func (c *quicConn) newDatagrams(stream quic.StreamID) *Datagrams {
-	return &Datagrams{c, datagram.NewChannel(c.session(stream), c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
+func (c *quicConn) newDatagrams(class Class, stream quic.StreamID) *Datagrams {
+	return &Datagrams{c, datagram.NewChannel(c.session(stream), uint8(class), c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
 }
 
 // isSealed reports whether a packet that is not QUIC belongs to a lane. The others are signals.
 func isSealed(packet []byte) bool {
-	_, ok := transfer.Lane(packet)
-	return ok || packet[0] <= datagram.MaxFlags
+	_, isTransfer := transfer.Lane(packet)
+	_, isThin := datagram.Lane(packet)
+	return isTransfer || isThin
 }
 
 // receiveDatagram takes a sealed packet, which is borrowed until it returns. It runs on the
@@ -53,7 +55,8 @@ func (c *quicConn) receiveDatagram(packet []byte) {
 		c.receiveTransfer(class, packet)
 		return
 	}
-	d := c.datagrams.Load()
+	class, _ := datagram.Lane(packet)
+	d := c.datagrams[class].Load()
 	if d == nil {
 		return
 	}
@@ -74,8 +77,10 @@ func (c *quicConn) receiveDatagram(packet []byte) {
 func (d *Datagrams) Send(g Datagram) error {
 	packet, err := d.channel.Seal(g)
 	if err == nil {
+		to := d.conn.RemoteAddr().(*net.UDPAddr)
+		d.conn.monitor.SentUntracked(time.Now(), socket.UDPHeaders(socket.IP(to))+len(packet))
 		// A datagram that the host does not accept is lost like any other.
-		_ = d.conn.socket.Send(socket.Packet{Payload: packet, OOB: d.source, To: d.conn.RemoteAddr().(*net.UDPAddr)})
+		_ = d.conn.socket.Send(socket.Packet{Payload: packet, OOB: d.source, To: to})
 	}
 	return err
 }

@@ -7,8 +7,6 @@ import (
 	"runtime"
 	"testing"
 	"time"
-
-	"sheaf/tunnel/internal/datagram"
 )
 
 // wantDatagram sends one, and wants it to be the next that arrives.
@@ -30,18 +28,20 @@ func wantDatagram(t *testing.T, from, to *Lane, d Datagram) {
 
 func TestDatagrams(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
-	a, b := p.lanes(t, ClassMessages)
-	for _, d := range []Datagram{{Number: 1, Flags: 0, Payload: nil}, {Number: 2, Flags: datagram.MaxFlags, Payload: []byte("ping")}, {Number: DatagramWindow, Flags: 1, Payload: make([]byte, MaxDatagram)}} {
-		wantDatagram(t, a, b, d)
-		wantDatagram(t, b, a, d)
+	var a, b [NumClasses]*Lane
+	for class := range NumClasses {
+		a[class], b[class] = p.lanes(t, class)
 	}
-	for _, d := range []Datagram{{Number: DatagramWindow, Flags: 0, Payload: nil}, {Number: 100, Flags: datagram.MaxFlags + 1, Payload: nil}, {Number: 100, Flags: 0, Payload: make([]byte, MaxDatagram+1)}} {
-		if err := a.Datagrams().Send(d); !errors.Is(err, ErrDatagram) {
-			t.Errorf("%.4x: %v", d, err)
+	for class, maxFlags := range [NumClasses]uint8{ClassMessages: 0x1f, ClassBulk: 0x0f} {
+		for _, d := range []Datagram{{Number: 1}, {Number: 2, Flags: maxFlags, Payload: []byte("ping")}, {Number: DatagramWindow, Flags: 1, Payload: make([]byte, MaxDatagram)}} {
+			wantDatagram(t, a[class], b[class], d)
+			wantDatagram(t, b[class], a[class], d)
 		}
-	}
-	if bulk, _ := p.lanes(t, ClassBulk); bulk.Datagrams() != nil {
-		t.Error("bulk has datagrams")
+		for _, d := range []Datagram{{Number: DatagramWindow}, {Number: 100, Flags: maxFlags + 1}, {Number: 100, Payload: make([]byte, MaxDatagram+1)}} {
+			if err := a[class].Datagrams().Send(d); !errors.Is(err, ErrDatagram) {
+				t.Errorf("%v lane, %.4x: %v", Class(class), d, err)
+			}
+		}
 	}
 	if tcp, _ := newPair(t, []Carrier{TLS}, nil).lanes(t, ClassMessages); tcp.Datagrams() != nil {
 		t.Error("TLS has datagrams")

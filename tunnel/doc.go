@@ -6,14 +6,14 @@
 // reaches the next one.
 //
 //	Tunnel --- Peer --- connection --- Lane (ClassMessages) --- Datagrams
-//	  |          |                 \-- Lane (ClassBulk)
+//	  |          |                 \-- Lane (ClassBulk) ------- Datagrams
 //	  |          +-- supervisor: runs the state machine, which drives the dialer
 //	  +-- listeners: UDP for QUIC, TCP for TLS and plain
 //
 // # Transports
 //
 //   - QUIC uses one connection per peer and one stream per lane. Messages precede bulk data
-//     in every packet, and have [Datagrams] beside their stream. After [Lane.EnableTransfers],
+//     in every packet. Each lane has [Datagrams] beside its stream. After [Lane.EnableTransfers],
 //     large writes travel beside the stream too.
 //   - TLS 1.3 over TCP uses one connection per lane. It is the fallback for networks that
 //     drop UDP, and the lanes move back when QUIC answers again.

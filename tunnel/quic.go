@@ -58,7 +58,7 @@ type quicConn struct {
 	own        *quicSocket // It is nil if the connection uses the listening socket.
 	monitor    *quicmon.Monitor
 	echoToken  socket.EchoToken
-	datagrams  atomic.Pointer[Datagrams]                   // They belong to the newest lane that asked for them.
+	datagrams  [NumClasses]atomic.Pointer[Datagrams]       // They belong to the newest lanes that asked for them.
 	transfers  [NumClasses]atomic.Pointer[transfer.Stream] // They belong to the newest lanes.
 	binding    bindingSocket                               // Only the supervisor uses it.
 	sentWindow atomic.Int64                                // It is the reconnect window of the last welcome, as a time.Duration.
@@ -235,9 +235,9 @@ func (c *quicConn) open(ctx context.Context, h header) (*Lane, error) {
 // acknowledgements, and the priorities (RFC 9218) fill each packet with messages first.
 func (c *quicConn) newLane(s *quicStream, h header) *Lane {
 	l := &Lane{peer: c.peer, conn: c, stream: s, class: h.class, epoch: h.epoch}
+	l.datagrams = c.newDatagrams(h.class, s.StreamID())
 	if h.class == ClassMessages {
 		s.SetPriority(1, false)
-		l.datagrams = c.newDatagrams(s.StreamID())
 	} else {
 		s.SetPriority(5, false)
 	}

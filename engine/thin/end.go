@@ -26,6 +26,8 @@ type Config struct {
 	// Margin, if set, returns how much jitter and transmission time can add to the round
 	// trip of datagrams with this total size.
 	Margin func(bytes int) time.Duration
+	// MaxRate, if set, returns a further limit on the average bytes per second of datagrams, or 0 for none.
+	MaxRate func() int
 }
 
 // An End is one gateway's end of a lane for one epoch. Times may come from any monotonic
@@ -63,6 +65,18 @@ func New(cfg Config) *End { return &End{cfg: cfg} }
 func (e *End) Stats() Stats { return e.stats }
 
 func (e *End) rtt() time.Duration { return max(e.cfg.RTT(), minRTT) }
+
+// allowance returns what the gate may admit on the current path.
+func (e *End) allowance() allowance {
+	rtt := e.rtt()
+	perPacket := rtt
+	if e.cfg.MaxRate != nil {
+		if rate := e.cfg.MaxRate(); rate > 0 {
+			perPacket = max(rtt, fullPacket*time.Second/time.Duration(rate))
+		}
+	}
+	return allowance{perPacket: perPacket, depth: max(burstTrips*rtt, perPacket)}
+}
 
 // RepairAt returns when Repair must be called, unless a frame arrives first.
 func (e *End) RepairAt() (at time.Duration, ok bool) {

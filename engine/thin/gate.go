@@ -27,16 +27,21 @@ type gate struct {
 	passed  int           // passed counts the datagrams acknowledged since it began.
 }
 
+// An allowance gives the rate and the size of a gate's bucket.
+type allowance struct {
+	perPacket time.Duration // perPacket is how long a full packet takes to leak out.
+	depth     time.Duration // depth is the same for a full bucket.
+}
+
 // admits counts a frame of size bytes and reports whether it may be a datagram. A frame that
 // does not fit closes the gate, because more may follow and each switch to the stream
 // repeats the datagrams in flight.
-func (g *gate) admits(now, rtt time.Duration, size int, fits bool) bool {
-	depth := burstTrips * rtt
+func (g *gate) admits(now time.Duration, a allowance, size int, fits bool) bool {
 	level := max(g.emptyAt-now, 0)
-	g.busy = g.busy && level > depth/2
-	level += rtt * time.Duration(size) / fullPacket
-	if level > depth || !fits {
-		g.busy, level = true, depth
+	g.busy = g.busy && level > a.depth/2
+	level += a.perPacket * time.Duration(size) / fullPacket
+	if level > a.depth || !fits {
+		g.busy, level = true, a.depth
 	}
 	g.emptyAt = now + level
 	return !g.busy && now >= g.until

@@ -77,7 +77,7 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 	d.Payload, d.Flags = strip(frame, e.cfg.Padded)
 	fits := len(d.Payload) <= MaxPayload && d.Number-e.acked <= Window && e.inFlight+d.size() <= maxFlight
 	risky := packets >= manyPackets && now < e.lossyUntil
-	if e.cfg.Off || e.useStream || !e.gate.admits(now, rtt, d.size(), fits && !risky) {
+	if e.cfg.Off || e.useStream || !e.gate.admits(now, e.allowance(), d.size(), fits && !risky) {
 		e.useStream = false
 		e.repeat(out)
 		out.Stream = append(e.skipTo(out.Stream, d.Number), frame...)

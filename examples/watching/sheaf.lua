@@ -54,6 +54,7 @@ field("uint16", "offer.heartbeat", "Heartbeat, in seconds")
 field("uint8", "note.kind", "Kind", base.DEC, { [0] = "hash", [1] = "settings", [2] = "report" })
 field("bytes", "note.body", "Body")
 field("uint8", "request", "Request", base.DEC, { [7] = "acknowledge the next frame", [9] = "check the other connection" })
+field("uint8", "thin.class", "Class", base.DEC, { [0] = "messages", [1] = "bulk" }, 0x20)
 field("bool", "thin.asks", "Acknowledgement requested", 8, nil, 0x01)
 field("bool", "thin.literals", "Has literals", 8, nil, 0x02)
 field("bool", "thin.whole", "Has length and padding", 8, nil, 0x04)
@@ -213,8 +214,8 @@ local function over_udp(tvb, pinfo, tree)
 	local first, n, unit = tvb(0, 1):uint(), tvb:len(), garbage(tvb)
 	if first >= 0x40 then
 		return quic:call(tvb, pinfo, tree)
-	elseif first < 0x20 and n >= 18 then -- section 11.1
-		unit = { "Thin datagram", { 1, "thin.whole", "thin.literals", "thin.asks" }, { 1, "thin.counter" }, { n - 18, "thin.sealed" }, { 16, "thin.tag" } }
+	elseif (first < 0x20 or first >= 0x30) and n >= 18 then -- section 11.1
+		unit = { "Thin datagram", { 1, "thin.class", "thin.whole", "thin.literals", "thin.asks" }, { 1, "thin.counter" }, { n - 18, "thin.sealed" }, { 16, "thin.tag" } }
 	elseif first >= 0x28 and first <= 0x2b and n > 20 then -- section 18
 		unit = { first < 0x2a and "Chunk" or "Receipt", { 1, "transfer.class" }, { 3, "transfer.number" }, { n - 4 } }
 	elseif SIGNALS[first] and first < 0x22 and n == 1 then -- section 12

@@ -46,9 +46,10 @@ func newChannel(cfg *Config, path *tunnel.Path) channel {
 	}
 	if cfg.Datagrams {
 		c.thin = thin.New(thin.Config{
-			RTT:    func() time.Duration { return path.RTT },
-			Margin: func(bytes int) time.Duration { return repairMargin(*path, bytes) },
-			Padded: cfg.Padded, Off: cfg.StreamOnly,
+			RTT:     func() time.Duration { return path.RTT },
+			Margin:  func(bytes int) time.Duration { return repairMargin(*path, bytes) },
+			MaxRate: func() int { return maxDatagramRate(cfg.Class, *path) },
+			Padded:  cfg.Padded, Off: cfg.StreamOnly,
 		})
 	}
 	return c

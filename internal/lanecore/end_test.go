@@ -244,6 +244,25 @@ func TestScripts(t *testing.T) {
 		run:  func(s *script) { s.send(a, 10); s.wait(5 * ms); s.send(a, 10) },
 		want: []string{"10ms a: 2 by datagram", "260ms b: report by datagram"},
 	}, {
+		name:   "the bulk lane's datagrams take half of a slow link",
+		change: func(c *Config) { c.Path.Rate = 2000 },
+		run: func(s *script) {
+			s.send(a, 1000)
+			s.wait(time.Second)
+			s.send(a, 1000)
+			s.wait(600 * ms)
+			s.send(a, 1000)
+		},
+		want: []string{
+			"10ms a: 1 by datagram", "260ms b: report by datagram", "1.01s a: 1 by datagram", "1.26s b: report by datagram",
+			"1.61s a: 1 by stream", "2.11s b: report by datagram", "2.36s a: report by datagram",
+		},
+	}, {
+		name:   "those of the messages lane may take more",
+		change: func(c *Config) { c.Class, c.Path.Rate = tunnel.ClassMessages, 2000 },
+		run:    func(s *script) { s.send(a, 1000); s.wait(600 * ms); s.send(a, 1000) },
+		want:   []string{"10ms a: 1 by datagram", "260ms b: report by datagram", "610ms a: 1 by datagram", "860ms b: report by datagram"},
+	}, {
 		name: "a reply carries the answer",
 		run:  func(s *script) { s.send(a, 10); s.wait(100 * ms); s.send(b, 10) },
 		want: []string{"10ms a: 1 by datagram", "110ms b: 1 by datagram", "360ms a: report by datagram"},

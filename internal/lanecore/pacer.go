@@ -77,3 +77,13 @@ func frameLimit(p tunnel.Path) int {
 	}
 	return int(min(max(rate*frameTime.Seconds(), minFrameLimit), wire.MaxFrame))
 }
+
+// maxDatagramRate returns how many bytes per second a lane may send in thin datagrams, or 0 if only the
+// limit of package thin applies. Datagrams bypass the window, and that limit can exceed a slow link's
+// rate. The bulk lane leaves half of the link free, so that it builds no queue ahead of messages.
+func maxDatagramRate(class tunnel.Class, p tunnel.Path) int {
+	if class == tunnel.ClassMessages {
+		return 0
+	}
+	return p.Rate / 2
+}

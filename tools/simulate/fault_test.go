@@ -145,7 +145,9 @@ func (t *transit) upTo(limit time.Duration) time.Duration {
 }
 
 // thin recognises a thin datagram by its first byte (SPEC.md 11.1).
-func (t *transit) thin() bool { return !t.tcp && (t.data[0] < 0x20 || t.data[0]&^3 == 0x28) }
+func (t *transit) thin() bool {
+	return !t.tcp && (t.data[0] < 0x20 || t.data[0] >= 0x28 && t.data[0] < 0x40)
+}
 
 func (t *transit) drop(lost bool) bool {
 	if lost {

@@ -24,6 +24,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
 	"sheaf/internal/linksize"
@@ -56,7 +57,7 @@ func must(err any) {
 func newHost(send func([]byte), addrs ...netip.Addr) *host {
 	h := &host{send: send, link: channel.New(256, linkMTU, ""), stack: stack.New(stack.Options{
 		NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol, ipv6.NewProtocol},
-		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
+		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol, udp.NewProtocol},
 		SecureRNG:          rand.Reader,
 	})}
 	// gVisor's RACK is off. It wastes a quarter of a full link on retransmissions here, and can

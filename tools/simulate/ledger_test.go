@@ -111,6 +111,10 @@ func probe(from *site, class int) []byte {
 	return packet
 }
 
+// isProbe recognises a probe by its equal ports.
 func isProbe(packet []byte) bool {
-	return header.IPVersion(packet) == 4 && header.IPv4(packet).TransportProtocol() == header.UDPProtocolNumber
+	var h ip.Header
+	_ = h.Parse(packet) // A damaged packet is no probe.
+	src, dst := h.Ports()
+	return h.Proto == ip.UDP && src == dst
 }

@@ -144,3 +144,21 @@ func TestNonsenseInADatagram(t *testing.T) {
 		})
 	}
 }
+
+func TestBulkLaneHasDatagramsFromVersion9(t *testing.T) {
+	for version, want := range map[uint8]int64{4: 0, 8: 0, 9: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			b, ends := newThinBench(t, func(i int, l *Lane) {
+				l.Class = tunnel.ClassBulk
+				if i == 1 {
+					l.Hello.Max = version
+				}
+			})
+			b.send(0, "poll")
+			time.Sleep(time.Minute)
+			if got, sent := b.received(1), ends[0].sent.Load(); !slices.Equal(got, []string{"poll"}) || sent != want {
+				t.Errorf("version %d: %q came in %d datagrams, want %d", version, got, sent, want)
+			}
+		})
+	}
+}

@@ -221,7 +221,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 		cfg.TLS = l.TLS
 	}
 	cfg.SendHistory = limit.SendHistory(cfg.Limits)
-	if version < wire.ThinVersion {
+	if version < thinVersions[l.Class] {
 		datagrams = nil
 	}
 	e, err := newEpoch(l, s, datagrams, cfg, version)

@@ -14,12 +14,10 @@ import (
 )
 
 const (
-	// The header is a byte of flags and the lowest byte of the number.
+	// The header is a byte with the lane and the flags, and the lowest byte of the number.
 	headerLen = 2
 	// MaxPayload is the largest payload of a datagram.
 	MaxPayload = socket.MaxPayload - headerLen - TagLen
-	// MaxFlags is the highest first byte. Signals and QUIC packets start with a higher one.
-	MaxFlags = 0x1f
 	// Window is how many numbers are accepted, starting with the expected one.
 	Window = 64
 	// With phaseBits, each key seals 1/128 of the packets that RFC 9001 section 6.6 allows.
@@ -34,11 +32,27 @@ var (
 	ErrDuplicate = errors.New("duplicate datagram")
 )
 
+// firstBytes divides a packet's first byte, for each class of lane. The bits in flagMask hold the flags,
+// and the others equal prefix. Signals and transfers use the values between the two ranges, and QUIC
+// uses those above them.
+var firstBytes = [...]struct{ prefix, flagMask byte }{{0x00, 0x1f}, {0x30, 0x0f}}
+
+// Lane returns the class of the lane to which a packet belongs. It reports false if the packet, which
+// must not be empty, is no thin datagram.
+func Lane(packet []byte) (class uint8, ok bool) {
+	for class, first := range firstBytes {
+		if packet[0]&^first.flagMask == first.prefix {
+			return uint8(class), true
+		}
+	}
+	return 0, false
+}
+
 // A Datagram is a thin datagram in clear text.
 type Datagram struct {
 	// Number starts at 1 and must grow with each datagram, because it is the nonce.
 	Number uint64
-	// Flags is at most 0x1f. It is authenticated but not encrypted.
+	// Flags is at most 0x1f, or 0x0f on the bulk lane. It is authenticated but not encrypted.
 	Flags   uint8
 	Payload []byte
 }
@@ -56,6 +70,7 @@ type Session struct {
 // A Channel is one end of a lane's datagrams. One goroutine may call Seal while another
 // calls Open.
 type Channel struct {
+	class    uint8
 	expected atomic.Uint64
 
 	sealing *Cipher
@@ -67,9 +82,9 @@ type Channel struct {
 	plain   []byte
 }
 
-// NewChannel returns the initiator's or the listener's end.
-func NewChannel(s Session, initiator bool) *Channel {
-	c := &Channel{sealing: NewCipher(s, exporterLabel, phaseBits, initiator), opening: NewCipher(s, exporterLabel, phaseBits, !initiator)}
+// NewChannel returns the initiator's or the listener's end, for a lane of class 0 or 1.
+func NewChannel(s Session, class uint8, initiator bool) *Channel {
+	c := &Channel{class: class, sealing: NewCipher(s, exporterLabel, phaseBits, initiator), opening: NewCipher(s, exporterLabel, phaseBits, !initiator)}
 	c.Expect(1)
 	return c
 }
@@ -79,11 +94,12 @@ func (c *Channel) Expect(number uint64) { c.expected.Store(number) }
 
 // Seal returns the packet for a datagram. It is borrowed until the next call.
 func (c *Channel) Seal(g Datagram) (packet []byte, err error) {
-	if g.Number <= c.last || g.Flags > MaxFlags || len(g.Payload) > MaxPayload {
+	first := firstBytes[c.class]
+	if g.Number <= c.last || g.Flags > first.flagMask || len(g.Payload) > MaxPayload {
 		return nil, fmt.Errorf("%w: number %d after %d, flags %#x, %d bytes", ErrInvalid, g.Number, c.last, g.Flags, len(g.Payload))
 	}
 	c.last = g.Number
-	header := append(c.packet[:0], g.Flags, byte(g.Number))
+	header := append(c.packet[:0], first.prefix|g.Flags, byte(g.Number))
 	if c.packet, err = c.sealing.Seal(header, header, g.Payload, g.Number); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
@@ -105,5 +121,5 @@ func (c *Channel) Open(packet []byte) (Datagram, error) {
 		return Datagram{}, ErrInvalid
 	}
 	c.plain, c.seen[number%Window] = plain, number
-	return Datagram{number, packet[0], bytes.Clone(plain)}, nil
+	return Datagram{number, packet[0] & firstBytes[c.class].flagMask, bytes.Clone(plain)}, nil
 }

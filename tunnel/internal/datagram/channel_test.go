@@ -13,7 +13,7 @@ func channel(connection string, stream uint64, initiator bool) *Channel {
 	export := func(label string, context []byte, n int) ([]byte, error) {
 		return hkdf.Expand(sha256.New, []byte(connection+label), string(context), n)
 	}
-	return NewChannel(Session{Export: export, Stream: stream}, initiator)
+	return NewChannel(Session{Export: export, Stream: stream}, 0, initiator)
 }
 
 func sealed(t *testing.T, from *Channel, number uint64) []byte {
@@ -87,6 +87,19 @@ func TestDatagramVectors(t *testing.T) {
 		got, err := c.Seal(Datagram{0x20102, 1, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})
 		if err != nil || hex.EncodeToString(got) != want {
 			t.Errorf("%s: %x, %v", tls.CipherSuiteName(suite), got, err)
+		}
+	}
+}
+
+func TestLane(t *testing.T) {
+	for first, want := range map[byte]uint8{0x00: 0, 0x1f: 0, 0x30: 1, 0x3f: 1} {
+		if class, ok := Lane([]byte{first}); !ok || class != want {
+			t.Errorf("%#x: class %d, %v; want %d", first, class, ok, want)
+		}
+	}
+	for _, first := range []byte{0x20, 0x2f, 0x40, 0x70, 0xb0, 0xff} {
+		if _, ok := Lane([]byte{first}); ok {
+			t.Errorf("%#x begins a thin datagram", first)
 		}
 	}
 }
