@@ -62,13 +62,19 @@ func TestIPKArchitectures(t *testing.T) {
 func TestIPKNeedsRoom(t *testing.T) {
 	gate(t)
 	for _, test := range []struct {
-		action, free string
-		installs     bool
-	}{{"install", "8192", true}, {"install", "8191", false}, {"upgrade", "100", true}, {"install", "", true}} {
-		df := `df() { echo header; echo overlay 9999 1 ` + test.free + `; }; . openwrt/ipk/preinst`
+		action, dest, free string
+		installs           bool
+	}{
+		{"install", "/", "8192", true}, {"install", "/", "8191", false}, {"upgrade", "/", "100", true}, {"install", "/", "", true},
+		{"install", "/usr/local/", "8192", true}, {"install", "/usr/local/", "8191", false},
+	} {
+		// Only the destination has free space.
+		df := `PKG_ROOT=` + test.dest + `
+			df() { echo header; case $2 in $PKG_ROOT*) echo overlay 9999 1 ` + test.free + ` ;; *) echo root 1 1 0 ;; esac; }
+			. openwrt/ipk/preinst`
 		out, err := exec.Command("busybox", "ash", "-c", df, "preinst", test.action).CombinedOutput()
 		if (err == nil) != test.installs || strings.Contains(string(out), "has 8191 kB") == test.installs {
-			t.Errorf("%s with %q kB: %v: %s", test.action, test.free, err, out)
+			t.Errorf("%s in %s with %q kB: %v: %s", test.action, test.dest, test.free, err, out)
 		}
 	}
 }

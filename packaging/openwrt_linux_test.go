@@ -53,7 +53,7 @@ func testLifeCycle(t *testing.T, root string) {
 	router.run(t, "ip link set lo up; ip link set lo down; ip link set lo up") // netifd does this when it starts.
 	contains(t, router.run(t, "ACTION=ifup DEVICE=lo; . /etc/hotplug.d/iface/10-sheaf >/dev/null; "+routes), "10.2.0.0/24", "fd02::/64")
 
-	write(t, root+"/pid", background(t, append(router, `exec $(/etc/init.d/sheaf start_service | sed -n 's/^command //p')`)...))
+	write(t, root+"/var/pid", background(t, append(router, `exec $(/etc/init.d/sheaf start_service | sed -n 's/^command //p')`)...))
 	router.await(t, "/sheaf status; test -S /var/run/sheaf/control -a ! -e /run")
 	contains(t, router.run(t, "PKG_UPGRADE=1 sh /prerm; "+routes), "10.2.0.0/24")
 	if left := router.run(t, "sh /prerm >&2; "+routes); left != "" {
