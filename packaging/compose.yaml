@@ -4,36 +4,42 @@
 #
 # Only the first start needs the token. To keep it out of the environment, mount it as a secret
 # and set SHEAF_TOKEN_FILE to its path.
+#
+# A gateway that is stopped first delivers the messages that it holds, which can take 30 s.
 services:
   # This service has no privileges. Clients connect to its port 1883 instead of the broker.
   forward:
     image: sheaf:0.4.0
     profiles: [forward]
-    command: [join, --up, -c, /var/lib/sheaf/sheaf.toml, --forward, ":1883"]
+    command: [join, --up, --forward, ":1883"]
     environment:
+      SHEAF_CONFIG: /var/lib/sheaf/sheaf.toml
       SHEAF_TOKEN: ${SHEAF_TOKEN:-}
     cap_drop: [ALL]
     # Remove the address to let other hosts connect.
     ports: ["127.0.0.1:1883:1883"]
     volumes: ["forward:/var/lib/sheaf"]
     restart: unless-stopped
+    stop_grace_period: 60s
 
   # This service routes the hub's subnets through a TUN interface on the host.
   tun:
     image: sheaf:0.4.0
     profiles: [tun]
     user: "0:0"
-    command: [join, --up, -c, /var/lib/sheaf/sheaf.toml]
+    command: [join, --up]
     environment:
+      SHEAF_CONFIG: /var/lib/sheaf/sheaf.toml
       SHEAF_TOKEN: ${SHEAF_TOKEN:-}
     cap_drop: [ALL]
     cap_add: [NET_ADMIN]
     devices: [/dev/net/tun]
     network_mode: host
-    # Without other capabilities, root cannot write to the image's directories. These two are its own.
+    # Without other capabilities, root cannot write to the image's /run/sheaf.
     tmpfs: [/run/sheaf]
     volumes: ["tun:/var/lib/sheaf:nocopy"]
     restart: unless-stopped
+    stop_grace_period: 60s
 
 volumes:
   forward:

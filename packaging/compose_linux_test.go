@@ -28,14 +28,12 @@ func readService(t *testing.T, name, token string) service {
 }
 
 // runService runs a service in a new copy of the image. Its volume is moved in from the directory volume if
-// that exists, and stop moves it back there.
-func (n *node) runService(host shell, s service, volume string) (stop func()) {
+// that exists, and stop moves it back there. A new volume has the owner and mode of the image's directory,
+// as it does under Podman even with nocopy. The command sheaf runs the program in the container.
+func (n *node) runService(host shell, s service, volume string) (sheaf string, stop func()) {
 	t, root := n.t, n.buildah("mount", n.buildah("from", "--pull-never", "sheaf"))
 	_, mount, _ := strings.Cut(s.Volumes[0], ":")
-	mount, startsEmpty := strings.CutSuffix(mount, ":nocopy")
-	if startsEmpty {
-		s.Tmpfs = append(s.Tmpfs, mount)
-	}
+	mount = strings.TrimSuffix(mount, ":nocopy")
 	for _, path := range s.Tmpfs {
 		run(t, "sh", "-ec", `rm -r "$0"; mkdir "$0"`, root+path)
 	}
@@ -47,7 +45,7 @@ func (n *node) runService(host shell, s service, volume string) (stop func()) {
 	for _, c := range s.Capabilities {
 		capabilities += ",+" + strings.ToLower(c)
 	}
-	command := "exec env"
+	command := "env"
 	for name, value := range s.Environment {
 		command += " " + name + "=" + value
 	}
@@ -56,8 +54,9 @@ func (n *node) runService(host shell, s service, volume string) (stop func()) {
 	} else {
 		command += " chroot --userspec=" + cmp.Or(s.User, "65532:65532")
 	}
-	pid := background(t, append(host, fmt.Sprintf("%s %s /usr/bin/sheaf %s", command, root, strings.Join(s.Command, " ")))...)
-	return func() {
+	command += " " + root + " /usr/bin/sheaf"
+	pid := background(t, append(host, "exec "+command+" "+strings.Join(s.Command, " "))...)
+	return command, func() {
 		run(t, "kill", "-KILL", pid)
 		await(t, "grep", "-q", "State:.Z", "/proc/"+pid+"/status")
 		run(t, "mv", root+mount, volume)
@@ -86,8 +85,14 @@ func TestComposeInTheImage(t *testing.T) {
 
 	for name, server := range map[string]string{"forward": "127.0.0.1", "tun": "10.99.0.1"} {
 		for _, token := range []string{n.run(t, hub("invite "+name)), ""} {
-			stop := n.runService(site, readService(t, name, token), n.work+"/volume-"+name)
+			sheaf, stop := n.runService(site, readService(t, name, token), n.work+"/volume-"+name)
 			site.await(t, wget+"http://"+server+":1883/ | grep 'from afar'")
+			site.run(t, sheaf+" set --local budget=500MB")
+			contains(t, site.run(t, sheaf+" status"), "500")
+			report := site.run(t, sheaf+" doctor || true") // This root has no /proc, so some checks fail.
+			if !strings.Contains(report, "/var/lib/sheaf/key, fingerprint") || strings.Contains(report, "other users") {
+				t.Errorf("doctor reports:\n%s", report)
+			}
 			stop()
 		}
 	}
