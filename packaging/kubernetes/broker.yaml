@@ -32,6 +32,8 @@ spec:
     metadata:
       labels: {app: sheaf-broker}
     spec:
+      # A gateway that is stopped first delivers the messages that it holds, which can take 30 s.
+      terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true

@@ -35,6 +35,8 @@ spec:
     metadata:
       labels: {app: sheaf-hub}
     spec:
+      # A gateway that is stopped first delivers the messages that it holds, which can take 30 s.
+      terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       topologySpreadConstraints:
         - maxSkew: 1
