@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -114,13 +115,32 @@ func (s offlineSession) resume() *pahoClient {
 	return c
 }
 
-// wantQueued checks what the subscriber gets of sendEveryKind. A stock mosquitto queues all but QoS 0.
-func (s offlineSession) wantQueued() {
-	s.host.lab.t.Helper()
-	s.resume().want("QoS 1", "QoS 2", "retained", "will")
-	newcomer := s.connect("", nil)
-	newcomer.subscribe(s.topic)
-	newcomer.want("retained")
+// queuedKinds lists what a stock mosquitto keeps of sendEveryKind for an offline subscriber.
+var queuedKinds = []string{"QoS 1", "QoS 2", "retained", "will"}
+
+// wantBridged checks that the subscriber gets queuedKinds across a bridge. The retained message can
+// follow again, because a bridge repeats it whenever it connects.
+func (s offlineSession) wantBridged() {
+	t, c := s.host.lab.t, s.resume()
+	var got []string
+	eventually(t, hangGuard, func() string {
+		for _, payload := range c.take() {
+			if payload != "retained" || !slices.Contains(got, payload) {
+				got = append(got, payload)
+			}
+		}
+		return missingUnless(slices.Equal(got, queuedKinds), fmt.Sprintf("%s: got %q", s.topic, got))
+	})
+	s.wantRetained()
+}
+
+// wantRetained checks that a new subscriber gets the retained message of sendEveryKind.
+func (s offlineSession) wantRetained() {
+	login := ""
+	if s.user != "" {
+		login = s.user + ":" + brokerPassword + "@"
+	}
+	s.host.wantOutput("mosquitto_sub -C 1 -W 60 -F '%r %p' -L mqtt://"+login+s.broker+"/"+s.topic, "^1 retained\n")
 }
 
 // wantOfflineDelivery checks that a subscriber gets the messages that were published in its absence.
@@ -132,7 +152,8 @@ func wantOfflineDelivery(hub *freshHost, topic string, publisher, subscriber bro
 		return missingUnless(regexp.MustCompile("Client "+topic+" .*disconnected").MatchString(log), log)
 	})
 	publisher.sendEveryKind(topic)
-	session.wantQueued()
+	session.resume().want(queuedKinds...)
+	session.wantRetained()
 }
 
 // repairMosquitto runs the command with which doctor repairs an outdated recipe.

@@ -101,8 +101,8 @@ func testStoreAndForward(t *testing.T, release mosquittoRelease) {
 	if s := plant.status().Peers[0].Split; s == nil || s.Connections != 1 || each > 40 {
 		t.Errorf("%.1f bytes for each message, and split mode has %+v", each, s)
 	}
-	readings.wantQueued()
-	commands.wantQueued()
+	readings.wantBridged()
+	commands.wantBridged()
 }
 
 // restartOffline ends the gateway with a signal and starts it again, without waiting for its peer.
