@@ -15,43 +15,55 @@ import (
 	"sheaf/engine"
 )
 
-var program struct {
-	once sync.Once
-	path string
-	err  error
+// A programBuild is one build of the program. It is made once for all tests, unless a variable names it.
+type programBuild struct {
+	variable, tags string
+
+	once      sync.Once
+	dir, path string
+	err       error
 }
 
-// sheaf returns the path of the program, built once for all tests.
-func sheaf(t *testing.T) string {
-	t.Helper()
-	program.once.Do(func() {
-		program.path = os.Getenv("E2E_SHEAF")
-		if program.path != "" {
-			return
-		}
-		dir, err := os.MkdirTemp("", namespaces+"bin")
-		if err != nil {
-			program.err = err
-			return
-		}
-		program.err = os.Chmod(dir, 0o755) // for a gateway that is not root
-		if program.err != nil {
-			return
-		}
-		program.path = filepath.Join(dir, "sheaf")
-		_, program.err = download(exec.Command("go", "build", "-o", program.path, "sheaf/tools/sheaf"))
-	})
-	if program.err != nil {
-		t.Fatal(program.err)
+var (
+	fullProgram = programBuild{variable: "E2E_SHEAF"}
+	slimProgram = programBuild{variable: "E2E_SHEAF_SLIM", tags: "slim"}
+)
+
+// sheaf returns the path of the program.
+func sheaf(t *testing.T) string { return fullProgram.get(t) }
+
+// slimSheaf returns the path of the slim build.
+func slimSheaf(t *testing.T) string { return slimProgram.get(t) }
+
+func (b *programBuild) get(t *testing.T) string {
+	b.once.Do(func() { b.err = b.build() })
+	if b.err != nil {
+		t.Fatal(b.err)
 	}
-	return program.path
+	return b.path
 }
 
-// removeProgram removes what sheaf built.
+func (b *programBuild) build() (err error) {
+	b.path = os.Getenv(b.variable)
+	if b.path != "" {
+		return nil
+	}
+	b.dir, err = os.MkdirTemp("", namespaces+"bin")
+	if err != nil {
+		return err
+	}
+	if err := os.Chmod(b.dir, 0o755); err != nil { // Some gateways are not root.
+		return err
+	}
+	b.path = filepath.Join(b.dir, "sheaf")
+	_, err = download(exec.Command("go", "build", "-tags="+b.tags, "-o", b.path, "sheaf/tools/sheaf"))
+	return err
+}
+
+// removeProgram removes the builds that the tests have made.
 func removeProgram() {
-	if program.path != "" && os.Getenv("E2E_SHEAF") == "" {
-		os.RemoveAll(filepath.Dir(program.path))
-	}
+	os.RemoveAll(fullProgram.dir)
+	os.RemoveAll(slimProgram.dir)
 }
 
 // A gateway is the program on a site's gateway.
