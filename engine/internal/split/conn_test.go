@@ -332,6 +332,7 @@ func TestResentMessagesAreCounted(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		client, _ := l.connect(connect)
 		client.send(publish1)
+		time.Sleep(sec)
 		client.send(duplicate)
 		if n := l.site.Status().Resent; n != 1 {
 			t.Errorf("%d resent", n)

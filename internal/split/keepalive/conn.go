@@ -44,6 +44,8 @@ const (
 	// assumedLimit stands for a host's own limit of unacknowledged publishes, which MQTT does not
 	// announce. It is the lowest default of the common asynchronous clients (Paho Java).
 	assumedLimit = 10
+	// minRetry is less than any host is expected to wait for a reply before it repeats a message.
+	minRetry = 500 * time.Millisecond
 )
 
 var (
@@ -89,8 +91,8 @@ type Conn struct {
 	pace       time.Duration // pace is the longest silence as that gateway has reported it, or 0.
 	stalled    bool          // stalled is set while the broker is reported as not answering.
 
-	inFlight, limit int  // These count the host's publishes that await PUBACK or PUBREC.
-	published       bool // published is set once it has sent one that is not marked as a duplicate.
+	inFlight, limit int           // These count the host's publishes that await PUBACK or PUBREC.
+	repeatsFrom     time.Duration // repeatsFrom is minRetry after its first one that is no duplicate, or 0.
 	resent          int
 }
 
@@ -341,18 +343,22 @@ func (c *Conn) complete(now time.Duration, sender Host, f *framer) {
 	case name == mqtt.PUBLISH:
 		c.subscribed = c.subscribed || sender == Broker
 		if own && f.first&maskQoS != 0 {
-			c.publish(f.first&flagDup != 0)
+			c.publish(now, f.first&flagDup != 0)
 		}
 	case (name == mqtt.PUBACK || name == mqtt.PUBREC) && !own:
 		c.inFlight = max(c.inFlight-1, 0)
 	}
 }
 
-func (c *Conn) publish(duplicate bool) {
-	if duplicate && c.published && c.inFlight > 0 {
+// publish counts a message of the host. After a reconnection, a host repeats the messages of its last
+// connection at once (section 4.4), and may put a new one first. Those have not waited for a reply.
+func (c *Conn) publish(now time.Duration, duplicate bool) {
+	if duplicate && c.repeatsFrom != 0 && now >= c.repeatsFrom && c.inFlight > 0 {
 		c.resent++
 	}
-	c.published = c.published || !duplicate
+	if c.repeatsFrom == 0 && !duplicate && c.state == accepted {
+		c.repeatsFrom = now + minRetry
+	}
 	c.inFlight++
 }
 

@@ -242,7 +242,12 @@ func TestResentCountsOnlyImpatience(t *testing.T) {
 	if site.Resent() != 0 {
 		t.Error("the messages of an earlier connection count")
 	}
-	send(site, 0, publish1+duplicate)
+	send(site, 0, publish1)
+	send(site, minRetry-1, duplicate)
+	if site.Resent() != 0 {
+		t.Error("they count after a new message")
+	}
+	send(site, minRetry, duplicate)
 	if site.Resent() != 1 {
 		t.Errorf("%d resent", site.Resent())
 	}
