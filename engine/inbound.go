@@ -11,6 +11,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/packet"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/prefixmap"
@@ -48,6 +49,9 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 	if excess := len(packets) - n; excess > 0 {
 		p.Refused.Rate.Add(uint64(excess))
 		p.CountRefused(now, packets[n:]...)
+		var h ip.Header
+		_ = h.Parse(packets[n]) // Only the addresses have to be valid.
+		p.Attempts.Dropped(now, tunnel.Received, &h, monitor.RateLimited)
 		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.Name, "lane", class, "packets", excess)
 	}
 	if m := p.PrefixMap.Load(); m != nil {
@@ -105,21 +109,22 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 		_ = h.Parse(b) // Only the addresses have to be valid.
 		src, dst := h.Src(), h.Dst()
 		var message, setting string
+		var result monitor.Result
 		switch {
 		case !in.sourceAllowed(p, &h, src):
 			p.Refused.Source.Add(1)
+			result = monitor.NotAllowed
 			message, setting = "packet refused: source is outside the peer's allowed subnets", "allowed"
 		case !in.destinationAllowed(now, p, &h, dst):
 			p.Refused.Reach.Add(1)
+			result = monitor.OutOfReach
 			in.rejecter.reject(now, p, &h)
 			message, setting = "packet refused: destination is outside the peer's reach", "reach"
 		default:
 			keep = append(keep, b)
-			if to, ok := netstack.Rejected(&h); ok && p.Symptoms.Rejected(now, to) {
-				in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.Name, "from", dst, "to", to.Addr(), "port", to.Port())
-			}
-			if netstack.HasStack || !stream.IsSegment(b) { // With kernel sockets, no packet shows a server's answer.
-				p.Symptoms.Observe(now, tunnel.Received, &h)
+			in.noteRejection(now, p, &h)
+			if !stream.IsSegment(b) { // Split mode records its own attempts.
+				p.Attempts.Observe(now, tunnel.Received, &h)
 			}
 			p.PacketMode.Received(now, &h)
 			p.CountReceived(now, &h)
@@ -127,12 +132,25 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 		}
 		p.CountRefused(now, b)
 		if len(keep) == i {
+			p.Attempts.Dropped(now, tunnel.Received, &h, result)
 			p.Symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
 			_, port := h.Ports()
 			in.log.Warn(message, "peer", p.Name, "from", src, "to", dst, "port", port)
 		}
 	}
 	return keep
+}
+
+// noteRejection records a packet if it says that the peer's reach setting has denied another.
+func (in *inbound) noteRejection(now time.Duration, p *peers.Peer, h *ip.Header) {
+	to, ok := netstack.Rejected(h)
+	if !ok {
+		return
+	}
+	p.Attempts.Rejected(now, h)
+	if p.Symptoms.Rejected(now, to) {
+		in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.Name, "from", h.Dst(), "to", to.Addr(), "port", to.Port())
+	}
 }
 
 // sourceAllowed enforces the peer's allowed setting.

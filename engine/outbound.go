@@ -159,7 +159,7 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	if h.Proto == ip.UDP && o.router.IsOwn(src) {
 		p.UDPFlows.Add(now, &h)
 	}
-	p.Symptoms.Observe(now, tunnel.Sent, &h)
+	p.Attempts.Observe(now, tunnel.Sent, &h)
 	p.PrefixMap.Load().Outbound(packet)
 	return l
 }
@@ -171,7 +171,6 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 	case split.Pass:
 		return false
 	case split.Taken:
-		p.Symptoms.ObserveReply(now, h)
 	case split.Forged:
 		o.malformed.Add(1)
 	case split.Open, split.Wait:

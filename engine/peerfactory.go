@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/split"
@@ -48,7 +49,10 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p := &peers.Peer{Name: name, Clock: f.clock, Tunnel: link, Budget: f.memory.NewBudget()}
 	wake := func() { p.Lanes[tunnel.ClassMessages].WakeIfDown() }
 	isDown := func() bool { return p.Lanes[tunnel.ClassMessages].IsDown() }
-	p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided})
+	p.Attempts.IsBroker = f.split.IsBrokerPort
+	p.Split = f.split.NewPeer(split.PeerConfig{
+		Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided, Attempts: &p.Attempts,
+	})
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
 	}
@@ -62,6 +66,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		return p.Tunnel.Lane(ctx, class)
 	}
 	up := func() {
+		p.Attempts.Forget(monitor.Pending, monitor.Silent, monitor.Unreachable) // The outage explains them.
 		f.changes.Add(p)
 		f.local.laneUp()
 	}

@@ -89,6 +89,7 @@ func (g *Gateway) sample(ctx context.Context) {
 		totals, _ := g.countLink()
 		g.history.Add(g.clock.Now(), totals)
 		g.peers.PollHeard()
+		g.peers.Sample()
 		g.peers.Bills.Update(time.Now(), g.clock.Now())
 		g.reclaimMemory()
 		select {

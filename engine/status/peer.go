@@ -77,6 +77,10 @@ type Peer struct {
 	PreviousKey bool `json:"previous_key,omitempty"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
+	// Verdicts answers each [Question] while the peer is up.
+	Verdicts []Verdict `json:"verdicts,omitempty"`
+	// Servers lists the servers at either end for which a [Trial] would update the verdicts.
+	Servers []netip.AddrPort `json:"servers,omitempty"`
 }
 
 // Standby reports whether the peer is a hub that the site does not need at the moment.

@@ -56,6 +56,8 @@ type entry struct {
 	next, acked seqnum.Value
 	seen        time.Duration
 	state       state
+	// These two are kept only in statePassed.
+	clientIsLocal, hasData bool
 }
 
 func (e entry) expired(now time.Duration) bool {
@@ -71,9 +73,10 @@ type Conn struct {
 
 // A Table holds the connections to one peer. The zero value is empty, and is safe for concurrent use.
 type Table struct {
-	mu    sync.Mutex
-	conns map[parsers.FlowKey]entry // The source of a key is the local host.
-	swept time.Duration
+	mu       sync.Mutex
+	conns    map[parsers.FlowKey]entry // The source of a key is the local host.
+	swept    time.Duration
+	lastMiss miss
 }
 
 // segment returns the TCP header of a packet, or nil.
@@ -105,7 +108,7 @@ func (t *Table) Sent(now time.Duration, h *ip.Header, splitting func() bool) {
 	}
 	switch {
 	case passed:
-		e = entry{state: statePassed}
+		e = entry{state: statePassed, clientIsLocal: !flags.Contains(header.TCPFlagAck)}
 	case opens: // It counts from the next segment, which a failed attempt never sends.
 		delete(t.conns, key)
 		return
@@ -115,6 +118,9 @@ func (t *Table) Sent(now time.Duration, h *ip.Header, splitting func() bool) {
 		e.next = next
 	}
 	e.acked, e.seen = seqnum.Value(b.AckNumber()), now
+	if e.state == statePassed && len(b) > int(b.DataOffset()) {
+		t.noteData(key, &e)
+	}
 	t.conns[key] = e
 }
 

@@ -3,10 +3,13 @@ package fairqueue
 import (
 	"cmp"
 	"hash/maphash"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"sheaf/parsers/ip"
 )
 
 const (
@@ -46,6 +49,8 @@ type Queue struct {
 	unused      int // unused is the lowest length of freePackets since the last Trim.
 
 	dropped, droppedBytes uint64
+	droppedFrom           netip.Addr
+	droppedAt             time.Duration
 }
 
 // New returns a queue that holds up to limit bytes, or a single packet of any size.
@@ -175,6 +180,13 @@ func (q *Queue) Drops() (packets, bytes uint64) {
 	return q.dropped, q.droppedBytes
 }
 
+// LastDrop returns the source of the last packet that was dropped, and when it had arrived.
+func (q *Queue) LastDrop() (from netip.Addr, at time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.droppedFrom, q.droppedAt
+}
+
 // expire drops the packets at the head of f that are too old.
 func (q *Queue) expire(now time.Duration, f *flow) {
 	for f.head != nil {
@@ -263,6 +275,9 @@ func (q *Queue) pop(f *flow) *Packet {
 }
 
 func (q *Queue) drop(p *Packet) {
+	var h ip.Header
+	_ = h.Parse(p.Data) // Only the addresses have to be valid.
+	q.droppedFrom, q.droppedAt = h.Src(), p.At
 	q.dropped++
 	q.droppedBytes += uint64(len(p.Data))
 	q.free(p)

@@ -57,7 +57,11 @@ type Peer struct {
 	carried   sharedCounter
 	Devices   monitor.Devices
 	Symptoms  monitor.Symptoms
+	Attempts  monitor.Attempts
+	usage     monitor.Usage
+	drops     monitor.Drops
 	lastHeard monitor.LastHeard
+	expected  atomic.Pointer[expectations]
 
 	// bills is the set's ledger, whose lock guards billMeter.
 	bills     *billing.Ledger
@@ -112,6 +116,7 @@ func (p *Peer) Configure(cfg *config.Config, table *config.Peer) error {
 	p.Meter.SetRate(limit.Rate{Packets: rate.Packets, Bytes: rate.Bytes, CPU: rate.Processor, Burst: rate.Burst.Duration})
 	p.Budget.SetSize(cmp.Or(table.Memory, cfg.Memory.Peer), config.Sizes(cfg))
 	p.Reach.Store(&reach)
+	p.configureVerdicts(cfg, table)
 	if p.Split == nil {
 		return nil
 	}

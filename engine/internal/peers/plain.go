@@ -39,17 +39,23 @@ func (p *Peer) CountSent(now time.Duration, packet []byte) {
 	remote := p.PrefixMap.Load().Local(h.Dst())
 	n := p.carried.add(now, tunnel.Sent, &h, remote)
 	client := monitor.ClientOf(&h, h.Src())
+	server := monitor.ServerOf(&h, client)
 	if client == h.Dst() {
 		client = remote
+	} else {
+		server = netip.AddrPortFrom(remote, server.Port())
 	}
 	if !client.IsUnspecified() { // A heartbeat belongs to no client.
 		p.Devices.Count(client, tunnel.Sent, n)
+		p.usage.Count(now, server)
 	}
 }
 
 // CountReceived counts a packet or a segment that is delivered, after its translation.
 func (p *Peer) CountReceived(now time.Duration, h *ip.Header) {
-	p.Devices.Count(monitor.ClientOf(h, h.Dst()), tunnel.Received, p.carried.add(now, tunnel.Received, h, h.Src()))
+	client := monitor.ClientOf(h, h.Dst())
+	p.usage.Count(now, monitor.ServerOf(h, client))
+	p.Devices.Count(client, tunnel.Received, p.carried.add(now, tunnel.Received, h, h.Src()))
 }
 
 // CountRefused counts packets that have crossed the link in vain. Their addresses are not listed as clients.

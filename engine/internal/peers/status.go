@@ -37,7 +37,17 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	}
 	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
 	row.PreviousKey = s.PreviousKey
-	row.Settings, row.PacketMode = s.Settings, p.countPacketMode()
+	row.Settings = s.Settings
+	split := p.splitStatus()
+	if split != nil {
+		row.PacketMode = split.PacketMode
+	}
+	if s.Up {
+		verdicts := p.verdicts(split)
+		if i := slices.IndexFunc(verdicts, func(v status.Verdict) bool { return v.Answer == status.AnswerNo }); i >= 0 {
+			row.Warning = verdicts[i].Text
+		}
+	}
 	if s.About != nil {
 		row.Version = s.About.Program
 	}
@@ -204,6 +214,10 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 		}
 		s.Bill, s.PreviousBill = p.bills.BillsOf(&p.billMeter)
 		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
+		p.Attempts.Report(p.Clock.Now(), &s.Symptoms)
+		if s.Up {
+			s.Verdicts, s.Servers = p.verdicts(s.Split), p.servers()
+		}
 		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
 			s.Symptoms.Clones = []string{link.Remote.String(), link.Rival.String()}
 			slices.Sort(s.Symptoms.Clones)

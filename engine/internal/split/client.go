@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/engine/internal/monitor"
 	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 	"sheaf/netstack"
@@ -149,6 +150,7 @@ func (p *Peer) ask(ctx context.Context, key stream.Key) (*conn, error) {
 		return nil, netstack.ErrNoAnswer
 	}
 	c := p.newConn(s, keepalive.Client)
+	c.recordAttempt(monitor.Pending)
 	p.servers.countAsking(key.Remote, 1)
 	defer p.servers.countAsking(key.Remote, -1)
 	defer p.wakeClients()
@@ -184,7 +186,9 @@ func (p *Peer) open(client, server netip.AddrPort) *conn {
 		return nil
 	}
 	p.servers.expect(now, key.Remote)
-	return p.newConn(s, keepalive.Client)
+	c := p.newConn(s, keepalive.Client)
+	c.recordAttempt(monitor.Unknown) // A success may wait for the next frame.
+	return c
 }
 
 // awaitNews waits for wakeClients or the end of ctx. The caller holds mu, which is released meanwhile.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"sheaf/engine/internal/monitor"
 	"sheaf/internal/estimate"
 	"sheaf/internal/split/hold"
 	"sheaf/internal/split/keepalive"
@@ -64,6 +65,7 @@ func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
 	s.Notify = c.streamChanged
 	p.conns[s] = c
 	p.counts.Opened++
+	p.lastOpened = p.now()
 	c.openMeter()
 	return c
 }
@@ -189,7 +191,7 @@ func (c *conn) Send(b []byte) error {
 		if len(cross)+len(b) < before || c.mqtt.LeftQuietly() {
 			signal(c.readable)
 		}
-		p.counts.Resent += uint64(c.mqtt.Resent() - resent)
+		c.countImpatience(uint64(c.mqtt.Resent()-resent), 0)
 		c.sendHint(now)
 		c.probePeer(now, len(cross) == 0)
 		if len(cross) == 0 {
@@ -200,6 +202,9 @@ func (c *conn) Send(b []byte) error {
 		c.countWrite(now, len(cross), delivery.Kind, inFlight)
 		if c.side == keepalive.Client {
 			c.identify(now)
+			if c.awaitsOutcome() && c.mqtt.OnlyConnect() { // The CONNACK will not wait for a window.
+				c.recordAttempt(monitor.Pending)
+			}
 			if c.hostIsClosing() {
 				c.noteClosed()
 			}
@@ -259,8 +264,8 @@ func (c *conn) CloseWrite() error {
 // hostEnded records that the host has closed its side. A client that does so while its confirmed
 // messages are still held here has probably lost patience with the window.
 func (c *conn) hostEnded() {
-	if !c.hostEOF && c.side == keepalive.Client && c.mqtt.InFlight() > 0 && c.stream.Unsent() > 0 && c.mqtt.Local() && !c.stopping {
-		c.peer.counts.Abandoned++
+	if !c.hostEOF && c.side == keepalive.Client && c.mqtt.InFlight() > 0 && c.stream.Unsent() > 0 && c.mqtt.Local() {
+		c.countImpatience(0, 1)
 	}
 	c.hostEOF = true
 	if c.side == keepalive.Client {
@@ -286,6 +291,9 @@ func (c *conn) reset(now time.Duration) {
 
 // abort makes the relay's calls fail.
 func (c *conn) abort() {
+	if c.awaitsOutcome() {
+		c.recordAttempt(monitor.Unknown)
+	}
 	c.aborted = true
 	if c.cancelDial != nil {
 		c.cancelDial()

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
@@ -35,6 +36,8 @@ type PeerConfig struct {
 	IsDown func() bool
 	// OnAvoided, if set, receives the bytes of a client that split mode has kept off the link. It must not block.
 	OnAvoided func(client netip.Addr, v estimate.Volume)
+	// Attempts, if set, records whether the clients reach their servers.
+	Attempts *monitor.Attempts
 }
 
 // A Peer holds the split connections to one other gateway, across the epochs of its messages lane.
@@ -61,6 +64,9 @@ type Peer struct {
 	frame    uint64 // frame is the number of the last frame that has taken a segment.
 	received uint64 // received counts the bytes that hosts have been given.
 
+	lastOpened time.Duration
+	impatience Impatience
+
 	token, peerToken [8]byte
 	version          uint8 // version is the wire version of the last epoch that had split mode.
 	// declined says why the last epoch had no split mode. If it is empty and agreed is not set, the
@@ -80,6 +86,9 @@ type Peer struct {
 
 // NewPeer returns the state for one peer. It allocates little until the peer connects.
 func (x *Proxy) NewPeer(cfg PeerConfig) *Peer {
+	if cfg.Attempts == nil {
+		cfg.Attempts = new(monitor.Attempts)
+	}
 	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*stream.Stream]*conn), clients: make(map[clientKey]*conn)}
 	p.budget.Parent = &x.budget
 	p.session = stream.NewSession(&p.budget, 0) // Begin sets the burst.
@@ -241,6 +250,7 @@ func (p *Peer) endSession() {
 	p.session.Reset()
 	p.tally.NewSession()
 	clear(p.servers.trusted)
+	p.impatience = Impatience{}
 	p.orderArrivals(p.now())
 	p.wakeClients()
 }

@@ -243,6 +243,9 @@ func (x *Proxy) covers(server netip.AddrPort) bool {
 	return slices.Contains(x.cfg.Ports, server.Port())
 }
 
+// IsBrokerPort reports whether a port is that of a pub-sub protocol.
+func (x *Proxy) IsBrokerPort(port uint16) bool { return slices.Contains(x.cfg.Ports, port) }
+
 // start runs a relay in a goroutine for which Close waits. It reports false if the proxy is closed.
 func (x *Proxy) start(relay func()) bool {
 	x.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/engine/internal/monitor"
 	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 	"sheaf/netstack"
@@ -69,6 +70,9 @@ func (c *conn) dialInTurn(dial func(context.Context) error) error {
 	if err := turn.wait(ctx); err != nil {
 		return err
 	}
+	c.lock()
+	c.recordAttempt(monitor.Pending)
+	c.unlock()
 	return dial(ctx)
 }
 
@@ -86,6 +90,7 @@ func (c *conn) connected() {
 	defer c.unlock()
 	c.cancelDial = nil
 	c.turn.connected()
+	c.recordAttempt(monitor.Connected)
 	c.stream.Connect(now, c.peer.proxy.policy().Prompt())
 }
 
@@ -93,7 +98,10 @@ func (c *conn) connected() {
 func (c *conn) fail(cause error) {
 	now := c.lock()
 	defer c.unlock()
-	if !c.aborted {
+	if c.aborted {
+		c.recordAttempt(monitor.Unknown)
+	} else {
+		c.recordAttempt(resultOf(outcomeOf(cause)))
 		c.peer.counts.Failed++
 		c.stream.Refuse(now, outcomeOf(cause))
 	}

@@ -70,6 +70,9 @@ func (c *conn) noteServer(now time.Duration) {
 	p, server := c.peer, c.stream.Key().Remote
 	outcome := c.stream.Outcome()
 	if outcome != stream.Pending && !c.answered {
+		if c.awaitsOutcome() {
+			c.recordAttempt(resultOf(outcome))
+		}
 		c.answered = true
 		if outcome == stream.Connected {
 			p.servers.trust(server)

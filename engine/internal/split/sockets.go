@@ -8,8 +8,10 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/probe"
 	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 // Without a stack, connections end in the host's sockets. A firewall rule redirects the clients to a
@@ -92,17 +94,34 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 		x.relaySocket(stream, host)
 		return nil
 	}
-	var far *socket
-	err = probe.FromOwnPort(func(port uint16) (err error) {
-		far, err = x.dialSocket(x.ctx, port, server)
-		return err
-	})
+	far, err := x.dialInPacketMode(client.Addr(), server)
 	if err != nil {
 		return err
 	}
 	defer context.AfterFunc(x.ctx, far.Reset)()
 	x.sockets.SpliceSockets(host.end, far.end)
 	return nil
+}
+
+// dialInPacketMode connects to a server for a redirected client. It records the attempt, because the
+// packets do not have the client's address.
+func (x *Proxy) dialInPacketMode(client netip.Addr, server netip.AddrPort) (far *socket, err error) {
+	p := x.cfg.Route(server.Addr())
+	if p == nil {
+		return nil, errNotBehindPeer
+	}
+	path := monitor.Path{Direction: tunnel.Sent, Client: client, Server: server}
+	p.cfg.Attempts.Record(p.now(), path, monitor.Pending)
+	err = probe.FromOwnPort(func(port uint16) (err error) {
+		far, err = x.dialSocket(x.ctx, port, server)
+		return err
+	})
+	result := monitor.Connected
+	if err != nil {
+		result = resultOf(outcomeOf(err))
+	}
+	p.cfg.Attempts.Record(p.now(), path, result)
+	return far, err
 }
 
 // isOwnConnection reports whether a client is the gateway itself, and not another program on its host.

@@ -39,7 +39,7 @@ type Gateway struct {
 	HasTUN bool
 }
 
-// Run tests the path to a server.
+// Run tests the path to a server, and adds the outcome to the evidence for the peers' verdicts.
 func Run(ctx context.Context, g Gateway, server netip.AddrPort) status.Trial {
 	t := trial{Trial: status.Trial{Server: server}, Gateway: g}
 	switch route := g.Router.Locate(server.Addr()).Route; {
@@ -49,6 +49,9 @@ func Run(ctx context.Context, g Gateway, server netip.AddrPort) status.Trial {
 		t.Outcome = status.OutcomePeerDown
 	default:
 		t.tryThrough(ctx, route.NextHop)
+	}
+	if ctx.Err() == nil {
+		g.Peers.RecordTrial(server, &t.Trial)
 	}
 	return t.Trial
 }

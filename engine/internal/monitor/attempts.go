@@ -1,0 +1,248 @@
+package monitor
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"sheaf/engine/status"
+	"sheaf/tunnel"
+)
+
+const (
+	// maxAttempts limits the pairs of a client and a server that are tracked. The pair with the fewest
+	// failed tries is evicted first, so that a network scan cannot hide a silent broker.
+	maxAttempts = 32
+	// maxBrokers limits the brokers that are remembered. The least recently used one is evicted.
+	maxBrokers = 8
+	// silentAfter covers a SYN, its first retransmission (RFC 6298 section 2.1), and a reply to that.
+	silentAfter = 2 * time.Second
+	// silentPings is how many pings must be unanswered, because a lost one is not retransmitted.
+	silentPings = 2
+)
+
+// A Result says what has become of a client's attempt to reach a server.
+type Result uint8
+
+// These are the results. Those from Silent on are failures.
+const (
+	Unknown     Result = iota // No answer is due, or the client has left before it was.
+	Pending                   // An answer is due.
+	Connected                 // The server has accepted.
+	Silent                    // The answer is overdue.
+	Refused                   // The answer was a reset.
+	Unreachable               // A router has reported an error.
+	NoRoute                   // The server is no longer in the peer's subnets.
+	NotAllowed                // The client is outside the peer's subnets.
+	OutOfReach                // The reach setting at the server's end excludes it.
+	RateLimited               // The peer has exceeded its rate limit.
+)
+
+// Failed reports whether the client has not reached the server.
+func (r Result) Failed() bool { return r >= Silent }
+
+// A Path leads from a client to a server. Its addresses are those that the hosts at this end use.
+type Path struct {
+	// Direction is that of the client's packets.
+	Direction tunnel.Direction
+	// Client is zero for a gateway's probe.
+	Client netip.Addr
+	// Server has the port zero if the protocol has no ports.
+	Server netip.AddrPort
+}
+
+// An Attempt is the latest result on a path.
+type Attempt struct {
+	Path
+	Result Result
+	At     time.Duration // At is the time of the last try or answer.
+
+	tries uint64        // tries counts the requests since the last success.
+	since time.Duration // since is when Result became Pending.
+	port  uint16        // port is the source of the SYN that awaits its answer, or zero.
+}
+
+// Attempts records whether clients reach their servers through one peer, in either mode. A failure
+// is kept until a success disproves it, or for [status.Recent] after the last try.
+type Attempts struct {
+	// IsBroker reports whether a port is that of a pub-sub protocol. It may be nil, and must not change.
+	IsBroker func(port uint16) bool
+
+	mu        sync.Mutex
+	attempts  []Attempt
+	brokers   []Attempt // brokers has a success of each, the most recently used one first.
+	roundTrip time.Duration
+	answered  uint64
+}
+
+// SetRoundTrip sets how long the tunnel may delay a request and its answer.
+func (t *Attempts) SetRoundTrip(d time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.roundTrip = d
+}
+
+// Record notes a try or its result.
+func (t *Attempts) Record(now time.Duration, path Path, r Result) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.record(now, path, r)
+}
+
+// record returns the updated entry, which is borrowed while the caller holds mu.
+func (t *Attempts) record(now time.Duration, path Path, r Result) *Attempt {
+	a := t.find(now, path)
+	if a == nil {
+		a = t.add(now, path)
+	}
+	was := t.resultOf(now, a)
+	switch {
+	case r == Silent && was == Connected && path.Client.IsValid(): // A try from before the success has timed out.
+		return a
+	case r == Connected:
+		t.answered++
+		t.disprove(path, was.Failed())
+		a.Result, a.tries = Connected, 0
+		t.rememberBroker(now, path)
+	case r == Refused && was == OutOfReach && now-a.since < silentAfter+t.roundTrip: // A reset accompanies each rejection.
+	case r.Failed():
+		a.Result, a.since, a.tries = r, now, max(a.tries, 1)
+	case was.Failed(): // A new try does not make up for the last one.
+		a.Result = was
+	case r != was:
+		a.Result, a.since = r, now
+	}
+	if r == Pending {
+		a.tries++
+	}
+	a.At, a.port = now, 0
+	return a
+}
+
+func (t *Attempts) find(now time.Duration, path Path) *Attempt {
+	for i := range t.attempts {
+		if a := &t.attempts[i]; a.Path == path && now-a.At < status.Recent {
+			return a
+		}
+	}
+	return nil
+}
+
+func (t *Attempts) add(now time.Duration, path Path) *Attempt {
+	t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return now-a.At >= status.Recent })
+	if len(t.attempts) == maxAttempts {
+		least := slices.MinFunc(t.attempts, func(a, b Attempt) int {
+			return cmp.Or(cmp.Compare(a.tries, b.tries), cmp.Compare(a.At, b.At))
+		})
+		t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return a.Path == least.Path })
+	}
+	t.attempts = append(t.attempts, Attempt{Path: path})
+	return &t.attempts[len(t.attempts)-1]
+}
+
+// resultOf returns an attempt's result, which is Silent once its answer is overdue.
+func (t *Attempts) resultOf(now time.Duration, a *Attempt) Result {
+	patience := silentAfter
+	if a.Direction == tunnel.Sent {
+		patience += t.roundTrip
+	}
+	if a.Result == Pending && now-a.since >= patience && (a.Server.Port() != 0 || a.tries >= silentPings) {
+		return Silent
+	}
+	return a.Result
+}
+
+// disprove clears the failures that a success has made obsolete. One client's success says little about
+// another client, unless it has failed too and has now recovered.
+func (t *Attempts) disprove(success Path, recovered bool) {
+	for i := range t.attempts {
+		a := &t.attempts[i]
+		var obsolete bool
+		switch {
+		case a.Result == Connected, a.Result == RateLimited:
+		case a.Result == NotAllowed:
+			obsolete = a.Client == success.Client
+		case a.Server.Port() == 0:
+			obsolete = a.Client == success.Client && a.Server.Addr() == success.Server.Addr()
+		case a.Server == success.Server:
+			obsolete = recovered || !a.Client.IsValid() || a.Result == OutOfReach
+		}
+		if obsolete {
+			a.Result, a.tries = Unknown, 0
+		}
+	}
+}
+
+func (t *Attempts) isBroker(server netip.AddrPort) bool {
+	return t.IsBroker != nil && t.IsBroker(server.Port())
+}
+
+// rememberBroker notes a success. A probe is no use of a broker, so it counts only until a client connects.
+func (t *Attempts) rememberBroker(now time.Duration, path Path) {
+	inUse := len(t.brokers) > 0 && t.brokers[0].Client.IsValid()
+	if !t.isBroker(path.Server) || inUse && !path.Client.IsValid() {
+		return
+	}
+	t.brokers = slices.DeleteFunc(t.brokers, func(a Attempt) bool { return a.Server == path.Server })
+	t.brokers = slices.Insert(t.brokers[:min(len(t.brokers), maxBrokers-1)], 0, Attempt{Path: path, At: now})
+}
+
+// Forget removes the attempts with the given results, because their cause may be gone.
+func (t *Attempts) Forget(results ...Result) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return slices.Contains(results, a.Result) })
+}
+
+// Recent returns the attempts of the last [status.Recent], in the order of their first tries.
+func (t *Attempts) Recent(now time.Duration) (recent []Attempt) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.attempts {
+		if now-a.At < status.Recent {
+			a.Result = t.resultOf(now, &a)
+			recent = append(recent, a)
+		}
+	}
+	return recent
+}
+
+// Probes returns the paths that are worth a probe, possibly with duplicates. They lead to the broker
+// that was used last, and to the brokers and failing TCP servers that clients have tried recently.
+func (t *Attempts) Probes(now time.Duration) (paths []Path) {
+	for _, a := range t.Recent(now) {
+		failing := a.Server.Port() != 0 && (a.Result == Silent || a.Result == Refused || a.Result == Unreachable)
+		// A peer must not be able to aim a probe at a server that it may not reach itself.
+		permitted := a.Direction == tunnel.Sent || !a.Result.Failed()
+		if a.Client.IsValid() && (failing || permitted && t.isBroker(a.Server)) {
+			paths = append(paths, Path{Direction: a.Direction, Server: a.Server})
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i, b := range t.brokers {
+		if i == 0 || now-b.At < status.Recent {
+			paths = append(paths, Path{Direction: b.Direction, Server: b.Server})
+		}
+	}
+	return paths
+}
+
+// Report adds the count of answers and the silent hosts to s.
+func (t *Attempts) Report(now time.Duration, s *status.Symptoms) {
+	for _, a := range t.Recent(now) {
+		hosts := &s.SilentThere
+		if a.Direction == tunnel.Received {
+			hosts = &s.SilentHere
+		}
+		listed := slices.ContainsFunc(*hosts, func(h status.SilentHost) bool { return h.Host == a.Server.Addr() })
+		if a.Result == Silent && a.Client.IsValid() && !listed {
+			*hosts = append(*hosts, status.SilentHost{Host: a.Server.Addr(), From: a.Client, Tries: a.tries})
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s.Answered = t.answered
+}

@@ -1,0 +1,116 @@
+package monitor
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+
+	"sheaf/engine/status"
+	"sheaf/parsers/ip"
+)
+
+const (
+	// A Period covers the current generation and the one before it. A generation ends after minGeneration
+	// if it has generationBytes, and otherwise after maxGeneration.
+	minGeneration, maxGeneration = status.Recent / 2, 30 * time.Minute
+	generationBytes              = 100_000
+	// maxServers limits the servers of a generation to the [Heaviest].
+	maxServers = 16
+)
+
+// A Reading holds a peer's byte counters, for both directions together.
+type Reading struct {
+	Plain uint64 // Plain is what the link would have carried without sheaf.
+	// Link leaves out the tunnel's set-up, and includes Keepalives.
+	Link, Keepalives uint64
+}
+
+func (r Reading) minus(o Reading) Reading {
+	grown := func(to, from uint64) uint64 { return to - min(from, to) }
+	return Reading{grown(r.Plain, o.Plain), grown(r.Link, o.Link), grown(r.Keepalives, o.Keepalives)}
+}
+
+// A Period describes a peer's recent traffic.
+type Period struct {
+	Reading
+	Length time.Duration
+	// Busiest is the server with the most packets, or zero if there were none.
+	Busiest netip.AddrPort
+}
+
+// Usage follows a peer's traffic over the last five minutes, or up to an hour if there is little.
+type Usage struct {
+	mu                sync.Mutex
+	started           bool
+	previous, current generation
+}
+
+type generation struct {
+	at      time.Duration
+	from    Reading
+	packets Heaviest[serverKey, uint64]
+}
+
+// A serverKey is packed, so that it is hashed as plain memory.
+type serverKey struct {
+	address [16]byte
+	port    uint16
+}
+
+// Count adds one packet from or to a server.
+func (u *Usage) Count(now time.Duration, server netip.AddrPort) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.started {
+		u.started, u.previous.at, u.current.at = true, now, now
+	}
+	n, admitted := u.current.packets.Charge(serverKey{server.Addr().As16(), server.Port()}, 1, maxServers)
+	if admitted {
+		*n = 1
+	} else if n != nil {
+		*n++
+	}
+}
+
+// Sample begins a new generation if one is due. It must be called every few seconds.
+func (u *Usage) Sample(now time.Duration, r Reading) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	age, added := now-u.current.at, r.minus(u.current.from)
+	switch {
+	case !u.started:
+		u.previous.from, u.current.from = r, r
+	case age >= maxGeneration, age >= minGeneration && max(added.Plain, added.Link) >= generationBytes:
+		u.previous, u.current = u.current, generation{at: now, from: r}
+	}
+}
+
+// Period returns the recent traffic up to the given reading. The first period begins with the first packet.
+func (u *Usage) Period(now time.Duration, r Reading) Period {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.started {
+		return Period{}
+	}
+	p := Period{Reading: r.minus(u.previous.from), Length: now - u.previous.at}
+	sums := make(map[serverKey]uint64)
+	var most uint64
+	for _, g := range [...]*generation{&u.previous, &u.current} {
+		for key, n := range g.packets.All {
+			sums[key] += n
+			if sums[key] > most {
+				most, p.Busiest = sums[key], netip.AddrPortFrom(netip.AddrFrom16(key.address).Unmap(), key.port)
+			}
+		}
+	}
+	return p
+}
+
+// ServerOf returns the end of a packet that is not the client.
+func ServerOf(h *ip.Header, client netip.Addr) netip.AddrPort {
+	src, dst := endpoints(h)
+	if client == src.Addr() {
+		return dst
+	}
+	return src
+}

@@ -1,0 +1,141 @@
+package peers
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/verdict"
+	"sheaf/engine/status"
+	"sheaf/tunnel"
+)
+
+// This file gathers the evidence for package verdict.
+
+// answerTrips is how many round trips a server behind the peer may take to answer. That allows for losses.
+const answerTrips = 4
+
+// expectations is what the configuration says about the traffic to a peer.
+type expectations struct {
+	window time.Duration
+	// forwards leads to the servers of the [[forward]] tables, whose clients are refused before they reach the tunnel.
+	forwards []monitor.Path
+}
+
+func (p *Peer) expectations() *expectations { return cmp.Or(p.expected.Load(), new(expectations)) }
+
+// configureVerdicts applies a configuration, and forgets the failures that the previous one has caused.
+func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
+	e := &expectations{window: cfg.Times().Window}
+	for _, f := range cfg.Forward {
+		server, _ := netip.ParseAddrPort(f.To) // This was validated earlier.
+		if slices.ContainsFunc(table.Allowed, func(subnet config.Prefix) bool { return subnet.Contains(server.Addr()) }) {
+			e.forwards = append(e.forwards, monitor.Path{Direction: tunnel.Sent, Server: server})
+		}
+	}
+	p.expected.Store(e)
+	p.Attempts.Forget(monitor.NoRoute, monitor.NotAllowed, monitor.OutOfReach, monitor.RateLimited)
+}
+
+// Sample updates the recent traffic of all active peers. It must be called every few seconds.
+func (s *Set) Sample() {
+	for _, p := range s.Active() {
+		now := p.Clock.Now()
+		p.usage.Sample(now, p.reading())
+		queues := monitor.QueueReading{Up: p.Fault() == nil, SentBytes: p.carried.bytes()[tunnel.Sent]}
+		for _, l := range p.Lanes {
+			packets, bytes := l.Queue.Drops()
+			queues.Dropped += packets
+			queues.DroppedBytes += bytes
+		}
+		p.drops.Sample(now, queues)
+		p.updateRoundTrip()
+	}
+}
+
+func (p *Peer) updateRoundTrip() {
+	p.Attempts.SetRoundTrip(answerTrips * (p.Tunnel.LatestRTT() + p.expectations().window))
+}
+
+func (p *Peer) reading() monitor.Reading {
+	r := monitor.Reading{Plain: p.plainBytes().Sum(), Link: p.LinkBytes()}
+	for _, volume := range p.Tunnel.Usage() {
+		r.Keepalives += volume.Kinds[tunnel.Keepalives]
+	}
+	return r
+}
+
+// verdicts judges a peer that is up, given the result of splitStatus.
+func (p *Peer) verdicts(split *status.Split) []status.Verdict {
+	now := p.Clock.Now()
+	p.updateRoundTrip()
+	reachability := verdict.Reachability{Now: now, Attempts: p.Attempts.Recent(now), Dropped: p.drops.Recent()}
+	var latest time.Duration
+	for _, l := range p.Lanes {
+		if from, at := l.Queue.LastDrop(); at > latest {
+			reachability.DroppedFrom, latest = from, at
+		}
+	}
+	mode := verdict.Mode{Split: split, Health: p.Split.Health()}
+	if split != nil && split.Active {
+		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
+	}
+	savings := verdict.Savings(p.usage.Period(now, p.reading()))
+	return slices.Concat(reachability.Judge(), mode.Judge(), savings.Judge())
+}
+
+// probes returns the paths to the servers that clients use, and to those that the configuration names.
+func (p *Peer) probes() []monitor.Path {
+	paths := append(p.Attempts.Probes(p.Clock.Now()), p.expectations().forwards...)
+	if reach := p.Reach.Load(); reach != nil {
+		for _, server := range reach.Services {
+			if p.Attempts.IsBroker(server.Port()) {
+				paths = append(paths, monitor.Path{Direction: tunnel.Received, Server: server})
+			}
+		}
+	}
+	return paths
+}
+
+// servers returns the servers of probes, each once.
+func (p *Peer) servers() (servers []netip.AddrPort) {
+	for _, path := range p.probes() {
+		servers = append(servers, path.Server)
+	}
+	slices.SortFunc(servers, netip.AddrPort.Compare)
+	return slices.Compact(servers)
+}
+
+// trialResults lists the outcomes that say something about a server.
+var trialResults = map[status.Outcome]monitor.Result{
+	status.OutcomeConnected:    monitor.Connected,
+	status.OutcomeNoRoute:      monitor.NoRoute,
+	status.OutcomeDenied:       monitor.OutOfReach,
+	status.OutcomeRefused:      monitor.Refused,
+	status.OutcomeLoopbackOnly: monitor.Refused,
+	status.OutcomeUnreachable:  monitor.Unreachable,
+	status.OutcomeSilent:       monitor.Silent,
+}
+
+// RecordTrial adds the outcome of a probe to the evidence of each peer that depends on the server.
+func (s *Set) RecordTrial(server netip.AddrPort, t *status.Trial) {
+	result, ok := trialResults[t.Outcome]
+	if !ok {
+		return
+	}
+	for _, p := range s.Active() {
+		// A server at this end needs no route to a peer, and is of no use to a peer that may not reach it.
+		path := monitor.Path{Direction: tunnel.Received, Server: server}
+		if t.Peer != "" || result == monitor.NoRoute {
+			path.Direction = tunnel.Sent
+		} else if _, denied := slices.BinarySearch(t.Denied, p.Name); denied {
+			continue
+		}
+		if slices.Contains(p.probes(), path) {
+			p.Attempts.Record(p.Clock.Now(), path, result)
+		}
+	}
+}

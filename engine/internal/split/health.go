@@ -1,0 +1,99 @@
+package split
+
+import (
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/monitor"
+	"sheaf/internal/split/keepalive"
+	"sheaf/internal/split/stream"
+	"sheaf/tunnel"
+)
+
+// impatienceTime is how long impatience is reported. It covers devices that wake once an hour.
+const impatienceTime = time.Hour
+
+// Health is the evidence on how well split mode works with a peer.
+type Health struct {
+	Undecided     bool          // Undecided is as in [Peer.Undecided].
+	NeedsRedirect bool          // NeedsRedirect is true if only a firewall rule can bring clients into split mode.
+	LastOpened    time.Duration // LastOpened is when the latest connection began.
+	Impatience    Impatience
+}
+
+// Impatience counts the recent signs that confirm_window is too long, like the fields of the same
+// names in the status. It starts again when that window changes or the peer restarts.
+type Impatience struct {
+	Resent, Abandoned uint64
+	Host              netip.Addr // Host has shown the last sign.
+	Window            time.Duration
+	at                time.Duration
+}
+
+// Health returns the current evidence. The peer may be nil.
+func (p *Peer) Health() Health {
+	if !p.Enabled() {
+		return Health{}
+	}
+	h := Health{Undecided: p.Undecided(), NeedsRedirect: p.proxy.cfg.NoStack}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expireImpatience()
+	h.LastOpened = p.lastOpened
+	if p.impatience.Window > p.proxy.policy().Settings().Burst { // Otherwise there is nothing to shorten.
+		h.Impatience = p.impatience
+	}
+	return h
+}
+
+// expireImpatience forgets signs that are outdated. The caller holds mu.
+func (p *Peer) expireImpatience() {
+	if window := p.proxy.policy().Settings().ConfirmWindow; window != p.impatience.Window || p.now()-p.impatience.at >= impatienceTime {
+		p.impatience = Impatience{Window: window}
+	}
+}
+
+// countImpatience counts what a host has done while it waited for a reply. The window is not to blame
+// if the link is down, or if the other end has already ended the connection.
+func (c *conn) countImpatience(resent, abandoned uint64) {
+	p := c.peer
+	if resent+abandoned == 0 || c.stopping || c.stream.Err() != nil || c.stream.PeerClosed() || p.endEpoch == nil || p.cfg.IsDown() {
+		return
+	}
+	p.counts.Resent += resent
+	p.counts.Abandoned += abandoned
+	p.expireImpatience()
+	p.impatience.Resent += resent
+	p.impatience.Abandoned += abandoned
+	p.impatience.Host, p.impatience.at = c.stream.Key().Local.Addr(), p.now()
+}
+
+// awaitsOutcome reports whether the client's end has yet to learn what the server has done. With an older
+// peer or after an abort it never will, because a failure can then look like a success.
+func (c *conn) awaitsOutcome() bool {
+	return c.side == keepalive.Client && !c.answered && !c.aborted && c.peer.session.Extended()
+}
+
+// recordAttempt reports the progress of the connection to the server. The caller holds mu.
+func (c *conn) recordAttempt(r monitor.Result) {
+	p, key := c.peer, c.stream.Key()
+	path := monitor.Path{Direction: tunnel.Sent, Client: key.Local.Addr(), Server: p.remoteOf(key)}
+	if c.side == keepalive.Broker {
+		path = monitor.Path{Direction: tunnel.Received, Client: p.remoteOf(key).Addr(), Server: key.Local}
+	}
+	p.cfg.Attempts.Record(p.now(), path, r)
+}
+
+func resultOf(o stream.Outcome) monitor.Result {
+	switch o {
+	case stream.Connected:
+		return monitor.Connected
+	case stream.Refused:
+		return monitor.Refused
+	case stream.Unreachable:
+		return monitor.Unreachable
+	case stream.TimedOut:
+		return monitor.Silent
+	}
+	return monitor.Unknown // Without room for a stream, the client tries again in packet mode.
+}

@@ -1,0 +1,86 @@
+package split
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"sheaf/engine/internal/monitor"
+	"sheaf/internal/split/hold"
+	"sheaf/netstack/system"
+	"sheaf/parsers/builtin"
+)
+
+func TestWindowIsNotBlamedForTheOtherEnd(t *testing.T) {
+	for name, event := range map[string]func(*link, *host){
+		"hub restarts":  func(l *link, _ *host) { l.down(); l.hub.Reset(); l.up() },
+		"link is down":  func(l *link, _ *host) { l.down() },
+		"broker closes": func(_ *link, server *host) { _ = server.CloseWrite() },
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(connect)
+			client.send(publish1)
+			event(l, server)
+			time.Sleep(sec)
+			_ = client.Send([]byte(duplicate))
+			client.Reset()
+			if s := l.site.Status(); s.Abandoned+s.Resent > 0 {
+				t.Errorf("%s: %+v", name, s)
+			}
+		})
+	}
+}
+
+func TestImpatienceEnds(t *testing.T) {
+	shorter := hold.NewPolicy(hold.Settings{Window: 10 * sec, ConfirmWindow: sec, Burst: burst}, builtin.Registry())
+	for name, event := range map[string]func(*link){
+		"time":           func(*link) { time.Sleep(impatienceTime) },
+		"hub's crash":    func(l *link) { l.down(); l.hub.Reset(); l.up() },
+		"shorter window": func(l *link) { l.site.proxy.options.Store(&Options{Policy: shorter, Heartbeat: time.Minute}) },
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, _ := l.connect(connect)
+			client.send(publish1)
+			client.Reset()
+			before := l.site.Health().Impatience
+			event(l)
+			if after := l.site.Health().Impatience; before.Abandoned != 1 || after.Abandoned != 0 {
+				t.Errorf("%s: %+v, then %+v", name, before, after)
+			}
+		})
+	}
+}
+
+func TestBothEndsRecordAFailedAttempt(t *testing.T) {
+	for cause, want := range map[error]monitor.Result{
+		system.ECONNREFUSED: monitor.Refused, system.EHOSTUNREACH: monitor.Unreachable, context.DeadlineExceeded: monitor.Silent,
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			l.hub.dialsSlowly = true
+			l.open()
+			(<-l.hub.accepted).fail(cause)
+			time.Sleep(sec)
+			for _, g := range []*gateway{l.site, l.hub} {
+				if got := g.cfg.Attempts.Recent(l.now()); len(got) != 1 || got[0].Result != want || got[0].Server != broker {
+					t.Errorf("%v: %+v", cause, got)
+				}
+			}
+		})
+	}
+}
+
+func TestUnansweredConnectCountsUnlessTheClientLeavesEarly(t *testing.T) {
+	for wait, want := range map[time.Duration]monitor.Result{sec: monitor.Unknown, 3 * sec: monitor.Silent} {
+		bubble(t, func(t *testing.T, l *link) {
+			l.hub.dialsSlowly = true
+			client := l.open()
+			client.send(connect)
+			time.Sleep(wait)
+			client.Reset()
+			time.Sleep(time.Minute)
+			if got := l.site.cfg.Attempts.Recent(l.now()); got[0].Result != want {
+				t.Errorf("after %v: %+v", wait, got)
+			}
+		})
+	}
+}

@@ -1,0 +1,129 @@
+package verdict
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/engine/internal/monitor"
+	"sheaf/engine/status"
+	"sheaf/tunnel"
+)
+
+// maxNamed limits the failures that are described, and the clients that each of them names.
+const maxNamed = 4
+
+// Reachability is the evidence on whether clients reach their servers.
+type Reachability struct {
+	Now      time.Duration
+	Attempts []monitor.Attempt
+	// Dropped counts the packets that an overloaded link has lost. DroppedFrom sent the last of them.
+	Dropped     uint64
+	DroppedFrom netip.Addr
+}
+
+// Judge returns the verdicts.
+func (e Reachability) Judge() []status.Verdict {
+	a := answers{question: status.QuestionReachability}
+	failures := groupFailures(e.Attempts)
+	for _, f := range failures[:min(len(failures), maxNamed)] {
+		why, fix := f.explain(e.lastSuccess(f.Server).At > f.At)
+		a.no(fix, "%s could not reach %s %s ago: %s", f.who(), service(f.Server), duration(e.Now-f.At), why)
+	}
+	if more := len(failures) - maxNamed; more > 0 {
+		a.no("", "clients have had at least %s", count(more, "more failure"))
+	}
+	if e.Dropped > 0 {
+		a.no(`send less; "sheaf status --verbose" lists the busiest devices`,
+			"the link is overloaded: the send queue has dropped %s, the last from %v", count(e.Dropped, "packet"), e.DroppedFrom)
+	}
+	last := e.lastSuccess(netip.AddrPort{})
+	if last.Result != monitor.Connected {
+		return a.otherwise(status.AnswerUnknown, "not enough traffic yet: no client has connected in the last %s", duration(status.Recent))
+	}
+	return a.otherwise(status.AnswerYes, "%v accepted a connection %s ago, and no client is being refused", last.Server, duration(e.Now-last.At))
+}
+
+// lastSuccess returns the latest connection to a server, or to any if that is zero. Pings do not count.
+func (e Reachability) lastSuccess(server netip.AddrPort) (last monitor.Attempt) {
+	for _, a := range e.Attempts {
+		matches := a.Server.Port() != 0 && (a.Server == server || !server.IsValid())
+		if matches && a.Result == monitor.Connected && a.At >= last.At {
+			last = a
+		}
+	}
+	return last
+}
+
+// A failure joins the attempts that have the same server and result.
+type failure struct {
+	monitor.Attempt          // Attempt is the latest one of a client, or else the probe.
+	clients         []string // clients is empty if only a probe has failed.
+}
+
+func groupFailures(attempts []monitor.Attempt) (all []failure) {
+	for _, a := range attempts {
+		if !a.Result.Failed() {
+			continue
+		}
+		i := slices.IndexFunc(all, func(f failure) bool { return f.Server == a.Server && f.Result == a.Result })
+		if i < 0 {
+			i, all = len(all), append(all, failure{Attempt: a})
+		}
+		f := &all[i]
+		if !a.Client.IsValid() {
+			continue
+		}
+		if len(f.clients) == 0 || a.At > f.At {
+			f.Attempt = a
+		}
+		f.clients = append(f.clients, a.Client.String())
+	}
+	return all
+}
+
+func (f *failure) who() string {
+	switch {
+	case len(f.clients) == 0:
+		return "this gateway"
+	case len(f.clients) > maxNamed:
+		return strings.Join(f.clients[:maxNamed], ", ") + " and others"
+	}
+	return strings.Join(f.clients, ", ")
+}
+
+// explain returns the cause as far as this end knows it, and the fix. othersConnect is true if the
+// server has accepted another client or a probe since.
+func (f *failure) explain(othersConnect bool) (why, fix string) {
+	const place = "(in peers_dir or the configuration file) and reload"
+	serverIsHere := f.Direction == tunnel.Received
+	switch f.Result {
+	case monitor.NotAllowed:
+		return "the source is outside the peer's subnets", fmt.Sprintf("if %v belongs to that peer, add its subnet to the peer's allowed list %s", f.Client, place)
+	case monitor.RateLimited:
+		return "the peer exceeded its rate limit", "send less, or raise the peer's rate " + place
+	case monitor.NoRoute:
+		return "the server is not in the peer's subnets", `add it to the peer's allowed list, or to "sheaf set routes" on the hub`
+	case monitor.OutOfReach:
+		if serverIsHere {
+			return "the server is outside the peer's reach list", fmt.Sprintf("to permit this, add %q to the peer's reach list %s", service(f.Server), place)
+		}
+		return "the peer rejects it as outside its reach list for this gateway", fmt.Sprintf("on the peer, add %q to this gateway's reach list %s", service(f.Server), place)
+	case monitor.Refused:
+		why, fix = "the connection was refused", "start the server, and check that it listens on that address and port"
+	case monitor.Unreachable:
+		why, fix = "the server is unreachable", "check that the server's host is up, and the routes and firewalls before it"
+	default:
+		why, fix = "there was no answer", "check that the server is up and not firewalled, and that it has a route back to the client"
+	}
+	if othersConnect {
+		why += ", although the server has accepted another connection since"
+		fix = "let the client try again; if that fails, check the firewalls before the server, and its route back to the client"
+	}
+	if !serverIsHere {
+		fix += `; "sheaf doctor" on the peer shows whether the client is outside this gateway's subnets`
+	}
+	return why, fix
+}
