@@ -179,10 +179,11 @@ var wrongSetUps = []struct {
 		c.follow(c.a.site.gw, c.a.diagnosed("FAIL ip rules .* to 10.2.0.1 leave by wan0", "ip rule [^;]*"))
 	}},
 	{"no way back at the broker", func(c clinic) {
+		c.b.site.mosquitto()
 		c.b.site.lan.ip("route del default")
 		c.up()
 		launch(c.t, "a client", c.a.site.lan.command("mosquitto_pub", "-h", "10.2.0.10", "-t", "x", "-n"))
-		c.a.diagnosed("warn return path 10.2.0.10 .peer gw2. has not answered", "needs a route to 10.1.0.10")
+		c.a.diagnosed("warn reachability 10.1.0.10 could not reach 10.2.0.10:1883 .* no answer", "route back")
 		c.follow(c.b.site.lan, c.b.diagnosed("warn return path 10.2.0.10 has not answered", "ip route add 10.1.0.0/16 [^;]*"))
 	}},
 	{"no forwarding", func(c clinic) {
@@ -194,13 +195,18 @@ var wrongSetUps = []struct {
 		c.b.rewrite("10.1.0.0/16", "10.1.1.0/24")
 		c.up()
 		c.try()
-		c.b.diagnosed("warn packets gw1 sent from 10.1.0.10", "10.1.0.10 to allowed")
+		c.b.diagnosed("warn reachability 10.1.0.10 could not reach .* outside the peer's subnets", "allowed list")
+		c.b.edit("10.1.1.0/24", "10.1.0.0/16")
+		c.well()
 	}},
 	{"broker outside reach", func(c clinic) {
 		c.b.rewrite("allowed =", "reach = [\"10.2.0.11/32\"]\nallowed =")
 		c.up()
 		c.try()
-		c.b.diagnosed("warn packets gw1 sent to 10.2.0.10", "add 10.2.0.10 to reach")
+		c.b.diagnosed("warn reachability 10.1.0.10 could not reach 10.2.0.10 ", `add "10.2.0.10" to the peer's reach`)
+		c.a.diagnosed("warn reachability 10.1.0.10 could not reach 10.2.0.10 ", "on the peer, add")
+		c.b.edit("10.2.0.11/32", "local")
+		c.well()
 	}},
 	{"old route", func(c clinic) {
 		c.a.site.gw.ip("route add 10.2.0.0/24 via 192.0.2.2")

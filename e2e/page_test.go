@@ -59,6 +59,8 @@ func TestPageInBrowser(t *testing.T) {
 	subs.finish(nil)
 	l.clients().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.clients().host4, Topic: uplinkTopic, Rate: 100, For: time.Second}).wait(nil)
 	b.shows("Over budget:", "Top topics from the peer", uplinkTopic, "Top topics to the peer", hostileTopic, "Top devices", l.clients().host4.String())
+	_, _ = l.clients().lan.try("mosquitto_pub", "-h", l.broker().host4.String(), "-p", "1884", "-t", "x", "-n") // Nothing listens there.
+	b.shows("Warning: 10.1.0.10 could not reach 10.2.0.10:1884", "Fix: start the server")
 	pageUnfolds(b)
 	eventually(t, hangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)

@@ -142,7 +142,7 @@ func TestDoctorTriesServer(t *testing.T) {
 			site.wantOutput(false, "is in no peer's allowed list", "doctor", "10.7.0.1:1883")
 			site.wantOutput(false, `add "[fd00:99::2]:1884" to reach`, "doctor", "[fd00:99::2]:1884")
 			site.wantOutput(false, `add "10.99.0.2:1884" to reach`, "doctor", "10.99.0.2:1884")
-			site.wantOutput(true, "gw2 rejected a packet to 10.99.0.2:1884", "doctor")
+			site.wantOutput(true, "could not reach 10.99.0.2:1884", "doctor")
 			hub.wantOutput(false, "outside the reach list of peer gw1", "doctor", "10.99.0.2:1884")
 			hub.edit(`name = "gw1"`, "name = 'gw1'\nreach = ['local', 'gateway']")
 			site.wantOutput(false, "refuses connections through peer gw2", "doctor", "10.99.0.2:1884")

@@ -43,6 +43,12 @@ function showAttention(id, count, peers, all, describe) {
   Object.assign($(id + "-more"), { hidden: count <= (peers ?? []).length, href: fleetURL({ ...defaults, ...all }) });
 }
 
+// fleetWarnings returns a line for each of the first peers with a warning, and one that counts the others.
+function fleetWarnings({ warned = 0, warned_peers: peers = [] }) {
+  const lines = peers.map(p => `${p.name}: ${p.warning}.`);
+  return warned > peers.length ? [...lines, `More peers with a warning: ${number(warned - peers.length)}.`] : lines;
+}
+
 function showFleet({ fleet, list }, now) {
   const up = list.states.up ?? 0, counts = (all, skip) => Object.entries(all ?? {}).filter(([state]) => !skip.includes(state));
   const behind = counts(list.settings, settled);
@@ -71,7 +77,8 @@ function showBadges(ul, badges) {
 
 function showRow(tr, p, now) {
   const bill = p.bill ?? {}, known = !!p.bill?.month;
-  const badges = [[p.state, p.state], bill.over_budget && [overBudget, "warning"], p.settings && !settled.includes(p.settings.state) && ["settings " + p.settings.state, "warning"]];
+  const badges = [[p.state, p.state], p.warning && ["warning", "warning"], bill.over_budget && [overBudget, "warning"],
+    p.settings && !settled.includes(p.settings.state) && ["settings " + p.settings.state, "warning"]];
   const texts = [ago(p.heard, now), known ? size(bill.bytes_link) : "-", known ? size(bill.forecast_bytes) : "-",
     bill.budget_bytes ? share(bill.forecast_bytes, bill.budget_bytes) : "-", amount(bill.cost, bill.currency) || "-",
     Math.max(p.bytes_plain, p.bytes_link) < minRatioBytes ? "-" : ratio(p.bytes_plain, p.bytes_link), p.version ?? "-"];

@@ -131,6 +131,7 @@ function show(s, asked) {
     missing: asked && asked !== p?.name && `This gateway has no peer named "${asked}".`,
     "peer-faults": s.peer_faults && `Not applied: ${s.peer_faults[0]}${s.peer_faults[1] ? '\n"sheaf status" lists more.' : ""}`,
     faults: s.faults?.join("\n"),
+    verdicts: (p ? peerWarnings(p) : fleetWarnings(s.fleet ?? {})).join("\n"),
     footer: `Days and months are in UTC. Other figures count from the gateway's start, ${lasting(s.uptime_ns / 1e6)} ago.`,
   });
   showMonth(s, p, view === "site");

@@ -21,11 +21,14 @@ function showLink(p, now) {
   });
 }
 
+// peerWarnings returns the lines for the gateway's verdicts that are a "no".
+const peerWarnings = ({ verdicts = [] }) => verdicts.filter(v => v.answer === "no")
+  .flatMap(v => [`Warning: ${v.text}.`, v.fix && `Fix: ${v.fix}${v.command ? ": " + v.command : "."}`]).filter(Boolean);
+
 function showSplit(split) {
   $("split-row").hidden = !split;
   if (!split) return;
-  const remaining = split.packet_mode_connections &&
-    `still in packet mode: ${number(split.packet_mode_connections)}; to move them, run sudo sheaf set --reconnect`;
+  const remaining = split.packet_mode_connections && `still in packet mode: ${number(split.packet_mode_connections)}`;
   put({
     split: split.active ? [number(split.connections), split.connections === 1 ? "connection" : "connections"] : "not in use",
     "split-note": split.why ?? remaining ?? (split.pings_sent > split.pings_answered ?

@@ -21,9 +21,12 @@ func newDoctor() *cobra.Command {
 		Long: `Check the configuration, key, interfaces, routes, firewall and peers, and suggest a
 fix for each problem. Nothing is changed.
 
-If a gateway is running, doctor asks it for the state of its peers. Otherwise doctor
-makes one connection attempt to each peer with the gateway's key. That can take
-minutes if the link is very slow; --timeout limits the wait.
+If a gateway is running, doctor begins with the outcome: whether the clients reach
+their servers, use the configured mode, and cost less than without sheaf. For that the
+gateway opens a TCP connection to each broker that it knows.
+
+Otherwise doctor makes one connection attempt to each peer with the gateway's key. That
+can take minutes if the link is very slow; --timeout limits the wait.
 
 With HOST:PORT, the running gateway also opens one TCP connection to that server
 through the tunnel, and doctor says where it fails. On the server's own gateway it

@@ -18,7 +18,7 @@ const (
 	snapshotLifetime = time.Second
 	// viewRows is how many topics and how many devices the page lists.
 	viewRows = 10
-	// attentionRows is how many peers that are down, and how many over budget, the fleet's view names.
+	// attentionRows is how many peers the fleet's view names for each kind of trouble.
 	attentionRows = 5
 	// maxListRows limits the rows of the peer list in one response.
 	maxListRows = 100
@@ -48,14 +48,20 @@ type fleet struct {
 	// OverBudget counts the peers whose forecast exceeds their budget. The furthest over come first.
 	OverBudget      int                  `json:"over_budget"`
 	OverBudgetPeers []status.PeerSummary `json:"over_budget_peers,omitempty"`
+	// Warned counts the peers that are up but have a warning.
+	Warned      int                  `json:"warned"`
+	WarnedPeers []status.PeerSummary `json:"warned_peers,omitempty"`
 }
 
 func newFleet(peers []status.PeerSummary) *fleet {
-	var down, over []*status.PeerSummary
+	var down, over, warned []*status.PeerSummary
 	for i := range peers {
 		p := &peers[i]
 		if p.State != status.ConditionUp && p.State != string(tunnel.StateStandby) {
 			down = append(down, p)
+		}
+		if p.Warning != "" {
+			warned = append(warned, p)
 		}
 		if p.Bill.OverBudget {
 			over = append(over, p)
@@ -63,7 +69,8 @@ func newFleet(peers []status.PeerSummary) *fleet {
 	}
 	excess := func(p *status.PeerSummary) float64 { return float64(p.Bill.Forecast) / float64(p.Bill.Budget) }
 	return &fleet{
-		Peers: len(peers), Down: len(down), OverBudget: len(over),
+		Peers: len(peers), Down: len(down), OverBudget: len(over), Warned: len(warned),
+		WarnedPeers:     first(warned, func(_, _ *status.PeerSummary) int { return 0 }),
 		DownPeers:       first(down, func(a, b *status.PeerSummary) int { return b.Heard.Compare(a.Heard) }),
 		OverBudgetPeers: first(over, func(a, b *status.PeerSummary) int { return cmp.Compare(excess(b), excess(a)) }),
 	}

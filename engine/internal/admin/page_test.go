@@ -145,3 +145,13 @@ func TestViewWithoutPeers(t *testing.T) {
 		t.Errorf("%v: %s", err, b)
 	}
 }
+
+func TestFleetNamesTheFirstPeersWithAWarning(t *testing.T) {
+	peers := []status.PeerSummary{{Name: "a", State: status.ConditionUp}}
+	for _, name := range "gfedcb" {
+		peers = append(peers, status.PeerSummary{Name: string(name), State: status.ConditionUp, Warning: "it fails"})
+	}
+	if f := newFleet(peers); f.Warned != 6 || len(f.WarnedPeers) != attentionRows || f.WarnedPeers[0].Name != "b" {
+		t.Errorf("%d peers: %q", f.Warned, names(f.WarnedPeers))
+	}
+}

@@ -186,14 +186,19 @@ var checkCases = map[string]struct {
 		x.start()
 		x.status.Settings = &status.Settings{State: either(x, status.SettingsCurrent, status.SettingsFellBack)}
 	}},
-	"split mode": {"warn split mode hosts have repeated 1 message", func(x *trial) {
+	"split mode": {"warn split mode the gateway does not apply", func(x *trial) {
 		x.config += "\n[split]\n"
 		x.start()
-		x.status.Peers[0].Split = &status.Split{Active: true, SplitCounters: status.SplitCounters{Resent: either[uint64](x, 0, 1)}}
+		x.status.Peers[0].Split = either(x, &status.Split{Active: true}, nil)
+	}},
+	"outcome": {"warn savings evidence", func(x *trial) {
+		x.start()
+		x.status.Peers[0].Verdicts = []status.Verdict{{Question: status.QuestionSavings, Answer: either(x, status.AnswerYes, status.AnswerNo), Text: "evidence"}}
 	}},
 	"symptoms": {"warn return path", func(x *trial) {
 		x.start()
-		x.status.Peers[0].Symptoms = either(x, engine.Symptoms{Answered: 1}, engine.Symptoms{SilentThere: []engine.SilentHost{{Tries: 3}}})
+		x.status.Strangers = 1
+		x.status.Peers[0].Symptoms.SilentHere = either(x, nil, []engine.SilentHost{{Host: netip.MustParseAddr("10.1.0.9")}})
 	}},
 	"server": {"FAIL server", func(x *trial) {
 		x.start()

@@ -49,7 +49,8 @@ type check struct {
 	run     func()
 }
 
-// checks lists the checks in the order in which they run.
+// checks lists the checks in the order in which they run. The outcome comes as soon as the gateway has
+// been found, and the checks after it look for causes.
 func (d *doctor) checks(ctx context.Context) []check {
 	always := func() bool { return true }
 	valid := func() bool { return d.cfg != nil }
@@ -59,6 +60,8 @@ func (d *doctor) checks(ctx context.Context) []check {
 	return []check{
 		{"configuration", always, func() { d.checkConfig(ctx) }},
 		{"control", always, func() { d.checkControl(ctx) }},
+		{"server", valid, func() { d.checkServer(ctx) }},
+		{"outcome", valid, func() { d.checkOutcome(ctx) }},
 		{"key", valid, d.checkKey},
 		{"clock", always, d.checkClock},
 		{"driver", mayUseTUN, d.checkDriver},
@@ -90,7 +93,6 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"split mode", valid, d.checkSplit},
 		{"redirect", usesTUN, func() { d.checkRedirect(ctx) }},
 		{"settings", valid, d.checkSettings},
-		{"server", valid, func() { d.checkServer(ctx) }},
 	}
 }
 

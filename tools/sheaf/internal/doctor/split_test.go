@@ -17,10 +17,8 @@ func TestSplitIsCheckedForEveryConnectedPeer(t *testing.T) {
 		peer  status.Peer
 		want  string
 	}{
-		{table, up(status.Split{Active: true}), "ok split mode agreed with 1 peer"},
-		{table, up(status.Split{Active: true, SplitCounters: status.SplitCounters{Resent: 1}}), "warn split mode hosts have repeated"},
+		{table, up(status.Split{Active: true}), "ok split mode the gateway applies"},
 		{table, status.Peer{Up: true}, "warn split mode the gateway does not apply"},
-		{nil, up(status.Split{Active: true, PacketMode: 2}), "warn split mode packet mode still carries 2 connections"},
 		{nil, up(status.Split{Off: true}), ""},
 		{nil, status.Peer{Up: true}, ""},
 	} {

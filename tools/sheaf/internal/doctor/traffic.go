@@ -16,22 +16,10 @@ func (d *doctor) checkSymptoms() {
 		return
 	}
 	d.checkRejectedConnections()
-	var answered uint64
-	before := d.warnings
 	for i := range d.running.Peers {
-		p := &d.running.Peers[i]
-		answered += p.Symptoms.Answered
-		d.checkRefused(p)
-		if p.Up { // A peer that is down already explains missing replies.
+		if p := &d.running.Peers[i]; p.Up { // A peer that is down already explains missing replies.
 			d.checkReturnPath(p)
 		}
-	}
-	switch {
-	case d.warnings > before || d.cfg.TUN == nil:
-	case answered == 0:
-		d.skip("return path", "not tested yet: connect or ping through the tunnel, then run doctor again")
-	default:
-		d.ok("return path", "hosts answer through the tunnel")
 	}
 }
 
@@ -55,44 +43,19 @@ func (d *doctor) checkRejectedConnections() {
 	}
 }
 
-// checkRefused reports the last packet in each direction that was not permitted.
-func (d *doctor) checkRefused(p *engine.PeerStatus) {
-	if to := p.Symptoms.Rejected; to.IsValid() {
-		d.warn("packets", reachFix(p.Name, to), "%s rejected a packet to %s, which is outside its reach list for this gateway", p.Name, reachEntry(to))
-	}
-	switch r := p.Symptoms.Refused; {
-	case r.Key == "reach":
-		d.warn("packets", fmt.Sprintf("to permit this, add %v to reach in its [[peer]] table and reload", r.To), "%s sent to %v, which is outside its reach list", p.Name, r.To)
-	case r.From.IsValid():
-		d.warn("packets", fmt.Sprintf("if the address belongs to that peer, add the subnet of %v to allowed in its [[peer]] table and reload", r.From), "%s sent from %v, which is outside its allowed list", p.Name, r.From)
-	}
-}
-
-// reachEntry returns the narrowest entry of reach that permits a destination.
-func reachEntry(to netip.AddrPort) string {
-	if to.Port() == 0 {
-		return to.Addr().String()
-	}
-	return to.String()
-}
-
 func reachFix(peer string, to netip.AddrPort) string {
-	return fmt.Sprintf(`on %s, add %q to reach in the [[peer]] table of this gateway and reload; the default is ["local"]`, peer, reachEntry(to))
+	return fmt.Sprintf(`on %s, add %q to reach in the [[peer]] table of this gateway and reload; the default is ["local"]`, peer, to)
 }
 
-// checkReturnPath reports hosts whose replies do not return through the tunnel.
+// checkReturnPath suggests a route for each host at this end whose replies do not return through the tunnel.
 func (d *doctor) checkReturnPath(p *engine.PeerStatus) {
-	for _, h := range p.Symptoms.SilentThere {
-		d.warn("return path", fmt.Sprintf("run sheaf doctor on that peer: the host needs a route to %v via the peer's gateway", h.From),
-			"%v (peer %s) has not answered %d SYNs or pings, the last from %v", h.Host, p.Name, h.Tries, h.From)
-	}
 	if d.net == nil { // In userspace mode the gateway itself replies.
 		return
 	}
 	for _, h := range p.Symptoms.SilentHere {
 		if d.isOwnAddress(h.Host) { // Its replies need no route but the gateway's own.
 			d.warn("return path", "check the input rules of this host's firewall, and that the server accepts connections",
-				"this host has not answered %d SYNs or pings from peer %s to %v", h.Tries, p.Name, h.Host)
+				"this host has not answered peer %s at %v", p.Name, h.Host)
 			continue
 		}
 		subnet := netip.PrefixFrom(h.From, h.From.BitLen())
@@ -105,7 +68,7 @@ func (d *doctor) checkReturnPath(p *engine.PeerStatus) {
 		if via := d.localAddressToward(h.Host); via.IsValid() {
 			fix = fmt.Sprintf("on that host or its router: ip route add %v via %v; if the route exists, check that the host is up and not firewalled", subnet, via)
 		}
-		d.warn("return path", fix, "%v has not answered %d SYNs or pings from peer %s, or its replies bypass this gateway", h.Host, h.Tries, p.Name)
+		d.warn("return path", fix, "%v has not answered peer %s, or its replies bypass this gateway", h.Host, p.Name)
 	}
 }
 

@@ -91,6 +91,10 @@ func writePeer(w io.Writer, s *engine.Status, p *engine.PeerStatus, v *Options) 
 		fmt.Fprintf(w, "  last heard %s\n", p.Heard.Local().Format(time.DateTime))
 	}
 	writeBill(w, s, p)
+	if r := p.Refusals; p.Refused > 0 {
+		fmt.Fprintf(w, "  packets refused: %s from outside its subnets, %s outside its reach list, %s over its rate limit\n",
+			display.Number(r.Source), display.Number(r.Reach), display.Number(r.Rate))
+	}
 	if u := p.Unsaved; u != (engine.Unsaved{}) {
 		fmt.Fprintf(w, "  could not be merged: %s encrypted, %s verbatim, %s unique\n",
 			display.Size(float64(u.Encrypted)), display.Size(float64(u.Verbatim)), display.Size(float64(u.Unlike)))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -37,6 +38,7 @@ func crowded(peers int) *engine.Status {
 		s.Peers = append(s.Peers, engine.PeerStatus{
 			Name: fmt.Sprint("site", i), Up: i%5 > 0, Error: "no answer", Allowed: strings.Fields(strings.Repeat("::/0 ", 1000)),
 			Sent: engine.Traffic{Bytes: 1000 * i, BytesWire: 100 - i}, Lanes: []engine.LaneStatus{{Events: events, Dropped: i}}, Devices: devices,
+			Verdicts: []status.Verdict{{Answer: status.AnswerNo, Text: fmt.Sprint(i, " packets dropped")}}[:min(i, 1)],
 		})
 	}
 	return s

@@ -3,7 +3,6 @@ package view
 import (
 	"cmp"
 	"fmt"
-	"io"
 
 	"sheaf/engine"
 	"sheaf/engine/status"
@@ -40,37 +39,10 @@ func describeSplit(s *status.Split) string {
 	return text
 }
 
-// writePacketMode says how to move the connections that have stayed in packet mode, if there are any.
-func writePacketMode(w io.Writer, all *engine.PeerStatus, v *Options) {
-	if all.Split == nil || all.Split.PacketMode == 0 {
-		return
-	}
-	fmt.Fprintf(w, "\n  hint: clients that connected before split mode was on stay in packet mode (%s).\n", display.Count(uint64(all.Split.PacketMode), "connection"))
-	fmt.Fprintln(w, "  To make them reconnect, run:")
-	writeCommands(w, []status.Command{{Line: "sudo sheaf set --reconnect"}}, v.Gateway)
-}
-
 // estimateMark returns what follows a figure of bytes without sheaf. Split mode can only estimate those.
 func estimateMark(p *engine.PeerStatus) string {
 	if p.Split != nil && p.Split.Opened > 0 {
 		return " (estimated)"
 	}
 	return ""
-}
-
-func (l *warnings) addSplit(p *engine.PeerStatus) {
-	s := p.Split
-	if s == nil {
-		return
-	}
-	if !s.Active && !s.Off && p.Up {
-		l.addFault(p.Name+": using packet mode", s.Why)
-	}
-	if s.Resent+s.Abandoned > 0 {
-		l.add("%s: hosts repeated %s and closed %s while they waited for a reply; confirm_window may be too long",
-			p.Name, display.Count(s.Resent, "message"), display.Count(s.Abandoned, "connection"))
-	}
-	if s.Overflowed > 0 {
-		l.add("%s: %s used packet mode for lack of memory", p.Name, display.Count(s.Overflowed, "connection attempt"))
-	}
 }

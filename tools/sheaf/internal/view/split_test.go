@@ -15,9 +15,18 @@ func TestSummaryOfSplitMode(t *testing.T) {
 		t.Errorf("in packet mode:\n%s", text)
 	}
 	p.Split = &status.Split{Why: "the peer has no [split] table"}
-	clitest.WantWords(t, summary(p), "split mode not in use", "hub: using packet mode: the peer has no [split] table")
-	p.Split = &status.Split{Active: true, Connections: 3, SplitCounters: status.SplitCounters{Opened: 5, PingsAnswered: 40, Resent: 2, Overflowed: 1}}
-	clitest.WantWords(t, summary(p), "without sheaf 9.6 kB (estimated)", "split mode 3 connections, 40 pings answered locally",
-		"hosts repeated 2 messages", "1 connection attempt used packet mode")
+	clitest.WantWords(t, summary(p), "split mode not in use")
+	p.Split = &status.Split{Active: true, Connections: 3, SplitCounters: status.SplitCounters{Opened: 5, PingsAnswered: 40}}
+	clitest.WantWords(t, summary(p), "without sheaf 9.6 kB (estimated)", "split mode 3 connections, 40 pings answered locally")
 	clitest.WantWords(t, summary(p, p), "split mode 6 connections, 80 pings answered locally")
+}
+
+func TestOnlyANoIsAWarning(t *testing.T) {
+	text := summary(engine.PeerStatus{Name: "hub", Up: true, Refusals: engine.Refusals{Source: 1}, Verdicts: []status.Verdict{
+		{Answer: status.AnswerYes}, {Answer: status.AnswerUnknown}, {Answer: status.AnswerNo, Text: "it fails", Fix: "run", Command: "sheaf set"},
+	}})
+	clitest.WantWords(t, text, "warning: hub: it fails fix: run: sheaf set")
+	if strings.Count(text, "warning") != 1 {
+		t.Error(text)
+	}
 }

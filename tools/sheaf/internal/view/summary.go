@@ -35,8 +35,7 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 	writeTotals(w, all, rates)
 	writeMonthField(w, s, peers, len(v.Peers) > 0)
 	writeGuestsField(w, s)
-	writeWarnings(w, s, peers, v.Top)
-	writePacketMode(w, all, v)
+	writeWarnings(w, s, peers, v)
 	writeHints(w, all, writeAdvice(w, peers, v))
 	if v.Verbose {
 		for i := range peers {

@@ -7,15 +7,17 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// warnings is a list of problems, one line each.
+// warnings is a list of problems. Each has one line, and may have a second with its fix.
 type warnings []string
 
 // writeWarnings writes everything that needs the operator's attention. The groups that grow with
-// the number of peers or guests are each cut to limit lines.
-func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit int) {
+// the number of peers or guests are each cut to v.Top warnings.
+func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, v *Options) {
+	limit := v.Top
 	var all, files, down, degraded, guests warnings
 	all.addGateway(s)
 	for _, f := range s.PeerFaults {
@@ -26,6 +28,7 @@ func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, lim
 		if !p.Up && !p.Standby() && len(peers) > 1 { // The summary of a single peer already has the reason.
 			down.add("%s is not up: %s", p.Name, Outage(s, p))
 		}
+		degraded.addVerdicts(p, v.Gateway)
 		degraded.addPeer(p)
 	}
 	if s.Guests != nil {
@@ -95,6 +98,28 @@ func (l *warnings) addGateway(s *engine.Status) {
 	}
 }
 
+// addVerdicts adds each "no" with its fix. A command gets the flags that select the gateway.
+func (l *warnings) addVerdicts(p *engine.PeerStatus, gateway string) {
+	for _, v := range p.Verdicts {
+		if v.Answer != status.AnswerNo {
+			continue
+		}
+		text := display.OneLine(p.Name + ": " + v.Text)
+		if v.Fix != "" {
+			text += "\n      fix: " + display.OneLine(Fix(v, gateway))
+		}
+		*l = append(*l, text)
+	}
+}
+
+// Fix returns a verdict's fix, followed by its command with the given flags.
+func Fix(v status.Verdict, flags string) string {
+	if v.Command == "" {
+		return v.Fix
+	}
+	return v.Fix + ": " + v.Command + flags
+}
+
 func (l *warnings) addPeer(p *engine.PeerStatus) {
 	if p.Plain {
 		l.addFault(p.Name, "its traffic bypasses the tunnel, unencrypted")
@@ -104,19 +129,7 @@ func (l *warnings) addPeer(p *engine.PeerStatus) {
 	}
 	l.addForecast(p.Name, p.Bill.Forecast, p.Bill.Budget)
 	l.addFault(p.Name+": not using the preferred transport", p.NotPreferred)
-	if to := p.Symptoms.Rejected; to.IsValid() {
-		l.addFault(p.Name, "its reach list for this gateway rejected a packet to "+strings.TrimSuffix(to.String(), ":0"))
-	}
-	l.addPackets(p.Name, p.Refusals.Source, "refused: source outside its allowed list")
-	l.addPackets(p.Name, p.Refusals.Reach, "refused: destination outside its reach list")
-	l.addPackets(p.Name, p.Refusals.Rate, "refused: rate limit exceeded")
-	var dropped uint64
-	for i := range p.Lanes {
-		dropped += p.Lanes[i].Dropped
-	}
-	l.addPackets(p.Name, dropped, "dropped from the send queue")
 	l.addSuites(p)
-	l.addSplit(p)
 	l.addFault(p.Name, SettingsTrouble(p.Settings))
 	if p.Throttled > 0 {
 		l.add("%s: throttled for %.1f s for exceeding its share of CPU time", p.Name, p.Throttled.Seconds())

@@ -1,0 +1,114 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/view"
+)
+
+// maxProbes limits the servers that one run probes, and with them its cost on the link.
+const maxProbes = 16
+
+// checkOutcome has the running gateway probe its servers, and reports the gateway's verdicts.
+func (d *doctor) checkOutcome(ctx context.Context) {
+	switch {
+	case !d.isRunning():
+		d.skip("traffic", "not checked: no gateway answers")
+	case !slices.ContainsFunc(d.running.Peers, func(p status.Peer) bool { return p.Up }):
+		d.skip("traffic", "not checked: no peer is up")
+	case !slices.ContainsFunc(d.running.Peers, func(p status.Peer) bool { return len(p.Verdicts) > 0 }):
+		d.skip("traffic", "not checked: the running gateway is of an older release, so restart it")
+	default:
+		d.probeServers(ctx)
+		for _, q := range []status.Question{status.QuestionReachability, status.QuestionSplitMode, status.QuestionSavings} {
+			d.reportVerdicts(q)
+		}
+	}
+}
+
+// probeServers tests the servers concurrently, and then reads the status again, which has the results.
+func (d *doctor) probeServers(ctx context.Context) {
+	const about = string(status.QuestionReachability)
+	servers := serversByUse(d.running.Peers)
+	if more := len(servers) - maxProbes; more > 0 {
+		d.skip(about, "%s not probed; to test one, run: sheaf doctor HOST:PORT", display.Count(uint64(more), "more server"))
+		servers = servers[:maxProbes]
+	}
+	client := engine.NewClient(d.control())
+	probing, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
+	defer cancel()
+	errs := make([]error, len(servers))
+	var all sync.WaitGroup
+	for i, server := range servers {
+		all.Go(func() { _, errs[i] = client.Try(probing, server) })
+	}
+	all.Wait()
+	for i, err := range errs {
+		if err != nil {
+			d.warn(about, "run doctor again with a longer --timeout", "the probe of %v did not finish: %v", servers[i], err)
+		}
+	}
+	s, err := client.SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
+	if err != nil {
+		d.warn(about, "run doctor again", "the results of the probes are unknown: %v", err)
+		return
+	}
+	d.running = &s
+}
+
+// serversByUse returns the peers' servers, beginning with those on which most peers depend.
+func serversByUse(peers []status.Peer) (servers []netip.AddrPort) {
+	users := make(map[netip.AddrPort]int)
+	for i := range peers {
+		for _, server := range peers[i].Servers {
+			if users[server] == 0 {
+				servers = append(servers, server)
+			}
+			users[server]++
+		}
+	}
+	slices.SortStableFunc(servers, func(a, b netip.AddrPort) int { return users[b] - users[a] })
+	return servers
+}
+
+// reportVerdicts prints a warning for each "no" to a question, and one line for each other answer.
+func (d *doctor) reportVerdicts(q status.Question) {
+	others := make(map[status.Answer][]string)
+	for i := range d.running.Peers {
+		p := &d.running.Peers[i]
+		for _, v := range p.Verdicts {
+			text := v.Text
+			if len(d.running.Peers) > 1 {
+				text = p.Name + ": " + text
+			}
+			switch {
+			case v.Question != q:
+			case v.Answer == status.AnswerNo:
+				d.warn(string(q), view.Fix(v, ""), "%s", text)
+			default:
+				others[v.Answer] = append(others[v.Answer], text)
+			}
+		}
+	}
+	for _, text := range d.summarise(others[status.AnswerYes]) {
+		d.ok(string(q), "%s", text)
+	}
+	for _, text := range d.summarise(others[status.AnswerUnknown]) {
+		d.skip(string(q), "%s", text)
+	}
+}
+
+// summarise reduces the texts of several peers to one, unless all findings are wanted.
+func (d *doctor) summarise(texts []string) []string {
+	if len(texts) <= 1 || d.all {
+		return texts
+	}
+	return []string{display.Count(uint64(len(texts)), "peer") + ", such as " + texts[0]}
+}

@@ -1,0 +1,51 @@
+package doctor
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// Each site has a server of its own and shares the broker, whose probe changes the first site's verdict.
+func TestOutcomeFollowsTheProbes(t *testing.T) {
+	broker := netip.MustParseAddrPort("10.2.0.10:1883")
+	for _, sites := range []uint16{maxProbes - 1, maxProbes} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		var probes atomic.Int32
+		var brokerProbed atomic.Bool
+		path := x.serve("unix", filepath.Join(x.dir, "c.sock"), nil, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/try" {
+				probes.Add(1)
+				brokerProbed.CompareAndSwap(false, r.URL.Query().Get("server") == broker.String())
+				json.NewEncoder(w).Encode(status.Trial{})
+				return
+			}
+			var s status.Gateway
+			for i := range sites {
+				s.Peers = append(s.Peers, status.Peer{
+					Name: fmt.Sprint("site-", i), Up: true, Servers: []netip.AddrPort{netip.AddrPortFrom(broker.Addr(), i+1), broker},
+					Verdicts: []status.Verdict{{Question: status.QuestionReachability, Answer: status.AnswerUnknown, Text: "evidence"}},
+				})
+			}
+			if brokerProbed.Load() {
+				s.Peers[0].Verdicts[0].Answer = status.AnswerNo
+			}
+			json.NewEncoder(w).Encode(s)
+		})
+		clitest.Must(t, os.Chmod(path, 0o600))
+		out := strings.Join(x.findings("outcome"), "\n")
+		clitest.WantWords(t, out, "warn reachability site-0: evidence", fmt.Sprintf("skip reachability %d peers, such as site-1", sites-1))
+		if probes.Load() != maxProbes || strings.Contains(out, "1 more server not probed") != (sites == maxProbes) {
+			t.Errorf("%d probes:\n%s", probes.Load(), out)
+		}
+	}
+}
