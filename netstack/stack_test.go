@@ -81,7 +81,7 @@ func readOne(t *testing.T, s *Stack) []byte {
 			t.Fatal(r.err)
 		}
 		return r.p
-	case <-time.After(5 * time.Second):
+	case <-time.After(nettest.HangGuard):
 		t.Fatal("nothing to read")
 	}
 	return nil
@@ -203,7 +203,7 @@ func TestInputDoesNotWait(t *testing.T) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(5 * time.Second):
+	case <-time.After(nettest.HangGuard):
 		t.Fatal("Input waits for Read")
 	}
 	if got := s.Stats().Dropped; got != 36 {

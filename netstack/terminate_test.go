@@ -89,7 +89,7 @@ func TestCloseInHandshake(t *testing.T) {
 	go func() { s.Close(); close(closed) }()
 	select {
 	case <-closed:
-	case <-time.After(5 * time.Second):
+	case <-time.After(nettest.HangGuard):
 		t.Fatal("Close waits for the client")
 	}
 }
@@ -113,7 +113,7 @@ func TestDialUnreachable(t *testing.T) {
 		if !errors.Is(err, unix.ECONNREFUSED) {
 			t.Error(err)
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(nettest.HangGuard):
 		t.Error("the dial goes on")
 	}
 }

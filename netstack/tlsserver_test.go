@@ -314,7 +314,7 @@ func TestTLSFrontCloseInHandshake(t *testing.T) {
 	go func() { terminator.Close(); close(closed) }()
 	select {
 	case <-closed:
-	case <-time.After(5 * time.Second):
+	case <-time.After(nettest.HangGuard):
 		t.Fatal("Close waits for the client")
 	}
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) {

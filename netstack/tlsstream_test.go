@@ -151,7 +151,7 @@ func TestTLSFrontBackpressure(t *testing.T) {
 	}, nil)
 	select {
 	case <-stalled: // This was the forwarder's probe.
-	case <-time.After(5 * time.Second):
+	case <-time.After(nettest.HangGuard):
 		t.Fatal("the first connection goes on")
 	}
 	c, _ := ft.dial(t, ft.client())

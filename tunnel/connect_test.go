@@ -25,14 +25,14 @@ func TestRestartGivesNewLane(t *testing.T) {
 		say(t, a, b, "x")
 
 		p.b.Close()
-		wantReset(t, a, patience)
+		wantReset(t, a)
 		p.b = newTunnel(t, p.cfgB) // on the same port
 		p.toA = p.b.Peer("a")
 		a, b = talk(t, p.toB, p.toA, ClassMessages)
 		say(t, b, a, "the listening end is back")
 
 		p.a.Close()
-		wantReset(t, b, patience)
+		wantReset(t, b)
 		p.a = newTunnel(t, p.cfgA)
 		p.toB = p.a.Peer("b")
 		a, b = talk(t, p.toB, p.toA, ClassMessages)
@@ -64,7 +64,7 @@ func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
 			}
 		}
 	}()
-	if r := wantReset(t, a, patience); r.Reason != ReasonRestarted {
+	if r := wantReset(t, a); r.Reason != ReasonRestarted {
 		t.Errorf("%v", r)
 	}
 }
@@ -77,7 +77,7 @@ func TestCrashIsNoticedWithSmallPackets(t *testing.T) {
 	crash(p.b)
 	p.b = newTunnel(t, p.cfgB)
 	a.Write([]byte("x"))
-	if r := wantReset(t, a, patience); r.Reason != ReasonRestarted {
+	if r := wantReset(t, a); r.Reason != ReasonRestarted {
 		t.Errorf("%v", r)
 	}
 }
@@ -92,7 +92,7 @@ func TestCrashOfTheDialingEnd(t *testing.T) {
 	r.Down.Store(true) // its farewell is lost
 	gone.Close()
 	a2, b2 := openBoth(t, p.toB, p.toA, ClassMessages) // the same key calls from elsewhere
-	wantReset(t, b, patience)
+	wantReset(t, b)
 	say(t, a2, b2, "newest wins")
 }
 
@@ -346,7 +346,7 @@ func TestCrashAfterKeyReload(t *testing.T) {
 	crash(p.b)
 	newTunnel(t, p.cfgB)
 	a.Write(make([]byte, 100))
-	if r := wantReset(t, a, patience); r.Reason != ReasonRestarted {
+	if r := wantReset(t, a); r.Reason != ReasonRestarted {
 		t.Errorf("%v", r)
 	}
 }

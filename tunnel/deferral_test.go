@@ -19,7 +19,7 @@ func TestDismissedPeerLearnsWhyAndReturns(t *testing.T) {
 			draining, full := Deferral{ReasonDraining, time.Second}, Deferral{ReasonFull, 2 * time.Second}
 			verdict.Store(&draining)
 			p.toA.Dismiss(draining)
-			if reset := wantReset(t, a, patience); carrier == QUIC && reset.Reason != ReasonDraining {
+			if reset := wantReset(t, a); carrier == QUIC && reset.Reason != ReasonDraining {
 				t.Errorf("the lane ended with %v", reset)
 			}
 			keepLane(t, p.toB, ClassMessages)

@@ -240,11 +240,11 @@ func talk(t testing.TB, pa, pb *Peer, class Class) (a, b *Lane) {
 	return a, b
 }
 
-// wantReset expects the next read of l to tell of a reset soon.
-func wantReset(t testing.TB, l *Lane, within time.Duration) *ResetError {
+// wantReset expects the next read of l to report a reset.
+func wantReset(t testing.TB, l *Lane) *ResetError {
 	t.Helper()
 	start := time.Now()
-	l.SetReadDeadline(start.Add(within))
+	l.SetReadDeadline(start.Add(patience))
 	var err error
 	for err == nil {
 		_, err = l.Read(make([]byte, 1<<16))

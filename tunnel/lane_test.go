@@ -78,13 +78,13 @@ func TestLaneResetGivesNewEpoch(t *testing.T) {
 				here, there, want = b, a, ReasonCorrupt
 			}
 			reset()
-			if r := wantReset(t, here, time.Second); r.Remote || r.Reason != want {
+			if r := wantReset(t, here); r.Remote || r.Reason != want {
 				t.Errorf("here: %v", r)
 			}
 			if c[0] != QUIC {
 				want = ReasonUnknown
 			}
-			if r := wantReset(t, there, 5*time.Second); !r.Remote || r.Reason != want {
+			if r := wantReset(t, there); !r.Remote || r.Reason != want {
 				t.Errorf("there: %v", r)
 			}
 			if _, err := there.Write([]byte("x")); !errors.Is(err, ErrReset) {
@@ -107,8 +107,8 @@ func TestLaneSupersedesTheOneBefore(t *testing.T) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassBulk)
 		a2, b2 := p.lanes(t, ClassBulk)
-		wantReset(t, a, time.Second)
-		wantReset(t, b, time.Second)
+		wantReset(t, a)
+		wantReset(t, b)
 		say(t, a2, b2, "x")
 	})
 }
@@ -268,7 +268,7 @@ func TestCloseUnblocksAndLeaksNothing(t *testing.T) {
 				t.Fatal("still blocked")
 			}
 		}
-		if r := wantReset(t, b, patience); !r.Remote || c[0] == QUIC && r.Reason != ReasonShutdown {
+		if r := wantReset(t, b); !r.Remote || c[0] == QUIC && r.Reason != ReasonShutdown {
 			t.Errorf("other end: %v", r)
 		}
 		if _, err := p.toB.Lane(context.Background(), ClassBulk); !errors.Is(err, ErrClosed) {

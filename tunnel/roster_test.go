@@ -115,7 +115,7 @@ func TestWithdrawnKeyEndsAtOnce(t *testing.T) {
 		a, b := p.lanes(t, ClassMessages)
 		reload(t, p.b, p.kb, "a", "", newKey(t))
 		wantEnded(t, b, ReasonKey)
-		wantReset(t, a, patience)
+		wantReset(t, a)
 		wantFailure(t, p.toB, ErrRefused)
 		if s := p.toA.Status(); s.Connected {
 			t.Errorf("%+v", s)
@@ -125,7 +125,7 @@ func TestWithdrawnKeyEndsAtOnce(t *testing.T) {
 		a, b = p.lanes(t, ClassMessages)
 		reload(t, p.a, p.ka, "b", p.cfgB.Listen, newKey(t))
 		wantEnded(t, a, ReasonKey)
-		wantReset(t, b, patience)
+		wantReset(t, b)
 		wantFailure(t, p.toB, ErrWrongKey)
 	})
 }

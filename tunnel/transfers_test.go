@@ -53,7 +53,7 @@ func TestInvalidRecordResetsTheLane(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, l := range []*Lane{b, a} {
-		if reset := wantReset(t, l, time.Minute); reset.Reason != ReasonProtocol {
+		if reset := wantReset(t, l); reset.Reason != ReasonProtocol {
 			t.Errorf("the lane ended with %v", reset)
 		}
 	}

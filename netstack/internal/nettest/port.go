@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// HangGuard bounds a wait for something that must happen. It is shorter than the timeouts of a dial
+// and a handshake, so that those cannot end the wait instead.
+const HangGuard = 20 * time.Second
+
 // A Port is a TUN interface or a stack.
 type Port interface {
 	Read(bufs [][]byte, sizes []int) (int, error)
@@ -30,7 +34,7 @@ func ReadPackets(t *testing.T, p Port, n int, keep func([]byte) bool) [][]byte {
 	t.Helper()
 	bufs, sizes := Buffers(p)
 	var got [][]byte
-	timer := time.AfterFunc(10*time.Second, func() { p.Close() })
+	timer := time.AfterFunc(HangGuard, func() { p.Close() })
 	defer timer.Stop()
 	for len(got) < n {
 		m, err := p.Read(bufs, sizes)

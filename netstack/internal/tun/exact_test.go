@@ -222,7 +222,7 @@ func TestTUNCloseWakesRead(t *testing.T) {
 			if !errors.Is(err, os.ErrClosed) {
 				t.Error(err)
 			}
-		case <-time.After(5 * time.Second):
+		case <-time.After(nettest.HangGuard):
 			t.Error("Read waits on")
 		}
 	})

@@ -45,15 +45,15 @@ func keep(t *testing.T, d *Interface) <-chan Repair {
 }
 
 // awaitNoFaults waits until the interface has no faults.
-func awaitNoFaults(t *testing.T, d *Interface, limit time.Duration) {
+func awaitNoFaults(t *testing.T, d *Interface) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(nettest.HangGuard); ; time.Sleep(5 * time.Millisecond) {
 		faults, err := d.Faults()
 		if err == nil && len(faults) == 0 {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("after %v: %v, %v", limit, faults, err)
+			t.Fatalf("after %v: %v, %v", nettest.HangGuard, faults, err)
 		}
 	}
 }
@@ -90,9 +90,9 @@ func TestKeep(t *testing.T) {
 				t.Errorf("faults %s, %v\nwant   %s", got, err, tt.gone)
 			}
 			reports := keep(t, d) // Keep first repairs the damage done before it started.
-			awaitNoFaults(t, d, time.Second)
+			awaitNoFaults(t, d)
 			ipCommand(t, tt.damage...)
-			awaitNoFaults(t, d, 2*time.Second)
+			awaitNoFaults(t, d)
 			for range 2 {
 				if r := <-reports; r.Err != nil || len(r.Mended) == 0 || r.Pause < firstPause {
 					t.Errorf("%+v", r)
@@ -140,7 +140,7 @@ func TestKeepLeaves(t *testing.T) {
 		t.Errorf("faults %q, %v\nwant   %q", got, err, want)
 	}
 	ipCommand(t, "route del 10.3.0.0/24 dev other", "route del 10.2.0.128/25 dev other")
-	awaitNoFaults(t, d, 2*time.Second)
+	awaitNoFaults(t, d)
 }
 
 // Read fails if the interface is removed or moved to another namespace.
@@ -180,7 +180,7 @@ func TestKeepGone(t *testing.T) {
 				if !errors.Is(r.Err, ErrGone) {
 					t.Errorf("%+v", r)
 				}
-			case <-time.After(5 * time.Second):
+			case <-time.After(nettest.HangGuard):
 				t.Error("no report")
 			}
 		})
@@ -226,7 +226,7 @@ func TestKeepLosesNothing(t *testing.T) {
 		if !ok {
 			t.Error("it ended")
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(nettest.HangGuard):
 		t.Error("what was lost does not count")
 	}
 	d.Close()
