@@ -57,8 +57,8 @@ func relay(w wire) (*wireCounts, error) {
 	if err != nil {
 		return nil, err
 	}
-	go w.forward(a, b, w.link().Narrowed(w.Uplink), c)
-	go w.forward(b, a, w.link(), c)
+	go w.forward(w.A, a, b, w.link().Narrowed(w.Uplink), c)
+	go w.forward(w.B, b, a, w.link(), c)
 	sayReady()
 	untilTold()
 	return c, nil
@@ -66,9 +66,10 @@ func relay(w wire) (*wireCounts, error) {
 
 func sleepUntil(at time.Time) { time.Sleep(time.Until(at)) }
 
-// forward passes the frames from one port to the other.
-func (w *wire) forward(from, to int, link netem.Link, c *wireCounts) {
-	line := netem.NewLine(context.Background(), rand.New(rand.NewPCG(rand.Uint64(), 0)), 1<<16)
+// forward passes the frames from one port to the other. The name seeds their faults.
+func (w *wire) forward(name string, from, to int, link netem.Link, c *wireCounts) {
+	line := netem.NewLine(context.Background(), randomFor(name), 1<<16)
+	disorder := randomFor(name + " disorder")
 	buf, began := make([]byte, 1<<16), time.Now()
 	for {
 		n, err := unix.Read(from, buf)
@@ -90,7 +91,7 @@ func (w *wire) forward(from, to int, link netem.Link, c *wireCounts) {
 			continue
 		}
 		frame := slices.Clone(buf[:n])
-		switch _, err := line.Send(link, n-ethernet, func() { w.deliver(to, frame, c) }); err {
+		switch _, err := line.Send(link, n-ethernet, func() { w.deliver(disorder, to, frame, c) }); err {
 		case netem.ErrFull:
 			atomic.AddInt64(&c.Full, 1)
 		case netem.ErrLost:
@@ -100,9 +101,9 @@ func (w *wire) forward(from, to int, link netem.Link, c *wireCounts) {
 }
 
 // deliver writes a frame that has crossed the link. It may delay or duplicate the frame.
-func (w *wire) deliver(to int, frame []byte, c *wireCounts) {
-	if luck := rand.Float64(); luck < w.Late+w.Twice {
-		time.AfterFunc(rand.N(maxLate), func() { _, _ = unix.Write(to, frame) })
+func (w *wire) deliver(random *rand.Rand, to int, frame []byte, c *wireCounts) {
+	if luck := random.Float64(); luck < w.Late+w.Twice {
+		time.AfterFunc(below(random, maxLate), func() { _, _ = unix.Write(to, frame) })
 		if luck < w.Late {
 			return
 		}
