@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"sheaf/parsers/ip"
 )
@@ -72,17 +73,11 @@ type Scanner interface {
 }
 
 // A Registry is the table of known protocols. It is built once and, after the
-// last Bind, may be read by any number of goroutines.
+// last Bind, may be read by any number of goroutines. From then on, only Rebind may change it.
 type Registry struct {
 	protocols []Protocol // by ProtocolID; the first is opaque
-	tcp, udp  map[uint16]port
+	ports     atomic.Pointer[portTable]
 	secure    map[uint16]port // the protocol inside TLS, by port; Bind does not change it
-}
-
-// A port holds the protocol that is expected on a port number.
-type port struct {
-	id    ProtocolID
-	bound bool // true if set by Bind, false for a well-known port
 }
 
 // ErrProtocol is the error of a protocol that cannot be registered.
@@ -94,8 +89,6 @@ var ErrProtocol = errors.New("bad protocol description")
 func NewRegistry(protocols ...Protocol) *Registry {
 	reg := &Registry{
 		protocols: make([]Protocol, 1, len(protocols)+1),
-		tcp:       make(map[uint16]port),
-		udp:       make(map[uint16]port),
 		secure:    make(map[uint16]port),
 	}
 	reg.protocols[Opaque].Name = opaqueName
@@ -104,6 +97,7 @@ func NewRegistry(protocols ...Protocol) *Registry {
 			panic(err)
 		}
 	}
+	reg.ports.Store(wellKnownPorts(reg.protocols))
 	return reg
 }
 
@@ -119,25 +113,12 @@ func (reg *Registry) add(p Protocol) error {
 	id := ProtocolID(len(reg.protocols))
 	p.Ports = slices.Clone(p.Ports)
 	reg.protocols = append(reg.protocols, p)
-	for _, n := range p.Ports {
-		ports := reg.ports(p.UDP)
-		if _, taken := ports[n]; !taken {
-			ports[n] = port{id: id}
-		}
-	}
 	for _, n := range p.SecurePorts {
 		if _, taken := reg.secure[n]; !taken {
-			reg.secure[n] = port{id: id}
+			reg.secure[n] = port{id: id, origin: originWellKnown}
 		}
 	}
 	return nil
-}
-
-func (reg *Registry) ports(udp bool) map[uint16]port {
-	if udp {
-		return reg.udp
-	}
-	return reg.tcp
 }
 
 // Lookup returns the protocol with the given name, which may be "opaque".
@@ -195,6 +176,10 @@ type Binding struct {
 	Port uint16
 }
 
+// Auto is the name in a Binding for a broker's port whose protocol is recognised from the traffic. It does not
+// replace what is known about that port from another binding, or because the port is well known.
+const Auto = "auto"
+
 // ErrBinding is the error of a binding that is not of the form NAME@PORT or
 // names a protocol that is not known.
 var ErrBinding = errors.New("bad protocol binding")
@@ -217,30 +202,66 @@ func (b Binding) String() string { return b.Name + "@" + strconv.Itoa(int(b.Port
 
 // Bind assigns a protocol to a port, which takes precedence over probing. Binding a port to "opaque" turns parsing
 // off for it, in both TCP and UDP. Bind must not be called once Streams use the Registry.
-func (reg *Registry) Bind(b Binding) error {
-	id, ok := reg.Lookup(b.Name)
-	if !ok {
-		return fmt.Errorf("%w %s: no such protocol; the known protocols are %s", ErrBinding, b, strings.Join(reg.Names(), ", "))
+func (reg *Registry) Bind(b Binding) error { return reg.bind(reg.table(), b) }
+
+// Rebind replaces all bindings, or none if one is invalid. It may be called while Streams use the Registry, and
+// applies to those that have not scanned anything yet.
+func (reg *Registry) Rebind(bindings []Binding) error {
+	table := wellKnownPorts(reg.protocols)
+	for _, b := range bindings {
+		if err := reg.bind(table, b); err != nil {
+			return err
+		}
 	}
-	if id == Opaque {
-		reg.tcp[b.Port] = port{id: Opaque, bound: true}
-		reg.udp[b.Port] = port{id: Opaque, bound: true}
-		return nil
-	}
-	reg.ports(reg.protocols[id].UDP)[b.Port] = port{id: id, bound: true}
+	reg.ports.Store(table)
 	return nil
+}
+
+func (reg *Registry) bind(table *portTable, b Binding) error {
+	switch id, ok := reg.Lookup(b.Name); {
+	case !ok && b.Name == Auto:
+		table.suggest(false, b.Port, port{origin: originAuto})
+		table.suggest(true, b.Port, port{origin: originAuto})
+	case !ok:
+		return fmt.Errorf("%w %s: no such protocol; the known protocols are %s", ErrBinding, b, strings.Join(reg.Names(), ", "))
+	case id == Opaque:
+		table.tcp[b.Port] = port{origin: originBound}
+		table.udp[b.Port] = port{origin: originBound}
+	default:
+		table.of(reg.protocols[id].UDP)[b.Port] = port{id: id, origin: originBound}
+	}
+	return nil
+}
+
+// table returns the ports in use. The zero Registry has none.
+func (reg *Registry) table() *portTable {
+	if table := reg.ports.Load(); table != nil {
+		return table
+	}
+	return wellKnownPorts(nil)
+}
+
+// Bound returns the name of the binding that applies to a TCP port, or "" if there is none.
+func (reg *Registry) Bound(number uint16) string {
+	switch p := reg.table().tcp[number]; p.origin {
+	case originBound:
+		return reg.Name(p.id)
+	case originAuto:
+		return Auto
+	}
+	return ""
 }
 
 // port returns the protocol that a flow's ports suggest. A configured binding takes precedence over a well-known
 // port, and the destination port over the source port. If inner is true, the result applies to the decrypted
 // content of TLS records.
 func (reg *Registry) port(key *FlowKey, inner bool) port {
-	ports := reg.ports(key.Proto == ip.UDP)
+	ports := reg.table().of(key.Proto == ip.UDP)
 	dst, src := ports[key.DstPort], ports[key.SrcPort]
 	if inner {
 		dst, src = reg.insideTLS(dst, key.DstPort), reg.insideTLS(src, key.SrcPort)
 	}
-	if dst.bound || (dst.id != Opaque && !src.bound) {
+	if dst.origin >= src.origin {
 		return dst
 	}
 	return src
@@ -248,7 +269,7 @@ func (reg *Registry) port(key *FlowKey, inner bool) port {
 
 // insideTLS returns the protocol to expect inside TLS on a TCP port. p is the port's ordinary entry.
 func (reg *Registry) insideTLS(p port, number uint16) port {
-	if s, ok := reg.secure[number]; ok && !p.bound {
+	if s, ok := reg.secure[number]; ok && p.origin != originBound {
 		return s
 	}
 	if reg.protocols[p.id].Encrypted {
@@ -267,12 +288,34 @@ func (reg *Registry) strong(payload []byte, udp bool) ProtocolID {
 	return Opaque
 }
 
+// sole returns the only protocol that the payload fits at all, or Opaque if there are none or several.
+func (reg *Registry) sole(payload []byte, udp bool) ProtocolID {
+	found := Opaque
+	for id := 1; id < len(reg.protocols); id++ {
+		if p := &reg.protocols[id]; p.UDP != udp || p.Probe(payload) == None {
+			continue
+		}
+		if found != Opaque {
+			return Opaque
+		}
+		found = ProtocolID(id)
+	}
+	return found
+}
+
+// IsServerPort reports whether ServerPorts lists a port.
+func (reg *Registry) IsServerPort(number uint16) bool {
+	table := reg.table()
+	return table.tcp[number].isServer() || table.udp[number].isServer()
+}
+
 // ServerPorts returns the configured and well-known broker ports, in no particular order.
 func (reg *Registry) ServerPorts() []uint16 {
 	var out []uint16
-	for _, ports := range [...]map[uint16]port{reg.tcp, reg.udp} {
+	table := reg.table()
+	for _, ports := range [...]map[uint16]port{table.tcp, table.udp} {
 		for n, p := range ports {
-			if p.id != Opaque {
+			if p.isServer() {
 				out = append(out, n)
 			}
 		}

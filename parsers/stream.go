@@ -176,16 +176,19 @@ func (st *Stream) recognise(reg *Registry, key *FlowKey, payload []byte) {
 	if st.probes == 0 {
 		st.port = reg.port(key, st.inner)
 		st.probes = 1
+		if st.port.origin == originAuto { // Only the first bytes count, because later ones would fit by chance.
+			st.port.id = reg.sole(payload, key.Proto == ip.UDP)
+		}
 	}
 	// If the port suggests a protocol, probe every segment for it, because any segment may start a message.
 	hint, fits := st.port.id, None
 	switch {
 	case hint != Opaque:
 		fits = reg.protocols[hint].Probe(payload)
-	case st.port.bound:
+	case st.port.origin == originBound:
 		return
 	}
-	configured := hint != Opaque && st.port.bound
+	configured := hint != Opaque && st.port.origin == originBound
 	disproved := fits == None && st.gaveUp
 	if fits == Strong || configured && !disproved {
 		st.adopt(reg, hint)
