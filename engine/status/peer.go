@@ -185,8 +185,10 @@ type Device struct {
 
 // Advice estimates what a change of settings would have saved of a peer's recent link bytes.
 type Advice struct {
-	// Setting is "split", "window" or "tls".
+	// Setting is "split", "window", "tls" or "protocols".
 	Setting string `json:"setting"`
+	// Value is the binding to add to protocols. Such advice has no estimate of its saving.
+	Value string `json:"value,omitempty"`
 	// Where names the gateway to change: "both", "peer" or "here".
 	Where string `json:"where"`
 	// Saving is a fraction from 0 to 1. If it depends on content that the gateway cannot see, it

@@ -10,6 +10,8 @@
 // for short connections. They assume that no topic is urgent. What decryption
 // saves depends on content that the gateway cannot see, so that estimate is a range.
 //
+// A [PortFinder] watches the bulk lane for brokers whose ports nobody has named.
+//
 // The package has no goroutine, clock or I/O.
 package advice
 

@@ -53,6 +53,8 @@ type Config struct {
 	OnSend func(now time.Duration, packet []byte)
 	// Advisor, if set, is told about each frame.
 	Advisor *advice.Advisor
+	// PortFinder, if set, is shown the messages of each packet.
+	PortFinder *advice.PortFinder
 	// Settings, if set, exchanges notes with the peer.
 	Settings *settings.Link
 	// Deliver receives the peer's packets, which are borrowed for the call.

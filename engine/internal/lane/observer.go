@@ -12,27 +12,33 @@ import (
 	"sheaf/tunnel"
 )
 
-// An observer passes an epoch's packets to the lane's topic counter and advisor. The epoch's mu guards it.
+// An observer passes an epoch's packets to the lane's topic counter, advisor and port finder. The epoch's mu guards it.
 type observer struct {
 	scanner *topics.Scanner
-	advisor *advice.Advisor // advisor may be nil.
-	frames  [2]advice.Frame // frames describes the current frame of each tunnel.Direction.
+	advisor *advice.Advisor    // advisor may be nil.
+	finder  *advice.PortFinder // finder may be nil.
+	frames  [2]advice.Frame    // frames describes the current frame of each tunnel.Direction.
 }
 
 func newObserver(l *Lane, cfg *aggregate.Config) *observer {
-	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor}
-	if o.advisor != nil {
-		o.scanner.OnSpans = func(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
-			o.advisor.Rules().Add(&o.frames[tunnel.Received], seg, payload, spans, decrypted)
-		}
+	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor, finder: l.PortFinder}
+	o.scanner.OnSpans = func(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
+		o.observe(tunnel.Received, seg, payload, spans, decrypted)
 	}
 	return o
 }
 
 // Sending implements [aggregate.Observer].
 func (o *observer) Sending(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
+	o.observe(tunnel.Sent, seg, payload, spans, decrypted)
+}
+
+func (o *observer) observe(d tunnel.Direction, seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
 	if o.advisor != nil {
-		o.advisor.Rules().Add(&o.frames[tunnel.Sent], seg, payload, spans, decrypted)
+		o.advisor.Rules().Add(&o.frames[d], seg, payload, spans, decrypted)
+	}
+	if o.finder != nil {
+		o.finder.Add(seg, spans)
 	}
 }
 

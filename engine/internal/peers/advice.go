@@ -16,6 +16,8 @@ func adviceCommands(a *status.Advice, name string, role settings.Role, inSplit b
 		peer = "the hub"
 	}
 	switch window := " split.window=" + advice.Window.String(); {
+	case a.Setting == "protocols":
+		return protocolsCommands(a.Value, role, inSplit)
 	case a.Setting != "window" && a.Setting != "split":
 		return nil
 	case a.Setting == "split":
@@ -37,4 +39,20 @@ func adviceCommands(a *status.Advice, name string, role settings.Role, inSplit b
 		return append(commands, status.Command{On: "the hub, with --site NAME for this site alone", Line: "sudo sheaf set" + enable})
 	}
 	return append(commands, status.Command{On: peer, Line: local + " split.enabled=true"}, status.Command{Line: local + enable})
+}
+
+// protocolsCommands returns the commands that add a binding at both ends of the link to a peer.
+func protocolsCommands(binding string, role settings.Role, inSplit bool) []status.Command {
+	fleet, local := "sudo sheaf set protocols="+binding, "sudo sheaf set --local protocols="+binding
+	var reconnect string
+	if inSplit {
+		reconnect = " --reconnect"
+	}
+	switch role {
+	case settings.RoleSite:
+		return []status.Command{{Line: fleet + reconnect}}
+	case settings.RoleHub:
+		return []status.Command{{On: "the hub", Line: fleet + reconnect}}
+	}
+	return []status.Command{{On: "the peer", Line: local}, {Line: local + reconnect}}
 }

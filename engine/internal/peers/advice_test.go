@@ -25,10 +25,13 @@ func TestAdviceCommands(t *testing.T) {
 		{"window", "peer", settings.RoleHub, true, "--local split.window=10s on the hub"},
 		{"window", "here", settings.RoleHub, true, "--local split.window=10s"},
 		{"window", "here", settings.RoleSite, false, "--local split.window=10s; " + site + enable},
+		{"protocols", "both", settings.RoleSite, true, "protocols=mqtt@11883 --reconnect"},
+		{"protocols", "both", settings.RoleHub, false, "protocols=mqtt@11883 on the hub"},
+		{"protocols", "both", settings.RoleNone, true, "--local protocols=mqtt@11883 on the peer; --local protocols=mqtt@11883 --reconnect"},
 		{"tls", "both", settings.RoleSite, false, ""},
 	} {
 		var lines []string
-		for _, command := range adviceCommands(&status.Advice{Setting: c.setting, Where: c.where}, "a b;", c.role, c.inSplit) {
+		for _, command := range adviceCommands(&status.Advice{Setting: c.setting, Value: "mqtt@11883", Where: c.where}, "a b;", c.role, c.inSplit) {
 			lines = append(lines, strings.TrimSuffix(strings.TrimPrefix(command.Line, "sudo sheaf set ")+" on "+command.On, " on "))
 			for word := range strings.FieldsSeq(command.Line) {
 				if _, err := setting.ParseSet(word); err != nil && strings.Contains(word, "=") {

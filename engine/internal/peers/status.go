@@ -67,6 +67,7 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 	reportTraffic(s, lanes, p.Tunnel.Usage(), p.plainBytes())
 	chargeTopics(s, lanes)
 	s.Advice = p.Lanes[tunnel.ClassMessages].Advisor.Advice(p.Clock.Now())
+	s.Advice = append(s.Advice, p.Lanes[tunnel.ClassBulk].PortFinder.Advice()...)
 	for i := range s.Advice {
 		if commands := adviceCommands(&s.Advice[i], p.Name, p.Settings.Role(), p.Split.Active()); len(commands) > 0 {
 			s.Advice[i].Commands = &commands

@@ -123,5 +123,5 @@ func writeOpaque(w io.Writer, events []engine.EventStatus) {
 		return
 	}
 	fmt.Fprintf(w, "\n  hint: %.0f%% of the sent traffic uses an unknown protocol. If docs/protocols.md lists\n", 100*float64(opaque)/float64(all))
-	fmt.Fprintln(w, `  the protocol, assign its port with protocols = ["NAME@PORT"].`)
+	fmt.Fprintln(w, `  the protocol, name its port with: sudo sheaf set protocols=NAME@PORT`)
 }
