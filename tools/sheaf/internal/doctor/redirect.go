@@ -34,13 +34,18 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 	all := slices.Concat(s.iptables, s.nft)
 	before := d.failures + d.warnings
 	var covered []string
+	var rules []redirectRule
 	for _, c := range all {
 		for _, line := range c.lines {
 			r := parseRule(line)
 			if !r.has("redirect") || !r.has(fmt.Sprint(":", port), strconv.Itoa(port)) {
 				continue
 			}
-			switch c.hookIn(all) {
+			hook := c.hookIn(all)
+			if hook != "" {
+				rules = append(rules, redirectRule{c, strings.TrimSpace(line)})
+			}
+			switch hook {
 			case "prerouting":
 				covered = append(covered, "clients on the LAN")
 				d.checkRedirectInput(s, arrival{port: port, protocol: "tcp", redirected: true, iface: r.valueOf("iifname", "-i"), v6: c.isIPv6() || r.has("ip6")})
@@ -50,6 +55,7 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 			}
 		}
 	}
+	d.checkRedirectedPorts(rules)
 	slices.Sort(covered)
 	covered = slices.Compact(covered)
 	switch {

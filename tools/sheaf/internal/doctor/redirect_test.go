@@ -52,3 +52,32 @@ func TestSlimSiteThatCannotFollowItsHub(t *testing.T) {
 		}
 	}
 }
+
+func TestRedirectRulesHaveTheNamedPorts(t *testing.T) {
+	const nft, iptables = "nft list ruleset", "iptables-save"
+	clients := func(ports string) string {
+		return natChain("prerouting", `iifname "lan" tcp dport `+ports+" redirect to :4748")
+	}
+	const nat, rule = "*nat\n:PREROUTING ACCEPT\n", "-A PREROUTING -p tcp -m multiport --dports "
+	const target = " -m comment --comment \"a $(b)\" -j REDIRECT --to-ports 4748\n"
+	for _, test := range []struct{ command, output, want string }{
+		{nft, clients("{ 1883, 11883 }"), "ok redirect"},
+		{nft, clients("11000-11883"), "ok redirect"},
+		{nft, clients("!= 22"), "ok redirect"},
+		{nft, clients("11000-11882"), "leave out the broker's port 11883"},
+		{nft, clients("{ 1883, 4222 }"), `nft 'insert rule inet split prerouting iifname "lan" tcp dport 11883 redirect to :4748';`},
+		{iptables, nat + rule + "1883,4222" + target + rule + "11883" + target, "ok redirect"},
+		{iptables, nat + rule + "1883,4222" + target + rule + "5672" + target,
+			"root: iptables -t nat -I PREROUTING -p tcp -m multiport --dports 11883 -j REDIRECT --to-ports 4748;"},
+	} {
+		var out strings.Builder
+		h := newFakeHost(t)
+		h.outputs = map[string]string{test.command: test.output}
+		cfg := &engine.Config{Split: &config.Split{Redirect: 4748}, Protocols: []string{"auto@11883", "coap@15683", "opaque@9092"}}
+		d := &doctor{host: h.host, cfg: cfg, out: &out}
+		d.checkRedirect(t.Context())
+		if got := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(got, test.want) {
+			t.Errorf("%s\ngot %q, want %q", test.output, got, test.want)
+		}
+	}
+}
