@@ -79,6 +79,7 @@ type JoinOptions = enrol.JoinOptions
 //	Hub        string // the name of the hub that the token pins
 //	OtherHubs  []EnrolHub
 //	Split      bool // set if the hub uses split mode, so that the site gets a [split] table
+//	Ports      []uint16 // the brokers' ports that the hub adds to the standard ones
 type Grant = enrol.Grant
 
 // These tables configure enrolment, which docs/enrolment.md describes. Package

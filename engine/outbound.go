@@ -32,8 +32,8 @@ type outbound struct {
 	router *routes.Router
 	local  *localSide
 	split  *split.Proxy
-	// brokerPorts marks the server ports of pub-sub protocols. It does not change.
-	brokerPorts [1 << 16]bool
+	// brokerPorts marks the server ports of pub-sub protocols.
+	brokerPorts atomic.Pointer[[1 << 16]bool]
 
 	malformed, unroutable atomic.Uint64
 
@@ -60,12 +60,19 @@ const (
 	fromGuests
 )
 
-func newOutbound(c peers.Clock, r *routes.Router, local *localSide, brokerPorts []uint16) *outbound {
-	o := &outbound{clock: c, router: r, local: local, icmpLimit: newICMPLimiter()}
-	for _, port := range brokerPorts {
-		o.brokerPorts[port] = true
+// newOutbound returns a path that is ready once setBrokerPorts has been called.
+func newOutbound(c peers.Clock, r *routes.Router, local *localSide) *outbound {
+	return &outbound{clock: c, router: r, local: local, icmpLimit: newICMPLimiter()}
+}
+
+// setBrokerPorts replaces the server ports of pub-sub protocols. A flow on a port that is added or removed
+// changes its lane, so its next packets may overtake those in flight, as after a change of route.
+func (o *outbound) setBrokerPorts(ports []uint16) {
+	var marked [1 << 16]bool
+	for _, port := range ports {
+		marked[port] = true
 	}
-	return o
+	o.brokerPorts.Store(&marked)
 }
 
 // run routes the packets of one port until reading fails.
@@ -145,9 +152,7 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		return nil
 	}
 	class := o.classify(&h)
-	if class == tunnel.ClassMessages {
-		p.TrackSent(now, &h)
-	}
+	p.TrackSent(now, &h, class == tunnel.ClassMessages)
 	l := p.Lanes[class]
 	enqueue, unreachable := l.Admit(now, &h)
 	if unreachable {
@@ -199,7 +204,8 @@ func (o *outbound) classify(h *ip.Header) tunnel.Class {
 	case ip.ICMP, ip.ICMPv6:
 		return tunnel.ClassMessages
 	case ip.TCP, ip.UDP:
-		if src, dst := h.Ports(); o.brokerPorts[src] || o.brokerPorts[dst] {
+		brokerPorts := o.brokerPorts.Load()
+		if src, dst := h.Ports(); brokerPorts[src] || brokerPorts[dst] {
 			return tunnel.ClassMessages
 		}
 	}

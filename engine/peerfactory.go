@@ -52,6 +52,7 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p.Attempts.IsBroker = f.split.IsBrokerPort
 	p.Split = f.split.NewPeer(split.PeerConfig{
 		Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided, Attempts: &p.Attempts,
+		ServesSitePorts: func() bool { return p.Settings.Adoption().Servers },
 	})
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
@@ -100,6 +101,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	}
 	l.Hello.Limits = wire.Limits{} // The lane derives its limits from the budget.
 	if class != tunnel.ClassMessages {
+		l.PortFinder = advice.NewPortFinder(f.codec.Registry, f.clock.Now, p.LinkBytes)
 		return lane.New(l)
 	}
 	l.Self.Announce, l.Split = true, p.Split

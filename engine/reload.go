@@ -14,7 +14,7 @@ import (
 // ErrInPart reports that a reload applied the peers and their keys, but not everything else.
 var ErrInPart = errors.New("partly applied")
 
-// Reload applies the key, peers, rate limits, tariff, VM ports, delays and split mode of a new
+// Reload applies the key, peers, rate limits, tariff, VM ports, delays, protocols and split mode of a new
 // configuration. It does not disturb unchanged ports, nor any peer whose key is still listed, unless
 // the gateway's own key has changed.
 //
@@ -73,12 +73,12 @@ func (g *Gateway) inEffect() *Config {
 	return g.reloaded
 }
 
-// configureDelays applies the profile, the batching delays and split mode. The caller holds reloadMu.
+// configureDelays applies the profile, the batching delays, the protocols and split mode. The caller holds reloadMu.
 func (g *Gateway) configureDelays(cfg *Config) error {
 	timing, _ := config.Lane(cfg, nil) // This was validated earlier.
 	g.timing.Store(&timing)
 	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
-	return g.configureSplit(cfg)
+	return g.configureBrokers(cfg)
 }
 
 // setKey records the tunnel's new key and updates the fallback routes. Their metric and the name of

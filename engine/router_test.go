@@ -29,7 +29,7 @@ func (s *sink) Write(packets [][]byte) error {
 func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	t.Helper()
 	out, cfg, log := &sink{}, &Config{}, slog.New(slog.DiscardHandler)
-	g := &Gateway{cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, out, log)}
+	g := &Gateway{cfg: cfg, reloaded: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, out, log)}
 	must(t, g.buildDataPath())
 	g.routes = routes.NewEditor(cfg, g.peers, nil, nil, log)
 	for name, list := range subnets {

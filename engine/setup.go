@@ -137,11 +137,14 @@ func (g *Gateway) buildDataPath() error {
 	g.memory.SetLimit(g.cfg.Memory.Process)
 	registry := new(peers.Registry)
 	g.router = routes.NewRouter(registry)
-	brokerPorts := slices.Concat(protocols.ServerPorts(), g.tlsKeys.ServerPorts())
-	if err := g.openSplit(protocols, brokerPorts); err != nil {
+	g.protocols = protocols
+	g.outbound = newOutbound(g.clock, g.router, g.local)
+	if err := g.openSplit(); err != nil {
 		return err
 	}
-	g.outbound = newOutbound(g.clock, g.router, g.local, brokerPorts)
+	if err := g.configureBrokers(g.cfg); err != nil {
+		return err
+	}
 	g.outbound.split = g.split
 	g.resets = conntrack.NewPacer(g.resetOne)
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}

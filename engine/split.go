@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/split"
+	"sheaf/internal/binding"
 	"sheaf/internal/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers"
@@ -21,9 +23,8 @@ func lacksRedirect(cfg *Config) bool {
 	return !netstack.HasStack && cfg.Split != nil && cfg.Split.Redirect == 0
 }
 
-// openSplit creates the proxy of split mode, which opens nothing until that is turned on. The ports are
-// those of pub-sub servers.
-func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err error) {
+// openSplit creates the proxy of split mode, which opens nothing until that is turned on.
+func (g *Gateway) openSplit() error {
 	terminated := make(map[netip.AddrPort]split.Termination)
 	g.tlsServers.EachAtSite(func(server, to netip.AddrPort, front *netstack.TLSFront) {
 		terminated[server] = split.Termination{Front: front, To: to}
@@ -32,17 +33,34 @@ func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err er
 		return errors.New("[[tls]]: the slim build has no TLS server; install the full build")
 	}
 	g.split = split.New(split.Config{
-		Ports: ports, TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer,
+		TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer,
 		Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect), NoStack: !netstack.HasStack,
 		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
 	})
 	g.closers.push(g.split.Close)
-	g.protocols = protocols
-	return g.configureSplit(g.cfg)
+	return nil
+}
+
+// configureBrokers applies the port bindings of the configuration in effect to the parsers, the choice of lanes
+// and split mode.
+func (g *Gateway) configureBrokers(cfg *Config) error {
+	bindings := cfg.Bindings()
+	if err := binding.Apply(g.protocols, bindings); err != nil {
+		return err
+	}
+	decrypted := g.tlsKeys.ServerPorts()
+	addedTo := func(base []string) []uint16 {
+		return slices.DeleteFunc(binding.NewPorts(bindings, base), func(port uint16) bool { return slices.Contains(decrypted, port) })
+	}
+	ports := split.Ports{
+		All: slices.Concat(g.protocols.ServerPorts(), decrypted), FromHub: addedTo(g.reloaded.Bindings()), ForSites: addedTo(cfg.Protocols),
+	}
+	g.outbound.setBrokerPorts(ports.All)
+	return g.configureSplit(cfg, ports)
 }
 
 // configureSplit applies a [split] table, or its absence, to the proxy.
-func (g *Gateway) configureSplit(cfg *Config) error {
+func (g *Gateway) configureSplit(cfg *Config, ports split.Ports) error {
 	if lacksRedirect(cfg) {
 		g.log.Warn("using packet mode instead of split mode", "why", whyRedirect)
 	}
@@ -50,6 +68,7 @@ func (g *Gateway) configureSplit(cfg *Config) error {
 	if err != nil {
 		return err
 	}
+	options.Ports = ports
 	if err := g.split.Configure(options); err != nil {
 		return fmt.Errorf("[split]: %w", err)
 	}

@@ -2,12 +2,13 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/internal/binding"
 	"sheaf/parsers"
-	"sheaf/parsers/builtin"
 )
 
 // Lane returns the encoder settings of a lane.
@@ -52,17 +53,16 @@ func compression(v any) (int, error) {
 //
 // Deprecated: Only sheaf itself needs this.
 func Registry(c *Config) (*parsers.Registry, error) {
-	reg := builtin.Registry()
-	for _, s := range c.Protocols {
-		b, err := parsers.ParseBinding(s)
-		if err == nil {
-			err = reg.Bind(b)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("protocols: %w", err)
-		}
+	return binding.Registry(c.Bindings())
+}
+
+// Bindings returns the port bindings that the gateway uses: those that it sends to its sites, followed by its
+// own, which take precedence.
+func (c *Config) Bindings() []string {
+	if c.Sites == nil {
+		return c.Protocols
 	}
-	return reg, nil
+	return slices.Concat(c.Sites.Protocols, c.Protocols)
 }
 
 // defaultStall covers three satellite round trips, which is enough to repair one loss.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/internal/binding"
 	"sheaf/tunnel"
 )
 
@@ -24,6 +25,8 @@ type Sites struct {
 	AckWait  Duration   `toml:"ack_wait"`
 	PingWait Duration   `toml:"ping_wait"`
 	Split    *SiteSplit `toml:"split"`
+	// Protocols is added to each site's own list, and to the hub's. The table of a peer cannot have it.
+	Protocols []string `toml:"protocols" input:"keyword"`
 }
 
 // SiteSplit is the [sites.split] table. Its keys are those of [Split], and Enabled defaults to true.
@@ -53,7 +56,7 @@ func (s *Sites) Check(name string) error {
 			return fmt.Errorf("[[%s.hub]] %d: %w", name, i+1, err)
 		}
 	}
-	if err := cmp.Or(CheckEnrolPrefixes("routes", List(s.Routes)), s.Profile.Check()); err != nil {
+	if err := cmp.Or(CheckEnrolPrefixes("routes", List(s.Routes)), s.Profile.Check(), s.checkProtocols(name)); err != nil {
 		return fmt.Errorf("[%s]: %w", name, err)
 	}
 	t := s.Split
@@ -68,6 +71,20 @@ func (s *Sites) Check(name string) error {
 		return fmt.Errorf("[%s.%s", name, strings.TrimPrefix(err.Error(), "["))
 	}
 	return nil
+}
+
+// checkProtocols validates the port bindings of the named table. There is room for one per broker of "sheaf init".
+func (s *Sites) checkProtocols(name string) error {
+	switch {
+	case s.Protocols == nil:
+		return nil
+	case name != "sites":
+		return errors.New("protocols is the same for all sites: move it to [sites]")
+	case len(s.Protocols) > MaxEnrolPrefixes:
+		return fmt.Errorf("protocols lists %d ports: expected at most %d", len(s.Protocols), MaxEnrolPrefixes)
+	}
+	_, err := binding.Registry(s.Protocols)
+	return err
 }
 
 // checkHub validates one hub, and compares it with those before it.

@@ -12,6 +12,8 @@ type Settings struct {
 	Why string `json:"why,omitempty"`
 	// Local names the keys for which the site keeps its own value, wholly or in part.
 	Local []string `json:"local,omitempty"`
+	// Unsupported names the keys that the hub leaves out, because the site's release does not know them.
+	Unsupported []string `json:"unsupported,omitempty"`
 	// Retry is when the site will try the settings again. Only the site knows it.
 	Retry time.Time `json:"retry,omitzero"`
 }

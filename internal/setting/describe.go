@@ -20,6 +20,7 @@ const (
 	SourceFleet   = "fleet"
 	SourceLocal   = "local"
 	SourceHub     = "hub"
+	SourceMerged  = "local+hub"
 	SourceDefault = "default"
 )
 
@@ -93,10 +94,14 @@ func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 		delete(local.values, keyEnabled)
 		received.values[keyEnabled] = "false"
 	}
-	if on, _ := SplitMode(own.Sites, nil); on && own.Split == nil {
-		return resolveLocal(local, received, layer{SourceFleet, map[string]string{keyEnabled: "true"}})
+	merged := layer{source: SourceMerged}
+	if own.Protocols != nil && !slices.Equal(own.Protocols, inEffect.Protocols) {
+		merged.values = map[string]string{keyProtocols: list(inEffect.Protocols)}
 	}
-	return resolveLocal(local, received)
+	if on, _ := SplitMode(own.Sites, nil); on && own.Split == nil {
+		return resolveLocal(merged, local, received, layer{SourceFleet, map[string]string{keyEnabled: "true"}})
+	}
+	return resolveLocal(merged, local, received)
 }
 
 func resolveLocal(layers ...layer) []status.Setting {
@@ -143,7 +148,7 @@ func siteLayer(peer *config.Peer) layer {
 }
 
 func localLayer(source string, c *config.Config) layer {
-	table := &config.Sites{Profile: c.Profile, Window: c.Window, Quiet: c.Quiet, AckWait: c.AckWait, PingWait: c.PingWait}
+	table := &config.Sites{Profile: c.Profile, Window: c.Window, Quiet: c.Quiet, AckWait: c.AckWait, PingWait: c.PingWait, Protocols: c.Protocols}
 	if t := c.Split; t != nil {
 		table.Split = &config.SiteSplit{
 			Enabled: new(true), Window: t.Window, ConfirmWindow: t.ConfirmWindow, Urgent: t.Urgent, Servers: t.Servers, Heartbeat: t.Heartbeat,
@@ -160,7 +165,7 @@ func sitesLayer(source string, s *config.Sites) layer {
 	split := cmp.Or(s.Split, new(config.SiteSplit))
 	l := layer{source, map[string]string{
 		keyProfile: string(s.Profile), "window": duration(s.Window), "quiet": duration(s.Quiet),
-		"ack_wait": duration(s.AckWait), "ping_wait": duration(s.PingWait), keyRoutes: list(s.Routes),
+		"ack_wait": duration(s.AckWait), "ping_wait": duration(s.PingWait), keyRoutes: list(s.Routes), keyProtocols: list(s.Protocols),
 		"split.window": duration(split.Window), "split.confirm_window": duration(split.ConfirmWindow),
 		"split.urgent": list(split.Urgent), "split.server": list(split.Servers), keyHeartbeat: duration(split.Heartbeat),
 	}}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/internal/binding"
 	"sheaf/internal/configedit"
 )
 
@@ -17,11 +18,17 @@ type editor struct {
 	err  error
 	// hubs lists the scope's own hub tables in the order of the text.
 	hubs []config.EnrolHub
+	// protocols is the scope's own list in the text.
+	protocols []string
 }
 
 func newEditor(f *File) *editor {
 	e := &editor{file: f, text: f.text}
 	e.hubs = append(e.hubs, e.sites().Hubs...)
+	e.protocols = e.sites().Protocols
+	if f.scope.Local {
+		e.protocols = f.cfg.Protocols
+	}
 	return e
 }
 
@@ -78,14 +85,16 @@ func (e *editor) unset(path string) {
 func (e *editor) apply(c Change) {
 	scope := e.file.scope
 	switch {
-	case scope.Site != "" && c.Key == keyDay:
-		e.fail(errors.New("billing_day is the same for all sites: leave out --site"))
+	case scope.Site != "" && (c.Key == keyDay || c.Key == keyProtocols):
+		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))
 	case scope.Local && (c.Key == tableHub || c.Key == keyRoutes || c.Key == keySerial):
 		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
 	case c.Key == tableHub:
 		e.applyHub(c)
 	case scope.Local && c.Key == keyEnabled:
 		e.switchLocalSplit(c.value == "true")
+	case c.Key == keyProtocols:
+		e.addProtocols(c.items())
 	case c.Removes():
 		e.remove(c.Key)
 	default:
@@ -115,6 +124,20 @@ func (e *editor) remove(key string) {
 	if table := e.path(tableSplit); key == keyEnabled && configedit.IsEmpty(e.text, table) { // An empty table would mean on.
 		e.unset(table)
 	}
+}
+
+// addProtocols adds to the list, so that naming one broker does not drop another. No items remove the list.
+func (e *editor) addProtocols(items []string) {
+	if len(items) == 0 {
+		e.protocols = nil
+		e.remove(keyProtocols)
+		return
+	}
+	if _, err := binding.Registry(items); err != nil {
+		e.fail(err)
+	}
+	e.protocols = binding.Add(e.protocols, items...)
+	e.set(keyProtocols, quoteList(e.protocols))
 }
 
 // switchLocalSplit adds or removes the [split] table, which has no key for that.

@@ -105,13 +105,13 @@ var samples = map[string]string{
 	"profile": "metered", "window": "7ms", "quiet": "2ms", "ack_wait": "0s", "ping_wait": "2s",
 	"split.enabled": "true", "split.window": "10s", "split.confirm_window": "1s", "split.urgent": `a/#,"b"c\`,
 	"split.server": "10.2.0.10:1883", "split.heartbeat": "30s", "routes": "10.2.0.0/24", "serial": "3",
-	"budget": "50 MB/month", "price": "4 EUR/GB", "billing_day": "15",
+	"budget": "50 MB/month", "price": "4 EUR/GB", "billing_day": "15", "protocols": "mqtt@11883",
 }
 
 func TestEveryKeyIsSetAndUnset(t *testing.T) {
 	for scope, source := range map[Scope]string{fleet: SourceFleet, inFile: SourceSite, inTable: SourceSite, local: SourceLocal} {
 		for _, k := range keys {
-			if scope.Site != "" && k.name == keyDay || scope.Local && (k.name == keyRoutes || k.name == keySerial) {
+			if scope.Site != "" && (k.name == keyDay || k.name == keyProtocols) || scope.Local && (k.name == keyRoutes || k.name == keySerial) {
 				continue
 			}
 			h := newTestHub(t, "\n[sites]\n")
@@ -261,4 +261,27 @@ func FuzzParseSet(f *testing.F) {
 			t.Errorf("%q becomes %s: %v", argument, c.value, err)
 		}
 	})
+}
+
+func TestProtocolsAreAdded(t *testing.T) {
+	h := newTestHub(t, "[sites]\nprotocols = ['auto@31883']")
+	h.must(h.change(Scope{}, "protocols=MQTT@11883", "protocol=nats@1, coap@2"), h.change(Scope{Local: true}, "protocols=amqp@3"))
+	h.want(Scope{}, "protocols=auto@31883,mqtt@11883,nats@1,coap@2/fleet")
+	h.want(Scope{Local: true}, "protocols=amqp@3/local")
+	h.must(h.change(Scope{}, "protocols", "protocols=mqtt@1"))
+	h.want(Scope{Site: "file"}, "protocols=mqtt@1/fleet")
+	for port := range config.MaxEnrolPrefixes {
+		h.must(h.change(Scope{}, fmt.Sprint("protocols=mqtt@", 1+port)))
+	}
+	for _, test := range []struct{ site, value, want string }{
+		{"", "mqtt@11883", "expected at most 32"},
+		{"", "mqqt@1", "no such protocol"},
+		{"", "mqtt", "expected NAME@PORT"},
+		{"", "mqtt@65536", "from 1 to 65535"},
+		{"file", "mqtt@1", "leave out --site"},
+	} {
+		if err := h.change(Scope{Site: test.site}, "protocols="+test.value); err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%+v: got %v", test, err)
+		}
+	}
 }

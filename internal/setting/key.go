@@ -37,6 +37,7 @@ const (
 	keyEnabled   = "split.enabled"
 	keyHeartbeat = "split.heartbeat"
 	keyRoutes    = "routes"
+	keyProtocols = "protocols"
 	keySerial    = "serial"
 	keyBudget    = "budget"
 	keyPrice     = "price"
@@ -58,7 +59,7 @@ var keys = []key{
 	{keyProfile, kindText}, {"window", kindText}, {"quiet", kindText}, {"ack_wait", kindText}, {"ping_wait", kindText},
 	{keyEnabled, kindBool}, {"split.window", kindText}, {"split.confirm_window", kindText},
 	{"split.urgent", kindList}, {"split.server", kindWords}, {keyHeartbeat, kindText},
-	{keyRoutes, kindWords}, {keySerial, kindNumber},
+	{keyProtocols, kindWords}, {keyRoutes, kindWords}, {keySerial, kindNumber},
 	{keyBudget, kindText}, {keyPrice, kindText}, {keyDay, kindNumber},
 }
 
@@ -93,6 +94,13 @@ type Change struct {
 
 // Removes reports whether the change removes its key.
 func (c Change) Removes() bool { return c.value == "" }
+
+// items returns the value of a list.
+func (c Change) items() []string {
+	var doc struct{ V []string }
+	_ = toml.Unmarshal([]byte("V = "+c.value), &doc) // A removal has no items.
+	return doc.V
+}
 
 // Covers reports whether the change is about a key that [Describe] lists.
 func (c Change) Covers(key string) bool { return key == c.Key || Table(key) == c.Key }
@@ -146,6 +154,8 @@ func parseKey(spelling string) (Change, kind, error) {
 	switch name {
 	case tableSplit:
 		return Change{Key: name}, kindBool, nil
+	case "protocol":
+		name = keyProtocols
 	case "peer_budget":
 		name = keyBudget
 	}

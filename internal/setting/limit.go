@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/binding"
 )
 
 // Limits returns the reasons for which keys lack their full effect at a site that has accepted them.
@@ -39,6 +40,9 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 		reasons = append(reasons, "an empty list leaves the site the routes of its own file")
 	}
 	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(keyRoutes) {
+		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and "))
+	}
+	if refused := unreachablePorts(hub, peer); len(refused) > 0 && isNamed(keyProtocols) {
 		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and "))
 	}
 	return reasons
@@ -87,6 +91,20 @@ func unreachableRoutes(hub *config.Config, peer *config.Peer) (refused []string)
 		leadsToHub := hub.TUN != nil && slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return route.Contains(p.Addr()) })
 		if !leadsToHub && !slices.ContainsFunc(permitted, route.Overlaps) {
 			refused = append(refused, route.String())
+		}
+	}
+	return refused
+}
+
+// unreachablePorts names the fleet's brokers' ports on which the hub is certain to refuse a site's connections.
+func unreachablePorts(hub *config.Config, peer *config.Peer) (refused []string) {
+	reach, _ := config.ParseReach(peer.Reach) // The configuration has been validated.
+	if hub.Sites == nil || reach.Local || reach.Gateway || reach.Peers || len(reach.Prefixes) > 0 {
+		return nil
+	}
+	for _, port := range binding.NamedTCPPorts(hub.Sites.Protocols) {
+		if !slices.ContainsFunc(reach.Services, func(s netip.AddrPort) bool { return s.Port() == port }) {
+			refused = append(refused, fmt.Sprint("port ", port))
 		}
 	}
 	return refused

@@ -36,3 +36,14 @@ func TestLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestReachLimitsANamedPort(t *testing.T) {
+	hub := &config.Config{Sites: &config.Sites{Protocols: []string{"mqtt@11883"}}}
+	for reach, want := range map[string]string{
+		"10.2.0.10:1883": "the site's reach at the hub excludes port 11883", "10.2.0.10:11883": "", "10.2.0.0/24": "", "gateway": "",
+	} {
+		if got := strings.Join(Limits(hub, &config.Peer{Reach: []string{reach}}, []string{keyProtocols}), ""); got != want {
+			t.Errorf("%s: got %q", reach, got)
+		}
+	}
+}

@@ -8,7 +8,7 @@ import (
 
 func TestMissedConnections(t *testing.T) {
 	var table Table
-	splitting := func() bool { return true }
+	splitting := func(_, _ netip.AddrPort) bool { return true }
 	want := func(now, lastSplit time.Duration, n int) {
 		t.Helper()
 		here, there := table.Missed(now, lastSplit, all)
@@ -17,13 +17,13 @@ func TestMissedConnections(t *testing.T) {
 		}
 	}
 	probe := netip.AddrPortFrom(remote.Addr(), 12000)
-	table.Sent(1, tcp(local, probe, syn|ack, 0, 0, 0), splitting)
-	table.Sent(1, tcp(local, probe, ack, 0, 0, 4), splitting)
-	table.Sent(1, tcp(local, remote, syn|ack, 0, 0, 0), splitting)
+	table.Sent(1, tcp(local, probe, syn|ack, 0, 0, 0), true, splitting)
+	table.Sent(1, tcp(local, probe, ack, 0, 0, 4), true, splitting)
+	table.Sent(1, tcp(local, remote, syn|ack, 0, 0, 0), true, splitting)
 	want(1, 0, 0)
-	table.Sent(1, tcp(local, remote, ack, 0, 0, 4), splitting)
+	table.Sent(1, tcp(local, remote, ack, 0, 0, 4), true, splitting)
 	want(2*missTime, 2, 1)
-	table.Sent(1, tcp(local, remote, fin|ack, 0, 0, 0), splitting)
+	table.Sent(1, tcp(local, remote, fin|ack, 0, 0, 0), true, splitting)
 	want(missTime, 0, 1)
 	want(missTime+1, 0, 0)
 	want(2, 2, 0)

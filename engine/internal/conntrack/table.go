@@ -1,8 +1,8 @@
-// Package conntrack tracks the pub-sub TCP connections that cross to a peer in packet mode.
+// Package conntrack tracks the TCP connections that cross to a peer in packet mode.
 //
 // Split mode takes a connection only at its SYN, so one that was open before stays in packet mode for
 // as long as it lasts, which for MQTT may be months. A [Table] counts such connections, and a [Pacer]
-// resets them so that their clients connect again.
+// resets them so that their clients connect again. The table has all ports, because any may be named as a broker's later.
 //
 // The table looks at the segments that this end sends. Those give the next sequence number of both
 // directions, so one gateway can reset both hosts, whatever release the peer runs.
@@ -29,6 +29,8 @@ import (
 const (
 	// maxConns bounds a table at about 400 kB. Further connections are tracked once there is room.
 	maxConns = 4096
+	// maxForOthers is the size from which a table admits only connections on a broker's port.
+	maxForOthers = maxConns / 4
 	// idleTimeout is three times the longest MQTT keepalive in common use.
 	idleTimeout = time.Hour
 	// closedTimeout is how long an ended connection is remembered, so that its last ACKs do not
@@ -88,22 +90,22 @@ func segment(h *ip.Header) header.TCP {
 	return b
 }
 
-// Sent records a packet that goes to the peer. The function splitting reports whether split mode is in
-// use with the peer, and is called only for a handshake.
-func (t *Table) Sent(now time.Duration, h *ip.Header, splitting func() bool) {
+// Sent records a packet that goes to the peer. The filter hadChance reports whether split mode could have
+// taken the connection, and is called only for a handshake.
+func (t *Table) Sent(now time.Duration, h *ip.Header, onBrokerPort bool, hadChance Filter) {
 	b := segment(h)
 	if b == nil {
 		return
 	}
 	flags, key := b.Flags(), parsers.KeyOf(h)
 	opens := flags.Contains(header.TCPFlagSyn)
-	passed := opens && splitting()
+	passed := opens && hadChance(endpoints(key))
 	next := seqnum.Value(b.SequenceNumber()).Add(seqnum.Size(len(b) - int(b.DataOffset())))
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e, known := t.conns[key]
-	if !known && !t.makeRoom(now) {
+	if !known && !t.makeRoom(now, onBrokerPort) {
 		return
 	}
 	switch {
@@ -139,14 +141,18 @@ func (t *Table) Received(now time.Duration, h *ip.Header) {
 }
 
 // makeRoom reports whether another connection fits. The caller holds mu.
-func (t *Table) makeRoom(now time.Duration) bool {
+func (t *Table) makeRoom(now time.Duration, onBrokerPort bool) bool {
+	limit := maxForOthers
+	if onBrokerPort {
+		limit = maxConns
+	}
 	if t.conns == nil {
 		t.conns = make(map[parsers.FlowKey]entry)
 	}
-	if len(t.conns) >= maxConns && now-t.swept >= sweepInterval {
+	if len(t.conns) >= limit && now-t.swept >= sweepInterval {
 		t.sweep(now)
 	}
-	return len(t.conns) < maxConns
+	return len(t.conns) < limit
 }
 
 // sweep removes the expired connections. The caller holds mu.

@@ -25,8 +25,8 @@ func tcp(from, to netip.AddrPort, flags header.TCPFlags, seq, acked uint32, data
 	return packettest.Header(b)
 }
 
-func all(_, _ netip.AddrPort) bool { return true }
-func never() bool                  { return false }
+func all(_, _ netip.AddrPort) bool   { return true }
+func never(_, _ netip.AddrPort) bool { return false }
 
 func TestWhatCounts(t *testing.T) {
 	type step struct {
@@ -52,7 +52,7 @@ func TestWhatCounts(t *testing.T) {
 			if s.received {
 				table.Received(0, tcp(remote, local, s.flags, 0, 0, 0))
 			} else {
-				table.Sent(0, tcp(local, remote, s.flags, 0, 0, 0), func() bool { return s.splitting })
+				table.Sent(0, tcp(local, remote, s.flags, 0, 0, 0), true, func(_, _ netip.AddrPort) bool { return s.splitting })
 			}
 		}
 		if got := table.Count(0, all); got != c.want {
@@ -64,9 +64,9 @@ func TestWhatCounts(t *testing.T) {
 func TestTakeKnowsWhatBothHostsExpect(t *testing.T) {
 	var table Table
 	const seq = 1<<32 - 15
-	table.Sent(0, tcp(local, remote, ack, seq, 70, 10), never)
-	table.Sent(0, tcp(local, remote, ack, seq+10, 70, 10), never)
-	table.Sent(0, tcp(local, remote, ack, seq, 77, 10), never) // This is a retransmission.
+	table.Sent(0, tcp(local, remote, ack, seq, 70, 10), true, never)
+	table.Sent(0, tcp(local, remote, ack, seq+10, 70, 10), true, never)
+	table.Sent(0, tcp(local, remote, ack, seq, 77, 10), true, never) // This is a retransmission.
 	if n := table.Mark(0, func(_, _ netip.AddrPort) bool { return false }); n != 0 {
 		t.Errorf("%d connections are marked although split mode covers none", n)
 	}
@@ -85,7 +85,7 @@ func TestTakeKnowsWhatBothHostsExpect(t *testing.T) {
 func TestBounds(t *testing.T) {
 	var table Table
 	send := func(now time.Duration, port uint16, flags header.TCPFlags) {
-		table.Sent(now, tcp(local, netip.AddrPortFrom(remote.Addr(), port), flags, 0, 0, 0), never)
+		table.Sent(now, tcp(local, netip.AddrPortFrom(remote.Addr(), port), flags, 0, 0, 0), true, never)
 	}
 	want := func(now time.Duration, n int) {
 		t.Helper()
@@ -108,7 +108,19 @@ func TestBounds(t *testing.T) {
 func TestSentDoesNotAllocate(t *testing.T) {
 	var table Table
 	h := tcp(local, remote, ack, 0, 0, 10)
-	if n := testing.AllocsPerRun(100, func() { table.Sent(0, h, never) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { table.Sent(0, h, true, never) }); n != 0 {
 		t.Errorf("%v allocations for each packet", n)
+	}
+}
+
+func TestOtherPortsLeaveRoomForBrokers(t *testing.T) {
+	var table Table
+	for port := range uint16(maxForOthers + 1) {
+		table.Sent(0, tcp(local, netip.AddrPortFrom(remote.Addr(), port), ack, 0, 0, 0), false, never)
+	}
+	others := table.Count(0, all)
+	table.Sent(0, tcp(local, remote, ack, 0, 0, 0), true, never)
+	if total := table.Count(0, all); others != maxForOthers || total != others+1 {
+		t.Errorf("the table has %d connections, and %d with a broker's", others, total)
 	}
 }

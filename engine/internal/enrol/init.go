@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
+	"sheaf/internal/binding"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -40,12 +41,13 @@ type InitOptions struct {
 // Init creates a hub's key and configuration. It keeps an existing key. An existing
 // configuration is an error, unless it is the one that Init would write.
 func Init(o InitOptions) (created bool, err error) {
-	text, err := o.render()
+	text, err := o.render(o.protocols())
 	if err != nil {
 		return false, err
 	}
+	released, _ := o.render(nil) // Releases up to 0.3.0 wrote this for the same options.
 	switch have, err := boundedfile.Read(o.Config, config.MaxFileSize); {
-	case err == nil && bytes.Equal(have, text):
+	case err == nil && (bytes.Equal(have, text) || bytes.Equal(have, released)):
 		return false, nil
 	case err == nil:
 		return false, fmt.Errorf("%s exists and is never overwritten: edit it (see docs/enrolment.md), move it away, or choose another file with -c", o.Config)
@@ -105,15 +107,22 @@ const splitTable = `
 #window = "10s"
 `
 
+// sitesTable is followed by protocolsKey, meteredTables or both.
+const sitesTable = `
+# The hub sends these settings to its sites. "sheaf set" shows and changes them.
+[sites]
+`
+
+const protocolsKey = `# Brokers listen on these ports, besides the standard ones. "auto" recognises the protocol from the traffic.
+protocols = %s
+`
+
 // meteredKeys and meteredTables set up the hub and its sites for links that are billed by volume.
 const (
 	meteredKeys = `# The links are billed by volume, so the gateways trade a little delay for fewer bytes.
 profile = "metered"
 `
-	meteredTables = `
-# The hub sends these settings to its sites. "sheaf set" shows and changes them.
-[sites]
-profile = "metered"
+	meteredTables = `profile = "metered"
 
 # The gateways end the hosts' TCP connections, and only messages cross. docs/split.md explains the windows.
 [sites.split]
@@ -121,8 +130,17 @@ enabled = true
 `
 )
 
+// protocols returns the bindings for the brokers' ports.
+func (o *InitOptions) protocols() []string {
+	var ports []uint16
+	for _, broker := range o.Brokers {
+		ports = append(ports, broker.Port())
+	}
+	return binding.Auto(ports)
+}
+
 // render returns the text of a valid configuration.
-func (o *InitOptions) render() ([]byte, error) {
+func (o *InitOptions) render(protocols []string) ([]byte, error) {
 	if err := cmp.Or(tabledir.CheckName(o.Name), config.CheckPublicEndpoint(o.Endpoint),
 		config.CheckEnrolPrefixes("--pool", o.Pool), config.CheckEnrolPrefixes("--subnet", o.Subnets)); err != nil {
 		return nil, err
@@ -140,6 +158,12 @@ func (o *InitOptions) render() ([]byte, error) {
 	var keys, tables string
 	if o.Split {
 		tables = splitTable
+	}
+	if o.Metered || len(protocols) > 0 {
+		tables += sitesTable
+	}
+	if len(protocols) > 0 {
+		tables += fmt.Sprintf(protocolsKey, tomlList(protocols))
 	}
 	if o.Metered {
 		keys, tables = meteredKeys, tables+meteredTables

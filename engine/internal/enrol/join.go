@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/internal/binding"
 	"sheaf/internal/configedit"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -176,7 +177,7 @@ func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, re
 }
 
 // consent lets the hub change what it has chosen at enrolment.
-const consent = `# The hub may change this site's hubs, routes, batching and split mode. Other keys in this file win.
+const consent = `# The hub may change this site's hubs, routes, protocols, batching and split mode. Other keys in this file win.
 settings_from = %q
 settings_replace = ["hubs", "routes"]
 `
@@ -192,6 +193,9 @@ func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]by
 	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\n%s\nkey = %q\n", g.Name, configedit.LANNote(g.Subnets), keyName)
 	if len(g.Transports) > 0 {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
+	}
+	if g.Split && len(g.Ports) > 0 {
+		b = fmt.Appendf(b, protocolsKey, tomlList(binding.Auto(g.Ports)))
 	}
 	b = fmt.Appendf(b, consent, g.Hub)
 	if len(forwards) == 0 {

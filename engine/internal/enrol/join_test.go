@@ -186,6 +186,21 @@ func TestSiteFollowsTheHubIntoSplitMode(t *testing.T) {
 	}
 }
 
+func TestBrokersPortReachesTheSite(t *testing.T) {
+	options := hubOptions(t)
+	options.Metered = true
+	options.Brokers = []netip.AddrPort{netip.MustParseAddrPort("10.2.0.10:31883"), netip.MustParseAddrPort("10.2.0.10:8883")}
+	h := newHubWith(t, options)
+	o := h.listen(h.server.Handle)
+	_, _, err := Join(t.Context(), o)
+	must(t, err)
+	site, err := config.Load(o.Config)
+	must(t, err)
+	if hub, site := strings.Join(h.cfg.Bindings(), " "), strings.Join(site.Protocols, " "); hub != "auto@31883" || site != hub {
+		t.Errorf("the hub has %q, and the site %q", hub, site)
+	}
+}
+
 // grantWith returns a valid reply in which the given fields are added or replaced.
 func grantWith(fields string) []byte {
 	return []byte(`{"grant":{"name":"a","hub":"b","addresses":["10.99.0.2"],"routes":["10.2.0.0/24"],` + fields + `}}`)
@@ -196,6 +211,7 @@ var badGrants = map[string]string{
 	`"addresses":["127.0.0.1"]`: "unicast", `"addresses":[""]`: "unicast", `"addresses":["fd00::1%\n"]`: "zone",
 	`"routes":["0.0.0.0/0"]`: "unicast", `"routes":["128.0.0.0/7"]`: "unicast", `"routes":["fe80::/64"]`: "unicast",
 	`"subnets":[""]`: "unicast", `"mapped":["10.1.0.0/24"]`: "do not match", `"transports":["plain"]`: "quic or tls",
+	`"ports":[0]`: "port is 0", `"ports":[` + strings.Repeat("1,", config.MaxEnrolPrefixes) + `1]`: "too many",
 	`"brokers":["127.0.0.1:22"]`: "outside the routes", `"other_hubs":[{"name":"c"}]`: "fingerprint",
 	`"routes":[` + strings.Repeat(`"10.0.0.0/8",`, config.MaxEnrolPrefixes) + `"10.0.0.0/8"]`: "at most",
 	`"other_hubs":[` + strings.Repeat(`{},`, config.MaxEnrolHubs) + `{}]`:                     "too many",

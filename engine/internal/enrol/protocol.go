@@ -101,6 +101,9 @@ type Grant struct {
 	// Split is set if the hub uses split mode. The site then gets an empty [split] table, so that its first
 	// clients do not connect in packet mode before the hub's settings arrive.
 	Split bool `json:"split,omitempty"`
+	// Ports lists the brokers' ports that the hub's settings add to the standard ones. The site's file gets them
+	// for the same reason, and the firewall rules of a slim site need them.
+	Ports []uint16 `json:"ports,omitempty"`
 }
 
 // dropIPv6 removes every IPv6 address and prefix. It leaves the original slices unchanged.
@@ -145,7 +148,9 @@ func (g *Grant) check() error {
 		return errors.New("an address has a zone")
 	case len(g.Mapped) > 0 && !slices.EqualFunc(g.Mapped, g.Subnets, func(a, b netip.Prefix) bool { return a.Addr().Is6() == b.Addr().Is6() }):
 		return errors.New("its mapped prefixes do not match its subnets")
-	case len(g.Brokers) > config.MaxEnrolPrefixes || len(g.OtherHubs) > config.MaxEnrolHubs:
+	case slices.Contains(g.Ports, 0):
+		return errors.New("a broker's port is 0")
+	case max(len(g.Brokers), len(g.Ports)) > config.MaxEnrolPrefixes || len(g.OtherHubs) > config.MaxEnrolHubs:
 		return errors.New("it has too many brokers or hubs")
 	}
 	for _, t := range g.Transports {

@@ -16,6 +16,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
+	"sheaf/internal/binding"
 	"sheaf/internal/setting"
 	"sheaf/tunnel"
 )
@@ -332,6 +333,9 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: inv.Routes, Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs}
 	on, off := setting.SplitMode(cfg.Sites, nil)
 	g.Split = on || cfg.Split != nil && !off
+	if cfg.Sites != nil {
+		g.Ports = binding.NewPorts(cfg.Sites.Protocols, nil)
+	}
 	reach, _ := config.ParseReach(inv.Reach)
 	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
 	transports, _ := config.Transports(cfg)

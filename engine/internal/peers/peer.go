@@ -35,7 +35,7 @@ type Peer struct {
 	Role     Role
 	Settings settings.Link
 	Split    *split.Peer
-	// PacketMode holds the pub-sub connections that do not use split mode.
+	// PacketMode holds the TCP connections that do not use split mode.
 	PacketMode conntrack.Table
 	siteSplit  atomic.Pointer[siteSplit]
 

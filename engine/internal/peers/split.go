@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
 	"sheaf/internal/setting"
 	"sheaf/parsers/ip"
@@ -54,14 +55,20 @@ func (p *Peer) RenewSplit() {
 	}
 }
 
-// TrackSent records a packet of a pub-sub connection that goes to the peer in packet mode.
-func (p *Peer) TrackSent(now time.Duration, h *ip.Header) {
-	p.PacketMode.Sent(now, h, p.Split.Active)
+// TrackSent records a packet that goes to the peer in packet mode.
+func (p *Peer) TrackSent(now time.Duration, h *ip.Header, onBrokerPort bool) {
+	p.PacketMode.Sent(now, h, onBrokerPort, p.hadChance)
+}
+
+// hadChance reports whether split mode could have taken a connection that is being opened in packet mode.
+func (p *Peer) hadChance(local, remote netip.AddrPort) bool {
+	return p.Split.Active() && p.covers(local, remote) && !p.Settings.Adoption().Unsettled
 }
 
 // covers reports whether split mode would take a connection between two hosts.
 func (p *Peer) covers(local, remote netip.AddrPort) bool {
-	return p.Split.Covers(local, remote, cmp.Or(p.siteSplit.Load(), new(siteSplit)).servers)
+	servers := cmp.Or(p.siteSplit.Load(), new(siteSplit)).servers
+	return p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Adoption().Clients})
 }
 
 // countPacketMode returns how many connections would move to split mode if they were reset.

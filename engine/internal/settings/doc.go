@@ -1,4 +1,4 @@
-// Package settings lets a hub give its sites their hubs, routes, batching and split settings.
+// Package settings lets a hub give its sites their hubs, routes, brokers' ports, batching and split settings.
 //
 //		hub:   config.Sites -- Document -- Link ~~ messages lane ~~ Link -- Site -- reload
 //		                                                                     |

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"sheaf/engine/config"
+	"sheaf/parsers"
 )
 
 // An ID is the start of the SHA-256 of a document. The zero ID stands for none.
@@ -30,12 +31,14 @@ func (id ID) String() string {
 type Document struct {
 	text []byte
 	id   ID
+	// reduced is the document without its protocols, or nil if it has none. Only a hub has it.
+	reduced *Document
 }
 
 // newDocument takes ownership of text, which may be invalid.
 func newDocument(text []byte) *Document {
 	sum := sha256.Sum256(text)
-	return &Document{text, ID(sum[:])}
+	return &Document{text: text, id: ID(sum[:])}
 }
 
 // ID returns the document's hash.
@@ -44,6 +47,17 @@ func (d *Document) ID() ID {
 		return ID{}
 	}
 	return d.id
+}
+
+// protocolsVersion is the first wire version in which a document can have protocols.
+const protocolsVersion = 9
+
+// forVersion returns what a site with a wire version can read of the document.
+func (d *Document) forVersion(version uint8) *Document {
+	if d == nil || d.reduced == nil || version >= protocolsVersion {
+		return d
+	}
+	return d.reduced
 }
 
 // documentVersion is the format of documents. A site refuses any other, and any unknown field,
@@ -65,6 +79,8 @@ type fields struct {
 	AckWait  duration          `json:"ack_wait,omitzero"`
 	PingWait duration          `json:"ping_wait,omitzero"`
 	Split    *splitFields      `json:"split,omitempty"`
+
+	Protocols []string `json:"protocols,omitempty"`
 }
 
 type splitFields struct {
@@ -84,7 +100,7 @@ func (d *duration) UnmarshalText(b []byte) error { return (*config.Duration)(d).
 
 // Encode returns the document for a site, from the fleet's table and the peer's, which must be valid.
 // Either may be nil, and the result is nil if both are. Equal settings give the same document,
-// however they are spelled and ordered.
+// however they are spelled, and however their hubs and routes are ordered.
 func Encode(fleet, peer *config.Sites) *Document {
 	if fleet == nil && peer == nil {
 		return nil
@@ -110,7 +126,21 @@ func Encode(fleet, peer *config.Sites) *Document {
 			Urgent: firstList(p.Urgent, f.Urgent), Servers: firstList(p.Servers, f.Servers),
 		}
 	}
-	text, _ := json.Marshal(out) // These types cannot fail.
+	reduced := out.encode()
+	if len(f.Protocols) == 0 {
+		return reduced
+	}
+	for _, text := range f.Protocols {
+		b, _ := parsers.ParseBinding(text)
+		out.Protocols = append(out.Protocols, b.String())
+	}
+	whole := out.encode()
+	whole.reduced = reduced
+	return whole
+}
+
+func (f *fields) encode() *Document {
+	text, _ := json.Marshal(f) // These types cannot fail.
 	return newDocument(text)
 }
 
@@ -164,7 +194,7 @@ func (d *Document) decode() (*config.Sites, error) {
 	}
 	s := &config.Sites{
 		Serial: f.Serial, Hubs: f.Hubs, Profile: f.Profile, Window: config.Duration(f.Window), Quiet: config.Duration(f.Quiet),
-		AckWait: config.Duration(f.AckWait), PingWait: config.Duration(f.PingWait),
+		AckWait: config.Duration(f.AckWait), PingWait: config.Duration(f.PingWait), Protocols: f.Protocols,
 	}
 	for _, p := range f.Routes {
 		s.Routes = append(s.Routes, config.Prefix{Prefix: p})

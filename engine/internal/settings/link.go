@@ -2,6 +2,7 @@ package settings
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ type Link struct {
 	wakeWriter func()
 	// running is set during an epoch, and accepted once the peer has written in it. reconnect clears both.
 	running, accepted bool
+	version           uint8 // version is the wire version of the last epoch, or 0.
 
 	// These fields serve a hub.
 	offered  *Document
@@ -83,7 +85,7 @@ func (l *Link) wanted() *Document {
 	if l.offered == nil && siteHasSome {
 		return withdrawal
 	}
-	return l.offered
+	return l.offered.forVersion(cmp.Or(l.version, wire.Version))
 }
 
 // Status says what has become of the offered settings. It returns nil if there are none, unless the
@@ -104,9 +106,35 @@ func (l *Link) Status() *status.Settings {
 	case l.offered == nil && l.heard.phase == phaseCurrent:
 		return nil
 	default:
-		return l.heard.status()
+		s = *l.heard.status()
+		if l.offered != nil && d != l.offered {
+			s.Unsupported = keyProtocols.names()
+		}
 	}
 	return &s
+}
+
+// An Adoption says how far a site follows this gateway's settings for split mode and the brokers' ports.
+type Adoption struct {
+	// Clients is set if the site splits its own clients on the ports in the settings, and Servers if it also
+	// connects this end's clients to its servers on them.
+	Clients, Servers bool
+	// Unsettled is set if the site may split a connection later that it leaves to packet mode now, because its
+	// settings or its firewall rules are behind.
+	Unsettled bool
+}
+
+// Adoption returns what the site's last report shows.
+func (l *Link) Adoption() Adoption {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d := l.wanted()
+	if d == nil || l.silence != "" {
+		return Adoption{}
+	}
+	current := l.heard.id == d.id && l.heard.phase == phaseCurrent
+	hasPorts, needsRule := current && d == l.offered, l.heard.kept&keyRedirect != 0
+	return Adoption{Clients: hasPorts, Servers: hasPorts && l.heard.kept&(keyProtocols|keyRedirect) == 0, Unsettled: !current || needsRule}
 }
 
 // Begin starts an epoch of a wire version. The function wake makes the writer call AppendNotes, and must
@@ -114,6 +142,7 @@ func (l *Link) Status() *status.Settings {
 func (l *Link) Begin(version uint8, wake func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.version = version
 	l.running, l.accepted, l.waiting = true, false, false
 	l.reported, l.hashed, l.sent, l.ownWritten = false, false, ID{}, false
 	if version >= wire.NoteVersion {
@@ -133,7 +162,7 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 	}
 	if l.wakeSite != nil && !l.ownWritten {
 		l.ownWritten = true
-		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.own)})
+		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.version, l.own)})
 	}
 	switch d := l.wanted(); {
 	case d == nil, l.waiting:
@@ -153,7 +182,7 @@ func (l *Link) Receive(n wire.Note) error {
 	defer l.mu.Unlock()
 	switch {
 	case n.Kind == wire.NoteReport:
-		r, err := parseReport(n.Body)
+		r, err := parseReport(n.Body, l.version)
 		if err != nil {
 			return err
 		}

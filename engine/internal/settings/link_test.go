@@ -116,7 +116,7 @@ func TestRolloutSpacesOnlyConnectedSites(t *testing.T) {
 		for i := range links {
 			if l := &links[i]; i != 1 {
 				l.Begin(wire.Version, func() {})
-				must(0, l.Receive(wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, report{})}))
+				must(0, l.Receive(wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, wire.Version, report{})}))
 			}
 			r.Offer(&links[i], serial(1, ""))
 		}
@@ -171,10 +171,43 @@ func TestNoteLengths(t *testing.T) {
 }
 
 func FuzzReport(f *testing.F) {
-	f.Add(appendReport(nil, report{phase: 200, kept: 255, why: "\x1b[2J\n" + strings.Repeat("é", 200)}))
+	f.Add(appendReport(nil, wire.Version, report{phase: 200, kept: 255, why: "\x1b[2J\n" + strings.Repeat("é", 200)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r, err := parseReport(b); err == nil && (r.status().State == "" || strings.ContainsAny(r.why, "\x1b\n") || len(r.why) > maxWhy) {
+		if r, err := parseReport(b, wire.Version); err == nil && (r.status().State == "" || strings.ContainsAny(r.why, "\x1b\n") || len(r.why) > maxWhy) {
 			t.Errorf("%+v", r)
 		}
 	})
+}
+
+func TestProtocolsGoOnlyToSitesThatKnowThem(t *testing.T) {
+	whole, reduced := hubDocument("window = '9ms'\nprotocols = ['mqtt@11883']"), hubDocument("window = '9ms'")
+	for _, test := range []struct {
+		version     uint8
+		kept        keySet
+		document    *Document
+		unsupported []string
+		adoption    Adoption
+	}{
+		{protocolsVersion - 1, keySplit, reduced, []string{"protocols"}, Adoption{}},
+		{protocolsVersion, keySplit, whole, nil, Adoption{Clients: true, Servers: true}},
+		{protocolsVersion, keyRedirect, whole, nil, Adoption{Clients: true, Unsettled: true}},
+	} {
+		var hub, site Link
+		wake := func() {}
+		new(Rollout).Offer(&hub, whole)
+		site.follow(wake, report{})
+		hub.Begin(test.version, wake)
+		site.Begin(test.version, wake)
+		carry(t, &site, &hub)
+		carry(t, &hub, &site)
+		if got := site.take().document; got.ID() != test.document.ID() || hub.Adoption() != (Adoption{Unsettled: true}) {
+			t.Fatalf("version %d gets %s, and the hub assumes %+v", test.version, textOf(got), hub.Adoption())
+		}
+		site.follow(wake, report{id: test.document.id, kept: test.kept})
+		carry(t, &site, &hub)
+		wantState(t, &hub, status.SettingsCurrent)
+		if s := hub.Status(); !slices.Equal(s.Unsupported, test.unsupported) || !slices.Equal(s.Local, test.kept.names()) || hub.Adoption() != test.adoption {
+			t.Errorf("%+v: got %+v and %+v", test, s, hub.Adoption())
+		}
+	}
 }

@@ -8,11 +8,12 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/internal/binding"
 	"sheaf/tunnel"
 )
 
 // A keySet holds the keys for which a site has kept its own value. Bit i stands for keyNames[i].
-type keySet uint8
+type keySet uint16
 
 const (
 	keyHubs keySet = 1 << iota
@@ -23,9 +24,13 @@ const (
 	keyAckWait
 	keyPingWait
 	keySplit
+	keyProtocols
+	// keyRedirect says that the hub has named a port that the file of a slim site lacks. The site splits the clients
+	// on that port if its firewall redirects them, but does not connect the hub's clients to its own servers there.
+	keyRedirect
 )
 
-var keyNames = [...]string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split"}
+var keyNames = [...]string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split", "protocols", "redirect"}
 
 func (k keySet) names() (all []string) {
 	for i, name := range keyNames {
@@ -54,6 +59,7 @@ func merge(local *config.Config, s *config.Sites, host Host) merged {
 	m.AckWait = pick(&m.kept, keyAckWait, local.AckWait, s.AckWait)
 	m.PingWait = pick(&m.kept, keyPingWait, local.PingWait, s.PingWait)
 	m.mergeSplit(s.Split)
+	m.mergeProtocols(s.Protocols)
 
 	own, others := localHubs(local)
 	m.mergeHubs(own, s.Hubs)
@@ -110,6 +116,18 @@ func (m *merged) mergeSplit(hub *config.SiteSplit) {
 		}
 		m.Split = t
 	}
+}
+
+// mergeProtocols adds the hub's port bindings to the site's own.
+func (m *merged) mergeProtocols(hub []string) {
+	list, overruled := binding.Merge(hub, m.Protocols)
+	if overruled {
+		m.kept |= keyProtocols
+	}
+	if !m.host.HasStack && m.Split != nil && len(binding.NewPorts(list, m.Protocols)) > 0 {
+		m.kept |= keyRedirect
+	}
+	m.Protocols = list
 }
 
 // localHubs separates the tables that settings_from names, with the rest of their group, from the others.

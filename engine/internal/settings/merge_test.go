@@ -94,3 +94,18 @@ func TestMerge(t *testing.T) {
 		t.Errorf("without split mode, the slim build keeps %q and has the table %v", m.kept.names(), m.Split)
 	}
 }
+
+func TestMergeProtocolsAtASlimSite(t *testing.T) {
+	hub := must(hubDocument("protocols = ['MQTT@11883']").decode())
+	for keys, want := range map[string]string{
+		"protocols = ['nats@14222']":                        "[mqtt@11883 nats@14222] []",
+		"protocols = ['nats@11883']":                        "[nats@11883] [protocols]",
+		"split.redirect = 4748":                             "[mqtt@11883] [redirect]",
+		"split.redirect = 4748\nprotocols = ['auto@11883']": "[mqtt@11883 auto@11883] []",
+	} {
+		m := merge(siteConfig(keys, ""), hub, Host{})
+		if got := fmt.Sprint(m.Protocols, m.kept.names()); got != want {
+			t.Errorf("%s: got %s, want %s", keys, got, want)
+		}
+	}
+}

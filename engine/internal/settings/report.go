@@ -19,21 +19,32 @@ type report struct {
 
 const (
 	reportHeader = len(ID{}) + 2
+	// From protocolsVersion on, the phase has this many bits, and the rest of its byte continues the byte of keys.
+	phaseBits = 4
 	// maxWhy limits the reason in a report, in bytes.
 	maxWhy = 300
 )
 
-func appendReport(dst []byte, r report) []byte {
-	dst = append(append(dst, r.id[:]...), byte(r.phase), byte(r.kept))
+func appendReport(dst []byte, version uint8, r report) []byte {
+	state := byte(r.phase)
+	if version >= protocolsVersion {
+		state |= byte(r.kept>>8) << phaseBits
+	}
+	dst = append(append(dst, r.id[:]...), state, byte(r.kept))
 	return append(dst, r.why[:min(len(r.why), maxWhy)]...)
 }
 
 // parseReport parses the report of an untrusted site. The error matches [wire.ErrFrame].
-func parseReport(b []byte) (report, error) {
+func parseReport(b []byte, version uint8) (report, error) {
 	if len(b) < reportHeader || len(b) > reportHeader+maxWhy {
 		return report{}, fmt.Errorf("%w: a report on settings has %d bytes", wire.ErrFrame, len(b))
 	}
-	return report{id: ID(b), phase: phase(b[reportHeader-2]), kept: keySet(b[reportHeader-1]), why: printable(string(b[reportHeader:]))}, nil
+	state, kept := b[reportHeader-2], keySet(b[reportHeader-1])
+	if version >= protocolsVersion {
+		kept |= keySet(state>>phaseBits) << 8
+		state &= 1<<phaseBits - 1
+	}
+	return report{id: ID(b), phase: phase(state), kept: kept, why: printable(string(b[reportHeader:]))}, nil
 }
 
 func printable(text string) string {

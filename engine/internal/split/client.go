@@ -34,6 +34,7 @@ var errNoStream = errors.New("split mode cannot carry another connection")
 // admit decides on the SYN of a client whose server is covered by split mode. Until the peer has
 // been heard, the client waits, or its connection would stay in packet mode for its whole life.
 func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
+	mayRefuse := p.mayRefuse(server)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer p.update(now)
@@ -43,6 +44,8 @@ func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 	switch err := p.session.CanOpen(now, p.keyOf(client, server)); {
 	case !p.agreed, p.isDraining():
 		return Wait
+	case mayRefuse:
+		return Pass
 	case err == stream.ErrFull:
 		p.counts.Overflowed++
 		p.proxy.cfg.Log.Warn("no memory for another split connection, using packet mode; raise memory.connections or memory.peer at both gateways", "peer", p.cfg.Name)

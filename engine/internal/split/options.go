@@ -14,8 +14,9 @@ type Options struct {
 	// FollowClients replaces the heartbeats by a probe at each ping while all clients ping rarely. It is
 	// set unless the configuration has a heartbeat.
 	FollowClients bool
-	// Servers lists the servers whose clients are split. If it is empty, Config.Ports does.
+	// Servers lists the servers whose clients are split. If it is empty, Ports does.
 	Servers []netip.AddrPort
+	Ports   Ports
 	// OnRequest limits split mode to the peers for which [Peer.Request] has asked for it.
 	OnRequest bool
 }

@@ -34,6 +34,8 @@ type PeerConfig struct {
 	Wake func()
 	// IsDown reports whether the peer has stopped responding. It must not block.
 	IsDown func() bool
+	// ServesSitePorts reports whether the peer is known to accept streams to the ports in Ports.ForSites.
+	ServesSitePorts func() bool
 	// OnAvoided, if set, receives the bytes of a client that split mode has kept off the link. It must not block.
 	OnAvoided func(client netip.Addr, v estimate.Volume)
 	// Attempts, if set, records whether the clients reach their servers.

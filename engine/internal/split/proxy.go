@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,9 +34,7 @@ const (
 
 // Config describes split mode at one gateway.
 type Config struct {
-	// Ports lists the ports of pub-sub servers.
-	Ports []uint16
-	// TLS lists more servers, whose clients' TLS this gateway terminates.
+	// TLS lists the servers whose clients' TLS this gateway terminates.
 	TLS map[netip.AddrPort]Termination
 
 	// Redirect is the port to which a firewall rule redirects clients, or 0.
@@ -235,16 +232,6 @@ func connectionOf(h *ip.Header) (from, to netip.AddrPort, ok bool) {
 	src, dst := quote.Ports()
 	return netip.AddrPortFrom(quote.Dst(), dst), netip.AddrPortFrom(quote.Src(), src), true
 }
-
-func (x *Proxy) covers(server netip.AddrPort) bool {
-	if servers := x.options.Load().Servers; len(servers) > 0 {
-		return slices.Contains(servers, server)
-	}
-	return slices.Contains(x.cfg.Ports, server.Port())
-}
-
-// IsBrokerPort reports whether a port is that of a pub-sub protocol.
-func (x *Proxy) IsBrokerPort(port uint16) bool { return slices.Contains(x.cfg.Ports, port) }
 
 // start runs a relay in a goroutine for which Close waits. It reports false if the proxy is closed.
 func (x *Proxy) start(relay func()) bool {

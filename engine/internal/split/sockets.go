@@ -155,12 +155,12 @@ func (p *Peer) canOpenNow(client, server netip.AddrPort) bool {
 }
 
 // connectSocket is connectServer without a stack. A connection from the host itself bypasses the
-// firewall rules for the tunnel, so the peer gets one only to a server that split mode covers.
+// firewall rules for the tunnel, so the peer gets one only to a server that this gateway's own file covers.
 func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 	var host *socket
 	var err error
 	switch a := server.Addr(); {
-	case !x.covers(server) || !a.IsGlobalUnicast() || a.Is4In6():
+	case !x.coversByOwnFile(server) || !a.IsGlobalUnicast() || a.Is4In6():
 		err = errNotCovered
 	case !x.sockets.Admit():
 		err = netstack.ErrFull

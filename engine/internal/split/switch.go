@@ -1,8 +1,6 @@
 package split
 
 import (
-	"net/netip"
-	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -73,17 +71,4 @@ func (p *Peer) Undecided() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.agreed && p.declined == ""
-}
-
-// Covers reports whether one of the two gateways would split a connection between a host at this end
-// and one behind the peer. The peer's own list of servers is empty if it has none, or if that is unknown.
-func (p *Peer) Covers(local, remote netip.AddrPort, peerServers []netip.AddrPort) bool {
-	x := p.proxy
-	if _, terminated := x.cfg.TLS[remote]; terminated || x.covers(remote) {
-		return true
-	}
-	if len(peerServers) > 0 {
-		return slices.Contains(peerServers, local)
-	}
-	return slices.Contains(x.cfg.Ports, local.Port())
 }

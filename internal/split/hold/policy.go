@@ -148,8 +148,15 @@ func (p *Policy) mayBeUrgent(topic []byte) bool {
 	return slices.ContainsFunc(p.settings.Urgent, func(f Filter) bool { return f.Match(topic) })
 }
 
-// IsMQTTPort reports whether MQTT brokers usually listen on a port, with or without TLS or WebSocket.
-func (p *Policy) IsMQTTPort(port uint16) bool { return slices.Contains(p.mqttPorts, port) }
+// IsMQTTPort reports whether MQTT brokers usually listen on a port, with or without TLS or WebSocket, or whether its
+// binding allows for one.
+func (p *Policy) IsMQTTPort(port uint16) bool {
+	switch p.registry.Bound(port) {
+	case "mqtt", "mqtt-ws", "tls", parsers.Auto:
+		return true
+	}
+	return slices.Contains(p.mqttPorts, port)
+}
 
 // Holds reports whether a window can delay a message for long enough that the connection looks idle.
 func (p *Policy) Holds() bool { return max(p.settings.Window, p.settings.ConfirmWindow) > time.Second }

@@ -15,6 +15,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/binding"
 	"sheaf/internal/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -105,7 +106,7 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	w := cmd.OutOrStdout()
 	g := hostsetup.Gateway{Config: c.config, Changed: c.changed}
 	if len(c.forward) == 0 {
-		g.LANs, g.Remote, g.Redirect = grant.Subnets, grant.Routes, redirectOf(c.config)
+		g.LANs, g.Remote, g.Redirect = grant.Subnets, grant.Routes, redirectOf(c.config, grant)
 	}
 	started, err := c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	if err != nil {
@@ -117,18 +118,13 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 
 // redirectOf returns the connections that a configuration expects the firewall to redirect. An operator
 // who has listed the servers by hand has also written the rules.
-func redirectOf(path string) hostsetup.Redirect {
+func redirectOf(path string, grant *engine.Grant) hostsetup.Redirect {
 	cfg, err := cli.LoadConfig(path)
 	if err != nil || cfg.Split == nil || len(cfg.Split.Servers) > 0 {
 		return hostsetup.Redirect{} // The path check reports an error.
 	}
-	protocols, err := config.Registry(cfg)
-	if err != nil {
-		return hostsetup.Redirect{}
-	}
-	ports := protocols.ServerPorts()
-	slices.Sort(ports)
-	return hostsetup.Redirect{Port: uint16(cfg.Split.Redirect), ServerPorts: slices.Compact(ports)}
+	ports := binding.Ports(slices.Concat(binding.Auto(grant.Ports), cfg.Bindings())) // An earlier file may lack some.
+	return hostsetup.Redirect{Port: uint16(cfg.Split.Redirect), ServerPorts: ports}
 }
 
 // joinAndRun implements --up. A site that has a configuration starts whatever becomes of its token,

@@ -23,14 +23,18 @@ func addSettings(t *display.Table, list *engine.PeerList) {
 
 // settingsCell returns a peer's entry in the settings column.
 func settingsCell(p *engine.PeerSummary) string {
-	switch s := p.Settings; {
-	case s == nil:
+	s := p.Settings
+	if s == nil {
 		return "-"
-	case len(s.Local) > 0:
-		return fmt.Sprintf("%s (local: %s)", s.State, strings.Join(s.Local, ", "))
-	default:
-		return string(s.State)
 	}
+	text := string(s.State)
+	if len(s.Local) > 0 {
+		text += " (local: " + strings.Join(s.Local, ", ") + ")"
+	}
+	if len(s.Unsupported) > 0 {
+		text += " (too old for: " + strings.Join(s.Unsupported, ", ") + ")"
+	}
+	return text
 }
 
 // writeSettings counts all sites by the state of their settings, and says why listed sites do not use them.

@@ -59,6 +59,8 @@ changes. Without arguments, set shows the settings and where each comes from.
   split.window           the longest delay of a message that needs no reply, such as QoS 0
   split.confirm_window   the longest delay of a message that awaits a reply
   split.urgent           topics that are sent at once, with commas between them
+  protocols              brokers on other ports, as NAME@PORT or auto@PORT; they are added
+                         to the list, which --unset protocols empties
   split.server, split.heartbeat, window, quiet, ack_wait, ping_wait, routes, serial
                          as in [sites]; see docs/configuration.md
   hub.endpoint           the address at which sites dial this hub
@@ -70,7 +72,7 @@ changes. Without arguments, set shows the settings and where each comes from.
 With --local, and always on a gateway that does not listen, set changes the gateway's
 own keys instead. A site's own keys win against those from its hub.
 
-Clients that were connected before split mode was turned on stay in packet mode.
+Clients that were connected before split mode covered them stay in packet mode.
 --reconnect resets their connections, four a second at each site, so that they connect
 again. The broker publishes their wills, and QoS 0 messages in flight can be lost.
 
@@ -78,6 +80,7 @@ The exit code is 0 if every connected site has the change. It is 1 if the change
 saved, but a site has declined it or has not answered in time. It is 2 after an error.`,
 		Example: `  sudo sheaf set
   sudo sheaf set profile=metered split.enabled=true --reconnect
+  sudo sheaf set protocols=mqtt@11883 --reconnect
   sudo sheaf set --site plant-7 split.window=10s 'split.urgent=alarm/#'
   sudo sheaf set --site plant-7 --unset split.window
   sudo sheaf set budget=50MB price=4EUR/GB billing_day=15`,
@@ -211,7 +214,7 @@ func (c *command) inEffect(ctx context.Context) ([]status.Setting, error) {
 func (c *command) agreesWithFile(inEffect []status.Setting) bool {
 	ignored := func(s status.Setting) bool {
 		return s.Source == setting.SourceDefault || slices.ContainsFunc(inEffect, func(o status.Setting) bool {
-			return o.Key == s.Key && o.Source == setting.SourceHub
+			return o.Key == s.Key && (o.Source == setting.SourceHub || o.Source == setting.SourceMerged)
 		})
 	}
 	return slices.Equal(slices.DeleteFunc(slices.Clone(inEffect), ignored), slices.DeleteFunc(c.file.Settings(), ignored))

@@ -18,6 +18,7 @@ var sources = map[string]string{
 	setting.SourceFleet:   "set for all sites",
 	setting.SourceLocal:   "this gateway's file",
 	setting.SourceHub:     "the hub",
+	setting.SourceMerged:  "this gateway's file and the hub",
 	setting.SourceDefault: "default",
 }
 

@@ -78,10 +78,17 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 	case s == nil:
 		return inEffectText, true
 	}
-	kept := slices.DeleteFunc(slices.Clone(s.Local), func(table string) bool {
+	isOther := func(table string) bool {
 		return keys != nil && !slices.ContainsFunc(keys, func(key string) bool { return setting.Table(key) == table })
-	})
+	}
+	kept := slices.DeleteFunc(slices.Clone(s.Local), func(table string) bool { return table == "redirect" || isOther(table) })
+	unsupported := slices.DeleteFunc(slices.Clone(s.Unsupported), isOther)
+	needsRule := slices.Contains(s.Local, "redirect") && !isOther("protocols")
 	switch {
+	case s.State == status.SettingsCurrent && len(unsupported) > 0:
+		return "Not wholly in effect, because the site needs an upgrade for " + strings.Join(unsupported, " and "), false
+	case s.State == status.SettingsCurrent && len(kept) == 0 && needsRule:
+		return `Accepted, but the slim build splits a new port only with a firewall rule ("sheaf doctor" there checks it)`, true
 	case s.State == status.SettingsCurrent && len(kept) == 0:
 		return inEffectText, true
 	case s.State == status.SettingsCurrent:

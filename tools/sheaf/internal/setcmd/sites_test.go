@@ -13,6 +13,8 @@ func TestOutcome(t *testing.T) {
 	c := command{lastUp: map[string]time.Time{"lost": time.Now()}}
 	behind := &status.Settings{State: status.SettingsBehind}
 	kept := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "window"}}
+	old := &status.Settings{State: status.SettingsCurrent, Unsupported: []string{"protocols"}}
+	slim := &status.Settings{State: status.SettingsCurrent, Local: []string{"redirect"}}
 	for _, test := range []struct {
 		peer      engine.PeerSummary
 		key, want string
@@ -22,6 +24,10 @@ func TestOutcome(t *testing.T) {
 		{engine.PeerSummary{Name: "lost", State: "down", Settings: behind}, "hub", "Offline since this command began", true},
 		{engine.PeerSummary{State: status.ConditionUp, Settings: kept}, "routes", "skips a route", false},
 		{engine.PeerSummary{State: status.ConditionUp, Settings: kept}, "quiet", "In effect", true},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: old}, "protocols", "needs an upgrade for protocols", false},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: old}, "quiet", "In effect", true},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: slim}, "protocols", "firewall rule", true},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: slim}, "quiet", "In effect", true},
 	} {
 		if got, ok := c.outcome(&test.peer, []string{test.key}); !strings.Contains(got, test.want) || ok != test.ok {
 			t.Errorf("%+v: got %q, %v", test, got, ok)

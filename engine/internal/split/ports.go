@@ -1,0 +1,61 @@
+package split
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// Ports lists the ports of pub-sub servers.
+type Ports struct {
+	All []uint16
+	// FromHub has those of All that only the settings from this gateway's hub name, and ForSites those that only its
+	// settings for its own sites name.
+	FromHub, ForSites []uint16
+}
+
+// covers reports whether this gateway splits the clients of a server.
+func (x *Proxy) covers(server netip.AddrPort) bool {
+	o := x.options.Load()
+	if len(o.Servers) > 0 {
+		return slices.Contains(o.Servers, server)
+	}
+	return slices.Contains(o.Ports.All, server.Port())
+}
+
+// coversByOwnFile is like covers, but ignores what a hub has added.
+func (x *Proxy) coversByOwnFile(server netip.AddrPort) bool {
+	o := x.options.Load()
+	return x.covers(server) && (len(o.Servers) > 0 || !slices.Contains(o.Ports.FromHub, server.Port()))
+}
+
+// mayRefuse reports whether the peer may refuse streams to a covered server, as a slim gateway does on a port that
+// its file lacks. Packet mode still reaches that server.
+func (p *Peer) mayRefuse(server netip.AddrPort) bool {
+	o := p.proxy.options.Load()
+	return len(o.Servers) == 0 && slices.Contains(o.Ports.ForSites, server.Port()) && !p.cfg.ServesSitePorts()
+}
+
+// A Site describes which clients a peer splits, as far as this gateway knows.
+type Site struct {
+	Servers  []netip.AddrPort // Servers is the peer's own list, or empty.
+	HasPorts bool             // HasPorts is set if the peer uses Ports.ForSites.
+}
+
+// Covers reports whether one of the two gateways would split a connection between a host at this end
+// and one behind the peer.
+func (p *Peer) Covers(local, remote netip.AddrPort, site Site) bool {
+	x := p.proxy
+	if _, terminated := x.cfg.TLS[remote]; terminated || x.covers(remote) && !p.mayRefuse(remote) {
+		return true
+	}
+	if len(site.Servers) > 0 {
+		return slices.Contains(site.Servers, local)
+	}
+	ports := x.options.Load().Ports
+	return slices.Contains(ports.All, local.Port()) && (site.HasPorts || !slices.Contains(ports.ForSites, local.Port()))
+}
+
+// IsBrokerPort reports whether pub-sub servers listen on a port. It takes no lock.
+func (x *Proxy) IsBrokerPort(port uint16) bool {
+	return slices.Contains(x.options.Load().Ports.All, port)
+}
