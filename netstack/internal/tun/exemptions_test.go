@@ -56,7 +56,7 @@ func TestBypass(t *testing.T) {
 		ipCommand(t, step[0])
 		awaitRoute(t, step[1], toHub)
 	}
-	awaitNoFaults(t, d)
+	awaitNoFaults(t, d, 0)
 	must(t, d.Close())
 	wantNoBypass(t)
 }

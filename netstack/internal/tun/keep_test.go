@@ -45,15 +45,15 @@ func keep(t *testing.T, d *Interface) <-chan Repair {
 }
 
 // awaitNoFaults waits until the interface has no faults.
-func awaitNoFaults(t *testing.T, d *Interface) {
+func awaitNoFaults(t *testing.T, d *Interface, limit time.Duration) {
 	t.Helper()
-	for deadline := time.Now().Add(nettest.HangGuard); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
 		faults, err := d.Faults()
 		if err == nil && len(faults) == 0 {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("after %v: %v, %v", nettest.HangGuard, faults, err)
+			t.Fatalf("after %v: %v, %v", limit, faults, err)
 		}
 	}
 }
@@ -90,9 +90,9 @@ func TestKeep(t *testing.T) {
 				t.Errorf("faults %s, %v\nwant   %s", got, err, tt.gone)
 			}
 			reports := keep(t, d) // Keep first repairs the damage done before it started.
-			awaitNoFaults(t, d)
+			awaitNoFaults(t, d, nettest.HangGuard)
 			ipCommand(t, tt.damage...)
-			awaitNoFaults(t, d)
+			awaitNoFaults(t, d, nettest.HangGuard)
 			for range 2 {
 				if r := <-reports; r.Err != nil || len(r.Mended) == 0 || r.Pause < firstPause {
 					t.Errorf("%+v", r)
@@ -140,7 +140,7 @@ func TestKeepLeaves(t *testing.T) {
 		t.Errorf("faults %q, %v\nwant   %q", got, err, want)
 	}
 	ipCommand(t, "route del 10.3.0.0/24 dev other", "route del 10.2.0.128/25 dev other")
-	awaitNoFaults(t, d)
+	awaitNoFaults(t, d, nettest.HangGuard)
 }
 
 // Read fails if the interface is removed or moved to another namespace.

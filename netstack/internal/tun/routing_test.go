@@ -69,7 +69,7 @@ func TestWithdrawnRouteIsRefused(t *testing.T) {
 		wantRoute(t, "sheaf0", host)
 		must(t, d.SetInstalled(p, false))
 		wantRoute(t, "refused", host)
-		awaitNoFaults(t, d)
+		awaitNoFaults(t, d, 0)
 		must(t, d.DelRoute(p))
 		wantRoute(t, "wan", host)
 		if err := d.SetInstalled(p, true); !errors.Is(err, ErrNoRoute) {
@@ -87,7 +87,7 @@ func TestKeepFinishesFailedInstall(t *testing.T) {
 		t.Errorf("got %v, want EEXIST", err)
 	}
 	ipCommand(t, "route del 10.128.0.0/24 dev wan")
-	awaitNoFaults(t, d)
+	awaitNoFaults(t, d, 20*time.Second)
 	wantRoute(t, "sheaf0", "10.128.0.1")
 }
 
@@ -102,7 +102,7 @@ func TestSupernets(t *testing.T) {
 	remote, local := []string{"10.2.0.1", "100.64.0.1", "203.0.113.1", "2001:db8:1::1", "fd02::1"}, []string{"10.1.0.9", "10.1.5.9", "fd01::9"}
 	wantRoute(t, "sheaf0", remote...)
 	wantRoute(t, "lan", local...)
-	awaitNoFaults(t, d)
+	awaitNoFaults(t, d, 0)
 	must(t, d.Close())
 	_, err := DropFallbacks(testFallback, all)
 	wantRoute(t, "refused", remote...)
@@ -124,7 +124,7 @@ func TestRouteChangesListNothing(t *testing.T) {
 		p := sitePrefix(i)
 		must(t, daemon.AddRoute(p), d.AddRoute(p), d.SetInstalled(p, true), d.SetInstalled(p, false))
 	}
-	awaitNoFaults(t, d)
+	awaitNoFaults(t, d, 0)
 	if got := d.kernel.seq - before; got != 3*sites+1 {
 		t.Errorf("%d requests, want three for each site and one listing for the faults", got)
 	}
