@@ -93,6 +93,9 @@ type End struct {
 	// offerFirst is set until a frame with segments has followed this end's offer on the stream.
 	offerFirst bool
 
+	// transferUntil is until when the bulk lane counts as receiving a transfer. See noteTransfer.
+	transferUntil time.Duration
+
 	// These are set if the last turn left packets or segments behind because the path was full.
 	packetsBlocked, segmentsBlocked bool
 }

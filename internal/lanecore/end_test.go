@@ -263,6 +263,20 @@ func TestScripts(t *testing.T) {
 		run:    func(s *script) { s.send(a, 1000); s.wait(600 * ms); s.send(a, 1000) },
 		want:   []string{"10ms a: 1 by datagram", "260ms b: report by datagram", "610ms a: 1 by datagram", "860ms b: report by datagram"},
 	}, {
+		name: "the bulk lane answers a transfer on the stream, and then returns to datagrams",
+		run: func(s *script) {
+			s.send(a, 1400, 1400)
+			s.wait(100 * ms)
+			s.send(b, 10)
+			s.wait(200 * ms)
+			s.send(b, 10)
+		},
+		want: []string{"10ms a: 2 by stream", "110ms b: 1 by stream", "310ms b: 1 by datagram", "560ms a: report by datagram", "810ms b: report by datagram"},
+	}, {
+		name: "one full packet is no transfer",
+		run:  func(s *script) { s.send(a, 1400); s.wait(100 * ms); s.send(b, 10) },
+		want: []string{"10ms a: 1 by stream", "110ms b: 1 by datagram", "360ms a: report by datagram"},
+	}, {
 		name: "a reply carries the answer",
 		run:  func(s *script) { s.send(a, 10); s.wait(100 * ms); s.send(b, 10) },
 		want: []string{"10ms a: 1 by datagram", "110ms b: 1 by datagram", "360ms a: report by datagram"},

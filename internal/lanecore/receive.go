@@ -5,6 +5,7 @@ import (
 
 	"sheaf/engine/thin"
 	"sheaf/internal/record"
+	"sheaf/tunnel"
 )
 
 // Skip examines the next bytes of the peer's stream, which are borrowed and must not be empty. It returns
@@ -38,11 +39,20 @@ func (e *End) Next() ([]byte, error) {
 func (e *End) Decoded(now time.Duration, f Frame) (reportDue bool) {
 	acked := e.framer.frames() - e.cfg.Codec.Outstanding()
 	e.framer.unanswered += f.Size
+	e.noteTransfer(now)
 	e.lag.acknowledged(now, acked, e.path.RTT)
 	if e.streams != nil {
 		e.streams.Heard(now, acked, e.path.RTT)
 	}
 	return e.channel.received(now, f, acked)
+}
+
+// noteTransfer keeps the bulk lane on the stream while its hosts acknowledge a transfer. The sender stands
+// still while such an ACK is lost, and the stream repairs that before the sender's TCP times out.
+func (e *End) noteTransfer(now time.Duration) {
+	if e.cfg.Class == tunnel.ClassBulk && e.framer.unanswered >= minFrameLimit {
+		e.transferUntil = now + e.path.RTT + thin.Hold
+	}
 }
 
 // Expected returns the number of the peer's next frame.

@@ -154,6 +154,9 @@ func (e *End) flush(now time.Duration, why aggregate.Reason) {
 	f := Frame{Packets: e.framer.merger.Pending()}
 	data := e.encode(now, why)
 	f.Size = len(data)
+	if now < e.transferUntil {
+		e.channel.useStream()
+	}
 	f.Datagram = e.channel.send(&e.out, now, outgoing{data, e.framer.frames(), f.Packets, e.request(now, f)})
 	if e.cfg.OnFrame != nil {
 		e.cfg.OnFrame(now, f, e.framer.arrivals)
