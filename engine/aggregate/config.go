@@ -35,6 +35,9 @@ type Config struct {
 	// Metered prefers fewer bytes to less delay. A message then waits for Window even if no other is expected, and
 	// every flow's interval counts as steady for AckWait.
 	Metered bool
+	// Interactive says that the lane carries ports of unknown purpose. A flow without topics then waits for more
+	// than 25 ms of Window only while it gets no replies, and a request suggests the protocol of its reply.
+	Interactive bool
 	// UrgentInterval is the least time between two frames that are sent for urgent packets. The first connect of a
 	// burst goes at once, and the others share frames. The interval doubles during the burst, up to half of
 	// Window. The default is 1 ms, and a gateway has no key to change it.

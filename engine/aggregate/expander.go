@@ -95,6 +95,9 @@ func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
 		start = end
 	}
 	x.merger.learn(x.decoder)
+	if x.merger.cfg.Interactive {
+		x.merger.hear(x.packets)
+	}
 	if t := x.merger.cfg.TLS; t != nil {
 		t.Acknowledged(x.decoder.Acked())
 	}

@@ -16,6 +16,7 @@ type flow struct {
 	records    *tlsRecords // records is nil unless the flow's TLS records may be decrypted.
 	tlsChecked bool        // tlsChecked is set once records has been looked up.
 	scanned    bool        // scanned is set once the flow has had payload, and so may have a scanner.
+	hasTopics  bool        // hasTopics is set once a message of the flow has had a topic.
 	crc        uint32      // crc covers all of the flow's packets, including pending ones; see wire.Digest.
 	index      int         // index is the position in flows.all.
 	used       time.Duration

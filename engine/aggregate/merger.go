@@ -274,5 +274,24 @@ func (m *Merger) learn(d *codec.Decoder) {
 	m.scheduler.Received(m.encoder.Owing() - owing)
 }
 
+// maxRequest is the size of the largest packet that may suggest a protocol for its reply. It keeps the packets
+// of a transfer from being parsed for nothing.
+const maxRequest = 1200
+
+// hear shows the peer's payloads to the parser and the scheduler of their reverse flows. The packets are
+// borrowed for the call.
+func (m *Merger) hear(packets [][]byte) {
+	for _, packet := range packets {
+		matters := len(packet) <= maxRequest || m.scheduler.HasLongWindow()
+		if !matters || m.decoder.Decode(packet, &m.seg) != nil || len(m.seg.Payload()) == 0 {
+			continue
+		}
+		if f := m.flows.byKey[m.seg.Key.Reverse()]; f != nil {
+			f.stream.Expect(m.cfg.Registry, &f.Key, m.seg.Payload())
+			f.timing.Replied()
+		}
+	}
+}
+
 // Stats returns the counters. The result is valid until the next call of any method.
 func (m *Merger) Stats() *Stats { return &m.stats }

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"slices"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
@@ -36,6 +37,10 @@ func (m *Merger) schedule(now time.Duration, f *flow) {
 	}
 	for i := range g.Spans {
 		p.Classes = p.Classes.With(g.Spans[i].Class)
+	}
+	if m.cfg.Interactive && !f.hasTopics {
+		f.hasTopics = slices.ContainsFunc(m.spans, func(s parsers.Span) bool { return len(s.Event) > 0 })
+		p.Interactive = !f.hasTopics
 	}
 	if len(m.spans) > 0 {
 		p.Topic = m.topicHash(&m.spans[0])

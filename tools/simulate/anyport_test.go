@@ -75,6 +75,47 @@ func TestSmallPacketsOnAnyPort(t *testing.T) {
 	}
 }
 
+// longWindowPlan returns a plan for packet mode with a window of 2 s.
+func longWindowPlan() *plan {
+	p := exchangePlan("quic")
+	p.configure = func(_ *site, c *engine.Config) { must(c.Window.UnmarshalText([]byte("2s"))) }
+	return p
+}
+
+// A long window delays no request or reply, even while MQTT on the same lane is batched in both directions.
+// Feeds are batched as on a pub-sub port.
+func TestLongWindowOnAnyPort(t *testing.T) {
+	s := newSimulator(t)
+	for _, x := range exchanges {
+		t.Run(x.name, func(t *testing.T) {
+			bytes, slowest := x.measure(t, s, longWindowPlan(), tunnel.ClassBulk)
+			if x.reply == 0 {
+				usual, _ := x.measure(t, s, longWindowPlan(), tunnel.ClassMessages)
+				atMost(t, "bytes", bytes, 1.1*usual)
+				return
+			}
+			limit := (exchangeRTT + 60*ms).Seconds()
+			atMost(t, "seconds", slowest.Seconds(), limit)
+			p := longWindowPlan()
+			p.ownBroker, p.broker = false, 0 // The exchange needs the port at the hub.
+			p.sessions = []session{
+				{class: tunnel.ClassBulk, every: 150 * ms, messages: 300},
+				{class: tunnel.ClassBulk, every: 150 * ms, messages: 300, down: true},
+			}
+			_, slowest = x.measure(t, s, p, tunnel.ClassBulk)
+			atMost(t, "seconds beside MQTT", slowest.Seconds(), limit)
+		})
+	}
+	t.Run("MQTT", func(t *testing.T) {
+		bytes := func(class tunnel.Class) float64 {
+			p := longWindowPlan()
+			p.ownBroker, p.sessions = false, []session{{class: class, every: 200 * ms, messages: 1000}}
+			return float64(s.check(t, p).offered)
+		}
+		atMost(t, "bytes", bytes(tunnel.ClassBulk), 1.1*bytes(tunnel.ClassMessages))
+	})
+}
+
 // Thin datagrams are outside QUIC's priorities, so those of the bulk lane must not fill the link's queue.
 func TestAlarmOvertakesSmallPackets(t *testing.T) {
 	s := newSimulator(t)

@@ -214,6 +214,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 
 	cfg := l.Codec
 	cfg.Limits = limits
+	cfg.Interactive = l.Class == tunnel.ClassBulk
 	cfg.Grant(theirs.Privacy)
 	version := min(own.Max, theirs.Max)
 	if theirs.Seals && l.TLS != nil {

@@ -39,7 +39,7 @@ const (
 )
 
 // senderBytes is the size of a sender on the heap.
-const senderBytes = 128
+const senderBytes = 144
 
 // A sender tracks whether batching blocks a flow.
 type sender struct {
@@ -58,6 +58,9 @@ type sender struct {
 	retry   uint32 // retry is the first value of blockDetector.windows that allows another exemption.
 
 	exemption exemption
+
+	feedAt  time.Duration // feedAt is when the flow's latest exchange becomes a feed, or zero.
+	replied bool          // replied is set if the flow has had a reply since that exchange began.
 }
 
 // An exemption is a period in which a flow is not batched. The zero value has ended.

@@ -14,6 +14,7 @@
 //	message in a batch            a Window above 25 ms           no further burst is expected, or the
 //	                                                             frame would fill a packet
 //	packet of a blocked sender    25 ms; with a backlog, 5 ms
+//	request or reply, not pub-sub 25 ms
 //	ACK of a busy flow            as long as a message
 //	other ACK                     AckWait/4 (25 ms); in a        all expected ACKs have arrived, or half
 //	                              steady flow, up to AckWait     have and they pause
@@ -25,7 +26,7 @@
 //
 // classify.go decides what a packet is and how long it may wait, scheduler.go combines the packets
 // of a frame, gaps.go predicts the next message, batch.go applies windows above 25 ms, and
-// blocked.go finds the senders that such a window would slow down.
+// blocked.go and exchange.go find the senders that such a window would slow down.
 //
 // A known fan-out waits only for the spread of its copies. With mosquitto that is 2.3 ms at the
 // median for 100 subscribers, and 18 ms, or several frames, for 500. While the link is full the

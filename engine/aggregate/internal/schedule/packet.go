@@ -19,6 +19,9 @@ type Packet struct {
 	Classes  Classes // Classes holds the classes of the messages in the payload.
 	Topic    uint16  // Topic is a hash of the first message's topic or type.
 
+	// Interactive is set if the flow is not known to be pub-sub, so that it may be an exchange.
+	Interactive bool
+
 	// Covered is the number of segments that a pure ACK acknowledges and no frame has acknowledged yet.
 	Covered int
 	// Expected is the number of flows that received the last such message, or that are due to

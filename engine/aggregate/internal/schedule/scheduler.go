@@ -139,9 +139,16 @@ func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
 	if f.frame != s.frames {
 		f.frame, f.acks, f.frameAck = s.frames, 0, f.lastAck
 	}
+	if s.batch.enabled() && p.Len > 0 && f.sender == nil {
+		f.sender = new(sender)
+	}
+	inExchange := p.Interactive && f.sender != nil && f.sender.inExchange(now, p)
 	old := p.TCP && f.advance(p)
 	r := s.classify(now, p, f, old)
-	if s.batch.enabled() && !old && (r.class == parsers.ClassData || r.class == parsers.ClassAck) {
+	switch batches := s.batch.enabled() && (r.class == parsers.ClassData || r.class == parsers.ClassAck); {
+	case batches && inExchange:
+		s.frame.blocked.by(now + max(r.limit, burstWindow))
+	case batches && !old:
 		s.unblock(now, p, f)
 	}
 	if g.members == 0 {
@@ -160,9 +167,6 @@ func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
 // unblock limits the wait of a new message or acknowledgement if a sender depends on it to go on.
 func (s *Scheduler) unblock(now time.Duration, p *Packet, f *Flow) {
 	if p.Len > 0 {
-		if f.sender == nil {
-			f.sender = new(sender)
-		}
 		s.blocks.add(now, f.sender, max(p.Messages, 1))
 	} else if f.frameAck != 0 && f.frameAck.Add(fullAck).LessThanEq(f.lastAck) {
 		s.frame.blocked.by(now + burstWindow) // The peer's host may have filled its TCP window.
@@ -276,6 +280,9 @@ func (s *Scheduler) Packets() int { return s.frame.packets }
 
 // Full reports whether the frame can take no more packets.
 func (s *Scheduler) Full() bool { return s.frame.full }
+
+// HasLongWindow reports whether the window is long enough for batches.
+func (s *Scheduler) HasLongWindow() bool { return s.batch.enabled() }
 
 // Batching reports whether the frame is held for further bursts of messages.
 func (s *Scheduler) Batching() bool { return s.batch.due.set }
