@@ -30,7 +30,7 @@ var layers = map[string]string{
 
 	"internal/binding":  "parsers parsers/builtin",
 	"internal/estimate": "engine/thin internal/split/stream parsers/ip tunnel",
-	"internal/lanecore": "internal/record engine/aggregate engine/thin engine/wire tunnel",
+	"internal/lanecore": "internal/record engine/aggregate engine/thin engine/wire parsers/ip tunnel",
 
 	"internal/testbed/netem":      "std",
 	"internal/testbed/mqttclient": "",
@@ -60,7 +60,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
-	"engine":                            "internal/binding internal/setting internal/configedit internal/split/hold internal/split/stream parsers engine/ netstack netstack/system parsers/ip tunnel",
+	"engine":                            "internal/binding internal/lanecore internal/setting internal/configedit internal/split/hold internal/split/stream parsers engine/ netstack netstack/system parsers/ip tunnel",
 	"engine/internal/roster":            "engine/config internal/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
 	"engine/internal/settings":          "parsers internal/binding engine/config engine/status engine/wire tunnel",
 	"engine/internal/hubs":              "engine/config engine/internal/health engine/internal/peers engine/internal/routes engine/internal/selector engine/status tunnel",

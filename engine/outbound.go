@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/wire"
+	"sheaf/internal/lanecore"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -191,25 +192,10 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 	return true
 }
 
-// classify puts pub-sub traffic and ICMP on the messages lane, and everything else on the bulk lane.
-// It uses only fields that all packets of a flow share, so that a flow is never reordered.
-//
-// Fragments and malformed packets are the exception. Their ports are not always known, so they all
-// take the bulk lane, where whole packets of the same flow may overtake them.
+// classify returns the lane for a packet.
 func (o *outbound) classify(h *ip.Header) tunnel.Class {
-	if h.Fragment.Part() {
-		return tunnel.ClassBulk
-	}
-	switch h.Proto {
-	case ip.ICMP, ip.ICMPv6:
-		return tunnel.ClassMessages
-	case ip.TCP, ip.UDP:
-		brokerPorts := o.brokerPorts.Load()
-		if src, dst := h.Ports(); brokerPorts[src] || brokerPorts[dst] {
-			return tunnel.ClassMessages
-		}
-	}
-	return tunnel.ClassBulk
+	brokerPorts := o.brokerPorts.Load()
+	return lanecore.Classify(h, func(port uint16) bool { return brokerPorts[port] })
 }
 
 // reject answers a packet with ICMP "no route". The error uses the packet's destination as its

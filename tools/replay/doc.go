@@ -1,7 +1,7 @@
 // Package replay runs a capture through two gateways in memory. It compares what comes out with
 // what went in, and counts what would have crossed the link.
 //
-//	pcap.Reader -> Replay.Add     finds the packet's direction: up to the broker, or down
+//	pcap.Reader -> Replay.Add     finds the packet's lane, and its direction: up to the broker, or down
 //	            -> lane core      builds a frame when it is due, by the capture's clock
 //	            -> carrier        counts the transport's packets
 //	            -> lane core      decodes the frame at the other end
@@ -25,7 +25,8 @@
 //   - The link has no delay, loss or limit on its rate.
 //   - In a sparse conversation, a reply waits for its request, and the hosts' retransmissions are
 //     estimated. Otherwise the hosts do not react to delay: the capture says what they send, and when.
-//   - All flows share one lane, whereas gateways have a second lane for bulk traffic.
+//   - Both lanes have the limits of Config.Lane, and share the transport's acknowledgements even over TCP.
+//   - With Secrets, all TCP takes the messages lane, and not only that of the decrypted servers.
 //   - The order of packets from different flows is not compared.
 //   - If neither the ports, a SYN nor Config.Broker shows which end of a conversation is the client,
 //     replay guesses.

@@ -39,19 +39,19 @@ type captured struct {
 // wait in their Merger instead (see deadline), so that they do not block its further messages.
 func (r *Replay) holds(f *flow) bool {
 	x := &f.of.exchange
-	return x.packets <= maxExchange && x.asking[1-f.dir] && !r.ends[1-f.dir].Merger.Batching()
+	return x.packets <= maxExchange && x.asking[1-f.dir] && !r.endOf(f).peer.codec.Merger.Batching()
 }
 
-// deadline returns when a direction's frame is due. Hosts cannot acknowledge a batch before it
+// deadline returns when an end's frame is due. Hosts cannot acknowledge a batch before it
 // has crossed, so their responses are not due until then.
-func (r *Replay) deadline(d Direction) (time.Duration, aggregate.Reason) {
-	at, why := r.cores[d].FrameDue()
-	own, other := &r.ends[d].Merger, &r.ends[1-d].Merger
+func (r *Replay) deadline(e *end) (time.Duration, aggregate.Reason) {
+	at, why := e.core.FrameDue()
+	own, other := &e.codec.Merger, &e.peer.codec.Merger
 	batchWaits := other.Batching() && !other.OnlyResponses()
 	if batchWaits && own.OnlyResponses() && why != aggregate.FlushFull {
 		at = never
 	}
-	if ack := r.cores[d].AckDue(); ack < at {
+	if ack := e.core.AckDue(); ack < at {
 		return ack, aggregate.FlushAck
 	}
 	return max(at, r.last), why
@@ -90,15 +90,16 @@ func (r *Replay) ask(at time.Duration, c captured) {
 	x.asking[d], x.senders[d].seq = true, r.seg.Seq
 }
 
-// crossed records that the packets in a direction's ledger have crossed the link. It returns how many
+// crossed records that the packets in an end's ledger have crossed the link. It returns how many
 // retransmissions the hosts would have sent while those packets waited. It also reports whether the
 // frame holds only an acknowledgement, and one that has not waited long.
-func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
-	for i, e := range r.ways[d].ledger.entries {
+func (r *Replay) crossed(from *end) (copies uint64, lone bool) {
+	d := from.dir
+	for i, e := range from.ledger.entries {
 		x := &e.flow.of.exchange
 		waited := r.now - x.since[d]
-		if !r.ends[d].Merger.Asks() {
-			waited = min(waited, r.now-r.ways[1-d].batchEnd)
+		if !from.codec.Merger.Asks() {
+			waited = min(waited, r.now-from.peer.batchEnd)
 		}
 		lone = i == 0 && !x.asking[d] && waited < minTimeout
 		copies += x.senders[1-d].answered(waited)
@@ -123,8 +124,9 @@ func (r *Replay) release() (err error) {
 		}
 		c := x.held[0]
 		r.now = max(r.now, r.last)
-		if at, why := r.cores[c.flow.dir].FrameDue(); at != never && why == aggregate.FlushFull {
-			err = r.flush(c.flow.dir, why)
+		e := r.endOf(c.flow)
+		if at, why := e.core.FrameDue(); at != never && why == aggregate.FlushFull {
+			err = r.flush(e, why)
 			continue
 		}
 		x.held[0], x.held = captured{}, x.held[1:]

@@ -2,7 +2,7 @@ package replay
 
 import "fmt"
 
-// A ledger holds the packets of one direction that wait for their frame, so that they can be compared
+// A ledger holds the packets of one end that wait for their frame, so that they can be compared
 // with what the other gateway decodes. It compares each flow's packets in the order in which they were
 // sent. The cost of an operation does not depend on the number of flows.
 type ledger struct {
@@ -32,17 +32,12 @@ func (l *ledger) send(f *flow, number int, packet []byte) {
 	}
 }
 
-// take returns the packet that the decoded packet p should equal. It reports false if no packet of p's
-// flow is left.
-func (l *ledger) take(s *sides, dir Direction, p []byte) (sent []byte, number int, ok bool) {
-	f := s.flows[flowOf(p)]
-	if f == nil || f.dir != dir || f.first == 0 {
-		return nil, 0, false
-	}
+// take returns the oldest packet of a flow, which must have one in the ledger.
+func (l *ledger) take(f *flow) (sent []byte, number int) {
 	e := &l.entries[f.first-1]
 	f.first = e.next
 	l.taken++
-	return l.packet(e), e.number, true
+	return l.packet(e), e.number
 }
 
 func (l *ledger) packet(e *entry) []byte { return l.bytes[e.from:e.to] }

@@ -45,18 +45,18 @@ func TestLedger(t *testing.T) {
 				t.Fatal(err)
 			}
 			for round := range 2 { // The second round starts from the state that the first has left.
-				w := &r.ways[Up]
-				w.Counts = Counts{}
+				w, e := &r.ways[Up], r.endOf(r.sides.flow(one))
+				*w = Counts{}
 				for i, p := range test.sent {
-					w.ledger.send(r.sides.flow(p), i+1, p)
+					e.ledger.send(r.sides.flow(p), i+1, p)
 				}
-				if err := r.check(Up, test.back); err != nil {
+				if err := r.check(e, test.back); err != nil {
 					t.Fatal(err)
 				}
 				if w.Identical != test.identical || w.Mismatched != test.mismatched || w.Rebuilt != uint64(len(test.back)) {
-					t.Errorf("round %d: %+v", round, w.Counts)
+					t.Errorf("round %d: %+v", round, *w)
 				}
-				if !w.ledger.empty() || !strings.Contains(r.Worst, test.note) || (test.note == "") != (r.Worst == "") {
+				if !e.ledger.empty() || !strings.Contains(r.Worst, test.note) || (test.note == "") != (r.Worst == "") {
 					t.Errorf("round %d: note %q, want %q", round, r.Worst, test.note)
 				}
 			}

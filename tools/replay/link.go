@@ -31,8 +31,8 @@ func (l *Link) hasDatagrams() bool { return l != nil && l.Carrier == tunnel.QUIC
 
 // core returns the configuration of the lane core that drives a codec on c's link. The path has no
 // window, so the core never holds a packet back.
-func (c *Config) core(codec *aggregate.Lane) lanecore.Config {
-	core := lanecore.Config{Codec: codec, Class: tunnel.ClassMessages, Datagrams: c.Link.hasDatagrams(), Padded: c.Lane.Pad != 0}
+func (c *Config) core(codec *aggregate.Lane, class tunnel.Class) lanecore.Config {
+	core := lanecore.Config{Codec: codec, Class: class, Datagrams: c.Link.hasDatagrams(), Padded: c.Lane.Pad != 0}
 	if l := c.Link; l != nil {
 		core.Path, core.Stall = tunnel.Path{RTT: l.RTT, MinRTT: l.RTT}, l.Stall
 		core.Reliable = l.Carrier != tunnel.QUIC

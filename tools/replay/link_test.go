@@ -69,7 +69,7 @@ func TestAcknowledgementIsDue(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at, _ := r.deadline(Down); at != c.want {
+		if at, _ := r.deadline(r.ends[tunnel.ClassBulk][Down]); at != c.want {
 			t.Errorf("%s: due at %v, want %v", name, at, c.want)
 		}
 	}

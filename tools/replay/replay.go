@@ -9,8 +9,8 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
-	"sheaf/internal/lanecore"
 	"sheaf/parsers"
+	"sheaf/tunnel"
 )
 
 // Config describes a replay.
@@ -96,12 +96,11 @@ func (e *FaultError) Unwrap() error { return e.Err }
 // A Replay is two gateways that are joined in memory. Each capture needs a new one from New.
 type Replay struct {
 	cfg    Config
-	ends   [2]*aggregate.Lane // ends holds the codecs, indexed by the Direction in which they send.
-	cores  [2]*lanecore.End   // cores decide what the ends send, and when.
-	tables [2]*seal.Table     // tables holds their TLS connections. They are nil without Config.Secrets.
+	ends   [tunnel.NumClasses][2]*end // ends is indexed by lane, and by the Direction in which they send.
+	tables [2]*seal.Table             // tables holds the gateways' TLS connections. They are nil without Config.Secrets.
 	seg    parsers.Segment
 	parse  parsers.Decoder
-	ways   [2]way
+	ways   [2]Counts // ways excludes Carried, which the link counts.
 	link   *carrier
 	rivals []*rival
 	bridge *bridge      // bridge is nil without Config.Compare.
@@ -124,22 +123,6 @@ type Replay struct {
 	Worst string
 }
 
-// A way is one direction of a Replay.
-type way struct {
-	Counts   // Counts excludes Carried, which the link counts.
-	ledger   ledger
-	batchEnd time.Duration // batchEnd is when the latest batch was sent.
-}
-
-// newLane returns one end of a lane on a gateway that has memory to spare.
-func newLane(cfg aggregate.Config) (*aggregate.Lane, error) {
-	l, err := aggregate.NewLane(cfg)
-	if err == nil {
-		l.SetSpare(int(cfg.Limits.Model))
-	}
-	return l, err
-}
-
 // New returns a Replay at the start of an epoch. The gateways negotiate their limits as live ones do.
 func New(cfg Config) (*Replay, error) {
 	hello := wire.Hello{Min: wire.Version, Max: wire.Version, Limits: cfg.Lane.Limits}
@@ -154,18 +137,15 @@ func New(cfg Config) (*Replay, error) {
 		return nil, fmt.Errorf("starting a lane: %w", err)
 	}
 	r := &Replay{cfg: cfg, link: newCarrier(&cfg), skips: make(map[string]uint64)}
-	r.sides = newSides(cfg.Lane.Registry, cfg.Broker)
+	r.sides = newSides(cfg.Lane.Registry, cfg.Broker, r.classify)
 	r.sides.guests = newGuests(cfg.Names)
-	for i := range r.ends {
-		lane := cfg.Lane
-		if cfg.Secrets != nil {
-			r.tables[i] = r.table(Direction(i))
-			lane.TLS = r.tables[i]
+	if cfg.Secrets != nil {
+		r.tables = [2]*seal.Table{r.table(Up), r.table(Down)}
+	}
+	for class := range tunnel.NumClasses {
+		if r.ends[class], err = r.newEnds(class); err != nil {
+			return nil, err
 		}
-		if r.ends[i], err = newLane(lane); err != nil {
-			return nil, fmt.Errorf("starting a lane: %w", err)
-		}
-		r.cores[i] = lanecore.New(cfg.core(r.ends[i]))
 	}
 	if cfg.Compare {
 		if r.rivals, err = newRivals(&cfg); err != nil {
@@ -233,18 +213,19 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 func (r *Replay) merge(at time.Duration, c captured) error {
 	f, packet := c.flow, c.packet
 	r.ask(at, c)
-	r.ways[f.dir].ledger.send(f, c.number, packet)
-	if err := r.foresee(f.dir, packet); err != nil {
+	e := r.endOf(f)
+	e.ledger.send(f, c.number, packet)
+	if err := r.foresee(e, packet); err != nil {
 		return err
 	}
 	start := time.Now()
-	err := r.cores[f.dir].Add(at, packet)
+	err := e.core.Add(at, packet)
 	r.Encode += time.Since(start)
 	if err != nil {
 		return fmt.Errorf("packet %d: %w", c.number, err)
 	}
 	if !f.of.recognised {
-		f.of.recognised = r.ends[f.dir].Merger.Protocol(&f.key) != parsers.Opaque
+		f.of.recognised = e.codec.Merger.Protocol(&f.key) != parsers.Opaque
 	}
 	return nil
 }
@@ -253,15 +234,15 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 // place, so a reply can appear in it before the request has crossed the lane. To make up for that, the
 // receiving end is shown a hello before it has decoded it. If only that end has the session keys, it
 // sends its waiting frame at once, so that the sending end gets them in time.
-func (r *Replay) foresee(dir Direction, packet []byte) error {
-	near, far := r.tables[dir], r.tables[1-dir]
+func (r *Replay) foresee(e *end, packet []byte) error {
+	near, far := r.tables[e.dir], r.tables[e.peer.dir]
 	if near == nil || !r.parsePayload(packet) || r.seg.TransportLen == 0 {
 		return nil
 	}
 	far.Passed(&r.seg.Key, 0, r.seg.Payload())
 	onlyFarHasKeys := !near.Knows(&r.seg.Key) && far.Knows(&r.seg.Key)
-	if onlyFarHasKeys && r.ends[1-dir].Merger.Pending() > 0 {
-		return r.flush(1-dir, aggregate.FlushUrgent)
+	if onlyFarHasKeys && e.peer.codec.Merger.Pending() > 0 {
+		return r.flush(e.peer, aggregate.FlushUrgent)
 	}
 	return nil
 }
@@ -294,15 +275,17 @@ func (r *Replay) Finish() error {
 // drain sends all packets that wait or are held, whether they are due or not.
 func (r *Replay) drain(at time.Duration) error {
 	r.now = max(r.now, at)
-	for d := Up; !r.ways[Up].ledger.empty() || !r.ways[Down].ledger.empty(); d = 1 - d {
-		if r.ways[d].ledger.empty() {
-			continue
-		}
-		if err := r.flush(d, aggregate.FlushEnd); err != nil {
-			return err
-		}
-		if err := r.release(); err != nil {
-			return err
+	for _, ends := range r.ends {
+		for e := ends[Up]; !e.ledger.empty() || !e.peer.ledger.empty(); e = e.peer {
+			if e.ledger.empty() {
+				continue
+			}
+			if err := r.flush(e, aggregate.FlushEnd); err != nil {
+				return err
+			}
+			if err := r.release(); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -316,31 +299,39 @@ func (r *Replay) advance(at time.Duration, inclusive bool) error {
 		if r.fault != nil {
 			break
 		}
-		dir := Up
-		due, why := r.deadline(Up)
-		if down, reason := r.deadline(Down); down < due {
-			dir, due, why = Down, down, reason
-		}
+		e, due, why := r.nextDue()
 		if isDue := due < at || inclusive && due == at; !isDue {
 			return nil
 		}
 		r.now = max(r.now, due)
-		r.fault = r.flush(dir, why)
+		r.fault = r.flush(e, why)
 	}
 	return r.fault
 }
 
+// nextDue returns the end whose frame is due first, with the time and the reason.
+func (r *Replay) nextDue() (next *end, due time.Duration, why aggregate.Reason) {
+	for _, ends := range r.ends {
+		for _, e := range ends {
+			if at, reason := r.deadline(e); next == nil || at < due {
+				next, due, why = e, at, reason
+			}
+		}
+	}
+	return next, due, why
+}
+
 // flush sends a frame, which is a report if no packet waits, and checks what the other end decodes.
-func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
-	w, m := &r.ways[dir], &r.ends[dir].Merger
+func (r *Replay) flush(e *end, why aggregate.Reason) error {
+	dir, w, m := e.dir, &r.ways[e.dir], &e.codec.Merger
 	if m.Batching() {
-		w.batchEnd = r.now
+		e.batchEnd = r.now
 	}
 	before, start := m.Stats().BytesFrames, time.Now()
-	out := r.cores[dir].Flush(r.now, why)
+	out := e.core.Flush(r.now, why)
 	middle := time.Now()
 	var packets [][]byte
-	err := r.cores[1-dir].Deliver(r.now, out, func(decoded [][]byte) error {
+	err := e.peer.core.Deliver(r.now, out, func(decoded [][]byte) error {
 		packets = decoded // The packets stay valid, because no other frame follows.
 		return nil
 	})
@@ -348,34 +339,42 @@ func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 	r.Encode += middle.Sub(start)
 
 	size := m.Stats().BytesFrames - before
-	onLink := r.link.carry(dir, r.now, burst{Output: out, extra: r.resend(r.crossed(dir)), isReport: w.ledger.empty()})
+	b := burst{Output: out, extra: r.resend(r.crossed(e)), isReport: e.ledger.empty()}
+	onLink := r.link.carry(dir, r.now, b)
 	w.Frames++
 	w.BytesFrames += size
-	r.sides.guests.count(&w.ledger, int(size), onLink)
+	r.sides.guests.count(&e.ledger, int(size), onLink)
 	if r.survey != nil {
-		r.survey.devices.count(&w.ledger, onLink)
+		r.survey.devices.count(&e.ledger, onLink)
 		r.survey.timeline.carry(r.now, r.Total().Carried)
 	}
 	if err != nil {
-		for d := range r.ways {
-			r.ways[d].Mismatched += r.ways[d].ledger.pending()
+		for _, ends := range r.ends {
+			for d := range ends {
+				r.ways[d].Mismatched += ends[d].ledger.pending()
+			}
 		}
 		return &FaultError{Direction: dir, Frame: w.Frames, Err: err}
 	}
 	for _, v := range r.rivals {
-		if err := v.frame(dir, r.now, &w.ledger, m.Asks()); err != nil {
+		if err := v.frame(dir, r.now, &e.ledger, m.Asks()); err != nil {
 			return err
 		}
 	}
-	return r.check(dir, packets)
+	if r.split != nil && e.class == tunnel.ClassBulk {
+		if err := r.split.carryBulk(dir, r.now, b); err != nil {
+			return err
+		}
+	}
+	return r.check(e, packets)
 }
 
 // check compares the packets of a frame with those that were sent.
-func (r *Replay) check(dir Direction, packets [][]byte) error {
-	w := &r.ways[dir]
+func (r *Replay) check(e *end, packets [][]byte) error {
+	dir, w := e.dir, &r.ways[e.dir]
 	identical := uint64(0)
 	for _, p := range packets {
-		switch sent, number, ok := w.ledger.take(r.sides, dir, p); {
+		switch sent, number, ok := e.take(r.sides.flows[flowOf(p)]); {
 		case ok && string(sent) == string(p):
 			identical++
 		case ok:
@@ -389,13 +388,13 @@ func (r *Replay) check(dir Direction, packets [][]byte) error {
 			}
 		}
 	}
-	if number, lost := w.ledger.lost(); lost {
+	if number, lost := e.ledger.lost(); lost {
 		r.note("packet %d %s was lost", number, dir)
 	}
 	w.Rebuilt += uint64(len(packets))
 	w.Identical += identical
-	w.Mismatched += max(uint64(len(packets)), w.ledger.size()) - identical
-	w.ledger.reset()
+	w.Mismatched += max(uint64(len(packets)), e.ledger.size()) - identical
+	e.ledger.reset()
 	return nil
 }
 
@@ -416,13 +415,19 @@ func (r *Replay) note(format string, args ...any) {
 
 // Way returns the counters of one direction.
 func (r *Replay) Way(d Direction) Counts {
-	c := r.ways[d].Counts
+	c := r.ways[d]
 	c.Carried = r.link.ways[d]
 	return c
 }
 
-// Stats returns the counters of a direction's encoder. They are valid until the next call.
-func (r *Replay) Stats(d Direction) *aggregate.Stats { return r.ends[d].Merger.Stats() }
+// Stats returns the counters of a direction's encoders. They are valid until the next call.
+func (r *Replay) Stats(d Direction) *aggregate.Stats {
+	sum := new(aggregate.Stats)
+	for _, ends := range r.ends {
+		sum.Accumulate(ends[d].codec.Merger.Stats())
+	}
+	return sum
+}
 
 // Total returns the sum of both directions.
 func (r *Replay) Total() Counts {

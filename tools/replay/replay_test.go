@@ -14,6 +14,7 @@ import (
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"
+	"sheaf/tunnel"
 )
 
 // captures returns the names of the captures in the repository.
@@ -180,10 +181,10 @@ func TestFault(t *testing.T) {
 	}
 	packets := load(t, filepath.Join("..", "..", "testdata", "fanoutskew-20-qos1.pcap.gz"))[:10]
 	// An end that has missed a frame does not know what the next refers to.
-	r.ends[Up].Merger.Add(0, packets[0].data)
-	r.ends[Down].Merger.Add(0, packets[0].data)
-	r.ends[Up].Merger.Flush(nil, 0, aggregate.FlushEnd)
-	r.ends[Down].Merger.Flush(nil, 0, aggregate.FlushEnd)
+	for _, e := range r.ends[tunnel.ClassMessages] {
+		e.codec.Merger.Add(0, packets[0].data)
+		e.codec.Merger.Flush(nil, 0, aggregate.FlushEnd)
+	}
 	for _, p := range packets {
 		if err = r.Add(p.at, p.data); err != nil {
 			break

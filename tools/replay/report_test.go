@@ -63,7 +63,7 @@ func TestOddPorts(t *testing.T) {
 
 // TestOddPortsAfterForgetting checks that the counters of ports outlive their flows.
 func TestOddPortsAfterForgetting(t *testing.T) {
-	s := newSides(builtin.Registry(), Endpoint{})
+	s := newSides(builtin.Registry(), Endpoint{}, oneLane)
 	for _, p := range stream(40002, 7777, "no known protocol") {
 		s.flow(p)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
+	"sheaf/tunnel"
 )
 
 // An Endpoint is the address of a broker. Port 0 matches any port.
@@ -49,14 +50,15 @@ func (e Endpoint) is(addr netip.Addr, port uint16) bool {
 // sides decides the direction of each packet, by finding out which end of its conversation is the
 // client.
 type sides struct {
-	known   map[uint16]bool // known has the usual ports of brokers.
-	broker  Endpoint
-	met     bool // met is set once the broker has appeared in a packet.
-	flows   map[parsers.FlowKey]*flow
-	servers map[netip.AddrPort]bool       // servers has the broker's end of each TCP flow.
-	hosts   map[parsers.FlowKey]Direction // hosts is keyed by addresses alone, for flows without ports.
-	unknown map[service]uint64            // unknown counts the bytes of forgotten, unrecognised conversations.
-	guests  *guests                       // guests is nil without Config.Names.
+	known    map[uint16]bool // known has the usual ports of brokers.
+	broker   Endpoint
+	met      bool // met is set once the broker has appeared in a packet.
+	flows    map[parsers.FlowKey]*flow
+	servers  map[netip.AddrPort]bool          // servers has the broker's end of each TCP flow.
+	hosts    map[parsers.FlowKey]Direction    // hosts is keyed by addresses alone, for flows without ports.
+	unknown  map[service]uint64               // unknown counts the bytes of forgotten, unrecognised conversations.
+	classify func(*flow, []byte) tunnel.Class // classify returns the lane for a first packet.
+	guests   *guests                          // guests is nil without Config.Names.
 }
 
 // A service is the port at the broker's end of a conversation.
@@ -68,9 +70,10 @@ type service struct {
 // A conversation is a flow together with its reverse.
 type conversation struct {
 	service    service
-	bytes      uint64 // bytes is the size of its IP packets that settle has not yet counted.
-	recognised bool   // recognised is set once a parser has recognised either flow.
-	guests     []int  // guests has the indexes of the guests at its ends.
+	class      tunnel.Class // class is its lane.
+	bytes      uint64       // bytes is the size of its IP packets that settle has not yet counted.
+	recognised bool         // recognised is set once a parser has recognised either flow.
+	guests     []int        // guests has the indexes of the guests at its ends.
 	exchange   exchange
 }
 
@@ -86,8 +89,8 @@ type flow struct {
 // maxFlows is the default of Config.MaxFlows.
 const maxFlows = 1 << 20
 
-func newSides(reg *parsers.Registry, broker Endpoint) *sides {
-	s := &sides{known: make(map[uint16]bool), broker: broker, unknown: make(map[service]uint64)}
+func newSides(reg *parsers.Registry, broker Endpoint, classify func(*flow, []byte) tunnel.Class) *sides {
+	s := &sides{known: make(map[uint16]bool), broker: broker, classify: classify, unknown: make(map[service]uint64)}
 	for _, p := range reg.ServerPorts() {
 		s.known[p] = true
 	}
@@ -142,6 +145,7 @@ func (s *sides) meet(packet []byte, key parsers.FlowKey) *flow {
 	}
 	c := &conversation{service: service{key.Proto, server.Port()}, guests: s.guests.of(&key)}
 	f := &flow{key: key, dir: dir, of: c}
+	c.class = s.classify(f, packet)
 	s.flows[key] = f
 	if reverse != key { // The two are equal if a host talks to itself.
 		s.flows[reverse] = &flow{key: reverse, dir: 1 - dir, of: c}

@@ -7,6 +7,7 @@ import (
 
 	"sheaf/parsers/builtin"
 	"sheaf/parsers/ip"
+	"sheaf/tunnel"
 )
 
 func TestParseEndpoint(t *testing.T) {
@@ -79,7 +80,7 @@ func TestSides(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			s := newSides(builtin.Registry(), broker)
+			s := newSides(builtin.Registry(), broker, oneLane)
 			for range 2 {
 				for i, p := range test.packets {
 					if got := s.flow(p).dir; got != test.want[i] {
@@ -128,6 +129,8 @@ func TestFlowOf(t *testing.T) {
 	}
 	for n := range 41 {
 		flowOf(tcp(1, 2, 2, false)[:min(n, 40)])
-		newSides(builtin.Registry(), Endpoint{}).flow(tcp(1, 2, 2, false)[:min(n, 40)])
+		newSides(builtin.Registry(), Endpoint{}, oneLane).flow(tcp(1, 2, 2, false)[:min(n, 40)])
 	}
 }
+
+func oneLane(*flow, []byte) tunnel.Class { return tunnel.ClassMessages }

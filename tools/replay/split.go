@@ -14,6 +14,7 @@ import (
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 	"sheaf/tools/replay/internal/splitmodel"
+	"sheaf/tunnel"
 )
 
 // SplitConfig asks for a prediction of split mode. The windows are those of the clients' gateway.
@@ -79,11 +80,11 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 			if r.cfg.Secrets != nil {
 				lane.TLS = shared.table(Direction(i))
 			}
-			codec, err := newLane(lane)
+			codec, err := newCodec(lane, tunnel.ClassMessages)
 			if err != nil {
-				return nil, fmt.Errorf("starting a lane: %w", err)
+				return nil, err
 			}
-			model.Cores[i] = r.cfg.core(codec)
+			model.Cores[i] = r.cfg.core(codec, tunnel.ClassMessages)
 		}
 		t.models, t.links = append(t.models, splitmodel.New(model)), append(t.links, link)
 	}
@@ -100,6 +101,9 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 		t.models, t.links, t.capture = nil, nil, nil
 		return nil
 	}
+	if f.of.class == tunnel.ClassBulk {
+		return nil // carryBulk counts its frame.
+	}
 	from := splitmodel.End(f.dir)
 	var w splitmodel.Write
 	split := t.covers(f) && t.decoder.Decode(packet, &t.segment) == nil && t.segment.TransportLen > 0
@@ -113,6 +117,15 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 		}
 		return m.AddPacket(at, from, packet)
 	})
+}
+
+// carryBulk counts a burst of the main replay's bulk lane, which split mode does not change.
+func (t *splitTrials) carryBulk(d Direction, now time.Duration, b burst) error {
+	err := t.try(func(m *splitmodel.Model) error { return m.Advance(now) })
+	for _, l := range t.links {
+		l.carry(d, now, b)
+	}
+	return err
 }
 
 func (t *splitTrials) abandoned() bool { return t.cfg.MaxPackets > 0 && t.packets > t.cfg.MaxPackets }

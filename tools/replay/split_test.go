@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -112,5 +113,30 @@ func TestSplitOfEstablishedConnections(t *testing.T) {
 	p := replayFile(t, "testdata/idle-100ms.pcap.zst", splitConfig(20*time.Millisecond))
 	if n := p.Split[0].CarrierPackets; n < 6 || n > 16 {
 		t.Errorf("%d datagrams", n)
+	}
+}
+
+// Traffic on another port adds its own frames in both modes, and does not cut the windows short.
+func TestSplitBesideTheBulkLane(t *testing.T) {
+	run := func(polls bool) *Report {
+		r, err := New(splitConfig(10 * time.Second))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, p := range load(t, "testdata/reconnecting-100ms.pcap.zst") {
+			err = errors.Join(err, r.Add(p.at, p.data))
+			if polls && i%10 == 0 {
+				err = errors.Join(err, r.Add(p.at, udp(161, "poll")))
+			}
+		}
+		if err := errors.Join(err, r.Finish()); err != nil {
+			t.Fatal(err)
+		}
+		return r.Report("site", nil)
+	}
+	without, with := run(false), run(true)
+	inPacketMode, inSplitMode := with.BytesWire-without.BytesWire, with.Split[0].BytesWire-without.Split[0].BytesWire
+	if inPacketMode == 0 || inSplitMode != inPacketMode {
+		t.Errorf("the polls add %d bytes in packet mode, and %d in split mode", inPacketMode, inSplitMode)
 	}
 }

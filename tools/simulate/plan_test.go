@@ -44,7 +44,8 @@ type plan struct {
 	draining  time.Duration
 	unnoticed bool // unnoticed means that no epoch may end, and no packet may be dropped or refused.
 
-	bug func(s *site, packet []byte) // bug, if set, delivers packets in place of the gateway, to plant a violation.
+	tap func(at time.Duration, packet []byte) // tap, if set, borrows each packet that a host sends.
+	bug func(s *site, packet []byte)          // bug, if set, delivers packets in place of the gateway, to plant a violation.
 }
 
 const (

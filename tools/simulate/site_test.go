@@ -154,6 +154,9 @@ func (s *site) toGateway(packet []byte) { s.w.locked(func() { s.toGatewayLocked(
 
 func (s *site) toGatewayLocked(packet []byte) {
 	s.w.hashLocked(packet)
+	if tap := s.w.plan.tap; tap != nil {
+		tap(s.w.now(), packet)
+	}
 	if verbose >= traceHosts {
 		s.w.note("%s takes %s", s.name, describe(packet))
 	}
