@@ -79,7 +79,7 @@ func TestDissectorFields(t *testing.T) {
 			send(layers.IPProtocolTCP, &tcp, segment)
 			tcp.Seq += uint32(len(segment))
 		}
-		for _, d := range []string{"\x20", "\x21", "\x22abcd\x00\x08", "\x23abcd\x00\x08", "\x01\x2a\xcd0123456789abcdef", "\x01short"} {
+		for _, d := range []string{"\x20", "\x21", "\x22abcd\x00\x08", "\x23abcd\x00\x08", "\x01\x2a\xcd0123456789abcdef", "\x31\x2b\xce0123456789abcdef", "\x01short"} {
 			send(layers.IPProtocolUDP, &layers.UDP{SrcPort: 50000, DstPort: 4747}, []byte(d))
 		}
 	}
@@ -91,7 +91,8 @@ func TestDissectorFields(t *testing.T) {
 		"lane.class": "1", "lane.epoch": "9", "hello.min": "4", "hello.max": "5", "hello.flows": "11", "hello.bytes": "15", "hello.pad": "6",
 		"echo.reply": "6", "echo.clock": "1000000000000", "echo.mtu": "1400", "echo.program": "1.0", "echo.request": "7",
 		"frame.length": "208 4", "frame.digest": "0xf1020304 0x00000000", "frame.size": "200", "frame.coding": "3", "frame.literals": "ab",
-		"mark.skip": "300", "mark.lack": "5", "signal.type": "0x20 0x21 0x22 0x23", "signal.delay": "8 8", "thin.counter": "42", "thin.sealed": "cd",
+		"mark.skip": "300", "mark.lack": "5", "signal.type": "0x20 0x21 0x22 0x23", "signal.delay": "8 8",
+		"thin.class": "0 1", "thin.counter": "42 43", "thin.sealed": "cd ce",
 		"offer.heartbeat": "60", "note.kind": "2", "note.body": "ef", "request": "7 9",
 	}
 	fields := []string{"malformed"}
