@@ -27,13 +27,17 @@ import (
 // What a running gateway with the same control socket holds counts as free. A missing permission is
 // only a warning, because the gateway may run as another user.
 func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
-	if err := cfg.Validate(); err != nil {
+	known := len(cfg.Warnings()) // The caller has these from reading the file.
+	cfg, err = config.Accept(cfg)
+	if err != nil {
 		return nil, err
 	}
-	cfg = config.Normalize(cfg)
-	c := &rehearsal{cfg: cfg}
-	c.peers, _ = InspectPeers(cfg) // A bad file does not stop a gateway.
-	c.warnings = config.RoutingWarnings(cfg, c.peers)
+	c := &rehearsal{cfg: cfg, peers: cfg.Peers, warnings: slices.Clone(cfg.Warnings()[known:])}
+	if dir, err := inspectPeerDir(cfg); err == nil { // A bad file does not stop a gateway.
+		c.peers = slices.Concat(cfg.Peers, dir.Peers())
+		c.warnings = append(c.warnings, dir.Warnings()...)
+	}
+	c.warnings = append(c.warnings, config.RoutingWarnings(cfg, c.peers)...)
 	c.findRunning(ctx)
 	for _, step := range []func() error{c.control, c.metrics, c.page, c.listen, c.userspace, c.tlsStack, c.redirect, c.guests, c.tun} {
 		switch err := step(); {

@@ -43,7 +43,7 @@ func (g *Gateway) Reread() (ReloadResult, error) {
 		g.log.Error("reload failed: peers, keys and routes are unchanged", "err", err)
 		return ReloadResult{}, err
 	}
-	r := ReloadResult{Peers: g.peers.Len(), Routes: len(g.Routes()), Warnings: slices.Clone(cfg.Warnings())}
+	r := ReloadResult{Peers: g.peers.Len(), Routes: len(g.Routes()), Warnings: slices.Concat(cfg.Warnings(), g.roster.Warnings())}
 	if err != nil {
 		g.log.Warn("the peers were reloaded, but some settings were not applied", "err", err)
 		r.Unapplied = strings.Split(strings.TrimPrefix(err.Error(), ErrInPart.Error()+": "), "\n")

@@ -82,7 +82,8 @@ type Gateway struct {
 // New sets up a gateway: its TUN interface, addresses, routes and sockets. Call [Gateway.Run] to
 // carry packets and [Gateway.Close] to release everything. A [logs.Limiter] limits the log rate.
 //
-// The configuration may come from a file or a struct literal. If it is invalid, the error wraps [ErrConfig].
+// The configuration may come from a file or a struct literal. If [config.Accept] refuses it, the error
+// wraps [ErrConfig].
 func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
 	limiter := logs.NewLimiter(log.Handler())
 	g, err := NewOn(cfg, slog.New(limiter), nil, nil)
@@ -97,10 +98,10 @@ func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
 // NewOn is like [New], but uses the given port instead of the configured one and the given network
 // instead of the host's. Either may be nil. The gateway closes the port. The log rate is not limited.
 func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*Gateway, error) {
-	if err := cfg.Validate(); err != nil {
+	cfg, err := config.Accept(cfg)
+	if err != nil {
 		return nil, err
 	}
-	cfg = config.Normalize(cfg)
 	g := &Gateway{own: cfg, cfg: cfg, reloaded: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, port, log)}
 	if err := g.setUp(network); err != nil {
 		return nil, errors.Join(err, g.Close())

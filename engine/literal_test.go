@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"sheaf/engine/logs/logtest"
 	"sheaf/tunnel"
 )
 
@@ -30,6 +32,21 @@ func TestConfigLiteral(t *testing.T) {
 	must(t, err)
 	defer g.Close()
 	must(t, g.Reload(&cfg))
+
+	lax := cfg
+	lax.Keepalive = Duration{Duration: 500 * time.Millisecond, Set: true}
+	warnings, err := Check(t.Context(), &lax)
+	must(t, err)
+	var logged logtest.Buffer
+	tolerant, err := New(&lax, slog.New(slog.NewTextHandler(&logged, nil)))
+	must(t, err)
+	defer tolerant.Close()
+	must(t, tolerant.Reload(&lax))
+	for _, text := range []string{strings.Join(warnings, "\n"), logged.String()} {
+		if !strings.Contains(text, "expected 1s to 1h") {
+			t.Errorf("no warning about the keepalive in %q", text)
+		}
+	}
 
 	cfg.Forward[0].To = "broker"
 	_, checkErr := Check(t.Context(), &cfg)

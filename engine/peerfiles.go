@@ -107,6 +107,16 @@ func InspectPeers(cfg *Config) ([]Peer, []error) {
 	return slices.Concat(cfg.Peers, dir.Peers()), dir.Faults()
 }
 
+// PeerFileWarnings is like [Config.Warnings] for the peer files that a gateway would apply. Each
+// warning starts with the file's path.
+func PeerFileWarnings(cfg *Config) []string {
+	dir, err := inspectPeerDir(cfg)
+	if err != nil {
+		return nil // InspectPeers reports this.
+	}
+	return dir.Warnings()
+}
+
 // inspectPeerDir reads the peer directory for a command, whose user may not have the gateway's key.
 func inspectPeerDir(cfg *Config) (*peerdir.Dir, error) {
 	var own tunnel.Fingerprint

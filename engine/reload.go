@@ -22,10 +22,10 @@ var ErrInPart = errors.New("partly applied")
 // disconnected. ErrInPart is returned, for example, if the key file is unreadable or a change needs
 // a restart. After any other error, nothing has changed.
 func (g *Gateway) Reload(cfg *Config) error {
-	if err := cfg.Validate(); err != nil {
+	cfg, err := config.Accept(cfg)
+	if err != nil {
 		return err
 	}
-	cfg = config.Normalize(cfg)
 	g.reloadMu.Lock()
 	defer g.reloadMu.Unlock()
 	logWarnings(g.log, cfg)

@@ -11,7 +11,7 @@ func TestTariff(t *testing.T) {
 	for text, want := range map[string]Price{
 		"4 EUR/GB": {"EUR", 4}, "0.5$/MB": {"$", 500}, "10 € / 500 MB": {"€", 20}, "0 zł/kB": {"zł", 0}, "1024 JPY/KiB": {"JPY", 1e9},
 		"$0.09/GB": {"$", 0.09}, "€4.50/GB": {"€", 4.5}, "4,50\u00a0€/GB": {"€", 4.5}, "4 eur/gb": {"EUR", 4}, "4,5 EUR/GB": {"EUR", 4.5},
-		" USD 1,500.00 per TB ": {"USD", 1.5}, "1.125 EUR/GB": {"EUR", 1.125}, "$.5/GB": {"$", 0.5}, "1 abcdefgh/GB": {"abcdefgh", 1},
+		" USD 1,500.00 per TB ": {"USD", 1.5}, "1.500 EUR/GB": {"EUR", 1.5}, "1.125 EUR/GB": {"EUR", 1.125}, "$.5/GB": {"$", 0.5}, "1 abcdefgh/GB": {"abcdefgh", 1},
 	} {
 		var p Price
 		if err := p.UnmarshalText([]byte(text)); err != nil || p != want {
@@ -39,7 +39,7 @@ func TestNoTariff(t *testing.T) {
 	}
 	refused(new(Price), "not a price like", "", "4", "4/GB", "4 EUR", "-4 EUR/GB", "$4 EUR/GB", "Rs.50/GB", "1 abcdefghi/GB", "4 EUR/500", "NaN EUR/GB", "1e999 EUR/GB", "4 \x1b/GB", "4 \xff/GB")
 	refused(new(Price), "is not one of the units B, kB", "4 EUR/Gb", "4 EUR/month")
-	refused(new(Price), "write 1500 or 1.5", "1,500 EUR/GB", "1.500 EUR/GB", "4 EUR/1,500 MB")
+	refused(new(Price), "write 1500 or 1.5", "1,500 EUR/GB", "4 EUR/1,500 MB")
 	refused(new(Price), "not between", "4 EUR/0 GB")
 	refused(new(Budget), "not a budget like", "", "500", "MB", "500 MB/day", "-1 MB/month")
 	refused(new(Budget), "is not one of the units B, kB", "20 EUR/month")

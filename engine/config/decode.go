@@ -13,6 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
+	"sheaf/internal/quantity"
 	"sheaf/internal/usertext"
 )
 
@@ -132,8 +133,13 @@ func (w *walker) child(table *outline, spelling string) (*outline, error) {
 	f := table.lookupKey(spelling)
 	key, typ := f.key, f.typ
 	if o := table.keys[key]; o != nil {
-		if o.spelling != spelling { // The decoder would let one silently replace the other.
+		switch {
+		case o.spelling == spelling:
+		case isTable(typ) || isTableArray(typ): // The decoder could drop whole peers or tables.
 			return nil, fmt.Errorf("%s is written both as %q and as %q: use %q only", o.name, o.spelling, spelling, key)
+		default:
+			w.doc.warnAt(w.line, "%s is written both as %q and as %q, and the last value applies: use %q only", o.name, o.spelling, spelling, key)
+			o.line = w.line
 		}
 		return o, nil
 	}
@@ -207,13 +213,28 @@ func (w *walker) keyValue(table *outline, n *unstable.Node) error {
 		err = withoutPosition(unmarshal(appendEdited([]byte("V"), w.Data(), start, end, w.edits), alone.Interface()))
 	}
 	if err == nil {
+		w.warnOfAmbiguity(o, n.Value())
 		if n.Value().Kind != unstable.InlineTable || isTable(o.typ) {
+			return nil
+		}
+		if o.typ == reflect.TypeFor[Duration]() && n.Value().Child() == nil {
+			w.doc.warnAt(o.line, "%s = {} is deprecated and selects the default: remove the key", o.name)
 			return nil
 		}
 	} else if !strings.HasPrefix(err.Error(), "cannot ") { // The decoder's own errors name Go types.
 		return fmt.Errorf("%s %s: %w", o.name, excerpt(assignment), usertext.Explain(err, o.lookalike))
 	}
 	return fmt.Errorf("%s %s: expected %s", o.name, excerpt(assignment), o.expected())
+}
+
+// warnOfAmbiguity adds a warning for a valid quantity such as "1.500 GB".
+func (w *walker) warnOfAmbiguity(o *outline, value *unstable.Node) {
+	if value.Kind != unstable.String || !o.isQuantity() {
+		return
+	}
+	if err := quantity.CheckPoints(o.text); err != nil {
+		w.doc.warnAt(o.line, "%s = %q is read with a decimal point, but %v", o.name, o.text, err)
+	}
 }
 
 // respell notes the edits for a string, or for the strings of an array.

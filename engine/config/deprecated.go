@@ -2,14 +2,16 @@ package config
 
 import (
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"sheaf/engine/aggregate"
 )
 
-// Warnings describes the deprecated forms that the file uses. Each warning names the line and
-// what to write instead. Only the first 20 are kept.
+// Warnings describes the deprecated or ambiguous forms that the file uses. Each warning names the line
+// and what to write instead. Only the first 20 are kept.
 func (c *Config) Warnings() []string { return c.warnings }
 
 // migrate replaces values that an earlier release accepted with their current equivalents, and
@@ -30,10 +32,18 @@ func (c *Config) migrate(doc *document) {
 			c.Similarity = []string{"none"}
 		}
 	}
+	if hasEmptyPort(c.Metrics) {
+		doc.warnf("metrics = %q is deprecated and picks a random port: add a port", c.Metrics)
+		c.Metrics += "0"
+	}
 	c.Forward = slices.Clone(c.Forward)
 	for i := range c.Forward {
 		f := &c.Forward[i]
-		if host, _, ok := splitHostPort(f.From); ok && !slices.Contains([]string{"tcp", "udp", "unix", "vsock"}, host) {
+		if hasEmptyPort(strings.TrimPrefix(f.From, "tcp:")) {
+			doc.warnf("[[forward]] %d: from = %q is deprecated and picks a random port: add a port", i+1, f.From)
+			f.From += "0"
+		}
+		if host, _, ok := splitHostPort(f.From); ok && !isScheme(host) {
 			doc.warnf("[[forward]] %d: from = %q without a scheme is deprecated: write %q", i+1, f.From, "tcp:"+f.From)
 			f.From = "tcp:" + f.From
 		}
@@ -49,4 +59,14 @@ func (c *Config) migrate(doc *document) {
 			}
 		}
 	}
+}
+
+// hasEmptyPort reports whether an address is a host and a colon.
+func hasEmptyPort(address string) bool {
+	host, port, err := net.SplitHostPort(address)
+	return err == nil && port == "" && !isScheme(host)
+}
+
+func isScheme(word string) bool {
+	return slices.Contains([]string{"tcp", "udp", "unix", "vsock"}, word)
 }

@@ -6,10 +6,11 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"time"
 )
 
 // Normalize returns c as [Parse] would have stored it. A Config that a program has built or changed
-// may use every spelling that a file may use. In addition, a nonzero [Duration] counts as set, Compress
+// may use every spelling that a file may use. In addition, a positive [Duration] counts as set, Compress
 // may be any integer, and a resolver without a port uses port 53.
 //
 // The functions of package engine call Normalize themselves. It does not modify c, with which its result
@@ -26,15 +27,18 @@ func Normalize(c *Config) *Config {
 // Validate returns the error that [Parse] would return for the same values, without a line number.
 // Unlike a file, c needs no source of traffic, because a program may bring its own port.
 func (c *Config) Validate() error {
-	c = Normalize(c)
-	err := checkDecoded(reflect.ValueOf(*c))
-	if err == nil {
-		err = c.check()
-	}
-	if err != nil {
+	if err := Normalize(c).checkLiteral(maxDuration); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, printable{err})
 	}
 	return nil
+}
+
+// checkLiteral validates a normalized Config whose durations may be as long as longest.
+func (c *Config) checkLiteral(longest time.Duration) error {
+	if err := checkDecoded(reflect.ValueOf(*c), longest); err != nil {
+		return err
+	}
+	return c.check()
 }
 
 // standardize returns v in its standard spelling, and reports whether that differs from v. It copies
@@ -43,7 +47,7 @@ func standardize(v reflect.Value, f form) (_ reflect.Value, changed bool) {
 	switch v.Type() {
 	case reflect.TypeFor[Duration]():
 		d := v.Interface().(Duration)
-		return reflect.ValueOf(Duration{Duration: d.Duration, Set: d != Duration{}}), d.Duration != 0 && !d.Set
+		return reflect.ValueOf(Duration{Duration: d.Duration, Set: d.Set || d.Duration > 0}), d.Duration > 0 && !d.Set
 	case reflect.TypeFor[netip.AddrPort]():
 		a := v.Interface().(netip.AddrPort)
 		standard := standardResolver(a)
@@ -130,11 +134,11 @@ func setItem(v, key, value reflect.Value) {
 
 // checkDecoded makes the checks that a file's values undergo while they are decoded. Its error starts
 // with the key.
-func checkDecoded(v reflect.Value) error {
+func checkDecoded(v reflect.Value, longest time.Duration) error {
 	switch v.Type() {
 	case reflect.TypeFor[Duration]():
 		d := v.Interface().(Duration).Duration
-		return checkDuration(d, d.String())
+		return checkDuration(d, longest, d.String())
 	case reflect.TypeFor[Prefix]():
 		if !v.Interface().(Prefix).IsValid() {
 			return errors.New("expected a prefix like 10.2.0.0/24")
@@ -146,17 +150,17 @@ func checkDecoded(v reflect.Value) error {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			return checkDecoded(v.Elem())
+			return checkDecoded(v.Elem(), longest)
 		}
 	case reflect.Struct:
 		for _, field := range fieldsOf(v.Type()) {
-			if err := checkDecoded(v.FieldByIndex(field.index)); err != nil {
+			if err := checkDecoded(v.FieldByIndex(field.index), longest); err != nil {
 				return fmt.Errorf("%s: %w", field.key, err)
 			}
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			if err := checkDecoded(v.Index(i)); err != nil {
+			if err := checkDecoded(v.Index(i), longest); err != nil {
 				return fmt.Errorf("entry %d: %w", i+1, err)
 			}
 		}

@@ -48,8 +48,15 @@ func ReadPeerFile(path string) ([]byte, error) { return readTrusted(path, MaxPee
 //
 // Deprecated: Only sheaf itself needs this.
 func ParsePeer(name string, text []byte) (*Peer, error) {
+	p, _, err := InspectPeerFile(name, text)
+	return p, err
+}
+
+// InspectPeerFile parses and validates the file of the named peer. Its warnings are like those of
+// [Config.Warnings].
+func InspectPeerFile(name string, text []byte) (_ *Peer, warnings []string, _ error) {
 	if err := tabledir.CheckName(name); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	text = usertext.Decode(text)
 	f := peerFile{Version: PeerFileVersion}
@@ -60,13 +67,13 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 	}
 	switch {
 	case f.Version > newestPeerFile:
-		return nil, fmt.Errorf("version = %d: this release reads peer files up to version %d: upgrade sheaf", f.Version, newestPeerFile)
+		return nil, nil, fmt.Errorf("version = %d: this release reads peer files up to version %d: upgrade sheaf", f.Version, newestPeerFile)
 	case err != nil && bytes.Contains(text, []byte("[[peer]]")):
-		return nil, fmt.Errorf("%w; a peer file has no [[peer]] header", err)
+		return nil, nil, fmt.Errorf("%w; a peer file has no [[peer]] header", err)
 	case err != nil:
-		return nil, err
+		return nil, nil, err
 	case len(doc.keys) == 0:
-		return nil, ErrEmptyPeerFile
+		return nil, nil, ErrEmptyPeerFile
 	case f.Version < 1:
 		err = fmt.Errorf("version = %d: expected %d to %d", f.Version, PeerFileVersion, newestPeerFile)
 	case f.Name != "" && f.Name != name:
@@ -76,9 +83,9 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 		err = f.check()
 	}
 	if err != nil {
-		return nil, doc.locate(err)
+		return nil, nil, doc.locate(err)
 	}
-	return &f.Peer, nil
+	return &f.Peer, doc.warnings, nil
 }
 
 // MarshalPeer validates a peer and returns the text of its file. The fingerprint comes last, so a

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+
+	"sheaf/engine/bill"
 )
 
 // A field describes one key of a table.
@@ -70,6 +72,15 @@ func isTable(t reflect.Type) bool { return t.Kind() == reflect.Map || len(fields
 
 // isTableArray reports whether a type is written as an [[array of tables]].
 func isTableArray(t reflect.Type) bool { return t.Kind() == reflect.Slice && isTable(t.Elem()) }
+
+// isQuantity reports whether the value is a size, a duration or a price.
+func (o *outline) isQuantity() bool {
+	switch o.typ {
+	case reflect.TypeFor[Duration](), reflect.TypeFor[bill.Price](), reflect.TypeFor[bill.Budget]():
+		return true
+	}
+	return o.form == formSize || o.form == formRate
+}
 
 // expected describes how the table or value must be written.
 func (o *outline) expected() string {

@@ -71,7 +71,7 @@ func TestMisspellingsAreExplained(t *testing.T) {
 		"datagrams = True":         "in lower case",
 		"price = '4 \x80/GB'":      "save the file as UTF-8",
 		"price = '1,500 EUR/GB'":   "write 1500 or 1.5",
-		"budget = '1.000 MB'":      "write 1000 or 1",
+		"budget = '1,000 MB'":      "write 1000 or 1",
 		"memory.peer = '128M'":     "ambiguous",
 		"memory.peer = '23 MiB'":   "(24 MiB) or more",
 		"memory.peer = 1.5":        `a size in quotes`,
@@ -82,6 +82,30 @@ func TestMisspellingsAreExplained(t *testing.T) {
 			t.Errorf("%q: got %v, want line 3 and %q", line, err, want)
 		} else if strings.ContainsAny(err.Error(), "Ââ") {
 			t.Errorf("%q: the error shows a part of a character: %v", line, err)
+		}
+	}
+}
+
+// Releases up to 0.2.0 read a single point as a decimal point, whatever follows it.
+func TestAmbiguousPointKeepsItsMeaning(t *testing.T) {
+	for old, clear := range map[string]string{
+		"budget = '1.024 GB'":                  "budget = '1024 MB'",
+		"peer_budget = '1.000 GB/month'":       "peer_budget = '1 GB'",
+		"price = '1.500 EUR/GB'":               "price = '1.5 EUR/GB'",
+		"price = '4 EUR/1.000 MB'":             "price = '4 EUR/MB'",
+		"memory.peer = '64.000 MB'":            "memory.peer = '64 MB'",
+		"sites.split.window = '1.500 s'":       "sites.split.window = '1.500s'",
+		"peer = [{rate.bytes = '1.250 MB/s'}]": "peer = [{rate.bytes = 1250000}]",
+	} {
+		var configs [2]Config
+		for warnings, text := range []string{clear, old} {
+			doc, err := decode([]byte("key = '1.500'\n"+text), &configs[warnings])
+			if err != nil || len(doc.warnings) != warnings {
+				t.Errorf("%s: got %v and %q, want %d warnings", text, err, doc.warnings, warnings)
+			}
+		}
+		if !reflect.DeepEqual(configs[0], configs[1]) {
+			t.Errorf("%s does not mean %s", old, clear)
 		}
 	}
 }

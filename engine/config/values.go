@@ -21,10 +21,13 @@ type Duration struct {
 	Set bool
 }
 
+// maxDuration is the longest duration in a file.
+const maxDuration = time.Hour
+
 // UnmarshalText parses a duration of up to one hour.
 func (d *Duration) UnmarshalText(b []byte) error {
 	v, err := quantity.ParseDuration(string(b))
-	if err := cmp.Or(err, checkDuration(v, string(b))); err != nil {
+	if err := cmp.Or(err, checkDuration(v, maxDuration, string(b))); err != nil {
 		return err
 	}
 	d.Duration, d.Set = v, true
@@ -32,8 +35,8 @@ func (d *Duration) UnmarshalText(b []byte) error {
 }
 
 // checkDuration checks the range of a duration that was written as text.
-func checkDuration(d time.Duration, text string) error {
-	if d < 0 || d > time.Hour {
+func checkDuration(d, longest time.Duration, text string) error {
+	if d < 0 || d > longest {
 		return fmt.Errorf("%q is not between 0 and 1h", text)
 	}
 	return nil

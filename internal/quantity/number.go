@@ -1,7 +1,8 @@
 // Package quantity parses numbers, sizes and durations as people write them, for files and flags.
 //
 // Units may have any letter case, and any kind of space may precede them. A spelling with two
-// common meanings is refused with an error that names both. The result never depends on the locale.
+// common meanings is refused with an error that names both. The exception is a single point, which is
+// always a decimal point, as in TOML; see [CheckPoints]. The result never depends on the locale.
 package quantity
 
 import (
@@ -27,14 +28,9 @@ var (
 	}
 )
 
-// ParseNumber parses a non-negative decimal number such as 4.5, 4,50 or 1,500.25. It accepts the
-// shortest form of every number, such as 1.125, because programs write prices that way. It refuses 1.500.
+// ParseNumber parses a non-negative decimal number such as 4.5, 4,50 or 1,500.25.
 func ParseNumber(s string) (float64, error) {
-	s = strings.TrimSpace(s)
-	if ambiguous.MatchString(s) && strings.Contains(s, ".") && !strings.HasSuffix(s, "0") {
-		s += "0"
-	}
-	n, err := parseExact(s)
+	n, err := parseExact(strings.TrimSpace(s))
 	if err != nil {
 		return 0, err
 	}
@@ -46,16 +42,8 @@ func parseExact(s string) (*big.Rat, error) {
 	if len(s) > maxNumber {
 		return nil, fmt.Errorf("the number is longer than %d characters", maxNumber)
 	}
-	if ambiguous.MatchString(s) {
-		decimal := strings.TrimSuffix(strings.TrimRight(strings.Replace(s, ",", ".", 1), "0"), ".")
-		if ambiguous.MatchString(decimal) {
-			decimal += "0"
-		}
-		mark := "comma"
-		if strings.Contains(s, ".") {
-			mark = "point"
-		}
-		return nil, fmt.Errorf("%s is ambiguous, because a %s can mark thousands or decimals: write %s or %s", s, mark, digits(s), decimal)
+	if ambiguous.MatchString(s) && strings.Contains(s, ",") {
+		return nil, ambiguityOf(s, "comma")
 	}
 	for _, form := range numberForms {
 		if m := form.FindStringSubmatch(s); m != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"sheaf/internal/quantity"
 	"sheaf/internal/usertext"
 )
 
@@ -122,6 +123,11 @@ func ParseSet(argument string) (Change, error) {
 	}
 	if c.value, err = kind.literal(strings.TrimSpace(value)); err != nil {
 		return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)
+	}
+	if kind == kindText && c.Key != tableHub { // A file only warns of this, but here the user can correct it.
+		if err := quantity.CheckPoints(unquote(value)); err != nil {
+			return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)
+		}
 	}
 	return c, nil
 }

@@ -124,3 +124,25 @@ func TestEveryCommandSeesPeerFiles(t *testing.T) {
 		t.Errorf("%s\nbecame\n%s", before, after)
 	}
 }
+
+func TestAmbiguousBudgetIsUsedWithAWarning(t *testing.T) {
+	const hint = "write 1024 or 1.0240"
+	p, peers := emptyHub(t)
+	add := []string{"peer", "add", "-c", p.Broker}
+	expectOutput(t, cli.ExitOK, hint, append(add, "spare", "--fingerprint", tunnel.Fingerprint{1}.String(), "--allowed", "10.7.0.1", "--budget", "1.024 GB")...)
+	clitest.WantWords(t, clitest.ReadText(t, filepath.Join(peers, "spare.toml")), "1024 MB")
+
+	expectOutput(t, cli.ExitOK, "Added", append(add, "clients", "--fingerprint", p.Prints[0], "--allowed", "10.99.0.1")...)
+	file := filepath.Join(peers, "clients.toml")
+	prepender(t, file)("budget = '1.024 GB'")
+	warning := file + ": line 1: budget = "
+	expectOutput(t, cli.ExitOK, warning, "up", "--check", "-c", p.Broker)
+	_, _, log := started(t, p.Broker)
+	eventually(t, "the warning in the log", func() bool { return strings.Contains(log.String(), warning) })
+	expectOutput(t, cli.ExitOK, warning, "reload", "-c", p.Broker)
+	clitest.WantWords(t, sheaf(t, nil, "doctor", "-c", p.Broker).Stdout, "warn peer files "+warning)
+	if list := listPeers(t, p.Broker, "clients"); len(list.Peers) != 1 || list.Peers[0].Bill.Budget != 1024e6 {
+		t.Errorf("the hub has %+v", list)
+	}
+	expectOutput(t, cli.ExitUnusable, hint, "set", "budget=1.024 GB", "-c", p.Broker)
+}

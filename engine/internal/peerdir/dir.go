@@ -140,6 +140,30 @@ func (d *Dir) Faults() (all []error) {
 	return all
 }
 
+// Warning describes the deprecated or ambiguous forms in the file of a peer that is in effect. It
+// returns "" if there are none.
+func (d *Dir) Warning(name string) string {
+	f := d.files[name]
+	if f == nil || f.active.warning == "" {
+		return ""
+	}
+	return f.path + ": " + f.active.warning
+}
+
+// Warnings returns the first warnings of all files, and a last entry that counts any others.
+func (d *Dir) Warnings() (all []string) {
+	for name := range d.files {
+		if warning := d.Warning(name); warning != "" {
+			all = append(all, warning)
+		}
+	}
+	slices.Sort(all)
+	if more := len(all) - maxListed; more > 0 {
+		return append(all[:maxListed], fmt.Sprintf("and %d more in other peer files", more))
+	}
+	return all
+}
+
 // scan checks every file. If final is set, what it finds needs no confirmation.
 func (d *Dir) scan(final bool) Change {
 	if d.path == "" {

@@ -260,3 +260,18 @@ func FuzzPeerFile(f *testing.F) {
 		}
 	})
 }
+
+func TestWarningsAreBounded(t *testing.T) {
+	f := newFixture(t, nil)
+	for i := range byte(maxListed + 2) {
+		f.write(fmt.Sprint("p", i), "budget = '1.024 GB'\n"+peerText(i+1, i+1))
+		if i < maxListed-1 {
+			continue
+		}
+		f.open()
+		got, more := f.Warnings(), int(i)+1-maxListed
+		if len(got) != maxListed+min(more, 1) || more > 0 && !strings.Contains(got[maxListed], fmt.Sprint(more, " more")) {
+			t.Errorf("%d files have the warnings %q", i+1, got)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -15,6 +16,8 @@ import (
 type version struct {
 	digest uint64
 	peer   *config.Peer
+	// warning describes the deprecated or ambiguous forms in the text, if it has any.
+	warning string
 }
 
 // file is the state of one peer file.
@@ -47,8 +50,8 @@ func (f *file) read(info fs.FileInfo) (changed bool) {
 	case digest == f.active.digest:
 		f.latest, f.err = f.active, nil
 	case digest != f.latest.digest:
-		p, err := config.ParsePeer(f.name, text)
-		f.latest = version{digest, p}
+		p, warnings, err := config.InspectPeerFile(f.name, text)
+		f.latest = version{digest, p, strings.Join(warnings, "; ")}
 		f.setError(err)
 	}
 	return wasMissing || f.latest != before

@@ -112,6 +112,9 @@ func (r *Roster) configure(peers []config.Peer, previous []netip.Prefix) error {
 	r.failover.Configure(peers)
 	errs := []error{r.peers.Configure(r.cfg, peers)}
 	for i := range peers {
+		if warning := r.dir.Warning(peers[i].Name); warning != "" {
+			r.log.Warn("deprecated configuration", "warning", warning)
+		}
 		switch name, err := peers[i].Name, r.routes.Put(&peers[i]); {
 		case err == nil:
 		case r.dir.Has(name):
@@ -188,6 +191,13 @@ func (r *Roster) Lookup(name string) *config.Peer {
 
 // Faults returns why peer files are not, or not wholly, in effect. It does not wait for a change.
 func (r *Roster) Faults() []string { return r.faults.List() }
+
+// Warnings describes the deprecated or ambiguous forms in the peer files.
+func (r *Roster) Warnings() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.dir.Warnings()
+}
 
 // Add writes a peer's file and applies it.
 func (r *Roster) Add(p *config.Peer) error {

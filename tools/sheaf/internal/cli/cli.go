@@ -43,6 +43,7 @@ func Execute(root *cobra.Command, args []string, stdin io.Reader, stdout, stderr
 	stdout, stderr = display.NewWriter(stdout), display.NewWriter(stderr)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(UsageError)
+	root.PersistentPreRun = warnOfAmbiguity
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)

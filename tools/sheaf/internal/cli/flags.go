@@ -18,12 +18,12 @@ import (
 
 // Duration returns a flag value that accepts spellings such as "25 s" and "1d". It sets *p to def.
 func Duration(p *time.Duration, def time.Duration) pflag.Value {
-	return newValue(p, def, "duration", quantity.ParseDuration)
+	return &quantityValue{Value: newValue(p, def, "duration", quantity.ParseDuration)}
 }
 
 // Size returns a flag value that accepts a number of bytes, with or without a unit. It sets *p to def.
 func Size(p *int, def int) pflag.Value {
-	return newValue(p, def, "size", func(s string) (int, error) {
+	size := newValue(p, def, "size", func(s string) (int, error) {
 		n, err := strconv.ParseInt(s, 0, 64)
 		if err != nil {
 			n, err = quantity.ParseSize(s)
@@ -33,6 +33,7 @@ func Size(p *int, def int) pflag.Value {
 		}
 		return int(n), err
 	})
+	return &quantityValue{Value: size}
 }
 
 // Number returns a flag value that accepts a decimal point or comma. It sets *p to def.

@@ -30,9 +30,11 @@ func (d *doctor) checkConfig(ctx context.Context) {
 	d.account = d.findAccount(ctx)
 	var peers []engine.Peer
 	var faults []error
+	var peerWarnings []string
 	d.asGateway(func() {
 		cfg, err = engine.WithHubSettings(cfg)
 		peers, faults = engine.InspectPeers(cfg)
+		peerWarnings = engine.PeerFileWarnings(cfg)
 	})
 	d.cfg = cfg
 	cfg.Peers = peers // The checks treat peer files like [[peer]] tables.
@@ -46,6 +48,9 @@ func (d *doctor) checkConfig(ctx context.Context) {
 	}
 	for _, err := range faults {
 		d.fail("peer files", "correct or delete the file; other peers are not affected", "%v", err)
+	}
+	for _, warning := range peerWarnings {
+		d.warn("peer files", "", "%s", warning)
 	}
 	for _, warning := range cfg.Warnings() {
 		d.warn("configuration", "", "%s", warning)

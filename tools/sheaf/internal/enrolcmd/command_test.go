@@ -69,6 +69,13 @@ func TestInitSpellings(t *testing.T) {
 	}
 }
 
+func TestInitWithoutDestinations(t *testing.T) {
+	h := newTestHost(t)
+	h.sheaf("init", 0, "warning", "sites can reach nothing")
+	clitest.WantWords(t, clitest.ReadText(t, h.DefaultConfig()), "reach = []")
+	h.sheaf("invite plant --expires 1.500d", 0, "warning: --expires", "write 1500 or 1.5")
+}
+
 func TestInitMetered(t *testing.T) {
 	for flag, metered := range map[string]bool{"": false, "--metered=false": false, "--split": false, "--metered": true, "--metered --split": true} {
 		h := newTestHost(t)
@@ -89,15 +96,13 @@ func (h *testHost) isMetered() bool {
 
 func TestInitMistakesWriteNothing(t *testing.T) {
 	for flags, want := range map[string]string{
-		"": "add --broker", "hub": "unexpected argument", "--broker=65536": "--broker", "--broker mqtt.test": "IP address", "--subnet lan": "not a prefix",
+		"hub": "unexpected argument", "--broker=65536": "--broker", "--broker mqtt.test": "IP address", "--subnet lan": "not a prefix",
 		"--subnet 10.2.0.1/24": "did you mean", "--pool 10.2.0.0/16": "--pool", "--pool 10.99.0.0/31": "no room", `--name a"b`: "name",
 		"--endpoint https://a.test": "--endpoint", "--endpoint 0.0.0.0": "that sites dial", "--listen :0": "--listen",
 		"--endpoint " + strings.Repeat("a", 251): "255 bytes", "--endpoint 10.2.0.1 --subnet 10.2.0.0/24": "routing loop",
 	} {
 		h := newTestHost(t)
-		if flags != "" {
-			flags += " --broker=8883"
-		}
+		flags += " --broker=8883"
 		h.sheaf("init "+flags, 2, want)
 		if files, _ := os.ReadDir(h.Root); len(files) > 0 {
 			t.Errorf("%s left %v", flags, files)

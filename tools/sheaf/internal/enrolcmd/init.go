@@ -36,7 +36,7 @@ func newInit(host func() *hostsetup.Host) *cobra.Command {
 		Use:   "init",
 		Short: "Set up a hub that sites can join",
 		Long: `Create the key and configuration of a hub, the gateway on the broker's side. Sites
-can reach what --broker and --subnet name, and nothing else, so one of them is required.
+can reach what --broker and --subnet name, and nothing else.
 Add sites with "sheaf invite". An existing key is used, and no file is overwritten.
 
 --metered sets up the hub and all its sites for links that are billed by volume, with
@@ -74,9 +74,6 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	if err := cmp.Or(c.parseBrokers(args, &o, &g), c.parseAddresses(&o, &g)); err != nil {
 		return cli.UsageError(cmd, err)
 	}
-	if len(o.Brokers)+len(o.Subnets) == 0 {
-		return cli.UsageError(cmd, errors.New("sites could reach nothing: add --broker for a broker on this host, or --subnet PREFIX for a LAN"))
-	}
 	if i := slices.IndexFunc(c.pool, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 && c.host.LacksIPv6() {
 		return fmt.Errorf("--pool %v needs IPv6, which is turned off on this host", c.pool[i])
 	}
@@ -88,6 +85,9 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	w := cmd.OutOrStdout()
 	c.reportConfig(w, created)
 	c.describe(w, &o)
+	if len(o.Brokers)+len(o.Subnets) == 0 {
+		cmd.PrintErrln("sheaf: warning: without --broker or --subnet, sites can reach nothing: set reach and routes under [enrol] before you invite them")
+	}
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	fmt.Fprintf(w, "\nTo add a site, run: %s\n", c.host.Command("invite NAME", c.config))
 	return err

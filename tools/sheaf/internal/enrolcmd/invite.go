@@ -56,6 +56,7 @@ The token goes to standard output, and the instructions to standard error.`,
 	f.StringSliceVar(&c.terms.Reach, "reach", nil, "`DESTINATIONS` that the site may send to (default: reach in [enrol])")
 	f.IntVar(&c.terms.Uses, "uses", 1, "let `N` sites join with the token")
 	f.StringVar(&c.expires, "expires", "24h", "`LIFETIME` of the token, such as 30m or 90d")
+	cli.MarkQuantities(f, "expires")
 	f.BoolVar(&c.replace, "replace", false, "let new hardware take over the existing peer of this name")
 	f.BoolVar(&c.list, "list", false, "list the invitations instead")
 	f.BoolVar(&c.json, "json", false, "with --list, print one line of JSON per invitation")

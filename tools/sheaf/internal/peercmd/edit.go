@@ -57,6 +57,7 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 	f.StringVar(&p.Group, "group", "", "`NAME` of the group of hubs that the peer belongs to")
 	f.TextVar(&p.Budget, "budget", p.Budget, "the peer's monthly `BUDGET`, such as \"500 MB\"")
 	f.TextVar(&p.Price, "price", p.Price, "`PRICE` on the peer's bill, such as \"4 EUR/GB\"")
+	cli.MarkQuantities(f, "budget", "price")
 	return cmd
 }
 

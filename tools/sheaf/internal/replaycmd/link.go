@@ -39,6 +39,7 @@ func (o *linkOptions) addFlags(cmd *cobra.Command) {
 	f.Var(cli.Keyword(&o.profile, ""), "profile", "profile `NAME` for --window, --ack-wait, --ping-wait and --keepalive: default or metered")
 	f.StringVar(&o.price, "price", "", "show costs at this `PRICE`, such as \"4 EUR/GB\"")
 	f.StringVar(&o.budget, "budget", "", "compare a 30-day projection with this `BUDGET`, such as \"500 MB/month\"")
+	cli.MarkQuantities(f, "budget", "price")
 	f.Var(cli.Keyword(&o.carrier, "quic"), "carrier", "transport `NAME`: quic, tls or plain")
 	f.BoolVar(&o.ipv6, "ipv6", false, "assume that the transport runs over IPv6")
 	f.Var(cli.Duration(&o.rtt, 20*time.Millisecond), "rtt", "round-trip time of the link; a longer one allows fewer thin datagrams")
