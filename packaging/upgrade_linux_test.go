@@ -9,7 +9,7 @@ import (
 )
 
 // The packages of this release are the ones that TestUpgrade starts from.
-const previousCommit, previousVersion = "7a216be", "0.2.0"
+const previousCommit, previousVersion = "03b5272", "0.3.0"
 
 // builtPrevious builds the previous release's packages with its own scripts, and returns their
 // path without the extension.

@@ -28,6 +28,8 @@ type release struct {
 	// wire7 marks a release with split mode, transfers and site settings. It also stores bills,
 	// budgets, replacement invitations, the record of addresses and the refused subnets.
 	wire7 bool
+	// wire8 marks a release with the command "set", whose hub uses split mode when a site asks for it.
+	wire8 bool
 }
 
 var releases = []release{
@@ -35,6 +37,7 @@ var releases = []release{
 	{commit: "c6558af", version: "0.1.0"},
 	{commit: "789a015", version: "0.1.0", enrols: true},
 	{commit: "7a216be", version: "0.2.0", enrols: true, wire7: true},
+	{commit: "03b5272", version: "0.3.0", enrols: true, wire7: true, wire8: true},
 }
 
 // A package manager upgrades only to a higher version.
@@ -63,6 +66,7 @@ var checks = []check{
 	{"outputs", checkOutputs}, {"files", checkFiles}, {"fleet", checkFleet}, {"traffic", checkTraffic}, {"tls", checkTLS},
 	{"bills", checkBills}, {"addresses", checkAddresses}, {"subnets", checkSubnets},
 	{"settings", checkSettings}, {"split", checkSplit}, {"transfers", checkTransfers},
+	{"refusal", checkRefusal}, {"set", checkSet},
 }
 
 // A report collects the result of a check.

@@ -63,9 +63,11 @@ func checkConfig(t *testing.T, old, next *build) (breaks []string) {
 		must(t, compare(name+" with optional keys", optionalKey.ReplaceAllString(text, "$1")))
 	}
 	base := readFile(t, "testdata/older.toml")
-	for _, v := range variants {
-		if err := compare(v.to, strings.Replace(base, v.from, v.to, 1)); old.release == releases[0] {
-			must(t, err)
+	for commit, edits := range variants {
+		for _, v := range edits {
+			if err := compare(v.to, strings.Replace(base, v.from, v.to, 1)); old.commit == commit {
+				must(t, err)
+			}
 		}
 	}
 	return breaks
@@ -77,17 +79,36 @@ func withFreePort(t *testing.T, line string) string {
 	return line[:strings.LastIndex(line, ":")+1] + port + `"`
 }
 
-// variants are edits of testdata/older.toml that the first release accepts.
-var variants = []struct{ from, to string }{
-	{"[[peer]]", "[peer]"},
-	{"[[forward]]", "[Forward]"},
-	{"endpoint", "Endpoint"},
-	{`from = "tcp:`, `from = "`},
-	{`"hub"`, `"a name\u001b[1m"`},
-	{`"10.1.0.1:1883"`, `"10.5.0.1:1883"`},
-	{"compress = 3", `stall = "0"`},
-	{"compress = 3", `listen = ":0"`},
-	{"compress = 3", `queue.bytes = -1`},
-	{"compress = 3", `similarity = ["none", "event"]`},
-	{"compress = 3", `carrier = ["quic", "plain"]`},
+// variants are edits of testdata/older.toml, by the first release that accepts them.
+var variants = map[string][]struct{ from, to string }{
+	"5566e05": {
+		{"[[peer]]", "[peer]"},
+		{"[[forward]]", "[Forward]"},
+		{"endpoint", "Endpoint"},
+		{`from = "tcp:`, `from = "`},
+		{`"hub"`, `"a name\u001b[1m"`},
+		{`"10.1.0.1:1883"`, `"10.5.0.1:1883"`},
+		{"compress = 3", `stall = "0"`},
+		{"compress = 3", `listen = ":0"`},
+		{"compress = 3", `queue.bytes = -1`},
+		{"compress = 3", `similarity = ["none", "event"]`},
+		{"compress = 3", `carrier = ["quic", "plain"]`},
+		{"compress = 3", `queue = { bytes = 5000, Bytes = 6000 }`},
+		{"compress = 3", `window = {}`},
+		{"compress = 3", `metrics = "127.0.0.1:"`},
+		{":1884", ":"},
+	},
+	"c6558af": {
+		{"compress = 3", `budget = "1.024 GB/month"`},
+		{"compress = 3", `price = "1.500 EUR/1.000 MB"`},
+	},
+	"7a216be": {
+		{"compress = 3", `budget = "1.024 GB"`},
+		{"compress = 3", `window = "1.500 ms"`},
+		{"compress = 3", `memory.peer = "128.000 MiB"`},
+		{"compress = 3", `rate.bytes = "1.250 MB/s"`},
+	},
+	"03b5272": {
+		{"compress = 3", `billing_day = "15th"`},
+	},
 }

@@ -15,12 +15,14 @@
 //
 // These checks apply to releases from 0.2.0:
 //
-//	bills      the bills file and a peer file with a budget, across an upgrade
+//	bills      the bills file and a peer file with a budget, across an upgrade and a rollback
 //	addresses  the record of addresses and a replacement invitation, across an upgrade
 //	subnets    the refused subnets, across an upgrade (this needs user namespaces and /dev/net/tun)
 //	settings   site settings in both roles, and their file across an upgrade and a rollback
 //	split      mixed pairs in split mode
 //	transfers  mixed pairs that send chunks over a path with loss
+//	refusal    mixed pairs in split mode whose server is down
+//	set        split mode by "sheaf set" alone, across an upgrade and a rollback (from 0.3.0)
 //
 // Separate tests check that split mode and site settings do not disturb a release that has neither.
 //

@@ -70,6 +70,9 @@ func checkBills(t *testing.T, old, next *build) []string {
 	must(t, os.Remove(f.path("peers/site.toml")))
 	f.command(t, old, "peer", "add", "site", "--fingerprint", f.siteFingerprint, "--allowed", "10.99.0.1",
 		"--reach", "10.2.0.10:1883", "--budget", "5 MB", "--price", "4 EUR/GB")
+	if old.version == "0.2.0" { // This spelling must keep its meaning, although 0.3.0 refuses it.
+		f.edit(t, "peers/site", "5 MB", "5.120 MB")
+	}
 	hub := f.start(t, old, "hub")
 	site, err := f.connect(t, old)
 	must(t, err)
@@ -87,16 +90,23 @@ func checkBills(t *testing.T, old, next *build) []string {
 	if p := before.Peers[0]; p.Heard == "" || p.Bill.Plain == 0 || p.Bill.Price == 0 || p.Bill.Budget == 0 {
 		t.Fatalf("the list was not understood: %+v", before)
 	}
-	after := list(next)
+	var breaks report
+	upgraded := list(next)
+	breaks.add("upgrade", billDifference(before, upgraded))
+	breaks.add("rollback", billDifference(upgraded, list(old)))
+	return breaks
+}
+
+// billDifference compares the bills before and after a restart.
+func billDifference(before, after billList) error {
+	after.Peers = slices.Clone(after.Peers)
 	for i := range min(len(before.Peers), len(after.Peers)) {
 		// A hub that starts sends a few bytes to its sites' last addresses.
 		if link, least := &after.Peers[i].Bill.Link, before.Peers[i].Bill.Link; *link >= least && *link < least+least/10 {
 			*link = least
 		}
 	}
-	var breaks report
-	breaks.add("upgrade", difference(before, after))
-	return breaks
+	return difference(before, after)
 }
 
 // checkAddresses requires next to honour old's invitation for new hardware, and not to assign an

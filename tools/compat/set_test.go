@@ -1,0 +1,85 @@
+package compat
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"sheaf/netstack/porttest"
+)
+
+// splitBySet returns a pair in which only the command "set" of a build has turned split mode on.
+func splitBySet(t *testing.T, old, next, setter *build) *pair {
+	p := newPair(t, old, next, "quic")
+	p.extend(t, "site", "settings_from = 'hub'\nstate_file = 'site.state'\n")
+	_, err := setter.sheaf("set", "split.enabled=true", "split.window=20 ms", "budget=5 MB", "-c", p.path("hub.toml"))
+	must(t, err)
+	return p
+}
+
+// exchangeSplit waits for split mode, and requires traffic to use it.
+func (p *pair) exchangeSplit(t *testing.T, site *gateway) error {
+	site.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
+	if err := exchange(p.entry); err != nil {
+		return err
+	}
+	if s := site.status(t).Peers[0].Split; s.Opened != exchangeConnections {
+		return fmt.Errorf("the site has %+v", s)
+	}
+	return nil
+}
+
+// checkSet runs each build's hub with a file that the other build has edited. The hub has no [split]
+// table, so its site must ask it for split mode.
+func checkSet(t *testing.T, old, next *build) []string {
+	if !old.wire8 {
+		return nil
+	}
+	var breaks report
+	for _, m := range mixes(old, next) {
+		p := splitBySet(t, old, next, m.site)
+		hub, site := p.start(t, m.hub, "hub"), p.start(t, m.site, "site")
+		breaks.add(m.name, p.exchangeSplit(t, site))
+		site.stop()
+		hub.stop()
+	}
+	return breaks
+}
+
+// checkRefusal requires a client's connection in split mode to end if its server refuses it.
+func checkRefusal(t *testing.T, old, next *build) []string {
+	if !old.wire7 {
+		return nil
+	}
+	var breaks report
+	for _, m := range mixes(old, next) {
+		p := newPair(t, old, next, "quic")
+		p.edit(t, "hub", p.server, porttest.Free(t))
+		p.extend(t, "hub", "[split]\n")
+		p.extend(t, "site", "[split]\n")
+		hub, site := p.start(t, m.hub, "hub"), p.start(t, m.site, "site")
+		site.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
+		if err := session(p.entry); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			breaks.add(m.name, fmt.Errorf("the client got %v", err))
+		}
+		site.stop()
+		hub.stop()
+	}
+	return breaks
+}
+
+// This follows the steps in docs/upgrading.md for a hub that returns to 0.2.0.
+func TestRollbackNeedsSplitTable(t *testing.T) {
+	requireOptIn(t)
+	r := release{commit: "7a216be"}
+	old, tree := compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")
+	p := splitBySet(t, old, tree, tree)
+	if _, err := old.sheaf("up", "--check", "-c", p.path("hub.toml")); err == nil || !strings.Contains(err.Error(), "add a [split] table") {
+		t.Fatalf("without the table: %v", err)
+	}
+	p.extend(t, "hub", "[split]\n")
+	p.start(t, old, "hub")
+	must(t, p.exchangeSplit(t, p.start(t, tree, "site")))
+}
