@@ -79,7 +79,7 @@ func (o *options) inherit(given func(flag string) bool) (err error) {
 	setUnless(given("compress") || c.Compress == nil, &o.compress, fmt.Sprint(c.Compress))
 	setUnless(given("isolate"), &o.isolate, c.Isolate)
 	setUnless(given("pad"), &o.pad, c.Pad)
-	setUnless(given("protocol"), &o.protocols, c.Protocols)
+	setUnless(given("protocol"), &o.protocols, c.Bindings())
 	setUnless(given("ipv6"), &o.ipv6, slices.ContainsFunc(c.Peers, func(p engine.Peer) bool {
 		endpoint, _ := netip.ParseAddrPort(p.Endpoint) // Host names are not resolved.
 		return endpoint.Addr().Is6()

@@ -75,3 +75,16 @@ func TestReplayLinkErrors(t *testing.T) {
 		}
 	}
 }
+
+// A hub applies the bindings that it sends to its sites to itself, so a replay of its file must too.
+func TestReplayUsesTheBindingsOfSites(t *testing.T) {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	hub := clitest.Edited(t, p.Clients, "control =", "sites.protocols = ['opaque@1883']\ncontrol =")
+	objects, got := replayJSON(t, "-c", hub, captured("telemetry-40.pcap.gz"))
+	if got.Code != cli.ExitOK {
+		t.Fatalf("%+v", got)
+	}
+	if _, parsed := objects[0]["protocols"].(map[string]any)["mqtt"]; parsed {
+		t.Error("port 1883 was parsed as MQTT")
+	}
+}
