@@ -7,9 +7,9 @@ import (
 	"sheaf/engine/status"
 )
 
-// TCP finds the link's rate by losing a few packets. A link therefore counts as overloaded only if
-// an interval has minDrops, and has lost one byte for every dropRatio that it has sent.
-const minDrops, dropRatio = 10, 10
+// TCP finds the link's rate by losing packets, most of them when it starts. A link therefore counts as
+// overloaded only if minIntervals in a row each have minDrops, and lose one byte for every dropRatio sent.
+const minIntervals, minDrops, dropRatio = 3, 10, 5
 
 // A QueueReading holds the counters of a peer's send queues.
 type QueueReading struct {
@@ -21,6 +21,7 @@ type QueueReading struct {
 type Drops struct {
 	mu      sync.Mutex
 	last    QueueReading
+	streak  int // streak counts the latest intervals with heavy loss.
 	packets uint64
 	at      time.Duration
 }
@@ -33,8 +34,12 @@ func (d *Drops) Sample(now time.Duration, r QueueReading) {
 		d.packets = 0
 	}
 	n := r.Dropped - d.last.Dropped
-	overloaded := n >= minDrops && dropRatio*(r.DroppedBytes-d.last.DroppedBytes) >= r.SentBytes-d.last.SentBytes
-	if overloaded && r.Up && d.last.Up {
+	heavy := n >= minDrops && dropRatio*(r.DroppedBytes-d.last.DroppedBytes) >= r.SentBytes-d.last.SentBytes
+	d.streak++
+	if !heavy || !r.Up || !d.last.Up {
+		d.streak = 0
+	}
+	if d.streak >= minIntervals {
 		d.packets += n
 		d.at = now
 	}

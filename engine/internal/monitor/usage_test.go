@@ -54,10 +54,17 @@ func TestOnlyAnOverloadCountsAsDrops(t *testing.T) {
 	} {
 		var d Drops
 		d.Sample(0, QueueReading{Up: c.wasUp})
-		d.Sample(1, c.next)
-		d.Sample(status.Recent, c.next)
+		var r QueueReading
+		for range minIntervals {
+			if d.Recent() > 0 {
+				t.Errorf("%s: a burst counts", name)
+			}
+			r = QueueReading{c.next.Up, r.Dropped + c.next.Dropped, r.DroppedBytes + c.next.DroppedBytes, r.SentBytes + c.next.SentBytes}
+			d.Sample(1, r)
+		}
+		d.Sample(status.Recent, r)
 		got := d.Recent()
-		d.Sample(status.Recent+1, c.next)
+		d.Sample(status.Recent+1, r)
 		if got != c.want || d.Recent() != 0 {
 			t.Errorf("%s: %d packets, and later %d", name, got, d.Recent())
 		}
