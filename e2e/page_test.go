@@ -93,7 +93,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.press("x" + keyEnter)
 	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
-	b.shows("Pause Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
+	b.shows("Pause Warning: 10.1.0.10 could not reach", "subnets. Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
 	b.press(keyTab + keyEnter + keyTab + keyEnter) // This unfolds the technical details, and the list within them.
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
@@ -165,7 +165,7 @@ func pageUnfolds(b *browser) {
 func pageNavigates(b *browser, hub *gateway) {
 	b.eval(`document.getElementById("back").focus()`, nil)
 	b.press(keyEnter)
-	b.shows("Over budget by forecast 1 gw1", "% of 5.0 kB", "Version gw1 up over budget", "gw3 down") // The order by name has stayed.
+	b.shows("gw1: 10.1.0.10 could not reach", "Over budget by forecast 1 gw1", "% of 5.0 kB", "Version gw1 up warning over budget", "gw3 down") // The order by name has stayed.
 	eventually(b.t, hangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
 		fleet, _ := pageNumbers(hub)
@@ -177,7 +177,7 @@ func pageNavigates(b *browser, hub *gateway) {
 		"progressbar:Budget used")
 	for hash, want := range map[string][]string{
 		"#gw3":               {"gw3 is down", "Last heard never", "Waiting for the peer to connect."},
-		"#?over_budget=true": {"Version gw1 up over budget", "1 to 1 of 1"},
+		"#?over_budget=true": {"Version gw1 up warning over budget", "1 to 1 of 1"},
 		"#?sort=nonsense":    {"Version gw3 down", "1 to 2 of 2"},
 		"#%3Cb%3E%&limit=x":  {`no peer named "<b>%&limit=x"`, "Peers up"},
 	} {
