@@ -28,16 +28,17 @@ type Result uint8
 
 // These are the results. Those from Silent on are failures.
 const (
-	Unknown     Result = iota // No answer is due, or the client has left before it was.
-	Pending                   // An answer is due.
-	Connected                 // The server has accepted.
-	Silent                    // The answer is overdue.
-	Refused                   // The answer was a reset.
-	Unreachable               // A router has reported an error.
-	NoRoute                   // The server is no longer in the peer's subnets.
-	NotAllowed                // The client is outside the peer's subnets.
-	OutOfReach                // The reach setting at the server's end excludes it.
-	RateLimited               // The peer has exceeded its rate limit.
+	Unknown      Result = iota // No answer is due, or the client has left before it was.
+	Pending                    // An answer is due.
+	Connected                  // The server has accepted.
+	Inconclusive               // A probe got no answer from a broker that seems to answer only the clients.
+	Silent                     // The answer is overdue.
+	Refused                    // The answer was a reset.
+	Unreachable                // A router has reported an error.
+	NoRoute                    // The server is no longer in the peer's subnets.
+	NotAllowed                 // The client is outside the peer's subnets.
+	OutOfReach                 // The reach setting at the server's end excludes it.
+	RateLimited                // The peer has exceeded its rate limit.
 )
 
 // Failed reports whether the client has not reached the server.
@@ -64,6 +65,15 @@ type Attempt struct {
 	port  uint16        // port is the source of the SYN that awaits its answer, or zero.
 }
 
+// A knownBroker is the last success with a broker.
+type knownBroker struct {
+	Path
+	at time.Duration
+	// ignoresProbes is set from a client's success after an unanswered probe, until a probe succeeds.
+	// The broker may have a route or a firewall rule for the clients, but none for the gateway.
+	ignoresProbes bool
+}
+
 // Attempts records whether clients reach their servers through one peer, in either mode. A failure
 // is kept until a success disproves it, or for [status.Recent] after the last try.
 type Attempts struct {
@@ -72,7 +82,7 @@ type Attempts struct {
 
 	mu        sync.Mutex
 	attempts  []Attempt
-	brokers   []Attempt // brokers has a success of each, the most recently used one first.
+	brokers   []knownBroker // brokers has the most recently used one first.
 	roundTrip time.Duration
 	answered  uint64
 }
@@ -103,9 +113,11 @@ func (t *Attempts) record(now time.Duration, path Path, r Result) *Attempt {
 		return a
 	case r == Connected:
 		t.answered++
+		t.rememberBroker(now, path)
 		t.disprove(path, was.Failed())
 		a.Result, a.tries = Connected, 0
-		t.rememberBroker(now, path)
+	case r == Silent && !path.Client.IsValid() && t.ignoresProbes(path.Server):
+		a.Result = Inconclusive
 	case r == Refused && was == OutOfReach && now-a.since < silentAfter+t.roundTrip: // A reset accompanies each rejection.
 	case r.Failed():
 		a.Result, a.since, a.tries = r, now, max(a.tries, 1)
@@ -181,12 +193,27 @@ func (t *Attempts) isBroker(server netip.AddrPort) bool {
 
 // rememberBroker notes a success. A probe is no use of a broker, so it counts only until a client connects.
 func (t *Attempts) rememberBroker(now time.Duration, path Path) {
-	inUse := len(t.brokers) > 0 && t.brokers[0].Client.IsValid()
-	if !t.isBroker(path.Server) || inUse && !path.Client.IsValid() {
+	if !t.isBroker(path.Server) {
 		return
 	}
-	t.brokers = slices.DeleteFunc(t.brokers, func(a Attempt) bool { return a.Server == path.Server })
-	t.brokers = slices.Insert(t.brokers[:min(len(t.brokers), maxBrokers-1)], 0, Attempt{Path: path, At: now})
+	b := knownBroker{Path: path, at: now}
+	same := func(o knownBroker) bool { return o.Server == path.Server }
+	switch {
+	case path.Client.IsValid():
+		probe := t.find(now, Path{Direction: path.Direction, Server: path.Server})
+		b.ignoresProbes = t.ignoresProbes(path.Server) || probe != nil && probe.Result == Silent
+	case len(t.brokers) > 0 && t.brokers[0].Client.IsValid():
+		if i := slices.IndexFunc(t.brokers, same); i >= 0 {
+			t.brokers[i].ignoresProbes = false
+		}
+		return
+	}
+	t.brokers = slices.DeleteFunc(t.brokers, same)
+	t.brokers = slices.Insert(t.brokers[:min(len(t.brokers), maxBrokers-1)], 0, b)
+}
+
+func (t *Attempts) ignoresProbes(server netip.AddrPort) bool {
+	return slices.ContainsFunc(t.brokers, func(b knownBroker) bool { return b.Server == server && b.ignoresProbes })
 }
 
 // Forget removes the attempts with the given results, because their cause may be gone.
@@ -223,7 +250,7 @@ func (t *Attempts) Probes(now time.Duration) (paths []Path) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i, b := range t.brokers {
-		if i == 0 || now-b.At < status.Recent {
+		if i == 0 || now-b.at < status.Recent {
 			paths = append(paths, Path{Direction: b.Direction, Server: b.Server})
 		}
 	}

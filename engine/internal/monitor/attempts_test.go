@@ -78,13 +78,15 @@ func TestWhatClearsAFailure(t *testing.T) {
 		"a rejection's reset":        {steps{{own, OutOfReach}, {own, Refused}}, []Result{OutOfReach}},
 		"a wider reach":              {steps{{own, OutOfReach}, {probe, Connected}}, nil},
 		"an earlier try times out":   {steps{{own, Connected}, {own, Silent}}, nil},
+		"only clients get through":   {steps{{probe, Silent}, {own, Connected}, {own, Connected}, {probe, Silent}}, nil},
+		"a second outage":            {steps{{probe, Silent}, {own, Connected}, {probe, Connected}, {probe, Silent}}, []Result{Silent}},
 		"leaving early":              {steps{{own, Pending}, {own, Unknown}}, nil},
 		"one lost ping":              {steps{{ping, Pending}}, nil},
 		"two lost pings":             {steps{{ping, Pending}, {ping, Pending}}, []Result{Silent}},
 		"a connection after pings":   {steps{{ping, Silent}, {own, Connected}}, nil},
 		"a ping after a connection":  {steps{{own, Silent}, {ping, Connected}}, []Result{Silent}},
 	} {
-		var table Attempts
+		table := Attempts{IsBroker: func(port uint16) bool { return port == broker.Port() }}
 		for _, s := range c.steps {
 			table.Record(0, s.Path, s.Result)
 		}

@@ -37,7 +37,10 @@ func (e Reachability) Judge() []status.Verdict {
 	}
 	if e.Dropped > 0 {
 		a.no(`send less; "sheaf status --verbose" lists the busiest devices`,
-			"the link is overloaded: the send queue has dropped %s, the last from %v", count(e.Dropped, "packet"), e.DroppedFrom)
+			"the link is overloaded: the send queue has dropped over %s, the last from %v", count(e.Dropped, "packet"), e.DroppedFrom)
+	}
+	if i := slices.IndexFunc(e.Attempts, func(a monitor.Attempt) bool { return a.Result == monitor.Inconclusive }); i >= 0 {
+		return a.otherwise(status.AnswerUnknown, "%v did not answer a probe, but it has served clients in spite of that before", e.Attempts[i].Server)
 	}
 	last := e.lastSuccess(netip.AddrPort{})
 	if last.Result != monitor.Connected {
@@ -122,7 +125,10 @@ func (f *failure) explain(othersConnect bool) (why, fix string) {
 		why += ", although the server has accepted another connection since"
 		fix = "let the client try again; if that fails, check the firewalls before the server, and its route back to the client"
 	}
-	if !serverIsHere {
+	switch {
+	case len(f.clients) == 0 && f.Result == monitor.Silent:
+		fix = "check that the server is up, and that its firewall and routes admit this gateway; if they admit only the clients, let one connect"
+	case len(f.clients) > 0 && !serverIsHere:
 		fix += `; "sheaf doctor" on the peer shows whether the client is outside this gateway's subnets`
 	}
 	return why, fix

@@ -31,14 +31,15 @@ func TestVerdicts(t *testing.T) {
 		evidence interface{ Judge() []status.Verdict }
 		want     string
 	}{
-		"no client":    {tried(), "unknown not enough traffic"},
-		"waiting":      {tried(attempt(client, monitor.Pending, 0)), "unknown"},
-		"connected":    {tried(attempt(client, monitor.Connected, 0)), "yes 10.2.0.10:1883"},
-		"probe fails":  {tried(attempt(client, monitor.Connected, 0), attempt(probe, monitor.Silent, 1)), "no this gateway .* no answer$"},
-		"all refused":  {tried(attempt(client, monitor.Refused, 0), attempt(client.Next(), monitor.Refused, 0)), "no 10.1.0.7, 10.1.0.8 .* refused$"},
-		"one refused":  {tried(attempt(client, monitor.Refused, 0), attempt(probe, monitor.Connected, 1)), "no 10.1.0.7 .* although"},
-		"wrong subnet": {tried(attempt(client, monitor.NotAllowed, 0)), "no 10.1.0.7 .* subnets"},
-		"overload":     {Reachability{Dropped: 20, DroppedFrom: client}, "no .* 20 packets.* 10.1.0.7"},
+		"no client":     {tried(), "unknown not enough traffic"},
+		"waiting":       {tried(attempt(client, monitor.Pending, 0)), "unknown"},
+		"connected":     {tried(attempt(client, monitor.Connected, 0)), "yes 10.2.0.10:1883"},
+		"probe fails":   {tried(attempt(client, monitor.Connected, 0), attempt(probe, monitor.Silent, 1)), "no this gateway .* no answer$"},
+		"probe ignored": {tried(attempt(client, monitor.Connected, 0), attempt(probe, monitor.Inconclusive, 1)), "unknown .* probe"},
+		"all refused":   {tried(attempt(client, monitor.Refused, 0), attempt(client.Next(), monitor.Refused, 0)), "no 10.1.0.7, 10.1.0.8 .* refused$"},
+		"one refused":   {tried(attempt(client, monitor.Refused, 0), attempt(probe, monitor.Connected, 1)), "no 10.1.0.7 .* although"},
+		"wrong subnet":  {tried(attempt(client, monitor.NotAllowed, 0)), "no 10.1.0.7 .* subnets"},
+		"overload":      {Reachability{Dropped: 20, DroppedFrom: client}, "no .* 20 packets.* 10.1.0.7"},
 
 		"packet mode":      {Mode{}, "yes"},
 		"turned off":       {Mode{Split: &status.Split{Off: true}}, "yes"},
