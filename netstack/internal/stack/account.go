@@ -213,6 +213,13 @@ func (a *account) unacknowledged() int {
 	return int(a.settle())
 }
 
+// isWindowClosed reports whether the other side's receive window is zero.
+func (a *account) isWindowClosed() bool {
+	a.ep.LockUser()
+	defer a.ep.UnlockUser()
+	return *a.queues.window == 0
+}
+
 // scheduleReview starts the timer for review if the account has memory left to release. The caller holds mu.
 func (a *account) scheduleReview() {
 	after := reviewEvery

@@ -182,7 +182,9 @@ func (c *conn) Health() (retransmits, ended bool) {
 	var info tcpip.TCPInfoOption
 	err := c.ep.GetSockOpt(&info)
 	state := tcp.EndpointState(info.State)
-	return info.CcState == tcpip.RTORecovery, err != nil || state == tcp.StateClose || state == tcp.StateError
+	// gVisor also enters this state for each window probe. It ends the connection itself if those go unanswered.
+	retransmits = info.CcState == tcpip.RTORecovery && !c.account.isWindowClosed()
+	return retransmits, err != nil || state == tcp.StateClose || state == tcp.StateError
 }
 
 // SetKeepAliveConfig is like that of [net.TCPConn], but all fields must be set.
