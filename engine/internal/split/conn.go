@@ -62,6 +62,7 @@ func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
 		peer: p, side: side, stream: s, flow: p.proxy.policy().NewFlow(s.Key()), mqtt: keepalive.New(side),
 		readable: make(chan struct{}, 1), writable: make(chan struct{}, 1), timerAt: stream.Never,
 	}
+	c.flow.Watch(&p.repeats)
 	s.Notify = c.streamChanged
 	p.conns[s] = c
 	p.counts.Opened++
@@ -198,7 +199,9 @@ func (c *conn) Send(b []byte) error {
 			continue
 		}
 		c.flow.SetPolicy(c.peer.proxy.policy())
+		c.flow.SetRoundTrip(p.rtt)
 		delivery := c.flow.Delivery(now, cross, c.stream.Unsent(), &c.mqtt)
+		c.countImpatience(uint64(c.flow.TakeRepeated()), 0)
 		c.countWrite(now, len(cross), delivery.Kind, inFlight)
 		if c.side == keepalive.Client {
 			c.identify(now)

@@ -31,6 +31,22 @@ func TestWindowIsNotBlamedForTheOtherEnd(t *testing.T) {
 	}
 }
 
+func TestRepeatWithANewIdentifierIsImpatience(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(connect)
+		client.send("\x32\x06\x00\x01t\x00\x01a")
+		time.Sleep(5 * sec)
+		client.send("\x32\x06\x00\x01t\x00\x02a")
+		time.Sleep(delay + 2*burst)
+		server.send("\x40\x02\x00\x01\x40\x02\x00\x02")
+		time.Sleep(delay + 2*burst)
+		client.send("\x32\x06\x00\x01t\x00\x03b")
+		if got := l.site.Health().Impatience; got.Resent != 1 {
+			t.Errorf("%+v", got)
+		}
+	})
+}
+
 func TestImpatienceEnds(t *testing.T) {
 	shorter := hold.NewPolicy(hold.Settings{Window: 10 * sec, ConfirmWindow: sec, Burst: burst}, builtin.Registry())
 	for name, event := range map[string]func(*link){

@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/internal/estimate"
+	"sheaf/internal/split/hold"
 	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
@@ -67,6 +68,7 @@ type Peer struct {
 	received uint64 // received counts the bytes that hosts have been given.
 
 	lastOpened time.Duration
+	repeats    hold.Repeats
 	impatience Impatience
 
 	token, peerToken [8]byte

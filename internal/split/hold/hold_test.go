@@ -184,6 +184,7 @@ func FuzzFlow(f *testing.F) {
 	f.Add(uint16(4222), "HPUB a b", " 12 13\r\n")
 	f.Fuzz(func(t *testing.T, port uint16, first, second string) {
 		c := newClient(t, port)
+		c.flow.Watch(new(Repeats))
 		for _, part := range []string{first, second} {
 			if d := c.send(part); part != "" && (d.Wait > long.Wait || d.Kind == 0) {
 				t.Fatalf("%+v", d)

@@ -6,6 +6,8 @@
 //	a message that its sender does not wait for       Window
 //	a message that awaits a reply, or may do so       ConfirmWindow
 //	  if its sender cannot send another meanwhile     a burst
+//	  if that will soon be so (slots.go)              until its reply is just in time
+//	  if its sender may have timed out (repeats.go)   a burst
 //	anything else: connects, subscriptions, replies,  a burst
 //	  other protocols' pings, unrecognised bytes
 //	the rest of a message that has begun to cross     a burst
@@ -117,11 +119,7 @@ func (p *Policy) Kind(span *parsers.Span, b []byte) stream.Kind {
 
 // message returns the delivery of the message that span identifies. Its bytes are b.
 func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery) stream.Delivery {
-	r := other
-	if list := p.roles[span.Protocol]; int(span.Name) < len(list) {
-		r = list[span.Name]
-	}
-	switch {
+	switch r := p.role(span); {
 	case r == continued:
 		return previous
 	case r == other, span.Class != parsers.ClassData:
@@ -134,6 +132,21 @@ func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery)
 		return stream.Delivery{Wait: p.settings.Window, Kind: stream.OneWay}
 	}
 	return stream.Delivery{Wait: p.settings.ConfirmWindow, Kind: stream.Request}
+}
+
+func (p *Policy) role(span *parsers.Span) role {
+	if list := p.roles[span.Protocol]; int(span.Name) < len(list) {
+		return list[span.Name]
+	}
+	return other
+}
+
+// qos returns the QoS of a message with the given first byte, or 0 if it is no MQTT PUBLISH.
+func (p *Policy) qos(span *parsers.Span, first byte) uint8 {
+	if p.role(span) != byQoS {
+		return 0
+	}
+	return first & maskQoS >> 1
 }
 
 // maskQoS selects the QoS in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1.2).

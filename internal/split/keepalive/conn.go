@@ -41,11 +41,11 @@ const (
 	flagSessionPresent      = 0x01 // It is in the acknowledge flags (section 3.2.2.1.1).
 	flagDup, maskQoS        = 0x08, 0x06
 
-	// assumedLimit stands for a host's own limit of unacknowledged publishes, which MQTT does not
+	// AssumedLimit stands for a host's own limit of unacknowledged publishes, which MQTT does not
 	// announce. It is the lowest default of the common asynchronous clients (Paho Java).
-	assumedLimit = 10
-	// minRetry is less than any host is expected to wait for a reply before it repeats a message.
-	minRetry = 500 * time.Millisecond
+	AssumedLimit = 10
+	// MinRetry is less than any host is expected to wait for a reply before it repeats a message.
+	MinRetry = 500 * time.Millisecond
 )
 
 var (
@@ -92,7 +92,7 @@ type Conn struct {
 	stalled    bool          // stalled is set while the broker is reported as not answering.
 
 	inFlight, limit int           // These count the host's publishes that await PUBACK or PUBREC.
-	repeatsFrom     time.Duration // repeatsFrom is minRetry after its first one that is no duplicate, or 0.
+	repeatsFrom     time.Duration // repeatsFrom is MinRetry after its first one that is no duplicate, or 0.
 	resent          int
 }
 
@@ -108,7 +108,7 @@ func Heartbeat(host Host, heartbeat time.Duration) time.Duration {
 
 // New returns a Conn for a connection that has carried nothing yet.
 func New(host Host) Conn {
-	c := Conn{host: host, limit: assumedLimit}
+	c := Conn{host: host, limit: AssumedLimit}
 	c.from(Client).keep = true
 	return c
 }
@@ -141,6 +141,10 @@ func (c *Conn) ClientID() string { return c.clientID }
 
 // InFlight returns how many of the host's publishes await a reply.
 func (c *Conn) InFlight() int { return c.inFlight }
+
+// Limit returns how many publishes the host can probably have in flight, or 0 if the connection is not
+// followed. It is at most AssumedLimit.
+func (c *Conn) Limit() int { return c.limit }
 
 // AtLimit reports whether the host probably cannot publish again before it gets a reply.
 func (c *Conn) AtLimit() bool { return c.state != ignored && c.inFlight >= c.limit }
@@ -357,7 +361,7 @@ func (c *Conn) publish(now time.Duration, duplicate bool) {
 		c.resent++
 	}
 	if c.repeatsFrom == 0 && !duplicate && c.state == accepted {
-		c.repeatsFrom = now + minRetry
+		c.repeatsFrom = now + MinRetry
 	}
 	c.inFlight++
 }

@@ -213,7 +213,7 @@ func TestSilentClientExpires(t *testing.T) {
 
 func TestInFlightLimit(t *testing.T) {
 	for want, packets := range map[int][2]string{
-		assumedLimit: {connect, connack},
+		AssumedLimit: {connect, connack},
 		2:            {packet(0x10, v5+"\x02\x00\x3c\x03\x21\x00\x01"+clientID), "\x20\x06\x00\x00\x03\x21\x00\x02"},
 	} {
 		site, hub := handshake(packets[0], packets[1])
@@ -243,11 +243,11 @@ func TestResentCountsOnlyImpatience(t *testing.T) {
 		t.Error("the messages of an earlier connection count")
 	}
 	send(site, 0, publish1)
-	send(site, minRetry-1, duplicate)
+	send(site, MinRetry-1, duplicate)
 	if site.Resent() != 0 {
 		t.Error("they count after a new message")
 	}
-	send(site, minRetry, duplicate)
+	send(site, MinRetry, duplicate)
 	if site.Resent() != 1 {
 		t.Errorf("%d resent", site.Resent())
 	}

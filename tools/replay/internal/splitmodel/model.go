@@ -272,6 +272,7 @@ func (m *Model) runHost(h *host) {
 		w := &h.queue[0]
 		if h.rest == nil && len(w.data) > 0 {
 			h.keepalive.FromHost(m.now, w.data)
+			h.flow.SetRoundTrip(m.rtt())
 			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, h.stream.Unsent(), &h.keepalive)
 		}
 		h.rest = h.rest[h.stream.Write(m.now, h.rest, h.delivery):]
