@@ -285,3 +285,10 @@ func TestProtocolsAreAdded(t *testing.T) {
 		}
 	}
 }
+
+func TestPeerFileCannotHaveProtocols(t *testing.T) {
+	text := fmt.Appendf(nil, "allowed = '10.1.0.0/24'\nsite.protocols = ['mqtt@11883']\nfingerprint = %q\n", tunnel.Fingerprint{1})
+	if _, err := config.ParsePeer("a", text); err == nil || !strings.Contains(err.Error(), "move it to [sites]") {
+		t.Errorf("got %v", err)
+	}
+}
