@@ -20,9 +20,6 @@ import (
 // trip and two datagrams, so the SYN is answered at once while the server is trusted to accept.
 
 const (
-	// maxAsking bounds the streams to one server that wait for their outcome. Further clients wait
-	// for one of those, so that an outage leaves few attempts behind that their clients have given up.
-	maxAsking = 64
 	// askTimeout is how long a stream waits for its outcome. Linux gives up a SYN after about as long.
 	askTimeout = 2 * time.Minute
 	// queueTimeout is how long a SYN waits without a stream. A client that still cares then repeats it.
@@ -130,12 +127,12 @@ func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*con
 		case !p.agreed, p.isDraining(), err == stream.ErrFull:
 			return nil, netstack.ErrNoAnswer // admit decides on the next SYN.
 		case err == stream.ErrInUse:
-			p.servers.awaitingPorts++
+			p.awaitingPorts++
 			p.awaitNews(queueing)
-			p.servers.awaitingPorts--
+			p.awaitingPorts--
 		case !p.session.Extended(), p.trusts(now, key.Remote):
 			return nil, nil
-		case p.servers.asking[key.Remote] < maxAsking:
+		case p.servers.MayAsk(key.Remote):
 			return p.ask(ctx, key)
 		default:
 			p.awaitNews(queueing)
@@ -154,8 +151,8 @@ func (p *Peer) ask(ctx context.Context, key stream.Key) (*conn, error) {
 	}
 	c := p.newConn(s, keepalive.Client)
 	c.recordAttempt(monitor.Pending)
-	p.servers.countAsking(key.Remote, 1)
-	defer p.servers.countAsking(key.Remote, -1)
+	p.servers.BeginAsking(key.Remote)
+	defer p.servers.EndAsking(key.Remote)
 	defer p.wakeClients()
 	p.update(p.now())
 	for s.Outcome() == stream.Pending && s.Err() == nil && !c.stopping && ctx.Err() == nil {
@@ -188,7 +185,7 @@ func (p *Peer) open(client, server netip.AddrPort) *conn {
 	if err != nil {
 		return nil
 	}
-	p.servers.expect(now, key.Remote)
+	p.servers.Expect(now, key.Remote)
 	c := p.newConn(s, keepalive.Client)
 	c.recordAttempt(monitor.Unknown) // A success may wait for the next frame.
 	return c

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
+	"sheaf/internal/split/servers"
 	"sheaf/netstack"
 	"sheaf/netstack/system"
 )
@@ -114,21 +115,6 @@ func TestServerLosesItsTrust(t *testing.T) {
 	}
 }
 
-func TestTrustedServersAreBounded(t *testing.T) {
-	var s servers
-	for port := range uint16(maxTrusted) {
-		s.trust(netip.AddrPortFrom(broker.Addr(), port))
-	}
-	s.trust(netip.AddrPortFrom(broker.Addr(), 0))
-	if len(s.trusted) != maxTrusted {
-		t.Errorf("%d trusted servers at the bound", len(s.trusted))
-	}
-	s.trust(broker)
-	if _, ok := s.trusted[broker]; !ok || len(s.trusted) > maxTrusted {
-		t.Errorf("%d trusted servers past the bound, the newest among them: %v", len(s.trusted), ok)
-	}
-}
-
 func TestOlderPeerIsNotAsked(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.down()
@@ -143,7 +129,7 @@ func TestOlderPeerIsNotAsked(t *testing.T) {
 func TestOutageLeavesFewAttemptsBehind(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.down()
-		for range maxAsking {
+		for range servers.MaxAsking {
 			l.syn(l.nextClient())
 		}
 		synctest.Wait()
@@ -153,7 +139,7 @@ func TestOutageLeavesFewAttemptsBehind(t *testing.T) {
 		queued := l.syn(l.nextClient())
 		time.Sleep(sec)
 		l.up()
-		if a := <-queued; a.err != nil || a.conn != nil || len(l.hub.accepted) != maxAsking {
+		if a := <-queued; a.err != nil || a.conn != nil || len(l.hub.accepted) != servers.MaxAsking {
 			t.Errorf("%+v, and the hub has %d connections", a, len(l.hub.accepted))
 		}
 	})

@@ -16,6 +16,7 @@ import (
 	"sheaf/internal/estimate"
 	"sheaf/internal/split/hold"
 	"sheaf/internal/split/keepalive"
+	"sheaf/internal/split/servers"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -57,7 +58,7 @@ type Peer struct {
 	conns    map[*stream.Stream]*conn
 	clients  map[clientKey]*conn // clients has the connection that each client's next one must follow.
 	arrivals []*conn             // arrivals has the accepted connections that the current frame has begun or closed.
-	servers  servers
+	servers  servers.Table
 	news     chan struct{} // news is closed when a waiting client may be able to go on. It is nil if none waits.
 	lost     []stream.Key  // lost has the connections that the peer has reported, until their hosts have been probed.
 	probing  bool          // probing is set while a goroutine does that.
@@ -66,6 +67,9 @@ type Peer struct {
 	tally    estimate.Tally
 	frame    uint64 // frame is the number of the last frame that has taken a segment.
 	received uint64 // received counts the bytes that hosts have been given.
+
+	// awaitingPorts counts the clients that wait for the end of an earlier stream between their ports.
+	awaitingPorts int
 
 	lastOpened time.Duration
 	repeats    hold.Repeats
@@ -202,7 +206,7 @@ func (p *Peer) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	if !wasAlive {
 		p.revive(now)
 	}
-	if p.servers.awaitingPorts > 0 {
+	if p.awaitingPorts > 0 {
 		p.wakeClients()
 	}
 }
@@ -253,7 +257,7 @@ func (p *Peer) reset() {
 func (p *Peer) endSession() {
 	p.session.Reset()
 	p.tally.NewSession()
-	clear(p.servers.trusted)
+	p.servers.DistrustAll()
 	p.impatience = Impatience{}
 	p.orderArrivals(p.now())
 	p.wakeClients()

@@ -1,0 +1,86 @@
+// Package servers records what the clients' gateway knows about the servers behind one peer.
+//
+// A client's SYN normally waits until the peer has connected to the server, which is called asking. A server
+// that accepted its last connection is trusted to accept the next, so its clients need not wait.
+//
+//	          accepts              is expected to accept
+//	unknown -----------> trusted <-----------------------> expected
+//	   ^                    |             accepts              |
+//	   '--------------------+----------------------------------'
+//	            fails a connection, or drops one
+//
+// The package has no goroutine, clock or I/O.
+package servers
+
+import (
+	"math"
+	"net/netip"
+	"time"
+)
+
+const (
+	// maxTrusted bounds the trusted servers. At the bound, all lose their trust and regain it with
+	// their next connection.
+	maxTrusted = 1024
+	// MaxAsking bounds the streams to one server that wait for their outcome. Further clients wait
+	// for one of those, so that an outage leaves few attempts behind that their clients have given up.
+	MaxAsking = 64
+
+	never time.Duration = math.MaxInt64
+)
+
+// A Table holds the servers behind one peer. The zero value trusts none.
+type Table struct {
+	// trusted has the servers that accepted their last connection and have ended none unprompted. The
+	// value is when the oldest stream since then was opened, or never.
+	trusted map[netip.AddrPort]time.Duration
+	// asking counts the streams that wait for their outcome.
+	asking map[netip.AddrPort]int
+}
+
+// Trust records that a server has accepted a connection.
+func (t *Table) Trust(server netip.AddrPort) {
+	_, known := t.trusted[server]
+	if t.trusted == nil || !known && len(t.trusted) >= maxTrusted {
+		t.trusted = make(map[netip.AddrPort]time.Duration)
+	}
+	t.trusted[server] = never
+}
+
+// Distrust records that a server has failed or dropped a connection.
+func (t *Table) Distrust(server netip.AddrPort) { delete(t.trusted, server) }
+
+// DistrustAll forgets all trusted servers.
+func (t *Table) DistrustAll() { clear(t.trusted) }
+
+// Expect records that a stream has been opened without waiting for its outcome.
+func (t *Table) Expect(now time.Duration, server netip.AddrPort) {
+	if since, ok := t.trusted[server]; ok {
+		t.trusted[server] = min(since, now)
+	}
+}
+
+// Trusts reports whether a server is trusted, and has not left a stream unanswered for replyTime.
+func (t *Table) Trusts(now time.Duration, server netip.AddrPort, replyTime time.Duration) bool {
+	since, ok := t.trusted[server]
+	return ok && now-replyTime < since
+}
+
+// MayAsk reports whether another stream may wait for its outcome.
+func (t *Table) MayAsk(server netip.AddrPort) bool { return t.asking[server] < MaxAsking }
+
+// BeginAsking counts a stream that waits for its outcome.
+func (t *Table) BeginAsking(server netip.AddrPort) {
+	if t.asking == nil {
+		t.asking = make(map[netip.AddrPort]int)
+	}
+	t.asking[server]++
+}
+
+// EndAsking undoes BeginAsking.
+func (t *Table) EndAsking(server netip.AddrPort) {
+	t.asking[server]--
+	if t.asking[server] == 0 {
+		delete(t.asking, server)
+	}
+}
