@@ -26,6 +26,10 @@ import (
 // applications that need quicker detection send their own.
 const keepalive = 10 * time.Minute
 
+// signalWhenEmpty is the size of a send buffer that signals once all its bytes are acknowledged, because gVisor
+// wakes writers when less than half of it is used.
+const signalWhenEmpty = 2
+
 // A conn is a TCP connection of the stack, and implements relay.Stream. Unlike gonet.TCPConn, it can send a reset,
 // report one, and wait for data without a buffer.
 type conn struct {
@@ -40,6 +44,7 @@ type conn struct {
 	broken chan struct{} // Reset closes broken.
 
 	onWriteError atomic.Pointer[func()]
+	watcher      atomic.Pointer[func()] // watcher is the function that Watch has set, until it is called.
 
 	ending  sync.Mutex // ending guards aborted and closed.
 	aborted bool
@@ -49,7 +54,8 @@ type conn struct {
 func newConn(ep tcpip.Endpoint, queue *waiter.Queue, a *account) *conn {
 	c := &conn{ep: ep, queue: queue, account: a, broken: make(chan struct{})}
 	c.readEntry, c.readable = waiter.NewChannelEntry(waiter.ReadableEvents)
-	c.writeEntry, c.writable = waiter.NewChannelEntry(waiter.WritableEvents)
+	c.writable = make(chan struct{}, 1)
+	c.writeEntry = waiter.NewFunctionEntry(waiter.WritableEvents, c.onWritable)
 	queue.EventRegister(&c.readEntry)
 	queue.EventRegister(&c.writeEntry)
 	ep.SocketOptions().SetKeepAlive(true)
@@ -152,7 +158,28 @@ func (c *conn) Send(b []byte) error {
 	if n > 0 {
 		c.account.wrote(n)
 	}
+	c.ep.SocketOptions().SetSendBufferSize(signalWhenEmpty, false) // The next Send raises it again.
+	c.callWatcher()                                                // The acknowledgement may have come already.
 	return nil
+}
+
+// onWritable is called by gVisor when the send buffer has room, or the connection has ended.
+func (c *conn) onWritable(waiter.EventMask) {
+	select {
+	case c.writable <- struct{}{}:
+	default:
+	}
+	c.callWatcher()
+}
+
+// Watch calls f once in a new goroutine, at the latest when the last outstanding byte is acknowledged or the
+// connection ends. It replaces an earlier f. Past events do not count, so the caller must check the state afterwards.
+func (c *conn) Watch(f func()) { c.watcher.Store(&f) }
+
+func (c *conn) callWatcher() {
+	if f := c.watcher.Swap(nil); f != nil {
+		go (*f)()
+	}
 }
 
 func (c *conn) CloseWrite() error {

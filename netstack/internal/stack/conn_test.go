@@ -9,12 +9,15 @@ import (
 	"sheaf/netstack/internal/relay"
 )
 
+// backlog is more than a receive buffer holds.
+const backlog = 1 << 20
+
 // fillWindow returns a connection whose reader has no room for all that was written, once it has probed the
 // closed window. gVisor does not run in virtual time.
 func fillWindow(t *testing.T) (writer *conn, reader relay.Stream) {
 	client, reader := newPair(t).connect(t, 1)
 	writer = client.(*conn)
-	if err := writer.Send(make([]byte, 1<<20)); err != nil {
+	if err := writer.Send(make([]byte, backlog)); err != nil {
 		t.Fatal(err)
 	}
 	timeouts := &writer.ep.Stats().(*tcp.Stats).SendErrors.Timeouts
@@ -28,5 +31,30 @@ func TestWindowProbesAreNoRetransmissions(t *testing.T) {
 	writer, _ := fillWindow(t)
 	if retransmits, ended := writer.Health(); retransmits || ended {
 		t.Errorf("retransmits %v, ended %v", retransmits, ended)
+	}
+}
+
+func TestWatchReportsTheLastACKAndAReset(t *testing.T) {
+	writer, reader := fillWindow(t)
+	called := make(chan struct{})
+	watch := func() { writer.Watch(func() { called <- struct{}{} }) }
+	watch()
+	b := make([]byte, 1<<16)
+	for read := 0; read < backlog; {
+		n, err := reader.TryRead(b)
+		if err != nil && (err != relay.ErrWouldBlock || reader.WaitRead() != nil) {
+			t.Fatal(err)
+		}
+		read += n
+	}
+	<-called
+	if n := writer.Unacknowledged(); n > 0 {
+		t.Errorf("%d bytes are unacknowledged", n)
+	}
+	watch()
+	reader.Reset()
+	<-called
+	if _, ended := writer.Health(); !ended {
+		t.Error("the connection has not ended")
 	}
 }
