@@ -165,6 +165,8 @@ var layers = map[string]string{
 	"engine/internal/split":    "engine/internal/monitor internal/estimate engine/internal/packet engine/internal/prefixmap engine/status engine/wire internal/split/ netstack parsers/ip tunnel engine/internal/probe netstack/system",
 	"internal/split/hold":      "internal/split/keepalive internal/split/stream parsers parsers/ip",
 	"internal/split/keepalive": "parsers/mqtt",
+	"internal/split/conncore":  "internal/estimate internal/split/ tunnel",
+	"internal/split/order":     "internal/split/keepalive internal/split/stream",
 	"internal/split/servers":   "",
 	"internal/split/stream":    "",
 

@@ -20,6 +20,9 @@ import (
 // trip and two datagrams, so the SYN is answered at once while the server is trusted to accept.
 
 const (
+	// trustTime is how long the link counts as working after the peer was last heard. It covers the
+	// default heartbeat.
+	trustTime = 90 * time.Second
 	// askTimeout is how long a stream waits for its outcome. Linux gives up a SYN after about as long.
 	askTimeout = 2 * time.Minute
 	// queueTimeout is how long a SYN waits without a stream. A client that still cares then repeats it.
@@ -38,8 +41,8 @@ func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 	if p.declined != "" {
 		return Pass
 	}
-	switch err := p.session.CanOpen(now, p.keyOf(client, server)); {
-	case !p.agreed, p.isDraining():
+	switch err := p.link.Session.CanOpen(now, p.keyOf(client, server)); {
+	case !p.link.Agreed, p.isDraining():
 		return Wait
 	case mayRefuse:
 		return Pass
@@ -121,41 +124,47 @@ func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*con
 	defer p.mu.Unlock()
 	for queueing.Err() == nil {
 		now := p.now()
-		err := p.session.CanOpen(now, key)
+		err := p.link.Session.CanOpen(now, key)
 		p.update(now)
 		switch {
-		case !p.agreed, p.isDraining(), err == stream.ErrFull:
+		case !p.link.Agreed, p.isDraining(), err == stream.ErrFull:
 			return nil, netstack.ErrNoAnswer // admit decides on the next SYN.
 		case err == stream.ErrInUse:
 			p.awaitingPorts++
-			p.awaitNews(queueing)
+			p.await(queueing, p.news.next())
 			p.awaitingPorts--
-		case !p.session.Extended(), p.trusts(now, key.Remote):
+		case !p.link.Session.Extended(), p.trusts(now, key.Remote):
 			return nil, nil
-		case p.servers.MayAsk(key.Remote):
+		case p.link.Servers.MayAsk(key.Remote):
 			return p.ask(ctx, key)
 		default:
-			p.awaitNews(queueing)
+			p.await(queueing, p.news.next())
 		}
 	}
 	return nil, netstack.ErrNoAnswer
+}
+
+// trusts reports whether the link works and the server can be expected to accept. The caller holds mu.
+func (p *Peer) trusts(now time.Duration, server netip.AddrPort) bool {
+	linkWorks := p.endEpoch != nil && now < p.link.Session.LastHeard()+trustTime && !p.cfg.IsDown()
+	return linkWorks && p.link.Servers.Trusts(now, server, p.link.ReplyTime())
 }
 
 // ask opens a stream and waits for its outcome. The caller holds mu, which is released meanwhile.
 func (p *Peer) ask(ctx context.Context, key stream.Key) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	s, err := p.session.Ask(p.now(), key)
+	s, err := p.link.Session.Ask(p.now(), key)
 	if err != nil {
 		return nil, netstack.ErrNoAnswer
 	}
 	c := p.newConn(s, keepalive.Client)
 	c.recordAttempt(monitor.Pending)
-	p.servers.BeginAsking(key.Remote)
-	defer p.servers.EndAsking(key.Remote)
-	defer p.wakeClients()
+	p.link.Servers.BeginAsking(key.Remote)
+	defer p.link.Servers.EndAsking(key.Remote)
+	defer p.news.send()
 	p.update(p.now())
-	for s.Outcome() == stream.Pending && s.Err() == nil && !c.stopping && ctx.Err() == nil {
+	for s.Outcome() == stream.Pending && c.core.IsRelaying() && ctx.Err() == nil {
 		p.await(ctx, c.readable)
 	}
 	if s.Outcome() == stream.Connected {
@@ -176,42 +185,17 @@ func (p *Peer) ask(ctx context.Context, key stream.Key) (*conn, error) {
 func (p *Peer) open(client, server netip.AddrPort) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.agreed {
+	if !p.link.Agreed {
 		return nil
 	}
 	now, key := p.now(), p.keyOf(client, server)
 	defer p.update(now)
-	s, err := p.session.Open(now, key, p.proxy.policy().Open())
+	s, err := p.link.Session.Open(now, key, p.proxy.policy().Open())
 	if err != nil {
 		return nil
 	}
-	p.servers.Expect(now, key.Remote)
+	p.link.Servers.Expect(now, key.Remote)
 	c := p.newConn(s, keepalive.Client)
 	c.recordAttempt(monitor.Unknown) // A success may wait for the next frame.
 	return c
-}
-
-// awaitNews waits for wakeClients or the end of ctx. The caller holds mu, which is released meanwhile.
-func (p *Peer) awaitNews(ctx context.Context) {
-	if p.news == nil {
-		p.news = make(chan struct{})
-	}
-	p.await(ctx, p.news)
-}
-
-func (p *Peer) await(ctx context.Context, event <-chan struct{}) {
-	p.mu.Unlock()
-	defer p.mu.Lock()
-	select {
-	case <-event:
-	case <-ctx.Done():
-	}
-}
-
-// wakeClients makes the clients that wait in consult look again. The caller holds mu.
-func (p *Peer) wakeClients() {
-	if p.news != nil {
-		close(p.news)
-		p.news = nil
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/internal/split/conncore"
 	"sheaf/internal/split/stream"
 	"sheaf/netstack"
 )
@@ -188,7 +189,7 @@ func TestResetFollowsTheData(t *testing.T) {
 		time.Sleep(burst + delay)
 		server.send(puback) // An error here would make the relay drop the messages.
 		server.want(publish0+publish1, nil)
-		time.Sleep(resetLinger)
+		time.Sleep(conncore.ResetLinger)
 		server.want("", net.ErrClosed)
 		if n := l.site.Status().Abandoned; n != 1 {
 			t.Errorf("%d abandoned", n)
@@ -243,7 +244,6 @@ func TestQuietDisconnectRidesOnTheNextConnect(t *testing.T) {
 		time.Sleep(sec)
 		second.want("", nil) // The broker has not finished with the first connection.
 		firstServer.hangUp()
-		time.Sleep(pollInterval)
 		second.want(connect, nil)
 		second.send(connack)
 		time.Sleep(sec)

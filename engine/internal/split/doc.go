@@ -4,16 +4,14 @@
 //
 //	 1. [Proxy.Divert] takes a client's SYN out of the outbound path, and gives it to the proxy's stack.
 //	 2. A conn opens a stream to the server's [Peer] (client.go). The SYN is answered with the outcome
-//	    of that, or at once if the server is trusted to accept (servers.go).
+//	    of that, or at once if the server is trusted to accept.
 //	 3. The peer's proxy connects to the server from the client's own address and port (server.go), when
 //	    it is that connection's turn (dials.go).
-//	 4. Each end splices its host's connection to its conn. The first bytes wait for the end of the
-//	    client's previous connection (order.go), and a reset waits for the bytes before it (ending.go).
+//	 4. Each end splices its host's connection to its conn, which runs the connection core (conn.go).
 //
 // The stack exchanges packets with the gateway's local ports, so a host can be behind any of them.
 // The slim build has no stack, and uses the host's sockets instead (sockets.go).
 //
-// This package has the locks, goroutines and timers. The decisions are made without them, in the
-// packages below sheaf/internal/split: stream for delivery and credit, hold for the windows, and
-// keepalive for MQTT's pings.
+// This package has the locks, goroutines and timers. The decisions are made without them, in
+// sheaf/internal/split/conncore and the packages beside it.
 package split

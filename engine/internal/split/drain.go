@@ -1,9 +1,11 @@
 package split
 
 import (
-	"slices"
+	"context"
 	"sync"
 	"time"
+
+	"sheaf/internal/split/conncore"
 )
 
 const (
@@ -13,8 +15,6 @@ const (
 	minDrain, maxDrain = 1500 * time.Millisecond, 30 * time.Second
 	drainTrips         = 8
 	drainPatience      = 5 * time.Second
-	// slowWrite is how long the relay must have waited for a host before that counts as a backlog.
-	slowWrite = 100 * time.Millisecond
 )
 
 // A drain is one call of [Peer.Drain]. Its methods are called with the peer's lock held.
@@ -40,7 +40,7 @@ func (x *Proxy) Drain(peers []*Peer) {
 }
 
 // isDraining reports whether new connections must wait. The caller holds mu.
-func (p *Peer) isDraining() bool { return p.draining > 0 || p.proxy.stopping.Load() }
+func (p *Peer) isDraining() bool { return p.link.Drains > 0 || p.proxy.stopping.Load() }
 
 // Drain ends the peer's connections in good order, because the gateway stops or sends the peer away.
 // Both gateways send the messages that they hold, and then the connections are closed. Drain returns
@@ -51,54 +51,75 @@ func (p *Peer) Drain() {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.session.Len() == 0 && len(p.conns) == 0 {
+	if p.link.Session.Len() == 0 && len(p.conns) == 0 {
 		return
 	}
-	p.draining++
-	defer func() { p.draining-- }()
-	p.wakeClients()
-	timeout := min(minDrain+drainTrips*p.rtt, maxDrain)
+	p.link.Drains++
+	defer func() { p.link.Drains-- }()
+	p.news.send()
+	timeout := min(minDrain+drainTrips*p.link.RTT, maxDrain)
 	d := drain{peer: p, deadline: p.now() + timeout, limit: p.now() + maxDrain, progress: make(map[*conn]int64)}
 	// The peer's batch may take several frames. It has all arrived once a flush brings nothing.
-	for before := p.received; d.flush(timeout/3, d.relayed) && p.received != before; {
-		before = p.received
+	for before := p.link.Counts.Delivered; d.flush(timeout/3, d.relayed) && p.link.Counts.Delivered != before; {
+		before = p.link.Counts.Delivered
 	}
 	d.closing = true
-	for _, c := range p.allConns() {
-		c.shutDown(p.now())
+	for _, c := range p.conns {
+		c.core.ShutDown(p.now())
 	}
 	d.flush(0, func() bool { return len(p.conns) == 0 })
 }
 
 // relayed reports whether the hosts have been given all that has arrived, and none is held back.
 func (d *drain) relayed() bool {
-	return !slices.ContainsFunc(d.peer.allConns(), func(c *conn) bool { return c.hasUndelivered() || c.blocked })
+	return d.all(func(c *conncore.Conn) bool { return !c.HoldsBytes() })
+}
+
+// all reports whether a condition holds for every connection.
+func (d *drain) all(holds func(*conncore.Conn) bool) bool {
+	for _, c := range d.peer.conns {
+		if !holds(c.core) {
+			return false
+		}
+	}
+	return true
 }
 
 // flush sends what waits at both ends, and reports whether that was acknowledged and done became
 // true at least reserve before the deadline. The peer's lock is released meanwhile.
 func (d *drain) flush(reserve time.Duration, done func() bool) bool {
 	p := d.peer
-	p.session.Flush(p.now())
-	p.update(p.now())
+	p.link.Session.Flush(p.now())
+	d.stepAll()
 	for {
-		if p.session.Settled() && done() {
+		if p.link.Session.Settled() && done() {
 			return true
 		}
-		if !p.session.Settled() && !p.session.Flushing() { // Later frames need not have asked for an acknowledgement.
-			p.session.Flush(p.now())
+		if !p.link.Session.Settled() && !p.link.Session.Flushing() { // Later frames need not have asked for an acknowledgement.
+			p.link.Session.Flush(p.now())
 			p.update(p.now())
 		}
 		d.followBacklog(p.now())
 		// Without a lane, only the hosts can still get something.
-		isFutile := p.wakeWriter == nil && !slices.ContainsFunc(p.allConns(), func(c *conn) bool { return !c.hostHasAll() })
+		isFutile := p.wakeWriter == nil && d.all((*conncore.Conn).HostHasAll)
 		if p.now() >= d.deadline-reserve || isFutile {
 			return false
 		}
-		p.mu.Unlock()
-		time.Sleep(pollInterval)
-		p.mu.Lock()
+		ctx, cancel := context.WithTimeout(context.Background(), d.deadline-reserve-p.now())
+		p.await(ctx, p.changed.next())
+		if ctx.Err() != nil { // A host's partial progress causes no event.
+			d.stepAll()
+		}
+		cancel()
 	}
+}
+
+// stepAll takes a step of every connection, which during a drain includes a new reading of its host.
+func (d *drain) stepAll() {
+	for _, c := range d.peer.conns {
+		c.wake()
+	}
+	d.peer.update(d.peer.now())
 }
 
 // followBacklog postpones the deadline if a backlog has moved. Bytes that are merely on their way
@@ -106,23 +127,22 @@ func (d *drain) flush(reserve time.Duration, done func() bool) bool {
 func (d *drain) followBacklog(now time.Duration) {
 	p, moved := d.peer, false
 	if p.wakeWriter != nil && d.closing {
-		bytes := p.session.Backlog()
+		bytes := p.link.Session.Backlog()
 		moved = bytes > 0 && bytes < d.unacknowledged
 		d.unacknowledged = bytes
 	}
 	for _, c := range p.conns {
-		waitsForHost := c.delivering && now-c.deliveredAt >= slowWrite ||
-			d.closing && now >= c.lingerEnd() && c.hostBacklog() > 0
-		waitsForLink := c.blocked && p.wakeWriter != nil
+		waitsForHost, isBlocked := c.core.Backlog(now)
+		waitsForLink := isBlocked && p.wakeWriter != nil
 		if !waitsForHost && !waitsForLink {
 			continue
 		}
 		before, known := d.progress[c]
-		d.progress[c] = c.progress()
+		d.progress[c] = c.core.Progress()
 		// A slow reader opens its window in large steps, so it gets time for the first one too.
 		moved = moved || known && d.progress[c] != before || !known && waitsForHost
 	}
 	if moved {
-		d.deadline = min(max(d.deadline, now+max(drainPatience, drainTrips*p.rtt)), d.limit)
+		d.deadline = min(max(d.deadline, now+max(drainPatience, drainTrips*p.link.RTT)), d.limit)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/internal/split/conncore"
 	"sheaf/internal/split/stream"
 )
 
@@ -19,7 +20,7 @@ func acknowledgeSlowly(t *testing.T, s *fakeSocket, pause time.Duration) {
 		if s.reset.Load() {
 			t.Fatalf("the host was reset before it had the last %d bytes", s.backlog.Load())
 		}
-		s.backlog.Add(-1)
+		s.acknowledge()
 	}
 }
 
@@ -30,8 +31,7 @@ func TestResetWaitsForTheHostsACK(t *testing.T) {
 		socket.backlog.Store(3)
 		server.send("bye")
 		server.Reset()
-		acknowledgeSlowly(t, socket, resetPatience-sec)
-		time.Sleep(endingPoll)
+		acknowledgeSlowly(t, socket, conncore.ResetPatience-sec)
 		client.want("bye", net.ErrClosed)
 	})
 }
@@ -42,7 +42,7 @@ func TestHostThatNeverReadsIsReset(t *testing.T) {
 		socket := attachSocket(client.conn)
 		socket.backlog.Store(3)
 		server.Reset()
-		time.Sleep(resetPatience + sec)
+		time.Sleep(conncore.ResetPatience + sec)
 		if !socket.reset.Load() {
 			t.Error("the connection is still there")
 		}
@@ -58,7 +58,7 @@ func TestDrainWaitsForTheHostsACK(t *testing.T) {
 			go func() {
 				for socket.backlog.Load() > 0 {
 					time.Sleep(4 * sec)
-					socket.backlog.Add(-1)
+					socket.acknowledge()
 				}
 				client.Close()
 				server.Close()
@@ -144,7 +144,7 @@ func TestHostThatAcknowledgesNothingIsReset(t *testing.T) {
 			socket := attachSocket(server.conn)
 			socket.backlog.Store(2)
 			socket.retransmits.Store(retransmits)
-			time.Sleep(checkInterval + deadHostTime - sec)
+			time.Sleep(conncore.CheckInterval + conncore.DeadHostTime - sec)
 			client.want("", nil)
 			time.Sleep(2 * sec)
 			client.want("", want)
@@ -166,7 +166,7 @@ func TestSleepingClientMayMissAMessage(t *testing.T) {
 
 // The relay no longer reads from a host that has closed its side.
 func TestResetAfterAHalfCloseCrosses(t *testing.T) {
-	for seen, within := range map[bool]time.Duration{true: sec, false: checkInterval + sec} {
+	for seen, within := range map[bool]time.Duration{true: sec, false: conncore.CheckInterval + sec} {
 		bubble(t, func(t *testing.T, l *link) {
 			client, server := l.connect(tlsRecord)
 			socket, atServer := attachSocket(client.conn), attachSocket(server.conn)
@@ -205,10 +205,14 @@ func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
 func TestDrainPatienceFollowsTheRoundTrip(t *testing.T) {
 	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainPatience, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
 		bubble(t, func(t *testing.T, l *link) {
-			client, _ := l.connect(connect)
+			client := l.site.open(l.nextClient(), broker)
+			l.newHost(<-l.hub.accepted, false).send("x")
+			time.Sleep(sec)
+			client.TryRead(make([]byte, 1)) // The write to the host never returns.
+			time.Sleep(sec)
 			now := client.lock()
 			defer client.unlock()
-			l.site.rtt, client.delivering, client.deliveredAt = rtt, true, now-slowWrite
+			l.site.link.RTT = rtt
 			d := drain{peer: l.site.Peer, limit: now + maxDrain, progress: make(map[*conn]int64)}
 			d.followBacklog(now)
 			if got := d.deadline - now; got != want {

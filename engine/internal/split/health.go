@@ -54,10 +54,10 @@ func (p *Peer) expireImpatience() {
 }
 
 // countImpatience counts what a host has done while it waited for a reply. The window is not to blame
-// if the link is down, or if the other end has already ended the connection.
+// if the link is down.
 func (c *conn) countImpatience(resent, abandoned uint64) {
 	p := c.peer
-	if resent+abandoned == 0 || c.stopping || c.stream.Err() != nil || c.stream.PeerClosed() || p.endEpoch == nil || p.cfg.IsDown() {
+	if resent+abandoned == 0 || p.endEpoch == nil || p.cfg.IsDown() {
 		return
 	}
 	p.counts.Resent += resent
@@ -68,10 +68,12 @@ func (c *conn) countImpatience(resent, abandoned uint64) {
 	p.impatience.Host, p.impatience.at = c.stream.Key().Local.Addr(), p.now()
 }
 
-// awaitsOutcome reports whether the client's end has yet to learn what the server has done. With an older
-// peer or after an abort it never will, because a failure can then look like a success.
-func (c *conn) awaitsOutcome() bool {
-	return c.side == keepalive.Client && !c.answered && !c.aborted && c.peer.session.Extended()
+// recordOutcome records the result of the client's attempt, unless it is too late for one.
+func (c *conn) recordOutcome(r monitor.Result) {
+	if c.awaitsOutcome {
+		c.awaitsOutcome = false
+		c.recordAttempt(r)
+	}
 }
 
 // recordAttempt reports the progress of the connection to the server. The caller holds mu.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/internal/split/keepalive"
+	"sheaf/internal/split/conncore"
 	"sheaf/netstack"
 )
 
@@ -17,6 +17,9 @@ type hostConn interface {
 	Unacknowledged() int
 	// Health reports whether bytes are being retransmitted after a timeout, and whether the connection has ended.
 	Health() (retransmits, ended bool)
+	// Watch calls a function once in another goroutine, at the latest when the last outstanding byte is acknowledged.
+	// If the gateway sees the host's packets, the end of the connection causes the call too.
+	Watch(func())
 	// OnWriteError sets a function that a failed write calls before it returns.
 	OnWriteError(func())
 	SetKeepAliveConfig(net.KeepAliveConfig) error
@@ -29,18 +32,7 @@ const (
 	probeCount               = 5
 	// maxProbeCount is the most probes that Linux allows.
 	maxProbeCount = 127
-
-	// The keepalive pauses while bytes are unacknowledged, and the relay stops reading at the host's end
-	// of file. In both states the host is checked at checkInterval instead. It counts as dead after
-	// deadHostTime of retransmissions.
-	checkInterval, deadHostTime = 15 * time.Second, 45 * time.Second
 )
-
-// A hostCheck is the state of those checks.
-type hostCheck struct {
-	at    time.Duration // at is when the next one is due, or 0.
-	stall stall
-}
 
 // attach names the host's connection, which is then reset together with c.
 func (c *conn) attach(host hostConn) {
@@ -51,13 +43,6 @@ func (c *conn) attach(host hostConn) {
 	c.configureProbes()
 }
 
-// maySleep reports whether the host is an MQTT client that may be silent for as long as its own
-// keepalive allows.
-func (c *conn) maySleep() bool {
-	hiddenKeepalive := !c.mqtt.IsMQTT() && c.peer.proxy.policy().IsMQTTPort(c.stream.Key().Remote.Port())
-	return c.side == keepalive.Client && (c.mqtt.Interval() > 0 || hiddenKeepalive)
-}
-
 // configureProbes sets the TCP keepalive of the host's connection. A host that may sleep is probed too,
 // so that its reset shows when it has restarted.
 func (c *conn) configureProbes() {
@@ -65,75 +50,64 @@ func (c *conn) configureProbes() {
 		return
 	}
 	config := net.KeepAliveConfig{Enable: true, Idle: probeIdle, Interval: probeInterval, Count: probeCount}
-	if c.maySleep() {
-		config.Interval, config.Count = max(probeIdle, 2*c.mqtt.Interval()/maxProbeCount), maxProbeCount
+	if interval, maySleep := c.core.MaySleep(); maySleep {
+		config.Interval, config.Count = max(probeIdle, 2*interval/maxProbeCount), maxProbeCount
 	}
 	_ = c.host.SetKeepAliveConfig(config) // It fails only if the connection has ended.
 }
 
-// checkHostBy makes the timer check the host no later than the given time.
-func (c *conn) checkHostBy(at time.Duration) {
-	if c.check.at == 0 || at < c.check.at {
-		c.check.at = at
+// readHost returns the state of the host's connection, and watches it if the core waits for a change.
+func (c *conn) readHost() (s conncore.HostState) {
+	if c.host == nil {
+		return s
 	}
+	if c.core.AwaitsHost() {
+		c.host.Watch(c.tick)
+	}
+	s.Unacknowledged = c.host.Unacknowledged()
+	s.Retransmits, s.Ended = c.host.Health()
+	return s
 }
 
-// isHostGone runs the check if it is due, and reports whether the host has died or reset unnoticed.
-func (c *conn) isHostGone(now time.Duration) bool {
-	if c.check.at == 0 || now < c.check.at {
-		return false
+// awaitHostEOF is called when a write to the host has failed. The relay is going to reset the
+// connection, so it is held up until it has read the bytes that the host sent before.
+func (c *conn) awaitHostEOF() {
+	c.lock()
+	defer c.unlock()
+	c.core.WriteFailed()
+	for c.core.ExpectsInput() {
+		c.unlock()
+		<-c.readable
+		c.lock()
 	}
-	c.check.at = 0
-	if c.host == nil {
-		return false
-	}
-	retransmits, ended := c.host.Health()
-	if c.hostEOF || c.hostBacklog() > 0 {
-		c.check.at = now + checkInterval
-	}
-	if ended {
-		return c.hostEOF && !c.sentEOF // Otherwise the relay notices.
-	}
-	if !retransmits || c.maySleep() || c.blocked {
-		c.check.stall = stall{}
-		return false
-	}
-	return c.check.stall.lasted(now, c.progress()) >= deadHostTime
-}
-
-// hostBacklog returns how many bytes the host has yet to acknowledge.
-func (c *conn) hostBacklog() int {
-	if c.host == nil {
-		return 0
-	}
-	return c.host.Unacknowledged()
 }
 
 // hostCloses records that a host at this end has sent a FIN or a reset to one behind the peer.
 func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := p.conns[p.session.Lookup(p.keyOf(local, remote))]
+	c := p.conns[p.link.Session.Lookup(p.keyOf(local, remote))]
 	if c == nil {
 		return
 	}
 	if reset {
-		c.hostRST = true
-		c.checkHostBy(p.now() + pollInterval) // The stack decides whether the reset is valid.
-		c.schedule(p.now())
+		c.core.SawReset()
 	} else {
-		c.hostFIN = true
+		c.core.SawFIN()
 	}
-	if c.side == keepalive.Client {
-		c.noteClosed()
-	}
+	c.wake()
+	p.update(p.now())
 }
+
+// socketPoll paces the readings of a socket that is watched, because the kernel does not signal acknowledgements.
+const socketPoll = 20 * time.Millisecond
 
 // A socket is a hostConn in the kernel.
 type socket struct {
 	*net.TCPConn
 	end          *netstack.Socket // end is the socket as the relay uses it.
 	onWriteError atomic.Pointer[func()]
+	watch        *time.Timer // The peer's lock guards watch.
 }
 
 func newSocket(c *net.TCPConn) *socket {
@@ -143,6 +117,15 @@ func newSocket(c *net.TCPConn) *socket {
 }
 
 func (s *socket) Reset() { s.end.Reset() }
+
+func (s *socket) Watch(f func()) {
+	if s.watch != nil {
+		s.watch.Stop()
+	}
+	if s.Unacknowledged() > 0 {
+		s.watch = time.AfterFunc(socketPoll, f)
+	}
+}
 
 func (s *socket) OnWriteError(f func()) { s.onWriteError.Store(&f) }
 

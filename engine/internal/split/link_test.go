@@ -292,6 +292,7 @@ type fakeSocket struct {
 	backlog            atomic.Int64
 	reset              atomic.Bool
 	retransmits, ended atomic.Bool
+	watcher            atomic.Pointer[func()]
 	probes             atomic.Pointer[net.KeepAliveConfig]
 }
 
@@ -304,6 +305,16 @@ func attachSocket(c *conn) *fakeSocket {
 func (s *fakeSocket) Reset()              { s.reset.Store(true) }
 func (s *fakeSocket) Unacknowledged() int { return int(s.backlog.Load()) }
 func (s *fakeSocket) OnWriteError(func()) {}
+
+func (s *fakeSocket) Watch(f func()) { s.watcher.Store(&f) }
+
+// acknowledge takes one byte off the backlog.
+func (s *fakeSocket) acknowledge() {
+	left := s.backlog.Add(-1)
+	if f := s.watcher.Load(); left == 0 && f != nil {
+		(*f)()
+	}
+}
 
 func (s *fakeSocket) Health() (retransmits, ended bool) { return s.retransmits.Load(), s.ended.Load() }
 

@@ -11,69 +11,24 @@ import (
 	"sheaf/tunnel"
 )
 
-// This file reports what the hosts do to package estimate, and exchanges its statements with the peer.
+// This file passes on what package estimate has counted, and exchanges its statements with the peer.
 // The callers hold the peer's lock.
 
 // statementVersion is the first wire version with statements (SPEC.md 16.6).
 const statementVersion = 8
 
-// openMeter counts the TCP handshake of a new connection.
-func (c *conn) openMeter() {
-	client := tunnel.Sent
-	if c.side == keepalive.Broker {
-		client = tunnel.Received
-	}
-	c.meter = c.peer.tally.Open(c.peer.now(), client, c.stream.Key().Local.Addr().Is6())
-}
-
 // Handshaken is called by [netstack.Stack.ServeTLS] after the client's TLS handshake. It takes the lock.
 func (c *conn) Handshaken(fromClient, toClient int, state *tls.ConnectionState) {
 	c.lock()
 	defer c.unlock()
-	c.meter.Terminated(estimate.Handshake{
+	c.core.Meter.Terminated(estimate.Handshake{
 		FromClient: fromClient, ToClient: toClient, TLS13: state.Version >= tls.VersionTLS13, Resumed: state.DidResume,
 	})
 }
 
-// countWrite counts bytes of the host that are about to enter the stream. inFlight is the number of
-// its unacknowledged MQTT messages before them.
-func (c *conn) countWrite(now time.Duration, bytes int, kind stream.Kind, inFlight int) {
-	c.assumePings(now)
-	c.meter.Sent(now, estimate.Write{
-		Len:     bytes,
-		Joined:  c.stream.Unsent() > 0,
-		Request: c.mqtt.InFlight() > inFlight,
-		Reply:   kind == stream.Reply && c.mqtt.Local(),
-	})
-}
-
-// countRead counts bytes from the stream that the host has been given.
-func (c *conn) countRead(now time.Duration, bytes int) {
-	c.assumePings(now)
-	c.meter.Received(now, bytes)
-}
-
-// countPing counts an answer to the client's ping, or a ping in its place.
-func (c *conn) countPing(now time.Duration) {
-	c.assumePings(now)
-	if c.side == keepalive.Client {
-		c.peer.counts.PingsAnswered++
-		c.meter.Pinged()
-	} else {
-		c.peer.counts.PingsSent++
-	}
-}
-
-// assumePings brings the guess about the client's pings up to date, once they stay off the link.
-func (c *conn) assumePings(now time.Duration) {
-	if c.standing.Local {
-		c.meter.AssumePings(now, c.mqtt.Interval())
-	}
-}
-
 // chargeClient reports what the meter has counted since the last call.
 func (c *conn) chargeClient() {
-	v := c.meter.Take()
+	v := c.core.Meter.Take()
 	if v.Sum() == 0 || c.peer.cfg.OnAvoided == nil {
 		return
 	}
@@ -90,7 +45,7 @@ func (p *Peer) appendStatement(dst []byte, frame uint64) []byte {
 	if frame != p.frame || p.version < statementVersion {
 		return dst
 	}
-	s, due := p.tally.Statement()
+	s, due := p.link.Tally.Statement()
 	if !due {
 		return dst
 	}
@@ -103,13 +58,15 @@ func (p *Peer) takeStatement(now time.Duration, g *stream.Segment) bool {
 	if !ok || p.version < statementVersion {
 		return false
 	}
-	p.tally.Receive(now, s)
+	p.link.Tally.Receive(now, s)
 	return true
 }
 
 // counters returns the counts with the current estimate.
 func (p *Peer) counters() status.SplitCounters {
-	counts, avoided := p.counts, p.tally.Bytes()
+	counts, avoided := p.counts, p.link.Tally.Bytes()
 	counts.AvoidedSent, counts.AvoidedReceived = avoided[tunnel.Sent], avoided[tunnel.Received]
+	counts.PingsAnswered, counts.PingsSent = p.link.Counts.PingsAnswered, p.link.Counts.PingsSent
+	counts.Expired = p.link.Counts.Expired
 	return counts
 }

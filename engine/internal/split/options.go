@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/internal/split/conncore"
 	"sheaf/internal/split/hold"
 )
 
@@ -63,3 +64,8 @@ func (x *Proxy) HasStarted() bool {
 }
 
 func (x *Proxy) policy() *hold.Policy { return x.options.Load().Policy }
+
+func (x *Proxy) settings() conncore.Settings {
+	o := x.options.Load()
+	return conncore.Settings{Policy: o.Policy, FollowClients: o.FollowClients}
+}

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/internal/split/conncore"
+	"sheaf/internal/split/order"
 	"sheaf/internal/split/stream"
 )
 
@@ -60,7 +62,7 @@ func TestReconnectFollowsABacklogOnASlowLink(t *testing.T) {
 }
 
 func TestStuckPredecessorDelaysAConnectOnlyBriefly(t *testing.T) {
-	const patience = predecessorPatience + 4*delay
+	const patience = order.Patience + 4*delay
 	bubble(t, func(t *testing.T, l *link) {
 		first := l.open()
 		go first.Send([]byte(connect + strings.Repeat(publish0, stream.InitialWindow)))
@@ -84,10 +86,10 @@ func TestPredecessorThatNeverStopsIsOvertaken(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		first, firstServer := l.connect(connect)
 		l.slowDown(10 * ms)
-		go first.Send([]byte(strings.Repeat("\x30\xff\x7f\x00\x01t"+strings.Repeat("x", 16380), 2*maxLeadOfClient/16384)))
+		go first.Send([]byte(strings.Repeat("\x30\xff\x7f\x00\x01t"+strings.Repeat("x", 16380), 2*order.MaxLeadOfClient/16384)))
 		synctest.Wait()
 		l.open().send(connect)
-		if n := len(locked(firstServer, &firstServer.got)); n < maxLeadOfClient/2 || n > maxLeadOfClient*3/2 {
+		if n := len(locked(firstServer, &firstServer.got)); n < order.MaxLeadOfClient/2 || n > order.MaxLeadOfClient*3/2 {
 			t.Errorf("the CONNECT left after %d bytes of the old connection", n)
 		}
 		first.Reset()
@@ -98,7 +100,7 @@ func TestPredecessorFromTheSameAddressHasAShortLead(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		first, firstServer := l.connect(tlsRecord)
 		l.slowDown(10 * ms)
-		go first.Send([]byte(strings.Repeat(tlsRecord, maxLeadOfAddress)))
+		go first.Send([]byte(strings.Repeat(tlsRecord, order.MaxLeadOfAddress)))
 		synctest.Wait()
 		l.site.hostCloses(first.stream.Key().Local, broker, false)
 		first.lock()
@@ -108,7 +110,7 @@ func TestPredecessorFromTheSameAddressHasAShortLead(t *testing.T) {
 		first.lock()
 		lead := first.stream.Written() - before
 		first.unlock()
-		if got := len(locked(firstServer, &firstServer.got)); lead < maxLeadOfAddress || lead > 2*maxLeadOfAddress {
+		if got := len(locked(firstServer, &firstServer.got)); lead < order.MaxLeadOfAddress || lead > 2*order.MaxLeadOfAddress {
 			t.Errorf("the old connection wrote %d more bytes, and its server has %d", lead, got)
 		}
 		first.Reset()
@@ -130,7 +132,7 @@ func TestAttemptsReachTheBrokerInOrder(t *testing.T) {
 		conns := l.acceptAll(4)
 		servers := make([]*host, len(conns))
 		for i, c := range slices.Backward(conns) {
-			time.Sleep(2 * predecessorPatience)
+			time.Sleep(2 * order.Patience)
 			if i < 3 {
 				servers[3].want("", nil)
 			}
@@ -142,7 +144,6 @@ func TestAttemptsReachTheBrokerInOrder(t *testing.T) {
 		servers[2].want("", net.ErrClosed)
 		servers[3].want("", nil)
 		servers[0].hangUp()
-		time.Sleep(pollInterval)
 		servers[3].want(connectWill, nil)
 	})
 }
@@ -174,7 +175,6 @@ func TestCONNECTInPiecesKeepsItsPlace(t *testing.T) {
 		time.Sleep(sec)
 		server.want(connect[:5], nil)
 		firstServer.hangUp()
-		time.Sleep(pollInterval)
 		server.want(connect[5:], nil)
 	})
 }
@@ -192,8 +192,8 @@ func TestClientsAreForgotten(t *testing.T) {
 		time.Sleep(sec)
 		for _, g := range []*gateway{l.site, l.hub} {
 			g.mu.Lock()
-			if len(g.clients) != 0 || len(g.conns) != 0 {
-				t.Errorf("%d clients and %d connections are left", len(g.clients), len(g.conns))
+			if g.link.Clients.Len() != 0 || len(g.conns) != 0 {
+				t.Errorf("%d clients and %d connections are left", g.link.Clients.Len(), len(g.conns))
 			}
 			g.mu.Unlock()
 		}
@@ -225,7 +225,7 @@ func TestConnectionThatTheServerHasLostDelaysNoOther(t *testing.T) {
 		socket.backlog.Store(1)
 		socket.retransmits.Store(true)
 		first.hangUp()
-		time.Sleep(unheardTime)
+		time.Sleep(conncore.UnheardTime)
 		l.connect(connect)
 	})
 }

@@ -3,7 +3,6 @@ package split
 import (
 	"crypto/rand"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -14,9 +13,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/internal/estimate"
-	"sheaf/internal/split/hold"
-	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/servers"
+	"sheaf/internal/split/conncore"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -53,37 +50,28 @@ type Peer struct {
 	budget stream.Budget
 	on     peerSwitch
 
-	mu       sync.Mutex // mu guards the fields below, and all conns. It is taken after the epoch's lock.
-	session  *stream.Session
-	conns    map[*stream.Stream]*conn
-	clients  map[clientKey]*conn // clients has the connection that each client's next one must follow.
-	arrivals []*conn             // arrivals has the accepted connections that the current frame has begun or closed.
-	servers  servers.Table
-	news     chan struct{} // news is closed when a waiting client may be able to go on. It is nil if none waits.
-	lost     []stream.Key  // lost has the connections that the peer has reported, until their hosts have been probed.
-	probing  bool          // probing is set while a goroutine does that.
-	census   keepalive.Census
-	counts   status.SplitCounters
-	tally    estimate.Tally
-	frame    uint64 // frame is the number of the last frame that has taken a segment.
-	received uint64 // received counts the bytes that hosts have been given.
+	mu      sync.Mutex // mu guards the fields below, and all conns. It is taken after the epoch's lock.
+	link    conncore.Link
+	conns   map[*stream.Stream]*conn
+	woken   []*conn      // woken has the connections that need a step. It is empty while mu is free.
+	news    broadcast    // news is sent when a waiting client may be able to go on.
+	changed broadcast    // changed is sent when a drain may be able to go on.
+	lost    []stream.Key // lost has the connections that the peer has reported, until their hosts have been probed.
+	probing bool         // probing is set while a goroutine does that.
+	counts  status.SplitCounters
+	frame   uint64 // frame is the number of the last frame that has taken a segment.
 
 	// awaitingPorts counts the clients that wait for the end of an earlier stream between their ports.
 	awaitingPorts int
 
 	lastOpened time.Duration
-	repeats    hold.Repeats
 	impatience Impatience
 
 	token, peerToken [8]byte
 	version          uint8 // version is the wire version of the last epoch that had split mode.
-	// declined says why the last epoch had no split mode. If it is empty and agreed is not set, the
+	// declined says why the last epoch had no split mode. If it is empty and link.Agreed is not set, the
 	// peer has not been heard yet.
-	declined  string
-	agreed    bool
-	heartbeat time.Duration
-	rtt       time.Duration
-	draining  int
+	declined string
 
 	// These two belong to the running epoch. They are nil without one.
 	wakeWriter func()
@@ -97,9 +85,10 @@ func (x *Proxy) NewPeer(cfg PeerConfig) *Peer {
 	if cfg.Attempts == nil {
 		cfg.Attempts = new(monitor.Attempts)
 	}
-	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*stream.Stream]*conn), clients: make(map[clientKey]*conn)}
+	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*stream.Stream]*conn)}
 	p.budget.Parent = &x.budget
-	p.session = stream.NewSession(&p.budget, 0) // Begin sets the burst.
+	p.link.Session = stream.NewSession(&p.budget, 0) // Begin sets the burst.
+	p.link.Settings = x.settings
 	rand.Read(p.token[:])
 	return p
 }
@@ -132,8 +121,8 @@ func (p *Peer) Decline(version uint8) {
 		p.proxy.cfg.Log.Info("using packet mode instead of split mode", "peer", p.cfg.Name, "why", why)
 	}
 	p.reset()
-	p.session.SetExtended(false)
-	p.agreed, p.declined = false, why
+	p.link.Session.SetExtended(false)
+	p.link.Agreed, p.declined = false, why
 }
 
 // Begin starts split mode in an epoch of the given wire version. The function wake makes the lane's
@@ -148,13 +137,13 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 		p.endSession()
 	}
 	p.version, p.frame = version, 0
-	p.session.SetExtended(version >= outcomeVersion)
+	p.link.Session.SetExtended(version >= outcomeVersion)
 	now, o := p.now(), p.proxy.options.Load()
-	p.session.SetBurst(o.Policy.Settings().Burst)
-	p.peerToken, p.agreed, p.declined = theirs.Session, true, ""
-	p.heartbeat, p.wakeWriter, p.endEpoch = min(theirs.Heartbeat, p.ownHeartbeat()), wake, end
-	p.session.Resume(now)
-	p.revive(now)
+	p.link.Session.SetBurst(o.Policy.Settings().Burst)
+	p.peerToken, p.link.Agreed, p.declined = theirs.Session, true, ""
+	p.link.Heartbeat, p.wakeWriter, p.endEpoch = min(theirs.Heartbeat, p.ownHeartbeat()), wake, end
+	p.link.Session.Resume(now)
+	p.revive()
 	p.deadline = stream.Never
 	p.update(now)
 }
@@ -163,14 +152,14 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 func (p *Peer) SetReliable(reliable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.session.SetReliable(reliable)
+	p.link.Session.SetReliable(reliable)
 }
 
 // Deadline returns when the next frame is due.
 func (p *Peer) Deadline() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.deadline = p.session.Deadline()
+	p.deadline = p.link.Session.Deadline()
 	return p.deadline
 }
 
@@ -181,7 +170,7 @@ func (p *Peer) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool
 	if statement := p.appendStatement(dst, frame); len(statement) > len(dst) {
 		return statement
 	}
-	segment := p.session.Next(dst, now, frame, sparseOnly)
+	segment := p.link.Session.Next(dst, now, frame, sparseOnly)
 	if len(segment) > len(dst) {
 		p.frame = frame
 	}
@@ -192,22 +181,22 @@ func (p *Peer) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool
 func (p *Peer) Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tally.Flushed(size)
-	return p.session.Flushed(now, frame, size, answers)
+	p.link.Tally.Flushed(size)
+	p.changed.send()
+	return p.link.Session.Flushed(now, frame, size, answers)
 }
 
 // Heard is [stream.Session.Heard].
 func (p *Peer) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	wasAlive := p.alive(now)
-	p.rtt = rtt
-	p.session.Heard(now, frames, rtt)
-	if !wasAlive {
-		p.revive(now)
+	revives := p.link.Heard(now, frames, rtt)
+	if revives {
+		p.revive()
 	}
+	p.update(now)
 	if p.awaitingPorts > 0 {
-		p.wakeClients()
+		p.news.send()
 	}
 }
 
@@ -219,7 +208,8 @@ func (p *Peer) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.wakeWriter, p.endEpoch = nil, nil
-	if p.expiry != nil || !p.agreed {
+	p.changed.send()
+	if p.expiry != nil || !p.link.Agreed {
 		return
 	}
 	var timer *time.Timer
@@ -248,19 +238,19 @@ func (p *Peer) reset() {
 	if p.expiry != nil {
 		p.expiry.Stop()
 	}
-	p.expiry, p.agreed = nil, false
+	p.expiry, p.link.Agreed = nil, false
 	p.endSession()
 	rand.Read(p.token[:])
 }
 
 // endSession resets all streams, and forgets what they have shown about the peer's servers. The caller holds mu.
 func (p *Peer) endSession() {
-	p.session.Reset()
-	p.tally.NewSession()
-	p.servers.DistrustAll()
+	p.link.Session.Reset()
+	p.link.Tally.NewSession()
+	p.link.Servers.DistrustAll()
 	p.impatience = Impatience{}
-	p.orderArrivals(p.now())
-	p.wakeClients()
+	p.stepWoken(p.now())
+	p.news.send()
 }
 
 // Receive consumes the segments among the packets of one frame. It returns the other packets,
@@ -286,7 +276,7 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 		if g.IsLost() && permitted {
 			p.noteLost(g.Key)
 		}
-		s, err := p.session.Receive(now, &g, permitted)
+		s, err := p.link.Session.Receive(now, &g, permitted)
 		if err != nil {
 			p.endEpoch(fmt.Errorf("%w: %w", tunnel.ReasonLimit, err))
 			p.reset()
@@ -297,7 +287,6 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 			p.accept(now, s)
 		}
 	}
-	p.orderArrivals(now)
 	p.update(now)
 	return others, bytes
 }
@@ -312,10 +301,34 @@ func (p *Peer) remoteOf(key stream.Key) netip.AddrPort {
 	return netip.AddrPortFrom(p.cfg.PrefixMap().Local(key.Remote.Addr()), key.Remote.Port())
 }
 
-// update follows a change of the session. The caller holds mu.
+// revive lets the connections resume their pings and answers. The caller holds mu, and calls update next.
+func (p *Peer) revive() {
+	for _, c := range p.conns {
+		needsStep := c.core.Revive()
+		if needsStep {
+			c.wake()
+		}
+	}
+}
+
+// stepWoken takes the steps that are due, and those that they cause. The caller holds mu.
+func (p *Peer) stepWoken(now time.Duration) {
+	slices.SortFunc(p.woken, func(a, b *conn) int { return a.core.Compare(b.core) })
+	for i := 0; i < len(p.woken); i++ {
+		c := p.woken[i]
+		c.queued = false
+		c.step(now)
+	}
+	clear(p.woken)
+	p.woken = p.woken[:0]
+	p.changed.send()
+}
+
+// update follows a change of the session or its connections. The caller holds mu.
 func (p *Peer) update(now time.Duration) {
-	p.session.SetHeartbeat(p.heartbeatInterval())
-	if at := p.session.Deadline(); p.wakeWriter != nil && (at < p.deadline || at <= now) {
+	p.stepWoken(now)
+	p.link.Session.SetHeartbeat(p.link.HeartbeatInterval())
+	if at := p.link.Session.Deadline(); p.wakeWriter != nil && (at < p.deadline || at <= now) {
 		p.deadline = at
 		p.wakeWriter()
 	}
@@ -329,13 +342,13 @@ func (p *Peer) Status() *status.Split {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &status.Split{
-		Active: p.agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.census.Local(),
+		Active: p.link.Agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.link.Census.Local(),
 		Reserved: p.budget.Used(), SplitCounters: p.counters(),
 	}
 	if !p.Enabled() {
 		s.Active, s.Off, s.Why = false, true, "it has been turned off"
-	} else if p.agreed {
-		s.Heartbeat = p.heartbeat
+	} else if p.link.Agreed {
+		s.Heartbeat = p.link.Heartbeat
 	} else if s.Why == "" {
 		s.Why = "the peer has not connected yet"
 	}
@@ -350,14 +363,4 @@ func (p *Peer) Counters() status.SplitCounters {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.counters()
-}
-
-// allConns returns a copy of the connections. The caller holds mu.
-func (p *Peer) allConns() []*conn { return slices.Collect(maps.Values(p.conns)) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -25,8 +25,6 @@ const (
 	// because the stack would ignore a new SYN between the same ports meanwhile. Old packets cannot
 	// linger on the local network, and the other host answers a repeated FIN with a reset.
 	timeWait = time.Millisecond
-	// pollInterval paces the rare waits for another connection's end.
-	pollInterval = 10 * time.Millisecond
 	// streamShare is the inverse of the part of the memory that is for streams. It is a little less
 	// than their part of a connection's cost, so that a peer's streams run out before the stack does.
 	streamShare = 5

@@ -18,6 +18,9 @@ import (
 // dialTimeout is how long a server may take to answer. It allows for five repeated SYNs.
 const dialTimeout = 35 * time.Second
 
+// portsPoll paces the rare wait for ports that an earlier connection still has. gVisor does not signal their release.
+const portsPoll = 10 * time.Millisecond
+
 // accept connects a stream that the peer has opened to its server, in a goroutine of its own. The
 // caller holds mu.
 func (p *Peer) accept(now time.Duration, s *stream.Stream) {
@@ -48,7 +51,7 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 func (x *Proxy) dial(ctx context.Context, client, server netip.AddrPort) (netstack.Stream, error) {
 	for x.HasConnection(client, server) { // The previous connection between these ports is closing.
 		select {
-		case <-time.After(pollInterval):
+		case <-time.After(portsPoll):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -62,7 +65,7 @@ func (c *conn) dialInTurn(dial func(context.Context) error) error {
 	defer cancel()
 	c.lock()
 	c.cancelDial = cancel
-	if c.aborted {
+	if c.core.IsAborted() {
 		cancel()
 	}
 	turn := c.turn
@@ -98,7 +101,7 @@ func (c *conn) connected() {
 func (c *conn) fail(cause error) {
 	now := c.lock()
 	defer c.unlock()
-	if c.aborted {
+	if c.core.IsAborted() {
 		c.recordAttempt(monitor.Unknown)
 	} else {
 		c.recordAttempt(resultOf(outcomeOf(cause)))

@@ -151,7 +151,7 @@ func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
 func (p *Peer) canOpenNow(client, server netip.AddrPort) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.endEpoch != nil && p.session.CanOpen(p.now(), p.keyOf(client, server)) == nil
+	return p.endEpoch != nil && p.link.Session.CanOpen(p.now(), p.keyOf(client, server)) == nil
 }
 
 // connectSocket is connectServer without a stack. A connection from the host itself bypasses the

@@ -60,7 +60,7 @@ func (p *Peer) Active() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.agreed
+	return p.link.Agreed
 }
 
 // Undecided reports whether the peer has yet to answer this end's offer.
@@ -70,5 +70,5 @@ func (p *Peer) Undecided() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.agreed && p.declined == ""
+	return !p.link.Agreed && p.declined == ""
 }

@@ -1,0 +1,45 @@
+// Package conncore decides what a gateway does with one split connection.
+//
+// A [Conn] has no goroutine, clock, lock or I/O. Its driver passes in an event and calls [Conn.Step], which
+// returns the actions and one deadline. Package engine/internal/split drives it on real connections.
+//
+//	host: bytes, FIN, reset, ACKs --.            .--> to the host: bytes, pings, FIN, reset
+//	stream: bytes, outcome, ACKs ---+--> Conn ---+--> to the stream: bytes with their delay, FIN, reset
+//	Link: last heard; the time -----'            '--> the next deadline
+//
+// # States
+//
+// The connection as a whole is in one phase. A reset must not overtake the bytes before it, because the
+// gateways have acknowledged those to their sender. The three phases in the middle wait for those bytes.
+//
+//	            the stream is reset                   the host has all bytes,
+//	relaying --+--------------------> resetting --.   or takes no more
+//	           | ShutDown                         |
+//	           +--------------------> stopping ---+--------------------------> aborted
+//	           | the keepalive ends               |                               ^
+//	           +--------------------> expired ----'                               |
+//	           '------------------------------------------------------------------'
+//	             Reset, Close, or the host is dead
+//
+// The input is the direction from the host. The gateway sees a FIN or a reset arrive before it has read
+// the bytes ahead of it.
+//
+//	             SawFIN, SawReset                          CloseWrite, Reset
+//	inputOpen ----------------------> finSeen, resetSeen ---------------------> inputEnded
+//
+// The output is the direction to the host. While it is open, its bytes go through a cycle of their own.
+//
+//	               Read returns io.EOF                                    Read           next Read
+//	outputOpen --+---------------------> outputEnded       acknowledged ------> writing -----------> written
+//	             '---------------------> outputBroken           ^                                       |
+//	               WriteFailed                                  '----------- HostReported --------------'
+//
+// The packages beside this one make the other decisions: stream for delivery and credit, hold for the windows,
+// keepalive for MQTT's pings, order for a client's successive connections, and servers for trust.
+//
+// # Limitations
+//
+//   - The TCP handshakes with the hosts belong to the driver.
+//   - No TCP stack announces a retransmission or a partial acknowledgement. While a host has a backlog, a Conn
+//     therefore asks for its state at intervals.
+package conncore

@@ -1,0 +1,84 @@
+package conncore
+
+import (
+	"time"
+
+	"sheaf/internal/split/keepalive"
+	"sheaf/internal/split/stream"
+)
+
+// A pinger connects a connection's MQTT keepalive to the link.
+//
+// The gateways keep pings local only while each knows that the other is alive. A steady heartbeat shows
+// that. If all clients ping less often than it would beat, their own packets cause a probe instead, and
+// the answer to a ping waits for its result.
+type pinger struct {
+	keepalive.Conn
+	link     *Link
+	stream   *stream.Stream
+	side     keepalive.Host
+	standing keepalive.Standing // standing is the connection's part in Link.Census.
+	hint     uint16             // hint is the peer's, as Conn knows it.
+}
+
+// isPeerAlive reports whether the gateway may speak for the other host. A client that pings rarely may do so just
+// too early to cause a probe. The broker's end pings for longer then, so that the broker still waits for the next.
+func (p *pinger) isPeerAlive(now time.Duration) bool {
+	l := p.link
+	if p.side == keepalive.Broker && l.Session.Extended() && p.PingsRarely(l.Heartbeat) {
+		return l.Agreed && now < l.Session.LastHeard()+2*l.Heartbeat
+	}
+	return l.isAlive(now)
+}
+
+// fromHost is [keepalive.Conn.FromHost]. It also reports whether a ping or an answer was taken out.
+func (p *pinger) fromHost(now time.Duration, b []byte) (cross, rest []byte, tookPing bool) {
+	cross, rest = p.FromHost(now, b)
+	tookPing = len(cross)+len(rest) < len(b)
+	p.sendHint(now)
+	if l := p.link; p.side == keepalive.Client && p.standing.Local && l.HeartbeatInterval() == 0 {
+		l.Session.Probe(now+keepalive.ProbeDelay(len(cross) == 0, l.Heartbeat), now-l.Heartbeat)
+	}
+	return cross, rest, tookPing
+}
+
+// deadline returns when tick must be called.
+func (p *pinger) deadline(now time.Duration) time.Duration { return p.Deadline(p.isPeerAlive(now)) }
+
+// tick runs the timers, and reports whether the host has been silent for too long.
+func (p *pinger) tick(now time.Duration) (expired bool) {
+	p.PeerHeard(p.link.Session.LastHeard())
+	if p.Tick(now, p.isPeerAlive(now)) {
+		return true
+	}
+	p.sendHint(now)
+	return false
+}
+
+// sendHint passes the keepalive's hint to the peer, if it has changed.
+func (p *pinger) sendHint(now time.Duration) {
+	policy := p.link.policy()
+	hint, due := p.Hint(policy.Holds())
+	p.stream.SetHint(hint)
+	switch {
+	case due <= now:
+		p.stream.Hasten(now, policy.Prompt())
+	case due != keepalive.Never: // It has no kind, so the frame that takes it along need not ask for an acknowledgement.
+		p.stream.Hasten(now, stream.Delivery{Wait: due - now})
+	}
+}
+
+// takeHint applies the peer's hint, and reports whether it has changed.
+func (p *pinger) takeHint() bool {
+	if p.stream.Hint() == p.hint {
+		return false
+	}
+	p.hint = p.stream.Hint()
+	p.SetHint(p.hint)
+	return true
+}
+
+// recount updates the connection's part in the census.
+func (p *pinger) recount(isOpen bool) {
+	p.link.Census.Update(p.side, &p.standing, keepalive.Standing{Local: p.Local() && isOpen, PingsRarely: p.PingsRarely(p.link.Heartbeat)})
+}
