@@ -39,8 +39,8 @@ type SplitCounters struct {
 	PingsAnswered uint64 `json:"pings_answered"`
 	PingsSent     uint64 `json:"pings_sent"`
 
-	// Resent counts the MQTT messages that a host repeated while it waited for their reply. Abandoned
-	// counts the connections that a client closed while this gateway held such messages. Both
+	// Resent counts the messages that a host repeated because their reply was late. Abandoned
+	// counts the connections that an MQTT client closed while this gateway held its messages. Both
 	// suggest that confirm_window is too long.
 	Resent    uint64 `json:"resent"`
 	Abandoned uint64 `json:"abandoned"`

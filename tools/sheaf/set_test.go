@@ -139,6 +139,13 @@ func TestSetHeartbeat(t *testing.T) {
 	f.run(f.Broker, "set", cli.ExitOK, "Accepted, but the hub's own split.heartbeat of 3m0s is shorter")
 }
 
+func TestSetCautionsAgainstALongConfirmWindow(t *testing.T) {
+	f := newTestFleet(t, consent, "")
+	for _, scope := range []string{"", "--site clients ", "--local "} {
+		f.run(f.Broker, "set "+scope+"split.confirm_window=5s", cli.ExitOK, "common clients time out", "Store and forward")
+	}
+}
+
 func TestSetLocal(t *testing.T) {
 	f := newTestFleet(t, "", "")
 	f.connect()

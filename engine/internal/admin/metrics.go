@@ -80,7 +80,7 @@ var (
 	splitOpen      = metric("split_connections", "Open split connections.", "peer")
 	splitEvents    = metric("split_connections_total", "Split connections that were opened, failed at the server, overflowed into packet mode, expired or were abandoned by a waiting client.", "peer", "event")
 	splitPings     = metric("split_pings_total", "MQTT pings that stayed off the link: answered to clients, or sent to brokers.", "peer", "action")
-	splitResent    = metric("split_resent_messages_total", "MQTT messages that a host repeated while it waited for the reply.", "peer")
+	splitResent    = metric("split_resent_messages_total", "Messages that a host repeated because the reply was late.", "peer")
 	splitEstimated = metric("split_estimated_bytes_total", "The part of bytes_total at layer ip that is an estimate: headers, ACKs and pings that never entered the tunnel.", "peer", "direction")
 )
 

@@ -62,7 +62,7 @@ func (e Mode) explainMissed() (why, fix string) {
 // judgeWindow reports the hosts that have lost patience with the window.
 func (e Mode) judgeWindow(a *answers) {
 	if h := e.Health.Impatience; h.Resent+h.Abandoned > 0 {
-		a.no("lower split.confirm_window, or lengthen the clients' timeouts; docs/split.md lists common ones",
+		a.no("lower split.confirm_window, lengthen the clients' timeouts, or use store and forward; docs/split.md lists common timeouts",
 			"hosts such as %v repeated %s and closed %s while they waited for a reply; confirm_window may be too long at %v",
 			h.Host, count(h.Resent, "message"), count(h.Abandoned, "connection"), h.Window)
 	}

@@ -122,7 +122,7 @@ func newReportPage(p *replay.Report, o *options) *reportPage {
 			page.Figures = figuresOf(p, w)
 		}
 	}
-	page.Modes, page.ModesNote = modeRowsOf(p), splitNote(p, o)
+	page.Modes, page.ModesNote = modeRowsOf(p), modesNote(p, o)
 	page.Comparisons, page.Rest = comparisonsOf(p, o.events), breakdownOf(p)
 	page.Curves, page.Timelines = windowCharts(p.Survey.Windows), timelineCharts(&p.Survey.Timeline)
 	return page

@@ -73,7 +73,8 @@ func TestOtherPortExplainsTheMissingSplitMode(t *testing.T) {
 	for want, args := range map[string][]string{
 		"is not predicted, because no TCP connection goes to the port of a known protocol. If a broker listens on port 1999, add --protocol mqtt@1999,": {other},
 		"leaves the traffic of port 1999 to packet mode. If a broker listens on port 1999, add --protocol mqtt@1999,":                                   {both},
-		"confirm_window": {"--protocol", "mqtt@1999", other},
+		"common clients time out": {both},
+		"confirm_window":          {"--protocol", "mqtt@1999", other},
 	} {
 		page, _ := replayHTML(t, args...)
 		for _, text := range []string{page, sheaf(t, nil, append([]string{"replay"}, args...)...).Stdout} {

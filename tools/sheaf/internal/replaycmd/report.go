@@ -19,7 +19,7 @@ func writeReport(w io.Writer, p *replay.Report, o *options) {
 		return
 	}
 	writeDirections(w, p)
-	writeModes(w, p, splitNote(p, o))
+	writeModes(w, p, modesNote(p, o))
 	writeBill(w, p)
 	writeBreakdown(w, p)
 	up, down := p.Directions.Up.TLS, p.Directions.Down.TLS

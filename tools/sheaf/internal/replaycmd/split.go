@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"sheaf/engine/config"
@@ -69,6 +70,19 @@ func modesOf(p *replay.Report) []mode {
 // minUncovered is the share of a capture from which a port is mentioned that split mode does not cover.
 const minUncovered = 0.1
 
+// modesNote returns the text below the table of modes. It may be empty.
+func modesNote(p *replay.Report, o *options) string {
+	var longest time.Duration
+	for _, s := range p.Split {
+		longest = max(longest, s.ConfirmWindow)
+	}
+	lines := display.ConfirmWindowCaution(longest)
+	if note := splitNote(p, o); note != "" {
+		lines = append(lines, note)
+	}
+	return strings.Join(lines, "\n  ")
+}
+
 // splitNote explains why split mode was not predicted, or only for a part of the traffic. It may be empty.
 func splitNote(p *replay.Report, o *options) string {
 	if p.SplitOmitted {
@@ -107,7 +121,7 @@ func likelyProtocol(p *replay.Report) string {
 	return cmp.Or(name, "NAME")
 }
 
-// writeModes writes packet mode beside split mode, followed by the result of splitNote.
+// writeModes writes packet mode beside split mode, followed by the result of modesNote.
 func writeModes(w io.Writer, p *replay.Report, note string) {
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
 	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"sheaf/engine"
 	"sheaf/engine/status"
@@ -145,6 +146,11 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setting
 	})
 	if setsSplitKey && setting.Find(inEffect, keyEnabled).Value == "false" {
 		fmt.Fprintf(c.out, "Split mode is off. To turn it on, run:\n  %s\n", c.commandLine(keyEnabled+"=true --reconnect"))
+	}
+	if window, err := time.ParseDuration(setting.Find(shown, "split.confirm_window").Value); err == nil {
+		for _, sentence := range display.ConfirmWindowCaution(window) {
+			fmt.Fprintln(c.out, sentence)
+		}
 	}
 	if profile := setting.Find(shown, "profile").Value; !c.scope.Local && profile != "" && profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
 		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=%s%s\n", profile, c.gateway.Flags())
