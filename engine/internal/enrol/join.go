@@ -190,7 +190,7 @@ redirect = 4748
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint
 // come from the token.
 func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]byte, error) {
-	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\n%s\nkey = %q\n", g.Name, configedit.LANNote(g.Subnets), keyName)
+	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\n%s\nkey = %q\n", g.Name, g.note(), keyName)
 	if len(g.Transports) > 0 {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
 	}
@@ -230,6 +230,10 @@ func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]by
 		return nil, err
 	}
 	return b, nil
+}
+
+func (g *Grant) note() configedit.JoinNote {
+	return configedit.JoinNote{LANs: g.Subnets, Brokers: g.Brokers}
 }
 
 // serverOf returns the server of a forward. The default is the hub's only broker, or else its only

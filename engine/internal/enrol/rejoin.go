@@ -175,7 +175,7 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 	}
 	e.text = originComment.ReplaceAllLiteralString(e.text, string(origin(t, key)))
 	e.text = nameComment.ReplaceAllLiteralString(e.text, "# The hub calls this site "+g.Name+".")
-	e.text = configedit.UpdateLANNote(e.text, g.Subnets)
+	e.text = g.note().Update(e.text)
 	return e
 }
 

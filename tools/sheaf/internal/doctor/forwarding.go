@@ -7,8 +7,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/configedit"
-	"sheaf/internal/usertext"
 )
 
 // A transit describes the traffic that this host must forward between the tunnel and other hosts.
@@ -33,8 +31,7 @@ func (d *doctor) transit() (t transit) {
 	if d.cfg.Enrol != nil { // This peer stands for the sites that have yet to join.
 		peers = append(slices.Clone(peers), engine.Peer{Reach: d.cfg.Enrol.Reach})
 	}
-	text, _ := usertext.ReadFile(d.path, config.MaxFileSize) // Without it, the LANs are unknown.
-	invited, recorded := configedit.ParseLANNote(string(text))
+	invited, recorded := d.joinNote()
 	var unrestricted []engine.Prefix
 	for _, p := range peers {
 		reach, _ := config.ParseReach(p.Reach) // The configuration is valid.
@@ -45,7 +42,7 @@ func (d *doctor) transit() (t transit) {
 			}
 		}
 		if reach.Local && recorded {
-			destinations = append(destinations, invited...)
+			destinations = append(destinations, invited.LANs...)
 		} else if reach.Local {
 			unrestricted = append(unrestricted, p.Allowed...)
 			t.unknown = true

@@ -16,14 +16,14 @@ func (x *trial) reaching(allowed, keys string) {
 
 func TestForwardingDependsOnThisSide(t *testing.T) {
 	const off, unneeded = "warn forwarding net.ipv4.ip_forward is 0", "ok forwarding not needed"
-	lan := configedit.LANNote([]netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")})
+	lan := configedit.JoinNote{LANs: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}}.String()
 	for name, test := range map[string]struct {
 		allowed, keys        string
 		router               bool
 		forwarding, firewall string
 	}{
 		"site with a LAN":              {"10.99.0.2", lan, false, off, "FAIL"},
-		"site without a LAN":           {"10.2.0.0/24", configedit.LANNote(nil), true, unneeded, ""},
+		"site without a LAN":           {"10.2.0.0/24", configedit.JoinNote{}.String(), true, unneeded, ""},
 		"earlier site":                 {"10.99.0.2", "", false, "skip forwarding", ""},
 		"earlier site on a router":     {"10.99.0.2", "", true, off, "warn"},
 		"broker on the tunnel address": {"10.2.0.0/24", "reach = ['10.99.0.1:1883']", true, unneeded, ""},

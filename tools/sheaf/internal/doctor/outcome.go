@@ -44,6 +44,9 @@ func (d *doctor) probeServers(ctx context.Context) {
 	client := engine.NewClient(d.control())
 	probing, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
 	defer cancel()
+	if len(servers) == 0 {
+		d.checkBrokers(probing, d.invitedBrokers())
+	}
 	errs := make([]error, len(servers))
 	var all sync.WaitGroup
 	for i, server := range servers {

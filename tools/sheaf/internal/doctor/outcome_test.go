@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"sheaf/engine/status"
+	"sheaf/internal/configedit"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -46,6 +47,18 @@ func TestOutcomeFollowsTheProbes(t *testing.T) {
 		clitest.WantWords(t, out, "warn reachability site-0: evidence", fmt.Sprintf("skip reachability %d peers, such as site-1", sites-1))
 		if probes.Load() != maxProbes || strings.Contains(out, "1 more server not probed") != (sites == maxProbes) {
 			t.Errorf("%d probes:\n%s", probes.Load(), out)
+		}
+	}
+}
+
+func TestSiteWithoutTrafficProbesItsInvitedBroker(t *testing.T) {
+	for broker, probed := range map[string]bool{"10.2.0.10:1883": true, "10.3.0.10:1883": false} {
+		x := &trial{T: t, fakeHost: newFakeHost(t), broken: true}
+		x.top(configedit.JoinNote{Brokers: []netip.AddrPort{netip.MustParseAddrPort(broker)}}.String())
+		x.start()
+		x.status.Peers[0].Verdicts = []status.Verdict{{Question: status.QuestionReachability, Answer: status.AnswerUnknown}}
+		if out := strings.Join(x.findings("outcome"), "\n"); strings.Contains(out, "warn broker "+broker+" refuses") != probed {
+			t.Errorf("%s: want a probe: %v\n%s", broker, probed, out)
 		}
 	}
 }

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/internal/configedit"
+	"sheaf/internal/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
@@ -77,6 +80,22 @@ func (d *doctor) awaitHub(ctx context.Context, started bool) {
 			return
 		}
 	}
+}
+
+// joinNote returns what join has recorded in the configuration, and reports whether there is a record.
+func (d *doctor) joinNote() (configedit.JoinNote, bool) {
+	text, _ := usertext.ReadFile(d.path, config.MaxFileSize) // The check of the configuration reports an error.
+	return configedit.ParseJoinNote(string(text))
+}
+
+// invitedBrokers returns the brokers of the site's invitation that are still behind a peer.
+func (d *doctor) invitedBrokers() []netip.AddrPort {
+	note, _ := d.joinNote()
+	return slices.DeleteFunc(note.Brokers, func(broker netip.AddrPort) bool {
+		return !slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool {
+			return slices.ContainsFunc(p.Allowed, func(subnet engine.Prefix) bool { return subnet.Contains(broker.Addr()) })
+		})
+	})
 }
 
 // checkBrokers has the gateway connect to each broker. A connection of doctor's own would always
