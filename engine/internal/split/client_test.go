@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -66,6 +67,26 @@ func TestClientSeesWhatItsServerDid(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A goneClient is the SYN of a client that does not complete its handshake.
+type goneClient netip.AddrPort
+
+func (c goneClient) Addrs() (client, server netip.AddrPort) { return netip.AddrPort(c), broker }
+func (goneClient) Accept() (netstack.Stream, error)         { return nil, system.ECONNRESET }
+func (goneClient) Refuse(error)                             {}
+
+func TestServerIsReleasedIfTheClientHasGivenUp(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.site.proxy.cfg.Route = func(netip.Addr) *Peer { return l.site.Peer }
+		l.site.proxy.serveClient(goneClient(l.nextClient()))
+		server := l.newHost(<-l.hub.accepted, false)
+		time.Sleep(sec)
+		server.want("", net.ErrClosed)
+		if s := l.site.Status(); s.Connections != 0 || s.Reserved != 0 {
+			t.Errorf("the site is left with %+v", s)
+		}
+	})
 }
 
 func TestServerLosesItsTrust(t *testing.T) {
