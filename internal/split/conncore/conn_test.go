@@ -1,0 +1,96 @@
+package conncore
+
+import (
+	"testing"
+	"time"
+)
+
+// Scripts begin with an MQTT session, or with a connection of an unknown protocol.
+const (
+	session = `
+		0s client sends CONNECT
+		100ms broker gets CONNECT
+		100ms broker sends CONNACK
+		200ms client gets CONNACK`
+	opaque = `
+		0s client sends BYTES
+		100ms broker gets BYTES`
+)
+
+func TestScripts(t *testing.T) {
+	for name, test := range map[string]struct {
+		window time.Duration
+		script string
+	}{
+		"each direction closes by itself": {script: opaque + `
+			1s client closes
+			1.1s broker gets EOF
+			5m0s broker sends BYTES
+			5m0.1s client gets BYTES
+			6m0s broker closes
+			6m0.1s client gets EOF`},
+		"a reset lingers after the last bytes": {script: opaque + `
+			1s client sends BYTES
+			1s client resets
+			1.1s broker gets BYTES
+			1.35s broker gets RESET`},
+		"a reset waits for a paused reader": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			1s client resets
+			2m1s broker resumes
+			2m1s broker gets BYTES
+			2m1s broker gets RESET`},
+		"a reset does not wait for ever": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			2s client resets
+			2m2.1s broker gets RESET`},
+		"a paused reader keeps its connection": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			1h0m0s broker resumes
+			1h0m0s broker gets BYTES`},
+		"a dead host loses it": {script: opaque + `
+			1s broker dies
+			1s client sends BYTES
+			1m0.1s broker gets RESET
+			1m0.2s client gets RESET`},
+		"a silent client expires": {script: session + `
+			6.1s broker gets PINGREQ
+			12.1s broker gets PINGREQ
+			12.2s client gets EOF
+			12.3s broker gets EOF
+			12.45s client gets RESET`},
+		"an idle connection relies on the heartbeat": {script: session + `
+			1s link fails
+			6.1s broker gets PINGREQ
+			8s client sends PINGREQ
+			8s client gets PINGRESP
+			12.1s broker gets PINGREQ`},
+		"a reconnect waits for the broker's close": {script: session + `
+			1s client closes
+			1s client2 sends CONNECT
+			1.1s broker gets EOF
+			3s broker closes
+			3s broker2 gets CONNECT
+			3.1s client gets EOF`},
+		"a successor waits for a paused server only briefly": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			1s client closes
+			2s client2 sends BYTES
+			7.5s broker2 gets BYTES`},
+		"a successor follows the last acknowledgement": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			1s client closes
+			2s client2 sends BYTES
+			3s broker resumes
+			3s broker gets BYTES
+			3s broker gets EOF
+			3s broker2 gets BYTES`},
+	} {
+		t.Run(name, func(t *testing.T) { runScript(t, test.window, test.script) })
+	}
+}
