@@ -185,6 +185,7 @@ func TestReusedPortWaitsOneRoundTrip(t *testing.T) {
 		client, server := l.connect(connect)
 		client.send(publish0 + disconnect)
 		client.hangUp()
+		client.Close()
 		if a := <-l.syn(client.stream.Key().Local); a.err != nil || a.took != 2*delay {
 			t.Errorf("%+v", a)
 		}

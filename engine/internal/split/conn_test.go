@@ -227,17 +227,13 @@ func TestSYNWaitsUntilThePeerHasBeenHeard(t *testing.T) {
 	})
 }
 
-func TestQuietDisconnectRidesOnTheNextConnect(t *testing.T) {
+func TestCloseAndNextConnectWaitForTheBroker(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		first, firstServer := l.connect(connect)
-		if n := l.framesDuring(func() {
-			first.send(publish0 + disconnect)
-			first.want("", io.EOF)
-			first.hangUp()
-			time.Sleep(9 * sec)
-		}); n != 0 {
-			t.Errorf("%d frames", n)
-		}
+		first.send(publish0 + disconnect)
+		first.hangUp()
+		time.Sleep(sec)
+		first.want("", nil)
 		l.open().send(connect)
 		second := l.newHost(<-l.hub.accepted, true)
 		firstServer.want(publish0+disconnect, io.EOF)
@@ -247,6 +243,8 @@ func TestQuietDisconnectRidesOnTheNextConnect(t *testing.T) {
 		second.want(connect, nil)
 		second.send(connack)
 		time.Sleep(sec)
+		first.want("", io.EOF)
+		first.Close()
 		if site, hub := l.site.Status(), l.hub.Status(); site.Connections != 1 || hub.Connections != 1 || site.Reserved != stream.Cost {
 			t.Errorf("site %+v, hub %+v", site, hub)
 		}

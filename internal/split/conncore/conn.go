@@ -61,6 +61,7 @@ type input struct {
 	delivery    stream.Delivery // delivery says how pending is sent.
 	sentAt      time.Duration   // sentAt is when the host last sent bytes.
 	unblockedAt time.Duration   // unblockedAt is when Write was last resumed, or 0.
+	isCutOff    bool            // isCutOff is set once bytes have been dropped because the stream had ended.
 }
 
 func (in *input) isBlocked() bool { return len(in.pending) > 0 }
@@ -165,9 +166,10 @@ func (c *Conn) isAtEOF() bool {
 	if data, err := c.stream.Peek(); len(data) > 0 || err != nil {
 		return err == io.EOF
 	}
-	// A client that has left gets its end of file here, because its DISCONNECT may wait for long.
-	hasLeft := c.side == keepalive.Client && c.mqtt.LeftQuietly() && c.mqtt.InFlight() == 0
-	return c.phase >= stopping || hasLeft
+	// A host that has said goodbye takes the close as proof of delivery. Without that proof, it gets a reset.
+	awaitsClose := c.in.state != inputOpen || c.side == keepalive.Client && c.mqtt.Left()
+	isUnconfirmed := c.stream.Unacknowledged() > 0 || c.in.isBlocked() || c.in.isCutOff
+	return c.phase >= stopping && !(awaitsClose && isUnconfirmed)
 }
 
 // Write takes the pings out of the host's bytes, and writes the others to the stream. After ErrWouldBlock, the
@@ -188,6 +190,7 @@ func (c *Conn) Write(now time.Duration, b []byte) (rest []byte, err error) {
 			return nil, ErrAborted
 		case c.phase != relaying: // An error would cut off the bytes that the host has yet to get.
 			c.in.pending, b = nil, nil
+			c.in.isCutOff = true
 		case c.side == keepalive.Client && c.place.Waits():
 			return b, ErrWouldBlock
 		default:
@@ -208,7 +211,7 @@ func (c *Conn) Write(now time.Duration, b []byte) (rest []byte, err error) {
 func (c *Conn) scan(now time.Duration, b []byte) []byte {
 	resent, inFlight := c.mqtt.Resent(), c.mqtt.InFlight()
 	cross, rest, tookPing := c.mqtt.fromHost(now, b)
-	if tookPing || c.mqtt.LeftQuietly() {
+	if tookPing {
 		c.actions.WakeReader = true
 	}
 	if len(cross) == 0 {
@@ -272,9 +275,9 @@ func (c *Conn) CloseWrite(now time.Duration) {
 	switch {
 	case isReset: // A reset reads like an end of file after a failed write. The driver calls Reset next.
 	case c.hasGivenUp(now):
-		c.stream.Reset(now, c.in.flow.Close(&c.mqtt.Conn))
+		c.stream.Reset(now, c.link.policy().Prompt())
 	default:
-		c.stream.CloseWrite(now, c.in.flow.Close(&c.mqtt.Conn))
+		c.stream.CloseWrite(now, c.link.policy().Prompt())
 	}
 	c.host.checkBy(now + CheckInterval)
 }
@@ -301,7 +304,7 @@ func (c *Conn) endInput() {
 func (c *Conn) Reset(now time.Duration) {
 	if c.phase != aborted {
 		c.endInput()
-		c.stream.Reset(now, c.in.flow.Close(&c.mqtt.Conn))
+		c.stream.Reset(now, c.link.policy().Prompt())
 		c.enter(now, aborted)
 	}
 }
@@ -316,7 +319,7 @@ func (c *Conn) ShutDown(now time.Duration) {
 // Close records that the driver has finished with the connection. What has been written is still delivered.
 func (c *Conn) Close(now time.Duration) {
 	c.enter(now, aborted)
-	c.stream.Close(now, c.in.flow.Close(&c.mqtt.Conn))
+	c.stream.Close(now, c.link.policy().Prompt())
 	c.Meter.Close()
 	if c.side == keepalive.Client && !c.stream.Detached() {
 		c.stream.Forgotten = c.place.Remove // A successor must still follow the bytes that are on their way.

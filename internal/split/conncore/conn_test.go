@@ -90,6 +90,30 @@ func TestScripts(t *testing.T) {
 			3s broker gets BYTES
 			3s broker gets EOF
 			3s broker2 gets BYTES`},
+		"only the broker's close ends a client that has left": {script: session + `
+			1s link fails
+			1s client sends PUBLISH DISCONNECT
+			1s client closes
+			5s link returns
+			5s broker gets PUBLISH DISCONNECT
+			5s broker gets EOF
+			6s broker closes
+			6.1s client gets EOF`},
+		"a DISCONNECT waits for no window": {window: time.Minute, script: session + `
+			1s client sends PUBLISH
+			2s client sends DISCONNECT
+			2.1s broker gets PUBLISH DISCONNECT`},
+		"a gateway that stops does not confirm bytes that have not crossed": {script: session + `
+			1s link fails
+			1s client sends PUBLISH DISCONNECT
+			2s client loses its gateway
+			2.25s client gets RESET`},
+		"a gateway that stops closes once they have": {script: session + `
+			1s client sends PUBLISH DISCONNECT
+			1s client loses its gateway
+			1.1s broker gets PUBLISH DISCONNECT
+			1.1s broker gets EOF
+			1.2s client gets EOF`},
 	} {
 		t.Run(name, func(t *testing.T) { runScript(t, test.window, test.script) })
 	}

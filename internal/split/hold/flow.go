@@ -104,8 +104,6 @@ func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive
 		switch {
 		case span.Protocol == parsers.Opaque:
 			f.current = p.Prompt()
-		case mqtt.LeftQuietly() && i == len(f.spans)-1:
-			f.current = f.Close(mqtt)
 		case span.Front == parsers.FrontCut: // The topic is not known yet. The rest will decide.
 			f.current = stream.Delivery{Wait: max(p.settings.ConfirmWindow, p.settings.Burst), Kind: stream.OneWay}
 		case span.Front.Identifies(span.At):
@@ -186,12 +184,4 @@ func (f *Flow) watch(now time.Duration, span *parsers.Span, b []byte) {
 	if len(f.unanswered) < maxUnanswered && !slices.Contains(f.unanswered, s) {
 		f.unanswered = append(f.unanswered, s)
 	}
-}
-
-// Close returns the delivery of the host's end of file or reset.
-func (f *Flow) Close(mqtt *keepalive.Conn) stream.Delivery {
-	if mqtt.LeftQuietly() {
-		return stream.Delivery{Wait: quietClose, Kind: stream.OneWay}
-	}
-	return f.policy.Prompt()
 }

@@ -92,7 +92,7 @@ func TestDelivery(t *testing.T) {
 		{"QoS 1 that was cut", 1883, []string{publish1[:2], publish1[2:]}, confirm},
 		{"PUBACK", 1883, []string{puback}, prompt},
 		{"SUBSCRIBE", 1883, []string{"\x82\x06\x00\x01\x00\x01t\x00"}, prompt},
-		{"a quiet DISCONNECT", 1883, []string{"\xe0\x00"}, stream.Delivery{Wait: quietClose, Kind: stream.OneWay}},
+		{"a DISCONNECT", 1883, []string{"\xe0\x00"}, prompt},
 		{"a subscriber's DISCONNECT", 1883, []string{"\x82\x06\x00\x01\x00\x01t\x00", "\xe0\x00"}, prompt},
 		{"below the in-flight limit", 1883, []string{strings.Repeat(publish1, 9)}, confirm},
 		{"at the in-flight limit", 1883, []string{strings.Repeat(publish1, 10)}, blocked},

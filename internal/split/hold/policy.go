@@ -12,8 +12,6 @@
 //	  other protocols' pings, unrecognised bytes
 //	the rest of a message that has begun to cross     a burst
 //	a SYN without data                                25 ms
-//	the DISCONNECT and close of an MQTT client that   30 s
-//	  has no will and receives no messages
 //
 // All of these are limits, because a frame takes along whatever waits. The package has no goroutine,
 // clock or I/O.
@@ -35,8 +33,6 @@ const (
 	DefaultConfirmWindow = 200 * time.Millisecond
 	// maxBurst is the longest that anything waits for which a host is waiting.
 	maxBurst = 25 * time.Millisecond
-	// quietClose is how long a close waits that concerns nobody.
-	quietClose = 30 * time.Second
 )
 
 // Settings are a gateway's choices for what it sends.

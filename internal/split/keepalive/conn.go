@@ -37,8 +37,6 @@ const (
 const (
 	propertyServerKeepAlive = 0x13
 	propertyReceiveMaximum  = 0x21
-	flagWill                = 0x04 // It is in the connect flags (section 3.1.2.5).
-	flagSessionPresent      = 0x01 // It is in the acknowledge flags (section 3.2.2.1.1).
 	flagDup, maskQoS        = 0x08, 0x06
 
 	// AssumedLimit stands for a host's own limit of unacknowledged publishes, which MQTT does not
@@ -71,12 +69,10 @@ type Conn struct {
 	sent, received framer
 	withheld       bool // withheld is set if the host's last byte may have begun a ping.
 
-	version    uint8
-	clientID   string
-	interval   time.Duration // interval is the keepalive, or 0 if there is none.
-	will       bool
-	subscribed bool
-	pipelined  bool // pipelined is set if the client has sent more before it had the CONNACK.
+	version   uint8
+	clientID  string
+	interval  time.Duration // interval is the keepalive, or 0 if there is none.
+	pipelined bool          // pipelined is set if the client has sent more before it had the CONNACK.
 
 	heard, fed   time.Duration // These are the times of the last bytes from and to the host.
 	owed         int           // owed counts the pings or answers that the host has yet to get.
@@ -155,10 +151,6 @@ func (c *Conn) Resent() int { return c.resent }
 
 // Left reports whether the client has sent DISCONNECT.
 func (c *Conn) Left() bool { return c.state == leaving }
-
-// LeftQuietly reports whether the client has sent DISCONNECT, and nobody is affected if the broker
-// learns of that late: the client has no will, and receives no messages.
-func (c *Conn) LeftQuietly() bool { return c.state == leaving && !c.will && !c.subscribed }
 
 // FromHost takes bytes that the host has sent. It returns those that must cross the link next, and
 // the rest, for which it must be called again. Both borrow from b.
@@ -342,10 +334,7 @@ func (c *Conn) complete(now time.Duration, sender Host, f *framer) {
 		c.handshake(now, sender, f.take())
 	case name == mqtt.DISCONNECT && sender == Client && c.state == accepted:
 		c.state, c.owed = leaving, 0
-	case name == mqtt.SUBSCRIBE:
-		c.subscribed = true
 	case name == mqtt.PUBLISH:
-		c.subscribed = c.subscribed || sender == Broker
 		if own && f.first&maskQoS != 0 {
 			c.publish(now, f.first&flagDup != 0)
 		}
@@ -378,10 +367,6 @@ func (c *Conn) handshake(now time.Duration, sender Host, packet []byte) {
 		case f.Kind == mqtt.FieldReason && b[0] != 0:
 			c.ignore()
 			return
-		case f.Kind == mqtt.FieldConnectFlags:
-			c.will = b[0]&flagWill != 0
-		case f.Kind == mqtt.FieldAckFlags:
-			c.subscribed = c.subscribed || b[0]&flagSessionPresent != 0
 		case f.Kind == mqtt.FieldClientID:
 			c.clientID = string(b)
 		case f.Kind == mqtt.FieldKeepAlive, f.Kind == mqtt.FieldProperty && f.Property == propertyServerKeepAlive:

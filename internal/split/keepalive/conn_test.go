@@ -17,7 +17,6 @@ const (
 	publish0     = "\x30\x07\x00\x01t\xc0\x00\xd0\x00" // Its payload looks like a ping and an answer.
 	publish1     = "\x32\x05\x00\x01t\x00\x01"
 	duplicate    = "\x3a\x05\x00\x01t\x00\x01"
-	subscribe    = "\x82\x06\x00\x01\x00\x01t\x00"
 	keepalive60  = 60 * time.Second
 	v31, v311    = "\x00\x06MQIsdp\x03", "\x00\x04MQTT\x04"
 	v5, clientID = "\x00\x04MQTT\x05", "\x00\x02id"
@@ -250,26 +249,6 @@ func TestResentCountsOnlyImpatience(t *testing.T) {
 	send(site, MinRetry, duplicate)
 	if site.Resent() != 1 {
 		t.Errorf("%d resent", site.Resent())
-	}
-}
-
-func TestLeftQuietly(t *testing.T) {
-	for name, test := range map[string]struct {
-		connect, connack, sent string
-		want                   bool
-	}{
-		"a publisher":      {connect, connack, publish0 + disconnect, true},
-		"still connected":  {connect, connack, publish0, false},
-		"a subscriber":     {connect, connack, subscribe + disconnect, false},
-		"a stored session": {connect, "\x20\x02\x01\x00", disconnect, false},
-		"a receiver":       {connect, connack + publish0, disconnect, false},
-		"a will":           {packet(0x10, v311+"\x06\x00\x3c"+clientID+"\x00\x01t\x00\x00"), connack, disconnect, false},
-	} {
-		site, hub := handshake(test.connect, test.connack)
-		deliver(hub, 0, true, send(site, 0, test.sent))
-		if site.LeftQuietly() != test.want || hub.LeftQuietly() != test.want {
-			t.Errorf("%s: %v at the site, %v at the hub", name, site.LeftQuietly(), hub.LeftQuietly())
-		}
 	}
 }
 

@@ -235,8 +235,8 @@ func (m *Model) runHosts() {
 	for i := 0; i < len(m.ready); i++ {
 		c := m.ready[i]
 		c.ready = false
-		m.runHost(&c.hosts[Site])
-		m.runHost(&c.hosts[Hub])
+		m.runHost(c, Site)
+		m.runHost(c, Hub)
 		ended := c.hosts[Site].done && c.hosts[Hub].done
 		m.recount(c, !ended)
 		if ended && m.conns[c.captured] == c {
@@ -257,7 +257,8 @@ func (h *host) mayAct(broken bool) bool {
 	return causeHasArrived || nothingWillArrive
 }
 
-func (m *Model) runHost(h *host) {
+func (m *Model) runHost(c *conn, e End) {
+	h := &c.hosts[e]
 	if h.stream == nil {
 		return
 	}
@@ -282,9 +283,9 @@ func (m *Model) runHost(h *host) {
 		}
 		h.rest, m.queued = nil, m.queued-len(w.data)
 		if w.rst {
-			h.stream.Reset(m.now, h.flow.Close(&h.keepalive))
+			h.stream.Reset(m.now, m.cfg.Policies[e].Prompt())
 		} else if w.fin {
-			h.stream.CloseWrite(m.now, h.flow.Close(&h.keepalive))
+			h.stream.CloseWrite(m.now, m.cfg.Policies[e].Prompt())
 		}
 		h.done = h.done || w.fin || w.rst
 	}
