@@ -164,7 +164,7 @@ func (c *Conn) Read(now time.Duration, b []byte) (int, error) {
 // isAtEOF reports whether the host is due its end of file.
 func (c *Conn) isAtEOF() bool {
 	if data, err := c.stream.Peek(); len(data) > 0 || err != nil {
-		return err == io.EOF
+		return len(data) == 0 && c.stream.Complete()
 	}
 	// A host that has said goodbye takes the close as proof of delivery. Without that proof, it gets a reset.
 	awaitsClose := c.in.state != inputOpen || c.side == keepalive.Client && c.mqtt.Left()

@@ -114,6 +114,31 @@ func TestScripts(t *testing.T) {
 			1.1s broker gets PUBLISH DISCONNECT
 			1.1s broker gets EOF
 			1.2s client gets EOF`},
+		"a paused reader outlasts a sender that has closed and gone": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			1s client closes
+			1m30s client resets
+			1h0m0s broker resumes
+			1h0m0s broker gets BYTES
+			1h0m0s broker gets EOF
+			1h0m0s broker gets RESET`},
+		"unless it sends to that host": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			1s client closes
+			2s client resets
+			5m0s broker sends BYTES
+			5m0s broker gets RESET`},
+		"a reset does not overtake a close": {script: opaque + `
+			1s link fails
+			1s client sends BYTES
+			1s client closes
+			1s client resets
+			2s link returns
+			2s broker gets BYTES
+			2s broker gets EOF
+			2.25s broker gets RESET`},
 	} {
 		t.Run(name, func(t *testing.T) { runScript(t, test.window, test.script) })
 	}

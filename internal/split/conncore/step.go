@@ -172,6 +172,12 @@ func (c *Conn) stepEnding(now time.Duration) {
 		return
 	}
 	at := now + ResetPatience - c.stall.lasted(now, c.Progress())
+	// A host that has closed soon forgets the connection, and resets the gateway's TCP keepalive. Without the
+	// gateways, the other host would not notice that until it sent something.
+	isUnnoticed := c.phase == resetting && c.stream.Complete() && !c.in.isCutOff
+	if isUnnoticed && !c.host.Ended {
+		at = stream.Never
+	}
 	isHopeless := c.out.state == outputBroken || c.phase == expired
 	if c.phase != relaying && (isHopeless || c.HostHasAll()) {
 		at = min(at, c.lingerEnd())

@@ -212,6 +212,13 @@ func (s *Stream) Peek() ([]byte, error) {
 // PeerClosed reports whether the peer will send no more, even if Peek still has bytes.
 func (s *Stream) PeerClosed() bool { return s.in.fin || s.in.rst }
 
+// Complete reports whether the peer's end of file has arrived, and no byte before it has been discarded. A later
+// reset from the peer does not change that.
+func (s *Stream) Complete() bool {
+	const synAndFIN = 2
+	return s.in.fin && s.in.consumed+int64(s.in.data.len()) == s.in.next-synAndFIN
+}
+
 // Err returns ErrReset if nothing that is written can arrive any more.
 func (s *Stream) Err() error {
 	if s.in.rst || s.detached && !s.out.fin {
