@@ -148,7 +148,7 @@ func (c *Conn) Read(now time.Duration, b []byte) (int, error) {
 	}
 	data = data[:min(len(data), len(b))]
 	if c.out.followed == 0 {
-		c.out.followed = c.mqtt.ToHost(now, data)
+		c.out.followed = c.mqtt.toHost(now, data)
 	}
 	n := copy(b, data[:min(len(data), c.out.followed)])
 	c.out.followed -= n
@@ -220,6 +220,7 @@ func (c *Conn) scan(now time.Duration, b []byte) []byte {
 	c.in.flow.SetPolicy(c.link.policy())
 	c.in.flow.SetRoundTrip(c.link.RTT)
 	c.in.pending, c.in.delivery = cross, c.in.flow.Delivery(now, cross, c.stream.Unsent(), &c.mqtt.Conn)
+	c.mqtt.sending(now, len(cross), c.in.delivery)
 	repeated := c.in.flow.TakeRepeated() + c.mqtt.Resent() - resent
 	if c.expectsReplies() {
 		c.actions.Resent += uint64(repeated)
@@ -331,6 +332,7 @@ func (c *Conn) Close(now time.Duration) {
 // Revive lets the connection resume its pings or answers, because the peer has been heard again. It reports
 // whether that needs a step.
 func (c *Conn) Revive() bool {
+	c.mqtt.inDoubt = false
 	if !c.mqtt.Local() {
 		return false
 	}

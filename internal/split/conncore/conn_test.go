@@ -139,6 +139,48 @@ func TestScripts(t *testing.T) {
 			2s broker gets BYTES
 			2s broker gets EOF
 			2.25s broker gets RESET`},
+		"a message that waits for its window causes no probe": {window: 10 * time.Second, script: session + `
+			1s client sends PUBLISH
+			6.1s broker gets PINGREQ
+			8s client sends PINGREQ
+			8s client gets PINGRESP
+			11.1s broker gets PUBLISH`},
+		"pings stop when the client's messages go nowhere": {script: session + `
+			1s client sends PUBLISH
+			1.1s broker gets PUBLISH
+			2s client sends PUBLISH
+			2.1s broker gets PUBLISH
+			2.5s link fails
+			3s client sends PUBLISH
+			6.1s broker gets PINGREQ
+			8.9s client sends PINGREQ
+			8.9s client gets PINGRESP
+			9s client sends PINGREQ
+			15s link returns
+			15s client gets PINGRESP
+			15s broker gets PINGREQ
+			15s broker gets PUBLISH`},
+		"pings stop when the broker's messages go nowhere": {script: session + `
+			1s broker sends PUBLISH
+			1.1s client gets PUBLISH
+			2s broker sends PUBLISH
+			2.1s client gets PUBLISH
+			2.5s link fails
+			3s broker sends PUBLISH
+			6.1s broker gets PINGREQ
+			9s client sends PINGREQ
+			19s end`},
+		"the end of the messages costs one probe": {script: session + `
+			1s broker sends PUBLISH
+			1.1s client gets PUBLISH
+			2s broker sends PUBLISH
+			2.1s client gets PUBLISH
+			6.1s broker gets PINGREQ
+			9s client sends PINGREQ
+			9.2s client gets PINGRESP
+			12.1s broker gets PINGREQ
+			17s client sends PINGREQ
+			17s client gets PINGRESP`},
 	} {
 		t.Run(name, func(t *testing.T) { runScript(t, test.window, test.script) })
 	}

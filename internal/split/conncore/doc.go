@@ -7,6 +7,9 @@
 //	stream: bytes, outcome, ACKs ---+--> Conn ---+--> to the stream: bytes with their delay, FIN, reset
 //	Link: last heard; the time -----'            '--> the next deadline
 //
+// A gateway tells its host only what it has evidence for. It does not close in the other host's name, and it
+// answers or sends a ping only while the peer has been heard recently enough (pinger.go).
+//
 // # States
 //
 // The connection as a whole is in one phase. A reset must not overtake the bytes before it, because the

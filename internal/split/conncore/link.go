@@ -32,12 +32,13 @@ type Link struct {
 	Drains    int // Drains counts the drains in progress, during which nothing waits for a window.
 
 	// The connections keep these fields up to date.
-	Clients order.Table
-	Servers servers.Table
-	Census  keepalive.Census
-	Tally   estimate.Tally
-	Counts  Counts
-	repeats hold.Repeats
+	Clients  order.Table
+	Servers  servers.Table
+	Census   keepalive.Census
+	Tally    estimate.Tally
+	Counts   Counts
+	repeats  hold.Repeats
+	isProbed bool // isProbed is set while the ping of some connection waits for the peer to be heard.
 }
 
 // Counts are the totals of a link's connections.
@@ -49,10 +50,18 @@ type Counts struct {
 
 // Heard is [stream.Session.Heard]. If it reports true, the driver must call [Conn.Revive] on all connections.
 func (l *Link) Heard(now time.Duration, frames uint64, rtt time.Duration) (revives bool) {
-	revives = !l.isAlive(now)
-	l.RTT = rtt
+	revives = l.isProbed || !l.isAlive(now)
+	l.RTT, l.isProbed = rtt, false
 	l.Session.Heard(now, frames, rtt)
 	return revives
+}
+
+// probe asks the peer for an immediate answer, unless one is outstanding.
+func (l *Link) probe(now time.Duration) {
+	l.isProbed = true
+	if !l.Session.Flushing() {
+		l.Session.Flush(now)
+	}
 }
 
 // isAlive reports whether the heartbeat shows that the peer is alive.

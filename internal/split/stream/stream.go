@@ -135,6 +135,9 @@ func (s *Stream) Unsent() int {
 // Unacknowledged returns how many written bytes the peer is not known to have.
 func (s *Stream) Unacknowledged() int { return s.out.data.len() }
 
+// Acknowledged returns how many bytes the peer is known to have, as long as the stream is not detached.
+func (s *Stream) Acknowledged() int64 { return s.out.released() }
+
 // Written returns how many bytes Write has accepted in total.
 func (s *Stream) Written() int64 { return s.out.written }
 

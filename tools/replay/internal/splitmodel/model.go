@@ -80,6 +80,7 @@ type host struct {
 	stream    *stream.Stream // stream is nil until this end has sent or received the SYN.
 	flow      hold.Flow
 	keepalive keepalive.Conn
+	traffic   keepalive.Traffic
 	queue     []Write // queue holds what the host has yet to do. Its data is owned.
 	received  int64
 	// rest is the part of queue[0].data for which the stream had no room, and delivery says how it is
@@ -132,6 +133,9 @@ func (m *Model) Add(at time.Duration, w Write) error {
 	if clientSends && m.heartbeatInterval() == 0 {
 		m.sessions[Site].Probe(m.now+keepalive.ProbeDelay(len(w.data) == 0, m.cfg.Heartbeat), m.now-m.cfg.Heartbeat)
 	}
+	if clientSends && !w.crosses() {
+		m.verifyLink(c)
+	}
 	if w.crosses() {
 		if !c.opened {
 			if err := m.open(c, w.from); err != nil {
@@ -147,6 +151,21 @@ func (m *Model) Add(at time.Duration, w Write) error {
 		m.wake(c)
 	}
 	return nil
+}
+
+// verifyLink sends the probe that a client's ping causes while its traffic puts the link in doubt. The hub's
+// pings are taken to be due at the same time, and one probe serves both ends.
+func (m *Model) verifyLink(c *conn) {
+	for e, session := range m.sessions {
+		h := &c.hosts[e]
+		if h.stream == nil || session.Flushing() {
+			return
+		}
+		if h.traffic.InDoubt(m.now, h.keepalive.Interval(), session.LastHeard(), h.stream.Acknowledged()) {
+			session.Flush(m.now)
+			return
+		}
+	}
 }
 
 // open opens the stream of a connection for its first write. The SYN is not sent at its captured time,
@@ -263,6 +282,9 @@ func (m *Model) runHost(c *conn, e End) {
 		return
 	}
 	if b, _ := h.stream.Peek(); len(b) > 0 {
+		if h.keepalive.Local() {
+			h.traffic.Arrived(m.now)
+		}
 		h.keepalive.ToHost(m.now, b)
 		h.flow.Received(m.now, b)
 		h.stream.Consume(m.now, len(b))
@@ -275,6 +297,9 @@ func (m *Model) runHost(c *conn, e End) {
 			h.keepalive.FromHost(m.now, w.data)
 			h.flow.SetRoundTrip(m.rtt())
 			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, h.stream.Unsent(), &h.keepalive)
+			if h.delivery.Kind != stream.Reply {
+				h.traffic.Sent(m.now, h.delivery.Wait, h.stream.Written()+int64(len(w.data)), h.stream.Acknowledged())
+			}
 		}
 		h.rest = h.rest[h.stream.Write(m.now, h.rest, h.delivery):]
 		awaitsRoom := len(h.rest) > 0 && !broken && !h.done
