@@ -143,9 +143,14 @@ func (p *splitPlan) cuts(f fault) bool {
 }
 
 // breaks reports whether a fault is a reason for a connection to fail. The gateways must hide an
-// outage that is shorter than half a heartbeat, but a stopped gateway cannot answer pings.
+// outage that is shorter than half a heartbeat from an idle connection. One with messages must survive
+// for its keepalive, as on a plain link. A stopped gateway cannot answer pings.
 func (p *splitPlan) breaks(f fault, c *connection) bool {
-	if !f.process && !(p.cuts(f) && f.length > heartbeat/2) || c.closedAt != 0 && max(c.closedAt, c.endedAt) < f.at {
+	survivable := heartbeat / 2
+	if c.every > 0 {
+		survivable = min(survivable, c.keepalive)
+	}
+	if !f.process && !(p.cuts(f) && f.length > survivable) || c.closedAt != 0 && max(c.closedAt, c.endedAt) < f.at {
 		return false
 	}
 	return c.began < f.end()+p.slack && (!f.losesState() || c.acceptedAt < f.end())

@@ -190,12 +190,13 @@ func TestSplitCleanStopDeliversWhatWaits(t *testing.T) {
 	}
 }
 
-// After 1.5 heartbeats without the link, client and broker time out as they would without sheaf.
+// While messages flow, client and broker time out less than a keepalive later than without sheaf. On an
+// idle connection, they do so after 1.5 heartbeats without the link.
 func TestSplitLongOutageFiresTheWills(t *testing.T) {
 	const cut, length, keepalive = 30 * sec, 4 * minute, 10 * sec
 	overBothTransports(t, newLink(100*ms, 1e6), func(t *testing.T, s *simulator, p *splitPlan) {
 		p.slack, p.faults = minute, []fault{{kindNamed("blackout"), cut, length, 0, 1}}
-		p.devices = []device{{name: "meter", every: sec}, {name: "idle"}}
+		p.devices = []device{{name: "meter", every: sec}, {name: "display", every: sec, down: true}, {name: "idle"}}
 		for i, d := range p.devices {
 			p.devices[i] = steadyDevice(d, cut+length+2*minute)
 			p.devices[i].keepalive = keepalive
@@ -203,7 +204,11 @@ func TestSplitLongOutageFiresTheWills(t *testing.T) {
 		s.check(t, p.build())
 		for _, d := range p.devices {
 			c := p.of(d.name)[0]
-			if c.failure == nil || c.cause == nil || min(c.endedAt, c.closedAt) < cut+heartbeat || max(c.endedAt, c.closedAt) > cut+3*heartbeat/2+2*keepalive {
+			earliest, latest := cut+heartbeat, cut+3*heartbeat/2+2*keepalive
+			if d.every > 0 {
+				earliest, latest = cut+keepalive, cut+3*keepalive
+			}
+			if c.failure == nil || c.cause == nil || min(c.endedAt, c.closedAt) < earliest || max(c.endedAt, c.closedAt) > latest {
 				t.Errorf("%v: the client saw %v at %v, and the broker %v at %v", c, c.failure, c.endedAt, c.cause, c.closedAt)
 			}
 		}
