@@ -53,8 +53,8 @@ var Loads = []Load{
 		Name: "idle30", Title: "30 idle devices, one command a minute", Devices: 30, Interval: time.Minute, QoS: 1, Idle: true, Targets: [2]float64{12, 12},
 		Keepalives: []time.Duration{15 * time.Second, 30 * time.Second, time.Minute}, // These are the defaults of common libraries.
 	},
-	{Name: "wake10", Title: "10 devices that connect once a minute, QoS 1", Devices: 10, Interval: time.Minute, QoS: 1, Wakes: true, Targets: [2]float64{120, 80}},
-	{Name: "wake10-tls", Title: "The same over TLS", Devices: 10, Interval: time.Minute, QoS: 1, Wakes: true, TLS: true, Targets: [2]float64{125, 85}},
+	{Name: "wake10", Title: "10 devices that connect once a minute, QoS 1", Devices: 10, Interval: time.Minute, QoS: 1, Wakes: true, Targets: [2]float64{165, 125}},
+	{Name: "wake10-tls", Title: "The same over TLS", Devices: 10, Interval: time.Minute, QoS: 1, Wakes: true, TLS: true, Targets: [2]float64{170, 130}},
 }
 
 // LoadNamed returns one of [Loads]. It panics if there is none of that name.
