@@ -56,15 +56,30 @@ func New(cfg Config) *Lane { return &Lane{Config: cfg} }
 // Enqueue copies packets that arrived at now into the lane's queue.
 func (l *Lane) Enqueue(now time.Duration, packets ...[]byte) { l.Queue.Put(now, packets...) }
 
+// connectGrace is how long an outage must last before new TCP connections are refused. TCP should
+// repeat a SYN for that long (RFC 1122 section 4.2.3.5), so it would connect after any shorter gap.
+const connectGrace = 3 * time.Minute
+
 // Admit decides what happens to a host's packet. Once the lane has been down for the
 // stall time, the host should get an ICMP error. That does not abort an established TCP
 // connection, so its segments are still queued and can leave as soon as the lane is up.
+// It does abort a handshake, which therefore gets no error while the outage may be a short gap.
 func (l *Lane) Admit(now time.Duration, h *ip.Header) (enqueue, unreachable bool) {
 	if !l.WakeIfDown() {
 		return true, false
 	}
-	unreachable = l.health.Downtime(now) > max(l.Stall, time.Duration(l.grace.Load()))
-	return !unreachable || fairqueue.Retains(h), unreachable
+	grace := max(l.Stall, time.Duration(l.grace.Load()))
+	isEstablished := fairqueue.Retains(h)
+	if h.Proto == ip.TCP && !isEstablished && !l.peerHasStopped(now) {
+		grace = max(grace, connectGrace)
+	}
+	unreachable = l.health.Downtime(now) > grace
+	return !unreachable || isEstablished, unreachable
+}
+
+// peerHasStopped reports whether the lane is down because the peer has announced its shutdown.
+func (l *Lane) peerHasStopped(now time.Duration) bool {
+	return errors.Is(l.health.Fault(now), tunnel.ReasonShutdown)
 }
 
 // IsDown reports whether the lane has no epoch, or its peer has stopped responding.
