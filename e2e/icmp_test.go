@@ -136,14 +136,14 @@ func dialRefused(a dials) (*refusals, error) {
 	})
 }
 
-// When the link is away, all clients that connect are told, however many there are,
+// When the peer has stopped, all clients that connect are told, however many there are,
 // and none waits for its own timeout.
 func TestAllAreTold(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	a, b := l.clients(), l.broker()
 	gateways := l.tunnel(tunnelOptions{offload: true})
-	gateways[1].kill()
+	gateways[1].terminate()
 	a.lan.awaitUnreachable(b.host4)
 	const clients = 1000
 	var r refusals
