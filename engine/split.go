@@ -36,6 +36,7 @@ func (g *Gateway) openSplit() error {
 		TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer,
 		Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect), NoStack: !netstack.HasStack,
 		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
+		Write: func(packets [][]byte) { _ = g.local.write(packets) },
 	})
 	g.closers.push(g.split.Close)
 	return nil

@@ -1,26 +1,16 @@
 package split
 
 import (
-	"context"
 	"net/netip"
-	"time"
 
 	"sheaf/internal/split/stream"
 )
 
 // A gateway that crashes cannot reset its hosts' connections, and a host that only listens would wait
-// on one for ever. The peer therefore names them in the next session, and this end sends a SYN on each.
-// A host that still has the connection answers with an ACK, and the stack answers that with a reset
-// that has the right sequence number (RFC 9293 section 3.5.1).
+// on one for ever. The peer therefore names them in the next session, and this end resets them.
 
-const (
-	// probeTimeout allows for two repeated SYNs.
-	probeTimeout = 3500 * time.Millisecond
-	// maxProbes bounds the probes of all peers at a time. Further ones wait their turn.
-	maxProbes = 256
-	// maxLost bounds the connections of one peer that wait for a probe. Further ones get none.
-	maxLost = 2 * stream.MaxStreams
-)
+// maxLost bounds the connections of one peer that wait for a probe. Further ones get none.
+const maxLost = 2 * stream.MaxStreams
 
 // noteLost queues a connection that the peer has reported. The caller holds mu.
 func (p *Peer) noteLost(key stream.Key) {
@@ -61,20 +51,14 @@ func (p *Peer) nextLost() (key stream.Key, ok bool) {
 
 // startProbe waits for room, and then probes a host in the background.
 func (x *Proxy) startProbe(from, host netip.AddrPort) {
-	x.probes <- struct{}{}
+	x.resets.slots <- struct{}{}
 	started := x.start(func() {
-		defer func() { <-x.probes }()
-		if x.HasConnection(from, host) { // The host has connected again, or this end has not crashed.
-			return
-		}
-		ctx, cancel := context.WithTimeout(x.ctx, probeTimeout)
-		defer cancel()
-		if c, err := x.Dial(ctx, from, host); err == nil { // The host is a server, and no longer had the connection.
-			c.Reset()
-			c.Close()
-		}
+		defer func() { <-x.resets.slots }()
+		// The stack has the connection if the host has connected again, or this end has not crashed.
+		inUse := func() bool { return x.HasConnection(from, host) }
+		x.resets.probe(x.ctx, stream.Key{Local: host, Remote: from}, inUse)
 	})
 	if !started {
-		<-x.probes
+		<-x.resets.slots
 	}
 }

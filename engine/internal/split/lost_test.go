@@ -13,7 +13,7 @@ func TestLostConnectionsAreBounded(t *testing.T) {
 		p, x := l.hub.Peer, l.hub.proxy
 		x.Stack = new(netstack.Stack) // A probe that started would panic.
 		for range maxProbes {
-			x.probes <- struct{}{}
+			x.resets.slots <- struct{}{}
 		}
 		p.mu.Lock()
 		for range maxLost + 1 {
@@ -26,7 +26,7 @@ func TestLostConnectionsAreBounded(t *testing.T) {
 			t.Errorf("%d connections were queued, and %d are left while the first waits for its probe", queued, len(p.lost))
 		}
 		x.cancel()
-		<-x.probes
+		<-x.resets.slots
 		x.relays.Wait()
 	})
 }

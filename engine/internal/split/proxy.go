@@ -47,6 +47,8 @@ type Config struct {
 	Route func(server netip.Addr) *Peer
 	// IsOwn reports whether an address is this host's.
 	IsOwn func(netip.Addr) bool
+	// Write sends packets to the hosts. They are borrowed for the call.
+	Write func(packets [][]byte)
 	Clock func() time.Duration
 	Log   *slog.Logger
 }
@@ -73,7 +75,7 @@ type Proxy struct {
 
 	cfg    Config
 	budget stream.Budget
-	probes chan struct{} // probes is a semaphore for the probes of lost connections.
+	resets *resetter
 	dials  dialQueue
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
@@ -114,7 +116,7 @@ func (x *Proxy) openStack(memory int64) (err error) {
 }
 
 func newProxy(cfg Config, streamMemory int64) *Proxy {
-	x := &Proxy{cfg: cfg, started: make(chan struct{}), probes: make(chan struct{}, maxProbes)}
+	x := &Proxy{cfg: cfg, started: make(chan struct{}), resets: newResetter(cfg.Write)}
 	x.budget.SetLimit(streamMemory)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
@@ -179,6 +181,8 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	case x.Stack != nil && x.HasConnection(server, client):
 		x.noteFlags(h, p, client, server)
 		x.Input([][]byte{h.Packet})
+		return Taken
+	case x.resets.input(stream.Key{Local: client, Remote: server}, h):
 		return Taken
 	case h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
 		return Pass

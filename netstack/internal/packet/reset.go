@@ -18,6 +18,15 @@ func AppendReset(dst []byte, from, to netip.AddrPort, next uint32) []byte {
 	})
 }
 
+// AppendSYN appends a SYN, or a SYN-ACK if ack is set, whose sequence numbers and window are zero.
+func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
+	fields := header.TCPFields{SrcPort: from.Port(), DstPort: to.Port(), DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn}
+	if ack {
+		fields.Flags |= header.TCPFlagAck
+	}
+	return AppendSegment(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &fields)
+}
+
 // AppendSegment appends a TCP segment without options or payload.
 func AppendSegment(dst []byte, from, to tcpip.Address, fields *header.TCPFields) []byte {
 	n := len(dst)
