@@ -99,15 +99,20 @@ func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
 	p.update(p.now())
 }
 
-// socketPoll paces the readings of a socket that is watched, because the kernel does not signal acknowledgements.
-const socketPoll = 20 * time.Millisecond
+// The kernel does not signal acknowledgements, so a socket that is watched is read at intervals. They
+// double between these bounds while its backlog does not change.
+const minSocketPoll, maxSocketPoll = 10 * time.Millisecond, time.Second
 
 // A socket is a hostConn in the kernel.
 type socket struct {
 	*net.TCPConn
 	end          *netstack.Socket // end is the socket as the relay uses it.
 	onWriteError atomic.Pointer[func()]
-	watch        *time.Timer // The peer's lock guards watch.
+
+	// The peer's lock guards these fields of Watch.
+	watch    *time.Timer
+	interval time.Duration
+	backlog  int
 }
 
 func newSocket(c *net.TCPConn) *socket {
@@ -119,11 +124,18 @@ func newSocket(c *net.TCPConn) *socket {
 func (s *socket) Reset() { s.end.Reset() }
 
 func (s *socket) Watch(f func()) {
+	hasElapsed := false
 	if s.watch != nil {
-		s.watch.Stop()
+		hasElapsed = !s.watch.Stop()
 	}
-	if s.Unacknowledged() > 0 {
-		s.watch = time.AfterFunc(socketPoll, f)
+	switch backlog := s.Unacknowledged(); {
+	case backlog != s.backlog:
+		s.backlog, s.interval = backlog, minSocketPoll
+	case hasElapsed:
+		s.interval = min(2*s.interval, maxSocketPoll)
+	}
+	if s.backlog > 0 {
+		s.watch = time.AfterFunc(s.interval, f)
 	}
 }
 
