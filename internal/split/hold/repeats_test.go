@@ -129,10 +129,13 @@ func TestClientThatRetriesIsFound(t *testing.T) {
 			p, retries := newPublisher(t, d), 0
 			for reading := 1; reading <= 8; reading++ {
 				p.sleepUntil(time.Duration(reading) * 10 * sec)
-				for !p.call(reading) {
+				if !p.call(reading) {
 					retries++
 					if reconnects {
 						p.reconnect(t)
+					}
+					if !p.call(reading) {
+						t.Fatalf("%s: the repeat was held too", name)
 					}
 				}
 				if (p.repeated > 0) != (retries >= minRepeats) {
