@@ -97,10 +97,12 @@ func TestSplitDeliversEveryCapture(t *testing.T) {
 }
 
 // The captures are three minutes of make bench-sites without a tunnel, taken at the site on a link with
-// a round trip of 100 ms. The expected datagrams are those of live gateways under the same load.
+// a round trip of 100 ms. The expected datagrams are those of live gateways under the same load,
+// which were counted without the two that close each connection.
 func TestSplitOfLongLink(t *testing.T) {
 	p := replayFile(t, "testdata/reconnecting-100ms.pcap.zst", splitConfig(20*time.Millisecond, 10*time.Second))
-	for i, live := range []float64{126, 69} {
+	const closes = 2 * 30
+	for i, live := range []float64{126 + closes, 69 + closes} {
 		if got := float64(p.Split[i].CarrierPackets); got < 0.85*live || got > 1.15*live {
 			t.Errorf("window %v: %.0f datagrams, and %.0f live", p.Split[i].Window, got, live)
 		}
@@ -123,9 +125,10 @@ func TestSplitBesideTheBulkLane(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, p := range load(t, "testdata/reconnecting-100ms.pcap.zst") {
+		packets := load(t, "testdata/reconnecting-100ms.pcap.zst")
+		for i, p := range packets {
 			err = errors.Join(err, r.Add(p.at, p.data))
-			if polls && i%10 == 0 {
+			if polls && i%10 == 0 && i < len(packets)*9/10 { // A later poll would move the end of the capture.
 				err = errors.Join(err, r.Add(p.at, udp(161, "poll")))
 			}
 		}
