@@ -6,13 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"runtime"
-	"slices"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 )
 
 // ClientConfig describes how to verify a TLS server and how to authenticate to it.
@@ -34,7 +29,8 @@ var ErrIdentity = errors.New("no client certificate for the device")
 // files. It is safe for concurrent use. Sessions are never resumed, because a session carries the
 // identity of the connection that created it.
 type Client struct {
-	cfg ClientConfig
+	cfg        ClientConfig
+	identities identityDir
 
 	mu    sync.Mutex
 	files clientFiles
@@ -56,7 +52,7 @@ func OpenClient(cfg ClientConfig) (*Client, error) {
 			return nil, fmt.Errorf("identities: %s is not a directory", cfg.Identities)
 		}
 	}
-	c := &Client{cfg: cfg}
+	c := &Client{cfg: cfg, identities: identityDir{path: cfg.Identities}}
 	if err := c.load(); err != nil {
 		return nil, err
 	}
@@ -105,14 +101,23 @@ func (c *Client) Check() (until time.Time, err error) {
 	return until, err
 }
 
-// Config returns new settings for a connection on behalf of a device, whose identity the caller
+// A Device is a client on whose behalf the gateway connects to a server.
+type Device struct {
+	Name        string            // Name is the first common name in its certificate.
+	Certificate *x509.Certificate // Certificate may be nil. Only the name then selects an identity.
+}
+
+// Config is like [Client.ConfigFor], for a device of which only the name is known.
+func (c *Client) Config(device string) (*tls.Config, error) { return c.ConfigFor(Device{Name: device}) }
+
+// ConfigFor returns new settings for a connection on behalf of a device, whose identity the caller
 // has verified. The error matches [ErrIdentity].
-func (c *Client) Config(device string) (*tls.Config, error) {
+func (c *Client) ConfigFor(device Device) (*tls.Config, error) {
 	files, _ := c.current() // Check reports the error.
 	if c.cfg.Identities != "" {
 		var err error
-		if files.pair, err = loadIdentity(c.cfg.Identities, device); err != nil {
-			return nil, fmt.Errorf("%w %.*q: %w", ErrIdentity, maxIdentity, device, err)
+		if files.pair, err = c.identities.load(device); err != nil {
+			return nil, fmt.Errorf("%w %.*q: %w", ErrIdentity, maxIdentity, device.Name, err)
 		}
 	}
 	cfg := &tls.Config{
@@ -124,30 +129,6 @@ func (c *Client) Config(device string) (*tls.Config, error) {
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return files.pair, nil }
 	}
 	return cfg, nil
-}
-
-// maxIdentity leaves room for an extension in a file name of 255 bytes.
-const maxIdentity = 255 - len(".crt")
-
-var errIdentityName = errors.New("its common name is not a plain file name")
-
-// loadIdentity reads NAME.crt and NAME.key. The name comes from a device, so it must not lead out
-// of the directory, nor to the files of a different name.
-func loadIdentity(dir, name string) (*tls.Certificate, error) {
-	forbidden := func(r rune) bool { return r == '/' || r == '\\' || !unicode.IsPrint(r) }
-	if !filepath.IsLocal(name) || name[0] == '.' || len(name) > maxIdentity || strings.ContainsFunc(name, forbidden) {
-		return nil, errIdentityName
-	}
-	if runtime.GOOS != "linux" { // The file system may ignore case and Unicode normalisation.
-		entries, err := os.ReadDir(dir)
-		if err != nil {
-			return nil, err
-		}
-		if !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == name+".key" }) {
-			return nil, fmt.Errorf("%s.key: %w", filepath.Join(dir, name), os.ErrNotExist)
-		}
-	}
-	return loadPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
 }
 
 func loadPair(certificatePath, keyPath string) (*tls.Certificate, error) {

@@ -42,7 +42,7 @@ func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, 
 }
 
 func (u *upstream) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error) {
-	cfg, err := u.client.Config(device.Identity)
+	cfg, err := u.client.ConfigFor(credentials.Device{Name: device.Identity, Certificate: device.Certificate})
 	if err == nil && len(cfg.NextProtos) == 0 && device.Protocol != "" {
 		cfg.NextProtos = []string{device.Protocol}
 	}

@@ -37,7 +37,8 @@ func (s *Session) client() UpstreamClient {
 	state := s.conn.ConnectionState()
 	client := UpstreamClient{Protocol: state.NegotiatedProtocol}
 	if len(state.VerifiedChains) > 0 {
-		client.Identity, _ = firstCommonName(state.PeerCertificates[0])
+		client.Certificate = state.PeerCertificates[0]
+		client.Identity, _ = firstCommonName(client.Certificate)
 	}
 	return client
 }

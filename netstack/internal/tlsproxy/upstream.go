@@ -2,6 +2,7 @@ package tlsproxy
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"time"
 )
@@ -32,6 +33,9 @@ type Upstream struct {
 type UpstreamClient struct {
 	Identity string // Identity is the first common name of the client's verified certificate.
 	Protocol string // Protocol was negotiated with ALPN.
+
+	// Certificate is the client's verified certificate, or nil. It must not be modified.
+	Certificate *x509.Certificate
 }
 
 // These errors are passed to [Upstream.Report].
