@@ -123,3 +123,16 @@ func TestSiteTerminatesTLSForNATS(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusShowsADeviceThatHangsUpAtTheCertificate(t *testing.T) {
+	s, device := startSiteTLS(t, echoServer(t), "[split]")
+	raw := dial(t, s.address)
+	device.VerifyConnection = func(tls.ConnectionState) error { return raw.Close() }
+	if tls.Client(raw, device).Handshake() == nil {
+		t.Fatal("the handshake succeeded")
+	}
+	eventually(t, "the site reports the failure", func() bool {
+		f := s.clients.g.Status().TLSServers[0].Failure
+		return f.Reason == "closed" && f.Client.IsValid()
+	})
+}

@@ -81,6 +81,9 @@ var (
 	ErrUpstreamClosed     = tlsproxy.ErrUpstreamClosed
 )
 
+// ErrHandshakeAbandoned is passed to TLSFrontConfig.Failed if a client hangs up after the server has answered it.
+var ErrHandshakeAbandoned = tlsproxy.ErrHandshakeAbandoned
+
 // NewTLSFront returns a TLS server for TerminateConfig.TLS.
 func NewTLSFront(cfg TLSFrontConfig) *TLSFront { return tlsproxy.NewServer(cfg) }
 

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"net/netip"
 	"time"
 
 	"sheaf/netstack"
@@ -55,6 +56,17 @@ type TLSServer struct {
 	// Failed counts failed handshakes by reason.
 	Failed map[string]uint64      `json:"failed"`
 	Stats  netstack.TLSFrontStats `json:"connections"`
+	// Failure is the last failed handshake, if it is [Recent] or if none has succeeded since.
+	// A client that only opens and closes a connection does not count.
+	Failure HandshakeFailure `json:"failure,omitzero"`
+}
+
+// HandshakeFailure describes a client's failed TLS handshake.
+type HandshakeFailure struct {
+	At     time.Time  `json:"at"`
+	Client netip.Addr `json:"client"`
+	Reason string     `json:"reason"` // Reason is a key of TLSServer.Failed.
+	Error  string     `json:"error"`
 }
 
 // Upstream describes the broker of an [[upstream]] table, or the backend of a TLS server.

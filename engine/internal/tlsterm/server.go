@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -24,6 +25,9 @@ import (
 // warnInterval limits the warnings about failed handshakes, because a misconfigured client retries forever.
 const warnInterval = 10 * time.Second
 
+// maxErrorText limits an error in the status, in characters, because it can quote what a client sent.
+const maxErrorText = 300
+
 // server is one [[tls]] table with a certificate.
 type server struct {
 	addrs       []netip.AddrPort
@@ -36,6 +40,9 @@ type server struct {
 	warn   rate.Sometimes
 	mu     sync.Mutex
 	failed map[string]uint64 // failed counts handshakes by reason. It is guarded by mu.
+	// lastFailure came after openedBefore successful handshakes. Both are guarded by mu.
+	lastFailure  status.HandshakeFailure
+	openedBefore uint64
 }
 
 func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err error) {
@@ -71,10 +78,15 @@ func (s *server) countFailure(client netip.AddrPort, err error) {
 	if why == "" {
 		return
 	}
+	isPortCheck := why == failedClosed && !errors.Is(err, netstack.ErrHandshakeAbandoned)
 	s.mu.Lock()
 	s.failed[why]++
+	if !isPortCheck {
+		s.lastFailure = status.HandshakeFailure{At: time.Now(), Client: client.Addr(), Reason: why, Error: fmt.Sprintf("%.*s", maxErrorText, err)}
+		s.openedBefore = s.front.Stats().Opened
+	}
 	s.mu.Unlock()
-	if why != failedClosed {
+	if !isPortCheck {
 		s.warn.Do(func() {
 			s.log.Warn("TLS handshake failed", "server", s.addrs[0], "client", client, "why", why, "err", err)
 		})
@@ -93,6 +105,8 @@ var failures = []struct{ text, why string }{
 	{"unsupported application protocols", "protocol"},
 	{"offered only unsupported versions", "version"},
 	{"no cipher suite supported by both", "suite"},
+	// OpenSSL does not encrypt the alert with which it rejects a certificate in TLS 1.3.
+	{"bad record MAC", "client refused"},
 }
 
 // failure maps a handshake error to a metric label. It returns "" if the gateway is shutting down.
@@ -133,6 +147,9 @@ func (s *server) status() status.TLSServer {
 	defer s.mu.Unlock()
 	for why, n := range s.failed {
 		out.Failed[why] = n
+	}
+	if out.Stats.Opened <= s.openedBefore || time.Since(s.lastFailure.At) < status.Recent {
+		out.Failure = s.lastFailure
 	}
 	return out
 }

@@ -19,6 +19,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/credentials"
 	"sheaf/engine/logs/logtest"
+	"sheaf/engine/status"
 	"sheaf/netstack/certtest"
 )
 
@@ -31,6 +32,7 @@ func TestFailures(t *testing.T) {
 		{fmt.Errorf("x: %w", unix.ETIMEDOUT), "timeout"},
 		{credentials.ErrRevoked, "revoked"},
 		{credentials.ErrNoList, "no revocation list"},
+		{errors.New("local error: tls: bad record MAC"), "client refused"},
 		{io.EOF, "closed"},
 		{unix.ECONNRESET, "closed"},
 		{context.Canceled, ""},
@@ -132,6 +134,11 @@ func TestFailuresAreAllCountedButRarelyLogged(t *testing.T) {
 				t.Errorf("after %d failures, %d are logged and %d counted", i+1, logged, counted)
 			}
 			time.Sleep(warnInterval / 2)
+		}
+		servers.servers[0].countFailure(netip.AddrPort{}, io.EOF)
+		time.Sleep(status.Recent)
+		if f := servers.Status()[0].Failure; f.Reason != "revoked" {
+			t.Errorf("after a port check and no success, the failure is %+v", f)
 		}
 	})
 }

@@ -4,11 +4,17 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"fmt"
 	"net/netip"
 	"sync/atomic"
 
 	"sheaf/netstack/internal/relay"
 )
+
+// ErrHandshakeAbandoned reports that a client hung up after the server had answered its ClientHello.
+// Some clients reject a certificate in this way, whereas a port check sends no ClientHello.
+var ErrHandshakeAbandoned = errors.New("the client hung up during the handshake")
 
 // ServerConfig describes a TLS server and its unencrypted backend.
 type ServerConfig struct {
@@ -84,6 +90,8 @@ func (s *Server) handshake(ctx context.Context, raw *streamConn) (*Session, erro
 	if err := session.conn.HandshakeContext(ctx); err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
+		} else if raw.written > 0 && isHangUp(err) {
+			err = fmt.Errorf("%w: %w", ErrHandshakeAbandoned, err)
 		}
 		return nil, err
 	}

@@ -14,9 +14,13 @@ import (
 	"sheaf/netstack/system"
 )
 
+func isHangUp(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE)
+}
+
 // describeClose gives one name to all the ways in which a server can hang up.
 func describeClose(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE) {
+	if isHangUp(err) {
 		return ErrUpstreamClosed
 	}
 	return err

@@ -37,7 +37,7 @@ func (d *doctor) checkLocalBrokers() {
 }
 
 // localBrokers returns the services in the reach of new sites that are on the hub's tunnel
-// addresses. It leaves out those for which the gateway itself terminates TLS.
+// addresses. It leaves out those for which the gateway itself terminates TLS or relays to an upstream.
 func localBrokers(cfg *engine.Config) (all []netip.AddrPort) {
 	if cfg.Enrol == nil || cfg.TUN == nil {
 		return nil
@@ -51,7 +51,8 @@ func localBrokers(cfg *engine.Config) (all []netip.AddrPort) {
 				return s == at
 			})
 		})
-		if err == nil && own && !terminated {
+		relayed := slices.ContainsFunc(cfg.Upstreams, func(u engine.Upstream) bool { return slices.Contains(u.Addresses(), at) })
+		if err == nil && own && !terminated && !relayed {
 			all = append(all, at)
 		}
 	}

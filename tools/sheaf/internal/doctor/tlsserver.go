@@ -27,6 +27,40 @@ func (d *doctor) checkTLSServers(ctx context.Context) {
 			}
 		}
 	}
+	if d.isRunning() {
+		for i := range d.running.TLSServers {
+			d.checkHandshakes(&d.running.TLSServers[i])
+		}
+	}
+}
+
+// checkHandshakes reports the running gateway's failed handshakes with its clients.
+func (d *doctor) checkHandshakes(s *engine.TLSServerStatus) {
+	f := s.Failure
+	if f.At.IsZero() {
+		return
+	}
+	d.warn("TLS server", handshakeRemedy(f.Reason), "%s: %d of %d handshakes have failed, such as that of %s at %s UTC (%s): %s",
+		strings.Join(s.Servers, ", "), s.Stats.Failed, s.Stats.Failed+s.Stats.Opened, f.Client, f.At.UTC().Format(time.DateTime), f.Reason, f.Error)
+}
+
+// handshakeRemedy returns the fix for one of the reasons in a TLS server's status.
+func handshakeRemedy(reason string) string {
+	switch reason {
+	case "client refused", "closed":
+		return "make the device trust the CA of this gateway's certificate, and check the device's clock and the name that it connects to"
+	case "certificate", "no certificate", "revoked":
+		return "give the device a valid certificate from client_ca in [[tls]], and check this host's clock"
+	case "no revocation list":
+		return "add a current list from the device's CA to crl in [[tls]]"
+	case "protocol":
+		return "add the device's protocol to alpn in [[tls]]"
+	case "version", "suite":
+		return `the device needs TLS 1.2 or later; see "Cipher suites" in docs/tls.md`
+	case "no TLS":
+		return "turn TLS on at the device, or connect it to an unencrypted port"
+	}
+	return "check the device's log and its connection to this gateway"
 }
 
 // checkTLSFiles checks whether a TLS server's files can be used.

@@ -14,6 +14,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/netstack/certtest"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // TestDoctorTLSServer holds what is made of a TLS server's files and of the plain server
@@ -82,4 +83,20 @@ func TestSiteTLS(t *testing.T) {
 			t.Errorf("%q lacks %q", text, want)
 		}
 	}
+}
+
+func TestFailedHandshakes(t *testing.T) {
+	server := status.TLSServer{Servers: []string{"10.2.0.10:8883"}}
+	server.Stats.Failed = 10
+	check := func() string {
+		var out strings.Builder
+		d := &doctor{cfg: new(engine.Config), out: &out, running: &engine.Status{TLSServers: []status.TLSServer{server}}}
+		d.checkTLSServers(t.Context())
+		return out.String()
+	}
+	if text := check(); text != "" {
+		t.Errorf("earlier failures are reported: %s", text)
+	}
+	server.Failure = status.HandshakeFailure{At: time.Now(), Client: netip.MustParseAddr("10.1.0.7"), Reason: "client refused"}
+	clitest.WantWords(t, check(), "warn TLS server 10.2.0.10:8883: 10 of 10 handshakes have failed", "10.1.0.7", "trust the CA")
 }

@@ -171,6 +171,15 @@ func writeFailures(w io.Writer, what string, byReason map[string]uint64) {
 	}
 }
 
+// addTLSServer warns about a TLS server's invalid files and failed handshakes.
+func (l *warnings) addTLSServer(s *engine.TLSServerStatus) {
+	subject := "TLS server " + strings.Join(s.Servers, ", ")
+	l.addFault(subject, s.Fault)
+	if f := s.Failure; !f.At.IsZero() {
+		l.add(`%s: the handshake with %s failed (%s); run "sheaf doctor"`, subject, f.Client, f.Reason)
+	}
+}
+
 // addUpstream warns about an upstream's invalid files and failed connections.
 func (l *warnings) addUpstream(u *engine.UpstreamStatus) {
 	l.addFault("upstream "+u.To, u.Fault)

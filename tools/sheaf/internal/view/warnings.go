@@ -85,8 +85,8 @@ func (l *warnings) addGateway(s *engine.Status) {
 	if s.Bills != nil {
 		l.addFault("the peers' bills", s.Bills.Fault)
 	}
-	for _, t := range s.TLSServers {
-		l.addFault("TLS server "+strings.Join(t.Servers, ", "), t.Fault)
+	for i := range s.TLSServers {
+		l.addTLSServer(&s.TLSServers[i])
 	}
 	for i := range s.Upstreams {
 		l.addUpstream(&s.Upstreams[i])
