@@ -68,7 +68,7 @@ var layers = map[string]string{
 	"engine/internal/probe":             "engine/config netstack/system",
 	"engine/internal/routes":            "engine/config engine/internal/peers engine/internal/refusal engine/status netstack",
 	"engine/internal/refusal":           "engine/config engine/internal/enrol engine/status",
-	"engine/internal/peers":             "engine/internal/verdict internal/estimate engine/bill engine/internal/billing engine/internal/settings engine/internal/split engine/config engine/internal/lane engine/internal/lanestatus engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry engine/internal/advice engine/internal/conntrack internal/setting",
+	"engine/internal/peers":             "engine/internal/verdict internal/estimate engine/bill engine/internal/billing engine/internal/settings engine/internal/split engine/config engine/internal/lane engine/internal/lanestatus engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry engine/internal/advice engine/internal/conntrack internal/setting netstack",
 	"engine/internal/underlay":          "netstack parsers/ip tunnel",
 	"engine/internal/admin":             "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link netstack/system tunnel",
 	"engine/internal/vm":                "engine/config engine/status netstack netstack/ parsers/ip",

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/config"
 	"sheaf/netstack/certtest"
 )
 
@@ -35,6 +36,7 @@ client_ca = "DIR/ca.crt"
 	if strings.Contains(hubTables, "[[upstream]]") {
 		texts[1], _, _ = strings.Cut(texts[1], "map =")
 	}
+	texts[0] = "settings_from = 'broker'\nstate_file = 'DIR/state'\n" + texts[0]
 	s.broker = start(t, strings.ReplaceAll(texts[1]+hubTables, "DIR", s.dir))
 	s.clients = start(t, strings.ReplaceAll(texts[0], "DIR", s.dir))
 	waitUp(t, s.clients, s.broker)
@@ -135,4 +137,23 @@ func TestStatusShowsADeviceThatHangsUpAtTheCertificate(t *testing.T) {
 		f := s.clients.g.Status().TLSServers[0].Failure
 		return f.Reason == "closed" && f.Client.IsValid()
 	})
+}
+
+func TestSettingsDoNotCutOffASiteThatTerminatesTLS(t *testing.T) {
+	for _, atStart := range []string{"true", "false"} {
+		s, device := startSiteTLS(t, echoServer(t), "[sites.split]\nenabled = "+atStart)
+		isSplit := func(p *PeerStatus) bool { return p.Split != nil && p.Split.Active }
+		awaitSite(t, s.clients, s.broker, isSplit)
+		for _, split := range []*config.SiteSplit{{Enabled: new(false)}, nil} {
+			cfg := *s.broker.g.own
+			cfg.Sites = &config.Sites{Split: split}
+			if err := s.broker.g.Reload(&cfg); err != nil {
+				t.Fatal(err)
+			}
+			awaitSite(t, s.clients, s.broker, isSplit)
+			if _, err := s.connect(t, device); err != nil {
+				t.Errorf("with the settings %+v: %v", split, err)
+			}
+		}
+	}
 }

@@ -38,6 +38,7 @@ type Peer struct {
 	// PacketMode holds the TCP connections that do not use split mode.
 	PacketMode conntrack.Table
 	siteSplit  atomic.Pointer[siteSplit]
+	offerMu    sync.Mutex // offerMu serialises calls to offerSplit.
 
 	// These fields limit what the peer may do. Reach is nil until Configure is called.
 	Reach    atomic.Pointer[config.Reach]

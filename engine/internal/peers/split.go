@@ -9,32 +9,49 @@ import (
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
 	"sheaf/internal/setting"
+	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
 
 // siteSplit is what this gateway's settings for a peer say about split mode.
 type siteSplit struct {
-	off     bool
-	servers []netip.AddrPort
+	on, off bool
+	// ifNeeded is set if the peer gets split mode whenever it reports that it cannot do without.
+	ifNeeded  bool
+	heartbeat time.Duration
+	servers   []netip.AddrPort
 }
 
-// configureSplit offers split mode to a peer whose settings turn it on.
+// configureSplit offers split mode to a peer whose settings turn it on, or would otherwise cut off its clients.
 func (p *Peer) configureSplit(cfg *config.Config, table *config.Peer) error {
 	on, off := setting.SplitMode(cfg.Sites, table.Site)
-	site := &siteSplit{off: off}
-	var heartbeat time.Duration
+	hasSettings := cfg.Sites != nil || table.Site != nil
+	// In the slim build, split connections bypass the firewall's forwarding rules, so a peer must not turn them on.
+	site := &siteSplit{on: on, off: off, ifNeeded: hasSettings && netstack.HasStack}
 	for _, t := range [...]*config.Sites{cfg.Sites, table.Site} {
 		if t == nil || t.Split == nil {
 			continue
 		}
-		heartbeat = cmp.Or(t.Split.Heartbeat.Duration, heartbeat)
+		site.heartbeat = cmp.Or(t.Split.Heartbeat.Duration, site.heartbeat)
 		if t.Split.Servers != nil {
 			site.servers, _ = config.SplitServers(&config.Split{Servers: t.Split.Servers}) // This was validated earlier.
 		}
 	}
 	p.siteSplit.Store(site)
-	err := p.Split.Request(on, heartbeat)
+	p.Settings.WatchNeed(func() {
+		go func() { _ = p.offerSplit() }() // After an error, the site reports that split mode was declined.
+	})
+	return p.offerSplit()
+}
+
+// offerSplit brings the offer of split mode into line with the peer's settings and its last report.
+func (p *Peer) offerSplit() error {
+	p.offerMu.Lock()
+	defer p.offerMu.Unlock()
+	site := p.siteSplit.Load()
+	on := site.on || site.ifNeeded && p.Settings.NeedsSplit()
+	err := p.Split.Request(on, site.heartbeat)
 	p.RenewSplit()
 	return err
 }

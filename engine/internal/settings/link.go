@@ -30,6 +30,9 @@ type Link struct {
 	reported bool                 // reported is set once the site has reported in this epoch.
 	hashed   bool                 // hashed is set once this epoch has had the hub's hash.
 	sent     ID                   // sent is the document that the site has yet to report on.
+	// needsSplit comes from the first report of an epoch, so needChanged is called at most once in each.
+	needsSplit  bool
+	needChanged func()
 
 	// These fields serve a site.
 	wakeSite   func() // wakeSite is nil unless the peer may send settings.
@@ -137,6 +140,20 @@ func (l *Link) Adoption() Adoption {
 	return Adoption{Clients: hasPorts, Servers: hasPorts && l.heard.kept&(keyProtocols|keyRedirect) == 0, Unsettled: !current || needsRule}
 }
 
+// NeedsSplit reports whether the site has said that its clients cannot connect without split mode.
+func (l *Link) NeedsSplit() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.needsSplit
+}
+
+// WatchNeed sets the function that is called when the result of NeedsSplit changes. It must not block or use the link.
+func (l *Link) WatchNeed(changed func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.needChanged = changed
+}
+
 // Begin starts an epoch of a wire version. The function wake makes the writer call AppendNotes, and must
 // not block.
 func (l *Link) Begin(version uint8, wake func()) {
@@ -188,6 +205,10 @@ func (l *Link) Receive(n wire.Note) error {
 		}
 		if r.id == l.sent {
 			l.sent = ID{}
+		}
+		if !l.reported && r.needsSplit != l.needsSplit {
+			l.needsSplit = r.needsSplit
+			call(l.needChanged)
 		}
 		l.heard, l.seen, l.silence, l.reported = r, true, "", true
 		call(l.wakeWriter)

@@ -118,6 +118,11 @@ func (m *merged) mergeSplit(hub *config.SiteSplit) {
 	}
 }
 
+// needsSplit reports whether the site terminates TLS for a server behind a peer.
+func (m *merged) needsSplit() bool {
+	return slices.ContainsFunc(m.TLS, func(t config.TLS) bool { return m.SiteTLSBackend(&t).IsValid() })
+}
+
 // mergeProtocols adds the hub's port bindings to the site's own.
 func (m *merged) mergeProtocols(hub []string) {
 	list, overruled := binding.Merge(hub, m.Protocols)

@@ -15,12 +15,16 @@ type report struct {
 	phase phase
 	kept  keySet
 	why   string
+	// needsSplit is set if the site terminates TLS, which works only in split mode.
+	needsSplit bool
 }
 
 const (
 	reportHeader = len(ID{}) + 2
 	// From protocolsVersion on, the phase has this many bits, and the rest of its byte continues the byte of keys.
 	phaseBits = 4
+	// needsSplitBit is the one bit of that rest that stands for no key.
+	needsSplitBit = 1 << 7
 	// maxWhy limits the reason in a report, in bytes.
 	maxWhy = 300
 )
@@ -29,6 +33,9 @@ func appendReport(dst []byte, version uint8, r report) []byte {
 	state := byte(r.phase)
 	if version >= protocolsVersion {
 		state |= byte(r.kept>>8) << phaseBits
+		if r.needsSplit {
+			state |= needsSplitBit
+		}
 	}
 	dst = append(append(dst, r.id[:]...), state, byte(r.kept))
 	return append(dst, r.why[:min(len(r.why), maxWhy)]...)
@@ -40,11 +47,13 @@ func parseReport(b []byte, version uint8) (report, error) {
 		return report{}, fmt.Errorf("%w: a report on settings has %d bytes", wire.ErrFrame, len(b))
 	}
 	state, kept := b[reportHeader-2], keySet(b[reportHeader-1])
+	needsSplit := false
 	if version >= protocolsVersion {
-		kept |= keySet(state>>phaseBits) << 8
+		needsSplit = state&needsSplitBit != 0
+		kept |= keySet((state&^needsSplitBit)>>phaseBits) << 8
 		state &= 1<<phaseBits - 1
 	}
-	return report{id: ID(b), phase: phase(state), kept: kept, why: printable(string(b[reportHeader:]))}, nil
+	return report{id: ID(b), phase: phase(state), kept: kept, needsSplit: needsSplit, why: printable(string(b[reportHeader:]))}, nil
 }
 
 func printable(text string) string {

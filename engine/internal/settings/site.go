@@ -420,7 +420,7 @@ func (s *Site) save() error {
 
 func (s *Site) report() report {
 	m := &s.machine
-	r := report{id: m.newest().ID(), phase: m.phase, why: printable(m.why)}
+	r := report{id: m.newest().ID(), phase: m.phase, why: printable(m.why), needsSplit: s.effect.needsSplit()}
 	if s.applied.ID() == r.id {
 		r.kept = s.effect.kept
 	}
@@ -445,7 +445,7 @@ func (s *Site) publish() {
 	own := s.report()
 	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) {
 		if id, ok := s.held[hub.Name]; ok && id != own.id {
-			link.follow(s.wake, report{id: id, phase: phaseHeld})
+			link.follow(s.wake, report{id: id, phase: phaseHeld, needsSplit: own.needsSplit})
 		} else {
 			link.follow(s.wake, own)
 		}
