@@ -170,7 +170,7 @@ func (g *Gateway) Memory() MemoryStatus { return g.memory.Status() }
 // the garbage collector.
 func (g *Gateway) SetMemoryLimit(bytes int64) {
 	g.memory.SetLimit(bytes)
-	g.sizeSplitMemory()
+	g.sizeConnectionMemory()
 }
 
 // Probe takes and releases every lock on a packet's path, so it blocks while the gateway is stuck.

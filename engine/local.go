@@ -237,6 +237,17 @@ func (l *localSide) logRepair(r netstack.Repair) {
 	}
 }
 
+// relayStack returns the stack of userspace mode or of TLS termination, or nil. A gateway never has both.
+func (l *localSide) relayStack() *netstack.Stack {
+	switch {
+	case l.stack != nil:
+		return l.stack.Stack
+	case l.tlsStack != nil:
+		return l.tlsStack.Stack
+	}
+	return nil
+}
+
 // report adds the state of the ports to s.
 func (l *localSide) report(s *Status) {
 	if l.tun != nil {
@@ -244,11 +255,8 @@ func (l *localSide) report(s *Status) {
 		s.Device, s.Joined = l.tun.Name(), stats.Joined
 		s.Losses.Unsplit, s.Losses.Untaken = stats.Unsplit, stats.Refused
 	}
-	if l.stack != nil {
-		s.Stack = new(l.stack.Stats())
-	}
-	if l.tlsStack != nil {
-		s.Stack = new(l.tlsStack.Stats())
+	if stack := l.relayStack(); stack != nil {
+		s.Stack = new(stack.Stats())
 	}
 	if l.guests != nil {
 		s.Guests = l.guests.Status()

@@ -27,7 +27,7 @@ func (g *Gateway) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
 // short, it also ends the connections of peers that have long been silent.
 func (g *Gateway) reclaimMemory() {
 	g.memory.Expire(g.clock.Now())
-	g.sizeSplitMemory()
+	g.sizeConnectionMemory()
 	crowded := g.memory.Crowded()
 	for _, p := range g.peers.Active() {
 		if crowded && isAsleep(p.Tunnel.Status()) {
@@ -40,12 +40,19 @@ func (g *Gateway) reclaimMemory() {
 	}
 }
 
-// sizeSplitMemory lets split connections have what the peers leave of the process's memory, unless
-// memory.connections is set. They never get less than the default of that key.
-func (g *Gateway) sizeSplitMemory() {
-	if g.cfg.Memory.Connections == 0 && netstack.HasStack {
-		g.split.SetMemory(max(g.memory.Uncommitted(), netstack.DefaultMemory))
+// sizeConnectionMemory lets the connections that end in the gateway have what the peers leave of the
+// process's memory, unless memory.connections is set. Split mode and the local stack each get what
+// the other does not hold, and never less than the default of that key.
+func (g *Gateway) sizeConnectionMemory() {
+	if g.cfg.Memory.Connections != 0 || !netstack.HasStack {
+		return
 	}
+	available := g.memory.Uncommitted()
+	if stack := g.local.relayStack(); stack != nil {
+		stack.SetMemory(max(available-g.split.MemoryHeld(), netstack.DefaultMemory))
+		available -= stack.Stats().Memory.Held
+	}
+	g.split.SetMemory(max(available, netstack.DefaultMemory))
 }
 
 func isAsleep(s tunnel.PeerStatus) bool {

@@ -27,7 +27,7 @@ func TestFullHubSaysWhyAtBothEnds(t *testing.T) {
 	}
 }
 
-func TestSplitMemoryFollowsTheProcess(t *testing.T) {
+func TestConnectionMemoryFollowsTheProcess(t *testing.T) {
 	const gib = 1 << 30
 	for tables, want := range map[string][2]int64{
 		"[split]": {netstack.DefaultMemory, 8 * gib},
@@ -36,6 +36,9 @@ func TestSplitMemoryFollowsTheProcess(t *testing.T) {
 		_, hub, _ := startSplitPair(t, echoServer(t), "quic", "[split]", tables)
 		for i, process := range []int64{gib / 4, 8 * gib} {
 			hub.g.SetMemoryLimit(process)
+			if got := hub.g.Status().Stack.Memory.Limit; got > want[i] || got < want[i]-2<<20 {
+				t.Errorf("%q: relayed connections get %d of %d bytes, want %d", tables, got, process, want[i])
+			}
 			// The stack has four fifths, and the streams have the rest. The peer takes less than 2 MiB.
 			if got := hub.g.split.Stats().Memory.Limit / 4 * 5; got > want[i]+5 || got < want[i]-2<<20 {
 				t.Errorf("%q: split connections get %d of %d bytes, want %d", tables, got, process, want[i])

@@ -79,6 +79,7 @@ var ErrWouldBlock = relay.ErrWouldBlock
 var (
 	ErrUpstreamExpectsTLS = tlsproxy.ErrUpstreamExpectsTLS
 	ErrUpstreamClosed     = tlsproxy.ErrUpstreamClosed
+	ErrUpstreamLimit      = tlsproxy.ErrUpstreamLimit
 )
 
 // ErrHandshakeAbandoned is passed to TLSFrontConfig.Failed if a client hangs up after the server has answered it.

@@ -105,6 +105,7 @@ func (t *Terminator) serve(r Request) {
 	ready, release, ok := t.admit(r)
 	if !ok {
 		t.stack.terminals.Refused.Add(1)
+		t.reportLimit(r)
 		r.Refuse(system.ECONNREFUSED)
 		return
 	}
@@ -114,6 +115,19 @@ func (t *Terminator) serve(r Request) {
 	if err == nil {
 		t.group.Splice(client, server)
 	}
+}
+
+// reportLimit reports a request that was not admitted to its upstream, if it has one. To the client,
+// the refusal looks like one from the server.
+func (t *Terminator) reportLimit(r Request) {
+	_, server := r.Addrs()
+	u := t.cfg.Upstreams[server]
+	if u == nil || u.Report == nil {
+		return
+	}
+	stats := t.stack.Stats()
+	u.Report(fmt.Errorf("%w: %d of %d connections and %d of %d MiB are in use", ErrUpstreamLimit,
+		stats.Terminal.Active, t.cfg.Limits.Connections, stats.Memory.Held>>20, stats.Memory.Limit>>20))
 }
 
 // admit reserves memory and one of the owner's slots for a connection. The caller must call ready

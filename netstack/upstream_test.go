@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"testing"
 
 	"sheaf/netstack/certtest"
+	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
 )
 
@@ -100,6 +102,23 @@ func TestUpstreamFailures(t *testing.T) {
 			t.Errorf("%s: %d outcomes", test.want, len(outcomes))
 		} else if err := <-outcomes; !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("reported %v, want %q", err, test.want)
+		}
+	}
+}
+
+func TestUpstreamReportsTheMemoryLimit(t *testing.T) {
+	client, server := upstreamConfigs(t)
+	for shortfall, want := range []error{nil, ErrUpstreamLimit} {
+		ft, outcomes := newUpstream(t, client, tlsEcho(server))
+		waitFor(t, "the probe to end", func() bool { return ft.brokers.memory.Admitted() == 0 })
+		ft.brokers.SetMemory(budget.ConnectionCost + 2*budget.TLSCost - int64(shortfall))
+		if c, err := tls.Dial("tcp", ft.addr, ft.client()); err == nil {
+			echoOnce(t, c, "hello")
+			c.Close()
+		}
+		waitFor(t, "an outcome", func() bool { return len(outcomes) > 0 })
+		if err := <-outcomes; !errors.Is(err, want) {
+			t.Errorf("reported %v, want %v", err, want)
 		}
 	}
 }

@@ -136,6 +136,14 @@ func (x *Proxy) SetMemory(bytes int64) {
 	}
 }
 
+// MemoryHeld returns how much of Config.Memory a proxy with a stack is using, in bytes.
+func (x *Proxy) MemoryHeld() int64 {
+	if !x.HasStarted() {
+		return 0
+	}
+	return x.budget.Used() + x.Stats().Memory.Held
+}
+
 // Close resets all connections to the hosts.
 func (x *Proxy) Close() (err error) {
 	x.mu.Lock()

@@ -77,6 +77,8 @@ func upstreamFailure(err error) string {
 	switch {
 	case errors.Is(err, credentials.ErrIdentity):
 		return "no identity"
+	case errors.Is(err, netstack.ErrUpstreamLimit):
+		return "limit"
 	case errors.Is(err, netstack.ErrUpstreamExpectsTLS):
 		return "expects TLS"
 	case errors.Is(err, netstack.ErrUpstreamClosed):

@@ -42,6 +42,7 @@ type UpstreamClient struct {
 var (
 	ErrUpstreamExpectsTLS = errors.New("the server expects TLS")
 	ErrUpstreamClosed     = errors.New("the server closed the connection without a reply")
+	ErrUpstreamLimit      = errors.New("the gateway has no room for another connection")
 )
 
 func (u *Upstream) report(err error) {
