@@ -15,7 +15,7 @@ import (
 // TestDifferential checks that whatever works over plain TCP works in split mode. Each seed passes
 // through these stages:
 //
-//  1. diffcase_test.go generates a link, its faults, and the behaviour of clients and servers.
+//  1. diffcase_test.go and difftrait_test.go generate a link, its faults, and the behaviour of clients and servers.
 //  2. difftrial_test.go runs that three times over a plain link, and once in split mode. The plain
 //     runs differ in the timing of the faults and in their losses, which shows what depends on luck.
 //  3. The hosts (diffclient, diffserver, diffparty and diffdialect) record what they observe (diffrecord).

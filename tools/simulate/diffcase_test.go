@@ -72,13 +72,17 @@ type farewell string
 
 const (
 	saysBye         farewell = "says bye and closes"
-	saysByeAndWaits farewell = "says bye and waits for the close"
+	saysByeAndWaits farewell = "says bye, half-closes and waits for the close"
+	awaitsClose     farewell = "says bye and waits for the close"
 	justCloses      farewell = "closes"
 	halfCloses      farewell = "half-closes"
 	aborts          farewell = "resets"
 	freezes         farewell = "freezes"
 	switchesOff     farewell = "switches off"
 )
+
+// waits reports whether the ender keeps reading until the other end closes.
+func (f farewell) waits() bool { return f == saysByeAndWaits || f == awaitsClose || f == halfCloses }
 
 // habits describes how one end of a client's connections behaves.
 type habits struct {
@@ -87,9 +91,14 @@ type habits struct {
 	Every       time.Duration
 	QoS         byte
 	Urgent      bool
+	// InFlight, if it is set, limits the messages that await their reply. A further one waits for
+	// a slot. With Refuses, that counts as a failure, as it does in Paho for Java.
+	InFlight int
+	Refuses  bool
 
 	WriteGap     time.Duration // WriteGap, if it is set, separates a message's header from its payload.
 	ReadPause    time.Duration // ReadPause follows each message.
+	Busy         time.Duration // Busy is how long the end stops reading after a session's first message.
 	ReplyDelay   time.Duration
 	TCPKeepalive time.Duration // TCPKeepalive is the idle time before the first probe, or zero.
 }
@@ -128,6 +137,9 @@ var stall = &kind{name: "stall", outage: true, cuts: true, packet: func(f *fault
 	return true
 }}
 
+// slowWindows are the longest windows of any scenario.
+var slowWindows = windows{"long", 30 * sec, 3 * sec}
+
 // A generator makes the random choices of one scenario.
 type generator struct {
 	*rand.Rand
@@ -146,6 +158,7 @@ func generate(seed uint64) *scenario {
 	}
 	g.chooseFailures()
 	g.chooseFault()
+	g.chooseTraits()
 	return g.scenario
 }
 
@@ -178,7 +191,7 @@ func (g *generator) chooseLink() {
 		g.burst = 25
 		g.carrier = "quic" // gVisor's TCP lacks TCP_NOTSENT_LOWAT, and recovers too slowly from a full queue.
 	}
-	g.windows = oneOf(g.Rand, defaultWindows, defaultWindows, windows{"medium", 10 * sec, sec}, windows{"long", 30 * sec, 3 * sec})
+	g.windows = oneOf(g.Rand, defaultWindows, defaultWindows, windows{"medium", 10 * sec, sec}, slowWindows)
 }
 
 // timeout returns one of the values, but no less than the link needs. With a shorter timeout, luck

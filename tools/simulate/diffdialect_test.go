@@ -40,6 +40,7 @@ type pdu struct {
 	client *actor
 	// The remaining fields apply to messages.
 	first   bool // first marks the first message of a connection.
+	blocked bool // blocked marks a message that has waited for the reply to an earlier one.
 	payload []byte
 }
 

@@ -86,7 +86,19 @@ func (p *party) run() {
 		p.locked(func() { p.sendLocked(pdu{verb: publish, seq: p.habits().Count}, 0) })
 		p.drain()
 	}
+	if err == io.EOF {
+		p.locked(p.checkCloseLocked)
+	}
 	p.fail(explain(err))
+}
+
+// checkCloseLocked records a failure if the close for which the party has waited is not the other end's.
+func (p *party) checkCloseLocked() {
+	peer := p.peer()
+	mayHaveClosed := peer.endedAt != 0 || peer.conn == nil && p.server.Failure != ""
+	if p.closing && p.endedAt == 0 && !mayHaveClosed {
+		p.recordFailure(falseClose, p.attempt, "the connection is closed before the server has closed it")
+	}
 }
 
 // explain describes the error with which a connection has ended.
@@ -134,9 +146,7 @@ func (u *pdu) category() category {
 	switch _, opaque := u.client.Dialect.(opaqueDialect); {
 	case opaque:
 		return prompt
-	case u.verb == bye:
-		return departure
-	case u.verb != publish || u.habits().Urgent:
+	case u.verb != publish || u.habits().Urgent || u.blocked:
 		return prompt
 	case u.habits().QoS == 0:
 		return unconfirmed
@@ -202,7 +212,7 @@ func (p *party) read() error {
 			return io.EOF
 		}
 		if want.verb == publish {
-			sleep(p.ctx, p.habits().ReadPause)
+			sleep(p.ctx, p.habits().ReadPause+onlyIf(want.seq == 0, p.habits().Busy))
 		}
 	}
 	return net.ErrClosed
@@ -243,7 +253,11 @@ func (p *party) receiveLocked(o *outgoing) {
 	case received, release, subscribe:
 		reply(o.verb + 1)
 	case acknowledge, complete:
+		wasFull := p.isFull()
 		p.replies--
+		if wasFull {
+			p.publishLocked(true)
+		}
 	case ping:
 		p.sendLocked(pdu{verb: pong}, 0)
 	case pong:
@@ -270,25 +284,48 @@ func (p *party) await(done func() bool) (ok bool) {
 // drain waits until the socket has taken all that has been queued.
 func (p *party) drain() bool { return p.await(func() bool { return p.written == p.bytes }) }
 
+// isFull reports whether the party has reached its limit of messages in flight.
+func (p *party) isFull() bool { return p.replies > 0 && p.replies == p.habits().InFlight }
+
+// nextDue returns when the session's next message is due, or never if there is none.
+func (p *party) nextDue() time.Duration {
+	h, next := p.habits(), p.visit.next[p.role]
+	if next >= h.Count {
+		return never
+	}
+	start := p.start
+	if h.Refuses { // A backlog from before the welcome would fill the slots.
+		start = p.welcomed
+	}
+	return start + time.Duration(next)*h.Every
+}
+
+// publishLocked sends the messages that are due and have a slot. If blocked is set, they have waited for it.
+func (p *party) publishLocked(blocked bool) {
+	h := p.habits()
+	for p.endedAt == 0 && p.nextDue() <= p.w.now() && !p.isFull() {
+		if blocked && h.Refuses {
+			p.recordFailure(slotsFull, p.attempt, "a message finds no free slot")
+		}
+		p.sendLocked(pdu{verb: publish, seq: p.visit.next[p.role], blocked: blocked}, 0)
+		p.replies += int(min(h.QoS, 1))
+		p.visit.next[p.role]++
+	}
+}
+
 // converse publishes the session's remaining messages, and ends the session if that is this party's job.
 func (p *party) converse() {
-	h := p.habits()
 	if p.role == clientRole && p.Ends[serverRole].Count > 0 {
 		p.locked(func() { p.sendLocked(pdu{verb: subscribe}, 0) })
 	}
-	for more := true; more; {
+	for p.await(func() bool { return !p.isFull() }) {
 		var due time.Duration
 		p.locked(func() {
-			next := &p.visit.next[p.role]
-			for p.endedAt == 0 && *next < h.Count && p.start+time.Duration(*next)*h.Every <= p.w.now() {
-				p.sendLocked(pdu{verb: publish, seq: *next}, 0)
-				p.replies += int(min(h.QoS, 1))
-				*next++
-			}
-			more, due = *next < h.Count, p.start+time.Duration(*next)*h.Every
+			p.publishLocked(false)
+			due = p.nextDue()
 		})
-		if more && !sleep(p.ctx, due-p.w.now()) {
-			return
+		if due == never || !sleep(p.ctx, due-p.w.now()) {
+			break
 		}
 	}
 	if p.role == p.Ender && sleep(p.ctx, p.start+p.Length-p.w.now()) && p.await(func() bool { return p.replies == 0 || p.Pipelines }) {
@@ -303,8 +340,7 @@ func (p *party) conclude() {
 		switch p.Ending {
 		case freezes, switchesOff:
 			c = death
-		case saysBye, saysByeAndWaits:
-			c = departure
+		case saysBye, saysByeAndWaits, awaitsClose:
 			p.sendLocked(pdu{verb: bye}, 0)
 		}
 		p.closing, p.concluded = true, true
@@ -314,7 +350,7 @@ func (p *party) conclude() {
 	if p.Flushes {
 		p.await(func() bool { return p.machine.acknowledged(p.addrs[p.role], p.addrs[p.role.other()]) >= p.bytes })
 	}
-	waits := p.Ending == saysByeAndWaits || p.Ending == halfCloses
+	waits := p.Ending.waits()
 	var ended bool
 	p.locked(func() {
 		ended = p.endedAt != 0
@@ -323,7 +359,7 @@ func (p *party) conclude() {
 		}
 	})
 	switch {
-	case ended, p.Ending == freezes:
+	case ended, p.Ending == freezes, p.Ending == awaitsClose:
 	case waits:
 		p.conn.CloseWrite()
 	case p.Ending == aborts:
@@ -370,6 +406,9 @@ func (p *party) stop(why string, left bool) {
 
 // stopLocked is like endLocked, and records a failure unless the other end has caused this.
 func (p *party) stopLocked(why string, left bool) bool {
+	if peer := p.peer(); peer.closing && p.Ending.waits() {
+		p.announceLocked(prompt, fmt.Sprintf("the close for which it waits in session %d", p.index))
+	}
 	if !p.endLocked(left) {
 		return false
 	}

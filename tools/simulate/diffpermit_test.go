@@ -3,10 +3,8 @@
 package simulate
 
 import (
-	"errors"
 	"math/bits"
 	"slices"
-	"syscall"
 	"time"
 )
 
@@ -25,7 +23,6 @@ var permitted = []permission{
 	{"backlog", grantBacklog},
 	{"loss", grantLoss},
 	{"outage", grantOutage},
-	{"unreachable", grantUnreachable},
 	{"trusted server", grantTrust},
 	{"dead host", grantDeadHost},
 	{"gateway stop", grantStop},
@@ -47,15 +44,13 @@ func grantLatency(d *difference) time.Duration {
 	return 100*ms + d.link.RTT() + d.link.TransmissionTime(500) + onlyIf(d.isEnd || d.category == setUp, 250*ms)
 }
 
-// A message may wait for its window. A DISCONNECT that affects no other client may wait for 30 s.
+// A message may wait for its window.
 func grantWindow(d *difference) time.Duration {
-	switch a := d.attempt; d.category {
+	switch d.category {
 	case unconfirmed:
 		return d.window
 	case confirmed:
 		return d.confirm
-	case departure:
-		return onlyIf(isMQTT(a.Dialect) && !a.Will && a.Ends[serverRole].Count == 0, 30*sec)
 	}
 	return 0
 }
@@ -80,8 +75,7 @@ func grantBacklog(d *difference) (grant time.Duration) {
 // A loss is repaired within a few round trips, or later if nobody waits for the message.
 func grantLoss(d *difference) time.Duration {
 	repair := 2*sec + 10*d.link.RTT() + d.link.TransmissionTime(2*d.link.Queue)
-	unawaited := d.category == unconfirmed || d.category == departure
-	return onlyIf(d.link.Loss > 0, repair+onlyIf(unawaited, max(minReveal, 2*d.window)))
+	return onlyIf(d.link.Loss > 0, repair+onlyIf(d.category == unconfirmed, max(minReveal, 2*d.window)))
 }
 
 // resumed returns by when the gateways carry traffic again after a fault.
@@ -97,14 +91,6 @@ func grantOutage(d *difference) time.Duration {
 		}
 	}
 	return 0
-}
-
-// While the gateways know that the link is down, a new connection fails at once instead of waiting.
-func grantUnreachable(d *difference) time.Duration {
-	return onlyIf(d.visitHas(func(a *attempt) bool {
-		failedAt := a.parties[clientRole].endedAt
-		return errors.Is(a.dialErr, syscall.ENETUNREACH) && slices.ContainsFunc(d.past, func(f fault) bool { return f.at < failedAt && failedAt < d.resumed(f) })
-	}), never)
 }
 
 // A server that accepted its last connection is trusted to accept the next. If it or the link has
@@ -189,6 +175,5 @@ func grantRunningAhead(d *difference) time.Duration {
 // read the previous connection only if the client closed that one, and not if it reset it.
 func grantEarlyReconnect(d *difference) time.Duration {
 	a := d.attempt
-	isOrderly := a.Ending == saysByeAndWaits || a.Ending == halfCloses
-	return onlyIf(d.size > 0 && !isOrderly && a.Ends[serverRole].ReadPause > 0 && a.parties[serverRole].why == takenOver, never)
+	return onlyIf(d.size > 0 && !a.Ending.waits() && a.Ends[serverRole].ReadPause > 0 && a.parties[serverRole].why == takenOver, never)
 }

@@ -24,7 +24,6 @@ const (
 	unconfirmed                 // A message arrives that needs no reply.
 	confirmed                   // A message arrives that needs one.
 	prompt                      // Any other pdu or a close arrives.
-	departure                   // A client's bye arrives.
 	death                       // An end notices that the other has fallen silent.
 	reset                       // An end notices that a gateway has lost the connection.
 
@@ -34,6 +33,8 @@ const (
 	setUpFailed // A connection fails before the welcome.
 	broke       // A connection fails afterwards, although its other end is still there.
 	ghost       // A server accepts an attempt after the client has given it up.
+	falseClose  // A client that waits for the close gets it before the server has closed.
+	slotsFull   // A client cannot publish, because too many messages await their reply.
 	corrupted   // An end receives something that the other has not sent.
 )
 
