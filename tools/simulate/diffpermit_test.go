@@ -44,8 +44,21 @@ func grantLatency(d *difference) time.Duration {
 	return 100*ms + d.link.RTT() + d.link.TransmissionTime(500) + onlyIf(d.isEnd || d.category == setUp, 250*ms)
 }
 
-// A message may wait for its window.
+// A message may wait for its window. If the link fails meanwhile, and a host gives the connection up
+// during that outage, the message is lost like those that were sent after it.
 func grantWindow(d *difference) time.Duration {
+	window := d.longestWait()
+	isCutOff := slices.ContainsFunc(d.past, func(f fault) bool {
+		wasWaiting := !f.process && d.began < f.at && f.at < d.began+window
+		return wasWaiting && slices.ContainsFunc(d.attempt.parties[:], func(p *party) bool {
+			return p.why != "" && f.at < p.endedAt && p.endedAt < d.resumed(f)
+		})
+	})
+	return window + onlyIf(isCutOff, never)
+}
+
+// longestWait returns the window that applies to the event, or zero.
+func (d *difference) longestWait() time.Duration {
 	switch d.category {
 	case unconfirmed:
 		return d.window
