@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"syscall"
@@ -189,6 +191,45 @@ func TestSplitUrgent(t *testing.T) {
 	observer.subscribe("alarm/#")
 	device.publish("alarm/fire", 0, "fire")
 	observer.want(append(waiting, "fire")...)
+}
+
+// After a crash, hosts that only listen are reset, even if connection tracking lies before them.
+func TestSplitResetPassesFirewall(t *testing.T) {
+	concurrently(t)
+	const firewall = "table inet f { chain c { type filter hook forward priority 0; ct state invalid drop; }; }"
+	for _, name := range []string{"site firewall", "hub firewall", "site NAT"} {
+		t.Run(name, func(t *testing.T) {
+			sideBySide(t)
+			l := newLab(t, 2).split(tunnelOptions{offload: true}, longWindow)
+			g, rules := l.site, firewall
+			switch name {
+			case "hub firewall":
+				g = l.hub
+			case "site NAT":
+				rules = "table ip n { chain c { type nat hook postrouting priority 100; tcp dport 1883 snat to " + l.clients().host(6).String() + "; }; }"
+			}
+			g.site.gw.run("nft", rules)
+			l.broker().mosquitto()
+			observer := l.observer("up")
+			device := l.device("device", func(o *mqtt.ClientOptions) {
+				o.SetWill("up", "will", 0, false).SetKeepAlive(time.Hour)
+				open := o.CustomOpenConnectionFn
+				o.SetCustomOpenConnectionFn(func(uri *url.URL, o mqtt.ClientOptions) (net.Conn, error) {
+					conn, err := open(uri, o)
+					if err != nil {
+						return nil, err
+					}
+					return conn, conn.(*net.TCPConn).SetKeepAlive(false) // A TCP keepalive would provoke a reset too.
+				})
+			})
+			device.subscribe("down")
+			l.wantOpened(1)
+			g.kill()
+			g.start()
+			device.wantClosed()
+			observer.want("will")
+		})
+	}
 }
 
 // A gateway that stops cleanly first delivers the QoS 0 messages that wait in both directions.
