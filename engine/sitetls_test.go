@@ -157,3 +157,15 @@ func TestSettingsDoNotCutOffASiteThatTerminatesTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestSiteCannotTurnSplitModeOnAtAPacketModeHub(t *testing.T) {
+	s, _ := startSiteTLS(t, echoServer(t), "[sites]\nprofile = 'metered'")
+	awaitSite(t, s.clients, s.broker, func(*PeerStatus) bool { return true })
+	hub := s.broker.g
+	if err := hub.Reload(hub.own); err != nil { // This decides on the offer again, now that the site has reported.
+		t.Fatal(err)
+	}
+	if site := hub.peers.Active()[0]; !site.Settings.NeedsSplit() || site.Split.Enabled() {
+		t.Errorf("the site needs split mode: %v; the hub offers it: %v", site.Settings.NeedsSplit(), site.Split.Enabled())
+	}
+}

@@ -26,9 +26,10 @@ type siteSplit struct {
 // configureSplit offers split mode to a peer whose settings turn it on, or would otherwise cut off its clients.
 func (p *Peer) configureSplit(cfg *config.Config, table *config.Peer) error {
 	on, off := setting.SplitMode(cfg.Sites, table.Site)
-	hasSettings := cfg.Sites != nil || table.Site != nil
+	// A peer can keep split mode, but cannot bring it to a hub whose settings have never mentioned it.
+	isManaged := on || off || cmp.Or(p.siteSplit.Load(), new(siteSplit)).ifNeeded
 	// In the slim build, split connections bypass the firewall's forwarding rules, so a peer must not turn them on.
-	site := &siteSplit{on: on, off: off, ifNeeded: hasSettings && netstack.HasStack}
+	site := &siteSplit{on: on, off: off, ifNeeded: isManaged && netstack.HasStack}
 	for _, t := range [...]*config.Sites{cfg.Sites, table.Site} {
 		if t == nil || t.Split == nil {
 			continue
