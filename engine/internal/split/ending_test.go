@@ -114,6 +114,24 @@ func TestFailedWriteWaitsForTheHostsLastBytes(t *testing.T) {
 	}
 }
 
+// Both hosts are gone, and each gateway has more of their bytes than the other has given it credit for.
+func TestFailedWritesAtBothEndsDoNotWaitForEachOther(t *testing.T) {
+	for size, want := range map[int]int{conncore.MaxDiscarded: 2, 2 * (conncore.MaxDiscarded + stream.MaxWindow): 0} {
+		bubble(t, func(t *testing.T, l *link) {
+			client := l.site.open(l.nextClient(), broker)
+			sent := make(chan error, 2)
+			for _, c := range []*conn{client, <-l.hub.accepted} {
+				go c.awaitHostEOF()
+				go func() { sent <- c.Send(make([]byte, size)) }()
+			}
+			time.Sleep(conncore.ResetPatience / 2)
+			if len(sent) != want {
+				t.Errorf("%d of the gateways have got rid of %d bytes", len(sent), size)
+			}
+		})
+	}
+}
+
 func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
 	patience := func(s *fakeSocket) time.Duration {
 		config := s.probes.Load()

@@ -71,6 +71,8 @@ type output struct {
 	state outputState
 	// followed counts the bytes at the front of the stream that the keepalive has seen ahead of Read.
 	followed int
+	// discarded counts the bytes that were dropped in the state outputBroken.
+	discarded int
 }
 
 // A Conn is one split connection at one gateway. The driver must call [Conn.Step] after each event.
