@@ -27,7 +27,9 @@ func (g *generator) connectDuringGap(c *clientSpec) {
 
 // pauseReader makes one end stop reading, while the other sends more than the reader's socket holds.
 func (g *generator) pauseReader(c *clientSpec) {
-	if g.burst*burstMessage <= socketBuffer {
+	// A paused reader cannot notice that a gateway stops, and the pause would outlast that gateway's drain.
+	gatewayStops := len(g.faults) > 0 && g.faults[0].process
+	if gatewayStops || g.burst*burstMessage <= socketBuffer {
 		return
 	}
 	r := oneOf(g.Rand, clientRole, serverRole)
