@@ -159,3 +159,33 @@ func openedAgain(t *testing.T, suite seal.Suite, knows int, killed []int) {
 		l.settle()
 	}
 }
+
+// The server's gateway omits a Finished only if its peer still has the handshake's transcript.
+func TestHandshakeIsInterruptedAnywhere(t *testing.T) {
+	interruptions := map[string]func(*link){
+		"client's flow evicted": func(l *link) { l.drop(0, sealtest.Client) },
+		"server's flow evicted": func(l *link) { l.drop(0, sealtest.Server) },
+		"new epoch":             func(l *link) { l.begin() },
+	}
+	for name, interrupt := range interruptions {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(300) {
+				c := sealtest.New(seal.AES256GCM13, 0, rand.New(rand.NewPCG(seed, 0)).IntN)
+				c.Handshake()
+				segments := c.Segments(true, false)
+				for at := range segments {
+					l := newLink(t, 8, 8)
+					l.logs[sealtest.Server].Add(c.Random, c.Secrets, 0)
+					for i, s := range segments {
+						if i == at {
+							interrupt(l)
+						}
+						l.send(0, s)
+						l.settle()
+					}
+				}
+			}
+		})
+	}
+	epochs(t, rand.New(rand.NewPCG(0x84eb2e, 0)).IntN) // This scenario has the first of them.
+}

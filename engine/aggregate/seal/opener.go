@@ -100,6 +100,7 @@ func (o *Opener) resetPeer() {
 	o.secrets = entries{}
 	o.predicted = false
 	o.inside = false // The peer no longer has the start of the current record.
+	o.messages.stop()
 	o.keys.clearFromPeer()
 }
 

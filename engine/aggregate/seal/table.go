@@ -233,10 +233,12 @@ func (t *Table) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, e
 		}
 	}
 	if c == nil {
-		s := Sealer{scratch: &t.scratch} // A hello can be rebuilt without any connection state.
-		return s.Seal(dst, opened)
+		return t.sealUnknown(dst, key, opened)
 	}
 	dst, err := c.In.Seal(dst, opened)
+	if c.In.messages.hash != nil { // The peer relies on the transcript, even if the outbound flow is evicted.
+		c.receiving = true
+	}
 	if !t.roomForOptional() {
 		c.In.shrink()
 	}
@@ -244,6 +246,21 @@ func (t *Table) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
+	return dst, t.checkBound()
+}
+
+// sealUnknown is Seal for a flow without a connection, whose hellos can be rebuilt all the same. If one
+// begins a transcript, the connection is added as in Tell.
+func (t *Table) sealUnknown(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, error) {
+	s := Sealer{scratch: &t.scratch}
+	dst, err := s.Seal(dst, opened)
+	if err != nil || s.messages.hash == nil {
+		return dst, err
+	}
+	t.expire()
+	c := t.add(new(key.Reverse()), true)
+	c.In, c.receiving = s, true
+	c.updateUsage()
 	return dst, t.checkBound()
 }
 
