@@ -45,14 +45,7 @@ func localBrokers(cfg *engine.Config) (all []netip.AddrPort) {
 	for _, entry := range cfg.Enrol.Reach {
 		at, err := netip.ParseAddrPort(entry)
 		own := slices.ContainsFunc(cfg.TUN.Address, func(p engine.Prefix) bool { return p.Addr() == at.Addr() })
-		terminated := slices.ContainsFunc(cfg.TLS, func(t engine.TLS) bool {
-			return t.Certificate != "" && slices.ContainsFunc(t.Servers, func(server string) bool {
-				s, _ := netip.ParseAddrPort(server)
-				return s == at
-			})
-		})
-		relayed := slices.ContainsFunc(cfg.Upstreams, func(u engine.Upstream) bool { return slices.Contains(u.Addresses(), at) })
-		if err == nil && own && !terminated && !relayed {
+		if err == nil && own && !terminates(cfg, at) {
 			all = append(all, at)
 		}
 	}

@@ -37,7 +37,7 @@ func (d *doctor) transit() (t transit) {
 		reach, _ := config.ParseReach(p.Reach) // The configuration is valid.
 		destinations := reach.Prefixes
 		for _, s := range reach.Services {
-			if !d.terminates(s) {
+			if !terminates(d.cfg, s) {
 				destinations = append(destinations, netip.PrefixFrom(s.Addr(), s.Addr().BitLen()))
 			}
 		}
@@ -99,14 +99,14 @@ func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
 }
 
 // terminates reports whether the gateway itself accepts the connections to a server.
-func (d *doctor) terminates(server netip.AddrPort) bool {
+func terminates(cfg *engine.Config, server netip.AddrPort) bool {
 	var servers []string
-	for _, t := range d.cfg.TLS {
+	for _, t := range cfg.TLS {
 		if t.Certificate != "" {
 			servers = append(servers, t.Servers...)
 		}
 	}
-	for _, u := range d.cfg.Upstreams {
+	for _, u := range cfg.Upstreams {
 		servers = append(servers, u.Servers...)
 	}
 	return slices.ContainsFunc(servers, func(text string) bool {
