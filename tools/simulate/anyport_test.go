@@ -148,6 +148,8 @@ func TestFlowStaysInOrderOnTheBulkLane(t *testing.T) {
 	}
 	p.faults = []fault{{kindNamed("datagrams-mangled"), 20 * sec, 30 * sec, 0, 1}}
 	p.unnoticed = true
+	// A burst can outwait the default queue time behind a lost datagram. Any other drop is a fault.
+	p.configure = func(_ *site, c *engine.Config) { c.Queue.Time = engine.Duration{Duration: 30 * sec, Set: true} }
 	p.script = func(w *world) {
 		w.await("all messages", time.Hour, w.sessionsEnded)
 		if d := w.sites[0].status().Datagrams; d.Repeated == 0 {
