@@ -85,7 +85,12 @@ func seededPut(gp *g) bool {
 // seededGet returns the goroutine whose turn begins, or nil.
 func seededGet() *g {
 	for seeded.turn == 0 && seeded.n > 0 {
-		i := seededNext() % uint64(seeded.n)
+		// Only a real choice draws a number. The bubble's root goroutine also wakes for stopped timers,
+		// and how many of those remain on its heap depends on the garbage collector.
+		var i uint64
+		if seeded.n > 1 {
+			i = seededNext() % uint64(seeded.n)
+		}
 		gp := seeded.ready[i].ptr()
 		seeded.n--
 		seeded.ready[i] = seeded.ready[seeded.n]
