@@ -75,11 +75,7 @@ func (d *doctor) checkBrokerInput(ctx context.Context) {
 		}
 		a := arrival{protocol: "tcp", port: int(at.Port()), v6: at.Addr().Is6(), iface: d.tunnelInterface()}
 		s := d.host.readRuleset(ctx, !a.v6, a.v6)
-		all := slices.Concat(s.iptables, s.nft)
-		for _, c := range all {
-			if !c.input || !a.isDroppedBy(c, all) {
-				continue
-			}
+		for _, c := range s.inputChainsThatDrop(a) {
 			format := "nft insert rule %s %s iifname %s tcp dport %d accept"
 			if slices.Contains(s.iptables, c) {
 				format = "%s -I %s -i %s -p tcp --dport %d -j ACCEPT"
@@ -146,4 +142,16 @@ func (d *doctor) checkInputChains(ctx context.Context, s ruleset, a arrival, req
 		}
 		say("firewall", fix, "chain %s of %s drops connections to %s port %d%s", c.name, c.table, strings.Join(blocked, " and "), a.port, where)
 	}
+}
+
+// inputChainsThatDrop returns the input chains that would drop a connection.
+func (s ruleset) inputChainsThatDrop(a arrival) (dropping []*chain) {
+	all := slices.Concat(s.iptables, s.nft)
+	for _, c := range all {
+		sameVersion := c.isIPv6() == a.v6 || c.isDualStack()
+		if c.input && sameVersion && a.isDroppedBy(c, all) {
+			dropping = append(dropping, c)
+		}
+	}
+	return dropping
 }

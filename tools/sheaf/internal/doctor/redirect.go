@@ -75,12 +75,8 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 
 // checkRedirectInput reports the input chains that drop redirected clients.
 func (d *doctor) checkRedirectInput(s ruleset, a arrival) {
-	all := slices.Concat(s.iptables, s.nft)
-	for _, c := range all {
-		otherVersion := c.isIPv6() != a.v6 && !c.isDualStack()
-		if c.input && !otherVersion && a.isDroppedBy(c, all) {
-			d.fail("redirect", fmt.Sprintf("accept TCP port %d from the LAN in that chain", a.port), "chain %s of %s drops the redirected clients", c.name, c.table)
-		}
+	for _, c := range s.inputChainsThatDrop(a) {
+		d.fail("redirect", fmt.Sprintf("accept TCP port %d from the LAN in that chain", a.port), "chain %s of %s drops the redirected clients", c.name, c.table)
 	}
 }
 
