@@ -131,7 +131,7 @@ func (c *rehearsal) userspace() error {
 	if len(c.cfg.Forward) == 0 && c.cfg.Terminate == nil {
 		return nil
 	}
-	s, err := userspace.NewStack(c.cfg, new(probe.Prober), slog.New(slog.DiscardHandler))
+	s, err := userspace.NewStack(c.cfg, nil, new(probe.Prober), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

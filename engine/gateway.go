@@ -162,16 +162,21 @@ func (g *Gateway) Close() error { return errors.Join(g.local.close(), g.closers.
 // Addr returns the address on which the gateway listens for peers, or nil.
 func (g *Gateway) Addr() net.Addr { return g.tunnel.Addr() }
 
-// Memory returns how much compression state is held for all peers.
-func (g *Gateway) Memory() MemoryStatus { return g.memory.Status() }
+// Memory returns how much memory the peers and connections take, and whether there is room for more.
+func (g *Gateway) Memory() MemoryStatus {
+	m := g.memory.Status()
+	m.RefusesSplit = g.split.IsFull()
+	return m
+}
 
 // SetMemoryLimit sets the soft memory limit of the process in bytes. Zero means no limit.
 // A Gateway starts with the configured limit. The caller chooses a default and informs
 // the garbage collector.
-func (g *Gateway) SetMemoryLimit(bytes int64) {
-	g.memory.SetLimit(bytes)
-	g.sizeConnectionMemory()
-}
+func (g *Gateway) SetMemoryLimit(bytes int64) { g.memory.SetLimit(bytes) }
+
+// SetLiveMemory reports the bytes that the process still used after its latest garbage collection. All
+// of them then count against the limit. Without it, a Gateway counts only its peers and connections.
+func (g *Gateway) SetLiveMemory(bytes int64) { g.memory.SetMeasured(bytes) }
 
 // Probe takes and releases every lock on a packet's path, so it blocks while the gateway is stuck.
 // It is meant for a watchdog. It sends nothing, and a peer that is down does not delay it.

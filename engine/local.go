@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
+	"sheaf/internal/connmem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -44,6 +45,8 @@ type Port interface {
 type localSide struct {
 	cfg *Config
 	log *slog.Logger
+	// pool is the memory that the stacks share with split mode.
+	pool *connmem.Pool
 	// userspaceMode is true if open makes a userspace stack the main port.
 	userspaceMode bool
 
@@ -107,7 +110,8 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 	l.main = l.tun
 	l.closers.push(l.tun.Close)
 	if !servers.Empty() {
-		if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), t.MTU, l.cfg.Memory.Connections); err != nil {
+		stack := netstack.StackConfig{MTU: t.MTU, Memory: l.cfg.Memory.Connections, Pool: l.pool}
+		if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), stack); err != nil {
 			return fmt.Errorf("[[tls]]: %w", err)
 		}
 		l.closers.push(l.tlsStack.Close)
@@ -116,7 +120,7 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 }
 
 func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
-	if l.stack, err = userspace.NewStack(l.cfg, &l.prober, l.log); err != nil {
+	if l.stack, err = userspace.NewStack(l.cfg, l.pool, &l.prober, l.log); err != nil {
 		return err
 	}
 	l.main = l.stack.Stack

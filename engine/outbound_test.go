@@ -209,7 +209,7 @@ func TestReject(t *testing.T) {
 func TestRejectReachesTLSStack(t *testing.T) {
 	server, client := netip.MustParseAddrPort("10.2.0.10:8883"), netip.MustParseAddrPort("10.1.0.7:40001")
 	front := netstack.NewTLSFront(netstack.TLSFrontConfig{To: echoServer(t).(*net.TCPAddr).AddrPort(), Config: func() *tls.Config { return new(tls.Config) }})
-	stack, err := tlsterm.NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*netstack.TLSFront{server: front}}, 0, 0)
+	stack, err := tlsterm.NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*netstack.TLSFront{server: front}}, netstack.StackConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

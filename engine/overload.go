@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"sheaf/internal/connmem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -13,6 +14,17 @@ const (
 	// crowdedRetention is how long a silent peer keeps its connection while memory is short.
 	crowdedRetention = time.Hour
 )
+
+// setUpMemory applies the configured limits.
+func (g *Gateway) setUpMemory() {
+	if g.cfg.Memory.Connections == 0 {
+		g.memory.SetDefaultPool(2 * netstack.DefaultMemory) // That is the default for split mode and for the local stack.
+	} else {
+		g.memory.SetDefaultPool(connmem.Unlimited) // Both apply the key themselves.
+	}
+	g.memory.SetLimit(g.cfg.Memory.Process)
+	g.local.pool = g.memory.Connections()
+}
 
 // reserveMemory returns a deferral if there is no memory for a peer that wants to connect.
 func (g *Gateway) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
@@ -27,7 +39,6 @@ func (g *Gateway) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
 // short, it also ends the connections of peers that have long been silent.
 func (g *Gateway) reclaimMemory() {
 	g.memory.Expire(g.clock.Now())
-	g.sizeConnectionMemory()
 	crowded := g.memory.Crowded()
 	for _, p := range g.peers.Active() {
 		if crowded && isAsleep(p.Tunnel.Status()) {
@@ -38,21 +49,6 @@ func (g *Gateway) reclaimMemory() {
 			l.Queue.Trim()
 		}
 	}
-}
-
-// sizeConnectionMemory lets the connections that end in the gateway have what the peers leave of the
-// process's memory, unless memory.connections is set. Split mode and the local stack each get what
-// the other does not hold, and never less than the default of that key.
-func (g *Gateway) sizeConnectionMemory() {
-	if g.cfg.Memory.Connections != 0 || !netstack.HasStack {
-		return
-	}
-	available := g.memory.Uncommitted()
-	if stack := g.local.relayStack(); stack != nil {
-		stack.SetMemory(max(available-g.split.MemoryHeld(), netstack.DefaultMemory))
-		available -= stack.Stats().Memory.Held
-	}
-	g.split.SetMemory(max(available, netstack.DefaultMemory))
 }
 
 func isAsleep(s tunnel.PeerStatus) bool {

@@ -1,12 +1,11 @@
 package engine
 
 import (
+	"io"
 	"net"
 	"strings"
 	"testing"
 	"time"
-
-	"sheaf/netstack"
 )
 
 func TestFullHubSaysWhyAtBothEnds(t *testing.T) {
@@ -27,21 +26,61 @@ func TestFullHubSaysWhyAtBothEnds(t *testing.T) {
 	}
 }
 
+// A hub without room for split mode leaves further clients to packet mode, reports that, and recovers at once.
+func TestFullHubSplitsNoMore(t *testing.T) {
+	_, hub, address := startSplitPair(t, echoServer(t), "quic", "[split]", "[split]\n[memory]\nprocess = '24MiB'")
+	echoes := func(c net.Conn) bool {
+		_ = c.SetDeadline(time.Now().Add(hangGuard))
+		_, _ = c.Write([]byte{1})
+		_, err := io.ReadFull(c, make([]byte, 1))
+		return err == nil
+	}
+	var clients []net.Conn
+	for hub.g.Status().Peers[0].Split.Overflowed == 0 {
+		if len(clients) > 200 {
+			t.Fatalf("the hub still splits with %+v", hub.g.Memory())
+		}
+		// The client that finds the hub full may be reset.
+		if c, err := net.Dial("tcp", address); err == nil {
+			defer c.Close()
+			if echoes(c) {
+				clients = append(clients, c)
+			}
+		}
+	}
+	// In userspace mode, each client has a stream and a connection in both stacks.
+	if m := hub.g.Memory(); len(clients) < 140 || m.Used > m.Limit/8*7 {
+		t.Errorf("%d clients, %+v", len(clients), m)
+	}
+	for i, c := range append(clients, dial(t, address), dial(t, address)) {
+		if !echoes(c) {
+			t.Errorf("client %d of %d gets no answer", i, len(clients))
+		}
+	}
+	if s := hub.g.Status(); !s.Memory.RefusesSplit || s.Peers[0].Lanes[0].Epochs != 1 {
+		t.Errorf("%+v after %d epochs", s.Memory, s.Peers[0].Lanes[0].Epochs)
+	}
+	hub.g.SetMemoryLimit(48 << 20)
+	if m := hub.g.Memory(); m.RefusesSplit {
+		t.Errorf("with twice the limit: %+v", m)
+	}
+}
+
 func TestConnectionMemoryFollowsTheProcess(t *testing.T) {
 	const gib = 1 << 30
-	for tables, want := range map[string][2]int64{
-		"[split]": {netstack.DefaultMemory, 8 * gib},
-		"[split]\n[memory]\nconnections = '1GiB'": {gib, gib},
+	for tables, limits := range map[string]map[int64]int64{
+		"[split]": {gib / 4: gib / 4, 8 * gib: 8 * gib, 0: gib * 3 / 2},
+		"[split]\n[memory]\nconnections = '2GiB'": {gib / 4: gib / 4, 8 * gib: 2 * gib, 0: 2 * gib},
 	} {
 		_, hub, _ := startSplitPair(t, echoServer(t), "quic", "[split]", tables)
-		for i, process := range []int64{gib / 4, 8 * gib} {
+		for process, want := range limits {
 			hub.g.SetMemoryLimit(process)
-			if got := hub.g.Status().Stack.Memory.Limit; got > want[i] || got < want[i]-2<<20 {
-				t.Errorf("%q: relayed connections get %d of %d bytes, want %d", tables, got, process, want[i])
+			if got := hub.g.Status().Stack.Memory.Limit; got > want || got < want/20*19 {
+				t.Errorf("%q: relayed connections get %d of %d bytes, want %d", tables, got, process, want)
 			}
-			// The stack has four fifths, and the streams have the rest. The peer takes less than 2 MiB.
-			if got := hub.g.split.Stats().Memory.Limit / 4 * 5; got > want[i]+5 || got < want[i]-2<<20 {
-				t.Errorf("%q: split connections get %d of %d bytes, want %d", tables, got, process, want[i])
+			// The streams have a fifth of memory.connections.
+			if got := hub.g.split.Stats().Memory.Limit; got > want || got < want/5*4 {
+				t.Errorf("%q: split connections get %d of %d bytes, want %d", tables, got, process, want)
 			}
 		}
 	}

@@ -134,7 +134,7 @@ func (g *Gateway) buildDataPath() error {
 		return err
 	}
 	codec.Pool = aggregate.NewPool(new(sync.Mutex), runtime.GOMAXPROCS(0))
-	g.memory.SetLimit(g.cfg.Memory.Process)
+	g.setUpMemory()
 	registry := new(peers.Registry)
 	g.router = routes.NewRouter(registry)
 	g.protocols = protocols

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"sheaf/internal/connmem"
 )
 
 // This file holds the settings and counters of a Stack. The slim build has them too.
@@ -19,6 +21,11 @@ type StackConfig struct {
 
 	// TimeWait is how long the stack remembers a connection that it closed first. Zero selects a minute.
 	TimeWait time.Duration
+
+	// Pool is memory that the stack shares with the rest of a gateway. With a pool, Memory has no default.
+	//
+	// Deprecated: Only sheaf itself needs this.
+	Pool *connmem.Pool
 }
 
 // StackStats holds the counters of a [Stack].

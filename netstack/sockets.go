@@ -3,6 +3,7 @@ package netstack
 import (
 	"net"
 
+	"sheaf/internal/connmem"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )
@@ -26,6 +27,9 @@ type SocketRelay struct{ memory *budget.Budget }
 //
 // Deprecated: Only sheaf itself needs this.
 func NewSocketRelay(memory int64) *SocketRelay { return &SocketRelay{budget.New(memory, memory)} }
+
+// SetPool is like StackConfig.Pool. It must be called before the relay is used.
+func (r *SocketRelay) SetPool(p *connmem.Pool) { r.memory.Pool = p }
 
 // Admit reserves the memory of one connection until Release, and reports whether there was room.
 func (r *SocketRelay) Admit() bool { return r.memory.Admit(budget.ConnectionCost) }

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/internal/connmem"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/packet"
 	"sheaf/netstack/internal/relay"
@@ -54,7 +55,9 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 		return nil, fmt.Errorf("stack: MTU %d: %w: use %d to %d bytes", cfg.MTU, ErrMTU, packet.MinMTU6, MaxPacket)
 	}
 	buffer := max(positiveOr(cfg.Buffer, defaultBuffer), stack.MinBuffer)
-	s := &Stack{memory: budget.New(positiveOr(cfg.Memory, DefaultMemory), 2*int64(buffer)), open: make(map[io.Closer]bool)}
+	s := &Stack{memory: budget.New(0, 2*int64(buffer)), open: make(map[io.Closer]bool)}
+	s.memory.Pool = cfg.Pool
+	s.SetMemory(cfg.Memory)
 	var err error
 	if s.ip, err = stack.New(stack.Config{MTU: cfg.MTU, Queue: positiveOr(cfg.Queue, defaultQueue), Buffer: buffer, Memory: s.memory, TimeWait: positiveOr(cfg.TimeWait, time.Minute)}); err != nil {
 		return nil, err
@@ -142,7 +145,13 @@ func (s *Stack) Splice(a, b Stream) {
 }
 
 // SetMemory changes StackConfig.Memory. Lowering it ends no connection.
-func (s *Stack) SetMemory(bytes int64) { s.memory.SetLimit(positiveOr(bytes, DefaultMemory)) }
+func (s *Stack) SetMemory(bytes int64) {
+	fallback := int64(DefaultMemory)
+	if s.memory.Pool != nil {
+		fallback = connmem.Unlimited
+	}
+	s.memory.SetLimit(positiveOr(bytes, fallback))
+}
 
 // Stats returns the current counters.
 func (s *Stack) Stats() StackStats {

@@ -91,13 +91,24 @@ type LinkTotal struct {
 	Setup uint64 `json:"setup"`
 }
 
-// Memory reports the bytes of compression state that are held for all peers.
+// Memory reports how the memory limit of the process is used. Sizes are in bytes.
 type Memory struct {
+	// Held is the compression state of all peers, and Peak is its highest value so far.
 	Held  int64 `json:"held"`
 	Peak  int64 `json:"peak"`
 	Limit int64 `json:"limit"` // Limit applies to the whole process. Zero means no limit.
 	// Peers counts the peers for which memory is reserved, because they are or were just connected.
 	Peers int64 `json:"peers"`
+	// Used is everything that counts against Limit, including reservations. Connections is the part that belongs
+	// to the connections that end in the gateway.
+	Used        int64 `json:"used"`
+	Connections int64 `json:"connections"`
+	// Refused counts how often a peer was refused for lack of memory.
+	Refused uint64 `json:"refused"`
+	// RefusesPeers is set while a configured peer is not connected and there is no room for it.
+	RefusesPeers bool `json:"refuses_peers,omitempty"`
+	// RefusesSplit is set while split mode has no room for a further connection of any peer.
+	RefusesSplit bool `json:"refuses_split,omitempty"`
 }
 
 // Month reports the cost of all transports in both directions, across restarts. Its bytes are the sum of

@@ -27,11 +27,8 @@ func limitMemory(g *engine.Gateway) (undo func()) {
 	}
 	g.SetMemoryLimit(limit)
 	debug.SetMemoryLimit(cmp.Or(limit, before))
-	p := &pacer{}
-	if os.Getenv("GOGC") == "" {
-		p.gateway = g
-		p.collected()
-	}
+	p := &pacer{gateway: g, paces: os.Getenv("GOGC") == ""}
+	p.collected()
 	return func() {
 		p.stop()
 		debug.SetMemoryLimit(before)
@@ -62,10 +59,12 @@ func availableMemory(root fs.FS) (least int64) {
 }
 
 // A pacer keeps the garbage collector from doubling what peers hold. Go lets garbage grow to
-// as much as is alive, so a budget of 64 MiB would stand for 128.
+// as much as is alive, so a budget of 64 MiB would stand for 128. It also reports the result of
+// each collection to the gateway.
 type pacer struct {
 	mu      sync.Mutex
-	gateway *engine.Gateway // nil where it does not pace
+	gateway *engine.Gateway // gateway is nil after stop.
+	paces   bool            // paces is false if the user has set GOGC.
 }
 
 // collected sets the goal of the next collection, and has itself called after that.
@@ -75,19 +74,39 @@ func (p *pacer) collected() {
 	if p.gateway == nil {
 		return
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(gcPercent(int64(live[0].Value.Uint64()), p.gateway.Memory()))
+	heap := sumMetrics("/gc/heap/live:bytes")
+	p.gateway.SetLiveMemory(heap + sumMetrics(outsideHeap...))
+	if p.paces {
+		debug.SetGCPercent(gcPercent(heap, p.gateway.Memory()))
+	}
 	runtime.AddCleanup(new(*pacer), (*pacer).collected, p)
 }
 
 func (p *pacer) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.gateway != nil {
-		p.gateway = nil
+	p.gateway = nil
+	if p.paces {
 		debug.SetGCPercent(100)
 	}
+}
+
+// outsideHeap names the goroutines' stacks and the runtime's own memory, which Go's limit includes.
+var outsideHeap = []string{
+	"/memory/classes/heap/stacks:bytes", "/memory/classes/metadata/mspan/inuse:bytes", "/memory/classes/metadata/other:bytes",
+	"/memory/classes/other:bytes",
+}
+
+func sumMetrics(names ...string) (sum int64) {
+	samples := make([]metrics.Sample, len(names))
+	for i, name := range names {
+		samples[i].Name = name
+	}
+	metrics.Read(samples)
+	for _, s := range samples {
+		sum += int64(s.Value.Uint64())
+	}
+	return sum
 }
 
 // garbagePerPeer is added to the goal for each peer. Without it, a hub whose sites return together

@@ -24,14 +24,12 @@ const (
 
 // Admit reserves memory for a peer that wants to connect, and reports whether there is room. A peer
 // that has a reservation or an epoch is always admitted, and so is the only one.
-//
-// Admission stops at 11/16 of the limit and shedding starts at 12/16, so a newcomer never costs a
-// connected peer its state.
 func (b *Budget) Admit() bool {
 	l := b.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if b.committed == 0 && l.limit > 0 && l.committed > 0 && l.committed+reservedBytes > admissible(l.limit) {
+	if b.committed == 0 && l.isFull() {
+		l.refused++
 		return false
 	}
 	if !b.admitted {
@@ -43,7 +41,19 @@ func (b *Budget) Admit() bool {
 	return true
 }
 
-// admissible returns the part of a memory limit that reservations may fill.
+// isFull reports whether a further peer would be refused. The caller holds mu.
+func (l *Ledger) isFull() bool { return l.committed > 0 && !l.fitsPeer(l.limit) }
+
+// fitsPeer reports whether there would be room for a further peer under the given limit. The caller holds mu.
+func (l *Ledger) fitsPeer(limit int64) bool {
+	if limit == 0 {
+		return true
+	}
+	return l.committed+reservedBytes <= admissible(limit) && l.used()+reservedBytes <= admitLevel.of(limit)
+}
+
+// admissible returns the part of a memory limit that the peers alone may fill. Shedding starts at 12/16,
+// so a newcomer never costs a connected peer its state.
 func admissible(limit int64) int64 { return limit / 16 * 11 }
 
 // Crowded reports whether reservations fill nearly all that they may. Memory that is released then
@@ -51,14 +61,7 @@ func admissible(limit int64) int64 { return limit / 16 * 11 }
 func (l *Ledger) Crowded() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.limit > 0 && l.committed+reservedBytes > admissible(l.limit)/8*7
-}
-
-// Uncommitted returns the part of the limit that peers have neither used nor reserved. It is 0 without a limit.
-func (l *Ledger) Uncommitted() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return max(l.limit-l.committed, 0)
+	return !l.fitsPeer(l.limit - l.limit/8)
 }
 
 // Expire releases the reservations of peers that have had no epoch for reservationTime. It must be

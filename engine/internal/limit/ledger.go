@@ -5,9 +5,10 @@ import (
 	"time"
 
 	"sheaf/engine/status"
+	"sheaf/internal/connmem"
 )
 
-// A Ledger adds up the memory of all running epochs. The zero value has no limit.
+// A Ledger adds up the memory of all peers and connections. The zero value has no limit.
 // A Ledger and its budgets are safe for concurrent use.
 type Ledger struct {
 	mu                sync.Mutex // mu also guards the ledger's budgets.
@@ -20,6 +21,11 @@ type Ledger struct {
 	lent       int64 // lent is the sum of the budgets' loans.
 	// idle has the admitted peers without an epoch, with their deadlines once Expire has seen them.
 	idle map[*Budget]time.Duration
+
+	connections connmem.Pool
+	defaultPool int64
+	untracked   int64  // untracked is what the last measurement found beyond committed and the connections.
+	refused     uint64 // refused counts the calls of Admit that have failed.
 }
 
 // NewBudget returns a budget of the default size for one peer. It needs no release.
@@ -30,6 +36,7 @@ func (l *Ledger) SetLimit(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.limit = bytes
+	l.resizePool()
 }
 
 // SetPeers sets the number of configured peers. The memory that they need to connect is never lent to others.
@@ -43,7 +50,10 @@ func (l *Ledger) SetPeers(n int) {
 func (l *Ledger) Status() status.Memory {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return status.Memory{Held: l.held, Peak: l.peak, Limit: l.limit, Peers: l.admitted}
+	return status.Memory{
+		Held: l.held, Peak: l.peak, Limit: l.limit, Peers: l.admitted, Used: l.used(), Connections: l.connections.Used(),
+		Refused: l.refused, RefusesPeers: l.isFull() && l.admitted < l.configured,
+	}
 }
 
 // update records what the running epochs of b hold. The caller holds mu.
@@ -69,6 +79,7 @@ func (l *Ledger) update(b *Budget) {
 		b.committed = max(held+transportBytes, reservedBytes)
 	}
 	l.committed, l.lent = l.committed+b.committed, l.lent+b.loan()
+	l.resizePool()
 	if !b.admitted || held > 0 {
 		delete(l.idle, b)
 	} else if _, listed := l.idle[b]; !listed {
@@ -76,11 +87,11 @@ func (l *Ledger) update(b *Budget) {
 	}
 }
 
-// shed ends the epochs of the largest peers until the rest fit into three quarters
-// of the limit. Their next epochs get smaller tables, so they do not fill the memory again.
+// shed ends the epochs of the largest peers until the rest fit into maxHeld.
+// Their next epochs get smaller tables, so they do not fill the memory again.
 // The budget that has just grown loses a tie. The caller holds mu.
 func (l *Ledger) shed(grown *Budget) {
-	for l.limit > 0 && l.held > max(l.limit/4*3-l.admitted*transportBytes, 0) {
+	for l.limit > 0 && l.held > l.maxHeld() {
 		largest := grown
 		for other, held := range l.running {
 			if held > l.running[largest] {

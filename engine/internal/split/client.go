@@ -47,8 +47,7 @@ func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 	case mayRefuse:
 		return Pass
 	case err == stream.ErrFull:
-		p.counts.Overflowed++
-		p.proxy.cfg.Log.Warn("no memory for another split connection, using packet mode; raise memory.connections or memory.peer at both gateways", "peer", p.cfg.Name)
+		p.countOverflows(1)
 		return Pass
 	}
 	return Open

@@ -262,6 +262,7 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 		return packets, 0
 	}
 	others = packets[:0]
+	overflows := p.link.Session.Overflows()
 	var g stream.Segment
 	for _, b := range packets {
 		if !g.Parse(b) {
@@ -287,8 +288,18 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 			p.accept(now, s)
 		}
 	}
+	p.countOverflows(p.link.Session.Overflows() - overflows)
 	p.update(now)
 	return others, bytes
+}
+
+// countOverflows records connections that are left to packet mode for lack of memory. The caller holds mu.
+func (p *Peer) countOverflows(n uint64) {
+	if n == 0 {
+		return
+	}
+	p.counts.Overflowed += n
+	p.proxy.cfg.Log.Warn("no memory for another split connection, using packet mode; run sheaf doctor at both gateways", "peer", p.cfg.Name)
 }
 
 // keyOf returns the key of the stream between a host at this end and one behind the peer.

@@ -13,6 +13,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/packet"
+	"sheaf/internal/connmem"
 	"sheaf/internal/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -41,7 +42,8 @@ type Config struct {
 	NoStack bool
 
 	MTU    int
-	Memory int64 // Memory bounds all connections together, in bytes. Zero selects the default.
+	Memory int64         // Memory bounds all connections together, in bytes. Zero leaves that to Pool.
+	Pool   *connmem.Pool // Pool is the memory that split mode shares with the rest of the gateway.
 
 	// Route returns the peer behind which a server is, or nil.
 	Route func(server netip.Addr) *Peer
@@ -82,13 +84,13 @@ type Proxy struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	mu     sync.Mutex // mu guards cfg.Memory, and orders Close with the start of a relay and of the hosts' side.
+	mu     sync.Mutex // mu orders Close with the start of a relay and of the hosts' side.
 	relays sync.WaitGroup
 }
 
 // New returns a proxy that is off. It opens nothing until [Proxy.Configure] turns it on.
 func New(cfg Config) *Proxy {
-	cfg.Memory = cmp.Or(cfg.Memory, netstack.DefaultMemory)
+	cfg.Memory = cmp.Or(cfg.Memory, connmem.Unlimited)
 	return newProxy(cfg, cfg.Memory/streamShare)
 }
 
@@ -96,6 +98,7 @@ func New(cfg Config) *Proxy {
 func (x *Proxy) openHostSide() (err error) {
 	memory := x.cfg.Memory - x.cfg.Memory/streamShare
 	x.sockets, x.connect = netstack.NewSocketRelay(memory), x.connectSocket
+	x.sockets.SetPool(x.cfg.Pool)
 	if !x.cfg.NoStack {
 		err = x.openStack(memory)
 	}
@@ -106,7 +109,7 @@ func (x *Proxy) openHostSide() (err error) {
 }
 
 func (x *Proxy) openStack(memory int64) (err error) {
-	if x.Stack, err = netstack.NewStack(netstack.StackConfig{MTU: x.MTU(), Memory: memory, TimeWait: timeWait}); err != nil {
+	if x.Stack, err = netstack.NewStack(netstack.StackConfig{MTU: x.MTU(), Memory: memory, Pool: x.cfg.Pool, TimeWait: timeWait}); err != nil {
 		return err
 	}
 	x.connect = x.connectServer
@@ -117,6 +120,7 @@ func (x *Proxy) openStack(memory int64) (err error) {
 
 func newProxy(cfg Config, streamMemory int64) *Proxy {
 	x := &Proxy{cfg: cfg, started: make(chan struct{}), resets: newResetter(cfg.Write)}
+	x.budget.Pool = cfg.Pool
 	x.budget.SetLimit(streamMemory)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
@@ -125,24 +129,8 @@ func newProxy(cfg Config, streamMemory int64) *Proxy {
 // MTU returns the size of the largest packet that the proxy sends to a host.
 func (x *Proxy) MTU() int { return max(x.cfg.MTU, minMTU) }
 
-// SetMemory changes Config.Memory of a proxy with a stack. Lowering it ends no connection.
-func (x *Proxy) SetMemory(bytes int64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.cfg.Memory = bytes
-	x.budget.SetLimit(bytes / streamShare)
-	if x.Stack != nil {
-		x.Stack.SetMemory(bytes - bytes/streamShare)
-	}
-}
-
-// MemoryHeld returns how much of Config.Memory a proxy with a stack is using, in bytes.
-func (x *Proxy) MemoryHeld() int64 {
-	if !x.HasStarted() {
-		return 0
-	}
-	return x.budget.Used() + x.Stats().Memory.Held
-}
+// IsFull reports whether split mode is in use and has no memory for a further connection.
+func (x *Proxy) IsFull() bool { return x.HasStarted() && !x.budget.HasRoom() }
 
 // Close resets all connections to the hosts.
 func (x *Proxy) Close() (err error) {

@@ -105,7 +105,11 @@ func (c *conn) fail(cause error) {
 		c.recordAttempt(monitor.Unknown)
 	} else {
 		c.recordAttempt(resultOf(outcomeOf(cause)))
-		c.peer.counts.Failed++
+		if errors.Is(cause, netstack.ErrFull) {
+			c.peer.countOverflows(1)
+		} else {
+			c.peer.counts.Failed++
+		}
 		c.stream.Refuse(now, outcomeOf(cause))
 	}
 	c.close(now)

@@ -20,13 +20,12 @@ type Stack struct {
 	servers map[netip.AddrPort]bool
 }
 
-// NewStack takes the MTU of the TUN interface and the memory limit for connections in bytes. Zero
-// selects the default for either.
-func NewStack(cfg netstack.TerminateConfig, mtu int, memory int64) (*Stack, error) {
-	if mtu > 0 {
-		mtu = max(mtu, minStackMTU)
+// NewStack returns a stack for the given servers. The MTU is that of the TUN interface.
+func NewStack(cfg netstack.TerminateConfig, stack netstack.StackConfig) (*Stack, error) {
+	if stack.MTU > 0 {
+		stack.MTU = max(stack.MTU, minStackMTU)
 	}
-	inner, err := netstack.NewStack(netstack.StackConfig{MTU: mtu, Memory: memory})
+	inner, err := netstack.NewStack(stack)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func newStack(t *testing.T, plain netip.AddrPort, certificate tls.Certificate) *
 	f := netstack.NewTLSFront(netstack.TLSFrontConfig{
 		To: plain, Config: func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{certificate}} },
 	})
-	a, err := NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*netstack.TLSFront{tlsServer4: f, tlsServer6: f}}, 0, 0)
+	a, err := NewStack(netstack.TerminateConfig{TLS: map[netip.AddrPort]*netstack.TLSFront{tlsServer4: f, tlsServer6: f}}, netstack.StackConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/probe"
+	"sheaf/internal/connmem"
 	"sheaf/netstack"
 	"sheaf/netstack/vsock"
 )
@@ -32,9 +33,9 @@ type Stack struct {
 // GuestSource returns the IPv4 or IPv6 source address of the vsock guest at a port, if it has one.
 type GuestSource func(port string, is4 bool) netip.Addr
 
-// NewStack returns a stack that accepts no connections until Start is called.
-func NewStack(cfg *config.Config, prober *probe.Prober, log *slog.Logger) (*Stack, error) {
-	stack, err := netstack.NewStack(netstack.StackConfig{Addresses: config.List(cfg.Address), Memory: cfg.Memory.Connections})
+// NewStack returns a stack that accepts no connections until Start is called. The pool may be nil.
+func NewStack(cfg *config.Config, pool *connmem.Pool, prober *probe.Prober, log *slog.Logger) (*Stack, error) {
+	stack, err := netstack.NewStack(netstack.StackConfig{Addresses: config.List(cfg.Address), Memory: cfg.Memory.Connections, Pool: pool})
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"sheaf/internal/connmem"
 )
 
 const ms = time.Millisecond
@@ -49,6 +51,8 @@ func newPair(t testing.TB) *pair {
 	p := &pair{t: t, now: time.Second, site: new(end), hub: new(end)}
 	for _, e := range []*end{p.site, p.hub} {
 		e.budget.SetLimit(1 << 40)
+		e.budget.Pool = new(connmem.Pool)
+		e.budget.Pool.SetLimit(1 << 40)
 		e.Session = NewSession(&e.budget, 5*ms)
 		e.SetExtended(true)
 	}
@@ -163,7 +167,7 @@ func (p *pair) wantRead(s *Stream, want string, wantErr error) {
 func (p *pair) wantNothingHeld() {
 	p.t.Helper()
 	for _, e := range []*end{p.site, p.hub} {
-		if e.Len() != 0 || e.Session.accepted != 0 || e.budget.Used() != 0 || !e.Settled() {
+		if e.Len() != 0 || e.Session.accepted != 0 || e.budget.Used() != 0 || e.budget.Pool.Used() != 0 || !e.Settled() {
 			p.t.Fatalf("%d streams, %d accepted, %d bytes reserved, settled: %v", e.Len(), e.Session.accepted, e.budget.Used(), e.Settled())
 		}
 	}

@@ -42,6 +42,7 @@ type Session struct {
 	// within a frame, so only those up to this one are duplicates.
 	priorSerial uint32
 	fullUntil   time.Duration
+	overflows   uint64
 
 	// A stream with something to send waits in fresh for its first segment, and then takes turns
 	// with the others in backlogged, as in RFC 8290.
@@ -114,7 +115,7 @@ func (ss *Session) Open(now time.Duration, key Key, d Delivery) (*Stream, error)
 	if err := ss.CanOpen(now, key); err != nil {
 		return nil, err
 	}
-	if !ss.budget.admit(Cost) {
+	if !ss.budget.admit() {
 		return nil, ErrFull // Another session has just taken the room.
 	}
 	if old := ss.streams[key]; old != nil {
@@ -146,10 +147,9 @@ func (ss *Session) CanOpen(now time.Duration, key Key) error {
 		}
 		return ErrInUse
 	}
-	if now < ss.fullUntil || len(ss.streams)-ss.accepted >= MaxStreams || !ss.budget.admit(Cost) {
+	if now < ss.fullUntil || len(ss.streams)-ss.accepted >= MaxStreams || !ss.budget.HasRoom() {
 		return ErrFull
 	}
-	ss.budget.release(Cost)
 	return nil
 }
 
@@ -205,6 +205,9 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	return nil, nil
 }
 
+// Overflows returns how many of the peer's streams the budget has had no room for.
+func (ss *Session) Overflows() uint64 { return ss.overflows }
+
 // accept creates the stream that g opens. Its SYN waits for the first data.
 func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Stream, error) {
 	if old := ss.streams[g.Key]; old != nil {
@@ -217,11 +220,12 @@ func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Strea
 	s := ss.add(g.Key, 0)
 	s.peerISN, s.in.next = g.seq, 1
 	s.serial, s.asked = g.seq*isnInverse, g.flags&flagPSH != 0
-	if permitted && ss.budget.admit(Cost) {
+	if permitted && ss.budget.admit() {
 		s.reserved = Cost
 		return s, nil
 	}
 	if permitted {
+		ss.overflows++
 		s.Refuse(now, NoRoom)
 	} else {
 		s.Refuse(now, Refused)

@@ -279,8 +279,17 @@ func (s *Stream) grow(n int64) bool {
 }
 
 func (s *Stream) shrink(n int64) {
-	s.session.budget.release(n)
+	s.session.budget.charge(-n)
 	s.reserved -= n
+}
+
+// releaseMemory returns all that the stream holds of the budget. A refused stream holds nothing.
+func (s *Stream) releaseMemory() {
+	if s.reserved > 0 {
+		s.shrink(s.reserved - Cost)
+		s.session.budget.leave()
+		s.reserved = 0
+	}
 }
 
 func (s *Stream) notify() {
@@ -416,7 +425,7 @@ func (s *Stream) settle() {
 		s.detach()
 	}
 	if s.closed && s.out.data.small() {
-		s.shrink(s.reserved)
+		s.releaseMemory()
 		s.out.capacity = 0
 	}
 }

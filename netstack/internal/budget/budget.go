@@ -11,6 +11,8 @@ import (
 	"errors"
 	"math/bits"
 	"sync/atomic"
+
+	"sheaf/internal/connmem"
 )
 
 // These costs are in bytes. TestMemoryOfStalledConnections compares them with Go's heap statistics.
@@ -39,6 +41,9 @@ var ErrFull = errors.New("stack: no memory for another connection")
 
 // A Budget counts the memory of a set of connections. It is safe for concurrent use.
 type Budget struct {
+	// Pool, if set, is charged as well, and limits the budget to what other connections leave. It must be set before use.
+	Pool *connmem.Pool
+
 	maxShare int64
 	limit    atomic.Int64
 	admitted atomic.Int64
@@ -57,21 +62,29 @@ func (b *Budget) SetLimit(limit int64) { b.limit.Store(limit) }
 
 // Admit reserves n bytes until they are released, and reports whether there was room.
 func (b *Budget) Admit(n int64) bool {
-	if b.admitted.Add(n)+b.buffered.Load() > b.Limit() {
-		b.Release(n)
+	if b.admitted.Add(n)+b.buffered.Load() > b.limit.Load() || !b.Pool.Reserve(n) {
+		b.admitted.Add(-n)
 		return false
 	}
 	return true
 }
 
 // Release returns bytes that Admit has reserved.
-func (b *Budget) Release(n int64) { b.admitted.Add(-n) }
+func (b *Budget) Release(n int64) {
+	b.admitted.Add(-n)
+	b.Pool.Release(n)
+}
 
 // Charge records that buffers have grown by n bytes, or shrunk if n is negative.
-func (b *Budget) Charge(n int64) { b.buffered.Add(n) }
+func (b *Budget) Charge(n int64) {
+	b.buffered.Add(n)
+	b.Pool.Charge(n)
+}
 
-// Limit returns the size of the budget.
-func (b *Budget) Limit() int64 { return b.limit.Load() }
+// Limit returns the size of the budget, as far as the pool has room for it.
+func (b *Budget) Limit() int64 {
+	return min(b.limit.Load(), b.admitted.Load()+b.buffered.Load()+max(b.Pool.Room(), 0))
+}
 
 // Admitted returns the bytes that Admit has reserved.
 func (b *Budget) Admitted() int64 { return b.admitted.Load() }
@@ -84,7 +97,8 @@ func (b *Budget) Room(n int64) int64 { return (b.Limit() - b.admitted.Load() - b
 
 // spare returns how much the buffers may still grow together.
 func (b *Budget) spare() int64 {
-	return min(b.Limit()/2, b.Limit()-b.admitted.Load()) - b.buffered.Load()
+	limit := b.limit.Load()
+	return min(min(limit/2, limit-b.admitted.Load())-b.buffered.Load(), b.Pool.Spare())
 }
 
 // Share returns how much one direction of a connection may hold now. It is a power of two so that
@@ -100,5 +114,6 @@ func (b *Budget) ReceiveBuffer() int64 { return max(b.Share()/2, MinReceive) }
 // Tight reports whether memory is scarce. Connections should then read only what they can send at
 // once, so that stalled connections leave the spare memory to active ones.
 func (b *Budget) Tight() bool {
-	return b.buffered.Load() > b.Limit()/16 || b.spare() < max(b.Limit()/16, 4*ChunkSize)
+	margin := b.Limit() / 16
+	return b.buffered.Load() > margin || b.spare() < max(margin, 4*ChunkSize)
 }

@@ -1,0 +1,68 @@
+package limit
+
+import "sheaf/internal/connmem"
+
+// This file divides the limit of the process between the peers and the connections that end in the gateway.
+
+// A level is a part of the process's limit, in 32nds.
+type level int64
+
+func (n level) of(limit int64) int64 { return limit / 32 * int64(n) }
+
+// These levels apply to all memory together. Their order keeps newcomers from disturbing connected peers.
+// The garbage collector has the rest of the limit, and the unused part of every reservation.
+const (
+	admitLevel   level = 26 // No further peer is admitted.
+	connectLevel level = 28 // The connections' pool is full.
+	shedLevel    level = 29 // The largest peer gets smaller tables.
+)
+
+const (
+	// maxPool leaves room for further peers, however many connections the first ones open.
+	maxPool level = 22
+	// minPool lets a small router carry about 60 split connections, whatever else it holds.
+	minPool = 4 << 20
+)
+
+// Connections returns the pool of the connections that end in the gateway. Its size follows what the
+// peers leave of the limit.
+func (l *Ledger) Connections() *connmem.Pool { return &l.connections }
+
+// SetDefaultPool sets the size of the connections' pool in a process without a limit.
+func (l *Ledger) SetDefaultPool(bytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.defaultPool = bytes
+	l.resizePool()
+}
+
+// SetMeasured records the live memory of the process. Whatever exceeds the ledger's own figures then
+// counts as well, such as handshakes, the transports' buffers and the peers that are not connected.
+// It only holds newcomers back and never sheds a peer, because unauthenticated clients can raise it.
+func (l *Ledger) SetMeasured(live int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	needed := live + live/8 // Unlike a reservation, a measurement includes no room for garbage.
+	l.untracked = max(needed-l.committed-l.connections.Used(), 0)
+	l.resizePool()
+}
+
+// used returns all memory that counts against the limit. The caller holds mu.
+func (l *Ledger) used() int64 { return l.committed + l.connections.Used() + l.untracked }
+
+// resizePool gives the connections what the rest of the process leaves. The caller holds mu.
+func (l *Ledger) resizePool() {
+	if l.limit == 0 {
+		l.connections.SetLimit(l.defaultPool)
+		return
+	}
+	left := connectLevel.of(l.limit) - l.committed - l.untracked
+	l.connections.SetLimit(min(max(left, minPool), maxPool.of(l.limit), connmem.Unlimited))
+}
+
+// maxHeld returns how much the peers' epochs may hold together. The caller holds mu.
+func (l *Ledger) maxHeld() int64 {
+	connections := min(l.connections.Used(), maxPool.of(l.limit)) // The limit may have been lowered.
+	peers := min(l.limit/4*3, shedLevel.of(l.limit)-connections)
+	return max(peers-l.admitted*transportBytes, 0)
+}

@@ -1,0 +1,90 @@
+// Package connmem counts the memory of all connections that end in a gateway: those of its TCP/IP
+// stacks, its relayed sockets and the streams of split mode.
+//
+// A connection reserves the fixed amount that it needs to make progress, or is refused. Larger buffers
+// only make it faster, and are charged as they grow. As the pool fills, the buffers stop growing, then
+// split mode takes no more connections, and finally the stacks refuse them too. No connection is ended.
+package connmem
+
+import (
+	"math"
+	"sync/atomic"
+)
+
+// Unlimited is a size that is never reached, and that can be multiplied a little without overflow.
+const Unlimited = math.MaxInt64 / 16
+
+// marginShare is the inverse of the part of a pool that reservations leave to the buffers, so that the
+// connections of a full gateway can still transfer at speed.
+const marginShare = 32
+
+// A Pool is the memory that connections share. It is safe for concurrent use. A nil Pool has no limit
+// and counts nothing.
+type Pool struct{ limit, reserved, buffered atomic.Int64 }
+
+// weigh returns how much of the limit reservations take. They cover a connection that is stalled in both
+// directions. A slow link or a host that does not read stalls only one, which needs two thirds of that.
+func weigh(reserved int64) int64 { return reserved * 2 / 3 }
+
+// SetLimit sets the size of the pool in bytes. Lowering it takes nothing back.
+func (p *Pool) SetLimit(bytes int64) { p.limit.Store(bytes) }
+
+// Used returns how much of the limit is reserved or charged.
+func (p *Pool) Used() int64 { return weigh(p.reserved.Load()) + p.buffered.Load() }
+
+// Room returns the most that Reserve would grant now. It is negative if the pool is overfull.
+func (p *Pool) Room() int64 { return p.room(1) }
+
+// StreamRoom is like Room for ReserveStream.
+func (p *Pool) StreamRoom() int64 { return p.room(2) }
+
+func (p *Pool) room(margins int64) int64 {
+	if p == nil {
+		return Unlimited
+	}
+	limit := p.limit.Load()
+	available := limit - margins*limit/marginShare - p.buffered.Load()
+	return available*3/2 - p.reserved.Load() // The factor is the inverse of that in weigh.
+}
+
+// Reserve takes n bytes for a new connection until they are released, and reports whether there was room.
+func (p *Pool) Reserve(n int64) bool { return p.reserve(n, (*Pool).Room) }
+
+// ReserveStream is like Reserve for a stream of split mode. It fails earlier, because the client can use
+// packet mode instead, whereas a client that a stack refuses has no other way.
+func (p *Pool) ReserveStream(n int64) bool { return p.reserve(n, (*Pool).StreamRoom) }
+
+func (p *Pool) reserve(n int64, room func(*Pool) int64) bool {
+	if p == nil {
+		return true
+	}
+	p.reserved.Add(n)
+	if room(p) < 0 {
+		p.Release(n)
+		return false
+	}
+	return true
+}
+
+// Release returns bytes that were reserved.
+func (p *Pool) Release(n int64) {
+	if p != nil {
+		p.reserved.Add(-n)
+	}
+}
+
+// Charge records that buffers have grown by n bytes, or shrunk if n is negative.
+func (p *Pool) Charge(n int64) {
+	if p != nil {
+		p.buffered.Add(n)
+	}
+}
+
+// Spare returns how much the buffers may still grow together. They get half of what the reservations
+// leave, so that stalled connections cannot keep new ones out.
+func (p *Pool) Spare() int64 {
+	if p == nil {
+		return Unlimited
+	}
+	return (p.limit.Load()-weigh(p.reserved.Load()))/2 - p.buffered.Load()
+}
