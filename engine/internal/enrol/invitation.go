@@ -141,6 +141,9 @@ func (inv *Invitation) issue(cfg *config.Config) (Token, error) {
 	if err != nil {
 		return Token{}, err
 	}
+	if err := checkOwnEndpoint(cfg, key.Fingerprint()); err != nil {
+		return Token{}, err
+	}
 	store := Store(cfg.Enrol.Directory)
 	if err := inv.checkOthers(store.sweep(time.Now(), key.Fingerprint())); err != nil {
 		return Token{}, err
