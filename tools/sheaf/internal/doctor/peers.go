@@ -71,6 +71,7 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 	for i := range d.running.Peers {
 		running[d.running.Peers[i].Name] = &d.running.Peers[i]
 	}
+	verified := d.verifyStandbys(ctx, running)
 	fixes := make([]chan string, len(d.cfg.Peers)) // The paths to peers that are down are tested concurrently.
 	for i := range d.cfg.Peers {
 		if p, s := &d.cfg.Peers[i], running[d.cfg.Peers[i].Name]; s != nil && !s.Connected && !s.Up && !s.Standby() {
@@ -88,7 +89,7 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 		case len(s.Symptoms.Clones) > 0:
 			d.fail("peer", fixClonedKey, "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Standby():
-			d.ok("peer", "%s is on standby, because another hub of group %s is in use", p.Name, s.Group)
+			d.reportStandby(p, verified[i])
 		case s.Up:
 			d.ok("peer", "%s is up over %s with %s, %s", p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
 		case lookups[i] != nil && !d.resolve(p, lookups[i]): // resolve has reported the problem.

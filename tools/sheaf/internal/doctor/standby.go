@@ -1,0 +1,69 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/view"
+	"sheaf/tunnel"
+)
+
+var errNoKey = errors.New("there is no usable key")
+
+// verifyStandbys starts to test whether the hubs that are not in use would accept this site. The result has
+// one entry per peer, which is nil unless the peer is on standby.
+func (d *doctor) verifyStandbys(ctx context.Context, running map[string]*engine.PeerStatus) []chan error {
+	results := make([]chan error, len(d.cfg.Peers))
+	for i := range results {
+		p := &d.cfg.Peers[i]
+		if s := running[p.Name]; s != nil && s.Standby() {
+			results[i] = make(chan error, 1)
+			go func() { results[i] <- d.verify(ctx, p) }()
+		}
+	}
+	return results
+}
+
+// reportStandby waits for the test of one such hub, and reports it.
+func (d *doctor) reportStandby(hub *engine.Peer, result <-chan error) {
+	err := <-result
+	if err == nil {
+		d.ok("peer", "%s is on standby, and accepts this site's key", hub.Name)
+		return
+	}
+	why := view.PeerError(hub.Name, err.Error())
+	switch _, deferred := errors.AsType[*tunnel.Deferral](err); {
+	case errors.Is(err, errNoKey):
+		d.warn("peer", "fix the key first", "%s is on standby, and was not tested: %s", hub.Name, why)
+	case slices.Contains(d.transports(), tunnel.Plain):
+		d.skip("peer", "%s is on standby, and cannot be tested over the plain transport", hub.Name)
+	case deferred:
+		d.warn("peer", "run sheaf doctor on that hub", "%s is on standby, and takes no sites at present: %s", hub.Name, why)
+	case errors.Is(err, tunnel.ErrRefused):
+		d.fail("peer", "copy this site's peer file or [[peer]] table from the hub in use to that hub, and reload it",
+			"%s is on standby, and would refuse this site: it does not know the key %v", hub.Name, d.key.Fingerprint())
+	default:
+		d.fail("peer", d.fixForCause(hub.Endpoint, engine.CauseOf(err)), "%s is on standby, and could not take over: %s", hub.Name, why)
+	}
+}
+
+// verify is [tunnel.Tunnel.Verify] with the gateway's key and transports. It opens no lane, so the hub
+// does not announce the site's routes.
+func (d *doctor) verify(ctx context.Context, hub *engine.Peer) error {
+	if d.key == nil {
+		return errNoKey
+	}
+	keys, err := hub.Fingerprint.Parse()
+	if err != nil {
+		return err
+	}
+	t, err := tunnel.New(tunnel.Config{Key: *d.key, Carriers: d.transports(), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	return t.Verify(ctx, tunnel.PeerConfig{Name: hub.Name, Fingerprints: keys, Endpoint: hub.Endpoint})
+}
