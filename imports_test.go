@@ -48,20 +48,22 @@ var layers = map[string]string{
 
 	"tools/replay/msglog/internal/logformat": "",
 
-	"tools/sheaf/internal/doctor":    "internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials",
+	"tools/sheaf/internal/doctor":    "internal/siteidentity tools/sheaf/internal/identitycmd internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials",
 	"tools/sheaf/internal/replaycmd": "internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
-	"tools/sheaf/internal/enrolcmd":  "internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel",
+	"tools/sheaf/internal/enrolcmd":  "internal/siteidentity tools/sheaf/internal/identitycmd internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel",
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/configedit internal/setting engine engine/config engine/status tunnel",
 	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/setting engine engine/status",
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
-	"engine":                            "internal/binding internal/lanecore internal/setting internal/configedit internal/split/hold internal/split/stream parsers engine/ netstack netstack/system parsers/ip tunnel",
+	"tools/sheaf/internal/identitycmd": "internal/siteidentity tools/sheaf/internal/cli tools/sheaf/internal/display engine",
+
+	"engine":                            "internal/siteidentity internal/binding internal/lanecore internal/setting internal/configedit internal/split/hold internal/split/stream parsers engine/ netstack netstack/system parsers/ip tunnel",
 	"engine/internal/roster":            "engine/config internal/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
 	"engine/internal/settings":          "parsers internal/binding engine/config engine/status engine/wire tunnel",
 	"engine/internal/hubs":              "engine/config engine/internal/health engine/internal/peers engine/internal/routes engine/internal/selector engine/status tunnel",
@@ -74,7 +76,7 @@ var layers = map[string]string{
 	"engine/internal/admin":             "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link netstack/system tunnel",
 	"engine/internal/vm":                "engine/config engine/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":         "engine/config engine/internal/probe netstack netstack/vsock",
-	"engine/internal/tlsterm":           "engine/config engine/status engine/credentials netstack netstack/system parsers/ip",
+	"engine/internal/tlsterm":           "internal/siteidentity engine/config engine/status engine/credentials netstack netstack/system parsers/ip",
 	"engine/internal/tlskeys":           "engine/config engine/status engine/aggregate/seal engine/keylog parsers",
 	"engine/internal/peerdir":           "engine/config internal/configedit netstack/system",
 	"internal/configedit":               "engine/config engine/status netstack/system tunnel",
@@ -88,7 +90,7 @@ var layers = map[string]string{
 	"engine/internal/limit":             "engine/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":           "engine/internal/packet engine/internal/probe engine/status parsers/ip tunnel",
 	"engine/internal/verdict":           "engine/internal/probe engine/internal/conntrack engine/internal/monitor engine/internal/split engine/status tunnel",
-	"engine/internal/enrol":             "internal/binding internal/setting engine/config internal/configedit engine/internal/settings netstack netstack/system tunnel",
+	"engine/internal/enrol":             "internal/siteidentity internal/statedir internal/binding internal/setting engine/config internal/configedit engine/internal/settings netstack netstack/system tunnel",
 	"engine/internal/billing":           "engine/status engine/bill engine/internal/calendar engine/internal/monthfile",
 	"engine/internal/calendar":          "std",
 	"engine/internal/monthfile":         "std engine/internal/calendar",
@@ -173,6 +175,8 @@ var layers = map[string]string{
 
 	"internal/secretfile":          "std netstack/system",
 	"internal/durable/durabletest": "std",
+	"internal/statedir":            "std netstack/system",
+	"internal/siteidentity":        "std internal/statedir engine/config engine/status tunnel",
 	"internal/dial":                "std",
 	"internal/natsinfo":            "std",
 

@@ -30,6 +30,7 @@ import (
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/trial"
 	"sheaf/engine/logs"
+	"sheaf/internal/siteidentity"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )
@@ -66,6 +67,7 @@ type Gateway struct {
 
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
+	identities *siteidentity.Sweeper
 	memory     limit.Ledger
 	history    monitor.History
 	admin      *admin.Server
@@ -127,6 +129,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	g.peers.Start(running)
 	parts.Go(func() { g.roster.Watch(running) })
 	parts.Go(func() { g.enrolment.Watch(running) })
+	parts.Go(func() { g.identities.Run(running) })
 	parts.Go(func() { g.guard.Run(running, g.hasBadPeerFile) })
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })

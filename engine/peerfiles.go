@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/configedit"
+	"sheaf/internal/siteidentity"
 	"sheaf/tunnel"
 )
 
@@ -51,8 +52,8 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 	return applied, err
 }
 
-// ForgetPeer deletes a peer's file, and reports whether a running gateway has disconnected the peer.
-// The client may be nil.
+// ForgetPeer deletes a peer's file and its identities at the broker, and reports whether a running
+// gateway has disconnected the peer. The client may be nil.
 func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
 	if slices.ContainsFunc(cfg.Peers, func(p Peer) bool { return p.Name == name }) {
 		return false, fmt.Errorf(`%s is a [[peer]] table of the configuration: delete it there, and run "sheaf reload"`, name)
@@ -60,6 +61,26 @@ func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (appli
 	if err := checkPeersDir(cfg); err != nil {
 		return false, err
 	}
+	if err := tabledir.CheckName(name); err != nil {
+		return false, err
+	}
+	site := siteidentity.Site(name)
+	text, _ := config.ReadPeerFile(tabledir.Path(cfg.PeersDir, name)) // Without a valid file, the name has to do.
+	if p, err := config.ParsePeer(name, text); err == nil {
+		site = siteidentity.Peer(p)
+	}
+	applied, err = removePeerFile(ctx, cfg, c, name)
+	forgetErr := siteidentity.StoreOf(cfg).Forget(site, func() []Peer {
+		remaining, _ := InspectPeers(cfg)
+		return remaining
+	})
+	if forgetErr != nil {
+		err = errors.Join(err, fmt.Errorf("deleting the identities of %s: %w", name, forgetErr))
+	}
+	return applied, err
+}
+
+func removePeerFile(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
 	switch err := configedit.RemovePeer(cfg.PeersDir, name); {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, fmt.Errorf("%s has no file for a peer %q", cfg.PeersDir, name)

@@ -26,6 +26,7 @@ import (
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/underlay"
+	"sheaf/internal/siteidentity"
 	"sheaf/tunnel"
 )
 
@@ -119,7 +120,9 @@ func (g *Gateway) openTLS() (err error) {
 	g.closers.push(g.tlsKeys.Close)
 	owner := func(a netip.Addr) string { return g.router.ShareOf(a) } // The router does not exist yet.
 	g.tlsKeys.ShareAmong(owner)
-	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Log: g.log})
+	site := func(a netip.Addr) *Peer { return g.roster.Settings(g.router.SoleSource(a)) }
+	g.identities = siteidentity.NewSweeper(siteidentity.StoreOf(g.cfg), g.roster, g.log)
+	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Site: site, Log: g.log})
 	return err
 }
 

@@ -236,7 +236,7 @@ func (b socketBackend) Establish(_ context.Context, session *tlsproxy.Session) (
 // dialBackend connects to the server that stands behind the address that the client asked for.
 func (t *Terminator) dialBackend(client, server netip.AddrPort) (backend, error) {
 	if upstream := t.cfg.Upstreams[server]; upstream != nil {
-		return tlsproxy.Connect(t.ctx, upstream, t.cfg.Limits.DialTimeout)
+		return tlsproxy.Connect(t.ctx, upstream, client, t.cfg.Limits.DialTimeout)
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/enrolcmd"
+	"sheaf/tools/sheaf/internal/identitycmd"
 	"sheaf/tools/sheaf/internal/peercmd"
 	"sheaf/tools/sheaf/internal/replaycmd"
 	"sheaf/tools/sheaf/internal/rotatecmd"
@@ -41,7 +42,7 @@ SHEAF_CONFIG names another file.`,
 	addGroup(root, "Find out whether it helps", replaycmd.New(), newDemo())
 	addGroup(root, "Set up a hub and its sites", append(enrolcmd.New(runGateway), newUp())...)
 	addGroup(root, "Watch the sites and lower the bill", newStatus(), peercmd.New(), setcmd.New(), newDoctor())
-	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), newDown())
+	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), identitycmd.New(), newDown())
 	addGroup(root, "Configure by hand", newKeygen(), newRoute(), newPort())
 	help := addGroup(root, "Diagnose and get help", newPing(), newBugreport(), newVersion(), newMan())
 	root.SetHelpCommandGroupID(help)

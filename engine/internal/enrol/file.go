@@ -8,47 +8,10 @@ import (
 	"path/filepath"
 
 	"sheaf/internal/durable"
+	"sheaf/internal/statedir"
 	"sheaf/netstack/system"
 	"sheaf/tunnel"
 )
-
-// inheritOwner gives what root has created to the owner of its directory. Root issues
-// invitations, but the gateway that redeems them may run as another user.
-func inheritOwner(dir *os.Root, chown func(uid, gid int) error) error {
-	info, err := dir.Stat(".")
-	if err != nil {
-		return err
-	}
-	if uid, gid, ok := system.Owner(info); ok && uid != 0 && os.Geteuid() == 0 {
-		return chown(uid, gid)
-	}
-	return nil
-}
-
-// ensureDir opens a directory. If it is missing, ensureDir creates it and any missing parents
-// with the given mode, whatever the umask, and with the owner of the existing parent.
-func ensureDir(path string, mode fs.FileMode) (*os.Root, error) {
-	path = filepath.Clean(path)
-	if dir, err := os.OpenRoot(path); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(path) == path {
-		return dir, err
-	}
-	parent, err := ensureDir(filepath.Dir(path), mode)
-	if err != nil {
-		return nil, err
-	}
-	defer parent.Close()
-	name := filepath.Base(path)
-	if err = parent.Mkdir(name, mode); err == nil {
-		err = errors.Join(parent.Chmod(name, mode), inheritOwner(parent, func(uid, gid int) error { return parent.Lchown(name, uid, gid) }))
-	}
-	if err == nil || errors.Is(err, fs.ErrExist) {
-		err = durable.SyncDir(parent)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("creating %s: %w", path, err)
-	}
-	return parent.OpenRoot(name)
-}
 
 // keyName is the name of the key file beside the configuration. The systemd unit expects it.
 const keyName = "key"
@@ -58,7 +21,7 @@ type configDir struct{ *os.Root }
 
 // openConfigDir returns the directory of a configuration file, once it is known to be writable.
 func openConfigDir(file string) (configDir, error) {
-	root, err := ensureDir(filepath.Dir(file), 0o755)
+	root, err := statedir.Ensure(filepath.Dir(file), 0o755)
 	if err != nil {
 		return configDir{}, err
 	}

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/binding"
+	"sheaf/internal/statedir"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -65,7 +66,7 @@ func Init(o InitOptions) (created bool, err error) {
 	if _, err := dir.ensureKey(); err != nil {
 		return false, err
 	}
-	peers, err := ensureDir(filepath.Join(cmp.Or(o.StateDir, dir.Name()), peersName), 0o755)
+	peers, err := statedir.Ensure(filepath.Join(cmp.Or(o.StateDir, dir.Name()), peersName), 0o755)
 	if err != nil {
 		return false, err
 	}

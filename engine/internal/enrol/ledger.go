@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/internal/durable"
+	"sheaf/internal/statedir"
 	"sheaf/tunnel"
 )
 
@@ -146,12 +147,12 @@ func (l *ledger) save() error {
 	if len(b) > maxLedgerSize {
 		return fmt.Errorf("the record of assignments would be larger than %d MiB", maxLedgerSize>>20)
 	}
-	dir, err := ensureDir(string(l.store), 0o700)
+	dir, err := statedir.Ensure(string(l.store), 0o700)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	err = durable.ReplaceIn(dir, ledgerFile, b, func(f *os.File) error { return inheritOwner(dir, f.Chown) })
+	err = durable.ReplaceIn(dir, ledgerFile, b, func(f *os.File) error { return statedir.InheritOwner(dir, f.Chown) })
 	l.unsaved = err != nil
 	return err
 }

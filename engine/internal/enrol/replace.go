@@ -118,7 +118,7 @@ func (s *Server) replace(id string, inv *Invitation, key tunnel.Fingerprint, req
 	if err := req.fit(g); err != nil {
 		return a, refuseUnused(err)
 	}
-	return a, s.commit(id, key, a, func() error {
+	return a, s.commit(id, inv, key, a, func() error {
 		err := s.roster.ReplaceKey(p, key)
 		if err == nil {
 			s.log.Info("peer replaced", "peer", p.Name, "revoked", p.Fingerprint)

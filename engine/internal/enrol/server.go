@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/binding"
 	"sheaf/internal/setting"
+	"sheaf/internal/siteidentity"
 	"sheaf/tunnel"
 )
 
@@ -310,16 +311,23 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *r
 	if err := req.fit(newGrant(s.cfg, &inv, a)); err != nil {
 		return a, refuseUnused(err)
 	}
-	return a, s.commit(id, key, a, func() error { return s.roster.AddPeer(inv.peer(key, a)) })
+	return a, s.commit(id, &inv, key, a, func() error { return s.roster.AddPeer(inv.peer(key, a)) })
 }
 
 // commit takes a use of an invitation, and calls save to put the site's key into effect. The use is
 // recorded first, so that no crash can lead to more keys than uses. The caller holds mu.
-func (s *Server) commit(id string, key tunnel.Fingerprint, a Assignment, save func() error) error {
+func (s *Server) commit(id string, inv *Invitation, key tunnel.Fingerprint, a Assignment, save func() error) error {
 	if err := s.store().claim(id, key, a); err != nil {
 		return err
 	}
-	if err := save(); err != nil {
+	// The site gets the invitation's identities, or else those of the peer that it replaces.
+	sources := []siteidentity.Holder{siteidentity.Invitation(id, inv.Name, inv.Expires)}
+	if inv.isReplacement() {
+		replaced, _ := inv.Replaces.Parse() // The store has validated them.
+		replaced = slices.DeleteFunc(replaced, func(k tunnel.Fingerprint) bool { return s.roster.NameOf(k) != a.Name })
+		sources = append(sources, siteidentity.Site(a.Name, replaced...))
+	}
+	if err := siteidentity.StoreOf(s.cfg).Enrol(siteidentity.Site(a.Name, key), sources, save); err != nil {
 		return errors.Join(err, s.store().release(id, key))
 	}
 	return s.confirm(id, key)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"sheaf/internal/durable"
+	"sheaf/internal/statedir"
 	"sheaf/netstack/boundedfile"
 	"sheaf/tunnel"
 )
@@ -101,7 +102,7 @@ func writeRecord[T any](dir *os.Root, name string, data T) error {
 	if err != nil {
 		return err
 	}
-	return durable.CreateIn(dir, name, b, func(f *os.File) error { return inheritOwner(dir, f.Chown) })
+	return durable.CreateIn(dir, name, b, func(f *os.File) error { return statedir.InheritOwner(dir, f.Chown) })
 }
 
 // change applies a durable change to the directory of an existing invitation.
@@ -118,7 +119,7 @@ func (s Store) change(id string, apply func(*os.Root) error) error {
 }
 
 func (s Store) add(t Token, inv Invitation) error {
-	dir, err := ensureDir(s.path(t.ID(), ""), 0o700)
+	dir, err := statedir.Ensure(s.path(t.ID(), ""), 0o700)
 	if err != nil {
 		return err
 	}

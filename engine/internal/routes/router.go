@@ -87,6 +87,16 @@ func (r *Router) ShareOf(a netip.Addr) string {
 	return ""
 }
 
+// SoleSource returns the peer that has sent every packet from the tunnel with the source address a.
+// The inbound filter drops such packets from all others. The result is nil if no peer, or more than
+// one, may use the address.
+func (r *Router) SoleSource(a netip.Addr) *peers.Peer {
+	if route := r.Locate(a).Route; route != nil && len(route.Sources) == 1 {
+		return route.Sources[0]
+	}
+	return nil
+}
+
 // mayClaim reports whether a peer's prefix covers an address that it contains. A default route does
 // not cover link-local, loopback, multicast or IPv4-mapped addresses.
 func mayClaim(p netip.Prefix, a netip.Addr) bool {

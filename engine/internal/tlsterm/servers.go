@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/siteidentity"
 	"sheaf/netstack"
 )
 
@@ -22,7 +23,9 @@ type Gateway struct {
 	KeyLog func() io.Writer
 	// Owner names the peer whose share of the connections and sessions a client uses. It may be nil.
 	Owner func(client netip.Addr) string
-	Log   *slog.Logger
+	// Site returns the only peer that can send from a client's address, or nil. It may be nil.
+	Site func(client netip.Addr) *config.Peer
+	Log  *slog.Logger
 }
 
 // Servers holds the TLS servers and the upstreams of a gateway. The zero value has none.
@@ -54,7 +57,11 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 		if err != nil {
 			return Servers{}, err
 		}
-		all.upstreams = append(all.upstreams, newUpstream(u.Addresses(), u.To, client, g.Log))
+		opened := newUpstream(u.Addresses(), u.To, client, g.Log)
+		if siteidentity.AppliesTo(u) {
+			opened.siteOf, opened.identities = g.Site, siteidentity.StoreOf(cfg)
+		}
+		all.upstreams = append(all.upstreams, opened)
 	}
 	relays := all.TerminateConfig().Upstreams
 	for _, s := range all.servers {

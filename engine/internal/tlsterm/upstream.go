@@ -2,8 +2,10 @@ package tlsterm
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -13,8 +15,10 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"sheaf/engine/config"
 	"sheaf/engine/credentials"
 	"sheaf/engine/status"
+	"sheaf/internal/siteidentity"
 	"sheaf/netstack"
 	"sheaf/netstack/system"
 )
@@ -26,6 +30,10 @@ type upstream struct {
 	client *credentials.Client // client is nil for an unencrypted backend.
 	log    *slog.Logger
 	warn   rate.Sometimes
+
+	// siteOf is nil unless the upstream gets the sites' identities.
+	siteOf     func(client netip.Addr) *config.Peer
+	identities siteidentity.Store
 
 	mu    sync.Mutex
 	state status.Upstream
@@ -41,12 +49,43 @@ func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, 
 	return u
 }
 
+// tlsConfig returns the settings for one connection. They have no session cache, because a resumed
+// session would carry the identity of the site that created it.
 func (u *upstream) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error) {
 	cfg, err := u.client.ConfigFor(credentials.Device{Name: device.Identity, Certificate: device.Certificate})
-	if err == nil && len(cfg.NextProtos) == 0 && device.Protocol != "" {
+	if err != nil {
+		return nil, err
+	}
+	if len(cfg.NextProtos) == 0 && device.Protocol != "" {
 		cfg.NextProtos = []string{device.Protocol}
 	}
-	return cfg, err
+	var presented siteidentity.Fingerprint
+	if device.Certificate != nil {
+		presented = sha256.Sum256(device.Certificate.Raw)
+	}
+	u.offerIdentity(cfg, device.Address.Addr(), presented)
+	return cfg, nil
+}
+
+// offerIdentity lets a connection use an identity of the client's site. The choice waits until the
+// broker asks for a certificate, so it cannot fail at a broker that wants only a password.
+func (u *upstream) offerIdentity(cfg *tls.Config, client netip.Addr, presented siteidentity.Fingerprint) {
+	if u.siteOf == nil {
+		return
+	}
+	site := u.siteOf(client)
+	if site == nil {
+		return
+	}
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		switch pair, err := u.identities.Select(site, presented); {
+		case err != nil:
+			return nil, fmt.Errorf("%w %v: %w", credentials.ErrIdentity, client, err)
+		case pair != nil:
+			return pair, nil
+		}
+		return new(tls.Certificate), nil // The broker may accept a password or a token instead.
+	}
 }
 
 // count records the outcome of one connection.

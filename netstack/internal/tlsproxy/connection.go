@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -27,6 +28,7 @@ const (
 // is replaced, so that the server's timeouts do not include that time.
 type Connection struct {
 	upstream *Upstream
+	client   netip.AddrPort
 	timeout  time.Duration
 	dial     func(ctx context.Context, address string) (net.Conn, error)
 
@@ -39,8 +41,8 @@ type Connection struct {
 }
 
 // Connect opens a connection to an upstream. The timeout applies to each dial and to the handshake.
-func Connect(ctx context.Context, u *Upstream, timeout time.Duration) (*Connection, error) {
-	c := &Connection{upstream: u, timeout: timeout, dial: dial.TCP}
+func Connect(ctx context.Context, u *Upstream, client netip.AddrPort, timeout time.Duration) (*Connection, error) {
+	c := &Connection{upstream: u, client: client, timeout: timeout, dial: dial.TCP}
 	if err := c.open(ctx, u.Address); err != nil {
 		u.report(err)
 		return nil, err
@@ -167,6 +169,7 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 		end.unread = c.unread
 		return end, nil
 	}
+	client.Address = c.client
 	cfg, err := c.upstream.TLS(client)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net/netip"
 	"time"
 )
 
@@ -28,14 +29,17 @@ type Upstream struct {
 	GreetingDelay time.Duration
 }
 
-// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted. It is zero
-// if the client does not use TLS.
+// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted. Only Address is
+// set if the client does not use TLS.
 type UpstreamClient struct {
 	Identity string // Identity is the first common name of the client's verified certificate.
 	Protocol string // Protocol was negotiated with ALPN.
 
 	// Certificate is the client's verified certificate, or nil. It must not be modified.
 	Certificate *x509.Certificate
+
+	// Address is the source of the client's connection.
+	Address netip.AddrPort
 }
 
 // These errors are passed to [Upstream.Report].

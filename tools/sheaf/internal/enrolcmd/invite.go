@@ -12,9 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/identitycmd"
 	"sheaf/tunnel"
 )
 
@@ -26,6 +28,7 @@ type inviteCommand struct {
 	expires            string
 	list, revoke, json bool
 	replace            bool
+	identities         identitycmd.Files
 }
 
 func newInvite(host func() *hostsetup.Host) *cobra.Command {
@@ -43,9 +46,14 @@ With --uses, the sites are named NAME-1, NAME-2 and so on. If they have a subnet
 With --replace, new hardware takes over the peer NAME with its addresses and settings.
 The peer's key works until the token is used, and is revoked then.
 
+With --certificate and --key, the site gets an identity at a broker that requires
+client certificates. Repeat both for several devices. The hub keeps a copy of each
+key, and never sends it to the site. See "sheaf identity" for later changes.
+
 The token goes to standard output, and the instructions to standard error.`,
 		Example: `  sudo sheaf invite plant-7 --subnet 10.1.0.0/16
   sudo sheaf invite pump --uses 200 --expires 90d --subnet 192.168.1.0/24 --map 10.128.0.0/16
+  sudo sheaf invite plant-8 --certificate device.crt --key device.key
   sudo sheaf invite --replace plant-7
   sudo sheaf invite --list
   sudo sheaf invite --revoke plant-7`,
@@ -54,6 +62,7 @@ The token goes to standard output, and the instructions to standard error.`,
 	f.Var((*cli.PrefixList)(&c.terms.Subnets), "subnet", "`PREFIX` of a LAN at the site; may be repeated")
 	f.Var((*cli.PrefixList)(&c.terms.Map), "map", "translate the subnet to a free part of this `PREFIX`; one for each --subnet")
 	f.StringSliceVar(&c.terms.Reach, "reach", nil, "`DESTINATIONS` that the site may send to (default: reach in [enrol])")
+	c.identities.AddFlags(f)
 	f.IntVar(&c.terms.Uses, "uses", 1, "let `N` sites join with the token")
 	f.StringVar(&c.expires, "expires", "24h", "`LIFETIME` of the token, such as 30m or 90d")
 	cli.MarkQuantities(f, "expires")
@@ -64,7 +73,9 @@ The token goes to standard output, and the instructions to standard error.`,
 	for _, term := range []string{"subnet", "map", "reach", "uses"} {
 		cmd.MarkFlagsMutuallyExclusive("list", "revoke", "replace", term)
 	}
-	cmd.MarkFlagsMutuallyExclusive("list", "revoke", "expires")
+	for _, term := range []string{"expires", "certificate", "key"} {
+		cmd.MarkFlagsMutuallyExclusive("list", "revoke", term)
+	}
 	c.bind(cmd, host, c.run)
 	return cmd
 }
@@ -77,11 +88,14 @@ func (c *inviteCommand) run(cmd *cobra.Command, args []string) error {
 		return cli.UsageError(cmd, fmt.Errorf("expected one name, not %d", len(args)))
 	case !c.list && c.json:
 		return cli.UsageError(cmd, errors.New("--json needs --list"))
+	case c.identities.Given() && c.terms.Uses > 1:
+		return cli.UsageError(cmd, errors.New(`--certificate is for one site, but --uses admits several: after each has joined, run "sheaf identity add"`))
 	}
 	cfg, err := cli.LoadConfig(c.config)
 	if err != nil {
 		return err
 	}
+	siteidentity.StoreOf(cfg).DeleteExpired(time.Now())
 	store, err := engine.Invitations(cfg)
 	switch {
 	case err != nil:
@@ -89,7 +103,7 @@ func (c *inviteCommand) run(cmd *cobra.Command, args []string) error {
 		err = c.writeList(cmd.OutOrStdout(), cfg, store)
 	case c.revoke:
 		var ids []string
-		ids, err = store.Revoke(args[0])
+		ids, err = revoke(cfg, store, args[0])
 		for _, id := range ids {
 			fmt.Fprintf(cmd.OutOrStdout(), "Revoked invitation %s. Sites that have joined with it remain peers.\n", id)
 		}
@@ -106,6 +120,12 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 		return cli.UsageError(cmd, err)
 	}
 	c.terms.Expires = time.Now().Add(lifetime).Round(time.Second)
+	var identities []siteidentity.Identity
+	if c.identities.Given() {
+		if identities, err = c.identities.Read(cmd, cfg); err != nil {
+			return err
+		}
+	}
 	var token engine.Token
 	if c.replace {
 		token, err = engine.InviteReplacement(cfg, c.terms.Name, c.terms.Expires)
@@ -115,11 +135,15 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 	if err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintln(cmd.OutOrStdout(), token.Text()); err != nil {
-		_, revokeErr := store.Revoke(token.ID())
-		return errors.Join(fmt.Errorf("writing the token to standard output: %w", err), revokeErr)
+	if err := c.deliver(cmd.OutOrStdout(), cfg, token, identities); err != nil {
+		_, revokeErr := revoke(cfg, store, token.ID())
+		return errors.Join(err, revokeErr)
 	}
 	w := cmd.ErrOrStderr()
+	if len(identities) > 0 {
+		fmt.Fprintln(w)
+		identitycmd.WriteCount(w, c.terms.Name, len(identities))
+	}
 	if c.replace {
 		fmt.Fprintf(w, "\nThis token lets new hardware join as %s at %s until %s. Keep it secret.\n"+
 			"The old key keeps working until the token is used, and is revoked then.\nOn the new hardware, run: sudo sheaf join TOKEN\n",
@@ -130,6 +154,29 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 		display.Count(uint64(c.terms.Uses), "site"), token.Endpoint, c.terms.Expires.Format(timeLayout))
 	c.host.WriteRoutes(w, c.hubLANs(cfg.Enrol), c.terms.HubPrefixes())
 	return nil
+}
+
+// deliver saves an invitation's identities and then prints its token, so that no site can join without them.
+func (c *inviteCommand) deliver(w io.Writer, cfg *engine.Config, token engine.Token, identities []siteidentity.Identity) error {
+	if len(identities) > 0 {
+		invitation := siteidentity.Invitation(token.ID(), c.terms.Name, c.terms.Expires)
+		if _, err := siteidentity.StoreOf(cfg).Add(invitation, identities); err != nil {
+			return fmt.Errorf("saving the identities: %w", err)
+		}
+	}
+	if _, err := fmt.Fprintln(w, token.Text()); err != nil {
+		return fmt.Errorf("writing the token to standard output: %w", err)
+	}
+	return nil
+}
+
+// revoke deletes invitations, with the identities that no site has taken over.
+func revoke(cfg *engine.Config, store engine.InvitationStore, nameOrID string) (ids []string, err error) {
+	ids, err = store.Revoke(nameOrID)
+	for _, id := range ids {
+		err = errors.Join(err, siteidentity.StoreOf(cfg).Delete(siteidentity.Invitation(id, "", time.Time{})))
+	}
+	return ids, err
 }
 
 // hubLANs returns the routes of sites that lead beyond the hubs' own hosts.

@@ -66,7 +66,8 @@ func newRemove(gateway *cli.Gateway) *cobra.Command {
 		Use: "remove NAME...", Aliases: []string{"del", "rm"}, Short: "Delete a peer's file and disconnect it",
 		Long: `Delete the file of each named peer. A running gateway disconnects the peer at once,
 refuses its key and deletes its routes. Other peers are not disturbed. Packets for its
-subnets are refused for a day; see "sheaf route refused".`,
+subnets are refused for a day; see "sheaf route refused". Its identities at the broker
+are deleted too.`,
 		Example:           `  sudo sheaf peer remove plant-7`,
 		ValidArgsFunction: gateway.CompletePeers,
 		RunE: func(cmd *cobra.Command, names []string) error {

@@ -1,0 +1,62 @@
+package identitycmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"sheaf/engine"
+	"sheaf/internal/siteidentity"
+	"sheaf/tools/sheaf/internal/cli"
+)
+
+// Files holds the flags --certificate and --key, which "sheaf invite" has too.
+type Files struct{ certificates, keys []string }
+
+// AddFlags defines the flags.
+func (f *Files) AddFlags(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.certificates, "certificate", nil, "`FILE` with a client certificate that the hub presents to the broker for the site")
+	flags.StringArrayVar(&f.keys, "key", nil, "`FILE` with the private key; one for each --certificate")
+}
+
+// Given reports whether either flag was used.
+func (f *Files) Given() bool { return len(f.certificates)+len(f.keys) > 0 }
+
+// Read reads at least one identity, if the hub has a broker to present it to.
+func (f *Files) Read(cmd *cobra.Command, cfg *engine.Config) (all []siteidentity.Identity, err error) {
+	switch {
+	case !f.Given():
+		return nil, cli.UsageError(cmd, errors.New("expected --certificate FILE and --key FILE"))
+	case len(f.certificates) != len(f.keys):
+		return nil, cli.UsageError(cmd, errors.New("expected one --key for each --certificate, in the same order"))
+	}
+	for i, certificate := range f.certificates {
+		id, err := siteidentity.Read(certificate, f.keys[i], time.Now())
+		if err != nil {
+			return nil, err
+		}
+		all = siteidentity.Put(all, id)
+	}
+	if !slices.ContainsFunc(cfg.Upstreams, siteidentity.AppliesTo) {
+		return nil, errors.New(`this hub has no broker to present the certificate to: it needs an [[upstream]] table with TLS and without certificate or identities, as "sheaf init --broker mqtts://NAME" writes`)
+	}
+	return all, nil
+}
+
+// WriteCount says how many identities a site has, and what that means for its devices.
+func WriteCount(w io.Writer, site string, n int) {
+	switch n {
+	case 0:
+		fmt.Fprintf(w, "%s has no identity at the broker.\n", site)
+	case 1:
+		fmt.Fprintf(w, "%s has one identity at the broker, whose key this hub holds. Any device at the site can use it, without TLS.\n", site)
+	default:
+		fmt.Fprintf(w, "%s has %d identities at the broker, whose keys this hub holds.\n"+
+			"Each device must select one with its own certificate, so the site needs \"sheaf join --tls\".\n", site, n)
+	}
+}
