@@ -34,6 +34,8 @@ type cluster struct {
 	site  *member
 	hubs  []*member
 	log   logtest.Buffer
+	// toHosts receives the packets that the gateways deliver, borrowed for the call. If it is set, they use split mode.
+	toHosts func(from *member, packet []byte)
 
 	mu      sync.Mutex
 	sockets map[string]simnet.PacketReceiver
@@ -50,6 +52,7 @@ type member struct {
 	terminate context.CancelFunc
 	input     chan []byte
 	uplink    chan func()
+	traffic   chan struct{} // traffic wakes the stack of split mode.
 
 	wanDown, lanDown atomic.Bool
 	// linkBytes counts the IP bytes from and to the member, including those that are lost.
@@ -61,7 +64,15 @@ type member struct {
 const clusterBroker = "10.1.0.1:1883"
 
 func newCluster(t *testing.T, rtt time.Duration, profile engine.Profile) *cluster {
-	c := &cluster{t: t, delay: rtt / 2, sockets: map[string]simnet.PacketReceiver{}}
+	c := &cluster{t: t, delay: rtt / 2}
+	c.start(profile)
+	return c
+}
+
+// start starts the gateways, and waits until the site has connected.
+func (c *cluster) start(profile engine.Profile) {
+	t, rtt := c.t, 2*c.delay
+	c.sockets = map[string]simnet.PacketReceiver{}
 	t.Cleanup(func() {
 		time.Sleep(minute) // The packets in flight arrive.
 		if c.log.Count("cloned key") > 0 || t.Failed() {
@@ -77,7 +88,6 @@ func newCluster(t *testing.T, rtt time.Duration, profile engine.Profile) *cluste
 	}
 	c.site.start(site)
 	time.Sleep(10*sec + 10*rtt)
-	return c
 }
 
 func (c *cluster) newMember(n byte) *member {
@@ -85,7 +95,7 @@ func (c *cluster) newMember(n byte) *member {
 	must(err)
 	m := &member{
 		c: c, addr: netip.AddrFrom4([4]byte{192, 0, 2, n}), key: key.Fingerprint(), keyFile: filepath.Join(c.t.TempDir(), "key"),
-		input: make(chan []byte, deviceQueue), uplink: make(chan func(), deviceQueue),
+		input: make(chan []byte, deviceQueue), uplink: make(chan func(), deviceQueue), traffic: make(chan struct{}, 1),
 	}
 	must(key.Save(m.keyFile))
 	m.ctx, m.terminate = context.WithCancel(c.t.Context())
@@ -99,9 +109,15 @@ func (m *member) config(settings string) *engine.Config {
 }
 
 func (m *member) start(settings string) {
+	if m.c.toHosts != nil {
+		settings += "\n[split]"
+	}
 	var err error
 	m.Gateway, err = engine.NewOn(m.config(settings), m.c.log.Logger().With(slog.Any("at", m.addr)), m, m)
 	must(err)
+	if m.c.toHosts != nil {
+		go splitStackOf(m.Gateway).run(m.ctx, m.traffic)
+	}
 	go func() {
 		must(errors.Join(m.Run(m.ctx), m.Gateway.Close()))
 		m.uplink <- nil
@@ -146,13 +162,28 @@ func (m *member) Read(bufs [][]byte, sizes []int) (int, error) {
 	select {
 	case p := <-m.input:
 		sizes[0] = copy(bufs[0], p)
+		m.noteTraffic()
 		return 1, nil
 	case <-m.ctx.Done():
 		return 0, os.ErrClosed
 	}
 }
 
+func (m *member) noteTraffic() {
+	select {
+	case m.traffic <- struct{}{}:
+	default:
+	}
+}
+
 func (m *member) Write(packets [][]byte) error {
+	if m.c.toHosts != nil {
+		m.noteTraffic()
+		for _, p := range packets {
+			m.c.toHosts(m, p)
+		}
+		return nil
+	}
 	if header.IPv4(packets[0]).TransportProtocol() == header.UDPProtocolNumber && !m.lanDown.Load() {
 		m.delivered.Store(time.Now().UnixNano())
 	}

@@ -77,6 +77,7 @@ func (f *Failover) selectHub(g *hubGroup) {
 	g.selected = g.Hubs[d.Selected]
 	if g.selected != previous {
 		f.log.Info("moved to another hub", "group", g.Name, "from", previous.Name, "to", g.selected.Name, "why", previous.Tunnel.Status().LastError)
+		g.selected.Split.TakeOver(previous.Split)
 		moveQueues(previous, g.selected)
 		defer moveQueues(previous, g.selected) // More may arrive until the routes have changed.
 	}

@@ -3,14 +3,63 @@ package split
 import (
 	"net/netip"
 
+	"sheaf/internal/split/servers"
 	"sheaf/internal/split/stream"
 )
 
 // A gateway that crashes cannot reset its hosts' connections, and a host that only listens would wait
-// on one for ever. The peer therefore names them in the next session, and this end resets them.
+// on one for ever. The peer therefore names them in the next session, and this end resets them. A
+// site that moves to another hub names them to that hub, which reaches the same servers.
 
 // maxLost bounds the connections of one peer that wait for a probe. Further ones get none.
 const maxLost = 2 * stream.MaxStreams
+
+// TakeOver makes the peer reset the connections that another hub of its group has carried. It must be
+// called before clients are routed to the peer. Either peer may be nil.
+func (p *Peer) TakeOver(previous *Peer) {
+	if !p.Enabled() || previous == nil {
+		return
+	}
+	previous.mu.Lock()
+	keys := previous.link.Session.OpenAtPeer()
+	previous.mu.Unlock()
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.endEpoch != nil && !p.link.Session.Extended() {
+		return
+	}
+	now := p.now()
+	for _, key := range keys {
+		p.link.Session.ReportLost(now, p.keyOf(key.Local, previous.remoteOf(key)))
+	}
+	p.update(now)
+}
+
+// resetPredecessors resets the lost connections from a client's address to a server that has just accepted
+// a new one. A broker then publishes their wills before it reads the new CONNECT.
+//
+// The probes in the background cannot ensure that. They may still be queued, and after a failover their
+// answers go to the old hub until the routers have converged. The new handshake proves that they have.
+func (p *Peer) resetPredecessors(client netip.Addr, server netip.AddrPort) {
+	x, path := p.proxy, servers.Path{Client: client, Server: server}
+	p.mu.Lock()
+	keys, done := p.halfOpen.beginReset(path)
+	p.mu.Unlock()
+	if len(keys) > 0 {
+		x.resets.probeNow(x.ctx, keys, x.isInUse)
+		p.mu.Lock()
+		p.halfOpen.endReset(path)
+		p.mu.Unlock()
+	}
+	if done != nil {
+		<-done
+	}
+}
+
+// isInUse reports whether the stack has a connection with the host key.Local. It does if the host has
+// connected again, or if this end has not crashed.
+func (x *Proxy) isInUse(key stream.Key) bool { return x.HasConnection(key.Remote, key.Local) }
 
 // noteLost queues a connection that the peer has reported. The caller holds mu.
 func (p *Peer) noteLost(key stream.Key) {
@@ -19,6 +68,7 @@ func (p *Peer) noteLost(key stream.Key) {
 		return
 	}
 	p.lost = append(p.lost, key)
+	p.halfOpen.add(stream.Key{Local: key.Local, Remote: p.remoteOf(key)})
 	if !p.probing {
 		p.probing = x.start(p.probeLost)
 	}
@@ -29,10 +79,10 @@ func (p *Peer) probeLost() {
 	x := p.proxy
 	for key, ok := p.nextLost(); ok; key, ok = p.nextLost() {
 		remote := p.remoteOf(key)
-		x.startProbe(remote, key.Local)
+		p.startProbe(remote, key.Local)
 		for server, t := range x.cfg.TLS { // The client may have connected to a server that stands for that one.
 			if t.To == remote && server != remote {
-				x.startProbe(server, key.Local)
+				p.startProbe(server, key.Local)
 			}
 		}
 	}
@@ -50,13 +100,17 @@ func (p *Peer) nextLost() (key stream.Key, ok bool) {
 }
 
 // startProbe waits for room, and then probes a host in the background.
-func (x *Proxy) startProbe(from, host netip.AddrPort) {
+func (p *Peer) startProbe(from, host netip.AddrPort) {
+	x, key := p.proxy, stream.Key{Local: host, Remote: from}
 	x.resets.slots <- struct{}{}
 	started := x.start(func() {
 		defer func() { <-x.resets.slots }()
-		// The stack has the connection if the host has connected again, or this end has not crashed.
-		inUse := func() bool { return x.HasConnection(from, host) }
-		x.resets.probe(x.ctx, stream.Key{Local: host, Remote: from}, inUse)
+		answered := x.resets.probe(x.ctx, key, func() bool { return x.isInUse(key) })
+		if answered {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.halfOpen.remove(key)
+		}
 	})
 	if !started {
 		<-x.resets.slots

@@ -25,6 +25,10 @@ func TestLostConnectionsAreBounded(t *testing.T) {
 		if queued != maxLost || len(p.lost) != maxLost-1 {
 			t.Errorf("%d connections were queued, and %d are left while the first waits for its probe", queued, len(p.lost))
 		}
+		p.halfOpen.add(stream.Key{Local: broker, Remote: l.nextClient()})
+		if p.halfOpen.size != maxLost {
+			t.Errorf("%d connections count as half-open", p.halfOpen.size)
+		}
 		x.cancel()
 		<-x.resets.slots
 		x.relays.Wait()

@@ -64,6 +64,8 @@ type Peer struct {
 	// awaitingPorts counts the clients that wait for the end of an earlier stream between their ports.
 	awaitingPorts int
 
+	halfOpen halfOpenTable
+
 	lastOpened time.Duration
 	impatience Impatience
 
@@ -248,6 +250,7 @@ func (p *Peer) endSession() {
 	p.link.Session.Reset()
 	p.link.Tally.NewSession()
 	p.link.Servers.DistrustAll()
+	p.halfOpen.clear()
 	p.impatience = Impatience{}
 	p.stepWoken(p.now())
 	p.news.send()

@@ -2,7 +2,9 @@ package split
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -16,6 +18,9 @@ const (
 	// A host is probed up to probeRounds times, because a packet can be lost on the local network.
 	probeRounds  = 3
 	roundTimeout = time.Second
+	// urgentRounds bounds the rounds for which a new connection waits. One is not enough, because Linux
+	// answers such probes only every 500 ms (tcp_invalid_ratelimit).
+	urgentRounds = 2
 	// maxProbes bounds the probes of all peers at a time. Further ones wait their turn.
 	maxProbes = 256
 )
@@ -31,54 +36,124 @@ type resetter struct {
 	write func(packets [][]byte)
 	slots chan struct{} // slots is a semaphore. The caller of probe holds a slot.
 
-	mu     sync.Mutex
-	rounds map[stream.Key]*probeRound
+	// users counts the users of all probes, so that input takes no lock while there are none.
+	users atomic.Int32
+
+	mu     sync.Mutex // mu guards probes and their counters.
+	probes map[stream.Key]*resetProbe
 }
 
-// A probeRound is a SYN and a SYN-ACK that wait for their answers.
-type probeRound struct {
-	denials int
-	gone    chan struct{} // gone is closed when the host no longer has the connection.
+// A resetProbe collects a host's answers about one connection. Concurrent callers share it.
+type resetProbe struct {
+	key      stream.Key
+	users    int
+	denials  int           // denials counts those of the current round.
+	answered chan struct{} // answered is closed when the host has been sent its reset, or needs none.
+	gone     chan struct{} // gone is closed when the host no longer has the connection.
 }
 
 func newResetter(write func([][]byte)) *resetter {
-	return &resetter{write: write, slots: make(chan struct{}, maxProbes), rounds: map[stream.Key]*probeRound{}}
+	return &resetter{write: write, slots: make(chan struct{}, maxProbes), probes: map[stream.Key]*resetProbe{}}
 }
 
-// probe resets the connection at the host key.Local. It stops if inUse reports that a live connection
-// has the same addresses and ports.
-func (r *resetter) probe(ctx context.Context, key stream.Key, inUse func() bool) {
-	defer r.forget(key)
+// probe resets the connection at the host key.Local, and reports whether the host has answered. It stops
+// if inUse reports that a live connection has the same addresses and ports.
+func (r *resetter) probe(ctx context.Context, key stream.Key, inUse func() bool) (answered bool) {
+	p := r.acquire(key)
+	defer r.release(p)
 	for i := 0; i < probeRounds && !inUse(); i++ {
-		round := r.beginRound(key)
-		r.write([][]byte{netstack.AppendSYN(nil, key.Remote, key.Local, true), netstack.AppendSYN(nil, key.Remote, key.Local, false)})
+		r.sendRound(p)
 		select {
 		case <-time.After(roundTimeout):
-		case <-round.gone:
-			return
+		case <-p.gone:
+			return true
 		case <-ctx.Done():
-			return
+			return false
+		}
+	}
+	return isClosed(p.answered)
+}
+
+// probeNow is like probe for a caller that cannot wait for slots. It returns as soon as the resets have
+// been sent, or after urgentRounds rounds without an answer. The keys are borrowed for the call.
+func (r *resetter) probeNow(ctx context.Context, keys []stream.Key, inUse func(stream.Key) bool) {
+	rounds := urgentRounds
+	for batch := range slices.Chunk(keys, maxProbes) {
+		var waiting []*resetProbe
+		for _, key := range batch {
+			p := r.acquire(key)
+			defer r.release(p)
+			waiting = append(waiting, p)
+		}
+		for ; rounds > 0; rounds-- {
+			waiting = slices.DeleteFunc(waiting, func(p *resetProbe) bool { return isClosed(p.answered) || inUse(p.key) })
+			answered := r.runRound(ctx, waiting)
+			if answered {
+				break
+			}
 		}
 	}
 }
 
-func (r *resetter) beginRound(key stream.Key) *probeRound {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	round := &probeRound{gone: make(chan struct{})}
-	r.rounds[key] = round
-	return round
+// runRound sends one round of each probe, and reports whether all were answered in time.
+func (r *resetter) runRound(ctx context.Context, probes []*resetProbe) bool {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	for _, p := range probes {
+		r.sendRound(p)
+	}
+	for _, p := range probes {
+		select {
+		case <-p.answered:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
 }
 
-func (r *resetter) forget(key stream.Key) {
+// sendRound sends a SYN-ACK and a SYN to the host.
+func (r *resetter) sendRound(p *resetProbe) {
+	r.mu.Lock()
+	p.denials = 0
+	r.mu.Unlock()
+	from, host := p.key.Remote, p.key.Local
+	r.write([][]byte{netstack.AppendSYN(nil, from, host, true), netstack.AppendSYN(nil, from, host, false)})
+}
+
+// acquire returns the probe for a connection. The caller must release it.
+func (r *resetter) acquire(key stream.Key) *resetProbe {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.rounds, key)
+	p := r.probes[key]
+	if p == nil {
+		p = &resetProbe{key: key, answered: make(chan struct{}), gone: make(chan struct{})}
+		r.probes[key] = p
+	}
+	p.users++
+	r.users.Add(1)
+	return p
+}
+
+func (r *resetter) release(p *resetProbe) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.users.Add(-1)
+	p.users--
+	if p.users == 0 {
+		delete(r.probes, p.key)
+	}
 }
 
 // input consumes a host's packet if it answers a probe, and reports whether it did. The packet is borrowed.
 func (r *resetter) input(key stream.Key, h *ip.Header) bool {
-	if len(r.slots) == 0 {
+	if r.users.Load() == 0 {
+		return false
+	}
+	r.mu.Lock()
+	p := r.probes[key]
+	r.mu.Unlock()
+	if p == nil || isClosed(p.gone) {
 		return false
 	}
 	var flags header.TCPFlags // An ICMP error has none.
@@ -86,28 +161,31 @@ func (r *resetter) input(key stream.Key, h *ip.Header) bool {
 	if h.Proto == ip.TCP && len(segment) >= header.TCPMinimumSize {
 		flags = segment.Flags() & (header.TCPFlagSyn | header.TCPFlagAck | header.TCPFlagRst)
 	}
-	isAnswer := r.record(key, flags)
-	if isAnswer && flags.Contains(header.TCPFlagAck) && !flags.Contains(header.TCPFlagRst) {
+	needsReset := flags.Contains(header.TCPFlagAck) && !flags.Contains(header.TCPFlagRst)
+	if needsReset {
 		r.write([][]byte{netstack.AppendReset(nil, key.Remote, key.Local, segment.AckNumber())})
 	}
-	return isAnswer
-}
-
-// record applies a host's packet to the round for its connection, and reports whether it is an answer.
-func (r *resetter) record(key stream.Key, flags header.TCPFlags) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	round := r.rounds[key]
-	if round == nil {
-		return false
-	}
 	if flags.Intersects(header.TCPFlagRst | header.TCPFlagSyn) { // A server takes the SYN for a new connection.
-		round.denials++
+		p.denials++
 	}
 	reconnects := flags == header.TCPFlagSyn
-	if reconnects || round.denials == 2 {
-		close(round.gone)
-		delete(r.rounds, key)
+	isGone := reconnects || p.denials == 2
+	if isGone && !isClosed(p.gone) {
+		close(p.gone)
+	}
+	if (isGone || needsReset) && !isClosed(p.answered) {
+		close(p.answered)
 	}
 	return !reconnects
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }

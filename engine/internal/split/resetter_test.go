@@ -60,9 +60,25 @@ func TestResetter(t *testing.T) {
 			r.slots <- struct{}{}
 			begin := time.Now()
 			r.probe(t.Context(), key, func() bool { return test.inUse })
-			if took := time.Since(begin); resets != test.resets || passed != test.passed || took != test.rounds*roundTimeout || len(r.rounds) > 0 {
-				t.Errorf("%s: %d resets and %d packets passed in %v, and %d rounds are left", name, resets, passed, took, len(r.rounds))
+			if took := time.Since(begin); resets != test.resets || passed != test.passed || took != test.rounds*roundTimeout || len(r.probes) > 0 {
+				t.Errorf("%s: %d resets and %d packets passed in %v, and %d probes are left", name, resets, passed, took, len(r.probes))
 			}
 		})
 	}
+}
+
+func TestNewConnectionWaitsBrieflyForUnansweredProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var keys []stream.Key
+		for port := range uint16(maxProbes + 1) {
+			keys = append(keys, stream.Key{Local: broker, Remote: netip.AddrPortFrom(netip.MustParseAddr("10.1.0.5"), 1+port)})
+		}
+		probed := 0
+		r := newResetter(func([][]byte) { probed++ })
+		begin := time.Now()
+		r.probeNow(t.Context(), keys, func(key stream.Key) bool { return key == keys[0] })
+		if took := time.Since(begin); took != urgentRounds*roundTimeout || probed != urgentRounds*(maxProbes-1) || len(r.probes) > 0 {
+			t.Errorf("%d probes in %v, and %d are left", probed, took, len(r.probes))
+		}
+	})
 }

@@ -45,6 +45,7 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 		return
 	}
 	c.connected()
+	c.peer.resetPredecessors(client.Addr(), server)
 	x.relay(c, host)
 }
 

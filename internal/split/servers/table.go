@@ -29,6 +29,12 @@ const (
 	never time.Duration = math.MaxInt64
 )
 
+// A Path leads from a client's address to a server. A firewall or a route may treat each client differently.
+type Path struct {
+	Client netip.Addr
+	Server netip.AddrPort
+}
+
 // A Table holds the servers behind one peer. The zero value trusts none.
 type Table struct {
 	// trusted has the servers that accepted their last connection and have ended none unprompted. The

@@ -1,5 +1,10 @@
 package stream
 
+import (
+	"slices"
+	"time"
+)
+
 // A lostReport lists the connections that ended with an earlier session. If the peer crashed, it no
 // longer knows them, and a host that only listens would wait on one for ever. The list holds at most
 // maxAccepted connections. The hosts of further ones notice when they next send.
@@ -38,8 +43,27 @@ func (r *lostReport) heard(frames uint64) {
 // resume makes the whole list pending again.
 func (r *lostReport) resume() { r.sent = 0 }
 
-// openAtPeer reports whether the peer's host may have a connection on which it still expects bytes.
+// openAtPeer reports whether the peer's host may have a connection on which it still expects bytes. That
+// includes a stream that this end has reset, because it leaves the session once the peer has the reset.
 func (s *Stream) openAtPeer() bool {
 	known := s.out.unsent > 0 || !s.opener
-	return known && !s.in.rst && !(s.out.fin && s.out.acked == s.out.end())
+	return known && !s.out.refusal && !(s.out.fin && s.out.acked == s.out.end())
+}
+
+// OpenAtPeer returns the connections, of this session or an earlier one, that the peer's hosts may still have.
+func (ss *Session) OpenAtPeer() []Key {
+	keys := slices.Clone(ss.lost.keys)
+	for key, s := range ss.streams {
+		if s.openAtPeer() {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// ReportLost names a connection that another peer has carried, ahead of any stream that is opened
+// later. If an epoch is running, the session must be extended.
+func (ss *Session) ReportLost(now time.Duration, key Key) {
+	ss.lost.add(key)
+	ss.timer.add(now, 0, Delivery{Kind: Reply})
 }
