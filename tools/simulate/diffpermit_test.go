@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
 	"time"
@@ -24,6 +25,7 @@ var permitted = []permission{
 	{"loss", grantLoss},
 	{"outage", grantOutage},
 	{"trusted server", grantTrust},
+	{"watched server", grantWatch},
 	{"dead host", grantDeadHost},
 	{"gateway stop", grantStop},
 	{"running ahead", grantRunningAhead},
@@ -136,6 +138,32 @@ func (a *attempt) isMisled() bool {
 	return a.connected != 0 && slices.ContainsFunc(failedAt, func(at time.Duration) bool {
 		return anyEarlier(0, at) && !anyEarlier(at, a.began-overdue)
 	})
+}
+
+// While a server keeps failing a client, the site answers in its place. The client sees the server's return
+// only after the hub's next probe, so it can need a further attempt.
+func grantWatch(d *difference) time.Duration {
+	if !d.visitHas((*attempt).missesReturn) {
+		return 0
+	}
+	nextAttempt := d.attempt.watchLag() + d.attempt.Retry + onlyIf(d.attempt.server.Failure == powerFails, d.attempt.DialTimeout)
+	return onlyIf(d.category == dialFailed, never) + onlyIf(d.category == setUp, nextAttempt)
+}
+
+// watchLag returns how long the site may take to learn that the attempt's server is back.
+func (a *attempt) watchLag() time.Duration {
+	return sec + onlyIf(a.server.Failure == powerFails, sec) + a.link.RTT() + a.link.TransmissionTime(500)
+}
+
+// missesReturn reports whether an attempt was made just as its server returned, by a client that this server
+// had failed at least three times, beginning at least 5 s earlier.
+func (a *attempt) missesReturn() bool {
+	failed := slices.DeleteFunc(slices.Clone(a.attempts[:a.serial]), func(b *attempt) bool {
+		return b.actor != a.actor || b.server != a.server || b.accepted != 0
+	})
+	isWatched := len(failed) >= 3 && a.began-failed[0].began >= 5*sec
+	ended := cmp.Or(a.connected, a.parties[clientRole].endedAt)
+	return isWatched && a.server.Failure != "" && a.began < a.server.End+a.watchLag() && ended > a.server.End-a.link.RTT()
 }
 
 // A host that falls silent is noticed up to a minute later. An MQTT client may be silent for as
