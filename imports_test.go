@@ -170,7 +170,7 @@ var layers = map[string]string{
 	"internal/split/keepalive": "parsers/mqtt",
 	"internal/split/conncore":  "internal/estimate internal/split/ tunnel",
 	"internal/split/order":     "internal/split/keepalive internal/split/stream",
-	"internal/split/servers":   "",
+	"internal/split/servers":   "internal/split/stream",
 	"internal/split/stream":    "",
 
 	"internal/secretfile":          "std netstack/system",

@@ -44,7 +44,7 @@ func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 	switch err := p.link.Session.CanOpen(now, p.keyOf(client, server)); {
 	case !p.link.Agreed, p.isDraining():
 		return Wait
-	case mayRefuse:
+	case mayRefuse, client.Port() == stream.WatchPort:
 		return Pass
 	case err == stream.ErrFull:
 		p.countOverflows(1)
@@ -116,6 +116,10 @@ func (x *Proxy) terminateClient(r netstack.Request, front *netstack.TLSFront, op
 // consult waits until it is known how to answer a client's SYN. The error is the reason to refuse it.
 // If the server had to be asked, the result is the connection that it has accepted, and otherwise nil.
 func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*conn, error) {
+	outcome, failed := p.failLocally(client, server)
+	if failed {
+		return nil, errorOf(outcome)
+	}
 	queueing, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	key := p.keyOf(client, server)
@@ -145,8 +149,12 @@ func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*con
 
 // trusts reports whether the link works and the server can be expected to accept. The caller holds mu.
 func (p *Peer) trusts(now time.Duration, server netip.AddrPort) bool {
-	linkWorks := p.endEpoch != nil && now < p.link.Session.LastHeard()+trustTime && !p.cfg.IsDown()
-	return linkWorks && p.link.Servers.Trusts(now, server, p.link.ReplyTime())
+	return p.linkWorks(now, trustTime) && p.link.Servers.Trusts(now, server, p.link.ReplyTime())
+}
+
+// linkWorks reports whether the lane is up, and the peer was heard less than silence ago. The caller holds mu.
+func (p *Peer) linkWorks(now, silence time.Duration) bool {
+	return p.endEpoch != nil && now < p.link.Session.LastHeard()+silence && !p.cfg.IsDown()
 }
 
 // ask opens a stream and waits for its outcome. The caller holds mu, which is released meanwhile.
@@ -171,13 +179,18 @@ func (p *Peer) ask(ctx context.Context, key stream.Key) (*conn, error) {
 	}
 	c.close(p.now())
 	p.update(p.now())
-	switch s.Outcome() {
+	return nil, errorOf(s.Outcome())
+}
+
+// errorOf returns the reason with which a SYN is refused after a failure.
+func errorOf(o stream.Outcome) error {
+	switch o {
 	case stream.Refused:
-		return nil, system.ECONNREFUSED
+		return system.ECONNREFUSED
 	case stream.Unreachable:
-		return nil, system.EHOSTUNREACH
+		return system.EHOSTUNREACH
 	}
-	return nil, netstack.ErrNoAnswer
+	return netstack.ErrNoAnswer
 }
 
 // open returns a new connection to a server behind the peer, or nil. It does not wait for the outcome.

@@ -95,6 +95,7 @@ func (c *conn) step(now time.Duration) {
 	}
 	if a.Answered {
 		c.recordOutcome(resultOf(c.stream.Outcome()))
+		c.peer.noteOutcome(now, c.stream)
 		c.peer.news.send()
 	}
 	if a.Aborted {

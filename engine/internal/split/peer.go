@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/wire"
 	"sheaf/internal/estimate"
 	"sheaf/internal/split/conncore"
+	"sheaf/internal/split/servers"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -65,6 +66,8 @@ type Peer struct {
 	awaitingPorts int
 
 	halfOpen halfOpenTable
+	failures servers.Failures
+	watches  int // watches counts those that the peer has open.
 
 	lastOpened time.Duration
 	impatience Impatience

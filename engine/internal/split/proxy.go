@@ -79,6 +79,7 @@ type Proxy struct {
 	budget stream.Budget
 	resets *resetter
 	dials  dialQueue
+	prober serverProber
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
 
@@ -122,6 +123,7 @@ func newProxy(cfg Config, streamMemory int64) *Proxy {
 	x := &Proxy{cfg: cfg, started: make(chan struct{}), resets: newResetter(cfg.Write)}
 	x.budget.Pool = cfg.Pool
 	x.budget.SetLimit(streamMemory)
+	x.prober.try, x.prober.start = x.tryServer, x.start
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
 }

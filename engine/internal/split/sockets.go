@@ -84,11 +84,17 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 		return fmt.Errorf("no rule has redirected it: %w", err)
 	}
 	// A client that connects to the port directly has this host as its server.
-	if x.cfg.IsOwn(server.Addr()) || server.Addr().IsLoopback() || x.cfg.Route(server.Addr()) == nil {
+	p := x.cfg.Route(server.Addr())
+	if x.cfg.IsOwn(server.Addr()) || server.Addr().IsLoopback() || p == nil {
 		return errNotBehindPeer
 	}
 	if x.isOwnConnection(client) {
 		return errOwnClient
+	}
+	_, failed := p.failLocally(client, server)
+	if failed {
+		host.Reset()
+		return nil
 	}
 	if stream := x.awaitStream(client, server); stream != nil {
 		x.relaySocket(stream, host)
@@ -154,13 +160,18 @@ func (p *Peer) canOpenNow(client, server netip.AddrPort) bool {
 	return p.endEpoch != nil && p.link.Session.CanOpen(p.now(), p.keyOf(client, server)) == nil
 }
 
-// connectSocket is connectServer without a stack. A connection from the host itself bypasses the
+// mayDialFromHost reports whether the peer may have a connection from the host itself. That bypasses the
 // firewall rules for the tunnel, so the peer gets one only to a server that this gateway's own file covers.
+func (x *Proxy) mayDialFromHost(server netip.AddrPort) bool {
+	return x.coversByOwnFile(server) && server.Addr().IsGlobalUnicast() && !server.Addr().Is4In6()
+}
+
+// connectSocket is connectServer without a stack.
 func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 	var host *socket
 	var err error
-	switch a := server.Addr(); {
-	case !x.coversByOwnFile(server) || !a.IsGlobalUnicast() || a.Is4In6():
+	switch {
+	case !x.mayDialFromHost(server):
 		err = errNotCovered
 	case !x.sockets.Admit():
 		err = netstack.ErrFull
