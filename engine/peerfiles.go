@@ -70,14 +70,30 @@ func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (appli
 		site = siteidentity.Peer(p)
 	}
 	applied, err = removePeerFile(ctx, cfg, c, name)
-	forgetErr := siteidentity.StoreOf(cfg).Forget(site, func() []Peer {
-		remaining, _ := InspectPeers(cfg)
-		return remaining
-	})
-	if forgetErr != nil {
+	if forgetErr := forgetIdentities(cfg, site); forgetErr != nil {
 		err = errors.Join(err, fmt.Errorf("deleting the identities of %s: %w", name, forgetErr))
 	}
 	return applied, err
+}
+
+// forgetIdentities deletes the identities of a removed site, and those that await its replacement.
+func forgetIdentities(cfg *Config, site siteidentity.Holder) error {
+	store := siteidentity.StoreOf(cfg)
+	if !store.Exists() {
+		return nil
+	}
+	remaining, _ := InspectPeers(cfg)
+	err := store.Forget(site, remaining)
+	if cfg.Enrol == nil {
+		return err
+	}
+	invitations, _ := InvitationStore(cfg.Enrol.Directory).List() // The identities of unreadable ones expire.
+	for _, e := range invitations {
+		if e.Name == site.Site && len(e.Replaces) > 0 {
+			err = errors.Join(err, store.Delete(siteidentity.Invitation(e.ID, e.Name, e.Expires)))
+		}
+	}
+	return err
 }
 
 func removePeerFile(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {

@@ -42,6 +42,12 @@ func StoreOf(cfg *config.Config) Store {
 // other client certificates.
 func AppliesTo(u config.Upstream) bool { return u.Certificate == "" && u.Identities == "" }
 
+// Exists reports whether the store may hold anything. Its directory is created with the first identity.
+func (s Store) Exists() bool {
+	_, err := os.Stat(string(s))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 func (s Store) path(file string) string { return filepath.Join(string(s), file) }
 
 // lock excludes the other writers. TakeTurn locks the directory of the file that it is given.
@@ -205,14 +211,14 @@ func (s Store) list(suffixes ...string) (files []string, err error) {
 
 // Forget deletes the identities of a removed site, including those under its earlier keys. It spares
 // the keys of the remaining peers, because the site may only have been renamed.
-func (s Store) Forget(site Holder, remaining func() []config.Peer) error {
+func (s Store) Forget(site Holder, remaining []config.Peer) error {
 	files, err := s.list(siteSuffix)
 	if len(files) == 0 {
 		return err
 	}
 	defer s.lock()()
 	inUse := make(map[string]bool)
-	for _, p := range remaining() {
+	for _, p := range remaining {
 		for _, file := range Peer(&p).files {
 			inUse[file] = true
 		}

@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/credentials"
 	"sheaf/internal/dial"
 	"sheaf/internal/natsinfo"
+	"sheaf/internal/siteidentity"
 )
 
 // upstreamTimeout is how long the gateway itself waits for a connection, and for a handshake.
@@ -66,6 +67,8 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 		d.ok("upstream", "%s has a valid certificate; the devices' certificates were not tried", u.To)
 	case err == nil:
 		d.ok("upstream", "%s has a valid certificate and accepts the handshake", u.To)
+	case verified && siteidentity.AppliesTo(*u) && d.cfg.PeersDir != "":
+		d.checkSitesHaveIdentities(u, err)
 	case verified:
 		d.fail("upstream", "set certificate and private_key in [[upstream]] to a client certificate that the broker accepts", "%s rejects the gateway: %v", u.To, err)
 	case lacksAltName(err):

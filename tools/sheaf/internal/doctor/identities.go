@@ -1,0 +1,83 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/internal/siteidentity"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/identitycmd"
+)
+
+// checkIdentities checks the certificates that the hub presents to a broker for its sites.
+func (d *doctor) checkIdentities() {
+	store := siteidentity.StoreOf(d.cfg)
+	if !store.Exists() {
+		return
+	}
+	holders, _ := identitycmd.Holders(d.cfg) // An invitation that cannot be read admits no site.
+	rows, errs := identitycmd.Rows(store, holders)
+	for _, err := range errs {
+		if errors.Is(err, fs.ErrPermission) {
+			d.warn("identities", "run as root", "this user cannot check the sites' identities: %v", err)
+		} else {
+			d.fail("identities", "correct the file; the site cannot log in to the broker", "%v", err)
+		}
+	}
+	// The gateway may run as another user than doctor, so it can have faults of its own.
+	if len(errs) == 0 && d.running != nil && d.running.Identities != nil && len(d.running.Identities.Faults) > 0 {
+		d.fail("identities", fmt.Sprintf("check that the gateway's user owns %s and its files", store),
+			"the gateway cannot use them: %s", d.running.Identities.Faults[0])
+	}
+	if len(rows) == 0 {
+		return
+	}
+	if !slices.ContainsFunc(d.cfg.Upstreams, siteidentity.AppliesTo) {
+		d.warn("identities", `add an [[upstream]] table without certificate or identities, or run "sheaf identity remove"`, "no broker gets the sites' identities")
+	}
+	d.checkIdentityExpiry(rows)
+}
+
+// checkIdentityExpiry reports the identities that expire first.
+func (d *doctor) checkIdentityExpiry(rows []identitycmd.Row) {
+	slices.SortStableFunc(rows, func(a, b identitycmd.Row) int { return a.Expires.Compare(b.Expires) })
+	now := d.host.now()
+	const remedy = `replace it with "sheaf identity renew"`
+	for i, r := range rows {
+		switch left, date := r.Expires.Sub(now), r.Expires.UTC().Format(time.DateTime); {
+		case left <= 0:
+			d.fail("identities", remedy, "certificate %s of %s expired on %s", r.ID, r.Site, date)
+		case left < expiryWarning:
+			d.warn("identities", remedy, "certificate %s of %s expires on %s", r.ID, r.Site, date)
+		case i == 0:
+			d.ok("identities", "the sites have %s, and none expires before %s", display.Count(uint64(len(rows)), "certificate"), date)
+		}
+	}
+}
+
+// checkSitesHaveIdentities follows a handshake without a client certificate that a broker has
+// rejected. Doctor does not try the sites' certificates, because it must not log in as a device.
+func (d *doctor) checkSitesHaveIdentities(u *engine.Upstream, rejection error) {
+	const remedy = `give each site a certificate with "sheaf invite --certificate" or "sheaf identity add", or set certificate and private_key in [[upstream]]`
+	peers, _ := engine.InspectPeers(d.cfg) // Another check reports bad peer files.
+	store := siteidentity.StoreOf(d.cfg)
+	var lacking []string
+	for i := range peers {
+		if all, err := store.Load(siteidentity.Peer(&peers[i])); err == nil && len(all) == 0 { // checkIdentities reports the error.
+			lacking = append(lacking, peers[i].Name)
+		}
+	}
+	switch len(lacking) {
+	case 0:
+		d.ok("upstream", "%s has a valid certificate and rejects clients without one; the sites' identities were not tried", u.To)
+	case len(peers):
+		d.fail("upstream", remedy, "%s rejects the gateway, and no site has an identity: %v", u.To, rejection)
+	default:
+		d.warn("upstream", remedy, "%s rejects clients without a certificate, and there is no identity for %s, such as %s",
+			u.To, display.Count(uint64(len(lacking)), "site"), lacking[0])
+	}
+}
