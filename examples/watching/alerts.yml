@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: "A lane to {{ or $labels.peer `a peer` }} was reset because memory ran low. Check the [memory] settings."
 
+      - alert: SheafMemoryFull
+        expr: sheaf_memory_full == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The gateway has no memory for further sites or split connections. Raise memory.process, or add a hub."
+
       - alert: SheafNothingSaved
         expr: >-
           sum without (direction, layer) (rate(sheaf_bytes_total{layer="wire"}[1h]))

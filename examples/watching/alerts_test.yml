@@ -225,3 +225,14 @@ tests:
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning, reason: reach}
             exp_annotations: {summary: "A peer sends packets that are refused. Check its allowed, reach and rate settings."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_memory_full{instance="bad",what="peers"}', values: '1x9'}
+      - {series: 'sheaf_memory_full{instance="good",what="peers"}', values: '1 1 0 1x6'}
+    alert_rule_test:
+      - alertname: SheafMemoryFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, what: peers}
+            exp_annotations: {summary: "The gateway has no memory for further sites or split connections. Raise memory.process, or add a hub."}

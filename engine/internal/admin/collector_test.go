@@ -40,6 +40,21 @@ func TestLinkMetrics(t *testing.T) {
 	}
 }
 
+func TestMemoryMetrics(t *testing.T) {
+	m := status.Memory{Limit: 100, Used: 82, Refused: 3, RefusesPeers: true}
+	text := get(metricsHandler(&fixedReporter{status: status.Gateway{Memory: m}}, false))
+	got := regexp.MustCompile(`(?m)^sheaf_memory_(full|refused|used).*`).FindAllString(text, -1)
+	want := []string{
+		`sheaf_memory_full{what="peers"} 1`,
+		`sheaf_memory_full{what="split"} 0`,
+		`sheaf_memory_refused_peers_total 3`,
+		`sheaf_memory_used_bytes 82`,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n%s", strings.Join(got, "\n"))
+	}
+}
+
 func TestSplitMetrics(t *testing.T) {
 	split := &status.Split{Active: true, Connections: 3, SplitCounters: status.SplitCounters{Opened: 5, PingsAnswered: 40, Resent: 2, AvoidedSent: 900}}
 	text := get(metricsHandler(&fixedReporter{status: status.Gateway{Peers: []status.Peer{{Name: "a", Split: split}, {Name: "b"}}}}, false))

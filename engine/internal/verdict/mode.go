@@ -7,6 +7,11 @@ import (
 	"sheaf/engine/status"
 )
 
+const (
+	whyNoMemory = "split mode has run out of memory"
+	fixNoMemory = "raise memory.process at the gateway whose doctor reports full memory, or else memory.peer at both"
+)
+
 // Mode is the evidence on whether the connections work in the configured mode.
 type Mode struct {
 	Split  *status.Split // Split is nil if split mode has never been on.
@@ -39,6 +44,8 @@ func (e Mode) Judge() []status.Verdict {
 	}
 	e.judgeWindow(&a)
 	switch m := e.There; {
+	case m.Count > 0 && s.Overflowed > 0:
+		a.no(fixNoMemory+"; then let the clients connect again", missed, count(m.Count, "connection"), m.Client.Addr(), m.Server, whyNoMemory)
 	case m.Count > 0 && s.Connections == 0:
 		a.no(`run "sheaf doctor" on the peer, which may lack memory or redirect rules`, missed, count(m.Count, "connection"), m.Client.Addr(), m.Server, "the peer splits none")
 	case m.Count > 0: // The peer may have its own list of servers.
@@ -54,7 +61,7 @@ func (e Mode) explainMissed() (why, fix string) {
 	case e.Health.NeedsRedirect && !probe.IsOwnPort(e.Here.Client.Port()): // The gateway relays a redirected client from those ports.
 		return "no firewall rule has redirected it", `run the firewall commands that "sheaf join" printed, or add the rules under "The slim build" in docs/split.md`
 	case e.Split.Overflowed > 0:
-		return "split mode has run out of memory", "raise memory.connections or memory.peer at both gateways"
+		return whyNoMemory, fixNoMemory
 	}
 	return "split mode was unavailable when it began", "read the logs of both gateways"
 }

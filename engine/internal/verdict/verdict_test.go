@@ -51,7 +51,8 @@ func TestVerdicts(t *testing.T) {
 		"no rule":          {Mode{Split: idle, Here: missed, Health: split.Health{NeedsRedirect: true}}, "no 2 connections .* 10.1.0.7 .* firewall rule"},
 		"no memory":        {Mode{Split: busy, Here: missed}, "no .* memory"},
 		"peer splits none": {Mode{Split: idle, There: missed}, "no 2 connections"},
-		"peer splits some": {Mode{Split: busy, There: missed}, "unknown 2 connections"},
+		"no memory at hub": {Mode{Split: busy, There: missed}, "no 2 connections .* memory"},
+		"peer splits some": {Mode{Split: &status.Split{Active: true, Connections: 1}, There: missed}, "unknown 2 connections"},
 		"impatience":       {Mode{Split: busy, Health: split.Health{Impatience: split.Impatience{Resent: 1}}}, "no .* confirm_window"},
 
 		"first message":  {used(908, 1800, 0, time.Hour), "unknown not enough traffic"},

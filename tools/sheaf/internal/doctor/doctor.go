@@ -88,6 +88,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"TLS servers", valid, func() { d.checkTLSServers(ctx) }},
 		{"upstreams", valid, func() { d.checkUpstreams(ctx) }},
 		{"guests", valid, d.checkGuests},
+		{"memory", valid, d.checkMemory},
 		{"peers", valid, func() { d.checkPeers(ctx) }},
 		{"symptoms", valid, d.checkSymptoms},
 		{"split mode", valid, d.checkSplit},

@@ -65,6 +65,9 @@ func writeGateway(w io.Writer, s *engine.Status, v *Options) {
 	if s.Joined > 0 {
 		fmt.Fprintf(w, "  %s coalesced for the TUN interface\n", display.Count(s.Joined, "packet"))
 	}
+	if s.Memory.Used > 0 {
+		fmt.Fprintf(w, "  memory: %s\n", MemoryUse(s.Memory))
+	}
 	if s.Stack != nil {
 		writeStack(w, s.Stack)
 	}

@@ -71,6 +71,7 @@ func (l *warnings) addGateway(s *engine.Status) {
 		l.add("this hub is drained and refuses its sites; to end that, run: sheaf drain --undo")
 	}
 	l.addFault("this hub refuses its sites until its health check passes", s.Unhealthy)
+	l.addMemory(s.Memory)
 	l.addFault("this site", SettingsTrouble(s.Settings))
 	for _, f := range s.Faults {
 		l.addFault("this host", f)

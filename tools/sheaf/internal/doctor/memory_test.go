@@ -1,0 +1,21 @@
+package doctor
+
+import (
+	"testing"
+
+	"sheaf/engine"
+)
+
+func TestFullMemoryFails(t *testing.T) {
+	for m, want := range map[engine.MemoryStatus]string{
+		{RefusesPeers: true}: "FAIL memory further sites are refused",
+		{RefusesSplit: true}: "FAIL memory new connections use packet mode",
+	} {
+		x := &trial{T: t, fakeHost: newFakeHost(t), status: &engine.Status{Memory: m}}
+		x.wantFinding("memory", want)
+	}
+	x := &trial{T: t, fakeHost: newFakeHost(t), status: &engine.Status{Memory: engine.MemoryStatus{Refused: 1}}}
+	if got := x.findings("memory"); len(got) > 0 {
+		t.Errorf("a hub that has room again: %q", got)
+	}
+}

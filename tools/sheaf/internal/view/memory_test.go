@@ -1,0 +1,23 @@
+package view
+
+import (
+	"strings"
+	"testing"
+
+	"sheaf/engine/status"
+)
+
+func TestFullMemoryIsAWarning(t *testing.T) {
+	for m, want := range map[status.Memory]string{
+		{Refused: 3}:                             "",
+		{RefusesPeers: true}:                     "memory is full: further sites are refused",
+		{RefusesSplit: true}:                     "memory is full: new connections use packet mode",
+		{RefusesPeers: true, RefusesSplit: true}: "memory is full: further sites are refused, and new connections use packet mode",
+	} {
+		var l warnings
+		l.addGateway(&status.Gateway{Memory: m})
+		if got, _, _ := strings.Cut(strings.Join(l, ""), "\n"); got != want {
+			t.Errorf("%+v: got %q, want %q", m, got, want)
+		}
+	}
+}
