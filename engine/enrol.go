@@ -60,6 +60,7 @@ type Token = enrol.Token
 //	Endpoint string         // If set, it is dialled and saved instead of the token's.
 //	Suffix   string         // It replaces the number in the name if the token has several uses.
 //	Forward  []Forward      // If set, a new configuration uses userspace mode. To defaults to the hub's broker.
+//	TLS      bool           // The site answers TLS for the broker's name. A site that has joined needs no Token.
 //	Attached []netip.Prefix // the addresses of the host's interfaces
 //	NoIPv6   bool           // It leaves IPv6 addresses and routes out of the configuration.
 //	Network  tunnel.Network // The default is the host's network.
@@ -80,6 +81,7 @@ type JoinOptions = enrol.JoinOptions
 //	OtherHubs  []EnrolHub
 //	Split      bool // set if the hub uses split mode, so that the site gets a [split] table
 //	Ports      []uint16 // the brokers' ports that the hub adds to the standard ones
+//	NamedBroker // nil without JoinOptions.TLS; the site answers for its Name at the Grant's TLSServers()
 type Grant = enrol.Grant
 
 // These tables configure enrolment, which docs/enrolment.md describes. Package

@@ -53,7 +53,7 @@ func (c *Config) checkTLS() error {
 	logs := map[string]bool{}
 	for i := range c.TLS {
 		t := &c.TLS[i]
-		if err := t.check(); err != nil {
+		if err := t.check(c.isSiteTLS(t)); err != nil {
 			return fmt.Errorf("[[tls]] %d: %w", i+1, err)
 		}
 		servers, _ := TLSServers(t) // This was validated earlier.
@@ -80,7 +80,7 @@ func (c *Config) checkTLS() error {
 	return nil
 }
 
-func (t *TLS) check() error {
+func (t *TLS) check(atSite bool) error {
 	if _, err := TLSServers(t); err != nil {
 		return err
 	}
@@ -90,11 +90,11 @@ func (t *TLS) check() error {
 	case t.Empty && t.KeyLog == "":
 		return errors.New("empty needs keylog, the file to empty")
 	}
-	return t.checkTermination()
+	return t.checkTermination(atSite)
 }
 
 // checkTermination validates the keys for TLS termination.
-func (t *TLS) checkTermination() error {
+func (t *TLS) checkTermination(atSite bool) error {
 	if t.Certificate == "" {
 		for key, set := range map[string]bool{
 			"to": t.To != "", "private_key": t.PrivateKey != "", "client_ca": t.ClientCA != "", "client_auth": t.ClientAuth != "",
@@ -106,12 +106,14 @@ func (t *TLS) checkTermination() error {
 		}
 		return nil
 	}
+	// A site needs no CA, because its hub compares a device's certificate with the site's identities.
+	acceptsAnyIssuer := atSite && t.ClientAuth == authRequest
 	switch {
 	case t.PrivateKey == "":
 		return errors.New("private_key is missing: set it to the path of the certificate's key")
 	case t.To != "" && !isServerAddress(t.To):
 		return fmt.Errorf("to = %q: expected HOST:PORT, for example 127.0.0.1:1883", t.To)
-	case t.ClientCA == "" && t.ClientAuth != "":
+	case t.ClientCA == "" && t.ClientAuth != "" && !acceptsAnyIssuer:
 		return errors.New("client_auth needs client_ca, the CA that signs client certificates")
 	case t.ClientCA == "" && t.CRL != "":
 		return errors.New("crl needs client_ca, the CA that signs client certificates")

@@ -30,6 +30,9 @@ type JoinOptions struct {
 	// Forward, if set, makes a new configuration use userspace mode instead of a TUN interface. An
 	// entry without a server leads to the hub's broker.
 	Forward []config.Forward
+	// TLS makes the site answer TLS for the name of the hub's broker. A site that has already joined
+	// needs no Token for that.
+	TLS bool
 	// Attached holds the addresses of the host's interfaces, with their prefix lengths. The tunnel
 	// must take neither these addresses nor a part of their networks.
 	Attached []netip.Prefix
@@ -61,6 +64,11 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 	if len(o.Forward) > 0 && !netstack.HasStack {
 		return nil, false, errors.New("the slim build cannot forward ports: join with a TUN interface, or install the full build")
 	}
+	if o.TLS {
+		if err := o.prepareTLS(); err != nil {
+			return nil, false, err
+		}
+	}
 	earlier, err := o.readEarlier()
 	if err != nil {
 		return nil, false, err
@@ -84,19 +92,32 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 	if o.Suffix != "" && !strings.HasSuffix(g.Name, "-"+o.Suffix) {
 		return nil, false, errCopiedKey(g.Name)
 	}
-	switch err = o.host().fit(g); {
-	case earlier != nil && (earlier.repeated || err == nil):
-		err = o.update(g, key)
-	case err == nil:
-		var text []byte
-		if text, err = g.render(o.dialled(), key, o.Forward); err == nil {
-			err = dir.writeConfig(o.Config, text)
-		}
+	if !o.TLS {
+		g.NamedBroker = nil // Only the site can choose to terminate TLS.
 	}
-	if err != nil {
+	if err := o.save(dir, earlier, g, key); err != nil {
 		return nil, false, fmt.Errorf("the hub enrolled this site as %s, but %w; fix that and repeat the command", g.Name, err)
 	}
 	return g, earlier == nil, nil
+}
+
+// save writes a new configuration for a grant, or updates the earlier one.
+func (o *JoinOptions) save(dir configDir, earlier *siteConfig, g *Grant, key tunnel.Key) error {
+	isRepeated := earlier != nil && earlier.repeated
+	if err := o.host().fit(g); err != nil && !isRepeated {
+		return err
+	}
+	if err := o.ensureCertificate(g); err != nil {
+		return err
+	}
+	if earlier != nil {
+		return o.update(g, key)
+	}
+	text, err := g.render(o.dialled(), key, o.Forward)
+	if err != nil {
+		return err
+	}
+	return dir.writeConfig(o.Config, text)
 }
 
 // dialled returns the token with the endpoint that is in use.
@@ -153,13 +174,26 @@ func (o *JoinOptions) ask(ctx context.Context, key tunnel.Key) (*Grant, error) {
 	return nil, fmt.Errorf("%w %s: %w", ErrUnreachable, o.dialled().Endpoint, cmp.Or(last, ctx.Err()))
 }
 
+func (o *JoinOptions) request() request {
+	r := request{Suffix: o.Suffix, siteHost: o.host()}
+	r.Addresses = r.Addresses[:min(len(r.Addresses), maxHostAddresses)]
+	r.LANs = r.LANs[:min(len(r.LANs), maxHostAddresses)]
+	switch {
+	case !o.TLS:
+		r.Secret = o.Token.secret[:]
+	case o.hasToken():
+		r.TLS = &tlsRequest{Secret: o.Token.secret[:]}
+	default:
+		r.TLS = new(tlsRequest)
+	}
+	return r
+}
+
 // attempt makes one exchange. Only a reply from the owner of the pinned key is final, because any
 // failure before that may come from another server, such as a captive portal.
 func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, retry bool, err error) {
-	t, host := o.dialled(), o.host()
-	host.Addresses = host.Addresses[:min(len(host.Addresses), maxHostAddresses)]
-	host.LANs = host.LANs[:min(len(host.LANs), maxHostAddresses)]
-	message, _ := json.Marshal(request{t.secret[:], o.Suffix, host}) // This type cannot fail.
+	t := o.dialled()
+	message, _ := json.Marshal(o.request()) // This type cannot fail.
 	answer, err := tunnel.Enrolment{Key: key, Endpoint: t.Endpoint, Listener: t.Hub, Network: o.Network}.Exchange(ctx, message)
 	switch {
 	case errors.Is(err, tunnel.ErrWrongKey):
@@ -171,6 +205,9 @@ func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, re
 	}
 	if g, err = parseReply(answer.Message); err != nil {
 		refusal, refused := errors.AsType[*Refusal](err)
+		if o.TLS && refused && strings.Contains(refusal.Reason, errMalformed.Reason) {
+			return nil, false, errHubLacksTLS
+		}
 		return nil, refused && refusal.Temporary, err
 	}
 	return g, false, checkNoLoop(g.Routes, answer.From.String())
@@ -218,6 +255,8 @@ func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]by
 			b = append(b, redirectKey...)
 		}
 	}
+	tables, _ := g.tlsTables(new(config.Config)) // Only an existing table can conflict.
+	b = append(b, tables...)
 	first := config.EnrolHub{Name: g.Hub, Fingerprint: config.Fingerprints{t.Hub.String()}, Endpoint: t.Endpoint}
 	for _, hub := range append([]config.EnrolHub{first}, g.OtherHubs...) {
 		b = fmt.Appendf(b, "\n[[peer]]\nname = %q\nfingerprint = %s\nendpoint = %q\nallowed = %s\n",
@@ -237,7 +276,7 @@ func (g *Grant) note() configedit.JoinNote {
 }
 
 // serverOf returns the server of a forward. The default is the hub's only broker, or else its only
-// broker with the forward's own port.
+// broker with the forward's own port. A site that terminates TLS prefers its TLS server.
 func (g *Grant) serverOf(f config.Forward) (netip.AddrPort, error) {
 	if f.To != "" {
 		server, err := netip.ParseAddrPort(f.To)
@@ -246,8 +285,11 @@ func (g *Grant) serverOf(f config.Forward) (netip.AddrPort, error) {
 		}
 		return server, err
 	}
-	brokers := prefer(g.Brokers, func(b netip.AddrPort) bool { return strings.HasSuffix(f.From, fmt.Sprint(":", b.Port())) })
+	brokers := prefer(slices.Concat(g.TLSServers(), g.Brokers), func(b netip.AddrPort) bool { return strings.HasSuffix(f.From, fmt.Sprint(":", b.Port())) })
 	brokers = prefer(brokers, func(b netip.AddrPort) bool { return b.Addr().Is4() }) // A hub can have its own broker at two addresses.
+	if len(brokers) > 0 && slices.Contains(g.TLSServers(), brokers[0]) {
+		return brokers[0], nil
+	}
 	if len(brokers) != 1 {
 		return netip.AddrPort{}, fmt.Errorf("the forward from %s must name its server, as in 1883=ADDR:PORT, because the hub offers the brokers %v and the routes %v",
 			f.From, g.Brokers, g.Routes)

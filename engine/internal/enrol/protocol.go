@@ -18,7 +18,42 @@ import (
 type request struct {
 	Secret []byte `json:"secret"`
 	Suffix string `json:"suffix,omitempty"`
+	// TLS is set if the site wants to terminate TLS. Secret is then empty, so that a hub that does not
+	// know this field refuses the request before it takes a use.
+	TLS *tlsRequest `json:"tls,omitempty"`
 	siteHost
+}
+
+type tlsRequest struct {
+	Secret []byte `json:"secret,omitempty"` // Secret is empty if the site has already joined.
+}
+
+// errMalformed is also what releases before 0.4.0 answer to a request with TLS.
+var errMalformed = refusef("the request is malformed")
+
+// parseRequest returns a valid request, with any secret in Secret.
+func parseRequest(message []byte) (r request, err error) {
+	if json.Unmarshal(message, &r) != nil || max(len(r.Addresses), len(r.LANs)) > maxHostAddresses {
+		return r, errMalformed
+	}
+	if r.TLS != nil {
+		r.Secret = r.TLS.Secret
+	}
+	if len(r.Secret) != len(secret{}) && !r.hasJoined() {
+		return r, errMalformed
+	}
+	return r, nil
+}
+
+// hasJoined reports whether the site relies on its key instead of a token.
+func (r *request) hasJoined() bool { return r.TLS != nil && len(r.TLS.Secret) == 0 }
+
+// fit is like [siteHost.fit], and also checks that the site can terminate TLS if it wants to.
+func (r *request) fit(g *Grant) error {
+	if err := r.siteHost.fit(g); err != nil || r.TLS == nil {
+		return err
+	}
+	return g.checkTLS()
 }
 
 // A siteHost describes the host of a site, so that the hub can refuse a grant that would not work
@@ -104,6 +139,8 @@ type Grant struct {
 	// Ports lists the brokers' ports that the hub's settings add to the standard ones. The site's file gets them
 	// for the same reason, and the firewall rules of a slim site need them.
 	Ports []uint16 `json:"ports,omitempty"`
+	// NamedBroker is the broker for whose name the site may answer. Join discards it unless the site has chosen TLS.
+	NamedBroker *NamedBroker `json:"named_broker,omitempty"`
 }
 
 // dropIPv6 removes every IPv6 address and prefix. It leaves the original slices unchanged.
@@ -161,6 +198,11 @@ func (g *Grant) check() error {
 	for _, b := range g.Brokers {
 		if !contains(g.Routes, b.Addr()) {
 			return fmt.Errorf("broker %q is outside the routes", b)
+		}
+	}
+	if g.NamedBroker != nil {
+		if err := g.NamedBroker.check(); err != nil {
+			return err
 		}
 	}
 	for _, hub := range g.OtherHubs {

@@ -31,7 +31,7 @@ var (
 // A siteConfig is a configuration that an earlier Join wrote, with the operator's edits.
 type siteConfig struct {
 	text string
-	// repeated means that it was written for the same token. Otherwise the site is joining again.
+	// repeated means that it was written for the same token, or that there is no token. Otherwise the site is joining again.
 	repeated bool
 	// cfg is nil if Join cannot edit the file. That is acceptable only for a repeated join.
 	cfg *config.Config
@@ -53,10 +53,10 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 		return nil, err
 	}
 	c := &siteConfig{text: string(b)}
-	c.repeated = strings.Contains(c.text, string(origin(o.Token, key)))
+	c.repeated = !o.hasToken() || strings.Contains(c.text, string(origin(o.Token, key)))
 	switch err := c.load(o, keyPath); {
 	case err == nil:
-	case c.repeated && o.Endpoint == "":
+	case c.repeated && o.Endpoint == "" && !o.TLS:
 		c.cfg = nil
 	default:
 		return nil, fmt.Errorf("%s exists and is never overwritten, and %w: move it away, or choose another file with -c; the token was not used", o.Config, err)
@@ -157,7 +157,7 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 	if !c.repeated || o.Endpoint != "" {
 		e.set(configedit.PeerTable(c.hub), "endpoint", []string{hub.Endpoint}, t.Endpoint)
 	}
-	if c.repeated && !c.renumbered(g) {
+	if !o.hasToken() || c.repeated && !c.renumbered(g) {
 		return e
 	}
 	if !pins(hub, t) {
@@ -190,6 +190,7 @@ func (o *JoinOptions) update(g *Grant, key tunnel.Key) error {
 		return nil
 	}
 	e := c.edit(o, g, key)
+	e.addTLS(c.cfg, g)
 	if e.err != nil || e.text == c.text {
 		return e.err
 	}

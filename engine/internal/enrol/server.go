@@ -209,9 +209,12 @@ func (s *Server) serve(from netip.Addr, key tunnel.Fingerprint, message []byte) 
 
 // redeem answers a first or a repeated request. The caller holds mu.
 func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) {
-	var req request
-	if json.Unmarshal(message, &req) != nil || len(req.Secret) != len(secret{}) || max(len(req.Addresses), len(req.LANs)) > maxHostAddresses {
-		return nil, refusef("the request is malformed")
+	req, err := parseRequest(message)
+	if err != nil {
+		return nil, err
+	}
+	if req.hasJoined() {
+		return s.currentGrant(key)
 	}
 	store, id := s.store(), secret(req.Secret).id()
 	inv, err := store.find(secret(req.Secret))
@@ -346,6 +349,10 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 	}
 	reach, _ := config.ParseReach(inv.Reach)
 	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
+	g.NamedBroker = namedBroker(cfg, func(a netip.AddrPort) bool {
+		isPermitted := len(inv.Reach) == 0 || slices.Contains(g.Brokers, a) || contains(reach.Prefixes, a.Addr())
+		return isPermitted && contains(g.Routes, a.Addr())
+	})
 	transports, _ := config.Transports(cfg)
 	for _, t := range transports {
 		g.Transports = append(g.Transports, t.String())

@@ -33,6 +33,7 @@ type joinCommand struct {
 	timeout      time.Duration
 	yes          bool
 	forward      []engine.Forward
+	tls          bool
 	up           bool
 	allowOverlap bool
 	runGateway   Runner
@@ -61,6 +62,10 @@ With --forward, the site needs no TUN interface and no privileges. Its clients c
 to a local port, which leads to the hub's broker or to the server that you name. The port
 is open on loopback, or on all addresses if you write a colon before it.
 
+With --tls, the site answers for the name of the hub's broker, for devices that cannot
+drop TLS. join writes tls-ca.crt beside the configuration, and prints what the devices
+need. A site that has already joined can add this without a token.
+
 With --up, join runs the gateway itself, and does not set up the host. This suits a
 container, because the same command works without a token once the site has joined.
 
@@ -71,6 +76,7 @@ The exit code is 0 on success, 1 if the hub did not answer or the path check fai
 and 2 after any other error, such as a refused token.`,
 		Example: `  sudo sheaf join TOKEN
   sudo sheaf join TOKEN --endpoint gw2.example.net
+  sudo sheaf join TOKEN --tls
   sudo sheaf join --yes --timeout 1h <token
   sheaf join --up -c site/sheaf.toml --forward 1883`,
 	}
@@ -79,6 +85,7 @@ and 2 after any other error, such as a refused token.`,
 	f.StringVar(&c.suffix, "suffix", "", "with a token for several sites, end this site's name in `TEXT` instead of a number")
 	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "maximum time to try to enrol, and then to check the path")
 	f.Func("forward", "forward a local port to the broker or a server, as `[HOST:]PORT[=ADDR:PORT]`; may be repeated", c.addForward)
+	f.BoolVar(&c.tls, "tls", false, "answer TLS for the broker's name, for devices that cannot drop TLS")
 	f.BoolVar(&c.up, "up", false, "run the gateway, and join first unless the site has already joined")
 	f.BoolVar(&c.allowOverlap, "allow-overlap", false, "accept routes that lie inside this host's networks, although they cut off the hosts there")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
@@ -95,6 +102,9 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 		return c.joinAndRun(cmd, args)
 	}
 	token, err := c.readToken(cmd, args)
+	if errors.Is(err, errNoToken) && c.addsTLS() {
+		err = nil
+	}
 	if err != nil {
 		return err
 	}
@@ -136,6 +146,11 @@ func (c *joinCommand) joinAndRun(cmd *cobra.Command, args []string) error {
 	if err == nil && !bytes.Contains(earlier, []byte(token.ID())) {
 		_, err = c.enrol(cmd, token)
 	}
+	if c.lacksTLS() {
+		if _, err := c.enrol(cmd, engine.Token{}); err != nil {
+			cmd.PrintErrln("sheaf: warning: starting without --tls:", display.OneLine(err.Error()))
+		}
+	}
 	switch {
 	case err == nil:
 	case errors.Is(readErr, fs.ErrNotExist):
@@ -170,16 +185,20 @@ func (c *joinCommand) attached() []netip.Prefix {
 
 func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.Grant, err error) {
 	if cmd.Flags().Changed("endpoint") {
-		if c.endpoint, err = overrideEndpoint(token.Endpoint, c.endpoint); err != nil {
+		if c.endpoint, err = overrideEndpoint(cmp.Or(token.Endpoint, c.savedEndpoint()), c.endpoint); err != nil {
 			return nil, cli.UsageError(cmd, err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), c.timeout)
 	defer cancel()
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "Joining the hub at %s.\n", cmp.Or(c.endpoint, token.Endpoint))
+	if token.Endpoint == "" {
+		fmt.Fprintln(w, "Asking the hub for the broker's name.")
+	} else {
+		fmt.Fprintf(w, "Joining the hub at %s.\n", cmp.Or(c.endpoint, token.Endpoint))
+	}
 	g, created, err := engine.Join(ctx, engine.JoinOptions{
-		Token: token, Config: c.config, Endpoint: c.endpoint, Suffix: c.suffix, Forward: c.forward,
+		Token: token, Config: c.config, Endpoint: c.endpoint, Suffix: c.suffix, Forward: c.forward, TLS: c.tls,
 		Attached: c.attached(), NoIPv6: c.host.LacksIPv6(),
 		Retrying: func(err error) { fmt.Fprintln(cmd.ErrOrStderr(), "Trying again:", display.OneLine(err.Error())) },
 		Updated: func(previous string, changes []string) {
@@ -208,6 +227,9 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.G
 	}
 	if len(g.Brokers) > 0 && len(c.forward) == 0 {
 		fmt.Fprintf(w, "Clients find the broker at %s.\n", display.List(g.Brokers))
+	}
+	if c.tls {
+		return g, c.explainTLS(w, g)
 	}
 	return g, nil
 }

@@ -35,10 +35,12 @@ func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token
 		return engine.ParseToken(variable)
 	case path != "":
 		return readTokenFile(path)
+	case c.addsTLS() && isTerminal(cmd.InOrStdin()):
+		return engine.Token{}, errNoToken
 	case c.up:
 		return engine.Token{}, fmt.Errorf("%w, and %s does not exist yet: set %s or %s", errNoToken, c.config, tokenVariable, tokenFileVariable)
 	}
-	return readStandardInput(cmd)
+	return c.readStandardInput(cmd)
 }
 
 func readTokenFile(path string) (engine.Token, error) {
@@ -52,7 +54,7 @@ func readTokenFile(path string) (engine.Token, error) {
 	return engine.ParseToken(string(b))
 }
 
-func readStandardInput(cmd *cobra.Command) (engine.Token, error) {
+func (c *joinCommand) readStandardInput(cmd *cobra.Command) (engine.Token, error) {
 	in := io.LimitReader(cmd.InOrStdin(), maxTokenInput+1)
 	if isTerminal(cmd.InOrStdin()) {
 		return promptToken(in, cmd.ErrOrStderr())
@@ -64,7 +66,11 @@ func readStandardInput(cmd *cobra.Command) (engine.Token, error) {
 	if err != nil {
 		return engine.Token{}, fmt.Errorf("reading the token from standard input: %w", err)
 	}
-	return engine.ParseToken(string(usertext.Decode(b)))
+	text := string(usertext.Decode(b))
+	if c.addsTLS() && strings.TrimSpace(text) == "" {
+		return engine.Token{}, errNoToken
+	}
+	return engine.ParseToken(text)
 }
 
 // promptToken reads lines until they make up a token or one is empty, because a mail program

@@ -1,0 +1,102 @@
+package enrol
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/sitecert"
+	"sheaf/netstack"
+)
+
+var errHubLacksTLS = errors.New("--tls needs sheaf 0.4.0 or later on the hub: upgrade it, or join without --tls; the token was not used")
+
+const tlsTable = `
+# This site answers for the broker's name. Its devices must trust %s.
+[[tls]]
+server = %s
+to = %q
+certificate = %q
+private_key = %q
+client_auth = "request"
+`
+
+// prepareTLS finds the local obstacles to terminating TLS. If there is no token, it takes the hub's
+// address and key from the existing configuration.
+func (o *JoinOptions) prepareTLS() error {
+	if !netstack.HasStack {
+		return errors.New("the slim build has no TLS server: join without --tls, or install the full build; the token was not used")
+	}
+	if err := sitecert.CheckDir(filepath.Dir(o.Config)); err != nil || o.hasToken() {
+		return err
+	}
+	cfg, err := config.Load(o.Config)
+	if err != nil {
+		return err
+	}
+	for _, p := range append(currentHubs(o.Config), cfg.Peers...) {
+		if keys := config.TunnelPeer(&p).Fingerprints; p.Endpoint != "" && len(keys) > 0 {
+			o.Token = Token{Hub: keys[0], Endpoint: p.Endpoint}
+			return nil
+		}
+	}
+	return fmt.Errorf("%s names no hub, so it is not the configuration of a site", o.Config)
+}
+
+func (o *JoinOptions) hasToken() bool { return o.Token.secret != secret{} }
+
+// ensureCertificate creates the site's certificate if it terminates TLS.
+func (o *JoinOptions) ensureCertificate(g *Grant) error {
+	if !netstack.HasStack || !o.TLS {
+		return nil
+	}
+	if err := g.checkTLS(); err != nil {
+		return err
+	}
+	return sitecert.Ensure(filepath.Dir(o.Config), g.NamedBroker.Name)
+}
+
+// tlsTables returns the [[tls]] tables for the named broker that a configuration still lacks.
+func (g *Grant) tlsTables(existing *config.Config) (text string, err error) {
+	if g.NamedBroker == nil {
+		return "", nil
+	}
+	for _, backend := range g.NamedBroker.Backends {
+		var missing []netip.AddrPort
+		for _, server := range g.tlsServers(backend) {
+			switch t := tlsTableOf(existing, server); {
+			case t == nil:
+				missing = append(missing, server)
+			case filepath.Base(t.Certificate) != sitecert.ChainFile:
+				return "", fmt.Errorf("its configuration already has another [[tls]] table for %v", server)
+			}
+		}
+		if len(missing) > 0 {
+			text += fmt.Sprintf(tlsTable, sitecert.CAFile, tomlList(missing), backend, sitecert.ChainFile, sitecert.KeyFile)
+		}
+	}
+	return text, nil
+}
+
+// addTLS makes an existing configuration terminate TLS for the named broker, if the grant has one.
+func (e *siteEdit) addTLS(existing *config.Config, g *Grant) {
+	tables, err := g.tlsTables(existing)
+	e.err = errors.Join(e.err, err)
+	if tables == "" {
+		return
+	}
+	for _, server := range g.TLSServers() {
+		isRouted := func(p config.Peer) bool { return contains(config.List(p.Allowed), server.Addr()) }
+		if !slices.ContainsFunc(existing.Peers, isRouted) {
+			e.err = fmt.Errorf("the hub's allowed list in its configuration lacks %v", server.Addr())
+		}
+	}
+	if existing.Split == nil {
+		e.text += splitTable
+	}
+	e.text += tables
+	e.changes = append(e.changes, "[[tls]] now answers for "+g.NamedBroker.Name)
+}
