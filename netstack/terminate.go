@@ -198,16 +198,21 @@ func (t *Terminator) setUp(r Request) (client, server relay.End, err error) {
 	return relay.StreamEnd{Stream: stream}, server, nil
 }
 
-// acceptTLS performs the client's handshake. The session is nil if the address does not terminate TLS.
+// acceptTLS performs the client's handshake, or waits for the one at another gateway. The session is nil
+// if the address does not terminate TLS.
 func (t *Terminator) acceptTLS(r Request, stream Stream, b backend) (*tlsproxy.Session, error) {
 	from, to := r.Addrs()
 	server := t.cfg.TLS[to]
-	if server == nil {
+	upstream, isUpstream := b.(*tlsproxy.Connection)
+	if server == nil && !isUpstream {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeoutCause(t.ctx, t.cfg.Limits.Handshake, system.ETIMEDOUT)
 	defer cancel()
-	if upstream, ok := b.(*tlsproxy.Connection); ok {
+	if server == nil {
+		return nil, upstream.AwaitRemoteTLS(ctx, stream)
+	}
+	if isUpstream {
 		var stop func()
 		stream, stop = upstream.Greet(ctx, stream)
 		defer stop()
@@ -236,7 +241,7 @@ func (b socketBackend) Establish(_ context.Context, session *tlsproxy.Session) (
 // dialBackend connects to the server that stands behind the address that the client asked for.
 func (t *Terminator) dialBackend(client, server netip.AddrPort) (backend, error) {
 	if upstream := t.cfg.Upstreams[server]; upstream != nil {
-		return tlsproxy.Connect(t.ctx, upstream, client, t.cfg.Limits.DialTimeout)
+		return tlsproxy.Connect(t.ctx, upstream, client, server, t.cfg.Limits.DialTimeout)
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()

@@ -3,7 +3,6 @@ package enrol
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"path/filepath"
 	"slices"
 
@@ -65,11 +64,11 @@ func (g *Grant) tlsTables(existing *config.Config) (text string, err error) {
 		return "", nil
 	}
 	for _, backend := range g.NamedBroker.Backends {
-		var missing []netip.AddrPort
+		var missing []string
 		for _, server := range g.tlsServers(backend) {
 			switch t := tlsTableOf(existing, server); {
 			case t == nil:
-				missing = append(missing, server)
+				missing = append(missing, server.String())
 			case filepath.Base(t.Certificate) != sitecert.ChainFile:
 				return "", fmt.Errorf("its configuration already has another [[tls]] table for %v", server)
 			}

@@ -349,10 +349,7 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 	}
 	reach, _ := config.ParseReach(inv.Reach)
 	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
-	g.NamedBroker = namedBroker(cfg, func(a netip.AddrPort) bool {
-		isPermitted := len(inv.Reach) == 0 || slices.Contains(g.Brokers, a) || contains(reach.Prefixes, a.Addr())
-		return isPermitted && contains(g.Routes, a.Addr())
-	})
+	g.NamedBroker = namedBroker(cfg, func(a netip.AddrPort) bool { return contains(g.Routes, a.Addr()) && permits(cfg, &reach, a) })
 	transports, _ := config.Transports(cfg)
 	for _, t := range transports {
 		g.Transports = append(g.Transports, t.String())

@@ -48,6 +48,17 @@ func namedBroker(cfg *config.Config, reaches func(netip.AddrPort) bool) *NamedBr
 	return nil
 }
 
+// permits reports whether a site's reach includes a server at the hub's end of the tunnel.
+func permits(cfg *config.Config, reach *config.Reach, server netip.AddrPort) bool {
+	switch {
+	case slices.Contains(reach.Services, server), contains(reach.Prefixes, server.Addr()):
+		return true
+	case cfg.TUN != nil && contains(config.List(cfg.Enrol.Pool), server.Addr()):
+		return reach.Gateway
+	}
+	return reach.Local
+}
+
 // tlsTableOf returns the [[tls]] table that lists a server, or nil.
 func tlsTableOf(cfg *config.Config, server netip.AddrPort) *config.TLS {
 	for i := range cfg.TLS {

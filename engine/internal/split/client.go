@@ -65,7 +65,7 @@ func (x *Proxy) serveClient(r netstack.Request) {
 		r.Refuse(system.EHOSTUNREACH)
 		return
 	}
-	asked, err := p.consult(x.ctx, client, server)
+	asked, err := p.consult(x.ctx, client, server, terminates)
 	if err != nil {
 		r.Refuse(err)
 		return
@@ -74,7 +74,7 @@ func (x *Proxy) serveClient(r netstack.Request) {
 	open := func() (c *conn) {
 		c, asked = asked, nil
 		if c == nil {
-			c = p.open(client, server)
+			c = p.open(client, server, terminates)
 		}
 		return c
 	}
@@ -115,7 +115,7 @@ func (x *Proxy) terminateClient(r netstack.Request, front *netstack.TLSFront, op
 
 // consult waits until it is known how to answer a client's SYN. The error is the reason to refuse it.
 // If the server had to be asked, the result is the connection that it has accepted, and otherwise nil.
-func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*conn, error) {
+func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort, terminatesTLS bool) (*conn, error) {
 	outcome, failed := p.failLocally(client, server)
 	if failed {
 		return nil, errorOf(outcome)
@@ -139,7 +139,7 @@ func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*con
 		case !p.link.Session.Extended(), p.trusts(now, key.Remote):
 			return nil, nil
 		case p.link.Servers.MayAsk(key.Remote):
-			return p.ask(ctx, key)
+			return p.ask(ctx, key, terminatesTLS)
 		default:
 			p.await(queueing, p.news.next())
 		}
@@ -158,12 +158,15 @@ func (p *Peer) linkWorks(now, silence time.Duration) bool {
 }
 
 // ask opens a stream and waits for its outcome. The caller holds mu, which is released meanwhile.
-func (p *Peer) ask(ctx context.Context, key stream.Key) (*conn, error) {
+func (p *Peer) ask(ctx context.Context, key stream.Key, terminatesTLS bool) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	s, err := p.link.Session.Ask(p.now(), key)
 	if err != nil {
 		return nil, netstack.ErrNoAnswer
+	}
+	if terminatesTLS {
+		p.announceTLS(s)
 	}
 	c := p.newConn(s, keepalive.Client)
 	c.recordAttempt(monitor.Pending)
@@ -194,7 +197,7 @@ func errorOf(o stream.Outcome) error {
 }
 
 // open returns a new connection to a server behind the peer, or nil. It does not wait for the outcome.
-func (p *Peer) open(client, server netip.AddrPort) *conn {
+func (p *Peer) open(client, server netip.AddrPort, terminatesTLS bool) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.link.Agreed {
@@ -205,6 +208,9 @@ func (p *Peer) open(client, server netip.AddrPort) *conn {
 	s, err := p.link.Session.Open(now, key, p.proxy.policy().Open())
 	if err != nil {
 		return nil
+	}
+	if terminatesTLS {
+		p.announceTLS(s)
 	}
 	p.link.Servers.Expect(now, key.Remote)
 	c := p.newConn(s, keepalive.Client)

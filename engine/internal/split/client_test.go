@@ -27,7 +27,7 @@ type answer struct {
 func (l *link) syn(client netip.AddrPort) <-chan answer {
 	result, began := make(chan answer, 1), l.now()
 	go func() {
-		c, err := l.site.consult(context.Background(), client, broker)
+		c, err := l.site.consult(context.Background(), client, broker, false)
 		result <- answer{c, err, l.now() - began}
 	}()
 	return result

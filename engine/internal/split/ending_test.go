@@ -88,7 +88,7 @@ func TestDrainWaitsForASlowLink(t *testing.T) {
 func TestFailedWriteWaitsForTheHostsLastBytes(t *testing.T) {
 	for fin, want := range map[bool]error{false: nil, true: io.EOF} {
 		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.open(l.nextClient(), broker)
+			client := l.site.open(l.nextClient(), broker, false)
 			server := l.newHost(<-l.hub.accepted, false)
 			l.site.hostCloses(client.stream.Key().Local, broker, !fin)
 			failed := make(chan struct{})
@@ -118,7 +118,7 @@ func TestFailedWriteWaitsForTheHostsLastBytes(t *testing.T) {
 func TestFailedWritesAtBothEndsDoNotWaitForEachOther(t *testing.T) {
 	for size, want := range map[int]int{conncore.MaxDiscarded: 2, 2 * (conncore.MaxDiscarded + stream.MaxWindow): 0} {
 		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.open(l.nextClient(), broker)
+			client := l.site.open(l.nextClient(), broker, false)
 			sent := make(chan error, 2)
 			for _, c := range []*conn{client, <-l.hub.accepted} {
 				go c.awaitHostEOF()
@@ -223,7 +223,7 @@ func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
 func TestDrainPatienceFollowsTheRoundTrip(t *testing.T) {
 	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainPatience, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
 		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.open(l.nextClient(), broker)
+			client := l.site.open(l.nextClient(), broker, false)
 			l.newHost(<-l.hub.accepted, false).send("x")
 			time.Sleep(sec)
 			client.TryRead(make([]byte, 1)) // The write to the host never returns.

@@ -278,7 +278,7 @@ func (h *host) hangUp() {
 
 // open returns a new client.
 func (l *link) open() *host {
-	return l.newHost(l.site.open(l.nextClient(), broker), false)
+	return l.newHost(l.site.open(l.nextClient(), broker, false), false)
 }
 
 // nextClient returns an address with a port that has not been used.

@@ -19,8 +19,9 @@ const statementVersion = 8
 
 // Handshaken is called by [netstack.Stack.ServeTLS] after the client's TLS handshake. It takes the lock.
 func (c *conn) Handshaken(fromClient, toClient int, state *tls.ConnectionState) {
-	c.lock()
+	now := c.lock()
 	defer c.unlock()
+	c.sendClientTLS(now, state)
 	c.core.Meter.Terminated(estimate.Handshake{
 		FromClient: fromClient, ToClient: toClient, TLS13: state.Version >= tls.VersionTLS13, Resumed: state.DidResume,
 	})

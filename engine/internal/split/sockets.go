@@ -147,7 +147,7 @@ func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
 		case verdict == Pass:
 			return nil
 		case verdict == Open && p.canOpenNow(client, server):
-			return p.open(client, server)
+			return p.open(client, server, false)
 		}
 	}
 	return nil

@@ -58,7 +58,12 @@ func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err
 	if s.credentials, err = credentials.Open(cfg); err != nil {
 		return nil, err
 	}
-	s.front = netstack.NewTLSFront(netstack.TLSFrontConfig{Config: s.credentials.Config, Proxy: t.Proxy, Failed: s.countFailure})
+	current := s.credentials.Config
+	if s.atSite() {
+		anyIssuer := cfg.Optional && cfg.ClientCA == ""
+		current = func() *tls.Config { return siteConfig(s.credentials.Config(), anyIssuer) }
+	}
+	s.front = netstack.NewTLSFront(netstack.TLSFrontConfig{Config: current, Proxy: t.Proxy, Failed: s.countFailure})
 	return s, nil
 }
 

@@ -89,6 +89,13 @@ func (all Servers) EachAtSite(f func(server, to netip.AddrPort, front *netstack.
 	}
 }
 
+// SetRemoteTLS sets [netstack.Upstream.RemoteTLS] for all upstreams. It must be called before they serve.
+func (all Servers) SetRemoteTLS(f func(client, server netip.AddrPort) func(context.Context) (netstack.UpstreamClient, error)) {
+	for _, u := range all.upstreams {
+		u.relay.RemoteTLS = f
+	}
+}
+
 // Empty reports whether there is no address to serve for the peers' clients.
 func (all Servers) Empty() bool { return len(all.upstreams) == 0 }
 

@@ -2,7 +2,6 @@ package tlsterm
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -59,11 +58,7 @@ func (u *upstream) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error
 	if len(cfg.NextProtos) == 0 && device.Protocol != "" {
 		cfg.NextProtos = []string{device.Protocol}
 	}
-	var presented siteidentity.Fingerprint
-	if device.Certificate != nil {
-		presented = sha256.Sum256(device.Certificate.Raw)
-	}
-	u.offerIdentity(cfg, device.Address.Addr(), presented)
+	u.offerIdentity(cfg, device.Address.Addr(), device.Fingerprint)
 	return cfg, nil
 }
 

@@ -18,11 +18,15 @@ const (
 	flagPSH = header.TCPFlagPsh
 	// flagURG marks a segment that has a hint in place of the credit.
 	flagURG = header.TCPFlagUrg
+	// flagECE marks a SYN that announces a ClientTLS.
+	flagECE = header.TCPFlagEce
 
 	// flagsRefusal are those of the only segment of a refused stream. It has the outcome in place of the credit.
 	flagsRefusal = flagSYN | flagACK | flagRST
 	// flagsLost are those of a segment that names a connection of an earlier session.
 	flagsLost = flagFIN | flagRST
+	// flagsClientTLS are those of the segment whose payload is a ClientTLS.
+	flagsClientTLS = flagACK | flagECE
 
 	// hopLimit6 is the offset of the hop limit in an IPv6 header (RFC 8200 section 3).
 	hopLimit6 = 7
@@ -50,7 +54,7 @@ type Segment struct {
 func (g *Segment) IsHeartbeat() bool { return g.Key == heartbeatKey }
 
 // opens reports whether the segment is the first of a stream.
-func (g *Segment) opens() bool { return g.flags&^flagPSH == flagSYN }
+func (g *Segment) opens() bool { return g.flags&^(flagPSH|flagECE) == flagSYN }
 
 // IsLost reports whether the segment names a connection that ended with an earlier session, and
 // whose host at this end may not know that yet. It belongs to no stream.
@@ -64,10 +68,10 @@ func IsSegment(packet []byte) bool {
 	return header.IPv4(packet).TTL() == 0
 }
 
-// RidesAlong reports whether a packet is a hint or a statement, which wait for a frame that is sent anyway.
+// RidesAlong reports whether a packet is a hint, a ClientTLS or a statement, which wait for a frame that is sent anyway.
 func RidesAlong(packet []byte) bool {
 	var g Segment
-	return g.Parse(packet) && (g.flags&flagURG != 0 || g.Key == statementKey)
+	return g.Parse(packet) && (g.flags&flagURG != 0 || g.flags == flagsClientTLS || g.Key == statementKey)
 }
 
 // Parse reports whether a packet from the peer is a segment. The segment borrows the packet.

@@ -220,6 +220,7 @@ func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Strea
 	s := ss.add(g.Key, 0)
 	s.peerISN, s.in.next = g.seq, 1
 	s.serial, s.asked = g.seq*isnInverse, g.flags&flagPSH != 0
+	s.tls.announced = g.flags&flagECE != 0
 	if permitted && ss.budget.admit() {
 		s.reserved = Cost
 		return s, nil
@@ -371,6 +372,7 @@ func (ss *Session) Resume(now time.Duration) {
 		for s := q.first(); s != nil; s = q.first() {
 			s.in.owed = s.in.owed || s.inFlight.queue != nil && !s.PeerClosed()
 			s.hint.owed = s.hint.owed || s.inFlight.queue != nil && s.hint.used
+			s.resumeClientTLS()
 			s.out.next = s.out.acked
 			s.inFlight.remove()
 			s.waiting.remove()

@@ -50,6 +50,7 @@ type Stream struct {
 	out  sendHalf
 	in   receiveHalf
 	hint hintState
+	tls  clientTLSState
 
 	// The stream's bytes follow the positions of leader that are before leaderEnd.
 	leader    *Stream
@@ -299,7 +300,9 @@ func (s *Stream) notify() {
 }
 
 // pending reports whether the stream has a segment to send.
-func (s *Stream) pending() bool { return s.out.next < s.out.end() || s.in.owed || s.owesHint() }
+func (s *Stream) pending() bool {
+	return s.out.next < s.out.end() || s.in.owed || s.owesHint() || s.tls.owed
+}
 
 // isBacklog reports whether the stream has more to send than may enter a full link.
 func (s *Stream) isBacklog() bool { return s.out.next > 0 && s.Unsent() > maxSparse }
@@ -310,6 +313,10 @@ func (s *Stream) finished() bool { return s.closed && s.out.acked == s.out.end()
 // nextSegment returns the next segment, with at most size bytes of payload.
 func (s *Stream) nextSegment(size int) Segment {
 	out, in := &s.out, &s.in
+	if out.next > 0 && s.tls.owed {
+		s.tls.owed = false
+		return s.clientTLSSegment()
+	}
 	g := Segment{Key: s.key, flags: flagACK, seq: s.isn + uint32(out.next), ack: s.peerISN + uint32(in.next)}
 	if out.next > 0 && s.owesHint() {
 		g.flags, g.credit = flagACK|flagURG, s.hint.own
@@ -323,6 +330,9 @@ func (s *Stream) nextSegment(size int) Segment {
 	switch {
 	case out.next == 0 && s.opener:
 		g.flags, g.ack = flagSYN, 0
+		if s.tls.announced {
+			g.flags |= flagECE
+		}
 		if s.asked {
 			g.flags |= flagPSH
 		}
@@ -371,6 +381,12 @@ func (s *Stream) acknowledge(position int64) {
 
 // receive processes a segment of the stream. It returns false if the stream must be reset.
 func (s *Stream) receive(g *Segment) bool {
+	if g.flags == flagsClientTLS {
+		return s.receiveClientTLS(g)
+	}
+	if len(g.payload) > 0 && s.awaitsClientTLS() {
+		return false
+	}
 	out, in := &s.out, &s.in
 	position := unwrap(g.seq-s.peerISN, in.next)
 	acked := unwrap(g.ack-s.isn, out.acked)

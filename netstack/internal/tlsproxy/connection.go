@@ -32,6 +32,10 @@ type Connection struct {
 	timeout  time.Duration
 	dial     func(ctx context.Context, address string) (net.Conn, error)
 
+	// awaitRemote is set if another gateway terminates the client's TLS, and remote is its result.
+	awaitRemote func(context.Context) (UpstreamClient, error)
+	remote      UpstreamClient
+
 	socket *relay.Socket
 	opened time.Time
 	unread []byte // Greet has read these bytes from the socket.
@@ -41,8 +45,11 @@ type Connection struct {
 }
 
 // Connect opens a connection to an upstream. The timeout applies to each dial and to the handshake.
-func Connect(ctx context.Context, u *Upstream, client netip.AddrPort, timeout time.Duration) (*Connection, error) {
+func Connect(ctx context.Context, u *Upstream, client, server netip.AddrPort, timeout time.Duration) (*Connection, error) {
 	c := &Connection{upstream: u, client: client, timeout: timeout, dial: dial.TCP}
+	if u.TLS != nil && u.RemoteTLS != nil {
+		c.awaitRemote = u.RemoteTLS(client, server)
+	}
 	if err := c.open(ctx, u.Address); err != nil {
 		u.report(err)
 		return nil, err
@@ -139,6 +146,18 @@ func (s watchedStream) TryRead(b []byte) (int, error) {
 	return n, err
 }
 
+// AwaitRemoteTLS waits for the client's handshake with another gateway, if there is one. A NATS client
+// gets its INFO line meanwhile, because it would not start that handshake otherwise.
+func (c *Connection) AwaitRemoteTLS(ctx context.Context, client relay.Stream) (err error) {
+	if c.awaitRemote == nil {
+		return nil
+	}
+	_, stop := c.Greet(ctx, client)
+	defer stop()
+	c.remote, err = c.awaitRemote(ctx)
+	return err
+}
+
 // Establish makes the connection ready for the client's data, and reports a failure. session is nil
 // if the client does not use TLS. The result owns the connection.
 func (c *Connection) Establish(ctx context.Context, session *Session) (relay.End, error) {
@@ -153,7 +172,7 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 	if err := c.refresh(ctx); err != nil {
 		return nil, err
 	}
-	var client UpstreamClient
+	client := c.remote
 	if session != nil {
 		client = session.client()
 		if err := session.SendProxyHeader(c.socket); err != nil {

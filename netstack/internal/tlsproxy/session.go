@@ -1,6 +1,7 @@
 package tlsproxy
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -38,6 +39,7 @@ func (s *Session) client() UpstreamClient {
 	client := UpstreamClient{Protocol: state.NegotiatedProtocol}
 	if len(state.VerifiedChains) > 0 {
 		client.Certificate = state.PeerCertificates[0]
+		client.Fingerprint = sha256.Sum256(client.Certificate.Raw)
 		client.Identity, _ = firstCommonName(client.Certificate)
 	}
 	return client

@@ -1,6 +1,8 @@
 package tlsproxy
 
 import (
+	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -20,6 +22,10 @@ type Upstream struct {
 	// TLS returns the settings for one connection. If it is nil, connections are unencrypted.
 	TLS func(UpstreamClient) (*tls.Config, error)
 
+	// RemoteTLS is called before a client's SYN is answered. If another gateway terminates that client's
+	// TLS, it returns a function that waits for the result of the handshake, and otherwise nil. It may be nil.
+	RemoteTLS func(client, server netip.AddrPort) func(context.Context) (UpstreamClient, error)
+
 	// Report is called at most once per connection: with nil when the server first sends data, or
 	// with the reason why it never will. It is not called if the client leaves first. It may be nil.
 	Report func(error)
@@ -37,6 +43,8 @@ type UpstreamClient struct {
 
 	// Certificate is the client's verified certificate, or nil. It must not be modified.
 	Certificate *x509.Certificate
+	// Fingerprint is the SHA-256 of that certificate, or of the one that [Upstream.RemoteTLS] has reported, or zero.
+	Fingerprint [sha256.Size]byte
 
 	// Address is the source of the client's connection.
 	Address netip.AddrPort

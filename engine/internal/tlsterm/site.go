@@ -1,0 +1,24 @@
+package tlsterm
+
+import (
+	"crypto/tls"
+	"slices"
+)
+
+// siteConfig adapts the settings of a TLS server at a site, which stands in for a broker whose
+// requirements it does not know. With anyIssuer, it asks for a certificate and checks only that the client
+// has its key. Without an alpn key, it accepts the client's first protocol.
+func siteConfig(base *tls.Config, anyIssuer bool) *tls.Config {
+	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		cfg := base.Clone()
+		if anyIssuer {
+			cfg.ClientAuth = tls.RequestClientCert
+		}
+		// Selecting HTTP/2 would change what a WebSocket client sends, and the backend may not speak it.
+		i := slices.IndexFunc(hello.SupportedProtos, func(name string) bool { return name != "h2" })
+		if len(cfg.NextProtos) == 0 && i >= 0 {
+			cfg.NextProtos = hello.SupportedProtos[i : i+1]
+		}
+		return cfg, nil
+	}}
+}
