@@ -1,0 +1,100 @@
+package enrol
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/sitecert"
+	"sheaf/tunnel"
+)
+
+func newTLSHub(t *testing.T) *testHub {
+	h := newHub(t)
+	h.cfg.Split = new(config.Split)
+	h.cfg.Upstreams = []config.Upstream{{Servers: []string{"10.99.0.1:1883"}, To: "Broker.test.:443"}}
+	return h
+}
+
+// joinWithTLS joins, and returns the resulting configuration.
+func joinWithTLS(t *testing.T, o JoinOptions) *config.Config {
+	t.Helper()
+	o.TLS = true
+	g, _, err := Join(t.Context(), o)
+	must(t, err)
+	cfg, err := config.Load(o.Config)
+	must(t, err)
+	must(t, cfg.Inspect())
+	if len(cfg.TLS) != 1 || fmt.Sprint(cfg.TLS[0].Servers, cfg.SiteTLSBackend(&cfg.TLS[0])) != "[10.99.0.1:8883 10.99.0.1:443] 10.99.0.1:1883" {
+		t.Fatalf("%+v", cfg.TLS)
+	}
+	if g.NamedBroker.Name != "broker.test" {
+		t.Errorf("the name is %q", g.NamedBroker.Name)
+	}
+	return cfg
+}
+
+func TestJoinWithTLSAndForwards(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(h.server.Handle)
+	o.Forward = []config.Forward{{From: "tcp:127.0.0.1:1883"}, {From: "tcp:127.0.0.1:18883"}}
+	joinWithTLS(t, o)
+	if f := joinWithTLS(t, o).Forward; f[0].To != "10.99.0.1:1883" || f[1].To != "10.99.0.1:8883" {
+		t.Errorf("%+v", f)
+	}
+}
+
+func TestJoinedSiteAddsTLSWithoutAToken(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(h.server.Handle)
+	_, _, err := Join(t.Context(), o)
+	must(t, err)
+	before := readText(t, o.Config)
+	if _, err := os.Stat(filepath.Join(filepath.Dir(o.Config), sitecert.CAFile)); err == nil || strings.Contains(before, "[[tls]]") {
+		t.Fatal("the hub has turned TLS on")
+	}
+	joinWithTLS(t, JoinOptions{Config: o.Config})
+	if !strings.HasPrefix(readText(t, o.Config), before) {
+		t.Error("other settings have changed")
+	}
+	_, err = parseReply(h.server.Handle(netip.IPv6Loopback(), tunnel.Fingerprint{1}, []byte(`{"tls":{}}`)))
+	wantError(t, err, "key is unknown")
+}
+
+func TestJoinWithImpossibleTLSKeepsTheToken(t *testing.T) {
+	for name, change := range map[string]func(*config.Config){
+		"no upstream":  func(c *config.Config) { c.Upstreams = nil },
+		"no name":      func(c *config.Config) { c.Upstreams[0].To = "192.0.2.7:8883" },
+		"out of reach": func(c *config.Config) { c.Upstreams[0].Servers = []string{"10.99.0.1:1884"} },
+		"packet mode":  func(c *config.Config) { c.Split = nil },
+	} {
+		h := newTLSHub(t)
+		change(h.cfg)
+		o := h.listen(h.server.Handle)
+		o.TLS = true
+		_, _, err := Join(t.Context(), o)
+		wantError(t, err, "--tls needs")
+		o.TLS, o.Config = false, filepath.Join(t.TempDir(), "sheaf.toml")
+		if _, _, err := Join(t.Context(), o); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestOlderHubRefusesTLSBeforeItUsesTheToken(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(func(from netip.Addr, key tunnel.Fingerprint, message []byte) []byte {
+		var known struct{ Secret []byte }
+		_ = json.Unmarshal(message, &known)
+		message, _ = json.Marshal(known)
+		return h.server.Handle(from, key, message)
+	})
+	o.TLS = true
+	_, _, err := Join(t.Context(), o)
+	wantError(t, err, "0.4.0 or later on the hub")
+}
