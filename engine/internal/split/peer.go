@@ -366,6 +366,7 @@ func (p *Peer) Status() *status.Split {
 		s.Active, s.Off, s.Why = false, true, "it has been turned off"
 	} else if p.link.Agreed {
 		s.Heartbeat = p.link.Heartbeat
+		s.ClientTLS = p.version >= clientTLSVersion
 	} else if s.Why == "" {
 		s.Why = "the peer has not connected yet"
 	}
