@@ -121,7 +121,7 @@ groups:
           summary: "A key log cannot be read, so TLS payloads are not compressed. Run sheaf doctor."
 
       - alert: SheafCertificateExpires
-        expr: sheaf_tls_server_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: (sheaf_tls_server_certificate_expiry_timestamp_seconds or sheaf_peer_identity_expiry_timestamp_seconds) - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "A certificate has less than 14 days left. Renew it."

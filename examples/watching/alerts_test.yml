@@ -194,11 +194,14 @@ tests:
     input_series:
       - {series: 'sheaf_tls_server_certificate_expiry_timestamp_seconds{instance="bad",server="s"}', values: '1209599'}
       - {series: 'sheaf_tls_server_certificate_expiry_timestamp_seconds{instance="good",server="s"}', values: '1209600'}
+      - {series: 'sheaf_peer_identity_expiry_timestamp_seconds{instance="bad",peer="p"}', values: '1209599'}
     alert_rule_test:
       - alertname: SheafCertificateExpires
         eval_time: 0m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning, server: s}
+            exp_annotations: {summary: "A certificate has less than 14 days left. Renew it."}
+          - exp_labels: {instance: bad, severity: warning, peer: p}
             exp_annotations: {summary: "A certificate has less than 14 days left. Renew it."}
 
   - interval: 1m

@@ -66,6 +66,11 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		out.count(upstreamConnections, u.Answered, u.Servers[0], "answered")
 		out.counts(upstreamConnections, u.Failed, u.Servers[0])
 	}
+	if s.Identities != nil {
+		for _, e := range s.Identities.Expiries {
+			out.gauge(identityExpiry, float64(e.Until.Unix()), e.Peer)
+		}
+	}
 	for i := range s.TLSServers {
 		out.tlsServer(&s.TLSServers[i])
 	}

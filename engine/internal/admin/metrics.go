@@ -108,6 +108,7 @@ var (
 	tlsKeyLogUp         = metric("tls_key_log_up", "1 if the key log exists and is readable.", "path")
 	tlsServerOpen       = metric("tls_server_connections", "Open connections whose TLS the gateway terminates.", "server")
 	tlsServerHandshakes = metric("tls_server_handshakes_total", "Terminated TLS handshakes: full, resumed, or the reason for failure.", "server", "outcome")
+	identityExpiry      = metric("peer_identity_expiry_timestamp_seconds", "Earliest expiry time of a site's certificates for the broker, for the 100 sites that expire first.", "peer")
 	tlsServerExpiry     = metric("tls_server_certificate_expiry_timestamp_seconds", "Expiry time of the certificate used for TLS termination.", "server")
 	tlsServerFaults     = metric("tls_server_faults", "1 if the certificate files for TLS termination are invalid.", "server")
 	upstreamConnections = metric("upstream_connections_total", "Connections to an upstream: answered, or the reason for failure.", "server", "outcome")

@@ -87,6 +87,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"userspace", valid, func() { d.checkUserspace(ctx) }},
 		{"TLS servers", valid, func() { d.checkTLSServers(ctx) }},
 		{"upstreams", valid, func() { d.checkUpstreams(ctx) }},
+		{"identities", valid, d.checkIdentities},
 		{"guests", valid, d.checkGuests},
 		{"memory", valid, d.checkMemory},
 		{"peers", valid, func() { d.checkPeers(ctx) }},
