@@ -48,13 +48,15 @@ var layers = map[string]string{
 
 	"tools/replay/msglog/internal/logformat": "",
 
-	"tools/sheaf/internal/doctor":    "internal/siteidentity tools/sheaf/internal/identitycmd internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials",
+	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
+
+	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials",
 	"tools/sheaf/internal/replaycmd": "internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
-	"tools/sheaf/internal/enrolcmd":  "internal/siteidentity tools/sheaf/internal/identitycmd internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel",
+	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel",
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/configedit internal/setting engine engine/config engine/status tunnel",
 	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/setting engine engine/status",

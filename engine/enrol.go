@@ -21,6 +21,8 @@ import (
 //	Split    bool             // turns split mode on, also at the sites that join
 //	Attached []netip.Prefix   // the addresses of the host's interfaces
 //	Metered  bool             // selects the metered profile and split mode, also for the sites
+//	Upstreams  []Upstream     // the brokers that the hub relays to; Servers, To, ServerName, ALPN and Plaintext are used
+//	UpstreamCA []byte         // their CAs in PEM, if they are not public ones
 type InitOptions = enrol.InitOptions
 
 // Invitation holds the terms of a token. Its fields and methods are:

@@ -14,7 +14,7 @@ import (
 )
 
 // Upstream is an [[upstream]] table. Connections from the tunnel to Servers end in the gateway,
-// which relays them to a server that requires TLS. Clients connect without encryption, unless a
+// which relays them to a server, normally over TLS. Clients connect without encryption, unless a
 // [[tls]] table terminates TLS for the same address.
 type Upstream struct {
 	Servers    []string `toml:"server"`
@@ -26,6 +26,8 @@ type Upstream struct {
 	Certificate string `toml:"certificate"`
 	PrivateKey  string `toml:"private_key"`
 	Identities  string `toml:"identities"` // Identities is a directory with a certificate for each device.
+
+	Plaintext bool `toml:"plaintext"` // Plaintext turns off TLS towards the server.
 }
 
 // Addresses returns the addresses that clients connect to. The table must be valid.
@@ -92,6 +94,8 @@ func (u *Upstream) check() error {
 		return errors.New("to is missing: set it to the HOST:PORT of the broker")
 	case !isServerAddress(u.To):
 		return fmt.Errorf("to = %q: expected HOST:PORT without a scheme, for example broker.example.com:8883", u.To)
+	case u.Plaintext && (len(u.ALPN) > 0 || cmp.Or(u.ServerName, u.CA, u.Certificate, u.PrivateKey, u.Identities) != ""):
+		return errors.New("plaintext turns TLS off: remove it, or keep only server and to")
 	case notIP != nil && strings.ContainsAny(u.ServerName, ":/ "):
 		return fmt.Errorf("server_name = %q: expected a host name without a port", u.ServerName)
 	case u.Identities != "" && u.Certificate != "":

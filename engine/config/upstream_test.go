@@ -23,6 +23,8 @@ func TestUpstreamMistakes(t *testing.T) {
 		{"[[upstream]]\n" + server, "to is missing"},
 		{"[[upstream]]\n" + server + "to = 'mqtts://broker:8883'", "without a scheme"},
 		{upstream + upstream, "appears twice"},
+		{upstream + "plaintext = true", "<nil>"},
+		{upstream + "plaintext = true\nca = 'ca'", "turns TLS off"},
 		{upstream + "server_name = 'broker:8883'", "without a port"},
 		{upstream + "alpn = ['']", "1 to 255 bytes"},
 		{upstream + "certificate = 'c'", "private_key is missing"},

@@ -40,7 +40,9 @@ func StoreOf(cfg *config.Config) Store {
 
 // AppliesTo reports whether an upstream gets the sites' identities. It does unless its table names
 // other client certificates.
-func AppliesTo(u config.Upstream) bool { return u.Certificate == "" && u.Identities == "" }
+func AppliesTo(u config.Upstream) bool {
+	return !u.Plaintext && u.Certificate == "" && u.Identities == ""
+}
 
 // Exists reports whether the store may hold anything. Its directory is created with the first identity.
 func (s Store) Exists() bool {

@@ -3,6 +3,7 @@ package enrol
 import (
 	"bytes"
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/binding"
+	"sheaf/internal/durable"
 	"sheaf/internal/statedir"
 	"sheaf/netstack/boundedfile"
 )
@@ -37,6 +39,11 @@ type InitOptions struct {
 	Attached []netip.Prefix
 	// Metered selects the metered profile and split mode, at the hub and in the settings for its sites.
 	Metered bool
+	// Upstreams lists the brokers to which the hub relays connections, and which sites may reach.
+	// The fields that name files are ignored.
+	Upstreams []config.Upstream
+	// UpstreamCA holds their CAs in PEM, or nil for the system's. It is stored beside the configuration.
+	UpstreamCA []byte
 }
 
 // Init creates a hub's key and configuration. It keeps an existing key. An existing
@@ -49,7 +56,7 @@ func Init(o InitOptions) (created bool, err error) {
 	released, _ := o.render(nil) // Releases up to 0.3.0 wrote this for the same options.
 	switch have, err := boundedfile.Read(o.Config, config.MaxFileSize); {
 	case err == nil && (bytes.Equal(have, text) || bytes.Equal(have, released)):
-		return false, nil
+		return false, o.storeCA()
 	case err == nil:
 		return false, fmt.Errorf("%s exists and is never overwritten: edit it (see docs/enrolment.md), move it away, or choose another file with -c", o.Config)
 	case !errors.Is(err, fs.ErrNotExist):
@@ -71,10 +78,44 @@ func Init(o InitOptions) (created bool, err error) {
 		return false, err
 	}
 	peers.Close()
+	if err := o.storeCA(); err != nil {
+		return false, err
+	}
 	return true, dir.writeConfig(o.Config, text)
 }
 
-const peersName = "peers"
+const (
+	peersName      = "peers"
+	upstreamCAName = "broker-ca.crt"
+)
+
+// storeCA writes the upstreams' CAs beside the configuration, where the service can read them.
+func (o *InitOptions) storeCA() error {
+	if o.UpstreamCA == nil {
+		return nil
+	}
+	path := filepath.Join(filepath.Dir(o.Config), upstreamCAName)
+	switch have, err := boundedfile.Read(path, config.MaxFileSize); {
+	case err == nil && certPool(have).Equal(certPool(o.UpstreamCA)):
+		return nil
+	case err == nil:
+		return fmt.Errorf("%s holds another CA and is never overwritten: move it away", path)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	dir, err := openConfigDir(o.Config)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return durable.CreateIn(dir.Root, upstreamCAName, o.UpstreamCA, durable.Public)
+}
+
+func certPool(pem []byte) *x509.CertPool {
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(pem)
+	return pool
+}
 
 // hubTemplate ends in a required key, so that a truncated file cannot lose reach and stay valid.
 const hubTemplate = `# Written by "sheaf init". docs/configuration.md describes every key.
@@ -131,10 +172,44 @@ enabled = true
 `
 )
 
+const upstreamTable = `
+# Clients connect to server without TLS, and the hub relays them to the broker. See docs/cloud.md.
+[[upstream]]
+server = %s
+to = %q
+`
+
+// renderUpstream returns the text of an [[upstream]] table.
+func (o *InitOptions) renderUpstream(u config.Upstream) string {
+	text := fmt.Sprintf(upstreamTable, tomlList(u.Servers), u.To)
+	if u.Plaintext {
+		return text + "plaintext = true\n"
+	}
+	if u.ServerName != "" {
+		text += fmt.Sprintf("server_name = %q\n", u.ServerName)
+	}
+	if len(u.ALPN) > 0 {
+		text += fmt.Sprintf("alpn = %s\n", tomlList(u.ALPN))
+	}
+	if o.UpstreamCA != nil {
+		text += fmt.Sprintf("ca = %q\n", upstreamCAName)
+	}
+	return text
+}
+
+// services returns the addresses at which sites find the brokers. A zero address stands for the hub.
+func (o *InitOptions) services() []netip.AddrPort {
+	all := slices.Clone(o.Brokers)
+	for _, u := range o.Upstreams {
+		all = append(all, u.Addresses()...)
+	}
+	return all
+}
+
 // protocols returns the bindings for the brokers' ports.
 func (o *InitOptions) protocols() []string {
 	var ports []uint16
-	for _, broker := range o.Brokers {
+	for _, broker := range o.services() {
 		ports = append(ports, broker.Port())
 	}
 	return binding.Auto(ports)
@@ -169,6 +244,9 @@ func (o *InitOptions) render(protocols []string) ([]byte, error) {
 	if o.Metered {
 		keys, tables = meteredKeys, tables+meteredTables
 	}
+	for _, u := range o.Upstreams {
+		tables += o.renderUpstream(u)
+	}
 	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), keys, tomlList(addresses), tables,
 		filepath.Join(o.StateDir, "invitations"), o.Name, o.Endpoint, tomlList(o.Pool), tomlList(reach), tomlList(routes))
 	_, err := config.Parse(text)
@@ -181,7 +259,7 @@ func (o *InitOptions) access(own []netip.Addr) (routes []netip.Prefix, reach []s
 	for _, subnet := range o.Subnets {
 		reach = append(reach, subnet.String())
 	}
-	for _, broker := range o.Brokers {
+	for _, broker := range o.services() {
 		hosts := own
 		if broker.Addr().IsValid() {
 			hosts = []netip.Addr{broker.Addr()}

@@ -53,6 +53,10 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 		}
 	}
 	for i, u := range cfg.Upstreams {
+		if u.Plaintext {
+			all.upstreams = append(all.upstreams, newUpstream(u.Addresses(), u.To, nil, g.Log))
+			continue
+		}
 		client, err := cfg.OpenUpstream(i)
 		if err != nil {
 			return Servers{}, err

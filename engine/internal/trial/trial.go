@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/status"
+	"sheaf/internal/dial"
 	"sheaf/netstack/system"
 )
 
@@ -120,7 +121,7 @@ func (t *trial) tryHere(ctx context.Context) {
 		t.Outcome = status.OutcomeNoRoute
 		return
 	}
-	backend, terminatesTLS := t.backend()
+	address, terminatesTLS := t.backend()
 	for _, p := range t.Peers.Sorted() {
 		if reach := p.Reach.Load(); reach != nil && (at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || reach.Local && terminatesTLS) {
 			t.Permitted++
@@ -128,7 +129,12 @@ func (t *trial) tryHere(ctx context.Context) {
 			t.Denied = append(t.Denied, p.Name)
 		}
 	}
-	if !backend.IsValid() {
+	backend, err := netip.ParseAddrPort(address)
+	switch {
+	case err != nil && terminatesTLS:
+		t.dial(ctx, trialTimeout, func(ctx context.Context) error { return connectByName(ctx, address) })
+		return
+	case err != nil:
 		t.Outcome = status.OutcomeNoSource
 		return
 	}
@@ -147,31 +153,27 @@ func (t *trial) tryHere(ctx context.Context) {
 	}
 }
 
-// backend returns where the gateway passes connections to the server. The address is invalid if that
-// is not an IP address.
-func (t *trial) backend() (to netip.AddrPort, terminatesTLS bool) {
+// backend returns where the gateway passes connections to the server. That need not be an IP address.
+func (t *trial) backend() (to string, terminatesTLS bool) {
 	cfg := t.Config
 	for i := range cfg.Upstreams {
 		if u := &cfg.Upstreams[i]; slices.Contains(u.Addresses(), t.Server) {
-			to, _ = netip.ParseAddrPort(u.To)
-			return to, true
+			return u.To, true
 		}
 	}
 	for i := range cfg.TLS {
 		if servers, _ := config.TLSServers(&cfg.TLS[i]); cfg.TLS[i].Certificate != "" && slices.Contains(servers, t.Server) {
-			to, _ = netip.ParseAddrPort(cfg.TLS[i].To)
-			return to, true
+			return cfg.TLS[i].To, true
 		}
 	}
 	if cfg.Terminate != nil {
 		for from, target := range cfg.Terminate.Map {
 			if a, _ := netip.ParseAddrPort(from); a == t.Server {
-				to, _ = netip.ParseAddrPort(target)
-				return to, false
+				return target, false
 			}
 		}
 	}
-	return t.Server, false
+	return t.Server.String(), false
 }
 
 // dial makes one attempt and records its outcome.
@@ -196,6 +198,15 @@ func (t *trial) dial(ctx context.Context, timeout time.Duration, connect func(co
 func connectFromHost(ctx context.Context, source, to netip.AddrPort) error {
 	d := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(source)}
 	c, err := d.DialContext(ctx, "tcp", to.String())
+	if err == nil {
+		c.Close()
+	}
+	return err
+}
+
+// connectByName connects to HOST:PORT as the gateway does for an upstream.
+func connectByName(ctx context.Context, address string) error {
+	c, err := dial.TCP(ctx, address)
 	if err == nil {
 		c.Close()
 	}

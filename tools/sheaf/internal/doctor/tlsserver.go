@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/brokercheck"
 )
 
 // expiryWarning is how long before expiry a certificate causes a warning. Automatic renewal
@@ -109,13 +110,13 @@ func (d *doctor) checkSiteTLS(to netip.AddrPort) {
 
 // checkBackend checks that the unencrypted backend accepts connections.
 func (d *doctor) checkBackend(ctx context.Context, t *engine.TLS) {
-	c, err := dialUpstream(ctx, t.To, dialTimeout)
+	c, err := brokercheck.Dial(ctx, t.To, dialTimeout)
 	if err != nil {
 		d.warn("TLS server", "start the server, or correct \"to\" in [[tls]]", "cannot connect to backend %s: %v", t.To, err)
 		return
 	}
 	defer c.Close()
-	if requiresTLS(ctx, c, t.To) {
+	if brokercheck.RequiresTLS(ctx, c, t.To) {
 		d.fail("TLS server", `move "to" to an [[upstream]] table, or name an unencrypted listener; see docs/tls.md`,
 			"backend %s expects TLS, but the gateway connects to it without encryption", t.To)
 		return

@@ -96,7 +96,7 @@ func (h *testHost) isMetered() bool {
 
 func TestInitMistakesWriteNothing(t *testing.T) {
 	for flags, want := range map[string]string{
-		"hub": "unexpected argument", "--broker=65536": "--broker", "--broker mqtt.test": "IP address", "--subnet lan": "not a prefix",
+		"hub": "unexpected argument", "--broker=65536": "--broker", "--broker 10.2.0.300": "IP address", "--subnet lan": "not a prefix",
 		"--subnet 10.2.0.1/24": "did you mean", "--pool 10.2.0.0/16": "--pool", "--pool 10.99.0.0/31": "no room", `--name a"b`: "name",
 		"--endpoint https://a.test": "--endpoint", "--endpoint 0.0.0.0": "that sites dial", "--listen :0": "--listen",
 		"--endpoint " + strings.Repeat("a", 251): "255 bytes", "--endpoint 10.2.0.1 --subnet 10.2.0.0/24": "routing loop",

@@ -2,12 +2,14 @@ package enrolcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -28,6 +30,7 @@ type initCommand struct {
 	brokers                []string
 	subnets, pool          cli.PrefixList
 	yes, split, metered    bool
+	relay                  relayFlags
 }
 
 func newInit(host func() *hostsetup.Host) *cobra.Command {
@@ -39,6 +42,11 @@ func newInit(host func() *hostsetup.Host) *cobra.Command {
 can reach what --broker and --subnet name, and nothing else.
 Add sites with "sheaf invite". An existing key is used, and no file is overwritten.
 
+--broker takes a port of this host, an address in its LAN, or a name or URL such as
+mqtts://NAME, amqps://NAME or nats://NAME. The hub itself connects to a broker that has
+a name or TLS, and clients find it at the hub's tunnel address, without TLS. init tests
+that connection first.
+
 --metered sets up the hub and all its sites for links that are billed by volume, with
 split mode and the metered profile. "sheaf set" changes that later. In a terminal, init
 asks unless --metered, --split or --yes is given.
@@ -47,12 +55,16 @@ init offers to enable IP forwarding and the service, and prints the firewall rul
 broker settings and LAN routes that remain. Without a terminal and without --yes, it
 only prints them.`,
 		Example: `  sudo sheaf init --metered --broker --endpoint gw.example.net
+  sudo sheaf init --metered --broker mqtts://broker.example.com --endpoint gw.example.net
   sudo sheaf init --broker=1883,8883 --yes
   sudo sheaf init --subnet 10.2.0.0/24 --endpoint gw.example.net`,
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&c.brokers, "broker", nil, "let sites reach a broker on this host's `PORT`, or at ADDR:PORT in its LAN")
+	f.StringSliceVar(&c.brokers, "broker", nil, "let sites reach a broker on this host's `PORT`, at ADDR:PORT in its LAN, or at a URL such as mqtts://NAME")
 	f.Lookup("broker").NoOptDefVal = fmt.Sprint(mqttPort)
+	f.StringVar(&c.relay.ca, "broker-ca", "", "verify the broker with the CA in this PEM `FILE` (default: the public CAs)")
+	f.StringSliceVar(&c.relay.alpn, "broker-alpn", nil, "offer the broker this ALPN protocol `NAME`")
+	f.BoolVar(&c.relay.noCheck, "no-check", false, "do not test the connection to the broker")
 	f.Var(&c.subnets, "subnet", "let sites reach this `PREFIX` behind the hub; may be repeated")
 	f.StringVar(&c.endpoint, "endpoint", "", "`HOST[:PORT]` that sites dial (default: an address of this host)")
 	f.StringVar(&c.listen, "listen", "", "`[ADDR:]PORT` to listen on (default: the endpoint's port, or 4747)")
@@ -71,11 +83,20 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	o := engine.InitOptions{Config: c.config, StateDir: c.host.StateDir(c.config), Name: c.name, Pool: c.pool, Subnets: c.subnets, Split: c.split, Attached: c.host.Attached}
 	g := hostsetup.Gateway{Config: c.config, LANs: slices.Clone(c.subnets), Remote: c.pool}
-	if err := cmp.Or(c.parseBrokers(args, &o, &g), c.parseAddresses(&o, &g)); err != nil {
+	brokers, err := c.parseBrokers(args)
+	if err != nil {
+		return cli.UsageError(cmd, err)
+	}
+	c.adaptBrokers(cmd, brokers)
+	c.routeBrokers(brokers, &o, &g)
+	if err := c.parseAddresses(&o, &g); err != nil {
 		return cli.UsageError(cmd, err)
 	}
 	if i := slices.IndexFunc(c.pool, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 && c.host.LacksIPv6() {
 		return fmt.Errorf("--pool %v needs IPv6, which is turned off on this host", c.pool[i])
+	}
+	if err := c.relay.addUpstreams(cmd, brokers, &o); err != nil {
+		return err
 	}
 	o.Metered = c.isMetered(cmd)
 	created, err := engine.Init(o)
@@ -85,7 +106,7 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	w := cmd.OutOrStdout()
 	c.reportConfig(w, created)
 	c.describe(w, &o)
-	if len(o.Brokers)+len(o.Subnets) == 0 {
+	if len(brokers)+len(o.Subnets) == 0 {
 		cmd.PrintErrln("sheaf: warning: without --broker or --subnet, sites can reach nothing: set reach and routes under [enrol] before you invite them")
 	}
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
@@ -109,9 +130,9 @@ func (c *initCommand) isMetered(cmd *cobra.Command) bool {
 	return prompt(cmd.InOrStdin(), cmd.ErrOrStderr())(meteredQuestion)
 }
 
-// parseBrokers fills in the brokers. The flag's value is optional, so "--broker 8883" arrives as
+// parseBrokers parses the values of --broker. The flag's value is optional, so "--broker 8883" arrives as
 // the default value and an argument.
-func (c *initCommand) parseBrokers(args []string, o *engine.InitOptions, g *hostsetup.Gateway) error {
+func (c *initCommand) parseBrokers(args []string) (brokers []broker, err error) {
 	var values []string
 	for _, text := range c.brokers {
 		if text == fmt.Sprint(mqttPort) && len(args) > 0 {
@@ -120,27 +141,79 @@ func (c *initCommand) parseBrokers(args []string, o *engine.InitOptions, g *host
 		values = append(values, strings.Split(text, ",")...)
 	}
 	if len(args) > 0 {
-		return fmt.Errorf("unexpected argument %q", args[0])
+		return nil, fmt.Errorf("unexpected argument %q", args[0])
 	}
+	hasLogin := strings.Contains(strings.Join(values, ""), "@")
 	for _, text := range values {
-		host, port, err := splitAddress(text, mqttPort)
-		a, _ := netip.ParseAddr(host)
+		b, err := parseBroker(text)
 		switch {
-		case err == nil && (host == "" || host == "localhost" || a.IsLoopback() || a.IsUnspecified()):
+		case err != nil && hasLogin:
+			return nil, fmt.Errorf("--broker: %w; leave out the user name and password", err)
+		case err != nil:
+			return nil, fmt.Errorf("--broker %q: %w", text, err)
+		}
+		brokers = append(brokers, b)
+	}
+	return brokers, nil
+}
+
+// lookupTimeout limits the wait for the addresses of the hub's own name.
+const lookupTimeout = 3 * time.Second
+
+// isEndpoint reports whether sites dial the hub at an address. The private addresses of its name do
+// not count, because sites may get other answers from DNS than the hub.
+func (c *initCommand) isEndpoint(ctx context.Context, a netip.Addr) bool {
+	host, _, _ := splitAddress(c.endpoint, 0)
+	if literal, err := netip.ParseAddr(host); err == nil {
+		return literal == a
+	}
+	if host == "" || !a.IsGlobalUnicast() || a.IsPrivate() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	resolved, _ := c.host.LookupIP(ctx, "ip", host) // The name may not exist yet.
+	return slices.ContainsFunc(resolved, func(r netip.Addr) bool { return r.Unmap() == a })
+}
+
+// adaptBrokers corrects the values that cannot be used as they were written, and tells the user.
+func (c *initCommand) adaptBrokers(cmd *cobra.Command, brokers []broker) {
+	for i, b := range brokers {
+		if b.hadLogin {
+			cmd.PrintErrln("sheaf: warning: the user name and password in --broker are ignored: each client sends its own")
+		}
+		if !b.isRelayed() && !b.isLocal() && c.isEndpoint(cmd.Context(), b.addr()) {
+			cmd.PrintErrf("sheaf: warning: sites dial the hub at %s, so they cannot route that address into the tunnel: clients must use the hub's tunnel address\n", b.host)
+			brokers[i].host = ""
+		}
+	}
+}
+
+// routeBrokers fills in the brokers to which the hub routes the sites' connections.
+func (c *initCommand) routeBrokers(brokers []broker, o *engine.InitOptions, g *hostsetup.Gateway) {
+	for _, b := range brokers {
+		a := b.addr()
+		switch {
+		case b.isRelayed():
+			continue
+		case b.isLocal():
 			a = netip.Addr{}
-			for _, pool := range o.Pool {
-				g.Brokers = append(g.Brokers, netip.AddrPortFrom(pool.Addr().Next(), port))
-			}
-		case !a.IsGlobalUnicast() || a.Zone() != "":
-			return fmt.Errorf("--broker %q: expected a port from 1 to 65535, or an IP address and port", text)
+			g.Brokers = append(g.Brokers, onHub(o.Pool, b.port)...)
 		case slices.ContainsFunc(c.host.Attached, func(own netip.Prefix) bool { return own.Addr() == a }):
-			g.Brokers = append(g.Brokers, netip.AddrPortFrom(a, port))
+			g.Brokers = append(g.Brokers, netip.AddrPortFrom(a, b.port))
 		case !slices.ContainsFunc(g.LANs, func(lan netip.Prefix) bool { return lan.Contains(a) }):
 			g.LANs = append(g.LANs, netip.PrefixFrom(a, a.BitLen()))
 		}
-		o.Brokers = append(o.Brokers, netip.AddrPortFrom(a, port))
+		o.Brokers = append(o.Brokers, netip.AddrPortFrom(a, b.port))
 	}
-	return nil
+}
+
+// onHub returns a port on each of the hub's tunnel addresses.
+func onHub(pools []netip.Prefix, port uint16) (all []netip.AddrPort) {
+	for _, pool := range pools {
+		all = append(all, netip.AddrPortFrom(pool.Addr().Next(), port))
+	}
+	return all
 }
 
 // parseAddresses fills in the listening address and the endpoint. Each completes the other.
@@ -194,8 +267,14 @@ func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
 	}
 	for _, b := range o.Brokers {
 		if !b.Addr().IsValid() {
-			at := netip.AddrPortFrom(o.Pool[0].Addr().Next(), b.Port())
-			fmt.Fprintf(w, "Clients will find the broker at %v.\n", at)
+			fmt.Fprintf(w, "Clients will find the broker at %v.\n", onHub(o.Pool, b.Port())[0])
 		}
+	}
+	for _, u := range o.Upstreams {
+		security := "over TLS"
+		if u.Plaintext {
+			security = "without encryption"
+		}
+		fmt.Fprintf(w, "Clients will find the broker at %s, without TLS. The hub relays them to %s %s.\n", u.Servers[0], u.To, security)
 	}
 }

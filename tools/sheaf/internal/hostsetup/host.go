@@ -25,6 +25,8 @@ type Host struct {
 	Interfaces map[netip.Addr]Interface
 	// Run runs a command line, whose words are separated by spaces, and returns its output.
 	Run func(ctx context.Context, command string) (string, error)
+	// LookupIP resolves a name, as [net.Resolver.LookupNetIP] does.
+	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
 // An Interface is a network interface.
@@ -36,7 +38,7 @@ type Interface struct {
 
 // Local returns this machine.
 func Local() *Host {
-	h := &Host{Run: run, Interfaces: map[netip.Addr]Interface{}}
+	h := &Host{Run: run, LookupIP: net.DefaultResolver.LookupNetIP, Interfaces: map[netip.Addr]Interface{}}
 	interfaces, _ := net.Interfaces() // Without them, conflicts show when the gateway starts.
 	for _, i := range interfaces {
 		addresses, _ := i.Addrs()
