@@ -176,6 +176,8 @@ var layers = map[string]string{
 	"internal/split/servers":   "internal/split/stream",
 	"internal/split/stream":    "",
 
+	"internal/siteidentity/identitytest": "internal/siteidentity netstack/certtest",
+
 	"internal/secretfile":          "std netstack/system",
 	"internal/durable/durabletest": "std",
 	"internal/statedir":            "std netstack/system",

@@ -1,0 +1,180 @@
+package engine
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/internal/siteidentity"
+	"sheaf/internal/siteidentity/identitytest"
+	"sheaf/netstack/certtest"
+	"sheaf/netstack/porttest"
+)
+
+// startNamingBroker starts a TLS server that answers a client's first byte with the common name of
+// its certificate. It issues session tickets. The certificate of its CA is written to caFile.
+func startNamingBroker(t *testing.T, caFile string, auth tls.ClientAuthType) net.Addr {
+	ca := certtest.NewCA(t, "brokers")
+	certtest.WriteFile(t, caFile, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
+	own := ca.Issue(t, certtest.Leaf{Hosts: []string{"127.0.0.1"}})
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: auth})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			go func() {
+				defer c.Close()
+				_, _ = c.Read(make([]byte, 1))
+				name := "anonymous"
+				if chain := c.(*tls.Conn).ConnectionState().PeerCertificates; len(chain) > 0 {
+					name = chain[0].Subject.CommonName
+				}
+				_, _ = io.WriteString(c, name)
+			}()
+		}
+	}()
+	return l.Addr()
+}
+
+// An identityHub relays 10.2.0.10:1883 to a naming broker. All its sites have the same LAN.
+type identityHub struct {
+	*site
+	t      *testing.T
+	tables string // The hub and its sites have these tables.
+	store  siteidentity.Store
+	sites  map[string]string // sites holds the addresses that devices connect to.
+}
+
+func startIdentityHub(t *testing.T, auth tls.ClientAuthType, tables string) *identityHub {
+	dir := t.TempDir()
+	newKey(t, filepath.Join(dir, "key"))
+	if err := os.Mkdir(filepath.Join(dir, "peers"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	hub := start(t, metricsKey(t)+fmt.Sprintf(`
+key = "%[1]s/key"
+peers_dir = "%[1]s/peers"
+listen = %q
+control = "off"
+[terminate]
+prefixes = ["10.2.0.10/32"]
+[[upstream]]
+server = ["10.2.0.10:1883"]
+to = %q
+ca = "%[1]s/ca.crt"
+`, dir, porttest.Free(t), startNamingBroker(t, filepath.Join(dir, "ca.crt"), auth))+tables)
+	return &identityHub{site: hub, t: t, tables: tables, store: siteidentity.StoreOf(hub.g.cfg), sites: map[string]string{}}
+}
+
+func (h *identityHub) startSite(name string) siteidentity.Holder {
+	key, mapped := filepath.Join(h.t.TempDir(), "key"), fmt.Sprintf("10.128.%d.0/24", len(h.sites))
+	p := Peer{Name: name, Fingerprint: Fingerprints{newKey(h.t, key).String()}, Allowed: make([]Prefix, 1), Map: map[string]string{"192.168.1.0/24": mapped}}
+	_ = p.Allowed[0].UnmarshalText([]byte(mapped))
+	if err := h.g.AddPeer(p); err != nil {
+		h.t.Fatal(err)
+	}
+	h.sites[name] = porttest.Free(h.t)
+	s := start(h.t, fmt.Sprintf(`
+key = %q
+control = "off"
+address = ["192.168.1.5"]
+[[peer]]
+name = "hub"
+fingerprint = %q
+endpoint = %q
+allowed = ["10.2.0.0/24"]
+[[forward]]
+from = "tcp:%s"
+to = "10.2.0.10:1883"
+`, key, h.g.Status().Fingerprint, h.g.cfg.Listen, h.sites[name])+h.tables)
+	eventually(h.t, "the site is ready", func() bool {
+		hub := s.g.Status().Peers[0]
+		return hub.Up && (h.tables == "" || hub.Split != nil && hub.Split.Active)
+	})
+	return siteidentity.Peer(&p)
+}
+
+// wantName checks as whom the broker sees a device of a site.
+func (h *identityHub) wantName(site, want string) {
+	h.t.Helper()
+	c := dial(h.t, h.sites[site])
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(hangGuard))
+	_, _ = c.Write([]byte{0})
+	if got, err := io.ReadAll(c); string(got) != want {
+		h.t.Errorf("the broker sees %s as %q, want %q; %v", site, got, want, err)
+	}
+}
+
+func TestSitesUseOnlyTheirOwnIdentities(t *testing.T) {
+	for mode, tables := range map[string]string{"packet": "", "split": "[split]"} {
+		t.Run(mode, func(t *testing.T) {
+			h := startIdentityHub(t, tls.RequestClientCert, tables)
+			north, south := h.startSite("north"), h.startSite("south")
+			identitytest.Give(t, h.store, north, "pump", time.Unix(4e9, 0))
+			h.wantName("north", "pump")
+			h.wantName("south", "anonymous") // A resumed session would show the pump.
+
+			identitytest.Give(t, h.store, south, "valve", time.Time{})
+			h.wantName("south", "valve")
+			h.wantName("north", "pump")
+
+			identitytest.Give(t, h.store, south, "meter", time.Time{})
+			h.wantName("south", "")
+			if u := h.g.Status().Upstreams[0]; u.Failed["no identity"] == 0 || !strings.Contains(u.LastError, "south has 2 identities") {
+				t.Errorf("the upstream's status is %+v", u)
+			}
+			eventually(t, "the metric has the expiry time", func() bool {
+				return strings.Contains(h.metrics(t), `sheaf_peer_identity_expiry_timestamp_seconds{peer="north"} 4e+09`)
+			})
+
+			if err := h.store.Delete(north); err != nil {
+				t.Fatal(err)
+			}
+			h.wantName("north", "anonymous")
+		})
+	}
+}
+
+func TestIdentitiesDoNotAffectABrokerThatAsksForNone(t *testing.T) {
+	h := startIdentityHub(t, tls.NoClientCert, "")
+	north := h.startSite("north")
+	identitytest.Give(t, h.store, north, "pump", time.Time{})
+	identitytest.Give(t, h.store, north, "valve", time.Time{})
+	h.wantName("north", "anonymous")
+}
+
+func TestSharedAddressBelongsToNoSite(t *testing.T) {
+	h := startIdentityHub(t, tls.NoClientCert, "")
+	lan := netip.MustParsePrefix("10.7.0.0/24")
+	for i, name := range []string{"east", "west"} {
+		key := newKey(t, filepath.Join(t.TempDir(), "key"))
+		p := Peer{Name: name, Group: "pair", Endpoint: porttest.Free(t), Fingerprint: Fingerprints{key.String()}, Allowed: []Prefix{{Prefix: lan}}}
+		if err := h.g.AddPeer(p); err != nil {
+			t.Fatal(err)
+		}
+		if found := h.g.router.SoleSource(lan.Addr().Next()) != nil; found != (i == 0) {
+			t.Errorf("with %d peers, the address has a site: %v", i+1, found)
+		}
+	}
+}
+
+func TestPeerWithAnUnusableFileDoesNotCountAsRemoved(t *testing.T) {
+	g := startIdentityHub(t, tls.NoClientCert, "").g
+	certtest.WriteFile(t, filepath.Join(g.cfg.PeersDir, "invalid.toml"), []byte("allowed = ["))
+	if !g.roster.Undecided("invalid") || g.roster.Undecided("removed") {
+		t.Error("an invalid file is not told from a missing one")
+	}
+	if err := os.RemoveAll(g.cfg.PeersDir); err != nil || !g.roster.Undecided("removed") {
+		t.Errorf("a missing directory counts as a removal; %v", err)
+	}
+}
