@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -142,6 +143,14 @@ func (l *Lane) Path() Path { return pathOf(l.conn) }
 // PathChanged receives a token when Path.Silent changes and, over QUIC, when an
 // acknowledgement arrives. The lanes of a class share the channel.
 func (l *Lane) PathChanged() <-chan struct{} { return l.peer.lanes.pathChanged[l.class] }
+
+// CatchUp waits while the process is behind with reading the lane's UDP socket, for at most 5 s or until
+// ctx ends. A caller with retransmission timers calls it first, because the acknowledgements may be unread.
+func (l *Lane) CatchUp(ctx context.Context) {
+	if c, ok := l.conn.(*quicConn); ok {
+		c.socket.CatchUp(ctx)
+	}
+}
 
 // Narrowed reports whether the host knows that the path MTU is too small for the lane's
 // QUIC packets.

@@ -25,6 +25,7 @@ type Stream interface {
 	SetWriteDeadline(time.Time) error
 	Path() tunnel.Path
 	PathChanged() <-chan struct{}
+	CatchUp(context.Context)
 	Overhead() int
 	Reset(error)
 	Decline(error) error

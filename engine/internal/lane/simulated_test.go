@@ -284,6 +284,7 @@ func (w *wireEnd) Overhead() int { return tunnel.QUIC.Overhead() }
 func (w *wireEnd) Path() tunnel.Path { return *cmp.Or(w.path.Load(), new(tunnel.Path)) }
 
 func (w *wireEnd) PathChanged() <-chan struct{} { return w.acks }
+func (w *wireEnd) CatchUp(context.Context)      {}
 
 // setPath changes what Path returns, as an acknowledgement would.
 func (w *wireEnd) setPath(p tunnel.Path) {

@@ -156,6 +156,48 @@ func TestHostUDPYieldsDuringBacklog(t *testing.T) {
 	}
 }
 
+// A hub's reader must keep its thread while no single connection's queue is at risk.
+func TestHostUDPCountsTurnsBySender(t *testing.T) {
+	var r udpReader
+	for port := range 10 * readTurn {
+		r.countPacket(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: port})
+	}
+	if r.mustYield {
+		t.Error("the reader yields after one packet from each sender")
+	}
+	r.endTurn()
+	for n := 1; n <= readTurn; n++ {
+		r.countPacket(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1})
+		if r.mustYield != (n == readTurn) {
+			t.Fatalf("after %d packets from one sender, mustYield is %v", n, r.mustYield)
+		}
+	}
+}
+
+func TestHostUDPReportsItsBacklog(t *testing.T) {
+	c := listenHost(t, "udp4", "127.0.0.1:0").(*hostUDP)
+	if c.hasUnread() {
+		t.Fatal("an empty socket has a backlog")
+	}
+	_, _, err := c.WriteMsgUDP([]byte("x"), nil, c.LocalAddr().(*net.UDPAddr))
+	must(t, err)
+	must(t, c.raw.Read(func(uintptr) bool { return c.hasUnread() })) // This waits for the packet.
+	drained := c.Backlog()
+	_, err = c.ReadBatch(newMessages(1), 0)
+	must(t, err)
+	select {
+	case <-drained:
+		t.Fatal("the backlog ended before the reader had passed the packet on")
+	default:
+	}
+	go c.ReadBatch(newMessages(1), 0)
+	select {
+	case <-drained:
+	case <-time.After(time.Minute):
+		t.Fatal("the backlog did not end")
+	}
+}
+
 func TestHostUDPErrors(t *testing.T) {
 	c := listenHost(t, "udp4", "127.0.0.1:0")
 	if _, _, err := c.WriteMsgUDP(make([]byte, 1<<16), nil, c.LocalAddr().(*net.UDPAddr)); !errors.Is(err, unix.EMSGSIZE) {

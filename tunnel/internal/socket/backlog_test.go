@@ -1,0 +1,63 @@
+package socket
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A floodedConn always has unread packets.
+type floodedConn struct {
+	UDPConn
+	progress readerProgress
+}
+
+func (c *floodedConn) Backlog() <-chan struct{} {
+	return c.progress.backlog(func() bool { return true })
+}
+
+func TestCatchUpWaitsForOneTurnOfTheReader(t *testing.T) {
+	const never = time.Hour
+	for name, c := range map[string]struct{ lag, nextTurn, cancel, want time.Duration }{
+		"up to date":     {maxReaderLag, never, never, 0},
+		"behind":         {maxReaderLag + 1, time.Second, never, time.Second},
+		"at the bound":   {time.Minute, maxCatchUp - 1, never, maxCatchUp - 1},
+		"past the bound": {time.Minute, maxCatchUp + 1, never, maxCatchUp},
+		"cancelled":      {time.Minute, never, time.Second, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			conn := new(floodedConn)
+			conn.progress.endTurn()
+			time.Sleep(c.lag)
+			defer time.AfterFunc(c.nextTurn, conn.progress.endTurn).Stop()
+			ctx, cancel := context.WithTimeout(t.Context(), c.cancel)
+			defer cancel()
+			began := time.Now()
+			NewUDP(conn, UDPConfig{}).CatchUp(ctx)
+			if got := time.Since(began); got != c.want {
+				t.Errorf("%s: waited for %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestIdleReaderIsNotBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var progress readerProgress
+		polls := 0
+		hasUnread := func() bool {
+			polls++
+			return false
+		}
+		for range 4 {
+			if progress.backlog(hasUnread) != nil {
+				t.Error("an empty socket has a backlog")
+			}
+			time.Sleep(maxReaderLag)
+		}
+		if polls != 2 {
+			t.Errorf("the socket was polled %d times, want 2", polls)
+		}
+	})
+}
