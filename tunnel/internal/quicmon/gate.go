@@ -13,6 +13,9 @@ const (
 	// probesPerTimeout is how many packets quic-go sends when its probe timeout expires
 	// (RFC 9002 section 6.2.4).
 	probesPerTimeout = 2
+	// pairedTimeouts is the number of timeouts in a row after which one small probe is enough. The cause
+	// is then more likely an outage or an overloaded peer than random loss.
+	pairedTimeouts = 2
 	// slowestAnswer is how long the first flight takes to be answered on the worst supported
 	// link: a 10 s round trip, and two full packets each way at 4.8 kbit/s.
 	slowestAnswer = 19 * time.Second
@@ -26,6 +29,7 @@ type gate struct {
 	passNext  bool                // The next timeout's packets are known to be needed.
 
 	probes   int       // The number of packets still to come for the current timeout.
+	timeouts uint32    // The number of timeouts in a row.
 	passing  bool      // The verdict on the current timeout.
 	lone     bool      // At most one packet was in flight when the timeout expired.
 	lastSent time.Time // When a packet that elicits an acknowledgement last left.
@@ -34,7 +38,7 @@ type gate struct {
 
 // timeout notes a change of quic-go's count of consecutive probe timeouts.
 func (g *gate) timeout(count uint32) {
-	g.probes = 0
+	g.probes, g.timeouts = 0, count
 	if count > 0 {
 		g.probes, g.lone = probesPerTimeout, g.metrics.PacketsInFlight <= 1
 	}
@@ -56,9 +60,11 @@ func (g *gate) withholds(now time.Time, path estimate.Path, size int, needed boo
 		if first {
 			g.judge(now, path)
 		}
+		large := size > socket.MaxPayload/2
 		// quic-go repeats a lone packet twice and tracks only the second copy.
-		duplicate := first && g.lone && size > socket.MaxPayload/2
-		if !needed && (!g.passing || duplicate) {
+		duplicate := first && g.lone && large
+		surplus := first && !large && g.timeouts > pairedTimeouts
+		if !needed && (!g.passing || duplicate || surplus) {
 			return true
 		}
 	}
