@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -237,9 +238,12 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 		defer cancel()
 		var conn *socket.TCP
 		var err error
-		if carrier == QUIC {
+		switch {
+		case carrier == QUIC:
 			err = d.signal(ctx, to, a.Op)
-		} else {
+		case a.Confirm > 0:
+			err = d.confirm(ctx, to, a.Confirm)
+		default:
 			conn, err = p.t.ledger.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
 		}
 		p.event(search, func(now time.Time) {
@@ -279,6 +283,27 @@ func (d *dialer) signal(ctx context.Context, to netip.AddrPort, op liveness.Op) 
 		request = append([]byte{socket.KeyQuery}, token[:]...)
 	}
 	return udp.Exchange(ctx, to, request, []byte{socket.Notify})
+}
+
+// confirm opens a TCP connection, closes its own half, and waits for the listener to close the other.
+// Unlike the answer to a SYN, that shows that the listener's process is running.
+func (d *dialer) confirm(ctx context.Context, to netip.AddrPort, timeout time.Duration) error {
+	p := d.peer
+	conn, err := p.t.ledger.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(p.ctx, conn.Reset)()
+	if err := conn.CloseWrite(); err != nil {
+		return err
+	}
+	conn.SetReadDeadline(time.Now().Add(timeout))
+	_, err = conn.Read(make([]byte, 1))
+	if err == io.EOF || isReset(err) {
+		return nil
+	}
+	return err
 }
 
 // handshake connects over a transport and installs the connection.

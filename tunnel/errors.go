@@ -246,7 +246,9 @@ func isTimeout(err error) bool {
 func causeOf(err error) liveness.Cause {
 	e, ok := errors.AsType[*ResetError](err)
 	switch {
-	case ok && (e.Reason == ReasonShutdown || e.Reason == ReasonLost):
+	case ok && e.Reason == ReasonShutdown:
+		return liveness.Stopped
+	case ok && e.Reason == ReasonLost:
 		return liveness.Gone
 	case ok && e.Reason == ReasonSuperseded && e.Remote:
 		return liveness.Replaced

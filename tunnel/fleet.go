@@ -10,7 +10,7 @@ import (
 
 const (
 	// reconnectRate is how many sites per second should return to a listener that has just restarted.
-	// Their handshakes, lanes and split connections take about one core. Later sites return more slowly.
+	// Their handshakes, lanes and split connections take about one core. A slower listener refuses the excess.
 	reconnectRate = 100
 	// notifyRate is how many sites per second a listener notifies of its restart. Each answers with a ping.
 	// quic-go queues only four stateless resets, and a site that gets none repeats its ping and

@@ -33,6 +33,7 @@ type process struct {
 	device  chan []byte   // device holds the packets that the gateway has not yet read.
 	traffic chan struct{} // traffic wakes the workers of the splitStack.
 	closed  bool          // closed is set once the port is closed.
+	backlog chan struct{} // backlog is set while the UDP sockets claim to have unread packets.
 	sockets []io.Closer
 	killed  bool // After killed is set, the gateway's actions have no effect.
 }
@@ -104,8 +105,16 @@ func (p *process) ListenUDP(_, address string) (tunnel.UDPConn, error) {
 	c := udpConn{simnet.NewSimConn(&net.UDPAddr{IP: u.inner.AsSlice(), Port: port}, u)}
 	p.site.w.mu.Unlock()
 	p.own(c)
-	return c, nil
+	return processUDP{c, p}, nil
 }
+
+// A processUDP is a socket that reports the backlog of its process.
+type processUDP struct {
+	udpConn
+	process *process
+}
+
+func (c processUDP) Backlog() <-chan struct{} { return read(c.process.site.w, &c.process.backlog) }
 
 func (p *process) ListenTCP(string) (tunnel.TCPListener, error) {
 	l := p.site.uplink.kernel.listen(gatewayPort, p.own)

@@ -70,6 +70,17 @@
 // (RFC 9000 section 10.3) followed by a new handshake. A restarted listener also notifies the
 // addresses in its state file, for 5 minutes. In a large fleet, each site's first notification waits for a random time.
 //
+// # Fleets
+//
+// A listener with 100 sites or more sends them a reconnect window, which grows with their number. All
+// of them see its faults at once, so three more rules apply:
+//
+//   - Pings and probes are spaced by twice the outage, up to two windows or 28 s. Sweeps are at least
+//     four windows or a minute apart, whichever is shorter.
+//   - A site falls back to TCP only after the listener's process has answered a probe. See [Action.Confirm].
+//   - After a stateless reset or an announced shutdown, the handshake waits for a random part of the
+//     window. After other faults, a site waits only if the listener refuses it as busy.
+//
 // # Limits
 //
 // An answered handshake is not restarted until it has stalled, which can take tens of seconds at a

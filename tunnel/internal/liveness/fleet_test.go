@@ -6,7 +6,7 @@ import (
 )
 
 func TestSitesReturnThroughoutTheWindow(t *testing.T) {
-	for _, cause := range []Cause{Restarted, Gone, Reset} {
+	for _, cause := range []Cause{Restarted, Stopped, Gone, Reset} {
 		tenths := map[time.Duration]bool{}
 		for seed := range 300 {
 			s := connectedScript(t, udp, 50*ms).seeded(seed)
@@ -14,24 +14,16 @@ func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 			s.run(10 * sec)
 			s.Disconnected(s.clock, cause)
 			s.seen.Wanted = true
-			if cause == Gone {
+			if cause == Stopped || cause == Gone {
 				s.run(20 * sec) // The window starts only when the hub is back.
 				s.Notified(s.clock, udp)
 			}
 			back := s.clock
-			s.run(stretch(10*sec)).wantHandshakes(1, 0)
-			tenths[s.times(Handshake, udp)[0].Sub(back)*10/stretch(10*sec)] = true
+			s.run(10*sec).wantHandshakes(1, 0)
+			tenths[s.times(Handshake, udp)[0].Sub(back)/sec] = true
 		}
-		if want := map[Cause]int{Restarted: 10, Gone: 10, Reset: 1}[cause]; len(tenths) != want {
+		if want := map[Cause]int{Restarted: 10, Stopped: 10, Gone: 1, Reset: 1}[cause]; len(tenths) != want {
 			t.Errorf("cause %d: handshakes in the tenths %v of the window", cause, tenths)
-		}
-	}
-}
-
-func TestLateSitesReturnMoreSlowly(t *testing.T) {
-	for place, want := range map[time.Duration]time.Duration{0: 0, 10 * sec: 11250 * ms, 80 * sec: 160 * sec, 100 * sec: 225 * sec} {
-		if got := stretch(place); got != want {
-			t.Errorf("place %v has a delay of %v, want %v", place, got, want)
 		}
 	}
 }
@@ -113,35 +105,74 @@ func TestBusyStrangerDoesNotDelayTheTransportThatWorked(t *testing.T) {
 	}
 }
 
-// An overloaded hub drops the pings of all its sites.
-func TestSitesReplaceTheirConnectionsThroughoutTheWindow(t *testing.T) {
-	seconds := map[time.Duration]bool{}
-	for seed := range 300 {
-		s := silentScript(t, 50*ms, 5*sec).seeded(seed)
-		s.SetReconnectWindow(10 * sec)
-		reached := s.clock
-		s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
-		s.run(stretch(10*sec)).wantHandshakes(0, 1)
-		seconds[s.times(Handshake, tcp)[0].Sub(reached)/sec] = true
+// A fault on one site's own path says nothing about the hub's load.
+func TestLoneSiteTakesNoTurn(t *testing.T) {
+	for _, over := range []Transport{udp, tcp} {
+		s := silentScript(t, 50*ms, 5*sec)
+		s.SetReconnectWindow(24 * time.Hour)
+		s.Reached(s.clock, over, s.clock.Add(-50*ms))
+		s.run(2*sec).want(Handshake, over, 1, 1)
 	}
-	if len(seconds) < 10 { // The first second is left to the silent connection.
-		t.Errorf("handshakes in the seconds %v", seconds)
-	}
+
+	s := connectedScript(t, tcp, 50*ms).run(10 * sec)
+	s.SetReconnectWindow(24 * time.Hour)
+	s.Disconnected(s.clock, Reset)
+	s.seen.Wanted = true
+	s.run(0).Failed(s.clock, tcp, false)
+	s.run(10*sec).Reached(s.clock, tcp, s.clock.Add(-50*ms))
+	s.run(0).wantHandshakes(0, 1)
 }
 
-func TestAnswerCancelsTheReconnectWindow(t *testing.T) {
+func TestAnswerCancelsTheTurn(t *testing.T) {
 	s := silentScript(t, 50*ms, 5*sec)
-	s.SetReconnectWindow(24 * time.Hour)
-	s.dialer.turn = s.clock.Add(time.Hour) // A random turn might come within the next minute.
 	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
+	s.dialer.turn = s.clock.Add(time.Hour) // A random turn might come within the next minute.
+	s.dialer.holdUntilTurn()
 	s.run(time.Minute).wantHandshakes(0, 0)
 	s.seen.Conns[0].Awaiting = time.Time{}
 	s.run(sec).wantState(Up)
-	s.SetReconnectWindow(sec)
 	s.seen.Conns[0].Awaiting = s.clock
 	s.run(5 * sec).wantState(Silent)
 	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
 	s.run(2*sec).wantHandshakes(0, 1)
+}
+
+// fleetOutage returns a site whose hub has just stopped answering.
+func fleetOutage(t *testing.T, window time.Duration) *script {
+	s := connectedScript(t, udp, 50*ms)
+	s.SetReconnectWindow(window)
+	s.seen.Conns[0].Awaiting, s.busy = s.clock, true
+	return s
+}
+
+func TestProbesBackOffWithTheSizeOfTheFleet(t *testing.T) {
+	fleetOutage(t, 0).run(30*sec).want(Ping, udp, 22, 30).want(ProbeAll, tcp, 7, 11)
+	fleetOutage(t, sec).run(30*sec).want(Ping, udp, 14, 19).want(ProbeAll, tcp, 6, 9)
+	fleetOutage(t, 10*sec).run(30*sec).want(Ping, udp, 5, 5).want(ProbeAll, tcp, 1, 1)
+
+	s := fleetOutage(t, 127*sec).run(4 * time.Minute)
+	for op, limit := range map[Op]time.Duration{Ping: maxProbeInterval, ProbeAll: maxFleetSweepInterval} {
+		times := append(s.times(op, udp), s.clock)
+		for i, at := range times[1:] {
+			if pause := at.Sub(times[i]); pause > limit {
+				t.Errorf("operation %d paused for %v", op, pause)
+			}
+		}
+	}
+}
+
+func TestOnlyAFleetConfirmsItsFallback(t *testing.T) {
+	for _, window := range []time.Duration{0, sec} {
+		s := fleetOutage(t, window).run(2 * confirmFor)
+		began := s.times(ProbeAll, tcp)[0]
+		for _, a := range s.log {
+			age := a.at.Sub(began)
+			want := window > 0 && a.Transport == tcp && age < confirmFor
+			if (a.Confirm > 0) != want {
+				t.Errorf("with a window of %v, after %v: %+v", window, age, a.Action)
+			}
+		}
+	}
 }
 
 func TestDeferredSiteStaysQuietAndThenAsksCheaply(t *testing.T) {

@@ -338,7 +338,8 @@ func TestRandomEvents(t *testing.T) {
 			over, flag := Transport(r.IntN(2)), r.IntN(2) == 0
 			events := []func(){
 				func() { s.Connected(s.clock, 0, over, flag) },
-				func() { s.Disconnected(s.clock, Cause(r.IntN(3))) },
+				func() { s.Disconnected(s.clock, Cause(r.IntN(int(Stopped)+1))) },
+				func() { s.SetReconnectWindow(time.Duration(r.IntN(128)) * sec) },
 				func() { s.Reached(s.clock, over, s.clock.Add(-ms)) },
 				func() { s.Progress(s.clock, over) },
 				func() { s.Failed(s.clock, over, flag); running[over] = false },

@@ -2,20 +2,9 @@ package liveness
 
 import "time"
 
-const (
-	// A site that draws stretchScale from the reconnect window waits twice that long. Sites thus return
-	// at the full rate at first, at half of it once 4,000 are back, and at a third once 8,000 are.
-	stretchScale = 80 * time.Second
-	// After a busy peer's refusal, the next handshake waits for a random part of a window. That
-	// doubles with each refusal, between these limits.
-	minBusyWindow, maxBusyWindow = 2 * time.Second, time.Minute
-)
-
-// stretch returns the delay for a place in the reconnect window. The sites that are back take CPU time
-// at the listener, which leaves less and less for the handshakes of the others.
-func stretch(place time.Duration) time.Duration {
-	return place + time.Duration(float64(place)*float64(place)/float64(stretchScale))
-}
+// After a busy peer's refusal, the next handshake waits for a random part of a window. That
+// doubles with each refusal, between these limits.
+const minBusyWindow, maxBusyWindow = 2 * time.Second, time.Minute
 
 // awaitsTurn reports whether the primary transport's handshake waits for its time in the reconnect window,
 // or still has its head start. The peer has then been found, and a search would only add to its load.
@@ -27,15 +16,14 @@ func (d *dialer) awaitsTurn() bool {
 	return isPlanned && hasTurn && d.now.Before(end) && !d.due(end) // The call of due schedules a step at the end.
 }
 
-// spread delays all further handshakes to a random turn from the reconnect window. It is called at each
-// sign that the peer is back, which all of its sites see at about the same time. The first sign counts.
+// spread delays all further handshakes to a random turn from the reconnect window. It is called when
+// the peer is back from a restart, which all of its sites see at about the same time.
 func (d *dialer) spread() {
+	d.peerStopped = false
 	if d.window == 0 {
 		return
 	}
-	if d.turn.IsZero() {
-		d.turn = d.now.Add(stretch(d.below(d.window)))
-	}
+	d.turn = d.now.Add(d.below(d.window))
 	d.holdUntilTurn()
 }
 
@@ -64,8 +52,8 @@ func (d *dialer) holdUntilTurn() {
 	}
 }
 
-// cancelSpread undoes spread. It is called while the connection works, because no handshake is needed then.
-func (d *dialer) cancelSpread() {
+// cancelTurn undoes holdUntilTurn. It is called while the connection works, because no handshake is needed then.
+func (d *dialer) cancelTurn() {
 	for t := range d.attempts {
 		if d.attempts[t].notBefore.Equal(d.turn) {
 			d.attempts[t].notBefore = time.Time{}
