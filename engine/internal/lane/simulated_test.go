@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sheaf/engine/aggregate"
@@ -301,4 +302,35 @@ func (h *halfWire) setCut(cut bool) {
 	defer h.mu.Unlock()
 	h.cut = cut
 	h.change()
+}
+
+// A backlogged stream is behind with reading until caughtUp is closed.
+type backlogged struct {
+	Stream
+	caughtUp chan struct{}
+}
+
+func (s backlogged) CatchUp(context.Context) { <-s.caughtUp }
+
+func TestWriterWaitsForTheTunnelsReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caughtUp := make(chan struct{})
+		b := newBenchWith(t, func(_ int, l *Lane) {
+			open := l.Open
+			l.Open = func(ctx context.Context) (Stream, error) {
+				s, err := open(ctx)
+				return backlogged{s, caughtUp}, err
+			}
+		}, wirePair(20*time.Millisecond, 1<<16))
+		defer b.stop()
+		time.Sleep(time.Second)
+		b.send(0, "held")
+		time.Sleep(200 * time.Millisecond)
+		during := len(b.received(1))
+		close(caughtUp)
+		time.Sleep(200 * time.Millisecond)
+		if after := len(b.received(1)); during != 0 || after != 1 {
+			t.Errorf("%d packets arrived during the backlog, and %d by the end", during, after)
+		}
+	})
 }
