@@ -19,13 +19,14 @@ var layers = map[string]string{
 	"e2e/guest": "internal/testbed/mqttclient e2e/order",
 	"e2e/order": "std",
 
-	"internal/connmem":  "std",
-	"internal/durable":  "std",
-	"internal/linksize": "std",
-	"internal/quantity": "std",
-	"internal/rawcall":  "std",
-	"internal/record":   "std",
-	"internal/usertext": "std",
+	"internal/connmem":    "std",
+	"internal/durable":    "std",
+	"internal/linksize":   "std",
+	"internal/quantity":   "std",
+	"internal/rawcall":    "std",
+	"internal/timerwheel": "std",
+	"internal/record":     "std",
+	"internal/usertext":   "std",
 
 	"internal/prefixtable": "",
 
@@ -196,7 +197,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "engine/internal/flash engine/internal/tabledir internal/connmem internal/dial internal/prefixtable internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "engine/internal/flash engine/internal/tabledir internal/connmem internal/dial internal/prefixtable internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/timerwheel internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "internal/estimate internal/lanecore internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"

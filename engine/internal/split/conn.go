@@ -8,6 +8,7 @@ import (
 	"sheaf/internal/split/conncore"
 	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
+	"sheaf/internal/timerwheel"
 	"sheaf/netstack"
 )
 
@@ -20,7 +21,7 @@ type conn struct {
 	host   hostConn // host is nil until the connection is relayed.
 
 	readable, writable chan struct{}
-	timer              *time.Timer
+	timer              *timerwheel.Timer
 	timerAt            time.Duration
 	queued             bool // queued is set while the connection is in Peer.woken.
 
@@ -109,15 +110,15 @@ func (c *conn) step(now time.Duration) {
 	c.schedule(now, a.Deadline)
 }
 
-// schedule makes the timer fire no later than at. A deadline that has moved away is noticed only
-// then, so that traffic does not keep resetting the timer.
+// schedule makes the timer fire at the given time, unless it is due earlier. A deadline that has moved away
+// is noticed only then, so that traffic does not keep resetting the timer.
 func (c *conn) schedule(now, at time.Duration) {
 	if at >= c.timerAt {
 		return
 	}
 	c.timerAt = at
 	if c.timer == nil {
-		c.timer = time.AfterFunc(at-now, c.tick)
+		c.timer = c.peer.proxy.timers.AfterFunc(at-now, c.tick)
 	} else {
 		c.timer.Reset(at - now)
 	}

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/internal/packet"
 	"sheaf/internal/connmem"
 	"sheaf/internal/split/stream"
+	"sheaf/internal/timerwheel"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )
@@ -26,6 +27,8 @@ const (
 	// because the stack would ignore a new SYN between the same ports meanwhile. Old packets cannot
 	// linger on the local network, and the other host answers a repeated FIN with a reset.
 	timeWait = time.Millisecond
+	// timerPrecision lets the timers of many connections be late by 3 % of their wait, so that a hub pings in batches.
+	timerPrecision = 32
 	// streamShare is the inverse of the part of the memory that is for streams. It is a little less
 	// than their part of a connection's cost, so that a peer's streams run out before the stack does.
 	streamShare = 5
@@ -79,6 +82,7 @@ type Proxy struct {
 	budget stream.Budget
 	resets *resetter
 	dials  dialQueue
+	timers *timerwheel.Wheel
 	prober serverProber
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
@@ -124,6 +128,7 @@ func newProxy(cfg Config, streamMemory int64) *Proxy {
 	x.budget.Pool = cfg.Pool
 	x.budget.SetLimit(streamMemory)
 	x.prober.try, x.prober.start = x.tryServer, x.start
+	x.timers = timerwheel.New(timerPrecision)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
 }
