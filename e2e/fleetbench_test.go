@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"syscall"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,10 +16,10 @@ import (
 )
 
 var (
-	fleetSites = flag.Int("fleet.sites", 0, "bench-fleet: the number of connected sites")
+	fleetSites = flag.Int("fleet.sites", 0, "bench-fleet: the number of sites with five devices; the limited hub has twice as many with one")
 	fleetPeers = flag.Int("fleet.peers", 10_000, "bench-fleet: the largest number of configured peers")
-	fleetOnly  = flag.String("fleet.only", ".*", "bench-fleet: a regular expression for the parts to run: configured, connected, settings, nat or large")
-	fleetLarge = flag.Int("fleet.large", 10_000, "bench-fleet: the number of sites with one device")
+	fleetOnly  = flag.String("fleet.only", ".*", "bench-fleet: a regular expression for the parts to run, such as metered or limited/pause30")
+	fleetLarge = flag.Int("fleet.large", 10_000, "bench-fleet: the number of sites of the large hub")
 	fleetIdle  = flag.Duration("fleet.idle", 2*time.Minute, "bench-fleet: how long idle sites are measured; the Go runtime collects garbage every two minutes")
 	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose data file and tables are updated")
 )
@@ -27,17 +27,19 @@ var (
 // manifestMemory is the limit that a gateway derives from the 1 GiB of its unit or manifest.
 const manifestMemory = 1 << 30 / 10 * 9
 
-// A fleetTable has a row for each measurement, and a column for each mode or earlier release.
+// A fleetTable has a row for each measurement, and a column for each build.
 type fleetTable struct {
 	results.Table
 	t     *testing.T
 	build string // build names the column that is being measured.
 }
 
+// add records a result. It stores the table at once, so that a later failure loses nothing.
 func (f *fleetTable) add(name, target, format string, args ...any) {
 	f.Set(name, "target", target)
 	f.Set(name, f.build, fmt.Sprintf(format, args...))
 	f.t.Logf("%s: %s", name, f.Get(name, f.build))
+	publishTable(f.t, &f.Table, *fleetPage, "fleet")
 }
 
 func secondsFor(f func()) float64 {
@@ -51,81 +53,163 @@ func medianSeconds(f func()) float64 {
 	return slices.Sorted(slices.Values([]float64{secondsFor(f), secondsFor(f), secondsFor(f)}))[1]
 }
 
-// TestBenchFleet is make bench-fleet. With -previous, it measures that release too.
+// A fleetSetup is a hub with its sites. The selected scenarios run on it in turn.
+type fleetSetup struct {
+	name  string
+	title string // title follows the number of sites in the names of the rows.
+	load  fleetLoad
+	// At first, size sites connect. The hub knows spare further ones.
+	size, spare int
+	gibibytes   int
+	cpuPercent  int
+	oneAddress  bool
+	scenarios   []fleetScenario
+}
+
+// A fleetScenario measures rows that no other scenario has.
+type fleetScenario struct {
+	name string
+	run  func(*fleetBench)
+}
+
+func fleetSetups() []fleetSetup {
+	load, crash := fleetScenario{"load", (*fleetBench).measureLoad}, fleetScenario{"crash", (*fleetBench).measureCrash}
+	ordinary := []fleetScenario{
+		load, {"idle", (*fleetBench).measureIdle}, crash, {"restart", (*fleetBench).measureRestarts}, {"full", (*fleetBench).measureFull},
+	}
+	short, medium, long := pauseScenario(5*time.Second), pauseScenario(30*time.Second), pauseScenario(2*time.Minute)
+	n := *fleetSites
+	return []fleetSetup{
+		{name: "metered", title: "metered sites", load: meteredSites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
+		{name: "packet", title: "sites in packet mode", load: busySites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
+		{name: "nat", title: "sites behind one NAT address", load: busySites, size: n, gibibytes: 1, oneAddress: true, scenarios: []fleetScenario{crash}},
+		{name: "limited", title: "sites, limited hub", load: sparseSites, size: 2 * n, gibibytes: 5, cpuPercent: 25, scenarios: []fleetScenario{medium, short, long, crash}},
+		{name: "large", title: "sites of one device", load: sparseSites, size: *fleetLarge, gibibytes: 5, scenarios: []fleetScenario{load, short, long, crash}},
+	}
+}
+
+// TestBenchFleet is make bench-fleet. With -previous, it measures that release too, in packet mode.
 func TestBenchFleet(t *testing.T) {
 	if *fleetSites == 0 {
 		t.Skip("a benchmark: run it with make bench-fleet")
 	}
 	require(t)
 	sheaf(t)
-	table := &fleetTable{t: t}
-	run := func(part string, f func(*testing.T)) {
-		if chosen(*fleetOnly, part) {
-			t.Run(part, f)
+	table := &fleetTable{t: t, build: "result"}
+	benchFleetBuild(t, "", table)
+	if *benchPrevious != "" {
+		table.build = "previous"
+		benchFleetBuild(t, *benchPrevious, table)
+	}
+	fmt.Printf("\n%v\n", table)
+}
+
+// benchFleetBuild runs the selected parts. A program other than "" is the path of an earlier release.
+func benchFleetBuild(t *testing.T, program string, table *fleetTable) {
+	parts := []string{"configured", "settings"}
+	if chosen(*fleetOnly, "configured") {
+		for _, peers := range []int{*fleetPeers / 10, *fleetPeers} {
+			t.Run("configured", func(t *testing.T) { benchConfigured(newFleetHub(t, program, 0, peers, 0), table) })
 		}
 	}
-	for _, build := range []struct{ name, program string }{{"packet mode", ""}, {"previous", *benchPrevious}} {
-		if build.name == "previous" && build.program == "" {
+	if n := *fleetSites; program == "" && chosen(*fleetOnly, "settings") {
+		t.Run("settings", func(t *testing.T) { benchSettings(newFleetHub(t, "", manifestMemory, n, n), table) })
+	}
+	for _, setup := range fleetSetups() {
+		parts = append(parts, setup.name)
+		var selected []fleetScenario
+		for _, scenario := range setup.scenarios {
+			part := setup.name + "/" + scenario.name
+			parts = append(parts, part)
+			if chosen(*fleetOnly, setup.name) || chosen(*fleetOnly, part) {
+				selected = append(selected, scenario)
+			}
+		}
+		if len(selected) == 0 || program != "" && setup.load.Metered {
 			continue
 		}
-		table.build = build.name
-		for _, peers := range []int{*fleetPeers / 10, *fleetPeers} {
-			run("configured", func(t *testing.T) { benchConfigured(newFleetHub(t, build.program, 0, peers, 0), table) })
-		}
-		n := *fleetSites
-		run("connected", func(t *testing.T) {
-			benchConnected(newFleetHub(t, build.program, manifestMemory, offered(n), offered(n)), n, table)
-		})
-		if build.program == "" {
-			run("settings", func(t *testing.T) { benchSettings(newFleetHub(t, "", manifestMemory, n, n), table) })
-		}
-		run("nat", func(t *testing.T) {
-			h := newFleetHub(t, build.program, manifestMemory, n, n)
-			h.startAndWait()
-			h.startFleet(true)
-			h.order(fleetOrder{Sites: n, Talking: true, Wait: hangGuard})
-			time.Sleep(busySites.Interval)
-			benchRestart(h, "all sites back after a crash, behind one NAT address", syscall.SIGKILL, true, table)
+		t.Run(setup.name, func(t *testing.T) {
+			b := startFleetBench(t, program, setup, table)
+			for _, scenario := range selected {
+				t.Logf("%s took %.0f s", scenario.name, secondsFor(func() { scenario.run(b) }))
+			}
 		})
 	}
-	table.build = "split mode"
-	run("connected", func(t *testing.T) {
-		n, load := *fleetSites, busySites
-		load.Split = true
-		benchConnected(newFleetHub(t, "", manifestMemory, offered(n), offered(n)).setLoad(load), n, table)
-	})
-	run("large", func(t *testing.T) {
-		h := newFleetHub(t, "", 5*manifestMemory, *fleetLarge, *fleetLarge)
-		benchLarge(h.setLoad(fleetLoad{Split: true, Devices: 1, Interval: time.Minute}), table)
-	})
-	fmt.Printf("\n%v\n", table)
-	if !t.Failed() {
-		publishTable(t, &table.Table, *fleetPage, "fleet")
+	if !slices.ContainsFunc(parts, func(part string) bool { return chosen(*fleetOnly, part) }) {
+		t.Fatalf("-fleet.only %q matches none of: %s", *fleetOnly, strings.Join(parts, ", "))
 	}
 }
 
-// offered returns how many sites try to connect to a hub that was measured with n.
-func offered(n int) int { return 5 * n / 2 }
+// A fleetBench is a fleetSetup that is running.
+type fleetBench struct {
+	*fleetHub
+	table  *fleetTable
+	prefix string // prefix begins the names of the rows.
+	size   int
 
-// benchLarge measures a hub with a tenth of its sites, with all of them, and after a crash.
-func benchLarge(h *fleetHub, table *fleetTable) {
+	emptyResident, emptyHeap float64   // These are the hub's bytes before any site connected.
+	connectedAt              time.Time // connectedAt is when all devices were first connected.
+}
+
+func startFleetBench(t *testing.T, program string, s fleetSetup, table *fleetTable) *fleetBench {
+	peers := s.size + s.spare
+	h := newFleetHub(t, program, s.gibibytes*manifestMemory, peers, peers).setLoad(s.load)
+	h.pin()
 	h.startAndWait()
-	h.startFleet(false)
-	var costs []time.Duration
-	for _, n := range []int{h.peers / 10, h.peers} {
-		name := fmt.Sprintf("%d sites of one device: ", n)
-		h.connect(n, true)
-		percent, perMessage := h.measureCPU(true, h.load.Interval/2, 2*h.load.Interval) // This includes a garbage collection.
-		costs = append(costs, perMessage)
-		table.add(name+"CPU time", "", "%.1f %% of a core, %d µs per message", percent, perMessage.Microseconds())
-		table.add(name+"resident memory", "", "%.0f MB", float64(h.memory())/1e6)
+	b := &fleetBench{
+		fleetHub: h, table: table, prefix: fmt.Sprintf("%d %s: ", s.size, s.title), size: s.size,
+		emptyResident: float64(h.memory()), emptyHeap: h.heap(),
 	}
-	name := fmt.Sprintf("%d sites of one device: ", h.peers)
-	table.add(name+"CPU time per message, relative to a tenth of them", "1.3", "%.2f", costs[1].Seconds()/costs[0].Seconds())
-	table.add(name+"connections broken before the crash", "0", "%d", h.order(fleetOrder{Talking: true}).Broken)
-	back := benchRestart(h, name+"all back after a crash", syscall.SIGKILL, true, table)
-	table.add(name+"resident memory after the crash", "5 GiB", "%.0f MB", float64(h.memory())/1e6)
-	table.add(name+"acknowledged readings lost", "0", "%d of %d", h.consumer.missing(back.Acknowledged), back.readings())
+	h.startFleet(s.oneAddress)
+	h.connect(s.size, true)
+	b.connectedAt = time.Now()
+	h.cpuPercent = s.cpuPercent
+	h.limitCPU()
+	return b
+}
+
+func (b *fleetBench) record(name, target, format string, args ...any) {
+	b.table.add(b.prefix+name, target, format, args...)
+}
+
+// check is like record, and fails the benchmark if this build has missed the target.
+func (b *fleetBench) check(met bool, name, target, format string, args ...any) {
+	b.record(name, target, format, args...)
+	if !met && b.program == "" {
+		b.t.Errorf("%s%s: the target is %s", b.prefix, name, target)
+	}
+}
+
+// warmUp lets the devices publish, and waits until the fleet has been running for d.
+func (b *fleetBench) warmUp(d time.Duration) {
+	b.order(fleetOrder{Talking: true})
+	sleepUntil(b.connectedAt.Add(d))
+}
+
+// measureLoad measures the hub while the devices publish.
+func (b *fleetBench) measureLoad() {
+	percent, perMessage := b.measureCPU(true, 20*time.Second, max(30*time.Second, b.load.Interval))
+	b.record("CPU time, talking", "", "%.0f %% of a core, %d µs per message", percent, perMessage.Microseconds())
+	resident, sites := float64(b.memory()), float64(b.size)
+	b.record("resident memory", "", "%.0f MB", resident/1e6)
+	b.record("resident memory / Go heap per site", "0.6 / 0.6 MB", "%.2f / %.2f MB", (resident-b.emptyResident)/1e6/sites, (b.heap()-b.emptyHeap)/1e6/sites)
+	b.record("connections broken without a fault", "0", "%d", b.order(fleetOrder{Talking: true}).Broken)
+	var metrics string
+	seconds := medianSeconds(func() { metrics = b.get(":9474/metrics") })
+	b.record("/metrics in summary mode", "0.5 MB, 0.1 s", "%.2f MB, %.2f s", float64(len(metrics))/1e6, seconds)
+	b.record("status", "", "%.2f s", medianSeconds(func() { b.command("status") }))
+}
+
+// measureIdle measures the hub while the devices only keep their connections alive.
+func (b *fleetBench) measureIdle() {
+	limit, warmUp := 1.5, *fleetIdle/2
+	if b.load.Metered {
+		// The hub pings the broker more often for a new connection, until it knows the client's pace.
+		const earlyPings = 140 * time.Second
+		limit, warmUp = 4, max(warmUp, time.Until(b.connectedAt.Add(earlyPings)))
+	}
+	percent, _ := b.measureCPU(false, warmUp, *fleetIdle)
+	b.check(percent <= limit, "CPU time, idle", fmt.Sprint(limit, " % of a core"), "%.1f %% of a core", percent)
 }
 
 // benchConfigured measures a hub whose peers never connect.
@@ -147,35 +231,6 @@ func benchConfigured(h *fleetHub, table *fleetTable) {
 	table.add(name+"peer list, the page", "", "%s, %.2f s", command("peer", "list", "--sort", "seen"),
 		secondsFor(func() { h.get(":9477/status?sort=state&limit=10") }))
 	table.add(name+"resident memory", "", "%.0f MB", memory/1e6)
-}
-
-// benchConnected measures a hub with n sites, and then offers it all of its peers.
-func benchConnected(h *fleetHub, n int, table *fleetTable) {
-	sites := fmt.Sprintf("%d sites", n)
-	h.startAndWait()
-	resident, heap := h.memory(), h.heap()
-	h.startFleet(false)
-	table.add(sites+": connections broken at the start", "0", "%d", h.connect(n, false).Broken)
-	percent, perMessage := h.measureCPU(true, 2*busySites.Interval, 3*busySites.Interval)
-	table.add("resident memory / Go heap per site", "0.6 / 0.6 MB", "%.2f / %.2f MB", float64(h.memory()-resident)/1e6/float64(n), (h.heap()-heap)/1e6/float64(n))
-	table.add(sites+", talking: CPU time", "", "%.0f %% of a core, %d µs per message", percent, perMessage.Microseconds())
-	var metrics string
-	seconds := medianSeconds(func() { metrics = h.get(":9474/metrics") })
-	table.add(sites+": /metrics in summary mode", "0.5 MB, 0.1 s", "%.2f MB, %.2f s", float64(len(metrics))/1e6, seconds)
-	table.add(sites+": status", "", "%.2f s", medianSeconds(func() { h.command("status") }))
-	percent, _ = h.measureCPU(false, *fleetIdle/2, *fleetIdle)
-	table.add(sites+", idle: CPU time", "1.5 % of a core", "%.1f %% of a core", percent)
-
-	benchRestart(h, "all sites back after a crash, silent", syscall.SIGKILL, false, table)
-	benchRestart(h, "all sites back after a crash", syscall.SIGKILL, true, table)
-	before := benchRestart(h, "all sites back after SIGTERM", syscall.SIGTERM, true, table)
-
-	full := time.Now()
-	h.order(fleetOrder{Sites: h.peers, Talking: true})
-	time.Sleep(2 * busySites.Interval)
-	all, later := h.order(fleetOrder{Talking: true}), h.order(fleetOrder{Talking: true, Since: full})
-	table.add(fmt.Sprintf("sites admitted in 1 GiB, of %d", h.peers), "1200", "%d, in %.0f MB", all.Up, float64(h.memory())/1e6)
-	table.add("connected sites that the others disturbed", "0", "%d", max(before.Up-(all.Up-later.Up), int(all.Epochs-later.Epochs-before.Epochs)))
 }
 
 // benchSettings measures from a reload of the hub until all its sites have reported that they use new
@@ -224,40 +279,4 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 	const moved = 100
 	h.site.gw.ip(fmt.Sprintf("addr add %v/24 dev wan0", addressAfter(h.site.wan4, moved)))
 	change("a new address of the hub, with the handshake", "", keys, moved)
-}
-
-// slowestReturn is the number of sites per minute below which benchRestart gives up.
-const slowestReturn = 1000
-
-// benchRestart measures from the end of the hub's process until the last site and device have connected again.
-func benchRestart(h *fleetHub, name string, sig syscall.Signal, talking bool, table *fleetTable) fleetReport {
-	before := h.order(fleetOrder{Talking: talking})
-	bytes := h.wanBytes()
-	h.end(sig)
-	ended := time.Now()
-	h.startAndWait()
-	var r fleetReport
-	for minutes := 0; r.Ready < before.Ready && minutes <= before.Up/slowestReturn; minutes++ {
-		r = h.order(fleetOrder{Talking: talking, Since: ended, Wait: time.Minute})
-		h.t.Logf("after %v: %v", time.Since(ended).Round(time.Second), r)
-	}
-	last := slices.MaxFunc([]time.Time{r.Last, r.LastDevice}, time.Time.Compare)
-	result := fmt.Sprintf("%.1f s, %.1f kB each", last.Sub(ended).Seconds(), (h.wanBytes()-bytes)/1e3/float64(before.Up))
-	broken := r.Broken - before.Broken
-	if h.load.Split { // Each connection ends with the hub's process.
-		broken -= int64(before.Ready * h.load.Devices)
-	}
-	if broken > 0 {
-		result += fmt.Sprintf("; %d connections broke needlessly", broken)
-	}
-	if r.Ready < before.Ready {
-		h.t.Errorf("%s: %d sites are missing", name, before.Ready-r.Ready)
-	}
-	target := "20 s, 20 kB each"
-	if before.Up > *fleetSites {
-		target = ""
-	}
-	table.add(name, target, "%s", result)
-	h.wantNoneLost(r)
-	return r
 }

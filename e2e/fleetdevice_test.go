@@ -23,10 +23,31 @@ type fleetDevice struct {
 	fleet        *fleet
 	address      netip.Addr
 	random       *rand.Rand
-	ticks        <-chan time.Time          // ticks keeps the device's phase across connections.
-	acknowledged atomic.Int64              // acknowledged counts the readings, which are numbered from 1.
-	connected    atomic.Pointer[time.Time] // connected is when the CONNACK arrived. It is nil without a connection.
-	unconfirmed  []byte                    // unconfirmed is the PUBLISH that awaits its PUBACK.
+	ticks        <-chan time.Time // ticks keeps the device's phase across connections.
+	acknowledged atomic.Int64     // acknowledged counts the readings, which are numbered from 1.
+	unconfirmed  []byte           // unconfirmed is the PUBLISH that awaits its PUBACK.
+
+	mu sync.Mutex // mu guards at.
+	at deviceTimes
+}
+
+// deviceTimes has the latest time of each event.
+type deviceTimes struct {
+	connected           time.Time // connected is when the CONNACK arrived. It is zero without a connection.
+	acknowledged, broke time.Time
+}
+
+func (d *fleetDevice) times() deviceTimes {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.at
+}
+
+// setTime sets a field of d.at.
+func (d *fleetDevice) setTime(field *time.Time, at time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	*field = at
 }
 
 func (d *fleetDevice) topic() string { return "telemetry/" + d.address.String() }
@@ -45,7 +66,7 @@ func (d *fleetDevice) run() {
 			}
 		}
 	}()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: d.address.AsSlice()}, KeepAlive: -1}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: d.address.AsSlice()}, KeepAlive: -1, Timeout: f.Keepalive / 2}
 	dialer.Control = func(_, _ string, c syscall.RawConn) (err error) {
 		c.Control(func(fd uintptr) { err = syscall.BindToDevice(int(fd), f.Interface) })
 		return err
@@ -54,44 +75,83 @@ func (d *fleetDevice) run() {
 		if c, err := dialer.Dial("tcp4", f.Broker.String()); err == nil {
 			d.serve(c)
 			c.Close()
-			d.connected.Store(nil)
+			d.setTime(&d.at.connected, time.Time{})
+			d.setTime(&d.at.broke, time.Now())
 			f.broken.Add(1)
 		}
 	}
 }
 
-// serve returns when the connection breaks.
+// serve returns when the connection breaks. As common clients do, it pings when it has sent nothing for
+// the keepalive, and gives up if the answer takes as long again.
 func (d *fleetDevice) serve(c net.Conn) {
-	c.Write(mqttclient.ConnectPacket(d.address.String(), true, 0)) // The reader notices a failure.
-	if mqttclient.Expect[*packets.ConnackPacket](c) != nil {
-		return
-	}
-	d.connected.Store(new(time.Now()))
-	pubacks := make(chan struct{})
-	go func() {
-		defer close(pubacks)
-		for mqttclient.Expect[*packets.PubackPacket](c) == nil {
-			pubacks <- struct{}{}
+	keepalive := d.fleet.Keepalive
+	var idle <-chan time.Time
+	send := func(packet []byte) {
+		c.Write(packet) // The reader notices a failure.
+		if keepalive > 0 {
+			idle = time.After(keepalive)
 		}
-	}()
+	}
+	send(mqttclient.ConnectPacket(d.address.String(), true, keepalive))
+	replies := readReplies(c)
+	awaitsAnswer := true       // The answer is a CONNACK or a PINGRESP.
+	var ticks <-chan time.Time // ticks is nil while the device cannot publish.
 	for {
-		for d.unconfirmed == nil {
-			select {
-			case <-d.ticks:
-			case <-pubacks:
+		select {
+		case <-ticks:
+			d.unconfirmed, ticks = d.nextReading(), nil
+			send(d.unconfirmed)
+		case <-idle:
+			if awaitsAnswer {
 				return
 			}
-			n := d.acknowledged.Load() + 1
-			payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+d.random.Float64(), 40+d.random.IntN(5), n)
-			d.unconfirmed = mqttclient.PublishPacket(uint16(n), d.topic(), payload)
+			awaitsAnswer = true
+			send(mqttclient.Encode(packets.NewControlPacket(packets.Pingreq)))
+		case reply := <-replies:
+			switch reply.(type) {
+			case *packets.ConnackPacket:
+				awaitsAnswer = false
+				d.setTime(&d.at.connected, time.Now())
+				if d.unconfirmed != nil {
+					send(d.unconfirmed)
+				}
+			case *packets.PingrespPacket:
+				awaitsAnswer = false
+			case *packets.PubackPacket:
+				d.unconfirmed = nil
+				d.acknowledged.Add(1)
+				d.setTime(&d.at.acknowledged, time.Now())
+			default:
+				return
+			}
+			if d.unconfirmed == nil {
+				ticks = d.ticks
+			}
 		}
-		c.Write(d.unconfirmed)
-		if _, ok := <-pubacks; !ok {
-			return
-		}
-		d.unconfirmed = nil
-		d.acknowledged.Add(1)
 	}
+}
+
+// readReplies returns the broker's packets, and closes the channel when the connection ends.
+func readReplies(c net.Conn) <-chan packets.ControlPacket {
+	replies := make(chan packets.ControlPacket, 2) // A PUBACK and a PINGRESP can be outstanding when the device gives up.
+	go func() {
+		defer close(replies)
+		for {
+			packet, err := packets.ReadPacket(c)
+			if err != nil {
+				return
+			}
+			replies <- packet
+		}
+	}()
+	return replies
+}
+
+func (d *fleetDevice) nextReading() []byte {
+	n := d.acknowledged.Load() + 1
+	payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+d.random.Float64(), 40+d.random.IntN(5), n)
+	return mqttclient.PublishPacket(uint16(n), d.topic(), payload)
 }
 
 // A fleetConsumer subscribes to all readings, beside the broker.

@@ -32,6 +32,10 @@ type fleetHub struct {
 	args     fleetArgs
 	sites    []*helper // Each of these processes runs up to sitesPerProcess sites.
 	consumer *fleetConsumer
+
+	memoryLimit int
+	cpuPercent  int     // cpuPercent is the part of the time for which limitCPU lets the hub run, or 0 for no limit.
+	throttle    *helper // throttle enforces that limit.
 }
 
 // sitesPerProcess keeps the sockets of the sites and their devices within a limit of 20,000 open files.
@@ -42,16 +46,16 @@ const sitesPerProcess = 2000
 func newFleetHub(t *testing.T, program string, memoryLimit, peers, withKeys int) *fleetHub {
 	l := newLab(t, 2)
 	s, dir := l.broker(), filepath.Join(l.dir, "peers")
-	h := &fleetHub{lab: l, load: busySites, tables: program != "", gateway: &gateway{
+	h := &fleetHub{lab: l, load: busySites, memoryLimit: memoryLimit, tables: program != "", gateway: &gateway{
 		site: s, program: program, config: filepath.Join(l.dir, "hub.toml"), control: filepath.Join(l.dir, "hub.sock"),
-		fingerprint: l.saveKey(filepath.Join(l.dir, "hub.key")).String(),
+		fingerprint: l.saveKey(filepath.Join(l.dir, "key")).String(),
 	}}
-	text := fmt.Sprintf("key = 'hub.key'\ncontrol = %q\nlisten = ':4747'\nmetrics = '127.0.0.1:9474'\nhttp = ':9477'\n", h.control)
+	text := "key = 'key'\nlisten = ':4747'\n"
 	if !h.tables {
 		text += "peers_dir = 'peers'\nmetrics_detail = 'summary'\n"
 	}
-	text += fmt.Sprintf("[memory]\nprocess = %d\n[tun]\naddress = '%v/24'\n", memoryLimit, s.own4)
-	l.orFatal(os.WriteFile(h.config, []byte(text), 0o600), os.Mkdir(dir, 0o755))
+	h.writeConfig(text + fmt.Sprintf("[tun]\naddress = '%v/24'\n", s.own4))
+	l.orFatal(os.Mkdir(dir, 0o755))
 	for i := range peers {
 		key := absentKey(i)
 		if i < withKeys {
@@ -62,12 +66,23 @@ func newFleetHub(t *testing.T, program string, memoryLimit, peers, withKeys int)
 	return h
 }
 
-// setLoad sets what the sites do. It must be called before the hub starts.
+// writeConfig writes the hub's configuration, with its memory limit and the servers that the tests read.
+func (h *fleetHub) writeConfig(text string) {
+	const format = "control = %q\nmetrics = '127.0.0.1:9474'\nhttp = ':9477'\n%s[memory]\nprocess = %d\n"
+	h.lab.orFatal(os.WriteFile(h.config, fmt.Appendf(nil, format, h.control, text, h.memoryLimit), 0o600))
+}
+
+// setLoad sets what the sites do. For metered sites, "sheaf init" configures the hub. It must be called
+// before the hub starts.
 func (h *fleetHub) setLoad(load fleetLoad) *fleetHub {
 	h.load = load
-	if load.Split {
+	if load.Metered {
+		h.managed = true
+		h.lab.orFatal(os.Remove(h.config))
+		h.site.gw.run(sheaf(h.lab.t), "init", "--metered", fmt.Sprintf("--broker=%v:1883", h.site.host4), "--endpoint", h.site.wan4.String(), "-c", h.config)
 		text, err := os.ReadFile(h.config)
-		h.lab.orFatal(err, os.WriteFile(h.config, append(text, "[split]\n"...), 0o600))
+		h.lab.orFatal(err)
+		h.writeConfig(string(text))
 	}
 	return h
 }
@@ -196,6 +211,9 @@ func (h *fleetHub) connect(n int, talking bool) (r fleetReport) {
 			h.t.Fatalf("of %d sites: %v", sites, r)
 		}
 	}
+	if want := n * h.load.Devices; h.load.Metered && r.Split < want {
+		h.t.Errorf("only %d of %d connections use split mode", r.Split, want)
+	}
 	return r
 }
 
@@ -207,7 +225,7 @@ func (h *fleetHub) measureCPU(talking bool, warmUp, length time.Duration) (perce
 	time.Sleep(length)
 	cpu = h.processor() - cpu
 	last := h.order(fleetOrder{Talking: talking})
-	readings, sent := last.readings()-first.readings(), int64(first.Up*h.load.Devices)*int64(length/h.load.Interval)
+	readings, sent := last.readings()-first.readings(), h.load.readings(first.Up, length)
 	if talking && readings < sent*9/10 {
 		h.t.Errorf("the broker acknowledged %d of about %d readings", readings, sent)
 	}
@@ -254,15 +272,16 @@ func TestFleet(t *testing.T) {
 func TestSplitFleet(t *testing.T) {
 	sideBySide(t)
 	const sites = 20
-	h := newFleetHub(t, "", manifestMemory, sites, sites).setLoad(fleetLoad{Split: true, Devices: 10, Interval: time.Second})
+	h := newFleetHub(t, "", manifestMemory, sites, sites).setLoad(fleetLoad{Metered: true, Keepalive: time.Minute, Devices: 10, Interval: time.Second})
 	h.startAndWait()
 	h.startFleet(false)
 	before := h.connect(sites, true)
+	crashed := time.Now()
 	h.end(syscall.SIGKILL)
 	restarted := time.Now()
 	h.startAndWait()
-	back := h.order(fleetOrder{Talking: true, Since: restarted, Wait: hangGuard})
-	if before.Broken > 0 || back.Ready != sites || back.Broken != int64(sites*h.load.Devices) {
+	back := h.order(fleetOrder{Talking: true, Since: restarted, Fault: crashed, Wait: hangGuard})
+	if before.Broken > 0 || back.Lost != sites || back.Ready != sites || back.Broken != int64(sites*h.load.Devices) {
 		t.Errorf("at first %v\nafter the crash %v", before, back)
 	}
 	h.wantNoneLost(back)

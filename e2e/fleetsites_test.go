@@ -23,6 +23,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/internal/testbed/netem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -33,13 +34,24 @@ import (
 
 // A fleetLoad is what each site does.
 type fleetLoad struct {
-	Split    bool
-	Devices  int
-	Interval time.Duration // Interval is how often a device publishes while the fleet is talking.
+	// Metered selects what "sheaf init --metered" sets up: the metered profile and split mode.
+	Metered   bool
+	Devices   int
+	Interval  time.Duration // Interval is how often a device publishes while the fleet is talking.
+	Keepalive time.Duration // Keepalive is the devices' MQTT keepalive, or 0 for none.
+	RTT       time.Duration // RTT delays the UDP packets that a site sends.
 }
 
-// busySites is the load of most measurements.
-var busySites = fleetLoad{Devices: 5, Interval: 10 * time.Second}
+// readings returns how many readings so many sites take in d.
+func (l fleetLoad) readings(sites int, d time.Duration) int64 {
+	return int64(time.Duration(sites*l.Devices) * d / l.Interval)
+}
+
+var (
+	busySites    = fleetLoad{Devices: 5, Interval: 10 * time.Second}
+	meteredSites = fleetLoad{Metered: true, Devices: 5, Interval: 10 * time.Second, Keepalive: time.Minute, RTT: 50 * time.Millisecond}
+	sparseSites  = fleetLoad{Metered: true, Devices: 1, Interval: time.Minute, Keepalive: time.Minute, RTT: 50 * time.Millisecond}
+)
 
 var (
 	fleetLANs = netip.MustParsePrefix("10.128.0.0/9")
@@ -80,6 +92,10 @@ type fleetOrder struct {
 	// The role waits until every site has connected after Since and is ready, but at most for Wait.
 	Since time.Time
 	Wait  time.Duration
+	// With AcknowledgedSince, a device is ready only if it has had a PUBACK after that time.
+	AcknowledgedSince time.Time
+	// Fault is the time from which the report counts outages, among the sites that were running by then.
+	Fault time.Time
 }
 
 type fleetReport struct {
@@ -94,6 +110,16 @@ type fleetReport struct {
 	// Broken counts the devices' connections that failed, and Epochs those of all message lanes.
 	Broken int64
 	Epochs uint64
+	// Split counts the connections in split mode.
+	Split int
+	// These count the sites that, after the order's Fault, have lost the hub, have done so more than once, have
+	// connected over TLS, and have lost either the hub or a device's connection.
+	Lost, LostAgain, FellBack, Disturbed int
+}
+
+// lastConnection returns when the last site or device connected.
+func (r *fleetReport) lastConnection() time.Time {
+	return slices.MaxFunc([]time.Time{r.Last, r.LastDevice}, time.Time.Compare)
 }
 
 // readings returns the sum of Acknowledged.
@@ -107,6 +133,11 @@ func (r *fleetReport) readings() (n int64) {
 // add adds the report of other sites.
 func (r *fleetReport) add(other fleetReport) {
 	r.Up, r.Ready, r.Broken, r.Epochs = r.Up+other.Up, r.Ready+other.Ready, r.Broken+other.Broken, r.Epochs+other.Epochs
+	r.Split += other.Split
+	r.Lost += other.Lost
+	r.LostAgain += other.LostAgain
+	r.FellBack += other.FellBack
+	r.Disturbed += other.Disturbed
 	r.Last = slices.MaxFunc([]time.Time{r.Last, other.Last}, time.Time.Compare)
 	r.LastDevice = slices.MaxFunc([]time.Time{r.LastDevice, other.LastDevice}, time.Time.Compare)
 	if r.Acknowledged == nil {
@@ -116,7 +147,8 @@ func (r *fleetReport) add(other fleetReport) {
 }
 
 func (r fleetReport) String() string {
-	return fmt.Sprintf("%d sites up and %d ready after %d epochs; %d readings, %d broken connections", r.Up, r.Ready, r.Epochs, r.readings(), r.Broken)
+	return fmt.Sprintf("%d sites up and %d ready after %d epochs, %d lost the hub; %d readings, %d broken connections",
+		r.Up, r.Ready, r.Epochs, r.Lost, r.readings(), r.Broken)
 }
 
 type fleet struct {
@@ -127,13 +159,14 @@ type fleet struct {
 	byLAN   sync.Map // byLAN maps a site's prefix to the site.
 	talking atomic.Bool
 	broken  atomic.Int64
+	uplink  *netem.Line // uplink delays the UDP packets of all sites.
 }
 
 func runFleet(args fleetArgs) (struct{}, error) {
 	// Several such processes share the machine with the hub. With more threads, each would spend
 	// a third of its CPU time on waking them.
 	runtime.GOMAXPROCS(1)
-	f := &fleet{fleetArgs: args}
+	f := &fleet{fleetArgs: args, uplink: netem.NewLine(context.Background(), randomFor("uplink"), 1<<16)}
 	var err error
 	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
 		return struct{}{}, err
@@ -186,7 +219,7 @@ func (f *fleet) grow(n int) error {
 	var starting errgroup.Group
 	starting.SetLimit(20)
 	for i := f.First + len(f.sites); i < f.First+n; i++ {
-		s := &fleetSite{fleet: f, packets: make(chan []byte, 256), source: fleetAddress(fleetWANs, 1+i)}
+		s := &fleetSite{fleet: f, started: time.Now(), packets: make(chan []byte, 256), source: fleetAddress(fleetWANs, 1+i)}
 		if f.OneAddress {
 			s.source = fleetAddress(fleetWANs, 1)
 		}
@@ -204,12 +237,18 @@ func (f *fleet) grow(n int) error {
 func (f *fleet) await(o fleetOrder) (r fleetReport) {
 	deadline := time.Now().Add(o.Wait)
 	for _, s := range f.sites {
-		for time.Now().Before(deadline) && s.report(o.Since).Ready == 0 {
+		for time.Now().Before(deadline) && s.report(o).Ready == 0 {
 			time.Sleep(200 * time.Millisecond)
 		}
 	}
+	r.Acknowledged = make(map[string]int64)
+	for _, s := range f.sites { // The counters are read first, because the reports take a while.
+		for _, d := range s.devices {
+			r.Acknowledged[d.topic()] = d.acknowledged.Load()
+		}
+	}
 	for _, s := range f.sites {
-		r.add(s.report(o.Since))
+		r.add(s.report(o))
 	}
 	r.Broken = f.broken.Load()
 	return r
@@ -222,6 +261,8 @@ type fleetSite struct {
 	source  netip.Addr
 	packets chan []byte
 	devices []*fleetDevice
+	started time.Time
+	outages outageLog
 }
 
 // start returns when the site is up, or after two seconds if the hub does not let it in yet. The
@@ -234,13 +275,13 @@ func (s *fleetSite) start(i int) error {
 	if err != nil {
 		return err
 	}
-	if f.Split {
-		cfg.Split = new(config.Split)
+	if f.Metered { // The hub sends the same settings, but it takes minutes to reach a large fleet.
+		cfg.Profile, cfg.Split = "metered", new(config.Split)
 	}
 	if f.Managed {
 		cfg.SettingsFrom, cfg.StateFile = "hub", siteKeyPath(f.Dir, i)+".state"
 	}
-	if s.gateway, err = engine.NewOn(cfg, slog.New(slog.DiscardHandler), s, s); err != nil {
+	if s.gateway, err = engine.NewOn(cfg, slog.New(&s.outages), s, s); err != nil {
 		return err
 	}
 	go s.gateway.Run(context.Background())
@@ -261,23 +302,40 @@ func (s *fleetSite) start(i int) error {
 	return nil
 }
 
-// report describes the site. It counts as up only if it has connected after the given time.
-func (s *fleetSite) report(since time.Time) fleetReport {
-	r := fleetReport{Acknowledged: make(map[string]int64)}
-	if hub := s.gateway.Status().Peers[0]; hub.Up && !hub.Since.Before(since) {
+// report describes the site. It counts as up only if it has connected after the order's Since.
+func (s *fleetSite) report(o fleetOrder) (r fleetReport) {
+	hub := s.gateway.Status().Peers[0]
+	if hub.Up && !hub.Since.Before(o.Since) {
 		r.Up, r.Ready, r.Last, r.Epochs = 1, 1, hub.Since, hub.Lanes[0].Epochs
 	}
+	if hub.Split != nil {
+		r.Split = hub.Split.Connections
+	}
+	deviceBroke := false
 	for _, d := range s.devices {
-		r.Acknowledged[d.topic()] = d.acknowledged.Load()
+		at := d.times()
+		deviceBroke = deviceBroke || at.broke.After(o.Fault)
 		// In split mode, a connection does not outlive the hub's process.
-		switch at := d.connected.Load(); {
-		case at == nil, s.fleet.Split && at.Before(since):
+		switch {
+		case at.connected.IsZero(), s.fleet.Metered && at.connected.Before(o.Since), at.acknowledged.Before(o.AcknowledgedSince):
 			r.Ready = 0
-		case at.After(r.LastDevice):
-			r.LastDevice = *at
+		case at.connected.After(r.LastDevice):
+			r.LastDevice = at.connected
 		}
 	}
+	if s.started.Before(o.Fault) {
+		losses, fellBack := s.outages.after(o.Fault)
+		r.Lost, r.LostAgain = oneIf(losses > 0), oneIf(losses > 1)
+		r.FellBack, r.Disturbed = oneIf(fellBack), oneIf(losses > 0 || deviceBroke)
+	}
 	return r
+}
+
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
 }
 
 func (s *fleetSite) Read(bufs [][]byte, sizes []int) (int, error) {
@@ -302,7 +360,11 @@ func (s *fleetSite) ListenUDP(string, string) (tunnel.UDPConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fleetUDP{c, ipv4.NewPacketConn(c)}, nil
+	udp := fleetUDP{c, ipv4.NewPacketConn(c)}
+	if s.fleet.RTT > 0 {
+		return delayedUDP{udp, s.fleet.uplink, netem.Link{Delay: s.fleet.RTT}}, nil
+	}
+	return udp, nil
 }
 
 func (s *fleetSite) DialTCP(ctx context.Context, address string, _ int) (tunnel.TCPConn, error) {
@@ -320,6 +382,25 @@ type fleetUDP struct {
 
 func (c fleetUDP) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 	return c.batch.ReadBatch(ms, flags)
+}
+
+// A delayedUDP sends its packets late. A relay between the namespaces would take too much CPU time from the sites.
+type delayedUDP struct {
+	fleetUDP
+	line *netem.Line
+	link netem.Link
+}
+
+func (c delayedUDP) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error) {
+	b, oob = bytes.Clone(b), bytes.Clone(oob)
+	_, err = c.line.Send(c.link, len(b), func() { c.fleetUDP.WriteMsgUDP(b, oob, to) })
+	return len(b), len(oob), err
+}
+
+// Close closes the socket after its last packet.
+func (c delayedUDP) Close() error {
+	_, err := c.line.Send(c.link, 0, func() { c.fleetUDP.Close() })
+	return err
 }
 
 type fleetTCP struct{ *net.TCPConn }

@@ -75,6 +75,7 @@ type gateway struct {
 	program     string   // program is the path of another build, or empty.
 	nobody      bool     // it runs without root, and owns its files
 	env         []string // more of its environment, NAME=VALUE
+	cores       string   // cores lists the cores that it may use, as for taskset(1), or is empty.
 	*process
 }
 
@@ -178,6 +179,9 @@ func (g *gateway) start() {
 	up := []string{cmp.Or(g.program, sheaf(t)), "up", "-c", g.config}
 	if g.nobody {
 		up = append(asNobody, up...)
+	}
+	if g.cores != "" {
+		up = append([]string{"taskset", "--cpu-list", g.cores}, up...)
 	}
 	cmd := g.site.gw.command(up[0], up[1:]...)
 	cmd.Env = append(os.Environ(), g.env...)

@@ -206,6 +206,7 @@ var roles = map[string]func(args []byte) (result any, err error){
 	"sink":      role(countDatagrams),
 	"name":      role(name),
 	"fleet":     role(runFleet),
+	"throttle":  role(throttle),
 
 	"besiege":       role(besiege),
 	"call-first":    role(callFirst),
