@@ -20,6 +20,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/siteidentity"
+	"sheaf/internal/siteidentity/identitytest"
 	"sheaf/netstack"
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/porttest"
@@ -174,6 +176,14 @@ var checkCases = map[string]struct {
 		ca, _ := certtest.Write(x, x.dir, "server", server)
 		to := x.serve("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{server}}, nil)
 		x.config += fmt.Sprintf("[[upstream]]\nserver = ['10.1.0.10:1883']\nto = %q\nca = %q\nserver_name = %q\n", to, ca, either(x, "broker.test", "other.test"))
+	}},
+	"identities": {"warn identities certificate", func(x *trial) {
+		x.top(fmt.Sprintf("peers_dir = %q", x.TempDir()))
+		x.config += "[[upstream]]\nserver = ['10.1.0.10:1883']\nto = '127.0.0.1:8883'\n"
+		cfg, err := engine.ParseConfig([]byte(x.config))
+		clitest.Must(x.T, err)
+		until := x.host.now().Add(either(x, 2*expiryWarning, time.Hour))
+		identitytest.Give(x.T, siteidentity.StoreOf(cfg), siteidentity.Peer(&cfg.Peers[0]), "device", until)
 	}},
 	"guests": {"FAIL guests", func(x *trial) {
 		x.config += "[vm]\naddress = ['10.5.0.1/24']\n[[vm.port]]\nname = 'm1'\naddress = '10.5.0.11'\nat = 'vhost-user:" + either(x, "m1", "other") + "'\n"
