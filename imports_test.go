@@ -79,7 +79,7 @@ var layers = map[string]string{
 	"engine/internal/admin":             "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link netstack/system tunnel",
 	"engine/internal/vm":                "engine/config engine/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":         "engine/config engine/internal/probe netstack netstack/vsock",
-	"engine/internal/tlsterm":           "internal/siteidentity engine/config engine/status engine/credentials netstack netstack/system parsers/ip",
+	"engine/internal/tlsterm":           "engine/internal/probe internal/siteidentity engine/config engine/status engine/credentials netstack netstack/system parsers/ip",
 	"engine/internal/tlskeys":           "engine/config engine/status engine/aggregate/seal engine/keylog parsers",
 	"engine/internal/peerdir":           "engine/config internal/configedit netstack/system",
 	"internal/configedit":               "engine/config engine/status netstack/system tunnel",

@@ -16,6 +16,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/credentials"
+	"sheaf/engine/internal/probe"
 	"sheaf/engine/status"
 	"sheaf/internal/siteidentity"
 	"sheaf/netstack"
@@ -58,24 +59,30 @@ func (u *upstream) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error
 	if len(cfg.NextProtos) == 0 && device.Protocol != "" {
 		cfg.NextProtos = []string{device.Protocol}
 	}
-	u.offerIdentity(cfg, device.Address.Addr(), device.Fingerprint)
+	u.offerIdentity(cfg, device.Address, device.Fingerprint)
 	return cfg, nil
 }
 
+// errProbe ends the connection with which a gateway has tested the path. It has no certificate to select
+// one of several identities, which is no failure.
+var errProbe = errors.New("a probe has no identity")
+
 // offerIdentity lets a connection use an identity of the client's site. The choice waits until the
 // broker asks for a certificate, so it cannot fail at a broker that wants only a password.
-func (u *upstream) offerIdentity(cfg *tls.Config, client netip.Addr, presented siteidentity.Fingerprint) {
+func (u *upstream) offerIdentity(cfg *tls.Config, client netip.AddrPort, presented siteidentity.Fingerprint) {
 	if u.siteOf == nil {
 		return
 	}
-	site := u.siteOf(client)
+	site := u.siteOf(client.Addr())
 	if site == nil {
 		return
 	}
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		switch pair, err := u.identities.Select(site, presented); {
+		case err != nil && presented == siteidentity.Fingerprint{} && probe.IsOwnPort(client.Port()):
+			return nil, errProbe
 		case err != nil:
-			return nil, fmt.Errorf("%w %v: %w", credentials.ErrIdentity, client, err)
+			return nil, fmt.Errorf("%w %v: %w", credentials.ErrIdentity, client.Addr(), err)
 		case pair != nil:
 			return pair, nil
 		}
@@ -85,7 +92,7 @@ func (u *upstream) offerIdentity(cfg *tls.Config, client netip.Addr, presented s
 
 // count records the outcome of one connection.
 func (u *upstream) count(err error) {
-	if errors.Is(err, context.Canceled) { // The gateway is shutting down.
+	if errors.Is(err, context.Canceled) || errors.Is(err, errProbe) { // The context ends when the gateway shuts down.
 		return
 	}
 	if err != nil {
