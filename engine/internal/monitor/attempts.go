@@ -34,6 +34,7 @@ const (
 	Inconclusive               // A probe got no answer from a broker that seems to answer only the clients.
 	Silent                     // The answer is overdue.
 	Refused                    // The answer was a reset.
+	HungUp                     // The server has accepted, and then closed without a reply.
 	Unreachable                // A router has reported an error.
 	NoRoute                    // The server is no longer in the peer's subnets.
 	NotAllowed                 // The client is outside the peer's subnets.

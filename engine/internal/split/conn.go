@@ -99,6 +99,9 @@ func (c *conn) step(now time.Duration) {
 		c.peer.noteOutcome(now, c.stream)
 		c.peer.news.send()
 	}
+	if a.HungUp {
+		c.recordAttempt(monitor.HungUp)
+	}
 	if a.Aborted {
 		c.recordOutcome(monitor.Unknown)
 		if c.cancelDial != nil {

@@ -100,3 +100,29 @@ func TestUnansweredConnectCountsUnlessTheClientLeavesEarly(t *testing.T) {
 		})
 	}
 }
+
+func TestSiteRecordsAnUnansweredLogin(t *testing.T) {
+	for name, test := range map[string]struct {
+		first string
+		end   func(client, server *host)
+		want  monitor.Result
+	}{
+		"reset":            {connect, func(_, s *host) { s.Reset() }, monitor.HungUp},
+		"close":            {connect, func(_, s *host) { _ = s.CloseWrite() }, monitor.HungUp},
+		"reply and close":  {connect, func(_, s *host) { s.send(connack); _ = s.CloseWrite() }, monitor.Connected},
+		"client has left":  {connect, func(c, s *host) { _ = c.CloseWrite(); _ = s.CloseWrite() }, monitor.Connected},
+		"one-way protocol": {"a log line\n", func(_, s *host) { s.Reset() }, monitor.Connected},
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			client := l.open()
+			client.send(test.first)
+			server := l.newHost(<-l.hub.accepted, true)
+			server.want(test.first, nil)
+			test.end(client, server)
+			time.Sleep(time.Minute)
+			if got := l.site.cfg.Attempts.Recent(l.now()); len(got) != 1 || got[0].Result != test.want {
+				t.Errorf("%s: %+v", name, got)
+			}
+		})
+	}
+}

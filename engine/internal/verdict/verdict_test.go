@@ -37,6 +37,7 @@ func TestVerdicts(t *testing.T) {
 		"probe fails":   {tried(attempt(client, monitor.Connected, 0), attempt(probe, monitor.Silent, 1)), "no this gateway .* no answer$"},
 		"probe ignored": {tried(attempt(client, monitor.Connected, 0), attempt(probe, monitor.Inconclusive, 1)), "unknown .* probe"},
 		"all refused":   {tried(attempt(client, monitor.Refused, 0), attempt(client.Next(), monitor.Refused, 0)), "no 10.1.0.7, 10.1.0.8 .* refused$"},
+		"hung up":       {tried(attempt(client, monitor.HungUp, 0), attempt(probe, monitor.Connected, 1)), "no 10.1.0.7 .* without a reply$"},
 		"one refused":   {tried(attempt(client, monitor.Refused, 0), attempt(probe, monitor.Connected, 1)), "no 10.1.0.7 .* although"},
 		"wrong subnet":  {tried(attempt(client, monitor.NotAllowed, 0)), "no 10.1.0.7 .* subnets"},
 		"overload":      {Reachability{Dropped: 20, DroppedFrom: client}, "no .* 20 packets.* 10.1.0.7"},

@@ -31,6 +31,8 @@ type Actions struct {
 	// Each of these is set once: when the first bytes have shown who the client is, when the client's end has
 	// learnt the stream's outcome, and when Read and Write begin to fail.
 	Identified, Answered, Aborted bool
+	// HungUp is set once at the client's end, if the server accepts and then closes without answering the login.
+	HungUp bool
 	// Resent and Abandoned count the signs that the host has lost patience with a window.
 	Resent, Abandoned uint64
 	// Deadline is when the next step is due without an event, or [stream.Never].
@@ -110,8 +112,18 @@ func (c *Conn) followServer(now time.Duration) {
 		c.server = serverClosed
 		if c.isCloseUnprompted(now) {
 			c.link.Servers.Distrust(address)
+			c.actions.HungUp = outcome == stream.Connected && c.isLoginUnanswered()
 		}
 	}
+}
+
+// isLoginUnanswered reports whether a server that has closed sent nothing in reply to a CONNECT, or reset the
+// connection before the client could send one. In other protocols, a server may never need to reply.
+func (c *Conn) isLoginUnanswered() bool {
+	if c.host.given > 0 || c.hasUndelivered() {
+		return false
+	}
+	return c.mqtt.IsMQTT() || !c.mqtt.Identified() && c.stream.Err() != nil
 }
 
 // isCloseUnprompted reports whether the server's close suggests that it has stopped. It does not if
