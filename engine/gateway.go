@@ -168,6 +168,7 @@ func (g *Gateway) Addr() net.Addr { return g.tunnel.Addr() }
 // Memory returns how much memory the peers and connections take, and whether there is room for more.
 func (g *Gateway) Memory() MemoryStatus {
 	m := g.memory.Status()
+	m.RefusesPeers = m.RefusesPeers && g.cfg.Listen != ""
 	m.RefusesSplit = g.split.IsFull()
 	return m
 }

@@ -49,7 +49,14 @@ func (l *Ledger) fitsPeer(limit int64) bool {
 	if limit == 0 {
 		return true
 	}
-	return l.committed+reservedBytes <= admissible(limit) && l.used()+reservedBytes <= admitLevel.of(limit)
+	if l.committed+reservedBytes > admissible(limit) {
+		return false
+	}
+	used := l.tracked()
+	if l.admitted >= minPeers {
+		used += l.untracked()
+	}
+	return used+reservedBytes <= admitLevel.of(limit)
 }
 
 // admissible returns the part of a memory limit that the peers alone may fill. Shedding starts at 12/16,

@@ -86,7 +86,7 @@ func (b *Budget) SetSize(bytes int64, sizes Sizes) {
 func (b *Budget) Limits(class tunnel.Class) wire.Limits {
 	b.ledger.mu.Lock()
 	defer b.ledger.mu.Unlock()
-	if l := b.ledger; l.limit == 0 || l.committed+l.connections.Used()+b.wanted < l.limit/2 {
+	if l := b.ledger; l.limit == 0 || l.tracked()+b.wanted < l.limit/2 {
 		b.shrinks, b.wanted = 0, 0
 	}
 	return shrunk(b.sizes.Limits(b.size, class), b.shrinks)

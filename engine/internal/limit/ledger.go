@@ -24,7 +24,7 @@ type Ledger struct {
 
 	connections connmem.Pool
 	defaultPool int64
-	untracked   int64  // untracked is what the last measurement found beyond committed and the connections.
+	excess      int64  // excess is what the last measurement found beyond the peers and the connections.
 	refused     uint64 // refused counts the calls of Admit that have failed.
 }
 
@@ -51,7 +51,7 @@ func (l *Ledger) Status() status.Memory {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return status.Memory{
-		Held: l.held, Peak: l.peak, Limit: l.limit, Peers: l.admitted, Used: l.used(), Connections: l.connections.Used(),
+		Held: l.held, Peak: l.peak, Limit: l.limit, Peers: l.admitted, Used: l.tracked() + l.untracked(), Connections: l.connections.Used(),
 		Refused: l.refused, RefusesPeers: l.isFull() && l.admitted < l.configured,
 	}
 }

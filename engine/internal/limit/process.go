@@ -10,7 +10,7 @@ type level int64
 func (n level) of(limit int64) int64 { return limit / 32 * int64(n) }
 
 // These levels apply to all memory together. Their order keeps newcomers from disturbing connected peers.
-// The garbage collector has the rest of the limit, and the unused part of every reservation.
+// The garbage collector has the rest of the limit.
 const (
 	admitLevel   level = 26 // No further peer is admitted.
 	connectLevel level = 28 // The connections' pool is full.
@@ -18,6 +18,11 @@ const (
 )
 
 const (
+	// baseBytes is what a gateway needs without peers, mostly for the buffers of its ports. It counts from the
+	// start, because the measurements lag behind a fleet that connects at once.
+	baseBytes = 20 << 20
+	// minPeers is how many peers a small router admits, whatever has been measured.
+	minPeers = 24
 	// maxPool leaves room for further peers, however many connections the first ones open.
 	maxPool level = 22
 	// minPool lets a small router carry about 60 split connections, whatever else it holds.
@@ -42,13 +47,16 @@ func (l *Ledger) SetDefaultPool(bytes int64) {
 func (l *Ledger) SetMeasured(live int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	needed := live + live/8 // Unlike a reservation, a measurement includes no room for garbage.
-	l.untracked = max(needed-l.committed-l.connections.Used(), 0)
+	needed := live + live/8 // The heap is fragmented, and the stacks that the collector has shrunk will grow again.
+	l.excess = needed - l.tracked()
 	l.resizePool()
 }
 
-// used returns all memory that counts against the limit. The caller holds mu.
-func (l *Ledger) used() int64 { return l.committed + l.connections.Used() + l.untracked }
+// tracked returns the memory of the peers and the connections. The caller holds mu.
+func (l *Ledger) tracked() int64 { return l.committed + l.connections.Used() }
+
+// untracked returns the memory of everything else. The caller holds mu.
+func (l *Ledger) untracked() int64 { return max(l.excess, min(baseBytes, l.limit/8)) }
 
 // resizePool gives the connections what the rest of the process leaves. The caller holds mu.
 func (l *Ledger) resizePool() {
@@ -56,7 +64,7 @@ func (l *Ledger) resizePool() {
 		l.connections.SetLimit(l.defaultPool)
 		return
 	}
-	left := connectLevel.of(l.limit) - l.committed - l.untracked
+	left := connectLevel.of(l.limit) - l.committed - l.untracked()
 	l.connections.SetLimit(min(max(left, minPool), maxPool.of(l.limit), connmem.Unlimited))
 }
 

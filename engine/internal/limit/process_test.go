@@ -22,7 +22,7 @@ func openSplit(l *Ledger, n int) (opened int) {
 
 // Every site that a hub admits can split its connections. Nothing that arrives later sheds a site.
 func TestAdmissionCountsConnections(t *testing.T) {
-	for devices, want := range map[int]int{0: 2252, 1: 2252, 5: 1420} {
+	for devices, want := range map[int]int{0: 2252, 1: 2211, 5: 1386} {
 		var l Ledger
 		l.SetLimit(1 << 30)
 		l.SetPeers(2500)
@@ -51,13 +51,26 @@ func TestAdmissionCountsConnections(t *testing.T) {
 	}
 }
 
+// The manual allows 0.5 GiB for every 1,000 sites of one device, of which nine tenths become the limit.
+func TestDocumentedSizeAdmitsTheFleet(t *testing.T) {
+	const sites = 10_000
+	var l Ledger
+	l.SetLimit(5 << 30 / 10 * 9)
+	l.SetPeers(sites)
+	for i := range sites {
+		if connect(t, &l, greedy) == nil || openSplit(&l, 1) == 0 {
+			t.Fatalf("no room for site %d: %+v", i, l.Status())
+		}
+	}
+}
+
 func TestOneSiteCannotFillTheHub(t *testing.T) {
 	var l Ledger
 	l.SetLimit(115 << 20)
 	connect(t, &l, light)
 	openSplit(&l, math.MaxInt)
 	l.Connections().Charge(l.Connections().Spare())
-	for i := range 40 {
+	for i := range 20 {
 		if connect(t, &l, light) == nil {
 			t.Fatalf("only %d further sites are admitted", i)
 		}
@@ -66,28 +79,40 @@ func TestOneSiteCannotFillTheHub(t *testing.T) {
 
 func TestMeasuredMemoryCounts(t *testing.T) {
 	var l Ledger
-	l.SetLimit(32 << 20)
-	connect(t, &l, light)
-	l.SetMeasured(23 << 20)
+	l.SetLimit(256 << 20)
+	for range minPeers {
+		connect(t, &l, light)
+	}
+	l.SetMeasured(185 << 20)
+	if n := l.Connections().StreamRoom() / splitCost; n < 250 {
+		t.Errorf("the connected sites have room for only %d further connections", n)
+	}
 	if l.NewBudget().Admit() || !l.Crowded() {
 		t.Errorf("there is still room with %+v", l.Status())
 	}
 	if l.Status().RefusesPeers {
 		t.Error("a gateway whose peers are all connected reports that it refuses some")
 	}
-	l.SetMeasured(22 << 20)
+	l.SetMeasured(184 << 20)
 	if !l.NewBudget().Admit() {
 		t.Errorf("there is no room with %+v", l.Status())
 	}
 }
 
-func TestSmallRouterAlwaysSplitsSome(t *testing.T) {
+func TestSmallRouterKeepsAMinimum(t *testing.T) {
 	var l Ledger
 	l.SetLimit(24 << 20)
 	connect(t, &l, light)
 	l.SetMeasured(24 << 20)
 	if n := openSplit(&l, math.MaxInt); n != 68 {
 		t.Errorf("%d connections", n)
+	}
+	sites := 1
+	for connect(t, &l, light) != nil {
+		sites++
+	}
+	if sites != minPeers {
+		t.Errorf("%d sites", sites)
 	}
 }
 

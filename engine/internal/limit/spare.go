@@ -22,7 +22,7 @@ func (b *Budget) Spare() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	limit := cmp.Or(l.limit, nominalLimit)
-	if l.committed+l.connections.Used() > limit/2 {
+	if l.tracked() > limit/2 {
 		return 0
 	}
 	// The pool leaves a reservation for every configured peer. Otherwise the first peers to connect after a restart

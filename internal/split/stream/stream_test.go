@@ -140,6 +140,18 @@ func TestClosedStreamReservesMemoryOnlyForALargeBuffer(t *testing.T) {
 	p.wantNothingHeld()
 }
 
+func TestTransfersStayWithinThePool(t *testing.T) {
+	p := newPair(t)
+	const limit = 20 * Cost
+	pool := p.hub.budget.Pool
+	pool.SetLimit(limit)
+	client, server := p.connect(1)
+	p.transfer(client, server, 12, 100*ms)
+	if used := pool.Used(); used <= Cost || used > limit/2 {
+		t.Errorf("a transfer took %d of %d bytes", used, limit)
+	}
+}
+
 func TestTransfersLeaveRoomForNewStreams(t *testing.T) {
 	p := newPair(t)
 	const limit = 20 * Cost
