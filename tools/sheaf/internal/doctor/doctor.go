@@ -89,7 +89,6 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"upstreams", valid, func() { d.checkUpstreams(ctx) }},
 		{"identities", valid, d.checkIdentities},
 		{"guests", valid, d.checkGuests},
-		{"memory", valid, d.checkMemory},
 		{"peers", valid, func() { d.checkPeers(ctx) }},
 		{"symptoms", valid, d.checkSymptoms},
 		{"split mode", valid, d.checkSplit},

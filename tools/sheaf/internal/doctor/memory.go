@@ -4,9 +4,6 @@ import "sheaf/tools/sheaf/internal/view"
 
 // checkMemory reports a running gateway that has no memory for further peers or split connections.
 func (d *doctor) checkMemory() {
-	if d.running == nil {
-		return
-	}
 	m := d.running.Memory
 	if problem, fix := view.MemoryShortage(m); problem != "" {
 		d.fail("memory", fix, "%s: %s", problem, view.MemoryUse(m))

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"strings"
 	"testing"
 
 	"sheaf/engine"
@@ -12,10 +13,10 @@ func TestFullMemoryFails(t *testing.T) {
 		{RefusesSplit: true}: "FAIL memory new connections use packet mode",
 	} {
 		x := &trial{T: t, fakeHost: newFakeHost(t), status: &engine.Status{Memory: m}}
-		x.wantFinding("memory", want)
+		x.wantFinding("peers", want)
 	}
 	x := &trial{T: t, fakeHost: newFakeHost(t), status: &engine.Status{Memory: engine.MemoryStatus{Refused: 1}}}
-	if got := x.findings("memory"); len(got) > 0 {
+	if got := strings.Join(x.findings("peers"), " "); strings.Contains(got, "FAIL memory") {
 		t.Errorf("a hub that has room again: %q", got)
 	}
 }

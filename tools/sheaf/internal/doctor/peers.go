@@ -61,6 +61,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 
 // checkRunningPeers reports the state of the running gateway's peers.
 func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
+	d.checkMemory()
 	if d.running.Draining {
 		d.warn("peer", "to accept them again, run: sheaf drain --undo", "this hub is drained and refuses its sites")
 	}
