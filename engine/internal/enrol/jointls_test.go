@@ -71,6 +71,7 @@ func TestJoinWithImpossibleTLSKeepsTheToken(t *testing.T) {
 		"no upstream":  func(c *config.Config) { c.Upstreams = nil },
 		"no name":      func(c *config.Config) { c.Upstreams[0].To = "192.0.2.7:8883" },
 		"out of reach": func(c *config.Config) { c.Upstreams[0].Servers = []string{"10.99.0.1:1884"} },
+		"unencrypted":  func(c *config.Config) { c.Upstreams[0].Plaintext = true },
 		"packet mode":  func(c *config.Config) { c.Split = nil },
 	} {
 		h := newTLSHub(t)

@@ -32,6 +32,9 @@ var tlsPorts = map[uint16]uint16{5672: 5671, 4222: 4222}
 // returns nil.
 func namedBroker(cfg *config.Config, reaches func(netip.AddrPort) bool) *NamedBroker {
 	for _, u := range cfg.Upstreams {
+		if u.Plaintext { // A device that uses TLS does not expect its bytes to leave the hub unencrypted.
+			continue
+		}
 		_, portText, _ := net.SplitHostPort(u.To) // The table has been validated.
 		port, _ := strconv.ParseUint(portText, 10, 16)
 		b := &NamedBroker{Name: strings.ToLower(strings.TrimSuffix(u.Credentials().ServerName, ".")), Port: uint16(port)}
@@ -110,7 +113,7 @@ func (g *Grant) TLSServers() (all []netip.AddrPort) {
 func (g *Grant) checkTLS() error {
 	switch {
 	case g.NamedBroker == nil:
-		return errors.New("--tls needs a broker with a host name, and the hub offers none to this site (see sheaf init --broker mqtts://NAME)")
+		return errors.New("--tls needs a TLS broker with a host name, and the hub offers none to this site (see sheaf init --broker mqtts://NAME)")
 	case !g.Split:
 		return errors.New("--tls needs split mode (on the hub: sheaf set split.enabled=true)")
 	case len(g.TLSServers()) == 0:

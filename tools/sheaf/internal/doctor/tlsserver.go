@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ func (d *doctor) checkTLSServers(ctx context.Context) {
 		if t := &d.cfg.TLS[i]; t.Certificate != "" {
 			d.checkTLSFiles(t)
 			if to := d.cfg.SiteTLSBackend(t); to.IsValid() {
-				d.checkSiteTLS(to)
+				d.checkSiteTLS(t, to)
 			} else if t.To != "" {
 				d.checkBackend(ctx, t)
 			}
@@ -92,14 +93,22 @@ func (d *doctor) checkExpiry(topic, certificate string, until time.Time) {
 
 // checkSiteTLS checks that split mode can carry the decrypted bytes to a backend behind a peer. A
 // connection would prove nothing about the backend, because this gateway accepts it at once.
-func (d *doctor) checkSiteTLS(to netip.AddrPort) {
+func (d *doctor) checkSiteTLS(t *engine.TLS, to netip.AddrPort) {
 	if !d.isRunning() {
 		return
 	}
 	name := d.peerOf(to.Addr())
+	selectsIdentity := t.ClientAuth != "" && t.ClientCA == ""
+	isServed := func(s engine.TLSServerStatus) bool { return s.To == t.To }
+	if !slices.ContainsFunc(d.running.TLSServers, isServed) {
+		d.fail("TLS server", "restart the gateway", "%s: the running gateway does not have this [[tls]] table", strings.Join(t.Servers, ", "))
+		return
+	}
 	for i := range d.running.Peers {
 		switch p := &d.running.Peers[i]; {
 		case p.Name != name || p.Split == nil:
+		case p.Split.Active && selectsIdentity && !p.Split.ClientTLS:
+			d.warn("TLS server", "upgrade "+name+" to 0.4.0 or later", "%s runs an older release, so it learns neither a device's certificate nor its ALPN name", name)
 		case p.Split.Active:
 			d.ok("TLS server", "%s has agreed to split mode, which carries the decrypted bytes; backend %s was not tested", name, to)
 		default:

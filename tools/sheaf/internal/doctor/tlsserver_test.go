@@ -73,13 +73,20 @@ func TestDoctorTLSServer(t *testing.T) {
 func TestSiteTLS(t *testing.T) {
 	cfg := &engine.Config{Peers: []engine.Peer{{Name: "hub", Allowed: []engine.Prefix{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}}}
 	for want, split := range map[string]status.Split{
-		"backend 10.2.0.10:1883 was not tested":                   {Active: true},
+		"backend 10.2.0.10:1883 was not tested":                   {Active: true, ClientTLS: true},
+		"hub runs an older release":                               {Active: true, ClientTLS: true},
+"hub runs an older release": {Active: true},
 		"not terminated here for 10.2.0.10:1883, because of this": {Why: "of this"},
 	} {
 		var out bytes.Buffer
 		d := &doctor{cfg: cfg, out: &out, running: &engine.Status{Peers: []status.Peer{{Name: "hub", Split: &split}}}}
-		d.checkSiteTLS(netip.MustParseAddrPort("10.2.0.10:1883"))
-		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, want) || strings.HasPrefix(text, "ok") != split.Active {
+		table := &engine.TLS{To: "10.2.0.10:1883", ClientAuth: "request"}
+		d.checkSiteTLS(table, netip.MustParseAddrPort(table.To))
+		clitest.WantWords(t, out.String(), "restart the gateway")
+		out.Reset()
+		d.running.TLSServers = []status.TLSServer{{To: table.To}}
+		d.checkSiteTLS(table, netip.MustParseAddrPort(table.To))
+		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, want) || strings.HasPrefix(text, "ok") != split.ClientTLS {
 			t.Errorf("%q lacks %q", text, want)
 		}
 	}
