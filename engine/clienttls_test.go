@@ -41,7 +41,7 @@ func reportingBroker(t *testing.T, certificate tls.Certificate, greeting string)
 }
 
 // startSiteWithIdentities starts a site that terminates TLS, and a hub that holds its identities for a reportingBroker.
-func startSiteWithIdentities(t *testing.T, ca *certtest.CA, greeting string, identities ...tls.Certificate) (address string) {
+func startSiteWithIdentities(t *testing.T, ca *certtest.CA, greeting string, identities ...tls.Certificate) (_ *site, address string) {
 	dir, certificate := t.TempDir(), ca.Issue(t, certtest.Leaf{Name: "broker", Hosts: []string{"127.0.0.1"}})
 	certtest.Write(t, dir, "site", certificate)
 	certtest.WriteFile(t, filepath.Join(dir, "ca.crt"), certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
@@ -67,7 +67,7 @@ certificate = '%s/site.crt'
 private_key = '%[1]s/site.key'
 client_auth = "request"`, dir))
 	waitUp(t, site, hub)
-	return address
+	return site, address
 }
 
 func TestDeviceSelectsItsIdentityAndProtocol(t *testing.T) {
@@ -76,7 +76,7 @@ func TestDeviceSelectsItsIdentityAndProtocol(t *testing.T) {
 	a, b, foreign := issue("a"), issue("b"), issue("a")
 	withoutKey := tls.Certificate{Certificate: a.Certificate, PrivateKey: b.PrivateKey}
 	for _, greeting := range []string{"", "INFO {\"server_id\":\"a\",\"tls_required\":true}\r\n"} {
-		address := startSiteWithIdentities(t, ca, greeting, a, b)
+		site, address := startSiteWithIdentities(t, ca, greeting, a, b)
 		sessions := tls.NewLRUClientSessionCache(1)
 		for _, test := range []struct {
 			name, offer, want string
@@ -102,9 +102,14 @@ func TestDeviceSelectsItsIdentityAndProtocol(t *testing.T) {
 				ServerName: "127.0.0.1", RootCAs: ca.Pool(), NextProtos: strings.Fields(test.offer), ClientSessionCache: test.sessions,
 				GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &test.certificate, nil },
 			}))
+			raw.Close()
 			if strings.TrimSpace(string(got)) != test.want {
 				t.Errorf("%s, greeting %q: the broker saw %q, want %q (%v)", test.name, greeting, got, test.want, err)
 			}
 		}
+		eventually(t, "the site has counted the two devices that the hub refused", func() bool {
+			s := site.g.Status().TLSServers[0]
+			return s.Stats.Active == 0 && s.Failed["backend refused"] == 2
+		})
 	}
 }

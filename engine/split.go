@@ -26,8 +26,8 @@ func lacksRedirect(cfg *Config) bool {
 // openSplit creates the proxy of split mode, which opens nothing until that is turned on.
 func (g *Gateway) openSplit() error {
 	terminated := make(map[netip.AddrPort]split.Termination)
-	g.tlsServers.EachAtSite(func(server, to netip.AddrPort, front *netstack.TLSFront) {
-		terminated[server] = split.Termination{Front: front, To: to}
+	g.tlsServers.EachAtSite(func(server, to netip.AddrPort, front *netstack.TLSFront, rejected func(netip.AddrPort)) {
+		terminated[server] = split.Termination{Front: front, To: to, Rejected: rejected}
 	})
 	if !netstack.HasStack && len(terminated) > 0 {
 		return errors.New("[[tls]]: the slim build has no TLS server; install the full build")

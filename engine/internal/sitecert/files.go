@@ -76,7 +76,7 @@ func create(dir, name string) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := durable.Replace(filepath.Join(dir, KeyFile), key, shareWithService); err != nil {
+	if err := durable.Replace(filepath.Join(dir, KeyFile), key, shareWith(serviceGroup)); err != nil {
 		return nil, err
 	}
 	if err := durable.Create(filepath.Join(dir, ChainFile), chain, durable.Public); err != nil {
@@ -86,18 +86,20 @@ func create(dir, name string) (*tls.Certificate, error) {
 	return &pair, err
 }
 
-// shareWithService lets the packaged service read a key that root creates.
-func shareWithService(key *os.File) error {
-	group, _ := user.LookupGroup(serviceGroup) // Without the package, there is no such group.
-	if group == nil || os.Geteuid() != 0 {
-		return nil
+// shareWith lets a group read a key that root creates.
+func shareWith(name string) durable.Permit {
+	return func(key *os.File) error {
+		group, _ := user.LookupGroup(name) // Without the package, there is no such group.
+		if group == nil || os.Geteuid() != 0 {
+			return nil
+		}
+		gid, err := strconv.Atoi(group.Gid)
+		if err != nil {
+			return err
+		}
+		if key.Chown(-1, gid) != nil {
+			return nil // Root in a container may lack the privilege. Doctor reports a key that the service cannot read.
+		}
+		return key.Chmod(0o640)
 	}
-	gid, err := strconv.Atoi(group.Gid)
-	if err != nil {
-		return err
-	}
-	if key.Chown(-1, gid) != nil {
-		return nil // Root in a container may lack the privilege. Doctor reports a key that the service cannot read.
-	}
-	return key.Chmod(0o640)
 }

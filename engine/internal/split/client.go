@@ -79,7 +79,7 @@ func (x *Proxy) serveClient(r netstack.Request) {
 		return c
 	}
 	if terminates {
-		x.terminateClient(r, termination.Front, open)
+		x.terminateClient(r, termination, open)
 	} else {
 		x.relayClient(r, open)
 	}
@@ -102,15 +102,20 @@ func (x *Proxy) relayClient(r netstack.Request, open func() *conn) {
 	x.relay(c, host)
 }
 
-func (x *Proxy) terminateClient(r netstack.Request, front *netstack.TLSFront, open func() *conn) {
-	x.ServeTLS(x.ctx, r, front, func(host netstack.Stream) (netstack.Stream, error) {
-		c := open()
+func (x *Proxy) terminateClient(r netstack.Request, t Termination, open func() *conn) {
+	client, _ := r.Addrs()
+	var c *conn
+	x.ServeTLS(x.ctx, r, t.Front, func(host netstack.Stream) (netstack.Stream, error) {
+		c = open()
 		if c == nil {
 			return nil, errNoStream
 		}
 		c.attach(host.(hostConn))
 		return c, nil
 	})
+	if c != nil && c.wasRejected() {
+		t.Rejected(client)
+	}
 }
 
 // consult waits until it is known how to answer a client's SYN. The error is the reason to refuse it.

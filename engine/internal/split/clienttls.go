@@ -33,6 +33,12 @@ func (c *conn) sendClientTLS(now time.Duration, state *tls.ConnectionState) {
 	c.stream.SetClientTLS(now, client, c.peer.proxy.policy().Open())
 }
 
+func (c *conn) wasRejected() bool {
+	c.peer.mu.Lock()
+	defer c.peer.mu.Unlock()
+	return c.stream.ClientRejected()
+}
+
 // RemoteTLS implements [netstack.Upstream.RemoteTLS] for the connections that this proxy dials.
 func (x *Proxy) RemoteTLS(client, server netip.AddrPort) func(context.Context) (netstack.UpstreamClient, error) {
 	p := x.cfg.Route(client.Addr())

@@ -62,6 +62,8 @@ type Config struct {
 type Termination struct {
 	Front *netstack.TLSFront
 	To    netip.AddrPort
+	// Rejected is called if the peer ends a connection after its handshake, without a byte from the server.
+	Rejected func(client netip.AddrPort)
 }
 
 // A Proxy holds the split connections of a gateway. It is a port: the gateway reads the packets

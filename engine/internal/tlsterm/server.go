@@ -122,6 +122,8 @@ func failure(err error) string {
 		return ""
 	case errors.Is(err, system.ETIMEDOUT):
 		return "timeout"
+	case errors.Is(err, errRejected):
+		return "backend refused"
 	case errors.Is(err, credentials.ErrRevoked):
 		return "revoked"
 	case errors.Is(err, credentials.ErrNoList):

@@ -82,12 +82,13 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	return all, nil
 }
 
-// EachAtSite calls f for each address behind a peer whose TLS is terminated for split mode.
-func (all Servers) EachAtSite(f func(server, to netip.AddrPort, front *netstack.TLSFront)) {
+// EachAtSite calls f for each address behind a peer whose TLS is terminated for split mode. The function
+// rejected records a client that the other end has turned away after its handshake here.
+func (all Servers) EachAtSite(f func(server, to netip.AddrPort, front *netstack.TLSFront, rejected func(client netip.AddrPort))) {
 	for _, s := range all.servers {
 		for _, a := range s.addrs {
 			if s.atSite() {
-				f(a, s.remote, s.front)
+				f(a, s.remote, s.front, s.countRejection)
 			}
 		}
 	}

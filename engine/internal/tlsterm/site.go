@@ -2,8 +2,14 @@ package tlsterm
 
 import (
 	"crypto/tls"
+	"errors"
+	"net/netip"
 	"slices"
 )
+
+var errRejected = errors.New("the hub or the broker closed the connection without a reply")
+
+func (s *server) countRejection(client netip.AddrPort) { s.countFailure(client, errRejected) }
 
 // siteConfig adapts the settings of a TLS server at a site, which stands in for a broker whose
 // requirements it does not know. With anyIssuer, it asks for a certificate and checks only that the client

@@ -43,7 +43,9 @@ func parseClientTLS(b []byte) *ClientTLS {
 type clientTLSState struct {
 	value     *ClientTLS // value is nil until it has been set or received.
 	announced bool
-	owed      bool // owed is set while the opener has not sent value.
+	owed      bool  // owed is set while the opener has not sent value.
+	rejected  bool  // rejected is the result of ClientRejected.
+	replyAt   int64 // replyAt is the position of the first byte from the server after any greeting.
 }
 
 // AnnounceTLS promises a call of SetClientTLS before the first Write. It must directly follow Open or
@@ -54,12 +56,24 @@ func (s *Stream) AnnounceTLS() { s.tls.announced = true }
 func (s *Stream) SetClientTLS(now time.Duration, c ClientTLS, d Delivery) {
 	if s.tls.announced && !s.detached {
 		s.tls.value, s.tls.owed = &c, true
+		s.tls.replyAt = max(s.in.next, 1)
 		s.session.submit(now, s, 0, d)
 	}
 }
 
 // ClientTLS returns the opener's description, or nil if none has arrived, and whether its SYN has announced one.
 func (s *Stream) ClientTLS() (c *ClientTLS, announced bool) { return s.tls.value, s.tls.announced }
+
+// ClientRejected reports whether the peer has answered this end's ClientTLS by ending the stream without a byte.
+func (s *Stream) ClientRejected() bool { return s.tls.rejected }
+
+// noteRejection is called when the peer's FIN or reset arrives.
+func (s *Stream) noteRejection() {
+	isWaiting := s.opener && s.tls.value != nil && !s.out.fin && !s.out.rst
+	if isWaiting && s.in.next <= s.tls.replyAt {
+		s.tls.rejected = true
+	}
+}
 
 // resumeClientTLS sends the description again in a new epoch, unless the peer has something that followed it.
 func (s *Stream) resumeClientTLS() { s.tls.owed = s.opener && s.tls.value != nil && s.out.acked <= 1 }

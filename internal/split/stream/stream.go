@@ -421,11 +421,13 @@ func (s *Stream) receive(g *Segment) bool {
 		if s.opener && g.flags&flagPSH != 0 {
 			s.outcome = NoRoom
 		}
+		s.noteRejection()
 		in.rst = true
 		s.detach()
 	case g.flags&flagSYN != 0:
 		in.next++
 	case g.flags&flagFIN != 0 && !in.fin:
+		s.noteRejection()
 		in.fin, in.owed = true, false
 		in.next++
 	}

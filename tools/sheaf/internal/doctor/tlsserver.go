@@ -42,6 +42,11 @@ func (d *doctor) checkHandshakes(s *engine.TLSServerStatus) {
 	if f.At.IsZero() {
 		return
 	}
+	if f.Reason == "backend refused" {
+		d.warn("TLS server", `run "sheaf doctor" on the hub, and check that "sheaf identity list" there has the device's certificate`,
+			"%s: %s completed its handshake at %s UTC, but %s", strings.Join(s.Servers, ", "), f.Client, f.At.UTC().Format(time.DateTime), f.Error)
+		return
+	}
 	d.warn("TLS server", handshakeRemedy(f.Reason), "%s: %d of %d handshakes have failed, such as that of %s at %s UTC (%s): %s",
 		strings.Join(s.Servers, ", "), s.Stats.Failed, s.Stats.Failed+s.Stats.Opened, f.Client, f.At.UTC().Format(time.DateTime), f.Reason, f.Error)
 }

@@ -74,8 +74,7 @@ func TestSiteTLS(t *testing.T) {
 	cfg := &engine.Config{Peers: []engine.Peer{{Name: "hub", Allowed: []engine.Prefix{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}}}
 	for want, split := range map[string]status.Split{
 		"backend 10.2.0.10:1883 was not tested":                   {Active: true, ClientTLS: true},
-		"hub runs an older release":                               {Active: true, ClientTLS: true},
-"hub runs an older release": {Active: true},
+		"hub runs an older release":                               {Active: true},
 		"not terminated here for 10.2.0.10:1883, because of this": {Why: "of this"},
 	} {
 		var out bytes.Buffer
@@ -106,4 +105,6 @@ func TestFailedHandshakes(t *testing.T) {
 	}
 	server.Failure = status.HandshakeFailure{At: time.Now(), Client: netip.MustParseAddr("10.1.0.7"), Reason: "client refused"}
 	clitest.WantWords(t, check(), "warn TLS server 10.2.0.10:8883: 10 of 10 handshakes have failed", "10.1.0.7", "trust the CA")
+	server.Failure.Reason = "backend refused"
+	clitest.WantWords(t, check(), "10.1.0.7 completed its handshake", "sheaf identity list")
 }
