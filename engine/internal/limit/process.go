@@ -22,7 +22,7 @@ const (
 	// start, because the measurements lag behind a fleet that connects at once.
 	baseBytes = 20 << 20
 	// minPeers is how many peers a small router admits, whatever has been measured.
-	minPeers = 24
+	minPeers = 64
 	// maxPool leaves room for further peers, however many connections the first ones open.
 	maxPool level = 22
 	// minPool lets a small router carry about 60 split connections, whatever else it holds.

@@ -101,9 +101,9 @@ func TestMeasuredMemoryCounts(t *testing.T) {
 
 func TestSmallRouterKeepsAMinimum(t *testing.T) {
 	var l Ledger
-	l.SetLimit(24 << 20)
+	l.SetLimit(32 << 20)
 	connect(t, &l, light)
-	l.SetMeasured(24 << 20)
+	l.SetMeasured(32 << 20)
 	if n := openSplit(&l, math.MaxInt); n != 68 {
 		t.Errorf("%d connections", n)
 	}
