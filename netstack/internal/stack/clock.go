@@ -8,8 +8,9 @@ import (
 	"sheaf/internal/timerwheel"
 )
 
-// timerPrecision lets a TCP timer be late by an eighth of its wait, as in Linux.
-const timerPrecision = 8
+// timerPrecision gives the shortest retransmission timeout, 200 ms, a granularity of 64 ms. That is within
+// the 100 ms that RFC 6298 section 4 favours.
+const timerPrecision = 3
 
 // A clock runs gVisor's timers on a wheel. gVisor does not stop a retransmission timer when the ACK
 // arrives, so each message would otherwise wake the process again for nothing.
