@@ -204,9 +204,10 @@ bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and s
 
 .PHONY: bench-fleet
 FLEET ?= -fleet.page ../docs/benchmarks.md
-bench-fleet: ## Measure a hub with 1,000 sites in both modes, and with 10,000; FLEET selects (root, 30 minutes, 16 GB of memory)
+PARTS ?= .*
+bench-fleet: ## Measure hubs with 1,000 to 10,000 sites, and their recovery; PARTS selects (root, 45 minutes, 16 GB of memory)
 	@$(INSTALL) $(LAB)
-	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 $(FLEET)
+	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 -fleet.only '$(PARTS)' $(FLEET)
 
 soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
 	@$(INSTALL) $(LAB)
