@@ -1,10 +1,16 @@
 package main
 
 import (
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"runtime"
 	"testing"
 	"testing/fstest"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tunnel"
 )
 
 func TestAvailableMemory(t *testing.T) {
@@ -34,4 +40,31 @@ func TestGCPercent(t *testing.T) {
 			t.Errorf("%+v (MiB): got %d", tt, got)
 		}
 	}
+}
+
+// An unusedPort is for a gateway that never runs.
+type unusedPort struct{ engine.Port }
+
+func (unusedPort) Close() error { return nil }
+
+// Memory that belongs to no peer or connection counts too, even if the user paces the collector.
+func TestLiveMemoryIsReported(t *testing.T) {
+	t.Setenv("GOGC", "100")
+	path := filepath.Join(t.TempDir(), "key")
+	key, err := tunnel.GenerateKey()
+	clitest.Must(t, err, key.Save(path))
+	const text = "key = %q\ncontrol = 'off'\nlisten = '127.0.0.1:0'\npeers_dir = %q\n[tun]\naddress = '10.99.0.1/24'\n"
+	cfg, err := engine.ParseConfig(fmt.Appendf(nil, text, path, t.TempDir()))
+	clitest.Must(t, err)
+	g, err := engine.NewOn(cfg, slog.New(slog.DiscardHandler), unusedPort{}, nil)
+	clitest.Must(t, err)
+	defer g.Close()
+
+	other := make([]byte, 64<<20)
+	runtime.GC()
+	defer limitMemory(g)()
+	if m := g.Memory(); m.Used < int64(len(other)) {
+		t.Errorf("%+v", m)
+	}
+	runtime.KeepAlive(other)
 }
