@@ -36,8 +36,8 @@ func TestFullHubSplitsNoMore(t *testing.T) {
 		return err == nil
 	}
 	var clients []net.Conn
-	for hub.g.Status().Peers[0].Split.Overflowed == 0 {
-		if len(clients) > 200 {
+	for tries := 0; hub.g.Status().Peers[0].Split.Overflowed == 0; tries++ {
+		if tries > 200 {
 			t.Fatalf("the hub still splits with %+v", hub.g.Memory())
 		}
 		// The client that finds the hub full may be reset.
