@@ -72,7 +72,8 @@ func parseBroker(text string) (b broker, err error) {
 	name, rest, isURL := strings.Cut(address, "://")
 	if isURL {
 		var known bool
-		if s, known = schemes[name]; !known {
+		s, known = schemes[name]
+		if !known {
 			return b, fmt.Errorf("the scheme %q is not supported: use mqtts, mqtt, amqps, amqp, nats, or tls for NATS over TLS", name)
 		}
 		address, b.hadLogin = urlAddress(rest)
