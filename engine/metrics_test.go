@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -45,7 +46,9 @@ func TestStackIsShown(t *testing.T) {
 	for _, want := range []string{
 		`sheaf_stack_lost_packets_total{reason="stray"} 2`, `sheaf_stack_lost_packets_total{reason="dropped"} 0`,
 		`sheaf_connections{end="terminate"} 0`, `sheaf_connections{end="forward"} 0`, `sheaf_connections_total{end="terminate",outcome="refused"} 0`,
-		`sheaf_device_joined_packets_total 0`, `sheaf_connections_memory_bytes{what="limit"} 5.36870912e+08`,
+		`sheaf_device_joined_packets_total 0`,
+		// Reservations may fill 31/32 of the default pool of 1 GiB, and count there with two thirds of their size.
+		fmt.Sprintf(`sheaf_connections_memory_bytes{what="limit"} %g`, float64(1<<30)*31/32*3/2),
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %s in the metrics:\n%s", want, text)
