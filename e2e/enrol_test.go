@@ -11,7 +11,9 @@ import (
 var (
 	enrols       = regexp.MustCompile(`sheaf (init|invite|join) `)
 	printedToken = regexp.MustCompile(`sheaf1_\w+`)
-	printedStep  = regexp.MustCompile(`(?m)^    (\S.*)$`)
+	// forDevices matches the CA file, hosts line and dnsmasq line of join --tls, which are not commands.
+	forDevices  = regexp.MustCompile(`^(/.*\.crt|[0-9a-f]+[.:]\S+ \S+|address=/.*)$`)
+	printedStep = regexp.MustCompile(`(?m)^    (\S.*)$`)
 )
 
 // enrol runs init, invite or join, and pastes the commands that it prints as a user would. The
@@ -30,7 +32,7 @@ func (h *freshHost) enrol(line string) string {
 		} else if before, restarts := strings.CutSuffix(step, " && sudo service mosquitto restart"); restarts {
 			h.sh("yes " + brokerPassword + " | head -2 >/run/typed; " + before + " </run/typed")
 			h.restartMosquitto()
-		} else if !startsGateway.MatchString(step) {
+		} else if !startsGateway.MatchString(step) && !forDevices.MatchString(step) {
 			h.sh(step)
 		}
 	}

@@ -91,7 +91,7 @@ func (l *lab) freshHost(name string) *freshHost {
 // shell returns the command that runs a line in the host's repository, in a process group of its own.
 func (h *freshHost) shell(line string) *exec.Cmd {
 	return exec.Command("nsenter", "-t", strconv.Itoa(h.holder.cmd.Process.Pid), "-m", "-n",
-		"setsid", "env", "-C", h.root, "no_proxy=127.0.0.1", "bash", "-o", "pipefail", "-c", line)
+		"setsid", "env", "-u", "SSL_CERT_DIR", "-C", h.root, "no_proxy=127.0.0.1", "bash", "-o", "pipefail", "-c", line)
 }
 
 // await waits until a process has said something that has the text in it.

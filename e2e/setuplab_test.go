@@ -30,6 +30,9 @@ type setupLab struct {
 	// These are set by enrol.
 	route  setupRoute
 	server *process
+	// cloud is nil unless the broker is a managed one. identities holds its certificates by client ID.
+	cloud      *cloudBroker
+	identities map[string]cloudIdentity
 }
 
 // A setupRoute says how the devices at the site, and an application beside the broker, reach the broker.
@@ -41,6 +44,10 @@ func newSetupLab(t *testing.T, s ordinarySetup) *setupLab {
 		siteProgram = slimSheaf(t)
 	}
 	sideBySide(t)
+	return buildSetupLab(t, s, siteProgram, cellularLink)
+}
+
+func buildSetupLab(t *testing.T, s ordinarySetup, siteProgram string, link wire) *setupLab {
 	l := &setupLab{lab: newLab(t, 0), setup: s, ca: certtest.NewCA(t, "CA")}
 	l.plant, l.hub = l.freshGateways()
 	l.plant.sh("install " + siteProgram + " /usr/bin/sheaf")
@@ -55,7 +62,7 @@ func newSetupLab(t *testing.T, s ordinarySetup) *setupLab {
 			gw.ip("addr flush dev wan0 scope global", fmt.Sprintf("addr add fd00:ff::%d/64 dev wan0", i+1))
 		}
 	}
-	t.Cleanup(l.relay(cellularLink))
+	t.Cleanup(l.relay(link))
 	return l
 }
 
@@ -112,16 +119,36 @@ func (l *setupLab) enrol() {
 	case clientsMapped:
 		lan += " --map " + l.pick("10.128.0.0/16", "fd00:128::/48")
 	}
-	l.hub.enrol("sheaf invite plant" + lan)
-	l.plant.enrol("sheaf join TOKEN --yes")
+	invite, join := lan, ""
+	for _, id := range l.identities {
+		invite += id.inviteFlags()
+	}
+	if l.setup.terminatesAtSite() {
+		join = " --tls"
+	}
+	if l.cloud != nil && !l.cloud.wantsCertificate {
+		l.route.devices.user = "site"
+	}
+	l.join(invite, join)
+}
+
+// join invites and starts the site, with further flags for the two commands.
+func (l *setupLab) join(inviteFlags, joinFlags string) {
+	l.hub.enrol("sheaf invite plant" + inviteFlags)
+	l.plant.enrol("sheaf join TOKEN --yes" + joinFlags)
 	l.plant.startGateway("sheaf up")
 	if l.setup.broker == brokerInSubnet && l.setup.port == otherPort {
 		l.hub.sh("sheaf set protocols=mqtt@" + l.port())
 	}
-	eventually(l.t, hangGuard, func() string {
-		list := l.hub.sh("sheaf peer list")
-		split := l.plant.status().Peers[0].Split
-		return missingUnless(regexp.MustCompile(`plant .* current`).MatchString(list) && split != nil && split.Active, list)
+	l.plant.awaitSplit("plant")
+}
+
+// awaitSplit waits until the site of that name has its hub's settings, and uses split mode.
+func (h *freshHost) awaitSplit(name string) {
+	eventually(h.lab.t, hangGuard, func() string {
+		list := h.other.sh("sheaf peer list")
+		split := h.status().Peers[0].Split
+		return missingUnless(regexp.MustCompile(name+` .* current`).MatchString(list) && split != nil && split.Active, list)
 	})
 }
 
@@ -131,6 +158,13 @@ func (l *setupLab) setUpHub() (broker string) {
 	broker = net.JoinHostPort(l.pick("10.2.0.10", "fd00:2::10"), l.port())
 	flags := "--broker '" + broker + "'"
 	switch l.setup.broker {
+	case brokerInCloud:
+		l.initHub(l.startCloud())
+		port := "1883"
+		if l.setup.terminatesAtSite() {
+			port = "8883"
+		}
+		return net.JoinHostPort(l.pick("10.99.0.1", "fd00:99::1"), port)
 	case brokerOnHub:
 		host = l.hub
 		broker = net.JoinHostPort(l.pick("10.99.0.1", "fd00:99::1"), l.port())
@@ -139,19 +173,37 @@ func (l *setupLab) setUpHub() (broker string) {
 		flags = "--subnet " + l.pick("10.2.0.0/24", "fd00:2::/64")
 	}
 	l.server, l.route.application = l.startBroker(host)
+	l.initHub(flags)
+	return broker
+}
+
+func (l *setupLab) initHub(flags string) {
 	l.hub.enrol("sheaf init --metered --yes " + flags + l.pick(" --endpoint 192.0.2.2", " --endpoint fd00:ff::2 --pool fd00:99::/64"))
 	l.hub.startGateway("sheaf up")
-	return broker
+}
+
+// clientTLS returns a client's TLS settings, or nil if it does not use TLS.
+func (l *setupLab) clientTLS(a brokerAccess, id string) *tls.Config {
+	switch {
+	case l.setup.traffic != sendsOverTLS:
+		return nil
+	case l.cloud == nil:
+		return &tls.Config{RootCAs: l.ca.Pool(), ServerName: "broker.test"}
+	case a == l.route.application:
+		return nil
+	}
+	return l.deviceTLS(id, l.siteCA())
 }
 
 // connect connects a client, over TLS if the set-up has it.
 func (l *setupLab) connect(a brokerAccess, id string) *pahoClient {
+	secure := l.clientTLS(a, id)
 	return a.connect(id, func(o *mqtt.ClientOptions) {
 		open := o.CustomOpenConnectionFn
 		o.SetCustomOpenConnectionFn(func(uri *url.URL, o mqtt.ClientOptions) (net.Conn, error) {
 			conn, err := open(uri, o)
-			if err == nil && l.setup.traffic == sendsOverTLS {
-				conn = tls.Client(conn, &tls.Config{RootCAs: l.ca.Pool(), ServerName: "broker.test"})
+			if err == nil && secure != nil {
+				conn = tls.Client(conn, secure)
 			}
 			return conn, err
 		})

@@ -20,6 +20,9 @@ const (
 	brokerOnHub    brokerPlace = "hub"    // init has --broker PORT.
 	brokerOnHost   brokerPlace = "host"   // init has --broker ADDR:PORT.
 	brokerInSubnet brokerPlace = "subnet" // init has --subnet, and set names any other port.
+	// init has --broker mqtts://NAME. Devices that get commands have a password, and those that send
+	// readings share their site's identity. Those with TLS have one each, and their site joins with --tls.
+	brokerInCloud brokerPlace = "cloud"
 
 	standardPort brokerPort = "standard"
 	otherPort    brokerPort = "other"
@@ -36,7 +39,7 @@ const (
 
 	sendsReadings setupTraffic = "readings" // Devices publish at QoS 1.
 	getsCommands  setupTraffic = "commands" // Devices subscribe.
-	sendsOverTLS  setupTraffic = "tls"      // Devices publish over TLS, which sheaf cannot decrypt.
+	sendsOverTLS  setupTraffic = "tls"      // Devices publish over TLS, which sheaf decrypts only for brokerInCloud.
 )
 
 // An ordinarySetup is made only with init, invite, join and set.
@@ -56,12 +59,15 @@ func (s ordinarySetup) choices() []string {
 }
 
 // sampledSetups is how many of ordinarySetups run in CI.
-const sampledSetups = 3
+const sampledSetups = 4
 
 var ordinarySetups = []ordinarySetup{
 	{brokerOnHub, otherPort, clientsInLAN, overIPv4, slimBuild, sendsReadings, removeRedirect},
 	{brokerOnHost, standardPort, clientsMapped, overIPv6, fullBuild, sendsReadings, stopBroker},
 	{brokerInSubnet, otherPort, clientsMapped, overIPv4, fullBuild, getsCommands, dropAtBroker},
+	{brokerInCloud, standardPort, clientsMapped, overIPv4, fullBuild, sendsOverTLS, borrowIdentity},
+	{brokerInCloud, standardPort, clientsOnGateway, overIPv4, slimBuild, sendsReadings, removeIdentity},
+	{brokerInCloud, otherPort, clientsInLAN, overIPv6, fullBuild, getsCommands, moveCloud},
 	{brokerInSubnet, standardPort, clientsOnGateway, overIPv4, slimBuild, sendsReadings, stopHubForwarding},
 	{brokerOnHub, standardPort, clientsOnGateway, overIPv6, fullBuild, getsCommands, useForbiddenPort},
 	{brokerOnHost, otherPort, clientsInLAN, overIPv6, slimBuild, getsCommands, closeForwardChain},
@@ -104,7 +110,7 @@ func testSetups(t *testing.T, setups []ordinarySetup) {
 				t.Error("the tunnel saves nothing")
 			}
 			savings := `ok +savings`
-			if s.traffic == sendsOverTLS { // Only headers shrink, which is within the error of the hub's estimate.
+			if s.traffic == sendsOverTLS && !s.terminatesAtSite() { // Only headers shrink, which is within the error of the hub's estimate.
 				savings = `(ok +savings|skip +savings +too close)`
 			}
 			for _, h := range []*freshHost{l.plant, l.hub} {

@@ -17,7 +17,7 @@ import (
 // These are the flags of TestBenchSites.
 var (
 	sitesNames    = flag.String("sites.names", "", "a regular expression that selects sites by their whole name")
-	sitesWays     = flag.String("sites.ways", ".*", "a regular expression that selects among "+strings.Join(siteWayNames[:], ", "))
+	sitesWays     = flag.String("sites.ways", ".*", "a regular expression that selects among routed, "+strings.Join(siteWayNames[:], ", "))
 	sitesProfile  = flag.String("sites.profile", "metered", "the profile of the gateways")
 	sitesWarmup   = flag.Duration("sites.warmup", sites.Warmup, "the time in which the devices connect")
 	sitesDuration = flag.Duration("sites.duration", sites.Counted, "the counted time, in whole minutes")
@@ -54,6 +54,10 @@ func TestBenchSites(t *testing.T) {
 			conditionRows, all = append(conditionRows, row), append(all, row.measurements(t, c.Condition, siteSplit)...)
 		}
 	}
+	cloudRows := newCloudRows()
+	for _, row := range cloudRows {
+		all = append(all, row.measurements(t)...)
+	}
 	if len(all) == 0 || *sitesWarmup < 10*time.Second || *sitesDuration < time.Minute || *sitesDuration%time.Minute != 0 {
 		t.Fatal("the flags must select a site and a way, a warm-up of at least 10 s, and a duration in whole minutes")
 	}
@@ -74,6 +78,9 @@ func TestBenchSites(t *testing.T) {
 	table = liveTable(conditionRows)
 	fmt.Printf("The same under a carrier's conditions, without outages and power cuts.\n\n%v\n", table)
 	publishTable(t, table, *sitesPage, "conditions")
+	table = cloudTable(cloudRows)
+	fmt.Printf("Devices with TLS and their own certificates, and a mock of a managed broker.\n\n%v\n", table)
+	publishTable(t, table, *sitesPage, "cloud")
 }
 
 // A siteRow holds the results of one site, in MB a month. Zero means not measured.

@@ -21,8 +21,8 @@ import (
 type siteClients struct {
 	lab     *lab
 	load    sites.Load
-	server  netip.AddrPort // server is the address that devices connect to.
-	tls     *tls.Config    // tls is nil unless devices use TLS.
+	server  netip.AddrPort                    // server is the address that devices connect to.
+	tls     func(clientID string) *tls.Config // tls is nil unless devices use TLS.
 	sources []sites.Source
 	app     mqtt.Client
 	ledger  messageLedger
@@ -41,7 +41,7 @@ func (c *siteClients) connect(at *site, from netip.Addr, name string, keepalive 
 		}
 		_ = conn.(*net.TCPConn).SetKeepAlive(false) // Go turns TCP keepalives on, but devices do not.
 		if secure != nil {
-			conn = tls.Client(conn, secure)
+			conn = tls.Client(conn, secure(name))
 		}
 		return conn, nil
 	}

@@ -127,11 +127,11 @@ func (r *siteRun) startBridge(lines ...string) {
 func (r *siteRun) newClients(t *testing.T) *siteClients {
 	c := &siteClients{lab: r.lab, load: r.load, server: r.lab.brokerAddress()}
 	if r.load.TLS {
-		var err error
 		c.server = r.lab.secureBroker()
-		c.tls, err = (&credentials{Authority: r.pki.path("ca.pem")}).config("")
+		cfg, err := (&credentials{Authority: r.pki.path("ca.pem")}).config("")
 		r.lab.orFatal(err)
-		c.tls.CurvePreferences = []tls.CurveID{tls.X25519} // Go's post-quantum key share would inflate the handshake.
+		cfg.CurvePreferences = []tls.CurveID{tls.X25519} // Go's post-quantum key share would inflate the handshake.
+		c.tls = func(string) *tls.Config { return cfg }
 	}
 	if r.way == siteBridge || r.way == siteStored {
 		c.server = netip.AddrPortFrom(r.lab.clients().host4, c.server.Port())
@@ -142,18 +142,18 @@ func (r *siteRun) newClients(t *testing.T) *siteClients {
 	return c
 }
 
-// measure runs the load, and enters the result in the row.
-func (r *siteRun) measure(t *testing.T, row *siteRow) {
-	clients := r.newClients(t)
+// count runs the load, and returns the bytes and the start of the counted period. It reports whether
+// every message has arrived once.
+func (r *siteRun) count(t *testing.T, clients *siteClients) (counted linkVolume, from time.Time, ok bool) {
 	clients.train()
-	from := time.Now().Add(r.warmup)
+	from = time.Now().Add(r.warmup)
 	to := from.Add(r.duration)
 	var running sync.WaitGroup
 	running.Go(func() { clients.run(r.warmup, to) })
 	sleepUntil(from)
 	before := r.sent()
 	sleepUntil(to)
-	counted := r.sent().sub(before)
+	counted = r.sent().sub(before)
 	running.Wait()
 	for clients.ledger.missing() != "" && time.Since(to) < hangGuard {
 		time.Sleep(250 * time.Millisecond)
@@ -161,8 +161,18 @@ func (r *siteRun) measure(t *testing.T, row *siteRow) {
 	time.Sleep(time.Second) // A duplicate would arrive now.
 	if problems := clients.ledger.problems(); len(problems) > 0 {
 		t.Errorf("%d problems, beginning with %q", len(problems), problems[:min(5, len(problems))])
+		return counted, from, false
+	}
+	return counted, from, true
+}
+
+// measure runs the load, and enters the result in the row.
+func (r *siteRun) measure(t *testing.T, row *siteRow) {
+	counted, from, ok := r.count(t, r.newClients(t))
+	if !ok {
 		return
 	}
+	to := from.Add(r.duration)
 	row.live[r.way] = r.monthly(counted)
 	if r.capture == nil {
 		return
