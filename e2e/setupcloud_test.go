@@ -78,6 +78,7 @@ func (l *setupLab) wantIdentitiesIsolated() {
 	h.sh(publish + "neighbour" + present(own))
 	h.wantOutput(publish+device, "exit [^0]")
 	h.wantOutput(publish+device+present(l.identities[device]), "exit [^0]")
+	h.wantOutput("sheaf doctor", "warn +reachability[^\n]*without a reply")
 }
 
 func borrowIdentity(l *setupLab) (*freshHost, string) {
@@ -88,6 +89,7 @@ func borrowIdentity(l *setupLab) (*freshHost, string) {
 func removeIdentity(l *setupLab) (*freshHost, string) {
 	l.hub.sh("sheaf identity remove plant")
 	l.attempt("-i " + sites.ClientID(0))
+	l.plant.wantOutput("sheaf doctor", "warn +reachability[^\n]*without a reply")
 	return l.hub, "upstream.*no site has an identity"
 }
 
