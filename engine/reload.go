@@ -14,7 +14,7 @@ import (
 // ErrInPart reports that a reload applied the peers and their keys, but not everything else.
 var ErrInPart = errors.New("partly applied")
 
-// Reload applies the key, peers, rate limits, tariff, VM ports, delays, protocols and split mode of a new
+// Reload applies the key, peers, rate limits, tariff, VM ports, delays, protocols, split mode and status page of a new
 // configuration. It does not disturb unchanged ports, nor any peer whose key is still listed, unless
 // the gateway's own key has changed.
 //
@@ -42,10 +42,16 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if !applied {
 		return err
 	}
+	pageErr := g.configurePage(cfg)
+	if pageErr != nil {
+		cfg = new(*cfg)
+		cfg.HTTP, cfg.HTTPTokenFile = g.reloaded.HTTP, g.reloaded.HTTPTokenFile
+	}
 	g.reloaded = cfg
 	err = errors.Join(
 		err,
 		keyErr,
+		pageErr,
 		config.CheckCredential(g.cfg, cfg),
 		g.setKey(key),
 		g.configureBilling(cfg),
@@ -79,6 +85,15 @@ func (g *Gateway) configureDelays(cfg *Config) error {
 	g.timing.Store(&timing)
 	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
 	return g.configureBrokers(cfg)
+}
+
+// configurePage applies the address of the status page, and reads its token again.
+func (g *Gateway) configurePage(cfg *Config) error {
+	token, err := cfg.PageToken()
+	if err != nil {
+		return err
+	}
+	return g.admin.SetPage(cfg.PageAddress(), token)
 }
 
 // setKey records the tunnel's new key and updates the fallback routes. Their metric and the name of

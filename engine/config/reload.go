@@ -21,6 +21,7 @@ func NeedRestart(a, b *Config) (keys []string) {
 		c.Memory.Model, c.Memory.History = nil, nil
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		c.PeerBudget, c.BillingDay = bill.Budget{}, nil
+		c.HTTP, c.HTTPTokenFile = "", ""
 		c.Sites, c.SettingsReplace, c.Protocols = nil, nil, nil
 		c.Profile, c.Window, c.Quiet, c.AckWait, c.PingWait = "", Duration{}, Duration{}, Duration{}, Duration{}
 		if c.VM != nil {

@@ -70,6 +70,7 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 		}
 	}
 	all := resolve(site, fleet)
+	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage })
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
 		if Table(key) == tableHub {
 			all = append(all, status.Setting{Key: key, Value: hubs.values[key], Source: hubs.source})
@@ -90,6 +91,7 @@ func Overrides(peer *config.Peer, key string) bool {
 // with the settings of its hub.
 func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 	local, received := localLayer(SourceLocal, own), localLayer(SourceHub, inEffect)
+	local.values[KeyPage] = own.HTTP
 	if own.Split != nil && inEffect.Split == nil {
 		delete(local.values, keyEnabled)
 		received.values[keyEnabled] = "false"

@@ -89,6 +89,8 @@ func (e *editor) apply(c Change) {
 		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))
 	case scope.Local && (c.Key == tableHub || c.Key == keyRoutes || c.Key == keySerial):
 		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
+	case !scope.Local && c.Key == KeyPage:
+		e.fail(errors.New("http is this gateway's own status page: set it without --site and without the sites' keys"))
 	case c.Key == tableHub:
 		e.applyHub(c)
 	case scope.Local && c.Key == keyEnabled:

@@ -105,13 +105,16 @@ var samples = map[string]string{
 	"profile": "metered", "window": "7ms", "quiet": "2ms", "ack_wait": "0s", "ping_wait": "2s",
 	"split.enabled": "true", "split.window": "10s", "split.confirm_window": "1s", "split.urgent": `a/#,"b"c\`,
 	"split.server": "10.2.0.10:1883", "split.heartbeat": "30s", "routes": "10.2.0.0/24", "serial": "3",
-	"budget": "50 MB/month", "price": "4 EUR/GB", "billing_day": "15", "protocols": "mqtt@11883",
+	"budget": "50 MB/month", "price": "4 EUR/GB", "billing_day": "15", "protocols": "mqtt@11883", "http": ":9477",
 }
 
 func TestEveryKeyIsSetAndUnset(t *testing.T) {
 	for scope, source := range map[Scope]string{fleet: SourceFleet, inFile: SourceSite, inTable: SourceSite, local: SourceLocal} {
 		for _, k := range keys {
 			if scope.Site != "" && (k.name == keyDay || k.name == keyProtocols) || scope.Local && (k.name == keyRoutes || k.name == keySerial) {
+				continue
+			}
+			if !scope.Local && k.name == KeyPage {
 				continue
 			}
 			h := newTestHub(t, "\n[sites]\n")

@@ -28,6 +28,7 @@ const (
 	kindText kind = iota
 	kindNumber
 	kindBool
+	kindPage
 	kindList
 	kindWords // A list whose items contain no spaces, which can therefore separate them.
 )
@@ -62,6 +63,7 @@ var keys = []key{
 	{"split.urgent", kindList}, {"split.server", kindWords}, {keyHeartbeat, kindText},
 	{keyProtocols, kindWords}, {keyRoutes, kindWords}, {keySerial, kindNumber},
 	{keyBudget, kindText}, {keyPrice, kindText}, {keyDay, kindNumber},
+	{KeyPage, kindPage},
 }
 
 var hubFields = map[string]kind{"endpoint": kindText, "fingerprint": kindList}
@@ -81,7 +83,9 @@ func Table(key string) string {
 }
 
 // IsSent reports whether a hub sends a key to its sites.
-func IsSent(key string) bool { return key != keyBudget && key != keyPrice && key != keyDay }
+func IsSent(key string) bool {
+	return key != keyBudget && key != keyPrice && key != keyDay && key != KeyPage
+}
 
 // A Change sets a key or removes it.
 type Change struct {
@@ -162,6 +166,8 @@ func parseKey(spelling string) (Change, kind, error) {
 		return Change{Key: name}, kindBool, nil
 	case "protocol":
 		name = keyProtocols
+	case "page":
+		name = KeyPage
 	case "peer_budget":
 		name = keyBudget
 	}
@@ -186,6 +192,8 @@ func (k kind) literal(value string) (string, error) {
 	switch n, err := strconv.ParseInt(value, 10, 64); {
 	case value == "":
 		return "", errors.New("expected a value; --unset removes a key")
+	case k == kindPage:
+		return pageLiteral(value)
 	case k == kindBool:
 		return boolLiteral(value)
 	case k == kindNumber && err == nil:

@@ -14,17 +14,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/net/netutil"
-
 	"sheaf/engine/status"
 )
 
-const (
-	// requestTimeout limits how long reading a request or writing its response may take.
-	requestTimeout = 10 * time.Second
-	// maxViewers limits the connections to the page. Further connections wait.
-	maxViewers = 64
-)
+// requestTimeout limits how long reading a request or writing its response may take.
+const requestTimeout = 10 * time.Second
 
 // Reporter is the read-only view of a gateway, which is all that the page and the metrics get.
 type Reporter interface {
@@ -54,8 +48,9 @@ type Config struct {
 
 // Server owns the listening sockets.
 type Server struct {
-	control, metrics, page net.Listener
-	cfg                    Config
+	control, metrics net.Listener
+	page             pageServer
+	cfg              Config
 }
 
 // Listen opens all configured sockets, or none. Requests wait until [Server.Serve] is called.
@@ -68,14 +63,17 @@ func Listen(cfg Config) (*Server, error) {
 	if err == nil && cfg.Metrics != "" {
 		s.metrics, err = listenTCP("metrics", cfg.Metrics)
 	}
-	if err == nil && cfg.Page != "" {
-		s.page, err = listenTCP("http", cfg.Page)
+	if err == nil {
+		err = s.SetPage(cfg.Page, cfg.PageToken)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
+
+// SetPage changes the page's address and token, which are as in [Config]. If the address cannot be used, neither changes.
+func (s *Server) SetPage(address, token string) error { return s.page.configure(address, token) }
 
 // listenTCP listens on the address of a configuration key.
 func listenTCP(key, address string) (net.Listener, error) {
@@ -107,17 +105,15 @@ func (s *Server) Serve(ctx context.Context, g Controller) {
 	if s.metrics != nil {
 		serve(s.metrics, &http.Server{Handler: withProbes(g, "GET /metrics", metricsHandler(g, s.cfg.SummaryMetrics))})
 	}
-	if s.page != nil {
-		serve(netutil.LimitListener(s.page, maxViewers), &http.Server{
-			Handler:     withProbes(g, "/", pageHandler(g, s.cfg.PageToken)),
-			ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: 32 << 10,
-		})
-	}
+	s.page.start(g)
+	<-ctx.Done()
+	s.page.close()
 }
 
 // Close closes the sockets. It may be called after Serve has done so.
 func (s *Server) Close() (all error) {
-	for _, l := range []net.Listener{s.control, s.metrics, s.page} {
+	s.page.close()
+	for _, l := range []net.Listener{s.control, s.metrics} {
 		if l == nil {
 			continue
 		}

@@ -92,6 +92,9 @@ func (c *command) commit(ctx context.Context) (inEffect []status.Setting, unappl
 	if err == nil && len(unapplied) == 0 && !c.agreesWithFile(inEffect) {
 		err = errors.New("the running gateway uses another configuration: name that with -c FILE")
 	}
+	if err == nil {
+		err = c.checkPage(inEffect, unapplied)
+	}
 	if err != nil && c.file.IsChanged() {
 		return nil, nil, errors.Join(fmt.Errorf("%w; the change is taken back", err), c.file.Restore())
 	}
@@ -141,6 +144,9 @@ func sentKeys(shown []status.Setting, changes []setting.Change) (keys []string) 
 
 // writeNotes says what else it takes for a change to have its effect.
 func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setting.Change) {
+	if isNamed(changes, setting.KeyPage) {
+		c.writePage()
+	}
 	setsSplitKey := slices.ContainsFunc(shown, func(s status.Setting) bool {
 		return setting.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setting.SourceDefault
 	})

@@ -68,6 +68,7 @@ changes. Without arguments, set shows the settings and where each comes from.
                          any of the sites' hubs
   budget, price          each site's monthly allowance, and what it pays
   billing_day            the day on which the month begins, for all sites
+  http                   this gateway's status page: on, off, a port or HOST:PORT
 
 With --local, and always on a gateway that does not listen, set changes the gateway's
 own keys instead. A site's own keys win against those from its hub.
@@ -83,6 +84,7 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
   sudo sheaf set protocols=mqtt@11883 --reconnect
   sudo sheaf set --site plant-7 split.window=10s 'split.urgent=alarm/#'
   sudo sheaf set --site plant-7 --unset split.window
+  sudo sheaf set http=on
   sudo sheaf set budget=50MB price=4EUR/GB billing_day=15`,
 		ValidArgsFunction: completeKeys,
 		RunE:              func(cmd *cobra.Command, args []string) error { return cli.Explain(c.run(cmd, args)) },
@@ -112,6 +114,9 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 	changes, err := c.parse(args)
 	if err != nil {
 		return cli.UsageError(cmd, err)
+	}
+	if changesOnlyPage(changes) && c.scope.Site == "" {
+		c.scope.Local = true
 	}
 	ctx := cmd.Context()
 	c.out, c.errs = cmd.OutOrStdout(), cmd.ErrOrStderr()
