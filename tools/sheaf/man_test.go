@@ -34,3 +34,16 @@ func TestManPagesHaveEveryCommandAndFlag(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestSwitchesAreListedWithoutAValue(t *testing.T) {
+	folder := t.TempDir()
+	sheaf(t, nil, "man", folder)
+	for left := []*cobra.Command{newRoot()}; len(left) > 0; left = append(left[1:], left[0].Commands()...) {
+		cmd := left[0]
+		page, _ := os.ReadFile(filepath.Join(folder, manName(cmd)+".8")) // A hidden command has none.
+		text := sheaf(t, nil, append(strings.Fields(cmd.CommandPath())[1:], "--help")...).Stdout + string(page)
+		if !strings.Contains(text, "--help   ") || strings.Contains(text, "[=true") || strings.Contains(text, "(default false)") {
+			t.Errorf("%s:\n%s", cmd.CommandPath(), text)
+		}
+	}
+}
