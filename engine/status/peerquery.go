@@ -66,7 +66,8 @@ type PeerQuery struct {
 	// Search holds words that must all match. A word matches a part of a peer's name, version,
 	// fingerprint, remote address or subnets, in any letter case. An IP address matches only the
 	// peer that has it, either in a subnet or as its remote address. A [SettingsState] also matches the
-	// peers that have it.
+	// peers that have it. [SettingsBehind] includes [SettingsUnknown], because a hub that has restarted
+	// cannot tell whether an offline site has its settings.
 	Search string
 	// State is empty or one of PeerStates.
 	State string
@@ -229,8 +230,9 @@ func (t term) matches(p *PeerSummary) bool {
 	}
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), t.text) }
 	isState := p.Settings != nil && string(p.Settings.State) == t.text
+	mayBeBehind := p.Settings != nil && p.Settings.State == SettingsUnknown && t.text == string(SettingsBehind)
 	inFingerprint := len(t.text) >= minFingerprintPart && in(p.Fingerprint)
-	return isState || inFingerprint || in(p.Name) || in(p.Version) || in(p.Remote) ||
+	return isState || mayBeBehind || inFingerprint || in(p.Name) || in(p.Version) || in(p.Remote) ||
 		slices.ContainsFunc(p.Allowed, func(subnet netip.Prefix) bool { return in(subnet.String()) })
 }
 

@@ -144,3 +144,12 @@ func TestQueriesOnBills(t *testing.T) {
 		}
 	}
 }
+
+func TestBehindIncludesSitesNotSeenSinceARestart(t *testing.T) {
+	for state, want := range map[SettingsState]int{SettingsBehind: 1, SettingsUnknown: 1, SettingsCurrent: 0, SettingsNoConsent: 0} {
+		q := PeerQuery{Search: "Behind"}
+		if got := q.Apply([]PeerSummary{{Settings: &Settings{State: state}}, {}}, time.Time{}).Matched; got != want {
+			t.Errorf("%s: %d peers match, want %d", state, got, want)
+		}
+	}
+}

@@ -28,6 +28,7 @@ bytes without and with sheaf since the gateway started.
 Every word of SEARCH must occur in the peer's name, version, fingerprint, remote address
 or subnets. An IP address finds the peer whose subnets contain it, or that connects from it.
 A state of the hub's settings, such as behind or fell-back, finds the sites that have it.
+behind also finds the sites that have not connected since the hub started.
 
 --sort lists first: problems (state), the longest silence (seen), the oldest version
 (version), the most bytes with sheaf (bytes), or the best ratio (savings).

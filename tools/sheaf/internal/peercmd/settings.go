@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -47,6 +48,9 @@ func writeSettings(w io.Writer, list *engine.PeerList) {
 		counts = append(counts, display.Number(uint64(list.Settings[state]))+" "+string(state))
 	}
 	fmt.Fprintf(w, "  settings: %s\n", display.OneLine(strings.Join(counts, ", ")))
+	if list.Settings[status.SettingsUnknown] > 0 {
+		fmt.Fprintln(w, "  unknown: the site has not connected since the hub started, so it may be behind")
+	}
 	for i, shown := 0, 0; i < len(list.Peers) && shown < maxReasons; i++ {
 		if p := &list.Peers[i]; p.Settings != nil && p.Settings.Why != "" {
 			fmt.Fprintf(w, "  %s\n", display.OneLine(p.Name+": "+p.Settings.Why))
