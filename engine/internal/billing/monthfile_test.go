@@ -198,3 +198,17 @@ func TestForecastWarnsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestRestGrowsAfterAHandshakeHasMovedToAPeer(t *testing.T) {
+	h := newSite(t, "2030-05-31", false)
+	h.CountLink(50)
+	h.send("a", 30)
+	h.CountLink(50)
+	h.CountLink(50)
+	h.wantTotal("30+20+0 of 90, 0")
+	h.CountLink(57)
+	h.wantTotal("30+27+0 of 90, 0")
+	if today := h.Report().Saved.Today.Link; today != 57 {
+		t.Errorf("today has %d bytes, want 57", today)
+	}
+}
