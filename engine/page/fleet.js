@@ -64,7 +64,7 @@ function showFleet({ fleet, list }, now) {
   });
   showAttention("down", fleet.down, fleet.down_peers, { sort: "state" }, p => p.heard ? "seen " + ago(p.heard, now) : "never seen");
   showAttention("over", fleet.over_budget, fleet.over_budget_peers, { over_budget: "true", sort: "budget" },
-    p => `${share(p.bill.forecast_bytes, p.bill.budget_bytes)} of ${size(p.bill.budget_bytes)}`);
+    p => `${p.bill.forecast_pending ? "over 100%" : share(p.bill.forecast_bytes, p.bill.budget_bytes)} of ${size(p.bill.budget_bytes)}`);
   showList(list, fleet.over_budget, now);
 }
 
@@ -76,11 +76,11 @@ function showBadges(ul, badges) {
 }
 
 function showRow(tr, p, now) {
-  const bill = p.bill ?? {}, known = !!p.bill?.month;
+  const bill = p.bill ?? {}, known = !!p.bill?.month, hasForecast = known && !bill.forecast_pending;
   const badges = [[p.state, p.state], p.warning && ["warning", "warning"], bill.over_budget && [overBudget, "warning"],
     p.settings && !settled.includes(p.settings.state) && ["settings " + p.settings.state, "warning"]];
-  const texts = [ago(p.heard, now), known ? size(bill.bytes_link) : "-", known ? size(bill.forecast_bytes) : "-",
-    bill.budget_bytes ? share(bill.forecast_bytes, bill.budget_bytes) : "-", amount(bill.cost, bill.currency) || "-",
+  const texts = [ago(p.heard, now), known ? size(bill.bytes_link) : "-", hasForecast ? size(bill.forecast_bytes) : "-",
+    hasForecast && bill.budget_bytes ? share(bill.forecast_bytes, bill.budget_bytes) : "-", amount(bill.cost, bill.currency) || "-",
     Math.max(p.bytes_plain, p.bytes_link) < minRatioBytes ? "-" : ratio(p.bytes_plain, p.bytes_link), p.version ?? "-"];
   fill(tr, i => i ? "td" : "th", [
     cell => linkTo(cell, p.name),

@@ -16,7 +16,7 @@ function linkBill({ saved: { month: total }, month, bills: { current: peers } },
     ...tariff, month: total.name, since: total.since, bytes_link: total.bytes_link, bytes_plain: total.bytes_plain,
     bytes_saved: total.bytes_plain - total.bytes_link, forecast_bytes: forecast, forecast_early: peers.forecast_early,
     cost: price * total.bytes_link, forecast_cost: price * forecast, costs: tariff.currency ? undefined : peers.costs,
-    over_budget: forecast > tariff.budget_bytes,
+    over_budget: forecast > tariff.budget_bytes, forecast_pending: peers.forecast_pending,
   };
 }
 
@@ -26,9 +26,15 @@ function restOf(peers, total) {
   if (!unidentified && !carried && cost === costsOf(total, "cost")) return "";
   return [
     `On the peers' bills: ${[size(peers.bytes_link), cost].filter(Boolean).join(", ")}.`,
-    unidentified && `Failed handshakes and unauthenticated clients: ${size(unidentified)}.`,
+    unidentified && `Joins and other connection attempts: ${size(unidentified)}.`,
     carried && `Carried over from before the bills began: ${size(carried)}.`,
   ].filter(Boolean).join(" ");
+}
+
+// savings formats the bytes that were saved. On the first day, a loss is usually the tunnel's set-up, and gets no figure.
+function savings(bytes, bill) {
+  const isNew = bill.forecast_early || bill.forecast_pending;
+  return bytes <= 0 && isNew ? ["-", "nothing yet"] : [size(bytes), money(bytes, bill)];
 }
 
 // showMonth shows the billing month: that of one site of a fleet, or else that of the whole link.
@@ -43,11 +49,12 @@ function showMonth(s, p, ofSite) {
     "bill-month": current.start ? `${day(current.start)} to ${day(Date.parse(current.end) - 1)}` : bill.month,
     "bill-link": [size(bill.bytes_link), costsOf(bill, "cost")],
     "bill-link-note": lines(budget && `${share(bill.bytes_link, budget)} of the budget of ${size(budget)}`, countedSince(bill.since ?? current.since, current.start)),
-    "bill-forecast": [size(bill.forecast_bytes), costsOf(bill, "forecast_cost")],
-    "bill-forecast-note": lines(budget && `${share(bill.forecast_bytes, budget)} of the budget`, bill.forecast_early && "an early estimate, from less than a day of traffic"),
-    "bill-saved": [size(bill.bytes_saved), money(bill.bytes_saved, bill)],
-    "bill-saved-note": `without sheaf it would be ${size(bill.bytes_plain)}`,
-    today: [size(today.bytes_plain - today.bytes_link), money(today.bytes_plain - today.bytes_link, bill)],
+    "bill-forecast": bill.forecast_pending ? ["-", "not known yet"] : [size(bill.forecast_bytes), costsOf(bill, "forecast_cost")],
+    "bill-forecast-note": bill.forecast_pending ? !fault && "it needs ten minutes of traffic" :
+      lines(budget && `${share(bill.forecast_bytes, budget)} of the budget`, bill.forecast_early && "an early estimate, from less than a day of traffic"),
+    "bill-saved": savings(bill.bytes_saved, bill),
+    "bill-saved-note": `${size(bill.bytes_link)} including set-up, instead of ${size(bill.bytes_plain)}`,
+    today: savings(today.bytes_plain - today.bytes_link, bill),
     "today-note": lines(`${size(today.bytes_link)} including set-up, instead of ${size(today.bytes_plain)}`, countedSince(today.since, today.name)),
     "bill-rest": !ofSite && restOf(current, bill),
     "bill-warning": lines(budgetWarning(bill), !ofSite && p?.bill?.budget_bytes !== budget && budgetWarning(p?.bill)),
@@ -60,10 +67,11 @@ function showMonth(s, p, ofSite) {
   $("bill-budget").classList.toggle("high", !!bill.over_budget || $("bill-budget").value >= 0.8);
 }
 
-function budgetWarning({ over_budget: over, budget_bytes: budget, bytes_link: used, forecast_bytes: forecast } = {}) {
+function budgetWarning({ over_budget: over, budget_bytes: budget, bytes_link: used, forecast_bytes: forecast, forecast_pending: pending } = {}) {
   if (!over) return "";
-  return used > budget ? `Over budget: ${size(used)} of ${size(budget)} have been used.` :
-    `Over budget: the forecast of ${size(forecast)} exceeds the budget of ${size(budget)}.`;
+  if (used > budget) return `Over budget: ${size(used)} of ${size(budget)} have been used.`;
+  if (pending) return `Over budget: at this rate, the month exceeds the budget of ${size(budget)}.`;
+  return `Over budget: the forecast of ${size(forecast)} exceeds the budget of ${size(budget)}.`;
 }
 
 function showTotals({ plain = 0, link = 0, setup = 0 }, estimated, whose, s) {

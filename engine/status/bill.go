@@ -38,6 +38,9 @@ type Usage struct {
 	// Early is true while Forecast rests on less than a day of traffic. It is then a rough estimate.
 	// For a sum, this must hold for more than a tenth of the bytes.
 	Early bool `json:"forecast_early,omitempty"`
+	// Pending is true while Forecast is far too low to be shown. That is the case for a peer's first ten minutes,
+	// and while the clock is wrong. For a sum, it must hold for more than a tenth of the peers with traffic.
+	Pending bool `json:"forecast_pending,omitempty"`
 }
 
 // Bills sums the bills of all peers, including those that have been removed.
@@ -59,7 +62,7 @@ type FleetBill struct {
 	Since time.Time `json:"since,omitzero"`
 	Usage
 	// Unidentified and CarriedOver are the link bytes on no peer's bill. With Link, they add up to the
-	// gateway's total. Unidentified counts failed handshakes and unauthenticated clients. CarriedOver
+	// gateway's total. Unidentified counts joins and other connection attempts. CarriedOver
 	// is known only from an earlier total, as when the month file is older than the bills.
 	Unidentified uint64 `json:"bytes_unidentified,omitempty"`
 	CarriedOver  uint64 `json:"bytes_carried_over,omitempty"`

@@ -472,3 +472,30 @@ func BenchmarkLedger(b *testing.B) {
 	})
 	run("start", func() { h.crash(); register() })
 }
+
+func TestForecastIsPendingAtFirst(t *testing.T) {
+	h := newHub(t, "2030-06-01", false)
+	join := func(name string) {
+		h.put(name, name, free)
+		h.send(name, 1000)
+	}
+	want := func(name string, peer, fleet bool) {
+		t.Helper()
+		if b, sum := h.bill(name), h.Report().Bills.Current; b.Pending != peer || sum.Pending != fleet {
+			t.Errorf("%s is pending: %v, and the fleet: %v; want %v, %v", name, b.Pending, sum.Pending, peer, fleet)
+		}
+	}
+	h.put("unused", "unused", free)
+	want("unused", false, true)
+	for i := range 9 {
+		join(fmt.Sprint(i))
+	}
+	h.pass(minBasis - 1)
+	want("0", true, true)
+	h.pass(1)
+	want("0", false, false)
+	join("tenth")
+	want("tenth", true, false)
+	join("eleventh")
+	want("eleventh", true, true)
+}

@@ -22,8 +22,9 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 	case m.Contains(now):
 		more, early := e.Rate.over(m.End.Sub(now))
 		u.Forecast, u.Early = u.Link+more, early
+		u.Pending = early && e.Rate.Age < minBasis
 	default: // The clock is wrong, so the rest of the month is unknown.
-		u.Early = true
+		u.Early, u.Pending = true, true
 	}
 	return status.Bill{
 		Month: m.Name, Usage: u, Tariff: c.Tariff, Cost: c.Of(u.Link).Money, ForecastCost: c.Of(u.Forecast).Money,
@@ -40,12 +41,19 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 		Unidentified: r.Unidentified, CarriedOver: r.CarriedOver.Link,
 	}
 	var early uint64
+	var active, pending int
 	costs := map[string]*status.FleetCost{}
 	for _, e := range s.Peers {
 		b := s.billOf(e, index, now)
 		f.Link, f.Plain, f.Saved, f.Forecast = f.Link+b.Link, f.Plain+b.Plain, f.Saved+b.Saved, f.Forecast+b.Forecast
 		if b.Early {
 			early += b.Forecast
+		}
+		if b.Forecast > 0 && e.present {
+			active++
+		}
+		if b.Pending {
+			pending++
 		}
 		if b.OverBudget {
 			f.OverBudget++
@@ -61,6 +69,7 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 		c.Cost, c.ForecastCost = c.Cost+b.Cost, c.ForecastCost+b.ForecastCost
 	}
 	f.Early = early > f.Forecast/10 // One new site does not make a large fleet's forecast uncertain.
+	f.Pending = pending > active/10 || index == current && f.Forecast == 0
 	for _, c := range costs {
 		f.Costs = append(f.Costs, *c)
 	}

@@ -38,7 +38,7 @@ func (v *volume) add(other volume) {
 
 // A rest is the part of one month that is on no peer's bill.
 type rest struct {
-	// Unidentified counts the bytes of failed handshakes and unauthenticated clients.
+	// Unidentified counts the bytes of joins, failed handshakes and unauthenticated clients.
 	Unidentified uint64 `json:"unidentified,omitempty"`
 	// CarriedOver is known only as a part of an earlier run's total.
 	CarriedOver volume `json:"carried_over,omitzero"`

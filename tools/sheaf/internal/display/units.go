@@ -58,6 +58,14 @@ func Average(bytes float64, things uint64) string {
 // few packets have nothing to be merged with, so their ratio does not predict the savings.
 const MinRatioBytes = 10_000
 
+// SummaryRatio is like [Ratio], but returns a dash for less traffic than [MinRatioBytes].
+func SummaryRatio(plain, link uint64) string {
+	if max(plain, link) < MinRatioBytes {
+		return "-"
+	}
+	return Ratio(float64(plain), float64(link))
+}
+
 // Ratio compares a bytes without sheaf to b bytes with sheaf, as in "3.5x less".
 func Ratio(a, b float64) string {
 	switch {

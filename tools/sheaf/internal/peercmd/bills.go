@@ -30,10 +30,10 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 		if b.Currency != "" {
 			cost = view.Money(b.Cost, b.Tariff)
 		}
-		if !q.Previous {
+		if !q.Previous && !b.Pending {
 			forecast = display.Size(float64(b.Forecast))
 		}
-		if b.Early {
+		if b.Early && !b.Pending {
 			forecast, early = forecast+"*", true
 		}
 		if b.Budget > 0 {
@@ -42,7 +42,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 		if b.OverBudget {
 			note = "over budget"
 		}
-		t.Add(p.Name, p.State, lastSeen(list, p), display.Size(float64(b.Link)), view.SignedSize(b.Saved), cost, forecast, budget, note)
+		t.Add(p.Name, p.State, lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, forecast, budget, note)
 	}
 	writeTable(w, t, list)
 	view.WriteFleetBill(w, total, q.Previous)

@@ -99,10 +99,7 @@ func writeList(w io.Writer, list *engine.PeerList) {
 	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
-		seen, ratio := lastSeen(list, p), "-"
-		if max(p.Plain, p.Link) >= display.MinRatioBytes {
-			ratio = display.Ratio(float64(p.Plain), float64(p.Link))
-		}
+		seen, ratio := lastSeen(list, p), display.SummaryRatio(p.Plain, p.Link)
 		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.List(p.Allowed), display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
 	}
 	addSettings(t, list)

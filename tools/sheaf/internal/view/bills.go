@@ -11,23 +11,30 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/bill"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// SignedSize formats a number of bytes that may be negative.
-func SignedSize(n int64) string {
-	if n < 0 {
-		return "-" + display.Size(math.Abs(float64(n)))
+// Saved formats a month's savings. On the first day, a loss is usually the tunnel's set-up, and gets no figure.
+func Saved(u status.Usage) string {
+	switch {
+	case u.Saved >= 0:
+		return display.Size(float64(u.Saved))
+	case u.Early:
+		return "nothing yet"
 	}
-	return display.Size(float64(n))
+	return "-" + display.Size(math.Abs(float64(u.Saved)))
 }
 
-// earlyMark qualifies a forecast that rests on less than a day of traffic.
-func earlyMark(early bool) string {
-	if early {
-		return " (early estimate)"
+// qualifyForecast marks the figures of a forecast that is early, and replaces those of one that is pending.
+func qualifyForecast(figures string, u status.Usage) string {
+	switch {
+	case u.Pending:
+		return "not known yet"
+	case u.Early:
+		return figures + " (early estimate)"
 	}
-	return ""
+	return figures
 }
 
 // countedSince qualifies bills that cover only a part of their month.
@@ -45,9 +52,9 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 		used += ", " + Money(c.Cost, bill.Tariff{Currency: c.Currency})
 		forecast += ", " + Money(c.ForecastCost, bill.Tariff{Currency: c.Currency})
 	}
-	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s", display.Escape(cmp.Or(f.Month, "unknown")), used, SignedSize(f.Saved), countedSince(f))
+	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s", display.Escape(cmp.Or(f.Month, "unknown")), used, Saved(f.Usage), countedSince(f))
 	if !ended && !f.End.IsZero() {
-		fmt.Fprintf(w, "\n  forecast until %s: %s%s", f.End.UTC().Format(time.DateOnly), forecast, earlyMark(f.Early))
+		fmt.Fprintf(w, "\n  forecast until %s: %s", f.End.UTC().Format(time.DateOnly), qualifyForecast(forecast, f.Usage))
 	}
 	if f.OverBudget > 0 {
 		fmt.Fprintf(w, "; %s over budget", display.Count(uint64(f.OverBudget), "peer"))
@@ -63,7 +70,7 @@ func writeRest(w io.Writer, f *engine.FleetBill) {
 	}
 	fmt.Fprintf(w, "  the total of %s is %s on the peers' bills", display.Size(float64(f.Link+f.Unidentified+f.CarriedOver)), display.Size(float64(f.Link)))
 	if f.Unidentified > 0 {
-		fmt.Fprintf(w, ", %s of failed handshakes and unauthenticated clients", display.Size(float64(f.Unidentified)))
+		fmt.Fprintf(w, ", %s of joins and other connection attempts", display.Size(float64(f.Unidentified)))
 	}
 	if f.CarriedOver > 0 {
 		fmt.Fprintf(w, ", %s carried over from before the bills began", display.Size(float64(f.CarriedOver)))
@@ -111,8 +118,8 @@ func writeBill(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 		return
 	}
 	if b := &p.Bill; b.Link > 0 && b.Month != "" {
-		fmt.Fprintf(w, "  bill for %s: %s%s; forecast %s%s\n",
-			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Current), Priced(b.Forecast, b.Tariff), earlyMark(b.Early))
+		fmt.Fprintf(w, "  bill for %s: %s%s; forecast %s\n",
+			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Current), qualifyForecast(Priced(b.Forecast, b.Tariff), b.Usage))
 	}
 	if b := &p.PreviousBill; b.Link > 0 {
 		fmt.Fprintf(w, "  bill for %s: %s%s\n", display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Previous))
@@ -120,8 +127,12 @@ func writeBill(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 }
 
 // addForecast warns of a forecast that exceeds its budget.
-func (l *warnings) addForecast(subject string, forecast, budget uint64) {
-	if budget > 0 && forecast > budget {
+func (l *warnings) addForecast(subject string, forecast, budget uint64, pending bool) {
+	switch {
+	case budget == 0 || forecast <= budget:
+	case pending:
+		l.add("%s: at this rate, the month exceeds the budget of %s", subject, display.Size(float64(budget)))
+	default:
 		l.add("%s: the month's forecast of %s exceeds the budget of %s", subject, display.Size(float64(forecast)), display.Size(float64(budget)))
 	}
 }

@@ -62,7 +62,7 @@ func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 		peers = sumTraffic(peers, sumTraffic(p.Sent, p.Received))
 	}
 	if allPeers && link > peers.BytesWire {
-		fmt.Fprintf(w, "  %s exchanged with unauthenticated clients, removed peers or in failed attempts\n", display.Size(float64(link-peers.BytesWire)))
+		fmt.Fprintf(w, "  %s exchanged in joins, in other connection attempts or with removed peers\n", display.Size(float64(link-peers.BytesWire)))
 	}
 	m := s.Month
 	if m == nil {

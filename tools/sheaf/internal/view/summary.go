@@ -87,7 +87,7 @@ func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit 
 	t := display.NewTable("peer", "state", "for", "transport", "\tround trip", "\tloss", "\twithout sheaf", "\twith sheaf", "\tratio")
 	row := func(p *engine.PeerStatus, cells ...string) {
 		both := bothWays(p)
-		t.Add(append(cells, display.Size(float64(both.Bytes)), display.Size(float64(linkBytes(both))), ratio(both))...)
+		t.Add(append(cells, display.Size(float64(both.Bytes)), display.Size(float64(linkBytes(both))), display.SummaryRatio(both.Bytes, linkBytes(both)))...)
 	}
 	up := 0
 	for i := range peers {

@@ -34,7 +34,7 @@ func TestNamedPeersShowTheirOwnMonth(t *testing.T) {
 		var out strings.Builder
 		WriteStatus(&out, s, nil, &Options{Sort: "in", Verbose: true, Peers: strings.Fields(names)})
 		text := out.String()
-		hasRest := strings.Contains(text, "total of 8.0 GB is 7.0 GB on the peers' bills, 1.0 GB of failed handshakes")
+		hasRest := strings.Contains(text, "total of 8.0 GB is 7.0 GB on the peers' bills, 1.0 GB of joins")
 		if !strings.Contains(text, "month 2026-03  "+want+"\n") || hasRest != (names == "") || strings.Contains(text, "saved today") != (names == "") {
 			t.Errorf("status %s:\n%s", names, text)
 		}
@@ -102,4 +102,19 @@ func TestOtherPeersAreNotUnauthenticated(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestNewFleetShowsNoMisleadingFigure(t *testing.T) {
+	for want, u := range map[string]status.Usage{
+		"saved nothing yet forecast until 2030-07-01: not known yet":             {Early: true, Pending: true},
+		"saved nothing yet forecast until 2030-07-01: 228.0 kB (early estimate)": {Early: true},
+		"saved -19.1 kB forecast until 2030-07-01: 228.0 kB":                     {},
+	} {
+		u.Saved, u.Forecast = -19_100, 228_000
+		var out strings.Builder
+		WriteFleetBill(&out, &engine.FleetBill{Usage: u, End: time.Date(2030, 7, 1, 0, 0, 0, 0, time.UTC)}, false)
+		clitest.WantWords(t, out.String(), want)
+	}
+	site := engine.PeerStatus{Name: "site", Sent: engine.Traffic{Bytes: 100, BytesWire: 900}}
+	clitest.WantWords(t, summary(site, site), "100 B 900 B -")
 }

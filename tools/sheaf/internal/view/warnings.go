@@ -81,7 +81,7 @@ func (l *warnings) addGateway(s *engine.Status) {
 	l.addPackets("TUN interface", s.Losses.Untaken, "rejected by the kernel")
 	if s.Month != nil {
 		l.addFault("monthly usage", s.Month.Fault)
-		l.addForecast("monthly usage", s.Month.Forecast.Bytes, s.Month.Tariff.Budget)
+		l.addForecast("monthly usage", s.Month.Forecast.Bytes, s.Month.Tariff.Budget, s.Bills != nil && s.Bills.Current.Pending)
 	}
 	if s.Bills != nil {
 		l.addFault("the peers' bills", s.Bills.Fault)
@@ -128,7 +128,7 @@ func (l *warnings) addPeer(p *engine.PeerStatus) {
 	if at := p.Symptoms.Clones; len(at) > 0 {
 		l.addFault(p.Name, "its key is cloned: in use at "+strings.Join(at, " and "))
 	}
-	l.addForecast(p.Name, p.Bill.Forecast, p.Bill.Budget)
+	l.addForecast(p.Name, p.Bill.Forecast, p.Bill.Budget, p.Bill.Pending)
 	l.addFault(p.Name+": not using the preferred transport", p.NotPreferred)
 	l.addSuites(p)
 	l.addFault(p.Name, SettingsTrouble(p.Settings))
