@@ -44,6 +44,7 @@ func (c controller) PeerSummaries() []PeerSummary {
 	rows := make([]PeerSummary, len(peers))
 	for i, p := range peers {
 		rows[i] = p.Summary(c.peers.Allowed(p))
+		rows[i].Addresses = c.peers.TunnelAddresses(rows[i].Allowed)
 	}
 	return rows
 }

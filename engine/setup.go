@@ -79,6 +79,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.enrolment.Configure(g.cfg)
+	g.peers.SetTunnelNetworks(g.ownAddresses(), g.cfg.Enrol)
 	for _, warning := range append(config.RoutingWarnings(g.cfg, g.roster.All()), g.routes.Faults()...) {
 		g.log.Warn("some packets will not use the tunnel", "why", warning)
 	}

@@ -75,6 +75,12 @@ function showBadges(ul, badges) {
   });
 }
 
+// showName fills a cell with a link to the peer, and its tunnel addresses.
+function showName(cell, { name, addresses = [] }) {
+  fill(cell, i => i ? "small" : "a", [name, ...addresses]);
+  cell.firstElementChild.href = peerURL(name);
+}
+
 function showRow(tr, p, now) {
   const bill = p.bill ?? {}, known = !!p.bill?.month, hasForecast = known && !bill.forecast_pending;
   const badges = [[p.state, p.state], p.warning && ["warning", "warning"], bill.over_budget && [overBudget, "warning"],
@@ -83,7 +89,7 @@ function showRow(tr, p, now) {
     hasForecast && bill.budget_bytes ? share(bill.forecast_bytes, bill.budget_bytes) : "-", amount(bill.cost, bill.currency) || "-",
     Math.max(p.bytes_plain, p.bytes_link) < minRatioBytes ? "-" : ratio(p.bytes_plain, p.bytes_link), p.version ?? "-"];
   fill(tr, i => i ? "td" : "th", [
-    cell => linkTo(cell, p.name),
+    cell => showName(cell, p),
     cell => fill(cell, () => "ul", [badges.filter(Boolean)], showBadges),
     ...texts.map(text => cell => write(cell, text)),
   ], (cell, show) => show(cell));

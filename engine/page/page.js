@@ -140,7 +140,8 @@ function show(s, asked) {
     "peer-faults": s.peer_faults && `Not applied: ${s.peer_faults[0]}${s.peer_faults[1] ? '\n"sheaf status" lists more.' : ""}`,
     faults: s.faults?.join("\n"),
     verdicts: (p ? peerWarnings(p) : fleetWarnings(s.fleet ?? {})).join("\n"),
-    footer: `Days and months are in UTC. Other figures count from the gateway's start, ${lasting(s.uptime_ns / 1e6)} ago.`,
+    footer: (s.addresses ? `This gateway has the tunnel address ${s.addresses.join(", ")}. ` : "") +
+      `Days and months are in UTC. Other figures count from the gateway's start, ${lasting(s.uptime_ns / 1e6)} ago.`,
   });
   showMonth(s, p, view === "site");
   if (view === "site") {

@@ -8,8 +8,10 @@ function showLink(p, now) {
   document.title = "sheaf: " + state;
   showSplit(p.split);
   showSettings(p.settings);
+  $("address-row").hidden = !p.addresses;
   put({
     state,
+    address: p.addresses?.join(", "),
     carrier: [p.carrier ?? "none", p.remote ?? p.endpoint],
     since: p.since ? [lasting(now - Date.parse(p.since)), date(p.since)] : "start-up",
     heard: ago(p.heard, now),

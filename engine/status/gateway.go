@@ -21,6 +21,8 @@ type Gateway struct {
 	Since       time.Time     `json:"since"`
 	Uptime      time.Duration `json:"uptime_ns"`
 	Listen      string        `json:"listen,omitempty"`
+	// Addresses lists the gateway's own tunnel addresses.
+	Addresses []netip.Addr `json:"addresses,omitempty"`
 
 	// Draining is true while "sheaf drain" keeps the sites away.
 	Draining bool `json:"draining,omitempty"`

@@ -40,6 +40,9 @@ type Peer struct {
 	NextAttempt time.Time `json:"next_attempt,omitzero"`
 
 	Allowed []string `json:"allowed"`
+	// Addresses lists the peer's tunnel addresses. They are the single addresses in Allowed that are
+	// in the pool of [enrol], or in the network of one of this gateway's own tunnel addresses.
+	Addresses []netip.Addr `json:"addresses,omitempty"`
 	// Refused is the sum of Refusals.
 	Refused  uint64   `json:"refused"`
 	Refusals Refusals `json:"refusals"`

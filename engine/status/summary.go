@@ -20,6 +20,8 @@ type PeerSummary struct {
 	// Version is empty until the peer has reported it.
 	Version string         `json:"version,omitempty"`
 	Allowed []netip.Prefix `json:"allowed"`
+	// Addresses is as in [Peer].
+	Addresses []netip.Addr `json:"addresses,omitempty"`
 	// Plain counts the original IP packets in both directions. Link counts what the link carried
 	// for them, which excludes tunnel set-up.
 	Plain uint64 `json:"bytes_plain"`

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine/config"
@@ -38,6 +40,8 @@ type Set struct {
 	newPeer func(name string, link *tunnel.Peer) *Peer
 	log     *slog.Logger
 	lanes   sync.WaitGroup
+	// tunnelNetworks holds the networks of the tunnel addresses.
+	tunnelNetworks atomic.Pointer[[]netip.Prefix]
 
 	// sumMu guards former, and is taken before mu. It is held for a whole sum. Otherwise a sum could
 	// read a peer after former has stored its counters, and the next sum would be smaller.

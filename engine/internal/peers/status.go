@@ -225,7 +225,9 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 		}
 		s.Withdrawn = tun.WithdrawsRoutes() && !p.Role.Tunnelled.Load()
 		s.Plain = tun.Plain() && s.Withdrawn && !p.Role.Spare.Load()
-		for _, prefix := range set.Allowed(p) {
+		allowed := set.Allowed(p)
+		s.Addresses = set.TunnelAddresses(allowed)
+		for _, prefix := range allowed {
 			s.Allowed = append(s.Allowed, prefix.String())
 		}
 	}

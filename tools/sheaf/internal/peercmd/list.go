@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -22,8 +23,8 @@ func newList(gateway *cli.Gateway) *cobra.Command {
 	var asJSON, asCSV, bills bool
 	cmd := &cobra.Command{
 		Use: "list [SEARCH...]", Aliases: []string{"ls"}, Short: "Search and sort the peers of a running gateway",
-		Long: `List each peer with its state, when it was last seen, its version, its subnets, and the
-bytes without and with sheaf since the gateway started.
+		Long: `List each peer with its state, when it was last seen, its version, its tunnel address, its
+subnets, and the bytes without and with sheaf since the gateway started.
 
 Every word of SEARCH must occur in the peer's name, version, fingerprint, remote address
 or subnets. An IP address finds the peer whose subnets contain it, or that connects from it.
@@ -96,11 +97,12 @@ link bytes (month), bytes saved (saved), cost, forecast, or forecast per budget 
 
 // writeList writes a row for each listed peer, with its traffic since the gateway started.
 func writeList(w io.Writer, list *engine.PeerList) {
-	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
+	t := display.NewTable("peer", "state", "last seen", "version", "address", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		seen, ratio := lastSeen(list, p), display.SummaryRatio(p.Plain, p.Link)
-		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.List(p.Allowed), display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
+		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(p.Addresses)), display.OrDash(display.List(subnets(p))),
+			display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
 	}
 	addSettings(t, list)
 	writeTable(w, t, list)
@@ -108,6 +110,11 @@ func writeList(w io.Writer, list *engine.PeerList) {
 	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
 		fmt.Fprintf(w, "  %s over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
 	}
+}
+
+// subnets returns a peer's allowed prefixes without its tunnel addresses.
+func subnets(p *engine.PeerSummary) []netip.Prefix {
+	return slices.DeleteFunc(slices.Clone(p.Allowed), func(s netip.Prefix) bool { return s.IsSingleIP() && slices.Contains(p.Addresses, s.Addr()) })
 }
 
 func lastSeen(list *engine.PeerList, p *engine.PeerSummary) string {

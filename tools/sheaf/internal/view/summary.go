@@ -3,6 +3,8 @@ package view
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/display"
@@ -24,6 +26,9 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 	fmt.Fprintf(w, "sheaf has been up for %s", display.Duration(s.Uptime))
 	if s.Device != "" {
 		fmt.Fprintf(w, " on interface %s", display.Escape(s.Device))
+	}
+	if len(s.Addresses) > 0 {
+		fmt.Fprintf(w, ", with the tunnel address %s", display.List(s.Addresses))
 	}
 	fmt.Fprintln(w)
 	if len(peers) == 1 {
@@ -73,6 +78,7 @@ func writeConnection(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 			writeField(w, "next attempt", nextAttempt(s, p))
 		}
 	}
+	writeAddresses(w, p)
 	if p.Carrier != "" {
 		writeField(w, "transport", p.Carrier+" to "+p.Remote)
 	}
@@ -80,6 +86,22 @@ func writeConnection(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 		writeField(w, "link", LinkQuality(p.RTT, p.Loss))
 	}
 	writeSettings(w, "site settings", p.Settings)
+}
+
+// maxSubnets limits the subnets that the summary names.
+const maxSubnets = 4
+
+// writeAddresses writes a peer's tunnel addresses. A site cannot tell them from its hub's other
+// subnets, and writes those instead.
+func writeAddresses(w io.Writer, p *engine.PeerStatus) {
+	switch {
+	case len(p.Addresses) > 0:
+		writeField(w, "address", display.List(p.Addresses))
+	case len(p.Allowed) > maxSubnets:
+		writeField(w, "subnets", fmt.Sprintf("%s and %d more", strings.Join(p.Allowed[:maxSubnets], ", "), len(p.Allowed)-maxSubnets))
+	case len(p.Allowed) > 0:
+		writeField(w, "subnets", strings.Join(p.Allowed, ", "))
+	}
 }
 
 // writePeers writes a row for each of the first limit peers, and sums the rest in one row.
@@ -105,6 +127,14 @@ func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit 
 		case i == limit:
 			row(sumPeers(peers[i:]), OthersLabel(uint64(len(peers)-i), false), "", "", "", "", "")
 		}
+	}
+	if slices.ContainsFunc(peers, func(p engine.PeerStatus) bool { return len(p.Addresses) > 0 }) {
+		t.AddColumn("address", func(row int) string {
+			if row == limit {
+				return ""
+			}
+			return display.OrDash(display.List(peers[row].Addresses))
+		})
 	}
 	t.Write(w)
 	fmt.Fprintln(w)

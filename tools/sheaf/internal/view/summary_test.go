@@ -1,6 +1,8 @@
 package view
 
 import (
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -117,4 +119,14 @@ func TestNewFleetShowsNoMisleadingFigure(t *testing.T) {
 	}
 	site := engine.PeerStatus{Name: "site", Sent: engine.Traffic{Bytes: 100, BytesWire: 900}}
 	clitest.WantWords(t, summary(site, site), "100 B 900 B -")
+}
+
+func TestSummaryShowsAddresses(t *testing.T) {
+	site := engine.PeerStatus{Name: "site", Addresses: []netip.Addr{netip.MustParseAddr("10.99.0.2")}}
+	clitest.WantWords(t, summary(site), "address 10.99.0.2")
+	if text := summary(slices.Repeat([]engine.PeerStatus{site}, 12)...); strings.Count(text, "10.99.0.2") != 10 {
+		t.Errorf("want an address in each of ten rows:\n%s", text)
+	}
+	clitest.WantWords(t, summary(engine.PeerStatus{Allowed: strings.Fields("a b c d")}), "subnets a, b, c, d without")
+	clitest.WantWords(t, summary(engine.PeerStatus{Allowed: strings.Fields("a b c d e")}), "subnets a, b, c, d and 1 more")
 }
