@@ -51,8 +51,8 @@ func TestRotateKeyWaitsForAnAbsentSite(t *testing.T) {
 func TestRotateKeyFinishesAtOnceWithConnectedSites(t *testing.T) {
 	f := newTestFleet(t, consent, "")
 	f.run(f.Broker, "set hub.broker.endpoint="+f.Listen+" hub.broker.fingerprint="+f.Prints[1], 0, "In effect")
-	f.run(f.Broker, "rotate-key", 0)
-	f.run(f.Broker, "rotate-key --finish", 0, "Deleted the old key")
+	f.run(f.Broker, "rotate-key", 0, "Back up the hub now")
+	f.run(f.Broker, "rotate-key --finish", 0, "Deleted the old key", "Make a new backup")
 	finishRotation(t, f.Pair)
 }
 

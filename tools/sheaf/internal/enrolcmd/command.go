@@ -2,17 +2,14 @@
 package enrolcmd
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -65,35 +62,13 @@ func suggestRoot(err error) error {
 
 const yesUsage = "enable forwarding and the service without asking"
 
-func isTerminal(r io.Reader) bool {
-	f, ok := r.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
-
 // consent returns the function that answers offers. Without a terminal, or if --yes was given
 // with either value, the flag is the answer.
 func consent(cmd *cobra.Command, yes bool) func(question string) bool {
-	if cmd.Flags().Changed("yes") || !isTerminal(cmd.InOrStdin()) {
+	if cmd.Flags().Changed("yes") || !cli.IsTerminal(cmd.InOrStdin()) {
 		return func(string) bool { return yes }
 	}
-	return prompt(cmd.InOrStdin(), cmd.ErrOrStderr())
+	return cli.Prompt(cmd.InOrStdin(), cmd.ErrOrStderr(), cli.DefaultYes)
 }
 
-// prompt returns a function that asks until it gets an answer. The end of the input means no.
-func prompt(in io.Reader, out io.Writer) func(question string) bool {
-	lines := bufio.NewScanner(in)
-	return func(question string) bool {
-		for {
-			fmt.Fprint(out, question, " [Y/n] ")
-			if !lines.Scan() {
-				return false
-			}
-			switch strings.ToLower(strings.TrimSpace(lines.Text())) {
-			case "", "y", "yes":
-				return true
-			case "n", "no":
-				return false
-			}
-		}
-	}
-}
+var isTerminal = cli.IsTerminal

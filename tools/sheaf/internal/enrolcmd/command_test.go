@@ -191,15 +191,6 @@ func TestJoinInput(t *testing.T) {
 	}
 }
 
-func TestPrompt(t *testing.T) {
-	agree := prompt(strings.NewReader("\nmaybe\n No\nYES\n"), io.Discard)
-	for i, want := range []bool{true, false, true, false} {
-		if agree("") != want {
-			t.Errorf("answer %d is not %v", i, want)
-		}
-	}
-}
-
 func TestParseLifetime(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"1s": time.Second, "1.5d": 36 * time.Hour, "2w": 336 * time.Hour, "10y": 87600 * time.Hour,

@@ -121,13 +121,13 @@ Are the sites' links billed by volume, as cellular and satellite links are?`
 // isMetered returns the value of --metered. If the flags leave it open in a terminal, it asks, or takes the
 // earlier answer from the configuration.
 func (c *initCommand) isMetered(cmd *cobra.Command) bool {
-	if slices.ContainsFunc([]string{"metered", "split", "yes"}, cmd.Flags().Changed) || !isTerminal(cmd.InOrStdin()) {
+	if slices.ContainsFunc([]string{"metered", "split", "yes"}, cmd.Flags().Changed) || !cli.IsTerminal(cmd.InOrStdin()) {
 		return c.metered
 	}
 	if cfg, err := engine.LoadConfig(c.config); err == nil {
 		return cfg.Profile == engine.ProfileMetered
 	}
-	return prompt(cmd.InOrStdin(), cmd.ErrOrStderr())(meteredQuestion)
+	return cli.Prompt(cmd.InOrStdin(), cmd.ErrOrStderr(), cli.DefaultYes)(meteredQuestion)
 }
 
 // parseBrokers parses the values of --broker. The flag's value is optional, so "--broker 8883" arrives as

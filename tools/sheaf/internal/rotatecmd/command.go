@@ -21,14 +21,16 @@ func New() *cobra.Command { return newCommand(hostsetup.Local) }
 
 func newCommand(host func() *hostsetup.Host) *cobra.Command {
 	var path string
-	var finish, force bool
+	var finish, force, yes bool
 	cmd := &cobra.Command{
 		Use:   "rotate-key",
 		Short: "Replace a hub's key, and pass the new fingerprint to its sites",
 		Long: `Give the hub a new key, and send its fingerprint to the sites with their settings. The
 hub keeps the old key for the sites that still expect it, so those that are offline can
-catch up. Unused tokens stop working. If "sheaf keygen --next" has prepared a key, that
-one is used.
+catch up. If "sheaf keygen --next" has prepared a key, that one is used.
+
+Open tokens stop working, so in a terminal the command asks first if there are any.
+Earlier backups lack the new key, so back up the hub after each step.
 
 With --finish, wait for the connected sites to use the new key, and delete the old one.
 That is refused while any site may still need it.
@@ -52,7 +54,7 @@ not applied everything, and 2 after an error.`,
 			case finish:
 				err = r.finish(cmd.Context(), force)
 			default:
-				err = r.begin(cmd.Context())
+				err = r.begin(cmd.Context(), consentOf(cmd, yes))
 			}
 			if errors.Is(err, fs.ErrPermission) {
 				return fmt.Errorf("%w; try sudo", err)
@@ -64,5 +66,14 @@ not applied everything, and 2 after an error.`,
 	_ = cmd.MarkFlagFilename("config", "toml") // This fails only for an unknown flag.
 	cmd.Flags().BoolVar(&finish, "finish", false, "delete the old key, once every site has the new fingerprint")
 	cmd.Flags().BoolVar(&force, "force", false, "with --finish, delete it even if sites lose their connection")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "void open tokens without asking")
 	return cmd
+}
+
+// consentOf asks the user only in a terminal, so that scripts never wait for an answer.
+func consentOf(cmd *cobra.Command, yes bool) consent {
+	if yes || !cli.IsTerminal(cmd.InOrStdin()) {
+		return func(string) bool { return true }
+	}
+	return cli.Prompt(cmd.InOrStdin(), cmd.ErrOrStderr(), cli.DefaultNo)
 }

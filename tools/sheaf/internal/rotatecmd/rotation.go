@@ -57,10 +57,10 @@ func open(path string, host *hostsetup.Host, out io.Writer) (_ *rotation, err er
 func (r *rotation) printf(format string, args ...any) { fmt.Fprintf(r.out, format, args...) }
 
 // begin gives the gateway the new key before it sends the fingerprint, which the sites test at once.
-func (r *rotation) begin(ctx context.Context) error {
+func (r *rotation) begin(ctx context.Context, agree consent) error {
 	if len(r.key.Previous()) > 0 {
 		r.printf("A rotation has already begun, so no key is created. To replace the new key too, finish this rotation first.\n")
-	} else if err := r.addKey(); err != nil {
+	} else if err := r.addKey(agree); err != nil {
 		return err
 	}
 	current := r.key.Fingerprint()
@@ -84,7 +84,7 @@ func (r *rotation) begin(ctx context.Context) error {
 }
 
 // addKey puts a new key before the current one, unless it is certain that the rotation could not go on.
-func (r *rotation) addKey() error {
+func (r *rotation) addKey(agree consent) error {
 	file, old := keyFile(r.cfg.Key), r.key.Fingerprint()
 	next, prepared, err := file.prepareNext()
 	if err != nil {
@@ -99,6 +99,9 @@ func (r *rotation) addKey() error {
 			peers[i].Name, display.ShellQuote(r.cfg.Key))
 	}
 	if _, err := announce(r.path, r.cfg, []tunnel.Fingerprint{old}, next.Fingerprint(), dryRun); err != nil {
+		return err
+	}
+	if err := r.confirmVoiding(agree); err != nil {
 		return err
 	}
 	if prepared {
@@ -176,27 +179,14 @@ func (r *rotation) writeNextSteps(sent announcement, running bool) {
 	if sent.severalHubs {
 		r.printf("Copy this hub's [sites] table to the other hubs, and put the new fingerprint into their [[enrol.hub]] tables.\n")
 	}
-	if n := r.deadTokens(); n > 0 {
+	if n := uint64(len(r.tokens(tokenOldKey))); n > 0 {
 		r.printf("Tokens for an earlier key do not work. \"sheaf invite --list\" shows %s as old-key.\n", display.Count(n, "unused token"))
 	}
 	if !running {
 		r.printf("No gateway answers at the control socket, so start or restart it.\n")
 	}
+	r.printf("Back up the hub now. Earlier backups lack the new key, so sites that have switched to it would refuse a restored hub.\n")
 	r.printf("The old key stays valid until you run: %s\n", r.host.Command("rotate-key --finish", r.path))
-}
-
-func (r *rotation) deadTokens() (n uint64) {
-	store, err := engine.Invitations(r.cfg)
-	if err != nil {
-		return 0
-	}
-	all, _ := store.List() // An unreadable invitation did not work before either.
-	for _, e := range all {
-		if now := time.Now(); e.StateFor(now, r.key.Fingerprint()) != e.State(now) {
-			n++
-		}
-	}
-	return n
 }
 
 // finish deletes the previous keys. Without any, it only makes sure that the gateway has dropped them too.
@@ -214,7 +204,8 @@ func (r *rotation) finish(ctx context.Context, force bool) error {
 		if err := keyFile(r.cfg.Key).dropPrevious(); err != nil {
 			return err
 		}
-		r.printf("Deleted the old key. Backups that were made before the rotation still have it.\n")
+		r.printf("Deleted the old key. Make a new backup now, and then destroy the earlier ones.\n")
+		r.printf("A backup from before the rotation has only the old key, so the sites would refuse a hub that is restored from it.\n")
 	} else {
 		r.printf("The key file has no old key.\n")
 	}
