@@ -31,10 +31,10 @@ function restOf(peers, total) {
   ].filter(Boolean).join(" ");
 }
 
-// savings formats the bytes that were saved. On the first day, a loss is usually the tunnel's set-up, and gets no figure.
+// savings formats the bytes that were saved. An early loss gets no figure if it may only be the tunnel's set-up.
 function savings(bytes, bill) {
-  const isNew = bill.forecast_early || bill.forecast_pending;
-  return bytes <= 0 && isNew ? ["-", "nothing yet"] : [size(bytes), money(bytes, bill)];
+  const mayBeSetup = bill.forecast_pending || bill.forecast_early && bytes >= -maxSetupLoss;
+  return bytes <= 0 && mayBeSetup ? ["-", "nothing yet"] : [size(bytes), money(bytes, bill)];
 }
 
 // showMonth shows the billing month: that of one site of a fleet, or else that of the whole link.
@@ -70,8 +70,7 @@ function showMonth(s, p, ofSite) {
 function budgetWarning({ over_budget: over, budget_bytes: budget, bytes_link: used, forecast_bytes: forecast, forecast_pending: pending } = {}) {
   if (!over) return "";
   if (used > budget) return `Over budget: ${size(used)} of ${size(budget)} have been used.`;
-  if (pending) return `Over budget: at this rate, the month exceeds the budget of ${size(budget)}.`;
-  return `Over budget: the forecast of ${size(forecast)} exceeds the budget of ${size(budget)}.`;
+  return `Over budget: the forecast of ${pending ? "at least " : ""}${size(forecast)} exceeds the budget of ${size(budget)}.`;
 }
 
 function showTotals({ plain = 0, link = 0, setup = 0 }, estimated, whose, s) {

@@ -1,5 +1,5 @@
 
-const minRatioBytes = 10000; // This is the threshold of "sheaf status".
+const minRatioBytes = 10000, maxSetupLoss = 100000; // These are the thresholds of "sheaf status" and "sheaf peer list".
 
 // Numbers are written as "sheaf status" writes them. Go rounds an exact half to even.
 

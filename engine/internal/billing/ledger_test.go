@@ -154,7 +154,7 @@ func TestBillsAndTheirSum(t *testing.T) {
 		t.Errorf("%+v\n%+v", h.bill("a"), b)
 	}
 	sum := h.Report().Bills.Current
-	if got := fmt.Sprint(sum.Usage, sum.Costs, sum.OverBudget); got != "{110 304 194 220 false} [{EUR 200 400} {USD 10 20}] 1" ||
+	if got := fmt.Sprint(sum.Usage, sum.Costs, sum.OverBudget); got != "{110 304 194 220 false false} [{EUR 200 400} {USD 10 20}] 1" ||
 		sum.Since != at("2030-06-29") || sum.Start != at("2030-06-01") || sum.End != at("2030-07-01") {
 		t.Errorf("%+v", sum)
 	}

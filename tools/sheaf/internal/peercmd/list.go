@@ -97,12 +97,15 @@ link bytes (month), bytes saved (saved), cost, forecast, or forecast per budget 
 
 // writeList writes a row for each listed peer, with its traffic since the gateway started.
 func writeList(w io.Writer, list *engine.PeerList) {
-	t := display.NewTable("peer", "state", "last seen", "version", "address", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
+	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		seen, ratio := lastSeen(list, p), display.SummaryRatio(p.Plain, p.Link)
-		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(p.Addresses)), display.OrDash(display.List(subnets(p))),
+		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(subnets(p))),
 			display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
+	}
+	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool { return len(p.Addresses) > 0 }) {
+		t.AddColumn("address", func(row int) string { return display.OrDash(display.List(list.Peers[row].Addresses)) })
 	}
 	addSettings(t, list)
 	writeTable(w, t, list)

@@ -15,12 +15,15 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// Saved formats a month's savings. On the first day, a loss is usually the tunnel's set-up, and gets no figure.
+// maxSetupLoss is the largest loss in bytes that a few joins and handshakes explain.
+const maxSetupLoss = 100_000
+
+// Saved formats a month's savings. An early loss gets no figure if it may only be the tunnel's set-up.
 func Saved(u status.Usage) string {
 	switch {
 	case u.Saved >= 0:
 		return display.Size(float64(u.Saved))
-	case u.Early:
+	case u.Pending, u.Early && u.Saved >= -maxSetupLoss:
 		return "nothing yet"
 	}
 	return "-" + display.Size(math.Abs(float64(u.Saved)))
@@ -128,11 +131,12 @@ func writeBill(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 
 // addForecast warns of a forecast that exceeds its budget.
 func (l *warnings) addForecast(subject string, forecast, budget uint64, pending bool) {
-	switch {
-	case budget == 0 || forecast <= budget:
-	case pending:
-		l.add("%s: at this rate, the month exceeds the budget of %s", subject, display.Size(float64(budget)))
-	default:
-		l.add("%s: the month's forecast of %s exceeds the budget of %s", subject, display.Size(float64(forecast)), display.Size(float64(budget)))
+	if budget == 0 || forecast <= budget {
+		return
 	}
+	figure := display.Size(float64(forecast))
+	if pending {
+		figure = "at least " + figure
+	}
+	l.add("%s: the month's forecast of %s exceeds the budget of %s", subject, figure, display.Size(float64(budget)))
 }

@@ -98,7 +98,7 @@ func TestOtherPeersAreNotUnauthenticated(t *testing.T) {
 	for _, selected := range [][]string{nil, {"a"}} {
 		var out strings.Builder
 		WriteStatus(&out, s, nil, &Options{Verbose: true, Top: 10, Peers: selected})
-		for _, figure := range []string{"8.0 kB exchanged with unauthenticated", "; without sheaf 5.0 kB"} {
+		for _, figure := range []string{"8.0 kB exchanged in joins", "; without sheaf 5.0 kB"} {
 			if strings.Contains(out.String(), figure) != (selected == nil) {
 				t.Errorf("peers %v, %q:\n%s", selected, figure, &out)
 			}
@@ -116,6 +116,9 @@ func TestNewFleetShowsNoMisleadingFigure(t *testing.T) {
 		var out strings.Builder
 		WriteFleetBill(&out, &engine.FleetBill{Usage: u, End: time.Date(2030, 7, 1, 0, 0, 0, 0, time.UTC)}, false)
 		clitest.WantWords(t, out.String(), want)
+	}
+	for loss, want := range map[int64]string{maxSetupLoss: "nothing yet", maxSetupLoss + 1: "-100.0 kB"} {
+		clitest.WantWords(t, Saved(status.Usage{Saved: -loss, Early: true}), want)
 	}
 	site := engine.PeerStatus{Name: "site", Sent: engine.Traffic{Bytes: 100, BytesWire: 900}}
 	clitest.WantWords(t, summary(site, site), "100 B 900 B -")
