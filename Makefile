@@ -182,7 +182,7 @@ e2e-rest: lab
 
 page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
 	@$(INSTALL) $(LAB) $(BROWSER_PACKAGES)
-	E2E_SHOTS=$(abspath $(SHOTS)) $(LAB_TEST) ./e2e -run '^TestPageInBrowser$$'
+	E2E_SHOTS=$(abspath $(SHOTS)) $(LAB_TEST) ./e2e -run '^TestPageInBrowser'
 
 bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE=-speed selects CPU time (root, 2 hours)
 	@mkdir -p bin

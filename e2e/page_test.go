@@ -101,6 +101,26 @@ func TestPageInBrowser(t *testing.T) {
 	pageFollowsFleet(b, l.sites[2], all[2])
 }
 
+// The page of a new hub has the addresses, and no figure that only reflects the set-up.
+func TestPageInBrowserOnNewHub(t *testing.T) {
+	hosts := operationsLab(t)
+	hub := hosts["the hub"][0]
+	followSteps(t, hosts, operationSteps(t, "Open the status page"))
+	hub.enrol("sheaf invite plant-8")
+	spareHost(hub.lab, "second", 3).sh("sheaf join " + hub.token)
+	hosts["a client"][0].wantOutput(echoMessage+"10.2.0.10", "returned")
+	hub.wantOutput("sheaf status", "tunnel address 10.99.0.1.*plant-7 .* 10.99.0.2\\n")
+	hub.wantOutput("sheaf peer list", "plant-7 .* 10.1.0.0/16 .* 10.99.0.2")
+
+	b := hub.browser()
+	b.do("/url", jsonObject{"url": pageURL}, nil)
+	b.shows("Forecast - not known yet", "Saved - nothing yet", "Saved today - nothing yet", "Joins and",
+		"plant-8 10.99.0.3 down", "plant-7 10.99.0.2 up", "tunnel address 10.99.0.1")
+	pageLooks(b, "new")
+	b.do("/url", jsonObject{"url": pageURL + "#plant-7"}, nil)
+	b.shows("Tunnel address 10.99.0.2", "Forecast - not known yet")
+}
+
 // pageFollowsFleet shows a hub without peers, and then pages through the peers that it gets.
 func pageFollowsFleet(b *browser, s *site, hub *gateway) {
 	l := s.gw.lab
@@ -139,13 +159,13 @@ func pageLoads(b *browser) {
 
 // pageListsPeers sorts, filters and searches the peer list with the keyboard, and selects gw1.
 func pageListsPeers(b *browser) {
-	b.shows("Version gw3 down never", "gw1 up", "s ago", "1 to 2 of 2")
+	b.shows("Version gw3 10.99.0.3 fd00:99::3 down never", "gw1 10.99.0.1 fd00:99::1 up", "s ago", "1 to 2 of 2")
 	b.press(strings.Repeat(keyTab, 4) + "nobody") // The search follows the pause button and the two peers that need attention.
 	b.shows("No peer matches.")
 	b.press(strings.Repeat(keyBackspace, len("nobody")) + keyTab + keyDown)
-	b.shows("Version gw3 down", "1 to 1 of 1")
+	b.shows("Version gw3 10.99.0.3 fd00:99::3 down", "1 to 1 of 1")
 	b.press(keyUp + keyTab + keyEnter) // This clears the state, and sorts by name.
-	b.shows("Version gw1 up", "gw3 down", "1 to 2 of 2")
+	b.shows("Version gw1 10.99.0.1 fd00:99::1 up", "gw3 10.99.0.3 fd00:99::3 down", "1 to 2 of 2")
 	b.press(strings.Repeat(keyTab, 9) + keyEnter) // The first row follows the nine headings.
 }
 
@@ -165,7 +185,7 @@ func pageUnfolds(b *browser) {
 func pageNavigates(b *browser, hub *gateway) {
 	b.eval(`document.getElementById("back").focus()`, nil)
 	b.press(keyEnter)
-	b.shows("gw1: 10.1.0.10 could not reach", "Over budget by forecast 1 gw1", "% of 5.0 kB", "Version gw1 up warning over budget", "gw3 down") // The order by name has stayed.
+	b.shows("gw1: 10.1.0.10 could not reach", "Over budget by forecast 1 gw1", "% of 5.0 kB", "Version gw1 10.99.0.1 fd00:99::1 up warning over budget", "gw3 10.99.0.3 fd00:99::3 down") // The order by name has stayed.
 	eventually(b.t, hangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
 		fleet, _ := pageNumbers(hub)
@@ -177,8 +197,8 @@ func pageNavigates(b *browser, hub *gateway) {
 		"progressbar:Budget used")
 	for hash, want := range map[string][]string{
 		"#gw3":               {"gw3 is down", "Last heard never", "Waiting for the peer to connect."},
-		"#?over_budget=true": {"Version gw1 up warning over budget", "1 to 1 of 1"},
-		"#?sort=nonsense":    {"Version gw3 down", "1 to 2 of 2"},
+		"#?over_budget=true": {"Version gw1 10.99.0.1 fd00:99::1 up warning over budget", "1 to 1 of 1"},
+		"#?sort=nonsense":    {"Version gw3 10.99.0.3 fd00:99::3 down", "1 to 2 of 2"},
 		"#%3Cb%3E%&limit=x":  {`no peer named "<b>%&limit=x"`, "Peers up"},
 	} {
 		b.do("/url", jsonObject{"url": "about:blank"}, nil)

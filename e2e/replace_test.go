@@ -89,6 +89,8 @@ func TestRestoreHub(t *testing.T) {
 	old.enrol("sheaf invite late")
 	invitations := old.sh("sheaf invite --list")
 
+	old.sh("mkdir -p /etc/mosquitto && echo site:secret >/etc/mosquitto/sheaf.passwd")
+
 	// The running gateway is paused, because tar would otherwise fail now and then, as the page says.
 	_ = syscall.Kill(-old.gateway.cmd.Process.Pid, syscall.SIGSTOP)
 	followSteps(t, hosts, backup)
@@ -96,12 +98,13 @@ func TestRestoreHub(t *testing.T) {
 	old.wantOutput("stat -c %a sheaf-hub.tar.gz", "^600\n")
 	old.stopGateway()
 	old.ip("link set wan0 down")
-	hub.sh("echo " + old.sh("base64 -w 0 sheaf-hub.tar.gz") + " | base64 -d >sheaf-hub.tar.gz; sysctl -w net.ipv4.ip_forward=1")
+	hub.sh("echo " + old.sh("base64 -w 0 sheaf-hub.tar.gz") + " | base64 -d >sheaf-hub.tar.gz")
 	hub.takeLAN(old, "10.2.0.1/24")
 	branch.sh("sed -i s/192.0.2.2/192.0.2.3/ /etc/hosts")
 	hub.other, branch.other, late.other, spare.other, hub.token = branch, hub, hub, hub, old.token
 
 	followSteps(t, hosts, restore)
+	hub.wantOutput("cat /etc/mosquitto/sheaf.passwd", "site:secret")
 	client.wantOutput(echoMessage+"10.2.0.10", "returned")
 	if now := hub.sh("sheaf invite --list"); now != invitations {
 		t.Errorf("the invitations were:\n%s\nand are:\n%s", invitations, now)
