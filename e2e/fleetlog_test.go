@@ -42,6 +42,12 @@ func (l *outageLog) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
+func (l *outageLog) isUp() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.up
+}
+
 // after returns how often the site has lost its hub after the given time, and whether it has fallen back to TLS.
 func (l *outageLog) after(since time.Time) (losses int, fellBack bool) {
 	l.mu.Lock()

@@ -23,6 +23,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/internal/testbed/netem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -265,8 +266,8 @@ type fleetSite struct {
 	outages outageLog
 }
 
-// start returns when the site is up, or after two seconds if the hub does not let it in yet. The
-// devices start when it is first up.
+// start returns when the site is up or refused, or else after two seconds. The devices start
+// when it is first up.
 func (s *fleetSite) start(i int) error {
 	const text = "key = %q\ncontrol = 'off'\nstate_file = 'off'\n[tun]\naddress = '10.99.0.1/24'\n" +
 		"[[peer]]\nname = 'hub'\nfingerprint = %q\nendpoint = '%v'\nallowed = ['%v']\nreach = ['%v']\n"
@@ -285,21 +286,30 @@ func (s *fleetSite) start(i int) error {
 		return err
 	}
 	go s.gateway.Run(context.Background())
-	up := make(chan struct{})
+	answered := make(chan struct{})
 	go func() {
-		for pause := 20 * time.Millisecond; !s.gateway.Status().Peers[0].Up; pause = min(2*pause, time.Second) {
-			time.Sleep(pause)
+		s.awaitHub(func(hub status.Peer) bool { return hub.Up || hub.State == string(tunnel.StateRefused) })
+		close(answered)
+		for !s.outages.isUp() { // Polling the status of all refused sites would delay the others.
+			time.Sleep(time.Second)
 		}
-		close(up)
+		s.awaitHub(func(hub status.Peer) bool { return hub.Up })
 		for _, d := range s.devices {
 			go d.run()
 		}
 	}()
 	select {
-	case <-up:
+	case <-answered:
 	case <-time.After(2 * time.Second):
 	}
 	return nil
+}
+
+// awaitHub polls the site's status until its hub meets a condition.
+func (s *fleetSite) awaitHub(condition func(status.Peer) bool) {
+	for pause := 20 * time.Millisecond; !condition(s.gateway.Status().Peers[0]); pause = min(2*pause, time.Second) {
+		time.Sleep(pause)
+	}
 }
 
 // report describes the site. It counts as up only if it has connected after the order's Since.
