@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -40,6 +41,9 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 			if err != nil {
 				return err
 			}
+			if !cmd.Flags().Changed("reach") {
+				p.Reach = defaultReach(cfg, &p)
+			}
 			applied, err := engine.SavePeer(cmd.Context(), cfg, client, &p)
 			if err != nil {
 				return cli.Explain(err)
@@ -52,13 +56,26 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 	f.StringSliceVar((*[]string)(&p.Fingerprint), "fingerprint", nil, "`FINGERPRINT` of the peer's key")
 	f.Var(&allowed, "allowed", "`PREFIX` of one of the peer's subnets; may be repeated")
 	f.StringVar(&p.Endpoint, "endpoint", "", "connect to the peer at `HOST:PORT` (default: wait for it)")
-	f.StringSliceVar(&p.Reach, "reach", nil, "`DESTINATIONS` that the peer may send to (default: local)")
+	f.StringSliceVar(&p.Reach, "reach", nil, "`DESTINATIONS` that the peer may send to (default: reach in [enrol], or else local)")
 	f.StringToStringVar(&p.Map, "map", nil, "translate a subnet of the peer to an allowed prefix, as `SUBNET=PREFIX`")
 	f.StringVar(&p.Group, "group", "", "`NAME` of the group of hubs that the peer belongs to")
 	f.TextVar(&p.Budget, "budget", p.Budget, "the peer's monthly `BUDGET`, such as \"500 MB\"")
 	f.TextVar(&p.Price, "price", p.Price, "`PRICE` on the peer's bill, such as \"4 EUR/GB\"")
 	cli.MarkQuantities(f, "budget", "price")
 	return cmd
+}
+
+// defaultReach returns the reach that an invited site would get. A peer that exists without a reach key
+// keeps that, so that a script from an earlier release can still repeat its command.
+func defaultReach(cfg *engine.Config, p *engine.Peer) []string {
+	if cfg.Enrol == nil || config.CheckPeerName(p.Name) != nil {
+		return nil
+	}
+	text, _ := config.ReadPeerFile(config.PeerPath(cfg.PeersDir, p.Name)) // Saving the peer reports a bad file.
+	if existing, err := config.ParsePeer(p.Name, text); err == nil && existing.Reach == nil {
+		return nil
+	}
+	return cfg.Enrol.Reach
 }
 
 func newRemove(gateway *cli.Gateway) *cobra.Command {
