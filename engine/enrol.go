@@ -57,12 +57,12 @@ type Token = enrol.Token
 
 // JoinOptions describes a site's enrolment. Its fields are:
 //
-//	Token    Token
+//	Token    Token          // It may be zero at a site that has joined, to fetch its current grant.
 //	Config   string         // the path of the file to create
 //	Endpoint string         // If set, it is dialled and saved instead of the token's.
 //	Suffix   string         // It replaces the number in the name if the token has several uses.
 //	Forward  []Forward      // If set, a new configuration uses userspace mode. To defaults to the hub's broker.
-//	TLS      bool           // The site answers TLS for the broker's name. A site that has joined needs no Token.
+//	TLS      bool           // The site answers TLS for the broker's name.
 //	Attached []netip.Prefix // the addresses of the host's interfaces
 //	NoIPv6   bool           // It leaves IPv6 addresses and routes out of the configuration.
 //	Network  tunnel.Network // The default is the host's network.
@@ -113,6 +113,14 @@ func Invite(cfg *Config, attached []netip.Prefix, inv Invitation) (Token, error)
 func InviteReplacement(cfg *Config, name string, expires time.Time) (Token, error) {
 	peers, _ := InspectPeers(cfg)
 	return enrol.InviteReplacement(config.Normalize(cfg), peers, name, expires)
+}
+
+// AssignSubnet returns the prefix under which a hub can see a further subnet of a site. That is a free
+// part of mapRange or, if that is zero, the subnet itself. It checks for conflicts as [Invite] does,
+// and saves nothing.
+func AssignSubnet(cfg *Config, attached []netip.Prefix, site string, subnet, mapRange netip.Prefix) (netip.Prefix, error) {
+	peers, _ := InspectPeers(cfg) // The addresses in invalid files are avoided too.
+	return enrol.AssignSubnet(config.Normalize(cfg), peers, attached, enrol.SiteSubnet{Site: site, Subnet: subnet, Map: mapRange})
 }
 
 // Invitations returns the store of a hub's invitations.

@@ -77,7 +77,7 @@ func (t peerText) edit(r status.Route, want bool) error {
 	if !want {
 		do, more = "remove %q from", -1
 	}
-	text, ok := editAllowed(t.text, t.table, r.Prefix, want)
+	text, ok := EditAllowed(t.text, t.table, r.Prefix, want)
 	if ok {
 		// Parsing the result guards against layouts that the edit does not handle.
 		again, err := t.parse([]byte(text))
@@ -89,9 +89,9 @@ func (t peerText) edit(r status.Route, want bool) error {
 	return Replace(path, []byte(text))
 }
 
-// editAllowed adds a prefix to the allowed list in a table, or removes it if want is false.
+// EditAllowed adds a prefix to the allowed list in a table, or removes it if want is false.
 // It reports whether it found the place to edit.
-func editAllowed(text string, in Table, prefix netip.Prefix, want bool) (string, bool) {
+func EditAllowed(text string, in Table, prefix netip.Prefix, want bool) (string, bool) {
 	value, ok := findList(text, in, "allowed")
 	if !ok {
 		return "", false

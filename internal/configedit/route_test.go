@@ -109,7 +109,7 @@ func TestEditAllowed(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			text := savable(t, tt.before)
-			got, ok := editAllowed(text, PeerTable(1), added, tt.want)
+			got, ok := EditAllowed(text, PeerTable(1), added, tt.want)
 			if want := strings.Replace(text, tt.before, tt.after, 1); !ok || got != want {
 				t.Fatalf("%v:\n%s\nexpected:\n%s", ok, got, want)
 			}
@@ -167,18 +167,18 @@ func TestEditAllowedIsUndone(t *testing.T) {
 		}
 		list.WriteString(blank.Draw(t, "at the end"))
 		text := savable(t, "allowed = ["+list.String()+"]")
-		with, ok := editAllowed(text, PeerTable(1), added, true)
+		with, ok := EditAllowed(text, PeerTable(1), added, true)
 		if !ok {
 			t.Fatal("not found")
 		}
 		if cfg, err := config.Parse([]byte(with)); err != nil || len(cfg.Peers[1].Allowed) != n+1 {
 			t.Fatalf("%v in\n%s", err, with)
 		}
-		if without, ok := editAllowed(with, PeerTable(1), added, false); !ok || without != text {
+		if without, ok := EditAllowed(with, PeerTable(1), added, false); !ok || without != text {
 			t.Fatalf("%v:\n%s\nexpected:\n%s", ok, without, text)
 		}
 		at := rapid.IntRange(0, n-1).Draw(t, "place")
-		less, ok := editAllowed(with, PeerTable(1), netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(20 + at)}), 16), false)
+		less, ok := EditAllowed(with, PeerTable(1), netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(20 + at)}), 16), false)
 		if cfg, err := config.Parse([]byte(less)); !ok || err != nil || len(cfg.Peers[1].Allowed) != n {
 			t.Fatalf("%v, %v in\n%s", ok, err, less)
 		}

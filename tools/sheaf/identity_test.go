@@ -13,16 +13,16 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
-// An identityHub is the directory of a hub that has an upstream and is not running.
-type identityHub struct {
+// A stoppedHub is the directory of a hub that is not running.
+type stoppedHub struct {
 	t   *testing.T
 	dir string
 }
 
 const identityUpstream = "[[upstream]]\nserver = ['10.99.0.1:1883']\nto = '127.0.0.1:8883'\n"
 
-func newIdentityHub(t *testing.T, upstream string) identityHub {
-	h := identityHub{t, t.TempDir()}
+func newStoppedHub(t *testing.T, upstream string) stoppedHub {
+	h := stoppedHub{t, t.TempDir()}
 	clitest.NewKey(t, filepath.Join(h.dir, "key"))
 	clitest.WriteText(t, filepath.Join(h.dir, "sheaf.toml"), `key = "key"
 listen = "127.0.0.1:4747"
@@ -39,7 +39,7 @@ routes = ["10.99.0.1/32"]
 	return h
 }
 
-func (h identityHub) sheaf(line string, succeeds bool, wants ...string) {
+func (h stoppedHub) sheaf(line string, succeeds bool, wants ...string) {
 	h.t.Helper()
 	var out strings.Builder
 	code := cli.Execute(newRoot(), append(strings.Fields(line), "-c", filepath.Join(h.dir, "sheaf.toml")), strings.NewReader(""), &out, &out)
@@ -50,13 +50,13 @@ func (h identityHub) sheaf(line string, succeeds bool, wants ...string) {
 }
 
 // device returns the flags for a new certificate, and its ID.
-func (h identityHub) device(name string) (flags, id string) {
+func (h stoppedHub) device(name string) (flags, id string) {
 	pair := certtest.NewCA(h.t, "devices").Issue(h.t, certtest.Leaf{Name: name})
 	certificate, key := certtest.Write(h.t, h.dir, name, pair)
 	return " --certificate " + certificate + " --key " + key, fmt.Sprintf("%.6x", sha256.Sum256(pair.Leaf.Raw))
 }
 
-func (h identityHub) wantEmptyStore() {
+func (h stoppedHub) wantEmptyStore() {
 	h.t.Helper()
 	if files, err := os.ReadDir(filepath.Join(h.dir, "peers.identities")); err != nil || len(files) > 0 {
 		h.t.Errorf("the store holds %v; %v", files, err)
@@ -64,10 +64,10 @@ func (h identityHub) wantEmptyStore() {
 }
 
 func TestInviteWithIdentities(t *testing.T) {
-	h := newIdentityHub(t, identityUpstream)
+	h := newStoppedHub(t, identityUpstream)
 	pump, pumpID := h.device("pump,1")
 	valve, valveID := h.device("valve")
-	newIdentityHub(t, "").sheaf("invite plant"+pump, false, "no broker")
+	newStoppedHub(t, "").sheaf("invite plant"+pump, false, "no broker")
 	h.sheaf("invite plant --certificate a.crt", false, "one --key for each")
 	h.sheaf("invite plant --uses 2"+pump, false, "sheaf identity add")
 	h.sheaf("invite plant"+pump+" --certificate missing.crt --key missing.key", false, "missing.crt")
@@ -81,7 +81,7 @@ func TestInviteWithIdentities(t *testing.T) {
 }
 
 func TestIdentityCommands(t *testing.T) {
-	h := newIdentityHub(t, identityUpstream)
+	h := newStoppedHub(t, identityUpstream)
 	pump, pumpID := h.device("pump")
 	valve, valveID := h.device("valve")
 	meter, meterID := h.device("meter")

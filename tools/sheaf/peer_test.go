@@ -84,7 +84,7 @@ func TestPeerCommandsWithoutGateway(t *testing.T) {
 		{cli.ExitUnusable, "remove ../broker", "expected a letter or digit"},
 		{cli.ExitUnusable, "list --sort age", "expected one of name"},
 		{cli.ExitUnusable, "list", "no gateway is running"},
-		{cli.ExitUnusable, "show", "expected list, add or remove"},
+		{cli.ExitUnusable, "show", "expected list, add, remove, add-subnet"},
 		{cli.ExitOK, "remove b", "Removed peer b. No gateway answered"},
 	} {
 		expectOutput(t, c.code, c.want, append([]string{"peer", "-c", p.Broker}, strings.Fields(c.args)...)...)

@@ -44,22 +44,31 @@ func (al allocator) assign(e *Entry, req *request) (a Assignment, err error) {
 		a.Addresses = append(a.Addresses, p.Addr())
 	}
 	for i, within := range e.HubPrefixes() {
-		p, bits := within, e.Subnets[i].Bits()
-		taken := func(match func(tenure) bool) []netip.Prefix { return al.ledger.overlapping(within, match) }
-		if bits == within.Bits() { // The operator has chosen this very prefix, so its past does not matter.
-			if len(taken(tenure.held)) > 0 {
-				return a, refusef("%v is taken by other peers", within)
-			}
-		} else if free, ok := al.choose(a.Name, within, bits, taken); ok {
-			p = free
-		} else {
-			return a, refusef("%v is taken by other peers%s", within, al.explainQuarantine(within))
+		p, err := al.place(a.Name, within, e.Subnets[i].Bits())
+		if err != nil {
+			return a, err
 		}
 		if len(e.Map) > 0 {
 			a.Mapped = append(a.Mapped, p)
 		}
 	}
 	return a, nil
+}
+
+// place returns a free prefix of a length in a range, for a subnet of the named site.
+func (al allocator) place(name string, within netip.Prefix, bits int) (netip.Prefix, error) {
+	taken := func(match func(tenure) bool) []netip.Prefix { return al.ledger.overlapping(within, match) }
+	if bits == within.Bits() { // The operator has chosen this very prefix, so its past does not matter.
+		if len(taken(tenure.held)) > 0 {
+			return netip.Prefix{}, refusef("%v is taken by other peers", within)
+		}
+		return within, nil
+	}
+	p, ok := al.choose(name, within, bits, taken)
+	if !ok {
+		return netip.Prefix{}, refusef("%v is taken by other peers%s", within, al.explainQuarantine(within))
+	}
+	return p, nil
 }
 
 // choose returns the lowest prefix of a length in a range that was never used. Failing that, it

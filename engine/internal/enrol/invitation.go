@@ -178,14 +178,13 @@ func (inv *Invitation) checkHub(e *config.Enrol, attached []netip.Prefix) error 
 }
 
 func (inv *Invitation) checkPeers(peers []config.Peer) error {
-	exclusive := inv.exclusive()
 	for i := range peers {
 		p := &peers[i]
 		if inv.Uses == 1 && p.Name == inv.Name {
-			return fmt.Errorf("the peer %s exists: choose another name, use --replace for new hardware, or first run: sheaf peer remove %[1]s", p.Name)
+			return fmt.Errorf("the peer %s exists: choose another name, use --replace for new hardware, use \"sheaf peer add-subnet\" for a new LAN, or first run: sheaf peer remove %[1]s", p.Name)
 		}
-		if err := checkDisjoint(exclusive, slices.DeleteFunc(config.List(p.Allowed), isDefaultRoute), "the peer "+p.Name); err != nil {
-			return suggestMap(err)
+		if err := inv.checkPeerOverlap(p); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -196,10 +195,24 @@ func (inv *Invitation) checkOthers(open []Entry) error {
 		if inv.Uses == 1 && other.Uses == 1 && other.Name == inv.Name {
 			return fmt.Errorf("%s already has an open invitation: if its token is lost, first run: sheaf invite --revoke %s", inv.Name, other.ID)
 		}
-		owner := "the invitation " + other.Name
-		if err := cmp.Or(checkDisjoint(inv.exclusive(), other.HubPrefixes(), owner), checkDisjoint(inv.HubPrefixes(), other.exclusive(), owner)); err != nil {
-			return suggestMap(err)
+		if err := inv.checkOverlap(&other.Invitation); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func (inv *Invitation) checkPeerOverlap(p *config.Peer) error {
+	if err := checkDisjoint(inv.exclusive(), slices.DeleteFunc(config.List(p.Allowed), isDefaultRoute), "the peer "+p.Name); err != nil {
+		return suggestMap(err)
+	}
+	return nil
+}
+
+func (inv *Invitation) checkOverlap(other *Invitation) error {
+	owner := "the invitation " + other.Name
+	if err := cmp.Or(checkDisjoint(inv.exclusive(), other.HubPrefixes(), owner), checkDisjoint(inv.HubPrefixes(), other.exclusive(), owner)); err != nil {
+		return suggestMap(err)
 	}
 	return nil
 }

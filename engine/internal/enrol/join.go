@@ -21,6 +21,7 @@ import (
 
 // JoinOptions describes a site's enrolment.
 type JoinOptions struct {
+	// Token may be zero at a site that has joined. Join then fetches what the hub has for the site now.
 	Token  Token
 	Config string // Config is the path of the file to create.
 	// Endpoint, if set, is dialled and saved instead of the token's. The hub's key stays pinned.
@@ -30,8 +31,7 @@ type JoinOptions struct {
 	// Forward, if set, makes a new configuration use userspace mode instead of a TUN interface. An
 	// entry without a server leads to the hub's broker.
 	Forward []config.Forward
-	// TLS makes the site answer TLS for the name of the hub's broker. A site that has already joined
-	// needs no Token for that.
+	// TLS makes the site answer TLS for the name of the hub's broker.
 	TLS bool
 	// Attached holds the addresses of the host's interfaces, with their prefix lengths. The tunnel
 	// must take neither these addresses nor a part of their networks.
@@ -66,6 +66,11 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 	}
 	if o.TLS {
 		if err := o.prepareTLS(); err != nil {
+			return nil, false, err
+		}
+	}
+	if !o.hasToken() {
+		if err := o.useSavedHub(); err != nil {
 			return nil, false, err
 		}
 	}
@@ -179,12 +184,12 @@ func (o *JoinOptions) request() request {
 	r.Addresses = r.Addresses[:min(len(r.Addresses), maxHostAddresses)]
 	r.LANs = r.LANs[:min(len(r.LANs), maxHostAddresses)]
 	switch {
-	case !o.TLS:
-		r.Secret = o.Token.secret[:]
-	case o.hasToken():
+	case !o.hasToken():
+		r.Joined = true
+	case o.TLS:
 		r.TLS = &tlsRequest{Secret: o.Token.secret[:]}
 	default:
-		r.TLS = new(tlsRequest)
+		r.Secret = o.Token.secret[:]
 	}
 	return r
 }
@@ -205,8 +210,12 @@ func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, re
 	}
 	if g, err = parseReply(answer.Message); err != nil {
 		refusal, refused := errors.AsType[*Refusal](err)
-		if o.TLS && refused && strings.Contains(refusal.Reason, errMalformed.Reason) {
+		isOldHub := refused && strings.Contains(refusal.Reason, errMalformed.Reason)
+		switch {
+		case isOldHub && o.TLS:
 			return nil, false, errHubLacksTLS
+		case isOldHub && !o.hasToken():
+			return nil, false, errors.New("joining without a token needs sheaf 0.4.0 or later on the hub")
 		}
 		return nil, refused && refusal.Temporary, err
 	}

@@ -23,29 +23,13 @@ private_key = %q
 client_auth = "request"
 `
 
-// prepareTLS finds the local obstacles to terminating TLS. If there is no token, it takes the hub's
-// address and key from the existing configuration.
+// prepareTLS finds the local obstacles to terminating TLS.
 func (o *JoinOptions) prepareTLS() error {
 	if !netstack.HasStack {
 		return errors.New("the slim build has no TLS server: join without --tls, or install the full build; the token was not used")
 	}
-	if err := sitecert.CheckDir(filepath.Dir(o.Config)); err != nil || o.hasToken() {
-		return err
-	}
-	cfg, err := config.Load(o.Config)
-	if err != nil {
-		return err
-	}
-	for _, p := range append(currentHubs(o.Config), cfg.Peers...) {
-		if keys := config.TunnelPeer(&p).Fingerprints; p.Endpoint != "" && len(keys) > 0 {
-			o.Token = Token{Hub: keys[0], Endpoint: p.Endpoint}
-			return nil
-		}
-	}
-	return fmt.Errorf("%s names no hub, so it is not the configuration of a site", o.Config)
+	return sitecert.CheckDir(filepath.Dir(o.Config))
 }
-
-func (o *JoinOptions) hasToken() bool { return o.Token.secret != secret{} }
 
 // ensureCertificate creates the site's certificate if it terminates TLS.
 func (o *JoinOptions) ensureCertificate(g *Grant) error {

@@ -62,7 +62,7 @@ func TestJoinedSiteAddsTLSWithoutAToken(t *testing.T) {
 	if !strings.HasPrefix(readText(t, o.Config), before) {
 		t.Error("other settings have changed")
 	}
-	_, err = parseReply(h.server.Handle(netip.IPv6Loopback(), tunnel.Fingerprint{1}, []byte(`{"tls":{}}`)))
+	_, err = parseReply(h.server.Handle(netip.IPv6Loopback(), tunnel.Fingerprint{1}, []byte(`{"joined":true}`)))
 	wantError(t, err, "key is unknown")
 }
 

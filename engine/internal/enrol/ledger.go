@@ -76,6 +76,12 @@ func openLedger(store Store, peersDir string) (*ledger, error) {
 // update brings the ledger in line with the peer directory and with the prefixes that are in
 // effect, and saves it. After an error, what is free is not known.
 func (l *ledger) update(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
+	err := l.refresh(now, inEffect)
+	return errors.Join(err, l.save())
+}
+
+// refresh is like update, but does not save. Commands use it, because only the gateway writes the ledger.
+func (l *ledger) refresh(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
 	files, err := readHoldings(l.peersDir, l.files)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !missing {
@@ -104,7 +110,7 @@ func (l *ledger) update(now time.Time, inEffect iter.Seq2[netip.Prefix, string])
 	undecided := func(name string) bool { return missing || files[name].guessed }
 	l.unsaved = follow(l.assigned.Names, names, now, func(name string, _ tenure) bool { return undecided(name) }) || l.unsaved
 	l.unsaved = follow(l.assigned.Prefixes, prefixes, now, func(_ netip.Prefix, t tenure) bool { return undecided(t.Peer) }) || l.unsaved
-	return errors.Join(unknown, l.save())
+	return unknown
 }
 
 // follow enters what is held now, and releases the rest unless keep objects. It reports whether

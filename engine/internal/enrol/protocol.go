@@ -21,14 +21,16 @@ type request struct {
 	// TLS is set if the site wants to terminate TLS. Secret is then empty, so that a hub that does not
 	// know this field refuses the request before it takes a use.
 	TLS *tlsRequest `json:"tls,omitempty"`
+	// Joined is set if the site has no token, and asks for the current grant of its key.
+	Joined bool `json:"joined,omitempty"`
 	siteHost
 }
 
 type tlsRequest struct {
-	Secret []byte `json:"secret,omitempty"` // Secret is empty if the site has already joined.
+	Secret []byte `json:"secret"`
 }
 
-// errMalformed is also what releases before 0.4.0 answer to a request with TLS.
+// errMalformed is also what releases before 0.4.0 answer to a request with TLS or Joined.
 var errMalformed = refusef("the request is malformed")
 
 // parseRequest returns a valid request, with any secret in Secret.
@@ -39,14 +41,11 @@ func parseRequest(message []byte) (r request, err error) {
 	if r.TLS != nil {
 		r.Secret = r.TLS.Secret
 	}
-	if len(r.Secret) != len(secret{}) && !r.hasJoined() {
+	if len(r.Secret) != len(secret{}) && !r.Joined {
 		return r, errMalformed
 	}
 	return r, nil
 }
-
-// hasJoined reports whether the site relies on its key instead of a token.
-func (r *request) hasJoined() bool { return r.TLS != nil && len(r.TLS.Secret) == 0 }
 
 // fit is like [siteHost.fit], and also checks that the site can terminate TLS if it wants to.
 func (r *request) fit(g *Grant) error {

@@ -56,6 +56,8 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 	c.repeated = !o.hasToken() || strings.Contains(c.text, string(origin(o.Token, key)))
 	switch err := c.load(o, keyPath); {
 	case err == nil:
+	case !o.hasToken():
+		return nil, fmt.Errorf("%s cannot be updated, because %w", o.Config, err)
 	case c.repeated && o.Endpoint == "" && !o.TLS:
 		c.cfg = nil
 	default:
@@ -90,6 +92,23 @@ func (c *siteConfig) load(o *JoinOptions, keyPath string) (err error) {
 	trial.set(configedit.PeerTable(c.hub), "endpoint", nil, "")
 	return trial.err
 }
+
+// useSavedHub takes the hub's address and key from the existing configuration, in place of a token.
+func (o *JoinOptions) useSavedHub() error {
+	cfg, err := config.Load(o.Config)
+	if err != nil {
+		return err
+	}
+	for _, p := range append(currentHubs(o.Config), cfg.Peers...) {
+		if keys := config.TunnelPeer(&p).Fingerprints; p.Endpoint != "" && len(keys) > 0 {
+			o.Token = Token{Hub: keys[0], Endpoint: p.Endpoint}
+			return nil
+		}
+	}
+	return fmt.Errorf("%s names no hub, so it is not the configuration of a site", o.Config)
+}
+
+func (o *JoinOptions) hasToken() bool { return o.Token.secret != secret{} }
 
 // findHub returns the index of the peer that has the token's key, or else its endpoint, or -1.
 func (o *JoinOptions) findHub(peers []config.Peer) int {
@@ -157,7 +176,11 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 	if !c.repeated || o.Endpoint != "" {
 		e.set(configedit.PeerTable(c.hub), "endpoint", []string{hub.Endpoint}, t.Endpoint)
 	}
-	if !o.hasToken() || c.repeated && !c.renumbered(g) {
+	if !o.hasToken() {
+		e.text = g.note().Update(e.text)
+		return e
+	}
+	if c.repeated && !c.renumbered(g) {
 		return e
 	}
 	if !pins(hub, t) {

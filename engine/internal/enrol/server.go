@@ -213,7 +213,7 @@ func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) 
 	if err != nil {
 		return nil, err
 	}
-	if req.hasJoined() {
+	if req.Joined {
 		return s.currentGrant(key)
 	}
 	store, id := s.store(), secret(req.Secret).id()

@@ -122,7 +122,7 @@ func (g *Grant) checkTLS() error {
 	return nil
 }
 
-// currentGrant answers a site that has joined earlier and now wants to terminate TLS. Its key takes the
+// currentGrant answers a site that has joined earlier and asks what it has now. Its key takes the
 // place of a token, and nothing changes at the hub. The caller holds mu.
 func (s *Server) currentGrant(key tunnel.Fingerprint) (*Grant, error) {
 	name := s.roster.NameOf(key)

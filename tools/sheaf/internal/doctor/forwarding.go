@@ -119,8 +119,11 @@ func terminates(cfg *engine.Config, server netip.AddrPort) bool {
 // and the tunnel.
 func (d *doctor) checkForwarding() {
 	t := d.transit()
+	_, hasJoined := d.joinNote()
 	switch {
 	case t.needed():
+	case hasJoined: // Only the hub knows whether it has added a LAN since.
+		d.skip("forwarding", `not checked: the site had no LAN when it joined; after "sheaf peer add-subnet" on the hub, run "sheaf join --refresh" here`)
 	case t.unknown:
 		d.skip("forwarding", "not checked: the configuration does not say whether other hosts use the tunnel")
 	default:

@@ -23,7 +23,7 @@ func TestForwardingDependsOnThisSide(t *testing.T) {
 		forwarding, firewall string
 	}{
 		"site with a LAN":              {"10.99.0.2", lan, false, off, "FAIL"},
-		"site without a LAN":           {"10.2.0.0/24", configedit.JoinNote{}.String(), true, unneeded, ""},
+		"site without a LAN":           {"10.2.0.0/24", configedit.JoinNote{}.String(), true, "skip forwarding not checked: the site had no LAN", ""},
 		"earlier site":                 {"10.99.0.2", "", false, "skip forwarding", ""},
 		"earlier site on a router":     {"10.99.0.2", "", true, off, "warn"},
 		"broker on the tunnel address": {"10.2.0.0/24", "reach = ['10.99.0.1:1883']", true, unneeded, ""},

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/internal/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -152,7 +151,7 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 	}
 	fmt.Fprintf(w, "\nThis token lets %s join at %s until %s. Keep it secret.\nOn the site, run: sudo sheaf join TOKEN\n",
 		display.Count(uint64(c.terms.Uses), "site"), token.Endpoint, c.terms.Expires.Format(timeLayout))
-	c.host.WriteRoutes(w, c.hubLANs(cfg.Enrol), c.terms.HubPrefixes())
+	c.host.WriteRoutes(w, c.host.HubLANs(config.List(cfg.Enrol.Routes), config.List(cfg.Enrol.Pool)), c.terms.HubPrefixes())
 	return nil
 }
 
@@ -177,18 +176,6 @@ func revoke(cfg *engine.Config, store engine.InvitationStore, nameOrID string) (
 		err = errors.Join(err, siteidentity.StoreOf(cfg).Delete(siteidentity.Invitation(id, "", time.Time{})))
 	}
 	return ids, err
-}
-
-// hubLANs returns the routes of sites that lead beyond the hubs' own hosts.
-func (c *inviteCommand) hubLANs(e *engine.Enrol) (lans []netip.Prefix) {
-	for _, r := range e.Routes {
-		inPool := slices.ContainsFunc(e.Pool, func(pool engine.Prefix) bool { return pool.Contains(r.Addr()) })
-		isOwn := slices.ContainsFunc(c.host.Attached, func(own netip.Prefix) bool { return r.IsSingleIP() && own.Addr() == r.Addr() })
-		if !inPool && !isOwn {
-			lans = append(lans, r.Prefix)
-		}
-	}
-	return lans
 }
 
 func (c *inviteCommand) writeList(w io.Writer, cfg *engine.Config, store engine.InvitationStore) error {

@@ -34,6 +34,7 @@ type joinCommand struct {
 	yes          bool
 	forward      []engine.Forward
 	tls          bool
+	refresh      bool
 	up           bool
 	allowOverlap bool
 	runGateway   Runner
@@ -66,6 +67,9 @@ With --tls, the site answers for the name of the hub's broker, for devices that 
 drop TLS. join writes tls-ca.crt beside the configuration, and prints what the devices
 need. A site that has already joined can add this without a token.
 
+With --refresh, a site that has joined asks the hub for its current LANs and routes,
+and sets up this host for them. Use it after "sheaf peer add-subnet" on the hub.
+
 With --up, join runs the gateway itself, and does not set up the host. This suits a
 container, because the same command works without a token once the site has joined.
 
@@ -86,10 +90,14 @@ and 2 after any other error, such as a refused token.`,
 	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "maximum time to try to enrol, and then to check the path")
 	f.Func("forward", "forward a local port to the broker or a server, as `[HOST:]PORT[=ADDR:PORT]`; may be repeated", c.addForward)
 	f.BoolVar(&c.tls, "tls", false, "answer TLS for the broker's name, for devices that cannot drop TLS")
+	f.BoolVar(&c.refresh, "refresh", false, "set up this host for the site's current LANs and routes; needs no token")
 	f.BoolVar(&c.up, "up", false, "run the gateway, and join first unless the site has already joined")
 	f.BoolVar(&c.allowOverlap, "allow-overlap", false, "accept routes that lie inside this host's networks, although they cut off the hosts there")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
 	cmd.MarkFlagsMutuallyExclusive("up", "yes")
+	for _, other := range []string{"up", "suffix", "forward"} {
+		cmd.MarkFlagsMutuallyExclusive("refresh", other)
+	}
 	c.bind(cmd, host, c.run)
 	return cmd
 }
@@ -193,7 +201,7 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.G
 	defer cancel()
 	w := cmd.OutOrStdout()
 	if token.Endpoint == "" {
-		fmt.Fprintln(w, "Asking the hub for the broker's name.")
+		fmt.Fprintln(w, "Asking the hub for this site's current settings.")
 	} else {
 		fmt.Fprintf(w, "Joining the hub at %s.\n", cmp.Or(c.endpoint, token.Endpoint))
 	}

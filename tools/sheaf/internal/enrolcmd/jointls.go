@@ -51,7 +51,7 @@ func (c *joinCommand) explainTLS(w io.Writer, g *engine.Grant) error {
 	} else {
 		explainResolution(w, name, servers[0].Addr().String())
 		if len(g.Subnets) == 0 {
-			fmt.Fprintln(w, "Only clients on this host can connect, because the site was invited without --subnet.")
+			fmt.Fprintf(w, "Only clients on this host can connect. To add its LAN, run on the hub: sudo sheaf peer add-subnet %s PREFIX\n", g.Name)
 		}
 	}
 	isDialledByName := func(p engine.Peer) bool {

@@ -49,7 +49,7 @@ func TestJoinSaysWhatTLSDevicesNeed(t *testing.T) {
 	var g engine.Grant
 	clitest.Must(t, json.Unmarshal([]byte(grant), &g))
 	for tables, wants := range map[string][]string{
-		tunTable:                     {"tls-ca.crt", "10.99.0.1 broker.test", "address=/broker.test/10.99.0.1", "without --subnet", "--endpoint"},
+		tunTable:                     {"tls-ca.crt", "10.99.0.1 broker.test", "address=/broker.test/10.99.0.1", "sheaf peer add-subnet", "--endpoint"},
 		forward + "'10.99.0.1:8883'": {"127.0.0.1 broker.test", "port 18883"},
 		forward + "'10.99.0.1:1883'": {"No local port"},
 	} {

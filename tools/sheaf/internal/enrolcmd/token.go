@@ -28,6 +28,10 @@ var errNoToken = errors.New("there is no token")
 func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
 	text, variable, path := strings.Join(args, ""), os.Getenv(tokenVariable), os.Getenv(tokenFileVariable)
 	switch {
+	case c.refresh && len(args) > 0:
+		return engine.Token{}, errors.New("--refresh takes no token")
+	case c.refresh:
+		return engine.Token{}, nil
 	case text == "-":
 	case len(args) > 0:
 		return engine.ParseToken(text)

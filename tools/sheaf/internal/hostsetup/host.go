@@ -169,6 +169,18 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 	return started, err
 }
 
+// HubLANs returns those of the sites' routes that lead beyond this host and the pool of tunnel addresses.
+func (h *Host) HubLANs(routes, pool []netip.Prefix) (lans []netip.Prefix) {
+	for _, r := range routes {
+		inPool := slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(r.Addr()) })
+		isOwn := slices.ContainsFunc(h.Attached, func(own netip.Prefix) bool { return r.IsSingleIP() && own.Addr() == r.Addr() })
+		if !inPool && !isOwn {
+			lans = append(lans, r)
+		}
+	}
+	return lans
+}
+
 // WriteRoutes prints the routes that lead from the LANs through this host to remote prefixes.
 func (h *Host) WriteRoutes(w io.Writer, lans, remote []netip.Prefix) {
 	for _, lan := range lans {

@@ -1,0 +1,26 @@
+package enrol
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"sheaf/engine/config"
+	"sheaf/internal/configedit"
+)
+
+func TestJoinWithoutATokenRecordsANewLAN(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(h.server.Handle)
+	g, _, err := Join(t.Context(), o)
+	must(t, err)
+	p, err := h.server.roster.FilePeer(g.Name)
+	must(t, err)
+	lan := netip.MustParsePrefix("192.168.7.0/24")
+	p.Allowed = append(p.Allowed, config.Prefix{Prefix: lan})
+	_, _, err = Join(t.Context(), JoinOptions{Config: o.Config})
+	must(t, err)
+	if note, _ := configedit.ParseJoinNote(readText(t, o.Config)); !slices.Contains(note.LANs, lan) {
+		t.Errorf("the site has recorded %v", note.LANs)
+	}
+}
