@@ -51,16 +51,16 @@ var layers = map[string]string{
 
 	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
 
-	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials",
+	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials internal/setting",
 	"tools/sheaf/internal/replaycmd": "internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
-	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel",
+	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel internal/setting",
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/setting engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/configedit internal/setting engine engine/config engine/status tunnel",
-	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/setting engine engine/status",
+	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/setting engine engine/status tools/sheaf/internal/hostsetup engine/config",
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
@@ -89,7 +89,7 @@ var layers = map[string]string{
 	"engine/internal/advice":            "internal/estimate engine/thin engine/status internal/split/ parsers parsers/ip tunnel",
 	"engine/internal/topics":            "engine/internal/monitor engine/aggregate engine/aggregate/codec engine/aggregate/seal parsers parsers/ip",
 	"engine/internal/conntrack":         "engine/internal/probe parsers parsers/ip",
-	"internal/setting":                  "internal/binding internal/configedit engine/aggregate engine/bill engine/config engine/status tunnel",
+	"internal/setting":                  "internal/binding internal/configedit engine/aggregate engine/bill engine/config engine/status tunnel parsers",
 	"engine/internal/limit":             "engine/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":           "engine/internal/packet engine/internal/probe engine/status parsers/ip tunnel",
 	"engine/internal/verdict":           "engine/internal/probe engine/internal/conntrack engine/internal/monitor engine/internal/split engine/status tunnel",

@@ -27,6 +27,9 @@ type Sites struct {
 	Split    *SiteSplit `toml:"split"`
 	// Protocols is added to each site's own list, and to the hub's. The table of a peer cannot have it.
 	Protocols []string `toml:"protocols" input:"keyword"`
+	// Reach lists subnets and servers that the hub adds to each site's own reach, and to its routes.
+	// The list of a peer is added to the fleet's.
+	Reach []string `toml:"reach" input:"keyword"`
 }
 
 // SiteSplit is the [sites.split] table. Its keys are those of [Split], and Enabled defaults to true.
@@ -56,7 +59,7 @@ func (s *Sites) Check(name string) error {
 			return fmt.Errorf("[[%s.hub]] %d: %w", name, i+1, err)
 		}
 	}
-	if err := cmp.Or(CheckEnrolPrefixes("routes", List(s.Routes)), s.Profile.Check(), s.checkProtocols(name)); err != nil {
+	if err := cmp.Or(CheckEnrolPrefixes("routes", List(s.Routes)), s.Profile.Check(), s.checkProtocols(name), s.checkReach()); err != nil {
 		return fmt.Errorf("[%s]: %w", name, err)
 	}
 	t := s.Split
@@ -85,6 +88,25 @@ func (s *Sites) checkProtocols(name string) error {
 	}
 	_, err := binding.Registry(s.Protocols)
 	return err
+}
+
+// checkReach accepts only destinations for which a site can be given a route.
+func (s *Sites) checkReach() error {
+	if len(s.Reach) > MaxEnrolPrefixes {
+		return fmt.Errorf("reach: expected at most %d entries", MaxEnrolPrefixes)
+	}
+	for _, entry := range s.Reach {
+		route, err := parsePrefix(entry)
+		if server, _ := netip.ParseAddrPort(entry); server.Port() != 0 && server.Addr().Zone() == "" {
+			route = netip.PrefixFrom(server.Addr(), server.Addr().BitLen())
+		} else if err != nil {
+			return fmt.Errorf("reach: %q is invalid: expected a prefix like 10.3.0.0/24, an address, or ADDR:PORT", entry)
+		}
+		if err := CheckEnrolPrefixes("reach", []netip.Prefix{route}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkHub validates one hub, and compares it with those before it.

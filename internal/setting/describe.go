@@ -54,7 +54,9 @@ type layer struct {
 func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	fleet := sitesLayer(SourceFleet, hub.Sites)
 	fleet.putBill(hub.PeerBudget, hub.Price, hub.BillingDay)
-	peer = cmp.Or(peer, new(config.Peer))
+	if peer == nil {
+		peer = &config.Peer{Reach: cmp.Or(hub.Enrol, new(config.Enrol)).Reach}
+	}
 	site := siteLayer(peer)
 	hubs := fleet
 	if peer.Site != nil && peer.Site.Hubs != nil { // A site's list replaces the fleet's as a whole.
@@ -70,6 +72,7 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 		}
 	}
 	all := resolve(site, fleet)
+	completeAccess(all, AccessOf(hub, peer.Site), peer.Reach)
 	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage })
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
 		if Table(key) == tableHub {
@@ -79,12 +82,27 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	return all
 }
 
+// completeAccess puts all of a site's destinations and routes in place of those that its settings list.
+func completeAccess(all []status.Setting, a Access, ownReach []string) {
+	for i := range all {
+		switch s := &all[i]; {
+		case s.Key == KeyReach:
+			s.Value = list(a.Reach(ownReach))
+		case s.Key == KeyRoutes && (s.Value == "" || a.addsRoutes()):
+			s.Value = list(texts(a.Routes()))
+			if s.Source == SourceDefault && a.addsRoutes() {
+				s.Source = Find(all, KeyReach).Source
+			}
+		}
+	}
+}
+
 // Overrides reports whether a peer has its own value for a key that [Describe] lists.
 func Overrides(peer *config.Peer, key string) bool {
 	if Table(key) == tableHub {
 		return peer.Site != nil && peer.Site.Hubs != nil
 	}
-	return siteLayer(peer).values[key] != ""
+	return key != KeyReach && siteLayer(peer).values[key] != "" // A site's reach adds to the fleet's.
 }
 
 // DescribeLocal returns the settings that a gateway uses itself. The configuration inEffect is its own
@@ -107,7 +125,7 @@ func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 }
 
 func resolveLocal(layers ...layer) []status.Setting {
-	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return s.Key == keyRoutes || s.Key == keySerial })
+	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return s.Key == KeyReach || s.Key == KeyRoutes || s.Key == keySerial })
 }
 
 // resolve takes each key's value from the first layer that has one, or else gives it its default.
@@ -167,7 +185,8 @@ func sitesLayer(source string, s *config.Sites) layer {
 	split := cmp.Or(s.Split, new(config.SiteSplit))
 	l := layer{source, map[string]string{
 		keyProfile: string(s.Profile), "window": duration(s.Window), "quiet": duration(s.Quiet),
-		"ack_wait": duration(s.AckWait), "ping_wait": duration(s.PingWait), keyRoutes: list(s.Routes), keyProtocols: list(s.Protocols),
+		"ack_wait": duration(s.AckWait), "ping_wait": duration(s.PingWait),
+		KeyReach: list(s.Reach), KeyRoutes: list(s.Routes), keyProtocols: list(s.Protocols),
 		"split.window": duration(split.Window), "split.confirm_window": duration(split.ConfirmWindow),
 		"split.urgent": list(split.Urgent), "split.server": list(split.Servers), keyHeartbeat: duration(split.Heartbeat),
 	}}

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"sheaf/engine/config"
-	"sheaf/internal/binding"
 	"sheaf/internal/configedit"
 )
 
@@ -18,17 +18,13 @@ type editor struct {
 	err  error
 	// hubs lists the scope's own hub tables in the order of the text.
 	hubs []config.EnrolHub
-	// protocols is the scope's own list in the text.
-	protocols []string
+	// lists has the list keys that earlier changes have written. Nil stands for a removed key.
+	lists map[string][]string
 }
 
 func newEditor(f *File) *editor {
-	e := &editor{file: f, text: f.text}
+	e := &editor{file: f, text: f.text, lists: map[string][]string{}}
 	e.hubs = append(e.hubs, e.sites().Hubs...)
-	e.protocols = e.sites().Protocols
-	if f.scope.Local {
-		e.protocols = f.cfg.Protocols
-	}
 	return e
 }
 
@@ -87,7 +83,7 @@ func (e *editor) apply(c Change) {
 	switch {
 	case scope.Site != "" && (c.Key == keyDay || c.Key == keyProtocols):
 		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))
-	case scope.Local && (c.Key == tableHub || c.Key == keyRoutes || c.Key == keySerial):
+	case scope.Local && (c.Key == tableHub || c.Key == KeyRoutes || c.Key == KeyReach || c.Key == keySerial):
 		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
 	case !scope.Local && c.Key == KeyPage:
 		e.fail(errors.New("http is this gateway's own status page: set it without --site and without the sites' keys"))
@@ -95,8 +91,8 @@ func (e *editor) apply(c Change) {
 		e.applyHub(c)
 	case scope.Local && c.Key == keyEnabled:
 		e.switchLocalSplit(c.value == "true")
-	case c.Key == keyProtocols:
-		e.addProtocols(c.items())
+	case slices.Contains(editableLists, c.Key):
+		e.editList(c)
 	case c.Removes():
 		e.remove(c.Key)
 	default:
@@ -126,20 +122,6 @@ func (e *editor) remove(key string) {
 	if table := e.path(tableSplit); key == keyEnabled && configedit.IsEmpty(e.text, table) { // An empty table would mean on.
 		e.unset(table)
 	}
-}
-
-// addProtocols adds to the list, so that naming one broker does not drop another. No items remove the list.
-func (e *editor) addProtocols(items []string) {
-	if len(items) == 0 {
-		e.protocols = nil
-		e.remove(keyProtocols)
-		return
-	}
-	if _, err := binding.Registry(items); err != nil {
-		e.fail(err)
-	}
-	e.protocols = binding.Add(e.protocols, items...)
-	e.set(keyProtocols, quoteList(e.protocols))
 }
 
 // switchLocalSplit adds or removes the [split] table, which has no key for that.

@@ -111,6 +111,14 @@ func (f *File) Settings() []status.Setting {
 	return Describe(f.cfg, f.peer)
 }
 
+// Access returns what the text gives to the sites in the scope.
+func (f *File) Access() Access {
+	if f.peer == nil {
+		return AccessOf(f.cfg, nil)
+	}
+	return AccessOf(f.cfg, f.peer.Site)
+}
+
 // position matches the start of a parser's error. It refers to a text that the user never sees.
 var position = regexp.MustCompile(`^(configuration: )?line \d+: `)
 
@@ -123,6 +131,12 @@ func (f *File) Change(changes []Change) error {
 	}
 	if err := f.adopt(e); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Key == KeyReach && c.op == opAdd }) {
+		access := f.Access()
+		if _, err := access.extendRoutes(access.listedRoutes()); err != nil {
+			return err
+		}
 	}
 	setsSerial := slices.ContainsFunc(changes, func(c Change) bool { return c.Key == keySerial })
 	if f.HasSeveralHubs() && !setsSerial && !slices.Equal(sent(before), sent(f.Settings())) {

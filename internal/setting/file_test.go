@@ -111,7 +111,10 @@ var samples = map[string]string{
 func TestEveryKeyIsSetAndUnset(t *testing.T) {
 	for scope, source := range map[Scope]string{fleet: SourceFleet, inFile: SourceSite, inTable: SourceSite, local: SourceLocal} {
 		for _, k := range keys {
-			if scope.Site != "" && (k.name == keyDay || k.name == keyProtocols) || scope.Local && (k.name == keyRoutes || k.name == keySerial) {
+			if k.name == KeyReach { // It takes only += and -=, which TestReachIsAddedAndTakenBack covers.
+				continue
+			}
+			if scope.Site != "" && (k.name == keyDay || k.name == keyProtocols) || scope.Local && (k.name == KeyRoutes || k.name == keySerial) {
 				continue
 			}
 			if !scope.Local && k.name == KeyPage {

@@ -33,12 +33,17 @@ const (
 	kindWords // A list whose items contain no spaces, which can therefore separate them.
 )
 
+// These keys make up a site's [Access].
+const (
+	KeyReach  = "reach"
+	KeyRoutes = "routes"
+)
+
 // These keys and tables need special care.
 const (
 	keyProfile   = "profile"
 	keyEnabled   = "split.enabled"
 	keyHeartbeat = "split.heartbeat"
-	keyRoutes    = "routes"
 	keyProtocols = "protocols"
 	keySerial    = "serial"
 	keyBudget    = "budget"
@@ -61,7 +66,7 @@ var keys = []key{
 	{keyProfile, kindText}, {"window", kindText}, {"quiet", kindText}, {"ack_wait", kindText}, {"ping_wait", kindText},
 	{keyEnabled, kindBool}, {"split.window", kindText}, {"split.confirm_window", kindText},
 	{"split.urgent", kindList}, {"split.server", kindWords}, {keyHeartbeat, kindText},
-	{keyProtocols, kindWords}, {keyRoutes, kindWords}, {keySerial, kindNumber},
+	{keyProtocols, kindWords}, {KeyReach, kindWords}, {KeyRoutes, kindWords}, {keySerial, kindNumber},
 	{keyBudget, kindText}, {keyPrice, kindText}, {keyDay, kindNumber},
 	{KeyPage, kindPage},
 }
@@ -95,6 +100,7 @@ type Change struct {
 	hub, field string
 	// value is TOML. It is empty for a removal.
 	value string
+	op    operator
 }
 
 // Removes reports whether the change removes its key.
@@ -110,13 +116,15 @@ func (c Change) items() []string {
 // Covers reports whether the change is about a key that [Describe] lists.
 func (c Change) Covers(key string) bool { return key == c.Key || Table(key) == c.Key }
 
-// ParseSet parses an argument of the form KEY=VALUE.
+// ParseSet parses an argument of the form KEY=VALUE, KEY+=ITEMS or KEY-=ITEMS.
 func ParseSet(argument string) (Change, error) {
 	name, value, ok := strings.Cut(argument, "=")
 	if !ok {
 		return Change{}, fmt.Errorf("%q: expected KEY=VALUE, in quotes if it contains spaces", argument)
 	}
+	name, op := cutOperator(name)
 	c, kind, err := parseKey(name)
+	c.op = op
 	switch {
 	case err != nil:
 		return c, err
@@ -127,6 +135,9 @@ func ParseSet(argument string) (Change, error) {
 	}
 	if c.value, err = kind.literal(strings.TrimSpace(value)); err != nil {
 		return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)
+	}
+	if err := c.checkOperator(); err != nil {
+		return c, fmt.Errorf("%q: %w", argument, err)
 	}
 	if kind == kindText && c.Key != tableHub { // A file only warns of this, but here the user can correct it.
 		if err := quantity.CheckPoints(unquote(value)); err != nil {

@@ -36,14 +36,17 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 		}
 		reasons = append(reasons, windowLimits(all, heartbeat, keys)...)
 	}
-	if Find(all, keyRoutes).Value == emptyList && isNamed(keyRoutes) {
+	if Find(all, KeyRoutes).Value == emptyList && isNamed(KeyRoutes) {
 		reasons = append(reasons, "an empty list leaves the site the routes of its own file")
 	}
-	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(keyRoutes) {
-		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and "))
+	if unrouted := unroutedDestinations(AccessOf(hub, peer.Site)); len(unrouted) > 0 && isNamed(KeyReach) {
+		reasons = append(reasons, "the hub sends no route to "+strings.Join(unrouted, " and ")+", so the site's own file needs one")
+	}
+	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(KeyRoutes) {
+		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=PREFIX")`)
 	}
 	if refused := unreachablePorts(hub, peer); len(refused) > 0 && isNamed(keyProtocols) {
-		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and "))
+		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=ADDR:PORT")`)
 	}
 	return reasons
 }
@@ -72,9 +75,15 @@ func windowLimits(all []status.Setting, heartbeat time.Duration, keys []string) 
 	return reasons
 }
 
+// unroutedDestinations returns the added destinations for which the hub cannot give a site a route.
+func unroutedDestinations(a Access) []string {
+	routes := a.Routes()
+	return slices.DeleteFunc(a.added(), func(destination string) bool { return isCovered(RouteTo(destination), routes) })
+}
+
 // unreachableRoutes returns the routes of a site for which the hub is certain to refuse its connections.
 func unreachableRoutes(hub *config.Config, peer *config.Peer) (refused []string) {
-	reach, _ := config.ParseReach(peer.Reach) // The configuration has been validated.
+	reach, _ := config.ParseReach(AccessOf(hub, peer.Site).Reach(peer.Reach)) // The configuration has been validated.
 	if reach.Local || reach.Gateway || reach.Peers {
 		return nil // What these cover depends on the hub's networks.
 	}
@@ -98,7 +107,7 @@ func unreachableRoutes(hub *config.Config, peer *config.Peer) (refused []string)
 
 // unreachablePorts names the fleet's brokers' ports on which the hub is certain to refuse a site's connections.
 func unreachablePorts(hub *config.Config, peer *config.Peer) (refused []string) {
-	reach, _ := config.ParseReach(peer.Reach) // The configuration has been validated.
+	reach, _ := config.ParseReach(AccessOf(hub, peer.Site).Reach(peer.Reach)) // The configuration has been validated.
 	if hub.Sites == nil || reach.Local || reach.Gateway || reach.Peers || len(reach.Prefixes) > 0 {
 		return nil
 	}

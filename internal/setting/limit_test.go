@@ -22,7 +22,9 @@ func TestLimits(t *testing.T) {
 		{"sites.split.window = '10s'", "site.split.enabled = false", "split.enabled", ""},
 		{"split = {}", "", "split", "the hub's own [split] table keeps split mode on if the site has that table too"},
 		{"", "", "split", ""},
-		{"sites.routes = ['10.99.0.1', '10.2.0.0/24', '10.3.0.0/24']", "reach = ['10.2.0.10:1883']", "routes", "the site's reach at the hub excludes 10.3.0.0/24"},
+		{"sites.routes = ['10.99.0.1', '10.2.0.0/24', '10.3.0.0/24']", "reach = ['10.2.0.10:1883']", "routes", "the site's reach at the hub excludes 10.3.0.0/24 (see \"sheaf set reach+=PREFIX\")"},
+		{"sites.routes = ['10.3.0.0/24']\nsites.reach = ['10.3.0.7:80']", "reach = []", "routes", ""},
+		{"sites.reach = ['10.3.0.0/24']", "", "reach", "the hub sends no route to 10.3.0.0/24, so the site's own file needs one"},
 		{"sites.routes = ['10.3.0.0/24']", "reach = ['10.2.0.0/16']\nsite.routes = ['10.2.0.0/24']", "routes", ""},
 		{"sites.routes = ['10.3.0.0/24']", "", "routes", ""},
 		{"sites.routes = []", "", "routes", "an empty list leaves the site the routes of its own file"},
@@ -40,7 +42,7 @@ func TestLimits(t *testing.T) {
 func TestReachLimitsANamedPort(t *testing.T) {
 	hub := &config.Config{Sites: &config.Sites{Protocols: []string{"mqtt@11883"}}}
 	for reach, want := range map[string]string{
-		"10.2.0.10:1883": "the site's reach at the hub excludes port 11883", "10.2.0.10:11883": "", "10.2.0.0/24": "", "gateway": "",
+		"10.2.0.10:1883": "the site's reach at the hub excludes port 11883 (see \"sheaf set reach+=ADDR:PORT\")", "10.2.0.10:11883": "", "10.2.0.0/24": "", "gateway": "",
 	} {
 		if got := strings.Join(Limits(hub, &config.Peer{Reach: []string{reach}}, []string{keyProtocols}), ""); got != want {
 			t.Errorf("%s: got %q", reach, got)

@@ -21,7 +21,7 @@ func (f *File) Subnets() []Subnet {
 	all := f.mappings()
 	for _, p := range config.List(f.peer.Allowed) {
 		isMapped := slices.ContainsFunc(all, func(s Subnet) bool { return s.AtHub == p })
-		isTunnelAddress := f.cfg.Enrol != nil && p.IsSingleIP() && isCovered(p, f.cfg.Enrol.Pool)
+		isTunnelAddress := f.cfg.Enrol != nil && p.IsSingleIP() && isCovered(p, config.List(f.cfg.Enrol.Pool))
 		if !isMapped && !isTunnelAddress {
 			all = append(all, Subnet{p, p})
 		}
@@ -100,6 +100,6 @@ func parsePrefix(text string) netip.Prefix {
 }
 
 // isCovered reports whether p lies within one of the prefixes.
-func isCovered(p netip.Prefix, by config.Prefixes) bool {
-	return slices.ContainsFunc(by, func(outer config.Prefix) bool { return outer.Bits() <= p.Bits() && outer.Contains(p.Addr()) })
+func isCovered(p netip.Prefix, by []netip.Prefix) bool {
+	return slices.ContainsFunc(by, func(outer netip.Prefix) bool { return outer.Bits() <= p.Bits() && outer.Contains(p.Addr()) })
 }

@@ -3,9 +3,11 @@ package main
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"sheaf/engine/config"
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
 )
@@ -70,5 +72,25 @@ func TestSubnetsOfASiteAreLimited(t *testing.T) {
 	h.addSite(1, "")
 	for i := range config.MaxEnrolPrefixes + 1 {
 		h.sheaf(fmt.Sprintf("peer add-subnet site-1 198.18.%d.0/24", i), i < config.MaxEnrolPrefixes)
+	}
+}
+
+func TestSetRoutesNamesThoseThatItDrops(t *testing.T) {
+	h := newStoppedHub(t, "")
+	h.sheaf("set", true, "routes 10.99.0.1/32 default")
+	h.sheaf("set routes=10.3.0.0/24", true, "no longer include 10.99.0.1/32", "sudo sheaf set routes+=10.99.0.1/32")
+	h.sheaf("set routes+=10.99.0.1/32", true, "routes 10.3.0.0/24,10.99.0.1/32")
+}
+
+func TestSetReachPermitsAndRoutes(t *testing.T) {
+	f := newTestFleet(t, consent, "")
+	clitest.WriteText(t, f.Broker, strings.Replace(clitest.ReadText(t, f.Broker), "[terminate]", "reach = []\n[terminate]", 1))
+	f.run(f.Broker, "set routes=10.2.0.0/24", cli.ExitOK, "reach at the hub excludes 10.2.0.0/24")
+	f.run(f.Broker, "set reach+=10.2.0.0/24,10.3.0.0/24", cli.ExitOK, "In effect: 1 site")
+	f.connect()
+	f.run(f.Clients, "route list", cli.ExitOK, "10.2.0.0/24", "10.3.0.0/24")
+	f.run(f.Broker, "set --unset reach", cli.ExitOK, "In effect: 1 site")
+	if routes := f.run(f.Clients, "route list", cli.ExitOK); strings.Contains(routes, "10.3.0.0/24") {
+		t.Errorf("the site still has:\n%s", routes)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
+	"sheaf/internal/setting"
 	"sheaf/tunnel"
 )
 
@@ -129,7 +130,7 @@ func Invite(cfg *config.Config, peers []config.Peer, attached []netip.Prefix, in
 	if err := cmp.Or(inv.check(), checkNoLoop(inv.Routes, e.Endpoint)); err != nil {
 		return Token{}, err
 	}
-	if err := cmp.Or(inv.checkHub(e, attached), inv.checkPeers(peers)); err != nil {
+	if err := cmp.Or(inv.checkHub(cfg, attached), inv.checkPeers(peers)); err != nil {
 		return Token{}, err
 	}
 	return inv.issue(cfg)
@@ -161,14 +162,15 @@ func suggestMap(conflict error) error {
 	return fmt.Errorf("%w: choose another subnet, or use --map with a free range", conflict)
 }
 
-func (inv *Invitation) checkHub(e *config.Enrol, attached []netip.Prefix) error {
+func (inv *Invitation) checkHub(cfg *config.Config, attached []netip.Prefix) error {
+	routes := setting.AccessOf(cfg, nil).ExtendRoutes(inv.Routes)
 	all := slices.Concat(inv.Subnets, inv.Map)
-	if err := checkDisjoint(all, config.List(e.Pool), "the tunnel addresses"); err != nil {
+	if err := checkDisjoint(all, config.List(cfg.Enrol.Pool), "the tunnel addresses"); err != nil {
 		return fmt.Errorf("%w: choose another prefix", err)
 	}
 	for _, p := range all {
-		if i := slices.IndexFunc(inv.Routes, func(route netip.Prefix) bool { return covers(p, route) }); i >= 0 {
-			return fmt.Errorf("%v contains %v, which sites must route to the hub: choose another prefix", p, inv.Routes[i])
+		if i := slices.IndexFunc(routes, func(route netip.Prefix) bool { return covers(p, route) }); i >= 0 {
+			return fmt.Errorf("%v contains %v, which sites must route to the hub: choose another prefix", p, routes[i])
 		}
 	}
 	if err := checkDisjoint(inv.HubPrefixes(), attached, "this host"); err != nil {

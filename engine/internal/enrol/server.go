@@ -338,17 +338,19 @@ func (s *Server) commit(id string, inv *Invitation, key tunnel.Fingerprint, a As
 
 func refuseUnused(cause error) *Refusal { return refusef("%v; the token was not used", cause) }
 
-// newGrant combines the fixed terms with the hubs that are configured now, which may be long
+// newGrant combines the fixed terms with the hubs and settings that are configured now, which may be long
 // after a factory image was made. Its arguments have been validated.
 func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
-	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: inv.Routes, Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs}
+	access := setting.AccessOf(cfg, nil)
+	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: access.ExtendRoutes(inv.Routes), Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs}
 	on, off := setting.SplitMode(cfg.Sites, nil)
 	g.Split = on || cfg.Split != nil && !off
 	if cfg.Sites != nil {
 		g.Ports = binding.NewPorts(cfg.Sites.Protocols, nil)
 	}
-	reach, _ := config.ParseReach(inv.Reach)
+	reach, _ := config.ParseReach(access.Reach(inv.Reach))
 	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
+	g.Brokers = g.Brokers[:min(len(g.Brokers), config.MaxEnrolPrefixes)]
 	g.NamedBroker = namedBroker(cfg, func(a netip.AddrPort) bool { return contains(g.Routes, a.Addr()) && permits(cfg, &reach, a) })
 	transports, _ := config.Transports(cfg)
 	for _, t := range transports {

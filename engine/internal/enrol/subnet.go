@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/internal/setting"
 	"sheaf/tunnel"
 )
 
@@ -24,11 +25,11 @@ func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Pref
 	if cfg.Enrol == nil {
 		return netip.Prefix{}, fmt.Errorf(`%w; without it, use "sheaf route add" with --save FILE`, ErrNotConfigured)
 	}
-	terms := Invitation{Name: s.Site, Uses: 1, Subnets: []netip.Prefix{s.Subnet}, Routes: config.List(cfg.Enrol.Routes)}
+	terms := Invitation{Name: s.Site, Uses: 1, Subnets: []netip.Prefix{s.Subnet}, Routes: setting.AccessOf(cfg, nil).Routes()}
 	if s.Map.IsValid() {
 		terms.Map = []netip.Prefix{s.Map}
 	}
-	err := cmp.Or(config.CheckEnrolPrefixes("subnet", terms.Subnets), terms.check(), terms.checkHub(cfg.Enrol, attached), terms.checkUnclaimed(cfg, peers))
+	err := cmp.Or(config.CheckEnrolPrefixes("subnet", terms.Subnets), terms.check(), terms.checkHub(cfg, attached), terms.checkUnclaimed(cfg, peers))
 	if err != nil {
 		return netip.Prefix{}, err
 	}

@@ -24,3 +24,18 @@ func TestJoinWithoutATokenRecordsANewLAN(t *testing.T) {
 		t.Errorf("the site has recorded %v", note.LANs)
 	}
 }
+
+func TestOpenTokenGetsTheAddedReach(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(h.server.Handle)
+	server := netip.MustParseAddrPort("10.44.0.7:1883")
+	h.cfg.Sites = &config.Sites{Reach: []string{server.String()}}
+	g, _, err := Join(t.Context(), o)
+	must(t, err)
+	if !contains(g.Routes, server.Addr()) || !slices.Contains(g.Brokers, server) {
+		t.Errorf("the site has the routes %v and the brokers %v", g.Routes, g.Brokers)
+	}
+	if slices.Contains(h.peers[0].Reach, server.String()) {
+		t.Error("the peer file has the destination, so it cannot be taken back")
+	}
+}

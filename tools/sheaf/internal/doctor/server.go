@@ -114,6 +114,6 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		say = d.fail
 	}
 	for _, peer := range t.Denied {
-		say("server", fmt.Sprintf("add %q to reach in its [[peer]] table and reload", to), "%v is outside the reach list of peer %s", to, peer)
+		say("server", fmt.Sprintf("add %q to reach for that peer and reload; on a hub, run: sheaf set 'reach+=%[1]v'", to), "%v is outside the reach list of peer %s", to, peer)
 	}
 }

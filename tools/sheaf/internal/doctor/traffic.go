@@ -44,7 +44,7 @@ func (d *doctor) checkRejectedConnections() {
 }
 
 func reachFix(peer string, to netip.AddrPort) string {
-	return fmt.Sprintf(`on %s, add %q to reach in the [[peer]] table of this gateway and reload; the default is ["local"]`, peer, to)
+	return fmt.Sprintf(`on %s, add %q to reach for this gateway and reload; on a hub, run: sheaf set 'reach+=%[2]v'`, peer, to)
 }
 
 // checkReturnPath suggests a route for each host at this end whose replies do not return through the tunnel.

@@ -169,6 +169,16 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 	return started, err
 }
 
+// WriteSteps prints the firewall rules, settings and routes that a gateway needs for further LANs and brokers.
+func (h *Host) WriteSteps(ctx context.Context, g Gateway, w io.Writer) {
+	if len(g.LANs) == 0 && len(g.Brokers) == 0 {
+		return
+	}
+	h.firewall(ctx, g).write(w)
+	h.forwarding(g.LANs).manual.write(w)
+	h.WriteRoutes(w, g.LANs, g.Remote)
+}
+
 // HubLANs returns those of the sites' routes that lead beyond this host and the pool of tunnel addresses.
 func (h *Host) HubLANs(routes, pool []netip.Prefix) (lans []netip.Prefix) {
 	for _, r := range routes {

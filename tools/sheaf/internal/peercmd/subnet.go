@@ -106,7 +106,7 @@ func (e *subnetEdit) add(mapRange netip.Prefix) error {
 	w := e.cmd.OutOrStdout()
 	fmt.Fprintln(w, "On the site, run: sudo sheaf join --refresh")
 	if enrol := e.cfg.Enrol; enrol != nil {
-		host.WriteRoutes(w, host.HubLANs(config.List(enrol.Routes), config.List(enrol.Pool)), []netip.Prefix{cmp.Or(mapRange, s.AtHub)})
+		host.WriteRoutes(w, host.HubLANs(e.file.Access().Routes(), config.List(enrol.Pool)), []netip.Prefix{cmp.Or(mapRange, s.AtHub)})
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 // change edits the file, applies it and reports the result. It reports false if the change is saved,
 // but is not in effect everywhere that it could be.
 func (c *command) change(ctx context.Context, changes []setting.Change) (complete bool, err error) {
-	before := c.file.Settings()
+	before, earlier := c.file.Settings(), c.file.Access()
 	if err := c.file.Change(changes); err != nil {
 		return false, fmt.Errorf("%w; nothing has changed", err)
 	}
@@ -43,6 +43,7 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 	}
 	writeSettings(c.out, shown, nil)
 	c.writeNotes(shown, inEffect, changes)
+	c.writeLostRoutes(earlier, changes)
 	for _, reason := range unapplied {
 		fmt.Fprintln(c.errs, "sheaf: not applied:", display.OneLine(reason))
 	}
@@ -66,6 +67,7 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 		complete = c.writeSites(peers, keys) && complete
 	}
 	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setting.IsSent))
+	c.writeHostSteps(ctx, earlier)
 	return complete, nil
 }
 
@@ -135,7 +137,7 @@ func sentKeys(shown []status.Setting, changes []setting.Change) (keys []string) 
 		keys = append(keys, change.Key)
 	}
 	for _, s := range shown {
-		if s.Source != setting.SourceDefault {
+		if s.Source != setting.SourceDefault && s.Key != setting.KeyRoutes { // Routes that follow from reach apply to every site.
 			keys = append(keys, s.Key)
 		}
 	}
@@ -162,7 +164,7 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setting
 		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=%s%s\n", profile, c.gateway.Flags())
 	}
 	restoresDefault := slices.ContainsFunc(shown, func(s status.Setting) bool {
-		return s.Source == setting.SourceDefault && setting.IsSent(s.Key) && isNamed(changes, s.Key)
+		return s.Source == setting.SourceDefault && setting.IsSent(s.Key) && s.Key != setting.KeyReach && isNamed(changes, s.Key)
 	})
 	if restoresDefault && !c.scope.Local {
 		fmt.Fprintln(c.out, defaultNote)

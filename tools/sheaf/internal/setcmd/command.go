@@ -60,8 +60,11 @@ changes. Without arguments, set shows the settings and where each comes from.
   split.confirm_window   the longest delay of a message that awaits a reply
   split.urgent           topics that are sent at once, with commas between them
   protocols              brokers on other ports, as NAME@PORT or auto@PORT; they are added
-                         to the list, which --unset protocols empties
-  split.server, split.heartbeat, window, quiet, ack_wait, ping_wait, routes, serial
+                         to the list; -= removes one, and --unset protocols all
+  reach                  reach+= lets the sites reach a further subnet or ADDR:PORT, and
+                         gives them a route to it; reach-= takes that back
+  routes                 all that the sites route to the hub; += and -= change one entry
+  split.server, split.heartbeat, window, quiet, ack_wait, ping_wait, serial
                          as in [sites]; see docs/configuration.md
   hub.endpoint           the address at which sites dial this hub
   hub.NAME.endpoint, hub.NAME.fingerprint
@@ -81,6 +84,7 @@ The exit code is 0 if every connected site has the change. It is 1 if the change
 saved, but a site has declined it or has not answered in time. It is 2 after an error.`,
 		Example: `  sudo sheaf set
   sudo sheaf set profile=metered split.enabled=true --reconnect
+  sudo sheaf set reach+=10.3.0.0/24
   sudo sheaf set protocols=mqtt@11883 --reconnect
   sudo sheaf set --site plant-7 split.window=10s 'split.urgent=alarm/#'
   sudo sheaf set --site plant-7 --unset split.window
@@ -105,6 +109,9 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 
 func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ cobra.ShellCompDirective) {
 	for _, name := range setting.Names() {
+		if name == setting.KeyReach {
+			name += "+"
+		}
 		all = append(all, name+"=")
 	}
 	return all, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace

@@ -78,6 +78,9 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 	case s == nil:
 		return inEffectText, true
 	}
+	if slices.Contains(keys, setting.KeyReach) { // The site receives only the routes for it.
+		keys = append(slices.Clone(keys), setting.KeyRoutes)
+	}
 	isOther := func(table string) bool {
 		return keys != nil && !slices.ContainsFunc(keys, func(key string) bool { return setting.Table(key) == table })
 	}

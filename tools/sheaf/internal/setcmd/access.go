@@ -1,0 +1,75 @@
+package setcmd
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/internal/setting"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+// maxReturnRoutes limits the routes to the sites that are printed for a new LAN.
+const maxReturnRoutes = 10
+
+// writeLostRoutes names the routes that a change takes from the sites, and says how to restore them.
+func (c *command) writeLostRoutes(earlier setting.Access, changes []setting.Change) {
+	now := c.file.Access()
+	if lost := now.LostRoutes(earlier); len(lost) > 0 && len(now.Routes()) > 0 && isNamed(changes, setting.KeyRoutes) {
+		list := display.List(lost)
+		fmt.Fprintf(c.out, "Warning: the routes no longer include %s, so clients lose any broker there. To restore that, run:\n  %s\n",
+			list, c.commandLine("routes+="+strings.ReplaceAll(list, " ", "")))
+	}
+	if now.SendsRoutes() && !earlier.SendsRoutes() && c.cfg.Enrol != nil {
+		fmt.Fprintln(c.out, "These routes replace those in a site's own file, including any that you added there.")
+	}
+}
+
+// writeHostSteps prints what the hosts need for the destinations that a change has added.
+func (c *command) writeHostSteps(ctx context.Context, earlier setting.Access) {
+	added := c.file.Access().NewDestinations(earlier)
+	if len(added) == 0 || c.cfg.TUN == nil {
+		return
+	}
+	var tunnel []netip.Prefix
+	for _, own := range c.cfg.TUN.Address {
+		tunnel = append(tunnel, own.Masked())
+	}
+	host, remote := hostsetup.Local(), c.sitePrefixes(tunnel)
+	g := hostsetup.Gateway{Remote: remote[:min(len(remote), maxReturnRoutes)]}
+	for _, destination := range added {
+		lans := host.HubLANs([]netip.Prefix{setting.RouteTo(destination)}, tunnel)
+		g.LANs = append(g.LANs, lans...)
+		if server, err := netip.ParseAddrPort(destination); err == nil && len(lans) == 0 {
+			g.Brokers = append(g.Brokers, server)
+		}
+	}
+	slices.SortFunc(g.LANs, netip.Prefix.Compare)
+	g.LANs = slices.Compact(g.LANs)
+	host.WriteSteps(ctx, g, c.out)
+	if len(g.LANs) > 0 && len(remote) > maxReturnRoutes {
+		fmt.Fprintln(c.out, "\nDo the same for the other prefixes in \"sheaf route list\", or for a range that covers them.")
+	}
+}
+
+// sitePrefixes returns the tunnel's networks, followed by the LANs of the sites in the scope.
+func (c *command) sitePrefixes(tunnel []netip.Prefix) []netip.Prefix {
+	all := slices.Clone(tunnel)
+	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
+	for i := range peers {
+		if c.scope.Site != "" && peers[i].Name != c.scope.Site {
+			continue
+		}
+		for _, p := range config.List(peers[i].Allowed) {
+			if !slices.ContainsFunc(tunnel, p.Overlaps) {
+				all = append(all, p)
+			}
+		}
+	}
+	return all
+}
