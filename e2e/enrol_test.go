@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	enrols       = regexp.MustCompile(`sheaf (init|invite|join) `)
+	enrols       = regexp.MustCompile(`sheaf (init |invite |join |peer add-subnet |set reach\+=)`)
 	printedToken = regexp.MustCompile(`sheaf1_\w+`)
 	// forDevices matches the CA file, hosts line and dnsmasq line of join --tls, which are not commands.
 	forDevices  = regexp.MustCompile(`^(/.*\.crt|[0-9a-f]+[.:]\S+ \S+|address=/.*)$`)

@@ -18,10 +18,21 @@ var (
 // publishReadings gives the site some traffic to report.
 const publishReadings = `for i in $(seq 1000); do echo "{\"temperature\":21.$((i*7%10)),\"seq\":$i}"; done | mosquitto_pub -h 10.2.0.10 -q 1 -t site/plant-7/sensor-1 -l`
 
+// guideHosts returns the hosts of freshHosts, with the second LAN that the guide adds on each side.
+func (l *lab) guideHosts() map[string][]*freshHost {
+	hosts := l.freshHosts()
+	for name, network := range map[string]string{"the site": "192.168.1", "the hub": "10.3.0"} {
+		gateway := hosts[name][0]
+		gateway.ip("addr add " + network + ".1/24 dev lan0")
+		gateway.lan.ip("addr add " + network + ".10/24 dev eth0")
+	}
+	return hosts
+}
+
 // TestGuideOutput follows the sections of the guide that show output, and checks that their commands print it.
 func TestGuideOutput(t *testing.T) {
 	sideBySide(t)
-	hosts := newLab(t, 0).freshHosts()
+	hosts := newLab(t, 0).guideHosts()
 	hosts[""] = hosts["the hub"]
 	follow := func(path string) {
 		page := repositoryFile(t, path)
@@ -41,8 +52,6 @@ func TestGuideOutput(t *testing.T) {
 	followSteps(t, hosts, []instruction{{publishReadings, "a client"}})
 	follow("docs/lower-the-bill.md")
 	follow("docs/store-and-forward.md")
-	// The page leaves it to the reader to permit the subnet that it adds.
-	hosts["the hub"][0].sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml && sheaf reload`)
 	follow(operationsPage)
 }
 

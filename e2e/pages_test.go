@@ -292,7 +292,7 @@ func TestPages(t *testing.T) {
 
 // TestPagesEnrolment follows the guides that set up the hosts with a token.
 func TestPagesEnrolment(t *testing.T) {
-	followPages(t, pagesLab(t).freshHosts(), "docs/getting-started.md", "docs/enrolment.md", "docs/operations.md")
+	followPages(t, pagesLab(t).guideHosts(), "docs/getting-started.md", "docs/enrolment.md", "docs/operations.md")
 }
 
 // TestPagesReadme follows the README, where the client and the broker run on the gateways' hosts.
