@@ -20,7 +20,7 @@ func TestRotateKeyAsksBeforeItVoidsAToken(t *testing.T) {
 		"no token": {typed: "n\n", noToken: true, rotates: true},
 		"script":   {rotates: true},
 	} {
-		h := newIdentityHub(t, "")
+		h := newStoppedHub(t, "")
 		config, key := filepath.Join(h.dir, "sheaf.toml"), filepath.Join(h.dir, "key")
 		clitest.WriteText(t, config, strings.Replace(clitest.ReadText(t, config), `"off"`, `"control"`, 1))
 		if !c.noToken {
