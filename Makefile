@@ -5,8 +5,9 @@ GO        ?= go
 PACKAGE_GO ?= go1.26.12
 PREFIX    ?= /usr/local
 FUZZTIME  ?= 30s
-CAPTURES  ?= ../shared/captures
-FEEDS     ?= ../shared/feeds
+# These optional folders hold the captures and message logs of other projects.
+CAPTURES  ?=
+FEEDS     ?=
 PACKAGES  := ./...
 BEFORE    ?= HEAD
 SOAK      ?= 20m
@@ -141,7 +142,7 @@ fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executi
 	@FUZZTIME=300000x GO=$(GO) ./tools/fuzz.sh '^./parsers/.* FuzzScanner$$'
 
 bench: ## Measure compression and speed on recorded captures, and on the message logs in FEEDS
-	$(GO) run ./tools/bench $(if $(wildcard $(CAPTURES)/full),-captures $(CAPTURES)) -feeds=$(realpath $(FEEDS)) $(BENCH)
+	$(GO) run ./tools/bench -captures=$(realpath $(CAPTURES)) -feeds=$(realpath $(FEEDS)) $(BENCH)
 
 .PHONY: figures
 figures: ## Redraw the charts, and refresh the tables in the docs, from the benchmarks' files in docs/data

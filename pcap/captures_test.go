@@ -171,6 +171,7 @@ var captureSkips = map[string]map[pcap.SkipReason]int{
 }
 
 func TestCaptures(t *testing.T) {
+	pcaptest.Others(t) // Without the folder, one skip is enough.
 	for _, name := range pcaptest.Names(t) {
 		if !testing.Short() || filepath.Ext(name) != ".gz" {
 			t.Run(name, func(t *testing.T) { checkCapture(t, pcaptest.Outside(t, name), name) })

@@ -23,7 +23,7 @@ if [ $# -lt 1 ] || [ $# -gt 2 ]; then
 fi
 cd "$(git rev-parse --show-toplevel)"
 top=$PWD
-captures=$(realpath -m "${CAPTURES:-../shared/captures}")
+captures=${CAPTURES:+$(realpath -m "$CAPTURES")}
 tmp=$(mktemp -d)
 clean() {
 	for name in before after; do
@@ -45,7 +45,7 @@ lines() {
 		cp -R tools/frames "$tmp/$1/tools/frames"
 		cd "$tmp/$1"
 	fi
-	"$GO" run ./tools/frames $quick "$top/testdata" "$captures" >"$tmp/$1.lines"
+	"$GO" run ./tools/frames $quick "$top/testdata" ${captures:+"$captures"} >"$tmp/$1.lines"
 	cd "$top"
 	sort -o "$tmp/$1.lines" "$tmp/$1.lines"
 }

@@ -10,12 +10,9 @@ import (
 	"testing"
 )
 
-// defaultDir is the directory of the outside captures if CAPTURES is not set, relative to the repository root.
-const defaultDir = "../shared/captures"
-
 // Others returns the directory of the captures that are not in the repository. It is the environment variable
-// CAPTURES, either absolute or relative to the repository root, and defaults to ../shared/captures. Others skips
-// the test if the directory is missing.
+// CAPTURES, either absolute or relative to the repository root. Others skips the test if the variable is not set,
+// or the directory is missing.
 func Others(t testing.TB) string {
 	t.Helper()
 	path, missing := others(repoRoot(t), os.Getenv("CAPTURES"))
@@ -29,7 +26,7 @@ func Others(t testing.TB) string {
 // for skipping the test.
 func others(root, name string) (path, missing string) {
 	if name == "" {
-		name = defaultDir
+		return "", "needs the captures of other projects: CAPTURES names their folder"
 	}
 	path = name
 	if !filepath.IsAbs(path) {

@@ -8,15 +8,14 @@ import (
 )
 
 func TestOthers(t *testing.T) {
-	home := t.TempDir()
-	at := filepath.Join(home, "top")
-	for _, dir := range []string{filepath.Join(at, "inside"), filepath.Join(home, "shared", "captures")} {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			t.Fatal(err)
-		}
+	at := t.TempDir()
+	if err := os.Mkdir(filepath.Join(at, "inside"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if path, missing := others(at, ""); path != "" || missing == "" {
+		t.Errorf("without a name: %q, %q", path, missing)
 	}
 	for name, want := range map[string]string{
-		"":                          filepath.Join(home, "shared", "captures"),
 		"inside":                    filepath.Join(at, "inside"),
 		filepath.Join(at, "inside"): filepath.Join(at, "inside"),
 	} {

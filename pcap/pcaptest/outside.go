@@ -50,13 +50,17 @@ func Names(t testing.TB, patterns ...string) []string {
 }
 
 // Present returns the paths of the captures that [Names] selects and that exist. If t can
-// have subtests, each missing file is reported as a skipped one.
+// have subtests, each file that the folder lacks is reported as a skipped one. Without a folder, it returns nil.
 func Present(t testing.TB, patterns ...string) (files []string) {
 	t.Helper()
 	dir, missing := others(repoRoot(t), os.Getenv("CAPTURES"))
-	for _, name := range Names(t, patterns...) {
+	names := Names(t, patterns...)
+	if missing != "" {
+		return nil
+	}
+	for _, name := range names {
 		file := filepath.Join(dir, name)
-		if _, err := os.Stat(file); missing == "" && !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
 			files = append(files, file)
 		} else if parent, ok := t.(*testing.T); ok {
 			parent.Run(name, func(t *testing.T) { Outside(t, name) })

@@ -78,9 +78,6 @@ var (
 	errMissed = errors.New("targets missed")
 )
 
-// defaultCaptures is the directory of the third-party captures, relative to the repository's root.
-const defaultCaptures = "../shared/captures"
-
 // defaultRecorded is the directory of the repository's own captures, relative to its root.
 const defaultRecorded = "testdata/recorded"
 
@@ -143,7 +140,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		flags.PrintDefaults()
 	}
 	only := ""
-	captures := flags.String("captures", "", "measure captures of real brokers in `DIR` too (default "+defaultCaptures+" where that exists)")
+	flags.StringVar(&o.captures, "captures", "", "measure captures of real brokers in `DIR` too")
 	flags.StringVar(&o.feeds, "feeds", "", "measure the message logs `DIR`/*.jsonl* too")
 	flags.StringVar(&o.recorded, "recorded", defaultRecorded, "`DIR` of the recorded captures")
 	flags.StringVar(&o.page, "page", "", "update the data files and tables of the page `FILE`, such as docs/benchmarks.md")
@@ -173,12 +170,6 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		if !slices.Contains(sections, s) {
 			fmt.Fprintf(stderr, "bench: -only %s: want some of %s\n", only, strings.Join(sections, ", "))
 			return o, errUsage
-		}
-	}
-	o.captures = *captures
-	if o.captures == "" {
-		if fi, err := os.Stat(defaultCaptures); err == nil && fi.IsDir() {
-			o.captures = defaultCaptures
 		}
 	}
 	return o, nil

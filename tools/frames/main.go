@@ -1,7 +1,7 @@
 // Frames says what two gateways in memory write for every capture, so that two
 // commits can be compared:
 //
-//	go run ./tools/frames            all captures, 1 minute
+//	go run ./tools/frames            the captures in testdata
 //	go run ./tools/frames -quick     those of at most 256 kB, 7 seconds
 //	go run ./tools/frames DIR...     those below the directories
 //
@@ -45,10 +45,6 @@ func main() {
 // and every protocol, in a tenth of the time.
 const quickSize = 256 << 10
 
-// directories are where captures lie, from the top of the repository. One that is
-// not there has none.
-var directories = []string{"testdata", "../shared/captures"}
-
 func run(args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("frames", flag.ContinueOnError)
 	flags.SetOutput(stderr)
@@ -58,7 +54,7 @@ func run(args []string, stdout, stderr io.Writer) error {
 	}
 	dirs := flags.Args()
 	if len(dirs) == 0 {
-		dirs = directories
+		dirs = []string{"testdata"}
 	}
 	out := bufio.NewWriter(stdout)
 	if err := vectors(out, "."); err != nil {
