@@ -39,8 +39,13 @@ CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools
 .PHONY: install uninstall packages packagers kubernetes-tools test-packages test-packages-core test-packages-rest
 .PHONY: test-cross compat check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
 
+##@ Build and try
+
 help: ## List the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 20
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-20s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+demo: ## Show the savings on a fan-out and at an ordinary site (17 seconds)
+	@$(GO) run ./tools/demo
 
 build: ## Build static bin/sheaf and bin/sheaf-demo
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(STAMP)' -o bin/sheaf ./tools/sheaf
@@ -54,6 +59,158 @@ uninstall: ## Remove what install wrote, and keep the key and the configuration
 
 packages: ## Build .deb, .rpm, .ipk and .tar.xz packages for TARGETS in bin/packages
 	GO=$(GO) GOTOOLCHAIN=$(PACKAGE_GO) packaging/build.sh bin/packages $(TARGETS)
+
+passt: ## Build bin/passt, which QEMU's -netdev passt starts instead of passt (docs/vm.md)
+	$(GO) build -trimpath -o bin/passt ./tools/passt
+
+preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a key log (docs/tls.md)
+	@mkdir -p $(dir $(PRELOAD))
+	gcc -shared -fPIC -O2 -Wall -Wextra -Werror -o $(PRELOAD) tools/keylog/preload/keylog.c -ldl
+
+##@ Check before a commit or a release
+
+# This target and test-full skip go test's own vet pass, because lint has run all of go vet.
+test: lint ## Run the linters and the tests that need no lab, with samples of the wide sweeps
+	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -short $(PACKAGES)
+
+check: lab-core packagers ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
+	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
+
+check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln vet-slim' 'test-packages-rest test-cross'
+
+##@ Run one kind of check
+
+lint: ## Run gofmt, go vet, staticcheck, and the check for statements in if and switch headers
+	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
+	@$(GO) run ./tools/headerlint $$(git ls-files '*.go')
+	$(GO) vet $(PACKAGES)
+	$(GO) tool staticcheck $(PACKAGES)
+
+.PHONY: vet-slim
+vet-slim:
+	$(GO) vet -tags slim $(PACKAGES)
+
+test-full: lint ## Run `make test` with every case of the sweeps
+	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -timeout 20m $(PACKAGES)
+
+race: ## Test the concurrent packages with the race detector
+	$(GO) run ./tools/gotest -vet=off -race $(CONCURRENT)
+
+compat: ## Check compatibility with the released commits (needs the git history)
+	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m
+
+e2e: lab ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
+	$(LAB_TEST) ./e2e -timeout 55m $(E2EFLAGS)
+
+e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, split mode, TLS, one guest and the page (root)
+	$(LAB_TEST) ./e2e -timeout 20m -run '$(CORE_E2E)'
+
+e2e-rest: lab
+	$(LAB_TEST) ./e2e -timeout 55m -skip '$(CORE_E2E)'
+
+page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
+	@$(INSTALL) $(LAB) $(BROWSER_PACKAGES)
+	E2E_SHOTS=$(abspath $(SHOTS)) $(LAB_TEST) ./e2e -run '^TestPageInBrowser'
+
+test-packages: packagers kubernetes-tools ## Install and run the packages, with qemu-user for other CPUs (root)
+	$(LAB_TEST) ./packaging -timeout 0
+
+test-packages-core: packagers ## Install and run only this machine's package (root)
+	$(LAB_TEST) ./packaging -timeout 0 -run '$(CORE_PACKAGES)'
+
+test-packages-rest: packagers kubernetes-tools
+	$(LAB_TEST) ./packaging -timeout 0 -skip '$(CORE_PACKAGES)'
+
+test-cross: packagers ## Check the codec's golden vectors on arm64, mipsle and big-endian mips under qemu-user (root)
+	GOARCH=arm64 $(GO) test -exec qemu-aarch64 $(VECTORS)
+	GOARCH=mipsle GOMIPS=softfloat $(GO) test -exec qemu-mipsel $(VECTORS)
+	GOARCH=mips GOMIPS=softfloat $(GO) test -exec qemu-mips $(VECTORS)
+
+simulate: ## Simulate faults with exact replay until Ctrl-C, or SEEDS seeds from SEED; RUN=. runs all simulator tests
+	cd tools/simulate && EXACT=1 SEED=$(SEED) SEEDS=$(or $(SEEDS),$(if $(RUN),,0)) TRACE=$(TRACE) $(GO) test -v -run '$(or $(RUN),^TestSeeds$$)' -timeout 0
+
+simulate-exact:
+	@$(MAKE) simulate RUN=.
+
+fuzz: ## Run every fuzz target for FUZZTIME
+	@FUZZTIME=$(FUZZTIME) GO=$(GO) ./tools/fuzz.sh
+
+fuzz-short:
+	@FUZZTIME=3s GO=$(GO) ./tools/fuzz.sh
+
+# One execution of FuzzExpander or FuzzStack is a whole exchange and takes milliseconds.
+fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executions (20 minutes)
+	@FUZZTIME=100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(Expander|Stack)$$'
+	@FUZZTIME=2100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(ParseFrame|ICMP|Splittable)$$'
+	@FUZZTIME=300000x GO=$(GO) ./tools/fuzz.sh '^./parsers/.* FuzzScanner$$'
+
+frames: ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
+	@CAPTURES=$(CAPTURES) GO=$(GO) ./tools/frames.sh $(BEFORE)
+
+mutants: ## Run mutation tests on the core (10 minutes)
+	$(GO) run ./tools/mutants
+
+soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
+	@$(INSTALL) $(LAB)
+	E2E_SOAK=$(SOAK) $(LAB_TEST) ./e2e -timeout 0 -run '^TestSoak$$'
+
+vuln: ## Run govulncheck on the shipped programs, if its database is reachable
+	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/demo ./tools/passt
+
+##@ Measure
+
+bench: ## Measure compression and speed on recorded captures, and on the message logs in FEEDS
+	$(GO) run ./tools/bench -captures=$(realpath $(CAPTURES)) -feeds=$(realpath $(FEEDS)) $(BENCH)
+
+.PHONY: bench-sites
+SITES  ?= -sites.page ../docs/benchmarks.md
+MONTHS ?= .
+bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 12 minutes)
+	@$(INSTALL) $(LAB)
+	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
+	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md
+
+.PHONY: bench-links
+LINKS ?= -links.page ../docs/benchmarks.md
+bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 25 minutes)
+	@$(INSTALL) $(LAB)
+	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
+
+.PHONY: bench-fleet
+FLEET ?= -fleet.page ../docs/benchmarks.md
+PARTS ?= .*
+bench-fleet: ## Measure hubs with 1,000 to 10,000 sites, and their recovery; PARTS selects (root, 45 minutes, 16 GB of memory)
+	@$(INSTALL) $(LAB)
+	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 -fleet.only '$(PARTS)' $(FLEET)
+
+bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE=-speed selects CPU time (root, 2 hours)
+	@mkdir -p bin
+	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json -feeds=$(realpath $(FEEDS)) $(LIVE)
+
+##@ Regenerate files
+
+.PHONY: api
+api: ## Regenerate testdata/api.txt, the list of public Go names
+	$(GO) test . -count=1 -run TestPublicAPIIsListed -api
+
+notices: ## Regenerate THIRD_PARTY_NOTICES
+	$(GO) test . -count=1 -run TestThirdPartyNotices -notices
+
+.PHONY: figures
+figures: ## Redraw the charts, and refresh the tables in the docs, from the benchmarks' files in docs/data
+	@$(INSTALL) gnuplot-nox
+	gnuplot tools/bench/charts.gp
+	$(GO) test . -count=1 -run TestDocsFigures -figures
+
+captures: ## Regenerate the simulated captures in testdata
+	$(GO) run ./tools/mkcapture -dir testdata
+
+recorded: ## Record testdata/recorded again and update its figures in docs/data (4 minutes)
+	$(GO) run ./tools/mkcapture -record testdata/recorded
+	$(GO) run ./tools/bench -only sizes -page docs/benchmarks.md
+
+# The remaining targets install what the checks need.
 
 packagers:
 	@$(INSTALL) $(PACKAGING)
@@ -69,154 +226,9 @@ kubernetes-tools:
 	@[ -x bin/kubernetes/bin/kube-apiserver ] || ! command -v micromamba >/dev/null || \
 		micromamba create -qy -p $(abspath bin/kubernetes) -c conda-forge kubernetes-server kubernetes-client etcd
 
-test-packages: packagers kubernetes-tools ## Install and run the packages, with qemu-user for other CPUs (root)
-	$(LAB_TEST) ./packaging -timeout 0
-
-test-packages-core: packagers ## Install and run only this machine's package (root)
-	$(LAB_TEST) ./packaging -timeout 0 -run '$(CORE_PACKAGES)'
-
-test-packages-rest: packagers kubernetes-tools
-	$(LAB_TEST) ./packaging -timeout 0 -skip '$(CORE_PACKAGES)'
-
-passt: ## Build bin/passt, which QEMU's -netdev passt starts instead of passt (docs/vm.md)
-	$(GO) build -trimpath -o bin/passt ./tools/passt
-
-preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a key log (docs/tls.md)
-	@mkdir -p $(dir $(PRELOAD))
-	gcc -shared -fPIC -O2 -Wall -Wextra -Werror -o $(PRELOAD) tools/keylog/preload/keylog.c -ldl
-
-# Both targets skip go test's own vet pass, because lint has run all of go vet.
-test: lint ## Run the linters and the tests that need no lab, with samples of the wide sweeps
-	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -short $(PACKAGES)
-
-test-full: lint ## Run the same with every case of the sweeps
-	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -timeout 20m $(PACKAGES)
-
-check: lab-core packagers ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
-	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
-
-check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln vet-slim' 'test-packages-rest test-cross'
-
-test-cross: packagers ## Check the codec's golden vectors on arm64, mipsle and big-endian mips under qemu-user (root)
-	GOARCH=arm64 $(GO) test -exec qemu-aarch64 $(VECTORS)
-	GOARCH=mipsle GOMIPS=softfloat $(GO) test -exec qemu-mipsel $(VECTORS)
-	GOARCH=mips GOMIPS=softfloat $(GO) test -exec qemu-mips $(VECTORS)
-
-compat: ## Check compatibility with the released commits (needs the git history)
-	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m
-
-race: ## Test the concurrent packages with the race detector
-	$(GO) run ./tools/gotest -vet=off -race $(CONCURRENT)
-
-lint: ## Run gofmt, go vet, staticcheck, and the check for statements in if and switch headers
-	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
-	@$(GO) run ./tools/headerlint $$(git ls-files '*.go')
-	$(GO) vet $(PACKAGES)
-	$(GO) tool staticcheck $(PACKAGES)
-
-.PHONY: vet-slim
-vet-slim:
-	$(GO) vet -tags slim $(PACKAGES)
-
-vuln: ## Run govulncheck on the shipped programs, if its database is reachable
-	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/demo ./tools/passt
-
-.PHONY: api
-api: ## Regenerate testdata/api.txt, the list of public Go names
-	$(GO) test . -count=1 -run TestPublicAPIIsListed -api
-
-notices: ## Regenerate THIRD_PARTY_NOTICES
-	$(GO) test . -count=1 -run TestThirdPartyNotices -notices
-
-fuzz: ## Run every fuzz target for FUZZTIME
-	@FUZZTIME=$(FUZZTIME) GO=$(GO) ./tools/fuzz.sh
-
-fuzz-short:
-	@FUZZTIME=3s GO=$(GO) ./tools/fuzz.sh
-
-# One execution of FuzzExpander or FuzzStack is a whole exchange and takes milliseconds.
-fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executions (20 minutes)
-	@FUZZTIME=100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(Expander|Stack)$$'
-	@FUZZTIME=2100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(ParseFrame|ICMP|Splittable)$$'
-	@FUZZTIME=300000x GO=$(GO) ./tools/fuzz.sh '^./parsers/.* FuzzScanner$$'
-
-bench: ## Measure compression and speed on recorded captures, and on the message logs in FEEDS
-	$(GO) run ./tools/bench -captures=$(realpath $(CAPTURES)) -feeds=$(realpath $(FEEDS)) $(BENCH)
-
-.PHONY: figures
-figures: ## Redraw the charts, and refresh the tables in the docs, from the benchmarks' files in docs/data
-	@$(INSTALL) gnuplot-nox
-	gnuplot tools/bench/charts.gp
-	$(GO) test . -count=1 -run TestDocsFigures -figures
-
-frames: ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
-	@CAPTURES=$(CAPTURES) GO=$(GO) ./tools/frames.sh $(BEFORE)
-
-mutants: ## Run mutation tests on the core (10 minutes)
-	$(GO) run ./tools/mutants
-
-simulate: ## Simulate faults with exact replay until Ctrl-C, or SEEDS seeds from SEED; RUN=. runs all simulator tests
-	cd tools/simulate && EXACT=1 SEED=$(SEED) SEEDS=$(or $(SEEDS),$(if $(RUN),,0)) TRACE=$(TRACE) $(GO) test -v -run '$(or $(RUN),^TestSeeds$$)' -timeout 0
-
-simulate-exact:
-	@$(MAKE) simulate RUN=.
-
-demo: ## Show the savings on a fan-out and at an ordinary site (17 seconds)
-	@$(GO) run ./tools/demo
-
 lab-core:
 	@$(INSTALL) $(LAB) qemu-system-x86 $(BROWSER_PACKAGES)
 
 # The tests start their own brokers in their own namespaces, and ignore Debian's services.
 lab: lab-core newer-mosquitto
 	@$(INSTALL) $(OTHERS) sudo curl tshark prometheus
-
-e2e: lab ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
-	$(LAB_TEST) ./e2e -timeout 55m $(E2EFLAGS)
-
-e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, split mode, TLS, one guest and the page (root)
-	$(LAB_TEST) ./e2e -timeout 20m -run '$(CORE_E2E)'
-
-e2e-rest: lab
-	$(LAB_TEST) ./e2e -timeout 55m -skip '$(CORE_E2E)'
-
-page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
-	@$(INSTALL) $(LAB) $(BROWSER_PACKAGES)
-	E2E_SHOTS=$(abspath $(SHOTS)) $(LAB_TEST) ./e2e -run '^TestPageInBrowser'
-
-bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE=-speed selects CPU time (root, 2 hours)
-	@mkdir -p bin
-	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json -feeds=$(realpath $(FEEDS)) $(LIVE)
-
-.PHONY: bench-links
-LINKS ?= -links.page ../docs/benchmarks.md
-bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 25 minutes)
-	@$(INSTALL) $(LAB)
-	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
-
-.PHONY: bench-sites
-SITES  ?= -sites.page ../docs/benchmarks.md
-MONTHS ?= .
-bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 12 minutes)
-	@$(INSTALL) $(LAB)
-	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
-	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md
-
-.PHONY: bench-fleet
-FLEET ?= -fleet.page ../docs/benchmarks.md
-PARTS ?= .*
-bench-fleet: ## Measure hubs with 1,000 to 10,000 sites, and their recovery; PARTS selects (root, 45 minutes, 16 GB of memory)
-	@$(INSTALL) $(LAB)
-	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 -fleet.only '$(PARTS)' $(FLEET)
-
-soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
-	@$(INSTALL) $(LAB)
-	E2E_SOAK=$(SOAK) $(LAB_TEST) ./e2e -timeout 0 -run '^TestSoak$$'
-
-captures: ## Regenerate the simulated captures in testdata
-	$(GO) run ./tools/mkcapture -dir testdata
-
-recorded: ## Record testdata/recorded again and update its figures in docs/data (4 minutes)
-	$(GO) run ./tools/mkcapture -record testdata/recorded
-	$(GO) run ./tools/bench -only sizes -page docs/benchmarks.md
