@@ -47,7 +47,7 @@ func (s *site) mosquittoWith(env []string, lines ...string) *process {
 	return broker
 }
 
-// program fails the test if the program of a broker is not there.
+// program fails the test if a program is not installed, and names its Debian package.
 func (l *lab) program(path, debian string) {
 	l.t.Helper()
 	if _, err := exec.LookPath(path); err != nil {
@@ -60,7 +60,7 @@ func (s *site) listening(ports ...int) {
 	l := s.lan.lab
 	l.t.Helper()
 	eventually(l.t, 2*time.Minute, func() string {
-		time.Sleep(200 * time.Millisecond) // a look takes the processor from the one that starts
+		time.Sleep(200 * time.Millisecond) // Frequent polling would take CPU time from the starting server.
 		for _, port := range ports {
 			if s.lan.run("ss", "-Hltn", fmt.Sprintf("sport = :%d", port)) == "" {
 				return fmt.Sprintf("nothing listens on port %d", port)
@@ -78,12 +78,12 @@ func addressAfter(a netip.Addr, n int) netip.Addr {
 	return a
 }
 
-// dialerFrom dials from an address.
+// dialerFrom returns a dialer with the source address a.
 func dialerFrom(a netip.Addr) *net.Dialer {
 	return &net.Dialer{Timeout: hangGuard, LocalAddr: &net.TCPAddr{IP: a.AsSlice()}}
 }
 
-// The unmodified clients of a Debian system, over the tunnel and back.
+// Debian's unmodified mosquitto clients publish and subscribe through the tunnel.
 func TestMosquittoClients(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

@@ -19,20 +19,19 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// A capture of a gateway's device, while it runs.
+// A capture is a running tcpdump on one of a gateway's interfaces.
 type capture struct {
 	*process
 	path string
 }
 
-// capture begins to record what goes through the site's TUN device, packets of
-// at most size bytes.
+// capture starts a capture on the site's TUN interface, with size as the snapshot length.
 func (s *site) capture(size int) *capture {
 	s.gw.lab.t.Helper()
 	return s.captureOn("sheaf0", size)
 }
 
-// captureOn is capture for another device of the gateway.
+// captureOn is like capture for any interface of the gateway.
 func (s *site) captureOn(device string, size int) *capture {
 	l := s.gw.lab
 	l.t.Helper()
@@ -107,14 +106,13 @@ func (c *capture) stop() (packets [][]byte) {
 	return packets
 }
 
-// A flow is what packets have in common between which there is an order: those that
-// take one lane and are of one flow there.
+// A flow identifies packets whose order the tunnel must preserve. They share a lane and a flow within it.
 type flow struct {
 	src, dst     netip.Addr
-	protocol     uint8       // behind the extension headers
-	shown        uint8       // where the codec stops: at a fragment, or an authentication header
-	part         ip.Fragment // of a datagram
-	sport, dport uint16      // where the packet has them
+	protocol     uint8       // protocol is the one that follows all extension headers.
+	shown        uint8       // shown is the protocol seen by the codec, which stops at a fragment or AH header.
+	part         ip.Fragment // part separates fragments from whole datagrams.
+	sport, dport uint16      // The ports are zero if the packet has none.
 }
 
 func (f flow) String() string {
@@ -128,7 +126,7 @@ func flowOf(p []byte) (f flow, at int) {
 		f.protocol, f.shown = h.Proto, shallow.Proto
 		f.part = h.Fragment
 		if f.part.Part() {
-			f.part = ip.First // and all others
+			f.part = ip.First // All fragments belong to one flow.
 		} else {
 			f.sport, f.dport = h.Ports()
 		}
@@ -149,8 +147,7 @@ func from(packets [][]byte, s *site) map[flow][][]byte {
 	return flows
 }
 
-// wantSame fails the test unless every flow's packets at the far device are
-// those at the near one.
+// wantSame fails the test unless each flow has the same packets at both TUN interfaces.
 func wantSame(t *testing.T, what string, near, far map[flow][][]byte) {
 	t.Helper()
 	packets, size, wrong := 0, 0, 0
@@ -188,10 +185,9 @@ func wantSame(t *testing.T, what string, near, far map[flow][][]byte) {
 	t.Logf("%s: %d packets of %d flows, %d bytes", what, packets, len(near), size)
 }
 
-// joined returns a flow's packets with everything joined that a kernel may join
-// or cut at will: neighbouring TCP segments that follow one another and are
-// otherwise alike. What that leaves undetermined is zero: checksums, which are
-// also unfinished before a device, and in joined segments the identification.
+// joined coalesces a flow's consecutive TCP segments with matching headers, because the kernel may merge or
+// split them (GRO, TSO). It zeroes the fields that offloads make unpredictable: checksums, and for TCP the IP
+// length and identification.
 func joined(packets [][]byte) [][]byte {
 	var out [][]byte
 	var next uint32 // the sequence number that would follow
@@ -237,7 +233,7 @@ func joined(packets [][]byte) [][]byte {
 
 const push = 0x08 // TCP flag
 
-// alike tells whether the headers are the same but for the sequence number.
+// alike reports whether two headers are equal apart from the sequence number and the PSH flag.
 func alike(a, b []byte, at, header int) bool {
 	if len(a) < header {
 		return false

@@ -15,15 +15,15 @@ import (
 	"time"
 )
 
-// A cell is a workload carried by a rival, in a lab of its own.
+// A cell is one benchmark case: a workload that runs over one rival in its own lab.
 type cell struct {
 	Workload string `json:"workload"`
 	Rival    string `json:"way"`
 
-	length   time.Duration // the workload's where it says nothing
-	delay    time.Duration // of the WAN, each way
-	config   string        // more lines for the top of sheaf's
-	captures string        // a folder for those of both LANs and the WAN, or none
+	length   time.Duration // length defaults to the workload's length.
+	delay    time.Duration // delay is the WAN's one-way delay.
+	config   string        // config holds extra top-level lines for sheaf's configuration.
+	captures string        // captures is an optional directory for LAN and WAN captures.
 }
 
 func (c cell) String() string {
@@ -33,8 +33,8 @@ func (c cell) String() string {
 	return c.Workload + "," + c.Rival
 }
 
-// A cost is what a cell took, from when all clients were connected. Bytes are IP's, at the WAN
-// interface of the clients' gateway; up is towards the broker.
+// A cost is the result of a cell, measured after all clients have connected. It counts IP bytes at the WAN
+// interface of the clients' gateway. Up is towards the broker.
 type cost struct {
 	cell
 	Seconds     float64 `json:"seconds"`
@@ -46,15 +46,15 @@ type cost struct {
 	Each        float64 `json:"bytes_per_delivery,omitempty"` // This counts both ways. It is zero with offloads.
 	P50         float64 `json:"p50_ms,omitempty"`             // from publisher to subscriber, or from ping to answer
 	P99         float64 `json:"p99_ms,omitempty"`
-	Processor   float64 `json:"processor_seconds"` // of the rival's processes together
-	Memory      int     `json:"resident_bytes"`    // of those, at the end
+	Processor   float64 `json:"processor_seconds"` // This is the CPU time of all the rival's processes.
+	Memory      int     `json:"resident_bytes"`    // This is their total RSS at the end.
 
-	until []uint64 // bytes both ways until each full second, from 0 on
+	until []uint64 // until[i] is the total of bytes in both directions after i seconds.
 }
 
 func (c *cost) bytes() float64 { return float64(c.BytesUp + c.BytesDown) }
 
-// aDay returns the megabytes that a day of the same would take.
+// aDay extrapolates the traffic to megabytes per day.
 func (c *cost) aDay() float64 { return c.bytes() / c.Seconds * 86400 / 1e6 }
 
 // megabits returns the rate of a bulk transfer in Mbit/s.
@@ -65,8 +65,8 @@ func (c *cost) String() string {
 		c.cell, c.Delivered, c.Seconds, c.PacketsUp, c.BytesUp, c.PacketsDown, c.BytesDown, c.Each, c.P50, c.P99, c.Processor)
 }
 
-// measure runs the cell as a subtest, which fails unless every message came to its subscribers
-// once, in order and as it was sent. The cost is nil then.
+// measure runs the cell as a subtest. The subtest fails, and measure returns nil, if a message is lost,
+// duplicated, reordered or corrupted.
 func (c cell) measure(t *testing.T) (m *cost) {
 	if !t.Run(c.String(), func(t *testing.T) { m = c.run(t) }) {
 		return nil
@@ -85,7 +85,7 @@ func measureTogether(t *testing.T, cells []cell) []*cost {
 	return slices.DeleteFunc(costs, func(m *cost) bool { return m == nil })
 }
 
-// building is held while a cell's lab is made: dozens at once would starve all else.
+// building serialises the creation of labs. Creating dozens at once would starve the running tests of CPU.
 var building sync.Mutex
 
 // build makes the cell's lab, with its broker.
@@ -113,8 +113,8 @@ func (c cell) build(t *testing.T) *lab {
 	return l
 }
 
-// hush ends what the WAN's Ethernet says by itself, ARP, and all of IPv6: its interfaces
-// would count that, and it is as much as an idle tunnel says.
+// hush suppresses ARP and all IPv6 on the WAN. This background traffic would add as much to the interface
+// counters as an idle tunnel does.
 func (l *lab) hush() {
 	l.t.Helper()
 	l.wan.sysctl("net.ipv6.conf.all.disable_ipv6=1")
@@ -138,7 +138,7 @@ func (c cell) run(t *testing.T) *cost {
 		a.Server = nearBroker
 	}
 	clients := l.clients().lan.help("play", a)
-	// How long the last acknowledgements may take, of connecting and of the workload.
+	// Allow time for the last ACKs, both after connecting and after the workload.
 	settle := 500*time.Millisecond + 4*c.delay
 	if w.sparse() || c.Rival == "metered" {
 		settle += 3 * time.Second
@@ -204,8 +204,8 @@ func (c cell) keep(captures ...*capture) {
 	}
 }
 
-// download sends random bytes to the clients' site for a time, and returns how many, once all
-// have come. iperf3 would repeat one block, which sheaf notices.
+// download sends random data to the clients' site for the given time, and returns the byte count once all has
+// arrived. iperf3 is unsuitable because it repeats one block, which sheaf would compress.
 func (l *lab) download(length time.Duration) int {
 	t := l.t
 	t.Helper()

@@ -15,8 +15,7 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// inside calls f on a thread that is in the node's namespace meanwhile: the sockets that it
-// makes are the node's.
+// inside calls f on a thread in the node's network namespace. Sockets that f creates stay in that namespace.
 func (n *node) inside(f func() error) error {
 	there, err := netns.GetFromName(n.ns)
 	if err != nil {
@@ -39,21 +38,22 @@ func (n *node) dial(from netip.Addr) pubsub.DialFunc {
 	}
 }
 
-// plainHost is the client whose packets go past the tunnel, once besides was called.
+// plainHost is the client address that bypasses the tunnel after a call of besides.
 var plainHost = netip.MustParseAddr("172.16.1.2")
 
-// traffic is what the checker's clients do. One publisher is beside the broker and one
-// beside the subscribers, so that messages cross the WAN both ways.
+// traffic describes the load of the checker's clients. Each of the two sites has a publisher, so messages
+// cross the WAN in both directions.
 type traffic struct {
-	protocol    string        // of check.Protocols
-	subscribers int           // 5 where it says nothing
-	every       time.Duration // 200 ms where it says nothing
+	protocol    string        // protocol is a key of check.Protocols.
+	subscribers int           // The default is 5.
+	every       time.Duration // The default is 200 ms.
 	padding     int
-	oneWay      bool                    // no publisher is beside the subscribers
-	first       func(net.Conn) net.Conn // what becomes of the first subscriber's connections; may be nil
+	oneWay      bool                    // oneWay omits the publisher at the subscribers' site.
+	first       func(net.Conn) net.Conn // first wraps the first subscriber's connections. It may be nil.
 }
 
-// start begins traffic of a site's clients, the i-th from an address. It is to be closed.
+// start starts the clients at a site. Subscriber i connects from the address from(i). The caller must close
+// the run.
 func (f traffic) start(s *site, from func(i int) netip.Addr) (*check.Run, error) {
 	l := s.lan.lab
 	caller := func(at *site, from netip.Addr) pubsub.Caller {
@@ -81,15 +81,14 @@ func (f traffic) start(s *site, from func(i int) netip.Addr) (*check.Run, error)
 // host returns the address of the site's i-th host.
 func (s *site) host(i int) netip.Addr { return addressAfter(s.host4, i) }
 
-// A checked value is traffic that runs through the tunnel, and the same past it, over the
-// same WAN at the same time.
+// A checked runs the same traffic with and without the tunnel, over the same WAN at the same time.
 type checked struct {
 	lab          *lab
 	traffic      []traffic
-	sheaf, plain []*check.Run // of each traffic
+	sheaf, plain []*check.Run // Each has one run per element of traffic.
 }
 
-// check starts traffic, and returns when it moves. It is to be closed.
+// check starts the traffic and waits until messages arrive. The caller must close the result.
 func (l *lab) check(all ...traffic) *checked {
 	l.t.Helper()
 	l.besides()
@@ -113,7 +112,7 @@ func (l *lab) check(all ...traffic) *checked {
 // close ends the clients.
 func (c *checked) close() {
 	all := slices.Concat(c.sheaf, c.plain)
-	_ = inParallel(len(all), func(i int) error { // what is left at the broker goes with the lab
+	_ = inParallel(len(all), func(i int) error { // Errors are harmless: the broker is removed with the lab.
 		if all[i] == nil {
 			return nil
 		}
@@ -121,7 +120,7 @@ func (c *checked) close() {
 	})
 }
 
-// longestTimer is more than a host waits before it sends again: TCP_RTO_MAX is 120 s.
+// longestTimer exceeds the longest TCP retransmission timeout (TCP_RTO_MAX, 120 s).
 const longestTimer = 130 * time.Second
 
 // moved waits until every subscriber has heard from every publisher since a time, and
@@ -130,7 +129,7 @@ func (l *lab) moved(since time.Time, runs ...*check.Run) (longest time.Duration)
 	l.t.Helper()
 	for i, r := range runs {
 		eventually(l.t, longestTimer, func() string {
-			time.Sleep(100 * time.Millisecond) // a look takes the processor
+			time.Sleep(100 * time.Millisecond) // Frequent polling would waste CPU time.
 			took, ok := r.History().MovedAgain(since)
 			longest = max(longest, took)
 			return missingUnless(ok, fmt.Sprintf("traffic %d does not move", i))
@@ -139,7 +138,7 @@ func (l *lab) moved(since time.Time, runs ...*check.Run) (longest time.Duration)
 	return longest
 }
 
-// moved is that of the lab, for both ways.
+// moved calls lab.moved for the traffic with and without the tunnel.
 func (c *checked) moved(since time.Time) (sheaf, plain time.Duration) {
 	c.lab.t.Helper()
 	return c.lab.moved(since, c.sheaf...), c.lab.moved(since, c.plain...)

@@ -19,15 +19,15 @@ type countedCase struct {
 	name, workload, config string
 	ipv6                   bool
 	loss                   float64
-	replay                 float64 // within which part replay is to predict it; 0 where it is not sparse
+	replay                 float64 // replay is the relative tolerance for replay's prediction, or 0 if the traffic is not sparse.
 }
 
-// countedLength is that of each case.
+// countedLength is the duration of each case.
 const countedLength = 30 * time.Second
 
-// What status says of the link is within 2 % of the WAN interface's own counts, at both
-// gateways, each way. What replay makes of sparse traffic is within 10 % of them, whether it was
-// captured beside the tunnel or on a plain link.
+// The link bytes in status are within 2 % of the WAN interface's counters, at both gateways and in both
+// directions. Replay predicts sparse traffic within each case's tolerance, from a capture taken with or
+// without the tunnel.
 func TestCounters(t *testing.T) {
 	sideBySide(t)
 	const tls, plain, metered = `carrier = ["tls"]`, `carrier = ["plain"]`, `profile = "metered"`
@@ -48,7 +48,7 @@ func TestCounters(t *testing.T) {
 		{name: "telemetry,IPv6", workload: "telemetry-20", ipv6: true, replay: 0.10},
 		{name: "pings", workload: "idle-100", replay: 0.10},
 		{name: "tls", workload: "telemetry-20", config: tls, replay: 0.10},
-		// Hosts send much of this again, by timeouts that take minutes to settle.
+		// Hosts retransmit much of this traffic, and their RTOs take minutes to converge.
 		{name: "metered", workload: "idle-100", config: metered, replay: 0.25},
 		{name: "loss,repeat", workload: "fan-out-10", config: `repeat = "5ms"`, loss: 0.05},
 		{name: "loss,plain,IPv6", workload: "fan-out-10", config: plain, ipv6: true, loss: 0.02},
@@ -78,7 +78,7 @@ func (c countedCase) run(t *testing.T, past func() *recording) {
 	end := [2]readout{gateways[0].readout(), gateways[1].readout()}
 	for i, g := range gateways {
 		end[i].wantAgreed(t, "traffic at "+g.site.gw.name, connected[i])
-		// What comes for a call that was given up for a later one reaches no socket.
+		// Compare only sent bytes, because replies to an abandoned connection attempt reach no socket.
 		wantNear(t, "all that "+g.site.gw.name+" sent", float64(end[i].status.Link.Sent), float64(end[i].wan[0]-begin[i].wan[0]), 0.02)
 	}
 	p := end[0].status.Peers[0]
@@ -92,14 +92,14 @@ func (c countedCase) run(t *testing.T, past func() *recording) {
 	link := end[0].steady() - connected[0].steady()
 	for what, r := range map[string]*recording{"replay": through, "replay of the plain link": past()} {
 		if r == nil {
-			continue // it has failed
+			continue // The recording's subtest has already failed.
 		}
 		got := r.predicted(t, gateways[0].config)
 		wantNear(t, what, got, link, c.replay)
 	}
 }
 
-// connectQuietly starts two gateways, and returns when no call is left that was given up.
+// connectQuietly starts two gateways and waits until no half-open connection remains.
 func (l *lab) connectQuietly(caller, called *gateway) {
 	quiet := func() string {
 		s, err := called.status()
@@ -112,7 +112,7 @@ func (l *lab) connectQuietly(caller, called *gateway) {
 	eventually(l.t, hangGuard, quiet)
 }
 
-// A recording is a capture of the clients' LAN, and when all of them were connected.
+// A recording holds a capture of the clients' LAN and the time when all clients had connected.
 type recording struct {
 	capture   []byte
 	connected time.Time
@@ -135,8 +135,8 @@ func (l *lab) record(workload string, connected func()) *recording {
 	return &recording{capture.bytes(), at}
 }
 
-// predicted returns the bytes on the link that replay tells for the workload. The burst of connects
-// before it is not sparse: how many share a frame live depends on how busy the machine is.
+// predicted returns the link bytes that replay predicts for the workload. It excludes the initial burst of
+// connections, whose batching in a live run depends on the machine's load.
 func (r *recording) predicted(t *testing.T, config string) float64 {
 	until := func(end time.Time) float64 {
 		var part bytes.Buffer
@@ -144,9 +144,9 @@ func (r *recording) predicted(t *testing.T, config string) float64 {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out, _ := pcap.NewWriter(&part) // a buffer takes all
+		out, _ := pcap.NewWriter(&part) // Writing to a buffer cannot fail.
 		for p, err := in.Next(); err == nil && p.Time.Before(end); p, err = in.Next() {
-			if f, _ := flowOf(p.Data); f.sport != 0 { // not what stays on the LAN
+			if f, _ := flowOf(p.Data); f.sport != 0 { // Skip packets without ports, which stay on the LAN.
 				_ = out.Write(p.Time, p.Data)
 			}
 		}
@@ -155,26 +155,26 @@ func (r *recording) predicted(t *testing.T, config string) float64 {
 	return until(time.Now()) - until(r.connected)
 }
 
-// A readout is the bytes that a gateway has sent and received, by its interface and by its status.
+// A readout holds a gateway's sent and received bytes according to its WAN interface and its status.
 type readout struct {
 	wan, told [2]uint64
 	status    engine.Status
 }
 
-// steady returns the interface's bytes of both ways, but for calls and late probes of the path's
-// size: replay is of gateways that are connected.
+// steady returns the interface's bytes in both directions, excluding handshakes and path MTU probes. Replay
+// models only established connections.
 func (n readout) steady() float64 {
 	p := n.status.Peers[0]
 	return float64(n.wan[0] + n.wan[1] - p.Sent.Link.Handshakes - p.Received.Link.Handshakes)
 }
 
-// readout returns that of a gateway which does not run yet.
+// readout reads only the interface counters, so the gateway need not be running.
 func (s *site) readout() readout {
 	sent, got := s.wanCount()
 	return readout{wan: [2]uint64{sent.bytes, got.bytes}}
 }
 
-// readout returns both counts of one moment.
+// readout returns a consistent snapshot of the interface counters and the status.
 func (g *gateway) readout() (now readout) {
 	eventually(g.t, hangGuard, func() string {
 		now = g.site.readout()
@@ -186,7 +186,7 @@ func (g *gateway) readout() (now readout) {
 	return now
 }
 
-// wantAgreed holds what was counted since before.
+// wantAgreed checks that status and interface agree within 2 % on the bytes since before.
 func (n readout) wantAgreed(t *testing.T, what string, before readout) {
 	t.Helper()
 	for d, way := range []string{"sent", "received"} {
@@ -204,8 +204,8 @@ func wantNear(t *testing.T, what string, got, wan, within float64) {
 	say("%s: %.0f bytes, the interface has %.0f: %+.2f %%", what, got, wan, 100*(got/wan-1))
 }
 
-// Bulk, of which the kernel takes many packets at a time, is counted as well. The month outlives
-// a kill, in a folder that the gateway may not write to once it runs.
+// Bulk traffic, which is passed to the kernel in batches, is also counted correctly. The monthly total
+// survives SIGKILL, even in a directory that the running gateway cannot write to.
 func TestMonthOfBulk(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -227,7 +227,7 @@ func TestMonthOfBulk(t *testing.T) {
 	}
 	both := func(m *engine.MonthStatus) uint64 { return m.Bytes + m.Previous.Bytes }
 	counted := both(g.mustStatus().Month)
-	time.Sleep(10 * time.Second) // twice as long as it takes to look
+	time.Sleep(10 * time.Second) // Wait for two of the gateway's periodic updates of the total.
 	g.kill()
 	g.start()
 	l.waitUp(gateways...)

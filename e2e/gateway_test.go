@@ -66,15 +66,15 @@ func removeProgram() {
 	os.RemoveAll(slimProgram.dir)
 }
 
-// A gateway is the program on a site's gateway.
+// A gateway is the sheaf process of a site.
 type gateway struct {
 	site        *site
-	config      string // path
-	control     string // path
+	config      string // config is the path of the configuration file.
+	control     string // control is the path of the control socket.
 	fingerprint string
 	program     string   // program is the path of another build, or empty.
-	nobody      bool     // it runs without root, and owns its files
-	env         []string // more of its environment, NAME=VALUE
+	nobody      bool     // nobody runs the gateway as the user nobody, who owns its files.
+	env         []string // env holds extra environment variables as NAME=VALUE.
 	cores       string   // cores lists the cores that it may use, as for taskset(1), or is empty.
 	*process
 }
@@ -85,20 +85,20 @@ const longQueue = "queue.time = '30s'\n"
 
 // tunnelOptions are what tests vary in the configuration.
 type tunnelOptions struct {
-	outside6 bool   // the gateways call one another over IPv6
-	offload  bool   // of the TUN devices
-	top      string // further lines for the top of each file
+	outside6 bool   // outside6 makes the gateways connect over IPv6.
+	offload  bool   // offload enables offloads on the TUN interfaces.
+	top      string // top holds extra top-level lines for each file.
 	program  string // program is the path of another build, or empty.
 	mtu      int
-	fallback string           // of the packets while no gateway runs
-	subnets  bool             // allowed has what lies behind the gateways, and not themselves
-	endpoint string           // that the others call, if not the broker's gateway by its address
-	tables   map[*site]string // further tables of a gateway's file
-	ports    map[*site]string // what a gateway's file has in place of [tun]
+	fallback string           // fallback sets what happens to packets while the gateway is down.
+	subnets  bool             // subnets allows only the peers' LANs, without their tunnel addresses.
+	endpoint string           // endpoint overrides the address that the clients' gateways dial.
+	tables   map[*site]string // tables holds extra TOML tables for each site.
+	ports    map[*site]string // ports replaces a site's [tun] table.
 }
 
-// tunnel starts the program on every gateway: the broker's listens, the others
-// call it. It returns when all lanes are up.
+// tunnel starts all gateways and waits until all lanes are up. The broker's gateway listens, and the others
+// dial it.
 func (l *lab) tunnel(o tunnelOptions) []*gateway {
 	l.t.Helper()
 	gateways := l.configure(o)
@@ -188,11 +188,11 @@ func (g *gateway) start() {
 	g.process = launch(t, "sheaf on "+g.site.gw.name, cmd)
 }
 
-// nobody is the user, and the group, that Debian has for what owns nothing.
+// nobody is the ID of Debian's unprivileged user and group.
 const nobody = 65534
 
-// asNobody runs a program as that user, without any privilege; that it is killed with the
-// test's process has to be said anew, since a change of the user ends it (prctl(2)).
+// asNobody is a command prefix that drops all privileges. It sets the parent-death signal again, because a
+// change of user clears it (prctl(2)).
 var asNobody = []string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--bounding-set=-all", "--inh-caps=-all", "--no-new-privs", "--pdeathsig=KILL"}
 
 // kill ends the program without giving it a chance to tidy up.
@@ -207,14 +207,14 @@ func (g *gateway) terminate() {
 	}
 }
 
-// status asks the running program.
+// status fetches the gateway's status from its control socket.
 func (g *gateway) status() (engine.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), hangGuard)
 	defer cancel()
 	return engine.NewClient(g.control).Status(ctx)
 }
 
-// mustStatus is status for a gateway that has to answer.
+// mustStatus is like status, but fails the test on an error.
 func (g *gateway) mustStatus() engine.Status {
 	g.t.Helper()
 	s, err := g.status()

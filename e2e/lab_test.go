@@ -20,13 +20,13 @@ import (
 // A lab is the network of one test. The package documentation draws it.
 type lab struct {
 	t     *testing.T
-	id    int64  // among those of this process
-	dir   string // for sockets, whose paths must be short, and all else
+	id    int64  // id is unique within this process.
+	dir   string // dir holds all files. Its path is short enough for Unix sockets.
 	wan   *node
 	nodes []*node
 	sites []*site
 
-	bypass  sync.Once    // of besides
+	bypass  sync.Once    // bypass ensures that besides sets up its routes once.
 	helpers atomic.Int64 // helpers counts the roles that were started.
 }
 
@@ -42,22 +42,21 @@ type site struct {
 	number       int
 	lan, gw      *node
 	net4, net6   netip.Prefix
-	host4, host6 netip.Addr // one address of the LAN
+	host4, host6 netip.Addr // These are the addresses of one host on the LAN.
 	wan4, wan6   netip.Addr
-	own4, own6   netip.Addr // of the gateway inside the tunnel
-	port         string     // of the gateway in the wan namespace
+	own4, own6   netip.Addr // These are the gateway's addresses inside the tunnel.
+	port         string     // port is the gateway's bridge port in the wan namespace.
 }
 
 const namespaces = "sheaf-e2e-"
 
-// labs counts those that were made.
+// labs counts the labs that this process has created.
 var labs atomic.Int64
 
 // requirements are the programs that the tests run.
 var requirements = []string{"ip", "tc", "ethtool", "mosquitto", "mosquitto_pub", "mosquitto_sub", "tcpdump", "ping", "traceroute", "iperf3", "nft"}
 
-// require skips the test unless it is asked for, and fails it where it is asked
-// for and cannot run.
+// require skips the test unless E2E is set. If it is set, a missing prerequisite fails the test.
 func require(t *testing.T) {
 	t.Helper()
 	if os.Getenv("E2E") == "" {
@@ -77,7 +76,7 @@ func require(t *testing.T) {
 	}
 }
 
-// seconds is the length of a measurement: less of it with E2E=quick.
+// seconds returns the duration of a measurement, which is shorter with E2E=quick.
 func seconds(full, quick int) time.Duration {
 	if os.Getenv("E2E") == "1" {
 		return time.Duration(full) * time.Second
@@ -85,8 +84,8 @@ func seconds(full, quick int) time.Duration {
 	return time.Duration(quick) * time.Second
 }
 
-// newLab makes the network: site 1 with clients, site 2 with the broker, and
-// further ones with clients. Plain routes lead nowhere yet.
+// newLab creates the network. Site 2 has the broker, and all other sites have clients. There are no routes
+// between the LANs yet.
 func newLab(t *testing.T, sites int) *lab {
 	t.Helper()
 	require(t)
@@ -143,7 +142,7 @@ func (l *lab) addSite(i int) {
 		fmt.Sprintf("route add %s via 172.16.%d.2", s.net4, i),
 		fmt.Sprintf("route add %s via fd00:16:%d::2", s.net6, i))
 	s.gw.sysctl("net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0")
-	s.lan.sysctl("net.ipv6.ip_nonlocal_bind=1") // IPv4 needs no leave for local prefixes
+	s.lan.sysctl("net.ipv6.ip_nonlocal_bind=1") // IPv4 can bind to a local prefix without such a setting.
 	s.lan.ip("link set eth0 up",
 		fmt.Sprintf("addr add %s/32 dev eth0", s.host4),
 		fmt.Sprintf("addr add %s/128 dev eth0 nodad", s.host6),
@@ -162,9 +161,8 @@ func (l *lab) broker() *site  { return l.sites[1] }
 // brokerAddress is where mosquitto listens.
 func (l *lab) brokerAddress() netip.AddrPort { return netip.AddrPortFrom(l.broker().host4, 1883) }
 
-// plainRoutes lets the gateways forward over the WAN, or ends that: what a
-// tunnel is compared with. The routes are for the halves of each prefix, and so
-// come before those into a tunnel.
+// plainRoutes adds or removes routes that cross the WAN without the tunnel, for baseline measurements. Each
+// route covers half of a prefix, so it is more specific than the tunnel's route.
 func (l *lab) plainRoutes(on bool) {
 	do := map[bool]string{true: "add", false: "del"}[on]
 	for _, s := range l.sites {
@@ -208,7 +206,7 @@ func (l *lab) remove() {
 	os.RemoveAll(l.dir)
 }
 
-// removeNamespace ends what runs in a namespace of the tests and removes it.
+// removeNamespace kills the processes in a test namespace and deletes the namespace.
 func removeNamespace(ns string) {
 	out, _ := exec.Command("ip", "netns", "pids", ns).Output()
 	for _, f := range strings.Fields(string(out)) {
@@ -244,8 +242,7 @@ func (l *lab) command(name string, args ...string) string {
 	return string(out)
 }
 
-// command returns a command that runs on the node. Its process is the
-// program's own.
+// command returns a command that runs on the node. ip execs the program, so the PID is the program's.
 func (n *node) command(name string, args ...string) *exec.Cmd {
 	return exec.Command("ip", append([]string{"netns", "exec", n.ns, name}, args...)...)
 }
@@ -260,7 +257,7 @@ func (n *node) run(name string, args ...string) string {
 	return out
 }
 
-// try is run for what may fail.
+// try is like run, but returns the error instead of failing the test.
 func (n *node) try(name string, args ...string) (string, error) {
 	out, err := n.command(name, args...).CombinedOutput()
 	return string(out), err
@@ -281,11 +278,10 @@ func (n *node) sysctl(settings ...string) {
 	n.run("sysctl", append([]string{"-q", "-w"}, settings...)...)
 }
 
-// hosts makes the lines the node's hosts(5) file, for programs that are started
-// after it did so first.
+// hosts writes the node's hosts(5) file. Only programs that start after the first call see the file.
 func (n *node) hosts(lines string) {
 	n.lab.t.Helper()
-	dir := filepath.Join("/etc/netns", n.ns) // which ip netns exec puts over /etc
+	dir := filepath.Join("/etc/netns", n.ns) // ip netns exec mounts these files over those in /etc.
 	err := os.MkdirAll(dir, 0o755)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, "hosts"), []byte("127.0.0.1 localhost\n"+lines+"\n"), 0o644)
@@ -295,7 +291,7 @@ func (n *node) hosts(lines string) {
 	}
 }
 
-// plain turns a device's offloads off: a packet is then what would be on a cable.
+// plain disables an interface's offloads, so that its packets match those on a physical link.
 func (n *node) plain(device string) {
 	n.lab.t.Helper()
 	n.run("ethtool", "-K", device, "tso", "off", "gso", "off", "gro", "off", "tx", "off", "rx", "off")
@@ -316,12 +312,12 @@ func (l *lab) enableOffloads() {
 	}
 }
 
-// A count is of IP packets at an interface.
+// A count holds an interface's IP packet and byte counters.
 type count struct{ packets, bytes uint64 }
 
 func (c count) sub(o count) count { return count{c.packets - o.packets, c.bytes - o.bytes} }
 
-// ethernet is what each packet counted has beyond its IP bytes.
+// ethernet is the length of the Ethernet header, which the interface counters include.
 const ethernet = 14
 
 // wanCount returns what the site's gateway sent to and got from the WAN.
@@ -331,7 +327,7 @@ func (s *site) wanCount() (sent, got count) {
 	return count{c.TxPackets, c.TxBytes - ethernet*c.TxPackets}, count{c.RxPackets, c.RxBytes - ethernet*c.RxPackets}
 }
 
-// wanDevice returns what the kernel says of the gateway's WAN interface at this moment.
+// wanDevice returns the current attributes of the gateway's WAN interface.
 func (s *site) wanDevice() *netlink.LinkAttrs {
 	s.gw.lab.t.Helper()
 	var link netlink.Link
@@ -348,7 +344,7 @@ func (s *site) wanDevice() *netlink.LinkAttrs {
 // hangGuard bounds a wait for something that must happen. It is not a performance limit.
 const hangGuard = time.Minute
 
-// eventually waits until f returns "", which otherwise says what is missing.
+// eventually polls f until it returns "". Any other result describes the unmet condition.
 func eventually(t *testing.T, limit time.Duration, f func() string) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); ; time.Sleep(50 * time.Millisecond) {

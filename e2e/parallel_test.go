@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// sideBySideMost is how many tests package testing lets run at a time: all, since
-// sideBySide decides.
+// sideBySideMost is the default for -test.parallel. It is high because sideBySide limits concurrency itself.
 const sideBySideMost = "1000"
 
 var (
 	turn   sync.Mutex                // held by the test that starts next
-	places = make(chan struct{}, 20) // a token for each that runs
+	places = make(chan struct{}, 20) // Each running test holds one slot.
 )
 
 // concurrently runs a test in parallel without waiting for a turn. It is for the longest
@@ -47,12 +46,11 @@ func sideBySide(t *testing.T) {
 	}
 }
 
-// idleDuring waits, and returns the part of that time in which the processors had nothing
-// to do that was pressing (proc_stat(5)).
+// idleDuring sleeps for d and returns the fraction of CPU time that was idle, iowait or nice (proc_stat(5)).
 func idleDuring(t *testing.T, d time.Duration) float64 {
 	read := func() (idle, busy float64) {
 		var user, nice, system, iowait, irq, softirq, steal float64
-		b, _ := os.ReadFile("/proc/stat") // or the scan fails
+		b, _ := os.ReadFile("/proc/stat") // A read error makes Sscan fail.
 		if _, err := fmt.Sscan(string(b), new(string), &user, &nice, &system, &idle, &iowait, &irq, &softirq, &steal); err != nil {
 			t.Fatalf("/proc/stat: %v", err)
 		}

@@ -18,19 +18,19 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// playing is what the play role does: it is all clients of a workload, at both sites. It is
-// ready when they are connected, begins at a line of input, is ready again when all is delivered
-// or 30 s late, and ends when told.
+// playing configures the play role, which runs all clients of a workload at both sites. The role signals
+// readiness once they have connected, and starts when it reads a line. It signals again when all messages are
+// delivered or 30 s overdue, and exits when its input closes.
 type playing struct {
 	Workload string
 	For      time.Duration
-	First    netip.Addr // of client 0
-	Server   netip.Addr // that the clients' site calls: the broker, or what stands in for it
+	First    netip.Addr // First is the address of client 0.
+	Server   netip.Addr // Server is the broker or local bridge that the site's clients dial.
 	Broker   netip.Addr
 	BrokerNS string
 }
 
-// played is its result. The answer to a ping counts as a delivery.
+// played is the result of the play role. A ping response counts as a delivery.
 type played struct {
 	Latency check.Quantiles // of all deliveries
 	Faults  []string
@@ -49,13 +49,13 @@ type player struct {
 	faults []string
 }
 
-// A subscription is a client's to a topic.
+// A subscription identifies a client and one of its topics.
 type subscription struct {
 	client int
 	topic  string
 }
 
-// A sendFunc has a client publish. It owns the body.
+// A sendFunc publishes a message from one client. It takes ownership of the body.
 type sendFunc func(topic string, body []byte)
 
 func play(a playing) (*played, error) {
@@ -67,7 +67,7 @@ func play(a playing) (*played, error) {
 	case p.protocol == "mqtt":
 		connect = p.connectMQTT
 	}
-	topics := map[int][]string{} // that each client subscribes to
+	topics := map[int][]string{} // This maps each client to its subscriptions.
 	for _, f := range feeds {
 		if topics[f.from] == nil {
 			topics[f.from] = []string{}
@@ -103,18 +103,18 @@ func play(a playing) (*played, error) {
 	sayReady()
 	untilTold()
 	missing := p.missing()
-	p.mu.Lock() // for good: what comes later does not count
+	p.mu.Lock() // The lock is never released, so later messages are not recorded.
 	return &played{check.NewQuantiles(p.took), append(p.faults, missing...)}, nil
 }
 
-// A cue is when a message of a feed is sent.
+// A cue schedules one message of a feed.
 type cue struct {
 	*feed
 	seq int
 	at  time.Duration
 }
 
-// cuesOf returns the messages of a length of time in their order.
+// cuesOf returns the schedule for a run of the given length, sorted by time.
 func cuesOf(feeds []feed, length time.Duration) (all []cue) {
 	for i, f := range feeds {
 		for seq, at := 0, f.phase; at < length; seq, at = seq+1, at+f.every {
@@ -125,8 +125,8 @@ func cuesOf(feeds []feed, length time.Duration) (all []cue) {
 	return all
 }
 
-// sent notes who is to get a body. The checker cannot judge here: it knows a message by its
-// body, and those of some workloads are all the same.
+// sent records which subscribers must receive a message. The checker is unsuitable here because it identifies
+// messages by their bodies, which are identical in some workloads.
 func (p *player) sent(f *feed, body []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,7 +137,7 @@ func (p *player) sent(f *feed, body []byte) {
 	}
 }
 
-// got notes a delivery, which has to be the oldest that is due.
+// got records a delivery, which must match the oldest outstanding message.
 func (p *player) got(s subscription, body []byte) {
 	e := check.NewEvent(body)
 	p.mu.Lock()
@@ -150,7 +150,7 @@ func (p *player) got(s subscription, body []byte) {
 	p.took, p.due[s] = append(p.took, time.Duration(e.At-due[0].At)), due[1:]
 }
 
-// missing tells what is still due, a line for each subscription.
+// missing returns a line for each subscription that has undelivered messages.
 func (p *player) missing() (lines []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,7 +175,7 @@ func (p *player) caller(client int) pubsub.Caller {
 		return c
 	}
 	dialer := dialerFrom(addressAfter(p.First, client))
-	dialer.KeepAlive = -1 // as sockets are, unless Go makes them
+	dialer.KeepAlive = -1 // Go enables TCP keepalives, which ordinary sockets do not have.
 	c.Broker, c.Dial = netip.AddrPortFrom(p.Server, port), dialer.DialContext
 	return c
 }
@@ -211,13 +211,13 @@ func (p *player) connectDriver(client int, topics []string) (sendFunc, error) {
 			for yield(<-bodies) {
 			}
 		})
-		for range bodies { // which then count as lost
+		for range bodies { // Discard the remaining messages, which count as lost.
 		}
 	}()
 	return func(_ string, body []byte) { bodies <- body }, <-outcome
 }
 
-// pingFeeds are those of idle clients, at random phases as if each had connected at another time.
+// pingFeeds returns the ping schedules of idle clients. Random phases model different connection times.
 func pingFeeds(clients int) (all []feed) {
 	r := seeded()
 	for i := range clients {
@@ -226,8 +226,8 @@ func pingFeeds(clients int) (all []feed) {
 	return all
 }
 
-// connectIdle connects an MQTT client that pings when it is to send. A library's clients that
-// connect together would ping together, which is the easiest case for merging.
+// connectIdle connects an MQTT client whose sendFunc sends a PINGREQ. A library's clients that connect
+// together would also ping together, which is the easiest case for merging.
 func (p *player) connectIdle(client int, _ []string) (sendFunc, error) {
 	c := p.caller(client)
 	conn, err := c.Connect()

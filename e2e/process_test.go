@@ -20,14 +20,14 @@ import (
 	"sheaf/engine/logs/logtest"
 )
 
-// A process runs for the length of a test or less.
+// A process is a child process that is killed when its test ends.
 type process struct {
 	t    *testing.T
 	name string
 	cmd  *exec.Cmd
 	log  logtest.Buffer
 	done chan struct{}
-	err  error // of Wait, once done is closed
+	err  error // err is the result of Wait. It is valid once done is closed.
 }
 
 // launch starts cmd. It is killed when the test ends, or the test's process
@@ -92,18 +92,18 @@ func tail(s string, n int) string {
 	return strings.Join(lines, "\n")
 }
 
-// A helper is this test binary in a role, in a namespace.
+// A helper is a copy of this test binary that runs a role in a network namespace.
 type helper struct {
 	*process
 	stdin  io.WriteCloser
 	lines  chan string
-	result []byte // its last line, once lines is closed
+	result []byte // result is the last line of output. It is valid once lines is closed.
 }
 
 const (
 	roleEnv = "SHEAF_E2E_ROLE"
 	argsEnv = "SHEAF_E2E_ARGS"
-	ready   = "ready" // the line by which a helper says so
+	ready   = "ready" // A helper prints this line when it is ready.
 )
 
 // help starts a role and waits until it is ready.
@@ -171,7 +171,7 @@ func (h *helper) finish(result any) {
 func (h *helper) wait(result any) {
 	h.t.Helper()
 	select {
-	case <-h.lines: // closed
+	case <-h.lines: // The helper has closed its output.
 	case <-time.After(longestTimer + hangGuard):
 		h.t.Fatalf("%s does not end", h.name)
 	}
@@ -186,7 +186,7 @@ func (h *helper) wait(result any) {
 	}
 }
 
-// roles are what this binary can be besides a test.
+// roles lists the functions that this binary can run as a helper process.
 var roles = map[string]func(args []byte) (result any, err error){
 	"subscribe": role(subscribe),
 	"publish":   role(publish),
@@ -251,10 +251,10 @@ func TestMain(m *testing.M) {
 	_ = json.NewEncoder(os.Stdout).Encode(result)
 }
 
-// sayReady is called by a role when others may go on.
+// sayReady signals from a helper that the test may proceed.
 func sayReady() { fmt.Println(ready) }
 
-// untilTold waits until the test says that it is time.
+// untilTold blocks until the test closes the helper's standard input.
 func untilTold() { _, _ = io.Copy(io.Discard, os.Stdin) }
 
 // memory returns the process's resident bytes.

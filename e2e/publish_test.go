@@ -15,8 +15,7 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// publisher is what the publish role does: one client that sends readings at a
-// steady rate.
+// publisher configures the publish role, in which one client sends readings at a constant rate.
 type publisher struct {
 	Protocol string
 	Broker   netip.AddrPort
@@ -26,7 +25,7 @@ type publisher struct {
 	Rate     int // messages a second
 	For      time.Duration
 	Extend   bool // Publishing continues after For until the test ends it.
-	Trace    int  // bytes of nothing known that each reading has besides
+	Trace    int  // Trace is the number of random characters in each reading.
 	TLS      *credentials
 }
 
@@ -34,10 +33,10 @@ type publisher struct {
 type published struct {
 	Sent    int
 	Failed  int             // not acknowledged
-	Latency check.Quantiles // to the acknowledgement
+	Latency check.Quantiles // Latency is the time until the acknowledgement.
 }
 
-// A sensor walks at random.
+// A sensor generates readings that follow a random walk.
 type sensor struct {
 	device string
 	seq    int
@@ -93,8 +92,8 @@ func publish(a publisher) (*check.Log, error) {
 	return p, nil
 }
 
-// reporters is what the report role does: many devices, each with an address of
-// its own, that publish every now and then, QoS 1.
+// reporters configures the report role, in which many devices publish periodically at QoS 1, each from its
+// own address.
 type reporters struct {
 	Broker netip.AddrPort
 	First  netip.Addr

@@ -17,18 +17,17 @@ import (
 	"sheaf/internal/testbed/netem"
 )
 
-// wire is what the relay role does: it carries frames between two ports, as a
-// long or narrow cable would.
+// A wire configures the relay role, which emulates a WAN link between two Ethernet ports.
 type wire struct {
 	A, B    string
-	Delay   time.Duration // each way
-	Loss    float64       // of frames
-	Rate    int           // bits a second of IP packets, each way; 0 for any
-	Backlog time.Duration // at Rate, past which frames are dropped
-	Late    float64       // of frames: they come up to maxLate after their turn
-	Twice   float64       // of frames: a copy does
+	Delay   time.Duration // Delay is the one-way delay.
+	Loss    float64       // Loss is the fraction of frames that are dropped.
+	Rate    int           // Rate limits IP traffic in each direction, in bit/s. Zero is unlimited.
+	Backlog time.Duration // Backlog is the queueing delay above which frames are dropped.
+	Late    float64       // Late is the fraction of frames that are reordered by up to maxLate.
+	Twice   float64       // Twice is the fraction of frames that are duplicated.
 	NoUDP   bool
-	NoThin  bool // thin datagrams do not pass
+	NoThin  bool // NoThin blocks thin datagrams.
 
 	Uplink       int             // Uplink is the rate from A to B, or zero if it is Rate.
 	Jitter       time.Duration   // Jitter is the maximum extra delay. Frames stay in order.
@@ -38,7 +37,7 @@ type wire struct {
 
 const maxLate = 100 * time.Millisecond
 
-// wireCounts is its result.
+// wireCounts is the result of the relay role.
 type wireCounts struct{ Carried, Lost, Full, Filtered, Thin, OutageBytes int64 }
 
 // link returns the wire's parameters for the link model.
@@ -127,12 +126,12 @@ func isUDP(b []byte) bool {
 	return false
 }
 
-// isThin tells a thin datagram over IPv4 by its first byte (SPEC.md 11.1).
+// isThin recognises a thin datagram over IPv4 by its first byte (SPEC.md 11.1).
 func isThin(b []byte) bool {
 	return isUDP(b) && b[ethernet] == 0x45 && len(b) > 42 && (b[42] < 0x20 || b[42]&0xf0 == 0x30)
 }
 
-// openPort opens a device for whole frames, received ones only.
+// openPort opens a raw packet socket on an interface. The socket reads only incoming frames.
 func openPort(name string) (int, error) {
 	const all = unix.ETH_P_ALL<<8 | unix.ETH_P_ALL>>8 // in network order
 	device, err := net.InterfaceByName(name)
@@ -153,15 +152,15 @@ func openPort(name string) (int, error) {
 	return fd, nil
 }
 
-// relay puts a wire in the place of the bridge between the first two sites. The
-// function returned puts the bridge back.
+// relay replaces the bridge between the first two sites with an emulated link. The returned function restores
+// the bridge.
 func (l *lab) relay(w wire) (remove func()) {
 	l.t.Helper()
 	end := l.countingRelay(w)
 	return func() { end() }
 }
 
-// countingRelay is relay with a function that also tells what the wire has seen.
+// countingRelay is like relay, but the returned function also reports the link's counters.
 func (l *lab) countingRelay(w wire) (remove func() wireCounts) {
 	l.t.Helper()
 	w.A, w.B = l.sites[0].port, l.sites[1].port

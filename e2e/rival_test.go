@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// A rival is a way to join the clients' site to the broker's. sheaf is among them.
+// A rival is one of the compared ways to connect the two sites, including sheaf itself.
 type rival struct {
 	name string
-	// only is the protocol of one that is a second broker, on the clients' gateway. Those
-	// run without TLS, which is in their favour.
+	// only restricts the rival to one protocol. Such a rival is a second broker on the clients' gateway. It runs
+	// without TLS, which favours it.
 	only string
 	// messagesOnly excludes the bulk workloads. With split mode, they would cross in packet mode.
 	messagesOnly bool
-	// join is called once the broker runs, and returns the processes that it takes.
+	// join connects the sites once the broker runs, and returns the processes that it started.
 	join func(*lab, cell) []*process
 }
 
@@ -35,7 +35,7 @@ var rivals = []rival{
 	{name: "metered", join: sheafWith("", `profile = "metered"`)},
 }
 
-// carries tells whether the rival is of use for a workload.
+// carries reports whether the rival supports a workload.
 func (r rival) carries(w workload) bool {
 	if r.messagesOnly && w.bulk {
 		return false
@@ -55,15 +55,15 @@ var nearBroker = netip.MustParseAddr("172.16.1.1")
 // which is not counted.
 const settleTrips = 60
 
-// sheafWith joins by gateways that have a line in their configuration. An empty program
-// stands for this build.
+// sheafWith connects the sites with sheaf and an extra configuration line. An empty program selects this
+// build.
 func sheafWith(program, line string) func(*lab, cell) []*process {
 	return func(l *lab, c cell) []*process {
 		gateways := l.tunnel(tunnelOptions{program: program, offload: true, top: line + "\n" + c.config})
 		time.Sleep(settleTrips * 2 * c.delay)
 		l.t.Cleanup(func() {
 			reportGateways(l.t, gateways...)
-			if !workloadNamed(c.Workload).bulk { // which finds its rate by loss
+			if !workloadNamed(c.Workload).bulk { // Bulk TCP speeds up until packets are dropped.
 				wantNothingLost(l.t, gateways...)
 			}
 		})
@@ -71,7 +71,7 @@ func sheafWith(program, line string) func(*lab, cell) []*process {
 	}
 }
 
-// splitMode joins by gateways whose [split] tables are empty.
+// splitMode connects the sites in split mode with default settings.
 func (l *lab) splitMode(c cell) []*process {
 	c.config += "\nsplit = {}"
 	return sheafWith("", "")(l, c)
@@ -95,8 +95,8 @@ func (p *process) waitSaid(text string) {
 	})
 }
 
-// openvpn joins by OpenVPN, in user space: UDP, AES-GCM, no compression, as its manual advises,
-// and a keepalive of 25 s like the others.
+// openvpn connects the sites with user-space OpenVPN over UDP with AES-GCM. Compression is off, as its manual
+// advises. The keepalive interval is 25 s, as for the other tunnels.
 func (l *lab) openvpn(cell) (both []*process) {
 	l.t.Helper()
 	l.program("openvpn", "openvpn")
@@ -122,8 +122,8 @@ func (l *lab) openvpn(cell) (both []*process) {
 	return both
 }
 
-// mosquittoBridge joins by a second mosquitto, which passes each topic in the one direction
-// that it is needed in, with the workload's QoS.
+// mosquittoBridge connects the sites with a mosquitto bridge. It forwards each topic only in the required
+// direction, at the workload's QoS.
 func (l *lab) mosquittoBridge(c cell) []*process {
 	l.t.Helper()
 	l.plainRoutes(true)
@@ -148,7 +148,7 @@ func (l *lab) mosquittoBridge(c cell) []*process {
 	return []*process{p}
 }
 
-// leafNode joins by a second nats-server.
+// leafNode connects the sites with a NATS leaf node.
 func (l *lab) leafNode(cell) []*process {
 	l.t.Helper()
 	l.plainRoutes(true)

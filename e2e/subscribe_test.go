@@ -11,8 +11,8 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// subscribers is what the subscribe role does: as many clients as there are
-// addresses from First on, which note what they get until told to end.
+// subscribers configures the subscribe role. Count clients connect from consecutive addresses and record
+// their messages until the test stops them.
 type subscribers struct {
 	Protocol string
 	Broker   netip.AddrPort
@@ -33,7 +33,8 @@ type reading struct {
 	Trace       string  `json:"trace,omitempty"`
 }
 
-// inParallel calls f for 0 to n-1, some at a time, and returns an error of one.
+// inParallel calls f for 0 to n-1 with bounded concurrency. If any calls fail, it returns one of their
+// errors.
 func inParallel(n int, f func(i int) error) error {
 	var all sync.WaitGroup
 	var failed atomic.Pointer[error]
@@ -95,7 +96,7 @@ func subscribe(a subscribers) ([]check.Log, error) {
 	}
 	untilTold()
 	for i := range locks {
-		locks[i].Lock() // for good: what comes later does not count
+		locks[i].Lock() // The lock is never released, so later messages are not recorded.
 	}
 	return logs, nil
 }
@@ -108,7 +109,7 @@ func (h *helper) awaitDeliveries(sent check.Log) {
 	h.waitReady()
 }
 
-// deliveries ends a subscribe role, and has the checker judge what it got of what was sent.
+// deliveries stops a subscribe role and checks the received messages against the sent ones.
 func (h *helper) deliveries(sent check.Log) *check.Report {
 	h.t.Helper()
 	history := check.History{Publishers: []check.Log{sent}}

@@ -11,25 +11,24 @@ import (
 	"time"
 )
 
-// stateTopic is that of a fan-out that names none, and stateTally what status tells of its
-// deliveries.
+// stateTopic is the default topic of a fan-out. stateTally selects its deliveries in the status.
 const stateTopic = "plant/line-3/state"
 
 var stateTally = tally{"mqtt", "PUBLISH", stateTopic}
 
-// A secureLab is a lab with mosquitto in it, to which clients come over TLS 1.3 with
-// certificates, and two gateways that open it: the broker's has its key log.
+// A secureLab has a mosquitto that accepts TLS with client certificates, and two gateways that decrypt those
+// connections. The broker's gateway reads the broker's key log.
 type secureLab struct {
 	*lab
 	pki      *pki
-	known    *credentials // of the clients, with a key log that no gateway reads
-	names    []string     // of the clients
+	known    *credentials // known configures the clients. No gateway reads their key log.
+	names    []string     // names lists the clients.
 	server   *process
 	gateways []*gateway
 }
 
-// newSecureLab makes the lab for a fan-out. The access list lets its clients subscribe
-// and publish, and nobody else. The gateway empties the key log or not.
+// newSecureLab creates the lab for a fan-out. The broker's ACL admits only the fan-out's clients. If empty is
+// set, the gateway erases the key log as it reads it.
 func newSecureLab(t *testing.T, subscribers int, empty bool) *secureLab {
 	t.Helper()
 	l := newLab(t, 2)
@@ -52,9 +51,8 @@ func newSecureLab(t *testing.T, subscribers int, empty bool) *secureLab {
 	return s
 }
 
-// Through gateways that open TLS a delivery takes little more than in plain, and comes
-// little later, and so does a report up to the broker; in TLS 1.2 as well. The broker knows the clients by their certificates, and
-// no secret is where somebody may see it.
+// When the gateways decrypt TLS 1.3 or 1.2, messages cost little more than unencrypted ones. The broker still
+// identifies clients by their certificates, and no session secret leaks.
 func TestTLS(t *testing.T) {
 	sideBySide(t)
 	const subscribers = 100
@@ -78,7 +76,7 @@ func TestTLS(t *testing.T) {
 	reportGateways(t, l.gateways...)
 }
 
-// compareTelemetry has devices report in plain, then over TLS, and compares the bytes.
+// compareTelemetry compares the link bytes of telemetry with and without TLS.
 func (l *secureLab) compareTelemetry() {
 	a := reporters{First: l.clients().host4, Count: 100, Every: time.Second, For: seconds(5, 4)}
 	for i := range a.Count {
@@ -92,8 +90,7 @@ func (l *secureLab) compareTelemetry() {
 	wantBytes(l.t, "telemetry over TLS against unencrypted", b, plain, tlsBytes*plain)
 }
 
-// wantServedByName fails the test unless a client of Debian's is served whose certificate
-// is in the access list, and another is not, nor one without.
+// wantServedByName checks that mosquitto_sub receives messages only with a certificate that the ACL lists.
 func (l *secureLab) wantServedByName() {
 	t := l.t
 	t.Helper()
@@ -110,8 +107,8 @@ func (l *secureLab) wantServedByName() {
 	l.broker().lan.run("mosquitto_pub", l.debian(publisher, "-q", "1", "-r", "-n")...)
 }
 
-// debian returns the arguments of mosquitto's clients, with somebody's certificate or
-// none.
+// debian returns the arguments for mosquitto_pub or mosquitto_sub. If who is empty, they include no client
+// certificate.
 func (l *secureLab) debian(who string, more ...string) []string {
 	at := l.secureBroker()
 	all := []string{"-h", at.Addr().String(), "-p", fmt.Sprint(at.Port()), "--cafile", l.pki.path("ca.pem"), "-t", stateTopic}
@@ -121,9 +118,8 @@ func (l *secureLab) debian(who string, more ...string) []string {
 	return append(all, more...)
 }
 
-// A gateway that is killed while TLS runs through it: the connections live on, and once it
-// is back their records are opened again, without a new handshake. The key log has
-// nothing more to tell then: the other gateway does.
+// TLS connections survive when a gateway is killed, and decryption resumes after its restart without a new
+// handshake. The key log is empty by then, so the secrets must come from the other gateway.
 func TestTLSRestart(t *testing.T) {
 	sideBySide(t)
 	const subscribers = 100
@@ -144,18 +140,18 @@ func TestTLSRestart(t *testing.T) {
 	l.wantNoSecrets(secretsOf(t, l.known.KeyLog), nil, l.gateways...)
 }
 
-// A reopening is what became of connections whose gateway was killed.
+// A reopening describes how TLS connections recovered from a gateway restart.
 type reopening struct {
-	down   time.Duration // until all lanes were up again
-	opened time.Duration // from then until a message inside TLS was told of
-	bytes  float64       // of a delivery after that, in the steady state
+	down   time.Duration // down is the time until all lanes were up again.
+	opened time.Duration // opened is the further time until status counted a decrypted message.
+	bytes  float64       // bytes is the steady-state cost per delivery afterwards.
 }
 
 // reopen kills a gateway in the midst of a fan-out and starts it again.
 func (l *secureLab) reopen(f fanout, g *gateway) (r reopening) {
 	t := l.t
 	t.Helper()
-	l.wantNoSecrets(secretsOf(t, l.known.KeyLog), nil, g) // its log ends with it
+	l.wantNoSecrets(secretsOf(t, l.known.KeyLog), nil, g) // Check the log now, because the restart discards it.
 	connects := func() int { return strings.Count(l.server.log.String(), "New connection from ") }
 	told := func() int {
 		n, _ := l.gateways[1].told(stateTally)
@@ -171,7 +167,7 @@ func (l *secureLab) reopen(f fanout, g *gateway) (r reopening) {
 	first := told()
 	eventually(t, hangGuard, func() string { return missingUnless(told() > first, "no record is decrypted after the restart") })
 	r.opened = time.Since(up)
-	time.Sleep(r.down + 1500*time.Millisecond) // a host's timer doubles while nothing answers
+	time.Sleep(r.down + 1500*time.Millisecond) // Allow for the hosts' exponential backoff.
 	r.bytes = l.steadily(f)
 	if after := l.connections(f.broker); !slices.Equal(after, before) || len(before) != f.subscribers {
 		t.Errorf("connections before %v, after %v", before, after)
@@ -197,8 +193,8 @@ func (l *secureLab) steadily(f fanout) float64 {
 	return float64(sent1.sub(sent0).bytes+got1.sub(got0).bytes) / float64(last-first)
 }
 
-// Packets with records that were opened come out as they went in: small records, large ones
-// in many segments, of TLS 1.3 and 1.2, with handshakes and their ends.
+// Packets leave the tunnel unchanged after decryption and re-encryption. The test covers TLS 1.3 and 1.2,
+// small and multi-segment records, handshakes and shutdowns.
 func TestTLSExact(t *testing.T) {
 	sideBySide(t)
 	const subscribers = 20
@@ -218,8 +214,7 @@ func TestTLSExact(t *testing.T) {
 	wantExact(t, up, down, true)
 }
 
-// publishLarge has clients of Debian's send and get a message of many records, over a
-// version of TLS.
+// publishLarge uses mosquitto's clients to send and receive a message that spans many TLS records.
 func (l *secureLab) publishLarge(version string) {
 	t := l.t
 	t.Helper()

@@ -13,13 +13,12 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// few is a fan-out that is long enough to be compared.
+// few returns a small fan-out that runs long enough for a comparison of bytes.
 func few(protocol, topic string) fanout {
 	return fanout{protocol: protocol, topic: topic, subscribers: 50, rate: 20, length: 4 * time.Second}
 }
 
-// secureNATS starts a second nats-server, which has clients begin TLS after its first
-// line.
+// secureNATS starts a second nats-server, which requires TLS after its INFO line.
 func (s *site) secureNATS(p *pki) netip.AddrPort {
 	l := s.lan.lab
 	l.t.Helper()
@@ -44,8 +43,8 @@ func (s *site) listeningAt(at netip.AddrPort) {
 	})
 }
 
-// NATS, whose TLS begins after a line in plain. The server writes no key log: the clients
-// do, beside their gateway.
+// The gateways decrypt NATS, where TLS starts after an unencrypted INFO line. The server cannot write a key
+// log, so the clients write one for their gateway.
 func TestTLSNATS(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -62,7 +61,7 @@ func TestTLSNATS(t *testing.T) {
 	l.wantNoSecrets(secretsOf(t, keylog), nil, gateways...)
 }
 
-// RabbitMQ, whose TLS is Erlang's, with a key log beside the clients.
+// The gateways decrypt connections to RabbitMQ, which uses Erlang's TLS. The clients write the key log.
 func TestTLSRabbitMQ(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -88,7 +87,8 @@ func TestTLSRabbitMQ(t *testing.T) {
 	l.wantNoSecrets(secretsOf(t, keylog), nil, gateways...)
 }
 
-// Redis, with a key log that its gateway empties: what was in it the clients know as well.
+// The gateways decrypt Redis connections and erase the server's key log. The leak check takes the secrets
+// from the clients' own key log.
 func TestTLSRedis(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -105,14 +105,14 @@ func TestTLSRedis(t *testing.T) {
 	const channel = "plant:line-3:state"
 	l.compareTLS(gateways, trial{fanout: few("redis", channel), delivery: tally{"redis", "message", channel}}, secure{at, c})
 	eventually(t, hangGuard, func() string {
-		b, err := os.ReadFile(keylog) // holes, which are read as zeros
+		b, err := os.ReadFile(keylog) // Erased lines are file holes, which read as zeros.
 		return missingUnless(err == nil && len(bytes.Trim(b, "\x00")) == 0, "the key log is not empty")
 	})
 	l.wantNoSecrets(secretsOf(t, known), nil, gateways...)
 }
 
-// Over a carrier in plain secrets would be shown to everybody: a gateway that is
-// configured so says why it does not start.
+// An unencrypted transport would expose the session secrets. A gateway that combines it with [[tls]] refuses
+// to start and explains why.
 func TestTLSOverPlain(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

@@ -22,8 +22,8 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// fronting returns the tables by which the broker's gateway is the TLS server of the
-// addresses, in front of a plain server.
+// fronting returns the tables that make the broker's gateway terminate TLS for the given addresses and
+// forward to an unencrypted backend.
 func (l *lab) fronting(p *pki, to netip.AddrPort, lines string, servers ...netip.AddrPort) map[*site]string {
 	var names []string
 	for _, server := range servers {
@@ -38,15 +38,14 @@ func (l *lab) fronting(p *pki, to netip.AddrPort, lines string, servers ...netip
 	return tables
 }
 
-// revoke makes the list of revoked certificates, NAME.pem, by their serial numbers.
+// revoke writes a CRL with the given serial numbers to NAME.pem.
 func (p *pki) revoke(name string, serials ...int64) {
 	p.lab.t.Helper()
 	list := p.ca.Revoke(p.lab.t, time.Now().Add(time.Hour), serials...)
 	certtest.WriteFile(p.lab.t, p.path(name+".pem"), certtest.PEM("X509 CRL", list))
 }
 
-// shake has OpenSSL shake hands from beside the clients, and returns what it says. The
-// options are its own beyond address and authority.
+// shake runs openssl s_client with extra options on the clients' LAN and returns its output.
 func (l *lab) shake(p *pki, at netip.AddrPort, options ...string) string {
 	l.t.Helper()
 	args := append([]string{"s_client", "-connect", at.String(), "-servername", serverName, "-CAfile", p.path("ca.pem"), "-verify_return_error"}, options...)
@@ -61,9 +60,9 @@ func (p *pki) as(name string) []string {
 	return []string{"-cert", p.path(name + ".pem"), "-key", p.path(name + ".key")}
 }
 
-// The gateway as the TLS server in front of a plain mosquitto: in every suite, over both
-// versions of IP, for who has a certificate that is not revoked, and with the server's own
-// renewed in between. What is not for it goes to the broker's LAN as before.
+// The gateway terminates TLS for an unencrypted mosquitto, with every cipher suite and over IPv4 and IPv6. It
+// rejects revoked client certificates and loads a renewed server certificate. Other traffic still reaches the
+// broker's LAN.
 func TestTLSFront(t *testing.T) {
 	sideBySide(t)
 	const subscribers = 50
@@ -126,8 +125,8 @@ func TestTLSFront(t *testing.T) {
 	}
 }
 
-// publishOnce has a Debian system's client publish a message to a broker at an address,
-// where somebody beside it gets it at another one.
+// publishOnce publishes one message to the address to, and checks that a subscriber on the broker's LAN
+// receives it from the address at.
 func (l *lab) publishOnce(t *testing.T, to, at netip.AddrPort, options ...string) {
 	t.Helper()
 	sub := launch(t, "mosquitto_sub", l.broker().lan.command("stdbuf", "-oL", "mosquitto_sub", "-d", "-h", at.Addr().String(), "-t", "once", "-C", "1", "-W", "20"))
@@ -142,8 +141,8 @@ func (l *lab) publishOnce(t *testing.T, to, at netip.AddrPort, options ...string
 	}
 }
 
-// A fan-out through a gateway that is the TLS server takes little more than in plain, and
-// comes little later. The publisher is beside the broker, at its plain listener.
+// With TLS termination, a fan-out costs little more than an unencrypted one. The publisher is on the broker's
+// LAN and uses the unencrypted listener.
 func TestTLSFrontBesidePlain(t *testing.T) {
 	sideBySide(t)
 	const subscribers = 100
@@ -161,8 +160,7 @@ func TestTLSFrontBesidePlain(t *testing.T) {
 	reportGateways(t, gateways...)
 }
 
-// A gateway that is the TLS server ends its connections with itself; clients that come
-// back are served by the next run.
+// Killing a gateway breaks the TLS connections that it terminates. Clients can reconnect after its restart.
 func TestTLSFrontRestart(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -190,18 +188,18 @@ func TestTLSFrontRestart(t *testing.T) {
 	}
 }
 
-// A proxied connection is what a plain server learns of one.
+// A proxied holds a connection's PROXY protocol header and payload, as the backend received them.
 type proxied struct {
 	Source, Destination     string
 	ALPN, Authority         string
 	Version, Cipher, Name   string
 	SigAlg, KeyAlg          string
-	Verified, Shown, Resume bool // the client's certificate: verified; shown, on this connection or before
+	Verified, Shown, Resume bool // These describe the client certificate of this connection or the resumed session.
 	Bytes                   string
 }
 
-// plainServer is what the proxied role does: it reads the header strictly, and keeps what
-// follows, until it is told to end.
+// plainServer implements the proxied role. It parses each PROXY header strictly and records the payload,
+// until the test stops it.
 func plainServer(at netip.AddrPort) ([]proxied, error) {
 	l, err := net.Listen("tcp", at.String())
 	if err != nil {
@@ -239,7 +237,7 @@ func plainServer(at netip.AddrPort) ([]proxied, error) {
 	return all, first
 }
 
-// readProxied reads all of a connection; nothing of one that ends without a byte.
+// readProxied reads a connection to EOF. It returns nil if the connection carried no data.
 func readProxied(c net.Conn) (*proxied, error) {
 	r := bufio.NewReader(c)
 	if _, err := r.Peek(1); err == io.EOF {
@@ -279,7 +277,7 @@ func readProxied(c net.Conn) (*proxied, error) {
 	return p, err
 }
 
-// A plain server behind the gateway learns who its clients are.
+// The PROXY protocol passes each client's address and TLS identity to the backend.
 func TestTLSFrontProxy(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -346,8 +344,8 @@ func TestTLSFrontRabbitMQ(t *testing.T) {
 	}
 }
 
-// Clients with certificates that come back to a TLS server of the gateway cost as little
-// as those without one: a ticket is the number of a session that stays here.
+// With TLS termination, client certificates add no cost to a resumption. The gateway stores the session, and
+// the ticket holds only its ID.
 func TestTLSFrontResumption(t *testing.T) {
 	const clients, times = 100, 5
 	l := newLab(t, 2)

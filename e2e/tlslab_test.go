@@ -10,14 +10,13 @@ import (
 	"strings"
 )
 
-// What TLS that gateways open may cost beyond the same run in plain through the same
-// gateways.
+// These limit the link bytes of TLS traffic that the gateways decrypt.
 const (
-	tlsBytes   = 1.2   // times the bytes of a delivery, in the steady state
-	tlsResumed = 940.0 // bytes of a connection that is resumed, used once and ended
+	tlsBytes   = 1.2   // This is the steady-state ratio to an unencrypted delivery.
+	tlsResumed = 940.0 // This is for one connection that is resumed, used once and closed.
 )
 
-// newKeyLog makes an empty key log where nothing reaches a disk, and returns its path.
+// newKeyLog creates an empty key log on tmpfs and returns its path.
 func (l *lab) newKeyLog() string {
 	l.t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", namespaces)
@@ -32,7 +31,7 @@ func (l *lab) newKeyLog() string {
 	return path
 }
 
-// preloading returns the environment of a program with OpenSSL that is to write a key log.
+// preloading returns the environment variables that make an OpenSSL program write a key log.
 func (l *lab) preloading(keylog string) []string {
 	l.t.Helper()
 	library := filepath.Join(l.dir, "libsheafkeylog.so")
@@ -40,8 +39,8 @@ func (l *lab) preloading(keylog string) []string {
 	return []string{"LD_PRELOAD=" + library, "SSLKEYLOGFILE=" + keylog}
 }
 
-// opening returns the tables by which the gateways open connections to servers. The
-// gateway of one site has the secrets, from a key log, which it empties or not.
+// opening returns the tables that make the gateways decrypt connections to the servers. The gateway of the
+// given site reads the key log, and erases it if empty is set.
 func (l *lab) opening(at *site, keylog string, empty bool, servers ...netip.AddrPort) map[*site]string {
 	var names []string
 	for _, server := range servers {
@@ -58,9 +57,8 @@ func (l *lab) opening(at *site, keylog string, empty bool, servers ...netip.Addr
 // secureBroker is where mosquitto listens for TLS.
 func (l *lab) secureBroker() netip.AddrPort { return netip.AddrPortFrom(l.broker().host4, 8883) }
 
-// secureMosquitto starts the broker, which listens in plain and for TLS. Those who come
-// over TLS have to show a certificate, and are the user whom it names; what users may do
-// is in the lines of an access list. Who comes in plain may do everything.
+// secureMosquitto starts a broker with an unencrypted listener and a TLS listener. TLS clients must present a
+// certificate, whose name is checked against the ACL lines in access. Unencrypted clients are unrestricted.
 func (s *site) secureMosquitto(p *pki, env []string, access ...string) *process {
 	l := s.lan.lab
 	l.t.Helper()
@@ -80,15 +78,14 @@ func (p *pki) listener(at netip.AddrPort) []string {
 	}
 }
 
-// A secure is where a broker listens for TLS, and what clients need there.
+// A secure holds a broker's TLS address and the client credentials for it.
 type secure struct {
 	broker netip.AddrPort
 	*credentials
 }
 
-// compareTLS runs a fan-out in plain and over TLS, both through gateways, and compares
-// their bytes. Every body has to come as it was sent, and the
-// broker's gateway has to tell of messages inside TLS as of others.
+// compareTLS runs a fan-out through the tunnel with and without TLS, and compares the link bytes. Every
+// message must arrive intact, and the broker's gateway must count the messages of both runs.
 func (l *lab) compareTLS(gateways []*gateway, f trial, s secure) {
 	t := l.t
 	t.Helper()
@@ -106,8 +103,7 @@ func (l *lab) compareTLS(gateways []*gateway, f trial, s secure) {
 	}
 }
 
-// connections returns the ends of the connections that the clients' site has to a server,
-// in order.
+// connections returns the sorted local addresses of the clients' established connections to a server.
 func (l *lab) connections(server netip.AddrPort) []string {
 	l.t.Helper()
 	var all []string

@@ -11,8 +11,7 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// A pki is an authority, and the certificates that it has signed: ECDSA P-256, as PEM
-// files in a folder of the lab.
+// A pki is a CA and its ECDSA P-256 certificates, which are PEM files in the lab's directory.
 type pki struct {
 	lab  *lab
 	dir  string
@@ -20,8 +19,7 @@ type pki struct {
 	last int64 // serial number
 }
 
-// serverName is what clients call the broker, whose certificate names it and its
-// addresses.
+// serverName is the broker's host name. Its certificate lists this name and its IP addresses.
 const serverName = "broker.example"
 
 // newPKI makes an authority, and a certificate for the broker.
@@ -47,8 +45,8 @@ func (p *pki) client(name string) {
 	p.sign(name)
 }
 
-// fleet makes the certificates of a fan-out's clients: of so many subscribers, and of the
-// publisher beside the broker. It returns their names, the publisher's last.
+// fleet issues certificates for a fan-out's subscribers and publisher. It returns their names, with the
+// publisher's last.
 func (p *pki) fleet(subscribers int) (names []string) {
 	p.lab.t.Helper()
 	for i := range subscribers {
@@ -80,16 +78,15 @@ func (p *pki) credentials() *credentials {
 	return &credentials{Authority: p.path("ca.pem"), Certificates: p.dir}
 }
 
-// credentials are what clients need for TLS, of a helper's arguments. A nil pointer is
-// for those in plain.
+// credentials configures TLS for a helper's clients. A nil pointer disables TLS.
 type credentials struct {
-	Authority    string // path of whom to trust
-	Certificates string // folder of the clients' own, NAME.pem and NAME.key; empty: they have none
-	KeyLog       string // path of the key log that they append to; empty: they write none
-	Max          uint16 // version of TLS; 0: the newest
+	Authority    string // Authority is the path of the CA certificate.
+	Certificates string // Certificates is an optional directory with each client's NAME.pem and NAME.key.
+	KeyLog       string // KeyLog is the optional path of a key log to append to.
+	Max          uint16 // Max is the highest TLS version, or 0 for the newest.
 }
 
-// config returns what a client is to use.
+// config returns the TLS configuration of the named client.
 func (c *credentials) config(name string) (*tls.Config, error) {
 	if c == nil {
 		return nil, nil

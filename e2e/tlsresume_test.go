@@ -14,26 +14,26 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// resuming is what the resume role does: MQTT clients that connect over TLS 1.3, once to
-// be handed a ticket, and when told again and again: each time they subscribe and leave.
+// resuming configures the resume role. Its MQTT clients connect once over TLS 1.3 to obtain a session ticket.
+// On the test's signal, they repeatedly reconnect, subscribe and disconnect.
 type resuming struct {
 	Broker  netip.AddrPort
 	First   netip.Addr
 	Clients int
-	Times   int // of each client, with its ticket
+	Times   int // Times is the number of reconnections per client.
 	TLS     *credentials
 }
 
-// resumed is its result.
+// resumed is the result of the resume role.
 type resumed struct {
-	Resumed int // connections that were
+	Resumed int // Resumed counts the connections that resumed a session.
 	Took    check.Quantiles
 }
 
 // A visitor is one client, and the ticket that it has.
 type visitor struct {
 	pubsub.Caller
-	resumed bool // the last connection was
+	resumed bool // resumed is set if the last connection resumed a session.
 }
 
 // visit connects, subscribes and leaves.
@@ -63,7 +63,7 @@ func resumeMany(a resuming) (*resumed, error) {
 			return err
 		}
 		config.ClientSessionCache = tls.NewLRUClientSessionCache(1)
-		config.CurvePreferences = []tls.CurveID{tls.X25519} // a key share with ML-KEM is 1,184 bytes more that nobody can predict
+		config.CurvePreferences = []tls.CurveID{tls.X25519} // An ML-KEM key share would add 1,184 incompressible bytes.
 		visitors[i] = &visitor{Caller: pubsub.Caller{Broker: a.Broker, Dial: dialerFrom(from).DialContext, TLS: config, Name: name}}
 		return visitors[i].visit()
 	}); err != nil {
@@ -91,9 +91,8 @@ func resumeMany(a resuming) (*resumed, error) {
 	return r, nil
 }
 
-// Clients that come back with a ticket cost little each time. One that has a certificate is
-// handed tickets with all of it inside, encrypted by the broker for itself: those
-// bytes nobody can predict, and there is no limit for them here.
+// Session resumption costs few link bytes. Clients with certificates have no limit here, because the broker
+// encrypts the whole certificate into each ticket, which cannot be compressed.
 func TestTLSResumption(t *testing.T) {
 	l := newLab(t, 2)
 	p, keylog := l.newPKI(), l.newKeyLog()
@@ -126,7 +125,7 @@ func TestTLSResumption(t *testing.T) {
 	}
 }
 
-// A resumption is what one connection took, in the mean.
+// A resumption holds the mean cost of one resumed connection.
 type resumption struct {
 	link, frames float64 // bytes
 }
@@ -142,7 +141,7 @@ func (r resumption) wantCheap(t *testing.T, limit float64) {
 	wantAtMost(t, "frame bytes per resumed connection", r.frames, resumedFrames)
 }
 
-// resume has clients come back, and returns what each time took.
+// resume runs the resume role and returns the mean cost per connection.
 func (l *lab) resume(gateways []*gateway, what string, r resuming) resumption {
 	t := l.t
 	t.Helper()

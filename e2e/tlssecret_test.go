@@ -22,8 +22,7 @@ import (
 	"testing"
 )
 
-// secretsOf returns the secrets in key logs, and what follows from those of TLS 1.3: keys
-// and initialisation vectors.
+// secretsOf returns the secrets in the key logs, and the keys and IVs that TLS 1.3 derives from them.
 func secretsOf(t *testing.T, keylogs ...string) (all [][]byte) {
 	t.Helper()
 	for _, path := range keylogs {
@@ -73,7 +72,7 @@ func trafficKeys(t *testing.T, secret []byte) [][]byte {
 	return [][]byte{expand("key", 16), expand("key", 32), expand("iv", 12)}
 }
 
-// ways are those in which text shows bytes.
+// ways lists the encodings in which a secret could leak.
 var ways = map[string]func(b []byte) string{
 	"raw":             func(b []byte) string { return string(b) },
 	"hex":             hex.EncodeToString,
@@ -86,22 +85,22 @@ var ways = map[string]func(b []byte) string{
 	"quoted":          func(b []byte) string { return strings.Trim(fmt.Sprintf("%q", b), `"`) },
 }
 
-// whole returns what base64 makes of bytes but for the last group: that depends on what
-// follows.
+// whole returns a base64 encoder that omits an incomplete last group, which would depend on the following
+// bytes.
 func whole(e *base64.Encoding) func([]byte) string {
 	return func(b []byte) string { return e.EncodeToString(b[:len(b)/3*3]) }
 }
 
-// A needle is a secret as text shows it.
+// A needle is one encoding of a secret to search for.
 type needle struct {
 	text, how string
-	number    int // of the secret, which is not to be told
+	number    int // number identifies the secret without revealing it.
 }
 
-// beginning is by what needles are looked up: of none are there fewer bytes.
+// beginning is the length of the prefix that indexes the needles. No needle is shorter.
 const beginning = 8
 
-// search says where in texts secrets are, and how they are shown.
+// search reports which texts contain secrets, and in which encoding.
 func search(texts map[string][]byte, secrets [][]byte) (found []string) {
 	needles := map[[beginning]byte][]needle{}
 	for how, show := range ways {
@@ -124,7 +123,7 @@ func search(texts map[string][]byte, secrets [][]byte) (found []string) {
 	return found
 }
 
-// A search finds secrets in whatever way they are shown, and nothing else.
+// search finds a secret in every encoding, without false positives.
 func TestSearch(t *testing.T) {
 	secret := make([]byte, sha256.Size)
 	for i := range secret {
@@ -140,8 +139,8 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// wantNoSecrets fails the test if secrets are where somebody may see them: in what the
-// gateways logged, tell and keep beside their configuration, or in what crossed the WAN.
+// wantNoSecrets fails the test if a secret appears in the gateways' logs, reports or files, or in the WAN
+// capture.
 func (l *lab) wantNoSecrets(secrets [][]byte, crossed []byte, gateways ...*gateway) {
 	l.t.Helper()
 	texts := map[string][]byte{"the WAN": crossed}
@@ -163,7 +162,7 @@ func (l *lab) wantNoSecrets(secrets [][]byte, crossed []byte, gateways ...*gatew
 			}
 			add(fmt.Sprintf("sheaf %v", args), []byte(out))
 		}
-		out, _ := g.sheaf("doctor", "-c", g.config) // whatever it thinks of the machine
+		out, _ := g.sheaf("doctor", "-c", g.config) // Only the output matters, even if a check fails.
 		add("sheaf doctor", []byte(out))
 		var page []byte
 		g.site.gw.help("fetch", "http://"+metricsAddress+"/metrics").finish(&page)
@@ -175,7 +174,7 @@ func (l *lab) wantNoSecrets(secrets [][]byte, crossed []byte, gateways ...*gatew
 	}
 }
 
-// metricsAddress is where the gateways tell metrics, and metricsLine has them do so.
+// metricsAddress is where the gateways serve metrics. metricsLine configures it.
 const (
 	metricsAddress = "127.0.0.1:9464"
 	metricsLine    = `metrics = "` + metricsAddress + `"`
@@ -195,7 +194,7 @@ func (g *gateway) asked(path string) []byte {
 	return b
 }
 
-// fetch is what the fetch role does.
+// fetch implements the fetch role, which performs an HTTP GET.
 func fetch(url string) ([]byte, error) {
 	sayReady()
 	return get(http.DefaultClient, url)
@@ -213,8 +212,7 @@ func get(c *http.Client, url string) ([]byte, error) {
 	return io.ReadAll(r.Body)
 }
 
-// addFiles adds what is in the lab's folder, where the gateways' configuration is, and is
-// no capture.
+// addFiles adds every file in the lab's directory to texts, except packet captures.
 func (l *lab) addFiles(texts map[string][]byte) {
 	l.t.Helper()
 	err := filepath.WalkDir(l.dir, func(path string, d fs.DirEntry, err error) error {

@@ -18,52 +18,51 @@ import (
 	"sheaf/e2e/order"
 )
 
-// A nic is one of a virtual machine, and where it ends.
+// A nic describes a virtual machine's network interface and its backend.
 type nic struct {
-	kind string // of the gateway's ports, or tap or user of QEMU
-	path string // of the socket; the name of the TAP
+	kind string // kind is a gateway port type, or QEMU's "tap" or "user".
+	path string // path is the socket's path or the TAP interface's name.
 	mac  string
-	dial bool // the gateway calls, and so the emulator listens
+	dial bool // dial makes QEMU listen and the gateway connect.
 
-	// What QEMU 7.2 has not.
-	msix  bool // interrupts by messages; it crashes of them under emulation where the port is vhost-user
-	again bool // a stream that calls a gateway again which was gone
+	// These options need a QEMU newer than 7.2.
+	msix  bool // msix enables MSI-X, which crashes QEMU 7.2 with vhost-user under emulation.
+	again bool // again makes a stream backend reconnect after a gateway restart.
 }
 
-// The emulator's own network, of the kind user (QEMU's documentation, net).
+// These are the default addresses of QEMU's user-mode network.
 var (
 	userRouter  = netip.MustParseAddr("10.0.2.2") // the host
 	userAddress = netip.MustParseAddr("10.0.2.15")
 )
 
-// A machine is what a guest is to be.
+// A machine is the configuration of a guest.
 type machine struct {
 	name   string
 	nics   []nic
-	broker bool     // with mosquitto in it
-	args   []string // further ones of the emulator
+	broker bool     // broker includes mosquitto in the image.
+	args   []string // args holds extra QEMU arguments.
 
-	emulator newerEmulator // instead of the one that is installed
+	emulator newerEmulator // emulator overrides the installed QEMU.
 }
 
-// A guest is a virtual machine that runs, and its second serial port.
+// A guest is a running virtual machine, which the test controls over its second serial port.
 type guest struct {
 	*process
 	machine
 	node    *node
 	stdin   io.WriteCloser
-	console string // path of what its kernel says
+	console string // console is the path of the kernel's console log.
 
-	boots  chan order.Booted // one of each boot
-	booted order.Booted      // the last that was awaited
+	boots  chan order.Booted // boots receives one value per boot.
+	booted order.Booted      // booted is the last value that awaitBoot received.
 
 	mu      sync.Mutex
 	next    int
 	waiting map[int]chan order.Line
 }
 
-// emulator is the program that runs guests. Where the tests are to try another one
-// E2E_QEMU names it.
+// emulator returns the QEMU program, which E2E_QEMU can override.
 func emulator() string {
 	if path := os.Getenv("E2E_QEMU"); path != "" {
 		return path
@@ -71,8 +70,7 @@ func emulator() string {
 	return "qemu-system-x86_64"
 }
 
-// bootLimit is how long a guest may take until it answers: 3 s where the machine does
-// nothing else, and 40 times that with a share of a core.
+// bootLimit is the boot timeout. A boot takes 3 s on an idle machine, and far longer on a shared core.
 const bootLimit = 120 * time.Second
 
 // boot starts a guest on a node and waits until it answers.
@@ -97,7 +95,7 @@ func (n *node) powerOn(m machine) *guest {
 	g := &guest{machine: m, node: n, boots: make(chan order.Booted, 16), waiting: map[int]chan order.Line{}}
 	g.console = filepath.Join(n.lab.dir, m.name+".console")
 	args := slices.Concat([]string{"-c", `umask 0; exec "$@"`, "sh"}, program, m.arguments(guestImage(t), g.console))
-	cmd := n.command("sh", args...) // what it listens on is for a gateway that is not root
+	cmd := n.command("sh", args...) // An unprivileged gateway must be able to connect to QEMU's sockets.
 	cmd.Env = append(os.Environ(), m.emulator.env...)
 	out, w := io.Pipe()
 	cmd.Stdout = w
@@ -119,11 +117,11 @@ func (n *node) powerOn(m machine) *guest {
 	return g
 }
 
-// arguments are the emulator's. KVM is used where E2E_KVM is 1. The guest's memory is
-// shared, as vhost-user needs; 64 MB are too few for the kernel. Without the instruction
-// RDRAND it has no random numbers for a minute. The first serial port is the kernel's, the
-// second takes orders. Under load the kernel finds its timer not to work unless it is told
-// not to look.
+// arguments returns QEMU's command line. It selects KVM if E2E_KVM is 1.
+//
+// vhost-user requires shared guest memory, and the kernel needs more than 64 MB. Without RDRAND, the guest
+// would wait a minute for entropy. The first serial port is the console, and the second carries the test's
+// requests. The kernel's timer check is disabled because it fails under load.
 func (m machine) arguments(i image, console string) []string {
 	accel, cpu, memory, initramfs := "tcg,tb-size=32", "qemu64,+rdrand", "96M", i.initramfs
 	if os.Getenv("E2E_KVM") == "1" { // inside a virtual machine /dev/kvm may open, and then fail to run a kernel
@@ -147,8 +145,8 @@ func (m machine) arguments(i image, console string) []string {
 	return append(args, m.args...)
 }
 
-// arguments are the emulator's for the NIC with a number. The stream is served by QEMU
-// where the gateway calls, since as a client QEMU 7.2 does not call again.
+// arguments returns the QEMU arguments for a NIC. If the gateway dials, QEMU is the stream's server, because
+// QEMU 7.2 does not reconnect as a client.
 func (c nic) arguments(number int) []string {
 	id := fmt.Sprintf("net%d", number)
 	var args []string
@@ -182,7 +180,7 @@ func (c nic) arguments(number int) []string {
 	return append(args, "-device", device)
 }
 
-// listen takes the guest's lines until it ends.
+// listen dispatches the guest's responses until the guest exits.
 func (g *guest) listen(out io.Reader) {
 	lines := bufio.NewScanner(out)
 	lines.Buffer(nil, 64<<20)
@@ -211,7 +209,7 @@ func (g *guest) listen(out io.Reader) {
 	close(g.boots)
 }
 
-// forget has all that wait for answers go on with an error.
+// forget fails all pending requests.
 func (g *guest) forget(why string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -235,10 +233,10 @@ func (g *guest) awaitBoot() {
 	}
 }
 
-// askLimit is how long an order may take.
+// askLimit is the timeout of a request to the guest.
 const askLimit = 120 * time.Second
 
-// try gives an order and returns the guest's error, or nil and its result.
+// try sends a request to the guest and decodes the response into result.
 func (g *guest) try(do string, with, result any) error {
 	b, err := json.Marshal(with)
 	if err != nil {
@@ -268,7 +266,7 @@ func (g *guest) try(do string, with, result any) error {
 	}
 }
 
-// ask is try for what has to succeed.
+// ask is like try, but fails the test on an error.
 func (g *guest) ask(do string, with, result any) {
 	g.t.Helper()
 	if err := g.try(do, with, result); err != nil {
@@ -276,8 +274,8 @@ func (g *guest) ask(do string, with, result any) {
 	}
 }
 
-// What all tests with guests stand on: a kernel that boots and runs our program, again after
-// a reset, and a NIC that works on the emulator's own network.
+// TestGuest checks the VM fixture itself. The kernel boots and runs the guest program, also after a reset,
+// and the NIC works on QEMU's user-mode network.
 func TestGuest(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

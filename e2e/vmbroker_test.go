@@ -8,8 +8,8 @@ import (
 	"sheaf/e2e/order"
 )
 
-// The broker is a guest as well, and there are clients at its gateway and at the other one:
-// both gateways are hypervisors', without a device and without root.
+// The broker runs in a guest and serves guests at both sites. Both gateways use only VM ports, without a TUN
+// interface or root.
 func TestGuestBroker(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -36,7 +36,7 @@ func TestGuestBroker(t *testing.T) {
 		h.together(func(number int, g *guest) error { return g.try("net", []seat{far, near}[number-1].net(k), nil) })
 		c := &conversation{
 			h: h, topic: "to-a-guest-" + k.name, qos: byte(qos),
-			broker: netip.AddrPortFrom(seatOfBroker.addresses(k)[qos%2], 1883), // IPv6 for the second
+			broker: netip.AddrPortFrom(seatOfBroker.addresses(k)[qos%2], 1883), // The second kind uses IPv6.
 		}
 		c.connect()
 		sent0, _ := l.clients().wanCount()

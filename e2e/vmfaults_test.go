@@ -17,16 +17,16 @@ import (
 	"sheaf/engine"
 )
 
-// useMixed has each guest use a NIC of another kind.
+// useMixed makes each guest use a different kind of port.
 func (h *hypervisor) useMixed() {
 	h.t.Helper()
 	h.together(func(number int, g *guest) error { return g.try("net", seat{1, number}.net(mixed(number)), nil) })
 }
 
-// mixed is the kind that a guest uses then.
+// mixed returns the kind of port that useMixed assigns to a guest.
 func mixed(number int) kind { return kinds[(number-1)%len(kinds)] }
 
-// port returns what a gateway tells of a port.
+// port returns the status of a gateway's VM port.
 func (l *lab) port(g *gateway, name string) engine.PortStatus {
 	l.t.Helper()
 	s := g.mustStatus()
@@ -50,11 +50,10 @@ func (h *hypervisor) reaches(g *guest, a netip.Addr) bool {
 	return p.Got > 0
 }
 
-// lastGuest is the number of the guest that parts of the test treat otherwise than the others.
+// lastGuest is the number of the guest into which subtests inject faults.
 const lastGuest = guestCount
 
-// withoutLast has f do with the last guest what it likes, while h.guests are the others. It
-// returns the last guest, which may be another one then.
+// withoutLast removes the last guest from h.guests while f runs. f returns that guest or its replacement.
 func (h *hypervisor) withoutLast(f func(g *guest) *guest) {
 	g := h.guests[lastGuest-1]
 	h.guests = h.guests[:lastGuest-1]
@@ -65,8 +64,7 @@ func (h *hypervisor) withoutLast(f func(g *guest) *guest) {
 // lastSeat is that guest's seat.
 var lastSeat = seat{1, lastGuest}
 
-// A guest reaches what lies behind the peer and its router, and neither another guest nor
-// the hypervisor's host.
+// A guest reaches its router and the peer's subnets, but neither other guests nor the host.
 func (h *hypervisor) apart(t *testing.T) {
 	h.useMixed()
 	g := h.guests[0]
@@ -81,13 +79,13 @@ func (h *hypervisor) apart(t *testing.T) {
 	}
 }
 
-// A guest sends from no address but its own, and what is another's comes to no one else.
+// A guest cannot spoof another guest's addresses or divert its traffic.
 func (h *hypervisor) spoofs(t *testing.T) {
 	h.useMixed()
 	g, own, k := h.guests[0], seat{1, 1}, mixed(1)
 	other, theirs, ko := h.guests[1], seat{1, 2}, mixed(2)
 	before := h.lab.port(h.host, own.port(k)).Counters.Spoofed
-	for _, a := range theirs.routers(ko) { // who know the other then
+	for _, a := range theirs.routers(ko) { // Let the router learn the other guest's addresses.
 		eventually(t, hangGuard, func() string {
 			return missingUnless(h.reaches(other, a), fmt.Sprintf("%v does not answer", a))
 		})
@@ -119,14 +117,14 @@ func (h *hypervisor) spoofs(t *testing.T) {
 	}
 }
 
-// routerMAC is that of the guests' router, of every gateway.
+// routerMAC is the MAC address that every gateway uses as the guests' router.
 var routerMAC = net.HardwareAddr{0x02, 's', 'h', 'e', 'a', 'f'}
 
 // spoofed is what packets of spoofedFrames carry.
 var spoofed = []byte("spoofed")
 
-// spoofedFrames are frames of a guest that say they are of another: its MAC, its IPv4 and
-// IPv6 addresses in packets to the broker, and its IPv4 address in ARP (RFC 826: a reply).
+// spoofedFrames returns frames that impersonate another guest. They forge its MAC address, its IPv4 and IPv6
+// source addresses, and an ARP reply (RFC 826).
 func spoofedFrames(own, theirs string, addresses []netip.Addr, router netip.Addr) [][]byte {
 	mac, _ := net.ParseMAC(own)
 	other, _ := net.ParseMAC(theirs)
@@ -148,7 +146,7 @@ func spoofedFrames(own, theirs string, addresses []netip.Addr, router netip.Addr
 	}
 }
 
-// headerSum is the checksum of a header whose own is zero (RFC 1071).
+// headerSum computes the checksum of a header whose checksum field is zero (RFC 1071).
 func headerSum(b []byte) uint16 {
 	var sum uint32
 	for i := 0; i < len(b); i += 2 {
@@ -158,8 +156,8 @@ func headerSum(b []byte) uint16 {
 	return ^uint16(sum>>16 + sum)
 }
 
-// A guest that floods and sends rubbish harms no other, and is there afterwards. It does so
-// by NICs of each kind, one after the other.
+// A guest that sends a flood and malformed frames does not disturb the others, and stays connected. The test
+// covers each kind of port.
 func (h *hypervisor) floods(t *testing.T) {
 	h.withoutLast(func(g *guest) *guest {
 		h.useMixed()
@@ -172,7 +170,7 @@ func (h *hypervisor) floods(t *testing.T) {
 	})
 }
 
-// flood has a guest send rubbish and a flood by its NIC of a kind during a conversation.
+// flood makes a guest send random frames and a UDP flood while the others exchange messages.
 func (h *hypervisor) flood(t *testing.T, c *conversation, bad *guest, k kind) {
 	bad.ask("net", lastSeat.net(k), nil)
 	var sending sync.WaitGroup
@@ -198,7 +196,7 @@ func (h *hypervisor) flood(t *testing.T, c *conversation, bad *guest, k kind) {
 	})
 }
 
-// The connections of guests live on when the gateway is killed and started anew.
+// The guests' connections survive when the gateway is killed and restarted.
 func (h *hypervisor) gatewayKilled(t *testing.T) {
 	h.useMixed()
 	c := h.converse("killed", 1)
@@ -219,7 +217,8 @@ func (h *hypervisor) gatewayKilled(t *testing.T) {
 	c.end()
 }
 
-// A guest that is killed, crashes or reboots disturbs no other, and has its ports back.
+// A guest that is killed, crashes or reboots does not disturb the others, and its ports work again
+// afterwards.
 func (h *hypervisor) guestKilled(t *testing.T) {
 	h.withoutLast(func(g *guest) *guest {
 		h.useMixed()
@@ -228,7 +227,7 @@ func (h *hypervisor) guestKilled(t *testing.T) {
 		for round := range 20 {
 			switch round {
 			case 18:
-				_ = g.try("crash", struct{}{}, nil) // what is answered is that it has booted anew
+				_ = g.try("crash", struct{}{}, nil) // The request always fails, because the guest reboots.
 			case 19:
 				_ = g.try("reboot", struct{}{}, nil)
 			default:
@@ -261,8 +260,8 @@ func (h *hypervisor) portBack(g *guest, k kind) time.Duration {
 	return p.First
 }
 
-// Ports come and go by command while their guest runs, and others do: a port without an
-// address leases one, and counts on under its name.
+// The port command removes and adds ports while the guests run. A port without a configured address gets a
+// lease, and a port keeps its counters when it is added again under the same name.
 func (h *hypervisor) portsByCommand(t *testing.T) {
 	h.withoutLast(func(g *guest) *guest {
 		h.useMixed()
@@ -277,8 +276,7 @@ func (h *hypervisor) portsByCommand(t *testing.T) {
 	})
 }
 
-// replug takes the last guest's port of a kind out, plugs it in without addresses, and then
-// as it was.
+// replug removes one of the last guest's ports, adds it without addresses, and then restores it.
 func (h *hypervisor) replug(t *testing.T, g *guest, k kind) {
 	command := func(args ...string) string {
 		return h.host.site.gw.run(sheaf(t), append([]string{"port", "--control", h.host.control}, args...)...)

@@ -10,9 +10,8 @@ import (
 	"sheaf/e2e/order"
 )
 
-// A guest reaches the host of its gateway, and is reached from there, where the
-// configuration says so and not otherwise. The broker behind the peer it reaches in any
-// case, and a device beside its port carries on.
+// A guest and its host reach each other only with host = true. With either setting, the guest reaches the
+// remote broker and the gateway's TUN interface keeps working.
 func TestGuestsHost(t *testing.T) {
 	sideBySide(t)
 	const mac, guest, router = "52:54:00:01:07:01", "10.1.77.11", "10.1.77.1"
@@ -32,7 +31,7 @@ func TestGuestsHost(t *testing.T) {
 					t.Errorf("the guest had %d of %d echoes from %v, which it reaches: %v", p.Got, p.Sent, to, reached)
 				}
 			}
-			out, err := l.clients().gw.try("ping", "-I", "sheaf0", "-c", "3", "-i", "0.2", "-W", "3", guest) // by the device, whatever the routes are
+			out, err := l.clients().gw.try("ping", "-I", "sheaf0", "-c", "3", "-i", "0.2", "-W", "3", guest) // Use the TUN interface regardless of routes.
 			if (err == nil) != host {
 				t.Errorf("from the host: %v\n%s", err, out)
 			}

@@ -18,11 +18,11 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// An image is what virtual machines boot: paths of files, made once for all tests.
+// An image holds the paths of the guests' boot files, which are built once for all tests.
 type image struct {
 	kernel    string
-	initramfs string // with the guest program as its init
-	broker    string // that of a guest that runs mosquitto
+	initramfs string // initramfs has the guest program as init.
+	broker    string // broker is an initramfs that also contains mosquitto.
 }
 
 var images struct {
@@ -32,17 +32,16 @@ var images struct {
 	err error
 }
 
-// guestModules are what a guest's kernel loads, in this order: each needs those before it.
-// All is in the kernel of linux-image-cloud-amd64 but the devices of a hypervisor.
+// guestModules lists the kernel modules to load, in dependency order. Everything else that a guest needs is
+// built into linux-image-cloud-amd64.
 var guestModules = []string{
 	"virtio_ring", "virtio", "virtio_pci_modern_dev", "virtio_pci_legacy_dev", "virtio_pci",
 	"failover", "net_failover", "virtio_net",
 	"vsock", "vmw_vsock_virtio_transport_common", "vmw_vsock_virtio_transport",
 }
 
-// guestImage returns what guests boot, and makes it where no test has done so: Debian's
-// kernel for virtual machines, which is downloaded and not installed, and its modules
-// and the guest program in an initramfs.
+// guestImage returns the boot image, which it builds on first use. It downloads Debian's cloud kernel without
+// installing it, and packs the modules and the guest program into an initramfs.
 func guestImage(t *testing.T) image {
 	t.Helper()
 	images.once.Do(func() {
@@ -94,7 +93,7 @@ func makeImage(dir string) (i image, err error) {
 	if err != nil {
 		return i, err
 	}
-	return i, os.WriteFile(i.broker, append(common, broker...), 0o644) // the kernel takes several, one behind the other
+	return i, os.WriteFile(i.broker, append(common, broker...), 0o644) // The kernel accepts concatenated archives.
 }
 
 // kernelPackage downloads the package that linux-image-cloud-amd64 depends on, and returns
@@ -158,24 +157,22 @@ func packageFiles(deb string) (map[string][]byte, error) {
 	return files, unpack.Wait()
 }
 
-// unpackedKernel returns the ELF file inside a compressed kernel, which QEMU boots as well
-// (PVH): under emulation that takes half the processor time, since none is spent on
-// decompression. A kernel that is compressed otherwise than by LZ4 is returned as it is.
+// unpackedKernel extracts the ELF image from an LZ4-compressed kernel, and returns other kernels unchanged.
+// QEMU boots the image directly (PVH), which halves the CPU time under emulation.
 func unpackedKernel(b []byte) []byte {
-	legacy := []byte{0x02, 0x21, 0x4c, 0x18} // of the frame, LZ4's frame format
+	legacy := []byte{0x02, 0x21, 0x4c, 0x18} // This is the magic number of LZ4's legacy frame format.
 	at := bytes.Index(b, legacy)
 	if at < 0 {
 		return b
 	}
-	kernel, _ := io.ReadAll(lz4.NewReader(bytes.NewReader(b[at:]))) // an error at its end, where other data begin
+	kernel, _ := io.ReadAll(lz4.NewReader(bytes.NewReader(b[at:]))) // The data after the stream causes a harmless error.
 	if !bytes.HasPrefix(kernel, []byte("\x7fELF")) {
 		return b
 	}
 	return kernel
 }
 
-// brokerArchive returns mosquitto and the libraries that it is linked with, as the machine
-// that runs the test has them.
+// brokerArchive returns a cpio archive of the host's mosquitto and its shared libraries.
 func brokerArchive() ([]byte, error) {
 	program, err := exec.LookPath("mosquitto")
 	if err != nil {

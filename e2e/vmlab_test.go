@@ -23,32 +23,32 @@ import (
 //	behind the device  52:54:00:01:09:G, 10.3.200.G, fd00:3::200:G
 type hypervisor struct {
 	*lab
-	outer    *testing.T // of the whole test; lab.t is that of the part which runs
-	host     *gateway   // the hypervisor's
+	outer    *testing.T // outer is the parent test, while lab.t is the running subtest.
+	host     *gateway   // host is the gateway with the VM ports.
 	far      *gateway
 	device   *gateway
 	guests   []*guest
 	gateways []*gateway
-	talks    int              // conversations so far, which have topics of their own
-	behind   map[byte]float64 // bytes for each delivery behind the device, by QoS
+	talks    int              // talks counts conversations, to give each unique topics.
+	behind   map[byte]float64 // behind holds the bytes per delivery of the TUN baseline, by QoS.
 }
 
-// A kind is one of ports, or the device that they are compared with.
+// A kind is a way to attach a guest: a type of VM port, or the baseline.
 type kind struct {
 	name   string
 	number int
 }
 
-// device is what ports are compared with.
+// device is the baseline, a TAP interface that is routed to a gateway's TUN interface.
 var device = kind{"tap", 9}
 
-// kinds are those of ports that carry a NIC.
+// kinds lists the port types that carry Ethernet frames.
 var kinds = []kind{{"vhost-user", 1}, {"stream", 2}, {"dgram", 3}}
 
 // guestCount is how many guests there are at a time.
 const guestCount = 3
 
-// A seat is a guest's at the hypervisor of a site; both are numbered from 1.
+// A seat identifies a guest by its site and its number there. Both start at 1.
 type seat struct{ site, guest int }
 
 // mac returns the MAC of the guest's NIC of a kind.
@@ -73,7 +73,7 @@ func (s seat) routers(k kind) []netip.Addr {
 	return []netip.Addr{netip.AddrFrom4([4]byte{10, byte(s.site), 0, 1}), netip.MustParseAddr(fmt.Sprintf("fd00:%d::1", s.site))}
 }
 
-// net is the order by which the guest uses its NIC of a kind.
+// net returns the request that switches the guest to its NIC of the given kind.
 func (s seat) net(k kind) order.Net {
 	o := order.Net{MAC: s.mac(k), Routers: s.routers(k)}
 	for _, a := range s.addresses(k) {
@@ -86,14 +86,14 @@ func (s seat) net(k kind) order.Net {
 	return o
 }
 
-// dials tells whether the gateway calls the guest's emulator. A stream's it calls always,
-// since QEMU 7.2 does not call a gateway again that was gone.
+// dials reports whether the gateway connects to QEMU. It always does for a stream, because QEMU 7.2 does not
+// reconnect after a gateway restart.
 func (s seat) dials(k kind) bool { return k.name == "stream" || k.name == "vhost-user" && s.guest == 2 }
 
 // port returns the name of the guest's port of a kind.
 func (s seat) port(k kind) string { return fmt.Sprintf("%s-%d", k.name, s.guest) }
 
-// socket returns the path of its socket.
+// socket returns the path of a port's Unix socket.
 func (l *lab) socket(s seat, k kind) string {
 	return filepath.Join(l.dir, fmt.Sprintf("%d-%s", s.site, s.port(k)))
 }
@@ -121,7 +121,7 @@ func (l *lab) guestTables(site, guests int, further string) string {
 	return b.String()
 }
 
-// withoutRoot has gateways run as nobody, who gets what is theirs.
+// withoutRoot makes the gateways run as the user nobody, and gives that user their files.
 func (l *lab) withoutRoot(gateways ...*gateway) {
 	l.t.Helper()
 	for _, g := range gateways {
@@ -146,7 +146,7 @@ func newHypervisor(t *testing.T) *hypervisor {
 	r := seat{1, 1}.routers(device)
 	h.device.site.gw.ip("link add vms type bridge forward_delay 0 mcast_snooping 0", "link set vms up",
 		fmt.Sprintf("addr add %v/24 dev vms", r[0]), fmt.Sprintf("addr add %v/112 dev vms nodad", r[1]))
-	h.broker().mosquitto("set_tcp_nodelay true") // or chance has more to say on how many packets there are
+	h.broker().mosquitto("set_tcp_nodelay true") // Nagle's algorithm would make packet counts vary more.
 	for _, g := range h.gateways {
 		g.start()
 	}
@@ -165,7 +165,7 @@ func (h *hypervisor) bootGuests() {
 	}
 }
 
-// powerOn starts a guest, and moves its TAP behind the device once the emulator has it.
+// powerOn starts a guest. Once QEMU has created the TAP interface, it moves that to the baseline gateway.
 func (h *hypervisor) powerOn(number int) *guest {
 	h.t.Helper()
 	tap, at := tapName(number), seat{1, number}
@@ -185,8 +185,7 @@ func (h *hypervisor) powerOn(number int) *guest {
 	return g
 }
 
-// part runs a part of the test, which what it starts does not outlive, but for what it
-// starts with outside.
+// part runs a subtest. Processes that it starts end with it, unless it starts them through outside.
 func (h *hypervisor) part(name string, f func(t *testing.T)) {
 	h.outer.Run(name, func(t *testing.T) {
 		h.belong(t)
@@ -195,7 +194,7 @@ func (h *hypervisor) part(name string, f func(t *testing.T)) {
 	})
 }
 
-// outside has f start what is to outlive the part.
+// outside runs f under the parent test, so that its processes outlive the subtest.
 func (h *hypervisor) outside(f func()) {
 	inner := h.t
 	h.belong(h.outer)
@@ -203,7 +202,7 @@ func (h *hypervisor) outside(f func()) {
 	f()
 }
 
-// belong has what fails be a test's failure.
+// belong makes the lab, guests and gateways report failures to t.
 func (h *hypervisor) belong(t *testing.T) {
 	h.t = t
 	for _, g := range h.guests {

@@ -11,14 +11,14 @@ import (
 	"sheaf/e2e/order"
 )
 
-// resolver is what the name role does: a DNS server that knows one name.
+// resolver configures the name role, a DNS server with a single record.
 type resolver struct {
 	At      netip.AddrPort
 	Name    string // with a dot at its end
 	Address netip.Addr
 }
 
-// beside is where it listens beside the hypervisor's gateway, and all that it knows.
+// beside is the DNS server on the hypervisor's host.
 var beside = resolver{netip.MustParseAddrPort("127.0.0.1:5353"), "broker.example.net.", netip.MustParseAddr("192.0.2.77")}
 
 func name(a resolver) (queries int, err error) {
@@ -48,7 +48,7 @@ func name(a resolver) (queries int, err error) {
 	return queries, nil
 }
 
-// answer returns the answer to a query, nil if it is none.
+// answer returns the response to a query, or nil if the query is malformed.
 func (a resolver) answer(query []byte) []byte {
 	var m dnsmessage.Message
 	if m.Unpack(query) != nil || len(m.Questions) != 1 {
@@ -67,7 +67,7 @@ func (a resolver) answer(query []byte) []byte {
 	return answer
 }
 
-// A guest asks its router for names, over IPv4 and IPv6, which asks the host's resolver.
+// The guests' router accepts DNS queries over IPv4 and IPv6 and forwards them to the host's resolver.
 func (h *hypervisor) names(t *testing.T) {
 	server := h.host.site.gw.help("name", beside)
 	h.useMixed()

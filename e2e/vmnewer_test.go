@@ -12,14 +12,14 @@ import (
 	"sheaf/e2e/order"
 )
 
-// A newerEmulator is QEMU of another version than the one that is installed, unpacked.
+// A newerEmulator describes how to run a QEMU that is unpacked but not installed.
 type newerEmulator struct {
 	program []string // with its first arguments
 	env     []string
 }
 
-// newerQEMU returns a QEMU from 8 on: the one that is installed, or the one of Debian's
-// backports, which is downloaded and not installed.
+// newerQEMU returns QEMU 8 or later. If the installed one is older, it unpacks the one from Debian's
+// backports.
 func newerQEMU(t *testing.T, dir string) newerEmulator {
 	t.Helper()
 	out, err := exec.Command(emulator(), "--version").Output()
@@ -56,8 +56,8 @@ for d in *.deb; do dpkg -x "$d" root; done
 	}
 }
 
-// From version 8 on QEMU bears a NIC at a vhost-user port that has MSI-X, as it is without
-// vectors=0, under emulation too; and its stream comes back to a gateway that listens.
+// With QEMU 8 or later, a vhost-user NIC works with MSI-X (without vectors=0) even under emulation, and a
+// stream backend reconnects to a listening gateway.
 func TestNewerQEMU(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -90,7 +90,7 @@ func TestNewerQEMU(t *testing.T) {
 			var p order.Pinged
 			g.ask("ping", order.Ping{To: at.routers(k)[0], Count: 200, Every: 5 * time.Millisecond, Wait: 5 * time.Second}, &p)
 			t.Logf("round %d: %s: %+v", round, k.name, p)
-			if p.Got < 190 { // the first may get lost while neighbours look for one another
+			if p.Got < 190 { // The first pings may be lost during neighbour discovery.
 				t.Errorf("round %d: %s: %d of %d echoes", round, k.name, p.Got, p.Sent)
 			}
 		}

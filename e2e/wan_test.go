@@ -37,7 +37,8 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-// A message to 500 subscribers over 1 Mbit/s: plain, it takes 740 ms of the link.
+// A fan-out to 500 subscribers fits in 1 Mbit/s. Without the tunnel, each message would occupy the link for
+// 740 ms.
 func TestNarrowLink(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -53,8 +54,8 @@ func TestNarrowLink(t *testing.T) {
 	observeTime(t, "until the last subscriber, p90", m.Last.P90, 0)
 }
 
-// shape holds the link between the first two sites to a rate in bits a second of
-// Ethernet frames, each way, and to a queue of that length.
+// shape limits the link between the first two sites in each direction. The rate is in bit/s and includes
+// Ethernet headers. The backlog is the maximum queueing delay.
 func (l *lab) shape(rate int, backlog time.Duration) {
 	l.t.Helper()
 	for _, s := range l.sites[:2] {
@@ -63,7 +64,7 @@ func (l *lab) shape(rate int, backlog time.Duration) {
 	}
 }
 
-// Where UDP does not pass, the tunnel runs over TCP.
+// If UDP is blocked, the tunnel falls back to TCP.
 func TestNoUDP(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -84,7 +85,7 @@ func TestNoUDP(t *testing.T) {
 	wantNothingLost(t, gateways...)
 }
 
-// A gateway whose address changes, as behind a mobile network: nothing ends.
+// Connections survive when a gateway's WAN address changes, as it does on a mobile network.
 func TestAddressChange(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -93,7 +94,7 @@ func TestAddressChange(t *testing.T) {
 	f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second}
 	m := l.fanOutWith(f, func() {
 		l.clients().gw.ip("addr add 192.0.2.101/24 dev wan0", "addr del 192.0.2.1/24 dev wan0")
-		// where the kernel takes the addresses of a subnet away with its first
+		// Deleting a primary address may also delete the secondary one, so add it again.
 		_, _ = l.clients().gw.try("ip", "addr", "add", "192.0.2.101/24", "dev", "wan0")
 	})
 	m.report(t, "with a change of address")
@@ -104,8 +105,8 @@ func TestAddressChange(t *testing.T) {
 	}
 }
 
-// A broker's gateway that moves to another address: the others find it by its
-// name, as soon as that stands for the new one.
+// When the broker's gateway changes its address, its peers reconnect as soon as its name resolves to the new
+// one.
 func TestBrokerAddressChange(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -171,11 +172,10 @@ func (l *lab) compareBulk() {
 	observeTime(l.t, "p99 of messages against wireguard-go", b.beside.Latency.P99, peerP99)
 }
 
-// A bulk is a fan-out alone, and beside a bulk transfer that comes from where the
-// messages come from.
+// A bulk holds the results of a fan-out with and without a bulk transfer in the same direction.
 type bulk struct {
 	alone, beside *measurement
-	rate          float64 // of the transfer, bits a second
+	rate          float64 // rate is the transfer's throughput in bit/s.
 }
 
 func (l *lab) bulkBeside(what string) *bulk {

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// A workload is traffic between the clients' site and the broker's. Its phases and values
-// come from one seed, so that everything that carries it gets the same.
+// A workload describes traffic between the clients' site and the broker's. Its phases and values come from a
+// fixed seed, so every rival carries the same traffic.
 type workload struct {
 	name     string
-	protocol string        // of pubsub.Protocols; none where there is no broker
-	length   time.Duration // of a full measurement
+	protocol string        // protocol is a key of pubsub.Protocols, or empty if there is no broker.
+	length   time.Duration // length is the duration of a full measurement.
 	qos      byte
 	feeds    func(*rand.Rand) []feed // may be nil
 	idle     int                     // MQTT clients that only ping
@@ -23,7 +23,7 @@ type workload struct {
 	offloads bool
 }
 
-// workloads are all, in the order in which they are measured and printed.
+// workloads lists all workloads in the order in which they are measured and printed.
 var workloads = []workload{
 	{name: "fan-out-1", protocol: "mqtt", length: 5 * time.Second, feeds: alarms("plant/4/alarms", 1)},
 	{name: "fan-out-10", protocol: "mqtt", length: 15 * time.Second, feeds: alarms("plant/4/alarms", 10)},
@@ -52,10 +52,10 @@ var workloads = []workload{
 	{name: "nothing", length: sparseLength},
 }
 
-// sparseLength is that of the workloads which leave the machine nearly idle.
+// sparseLength is the duration of workloads that leave the machine nearly idle.
 const sparseLength = 10 * time.Minute
 
-// sparse tells whether the workload can be measured beside others.
+// sparse reports whether the workload is light enough to be measured in parallel with others.
 func (w workload) sparse() bool { return w.length == sparseLength }
 
 // workloadNamed returns one of workloads, and panics if there is none.
@@ -66,7 +66,7 @@ func workloadNamed(name string) workload {
 // seeded returns the source of a workload's randomness.
 func seeded() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }
 
-// allFeeds returns the workload's feeds before their first message.
+// allFeeds returns the workload's feeds in their initial state.
 func (w workload) allFeeds() []feed {
 	if w.feeds == nil {
 		return nil
@@ -74,8 +74,8 @@ func (w workload) allFeeds() []feed {
 	return w.feeds(seeded())
 }
 
-// A feed is the messages of one topic. Clients have numbers: from 0 on they are at the
-// clients' site, each with an address of its own.
+// A feed generates the messages of one topic. Clients with numbers from 0 up are at the clients' site, and
+// each has its own address.
 type feed struct {
 	topic        string
 	from         int
@@ -84,7 +84,7 @@ type feed struct {
 	body         func(seq int, now time.Time) []byte
 }
 
-// The clients beside the broker.
+// These clients are on the broker's LAN.
 const (
 	producer = -1
 	consumer = -2
@@ -103,7 +103,7 @@ func drifting(r *rand.Rand, value, deviation float64) func() float64 {
 	}
 }
 
-// alarms are 20 messages a second to all subscribers: about 116 bytes, four values that drift.
+// alarms sends 20 messages per second to all subscribers. Each has about 116 bytes and four drifting values.
 func alarms(topic string, subscribers int) func(*rand.Rand) []feed {
 	return func(r *rand.Rand) []feed {
 		temp, press, flow, rpm := drifting(r, 61, 0.05), drifting(r, 4.2, 0.01), drifting(r, 17.5, 0.13), drifting(r, 1480, 1)
@@ -114,8 +114,8 @@ func alarms(topic string, subscribers int) func(*rand.Rand) []feed {
 	}
 }
 
-// readings go from devices, each at a phase of its own, to the consumer: about 137 bytes,
-// four values that drift and one that is noise.
+// readings sends telemetry from devices to the consumer at random phases. Each message has about 137 bytes,
+// four drifting values and one random value.
 func readings(devices int, every time.Duration) func(*rand.Rand) []feed {
 	return func(r *rand.Rand) (all []feed) {
 		for i := range devices {
@@ -131,8 +131,8 @@ func readings(devices int, every time.Duration) func(*rand.Rand) []feed {
 	}
 }
 
-// commandsAndStatus has 200 units get the same command once a second, all in one burst, and
-// tell the same status once a second, each at a phase of its own.
+// commandsAndStatus sends the same command to 200 units in one burst per second. Each unit reports the same
+// status once per second, at a random phase.
 func commandsAndStatus(r *rand.Rand) (all []feed) {
 	always := func(body string) func(int, time.Time) []byte {
 		return func(int, time.Time) []byte { return []byte(body) }
@@ -145,8 +145,8 @@ func commandsAndStatus(r *rand.Rand) (all []feed) {
 	return all
 }
 
-// mixedTopics are 50, each to 20 of 200 clients: 0.2 to 5 messages a second of 50 to 2,000
-// bytes, both log-uniform, with all values new in each message.
+// mixedTopics generates 50 topics, each with 20 of 200 clients as subscribers. Rates (0.2 to 5 messages per
+// second) and sizes (50 to 2,000 bytes) are log-uniform. Every message has new values.
 func mixedTopics(r *rand.Rand) (all []feed) {
 	between := func(least, most float64) float64 { return least * math.Pow(most/least, r.Float64()) }
 	subjects := []string{"price", "alarm", "state", "log", "pos"}

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// A Line is one of either direction.
+// A Line is a request or a response.
 type Line struct {
 	ID     int             `json:"id"`
 	Do     string          `json:"do,omitempty"`
@@ -27,15 +27,15 @@ type Line struct {
 
 // Booted is the result of the guest's first line.
 type Booted struct {
-	Uptime time.Duration     `json:"uptime"` // of the kernel
+	Uptime time.Duration     `json:"uptime"` // Uptime is the kernel's uptime.
 	NICs   map[string]string `json:"nics"`   // names of the network interfaces by MAC
 }
 
-// Net ("net") brings up the NIC with a MAC, which then is the only one with addresses.
+// Net ("net") brings up the NIC with the given MAC address and removes the addresses of the other NICs.
 type Net struct {
 	MAC       string         `json:"mac"`
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
-	Routers   []netip.Addr   `json:"routers,omitempty"` // the default ones, each of a family
+	Routers   []netip.Addr   `json:"routers,omitempty"` // Routers lists one default router per address family.
 	DHCP      bool           `json:"dhcp,omitempty"`    // ask for an IPv4 address and a router
 	RA        bool           `json:"ra,omitempty"`      // wait for an IPv6 address and a router
 }
@@ -46,25 +46,25 @@ type Up struct {
 	Routers   []netip.Addr   `json:"routers"`
 	DNS       []netip.Addr   `json:"dns"`
 	MTU       int            `json:"mtu"`
-	Took      time.Duration  `json:"took"` // from the NIC's being up until it had addresses
+	Took      time.Duration  `json:"took"` // Took is the time from link up until the NIC had addresses.
 }
 
-// Client ("connect") connects an MQTT client and subscribes; without Topic to nothing.
+// Client ("connect") connects an MQTT client, which subscribes to Topic unless that is empty.
 type Client struct {
 	Name   string         `json:"name"`
 	Broker netip.AddrPort `json:"broker"`
-	Vsock  uint32         `json:"vsock,omitempty"` // not at Broker, but at this port of the host
+	Vsock  uint32         `json:"vsock,omitempty"` // Vsock is a vsock port of the host to dial instead of Broker.
 	Topic  string         `json:"topic,omitempty"`
 	QoS    byte           `json:"qos"`
 }
 
-// A Name ("received", "disconnect") is that of a client.
+// A Name ("received", "disconnect") selects a client.
 type Name struct {
 	Name string `json:"name"`
 }
 
-// Publish ("publish") has a client publish readings, and is answered when all are sent, and
-// acknowledged where QoS says so.
+// Publish ("publish") makes a client publish readings. The guest responds when all are sent and, above QoS 0,
+// acknowledged.
 type Publish struct {
 	Name  string        `json:"name"`
 	Topic string        `json:"topic"`
@@ -78,28 +78,28 @@ type Publish struct {
 type Reading struct {
 	Device      string  `json:"device"`
 	Seq         int     `json:"seq"`
-	Sent        int64   `json:"sent"` // by the clock of its guest
+	Sent        int64   `json:"sent"` // Sent is a timestamp from the sending guest's clock.
 	Temperature float64 `json:"temperature"`
 	State       string  `json:"state"`
 }
 
-// Received is the result of "received": what came since the client connected.
+// Received is the result of "received". It covers all messages since the client connected.
 type Received struct {
 	Topics map[string]Sequence `json:"topics"`
-	Own    Quantiles           `json:"own"` // of the client's own messages, from publish to notification
+	Own    Quantiles           `json:"own"` // Own is the delivery latency of the client's own messages.
 	Lost   string              `json:"lost,omitempty"`
 }
 
-// A Sequence is what came of one topic.
+// A Sequence summarises the messages that were received on one topic.
 type Sequence struct {
 	Count int `json:"count"`
 	First int `json:"first"` // sequence number
 	Last  int `json:"last"`
-	Twice int `json:"twice"` // not above the one before
-	Gaps  int `json:"gaps"`  // left out
+	Twice int `json:"twice"` // Twice counts duplicated or reordered messages.
+	Gaps  int `json:"gaps"`  // Gaps counts skipped sequence numbers.
 }
 
-// Quantiles tell of a set of durations.
+// Quantiles summarises a set of durations.
 type Quantiles struct {
 	N   int           `json:"n"`
 	P50 time.Duration `json:"p50"`
@@ -107,13 +107,13 @@ type Quantiles struct {
 	Max time.Duration `json:"max"`
 }
 
-// Ping ("ping") sends echo requests; with First only until one is answered.
+// Ping ("ping") sends ICMP echo requests. If First is set, it stops at the first reply.
 type Ping struct {
 	To    netip.Addr    `json:"to"`
 	From  netip.Addr    `json:"from,omitzero"`
 	Count int           `json:"count"`
 	Every time.Duration `json:"every"`
-	Wait  time.Duration `json:"wait"` // for the last answer
+	Wait  time.Duration `json:"wait"` // Wait is the timeout for the last reply.
 	First bool          `json:"first,omitempty"`
 }
 
@@ -122,13 +122,13 @@ type Pinged struct {
 	Sent  int           `json:"sent"`
 	Got   int           `json:"got"`
 	Took  Quantiles     `json:"took"`
-	First time.Duration `json:"first"` // from the beginning to the first answer
+	First time.Duration `json:"first"` // First is the time until the first reply.
 }
 
 // Flood ("flood") sends UDP datagrams as fast as the guest can.
 type Flood struct {
 	To    netip.AddrPort `json:"to"`
-	Size  int            `json:"size"` // of the payload
+	Size  int            `json:"size"` // Size is the payload length.
 	Count int            `json:"count"`
 }
 
@@ -138,16 +138,16 @@ type Flooded struct {
 	Took time.Duration `json:"took"`
 }
 
-// Frames ("frames") are sent by a NIC as they are, from a packet socket.
+// Frames ("frames") sends raw Ethernet frames through a packet socket.
 type Frames struct {
 	MAC     string   `json:"mac"`
 	Frames  [][]byte `json:"frames,omitempty"`
-	Rubbish int      `json:"rubbish,omitempty"` // so many frames of random length and bytes besides,
-	To      string   `json:"to,omitempty"`      // every other one from the NIC's MAC to this one, and of a known type
+	Rubbish int      `json:"rubbish,omitempty"` // Rubbish is the number of additional random frames.
+	To      string   `json:"to,omitempty"`      // Every second random frame has this destination, and a valid source and EtherType.
 	Seed    uint64   `json:"seed,omitempty"`
 }
 
-// Hear ("hear") returns the frames that come to a NIC in a time, a thousand at most.
+// Hear ("hear") captures up to 1,000 incoming frames on a NIC.
 type Hear struct {
 	MAC string        `json:"mac"`
 	For time.Duration `json:"for"`
@@ -165,16 +165,16 @@ type Resolve struct {
 	Name   string         `json:"name"`
 }
 
-// Run ("run") starts a program, whose output goes to the guest's console; it is answered
-// when the program listens on a port of the guest's loopback, or after Wait with an error.
+// Run ("run") starts a program with its output on the guest's console. The guest responds when the program
+// listens on the loopback port, or reports an error after Wait.
 type Run struct {
 	Argv []string      `json:"argv"`
 	Port uint16        `json:"port"`
 	Wait time.Duration `json:"wait"`
 }
 
-// Relay ("relay") listens at a port of the guest's vsock, and carries each connection to a
-// TCP server, with the ends of both directions.
+// Relay ("relay") forwards connections from a vsock port of the guest to a TCP server. It propagates
+// half-closes in both directions.
 type Relay struct {
 	Vsock uint32         `json:"vsock"`
 	To    netip.AddrPort `json:"to"`
