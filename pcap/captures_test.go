@@ -228,6 +228,7 @@ func checkCapture(t *testing.T, path, name string) {
 
 // The outside TLS captures have their key logs before the first packet.
 func TestSharedSecrets(t *testing.T) {
+	pcaptest.Others(t)
 	for _, file := range pcaptest.Present(t, "tls/*") {
 		if lines := bytes.Count(pcaptest.LoadFirst(t, file, 1).KeyLog, []byte("CLIENT_")); lines < 20 {
 			t.Errorf("%s: only %d key log lines before the first packet", file, lines)

@@ -21,6 +21,7 @@ func TestWithoutParsersLive(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short: make test-full")
 	}
+	pcaptest.Others(t)
 	for _, protocol := range []string{"mqtt-fanoutskew", "mqtt-telemetry", "mqtt-mixed", "nats", "redis", "amqp"} {
 		withoutParsers(t, pcaptest.Present(t, "live/"+protocol+"-*.pcap"))
 	}

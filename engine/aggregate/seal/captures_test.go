@@ -14,6 +14,7 @@ import (
 // TestRecordsOfBrokers checks that every encrypted record in captures of real brokers can be decrypted with the
 // capture's key log and re-encrypted to the same bytes.
 func TestRecordsOfBrokers(t *testing.T) {
+	pcaptest.Others(t)
 	for _, file := range pcaptest.Present(t, "tls/*") {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			if seen := reopen(t, file); seen.protected < 1000 {

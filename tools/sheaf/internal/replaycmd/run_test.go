@@ -251,6 +251,7 @@ func TestOutSparesItsInput(t *testing.T) {
 
 // TestSharedCaptures replays the captures from other projects that are present.
 func TestSharedCaptures(t *testing.T) {
+	pcaptest.Others(t)
 	for _, file := range pcaptest.Present(t) {
 		if filepath.Base(file) == pcaptest.Unsupported {
 			continue
