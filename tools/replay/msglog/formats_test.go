@@ -90,7 +90,20 @@ var formats = []struct{ name, text, want string }{
 
 	{"only retained", `{"tst":1,"topic":"a","retain":1,"payload":""}`, "error: line 1: all messages from here on are retained..."},
 	{"only payloads", `{"temp":21.5}`, `error: line 1: "topic" is missing or empty; if the log has only payloads...`},
-	{"cut array", "[" + jsonB + ",\n", "0 a/c x y | error: line 2: the JSON is cut off..."},
+	{"cut array", "[" + jsonB + ",\n", "0 a/c x y | the JSON lacks its closing bracket..."},
+	{"cut envelope", `{"messages":[` + jsonB, "0 a/c x y | the JSON lacks its closing bracket..."},
+	{"cut message", jsonB + "\n" + jsonA[:50], "0 a/c x y | the JSON is cut off, so its incomplete end from line 2..."},
+	{"bracket missing in the middle", jsonB + "\n" + strings.TrimRight(jsonA, "}") + "\n" + jsonB, "0 a/c x y | error: line 2: invalid JSON..."},
+	{"JSON with comments", "# time, topic, payload\n/* a\nb */ [ // c\n" + jsonA + ", // d\n#e\n" + jsonB + "]\n// end", two},
+	{"line after comments", "/* a\nb */\n// c\n" + jsonB + "\nx", "0 a/c x y | error: line 5: expected a JSON object..."},
+	{"open comment", jsonB + "\n/*\n" + jsonA, "0 a/c x y | error: line 2: a comment is not closed..."},
+	{"JSON below a title", "My log\n[\n" + jsonA + "," + jsonB + "]", two + " | the text above line 2 was skipped"},
+	{"JSON in Markdown", "```json\n" + jsonA + jsonB + "\n```", two},
+	{"CSV with comments", "```csv\nt,topic,payload\n# restarted\n1e9,#a,1\n```", "0 #a 1"},
+	{"lines with comments", "# time, place\n1767600000 a/b 1\n// end", "0 a/b 1 | the lines were..."},
+	{"no known column", "when,celsius\nnoon,21\n", `error: line 1: this looks like CSV, but its header "when,celsius" has no topic column...`},
+	{"no topic below a title", "Pumps\nDate/Time;bar;rpm\n1e9;1;2\n1e9;1;2", `error: line 1: this looks like CSV, but its header "Date/Time;bar;rpm" has no topic column...`},
+	{"no payload column", "time,topic\n1,a", `error: line 1: this looks like CSV, but its header "time,topic" has no payload column...`},
 	{"unknown columns", "time,sensor,celsius\n1,a,2", "error: line 1: this looks like CSV, but its header..."},
 	{"extra cells", "payload,topic,t\n1,2,a,1e9", "error: line 2: the header has 3 columns, but this row has 4..."},
 	{"open quote", "t,topic,payload\n1e9,a,\"x\n", "error: line 2: a quote is never closed..."},
@@ -184,7 +197,8 @@ func TestSortWindow(t *testing.T) {
 }
 
 // The files with JSON and those that end in .log, except nats-sub.log, were recorded with
-// mosquitto_sub 2.0.11. The PowerShell, MQTTX, NATS and CSV files imitate those programs.
+// mosquitto_sub 2.0.11. The PowerShell, MQTTX, NATS and CSV files imitate those programs,
+// and titled-open-array.json imitates an interrupted recorder.
 func TestSampleFiles(t *testing.T) {
 	const first = `temp {"temp":21.5,"site":"Köln","seq":1}`
 	for _, c := range []struct {
@@ -201,6 +215,7 @@ func TestSampleFiles(t *testing.T) {
 		{"newest-first.jsonl", 0, 15, 0, `"seq":6} | 55 plant/pump-1/temp`},
 		{"text-v.log", 10, 20, 0, "does not mark retained messages"},
 		{"text-jpretty.jsonl", 0, 20, 0, first},
+		{"titled-open-array.json", 0, 20, 0, "lacks its closing bracket"},
 		{"sheet.csv", 0, 20, 0, first},
 		{"nats-sub.log", 10, 20, 0, "0 plant.pump-1." + first + " | 100 "},
 		{"mqttx-export.json", 0, 20, 0, first},

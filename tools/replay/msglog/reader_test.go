@@ -50,7 +50,7 @@ var logs = []struct {
 	{"NaN", `{"t":"NaN","topic":"a","b64":""}`, 0, "line 1: bad time"},
 	{"local date", `{"t":"01/02/2026","topic":"a","b64":""}`, 0, `line 1: bad time "01/02/2026"`},
 	{"no time", "a 1", 0, "line 1: no time"},
-	{"cut", feedLine + "\n" + feedLine[:9], 0, "line 3: the JSON is cut off"},
+	{"cut", "\n\n" + feedLine[:9], 0, "line 3: the JSON is cut off"},
 	{"array of numbers", feedLine + "[1]", 0, "line 2: expected a JSON object"},
 	{"no topic", `{"t":1,"b64":""}`, 0, `line 1: "topic" is missing`},
 	{"wrong type", `{"topic":1}`, 0, `line 1: "topic" cannot be 1`},
@@ -60,7 +60,7 @@ var logs = []struct {
 	{"cut at NUL", `{"tst":1,"topic":"a","payloadlen":3,"payload":"x"}`, 0, `line 1: bad payload: it has 1 bytes, but "payloadlen" is 3`},
 	{"multi-line", "a {\n  \"b\": 1\n}", 1, "line 2: expected topic and payload"},
 	{"mixed line endings", "a 1\rb 2\n", 1, "line 1: expected topic and payload"},
-	{"title", "my log\n" + feedLine, 1, "line 1: this looks like JSON below other text"},
+	{"title", "my log\n" + `{"v":1}`, 1, "line 1: this looks like JSON below other text"},
 	{"JSON later", strings.Repeat("a 1\n", 6) + feedLine, 1, "line 7: found JSON"},
 }
 

@@ -70,7 +70,7 @@ func (d *Decoder) Notes() []string { return slices.Clone(d.text.notes) }
 // Next returns the next record, or io.EOF. It must not be called again after an error.
 func (d *Decoder) Next() (r Record, err error) {
 	if d.format == nil {
-		if d.format, _, err = detect(d.text); err != nil {
+		if d.format, _, err = detect(d.text, d.clock != nil); err != nil {
 			return r, fmt.Errorf("line 1: %w", err)
 		}
 	}
@@ -90,7 +90,7 @@ func (d *Decoder) Next() (r Record, err error) {
 // IsLog reports whether a file that begins with head is probably a log. That includes some unsupported
 // logs, for which a Decoder returns an error that explains the problem.
 func IsLog(head []byte) bool {
-	_, likely, _ := detect(newText(bytes.NewReader(head)))
+	_, likely, _ := detect(newText(bytes.NewReader(head)), true)
 	return likely
 }
 
@@ -110,7 +110,7 @@ var unreadable = []struct{ pattern, problem string }{
 
 // detect chooses the format. Almost any text can be split into topics and payloads, so likely
 // reports whether there is better evidence than that.
-func detect(t *text) (f format, likely bool, err error) {
+func detect(t *text, timed bool) (f format, likely bool, err error) {
 	sample := t.sample()
 	if jsonStart.Match(sample) {
 		return &jsonFormat{text: t}, true, nil
@@ -123,6 +123,12 @@ func detect(t *text) (f format, likely bool, err error) {
 	if table != nil {
 		return table, true, nil
 	}
+	if m := titledJSON.FindSubmatch(sample); m != nil {
+		t.line += bytes.Count(m[1], []byte("\n"))
+		t.in.Discard(len(m[1]))
+		t.notes.add(fmt.Sprintf("the text above line %d was skipped", t.line))
+		return &jsonFormat{text: t}, true, nil
+	}
 	for _, u := range unreadable {
 		if regexp.MustCompile(u.pattern).Match(sample) {
 			return nil, true, errors.New(u.problem)
@@ -131,8 +137,14 @@ func detect(t *text) (f format, likely bool, err error) {
 	if headerErr != nil {
 		return nil, true, headerErr
 	}
-	f, likely = detectLines(t, lines)
-	return f, likely, nil
+	layout, likely := detectLines(t, lines)
+	if timed && !layout.readsFirst(lines) {
+		if err := explainTable(lines); err != nil {
+			t.notes = nil // They describe the layout, which is not used.
+			return nil, true, err
+		}
+	}
+	return layout, likely, nil
 }
 
 // notes holds distinct sentences, in the order in which they first applied.

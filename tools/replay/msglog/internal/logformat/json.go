@@ -15,8 +15,14 @@ import (
 	"sheaf/internal/usertext"
 )
 
+// jsonSpace matches white space and comments. A Markdown fence counts as a comment.
+const jsonSpace = `(\s|(#|//|` + fence + `).*\n|/\*(?s:.*?)\*/)*`
+
+// titledJSON matches JSON messages below a few lines of other text, which are its first group.
+var titledJSON = regexp.MustCompile(`^((?:.*\n){1,5}?)\s*(\[\s*)?\{\s*("(?s:.*))?"(?i:topic|subject|channel)"\s*:`)
+
 // jsonStart distinguishes JSON from a topic that begins with a brace, and from a time in brackets.
-var jsonStart = regexp.MustCompile(`^\s*((\[\s*)*\{\s*(["']|$)|\[\s*\]?\s*$)`)
+var jsonStart = regexp.MustCompile(`^` + jsonSpace + `((\[` + jsonSpace + `)*\{` + jsonSpace + `(["']|$)|\[\s*\]?\s*$)`)
 
 const (
 	maxDepth = 8
@@ -31,25 +37,39 @@ var containers = strings.Fields("messages records rows items results entries eve
 // because an export may be one value that is larger than the memory.
 type jsonFormat struct {
 	*text
-	open    []byte // open holds the brackets around the current position.
-	size    int    // size counts the bytes of the current object.
-	columns map[string]column
+	open       []byte // open holds the brackets around the current position.
+	size       int    // size counts the bytes of the current object.
+	columns    map[string]column
+	hasMessage bool // hasMessage is set once a complete message has been read.
 	// These describe the output of mosquitto_sub -F %J.
 	embedded           bool
 	blank, reformatted int
 	lineHasValue       bool
 }
 
+// next accepts a log that ends too early, because an interrupted recorder leaves one.
 func (j *jsonFormat) next() (*fields, error) {
+	f, err := j.message()
+	if errors.Is(err, errCut) && j.hasMessage {
+		j.notes.add(fmt.Sprintf("the JSON is cut off, so its incomplete end from line %d on was left out", j.start))
+		err = io.EOF
+	}
+	if err == io.EOF {
+		j.noteLosses()
+	}
+	j.hasMessage = j.hasMessage || err == nil
+	return f, err
+}
+
+// message returns the fields of the next message, or io.EOF.
+func (j *jsonFormat) message() (*fields, error) {
 	for {
 		c, err := j.skipSpace()
 		j.start, j.size = j.line, 0
 		inObject := bytes.HasSuffix(j.open, []byte("{"))
 		switch {
 		case err == io.EOF && len(j.open) > 0:
-			return nil, errCut
-		case err == io.EOF:
-			j.noteLosses()
+			j.notes.add("the JSON lacks its closing bracket, so the recorder was probably interrupted")
 			return nil, err
 		case err != nil:
 			return nil, err
@@ -88,7 +108,7 @@ func (j *jsonFormat) leave() {
 	j.open = j.open[:len(j.open)-1]
 }
 
-// skipSpace returns the next significant byte without consuming it. It also skips commas, and
+// skipSpace returns the next significant byte without consuming it. It also skips comments, commas, and
 // the NULs with which "nats sub --dump=-" separates messages.
 func (j *jsonFormat) skipSpace() (byte, error) {
 	for {
@@ -98,6 +118,17 @@ func (j *jsonFormat) skipSpace() (byte, error) {
 			return 0, damaged(err)
 		case string(b) == usertext.BOM:
 			j.in.Discard(len(b))
+			continue
+		case b[0] == '#', bytes.HasPrefix(b, []byte("//")), string(b) == fence:
+			if _, err := j.readLine(); err != nil {
+				return 0, err
+			}
+			j.lineHasValue = false
+			continue
+		case bytes.HasPrefix(b, []byte("/*")):
+			if err := j.skipBlockComment(); err != nil {
+				return 0, err
+			}
 			continue
 		case b[0] == '\n':
 			if !j.lineHasValue && len(j.open) == 0 {
@@ -110,6 +141,18 @@ func (j *jsonFormat) skipSpace() (byte, error) {
 		}
 		j.in.Discard(1)
 	}
+}
+
+// skipBlockComment skips the comment that begins at the next byte.
+func (j *jsonFormat) skipBlockComment() error {
+	comment, _, closed := bytes.Cut(j.sample(), []byte("*/"))
+	if !closed {
+		return fmt.Errorf("a comment is not closed within %d KiB", SampleSize>>10)
+	}
+	j.line += bytes.Count(comment, []byte("\n"))
+	j.lineHasValue = true
+	j.in.Discard(len(comment) + len("*/"))
+	return nil
 }
 
 // object reads the members of the open object. It returns nil if the object is no message: either
@@ -231,7 +274,7 @@ func (j *jsonFormat) value() (string, error) {
 	for depth, quoted, escaped := 0, false, false; ; {
 		c, err := j.in.ReadByte()
 		if err == io.EOF {
-			return "", errCut
+			return "", endError(b)
 		} else if err != nil {
 			return "", damaged(err)
 		}
@@ -268,6 +311,16 @@ func (j *jsonFormat) value() (string, error) {
 		return "", fmt.Errorf("invalid JSON in %.40q: %w", b, json.Unmarshal(b, new(json.RawMessage)))
 	}
 	return string(b), nil
+}
+
+// endError explains why a value reaches the end of the text. If a bracket is missing in the middle of
+// the log, the value includes the later messages, and must not be mistaken for an incomplete last one.
+func endError(value []byte) error {
+	err := json.NewDecoder(bytes.NewReader(value)).Decode(new(json.RawMessage))
+	if errors.As(err, new(*json.SyntaxError)) {
+		return fmt.Errorf("invalid JSON in %.40q: %w", value, err)
+	}
+	return errCut
 }
 
 // decode converts the JSON values of a message to text.

@@ -41,7 +41,7 @@ var (
 // detectLines chooses the layout that fits the most lines. Among equals it prefers one with a
 // time, and then the shortest topics.
 func detectLines(t *text, lines []string) (best *linesFormat, likely bool) {
-	lines = slices.DeleteFunc(slices.Clone(lines), func(l string) bool { return strings.TrimSpace(l) == "" || l == timedOut })
+	lines = slices.DeleteFunc(slices.Clone(lines), isFiller)
 	best = &linesFormat{text: t, separator: " ", time: timeAbsent}
 	var bestFit fit
 	for place := range timeAbsent + 1 {
@@ -70,6 +70,20 @@ func detectLines(t *text, lines []string) (best *linesFormat, likely bool) {
 		t.notes.add("the payloads were read as hexadecimal; if they are text, " + recordJSON)
 	}
 	return best, best.time != timeAbsent || 2*bestFit.paths > len(lines)
+}
+
+// readsFirst reports whether the first of the lines looks like a message in this layout, and not like a
+// header or a row of measurements.
+func (l *linesFormat) readsFirst(lines []string) bool {
+	for _, line := range lines {
+		if !isFiller(line) {
+			_, topic, _, ok := l.split(line)
+			_, notNumber := parseNumber(topic)
+			isPath := notNumber != nil && strings.ContainsAny(topic, "./")
+			return ok && (l.time != timeAbsent || isPath)
+		}
+	}
+	return false
 }
 
 // A fit counts the lines of a sample that suit a layout.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // separators lists the characters that may stand between the cells of a row.
@@ -48,15 +49,45 @@ func detectTable(t *text, lines []string) (*table, error) {
 			switch {
 			case found.has(roleTopic) && found.hasPayload():
 				return tb, nil
-			case closest != nil:
+			case closest != nil, isFiller(line):
 			case slices.Contains(names, "messages") && slices.Contains(names, "clientId"):
 				closest = errors.New("this looks like the CSV of an older MQTTX, with one row for each connection; export JSON instead")
 			case i == 0 && (hasTime || found.has(roleTopic) || found.hasPayload()) && !strings.Contains(names[0], "/"):
-				closest = fmt.Errorf(`this looks like CSV, but its header is %.80q; name the columns "time", "topic" and "payload"`, line)
+				closest = missingColumn(line, names)
 			}
 		}
 	}
 	return nil, closest
+}
+
+// explainTable returns an error if the lines are a table, although detectTable has found no header.
+// They count as one if most of them have the same number of cells.
+func explainTable(lines []string) error {
+	lines = slices.DeleteFunc(slices.Clone(lines), isFiller)
+	for _, separator := range separators {
+		rows := make(map[int][][]string) // The key is the number of cells.
+		for _, line := range lines {
+			cells, err := splitRow(line, string(separator), -1, func() (string, error) { return "", io.EOF })
+			if err != nil || len(cells) < 2 || !utf8.ValidString(line) || strings.Contains(cells[0], `{"`) {
+				continue
+			}
+			n := len(cells)
+			rows[n] = append(rows[n], cells)
+			if len(rows[n]) > max(1, len(lines)/2) {
+				return missingColumn(strings.Join(rows[n][0], string(separator)), rows[n][0])
+			}
+		}
+	}
+	return nil
+}
+
+// missingColumn returns the error for a header that lacks the topic or the payload.
+func missingColumn(header string, names []string) error {
+	missing := "topic"
+	if slices.ContainsFunc(names, func(name string) bool { return parseColumn(name).role == roleTopic }) {
+		missing = "payload"
+	}
+	return fmt.Errorf(`this looks like CSV, but its header %.80q has no %s column; replay needs the columns "time", "topic" and "payload"`, header, missing)
 }
 
 func (tb *table) next() (*fields, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -124,12 +125,23 @@ func (t *text) readLine() (string, error) {
 // timedOut is what mosquitto_sub -W prints to standard error when it ends.
 const timedOut = "Timed out"
 
+// fence surrounds a log that was copied from Markdown.
+const fence = "```"
+
+// commentLine requires a space after the marker, because a topic or a cell can begin with one.
+var commentLine = regexp.MustCompile(`^((#+|//)( |$)|` + fence + `\w*$)`)
+
+// isFiller reports whether a line between records can be ignored.
+func isFiller(line string) bool {
+	return strings.TrimSpace(line) == "" || line == timedOut || commentLine.MatchString(line)
+}
+
 // startRecord returns the next line that has content, and makes it the start of a record.
 func (t *text) startRecord() (string, error) {
 	for {
 		t.start = t.line
 		line, err := t.readLine()
-		if err != nil || strings.TrimSpace(line) != "" && line != timedOut {
+		if err != nil || !isFiller(line) {
 			return line, err
 		}
 	}
