@@ -40,12 +40,8 @@ type devices struct {
 // count counts the packets of a frame that cost wire bytes on the link.
 func (d *devices) count(l *ledger, wire int) {
 	for _, e := range l.entries {
-		client := e.flow.key.SrcAddr()
-		if e.flow.dir == Down {
-			client = e.flow.key.DstAddr()
-		}
 		share := Share{uint64(e.to - e.from), float64(wire) * float64(e.to-e.from) / float64(len(l.bytes))}
-		d.of(client).add(&DeviceReport{Packets: 1, Share: share})
+		d.of(e.flow.client()).add(&DeviceReport{Packets: 1, Share: share})
 		d.wire += share.BytesWire
 	}
 }

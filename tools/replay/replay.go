@@ -40,6 +40,9 @@ type Config struct {
 	// Rebuilt, if set, receives every decoded packet, which is borrowed for the call. The time is when
 	// the packet left the gateway by the capture's clock, or zero if the capture has no times.
 	Rebuilt func(at time.Time, packet []byte) error
+	// Observe, if set, receives every packet before it is replayed, with the address of the client that
+	// sends or receives it. The packet is borrowed for the call.
+	Observe func(at time.Duration, client netip.Addr, packet []byte)
 	// Progress, if set, is called every few thousand records.
 	Progress func()
 }
@@ -136,6 +139,10 @@ func New(cfg Config) (*Replay, error) {
 	if _, cfg.Lane.Limits, err = wire.Negotiate(hello, peer); err != nil {
 		return nil, fmt.Errorf("starting a lane: %w", err)
 	}
+	if cfg.Split != nil && cfg.Secrets != nil {
+		// This hides Forget, because a connection ends at another time in each trial of split mode.
+		cfg.Secrets = struct{ seal.Source }{cfg.Secrets}
+	}
 	r := &Replay{cfg: cfg, link: newCarrier(&cfg), skips: make(map[string]uint64)}
 	r.sides = newSides(cfg.Lane.Registry, cfg.Broker, r.classify)
 	r.sides.guests = newGuests(cfg.Names)
@@ -188,6 +195,9 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 	r.last = at
 	r.number++
 	f := r.sides.flow(packet)
+	if r.cfg.Observe != nil {
+		r.cfg.Observe(at, f.client(), packet)
+	}
 	w := &r.ways[f.dir]
 	w.Packets++
 	w.BytesIn += uint64(len(packet))
@@ -270,6 +280,12 @@ func (r *Replay) Finish() error {
 		err = r.survey.finish(r)
 	}
 	return err
+}
+
+// FinishAt is like Finish for a capture that continues without packets until the given time.
+func (r *Replay) FinishAt(end time.Duration) error {
+	r.end = end
+	return r.Finish()
 }
 
 // drain sends all packets that wait or are held, whether they are due or not.

@@ -86,6 +86,14 @@ type flow struct {
 	bridged     *bridgeFlow // bridged is nil until the bridge model sees the flow.
 }
 
+// client returns the address at the clients' end of the flow.
+func (f *flow) client() netip.Addr {
+	if f.dir == Down {
+		return f.key.DstAddr()
+	}
+	return f.key.SrcAddr()
+}
+
 // maxFlows is the default of Config.MaxFlows.
 const maxFlows = 1 << 20
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/thin"
 	"sheaf/internal/split/hold"
 	"sheaf/parsers"
@@ -65,11 +64,6 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 	}
 	t := &splitTrials{cfg: cfg, capture: splitmodel.NewCapture(registry), ports: registry.ServerPorts(), unsplit: make(map[uint16]uint64)}
 	hub := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: min(window, hold.DefaultConfirmWindow), Burst: window}, registry)
-	// The main replay may still need the secrets of a connection that a trial has finished with.
-	shared := Replay{cfg: r.cfg, sides: r.sides}
-	if r.cfg.Secrets != nil {
-		shared.cfg.Secrets = struct{ seal.Source }{r.cfg.Secrets}
-	}
 	for _, w := range cfg.Windows {
 		site := hold.NewPolicy(hold.Settings{Window: w.Window, ConfirmWindow: w.ConfirmWindow, Burst: window, Urgent: urgent}, registry)
 		link := splitLink{newCarrier(&r.cfg)}
@@ -78,7 +72,7 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 		for i := range model.Cores {
 			lane := r.cfg.Lane
 			if r.cfg.Secrets != nil {
-				lane.TLS = shared.table(Direction(i))
+				lane.TLS = r.table(Direction(i))
 			}
 			codec, err := newCodec(lane, tunnel.ClassMessages)
 			if err != nil {

@@ -44,6 +44,7 @@ func newSurvey(cfg Config) (*survey, error) {
 	s := &survey{timeline: Timeline{Step: minStep}}
 	chosen := cfg.window()
 	cfg.Survey, cfg.Compare, cfg.Split, cfg.Names, cfg.Rebuilt = false, false, nil, nil, nil
+	cfg.Observe = nil
 	if cfg.Secrets != nil {
 		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // This hides Forget, because other trials still need the keys.
 	}
@@ -80,8 +81,7 @@ func (s *survey) finish(r *Replay) error {
 	s.timeline.Start = r.first
 	s.timeline.carry(r.now, r.Total().Carried)
 	return s.try(func(t *Replay) error {
-		t.end = r.end
-		return t.Finish()
+		return t.FinishAt(r.end)
 	})
 }
 

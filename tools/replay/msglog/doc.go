@@ -10,7 +10,8 @@
 //
 // # Limits
 //
-//   - Each client publishes over one MQTT 3.1.1 connection. There are no subscribers or pings.
+//   - Each client publishes over one MQTT 3.1.1 connection. There are no subscribers.
+//   - A client never disconnects, but stops its pings 30 days after its last message.
 //   - QoS 2 is treated as QoS 1.
 //   - The hosts resemble Linux with TCP_NODELAY on a LAN. They lose nothing, and no congestion
 //     or receive window limits them. A client writes about 16,000 messages per second at most.

@@ -1,14 +1,24 @@
 package msglog
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"math"
+	"time"
+)
 
-// These functions encode MQTT 3.1.1 packets (sections 3.1 to 3.4), because the gateway's
+// These functions encode MQTT 3.1.1 packets (sections 3.1 to 3.4, 3.12 and 3.13), because the gateway's
 // binary must not link a client library. The tests decode them with one.
 
-func appendConnect(dst []byte, client string) []byte {
-	const head = "\x00\x04MQTT\x04\x02\x00\x00" // The session is clean and has no keepalive.
-	return appendString(append(appendFixedHeader(dst, 0x10, len(head)+2+len(client)), head...), client)
+func appendConnect(dst []byte, client string, keepalive time.Duration) []byte {
+	const head = "\x00\x04MQTT\x04\x02" // The session is clean.
+	dst = append(appendFixedHeader(dst, 0x10, len(head)+2+2+len(client)), head...)
+	dst = binary.BigEndian.AppendUint16(dst, uint16(min(keepalive/time.Second, math.MaxUint16)))
+	return appendString(dst, client)
 }
+
+func appendPingreq(dst []byte) []byte { return append(dst, 0xc0, 0) }
+
+func appendPingresp(dst []byte) []byte { return append(dst, 0xd0, 0) }
 
 func appendConnack(dst []byte) []byte { return append(dst, 0x20, 2, 0, 0) }
 

@@ -1,6 +1,7 @@
 package msglog
 
 import (
+	"container/list"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -17,19 +18,30 @@ const (
 	writeTime  = 60 * time.Microsecond  // writeTime is the mean time between a client's writes in a burst.
 	readTime   = 100 * time.Microsecond // readTime is the mean time until the broker reads and responds.
 	delayedAck = 40 * time.Millisecond  // delayedAck is when a client acknowledges a response.
+
+	// maxIdle is how long a client pings without publishing. It bounds the packets that a wrong time causes.
+	maxIdle = 30 * 24 * time.Hour
 )
 
 // A Synthesiser turns messages into the packets of MQTT clients and their broker. The same
 // messages always give the same packets.
 type Synthesiser struct {
-	read    func() (Message, error)
-	err     error // err is returned after the last packet.
-	random  *rand.Rand
-	now     time.Time
-	conns   map[string]*conn
-	timers  []timer // timers is sorted by time, and has at most two entries per connection.
-	ready   []pcap.Packet
-	packets int
+	// Keepalive is the clients' MQTT keepalive, or 0 for none. Like libmosquitto and Paho, a client pings
+	// when it has received nothing for that long, even if it publishes at QoS 0. Set it before the first call.
+	Keepalive time.Duration
+	// End, if it is after the last message, is how long the clients continue to ping.
+	End time.Time
+
+	next      *Message  // next has been read, and waits for the pings that precede it.
+	pingQueue list.List // pingQueue holds each *conn that will ping, in the order of pingAt.
+	read      func() (Message, error)
+	err       error // err is returned after the last packet.
+	random    *rand.Rand
+	now       time.Time
+	conns     map[string]*conn
+	timers    []timer // timers is sorted by time, and has at most two entries per connection.
+	ready     []pcap.Packet
+	packets   int
 }
 
 // A conn is a client's connection to the broker.
@@ -37,6 +49,9 @@ type conn struct {
 	client, broker host
 	packetID       uint16
 	writableAt     time.Time
+	activeAt       time.Time // activeAt is when the client last connected or published.
+	pingAt         time.Time
+	queued         *list.Element // queued is its entry in pingQueue, or nil.
 }
 
 // A host is an endpoint with the data that its application has yet to send.
@@ -61,20 +76,66 @@ func NewSynthesiser(read func() (Message, error)) *Synthesiser {
 // Next returns the next packet. After the last one it returns the error that ended the messages.
 func (s *Synthesiser) Next() (pcap.Packet, error) {
 	for len(s.ready) == 0 {
-		if s.err != nil {
-			return pcap.Packet{}, s.err
-		}
-		var m Message
-		m, s.err = s.read()
-		if s.err == nil {
-			s.publish(m)
-		} else {
+		switch c := s.nextToPing(); {
+		case s.next == nil && s.err == nil:
+			s.readNext()
+		case c != nil:
+			s.ping(c)
+		case s.next != nil:
+			s.publish(*s.next)
+			s.next = nil
+		case len(s.timers) > 0:
 			s.advance(s.now.Add(2 * delayedAck))
+		default:
+			return pcap.Packet{}, s.err
 		}
 	}
 	p := s.ready[0]
 	s.ready = s.ready[1:]
 	return p, nil
+}
+
+func (s *Synthesiser) readNext() {
+	m, err := s.read()
+	if err != nil {
+		s.err = err
+		return
+	}
+	s.next = &m
+}
+
+// nextToPing returns the first client that pings before the next message or the End, or nil.
+func (s *Synthesiser) nextToPing() *conn {
+	before := s.End
+	if s.next != nil {
+		before = s.next.Time
+	}
+	if first := s.pingQueue.Front(); first != nil {
+		if c := first.Value.(*conn); c.pingAt.Before(before) {
+			return c
+		}
+	}
+	return nil
+}
+
+func (s *Synthesiser) ping(c *conn) {
+	s.advance(c.pingAt)
+	c.client.unsent = appendPingreq(nil)
+	c.broker.unsent = appendPingresp(c.broker.unsent)
+	s.flush(c, &c.client)
+	s.restartKeepalive(c)
+}
+
+// restartKeepalive schedules a client's next ping.
+func (s *Synthesiser) restartKeepalive(c *conn) {
+	if c.queued != nil {
+		s.pingQueue.Remove(c.queued)
+		c.queued = nil
+	}
+	if s.Keepalive > 0 && s.now.Sub(c.activeAt) < maxIdle {
+		c.pingAt = s.now.Add(s.Keepalive)
+		c.queued = s.pingQueue.PushBack(c)
+	}
 }
 
 // Connect connects a client unless it is connected already. Without this call, a client
@@ -92,10 +153,12 @@ func (s *Synthesiser) Connect(at time.Time, client string) {
 	s.emit(&c.client.endpoint, header.TCPFlagSyn, nil)
 	s.emit(&c.broker.endpoint, header.TCPFlagSyn|header.TCPFlagAck, nil)
 	s.emit(&c.client.endpoint, header.TCPFlagAck, nil)
-	c.client.unsent = appendConnect(nil, client)
+	c.client.unsent = appendConnect(nil, client, s.Keepalive)
 	s.flush(c, &c.client)
 	c.broker.unsent = appendConnack(nil)
 	s.flush(c, &c.broker)
+	c.activeAt = s.now
+	s.restartKeepalive(c)
 }
 
 func (s *Synthesiser) newEndpoint(addr [4]byte, port uint16, peer *host) endpoint {
@@ -111,6 +174,10 @@ func (s *Synthesiser) publish(m Message) {
 	s.advance(m.Time.Add(s.jitter(2 * readTime))) // Rounded times would be too easy to predict.
 	s.advance(c.writableAt)
 	c.writableAt = s.now.Add(s.jitter(writeTime))
+	c.activeAt = s.now
+	if m.QoS > 0 || c.queued == nil {
+		s.restartKeepalive(c)
+	}
 	if m.QoS > 0 {
 		c.packetID = c.packetID%math.MaxUint16 + 1
 		c.broker.unsent = appendPuback(c.broker.unsent, c.packetID)
