@@ -19,6 +19,7 @@ import (
 	"sheaf/parsers/builtin"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // These are the limits of the flags.
@@ -28,6 +29,8 @@ const (
 	maxLevel    = 22
 	minRate     = 0.001
 	maxRate     = 10000
+
+	maxClientKeepalive = 65535 * time.Second // MQTT 3.1.1 section 3.1.2.10
 )
 
 // options holds the flags of "sheaf replay".
@@ -49,6 +52,10 @@ type options struct {
 	pad                    int
 	keyLogs                []string
 	guests                 []string
+	sites                  string
+	clientKeepalive        time.Duration
+
+	given func(flag string) bool // given reports whether a flag is on the command line.
 }
 
 // New returns the replay subcommand.
@@ -60,6 +67,20 @@ func New() *cobra.Command {
 		Long: `Run captures through two gateways in memory, verify that every packet is rebuilt byte
 for byte, and report how many bytes would have crossed the link. Replaying files
 needs no root privileges and opens no sockets.
+
+The report ends with a verdict: the bytes of a month without sheaf, and after
+"sheaf init --metered" or with the settings of --config.
+
+Replay assumes that all traffic crosses one link. If it comes from several sites, use
+--sites to say what names a site:
+
+  topic:2         the second level of the topic: plant-7 in site/plant-7/temp
+  topic:1-2       the first two levels together
+  client          the name of the client
+  client:2        its first two words: plant-7 in plant-7-pump
+  client-chars:4  its first four characters
+  address         in a capture, the address of the client
+  address/24      in a capture, the subnet of the client
 
 FILE is a pcap or pcapng capture, optionally compressed with gzip or zstd. Use - for
 standard input. Each file starts with empty compression state. A packet that was
@@ -89,7 +110,7 @@ from 0 to 100 ms, so it takes about eight times as long.
 its packets in proportion to their sizes.
 
 The table of modes predicts split mode with windows of up to 60 s at the clients'
-gateway, and with the [split] table of --config. The other tables are for packet mode.
+gateway, and with the windows of --config. The other tables are for packet mode.
 
 --compare adds the results for header compression alone (an optimistic model of
 ROHC), for one zstd stream per direction, flushed with each frame, and for a model
@@ -98,6 +119,7 @@ of an unencrypted broker bridge that batches and compresses messages.
 The exit code is 0 if every readable packet was rebuilt exactly, even in a damaged
 capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 		Example: `  sheaf replay monday.pcap.gz
+  sheaf replay --sites topic:2 --price "4 EUR/GB" fleet.log
   sheaf replay --window 20ms --ack-wait 100ms --compare monday.pcap
   sheaf replay --profile metered --price "4 EUR/GB" --budget "500 MB/month" monday.pcap
   sheaf replay --html report.html --price "4 EUR/GB" monday.pcap
@@ -119,7 +141,8 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := o.inherit(cmd.Flags().Changed); err != nil {
+			o.given = cmd.Flags().Changed
+			if err := o.load(cmd.ErrOrStderr()); err != nil {
 				return cli.UsageError(cmd, err)
 			}
 			r, err := newRunner(&o, args)
@@ -139,10 +162,12 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
 	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")
+	f.StringVar(&o.sites, "sites", "", "give each site its own link; the `RULE` that names a site is "+forecast.Rules)
+	f.Var(cli.Duration(&o.clientKeepalive, time.Minute), "client-keepalive", "MQTT keepalive of the clients in a message log; 0 disables their pings")
 	f.BoolVar(&o.compare, "compare", false, "compare with header compression, zstd streams and a compressing bridge; takes longer")
-	f.BoolVar(&o.split, "split", false, "predict split mode also for a capture of more than 50,000 packets; takes longer")
+	f.BoolVar(&o.split, "split", false, "show the table of modes also for a capture of more than 50,000 packets; takes longer")
 	f.StringVar(&o.out, "out", "", "write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
-	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests and devices")
+	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests, devices and sites")
 	f.Var(cli.Duration(&o.window, 5*time.Millisecond), "window", "maximum batching delay for a message; 0 disables batching")
 	f.Var(cli.Duration(&o.quiet, time.Millisecond), "quiet", "idle time that ends a burst; 0 ends it immediately")
 	f.Var(cli.Duration(&o.ackWait, 100*time.Millisecond), "ack-wait", "maximum batching delay for an ACK; 0 sends it immediately")
@@ -177,6 +202,9 @@ func (o *options) config() (replay.Config, error) {
 	}
 	if o.rate != 0 && !(o.rate >= minRate && o.rate <= maxRate) {
 		return cfg, fmt.Errorf("--rate %v: expected %v to %v messages per second", o.rate, minRate, maxRate)
+	}
+	if k := o.clientKeepalive; k < 0 || k > maxClientKeepalive || k%time.Second != 0 {
+		return cfg, fmt.Errorf("--client-keepalive %v: expected whole seconds from 0 to %v", k, maxClientKeepalive)
 	}
 	if o.broker != "" {
 		if cfg.Broker, err = replay.ParseEndpoint(o.broker); err != nil {

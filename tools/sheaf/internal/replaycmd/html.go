@@ -43,16 +43,17 @@ func checkHTML(path string) error {
 }
 
 // writeHTML writes the HTML report. The report must include a Survey.
-func (r *runner) writeHTML(p *replay.Report) error {
+func (r *runner) writeHTML(res result) error {
 	var d document
-	d.page(newReportPage(p, r.opts))
+	d.page(newReportPage(res, r.opts))
 	return os.WriteFile(r.opts.html, d.Bytes(), 0o666)
 }
 
 // A reportPage is the content of the HTML report. Its strings are plain text, which a [document] escapes.
 type reportPage struct {
 	Name, Answer, Settings string
-	Verdict, Hints         []string
+	Verdict                string
+	Overview, Hints        []string
 	Trouble, Empty         bool
 	Figures                []figure
 	Modes                  []modeRow
@@ -93,13 +94,16 @@ type windowRow struct {
 	Chosen                                      bool
 }
 
-func newReportPage(p *replay.Report, o *options) *reportPage {
-	var verdict, hints strings.Builder
-	writeVerdict(&verdict, p)
+func newReportPage(res result, o *options) *reportPage {
+	p := res.Report
+	var overview, verdict, hints strings.Builder
+	writeOverview(&overview, p)
+	writeVerdict(&verdict, res, o)
 	writeHints(&hints, p)
 	page := &reportPage{
 		Name: display.Escape(p.File), Answer: headline(p), Empty: p.BytesIn == 0,
-		Verdict:  strings.Split(strings.TrimSpace(verdict.String()), "\n"),
+		Verdict:  strings.TrimSpace(verdict.String()),
+		Overview: strings.Split(strings.TrimSpace(overview.String()), "\n"),
 		Trouble:  !p.Exact() || p.Error+p.Damage+dropWarning(p) != "",
 		Settings: fmt.Sprintf("window %v, ack_wait %v, ping_wait %v", o.window, o.ackWait, o.pingWait),
 	}

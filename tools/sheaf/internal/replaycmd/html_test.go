@@ -39,7 +39,7 @@ func replayHTML(t *testing.T, args ...string) (string, object) {
 func TestHTML(t *testing.T) {
 	text, o := replayHTML(t, "--price", "4 EUR/GB", "--profile", "metered", "--events", "3", captured("fanout-20-qos1.pcap.gz"))
 	link, month := display.Size(o["bytes_wire"].(float64)), func(key string) float64 { return 4 * o[key].(float64) / 1e9 * 30 * 86400 / o["seconds"].(float64) }
-	clitest.WantWords(t, text, "Yes: the link", "all 3,480 came out identical", "extrapolated from only 3.7 s of traffic", "Without sheaf 294.2 kB", "With sheaf "+link,
+	clitest.WantWords(t, text, "Yes: the link", "A month after init --metered", "all 3,480 came out identical", "extrapolated from only 3.7 s of traffic", "Without sheaf 294.2 kB", "With sheaf "+link,
 		fmt.Sprintf("%.2f EUR instead of %.2f EUR", month("bytes_wire"), month("bytes_in")),
 		"up to the broker 1,780", "month mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
 		"current 20 ms: "+link, "20 ms, current setting "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"time"
 
 	"sheaf/pcap"
 	"sheaf/tools/replay"
@@ -12,7 +13,7 @@ import (
 
 // An input supplies the packets of a capture or a message log.
 type input struct {
-	source  replay.Source
+	source  replay.Source  // For a message log, synthesise sets it.
 	capture *pcap.Reader   // capture is nil for a message log.
 	log     *msglog.Reader // log is nil for a capture.
 	records int
@@ -32,7 +33,7 @@ func newInput(file io.Reader, rate float64) (*input, error) {
 	if _, err := pcap.NewReader(bytes.NewReader(head)); errors.Is(err, pcap.ErrFormat) && len(head) > 0 {
 		if sample, _ := content.Peek(msglog.SampleSize); rate > 0 || msglog.IsLog(sample) {
 			log := msglog.NewReader(content, rate)
-			return &input{source: msglog.NewSynthesiser(log.Next), log: log}, nil
+			return &input{log: log}, nil
 		}
 	}
 	capture, err := pcap.NewReader(content)
@@ -40,6 +41,19 @@ func newInput(file io.Reader, rate float64) (*input, error) {
 		return nil, err
 	}
 	return &input{source: capture, capture: capture}, nil
+}
+
+// synthesise makes the log's packets the source, and passes each of its messages to observe.
+func (in *input) synthesise(keepalive time.Duration, observe func(msglog.Message)) {
+	packets := msglog.NewSynthesiser(func() (msglog.Message, error) {
+		m, err := in.log.Next()
+		if err == nil {
+			observe(m)
+		}
+		return m, err
+	})
+	packets.Keepalive = keepalive
+	in.source = packets
 }
 
 // Next implements replay.Source.

@@ -35,7 +35,7 @@ type linkOptions struct {
 
 func (o *linkOptions) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVarP(&o.path, "config", "c", "", "take defaults from a gateway's configuration `FILE`")
+	f.StringVarP(&o.path, "config", "c", "", "use the settings of a site's configuration `FILE`, or those that a hub's gives its sites")
 	f.Var(cli.Keyword(&o.profile, ""), "profile", "profile `NAME` for --window, --ack-wait, --ping-wait and --keepalive: default or metered")
 	f.StringVar(&o.price, "price", "", "show costs at this `PRICE`, such as \"4 EUR/GB\"")
 	f.StringVar(&o.budget, "budget", "", "compare a 30-day projection with this `BUDGET`, such as \"500 MB/month\"")
@@ -50,14 +50,9 @@ func (o *linkOptions) addFlags(cmd *cobra.Command) {
 	}
 }
 
-// inherit fills in the options that were not given, from the configuration and the profile.
-func (o *options) inherit(given func(flag string) bool) (err error) {
-	c := new(engine.Config)
-	if given("config") {
-		if c, err = cli.LoadConfig(o.path); err != nil {
-			return fmt.Errorf("--config: %w", err)
-		}
-	}
+// inherit fills in the options that were not given, from a configuration and the profile.
+func (o *options) inherit(c *engine.Config) (err error) {
+	given := o.given
 	o.gateway, o.flat = c, given("carrier-overhead")
 	if given("profile") {
 		c.Profile = engine.Profile(o.profile)
@@ -142,9 +137,9 @@ func writeBill(w io.Writer, p *replay.Report) {
 	if b == nil {
 		return
 	}
-	fmt.Fprintf(w, "\n  this capture: %s; without sheaf %s\n", view.Priced(b.Link.Bytes, b.Tariff), view.Priced(b.Plain.Bytes, b.Tariff))
+	fmt.Fprintf(w, "\n  in packet mode, this capture: %s; without sheaf %s\n", view.Priced(b.Link.Bytes, b.Tariff), view.Priced(b.Plain.Bytes, b.Tariff))
 	if b.Month.Bytes > 0 {
-		fmt.Fprintf(w, "  30 days, extrapolated from %s: %s; without sheaf %s\n", captureLength(p), view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
+		fmt.Fprintf(w, "  in packet mode, 30 days, extrapolated from %s: %s; without sheaf %s\n", captureLength(p), view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
 	}
 	if b.SoFar != nil {
 		fmt.Fprintf(w, "  the gateway's month so far: %s\n", view.Monthly(b.SoFar.Bytes, b.Tariff))

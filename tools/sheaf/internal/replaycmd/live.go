@@ -23,7 +23,7 @@ import (
 const liveFlows = 1 << 14
 
 // listen replays what passes an interface until the program is interrupted.
-func (r *runner) listen(name string) (*replay.Report, error) {
+func (r *runner) listen(name string) (result, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // A second Ctrl-C exits without a report.
@@ -32,23 +32,28 @@ func (r *runner) listen(name string) (*replay.Report, error) {
 		err = fmt.Errorf("%w; capturing requires CAP_NET_RAW: try sudo", err)
 	}
 	if err != nil {
-		return nil, err
+		return result{}, err
 	}
 	defer in.Close()
 	secrets := keylog.NewStore(0)
 	defer secrets.Close()
 	for _, path := range r.opts.keyLogs { // The keys of new connections have not been written yet.
 		if fault := secrets.Follow(keylog.FileConfig{Path: path}).Status().Fault; fault != nil {
-			return nil, fmt.Errorf("--keylog %s: %w", display.Escape(path), fault)
+			return result{}, fmt.Errorf("--keylog %s: %w", display.Escape(path), fault)
 		}
 	}
 	cfg := r.cfg
 	cfg.Secrets, cfg.MaxFlows, cfg.Progress = secrets, 2*liveFlows, func() { in.Idle() }
 	cfg.Lane.Limits = wire.DefaultLimits
 	cfg.Lane.Limits.Flows = liveFlows
+	month, err := r.startForecast(&cfg, nil)
+	if err != nil {
+		return result{}, err
+	}
+	defer month.Close()
 	replayed, err := replay.New(cfg)
 	if err != nil {
-		return nil, err
+		return result{}, err
 	}
 	fmt.Fprintf(r.stderr, "listening on %s; press Ctrl-C to stop and print the report\n", display.Escape(name))
 	line := newLiveCounter(r.stderr)
@@ -61,7 +66,7 @@ func (r *runner) listen(name string) (*replay.Report, error) {
 	_, _, err = replayed.Run(in)
 	report := replayed.Report(name, err)
 	report.Secrets, report.Live = secretsOf(secrets), new(in.Stats())
-	return report, nil
+	return r.conclude(report, month)
 }
 
 // A liveCounter shows running totals. It updates one line on a terminal, and otherwise prints a

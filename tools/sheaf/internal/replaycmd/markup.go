@@ -54,8 +54,9 @@ func (d *document) page(p *reportPage) {
 	d.WriteString(reportStyle)
 	d.add("</style>\n</head>\n<body>\n<header>\n<h1><small>Would sheaf help?</small> %s</h1>\n<p", p.Answer)
 	d.addIf(p.Trouble, ` class="trouble"`)
-	d.add(">%s</p>\n</header>\n<main>\n", strings.Join(p.Verdict, " ·"))
+	d.add(">%s</p>\n</header>\n<main>\n", strings.Join(p.Overview, " ·"))
 	if !p.Empty {
+		d.addIf(p.Verdict != "", "<section><pre>%s</pre></section>\n", p.Verdict)
 		d.figures(p.Figures)
 		d.modes(p.Modes, p.ModesNote)
 		d.timeline(p)

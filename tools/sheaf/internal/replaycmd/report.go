@@ -12,9 +12,24 @@ import (
 	"sheaf/tools/sheaf/internal/view"
 )
 
-// writeReport writes the text report.
+// writeResult writes the text report. The verdict comes last, so that it stays on the screen.
+func writeResult(w io.Writer, res result, o *options) {
+	if o.sites == "" {
+		writeReport(w, res.Report, o)
+		if res.Verdict != nil {
+			fmt.Fprintf(w, "\n  The tables show a new tunnel with the %s profile, so the verdict can differ.\n", cmp.Or(o.gateway.Profile, "default"))
+		}
+	} else {
+		writeOverview(w, res.Report)
+		writeHints(w, res.Report)
+		writeSites(w, res.Verdict, o)
+	}
+	writeVerdict(w, res, o)
+}
+
+// writeReport writes the tables for traffic that crosses one link.
 func writeReport(w io.Writer, p *replay.Report, o *options) {
-	writeVerdict(w, p)
+	writeOverview(w, p)
 	if p.Packets == p.Skipped {
 		return
 	}
@@ -51,8 +66,8 @@ func writeReport(w io.Writer, p *replay.Report, o *options) {
 // buffers at the start costs about as much as a thousand packets.
 const timedPackets = 2000
 
-// writeVerdict writes whether all packets came out identical.
-func writeVerdict(w io.Writer, p *replay.Report) {
+// writeOverview writes what was replayed, and whether all packets came out identical.
+func writeOverview(w io.Writer, p *replay.Report) {
 	replayed := p.Directions.Up.Packets + p.Directions.Down.Packets
 	fmt.Fprintf(w, "%s: %s in %.1f s\n", display.Escape(p.File), display.Count(p.Packets, "packet"), p.Seconds)
 	switch {

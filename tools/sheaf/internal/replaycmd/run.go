@@ -13,6 +13,7 @@ import (
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/forecast"
 )
 
 // stdinName is the file name that stands for standard input.
@@ -22,6 +23,7 @@ const stdinName = "-"
 type runner struct {
 	opts           *options
 	cfg            replay.Config
+	forecast       forecast.Config
 	keyLogs        keyLogs
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -41,6 +43,10 @@ func newRunner(o *options, files []string) (*runner, error) {
 	switch {
 	case piped > 1:
 		return nil, errors.New("standard input was given twice")
+	case o.sites != "" && len(files) != 1:
+		return nil, errors.New("--sites needs exactly one file; join logs with cat, and captures with mergecap")
+	case o.sites != "" && (o.html != "" || o.compare || o.split || len(o.guests) > 0):
+		return nil, errors.New("--sites cannot be combined with --html, --compare, --split or --guests, which describe one link")
 	case o.out == stdinName:
 		return nil, errors.New("--out -: expected the name of a file, since the report goes to standard output")
 	case o.out != "" && len(files) > 1:
@@ -56,6 +62,10 @@ func newRunner(o *options, files []string) (*runner, error) {
 			return nil, fmt.Errorf("--html %s: %w", display.Escape(o.html), err)
 		}
 	}
+	month, err := o.forecastConfig()
+	if err != nil {
+		return nil, err
+	}
 	secrets, err := readKeyLogs(o.keyLogs)
 	if err != nil {
 		return nil, err
@@ -63,7 +73,7 @@ func newRunner(o *options, files []string) (*runner, error) {
 	if cfg.Names, err = readGuests(o.guests); err != nil {
 		return nil, err
 	}
-	return &runner{opts: o, cfg: cfg, keyLogs: secrets}, nil
+	return &runner{opts: o, cfg: cfg, forecast: month, keyLogs: secrets}, nil
 }
 
 // run replays the files in order. It continues with the next file after an error.
@@ -72,19 +82,20 @@ func (r *runner) run(files []string) error {
 	out := new(bytes.Buffer)
 	var total summary
 	for i, name := range files {
-		report := r.replay(name)
+		res := r.replay(name)
+		report := res.Report
 		r.warn(report)
 		r.price(report)
 		total.add(report)
 		if report.Survey != nil { // This comes first, because Ctrl-C may have closed standard output.
-			if err := r.writeHTML(report); err != nil {
+			if err := r.writeHTML(res); err != nil {
 				cli.PrintError(r.stderr, fmt.Errorf("--html: %w", err))
 				total.unusable++
 			}
 		}
 		switch {
 		case r.opts.json:
-			line, err := json.Marshal(report)
+			line, err := json.Marshal(res)
 			if err != nil {
 				return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)
 			}
@@ -93,7 +104,7 @@ func (r *runner) run(files []string) error {
 			if i > 0 {
 				out.WriteByte('\n')
 			}
-			writeReport(out, report, r.opts)
+			writeResult(out, res, r.opts)
 		}
 		if _, err := out.WriteTo(r.stdout); err != nil {
 			return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)
@@ -134,38 +145,38 @@ func (r *runner) warn(p *replay.Report) {
 }
 
 // replay replays a file or an interface and records any error in the report.
-func (r *runner) replay(name string) *replay.Report {
+func (r *runner) replay(name string) result {
 	try := r.replayFile
 	if r.opts.live != "" {
 		try = r.listen
 	}
-	report, err := try(name)
-	if report == nil {
-		report = replay.NewReport(name)
+	res, err := try(name)
+	if res.Report == nil {
+		res.Report = replay.NewReport(name)
 	}
 	if err != nil {
-		report.Error = err.Error()
+		res.Error = err.Error()
 	}
-	return report
+	return res
 }
 
 // replayFile replays a file. The report is nil if nothing was replayed. A panic becomes an error
 // for this file, so that the remaining files are still processed.
-func (r *runner) replayFile(name string) (report *replay.Report, err error) {
+func (r *runner) replayFile(name string) (res result, err error) {
 	var in *input
 	defer func() {
 		if v := recover(); v != nil {
-			report, err = nil, panicError(in, v)
+			res, err = result{}, panicError(in, v)
 		}
 	}()
 	file, size, err := r.open(name)
 	if err != nil {
-		return nil, err
+		return res, err
 	}
 	defer file.Close()
 	noted := &errorRecorder{r: file}
 	if in, err = newInput(noted, r.opts.rate); err != nil {
-		return nil, headerError(err, noted.err)
+		return res, headerError(err, noted.err)
 	}
 	secrets := r.keyLogs.store()
 	defer secrets.Close()
@@ -174,35 +185,41 @@ func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 	}
 	cfg := r.cfg
 	cfg.Secrets = secrets
+	month, err := r.startForecast(&cfg, in)
+	if err != nil {
+		return res, err
+	}
+	defer month.Close()
 	bar := newProgress(r.stderr, name, size)
 	defer bar.end()
 	cfg.Progress = func() { bar.at(in.progress(noted.offset)) }
 	var out *rebuiltFile
 	if r.opts.out != "" {
 		if out, err = createRebuilt(r.opts.out, file); err != nil {
-			return nil, err
+			return res, err
 		}
 		defer out.discard()
 		cfg.Rebuilt = out.write
 	}
 	replayed, err := replay.New(cfg)
 	if err != nil {
-		return nil, err
+		return res, err
 	}
 	_, _, err = replayed.Run(in)
-	report = replayed.Report(name, err)
+	report := replayed.Report(name, err)
 	report.Secrets = secretsOf(secrets)
 	in.describe(report)
 	if noted.err != nil {
 		report.Damage = ""
-		return report, fmt.Errorf("reading stopped after packet %d: %w", in.records, noted.err)
+		return result{Report: report}, fmt.Errorf("reading stopped after packet %d: %w", in.records, noted.err)
 	}
 	if report.Error == "" && out != nil {
 		if err := out.close(); err != nil {
-			return report, err
+			return result{Report: report}, err
 		}
 	}
-	return report, nil
+	bar.end()
+	return r.conclude(report, month)
 }
 
 // panicError describes a recovered panic. in is nil if the file header had not been read yet.

@@ -86,7 +86,7 @@ func modesNote(p *replay.Report, o *options) string {
 // splitNote explains why split mode was not predicted, or only for a part of the traffic. It may be empty.
 func splitNote(p *replay.Report, o *options) string {
 	if p.SplitOmitted {
-		return "This capture is large, so split mode is predicted only with --split."
+		return "This capture is large, so the table of modes is shown only with --split."
 	}
 	if table := o.gateway.Split; table != nil && len(table.Servers) > 0 {
 		if len(p.Split) > 0 {

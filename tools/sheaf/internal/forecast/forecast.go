@@ -1,0 +1,130 @@
+// Package forecast predicts the monthly bytes of one site or of a fleet, without and with sheaf.
+//
+//	messages or packets -> Rule -> spool -> one replay for each site -> Fleet
+//
+// Sites share neither packets nor compression state, so each needs a replay of its own. To bound the
+// memory, the traffic is first grouped by site in a spool, and the sites are then replayed in turn.
+// A capture of a single link needs no spool.
+//
+// # Limits
+//
+//   - Every site is taken to be connected for the whole recording.
+//   - The compression starts without history, so a short recording overstates the bytes with sheaf.
+package forecast
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"sheaf/tools/replay"
+	"sheaf/tunnel"
+)
+
+const (
+	month = 30 * 24 * time.Hour
+	// maxLength bounds a recording, because every site's idle time is simulated too.
+	maxLength = 366 * 24 * time.Hour
+	// natTestBytes is what a site spends in a month on testing how long its NAT keeps a UDP mapping. Every
+	// half hour it sends three echo requests of 35 bytes, and the last one gets no reply.
+	natTestBytes = 5 * 35 * uint64(month/(30*time.Minute))
+)
+
+// Config describes the sites and their gateways.
+type Config struct {
+	// Replay configures each site's link. If it has Split, the first of those windows applies.
+	Replay replay.Config
+	// Rule assigns the traffic to sites.
+	Rule Rule
+	// ClientKeepalive is the MQTT keepalive of a log's clients, or 0 for none.
+	ClientKeepalive time.Duration
+	// MaxPackets, unless it is zero, abandons the forecast for a capture with more packets.
+	MaxPackets int
+}
+
+// Usage counts the IP bytes on a link in both directions.
+type Usage struct {
+	Without uint64 `json:"bytes_without"`
+	With    uint64 `json:"bytes_with"`
+}
+
+// A Site is the usage of one link in 30 days.
+type Site struct {
+	Name string `json:"name"`
+	// Records counts the site's messages in a log, or its packets in a capture.
+	Records uint64 `json:"records"`
+	Usage
+}
+
+// A Fleet is the usage of all sites in 30 days.
+type Fleet struct {
+	Usage
+	// Sites has at least one entry. The site with the most bytes with sheaf comes first.
+	Sites []Site `json:"sites"`
+	// Unassigned counts the messages or packets that were left out because the Rule found no site in them.
+	Unassigned uint64 `json:"unassigned"`
+}
+
+// Median returns the site in the middle of Sites. Of two, it returns the more expensive one.
+func (f *Fleet) Median() Site { return f.Sites[(len(f.Sites)-1)/2] }
+
+// newFleet scales the usage of sites from the length of a recording to a month.
+func (c *Config) newFleet(sites []Site, length time.Duration) *Fleet {
+	f := &Fleet{Sites: sites}
+	scale := float64(month) / float64(length)
+	for i := range sites {
+		s := &sites[i]
+		s.Usage = Usage{uint64(float64(s.Without) * scale), uint64(float64(s.With) * scale)}
+		if link := c.Replay.Link; link != nil && link.Carrier == tunnel.QUIC && link.Keepalive > 0 {
+			s.With += natTestBytes
+		}
+		f.Without += s.Without
+		f.With += s.With
+	}
+	slices.SortFunc(sites, func(a, b Site) int { return cmp.Or(cmp.Compare(b.With, a.With), cmp.Compare(a.Name, b.Name)) })
+	return f
+}
+
+// measureFleet measures the sites of a spool one after another.
+func (c *Config) measureFleet(s *spool, length time.Duration, measure func(site string) (Usage, error)) (*Fleet, error) {
+	if len(s.sites) == 0 {
+		return nil, errors.New("no traffic belongs to a site")
+	}
+	sites := make([]Site, 0, len(s.sites))
+	for name, q := range s.sites {
+		usage, err := measure(name)
+		if err != nil {
+			return nil, err
+		}
+		sites = append(sites, Site{name, q.records, usage})
+	}
+	return c.newFleet(sites, length), nil
+}
+
+// checkLength returns an error if a recording cannot be scaled to a month.
+func checkLength(length time.Duration) error {
+	switch {
+	case length < time.Second:
+		return errors.New("the traffic lasts less than a second; record several minutes")
+	case length > maxLength:
+		return errors.New("the traffic lasts more than a year; check its times")
+	}
+	return nil
+}
+
+// finish ends a replay at the given time, and returns its usage.
+func finish(r *replay.Replay, end time.Duration) (Usage, error) {
+	if err := r.FinishAt(end); err != nil {
+		return Usage{}, err
+	}
+	p := r.Report("", nil)
+	if !p.Exact() {
+		return Usage{}, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
+	}
+	if len(p.Split) > 0 {
+		return Usage{p.BytesIn, p.Split[0].BytesWire}, nil
+	}
+	return Usage{p.BytesIn, p.BytesWire}, nil
+}

@@ -1,0 +1,134 @@
+package replaycmd
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"sheaf/engine/aggregate/seal"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/forecast"
+	"sheaf/tunnel"
+)
+
+// settledKeepalive is the interval to which a gateway raises its keepalive behind a NAT that keeps UDP
+// mappings for two minutes, the minimum in RFC 4787 section 4.3. It applies for nearly all of a month.
+const settledKeepalive = 4 * tunnel.DefaultKeepAlive
+
+// A result is what the command prints about one input.
+type result struct {
+	*replay.Report
+	Verdict *verdict `json:"verdict,omitempty"`
+	// NoVerdict says why traffic that was replayed completely has no Verdict.
+	NoVerdict string `json:"no_verdict,omitempty"`
+}
+
+// A forecaster is a *forecast.Log or a *forecast.Capture.
+type forecaster interface {
+	Finish(length time.Duration) (*forecast.Fleet, error)
+	Close()
+}
+
+// forecastConfig returns the settings for the verdict. They are those of --config, or else those of
+// "sheaf init --metered". Flags override both.
+func (o *options) forecastConfig() (forecast.Config, error) {
+	site := *o
+	if o.path == "" {
+		if err := site.inherit(meteredConfig()); err != nil {
+			return forecast.Config{}, err
+		}
+	}
+	all, err := site.config()
+	if err != nil {
+		return forecast.Config{}, err
+	}
+	link := replay.Config{Lane: all.Lane, Link: all.Link, Overhead: all.Overhead, Broker: all.Broker}
+	if site.gateway.Split != nil {
+		gateway := *site.gateway
+		gateway.Window.Duration, gateway.Window.Set = site.window, true
+		window, confirmWindow := gateway.SplitWindows()
+		link.Split = all.Split
+		link.Split.Windows = []replay.SplitWindows{{Window: window, ConfirmWindow: confirmWindow}}
+	}
+	hasOwnKeepalive := o.given("keepalive") || site.gateway.Keepalive.Set
+	if l := link.Link; l != nil && l.Carrier == tunnel.QUIC && !hasOwnKeepalive {
+		l.Keepalive = settledKeepalive
+	}
+	cfg := forecast.Config{Replay: link, ClientKeepalive: o.clientKeepalive}
+	if o.live != "" && !o.split {
+		cfg.MaxPackets = maxSplitPackets // The extra work would make a busy interface drop packets.
+	}
+	if o.given("sites") {
+		cfg.Rule, err = forecast.ParseRule(o.sites)
+	}
+	return cfg, o.sitesError(err)
+}
+
+// sitesError adds the flag --sites to an error, which may be nil.
+func (o *options) sitesError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("--sites %q: %w", o.sites, err)
+}
+
+// startForecast makes the main replay, whose configuration it adjusts, feed a forecast. in is nil for a
+// live capture.
+func (r *runner) startForecast(main *replay.Config, in *input) (forecaster, error) {
+	cfg := r.forecast
+	cfg.Replay.MaxFlows, cfg.Replay.Lane.Limits = main.MaxFlows, main.Lane.Limits
+	secrets := struct{ seal.Source }{main.Secrets} // This hides Forget, because both replays need the keys.
+	keepalive := cfg.ClientKeepalive
+	if r.opts.sites != "" { // The main replay then only counts and verifies the input.
+		main.Split, main.Secrets, keepalive = nil, secrets, 0
+	}
+	if in != nil && in.log != nil {
+		cfg.Replay.Split = withoutServers(cfg.Replay.Split)
+		main.Split = withoutServers(main.Split)
+		log, err := forecast.NewLog(cfg)
+		if err != nil {
+			return nil, r.opts.sitesError(err)
+		}
+		in.synthesise(keepalive, log.Add)
+		return log, nil
+	}
+	cfg.Replay.Secrets = secrets
+	capture, err := forecast.NewCapture(cfg)
+	if err != nil {
+		return nil, r.opts.sitesError(err)
+	}
+	main.Observe = capture.Add
+	return capture, nil
+}
+
+// withoutServers returns a copy of cfg that splits every broker's connections. A log's broker has a
+// synthesised address, which no configuration lists.
+func withoutServers(cfg *replay.SplitConfig) *replay.SplitConfig {
+	if cfg == nil {
+		return nil
+	}
+	cfg = new(*cfg)
+	cfg.Servers = nil
+	return cfg
+}
+
+// conclude adds the verdict to a report. A failed forecast is an error only with --sites, because the
+// report is useful without it otherwise.
+func (r *runner) conclude(p *replay.Report, month forecaster) (result, error) {
+	res := result{Report: p}
+	if p.Error != "" || !p.Exact() || p.BytesIn == 0 {
+		return res, nil
+	}
+	fleet, err := month.Finish(time.Duration(p.Seconds * float64(time.Second)))
+	switch {
+	case err == nil:
+		res.Verdict = newVerdict(fleet, p, &r.forecast, r.opts.gateway.Tariff())
+	case r.opts.sites != "":
+		return res, r.opts.sitesError(err)
+	case errors.Is(err, forecast.ErrTooManyPackets):
+		res.NoVerdict = "a live capture of this size needs --split"
+	default:
+		res.NoVerdict = err.Error()
+	}
+	return res, nil
+}

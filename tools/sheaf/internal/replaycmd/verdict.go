@@ -1,0 +1,181 @@
+package replaycmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"sheaf/engine/bill"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/forecast"
+	"sheaf/tools/sheaf/internal/view"
+	"sheaf/tunnel"
+)
+
+const (
+	// minSaving is the smallest saving that counts as help. A smaller one is within replay's error.
+	minSaving = 0.1
+	// fewRecords is the number of a site's messages or packets below which the cold start of the compression matters.
+	fewRecords = 100
+	// listedSites is how many of the most expensive sites are shown unless --events is given.
+	listedSites = 3
+)
+
+// tuningFlags are the flags that change the gateways' settings, as opposed to describing the traffic or the link.
+var tuningFlags = []string{"profile", "window", "quiet", "ack-wait", "ping-wait", "similarity", "compress", "isolate", "pad"}
+
+// A verdict says whether sheaf would lower the bytes of 30 days.
+type verdict struct {
+	Helps bool `json:"helps"`
+	*forecast.Fleet
+	MedianSite   forecast.Site `json:"median_site"`
+	MoneyWithout float64       `json:"money_without,omitempty"`
+	MoneyWith    float64       `json:"money_with,omitempty"`
+	Assumptions  []string      `json:"assumptions"`
+}
+
+func newVerdict(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config, tariff bill.Tariff) *verdict {
+	return &verdict{
+		Helps: helps(fleet.Usage), Fleet: fleet, MedianSite: fleet.Median(),
+		MoneyWithout: tariff.Of(fleet.Without).Money, MoneyWith: tariff.Of(fleet.With).Money,
+		Assumptions: assumptions(fleet, p, cfg),
+	}
+}
+
+func helps(u forecast.Usage) bool { return float64(u.With) <= (1-minSaving)*float64(u.Without) }
+
+func ratio(u forecast.Usage) string { return display.Ratio(float64(u.Without), float64(u.With)) }
+
+// assumptions returns a sentence for each thing that a verdict depends on and the input does not show.
+func assumptions(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config) (all []string) {
+	add := func(applies bool, format string, args ...any) {
+		if applies {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	isLog := p.Synthesised != nil
+	record, rule := "packet", "address/24"
+	if isLog {
+		record, rule = "message", "topic:LEVEL"
+	}
+	add(cfg.Rule == forecast.Rule{}, "All traffic crosses one link. For several sites, add --sites %s.", rule)
+	add(fleet.Unassigned > 0, "Traffic without a site (%s) crosses no link.", display.Count(fleet.Unassigned, record))
+	add(true, "The whole month is like this recording of %s.", captureLength(p))
+	add(fleet.Median().Records < fewRecords, "The compression stays as it is after so few messages. It usually improves.")
+	add(isLog && cfg.ClientKeepalive > 0, "Clients have a keepalive of %d s, with and without sheaf (--client-keepalive).", cfg.ClientKeepalive/time.Second)
+	add(isLog && cfg.ClientKeepalive == 0, "Clients send no pings, with or without sheaf (--client-keepalive).")
+	add(p.Secrets != nil && p.Secrets.Met > 0, "The hub gets the TLS session keys, as this replay did; see docs/tls.md.")
+	if l := cfg.Replay.Link; l != nil && l.Carrier == tunnel.QUIC {
+		add(l.Keepalive > 0, "UDP passes, and the tunnel needs a keepalive every %d s (--keepalive).", l.Keepalive/time.Second)
+	}
+	return all
+}
+
+// writeVerdict writes the answer, the month's figures, the assumptions and the next step.
+func writeVerdict(w io.Writer, res result, o *options) {
+	v := res.Verdict
+	if v == nil {
+		if res.NoVerdict != "" {
+			fmt.Fprintf(w, "\nNo verdict: %s.\n", res.NoVerdict)
+		}
+		return
+	}
+	scope, format := "A month", view.Monthly
+	if o.sites != "" { // A budget is for one site, so writeSites compares with it.
+		scope, format = "The fleet's month", view.Priced
+	}
+	tariff, with := o.gateway.Tariff(), o.settingsLabel()+":"
+	fmt.Fprintf(w, "\nVerdict: %s\n", v.answer())
+	fmt.Fprintf(w, "  %s %-*s  %s\n", scope, len(with), "without sheaf:", format(v.Without, tariff))
+	fmt.Fprintf(w, "  %s %s  %s (%s)\n", scope, with, format(v.With, tariff), ratio(v.Usage))
+	fmt.Fprintln(w, "Assumed:")
+	for _, sentence := range v.Assumptions {
+		fmt.Fprintf(w, "  %s\n", sentence)
+	}
+	if n := len(res.LogNotes); n > 0 {
+		fmt.Fprintf(w, "  The log is reliable. Check the %s about it at the top of this report.\n", display.Count(uint64(n), "note"))
+	}
+	fmt.Fprintln(w, nextStep(res, o))
+}
+
+func (v *verdict) answer() string {
+	switch {
+	case v.Helps:
+		return "sheaf would help."
+	case v.With > v.Without:
+		return "sheaf would not help. It would add bytes."
+	}
+	return fmt.Sprintf("sheaf would not help much. It would save less than %.0f%%.", 100*minSaving)
+}
+
+// settingsLabel names the settings of the verdict.
+func (o *options) settingsLabel() string {
+	switch {
+	case o.path != "" && o.gateway.Split == nil:
+		return "with your settings, in packet mode"
+	case o.path != "":
+		return "with your settings, in split mode"
+	case slices.ContainsFunc(tuningFlags, o.given):
+		return "after init --metered, with your flags"
+	}
+	return "after init --metered"
+}
+
+// nextStep says what to do about a result that has a verdict.
+func nextStep(res result, o *options) string {
+	someWindowHelps := slices.ContainsFunc(res.Split, func(s replay.SplitReport) bool {
+		return s.Window >= time.Second && helps(forecast.Usage{Without: res.BytesIn, With: s.BytesWire})
+	})
+	switch {
+	case o.path != "":
+		return `Next: "sudo sheaf set" shows and changes the settings; see docs/lower-the-bill.md.`
+	case res.Verdict.Helps:
+		return "Next, on the broker's host (see docs/getting-started.md for other set-ups):\n  sudo sheaf init --metered --broker --endpoint PUBLIC_NAME"
+	case someWindowHelps:
+		return "Next: if messages may be late, compare the longer windows in the table of modes."
+	}
+	return "Next: docs/guarantees.md describes the traffic that gains little, and why."
+}
+
+// writeSites writes the most expensive sites, the median one and the fleet. v may be nil.
+func writeSites(w io.Writer, v *verdict, o *options) {
+	if v == nil {
+		return
+	}
+	tariff := o.gateway.Tariff()
+	t := display.NewTable("in 30 days", "site", "\twithout sheaf", "\twith sheaf", "\tratio")
+	row := func(label, name string, u forecast.Usage) {
+		name = display.Shorten(display.Escape(name), view.MaxTopicWidth)
+		t.Add(label, name, view.Priced(u.Without, tariff), view.Priced(u.With, tariff), ratio(u))
+	}
+	limit := listedSites
+	if o.given("events") {
+		limit = o.events
+	}
+	label := "most expensive"
+	for _, s := range v.Sites[:min(limit, len(v.Sites))] {
+		row(label, s.Name, s.Usage)
+		label = ""
+	}
+	row("median", v.MedianSite.Name, v.MedianSite.Usage)
+	row("fleet", display.Count(uint64(len(v.Sites)), "site"), v.Usage)
+	t.Write(w)
+
+	var worse, overBudget uint64
+	for _, s := range v.Sites {
+		if s.With > s.Without {
+			worse++
+		}
+		if s.With > uint64(tariff.Budget) {
+			overBudget++
+		}
+	}
+	if worse > 0 {
+		fmt.Fprintf(w, "  %s would need more bytes with sheaf than without.\n", display.Count(worse, "site"))
+	}
+	if tariff.Budget > 0 {
+		fmt.Fprintf(w, "  With sheaf, %s would exceed the budget of %s.\n", display.Count(overBudget, "site"), display.Size(float64(tariff.Budget)))
+	}
+}
