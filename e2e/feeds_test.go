@@ -134,7 +134,7 @@ func (r feedRun) predict(t *testing.T, messages []msglog.Message, config string)
 
 // replayedBytes returns the link bytes that replay reports for a capture or log on the lab's link.
 func replayedBytes(t *testing.T, config string, input []byte) float64 {
-	cmd := exec.Command(sheaf(t), "replay", "--json", "--rtt", "1ms", "-c", config, "-")
+	cmd := exec.Command(sheaf(t), "replay", "--json", "--rtt", "1ms", "--client-keepalive", "0", "-c", config, "-")
 	cmd.Stdin = bytes.NewReader(input)
 	var report struct {
 		Bytes float64 `json:"bytes_wire"`

@@ -42,6 +42,8 @@ type Config struct {
 	ClientKeepalive time.Duration
 	// MaxPackets, unless it is zero, abandons the forecast for a capture with more packets.
 	MaxPackets int
+	// Progress, if set, is called after each site of a fleet.
+	Progress func(done, sites int)
 }
 
 // Usage counts the IP bytes on a link in both directions.
@@ -99,6 +101,9 @@ func (c *Config) measureFleet(s *spool, length time.Duration, measure func(site 
 			return nil, err
 		}
 		sites = append(sites, Site{name, q.records, usage})
+		if c.Progress != nil {
+			c.Progress(len(sites), len(s.sites))
+		}
 	}
 	return c.newFleet(sites, length), nil
 }

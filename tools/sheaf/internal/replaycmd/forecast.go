@@ -76,6 +76,7 @@ func (o *options) sitesError(err error) error {
 // live capture.
 func (r *runner) startForecast(main *replay.Config, in *input) (forecaster, error) {
 	cfg := r.forecast
+	cfg.Progress = siteProgress(r.stderr)
 	cfg.Replay.MaxFlows, cfg.Replay.Lane.Limits = main.MaxFlows, main.Lane.Limits
 	secrets := struct{ seal.Source }{main.Secrets} // This hides Forget, because both replays need the keys.
 	keepalive := cfg.ClientKeepalive

@@ -58,3 +58,17 @@ func (p *progress) end() {
 		p.bar.Clear()
 	}
 }
+
+// siteProgress returns a function that shows how many sites have been replayed.
+func siteProgress(out io.Writer) func(done, sites int) {
+	var bar *progress
+	return func(done, sites int) {
+		if done == 1 {
+			bar = newProgress(out, "sites", int64(sites))
+		}
+		bar.at(int64(done))
+		if done == sites {
+			bar.end()
+		}
+	}
+}
