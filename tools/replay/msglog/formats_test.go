@@ -103,6 +103,8 @@ var formats = []struct{ name, text, want string }{
 	{"lines with comments", "# time, place\n1767600000 a/b 1\n// end", "0 a/b 1 | the lines were..."},
 	{"no known column", "when,celsius\nnoon,21\n", `error: line 1: this looks like CSV, but its header "when,celsius" has no topic column...`},
 	{"no topic below a title", "Pumps\nDate/Time;bar;rpm\n1e9;1;2\n1e9;1;2", `error: line 1: this looks like CSV, but its header "Date/Time;bar;rpm" has no topic column...`},
+	{"slash in the header", "Date/Time,bar\n01/02/2026 10:00,1\n01/02/2026 10:01,1", "error: line 1: this looks like CSV..."},
+	{"dots in the header", "ip.src,mqtt.len\n10.0.0.1,3\n10.0.0.1,3", "error: line 1: this looks like CSV..."},
 	{"no payload column", "time,topic\n1,a", `error: line 1: this looks like CSV, but its header "time,topic" has no payload column...`},
 	{"unknown columns", "time,sensor,celsius\n1,a,2", "error: line 1: this looks like CSV, but its header..."},
 	{"extra cells", "payload,topic,t\n1,2,a,1e9", "error: line 2: the header has 3 columns, but this row has 4..."},

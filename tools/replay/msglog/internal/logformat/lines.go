@@ -78,9 +78,9 @@ func (l *linesFormat) readsFirst(lines []string) bool {
 	for _, line := range lines {
 		if !isFiller(line) {
 			_, topic, _, ok := l.split(line)
-			_, notNumber := parseNumber(topic)
-			isPath := notNumber != nil && strings.ContainsAny(topic, "./")
-			return ok && (l.time != timeAbsent || isPath)
+			isPath := strings.Contains(topic, "/") && parseColumn(topic).role == roleNone // "Date/Time" is a header.
+			isSubject := strings.Contains(topic, ".") && l.separator == " "
+			return ok && (l.time != timeAbsent || isPath || isSubject)
 		}
 	}
 	return false
