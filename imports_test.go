@@ -52,7 +52,8 @@ var layers = map[string]string{
 	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
 
 	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials internal/setting",
-	"tools/sheaf/internal/replaycmd": "internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
+	"tools/sheaf/internal/forecast":  "tools/replay tools/replay/msglog tunnel",
+	"tools/sheaf/internal/replaycmd": "internal/setting tools/sheaf/internal/forecast internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",

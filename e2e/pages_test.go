@@ -29,7 +29,7 @@ var substitutes = map[string]string{
 	"sudo sheaf route release 10.3.0.0/24": releaseRemoved,
 	"sudo sheaf route release SUBNET":      releaseRemoved,
 	// These record for minutes, or only name an output format.
-	`mosquitto_sub -t '#' -q 1 -R -F %j -W 300 > site.log`: recordOne + `-t '#' -q 1 -R -F %j -W 300 > site.log`,
+	`mosquitto_sub -t '#' -q 1 -R -F %j -W 300 > fleet.log`: `for i in 1 2; do sleep 2; ` + recordOne + `-t '#' -q 1 -R -F %j -W 300; done > fleet.log`,
 	`mosquitto_sub -v`: recordOne + `-t '#' -v > text.log && sheaf replay --rate 1 text.log`,
 	recordHex:          recordOne + strings.TrimPrefix(recordHex, "mosquitto_sub ") + ` > hex.log && sheaf replay hex.log`,
 }
