@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// A bar is the most that a figure of sheaf's may be under a workload.
+// A bar is an upper limit for one of sheaf's figures under a workload.
 type bar struct {
 	workload, rival string
 	figure
 	most float64
 }
 
-// A figure is a number made of a cost, and of another cell's cost where it names one.
+// A figure is a metric that is computed from a cell's cost, optionally relative to another cell's.
 type figure struct {
 	what    string
 	against cell                         // An empty Workload stands for the bar's own.
@@ -57,7 +57,7 @@ var speedBars = []bar{
 	{"rate-6000", "sheaf", ofWorkload("rate-3000"), 2}, // The bar above also holds if both rates compress badly.
 }
 
-// bars are all that make bench-live judges.
+// bars lists all limits that make bench-live checks.
 var bars = func() []bar {
 	all := []bar{
 		{"fan-out-10", "sheaf", bytesEach, 13},
@@ -79,9 +79,8 @@ var bars = func() []bar {
 	return append(all, speedBars...)
 }()
 
-// inFull returns the bytes of a sparse workload's full length, for which its bars are set. A
-// measurement of fewer minutes is continued as its last one was: the first, in which
-// sheaf learns, would otherwise weigh more than it does.
+// inFull extrapolates a sparse workload's bytes to its full duration, to which the limits apply. It uses the
+// rate of the last minute, because the first minute includes the compressor's warm-up.
 func (c *cost) inFull() float64 {
 	end := len(c.until) - 1
 	if end < 60 {
@@ -90,13 +89,13 @@ func (c *cost) inFull() float64 {
 	return c.bytes() + float64(c.until[end]-c.until[end-60])*max(sparseLength.Seconds()-float64(end), 0)/60
 }
 
-// keepaliveAMinute is the bytes that the keepalive takes in its dearest minute, while it learns
-// its interval: three signals of 29 bytes, and three probes with their echoes, of 35 each.
+// keepaliveAMinute is the peak of keepalive bytes per minute, which occurs while the interval is being
+// learnt: three keepalives of 29 bytes, and three probes and their echoes of 35 bytes each.
 const keepaliveAMinute = 3*29 + 3*2*35
 
-// worstMinute returns the most that 60 seconds in a row took, as a part of what plain
-// forwarding and the keepalive take. Plain's begin a second earlier: what is sent just before a
-// minute may wait into it.
+// worstMinute returns the highest ratio of sheaf's bytes to the baseline's plus keepalives in any 60 s
+// window. The baseline's window starts a second earlier, because batching can delay packets into sheaf's
+// window.
 func worstMinute(m, plain *cost) float64 {
 	var parts []float64
 	for end := 60; end < len(m.until); end++ {
@@ -109,7 +108,7 @@ func worstMinute(m, plain *cost) float64 {
 	return slices.Max(parts)
 }
 
-// A ruling is a bar, and what was measured.
+// A ruling is the result of comparing a measurement with its limit.
 type ruling struct {
 	Of    string  `json:"of"`
 	What  string  `json:"what"`
@@ -170,10 +169,11 @@ func TestBusyBars(t *testing.T) {
 	}
 }
 
-// The bars of the sparse workloads, over two of the clients' keepalives; and that no minute is
-// dearer than plain forwarding, over a satellite's path too, where plain takes no less.
+// The sparse workloads stay within their byte limits over two client keepalive intervals. No minute costs
+// more than it would without the tunnel, apart from keepalives. That also holds at satellite latency, which
+// cannot make the baseline cheaper.
 func TestSparseBars(t *testing.T) {
-	concurrently(t) // without waiting for a turn: it is as long as all that run side by side
+	concurrently(t) // This test takes as long as all the sideBySide tests together, so it starts first.
 	var cells []cell
 	add := func(rival string, delay time.Duration, names ...string) {
 		for _, name := range names {

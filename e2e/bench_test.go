@@ -119,8 +119,8 @@ func TestBenchLive(t *testing.T) {
 	}
 }
 
-// Each rival carries a second of a fan-out, and is what carries it: through a tunnel a
-// message crosses for each subscriber, to a second broker once.
+// Each rival carries a one-second fan-out, and the byte counts prove that the traffic used it. A message
+// crosses a VPN once per subscriber, but a broker bridge only once.
 func TestRivals(t *testing.T) {
 	sideBySide(t)
 	for _, c := range []struct {

@@ -15,7 +15,7 @@ import (
 type benchReport struct {
 	Machine   string    `json:"machine"`
 	Date      string    `json:"date"`
-	RTT       float64   `json:"rtt_ms"` // added to the WAN's
+	RTT       float64   `json:"rtt_ms"` // RTT is the round-trip delay that was added to the WAN.
 	Costs     []*cost   `json:"costs"`  // One for each cell and round.
 	Scenarios []summary `json:"scenarios"`
 	Bars      []ruling  `json:"bars"`
@@ -49,7 +49,7 @@ func rounded(v float64) string {
 	return results.Figure(v)
 }
 
-// print writes the table, and of each bar whether it holds.
+// print writes the results table and the verdict for each limit.
 func (r *benchReport) print(out io.Writer) {
 	fmt.Fprintf(out, "\n%s; %s\n\n", r.Machine, r.Date)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)

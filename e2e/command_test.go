@@ -17,7 +17,7 @@ func (g *gateway) sheaf(args ...string) (string, error) {
 	return g.site.gw.try(sheaf(g.t), args...)
 }
 
-// What an administrator does to a running gateway.
+// TestCommands runs the administrative subcommands against a running gateway.
 func TestCommands(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

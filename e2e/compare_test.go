@@ -8,15 +8,15 @@ import (
 	"sheaf/engine"
 )
 
-// A trial is a fan-out, and what there is to say of it once gateways carried it.
+// A trial is a fan-out with its expected results through the tunnel.
 type trial struct {
 	fanout
-	delivery tally   // what status tells of a delivery; nothing is expected of none
-	answer   tally   // the same of a delivery's acknowledgement
+	delivery tally   // delivery selects the status counter for deliveries. The zero value skips the check.
+	answer   tally   // answer does the same for their acknowledgements.
 	typical  float64 // The typical WAN bytes per delivered message.
 }
 
-// A tally is what status tells messages apart by.
+// A tally is the key of a message counter in the status.
 type tally struct{ protocol, message, event string }
 
 func (f trial) String() string {
@@ -30,10 +30,9 @@ func (f trial) String() string {
 	return s + ", published beside the broker"
 }
 
-// compare runs fan-outs over plain forwarding, then through gateways, and fails
-// the test unless every body came to every subscriber once, in order and as it
-// was sent, the connections lived, the gateways lost nothing and told of what
-// they carried, and the WAN's bytes are near the typical figure.
+// compare runs fan-outs without the tunnel and then through it. Every message must arrive once, in order and
+// intact, over unbroken connections. The gateways must drop nothing and count the messages, and the WAN bytes
+// must be near the typical figure.
 func (l *lab) compare(trials ...trial) {
 	t := l.t
 	t.Helper()
@@ -68,8 +67,8 @@ func (l *lab) try(f trial, over string) *measurement {
 	return m
 }
 
-// wantTold fails the test unless a gateway tells of about as many messages as it
-// sent: of none fewer, and of some more where a host sent a segment again.
+// wantTold checks that a gateway's status counts all sent messages. It allows 50 % more for the hosts'
+// retransmissions.
 func wantTold(t *testing.T, g *gateway, want tally, sent int) {
 	t.Helper()
 	if want == (tally{}) {
@@ -81,7 +80,7 @@ func wantTold(t *testing.T, g *gateway, want tally, sent int) {
 	}
 }
 
-// told returns how many messages a gateway tells that it sent, and all that it tells of.
+// told returns the number of sent messages that match want, and all topic counters in the gateway's status.
 func (g *gateway) told(want tally) (messages int, events []engine.EventStatus) {
 	g.t.Helper()
 	for _, lane := range g.mustStatus().Peers[0].Lanes {

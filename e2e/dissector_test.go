@@ -51,12 +51,13 @@ func dissect(t *testing.T, path string, fields []string, options ...string) map[
 	return found
 }
 
-// Every kind of unit, in segments of many sizes, in Wireshark's first pass and in a later one.
+// The dissector decodes every kind of protocol unit at many TCP segment sizes, both in Wireshark's first pass
+// and in a later one.
 func TestDissectorFields(t *testing.T) {
 	sideBySide(t)
 	var file bytes.Buffer
 	w := pcapgo.NewWriter(&file)
-	_ = w.WriteFileHeader(65535, layers.LinkTypeRaw) // a buffer takes all
+	_ = w.WriteFileHeader(65535, layers.LinkTypeRaw) // Writing to a buffer cannot fail.
 	send := func(protocol layers.IPProtocol, transport gopacket.SerializableLayer, payload []byte) {
 		b := gopacket.NewSerializeBuffer()
 		ip := &layers.IPv4{Version: 4, TTL: 64, Protocol: protocol, SrcIP: net.IP{192, 0, 2, 1}, DstIP: net.IP{192, 0, 2, 2}}
@@ -112,7 +113,8 @@ func TestDissectorFields(t *testing.T) {
 	}
 }
 
-// What gateways say over each carrier. Both have SSLKEYLOGFILE set, and one is a debug build.
+// The dissector decodes live traffic on each transport. Both gateways have SSLKEYLOGFILE set, but only the
+// debug build may honour it.
 func TestDissectorLive(t *testing.T) {
 	sideBySide(t)
 	debug := filepath.Join(t.TempDir(), "sheaf")
@@ -124,7 +126,8 @@ func TestDissectorLive(t *testing.T) {
 	t.Run("tls", func(t *testing.T) { dissectLive(t, "tls", debug, sheaf(t)) })
 }
 
-// dissectLive runs two programs, the caller first, and holds the dissector to their counters.
+// dissectLive runs the given builds as initiator and listener, and compares the dissector's output with their
+// counters.
 func dissectLive(t *testing.T, carrier string, programs ...string) {
 	l := newLab(t, 2)
 	gateways := l.configure(tunnelOptions{mtu: 9000, top: fmt.Sprintf("carrier = [%q]\nstall = \"60s\"", carrier)})
@@ -154,7 +157,7 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	send(l.broker().own4.String()+":9", noise)
 	eventually(t, hangGuard, func() string {
-		_, _ = g.site.gw.try("bash", "-c", ": </dev/tcp/10.2.0.10/1883") // refused, on the lane for messages
+		_, _ = g.site.gw.try("bash", "-c", ": </dev/tcp/10.2.0.10/1883") // This refused connection puts packets on the message lane.
 		p := g.mustStatus().Peers[0]
 		return missingUnless(p.Sent.BytesFrames > 5000 && (carrier != "quic" || p.Datagrams.Sent > 0), "not all was sent")
 	})

@@ -12,8 +12,8 @@ import (
 // noProblems matches the summary of a run without warnings or failures.
 const noProblems = "(?:all checks passed|no problems found)"
 
-// diagnosed waits until doctor has a line that begins like a pattern, in which one space
-// stands for many, and under it a fix with another pattern. It returns what matched that.
+// diagnosed waits until doctor prints a line that starts with the pattern line, followed by advice that
+// matches fix. A space in line matches any run of spaces. It returns the text that matched fix.
 func (g *gateway) diagnosed(line, fix string) (matched string) {
 	t := g.site.gw.lab.t
 	t.Helper()
@@ -26,7 +26,7 @@ func (g *gateway) diagnosed(line, fix string) (matched string) {
 		out, err := g.site.gw.try(sheaf(t), "doctor", "-c", g.config)
 		m := want.FindStringSubmatch(out)
 		if m == nil {
-			time.Sleep(300 * time.Millisecond) // a look takes the processor
+			time.Sleep(300 * time.Millisecond) // Frequent polling would waste CPU time.
 			return "doctor does not say " + want.String() + "\n" + out
 		}
 		if (err != nil) != strings.Contains(out, "FAIL") || fix != "" && regexp.MustCompile(noProblems).MatchString(out) {
@@ -39,13 +39,13 @@ func (g *gateway) diagnosed(line, fix string) (matched string) {
 	return matched
 }
 
-// A clinic is a right set-up whose gateways do not run yet: a calls b.
+// A clinic is a correctly configured lab whose gateways have not started yet. Gateway a dials b.
 type clinic struct {
 	*lab
 	a, b *gateway
 }
 
-// start starts both gateways, and waits until they can be asked.
+// start starts both gateways and waits until their control sockets respond.
 func (c clinic) start() {
 	for _, g := range []*gateway{c.b, c.a} {
 		g.start()
@@ -56,16 +56,16 @@ func (c clinic) start() {
 	}
 }
 
-// up waits for their lanes as well.
+// up starts both gateways and waits until their lanes are up.
 func (c clinic) up() {
 	c.start()
 	c.waitUp(c.a, c.b)
 }
 
-// try has a client ping the broker in vain.
+// try pings the broker from a client and expects no reply.
 func (c clinic) try() { c.a.site.lan.ping(false, "-W", "0.2", c.b.site.host4.String()) }
 
-// well holds that traffic passes, and that doctor has nothing to say at either end.
+// well checks that traffic passes and that doctor finds no problem on either gateway.
 func (c clinic) well() {
 	c.waitUp(c.a, c.b)
 	c.connection(c.a.site.host4, c.b.site.host4)
@@ -73,7 +73,7 @@ func (c clinic) well() {
 	c.b.diagnosed(noProblems, "")
 }
 
-// follow runs a fix as doctor wrote it, after which all is well.
+// follow runs the command that doctor suggested, and checks that it fixes the problem.
 func (c clinic) follow(n *node, command string) {
 	n.run("sh", "-c", command)
 	if c.a.process == nil {
@@ -88,7 +88,7 @@ func (c clinic) stranger() string {
 	return strings.TrimSpace(out)
 }
 
-// wrongSetUps each make a mistake, and hold what doctor says of it.
+// Each of wrongSetUps introduces one mistake and checks doctor's diagnosis.
 var wrongSetUps = []struct {
 	name string
 	run  func(clinic)
@@ -100,7 +100,7 @@ var wrongSetUps = []struct {
 	}},
 	{"unknown key", func(c clinic) {
 		other := c.stranger()
-		c.a.rewrite("[tun]", "carrier = [\"quic\"]\n[tun]") // which is refused after its handshake
+		c.a.rewrite("[tun]", "carrier = [\"quic\"]\n[tun]") // QUIC reports the refusal only after the handshake.
 		c.b.rewrite(c.a.fingerprint, other)
 		c.start()
 		c.a.diagnosed("FAIL peer gw2 is down", "in the peer's configuration.*"+c.a.fingerprint)
@@ -210,7 +210,7 @@ var wrongSetUps = []struct {
 	}},
 	{"old route", func(c clinic) {
 		c.a.site.gw.ip("route add 10.2.0.0/24 via 192.0.2.2")
-		c.a.rewrite(`endpoint = "192.0.2.2:4747"`, "") // nobody to wait for
+		c.a.rewrite(`endpoint = "192.0.2.2:4747"`, "") // Without an endpoint, doctor does not wait for a peer.
 		c.a.rewrite("[tun]", "listen = \":4747\"\n[tun]")
 		c.a.diagnosed(`FAIL routes .*interface wan0 already has this prefix.*fallback = "plain"`, "ip route")
 	}},
@@ -234,7 +234,7 @@ func TestDoctor(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, 2)
 			for _, s := range l.sites {
-				s.gw.sysctl("net.ipv4.conf.default.rp_filter=0") // a namespace begins with the machine's
+				s.gw.sysctl("net.ipv4.conf.default.rp_filter=0") // A new namespace inherits the host's setting.
 			}
 			gateways := l.configure(tunnelOptions{offload: true})
 			run(clinic{l, gateways[0], gateways[1]})

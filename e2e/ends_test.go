@@ -15,7 +15,7 @@ import (
 	"sheaf/engine"
 )
 
-// terminating has the broker's gateway without a device.
+// terminating returns options that give the broker's gateway [terminate] instead of a TUN interface.
 func (l *lab) terminating() tunnelOptions {
 	return tunnelOptions{offload: true, ports: map[*site]string{l.broker(): fmt.Sprintf("[terminate]\nprefixes = [%q]\n", l.broker().net4)}}
 }
@@ -30,8 +30,8 @@ func (l *lab) orFatal(errs ...error) {
 	}
 }
 
-// 4,000 connections of [terminate], first ordinary ones, then with clients that read nothing
-// of all that the server has for them. A download goes on beside them.
+// [terminate] carries 4,000 connections, whose clients then stop reading while the server keeps sending.
+// Memory stays bounded, and another client's download still completes.
 func TestStalledConnections(t *testing.T) {
 	const connections, download, limit = 4000, 16 << 20, 400 << 20
 	l := newLab(t, 2)
@@ -43,7 +43,7 @@ func TestStalledConnections(t *testing.T) {
 	l.orFatal(l.broker().lan.inside(func() (err error) { listener, err = net.Listen("tcp", at); return err }))
 	defer listener.Close()
 	plenty := make([]byte, download)
-	go func() { // answers a byte with one, and the next with plenty
+	go func() { // The server echoes the first byte, and answers the second with the download.
 		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
 			go func() {
 				defer c.Close()
@@ -77,7 +77,7 @@ func TestStalledConnections(t *testing.T) {
 	}
 	alone, empty := timed(bulk[0]), g.memory()
 
-	// What the kernel has for the 16,000 buffers is not what is measured.
+	// Keep the kernel's 16,000 socket buffers small. The test measures only the gateway's memory.
 	for _, n := range []*node{l.clients().lan, l.broker().lan, l.broker().gw} {
 		n.sysctl("net.ipv4.tcp_rmem=4096 8192 8192")
 	}
@@ -101,7 +101,7 @@ func TestStalledConnections(t *testing.T) {
 	}
 }
 
-// wantCapabilities holds every thread of the gateway to a mask.
+// wantCapabilities checks that every thread of the gateway has exactly the capabilities in mask.
 func (g *gateway) wantCapabilities(mask int) {
 	g.t.Helper()
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", g.cmd.Process.Pid))
@@ -116,8 +116,8 @@ func (g *gateway) wantCapabilities(mask int) {
 	}
 }
 
-// Gateways that root starts keep CAP_NET_ADMIN, or nothing, and work; what they can no longer
-// open they tell at once.
+// A gateway that starts as root drops all capabilities, except CAP_NET_ADMIN for a TUN interface. It keeps
+// working, and reports at startup which files it can no longer open.
 func TestLeastPrivilege(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -128,7 +128,7 @@ func TestLeastPrivilege(t *testing.T) {
 	userspace.start()
 	device.start()
 	l.waitUp(gateways...)
-	l.broker().mosquitto() // only now does the forward listen, on its low port
+	l.broker().mosquitto() // The forward binds its privileged port only once the broker is up.
 	eventually(t, hangGuard, func() string {
 		out, err := l.clients().gw.try("mosquitto_pub", "-h", "127.0.0.1", "-p", "883", "-q", "1", "-t", "a", "-m", "b")
 		return missingUnless(err == nil, "through the forward: "+out)

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Captures on both devices hold the same packets, flow by flow.
+// Captures on both TUN interfaces contain the same packets, flow by flow.
 func TestExact(t *testing.T) {
 	concurrently(t)
 	for _, offload := range []bool{false, true} {
@@ -26,7 +26,7 @@ func testExact(t *testing.T, offload bool) {
 	a, b := l.clients(), l.broker()
 	b.mosquitto()
 	if offload {
-		for _, s := range l.sites { // large segments on the way to the devices
+		for _, s := range l.sites { // Let TSO and GRO deliver large segments to the TUN interfaces.
 			s.lan.run("ethtool", "-K", "eth0", "tx", "on", "tso", "on", "gso", "on")
 			s.gw.run("ethtool", "-K", "lan0", "rx", "on", "gro", "on")
 		}
@@ -53,8 +53,8 @@ func testExact(t *testing.T, offload bool) {
 			t.Errorf("ping %v: %v\n%s", args, err, out)
 		}
 	}
-	// Opaque bytes, no faster than the device's queue takes: a packet that the
-	// capture shows and the kernel then drops would look like a fault.
+	// Limit the rate of the bulk data, so that the TUN queue does not overflow. A packet that the kernel drops
+	// after the capture would look like loss in the tunnel.
 	l.iperf(a, b, "-n", "3M", "-b", "20M")
 	l.iperf(a, b, "-n", "3M", "-b", "20M", "-R")
 	l.iperf(a, b, "-n", "1M", "-b", "5M", "-u", "-l", "1200")

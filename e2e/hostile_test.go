@@ -28,9 +28,9 @@ type attack struct {
 	name  string
 	write func(p *forge.Peer, l format.Limits)
 	seals bool
-	rate  float64       // packets a second, where not the default, which a small machine does not reach
-	hold  time.Duration // of an epoch, behind its last frame
-	// struck tells by the gateway's status that the attack has done all it can.
+	rate  float64       // rate overrides the packet rate limit, whose default a small machine cannot reach.
+	hold  time.Duration // hold is how long an epoch stays open after its last frame.
+	// struck reports whether the gateway's status shows the attack's full effect.
 	struck func(p *engine.PeerStatus) bool
 }
 
@@ -73,7 +73,7 @@ var attacks = []attack{
 
 // A hostile is a peer that has a valid key.
 type hostile struct {
-	Key, Peer, Endpoint string // a path; a fingerprint; host:port
+	Key, Peer, Endpoint string // These are the key's path, and the gateway's fingerprint and host:port.
 	Attack              int
 }
 
@@ -121,7 +121,7 @@ func beHostile(a hostile) (any, error) {
 	return nil, nil
 }
 
-// epoch returns the bytes of one, on a lane.
+// epoch returns the bytes that the attack sends in one epoch of a lane.
 func (a *attack) epoch(class tunnel.Class) []byte {
 	h := format.Hello{Min: format.Version, Max: format.Version, Limits: engine.Limits(0, class), Ends: true, Seals: a.seals}
 	var sealer codec.Sealer
@@ -136,7 +136,7 @@ func (a *attack) epoch(class tunnel.Class) []byte {
 	return append(format.AppendHello(nil, h), slices.Concat(p.Frames...)...)
 }
 
-// roundTrips returns the times of twenty pings, in milliseconds; a second for each that is lost.
+// roundTrips returns the RTTs of twenty pings in milliseconds. A lost ping counts as one second.
 func (n *node) roundTrips(to string) []float64 {
 	out, _ := n.try("ping", "-n", "-c", "20", "-i", "0.02", "-W", "1", to)
 	times := slices.Repeat([]float64{1000}, 20)
@@ -146,7 +146,7 @@ func (n *node) roundTrips(to string) []float64 {
 	return times
 }
 
-// mostResident returns the most memory that the process has had, in MiB.
+// mostResident returns the process's peak RSS in MiB.
 func (p *process) mostResident() float64 {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	_, line, _ := strings.Cut(string(b), "VmHWM:")
@@ -157,9 +157,9 @@ func (p *process) mostResident() float64 {
 	return kb / 1024
 }
 
-// A peer with a valid key that sends the worst frames there are, within the rules or past them,
-// costs a gateway little and its other peer next to nothing. Limits are the defaults; the
-// stall is long, which spares the hostile peer acknowledging what it is sent.
+// An authenticated peer sends worst-case frames, both valid and invalid. The gateway's resource use stays
+// bounded under the default limits, and its other peer is barely affected. The stall timeout is long, so that
+// the hostile peer need not send acknowledgements.
 func TestHostilePeer(t *testing.T) {
 	l := newLab(t, 3)
 	gateways := l.configure(tunnelOptions{
@@ -239,7 +239,7 @@ func (l *lab) withstand(attack int, g, honest *gateway) {
 		what      string
 		got, most float64
 	}{
-		{"packets on the LAN", packets, cmp.Or(attacks[attack].rate, 100_000)*(took+1) + float64(len(times))}, // with the burst, and a start before the clock's
+		{"packets on the LAN", packets, cmp.Or(attacks[attack].rate, 100_000)*(took+1) + float64(len(times))}, // Allow for the burst and for packets sent before timing began.
 		{"lines of log", float64(lines), 60},
 	} {
 		report += fmt.Sprintf("; %.2f %s", m.got, m.what)

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// behindRouters puts two routers between the site's gateway and its LAN, joined by
-// a cable of the given MTU. Their addresses are in nobody's allowed:
+// behindRouters puts two routers between the site's gateway and its LAN, joined by a link with the given
+// MTU. Their addresses are in no peer's allowed list:
 //
 //	gwB 172.16.2.1 -- .2 r1 172.17.2.1 -- mtu -- .2 r2 172.18.2.1 -- .2 broker
 func (s *site) behindRouters(mtu int) {
@@ -47,8 +47,8 @@ func (s *site) behindRouters(mtu int) {
 		fmt.Sprintf("route add default via 172.18.%d.1 src %s", i, s.host4), fmt.Sprintf("route add default via fd00:18:%d::1 src %s", i, s.host6))
 }
 
-// Routers beyond a gateway say what is wrong with a packet, though no configuration
-// names them: hosts learn the path's MTU, and traceroute finds its way.
+// ICMP errors from routers behind a gateway cross the tunnel, although their addresses are in no allowed
+// list. Path MTU discovery and traceroute therefore work.
 func TestRoutersBeyond(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -63,7 +63,7 @@ func TestRoutersBeyond(t *testing.T) {
 	if out := a.lan.ping(false, "-M", "do", "-s", "1400", b.host6.String()); !strings.Contains(out, "mtu = 1300") && !strings.Contains(out, "mtu=1300") {
 		t.Errorf("IPv6:\n%s", out)
 	}
-	// What the pings found the hosts forget, so that TCP finds it by itself.
+	// Flush the cached path MTUs, so that TCP must discover them itself.
 	for _, n := range []*node{a.lan, b.lan} {
 		n.ip("route flush cache")
 		n.run("ip", "-6", "route", "flush", "cache")
@@ -95,16 +95,15 @@ func TestRoutersBeyond(t *testing.T) {
 	}
 }
 
-// dials is what the refused role does: it connects to where nothing can go, from many
-// addresses at once.
+// dials configures the refused role, which connects to an unreachable server from many addresses at once.
 type dials struct {
 	To    netip.AddrPort
 	First netip.Addr
 	Count int
 }
 
-// refusals are how many learned that it is unreachable, and how many of them from
-// their first SYN: the second comes after a second.
+// refusals counts the clients that got an unreachable error (Told), and those that got it before the first
+// SYN retransmission at one second (AtOnce).
 type refusals struct {
 	Told, AtOnce int
 	Last         time.Duration
@@ -136,8 +135,7 @@ func dialRefused(a dials) (*refusals, error) {
 	})
 }
 
-// When the peer has stopped, all clients that connect are told, however many there are,
-// and none waits for its own timeout.
+// When the peer is down, all of 1,000 connecting clients get an ICMP unreachable error instead of a timeout.
 func TestAllAreTold(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// ping pings from a node and returns what ping said. Fails unless it is
-// answered, or unless it is not, as want says.
+// ping runs ping on the node and returns its output. want specifies whether it must succeed or fail.
 func (n *node) ping(want bool, args ...string) string {
 	n.lab.t.Helper()
 	wait := 2 * time.Second
@@ -32,7 +31,7 @@ func (n *node) awaitUnreachable(to netip.Addr) {
 	})
 }
 
-// Both versions of IP, outside and inside.
+// The tunnel carries IPv4 and IPv6 over either IP version.
 func TestIPVersions(t *testing.T) {
 	sideBySide(t)
 	for _, outside6 := range []bool{false, true} {
@@ -47,7 +46,7 @@ func TestIPVersions(t *testing.T) {
 				a.lan.ping(true, host.String())
 				a.gw.ping(true, host.String())
 			}
-			// The MTU inside is the device's, whatever the path's is.
+			// The inner MTU is that of the TUN interface, regardless of the path MTU.
 			a.lan.ping(true, "-M", "do", "-s", "1472", b.host4.String())
 			a.lan.ping(true, "-M", "do", "-s", "1452", b.host6.String())
 			a.lan.ping(true, "-s", "20000", b.host4.String())
@@ -59,7 +58,7 @@ func TestIPVersions(t *testing.T) {
 	}
 }
 
-// A peer may send only from what is allowed to it.
+// A gateway drops a peer's packets whose source is outside that peer's allowed list.
 func TestForeignSourceIsRefused(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -86,7 +85,7 @@ func TestForeignSourceIsRefused(t *testing.T) {
 	}
 }
 
-// Where nothing can go, a gateway says so as a router does.
+// While its peer is down, a gateway returns ICMP unreachable errors, as a router does.
 func TestUnreachable(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -112,7 +111,7 @@ func TestUnreachable(t *testing.T) {
 	a.lan.ping(true, b.host6.String())
 }
 
-// A smaller device is a smaller path, and hosts are told.
+// Hosts learn of a reduced TUN MTU through ICMP errors.
 func TestPacketTooBig(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

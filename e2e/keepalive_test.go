@@ -10,8 +10,8 @@ import (
 	"sheaf/engine"
 )
 
-// nat has Linux give the flows of UDP that the site's gateway begins random ports, and forget
-// them after so long: short for those that are new or unanswered, long for the others.
+// nat masquerades the gateway's outgoing UDP flows with random source ports. The conntrack timeout is short
+// for new or unanswered flows, and long for established ones.
 func (s *site) nat(short, long time.Duration) {
 	s.gw.lab.t.Helper()
 	s.gw.run("nft", `add table ip nat
@@ -21,15 +21,15 @@ func (s *site) nat(short, long time.Duration) {
 		fmt.Sprintf("net.netfilter.nf_conntrack_udp_timeout_stream=%d", long/time.Second))
 }
 
-// Two gateways with nothing connected cost 0.25 MB a day, 0.1 metered, from their first ten
-// minutes, and the caller stays within reach. Keepalive, the NAT's timeouts and the ten minutes
-// are a fifth as long here, unless there is -length 10m.
+// An idle tunnel costs at most 0.25 MB a day, or 0.1 MB with the metered profile, extrapolated from its first
+// ten minutes. The initiator stays reachable behind its NAT. The keepalive, the NAT timeouts and the duration
+// are divided by five unless -length 10m is given.
 func TestNothingConnected(t *testing.T) {
 	concurrently(t)
 	length := cmp.Or(*benchLength, 2*time.Minute)
 	faster := max(10*time.Minute/length, 1)
-	// Beside other tests timers are late, and QUIC may repeat a question. TestIdleCost of
-	// tools/simulate allows for neither.
+	// Parallel tests can delay timers and cause QUIC retransmissions. TestIdleCost in tools/simulate checks the
+	// limits without these allowances.
 	late, repeated := time.Duration(0), 0.0
 	if faster > 1 {
 		late, repeated = 3*time.Second, 0.05
@@ -85,7 +85,7 @@ func TestNothingConnected(t *testing.T) {
 	}
 }
 
-// A caller that has nothing to send tells of its new address by itself, with a device or without.
+// An idle initiator announces its new address without waiting for traffic, with or without a TUN interface.
 func TestSilentCallerMoves(t *testing.T) {
 	sideBySide(t)
 	for _, c := range []struct{ carrier, ports string }{
@@ -107,7 +107,7 @@ func TestSilentCallerMoves(t *testing.T) {
 			return missingUnless(p.Up && strings.HasPrefix(p.Remote, "192.0.2.101:"), c.carrier+": the peer is at "+p.Remote)
 		})
 		t.Logf("%s: known after %v", c.carrier, time.Since(begin).Round(10*time.Millisecond))
-		if c.ports != "" { // and the end that was called knows when it cannot be reached any more
+		if c.ports != "" { // The listener also notices when it loses its own address.
 			time.Sleep(7 * time.Second)
 			l.broker().gw.ip("addr del 192.0.2.2/24 dev wan0", "addr add 192.0.2.102/24 dev wan0")
 			eventually(t, hangGuard, func() string { return missingUnless(!gateways[1].mustStatus().Peers[0].Up, "still up") })

@@ -16,15 +16,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// injection is what the inject role does: it puts bytes into a device as they are, as
-// only root can, with lengths that no kernel would give them.
+// injection configures the inject role, which writes raw packets with inconsistent length fields to an
+// interface. This requires root.
 type injection struct {
 	Device string
 	From   netip.Addr // IPv4
 	To     netip.Addr
 }
 
-// injected are the packets, and which of them have the header of an IP packet.
+// injected returns the test packets. Those in whole have an IP header, and those in junk do not.
 func injected(from, to netip.Addr) (whole, junk [][]byte) {
 	packet := func(length, says int) []byte {
 		p := make([]byte, length)
@@ -69,8 +69,8 @@ func inject(a injection) (sent int, err error) {
 	return sent, nil
 }
 
-// raw returns the packets of a capture that has ended as they were at the device,
-// where stop goes by what they say of their length.
+// raw returns the packets of a finished capture at their captured length. In contrast, stop relies on their
+// IP length fields.
 func (c *capture) raw() (packets [][]byte) {
 	c.t.Helper()
 	f, err := os.Open(c.path)
@@ -94,8 +94,8 @@ func (c *capture) raw() (packets [][]byte) {
 	}
 }
 
-// What the device gives is carried as it is, whatever it says of its length; what is
-// no IP packet is counted.
+// Packets from the TUN interface are carried unchanged even if their length fields are wrong. Non-IP data is
+// dropped and counted.
 func TestLengthsFromTheDevice(t *testing.T) {
 	sideBySide(t)
 	for _, offload := range []bool{true, false} {
@@ -135,8 +135,7 @@ func TestLengthsFromTheDevice(t *testing.T) {
 	}
 }
 
-// Super-segments of more than 64 KiB (BIG TCP), which a LAN's driver may make, come
-// to the device in pieces that it can take.
+// BIG TCP segments of more than 64 KiB from the LAN are split to a size that the TUN interface accepts.
 func TestBigTCP(t *testing.T) {
 	l := newLab(t, 2)
 	gateways := l.tunnel(tunnelOptions{offload: true})

@@ -34,7 +34,7 @@ func (n *node) listen(args ...string) (p *process, report func(syscall.Signal) r
 	}
 }
 
-// Replay of the interfaces of a router that has no gateway.
+// sheaf replay --live analyses traffic on a router that runs no gateway.
 func TestReplayLive(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -45,7 +45,7 @@ func TestReplayLive(t *testing.T) {
 	_, wan := site.gw.listen("wan0")
 	begun := time.Now()
 	site.lan.run("mosquitto_pub", "-h", l.broker().host4.String(), "-t", "plant/state", "-m", "running", "-q", "1", "--repeat", "20")
-	time.Sleep(time.Second) // of silence, which counts
+	time.Sleep(time.Second) // The report must include this idle time.
 	least := time.Since(begun).Seconds()
 	site.gw.ip("link del wan0")
 	for wantErr, r := range map[string]replay.Report{"": lan(syscall.SIGINT), "was removed": wan(0)} {
@@ -61,7 +61,7 @@ func TestReplayLive(t *testing.T) {
 		}
 	}
 
-	// Of more than the kernel keeps, each packet is either replayed or told of, and once.
+	// When the capture buffer overflows, each packet is counted exactly once, as replayed or as dropped.
 	const sent = 1000
 	alone := l.node("alone")
 	p, lo := alone.listen("lo")

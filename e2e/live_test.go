@@ -12,19 +12,19 @@ import (
 
 // A fanout is one topic with many subscribers.
 type fanout struct {
-	protocol    string // of protocols; MQTT where it says nothing
-	topic       string // plant/line-3/state where it says nothing
-	far         bool   // the publisher is beside the clients, not beside the broker
+	protocol    string // protocol is a key of pubsub.Protocols. The default is MQTT.
+	topic       string // The default is plant/line-3/state.
+	far         bool   // far puts the publisher at the clients' site instead of the broker's.
 	subscribers int
 	rate        int
 	qos         byte
 	length      time.Duration
-	broker      netip.AddrPort // the protocol's port on the broker's host where it says nothing
+	broker      netip.AddrPort // The default is the protocol's port on the broker's host.
 	tls         *credentials   // nil for none
-	front       bool           // broker is a gateway in front of the protocol's port, where the publisher goes
+	front       bool           // front means that a gateway terminates TLS, which the publisher bypasses.
 }
 
-// A measurement is what a fan-out took.
+// A measurement holds a fan-out's delivery report and WAN counters.
 type measurement struct {
 	*check.Report
 	up, down count // at the clients' gateway
@@ -56,7 +56,7 @@ func (l *lab) fanOutWith(f fanout, meanwhile func()) *measurement {
 	subs := l.clients().lan.help("subscribe", subscribers{
 		Protocol: f.protocol, Broker: broker, First: l.clients().host4, Count: f.subscribers, Topic: topic, QoS: f.qos, TLS: f.tls,
 	})
-	time.Sleep(500 * time.Millisecond) // the last acknowledgements of the subscriptions
+	time.Sleep(500 * time.Millisecond) // Wait for the last ACKs of the subscriptions.
 	sent0, got0 := l.clients().wanCount()
 	beside, from := l.broker(), addressAfter(l.broker().host4, 1)
 	if f.far {
@@ -120,8 +120,7 @@ func (m *measurement) report(t *testing.T, what string) {
 		what, m.Sent, m.Received, m.up.packets, m.up.bytes, m.down.packets, m.down.bytes, m.perMessage(), m.Latency, m.Last)
 }
 
-// What a notification to 100 subscribers takes on the link, and how much later
-// it comes than over plain forwarding.
+// TestFanOut compares the link bytes and latency of a fan-out to 100 subscribers with and without the tunnel.
 func TestFanOut(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

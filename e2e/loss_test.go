@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// countWays has the first two gateways count the IP bytes that come from the WAN, and returns
-// a function that reads and clears the counts: of the tunnel, and of what goes past it.
+// countWays counts the IP bytes that the first two gateways receive from the WAN. The returned function reads
+// and resets the counters for tunnel traffic and baseline traffic.
 func (l *lab) countWays() func() (sheaf, plain float64) {
 	for _, s := range l.sites[:2] {
 		s.gw.run("nft", fmt.Sprintf(`add table ip ways; add counter ip ways sheaf; add counter ip ways plain;
@@ -33,7 +33,7 @@ func (l *lab) countWays() func() (sheaf, plain float64) {
 	return func() (float64, float64) { return read("sheaf"), read("plain") }
 }
 
-// A lossyLab has a broker at the end of a long link that loses frames at random.
+// A lossyLab has a broker behind a high-latency link with random loss.
 type lossyLab struct {
 	*lab
 	count func() (sheaf, plain float64)
@@ -47,8 +47,8 @@ func newLossyLab(t *testing.T, trip time.Duration, loss float64, config string) 
 	return lossyLab{l, l.countWays()}
 }
 
-// measure checks messages of QoS 1 to 100 subscribers on each way. It returns the p99 of
-// their latency, and the part of plain's bytes that the tunnel saves.
+// measure runs a QoS 1 fan-out to 100 subscribers with and without the tunnel. It returns both p99 latencies
+// and the fraction of bytes that the tunnel saves.
 func (l lossyLab) measure(every, length time.Duration) (sheaf, plain time.Duration, saved float64) {
 	c := l.check(traffic{protocol: "mqtt1", subscribers: 100, every: every, oneWay: true})
 	defer c.close()
@@ -62,8 +62,8 @@ func (l lossyLab) measure(every, length time.Duration) (sheaf, plain time.Durati
 	return sheaf, plain, saved
 }
 
-// On a link that loses 1 or 5 % all arrives,
-// and nine tenths of the savings remain that there are without loss, and without repeat.
+// With 1 % or 5 % loss, every message arrives. The tunnel keeps 90 % of the savings that it achieves on a
+// lossless link without the repeat option.
 func TestLoss(t *testing.T) {
 	concurrently(t)
 	for _, c := range []struct {
@@ -88,8 +88,8 @@ func TestLoss(t *testing.T) {
 	}
 }
 
-// transfer sends bytes that nothing compresses from the broker's host to a client,
-// and tells the bits a second after TCP's slow start.
+// transfer sends incompressible data from the broker's host to a client. The channel delivers the throughput
+// after slow start, in bit/s.
 func (l *lab) transfer() <-chan float64 {
 	const slowStart, length = 15 * time.Second, 30 * time.Second
 	t := l.t
@@ -127,8 +127,8 @@ func (l *lab) transfer() <-chan float64 {
 	return rate
 }
 
-// Over 5 Mbit/s with a round trip of 600 ms that loses only what its queue does not hold,
-// a transfer keeps moving. The baseline has a link of its own.
+// A bulk transfer makes progress over 5 Mbit/s with an RTT of 600 ms, where only queue overflow causes loss.
+// The baseline uses a separate link.
 func TestBulkOnLongLink(t *testing.T) {
 	sideBySide(t)
 	through, past := newLab(t, 2), newLab(t, 2)

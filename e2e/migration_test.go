@@ -25,7 +25,7 @@ func (g *gateway) rewrite(old, with string) {
 	}
 }
 
-// connection returns both ends of one from a client to the broker's host.
+// connection opens a TCP connection from a client to the broker's host and returns both ends.
 func (l *lab) connection(from, to netip.Addr) []net.Conn {
 	l.t.Helper()
 	var listener net.Listener
@@ -50,15 +50,15 @@ func (l *lab) connection(from, to netip.Addr) []net.Conn {
 	return []net.Conn{client, server}
 }
 
-// converse has a text sent and heard by each end of connections. The ends with even
-// indexes begin, or those with odd ones, or both.
+// converse sends text in both directions of each connection. begins selects which ends send first: those with
+// even indexes, those with odd ones, or both.
 func converse(t *testing.T, ends []net.Conn, text string, begins [2]bool) {
 	t.Helper()
 	var all sync.WaitGroup
 	for i, c := range ends {
 		all.Go(func() {
 			_ = c.SetDeadline(time.Now().Add(time.Minute))
-			say := func() { _, _ = io.WriteString(c, text) } // or the other end fails
+			say := func() { _, _ = io.WriteString(c, text) } // A write error makes the other end's read fail.
 			if begins[i%2] {
 				say()
 			} else {
@@ -79,16 +79,16 @@ func converse(t *testing.T, ends []net.Conn, text string, begins [2]bool) {
 // blockTunnel is a rule set that drops the tunnel's packets at the gateway that listens.
 const blockTunnel = "table inet block { chain in { type filter hook input priority 0; meta l4proto { tcp, udp } th dport 4747 drop; }; }"
 
-// Connections of both IP versions that began before there was a tunnel take it while it is
-// up, and the old routes while it is not. The link is idle at each mishap.
+// IPv4 and IPv6 connections that predate the tunnel use it while it is up, and fall back to the old routes
+// while it is down. The link is idle during each failure.
 func TestMigration(t *testing.T) {
 	concurrently(t)
 	for _, c := range []struct {
 		name     string
-		wider    int    // the old routes, by so many bits
-		old, tun string // more of them, and of [tun]
+		wider    int    // wider shortens the old routes' prefixes by this many bits.
+		old, tun string // These are extra options for the old routes and for [tun].
 		rpFilter int
-		begins   [2]bool // the clients, the broker
+		begins   [2]bool // begins selects whether the clients and the broker send first.
 	}{
 		{"same", 0, "", "", 2, [2]bool{true, false}},
 		{"less specific", 8, "", "", 2, [2]bool{false, true}},
@@ -166,7 +166,7 @@ func TestMigration(t *testing.T) {
 				t.Errorf("the routes were\n%s\nand are\n%s", before, after)
 			}
 
-			// By default nothing leaves in the clear: the host is refused, or the packets are.
+			// By default, nothing leaves unencrypted. The gateway either refuses to start or rejects the packets.
 			a.rewrite(`fallback = "plain"`, "")
 			a.start()
 			want := map[bool]string{true: `fallback = "plain"`, false: "sheaf is up"}[c.wider == 0]

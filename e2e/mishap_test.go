@@ -15,14 +15,14 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// The tests here have the checker's clients at work, through the tunnel and past it, while
-// something goes wrong. In each: no more connections break than plain's, nothing is lost,
-// duplicated, corrupted or disordered, and all traffic resumes.
+// These tests inject a failure while the checker's clients run both with and without the tunnel. The tunnel
+// must break no more connections than the baseline. No message may be lost, duplicated, corrupted or
+// reordered, and all traffic must resume.
 
-// acknowledged is the traffic of most.
+// acknowledged is MQTT traffic at QoS 1, which most of these tests use.
 var acknowledged = traffic{protocol: "mqtt1"}
 
-// A mishapLab has mosquitto, and gateways that are up.
+// A mishapLab is a lab for failure tests, with mosquitto and connected gateways.
 type mishapLab struct {
 	*lab
 	gateways []*gateway
@@ -65,8 +65,8 @@ func (l mishapLab) wantSameConnection() {
 	}
 }
 
-// bystander starts traffic at a gateway's site. The function returned ends it, and wants
-// it intact, with the lanes in their first epoch.
+// bystander starts traffic at a site that the failure must not affect. The returned function stops it, and
+// checks that it was intact and that the lanes are still in their first epoch.
 func (l *lab) bystander(g *gateway) (end func()) {
 	run, err := traffic{protocol: "mqtt1", subscribers: 2}.start(g.site, g.site.host)
 	if err != nil {
@@ -94,7 +94,7 @@ func (l *lab) blackout(length time.Duration) (end time.Time) {
 	return end
 }
 
-// deafen has a site's gateway get no IP packet from the WAN for a time.
+// deafen drops all IP packets that reach the site's gateway from the WAN, for the given time.
 func (s *site) deafen(length time.Duration) {
 	s.gw.run("nft", `add table inet deaf; add chain inet deaf in { type filter hook prerouting priority -300; };
 		add rule inet deaf in iifname "wan0" drop`)
@@ -137,7 +137,7 @@ func TestBlackout(t *testing.T) {
 	}
 }
 
-// The same where for 5 s packets pass one way only.
+// Traffic resumes without a new handshake after a 5 s outage in one direction.
 func TestOneWayBlackout(t *testing.T) {
 	atEitherSite(t, func(l mishapLab, g *gateway) {
 		l.undergo(func() { g.site.deafen(5 * time.Second) }, acknowledged)
@@ -145,8 +145,8 @@ func TestOneWayBlackout(t *testing.T) {
 	})
 }
 
-// atEitherSite tests a mishap of the clients' gateway, with a third site that is not to
-// notice, and one of the broker's.
+// atEitherSite runs a failure test against each of the two gateways. When the clients' gateway fails, a third
+// site must be unaffected.
 func atEitherSite(t *testing.T, test func(mishapLab, *gateway)) {
 	concurrently(t)
 	for i, name := range []string{"clients", "broker"} {
@@ -164,7 +164,7 @@ const downtime = 500 * time.Millisecond
 // A gateway is killed and comes back.
 func TestRestart(t *testing.T) { testRestart(t, syscall.SIGKILL) }
 
-// A gateway is ended in order and comes back.
+// Traffic resumes after a gateway shuts down cleanly and restarts.
 func TestCleanRestartInTraffic(t *testing.T) { testRestart(t, syscall.SIGTERM) }
 
 func testRestart(t *testing.T, by syscall.Signal) {
@@ -188,9 +188,9 @@ func TestStopped(t *testing.T) {
 	})
 }
 
-// The gateways are killed in turn, each as soon as all have moved again.
+// The gateways are killed alternately, each time as soon as all traffic has resumed.
 func TestHundredKills(t *testing.T) {
-	concurrently(t) // at once, since most others end before it
+	concurrently(t) // This long test starts first.
 	l := newMishapLab(t, 2)
 	c := l.check(acknowledged)
 	defer c.close()
@@ -199,15 +199,15 @@ func TestHundredKills(t *testing.T) {
 		restart(syscall.SIGKILL, 50*time.Millisecond, l.gateways[i%2])
 		sheaf, _ := c.moved(time.Now())
 		took = append(took, sheaf)
-		time.Sleep(100 * time.Millisecond) // hosts measure a round trip, which sets their timers back
+		time.Sleep(100 * time.Millisecond) // A new RTT sample resets the hosts' retransmission backoff.
 	}
 	sheaf, _ := c.finish()
 	wantFaultless(t, sheaf)
 	observeTime(t, "median recovery", check.NewQuantiles(took).P50, 0)
 }
 
-// The broker saves its sessions, ends and comes back. Connections break as plain's do, the
-// clients reconnect, and the lanes notice nothing.
+// The broker saves its sessions and restarts. Connections break as they do without the tunnel, the clients
+// reconnect, and the lanes are unaffected.
 func TestBrokerRestart(t *testing.T) {
 	sideBySide(t)
 	l := mishapLab{lab: newLab(t, 2)}
@@ -237,8 +237,8 @@ func (c gatedConn) Read(b []byte) (int, error) {
 	return conn.Read(b)
 }
 
-// A subscriber does not read until its window is closed, and for 5 s more. The others on
-// its lane do not wait for it, and it gets all afterwards.
+// A subscriber stops reading until 5 s after its TCP window has closed. It does not block the other flows on
+// its lane, and it receives every message afterwards.
 func TestSlowReader(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 2)
@@ -270,8 +270,8 @@ func TestSlowReader(t *testing.T) {
 	c.finish()
 }
 
-// Every protocol of the checker, each with its broker, goes through one mishap after another,
-// on a link that loses 2 %. At last a subscriber of each hangs up, and resumes its session.
+// Every protocol of the checker survives a series of failures on a link with 2 % loss. Finally, one
+// subscriber per protocol disconnects and resumes its session.
 func TestEveryProtocol(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

@@ -8,19 +8,18 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// narrow is the MTU that a path falls to, of 1500.
+// narrow is the reduced path MTU. The initial one is 1500.
 const narrow = 1300
 
-// A path whose MTU falls while the gateways are connected, as when an uplink gives
-// way to another one: large messages come through all the same, and small ones wait
-// for them once, for as long as it takes to notice.
+// The path MTU drops while the gateways are connected, as after an uplink failover. Large messages still
+// arrive. Small ones are delayed behind them once, until the gateway detects the new MTU.
 func TestPathMTUFalls(t *testing.T) {
 	concurrently(t)
 	for _, c := range []struct {
 		name    string
 		carrier string
 		o       tunnelOptions
-		silent  bool // the router
+		silent  bool // silent stops the router from sending ICMP.
 		fall    func(l *lab)
 	}{
 		{"quic", "quic", tunnelOptions{}, false, (*lab).narrowPath},
@@ -54,8 +53,8 @@ func TestPathMTUFalls(t *testing.T) {
 
 const smallSubscribers, largeSubscribers = 20, 3
 
-// besideLarge measures small messages, and large ones that are sent beside them to
-// other subscribers. 2 s after it begins, fall is called.
+// besideLarge measures concurrent fan-outs of small and large messages to separate subscribers. It calls fall
+// after 2 s.
 func (l *lab) besideLarge(fall func()) (small, large *measurement) {
 	l.t.Helper()
 	const length, trace = 7 * time.Second, 6000
@@ -96,7 +95,7 @@ func (l *lab) router(silent bool) {
 	}
 }
 
-// narrowPath has the router carry smaller packets only from now on.
+// narrowPath lowers the MTU of the router's routes.
 func (l *lab) narrowPath() {
 	l.t.Helper()
 	for _, s := range l.sites[:2] {
@@ -105,7 +104,7 @@ func (l *lab) narrowPath() {
 	}
 }
 
-// narrowDevice makes the gateways' own devices take smaller packets only.
+// narrowDevice lowers the MTU of the gateways' WAN interfaces.
 func (l *lab) narrowDevice() {
 	l.t.Helper()
 	for _, s := range l.sites[:2] {

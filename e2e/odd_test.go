@@ -12,8 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// oddities is what the odd role does: it sends packets that no ordinary client
-// sends, wrong ones among them.
+// oddities configures the odd role, which sends unusual and malformed packets.
 type oddities struct {
 	From, To   netip.Addr
 	From6, To6 netip.Addr
@@ -42,7 +41,7 @@ func sendOdd(a oddities) (sent int, err error) {
 		}
 		sent += 2
 		if i%10 == 9 {
-			time.Sleep(5 * time.Millisecond) // no faster than a device's queue
+			time.Sleep(5 * time.Millisecond) // Do not overflow the TUN interface's queue.
 		}
 	}
 	return sent, nil
@@ -55,9 +54,9 @@ func oddPayload(random *rand.Rand, i int) (protocol byte, b []byte) {
 		return unix.IPPROTO_GRE, append([]byte{0, 0, 8, 0}, noise(random, random.IntN(1400))...)
 	case 1: // for experiments, RFC 3692
 		return 253, noise(random, random.IntN(1400))
-	case 2: // SCTP in name only
+	case 2: // SCTP with random contents
 		return unix.IPPROTO_SCTP, noise(random, 64)
-	case 3, 4: // TCP to the broker in the middle of nothing, the checksum wrong
+	case 3, 4: // TCP to the broker without a connection, and with a bad checksum
 		options := noise(random, random.IntN(11)*4)
 		b = append(noise(random, 20), options...)
 		binary.BigEndian.PutUint16(b, uint16(40000+i%3))
@@ -77,7 +76,7 @@ func oddPayload(random *rand.Rand, i int) (protocol byte, b []byte) {
 		}
 		return unix.IPPROTO_UDP, b
 	}
-	return 59, nil // nothing at all
+	return 59, nil // No Next Header
 }
 
 func oddPacket(random *rand.Rand, i int, from, to netip.Addr) []byte {
@@ -90,7 +89,7 @@ func oddPacket(random *rand.Rand, i int, from, to netip.Addr) []byte {
 	switch i % 5 {
 	case 0:
 		p[6] = 0x40 // do not fragment
-	case 1: // a fragment whose others never come
+	case 1: // a fragment of a datagram that is never completed
 		p[6] = 0x20
 		p[7] = byte(i % 2 * 100)
 	}
@@ -120,8 +119,7 @@ func oddPacket6(random *rand.Rand, i int, from, to netip.Addr) []byte {
 	return p
 }
 
-// connections is what the connect role does: it opens MQTT connections, as many
-// as it is told, and keeps them.
+// connections configures the connect role, which opens Count MQTT connections and keeps them open.
 type connections struct {
 	Broker  netip.AddrPort
 	First   netip.Addr
@@ -129,7 +127,7 @@ type connections struct {
 	Count   int
 }
 
-// connected is its result.
+// connected is the result of the connect role.
 type connected struct {
 	Open int
 	Took time.Duration

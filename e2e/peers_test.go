@@ -14,7 +14,7 @@ import (
 	"sheaf/engine"
 )
 
-// edit replaces texts in a gateway's file, old and new in turn, and has it reloaded.
+// edit applies pairs of old and new text to the gateway's configuration, and reloads it.
 func (g *gateway) edit(replace ...string) {
 	g.t.Helper()
 	text, err := os.ReadFile(g.config)
@@ -30,7 +30,8 @@ func (g *gateway) edit(replace ...string) {
 	eventually(g.t, hangGuard, func() string { return missingUnless(reloads() > before, g.name+" has not reloaded") })
 }
 
-// knock holds whether a SYN comes to a port at which nobody listens: then it is refused.
+// knock checks whether a host is reachable by connecting to a closed port. A refusal proves that the SYN
+// arrived.
 func (n *node) knock(want bool, to netip.Addr) {
 	n.lab.t.Helper()
 	wait := map[bool]string{true: "10", false: "1"}[want]
@@ -40,8 +41,8 @@ func (n *node) knock(want bool, to netip.Addr) {
 	}
 }
 
-// A peer that routes whatever it likes into the tunnel comes to the LAN, and to the
-// gateway's host and other sites only where that is said.
+// Whatever a peer routes into the tunnel, it reaches only the LAN by default. Access to the gateway's host
+// and to other sites requires the reach setting.
 func TestReachOfAPeer(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 3)
@@ -52,7 +53,7 @@ func TestReachOfAPeer(t *testing.T) {
 	gateways[0].edit("allowed = [", fmt.Sprintf("allowed = [%q, %q, ", c.net4, lan))
 	gateways[2].edit("allowed = [", fmt.Sprintf("allowed = [%q, ", a.net4))
 	a.lan.knock(true, b.host4)
-	b.gw.knock(true, a.host4) // the host is a client
+	b.gw.knock(true, a.host4) // The gateway's host can still open connections itself.
 	closed := []netip.Addr{b.own4, b.own6, lan, later, c.host4}
 	for _, to := range closed {
 		a.lan.knock(false, to)
@@ -75,7 +76,7 @@ func TestKeysChangeWhileRunning(t *testing.T) {
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	caller, hub := gateways[0], gateways[1]
 	key := strings.TrimSuffix(hub.config, "toml") + "key"
-	next := strings.Fields(l.command(sheaf(t), "keygen", "--next", key))[0] // the steps follow
+	next := strings.Fields(l.command(sheaf(t), "keygen", "--next", key))[0] // keygen prints instructions after the fingerprint.
 	both := fmt.Sprintf("[%q, %q]", hub.fingerprint, next)
 	caller.edit(`"`+hub.fingerprint+`"`, both)
 	if err := os.Rename(key+".next", key); err != nil {
@@ -86,10 +87,10 @@ func TestKeysChangeWhileRunning(t *testing.T) {
 	l.waitUp(gateways...)
 	l.clients().lan.ping(true, l.broker().host4.String())
 
-	hub.edit(caller.fingerprint, hub.fingerprint) // which is nobody's now
+	hub.edit(caller.fingerprint, hub.fingerprint) // The hub's old fingerprint now matches no key in use.
 	l.clients().lan.ping(false, l.broker().host4.String())
 
-	// The routes that refuse are known by the new key.
+	// The unreachable routes belong to the new key, so sheaf down can find them.
 	hub.terminate()
 	refusing := func() string { return l.broker().gw.run("ip", "route", "show", "proto", "115") }
 	if n := strings.Count(refusing(), l.clients().net4.String()); n != 1 {
@@ -100,8 +101,8 @@ func TestKeysChangeWhileRunning(t *testing.T) {
 	}
 }
 
-// The messages of an honest site are intact while strangers besiege both of the
-// broker's carriers, and while another peer fills every table.
+// An honest site's messages stay intact while unauthenticated clients flood both of the hub's transports, and
+// while another peer fills every table.
 func TestMessagesUnderAttack(t *testing.T) {
 	l := newMishapLab(t, 3)
 	hub, from := l.gateways[1], l.clients()

@@ -10,11 +10,11 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// rabbitmq starts RabbitMQ, which also speaks STOMP. What it writes is in the
-// lab's folder. It is one process, and so is Erlang's port mapper, which it would
-// otherwise start to stay: the test ends both. The lines are more of its configuration.
+// rabbitmq starts RabbitMQ with AMQP, STOMP and the extra configuration lines. Its files are in the lab's
+// directory. The test starts Erlang's port mapper itself, because RabbitMQ would start it as a daemon that
+// outlives the test.
 func (s *site) rabbitmq(lines ...string) *process {
-	const server = "/usr/lib/rabbitmq/bin/rabbitmq-server" // the one in the path becomes another user
+	const server = "/usr/lib/rabbitmq/bin/rabbitmq-server" // The wrapper in PATH would switch users.
 	l := s.lan.lab
 	l.t.Helper()
 	l.program(server, "rabbitmq-server")
@@ -49,7 +49,7 @@ func (s *site) rabbitmq(lines ...string) *process {
 		"RABBITMQ_MNESIA_BASE="+dir+"/mnesia",
 		"RABBITMQ_LOG_BASE="+dir,
 		"RABBITMQ_PID_FILE="+dir+"/pid",
-		"RABBITMQ_ALLOW_INPUT=1", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput", // in the place of the script
+		"RABBITMQ_ALLOW_INPUT=1", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput", // This makes the script exec the server.
 	)
 	start := func(program string, ports ...int) *process {
 		cmd := s.lan.command(program)
@@ -62,7 +62,7 @@ func (s *site) rabbitmq(lines ...string) *process {
 	return start(server, 5672, 61613)
 }
 
-// RabbitMQ, once for both protocols.
+// TestRabbitMQ tests AMQP and STOMP with one instance of RabbitMQ.
 func TestRabbitMQ(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

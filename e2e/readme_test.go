@@ -28,7 +28,7 @@ func followReadme(plant, hub *freshHost) {
 func TestReadmeBill(t *testing.T) {
 	const counted, tolerance = time.Minute, 0.1
 	load := sites.LoadNamed("5x10s")
-	figures, err := results.Read("../docs/data/sites.csv") // Another test holds that the README quotes it.
+	figures, err := results.Read("../docs/data/sites.csv") // Another test checks that the README quotes it.
 	if err != nil {
 		t.Fatal(err)
 	}

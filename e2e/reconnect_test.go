@@ -22,8 +22,8 @@ type reachingWay struct {
 	From   netip.Addr
 }
 
-// firstAnswer starts a new client on the way every 100 ms, and returns how long it takes
-// until the broker has answered one of them.
+// firstAnswer starts a new client on the path w every 100 ms, and returns the time until the broker answers
+// one of them.
 func (l *lab) firstAnswer(w reachingWay) time.Duration {
 	var clients sync.WaitGroup
 	defer clients.Wait()
@@ -52,8 +52,8 @@ func (l *lab) firstAnswer(w reachingWay) time.Duration {
 	return time.Since(begin)
 }
 
-// besides lets plainHost talk to the broker's site past the tunnel, and returns the ways to
-// the broker through it and past it.
+// besides routes plainHost to the broker's site without the tunnel. It returns the tunnelled path and the
+// direct path to the broker.
 func (l *lab) besides() []reachingWay {
 	l.bypass.Do(func() {
 		l.clients().gw.ip(fmt.Sprintf("route add default via %s table 100", l.broker().wan4), fmt.Sprintf("rule add from %s table 100", plainHost))
@@ -76,8 +76,7 @@ func TestLinkReturns(t *testing.T) {
 	l.wantSameConnection()
 }
 
-// dropUDP has a gateway's host drop, or not drop any more, what comes from the WAN
-// over UDP.
+// dropUDP adds or removes a firewall rule that drops UDP from the WAN.
 func (s *site) dropUDP(yes bool) {
 	if !yes {
 		s.gw.run("nft", "delete table inet noudp")
@@ -88,8 +87,8 @@ func (s *site) dropUDP(yes bool) {
 		add rule inet noudp in iifname "wan0" meta l4proto udp drop`)
 }
 
-// UDP is blocked in the middle, and after a while is not any more. TLS takes over,
-// also where only the broker's side has something to send, and QUIC is back soon.
+// When UDP is blocked during a connection, the tunnel falls back to TLS, even if only the broker's side is
+// sending. It returns to QUIC once UDP passes again.
 func TestUDPBlocked(t *testing.T) {
 	concurrently(t)
 	for _, from := range []string{"broker", "clients"} {

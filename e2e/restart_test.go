@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// What a gateway made on its host is gone when it is, but for the routes that refuse
-// its packets from then on; these go with sheaf down.
+// When a gateway exits, only its unreachable routes remain on the host. sheaf down removes those.
 func TestNothingLeftBehind(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

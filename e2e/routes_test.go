@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// What others take from the device comes back, and so does traffic. The log says
-// what it was.
+// The gateway restores its TUN interface's link state, addresses and routes if another program changes them.
+// It logs each repair, and traffic resumes.
 func TestDeviceIsKept(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
@@ -41,7 +41,7 @@ func TestDeviceIsKept(t *testing.T) {
 		t.Errorf("the log tells of %d repairs", n)
 	}
 
-	// What is not the gateway's to mend is told.
+	// The gateway reports another program's conflicting route, but does not remove it.
 	half := halves(b.net4)[1].String()
 	doctor := func() string {
 		out, _ := a.gw.try(sheaf(t), "doctor", "-c", g.config)
@@ -62,7 +62,7 @@ func TestDeviceIsKept(t *testing.T) {
 		t.Errorf("route list:\n%s", out)
 	}
 
-	// A device that is gone is not made again, and the gateway does not stay on without.
+	// If its TUN interface is deleted, the gateway exits instead of recreating it.
 	a.gw.ip("link del sheaf0")
 	eventually(t, hangGuard, func() string { return missingUnless(!g.running(), "the gateway runs on") })
 	if g.err == nil || !strings.Contains(g.log.String(), "removed by another program") {
@@ -70,7 +70,7 @@ func TestDeviceIsKept(t *testing.T) {
 	}
 }
 
-// While no gateway runs its packets do not leave in the clear, unless they may.
+// While the gateway is down, its traffic leaves unencrypted only if the fallback setting allows that.
 func TestFallback(t *testing.T) {
 	concurrently(t)
 	for _, fallback := range []string{"refuse", "route"} {
@@ -78,9 +78,9 @@ func TestFallback(t *testing.T) {
 			sideBySide(t)
 			l := newLab(t, 2)
 			a, b := l.clients(), l.broker()
-			// The host's way to everywhere else, where what leaves is counted.
+			// Add a default route, on whose interface the test counts leaked packets.
 			a.gw.ip("link add clear type veth peer name from-clear netns "+l.wan.ns,
-				"link set clear arp off", "link set clear addrgenmode none") // neither asks nor announces
+				"link set clear arp off", "link set clear addrgenmode none") // Suppress ARP and neighbour discovery.
 			l.wan.ip("link set from-clear addrgenmode none up")
 			a.gw.ip("link set clear up", "route add default dev clear")
 			a.gw.run("ip", "-6", "route", "add", "default", "dev", "clear")
@@ -108,7 +108,7 @@ func TestFallback(t *testing.T) {
 					}
 				}
 			}
-			a.lan.ping(false, "203.0.113.1") // other packets leave as ever
+			a.lan.ping(false, "203.0.113.1") // Other traffic still takes the default route.
 			want := map[string]int{"refuse": 3, "route": 3 + 3 + 2*2*3}[fallback]
 			eventually(t, hangGuard, func() string {
 				return missingUnless(left() >= want, fmt.Sprintf("tcpdump saw %d packets, not %d", left(), want))

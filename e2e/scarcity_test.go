@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The tests here are those of mishap_test.go for what a gateway's own site does to it.
+// These failure tests cover local problems: exhausted resources and a hostile host on the LAN.
 
 // limit sets a soft limit of the running process, until undo.
 func (g *gateway) limit(resource int, to uint64) (undo func()) {
@@ -29,7 +29,7 @@ func (g *gateway) limit(resource int, to uint64) (undo func()) {
 	return func() { l.orFatal(unix.Prlimit(pid, resource, &old, nil)) }
 }
 
-// unmoved has traffic go on during a mishap, of which it is to notice nothing.
+// unmoved runs traffic during a failure, and checks that the traffic is unaffected.
 func (l mishapLab) unmoved(mishap func()) {
 	c := l.check(acknowledged)
 	defer c.close()
@@ -43,14 +43,14 @@ func (l mishapLab) unmoved(mishap func()) {
 	observeTime(l.t, "worst latency", sheaf.Latency.Max, plain.Latency.Max)
 }
 
-// The disk with a gateway's log and configuration is full. No message notices; --save says so
-// and leaves the file as it was; log and --save work again when there is room.
+// Traffic is unaffected when the disk with the gateway's log and configuration is full. --save reports the
+// error and leaves the file intact. Logging and --save work again once there is space.
 func TestFullDisk(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 2)
 	g := l.gateways[0]
 	g.terminate()
-	// The disk is mounted for the gateway alone, and goes with it.
+	// The tmpfs is in the gateway's private mount namespace, and disappears when it exits.
 	disk := filepath.Join(l.dir, "disk")
 	g.process = launch(t, g.name, g.site.gw.command("sh", "-ec",
 		`mkdir "$0"; mount -t tmpfs -o size=256k disk "$0"; cd "$0"; cp -p ../gw1.toml ../gw1.key .; exec "$1" up -c gw1.toml >>log 2>&1`, disk, sheaf(t)))
@@ -77,7 +77,7 @@ func TestFullDisk(t *testing.T) {
 		if files, _ := os.ReadDir(there); read("gw1.toml") != before || len(files) != 4 || !strings.HasSuffix(files[3].Name(), ".subnets") {
 			t.Errorf("--save leaves %v, and\n%s", files, read("gw1.toml"))
 		}
-		l.orFatal(g.cmd.Process.Signal(syscall.SIGHUP)) // which it logs
+		l.orFatal(g.cmd.Process.Signal(syscall.SIGHUP)) // This makes the gateway write to its log.
 		time.Sleep(3 * time.Second)
 		wantNothingLost(t, g)
 	})
@@ -90,8 +90,8 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// The broker's gateway can open nothing for 3 s. Connections that are there do not notice, nor
-// do new ones through a device; [terminate] turns those away. Then all is as before.
+// The broker's gateway runs out of file descriptors for 3 s, and then recovers. Existing connections are
+// unaffected. New ones succeed through a TUN interface, but [terminate] rejects them meanwhile.
 func TestNoDescriptors(t *testing.T) {
 	concurrently(t)
 	for _, end := range []string{"device", "terminate"} {
@@ -100,7 +100,7 @@ func TestNoDescriptors(t *testing.T) {
 			l := mishapLab{lab: newLab(t, 2)}
 			l.broker().mosquitto()
 			o := map[string]tunnelOptions{"terminate": l.terminating()}[end]
-			o.top = `carrier = ["tls"]` // whose lanes take descriptors
+			o.top = `carrier = ["tls"]` // Each lane of this transport needs a descriptor.
 			l.gateways = l.tunnel(o)
 			g := l.gateways[1]
 			publish := func() error {
@@ -109,7 +109,7 @@ func TestNoDescriptors(t *testing.T) {
 			}
 			l.unmoved(func() {
 				undo := g.limit(unix.RLIMIT_NOFILE, 0)
-				// All that wants one: its listeners, a reload, a look at the host's network.
+				// Trigger everything that needs a descriptor: the listeners, a reload and an address change.
 				control, err := net.Dial("unix", g.control)
 				l.orFatal(err)
 				defer control.Close()
@@ -131,7 +131,7 @@ func TestNoDescriptors(t *testing.T) {
 			if !strings.Contains(g.log.String(), "too many open files") {
 				t.Error("the log does not tell")
 			}
-			restart(syscall.SIGTERM, 0, l.gateways[0]) // peers are still let in
+			restart(syscall.SIGTERM, 0, l.gateways[0]) // The listener must still accept peers.
 			l.waitUp(l.gateways...)
 		})
 	}
@@ -143,14 +143,14 @@ func TestNoDescriptors(t *testing.T) {
 var outOfMemory = regexp.MustCompile(`out of memory|cannot allocate memory|pthread_create failed|` +
 	`addr=0x0\n\ngoroutine .*\nruntime\.\(\*spanQueue\)\.tryDrain`)
 
-// A gateway gets no more memory, dies of it, and is started again as a service manager does.
+// Traffic resumes after a gateway runs out of memory, crashes and is restarted.
 func TestNoMemory(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 3)
 	g := l.gateways[0]
 	l.undergo(func() {
 		g.limit(unix.RLIMIT_AS, 0)
-		for i := 0; i < 3000 && g.running(); i++ { // it takes memory for each who asks
+		for i := 0; i < 3000 && g.running(); i++ { // Each control connection allocates memory.
 			if c, err := net.Dial("unix", g.control); err == nil {
 				defer c.Close()
 				c.SetDeadline(time.Now().Add(time.Second))
@@ -168,9 +168,8 @@ func TestNoMemory(t *testing.T) {
 	}, acknowledged)
 }
 
-// spew has the clients' LAN send n packets to the broker's, 4,000 a second at most. Each is
-// of a new flow: a message with a new topic, a SYN, garbage, or a message from an address of
-// the third site.
+// spew sends n packets from the clients' LAN to the broker's, at up to 4,000 per second. Each starts a new
+// flow. It is a message with a new topic, a SYN, garbage, or a message that spoofs the third site's address.
 func (l *lab) spew(n int, to netip.Addr) {
 	var fd int
 	l.orFatal(l.clients().lan.inside(func() (err error) {
@@ -189,7 +188,7 @@ func (l *lab) spew(n int, to netip.Addr) {
 		for at := 0; at < len(p); at += 8 {
 			binary.BigEndian.PutUint64(p[at:], random.Uint64())
 		}
-		copy(p, []byte{0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, unix.IPPROTO_TCP, 0, 0, 10, 1, p[14] | 0x80}) // the kernel completes it
+		copy(p, []byte{0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, unix.IPPROTO_TCP, 0, 0, 10, 1, p[14] | 0x80}) // The kernel fills in the length and checksum.
 		copy(p[16:], to.AsSlice())
 		if i%8 == 0 {
 			p[9] = []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_ICMP, p[20]}[p[21]%4]
@@ -204,14 +203,14 @@ func (l *lab) spew(n int, to netip.Addr) {
 		case 2:
 			p[13] = 3
 		}
-		_ = unix.Sendto(fd, p, 0, &unix.SockaddrInet4{Addr: to.As4()}) // what arrives is counted
+		_ = unix.Sendto(fd, p, 0, &unix.SockaddrInet4{Addr: to.As4()}) // The test counts the packets that arrive.
 	}
 }
 
-// A host floods its gateway. Memory stays within a peer's budget at both ends, no packet from
-// another site's address gets through, and the messages of its neighbours and of others go on.
+// A host floods its gateway. Both gateways stay within the peer's memory budget, and no spoofed packet gets
+// through. Messages from the same site and from other sites keep flowing.
 func TestHostileHost(t *testing.T) {
-	const packets = 50_000 // several times the flows that are remembered
+	const packets = 50_000 // This is several times the size of the flow table.
 	l := newMishapLab(t, 3)
 	to := l.broker().host(60)
 	l.broker().lan.run("nft", fmt.Sprintf(`add table ip seen; add chain ip seen in { type filter hook prerouting priority -300; };

@@ -17,20 +17,20 @@ import (
 	"sheaf/tunnel"
 )
 
-// A siege is what a stranger does to a gateway's port, for two minutes at most.
+// A siege is a flood of unauthenticated connections to a gateway's port. It lasts at most two minutes.
 type siege struct {
 	To      netip.AddrPort
-	First   netip.Addr // of the addresses that it comes from
+	First   netip.Addr // First is the first source address.
 	Sources int
-	Idle    int  // TCP connections that say nothing, made again when they end: 1,000 a second at most
-	Spoofed bool // it sees no answer over QUIC, not even a Retry
-	Garbled bool // its packets of QUIC cannot be decrypted
+	Idle    int  // Idle is the number of silent TCP connections, which reopen at up to 1,000 per second.
+	Spoofed bool // Spoofed ignores all QUIC replies, including Retry.
+	Garbled bool // Garbled corrupts the QUIC packets, so that decryption fails.
 }
 
-// siegeRate is how many handshakes of QUIC a siege without Idle begins in a second.
+// siegeRate is the number of QUIC handshakes per second if Idle is zero.
 const siegeRate = 400
 
-// besiege returns how many calls it has made in a second.
+// besiege runs a siege and returns its rate of connection attempts per second.
 func besiege(s siege) (float64, error) {
 	begin := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*hangGuard)
@@ -56,13 +56,13 @@ func besiege(s siege) (float64, error) {
 			}
 		}
 	}()
-	time.Sleep(time.Second) // every place is taken
+	time.Sleep(time.Second) // Let the flood fill all handshake slots.
 	sayReady()
 	untilTold()
 	return float64(calls.Load()) / time.Since(begin).Seconds(), nil
 }
 
-// A deaf socket hears nothing but a Retry, so that its handshake is never finished.
+// A deaf socket drops all incoming packets except Retry, so its handshake never completes.
 type deaf struct {
 	net.PacketConn
 	*siege
@@ -93,7 +93,7 @@ func (d deaf) WriteTo(b []byte, to net.Addr) (int, error) {
 	return d.PacketConn.WriteTo(b, to)
 }
 
-// firstCalls are those of peers that have never been connected, 50 in a second.
+// firstCalls describes peers that connect for the first time, at a rate of 50 per second.
 type firstCalls struct {
 	Endpoint, Fingerprint string
 	Calls                 []firstCall
@@ -105,8 +105,8 @@ type firstCall struct {
 	Carriers []tunnel.Carrier
 }
 
-// callFirst returns how long it took each until the gateway spoke on a lane, or
-// hangGuard if it did not.
+// callFirst returns each peer's time until the gateway first sent data on a lane, or hangGuard if it never
+// did.
 func callFirst(a firstCalls) ([]time.Duration, error) {
 	f, err := tunnel.ParseFingerprint(a.Fingerprint)
 	if err != nil {
@@ -145,7 +145,7 @@ func callFirst(a firstCalls) ([]time.Duration, error) {
 	return took, nil
 }
 
-// callingFrom is the host's network for a tunnel that only calls, from one address.
+// callingFrom is a tunnel.Network that only dials, from a fixed source address.
 type callingFrom struct {
 	tunnel.Network
 	addr netip.Addr

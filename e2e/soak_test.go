@@ -19,12 +19,12 @@ import (
 	"sheaf/engine"
 )
 
-// A long life, of two minutes or of E2E_SOAK. Round after round clients come and go, new
-// flows evict others from full tables, routes are changed, files are reloaded, and a third
-// gateway is killed. Clients that stay miss nothing, the lanes between the first two
-// gateways stay in their first epoch, and what these hold is flat.
+// TestSoak runs for two minutes, or for E2E_SOAK. Each round connects and disconnects clients, overflows the
+// flow tables, changes routes, reloads the configuration and kills a third gateway. Long-lived clients must
+// lose no message. The first two gateways must keep their lanes in the first epoch, and their resource use
+// must not grow.
 func TestSoak(t *testing.T) {
-	concurrently(t) // at once, since most others end before it
+	concurrently(t) // This long test starts first.
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("E2E_SOAK"), "2m"))
 	if err != nil || length < time.Minute {
 		t.Fatal("E2E_SOAK: expected a duration of 1m or more")
@@ -33,7 +33,7 @@ func TestSoak(t *testing.T) {
 	l.broker().mosquitto()
 	l.gateways = l.configure(tunnelOptions{offload: true, top: fmt.Sprintf("metrics = %q\nmemory.peer = %d", soakMetrics, 24<<20)}) // the smallest tables
 	for _, g := range l.gateways {
-		g.env = []string{"GOGC=10"} // so that the heap is what is held, and little garbage
+		g.env = []string{"GOGC=10"} // Frequent collection keeps the heap close to the live data.
 		g.start()
 	}
 	l.waitUp(l.gateways...)
@@ -70,7 +70,7 @@ func TestSoak(t *testing.T) {
 		restart(syscall.SIGKILL, 0, killed)
 		l.moved(time.Now(), third, passing)
 		wantFaultless(t, passing.Finish(time.Minute))
-		_ = passing.Close() // what is left at the broker goes with the lab
+		_ = passing.Close() // Errors are harmless: the broker is removed with the lab.
 		<-next
 		for i, g := range lasting {
 			held[i].sample(g)
@@ -99,8 +99,8 @@ func TestSoak(t *testing.T) {
 	}
 }
 
-// flowMaker returns a function that makes n flows each way on the lane of messages, as
-// cheaply as can be: a datagram to MQTT's port, and its echo.
+// flowMaker returns a function that creates n flows in each direction on the message lane. To keep this
+// cheap, each flow is one UDP datagram to the MQTT port, or its echo.
 func (l *lab) flowMaker() func(n int) {
 	listen := func(n *node, at *net.UDPAddr) (conn *net.UDPConn) {
 		if err := n.inside(func() (err error) {
@@ -125,20 +125,20 @@ func (l *lab) flowMaker() func(n int) {
 	}()
 	return func(n int) {
 		conn := ipv4.NewPacketConn(listen(l.clients().lan, nil))
-		defer time.AfterFunc(5*time.Second, func() { conn.Close() }) // behind the echoes
+		defer time.AfterFunc(5*time.Second, func() { conn.Close() }) // Keep the socket open for the echoes.
 		for i := range n {
 			if _, err := conn.WriteTo([]byte("new"), &ipv4.ControlMessage{Src: l.clients().host(i).AsSlice()}, to); err != nil {
 				l.t.Fatal(err)
 			}
 			if i%100 == 0 {
-				time.Sleep(20 * time.Millisecond) // the echo's socket holds few
+				time.Sleep(20 * time.Millisecond) // Do not overflow the echo server's receive buffer.
 			}
 		}
 	}
 }
 
-// changeRoutes gives the gateway another subnet behind a peer by its control socket, and
-// takes it away again; then the same by its file and SIGHUP.
+// changeRoutes adds and removes a peer's subnet, first through the control socket and then through the
+// configuration file and SIGHUP.
 func (g *gateway) changeRoutes(peer *site, round int) {
 	t := g.t
 	subnet := netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/24", 100+peer.number, round%256))
@@ -164,7 +164,7 @@ func (g *gateway) changeRoutes(peer *site, round int) {
 // soakMetrics is where each gateway has its metrics.
 var soakMetrics = netip.MustParseAddrPort("127.0.0.1:9474")
 
-// A flatness is how much a metric may grow: by a part of itself, and by so much more.
+// A flatness limits a metric's growth to a fraction (part) plus a constant (more).
 type flatness struct {
 	metric     string
 	part, more float64
@@ -177,8 +177,8 @@ var flat = []flatness{
 	{"process_open_fds", 0, 2},
 }
 
-// growth compares the second quarter of some samples with the last, by their medians. In the
-// first, buffers grow to their size.
+// growth compares the medians of the second and last quarters of the samples. The first quarter is a warm-up
+// in which buffers grow.
 func (f flatness) growth(samples []float64) (early, late float64, grew bool) {
 	quarter := len(samples) / 4
 	median := func(s []float64) float64 { return slices.Sorted(slices.Values(s))[len(s)/2] }
@@ -186,7 +186,7 @@ func (f flatness) growth(samples []float64) (early, late float64, grew bool) {
 	return early, late, late > early*(1+f.part)+f.more
 }
 
-// One goroutine that is left behind in each round shows in the shortest soak.
+// Even the shortest soak detects a leak of one goroutine per round.
 func TestFlatness(t *testing.T) {
 	for want, samples := range map[bool][]float64{
 		true:  {30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41},
@@ -198,10 +198,10 @@ func TestFlatness(t *testing.T) {
 	}
 }
 
-// gauges are samples of the metrics that are to be flat, by name.
+// gauges holds the samples of each metric that must not grow.
 type gauges map[string][]float64
 
-// sample adds what a gateway says now.
+// sample scrapes the gateway's metrics and appends their values.
 func (s gauges) sample(g *gateway) {
 	client := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{
 		DialContext: g.site.gw.dial(soakMetrics.Addr()), DisableKeepAlives: true, DisableCompression: true,
@@ -211,7 +211,7 @@ func (s gauges) sample(g *gateway) {
 		g.t.Fatal(err)
 	}
 	defer answer.Body.Close()
-	text, _ := io.ReadAll(answer.Body) // what is missing is told below
+	text, _ := io.ReadAll(answer.Body) // A short read is reported below as a missing metric.
 	for _, f := range flat {
 		var v float64
 		_, rest, _ := strings.Cut(string(text), "\n"+f.metric+" ")

@@ -105,7 +105,7 @@ func TestSplitKeepalivesAndWills(t *testing.T) {
 	}
 }
 
-// When the link fails, the gateways stop standing in for each other, so both hosts notice.
+// When the link fails, the gateways stop handling keepalives locally, so client and broker both notice.
 func TestSplitLinkFails(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2).split(tunnelOptions{offload: true}, `heartbeat = "6s"`)
@@ -169,7 +169,7 @@ func (l *splitLab) holdBothWays(payloads []string) (device, observer *pahoClient
 	device.subscribe("down")
 	device.publish("up", 1, "confirmed")
 	observer.want("confirmed")
-	time.Sleep(3 * time.Second) // The last acknowledgements would take the messages along.
+	time.Sleep(3 * time.Second) // Let the last acknowledgements pass, because they would flush the messages.
 	device.publish("up", 0, payloads...)
 	observer.publish("down", 0, payloads...)
 	time.Sleep(2 * time.Second) // Without the window they would arrive meanwhile.
@@ -182,7 +182,7 @@ func (l *splitLab) holdBothWays(payloads []string) (device, observer *pahoClient
 // longWindow holds QoS 0 messages for longer than any test runs.
 const longWindow = "window = '15m'\nheartbeat = '15m'\nurgent = 'alarm/#'"
 
-// An urgent message leaves at once, and takes along what waited before it.
+// An urgent message is sent at once, and flushes the messages that were queued before it.
 func TestSplitUrgent(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2).split(tunnelOptions{offload: true}, longWindow)
@@ -193,7 +193,7 @@ func TestSplitUrgent(t *testing.T) {
 	observer.want(append(waiting, "fire")...)
 }
 
-// After a crash, hosts that only listen are reset, even if connection tracking lies before them.
+// After a crash, hosts that only receive get a TCP reset, even through a stateful firewall or NAT.
 func TestSplitResetPassesFirewall(t *testing.T) {
 	concurrently(t)
 	const firewall = "table inet f { chain c { type filter hook forward priority 0; ct state invalid drop; }; }"

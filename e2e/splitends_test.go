@@ -17,8 +17,8 @@ import (
 	"sheaf/engine/status"
 )
 
-// TCP keeps its meaning between every kind of end: a TUN interface over IPv4 and IPv6, a forward at
-// the site, and [terminate] at the hub.
+// Split mode preserves TCP semantics for every kind of endpoint: a TUN interface over IPv4 and IPv6, a
+// forward at the site, and [terminate] at the hub.
 func TestSplitEnds(t *testing.T) {
 	concurrently(t)
 	for _, c := range []struct {

@@ -12,16 +12,15 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// storming is what the storm role does: so many MQTT clients on each way, which
-// ping every 2 s, give up what does not answer within 5 s, and connect anew after a
-// pause that doubles from half a second to 2 s, as common libraries do.
+// storming configures the storm role. Its MQTT clients behave like common libraries: they ping every 2 s,
+// time out after 5 s, and reconnect with exponential backoff from 0.5 s to 2 s.
 type storming struct {
 	Ways    []reachingWay
-	Clients int // on each
+	Clients int // Clients is the number of clients per path.
 }
 
-// stormed is its result: when each client of each way was connected last; zero for
-// one that is not.
+// stormed is the result of the storm role. It holds the time of the latest connection for each path and
+// client, or zero if the client is disconnected.
 type stormed [][]time.Time
 
 const (
@@ -32,7 +31,7 @@ const (
 func storm(a storming) (*stormed, error) {
 	s := make(stormed, len(a.Ways))
 	var mu sync.Mutex
-	var first sync.WaitGroup // until each was connected once
+	var first sync.WaitGroup // first waits for every client's first connection.
 	for i, w := range a.Ways {
 		s[i] = make([]time.Time, a.Clients)
 		first.Add(a.Clients)
@@ -64,7 +63,8 @@ func storm(a storming) (*stormed, error) {
 	}
 }
 
-// stormClient connects for ever, and says since when it is.
+// stormClient reconnects forever. It calls note with the time of each connection, and with zero when that
+// ends.
 func stormClient(w reachingWay, id string, note func(time.Time)) {
 	random := randomFor(id)
 	for pause := stormPing / 4; ; pause = min(2*pause, stormPing) {
@@ -81,8 +81,8 @@ func stormClient(w reachingWay, id string, note func(time.Time)) {
 	}
 }
 
-// stormSession is connected for as long as the broker answers, and reports whether
-// it was at all.
+// stormSession runs an MQTT session until the broker stops answering. It reports whether the session was
+// established.
 func stormSession(c net.Conn, id string, up func()) bool {
 	ask := func(request []byte, answer int) error {
 		_ = c.SetDeadline(time.Now().Add(stormAnswer))
@@ -104,11 +104,9 @@ func stormSession(c net.Conn, id string, up func()) bool {
 	}
 }
 
-// A thousand clients come back after a blackout, and
-// as many go past it, at the same time. It lasts for several of their attempts, so
-// that each is anywhere between two of them: past the tunnel they wait for an
-// answer, and in front of it, where they are told at once that there is no way, for
-// their next attempt.
+// After an outage, 1,000 clients reconnect through the tunnel and another 1,000 without it. The outage spans
+// several attempts, so it ends at a random point in each client's cycle. A client is then waiting for a reply
+// or, if the gateway has reported the broker unreachable, for its next attempt.
 func TestReconnectStorm(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

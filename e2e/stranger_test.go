@@ -13,16 +13,16 @@ import (
 	"sheaf/tunnel"
 )
 
-// A stranger holds idle TCP connections, or begins 400 handshakes of QUIC a second. 60
-// peers over that carrier, 50 ms away, get through at their first call ever: from
-// addresses that the gateway has not seen, or from the stranger's.
+// An unauthenticated client holds idle TCP connections or starts 400 QUIC handshakes per second. 60 new peers
+// on the same transport, with an RTT of 50 ms, still connect at the first attempt. They use addresses that
+// the gateway has not seen, or share the attacker's.
 func TestStrangers(t *testing.T) {
 	const tries = 60
-	const natShare = 16 + tries - 1 // An address gets one more place for each further peer there.
+	const natShare = 16 + tries - 1 // An address gets one more handshake slot per additional peer.
 	l := newLab(t, 2)
 	near, far := l.broker(), l.clients()
 	keys, tables := l.morePeers(tries)
-	noDevice := fmt.Sprintf("[terminate]\nprefixes = [%q]\n", near.net4) // the LANs are outside here
+	noDevice := fmt.Sprintf("[terminate]\nprefixes = [%q]\n", near.net4) // The LANs are outside the tunnel in this test.
 	g := l.configure(tunnelOptions{ports: map[*site]string{near: noDevice}, tables: map[*site]string{near: tables}})[1]
 	l.plainRoutes(true)
 	defer l.relay(wire{Delay: 25 * time.Millisecond})()
@@ -31,7 +31,7 @@ func TestStrangers(t *testing.T) {
 		name string
 		at   *site
 		siege
-		most int // half open
+		most int // most is the limit for half-open connections.
 	}{
 		{"TCP, one address", near, siege{To: to4, First: near.host4, Sources: 1, Idle: 136}, 16},
 		{"TCP, one IPv6 network", near, siege{To: to6, First: near.host6, Sources: 200, Idle: 136}, 16},
@@ -55,7 +55,7 @@ func TestStrangers(t *testing.T) {
 			if c.at == far {
 				call.From = addressAfter(c.First, i%c.Sources)
 			}
-			if c.Garbled { // what the manual promises then needs both
+			if c.Garbled { // The manual's guarantee for this attack requires both transports.
 				call.Carriers = tunnel.DefaultCarriers
 			}
 			calls.Calls = append(calls.Calls, call)
@@ -91,7 +91,7 @@ func TestStrangers(t *testing.T) {
 			if grown > 64 || lines > 3 {
 				t.Errorf("%d MiB more, %d lines in the log", grown, lines)
 			}
-			const peers = 8 // calls that they have given up, and the gateway not yet
+			const peers = 8 // Allow for attempts that peers have abandoned and the gateway has not yet expired.
 			if n.HalfOpen > c.most+peers {
 				t.Errorf("too many half-open connections: %+v", n)
 			}
@@ -99,7 +99,7 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// morePeers makes the key files of n peers that call, and their tables.
+// morePeers creates key files and configuration tables for n initiating peers.
 func (l *lab) morePeers(n int) (keys []string, tables string) {
 	for i := range n {
 		path := filepath.Join(l.dir, fmt.Sprintf("peer%d.key", i))

@@ -11,8 +11,7 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// connects is what the time-connects role does: clients that connect and leave,
-// one after the other.
+// connects configures the time-connects role, whose clients connect and disconnect one at a time.
 type connects struct {
 	Broker netip.AddrPort
 	From   netip.Addr

@@ -14,11 +14,11 @@ import (
 	"sheaf/tunnel"
 )
 
-// A stranger is a gateway of another version of the wire: the tunnel is today's,
-// what its Hello says is not.
+// A stranger simulates a gateway with another wire version. It uses the current transport, but announces that
+// version in its Hello.
 type stranger struct {
-	Key, Peer string // a path; a fingerprint
-	Listen    string // or
+	Key, Peer string // These are the key's path and the peer's fingerprint.
+	Listen    string // Either Listen or Endpoint is set.
 	Endpoint  string
 	Version   uint8
 }
@@ -34,8 +34,7 @@ func impersonate(path, fingerprint, endpoint string) (tunnel.Key, []tunnel.PeerC
 	return key, []tunnel.PeerConfig{{Name: "peer", Fingerprints: prints, Endpoint: endpoint}}, err
 }
 
-// beStrange says its Hello on every lane, and declines it, as a gateway of that version
-// does.
+// beStrange sends its Hello on every lane and then rejects the lane, as a gateway of that version would.
 func beStrange(a stranger) (any, error) {
 	key, peers, err := impersonate(a.Key, a.Peer, a.Endpoint)
 	if err != nil {
@@ -70,13 +69,12 @@ func beStrange(a stranger) (any, error) {
 	return nil, nil
 }
 
-// A peer of another version: hosts are told that there is no way, and the operator
-// by the log, status and doctor which end is to be upgraded. Once it is, all is
-// well.
+// With a peer of an incompatible version, hosts get unreachable errors. The log, status and doctor say which
+// gateway to upgrade, and the tunnel works after the upgrade.
 func TestVersions(t *testing.T) {
 	sideBySide(t)
 	for _, test := range []struct {
-		strange int // which of the two
+		strange int // strange is the index of the incompatible gateway.
 		version uint8
 		fix     string
 	}{{1, format.Version + 1, "upgrade sheaf on this host"}, {0, format.MinVersion - 1, "upgrade sheaf on the peer"}} {
@@ -120,8 +118,8 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// One end is a version behind for a while, as when two are upgraded one after the other:
-// connections wait, and go on when the versions agree again.
+// One gateway temporarily runs an incompatible older version, as in a rolling upgrade. Connections stall, and
+// resume once the versions are compatible again.
 func TestVersionsInTraffic(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 3)

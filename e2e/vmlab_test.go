@@ -11,16 +11,15 @@ import (
 	"sheaf/e2e/order"
 )
 
-// A hypervisor is a lab in which the gateway of the first site is a hypervisor's: guests
-// are its clients, each with a NIC at a port of each kind, and it has neither a device nor
-// root. Beside them each guest has a NIC behind the gateway of the third site, which has a
-// device: what the ports are compared with.
+// A hypervisor is a lab whose first gateway serves virtual machines, without a TUN interface or root.
+// Each guest has one NIC per kind of port. As a baseline, it also has a NIC behind the third site's
+// gateway, which uses a TUN interface.
 //
 //	guest 1, 2, 3 --- ports ----- gw1 ---+--- gw2 ---- broker
 //	              --- TAP, vms -- gw3 ---+
 //
 //	kind K, guest G    52:54:00:01:K:G, 10.1.0.K*10+G, fd00:1::K*10+G
-//	behind the device  52:54:00:01:09:G, 10.3.200.G, fd00:3::200:G
+//	TUN baseline       52:54:00:01:09:G, 10.3.200.G, fd00:3::200:G
 type hypervisor struct {
 	*lab
 	outer    *testing.T // outer is the parent test, while lab.t is the running subtest.

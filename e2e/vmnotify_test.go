@@ -16,7 +16,7 @@ import (
 	"sheaf/e2e/order"
 )
 
-// together has all guests do something at once, and fails the test with what one could not.
+// together runs f for all guests concurrently, and fails the test on any error.
 func (h *hypervisor) together(f func(number int, g *guest) error) {
 	h.t.Helper()
 	var all sync.WaitGroup
@@ -32,22 +32,23 @@ func (h *hypervisor) together(f func(number int, g *guest) error) {
 	}
 }
 
-// use has all guests use their NIC of a kind.
+// use switches all guests to their NIC of the given kind.
 func (h *hypervisor) use(k kind) {
 	h.t.Helper()
 	h.together(func(number int, g *guest) error { return g.try("net", seat{1, number}.net(k), nil) })
 }
 
-// A conversation is of guests that publish readings and are notified of those of all.
+// A conversation is an MQTT exchange in which each guest publishes readings and subscribes to those of all
+// guests.
 type conversation struct {
 	h      *hypervisor
 	broker netip.AddrPort
-	topic  string // less the last level
+	topic  string // topic is the prefix of each guest's topic.
 	qos    byte
-	sent   int // by each guest
+	sent   int // sent counts the messages per guest.
 }
 
-// converse connects a client in each guest; its IPv6 is used where QoS is 1.
+// converse connects a client in each guest. The clients use IPv6 at QoS 1, and IPv4 otherwise.
 func (h *hypervisor) converse(topic string, qos byte) *conversation {
 	h.t.Helper()
 	host := h.broker().host4
@@ -68,8 +69,7 @@ func (c *conversation) connect() {
 
 func (c *conversation) client(number int) string { return fmt.Sprintf("%s-%d", c.topic, number) }
 
-// publish has all guests publish, a message in every such time each, and the guests one
-// after the other.
+// publish makes each guest publish count messages at the given interval, with staggered start times.
 func (c *conversation) publish(count int, every time.Duration) {
 	c.h.t.Helper()
 	c.h.together(func(number int, g *guest) error {
@@ -79,12 +79,11 @@ func (c *conversation) publish(count int, every time.Duration) {
 	c.sent += count
 }
 
-// brisk is how often a guest publishes where no bytes are counted.
+// brisk is the publishing interval for tests that do not count bytes.
 const brisk = 50 * time.Millisecond
 
-// settled waits until all that was published came to all, then fails the test unless it
-// came once, in order, and over connections that never broke. It returns how long the
-// guests' own messages took.
+// settled waits until every guest has received every message. It fails the test on duplicates, reordering or
+// a broken connection, and returns the latency of each guest's own messages.
 func (c *conversation) settled() []order.Quantiles {
 	t := c.h.t
 	t.Helper()
@@ -128,23 +127,22 @@ func (c *conversation) end() {
 	})
 }
 
-// Where bytes are counted each guest publishes so many messages, so far apart that all which
-// comes of one, delayed acknowledgements too (40 ms in Linux), has gone before the next: what
-// coincides, and so takes fewer packets, would be a matter of how fast the guests are.
+// These are the message count and interval for tests that count bytes. The interval lets each exchange finish
+// before the next, including delayed ACKs (40 ms in Linux). Otherwise the amount of batching would depend on
+// the guests' speed.
 const (
 	messages = 24
 	slow     = 250 * time.Millisecond
 )
 
-// notify has the guests converse over their NICs of a kind, and returns the WAN's bytes for
-// each delivered message.
+// notify runs a conversation over one kind of NIC, and returns the WAN bytes per delivered message.
 func (h *hypervisor) notify(k kind, qos byte) float64 {
 	t := h.t
 	t.Helper()
 	h.use(k)
 	h.talks++
 	c := h.converse(fmt.Sprintf("%s-%d-%d", k.name, qos, h.talks), qos)
-	c.publish(2, brisk) // which acquaints the gateways with the topics
+	c.publish(2, brisk) // Let the gateways learn the topics.
 	c.settled()
 	s := h.host.site
 	if k == device {
@@ -167,8 +165,8 @@ func (h *hypervisor) notify(k kind, qos byte) float64 {
 	return bytes
 }
 
-// TestGuests is about virtual machines at ports of each kind, whose gateway has neither
-// a device nor root. The guests are booted once, since that takes longer than most else.
+// TestGuests tests every kind of VM port on a gateway without a TUN interface or root. The subtests share the
+// guests, because booting is slow.
 func TestGuests(t *testing.T) {
 	concurrently(t) // It takes longer than any other test.
 	h := newHypervisor(t)
@@ -194,8 +192,8 @@ func TestGuests(t *testing.T) {
 	reportGateways(t, h.gateways...)
 }
 
-// A message is delivered once to each guest, and takes at most 5 % more bytes on the link
-// than the same guests need behind a gateway with a device.
+// Each guest receives each message once. The link bytes are at most 5 % above those of the same guests behind
+// a TUN interface.
 func (h *hypervisor) compareWithDevice(k kind, qos byte) {
 	h.t.Helper()
 	if _, measured := h.behind[qos]; !measured {
@@ -204,7 +202,7 @@ func (h *hypervisor) compareWithDevice(k kind, qos byte) {
 	wantBytes(h.t, "a port against a TUN interface", h.notify(k, qos), h.behind[qos], 1.05*h.behind[qos])
 }
 
-// wantNobody fails the test if the hypervisor's gateway is root or has a device.
+// wantNobody fails the test if the hypervisor's gateway has privileges or a TUN interface.
 func (h *hypervisor) wantNobody() {
 	h.t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.host.cmd.Process.Pid))
@@ -221,9 +219,8 @@ func (h *hypervisor) wantNobody() {
 	}
 }
 
-// wantOnlyCarrier fails the test if a packet of a guest was on an interface of the
-// hypervisor's namespace, or anything but the carrier and what hosts of a link tell one
-// another.
+// wantOnlyCarrier checks that no guest packet appeared on the host's interfaces. Only the tunnel's transport,
+// the gateway's DNS queries and link-local multicast are allowed.
 func (h *hypervisor) wantOnlyCarrier(c *capture) {
 	t := h.t
 	t.Helper()
@@ -247,9 +244,9 @@ func (h *hypervisor) wantOnlyCarrier(c *capture) {
 		switch {
 		case f.protocol == syscall.IPPROTO_UDP && slices.Contains(outside, f.src) && slices.Contains(outside, f.dst) && (f.sport == 4747 || f.dport == 4747):
 			carrier++
-		case f.protocol == syscall.IPPROTO_ICMP && f.src == outside[0] && f.dst == outside[1]: // of the carrier, while no gateway runs
+		case f.protocol == syscall.IPPROTO_ICMP && f.src == outside[0] && f.dst == outside[1]: // The host sends ICMP errors while the gateway is down.
 		case f.src == beside.At.Addr() && f.dst == beside.At.Addr(): // the gateway's own queries to the host's resolver
-		case f.dst.IsLinkLocalMulticast(): // neighbours, and who listens to which group
+		case f.dst.IsLinkLocalMulticast(): // This is neighbour discovery or MLD.
 		default:
 			t.Errorf("%v", f)
 		}

@@ -10,7 +10,7 @@ import (
 	"sheaf/e2e/order"
 )
 
-// sink is what the sink role does: it counts the datagrams that come to an address.
+// sink configures the sink role, which counts the UDP datagrams that arrive at an address.
 type sink struct{ At netip.AddrPort }
 
 func countDatagrams(a sink) (int, error) {
@@ -36,19 +36,18 @@ func countDatagrams(a sink) (int, error) {
 	return <-got, nil
 }
 
-// A pace is what a guest's NIC bears.
+// A pace holds the measured packet rate and latency of a guest's NIC.
 type pace struct {
 	perSecond float64 // frames of 162 bytes from the guest
-	arrived   int     // of paced
+	arrived   int     // arrived counts the flood's datagrams that were received.
 	echo      order.Quantiles
 }
 
 // paced is how many datagrams a flood has.
 const paced = 30000
 
-// How many frames a second a guest sends, to the gateway by each kind of port and to the
-// emulator's own user-mode network. Under emulation most of what a frame takes is the
-// guest's.
+// TestGuestPace measures a guest's frame rate over each kind of port and over QEMU's user-mode network. Under
+// emulation, the guest itself accounts for most of the cost per frame.
 func TestGuestPace(t *testing.T) {
 	l := newLab(t, 2)
 	gateways := l.configure(tunnelOptions{ports: map[*site]string{l.clients(): l.guestTables(1, 1, "")}})

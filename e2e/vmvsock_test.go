@@ -13,9 +13,8 @@ import (
 	"sheaf/engine"
 )
 
-// A vsockLab is a lab in which the gateway of the first site is a hypervisor's, and its
-// guests have no NIC: two that are clients of the broker behind the second site's gateway,
-// and one in which a broker runs. It has neither a device nor an address of the guests.
+// A vsockLab is a lab whose first gateway serves three guests over vsock, without a TUN interface or a
+// guest network. Two guests are clients of the second site's broker, and the third runs a broker.
 //
 //	meter-1, meter-2 --- vsock:1883 ---------- gw1 ------- gw2 ---- broker
 //	broker ------------- vsock:broker:1883 --+                 ---- mosquitto_pub, mosquitto_sub
@@ -25,8 +24,8 @@ type vsockLab struct {
 	guests map[string]*guest
 }
 
-// sockets are the guests, by the names of their ports: CID, and the address that each has
-// at the other end. They lie in what the other gateway allows.
+// sockets lists each guest's port name, CID and source address in the tunnel. The other gateway's allowed
+// list covers these addresses.
 var sockets = []struct {
 	name    string
 	cid     int
@@ -70,8 +69,8 @@ func newVsockLab(t *testing.T) *vsockLab {
 
 func (l *vsockLab) path(name string) string { return filepath.Join(l.dir, "vsock-"+name) }
 
-// powerOn starts a guest with a socket device and no NIC. QEMU 7.2 ends where the back end
-// of this device is not there yet, and has no reconnection for it.
+// powerOn starts a guest with a vsock device and no NIC. The gateway must be running, because QEMU 7.2 exits
+// if the device's backend is absent, and cannot reconnect to it.
 func (l *vsockLab) powerOn(name string) *guest {
 	l.t.Helper()
 	g := l.host.site.gw.powerOn(machine{name: name, broker: name == "broker", args: []string{
@@ -93,9 +92,9 @@ func (l *vsockLab) port(name string) engine.PortStatus {
 	return engine.PortStatus{}
 }
 
-// Guests without a NIC publish and are notified through the tunnel, each message once, by an
-// address of its own; one that is killed leaves the other's connection as it is, and
-// connects again when it is back. A broker in a guest is reached from the other end.
+// Guests without a NIC publish and subscribe over vsock, each with its own source address, and receive each
+// message once. A killed guest does not disturb the other, and reconnects after its restart. The remote site
+// can reach a broker in a guest.
 func TestVsockGuests(t *testing.T) {
 	sideBySide(t)
 	l := newVsockLab(t)
@@ -164,8 +163,8 @@ func (l *vsockLab) publishAll(names []string, first, count int) {
 	}
 }
 
-// wantReceived waits until guests have got what was published, and fails the test unless each
-// got all of it once, by a connection that never broke.
+// wantReceived waits for the published messages, and checks that each guest received each one once over an
+// unbroken connection.
 func (l *vsockLab) wantReceived(names []string, want map[string]order.Sequence) {
 	l.t.Helper()
 	for _, name := range names {
@@ -188,8 +187,8 @@ func (l *vsockLab) wantReceived(names []string, want map[string]order.Sequence) 
 	}
 }
 
-// wantSources fails the test unless the broker has a connection from the address of each
-// meter, and the status one stream.
+// wantSources checks that the broker sees each meter's own address, and that status shows one stream per
+// meter.
 func (l *vsockLab) wantSources() {
 	l.t.Helper()
 	connected := l.broker().lan.run("ss", "-Htn", "state", "established", "sport", "=", ":1883")
@@ -203,8 +202,7 @@ func (l *vsockLab) wantSources() {
 	}
 }
 
-// brokerInGuest has clients at the other end's broker host publish to and be notified by the
-// broker in a guest.
+// brokerInGuest checks that clients at the remote site can publish and subscribe at the broker in a guest.
 func (l *vsockLab) brokerInGuest() {
 	l.t.Helper()
 	g := l.guests["broker"]

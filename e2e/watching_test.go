@@ -102,7 +102,7 @@ func testDashboard(t *testing.T, detail string) {
 	for _, p := range panels {
 		for _, q := range p.Targets {
 			for _, label := range regexp.MustCompile(`\{\{(\w+)\}\}`).FindAllStringSubmatch(q.LegendFormat, -1) {
-				q.Expr = fmt.Sprintf("(%s) unless on (%s) vector(1)", q.Expr, label[1]) // those that have it
+				q.Expr = fmt.Sprintf("(%s) unless on (%s) vector(1)", q.Expr, label[1]) // Keep only series that have the label.
 			}
 			test = fmt.Appendf(test, "  - {expr: %q, eval_time: 5m, exp_samples: [{labels: '{}', value: 1}]}\n", "group("+q.Expr+")")
 		}

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// MQTT as browsers speak it. The masks of what clients send are random, four
-// bytes for each acknowledgement.
+// TestWebSocket tests MQTT over WebSocket. Each client frame has a random mask, which adds four
+// incompressible bytes to each acknowledgement.
 func TestWebSocket(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)

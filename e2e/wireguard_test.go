@@ -20,8 +20,8 @@ var wireguardProgram = sync.OnceValues(func() (string, error) {
 	return strings.TrimSpace(out), err
 })
 
-// wireguard joins the first two sites by wireguard-go, what the tunnel is compared with, until
-// its processes end. The clients' end has the keepalive that wg(8) advises behind NAT, 25 s.
+// wireguard connects the first two sites with wireguard-go as a baseline, until the returned processes exit.
+// The clients' end uses the 25 s keepalive that wg(8) recommends behind NAT.
 func (l *lab) wireguard() []*process {
 	t := l.t
 	t.Helper()

@@ -18,7 +18,7 @@ func boot() error {
 			faults = append(faults, fmt.Errorf("mount %s: %w", m.at, err))
 		}
 	}
-	modules, _ := filepath.Glob("/modules/*.ko") // sorted, and numbered
+	modules, _ := filepath.Glob("/modules/*.ko") // The file names are numbered in load order.
 	for _, path := range modules {
 		if err := loadModule(path); err != nil {
 			faults = append(faults, fmt.Errorf("%s: %w", path, err))

@@ -1,6 +1,5 @@
-// Guest is the first and only program of a virtual machine that a test boots: it mounts
-// what it needs, loads the kernel's modules in the order of /modules, and does what package
-// order describes, told by the second serial port.
+// Guest is the init process of the tests' virtual machines. It mounts the kernel's file systems and loads the
+// modules in /modules. It then serves the requests of package order on the second serial port.
 package main
 
 import (
@@ -19,7 +18,7 @@ import (
 	"sheaf/e2e/order"
 )
 
-// orders are what a guest can be told.
+// orders maps request names to their handlers.
 var orders = map[string]func([]byte) (any, error){
 	"net":        does(bringUp),
 	"connect":    does(connect),
@@ -57,10 +56,10 @@ func main() {
 		err = serve(console)
 	}
 	fmt.Println("guest:", err)
-	halt(unix.LINUX_REBOOT_CMD_POWER_OFF) // or the kernel panics, as its first program has ended
+	halt(unix.LINUX_REBOOT_CMD_POWER_OFF) // The kernel would panic if init exited.
 }
 
-// An answerer writes lines of orders that run beside one another.
+// An answerer serialises the responses to concurrent requests.
 type answerer struct {
 	mu sync.Mutex
 	w  io.Writer
@@ -79,7 +78,7 @@ func (a *answerer) answer(id int, result any, err error) {
 	_, _ = a.w.Write(append(b, '\n'))
 }
 
-// serve does what the lines say until there is no more.
+// serve handles requests until EOF.
 func serve(console io.ReadWriter) error {
 	a := &answerer{w: console}
 	a.answer(0, booted(), nil)
@@ -104,7 +103,7 @@ func serve(console io.ReadWriter) error {
 	return errors.Join(lines.Err(), io.EOF)
 }
 
-// booted tells of the guest.
+// booted returns the guest's uptime and NICs.
 func booted() order.Booted {
 	b := order.Booted{NICs: map[string]string{}}
 	var t unix.Timespec
@@ -125,7 +124,7 @@ func reboot(struct{}) (any, error) { return nil, halt(unix.LINUX_REBOOT_CMD_REST
 
 func halt(how int) error { return unix.Reboot(how) }
 
-// crash has the kernel fall over (admin-guide/sysrq.rst).
+// crash triggers a kernel panic (admin-guide/sysrq.rst).
 func crash(struct{}) (any, error) {
 	return nil, os.WriteFile("/proc/sysrq-trigger", []byte("c"), 0)
 }

@@ -42,8 +42,7 @@ func clientOf(name string) (*client, error) {
 	return nil, fmt.Errorf("no client %q", name)
 }
 
-// patience is how long a broker may take to answer: a tunnel that is being restarted
-// comes between.
+// patience is the timeout for the broker's responses. It allows for a restart of the tunnel.
 const patience = 60 * time.Second
 
 func connect(a order.Client) (any, error) {
@@ -154,7 +153,7 @@ func disconnect(a order.Name) (any, error) {
 	return nil, nil
 }
 
-// quantiles sorts d.
+// quantiles returns the quantiles of d, which it sorts in place.
 func quantiles(d []time.Duration) order.Quantiles {
 	if len(d) == 0 {
 		return order.Quantiles{}

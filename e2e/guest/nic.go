@@ -84,7 +84,7 @@ func takeDown(l netlink.Link) error {
 	if err := netlink.LinkSetDown(l); err != nil {
 		return err
 	}
-	addresses, err := netlink.AddrList(l, unix.AF_INET) // IPv6's went with the link
+	addresses, err := netlink.AddrList(l, unix.AF_INET) // Taking the link down has removed the IPv6 addresses.
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func takeDown(l netlink.Link) error {
 	return nil
 }
 
-// configure gives the NIC addresses, MTU and routers, these last as they need the others.
+// configure sets the NIC's MTU and addresses, and then the default routes, which depend on them.
 func configure(l netlink.Link, up *order.Up) error {
 	if err := netlink.LinkSetMTU(l, up.MTU); err != nil {
 		return err
@@ -117,7 +117,7 @@ func configure(l netlink.Link, up *order.Up) error {
 	return nil
 }
 
-// lease asks for an IPv4 address and what goes with it (RFC 2131).
+// lease obtains an IPv4 address and its options by DHCP (RFC 2131).
 func lease(l netlink.Link, up *order.Up) error {
 	c, err := nclient4.New(l.Attrs().Name, nclient4.WithTimeout(2*time.Second), nclient4.WithRetry(5))
 	if err != nil {
@@ -153,7 +153,7 @@ func lease(l netlink.Link, up *order.Up) error {
 func awaitRouter(l netlink.Link, up *order.Up) error {
 	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		routes, err := netlink.RouteList(l, unix.AF_INET6)
-		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // by a change
+		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // A concurrent change can interrupt the dump.
 			return err
 		}
 		addresses, err := netlink.AddrList(l, unix.AF_INET6)
@@ -180,7 +180,7 @@ func defaultRouter(routes []netlink.Route) netip.Addr {
 	return netip.Addr{}
 }
 
-// usable returns an address of more than the link's scope that is not tentative.
+// usable returns a global unicast address that is not tentative.
 func usable(addresses []netlink.Addr) netip.Prefix {
 	for _, a := range addresses {
 		ip, _ := netip.AddrFromSlice(a.IP)
@@ -191,7 +191,7 @@ func usable(addresses []netlink.Addr) netip.Prefix {
 	return netip.Prefix{}
 }
 
-// packetSocket opens one for all frames of a NIC (packet(7)).
+// packetSocket opens a raw socket for all frames of a NIC (packet(7)).
 func packetSocket(mac string) (fd int, err error) {
 	l, err := nic(mac)
 	if err != nil {
@@ -254,7 +254,7 @@ func rubbish(a order.Frames) ([][]byte, error) {
 	return frames, nil
 }
 
-// mostHeard bounds what an answer has.
+// mostHeard limits the number of frames that hear returns.
 const mostHeard = 1000
 
 func hear(a order.Hear) (frames [][]byte, err error) {

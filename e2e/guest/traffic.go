@@ -25,14 +25,14 @@ type pinger struct {
 	id     int
 	echo   icmp.Type
 	reply  icmp.Type
-	number int // of the protocol, IANA's
+	number int // number is the IP protocol number.
 
 	mu   sync.Mutex
 	sent []time.Time
 	took []time.Duration
 	got  map[int]bool
 	one  chan struct{} // closed by the first answer
-	when time.Time     // of it
+	when time.Time     // when is the time of the first answer.
 }
 
 func newPinger(a order.Ping) (p *pinger, err error) {
@@ -73,7 +73,7 @@ func ping(a order.Ping) (*order.Pinged, error) {
 		if err != nil {
 			return nil, err
 		}
-		_, _ = p.conn.WriteTo(b, &net.IPAddr{IP: a.To.AsSlice()}) // no route yet is no answer
+		_, _ = p.conn.WriteTo(b, &net.IPAddr{IP: a.To.AsSlice()}) // A send error, such as a missing route, counts as loss.
 		result.Sent++
 	}
 	for end := time.Now().Add(a.Wait); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
@@ -145,7 +145,7 @@ func flood(a order.Flood) (*order.Flooded, error) {
 		return nil, err
 	}
 	defer c.Close()
-	messages := make([]ipv4.Message, floodBatch) // of either family: the socket is connected
+	messages := make([]ipv4.Message, floodBatch) // This also works for IPv6, because the socket is connected.
 	for i := range messages {
 		messages[i].Buffers = [][]byte{make([]byte, max(a.Size, 8))}
 	}
@@ -158,7 +158,7 @@ func flood(a order.Flood) (*order.Flooded, error) {
 		}
 		n, err := p.WriteBatch(batch, 0)
 		if err != nil {
-			faults++ // an ICMP error for one before, or no room
+			faults++ // An earlier datagram caused an ICMP error, or the buffer is full.
 			continue
 		}
 		sent += n

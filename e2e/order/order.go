@@ -1,13 +1,13 @@
-// Package order has what a test asks of a virtual machine that it has booted, and what is
-// answered: a line of JSON each way, over a serial port that the kernel does not write to.
+// Package order defines the protocol with which a test controls a virtual machine. Each request and
+// response is one line of JSON, on a serial port that the kernel does not write to.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 //
 //	test  -> guest   {"id":7,"do":"ping","with":{"to":"10.2.0.10","count":20}}
 //	guest -> test    {"id":7,"result":{"sent":20,"got":20}}
 //
-// Orders run beside one another; each is answered when it is done. The guest's first line,
-// with the id 0, says that it has booted. Times are in nanoseconds, by the guest's clock.
+// Requests run concurrently, and each is answered when it completes. The guest's first line has the id 0
+// and announces that it has booted. Times are in nanoseconds, by the guest's clock.
 package order
 
 import (
