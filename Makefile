@@ -44,7 +44,7 @@ CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools
 help: ## List the targets
 	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-20s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: ## Show the savings on a fan-out and at an ordinary site (17 seconds)
+demo: ## Show the savings on a fan-out and at an ordinary site (17 seconds, after a first build of some minutes)
 	@$(GO) run ./tools/demo
 
 build: ## Build static bin/sheaf and bin/sheaf-demo
