@@ -36,7 +36,7 @@ func TestTLSPageAfterReadme(t *testing.T) {
 				startCloudBroker(l.hub.lan, "8883", false).publishTo(l.hub, "10.2.0.10")
 			}
 			if test.reach != "" {
-				l.hub.sh(`sed -i 's/^reach = \[/&"10.99.0.1:` + test.reach + `", /' /var/lib/sheaf/peers/plant.toml`)
+				l.hub.sh("sheaf set reach+=10.99.0.1:" + test.reach)
 			}
 			l.addTLSExample(l.hub, test.hub, "server")
 			l.addTLSExample(l.plant, test.site, "site")
