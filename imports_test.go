@@ -59,7 +59,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
 	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel internal/setting",
-	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/setting engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine",
+	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/setting engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine engine/status",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/configedit internal/setting engine engine/config engine/status tunnel",
 	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/setting engine engine/status tools/sheaf/internal/hostsetup engine/config",
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",

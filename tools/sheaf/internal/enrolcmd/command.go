@@ -70,5 +70,3 @@ func consent(cmd *cobra.Command, yes bool) func(question string) bool {
 	}
 	return cli.Prompt(cmd.InOrStdin(), cmd.ErrOrStderr(), cli.DefaultYes)
 }
-
-var isTerminal = cli.IsTerminal

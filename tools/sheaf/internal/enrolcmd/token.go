@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/internal/usertext"
+	"sheaf/tools/sheaf/internal/cli"
 )
 
 // maxTokenInput is how many bytes of a file or of standard input may hold a token.
@@ -39,7 +40,7 @@ func (c *joinCommand) readToken(cmd *cobra.Command, args []string) (engine.Token
 		return engine.ParseToken(variable)
 	case path != "":
 		return readTokenFile(path)
-	case c.addsTLS() && isTerminal(cmd.InOrStdin()):
+	case c.addsTLS() && cli.IsTerminal(cmd.InOrStdin()):
 		return engine.Token{}, errNoToken
 	case c.up:
 		return engine.Token{}, fmt.Errorf("%w, and %s does not exist yet: set %s or %s", errNoToken, c.config, tokenVariable, tokenFileVariable)
@@ -60,7 +61,7 @@ func readTokenFile(path string) (engine.Token, error) {
 
 func (c *joinCommand) readStandardInput(cmd *cobra.Command) (engine.Token, error) {
 	in := io.LimitReader(cmd.InOrStdin(), maxTokenInput+1)
-	if isTerminal(cmd.InOrStdin()) {
+	if cli.IsTerminal(cmd.InOrStdin()) {
 		return promptToken(in, cmd.ErrOrStderr())
 	}
 	b, err := io.ReadAll(in)
