@@ -84,7 +84,7 @@ func fleetSetups() []fleetSetup {
 		{name: "packet", title: "sites in packet mode", load: busySites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
 		{name: "nat", title: "sites behind one NAT address", load: busySites, size: n, gibibytes: 1, oneAddress: true, scenarios: []fleetScenario{crash}},
 		{name: "limited", title: "sites, limited hub", load: sparseSites, size: 2 * n, gibibytes: 5, cpuPercent: 25, scenarios: []fleetScenario{medium, short, long, crash}},
-		{name: "large", title: "sites of one device", load: sparseSites, size: *fleetLarge, gibibytes: 5, scenarios: []fleetScenario{load, short, long, crash}},
+		{name: "large", title: "sites of one device", load: sparseSites, size: *fleetLarge, gibibytes: 6, scenarios: []fleetScenario{load, short, long, crash}},
 	}
 }
 
