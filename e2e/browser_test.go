@@ -16,7 +16,7 @@ import (
 type browser struct {
 	t      *testing.T
 	client *http.Client
-	url    string // of the session
+	url    string // url is the WebDriver session's URL.
 }
 
 type jsonObject = map[string]any
@@ -24,7 +24,7 @@ type jsonObject = map[string]any
 // WebDriver's codes of keys.
 const keyBackspace, keyTab, keyEnter, keyUp, keyDown = "\ue003", "\ue004", "\ue007", "\ue013", "\ue015"
 
-// browser starts one in a namespace of processes, all of which end with the test.
+// browser starts Chromium in a PID namespace, so that all its processes end with the test.
 func (n *node) browser() *browser {
 	t := n.lab.t
 	n.lab.program("/usr/bin/chromedriver", "chromium-driver")
@@ -67,13 +67,13 @@ func (b *browser) do(path string, args jsonObject, result any) {
 	}
 }
 
-// devtools is do for a command of the DevTools protocol.
+// devtools sends a DevTools protocol command.
 func (b *browser) devtools(command string, args jsonObject, result any) {
 	b.t.Helper()
 	b.do("/goog/cdp/execute", jsonObject{"cmd": command, "params": args}, result)
 }
 
-// eval is do for an expression in JavaScript.
+// eval evaluates a JavaScript expression.
 func (b *browser) eval(expression string, result any) {
 	b.t.Helper()
 	b.do("/execute/sync", jsonObject{"script": "return " + expression, "args": []any{}}, result)
@@ -89,7 +89,7 @@ func (b *browser) press(keys string) {
 	b.do("/actions", jsonObject{"actions": []jsonObject{{"type": "key", "id": "keys", "actions": actions}}}, nil)
 }
 
-// lacks tells which of the texts is not to be seen behind the one before, or returns "".
+// lacks returns "" if the page shows the texts in order. Otherwise it describes the first missing one.
 func (b *browser) lacks(texts ...string) string {
 	b.t.Helper()
 	var all string
@@ -103,13 +103,13 @@ func (b *browser) lacks(texts ...string) string {
 	return ""
 }
 
-// shows waits until nothing lacks.
+// shows waits until the page shows the texts in order.
 func (b *browser) shows(texts ...string) {
 	b.t.Helper()
 	eventually(b.t, hangGuard, func() string { return b.lacks(texts...) })
 }
 
-// shoot keeps a picture of the page, if E2E_SHOTS names a folder.
+// shoot saves a screenshot if E2E_SHOTS names a directory.
 func (b *browser) shoot(name string) {
 	if dir := os.Getenv("E2E_SHOTS"); dir != "" {
 		var shot struct{ Data []byte }

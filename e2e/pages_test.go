@@ -49,20 +49,20 @@ var (
 	untilInterrupt = regexp.MustCompile(`^(sudo )?tcpdump |--watch|--live`)
 )
 
-// pagesPatience is how long a command of the pages may take on a busy machine.
+// pagesPatience is the timeout for a documented command on a busy machine.
 const pagesPatience = 5 * time.Minute
 
-// A freshHost is a node with files of its own: what it writes to the system's folders and to the
-// repository goes to overlays in memory.
+// A freshHost is a node with a private file system. Its writes to system directories and to the repository go
+// to overlays in memory.
 type freshHost struct {
 	*node
-	root        string   // of the repository
-	holder      *process // of its mount namespace
+	root        string   // root is the repository's path.
+	holder      *process // holder keeps the mount namespace alive.
 	gateway     *process // nil while none runs
 	broker      *process // It is nil until restartMosquitto is called.
 	fingerprint string
 	token       string     // The last one that this host has issued.
-	other       *freshHost // of a gateway: its peer
+	other       *freshHost // other is the peer's host, if this host is a gateway.
 	lan         *freshHost // A host in the gateway's LAN, or nil.
 }
 
@@ -94,7 +94,7 @@ func (h *freshHost) shell(line string) *exec.Cmd {
 		"setsid", "env", "-u", "SSL_CERT_DIR", "-C", h.root, "no_proxy=127.0.0.1", "bash", "-o", "pipefail", "-c", line)
 }
 
-// await waits until a process has said something that has the text in it.
+// await waits until a process has printed the text.
 func (h *freshHost) await(p *process, text string) {
 	eventually(p.t, time.Minute, func() string {
 		running, said := p.running(), p.log.String()
@@ -106,7 +106,8 @@ func (h *freshHost) await(p *process, text string) {
 	})
 }
 
-// finish waits for a process to end, after ^C if so told, and returns its output. It must succeed.
+// finish optionally interrupts a process, waits for it to exit and returns its output. The process must
+// succeed.
 func (h *freshHost) finish(p *process, interrupt bool) string {
 	if interrupt {
 		_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGINT)
@@ -124,7 +125,7 @@ func (h *freshHost) finish(p *process, interrupt bool) string {
 	return p.log.String()
 }
 
-// begin starts a line. All that it starts ends with the test.
+// begin starts a shell command in the background. All its processes end with the test.
 func (h *freshHost) begin(line string) *process {
 	p := launch(h.lab.t, line, h.shell(line))
 	p.t.Cleanup(func() {
@@ -144,8 +145,8 @@ func (h *freshHost) stopGateway() {
 	}
 }
 
-// startGateway has a line run the gateway in place of the one that runs, and waits until it
-// answers; where the other one runs, until each has the other.
+// startGateway replaces any running gateway with the given command and waits until it responds. If the peer
+// is running, it also waits until both are connected.
 func (h *freshHost) startGateway(line string) {
 	h.stopGateway()
 	h.gateway = h.begin(line)
@@ -164,7 +165,7 @@ func (h *freshHost) startGateway(line string) {
 	})
 }
 
-// follow does as a page says, and returns the output.
+// follow runs a documented command and returns its output.
 func (h *freshHost) follow(text string) string {
 	line := cmp.Or(substitutes[text], text)
 	switch {
@@ -177,7 +178,7 @@ func (h *freshHost) follow(text string) string {
 	case untilInterrupt.MatchString(line):
 		p := h.begin(line)
 		h.await(p, "")
-		h.run("ping", "-c", "8", "-i", "0.3", "10.1.0.10") // something to see
+		h.run("ping", "-c", "8", "-i", "0.3", "10.1.0.10") // Generate traffic for the command to observe.
 		return h.finish(p, true)
 	case strings.HasPrefix(text, "systemctl reload"):
 		h.startGateway("exec sheaf up")
@@ -188,10 +189,10 @@ func (h *freshHost) follow(text string) string {
 		return h.enrol(line)
 	case strings.Contains(line, "FINGERPRINT"):
 		line = strings.ReplaceAll(line, "FINGERPRINT", h.other.fingerprint)
-	case strings.Contains(line, "9474/metrics"): // as the text before it says
+	case strings.Contains(line, "9474/metrics"): // The page asks the reader to enable metrics first.
 		h.sh(`sed -i '1i metrics = "127.0.0.1:9474"' /etc/sheaf/sheaf.toml`)
 		h.startGateway("sheaf up")
-	case strings.HasPrefix(text, "sheaf port add"): // as its section says
+	case strings.HasPrefix(text, "sheaf port add"): // Apply the configuration that the section requires.
 		h.sh(`printf '[vm]\naddress = "10.1.0.2/24"\n' >>/etc/sheaf/sheaf.toml`)
 		h.startGateway("sheaf up")
 	}
@@ -233,7 +234,7 @@ func (l *lab) freshHosts() map[string][]*freshHost {
 			chain forward { type filter hook forward priority 0; policy drop; ct status dnat accept; }
 		}`)
 	}
-	// The broker's address past the tunnel, for the checker.
+	// The checker uses this address to reach the broker without the tunnel.
 	far.run("nft", `table ip past {
 		chain before { type nat hook prerouting priority -100; ip daddr 192.0.2.2 tcp dport 1883 dnat to 10.2.0.10; }
 		chain after { type nat hook postrouting priority 100; ct status dnat masquerade; }

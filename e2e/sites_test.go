@@ -7,7 +7,7 @@ import (
 	"sheaf/tools/checker/check"
 )
 
-// Three sites of clients at one broker's gateway.
+// One hub serves a fan-out to three sites.
 func TestSites(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 4)
@@ -15,7 +15,7 @@ func TestSites(t *testing.T) {
 	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue})
 	defer wantNothingLost(t, gateways...)
 	sites := []*site{l.sites[0], l.sites[2], l.sites[3]}
-	for _, a := range sites { // what is behind one site is not for another: no route
+	for _, a := range sites { // The sites have no routes to each other.
 		for _, b := range sites {
 			if a != b {
 				a.lan.ping(false, "-c", "1", b.host4.String())
@@ -57,7 +57,7 @@ func (l *lab) fanOutTo(sites []*site, each int) float64 {
 	return float64(sent1.sub(sent0).bytes+got1.sub(got0).bytes) / float64(delivered)
 }
 
-// What 10,000 open connections cost a gateway.
+// A gateway's memory stays within its limit with 10,000 open connections.
 func TestManyConnections(t *testing.T) {
 	l := newLab(t, 2)
 	l.broker().mosquitto()
@@ -73,7 +73,7 @@ func TestManyConnections(t *testing.T) {
 		}
 	}
 	f := fanout{subscribers: 20, rate: 20, length: 2 * time.Second}
-	m := l.fanOut(f) // others are served beside the idle ones
+	m := l.fanOut(f) // The idle connections must not block other clients.
 	m.wantComplete(t, f.subscribers)
 	var c connected
 	h.finish(&c)
