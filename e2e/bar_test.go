@@ -155,7 +155,7 @@ func runsOf(costs []*cost, workload, rival string) (runs []*cost) {
 }
 
 // The busy workloads stay within their byte limits.
-func TestBusyBars(t *testing.T) {
+func TestBusyByteLimits(t *testing.T) {
 	concurrently(t)
 	for _, name := range []string{"fan-out-10", "fan-out-100", "control-200", "telemetry-200"} {
 		t.Run(name, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestBusyBars(t *testing.T) {
 // The sparse workloads stay within their byte limits over two client keepalive intervals. No minute costs
 // more than it would without the tunnel, apart from keepalives. That also holds at satellite latency, which
 // cannot make the baseline cheaper.
-func TestSparseBars(t *testing.T) {
+func TestSparseByteLimits(t *testing.T) {
 	concurrently(t) // This test takes as long as all the sideBySide tests together, so it starts first.
 	var cells []cell
 	add := func(rival string, delay time.Duration, names ...string) {
@@ -191,7 +191,7 @@ func TestSparseBars(t *testing.T) {
 	}
 }
 
-func TestRulings(t *testing.T) {
+func TestLimitEvaluation(t *testing.T) {
 	// A ping in seconds 10 and 70, and more bytes in one second.
 	pings := func(rival string, seconds, at int, more uint64) *cost {
 		m := &cost{cell: cell{Workload: "idle-1", Rival: rival}, until: []uint64{0}}

@@ -35,16 +35,16 @@ func benchmarking() bool { return *benchWorkloads != "" || *benchScenarios != ""
 
 // scenarios are the tests whose samples make bench-live reports.
 var scenarios = map[string]func(*testing.T){
-	"fan-out": TestFanOut, "delay": TestDelay, "narrow-link": TestNarrowLink, "sites": TestSites, "loss": TestLoss,
+	"fan-out": TestFanOut, "delay": TestDelay, "narrow-link": TestLowBandwidthLink, "sites": TestSites, "loss": TestLoss,
 	"nats": TestNATS, "redis": TestRedis, "rabbitmq": TestRabbitMQ, "websocket": TestWebSocket,
-	"bulk": TestBulk, "bulk-narrow": TestBulkOnNarrowLink, "bulk-long": TestBulkOnLongLink,
+	"bulk": TestBulk, "bulk-narrow": TestBulkOnLowBandwidthLink, "bulk-long": TestBulkOnHighLatencyLink,
 	"outage": TestBlackout, "link-returns": TestLinkReturns, "restart": TestRestart, "restart-idle": TestCleanRestart,
 	"udp-blocked": TestUDPBlocked, "path-mtu": TestPathMTUFalls, "reconnect-storm": TestReconnectStorm,
 	"tls": TestTLS, "tls-restart": TestTLSRestart, "tls-resumption": TestTLSResumption,
 	"tls-nats": TestTLSNATS, "tls-redis": TestTLSRedis, "tls-rabbitmq": TestTLSRabbitMQ,
-	"tls-termination": TestTLSFrontBesidePlain, "tls-termination-resumption": TestTLSFrontResumption,
-	"hostile-peer": TestHostilePeer, "hostile-host": TestHostileHost, "unauthenticated": TestStrangers,
-	"guests": TestGuests, "guest-rate": TestGuestPace, "page": TestPageInBrowser, "ping": benchPingsAndConnects,
+	"tls-termination": TestTLSTerminationCost, "tls-termination-resumption": TestTLSTerminationResumption,
+	"hostile-peer": TestHostilePeer, "hostile-host": TestHostileHost, "unauthenticated": TestHandshakeFloods,
+	"guests": TestGuests, "guest-rate": TestGuestPacketRate, "page": TestPageInBrowser, "ping": benchPingsAndConnects,
 	"hubs": TestHubs, "feeds": benchFeeds, "windows": benchWindows, hubCPUScenario: benchHubCPU,
 }
 

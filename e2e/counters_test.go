@@ -206,7 +206,7 @@ func wantNear(t *testing.T, what string, got, wan, within float64) {
 
 // Bulk traffic, which is passed to the kernel in batches, is also counted correctly. The monthly total
 // survives SIGKILL, even in a directory that the running gateway cannot write to.
-func TestMonthOfBulk(t *testing.T) {
+func TestMonthlyTotalCountsBulk(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	l.hush()

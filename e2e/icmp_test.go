@@ -49,7 +49,7 @@ func (s *site) behindRouters(mtu int) {
 
 // ICMP errors from routers behind a gateway cross the tunnel, although their addresses are in no allowed
 // list. Path MTU discovery and traceroute therefore work.
-func TestRoutersBeyond(t *testing.T) {
+func TestICMPFromRemoteRouters(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	a, b := l.clients(), l.broker()
@@ -136,7 +136,7 @@ func dialRefused(a dials) (*refusals, error) {
 }
 
 // When the peer is down, all of 1,000 connecting clients get an ICMP unreachable error instead of a timeout.
-func TestAllAreTold(t *testing.T) {
+func TestUnreachableReachesAllClients(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	a, b := l.clients(), l.broker()

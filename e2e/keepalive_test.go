@@ -24,7 +24,7 @@ func (s *site) nat(short, long time.Duration) {
 // An idle tunnel costs at most 0.25 MB a day, or 0.1 MB with the metered profile, extrapolated from its first
 // ten minutes. The initiator stays reachable behind its NAT. The keepalive, the NAT timeouts and the duration
 // are divided by five unless -length 10m is given.
-func TestNothingConnected(t *testing.T) {
+func TestIdleTunnelCost(t *testing.T) {
 	concurrently(t)
 	length := cmp.Or(*benchLength, 2*time.Minute)
 	faster := max(10*time.Minute/length, 1)
@@ -86,7 +86,7 @@ func TestNothingConnected(t *testing.T) {
 }
 
 // An idle initiator announces its new address without waiting for traffic, with or without a TUN interface.
-func TestSilentCallerMoves(t *testing.T) {
+func TestIdleInitiatorRoams(t *testing.T) {
 	sideBySide(t)
 	for _, c := range []struct{ carrier, ports string }{
 		{"quic", ""},

@@ -96,7 +96,7 @@ func (c *capture) raw() (packets [][]byte) {
 
 // Packets from the TUN interface are carried unchanged even if their length fields are wrong. Non-IP data is
 // dropped and counted.
-func TestLengthsFromTheDevice(t *testing.T) {
+func TestMalformedPacketLengths(t *testing.T) {
 	sideBySide(t)
 	for _, offload := range []bool{true, false} {
 		t.Run(map[bool]string{true: "offload", false: "plain"}[offload], func(t *testing.T) {

@@ -129,7 +129,7 @@ func (l *lab) transfer() <-chan float64 {
 
 // A bulk transfer makes progress over 5 Mbit/s with an RTT of 600 ms, where only queue overflow causes loss.
 // The baseline uses a separate link.
-func TestBulkOnLongLink(t *testing.T) {
+func TestBulkOnHighLatencyLink(t *testing.T) {
 	sideBySide(t)
 	through, past := newLab(t, 2), newLab(t, 2)
 	link := wire{Delay: 300 * time.Millisecond, Rate: 5_000_000, Backlog: 600 * time.Millisecond}

@@ -86,8 +86,8 @@ func TestInstructions(t *testing.T) {
 	}
 }
 
-// TestPagesAreKnown checks what can be checked without running the commands.
-func TestPagesAreKnown(t *testing.T) {
+// TestPagesStaticChecks checks what can be checked without running the commands.
+func TestPagesStaticChecks(t *testing.T) {
 	all := append(pagesInstructions(t, "README.md"), pagesInstructions(t, guides...)...)
 	for text := range substitutes {
 		if !slices.Contains(all, instruction{text: text}) {

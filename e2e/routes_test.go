@@ -11,7 +11,7 @@ import (
 
 // The gateway restores its TUN interface's link state, addresses and routes if another program changes them.
 // It logs each repair, and traffic resumes.
-func TestDeviceIsKept(t *testing.T) {
+func TestTUNIsRepaired(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	a, b := l.clients(), l.broker()

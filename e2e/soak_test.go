@@ -187,7 +187,7 @@ func (f flatness) growth(samples []float64) (early, late float64, grew bool) {
 }
 
 // Even the shortest soak detects a leak of one goroutine per round.
-func TestFlatness(t *testing.T) {
+func TestLeakDetection(t *testing.T) {
 	for want, samples := range map[bool][]float64{
 		true:  {30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41},
 		false: {10, 20, 30, 30, 30, 20, 30, 30, 30, 33, 90, 33},

@@ -16,7 +16,7 @@ import (
 // An unauthenticated client holds idle TCP connections or starts 400 QUIC handshakes per second. 60 new peers
 // on the same transport, with an RTT of 50 ms, still connect at the first attempt. They use addresses that
 // the gateway has not seen, or share the attacker's.
-func TestStrangers(t *testing.T) {
+func TestHandshakeFloods(t *testing.T) {
 	const tries = 60
 	const natShare = 16 + tries - 1 // An address gets one more handshake slot per additional peer.
 	l := newLab(t, 2)

@@ -113,7 +113,7 @@ func TestTLSRedis(t *testing.T) {
 
 // An unencrypted transport would expose the session secrets. A gateway that combines it with [[tls]] refuses
 // to start and explains why.
-func TestTLSOverPlain(t *testing.T) {
+func TestTLSRefusesUnencryptedTransport(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	keylog := l.newKeyLog()

@@ -63,7 +63,7 @@ func (p *pki) as(name string) []string {
 // The gateway terminates TLS for an unencrypted mosquitto, with every cipher suite and over IPv4 and IPv6. It
 // rejects revoked client certificates and loads a renewed server certificate. Other traffic still reaches the
 // broker's LAN.
-func TestTLSFront(t *testing.T) {
+func TestTLSTermination(t *testing.T) {
 	sideBySide(t)
 	const subscribers = 50
 	l := newLab(t, 2)
@@ -143,7 +143,7 @@ func (l *lab) publishOnce(t *testing.T, to, at netip.AddrPort, options ...string
 
 // With TLS termination, a fan-out costs little more than an unencrypted one. The publisher is on the broker's
 // LAN and uses the unencrypted listener.
-func TestTLSFrontBesidePlain(t *testing.T) {
+func TestTLSTerminationCost(t *testing.T) {
 	sideBySide(t)
 	const subscribers = 100
 	l := newLab(t, 2)
@@ -161,7 +161,7 @@ func TestTLSFrontBesidePlain(t *testing.T) {
 }
 
 // Killing a gateway breaks the TLS connections that it terminates. Clients can reconnect after its restart.
-func TestTLSFrontRestart(t *testing.T) {
+func TestTLSTerminationRestart(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	p := l.newPKI()
@@ -278,7 +278,7 @@ func readProxied(c net.Conn) (*proxied, error) {
 }
 
 // The PROXY protocol passes each client's address and TLS identity to the backend.
-func TestTLSFrontProxy(t *testing.T) {
+func TestTLSTerminationProxy(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	l.program("openssl", "openssl")
@@ -322,7 +322,7 @@ func TestTLSFrontProxy(t *testing.T) {
 }
 
 // RabbitMQ behind the gateway sees its clients' own addresses, by PROXY protocol.
-func TestTLSFrontRabbitMQ(t *testing.T) {
+func TestTLSTerminationRabbitMQ(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	p := l.newPKI()
@@ -346,7 +346,7 @@ func TestTLSFrontRabbitMQ(t *testing.T) {
 
 // With TLS termination, client certificates add no cost to a resumption. The gateway stores the session, and
 // the ticket holds only its ID.
-func TestTLSFrontResumption(t *testing.T) {
+func TestTLSTerminationResumption(t *testing.T) {
 	const clients, times = 100, 5
 	l := newLab(t, 2)
 	p := l.newPKI()

@@ -124,7 +124,7 @@ func search(texts map[string][]byte, secrets [][]byte) (found []string) {
 }
 
 // search finds a secret in every encoding, without false positives.
-func TestSearch(t *testing.T) {
+func TestSecretSearch(t *testing.T) {
 	secret := make([]byte, sha256.Size)
 	for i := range secret {
 		secret[i] = byte(37 * i)

@@ -46,9 +46,9 @@ type pace struct {
 // paced is how many datagrams a flood has.
 const paced = 30000
 
-// TestGuestPace measures a guest's frame rate over each kind of port and over QEMU's user-mode network. Under
+// TestGuestPacketRate measures a guest's frame rate over each kind of port and over QEMU's user-mode network. Under
 // emulation, the guest itself accounts for most of the cost per frame.
-func TestGuestPace(t *testing.T) {
+func TestGuestPacketRate(t *testing.T) {
 	l := newLab(t, 2)
 	gateways := l.configure(tunnelOptions{ports: map[*site]string{l.clients(): l.guestTables(1, 1, "")}})
 	l.withoutRoot(gateways[0])

@@ -39,7 +39,7 @@ func TestDelay(t *testing.T) {
 
 // A fan-out to 500 subscribers fits in 1 Mbit/s. Without the tunnel, each message would occupy the link for
 // 740 ms.
-func TestNarrowLink(t *testing.T) {
+func TestLowBandwidthLink(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto()
@@ -141,7 +141,7 @@ func TestBulk(t *testing.T) {
 }
 
 // Messages arrive intact beside a bulk transfer that fills the link's queue.
-func TestBulkOnNarrowLink(t *testing.T) {
+func TestBulkOnLowBandwidthLink(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	defer l.relay(wire{Rate: 20_000_000, Backlog: 50 * time.Millisecond, Delay: 5 * time.Millisecond})()

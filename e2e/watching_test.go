@@ -32,7 +32,7 @@ func promtool(t *testing.T, args ...string) {
 
 // Each alert has a test and is listed in the manual. So are its metrics, and that list is checked
 // against the program.
-func TestAlertsAreKnown(t *testing.T) {
+func TestAlertsAreTestedAndDocumented(t *testing.T) {
 	for path, names := range map[string]string{watching("alerts_test.yml"): `Sheaf\w+`, "../docs/monitoring.md": `Sheaf\w+|sheaf_\w+`} {
 		text := watchingText(t, path)
 		for _, name := range regexp.MustCompile(names).FindAllString(watchingText(t, watching("alerts.yml")), -1) {
