@@ -20,8 +20,8 @@ const (
 	hostileTopic = "<img src=//192.0.2.9/x onerror=alert(1)>"
 )
 
-// The browser is on the broker's gateway. Of its peers gw1 cannot use UDP and exceeds its budget
-// by connecting, and gw3 never comes.
+// The browser runs on the broker's gateway. Its peer gw1 cannot use UDP and exceeds its budget just by
+// connecting. Its peer gw3 never connects.
 func TestPageInBrowser(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 3)
@@ -70,7 +70,7 @@ func TestPageInBrowser(t *testing.T) {
 	pageLooks(b, "site")
 	pageIsRead(b, "RootWebArea:sheaf: gw1 is up", "link:All peers", "region:Link", "term:Last heard", "progressbar:Budget used",
 		"table:Top topics from the peer", "columnheader:Delay p99", "rowheader:messages")
-	var faults []any // what the policy refuses is among them
+	var faults []any // These include Content Security Policy violations.
 	var elsewhere []string
 	b.do("/se/log", jsonObject{"type": "browser"}, &faults)
 	b.eval(`performance.getEntriesByType("resource").map(r => r.name).filter(url => !url.startsWith(origin + "/status?"))`, &elsewhere)
@@ -230,7 +230,7 @@ func pageNumbers(g *gateway) (fleet, site []string) {
 	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
 	totals := slices.Clone(want)
 	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
-	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
+	if s.Saved.Today.Saved() > 0 { // Today's total may be zero just after midnight.
 		copies(`saved today: #, #; this month: #, #`, "Saved $3 $4", "Saved today $1 $2")
 	}
 	fleet, want = want, append(totals, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
@@ -252,7 +252,8 @@ func pageNumbers(g *gateway) (fleet, site []string) {
 	return fleet, want
 }
 
-// pageLooks holds that nothing sticks out, and all text has a contrast of 4.5 (WCAG 2.2, 1.4.10 and 1.4.3).
+// pageLooks checks that nothing overflows and that all text has a contrast ratio of at least 4.5 (WCAG 2.2,
+// 1.4.10 and 1.4.3).
 func pageLooks(b *browser, view string) {
 	for _, width := range []int{320, 1200} {
 		b.devtools("Emulation.setDeviceMetricsOverride", jsonObject{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
@@ -277,7 +278,7 @@ func pageLooks(b *browser, view string) {
 	}
 }
 
-// pageIsRead holds what a screen reader is given.
+// pageIsRead checks what the page exposes to screen readers.
 func pageIsRead(b *browser, wants ...string) {
 	var tree struct {
 		Nodes []struct{ Role, Name struct{ Value string } }
