@@ -286,3 +286,29 @@ func TestSplitFleet(t *testing.T) {
 	}
 	h.wantNoneLost(back)
 }
+
+// The benchmark expects no second losses and no fallbacks, and takes both from the sites' log messages.
+// This test causes them, to show that they are counted.
+func TestFleetCountsOutages(t *testing.T) {
+	sideBySide(t)
+	const sites = 3
+	h := newFleetHub(t, "", manifestMemory, sites, sites).setLoad(fleetLoad{Devices: 1, Interval: time.Second})
+	h.startAndWait()
+	h.startFleet(false)
+	h.connect(sites, true)
+
+	crashed := time.Now()
+	h.end(syscall.SIGKILL)
+	h.startAndWait()
+	r := h.order(fleetOrder{Talking: true, Since: crashed, Fault: crashed, Wait: hangGuard})
+	if r.Lost != sites || r.LostAgain != 0 || r.FellBack != 0 {
+		t.Errorf("after a crash, each site must have one loss and no fallback: %#v", r)
+	}
+
+	blocked := time.Now()
+	h.site.gw.run("nft", "table inet block { chain in { type filter hook input priority 0; udp dport 4747 drop; }; }")
+	r = h.order(fleetOrder{Talking: true, Since: blocked, Fault: crashed, Wait: hangGuard})
+	if r.LostAgain != sites || r.FellBack != sites || r.Disturbed != sites {
+		t.Errorf("without UDP, each site must have a second loss and a fallback: %#v", r)
+	}
+}
