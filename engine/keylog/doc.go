@@ -1,25 +1,28 @@
-// Package keylog holds the secrets of TLS connections, as key logs tell them (RFC 9850,
-// the format of SSLKEYLOGFILE).
+// Package keylog stores TLS secrets from key logs in the SSLKEYLOGFILE format
+// (RFC 9850).
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 //
-// A Store keeps them by the random of the connection's ClientHello, and is the
-// seal.Source of a gateway. It is fed with text: by Add, from a capture; by its Writer,
-// from a TLS server in this process; and by a Follower, from a file that grows. A
-// connection that the Store is asked for and does not know has its Followers look into
-// their files there and then: whoever writes a key log does so before what needs the
-// secrets leaves the host, so that nothing is lost to waiting.
+// A [Store] indexes secrets by the ClientHello's random, and serves as the
+// gateway's seal.Source. It receives lines from a capture through [Store.Add],
+// from a TLS server in this process through [Store.Writer], and from a growing
+// file through a [Follower]. When a lookup misses, the Store reads its files
+// immediately. A TLS library logs a secret before it sends the records that use
+// it, so the lookup need not wait for the next poll.
 //
-// A Follower follows a file through rotation, truncation, removal and its coming back. It
-// refuses one that others may read. Where it empties what it has read, it does so by
-// punching holes into the file (fallocate(2)): the bytes are gone, the blocks are free,
-// and the length stays. Nothing that is written meanwhile can be lost, whoever writes and
-// with whatever offset: a hole ends where the last whole line that was read ends. The
-// length only grows, so other readers see zeros where lines were.
+// A Follower keeps working when its file is rotated, truncated, removed or
+// recreated. It refuses a file that users other than its owner and group can
+// access. It can erase the lines that it has read by punching holes
+// (fallocate(2)), which frees the blocks but keeps the file's length. A hole
+// ends after the last complete line that was read, so concurrent writes are
+// never lost, whether or not the writer uses O_APPEND. Other readers see zeros
+// in place of the erased lines.
 //
-// Limits. A Store has a bound, past which the oldest connections give way. Truncation by
-// others (logrotate's copytruncate) loses what was written between their copy and their
-// cut. Of a file that is larger than 64 MiB when it is opened, only so much at its end
-// is read. Secrets are cleared when they are dropped, and so are the buffers they were read
-// with; what Go's runtime left of them on stacks that it moved is not.
+// # Limits
+//
+// A full Store evicts old connections. logrotate's copytruncate can lose the
+// lines that are written between the copy and the truncation. Only the last 64
+// MiB of an existing file are read. Dropped secrets and read buffers are
+// zeroed, but copies that the Go runtime leaves behind when it moves a stack
+// are not.
 package keylog

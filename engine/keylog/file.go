@@ -15,32 +15,34 @@ import (
 )
 
 const (
-	// maxBacklog is how much of a file is read that is there already, from its end: a
-	// connection takes up to 900 bytes of key log, so this is more than a Store knows by
-	// default, and takes less than a second.
+	// maxBacklog is how many bytes are read from the end of an existing file. A
+	// connection logs up to 900 bytes, so this fills a Store of the default size.
+	// Reading it takes less than a second.
 	maxBacklog = 64 << 20
-	// markLen is how many of the last bytes are read again with the next ones. A file that
-	// was cut and has grown past where it was read ends differently there: half of these
-	// are 32 bits of a random or a secret.
+	// markLen is the number of bytes by which each read overlaps the previous
+	// one. A difference in them shows that the file was truncated, even if it has
+	// since grown past the read offset. Eight hexadecimal digits already hold 32
+	// random bits.
 	markLen = 16
 	// chunkLen is how much is read at a time.
 	chunkLen = 64 << 10
 )
 
-// A file is one file that a Follower reads, at the path or formerly.
+// A file is an open key log, either the current one or one that has been
+// rotated.
 type file struct {
 	f      *os.File
-	stat   unix.Stat_t // of when it was opened
+	stat   unix.Stat_t // stat was taken when the file was opened.
 	onDisk bool
 	grew   time.Time
 
-	offset  int64 // what is before it was read
-	mark    []byte
-	lines   lines
-	chunk   []byte // of one read, cleared after it
-	punched int64  // what is before it is a hole
-	unread  error  // why it cannot be read
-	full    error  // why it cannot be emptied
+	offset   int64 // offset is the position of the first unread byte.
+	mark     []byte
+	lines    lines
+	chunk    []byte // chunk is the read buffer, which is zeroed after each use.
+	punched  int64  // Everything before this offset has been erased.
+	readErr  error
+	eraseErr error
 }
 
 // openFile opens a key log, at its beginning or maxBacklog before its end.
@@ -51,11 +53,13 @@ func openFile(path string, write bool) (*file, error) {
 		return nil, &os.PathError{Op: "stat", Path: folder, Err: err}
 	}
 	if s.Mode&0o002 != 0 {
-		// Who makes the file owns it, and could let himself read it at any time.
+		// Any user could create the file first, and would then own it and be able
+		// to read it.
 		return nil, fmt.Errorf("%w: any user can create files in %s; move %s to a directory with mode 0700 or 0750",
 			ErrRefused, folder, filepath.Base(path))
 	}
-	// What became of the path since it was looked at is not followed, nor waited for.
+	// The path may have been replaced since the caller checked it, so do not
+	// follow a symbolic link or block on a FIFO.
 	flag := os.O_RDONLY
 	if write {
 		flag = os.O_RDWR
@@ -69,18 +73,19 @@ func openFile(path string, write bool) (*file, error) {
 		f.Close()
 		return nil, err
 	}
-	t.jump(max(0, t.stat.Size-maxBacklog))
+	t.seek(max(0, t.stat.Size-maxBacklog))
 	return t, nil
 }
 
-// examine looks at the file that is open now.
+// examine checks the type and permissions of the open file, and records whether
+// it is on disk.
 func (t *file) examine(path string) error {
 	var where unix.Statfs_t
 	fd := int(t.f.Fd())
 	if err := unix.Fstat(fd, &t.stat); err != nil {
 		return &os.PathError{Op: "fstat", Path: path, Err: err}
 	}
-	if err := refuse(path, &t.stat); err != nil {
+	if err := checkMode(path, &t.stat); err != nil {
 		return err
 	}
 	if err := unix.Fstatfs(fd, &where); err != nil {
@@ -90,38 +95,40 @@ func (t *file) examine(path string) error {
 	return nil
 }
 
-// data returns where the next bytes are from an offset on that are no hole: what a file
-// was emptied of is not read as zeros.
-func (t *file) data(from int64) int64 {
-	var s unix.Stat_t // taken first: what is written after it is no part of the hole
+// skipHole returns the first offset at or after from that is not in a hole, so
+// that erased ranges need not be read.
+func (t *file) skipHole(from int64) int64 {
+	// Get the size before seeking, so that data appended in between is not
+	// skipped.
+	var s unix.Stat_t
 	if err := unix.Fstat(int(t.f.Fd()), &s); err != nil {
 		return from
 	}
 	to, err := t.f.Seek(from, unix.SEEK_DATA)
 	switch {
-	case errors.Is(err, unix.ENXIO): // a hole up to the end, or nothing
+	case errors.Is(err, unix.ENXIO): // No data follows the offset.
 		return max(from, s.Size)
-	case err != nil: // a file system that does not know of holes
+	case err != nil: // The file system does not support SEEK_DATA.
 		return from
 	}
 	return to
 }
 
-// read gives what came since the last time to line, limit bytes at most, and returns how
-// much there was.
+// read reads up to limit new bytes, calls line for each complete line, and
+// returns the number of bytes read.
 func (t *file) read(limit int, line func([]byte, bool)) (total int) {
-	t.unread = nil
+	t.readErr = nil
 	for total < limit {
 		n, err := t.f.ReadAt(t.chunk[:min(chunkLen, len(t.mark)+limit-total)], t.offset-int64(len(t.mark)))
 		got := t.chunk[:n]
 		if err != nil && !errors.Is(err, io.EOF) {
-			t.unread = err
+			t.readErr = err
 			return total
 		}
-		if !bytes.HasPrefix(got, t.mark) { // it was cut, and is perhaps longer again
+		if !bytes.HasPrefix(got, t.mark) { // The file was truncated, and may have grown again.
 			clear(got)
 			t.lines.reset()
-			t.jump(0)
+			t.seek(0)
 			t.punched = 0
 			continue
 		}
@@ -131,10 +138,10 @@ func (t *file) read(limit int, line func([]byte, bool)) (total int) {
 			return total
 		}
 		if fresh[0] == 0 {
-			if next := t.data(t.offset); next > t.offset {
+			if next := t.skipHole(t.offset); next > t.offset {
 				clear(got)
 				t.lines.end(line)
-				t.jump(next)
+				t.seek(next)
 				continue
 			}
 		}
@@ -147,46 +154,48 @@ func (t *file) read(limit int, line func([]byte, bool)) (total int) {
 	return total
 }
 
-// jump has the next read begin at an offset, whatever is before it.
-func (t *file) jump(to int64) {
+// seek sets the offset of the next read, and discards the mark that detects
+// truncation.
+func (t *file) seek(to int64) {
 	clear(t.mark)
 	t.mark = t.mark[:0]
 	t.offset = to
 	t.lines.countFrom(to)
 }
 
-// empty punches a hole where whole lines have been read.
-func (t *file) empty() {
+// erase punches a hole over the complete lines that have been read.
+func (t *file) erase() {
 	end := t.offset - int64(len(t.lines.rest))
 	if end <= t.punched {
 		return
 	}
-	// A block is free once a hole covers all of it: the one that the last hole ended in
-	// is taken in again.
+	// A block is freed only if one call covers all of it, so start at the
+	// beginning of the block in which the previous hole ended.
 	begin := t.punched - t.punched%int64(t.stat.Blksize)
 	err := unix.Fallocate(int(t.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, begin, end-begin)
 	if err != nil {
-		t.full = fmt.Errorf("%s is not emptied: %w; empty = true needs a file system that can punch holes: tmpfs, ext4, XFS or Btrfs", t.f.Name(), err)
+		t.eraseErr = fmt.Errorf("%s is not emptied: %w; empty = true needs a file system that can punch holes: tmpfs, ext4, XFS or Btrfs", t.f.Name(), err)
 		return
 	}
-	t.punched, t.full = end, nil
-	// The mark is read again, and what was punched reads as zeros now.
+	t.punched, t.eraseErr = end, nil
+	// The erased bytes now read as zeros. Zero them in the mark too, or the next
+	// read would mistake the difference for a truncation.
 	if from := t.offset - int64(len(t.mark)); from < end {
 		clear(t.mark[:end-from])
 	}
 }
 
-// fault tells why the file is not read, or not emptied.
+// fault returns the error that prevents reading or erasing the file, if any.
 func (t *file) fault() error {
-	if t.unread != nil {
-		return t.unread
+	if t.readErr != nil {
+		return t.readErr
 	}
-	return t.full
+	return t.eraseErr
 }
 
-// close closes the file, and clears what is in memory of it.
+// close closes the file and zeroes its buffered contents.
 func (t *file) close() {
 	t.lines.reset()
-	t.jump(0)
+	t.seek(0)
 	t.f.Close()
 }

@@ -12,22 +12,24 @@ import (
 )
 
 const (
-	// pollInterval is between two looks into a file for which nobody asked. Chosen, not
-	// measured: what is urgent is asked for, so this only says how long a secret stays
-	// in a file that is emptied.
+	// pollInterval is the time between background reads. The value is not
+	// critical: a lookup triggers its own read, so this only determines how long
+	// a secret stays in the file before it is erased.
 	pollInterval = 100 * time.Millisecond
-	// maxLook is how many bytes of a file a look reads at most, so that whoever asked for
-	// it does not wait for long: 1 to 3 ms, and the secrets of 300 connections.
-	maxLook = 256 << 10
-	// rotatedFor is for how long a file that is not at the path any more is read on after
-	// it grew last: a program that holds it open goes on writing until somebody tells it
-	// (nginx and HAProxy do, until logrotate's signal comes).
+	// maxReadBatch limits the bytes that one batch reads, because a lookup waits
+	// for it. A full batch takes 1 to 3 ms and holds the secrets of 300
+	// connections.
+	maxReadBatch = 256 << 10
+	// rotatedFor is how long a rotated file is still read after it last grew.
+	// Servers such as nginx and HAProxy write to the old file until logrotate
+	// signals them.
 	rotatedFor = time.Minute
-	// maxRotated bounds how many of these there are. The oldest gives way.
+	// maxRotated limits the number of open rotated files. At the limit, the
+	// oldest is closed.
 	maxRotated = 4
 )
 
-// A Follower reads a key log as it grows. Its methods may be called at once.
+// A Follower reads a key log as it grows. It is safe for concurrent use.
 type Follower struct {
 	cfg   FileConfig
 	store *Store
@@ -35,13 +37,13 @@ type Follower struct {
 	ended sync.WaitGroup
 
 	mu      sync.Mutex
-	current *file // at the path, or nil
+	current *file // current is the file at the configured path, or nil.
 	rotated []*file
 	status  FileStatus
 	closed  bool
 }
 
-// newFollower returns a Follower that has read what there is.
+// newFollower reads the file's existing contents and starts polling it.
 func newFollower(s *Store, c FileConfig) *Follower {
 	f := &Follower{cfg: c, store: s, stop: make(chan struct{}), status: FileStatus{Path: c.Path}}
 	f.catchUp()
@@ -49,11 +51,11 @@ func newFollower(s *Store, c FileConfig) *Follower {
 	return f
 }
 
-// Inspect tells of a file what a Follower of it would, and reads nothing. Grew is when
-// somebody wrote to it last.
+// Inspect returns the status that a Follower would report, without reading the
+// file. Grew is the modification time, unless the file is empty.
 func Inspect(c FileConfig) FileStatus {
 	f := &Follower{cfg: c, status: FileStatus{Path: c.Path}}
-	f.status.Fault = f.find()
+	f.status.Fault = f.openCurrent()
 	if t := f.current; t != nil {
 		if t.stat.Size > 0 {
 			f.status.Grew = time.Unix(t.stat.Mtim.Unix())
@@ -63,7 +65,7 @@ func Inspect(c FileConfig) FileStatus {
 	return f.status
 }
 
-// poll looks into the file now and then.
+// poll reads new lines every pollInterval until the Follower is closed.
 func (f *Follower) poll() {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -77,9 +79,9 @@ func (f *Follower) poll() {
 	}
 }
 
-// catchUp looks until there is nothing more to read.
+// catchUp reads batches until no data is left or the Follower is closed.
 func (f *Follower) catchUp() {
-	for f.look() {
+	for f.readBatch() {
 		select {
 		case <-f.stop:
 			return
@@ -88,20 +90,21 @@ func (f *Follower) catchUp() {
 	}
 }
 
-// Look reads what came since the last look, maxLook bytes at most. Afterwards the Store
-// has every line that was in the file when Look was called, if there was not more.
-func (f *Follower) Look() { f.look() }
+// Look reads up to 256 KiB of new data. Unless more was pending, the Store then
+// has every line that was in the file when Look was called.
+func (f *Follower) Look() { f.readBatch() }
 
-// look tells whether there is more to read.
-func (f *Follower) look() (more bool) {
+// readBatch reads up to maxReadBatch bytes from the rotated and current files,
+// and reports whether more may be pending.
+func (f *Follower) readBatch() (more bool) {
 	f.mu.Lock()
 	if f.closed {
 		f.mu.Unlock()
 		return false
 	}
 	before := f.status
-	fault := f.find()
-	left := maxLook
+	fault := f.openCurrent()
+	left := maxReadBatch
 	kept := f.rotated[:0]
 	for _, r := range f.rotated {
 		left -= f.read(r, left)
@@ -120,13 +123,14 @@ func (f *Follower) look() (more bool) {
 	f.status.Fault = fault
 	after := f.status
 	f.mu.Unlock()
-	if f.cfg.Changed != nil && text(before.Fault) != text(after.Fault) {
+	if f.cfg.Changed != nil && errorText(before.Fault) != errorText(after.Fault) {
 		f.cfg.Changed(after)
 	}
 	return left <= 0
 }
 
-// read reads a file, and accounts for it; it returns how much there was.
+// read adds up to limit bytes from a file to the Store, updates the status, and
+// returns the number of bytes read.
 func (f *Follower) read(t *file, limit int) int {
 	n := t.read(limit, func(b []byte, ok bool) { f.store.addLine(b, ok, source{f.cfg.Path, &t.lines, true}) })
 	if n > 0 {
@@ -135,25 +139,26 @@ func (f *Follower) read(t *file, limit int) int {
 		f.status.Bytes += uint64(n)
 	}
 	if f.cfg.Empty {
-		t.empty()
+		t.erase()
 	}
 	return n
 }
 
-// find sees to it that current is the file at the path. The error says why there is none.
-func (f *Follower) find() error {
+// openCurrent opens the file at the configured path, unless it is open already.
+// It returns an error if the file is missing or unusable.
+func (f *Follower) openCurrent() error {
 	var at unix.Stat_t
 	err := unix.Lstat(f.cfg.Path, &at)
 	if c := f.current; c != nil {
 		if err == nil && at.Dev == c.stat.Dev && at.Ino == c.stat.Ino {
-			return refuse(f.cfg.Path, &at) // it may have changed
+			return checkMode(f.cfg.Path, &at) // The permissions may have changed.
 		}
 		f.rotate()
 	}
 	if err != nil {
 		return &fs.PathError{Op: "open", Path: f.cfg.Path, Err: err}
 	}
-	if err := refuse(f.cfg.Path, &at); err != nil {
+	if err := checkMode(f.cfg.Path, &at); err != nil {
 		return err
 	}
 	t, err := openFile(f.cfg.Path, f.cfg.Empty)
@@ -166,7 +171,7 @@ func (f *Follower) find() error {
 	return nil
 }
 
-// rotate puts current aside, to be read on for a while.
+// rotate moves the current file to the list of rotated files.
 func (f *Follower) rotate() {
 	if len(f.rotated) == maxRotated {
 		f.rotated[0].close()
@@ -177,14 +182,14 @@ func (f *Follower) rotate() {
 	f.current = nil
 }
 
-// Status tells of the file.
+// Status returns the state of the key log.
 func (f *Follower) Status() FileStatus {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.status
 }
 
-// close ends the Follower.
+// close stops polling and closes all files.
 func (f *Follower) close() {
 	close(f.stop)
 	f.ended.Wait()
@@ -200,17 +205,18 @@ func (f *Follower) close() {
 	f.rotated, f.current = nil, nil
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
 	return err.Error()
 }
 
-// refuse tells why a file is not read. Whoever may read it could read the connections,
-// and whoever may write it could have sheaf look for secrets in vain. Its group may do
-// either, since broker and gateway can be different users.
-func refuse(path string, s *unix.Stat_t) error {
+// checkMode rejects a key log that is not a regular file or that other users
+// can access. A reader could decrypt the connections, and a writer could plant
+// false secrets. Group access is allowed, because the broker and the gateway
+// may run as different users.
+func checkMode(path string, s *unix.Stat_t) error {
 	switch kind := s.Mode & unix.S_IFMT; {
 	case kind == unix.S_IFLNK:
 		return fmt.Errorf("%w: %s is a symbolic link; specify its target", ErrRefused, path)

@@ -14,7 +14,7 @@ func newFollower(_ *Store, c FileConfig) *Follower {
 	return &Follower{c}
 }
 
-// Inspect tells that a file is not followed.
+// Inspect reports that key logs cannot be followed on this system.
 func Inspect(c FileConfig) FileStatus {
 	return FileStatus{Path: c.Path, Fault: fmt.Errorf("%w: following %s requires Linux; use TLS termination instead", ErrRefused, c.Path)}
 }
@@ -22,7 +22,7 @@ func Inspect(c FileConfig) FileStatus {
 // Look does nothing.
 func (*Follower) Look() {}
 
-// Status is what Inspect tells.
+// Status returns the same result as [Inspect].
 func (f *Follower) Status() FileStatus { return Inspect(f.cfg) }
 
 func (*Follower) close() {}

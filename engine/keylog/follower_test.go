@@ -17,16 +17,16 @@ import (
 
 // A log is a key log in a folder of its own, and the Store that follows it.
 type log struct {
-	t    *testing.T
-	path string
-	s    *Store
-	f    *Follower
-	told []string // what Changed was told
+	t       *testing.T
+	path    string
+	s       *Store
+	f       *Follower
+	changes []string // changes records the calls of FileConfig.Changed.
 }
 
-// memory returns a folder on a tmpfs, where there is one: the file systems of disks keep
-// blocks for what they expect to come.
-func memory(t *testing.T) string {
+// tmpfsDir returns a directory on a tmpfs, or skips the test. Disk file systems
+// preallocate blocks, which would distort block counts.
+func tmpfsDir(t *testing.T) string {
 	t.Helper()
 	var where unix.Statfs_t
 	if err := unix.Statfs("/dev/shm", &where); err != nil || where.Type != unix.TMPFS_MAGIC {
@@ -40,26 +40,26 @@ func memory(t *testing.T) string {
 	return folder
 }
 
-// newLog follows a file that has a text, or is not there where it is empty. Nothing is
-// read by itself: time stands still in the bubble until a test sleeps.
+// newLog follows a file with the given text. If the text is empty, the file is
+// not created. Under synctest, the file is polled only while the test sleeps.
 func newLog(t *testing.T, text string, empty bool) *log {
 	t.Helper()
 	l := &log{t: t, path: filepath.Join(t.TempDir(), "keys"), s: NewStore(0)}
 	if text != "" {
 		l.append(text)
 	}
-	l.f = l.s.Follow(FileConfig{Path: l.path, Empty: empty, Changed: func(s FileStatus) { l.told = append(l.told, said(s.Fault)) }})
+	l.f = l.s.Follow(FileConfig{Path: l.path, Empty: empty, Changed: func(s FileStatus) { l.changes = append(l.changes, describe(s.Fault)) }})
 	return l
 }
 
-func said(err error) string {
+func describe(err error) string {
 	if err == nil {
 		return "well"
 	}
 	return err.Error()
 }
 
-// append writes to the end of the file at the path, as whoever logs keys does.
+// append appends text to the file, as a TLS library does.
 func (l *log) append(text string) {
 	l.t.Helper()
 	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
@@ -79,7 +79,8 @@ func (l *log) do(err error) {
 	}
 }
 
-// knows looks, and holds that these connections are known, and no others up to 20.
+// knows reads the file and checks which of the connections 0 to 19 the Store
+// holds.
 func (l *log) knows(want ...int) {
 	l.t.Helper()
 	l.f.Look()
@@ -97,7 +98,7 @@ func (l *log) knows(want ...int) {
 	}
 }
 
-// follow runs a test in which time passes only where it sleeps.
+// follow runs a test in virtual time, and checks that no line was malformed.
 func follow(t *testing.T, text string, empty bool, test func(*testing.T, *log)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -124,7 +125,7 @@ func TestFollowGrowth(t *testing.T) {
 	})
 }
 
-// A line is read once its end is there, in however many pieces it came.
+// A line that arrives in pieces is parsed when its terminator arrives.
 func TestFollowPartialLine(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		follow(t, tls12(1), empty, func(t *testing.T, l *log) {
@@ -138,10 +139,10 @@ func TestFollowPartialLine(t *testing.T) {
 	}
 }
 
-// A connection that is not known has its file looked into at once, without waiting.
-func TestSecretsLooks(t *testing.T) {
+// A lookup of an unknown connection reads the file immediately.
+func TestLookupReadsFile(t *testing.T) {
 	follow(t, tls12(1), false, func(t *testing.T, l *log) {
-		for n := range looksAtOnce / 2 { // each asks once before, in vain
+		for n := range readBurst / 2 { // Each iteration causes two reads.
 			n += 2
 			if l.s.Secrets(random(n)).Master != nil {
 				t.Fatalf("connection %d is known before it began", n)
@@ -154,8 +155,9 @@ func TestSecretsLooks(t *testing.T) {
 	})
 }
 
-// The secrets of a connection come in several lines: what is there is not taken for all.
-func TestSecretsLooksForTheRest(t *testing.T) {
+// A lookup also reads the file if only some of the connection's secrets are
+// known.
+func TestLookupReadsMissingSecrets(t *testing.T) {
 	follow(t, lineOf(1, "CLIENT_HANDSHAKE_TRAFFIC_SECRET", 32)+"\n", false, func(t *testing.T, l *log) {
 		if got := l.s.Secrets(random(1)); got.ClientHandshake == nil || got.ServerTraffic != nil {
 			t.Fatal("not what the file has")
@@ -167,24 +169,24 @@ func TestSecretsLooksForTheRest(t *testing.T) {
 	})
 }
 
-// However often nobody knows a connection, files are looked into so many times a second.
-func TestLooksAreBounded(t *testing.T) {
+// The reads that failed lookups cause are rate-limited.
+func TestLookupReadsAreRateLimited(t *testing.T) {
 	follow(t, "", false, func(t *testing.T, l *log) {
-		for range looksAtOnce {
+		for range readBurst {
 			l.s.Secrets(random(1))
 		}
 		l.append(tls12(1))
 		if l.s.Secrets(random(1)).Master != nil {
 			t.Error("looked once more than it may")
 		}
-		time.Sleep(time.Second / looksPerSecond)
+		time.Sleep(time.Second / readsPerSecond)
 		if l.s.Secrets(random(1)).Master == nil {
 			t.Error("did not look a while later")
 		}
 	})
 }
 
-// Nobody asks, and the file is read all the same.
+// The file is read even without lookups.
 func TestFollowPolls(t *testing.T) {
 	follow(t, "", false, func(t *testing.T, l *log) {
 		l.append(tls12(1))
@@ -200,11 +202,11 @@ func TestFollowRotation(t *testing.T) {
 		old, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND, 0)
 		l.do(err)
 		defer old.Close()
-		l.append(tls12(2)) // not read before the rotation
+		l.append(tls12(2)) // This line is still unread at the rotation.
 		l.do(os.Rename(l.path, l.path+".1"))
 		l.append(tls12(3))
 		l.knows(1, 2, 3)
-		_, err = old.WriteString(tls12(4)) // whoever has it open does not know
+		_, err = old.WriteString(tls12(4)) // The writer has not reopened the file yet.
 		l.do(err)
 		l.knows(1, 2, 3, 4)
 		time.Sleep(rotatedFor - time.Second)
@@ -224,8 +226,7 @@ func TestFollowRotation(t *testing.T) {
 	})
 }
 
-// At the bound of files that are no longer at the path all are read; past it the oldest
-// is not.
+// Up to maxRotated rotated files are read. One more closes the oldest.
 func TestRotatedAreBounded(t *testing.T) {
 	follow(t, tls12(0), false, func(t *testing.T, l *log) {
 		for n := 1; n <= maxRotated; n++ {
@@ -258,18 +259,18 @@ func TestFollowRemoval(t *testing.T) {
 		}
 		l.append(tls12(2))
 		l.knows(1, 2)
-		if len(l.told) != 2 || !strings.Contains(l.told[0], "no such file") || l.told[1] != "well" {
-			t.Errorf("told %q", l.told)
+		if len(l.changes) != 2 || !strings.Contains(l.changes[0], "no such file") || l.changes[1] != "well" {
+			t.Errorf("told %q", l.changes)
 		}
 	})
 }
 
-// A file that is cut is read from its beginning, also where it has grown past where it
-// was read before anybody looked.
+// A truncated file is read from the start, even if it has already grown past
+// the old offset.
 func TestFollowTruncation(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		follow(t, tls13(1), empty, func(t *testing.T, l *log) {
-			l.append("CLIENT_RANDOM 12") // a line that never ends
+			l.append("CLIENT_RANDOM 12") // This line is never completed.
 			l.knows(1)
 			l.do(os.Truncate(l.path, 0))
 			l.append(tls12(2))
@@ -281,8 +282,8 @@ func TestFollowTruncation(t *testing.T) {
 	}
 }
 
-// A program without O_APPEND goes on at its own offset after somebody cut the file: the
-// hole before it is no line.
+// A writer without O_APPEND keeps its offset after a truncation. The resulting
+// hole is skipped.
 func TestFollowHole(t *testing.T) {
 	follow(t, tls12(1), false, func(t *testing.T, l *log) {
 		f, err := os.OpenFile(l.path, os.O_WRONLY, 0)
@@ -299,9 +300,9 @@ func TestFollowHole(t *testing.T) {
 	})
 }
 
-// A file that others may read or write is refused, whenever that comes about; once it is
-// mended it is read on.
-func TestRefusesOthers(t *testing.T) {
+// A file is refused whenever other users can access it. Reading resumes when
+// its mode is fixed.
+func TestRefusesWorldAccess(t *testing.T) {
 	for _, tt := range []struct {
 		mode    os.FileMode
 		refused bool
@@ -314,7 +315,7 @@ func TestRefusesOthers(t *testing.T) {
 				return
 			}
 			l.knows(1)
-			if s := l.f.Status(); !errors.Is(s.Fault, ErrRefused) || !strings.Contains(said(s.Fault), "chmod 600 "+l.path) {
+			if s := l.f.Status(); !errors.Is(s.Fault, ErrRefused) || !strings.Contains(describe(s.Fault), "chmod 600 "+l.path) {
 				t.Errorf("mode %o: %v", tt.mode, s.Fault)
 			}
 			l.do(os.Chmod(l.path, 0o600))
@@ -324,7 +325,7 @@ func TestRefusesOthers(t *testing.T) {
 			}
 		})
 	}
-	synctest.Test(t, func(t *testing.T) { // from the first
+	synctest.Test(t, func(t *testing.T) { // The mode is wrong from the start.
 		path := filepath.Join(t.TempDir(), "keys")
 		if err := os.WriteFile(path, []byte(tls12(1)), 0o644); err != nil {
 			t.Fatal(err)
@@ -337,8 +338,8 @@ func TestRefusesOthers(t *testing.T) {
 	})
 }
 
-// What is no file of its own at the path is refused, and nothing waits for it.
-func TestRefusesOtherThings(t *testing.T) {
+// Special files and world-writable directories are refused without blocking.
+func TestRefusesUnsafePaths(t *testing.T) {
 	for _, tt := range []struct {
 		name, want string
 		make       func(path string) error
@@ -359,7 +360,7 @@ func TestRefusesOtherThings(t *testing.T) {
 			}
 			s := NewStore(0)
 			defer s.Close()
-			if f := s.Follow(FileConfig{Path: path}); !errors.Is(f.Status().Fault, ErrRefused) || !strings.Contains(said(f.Status().Fault), tt.want) {
+			if f := s.Follow(FileConfig{Path: path}); !errors.Is(f.Status().Fault, ErrRefused) || !strings.Contains(describe(f.Status().Fault), tt.want) {
 				t.Errorf("%v", f.Status().Fault)
 			}
 			if s.Stats().Kept != 0 {
@@ -369,9 +370,9 @@ func TestRefusesOtherThings(t *testing.T) {
 	}
 }
 
-// Whether a file is in memory only is told.
+// The status shows that a file on a tmpfs is not on disk.
 func TestOnDisk(t *testing.T) {
-	path := filepath.Join(memory(t), "keys")
+	path := filepath.Join(tmpfsDir(t), "keys")
 	if err := os.WriteFile(path, []byte(tls12(1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -385,7 +386,7 @@ func TestOnDisk(t *testing.T) {
 	}
 }
 
-// Inspect finds what a Follower would, and takes nothing out of the file.
+// Inspect reports the same faults as a Follower, and erases nothing.
 func TestInspect(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
 	if s := Inspect(FileConfig{Path: path}); !errors.Is(s.Fault, fs.ErrNotExist) {
@@ -410,7 +411,7 @@ func TestInspect(t *testing.T) {
 // Only the end of a large file is read when it is opened.
 func TestBacklogIsBounded(t *testing.T) {
 	for _, tt := range []struct {
-		more int64 // between the first line and the others
+		more int64 // more is the number of bytes by which the file exceeds maxBacklog.
 		want []int
 	}{{0, []int{1, 2}}, {1, []int{2}}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -427,7 +428,7 @@ func TestBacklogIsBounded(t *testing.T) {
 	}
 }
 
-// What was read is gone from the file, and what was not is not.
+// Complete lines are erased, and an incomplete line is kept.
 func TestEmpty(t *testing.T) {
 	follow(t, tls13(1), true, func(t *testing.T, l *log) {
 		begun := "CLIENT_RANDOM "
@@ -448,7 +449,7 @@ func TestEmpty(t *testing.T) {
 		if got := strings.Trim(string(b), "\x00"); got != "" {
 			t.Errorf("the file still has %q", got)
 		}
-		// Another run finds an empty file, and reads on.
+		// After a restart, the erased part is skipped and new lines are read.
 		other := NewStore(0)
 		defer other.Close()
 		f := other.Follow(FileConfig{Path: l.path, Empty: true})
@@ -460,9 +461,9 @@ func TestEmpty(t *testing.T) {
 	})
 }
 
-// The blocks of what was emptied are free: a file does not grow for ever.
+// Erasing frees the blocks, so the file's storage stays bounded.
 func TestEmptyFreesBlocks(t *testing.T) {
-	l := &log{t: t, path: filepath.Join(memory(t), "keys"), s: NewStore(0)}
+	l := &log{t: t, path: filepath.Join(tmpfsDir(t), "keys"), s: NewStore(0)}
 	l.f = l.s.Follow(FileConfig{Path: l.path, Empty: true})
 	defer l.s.Close()
 	for range 100 {
@@ -476,7 +477,7 @@ func TestEmptyFreesBlocks(t *testing.T) {
 	}
 }
 
-// A file that may be read and not written is told of, where it is to be emptied.
+// Erasing a read-only file reports a permission error.
 func TestEmptyNeedsToWrite(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root may write everything")
@@ -490,11 +491,11 @@ func TestEmptyNeedsToWrite(t *testing.T) {
 	}
 }
 
-// Writers that append at full speed, with O_APPEND and one write a line, while the file
-// is read and emptied: nothing is lost, nothing is cut.
+// No line is lost or damaged when several writers append while the file is read
+// and erased. They use O_APPEND and one write per line.
 func TestEmptyLosesNothing(t *testing.T) {
 	const writers, each = 4, 3000
-	l := &log{t: t, path: filepath.Join(memory(t), "keys"), s: NewStore(0)}
+	l := &log{t: t, path: filepath.Join(tmpfsDir(t), "keys"), s: NewStore(0)}
 	l.f = l.s.Follow(FileConfig{Path: l.path, Empty: true})
 	defer l.s.Close()
 	l.append("# made before the others write\n")
@@ -524,7 +525,7 @@ func TestEmptyLosesNothing(t *testing.T) {
 		}
 		l.f.Look()
 	}
-	l.f.catchUp() // more may be left than one look reads
+	l.f.catchUp() // More than one batch may be left.
 	if n := l.s.Stats(); n.Lines != writers*each || n.Kept != writers*each || n.Bad != 0 {
 		t.Errorf("of %d lines %+v", writers*each, n)
 	}
@@ -534,8 +535,8 @@ func TestEmptyLosesNothing(t *testing.T) {
 	}
 }
 
-// A Store is asked, fed and told to forget by many at once.
-func TestStoreIsSafeForManyAtOnce(t *testing.T) {
+// Lookups, additions and removals may run concurrently.
+func TestStoreConcurrentUse(t *testing.T) {
 	l := newLog(t, tls12(0), true)
 	var all sync.WaitGroup
 	for w := range 4 {
@@ -553,27 +554,27 @@ func TestStoreIsSafeForManyAtOnce(t *testing.T) {
 	if err := l.s.Close(); err != nil {
 		t.Error(err)
 	}
-	l.f.Look() // nothing, and no panic
+	l.f.Look() // This must not panic after Close.
 	if n := l.s.Stats(); n.Kept != 0 {
 		t.Errorf("%+v", n)
 	}
 }
 
-// No message about a file or a line tells what is in it.
-func TestFaultsTellNoSecret(t *testing.T) {
+// Errors and status never quote the file's contents.
+func TestErrorsRevealNoSecret(t *testing.T) {
 	const secret = "00112233445566778899aabbccddeeff"
 	follow(t, tls12(1), false, func(t *testing.T, l *log) {
 		l.append("CLIENT_RANDOM " + secret + "\n")
 		l.knows(1)
 		l.do(os.Chmod(l.path, 0o666))
 		l.knows(1)
-		if all := fmt.Sprintf("%+v %q %+v", l.f.Status(), l.told, l.s.Stats()); strings.Contains(all, secret) {
+		if all := fmt.Sprintf("%+v %q %+v", l.f.Status(), l.changes, l.s.Stats()); strings.Contains(all, secret) {
 			t.Errorf("%s", all)
 		}
 		if n := l.s.Stats().Bad; n != 1 {
 			t.Errorf("%d bad lines", n)
 		}
-		l.s.stats.Bad = 0 // follow holds that there are no others
+		l.s.stats.Bad = 0 // follow expects no malformed lines.
 	})
 }
 
@@ -592,7 +593,7 @@ func BenchmarkLook(b *testing.B) {
 }
 
 func BenchmarkAdd(b *testing.B) {
-	text := []byte(strings.Repeat(tls13(1), maxLook/len(tls13(1))))
+	text := []byte(strings.Repeat(tls13(1), maxReadBatch/len(tls13(1))))
 	s := NewStore(0)
 	b.SetBytes(int64(len(text)))
 	for b.Loop() {

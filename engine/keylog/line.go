@@ -14,7 +14,7 @@ import (
 type label int
 
 const (
-	master label = iota // of TLS 1.2
+	master label = iota // This is the TLS 1.2 master secret.
 	clientHandshake
 	serverHandshake
 	clientTraffic
@@ -22,9 +22,9 @@ const (
 	numLabels
 )
 
-// labelOf returns the label of that name, or false for one whose secrets nobody here
-// needs: exporters, 0-RTT, encrypted ClientHellos, and what is yet to be registered (RFC
-// 9850 section 2).
+// labelOf returns the label with the given name. It returns false for labels
+// that sheaf does not need: exporters, 0-RTT, Encrypted Client Hello and future
+// ones (RFC 9850 section 2).
 func labelOf(name []byte) (label, bool) {
 	switch string(name) {
 	case "CLIENT_RANDOM":
@@ -44,18 +44,19 @@ func labelOf(name []byte) (label, bool) {
 // Lengths of secrets, in bytes.
 const (
 	masterLen    = 48 // RFC 5246 section 8.1
-	sha256Len    = 32 // of a traffic secret: its suite's hash
+	sha256Len    = 32 // A traffic secret is as long as the cipher suite's hash.
 	sha384Len    = 48
 	maxSecretLen = 48
 )
 
-// A secret is one of a connection's, with no bytes where it is not known.
+// A secret holds one TLS secret. Its length n is zero until the secret is
+// known.
 type secret struct {
 	n     uint8
 	bytes [maxSecretLen]byte
 }
 
-// copy returns the secret in a slice of the caller's, nil where it is not known.
+// copy returns a copy that the caller owns, or nil if the secret is unknown.
 func (s *secret) copy() []byte {
 	if s.n == 0 {
 		return nil
@@ -63,7 +64,7 @@ func (s *secret) copy() []byte {
 	return append([]byte(nil), s.bytes[:s.n]...)
 }
 
-// An entry is what a line says.
+// An entry is a parsed line of a key log.
 type entry struct {
 	random [seal.RandomLen]byte
 	label  label
@@ -79,8 +80,9 @@ var (
 	errTooLong = fmt.Errorf("it is longer than %d bytes", maxLine)
 )
 
-// parseLine reads a line without its end into e (RFC 9850 section 2). It leaves the secret empty
-// for a blank line, a comment or a label that is not needed. The caller clears e in any case.
+// parseLine parses a line without its terminator into e (RFC 9850 section 2).
+// It leaves the secret empty for a blank line, a comment or a label that is not
+// needed. The caller must zero e, even after an error.
 func parseLine(line []byte, e *entry) error {
 	// Files that were concatenated can have a byte-order mark on any line.
 	err := parseFields(bytes.TrimPrefix(line, []byte(usertext.BOM)), e)
@@ -136,8 +138,8 @@ func decodeHex(dst, text []byte) bool {
 	return err == nil
 }
 
-// isName tells whether b can be the name of a label: the registered ones are in capitals
-// (RFC 9850 section 4.2), and whatever else begins a line is no key log.
+// isName reports whether b looks like a label. Registered labels consist of
+// capitals, digits and underscores (RFC 9850 section 4.2).
 func isName(b []byte) bool {
 	for _, c := range b {
 		if (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '_' {

@@ -5,16 +5,17 @@ import (
 	"fmt"
 )
 
-// maxLine is the longest line, in bytes without its end. A secret's has 193 at most; it
-// is the labels to come that want room, and the configurations of encrypted
-// ClientHellos.
+// maxLine limits the length of a line in bytes, without its terminator. A line
+// with a secret needs at most 193. The rest is for Encrypted Client Hello
+// configurations and future labels.
 const maxLine = 4096
 
-// Lines cuts text into lines, however it is split. They end with CR, LF or both (RFC 9850
-// section 2), and also where a hole of the file begins, which reads as zeros.
+// lines splits text that arrives in arbitrary pieces into lines. A line ends
+// with CR, LF or both (RFC 9850 section 2), or with a zero byte, where a hole
+// in the file begins.
 type lines struct {
-	rest []byte // the beginning of a line whose end has not come; owned, cleared once it has
-	over bool   // that line is too long, and nothing of it is kept
+	rest    []byte // rest is an owned copy of the incomplete line. It is zeroed when the line ends.
+	tooLong bool   // The incomplete line exceeds maxLine and is being discarded.
 
 	origin  int64 // Lines are counted from this offset, because earlier text was erased or skipped.
 	ended   int64 // This many lines have ended since origin.
@@ -32,8 +33,8 @@ func (l *lines) position() string {
 // countFrom restarts the line numbers at an offset.
 func (l *lines) countFrom(offset int64) { l.origin, l.ended, l.afterCR = offset, 0, false }
 
-// add calls line for each whole line in p and before; ok tells whether it is of a length
-// that lines have, else b is empty. What add gets and gives is borrowed until it returns.
+// add calls line for each line that p completes. If a line is too long, ok is
+// false and b is empty. Both p and b are borrowed for the call.
 func (l *lines) add(p []byte, line func(b []byte, ok bool)) {
 	for {
 		i := bytes.IndexFunc(p, isEnd)
@@ -41,49 +42,49 @@ func (l *lines) add(p []byte, line func(b []byte, ok bool)) {
 			break
 		}
 		switch {
-		case l.over || len(l.rest)+i > maxLine:
+		case l.tooLong || len(l.rest)+i > maxLine:
 			line(nil, false)
 		case len(l.rest) > 0:
 			line(l.join(p[:i]), true)
 		default:
 			line(p[:i], true)
 		}
-		if crlf := l.afterCR && p[i] == '\n' && i+len(l.rest) == 0 && !l.over; p[i] != 0 && !crlf {
+		if crlf := l.afterCR && p[i] == '\n' && i+len(l.rest) == 0 && !l.tooLong; p[i] != 0 && !crlf {
 			l.ended++
 		}
 		l.afterCR = p[i] == '\r'
 		l.reset()
 		p = p[i+1:]
 	}
-	if l.over || len(l.rest)+len(p) > maxLine {
+	if l.tooLong || len(l.rest)+len(p) > maxLine {
 		l.reset()
-		l.over = true
+		l.tooLong = true
 		return
 	}
 	l.join(p)
 }
 
-// end calls line for a line that has no end, as add does.
+// end calls line for a final line that has no terminator.
 func (l *lines) end(line func(b []byte, ok bool)) {
-	if l.over || len(l.rest) > 0 {
-		line(l.rest, !l.over)
+	if l.tooLong || len(l.rest) > 0 {
+		line(l.rest, !l.tooLong)
 	}
 	l.reset()
 }
 
-// join appends p to the line that has begun, and returns it.
+// join appends p to the incomplete line and returns the result.
 func (l *lines) join(p []byte) []byte {
 	if len(p) > 0 && l.rest == nil {
-		l.rest = make([]byte, 0, maxLine) // does not move, so that clear finds all of it
+		l.rest = make([]byte, 0, maxLine) // Growing the buffer would leave a copy that is never zeroed.
 	}
 	l.rest = append(l.rest, p...)
 	return l.rest
 }
 
-// reset forgets the line that has begun.
+// reset zeroes and discards the incomplete line.
 func (l *lines) reset() {
 	clear(l.rest)
-	l.rest, l.over = l.rest[:0], false
+	l.rest, l.tooLong = l.rest[:0], false
 }
 
 func isEnd(r rune) bool { return r == '\n' || r == '\r' || r == 0 }

@@ -8,22 +8,23 @@ import (
 // A FileConfig says which file a Follower reads.
 type FileConfig struct {
 	Path  string
-	Empty bool // punch holes where it has been read; needs the right to write
+	Empty bool // Empty erases lines after reading them, which needs write permission.
 
-	// Changed, if there is one, is told whenever Fault changes, also of the first one, by
-	// whoever looked.
+	// Changed is an optional callback for every change of Fault, including a
+	// fault at the start. It runs on the goroutine that read the file.
 	Changed func(FileStatus)
 }
 
-// A FileStatus tells of a file.
+// A FileStatus describes the state of a key log.
 type FileStatus struct {
 	Path   string
-	Fault  error     // why it is not read, or not emptied; nil: all is well
-	Grew   time.Time // when it was last found to have grown; zero: not yet
-	Bytes  uint64    // that were read
-	Opened uint64    // how many files were found at the path, one after the other
-	OnDisk bool      // it is not in memory only, on a tmpfs or ramfs
+	Fault  error     // Fault is the error that prevents reading or erasing the file, or nil.
+	Grew   time.Time // Grew is when new data was last found, or zero if none has been.
+	Bytes  uint64    // Bytes counts the bytes read.
+	Opened uint64    // Opened counts the successive files that were opened at Path.
+	OnDisk bool      // OnDisk is true unless the file is on a tmpfs or ramfs.
 }
 
-// ErrRefused tells that a key log is not read for what it is, or for who may read it.
+// ErrRefused reports that a key log is not read, usually because of its file
+// type or permissions.
 var ErrRefused = errors.New("key log is refused")

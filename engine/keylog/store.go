@@ -12,21 +12,21 @@ import (
 	"sheaf/parsers"
 )
 
-// DefaultConnections is how many connections a Store knows at once, where it is not told:
-// about 450 bytes each, so 30 MB. It is six times the connections of the largest broker
-// that sheaf was measured with.
+// DefaultConnections is the default capacity of a Store. An entry takes about
+// 450 bytes, so a full Store takes 30 MB. It is six times the number of
+// connections of the largest broker that sheaf was measured with.
 const DefaultConnections = 1 << 16
 
-// How often a Store looks into files because a connection is not known. A look is two
-// system calls, 10 us at most, so these take 4 % of a core, however many connections
-// nobody writes down. The core asks three times in a handshake: a broker that takes 1,000
-// connections a second has each look that it needs, and a burst of 20 as well.
+// These constants limit the file reads that failed lookups trigger. A read that
+// finds nothing takes two system calls and at most 10 us, so connections whose
+// secrets are never logged cost at most 4 % of a core. A handshake causes three
+// lookups, so the limit allows 1,000 connections per second and bursts of 20.
 const (
-	looksPerSecond = 4000
-	looksAtOnce    = 64
+	readsPerSecond = 4000
+	readBurst      = 64
 )
 
-// A Store keeps the secrets of connections. Its methods may be called at once.
+// A Store holds the secrets of TLS connections. It is safe for concurrent use.
 type Store struct {
 	// Owner, if it is set before the first call of Bind, names the party that a flow belongs to. A
 	// full Store evicts from the party that holds most. All unbound entries count as one party.
@@ -34,43 +34,43 @@ type Store struct {
 
 	mu    sync.Mutex
 	limit int
-	known map[[seal.RandomLen]byte]*fairshare.Entry[*connection] // of order
+	known map[[seal.RandomLen]byte]*fairshare.Entry[*connection] // known indexes the entries of order.
 	order fairshare.List[*connection]
 	stats Stats
 
 	firstBadLine string
 
-	looks     *rate.Limiter
-	followers []*Follower // replaced, never changed
+	readLimiter *rate.Limiter
+	followers   []*Follower // followers is copied on write.
 }
 
-// Stats count what a Store was fed and asked, since it was made.
+// Stats holds the counters of a Store since its creation.
 type Stats struct {
-	Lines       uint64 // with a secret
-	Bad         uint64 // that could not be read
-	Connections uint64 // that there were secrets of
-	Asked       uint64 // of these, whose secrets somebody asked for
-	Evicted     uint64 // of these, that gave way to others
-	Kept        uint64 // connections that are known now
+	Lines       uint64 // Lines counts the lines that held a secret.
+	Bad         uint64 // Bad counts the malformed lines.
+	Connections uint64 // Connections counts the connections that were added.
+	Asked       uint64 // Asked counts those that were looked up at least once.
+	Evicted     uint64 // Evicted counts those that were evicted from a full Store.
+	Kept        uint64 // Kept is the current number of connections.
 }
 
-// NewStore returns a Store of so many connections at most, DefaultConnections for 0. The
-// oldest give way to new ones: a connection whose packets pass is asked for when it
-// begins, and whoever asked has a copy; the longer a connection was not asked for, the
-// less likely it is that its packets ever pass.
+// NewStore returns a Store with the given capacity, or [DefaultConnections] for
+// 0. A full Store evicts old entries first. A connection that uses the tunnel
+// has its secrets copied during the handshake, so an old entry is unlikely to
+// be needed.
 func NewStore(connections int) *Store {
 	if connections <= 0 {
 		connections = DefaultConnections
 	}
 	return &Store{
 		limit: connections, known: make(map[[seal.RandomLen]byte]*fairshare.Entry[*connection]),
-		looks: rate.NewLimiter(looksPerSecond, looksAtOnce),
+		readLimiter: rate.NewLimiter(readsPerSecond, readBurst),
 	}
 }
 
-// Add takes the text of a key log, whole lines; the last one needs no end. What is wrong
-// in it is counted, and else passed over. The text is borrowed.
-// The lines may be in any order.
+// Add parses complete key log lines, in any order. The last line needs no
+// terminator. Malformed lines are counted and skipped. The text is borrowed for
+// the call.
 func (s *Store) Add(text []byte) { s.AddFile("key log", text) }
 
 // AddFile is like [Store.Add], with a name for [Store.FirstBadLine].
@@ -98,8 +98,9 @@ func (s *Store) FirstBadLine() string {
 	return s.firstBadLine
 }
 
-// Writer returns a writer for a tls.Config's KeyLogWriter: each Write has whole lines.
-// It may be called by many at once, and never fails.
+// Writer returns a writer for [crypto/tls.Config.KeyLogWriter]. Each Write must
+// contain complete lines. The writer is safe for concurrent use and never
+// fails.
 func (s *Store) Writer() io.Writer { return writer{s} }
 
 type writer struct{ store *Store }
@@ -131,7 +132,8 @@ func (s *Store) addLine(b []byte, ok bool, from source) {
 	}
 }
 
-// connection returns what is known of a connection, a new one if need be.
+// connection returns the entry for a client random, and creates it if
+// necessary.
 func (s *Store) connection(random *[seal.RandomLen]byte) *connection {
 	if at := s.known[*random]; at != nil {
 		return at.Value
@@ -153,20 +155,19 @@ func (s *Store) drop(at *fairshare.Entry[*connection]) {
 	clear(c.secrets[:])
 }
 
-// Secrets returns what is known of a connection (seal.Source). Where that is not all that
-// there can be, its Followers look into their files first, if that was not done too often
-// of late.
+// Secrets returns copies of a connection's known secrets (seal.Source). If any
+// are missing, it first reads the followed files, subject to a rate limit.
 func (s *Store) Secrets(random *[seal.RandomLen]byte) seal.Secrets {
 	s.mu.Lock()
-	c := s.ask(random)
+	c := s.lookup(random)
 	files := s.followers
-	if (c == nil || !c.complete()) && len(files) > 0 && s.looks.Allow() {
+	if (c == nil || !c.complete()) && len(files) > 0 && s.readLimiter.Allow() {
 		s.mu.Unlock()
 		for _, f := range files {
 			f.Look()
 		}
 		s.mu.Lock()
-		c = s.ask(random)
+		c = s.lookup(random)
 	}
 	defer s.mu.Unlock()
 	if c == nil {
@@ -181,8 +182,9 @@ func (s *Store) Secrets(random *[seal.RandomLen]byte) seal.Secrets {
 	}
 }
 
-// ask returns a connection that is asked for, nil if it is not known.
-func (s *Store) ask(random *[seal.RandomLen]byte) *connection {
+// lookup returns the entry for a client random, or nil. It counts the first
+// lookup of each entry.
+func (s *Store) lookup(random *[seal.RandomLen]byte) *connection {
 	at := s.known[*random]
 	if at == nil {
 		return nil
@@ -257,8 +259,9 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// Follow has the Store read a key log as it grows, from what is in it now, until Close.
-// That the file is not there, or may not be used, is no error: it may come, or be mended.
+// Follow reads a key log's existing lines, and then new ones until Close. A
+// missing or unusable file is not an error, because it may be created or fixed
+// later.
 func (s *Store) Follow(c FileConfig) *Follower {
 	f := newFollower(s, c)
 	s.mu.Lock()

@@ -18,17 +18,17 @@ func random(n int) *[seal.RandomLen]byte {
 	return &r
 }
 
-// secretOf returns a secret of connection n, other for each label.
+// secretOf returns a secret for connection n that differs for each label.
 func secretOf(n int, name string, length int) []byte {
 	return bytes.Repeat([]byte{byte(n), byte(len(name)), name[0], byte(length)}, length/4)
 }
 
-// lineOf returns a line about connection n, without its end.
+// lineOf returns a line for connection n, without a terminator.
 func lineOf(n int, name string, length int) string {
 	return fmt.Sprintf("%s %x %x", name, *random(n), secretOf(n, name, length))
 }
 
-// tls13 are the lines of a connection of TLS 1.3, each with its end.
+// tls13 returns the key log lines of a TLS 1.3 connection.
 func tls13(n int) string {
 	var b strings.Builder
 	for _, name := range []string{
@@ -39,7 +39,7 @@ func tls13(n int) string {
 	return b.String()
 }
 
-// tls12 is the line of a connection of TLS 1.2.
+// tls12 returns the key log line of a TLS 1.2 connection.
 func tls12(n int) string { return lineOf(n, "CLIENT_RANDOM", 48) + "\n" }
 
 func TestStoreTLS13(t *testing.T) {
@@ -76,9 +76,8 @@ func TestStoreTLS12(t *testing.T) {
 	}
 }
 
-// What Secrets returns is the caller's: changing it changes nothing here, and what
-// becomes of the connection here does not change it.
-func TestSecretsAreTheCallers(t *testing.T) {
+// Secrets returns copies that are independent of the Store and of each other.
+func TestSecretsReturnsCopies(t *testing.T) {
 	s := NewStore(0)
 	s.Add([]byte(tls12(1)))
 	first, second, want := s.Secrets(random(1)).Master, s.Secrets(random(1)).Master, secretOf(1, "CLIENT_RANDOM", 48)
@@ -92,8 +91,8 @@ func TestSecretsAreTheCallers(t *testing.T) {
 	}
 }
 
-// Lines as RFC 9850 section 2 has them, and others: what is wrong is counted, and what
-// follows it is read.
+// Valid lines follow RFC 9850 section 2. Malformed lines are counted and do not
+// affect later ones.
 func TestLines(t *testing.T) {
 	good := lineOf(1, "CLIENT_RANDOM", 48)
 	upper := "CLIENT_RANDOM " + strings.ToUpper(strings.TrimPrefix(good, "CLIENT_RANDOM "))
@@ -164,8 +163,8 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// At the bound nothing gives way; past it, the oldest connection does, and its secrets
-// are cleared.
+// The Store evicts nothing at its limit. Beyond it, the oldest connection is
+// evicted and its secrets are zeroed.
 func TestStoreIsBounded(t *testing.T) {
 	const limit = 5
 	s := NewStore(limit)
@@ -198,7 +197,7 @@ func TestForgetAndCloseClear(t *testing.T) {
 	s.Add([]byte(tls13(1) + tls13(2)))
 	first, second := s.known[*random(1)].Value, s.known[*random(2)].Value
 	s.Forget(random(1))
-	s.Forget(random(3)) // was never known
+	s.Forget(random(3)) // This connection is unknown.
 	if first.secrets != [numLabels]secret{} || s.Secrets(random(1)).ClientTraffic != nil {
 		t.Error("Forget left secrets behind")
 	}
@@ -216,15 +215,16 @@ func TestForgetAndCloseClear(t *testing.T) {
 	}
 }
 
-// FuzzStore holds that no text does more than add secrets, that its splitting makes no
-// difference, and that the bound holds.
+// FuzzStore checks that the Store stays consistent and bounded for any text,
+// however that is split.
 func FuzzStore(f *testing.F) {
 	f.Add([]byte(tls13(1)+tls12(2)), uint16(3), uint16(0))
 	f.Add([]byte("\r\n# \xff\x00"+tls12(1)), uint16(7), uint16(maxLine))
 	f.Fuzz(func(t *testing.T, text []byte, at, long uint16) {
 		const limit = 3
 		cut := min(int(at), len(text))
-		// What is too long comes of itself: nobody searches texts of 4 kB for it.
+		// Insert long lines explicitly, because the fuzzer is unlikely to generate
+		// 4 kB.
 		text = slices.Insert(slices.Clone(text), cut, bytes.Repeat([]byte{'A'}, int(long)%(2*maxLine))...)
 		whole, split := NewStore(limit), NewStore(limit)
 		whole.Add(text)
