@@ -34,7 +34,7 @@ type Client struct {
 
 	mu    sync.Mutex
 	files clientFiles
-	seen  [3]identity // These are the versions of the CA, certificate and key that are in files.
+	seen  [3]fileVersion // These are the versions of the CA, certificate and key that are in files.
 }
 
 // clientFiles holds the parsed files of a Client. A field is nil if its file is not configured.
@@ -59,8 +59,8 @@ func OpenClient(cfg ClientConfig) (*Client, error) {
 	return c, nil
 }
 
-func (c *Client) versions() [3]identity {
-	return [...]identity{identifyPath(c.cfg.CA), identifyPath(c.cfg.Certificate), identifyPath(c.cfg.PrivateKey)}
+func (c *Client) versions() [3]fileVersion {
+	return [...]fileVersion{statVersion(c.cfg.CA), statVersion(c.cfg.Certificate), statVersion(c.cfg.PrivateKey)}
 }
 
 // load reads all files. After an error, nothing has changed.

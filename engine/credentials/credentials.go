@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// interval is how often Watch looks at the files: who renews a certificate and then tries
-// it does not wait, and four stat calls cost nothing.
+// interval is how often Watch checks the files. It is short so that a renewed
+// certificate can be tested at once. A check costs only four stat calls.
 const interval = 2 * time.Second
 
-// Suites are those of TLS 1.2 that a server has: with forward secrecy, and authenticated
-// encryption in which a record's length is that of its content and no more. Those of TLS
-// 1.3 are all like that.
+// Suites lists the TLS 1.2 cipher suites that the server accepts. Like all TLS
+// 1.3 suites, they provide forward secrecy and use AEAD ciphers, which add no
+// block padding to a record.
 var Suites = []uint16{
 	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
 	tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
@@ -30,43 +30,43 @@ var Suites = []uint16{
 	tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 }
 
-// Config says where credentials are.
+// Config holds the file paths and options of a TLS server.
 type Config struct {
-	Certificate string // path of a PEM chain, the server's first
-	PrivateKey  string // path of its key in PEM, which nobody else may read
-	ClientCA    string // path of PEM certificates; empty: clients are not asked for theirs
-	CRL         string // path of revocation lists, PEM or DER; empty: none
-	Optional    bool   // clients without a certificate are let in as well
+	Certificate string // Certificate is a PEM chain that starts with the server's certificate.
+	PrivateKey  string // PrivateKey is a PEM file that other users must not be able to read.
+	ClientCA    string // ClientCA is a PEM file. If it is empty, no client certificate is requested.
+	CRL         string // CRL is an optional file of revocation lists, in PEM or DER.
+	Optional    bool   // Optional also admits clients that present no certificate.
 
-	ALPN   []string  // protocols that are spoken, the preferred first; none: whatever
-	KeyLog io.Writer // gets the secrets of connections, see tls.Config.KeyLogWriter
+	ALPN   []string  // ALPN lists protocols by preference. If it is empty, the client's offer is ignored.
+	KeyLog io.Writer // KeyLog receives the TLS secrets. See [tls.Config.KeyLogWriter].
 
 	// Owner, if not nil, names the party that a client belongs to. A full session cache evicts
 	// from the party that holds most.
 	Owner func(client netip.Addr) string
 
-	// Changed, if not nil, is called by Watch: with nil when changed files were taken,
-	// and with the reason when something is wrong with them, once.
+	// Changed is an optional callback. Watch calls it with nil after a reload or
+	// a recovery, and once with the error when the files become unusable.
 	Changed func(error)
 }
 
-// Credentials serve a TLS server.
+// Credentials provides the current configuration of a TLS server.
 type Credentials struct {
 	cfg      Config
 	sessions sessions
-	now      atomic.Pointer[current]
-	fault    atomic.Pointer[string] // nil: none
+	loaded   atomic.Pointer[snapshot]
+	fault    atomic.Pointer[string] // fault is nil while the files are valid.
 
-	// What follows is Watch's.
-	seen  [numFiles]identity // what now was made of
-	doubt string             // what was wrong the last time
-	told  string             // what Changed was told of
+	// Only Watch uses the following fields after Open.
+	seen        [numFiles]fileVersion // seen holds the versions of the loaded files.
+	lastErr     string                // lastErr is the error of the previous poll.
+	reportedErr string                // reportedErr is the last error that was passed to Changed.
 }
 
-// current is what was last read.
-type current struct {
+// A snapshot holds the result of one successful load.
+type snapshot struct {
 	config *tls.Config
-	until  time.Time // of the certificate
+	until  time.Time // until is when the certificate expires.
 	lists  lists
 }
 
@@ -79,13 +79,15 @@ func Open(cfg Config) (*Credentials, error) {
 	return c, nil
 }
 
-// Config returns what serves a connection that begins now. It is not to be modified.
-func (c *Credentials) Config() *tls.Config { return c.now.Load().config }
+// Config returns the configuration for a new connection. The caller must not
+// modify it.
+func (c *Credentials) Config() *tls.Config { return c.loaded.Load().config }
 
 // Until returns when the server's certificate expires.
-func (c *Credentials) Until() time.Time { return c.now.Load().until }
+func (c *Credentials) Until() time.Time { return c.loaded.Load().until }
 
-// Fault returns what is wrong with the files as they are now, or "".
+// Fault describes the error that Watch last found in the files, or returns ""
+// if they are valid.
 func (c *Credentials) Fault() string {
 	if p := c.fault.Load(); p != nil {
 		return *p
@@ -100,20 +102,20 @@ func (c *Credentials) Watch(ctx context.Context) {
 	for {
 		select {
 		case <-tick.C:
-			c.look(time.Now())
+			c.poll(time.Now())
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// look reads the files again if they changed since what is used was read. Something that is
-// wrong is told when it still is the next time: a certificate and its key are two files,
-// which nobody replaces at once.
-func (c *Credentials) look(now time.Time) {
+// poll reloads the files if they have changed. It calls Changed with an error
+// only if two polls in a row find it, because the certificate and the key
+// cannot be replaced atomically.
+func (c *Credentials) poll(now time.Time) {
 	changed := c.changed()
 	var err error
-	if changed { // also where loading failed: then it is not what was read
+	if changed { // This stays true after a failed load, so every poll retries.
 		err = c.load()
 	}
 	if err == nil {
@@ -121,35 +123,36 @@ func (c *Credentials) look(now time.Time) {
 	}
 	if err == nil {
 		c.fault.Store(nil)
-		c.doubt = ""
-		if changed || c.told != "" {
-			c.told = ""
-			c.tell(nil)
+		c.lastErr = ""
+		if changed || c.reportedErr != "" {
+			c.reportedErr = ""
+			c.notify(nil)
 		}
 		return
 	}
 	text := err.Error()
 	c.fault.Store(&text)
-	if text == c.doubt && text != c.told {
-		c.told = text
-		c.tell(err)
+	if text == c.lastErr && text != c.reportedErr {
+		c.reportedErr = text
+		c.notify(err)
 	}
-	c.doubt = text
+	c.lastErr = text
 }
 
-func (c *Credentials) tell(err error) {
+func (c *Credentials) notify(err error) {
 	if c.cfg.Changed != nil {
 		c.cfg.Changed(err)
 	}
 }
 
-// expired tells of what was read that it is of no more use.
+// expired returns an error if the loaded certificate has expired or a CRL is
+// not current.
 func (c *Credentials) expired(now time.Time) error {
-	have := c.now.Load()
-	if now.After(have.until) {
-		return fmt.Errorf("%s expired on %s", c.cfg.Certificate, have.until.UTC().Format(time.DateTime))
+	snap := c.loaded.Load()
+	if now.After(snap.until) {
+		return fmt.Errorf("%s expired on %s", c.cfg.Certificate, snap.until.UTC().Format(time.DateTime))
 	}
-	if by := have.lists.outdated(now); by != "" {
+	if by := snap.lists.outdated(now); by != "" {
 		return fmt.Errorf("%s has no current revocation list from %s: its clients are refused", c.cfg.CRL, by)
 	}
 	return nil
@@ -157,7 +160,7 @@ func (c *Credentials) expired(now time.Time) error {
 
 // load reads all files. On an error nothing changes.
 func (c *Credentials) load() error {
-	var seen [numFiles]identity
+	var seen [numFiles]fileVersion
 	var content [numFiles][]byte
 	defer func() { clear(content[fileKey]) }()
 	for i, path := range c.paths() {
@@ -173,29 +176,29 @@ func (c *Credentials) load() error {
 	if err != nil {
 		return fmt.Errorf("%s with %s: %w", c.cfg.Certificate, c.cfg.PrivateKey, err)
 	}
-	have := &current{until: pair.Leaf.NotAfter, config: &tls.Config{
+	snap := &snapshot{until: pair.Leaf.NotAfter, config: &tls.Config{
 		Certificates: []tls.Certificate{pair},
 		MinVersion:   tls.VersionTLS12,
 		CipherSuites: Suites,
 		NextProtos:   c.cfg.ALPN,
 		KeyLogWriter: c.cfg.KeyLog,
-		// A message of the plain server is a record: small ones at first cost 22 bytes
-		// each, and gain what matters to a browser.
+		// Send each message from the backend as one record. Small initial records
+		// would cost 22 bytes each, and help only browsers.
 		DynamicRecordSizingDisabled: true,
 		WrapSession:                 func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) { return c.sessions.add("", s) },
 		UnwrapSession:               func(id []byte, _ tls.ConnectionState) (*tls.SessionState, error) { return c.sessions.get(id) },
 	}}
 	if c.cfg.ClientCA != "" {
-		if err := c.trust(have, content[fileClientCA], content[fileCRL]); err != nil {
+		if err := c.configureClientAuth(snap, content[fileClientCA], content[fileCRL]); err != nil {
 			return err
 		}
 	}
 	if c.cfg.Owner != nil {
-		have.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			return c.configFor(have.config, hello.Conn.RemoteAddr()), nil
+		snap.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			return c.configFor(snap.config, hello.Conn.RemoteAddr()), nil
 		}
 	}
-	c.now.Store(have)
+	c.loaded.Store(snap)
 	c.seen = seen
 	return nil
 }
@@ -209,13 +212,14 @@ func (c *Credentials) configFor(base *tls.Config, client net.Addr) *tls.Config {
 	return cfg
 }
 
-// trust has clients asked for certificates, and says which are good.
-func (c *Credentials) trust(have *current, ca, crl []byte) error {
+// configureClientAuth makes the server request client certificates and verify
+// them against the CAs and CRLs.
+func (c *Credentials) configureClientAuth(snap *snapshot, ca, crl []byte) error {
 	authorities, err := parseAuthorities(ca)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.cfg.ClientCA, err)
 	}
-	cfg := have.config
+	cfg := snap.config
 	cfg.ClientCAs = x509.NewCertPool()
 	for _, a := range authorities {
 		cfg.ClientCAs.AddCert(a)
@@ -227,14 +231,14 @@ func (c *Credentials) trust(have *current, ca, crl []byte) error {
 	if c.cfg.CRL == "" {
 		return nil
 	}
-	if have.lists, err = parseLists(crl, authorities); err != nil {
+	if snap.lists, err = parseLists(crl, authorities); err != nil {
 		return fmt.Errorf("%s: %w", c.cfg.CRL, err)
 	}
-	cfg.VerifyConnection = func(state tls.ConnectionState) error { return have.lists.verify(state, time.Now()) }
+	cfg.VerifyConnection = func(state tls.ConnectionState) error { return snap.lists.verify(state, time.Now()) }
 	return nil
 }
 
-// parseAuthorities reads certificates in PEM, one or more.
+// parseAuthorities parses one or more PEM certificates.
 func parseAuthorities(b []byte) (all []*x509.Certificate, err error) {
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {

@@ -19,8 +19,9 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// A bench is a folder with credentials, and who is told of them.
-type bench struct {
+// A fixture holds a directory of credentials and records the calls of
+// Config.Changed.
+type fixture struct {
 	t       *testing.T
 	dir     string
 	ca      *certtest.CA
@@ -29,11 +30,11 @@ type bench struct {
 	changes []error
 }
 
-// newBench writes a certificate and a key, and opens them. change adds to the
-// configuration before.
-func newBench(t *testing.T, change func(*bench)) *bench {
+// newFixture writes a certificate and a key, calls change if it is set, and
+// opens the credentials.
+func newFixture(t *testing.T, change func(*fixture)) *fixture {
 	t.Helper()
-	b := &bench{t: t, dir: t.TempDir(), ca: certtest.NewCA(t, "an authority")}
+	b := &fixture{t: t, dir: t.TempDir(), ca: certtest.NewCA(t, "an authority")}
 	b.cfg.Certificate, b.cfg.PrivateKey = certtest.Write(t, b.dir, "server", b.issue(2))
 	b.cfg.Changed = func(err error) { b.changes = append(b.changes, err) }
 	if change != nil {
@@ -46,30 +47,31 @@ func newBench(t *testing.T, change func(*bench)) *bench {
 	return b
 }
 
-func (b *bench) issue(serial int64) tls.Certificate {
+func (b *fixture) issue(serial int64) tls.Certificate {
 	b.t.Helper()
 	return b.ca.Issue(b.t, certtest.Leaf{Name: "broker", Serial: serial, Hosts: []string{"broker.test"}})
 }
 
 // file writes a file and returns its path.
-func (b *bench) file(name string, content []byte) string {
+func (b *fixture) file(name string, content []byte) string {
 	b.t.Helper()
 	path := filepath.Join(b.dir, name)
 	certtest.WriteFile(b.t, path, content)
 	return path
 }
 
-func (b *bench) clientCA() {
+func (b *fixture) clientCA() {
 	b.cfg.ClientCA = b.file("ca.crt", certtest.PEM("CERTIFICATE", b.ca.Certificate.Raw))
 }
 
 // client returns a client's configuration, with certificates if there are any.
-func (b *bench) client(certificates ...tls.Certificate) *tls.Config {
+func (b *fixture) client(certificates ...tls.Certificate) *tls.Config {
 	return &tls.Config{ServerName: "broker.test", RootCAs: b.ca.Pool(), Certificates: certificates}
 }
 
-// connect lets a client connect, and returns what each end says of it.
-func (b *bench) connect(client *tls.Config) (state tls.ConnectionState, clientErr, serverErr error) {
+// connect performs a handshake, and returns the client's state and the errors
+// of both ends.
+func (b *fixture) connect(client *tls.Config) (state tls.ConnectionState, clientErr, serverErr error) {
 	b.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -102,8 +104,9 @@ func (b *bench) connect(client *tls.Config) (state tls.ConnectionState, clientEr
 	return state, clientErr, <-done
 }
 
-// serves wants a client to get in, to a server whose certificate has a serial number.
-func (b *bench) serves(client *tls.Config, serial int64) {
+// serves checks that the client is accepted and that the server's certificate
+// has the given serial number.
+func (b *fixture) serves(client *tls.Config, serial int64) {
 	b.t.Helper()
 	state, err, serverErr := b.connect(client)
 	if err != nil || serverErr != nil {
@@ -114,25 +117,25 @@ func (b *bench) serves(client *tls.Config, serial int64) {
 	}
 }
 
-// A new pair is taken while the server runs. A broken one changes nothing, and is told
-// once, if it stays.
+// A new key pair is loaded while the server runs. An invalid pair leaves the
+// old one in use, and is reported once if it stays invalid.
 func TestRenewal(t *testing.T) {
-	b := newBench(t, nil)
+	b := newFixture(t, nil)
 	b.serves(b.client(), 2)
-	b.c.look(time.Now())
+	b.c.poll(time.Now())
 	if len(b.changes) != 0 {
 		t.Errorf("told of %v where nothing changed", b.changes)
 	}
 
 	next := b.issue(3)
-	certtest.WriteFile(t, b.cfg.Certificate, certtest.PEM("CERTIFICATE", next.Certificate...)) // its key is still another
-	b.c.look(time.Now())
+	certtest.WriteFile(t, b.cfg.Certificate, certtest.PEM("CERTIFICATE", next.Certificate...)) // The key is still the old one.
+	b.c.poll(time.Now())
 	b.serves(b.client(), 2)
 	if len(b.changes) != 0 || !strings.Contains(b.c.Fault(), "does not match") {
 		t.Errorf("told of %v at the first look; fault %q", b.changes, b.c.Fault())
 	}
 	for range 3 {
-		b.c.look(time.Now())
+		b.c.poll(time.Now())
 	}
 	b.serves(b.client(), 2)
 	if len(b.changes) != 1 || b.changes[0] == nil || strings.Contains(b.changes[0].Error(), "\n") {
@@ -140,13 +143,13 @@ func TestRenewal(t *testing.T) {
 	}
 
 	certtest.Write(t, b.dir, "server", next)
-	b.c.look(time.Now())
+	b.c.poll(time.Now())
 	b.serves(b.client(), 3)
 	if len(b.changes) != 2 || b.changes[1] != nil || b.c.Fault() != "" {
 		t.Errorf("told of %v; fault %q", b.changes, b.c.Fault())
 	}
 
-	// Both in one go, and through a link that is set anew, as Kubernetes does.
+	// Replace the certificate by swapping a symbolic link, as Kubernetes does.
 	old := b.cfg.Certificate
 	if err := os.Rename(old, old+".3"); err != nil {
 		t.Fatal(err)
@@ -154,7 +157,7 @@ func TestRenewal(t *testing.T) {
 	if err := os.Symlink(old+".3", old); err != nil {
 		t.Fatal(err)
 	}
-	b.c.look(time.Now())
+	b.c.poll(time.Now())
 	again := b.ca.Issue(t, certtest.Leaf{Serial: 4, Hosts: []string{"broker.test"}, Key: next.PrivateKey.(crypto.Signer)})
 	certtest.WriteFile(t, old+".4", certtest.PEM("CERTIFICATE", again.Certificate...))
 	if err := os.Symlink(old+".4", old+".new"); err != nil {
@@ -163,18 +166,18 @@ func TestRenewal(t *testing.T) {
 	if err := os.Rename(old+".new", old); err != nil {
 		t.Fatal(err)
 	}
-	b.c.look(time.Now())
+	b.c.poll(time.Now())
 	b.serves(b.client(), 4)
 }
 
-// What is wrong for a moment is not told, however often that is.
+// An error that lasts for only one poll is not reported, even if it recurs.
 func TestMomentaryFault(t *testing.T) {
-	b := newBench(t, nil)
+	b := newFixture(t, nil)
 	for range 3 {
 		certtest.WriteFile(t, b.cfg.Certificate, []byte("half a"))
-		b.c.look(time.Now())
+		b.c.poll(time.Now())
 		certtest.Write(t, b.dir, "server", b.issue(3))
-		b.c.look(time.Now())
+		b.c.poll(time.Now())
 	}
 	for _, err := range b.changes {
 		if err != nil {
@@ -186,62 +189,62 @@ func TestMomentaryFault(t *testing.T) {
 	}
 }
 
-// A file that is gone is a fault, and no reason to stop.
+// A deleted file is reported, and the server keeps working.
 func TestFileGone(t *testing.T) {
-	b := newBench(t, nil)
+	b := newFixture(t, nil)
 	if err := os.Remove(b.cfg.PrivateKey); err != nil {
 		t.Fatal(err)
 	}
-	b.c.look(time.Now())
-	b.c.look(time.Now())
+	b.c.poll(time.Now())
+	b.c.poll(time.Now())
 	if len(b.changes) != 1 || !errors.Is(b.changes[0], os.ErrNotExist) {
 		t.Errorf("told of %v", b.changes)
 	}
 	b.serves(b.client(), 2)
 }
 
-// A certificate that expires is told, once.
+// An expired certificate is reported once.
 func TestExpiry(t *testing.T) {
-	b := newBench(t, nil)
+	b := newFixture(t, nil)
 	later := b.c.Until().Add(time.Second)
 	for range 3 {
-		b.c.look(later)
+		b.c.poll(later)
 	}
 	if len(b.changes) != 1 || !strings.Contains(b.changes[0].Error(), "server.crt expired on ") {
 		t.Errorf("told of %v", b.changes)
 	}
-	b.c.look(b.c.Until())
+	b.c.poll(b.c.Until())
 	if b.c.Fault() != "" {
 		t.Error(b.c.Fault())
 	}
 }
 
-// What cannot be used is an error that names the file.
+// The error for an unusable file names that file.
 func TestOpenErrors(t *testing.T) {
 	other := certtest.NewCA(t, "another authority")
 	for _, tt := range []struct {
 		name   string
-		change func(*bench)
+		change func(*fixture)
 		want   string
 	}{
-		{"no certificate", func(b *bench) { b.cfg.Certificate = b.dir + "/none" }, "none: no such file"},
-		{"a folder", func(b *bench) { b.cfg.Certificate = b.dir }, "is not a regular file"},
-		{"no PEM", func(b *bench) { b.file("server.crt", []byte("hello")) }, "server.crt with "},
-		{"another key", func(b *bench) { _, b.cfg.PrivateKey = certtest.Write(t, b.dir, "other", b.issue(3)) }, "does not match"},
-		{"a group may read the key", func(b *bench) { _ = os.Chmod(b.cfg.PrivateKey, 0o640) }, "chmod 600 "},
-		{"others may read the key", func(b *bench) { _ = os.Chmod(b.cfg.PrivateKey, 0o604) }, "has mode 0604"},
-		{"no client CA", func(b *bench) { b.cfg.ClientCA = b.file("ca.crt", nil) }, `ca.crt: no PEM block "CERTIFICATE"`},
-		{"broken client CA", func(b *bench) { b.cfg.ClientCA = b.file("ca.crt", certtest.PEM("CERTIFICATE", []byte("hello"))) }, "ca.crt: x509: malformed"},
-		{"no list", func(b *bench) { b.clientCA(); b.cfg.CRL = b.file("crl", nil) }, "crl: no revocation list"},
-		{"no list in PEM", func(b *bench) { b.clientCA(); b.cfg.CRL = b.file("crl", certtest.PEM("CERTIFICATE", []byte{1})) }, `crl: no PEM block "X509 CRL"`},
-		{"a stranger's list", func(b *bench) { b.clientCA(); b.cfg.CRL = b.file("crl", other.Revoke(t, time.Now().Add(time.Hour))) }, "its issuer is not in the client CA file"},
-		{"a forged list", func(b *bench) {
+		{"no certificate", func(b *fixture) { b.cfg.Certificate = b.dir + "/none" }, "none: no such file"},
+		{"a folder", func(b *fixture) { b.cfg.Certificate = b.dir }, "is not a regular file"},
+		{"no PEM", func(b *fixture) { b.file("server.crt", []byte("hello")) }, "server.crt with "},
+		{"another key", func(b *fixture) { _, b.cfg.PrivateKey = certtest.Write(t, b.dir, "other", b.issue(3)) }, "does not match"},
+		{"a group may read the key", func(b *fixture) { _ = os.Chmod(b.cfg.PrivateKey, 0o640) }, "chmod 600 "},
+		{"others may read the key", func(b *fixture) { _ = os.Chmod(b.cfg.PrivateKey, 0o604) }, "has mode 0604"},
+		{"no client CA", func(b *fixture) { b.cfg.ClientCA = b.file("ca.crt", nil) }, `ca.crt: no PEM block "CERTIFICATE"`},
+		{"broken client CA", func(b *fixture) { b.cfg.ClientCA = b.file("ca.crt", certtest.PEM("CERTIFICATE", []byte("hello"))) }, "ca.crt: x509: malformed"},
+		{"no list", func(b *fixture) { b.clientCA(); b.cfg.CRL = b.file("crl", nil) }, "crl: no revocation list"},
+		{"no list in PEM", func(b *fixture) { b.clientCA(); b.cfg.CRL = b.file("crl", certtest.PEM("CERTIFICATE", []byte{1})) }, `crl: no PEM block "X509 CRL"`},
+		{"a stranger's list", func(b *fixture) { b.clientCA(); b.cfg.CRL = b.file("crl", other.Revoke(t, time.Now().Add(time.Hour))) }, "its issuer is not in the client CA file"},
+		{"a forged list", func(b *fixture) {
 			b.clientCA()
 			b.cfg.CRL = b.file("crl", certtest.NewCA(t, "an authority").Revoke(t, time.Now().Add(time.Hour)))
 		}, "verification failure"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newBench(t, nil)
+			b := newFixture(t, nil)
 			tt.change(b)
 			c, err := Open(b.cfg)
 			if c != nil || err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -251,17 +254,18 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-// Who may come in without a certificate, with a right one, and with one of a stranger.
+// Clients connect with no certificate, a valid one, an untrusted one and an
+// expired one.
 func TestClientCertificates(t *testing.T) {
-	stranger := certtest.NewCA(t, "another authority").Issue(t, certtest.Leaf{Name: "plc-8"})
+	untrusted := certtest.NewCA(t, "another authority").Issue(t, certtest.Leaf{Name: "plc-8"})
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		for _, optional := range []bool{false, true} {
 			t.Run(fmt.Sprint(tls.VersionName(version), optional), func(t *testing.T) {
-				b := newBench(t, func(b *bench) { b.clientCA(); b.cfg.Optional = optional })
+				b := newFixture(t, func(b *fixture) { b.clientCA(); b.cfg.Optional = optional })
 				try := func(certificates ...tls.Certificate) error {
 					client := b.client()
 					client.MaxVersion = version
-					if len(certificates) > 0 { // also one that the server did not ask for by its issuer
+					if len(certificates) > 0 { // Send it even if the server does not list its issuer.
 						client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certificates[0], nil }
 					}
 					_, _, err := b.connect(client)
@@ -273,7 +277,7 @@ func TestClientCertificates(t *testing.T) {
 				if err := try(b.ca.Issue(t, certtest.Leaf{Name: "plc-7"})); err != nil {
 					t.Errorf("with a certificate: %v", err)
 				}
-				if err := try(stranger); !errors.As(err, new(*tls.CertificateVerificationError)) {
+				if err := try(untrusted); !errors.As(err, new(*tls.CertificateVerificationError)) {
 					t.Errorf("with a stranger's certificate: %v", err)
 				}
 				expired := b.ca.Issue(t, certtest.Leaf{Name: "plc-9", Until: time.Now().Add(-time.Minute)})
@@ -285,11 +289,11 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
-// Versions below 1.2, and suites that seal more than the content or without forward
-// secrecy, are not spoken.
+// The server refuses versions below TLS 1.2, and suites without AEAD or forward
+// secrecy.
 func TestVersionsAndSuites(t *testing.T) {
-	t.Setenv("GODEBUG", "tls10server=1") // has crypto/tls speak them where nobody says otherwise
-	b := newBench(t, nil)
+	t.Setenv("GODEBUG", "tls10server=1") // This makes crypto/tls accept old versions by default.
+	b := newFixture(t, nil)
 	client := b.client()
 	client.MinVersion, client.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
 	if _, err, _ := b.connect(client); err == nil || !strings.Contains(err.Error(), "protocol version not supported") {
@@ -297,7 +301,7 @@ func TestVersionsAndSuites(t *testing.T) {
 	}
 	for _, s := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
 		if !slices.Contains(s.SupportedVersions, tls.VersionTLS12) || strings.Contains(s.Name, "_RSA_WITH_A") && slices.Contains(Suites, s.ID) || strings.Contains(s.Name, "ECDHE_RSA_WITH_CHACHA") {
-			continue // TLS 1.3, or for RSA certificates
+			continue // The suite needs TLS 1.3 or an RSA certificate.
 		}
 		client := b.client()
 		client.MaxVersion, client.CipherSuites = tls.VersionTLS12, []uint16{s.ID}
@@ -309,14 +313,14 @@ func TestVersionsAndSuites(t *testing.T) {
 
 func TestALPNAndKeyLog(t *testing.T) {
 	var log bytes.Buffer
-	b := newBench(t, func(b *bench) { b.cfg.ALPN, b.cfg.KeyLog = []string{"mqtt", "x-mqtt"}, &log })
+	b := newFixture(t, func(b *fixture) { b.cfg.ALPN, b.cfg.KeyLog = []string{"mqtt", "x-mqtt"}, &log })
 	client := b.client()
 	client.NextProtos = []string{"x-mqtt", "mqtt"}
 	state, err, _ := b.connect(client)
 	if err != nil || state.NegotiatedProtocol != "mqtt" {
 		t.Errorf("%q, %v", state.NegotiatedProtocol, err)
 	}
-	b.serves(b.client(), 2) // a client may do without
+	b.serves(b.client(), 2) // A client need not use ALPN.
 	client.NextProtos = []string{"h2"}
 	if _, err, _ := b.connect(client); err == nil || !strings.Contains(err.Error(), "no application protocol") {
 		t.Error(err)
@@ -326,7 +330,7 @@ func TestALPNAndKeyLog(t *testing.T) {
 	}
 }
 
-// certificateOf returns the certificate that PEM has.
+// certificateOf parses the leaf certificate of a chain.
 func certificateOf(t *testing.T, c tls.Certificate) *x509.Certificate {
 	t.Helper()
 	parsed, err := x509.ParseCertificate(c.Certificate[0])

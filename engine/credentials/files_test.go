@@ -27,7 +27,7 @@ func TestFileSizeLimit(t *testing.T) {
 
 // Every PEM block has a byte-order mark, as after concatenating files that were saved on Windows.
 func TestByteOrderMarks(t *testing.T) {
-	b := newBench(t, func(b *bench) {
+	b := newFixture(t, func(b *fixture) {
 		b.cfg.ClientCA = b.file("ca.crt", certtest.PEM("CERTIFICATE", certtest.NewCA(t, "another").Certificate.Raw, b.ca.Certificate.Raw))
 		b.cfg.CRL = b.file("ca.crl", certtest.PEM("X509 CRL", b.ca.Revoke(t, time.Now().Add(time.Hour))))
 		for _, path := range []string{b.cfg.Certificate, b.cfg.PrivateKey, b.cfg.ClientCA, b.cfg.CRL} {
@@ -43,7 +43,7 @@ func TestByteOrderMarks(t *testing.T) {
 }
 
 func TestKeyMountedAsCredential(t *testing.T) {
-	b := newBench(t, nil)
+	b := newFixture(t, nil)
 	t.Setenv("CREDENTIALS_DIRECTORY", b.dir)
 	for mode, want := range map[os.FileMode]error{0o440: nil, 0o444: ErrPermissions} {
 		if err := os.Chmod(b.cfg.PrivateKey, mode); err != nil {

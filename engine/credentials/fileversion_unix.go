@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-func identify(info fs.FileInfo) identity {
-	id := identity{size: info.Size(), written: info.ModTime()}
+func versionOf(info fs.FileInfo) fileVersion {
+	id := fileVersion{size: info.Size(), written: info.ModTime()}
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		id.device, id.inode = uint64(s.Dev), s.Ino
 	}

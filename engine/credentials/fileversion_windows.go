@@ -2,4 +2,6 @@ package credentials
 
 import "io/fs"
 
-func identify(info fs.FileInfo) identity { return identity{size: info.Size(), written: info.ModTime()} }
+func versionOf(info fs.FileInfo) fileVersion {
+	return fileVersion{size: info.Size(), written: info.ModTime()}
+}

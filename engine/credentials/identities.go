@@ -29,7 +29,7 @@ type identityDir struct {
 
 	mu      sync.Mutex
 	index   identityIndex
-	version identity // version is that of the directory when it was scanned.
+	version fileVersion // version is that of the directory when it was scanned.
 	scanned time.Time
 }
 
@@ -37,13 +37,13 @@ type identityDir struct {
 type identityIndex map[string]indexEntry
 
 type indexEntry struct {
-	version            identity
+	version            fileVersion
 	fingerprint        [sha256.Size]byte
 	issuer, commonName string
 	unit               string // unit is the serialNumber attribute of the subject (RFC 4519 section 2.31).
 }
 
-func newIndexEntry(c *x509.Certificate, version identity) indexEntry {
+func newIndexEntry(c *x509.Certificate, version fileVersion) indexEntry {
 	return indexEntry{
 		version: version, fingerprint: sha256.Sum256(c.Raw),
 		issuer: string(c.RawIssuer), commonName: c.Subject.CommonName, unit: c.Subject.SerialNumber,
@@ -86,7 +86,7 @@ func (d *identityDir) load(device Device) (*tls.Certificate, error) {
 // find returns the names of a certificate's copies, and whether several devices have its common name.
 // One other certificate with that name is no evidence, because it may be an earlier one of the same device.
 func (index identityIndex) find(c *x509.Certificate) (copies []string, shared bool) {
-	own := newIndexEntry(c, identity{})
+	own := newIndexEntry(c, fileVersion{})
 	shared = own.commonName == awsCommonName
 	var namesake *[sha256.Size]byte
 	for name, e := range index {
@@ -111,7 +111,7 @@ func (index identityIndex) find(c *x509.Certificate) (copies []string, shared bo
 func (d *identityDir) currentIndex() identityIndex {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if version := identifyPath(d.path); version != d.version || time.Since(d.scanned) >= interval {
+	if version := statVersion(d.path); version != d.version || time.Since(d.scanned) >= interval {
 		d.index = scanIdentities(d.path, d.index)
 		d.version, d.scanned = version, time.Now()
 	}
@@ -129,7 +129,7 @@ func scanIdentities(dir string, previous identityIndex) identityIndex {
 			continue
 		}
 		path := filepath.Join(dir, file.Name())
-		if e, ok := previous[name]; ok && e.version == identifyPath(path) {
+		if e, ok := previous[name]; ok && e.version == statVersion(path) {
 			index[name] = e
 			continue
 		}

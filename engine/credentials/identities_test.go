@@ -70,7 +70,7 @@ func TestSubjectSerialNumberShowsASharedName(t *testing.T) {
 	ca := certtest.NewCA(t, "ca")
 	stored, device := ca.Issue(t, certtest.Leaf{Name: "plc"}).Leaf, ca.Issue(t, certtest.Leaf{Name: "plc"}).Leaf
 	stored.Subject.SerialNumber = "1"
-	index := identityIndex{"plc": newIndexEntry(stored, identity{})}
+	index := identityIndex{"plc": newIndexEntry(stored, fileVersion{})}
 	for unit, want := range map[string]bool{"": false, "1": false, "2": true} {
 		device.Subject.SerialNumber = unit
 		if _, shared := index.find(device); shared != want {

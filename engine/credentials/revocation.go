@@ -13,33 +13,33 @@ import (
 	"time"
 )
 
-// Why a client's certificate is refused beyond what crypto/tls itself verifies.
+// These errors report why a client certificate failed the revocation check.
 var (
 	ErrRevoked = errors.New("the client's certificate is revoked")
 	ErrNoList  = errors.New("no current revocation list from the client certificate's issuer")
 )
 
-// An issuer is who signs certificates and revokes them: a name and a key, which stay when
-// its own certificate is renewed.
+// An issuer identifies a CA by its subject and public key, which stay the same
+// when its certificate is renewed.
 type issuer struct{ subject, key string }
 
 func issuerOf(c *x509.Certificate) issuer {
 	return issuer{string(c.RawSubject), string(c.RawSubjectPublicKeyInfo)}
 }
 
-// A list is what one issuer has revoked.
+// A list is a parsed CRL.
 type list struct {
-	issuer      string // its name
+	issuer      string // issuer is the CA's name, for error messages.
 	scope       scope
-	from, until time.Time       // until is zero where the list does not say
-	serials     map[string]bool // big-endian
+	from, until time.Time       // until is zero if the CRL has no nextUpdate field.
+	serials     map[string]bool // serials holds the revoked serial numbers as big-endian bytes.
 }
 
 func (l *list) current(now time.Time) bool {
 	return !now.Before(l.from) && (l.until.IsZero() || !now.After(l.until))
 }
 
-// lists are those of all issuers.
+// lists holds the CRLs of each issuer.
 type lists map[issuer][]*list
 
 // parseLists reads revocation lists: one in DER, or any number in PEM. Each must be
@@ -120,8 +120,9 @@ func signer(crl *x509.RevocationList, authorities []*x509.Certificate) (issuer, 
 	return issuer{}, fmt.Errorf("the revocation list of %v: %w", crl.Issuer, err)
 }
 
-// verify is a tls.Config's VerifyConnection: it refuses a client whose certificate is
-// revoked, or not known not to be. It is asked for resumed sessions as well.
+// verify implements [tls.Config.VerifyConnection], which also runs for resumed
+// sessions. It refuses a client if its certificate is revoked or no current CRL
+// covers it.
 func (l lists) verify(state tls.ConnectionState, now time.Time) error {
 	if len(state.PeerCertificates) == 0 {
 		return nil
@@ -142,7 +143,7 @@ func (l lists) verify(state tls.ConnectionState, now time.Time) error {
 // Intermediate certificates need no list, but may be revoked.
 func (l lists) check(chain []*x509.Certificate, now time.Time) error {
 	for i, c := range chain {
-		by := chain[min(i+1, len(chain)-1)] // The last certificate is in the client CA file, and stands for itself.
+		by := chain[min(i+1, len(chain)-1)] // The last certificate is the trust anchor, and counts as its own issuer.
 		var current, covered bool
 		for _, of := range l[issuerOf(by)] {
 			if of.serials[string(c.SerialNumber.Bytes())] {

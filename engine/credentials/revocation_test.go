@@ -15,9 +15,9 @@ import (
 )
 
 // withList opens credentials with a client CA and a revocation list.
-func withList(t *testing.T, der func(*certtest.CA) []byte, kind string) *bench {
+func withList(t *testing.T, der func(*certtest.CA) []byte, kind string) *fixture {
 	t.Helper()
-	return newBench(t, func(b *bench) {
+	return newFixture(t, func(b *fixture) {
 		b.clientCA()
 		content := der(b.ca)
 		if kind == "PEM" {
@@ -27,8 +27,8 @@ func withList(t *testing.T, der func(*certtest.CA) []byte, kind string) *bench {
 	})
 }
 
-// Revoked certificates are refused, in full handshakes and resumed ones, and from when
-// the list has them.
+// A certificate is refused as soon as the CRL lists it, in both full and
+// resumed handshakes.
 func TestRevoked(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		for _, kind := range []string{"DER", "PEM"} {
@@ -50,7 +50,7 @@ func TestRevoked(t *testing.T) {
 					}
 				}
 				b.file("crl", b.ca.Revoke(t, until, 7, 8))
-				b.c.look(time.Now())
+				b.c.poll(time.Now())
 				if _, _, err := b.connect(other); !errors.Is(err, ErrRevoked) {
 					t.Errorf("revoked with a session: %v", err)
 				}
@@ -59,21 +59,21 @@ func TestRevoked(t *testing.T) {
 	}
 }
 
-// A list that is not current lets nobody in, which is told; a client that need not have a
-// certificate and has none is let in.
+// An expired CRL is reported, and its issuer's clients are refused until it is
+// renewed.
 func TestListNotCurrent(t *testing.T) {
 	b := withList(t, func(ca *certtest.CA) []byte { return ca.Revoke(t, time.Now().Add(-time.Minute)) }, "DER")
 	client := b.client(b.ca.Issue(t, certtest.Leaf{Name: "plc"}))
 	if _, _, err := b.connect(client); !errors.Is(err, ErrNoList) {
 		t.Errorf("an expired list: %v", err)
 	}
-	b.c.look(time.Now())
-	b.c.look(time.Now())
+	b.c.poll(time.Now())
+	b.c.poll(time.Now())
 	if len(b.changes) != 1 || !strings.Contains(b.changes[0].Error(), "no current revocation list from CN=an authority") {
 		t.Errorf("told of %v", b.changes)
 	}
 	b.file("crl", b.ca.Revoke(t, time.Now().Add(time.Hour)))
-	b.c.look(time.Now())
+	b.c.poll(time.Now())
 	b.serves(client, 2)
 	if len(b.changes) != 2 || b.changes[1] != nil {
 		t.Errorf("told of %v", b.changes)
@@ -91,9 +91,9 @@ func TestListNotCurrent(t *testing.T) {
 	}
 }
 
-// Which lists a chain needs: one of the issuer of the client's certificate. Others count
-// where they are there.
-func TestListOfChain(t *testing.T) {
+// A chain needs a CRL from the leaf's issuer. CRLs for the other certificates
+// apply if they exist.
+func TestChainRevocation(t *testing.T) {
 	now := time.Now()
 	root, middle := certtest.NewCA(t, "root"), certtest.NewCA(t, "middle")
 	leaf := certificateOf(t, middle.Issue(t, certtest.Leaf{Serial: 7}))
@@ -118,8 +118,8 @@ func TestListOfChain(t *testing.T) {
 			t.Errorf("%s: %v, want %v", tt.name, err, tt.want)
 		}
 	}
-	// Of several chains one that is good is enough; that one is revoked says more than
-	// that another is not known.
+	// One valid chain is enough. If all fail, ErrRevoked takes precedence over
+	// ErrNoList.
 	state := tls.ConnectionState{PeerCertificates: chain[:1], VerifiedChains: [][]*x509.Certificate{chain, {leaf, root.Certificate}}}
 	if err := (lists{issuerOf(middle.Certificate): {revokes(7)}}).verify(state, now); !errors.Is(err, ErrRevoked) {
 		t.Error(err)
@@ -132,7 +132,8 @@ func TestListOfChain(t *testing.T) {
 	}
 }
 
-// Several lists in one file; of one issuer the newer counts, wherever it stands.
+// A file may hold several CRLs. A further CRL from the same issuer is ignored
+// unless it is newer.
 func TestParseLists(t *testing.T) {
 	one, two := certtest.NewCA(t, "one"), certtest.NewCA(t, "two")
 	authorities := []*x509.Certificate{one.Certificate, two.Certificate}
@@ -149,7 +150,7 @@ func TestParseLists(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 
-	// What says that it is not complete must not be taken for it.
+	// A delta CRL must not be mistaken for a complete one.
 	key := certtest.NewKey(t)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "three"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCRLSign}
 	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)

@@ -10,24 +10,26 @@ import (
 )
 
 const (
-	// ticketLen is the length of a ticket in bytes: nobody guesses one of 2^128.
+	// ticketLen is the length of a ticket in bytes. 128 random bits cannot be
+	// guessed.
 	ticketLen = 16
-	// maxSessions is how many sessions are kept: as many as a gateway has connections
-	// at most.
+	// maxSessions limits the number of cached sessions. It allows one for each
+	// connection of a full gateway.
 	maxSessions = 1 << 14
-	// maxSessionBytes bounds them in bytes: 2 kB each, a session with a client's
-	// certificate and the authority's.
+	// maxSessionBytes limits the size of the cache. A session with a client
+	// certificate and a CA certificate takes about 2 kB.
 	maxSessionBytes = maxSessions * 2048
 )
 
 type ticket [ticketLen]byte
 
-// sessions remember sessions by their tickets, and evict from the owner that holds most.
+// sessions caches TLS sessions by ticket. A full cache evicts from the owner
+// that holds most.
 type sessions struct {
 	mu    sync.Mutex
 	known map[ticket][]byte
 	order fairshare.List[ticket]
-	bytes int // of known
+	bytes int // bytes is the total size of the sessions in known.
 }
 
 // add keeps a session and returns its ticket.
@@ -37,7 +39,7 @@ func (s *sessions) add(owner string, state *tls.SessionState) ([]byte, error) {
 		return nil, err
 	}
 	var id ticket
-	_, _ = rand.Read(id[:]) // never fails
+	_, _ = rand.Read(id[:]) // Read never fails.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.known == nil {
@@ -51,19 +53,22 @@ func (s *sessions) add(owner string, state *tls.SessionState) ([]byte, error) {
 		oldest := s.known[victim]
 		delete(s.known, victim)
 		s.bytes -= len(oldest)
-		clear(oldest) // it has a secret
+		clear(oldest) // The session contains a secret.
 	}
 	return id[:], nil
 }
 
-// get returns the session of a ticket, or nil where there is none (any more), which is no
-// error: the client then shakes hands in full.
+// get returns the session for a ticket. It returns nil without an error if the
+// ticket is unknown or was evicted, so that the client falls back to a full
+// handshake.
 func (s *sessions) get(id []byte) (*tls.SessionState, error) {
 	if len(id) != ticketLen {
 		return nil, nil
 	}
 	s.mu.Lock()
-	b := bytes.Clone(s.known[ticket(id)]) // what is made of it has it still when it is cleared here
+	// The parsed session refers to its input, and eviction zeroes the cached
+	// bytes.
+	b := bytes.Clone(s.known[ticket(id)])
 	s.mu.Unlock()
 	if b == nil {
 		return nil, nil

@@ -9,17 +9,17 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// state returns a session as crypto/tls has it.
+// state returns the session state from a real handshake.
 func state(t *testing.T) *tls.SessionState {
 	t.Helper()
 	var kept *tls.SessionState
-	b := newBench(t, func(b *bench) { b.clientCA() })
+	b := newFixture(t, func(b *fixture) { b.clientCA() })
 	b.c.Config().WrapSession = func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) {
 		kept = s
 		return make([]byte, ticketLen), nil
 	}
 	client := b.client(b.ca.Issue(t, certtest.Leaf{Name: "plc"}))
-	client.ClientSessionCache = tls.NewLRUClientSessionCache(1) // otherwise it asks for none
+	client.ClientSessionCache = tls.NewLRUClientSessionCache(1) // Without a cache, the client requests no ticket.
 	b.serves(client, 2)
 	if kept == nil {
 		t.Fatal("no session")
@@ -27,8 +27,8 @@ func state(t *testing.T) *tls.SessionState {
 	return kept
 }
 
-// A session is found by its ticket alone, and what was found stays whole when it is
-// forgotten.
+// Only the exact ticket finds a session, and zeroing the cache does not damage
+// a session in use.
 func TestSessions(t *testing.T) {
 	var s sessions
 	kept := state(t)
@@ -53,7 +53,8 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-// The oldest are forgotten and cleared: at the bound there is room for one, past it not.
+// The cache evicts nothing at its limit. Beyond it, the oldest session is
+// evicted and zeroed.
 func TestSessionsAreBounded(t *testing.T) {
 	var s sessions
 	kept := state(t)
@@ -88,11 +89,11 @@ func TestSessionsAreBounded(t *testing.T) {
 	}
 }
 
-// A session goes on, with the client's certificate in it, and is of no use once the
-// client's authority is not trusted any more.
+// A session with a client certificate can be resumed only while its CA is
+// trusted.
 func TestSessionAndTrust(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-		b := newBench(t, func(b *bench) { b.clientCA() })
+		b := newFixture(t, func(b *fixture) { b.clientCA() })
 		client := b.client(b.ca.Issue(t, certtest.Leaf{Name: "plc"}))
 		client.MaxVersion, client.ClientSessionCache = version, tls.NewLRUClientSessionCache(1)
 		for i := range 2 {
@@ -102,7 +103,7 @@ func TestSessionAndTrust(t *testing.T) {
 			}
 		}
 		b.file("ca.crt", certtest.PEM("CERTIFICATE", certtest.NewCA(t, "another").Certificate.Raw))
-		b.c.look(time.Now())
+		b.c.poll(time.Now())
 		if _, _, err := b.connect(client); err == nil {
 			t.Errorf("%s: a session outlives the trust in its client", tls.VersionName(version))
 		}
@@ -110,7 +111,7 @@ func TestSessionAndTrust(t *testing.T) {
 }
 
 func TestSessionSurvivesAnotherOwnersFlood(t *testing.T) {
-	b, kept := newBench(t, func(*bench) {}), state(t)
+	b, kept := newFixture(t, func(*fixture) {}), state(t)
 	b.c.cfg.Owner = func(netip.Addr) string { return "quiet" }
 	if err := b.c.load(); err != nil {
 		t.Fatal(err)
