@@ -6,25 +6,27 @@ import (
 	"log/slog"
 )
 
-// A Format is how lines are written. The zero value is Text.
+// A Format selects the encoding of log lines. The zero value means Text.
 type Format string
 
 const (
-	Text Format = "text" // key=value
-	JSON Format = "json" // an object on each line
+	Text Format = "text" // Text writes key=value pairs.
+	JSON Format = "json" // JSON writes one object per line.
 )
 
-// Handler returns what writes the lines from a level on to w.
+// Handler returns a handler that writes records of the given level and above to
+// w.
 func (f Format) Handler(w io.Writer, level slog.Level) slog.Handler {
 	if f == JSON {
-		return slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: asInText})
+		return slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: stringifyAttr})
 	}
 	return slog.NewTextHandler(w, &slog.HandlerOptions{Level: level})
 }
 
-// asInText has an address, a fingerprint or a duration written as people know it, and not as
-// the fields or the number that it is made of.
-func asInText(_ []string, a slog.Attr) slog.Attr {
+// stringifyAttr formats values such as addresses, fingerprints and durations
+// with their String method. JSON would otherwise show their internal
+// representation.
+func stringifyAttr(_ []string, a slog.Attr) slog.Attr {
 	if v, ok := a.Value.Any().(fmt.Stringer); ok && a.Value.Kind() != slog.KindTime {
 		return slog.String(a.Key, fmt.Sprint(v))
 	}

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Lines in JSON are limited as others are, and those about the log itself are in JSON too.
+// The rate limit applies to JSON too, and the warning about dropped lines uses
+// that format.
 func TestJSON(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &disk{full: true}

@@ -1,7 +1,7 @@
-// Package logs keeps others from harming a gateway through its log. A [Limiter] bounds how
-// many lines peers, strangers and hosts can cause; a [Writer] keeps a reader that does not
-// read, or a disk that does not answer, from holding up packets. Both say how many lines
-// they left out.
+// Package logs protects a gateway from log floods and blocked log output. A
+// [Limiter] limits the lines that peers, hosts and unauthenticated clients can
+// cause. A [Writer] prevents a stalled reader or disk from delaying packets.
+// Both report how many lines they dropped.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package logs
@@ -15,35 +15,38 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Lines of one kind: Burst of them at once, and from then on one each Interval, which
-// is some 2 MB a day. Chosen so that a peer's restart, or five, lose no line.
+// Each kind of line is limited to a burst of Burst lines and then one per
+// Interval, which is about 2 MB a day. The burst is large enough to log five
+// restarts of a peer in full.
 const (
 	Burst    = 10
 	Interval = 10 * time.Second
 )
 
-// maxKinds bounds the kinds that are told apart; all further ones are one kind. A hundred
-// peers with every message that there is are fewer.
+// maxKinds limits the kinds of line that have their own rate limit. Further
+// kinds share one. It is enough for a hundred peers that each cause every
+// message.
 const maxKinds = 4096
 
 // LeftOut is the key of the attribute that says how many lines like this one were left out
 // before it.
 const LeftOut = "left_out"
 
-// A Limiter is a [slog.Handler] that limits the lines of each kind. Lines are of one kind
-// that have the same level and message and are about the same peer, guest or server, so that
-// none of them can hide another one's lines. The last line that is held back is written when
-// its turn comes, with the count of the others.
+// A Limiter is a [slog.Handler] that rate-limits each kind of line. A kind is a
+// combination of level, message and subject (a peer, guest or server), so one
+// subject cannot suppress another's lines. The newest suppressed line is
+// written as soon as the limit allows, with a count of the others.
 type Limiter struct {
 	next    slog.Handler
-	subject string // of WithAttrs
+	subject string // subject comes from the attributes passed to WithAttrs.
 	*kinds
 }
 
-// kinds are shared by a Limiter and those made from it.
+// kinds holds the state that a Limiter shares with the handlers derived from
+// it.
 type kinds struct {
 	mu sync.Mutex
-	of map[kind]*lines
+	of map[kind]*bucket
 }
 
 type kind struct {
@@ -51,22 +54,23 @@ type kind struct {
 	message, subject string
 }
 
-// lines are those of one kind.
-type lines struct {
+// A bucket holds the rate limit for one kind of line.
+type bucket struct {
 	rate  *rate.Limiter
-	held  int          // since the last one written
-	last  slog.Record  // of those
-	next  slog.Handler // which it goes to
-	timer *time.Timer  // for its turn
+	held  int          // held counts the lines suppressed since the last write.
+	last  slog.Record  // last is the newest suppressed line.
+	next  slog.Handler // next is the handler for last.
+	timer *time.Timer  // timer writes last when the limit allows it.
 }
 
 // NewLimiter returns a Limiter that hands lines on to next.
 func NewLimiter(next slog.Handler) *Limiter {
-	return &Limiter{next: next, kinds: &kinds{of: make(map[kind]*lines)}}
+	return &Limiter{next: next, kinds: &kinds{of: make(map[kind]*bucket)}}
 }
 
-// subject returns who a line is about, if the attribute says it: a name from the
-// configuration, which nobody outside chooses. A port that is a number is none.
+// subject returns the peer, server or guest port that an attribute names, or
+// "". These names come from the configuration, so an attacker cannot choose
+// them. Numeric ports are ignored.
 func subject(a slog.Attr) string {
 	if a.Key == "peer" || a.Key == "server" || a.Key == "port" && a.Value.Kind() == slog.KindString {
 		return a.Value.String()
@@ -101,7 +105,7 @@ func (l *Limiter) Handle(ctx context.Context, r slog.Record) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.lines(k)
+	s := l.bucket(k)
 	if s.held == 0 {
 		wait := s.rate.Reserve().Delay()
 		if wait == 0 {
@@ -117,19 +121,20 @@ func (l *Limiter) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// lines returns those of a kind. mu is held.
-func (k *kinds) lines(of kind) *lines {
+// bucket returns the bucket for a kind, and creates it if necessary. The caller
+// holds mu.
+func (k *kinds) bucket(of kind) *bucket {
 	if k.of[of] == nil && len(k.of) >= maxKinds {
 		of = kind{}
 	}
 	if k.of[of] == nil {
-		k.of[of] = &lines{rate: rate.NewLimiter(rate.Every(Interval), Burst)}
+		k.of[of] = &bucket{rate: rate.NewLimiter(rate.Every(Interval), Burst)}
 	}
 	return k.of[of]
 }
 
 // release writes the last line that was held back, if there is one.
-func (s *lines) release() {
+func (s *bucket) release() {
 	if s.held == 0 {
 		return
 	}
@@ -137,11 +142,11 @@ func (s *lines) release() {
 	if s.held > 1 {
 		s.last.AddAttrs(slog.Int(LeftOut, s.held-1))
 	}
-	_ = s.next.Handle(context.Background(), s.last) // as a slog.Logger, which has nobody to tell
-	*s = lines{rate: s.rate}
+	_ = s.next.Handle(context.Background(), s.last) // slog.Logger ignores this error too.
+	*s = bucket{rate: s.rate}
 }
 
-// Flush writes at once the lines that wait for their turn.
+// Flush immediately writes the newest suppressed line of each kind.
 func (l *Limiter) Flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,17 +13,18 @@ import (
 	"time"
 )
 
-// A disk keeps lines, unless it is full; each waits for turns, if there is such a channel.
+// A disk stores lines unless it is full. If unblock is set, each write waits
+// for that channel.
 type disk struct {
-	turns chan struct{}
-	mu    sync.Mutex
-	full  bool
-	text  strings.Builder
+	unblock chan struct{}
+	mu      sync.Mutex
+	full    bool
+	text    strings.Builder
 }
 
 func (d *disk) Write(p []byte) (int, error) {
-	if d.turns != nil {
-		<-d.turns
+	if d.unblock != nil {
+		<-d.unblock
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -33,7 +34,8 @@ func (d *disk) Write(p []byte) (int, error) {
 	return d.text.Write(p)
 }
 
-// want holds how many lines have a text, and how many these say were left out.
+// want checks how many lines contain text, and the sum of their left_out
+// counts.
 func (d *disk) want(t *testing.T, text string, lines, leftOut int) {
 	t.Helper()
 	synctest.Wait()
@@ -61,7 +63,7 @@ func limited() (*disk, *Limiter, *slog.Logger) {
 	return d, l, slog.New(l)
 }
 
-func TestBurstAndPastIt(t *testing.T) {
+func TestBurstLimit(t *testing.T) {
 	for _, tt := range []struct{ sent, later, leftOut int }{{Burst, Burst, 0}, {Burst + 1, Burst + 1, 0}, {Burst + 2, Burst + 1, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			d, _, log := limited()
@@ -71,12 +73,12 @@ func TestBurstAndPastIt(t *testing.T) {
 			d.want(t, "epoch", Burst, 0)
 			time.Sleep(Interval)
 			d.want(t, "epoch", tt.later, tt.leftOut)
-			d.want(t, fmt.Sprint("n=", tt.sent), 1, tt.leftOut) // the last word is never lost
+			d.want(t, fmt.Sprint("n=", tt.sent), 1, tt.leftOut) // The newest line is never lost.
 		})
 	}
 }
 
-// A flood is bounded and counted to the line, and hides nothing else.
+// A flood is limited, is counted exactly, and suppresses no other kind of line.
 func TestFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, l, log := limited()
@@ -110,11 +112,11 @@ func TestKindsAreBounded(t *testing.T) {
 	})
 }
 
-// Nobody waits for a reader that has stopped, also not for long at the end.
+// A stalled reader never blocks Write, and delays Close only briefly.
 func TestStoppedReader(t *testing.T) {
 	for _, past := range []int{0, 1, 500} {
 		synctest.Test(t, func(t *testing.T) {
-			d := &disk{turns: make(chan struct{})}
+			d := &disk{unblock: make(chan struct{})}
 			w := NewWriter(d, Text)
 			fmt.Fprintln(w, "a line")
 			synctest.Wait()
@@ -122,7 +124,7 @@ func TestStoppedReader(t *testing.T) {
 				fmt.Fprintln(w, "a line")
 			}
 			w.Close()
-			close(d.turns)
+			close(d.unblock)
 			d.want(t, "a line", 1+maxWaiting, 0)
 			d.want(t, "took no lines", min(past, 1), past)
 		})

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// maxWaiting is how many lines wait for a reader that is slow, some 200 kB.
+	// maxWaiting limits the lines queued for a slow reader, to about 200 kB.
 	maxWaiting = 1024
-	// closeWait is how long they are waited for at the end. A reader that reads has them in
-	// some milliseconds.
+	// closeWait is how long Close waits for the queue to drain. A working reader
+	// needs only milliseconds.
 	closeWait = 500 * time.Millisecond
 )
 
-// A Writer writes lines to another writer, and never waits for it. Lines for which there
-// is no room, and those that the other one fails to write, are lost; when it takes lines
-// again, one says how many.
+// A Writer passes lines to another writer without blocking. It drops a line if
+// the queue is full or the write fails. When the output recovers, it logs the
+// number of dropped lines.
 type Writer struct {
 	format        Format
 	waiting       chan []byte
@@ -26,7 +26,8 @@ type Writer struct {
 	closing, done chan struct{}
 }
 
-// NewWriter returns a Writer of lines in a format, with a goroutine that Close ends.
+// NewWriter starts a Writer, which must be closed. The format applies to its
+// own warning about dropped lines.
 func NewWriter(to io.Writer, format Format) *Writer {
 	w := &Writer{format: format, waiting: make(chan []byte, maxWaiting), closing: make(chan struct{}), done: make(chan struct{})}
 	go func() {
@@ -45,7 +46,8 @@ func NewWriter(to io.Writer, format Format) *Writer {
 	return w
 }
 
-// write writes a line, and behind the last that waited how many were lost.
+// write writes a line. If the queue is then empty, it also reports any dropped
+// lines.
 func (w *Writer) write(to io.Writer, line []byte) {
 	if _, err := to.Write(line); err != nil {
 		w.lost.Add(1)
@@ -70,8 +72,8 @@ func (w *Writer) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Close waits for the lines so far to be written, for half a second at most. It is called
-// once.
+// Close waits up to half a second for the queued lines to be written. It must
+// be called only once.
 func (w *Writer) Close() {
 	close(w.closing)
 	select {
