@@ -1,12 +1,15 @@
-// Checker sends numbered messages through a broker, by way of the tunnel and past it at the
-// same time, and says what was lost, duplicated, corrupted or disordered on each way.
+// Checker sends numbered messages through a broker, with and without the tunnel
+// at the same time. It reports the lost, duplicated, corrupted and reordered
+// messages on each path.
 //
 //	go run ./tools/checker -protocol mqtt1 -broker 10.2.0.10 -plain 192.0.2.2:1883 -for 1m
 //
-// Meanwhile pull a cable, or kill a gateway. It ends with 0 if the first way did nothing that
-// the protocol forbids and broke no more connections than the plain one (none, without one),
-// with 1 if it did, and with 2 if it could not run. An interrupt ends the sending early. A
-// password is taken from CHECKER_PASSWORD. Package [check] says how it judges.
+// While it runs, unplug a cable or kill a gateway. The exit status is 0 if the
+// tunnel kept the protocol's guarantee and broke no more connections than the
+// direct path. Without -plain, no connection may break. The status is 1 if that
+// check fails, and 2 if it could not run. An interrupt stops publishing early.
+// The password comes from CHECKER_PASSWORD. Package [check] describes the
+// rules.
 package main
 
 import (
@@ -31,7 +34,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	context.AfterFunc(ctx, stop) // a second interrupt ends the program
+	context.AfterFunc(ctx, stop) // A second interrupt ends the program.
 	switch err := run(ctx, os.Args[1:], os.Stdout); {
 	case errors.Is(err, errFaults):
 		os.Exit(1)
@@ -43,7 +46,7 @@ func main() {
 
 var errFaults = errors.New("faults were found")
 
-// options are the command line's.
+// options holds the command-line flags.
 type options struct {
 	check.Config
 	broker, plain           string
@@ -63,7 +66,7 @@ func parse(args []string) (o options, err error) {
 	f.DurationVar(&o.Every, "every", 100*time.Millisecond, "time between a publisher's messages")
 	f.DurationVar(&o.length, "for", 10*time.Second, "how long messages are sent")
 	f.DurationVar(&o.settle, "settle", 30*time.Second, "how long to wait for the last messages")
-	_ = f.Parse(args) // ends the program
+	_ = f.Parse(args) // Parse exits on an error.
 	o.Password = os.Getenv("CHECKER_PASSWORD")
 	if o.broker == "" || f.NArg() > 0 {
 		return o, errors.New("expected -broker ADDRESS[:PORT] and other flags, see -help")
@@ -71,7 +74,7 @@ func parse(args []string) (o options, err error) {
 	return o, nil
 }
 
-// start begins a run at an address.
+// start starts a run against the broker at address.
 func (o options) start(address string) (*check.Run, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {

@@ -15,7 +15,7 @@ func TestRun(t *testing.T) {
 		if command != "XADD" || !strings.Contains(args[len(args)-1], `"seq":0,`) {
 			return false
 		}
-		c.WriteBulk("1-1") // acknowledged, and not kept
+		c.WriteBulk("1-1") // Acknowledge the message without storing it.
 		return true
 	})
 	for _, c := range []struct {
@@ -33,7 +33,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                   "expected -broker",
 		"-broker there":                      "expected an IP address",

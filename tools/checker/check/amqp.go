@@ -13,8 +13,8 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// An amqpSession has a durable queue for a subscriber, who acknowledges each message; a
-// publisher's messages are persistent, and confirmed.
+// An amqpSession gives each subscriber a durable queue and acknowledges every
+// delivery. Publishers send persistent messages and wait for confirms.
 type amqpSession struct {
 	connection
 	conn      *amqp.Connection
@@ -27,7 +27,7 @@ func openAMQP(c connection) (_ session, err error) {
 	s.conn, err = amqp.DialConfig("amqp://"+c.Broker.String()+"/", amqp.Config{
 		Dial: func(_, _ string) (net.Conn, error) { return c.Connect() },
 		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: cmp.Or(c.run.config.User, "guest"), Password: cmp.Or(c.run.config.Password, "guest")}},
-		// The broker's is taken, if that is shorter.
+		// The broker's heartbeat interval applies if it is shorter.
 		Heartbeat: time.Hour,
 	})
 	if err != nil {
@@ -46,7 +46,8 @@ func (s *amqpSession) subscribe(context.Context) error {
 	if err := s.channel.QueueBind(s.Name, s.run.topic, pubsub.Exchange, false, nil); err != nil {
 		return err
 	}
-	// Exclusive, so that what an earlier connection left unacknowledged is back in the queue.
+	// An exclusive consumer is accepted only after the previous one is gone and
+	// its unacknowledged messages have been requeued.
 	messages, err := s.channel.Consume(s.Name, "", false, true, false, false, nil)
 	if err != nil {
 		return err

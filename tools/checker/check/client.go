@@ -10,40 +10,40 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// A client is a publisher or a subscriber, over all its connections.
+// A client is a publisher or a subscriber. Its state survives reconnects.
 type client struct {
 	run    *Run
 	caller pubsub.Caller
 
 	mu     sync.Mutex
 	log    Log
-	cursor string            // in a stream: the last entry that was delivered
-	ids    map[uint16]uint64 // of MQTT's QoS 2: what was delivered last under a packet identifier
+	cursor string            // cursor is the stream position of the last delivery.
+	ids    map[uint16]uint64 // ids maps MQTT QoS 2 packet identifiers to the hash last delivered.
 }
 
-// A connection is one of a client's.
+// A connection is one connection from a client to the broker.
 type connection struct {
 	*client
-	pubsub.Caller             // whose Dial makes this connection
-	resume        bool        // the broker is to keep the session beyond it
-	fail          func(error) // ends it
+	pubsub.Caller             // Caller dials this connection.
+	resume        bool        // resume asks the broker for a persistent session.
+	fail          func(error) // fail closes the connection and records the cause.
 }
 
-// connect opens a session and has use work with it, under a context that ends with the
-// connection, and returns why it is over.
+// connect opens a session and calls use with a context that ends with the
+// connection. If use fails, connect returns the first cause of the failure.
 func (c *client) connect(ctx context.Context, resume bool, use func(context.Context, session) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	k := connection{c, c.caller, resume, fail}
 	k.Dial = func(_ context.Context, network, address string) (net.Conn, error) {
-		limited, cancel := context.WithTimeout(ctx, patience)
+		limited, cancel := context.WithTimeout(ctx, connectTimeout)
 		defer cancel()
 		conn, err := c.caller.Dial(limited, network, address)
 		if err != nil {
 			return nil, err
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
-		return &watched{conn, fail}, nil
+		return &watchedConn{conn, fail}, nil
 	}
 	s, err := c.run.protocol.open(k)
 	if err != nil {
@@ -57,13 +57,13 @@ func (c *client) connect(ctx context.Context, resume bool, use func(context.Cont
 	return nil
 }
 
-// A watched connection tells when it breaks, which a library may keep to itself.
-type watched struct {
+// A watchedConn reports read errors, which a client library might hide.
+type watchedConn struct {
 	net.Conn
 	fail func(error)
 }
 
-func (w *watched) Read(b []byte) (int, error) {
+func (w *watchedConn) Read(b []byte) (int, error) {
 	n, err := w.Conn.Read(b)
 	if err != nil {
 		w.fail(err)
@@ -71,12 +71,13 @@ func (w *watched) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// redial is the pause before a client connects anew.
+// redial is the delay before a client reconnects.
 const redial = 200 * time.Millisecond
 
-// persist connects again and again, until ctx ends. It sends how the
-// first attempt went, and gives up if that failed. Work lasts as long as its connection.
-func (c *client) persist(ctx context.Context, subscriber bool, first chan<- error, work func(context.Context, session) error) {
+// stayConnected runs work on a connection, and reconnects until ctx ends. It
+// sends the result of the first attempt to first, and gives up if that attempt
+// failed.
+func (c *client) stayConnected(ctx context.Context, subscriber bool, first chan<- error, work func(context.Context, session) error) {
 	for ; ; time.Sleep(redial) {
 		up := false
 		err := c.connect(ctx, subscriber, func(ctx context.Context, s session) error {
@@ -99,24 +100,26 @@ func (c *client) persist(ctx context.Context, subscriber bool, first chan<- erro
 		case ctx.Err() != nil:
 			return
 		case up:
-			c.note(func(l *Log) { l.Breaks = append(l.Breaks, err.Error()) })
+			c.updateLog(func(l *Log) { l.Breaks = append(l.Breaks, err.Error()) })
 		}
 	}
 }
 
-// note changes the log.
-func (c *client) note(change func(*Log)) {
+// updateLog calls change with the client's lock held.
+func (c *client) updateLog(change func(*Log)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(&c.log)
 }
 
-// deliver notes a body, borrowed for the call, and its place if it is from a stream.
+// deliver records a received message and its stream position, if any. The body
+// is borrowed for the call.
 func (c *client) deliver(body []byte, cursor string) {
-	c.note(func(l *Log) { l.Events, c.cursor = append(l.Events, NewEvent(body)), cursor })
+	c.updateLog(func(l *Log) { l.Events, c.cursor = append(l.Events, NewEvent(body)), cursor })
 }
 
-// position returns the place in a stream of the last delivery, "" before the first.
+// position returns the stream position of the last delivery, or "" before the
+// first.
 func (c *client) position() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +130,7 @@ func (c *client) position() string {
 func logs(clients []*client) []Log {
 	all := make([]Log, len(clients))
 	for i, c := range clients {
-		c.note(func(l *Log) {
+		c.updateLog(func(l *Log) {
 			all[i] = Log{l.Name, slices.Clip(l.Events), slices.Clone(l.InDoubt), slices.Clip(l.Breaks)}
 		})
 	}

@@ -8,28 +8,29 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// An Event is a message that left a publisher or came to a subscriber.
+// An Event records that a message was published or received.
 type Event struct {
-	Hash uint64 // of the body
-	At   int64  // Unix time in nanoseconds
+	Hash uint64 // Hash identifies the body.
+	At   int64  // At is the Unix time in nanoseconds.
 }
 
-// NewEvent returns the event of a body, borrowed for the call, at this moment.
+// NewEvent returns an event with the current time. The body is borrowed for the
+// call.
 func NewEvent(body []byte) Event { return Event{xxhash.Sum64(body), time.Now().UnixNano()} }
 
-// A Log is what one client did.
+// A Log records the messages and connection failures of one client.
 type Log struct {
 	Name    string
-	Events  []Event  // in order; a publisher's index is the sequence number
-	InDoubt []int    // of a publisher: sequence numbers that were not acknowledged
-	Breaks  []string // why connections ended that had been in use
+	Events  []Event  // Events is in time order. For a publisher, the index is the sequence number.
+	InDoubt []int    // InDoubt lists a publisher's unacknowledged sequence numbers.
+	Breaks  []string // Breaks lists the errors that ended established connections.
 }
 
-// A History is the logs of all clients of a topic. The subscribers were there before the
-// first message, and no two messages have the same body.
+// A History holds the logs of all clients of a topic. It assumes that all
+// subscriptions precede the first message, and that all bodies differ.
 type History struct{ Publishers, Subscribers []Log }
 
-// A message is one that was sent.
+// A message describes a published message.
 type message struct {
 	publisher, seq int
 	at             int64
@@ -50,8 +51,9 @@ func (h History) messages() map[uint64]*message {
 	return sent
 }
 
-// MovedAgain returns how long after t, the end of a mishap, every subscriber had got
-// another message of every publisher; false if one never did.
+// MovedAgain returns the recovery time after an outage that ended at t.
+// Recovery is complete when every subscriber has received a message from every
+// publisher. The result is false if that never happened.
 func (h History) MovedAgain(t time.Time) (time.Duration, bool) {
 	sent, since := h.messages(), t.UnixNano()
 	var longest time.Duration
@@ -73,7 +75,7 @@ func (h History) MovedAgain(t time.Time) (time.Duration, bool) {
 	return longest, true
 }
 
-// Report judges the history.
+// Report compares the received messages with the published ones.
 func (h History) Report() *Report {
 	r := &Report{}
 	sent := h.messages()
@@ -100,7 +102,7 @@ func (h History) Report() *Report {
 			case seen[m]:
 				c.Duplicated++
 				continue
-			case m.inDoubt: // its connection broke, and the next one may overtake it
+			case m.inDoubt: // The publisher's next connection may overtake this message.
 			case m.seq < newest[m.publisher]:
 				c.Disordered++
 				fallthrough

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// logOf returns a log with a message for each letter, a second apart from a second on, and
-// a broken connection for each bar. A question mark puts the message before it in doubt.
+// logOf builds a log from a script. Each letter is a message, one per second
+// starting at from. A bar is a broken connection, and a question mark puts the
+// previous message in doubt.
 func logOf(script string, from int) (l Log) {
 	l.Name = script
 	for _, c := range []byte(script) {
@@ -23,7 +24,7 @@ func logOf(script string, from int) (l Log) {
 	return l
 }
 
-// historyOf has a client for each word.
+// historyOf builds a history with one client for each space-separated script.
 func historyOf(sent, got string) (h History) {
 	for _, s := range strings.Split(sent, " ") {
 		h.Publishers = append(h.Publishers, logOf(s, 0))
@@ -38,7 +39,7 @@ func TestEachKindIsCaught(t *testing.T) {
 	for _, c := range []struct {
 		sent, got string
 		want      Counts
-		allowed   string // by which guarantees
+		allowed   string // allowed lists the guarantees that permit this result.
 	}{
 		{"abc", "abc", Counts{}, "012"},
 		{"abc xy", "xaybc", Counts{}, "012"},

@@ -23,14 +23,15 @@ func openMQTT(qos byte) func(connection) (session, error) {
 			SetProtocolVersion(4).SetKeepAlive(0).SetCleanSession(!c.resume).
 			SetUsername(c.run.config.User).SetPassword(c.run.config.Password).
 			SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.fail(err) }).
-			SetDefaultPublishHandler(s.got)) // what a session kept comes before any SUBACK
+			SetDefaultPublishHandler(s.onMessage)) // Queued messages arrive before the SUBACK.
 		return s, err
 	}
 }
 
-// got delivers a message. With QoS 2 one that the broker marks as sent again is known by
-// its packet identifier (MQTT 3.1.1 section 4.3.3), which paho leaves to its user.
-func (s *mqttSession) got(_ mqtt.Client, m mqtt.Message) {
+// onMessage records a delivery. It drops QoS 2 retransmissions by packet
+// identifier (MQTT 3.1.1 section 4.3.3), because paho leaves that to the
+// application.
+func (s *mqttSession) onMessage(_ mqtt.Client, m mqtt.Message) {
 	if m.Qos() == 2 {
 		hash := NewEvent(m.Payload()).Hash
 		s.mu.Lock()

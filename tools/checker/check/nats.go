@@ -13,10 +13,10 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// never stands for no limit where a library wants one.
+// never effectively disables a timeout that a library requires.
 const never = 24 * time.Hour
 
-// A natsSession is core NATS: nothing is kept, and nothing acknowledged.
+// A natsSession uses core NATS, which neither stores nor acknowledges messages.
 type natsSession struct {
 	connection
 	conn *nats.Conn
@@ -34,7 +34,7 @@ func (s natsSession) subscribe(context.Context) error {
 	if _, err := s.conn.Subscribe(s.run.topic, func(m *nats.Msg) { s.deliver(m.Data, "") }); err != nil {
 		return err
 	}
-	return s.conn.FlushTimeout(patience)
+	return s.conn.FlushTimeout(connectTimeout)
 }
 
 func (s natsSession) publish(_ context.Context, body []byte) error {
@@ -45,8 +45,9 @@ func (s natsSession) discard(context.Context) error { return nil }
 
 func (s natsSession) close() { s.conn.Close() }
 
-// A jetStreamSession has a stream in files. A subscriber acknowledges each message, and has
-// a new consumer for each connection, which begins behind the last delivery.
+// A jetStreamSession uses a stream with file storage. A subscriber acknowledges
+// each message. On each connection it creates a consumer that starts after the
+// last delivery.
 type jetStreamSession struct {
 	natsSession
 	js        jetstream.JetStream
@@ -70,7 +71,7 @@ func (s *jetStreamSession) subscribe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	last, _ := strconv.ParseUint(s.position(), 10, 64) // 0 before the first
+	last, _ := strconv.ParseUint(s.position(), 10, 64) // This is 0 before the first delivery.
 	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: last + 1,
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: never, InactiveThreshold: never,
@@ -109,7 +110,7 @@ func (s *jetStreamSession) publish(ctx context.Context, body []byte) error {
 	return err
 }
 
-// discard leaves the stream to the subscriber that made it.
+// discard deletes the stream if this subscriber created it.
 func (s *jetStreamSession) discard(ctx context.Context) error {
 	if s.client != s.run.subscribers[0] {
 		return nil

@@ -2,14 +2,14 @@ package check
 
 import "context"
 
-// A Protocol is a way to use a broker, and what that promises.
+// A Protocol describes a client protocol and its delivery guarantee.
 type Protocol struct {
 	Guarantee Guarantee
-	Port      uint16 // on which such brokers listen by default
+	Port      uint16 // Port is the broker's default port.
 	open      func(connection) (session, error)
 }
 
-// Protocols are those that can be checked, by name.
+// Protocols lists the supported protocols by name.
 var Protocols = map[string]Protocol{
 	"mqtt0":     {AtMostOnce, 1883, openMQTT(0)},
 	"mqtt1":     {AtLeastOnce, 1883, openMQTT(1)},
@@ -20,13 +20,14 @@ var Protocols = map[string]Protocol{
 	"amqp":      {AtLeastOnce, 5672, openAMQP},
 }
 
-// A session is a client library at work on one connection. The context ends with that.
+// A session wraps a client library for one connection. The context passed to
+// its methods ends with the connection.
 type session interface {
 	// subscribe begins the client's subscription or resumes it, and returns once the
 	// broker has agreed. From then on deliveries go to the client, one after another.
 	subscribe(ctx context.Context) error
-	// publish returns when the body, which it owns, is acknowledged, or has left where
-	// the protocol acknowledges nothing.
+	// publish takes ownership of body and waits for the acknowledgement. If the
+	// protocol has none, it returns after sending.
 	publish(ctx context.Context, body []byte) error
 	// discard removes what the broker keeps for the subscriber.
 	discard(ctx context.Context) error

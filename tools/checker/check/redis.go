@@ -9,7 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A redisSession has a stream, which a subscriber reads from behind its last delivery.
+// A redisSession uses a Redis stream. A subscriber resumes after its last
+// delivery.
 type redisSession struct {
 	connection
 	db        *redis.Client
@@ -17,7 +18,7 @@ type redisSession struct {
 }
 
 func openRedis(c connection) (session, error) {
-	conn, err := c.Connect() // here, since the library would try again and again
+	conn, err := c.Connect() // Dial here, because the library would retry.
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +47,7 @@ func (s *redisSession) consume(ctx context.Context) error {
 		}
 		for _, stream := range streams {
 			for _, m := range stream.Messages {
-				body, _ := m.Values["body"].(string) // without one it is corrupted
+				body, _ := m.Values["body"].(string) // A missing body counts as corruption.
 				s.deliver([]byte(body), m.ID)
 			}
 		}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Counts are of deliveries, to one subscriber or to all.
+// Counts summarises the deliveries to one subscriber or to all of them.
 type Counts struct {
-	Received   int // whatever came
-	Lost       int // sent, not in doubt, and never came as it was sent
-	Duplicated int // came again
-	Corrupted  int // came, and was never sent
-	Disordered int // came first after a later one of its publisher
-	Reconnects int // connections that broke
+	Received   int // Received counts all deliveries.
+	Lost       int // Lost counts messages that never arrived intact, except those in doubt.
+	Duplicated int // Duplicated counts repeated deliveries.
+	Corrupted  int // Corrupted counts deliveries that match no published message.
+	Disordered int // Disordered counts messages that a later one from the same publisher overtook.
+	Reconnects int // Reconnects counts broken connections.
 }
 
 func (c *Counts) add(o Counts) {
@@ -31,23 +31,23 @@ func (c Counts) String() string {
 		c.Received, c.Lost, c.Duplicated, c.Corrupted, c.Disordered, c.Reconnects)
 }
 
-// A Subscriber is one's part of a report.
+// A Subscriber holds the results for one subscriber.
 type Subscriber struct {
 	Name string
 	Counts
-	Breaks []string // why its connections broke
+	Breaks []string // Breaks lists the errors that ended its connections.
 }
 
-// A Report says what became of the messages of a [History].
+// A Report summarises a [History].
 type Report struct {
-	Sent            int      // messages
-	InDoubt         int      // of these, not acknowledged
-	PublisherBreaks []string // why publishers' connections broke
-	Counts                   // of all subscribers; the reconnects of publishers too
+	Sent            int      // Sent counts the published messages.
+	InDoubt         int      // InDoubt counts those that were not acknowledged.
+	PublisherBreaks []string // PublisherBreaks lists the errors that ended publishers' connections.
+	Counts                   // Counts sums all subscribers, and includes the publishers' reconnects.
 	Subscribers     []Subscriber
-	Latency         Quantiles     // of each message's first delivery to each subscriber
-	Last            Quantiles     // of each message, to the last of its subscribers
-	Pause           time.Duration // the longest between two deliveries to a subscriber
+	Latency         Quantiles     // Latency covers each message's first delivery to each subscriber.
+	Last            Quantiles     // Last covers each message's latency to its slowest subscriber.
+	Pause           time.Duration // Pause is the longest gap between two deliveries to a subscriber.
 }
 
 // String gives the sums in one line.
@@ -55,19 +55,21 @@ func (r *Report) String() string {
 	return fmt.Sprintf("%d sent, %d in doubt; %v; %v; longest pause %v", r.Sent, r.InDoubt, r.Counts, r.Latency, r.Pause.Round(time.Millisecond))
 }
 
-// A Guarantee is what a protocol promises when a connection breaks. While none does, each
-// delivers exactly once; none may ever corrupt or disorder.
+// A Guarantee is what a protocol promises when a connection breaks. On unbroken
+// connections, every protocol must deliver exactly once. Corruption and
+// reordering are never allowed.
 type Guarantee int
 
 // The guarantees, as in MQTT 3.1.1 section 4.3.
 const (
-	AtMostOnce  Guarantee = iota // may lose
-	AtLeastOnce                  // may duplicate
-	ExactlyOnce                  // neither
+	AtMostOnce  Guarantee = iota // Messages may be lost.
+	AtLeastOnce                  // Messages may be duplicated.
+	ExactlyOnce                  // Messages are neither lost nor duplicated.
 )
 
-// Faults returns what the guarantee does not allow, a line for each subscriber. A run in
-// which nothing arrived proves nothing, and is a fault too.
+// Faults lists the violations of a guarantee, with one line per affected
+// subscriber. A run in which nothing arrived proves nothing, so it also counts
+// as a fault.
 func (r *Report) Faults(g Guarantee) (faults []string) {
 	if r.Received == 0 {
 		faults = append(faults, "nothing arrived")
@@ -87,8 +89,9 @@ func (r *Report) Faults(g Guarantee) (faults []string) {
 	return faults
 }
 
-// Beyond returns the Faults, and one more if more connections broke than in a run like it
-// over plain forwarding. So where none broke there, nothing is excused here.
+// Beyond returns [Report.Faults], and adds a fault if more connections broke
+// than in plain, the same run without the tunnel. If none broke in plain, any
+// loss or duplicate therefore causes a fault.
 func (r *Report) Beyond(plain *Report, g Guarantee) []string {
 	faults := r.Faults(g)
 	if r.Reconnects > plain.Reconnects {
@@ -101,7 +104,7 @@ func (r *Report) Beyond(plain *Report, g Guarantee) []string {
 	return faults
 }
 
-// Quantiles tell of N durations.
+// Quantiles summarises N durations.
 type Quantiles struct {
 	N                  int
 	P50, P90, P99, Max time.Duration

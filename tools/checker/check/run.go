@@ -16,34 +16,36 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// A Config says what traffic a run has.
+// A Config describes the traffic of a run.
 type Config struct {
-	Protocol       string        // of Protocols
-	Every          time.Duration // between a publisher's messages, unless an acknowledgement takes longer
-	Padding        int           // random characters in each body, beside about 100 bytes of JSON
-	User, Password string        // at the broker; none, and for AMQP guest, if empty
+	Protocol       string        // Protocol is a key of Protocols.
+	Every          time.Duration // Every is the publishing interval. A slow acknowledgement extends it.
+	Padding        int           // Padding adds random characters to each body's 100 or so bytes of JSON.
+	User, Password string        // The login is optional. AMQP defaults to "guest".
 }
 
-// A Way is how each client gets to the broker: Broker, Dial and TLS of the callers count.
+// A Way describes how each client reaches the broker. Only the Broker, Dial and
+// TLS fields of each entry are used.
 type Way struct{ Publishers, Subscribers []pubsub.Caller }
 
-// A Run is publishers and subscribers at work, on a topic of their own.
+// A Run is a set of active publishers and subscribers that share a unique
+// topic.
 type Run struct {
 	config                  Config
 	protocol                Protocol
-	topic                   string // also the name of a stream, and the beginning of the clients'
+	topic                   string // topic is also the stream's name and the prefix of the clients' names.
 	publishers, subscribers []*client
 	sending                 atomic.Bool
-	inFlight                atomic.Int64 // publishers that may be sending
+	inFlight                atomic.Int64 // inFlight counts the publishers that may be sending.
 	stop                    context.CancelCauseFunc
 	clients                 sync.WaitGroup
 }
 
-// patience is how long connecting may take: as long as six SYNs.
-const patience = time.Minute
+// connectTimeout is long enough for TCP to send six SYNs.
+const connectTimeout = time.Minute
 
-// Start connects all clients, within a minute, and has the publishers begin. If one cannot
-// connect, that is the error. The run is to be closed.
+// Start connects all clients and starts publishing. It fails if any client
+// cannot connect within a minute. The caller must close the run.
 func Start(c Config, w Way) (*Run, error) {
 	p, ok := Protocols[c.Protocol]
 	if !ok {
@@ -55,9 +57,10 @@ func Start(c Config, w Way) (*Run, error) {
 	ctx, stop := context.WithCancelCause(context.Background())
 	r := &Run{config: c, protocol: p, topic: "check" + rand.Text()[:8], stop: stop}
 	r.publishers, r.subscribers = r.newClients("p", w.Publishers), r.newClients("s", w.Subscribers)
-	defer time.AfterFunc(patience, func() { stop(context.DeadlineExceeded) }).Stop()
-	// One subscriber goes ahead and makes the stream, if there is to be one: nats-server 2.9
-	// crashes when asked for one that it is still making.
+	defer time.AfterFunc(connectTimeout, func() { stop(context.DeadlineExceeded) }).Stop()
+	// One subscriber connects first and creates the stream, if the protocol uses
+	// one. nats-server 2.9 crashes on a request for a stream that it is still
+	// creating.
 	for _, group := range [][]*client{r.subscribers[:1], slices.Concat(r.subscribers[1:], r.publishers)} {
 		if err := r.launch(ctx, group); err != nil {
 			_ = r.Close()
@@ -68,14 +71,16 @@ func Start(c Config, w Way) (*Run, error) {
 	return r, nil
 }
 
-// atOnce is how many clients connect at a time. Two runs stay within mosquitto's backlog of
-// 100, past which Linux may reset a connection whose SYN came twice.
-const atOnce = 40
+// maxConnecting limits concurrent connection attempts, so that two runs stay
+// within mosquitto's listen backlog of 100. Beyond that, Linux may reset a
+// connection whose SYN was retransmitted.
+const maxConnecting = 40
 
-// launch sets clients to work, and returns when all are connected or one cannot.
+// launch starts the clients, waits for each one's first connection attempt, and
+// returns the first error.
 func (r *Run) launch(ctx context.Context, clients []*client) error {
 	var all errgroup.Group
-	all.SetLimit(atOnce)
+	all.SetLimit(maxConnecting)
 	for _, c := range clients {
 		subscriber, work := true, listen
 		if slices.Contains(r.publishers, c) {
@@ -83,7 +88,7 @@ func (r *Run) launch(ctx context.Context, clients []*client) error {
 		}
 		all.Go(func() error {
 			first := make(chan error)
-			r.clients.Go(func() { c.persist(ctx, subscriber, first, work) })
+			r.clients.Go(func() { c.stayConnected(ctx, subscriber, first, work) })
 			return <-first
 		})
 	}
@@ -98,13 +103,14 @@ func (r *Run) newClients(kind string, callers []pubsub.Caller) (all []*client) {
 	return all
 }
 
-// listen is a subscriber's work, which its library does.
+// listen waits for a subscriber's connection to end. The library delivers its
+// messages.
 func listen(ctx context.Context, _ session) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-// send is a publisher's work.
+// send publishes at the configured interval until the connection ends.
 func (c *client) send(ctx context.Context, s session) error {
 	tick := time.NewTicker(c.run.config.Every)
 	defer tick.Stop()
@@ -120,7 +126,8 @@ func (c *client) send(ctx context.Context, s session) error {
 	}
 }
 
-// sendNext publishes a message, if the run is at that. It is in doubt until it is acknowledged.
+// sendNext publishes a message if publishing is enabled. The message is in
+// doubt until it is acknowledged.
 func (c *client) sendNext(ctx context.Context, s session) error {
 	c.run.inFlight.Add(1)
 	defer c.run.inFlight.Add(-1)
@@ -131,7 +138,7 @@ func (c *client) sendNext(ctx context.Context, s session) error {
 	for len(padding) < c.run.config.Padding {
 		padding = append(padding, rand.Text()...)
 	}
-	c.note(func(l *Log) {
+	c.updateLog(func(l *Log) {
 		seq := len(l.Events)
 		body = fmt.Appendf(nil, `{"publisher":%q,"seq":%d,"sent":%d,"state":"running","padding":"%s"}`,
 			l.Name, seq, time.Now().UnixNano(), padding[:c.run.config.Padding])
@@ -140,28 +147,31 @@ func (c *client) sendNext(ctx context.Context, s session) error {
 	if err := s.publish(ctx, body); err != nil {
 		return err
 	}
-	c.note(func(l *Log) { l.InDoubt = l.InDoubt[:len(l.InDoubt)-1] })
+	c.updateLog(func(l *Log) { l.InDoubt = l.InDoubt[:len(l.InDoubt)-1] })
 	return nil
 }
 
 // History returns what has happened so far. Its events must not be changed.
 func (r *Run) History() History {
-	subscribers := logs(r.subscribers) // first, so that all that came has been sent
+	// Copy the subscribers' logs first, so that every delivery has a matching
+	// publication.
+	subscribers := logs(r.subscribers)
 	return History{logs(r.publishers), subscribers}
 }
 
-// Finish has the publishers stop, and returns the report once the last message of each has
-// come to all subscribers, or when settle has passed.
+// Finish stops publishing and returns the report. It waits up to settle for
+// each publisher's last message to reach all subscribers.
 func (r *Run) Finish(settle time.Duration) *Report {
 	r.sending.Store(false)
 	for end, done := time.Now().Add(settle), false; !done; {
 		done = r.inFlight.Load() == 0 && r.History().drained() || time.Now().After(end)
-		time.Sleep(100 * time.Millisecond) // also after the last, for a duplicate of it
+		time.Sleep(100 * time.Millisecond) // The final sleep catches duplicates of the last message.
 	}
 	return r.History().Report()
 }
 
-// drained reports whether all have got each publisher's last message that is not in doubt.
+// drained reports whether every subscriber has received each publisher's last
+// message that is not in doubt.
 func (h History) drained() bool {
 	for _, p := range h.Publishers {
 		last := len(p.Events) - 1

@@ -21,7 +21,8 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// brokers start one inside the test and return its address. AMQP has none: e2e has RabbitMQ.
+// brokers holds functions that start an in-process broker and return its
+// address. AMQP is tested against RabbitMQ in e2e.
 var brokers = map[string]func(*testing.T) string{
 	"mqtt0": startMQTT, "mqtt1": startMQTT, "mqtt2": startMQTT, "nats": startNATS, "jetstream": startNATS,
 	"redis": func(t *testing.T) string { return miniredis.RunT(t).Addr() },
@@ -50,7 +51,7 @@ func startNATS(t *testing.T) string {
 	return s.Addr().String()
 }
 
-// A tampered connection has something done, once, to a message that is read.
+// A tampered connection calls tamper on the first message that it reads.
 type tampered struct {
 	net.Conn
 	done   *atomic.Bool
@@ -67,9 +68,10 @@ func (c tampered) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Of three subscribers one has a bit flipped, and one loses its connection with a message in
-// it. That one gets the message later where the broker keeps it.
-func TestRunFindsWhatTheWayDid(t *testing.T) {
+// One of three subscribers receives a flipped bit, and another loses its
+// connection during a delivery. The latter gets the message after reconnecting
+// if the broker stores messages.
+func TestRunDetectsPathFaults(t *testing.T) {
 	for name, start := range brokers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -103,7 +105,8 @@ func TestRunFindsWhatTheWayDid(t *testing.T) {
 					t.Errorf("subscriber %d: %v", i, got)
 				}
 			}
-			// Only of the first message: this broker for MQTT resumes a session in any order.
+			// Check only the first messages, because this MQTT broker redelivers in
+			// arbitrary order.
 			h := run.History()
 			kept := true
 			for _, p := range h.Publishers {
