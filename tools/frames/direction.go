@@ -6,20 +6,20 @@ import (
 	"sheaf/parsers"
 )
 
-// A way is a direction: a lane has an end for each.
-type way int
+// A direction says which end of a lane sends a packet.
+type direction int
 
 const (
-	up   way = iota // to the broker
-	down            // back
+	up   direction = iota // Up is towards the broker.
+	down                  // Down is towards the clients.
 )
 
-// ways remembers which way a flow goes. Any rule would do that sends a flow one
-// way and its reverse the other: this one is kept apart from those of the gateway
-// and of sheaf replay, so that changes of theirs change no line.
-type ways struct {
-	broker map[uint16]bool // ports
-	known  map[ends]way
+// directions assigns a direction to each flow, and the opposite one to its
+// reverse. It shares no code with the gateway or sheaf replay, so that changes
+// to their rules do not affect the output.
+type directions struct {
+	broker map[uint16]bool // broker is the set of known server ports.
+	known  map[ends]direction
 }
 
 // ends are the addresses and ports of a flow.
@@ -28,17 +28,18 @@ type ends [2]struct {
 	port    uint16
 }
 
-func newWays(reg *parsers.Registry) *ways {
-	w := &ways{broker: make(map[uint16]bool), known: make(map[ends]way)}
+func newDirections(reg *parsers.Registry) *directions {
+	w := &directions{broker: make(map[uint16]bool), known: make(map[ends]direction)}
 	for _, port := range reg.ServerPorts() {
 		w.broker[port] = true
 	}
 	return w
 }
 
-// of returns the way of a packet: to a port of a broker, or else from whoever is
-// first seen of the two to begin, or else to the lower port.
-func (w *ways) of(packet []byte) way {
+// of returns a packet's direction. The broker is the end with a known server
+// port. If that does not decide, it is the receiver of an initial SYN, or else
+// the end with the lower port.
+func (w *directions) of(packet []byte) direction {
 	e, syn := parse(packet)
 	if d, ok := w.known[e]; ok {
 		return d
@@ -53,8 +54,8 @@ func (w *ways) of(packet []byte) way {
 	return d
 }
 
-// parse returns the ends of a packet, without ports where it is a fragment or of
-// another protocol than TCP and UDP, and whether it opens a TCP connection.
+// parse returns a packet's endpoints and whether it opens a TCP connection. The
+// ports are zero for fragments and for protocols other than TCP and UDP.
 func parse(p []byte) (e ends, syn bool) {
 	const protoTCP, protoUDP, flagsSYN = 6, 17, 0x12
 	at, proto := 0, byte(0)

@@ -1,21 +1,22 @@
-// Frames says what two gateways in memory write for every capture, so that two
-// commits can be compared:
+// Frames replays captures through two in-memory gateways and prints hashes of
+// their frames, so that the output of two commits can be compared:
 //
 //	go run ./tools/frames            the captures in testdata
 //	go run ./tools/frames -quick     those of at most 256 kB, 7 seconds
 //	go run ./tools/frames DIR...     those below the directories
 //
 //	vector	least	736865616600...                    a golden vector of any package
-//	captures/stomp-ndpi-queue.pcapng	few	...        one line a capture and configuration:
+//	captures/stomp-ndpi-queue.pcapng	few	...        one line per capture and configuration:
 //	    up 20/713	down 28/933	packets 69	bytes 4e07...	times 77a5...
 //
-// Up and down are frames and their bytes towards the broker and back; packets are
-// those that the far ends rebuilt. The sum of bytes is the SHA-256 of all frames
-// with their direction and length, that of times covers the moments at which they
-// go. tools/frames.sh runs the program in two commits and compares the lines.
+// "up" and "down" count the frames and bytes to and from the broker. "packets"
+// counts the packets that the receivers rebuilt. "bytes" is the SHA-256 hash of
+// all frames with their directions and lengths, and "times" is a hash of their
+// send times. tools/frames.sh runs the program in two commits and compares the
+// output.
 //
-// It goes through as few names of the core as possible, so that one source
-// compiles in both.
+// The program uses as little of the core's API as possible, so that the same
+// source compiles in both commits.
 package main
 
 import (
@@ -40,9 +41,9 @@ func main() {
 	}
 }
 
-// quickSize is the size of the largest file that -quick looks at: 120 of the 160
-// captures, and among them a fan-out with and without acknowledgements, telemetry
-// and every protocol, in a tenth of the time.
+// quickSize is the largest file that -quick reads. This selects 120 of 160
+// captures and takes a tenth of the time. They still cover every protocol,
+// telemetry, and fan-out with and without acknowledgements.
 const quickSize = 256 << 10
 
 func run(args []string, stdout, stderr io.Writer) error {
@@ -75,8 +76,8 @@ func run(args []string, stdout, stderr io.Writer) error {
 // capture matches the names of captures.
 var capture = regexp.MustCompile(`\.pcap(ng)?(\.gz|\.zst)?$`)
 
-// captures writes the lines of the captures below a directory, in the order of
-// their names.
+// captures replays the captures under dir in lexical order and prints their
+// results.
 func captures(out *bufio.Writer, dir string, largest int64) error {
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		switch {

@@ -24,7 +24,7 @@ import (
 	replayed "sheaf/tools/replay"
 )
 
-// write makes a file of a directory.
+// write creates a file under dir.
 func write(t *testing.T, dir, name string, text []byte) {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -36,8 +36,8 @@ func write(t *testing.T, dir, name string, text []byte) {
 	}
 }
 
-// datagram returns a UDP packet to a port of a broker, or from there.
-func datagram(d way, body string) []byte {
+// datagram returns a UDP packet to or from a broker's port.
+func datagram(d direction, body string) []byte {
 	p := append([]byte{0x45, 0, 0, byte(28 + len(body)), 0, 1, 0x40, 0, 64, 17, 0, 0, 10, 1, 1, 1, 10, 1, 1, 2, 0x90, 0, 0x16, 0x33, 0, byte(8 + len(body)), 0, 0}, body...)
 	if d == down {
 		copy(p[12:], []byte{10, 1, 1, 2, 10, 1, 1, 1, 0x16, 0x33, 0x90, 0})
@@ -45,8 +45,9 @@ func datagram(d way, body string) []byte {
 	return p
 }
 
-// made returns a capture of a packet each way, the second one so long after.
-func made(t *testing.T, answer string, after time.Duration) []byte {
+// makeCapture returns a capture of a request and of an answer that follows
+// after a delay.
+func makeCapture(t *testing.T, answer string, after time.Duration) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	w, err := pcap.NewWriter(&b)
@@ -73,7 +74,7 @@ func lines(t *testing.T, args ...string) []string {
 
 func TestLines(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "captures")
-	capture := made(t, "answer", 50*time.Millisecond)
+	capture := makeCapture(t, "answer", 50*time.Millisecond)
 	write(t, dir, "b/two.pcap", capture)
 	write(t, dir, "broken.pcapng.zst", []byte("no capture at all"))
 	write(t, dir, "cut.pcap", capture[:len(capture)-1])
@@ -82,7 +83,7 @@ func TestLines(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, ".", "p/testdata/some.txt", []byte("name: v\nhex: 00\n"))
 
-	// The length of frames, the packets rebuilt and the sums are the core's affair.
+	// Ignore frame lengths, packet counts and hashes, which depend on the core.
 	sum := regexp.MustCompile(`/\d+(\tdown \d+)/\d+\tpackets \d+\tbytes [0-9a-f]{64}\ttimes [0-9a-f]{16}$`)
 	var got []string
 	for _, line := range lines(t, dir) {
@@ -111,18 +112,19 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// TestEachByteCounts holds that the sums tell contents and moments apart.
+// TestEachByteCounts checks that the hashes detect a change of content and a
+// change of timing.
 func TestEachByteCounts(t *testing.T) {
 	line := func(answer string, after time.Duration) string {
 		dir := t.TempDir()
-		write(t, dir, "x.pcap", made(t, answer, after))
+		write(t, dir, "x.pcap", makeCapture(t, answer, after))
 		_, sums, ok := strings.Cut(lines(t, dir)[0], "\tbytes ")
 		if !ok {
 			t.Fatal("no sums")
 		}
 		return sums
 	}
-	t.Chdir(t.TempDir()) // where no vectors are
+	t.Chdir(t.TempDir()) // This directory has no vectors.
 	was := line("answer", time.Second)
 	if again := line("answer", time.Second); again != was {
 		t.Errorf("the same gives %s and %s", was, again)
@@ -136,7 +138,8 @@ func TestEachByteCounts(t *testing.T) {
 	}
 }
 
-// TestSums holds that the sum of bytes is what the package comment says it is.
+// TestSums checks the content hash against its definition in the package
+// comment.
 func TestSums(t *testing.T) {
 	lane, err := aggregate.NewLane(aggregate.Config{Registry: builtin.Registry()})
 	if err != nil {
@@ -160,8 +163,8 @@ func TestSums(t *testing.T) {
 	}
 }
 
-// TestAsReplay holds that the frames are those of sheaf replay.
-func TestAsReplay(t *testing.T) {
+// TestMatchesReplay checks that the counts match those of sheaf replay.
+func TestMatchesReplay(t *testing.T) {
 	for _, name := range []string{"fanout-10-ipv6.pcap.gz", "fanout-20-qos1.pcap.gz"} {
 		path := filepath.Join(pcaptest.Own(t), name)
 		file, err := os.Open(path)
@@ -194,7 +197,8 @@ func TestAsReplay(t *testing.T) {
 	}
 }
 
-// TestFault holds that a fault is told, and ends the capture for its configuration.
+// TestFault checks that a failure is marked in the output without the error's
+// text.
 func TestFault(t *testing.T) {
 	p, err := newPair(func(c *aggregate.Config) {})
 	if err != nil {
@@ -223,11 +227,11 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-func TestWays(t *testing.T) {
+func TestDirections(t *testing.T) {
 	tcp := func(from, to uint16, flags byte) []byte {
 		p := make([]byte, 40)
 		p[0], p[9], p[33] = 0x45, 6, flags
-		p[12], p[16] = byte(from), byte(to) // hosts of their own
+		p[12], p[16] = byte(from), byte(to) // Each end has its own address.
 		p[20], p[21], p[22], p[23] = byte(from>>8), byte(from), byte(to>>8), byte(to)
 		return p
 	}
@@ -240,7 +244,7 @@ func TestWays(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		packet []byte
-		want   way
+		want   direction
 	}{
 		{"to a broker", tcp(40000, 1883, ack), up},
 		{"from a broker", tcp(1883, 40000, ack), down},
@@ -254,12 +258,12 @@ func TestWays(t *testing.T) {
 		{"nothing", nil, up},
 		{"too short", tcp(1883, 40000, ack)[:30], up},
 	} {
-		w := newWays(builtin.Registry())
+		w := newDirections(builtin.Registry())
 		if got := w.of(tt.packet); got != tt.want {
 			t.Errorf("%s: %d, want %d", tt.name, got, tt.want)
 		}
 	}
-	w := newWays(builtin.Registry())
+	w := newDirections(builtin.Registry())
 	if w.of(tcp(100, 40000, syn)) != up || w.of(tcp(40000, 100, ack)) != down || w.of(tcp(100, 40000, ack)) != up {
 		t.Error("the ways of a flow and its reverse do not stay")
 	}

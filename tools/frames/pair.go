@@ -25,17 +25,17 @@ var configurations = []struct {
 	edit func(*aggregate.Config)
 }{
 	{"default", func(*aggregate.Config) {}},
-	{"some", limits(64, 32, 64<<10)}, // contexts, templates and bodies give way where there are many
-	{"few", limits(8, 8, 4<<10)},     // and wherever there are more than a handful
+	{"some", limits(64, 32, 64<<10)}, // These limits cause evictions in large captures.
+	{"few", limits(8, 8, 4<<10)},     // These limits cause evictions in all but the smallest.
 	{"slow", func(c *aggregate.Config) {
 		c.Window, c.AckWait, c.MaxIdle = 20*time.Millisecond, 100*time.Millisecond, time.Second
 	}},
 	{"content", func(c *aggregate.Config) { c.Similarity = aggregate.ByContent }},
 }
 
-// limits sets the limits of flows, templates and bytes of bodies, and small ones of
-// a frame: 32 packets, or 4 kB beside the room that the longest packet needs. They are
-// set by their place, since their names may not be the same in both commits.
+// limits sets the limits on flows, templates and body bytes. It also limits a
+// frame to 32 packets, and to 4 kB more than the largest packet. It sets the
+// fields by index, because their names may differ between the two commits.
 func limits(flows, templates, bodies uint64) func(*aggregate.Config) {
 	return func(c *aggregate.Config) {
 		limits := reflect.ValueOf(&c.Limits).Elem()
@@ -45,11 +45,11 @@ func limits(flows, templates, bodies uint64) func(*aggregate.Config) {
 	}
 }
 
-// A pair is two gateways joined in memory, and the sums of what they write.
+// A pair connects two gateways in memory, and counts and hashes their frames.
 type pair struct {
-	ends          [2]*aggregate.Lane // by the way that it merges
+	ends          [2]*aggregate.Lane // ends is indexed by the direction in which the lane sends.
 	frames, bytes [2]int
-	packets       int // rebuilt
+	packets       int // packets counts the rebuilt packets.
 	frame         []byte
 	content       hash.Hash
 	times         hash.Hash
@@ -69,8 +69,8 @@ func newPair(edit func(*aggregate.Config)) (*pair, error) {
 	return p, nil
 }
 
-// add gives a packet to the gateway that it comes to.
-func (p *pair) add(at time.Duration, d way, packet []byte) error {
+// add passes a packet to the gateway that sends in direction d.
+func (p *pair) add(at time.Duration, d direction, packet []byte) error {
 	if err := p.advance(at, false); err != nil {
 		return err
 	}
@@ -80,7 +80,8 @@ func (p *pair) add(at time.Duration, d way, packet []byte) error {
 	return p.advance(at, true)
 }
 
-// advance sends the frames that are due before at, or at it too, in their order.
+// advance sends the frames that are due before at, in order. If inclusive is
+// set, it also sends those due exactly at that time.
 func (p *pair) advance(at time.Duration, inclusive bool) error {
 	for {
 		d, next := -1, at
@@ -93,14 +94,14 @@ func (p *pair) advance(at time.Duration, inclusive bool) error {
 		if d < 0 {
 			return nil
 		}
-		if err := p.flush(way(d), next); err != nil {
+		if err := p.flush(direction(d), next); err != nil {
 			return err
 		}
 	}
 }
 
-// flush writes a frame, adds it to the sums, and lets the other end read it.
-func (p *pair) flush(d way, at time.Duration) error {
+// flush encodes a frame, counts and hashes it, and decodes it at the other end.
+func (p *pair) flush(d direction, at time.Duration) error {
 	_, why, _ := p.ends[d].Merger.Deadline()
 	p.frame = p.ends[d].Merger.Flush(p.frame[:0], at, why)
 	p.frames[d]++
@@ -117,8 +118,8 @@ func (p *pair) flush(d way, at time.Duration) error {
 	return err
 }
 
-// line returns the sums. What went wrong is not told in the words of an error,
-// which another commit may have changed.
+// line formats the counts and hashes. It omits the text of an error, which may
+// differ between commits.
 func (p *pair) line(fault error) string {
 	end := ""
 	if fault != nil {
@@ -131,7 +132,8 @@ func (p *pair) counts() string {
 	return fmt.Sprintf("up %d/%d\tdown %d/%d\tpackets %d", p.frames[up], p.bytes[up], p.frames[down], p.bytes[down], p.packets)
 }
 
-// replay writes the lines of a capture, of which it reads what can be read.
+// replay prints one line per configuration for a capture. It stops reading at
+// the first error.
 func replay(out io.Writer, path, name string) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -139,7 +141,7 @@ func replay(out io.Writer, path, name string) error {
 	}
 	defer file.Close()
 	in, err := pcap.NewReader(file)
-	if err != nil { // no capture, whatever its name says
+	if err != nil { // The file is not a capture, despite its name.
 		_, err = fmt.Fprintf(out, "%s\tunreadable\n", name)
 		return err
 	}
@@ -158,14 +160,14 @@ func replay(out io.Writer, path, name string) error {
 		}
 	}
 	var clock pcap.Clock
-	ways := newWays(builtin.Registry())
+	flows := newDirections(builtin.Registry())
 	for {
 		packet, err := in.Next()
 		if err != nil {
 			break
 		}
 		if packet.Skip == pcap.SkipNone {
-			at, d := clock.At(packet.Time), ways.of(packet.Data)
+			at, d := clock.At(packet.Time), flows.of(packet.Data)
 			each(func(p *pair) error { return p.add(at, d, packet.Data) })
 		}
 	}

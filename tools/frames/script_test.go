@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// program stands in for go in a repository made for the test: it says what is in a
-// file there, if the program has been put beside it and is told where to look.
+// program replaces the go command. It checks that the tool was copied into the
+// tree and was given a capture directory, and then prints the file "lines".
 const program = `#!/bin/sh
 test -f tools/frames/main.go && test "$1 $2" = "run ./tools/frames" || exit 9
 while [ $# -gt 1 ]; do shift; done
@@ -51,7 +51,7 @@ func TestScript(t *testing.T) {
 	git("init", "-q")
 	commit("nothing", vector)
 	commit("first", vector+capture)
-	write(t, dir, "tools/frames/main.go", nil) // which the commits before do not have
+	write(t, dir, "tools/frames/main.go", nil) // The earlier commits lack the tool.
 	commit("more", "vector\tu\t01\n"+vector+capture)
 	commit("another", strings.Replace(vector+capture, "bytes 12", "bytes 13", 1))
 	commit("fewer", capture)
@@ -59,13 +59,13 @@ func TestScript(t *testing.T) {
 	for _, tt := range []struct {
 		args string
 		code int
-		says string // in its output
+		says string // The output must contain this text.
 	}{
 		{"first first", 0, "1 captures, 7 frames, 1 vectors, all the same\n"},
 		{"-quick first more", 0, "1 captures, 7 frames, 1 vectors, all the same\n"},
 		{"first another", 1, "> a.pcap\tfew\tup 3/90\tdown 4/80\tpackets 9\tbytes 13"},
 		{"first fewer", 1, "< vector\tv\t00\n"},
-		{"fewer", 0, "1 captures, 7 frames, 0 vectors, all the same\n"}, // as the working tree
+		{"fewer", 0, "1 captures, 7 frames, 0 vectors, all the same\n"}, // This compares with the working tree.
 		{"nothing nothing", 1, "0 captures"},
 		{"first unknown", 128, "unknown"},
 		{"", 2, "usage"},

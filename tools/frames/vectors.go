@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// vectors writes a line for each golden vector of the packages below a directory,
-// by name: a vector is the same in whatever file it lies. A block that begins with
-// its name and has a line of hexadecimal digits is one.
+// vectors prints the golden vectors under dir. A vector is a block with a
+// "name:" line and at least one "hex:" line. The output is sorted by name, so
+// moving a vector to another file does not change it.
 func vectors(out io.Writer, dir string) error {
 	var lines []string
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -38,7 +38,7 @@ func vectors(out io.Writer, dir string) error {
 	return err
 }
 
-// field returns what is in the lines that begin with a key.
+// field returns the values of the lines that start with key.
 func field(block []byte, key string) (values []string) {
 	for line := range strings.Lines(string(block)) {
 		if v, ok := strings.CutPrefix(line, key); ok {
