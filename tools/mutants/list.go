@@ -20,18 +20,18 @@ import (
 //	- due = min(due, s.at+c.AckWait)
 //	+ due = max(due, s.at+c.AckWait)
 //
-// which says what holds in the code without it, where it is, what the code there
-// is, and with it. Blocks are apart by an empty line; lines that begin with # are
-// comments.
+// The block gives the rule that the bug breaks, its location, the original code
+// and the replacement. Empty lines separate blocks, and lines that start with #
+// are comments.
 type mutant struct {
-	line int    // of the list, from 1
-	rule string // which the bug breaks
-	file string // from the top of the repository
-	// function is that in which the text is, with its receiver's type, such as
-	// Merger.wait; empty where it is in none or in one that needs no name.
+	line int    // line is the position in the list, starting at 1.
+	rule string // rule is the behaviour that the bug breaks.
+	file string // file is relative to the repository's root.
+	// function limits the search to one function, such as Merger.wait. If it is
+	// empty, the whole file is searched.
 	function string
-	// was and now are the text before and after; a part of a line or lines, for
-	// which white space at the begin does not count.
+	// was and now hold the original and the replacement text. They may be part of
+	// a line or span several lines. Indentation is ignored.
 	was, now []string
 }
 
@@ -88,7 +88,7 @@ func parse(in io.Reader) (list []mutant, err error) {
 	return list, end()
 }
 
-// apply returns the source with the bug in it. The text has to be there once.
+// apply returns the mutated source. The original text must occur exactly once.
 func (m *mutant) apply(source []byte) ([]byte, error) {
 	from, to := 0, len(source)
 	if m.function != "" {
@@ -139,7 +139,7 @@ func functionName(fn *ast.FuncDecl) string {
 		switch x := t.(type) {
 		case *ast.StarExpr:
 			t = x.X
-		case *ast.IndexExpr: // of a generic type
+		case *ast.IndexExpr: // The receiver is a generic type.
 			t = x.X
 		case *ast.IndexListExpr:
 			t = x.X

@@ -62,7 +62,7 @@ func g() { b(5) } // b(5)
 func TestApply(t *testing.T) {
 	for _, tt := range []struct {
 		function, was, now string
-		from, to           string // what becomes of the source; from is there once
+		from, to           string // The expected source has from replaced with to.
 		err                string
 	}{
 		{"", "limit = 3", "limit = 2", "limit = 3", "limit = 2", ""},
@@ -97,8 +97,8 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// TestListFits holds that each bug of the list has a place in the code as it is;
-// whether the tests see it takes make mutants.
+// TestListFits checks that each mutant still matches the code. "make mutants"
+// checks that the tests catch it.
 func TestListFits(t *testing.T) {
 	const top = "../.."
 	file, err := os.Open(filepath.Join(top, defaultList))

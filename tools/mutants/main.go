@@ -1,8 +1,8 @@
-// Mutants puts small bugs into the code, one at a time, and says whether the tests
-// of the package that each is in notice:
+// Mutants is a mutation tester. It inserts small bugs into the code, one at a
+// time, and reports whether the package's tests catch them:
 //
-//	go run ./tools/mutants                     those of tools/mutants/core.txt
-//	go run ./tools/mutants -only 'model: '     of them, those of such a package or rule
+//	go run ./tools/mutants                     all mutants in tools/mutants/core.txt
+//	go run ./tools/mutants -only 'model: '     only those whose package or rule matches
 //	go run ./tools/mutants LIST
 //
 //	caught     0.4s  engine/wire: a length at the limit is allowed (TestParseFrame/longest)
@@ -10,16 +10,17 @@
 //	...
 //	33 of 34 caught
 //
-// How it flows:
+// Each mutant passes through these steps:
 //
 //	LIST -> mutants     a rule of the code, and the text that breaks it
 //	     -> overlay     the file with the bug in it; no file of the tree changes
 //	     -> go test -c  a bug that does not compile is a fault of the list
 //	     -> the tests   first with -short, then all; the first failure ends them
 //
-// The exit code is 1 if more than -allow bugs were missed, and if one of the list
-// has no place in the code any more or does not compile: the list is to be kept.
-// What hangs or takes all memory counts as caught.
+// The exit status is 1 if more than -allow bugs were missed. It is also 1 if a
+// mutant no longer matches the code or does not compile, in which case the list
+// needs updating. A mutant that makes the tests hang or run out of memory
+// counts as caught.
 package main
 
 import (
@@ -41,10 +42,11 @@ func main() {
 	}
 }
 
-// defaultList is the list of bugs in the core, from the top of the repository.
+// defaultList is the list of mutants for the core, relative to the repository's
+// root.
 const defaultList = "tools/mutants/core.txt"
 
-// defaultAllow is how many bugs may be missed. Of 30, 28 are to be caught.
+// defaultAllow is how many bugs may be missed. The target is to catch 28 of 30.
 const defaultAllow = 2
 
 func run(args []string, stdout, stderr io.Writer) error {
@@ -81,11 +83,11 @@ func run(args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	defer t.close()
-	return hunt(t, list, chosen, *allow, stdout)
+	return testMutants(t, list, chosen, *allow, stdout)
 }
 
-// hunt tests the chosen mutants of a list.
-func hunt(t *tester, list []mutant, chosen *regexp.Regexp, allow int, out io.Writer) error {
+// testMutants tests the chosen mutants of a list.
+func testMutants(t *tester, list []mutant, chosen *regexp.Regexp, allow int, out io.Writer) error {
 	tested, missed, faults := 0, 0, 0
 	for i := range list {
 		m := &list[i]

@@ -25,8 +25,8 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
-// module makes a module in which a package is tested but for Slow, which only the
-// long tests call, and Other, which none calls.
+// module creates a module with one tested package. Only the long tests call
+// Slow, and no test calls Other.
 func module(t *testing.T) {
 	t.Helper()
 	t.Chdir(t.TempDir())
@@ -139,8 +139,8 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestVerdicts holds that what is missed is counted, that a list which does not fit
-// is a fault, and that a mutant which does not end is ended, and is caught.
+// TestVerdicts checks that missed mutants are counted, that outdated entries
+// are errors, and that a hanging mutant is stopped and counts as caught.
 func TestVerdicts(t *testing.T) {
 	module(t)
 	mutants, err := parse(strings.NewReader(list))
@@ -165,7 +165,7 @@ func TestVerdicts(t *testing.T) {
 		{"ends", 0, "(it hangs)\n1 of 1 caught", ""},
 	} {
 		var out strings.Builder
-		err := hunt(x, mutants, regexp.MustCompile(tt.only), tt.allow, &out)
+		err := testMutants(x, mutants, regexp.MustCompile(tt.only), tt.allow, &out)
 		if !strings.Contains(out.String(), tt.says) || (err == nil) != (tt.err == "") || err != nil && err.Error() != tt.err {
 			t.Errorf("%s: %v, want %q, and to have %q in\n%s", tt.only, err, tt.err, tt.says, out.String())
 		}
@@ -176,8 +176,8 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// TestFailingTests holds that nothing counts as caught by tests that fail without, nor
-// as missed by none.
+// TestFailingTests checks that a package with failing tests, or with no tests,
+// is an error.
 func TestFailingTests(t *testing.T) {
 	module(t)
 	write(t, "bare/bare.go", "package bare\n")

@@ -13,35 +13,35 @@ import (
 	"time"
 )
 
-// A verdict is what became of a mutant.
+// A verdict is the result of testing a mutant.
 type verdict struct {
-	by    string // the test that failed, or what else ended the tests; empty if nothing did
+	by    string // by names the failed test or the crash. It is empty if the tests passed.
 	took  time.Duration
-	fault error // why it could not be tested, for which the list is at fault
+	fault error // fault is set if the list's entry could not be applied or compiled.
 }
 
 const (
-	// patience is for how many times as long as without a bug the tests may run:
-	// the machine may be busy now and not have been then.
-	patience = 5
-	// leastTime is what even quick tests get.
-	leastTime = 20 * time.Second
-	// memory in kB is what tests may take, so that an endless loop that appends
-	// ends before the machine does. Those of the core take 2 GB of addresses at most.
+	// timeoutFactor multiplies the tests' normal duration to give their timeout.
+	// It allows for a machine that has become busier since.
+	timeoutFactor = 5
+	// minTimeout is the lower bound of that timeout.
+	minTimeout = 20 * time.Second
+	// memory limits the tests' address space in kB, so that a runaway allocation
+	// cannot exhaust the machine. The core's tests need at most 2 GB.
 	memory = 4 << 20
 )
 
 // A tester runs the tests of packages with mutants in them.
 type tester struct {
-	dir      string // for what is made on the way
+	dir      string // dir holds temporary files.
 	packages map[string]*suite
-	least    time.Duration // leastTime, or less in its own test
+	least    time.Duration // least is minTimeout, except in this package's tests.
 }
 
-// A suite is what is known of the tests of a package.
+// A suite describes the tests of one package.
 type suite struct {
-	took time.Duration // all of them, without a bug
-	args []string      // for the test binary
+	took time.Duration // took is the duration of a full run without a mutant.
+	args []string      // args holds flags for the test binary.
 }
 
 func newTester() (*tester, error) {
@@ -49,7 +49,7 @@ func newTester() (*tester, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tester{dir: dir, packages: make(map[string]*suite), least: leastTime}, nil
+	return &tester{dir: dir, packages: make(map[string]*suite), least: minTimeout}, nil
 }
 
 func (t *tester) close() { _ = os.RemoveAll(t.dir) }
@@ -83,7 +83,7 @@ func (t *tester) test(m *mutant) (v verdict, err error) {
 		return v, err
 	}
 	start := time.Now()
-	limit := max(t.least, patience*s.took)
+	limit := max(t.least, timeoutFactor*s.took)
 	for _, short := range []string{"-test.short", "-test.short=false"} {
 		if v.by, err = t.run(binary, pkg, append([]string{short, "-test.timeout=" + limit.String()}, s.args...)); v.by != "" || err != nil {
 			break
@@ -93,8 +93,8 @@ func (t *tester) test(m *mutant) (v verdict, err error) {
 	return v, err
 }
 
-// suite returns what is known of a package's tests, having run them without a bug
-// if they were not before: they have to pass.
+// suite returns a package's suite. The first call runs the tests without a
+// mutant, and fails unless they pass.
 func (t *tester) suite(pkg string) (*suite, error) {
 	if s := t.packages[pkg]; s != nil {
 		return s, nil
@@ -109,8 +109,7 @@ func (t *tester) suite(pkg string) (*suite, error) {
 		return nil, err
 	}
 	if bytes.Contains(imports, []byte("pgregory.net/rapid")) {
-		// The same cases each time, none kept in testdata, and no time spent to
-		// find a smaller one.
+		// Use a fixed seed, write no failure files, and skip shrinking.
 		s.args = []string{"-rapid.seed=1", "-rapid.nofailfile", "-rapid.shrinktime=1ms"}
 	}
 	start := time.Now()
@@ -126,7 +125,8 @@ func (t *tester) suite(pkg string) (*suite, error) {
 	return s, nil
 }
 
-// overlay makes a file for -overlay, in which a file has another source.
+// overlay writes a file for go's -overlay flag that replaces file with source,
+// and returns its path.
 func (t *tester) overlay(file string, source []byte) (string, error) {
 	replaced, err := filepath.Abs(file)
 	if err != nil {
@@ -161,8 +161,8 @@ func (t *tester) build(pkg string, args ...string) (binary string, err error) {
 	return binary, nil
 }
 
-// run runs tests where go test would, until the first that fails, which it
-// returns; or what else ended them.
+// run runs a test binary in the package's directory until the first failure. It
+// returns the failed test or the crash, or "" if all tests pass.
 func (t *tester) run(binary, pkg string, args []string) (by string, err error) {
 	limited := append([]string{"-c", fmt.Sprintf(`ulimit -v %d && exec "$@"`, memory), "sh", binary, "-test.failfast"}, args...)
 	cmd := exec.Command("sh", limited...)
@@ -181,13 +181,13 @@ var (
 	broken  = regexp.MustCompile(`(?m)^(?:panic|fatal error|runtime): .*`)
 )
 
-// failure returns what ended tests, from what they said.
+// failure extracts the cause of a failure from the tests' output.
 func failure(out string) string {
 	if timeout.MatchString(out) {
 		return "it hangs"
 	}
 	if tests := failed.FindAllStringSubmatch(out, -1); tests != nil {
-		return tests[len(tests)-1][1] // the innermost one
+		return tests[len(tests)-1][1] // The last match is the innermost subtest.
 	}
 	if p := broken.FindString(out); p != "" {
 		return p
