@@ -156,10 +156,10 @@ const (
 
 // The kinds of overhead.
 const (
-	Handshakes       = socket.Handshakes       // Opening and closing connections, also in vain.
+	Handshakes       = socket.Handshakes       // Opening and closing connections, including failed attempts.
 	Keepalives       = socket.Keepalives       // Keepalives, probes and their answers.
 	Acknowledgements = socket.Acknowledgements // Packets that only acknowledge or open a window.
-	Retransmissions  = socket.Retransmissions  // Bytes that had passed this end before.
+	Retransmissions  = socket.Retransmissions  // Bytes that were sent or received before.
 	NumKinds         = socket.NumKinds
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Carrier is what lanes run over.
+// Carrier identifies the transport protocol between two gateways.
 type Carrier uint8
 
 const (
@@ -14,7 +14,8 @@ const (
 	Plain                    // TCP with neither encryption nor authentication
 )
 
-// DefaultCarriers are used where a configuration names none.
+// DefaultCarriers lists the transports that are used if the configuration names
+// none.
 var DefaultCarriers = []Carrier{QUIC, TLS}
 
 // String returns "quic", "tls" or "plain".

@@ -16,27 +16,28 @@ import (
 // DefaultKeepAlive is below the 30 s after which many NATs forget a UDP flow.
 const DefaultKeepAlive = 25 * time.Second
 
-// Config says who this gateway is, where it listens and whom it talks to. The
-// zero value of a field is its default.
+// Config holds a gateway's key, listening address and peers. A zero field
+// selects the default.
 type Config struct {
-	Key Key // required
+	Key Key // Key is required.
 
-	// Listen is host:port, UDP for QUIC and TCP for TLS and plain. An empty host
-	// is every address, port 0 any free one (the same for both). Empty: none.
+	// Listen is the host:port on which to accept QUIC over UDP, and TLS or plain
+	// over TCP. An empty host means all addresses, and port 0 selects a port that
+	// is free for both protocols. If Listen is empty, the gateway only dials.
 	Listen string
 
-	// Carriers are those allowed, in order of preference; DefaultCarriers. Plain
-	// stands alone: beside the others it would let anyone who reaches the port
-	// take a peer's place.
+	// Carriers lists the allowed transports in order of preference. The default
+	// is DefaultCarriers. Plain cannot be combined with the others, because
+	// anyone who reaches the port could then impersonate a peer.
 	Carriers []Carrier
 
 	Peers  []PeerConfig
-	Logger *slog.Logger // slog.Default()
+	Logger *slog.Logger // The default is slog.Default().
 
-	Network Network // the host's
+	Network Network // The default is the host's network.
 
-	// Repeat is the time after which QUIC's packets of up to 600 bytes are sent a second
-	// time, against loss; 0: they are not.
+	// Repeat is the delay after which QUIC packets of up to 600 bytes are sent a
+	// second time, to hide packet loss. Zero disables this.
 	Repeat time.Duration
 
 	// DialTimeout is how long a probe or handshake waits for the first answer. Later timeouts
@@ -59,7 +60,7 @@ type Config struct {
 	// a quarter. Over TCP it adapts only on Linux.
 	KeepAlive time.Duration
 
-	// Metered spends fewer bytes on an idle link and on a peer that is away.
+	// Metered spends fewer bytes on an idle link and on an unreachable peer.
 	Metered bool
 
 	// StateFile is where the peers' last addresses are kept across restarts. If it is empty
@@ -76,9 +77,10 @@ type Config struct {
 	// [Tunnel.Start], so that peers do not reach a gateway that is still being set up.
 	Paused bool
 
-	// Admit, if set, decides whether a peer may connect to this listener now. It returns nil to
-	// accept. It is called for each authenticated connection, also a connected peer's, and for
-	// key queries, which prove nothing. It runs concurrently, without a lock, and must not block.
+	// Admit, if set, decides whether a peer may connect to this listener now. It
+	// returns nil to accept. It is called for each authenticated connection, even
+	// if the peer is already connected, and for key queries, which are not
+	// authenticated. It runs concurrently, without a lock, and must not block.
 	Admit func(*Peer) *Deferral
 
 	// OnChange, if set, is called after the State or Answered field of a peer's status has changed.
@@ -89,14 +91,14 @@ type Config struct {
 	WatchInitiators bool
 }
 
-// PeerConfig is one other gateway.
+// PeerConfig describes another gateway.
 type PeerConfig struct {
-	Name         string        // unique, not empty
-	Fingerprints []Fingerprint // one, or two while its key is rotated; each unique
-	Endpoint     string        // host:port; if it is empty, the peer must dial
+	Name         string        // Name must be unique and not empty.
+	Fingerprints []Fingerprint // A peer has one key, or two during a rotation. Peers cannot share one.
+	Endpoint     string        // Endpoint is a host:port. If it is empty, the peer must dial.
 }
 
-// maxFingerprints of a peer: that of its key, and of the next.
+// maxFingerprints allows a peer's current key and its successor.
 const maxFingerprints = 2
 
 func (c PeerConfig) clone() *PeerConfig {
@@ -139,7 +141,7 @@ func (c *Config) liveness() liveness.Config {
 	return cfg
 }
 
-// withDefaults returns c with defaults filled in, or what is wrong with it.
+// withDefaults validates c and fills in the defaults.
 func (c Config) withDefaults() (Config, error) {
 	if len(c.Carriers) == 0 {
 		c.Carriers = DefaultCarriers

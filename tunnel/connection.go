@@ -40,7 +40,7 @@ type connInfo struct {
 	// The peer's mutex guards the following fields.
 	window   time.Duration // The reconnect window that the listener has sent.
 	since    time.Time     // When the connection was installed.
-	silentAt time.Time     // When it last became silent or was heard again.
+	silentAt time.Time     // When it last became silent or answered again.
 	dropped  *ResetError   // Why this end is closing the connection, or nil.
 }
 
@@ -91,8 +91,9 @@ func (s *connSet) all() (conns []connection) {
 	return conns
 }
 
-// rivals returns the connections that c would replace if it carried a lane of the class.
-func (s *connSet) rivals(c connection, class Class) []connection {
+// replacedBy returns the connections that c would replace if it carried a lane
+// of the class.
+func (s *connSet) replacedBy(c connection, class Class) []connection {
 	return slices.DeleteFunc(s.all(), func(o connection) bool {
 		return o == c || !c.info().multiplexed() && o != s.byClass[class]
 	})
@@ -102,9 +103,9 @@ func (s *connSet) rivals(c connection, class Class) []connection {
 func (s *connSet) check(c connection, h header) error {
 	i := c.info()
 	whole := i.multiplexed() && !s.has(c)
-	for _, rival := range s.rivals(c, h.class) {
-		o := rival.info()
-		crossed := time.Since(o.since) <= max(minCrossing, crossingTimeouts*rival.path().Timeout())
+	for _, old := range s.replacedBy(c, h.class) {
+		o := old.info()
+		crossed := time.Since(o.since) <= max(minCrossing, crossingTimeouts*old.path().Timeout())
 		if crossed && o.dialed != i.dialed && i.dialed != i.keys.keepsOwn() {
 			return ReasonDuplicate
 		}

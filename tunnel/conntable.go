@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// A connTable installs and ends a peer's connections, and reports each change to the peer's other
-// parts. The peer's mutex guards it, and the caller of each method but drop holds that.
+// A connTable installs and ends a peer's connections, and reports each change
+// to the peer's other parts. Callers must hold the peer's mutex, except when
+// they call drop.
 type connTable struct {
 	connSet
 	peer *Peer
@@ -25,7 +26,7 @@ func (ct *connTable) install(c connection, h header, l *Lane) error {
 		return err
 	}
 	if !ct.has(c) {
-		ct.replaceRivals(c, h.class)
+		ct.closeReplaced(c, h.class)
 		ct.connected(c, h.class)
 	}
 	ct.add(c, h)
@@ -40,29 +41,30 @@ const (
 	recoveryTrips = 4
 )
 
-// isStuck reports whether a connection is silent, or has only just been heard again. A TCP connection
-// hears the peer's segments while its own still wait for a retransmission timer that has backed off.
+// isStuck reports whether a connection is silent or has only just recovered. A
+// TCP connection can receive segments while its own still wait for a
+// retransmission timer that has backed off.
 func isStuck(c connection) bool {
 	i, path := c.info(), c.path()
 	recovering := time.Since(i.silentAt) < recoveryTime+recoveryTrips*path.RTT
 	return i.silent.Load() || recovering && path.InFlight > 0
 }
 
-// replaceRivals ends the connections that c replaces. That includes the stuck ones.
-func (ct *connTable) replaceRivals(c connection, class Class) {
+// closeReplaced ends the connections that c replaces, and those that are stuck.
+func (ct *connTable) closeReplaced(c connection, class Class) {
 	p := ct.peer
-	rivals := ct.rivals(c, class)
-	for _, rival := range ct.all() {
-		if !slices.Contains(rivals, rival) && !isStuck(rival) {
+	replaced := ct.replacedBy(c, class)
+	for _, old := range ct.all() {
+		if !slices.Contains(replaced, old) && !isStuck(old) {
 			continue
 		}
 		why := ReasonSuperseded
-		if p.t.cfg.transport(c.info().carrier) < p.t.cfg.transport(rival.info().carrier) {
+		if p.t.cfg.transport(c.info().carrier) < p.t.cfg.transport(old.info().carrier) {
 			why = ReasonMoved
 		}
-		p.machine.Closed(time.Now(), ct.index(rival), false)
-		ct.remove(rival)
-		ct.disconnect(rival, &ResetError{Reason: why})
+		p.machine.Closed(time.Now(), ct.index(old), false)
+		ct.remove(old)
+		ct.disconnect(old, &ResetError{Reason: why})
 	}
 }
 
@@ -74,16 +76,16 @@ func (ct *connTable) connected(c connection, class Class) {
 	p.gate.release(c)
 	if i.multiplexed() {
 		class = 0 // It carries all classes.
-		p.lanes.hurry()
+		p.lanes.resetBackoff()
 	}
 	if ct.first() == nil {
 		p.t.cfg.Logger.Log(p.ctx, ct.logLevel(), "peer connected", "peer", p.name, "carrier", i.carrier.String(),
-			"remote", remote.String(), "dialed", i.dialed, "failed_attempts", p.journal.attempts)
+			"remote", remote.String(), "dialed", i.dialed, "failed_attempts", p.failureLog.attempts)
 	}
 	p.supervisor.silent.Store(false)
 	p.supervisor.activate()
 	p.t.connected.set(p, true)
-	p.journal.up(i.carrier)
+	p.failureLog.up(i.carrier)
 	p.machine.Connected(i.since, int(class), p.t.cfg.transport(i.carrier), i.dialed)
 	p.machine.SetReconnectWindow(i.window)
 	p.dialer.connected(c)
@@ -125,7 +127,7 @@ func (ct *connTable) forget(c connection, err error) {
 	if ct.first() == nil {
 		p.supervisor.silent.Store(false)
 		p.t.connected.set(p, false)
-		p.journal.down(err)
+		p.failureLog.down(err)
 		p.machine.Disconnected(time.Now(), causeOf(err))
 		if d, ok := errors.AsType[*Deferral](err); ok && resetOf(err).Remote {
 			p.supervisor.deferredBy(time.Now(), d)

@@ -41,15 +41,16 @@ func (c *quicConn) newDatagrams(class Class, stream quic.StreamID) *Datagrams {
 	return &Datagrams{c, datagram.NewChannel(c.session(stream), uint8(class), c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
 }
 
-// isSealed reports whether a packet that is not QUIC belongs to a lane. The others are signals.
-func isSealed(packet []byte) bool {
+// isLaneDatagram reports whether a non-QUIC packet belongs to a lane. The
+// others are signals.
+func isLaneDatagram(packet []byte) bool {
 	_, isTransfer := transfer.Lane(packet)
 	_, isThin := datagram.Lane(packet)
 	return isTransfer || isThin
 }
 
-// receiveDatagram takes a sealed packet, which is borrowed until it returns. It runs on the
-// socket's reader.
+// receiveDatagram handles a lane's encrypted packet, which is borrowed until it
+// returns. It runs on the socket's reader.
 func (c *quicConn) receiveDatagram(packet []byte) {
 	if class, ok := transfer.Lane(packet); ok {
 		c.receiveTransfer(class, packet)

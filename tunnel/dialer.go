@@ -39,13 +39,14 @@ type dialer struct {
 	resolving  bool
 	// probed is the connection that the last TCP probe made. The next handshake uses it.
 	probed parkedConn
-	// home is the socket of the last QUIC connection. It stays open, and its NAT binding alive,
-	// because a restarted listener sends its notification there.
-	home *quicSocket
+	// lastSocket is the socket of the last QUIC connection. It stays open, and
+	// its NAT binding alive, because a restarted listener sends its notification
+	// there.
+	lastSocket *quicSocket
 
-	worked  Carrier     // The transport of the last connection.
-	source  netip.Addr  // The host's source address towards the peer.
-	claimed Fingerprint // The key that the peer last claimed over the plain transport.
+	lastTransport Carrier     // The transport of the last connection.
+	source        netip.Addr  // The host's source address towards the peer.
+	claimed       Fingerprint // The key that the peer last claimed over the plain transport.
 }
 
 type runningHandshake struct {
@@ -61,7 +62,7 @@ func (d *dialer) init(p *Peer) {
 
 func (d *dialer) setEndpoint(hostPort string) {
 	p := d.peer
-	d.setHome(nil)
+	d.setLastSocket(nil)
 	p.t.dialable.set(p, hostPort != "")
 	d.endpoint = nil
 	if hostPort != "" {
@@ -72,22 +73,22 @@ func (d *dialer) setEndpoint(hostPort string) {
 	}
 }
 
-func (d *dialer) setHome(s *quicSocket) {
-	if d.home != nil {
-		d.home.release()
+func (d *dialer) setLastSocket(s *quicSocket) {
+	if d.lastSocket != nil {
+		d.lastSocket.release()
 	}
-	d.home = s
+	d.lastSocket = s
 }
 
 // connected notes a new connection, whichever end dialed it.
 func (d *dialer) connected(c connection) {
 	d.stop()
-	d.worked = c.info().carrier
+	d.lastTransport = c.info().carrier
 	d.sourceChanged(c)
 	if q, ok := c.(*quicConn); ok && q.dialed {
-		d.setHome(q.own)
+		d.setLastSocket(q.own)
 	} else {
-		d.setHome(nil)
+		d.setLastSocket(nil)
 	}
 	d.remember(c)
 }
@@ -101,7 +102,7 @@ func (d *dialer) remember(c connection) {
 	case c.info().dialed:
 		e.Endpoint = endpoint
 	case endpoint != "":
-		return // The address to dial is worth more than the one that the peer came from.
+		return // Keep the endpoint's address, which is more useful than the peer's source address.
 	case c.info().carrier == QUIC:
 		e.Local = socket.IP(c.LocalAddr())
 	default:
@@ -146,8 +147,8 @@ func (d *dialer) act(a liveness.Action) bool {
 	carrier := d.peer.t.cfg.Carriers[a.Transport]
 	switch a.Op {
 	case liveness.Probe, liveness.QueryKey:
-		if a.Op == liveness.Probe && carrier == QUIC && d.home != nil && d.peer.machine.State() == liveness.Down {
-			d.peer.t.spawn(d.home.keepalive)
+		if a.Op == liveness.Probe && carrier == QUIC && d.lastSocket != nil && d.peer.machine.State() == liveness.Down {
+			d.peer.t.spawn(d.lastSocket.keepalive)
 		} else if to := d.best(); to.IsValid() {
 			d.probe(a, to)
 		}
@@ -177,10 +178,10 @@ func (d *dialer) failed(via Carrier, err error) {
 	}
 	// An attempt is over when nothing else can succeed. A firewall may reject one transport at once,
 	// long before the next one has its answer.
-	untried := slices.ContainsFunc(p.t.cfg.Carriers, func(c Carrier) bool { return c != via && p.journal.causes[c] == nil })
+	untried := slices.ContainsFunc(p.t.cfg.Carriers, func(c Carrier) bool { return c != via && p.failureLog.causes[c] == nil })
 	state := p.machine.State()
 	over := state != liveness.Connecting && (state == liveness.Refused || via == viaDNS || !untried)
-	p.journal.failed(p.cfg.Load().Endpoint, via, err, over)
+	p.failureLog.failed(p.cfg.Load().Endpoint, via, err, over)
 }
 
 // lookup resolves an endpoint and returns its new addresses. The caller must not hold mu.
@@ -213,7 +214,7 @@ func (d *dialer) resolve() {
 			if e != d.endpoint {
 				return
 			}
-			p.journal.causes[viaDNS] = nil
+			p.failureLog.causes[viaDNS] = nil
 			if err != nil {
 				d.failed(viaDNS, err)
 			}
@@ -244,7 +245,7 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 		case a.Confirm > 0:
 			err = d.confirm(ctx, to, a.Confirm)
 		default:
-			conn, err = p.t.ledger.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
+			conn, err = p.t.meter.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
 		}
 		p.event(search, func(now time.Time) {
 			switch {
@@ -289,7 +290,7 @@ func (d *dialer) signal(ctx context.Context, to netip.AddrPort, op liveness.Op) 
 // Unlike the answer to a SYN, that shows that the listener's process is running.
 func (d *dialer) confirm(ctx context.Context, to netip.AddrPort, timeout time.Duration) error {
 	p := d.peer
-	conn, err := p.t.ledger.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
+	conn, err := p.t.meter.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
 	if err != nil {
 		return err
 	}
@@ -346,7 +347,7 @@ func (d *dialer) reportFailure(now time.Time, transport liveness.Transport, err 
 		p.supervisor.deferredBy(now, deferral)
 		return
 	}
-	p.journal.deferred = ReasonUnknown
+	p.failureLog.deferred = ReasonUnknown
 	if errors.Is(err, errPeerBusy) {
 		p.machine.Busy(now, transport)
 	} else {
@@ -378,7 +379,7 @@ func (d *dialer) connect(ctx context.Context, carrier Carrier, to netip.AddrPort
 	p.event(ctx, func(time.Time) { conn = d.probed.take() })
 	if conn == nil {
 		var err error
-		if conn, err = p.t.ledger.DialTCP(ctx, p.t.cfg.Network, to, &p.account); err != nil {
+		if conn, err = p.t.meter.DialTCP(ctx, p.t.cfg.Network, to, &p.account); err != nil {
 			return nil, err
 		}
 	}
@@ -391,9 +392,10 @@ func (d *dialer) connect(ctx context.Context, carrier Carrier, to netip.AddrPort
 	return c, err
 }
 
-// awaitSilent gives a silent QUIC connection a last chance before TCP replaces it. The kernel of
-// a stalled peer accepts TCP connections, so only the finished handshake shows that the peer is
-// running again. An answer makes the state machine end ctx. The caller must not hold mu.
+// awaitSilent gives a silent QUIC connection a last chance before TCP replaces
+// it. The kernel of a stalled peer accepts TCP connections, so only the
+// finished handshake shows that the peer is running again. If QUIC answers, the
+// state machine cancels ctx. The caller must not hold mu.
 func (d *dialer) awaitSilent(ctx context.Context, wait time.Duration) {
 	p := d.peer
 	p.mu.Lock()
@@ -446,12 +448,15 @@ func (d *dialer) tlsConfig(k *keys) *tls.Config {
 	return conf
 }
 
-// token returns an admission token. If the peer uses its second key, it has to search for the sender.
+// token returns an admission token whose hint is for the peer's first key. A
+// peer that uses its second key cannot read the hint, and must search its
+// keyring.
 func (d *dialer) token(own Fingerprint) admission.Token {
 	return admission.NewToken(own, d.peer.cfg.Load().Fingerprints[0])
 }
 
-// A parkedConn is a TCP connection that is reset unless somebody takes it in time.
+// A parkedConn is a TCP connection that is reset unless a handshake claims it
+// in time.
 type parkedConn struct {
 	conn *socket.TCP
 	keep func() bool

@@ -27,7 +27,7 @@ const (
 
 // enrolLimits bounds the enrolments that have finished their handshake. It is tighter than the
 // bound on handshakes, because each of these clients can fill a QUIC receive window.
-var enrolLimits = admission.Limits{Places: 32, PerSource: 16}
+var enrolLimits = admission.Limits{Slots: 32, PerSource: 16}
 
 // An EnrolHandler returns the reply to an enrolment request. The client has proven that it owns
 // the key and receives packets at the address, and nothing else. The handler owns the request,
@@ -78,8 +78,8 @@ func (in *incoming) serveEnrolmentTLS(conn *tls.Conn, key Fingerprint) error {
 	return nil
 }
 
-// admitEnrolment gives a connection a place among the enrolments. It calls disconnect when the
-// connection is evicted, runs out of time or is released.
+// admitEnrolment adds a connection to the table of enrolments. It calls
+// disconnect when the connection is evicted, times out or is released.
 func (in *incoming) admitEnrolment(disconnect func()) (release func()) {
 	table, entry := in.t.enrolments, in.t.networks.Classify(socket.IP(in.from), true)
 	ctx, cancel := context.WithTimeout(in.t.ctx, admission.HandshakeTimeout)

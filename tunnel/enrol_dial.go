@@ -48,7 +48,7 @@ func (e Enrolment) Exchange(ctx context.Context, request []byte) (EnrolReply, er
 	}
 	listener := PeerConfig{Fingerprints: []Fingerprint{e.Listener}}
 	x := exchange{
-		cfg: cfg, tls: enrolTLS(id, listener.checkKey), ledger: socket.NewLedger(), account: new(socket.Account),
+		cfg: cfg, tls: enrolTLS(id, listener.checkKey), meter: socket.NewMeter(), account: new(socket.Account),
 		dialogue: enrolRequest(request),
 	}
 	return x.run(ctx, e.Endpoint)

@@ -34,7 +34,7 @@ var (
 	// ErrListen reports that the system does not let this program listen on an address.
 	ErrListen = errors.New("tunnel: listen on")
 
-	// ErrLoadKey reports that the system does not let a key file be read.
+	// ErrLoadKey reports that a key file cannot be opened or read.
 	ErrLoadKey = identity.ErrLoadKey
 	// ErrKey reports that a file holds no usable private key.
 	ErrKey = identity.ErrKey
@@ -46,9 +46,11 @@ var (
 	// ErrFingerprint reports that a text is not a fingerprint.
 	ErrFingerprint = identity.ErrFingerprint
 
-	// ErrWrongKey reports that the gateway which answers is not the one wanted.
+	// ErrWrongKey reports that the gateway at the endpoint presented an
+	// unexpected key.
 	ErrWrongKey = errors.New("tunnel: wrong key")
-	// ErrUnknownPeer reports that a gateway called whose key is not configured.
+	// ErrUnknownPeer reports an incoming connection with a key that is not
+	// configured.
 	ErrUnknownPeer = identity.ErrUnknownPeer
 	// ErrRefused reports that the peer does not accept this gateway.
 	ErrRefused = errors.New("tunnel: refused by the peer")
@@ -65,26 +67,26 @@ var (
 type Reason uint32
 
 const (
-	ReasonUnknown    Reason = iota // the other end could not or did not say
-	ReasonClosed                   // closed by its owner
-	ReasonShutdown                 // the gateway stops
-	ReasonSuperseded               // a newer lane or connection took its place
-	ReasonMoved                    // a preferred carrier became available
-	ReasonDuplicate                // both ends dialed; the other connection is kept
-	ReasonProtocol                 // not the protocol of this package
-	ReasonVersion                  // no common version
-	ReasonLost                     // nothing heard from the other end any more
-	ReasonRestarted                // the other end has forgotten the connection
-	ReasonStalled                  // for the engine: no progress
-	ReasonCorrupt                  // for the engine: a digest did not match
-	ReasonMalformed                // for the engine: a frame could not be parsed
-	ReasonLimit                    // for the engine: a limit was exceeded
-	ReasonPath                     // the path has become too narrow for the connection's packets
-	ReasonKey                      // the key of one of the two ends does not count any more
-	ReasonFull                     // the listener has no memory for another peer
-	ReasonDraining                 // the listener is being taken out of service
-	ReasonUnhealthy                // the listener's health check fails
-	ReasonStandby                  // the site uses another hub of the same group
+	ReasonUnknown    Reason = iota // The other end sent no reason.
+	ReasonClosed                   // The owner closed it.
+	ReasonShutdown                 // The gateway is shutting down.
+	ReasonSuperseded               // A newer lane or connection replaced it.
+	ReasonMoved                    // A preferred transport became available.
+	ReasonDuplicate                // Both ends dialed, and the other connection is kept.
+	ReasonProtocol                 // The other end violated the tunnel protocol.
+	ReasonVersion                  // The ends have no common version.
+	ReasonLost                     // The other end stopped answering.
+	ReasonRestarted                // The other end no longer has the connection's state.
+	ReasonStalled                  // The engine saw no progress.
+	ReasonCorrupt                  // The engine found a digest mismatch.
+	ReasonMalformed                // The engine could not parse a frame.
+	ReasonLimit                    // A limit was exceeded.
+	ReasonPath                     // The path MTU has become too small for the connection's packets.
+	ReasonKey                      // The key of either end was replaced or withdrawn.
+	ReasonFull                     // The listener has no memory for another peer.
+	ReasonDraining                 // The listener is being taken out of service.
+	ReasonUnhealthy                // The listener's health check is failing.
+	ReasonStandby                  // The site uses another hub of the same group.
 )
 
 var reasons = [...]string{
@@ -97,7 +99,7 @@ var reasons = [...]string{
 	"the site uses another hub",
 }
 
-// String returns a few words for people.
+// String returns a short description.
 func (r Reason) String() string {
 	if int64(r) < int64(len(reasons)) {
 		return reasons[r]
@@ -116,11 +118,11 @@ func reasonOf(err error) Reason {
 	return ReasonUnknown
 }
 
-// A ResetError is why a lane ended. It matches [ErrReset].
+// A ResetError describes why a lane ended. It matches [ErrReset].
 type ResetError struct {
 	Reason Reason
-	Remote bool  // the other end ended it; otherwise this end or the network
-	Err    error // what is known beyond the reason, or nil
+	Remote bool  // Remote is true if the peer ended the lane, and false if this end or the network did.
+	Err    error // Err is the underlying error, or nil.
 }
 
 func (e *ResetError) Error() string {
@@ -141,10 +143,10 @@ func (e *ResetError) Error() string {
 // Unwrap makes errors.Is see ErrReset, the Reason and the cause.
 func (e *ResetError) Unwrap() []error { return []error{ErrReset, e.Reason, e.Err} }
 
-// A PeerError is anything that went wrong with one peer.
+// A PeerError adds the peer and the operation to an error.
 type PeerError struct {
-	Peer string // its configured name
-	Op   string // what was being done, such as "dial gw.example:4747"
+	Peer string // Peer is the configured name.
+	Op   string // Op is the failed operation, such as "dial gw.example:4747".
 	Err  error
 }
 
@@ -155,7 +157,7 @@ func (e *PeerError) Error() string {
 // Unwrap returns the cause.
 func (e *PeerError) Unwrap() error { return e.Err }
 
-// resetOf says in this package's words why a stream or a connection ended.
+// resetOf converts the error that ended a stream or connection to a ResetError.
 func resetOf(err error) *ResetError {
 	if e, ok := errors.AsType[*ResetError](err); ok {
 		return e
@@ -190,7 +192,7 @@ func isUnproven(err error) bool { return errors.As(err, new(unprovenError)) }
 // only means that the listener's table for that transport is full.
 var errPeerBusy = errors.New("the peer is probably too busy for a handshake")
 
-// dialError says what a failed handshake means to whoever reads the log.
+// dialError adds the likely cause and remedy to a handshake error.
 func dialError(err error, own Fingerprint) error {
 	const portalHint = "check for a captive portal or a proxy on the path"
 	refused := func() error {
@@ -228,7 +230,8 @@ func dialError(err error, own Fingerprint) error {
 	return err
 }
 
-// isRefusal reports whether the peer itself has given an answer that a retry would get again.
+// isRefusal reports whether the authenticated peer rejected the connection, so
+// that a retry would fail too.
 func isRefusal(err error) bool {
 	switch reasonOf(err) {
 	case ReasonShutdown, ReasonLost, ReasonKey, ReasonDuplicate, ReasonSuperseded, ReasonLimit:
@@ -274,9 +277,10 @@ func quicAlert(err error) tls.AlertError {
 	return tls.AlertError(e.ErrorCode & 0xff)
 }
 
-// tcpAlert returns which of the alerts above ended a TLS handshake over TCP from the
-// other end, or 0. crypto/tls gives a received alert an unexported type there, so its
-// text is all that tells; TestAlertsOverTCP holds the text.
+// tcpAlert returns the alert with which the other end aborted a TLS handshake
+// over TCP, or 0 if it is none of those above. crypto/tls uses an unexported
+// type for received alerts, so only their text identifies them.
+// TestAlertsOverTCP checks that text.
 func tcpAlert(err error) tls.AlertError {
 	e, ok := errors.AsType[*net.OpError](err)
 	if !ok || e.Op != "remote error" {

@@ -23,7 +23,7 @@ import (
 type exchange struct {
 	cfg      Config
 	tls      *tls.Config
-	ledger   *socket.Ledger
+	meter    *socket.Meter
 	account  *socket.Account
 	dialogue dialogue
 }
@@ -61,7 +61,8 @@ func (x *exchange) race(ctx context.Context, addresses []netip.AddrPort) (EnrolR
 		next, ended := time.NewTimer(x.cfg.FallbackDelay), make(chan struct{})
 		attempts.Go(func() {
 			defer close(ended)
-			// An attempt that makes progress keeps a slow link to itself.
+			// Delay the next attempt while this one progresses, so that they do not
+			// compete for a slow link.
 			message, err := x.attempt(ctx, carrier, to, func() { next.Reset(x.cfg.DialTimeout) })
 			if err != nil {
 				errs[i] = fmt.Errorf("%v to %v: %w", carrier, to, err)
@@ -85,7 +86,8 @@ func (x *exchange) race(ctx context.Context, addresses []netip.AddrPort) (EnrolR
 	return <-replies, nil
 }
 
-// attempt makes the exchange over one transport. It calls progress when the listener is heard.
+// attempt makes the exchange over one transport. It calls progress when the
+// listener responds.
 func (x *exchange) attempt(ctx context.Context, carrier Carrier, to netip.AddrPort, progress func()) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, admission.HandshakeTimeout)
 	defer cancel()
@@ -111,7 +113,7 @@ func (x *exchange) attempt(ctx context.Context, carrier Carrier, to netip.AddrPo
 }
 
 func (x *exchange) overQUIC(ctx context.Context, to netip.AddrPort, progress func()) ([]byte, error) {
-	udp, err := socket.OpenUDP(x.cfg.Network, to, socket.UDPConfig{Ledger: x.ledger, Account: x.account})
+	udp, err := socket.OpenUDP(x.cfg.Network, to, socket.UDPConfig{Meter: x.meter, Account: x.account})
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +139,7 @@ func (x *exchange) overQUIC(ctx context.Context, to netip.AddrPort, progress fun
 }
 
 func (x *exchange) overTLS(ctx context.Context, to netip.AddrPort, progress func()) ([]byte, error) {
-	conn, err := x.ledger.DialTCP(ctx, x.cfg.Network, to, x.account)
+	conn, err := x.meter.DialTCP(ctx, x.cfg.Network, to, x.account)
 	if err != nil {
 		return nil, err
 	}

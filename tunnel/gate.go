@@ -17,10 +17,10 @@ const maxWaiting = 12
 // A gate decides which authenticated connections may carry a peer's lanes, and holds those that the
 // peer has dialed until they do. The peer's mutex guards it.
 type gate struct {
-	peer    *Peer
-	inbound *rate.Limiter // It limits the connections that the peer dials, and needs no lock.
-	waiting []connection  // The peer has dialed these and not yet opened a lane on them.
-	contest contest
+	peer        *Peer
+	inbound     *rate.Limiter // It limits the connections that the peer dials, and needs no lock.
+	waiting     []connection  // The peer has dialed these and not yet opened a lane on them.
+	keyConflict keyConflict
 }
 
 func (g *gate) init(p *Peer) {
@@ -64,7 +64,7 @@ func (g *gate) admit() error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.journal.lastErr = &PeerError{p.name, "connection not accepted", d}
+	p.failureLog.lastErr = &PeerError{p.name, "connection not accepted", d}
 	return d
 }
 
@@ -107,7 +107,7 @@ func (g *gate) checkInbound(c connection, h header) error {
 	if err := g.check(c, h); err != nil {
 		return err
 	}
-	return g.contest.enter(time.Now(), h, c.RemoteAddr(), g.held())
+	return g.keyConflict.enter(time.Now(), h, c.RemoteAddr(), g.held())
 }
 
 // held reports whether a connection that the peer dialed is still answering. The caller holds mu.
@@ -117,14 +117,15 @@ func (g *gate) held() bool {
 	return current != nil && !current.info().dialed && !p.supervisor.silent.Load()
 }
 
-// verifyHolder pings the connected gateway before another one is told to wait for it, because an
-// idle connection can be dead for many minutes before a keepalive shows it. It releases mu until
-// that gateway has answered or is silent, for at most the time of a handshake.
+// verifyHolder pings the connected gateway before another one with the same key
+// is deferred, because an idle connection can be dead for many minutes before a
+// keepalive shows it. It releases mu until that gateway has answered or is
+// silent, for at most the handshake timeout.
 func (g *gate) verifyHolder(h header) {
 	p := g.peer
-	recently := time.Now().Add(-minContestPause)
+	recently := time.Now().Add(-minConflictPause)
 	inDoubt := func() bool {
-		return g.held() && g.contest.defers(time.Now(), h) && !p.machine.HeardSince(recently)
+		return g.held() && g.keyConflict.defers(time.Now(), h) && !p.machine.HeardSince(recently)
 	}
 	if !inDoubt() {
 		return

@@ -12,7 +12,7 @@ import (
 
 func TestEachCauseIsLoggedOnce(t *testing.T) {
 	var log logtest.Buffer
-	j := journal{log: slog.New(slog.NewTextHandler(&log, nil)), peer: "b"}
+	j := failureLog{log: slog.New(slog.NewTextHandler(&log, nil)), peer: "b"}
 	fail := func(via Carrier, format string, wantLines int) {
 		t.Helper()
 		for i := range 100 {

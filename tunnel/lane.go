@@ -14,26 +14,27 @@ import (
 	"sheaf/tunnel/internal/socket"
 )
 
-// A stream is what a carrier gives to a lane.
+// A stream is the transport's byte stream under a lane.
 type stream interface {
 	io.Reader
 	io.Writer
 	SetReadDeadline(time.Time) error
 	SetWriteDeadline(time.Time) error
-	// close ends the stream behind what was written, without waiting for it, and
-	// tells the other end why, if the carrier can.
+	// close ends the stream after the data already written, without waiting for
+	// its delivery. It sends the reason if the transport can.
 	close(why Reason) error
-	// stopped returns why the other end takes no more, ReasonClosed where it did not
-	// say.
+	// stopped returns why the other end stopped reading, or ReasonClosed if it
+	// sent no reason.
 	stopped() Reason
 	// abort ends both directions at both ends at once, and never blocks.
 	abort(Reason)
 }
 
-// A Lane is one reliable, ordered byte stream in each direction between two
-// gateways, of one class, for one epoch. One goroutine may read while another
-// one writes; every other method may be called at any time. Whoever got it from
-// [Peer.Lane] owns it and must Close or Reset it, or take the next one.
+// A Lane is a reliable, ordered byte stream in each direction between two
+// gateways, for one class and one epoch. One goroutine may read while another
+// writes, and the other methods may be called at any time. The caller of
+// [Peer.Lane] owns the lane, and must close it, reset it or request the next
+// one.
 type Lane struct {
 	peer      *Peer
 	conn      connection
@@ -44,14 +45,14 @@ type Lane struct {
 	ended     atomic.Pointer[laneEnd]
 }
 
-// laneEnd is why a lane is over, the same for every call that follows.
+// laneEnd holds the error that all calls return after a lane has ended.
 type laneEnd struct{ err error }
 
-// Read reads up to len(p) bytes as soon as there is one. The error is io.EOF
-// where the other end has closed the lane, or declined it without a reason,
-// [os.ErrDeadlineExceeded] after the read deadline, with which the lane stays
-// usable, and otherwise a *[PeerError] that matches [ErrReset] or, after a Close at
-// this end, [ErrClosed].
+// Read waits for data and reads up to len(p) bytes. It returns io.EOF if the
+// other end has closed the lane, or declined it without a reason. After the
+// read deadline it returns [os.ErrDeadlineExceeded], and the lane stays usable.
+// Any other error is a *[PeerError] that matches [ErrReset] or, after a local
+// Close, [ErrClosed].
 func (l *Lane) Read(p []byte) (int, error) {
 	if end := l.ended.Load(); end != nil {
 		return 0, l.peerError("read", end.err)
@@ -81,26 +82,26 @@ func (l *Lane) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// SetReadDeadline ends reads at t, also one that is blocked now. The zero time
-// is never.
+// SetReadDeadline sets the deadline for pending and future reads. The zero time
+// removes it.
 func (l *Lane) SetReadDeadline(t time.Time) error { return l.stream.SetReadDeadline(t) }
 
-// SetWriteDeadline ends writes at t, also one that is blocked now. The zero time
-// is never.
+// SetWriteDeadline sets the deadline for pending and future writes. The zero
+// time removes it.
 func (l *Lane) SetWriteDeadline(t time.Time) error { return l.stream.SetWriteDeadline(t) }
 
-// Reset ends the epoch at both ends at once: what was not delivered is dropped
-// and blocked calls return. The other end is told the [Reason] inside the given
-// error, if any, by the carriers that can. It never blocks. Only the first call
-// of Reset or Close does anything.
+// Reset ends the epoch at both ends without blocking. Undelivered data is
+// dropped, and blocked calls return. Over QUIC, the other end receives the
+// [Reason] that the error wraps, if any. Only the first call of Reset or Close
+// has an effect.
 func (l *Lane) Reset(reason error) {
 	r := reasonOf(reason)
 	l.end(r, &ResetError{Reason: r, Err: reason})
 }
 
-// Close ends the lane behind what was written: the other end reads all of it and
-// then io.EOF. What the other end sent and was not read is dropped. It does not
-// wait. Over TCP the other end has a few round trips, and at least 3 s, to read it.
+// Close ends the lane gracefully, without waiting. The other end reads all data
+// that was written, and then io.EOF. Over TCP it has a few round trips, and at
+// least 3 s, to do so. Unread incoming data is dropped.
 func (l *Lane) Close() error { return l.close(ReasonClosed) }
 
 func (l *Lane) close(why Reason) error {
@@ -111,12 +112,13 @@ func (l *Lane) close(why Reason) error {
 	return nil
 }
 
-// Decline ends the lane as Close does, because the two ends do not understand each
-// other: the other end still reads what was written, and behind it the [Reason]
-// inside the given error, if any, with the carriers that can tell. The next lane of
-// the class is not opened by this end before a second has passed since this one
-// began, after each further one that is declined twice as long, up to 30 s, or when
-// there is a new connection.
+// Decline closes the lane because the two ends are incompatible. The other end
+// reads the data that was written and then, over QUIC, gets the [Reason] that
+// the error wraps, if any.
+//
+// This end opens the next lane of the class no sooner than a second after this
+// one began. The pause doubles with each further declined lane, up to 30 s. A
+// new QUIC connection resets it.
 func (l *Lane) Decline(reason error) error {
 	l.peer.mu.Lock()
 	l.peer.lanes.classes[l.class].pace.decline()
@@ -128,7 +130,7 @@ func (l *Lane) Decline(reason error) error {
 	return l.close(why)
 }
 
-// Carrier returns what the lane runs over.
+// Carrier returns the lane's transport.
 func (l *Lane) Carrier() Carrier { return l.conn.info().carrier }
 
 // RemoteAddr returns the peer's address, which may change over QUIC.
@@ -168,8 +170,8 @@ func (l *Lane) Suspect() {
 	}
 }
 
-// Overhead returns about what a carrier packet costs in bytes on top of the
-// lane's bytes in it, IP header and acknowledgements that ride along included.
+// Overhead returns the approximate bytes that the transport adds to each
+// packet, including the IP header and piggybacked acknowledgements.
 func (l *Lane) Overhead() int {
 	n := l.Carrier().Overhead()
 	if socket.IP(l.RemoteAddr()).Is6() {
@@ -189,11 +191,11 @@ func (c Carrier) Overhead() int {
 	return overheadQUIC
 }
 
-// What a packet with one small frame costs over IPv4, in bytes. QUIC as measured
-// by TestOverhead, 59.9 to 60.6; where no answer carries an acknowledgement
-// within 25 ms, a bare one, about 50, comes on top. TCP: IP 20, TCP with timestamps
-// 32; TLS adds 5 for the record, 1 for its type and 16 for the tag. A bare
-// acknowledgement is 52.
+// These are the overheads of a packet with one small frame over IPv4, in bytes.
+// For QUIC, TestOverhead measures 59.9 to 60.6. A separate ACK of about 50
+// bytes follows unless a reply carries it within 25 ms. TCP needs 20 bytes for
+// IP and 32 for its header with timestamps, so a pure ACK takes 52. TLS adds 5
+// for the record header, 1 for the content type and 16 for the tag.
 const (
 	overheadQUIC  = 60
 	overheadPlain = 52
@@ -207,7 +209,8 @@ func (l *Lane) end(code Reason, err error) {
 	l.peer.lanes.end(l, code, err)
 }
 
-// failed turns a stream's error into the lane's.
+// failed converts a stream error to a lane error, and ends the lane if the
+// error is fatal.
 func (l *Lane) failed(op string, err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) && l.ended.Load() == nil {
 		return os.ErrDeadlineExceeded
@@ -220,8 +223,8 @@ func (l *Lane) failed(op string, err error) error {
 		err = &ResetError{Reason: why, Remote: true}
 	}
 	reset := resetOf(err)
-	// The other end takes no more: its last bytes may still be unread here, so only
-	// writing is over. If it has reset the lane, reading will tell.
+	// The other end has stopped reading. Its last bytes may still be unread here,
+	// so only writing ends. If it has reset the lane, Read will report that.
 	if _, stopped := errors.AsType[*quic.StreamError](err); stopped && reset.Remote && op == "write" && l.ended.Load() == nil {
 		return l.peerError(op, reset)
 	}

@@ -44,7 +44,7 @@ func (lt *laneTable) next(ctx context.Context, class Class) (*Lane, error) {
 	defer func() { s.waiters-- }()
 	for !p.closed {
 		if err := ctx.Err(); err != nil {
-			if last := p.journal.lastErr; last != nil {
+			if last := p.failureLog.lastErr; last != nil {
 				err = fmt.Errorf("%w; last failure: %w", err, last)
 			}
 			return nil, err
@@ -175,10 +175,10 @@ func (lt *laneTable) retire() {
 	}
 }
 
-// hurry ends the pauses after declined lanes.
-func (lt *laneTable) hurry() {
+// resetBackoff ends the pauses after declined lanes.
+func (lt *laneTable) resetBackoff() {
 	for class := range lt.classes {
-		lt.classes[class].pace.hurry()
+		lt.classes[class].pace.resetBackoff()
 	}
 }
 
@@ -195,7 +195,7 @@ func (lt *laneTable) wanted() (Class, bool) {
 	}
 	for class, s := range lt.classes {
 		// Over TCP each lane is a connection, so the pacing of lanes applies to dialing.
-		paced := p.dialer.worked != QUIC && time.Now().Before(s.pace.ready())
+		paced := p.dialer.lastTransport != QUIC && time.Now().Before(s.pace.ready())
 		if s.waiters > 0 && p.conns.byClass[class] == nil && !paced {
 			return Class(class), true
 		}

@@ -59,7 +59,7 @@ func newUDPListener(t *Tunnel, conn UDPConn) *udpListener {
 		t: t, signals: make(chan signal, maxSignals), keyQueries: rate.NewLimiter(keyQueryRate, keyQueryRate),
 		byAddr: map[netip.AddrPort]*quicConn{}, byToken: map[socket.EchoToken]*inboundConn{},
 	}
-	l.socket = socket.NewUDP(conn, socket.UDPConfig{Ledger: t.ledger, Repeat: t.cfg.Repeat, Receive: l.receive})
+	l.socket = socket.NewUDP(conn, socket.UDPConfig{Meter: t.meter, Repeat: t.cfg.Repeat, Receive: l.receive})
 	l.socket.Establish()
 	return l
 }
@@ -76,7 +76,8 @@ func (l *udpListener) start(id *identity.Identity) error {
 		VerifySourceAddress: func(net.Addr) bool { return l.t.handshakes[QUIC].Retry() },
 		ConnContext:         l.admit,
 	}
-	// The listener is early only so that a handshake can be evicted. There is no 0-RTT.
+	// ListenEarly is used only so that an unfinished handshake can be evicted.
+	// There is no 0-RTT.
 	ln, err := l.transport.ListenEarly(listenerTLS(), &quic.Config{Versions: quicVersions, HandshakeIdleTimeout: admission.HandshakeTimeout, GetConfigForClient: l.configFor})
 	if err != nil {
 		return fmt.Errorf("%w %s: %w", ErrListen, l.t.cfg.Listen, err)
@@ -129,7 +130,7 @@ func (l *udpListener) serve(conn *quic.Conn) {
 	case <-ctx.Done():
 	}
 	if ctx.Err() != nil || !in.table.Leave(in.entry, nil) {
-		conn.CloseWithError(quic.ApplicationErrorCode(ReasonLost), "") // This is no refusal.
+		conn.CloseWithError(quic.ApplicationErrorCode(ReasonLost), "") // The peer does not treat this as a refusal.
 		return
 	}
 	if key, ok := enrollingKey(conn.ConnectionState().TLS); ok {
@@ -148,7 +149,7 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		return
 	}
 	if err := p.gate.admit(); err != nil { // It follows expect, so that Dismiss misses no connection.
-		l.t.ledger.Claim(&p.account, socket.AddrPort(c.RemoteAddr()))
+		l.t.meter.Claim(&p.account, socket.AddrPort(c.RemoteAddr()))
 		c.close(err)
 		c.ended()
 		return
@@ -169,8 +170,8 @@ func (l *udpListener) serve(conn *quic.Conn) {
 	c.ended()
 }
 
-// index files a connection under its current address. If a NAT has reused an address, the
-// connection that came last has it.
+// index registers a connection under its current address. If a NAT has reused
+// an address, the newest connection gets it.
 func (l *udpListener) index(r *inboundConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -198,7 +199,7 @@ func (l *udpListener) unindex(r *inboundConn) {
 
 // receive handles a packet that is not QUIC. It runs on the socket's reader and never blocks.
 func (l *udpListener) receive(b, oob []byte, from netip.AddrPort) {
-	sealed := isSealed(b)
+	sealed := isLaneDatagram(b)
 	_, echo := socket.ParseEchoRequest(b)
 	switch {
 	case sealed || len(b) == 1 && b[0] == socket.Keepalive:
@@ -256,10 +257,10 @@ func (l *udpListener) scheduleEcho(s signal, e socket.Echo) {
 		r.echo.Stop()
 	}
 	account := &r.conn.peer.account
-	l.t.ledger.Claim(account, s.from)
+	l.t.meter.Claim(account, s.from)
 	r.echo = time.AfterFunc(e.Delay, func() {
 		l.socket.Signal(s.to, s.from, socket.AppendEcho(nil, socket.EchoReply, e)...)
-		l.t.ledger.Claim(account, s.from)
+		l.t.meter.Claim(account, s.from)
 	})
 }
 
@@ -267,6 +268,6 @@ func (l *udpListener) scheduleEcho(s signal, e socket.Echo) {
 func (l *udpListener) notify(p *Peer, last addrbook.Entry) {
 	if last.Remote.IsValid() && last.Endpoint == "" {
 		l.socket.Signal(last.Local, last.Remote, socket.Notify)
-		l.t.ledger.Claim(&p.account, last.Remote)
+		l.t.meter.Claim(&p.account, last.Remote)
 	}
 }

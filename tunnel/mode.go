@@ -36,8 +36,8 @@ func (p *Peer) SetMode(mode Mode) {
 		p.conns.disconnectAll(ResetError{Reason: ReasonStandby})
 		p.lanes.retire()
 		p.dialer.stop()
-		p.dialer.setHome(nil)
-		p.journal.attempts, p.journal.deferred = 0, ReasonUnknown
+		p.dialer.setLastSocket(nil)
+		p.failureLog.attempts, p.failureLog.deferred = 0, ReasonUnknown
 		p.machine.Reconfigured(time.Now())
 	case old == ModeStandby:
 		p.machine.Search(time.Now())
@@ -50,7 +50,7 @@ func (p *Peer) Reconnect() {
 	p.event(p.ctx, func(time.Time) {
 		p.conns.disconnectAll(ResetError{Reason: ReasonClosed})
 		p.dialer.stop()
-		p.dialer.setHome(nil)
+		p.dialer.setLastSocket(nil)
 		p.machine.Reconfigured(time.Now())
 	})
 }

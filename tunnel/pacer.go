@@ -26,7 +26,7 @@ type pacer struct {
 	pause    time.Duration // The pause after a declined lane.
 }
 
-// allowed returns when the next lane may be taken from the other end.
+// allowed returns when the next lane that the other end opens may be accepted.
 func (p *pacer) allowed() time.Time { return p.full.Add(-(paceBurst - 1) * paceEvery) }
 
 // ready returns when this end may open the next lane.
@@ -47,5 +47,6 @@ func (p *pacer) decline() {
 	p.pause = min(max(2*p.pause, declineMin), declineMax)
 }
 
-// hurry forgets what was declined: the other end may be another one now.
-func (p *pacer) hurry() { p.declined, p.pause = false, 0 }
+// resetBackoff clears the pause after declined lanes, because the peer may have
+// been upgraded.
+func (p *pacer) resetBackoff() { p.declined, p.pause = false, 0 }

@@ -96,7 +96,7 @@ func TestPacerDeclines(t *testing.T) {
 			}
 		}
 		p.decline()
-		p.hurry()
+		p.resetBackoff()
 		if got := wait(); got != 0 {
 			t.Errorf("with a new connection: %v", got)
 		}

@@ -32,14 +32,14 @@ type Peer struct {
 	gate       gate              // It checks them, and those that the peer makes.
 	conns      connTable         // It holds those in use.
 	lanes      laneTable         // It holds their lanes.
-	journal    journal           // It records failures.
+	failureLog failureLog        // It records failures.
 }
 
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p := &Peer{
 		t: t, name: cfg.Name,
-		machine: liveness.New(time.Now(), t.cfg.liveness(), rand.NewPCG(rand.Uint64(), rand.Uint64())),
-		journal: journal{log: t.cfg.Logger, peer: cfg.Name},
+		machine:    liveness.New(time.Now(), t.cfg.liveness(), rand.NewPCG(rand.Uint64(), rand.Uint64())),
+		failureLog: failureLog{log: t.cfg.Logger, peer: cfg.Name},
 	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	p.machine.SetMetered(t.metered)
@@ -108,8 +108,8 @@ func (p *Peer) Wake() {
 	}
 }
 
-// event runs f under mu and then has the state machine stepped. It does nothing once ctx has
-// ended, so the results of cancelled work are discarded.
+// event runs f under mu and then wakes the supervisor. It does nothing once ctx
+// has ended, so the results of cancelled work are discarded.
 func (p *Peer) event(ctx context.Context, f func(now time.Time)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,12 +136,12 @@ func (p *Peer) reconfigure(cfg PeerConfig, rekeyed bool) {
 		p.supervisor.activate()
 	}
 	p.dialer.stop()
-	p.journal.attempts, p.journal.logged, p.journal.causes = 0, nil, [Plain + 1]error{}
+	p.failureLog.attempts, p.failureLog.logged, p.failureLog.causes = 0, nil, [Plain + 1]error{}
 	p.machine.Reconfigured(time.Now())
 	p.lanes.broadcast()
 	p.mu.Unlock()
 	for _, c := range revoked {
-		c.close(ReasonKey) // The peer must hear of it before the listener changes its key.
+		c.close(ReasonKey) // The reason must be sent before the listener changes its key.
 	}
 }
 

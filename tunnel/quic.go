@@ -76,7 +76,7 @@ func newQUICConn(p *Peer, k keys, conn *quic.Conn, s *socket.UDP) *quicConn {
 	c.monitor = conn.QlogTrace().(*quicmon.Monitor)
 	c.monitor.Counter.ChargeTo(&c.peer.account)
 	state := conn.ConnectionState().TLS
-	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken)) // TLS 1.3 always can.
+	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken)) // This cannot fail in TLS 1.3.
 	copy(c.echoToken[:], token)
 	return c
 }
@@ -127,8 +127,9 @@ func (c *quicConn) act(a liveness.Action) {
 // restarted (RFC 9000 section 10.3).
 var pingPayload [24]byte
 
-// ping sends a datagram frame, which is acknowledged but never retransmitted (RFC 9221). If
-// the congestion window is full, signals look for the path instead. See Monitor.Release.
+// ping sends a datagram frame, which is acknowledged but never retransmitted
+// (RFC 9221). If the congestion window is full, it probes the path with signals
+// instead. See Monitor.Release.
 func (c *quicConn) ping() {
 	switch {
 	case c.monitor.Ping():

@@ -17,10 +17,10 @@ import (
 	"sheaf/tunnel/internal/socket"
 )
 
-// openUDP opens a socket whose bytes count for the peer.
+// openUDP opens a socket whose traffic is counted in the peer's usage.
 func (d *dialer) openUDP(to netip.AddrPort, receive func(b, oob []byte, from netip.AddrPort)) (*socket.UDP, error) {
 	t := d.peer.t
-	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{Ledger: t.ledger, Account: &d.peer.account, Repeat: t.cfg.Repeat, Receive: receive})
+	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{Meter: t.meter, Account: &d.peer.account, Repeat: t.cfg.Repeat, Receive: receive})
 }
 
 // A quicSocket is the socket of a connection that this end dials. Each handshake gets its own,
@@ -41,7 +41,7 @@ func (s *quicSocket) receive(b, _ []byte, from netip.AddrPort) {
 	p, c := s.peer, s.conn.Load()
 	switch {
 	case c == nil || from != s.to:
-	case isSealed(b):
+	case isLaneDatagram(b):
 		c.receiveDatagram(b)
 	case b[0] == socket.EchoReply:
 		c.monitor.Release()
@@ -96,7 +96,7 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 		c.followWindow()
 		c.ended()
 		p.event(held, func(time.Time) {
-			if p.dialer.home != s {
+			if p.dialer.lastSocket != s {
 				release()
 			}
 		})

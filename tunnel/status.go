@@ -54,7 +54,8 @@ type PeerStatus struct {
 	NextAttempt time.Time
 	// Deferred is the reason if the peer's last answer was a [Deferral], and otherwise zero.
 	Deferred Reason
-	// Answered reports that a handshake is running with a peer that has shown to be there.
+	// Answered reports that a handshake is running, and that the peer has
+	// answered it or a probe.
 	Answered bool
 	// Rival is the address of another gateway with the peer's key that has been told to wait, or nil.
 	Rival net.Addr
@@ -64,7 +65,7 @@ type PeerStatus struct {
 func (p *Peer) Status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	cfg, j := p.cfg.Load(), &p.journal
+	cfg, j := p.cfg.Load(), &p.failureLog
 	s := PeerStatus{
 		Fingerprint: cfg.Fingerprints[0], Endpoint: cfg.Endpoint,
 		Connected: j.connected, Since: j.since, Attempts: j.attempts, LastError: j.lastErr,
@@ -74,7 +75,7 @@ func (p *Peer) Status() PeerStatus {
 		i := c.info()
 		s.Fingerprint, s.Carrier, s.Remote, s.Dialed = i.keys.peer, i.carrier, c.RemoteAddr(), i.dialed
 		s.PreviousKey = i.keys.own != p.t.Fingerprint()
-		s.Path, s.Rival = pathOf(c), p.gate.contest.rival(time.Now())
+		s.Path, s.Rival = pathOf(c), p.gate.keyConflict.rival(time.Now())
 		s.RTT, s.NotPreferred = s.Path.RTT, j.notPreferred(i, p.t.cfg.Carriers[0])
 	}
 	return s
@@ -94,11 +95,11 @@ func pathOf(c connection) Path {
 }
 
 // Usage returns the link bytes of all connections and attempts with the peer.
-func (p *Peer) Usage() Usage { return p.t.ledger.Usage(&p.account) }
+func (p *Peer) Usage() Usage { return p.t.meter.Usage(&p.account) }
 
 // Total returns the link bytes since the tunnel started, including those of removed peers
 // and unauthenticated clients. It asks the kernel about each TCP connection.
-func (t *Tunnel) Total() (sent, received uint64) { return t.ledger.Total() }
+func (t *Tunnel) Total() (sent, received uint64) { return t.meter.Total() }
 
 // Refused returns how many incoming connections were refused.
 func (t *Tunnel) Refused() uint64 { return t.refusals.Count() }

@@ -33,8 +33,8 @@ const (
 	answerLen  = 2
 )
 
-// A tcpConn is a connection of the TLS or the plain transport. With the latter its keys are
-// only claimed.
+// A tcpConn is a connection of the TLS or the plain transport. The plain
+// transport does not authenticate the keys.
 type tcpConn struct {
 	connInfo
 	tcpMonitor

@@ -33,7 +33,7 @@ type tcpMonitor struct {
 	received  uint64    // The kernel's count of segments at the last poll.
 	written   bool      // There has been a write since the last observation.
 	pinged    time.Time // When the unanswered ping was sent, or zero.
-	blocked   bool      // The peer is not reading, so it owes no acknowledgement.
+	blocked   bool      // The peer's receive window is closed, so no acknowledgement is expected.
 	suspended bool      // The kernel must not repeat pings by itself.
 }
 
@@ -86,7 +86,8 @@ func (m *tcpMonitor) act(a liveness.Action) {
 	case a.Op == liveness.Suspend:
 		m.suspended = true
 		m.postponeKeepalive()
-	// On some systems each change restarts the timer, so the last one must have had its time.
+	// On some systems each change restarts the keepalive timer, so let the
+	// previous one expire first.
 	case a.Op == liveness.Ping && m.poll() && time.Since(m.pinged) > 2*minKeepalive:
 		m.ping()
 	}

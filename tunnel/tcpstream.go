@@ -14,12 +14,13 @@ import (
 	"sheaf/tunnel/internal/socket"
 )
 
-// Close gives the peer closeTimeouts of the path, and at least closeTime, to read what was
-// written. When the whole tunnel closes, it has hurryTime.
+// After Close, the peer has closeTimeouts path timeouts, and at least
+// closeTime, to read the remaining data. When the whole tunnel closes, it has
+// only shutdownLinger.
 const (
-	closeTimeouts = 4
-	closeTime     = 3 * time.Second
-	hurryTime     = 300 * time.Millisecond
+	closeTimeouts  = 4
+	closeTime      = 3 * time.Second
+	shutdownLinger = 300 * time.Millisecond
 )
 
 // Nothing can overtake bytes that have been written, so the stream and the kernel each hold about
@@ -30,35 +31,35 @@ const (
 	maxBacklog  = 2 * socket.MaxUnsent
 )
 
-// A tcpStream is a lane's connection. Writes go through a buffer and a goroutine
-// of their own, because crypto/tls does not survive a write that misses its
-// deadline, and a lane has to.
+// A tcpStream carries a lane over TCP. A separate goroutine writes from a
+// buffer, because a write timeout breaks a crypto/tls connection but must leave
+// a lane usable.
 type tcpStream struct {
-	ctx     context.Context // ends with the tunnel
+	ctx     context.Context // ctx ends when the tunnel closes.
 	monitor *tcpMonitor
 	tcp     *socket.TCP
-	rw      net.Conn // tcp, or TLS over it
+	rw      net.Conn // rw is tcp, or TLS over it.
 
 	reading sync.Mutex
 
 	mu       sync.Mutex
-	buf      []byte // written, not yet taken by pump; at most socket.MaxUnsent
-	sending  int    // taken by pump, and not yet left to the kernel
-	err      error  // why nothing can be written any more
+	buf      []byte // buf holds up to socket.MaxUnsent bytes that wait for pump.
+	sending  int    // sending counts the bytes that pump is sending.
+	err      error  // err, once set, fails all writes.
 	closing  bool
-	waiting  bool // a writer waits for changed
+	waiting  bool // A writer is waiting for changed.
 	deadline time.Time
-	changed  chan struct{} // wakes writers: closed and replaced
-	work     chan struct{} // wakes pump; capacity 1
+	changed  chan struct{} // changed is closed and replaced to wake writers.
+	work     chan struct{} // work wakes pump. Its capacity is 1.
 }
 
 func newTCPStream(ctx context.Context, m *tcpMonitor, rw net.Conn) *tcpStream {
 	return &tcpStream{ctx: ctx, monitor: m, tcp: m.tcp, rw: rw, changed: make(chan struct{}), work: make(chan struct{}, 1)}
 }
 
-// Read reads. The kernel tells of a reset once, to the reader or to the writer:
-// if pump was told, the reader sees what looks like an orderly end, and crypto/tls
-// takes it for one.
+// Read implements stream. The kernel reports a reset only once, to either the
+// reader or the writer. If pump got it, the reader sees an ordinary EOF, even
+// through crypto/tls. Read therefore checks whether an EOF was really a reset.
 func (s *tcpStream) Read(p []byte) (int, error) {
 	s.reading.Lock()
 	defer s.reading.Unlock()
@@ -136,7 +137,7 @@ func (s *tcpStream) wakeWriters() {
 	s.changed, s.waiting = make(chan struct{}), false
 }
 
-// pump writes what Write has taken, until the stream is closed or fails.
+// pump sends the buffered data until the stream is closed or fails.
 func (s *tcpStream) pump() {
 	var out []byte
 	for range s.work {
@@ -150,8 +151,8 @@ func (s *tcpStream) pump() {
 			return
 		}
 		if closing {
-			hurry := context.AfterFunc(s.ctx, func() { s.tcp.SetDeadline(time.Now().Add(hurryTime)) })
-			defer hurry()
+			stop := context.AfterFunc(s.ctx, func() { s.tcp.SetDeadline(time.Now().Add(shutdownLinger)) })
+			defer stop()
 		}
 		if len(out) > 0 {
 			s.monitor.writing()
@@ -194,8 +195,8 @@ func (s *tcpStream) backlogLimit() int {
 	return min(max(pace/int(time.Second/backlogTime), minBacklog), maxBacklog)
 }
 
-// finish says that nothing follows, and lets the other end take in the rest:
-// closing at once would reset the connection if anything came in unread.
+// finish half-closes the connection and drains it, so that the peer can read
+// the remaining data. Closing a socket with unread input would send a reset.
 func (s *tcpStream) finish() {
 	s.setDrainDeadline()
 	if tc, ok := s.rw.(*tls.Conn); ok {
@@ -214,7 +215,7 @@ func (s *tcpStream) setDrainDeadline() {
 	defer s.reading.Unlock()
 	wait := s.lingerTime()
 	if s.ctx.Err() != nil {
-		wait = hurryTime
+		wait = shutdownLinger
 	}
 	s.tcp.SetReadDeadline(time.Now().Add(wait))
 }
@@ -236,28 +237,29 @@ func (s *tcpStream) stop(err error) {
 	notify(s.work)
 }
 
-// close lets pump write the rest and then end the connection. It cannot tell why.
+// close makes pump send the remaining data and close the connection. TCP cannot
+// carry the reason.
 func (s *tcpStream) close(Reason) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
-	s.tcp.SetReadDeadline(time.Now()) // a blocked Read returns
+	s.tcp.SetReadDeadline(time.Now()) // This unblocks Read.
 	s.tcp.SetWriteDeadline(time.Now().Add(s.lingerTime()))
 	s.wakeWriters()
 	notify(s.work)
 	return nil
 }
 
-// stopped implements stream: over TCP nobody says.
+// stopped implements stream. TCP carries no reason.
 func (s *tcpStream) stopped() Reason { return ReasonClosed }
 
-// abort cannot tell the other end why: TCP has no room for it.
+// abort resets the connection. TCP cannot carry the reason.
 func (s *tcpStream) abort(Reason) {
 	s.stop(net.ErrClosed)
 	s.tcp.Reset()
 }
 
-// isReset tells whether err says that the other end has given up the connection.
+// isReset reports whether err means that the other end aborted the connection.
 func isReset(err error) bool {
 	return errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE) || errors.Is(err, io.ErrUnexpectedEOF)
 }

@@ -40,8 +40,10 @@ func (l *Lane) EnableTransfers(streamOnly bool) {
 	}
 }
 
-// resample pings now and then while a transfer arrives. The interval between receipts follows the
-// round trip, so that they slow down when they fill the return path, but they do not measure it.
+// resample pings periodically while a transfer arrives, to keep the RTT
+// current. The receipt interval depends on the RTT, so that receipts slow down
+// when they congest the return path. Receipts themselves give the receiver no
+// RTT samples.
 func (c *quicConn) resample() {
 	if s := c.monitor.Snapshot(); s.Awaiting.IsZero() && time.Since(s.Sampled) > max(4*s.Path.MinRTT, resampleInterval) {
 		c.ping()

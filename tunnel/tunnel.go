@@ -18,7 +18,7 @@ import (
 type Tunnel struct {
 	cfg      Config  // Its Key and Peers are the initial ones.
 	instance [8]byte // It distinguishes this run of the gateway from earlier ones.
-	ledger   *socket.Ledger
+	meter    *socket.Meter
 	book     *addrbook.Book
 
 	reloading sync.Mutex // It serialises changes to identity and peers.
@@ -54,7 +54,7 @@ func New(cfg Config) (*Tunnel, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tunnel{cfg: cfg, metered: cfg.Metered, ledger: socket.NewLedger(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
+	t := &Tunnel{cfg: cfg, metered: cfg.Metered, meter: socket.NewMeter(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
 	t.peers = cfg.Registry
 	if t.peers == nil {
 		t.peers = new(registry.Registry[Fingerprint, *Peer])

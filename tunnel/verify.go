@@ -24,7 +24,7 @@ func (t *Tunnel) Verify(ctx context.Context, peer PeerConfig) error {
 		return fmt.Errorf("%w: verifying peer %q needs an endpoint and an encrypted transport", ErrConfig, peer.Name)
 	}
 	id := t.identity.Load()
-	x := exchange{cfg: t.cfg, ledger: t.ledger, account: new(socket.Account), dialogue: verification{}}
+	x := exchange{cfg: t.cfg, meter: t.meter, account: new(socket.Account), dialogue: verification{}}
 	x.cfg.Key = id.Key
 	if p := t.Peer(peer.Name); p != nil {
 		x.account = &p.account
@@ -41,8 +41,9 @@ func (t *Tunnel) Verify(ctx context.Context, peer PeerConfig) error {
 	return err
 }
 
-// A verification is the dialogue that waits until the listener has judged the client's key. A TLS 1.3
-// client cannot learn that from the handshake.
+// A verification is the dialogue that waits until the listener has accepted or
+// refused the client's key. A TLS 1.3 client cannot learn that from the
+// handshake.
 type verification struct{}
 
 func (verification) overQUIC(ctx context.Context, conn *quic.Conn) ([]byte, error) {

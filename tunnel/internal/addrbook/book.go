@@ -27,9 +27,10 @@ const (
 	// maxFileSize leaves room for 100,000 peers.
 	maxFileSize = 64 << 20
 
-	// Changes are collected until they pause for writeDelay, but at most for maxWriteDelay. A fleet
-	// that connects together thus costs one write, which has all of it. To spare flash storage,
-	// writeBurst writes may follow one another, and then one every writeInterval.
+	// Changes are collected until they pause for writeDelay, but at most for
+	// maxWriteDelay, so one write covers a fleet that connects together. To spare
+	// flash storage, writes are limited to a burst of writeBurst and then one
+	// every writeInterval.
 	writeDelay    = time.Second
 	maxWriteDelay = time.Minute
 	writeBurst    = 6
@@ -123,8 +124,8 @@ func (b *Book) Put(peer string, e Entry) {
 	}
 }
 
-// Run writes changes until ctx ends, and once more then. It leaves out the peers that are
-// no longer configured.
+// Run saves changes until ctx ends, and then saves a final time. It omits the
+// peers that are no longer configured.
 func (b *Book) Run(ctx context.Context, configured func(peer string) bool) {
 	writes := rate.NewLimiter(rate.Every(writeInterval), writeBurst)
 	for failing, last := false, b.path == ""; !last; {

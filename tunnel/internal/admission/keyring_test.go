@@ -43,11 +43,11 @@ func TestOnlyTokensWithoutHintAreSearchedFor(t *testing.T) {
 
 func TestHandshakesOfAFleetAreBounded(t *testing.T) {
 	table := NewTable(DefaultLimits, func() int { return 10_000 })
-	for i := range maxPlaces + 1 {
+	for i := range maxSlots + 1 {
 		e := entryFrom(unknownNetwork, 0) // All sites are behind one NAT.
 		table.Enter(e)
 		table.Hello(e, string(rune('a'+i)))
-		if s := table.Stats(); s.HalfOpen != min(i+1, maxPlaces) {
+		if s := table.Stats(); s.HalfOpen != min(i+1, maxSlots) {
 			t.Fatalf("after %d handshakes: %+v", i+1, s)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"sheaf/tunnel/internal/identity"
 )
 
-// Log lines are at least refusedEvery apart. For the same host and cause the pause doubles
-// up to refusedMost, because a misconfigured gateway keeps dialing until it is fixed.
+// Log lines are at least minLogInterval apart. For the same host and cause the pause doubles
+// up to maxLogInterval, because a misconfigured gateway keeps dialing until it is fixed.
 const (
-	refusedEvery = 10 * time.Second
-	refusedMost  = time.Hour
+	minLogInterval = 10 * time.Second
+	maxLogInterval = time.Hour
 )
 
 // Refusals counts refused connections, and logs few enough of them that clients cannot fill
@@ -69,9 +69,9 @@ func (r *Refusals) Add(from net.Addr, err error) {
 	if k, ok := errors.AsType[UnknownKey](err); ok {
 		r.unknown = RefusedCall{time.Now(), host, identity.Fingerprint(k).String()}
 	}
-	wait, next := refusedEvery, refusedEvery
+	wait, next := minLogInterval, minLogInterval
 	if what == r.what {
-		wait, next = r.every, min(2*r.every, refusedMost)
+		wait, next = r.every, min(2*r.every, maxLogInterval)
 	}
 	silent, since := r.silent, time.Since(r.last)
 	due := r.last.IsZero() || since >= wait

@@ -43,7 +43,7 @@ func TestRefusedIsQuiet(t *testing.T) {
 		}
 		for range 50 {
 			note(2, identity.ErrProtocol, 1)
-			time.Sleep(refusedMost)
+			time.Sleep(maxLogInterval)
 		}
 		if n := strings.Count(out.String(), "\n"); n < 48 {
 			t.Errorf("%d lines in 50 h", n)

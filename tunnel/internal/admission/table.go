@@ -1,10 +1,11 @@
 // Package admission bounds the resources that unauthenticated clients can take from a
 // listener, and keeps them from locking peers out.
 //
-// Handshakes are sorted into pools by what is known about them, and compete only within a
-// pool. When a pool is full, a random entry is evicted in favour of the newcomer, so holding
-// places keeps nobody out (as in RFC 4987 section 3.4). A handshake moves to a better pool
-// when its ClientHello carries a peer's [Token].
+// Handshakes are sorted into pools by what is known about them, and compete
+// only within a pool. A full pool evicts a random entry for each new handshake,
+// so an attacker cannot lock others out by occupying its slots (as in RFC 4987
+// section 3.4). A handshake moves to a more trusted pool when its ClientHello
+// carries a peer's [Token].
 package admission
 
 import (
@@ -33,35 +34,39 @@ const (
 
 // Limits apply to each pool of a table.
 type Limits struct {
-	// Unproven is the size of that pool. Further clients get a Retry (RFC 9000 section 8.1.2).
+	// Unproven is the size of the pool for unvalidated addresses. Further clients
+	// get a Retry (RFC 9000 section 8.1.2).
 	Unproven int
-	// Places is the size of the other pools. The pools for known networks and for tokens grow with
-	// the number of peers, by at most maxPlaces.
-	Places int
-	// PerSource limits one /32 or /64 or, with tokens, one peer. A network gets one more place for
-	// each further peer that is known there, because a whole fleet may be behind one NAT address.
+	// Slots is the size of the other pools. The pools for known networks and for tokens grow with
+	// the number of peers, by at most maxSlots.
+	Slots int
+	// PerSource limits one /32 or /64 or, with tokens, one peer. A network gets
+	// one more slot for each further peer that is known there, because a whole
+	// fleet may be behind one NAT address.
 	PerSource int
 	// Hellos is how many ClientHellos without a token are answered per second.
 	Hellos int
 }
 
 // DefaultLimits leave room for older peers, which run up to twelve handshakes at a time.
-var DefaultLimits = Limits{Unproven: 32, Places: 128, PerSource: 16, Hellos: 100}
+var DefaultLimits = Limits{Unproven: 32, Slots: 128, PerSource: 16, Hellos: 100}
 
 const (
-	// maxPlaces lets 100 sites per second connect even if each handshake takes 10 s.
-	maxPlaces = 1024
-	// HandshakeTimeout allows for repeated losses on the worst supported link, because nothing is
-	// measured yet. It also applies in a full pool, which eviction bounds. Only handshakes that
-	// cannot be evicted make it shrink, to crowdedTimeout at half of the overhang.
+	// maxSlots lets 100 sites per second connect even if each handshake takes 10 s.
+	maxSlots = 1024
+	// HandshakeTimeout allows for repeated losses on the worst supported link,
+	// because the path has not been measured yet. It also applies in a full pool,
+	// which eviction keeps bounded. If handshakes that cannot be evicted overfill
+	// a pool, the timeout shrinks, and reaches crowdedTimeout at 150 %.
 	HandshakeTimeout = 3 * time.Minute
 	// crowdedTimeout still lets a handshake without loss finish on that link, where a flight is
 	// answered after a 10 s round trip and two full packets each way at 4.8 kbit/s.
 	crowdedTimeout = 20 * time.Second
-	// quic-go cannot end a connection whose ClientHello is incomplete, so an evicted one stays
-	// until its deadline. A pool may therefore exceed its size by the factor overhang, and a
-	// source by sourceOverhang. Only at these limits is a newcomer refused.
-	overhang, sourceOverhang = 2, 4
+	// quic-go cannot end a connection whose ClientHello is incomplete, so an
+	// evicted one stays until its deadline. A pool may therefore exceed its size
+	// by the factor overcommit, and a source by sourceOvercommit. New handshakes
+	// are refused only at these limits.
+	overcommit, sourceOvercommit = 2, 4
 )
 
 // ErrBusy reports that a listener has no room or CPU time for a handshake.
@@ -126,9 +131,9 @@ func (t *Table) Retry() bool {
 	return full
 }
 
-// rivals returns the entries in e's pool, which are borrowed while the caller holds mu, and a copy of
+// competitors returns the entries in e's pool, which are borrowed while the caller holds mu, and a copy of
 // those among them with the same source.
-func (t *Table) rivals(e *Entry) (all, sameSource []*Entry) {
+func (t *Table) competitors(e *Entry) (all, sameSource []*Entry) {
 	for _, o := range t.pools[e.pool] {
 		if o.source == e.source && e.pool != unproven {
 			sameSource = append(sameSource, o)
@@ -137,38 +142,39 @@ func (t *Table) rivals(e *Entry) (all, sameSource []*Entry) {
 	return t.pools[e.pool], sameSource
 }
 
-// places returns the capacity of e's pool.
-func (t *Table) places(e *Entry) int {
+// slots returns the capacity of e's pool.
+func (t *Table) slots(e *Entry) int {
 	switch e.pool {
 	case unproven:
 		return t.limits.Unproven
-	case knownNetwork: // One network cannot fill the pool, even with its overhang.
-		return t.limits.Places + min(sourceOverhang*max(t.peers()-1, 0), maxPlaces)
+	case knownNetwork: // One network cannot fill the pool, even with sourceOvercommit.
+		return t.limits.Slots + min(sourceOvercommit*max(t.peers()-1, 0), maxSlots)
 	case withToken, withTokenAndNetwork:
-		return max(t.limits.Places, min(2*t.peers(), maxPlaces))
+		return max(t.limits.Slots, min(2*t.peers(), maxSlots))
 	}
-	return t.limits.Places
+	return t.limits.Slots
 }
 
-// share returns how many places e's source may have.
+// share returns how many slots e's source may use.
 func (t *Table) share(e *Entry) int {
-	return t.limits.PerSource + min(e.neighbours, maxPlaces/sourceOverhang)
+	return t.limits.PerSource + min(e.neighbours, maxSlots/sourceOvercommit)
 }
 
 // Timeout returns the time limit for a handshake that is about to enter.
 func (t *Table) Timeout(e *Entry) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all, sameSource := t.rivals(e)
-	fill := max(float64(len(all))/float64(t.places(e)), float64(len(sameSource))/float64(t.share(e)))
+	all, sameSource := t.competitors(e)
+	fill := max(float64(len(all))/float64(t.slots(e)), float64(len(sameSource))/float64(t.share(e)))
 	return HandshakeTimeout - time.Duration(min(max(2*(fill-1), 0), 1)*float64(HandshakeTimeout-crowdedTimeout))
 }
 
-// Enter admits a handshake. It fails with ErrBusy only at the overhang limits.
+// Enter admits a handshake. It fails with ErrBusy only at the overcommit
+// limits.
 func (t *Table) Enter(e *Entry) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if all, sameSource := t.rivals(e); len(all) >= overhang*t.places(e) || len(sameSource) >= sourceOverhang*t.share(e) {
+	if all, sameSource := t.competitors(e); len(all) >= overcommit*t.slots(e) || len(sameSource) >= sourceOvercommit*t.share(e) {
 		t.stats.Busy++
 		return ErrBusy
 	}
@@ -178,22 +184,22 @@ func (t *Table) Enter(e *Entry) error {
 
 // place adds an entry to its pool, evicting another if needed. The caller holds mu.
 func (t *Table) place(e *Entry) {
-	all, sameSource := t.rivals(e)
+	all, sameSource := t.competitors(e)
 	evicted := func(o *Entry) bool { return o.evicted }
 	sameSource = slices.DeleteFunc(sameSource, evicted)
 	if len(sameSource) >= t.share(e) {
 		t.evict(sameSource[rand.N(len(sameSource))])
-	} else if len(all) >= t.places(e) {
+	} else if len(all) >= t.slots(e) {
 		all = slices.DeleteFunc(slices.Clone(all), evicted)
-		if len(all) >= t.places(e) {
+		if len(all) >= t.slots(e) {
 			t.evict(all[rand.N(len(all))])
 		}
 	}
 	t.pools[e.pool] = append(t.pools[e.pool], e)
 }
 
-// evict takes an entry's place away and ends its handshake as soon as that is possible. The
-// caller holds mu.
+// evict marks an entry as evicted and ends its handshake as soon as that is
+// possible. The caller holds mu.
 func (t *Table) evict(e *Entry) {
 	e.evicted = true
 	if e.end != nil {
@@ -249,8 +255,9 @@ func (t *Table) OnEvict(e *Entry, end func()) {
 	}
 }
 
-// Leave records the result of a handshake, where nil means that a peer has authenticated. It
-// reports whether the entry still had its place. Only the first call counts.
+// Leave records the result of a handshake, where nil means that a peer has
+// authenticated. It returns false if the entry was evicted or has already left.
+// Only the first call counts.
 func (t *Table) Leave(e *Entry, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -22,8 +22,8 @@ func entryFrom(s pool, n int) *Entry {
 // At a limit nothing is evicted. Past it any entry of the same pool may be, but never the
 // newcomer.
 func TestEviction(t *testing.T) {
-	for places := 2; places <= 8; places++ {
-		for step, limits := range []Limits{{Places: 99, PerSource: places}, {Places: places, PerSource: 1}} {
+	for slots := 2; slots <= 8; slots++ {
+		for step, limits := range []Limits{{Slots: 99, PerSource: slots}, {Slots: slots, PerSource: 1}} {
 			victims := map[int]bool{}
 			for range 300 {
 				h := newTable(limits)
@@ -31,15 +31,15 @@ func TestEviction(t *testing.T) {
 				h.Enter(kept)
 				h.Enter(bearer)
 				h.Hello(bearer, "a")
-				for i := range places + 1 {
+				for i := range slots + 1 {
 					c := entryFrom(unknownNetwork, i*step)
 					c.end = func() { victims[i] = true }
-					if err := h.Enter(c); err != nil || c.evicted || kept.evicted || bearer.evicted || h.stats.Evicted != uint64(i/places) {
+					if err := h.Enter(c); err != nil || c.evicted || kept.evicted || bearer.evicted || h.stats.Evicted != uint64(i/slots) {
 						t.Fatalf("%+v, call %d: %v, %+v", limits, i, err, h.stats)
 					}
 				}
 			}
-			if len(victims) != places {
+			if len(victims) != slots {
 				t.Errorf("%+v: only %v was evicted", limits, victims)
 			}
 		}
@@ -49,7 +49,7 @@ func TestEviction(t *testing.T) {
 // Whatever happens in whatever order, the limits hold and each call is counted once.
 func TestHalfOpenBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := newTable(Limits{Places: rapid.IntRange(2, 8).Draw(t, "places"), PerSource: 2})
+		h := newTable(Limits{Slots: rapid.IntRange(2, 8).Draw(t, "places"), PerSource: 2})
 		peers, entered := []string{"", "a", "b"}, 0
 		var calls []*Entry
 		for range 200 {
@@ -73,7 +73,7 @@ func TestHalfOpenBounds(t *testing.T) {
 						placed++
 						by[c.source]++
 					}
-					if placed > h.limits.Places || by[c.source] > 2 || len(calls) > overhang*h.limits.Places && c.pool < withToken || c.evicted && c.end != nil {
+					if placed > h.limits.Slots || by[c.source] > 2 || len(calls) > overcommit*h.limits.Slots && c.pool < withToken || c.evicted && c.end != nil {
 						t.Fatalf("%d of %d have places: %v", placed, len(calls), by)
 					}
 				}
@@ -86,7 +86,7 @@ func TestHalfOpenBounds(t *testing.T) {
 }
 
 func TestHalfOpenOverhang(t *testing.T) {
-	for step, most := range []int{sourceOverhang * DefaultLimits.PerSource, overhang * DefaultLimits.Places} {
+	for step, most := range []int{sourceOvercommit * DefaultLimits.PerSource, overcommit * DefaultLimits.Slots} {
 		h := newTable(DefaultLimits)
 		for i := range most + 1 {
 			c := entryFrom(unknownNetwork, i*step)
@@ -102,7 +102,7 @@ func TestHalfOpenOverhang(t *testing.T) {
 }
 
 func TestDeadlinesShrink(t *testing.T) {
-	for step, limits := range []Limits{{Places: 99, PerSource: 8}, {Places: 8, PerSource: 2}} {
+	for step, limits := range []Limits{{Slots: 99, PerSource: 8}, {Slots: 8, PerSource: 2}} {
 		h := newTable(limits)
 		for i := range 20 {
 			c := entryFrom(knownNetwork, i*step)
@@ -200,7 +200,7 @@ func TestTokens(t *testing.T) {
 // The sites behind one NAT address return together after a restart, and their handshakes queue up
 // before their tokens are read. That must shorten no deadline, there or elsewhere.
 func TestShareGrowsWithThePeersAtAnAddress(t *testing.T) {
-	const most = maxPlaces / sourceOverhang
+	const most = maxSlots / sourceOvercommit
 	for sites, share := range map[int]int{1: 16, 100: 115, most + 1: 16 + most, most + 2: 16 + most} {
 		var networks Networks
 		nat, elsewhere := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
@@ -209,12 +209,12 @@ func TestShareGrowsWithThePeersAtAnAddress(t *testing.T) {
 			networks.Add(fmt.Sprint(i), nat)
 		}
 		h := NewTable(DefaultLimits, func() int { return sites + 1 })
-		for i := range sourceOverhang*share + 1 {
+		for i := range sourceOvercommit*share + 1 {
 			e := networks.Classify(nat, true)
 			if full := h.Timeout(e) == HandshakeTimeout; full != (i <= share) {
 				t.Fatalf("%d sites: handshake %d has %v", sites, i, h.Timeout(e))
 			}
-			if err := h.Enter(e); (err != nil) != (i == sourceOverhang*share) {
+			if err := h.Enter(e); (err != nil) != (i == sourceOvercommit*share) {
 				t.Fatalf("%d sites: handshake %d: %v", sites, i, err)
 			}
 		}

@@ -10,10 +10,11 @@ import (
 	"sheaf/tunnel/internal/identity"
 )
 
-// A Token shows that its sender knows a peer's fingerprint, as WireGuard's mac1 does for a
-// public key. It is an 8-byte nonce and the first 8 bytes of the SHA-256 of the sender's
-// fingerprint and that nonce. It needs no clock and no earlier connection, and it does not
-// reveal the sender. An observer can replay it, so it earns only a better place in a [Table].
+// A Token shows that its sender knows a peer's fingerprint, as WireGuard's mac1
+// does for a public key. It is an 8-byte nonce and the first 8 bytes of the
+// SHA-256 of the sender's fingerprint and that nonce. It needs no clock and no
+// earlier connection, and it does not reveal the sender. An observer can replay
+// it, so it only selects a more trusted pool in a [Table].
 //
 // The nonce is 4 random bytes and a hint, which names one of numGroups groups of keys and so spares
 // the listener a hash per peer. The hint is masked with the listener's fingerprint. Earlier

@@ -20,13 +20,15 @@ const (
 	cubicC     = 0.4
 )
 
-// A backoff tells congestion from random loss, and makes a window answer congestion as CUBIC does
-// (RFC 9438), so that TCP flows beside the tunnel keep their share.
+// A backoff distinguishes congestion from random loss. It reduces the window on
+// congestion as CUBIC does (RFC 9438), so that competing TCP flows keep their
+// share.
 //
-// A loss counts as congestion if it comes with a queue, however short, because CoDel drops before
-// one grows. A policer has no queue, and shows only by heavy loss. For a while after that, every loss
-// counts, until the window has left most of the link to others. Any other loss is taken for noise on
-// the link.
+// A loss counts as congestion if it coincides with queueing delay, however
+// short, because CoDel drops packets before a long queue forms. A policer has
+// no queue, so only heavy loss reveals it. For a while after that, every loss
+// counts, until the window has left most of the link to other flows. Any other
+// loss is treated as random.
 type backoff struct {
 	excess int // excess is by how many bytes the recent losses exceed one in heavyLoss.
 
@@ -38,7 +40,8 @@ type backoff struct {
 	reno       float64   // reno is the window that NewReno would have reached.
 }
 
-// congested reports whether the losses of a round mean congestion. The round had used bytes in flight.
+// congested reports whether the losses of a round mean congestion. The argument
+// used is the round's bytes in flight.
 func (b *backoff) congested(now time.Time, r round, used float64) bool {
 	b.excess = max(b.excess+r.lost-r.bytes/heavyLoss, 0)
 	if b.excess > lossMargin {
@@ -49,7 +52,7 @@ func (b *backoff) congested(now time.Time, r round, used float64) bool {
 	return r.lost > 0 && (r.lostInQueue || policed)
 }
 
-// reduce returns the window after congestion at the given one.
+// reduce returns the new window after congestion with used bytes in flight.
 func (b *backoff) reduce(now time.Time, r round, used float64) float64 {
 	b.reduced, b.peak = now, used*max(r.delivered(), 0.5)
 	b.from = max(b.peak*cubicBeta, used/2)

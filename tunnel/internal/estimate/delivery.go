@@ -2,50 +2,53 @@ package estimate
 
 import "time"
 
-// A Flight is a datagram that was sent beside QUIC. Its sender keeps it until its fate is known.
-type Flight struct {
+// A SentDatagram describes a datagram that was sent outside QUIC. Its sender
+// keeps it until it is acknowledged, lost or abandoned.
+type SentDatagram struct {
 	sent        time.Time
 	size, ahead int
 	delivered   int64
 }
 
 // Sent returns when the datagram left, or the zero time for the zero value.
-func (f Flight) Sent() time.Time { return f.sent }
+func (f SentDatagram) Sent() time.Time { return f.sent }
 
-// A Tally counts flights.
-type Tally struct {
+// A DatagramCount sums the number and size of datagrams.
+type DatagramCount struct {
 	packets, bytes int
 	last           time.Time // last is when the latest of them was sent.
 }
 
-// Add counts a flight.
-func (t *Tally) Add(f Flight) {
+// Add counts a datagram.
+func (t *DatagramCount) Add(f SentDatagram) {
 	t.packets, t.bytes = t.packets+1, t.bytes+f.size
 	if f.sent.After(t.last) {
 		t.last = f.sent
 	}
 }
 
-// A Delivery reports the fate of flights.
+// A Delivery reports which datagrams have arrived or were lost.
 type Delivery struct {
-	Arrived, Lost Tally
-	Abandoned     Tally // The fate of these will not be known.
-	// Newest is the flight that arrived last, and RTT is its round trip or zero.
-	Newest Flight
+	Arrived, Lost DatagramCount
+	Abandoned     DatagramCount // The sender no longer waits for these to be acknowledged.
+	// Newest is the datagram that arrived last, and RTT is its round trip or
+	// zero.
+	Newest SentDatagram
 	RTT    time.Duration
 	// ReturnQueue is the part of RTT that the acknowledgement spent in a queue.
 	ReturnQueue time.Duration
 }
 
-// Launch records a datagram whose IP packet has the given size.
-func (e *Estimator) Launch(now time.Time, size int) Flight {
-	f := Flight{now, size, e.ahead(now), e.delivered}
+// RecordDatagram records a datagram whose IP packet has the given size.
+func (e *Estimator) RecordDatagram(now time.Time, size int) SentDatagram {
+	f := SentDatagram{now, size, e.ahead(now), e.delivered}
 	e.path.InFlight += size
 	return f
 }
 
-// Settle takes flights off the path.
-func (e *Estimator) Settle(now time.Time, d Delivery) {
+// RecordDelivery removes datagrams from the bytes in flight and updates the
+// estimates.
+func (e *Estimator) RecordDelivery(now time.Time, d Delivery) {
 	e.path.InFlight -= d.Arrived.bytes + d.Lost.bytes + d.Abandoned.bytes
 	e.delivered += int64(d.Arrived.bytes)
 	if !d.Arrived.last.Before(e.moved) {
@@ -53,7 +56,7 @@ func (e *Estimator) Settle(now time.Time, d Delivery) {
 	}
 	// If nothing that was sent after them has arrived, the losses suggest an outage.
 	if d.RTT == 0 || d.Lost.last.Before(e.moved) {
-		d.Lost = Tally{}
+		d.Lost = DatagramCount{}
 	}
 	e.window.lose(d.Lost.bytes, e.forward(now, d.RTT))
 	if !d.Abandoned.last.Before(e.moved) {
@@ -62,7 +65,7 @@ func (e *Estimator) Settle(now time.Time, d Delivery) {
 	}
 	packets := d.Arrived.packets + d.Lost.packets
 	for range min(packets, lossWindow) {
-		e.judge(float64(d.Lost.packets) / float64(packets))
+		e.sampleLoss(float64(d.Lost.packets) / float64(packets))
 	}
 	if f := d.Newest; d.RTT > 0 && !f.sent.Before(e.moved) {
 		e.sample(now, d.RTT)

@@ -17,7 +17,7 @@ const (
 	blackHoleRounds = 10
 )
 
-// A Packet is one that asks for an acknowledgement.
+// A Packet describes an ack-eliciting packet.
 type Packet struct {
 	// Space is the packet number space, counted in the order in which they come into use.
 	Space int
@@ -50,17 +50,17 @@ type record struct {
 
 // An Estimator follows one direction of one connection. The zero value is ready for use.
 type Estimator struct {
-	path      Path
-	history   []record
-	awaiting  time.Time
-	sampled   time.Time
-	confirmed time.Time
-	outageEnd time.Time
-	moved     time.Time // Packets that were sent before this time took another path.
-	delivered int64
-	rate      rateFilter
-	window    window
-	judged    int // The number of packets in the loss average, up to lossWindow.
+	path        Path
+	history     []record
+	awaiting    time.Time
+	sampled     time.Time
+	confirmed   time.Time
+	outageEnd   time.Time
+	moved       time.Time // Packets that were sent before this time took another path.
+	delivered   int64
+	rate        rateFilter
+	window      window
+	lossSamples int // The number of packets in the loss average, up to lossWindow.
 
 	untrackedUntil time.Time // By then the untracked datagrams have probably passed the bottleneck.
 
@@ -102,7 +102,7 @@ func (e *Estimator) Moved(now time.Time) {
 // Sent records a packet.
 func (e *Estimator) Sent(now time.Time, p Packet) {
 	if len(e.history) == maxPackets {
-		e.land(&e.history[0])
+		e.removeFromFlight(&e.history[0])
 		e.history = e.history[1:]
 	}
 	e.history = append(e.history, record{Packet: p, sent: now, delivered: e.delivered, ahead: e.ahead(now)})
@@ -114,8 +114,9 @@ func (e *Estimator) Sent(now time.Time, p Packet) {
 	}
 }
 
-// SentUntracked records a datagram whose fate will not be reported. It takes no room in the window,
-// but the time that later packets wait behind it must not be taken for the path's own delay.
+// SentUntracked records a datagram whose delivery will not be reported. It does
+// not count against the window, but the time that later packets queue behind it
+// must not be mistaken for the path's base delay.
 func (e *Estimator) SentUntracked(now time.Time, size int) {
 	queue := max(e.untrackedUntil.Sub(now), 0) + e.path.TransmitTime(size)
 	e.untrackedUntil = now.Add(min(queue, e.path.Timeout())) // The rate may be underestimated.
@@ -127,13 +128,14 @@ func (e *Estimator) ahead(now time.Time) int {
 	return e.path.InFlight + int(queue.Seconds()*float64(e.path.Rate))
 }
 
-// Acked processes an acknowledgement and reports whether it settled any packet.
+// Acked processes an acknowledgement and reports whether it removed any packet
+// from flight.
 func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 	var end, kept, largestArrived, largestMissing int
 	for ; end < len(e.history) && e.history[end].Number <= ack.Largest; end++ {
 		r := e.history[end]
 		if r.Space <= ack.Space {
-			fresh := e.land(&r)
+			fresh := e.removeFromFlight(&r)
 			progress = progress || fresh
 			switch {
 			case r.Space < ack.Space || r.Withheld:
@@ -149,7 +151,7 @@ func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 				e.window.lose(r.Size, 0)
 				r.missed = now
 			case now.Sub(r.sent) > 2*e.path.Timeout():
-				e.judge(1)
+				e.sampleLoss(1)
 				continue
 			}
 		}
@@ -183,8 +185,8 @@ func (e *Estimator) discard(from, to int) {
 	e.history = e.history[to-from:]
 }
 
-// land takes a packet out of flight and reports whether it was in flight until now.
-func (e *Estimator) land(r *record) bool {
+// removeFromFlight takes a packet out of flight and reports whether it was in flight until now.
+func (e *Estimator) removeFromFlight(r *record) bool {
 	if r.overtaken {
 		return false
 	}
@@ -196,7 +198,7 @@ func (e *Estimator) land(r *record) bool {
 }
 
 func (e *Estimator) arrived(now time.Time, r record, ack Ack) {
-	e.judge(0)
+	e.sampleLoss(0)
 	e.delivered += int64(r.Size)
 	e.confirmed = r.sent
 	if !r.missed.IsZero() && !r.missed.Before(e.window.round.start) {
@@ -234,10 +236,10 @@ func (e *Estimator) sample(now time.Time, rtt time.Duration) {
 	p.MinRTT, p.LatestRTT, e.sampled = min(p.MinRTT, rtt), rtt, now
 }
 
-// judge adds one packet to the loss average: 1 if it was lost and 0 if it arrived.
-func (e *Estimator) judge(lost float64) {
-	e.judged = min(e.judged+1, lossWindow)
-	e.path.Loss += (lost - e.path.Loss) / float64(e.judged)
+// sampleLoss adds one packet to the loss average: 1 if it was lost and 0 if it arrived.
+func (e *Estimator) sampleLoss(lost float64) {
+	e.lossSamples = min(e.lossSamples+1, lossWindow)
+	e.path.Loss += (lost - e.path.Loss) / float64(e.lossSamples)
 }
 
 // compareSizes collects evidence of an MTU black hole from one acknowledgement.

@@ -8,14 +8,16 @@ import (
 const (
 	// fullPacket is the size of a full QUIC packet over IPv6.
 	fullPacket = 1248
-	// initialWindow is quic-go's. It is the most that an untested window allows.
+	// initialWindow matches quic-go's. It limits a window that traffic has not
+	// yet filled.
 	initialWindow = 32 * fullPacket
 	// restartWindow is the most that is sent into a new path at once (RFC 9002 section 7.2).
 	restartWindow = 10 * fullPacket
-	// queuedWindow is the least to which loss reduces the window at a queue, as in TCP.
+	// queuedWindow is the minimum window after loss at a bottleneck with a queue,
+	// as in TCP.
 	queuedWindow = 2 * fullPacket
-	// minWindow is less than a packet, since one packet per round trip can exceed a policer's rate.
-	// Only the pace can keep to such a window.
+	// minWindow is less than a packet, since one packet per round trip can exceed
+	// a policer's rate. Pacing enforces such a window.
 	minWindow = fullPacket / 8
 	// maxWindow is as much as the history can hold.
 	maxWindow = maxPackets * fullPacket
@@ -26,16 +28,18 @@ const (
 	cautionRounds = 6
 	// drainInterval is the least number of round trips between two drains.
 	drainInterval = 8
-	// maxDrainInterval is the most, since a queue of our own can hide that the delay fell.
+	// maxDrainInterval forces a drain, because a self-inflicted queue can hide a
+	// drop in the base delay.
 	maxDrainInterval = 128
 	// drainRounds limits a drain. Sparse traffic ignores the window and can keep the path
 	// from ever being empty.
 	drainRounds = 2
 	// gentleRounds is how many round trips without a queue let a transfer double its rate again.
 	gentleRounds = 12
-	// searchRounds is the same after bursts were lost.
+	// searchRounds replaces gentleRounds after a burst has caused loss.
 	searchRounds = 3 * gentleRounds
-	// hintRounds is the same after a queue that did not last, which a busy host can also cause.
+	// hintRounds replaces gentleRounds after a transient queue, which a busy host
+	// can also cause.
 	hintRounds = 8
 	// codelTarget is the queue that CoDel allows, unless one packet takes longer (RFC 8289 section 4.4).
 	codelTarget = 5 * time.Millisecond
@@ -64,7 +68,7 @@ type window struct {
 
 	rate       float64 // rate is the smoothed throughput in bytes per second.
 	lastRate   float64 // lastRate is that of the last round alone.
-	bestRate   float64 // bestRate is its highest recent value.
+	bestRate   float64 // bestRate is the highest recent value of rate.
 	draining   bool
 	sinceDrain int // sinceDrain counts rounds since the last drain began.
 }
@@ -75,9 +79,9 @@ type round struct {
 	samples, bytes int
 	lost           int           // lost counts the bytes that were lost, outages excluded.
 	lostInQueue    bool          // lostInQueue is set if the path had a queue at one of those losses.
-	paced          bool          // paced is set if datagrams beside QUIC were acknowledged.
+	paced          bool          // paced is set if transfer datagrams were acknowledged.
 	most           time.Duration // most is the longest of their round trips.
-	excess         time.Duration // excess is by how much that exceeds the shortest of the path.
+	excess         time.Duration // excess is the amount by which most exceeds the path's minimum RTT.
 	wait           time.Duration // wait is how long their acknowledgements were held and queued.
 	least, sum     time.Duration
 	peak           int // peak is the most bytes in flight.
@@ -101,8 +105,9 @@ func (w *window) limit(rate int) int {
 	return w.size
 }
 
-// pace returns the value of Path.Pace. Close to the link's rate, the window is spread over the
-// whole time until its acknowledgement, so that there are no bursts for a buffer to take.
+// pace returns the value of Path.Pace. Close to the link's rate, the window is
+// spread over the whole time until its acknowledgement, so that the bottleneck
+// need not buffer bursts.
 func (w *window) pace(p Path) int {
 	if p.RTT == 0 {
 		return 0
@@ -162,7 +167,8 @@ func (w *window) adjust(now time.Time, r round) {
 		w.sinceDrain = maxDrainInterval
 	}
 	if r.paced && r.samples >= 3 {
-		// A handshake on a thin uplink looks like jitter. Real jitter also shows under load.
+		// A handshake on a slow uplink looks like jitter. Real jitter also shows
+		// under load.
 		w.jitter = min(w.jitter, r.excess/2)
 	}
 	w.base = min(w.base, mean+w.noise())
@@ -240,13 +246,14 @@ func (w *window) shrink(now time.Time, r round, used float64) {
 	w.size = max(int(w.backoff.reduce(now, r, used)), least)
 	bursty := r.paced && w.gentle == 0
 	w.caution, w.gentle, w.shrunk = cautionRounds, gentleRounds, true
-	if bursty { // A burst overflows a buffer sooner, so the search for the link's rate goes on at an even pace.
+	if bursty { // Bursts overflow a buffer below the link's rate, so keep probing with even pacing.
 		w.backoff, w.gentle = backoff{}, searchRounds
 	}
 }
 
-// selfClocked reports whether packets wait at the bottleneck, whoever fills it. The round trip then
-// slows down even the smallest window, which it does not at a policer.
+// selfClocked reports whether the bottleneck has a queue, from any flow.
+// Queueing delay then slows even the smallest window, whereas a policer adds no
+// delay.
 func (w *window) selfClocked(r round) bool { return r.least > w.shortest*5/4 }
 
 // queued reports whether a round trip shows a queue at which CoDel would drop packets.
@@ -274,7 +281,7 @@ func (w *window) restart(now time.Time) {
 func (w *window) pacedGrowth(r round, used float64) float64 {
 	idle := w.base + w.noise()
 	queued := r.most > idle+targetDelay/2 && r.sum/time.Duration(r.samples) > idle+targetDelay/4
-	if queued && used > initialWindow/2 { // QUIC sends less as one burst.
+	if queued && used > initialWindow/2 { // A smaller window fits in one QUIC burst.
 		w.gentle = max(w.gentle, hintRounds+1)
 	}
 	w.gentle = max(w.gentle-1, 0)

@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-// Fingerprint is the SHA-256 of a gateway's Ed25519 public key, and what the
-// gateway is known by.
+// Fingerprint is the SHA-256 of a gateway's Ed25519 public key. It identifies
+// the gateway.
 //
 // As text it is 56 characters of Crockford's base32 in 8 groups of 7, such as
 //
 //	5X0C3QG-...-M2W8RZT
 //
-// They hold the 32 bytes and a CRC-24 (RFC 9580 section 6.1), which finds every
-// typing error in up to four neighbouring characters, hence any wrong character
-// and any two swapped ones, and all but one in 16 million of the others.
+// The text encodes the 32 bytes and a CRC-24 (RFC 9580 section 6.1). The CRC
+// detects every error within four adjacent characters, such as a wrong
+// character or two swapped neighbours. It misses one in 16 million other
+// errors.
 type Fingerprint [32]byte
 
 const (
@@ -42,8 +43,8 @@ func (f Fingerprint) String() string {
 	return s.String()
 }
 
-// ParseFingerprint is the inverse of [Fingerprint.String]. Case does not matter,
-// nor do dashes and spaces, and O is taken for 0, I and L for 1.
+// ParseFingerprint is the inverse of [Fingerprint.String]. It ignores case,
+// dashes and spaces. It reads O as 0, and I and L as 1.
 func ParseFingerprint(s string) (Fingerprint, error) {
 	var b []byte
 	var bits, n uint

@@ -34,12 +34,13 @@ func GenerateKey() (Key, error) {
 	return Key{private: private}, nil
 }
 
-// maxKeyFile is the largest key file read, in bytes; a real one has 119.
+// maxKeyFile limits the size of a key file in bytes. One key takes 119.
 const maxKeyFile = 16 << 10
 
-// CredentialsDirectory returns the folder in which a service manager hands secrets to this
-// process alone (systemd.exec(5)), or "". A key in it may have mode 0440: that is how
-// systemd's access control list shows, and what Kubernetes makes of a Secret with fsGroup.
+// CredentialsDirectory returns the private directory in which a service manager
+// passes secrets to this process (systemd.exec(5)), or "". A key in it may have
+// mode 0440, which results from systemd's ACLs and from a Kubernetes Secret
+// with fsGroup.
 func CredentialsDirectory() string { return secretfile.CredentialsDirectory() }
 
 // LoadKey reads a PKCS #8 key from a PEM file. It refuses a file that another user owns or

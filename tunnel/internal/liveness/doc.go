@@ -60,8 +60,9 @@
 //
 // # Keepalives
 //
-// The initiator keeps the path open, and the listener pings only after the longest interval. Over UDP
-// the keeper tests how long bindings last. Over TCP the interval doubles until a mapping is lost.
+// The initiator keeps the path open, and the listener pings only after the
+// longest interval. Over UDP the initiator tests how long NAT bindings last.
+// Over TCP the interval doubles until a mapping is lost.
 //
 // # Restarts and address changes
 //

@@ -292,7 +292,7 @@ func TestBlackHoleEndsTheConnection(t *testing.T) {
 }
 
 func TestBrokenRhythmCausesOnePing(t *testing.T) {
-	for arrivals, want := range map[int]int{rhythmGaps: 0, rhythmGaps + 1: 1} {
+	for arrivals, want := range map[int]int{cadenceGaps: 0, cadenceGaps + 1: 1} {
 		s := connectedScript(t, udp, ms)
 		for range arrivals {
 			s.seen.Data = s.clock

@@ -7,8 +7,9 @@ const (
 	ceilingLasts = 24 * time.Hour
 	// idleMargin covers the imprecision of idle times, which come from polling.
 	idleMargin = time.Second
-	// blameWithin is how soon, apart from the path's timeouts, a connection must be replaced after
-	// it went unanswered. If that took longer, an outage is the likelier cause.
+	// A failure is attributed to an expired NAT mapping only if the connection
+	// ends within blameWithin, plus the path's timeouts, of going unanswered.
+	// Otherwise an outage is the likelier cause.
 	blameWithin = time.Minute
 )
 
@@ -16,7 +17,8 @@ const (
 // asks for two hours, but some allow only minutes. A connection's keepalive interval is twice the
 // longest silence that it has survived. If a longer one ends it, the next connections stay below that.
 //
-// A test on a spare connection, as the keeper makes over UDP, would need a handshake each time.
+// Testing on a spare connection, as natKeepalive does over UDP, would cost a
+// handshake each time.
 type mapping struct {
 	ceiling time.Duration
 	until   time.Time

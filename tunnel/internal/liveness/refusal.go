@@ -21,22 +21,23 @@ func (d *dialer) refused() {
 	if r.backoff == 0 {
 		r.queries.start(d.now, minProbeInterval)
 	}
-	r.backoff = d.doubled(d.thrift(2*r.backoff), maxRefusedInterval)
+	r.backoff = d.doubled(d.meteredInterval(2*r.backoff), maxRefusedInterval)
 	r.retry = d.now.Add(d.jitter(r.backoff))
 	d.stop()
 	d.do(Action{Op: Resolve})
 	d.peerGone = false
 }
 
-// deferred pauses like refused, but stays quiet for the time that the peer has asked for. That
-// time is stretched at random, so that sites that were turned away together return apart.
+// deferred pauses like refused, but sends nothing for the time that the peer
+// has requested. It adds jitter, so that sites that were deferred together do
+// not return together.
 func (d *dialer) deferred(retryAfter time.Duration) {
 	r := &d.refusal
 	if r.quiet.IsZero() {
 		r.backoff = 0
 		r.queries.start(d.now, 0)
 	}
-	r.backoff = max(d.doubled(r.backoff, d.thrift(maxDeferredInterval)), retryAfter)
+	r.backoff = max(d.doubled(r.backoff, d.meteredInterval(maxDeferredInterval)), retryAfter)
 	if retryAfter >= maxDeferredInterval { // Such a pause is cheap enough as it is.
 		r.backoff = retryAfter
 	}
@@ -54,7 +55,7 @@ func (d *dialer) stepRefused() {
 		d.stop()
 	} else if t := slices.Index(d.cfg.Datagram, true); t >= 0 && !r.notified && d.due(r.queries.next) {
 		d.do(Action{Op: QueryKey, Transport: Transport(t), Timeout: d.cfg.DialTimeout})
-		r.queries.advance(d.agenda, 2*d.probeInterval(r.queries.age(d.now)))
+		r.queries.advance(d.stepContext, 2*d.probeInterval(r.queries.age(d.now)))
 	}
 }
 

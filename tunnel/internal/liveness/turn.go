@@ -6,8 +6,10 @@ import "time"
 // doubles with each refusal, between these limits.
 const minBusyWindow, maxBusyWindow = 2 * time.Second, time.Minute
 
-// awaitsTurn reports whether the primary transport's handshake waits for its time in the reconnect window,
-// or still has its head start. The peer has then been found, and a search would only add to its load.
+// awaitsTurn reports whether the primary transport's handshake waits for the
+// site's turn, which is its random time in the reconnect window, or still has
+// its head start. The peer is then known to be reachable, and further probes
+// would only add to its load.
 func (d *dialer) awaitsTurn() bool {
 	a := &d.attempts[d.primary]
 	isPlanned := d.goal == connect && (!a.ready.IsZero() || a.running())

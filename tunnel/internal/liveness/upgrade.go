@@ -5,19 +5,20 @@ import "time"
 const (
 	// firstUpgrade is how long after a fallback the preferred transport is first probed.
 	firstUpgrade = 10 * time.Second
-	// firstBlindUpgrade is when it first gets a handshake although no probe was answered.
-	firstBlindUpgrade = time.Hour
+	// firstUnprobedUpgrade is when it first gets a handshake although no probe was answered.
+	firstUnprobedUpgrade = time.Hour
 	// maxUpgradeInterval is the longest pause between its handshakes.
 	maxUpgradeInterval = 24 * time.Hour
 )
 
-// An upgrader rations the attempts to return to a preferred transport. The peer is reachable
-// meanwhile, and a firewall may block that transport for years, so nothing is urgent. Its state
-// outlives the connections of the fallback transport.
+// An upgrader limits the attempts to return to a preferred transport. The peer
+// is reachable meanwhile, and a firewall may block that transport for years, so
+// nothing is urgent. Its state outlives the connections of the fallback
+// transport.
 type upgrader struct {
 	probeAt    time.Time
 	probePause time.Duration
-	blind      schedule
+	unprobed   schedule
 	// failurePause follows a handshake that failed although the peer had answered. Some firewalls
 	// pass the probes and block QUIC.
 	failurePause time.Duration
@@ -26,8 +27,8 @@ type upgrader struct {
 // fellBack starts or continues the attempts, after a connection over a fallback transport.
 func (d *dialer) fellBack() {
 	u := &d.upgrader
-	if u.blind.next.IsZero() {
-		u.blind.start(d.now, d.capped(firstBlindUpgrade))
+	if u.unprobed.next.IsZero() {
+		u.unprobed.start(d.now, d.capped(firstUnprobedUpgrade))
 	}
 	if !u.probeAt.After(d.now) {
 		d.postponeUpgrade()
@@ -41,17 +42,17 @@ func (d *dialer) stepUpgrade(current Transport) {
 	if !d.due(u.probeAt) {
 		return
 	}
-	blind := !d.now.Before(u.blind.next)
-	if blind {
-		u.blind.advance(d.agenda, d.capped(min(u.blind.age(d.now), maxUpgradeInterval)))
+	unprobed := !d.now.Before(u.unprobed.next)
+	if unprobed {
+		u.unprobed.advance(d.stepContext, d.capped(min(u.unprobed.age(d.now), maxUpgradeInterval)))
 	}
 	for t := range current {
-		if blind || u.probePause < d.cfg.RetryPreferred {
+		if unprobed || u.probePause < d.cfg.RetryPreferred {
 			d.probe(ProbeAll, t)
 		} else {
 			d.probe(Probe, t)
 		}
-		if a := &d.attempts[t]; blind && d.cfg.Datagram[t] && !a.running() {
+		if a := &d.attempts[t]; unprobed && d.cfg.Datagram[t] && !a.running() {
 			a.ready = d.now
 		}
 	}

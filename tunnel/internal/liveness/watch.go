@@ -18,12 +18,12 @@ const (
 
 // A watch follows one connection through the states Up, Suspect and Silent.
 type watch struct {
-	*agenda
-	index     int // It is the place in watches.
-	transport Transport
-	dialed    bool
-	since     time.Time
-	keeper    *keeper // It is nil unless this end keeps a UDP binding open.
+	*stepContext
+	index        int // It is the index in watches.
+	transport    Transport
+	dialed       bool
+	since        time.Time
+	natKeepalive *natKeepalive // It is nil unless this end keeps a UDP binding open.
 
 	seen     Conn // It is the last observation.
 	state    State
@@ -35,23 +35,23 @@ type watch struct {
 	idlePing bool      // The last ping was sent because the connection was idle.
 	closing  bool
 
-	rhythm   rhythm
+	cadence  cadence
 	arrivals int // How often data has arrived since the last ping.
 }
 
 // timeout returns how long the next acknowledgement may take.
-func (a *agenda) timeout() time.Duration {
+func (a *stepContext) timeout() time.Duration {
 	return max(a.path.Timeout()+a.transmitTime(), minTimeout)
 }
 
 // transmitTime returns the link time of the packets that the next acknowledgement covers.
-func (a *agenda) transmitTime() time.Duration {
+func (a *stepContext) transmitTime() time.Duration {
 	return a.path.TransmitTime(min(a.path.InFlight, 2*fullPacket))
 }
 
 // idleLimit returns how long an initiator hears nothing before it pings. It is also the
 // longest keepalive interval.
-func (a *agenda) idleLimit() time.Duration {
+func (a *stepContext) idleLimit() time.Duration {
 	if a.cfg.Metered {
 		return min(18*a.cfg.KeepAlive, 8*time.Hour)
 	}
@@ -83,10 +83,11 @@ func (w *watch) step(all *Observation, isolated bool) {
 	}
 }
 
-// stepUp pings a connection that is idle or late. With watchesRhythm, overdue data counts as late.
-func (w *watch) stepUp(heard time.Time, watchesRhythm bool) {
+// stepUp pings a connection that is idle or whose acknowledgement is overdue.
+// With expectsData, it also pings when periodic data stops.
+func (w *watch) stepUp(heard time.Time, expectsData bool) {
 	o := &w.seen
-	if w.keeper != nil && w.keeper.step(o.Sent) {
+	if w.natKeepalive != nil && w.natKeepalive.step(o.Sent) {
 		w.pingIdle()
 	}
 	if !o.Awaiting.IsZero() {
@@ -109,8 +110,8 @@ func (w *watch) stepUp(heard time.Time, watchesRhythm bool) {
 	switch {
 	case w.due(later(heard, later(w.pinged, w.since)).Add(idle)):
 		w.pingIdle()
-	case watchesRhythm && w.due(w.rhythm.overdue()):
-		w.rhythm.checked = w.now
+	case expectsData && w.due(w.cadence.overdue()):
+		w.cadence.checked = w.now
 		w.ping()
 	case w.arrivals >= resampleArrivals && w.now.Sub(o.Sampled) >= resampleAfter:
 		w.ping()
@@ -130,18 +131,19 @@ func (w *watch) stepUnanswered(heard time.Time, isolated bool) {
 		}
 		return
 	}
-	// While packets still arrive, the acknowledgement may be queued behind them. That is no
-	// excuse for ever, because the path may have failed in one direction.
+	// While packets still arrive, the acknowledgement may be queued behind them.
+	// The extra wait is limited, because the path may have failed in only one
+	// direction.
 	wait := max(2*w.timeout(), minProbeInterval+w.timeout())
 	wait += min(max(w.pings.age(heard), 0), 2*wait)
 	if isolated && w.doubted.After(heard) {
-		wait = 0 // The peer has already waited in vain on this connection.
+		wait = 0 // The peer has already timed out on this connection.
 	}
 	if w.due(w.pings.began.Add(wait)) {
 		w.state = Silent
 		w.do(Action{Op: Suspend, Conn: w.index})
-		if w.keeper != nil {
-			w.keeper.interrupt()
+		if w.natKeepalive != nil {
+			w.natKeepalive.interrupt()
 		}
 	}
 }
@@ -150,7 +152,7 @@ func (w *watch) ping() {
 	w.do(Action{Op: Ping, Conn: w.index})
 	w.pinged, w.arrivals, w.idlePing = w.now, 0, false
 	if w.state != Up {
-		w.pings.advance(w.agenda, w.searchInterval(w.pings.age(w.now), w.dialed))
+		w.pings.advance(w.stepContext, w.searchInterval(w.pings.age(w.now), w.dialed))
 	}
 }
 
@@ -169,14 +171,15 @@ func (w *watch) prompt() bool {
 	return true
 }
 
-// pathChanged handles a hint, from the peer or from the host, that the path is a new one.
-// The ping moves the connection to it, or brings the news that the peer has restarted.
+// pathChanged handles a hint from the peer or the host that the path has
+// changed. The ping migrates the connection to the new path, or reveals that
+// the peer has restarted.
 func (w *watch) pathChanged(fromPeer bool) {
-	if w.prompt() && w.keeper != nil {
+	if w.prompt() && w.natKeepalive != nil {
 		if fromPeer {
-			w.keeper.bindingLost()
+			w.natKeepalive.bindingLost()
 		}
-		w.keeper.restart()
+		w.natKeepalive.restart()
 	}
 }
 
@@ -186,33 +189,35 @@ func (w *watch) close(op Op) {
 }
 
 const (
-	// Data that arrives within rhythmBurst counts as one arrival. A rhythm is rhythmGaps gaps
-	// in a row that are shorter than rhythmMax. Sparser traffic is left to the keepalive.
-	rhythmBurst = 250 * time.Millisecond
-	rhythmGaps  = 3
-	rhythmMax   = 15 * time.Second
-	// rhythmRest is the least time between two checks, so that they cost about as much as an
+	// Data that arrives within cadenceBurst counts as one arrival. Traffic is
+	// periodic after cadenceGaps gaps in a row that are shorter than cadenceMax.
+	// Sparser traffic is left to the keepalive.
+	cadenceBurst = 250 * time.Millisecond
+	cadenceGaps  = 3
+	cadenceMax   = 15 * time.Second
+	// cadenceCheckInterval is the least time between two checks, so that they cost about as much as an
 	// idle connection.
-	rhythmRest = time.Minute
+	cadenceCheckInterval = time.Minute
 )
 
-// A rhythm notices when regular data stops. An end that only receives has nothing that could
-// go unacknowledged, while its peer, which cannot dial, may be sending in vain. The gaps are
-// estimated like round trips (RFC 6298 section 2).
-type rhythm struct {
+// A cadence detects when periodic data stops. An end that only receives cannot
+// detect an outage from missing acknowledgements, and its peer may be unable to
+// dial. The gaps between arrivals are estimated like round trips (RFC 6298
+// section 2).
+type cadence struct {
 	last, checked   time.Time
 	gaps            int
 	mean, deviation time.Duration
 }
 
 // observe takes the time of the latest data and reports whether that is a new arrival.
-func (r *rhythm) observe(data time.Time) bool {
+func (r *cadence) observe(data time.Time) bool {
 	gap := data.Sub(r.last)
 	switch {
-	case gap < rhythmBurst:
+	case gap < cadenceBurst:
 		return false
-	case gap >= rhythmMax:
-		*r = rhythm{last: data, checked: r.checked}
+	case gap >= cadenceMax:
+		*r = cadence{last: data, checked: r.checked}
 		return true
 	case r.gaps == 0:
 		r.mean, r.deviation = gap, gap/2
@@ -220,14 +225,14 @@ func (r *rhythm) observe(data time.Time) bool {
 		r.deviation += ((gap - r.mean).Abs() - r.deviation) / 4
 		r.mean += (gap - r.mean) / 8
 	}
-	r.last, r.gaps = data, min(r.gaps+1, rhythmGaps)
+	r.last, r.gaps = data, min(r.gaps+1, cadenceGaps)
 	return true
 }
 
 // overdue returns when missing data calls for a ping, or zero.
-func (r *rhythm) overdue() time.Time {
-	if r.gaps < rhythmGaps || r.checked.After(r.last) {
+func (r *cadence) overdue() time.Time {
+	if r.gaps < cadenceGaps || r.checked.After(r.last) {
 		return time.Time{}
 	}
-	return later(r.last.Add(r.mean+max(4*r.deviation, 2*rhythmBurst)), r.checked.Add(rhythmRest))
+	return later(r.last.Add(r.mean+max(4*r.deviation, 2*cadenceBurst)), r.checked.Add(cadenceCheckInterval))
 }

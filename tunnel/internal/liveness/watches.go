@@ -9,7 +9,8 @@ import (
 // UDP is alone, and has the index 0.
 const MaxConns = 2
 
-// watches holds a watch for each of the peer's connections, and nil in the other places.
+// watches holds a watch for each of the peer's connections. Unused entries are
+// nil.
 //
 // A middlebox may forget one TCP connection and keep the other. When one goes unanswered, a ping on
 // the other therefore tells whether the peer is gone or only that connection.
@@ -39,7 +40,7 @@ func (ws *watches) worst() *watch {
 	return ws.first()
 }
 
-// other returns the watch beside w, or nil.
+// other returns the watch of the peer's other connection, or nil.
 func (ws *watches) other(w *watch) *watch { return ws[MaxConns-1-w.index] }
 
 // isolated reports whether w is unanswered although the peer has answered on the other connection since.
@@ -64,7 +65,7 @@ func (ws *watches) step(o *Observation) {
 		w.observe(o.Conns[w.index])
 	}
 	for w := range ws.all() {
-		if w == ws.first() && w.rhythm.observe(o.Data) {
+		if w == ws.first() && w.cadence.observe(o.Data) {
 			w.arrivals++
 		}
 		w.step(o, ws.isolated(w))

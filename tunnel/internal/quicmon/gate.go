@@ -21,8 +21,9 @@ const (
 	slowestAnswer = 19 * time.Second
 )
 
-// A gate decides which probe-timeout packets reach the link. It passes them once the packets
-// before them can have been answered, so it does nothing while quic-go's estimate is right.
+// A gate decides which probe-timeout (PTO) packets are sent. It withholds them
+// until the earlier packets have had time to be acknowledged, so it has no
+// effect while quic-go's RTT estimate is right.
 type gate struct {
 	metrics   qlog.MetricsUpdated // quic-go's own view of the path.
 	suspended bool                // The peer is silent.
@@ -30,7 +31,7 @@ type gate struct {
 
 	probes   int       // The number of packets still to come for the current timeout.
 	timeouts uint32    // The number of timeouts in a row.
-	passing  bool      // The verdict on the current timeout.
+	passing  bool      // The current timeout's packets may be sent.
 	lone     bool      // At most one packet was in flight when the timeout expired.
 	lastSent time.Time // When a packet that elicits an acknowledgement last left.
 	holding  time.Time // When the last packet left before the withholding began, or zero.
@@ -44,7 +45,8 @@ func (g *gate) timeout(count uint32) {
 	}
 }
 
-// acked notes that an acknowledgement has settled some packets, or all of them.
+// acked notes that an acknowledgement has removed some or all packets from
+// flight.
 func (g *gate) acked(all bool) {
 	g.suspended, g.passNext = false, false
 	if all {
@@ -52,13 +54,14 @@ func (g *gate) acked(all bool) {
 	}
 }
 
-// withholds judges a packet that elicits an acknowledgement. A needed packet always passes.
+// withholds reports whether an ack-eliciting packet should be held back. A
+// needed packet is always sent.
 func (g *gate) withholds(now time.Time, path estimate.Path, size int, needed bool) bool {
 	if g.probes > 0 {
 		first := g.probes == probesPerTimeout
 		g.probes--
 		if first {
-			g.judge(now, path)
+			g.decide(now, path)
 		}
 		large := size > socket.MaxPayload/2
 		// quic-go repeats a lone packet twice and tracks only the second copy.
@@ -72,7 +75,7 @@ func (g *gate) withholds(now time.Time, path estimate.Path, size int, needed boo
 	return false
 }
 
-func (g *gate) judge(now time.Time, path estimate.Path) {
+func (g *gate) decide(now time.Time, path estimate.Path) {
 	if g.holding.IsZero() {
 		g.holding = g.lastSent
 	}

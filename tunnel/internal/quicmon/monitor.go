@@ -34,7 +34,7 @@ const (
 	Sent     Events = 1 << iota // A packet that must be acknowledged was sent.
 	Received                    // An authentic packet arrived.
 	Advanced                    // It was the first packet, or held more than an acknowledgement.
-	Acked                       // It settled packets in flight.
+	Acked                       // It acknowledged packets in flight.
 	Moved                       // The peer's address changed.
 )
 
@@ -103,24 +103,25 @@ func (m *Monitor) AckedSince(t time.Time) bool {
 	return !m.estimator.Confirmed().Before(t)
 }
 
-// SentUntracked records a thin datagram, whose fate only its lane learns.
+// SentUntracked records a thin datagram, whose acknowledgement only its lane
+// sees.
 func (m *Monitor) SentUntracked(now time.Time, size int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.estimator.SentUntracked(now, size)
 }
 
-// Launch records a datagram that is sent beside QUIC.
-func (m *Monitor) Launch(now time.Time, size int) estimate.Flight {
+// RecordDatagram records a datagram that is sent outside QUIC.
+func (m *Monitor) RecordDatagram(now time.Time, size int) estimate.SentDatagram {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.estimator.Launch(now, size)
+	return m.estimator.RecordDatagram(now, size)
 }
 
-// Settle records the fate of such datagrams.
-func (m *Monitor) Settle(now time.Time, d estimate.Delivery) {
+// RecordDelivery records which of those datagrams have arrived or were lost.
+func (m *Monitor) RecordDelivery(now time.Time, d estimate.Delivery) {
 	m.mu.Lock()
-	m.estimator.Settle(now, d)
+	m.estimator.RecordDelivery(now, d)
 	report := m.report
 	m.mu.Unlock()
 	if report != nil {
@@ -135,9 +136,9 @@ func (m *Monitor) Suspend() {
 	m.gate.suspended = true
 }
 
-// Ping reports whether quic-go would send a datagram frame now, and expects the caller to
-// queue one if so. Otherwise it releases a withheld packet, provided that the peer has been
-// heard since the last call.
+// Ping reports whether quic-go would send a datagram frame now, and expects the
+// caller to queue one if so. Otherwise it releases a withheld packet, provided
+// that a packet has arrived since the last call.
 func (m *Monitor) Ping() (possible bool) {
 	m.mu.Lock()
 	possible = !m.blocked()
@@ -242,7 +243,8 @@ func (m *Monitor) received(now time.Time, e *qlog.PacketReceived) Events {
 	if m.gate.suspended {
 		m.estimator.Outage(now)
 	}
-	// The end that has moved may not know it, as behind a router, until its peer validates the new path.
+	// An end behind a NAT may not know that its address has changed until its
+	// peer validates the new path.
 	if slices.ContainsFunc(e.Frames, isFrame[qlog.PathChallengeFrame]) {
 		m.estimator.Moved(now)
 	}

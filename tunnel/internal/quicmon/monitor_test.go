@@ -24,7 +24,7 @@ type sender struct {
 
 func newSender() *sender {
 	s := new(sender)
-	s.Monitor = New(socket.NewUDP(s, socket.UDPConfig{Ledger: socket.NewLedger()}), netip.AddrPort{})
+	s.Monitor = New(socket.NewUDP(s, socket.UDPConfig{Meter: socket.NewMeter()}), netip.AddrPort{})
 	return s
 }
 

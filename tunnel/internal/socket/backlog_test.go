@@ -28,9 +28,9 @@ func TestCatchUpWaitsForOneTurnOfTheReader(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			conn := new(floodedConn)
-			conn.progress.endTurn()
+			conn.progress.endPass()
 			time.Sleep(c.lag)
-			defer time.AfterFunc(c.nextTurn, conn.progress.endTurn).Stop()
+			defer time.AfterFunc(c.nextTurn, conn.progress.endPass).Stop()
 			ctx, cancel := context.WithTimeout(t.Context(), c.cancel)
 			defer cancel()
 			began := time.Now()

@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// segmentControl returns the control message that cuts a write into datagrams of MaxPayload bytes
-// (UDP_SEGMENT in udp(7)), or nil if the socket does not know it.
+// segmentControl returns the control message that splits a write into datagrams
+// of MaxPayload bytes (UDP_SEGMENT in udp(7)), or nil if the socket does not
+// support it.
 func segmentControl(conn UDPConn) []byte {
 	var supported bool
 	if raw, err := conn.SyscallConn(); err == nil {

@@ -2,5 +2,6 @@
 
 package socket
 
-// segmentControl returns nil, because only Linux cuts a write into datagrams.
+// segmentControl returns nil, because UDP segmentation offload is used only on
+// Linux.
 func segmentControl(UDPConn) []byte { return nil }

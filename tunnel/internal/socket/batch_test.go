@@ -18,7 +18,7 @@ func TestSendBatch(t *testing.T) {
 		defer in.Close()
 		_ = in.SetReadDeadline(time.Now().Add(time.Minute))
 		to, account := in.LocalAddr().(*net.UDPAddr), new(Account)
-		out, err := OpenUDP(Host{}, AddrPort(to), UDPConfig{Ledger: NewLedger(), Account: account})
+		out, err := OpenUDP(Host{}, AddrPort(to), UDPConfig{Meter: NewMeter(), Account: account})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -137,7 +137,7 @@ func TestHostUDPSplitsJoinedPackets(t *testing.T) {
 func TestHostUDPYieldsDuringBacklog(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	c, ms := listenHost(t, "udp4", "127.0.0.1:0"), newMessages(readBatch)
-	const backlog = 3 * readTurn
+	const backlog = 3 * yieldAfter
 	for range backlog {
 		_, _, err := c.WriteMsgUDP([]byte("x"), nil, c.LocalAddr().(*net.UDPAddr))
 		must(t, err)
@@ -159,16 +159,16 @@ func TestHostUDPYieldsDuringBacklog(t *testing.T) {
 // A hub's reader must keep its thread while no single connection's queue is at risk.
 func TestHostUDPCountsTurnsBySender(t *testing.T) {
 	var r udpReader
-	for port := range 10 * readTurn {
+	for port := range 10 * yieldAfter {
 		r.countPacket(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: port})
 	}
 	if r.mustYield {
 		t.Error("the reader yields after one packet from each sender")
 	}
-	r.endTurn()
-	for n := 1; n <= readTurn; n++ {
+	r.endPass()
+	for n := 1; n <= yieldAfter; n++ {
 		r.countPacket(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1})
-		if r.mustYield != (n == readTurn) {
+		if r.mustYield != (n == yieldAfter) {
 			t.Fatalf("after %d packets from one sender, mustYield is %v", n, r.mustYield)
 		}
 	}

@@ -13,7 +13,7 @@ const maxStreams = 16
 // A QUICCounter classifies a connection's packets by their frames, which only quic-go's
 // events reveal. The socket has already counted their bytes.
 type QUICCounter struct {
-	ledger *Ledger
+	meter  *Meter
 	usage  *Usage // It is the connection's own until the peer is known.
 	remote netip.AddrPort
 	closed bool
@@ -29,13 +29,13 @@ type streamExtent struct{ end, missing int64 }
 
 // CountQUIC returns a counter for a new connection on the socket.
 func (u *UDP) CountQUIC(remote netip.AddrPort) *QUICCounter {
-	return &QUICCounter{ledger: u.cfg.Ledger, usage: new(Usage), remote: remote}
+	return &QUICCounter{meter: u.cfg.Meter, usage: new(Usage), remote: remote}
 }
 
 // ChargeTo moves the connection's past and future counts to an account.
 func (c *QUICCounter) ChargeTo(a *Account) {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	a.usage.Add(c.usage)
 	c.usage = &a.usage
 }
@@ -43,34 +43,34 @@ func (c *QUICCounter) ChargeTo(a *Account) {
 // Follow attributes the listening socket's traffic with an address to this connection, in
 // place of its previous address.
 func (c *QUICCounter) Follow(remote netip.AddrPort) {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	c.unfollow()
 	c.remote = remote
-	c.ledger.claim(c.usage, remote)
+	c.meter.claim(c.usage, remote)
 	if !c.closed {
-		c.ledger.inbound[remote] = c
+		c.meter.inbound[remote] = c
 	}
 }
 
 func (c *QUICCounter) unfollow() {
-	if c.ledger.inbound[c.remote] == c {
-		delete(c.ledger.inbound, c.remote)
+	if c.meter.inbound[c.remote] == c {
+		delete(c.meter.inbound, c.remote)
 	}
 }
 
 // Close notes that the connection has ended.
 func (c *QUICCounter) Close() {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	c.closed = true
 	c.unfollow()
 }
 
 // Sent classifies a packet that was sent.
 func (c *QUICCounter) Sent(e *qlog.PacketSent) {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	if c.alone(Sent, e.Header.PacketType, e.DatagramPayloadChecksum) {
 		c.packet(Sent, e.Raw.Length, e.Frames)
 	}
@@ -78,8 +78,8 @@ func (c *QUICCounter) Sent(e *qlog.PacketSent) {
 
 // Received classifies a packet that was received.
 func (c *QUICCounter) Received(e *qlog.PacketReceived) {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	if c.alone(Received, e.Header.PacketType, e.DatagramPayloadChecksum) {
 		c.packet(Received, e.Raw.Length, e.Frames)
 	}
@@ -87,17 +87,17 @@ func (c *QUICCounter) Received(e *qlog.PacketReceived) {
 
 // Dropped classifies a packet that quic-go discarded.
 func (c *QUICCounter) Dropped(e *qlog.PacketDropped) {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	if c.alone(Received, e.Header.PacketType, e.DatagramPayloadChecksum) && e.Trigger == qlog.PacketDropDuplicate {
 		c.whole(Received, Retransmissions, e.Raw.Length)
 	}
 }
 
-// Classify classifies a datagram that travelled beside QUIC.
+// Classify classifies a datagram that was sent or received outside QUIC.
 func (c *QUICCounter) Classify(d Direction, k Kind, size int) {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	c.whole(d, k, size)
 }
 

@@ -38,7 +38,7 @@ func TestSegmentSizeAppliesBothWays(t *testing.T) {
 	ln, err := Host{}.ListenTCP("127.0.0.1:0")
 	must(t, err)
 	defer ln.Close()
-	dialed, err := NewLedger().DialTCP(t.Context(), Host{}, AddrPort(ln.Addr()), new(Account))
+	dialed, err := NewMeter().DialTCP(t.Context(), Host{}, AddrPort(ln.Addr()), new(Account))
 	must(t, err)
 	accepted, err := ln.AcceptTCP()
 	must(t, err)

@@ -28,11 +28,11 @@ const MaxSegment = linksize.TCPSegment
 // 4.19, and on other systems) are estimated from the reads and writes.
 type TCP struct {
 	TCPConn
-	ledger          *Ledger
+	meter           *Meter
 	ip              uint64 // The size of an IP header.
 	bytes, segments [2]atomic.Uint64
 
-	// The ledger's mutex guards the rest.
+	// The meter's mutex guards the following fields.
 	account     *Account // It is the connection's own until the peer is known.
 	counted     TCPInfo
 	established bool
@@ -40,8 +40,8 @@ type TCP struct {
 }
 
 // AcceptedTCP starts counting a connection from a listener.
-func (l *Ledger) AcceptedTCP(conn TCPConn) *TCP {
-	c := &TCP{TCPConn: conn, ledger: l, account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
+func (l *Meter) AcceptedTCP(conn TCPConn) *TCP {
+	c := &TCP{TCPConn: conn, meter: l, account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
 	c.counted.Received = 1
 	syn := Volume{Packets: 1, Bytes: c.ip + tcpSYN}.as(Handshakes)
 	l.mu.Lock()
@@ -61,7 +61,7 @@ type failedDial struct {
 func (e *failedDial) Unwrap() error { return e.error }
 
 // DialTCP connects to an address and charges an account, also if the attempt fails.
-func (l *Ledger) DialTCP(ctx context.Context, n Network, to netip.AddrPort, a *Account) (*TCP, error) {
+func (l *Meter) DialTCP(ctx context.Context, n Network, to netip.AddrPort, a *Account) (*TCP, error) {
 	conn, err := n.DialTCP(ctx, to.String(), MaxSegment)
 	if failed, ok := errors.AsType[*failedDial](err); ok {
 		l.mu.Lock()
@@ -81,21 +81,21 @@ func (l *Ledger) DialTCP(ctx context.Context, n Network, to netip.AddrPort, a *A
 
 // ChargeTo moves the connection's past and future bytes to an account.
 func (c *TCP) ChargeTo(a *Account) {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
 	a.usage.Add(&c.account.usage)
 	c.account = a
 	if !c.closed {
-		c.ledger.tcp[c] = struct{}{}
+		c.meter.tcp[c] = struct{}{}
 		a.tcp = append(a.tcp, c)
 	}
 }
 
 // Establish ends the part of the connection that counts as a handshake.
 func (c *TCP) Establish() {
-	c.ledger.mu.Lock()
-	defer c.ledger.mu.Unlock()
-	c.settle()
+	c.meter.mu.Lock()
+	defer c.meter.mu.Unlock()
+	c.updateUsage()
 	c.established = true
 }
 
@@ -137,10 +137,10 @@ func (c *TCP) Reset() {
 
 // Close counts the remaining bytes and the closing segment.
 func (c *TCP) Close() error {
-	l := c.ledger
+	l := c.meter
 	l.mu.Lock()
 	if !c.closed {
-		c.settle()
+		c.updateUsage()
 		if !c.counted.Closed {
 			l.charge(&c.account.usage, Sent, Volume{Packets: 1, Bytes: c.header()}.as(Handshakes))
 		}
@@ -176,8 +176,9 @@ func (c *TCP) header() uint64 {
 // grown returns the increase of a 32-bit counter that may have wrapped.
 func grown(now, before uint64) uint64 { return uint64(max(int32(now-before), 0)) }
 
-// settle charges what has happened since the last call. The caller holds the ledger's mutex.
-func (c *TCP) settle() {
+// updateUsage counts the traffic since the last call. The caller holds the
+// meter's mutex.
+func (c *TCP) updateUsage() {
 	if c.closed {
 		return
 	}
@@ -204,6 +205,6 @@ func (c *TCP) settle() {
 		if !c.established {
 			v = v.as(Handshakes)
 		}
-		c.ledger.charge(&c.account.usage, d, v)
+		c.meter.charge(&c.account.usage, d, v)
 	}
 }

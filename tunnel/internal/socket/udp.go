@@ -31,7 +31,7 @@ const (
 
 // UDPConfig configures a [UDP].
 type UDPConfig struct {
-	Ledger *Ledger
+	Meter *Meter
 	// Account is charged for all packets. If it is nil, the remote address decides.
 	Account *Account
 	// Repeat is the delay after which small packets are sent a second time, or 0. This is the
@@ -210,7 +210,7 @@ func (u *UDP) Exchange(ctx context.Context, to netip.AddrPort, signal, reply []b
 }
 
 func (u *UDP) charge(d Direction, remote netip.AddrPort, v Volume) {
-	l := u.cfg.Ledger
+	l := u.cfg.Meter
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if a := u.cfg.Account; a != nil {

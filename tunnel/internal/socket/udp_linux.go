@@ -45,9 +45,9 @@ func segmentSize(oob []byte) int {
 	return 0
 }
 
-// joinedSize returns the size of the packets that the kernel has joined for one read (UDP_GRO in
-// udp(7)), or 0.
-func joinedSize(oob []byte) int {
+// groSize returns the size of the packets that the kernel has coalesced into
+// one read (UDP_GRO in udp(7)), or 0.
+func groSize(oob []byte) int {
 	if data := udpControl(oob, unix.UDP_GRO); len(data) >= 4 {
 		return int(binary.NativeEndian.Uint32(data))
 	}

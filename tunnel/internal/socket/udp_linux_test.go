@@ -35,7 +35,7 @@ func TestSocketWithoutRoute(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewUDP(newHostUDP(udp), UDPConfig{Ledger: NewLedger()})
+	s := NewUDP(newHostUDP(udp), UDPConfig{Meter: NewMeter()})
 	send := func() error {
 		_, _, err := s.WriteMsgUDP([]byte("x"), nil, &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 4747})
 		return err
@@ -61,7 +61,7 @@ func TestECNMarksAreRemoved(t *testing.T) {
 		_, err := binary.Encode(mark, binary.NativeEndian, h)
 		must(t, err)
 		out := writtenTo{packets: make(chan string, 1)}
-		NewUDP(out, UDPConfig{Ledger: NewLedger()}).WriteMsgUDP(nil, slices.Concat(source, mark), nil)
+		NewUDP(out, UDPConfig{Meter: NewMeter()}).WriteMsgUDP(nil, slices.Concat(source, mark), nil)
 		if got := <-out.packets; got != string(source) {
 			t.Errorf("control messages %x, want %x", got, source)
 		}

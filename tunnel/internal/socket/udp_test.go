@@ -41,7 +41,7 @@ func TestRepeat(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			out := writtenTo{packets: make(chan string, 2*c.count)}
-			conn := NewUDP(out, UDPConfig{Ledger: NewLedger(), Repeat: c.after})
+			conn := NewUDP(out, UDPConfig{Meter: NewMeter(), Repeat: c.after})
 			for range 2 { // the room comes back
 				b, oob := append([]byte{c.first}, make([]byte, c.size-1)...), []byte("control")
 				want := string(b) + string(oob)
@@ -76,11 +76,11 @@ func TestQUICThroughEitherInterface(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			ledger, others := NewLedger(), make(chan string, 1)
+			meter, others := NewMeter(), make(chan string, 1)
 			open := func() (*UDP, *quic.Transport) {
 				conn, err := Host{}.ListenUDP("udp4", "127.0.0.1:0")
 				must(t, err)
-				u := NewUDP(conn, UDPConfig{Ledger: ledger, Receive: func(b, _ []byte, _ netip.AddrPort) { others <- string(b) }})
+				u := NewUDP(conn, UDPConfig{Meter: meter, Receive: func(b, _ []byte, _ netip.AddrPort) { others <- string(b) }})
 				transport := &quic.Transport{Conn: wrap(u)}
 				t.Cleanup(func() {
 					transport.Close()
@@ -98,7 +98,7 @@ func TestQUICThroughEitherInterface(t *testing.T) {
 			must(t, err)
 			_, err = client.Dial(ctx, b.LocalAddr(), id.TLSConfig(nil), nil)
 			must(t, err)
-			if sent, received := ledger.Total(); min(sent, received) < 2*MaxPayload {
+			if sent, received := meter.Total(); min(sent, received) < 2*MaxPayload {
 				t.Errorf("a handshake is counted as %d bytes sent and %d received", sent, received)
 			}
 			a.Signal(netip.Addr{}, AddrPort(b.LocalAddr()), 1, 2, 3)
@@ -123,7 +123,7 @@ func must(t *testing.T, err error) {
 
 func TestDivert(t *testing.T) {
 	out := writtenTo{packets: make(chan string, 8)}
-	u, h := NewUDP(out, UDPConfig{Ledger: NewLedger()}), new(Holder)
+	u, h := NewUDP(out, UDPConfig{Meter: NewMeter()}), new(Holder)
 	if _, ok := u.Held(h); ok {
 		t.Error("an empty holder has a packet")
 	}
@@ -140,7 +140,7 @@ func TestDivert(t *testing.T) {
 		p, _ := u.Held(h)
 		sent, held = sent+<-out.packets, held+string(p.Payload)
 	}
-	if counted, _ := u.cfg.Ledger.Total(); sent != "DAE" || held != "CBC" || counted != 3*29 {
+	if counted, _ := u.cfg.Meter.Total(); sent != "DAE" || held != "CBC" || counted != 3*29 {
 		t.Errorf("sent %q in %d bytes and held %q", sent, counted, held)
 	}
 }

@@ -75,19 +75,20 @@ func (v Volume) as(k Kind) Volume {
 	return v
 }
 
-// An Account is one peer's part of a [Ledger]. The zero value is ready for use.
+// An Account holds one peer's counts in a [Meter]. The zero value is ready for
+// use.
 type Account struct {
 	usage Usage
 	tcp   []*TCP // The peer's open connections.
 }
 
-// A Ledger counts a tunnel's bytes and attributes them to accounts.
-type Ledger struct {
-	// mu also guards every Account, TCP and QUICCounter of the ledger.
+// A Meter counts a tunnel's bytes and attributes them to accounts.
+type Meter struct {
+	// mu also guards every Account, TCP and QUICCounter of the meter.
 	mu      sync.Mutex
 	total   [2]uint64
 	inbound map[netip.AddrPort]*QUICCounter // The connections on the listening socket.
-	unknown map[netip.AddrPort]*Usage       // Addresses that may turn out to be a peer's.
+	unknown map[netip.AddrPort]*Usage       // Addresses that may later prove to be a peer's.
 	tcp     map[*TCP]struct{}               // The open connections of all accounts.
 }
 
@@ -95,17 +96,17 @@ type Ledger struct {
 // during a flood a peer's handshake may count only in the total.
 const maxUnknown = 1024
 
-// NewLedger returns an empty ledger.
-func NewLedger() *Ledger {
-	return &Ledger{inbound: map[netip.AddrPort]*QUICCounter{}, unknown: map[netip.AddrPort]*Usage{}, tcp: map[*TCP]struct{}{}}
+// NewMeter returns a meter whose counts are zero.
+func NewMeter() *Meter {
+	return &Meter{inbound: map[netip.AddrPort]*QUICCounter{}, unknown: map[netip.AddrPort]*Usage{}, tcp: map[*TCP]struct{}{}}
 }
 
 // Total returns all IP bytes, including those of removed peers and unauthenticated clients.
-func (l *Ledger) Total() (sent, received uint64) {
+func (l *Meter) Total() (sent, received uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range slices.Collect(maps.Keys(l.tcp)) {
-		c.settle()
+		c.updateUsage()
 		// Every packet needs the lock, and must not wait for a system call per peer.
 		l.mu.Unlock()
 		l.mu.Lock()
@@ -114,24 +115,24 @@ func (l *Ledger) Total() (sent, received uint64) {
 }
 
 // Usage returns an account's counts.
-func (l *Ledger) Usage(a *Account) Usage {
+func (l *Meter) Usage(a *Account) Usage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range a.tcp {
-		c.settle()
+		c.updateUsage()
 	}
 	return a.usage
 }
 
 // Claim moves the bytes that the listening socket exchanged with an unknown address to an
 // account.
-func (l *Ledger) Claim(a *Account, remote netip.AddrPort) {
+func (l *Meter) Claim(a *Account, remote netip.AddrPort) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.claim(&a.usage, remote)
 }
 
-func (l *Ledger) claim(u *Usage, remote netip.AddrPort) {
+func (l *Meter) claim(u *Usage, remote netip.AddrPort) {
 	if before := l.unknown[remote]; before != nil {
 		u.Add(before)
 		delete(l.unknown, remote)
@@ -139,13 +140,13 @@ func (l *Ledger) claim(u *Usage, remote netip.AddrPort) {
 }
 
 // charge adds v to the total and to u. The caller holds mu.
-func (l *Ledger) charge(u *Usage, d Direction, v Volume) {
+func (l *Meter) charge(u *Usage, d Direction, v Volume) {
 	l.total[d] += v.Bytes
 	u[d].add(v)
 }
 
 // usageOf returns the counts for an address on the listening socket. The caller holds mu.
-func (l *Ledger) usageOf(remote netip.AddrPort) *Usage {
+func (l *Meter) usageOf(remote netip.AddrPort) *Usage {
 	if c := l.inbound[remote]; c != nil {
 		return c.usage
 	}

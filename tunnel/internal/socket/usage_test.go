@@ -11,7 +11,7 @@ import (
 )
 
 func TestUnknownAddressesAreBounded(t *testing.T) {
-	a := NewLedger()
+	a := NewMeter()
 	for i := 1; i <= maxUnknown+1; i++ {
 		a.charge(a.usageOf(netip.AddrPortFrom(netip.IPv6Loopback(), uint16(i))), Received, Volume{Bytes: 1})
 		if len(a.unknown) != (i-1)%maxUnknown+1 || a.total[Received] != uint64(i) {
@@ -80,8 +80,8 @@ func TestKindsOfTCP(t *testing.T) {
 		"receiving":         {now: TCPInfo{Sent: 2, Received: 4, DataReceived: 4, Timestamps: true}, want: Volume{2, 104, kinds{Acknowledgements: 104}}},
 		"losing":            {now: TCPInfo{Sent: 3, DataSent: 3, BytesSent: 300, Resent: 1, BytesResent: 100}, want: Volume{3, 420, kinds{Retransmissions: 140}}},
 	} {
-		conn := TCP{TCPConn: fakeTCP{info: c.now}, ledger: NewLedger(), account: new(Account), ip: 20, counted: c.was, established: true}
-		conn.settle()
+		conn := TCP{TCPConn: fakeTCP{info: c.now}, meter: NewMeter(), account: new(Account), ip: 20, counted: c.was, established: true}
+		conn.updateUsage()
 		if conn.account.usage[Sent] != c.want {
 			t.Errorf("%s: %+v, want %+v", name, conn.account.usage[Sent], c.want)
 		}
@@ -89,7 +89,7 @@ func TestKindsOfTCP(t *testing.T) {
 }
 
 func TestCountingAllocatesNothing(t *testing.T) {
-	c, to, b := NewUDP(discardUDP{}, UDPConfig{Ledger: NewLedger()}), &net.UDPAddr{IP: net.IPv6loopback, Port: 1}, make([]byte, 50)
+	c, to, b := NewUDP(discardUDP{}, UDPConfig{Meter: NewMeter()}), &net.UDPAddr{IP: net.IPv6loopback, Port: 1}, make([]byte, 50)
 	if n := testing.AllocsPerRun(100, func() { c.WriteMsgUDP(b, nil, to) }); n > 0 {
 		t.Errorf("%v allocations a packet", n)
 	}
@@ -111,7 +111,7 @@ func TestTCPPayloadWithoutKernelCounters(t *testing.T) {
 		"no counters": {},
 		"Linux 4.14":  {Sent: 15, Received: 16, DataSent: 10, DataReceived: 10, BytesReceived: payload},
 	} {
-		l, a := NewLedger(), new(Account)
+		l, a := NewMeter(), new(Account)
 		c := l.AcceptedTCP(fakeTCP{info: info})
 		c.ChargeTo(a)
 		c.Write(make([]byte, payload))
@@ -127,8 +127,8 @@ func TestTCPPayloadWithoutKernelCounters(t *testing.T) {
 func (fakeTCP) Close() error { return nil }
 
 func TestClosedConnectionsAreForgotten(t *testing.T) {
-	l, a := NewLedger(), new(Account)
-	tcp, counter := l.AcceptedTCP(fakeTCP{}), NewUDP(nil, UDPConfig{Ledger: l}).CountQUIC(netip.AddrPort{})
+	l, a := NewMeter(), new(Account)
+	tcp, counter := l.AcceptedTCP(fakeTCP{}), NewUDP(nil, UDPConfig{Meter: l}).CountQUIC(netip.AddrPort{})
 	for port := range uint16(2) { // The second round comes after Close.
 		tcp.ChargeTo(a)
 		counter.Follow(netip.AddrPortFrom(netip.IPv6Loopback(), port))

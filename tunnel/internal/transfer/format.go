@@ -43,7 +43,8 @@ func parseNumber(header []byte, near int64) int64 {
 	return near + int64(int32(low-uint32(near)<<8)>>8)
 }
 
-// creditLimit returns the offset up to which a reader accepts bytes once it has read so many.
+// creditLimit returns the flow-control limit, as a stream offset, for a reader
+// that has consumed read bytes.
 func creditLimit(read int64) int64 { return read + min(minCredit+read/2, maxCredit) }
 
 // A span is the bytes from one offset up to another.
@@ -51,10 +52,11 @@ type span struct{ from, to int64 }
 
 func (s span) len() int { return int(s.to - s.from) }
 
-// A record places the bytes that follow its header on the QUIC stream.
+// A record is a header on the QUIC stream that gives the offset and length of
+// the bytes after it.
 type record struct {
 	span
-	repair bool // The record stands in for chunks, and is answered with a receipt.
+	repair bool // The record replaces chunks, and is answered with a receipt.
 }
 
 const (
@@ -62,7 +64,8 @@ const (
 	maxRecordHeader          = 1 + 2*binary.MaxVarintLen64
 )
 
-// appendRecord appends a header. The cursor is where the last record that was no repair ended.
+// appendRecord appends a header. The cursor is the end of the last record that
+// was not a repair.
 func appendRecord(dst []byte, r record, cursor int64) []byte {
 	n := uint64(r.len())
 	switch {
@@ -114,7 +117,8 @@ func (f *fields) next() int64 {
 	return int64(v)
 }
 
-// A receipt tells the writer what has arrived.
+// A receipt is a selective acknowledgement, which also carries flow-control
+// credit.
 type receipt struct {
 	read   int64 // The application has read this many bytes.
 	probed bool  // A repair has arrived on the stream since the last receipt.

@@ -135,7 +135,7 @@ func FuzzReceipt(f *testing.F) {
 		s.addChunks(now, make([]byte, 8*maxChunk))
 		for range 6 {
 			now = now.Add(time.Second)
-			s.launch(now, estimate.Path{Pace: 1e6})
+			s.nextChunk(now, estimate.Path{Pace: 1e6})
 		}
 		p, _ := path.Estimates()
 		s.receive(now.Add(time.Second), r, p)

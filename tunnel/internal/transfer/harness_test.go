@@ -230,13 +230,13 @@ func (e *end) AckedSince(t time.Time) (acked bool) {
 	return acked
 }
 
-func (e *end) Launch(now time.Time, size int) (f estimate.Flight) {
-	e.locked(func() { f = e.estimator.Launch(now, size) })
+func (e *end) RecordDatagram(now time.Time, size int) (f estimate.SentDatagram) {
+	e.locked(func() { f = e.estimator.RecordDatagram(now, size) })
 	return f
 }
 
-func (e *end) Settle(now time.Time, d estimate.Delivery) {
-	e.locked(func() { e.estimator.Settle(now, d) })
+func (e *end) RecordDelivery(now time.Time, d estimate.Delivery) {
+	e.locked(func() { e.estimator.RecordDelivery(now, d) })
 	notify(e.acked)
 }
 

@@ -71,7 +71,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	return 0, nil
 }
 
-// SetReadDeadline ends the reads that have to wait beyond t.
+// SetReadDeadline sets the deadline for reads that have to wait.
 func (r *reader) SetReadDeadline(t time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

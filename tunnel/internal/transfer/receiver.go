@@ -20,7 +20,7 @@ type receiver struct {
 	record record // record is what remains of the current record.
 	cursor int64
 
-	owed      bool // owed is set if there is news for a receipt.
+	owed      bool // owed is set if a receipt needs to be sent.
 	probed    bool
 	announced int64 // announced is the value of read in the last receipt.
 	newest    int64

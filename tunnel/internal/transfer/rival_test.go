@@ -69,7 +69,7 @@ type rival struct {
 	window, threshold float64 // They count packets.
 	peak, reno        float64
 	reduced           time.Time
-	flying            []time.Time // flying holds when each packet was sent.
+	inFlight          []time.Time // flying holds when each packet was sent.
 	sent              int         // sent counts the packets, and the last of them are flying.
 	timer             *time.Timer
 	timeout           time.Duration
@@ -87,13 +87,13 @@ func startRival(at *end) *rival {
 }
 
 func (r *rival) fill() {
-	for !r.stopped && len(r.flying) < int(r.window) {
+	for !r.stopped && len(r.inFlight) < int(r.window) {
 		number := r.sent
-		r.flying, r.sent = append(r.flying, time.Now()), r.sent+1
+		r.inFlight, r.sent = append(r.inFlight, time.Now()), r.sent+1
 		r.at.locked(func() {
 			if wait, ok := r.at.shared(rivalPacket); ok {
 				// The microseconds keep the acknowledgements of a burst in order.
-				time.AfterFunc(wait+2*r.at.link.Delay+time.Duration(len(r.flying))*time.Microsecond, func() { r.acknowledge(number) })
+				time.AfterFunc(wait+2*r.at.link.Delay+time.Duration(len(r.inFlight))*time.Microsecond, func() { r.acknowledge(number) })
 			}
 		})
 	}
@@ -102,13 +102,13 @@ func (r *rival) fill() {
 func (r *rival) acknowledge(number int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	lost := number - (r.sent - len(r.flying))
+	lost := number - (r.sent - len(r.inFlight))
 	if lost < 0 {
 		return
 	}
 	r.delivered += rivalPacket
 	switch {
-	case lost > 0 && r.flying[lost-1].After(r.reduced):
+	case lost > 0 && r.inFlight[lost-1].After(r.reduced):
 		r.reduce()
 	case r.window < r.threshold:
 		r.window++
@@ -117,9 +117,9 @@ func (r *rival) acknowledge(number int) {
 		r.reno += 0.53 / r.window
 		r.window = max(r.reno, r.window+min(max(r.peak+0.4*t*t*t-r.window, 0)/r.window, 0.5))
 	}
-	r.timeout = time.Since(r.flying[lost]) + 200*ms
+	r.timeout = time.Since(r.inFlight[lost]) + 200*ms
 	r.timer.Reset(r.timeout)
-	r.flying = r.flying[lost+1:]
+	r.inFlight = r.inFlight[lost+1:]
 	r.fill()
 }
 
@@ -136,7 +136,7 @@ func (r *rival) expire() {
 		return
 	}
 	r.reduce()
-	r.window, r.flying, r.timeout = 1, nil, 2*r.timeout
+	r.window, r.inFlight, r.timeout = 1, nil, 2*r.timeout
 	r.timer.Reset(r.timeout)
 	r.fill()
 }

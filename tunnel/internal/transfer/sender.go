@@ -9,13 +9,16 @@ import (
 )
 
 const (
-	// maxChunks bounds the chunks that are outstanding. Full ones reach the credit first.
+	// maxChunks bounds the outstanding chunks. Full-size chunks reach the
+	// flow-control limit first.
 	maxChunks = 4096
-	// maxProbes is how many probes may cross without a datagram before the stream takes over.
+	// maxProbes is how many probes may arrive on the QUIC stream, while no chunk
+	// arrives, before the sender falls back to the stream.
 	maxProbes = 2
 	// The stream then carries everything for a pause, which doubles until a chunk arrives again.
 	minPause, maxPause = 10 * time.Second, 10 * time.Minute
-	// burstTime is how far a sender may run ahead of its pace, since timers are no more exact.
+	// burstTime is how far a sender may run ahead of its pacing rate, to allow
+	// for timer granularity.
 	burstTime = 2 * time.Millisecond
 	// reorderDivisor lets a chunk be overtaken by an eighth of a round trip (RFC 9002 section 6.1.2).
 	reorderDivisor = 8
@@ -25,15 +28,15 @@ const (
 // its offset is the nonce.
 type chunk struct {
 	span
-	flight estimate.Flight
-	state  chunkState
+	datagram estimate.SentDatagram
+	state    chunkState
 }
 
 type chunkState uint8
 
 const (
 	waiting chunkState = iota // It is new or was lost.
-	flying
+	inFlight
 	settled // It has arrived, or the QUIC stream has taken it.
 )
 
@@ -50,20 +53,21 @@ type sender struct {
 	path    Path
 	headers int // headers is the size of the IP and UDP headers.
 
-	written int64   // written counts the bytes that were accepted.
-	read    int64   // read is how many of them the peer is known to have read.
-	chunks  []chunk // chunks ascend, and start with the first that is not settled.
-	data    buffer  // data holds their bytes.
-	waiting int     // waiting counts the chunks in that state, and none is before chunks[next].
-	next    int
-	flying  int       // flying counts the bytes of the chunks in that state.
-	paced   time.Time // paced is when the next chunk may leave.
+	written  int64   // written counts the bytes that were accepted.
+	read     int64   // read is how many of them the peer is known to have read.
+	chunks   []chunk // chunks ascend, and start with the first that is not settled.
+	data     buffer  // data holds their bytes.
+	waiting  int     // waiting counts the chunks in that state, and none is before chunks[next].
+	next     int
+	inFlight int       // inFlight counts the bytes of the chunks in that state.
+	paced    time.Time // paced is when the next chunk may leave.
 
 	records []byte        // records is what waits for the QUIC stream. It is owned.
 	large   *recordBuffer // large, if set, was taken from freeRecords to hold them.
 	cursor  int64
 
-	// Chunks that were sent before overtaker, which has arrived, count as lost at lossAt if that is set.
+	// overtaker is the send time of the newest acknowledged chunk. Chunks sent
+	// before it count as lost at lossAt, if that is set.
 	overtaker, lossAt time.Time
 
 	progress  time.Time // progress is when the timeout last started.
@@ -128,8 +132,9 @@ func (s *sender) addChunks(now time.Time, b []byte) {
 	}
 }
 
-// ready reports whether a chunk waits only for the pace. The lane keeps new bytes within the window,
-// but the window may have shrunk far below what has to be repeated.
+// ready reports whether a chunk can be sent as soon as pacing allows. Only
+// retransmissions are checked against the window, which may have shrunk far
+// below them. The lane already keeps new bytes within it.
 func (s *sender) ready(p estimate.Path) bool {
 	if s.waiting == 0 || !s.probed.IsZero() {
 		return false
@@ -137,11 +142,11 @@ func (s *sender) ready(p estimate.Path) bool {
 	for s.chunks[s.next].state != waiting {
 		s.next++
 	}
-	return s.chunks[s.next].flight.Sent().IsZero() || s.flying <= p.Window*3/2
+	return s.chunks[s.next].datagram.Sent().IsZero() || s.inFlight <= p.Window*3/2
 }
 
-// launch returns the next chunk that is due, and counts it as sent.
-func (s *sender) launch(now time.Time, p estimate.Path) (_ span, again, ok bool) {
+// nextChunk returns the next chunk that is due, and counts it as sent.
+func (s *sender) nextChunk(now time.Time, p estimate.Path) (_ span, again, ok bool) {
 	if !s.ready(p) || s.paced.After(now.Add(burstTime)) {
 		return span{}, false, false
 	}
@@ -154,10 +159,10 @@ func (s *sender) launch(now time.Time, p estimate.Path) (_ span, again, ok bool)
 		s.paced = now
 	}
 	s.paced = s.paced.Add(time.Duration(size) * time.Second / time.Duration(p.Pace))
-	again = !c.flight.Sent().IsZero()
-	c.state, c.flight = flying, s.path.Launch(now, size)
+	again = !c.datagram.Sent().IsZero()
+	c.state, c.datagram = inFlight, s.path.RecordDatagram(now, size)
 	s.waiting--
-	s.flying += c.len()
+	s.inFlight += c.len()
 	return c.span, again, true
 }
 
@@ -177,14 +182,14 @@ func (s *sender) receive(now time.Time, r receipt, p estimate.Path) {
 		if c.to > r.read && len(held) == 0 {
 			break
 		}
-		if c.state == settled || c.flight.Sent().IsZero() || c.to > r.read && c.from < held[0].from {
+		if c.state == settled || c.datagram.Sent().IsZero() || c.to > r.read && c.from < held[0].from {
 			continue
 		}
-		if c.state == flying {
-			d.Arrived.Add(c.flight)
+		if c.state == inFlight {
+			d.Arrived.Add(c.datagram)
 			// An answer that comes too soon is for an earlier copy of the chunk.
-			if rtt := now.Sub(c.flight.Sent()) - r.delay; c.from == r.newest && rtt >= p.MinRTT/2 {
-				d.Newest, d.RTT = c.flight, max(rtt, time.Microsecond)
+			if rtt := now.Sub(c.datagram.Sent()) - r.delay; c.from == r.newest && rtt >= p.MinRTT/2 {
+				d.Newest, d.RTT = c.datagram, max(rtt, time.Microsecond)
 			}
 		}
 		s.settle(c)
@@ -208,25 +213,26 @@ func (s *sender) receive(now time.Time, r receipt, p estimate.Path) {
 	if d.RTT > 0 {
 		s.overtaker, s.lossAt = d.Newest.Sent(), time.Time{}
 		// At the end of a transfer, no later chunk reveals the last losses (RFC 9002 section 6.1.2).
-		if reported == maxOffset && slices.ContainsFunc(s.chunks, func(c chunk) bool { return c.wasLaunchedBefore(s.overtaker) }) {
+		if reported == maxOffset && slices.ContainsFunc(s.chunks, func(c chunk) bool { return c.wasSentBefore(s.overtaker) }) {
 			s.lossAt = now.Add(reordering + p.ReceiptInterval())
 		}
 	}
-	s.path.Settle(now, d)
+	s.path.RecordDelivery(now, d)
 }
 
-// wasLaunchedBefore reports whether the chunk is in flight and was sent before the given time.
-func (c chunk) wasLaunchedBefore(t time.Time) bool {
-	return c.state == flying && c.flight.Sent().Before(t)
+// wasSentBefore reports whether the chunk is in flight and was sent before the given time.
+func (c chunk) wasSentBefore(t time.Time) bool {
+	return c.state == inFlight && c.datagram.Sent().Before(t)
 }
 
-// lose queues the chunks again that were sent before a time and start below an offset, and adds them to d.
+// lose marks the chunks in flight as lost if they were sent before a time and
+// start below an offset. It queues them for retransmission and adds them to d.
 func (s *sender) lose(d *estimate.Delivery, before time.Time, below int64) {
 	for i := range s.chunks {
 		c := &s.chunks[i]
-		if c.from < below && c.wasLaunchedBefore(before) {
-			d.Lost.Add(c.flight)
-			s.flying -= c.len()
+		if c.from < below && c.wasSentBefore(before) {
+			d.Lost.Add(c.datagram)
+			s.inFlight -= c.len()
 			c.state, s.waiting, s.next = waiting, s.waiting+1, min(s.next, i)
 		}
 	}
@@ -236,8 +242,8 @@ func (s *sender) settle(c *chunk) {
 	switch c.state {
 	case waiting:
 		s.waiting--
-	case flying:
-		s.flying -= c.len()
+	case inFlight:
+		s.inFlight -= c.len()
 	}
 	c.state = settled
 }
@@ -263,15 +269,16 @@ func (s *sender) expiry(p estimate.Path) time.Time {
 	return s.progress.Add(p.Timeout() + p.ReceiptInterval() + p.TransmitTime(2*maxChunk))
 }
 
-// expire repeats overtaken chunks. For an overdue receipt it sends a probe, unless QUIC is still trying
-// to deliver the last.
+// expire retransmits chunks that later ones have overtaken. If a receipt is
+// overdue, it sends a probe, unless QUIC is still trying to deliver the
+// previous one.
 func (s *sender) expire(now time.Time) {
 	s.progress = now
 	if !s.lossAt.IsZero() {
 		var d estimate.Delivery
 		s.lose(&d, s.overtaker, maxOffset)
 		s.lossAt = time.Time{}
-		s.path.Settle(now, d)
+		s.path.RecordDelivery(now, d)
 		return
 	}
 	if !s.probed.IsZero() && !s.path.AckedSince(s.probed) {
@@ -293,8 +300,8 @@ func (s *sender) repair(now time.Time, n int) {
 	var d estimate.Delivery
 	for i := range s.chunks[:n] {
 		c := &s.chunks[i]
-		if c.state == flying {
-			d.Abandoned.Add(c.flight)
+		if c.state == inFlight {
+			d.Abandoned.Add(c.datagram)
 		}
 		if c.state != settled {
 			s.records = s.data.appendSpan(appendRecord(s.records, record{c.span, true}, s.cursor), c.span)
@@ -305,24 +312,25 @@ func (s *sender) repair(now time.Time, n int) {
 	if len(s.chunks) == 0 {
 		s.probed = time.Time{}
 	}
-	s.path.Settle(now, d)
+	s.path.RecordDelivery(now, d)
 }
 
 // abandon drops all chunks and records.
 func (s *sender) abandon(now time.Time) {
 	var d estimate.Delivery
 	for _, c := range s.chunks {
-		if c.state == flying {
-			d.Abandoned.Add(c.flight)
+		if c.state == inFlight {
+			d.Abandoned.Add(c.datagram)
 		}
 	}
-	s.chunks, s.waiting, s.flying, s.records = nil, 0, 0, nil
+	s.chunks, s.waiting, s.inFlight, s.records = nil, 0, 0, nil
 	s.trim()
-	s.path.Settle(now, d)
+	s.path.RecordDelivery(now, d)
 }
 
-// A returnPath measures how long receipts wait in a queue, from the peer's clock in them. The
-// window would otherwise take a full return path for a queue of its own.
+// A returnPath measures the queueing delay of receipts from the peer's
+// timestamps. The window would otherwise mistake congestion on the return path
+// for a queue that it has caused.
 type returnPath struct {
 	at    time.Time
 	clock uint16

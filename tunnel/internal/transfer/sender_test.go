@@ -30,7 +30,7 @@ func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
 		for i := range int64(chunks) {
 			now = now.Add(time.Second)
 			s.addChunks(now, []byte{0})
-			s.launch(now, estimate.Path{Pace: 1e6})
+			s.nextChunk(now, estimate.Path{Pace: 1e6})
 			if i%2 == 1 && i < 2*spans {
 				r.addChunk(now, i, []byte{0})
 			}
@@ -52,7 +52,7 @@ func TestLostTailIsRepeatedWithoutAProbe(t *testing.T) {
 	for range 3 {
 		now = now.Add(time.Millisecond)
 		s.addChunks(now, []byte{0})
-		s.launch(now, p)
+		s.nextChunk(now, p)
 	}
 	r.addChunk(now, 2, []byte{0})
 	s.receive(now.Add(rtt), r.receipt(now, 0), p)

@@ -23,8 +23,8 @@ type Path interface {
 	Estimates() (_ estimate.Path, quicWindow int)
 	// AckedSince reports whether QUIC has got an acknowledgement for a packet sent since then.
 	AckedSince(time.Time) bool
-	Launch(now time.Time, size int) estimate.Flight
-	Settle(now time.Time, d estimate.Delivery)
+	RecordDatagram(now time.Time, size int) estimate.SentDatagram
+	RecordDelivery(now time.Time, d estimate.Delivery)
 }
 
 // A Kind says what a datagram is for.

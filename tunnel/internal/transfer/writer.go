@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// A write is part of a transfer if it brings the bytes in flight above transferFlight, or above
-	// QUIC's congestion window. Below that, QUIC's acknowledgements are few, and often ride on data.
+	// A write is part of a transfer if it brings the bytes in flight above
+	// transferFlight, or above QUIC's congestion window. Below that, QUIC's
+	// acknowledgements are few and often piggybacked.
 	transferFlight = 8 * socket.MaxPayload
 	// smallWrite is the largest write that never starts a transfer.
 	smallWrite = socket.MaxPayload / 2
@@ -55,7 +56,7 @@ func (w *writer) init(cfg *Config) {
 func (w *writer) Write(p []byte) (n int, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var starved time.Time // starved is since when there has been no credit.
+	var starved time.Time // starved is when the flow-control credit ran out.
 	for err == nil {
 		now := time.Now()
 		switch {
@@ -217,11 +218,11 @@ func (w *writer) send() {
 	}
 }
 
-// seal appends the datagrams that are due, as far as one system call can take them. A repeated
-// chunk goes alone. The caller holds mu.
+// seal appends the encrypted datagrams that are due, up to the limit of one
+// system call. A retransmission is sent alone. The caller holds mu.
 func (w *writer) seal(dst []byte, now time.Time, path estimate.Path) ([]byte, Kind) {
 	for len(dst) < cap(dst) && len(dst)%socket.MaxPayload == 0 {
-		chunk, again, ok := w.out.launch(now, path)
+		chunk, again, ok := w.out.nextChunk(now, path)
 		if !ok {
 			break
 		}

@@ -22,11 +22,11 @@ const (
 	growing         // It tries a longer interval.
 )
 
-// A keeper keeps an initiator's NAT and firewall bindings open (RFC 4787 section 4.3), and
+// A natKeepalive keeps an initiator's NAT and firewall bindings open (RFC 4787 section 4.3), and
 // learns how long they last. It tests that from a second socket (RFC 5780 section 4.6), so
 // the connection's own binding is never at risk.
-type keeper struct {
-	*agenda
+type natKeepalive struct {
+	*stepContext
 	interval *time.Duration
 	sent     time.Time // When the last keepalive was sent.
 	warmAt   time.Time
@@ -38,14 +38,15 @@ type keeper struct {
 	restUntil time.Time
 }
 
-// restart begins on a new path. A longer interval that held on the old one proves nothing.
-func (k *keeper) restart() {
+// restart begins on a new path, where a longer interval from the old path may
+// not be safe.
+func (k *natKeepalive) restart() {
 	*k.interval = min(*k.interval, k.cfg.KeepAlive)
-	*k = keeper{agenda: k.agenda, interval: k.interval, warmAt: k.now.Add(warmUp + k.timeout()), divisor: 1}
+	*k = natKeepalive{stepContext: k.stepContext, interval: k.interval, warmAt: k.now.Add(warmUp + k.timeout()), divisor: 1}
 }
 
 // step sends keepalives. At the longest interval it asks for a ping instead.
-func (k *keeper) step(lastSent time.Time) (ping bool) {
+func (k *natKeepalive) step(lastSent time.Time) (ping bool) {
 	if k.due(k.warmAt) {
 		k.warmAt = time.Time{}
 		k.do(Action{Op: Keepalive})
@@ -65,16 +66,16 @@ func (k *keeper) step(lastSent time.Time) (ping bool) {
 	return false
 }
 
-func (k *keeper) test(p phase, interval time.Duration) {
+func (k *natKeepalive) test(p phase, interval time.Duration) {
 	k.phase, k.trial = p, interval
 	delay := interval + interval/16 // The margin covers late timers and jitter.
 	k.do(Action{Op: TestBinding, Delay: delay, Timeout: delay + k.answerTime()})
 }
 
 // answerTime returns how late the reply to a signal may be.
-func (k *keeper) answerTime() time.Duration { return 4 * k.timeout() }
+func (k *natKeepalive) answerTime() time.Duration { return 4 * k.timeout() }
 
-func (k *keeper) tested(ok bool) {
+func (k *natKeepalive) tested(ok bool) {
 	switch {
 	case k.phase == resting:
 	case k.phase == warming && ok:
@@ -92,25 +93,26 @@ func (k *keeper) tested(ok bool) {
 		k.divisor = min(2*k.divisor, finestStep)
 		k.rest()
 	case *k.interval <= k.cfg.KeepAlive && !k.doubted:
-		k.phase, k.doubted = resting, true // A lost packet is more likely than such a NAT.
+		k.phase, k.doubted = resting, true // Packet loss is more likely than such a short NAT timeout.
 	default:
 		k.phase, k.doubted, k.divisor = resting, false, 1
 		k.shorten()
 	}
 }
 
-func (k *keeper) rest() { k.phase, k.restUntil = resting, k.now.Add(restFactor*k.idleLimit()) }
+func (k *natKeepalive) rest() { k.phase, k.restUntil = resting, k.now.Add(restFactor*k.idleLimit()) }
 
 // interrupt discards the running test, whose echo an outage may have swallowed.
-func (k *keeper) interrupt() { k.phase = resting }
+func (k *natKeepalive) interrupt() { k.phase = resting }
 
-// bindingLost handles a notification. If it answers a keepalive, that came too late.
-func (k *keeper) bindingLost() {
+// bindingLost handles a notification. If that answers a keepalive, the NAT
+// binding had expired, so the interval is too long.
+func (k *natKeepalive) bindingLost() {
 	if k.now.Sub(k.sent) < k.answerTime() {
 		k.shorten()
 	}
 }
 
-func (k *keeper) shorten() {
+func (k *natKeepalive) shorten() {
 	*k.interval = max(min(*k.interval/2, k.cfg.KeepAlive), k.cfg.KeepAlive/4)
 }

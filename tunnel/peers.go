@@ -87,8 +87,9 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	return err
 }
 
-// Update removes the named peers, and then adds or replaces those in put. It treats them as
-// [Tunnel.Reload] does, but leaves all other peers alone and takes no time for them.
+// Update removes the named peers, and then adds or replaces those in put. It
+// treats them as [Tunnel.Reload] does. Other peers are not affected, and their
+// number does not affect its cost.
 func (t *Tunnel) Update(put []PeerConfig, remove []string) error {
 	t.reloading.Lock()
 	defer t.reloading.Unlock()

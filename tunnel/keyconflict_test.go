@@ -20,7 +20,7 @@ func TestContest(t *testing.T) {
 		"a1 b1 a5 b5 a6":                    5 * s,
 		"a1 b1 a5 b5 a6 b6 a7":              25 * s,
 		"a1 b1 a5 b5 a6 a7 a8 a9":           625 * s,
-		"a1 b1 a5 b5 a6 a7 a8 a9 a10 a11":   maxContestPause,
+		"a1 b1 a5 b5 a6 a7 a8 a9 a10 a11":   maxConflictPause,
 		"a1 b1 a5 b5 a6 c2":                 0,
 		"a1 b1 a5 b5 a6 c5":                 25 * s,
 		"a1 b1 a5 b5 a6 a7! a8":             0,
@@ -29,7 +29,7 @@ func TestContest(t *testing.T) {
 		"a1 b1 a5 b5 a6 a7 a8 a9~ b6 a10":   5 * s,
 		"a1 b5~ c5~ d5~ e5~ f5~ g5~ h5~ i5": 0,
 	} {
-		var c contest
+		var c keyConflict
 		var got time.Duration
 		now, from := time.Unix(1e9, 0), new(net.UDPAddr)
 		for step := range strings.FieldsSeq(steps) {

@@ -15,9 +15,9 @@ const maxLoggedCauses = 16
 // viaDNS stands in for the transport when a name lookup fails.
 const viaDNS Carrier = 0
 
-// A journal records why a peer is unreachable, and logs each cause once per outage. The
+// A failureLog records why a peer is unreachable, and logs each cause once per outage. The
 // peer's mutex guards it.
-type journal struct {
+type failureLog struct {
 	log  *slog.Logger
 	peer string
 
@@ -31,7 +31,7 @@ type journal struct {
 }
 
 // up records that the peer answers.
-func (j *journal) up(c Carrier) {
+func (j *failureLog) up(c Carrier) {
 	if !j.connected {
 		j.connected, j.since = true, time.Now()
 	}
@@ -39,7 +39,7 @@ func (j *journal) up(c Carrier) {
 }
 
 // down records that the peer has stopped answering or that its connection has ended.
-func (j *journal) down(err error) {
+func (j *failureLog) down(err error) {
 	if j.connected {
 		j.connected, j.since = false, time.Now()
 		clear(j.causes[:])
@@ -50,8 +50,9 @@ func (j *journal) down(err error) {
 // localAddress matches the part of a net.OpError that differs from attempt to attempt.
 var localAddress = regexp.MustCompile(`\S+:\d+->`)
 
-// failed records a failed lookup, probe or handshake. If counts is set, it ends an attempt.
-func (j *journal) failed(endpoint string, via Carrier, err error, counts bool) {
+// failed records a failed lookup, probe or handshake. If counts is set, it also
+// counts a failed attempt.
+func (j *failureLog) failed(endpoint string, via Carrier, err error, counts bool) {
 	label := "DNS"
 	if via != viaDNS {
 		label = via.String()
@@ -73,7 +74,7 @@ func (j *journal) failed(endpoint string, via Carrier, err error, counts bool) {
 }
 
 // notPreferred says why a connection does not use the first transport, or returns "".
-func (j *journal) notPreferred(c *connInfo, first Carrier) string {
+func (j *failureLog) notPreferred(c *connInfo, first Carrier) string {
 	switch {
 	case c.carrier == first:
 		return ""
