@@ -19,7 +19,7 @@ import (
 )
 
 func TestRestartGivesNewLane(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassMessages)
 		say(t, a, b, "x")
@@ -40,7 +40,7 @@ func TestRestartGivesNewLane(t *testing.T) {
 	})
 }
 
-// crash stops a gateway without a word to its peers.
+// crash stops a gateway without notifying its peers.
 func crash(tun *Tunnel) {
 	tun.udp.socket.Close()
 	tun.Close()
@@ -55,7 +55,7 @@ func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
 	done := make(chan struct{})
 	defer close(done)
 	go func() {
-		for i := 0; ; i++ { // larger than the packets that are never answered with a stateless reset
+		for i := 0; ; i++ { // These packets are large enough to get a stateless reset.
 			select {
 			case <-done:
 				return
@@ -69,7 +69,7 @@ func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
 	}
 }
 
-// Where only small packets are sent, which get no stateless reset, the question gets one.
+// Small packets get no stateless reset, but the ping that follows them does.
 func TestCrashIsNoticedWithSmallPackets(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	a, b := p.lanes(t, ClassMessages)
@@ -89,9 +89,9 @@ func TestCrashOfTheDialingEnd(t *testing.T) {
 	gone := newTunnel(t, p.cfgA)
 	a, b := openBoth(t, gone.Peer("b"), p.toA, ClassMessages)
 	say(t, a, b, "x")
-	r.Down.Store(true) // its farewell is lost
+	r.Down.Store(true) // Its CONNECTION_CLOSE is lost.
 	gone.Close()
-	a2, b2 := openBoth(t, p.toB, p.toA, ClassMessages) // the same key calls from elsewhere
+	a2, b2 := openBoth(t, p.toB, p.toA, ClassMessages) // The same key connects from another address.
 	wantReset(t, b)
 	say(t, a2, b2, "newest wins")
 }
@@ -159,11 +159,11 @@ func TestPlainChecksClaims(t *testing.T) {
 	}
 }
 
-func TestStrangersDoNoHarm(t *testing.T) {
+func TestUnauthenticatedClientsDoNoHarm(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC, TLS}, nil)
 	a, b := p.lanes(t, ClassMessages)
 	var silent []net.Conn
-	for range admission.DefaultLimits.PerSource + 10 { // connect and say nothing
+	for range admission.DefaultLimits.PerSource + 10 { // These clients connect and send nothing.
 		c, err := net.Dial("tcp", p.cfgB.Listen)
 		if err != nil {
 			t.Fatal(err)
@@ -205,7 +205,7 @@ func TestBothDialConverges(t *testing.T) {
 	}
 }
 
-// blackHole takes the UDP port beside a TCP listener, and answers nothing.
+// blackHole binds a UDP port and never answers.
 func blackHole(t *testing.T, addr string) net.PacketConn {
 	udp, err := net.ListenPacket("udp", addr)
 	if err != nil {
@@ -230,7 +230,7 @@ func TestFallbackToTLSAndBack(t *testing.T) {
 	if la.Carrier() != TLS || a.Status().Carrier != TLS {
 		t.Fatalf("carrier %v", la.Carrier())
 	}
-	time.Sleep(2 * time.Second) // QUIC is tried in between
+	time.Sleep(2 * time.Second) // QUIC is retried meanwhile.
 	say(t, lb, la, "and the lane stays")
 	// The port opens.
 	hole.Close()
@@ -252,7 +252,7 @@ func TestFallbackToTLSAndBack(t *testing.T) {
 	say(t, la, lb, "over QUIC")
 }
 
-func TestMoveToPreferredCarrier(t *testing.T) {
+func TestMoveToPreferredTransport(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC, TLS}, nil)
 	r := newRelay(t, p.b.Addr())
 	r.Down.Store(true)
@@ -264,7 +264,7 @@ func TestMoveToPreferredCarrier(t *testing.T) {
 	la, lb := openBoth(t, a, p.toA, ClassMessages)
 	say(t, la, lb, "over TLS")
 	r.Down.Store(false)
-	la.SetReadDeadline(time.Now().Add(patience))
+	la.SetReadDeadline(time.Now().Add(testTimeout))
 	if _, err := la.Read(make([]byte, 1)); err == nil || err == os.ErrDeadlineExceeded {
 		t.Fatalf("the lane over TLS stays: %v", err)
 	}
@@ -294,9 +294,9 @@ func TestAddressChangeKeepsTheLane(t *testing.T) {
 	}
 }
 
-func TestEndpointIsResolvedAnew(t *testing.T) {
-	// The name stays, what it means changes; here the listening port moves
-	// behind a relay, and the old one answers nothing.
+func TestEndpointMovesToAnotherListener(t *testing.T) {
+	// The endpoint stays the same, but the relay behind it switches to another
+	// listener.
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
 	cfg := p.cfgA
@@ -323,7 +323,7 @@ func TestManyPeers(t *testing.T) {
 	var wg sync.WaitGroup
 	for i, k := range keys {
 		wg.Go(func() {
-			tun := newTunnel(t, Config{Key: k, DialTimeout: 10 * patience, Carriers: hub.Carriers, Logger: hub.Logger, Peers: []PeerConfig{{Name: "hub", Fingerprints: []Fingerprint{h.Fingerprint()}, Endpoint: h.Addr().String()}}})
+			tun := newTunnel(t, Config{Key: k, DialTimeout: 10 * testTimeout, Carriers: hub.Carriers, Logger: hub.Logger, Peers: []PeerConfig{{Name: "hub", Fingerprints: []Fingerprint{h.Fingerprint()}, Endpoint: h.Addr().String()}}})
 			a, b := openBoth(t, tun.Peer("hub"), h.Peer(fmt.Sprint(i)), ClassMessages)
 			say(t, a, b, fmt.Sprint("I am ", i))
 		})

@@ -15,21 +15,22 @@ import (
 	"sheaf/netstack/porttest"
 )
 
-// Of calls that are all answered the one lasts that the calling end chooses, whichever
-// the other end saw first, and whatever becomes of the rest.
-func TestChosenCallLasts(t *testing.T) {
+// If several handshakes succeed, the connection that the initiator chooses
+// survives. The order of arrival at the listener and the end of the other
+// connections do not matter.
+func TestChosenConnectionSurvives(t *testing.T) {
 	for _, chosen := range []string{"first QUIC", "second QUIC", "TLS"} {
 		t.Run(chosen, func(t *testing.T) {
 			p := newPair(t, []Carrier{QUIC, TLS}, nil)
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
-			calls := map[string]connection{}
+			conns := map[string]connection{}
 			for _, c := range []struct {
 				name string
 				Carrier
 			}{{"first QUIC", QUIC}, {"TLS", TLS}, {"second QUIC", QUIC}} {
 				got := dial(t, p.toB, c.Carrier)
-				calls[c.name] = got
+				conns[c.name] = got
 			}
 			eventually(t, "the other end has heard of all", func() bool {
 				p.toA.mu.Lock()
@@ -39,13 +40,13 @@ func TestChosenCallLasts(t *testing.T) {
 			if p.toA.Status().Connected {
 				t.Error("connected before there was a lane")
 			}
-			c := calls[chosen]
+			c := conns[chosen]
 			if err := p.toB.dialer.take(ctx, c, ClassMessages); err != nil {
 				t.Fatal(err)
 			}
 			a, b := p.lanes(t, ClassMessages)
 			say(t, a, b, "over "+chosen)
-			for name, c := range calls {
+			for name, c := range conns {
 				if name != chosen {
 					c.close(ReasonDuplicate)
 				}
@@ -66,17 +67,17 @@ func TestChosenCallLasts(t *testing.T) {
 	}
 }
 
-// A lane on a connection that the calling end has left comes too late.
+// A lane on a connection that the initiator has abandoned is refused.
 func TestLateLaneIsRefused(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	old := dial(t, p.toB, QUIC)
 	p.toB.mu.Lock()
 	p.toB.lanes.epoch++
 	late := header{class: ClassBulk, instance: p.a.instance, epoch: p.toB.lanes.epoch}
 	p.toB.mu.Unlock()
-	a, b := p.lanes(t, ClassMessages) // over another one
+	a, b := p.lanes(t, ClassMessages) // This uses a new connection.
 	if _, err := old.open(ctx, late); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func TestLateLaneIsRefused(t *testing.T) {
 	say(t, a, b, "the chosen one stays")
 }
 
-// Connections that wait for a lane are bounded, the oldest gives way.
+// The connections that wait for a lane are bounded, and the oldest is evicted.
 func TestWaitingIsBounded(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	var all []connection
@@ -111,7 +112,7 @@ func TestWaitingIsBounded(t *testing.T) {
 			if i != 0 {
 				t.Errorf("call %d was ended", i)
 			}
-		case <-time.After(map[bool]time.Duration{true: patience}[i == 0]):
+		case <-time.After(map[bool]time.Duration{true: testTimeout}[i == 0]):
 			if i == 0 {
 				t.Error("the first one is still there")
 			}
@@ -120,9 +121,9 @@ func TestWaitingIsBounded(t *testing.T) {
 	}
 }
 
-// Both ends call at once, each over the carrier that it prefers: one connection is
-// left, and both mean the same one.
-func TestBothDialOverUnlikeCarriers(t *testing.T) {
+// Both ends dial at once over different transports, and agree on one
+// connection.
+func TestBothDialOverDifferentTransports(t *testing.T) {
 	for _, smaller := range []Carrier{QUIC, TLS} {
 		t.Run(fmt.Sprint("the smaller fingerprint prefers ", smaller), func(t *testing.T) {
 			small, large := orderedKeys(t)
@@ -145,8 +146,8 @@ func TestBothDialOverUnlikeCarriers(t *testing.T) {
 	}
 }
 
-// UDP is blocked while connected. The calling end finds the way over TCP long before
-// the idle timeout, also where only the other end has anything to send.
+// When UDP is blocked during a connection, the initiator falls back to TCP long
+// before the idle timeout, even if only the listener has data to send.
 func TestUDPBlockedMidSession(t *testing.T) {
 	for _, sender := range []string{"calling", "called"} {
 		t.Run(sender+" end sends", func(t *testing.T) {
@@ -169,8 +170,8 @@ func TestUDPBlockedMidSession(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			r.Down.Store(true)
-			// The lane ends long before the idle timeout, which is beyond patience.
-			for end := time.Now().Add(patience); ; {
+			// testTimeout is far shorter than the idle timeout.
+			for end := time.Now().Add(testTimeout); ; {
 				from.SetWriteDeadline(time.Now().Add(time.Second))
 				from.Write([]byte("tick"))
 				la.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
@@ -206,13 +207,13 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 	r.Down.Store(true)
 	la.Write([]byte("tick"))
 
-	ln.(*net.TCPListener).SetDeadline(time.Now().Add(patience))
+	ln.(*net.TCPListener).SetDeadline(time.Now().Add(testTimeout))
 	fallback, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer fallback.Close()
-	fallback.SetDeadline(time.Now().Add(2 * patience))
+	fallback.SetDeadline(time.Now().Add(2 * testTimeout))
 	first := make([]byte, 1)
 	if _, err := fallback.Read(first); err != nil {
 		t.Fatal(err)
@@ -233,7 +234,7 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 	}
 }
 
-// carryTCP has the relay's port forward TCP too.
+// carryTCP makes the relay's port forward TCP too.
 func carryTCP(t testing.TB, r *netem.Relay, target string) {
 	ln, err := net.Listen("tcp", r.Addr())
 	if err != nil {
@@ -336,7 +337,7 @@ func TestCrossing(t *testing.T) {
 
 // A handshake that finishes just as its attempt ends yields an error, and is closed.
 func TestHandshakeFinishesAtTheDeadline(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, carriers []Carrier) {
+	eachTransport(t, func(t *testing.T, carriers []Carrier) {
 		p := newPair(t, carriers, nil)
 		c := dial(t, p.toB, carriers[0])
 		ctx, cancel := context.WithTimeout(t.Context(), 0)

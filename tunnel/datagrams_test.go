@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// wantDatagram sends one, and wants it to be the next that arrives.
+// wantDatagram sends a datagram and checks that it is the next to arrive.
 func wantDatagram(t *testing.T, from, to *Lane, d Datagram) {
 	t.Helper()
 	received := to.Datagrams().Received()
@@ -70,15 +70,15 @@ func TestDatagramsFollowTheConnection(t *testing.T) {
 	wantDatagram(t, b, a, Datagram{Number: 1})
 }
 
-func TestDatagramsComeFromTheAddressCalled(t *testing.T) {
+func TestDatagramsComeFromTheDialedAddress(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has all of 127/8 on its loopback device")
 	}
 	ka, kb := newKey(t), newKey(t)
-	called := newTunnel(t, Config{Key: kb, Carriers: []Carrier{QUIC}, Listen: ":0", Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{ka.Fingerprint()}}}})
-	_, port, _ := net.SplitHostPort(called.Addr().String())
-	caller := newTunnel(t, Config{Key: ka, Carriers: []Carrier{QUIC}, Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{kb.Fingerprint()}, Endpoint: "127.0.0.9:" + port}}})
-	a, b := openBoth(t, caller.Peer("b"), called.Peer("a"), ClassMessages)
+	listener := newTunnel(t, Config{Key: kb, Carriers: []Carrier{QUIC}, Listen: ":0", Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{ka.Fingerprint()}}}})
+	_, port, _ := net.SplitHostPort(listener.Addr().String())
+	initiator := newTunnel(t, Config{Key: ka, Carriers: []Carrier{QUIC}, Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{kb.Fingerprint()}, Endpoint: "127.0.0.9:" + port}}})
+	a, b := openBoth(t, initiator.Peer("b"), listener.Peer("a"), ClassMessages)
 	wantDatagram(t, b, a, Datagram{Number: 1})
 	wantDatagram(t, a, b, Datagram{Number: 1})
 }

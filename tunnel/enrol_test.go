@@ -74,7 +74,7 @@ func enrollingPair(t *testing.T, carrier Carrier) (*pair, func() io.ReadWriter) 
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { conn.Close() })
-			conn.SetDeadline(time.Now().Add(patience))
+			conn.SetDeadline(time.Now().Add(testTimeout))
 			return conn
 		}
 		conn, err := quic.DialAddr(t.Context(), p.cfgB.Listen, conf, nil)
@@ -86,7 +86,7 @@ func enrollingPair(t *testing.T, carrier Carrier) (*pair, func() io.ReadWriter) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.SetDeadline(time.Now().Add(patience))
+		s.SetDeadline(time.Now().Add(testTimeout))
 		return s
 	}
 }

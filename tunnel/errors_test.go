@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// What crypto/tls says of an alert that a TCP peer sent is still what tcpAlert looks
-// for: it has no type to tell it by.
+// tcpAlert depends on the text of crypto/tls errors, so this test detects
+// changes to it.
 func TestAlertsOverTCP(t *testing.T) {
 	for want, serve := range map[tls.AlertError]*tls.Config{
-		alertBadCertificate: stranger(t, newKey(t), alpn),
-		alertNoALPN:         stranger(t, newKey(t), "sheaf/9"),
+		alertBadCertificate: fakePeerTLS(t, newKey(t), alpn),
+		alertNoALPN:         fakePeerTLS(t, newKey(t), "sheaf/9"),
 	} {
 		serve.VerifyConnection = func(tls.ConnectionState) error { return errors.New("not this one") }
 		ln, err := tls.Listen("tcp", "127.0.0.1:0", serve)
@@ -27,9 +27,9 @@ func TestAlertsOverTCP(t *testing.T) {
 				conn.Close()
 			}
 		}()
-		conn, err := tls.Dial("tcp", ln.Addr().String(), stranger(t, newKey(t), alpn))
-		if err == nil { // in TLS 1.3 the client's end of the handshake may be first
-			_ = conn.SetReadDeadline(time.Now().Add(patience))
+		conn, err := tls.Dial("tcp", ln.Addr().String(), fakePeerTLS(t, newKey(t), alpn))
+		if err == nil { // A TLS 1.3 client may finish its handshake before the alert arrives.
+			_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 			_, err = conn.Read(make([]byte, 1))
 			conn.Close()
 		}

@@ -23,7 +23,7 @@ func TestReconnectWindowGrowsWithTheFleet(t *testing.T) {
 	}
 }
 
-// windowOf returns the reconnect window that a site's lane has been told.
+// windowOf returns the reconnect window that a site has received.
 func windowOf(l *Lane) time.Duration {
 	i := l.conn.info()
 	i.peer.mu.Lock()

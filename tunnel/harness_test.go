@@ -20,8 +20,8 @@ import (
 	"sheaf/netstack/porttest"
 )
 
-// patience is how long anything may take on a loaded machine.
-const patience = 20 * time.Second
+// testTimeout limits each wait, and allows for a loaded machine.
+const testTimeout = 20 * time.Second
 
 func newKey(t testing.TB) Key {
 	t.Helper()
@@ -32,7 +32,7 @@ func newKey(t testing.TB) Key {
 	return k
 }
 
-// orderedKeys returns two keys, that of the smaller fingerprint first.
+// orderedKeys returns two keys, sorted by fingerprint.
 func orderedKeys(t testing.TB) (small, large Key) {
 	a, b := newKey(t), newKey(t)
 	fa, fb := a.Fingerprint(), b.Fingerprint()
@@ -77,7 +77,8 @@ type pair struct {
 	cfgA, cfgB Config
 }
 
-// newPair makes a pair over some carriers. change may alter the configurations.
+// newPair creates a pair with the given transports. change may alter the
+// configurations.
 func newPair(t testing.TB, carriers []Carrier, change func(a, b *Config)) *pair {
 	t.Helper()
 	p := &pair{ka: newKey(t), kb: newKey(t)}
@@ -105,7 +106,7 @@ func (p *pair) lanes(t testing.TB, class Class) (a, b *Lane) {
 
 func openBoth(t testing.TB, pa, pb *Peer, class Class) (a, b *Lane) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var errA, errB error
@@ -127,12 +128,12 @@ func say(t testing.TB, from, to *Lane, text string) {
 }
 
 func trySay(from, to *Lane, text string) error {
-	from.SetWriteDeadline(time.Now().Add(patience))
+	from.SetWriteDeadline(time.Now().Add(testTimeout))
 	defer from.SetWriteDeadline(time.Time{})
 	if _, err := from.Write([]byte(text)); err != nil {
 		return err
 	}
-	to.SetReadDeadline(time.Now().Add(patience))
+	to.SetReadDeadline(time.Now().Add(testTimeout))
 	defer to.SetReadDeadline(time.Time{})
 	b := make([]byte, len(text))
 	if _, err := io.ReadFull(to, b); err != nil {
@@ -189,7 +190,7 @@ func converge(t testing.TB, pa, pb *Peer) {
 			}
 			select {
 			case <-received[class][1-end]:
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Fatalf("the %v lane from end %d carries nothing", class, end)
 			}
 		}
@@ -200,7 +201,7 @@ func converge(t testing.TB, pa, pb *Peer) {
 // an engine would.
 func talk(t testing.TB, pa, pb *Peer, class Class) (a, b *Lane) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	end := func(p *Peer, out **Lane, ready, other *atomic.Bool) {
 		for ctx.Err() == nil {
@@ -244,7 +245,7 @@ func talk(t testing.TB, pa, pb *Peer, class Class) (a, b *Lane) {
 func wantReset(t testing.TB, l *Lane) *ResetError {
 	t.Helper()
 	start := time.Now()
-	l.SetReadDeadline(start.Add(patience))
+	l.SetReadDeadline(start.Add(testTimeout))
 	var err error
 	for err == nil {
 		_, err = l.Read(make([]byte, 1<<16))
@@ -261,7 +262,7 @@ func wantReset(t testing.TB, l *Lane) *ResetError {
 
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("never: %s", what)
 		}
@@ -308,7 +309,7 @@ func relayedPair(t *testing.T) (*pair, *netem.Relay) {
 // dial completes a handshake without installing the connection.
 func dial(t *testing.T, p *Peer, carrier Carrier) connection {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	c, err := p.dialer.connect(ctx, carrier, p.dialer.best(), func() {})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 // A step is a letter for the instance and digits for the lane's number. With "!" the connection
 // is silent before that lane, and with "~" a long time passes.
-func TestContest(t *testing.T) {
+func TestKeyConflict(t *testing.T) {
 	const s = time.Second
 	for steps, want := range map[string]time.Duration{
 		"a1 a2 a5 a6 a7 a8":                 0,

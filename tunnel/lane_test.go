@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-func eachCarrier(t *testing.T, f func(t *testing.T, c []Carrier)) {
+func eachTransport(t *testing.T, f func(t *testing.T, c []Carrier)) {
 	for _, c := range []Carrier{QUIC, TLS, Plain} {
 		t.Run(c.String(), func(t *testing.T) { f(t, []Carrier{c}) })
 	}
 }
 
 func TestLaneTransfer(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		data := make([]byte, 1<<20)
 		rand.NewChaCha8([32]byte{1}).Read(data)
@@ -66,7 +66,7 @@ func TestLaneTransfer(t *testing.T) {
 }
 
 func TestLaneResetGivesNewEpoch(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassMessages)
 		bulkA, bulkB := p.lanes(t, ClassBulk)
@@ -103,7 +103,7 @@ func TestLaneResetGivesNewEpoch(t *testing.T) {
 }
 
 func TestLaneSupersedesTheOneBefore(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassBulk)
 		a2, b2 := p.lanes(t, ClassBulk)
@@ -114,7 +114,7 @@ func TestLaneSupersedesTheOneBefore(t *testing.T) {
 }
 
 func TestLaneBackpressure(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassBulk)
 		m, n := p.lanes(t, ClassMessages)
@@ -137,7 +137,7 @@ func TestLaneBackpressure(t *testing.T) {
 		}
 		t.Logf("%d bytes before Write blocked", sent)
 		say(t, m, n, "messages pass a lane that is full")
-		// The lane is whole: what was taken arrives, and more after it.
+		// The lane still works: the accepted bytes arrive, and so do later ones.
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			a.SetWriteDeadline(time.Time{})
@@ -160,7 +160,7 @@ func TestLaneBackpressure(t *testing.T) {
 }
 
 func TestLaneClose(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassMessages)
 		blocked := make(chan error, 1)
@@ -177,7 +177,7 @@ func TestLaneClose(t *testing.T) {
 			if !errors.Is(err, ErrClosed) {
 				t.Errorf("blocked read: %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Error("Close leaves Read blocked")
 		}
 		if _, err := a.Write([]byte("x")); !errors.Is(err, ErrClosed) {
@@ -188,7 +188,8 @@ func TestLaneClose(t *testing.T) {
 			t.Errorf("read %q, %v", got, err)
 		}
 		b.Close()
-		// What is unread at the closing end does not harm what it has written.
+		// Unread data at the closing end does not prevent delivery of what it has
+		// written.
 		a, b = p.lanes(t, ClassMessages)
 		b.Write([]byte("unread at the other end"))
 		time.Sleep(10 * time.Millisecond)
@@ -224,11 +225,12 @@ func TestResetUnblocksWithoutNetwork(t *testing.T) {
 			if !errors.Is(err, ErrReset) || !errors.Is(err, ReasonStalled) {
 				t.Error(err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("still blocked")
 		}
 	}
-	// The connection is given up within seconds, and made anew with the network.
+	// The outage is detected within seconds, and the peers recover when the
+	// network returns.
 	eventually(t, "disconnected", func() bool { return !a.Peer("b").Status().Connected })
 	r.Down.Store(false)
 	la, lb = talk(t, a.Peer("b"), b.Peer("a"), ClassMessages)
@@ -236,7 +238,7 @@ func TestResetUnblocksWithoutNetwork(t *testing.T) {
 }
 
 func TestCloseUnblocksAndLeaksNothing(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassMessages)
 		say(t, a, b, "x")
@@ -251,7 +253,7 @@ func TestCloseUnblocksAndLeaksNothing(t *testing.T) {
 		}()
 		go func() {
 			l, err := p.toB.Lane(context.Background(), ClassBulk)
-			if err == nil { // nobody takes it at the other end, but QUIC does not wait for that
+			if err == nil { // QUIC opens a lane without waiting for the other end to accept it.
 				_, err = l.Read(make([]byte, 1))
 			}
 			errs <- err
@@ -264,7 +266,7 @@ func TestCloseUnblocksAndLeaksNothing(t *testing.T) {
 				if !errors.Is(err, ErrClosed) {
 					t.Error(err)
 				}
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Fatal("still blocked")
 			}
 		}

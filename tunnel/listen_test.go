@@ -19,8 +19,9 @@ import (
 	"sheaf/tunnel/internal/admission"
 )
 
-// shake makes a handshake and returns how it, or else the connection, has ended.
-func shake(ctx context.Context, c Carrier, to string, conf *tls.Config) error {
+// tryHandshake connects and returns the error that ends the handshake or the
+// connection.
+func tryHandshake(ctx context.Context, c Carrier, to string, conf *tls.Config) error {
 	if c == QUIC {
 		conn, err := quic.DialAddr(ctx, to, conf, nil)
 		if err == nil {
@@ -37,9 +38,9 @@ func shake(ctx context.Context, c Carrier, to string, conf *tls.Config) error {
 	return err
 }
 
-// Handshakes that stop half way take all places of the peer's own address, again and
-// again. The peer's, which is half done, is not among those that give way.
-func TestTokenKeepsItsPlace(t *testing.T) {
+// Stalled handshakes repeatedly fill all slots for the peer's address. The
+// peer's own unfinished handshake has a token, so it is not evicted.
+func TestHandshakeWithTokenIsNotEvicted(t *testing.T) {
 	for _, c := range DefaultCarriers {
 		defaults := admission.DefaultLimits
 		admission.DefaultLimits.Unproven, admission.DefaultLimits.PerSource = 0, 2
@@ -54,14 +55,14 @@ func TestTokenKeepsItsPlace(t *testing.T) {
 				<-goOn
 				return nil
 			}
-			go func() { reached <- shake(t.Context(), c, p.cfgB.Listen, conf) }()
+			go func() { reached <- tryHandshake(t.Context(), c, p.cfgB.Listen, conf) }()
 			if err := <-reached; err != nil {
 				t.Error(err)
 			}
 		}
 		begin(p.toB.dialer.tlsConfig(new(keys)))
 		for range 20 {
-			begin(stranger(t, newKey(t), alpn))
+			begin(fakePeerTLS(t, newKey(t), alpn))
 		}
 		close(goOn)
 		eventually(t, "the end of all", func() bool { return table.Stats().HalfOpen == 0 })
@@ -71,7 +72,7 @@ func TestTokenKeepsItsPlace(t *testing.T) {
 	}
 }
 
-func TestBusyCarrierIsNotWaitedFor(t *testing.T) {
+func TestBusyTransportIsNotWaitedFor(t *testing.T) {
 	p := newPair(t, nil, func(a, _ *Config) { a.FallbackDelay = time.Hour })
 	for _, proven := range []bool{false, true} {
 		for p.b.handshakes[QUIC].Enter(p.b.newIncoming(QUIC, p.b.Addr(), proven).entry) == nil {
@@ -82,11 +83,11 @@ func TestBusyCarrierIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-func TestNothingTellsWhatThisIs(t *testing.T) {
+func TestListenerDoesNotIdentifyItself(t *testing.T) {
 	p := newPair(t, nil, nil)
 	for _, c := range DefaultCarriers {
 		for _, offered := range [][]string{nil, {"h3"}, {"h2", "http/1.1"}} {
-			err := shake(t.Context(), c, p.cfgB.Listen, &tls.Config{
+			err := tryHandshake(t.Context(), c, p.cfgB.Listen, &tls.Config{
 				NextProtos: offered, InsecureSkipVerify: true,
 				VerifyConnection: func(tls.ConnectionState) error { return errors.New("a certificate is shown") },
 			})

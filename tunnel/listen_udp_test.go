@@ -12,7 +12,7 @@ import (
 	"sheaf/tunnel/internal/socket"
 )
 
-// signalTo returns a socket that takes packets only from where it sends to.
+// signalTo returns a UDP socket that is connected to the tunnel.
 func signalTo(t *testing.T, host string, to *Tunnel) *net.UDPConn {
 	t.Helper()
 	conn, err := net.DialUDP("udp", nil, &net.UDPAddr{IP: net.ParseIP(host), Port: to.Addr().(*net.UDPAddr).Port})
@@ -20,7 +20,7 @@ func signalTo(t *testing.T, host string, to *Tunnel) *net.UDPConn {
 		t.Skipf("this host has no %s: %v", host, err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testTimeout))
 	return conn
 }
 
@@ -32,7 +32,8 @@ func wantSignal(t *testing.T, conn net.Conn, want ...byte) {
 	}
 }
 
-// Signals are answered from the address that they went to, and nothing else is.
+// Signals are answered from the address that they were sent to. Other packets
+// get no answer.
 func TestSignals(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, func(_, b *Config) { b.Listen = ":0" })
 	lane, _ := p.lanes(t, ClassMessages)

@@ -32,7 +32,7 @@ func TestPacer(t *testing.T) {
 
 // A peer that does not pace itself is paced by the end that listens.
 func TestListenerPacesEpochs(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		t.Parallel()
 		p := newPair(t, c, nil)
 		p.lanes(t, ClassMessages)
@@ -77,8 +77,8 @@ func TestListenerPacesConnections(t *testing.T) {
 	})
 }
 
-// What the ends do not agree on is tried again ever later, and at once where
-// something may have changed.
+// Declined lanes are retried with exponential backoff, which ends when the peer
+// may have changed.
 func TestPacerDeclines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pacer
@@ -102,7 +102,7 @@ func TestPacerDeclines(t *testing.T) {
 		}
 		p.decline()
 		wait()
-		if got := wait(); got > declineMin { // the one before was taken
+		if got := wait(); got > declineMin { // The previous lane was accepted.
 			t.Errorf("after agreement: %v", got)
 		}
 		p.decline()

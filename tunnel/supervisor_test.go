@@ -41,7 +41,7 @@ func TestNetworkChangeIsAnswered(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs Linux's TCP statistics")
 	}
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		t.Parallel()
 		host := new(movingHost)
 		p := newPair(t, c, func(a, b *Config) { a.Network, a.KeepAlive, b.KeepAlive = host, time.Hour, time.Hour })

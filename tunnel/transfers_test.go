@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Both lanes carry a transfer at once, and each ends behind its last byte.
+// Both lanes carry a transfer at once, and each ends after its last byte.
 func TestTransfers(t *testing.T) {
 	data := make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)

@@ -60,7 +60,7 @@ func TestIPv6(t *testing.T) {
 		t.Skipf("needs IPv6 on loopback: %v", err)
 	}
 	ln.Close()
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		v4a, _ := newPair(t, c, nil).lanes(t, ClassMessages)
 		p := newPair(t, c, func(_, b *Config) { b.Listen = "[::1]:0" })
 		a, b := p.lanes(t, ClassMessages)

@@ -8,23 +8,24 @@ import (
 	"time"
 )
 
-// pour sends n bytes over a lane.
-func pour(t testing.TB, from, to *Lane, n int) {
+// sendBytes sends n bytes over a lane.
+func sendBytes(t testing.TB, from, to *Lane, n int) {
 	t.Helper()
 	go from.Write(make([]byte, n))
-	to.SetReadDeadline(time.Now().Add(patience))
+	to.SetReadDeadline(time.Now().Add(testTimeout))
 	if _, err := io.CopyN(io.Discard, to, int64(n)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// What one end has sent the other has received, though the one writes many packets at a time.
+// Both ends count the same bytes, although the sender writes packets in
+// batches.
 func TestUsageOfBothEnds(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		const n = 50_000
 		p := newPair(t, c, func(a, _ *Config) { a.BackoffMax = time.Minute })
 		a, b := p.lanes(t, ClassBulk)
-		pour(t, a, b, n)
+		sendBytes(t, a, b, n)
 		if c[0] == QUIC {
 			eventually(t, "as much received as sent", func() bool {
 				_, received := p.b.Total()
@@ -50,7 +51,8 @@ func TestUsageOfBothEnds(t *testing.T) {
 	})
 }
 
-// A peer's bytes are its own at its next address too; a stranger's are nobody's.
+// A peer's usage follows it to a new address. An unauthenticated client's bytes
+// count for no peer.
 func TestUsageFollowsPeer(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
@@ -60,13 +62,13 @@ func TestUsageFollowsPeer(t *testing.T) {
 	}
 	a, b := p.lanes(t, ClassBulk)
 	rebind(t, r, p.b.Addr())
-	pour(t, a, b, 50_000)
-	stranger, err := net.Dial("udp", p.b.Addr().String())
+	sendBytes(t, a, b, 50_000)
+	fakePeerTLS, err := net.Dial("udp", p.b.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer stranger.Close()
-	stranger.Write(make([]byte, 72))
+	defer fakePeerTLS.Close()
+	fakePeerTLS.Write(make([]byte, 72))
 	eventually(t, "the peer's bytes, and the stranger's beside them", func() bool {
 		_, all := p.b.Total()
 		own := p.toA.Usage()[Received].Bytes
@@ -74,8 +76,8 @@ func TestUsageFollowsPeer(t *testing.T) {
 	})
 }
 
-func TestUsageOfFailedCalls(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+func TestUsageOfFailedDials(t *testing.T) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		p.b.Close()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -92,7 +94,7 @@ func TestUsageOfCopies(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, func(a, _ *Config) { a.Repeat = time.Millisecond })
 	a, b := p.lanes(t, ClassBulk)
 	for range 20 {
-		pour(t, a, b, 400)
+		sendBytes(t, a, b, 400)
 	}
 	eventually(t, "copies at both ends", func() bool {
 		return min(p.toB.Usage()[Sent].Kinds[Retransmissions], p.toA.Usage()[Received].Kinds[Retransmissions]) > 15*400

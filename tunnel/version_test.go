@@ -18,25 +18,25 @@ import (
 	"sheaf/tunnel/internal/identity"
 )
 
-// other is what a gateway of another version has in place of laneVersion.
+// other is an incompatible lane version.
 const other = laneVersion + 1
 
 const alpn = identity.ALPN
 
-// A logged collects what a tunnel logs from INFO on.
-type logged struct {
+// A logRecorder collects a tunnel's log lines of level INFO and above.
+type logRecorder struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (l *logged) Write(p []byte) (int, error) {
+func (l *logRecorder) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-// lines returns those that have all of the words.
-func (l *logged) lines(words ...string) (found []string) {
+// lines returns the lines that contain all of the words.
+func (l *logRecorder) lines(words ...string) (found []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 next:
@@ -51,8 +51,9 @@ next:
 	return found
 }
 
-// wantOnce expects one line at WARN, and that it has some words.
-func (l *logged) wantOnce(t *testing.T, words ...string) {
+// wantOnce checks that there is exactly one warning, and that it contains the
+// words.
+func (l *logRecorder) wantOnce(t *testing.T, words ...string) {
 	t.Helper()
 	warnings := l.lines("level=WARN")
 	if len(warnings) != 1 || len(l.lines(append(words, "level=WARN")...)) != 1 {
@@ -63,9 +64,9 @@ func (l *logged) wantOnce(t *testing.T, words ...string) {
 	}
 }
 
-// A stranger is the other end's key and TLS configuration, in which a test may
-// change what the two ends agree on.
-func stranger(t *testing.T, key Key, alpn string) *tls.Config {
+// fakePeerTLS returns a TLS configuration with the given key and application
+// protocol.
+func fakePeerTLS(t *testing.T, key Key, alpn string) *tls.Config {
 	t.Helper()
 	id, err := identity.New(key)
 	if err != nil {
@@ -76,10 +77,10 @@ func stranger(t *testing.T, key Key, alpn string) *tls.Config {
 	return conf
 }
 
-// listenStrangely is a gateway that listens and is of another version: the byte
-// with which it welcomes a caller. It tells
-// how connections over QUIC end.
-func listenStrangely(t *testing.T, c Carrier, conf *tls.Config, version byte, ends chan<- error) string {
+// listenWithVersion starts a listener that announces the given lane version,
+// and returns its address. It sends the error that ends each QUIC connection to
+// ends.
+func listenWithVersion(t *testing.T, c Carrier, conf *tls.Config, version byte, ends chan<- error) string {
 	t.Helper()
 	if c == QUIC {
 		ln, err := quic.ListenAddr("127.0.0.1:0", conf, &quic.Config{MaxIncomingStreams: 4})
@@ -126,9 +127,9 @@ func listenStrangely(t *testing.T, c Carrier, conf *tls.Config, version byte, en
 	return ln.Addr().String()
 }
 
-// A gateway that calls one of another version says so, once however often it
-// calls, and its status says so too.
-func TestCallsAnotherVersion(t *testing.T) {
+// An initiator logs a version mismatch once, however often it retries, and
+// shows it in its status.
+func TestInitiatorReportsVersionMismatch(t *testing.T) {
 	for name, tt := range map[string]struct {
 		alpn    string
 		version byte
@@ -140,12 +141,12 @@ func TestCallsAnotherVersion(t *testing.T) {
 	} {
 		for _, c := range []Carrier{QUIC, TLS} {
 			t.Run(name+" over "+c.String(), func(t *testing.T) {
-				key, ends, log := newKey(t), make(chan error, 100), &logged{}
+				key, ends, log := newKey(t), make(chan error, 100), &logRecorder{}
 				a := newTunnel(t, Config{
 					Key: newKey(t), Carriers: []Carrier{c}, Logger: slog.New(slog.NewTextHandler(log, nil)),
-					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{key.Fingerprint()}, Endpoint: listenStrangely(t, c, stranger(t, key, tt.alpn), tt.version, ends)}},
+					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{key.Fingerprint()}, Endpoint: listenWithVersion(t, c, fakePeerTLS(t, key, tt.alpn), tt.version, ends)}},
 				})
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 				defer cancel()
 				go func() {
 					for a.Peer("b").Status().Attempts < 3 && ctx.Err() == nil {
@@ -172,11 +173,11 @@ func TestCallsAnotherVersion(t *testing.T) {
 	}
 }
 
-// callStrangely calls a gateway as one of another version would, and returns why
-// it gave up.
-func callStrangely(t *testing.T, c Carrier, conf *tls.Config, version byte, to string) error {
+// dialWithVersion connects with the given lane version, and returns the
+// resulting error.
+func dialWithVersion(t *testing.T, c Carrier, conf *tls.Config, version byte, to string) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if c == QUIC {
 		conn, err := quic.DialAddr(ctx, to, conf, &quic.Config{MaxIncomingUniStreams: 1})
@@ -218,8 +219,8 @@ func callStrangely(t *testing.T, c Carrier, conf *tls.Config, version byte, to s
 	return Reason(answer[1])
 }
 
-// So does one that is called.
-func TestCalledByAnotherVersion(t *testing.T) {
+// A listener also logs a version mismatch once.
+func TestListenerReportsVersionMismatch(t *testing.T) {
 	for name, tt := range map[string]struct {
 		alpn string
 		say  string
@@ -230,13 +231,13 @@ func TestCalledByAnotherVersion(t *testing.T) {
 	} {
 		for _, c := range []Carrier{QUIC, TLS} {
 			t.Run(name+" over "+c.String(), func(t *testing.T) {
-				key, log := newKey(t), &logged{}
+				key, log := newKey(t), &logRecorder{}
 				b := newTunnel(t, Config{
 					Key: newKey(t), Carriers: []Carrier{c}, Listen: "127.0.0.1:0", Logger: slog.New(slog.NewTextHandler(log, nil)),
 					Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{key.Fingerprint()}}},
 				})
 				for calls := range uint64(3) {
-					err := callStrangely(t, c, stranger(t, key, tt.alpn), other, b.Addr().String())
+					err := dialWithVersion(t, c, fakePeerTLS(t, key, tt.alpn), other, b.Addr().String())
 					if name == "lane" && err != ReasonVersion || name == "ALPN" && !strings.Contains(dialError(err, Fingerprint{}).Error(), "does not speak") {
 						t.Errorf("the caller sees %v", err)
 					}
@@ -255,10 +256,10 @@ func TestCalledByAnotherVersion(t *testing.T) {
 	}
 }
 
-// A lane that is declined lets the other end read what was written, and why, where
-// the carrier can tell; and the next one waits.
+// After a lane is declined, the other end reads the remaining data and, over
+// QUIC, the reason. The next lane is delayed.
 func TestDecline(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		for _, why := range []error{ReasonVersion, nil} {
 			a, b := p.lanes(t, ClassMessages)
@@ -272,7 +273,7 @@ func TestDecline(t *testing.T) {
 				t.Fatalf("%q, %v", got, err)
 			}
 			b.Decline(why)
-			a.SetReadDeadline(time.Now().Add(patience))
+			a.SetReadDeadline(time.Now().Add(testTimeout))
 			rest, err := io.ReadAll(a)
 			if told := why != nil && c[0] == QUIC; string(rest) != "I speak 2" || told != errors.Is(err, ReasonVersion) || !told && err != nil {
 				t.Fatalf("%q, %v", rest, err)

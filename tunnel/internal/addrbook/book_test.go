@@ -29,7 +29,8 @@ func rewrite(path string, log *slog.Logger) {
 	b.Run(ctx, func(peer string) bool { return peer != "removed" })
 }
 
-// Version 1 opens whole. Anything else causes a warning and is not overwritten.
+// A version 1 file is preserved exactly. Anything else causes a warning and is
+// not overwritten.
 func TestExistingFiles(t *testing.T) {
 	for content, warnings := range map[string]int{version1: 0, `{"version":2}`: 1, "key = 1": 1} {
 		var log logtest.Buffer

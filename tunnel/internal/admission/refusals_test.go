@@ -12,7 +12,7 @@ import (
 	"sheaf/tunnel/internal/identity"
 )
 
-func TestRefusedIsQuiet(t *testing.T) {
+func TestRefusalLogIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		r := Refusals{Log: slog.New(slog.NewTextHandler(&out, nil))}
@@ -29,14 +29,14 @@ func TestRefusedIsQuiet(t *testing.T) {
 			}
 			out.Reset()
 		}
-		note(1, identity.ErrUnknownPeer, 1000) // 25 s: at 0 and 10
+		note(1, identity.ErrUnknownPeer, 1000) // Lines are logged at 0 s and 10 s.
 		if !strings.Contains(out.String(), "more_since_last=399") {
 			t.Error(out.String())
 		}
 		lines(2)
-		note(2, identity.ErrUnknownPeer, 2000) // 75 s: at 30 and 70
+		note(2, identity.ErrUnknownPeer, 2000) // Lines are logged at 30 s and 70 s.
 		lines(2)
-		note(2, identity.ErrProtocol, 400) // something else: at 80
+		note(2, identity.ErrProtocol, 400) // The new cause is logged at 80 s.
 		lines(1)
 		if r.Count() != 3400 {
 			t.Errorf("%d counted", r.Count())

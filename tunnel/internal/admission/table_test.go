@@ -14,7 +14,7 @@ import (
 	"sheaf/tunnel/internal/identity"
 )
 
-// entryFrom returns a call from the nth network that can be ended.
+// entryFrom returns an evictable handshake from the nth network.
 func entryFrom(s pool, n int) *Entry {
 	return &Entry{pool: s, source: source{network: networkOf(netip.AddrFrom4([4]byte{10, 0, byte(n >> 8), byte(n)}))}, end: func() {}}
 }
@@ -46,35 +46,36 @@ func TestEviction(t *testing.T) {
 	}
 }
 
-// Whatever happens in whatever order, the limits hold and each call is counted once.
+// For any sequence of operations, the limits hold and each handshake is counted
+// once.
 func TestHalfOpenBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := newTable(Limits{Slots: rapid.IntRange(2, 8).Draw(t, "places"), PerSource: 2})
 		peers, entered := []string{"", "a", "b"}, 0
-		var calls []*Entry
+		var entries []*Entry
 		for range 200 {
-			if step := rapid.IntRange(0, 5).Draw(t, "step"); step < 3 || calls == nil {
+			if step := rapid.IntRange(0, 5).Draw(t, "step"); step < 3 || entries == nil {
 				c := entryFrom(unknownNetwork+pool(step%2), rapid.IntRange(0, 9).Draw(t, "source"))
 				c.end = nil
 				entered++
 				if h.Enter(c) == nil {
-					calls = append(calls, c)
+					entries = append(entries, c)
 				}
-			} else if c := calls[rapid.IntRange(0, len(calls)-1).Draw(t, "call")]; step == 3 {
+			} else if c := entries[rapid.IntRange(0, len(entries)-1).Draw(t, "call")]; step == 3 {
 				h.Leave(c, nil)
 			} else if c.end == nil {
 				h.Hello(c, peers[rapid.IntRange(0, 2).Draw(t, "token")])
 				h.OnEvict(c, func() {})
 			}
-			for _, calls := range h.pools {
+			for _, entries := range h.pools {
 				placed, by := 0, map[source]int{}
-				for _, c := range calls {
+				for _, c := range entries {
 					if !c.evicted {
 						placed++
 						by[c.source]++
 					}
-					if placed > h.limits.Slots || by[c.source] > 2 || len(calls) > overcommit*h.limits.Slots && c.pool < withToken || c.evicted && c.end != nil {
-						t.Fatalf("%d of %d have places: %v", placed, len(calls), by)
+					if placed > h.limits.Slots || by[c.source] > 2 || len(entries) > overcommit*h.limits.Slots && c.pool < withToken || c.evicted && c.end != nil {
+						t.Fatalf("%d of %d have places: %v", placed, len(entries), by)
 					}
 				}
 			}
@@ -85,7 +86,7 @@ func TestHalfOpenBounds(t *testing.T) {
 	})
 }
 
-func TestHalfOpenOverhang(t *testing.T) {
+func TestHalfOpenOvercommit(t *testing.T) {
 	for step, most := range []int{sourceOvercommit * DefaultLimits.PerSource, overcommit * DefaultLimits.Slots} {
 		h := newTable(DefaultLimits)
 		for i := range most + 1 {
@@ -119,7 +120,8 @@ func TestDeadlinesShrink(t *testing.T) {
 	}
 }
 
-// Packets with a forged source address take nothing from the address's owner.
+// Packets with a forged source address do not use up the slots of the address's
+// owner.
 func TestAddressesCountAfterRetry(t *testing.T) {
 	var networks Networks
 	h, from := newTable(DefaultLimits), netip.MustParseAddr("192.0.2.1")

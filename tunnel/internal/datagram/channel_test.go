@@ -30,9 +30,9 @@ func (c *Channel) accepts(packet []byte) bool {
 }
 
 // An attacker on the link can neither modify, replay nor redirect a datagram.
-func TestDatagramsAreTakenOnce(t *testing.T) {
+func TestDatagramsAreAcceptedOnce(t *testing.T) {
 	a, b, old, other := channel("x", 4, true), channel("x", 4, false), channel("x", 0, true), channel("y", 4, true)
-	const first = 1<<phaseBits - 2 // so that the window lies in two phases
+	const first = 1<<phaseBits - 2 // The window spans two key phases.
 	ofOld := sealed(t, old, first)
 	b.Expect(first)
 	good := sealed(t, a, first)
@@ -83,7 +83,7 @@ func TestDatagramVectors(t *testing.T) {
 	} {
 		c := channel("", 4, true)
 		c.sealing.session.Suite = suite
-		c.Seal(Datagram{Number: 1}) // of a phase whose place the next one takes
+		c.Seal(Datagram{Number: 1}) // This caches a key that the next datagram must replace.
 		got, err := c.Seal(Datagram{0x20102, 1, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})
 		if err != nil || hex.EncodeToString(got) != want {
 			t.Errorf("%s: %x, %v", tls.CipherSuiteName(suite), got, err)

@@ -14,8 +14,9 @@ type bottleneck struct {
 	rtt, jitter time.Duration
 }
 
-// saturate sends as much as the window allows over each link in turn. It returns the
-// utilisation and the mean queueing delay during the second half of the time on the last.
+// saturate sends as much as the window allows over each link in sequence. It
+// returns the utilisation and the mean queueing delay during the second half of
+// the time on the last link.
 func saturate(links ...bottleneck) (utilisation float64, queued time.Duration) {
 	var e Estimator
 	var acks []time.Time

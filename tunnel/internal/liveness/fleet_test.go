@@ -91,7 +91,7 @@ func TestWorkingLaneDoesNotCancelThePauseOfTheOther(t *testing.T) {
 }
 
 // Another server may have the UDP port of a hub that is reached over TCP.
-func TestBusyStrangerDoesNotDelayTheTransportThatWorked(t *testing.T) {
+func TestOtherBusyServerDoesNotDelayTheTransportThatWorked(t *testing.T) {
 	s := connectedScript(t, tcp, 50*ms)
 	s.Disconnected(s.clock, Gone)
 	s.seen.Wanted = true

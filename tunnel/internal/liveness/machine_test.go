@@ -291,7 +291,7 @@ func TestBlackHoleEndsTheConnection(t *testing.T) {
 	s.run(sec).want(LeavePath, udp, 1, 1)
 }
 
-func TestBrokenRhythmCausesOnePing(t *testing.T) {
+func TestOverdueDataCausesOnePing(t *testing.T) {
 	for arrivals, want := range map[int]int{cadenceGaps: 0, cadenceGaps + 1: 1} {
 		s := connectedScript(t, udp, ms)
 		for range arrivals {

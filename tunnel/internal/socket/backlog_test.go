@@ -17,9 +17,9 @@ func (c *floodedConn) Backlog() <-chan struct{} {
 	return c.progress.backlog(func() bool { return true })
 }
 
-func TestCatchUpWaitsForOneTurnOfTheReader(t *testing.T) {
+func TestCatchUpWaitsForOnePassOfTheReader(t *testing.T) {
 	const never = time.Hour
-	for name, c := range map[string]struct{ lag, nextTurn, cancel, want time.Duration }{
+	for name, c := range map[string]struct{ lag, nextPass, cancel, want time.Duration }{
 		"up to date":     {maxReaderLag, never, never, 0},
 		"behind":         {maxReaderLag + 1, time.Second, never, time.Second},
 		"at the bound":   {time.Minute, maxCatchUp - 1, never, maxCatchUp - 1},
@@ -30,7 +30,7 @@ func TestCatchUpWaitsForOneTurnOfTheReader(t *testing.T) {
 			conn := new(floodedConn)
 			conn.progress.endPass()
 			time.Sleep(c.lag)
-			defer time.AfterFunc(c.nextTurn, conn.progress.endPass).Stop()
+			defer time.AfterFunc(c.nextPass, conn.progress.endPass).Stop()
 			ctx, cancel := context.WithTimeout(t.Context(), c.cancel)
 			defer cancel()
 			began := time.Now()

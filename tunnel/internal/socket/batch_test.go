@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A batch arrives as separate datagrams and counts as such, whoever cuts it.
+// A batch arrives and is counted as separate datagrams, with or without
+// segmentation offload.
 func TestSendBatch(t *testing.T) {
 	for _, offload := range []bool{true, false} {
 		in, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})

@@ -38,7 +38,8 @@ func newMessages(n int) []ipv4.Message {
 	return ms
 }
 
-// exchange has two clients take turns in sending to a server, which answers each packet.
+// exchange makes two clients send alternately to a server, which answers each
+// packet.
 func exchange(t *testing.T, server UDPConn, clientNetwork, host string) {
 	to := net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(host), AddrPort(server.LocalAddr()).Port()))
 	address := net.JoinHostPort(host, "0")
@@ -102,8 +103,8 @@ func TestHostUDPZone(t *testing.T) {
 	exchange(t, listenHost(t, "udp6", ":0"), "udp6", "fe80::1%lo")
 }
 
-// Packets that were written together come apart again, however few are read at a time.
-func TestHostUDPSplitsJoinedPackets(t *testing.T) {
+// Coalesced packets are split again, even if only a few are read at a time.
+func TestHostUDPSplitsCoalescedPackets(t *testing.T) {
 	c := listenHost(t, "udp4", "127.0.0.1:0")
 	self := c.LocalAddr().(*net.UDPAddr)
 	segments := make([]byte, unix.CmsgSpace(2))
@@ -157,7 +158,7 @@ func TestHostUDPYieldsDuringBacklog(t *testing.T) {
 }
 
 // A hub's reader must keep its thread while no single connection's queue is at risk.
-func TestHostUDPCountsTurnsBySender(t *testing.T) {
+func TestHostUDPCountsPacketsBySender(t *testing.T) {
 	var r udpReader
 	for port := range 10 * yieldAfter {
 		r.countPacket(&net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: port})

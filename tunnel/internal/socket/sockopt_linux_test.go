@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel tells what the devices on the way take, and where there is no way.
+// pathMTU returns the interface's MTU, or 0 without a route.
 func TestPathMTU(t *testing.T) {
-	runtime.LockOSThread() // and never unlocked: the thread ends with the test
+	runtime.LockOSThread() // The thread stays locked, so it ends with the test.
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Skipf("needs root for a network namespace: %v", err)
 	}

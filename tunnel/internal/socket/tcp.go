@@ -40,14 +40,14 @@ type TCP struct {
 }
 
 // AcceptedTCP starts counting a connection from a listener.
-func (l *Meter) AcceptedTCP(conn TCPConn) *TCP {
-	c := &TCP{TCPConn: conn, meter: l, account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
+func (m *Meter) AcceptedTCP(conn TCPConn) *TCP {
+	c := &TCP{TCPConn: conn, meter: m, account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
 	c.counted.Received = 1
 	syn := Volume{Packets: 1, Bytes: c.ip + tcpSYN}.as(Handshakes)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.charge(&c.account.usage, Sent, syn)
-	l.charge(&c.account.usage, Received, syn)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.charge(&c.account.usage, Sent, syn)
+	m.charge(&c.account.usage, Received, syn)
 	return c
 }
 
@@ -61,19 +61,19 @@ type failedDial struct {
 func (e *failedDial) Unwrap() error { return e.error }
 
 // DialTCP connects to an address and charges an account, also if the attempt fails.
-func (l *Meter) DialTCP(ctx context.Context, n Network, to netip.AddrPort, a *Account) (*TCP, error) {
+func (m *Meter) DialTCP(ctx context.Context, n Network, to netip.AddrPort, a *Account) (*TCP, error) {
 	conn, err := n.DialTCP(ctx, to.String(), MaxSegment)
 	if failed, ok := errors.AsType[*failedDial](err); ok {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+		m.mu.Lock()
+		defer m.mu.Unlock()
 		for d, v := range failed.usage {
-			l.charge(&a.usage, Direction(d), v.as(Handshakes))
+			m.charge(&a.usage, Direction(d), v.as(Handshakes))
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	c := l.AcceptedTCP(conn)
+	c := m.AcceptedTCP(conn)
 	c.counted.Sent = 1 // Unlike a listener's, this SYN is in the connection's counters.
 	c.ChargeTo(a)
 	return c, nil
@@ -137,18 +137,18 @@ func (c *TCP) Reset() {
 
 // Close counts the remaining bytes and the closing segment.
 func (c *TCP) Close() error {
-	l := c.meter
-	l.mu.Lock()
+	m := c.meter
+	m.mu.Lock()
 	if !c.closed {
 		c.updateUsage()
 		if !c.counted.Closed {
-			l.charge(&c.account.usage, Sent, Volume{Packets: 1, Bytes: c.header()}.as(Handshakes))
+			m.charge(&c.account.usage, Sent, Volume{Packets: 1, Bytes: c.header()}.as(Handshakes))
 		}
 		c.closed = true
-		delete(l.tcp, c)
+		delete(m.tcp, c)
 		c.account.tcp = slices.DeleteFunc(c.account.tcp, func(o *TCP) bool { return o == c })
 	}
-	l.mu.Unlock()
+	m.mu.Unlock()
 	return c.TCPConn.Close()
 }
 

@@ -210,13 +210,13 @@ func (u *UDP) Exchange(ctx context.Context, to netip.AddrPort, signal, reply []b
 }
 
 func (u *UDP) charge(d Direction, remote netip.AddrPort, v Volume) {
-	l := u.cfg.Meter
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	m := u.cfg.Meter
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if a := u.cfg.Account; a != nil {
-		l.charge(&a.usage, d, v)
+		m.charge(&a.usage, d, v)
 	} else {
-		l.charge(l.usageOf(remote), d, v)
+		m.charge(m.usageOf(remote), d, v)
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Errors of the way pass; those that path MTU discovery has to hear of do not.
+// Routing failures count as route errors. EMSGSIZE does not, because path MTU
+// discovery needs it.
 func TestRouteErrors(t *testing.T) {
 	for err, want := range map[error]bool{
 		unix.ENETUNREACH: true, unix.EHOSTUNREACH: true, unix.EADDRNOTAVAIL: true,
@@ -24,10 +25,10 @@ func TestRouteErrors(t *testing.T) {
 	}
 }
 
-// A packet that the host has no way for is an error while a call is made, and
-// afterwards one that is lost.
+// A missing route is an error during the handshake, and counts as packet loss
+// afterwards.
 func TestSocketWithoutRoute(t *testing.T) {
-	runtime.LockOSThread() // and never unlocked: the thread ends with the test
+	runtime.LockOSThread() // The thread stays locked, so it ends with the test.
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Skipf("needs root for a network namespace: %v", err)
 	}
@@ -60,7 +61,7 @@ func TestECNMarksAreRemoved(t *testing.T) {
 		h.SetLen(unix.CmsgLen(4))
 		_, err := binary.Encode(mark, binary.NativeEndian, h)
 		must(t, err)
-		out := writtenTo{packets: make(chan string, 1)}
+		out := recordingConn{packets: make(chan string, 1)}
 		NewUDP(out, UDPConfig{Meter: NewMeter()}).WriteMsgUDP(nil, slices.Concat(source, mark), nil)
 		if got := <-out.packets; got != string(source) {
 			t.Errorf("control messages %x, want %x", got, source)

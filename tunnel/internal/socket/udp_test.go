@@ -14,13 +14,13 @@ import (
 	"sheaf/tunnel/internal/identity"
 )
 
-// writtenTo is a socket that hands on what is written.
-type writtenTo struct {
+// A recordingConn sends each written packet to a channel.
+type recordingConn struct {
 	UDPConn
 	packets chan string
 }
 
-func (w writtenTo) WriteMsgUDP(b, oob []byte, _ *net.UDPAddr) (int, int, error) {
+func (w recordingConn) WriteMsgUDP(b, oob []byte, _ *net.UDPAddr) (int, int, error) {
 	w.packets <- string(b) + string(oob)
 	return len(b), len(oob), nil
 }
@@ -40,9 +40,9 @@ func TestRepeat(t *testing.T) {
 		"too many":    {time.Second, 0x40, 50, maxRepeats + 1, maxRepeats},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			out := writtenTo{packets: make(chan string, 2*c.count)}
+			out := recordingConn{packets: make(chan string, 2*c.count)}
 			conn := NewUDP(out, UDPConfig{Meter: NewMeter(), Repeat: c.after})
-			for range 2 { // the room comes back
+			for range 2 { // The second round shows that sent copies free their slots.
 				b, oob := append([]byte{c.first}, make([]byte, c.size-1)...), []byte("control")
 				want := string(b) + string(oob)
 				for range c.count {
@@ -122,7 +122,7 @@ func must(t *testing.T, err error) {
 }
 
 func TestDivert(t *testing.T) {
-	out := writtenTo{packets: make(chan string, 8)}
+	out := recordingConn{packets: make(chan string, 8)}
 	u, h := NewUDP(out, UDPConfig{Meter: NewMeter()}), new(Holder)
 	if _, ok := u.Held(h); ok {
 		t.Error("an empty holder has a packet")

@@ -102,22 +102,22 @@ func NewMeter() *Meter {
 }
 
 // Total returns all IP bytes, including those of removed peers and unauthenticated clients.
-func (l *Meter) Total() (sent, received uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, c := range slices.Collect(maps.Keys(l.tcp)) {
+func (m *Meter) Total() (sent, received uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range slices.Collect(maps.Keys(m.tcp)) {
 		c.updateUsage()
 		// Every packet needs the lock, and must not wait for a system call per peer.
-		l.mu.Unlock()
-		l.mu.Lock()
+		m.mu.Unlock()
+		m.mu.Lock()
 	}
-	return l.total[Sent], l.total[Received]
+	return m.total[Sent], m.total[Received]
 }
 
 // Usage returns an account's counts.
-func (l *Meter) Usage(a *Account) Usage {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (m *Meter) Usage(a *Account) Usage {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, c := range a.tcp {
 		c.updateUsage()
 	}
@@ -126,37 +126,37 @@ func (l *Meter) Usage(a *Account) Usage {
 
 // Claim moves the bytes that the listening socket exchanged with an unknown address to an
 // account.
-func (l *Meter) Claim(a *Account, remote netip.AddrPort) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.claim(&a.usage, remote)
+func (m *Meter) Claim(a *Account, remote netip.AddrPort) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.claim(&a.usage, remote)
 }
 
-func (l *Meter) claim(u *Usage, remote netip.AddrPort) {
-	if before := l.unknown[remote]; before != nil {
+func (m *Meter) claim(u *Usage, remote netip.AddrPort) {
+	if before := m.unknown[remote]; before != nil {
 		u.Add(before)
-		delete(l.unknown, remote)
+		delete(m.unknown, remote)
 	}
 }
 
 // charge adds v to the total and to u. The caller holds mu.
-func (l *Meter) charge(u *Usage, d Direction, v Volume) {
-	l.total[d] += v.Bytes
+func (m *Meter) charge(u *Usage, d Direction, v Volume) {
+	m.total[d] += v.Bytes
 	u[d].add(v)
 }
 
 // usageOf returns the counts for an address on the listening socket. The caller holds mu.
-func (l *Meter) usageOf(remote netip.AddrPort) *Usage {
-	if c := l.inbound[remote]; c != nil {
+func (m *Meter) usageOf(remote netip.AddrPort) *Usage {
+	if c := m.inbound[remote]; c != nil {
 		return c.usage
 	}
-	u := l.unknown[remote]
+	u := m.unknown[remote]
 	if u == nil {
-		if len(l.unknown) == maxUnknown {
-			clear(l.unknown)
+		if len(m.unknown) == maxUnknown {
+			clear(m.unknown)
 		}
 		u = new(Usage)
-		l.unknown[remote] = u
+		m.unknown[remote] = u
 	}
 	return u
 }

@@ -240,7 +240,7 @@ func (e *end) RecordDelivery(now time.Time, d estimate.Delivery) {
 	notify(e.acked)
 }
 
-// close ends the stream behind what was written.
+// close ends the stream after the data already written.
 func (e *end) close() { e.Close(func() { e.carry(0, func() { e.peer.finished = true }) }) }
 
 // writeFrames writes b as a lane does, in frames of 25 ms while the window has room.

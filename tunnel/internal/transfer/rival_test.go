@@ -69,8 +69,8 @@ type rival struct {
 	window, threshold float64 // They count packets.
 	peak, reno        float64
 	reduced           time.Time
-	inFlight          []time.Time // flying holds when each packet was sent.
-	sent              int         // sent counts the packets, and the last of them are flying.
+	inFlight          []time.Time // inFlight holds the send time of each unacknowledged packet.
+	sent              int         // sent counts all packets, including those in flight.
 	timer             *time.Timer
 	timeout           time.Duration
 	delivered         int // delivered counts bytes.

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// reload gives a tunnel a key and one peer, which may have any of some keys.
+// reload configures a tunnel with its own key and one peer that may use any of
+// the given keys.
 func reload(t *testing.T, tun *Tunnel, own Key, name, endpoint string, of ...Key) {
 	t.Helper()
 	cfg := PeerConfig{Name: name, Endpoint: endpoint}
@@ -29,7 +30,7 @@ func wantEnded(t *testing.T, l *Lane, why error) {
 	}
 }
 
-// wantFailure lets a peer be called until that has failed in a certain way.
+// wantFailure dials a peer until an attempt fails with the given error.
 func wantFailure(t *testing.T, p *Peer, why error) (err error) {
 	t.Helper()
 	eventually(t, why.Error(), func() bool {
@@ -44,7 +45,7 @@ func wantFailure(t *testing.T, p *Peer, why error) (err error) {
 // The peer lists both keys, the owner switches, the peer drops the old one: only the
 // switch costs an epoch.
 func TestKeyRotation(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		ka, kb, at := newKey(t), newKey(t), p.cfgB.Listen
 		a, b := p.lanes(t, ClassMessages)
@@ -110,7 +111,7 @@ func TestListenerPresentsTheKeyThatIsExpected(t *testing.T) {
 }
 
 func TestWithdrawnKeyEndsAtOnce(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		a, b := p.lanes(t, ClassMessages)
 		reload(t, p.b, p.kb, "a", "", newKey(t))
@@ -130,12 +131,12 @@ func TestWithdrawnKeyEndsAtOnce(t *testing.T) {
 	})
 }
 
-// A call that has proved a key and has no lane yet is worth nothing after the key's
-// withdrawal, at either end.
-func TestWithdrawnKeyEndsCalls(t *testing.T) {
+// A connection that is authenticated but has no lane yet is rejected when
+// either end withdraws the key.
+func TestWithdrawnKeyEndsPendingConnections(t *testing.T) {
 	for _, carrier := range DefaultCarriers {
 		p := newPair(t, nil, nil)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		c, d := dial(t, p.toB, carrier), dial(t, p.toB, carrier)
 		reload(t, p.a, p.ka, "b", p.cfgB.Listen, newKey(t))
@@ -147,7 +148,7 @@ func TestWithdrawnKeyEndsCalls(t *testing.T) {
 			eventually(t, "the end of the call", func() bool { return d.(*quicConn).Context().Err() != nil })
 			continue
 		}
-		d.(*tcpConn).SetReadDeadline(time.Now().Add(patience))
+		d.(*tcpConn).SetReadDeadline(time.Now().Add(testTimeout))
 		if _, err := d.(*tcpConn).Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error("the call over TLS stays")
 		}
@@ -155,7 +156,7 @@ func TestWithdrawnKeyEndsCalls(t *testing.T) {
 }
 
 func TestPeersComeAndGo(t *testing.T) {
-	eachCarrier(t, func(t *testing.T, c []Carrier) {
+	eachTransport(t, func(t *testing.T, c []Carrier) {
 		p := newPair(t, c, nil)
 		_, b := p.lanes(t, ClassMessages)
 		reload(t, p.b, p.kb, "renamed", "", p.ka)
@@ -171,7 +172,8 @@ func TestPeersComeAndGo(t *testing.T) {
 	})
 }
 
-// An endpoint appears, is mended while the pause after a refusal lasts, and goes.
+// An endpoint is added, corrected during the backoff after a failure, and
+// removed.
 func TestEndpointChanges(t *testing.T) {
 	p := newPair(t, nil, func(a, b *Config) {
 		a.Listen, a.BackoffMin = "127.0.0.1:0", time.Hour
