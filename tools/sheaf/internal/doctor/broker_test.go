@@ -6,10 +6,12 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -43,5 +45,17 @@ func TestLocalBrokers(t *testing.T) {
 		if strings.Contains(out.String(), "8883") || strings.Contains(out.String(), "4222") {
 			t.Errorf("a server that is not local was checked:\n%s", &out)
 		}
+	}
+}
+
+func TestLocalBrokersIncludeAddedReach(t *testing.T) {
+	cfg := &engine.Config{
+		TUN:   &config.TUN{Address: config.Prefixes{{Prefix: netip.MustParsePrefix("10.99.0.1/32")}}},
+		Enrol: &config.Enrol{Reach: []string{"10.99.0.1:1883"}},
+		Sites: &config.Sites{Reach: []string{"10.99.0.1:4222", "10.3.0.5:1883"}},
+	}
+	want := []netip.AddrPort{netip.MustParseAddrPort("10.99.0.1:1883"), netip.MustParseAddrPort("10.99.0.1:4222")}
+	if got := localBrokers(cfg); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
