@@ -51,7 +51,8 @@ func TestAdmissionCountsConnections(t *testing.T) {
 	}
 }
 
-// The manual allows 0.5 GiB for every 1,000 sites of one device, of which nine tenths become the limit.
+// The reservations for 1,000 sites of one device fit into 0.5 GiB, of which nine tenths become the limit.
+// The manual allows a further 0.1 GiB for the memory that is only measured.
 func TestDocumentedSizeAdmitsTheFleet(t *testing.T) {
 	const sites = 10_000
 	var l Ledger
