@@ -16,12 +16,14 @@ OTHERS    := nats-server redis-server rabbitmq-server openvpn
 PACKAGING := debootstrap systemd-container rpm buildah busybox daemontools qemu-user xz-utils groff-base iproute2 nftables iptables openssl mosquitto mosquitto-clients
 TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim) mips-slim
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
-LIVE      ?= -workloads '.*' -scenarios '.*' -page ../docs/benchmarks.md
+LIVE      ?= -workloads '.*' -scenarios '.*' -page ../../docs/benchmarks.md
 BENCH     ?= -page docs/benchmarks.md
 PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 INSTALL   := tools/apt-install.sh
 LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
+# The packages run one at a time, because each can fill the CPUs.
+E2E_TEST   = $(LAB_TEST) -p 1 ./e2e ./e2e/tls ./e2e/vm ./e2e/bench
 
 # Property tests draw the same cases in every run. With RAPID_SEED=0 they draw new ones.
 export RAPID_SEED ?= 1
@@ -101,13 +103,13 @@ compat: ## Check compatibility with the released commits (needs the git history)
 	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m
 
 e2e: lab ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
-	$(LAB_TEST) ./e2e -timeout 55m $(E2EFLAGS)
+	$(E2E_TEST) -timeout 55m $(E2EFLAGS)
 
 e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, split mode, TLS, one guest and the page (root)
-	$(LAB_TEST) ./e2e -timeout 20m -run '$(CORE_E2E)'
+	$(E2E_TEST) -timeout 20m -run '$(CORE_E2E)'
 
 e2e-rest: lab
-	$(LAB_TEST) ./e2e -timeout 55m -skip '$(CORE_E2E)'
+	$(E2E_TEST) -timeout 55m -skip '$(CORE_E2E)'
 
 page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
 	@$(INSTALL) $(LAB) $(BROWSER_PACKAGES)
@@ -164,29 +166,29 @@ bench: ## Measure compression and speed on recorded captures, and on the message
 	$(GO) run ./tools/bench -captures=$(realpath $(CAPTURES)) -feeds=$(realpath $(FEEDS)) $(BENCH)
 
 .PHONY: bench-sites
-SITES  ?= -sites.page ../docs/benchmarks.md
+SITES  ?= -sites.page ../../docs/benchmarks.md
 MONTHS ?= .
 bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 12 minutes)
 	@$(INSTALL) $(LAB)
-	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
+	cd e2e/bench && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
 	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md
 
 .PHONY: bench-links
-LINKS ?= -links.page ../docs/benchmarks.md
+LINKS ?= -links.page ../../docs/benchmarks.md
 bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 25 minutes)
 	@$(INSTALL) $(LAB)
-	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
+	cd e2e/bench && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
 
 .PHONY: bench-fleet
-FLEET ?= -fleet.page ../docs/benchmarks.md
+FLEET ?= -fleet.page ../../docs/benchmarks.md
 PARTS ?= .*
 bench-fleet: ## Measure hubs with 1,000 to 10,000 sites, and their recovery; PARTS selects (root, 45 minutes, 16 GB of memory)
 	@$(INSTALL) $(LAB)
-	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 -fleet.only '$(PARTS)' $(FLEET)
+	cd e2e/bench && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 -fleet.only '$(PARTS)' $(FLEET)
 
 bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE=-speed selects CPU time (root, 2 hours)
 	@mkdir -p bin
-	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json -feeds=$(realpath $(FEEDS)) $(LIVE)
+	E2E=1 $(GO) test ./e2e/bench -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../../bin/bench-live.json -feeds=$(realpath $(FEEDS)) $(LIVE)
 
 ##@ Regenerate files
 

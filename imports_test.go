@@ -16,6 +16,9 @@ var layers = map[string]string{
 	"packaging": "",
 	"examples/": "parsers parsers/ip",
 	"e2e":       "",
+	"e2e/bench": "",
+	"e2e/tls":   "",
+	"e2e/vm":    "",
 	"e2e/guest": "internal/testbed/mqttclient e2e/order",
 	"e2e/order": "std",
 
@@ -39,6 +42,10 @@ var layers = map[string]string{
 	"internal/testbed/results":    "std",
 	"internal/testbed/sites":      "std",
 	"internal/testbed/pubsub":     "internal/testbed/mqttclient",
+
+	"internal/testbed/lab":            "engine engine/logs/logtest engine/status internal/testbed/mqttclient internal/testbed/netem internal/testbed/pubsub internal/testbed/results netstack/certtest parsers/ip pcap/pcaptest tools/checker/check",
+	"internal/testbed/lab/deployment": "internal/testbed/lab internal/testbed/lab/userhost internal/testbed/sites netstack/certtest",
+	"internal/testbed/lab/userhost":   "engine internal/testbed/lab internal/testbed/mqttclient",
 
 	"tools/":           "internal/setting internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
 	"tools/mkcapture":  "tools/mkcapture/",
@@ -206,7 +213,7 @@ const (
 
 // isTestHelper reports whether a package of this module exists only for tests.
 func isTestHelper(pkg string) bool {
-	return strings.HasSuffix(pkg, "test") && pkg != "tools/gotest" || pkg == "engine/aggregate/forge"
+	return strings.HasSuffix(pkg, "test") && pkg != "tools/gotest" || matches(pkg, "engine/aggregate/forge internal/testbed/lab internal/testbed/lab/")
 }
 
 func goList(t *testing.T, args ...string) []string {

@@ -5,6 +5,21 @@ import (
 	"testing"
 )
 
+// The hub names the topic that a site's client has published, and the client, in both directions.
+func TestOperationsExpensiveSite(t *testing.T) {
+	hosts := operationsLab(t)
+	followSteps(t, hosts, []instruction{{echoMessage + "10.2.0.10", "a client"}})
+	out := followSteps(t, hosts, operationSteps(t, "Find out why a site is expensive"))
+	for _, want := range []string{
+		`sent by topic .*\n +mqtt +\w+ +hello +1 `, `(?s)received by topic .*? PUBLISH +hello +1 `,
+		`by device .*\n(.+\n)* +10\.1\.\S+ +\d+( +[1-9][\d.]* k?B){3}`,
+	} {
+		if !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("no %q in:\n%s", want, out)
+		}
+	}
+}
+
 func TestOperationsBill(t *testing.T) {
 	hosts := operationsLab(t)
 	followSteps(t, hosts, []instruction{{echoMessage + "10.2.0.10", "a client"}})

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/testbed/lab"
 )
 
 // A browser is a session of Chromium on a node, driven by W3C WebDriver.
@@ -24,20 +26,20 @@ type jsonObject = map[string]any
 // WebDriver's codes of keys.
 const keyBackspace, keyTab, keyEnter, keyUp, keyDown = "\ue003", "\ue004", "\ue007", "\ue013", "\ue015"
 
-// browser starts Chromium in a PID namespace, so that all its processes end with the test.
-func (n *node) browser() *browser {
-	t := n.lab.t
-	n.lab.program("/usr/bin/chromedriver", "chromium-driver")
-	cmd := n.command("unshare", "--pid", "--kill-child", "--mount-proc", "chromedriver", "--port=9515")
-	cmd.Env = append(os.Environ(), "HOME="+n.lab.dir, "TMPDIR="+n.lab.dir)
-	driver := launch(t, "chromedriver", cmd)
-	eventually(t, hangGuard, func() string {
-		if !strings.Contains(driver.log.String(), "started successfully") {
+// startBrowser starts Chromium in a PID namespace, so that all its processes end with the test.
+func startBrowser(n *lab.Node) *browser {
+	t := n.Lab.T
+	n.Lab.RequireProgram("/usr/bin/chromedriver", "chromium-driver")
+	cmd := n.Command("unshare", "--pid", "--kill-child", "--mount-proc", "chromedriver", "--port=9515")
+	cmd.Env = append(os.Environ(), "HOME="+n.Lab.Dir, "TMPDIR="+n.Lab.Dir)
+	driver := lab.Launch(t, "chromedriver", cmd)
+	lab.Eventually(t, lab.HangGuard, func() string {
+		if !strings.Contains(driver.Log.String(), "started successfully") {
 			return "chromedriver does not listen"
 		}
 		return ""
 	})
-	transport := &http.Transport{DialContext: n.dial(netip.MustParseAddr("127.0.0.1"))}
+	transport := &http.Transport{DialContext: n.Dial(netip.MustParseAddr("127.0.0.1"))}
 	t.Cleanup(transport.CloseIdleConnections)
 	b := &browser{t, &http.Client{Transport: transport, Timeout: 3 * time.Minute}, "http://127.0.0.1:9515/session"}
 	var session struct{ SessionID string }
@@ -106,7 +108,7 @@ func (b *browser) lacks(texts ...string) string {
 // shows waits until the page shows the texts in order.
 func (b *browser) shows(texts ...string) {
 	b.t.Helper()
-	eventually(b.t, hangGuard, func() string { return b.lacks(texts...) })
+	lab.Eventually(b.t, lab.HangGuard, func() string { return b.lacks(texts...) })
 }
 
 // shoot saves a screenshot if E2E_SHOTS names a directory.

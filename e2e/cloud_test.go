@@ -4,22 +4,26 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/internal/testbed/lab/userhost"
 )
 
 // followCloudPage follows one section of the guide, whose test message must arrive. It returns a
 // subscriber in the cloud.
-func followCloudPage(t *testing.T, section string, wantsCertificate bool) (*setupLab, *pahoClient) {
-	l := newSetupLab(t, ordinarySetup{ip: overIPv4})
-	l.program("sudo", "sudo")
-	l.cloud = startCloudBroker(l.hub.lan, "8883", wantsCertificate)
-	l.cloud.publishTo(l.hub, "10.2.0.10")
-	id := l.cloud.register("plant-7")
-	l.hub.sh(fmt.Sprintf("cp %s device.pem.crt && cp %s private.pem.key", id.certificate, id.key))
-	centre := l.cloud.application().connect("centre", nil)
-	centre.subscribe("site/#")
-	steps := instructions(pageSection(repositoryFile(t, "docs/cloud.md"), section))
-	followSteps(t, map[string][]*freshHost{"the hub": {l.hub}, "the site": {l.plant}}, steps)
-	centre.want("hello")
+func followCloudPage(t *testing.T, section string, wantsCertificate bool) (*deployment.Lab, *lab.MQTTClient) {
+	l := deployment.New(t, deployment.Setup{IP: deployment.OverIPv4})
+	l.RequireProgram("sudo", "sudo")
+	l.Cloud = deployment.StartCloudBroker(l.Hub.LAN, "8883", wantsCertificate)
+	l.Cloud.PublishTo(l.Hub, "10.2.0.10")
+	id := l.Cloud.Register("plant-7")
+	l.Hub.Sh(fmt.Sprintf("cp %s device.pem.crt && cp %s private.pem.key", id.Certificate, id.Key))
+	centre := l.Cloud.Application().Connect("centre", nil)
+	centre.SubscribeTo("site/#")
+	steps := instructions(pageSection(lab.RepositoryFile(t, "docs/cloud.md"), section))
+	followSteps(t, map[string][]*userhost.Host{"the hub": {l.Hub}, "the site": {l.Plant}}, steps)
+	centre.Want("hello")
 	return l, centre
 }
 
@@ -28,27 +32,27 @@ func TestCloudPageWithPassword(t *testing.T) { followCloudPage(t, "With a passwo
 // The example bridge forwards in both directions, with the one line that the guide adds.
 func TestCloudPageWithCertificateAndBridge(t *testing.T) {
 	l, centre := followCloudPage(t, "With a certificate, as at AWS", true)
-	config := "user root\nlistener 1883 127.0.0.1\nallow_anonymous true\n" + exampleBridge(t, netip.MustParseAddrPort("10.99.0.1:1883")) + "\ntry_private false"
-	bridge := l.plant.begin("cat >/run/bridge.conf <<'EOF'\n" + config + "\nEOF\nexec mosquitto -c /run/bridge.conf")
-	l.plant.await(bridge, "running")
-	device := brokerAccess{host: l.plant, from: "127.0.0.1", broker: "127.0.0.1:1883"}.connect("sensor", nil)
-	device.subscribe("cmd/#")
-	device.publish("site/plant-7/sensor", 1, "reading")
-	centre.want("reading")
-	centre.publish("cmd/plant-7/valve", 1, "command")
-	device.want("command")
+	config := "user root\nlistener 1883 127.0.0.1\nallow_anonymous true\n" + userhost.ExampleBridge(t, netip.MustParseAddrPort("10.99.0.1:1883")) + "\ntry_private false"
+	bridge := l.Plant.Start("cat >/run/bridge.conf <<'EOF'\n" + config + "\nEOF\nexec mosquitto -c /run/bridge.conf")
+	l.Plant.Await(bridge, "running")
+	device := userhost.BrokerAccess{Host: l.Plant, From: "127.0.0.1", Broker: "127.0.0.1:1883"}.Connect("sensor", nil)
+	device.SubscribeTo("cmd/#")
+	device.Send("site/plant-7/sensor", 1, "reading")
+	centre.Want("reading")
+	centre.Send("cmd/plant-7/valve", 1, "command")
+	device.Want("command")
 }
 
 // A broker that has a name but no TLS needs no route to the sites either.
 func TestBrokerByNameWithoutTLS(t *testing.T) {
-	l := newSetupLab(t, ordinarySetup{ip: overIPv4, port: otherPort})
-	l.startBroker(l.hub.lan)
-	l.hub.sh("echo 10.2.0.10 broker.test >>/etc/hosts")
-	l.hub.enrol("sheaf init --endpoint 192.0.2.2 --broker mqtt://broker.test:" + l.port())
-	l.hub.startGateway("sheaf up")
-	l.hub.enrol("sheaf invite plant")
-	l.plant.enrol("sheaf join TOKEN")
-	l.plant.startGateway("sheaf up")
-	l.plant.sh("mosquitto_pub -h 10.99.0.1 -q 1 -t x -m x")
-	l.hub.wantOutput("sheaf doctor", "ok +upstream[^\n]*not encrypted.*exit 0")
+	l := deployment.New(t, deployment.Setup{IP: deployment.OverIPv4, Port: deployment.OtherPort})
+	l.StartBroker(l.Hub.LAN)
+	l.Hub.Sh("echo 10.2.0.10 broker.test >>/etc/hosts")
+	l.Hub.Enrol("sheaf init --endpoint 192.0.2.2 --broker mqtt://broker.test:" + l.Port())
+	l.Hub.StartGateway("sheaf up")
+	l.Hub.Enrol("sheaf invite plant")
+	l.Plant.Enrol("sheaf join TOKEN")
+	l.Plant.StartGateway("sheaf up")
+	l.Plant.Sh("mosquitto_pub -h 10.99.0.1 -q 1 -t x -m x")
+	l.Hub.WantOutput("sheaf doctor", "ok +upstream[^\n]*not encrypted.*exit 0")
 }

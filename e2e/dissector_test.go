@@ -20,12 +20,13 @@ import (
 	"github.com/google/gopacket/pcapgo"
 
 	format "sheaf/engine/wire"
+	"sheaf/internal/testbed/lab"
 )
 
 // dissect returns the values that tshark finds of the dissector's fields in a capture.
 func dissect(t *testing.T, path string, fields []string, options ...string) map[string][]string {
 	t.Helper()
-	args := append([]string{"-n", "-X", "lua_script:" + watching("sheaf.lua"), "-r", path, "-T", "fields", "-e", "_ws.lua.error"}, options...)
+	args := append([]string{"-n", "-X", "lua_script:" + monitoringExample("sheaf.lua"), "-r", path, "-T", "fields", "-e", "_ws.lua.error"}, options...)
 	for _, f := range fields {
 		args = append(args, "-e", "sheaf."+f)
 	}
@@ -54,7 +55,7 @@ func dissect(t *testing.T, path string, fields []string, options ...string) map[
 // The dissector decodes every kind of protocol unit at many TCP segment sizes, both in Wireshark's first pass
 // and in a later one.
 func TestDissectorFields(t *testing.T) {
-	sideBySide(t)
+	lab.Parallel(t)
 	var file bytes.Buffer
 	w := pcapgo.NewWriter(&file)
 	_ = w.WriteFileHeader(65535, layers.LinkTypeRaw) // Writing to a buffer cannot fail.
@@ -116,33 +117,35 @@ func TestDissectorFields(t *testing.T) {
 // The dissector decodes live traffic on each transport. Both gateways have SSLKEYLOGFILE set, but only the
 // debug build may honour it.
 func TestDissectorLive(t *testing.T) {
-	sideBySide(t)
+	lab.Parallel(t)
 	debug := filepath.Join(t.TempDir(), "sheaf")
-	if _, err := download(exec.Command("go", "build", "-tags", "debug", "-ldflags", "-w", "-o", debug, "sheaf/tools/sheaf")); err != nil {
+	if _, err := lab.Download(exec.Command("go", "build", "-tags", "debug", "-ldflags", "-w", "-o", debug, "sheaf/tools/sheaf")); err != nil {
 		t.Fatal(err)
 	}
-	t.Run("plain", func(t *testing.T) { dissectLive(t, "plain", sheaf(t), debug) })
-	t.Run("quic", func(t *testing.T) { dissectLive(t, "quic", sheaf(t), debug) })
-	t.Run("tls", func(t *testing.T) { dissectLive(t, "tls", debug, sheaf(t)) })
+	t.Run("plain", func(t *testing.T) { dissectLive(t, "plain", lab.Sheaf(t), debug) })
+	t.Run("quic", func(t *testing.T) { dissectLive(t, "quic", lab.Sheaf(t), debug) })
+	t.Run("tls", func(t *testing.T) { dissectLive(t, "tls", debug, lab.Sheaf(t)) })
 }
 
 // dissectLive runs the given builds as initiator and listener, and compares the dissector's output with their
 // counters.
 func dissectLive(t *testing.T, carrier string, programs ...string) {
-	l := newLab(t, 2)
-	gateways := l.configure(tunnelOptions{mtu: 9000, top: fmt.Sprintf("carrier = [%q]\nstall = \"60s\"", carrier)})
-	g, path, keys, ignored := gateways[0], filepath.Join(l.dir, "wan.pcap"), filepath.Join(l.dir, "keys"), filepath.Join(l.dir, "ignored")
-	dump := launch(t, "tcpdump", g.site.gw.command("tcpdump", "-i", "wan0", "-w", path, "-U", "-s", "2000", "-B", "16384", "--immediate-mode", "-Z", "root", "port 4747"))
-	eventually(t, hangGuard, func() string { return missingUnless(strings.Contains(dump.log.String(), "listening on"), "no tcpdump") })
+	l := lab.New(t, 2)
+	gateways := l.Configure(lab.TunnelOptions{MTU: 9000, Top: fmt.Sprintf("carrier = [%q]\nstall = \"60s\"", carrier)})
+	g, path, keys, ignored := gateways[0], filepath.Join(l.Dir, "wan.pcap"), filepath.Join(l.Dir, "keys"), filepath.Join(l.Dir, "ignored")
+	dump := lab.Launch(t, "tcpdump", g.Site.Router.Command("tcpdump", "-i", "wan0", "-w", path, "-U", "-s", "2000", "-B", "16384", "--immediate-mode", "-Z", "root", "port 4747"))
+	lab.Eventually(t, lab.HangGuard, func() string {
+		return lab.MissingUnless(strings.Contains(dump.Log.String(), "listening on"), "no tcpdump")
+	})
 	for i, g := range slices.Backward(gateways) {
-		cmd := g.site.gw.command(programs[i], "up", "-c", g.config)
-		cmd.Env = append(os.Environ(), "SSLKEYLOGFILE="+map[bool]string{true: ignored, false: keys}[programs[i] == sheaf(t)])
-		g.process = launch(t, "sheaf on "+g.site.gw.name, cmd)
-		eventually(t, hangGuard, func() string { _, err := g.status(); return missingUnless(err == nil, "no gateway") })
+		cmd := g.Site.Router.Command(programs[i], "up", "-c", g.Config)
+		cmd.Env = append(os.Environ(), "SSLKEYLOGFILE="+map[bool]string{true: ignored, false: keys}[programs[i] == lab.Sheaf(t)])
+		g.Process = lab.Launch(t, "sheaf on "+g.Site.Router.Name, cmd)
+		lab.Eventually(t, lab.HangGuard, func() string { _, err := g.Status(); return lab.MissingUnless(err == nil, "no gateway") })
 	}
-	l.waitUp(gateways...)
+	l.WaitUp(gateways...)
 	send := func(to string, payload []byte) {
-		if err := g.site.gw.inside(func() error {
+		if err := g.Site.Router.Inside(func() error {
 			c, err := net.Dial("udp", to)
 			if err == nil {
 				defer c.Close()
@@ -155,24 +158,24 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 	}
 	noise := make([]byte, 5000) // a frame of several packets
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	send(l.broker().own4.String()+":9", noise)
-	eventually(t, hangGuard, func() string {
-		_, _ = g.site.gw.try("bash", "-c", ": </dev/tcp/10.2.0.10/1883") // This refused connection puts packets on the message lane.
-		p := g.mustStatus().Peers[0]
-		return missingUnless(p.Sent.BytesFrames > 5000 && (carrier != "quic" || p.Datagrams.Sent > 0), "not all was sent")
+	send(l.Broker().Tunnel4.String()+":9", noise)
+	lab.Eventually(t, lab.HangGuard, func() string {
+		_, _ = g.Site.Router.Try("bash", "-c", ": </dev/tcp/10.2.0.10/1883") // This refused connection puts packets on the message lane.
+		p := g.MustStatus().Peers[0]
+		return lab.MissingUnless(p.Sent.BytesFrames > 5000 && (carrier != "quic" || p.Datagrams.Sent > 0), "not all was sent")
 	})
-	before := g.mustStatus().Peers[0]
-	if out, err := g.sheaf("ping", before.Name, "-c1", "--control", g.control); err != nil || !strings.Contains(out, "MTU of 9000") {
+	before := g.MustStatus().Peers[0]
+	if out, err := g.Sheaf("ping", before.Name, "-c1", "--control", g.Control); err != nil || !strings.Contains(out, "MTU of 9000") {
 		t.Fatalf("ping: %v\n%s", err, out)
 	}
 	const last = "\x22last\x00\x00" // a probe
-	send(l.broker().wan4.String()+":4747", []byte(last))
-	eventually(t, hangGuard, func() string {
+	send(l.Broker().WAN4.String()+":4747", []byte(last))
+	lab.Eventually(t, lab.HangGuard, func() string {
 		b, _ := os.ReadFile(path)
-		return missingUnless(bytes.Contains(b, []byte(last)), "tcpdump is behind")
+		return lab.MissingUnless(bytes.Contains(b, []byte(last)), "tcpdump is behind")
 	})
-	dump.end(syscall.SIGINT)
-	after, theirs := g.mustStatus().Peers[0], gateways[1].mustStatus().Peers[0]
+	dump.Stop(syscall.SIGINT)
+	after, theirs := g.MustStatus().Peers[0], gateways[1].MustStatus().Peers[0]
 	if _, err := os.Stat(ignored); err == nil {
 		t.Error("an ordinary build has heeded SSLKEYLOGFILE")
 	}

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/userhost"
 )
 
 var (
@@ -18,24 +21,24 @@ var (
 // publishReadings gives the site some traffic to report.
 const publishReadings = `for i in $(seq 1000); do echo "{\"temperature\":21.$((i*7%10)),\"seq\":$i}"; done | mosquitto_pub -h 10.2.0.10 -q 1 -t site/plant-7/sensor-1 -l`
 
-// guideHosts returns the hosts of freshHosts, with the second LAN that the guide adds on each side.
-func (l *lab) guideHosts() map[string][]*freshHost {
-	hosts := l.freshHosts()
+// guideHosts returns the hosts of guideNetwork, with the second LAN that the guide adds on each side.
+func guideHosts(l *lab.Lab) map[string][]*userhost.Host {
+	hosts := guideNetwork(l)
 	for name, network := range map[string]string{"the site": "192.168.1", "the hub": "10.3.0"} {
 		gateway := hosts[name][0]
-		gateway.ip("addr add " + network + ".1/24 dev lan0")
-		gateway.lan.ip("addr add " + network + ".10/24 dev eth0")
+		gateway.IP("addr add " + network + ".1/24 dev lan0")
+		gateway.LAN.IP("addr add " + network + ".10/24 dev eth0")
 	}
 	return hosts
 }
 
 // TestGuideOutput follows the sections of the guide that show output, and checks that their commands print it.
 func TestGuideOutput(t *testing.T) {
-	sideBySide(t)
-	hosts := newLab(t, 0).guideHosts()
+	lab.Parallel(t)
+	hosts := guideHosts(lab.New(t, 0))
 	hosts[""] = hosts["the hub"]
 	follow := func(path string) {
-		page := repositoryFile(t, path)
+		page := lab.RepositoryFile(t, path)
 		for _, heading := range sectionHeading.FindAllStringSubmatch(page, -1) {
 			section := pageSection(page, heading[1])
 			if !outputBlock.MatchString(section) {
@@ -47,7 +50,7 @@ func TestGuideOutput(t *testing.T) {
 			}
 		}
 	}
-	followSteps(t, hosts, []instruction{{"install " + sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
+	followSteps(t, hosts, []instruction{{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
 	follow("docs/getting-started.md")
 	followSteps(t, hosts, []instruction{{publishReadings, "a client"}})
 	follow("docs/lower-the-bill.md")

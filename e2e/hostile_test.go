@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/aggregate/forge"
 	"sheaf/engine/aggregate/seal"
 	format "sheaf/engine/wire"
+	"sheaf/internal/testbed/lab"
 	"sheaf/tunnel"
 )
 
@@ -77,7 +78,7 @@ type hostile struct {
 	Attack              int
 }
 
-func beHostile(a hostile) (any, error) {
+func runHostilePeer(a hostile) (any, error) {
 	key, peers, err := impersonate(a.Key, a.Peer, a.Endpoint)
 	if err != nil {
 		return nil, err
@@ -116,8 +117,8 @@ func beHostile(a hostile) (any, error) {
 			}
 		}()
 	}
-	sayReady()
-	untilTold()
+	lab.SignalReady()
+	lab.AwaitFinish()
 	return nil, nil
 }
 
@@ -137,8 +138,8 @@ func (a *attack) epoch(class tunnel.Class) []byte {
 }
 
 // roundTrips returns the RTTs of twenty pings in milliseconds. A lost ping counts as one second.
-func (n *node) roundTrips(to string) []float64 {
-	out, _ := n.try("ping", "-n", "-c", "20", "-i", "0.02", "-W", "1", to)
+func roundTrips(n *lab.Node, to string) []float64 {
+	out, _ := n.Try("ping", "-n", "-c", "20", "-i", "0.02", "-W", "1", to)
 	times := slices.Repeat([]float64{1000}, 20)
 	for i, m := range regexp.MustCompile(`time=([0-9.]+)`).FindAllStringSubmatch(out, len(times)) {
 		times[i], _ = strconv.ParseFloat(m[1], 64)
@@ -146,13 +147,13 @@ func (n *node) roundTrips(to string) []float64 {
 	return times
 }
 
-// mostResident returns the process's peak RSS in MiB.
-func (p *process) mostResident() float64 {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+// peakMemory returns the process's peak RSS in MiB.
+func peakMemory(p *lab.Process) float64 {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 	_, line, _ := strings.Cut(string(b), "VmHWM:")
 	var kb float64
 	if _, err := fmt.Sscan(line, &kb); err != nil {
-		p.t.Fatalf("%s: no VmHWM: %v", p.name, err)
+		p.T.Fatalf("%s: no VmHWM: %v", p.Name, err)
 	}
 	return kb / 1024
 }
@@ -161,80 +162,80 @@ func (p *process) mostResident() float64 {
 // bounded under the default limits, and its other peer is barely affected. The stall timeout is long, so that
 // the hostile peer need not send acknowledgements.
 func TestHostilePeer(t *testing.T) {
-	l := newLab(t, 3)
-	gateways := l.configure(tunnelOptions{
-		offload: true, top: "stall = \"60s\"\nmetrics = \"127.0.0.1:9747\"",
-		tables: map[*site]string{l.broker(): "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n"},
+	l := lab.New(t, 3)
+	gateways := l.Configure(lab.TunnelOptions{
+		Offload: true, Top: "stall = \"60s\"\nmetrics = \"127.0.0.1:9747\"",
+		Tables: map[*lab.Site]string{l.Broker(): "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n"},
 	})
-	config, err := os.ReadFile(gateways[1].config)
+	config, err := os.ReadFile(gateways[1].Config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, a := range attacks {
 		t.Run(a.name, func(t *testing.T) {
-			defer func(outer *testing.T) { l.t = outer }(l.t)
-			l.t = t
-			if err := os.WriteFile(gateways[1].config, fmt.Appendf(config, "[rate]\npackets = %.0f\n", a.rate), 0o600); err != nil {
+			defer func(outer *testing.T) { l.T = outer }(l.T)
+			l.T = t
+			if err := os.WriteFile(gateways[1].Config, fmt.Appendf(config, "[rate]\npackets = %.0f\n", a.rate), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			l.withstand(i, gateways[1], gateways[2])
+			runUnderAttack(l, i, gateways[1], gateways[2])
 		})
 	}
 }
 
-// withstand runs a gateway and an honest peer, and then an attack from the clients' site.
-func (l *lab) withstand(attack int, g, honest *gateway) {
-	t, from := l.t, l.clients().gw
-	pings := func() []float64 { return honest.site.lan.roundTrips(l.broker().host4.String()) }
+// runUnderAttack runs a gateway and an honest peer, and then an attack from the clients' site.
+func runUnderAttack(l *lab.Lab, attack int, g, honest *lab.Gateway) {
+	t, from := l.T, l.Clients().Router
+	pings := func() []float64 { return roundTrips(honest.Site.LAN, l.Broker().Host4.String()) }
 	middle := func(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
 	onLAN := func() float64 {
-		n, _ := strconv.ParseFloat(strings.TrimSpace(g.site.gw.run("cat", "/sys/class/net/lan0/statistics/tx_packets")), 64)
+		n, _ := strconv.ParseFloat(strings.TrimSpace(g.Site.Router.Run("cat", "/sys/class/net/lan0/statistics/tx_packets")), 64)
 		return n
 	}
-	g.start()
-	honest.start()
-	l.waitUp(honest)
-	calm, memory, packets, lines := middle(pings()), g.mostResident(), onLAN(), strings.Count(g.log.String(), "\n")
+	g.Start()
+	honest.Start()
+	l.WaitUp(honest)
+	calm, memory, packets, lines := middle(pings()), peakMemory(g.Process), onLAN(), strings.Count(g.Log.String(), "\n")
 
-	h := from.help("hostile", hostile{filepath.Join(l.dir, from.name+".key"), g.fingerprint, g.site.wan4.String() + ":4747", attack})
+	h := from.StartRole("hostile", hostile{filepath.Join(l.Dir, from.Name+".key"), g.Fingerprint, g.Site.WAN4.String() + ":4747", attack})
 	began := time.Now()
 	var times []float64
 	var slowest time.Duration
 	var s engine.Status
-	for struck := false; !struck || time.Since(began) < seconds(6, 2); {
+	for struck := false; !struck || time.Since(began) < lab.Seconds(6, 2); {
 		times = append(times, pings()...)
 		asked := time.Now()
-		s = g.mustStatus()
-		metrics := g.site.gw.run("bash", "-c", `exec 3<>/dev/tcp/127.0.0.1/9747; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; cat <&3`)
+		s = g.MustStatus()
+		metrics := g.Site.Router.Run("bash", "-c", `exec 3<>/dev/tcp/127.0.0.1/9747; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; cat <&3`)
 		slowest = max(slowest, time.Since(asked))
 		if !strings.Contains(metrics, "sheaf_memory_bytes") {
 			t.Fatalf("no metrics, but %s", metrics)
 		}
 		struck = struck || attacks[attack].struck(&s.Peers[0])
-		if !struck && time.Since(began) > hangGuard {
+		if !struck && time.Since(began) > lab.HangGuard {
 			t.Fatalf("the attack came to nothing: %+v", s.Peers[0])
 		}
 	}
-	memory, packets, lines = g.mostResident()-memory, onLAN()-packets, strings.Count(g.log.String(), "\n")-lines
+	memory, packets, lines = peakMemory(g.Process)-memory, onLAN()-packets, strings.Count(g.Log.String(), "\n")-lines
 	took := time.Since(began).Seconds()
-	wantNothingLost(t, honest)
+	lab.WantNothingLost(t, honest)
 	asked := time.Now()
-	g.terminate()
-	observeTime(t, "shutdown", time.Since(asked), 0)
-	observeTime(t, "slowest status and metrics", slowest, 0)
-	observe(t, sample{what: "another peer's ping against an idle gateway, ms", value: middle(times), baseline: calm})
+	g.Terminate()
+	lab.ObserveTime(t, "shutdown", time.Since(asked), 0)
+	lab.ObserveTime(t, "slowest status and metrics", slowest, 0)
+	lab.Observe(t, lab.Sample{What: "another peer's ping against an idle gateway, ms", Value: middle(times), Baseline: calm})
 	if middle(times) >= 1000 {
 		t.Error("most pings of the other peer were lost")
 	}
-	honest.terminate()
-	h.finish(nil)
+	honest.Terminate()
+	h.Finish(nil)
 
 	report := fmt.Sprintf("%.1f s, %d epochs, %d MiB counted, %.1f MiB more resident", took, s.Peers[0].Lanes[0].Epochs, s.Memory.Peak>>20, memory)
 	// The budget is exact. Resident memory also includes garbage, which a busy machine collects late.
 	const budget = 64
-	wantAtMost(t, "accounted memory in MiB", float64(s.Memory.Peak)/(1<<20), budget)
-	wantAtMost(t, "growth of resident memory in MiB", memory, 1.5*budget)
-	observe(t, sample{what: "growth of resident memory, MiB", value: memory, limit: 1.25 * budget})
+	lab.WantAtMost(t, "accounted memory in MiB", float64(s.Memory.Peak)/(1<<20), budget)
+	lab.WantAtMost(t, "growth of resident memory in MiB", memory, 1.5*budget)
+	lab.Observe(t, lab.Sample{What: "growth of resident memory, MiB", Value: memory, Limit: 1.25 * budget})
 	for _, m := range []struct {
 		what      string
 		got, most float64

@@ -10,65 +10,66 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/mqttclient"
 )
 
 // TestHubs makes the hub in use fail in each way, while clients exchange messages at QoS 1.
 func TestHubs(t *testing.T) {
-	sideBySide(t)
+	lab.Parallel(t)
 	l := newHubsLab(t)
-	l.broker().mosquitto()
+	l.Broker().StartMosquitto()
 	for _, g := range append(l.hubs[:], l.site) {
-		g.start()
+		g.Start()
 	}
 	hub := l.settle()
-	loops := []*messageLoop{l.startLoop(l.clients().host4, l.broker().host4), l.startLoop(l.clients().host6, l.broker().host6)}
+	loops := []*messageLoop{l.startLoop(l.Clients().Host4, l.Broker().Host4), l.startLoop(l.Clients().Host6, l.Broker().Host6)}
 	catchUp := func() time.Duration { return max(loops[0].catchUp(t), loops[1].catchUp(t)) }
 	for _, g := range append(l.hubs[:], l.site) {
-		if out, err := g.site.gw.try(sheaf(t), "doctor", "-c", g.config); err != nil {
-			t.Errorf("doctor finds fault with %s: %v\n%s", g.name, err, out)
+		if out, err := g.Site.Router.Try(lab.Sheaf(t), "doctor", "-c", g.Config); err != nil {
+			t.Errorf("doctor finds fault with %s: %v\n%s", g.Name, err, out)
 		}
 	}
-	drain := func(g *gateway) { l.command(sheaf(t), "drain", "--control", g.control) }
-	undo := func(g *gateway) { l.command(sheaf(t), "drain", "--control", g.control, "--undo") }
+	drain := func(g *lab.Gateway) { l.Run(lab.Sheaf(t), "drain", "--control", g.Control) }
+	undo := func(g *lab.Gateway) { l.Run(lab.Sheaf(t), "drain", "--control", g.Control, "--undo") }
 	for _, event := range []struct {
 		name         string
-		fail, repair func(*gateway)
+		fail, repair func(*lab.Gateway)
 	}{
 		{"Drain", drain, undo},
-		{"SIGTERM", (*gateway).terminate, (*gateway).start},
-		{"Crash", (*gateway).kill, (*gateway).start},
-		{"WAN loss", func(g *gateway) { l.wan.ip("link set " + g.site.port + " nomaster") }, l.plugIn},
-		{"LAN loss", func(g *gateway) { l.router.ip("link set " + g.site.port + " nomaster") }, l.plugIn},
+		{"SIGTERM", (*lab.Gateway).Terminate, (*lab.Gateway).Start},
+		{"Crash", (*lab.Gateway).Kill, (*lab.Gateway).Start},
+		{"WAN loss", func(g *lab.Gateway) { l.WAN.IP("link set " + g.Site.Port + " nomaster") }, l.plugIn},
+		{"LAN loss", func(g *lab.Gateway) { l.router.IP("link set " + g.Site.Port + " nomaster") }, l.plugIn},
 	} {
 		catchUp()
 		event.fail(hub)
-		observeTime(t, "pause after "+event.name, catchUp(), 0)
+		lab.ObserveTime(t, "pause after "+event.name, catchUp(), 0)
 		event.repair(hub)
 		previous := hub
 		hub = l.settle()
 		if hub == previous {
-			t.Fatalf("%s: the site still uses %s", event.name, hub.name)
+			t.Fatalf("%s: the site still uses %s", event.name, hub.Name)
 		}
 	}
 	catchUp()
 
 	// Without the site, both hubs refuse its packets and neither announces it.
-	l.site.terminate()
-	eventually(t, hangGuard, func() string {
+	l.site.Terminate()
+	lab.Eventually(t, lab.HangGuard, func() string {
 		const unreachable, blackhole = "No route to host", "Invalid argument"
-		return l.missingRoute(l.hubs[0].site.gw, unreachable) + l.missingRoute(l.hubs[1].site.gw, unreachable) + l.missingRoute(l.router, blackhole)
+		return l.missingRoute(l.hubs[0].Site.Router, unreachable) + l.missingRoute(l.hubs[1].Site.Router, unreachable) + l.missingRoute(l.router, blackhole)
 	})
 	if l.leaked() {
 		t.Error("packets left unencrypted")
 	}
-	_, _ = l.router.try("ping", "-c1", "-W0.2", "10.200.0.1")
+	_, _ = l.router.Try("ping", "-c1", "-W0.2", "10.200.0.1")
 	if !l.leaked() {
 		t.Error("the WAN does not count unencrypted packets")
 	}
 	for _, g := range append(l.hubs[:], l.site) {
-		if g.log.Count("cloned key")+g.log.Count("another program") > 0 {
-			t.Errorf("%s logged a false alarm", g.name)
+		if g.Log.Count("cloned key")+g.Log.Count("another program") > 0 {
+			t.Errorf("%s logged a false alarm", g.Name)
 		}
 	}
 }
@@ -83,11 +84,11 @@ type messageLoop struct {
 }
 
 func (l *hubsLab) startLoop(from, broker netip.Addr) *messageLoop {
-	t, m, topic := l.t, &messageLoop{last: time.Now()}, from.String()
-	options := mqttclient.Options("tcp://"+netip.AddrPortFrom(broker, 1883).String(), l.clients().lan.dial(from), "")
+	t, m, topic := l.T, &messageLoop{last: time.Now()}, from.String()
+	options := mqttclient.Options("tcp://"+netip.AddrPortFrom(broker, 1883).String(), l.Clients().LAN.Dial(from), "")
 	client, err := mqttclient.Connect(options.SetKeepAlive(30 * time.Second).SetPingTimeout(10 * time.Second))
 	if err == nil {
-		err = mqttclient.Wait(client.Subscribe(topic, 1, m.receive), hangGuard)
+		err = mqttclient.Wait(client.Subscribe(topic, 1, m.receive), lab.HangGuard)
 	}
 	if err != nil {
 		t.Fatalf("client at %v did not start: %v", from, err)
@@ -122,7 +123,7 @@ func (m *messageLoop) catchUp(t *testing.T) (pause time.Duration) {
 	m.mu.Lock()
 	want := m.sent + 5
 	m.mu.Unlock()
-	eventually(t, hangGuard, func() string {
+	lab.Eventually(t, lab.HangGuard, func() string {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.err != nil || m.received < want {

@@ -6,124 +6,103 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/testbed/lab"
 )
-
-// ping runs ping on the node and returns its output. want specifies whether it must succeed or fail.
-func (n *node) ping(want bool, args ...string) string {
-	n.lab.t.Helper()
-	wait := 2 * time.Second
-	if want {
-		wait = hangGuard
-	}
-	out, err := n.try("ping", append([]string{"-c", "3", "-i", "0.1", "-W", fmt.Sprint(wait.Seconds())}, args...)...)
-	if (err == nil) != want {
-		n.lab.t.Errorf("%s: ping %v: %v\n%s", n.name, args, err, out)
-	}
-	return out
-}
-
-// awaitUnreachable pings an address until a router reports it as unreachable.
-func (n *node) awaitUnreachable(to netip.Addr) {
-	n.lab.t.Helper()
-	eventually(n.lab.t, hangGuard, func() string {
-		out, _ := n.try("ping", "-c", "1", "-W", "1", to.String())
-		return missingUnless(strings.Contains(strings.ToLower(out), "unreachable"), out)
-	})
-}
 
 // The tunnel carries IPv4 and IPv6 over either IP version.
 func TestIPVersions(t *testing.T) {
-	sideBySide(t)
+	lab.Parallel(t)
 	for _, outside6 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("outside6=%v", outside6), func(t *testing.T) {
-			l := newLab(t, 2)
-			gateways := l.tunnel(tunnelOptions{offload: true, outside6: outside6})
-			a, b := l.clients(), l.broker()
-			if remote := netip.MustParseAddrPort(gateways[0].mustStatus().Peers[0].Remote); remote.Addr().Is6() != outside6 {
+			l := lab.New(t, 2)
+			gateways := l.Tunnel(lab.TunnelOptions{Offload: true, OverIPv6: outside6})
+			a, b := l.Clients(), l.Broker()
+			if remote := netip.MustParseAddrPort(gateways[0].MustStatus().Peers[0].Remote); remote.Addr().Is6() != outside6 {
 				t.Errorf("the peer is at %v", remote)
 			}
-			for _, host := range []netip.Addr{b.host4, b.host6, b.own4, b.own6} {
-				a.lan.ping(true, host.String())
-				a.gw.ping(true, host.String())
+			for _, host := range []netip.Addr{b.Host4, b.Host6, b.Tunnel4, b.Tunnel6} {
+				a.LAN.Ping(true, host.String())
+				a.Router.Ping(true, host.String())
 			}
 			// The inner MTU is that of the TUN interface, regardless of the path MTU.
-			a.lan.ping(true, "-M", "do", "-s", "1472", b.host4.String())
-			a.lan.ping(true, "-M", "do", "-s", "1452", b.host6.String())
-			a.lan.ping(true, "-s", "20000", b.host4.String())
-			b.lan.ping(true, a.host4.String())
-			b.lan.ping(true, a.host6.String())
-			l.iperf(a, b, "-n", "200K", "-b", "2M", "-u", "-l", "1000")
-			wantNothingLost(t, gateways...)
+			a.LAN.Ping(true, "-M", "do", "-s", "1472", b.Host4.String())
+			a.LAN.Ping(true, "-M", "do", "-s", "1452", b.Host6.String())
+			a.LAN.Ping(true, "-s", "20000", b.Host4.String())
+			b.LAN.Ping(true, a.Host4.String())
+			b.LAN.Ping(true, a.Host6.String())
+			l.Iperf(a, b, "-n", "200K", "-b", "2M", "-u", "-l", "1000")
+			lab.WantNothingLost(t, gateways...)
 		})
 	}
 }
 
 // A gateway drops a peer's packets whose source is outside that peer's allowed list.
 func TestForeignSourceIsRefused(t *testing.T) {
-	sideBySide(t)
-	l := newLab(t, 2)
-	gateways := l.tunnel(tunnelOptions{})
-	a, b := l.clients(), l.broker()
-	at := b.capture(2048)
-	odd := oddities{
+	lab.Parallel(t)
+	l := lab.New(t, 2)
+	gateways := l.Tunnel(lab.TunnelOptions{})
+	a, b := l.Clients(), l.Broker()
+	at := b.Capture(2048)
+	odd := unusualPackets{
 		From: netip.MustParseAddr("10.7.0.9"), From6: netip.MustParseAddr("fd00:7::9"),
-		To: b.host4, To6: b.host6, Count: 40,
+		To: b.Host4, To6: b.Host6, Count: 40,
 	}
-	a.lan.help("odd", odd).wait(nil)
-	a.lan.ping(true, b.host4.String())
-	packets := at.stop()
+	a.LAN.StartRole("unusual", odd).Wait(nil)
+	a.LAN.Ping(true, b.Host4.String())
+	packets := at.Packets()
 	for _, p := range packets {
-		if f, _ := flowOf(p); f.src == odd.From || f.src == odd.From6 {
+		if f, _ := lab.FlowOf(p); f.Src == odd.From || f.Src == odd.From6 {
 			t.Fatalf("came out: %x", p)
 		}
 	}
-	if got := gateways[1].mustStatus().Peers[0].Refused; got != uint64(2*odd.Count) {
+	if got := gateways[1].MustStatus().Peers[0].Refused; got != uint64(2*odd.Count) {
 		t.Errorf("%d packets refused, not %d", got, 2*odd.Count)
 	}
-	if got := gateways[1].mustStatus().Peers[0].Lanes; got[0].Epochs != 1 || got[1].Epochs != 1 {
+	if got := gateways[1].MustStatus().Peers[0].Lanes; got[0].Epochs != 1 || got[1].Epochs != 1 {
 		t.Errorf("an epoch ended: %+v", got)
 	}
 }
 
 // While its peer is down, a gateway returns ICMP unreachable errors, as a router does.
 func TestUnreachable(t *testing.T) {
-	sideBySide(t)
-	l := newLab(t, 2)
-	gateways := l.tunnel(tunnelOptions{offload: true})
-	a, b := l.clients(), l.broker()
-	a.lan.ping(true, b.host4.String())
-	gateways[1].terminate()
-	eventually(t, hangGuard, func() string {
-		return missingUnless(!gateways[0].mustStatus().Peers[0].Up, "the peer is still up")
+	lab.Parallel(t)
+	l := lab.New(t, 2)
+	gateways := l.Tunnel(lab.TunnelOptions{Offload: true})
+	a, b := l.Clients(), l.Broker()
+	a.LAN.Ping(true, b.Host4.String())
+	gateways[1].Terminate()
+	lab.Eventually(t, lab.HangGuard, func() string {
+		return lab.MissingUnless(!gateways[0].MustStatus().Peers[0].Up, "the peer is still up")
 	})
-	a.lan.awaitUnreachable(b.host4)
-	a.lan.awaitUnreachable(b.host6)
+	a.LAN.AwaitUnreachable(b.Host4)
+	a.LAN.AwaitUnreachable(b.Host6)
 	begin := time.Now()
-	out, err := a.lan.try("timeout", "10", "mosquitto_pub", "-h", b.host4.String(), "-t", "x", "-m", "x")
+	out, err := a.LAN.Try("timeout", "10", "mosquitto_pub", "-h", b.Host4.String(), "-t", "x", "-m", "x")
 	if err == nil || !strings.Contains(out, "unreachable") && !strings.Contains(out, "No route") {
 		t.Errorf("mosquitto_pub: %v: %s", err, out)
 	}
 	t.Logf("mosquitto_pub knew after %v: %s", time.Since(begin).Round(time.Millisecond), strings.TrimSpace(out))
 
-	gateways[1].start()
-	l.waitUp(gateways...)
-	a.lan.ping(true, b.host4.String())
-	a.lan.ping(true, b.host6.String())
+	gateways[1].Start()
+	l.WaitUp(gateways...)
+	a.LAN.Ping(true, b.Host4.String())
+	a.LAN.Ping(true, b.Host6.String())
 }
 
 // Hosts learn of a reduced TUN MTU through ICMP errors.
 func TestPacketTooBig(t *testing.T) {
-	sideBySide(t)
-	l := newLab(t, 2)
-	gateways := l.tunnel(tunnelOptions{offload: true, mtu: 1300})
-	a, b := l.clients(), l.broker()
-	if out := a.lan.ping(false, "-M", "do", "-s", "1400", b.host4.String()); !strings.Contains(out, "mtu = 1300") && !strings.Contains(out, "mtu=1300") {
+	lab.Parallel(t)
+	l := lab.New(t, 2)
+	gateways := l.Tunnel(lab.TunnelOptions{Offload: true, MTU: 1300})
+	a, b := l.Clients(), l.Broker()
+	if out := a.LAN.Ping(false, "-M", "do", "-s", "1400", b.Host4.String()); !strings.Contains(out, "mtu = 1300") && !strings.Contains(out, "mtu=1300") {
 		t.Errorf("IPv4:\n%s", out)
 	}
-	if out := a.lan.ping(false, "-M", "do", "-s", "1400", b.host6.String()); !strings.Contains(out, "mtu = 1300") && !strings.Contains(out, "mtu=1300") {
+	if out := a.LAN.Ping(false, "-M", "do", "-s", "1400", b.Host6.String()); !strings.Contains(out, "mtu = 1300") && !strings.Contains(out, "mtu=1300") {
 		t.Errorf("IPv6:\n%s", out)
 	}
-	l.iperf(a, b, "-n", "1M", "-b", "20M")
-	l.iperf(a, b, "-n", "1M", "-b", "20M", "-R")
-	wantNothingLost(t, gateways...)
+	l.Iperf(a, b, "-n", "1M", "-b", "20M")
+	l.Iperf(a, b, "-n", "1M", "-b", "20M", "-R")
+	lab.WantNothingLost(t, gateways...)
 }

@@ -1,32 +1,24 @@
 package e2e
 
 import (
-	"cmp"
+	"flag"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/testbed/lab"
 )
 
-// nat masquerades the gateway's outgoing UDP flows with random source ports. The conntrack timeout is short
-// for new or unanswered flows, and long for established ones.
-func (s *site) nat(short, long time.Duration) {
-	s.gw.lab.t.Helper()
-	s.gw.run("nft", `add table ip nat
-		add chain ip nat out { type nat hook postrouting priority 100; }
-		add rule ip nat out oifname wan0 meta l4proto udp masquerade to :10000-29999 fully-random`)
-	s.gw.sysctl(fmt.Sprintf("net.netfilter.nf_conntrack_udp_timeout=%d", short/time.Second),
-		fmt.Sprintf("net.netfilter.nf_conntrack_udp_timeout_stream=%d", long/time.Second))
-}
+var idleLength = flag.Duration("length", 2*time.Minute, "how long the cost of an idle tunnel is measured")
 
 // An idle tunnel costs at most 0.25 MB a day, or 0.1 MB with the metered profile, extrapolated from its first
 // ten minutes. The initiator stays reachable behind its NAT. The keepalive, the NAT timeouts and the duration
 // are divided by five unless -length 10m is given.
 func TestIdleTunnelCost(t *testing.T) {
-	concurrently(t)
-	length := cmp.Or(*benchLength, 2*time.Minute)
+	lab.ParallelUnlimited(t)
+	length := *idleLength
 	faster := max(10*time.Minute/length, 1)
 	// Parallel tests can delay timers and cause QUIC retransmissions. TestIdleCost in tools/simulate checks the
 	// limits without these allowances.
@@ -38,8 +30,8 @@ func TestIdleTunnelCost(t *testing.T) {
 		profile  engine.Profile
 		nat      time.Duration
 		most     float64
-		lab      *lab
-		gateways []*gateway
+		lab      *lab.Lab
+		gateways []*lab.Gateway
 		remote   string
 		began    time.Time
 		before   uint64
@@ -49,25 +41,25 @@ func TestIdleTunnelCost(t *testing.T) {
 		{profile: "metered", most: 0.1},
 		{profile: "metered", most: 0.1, nat: 120 * time.Second},
 	}
-	bytes := func(l *lab) uint64 {
-		sent, got := l.clients().wanCount()
-		return sent.bytes + got.bytes
+	bytes := func(l *lab.Lab) uint64 {
+		sent, got := l.Clients().WANCounters()
+		return sent.Bytes + got.Bytes
 	}
 	for _, p := range pairs {
-		p.lab = newLab(t, 2)
-		for _, s := range p.lab.sites {
-			s.gw.sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
+		p.lab = lab.New(t, 2)
+		for _, s := range p.lab.Sites {
+			s.Router.Sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
 		}
-		p.lab.hush()
+		p.lab.SilenceWAN()
 		if p.nat > 0 {
-			p.lab.clients().nat(30*time.Second/faster+late, p.nat/faster+late)
+			p.lab.Clients().EnableNAT(30*time.Second/faster+late, p.nat/faster+late)
 		}
 		keepalive := (&engine.Config{Profile: p.profile}).Times().Keepalive / faster
-		p.gateways = p.lab.tunnel(tunnelOptions{top: fmt.Sprintf("profile = %q\nkeepalive = %q", p.profile, keepalive)})
+		p.gateways = p.lab.Tunnel(lab.TunnelOptions{Top: fmt.Sprintf("profile = %q\nkeepalive = %q", p.profile, keepalive)})
 	}
 	time.Sleep(5 * time.Second) // Let the connections finish their set-up.
 	for _, p := range pairs {
-		p.began, p.before, p.remote = time.Now(), bytes(p.lab), p.gateways[1].mustStatus().Peers[0].Remote
+		p.began, p.before, p.remote = time.Now(), bytes(p.lab), p.gateways[1].MustStatus().Peers[0].Remote
 	}
 	for _, p := range pairs {
 		time.Sleep(length - time.Since(p.began))
@@ -77,40 +69,40 @@ func TestIdleTunnelCost(t *testing.T) {
 		if day > p.most+repeated {
 			t.Errorf("more than %v", p.most)
 		}
-		p.lab.broker().lan.run("ping", "-c1", "-W5", p.lab.clients().host4.String())
-		if remote := p.gateways[1].mustStatus().Peers[0].Remote; remote != p.remote {
+		p.lab.Broker().LAN.Run("ping", "-c1", "-W5", p.lab.Clients().Host4.String())
+		if remote := p.gateways[1].MustStatus().Peers[0].Remote; remote != p.remote {
 			t.Errorf("the NAT forgot %s, which is %s now", p.remote, remote)
 		}
-		wantNothingLost(t, p.gateways...)
+		lab.WantNothingLost(t, p.gateways...)
 	}
 }
 
 // An idle initiator announces its new address without waiting for traffic, with or without a TUN interface.
 func TestIdleInitiatorRoams(t *testing.T) {
-	sideBySide(t)
+	lab.Parallel(t)
 	for _, c := range []struct{ carrier, ports string }{
 		{"quic", ""},
 		{"quic", "address = \"10.99.0.1/32\"\n[[forward]]\nfrom = \"tcp:127.0.0.1:1883\"\nto = \"10.2.0.10:1883\"\n"},
 		{"tls", ""},
 	} {
-		l := newLab(t, 2)
-		o := tunnelOptions{top: fmt.Sprintf("carrier = [%q]\nkeepalive = \"10m\"", c.carrier)}
+		l := lab.New(t, 2)
+		o := lab.TunnelOptions{Top: fmt.Sprintf("carrier = [%q]\nkeepalive = \"10m\"", c.carrier)}
 		if c.ports != "" {
-			o.ports = map[*site]string{l.clients(): c.ports}
+			o.Ports = map[*lab.Site]string{l.Clients(): c.ports}
 		}
-		gateways := l.tunnel(o)
+		gateways := l.Tunnel(o)
 		time.Sleep(3 * time.Second)
-		l.clients().gw.ip("addr del 192.0.2.1/24 dev wan0", "addr add 192.0.2.101/24 dev wan0")
+		l.Clients().Router.IP("addr del 192.0.2.1/24 dev wan0", "addr add 192.0.2.101/24 dev wan0")
 		begin := time.Now()
-		eventually(t, hangGuard, func() string {
-			p := gateways[1].mustStatus().Peers[0]
-			return missingUnless(p.Up && strings.HasPrefix(p.Remote, "192.0.2.101:"), c.carrier+": the peer is at "+p.Remote)
+		lab.Eventually(t, lab.HangGuard, func() string {
+			p := gateways[1].MustStatus().Peers[0]
+			return lab.MissingUnless(p.Up && strings.HasPrefix(p.Remote, "192.0.2.101:"), c.carrier+": the peer is at "+p.Remote)
 		})
 		t.Logf("%s: known after %v", c.carrier, time.Since(begin).Round(10*time.Millisecond))
 		if c.ports != "" { // The listener also notices when it loses its own address.
 			time.Sleep(7 * time.Second)
-			l.broker().gw.ip("addr del 192.0.2.2/24 dev wan0", "addr add 192.0.2.102/24 dev wan0")
-			eventually(t, hangGuard, func() string { return missingUnless(!gateways[1].mustStatus().Peers[0].Up, "still up") })
+			l.Broker().Router.IP("addr del 192.0.2.2/24 dev wan0", "addr add 192.0.2.102/24 dev wan0")
+			lab.Eventually(t, lab.HangGuard, func() string { return lab.MissingUnless(!gateways[1].MustStatus().Peers[0].Up, "still up") })
 		}
 	}
 }

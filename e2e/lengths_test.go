@@ -14,6 +14,8 @@ import (
 
 	"github.com/google/gopacket/pcapgo"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/testbed/lab"
 )
 
 // injection configures the inject role, which writes raw packets with inconsistent length fields to an
@@ -57,7 +59,7 @@ func inject(a injection) (sent int, err error) {
 		return 0, err
 	}
 	defer unix.Close(fd)
-	sayReady()
+	lab.SignalReady()
 	whole, junk := injected(a.From, a.To)
 	for _, p := range append(junk, whole...) {
 		to := unix.SockaddrLinklayer{Ifindex: link.Index, Protocol: 8} // ETH_P_IP, in network order
@@ -69,18 +71,18 @@ func inject(a injection) (sent int, err error) {
 	return sent, nil
 }
 
-// raw returns the packets of a finished capture at their captured length. In contrast, stop relies on their
+// rawPackets returns the packets of a finished capture at their captured length. In contrast, stop relies on their
 // IP length fields.
-func (c *capture) raw() (packets [][]byte) {
-	c.t.Helper()
-	f, err := os.Open(c.path)
+func rawPackets(c *lab.Capture) (packets [][]byte) {
+	c.T.Helper()
+	f, err := os.Open(c.Path)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	defer f.Close()
 	r, err := pcapgo.NewReader(f)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	for {
 		p, _, err := r.ReadPacketData()
@@ -88,7 +90,7 @@ func (c *capture) raw() (packets [][]byte) {
 			return packets
 		}
 		if err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
 		packets = append(packets, p)
 	}
@@ -97,26 +99,26 @@ func (c *capture) raw() (packets [][]byte) {
 // Packets from the TUN interface are carried unchanged even if their length fields are wrong. Non-IP data is
 // dropped and counted.
 func TestMalformedPacketLengths(t *testing.T) {
-	sideBySide(t)
+	lab.Parallel(t)
 	for _, offload := range []bool{true, false} {
 		t.Run(map[bool]string{true: "offload", false: "plain"}[offload], func(t *testing.T) {
-			l := newLab(t, 2)
-			gateways := l.tunnel(tunnelOptions{offload: offload})
-			a, b := l.clients(), l.broker()
-			at := b.capture(2048)
-			whole, junk := injected(a.host4, b.host4)
+			l := lab.New(t, 2)
+			gateways := l.Tunnel(lab.TunnelOptions{Offload: offload})
+			a, b := l.Clients(), l.Broker()
+			at := b.Capture(2048)
+			whole, junk := injected(a.Host4, b.Host4)
 			var sent int
-			a.gw.help("inject", injection{"sheaf0", a.host4, b.host4}).wait(&sent)
+			a.Router.StartRole("inject", injection{"sheaf0", a.Host4, b.Host4}).Wait(&sent)
 			if sent != len(whole)+len(junk) {
 				t.Fatalf("%d sent", sent)
 			}
-			eventually(t, hangGuard, func() string {
-				s := gateways[1].mustStatus().Peers[0].Received
-				return missingUnless(s.Packets >= uint64(len(whole)), "packets have not come")
+			lab.Eventually(t, lab.HangGuard, func() string {
+				s := gateways[1].MustStatus().Peers[0].Received
+				return lab.MissingUnless(s.Packets >= uint64(len(whole)), "packets have not come")
 			})
 			time.Sleep(100 * time.Millisecond) // until tcpdump has them
-			at.stop()
-			packets := at.raw()
+			at.Packets()
+			packets := rawPackets(at)
 			for i, want := range whole {
 				found := false
 				for _, p := range packets {
@@ -126,50 +128,50 @@ func TestMalformedPacketLengths(t *testing.T) {
 					t.Errorf("packet %d, % x... of %d bytes, did not come out", i, want[:20], len(want))
 				}
 			}
-			if got := gateways[0].mustStatus(); got.Losses.Malformed != uint64(len(junk)) || got.Losses.Unsplit != 0 {
+			if got := gateways[0].MustStatus(); got.Losses.Malformed != uint64(len(junk)) || got.Losses.Unsplit != 0 {
 				t.Errorf("losses %+v, want %d malformed", got.Losses, len(junk))
 			}
-			a.lan.ping(true, b.host4.String())
-			wantNothingLost(t, gateways...)
+			a.LAN.Ping(true, b.Host4.String())
+			lab.WantNothingLost(t, gateways...)
 		})
 	}
 }
 
 // BIG TCP segments of more than 64 KiB from the LAN are split to a size that the TUN interface accepts.
 func TestBigTCP(t *testing.T) {
-	l := newLab(t, 2)
-	gateways := l.tunnel(tunnelOptions{offload: true})
-	a, b := l.clients(), l.broker()
-	for n, device := range map[*node]string{a.lan: "eth0", a.gw: "lan0"} {
-		n.run("ethtool", "-K", device, "tx", "on", "rx", "on", "sg", "on", "tso", "on", "gso", "on", "gro", "on")
-		if out, err := n.try("ip", "link", "set", device, "gso_max_size", "185000", "gro_max_size", "185000"); err != nil {
+	l := lab.New(t, 2)
+	gateways := l.Tunnel(lab.TunnelOptions{Offload: true})
+	a, b := l.Clients(), l.Broker()
+	for n, device := range map[*lab.Node]string{a.LAN: "eth0", a.Router: "lan0"} {
+		n.Run("ethtool", "-K", device, "tx", "on", "rx", "on", "sg", "on", "tso", "on", "gso", "on", "gro", "on")
+		if out, err := n.Try("ip", "link", "set", device, "gso_max_size", "185000", "gro_max_size", "185000"); err != nil {
 			t.Skipf("needs a kernel and ip(8) with BIG TCP: %v\n%s", err, out)
 		}
 	}
-	if out, err := a.gw.try("ip", "link", "set", "sheaf0", "gso_max_size", "185000"); err == nil {
+	if out, err := a.Router.Try("ip", "link", "set", "sheaf0", "gso_max_size", "185000"); err == nil {
 		t.Logf("the device may be told of more: %s", out)
 	}
 	// Without this, the size of a segment follows the rate that the machine achieves.
-	a.lan.sysctl("net.ipv4.tcp_min_tso_segs=128", "net.ipv4.tcp_congestion_control=reno")
-	seen := launch(t, "tcpdump on lan0", a.gw.command("tcpdump", "-i", "lan0", "-n", "-l", "-c", "1", "--immediate-mode", "ip6 and greater 65600"))
-	eventually(t, hangGuard, func() string {
-		return missingUnless(strings.Contains(seen.log.String(), "listening on"), "tcpdump")
+	a.LAN.Sysctl("net.ipv4.tcp_min_tso_segs=128", "net.ipv4.tcp_congestion_control=reno")
+	seen := lab.Launch(t, "tcpdump on lan0", a.Router.Command("tcpdump", "-i", "lan0", "-n", "-l", "-c", "1", "--immediate-mode", "ip6 and greater 65600"))
+	lab.Eventually(t, lab.HangGuard, func() string {
+		return lab.MissingUnless(strings.Contains(seen.Log.String(), "listening on"), "tcpdump")
 	})
-	server := launch(t, "iperf3 server", b.lan.command("iperf3", "-s", "-1", "-B", b.host6.String()))
-	eventually(t, hangGuard, func() string {
-		return missingUnless(b.lan.command("sh", "-c", "ss -ltn | grep -q :5201").Run() == nil, "iperf3 does not listen")
+	server := lab.Launch(t, "iperf3 server", b.LAN.Command("iperf3", "-s", "-1", "-B", b.Host6.String()))
+	lab.Eventually(t, lab.HangGuard, func() string {
+		return lab.MissingUnless(b.LAN.Command("sh", "-c", "ss -ltn | grep -q :5201").Run() == nil, "iperf3 does not listen")
 	})
-	out, err := runFor(a.lan.command("iperf3", "-6", "-c", b.host6.String(), "-B", a.host6.String(), "-n", "40M", "-l", "1M"), hangGuard)
+	out, err := lab.RunFor(a.LAN.Command("iperf3", "-6", "-c", b.Host6.String(), "-B", a.Host6.String(), "-n", "40M", "-l", "1M"), lab.HangGuard)
 	if err != nil {
 		t.Fatalf("iperf3: %v\n%s", err, out)
 	}
-	<-server.done
+	<-server.Done
 	for i, g := range gateways {
-		if s := g.mustStatus(); s.Losses.Malformed+s.Losses.Unsplit > 0 || s.Peers[0].Lanes[0].Epochs+s.Peers[0].Lanes[1].Epochs != 2 {
+		if s := g.MustStatus(); s.Losses.Malformed+s.Losses.Unsplit > 0 || s.Peers[0].Lanes[0].Epochs+s.Peers[0].Lanes[1].Epochs != 2 {
 			t.Errorf("gateway %d: %+v, lanes %+v", i, s.Losses, s.Peers[0].Lanes)
 		}
 	}
-	eventually(t, hangGuard, func() string {
-		return missingUnless(!seen.running(), "no segment of more than 64 KiB reached the gateway")
+	lab.Eventually(t, lab.HangGuard, func() string {
+		return lab.MissingUnless(!seen.Running(), "no segment of more than 64 KiB reached the gateway")
 	})
 }

@@ -5,48 +5,36 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"sheaf/internal/testbed/lab"
 )
 
-// rewrite replaces a text in the configuration of a gateway, which need not run.
-func (g *gateway) rewrite(old, with string) {
-	t := g.site.gw.lab.t
-	t.Helper()
-	text, err := os.ReadFile(g.config)
-	if err == nil {
-		err = os.WriteFile(g.config, []byte(strings.Replace(string(text), old, with, 1)), 0o600)
-	}
-	if err != nil || !strings.Contains(string(text), old) {
-		t.Fatalf("replacing %q: %v\n%s", old, err, text)
-	}
-}
-
-// connection opens a TCP connection from a client to the broker's host and returns both ends.
-func (l *lab) connection(from, to netip.Addr) []net.Conn {
-	l.t.Helper()
+// openConnection opens a TCP connection from a client to the broker's host and returns both ends.
+func openConnection(l *lab.Lab, from, to netip.Addr) []net.Conn {
+	l.T.Helper()
 	var listener net.Listener
-	err := l.broker().lan.inside(func() (err error) {
+	err := l.Broker().LAN.Inside(func() (err error) {
 		listener, err = net.Listen("tcp", netip.AddrPortFrom(to, 0).String())
 		return err
 	})
 	if err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
 	defer listener.Close()
-	client, err := l.clients().lan.dial(from)(l.t.Context(), "tcp", listener.Addr().String())
+	client, err := l.Clients().LAN.Dial(from)(l.T.Context(), "tcp", listener.Addr().String())
 	if err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
-	l.t.Cleanup(func() { client.Close() })
+	l.T.Cleanup(func() { client.Close() })
 	server, err := listener.Accept()
 	if err != nil {
-		l.t.Fatal(err)
+		l.T.Fatal(err)
 	}
-	l.t.Cleanup(func() { server.Close() })
+	l.T.Cleanup(func() { server.Close() })
 	return []net.Conn{client, server}
 }
 
@@ -82,7 +70,7 @@ const blockTunnel = "table inet block { chain in { type filter hook input priori
 // IPv4 and IPv6 connections that predate the tunnel use it while it is up, and fall back to the old routes
 // while it is down. The link is idle during each failure.
 func TestMigration(t *testing.T) {
-	concurrently(t)
+	lab.ParallelUnlimited(t)
 	for _, c := range []struct {
 		name     string
 		wider    int    // wider shortens the old routes' prefixes by this many bits.
@@ -95,24 +83,26 @@ func TestMigration(t *testing.T) {
 		{"metric, strict", 0, "metric 100", "metric = 99", 1, [2]bool{true, true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			sideBySide(t)
-			l := newLab(t, 2)
-			gateways := l.configure(tunnelOptions{offload: true, fallback: "plain"})
+			lab.Parallel(t)
+			l := lab.New(t, 2)
+			gateways := l.Configure(lab.TunnelOptions{Offload: true, Fallback: "plain"})
 			a, b := gateways[0], gateways[1]
 			wider := func(p netip.Prefix) netip.Prefix { return netip.PrefixFrom(p.Addr(), p.Bits()-c.wider).Masked() }
 			for i, g := range gateways {
-				o := l.sites[1-i]
-				g.site.gw.ip(fmt.Sprintf("route add %v via %v %s", wider(o.net4), o.wan4, c.old), fmt.Sprintf("route add %v via %v %s", wider(o.net6), o.wan6, c.old))
-				g.site.gw.sysctl(fmt.Sprint("net.ipv4.conf.all.rp_filter=", c.rpFilter))
-				g.rewrite("[tun]", "[tun]\n"+c.tun)
+				o := l.Sites[1-i]
+				g.Site.Router.IP(fmt.Sprintf("route add %v via %v %s", wider(o.Net4), o.WAN4, c.old), fmt.Sprintf("route add %v via %v %s", wider(o.Net6), o.WAN6, c.old))
+				g.Site.Router.Sysctl(fmt.Sprint("net.ipv4.conf.all.rp_filter=", c.rpFilter))
+				g.ReplaceInConfig("[tun]", "[tun]\n"+c.tun)
 			}
-			a.site.gw.run("nft", `add table inet seen; add counter inet seen clear; add chain inet seen pass { type filter hook forward priority 0; };
+			a.Site.Router.Run("nft", `add table inet seen; add counter inet seen clear; add chain inet seen pass { type filter hook forward priority 0; };
 				add rule inet seen pass iifname wan0 counter name clear; add rule inet seen pass oifname wan0 counter name clear`)
 			inClear := func() bool {
-				return !strings.Contains(a.site.gw.run("nft", "reset counter inet seen clear"), "packets 0 ")
+				return !strings.Contains(a.Site.Router.Run("nft", "reset counter inet seen clear"), "packets 0 ")
 			}
-			routes := func(g *gateway) string { return g.site.gw.run("sh", "-c", "ip route; ip -6 route show root fd00::/8") }
-			ends := append(l.connection(a.site.host4, b.site.host4), l.connection(a.site.host6, b.site.host6)...)
+			routes := func(g *lab.Gateway) string {
+				return g.Site.Router.Run("sh", "-c", "ip route; ip -6 route show root fd00::/8")
+			}
+			ends := append(openConnection(l, a.Site.Host4, b.Site.Host4), openConnection(l, a.Site.Host6, b.Site.Host6)...)
 			before := routes(a) + routes(b)
 			plain := func(what string) {
 				begin := time.Now()
@@ -123,57 +113,57 @@ func TestMigration(t *testing.T) {
 				}
 			}
 			tunnelled := func(what string) {
-				eventually(t, hangGuard, func() string {
+				lab.Eventually(t, lab.HangGuard, func() string {
 					converse(t, ends, what, c.begins)
-					return missingUnless(!inClear(), what+": packets go in the clear")
+					return lab.MissingUnless(!inClear(), what+": packets go in the clear")
 				})
 			}
-			a.start()
-			eventually(t, hangGuard, func() string {
-				s, err := a.status()
-				return missingUnless(err == nil && s.Peers[0].Plain && len(s.Faults) == 0, fmt.Sprint("status: ", err, s.Faults))
+			a.Start()
+			lab.Eventually(t, lab.HangGuard, func() string {
+				s, err := a.Status()
+				return lab.MissingUnless(err == nil && s.Peers[0].Plain && len(s.Faults) == 0, fmt.Sprint("status: ", err, s.Faults))
 			})
 			plain("one gateway")
-			b.start()
+			b.Start()
 			tunnelled("both")
-			if faults := a.mustStatus().Faults; len(faults) > 0 || c.tun != "" && strings.Count(routes(a), "metric 99") != 4 {
+			if faults := a.MustStatus().Faults; len(faults) > 0 || c.tun != "" && strings.Count(routes(a), "metric 99") != 4 {
 				t.Errorf("faults %q\n%s", faults, routes(a))
 			}
 			if c.rpFilter == 1 {
-				a.diagnosed("FAIL rp_filter strict on wan0", "rp_filter=2")
+				diagnose(a, "FAIL rp_filter strict on wan0", "rp_filter=2")
 			} else {
-				a.diagnosed(noProblems, "")
+				diagnose(a, noProblems, "")
 			}
 			for _, m := range []struct {
 				name         string
 				harm, repair func()
 			}{
-				{"the caller stopped", a.terminate, a.start},
-				{"the listener stopped", b.terminate, b.start},
-				{"the caller killed", a.kill, a.start},
-				{"the listener killed", b.kill, b.start},
-				{"the tunnel blocked", func() { b.site.gw.run("nft", blockTunnel) }, func() { b.site.gw.run("nft", "delete table inet block") }},
+				{"the caller stopped", a.Terminate, a.Start},
+				{"the listener stopped", b.Terminate, b.Start},
+				{"the caller killed", a.Kill, a.Start},
+				{"the listener killed", b.Kill, b.Start},
+				{"the tunnel blocked", func() { b.Site.Router.Run("nft", blockTunnel) }, func() { b.Site.Router.Run("nft", "delete table inet block") }},
 			} {
 				m.harm()
 				plain(m.name)
 				m.repair()
 				tunnelled("after " + m.name)
 			}
-			a.terminate()
-			b.kill()
+			a.Terminate()
+			b.Kill()
 			plain("no gateway")
 			if after := routes(a) + routes(b); after != before {
 				t.Errorf("the routes were\n%s\nand are\n%s", before, after)
 			}
 
 			// By default, nothing leaves unencrypted. The gateway either refuses to start or rejects the packets.
-			a.rewrite(`fallback = "plain"`, "")
-			a.start()
+			a.ReplaceInConfig(`fallback = "plain"`, "")
+			a.Start()
 			want := map[bool]string{true: `fallback = "plain"`, false: "sheaf is up"}[c.wider == 0]
-			eventually(t, hangGuard, func() string { return missingUnless(strings.Contains(a.log.String(), want), "no "+want) })
+			lab.Eventually(t, lab.HangGuard, func() string { return lab.MissingUnless(strings.Contains(a.Log.String(), want), "no "+want) })
 			if c.wider > 0 {
-				a.site.lan.ping(false, "-W", "0.3", b.site.host4.String())
-				a.site.lan.ping(false, "-W", "0.3", b.site.host6.String())
+				a.Site.LAN.Ping(false, "-W", "0.3", b.Site.Host4.String())
+				a.Site.LAN.Ping(false, "-W", "0.3", b.Site.Host6.String())
 			}
 		})
 	}

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/userhost"
 )
 
 // operationsPage is tested section by section, because each task needs its own set-up and checks.
@@ -48,7 +51,7 @@ func TestPageSection(t *testing.T) {
 // The heading must be a literal, by which withoutTestedSections finds it.
 func operationSteps(t *testing.T, heading string) []instruction {
 	t.Helper()
-	steps := instructions(pageSection(repositoryFile(t, operationsPage), heading))
+	steps := instructions(pageSection(lab.RepositoryFile(t, operationsPage), heading))
 	if len(steps) == 0 {
 		t.Fatalf("%s has no section %q with commands", operationsPage, heading)
 	}
@@ -61,7 +64,7 @@ func withoutTestedSections(t *testing.T, page string) string {
 	call := regexp.MustCompile(`operationSteps\(t, "([^"]+)"\)`)
 	files, _ := filepath.Glob("*_test.go") // The pattern is valid.
 	for _, file := range files {
-		for _, m := range call.FindAllStringSubmatch(repositoryFile(t, "e2e/"+file), -1) {
+		for _, m := range call.FindAllStringSubmatch(lab.RepositoryFile(t, "e2e/"+file), -1) {
 			page = strings.Replace(page, pageSection(page, m[1]), "", 1)
 		}
 	}
@@ -80,15 +83,15 @@ func cutSteps(t *testing.T, steps []instruction, text string) (through, rest []i
 
 // followSteps runs commands on the hosts that they name, and returns all their output. The test
 // ends at the first one that fails.
-func followSteps(t *testing.T, hosts map[string][]*freshHost, steps []instruction) (output string) {
+func followSteps(t *testing.T, hosts map[string][]*userhost.Host, steps []instruction) (output string) {
 	t.Helper()
 	for _, in := range steps {
 		if hosts[in.on] == nil {
 			t.Fatalf("unknown host %q for %q", in.on, in.text)
 		}
 		for _, h := range hosts[in.on] {
-			out := h.follow(in.text)
-			t.Logf("%s$ %.100s\n%.1000s", h.name, in.text, out)
+			out := h.Follow(in.text)
+			t.Logf("%s$ %.100s\n%.1000s", h.Name, in.text, out)
 			if t.Failed() {
 				t.FailNow()
 			}
@@ -100,12 +103,12 @@ func followSteps(t *testing.T, hosts map[string][]*freshHost, steps []instructio
 
 // operationsLab returns the hosts of the getting-started guide in the state in which it leaves
 // them: the site plant-7 is connected to the hub. A command that names no host runs on the hub.
-func operationsLab(t *testing.T) map[string][]*freshHost {
-	sideBySide(t)
-	hosts := newLab(t, 0).freshHosts()
+func operationsLab(t *testing.T) map[string][]*userhost.Host {
+	lab.Parallel(t)
+	hosts := guideNetwork(lab.New(t, 0))
 	hosts[""] = hosts["the hub"]
 	followSteps(t, hosts, []instruction{
-		{"install " + sheaf(t) + " /usr/bin/sheaf", "both gateways"},
+		{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"},
 		{"sheaf init --endpoint gw.example.net --subnet 10.2.0.0/24 --yes", "the hub"},
 		{"sheaf up", "the hub"},
 		{"sheaf invite plant-7 --subnet 10.1.0.0/16", "the hub"},

@@ -1,11 +1,13 @@
 package e2e
 
 import (
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/userhost"
 )
 
 // guides lists the pages whose commands TestPages runs, in order. The first sets up the hosts
@@ -51,20 +53,10 @@ func instructions(page string) (all []instruction) {
 	return all
 }
 
-// repositoryFile returns a file by its path from the root of the repository.
-func repositoryFile(t *testing.T, path string) string {
-	t.Helper()
-	b, err := os.ReadFile("../" + path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
-}
-
 // pagesInstructions returns the commands of the given pages.
 func pagesInstructions(t *testing.T, paths ...string) (all []instruction) {
 	for _, path := range paths {
-		page := repositoryFile(t, path)
+		page := lab.RepositoryFile(t, path)
 		if path == operationsPage {
 			page = withoutTestedSections(t, page)
 		}
@@ -89,13 +81,13 @@ func TestInstructions(t *testing.T) {
 // TestPagesStaticChecks checks what can be checked without running the commands.
 func TestPagesStaticChecks(t *testing.T) {
 	all := append(pagesInstructions(t, "README.md"), pagesInstructions(t, guides...)...)
-	for text := range substitutes {
+	for text := range userhost.Substitutes {
 		if !slices.Contains(all, instruction{text: text}) {
 			t.Errorf("no page says %q any more", text)
 		}
 	}
-	version := regexp.MustCompile(`(?m)^go (\S+)`).FindStringSubmatch(repositoryFile(t, "go.mod"))[1]
-	if !strings.Contains(repositoryFile(t, "README.md"), "Go "+version+" or newer") {
+	version := regexp.MustCompile(`(?m)^go (\S+)`).FindStringSubmatch(lab.RepositoryFile(t, "go.mod"))[1]
+	if !strings.Contains(lab.RepositoryFile(t, "README.md"), "Go "+version+" or newer") {
 		t.Errorf("README does not ask for Go %s", version)
 	}
 }

@@ -11,16 +11,18 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/userhost"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
 )
 
 // followReadme sets up two hosts that have the program with the README's commands.
-func followReadme(plant, hub *freshHost) {
-	t := hub.lab.t
-	steps := instructions(pageSection(repositoryFile(t, "README.md"), "Set it up"))
+func followReadme(plant, hub *userhost.Host) {
+	t := hub.Lab.T
+	steps := instructions(pageSection(lab.RepositoryFile(t, "README.md"), "Set it up"))
 	steps = slices.DeleteFunc(steps, func(in instruction) bool { return in.on == "" || strings.HasPrefix(in.text, "make build") })
-	followSteps(t, map[string][]*freshHost{"the site": {plant}, "the hub": {hub}}, steps)
+	followSteps(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, steps)
 }
 
 // TestReadmeBill sets up two hosts with the README's commands. Five sensors there must then cost what its
@@ -32,31 +34,31 @@ func TestReadmeBill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	promised, _ := strconv.ParseFloat(figures.Get(load.Title, siteColumns[siteSplit]), 64)
+	promised, _ := strconv.ParseFloat(figures.Get(load.Title, "split mode"), 64)
 
-	sideBySide(t)
-	l := newLab(t, 0)
-	plant, hub := l.freshGateways()
-	for _, h := range []*freshHost{plant, hub} {
-		h.plain("wan0")
-		h.sysctl("net.ipv6.conf.wan0.disable_ipv6=1") // Its router solicitations would be counted.
-		h.sh("install " + sheaf(t) + " /usr/bin/sheaf")
+	lab.Parallel(t)
+	l := lab.New(t, 0)
+	plant, hub := userhost.NewGateways(l)
+	for _, h := range []*userhost.Host{plant, hub} {
+		h.DisableOffloads("wan0")
+		h.Sysctl("net.ipv6.conf.wan0.disable_ipv6=1") // Its router solicitations would be counted.
+		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
 	}
-	l.relay(wire{Delay: sites.RTT / 2})
-	hub.restartMosquitto()
+	l.Relay(lab.Link{Delay: sites.RTT / 2})
+	hub.RestartMosquitto()
 	followReadme(plant, hub)
 
 	loopback := netip.MustParseAddrPort("127.0.0.1:1883")
-	app := hub.paho("app", loopback.Addr(), loopback, asUser("site"))
-	app.subscribe("site/#")
-	var devices []*pahoClient
+	app := hub.ConnectMQTT("app", loopback.Addr(), loopback, userhost.AsUser("site"))
+	app.SubscribeTo("site/#")
+	var devices []*lab.MQTTClient
 	var sources []sites.Source
 	for i := range load.Devices {
-		devices = append(devices, plant.paho("sensor-"+strconv.Itoa(i), netip.MustParseAddr("10.99.0.2"), netip.MustParseAddrPort("10.99.0.1:1883"),
+		devices = append(devices, plant.ConnectMQTT("sensor-"+strconv.Itoa(i), netip.MustParseAddr("10.99.0.2"), netip.MustParseAddrPort("10.99.0.1:1883"),
 			func(o *mqtt.ClientOptions) {
-				o.SetUsername("site").SetPassword(brokerPassword).SetKeepAlive(load.Keepalive(i))
+				o.SetUsername("site").SetPassword(userhost.BrokerPassword).SetKeepAlive(load.Keepalive(i))
 			}))
-		sources = append(sources, siteSource(t, load, i))
+		sources = append(sources, load.Readings(i))
 	}
 	// play publishes n messages, one from each device in turn, and waits for each.
 	play := func(n int, qos byte, interval time.Duration) {
@@ -65,13 +67,13 @@ func TestReadmeBill(t *testing.T) {
 		for i := range n {
 			topic, body := sources[i%len(sources)]()
 			sent = append(sent, string(body))
-			devices[i%len(devices)].publish(topic, qos, string(body))
-			sleepUntil(start.Add(time.Duration(i+1) * interval))
+			devices[i%len(devices)].Send(topic, qos, string(body))
+			lab.SleepUntil(start.Add(time.Duration(i+1) * interval))
 		}
 		var got []string
-		eventually(t, hangGuard, func() string {
-			got = append(got, app.take()...)
-			return missingUnless(len(got) >= n, "messages are missing")
+		lab.Eventually(t, lab.HangGuard, func() string {
+			got = append(got, app.Take()...)
+			return lab.MissingUnless(len(got) >= n, "messages are missing")
 		})
 		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(sent))) {
 			t.Fatal("other messages have arrived than were sent")
@@ -80,9 +82,9 @@ func TestReadmeBill(t *testing.T) {
 	interval := load.Interval / time.Duration(load.Devices)
 	play(sites.Training, 0, sites.TrainingInterval)
 	play(2*load.Devices, load.QoS, interval)
-	before := l.sentBytes()
+	before := l.SentBytes()
 	play(int(counted/interval), load.QoS, interval)
-	got := sites.Monthly(float64(l.sentBytes()-before), counted)
+	got := sites.Monthly(float64(l.SentBytes()-before), counted)
 	t.Logf("%.0f MB a month, and the README says %.0f", got, promised)
 	if math.Abs(got-promised) > tolerance*promised {
 		t.Error("that differs by more than 10 %")

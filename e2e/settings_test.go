@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"regexp"
@@ -10,6 +9,8 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/userhost"
 )
 
 // A settingsLab adds a second site to the operations lab. The hub sends its sites the
@@ -18,81 +19,76 @@ import (
 //	client -- plant-7 --+-- hub -- broker
 //	             pump --+
 type settingsLab struct {
-	*lab
-	hosts            map[string][]*freshHost
-	hub, plant, pump *freshHost
+	*lab.Lab
+	hosts            map[string][]*userhost.Host
+	hub, plant, pump *userhost.Host
 }
 
 func newSettingsLab(t *testing.T) *settingsLab {
 	hosts := operationsLab(t)
-	l := &settingsLab{lab: hosts["the hub"][0].lab, hosts: hosts, hub: hosts["the hub"][0], plant: hosts["the site"][0]}
+	l := &settingsLab{Lab: hosts["the hub"][0].Lab, hosts: hosts, hub: hosts["the hub"][0], plant: hosts["the site"][0]}
 	l.pump = l.addHost("pump", 3)
-	l.pump.other = l.hub
-	l.hub.enrol("sheaf invite pump")
-	l.pump.enrol("sheaf join TOKEN --yes")
-	l.pump.startGateway("sheaf up")
+	l.pump.Peer = l.hub
+	l.hub.Enrol("sheaf invite pump")
+	l.pump.Enrol("sheaf join TOKEN --yes")
+	l.pump.StartGateway("sheaf up")
 	out := followSteps(t, hosts, operationSteps(t, "Change settings on every site"))
 	if !regexp.MustCompile(`(?s)In effect: 2 sites.*profile +metered +set for all sites.*ping_wait +2s +set for this site.*ping_wait +1s +default`).MatchString(out) {
 		t.Errorf("the page's commands print:\n%s", out)
 	}
-	l.hub.sh("sheaf set routes=10.99.0.1,10.2.0.0/24 hub.endpoint=gw.example.net")
+	l.hub.Sh("sheaf set routes=10.99.0.1,10.2.0.0/24 hub.endpoint=gw.example.net")
 	l.awaitState(l.hub, "plant-7", "current")
 	l.awaitState(l.hub, "pump", "current")
 	return l
 }
 
 // addHost connects a host with sheaf to the WAN, at 192.0.2.n.
-func (l *settingsLab) addHost(name string, n int) *freshHost {
-	h := l.freshHost(name)
-	h.other = new(freshHost)
-	h.ip("link add wan0 type veth peer name to-"+name+" netns "+l.wan.ns, "link set wan0 up", fmt.Sprintf("addr add 192.0.2.%d/24 dev wan0", n))
-	l.wan.ip("link set to-" + name + " master br0 up")
-	h.sh("install " + sheaf(l.t) + " /usr/bin/sheaf")
+func (l *settingsLab) addHost(name string, n int) *userhost.Host {
+	h := userhost.New(l.Lab, name)
+	h.Peer = new(userhost.Host)
+	h.IP("link add wan0 type veth peer name to-"+name+" netns "+l.WAN.Namespace, "link set wan0 up", fmt.Sprintf("addr add 192.0.2.%d/24 dev wan0", n))
+	l.WAN.IP("link set to-" + name + " master br0 up")
+	h.Sh("install " + lab.Sheaf(l.T) + " /usr/bin/sheaf")
 	return h
 }
 
-func (h *freshHost) status() (s engine.Status) {
-	h.lab.orFatal(json.Unmarshal([]byte(h.sh("sheaf status --json || true")), &s))
-	return s
-}
-
 // awaitState waits until "sheaf peer list" shows a state of a site's settings.
-func (l *settingsLab) awaitState(hub *freshHost, site, state string) {
-	l.t.Helper()
-	eventually(l.t, hangGuard, func() string {
-		for line := range strings.Lines(hub.sh("sheaf peer list " + site)) {
+func (l *settingsLab) awaitState(hub *userhost.Host, site, state string) {
+	l.T.Helper()
+	lab.Eventually(l.T, lab.HangGuard, func() string {
+		for line := range strings.Lines(hub.Sh("sheaf peer list " + site)) {
 			if words := strings.Fields(line); len(words) > 0 && words[0] == site && words[len(words)-1] == state {
 				return ""
 			}
 		}
-		return site + " is not " + state + ":\n" + hub.sh("sheaf peer list")
+		return site + " is not " + state + ":\n" + hub.Sh("sheaf peer list")
 	})
 }
 
 // withPumpOffline makes a change while one site has no link, and waits until both sites have it.
 // Meanwhile the hub must show that site in the given state.
 func (l *settingsLab) withPumpOffline(absent string, change func()) {
-	l.t.Helper()
-	l.wan.ip("link set to-pump nomaster")
+	l.T.Helper()
+	l.WAN.IP("link set to-pump nomaster")
 	change()
 	l.awaitState(l.hub, "plant-7", "current")
 	l.awaitState(l.hub, "pump", absent)
-	l.wan.ip("link set to-pump master br0")
+	l.WAN.IP("link set to-pump master br0")
 	l.awaitState(l.hub, "pump", "current")
 }
 
 func (l *settingsLab) edit(script string) {
-	l.hub.sh("sed -i '" + script + "' /etc/sheaf/sheaf.toml && sheaf reload")
+	l.hub.Sh("sed -i '" + script + "' /etc/sheaf/sheaf.toml && sheaf reload")
 }
 
 // wantMessages checks that both sites exchange a message with a broker.
 func (l *settingsLab) wantMessages(broker string) {
-	l.t.Helper()
-	for _, h := range []*freshHost{l.plant, l.pump} {
-		eventually(l.t, hangGuard, func() string {
-			return missingUnless(slices.ContainsFunc(h.status().Peers, func(p engine.PeerStatus) bool { return p.Up }), h.name+" has no hub")
+	l.T.Helper()
+	for _, h := range []*userhost.Host{l.plant, l.pump} {
+		lab.Eventually(l.T, lab.HangGuard, func() string {
+			return lab.MissingUnless(slices.ContainsFunc(h.Status().Peers, func(p engine.PeerStatus) bool { return p.Up }), h.Name+" has no hub")
 		})
-		h.wantOutput(echoMessage+broker, "returned")
+		h.WantOutput(echoMessage+broker, "returned")
 	}
 }
 
@@ -100,15 +96,15 @@ func (l *settingsLab) wantMessages(broker string) {
 // subscriber's one connection still works.
 func (l *settingsLab) watch() (check func()) {
 	broker := netip.MustParseAddrPort("10.2.0.10:1883")
-	c := l.plant.lan.paho("watcher", netip.MustParseAddr("10.1.0.10"), broker, nil)
-	c.subscribe("news")
-	first := c.local
+	c := l.plant.LAN.ConnectMQTT("watcher", netip.MustParseAddr("10.1.0.10"), broker, nil)
+	c.SubscribeTo("news")
+	first := c.Local
 	return func() {
-		l.t.Helper()
-		l.hub.lan.sh("mosquitto_pub -h 10.2.0.10 -q 1 -t news -m still")
-		c.want("still")
-		if c.local != first {
-			l.t.Error("the client had to connect again")
+		l.T.Helper()
+		l.hub.LAN.Sh("mosquitto_pub -h 10.2.0.10 -q 1 -t news -m still")
+		c.Want("still")
+		if c.Local != first {
+			l.T.Error("the client had to connect again")
 		}
 	}
 }
@@ -117,30 +113,30 @@ func TestSettingsMoveTheHub(t *testing.T) {
 	l := newSettingsLab(t)
 	check := l.watch()
 	l.withPumpOffline("behind", func() {
-		l.hub.ip("addr add 192.0.2.9/24 dev wan0")
+		l.hub.IP("addr add 192.0.2.9/24 dev wan0")
 		followSteps(t, l.hosts, operationSteps(t, "Move the hub"))
 	})
-	l.hub.run("nft", "table ip moved { chain in { type filter hook input priority -1; ip daddr 192.0.2.2 drop; }; }")
+	l.hub.Run("nft", "table ip moved { chain in { type filter hook input priority -1; ip daddr 192.0.2.2 drop; }; }")
 	check()
-	l.pump.startGateway("sheaf up") // It has stored the address.
+	l.pump.StartGateway("sheaf up") // It has stored the address.
 	l.wantMessages("10.2.0.10")
-	l.pump.wantOutput("sheaf doctor", "ok +hub settings.*exit 0")
+	l.pump.WantOutput("sheaf doctor", "ok +hub settings.*exit 0")
 }
 
 func TestSettingsRotateTheKey(t *testing.T) {
 	l := newSettingsLab(t)
-	check, old := l.watch(), l.hub.status().Fingerprint
+	check, old := l.watch(), l.hub.Status().Fingerprint
 	rotate, retire := cutSteps(t, operationSteps(t, "Rotate the hub's key"), "sheaf rotate-key")
 	l.withPumpOffline("behind", func() {
 		followSteps(t, l.hosts, rotate)
-		l.hub.wantOutput("sheaf rotate-key --finish", "old key was kept.*pump: .*behind.*exit 1")
+		l.hub.WantOutput("sheaf rotate-key --finish", "old key was kept.*pump: .*behind.*exit 1")
 	})
 	followSteps(t, l.hosts, retire)
-	l.hub.wantOutput("grep -c BEGIN /etc/sheaf/key", "^1\n")
+	l.hub.WantOutput("grep -c BEGIN /etc/sheaf/key", "^1\n")
 	check()
-	l.pump.startGateway("sheaf up")
+	l.pump.StartGateway("sheaf up")
 	l.wantMessages("10.2.0.10")
-	if key := l.hub.status().Fingerprint; key == old || l.pump.status().Peers[0].Fingerprint != key {
+	if key := l.hub.Status().Fingerprint; key == old || l.pump.Status().Peers[0].Fingerprint != key {
 		t.Error("the old key is still in use")
 	}
 }
@@ -148,19 +144,19 @@ func TestSettingsRotateTheKey(t *testing.T) {
 func TestSettingsAddAHub(t *testing.T) {
 	l := newSettingsLab(t)
 	second := l.addHost("second", 4)
-	second.ip("link add lan0 type veth peer name eth1 netns "+l.hub.lan.ns, "link set lan0 up", "addr add 10.4.0.1/24 dev lan0", "route add 10.2.0.0/24 via 10.4.0.10")
-	l.hub.lan.ip("link set eth1 up", "addr add 10.4.0.10/24 dev eth1")
-	second.sysctl("net.ipv4.ip_forward=1")
-	second.run("nft", "table ip lan { chain out { type nat hook postrouting priority 100; oifname lan0 masquerade; }; }")
-	key := strings.TrimSpace(second.sh("mkdir -p /etc/sheaf /var/lib/sheaf && sheaf keygen /etc/sheaf/key 2>/dev/null"))
+	second.IP("link add lan0 type veth peer name eth1 netns "+l.hub.LAN.Namespace, "link set lan0 up", "addr add 10.4.0.1/24 dev lan0", "route add 10.2.0.0/24 via 10.4.0.10")
+	l.hub.LAN.IP("link set eth1 up", "addr add 10.4.0.10/24 dev eth1")
+	second.Sysctl("net.ipv4.ip_forward=1")
+	second.Run("nft", "table ip lan { chain out { type nat hook postrouting priority 100; oifname lan0 masquerade; }; }")
+	key := strings.TrimSpace(second.Sh("mkdir -p /etc/sheaf /var/lib/sheaf && sheaf keygen /etc/sheaf/key 2>/dev/null"))
 	l.withPumpOffline("behind", func() {
-		l.hub.other.fingerprint = key // This stands for FINGERPRINT in the page's command.
+		l.hub.Peer.Fingerprint = key // This stands for FINGERPRINT in the page's command.
 		followSteps(t, l.hosts, operationSteps(t, "Add a hub"))
-		l.hub.sh("cp -r /etc/sheaf/sheaf.toml /var/lib/sheaf/peers " + l.dir)
-		second.sh("cd " + l.dir + " && cp sheaf.toml /etc/sheaf && cp -r peers /var/lib/sheaf")
-		second.startGateway("sheaf up")
+		l.hub.Sh("cp -r /etc/sheaf/sheaf.toml /var/lib/sheaf/peers " + l.Dir)
+		second.Sh("cd " + l.Dir + " && cp sheaf.toml /etc/sheaf && cp -r peers /var/lib/sheaf")
+		second.StartGateway("sheaf up")
 	})
-	l.hub.stopGateway()
+	l.hub.StopGateway()
 	l.awaitState(second, "plant-7", "current")
 	l.awaitState(second, "pump", "current")
 	l.wantMessages("10.2.0.10")
@@ -169,57 +165,59 @@ func TestSettingsAddAHub(t *testing.T) {
 func TestSettingsAddASubnet(t *testing.T) {
 	l := newSettingsLab(t)
 	check := l.watch()
-	l.hub.ip("addr add 10.3.0.1/24 dev lan0")
-	l.hub.lan.ip("addr add 10.3.0.10/24 dev eth0")
-	l.hub.lan.await(l.hub.lan.begin(`printf 'listener 1883 10.3.0.10\nallow_anonymous true\n' >/run/m.conf; exec mosquitto -c /run/m.conf`), "running")
-	l.hub.run("nft", "insert rule inet filter forward ip daddr 10.3.0.0/24 accept; insert rule inet filter forward ip saddr 10.3.0.0/24 accept")
+	l.hub.IP("addr add 10.3.0.1/24 dev lan0")
+	l.hub.LAN.IP("addr add 10.3.0.10/24 dev eth0")
+	l.hub.LAN.Await(l.hub.LAN.Start(`printf 'listener 1883 10.3.0.10\nallow_anonymous true\n' >/run/m.conf; exec mosquitto -c /run/m.conf`), "running")
+	l.hub.Run("nft", "insert rule inet filter forward ip daddr 10.3.0.0/24 accept; insert rule inet filter forward ip saddr 10.3.0.0/24 accept")
 	l.withPumpOffline("behind", func() {
-		l.hub.sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
+		l.hub.Sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
 		followSteps(t, l.hosts, operationSteps(t, "Add a subnet"))
 	})
 	l.wantMessages("10.3.0.10")
 	check()
 
 	// A route that would take the first site's LAN from it reaches only the other.
-	l.hub.sh(`echo 'site.routes = ["10.2.0.0/24", "10.1.0.0/24"]' | tee -a /var/lib/sheaf/peers/*.toml && sheaf reload`)
+	l.hub.Sh(`echo 'site.routes = ["10.2.0.0/24", "10.1.0.0/24"]' | tee -a /var/lib/sheaf/peers/*.toml && sheaf reload`)
 	l.awaitState(l.hub, "plant-7", "routes)")
 	l.awaitState(l.hub, "pump", "current")
-	l.plant.wantOutput("ip route show 10.1.0.0/24", "^exit 0")
-	l.pump.wantOutput("ip route show 10.1.0.0/24", "sheaf0")
+	l.plant.WantOutput("ip route show 10.1.0.0/24", "^exit 0")
+	l.pump.WantOutput("ip route show 10.1.0.0/24", "sheaf0")
 	check()
 
 	// A network that a site gains later takes the hub's route away, and no unreachable route stays in it.
-	l.pump.ip("addr add 10.1.7.1/16 dev wan0")
+	l.pump.IP("addr add 10.1.7.1/16 dev wan0")
 	l.awaitState(l.hub, "pump", "routes)")
-	l.pump.wantOutput("ip route show 10.1.0.0/24", "^exit 0")
+	l.pump.WantOutput("ip route show 10.1.0.0/24", "^exit 0")
 }
 
 func TestSettingsSwitchSplitMode(t *testing.T) {
 	l := newSettingsLab(t)
 	broker := netip.MustParseAddrPort("10.2.0.10:1883")
-	connect := func() *pahoClient { return l.plant.lan.paho("device", netip.MustParseAddr("10.1.0.10"), broker, nil) }
-	earlier, absent := connect(), l.pump.paho("absent", netip.MustParseAddr("10.99.0.3"), broker, nil)
+	connect := func() *lab.MQTTClient {
+		return l.plant.LAN.ConnectMQTT("device", netip.MustParseAddr("10.1.0.10"), broker, nil)
+	}
+	earlier, absent := connect(), l.pump.ConnectMQTT("absent", netip.MustParseAddr("10.99.0.3"), broker, nil)
 	on, off := cutSteps(t, operationSteps(t, "Turn split mode on or off"), "sheaf status")
 	l.withPumpOffline("behind", func() { followSteps(t, l.hosts, on) })
-	earlier.wantClosed()
+	earlier.WantClosed()
 	l.wantMessages("10.2.0.10")
-	for _, h := range []*freshHost{l.plant, l.pump} {
-		if s := h.status().Peers[0].Split; s == nil || !s.Active || s.Opened == 0 {
-			t.Errorf("%s has %+v", h.name, s)
+	for _, h := range []*userhost.Host{l.plant, l.pump} {
+		if s := h.Status().Peers[0].Split; s == nil || !s.Active || s.Opened == 0 {
+			t.Errorf("%s has %+v", h.Name, s)
 		}
 	}
-	l.plant.wantOutput("sheaf set", "split.window +10s +the hub")
+	l.plant.WantOutput("sheaf set", "split.window +10s +the hub")
 
-	l.hub.wantOutput("sheaf status", "1 still in packet mode")
-	absent.publish("still", 1, "here")
-	l.hub.wantOutput("sheaf set --site pump --reconnect", "Resetting 1 connection.*exit 0")
-	absent.wantClosed()
+	l.hub.WantOutput("sheaf status", "1 still in packet mode")
+	absent.Send("still", 1, "here")
+	l.hub.WantOutput("sheaf set --site pump --reconnect", "Resetting 1 connection.*exit 0")
+	absent.WantClosed()
 
 	split := connect()
 	followSteps(t, l.hosts, off)
-	split.wantClosed()
+	split.WantClosed()
 	l.wantMessages("10.2.0.10")
-	if s := l.plant.status().Peers[0].Split; !s.Off || s.Connections > 0 || !l.pump.status().Peers[0].Split.Active {
+	if s := l.plant.Status().Peers[0].Split; !s.Off || s.Connections > 0 || !l.pump.Status().Peers[0].Split.Active {
 		t.Errorf("the site that was turned off has %+v, or the other has followed it", s)
 	}
 }
@@ -227,12 +225,12 @@ func TestSettingsSwitchSplitMode(t *testing.T) {
 func TestSettingsMistypedEndpoint(t *testing.T) {
 	l := newSettingsLab(t)
 	check := l.watch()
-	l.wan.ip("link set to-pump nomaster")
+	l.WAN.IP("link set to-pump nomaster")
 	l.edit("s/gw.example.net/192.0.2.22/")
 	l.awaitState(l.hub, "plant-7", "fell-back")
-	l.hub.wantOutput("sheaf peer list fell-back", "1 behind, 1 fell-back.*plant-7: no hub was reached.*192.0.2.22")
-	l.plant.wantOutput("sheaf status", "warning: this site: returned to the previous settings")
-	l.plant.wantOutput("sheaf doctor", "(?i)warn\\w* +hub settings")
+	l.hub.WantOutput("sheaf peer list fell-back", "1 behind, 1 fell-back.*plant-7: no hub was reached.*192.0.2.22")
+	l.plant.WantOutput("sheaf status", "warning: this site: returned to the previous settings")
+	l.plant.WantOutput("sheaf doctor", "(?i)warn\\w* +hub settings")
 	check()
 	l.withPumpOffline("behind", func() { l.edit("s/192.0.2.22/gw.example.net/") })
 	l.wantMessages("10.2.0.10")

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/ipv4"
 
 	"sheaf/engine"
+	"sheaf/internal/testbed/lab"
 )
 
 // TestSoak runs for two minutes, or for E2E_SOAK. Each round connects and disconnects clients, overflows the
@@ -24,33 +25,33 @@ import (
 // lose no message. The first two gateways must keep their lanes in the first epoch, and their resource use
 // must not grow.
 func TestSoak(t *testing.T) {
-	concurrently(t) // This long test starts first.
+	lab.ParallelUnlimited(t) // This long test starts first.
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("E2E_SOAK"), "2m"))
 	if err != nil || length < time.Minute {
 		t.Fatal("E2E_SOAK: expected a duration of 1m or more")
 	}
-	l := mishapLab{lab: newLab(t, 3)}
-	l.broker().mosquitto()
-	l.gateways = l.configure(tunnelOptions{offload: true, top: fmt.Sprintf("metrics = %q\nmemory.peer = %d", soakMetrics, 24<<20)}) // the smallest tables
+	l := faultLab{Lab: lab.New(t, 3)}
+	l.Broker().StartMosquitto()
+	l.gateways = l.Configure(lab.TunnelOptions{Offload: true, Top: fmt.Sprintf("metrics = %q\nmemory.peer = %d", soakMetrics, 24<<20)}) // the smallest tables
 	for _, g := range l.gateways {
-		g.env = []string{"GOGC=10"} // Frequent collection keeps the heap close to the live data.
-		g.start()
+		g.Env = []string{"GOGC=10"} // Frequent collection keeps the heap close to the live data.
+		g.Start()
 	}
-	l.waitUp(l.gateways...)
+	l.WaitUp(l.gateways...)
 	lasting, killed := l.gateways[:2], l.gateways[2]
 	evicted := func() uint64 {
-		return min(lasting[0].mustStatus().Peers[0].Lanes[0].Evicted, lasting[1].mustStatus().Peers[0].Lanes[0].Evicted)
+		return min(lasting[0].MustStatus().Peers[0].Lanes[0].Evicted, lasting[1].MustStatus().Peers[0].Lanes[0].Evicted)
 	}
-	newFlows := l.flowMaker()
-	eventually(t, 2*time.Minute, func() string {
+	newFlows := flowMaker(l.Lab)
+	lab.Eventually(t, 2*time.Minute, func() string {
 		newFlows(500)
-		return missingUnless(evicted() > 0, "the tables of flows are not full")
+		return lab.MissingUnless(evicted() > 0, "the tables of flows are not full")
 	})
 	before := evicted()
 
-	staying := l.check(acknowledged)
+	staying := startChecked(l.Lab, acknowledged)
 	defer staying.close()
-	third, err := acknowledged.start(killed.site, killed.site.host)
+	third, err := acknowledged.start(killed.Site, killed.Site.Host)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,17 +60,17 @@ func TestSoak(t *testing.T) {
 	rounds := 0
 	for end := time.Now().Add(length); time.Now().Before(end) || rounds < 12; rounds++ {
 		next := time.After(4 * time.Second)
-		passing, err := traffic{protocol: fmt.Sprint("mqtt", rounds%3)}.start(l.clients(), func(i int) netip.Addr { return l.clients().host(rounds%1000*10 + i) })
+		passing, err := traffic{protocol: fmt.Sprint("mqtt", rounds%3)}.start(l.Clients(), func(i int) netip.Addr { return l.Clients().Host(rounds%1000*10 + i) })
 		if err != nil {
 			t.Fatal(err)
 		}
 		newFlows(500)
 		for i, g := range lasting {
-			g.changeRoutes(lasting[1-i].site, rounds)
+			changeRoutes(g, lasting[1-i].Site, rounds)
 		}
 		restart(syscall.SIGKILL, 0, killed)
-		l.moved(time.Now(), third, passing)
-		wantFaultless(t, passing.Finish(time.Minute))
+		awaitProgress(l.Lab, time.Now(), third, passing)
+		lab.WantFaultless(t, passing.Finish(time.Minute))
 		_ = passing.Close() // Errors are harmless: the broker is removed with the lab.
 		<-next
 		for i, g := range lasting {
@@ -77,23 +78,23 @@ func TestSoak(t *testing.T) {
 		}
 	}
 	staying.finish()
-	wantFaultless(t, third.Finish(time.Minute))
+	lab.WantFaultless(t, third.Finish(time.Minute))
 	n := evicted() - before
 	t.Logf("%d rounds, %d flows evicted", rounds, n)
 	if n < uint64(100*rounds) {
 		t.Error("too few evictions")
 	}
 	for i, g := range lasting {
-		for _, lane := range g.mustStatus().Peers[0].Lanes {
+		for _, lane := range g.MustStatus().Peers[0].Lanes {
 			if lane.Epochs != 1 {
-				t.Errorf("%s: lane %s: %d epochs (%s)", g.name, lane.Class, lane.Epochs, lane.Ended)
+				t.Errorf("%s: lane %s: %d epochs (%s)", g.Name, lane.Class, lane.Epochs, lane.Ended)
 			}
 		}
 		for _, f := range flat {
 			early, late, grew := f.growth(held[i][f.metric])
-			t.Logf("%s: %s: %.0f, then %.0f", g.name, f.metric, early, late)
+			t.Logf("%s: %s: %.0f, then %.0f", g.Name, f.metric, early, late)
 			if grew {
-				t.Errorf("%s: %s is not flat: %.0f", g.name, f.metric, held[i][f.metric])
+				t.Errorf("%s: %s is not flat: %.0f", g.Name, f.metric, held[i][f.metric])
 			}
 		}
 	}
@@ -101,19 +102,19 @@ func TestSoak(t *testing.T) {
 
 // flowMaker returns a function that creates n flows in each direction on the message lane. To keep this
 // cheap, each flow is one UDP datagram to the MQTT port, or its echo.
-func (l *lab) flowMaker() func(n int) {
-	listen := func(n *node, at *net.UDPAddr) (conn *net.UDPConn) {
-		if err := n.inside(func() (err error) {
+func flowMaker(l *lab.Lab) func(n int) {
+	listen := func(n *lab.Node, at *net.UDPAddr) (conn *net.UDPConn) {
+		if err := n.Inside(func() (err error) {
 			conn, err = net.ListenUDP("udp4", at)
 			return err
 		}); err != nil {
-			l.t.Fatal(err)
+			l.T.Fatal(err)
 		}
 		return conn
 	}
-	to := net.UDPAddrFromAddrPort(l.brokerAddress())
-	echo := listen(l.broker().lan, to)
-	l.t.Cleanup(func() { echo.Close() })
+	to := net.UDPAddrFromAddrPort(l.BrokerAddress())
+	echo := listen(l.Broker().LAN, to)
+	l.T.Cleanup(func() { echo.Close() })
 	go func() {
 		for b := make([]byte, 16); ; {
 			n, from, err := echo.ReadFromUDPAddrPort(b)
@@ -124,11 +125,11 @@ func (l *lab) flowMaker() func(n int) {
 		}
 	}()
 	return func(n int) {
-		conn := ipv4.NewPacketConn(listen(l.clients().lan, nil))
+		conn := ipv4.NewPacketConn(listen(l.Clients().LAN, nil))
 		defer time.AfterFunc(5*time.Second, func() { conn.Close() }) // Keep the socket open for the echoes.
 		for i := range n {
-			if _, err := conn.WriteTo([]byte("new"), &ipv4.ControlMessage{Src: l.clients().host(i).AsSlice()}, to); err != nil {
-				l.t.Fatal(err)
+			if _, err := conn.WriteTo([]byte("new"), &ipv4.ControlMessage{Src: l.Clients().Host(i).AsSlice()}, to); err != nil {
+				l.T.Fatal(err)
 			}
 			if i%100 == 0 {
 				time.Sleep(20 * time.Millisecond) // Do not overflow the echo server's receive buffer.
@@ -139,24 +140,24 @@ func (l *lab) flowMaker() func(n int) {
 
 // changeRoutes adds and removes a peer's subnet, first through the control socket and then through the
 // configuration file and SIGHUP.
-func (g *gateway) changeRoutes(peer *site, round int) {
-	t := g.t
-	subnet := netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/24", 100+peer.number, round%256))
-	control, route := engine.NewClient(g.control), engine.Route{Prefix: subnet, Peer: peer.gw.name}
-	text, err := os.ReadFile(g.config)
+func changeRoutes(g *lab.Gateway, peer *lab.Site, round int) {
+	t := g.T
+	subnet := netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/24", 100+peer.Number, round%256))
+	control, route := engine.NewClient(g.Control), engine.Route{Prefix: subnet, Peer: peer.Router.Name}
+	text, err := os.ReadFile(g.Config)
 	if err := cmp.Or(err, control.AddRoute(t.Context(), route), control.DelRoute(t.Context(), route)); err != nil {
 		t.Fatal(err)
 	}
-	more := strings.Replace(string(text), fmt.Sprintf("allowed = [%q", peer.net4), fmt.Sprintf("allowed = [%q, %q", subnet, peer.net4), 1)
+	more := strings.Replace(string(text), fmt.Sprintf("allowed = [%q", peer.Net4), fmt.Sprintf("allowed = [%q, %q", subnet, peer.Net4), 1)
 	for i, text := range []string{more, string(text)} {
-		if err := cmp.Or(os.WriteFile(g.config, []byte(text), 0o600), g.cmd.Process.Signal(syscall.SIGHUP)); err != nil {
+		if err := cmp.Or(os.WriteFile(g.Config, []byte(text), 0o600), g.Cmd.Process.Signal(syscall.SIGHUP)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, hangGuard, func() string {
-			out := g.site.gw.run("ip", "route", "show", subnet.String())
+		lab.Eventually(t, lab.HangGuard, func() string {
+			out := g.Site.Router.Run("ip", "route", "show", subnet.String())
 			// A subnet that no peer has any more keeps an unreachable route.
 			routed := strings.Contains(out, "dev sheaf0")
-			return missingUnless(out != "" && routed == (i == 0), "not reloaded: "+out)
+			return lab.MissingUnless(out != "" && routed == (i == 0), "not reloaded: "+out)
 		})
 	}
 }
@@ -202,13 +203,13 @@ func TestLeakDetection(t *testing.T) {
 type gauges map[string][]float64
 
 // sample scrapes the gateway's metrics and appends their values.
-func (s gauges) sample(g *gateway) {
+func (s gauges) sample(g *lab.Gateway) {
 	client := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{
-		DialContext: g.site.gw.dial(soakMetrics.Addr()), DisableKeepAlives: true, DisableCompression: true,
+		DialContext: g.Site.Router.Dial(soakMetrics.Addr()), DisableKeepAlives: true, DisableCompression: true,
 	}}
 	answer, err := client.Get(fmt.Sprintf("http://%s/metrics", soakMetrics))
 	if err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
 	defer answer.Body.Close()
 	text, _ := io.ReadAll(answer.Body) // A short read is reported below as a missing metric.
@@ -216,7 +217,7 @@ func (s gauges) sample(g *gateway) {
 		var v float64
 		_, rest, _ := strings.Cut(string(text), "\n"+f.metric+" ")
 		if _, err := fmt.Sscan(rest, &v); err != nil {
-			g.t.Fatalf("%s: %s: %v", g.name, f.metric, err)
+			g.T.Fatalf("%s: %s: %v", g.Name, f.metric, err)
 		}
 		s[f.metric] = append(s[f.metric], v)
 	}

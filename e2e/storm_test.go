@@ -9,27 +9,28 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/lab"
 	"sheaf/tools/checker/check"
 )
 
-// storming configures the storm role. Its MQTT clients behave like common libraries: they ping every 2 s,
+// stormArgs configures the storm role. Its MQTT clients behave like common libraries: they ping every 2 s,
 // time out after 5 s, and reconnect with exponential backoff from 0.5 s to 2 s.
-type storming struct {
-	Ways    []reachingWay
+type stormArgs struct {
+	Ways    []lab.BrokerRoute
 	Clients int // Clients is the number of clients per path.
 }
 
-// stormed is the result of the storm role. It holds the time of the latest connection for each path and
+// stormResult is the result of the storm role. It holds the time of the latest connection for each path and
 // client, or zero if the client is disconnected.
-type stormed [][]time.Time
+type stormResult [][]time.Time
 
 const (
 	stormPing   = 2 * time.Second
 	stormAnswer = 5 * time.Second
 )
 
-func storm(a storming) (*stormed, error) {
-	s := make(stormed, len(a.Ways))
+func storm(a stormArgs) (*stormResult, error) {
+	s := make(stormResult, len(a.Ways))
 	var mu sync.Mutex
 	var first sync.WaitGroup // first waits for every client's first connection.
 	for i, w := range a.Ways {
@@ -49,12 +50,12 @@ func storm(a storming) (*stormed, error) {
 		}
 	}
 	first.Wait()
-	sayReady()
+	lab.SignalReady()
 	var back int64 // When the outage ended, in Unix nanoseconds.
 	if _, err := fmt.Scanln(&back); err != nil {
 		return nil, err
 	}
-	for deadline := time.Now().Add(hangGuard); ; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(lab.HangGuard); ; time.Sleep(100 * time.Millisecond) {
 		mu.Lock()
 		if time.Now().After(deadline) || !slices.ContainsFunc(slices.Concat(s...), time.Unix(0, back).After) {
 			return &s, nil // The lock stays held, which freezes the result.
@@ -65,10 +66,10 @@ func storm(a storming) (*stormed, error) {
 
 // stormClient reconnects forever. It calls note with the time of each connection, and with zero when that
 // ends.
-func stormClient(w reachingWay, id string, note func(time.Time)) {
-	random := randomFor(id)
+func stormClient(w lab.BrokerRoute, id string, note func(time.Time)) {
+	random := lab.RandomFor(id)
 	for pause := stormPing / 4; ; pause = min(2*pause, stormPing) {
-		dialer := dialerFrom(w.From)
+		dialer := lab.DialerFrom(w.From)
 		dialer.Timeout = stormAnswer
 		if c, err := dialer.Dial("tcp", w.Broker.String()); err == nil {
 			if stormSession(c, id, func() { note(time.Now()) }) {
@@ -77,7 +78,7 @@ func stormClient(w reachingWay, id string, note func(time.Time)) {
 			note(time.Time{})
 			c.Close()
 		}
-		time.Sleep(pause/2 + below(random, pause))
+		time.Sleep(pause/2 + lab.RandomBelow(random, pause))
 	}
 }
 
@@ -108,16 +109,16 @@ func stormSession(c net.Conn, id string, up func()) bool {
 // several attempts, so it ends at a random point in each client's cycle. A client is then waiting for a reply
 // or, if the gateway has reported the broker unreachable, for its next attempt.
 func TestReconnectStorm(t *testing.T) {
-	sideBySide(t)
-	l := newLab(t, 2)
-	l.broker().mosquitto()
-	l.tunnel(tunnelOptions{offload: true})
-	a := storming{Ways: l.besides(), Clients: 1000}
-	h := l.clients().lan.help("storm", a)
-	back := l.blackout(30 * time.Second)
-	fmt.Fprintln(h.stdin, back.UnixNano())
-	var s stormed
-	h.finish(&s)
+	lab.Parallel(t)
+	l := lab.New(t, 2)
+	l.Broker().StartMosquitto()
+	l.Tunnel(lab.TunnelOptions{Offload: true})
+	a := stormArgs{Ways: l.AddBypass(), Clients: 1000}
+	h := l.Clients().LAN.StartRole("storm", a)
+	back := l.Blackout(30 * time.Second)
+	fmt.Fprintln(h.Stdin, back.UnixNano())
+	var s stormResult
+	h.Finish(&s)
 	var last [2]time.Duration
 	for way, clients := range s {
 		var took []time.Duration
@@ -131,5 +132,5 @@ func TestReconnectStorm(t *testing.T) {
 		last[way] = q.Max
 		t.Logf("%s: back after %v", []string{"sheaf", "plain"}[way], q)
 	}
-	observeTime(t, "until 1,000 clients have reconnected", last[0], last[1])
+	lab.ObserveTime(t, "until 1,000 clients have reconnected", last[0], last[1])
 }

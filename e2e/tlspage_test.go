@@ -5,12 +5,15 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/internal/testbed/lab/userhost"
 	"sheaf/netstack/certtest"
 )
 
 // tlsExample returns the first TOML block in a section of the TLS page.
 func tlsExample(t *testing.T, section string) string {
-	m := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(pageSection(repositoryFile(t, "docs/tls.md"), section))
+	m := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(pageSection(lab.RepositoryFile(t, "docs/tls.md"), section))
 	if m == nil {
 		t.Fatalf("the section %q has no example", section)
 	}
@@ -19,38 +22,38 @@ func tlsExample(t *testing.T, section string) string {
 
 // TestTLSPageAfterReadme adds each example to the files that the README's commands have written.
 func TestTLSPageAfterReadme(t *testing.T) {
-	concurrently(t)
+	lab.ParallelUnlimited(t)
 	const overTLS = "-p 8883 --cafile /etc/sheaf/ca.crt"
 	atHub := tlsExample(t, "Terminate TLS in the gateway")
 	onlyServer, _, _ := strings.Cut(atHub, "to =")
 	for name, test := range map[string]struct{ hub, site, reach, flags string }{
 		"hub":      {hub: atHub, site: onlyServer, reach: "8883", flags: overTLS},
 		"site":     {site: tlsExample(t, "Terminate TLS at the site"), flags: overTLS},
-		"upstream": {hub: tlsExample(t, "Connect to a managed broker"), flags: "-u site -P " + brokerPassword},
+		"upstream": {hub: tlsExample(t, "Connect to a managed broker"), flags: "-u site -P " + userhost.BrokerPassword},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newSetupLab(t, ordinarySetup{broker: brokerOnHub, port: standardPort, clients: clientsOnGateway, ip: overIPv4})
-			l.enrol()
+			l := deployment.New(t, deployment.Setup{Broker: deployment.BrokerOnHub, Port: deployment.StandardPort, Clients: deployment.ClientsOnGateway, IP: deployment.OverIPv4})
+			l.Enrol()
 			if name == "upstream" {
-				l.hub.finish(l.server, true)
-				startCloudBroker(l.hub.lan, "8883", false).publishTo(l.hub, "10.2.0.10")
+				l.Hub.Finish(l.Server, true)
+				deployment.StartCloudBroker(l.Hub.LAN, "8883", false).PublishTo(l.Hub, "10.2.0.10")
 			}
 			if test.reach != "" {
-				l.hub.sh("sheaf set reach+=10.99.0.1:" + test.reach)
+				l.Hub.Sh("sheaf set reach+=10.99.0.1:" + test.reach)
 			}
-			l.addTLSExample(l.hub, test.hub, "server")
-			l.addTLSExample(l.plant, test.site, "site")
-			l.plant.awaitSplit("plant")
-			l.plant.sh("timeout 20 mosquitto_pub -h 10.99.0.1 -q 1 -t x -m x " + test.flags)
+			addTLSExample(l, l.Hub, test.hub, "server")
+			addTLSExample(l, l.Plant, test.site, "site")
+			l.Plant.AwaitSplit("plant")
+			l.Plant.Sh("timeout 20 mosquitto_pub -h 10.99.0.1 -q 1 -t x -m x " + test.flags)
 		})
 	}
 }
 
 // addTLSExample gives a gateway more tables, the CA and a certificate of that name, and restarts it.
-func (l *setupLab) addTLSExample(h *freshHost, tables, name string) {
-	certificate, key := certtest.Write(l.t, l.dir, name, l.ca.Issue(l.t, certtest.Leaf{Hosts: []string{"10.99.0.1"}}))
-	h.sh("cp -p " + certificate + " /etc/sheaf/" + name + ".crt && cp -p " + key + " /etc/sheaf/" + name + ".key")
-	h.sh("echo '" + string(certtest.PEM("CERTIFICATE", l.ca.Certificate.Raw)) + "' >/etc/sheaf/ca.crt")
-	h.sh("cat >>/etc/sheaf/sheaf.toml <<'EOF'\n" + tables + "\nEOF")
-	h.startGateway("sheaf up")
+func addTLSExample(l *deployment.Lab, h *userhost.Host, tables, name string) {
+	certificate, key := certtest.Write(l.T, l.Dir, name, l.CA.Issue(l.T, certtest.Leaf{Hosts: []string{"10.99.0.1"}}))
+	h.Sh("cp -p " + certificate + " /etc/sheaf/" + name + ".crt && cp -p " + key + " /etc/sheaf/" + name + ".key")
+	h.Sh("echo '" + string(certtest.PEM("CERTIFICATE", l.CA.Certificate.Raw)) + "' >/etc/sheaf/ca.crt")
+	h.Sh("cat >>/etc/sheaf/sheaf.toml <<'EOF'\n" + tables + "\nEOF")
+	h.StartGateway("sheaf up")
 }

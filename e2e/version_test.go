@@ -11,12 +11,13 @@ import (
 
 	"sheaf/engine"
 	format "sheaf/engine/wire"
+	"sheaf/internal/testbed/lab"
 	"sheaf/tunnel"
 )
 
-// A stranger simulates a gateway with another wire version. It uses the current transport, but announces that
+// A versionedPeer simulates a gateway with another wire version. It uses the current transport, but announces that
 // version in its Hello.
-type stranger struct {
+type versionedPeer struct {
 	Key, Peer string // These are the key's path and the peer's fingerprint.
 	Listen    string // Either Listen or Endpoint is set.
 	Endpoint  string
@@ -34,8 +35,8 @@ func impersonate(path, fingerprint, endpoint string) (tunnel.Key, []tunnel.PeerC
 	return key, []tunnel.PeerConfig{{Name: "peer", Fingerprints: prints, Endpoint: endpoint}}, err
 }
 
-// beStrange sends its Hello on every lane and then rejects the lane, as a gateway of that version would.
-func beStrange(a stranger) (any, error) {
+// runVersionedPeer sends its Hello on every lane and then rejects the lane, as a gateway of that version would.
+func runVersionedPeer(a versionedPeer) (any, error) {
 	key, peers, err := impersonate(a.Key, a.Peer, a.Endpoint)
 	if err != nil {
 		return nil, err
@@ -63,8 +64,8 @@ func beStrange(a stranger) (any, error) {
 			}
 		})
 	}
-	sayReady()
-	untilTold()
+	lab.SignalReady()
+	lab.AwaitFinish()
 	cancel()
 	return nil, nil
 }
@@ -72,46 +73,46 @@ func beStrange(a stranger) (any, error) {
 // With a peer of an incompatible version, hosts get unreachable errors. The log, status and doctor say which
 // gateway to upgrade, and the tunnel works after the upgrade.
 func TestVersions(t *testing.T) {
-	sideBySide(t)
+	lab.Parallel(t)
 	for _, test := range []struct {
 		strange int // strange is the index of the incompatible gateway.
 		version uint8
 		fix     string
 	}{{1, format.Version + 1, "upgrade sheaf on this host"}, {0, format.MinVersion - 1, "upgrade sheaf on the peer"}} {
 		t.Run(fmt.Sprintf("version %d at gateway %d", test.version, 1+test.strange), func(t *testing.T) {
-			l := newLab(t, 2)
-			gateways := l.configure(tunnelOptions{offload: true})
+			l := lab.New(t, 2)
+			gateways := l.Configure(lab.TunnelOptions{Offload: true})
 			g, other := gateways[1-test.strange], gateways[test.strange]
-			s := stranger{Key: filepath.Join(l.dir, other.site.gw.name+".key"), Peer: g.fingerprint, Version: test.version}
+			s := versionedPeer{Key: filepath.Join(l.Dir, other.Site.Router.Name+".key"), Peer: g.Fingerprint, Version: test.version}
 			if test.strange == 1 {
 				s.Listen = ":4747"
 			} else {
-				s.Endpoint = g.site.wan4.String() + ":4747"
+				s.Endpoint = g.Site.WAN4.String() + ":4747"
 			}
-			h := other.site.gw.help("stranger", s)
-			g.start()
+			h := other.Site.Router.StartRole("versioned-peer", s)
+			g.Start()
 			versions := fmt.Sprintf("versions %d to %d here, %d to %[3]d there", format.MinVersion, format.Version, test.version)
-			eventually(t, hangGuard, func() string {
-				st, err := g.status()
+			lab.Eventually(t, lab.HangGuard, func() string {
+				st, err := g.Status()
 				if err != nil {
 					return err.Error()
 				}
 				p := st.Peers[0]
-				return missingUnless(p.Connected && !p.Up && strings.Contains(p.Error, versions), fmt.Sprintf("not told of the versions, but %+v", p))
+				return lab.MissingUnless(p.Connected && !p.Up && strings.Contains(p.Error, versions), fmt.Sprintf("not told of the versions, but %+v", p))
 			})
-			g.site.lan.awaitUnreachable(other.site.host4)
-			out, err := g.sheaf("doctor", "-c", g.config)
+			g.Site.LAN.AwaitUnreachable(other.Site.Host4)
+			out, err := g.Sheaf("doctor", "-c", g.Config)
 			if err == nil || !strings.Contains(out, versions) || !strings.Contains(out, test.fix) {
 				t.Errorf("doctor: %v\n%s", err, out)
 			}
-			if log := g.log.String(); strings.Count(log, "level=WARN") != 1 || !strings.Contains(log, versions) {
+			if log := g.Log.String(); strings.Count(log, "level=WARN") != 1 || !strings.Contains(log, versions) {
 				t.Errorf("not told once, but\n%s", log)
 			}
-			h.finish(nil)
-			other.start()
-			l.waitUp(gateways...)
-			g.site.lan.ping(true, other.site.host4.String())
-			if out, err := g.sheaf("doctor", "-c", g.config); err != nil {
+			h.Finish(nil)
+			other.Start()
+			l.WaitUp(gateways...)
+			g.Site.LAN.Ping(true, other.Site.Host4.String())
+			if out, err := g.Sheaf("doctor", "-c", g.Config); err != nil {
 				t.Errorf("doctor after the upgrade: %v\n%s", err, out)
 			}
 		})
@@ -121,19 +122,19 @@ func TestVersions(t *testing.T) {
 // One gateway temporarily runs an incompatible older version, as in a rolling upgrade. Connections stall, and
 // resume once the versions are compatible again.
 func TestVersionsInTraffic(t *testing.T) {
-	sideBySide(t)
-	l := newMishapLab(t, 3)
+	lab.Parallel(t)
+	l := newFaultLab(t, 3)
 	old, hub := l.gateways[0], l.gateways[1]
-	l.undergo(func() {
-		old.terminate()
-		h := old.site.gw.help("stranger", stranger{
-			Key: filepath.Join(l.dir, old.site.gw.name+".key"), Peer: hub.fingerprint,
-			Endpoint: hub.site.wan4.String() + ":4747", Version: format.MinVersion - 1,
+	l.runFault(func() {
+		old.Terminate()
+		h := old.Site.Router.StartRole("versioned-peer", versionedPeer{
+			Key: filepath.Join(l.Dir, old.Site.Router.Name+".key"), Peer: hub.Fingerprint,
+			Endpoint: hub.Site.WAN4.String() + ":4747", Version: format.MinVersion - 1,
 		})
-		eventually(t, hangGuard, func() string {
-			return missingUnless(hub.mustStatus().Peers[0].Cause == engine.CauseNewer, "the older one has not called")
+		lab.Eventually(t, lab.HangGuard, func() string {
+			return lab.MissingUnless(hub.MustStatus().Peers[0].Cause == engine.CauseNewer, "the older one has not called")
 		})
-		h.finish(nil)
-		old.start()
+		h.Finish(nil)
+		old.Start()
 	}, acknowledged)
 }

@@ -1,0 +1,232 @@
+package bench
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"sheaf/internal/testbed/lab"
+)
+
+// A cell is one benchmark case: a workload that runs over one way in its own lab.
+type cell struct {
+	Workload string `json:"workload"`
+	Way      string `json:"way"`
+
+	length   time.Duration // length defaults to the workload's length.
+	delay    time.Duration // delay is the WAN's one-way delay.
+	config   string        // config holds extra top-level lines for sheaf's configuration.
+	captures string        // captures is an optional directory for LAN and WAN captures.
+}
+
+func (c cell) String() string {
+	if c.delay > 0 {
+		return fmt.Sprintf("%s,%s,%v", c.Workload, c.Way, 2*c.delay)
+	}
+	return c.Workload + "," + c.Way
+}
+
+// A cost is the result of a cell, measured after all clients have connected. It counts IP bytes at the WAN
+// interface of the clients' gateway. Up is towards the broker.
+type cost struct {
+	cell
+	Seconds     float64 `json:"seconds"`
+	Delivered   int     `json:"delivered"` // messages, answers to pings, or kB of bulk
+	BytesUp     uint64  `json:"bytes_up"`
+	BytesDown   uint64  `json:"bytes_down"`
+	PacketsUp   uint64  `json:"packets_up"`
+	PacketsDown uint64  `json:"packets_down"`
+	Each        float64 `json:"bytes_per_delivery,omitempty"` // This counts both ways. It is zero with offloads.
+	P50         float64 `json:"p50_ms,omitempty"`             // from publisher to subscriber, or from ping to answer
+	P99         float64 `json:"p99_ms,omitempty"`
+	CPUTime     float64 `json:"processor_seconds"` // This is the CPU time of all the way's processes.
+	Memory      int     `json:"resident_bytes"`    // This is their total RSS at the end.
+
+	until []uint64 // until[i] is the total of bytes in both directions after i seconds.
+}
+
+func (c *cost) bytes() float64 { return float64(c.BytesUp + c.BytesDown) }
+
+// megabytesPerDay extrapolates the traffic to megabytes per day.
+func (c *cost) megabytesPerDay() float64 { return c.bytes() / c.Seconds * 86400 / 1e6 }
+
+// megabits returns the rate of a bulk transfer in Mbit/s.
+func (c *cost) megabits() float64 { return float64(c.Delivered) * 8 / 1000 / c.Seconds }
+
+func (c *cost) String() string {
+	return fmt.Sprintf("%v: %d delivered in %.0f s; up %d packets %d bytes, down %d packets %d bytes: %.2f bytes each; p50 %.2f ms, p99 %.2f ms; %.3f CPU seconds",
+		c.cell, c.Delivered, c.Seconds, c.PacketsUp, c.BytesUp, c.PacketsDown, c.BytesDown, c.Each, c.P50, c.P99, c.CPUTime)
+}
+
+// measure runs the cell as a subtest. The subtest fails, and measure returns nil, if a message is lost,
+// duplicated, reordered or corrupted.
+func (c cell) measure(t *testing.T) (m *cost) {
+	if !t.Run(c.String(), func(t *testing.T) { m = c.run(t) }) {
+		return nil
+	}
+	return m
+}
+
+// measureTogether measures cells at the same time, and leaves out those that fail.
+func measureTogether(t *testing.T, cells []cell) []*cost {
+	costs := make([]*cost, len(cells))
+	var all sync.WaitGroup
+	for i, c := range cells {
+		all.Go(func() { costs[i] = c.measure(t) })
+	}
+	all.Wait()
+	return slices.DeleteFunc(costs, func(m *cost) bool { return m == nil })
+}
+
+// building serialises the creation of labs. Creating dozens at once would starve the running tests of CPU.
+var building sync.Mutex
+
+// build makes the cell's lab, with its broker.
+func (c cell) build(t *testing.T) *lab.Lab {
+	building.Lock()
+	defer building.Unlock()
+	l := lab.New(t, 2)
+	l.SilenceWAN()
+	if workloadNamed(c.Workload).offloads {
+		l.EnableOffloads()
+	}
+	if c.delay > 0 {
+		l.Relay(lab.Link{Delay: c.delay})
+	}
+	switch workloadNamed(c.Workload).protocol {
+	case "mqtt":
+		l.Broker().StartMosquitto()
+	case "nats":
+		l.Broker().StartNATS("-c", l.WriteLines("hub.conf", "leafnodes { port: 7422 }"))
+	case "redis":
+		l.Broker().StartRedis()
+	case "amqp":
+		l.Broker().StartRabbitMQ()
+	}
+	return l
+}
+
+func (c cell) run(t *testing.T) *cost {
+	w, r := workloadNamed(c.Workload), wayNamed(c.Way)
+	c.length = cmp.Or(c.length, w.length)
+	l := c.build(t)
+	processes := r.join(l, c)
+	if c.captures != "" {
+		defer c.keep(l.Clients().CaptureOn("lan0", 1600), l.Broker().CaptureOn("lan0", 1600), l.Clients().CaptureOn("wan0", 1600))
+	}
+	a := playArgs{Workload: w.name, For: c.length, First: l.Clients().Host4, Server: l.Broker().Host4, Broker: l.Broker().Host4, BrokerNS: l.Broker().LAN.Namespace}
+	if r.only != "" {
+		a.Server = nearBroker
+	}
+	clients := l.Clients().LAN.StartRole("play", a)
+	// Allow time for the last ACKs, both after connecting and after the workload.
+	settle := 500*time.Millisecond + 4*c.delay
+	if w.sparse() || c.Way == "metered" {
+		settle += 3 * time.Second
+	}
+	time.Sleep(settle)
+
+	m := &cost{cell: c, Seconds: c.length.Seconds()}
+	processor := func() (sum time.Duration) {
+		for _, p := range processes {
+			sum += p.CPUTime()
+		}
+		return sum
+	}
+	before := processor()
+	sent0, got0 := l.Clients().WANCounters()
+	read := func() uint64 {
+		sent, got := l.Clients().WANCounters()
+		up, down := sent.Sub(sent0), got.Sub(got0)
+		m.BytesUp, m.PacketsUp, m.BytesDown, m.PacketsDown = up.Bytes, up.Packets, down.Bytes, down.Packets
+		return up.Bytes + down.Bytes
+	}
+	m.until = []uint64{0}
+	start := time.Now()
+	fmt.Fprintln(clients.Stdin)
+	if w.bulk {
+		m.Delivered = bulkDownload(l, c.length) / 1000
+		m.Seconds = time.Since(start).Seconds()
+	}
+	for at := time.Second; at <= c.length; at += time.Second {
+		lab.SleepUntil(start.Add(at))
+		m.until = append(m.until, read())
+	}
+	clients.WaitReady()
+	if w.protocol != "" {
+		time.Sleep(settle)
+	}
+	read()
+	m.CPUTime = (processor() - before).Seconds()
+	for _, p := range processes {
+		m.Memory += p.Memory()
+	}
+
+	var p playResult
+	clients.Finish(&p)
+	if len(p.Faults) > 0 {
+		t.Error(lab.Tail(strings.Join(p.Faults, "\n"), 5))
+	}
+	m.P50, m.P99 = lab.Milliseconds(p.Latency.P50), lab.Milliseconds(p.Latency.P99)
+	m.Delivered += p.Latency.N
+	if m.Delivered > 0 && !w.offloads {
+		m.Each = m.bytes() / float64(m.Delivered)
+	}
+	t.Log(m)
+	return m
+}
+
+// keep ends captures and puts them into the cell's folder.
+func (c cell) keep(captures ...*lab.Capture) {
+	for _, f := range captures {
+		if err := os.WriteFile(filepath.Join(c.captures, c.String()+","+filepath.Base(f.Path)), f.Bytes(), 0o644); err != nil {
+			f.T.Error(err)
+		}
+	}
+}
+
+// bulkDownload sends random data to the clients' site for the given time, and returns the byte count once all has
+// arrived. iperf3 is unsuitable because it repeats one block, which sheaf would compress.
+func bulkDownload(l *lab.Lab, length time.Duration) int {
+	t := l.T
+	t.Helper()
+	var server net.Listener
+	err := l.Broker().LAN.Inside(func() (err error) {
+		server, err = net.Listen("tcp", l.Broker().Host4.String()+":0")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	sent := make(chan int64, 1)
+	go func() {
+		defer close(sent)
+		if conn, err := server.Accept(); err == nil {
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(length))
+			n, _ := io.Copy(conn, rand.NewChaCha8([32]byte{})) // until the deadline
+			sent <- n
+		}
+	}()
+	conn, err := l.Clients().LAN.Dial(l.Clients().Host4)(t.Context(), "tcp", server.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(length + time.Minute))
+	n, err := io.Copy(io.Discard, conn)
+	if err != nil || n != <-sent {
+		t.Fatalf("the download broke off after %d bytes: %v", n, err)
+	}
+	return int(n)
+}

@@ -1,0 +1,18 @@
+package bench
+
+import (
+	"os"
+	"testing"
+
+	"sheaf/internal/testbed/lab"
+)
+
+// roles lists the processes that these tests start on nodes, besides those of the lab.
+var roles = map[string]lab.Role{
+	"fleet":         lab.NewRole(runFleet),
+	"play":          lab.NewRole(play),
+	"throttle":      lab.NewRole(throttle),
+	"time-connects": lab.NewRole(timeConnects),
+}
+
+func TestMain(m *testing.M) { os.Exit(lab.Main(m, roles)) }

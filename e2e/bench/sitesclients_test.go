@@ -1,0 +1,238 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+	"testing"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/sites"
+)
+
+// siteClients are the Paho clients of a [sites.Load]: the devices, and an application beside the broker.
+type siteClients struct {
+	lab     *lab.Lab
+	load    sites.Load
+	server  netip.AddrPort                    // server is the address that devices connect to.
+	tls     func(clientID string) *tls.Config // tls is nil unless devices use TLS.
+	sources []sites.Source
+	app     mqtt.Client
+	ledger  messageLedger
+}
+
+// connect returns a client that does not reconnect.
+func (c *siteClients) connect(at *lab.Site, from netip.Addr, name string, keepalive time.Duration) (mqtt.Client, error) {
+	server, secure := c.server, c.tls
+	if at == c.lab.Broker() {
+		server, secure = c.lab.BrokerAddress(), nil
+	}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := at.LAN.Dial(from)(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		_ = conn.(*net.TCPConn).SetKeepAlive(false) // Go turns TCP keepalives on, but devices do not.
+		if secure != nil {
+			conn = tls.Client(conn, secure(name))
+		}
+		return conn, nil
+	}
+	return mqttclient.Connect(mqttclient.Options("tcp://"+server.String(), dial, name).SetProtocolVersion(4).SetKeepAlive(keepalive).
+		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { c.ledger.arrived(m.Topic(), m.Payload()) }).
+		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.ledger.fault("%s lost its connection: %v", name, err) }))
+}
+
+func (c *siteClients) connectDevice(i int) (mqtt.Client, error) {
+	at := c.lab.Clients()
+	return c.connect(at, lab.AddressAfter(at.Host4, i), sites.ClientID(i), c.load.Keepalive(i))
+}
+
+// publish sends a message, and waits for its PUBACK if it has one.
+func (c *siteClients) publish(client mqtt.Client, qos byte, next sites.Source) error {
+	topic, body := next()
+	c.ledger.sent(topic, body)
+	return mqttclient.Wait(client.Publish(topic, qos, false, body), lab.HangGuard)
+}
+
+// train connects the application, and sends as many of the site's messages as a compressor would
+// have seen after some time in service.
+func (c *siteClients) train() {
+	l := c.lab
+	var err error
+	c.app, err = c.connect(l.Broker(), l.Broker().Host4, "app", time.Minute)
+	l.OrFatal(err)
+	l.T.Cleanup(func() { c.app.Disconnect(0) })
+	l.OrFatal(mqttclient.Wait(c.app.SubscribeMultiple(map[string]byte{"site/#": 0, "spBv1.0/#": 0}, nil), lab.HangGuard))
+	if c.load.Idle {
+		return
+	}
+	trainer, err := c.connectDevice(c.load.Devices)
+	l.OrFatal(err)
+	defer trainer.Disconnect(1000)
+	for i := range sites.Training {
+		l.OrFatal(c.publish(trainer, 0, c.sources[i%len(c.sources)]))
+		time.Sleep(sites.TrainingInterval)
+	}
+	lab.Eventually(l.T, lab.HangGuard, c.ledger.missing)
+}
+
+// run plays the load from now until end. The devices stay connected until the test ends.
+func (c *siteClients) run(warmup time.Duration, end time.Time) {
+	var all sync.WaitGroup
+	start := time.Now()
+	for i, schedule := range c.load.Schedules(warmup) {
+		all.Go(func() {
+			if err := c.runDevice(i, start.Add(schedule.Connect), start.Add(schedule.First), end); err != nil {
+				c.ledger.fault("device %d: %v", i, err)
+			}
+		})
+	}
+	if c.load.Idle {
+		all.Wait()
+		commands := c.load.Commands()
+		err := c.repeat(start.Add(warmup*9/10), end, func() error { return c.publish(c.app, c.load.QoS, commands) })
+		c.lab.OrFatal(err)
+	}
+	all.Wait()
+}
+
+func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
+	if c.load.Wakes {
+		return c.repeat(first, end, func() error {
+			client, err := c.connectDevice(i)
+			if err != nil {
+				return err
+			}
+			defer client.Disconnect(1000)
+			return c.publish(client, c.load.QoS, c.sources[i])
+		})
+	}
+	lab.SleepUntil(connectAt)
+	client, err := c.connectDevice(i)
+	if err != nil {
+		return err
+	}
+	c.lab.T.Cleanup(func() { client.Disconnect(0) })
+	if c.load.Idle {
+		return mqttclient.Wait(client.Subscribe(sites.CommandTopic(i), c.load.QoS, nil), lab.HangGuard)
+	}
+	// A device does not wait for one PUBACK before it sends the next message.
+	var publishing sync.WaitGroup
+	defer publishing.Wait()
+	send := func() error {
+		topic, body := c.sources[i]()
+		c.ledger.sent(topic, body)
+		token := client.Publish(topic, c.load.QoS, false, body)
+		publishing.Go(func() {
+			if err := mqttclient.Wait(token, lab.HangGuard); err != nil {
+				c.ledger.fault("device %d: %v", i, err)
+			}
+		})
+		return nil
+	}
+	for first.Before(time.Now()) {
+		first = first.Add(c.load.Interval)
+	}
+	_ = send() // A device reports when it has connected.
+	return c.repeat(first, end, send)
+}
+
+// repeat calls f once per interval from first until end, or until it fails.
+func (c *siteClients) repeat(first, end time.Time, f func() error) error {
+	for at := first; at.Before(end); at = at.Add(c.load.Interval) {
+		lab.SleepUntil(at)
+		if err := f(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A messageLedger checks that each topic's messages arrive once, unchanged and in order.
+type messageLedger struct {
+	mu     sync.Mutex
+	due    map[string][][]byte // due holds the bodies that have yet to arrive, by topic.
+	faults []string
+}
+
+func (l *messageLedger) sent(topic string, body []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.due == nil {
+		l.due = map[string][][]byte{}
+	}
+	l.due[topic] = append(l.due[topic], body)
+}
+
+func (l *messageLedger) arrived(topic string, body []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if due := l.due[topic]; len(due) > 0 && bytes.Equal(due[0], body) {
+		l.due[topic] = due[1:]
+	} else {
+		l.faults = append(l.faults, fmt.Sprintf("%s: %q is not the next message", topic, body))
+	}
+}
+
+func (l *messageLedger) fault(format string, args ...any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.faults = append(l.faults, fmt.Sprintf(format, args...))
+}
+
+// missing says how many messages have yet to arrive, or returns "".
+func (l *messageLedger) missing() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := 0
+	for _, due := range l.due {
+		n += len(due)
+	}
+	return lab.MissingUnless(n == 0, fmt.Sprintf("%d messages have not arrived", n))
+}
+
+// problems returns all that has gone wrong so far.
+func (l *messageLedger) problems() (all []string) {
+	if missing := l.missing(); missing != "" {
+		all = append(all, missing)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return append(all, l.faults...)
+}
+
+func TestMessageLedger(t *testing.T) {
+	for arrivals, ok := range map[string]bool{"ab": true, "a": false, "b": false, "ba": false, "bab": false, "aab": false, "abb": false, "ax": false} {
+		var l messageLedger
+		l.sent("topic", []byte("a"))
+		l.sent("topic", []byte("b"))
+		for _, body := range []byte(arrivals) {
+			l.arrived("topic", []byte{body})
+		}
+		if problems := l.problems(); (len(problems) == 0) != ok {
+			t.Errorf("a and b arrive as %q: the problems are %q", arrivals, problems)
+		}
+	}
+}
+
+// siteSource returns the messages of a device. A PLC sends the sparkplug feed, if the feeds are present.
+func siteSource(t *testing.T, load sites.Load, device int) sites.Source {
+	if !load.Sparkplug || *benchFeedDir == "" {
+		return load.Readings(device)
+	}
+	feed, n := feedRun{feed: "sparkplug"}.load(t, 24*time.Hour), 0
+	return func() (string, []byte) {
+		m := feed[n%len(feed)]
+		n++
+		return m.Topic, m.Payload
+	}
+}

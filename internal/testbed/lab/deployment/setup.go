@@ -1,0 +1,80 @@
+package deployment
+
+import "sheaf/internal/testbed/lab/userhost"
+
+// These are the choices that make up an ordinary set-up.
+type (
+	BrokerPlace string
+	BrokerPort  string
+	ClientPlace string
+	IPVersion   string
+	SiteBuild   string
+	Traffic     string
+)
+
+const (
+	BrokerOnHub    BrokerPlace = "hub"    // init has --broker PORT.
+	BrokerOnHost   BrokerPlace = "host"   // init has --broker ADDR:PORT.
+	BrokerInSubnet BrokerPlace = "subnet" // init has --subnet, and set names any other port.
+	// init has --broker mqtts://NAME. Devices that get commands have a password, and those that send
+	// readings share their site's identity. Those with TLS have one each, and their site joins with --tls.
+	BrokerInCloud BrokerPlace = "cloud"
+
+	StandardPort BrokerPort = "standard"
+	OtherPort    BrokerPort = "other"
+
+	ClientsOnGateway ClientPlace = "gateway"
+	ClientsInLAN     ClientPlace = "lan"
+	ClientsMapped    ClientPlace = "mapped"
+
+	OverIPv4 IPVersion = "ipv4"
+	OverIPv6 IPVersion = "ipv6"
+
+	FullBuild SiteBuild = "full"
+	SlimBuild SiteBuild = "slim"
+
+	SendsReadings Traffic = "readings" // Devices publish at QoS 1.
+	GetsCommands  Traffic = "commands" // Devices subscribe.
+	SendsOverTLS  Traffic = "tls"      // Devices publish over TLS, which sheaf decrypts only for BrokerInCloud.
+)
+
+// A Setup is made only with init, invite, join and set.
+type Setup struct {
+	Broker  BrokerPlace
+	Port    BrokerPort
+	Clients ClientPlace
+	IP      IPVersion
+	Build   SiteBuild
+	Traffic Traffic
+	// InjectFault breaks one thing. It returns the host whose doctor must object, and a pattern for the finding.
+	InjectFault func(*Lab) (*userhost.Host, string)
+}
+
+// Choices returns the name of each choice.
+func (s Setup) Choices() []string {
+	return []string{string(s.Broker), string(s.Port), string(s.Clients), string(s.IP), string(s.Build), string(s.Traffic)}
+}
+
+// SampledSetups is how many of Setups run in CI.
+const SampledSetups = 4
+
+// Setups covers every pair of choices.
+var Setups = []Setup{
+	{BrokerOnHub, OtherPort, ClientsInLAN, OverIPv4, SlimBuild, SendsReadings, removeRedirect},
+	{BrokerOnHost, StandardPort, ClientsMapped, OverIPv6, FullBuild, SendsReadings, stopBroker},
+	{BrokerInSubnet, OtherPort, ClientsMapped, OverIPv4, FullBuild, GetsCommands, dropAtBroker},
+	{BrokerInCloud, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, borrowIdentity},
+	{BrokerInCloud, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, removeIdentity},
+	{BrokerInCloud, OtherPort, ClientsInLAN, OverIPv6, FullBuild, GetsCommands, moveCloud},
+	{BrokerInSubnet, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, stopHubForwarding},
+	{BrokerOnHub, StandardPort, ClientsOnGateway, OverIPv6, FullBuild, GetsCommands, useForbiddenPort},
+	{BrokerOnHost, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, GetsCommands, closeForwardChain},
+	{BrokerOnHub, StandardPort, ClientsMapped, OverIPv4, SlimBuild, SendsOverTLS, stopSiteForwarding},
+	{BrokerOnHost, OtherPort, ClientsOnGateway, OverIPv4, FullBuild, SendsOverTLS, useUninvitedAddress},
+	{BrokerInSubnet, StandardPort, ClientsInLAN, OverIPv6, FullBuild, SendsOverTLS, stopBroker},
+}
+
+// TerminatesAtSite reports whether the site joins with --tls.
+func (s Setup) TerminatesAtSite() bool {
+	return s.Broker == BrokerInCloud && s.Traffic == SendsOverTLS
+}

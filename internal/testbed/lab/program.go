@@ -1,0 +1,60 @@
+package lab
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+)
+
+// A programBuild is one build of the program. It is made once for all tests, unless a variable names it.
+type programBuild struct {
+	variable, tags string
+
+	once      sync.Once
+	dir, path string
+	err       error
+}
+
+var (
+	fullProgram = programBuild{variable: "E2E_SHEAF"}
+	slimProgram = programBuild{variable: "E2E_SHEAF_SLIM", tags: "slim"}
+)
+
+// Sheaf returns the path of the program.
+func Sheaf(t *testing.T) string { return fullProgram.get(t) }
+
+// SlimSheaf returns the path of the slim build.
+func SlimSheaf(t *testing.T) string { return slimProgram.get(t) }
+
+func (b *programBuild) get(t *testing.T) string {
+	b.once.Do(func() { b.err = b.build() })
+	if b.err != nil {
+		t.Fatal(b.err)
+	}
+	return b.path
+}
+
+func (b *programBuild) build() (err error) {
+	b.path = os.Getenv(b.variable)
+	if b.path != "" {
+		return nil
+	}
+	b.dir, err = os.MkdirTemp("", NamePrefix+"bin")
+	if err != nil {
+		return err
+	}
+	if err := os.Chmod(b.dir, 0o755); err != nil { // Some gateways are not root.
+		return err
+	}
+	b.path = filepath.Join(b.dir, "sheaf")
+	_, err = Download(exec.Command("go", "build", "-tags="+b.tags, "-o", b.path, "sheaf/tools/sheaf"))
+	return err
+}
+
+// removePrograms removes the builds that the tests have made.
+func removePrograms() {
+	os.RemoveAll(fullProgram.dir)
+	os.RemoveAll(slimProgram.dir)
+}
