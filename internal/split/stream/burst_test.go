@@ -50,3 +50,48 @@ func TestWaitEndsWhenNoWriteIsExpected(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitEndsWithTheLastReply(t *testing.T) {
+	p := newPair(t)
+	var clients, servers [3]*Stream
+	for i := range clients {
+		clients[i], servers[i] = p.connect(1 + uint16(i))
+		servers[i].Write(p.now, []byte("CONNACK"), prompt)
+	}
+	// exchange sends a frame with requests, and returns how long the hub would wait after each write.
+	exchange := func(requests, writes int) (waits []time.Duration) {
+		p.run(time.Second)
+		for _, s := range clients[:requests] {
+			s.Write(p.now, []byte("PUBLISH"), Delivery{maxBrief, Request})
+		}
+		p.pass(p.site)
+		for _, s := range servers[:writes] {
+			s.Write(p.now, []byte("PUBACK"), Delivery{maxBrief, Reply})
+			waits = append(waits, p.hub.Deadline()-p.now)
+		}
+		return waits
+	}
+	for _, step := range []struct {
+		name             string
+		after            int // So many ordinary exchanges come first.
+		requests, writes int
+		want             []time.Duration
+	}{
+		{"one match too few", minMatches - 1, 2, 2, []time.Duration{maxBrief, quietTime}},
+		{"enough matches", 0, 2, 2, []time.Duration{maxBrief, 0}},
+		{"more requests", 0, 3, 3, []time.Duration{maxBrief, maxBrief, 0}},
+		{"fewer requests", 0, 1, 1, []time.Duration{0}},
+		{"a reply is missing", 0, 3, 2, []time.Duration{maxBrief, maxBrief}},
+		{"after a missing reply", 0, 2, 2, []time.Duration{maxBrief, quietTime}},
+		{"a write follows the replies", minMatches, 1, 2, []time.Duration{0, quietTime}},
+		{"after such a write", 0, 1, 2, []time.Duration{maxBrief, quietTime}},
+		{"no request", minMatches, 0, 2, []time.Duration{maxBrief, quietTime}},
+	} {
+		for range step.after {
+			exchange(2, 2)
+		}
+		if got := exchange(step.requests, step.writes); !slices.Equal(got, step.want) {
+			t.Errorf("%s: the waits were %v, want %v", step.name, got, step.want)
+		}
+	}
+}

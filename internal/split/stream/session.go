@@ -195,6 +195,9 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	if !permitted {
 		s.Reset(now, Delivery{Kind: Reply})
 	}
+	if len(g.payload) > 0 {
+		ss.bursts.replies.received()
+	}
 	if !s.receive(g) {
 		s.Reset(now, Delivery{Kind: Reply})
 	}
@@ -336,6 +339,7 @@ func (ss *Session) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	ss.rtt, ss.priorSerial = rtt, ss.peerSerial
 	ss.timer.heard(now, frames)
 	ss.lost.heard(frames)
+	ss.bursts.replies.beginFrame()
 	for s := ss.inFlight.first(); s != nil && s.frame <= frames; s = ss.inFlight.first() {
 		s.inFlight.remove()
 		s.acknowledge(s.out.next)
