@@ -78,6 +78,9 @@ func (c *conn) step(now time.Duration) {
 	if c.core.NeedsHostState(now) {
 		c.core.HostReported(now, c.readHost())
 	}
+	if now > c.timerAt {
+		c.core.TimerIsLate()
+	}
 	a := c.core.Step(now)
 	if a.WakeReader {
 		signal(c.readable)

@@ -5,15 +5,21 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/timerwheel"
 )
+
+// connectWithoutKeepalive returns the CONNECT of client number i.
+func connectWithoutKeepalive(i int) string {
+	return strings.NewReplacer("\x1e", "\x00", "id", fmt.Sprintf("%c%c", 'a'+i/26, 'a'+i%26)).Replace(connect)
+}
 
 // A hub with many connections wakes a few times a second for their pings, and omits none.
 func TestPingsOfManyConnectionsAreBatched(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		const clients, period, periods = 600, 45 * sec, 4
-		withoutKeepalive := strings.Replace(connect, "\x1e", "\x00", 1)
 		for i := range clients {
-			l.connect(strings.Replace(withoutKeepalive, "id", fmt.Sprintf("%c%c", 'a'+i/26, 'a'+i%26), 1))
+			l.connect(connectWithoutKeepalive(i))
 		}
 		time.Sleep(3 * time.Minute) // The early pings end.
 		first := l.hub.Status().PingsSent
@@ -28,4 +34,27 @@ func TestPingsOfManyConnectionsAreBatched(t *testing.T) {
 			t.Errorf("%d pings in %d batches", pings, batches)
 		}
 	})
+}
+
+// A packet that arrives between a ping's deadline and its batch replaces the ping, if the broker replies to it.
+func TestTrafficReplacesALatePing(t *testing.T) {
+	const pubrel, pubcomp = "\x62\x02\x00\x01", "\x70\x02\x00\x01"
+	for reply, want := range map[string]int{pubcomp: 0, "": 1} {
+		bubble(t, func(t *testing.T, l *link) {
+			const others, period, transit = 200, 10 * sec, burst + delay
+			for i := range others { // With so many timers, the wheel rounds their deadlines.
+				l.connect(connectWithoutKeepalive(i))
+			}
+			client, server := l.connect(connectWithoutKeepalive(others))
+			time.Sleep(period - 2*transit + ms)
+			client.send(pubrel)
+			time.Sleep(transit)
+			server.want(pubrel, nil)
+			server.send(reply)
+			time.Sleep(timerwheel.MaxSlack)
+			if got := locked(server, &server.pings); got != want {
+				t.Errorf("a broker that replies %q got %d pings, want %d", reply, got, want)
+			}
+		})
+	}
 }

@@ -95,6 +95,8 @@ type Conn struct {
 
 	woken   bool    // woken is set if the stream or another connection has changed since the last step.
 	actions Actions // actions collects the result of the next step.
+
+	isTimerLate bool // isTimerLate is set from TimerIsLate until the end of the next step.
 }
 
 // New returns the connection of a stream whose host at this end is side. The function wake asks the driver for

@@ -61,10 +61,15 @@ func (c *Conn) Step(now time.Duration) Actions {
 		c.stepHost(now)
 	}
 	c.mqtt.recount(c.phase != aborted)
+	c.isTimerLate = false
 	actions := c.actions
 	c.actions = Actions{}
 	return actions
 }
+
+// TimerIsLate records that the last deadline has passed, and that the driver's timer has yet to fire. The next
+// step then leaves the keepalive to that timer, because the traffic that causes the step may make a ping needless.
+func (c *Conn) TimerIsLate() { c.isTimerLate = true }
 
 func (c *Conn) stepBy(at time.Duration) { c.actions.Deadline = min(c.actions.Deadline, at) }
 
@@ -164,7 +169,7 @@ func (c *Conn) identify(now time.Duration) {
 }
 
 func (c *Conn) stepKeepalive(now time.Duration) {
-	if now >= c.mqtt.deadline(now) {
+	if !c.isTimerLate && now >= c.mqtt.deadline(now) {
 		if c.in.isBlocked() {
 			c.mqtt.Excuse(now)
 		}
