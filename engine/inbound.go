@@ -28,14 +28,14 @@ import (
 //  2. Split mode takes its segments. The peer's meter drops the other packets if they exceed its rate.
 //  3. If the peer has a map, the sources are translated.
 //  4. filter drops the packets whose source or destination the peer may not use.
-//  5. deliver writes the rest to the local ports, taking turns with other peers.
+//  5. deliver writes the rest to the local ports, alternating with other peers.
 type inbound struct {
-	clock    peers.Clock
-	router   *routes.Router
-	local    *localSide
-	log      *slog.Logger
-	turns    turns
-	rejecter rejecter
+	clock      peers.Clock
+	router     *routes.Router
+	local      *localSide
+	log        *slog.Logger
+	contention contention
+	rejecter   rejecter
 }
 
 // deliver handles the packets of one frame. They are borrowed until it returns, and the slice is
@@ -59,11 +59,11 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		defer translationBuffers.Put(buf)
 		*buf = appendTranslated((*buf)[:0], m, packets[:n])
 	}
-	for chunk := range slices.Chunk(in.filter(now, p, packets[:n]), in.turns.length(now, p)) {
+	for chunk := range slices.Chunk(in.filter(now, p, packets[:n]), in.contention.quantum(now, p)) {
 		if err := in.local.write(chunk); err != nil && !isClosed(err) {
 			in.log.Warn("packets not delivered", "peer", p.Name, "packets", len(chunk), "err", err)
 		}
-		if len(chunk) == sharedTurn {
+		if len(chunk) == sharedQuantum {
 			runtime.Gosched() // Otherwise this goroutine retakes the port before a waiting one wakes.
 		}
 	}
@@ -201,27 +201,27 @@ func isReply(now time.Duration, p *peers.Peer, h *ip.Header) bool {
 }
 
 const (
-	// fullTurn is how many packets a peer writes before another may write. It is one batch of the
+	// fullQuantum is how many packets a peer writes before another may write. It is one batch of the
 	// TUN interface. A whole frame could occupy the interface for many milliseconds.
-	fullTurn = 128
-	// sharedTurn applies for one second after two peers have both been active. A packet can cost
-	// 20 µs, so full turns of a flood would add several milliseconds to the other peer's latency.
-	sharedTurn = 16
+	fullQuantum = 128
+	// sharedQuantum applies for one second after two peers have both been active. A packet can cost
+	// 20 µs, so the full quantum of a flood would add several milliseconds to the other peer's latency.
+	sharedQuantum = 16
 )
 
-// turns detects whether several peers compete for the local ports.
-type turns struct {
+// contention detects whether several peers compete for the local ports.
+type contention struct {
 	last        atomic.Pointer[peers.Peer]
 	sharedUntil atomic.Int64
 }
 
 // length records that p is active, and returns how many packets it may write at a time.
-func (t *turns) length(now time.Duration, p *peers.Peer) int {
+func (t *contention) quantum(now time.Duration, p *peers.Peer) int {
 	if last := t.last.Swap(p); last != p && last != nil {
 		t.sharedUntil.Store(int64(now + time.Second))
 	}
 	if int64(now) < t.sharedUntil.Load() {
-		return sharedTurn
+		return sharedQuantum
 	}
-	return fullTurn
+	return fullQuantum
 }

@@ -47,12 +47,12 @@ func TestRate(t *testing.T) {
 	}
 }
 
-// A peer that has the port to itself has long turns.
-func TestTurnsAreShortWhileShared(t *testing.T) {
-	var at turns
+// A peer that has the port to itself gets the full quantum.
+func TestQuantumIsSmallWhileShared(t *testing.T) {
+	var at contention
 	a, b := &peers.Peer{}, &peers.Peer{}
-	got := [...]int{at.length(0, a), at.length(1, a), at.length(2, b), at.length(time.Second+1, b), at.length(time.Second+2, b)}
-	if got != [...]int{fullTurn, fullTurn, sharedTurn, sharedTurn, fullTurn} {
+	got := [...]int{at.quantum(0, a), at.quantum(1, a), at.quantum(2, b), at.quantum(time.Second+1, b), at.quantum(time.Second+2, b)}
+	if got != [...]int{fullQuantum, fullQuantum, sharedQuantum, sharedQuantum, fullQuantum} {
 		t.Error(got)
 	}
 }

@@ -99,8 +99,8 @@ func (e *End) Receive(now time.Duration, d Datagram) {
 	e.early[d.Number%Window] = d
 }
 
-// turn returns the datagram that is next in sequence, if it has arrived.
-func (r *receiver) turn() (Datagram, bool) {
+// nextInSequence returns the datagram that is next in sequence, if it has arrived.
+func (r *receiver) nextInSequence() (Datagram, bool) {
 	d := r.early[(r.rebuilt+1)%Window]
 	return d, d.Number == r.rebuilt+1
 }
@@ -108,7 +108,7 @@ func (r *receiver) turn() (Datagram, bool) {
 // Next returns the next frame if it has arrived in a datagram, or nil. The frame is borrowed
 // until the next call. The error matches wire.ErrFrame.
 func (e *End) Next() ([]byte, error) {
-	d, ok := e.turn()
+	d, ok := e.nextInSequence()
 	if !ok {
 		return nil, nil
 	}
@@ -122,7 +122,7 @@ func (e *End) Next() ([]byte, error) {
 // Rebuilt records that the frame from Skip or Next was decoded, whether it had packets, and
 // its cumulative acknowledgement. It returns the number of the next frame.
 func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint64) {
-	if d, _ := e.turn(); e.thin {
+	if d, _ := e.nextInSequence(); e.thin {
 		e.owed.datagrams++
 		e.owed.bytes += d.size()
 		if e.owed.datagrams >= Window/2 || e.owed.bytes >= maxFlight/2 {
@@ -142,7 +142,7 @@ func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint6
 
 // overtakenAt returns when a gap must be reported to the peer, or never.
 func (e *End) overtakenAt() time.Duration {
-	if _, there := e.turn(); there || e.highest <= e.rebuilt || e.missed > e.rebuilt {
+	if _, there := e.nextInSequence(); there || e.highest <= e.rebuilt || e.missed > e.rebuilt {
 		return never
 	}
 	return e.gapSince + e.rtt()/8 + minReorder

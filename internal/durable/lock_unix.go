@@ -17,10 +17,10 @@ const (
 	lockPoll    = 10 * time.Millisecond
 )
 
-// TakeTurn waits until no other caller, in any process, is editing files in the directory of path. The turn
+// LockDir waits until no other caller, in any process, is editing files in the directory of path. The lock
 // lasts until done is called or the process dies. If the directory cannot be locked in time, the caller
 // continues without the lock.
-func TakeTurn(ctx context.Context, path string) (done func()) {
+func LockDir(ctx context.Context, path string) (done func()) {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return func() {}

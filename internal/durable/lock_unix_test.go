@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-func TestTakeTurn(t *testing.T) {
+func TestLockDir(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	synctest.Test(t, func(t *testing.T) {
-		time.AfterFunc(time.Second-lockPoll/2, TakeTurn(t.Context(), path))
-		for _, want := range []time.Duration{time.Second, maxLockWait} { // The first of these turns outlasts the second's wait.
+		time.AfterFunc(time.Second-lockPoll/2, LockDir(t.Context(), path))
+		for _, want := range []time.Duration{time.Second, maxLockWait} { // The first of these locks outlasts the second's wait.
 			start := time.Now()
-			defer TakeTurn(t.Context(), path)()
+			defer LockDir(t.Context(), path)()
 			if got := time.Since(start); got < want || got > want+lockPoll {
 				t.Errorf("waited for %v, want %v", got, want)
 			}

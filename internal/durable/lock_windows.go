@@ -2,5 +2,5 @@ package durable
 
 import "context"
 
-// TakeTurn does nothing, because Windows cannot lock a directory.
-func TakeTurn(context.Context, string) (done func()) { return func() {} }
+// LockDir does nothing, because Windows cannot lock a directory.
+func LockDir(context.Context, string) (done func()) { return func() {} }

@@ -35,7 +35,7 @@ const (
 type Counter struct {
 	bytes        Volume
 	conns, older map[uint64]connection
-	turnAt       time.Duration // turnAt is when the generation ends.
+	rotateAt     time.Duration // rotateAt is when the generation ends.
 }
 
 // A connection is a TCP connection. Its flows are indexed by tunnel.Direction.
@@ -72,8 +72,8 @@ func (c *Counter) Add(now time.Duration, d tunnel.Direction, h *ip.Header, remot
 }
 
 func (c *Counter) addTCP(now time.Duration, d tunnel.Direction, h *ip.Header, key uint64) int {
-	if now >= c.turnAt || len(c.conns) >= maxConnections {
-		c.turn(now)
+	if now >= c.rotateAt || len(c.conns) >= maxConnections {
+		c.rotate(now)
 	}
 	conn, known := c.conns[key]
 	if !known {
@@ -92,14 +92,14 @@ func (c *Counter) addTCP(now time.Duration, d tunnel.Direction, h *ip.Header, ke
 	return 0
 }
 
-// turn begins a generation.
-func (c *Counter) turn(now time.Duration) {
+// rotate begins a generation.
+func (c *Counter) rotate(now time.Duration) {
 	c.conns, c.older = c.older, c.conns
 	if c.conns == nil {
 		c.conns = make(map[uint64]connection)
 	}
 	clear(c.conns)
-	c.turnAt = now + generation
+	c.rotateAt = now + generation
 }
 
 // connectionKey hashes the addresses and ports of a TCP packet, to the same value in both directions. A collision

@@ -161,7 +161,7 @@ func (c *channel) datagramDeadline() time.Duration {
 	return c.answerAt()
 }
 
-// deadline returns when the channel needs a turn, or Never.
+// deadline returns when the channel needs a poll, or Never.
 func (c *channel) deadline() time.Duration {
 	at := min(c.reportAt, c.datagramDeadline())
 	if c.stall.running && !c.path.Silent {

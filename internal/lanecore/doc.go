@@ -23,7 +23,7 @@
 // # Limitations
 //
 //   - The records that are not frames, such as echoes, belong to the driver. An End only puts them
-//     ahead of a turn's frames.
+//     ahead of a poll's frames.
 //   - The driver decodes the peer's frames itself, because it must meter and deliver them.
 //   - The package imports tunnel only for its plain data types, such as [tunnel.Path].
 package lanecore

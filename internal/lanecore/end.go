@@ -15,7 +15,7 @@ const Never time.Duration = math.MaxInt64
 // A Config describes one end of a lane for one epoch.
 type Config struct {
 	Codec *aggregate.Lane
-	// Queue supplies the packets of each turn. It is nil if the driver calls [End.Add] instead.
+	// Queue supplies the packets of each poll. It is nil if the driver calls [End.Add] instead.
 	Queue Queue
 	Class tunnel.Class
 	// Path is the state of the path until the first call of [End.SetPath].
@@ -75,7 +75,7 @@ type Frame struct {
 
 // An End is one gateway's end of a lane for one epoch. It is not safe for concurrent use.
 //
-// The driver calls [End.Turn] at the [End.Deadline], and whenever the Queue, the Streams or the path
+// The driver calls [End.Poll] at the [End.Deadline], and whenever the Queue, the Streams or the path
 // have changed. It calls [End.Skip] before each frame on the peer's stream, [End.Receive] for each of
 // the peer's datagrams, [End.Next] after either, and [End.Decoded] for each frame that it has decoded.
 type End struct {
@@ -96,7 +96,7 @@ type End struct {
 	// transferUntil is until when the bulk lane counts as receiving a transfer. See noteTransfer.
 	transferUntil time.Duration
 
-	// These are set if the last turn left packets or segments behind because the path was full.
+	// These are set if the last poll left packets or segments behind because the path was full.
 	packetsBlocked, segmentsBlocked bool
 }
 
@@ -121,7 +121,7 @@ func (e *End) Retime(timing *aggregate.Config) { e.framer.timing = timing }
 func (e *End) Path() tunnel.Path { return e.path }
 
 // SetPath records the state of the path. acked says that the transport has received an
-// acknowledgement since the last call, so that path.InFlight covers all earlier turns.
+// acknowledgement since the last call, so that path.InFlight covers all earlier polls.
 func (e *End) SetPath(now time.Duration, path tunnel.Path, acked bool) {
 	if acked {
 		e.pacer.acknowledged()
@@ -134,7 +134,7 @@ func (e *End) SetPath(now time.Duration, path tunnel.Path, acked bool) {
 // PostponeStall restarts the wait for an acknowledgement that has a reason to be late.
 func (e *End) PostponeStall(now time.Duration) { e.channel.postponeStall(now) }
 
-// Deadline returns when the next turn is due if nothing else happens, or Never.
+// Deadline returns when the next poll is due if nothing else happens, or Never.
 func (e *End) Deadline() time.Duration {
 	frameAt, _ := e.FrameDue()
 	at := min(frameAt, e.channel.deadline())
@@ -155,7 +155,7 @@ func (e *End) FrameDue() (time.Duration, aggregate.Reason) { return e.framer.due
 // AckDue returns when a frame must acknowledge the peer's frames even if it has no packets, or Never.
 func (e *End) AckDue() time.Duration { return min(e.channel.reportAt, e.channel.answerAt()) }
 
-// DatagramsDue returns when thin datagrams need a turn, for an answer or a repair, or Never. It is the
+// DatagramsDue returns when thin datagrams need a poll, for an answer or a repair, or Never. It is the
 // part of the Deadline that the peer's datagrams and marks can bring forward.
 func (e *End) DatagramsDue() time.Duration { return e.channel.datagramDeadline() }
 

@@ -159,7 +159,7 @@ func (s *script) send(end int, sizes ...int) {
 	for _, size := range sizes {
 		s.queues[end].packets = append(s.queues[end].packets, Packet{s.now, s.packet(end, size)})
 	}
-	s.turn(end)
+	s.poll(end)
 }
 
 // hold gives an end's streams a segment that is due after the given time.
@@ -170,14 +170,14 @@ func (s *script) hold(end int, wait time.Duration) {
 
 func (s *script) setPath(end int, path tunnel.Path, acked bool) {
 	s.ends[end].SetPath(s.now, path, acked)
-	s.turn(end)
+	s.poll(end)
 }
 
-// turn lets an end take turns as a driver does, and delivers what it sends.
-func (s *script) turn(end int) {
+// poll polls an end as a driver does, and delivers what it sends.
+func (s *script) poll(end int) {
 	for {
 		repeated := s.ends[end].DatagramStats().Repeated
-		out, err := s.ends[end].Turn(s.now, nil)
+		out, err := s.ends[end].Poll(s.now, nil)
 		if errors.Is(err, ErrStall) {
 			s.logf(end, "%v", strings.TrimPrefix(err.Error(), ErrStall.Error()+" "))
 			s.stalled = true
@@ -202,10 +202,10 @@ func (s *script) turn(end int) {
 	}
 }
 
-// wait lets time pass, with a turn at each deadline.
+// wait lets time pass, with a poll at each deadline.
 func (s *script) wait(d time.Duration) {
 	until := s.now + d
-	for turns := 0; !s.stalled; turns++ {
+	for polls := 0; !s.stalled; polls++ {
 		end := a
 		if s.ends[b].Deadline() < s.ends[a].Deadline() {
 			end = b
@@ -214,11 +214,11 @@ func (s *script) wait(d time.Duration) {
 		if at > until {
 			break
 		}
-		if turns == 1000 {
+		if polls == 1000 {
 			s.t.Fatalf("the deadline of %c stays at %v", 'a'+end, at)
 		}
 		s.now = max(s.now, at)
-		s.turn(end)
+		s.poll(end)
 	}
 	s.now = until
 }
@@ -437,7 +437,7 @@ func TestScripts(t *testing.T) {
 func TestRecordsPrecedeFrames(t *testing.T) {
 	s := newScript(t, withoutDatagrams)
 	s.send(a, 10)
-	out, err := s.ends[a].Turn(time.Second, []byte("records"))
+	out, err := s.ends[a].Poll(time.Second, []byte("records"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -448,7 +448,7 @@ func TestRecordsPrecedeFrames(t *testing.T) {
 	}
 }
 
-func TestTurnsDoNotAllocate(t *testing.T) {
+func TestPollsDoNotAllocate(t *testing.T) {
 	s := newScript(t, func(c *Config) { c.Datagrams, c.OnFrame = false, nil })
 	packets := [2][]byte{s.packet(a, 100), s.packet(b, 100)}
 	delivered := 0
@@ -456,7 +456,7 @@ func TestTurnsDoNotAllocate(t *testing.T) {
 		for end, e := range s.ends {
 			s.queues[end].packets = append(s.queues[end].packets, Packet{s.now, packets[end]})
 			s.now += 10 * ms
-			out, err := e.Turn(s.now, nil)
+			out, err := e.Poll(s.now, nil)
 			if err == nil {
 				err = s.ends[1-end].Deliver(s.now, out, func(p [][]byte) error { delivered += len(p); return nil })
 			}

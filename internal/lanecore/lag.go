@@ -9,10 +9,10 @@ const peerMargin = 50 * time.Millisecond
 // encoder then codes fewer messages with the body model. Waiting for the link does not count,
 // because larger frames would make that worse.
 type lag struct {
-	// A turn is one pass over the packets that wait.
-	turn         time.Duration // turn is when the current one began.
+	// A poll is one pass over the packets that wait.
+	poll         time.Duration // poll is when the current one began.
 	since        time.Duration // since is when its oldest packet may have arrived.
-	began, ended time.Duration // These are the bounds of the last turn that encoded a frame.
+	began, ended time.Duration // These are the bounds of the last poll that encoded a frame.
 
 	linkBusy time.Duration // linkBusy is when the link will have carried what it was given.
 
@@ -22,14 +22,14 @@ type lag struct {
 	peer    time.Duration // peer is how long it is overdue.
 }
 
-// beginTurn starts a turn. held says that the last one left packets behind because the path was full.
-func (l *lag) beginTurn(now time.Duration, held bool, rtt time.Duration) {
+// beginPoll starts a poll. held says that the last one left packets behind because the path was full.
+func (l *lag) beginPoll(now time.Duration, held bool, rtt time.Duration) {
 	if held {
 		l.linkBusy = now + rtt
 	}
 	// Arrival times cannot show a backlog, because a busy thread does not read packets either. The
-	// packets of a lane that is rarely idle have waited for its previous turn.
-	l.turn, l.since = now, now
+	// packets of a lane that is rarely idle have waited for its previous poll.
+	l.poll, l.since = now, now
 	if took := l.ended - l.began; now-l.ended < 2*took {
 		l.since -= took
 	}
@@ -45,7 +45,7 @@ func (l *lag) late(now time.Duration) time.Duration {
 
 // encoded records that the frame with the given number has been built.
 func (l *lag) encoded(now time.Duration, frame uint64) {
-	l.began, l.ended = l.turn, now
+	l.began, l.ended = l.poll, now
 	if l.timed == 0 {
 		l.timed, l.timedAt = frame, now
 	}

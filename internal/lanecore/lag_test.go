@@ -40,7 +40,7 @@ func (c loadedLane) run(t *testing.T) (modelled float64, delay time.Duration) {
 			acked++
 		}
 		l.acknowledged(now, uint64(acked), rtt)
-		l.beginTurn(now, c.linkFull, time.Second)
+		l.beginPoll(now, c.linkFull, time.Second)
 		first := next
 		for ; time.Duration(next)*interval <= now && next < readings; next++ {
 			_ = m.Add(now, udpPacket(0, 4000, fmt.Sprintf(`{"id":"%016x%016x"}`, random.Uint64(), random.Uint64())))
@@ -87,7 +87,7 @@ func TestPeerIsLateOnlyByItsOwnReport(t *testing.T) {
 	const rtt, due = 10 * time.Second, 20*time.Second + peerMargin
 	var l lag
 	late := func(now time.Duration, held bool) time.Duration {
-		l.beginTurn(now, held, rtt)
+		l.beginPoll(now, held, rtt)
 		return l.late(now)
 	}
 	l.encoded(0, 1)

@@ -7,13 +7,13 @@ import (
 	"sheaf/engine/thin"
 )
 
-// maxSegmentBytes bounds the segments of one turn, so that the driver can read under any load.
+// maxSegmentBytes bounds the segments of one poll, so that the driver can read under any load.
 const maxSegmentBytes = 4 << 20
 
-// Turn returns everything that must be sent now, which is borrowed until the next Turn or Flush. The
+// Poll returns everything that must be sent now, which is borrowed until the next Poll or Flush. The
 // records, which are borrowed for the call, go first on the stream. The only error is a stall.
 //
-// A turn has these steps:
+// A poll has these steps:
 //
 //  1. Check for a stall, and repeat the datagrams that were lost.
 //  2. Take as many packets from the queue as the pacer allows. Full frames leave at once.
@@ -21,8 +21,8 @@ const maxSegmentBytes = 4 << 20
 //  4. Send the frame that is due.
 //  5. Send a report, if the peer is still owed an acknowledgement.
 //
-// A turn does a bounded amount of work. The driver takes another if it has written to the stream.
-func (e *End) Turn(now time.Duration, records []byte) (*thin.Output, error) {
+// A poll does a bounded amount of work. The driver polls again if it has written to the stream.
+func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	if err := e.channel.checkStall(now); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (e *End) Turn(now time.Duration, records []byte) (*thin.Output, error) {
 	e.channel.repair(&e.out, now)
 
 	g := e.pacer.grant(now, e.path)
-	e.lag.beginTurn(now, e.blocked(), e.path.RTT)
+	e.lag.beginPoll(now, e.blocked(), e.path.RTT)
 	e.packetsBlocked = e.takePackets(now, g)
 	e.segmentsBlocked = false
 	if e.wantsSegments(now) {
@@ -55,7 +55,7 @@ func (e *End) Turn(now time.Duration, records []byte) (*thin.Output, error) {
 func (e *End) Add(now time.Duration, packet []byte) error { return e.framer.add(now, packet) }
 
 // Flush returns one frame, whether it is due or not. That is a report if no packet has been added.
-// The result is borrowed until the next Turn or Flush.
+// The result is borrowed until the next Poll or Flush.
 func (e *End) Flush(now time.Duration, why aggregate.Reason) *thin.Output {
 	e.beginOutput(nil)
 	e.flush(now, why)
@@ -105,7 +105,7 @@ func (e *End) take(now time.Duration, limit int, sparseOnly bool) (taken int) {
 	return taken
 }
 
-// wantsSegments reports whether this turn takes segments. They ride on any frame that costs a datagram
+// wantsSegments reports whether this poll takes segments. They ride on any frame that costs a datagram
 // anyway. They do not ride on a report that the peer has not asked for, because that would be answered
 // by the next report, and so on.
 func (e *End) wantsSegments(now time.Duration) bool {

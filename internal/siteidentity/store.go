@@ -52,8 +52,8 @@ func (s Store) Exists() bool {
 
 func (s Store) path(file string) string { return filepath.Join(string(s), file) }
 
-// lock excludes the other writers. TakeTurn locks the directory of the file that it is given.
-func (s Store) lock() (unlock func()) { return durable.TakeTurn(context.Background(), s.path("lock")) }
+// lock excludes the other writers. LockDir locks the directory of the file that it is given.
+func (s Store) lock() (unlock func()) { return durable.LockDir(context.Background(), s.path("lock")) }
 
 // Load returns a holder's identities, in the order in which they were added.
 func (s Store) Load(h Holder) ([]Identity, error) {

@@ -83,7 +83,7 @@ func (l *Ledger) Configure(cfg Config, now time.Time) error {
 	l.day, l.tariff, l.now = cfg.Day, cfg.Tariff, now
 	l.stored = l.stored || cfg.BillsFile != ""
 	l.changed = l.sheet.advance(cfg.Day, now, 0) || l.changed
-	l.turnDay()
+	l.advanceDay()
 	l.mu.Unlock()
 	if cfg.BillsFile != "" {
 		l.report(l.open(cfg.BillsFile))
@@ -94,8 +94,8 @@ func (l *Ledger) Configure(cfg Config, now time.Time) error {
 // believesClock reports whether the clock shows the current month. The caller holds mu.
 func (l *Ledger) believesClock() bool { return l.sheet.Months[current].Contains(l.now) }
 
-// turnDay starts a new day if that is due. The caller holds mu.
-func (l *Ledger) turnDay() {
+// advanceDay starts a new day if that is due. The caller holds mu.
+func (l *Ledger) advanceDay() {
 	now := l.now.UTC().Truncate(time.Second)
 	name := now.Format(time.DateOnly)
 	if name != l.today.Name && (l.believesClock() || l.sheet.Months[current].Name == "") {
@@ -195,7 +195,7 @@ func (l *Ledger) Update(now time.Time, uptime time.Duration) {
 	warnings := l.sheet.raiseAlarms(now)
 	due := l.changed && l.schedule.isDue(uptime, turned || l.unsaved > l.sheet.total(current).Link/urgentShare)
 	month := l.month(l.sheet.sum(current, now))
-	l.turnDay()
+	l.advanceDay()
 	l.mu.Unlock()
 
 	if dropped > 0 {

@@ -31,7 +31,7 @@ type epoch struct {
 	notes     bool               // notes is set if the lane and the peer have them.
 	overTCP   bool               // overTCP is set if the rules of SPEC.md 19 apply.
 	expanding chan struct{}      // expanding is a lock that a reader holds until it has delivered.
-	woken     chan struct{}      // woken makes the writer take a turn.
+	woken     chan struct{}      // woken makes the writer poll the core.
 
 	counted  atomic.Pointer[lanestatus.Totals] // counted serves snapshots that cannot wait for mu.
 	counting singleflight.Group

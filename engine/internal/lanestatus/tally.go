@@ -32,7 +32,7 @@ type Tally struct {
 	link     LinkUsage
 }
 
-// NewTally returns the tally of an epoch whose transport adds overhead bytes to a small frame.
+// NewTally returns the counter of an epoch whose transport adds overhead bytes to a small frame.
 func (c *Counters) NewTally(overhead int) Tally { return Tally{lane: c, overhead: overhead} }
 
 // Sent counts a frame that was sent, and how long its packets have waited.

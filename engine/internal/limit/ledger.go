@@ -11,7 +11,7 @@ import (
 // A Ledger adds up the memory of all peers and connections. The zero value has no limit.
 // A Ledger and its budgets are safe for concurrent use.
 type Ledger struct {
-	mu                sync.Mutex // mu also guards the ledger's budgets.
+	mu                sync.Mutex // mu also guards the peers' budgets.
 	limit, held, peak int64
 	running           map[*Budget]int64 // running has the bytes held by each peer with an epoch.
 

@@ -139,14 +139,14 @@ func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort, termi
 			return nil, netstack.ErrNoAnswer // admit decides on the next SYN.
 		case err == stream.ErrInUse:
 			p.awaitingPorts++
-			p.await(queueing, p.news.next())
+			p.await(queueing, p.unblocked.next())
 			p.awaitingPorts--
 		case !p.link.Session.Extended(), p.trusts(now, key.Remote):
 			return nil, nil
 		case p.link.Servers.MayAsk(key.Remote):
 			return p.ask(ctx, key, terminatesTLS)
 		default:
-			p.await(queueing, p.news.next())
+			p.await(queueing, p.unblocked.next())
 		}
 	}
 	return nil, netstack.ErrNoAnswer
@@ -177,7 +177,7 @@ func (p *Peer) ask(ctx context.Context, key stream.Key, terminatesTLS bool) (*co
 	c.recordAttempt(monitor.Pending)
 	p.link.Servers.BeginAsking(key.Remote)
 	defer p.link.Servers.EndAsking(key.Remote)
-	defer p.news.send()
+	defer p.unblocked.send()
 	p.update(p.now())
 	for s.Outcome() == stream.Pending && c.core.IsRelaying() && ctx.Err() == nil {
 		p.await(ctx, c.readable)

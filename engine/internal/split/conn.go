@@ -25,8 +25,8 @@ type conn struct {
 	timerAt            time.Duration
 	queued             bool // queued is set while the connection is in Peer.woken.
 
-	cancelDial func() // cancelDial is set while the server's end connects.
-	turn       *turn  // turn is set at the server's end until the server has answered.
+	cancelDial func()    // cancelDial is set while the server's end connects.
+	slot       *dialSlot // slot is set at the server's end until the server has answered.
 	// awaitsOutcome is set while the client's end can still learn what the server has done. With an older
 	// peer or after an abort it cannot, because a failure can then look like a success.
 	awaitsOutcome bool
@@ -100,7 +100,7 @@ func (c *conn) step(now time.Duration) {
 	if a.Answered {
 		c.recordOutcome(resultOf(c.stream.Outcome()))
 		c.peer.noteOutcome(now, c.stream)
-		c.peer.news.send()
+		c.peer.unblocked.send()
 	}
 	if a.HungUp {
 		c.recordAttempt(monitor.HungUp)
@@ -149,7 +149,7 @@ func (c *conn) Send(b []byte) (err error) {
 	c.peer.cfg.Wake()
 	for {
 		now := c.lock()
-		c.endTurn()
+		c.releaseSlot()
 		b, err = c.core.Write(now, b)
 		c.unlock()
 		if err != conncore.ErrWouldBlock {
@@ -196,11 +196,11 @@ func (c *conn) Close() {
 func (c *conn) close(now time.Duration) {
 	c.core.Close(now)
 	c.wake()
-	c.endTurn()
+	c.releaseSlot()
 	c.host = nil
 	delete(c.peer.conns, c.stream)
 	if c.timer != nil {
 		c.timer.Stop()
 	}
-	c.peer.news.send()
+	c.peer.unblocked.send()
 }

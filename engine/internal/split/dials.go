@@ -9,23 +9,23 @@ import (
 )
 
 // After a hub's restart, the clients of all sites connect at once, and no link slows their handshakes
-// down. They would overflow the server's listen queue, so each dial waits for a turn.
+// down. They would overflow the server's listen queue, so each dial waits for a slot.
 const (
-	// maxTurns bounds the turns at one server. It is below mosquitto's backlog of 100.
-	maxTurns = 64
-	// maxTurnsOfPeer leaves turns for the others if the server ignores the SYNs of one peer's clients.
-	maxTurnsOfPeer = maxTurns / 2
-	// synTime ends the turn of a dial whose SYN is unanswered. TCP repeats it then (RFC 6298 section 2.1).
+	// maxDials bounds the slots at one server. It is below mosquitto's backlog of 100.
+	maxDials = 64
+	// maxDialsOfPeer leaves slots for the others if the server ignores the SYNs of one peer's clients.
+	maxDialsOfPeer = maxDials / 2
+	// synTime ends the slot of a dial whose SYN is unanswered. TCP repeats it then (RFC 6298 section 2.1).
 	synTime = time.Second
 	// A connection stays in the listen queue after its handshake, and only the server's first bytes show
-	// that it has left. acceptTime ends the turn if there are none.
+	// that it has left. acceptTime ends the slot if there are none.
 	acceptTime = 100 * time.Millisecond
 )
 
-// A dialQueue hands out the turns. Peers get them in rotation, and each peer's dials in the order in
+// A dialQueue hands out the slots. Peers get them in rotation, and each peer's dials in the order in
 // which they joined. Every entry belongs to a stream, so the streams' budget bounds the queue.
 type dialQueue struct {
-	mu      sync.Mutex // mu guards the queue and its turns. It is taken after a peer's lock.
+	mu      sync.Mutex // mu guards the queue and its slots. It is taken after a peer's lock.
 	servers map[netip.AddrPort]*serverDials
 }
 
@@ -34,7 +34,7 @@ type serverDials struct {
 	address netip.AddrPort
 	active  int
 	peers   map[*Peer]*peerDials
-	ready   list.List // ready has the *peerDials that can use a turn.
+	ready   list.List // ready has the *peerDials that can use a slot.
 }
 
 // peerDials holds one peer's dials to one server.
@@ -42,21 +42,21 @@ type peerDials struct {
 	peer    *Peer
 	server  *serverDials
 	active  int
-	waiting list.List     // waiting has the *turn values that have not begun.
+	waiting list.List     // waiting has the *dialSlot values that have not begun.
 	inReady *list.Element // inReady is nil unless the peer is in server.ready.
 }
 
-// A turn is the place of one dial in the queue.
-type turn struct {
+// A dialSlot is the place of one dial in the queue.
+type dialSlot struct {
 	queue     *dialQueue
-	dials     *peerDials    // dials is nil once the turn has ended.
-	inWaiting *list.Element // inWaiting is nil once the turn has begun.
+	dials     *peerDials    // dials is nil once the slot has ended.
+	inWaiting *list.Element // inWaiting is nil once the slot has begun.
 	begun     chan struct{}
 	timer     *time.Timer
 }
 
-// join queues a dial. The caller must end the turn.
-func (q *dialQueue) join(server netip.AddrPort, p *Peer) *turn {
+// join queues a dial. The caller must end the slot.
+func (q *dialQueue) join(server netip.AddrPort, p *Peer) *dialSlot {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.servers == nil {
@@ -72,16 +72,16 @@ func (q *dialQueue) join(server netip.AddrPort, p *Peer) *turn {
 		d = &peerDials{peer: p, server: s}
 		s.peers[p] = d
 	}
-	t := &turn{queue: q, dials: d, begun: make(chan struct{})}
+	t := &dialSlot{queue: q, dials: d, begun: make(chan struct{})}
 	t.inWaiting = d.waiting.PushBack(t)
 	d.update()
-	s.beginTurns()
+	s.grantSlots()
 	return t
 }
 
 // update puts the peer into the rotation or takes it out, and forgets it when it has no dials.
 func (d *peerDials) update() {
-	switch isReady := d.waiting.Len() > 0 && d.active < maxTurnsOfPeer; {
+	switch isReady := d.waiting.Len() > 0 && d.active < maxDialsOfPeer; {
 	case isReady && d.inReady == nil:
 		d.inReady = d.server.ready.PushBack(d)
 	case !isReady && d.inReady != nil:
@@ -93,11 +93,11 @@ func (d *peerDials) update() {
 	}
 }
 
-func (s *serverDials) beginTurns() {
-	for s.active < maxTurns && s.ready.Len() > 0 {
+func (s *serverDials) grantSlots() {
+	for s.active < maxDials && s.ready.Len() > 0 {
 		d := s.ready.Front().Value.(*peerDials)
 		s.ready.MoveToBack(d.inReady)
-		t := d.waiting.Remove(d.waiting.Front()).(*turn)
+		t := d.waiting.Remove(d.waiting.Front()).(*dialSlot)
 		t.inWaiting, t.timer = nil, time.AfterFunc(synTime, t.end)
 		close(t.begun)
 		s.active++
@@ -106,8 +106,8 @@ func (s *serverDials) beginTurns() {
 	}
 }
 
-// wait returns when the turn has begun or ctx has ended.
-func (t *turn) wait(ctx context.Context) error {
+// wait returns when the slot has begun or ctx has ended.
+func (t *dialSlot) wait(ctx context.Context) error {
 	select {
 	case <-t.begun:
 		return nil
@@ -117,7 +117,7 @@ func (t *turn) wait(ctx context.Context) error {
 }
 
 // connected records the end of the handshake.
-func (t *turn) connected() {
+func (t *dialSlot) connected() {
 	t.queue.mu.Lock()
 	defer t.queue.mu.Unlock()
 	if t.dials != nil && t.timer != nil {
@@ -125,8 +125,8 @@ func (t *turn) connected() {
 	}
 }
 
-// end gives up the turn or its place in the queue. Further calls do nothing.
-func (t *turn) end() {
+// end gives up the slot or its place in the queue. Further calls do nothing.
+func (t *dialSlot) end() {
 	q := t.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -144,7 +144,7 @@ func (t *turn) end() {
 		d.active--
 	}
 	d.update()
-	s.beginTurns()
+	s.grantSlots()
 	if len(s.peers) == 0 {
 		delete(q.servers, s.address)
 	}

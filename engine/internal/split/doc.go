@@ -6,7 +6,7 @@
 //	 2. A conn opens a stream to the server's [Peer] (client.go). The SYN is answered with the outcome
 //	    of that, or at once if the server is trusted to accept.
 //	 3. The peer's proxy connects to the server from the client's own address and port (server.go), when
-//	    it is that connection's turn (dials.go).
+//	    that connection has a dial slot (dials.go).
 //	 4. Each end splices its host's connection to its conn, which runs the connection core (conn.go).
 //
 // The stack exchanges packets with the gateway's local ports, so a host can be behind any of them.

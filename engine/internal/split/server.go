@@ -30,7 +30,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 	}
 	x, key := p.proxy, s.Key()
 	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
-	c.turn = x.dials.join(key.Local, p)
+	c.slot = x.dials.join(key.Local, p)
 	if p.isDraining() || !x.start(func() { x.connect(c, client, key.Local) }) {
 		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then find a gateway that runs.
 		c.close(now)
@@ -39,7 +39,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 
 func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 	var host netstack.Stream
-	err := c.dialInTurn(func(ctx context.Context) (err error) {
+	err := c.dialInSlot(func(ctx context.Context) (err error) {
 		host, err = x.dial(ctx, client, server)
 		return err
 	})
@@ -64,8 +64,8 @@ func (x *Proxy) dial(ctx context.Context, client, server netip.AddrPort) (netsta
 	return x.Dial(ctx, client, server)
 }
 
-// dialInTurn waits for the connection's turn and calls dial, whose context also ends if c is aborted.
-func (c *conn) dialInTurn(dial func(context.Context) error) error {
+// dialInSlot waits for the connection's slot and calls dial, whose context also ends if c is aborted.
+func (c *conn) dialInSlot(dial func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(c.peer.proxy.ctx, dialTimeout)
 	defer cancel()
 	c.lock()
@@ -73,9 +73,9 @@ func (c *conn) dialInTurn(dial func(context.Context) error) error {
 	if c.core.IsAborted() {
 		cancel()
 	}
-	turn := c.turn
+	slot := c.slot
 	c.unlock()
-	if err := turn.wait(ctx); err != nil {
+	if err := slot.wait(ctx); err != nil {
 		return err
 	}
 	c.lock()
@@ -84,11 +84,11 @@ func (c *conn) dialInTurn(dial func(context.Context) error) error {
 	return dial(ctx)
 }
 
-// endTurn lets the next connection dial, because the server has answered this one or it has ended.
-func (c *conn) endTurn() {
-	if c.turn != nil {
-		c.turn.end()
-		c.turn = nil
+// releaseSlot lets the next connection dial, because the server has answered this one or it has ended.
+func (c *conn) releaseSlot() {
+	if c.slot != nil {
+		c.slot.end()
+		c.slot = nil
 	}
 }
 
@@ -97,7 +97,7 @@ func (c *conn) connected() {
 	now := c.lock()
 	defer c.unlock()
 	c.cancelDial = nil
-	c.turn.connected()
+	c.slot.connected()
 	c.recordAttempt(monitor.Connected)
 	c.stream.Connect(now, c.peer.proxy.policy().Prompt())
 }

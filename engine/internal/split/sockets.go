@@ -177,7 +177,7 @@ func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 		err = netstack.ErrFull
 	default:
 		defer x.sockets.Release()
-		err = c.dialInTurn(func(ctx context.Context) (err error) {
+		err = c.dialInSlot(func(ctx context.Context) (err error) {
 			host, err = x.dialSocket(ctx, 0, server)
 			return err
 		})

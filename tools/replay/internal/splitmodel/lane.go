@@ -14,7 +14,7 @@ import (
 // maxInFlight bounds the transmissions on their way to the hub. Beyond it, the oldest arrives early.
 const maxInFlight = 1024
 
-// A transmission is the output of one turn on its way to the other end.
+// A transmission is the output of one poll on its way to the other end.
 type transmission struct {
 	thin.Output // Output is owned.
 	isReport    bool
@@ -65,7 +65,7 @@ func (m *Model) Advance(to time.Duration) error {
 			return nil
 		}
 		m.now = max(m.now, at)
-		if err := m.turn(next); err != nil {
+		if err := m.poll(next); err != nil {
 			return err
 		}
 	}
@@ -99,16 +99,16 @@ func (m *Model) drain() error {
 			return nil
 		}
 		if m.sessions[e].Unsent() {
-			if err := m.turn(e); err != nil {
+			if err := m.poll(e); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// turn sends what is due at an end.
-func (m *Model) turn(e End) error {
-	out, err := m.cores[e].Turn(m.now, nil)
+// poll sends what is due at an end.
+func (m *Model) poll(e End) error {
+	out, err := m.cores[e].Poll(m.now, nil)
 	if err != nil {
 		return err
 	}

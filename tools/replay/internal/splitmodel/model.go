@@ -36,7 +36,7 @@ const maxQueued = 16 << 20
 
 // A Link counts what the gateways send.
 type Link interface {
-	// Carry takes the output of one turn, which is borrowed for the call. isReport is set if its frames
+	// Carry takes the output of one poll, which is borrowed for the call. isReport is set if its frames
 	// have no packets.
 	Carry(from End, now time.Duration, out *thin.Output, isReport bool)
 }
@@ -57,7 +57,7 @@ type Model struct {
 	cfg      Config
 	sessions [2]*stream.Session
 	cores    [2]*lanecore.End
-	packets  int // packets counts those in the frames of the current turn.
+	packets  int // packets counts those in the frames of the current poll.
 	conns    map[*captured]*conn
 	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not arrived, by the opener's key.
 	inFlight []transmission       // inFlight has what the site has sent and the hub has not received.

@@ -78,8 +78,8 @@ func runSubnetEdit(gateway *cli.Gateway, edit func(*subnetEdit) error) func(*cob
 		if err := prefix.UnmarshalText([]byte(args[1])); err != nil {
 			return cli.UsageError(cmd, err)
 		}
-		endTurn := durable.TakeTurn(cmd.Context(), gateway.ConfigPath())
-		defer endTurn()
+		unlock := durable.LockDir(cmd.Context(), gateway.ConfigPath())
+		defer unlock()
 		e := &subnetEdit{cmd: cmd, site: args[0], prefix: prefix.Prefix}
 		if e.cfg, e.client, err = open(gateway); err != nil {
 			return err

@@ -47,7 +47,7 @@ not applied everything, and 2 after an error.`,
 			if force && !finish {
 				return cli.UsageError(cmd, errors.New("--force needs --finish"))
 			}
-			defer durable.TakeTurn(cmd.Context(), path)()
+			defer durable.LockDir(cmd.Context(), path)()
 			r, err := open(path, host(), cmd.OutOrStdout())
 			switch {
 			case err != nil:

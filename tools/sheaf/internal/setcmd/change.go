@@ -34,7 +34,7 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 	if c.cfg, err = cli.LoadConfig(c.gateway.ConfigPath()); err != nil {
 		return false, err
 	}
-	c.endTurn()
+	c.unlock()
 	shown := affected(before, c.file.Settings(), inEffect, changes)
 	if c.file.IsChanged() {
 		fmt.Fprintf(c.out, "Changed %s for %s:\n", c.file.Path, c.whom())

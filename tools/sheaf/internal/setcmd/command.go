@@ -39,8 +39,8 @@ type command struct {
 	client    *engine.Client
 	// lastUp has the time at which each site was last seen to be connected, while a change was awaited.
 	lastUp map[string]time.Time
-	// endTurn lets other commands edit the files.
-	endTurn func()
+	// unlock lets other commands edit the files.
+	unlock func()
 }
 
 // New returns the command.
@@ -128,8 +128,8 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 	ctx := cmd.Context()
 	c.out, c.errs = cmd.OutOrStdout(), cmd.ErrOrStderr()
 	if len(changes) > 0 { // Two commands at once must not undo each other's edits.
-		c.endTurn = sync.OnceFunc(durable.TakeTurn(ctx, c.gateway.ConfigPath()))
-		defer c.endTurn()
+		c.unlock = sync.OnceFunc(durable.LockDir(ctx, c.gateway.ConfigPath()))
+		defer c.unlock()
 	}
 	if err := c.open(ctx); err != nil {
 		return err
