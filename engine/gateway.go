@@ -68,7 +68,7 @@ type Gateway struct {
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
 	identities *siteidentity.Sweeper
-	memory     limit.Ledger
+	memory     limit.ProcessBudget
 	history    monitor.History
 	admin      *admin.Server
 	enrolment  *enrol.Server

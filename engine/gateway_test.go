@@ -222,7 +222,7 @@ func TestUserspaceCarriesConnections(t *testing.T) {
 
 // What is wrong with a frame is told as what it is to the log of the gateway that got
 // it, and to the peer over QUIC.
-func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
+func TestInvalidFramesAreReportedAtBothEnds(t *testing.T) {
 	for _, test := range []struct {
 		frame []byte
 		want  tunnel.Reason

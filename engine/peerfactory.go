@@ -35,7 +35,7 @@ type peerFactory struct {
 	clock    peers.Clock
 	log      *slog.Logger
 
-	memory  *limit.Ledger
+	memory  *limit.ProcessBudget
 	tlsKeys *tlskeys.Keys
 	router  *routes.Router
 	inbound *inbound

@@ -162,7 +162,7 @@ func TestFrontKeyPermissions(t *testing.T) {
 
 // A gateway that holds secrets tells nobody: they are not in its status, metrics or log,
 // and not in memory once it is closed.
-func TestSecretsAreNotTold(t *testing.T) {
+func TestSecretsAreNotRevealed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
 	random, master := [seal.RandomLen]byte{1}, bytes.Repeat([]byte{1, 0xda}, 24)
 	line := fmt.Sprintf("CLIENT_RANDOM %x %x\n", random, master)

@@ -238,7 +238,7 @@ func TestEventsAreCountedWhateverIsCompared(t *testing.T) {
 	}
 }
 
-func TestEventThatGaveWayIsCountedAnew(t *testing.T) {
+func TestEvictedTopicIsCountedAgain(t *testing.T) {
 	a := account{stats: &Stats{}, byEvent: true}
 	old, rest := a.event(spanIn(5, 77, 0, "a")), &EventStats{}
 	a.event(spanIn(6, 77, 1, ""))

@@ -74,7 +74,7 @@ func TestFlowIsFoundByItsKey(t *testing.T) {
 	}
 }
 
-func TestFlowBeginsEachFrameAnew(t *testing.T) {
+func TestFlowRestartsInEachFrame(t *testing.T) {
 	m := newMerger(t, Config{})
 	key := keyOf(t, ack(1, 5))
 	f := m.flows.get(0, &key)
@@ -136,7 +136,7 @@ func TestNewFlowsGetNewNumbersBelowTheLimit(t *testing.T) {
 	}
 }
 
-func TestIdleFlowGivesWayAtMaxIdle(t *testing.T) {
+func TestIdleFlowIsEvictedAtMaxIdle(t *testing.T) {
 	for idle, reused := range map[time.Duration]bool{time.Hour - 1: false, time.Hour: true, time.Hour + 1: true} {
 		m, all := announced(t, 3)
 		m.flows.maxIdle = time.Hour
@@ -153,7 +153,7 @@ func TestIdleFlowGivesWayAtMaxIdle(t *testing.T) {
 	}
 }
 
-func TestGivesWayThoughNotIdleWhereTheTableIsFull(t *testing.T) {
+func TestFullTableEvictsAnActiveFlow(t *testing.T) {
 	m, all := announced(t, 3)
 	m.flows.limit, m.flows.maxIdle = 3, time.Hour
 	if got := m.flows.reuse(nil, 1, 3, 2*time.Second); got[0] != all[0].cid() {

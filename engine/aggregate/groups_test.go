@@ -37,7 +37,7 @@ func joined(t *testing.T, what string, got, want groupNumber) {
 	}
 }
 
-func TestSegmentsAlikeShareAGroup(t *testing.T) {
+func TestSimilarSegmentsShareAGroup(t *testing.T) {
 	m := newMerger(t, Config{})
 	for client := range 3 {
 		joined(t, "a message", whole(m, client, "message"), 1)

@@ -54,7 +54,7 @@ type Tally struct {
 
 	// own is this session's count for the local hosts, and mirror is what the peer shows for it.
 	own    Volume
-	mirror reckoning
+	mirror remoteEstimate
 	// Since the last statement, local clients have opened so many connections. handshakes is the part of own
 	// that their TLS handshakes took.
 	opened     uint64
@@ -65,14 +65,14 @@ type Tally struct {
 	debt int
 
 	// theirs is the figure for the peer's hosts. Its last statement covers the deliveries before coveredUntil.
-	theirs       reckoning
+	theirs       remoteEstimate
 	last         stream.Statement
 	coveredUntil time.Duration
 }
 
-// A reckoning is the figure for one gateway's hosts at the other gateway: the last statement's total,
+// A remoteEstimate is the figure for one gateway's hosts at the other gateway: the last statement's total,
 // and the scaled guesses since then.
-type reckoning struct {
+type remoteEstimate struct {
 	stated, guessed, total Volume
 	// excess is the factor for the guesses, less one.
 	excess [2]float64
@@ -85,12 +85,12 @@ type reckoning struct {
 }
 
 // isStale reports whether the traffic has become much sparser than the one that the scale was learnt from.
-func (r *reckoning) isStale() bool {
+func (r *remoteEstimate) isStale() bool {
 	return r.learntPause > 0 && r.longestPause > max(pauseFactor*r.learntPause, minPause)
 }
 
 // noteTime records that something is guessed at now.
-func (r *reckoning) noteTime(now time.Duration) {
+func (r *remoteEstimate) noteTime(now time.Duration) {
 	if r.guessedAt != 0 {
 		r.longestPause = max(r.longestPause, now-r.guessedAt)
 	}
@@ -101,7 +101,7 @@ func (r *reckoning) noteTime(now time.Duration) {
 }
 
 // scale returns a guess as the last statement has scaled it.
-func (r *reckoning) scale(v Volume) Volume {
+func (r *remoteEstimate) scale(v Volume) Volume {
 	for d := range v {
 		v[d] = uint64(math.Round(float64(v[d]) * (1 + r.excess[d])))
 	}
@@ -109,15 +109,15 @@ func (r *reckoning) scale(v Volume) Volume {
 }
 
 // guess adds a guess.
-func (r *reckoning) guess(now time.Duration, v Volume) {
+func (r *remoteEstimate) guess(now time.Duration, v Volume) {
 	r.noteTime(now)
 	r.guessed.Add(v)
 	r.total.Add(r.scale(v))
 }
 
 // restart begins again after a statement, whose directions must be those of this end.
-func (r *reckoning) restart(stated Volume, s stream.Statement) {
-	*r = reckoning{
+func (r *remoteEstimate) restart(stated Volume, s stream.Statement) {
+	*r = remoteEstimate{
 		stated: stated, total: stated, guessedAt: r.guessedAt,
 		previousPause: r.longestPause, learntPause: max(r.longestPause, r.previousPause),
 	}

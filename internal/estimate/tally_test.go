@@ -318,7 +318,7 @@ func TestWhichPauseEndsABurst(t *testing.T) {
 		{time.Millisecond, minPause, false}, {time.Millisecond, minPause + 1, true},
 		{time.Second, pauseFactor * time.Second, false}, {time.Second, pauseFactor*time.Second + 1, true},
 	} {
-		r := reckoning{guessedAt: time.Hour, learntPause: test.learnt, excess: [2]float64{1, 1}}
+		r := remoteEstimate{guessedAt: time.Hour, learntPause: test.learnt, excess: [2]float64{1, 1}}
 		r.guess(time.Hour+test.pause, Volume{100})
 		if unscaled := r.total[0] == 100; unscaled != test.want {
 			t.Errorf("%+v: a guess of 100 bytes adds %d", test, r.total[0])
@@ -339,7 +339,7 @@ func TestHowFastASurplusIsRepaid(t *testing.T) {
 
 func TestOneStatementIsKeptForTheEndOfABurst(t *testing.T) {
 	for debt, want := range map[int]bool{maxAdvance * statementPrice: true, maxAdvance*statementPrice + 1: false} {
-		tally := Tally{debt: debt, mirror: reckoning{learntPause: time.Millisecond, longestPause: time.Minute}}
+		tally := Tally{debt: debt, mirror: remoteEstimate{learntPause: time.Millisecond, longestPause: time.Minute}}
 		if _, due := tally.Statement(); due != want {
 			t.Errorf("with a debt of %d bytes, due is %v", debt, due)
 		}

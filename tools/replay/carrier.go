@@ -51,24 +51,24 @@ type carrier struct {
 	estimate.Transport
 	tcp bool
 
-	ways   [2]Carried
-	ackAt  [2]time.Duration // ackAt is when an acknowledgement is due, or never.
-	sentAt [2]time.Duration // sentAt is when the last packet was sent.
-	bulkAt time.Duration    // bulkAt is when the bulk lane's TCP connection sent its last keepalive.
-	acker  [2]acker
+	ways       [2]Carried
+	ackAt      [2]time.Duration // ackAt is when an acknowledgement is due, or never.
+	sentAt     [2]time.Duration // sentAt is when the last packet was sent.
+	bulkAt     time.Duration    // bulkAt is when the bulk lane's TCP connection sent its last keepalive.
+	delayedACK [2]delayedACK
 }
 
-// An acker models when Linux's TCP delays an ACK. After a pause, Linux acknowledges each of the next few
+// A delayedACK models when Linux's TCP delays an ACK. After a pause, Linux acknowledges each of the next few
 // segments immediately. It does not do so if its recent replies came soon enough to carry the ACK (see
 // TCP_QUICKACK in tcp(7)).
-type acker struct {
+type delayedACK struct {
 	cameAt  time.Duration // cameAt is when the last data arrived.
 	quick   int           // quick is how many more segments are acknowledged immediately.
 	answers bool
 }
 
 // came records the arrival of a segment, and reports whether it is acknowledged immediately.
-func (a *acker) came(now time.Duration) bool {
+func (a *delayedACK) came(now time.Duration) bool {
 	const pause, quickAcks = 200 * time.Millisecond, 16
 	a.quick--
 	if now-a.cameAt > pause {
@@ -137,12 +137,12 @@ func (c *carrier) datagram(d Direction, now time.Duration, payload int) int {
 // stream counts a write of n bytes to the stream. It returns their cost without the acknowledgements.
 func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
 	c.sentAt[d], c.ackAt[d] = now, never
-	if a := &c.acker[d]; now-a.cameAt < c.AckDelay {
+	if a := &c.delayedACK[d]; now-a.cameAt < c.AckDelay {
 		a.answers = true
 	}
 	for ; n > 0; n -= c.Payload {
 		bytes += int(c.count(d, 1, c.Overhead+min(n, c.Payload)))
-		quickAck := c.tcp && c.acker[1-d].came(now)
+		quickAck := c.tcp && c.delayedACK[1-d].came(now)
 		secondPacket := c.ackAt[1-d] != never
 		if quickAck || secondPacket {
 			c.acknowledge(1-d, now)
@@ -163,7 +163,7 @@ func (c *carrier) advance(now time.Duration) {
 	for d, at := range c.ackAt {
 		if at <= now {
 			c.acknowledge(Direction(d), at)
-			c.acker[d].answers = false
+			c.delayedACK[d].answers = false
 		}
 	}
 	if c.Keepalive <= 0 {

@@ -38,7 +38,7 @@ func TestHeaderModel(t *testing.T) {
 		want   int
 	}{
 		{"first packet", withTimestamps(1, 1000, 500, 70, 80, 100), 2 + 152},
-		{"as foreseen", withTimestamps(2, 1100, 500, 70, 80, 100), 1 + 2 + 2 + 100},
+		{"as predicted", withTimestamps(2, 1100, 500, 70, 80, 100), 1 + 2 + 2 + 100},
 		{"timestamps", withTimestamps(3, 1200, 500, 71, 81, 0), 1 + 2 + 2 + 2},
 		{"far timestamps", withTimestamps(4, 1200, 500, 71+1<<20, 81, 0), 1 + 2 + 2 + 4},
 		{"acknowledgement", withTimestamps(5, 1200, 700, 71+1<<20, 81, 0), 1 + 2 + 2 + 2},

@@ -225,7 +225,7 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 	r.ask(at, c)
 	e := r.endOf(f)
 	e.ledger.send(f, c.number, packet)
-	if err := r.foresee(e, packet); err != nil {
+	if err := r.shareHandshake(e, packet); err != nil {
 		return err
 	}
 	start := time.Now()
@@ -240,11 +240,11 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 	return nil
 }
 
-// foresee gives both ends what live gateways would know about a TLS handshake. A capture is taken at one
+// shareHandshake gives both ends what live gateways would know about a TLS handshake. A capture is taken at one
 // place, so a reply can appear in it before the request has crossed the lane. To make up for that, the
 // receiving end is shown a hello before it has decoded it. If only that end has the session keys, it
 // sends its waiting frame at once, so that the sending end gets them in time.
-func (r *Replay) foresee(e *end, packet []byte) error {
+func (r *Replay) shareHandshake(e *end, packet []byte) error {
 	near, far := r.tables[e.dir], r.tables[e.peer.dir]
 	if near == nil || !r.parsePayload(packet) || r.seg.TransportLen == 0 {
 		return nil

@@ -56,7 +56,7 @@ func process(t *testing.T, args ...string) *exec.Cmd {
 
 // A client that only listens learns of it when the gateway beside the broker has
 // crashed and is back: its connection ended with that gateway.
-func TestCrashIsToldToListeners(t *testing.T) {
+func TestCrashResetsIdleSubscribers(t *testing.T) {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

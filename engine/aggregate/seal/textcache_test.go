@@ -34,7 +34,7 @@ func TestReceivedTicketsAreBounded(t *testing.T) {
 }
 
 // If the receiver can refer to a ticket, the sender still stores it, however often tickets repeat.
-func TestTicketsAreCountedAlike(t *testing.T) {
+func TestTicketsAreCountedEqually(t *testing.T) {
 	var here, there textCache
 	send := func(n int) {
 		here.send(ticketOf(n))

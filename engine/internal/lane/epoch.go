@@ -47,13 +47,13 @@ type epoch struct {
 	wakeAt   time.Duration    // wakeAt is when the writer's timer fires.
 	memory   aggregate.Memory // memory is what the budget was last told.
 	spareAt  time.Duration    // spareAt is when the budget is next asked for spare memory.
-	tally    lanestatus.Tally
+	tally    lanestatus.FrameCounter
 }
 
 // newEpoch returns an epoch that runs a codec over a stream, and over datagrams unless they are nil.
 func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint8) (*epoch, error) {
 	e := &epoch{
-		lane: l, stream: s, datagrams: d, observer: newObserver(l, &cfg), tally: l.counters.NewTally(s.Overhead()),
+		lane: l, stream: s, datagrams: d, observer: newObserver(l, &cfg), tally: l.counters.NewFrameCounter(s.Overhead()),
 		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
 	}
 	carrier := tunnel.QUIC
@@ -117,7 +117,7 @@ func (e *epoch) chargeMemory() {
 	}
 }
 
-// spareInterval keeps the ledger's lock, which all peers share, out of most frames.
+// spareInterval keeps the process budget's lock, which all peers share, out of most frames.
 const spareInterval = time.Second
 
 // updateSpare tells the codec how much memory there is to spare. The caller holds mu.

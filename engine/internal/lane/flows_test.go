@@ -84,7 +84,7 @@ func TestStreamsKeepTheNewest(t *testing.T) {
 // A peer that began anew has the connections reset that ended with it: in the
 // peer's name, with the number that the host expects next. One that has a device,
 // and so did not end them, has none.
-func TestPeerBeganAnew(t *testing.T) {
+func TestPeerRestarted(t *testing.T) {
 	for _, ends := range []bool{true, false} {
 		t.Run(fmt.Sprint("ends ", ends), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

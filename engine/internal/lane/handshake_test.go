@@ -230,11 +230,11 @@ func TestMismatch(t *testing.T) {
 	newer := &wire.VersionError{Here: wire.Versions{Min: 2, Max: 2}, There: wire.Versions{Min: 3, Max: 3}}
 	var d Mismatch
 	for i, step := range []struct {
-		err  error
-		news bool
+		err   error
+		isNew bool
 	}{{ErrNoHello, true}, {ErrNoHello, false}, {older, true}, {ErrNoHello, false}, {older, false}, {newer, true}} {
-		if got := d.record(step.err); got != step.news {
-			t.Errorf("step %d, %v: news %v", i, step.err, got)
+		if got := d.record(step.err); got != step.isNew {
+			t.Errorf("step %d, %v: isNew %v", i, step.err, got)
 		}
 	}
 	if d.Err() != newer || !d.resolve() || d.resolve() || d.Err() != nil || !d.record(newer) {

@@ -47,7 +47,7 @@ func TestLimitsFitTheBudget(t *testing.T) {
 // A lane tells what it holds, ends its epoch when it is the largest, and goes on with the next.
 func TestEpochEndsForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := new(limit.Ledger)
+		all := new(limit.ProcessBudget)
 		b := newBenchWith(t, func(i int, l *Lane) {
 			if i == 0 {
 				l.Budget = all.NewBudget()

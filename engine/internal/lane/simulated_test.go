@@ -213,7 +213,7 @@ func newBenchWith(t *testing.T, change func(i int, l *Lane), wires ...[2]*wireEn
 			Peer: fmt.Sprint("peer", 1-i), Codec: aggregate.Config{Registry: builtin.Registry()}, Stall: 2 * time.Second,
 			Clock: func() time.Duration { return b.clock(i) }, Queue: fairqueue.New(1<<20, 500*time.Millisecond),
 			Log: slog.New(slog.DiscardHandler), Hello: NewHello([8]byte{}, false), Mismatch: &Mismatch{},
-			Meter: new(limit.Meter), Budget: new(limit.Ledger).NewBudget(),
+			Meter: new(limit.Meter), Budget: new(limit.ProcessBudget).NewBudget(),
 			Open: func(ctx context.Context) (Stream, error) {
 				select {
 				case s := <-b.next[i]:

@@ -25,7 +25,7 @@ const (
 // Admit reserves memory for a peer that wants to connect, and reports whether there is room. A peer
 // that has a reservation or an epoch is always admitted, and so is the only one.
 func (b *Budget) Admit() bool {
-	l := b.ledger
+	l := b.process
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if b.committed == 0 && l.isFull() {
@@ -42,10 +42,10 @@ func (b *Budget) Admit() bool {
 }
 
 // isFull reports whether a further peer would be refused. The caller holds mu.
-func (l *Ledger) isFull() bool { return l.committed > 0 && !l.fitsPeer(l.limit) }
+func (l *ProcessBudget) isFull() bool { return l.committed > 0 && !l.fitsPeer(l.limit) }
 
 // fitsPeer reports whether there would be room for a further peer under the given limit. The caller holds mu.
-func (l *Ledger) fitsPeer(limit int64) bool {
+func (l *ProcessBudget) fitsPeer(limit int64) bool {
 	if limit == 0 {
 		return true
 	}
@@ -65,7 +65,7 @@ func admissible(limit int64) int64 { return limit / 16 * 11 }
 
 // Crowded reports whether reservations fill nearly all that they may. Memory that is released then
 // is free before a newcomer has to be refused.
-func (l *Ledger) Crowded() bool {
+func (l *ProcessBudget) Crowded() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.fitsPeer(l.limit - l.limit/8)
@@ -73,7 +73,7 @@ func (l *Ledger) Crowded() bool {
 
 // Expire releases the reservations of peers that have had no epoch for reservationTime. It must be
 // called regularly, and visits only those peers.
-func (l *Ledger) Expire(now time.Duration) {
+func (l *ProcessBudget) Expire(now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for b, deadline := range l.idle {

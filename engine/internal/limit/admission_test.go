@@ -8,7 +8,7 @@ import (
 )
 
 func TestNewcomersDisturbNobody(t *testing.T) {
-	l := &Ledger{limit: 16 * reservedBytes}
+	l := &ProcessBudget{limit: 16 * reservedBytes}
 	var sites []*Budget
 	for i := range 12 {
 		b := l.NewBudget()
@@ -35,14 +35,14 @@ func TestNewcomersDisturbNobody(t *testing.T) {
 	if !newcomer.Admit() || leaver.Admit() {
 		t.Error("the newcomer did not get the only free place")
 	}
-	if !(&Ledger{limit: 1}).NewBudget().Admit() {
+	if !(&ProcessBudget{limit: 1}).NewBudget().Admit() {
 		t.Error("the only peer is refused")
 	}
 }
 
 // Peers that fill whatever tables they are given must not be shed without end.
 func TestSheddingConverges(t *testing.T) {
-	l := &Ledger{limit: 32 << 20}
+	l := &ProcessBudget{limit: 32 << 20}
 	var sites, waiting []*Budget
 	for b := l.NewBudget(); b.Admit(); b = l.NewBudget() {
 		sites, waiting = append(sites, b), append(waiting, b)

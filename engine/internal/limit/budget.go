@@ -54,14 +54,14 @@ func Limits(budget int64, class tunnel.Class) wire.Limits {
 
 // A Budget limits the memory of one peer across its lanes and epochs.
 type Budget struct {
-	ledger *Ledger
-	size   int64
-	sizes  Sizes
-	lanes  [tunnel.NumClasses]laneUsage
-	ended  uint64 // ended counts the epochs that were ended to free memory.
+	process *ProcessBudget
+	size    int64
+	sizes   Sizes
+	lanes   [tunnel.NumClasses]laneUsage
+	ended   uint64 // ended counts the epochs that were ended to free memory.
 
 	admitted  bool
-	committed int64 // committed is the peer's part of the ledger's figure.
+	committed int64 // committed is the peer's part of the process budget's figure.
 	shrinks   int   // shrinks counts how often the peer has been shed.
 	wanted    int64 // wanted is the most that it held on those occasions.
 }
@@ -74,8 +74,8 @@ type laneUsage struct {
 // SetSize sets the budget in bytes, or to the default for 0, and the sizes within it.
 // A change ends the running epochs, because their limits were negotiated for the old values.
 func (b *Budget) SetSize(bytes int64, sizes Sizes) {
-	b.ledger.mu.Lock()
-	defer b.ledger.mu.Unlock()
+	b.process.mu.Lock()
+	defer b.process.mu.Unlock()
 	if size := cmp.Or(bytes, DefaultBudget); size != b.size || sizes != b.sizes {
 		b.size, b.sizes = size, sizes
 		b.cancel(errNewBudget)
@@ -84,9 +84,9 @@ func (b *Budget) SetSize(bytes int64, sizes Sizes) {
 
 // Limits returns the table sizes to propose for a lane's next epoch.
 func (b *Budget) Limits(class tunnel.Class) wire.Limits {
-	b.ledger.mu.Lock()
-	defer b.ledger.mu.Unlock()
-	if l := b.ledger; l.limit == 0 || l.tracked()+b.wanted < l.limit/2 {
+	b.process.mu.Lock()
+	defer b.process.mu.Unlock()
+	if l := b.process; l.limit == 0 || l.tracked()+b.wanted < l.limit/2 {
 		b.shrinks, b.wanted = 0, 0
 	}
 	return shrunk(b.sizes.Limits(b.size, class), b.shrinks)
@@ -94,40 +94,40 @@ func (b *Budget) Limits(class tunnel.Class) wire.Limits {
 
 // Begin registers a lane's new epoch. The function cancel ends it and must not block.
 func (b *Budget) Begin(class tunnel.Class, cancel func(error)) {
-	b.ledger.mu.Lock()
-	defer b.ledger.mu.Unlock()
+	b.process.mu.Lock()
+	defer b.process.mu.Unlock()
 	b.lanes[class].cancel = cancel
 }
 
 // Hold records a lane's current memory use. It ends the peer's epochs if they exceed
 // the budget, and those of the largest peer if the process is near its limit.
 func (b *Budget) Hold(class tunnel.Class, m aggregate.Memory) {
-	b.ledger.mu.Lock()
-	defer b.ledger.mu.Unlock()
+	b.process.mu.Lock()
+	defer b.process.mu.Unlock()
 	b.lanes[class].Memory = m
-	b.ledger.update(b)
+	b.process.update(b)
 	if b.sum().Received > b.size {
 		b.cancel(errBudget)
 	}
-	b.ledger.shed(b)
+	b.process.shed(b)
 }
 
 // Finish records the end of a lane's epoch and the memory that outlives it.
 func (b *Budget) Finish(class tunnel.Class, retained aggregate.Memory) {
-	b.ledger.mu.Lock()
-	defer b.ledger.mu.Unlock()
+	b.process.mu.Lock()
+	defer b.process.mu.Unlock()
 	b.lanes[class] = laneUsage{Memory: retained}
-	b.ledger.update(b)
+	b.process.update(b)
 }
 
 // Status returns the peer's current memory use.
 func (b *Budget) Status() status.PeerMemory {
-	b.ledger.mu.Lock()
-	defer b.ledger.mu.Unlock()
+	b.process.mu.Lock()
+	defer b.process.mu.Unlock()
 	return b.sum()
 }
 
-// cancel ends the peer's epochs. They leave the ledger immediately, so that no other
+// cancel ends the peer's epochs. They leave the process budget immediately, so that no other
 // peer is shed for memory that is about to be freed.
 func (b *Budget) cancel(cause error) {
 	for i := range b.lanes {
@@ -139,7 +139,7 @@ func (b *Budget) cancel(cause error) {
 			}
 		}
 	}
-	b.ledger.update(b)
+	b.process.update(b)
 }
 
 func (b *Budget) sum() status.PeerMemory {

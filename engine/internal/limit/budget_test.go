@@ -7,8 +7,8 @@ import (
 	"sheaf/tunnel"
 )
 
-// runningPeer returns a peer of a ledger whose epochs run, and why they ended.
-func runningPeer(l *Ledger) (*Budget, *[tunnel.NumClasses]error) {
+// runningPeer returns a peer of a process budget whose epochs run, and why they ended.
+func runningPeer(l *ProcessBudget) (*Budget, *[tunnel.NumClasses]error) {
 	b, why := l.NewBudget(), new([tunnel.NumClasses]error)
 	for class := range tunnel.NumClasses {
 		b.Begin(class, func(err error) { why[class] = err })
@@ -17,7 +17,7 @@ func runningPeer(l *Ledger) (*Budget, *[tunnel.NumClasses]error) {
 }
 
 func TestBudgetIsOfBothLanes(t *testing.T) {
-	b, why := runningPeer(&Ledger{})
+	b, why := runningPeer(&ProcessBudget{})
 	b.Hold(0, aggregate.Memory{Received: DefaultBudget - 1, Sent: 99})
 	b.Hold(1, aggregate.Memory{Received: 1})
 	if why[0] != nil || why[1] != nil {
@@ -30,7 +30,7 @@ func TestBudgetIsOfBothLanes(t *testing.T) {
 }
 
 func TestAnotherBudgetBeginsNewEpochs(t *testing.T) {
-	b, why := runningPeer(&Ledger{})
+	b, why := runningPeer(&ProcessBudget{})
 	b.SetSize(DefaultBudget, Sizes{})
 	if why[0] != nil {
 		t.Errorf("the same: %v", why)
@@ -44,7 +44,7 @@ func TestAnotherBudgetBeginsNewEpochs(t *testing.T) {
 // Whoever passes the limit of the process, the largest peer's epochs end, and no other's while
 // those do. Peers that are gone leave nothing.
 func TestLargestPeerEndsFirst(t *testing.T) {
-	l := &Ledger{limit: 400}
+	l := &ProcessBudget{limit: 400}
 	small, whySmall := runningPeer(l)
 	middle, whyMiddle := runningPeer(l)
 	large, whyLarge := runningPeer(l)
@@ -70,7 +70,7 @@ func TestLargestPeerEndsFirst(t *testing.T) {
 }
 
 func TestSizesComeOutOfTheBudget(t *testing.T) {
-	b, why := runningPeer(&Ledger{})
+	b, why := runningPeer(&ProcessBudget{})
 	b.SetSize(0, Sizes{Model: -1, History: 16 << 20})
 	want := Limits(DefaultBudget-32<<20, tunnel.ClassBulk)
 	want.Model, want.History = 0, 16<<20

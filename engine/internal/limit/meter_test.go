@@ -21,7 +21,7 @@ func TestPacketLongerThanABurstPasses(t *testing.T) {
 	}
 }
 
-func TestShareOfTheProcessor(t *testing.T) {
+func TestCPUShare(t *testing.T) {
 	m := Meter{rate: Rate{CPU: 0.25, Burst: time.Second / 2}}
 	var now time.Duration
 	const frame, frames = 20 * time.Millisecond, 1000

@@ -18,7 +18,7 @@ func (b *Budget) loan() int64 { return min(max(b.committed-reservedBytes, 0), ma
 // Spare returns the size in bytes to which each of the two models of the peer's message lane may grow
 // without need. It falls as peers connect and memory fills.
 func (b *Budget) Spare() int {
-	l := b.ledger
+	l := b.process
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	limit := cmp.Or(l.limit, nominalLimit)

@@ -7,7 +7,7 @@ import (
 )
 
 // connect admits a site that holds some bytes beyond a light one. It returns nil if there is no room.
-func connect(t *testing.T, l *Ledger, extra func(*Budget) int) *Budget {
+func connect(t *testing.T, l *ProcessBudget, extra func(*Budget) int) *Budget {
 	b := l.NewBudget()
 	if !b.Admit() {
 		return nil
@@ -24,7 +24,7 @@ func greedy(b *Budget) int { return 2 * b.Spare() }
 func TestLoansLeaveRoomForConfiguredPeers(t *testing.T) {
 	for limit, room := range map[int64]int{25 << 20: 55, 1000 << 20: 2200} {
 		for _, peers := range []int{1, room / 2, room * 19 / 20, room - 1, room, room + 1, 2 * room} {
-			l := &Ledger{limit: limit}
+			l := &ProcessBudget{limit: limit}
 			l.SetPeers(peers)
 			admitted := 0
 			for admitted < peers && connect(t, l, greedy) != nil {
@@ -38,7 +38,7 @@ func TestLoansLeaveRoomForConfiguredPeers(t *testing.T) {
 }
 
 func TestLoansLeaveRoomForAddedPeers(t *testing.T) {
-	l := &Ledger{limit: 1 << 30}
+	l := &ProcessBudget{limit: 1 << 30}
 	first := connect(t, l, greedy)
 	if got := first.Spare(); got != defaultModel {
 		t.Errorf("a lone site may have %d bytes, want %d", got, defaultModel)
@@ -52,7 +52,7 @@ func TestLoansLeaveRoomForAddedPeers(t *testing.T) {
 }
 
 func TestOnePeerCannotEmptyThePool(t *testing.T) {
-	l := &Ledger{limit: 1 << 30}
+	l := &ProcessBudget{limit: 1 << 30}
 	light := connect(t, l, func(*Budget) int { return 0 })
 	heavy := connect(t, l, func(*Budget) int { return 2 * DefaultBudget })
 	if light.Spare() != defaultModel || heavy.Spare() != defaultModel {

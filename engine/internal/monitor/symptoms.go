@@ -46,12 +46,12 @@ func (s *Symptoms) SetKey(key tunnel.Fingerprint) {
 
 // Rejected records that the peer's reach setting denied a destination.
 // It reports false if that repeats the previous rejection within a second.
-func (s *Symptoms) Rejected(now time.Duration, to netip.AddrPort) (news bool) {
+func (s *Symptoms) Rejected(now time.Duration, to netip.AddrPort) (isNew bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	news = to != s.rejected || now-s.rejectedAt >= time.Second
+	isNew = to != s.rejected || now-s.rejectedAt >= time.Second
 	s.rejected, s.rejectedAt = to, now
-	return news
+	return isNew
 }
 
 // RejectedSince reports whether the last rejection is about this destination and not older than start.

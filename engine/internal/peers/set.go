@@ -37,7 +37,7 @@ type Set struct {
 	// Bills has a bill for each configured peer. Every look at a peer's totals updates it.
 	Bills *billing.Ledger
 
-	memory  *limit.Ledger
+	memory  *limit.ProcessBudget
 	newPeer func(name string, link *tunnel.Peer) *Peer
 	log     *slog.Logger
 	lanes   sync.WaitGroup
@@ -65,7 +65,7 @@ type Set struct {
 }
 
 // NewSet returns a set that keeps its peers in r, creates them with newPeer, and reports their number to memory.
-func NewSet(r *Registry, memory *limit.Ledger, newPeer func(name string, link *tunnel.Peer) *Peer, log *slog.Logger) *Set {
+func NewSet(r *Registry, memory *limit.ProcessBudget, newPeer func(name string, link *tunnel.Peer) *Peer, log *slog.Logger) *Set {
 	return &Set{Registry: r, Bills: billing.NewLedger(log), memory: memory, newPeer: newPeer, log: log}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 func TestRemovedPeerIsReleased(t *testing.T) {
-	var memory limit.Ledger
+	var memory limit.ProcessBudget
 	memory.SetLimit(640 << 10) // This has room for one peer.
 	log := slog.New(slog.DiscardHandler)
 	s := NewSet(new(Registry), &memory, func(name string, link *tunnel.Peer) *Peer {
@@ -52,7 +52,7 @@ func TestRemovedPeerIsReleased(t *testing.T) {
 }
 
 func TestAddingPeersDoesNotWaitForASum(t *testing.T) {
-	s := NewSet(new(Registry), new(limit.Ledger), nil, nil)
+	s := NewSet(new(Registry), new(limit.ProcessBudget), nil, nil)
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	done := make(chan error)

@@ -48,9 +48,9 @@ func shareKey(a, b config.Fingerprints) bool {
 	return slices.ContainsFunc(canonical(a), func(key string) bool { return slices.Contains(others, key) })
 }
 
-// standingFor returns the learned hubs that a site uses while its settings list none. Those that its file
+// fallbackFor returns the learned hubs that a site uses while its settings list none. Those that its file
 // does not have are withdrawn, unless they have replaced all that it has.
-func (l hubList) standingFor(file hubList) hubList {
+func (l hubList) fallbackFor(file hubList) hubList {
 	own := slices.DeleteFunc(slices.Clone(l), func(hub config.EnrolHub) bool { return file.find(hub) == nil })
 	if len(own) == 0 {
 		return l

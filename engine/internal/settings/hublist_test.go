@@ -56,7 +56,7 @@ func TestWithdrawalKeepsTheLearnedKeys(t *testing.T) {
 		{"a@x#1 b@y#2", "a@x#1", "a@x#1"},
 		{"a@x#1", "b@y#2 c@z#3", "b@y#2 c@z#3"},
 	} {
-		if got := hubs(test.learned).standingFor(hubs(test.file)); fmt.Sprint(got) != fmt.Sprint(hubs(test.want)) {
+		if got := hubs(test.learned).fallbackFor(hubs(test.file)); fmt.Sprint(got) != fmt.Sprint(hubs(test.want)) {
 			t.Errorf("%+v: got %v", test, got)
 		}
 	}

@@ -154,7 +154,7 @@ func (s *Site) followEdit(before hubList) {
 func (s *Site) mergeValid(local *config.Config, d *Document) merged {
 	table, _ := d.decode()
 	if len(table.Hubs) == 0 && replaces(local, "hubs") {
-		table.Hubs = s.learned.standingFor(fileHubs(local))
+		table.Hubs = s.learned.fallbackFor(fileHubs(local))
 	}
 	return merge(local, table, s.host())
 }

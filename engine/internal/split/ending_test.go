@@ -220,7 +220,7 @@ func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
 	})
 }
 
-func TestDrainPatienceFollowsTheRoundTrip(t *testing.T) {
+func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
 	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainPatience, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
 		bubble(t, func(t *testing.T, l *link) {
 			client := l.site.open(l.nextClient(), broker, false)

@@ -359,7 +359,7 @@ func (p *Peer) Status() *status.Split {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &status.Split{
-		Active: p.link.Agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.link.Census.Local(),
+		Active: p.link.Agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.link.HeartbeatDemand.Local(),
 		Reserved: p.budget.Used(), SplitCounters: p.counters(),
 	}
 	if !p.Enabled() {

@@ -258,7 +258,7 @@ func (c *Conn) countPing(now time.Duration) {
 
 // assumePings brings the meter's guess about the client's pings up to date, once they stay off the link.
 func (c *Conn) assumePings(now time.Duration) {
-	if c.mqtt.standing.Local {
+	if c.mqtt.pingState.Local {
 		c.Meter.AssumePings(now, c.mqtt.Interval())
 	}
 }

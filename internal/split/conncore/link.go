@@ -32,13 +32,13 @@ type Link struct {
 	Drains    int // Drains counts the drains in progress, during which nothing waits for a window.
 
 	// The connections keep these fields up to date.
-	Clients  order.Table
-	Servers  servers.Table
-	Census   keepalive.Census
-	Tally    estimate.Tally
-	Counts   Counts
-	repeats  hold.Repeats
-	isProbed bool // isProbed is set while the ping of some connection waits for the peer to be heard.
+	Clients         order.Table
+	Servers         servers.Table
+	HeartbeatDemand keepalive.HeartbeatDemand
+	Tally           estimate.Tally
+	Counts          Counts
+	repeats         hold.Repeats
+	isProbed        bool // isProbed is set while the ping of some connection waits for the peer to be heard.
 }
 
 // Counts are the totals of a link's connections.
@@ -71,7 +71,7 @@ func (l *Link) isAlive(now time.Duration) bool {
 
 // HeartbeatInterval returns how long the peer may be silent before it is asked, or 0 for no limit.
 func (l *Link) HeartbeatInterval() time.Duration {
-	return l.Census.Interval(l.Heartbeat, l.Session.Extended() && l.Settings().FollowClients)
+	return l.HeartbeatDemand.Interval(l.Heartbeat, l.Session.Extended() && l.Settings().FollowClients)
 }
 
 // ReplyTime returns how long a prompt reply of a host behind the peer may take.

@@ -14,13 +14,13 @@ import (
 // the answer to a ping waits for its result. So does a ping on a connection whose traffic puts the link in doubt.
 type pinger struct {
 	keepalive.Conn
-	link     *Link
-	stream   *stream.Stream
-	side     keepalive.Host
-	standing keepalive.Standing // standing is the connection's part in Link.Census.
-	hint     uint16             // hint is the peer's, as Conn knows it.
-	traffic  keepalive.Traffic
-	inDoubt  bool // inDoubt is set from such a ping until the peer is heard.
+	link      *Link
+	stream    *stream.Stream
+	side      keepalive.Host
+	pingState keepalive.PingState // pingState is the connection's part in Link.HeartbeatDemand.
+	hint      uint16              // hint is the peer's, as Conn knows it.
+	traffic   keepalive.Traffic
+	inDoubt   bool // inDoubt is set from such a ping until the peer is heard.
 }
 
 // isPeerAlive reports whether the gateway may speak for the other host. A client that pings rarely may do so just
@@ -44,7 +44,7 @@ func (p *pinger) fromHost(now time.Duration, b []byte) (cross, rest []byte, took
 		p.verifyLink(now)
 	}
 	p.sendHint(now)
-	if l := p.link; p.side == keepalive.Client && p.standing.Local && l.HeartbeatInterval() == 0 {
+	if l := p.link; p.side == keepalive.Client && p.pingState.Local && l.HeartbeatInterval() == 0 {
 		l.Session.Probe(now+keepalive.ProbeDelay(len(cross) == 0, l.Heartbeat), now-l.Heartbeat)
 	}
 	return cross, rest, tookPing
@@ -112,7 +112,7 @@ func (p *pinger) takeHint() bool {
 	return true
 }
 
-// recount updates the connection's part in the census.
+// recount updates the connection's part in the demand for heartbeats.
 func (p *pinger) recount(isOpen bool) {
-	p.link.Census.Update(p.side, &p.standing, keepalive.Standing{Local: p.Local() && isOpen, PingsRarely: p.PingsRarely(p.link.Heartbeat)})
+	p.link.HeartbeatDemand.Update(p.side, &p.pingState, keepalive.PingState{Local: p.Local() && isOpen, PingsRarely: p.PingsRarely(p.link.Heartbeat)})
 }

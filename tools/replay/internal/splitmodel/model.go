@@ -62,7 +62,7 @@ type Model struct {
 	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not arrived, by the opener's key.
 	inFlight []transmission       // inFlight has what the site has sent and the hub has not received.
 	ready    []*conn              // ready has the connections whose hosts may be able to act.
-	census   keepalive.Census
+	demand   keepalive.HeartbeatDemand
 	queued   int
 	draining bool
 	now      time.Duration
@@ -73,7 +73,7 @@ type conn struct {
 	captured            *captured
 	hosts               [2]host
 	opened, ready, mqtt bool
-	standing            keepalive.Standing // standing is how the connection is counted in Model.census.
+	pingState           keepalive.PingState // pingState is how the connection is counted in Model.demand.
 }
 
 type host struct {
@@ -230,14 +230,14 @@ func (m *Model) followMQTT(c *conn) {
 
 // heartbeatInterval returns how long the site lets the hub be silent, or 0 for no limit.
 func (m *Model) heartbeatInterval() time.Duration {
-	return m.census.Interval(m.cfg.Heartbeat, m.cfg.FollowClients)
+	return m.demand.Interval(m.cfg.Heartbeat, m.cfg.FollowClients)
 }
 
-// recount updates how a connection is counted in the census, and adjusts the heartbeat if necessary.
+// recount updates how a connection is counted in the demand for heartbeats, and adjusts the heartbeat if necessary.
 func (m *Model) recount(c *conn, open bool) {
 	before := m.heartbeatInterval()
 	pingsRarely := c.hosts[Site].keepalive.PingsRarely(m.cfg.Heartbeat)
-	m.census.Update(keepalive.Client, &c.standing, keepalive.Standing{Local: c.mqtt && open, PingsRarely: pingsRarely})
+	m.demand.Update(keepalive.Client, &c.pingState, keepalive.PingState{Local: c.mqtt && open, PingsRarely: pingsRarely})
 	if interval := m.heartbeatInterval(); interval != before {
 		m.sessions[Site].SetHeartbeat(interval)
 	}

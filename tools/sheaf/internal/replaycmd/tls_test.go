@@ -219,7 +219,7 @@ func TestWrongSecrets(t *testing.T) {
 }
 
 // No secret is in any output.
-func TestSecretsAreNotTold(t *testing.T) {
+func TestSecretsAreNotRevealed(t *testing.T) {
 	capture, keyLog := split(t, securedFile("mqtt-tls13-keyupdate-6-qos1"))
 	path := clitest.TempFile(t, "keys", append(keyLog, "CLIENT_RANDOM zz\n"...))
 	packets := clitest.TempFile(t, "packets.pcap", capture)

@@ -24,19 +24,21 @@ type Counters struct {
 // LastHeard returns when the last frame arrived, or 0 if none has.
 func (c *Counters) LastHeard() time.Duration { return time.Duration(c.lastHeard.Load()) }
 
-// A Tally counts the frames of one epoch. It is not safe for concurrent use.
-type Tally struct {
+// A FrameCounter counts the frames of one epoch. It is not safe for concurrent use.
+type FrameCounter struct {
 	lane     *Counters
 	overhead int
 	received Received
 	link     LinkUsage
 }
 
-// NewTally returns the counter of an epoch whose transport adds overhead bytes to a small frame.
-func (c *Counters) NewTally(overhead int) Tally { return Tally{lane: c, overhead: overhead} }
+// NewFrameCounter returns the counter of an epoch whose transport adds overhead bytes to a small frame.
+func (c *Counters) NewFrameCounter(overhead int) FrameCounter {
+	return FrameCounter{lane: c, overhead: overhead}
+}
 
 // Sent counts a frame that was sent, and how long its packets have waited.
-func (t *Tally) Sent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
+func (t *FrameCounter) Sent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
 	t.count(tunnel.Sent, f)
 	for _, a := range arrivals {
 		t.lane.waits.add(now-a.At, a.Packets)
@@ -44,7 +46,7 @@ func (t *Tally) Sent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Ar
 }
 
 // Received counts a frame that was decoded into packets of the given total size.
-func (t *Tally) Received(now time.Duration, f lanecore.Frame, bytes uint64) {
+func (t *FrameCounter) Received(now time.Duration, f lanecore.Frame, bytes uint64) {
 	t.count(tunnel.Received, f)
 	t.received.Frames++
 	t.received.BytesFrames += uint64(f.Size)
@@ -54,7 +56,7 @@ func (t *Tally) Received(now time.Duration, f lanecore.Frame, bytes uint64) {
 }
 
 // count counts a frame's bytes by their purpose.
-func (t *Tally) count(d tunnel.Direction, f lanecore.Frame) {
+func (t *FrameCounter) count(d tunnel.Direction, f lanecore.Frame) {
 	if f.Packets > 0 {
 		t.link.Bytes[d].Frames += uint64(f.Size)
 		return
@@ -67,7 +69,7 @@ func (t *Tally) count(d tunnel.Direction, f lanecore.Frame) {
 }
 
 // Totals returns a copy of the tally, together with the counters of the epoch's encoder and datagrams.
-func (t *Tally) Totals(sent *aggregate.Stats, datagrams thin.Stats) *Totals {
+func (t *FrameCounter) Totals(sent *aggregate.Stats, datagrams thin.Stats) *Totals {
 	all := &Totals{Received: t.received, Link: t.link}
 	all.Sent.Accumulate(sent)
 	all.Link.Datagrams = status.Datagrams{Sent: datagrams.Datagrams, Repeated: datagrams.Repeated, Losses: datagrams.Losses}

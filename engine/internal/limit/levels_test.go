@@ -13,7 +13,7 @@ const splitCost = 84 << 10
 func light(*Budget) int { return 0 }
 
 // openSplit opens up to n split connections, and returns how many there was room for.
-func openSplit(l *Ledger, n int) (opened int) {
+func openSplit(l *ProcessBudget, n int) (opened int) {
 	for opened < n && l.Connections().ReserveStream(splitCost) {
 		opened++
 	}
@@ -23,7 +23,7 @@ func openSplit(l *Ledger, n int) (opened int) {
 // Every site that a hub admits can split its connections. Nothing that arrives later sheds a site.
 func TestAdmissionCountsConnections(t *testing.T) {
 	for devices, want := range map[int]int{0: 2252, 1: 2211, 5: 1386} {
-		var l Ledger
+		var l ProcessBudget
 		l.SetLimit(1 << 30)
 		l.SetPeers(2500)
 		var sites []*Budget
@@ -55,7 +55,7 @@ func TestAdmissionCountsConnections(t *testing.T) {
 // The manual allows a further 0.1 GiB for the memory that is only measured.
 func TestDocumentedSizeAdmitsTheFleet(t *testing.T) {
 	const sites = 10_000
-	var l Ledger
+	var l ProcessBudget
 	l.SetLimit(5 << 30 / 10 * 9)
 	l.SetPeers(sites)
 	for i := range sites {
@@ -66,7 +66,7 @@ func TestDocumentedSizeAdmitsTheFleet(t *testing.T) {
 }
 
 func TestOneSiteCannotFillTheHub(t *testing.T) {
-	var l Ledger
+	var l ProcessBudget
 	l.SetLimit(115 << 20)
 	connect(t, &l, light)
 	openSplit(&l, math.MaxInt)
@@ -79,7 +79,7 @@ func TestOneSiteCannotFillTheHub(t *testing.T) {
 }
 
 func TestMeasuredMemoryCounts(t *testing.T) {
-	var l Ledger
+	var l ProcessBudget
 	l.SetLimit(256 << 20)
 	for range minPeers {
 		connect(t, &l, light)
@@ -101,7 +101,7 @@ func TestMeasuredMemoryCounts(t *testing.T) {
 }
 
 func TestSmallRouterKeepsAMinimum(t *testing.T) {
-	var l Ledger
+	var l ProcessBudget
 	l.SetLimit(32 << 20)
 	connect(t, &l, light)
 	l.SetMeasured(32 << 20)
@@ -118,7 +118,7 @@ func TestSmallRouterKeepsAMinimum(t *testing.T) {
 }
 
 func TestTablesCannotGrowIntoTheConnections(t *testing.T) {
-	var l Ledger
+	var l ProcessBudget
 	l.SetLimit(32 << 20)
 	b, why := runningPeer(&l)
 	l.Connections().Charge(10 << 20)

@@ -8,9 +8,9 @@ import (
 	"sheaf/internal/connmem"
 )
 
-// A Ledger adds up the memory of all peers and connections. The zero value has no limit.
-// A Ledger and its budgets are safe for concurrent use.
-type Ledger struct {
+// A ProcessBudget adds up the memory of all peers and connections. The zero value has no limit.
+// A ProcessBudget and its budgets are safe for concurrent use.
+type ProcessBudget struct {
 	mu                sync.Mutex // mu also guards the peers' budgets.
 	limit, held, peak int64
 	running           map[*Budget]int64 // running has the bytes held by each peer with an epoch.
@@ -29,10 +29,10 @@ type Ledger struct {
 }
 
 // NewBudget returns a budget of the default size for one peer. It needs no release.
-func (l *Ledger) NewBudget() *Budget { return &Budget{ledger: l, size: DefaultBudget} }
+func (l *ProcessBudget) NewBudget() *Budget { return &Budget{process: l, size: DefaultBudget} }
 
 // SetLimit sets the memory limit of the process in bytes. Zero means no limit.
-func (l *Ledger) SetLimit(bytes int64) {
+func (l *ProcessBudget) SetLimit(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.limit = bytes
@@ -40,14 +40,14 @@ func (l *Ledger) SetLimit(bytes int64) {
 }
 
 // SetPeers sets the number of configured peers. The memory that they need to connect is never lent to others.
-func (l *Ledger) SetPeers(n int) {
+func (l *ProcessBudget) SetPeers(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.configured = int64(n)
 }
 
 // Status returns the current totals.
-func (l *Ledger) Status() status.Memory {
+func (l *ProcessBudget) Status() status.Memory {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return status.Memory{
@@ -57,7 +57,7 @@ func (l *Ledger) Status() status.Memory {
 }
 
 // update records what the running epochs of b hold. The caller holds mu.
-func (l *Ledger) update(b *Budget) {
+func (l *ProcessBudget) update(b *Budget) {
 	var held int64
 	for _, lane := range b.lanes {
 		if lane.cancel != nil {
@@ -90,7 +90,7 @@ func (l *Ledger) update(b *Budget) {
 // shed ends the epochs of the largest peers until the rest fit into maxHeld.
 // Their next epochs get smaller tables, so they do not fill the memory again.
 // The budget that has just grown loses a tie. The caller holds mu.
-func (l *Ledger) shed(grown *Budget) {
+func (l *ProcessBudget) shed(grown *Budget) {
 	for l.limit > 0 && l.held > l.maxHeld() {
 		largest := grown
 		for other, held := range l.running {

@@ -13,7 +13,7 @@ import (
 func TestTallyDividesBytesByPurpose(t *testing.T) {
 	var lane Counters
 	overhead := tunnel.QUIC.Overhead()
-	tally := lane.NewTally(overhead)
+	tally := lane.NewFrameCounter(overhead)
 	tally.Sent(0, lanecore.Frame{Size: 100, Packets: 2}, nil)
 	tally.Sent(0, lanecore.Frame{Size: 6}, nil)
 	tally.Received(time.Second, lanecore.Frame{Size: 30, Packets: 3, Datagram: true}, 300)
