@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/health"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
@@ -26,7 +25,7 @@ type Drainer struct {
 	peers *peers.Set
 	log   *slog.Logger
 	// check is nil without a [health] table.
-	check *health.Check
+	check *healthCheck
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -42,7 +41,7 @@ func NewDrainer(cfg *config.Health, network tunnel.Network, set *peers.Set, log 
 	if cfg == nil {
 		return d
 	}
-	d.check = &health.Check{Targets: cfg.Connect, Dial: func(ctx context.Context, address string) (io.Closer, error) {
+	d.check = &healthCheck{Targets: cfg.Connect, Dial: func(ctx context.Context, address string) (io.Closer, error) {
 		if network != nil {
 			const defaultMSS = 536 // The check sends no data (RFC 9293 section 3.7.1).
 			return network.DialTCP(ctx, address, defaultMSS)

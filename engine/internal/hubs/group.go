@@ -8,14 +8,13 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/selector"
 	"sheaf/tunnel"
 )
 
 // hubGroup selects one hub of a group. Failover.mu guards it.
 type hubGroup struct {
 	*peers.Group
-	selector *selector.Selector
+	selector *selector
 	selected *peers.Peer
 	timer    *time.Timer
 }
@@ -23,7 +22,7 @@ type hubGroup struct {
 // newHubGroup takes ownership of hubs. It begins with a hub that is connected, if there is one.
 func newHubGroup(name string, hubs []*peers.Peer) *hubGroup {
 	first := max(0, slices.IndexFunc(hubs, func(p *peers.Peer) bool { return p.Tunnel.Status().Remote != nil }))
-	g := &hubGroup{Group: &peers.Group{Name: name, Hubs: hubs}, selected: hubs[first], selector: selector.New(time.Now(), len(hubs), first)}
+	g := &hubGroup{Group: &peers.Group{Name: name, Hubs: hubs}, selected: hubs[first], selector: newSelector(time.Now(), len(hubs), first)}
 	for _, p := range hubs {
 		p.Role.Group.Store(g.Group)
 	}
@@ -57,7 +56,7 @@ func (f *Failover) Configure(tables []config.Peer) {
 	maps.DeleteFunc(f.groups, func(name string, _ *hubGroup) bool { return members[name] == nil })
 	for name, hubs := range members {
 		slices.SortFunc(hubs, func(a, b *peers.Peer) int {
-			return cmp.Compare(selector.Rank(f.site, a.Name), selector.Rank(f.site, b.Name))
+			return cmp.Compare(rank(f.site, a.Name), rank(f.site, b.Name))
 		})
 		if old := f.groups[name]; old == nil || !slices.Equal(old.Hubs, hubs) {
 			f.groups[name] = newHubGroup(name, hubs)
@@ -68,7 +67,7 @@ func (f *Failover) Configure(tables []config.Peer) {
 
 // selectHub steps a group's selector and carries out its decision. The caller holds mu.
 func (f *Failover) selectHub(g *hubGroup) {
-	links := make([]selector.Link, len(g.Hubs))
+	links := make([]hubLink, len(g.Hubs))
 	for i, p := range g.Hubs {
 		links[i] = observeHub(p)
 	}
@@ -95,18 +94,18 @@ func (f *Failover) selectHub(g *hubGroup) {
 	g.timer = f.changes.Reschedule(g.timer, g.selected, d.Deadline)
 }
 
-func observeHub(p *peers.Peer) selector.Link {
+func observeHub(p *peers.Peer) hubLink {
 	s := p.Tunnel.Status()
-	link := selector.Link{RTT: s.RTT}
+	link := hubLink{RTT: s.RTT}
 	switch {
 	case s.Connected && p.Fault() == nil:
-		link.State = selector.Up
+		link.State = linkUp
 	case s.Connected:
-		link.State = selector.Connected
+		link.State = linkConnected
 	case s.Answered:
-		link.State = selector.Answered
+		link.State = linkAnswered
 	case s.State == tunnel.StateRefused:
-		link.State = selector.Refused
+		link.State = linkRefused
 	}
 	return link
 }

@@ -1,4 +1,4 @@
-package selector
+package hubs
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 )
 
 // A step reads "MILLISECONDS STATES: SELECTED MODES [recheck] [DEADLINE]", with one initial per hub.
-func TestScripts(t *testing.T) {
+func TestSelectorScripts(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		rtt   time.Duration
@@ -27,7 +27,7 @@ func TestScripts(t *testing.T) {
 		{"all refuse", 0, []string{"0 RDD: 0 aas 1000", "10 RRD: 0 aaa", "20 RRR: 0 aaa", "30 RRU: 2 ssa"}},
 		{"broken lanes", 0, []string{"0 UD: 0 as", "10 CD: 0 as 5010", "5009 CD: 0 as 5010", "5010 CD: 0 aa", "5020 CU: 1 sa"}},
 	} {
-		var s *Selector
+		var s *selector
 		for _, step := range test.steps {
 			input, want, _ := strings.Cut(step, ": ")
 			var at int64
@@ -35,12 +35,12 @@ func TestScripts(t *testing.T) {
 			if _, err := fmt.Sscan(input, &at, &states); err != nil {
 				t.Fatal(err)
 			}
-			var links []Link
+			var links []hubLink
 			for _, initial := range states {
-				links = append(links, Link{State(strings.IndexRune("DRACU", initial)), test.rtt})
+				links = append(links, hubLink{linkState(strings.IndexRune("DRACU", initial)), test.rtt})
 			}
 			if s == nil {
-				s = New(time.UnixMilli(0), len(links), 0)
+				s = newSelector(time.UnixMilli(0), len(links), 0)
 			}
 			if got := describe(s.Step(time.UnixMilli(at), links)); got != want {
 				t.Errorf("%s: %s: got %q, want %q", test.name, input, got, want)
@@ -49,7 +49,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-func describe(d Decision) string {
+func describe(d selection) string {
 	text := fmt.Sprint(d.Selected, " ")
 	for _, mode := range d.Modes {
 		text += string("aps"[mode])
@@ -68,7 +68,7 @@ func TestRankSpreadsSites(t *testing.T) {
 	orders := map[string]int{}
 	for i := range 6000 {
 		site, hubs := tunnel.Fingerprint{byte(i), byte(i >> 8)}, []string{"hub-1", "hub-2", "hub-3"}
-		slices.SortFunc(hubs, func(a, b string) int { return cmp.Compare(Rank(site, a), Rank(site, b)) })
+		slices.SortFunc(hubs, func(a, b string) int { return cmp.Compare(rank(site, a), rank(site, b)) })
 		orders[fmt.Sprint(hubs)]++
 	}
 	for order, n := range orders {

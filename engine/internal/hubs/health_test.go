@@ -1,4 +1,4 @@
-package health
+package hubs
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestVerdicts(t *testing.T) {
+func TestHealthVerdicts(t *testing.T) {
 	// Each letter is one check of the second target: it accepts, refuses or times out.
 	for script, want := range map[string]string{
 		"aaa":        "0s true",
@@ -25,7 +25,7 @@ func TestVerdicts(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			steps, began := strings.NewReader(script), time.Now()
-			c := Check{Targets: []string{"good", "scripted"}, Interval: 2 * time.Second, Timeout: time.Second}
+			c := healthCheck{Targets: []string{"good", "scripted"}, Interval: 2 * time.Second, Timeout: time.Second}
 			c.Dial = func(ctx context.Context, target string) (io.Closer, error) {
 				if target == "good" {
 					return io.NopCloser(nil), nil

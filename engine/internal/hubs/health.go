@@ -1,5 +1,4 @@
-// Package health checks that a hub can reach the servers behind it.
-package health
+package hubs
 
 import (
 	"cmp"
@@ -10,11 +9,11 @@ import (
 	"time"
 )
 
-// threshold is how many checks in a row must contradict the verdict to change it.
-const threshold = 3
+// healthThreshold is how many checks in a row must contradict the verdict to change it.
+const healthThreshold = 3
 
-// A Check opens and closes a TCP connection to each of its targets. It passes if all accept.
-type Check struct {
+// A healthCheck opens and closes a TCP connection to each of its targets. It passes if all accept.
+type healthCheck struct {
 	Targets           []string
 	Interval, Timeout time.Duration
 	Dial              func(ctx context.Context, address string) (io.Closer, error)
@@ -22,7 +21,7 @@ type Check struct {
 
 // Run repeats the check until ctx ends. It reports the first result and each change of the verdict,
 // where nil means healthy. While the verdict is in doubt, it checks twice as often.
-func (c *Check) Run(ctx context.Context, report func(error)) {
+func (c *healthCheck) Run(ctx context.Context, report func(error)) {
 	healthy, contrary := false, 0
 	for first := true; ; first = false {
 		began, pause := time.Now(), c.Interval
@@ -31,7 +30,7 @@ func (c *Check) Run(ctx context.Context, report func(error)) {
 			return
 		case !first && healthy == (err == nil):
 			contrary = 0
-		case first || contrary+1 == threshold:
+		case first || contrary+1 == healthThreshold:
 			healthy, contrary = err == nil, 0
 			report(err)
 		default:
@@ -46,7 +45,7 @@ func (c *Check) Run(ctx context.Context, report func(error)) {
 	}
 }
 
-func (c *Check) once(ctx context.Context) error {
+func (c *healthCheck) once(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	errs := make([]error, len(c.Targets))
