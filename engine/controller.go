@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 )
 
 // controller adds the methods that [admin.Controller] needs beyond the public API.
@@ -66,7 +66,7 @@ func (c controller) Settings(name string) (status.SettingList, error) {
 			return status.SettingList{}, fmt.Errorf("the running gateway has no peer %q", name)
 		}
 	}
-	return status.SettingList{Local: setting.DescribeLocal(c.reloaded, c.inEffect()), Sites: setting.Describe(c.reloaded, peer)}, nil
+	return status.SettingList{Local: setkeys.DescribeLocal(c.reloaded, c.inEffect()), Sites: setkeys.Describe(c.reloaded, peer)}, nil
 }
 
 func (c controller) Reconnect(ctx context.Context, name string) (status.Reconnection, error) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/logs/logtest"
 	"sheaf/netstack"

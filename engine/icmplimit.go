@@ -7,8 +7,8 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/limit"
-	"sheaf/engine/internal/packet"
 	"sheaf/parsers/ip"
 )
 
@@ -43,7 +43,7 @@ func (l *icmpLimiter) allowWith(now time.Duration, h *ip.Header, reserve *limit.
 	// An error about a SYN-ACK makes the server forget the connection (RFC 5461 section 4), although
 	// the client may have received an earlier copy. Its next segment would then be reset.
 	// The same holds for a bare ACK, with which a server may answer a repeated SYN.
-	flags, tcp := packet.TCPFlags(h), header.TCP(h.Payload())
+	flags, tcp := layer4.TCPFlags(h), header.TCP(h.Payload())
 	if flags.Contains(header.TCPFlagSyn|header.TCPFlagAck) || flags == header.TCPFlagAck && len(tcp) == int(tcp.DataOffset()) {
 		return false
 	}

@@ -11,8 +11,8 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/monitor"
-	"sheaf/engine/internal/packet"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/routes"
@@ -187,7 +187,7 @@ func (in *inbound) isRelatedError(p *peers.Peer, h *ip.Header) bool {
 // isAuxiliary reports whether a packet has no ports and may accompany any permitted flow. That is
 // true of pings, of related ICMP errors, and of later fragments, which are useless without the first.
 func (in *inbound) isAuxiliary(p *peers.Peer, h *ip.Header) bool {
-	request, reply := packet.Echo(h)
+	request, reply := layer4.Echo(h)
 	return request || reply || h.Fragment == ip.Later || in.isRelatedError(p, h)
 }
 
@@ -197,7 +197,7 @@ func isReply(now time.Duration, p *peers.Peer, h *ip.Header) bool {
 	if h.Proto == ip.UDP {
 		return p.UDPFlows.HasReverse(now, h)
 	}
-	return packet.TCPFlags(h).Intersects(header.TCPFlagAck | header.TCPFlagRst)
+	return layer4.TCPFlags(h).Intersects(header.TCPFlagAck | header.TCPFlagRst)
 }
 
 const (

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/engine/internal/peers"
 	"sheaf/netstack"
 	"sheaf/tunnel"

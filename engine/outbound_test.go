@@ -13,7 +13,7 @@ import (
 
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"

@@ -6,7 +6,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/packet"
+	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/peers"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -30,7 +30,7 @@ func (r *rejecter) reject(now time.Duration, p *peers.Peer, h *ip.Header) {
 	if r.limit == nil {
 		r.limit = newICMPLimiter()
 	}
-	if packet.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.allowWith(now, h, &p.RejectReserve) {
+	if layer4.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.allowWith(now, h, &p.RejectReserve) {
 		return
 	}
 	report, reset := netstack.AppendRejection(r.buf[:0], h.Packet)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/lane"
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 )

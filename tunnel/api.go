@@ -2,8 +2,8 @@ package tunnel
 
 import (
 	"sheaf/tunnel/internal/admission"
+	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/datagram"
-	"sheaf/tunnel/internal/estimate"
 	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/socket"
 )
@@ -113,7 +113,7 @@ type Volume = socket.Volume
 //	Timeout() time.Duration
 //	ReceiptInterval() time.Duration
 //	TransmitTime(bytes int) time.Duration
-type Path = estimate.Path
+type Path = congestion.Path
 
 // CallStats counts the incoming handshakes of one transport by their result. Its fields are:
 //

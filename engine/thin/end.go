@@ -3,7 +3,7 @@ package thin
 import (
 	"time"
 
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 )
 
 const (
@@ -101,6 +101,6 @@ func (e *End) Repair(out *Output, now time.Duration) {
 		e.missed = e.rebuilt + 1
 	}
 	if overtaken || lost { // The lost datagram may have been the answer, so the peer must know.
-		out.Stream = appendMark(out.Stream, record.Lack, e.rebuilt+1)
+		out.Stream = appendMark(out.Stream, recordtype.Lack, e.rebuilt+1)
 	}
 }

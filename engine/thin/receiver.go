@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 )
 
 // minReorder is the reordering allowance on top of an eighth of the round trip (RFC 9002
@@ -48,7 +48,7 @@ func (e *End) AnswerAt() (at time.Duration, ok bool) { return e.owed.at, e.owed.
 func (e *End) Skip(now time.Duration, b []byte) (n int, err error) {
 	e.thin = false
 	switch {
-	case b[0] == record.Skip || b[0] == record.Lack:
+	case b[0] == recordtype.Skip || b[0] == recordtype.Lack:
 		return e.mark(now, b)
 	case e.position == e.rebuilt:
 		return 0, nil
@@ -68,9 +68,9 @@ func (e *End) mark(now time.Duration, b []byte) (int, error) {
 	switch {
 	case err != nil:
 		return 0, err
-	case b[0] == record.Skip && v > e.rebuilt-e.position:
+	case b[0] == recordtype.Skip && v > e.rebuilt-e.position:
 		return 0, fmt.Errorf("%w: the stream skips %d frames, but only %d arrived", wire.ErrFrame, v, e.rebuilt-e.position)
-	case b[0] == record.Skip:
+	case b[0] == recordtype.Skip:
 		e.position += v
 	case v == 0 || v-1 > e.written:
 		return 0, fmt.Errorf("%w: frame %d is reported missing, but only %d were sent", wire.ErrFrame, v, e.written)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 )
 
 const (
@@ -115,7 +115,7 @@ func (e *End) repeat(out *Output) {
 // skipTo appends the mark that makes the given frame the next one on the stream.
 func (s *sender) skipTo(stream []byte, number uint64) []byte {
 	if skipped := number - s.streamed - 1; skipped > 0 {
-		stream = appendMark(stream, record.Skip, skipped)
+		stream = appendMark(stream, recordtype.Skip, skipped)
 	}
 	s.streamed = number
 	return stream

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 )
 
 // An Echo is a request or a reply between the frames of a stream (SPEC.md section 13). A reply describes
@@ -33,9 +33,9 @@ const (
 // AppendEcho appends e to dst.
 func AppendEcho(dst []byte, e Echo) []byte {
 	if !e.Reply {
-		return binary.BigEndian.AppendUint32(append(dst, record.EchoRequest), e.ID)
+		return binary.BigEndian.AppendUint32(append(dst, recordtype.EchoRequest), e.ID)
 	}
-	dst = binary.BigEndian.AppendUint32(append(dst, record.EchoReply), e.ID)
+	dst = binary.BigEndian.AppendUint32(append(dst, recordtype.EchoReply), e.ID)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(e.Clock))
 	dst = binary.BigEndian.AppendUint16(dst, e.MTU)
 	n := min(len(e.Program), MaxProgram)
@@ -47,9 +47,9 @@ func AppendEcho(dst []byte, e Echo) []byte {
 // matches ErrFrame.
 func ParseEcho(b []byte) (e Echo, n int, err error) {
 	switch {
-	case len(b) == 0 || b[0] != record.EchoRequest && b[0] != record.EchoReply:
+	case len(b) == 0 || b[0] != recordtype.EchoRequest && b[0] != recordtype.EchoReply:
 		return Echo{}, 0, nil
-	case b[0] == record.EchoRequest && len(b) >= requestLen:
+	case b[0] == recordtype.EchoRequest && len(b) >= requestLen:
 		return Echo{ID: binary.BigEndian.Uint32(b[1:])}, requestLen, nil
 	case len(b) < replyLen:
 		return Echo{}, 0, ErrShort

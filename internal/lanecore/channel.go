@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 	"sheaf/tunnel"
 )
 
@@ -75,7 +75,7 @@ func (c *channel) send(out *thin.Output, now time.Duration, f outgoing) (datagra
 	if c.requests != nil {
 		awaited = c.requests.sent(now, f)
 		if awaited {
-			out.Stream = append(out.Stream, record.Ask)
+			out.Stream = append(out.Stream, recordtype.Ask)
 		}
 	}
 	if c.thin == nil {

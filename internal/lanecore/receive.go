@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 	"sheaf/tunnel"
 )
 
@@ -12,7 +12,7 @@ import (
 // 0 if they begin the next frame. Otherwise it returns the length of a mark or of a duplicate frame to
 // discard. The errors are those of [thin.End.Skip].
 func (e *End) Skip(now time.Duration, b []byte) (int, error) {
-	if r := e.channel.requests; r != nil && b[0] == record.Ask {
+	if r := e.channel.requests; r != nil && b[0] == recordtype.Ask {
 		r.peerAsks = true
 		return 1, nil
 	}

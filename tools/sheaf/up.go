@@ -20,7 +20,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/logs"
 	"sheaf/internal/durable"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -130,12 +130,12 @@ func checkOnly(ctx context.Context, path string, stdout, stderr io.Writer) error
 func describeSplit(cfg *engine.Config, peers []engine.Peer) string {
 	var sites uint64
 	for i := range peers {
-		if on, _ := setting.SplitMode(cfg.Sites, peers[i].Site); on {
+		if on, _ := setkeys.SplitMode(cfg.Sites, peers[i].Site); on {
 			sites++
 		}
 	}
 	var scope string
-	switch fleet, _ := setting.SplitMode(cfg.Sites, nil); {
+	switch fleet, _ := setkeys.SplitMode(cfg.Sites, nil); {
 	case cfg.Split != nil && cfg.Split.Redirect == 0 && !netstack.HasStack:
 		return "off: the slim build needs redirect in [split]"
 	case cfg.Split != nil:

@@ -12,7 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tunnel"
 )
 
@@ -163,7 +163,7 @@ func suggestMap(conflict error) error {
 }
 
 func (inv *Invitation) checkHub(cfg *config.Config, attached []netip.Prefix) error {
-	routes := setting.AccessOf(cfg, nil).ExtendRoutes(inv.Routes)
+	routes := setkeys.AccessOf(cfg, nil).ExtendRoutes(inv.Routes)
 	all := slices.Concat(inv.Subnets, inv.Map)
 	if err := checkDisjoint(all, config.List(cfg.Enrol.Pool), "the tunnel addresses"); err != nil {
 		return fmt.Errorf("%w: choose another prefix", err)

@@ -17,7 +17,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/binding"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/internal/siteidentity"
 	"sheaf/tunnel"
 )
@@ -341,9 +341,9 @@ func refuseUnused(cause error) *Refusal { return refusef("%v; the token was not 
 // newGrant combines the fixed terms with the hubs and settings that are configured now, which may be long
 // after a factory image was made. Its arguments have been validated.
 func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
-	access := setting.AccessOf(cfg, nil)
+	access := setkeys.AccessOf(cfg, nil)
 	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: access.ExtendRoutes(inv.Routes), Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs}
-	on, off := setting.SplitMode(cfg.Sites, nil)
+	on, off := setkeys.SplitMode(cfg.Sites, nil)
 	g.Split = on || cfg.Split != nil && !off
 	if cfg.Sites != nil {
 		g.Ports = binding.NewPorts(cfg.Sites.Protocols, nil)

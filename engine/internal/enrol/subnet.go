@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tunnel"
 )
 
@@ -25,7 +25,7 @@ func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Pref
 	if cfg.Enrol == nil {
 		return netip.Prefix{}, fmt.Errorf(`%w; without it, use "sheaf route add" with --save FILE`, ErrNotConfigured)
 	}
-	terms := Invitation{Name: s.Site, Uses: 1, Subnets: []netip.Prefix{s.Subnet}, Routes: setting.AccessOf(cfg, nil).Routes()}
+	terms := Invitation{Name: s.Site, Uses: 1, Subnets: []netip.Prefix{s.Subnet}, Routes: setkeys.AccessOf(cfg, nil).Routes()}
 	if s.Map.IsValid() {
 		terms.Map = []netip.Prefix{s.Map}
 	}

@@ -12,7 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/sitecert"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tunnel"
 )
 
@@ -134,7 +134,7 @@ func (s *Server) currentGrant(key tunnel.Fingerprint) (*Grant, error) {
 	if err != nil || p == nil {
 		return nil, refusef("the peer %s has no valid file in the hub's peer directory", name)
 	}
-	g, err := Invitation{Routes: setting.AccessOf(s.cfg, p.Site).Routes()}.grantOf(s.cfg, p)
+	g, err := Invitation{Routes: setkeys.AccessOf(s.cfg, p.Site).Routes()}.grantOf(s.cfg, p)
 	if err != nil {
 		return nil, refusef("%v", err)
 	}

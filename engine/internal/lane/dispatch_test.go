@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
 )
@@ -35,7 +35,7 @@ func TestRecordsBeforeAFrame(t *testing.T) {
 		"an offer before version 7": {wire.SplitVersion - 1, tunnel.ClassMessages, offer, false},
 		"an echo before version 5":  {wire.EchoVersion - 1, tunnel.ClassMessages, request, false},
 		"a note on the bulk lane":   {wire.Version, tunnel.ClassBulk, wire.AppendNote(nil, wire.Note{}), false},
-		"a mark without datagrams":  {wire.Version, tunnel.ClassMessages, []byte{record.Lack, 1}, false},
+		"a mark without datagrams":  {wire.Version, tunnel.ClassMessages, []byte{recordtype.Lack, 1}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

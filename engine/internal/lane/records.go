@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
-	"sheaf/internal/record"
+	"sheaf/internal/recordtype"
 )
 
 // Between its frames, a stream carries the records that package record lists. A new kind of record needs
@@ -19,7 +19,7 @@ func (e *epoch) appendRecords(dst []byte, now time.Duration) []byte {
 	}
 	if e.recheck.Load() && !e.core.Path().Silent {
 		e.recheck.Store(false)
-		dst = append(dst, record.Recheck)
+		dst = append(dst, recordtype.Recheck)
 	}
 	if e.echoes != nil {
 		dst = e.appendEchoes(dst, now)
@@ -31,23 +31,23 @@ func (e *epoch) appendRecords(dst []byte, now time.Duration) []byte {
 // begins with the next frame. A record that the epoch does not allow is taken for a frame, which the
 // decoder then rejects. b must not be empty. The caller holds mu.
 func (e *epoch) takeRecord(now time.Duration, b []byte) (int, error) {
-	if e.split.awaited && b[0] != record.Offer {
+	if e.split.awaited && b[0] != recordtype.Offer {
 		e.missOffer()
 	}
 	switch b[0] {
-	case record.Offer:
+	case recordtype.Offer:
 		if e.split.awaited {
 			return e.takeOffer(b)
 		}
-	case record.EchoRequest, record.EchoReply:
+	case recordtype.EchoRequest, recordtype.EchoReply:
 		if e.echoes != nil {
 			return e.takeEcho(now, b)
 		}
-	case record.Note:
+	case recordtype.Note:
 		if e.notes {
 			return e.takeNote(b)
 		}
-	case record.Recheck:
+	case recordtype.Recheck:
 		if e.overTCP {
 			e.lane.Recheck()
 			return 1, nil

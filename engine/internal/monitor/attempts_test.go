@@ -8,7 +8,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/engine/status"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"

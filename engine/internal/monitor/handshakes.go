@@ -6,7 +6,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/packet"
+	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/probe"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -23,8 +23,8 @@ const duplicateTime = time.Second
 // handshakeStep returns Pending for a SYN or a ping, the result for a reply, and otherwise Unknown.
 func handshakeStep(h *ip.Header) Result {
 	const syn, ack, rst = header.TCPFlagSyn, header.TCPFlagAck, header.TCPFlagRst
-	request, reply := packet.Echo(h)
-	switch flags := packet.TCPFlags(h) & (syn | ack | rst); {
+	request, reply := layer4.Echo(h)
+	switch flags := layer4.TCPFlags(h) & (syn | ack | rst); {
 	case request, flags == syn:
 		return Pending
 	case reply, flags == syn|ack:

@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 )
 
 func TestAdviceCommands(t *testing.T) {
@@ -34,7 +34,7 @@ func TestAdviceCommands(t *testing.T) {
 		for _, command := range adviceCommands(&status.Advice{Setting: c.setting, Value: "mqtt@11883", Where: c.where}, "a b;", c.role, c.inSplit) {
 			lines = append(lines, strings.TrimSuffix(strings.TrimPrefix(command.Line, "sudo sheaf set ")+" on "+command.On, " on "))
 			for word := range strings.FieldsSeq(command.Line) {
-				if _, err := setting.ParseSet(word); err != nil && strings.Contains(word, "=") {
+				if _, err := setkeys.ParseSet(word); err != nil && strings.Contains(word, "=") {
 					t.Error(err)
 				}
 			}

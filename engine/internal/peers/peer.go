@@ -21,7 +21,7 @@ import (
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tunnel"
 )
 
@@ -105,7 +105,7 @@ func (r *Refusals) Load() status.Refusals {
 
 // Configure applies the limits of the peer's table, with defaults from cfg.
 func (p *Peer) Configure(cfg *config.Config, table *config.Peer) error {
-	reach, err := config.ParseReach(setting.AccessOf(cfg, table.Site).Reach(table.Reach))
+	reach, err := config.ParseReach(setkeys.AccessOf(cfg, table.Site).Reach(table.Reach))
 	if err != nil {
 		return err
 	}

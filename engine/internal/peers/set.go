@@ -19,7 +19,7 @@ import (
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tunnel"
 	"sheaf/tunnel/registry"
 )
@@ -105,11 +105,11 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	s.memory.SetPeers(s.Len())
 	s.registerBills(cfg, peers)
 	var rollout settings.Rollout
-	fleet := settings.Encode(cfg.Sites, setting.WithRoutes(cfg, nil))
+	fleet := settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, nil))
 	for i := range peers {
 		p, document := s.ByName(peers[i].Name), fleet
 		if own := peers[i].Site; own != nil {
-			document = settings.Encode(cfg.Sites, setting.WithRoutes(cfg, own))
+			document = settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, own))
 		}
 		rollout.Offer(&p.Settings, document)
 		all = errors.Join(all, p.Configure(cfg, &peers[i]))

@@ -8,7 +8,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -25,7 +25,7 @@ type siteSplit struct {
 
 // configureSplit offers split mode to a peer whose settings turn it on, or would otherwise cut off its clients.
 func (p *Peer) configureSplit(cfg *config.Config, table *config.Peer) error {
-	on, off := setting.SplitMode(cfg.Sites, table.Site)
+	on, off := setkeys.SplitMode(cfg.Sites, table.Site)
 	// A peer can keep split mode, but cannot bring it to a hub whose settings have never mentioned it.
 	isManaged := on || off || cmp.Or(p.siteSplit.Load(), new(siteSplit)).ifNeeded
 	// In the slim build, split connections bypass the firewall's forwarding rules, so a peer must not turn them on.

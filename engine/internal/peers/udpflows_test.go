@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/parsers/ip"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sheaf/internal/split/conncore"
-	"sheaf/internal/split/order"
+	"sheaf/internal/split/connorder"
 	"sheaf/internal/split/stream"
 )
 
@@ -62,7 +62,7 @@ func TestReconnectFollowsABacklogOnASlowLink(t *testing.T) {
 }
 
 func TestStuckPredecessorDelaysAConnectOnlyBriefly(t *testing.T) {
-	const patience = order.Patience + 4*delay
+	const patience = connorder.Patience + 4*delay
 	bubble(t, func(t *testing.T, l *link) {
 		first := l.open()
 		go first.Send([]byte(connect + strings.Repeat(publish0, stream.InitialWindow)))
@@ -86,10 +86,10 @@ func TestPredecessorThatNeverStopsIsOvertaken(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		first, firstServer := l.connect(connect)
 		l.slowDown(10 * ms)
-		go first.Send([]byte(strings.Repeat("\x30\xff\x7f\x00\x01t"+strings.Repeat("x", 16380), 2*order.MaxLeadOfClient/16384)))
+		go first.Send([]byte(strings.Repeat("\x30\xff\x7f\x00\x01t"+strings.Repeat("x", 16380), 2*connorder.MaxLeadOfClient/16384)))
 		synctest.Wait()
 		l.open().send(connect)
-		if n := len(locked(firstServer, &firstServer.got)); n < order.MaxLeadOfClient/2 || n > order.MaxLeadOfClient*3/2 {
+		if n := len(locked(firstServer, &firstServer.got)); n < connorder.MaxLeadOfClient/2 || n > connorder.MaxLeadOfClient*3/2 {
 			t.Errorf("the CONNECT left after %d bytes of the old connection", n)
 		}
 		first.Reset()
@@ -100,7 +100,7 @@ func TestPredecessorFromTheSameAddressHasAShortLead(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		first, firstServer := l.connect(tlsRecord)
 		l.slowDown(10 * ms)
-		go first.Send([]byte(strings.Repeat(tlsRecord, order.MaxLeadOfAddress)))
+		go first.Send([]byte(strings.Repeat(tlsRecord, connorder.MaxLeadOfAddress)))
 		synctest.Wait()
 		l.site.hostCloses(first.stream.Key().Local, broker, false)
 		first.lock()
@@ -110,7 +110,7 @@ func TestPredecessorFromTheSameAddressHasAShortLead(t *testing.T) {
 		first.lock()
 		lead := first.stream.Written() - before
 		first.unlock()
-		if got := len(locked(firstServer, &firstServer.got)); lead < order.MaxLeadOfAddress || lead > 2*order.MaxLeadOfAddress {
+		if got := len(locked(firstServer, &firstServer.got)); lead < connorder.MaxLeadOfAddress || lead > 2*connorder.MaxLeadOfAddress {
 			t.Errorf("the old connection wrote %d more bytes, and its server has %d", lead, got)
 		}
 		first.Reset()
@@ -132,7 +132,7 @@ func TestAttemptsReachTheBrokerInOrder(t *testing.T) {
 		conns := l.acceptAll(4)
 		servers := make([]*host, len(conns))
 		for i, c := range slices.Backward(conns) {
-			time.Sleep(2 * order.Patience)
+			time.Sleep(2 * connorder.Patience)
 			if i < 3 {
 				servers[3].want("", nil)
 			}

@@ -12,7 +12,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/packet"
+	"sheaf/engine/internal/layer4"
 	"sheaf/internal/connmem"
 	"sheaf/internal/split/stream"
 	"sheaf/internal/timerwheel"
@@ -189,7 +189,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		return Taken
 	case x.resets.input(stream.Key{Local: client, Remote: server}, h):
 		return Taken
-	case h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
+	case h.Proto != ip.TCP || layer4.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
 		return Pass
 	}
 	if t, ok := x.cfg.TLS[server]; ok {
@@ -209,7 +209,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 
 // noteFlags records a host's FIN or reset, which the relay sees only after all bytes before it.
 func (x *Proxy) noteFlags(h *ip.Header, p *Peer, from, to netip.AddrPort) {
-	flags := packet.TCPFlags(h)
+	flags := layer4.TCPFlags(h)
 	if !flags.Intersects(header.TCPFlagFin | header.TCPFlagRst) {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/netstack"
 	"sheaf/netstack/certtest"
 	"sheaf/parsers/ip"

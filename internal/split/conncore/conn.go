@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"sheaf/internal/estimate"
+	"sheaf/internal/split/connorder"
 	"sheaf/internal/split/hold"
 	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/order"
 	"sheaf/internal/split/stream"
 	"sheaf/tunnel"
 )
@@ -83,7 +83,7 @@ type Conn struct {
 	stream *stream.Stream
 	side   keepalive.Host
 	mqtt   pinger
-	place  order.Place
+	place  connorder.Place
 	host   host
 	server server
 
@@ -377,6 +377,6 @@ func (c *Conn) enter(now time.Duration, next phase) {
 	c.actions.WakeReader, c.actions.WakeWriter = true, true
 	if next == aborted {
 		c.actions.Aborted = true
-		c.place.Report(now, order.Status{State: order.Ended})
+		c.place.Report(now, connorder.Status{State: connorder.Ended})
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"sheaf/internal/estimate"
+	"sheaf/internal/split/connorder"
 	"sheaf/internal/split/hold"
 	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/order"
 	"sheaf/internal/split/servers"
 	"sheaf/internal/split/stream"
 )
@@ -32,7 +32,7 @@ type Link struct {
 	Drains    int // Drains counts the drains in progress, during which nothing waits for a window.
 
 	// The connections keep these fields up to date.
-	Clients         order.Table
+	Clients         connorder.Table
 	Servers         servers.Table
 	HeartbeatDemand keepalive.HeartbeatDemand
 	Tally           estimate.Tally

@@ -3,8 +3,8 @@ package conncore
 import (
 	"time"
 
+	"sheaf/internal/split/connorder"
 	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/order"
 	"sheaf/internal/split/stream"
 )
 
@@ -17,7 +17,7 @@ const (
 	ResetPatience = 2 * time.Minute
 	// MaxDiscarded bounds the bytes that are dropped for a host whose connection has broken. It covers what the
 	// peer's stack can have acknowledged. Beyond it, the other host is still sending, and gets no more credit.
-	MaxDiscarded = order.MaxLeadOfClient
+	MaxDiscarded = connorder.MaxLeadOfClient
 	// quietTime is how long Write must not have been blocked before the host counts as having no backlog.
 	quietTime = 50 * time.Millisecond
 )
@@ -243,7 +243,7 @@ func (c *Conn) stepOrder(now time.Duration) {
 		c.actions.WakeReader, c.actions.WakeWriter = true, true
 	}
 	c.stepBy(c.place.Deadline(c.link.RTT))
-	status := order.Status{Progress: c.Progress()}
+	status := connorder.Status{Progress: c.Progress()}
 	if c.side == keepalive.Client {
 		status.State = c.orderAtClient(now)
 	} else {
@@ -256,29 +256,29 @@ func (c *Conn) stepOrder(now time.Duration) {
 }
 
 // orderAtClient is Clear once the stream has everything that the client has sent.
-func (c *Conn) orderAtClient(now time.Duration) order.State {
+func (c *Conn) orderAtClient(now time.Duration) connorder.State {
 	isQuiet := !c.in.isBlocked() && (c.in.unblockedAt == 0 || now >= c.in.unblockedAt+quietTime)
 	switch {
 	case c.in.state == inputEnded, c.in.state == inputOpen && isQuiet:
-		return order.Clear
+		return connorder.Clear
 	case c.stream.Unacknowledged() > 0:
-		return order.AwaitsNetwork
+		return connorder.AwaitsNetwork
 	}
-	return order.AwaitsHost
+	return connorder.AwaitsHost
 }
 
 // orderAtServer is Clear once a successor can no longer overtake anything at the server. A broker shows by its
 // own close that it has read a closed connection. Other servers need not close.
-func (c *Conn) orderAtServer(now time.Duration) order.State {
+func (c *Conn) orderAtServer(now time.Duration) connorder.State {
 	owesReaction := c.place.HasID() && (!c.mqtt.Local() || c.stream.PeerClosed())
 	isLost := c.place.IsAwaited() && c.host.isUnheard(now) // Otherwise the reading may be old.
 	switch {
 	case c.in.state == inputEnded, c.phase == expired, isLost, c.HostHasAll() && !owesReaction:
-		return order.Clear
+		return connorder.Clear
 	case c.stream.Outcome() == stream.Pending:
-		return order.AwaitsNetwork
+		return connorder.AwaitsNetwork
 	}
-	return order.AwaitsHost
+	return connorder.AwaitsHost
 }
 
 // stepHost plans the next reading of the host's connection.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/congestion"
 )
 
 const (
@@ -49,7 +49,7 @@ func (s *script) seeded(seed int) *script {
 func connectedScript(t *testing.T, over Transport, rtt time.Duration) *script {
 	s := newScript(t)
 	s.seen = Observation{CanDial: true}
-	s.seen.Conns[0] = Conn{Path: estimate.Path{RTT: rtt, RTTVar: rtt / 8}, Heard: s.clock, Sent: s.clock}
+	s.seen.Conns[0] = Conn{Path: congestion.Path{RTT: rtt, RTTVar: rtt / 8}, Heard: s.clock, Sent: s.clock}
 	s.Connected(s.clock, 0, over, true)
 	return s
 }
@@ -392,13 +392,13 @@ func TestFirstRetryKeepsHeadStart(t *testing.T) {
 // A damaged length field leaves both ends of a TLS handshake waiting for more bytes.
 func TestStalledTCPHandshakeEndsSoonOnAKnownPath(t *testing.T) {
 	for _, c := range []struct {
-		path          estimate.Path
+		path          congestion.Path
 		first, second time.Duration
 	}{
-		{estimate.Path{RTT: 50 * ms, Rate: 1e6}, 5 * sec, 20 * sec},
-		{estimate.Path{RTT: 250 * ms, Rate: 2048}, 6*sec + 4*sec, 20 * sec},
-		{estimate.Path{RTT: 50 * ms, Rate: 400}, 20 * sec, 20 * sec},
-		{estimate.Path{}, 20 * sec, 20 * sec},
+		{congestion.Path{RTT: 50 * ms, Rate: 1e6}, 5 * sec, 20 * sec},
+		{congestion.Path{RTT: 250 * ms, Rate: 2048}, 6*sec + 4*sec, 20 * sec},
+		{congestion.Path{RTT: 50 * ms, Rate: 400}, 20 * sec, 20 * sec},
+		{congestion.Path{}, 20 * sec, 20 * sec},
 	} {
 		s := connectedScript(t, tcp, 0)
 		s.seen.Conns[0].Path = c.path

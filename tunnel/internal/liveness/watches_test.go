@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/congestion"
 )
 
 // A tcpPath answers the pings on a script's two TCP connections at once, unless they are dead.
@@ -32,7 +32,7 @@ func newTCPPath(t *testing.T, dialed bool) *tcpPath {
 
 func (p *tcpPath) connect(conn int, dialed bool) {
 	p.Connected(p.clock, conn, 0, dialed)
-	p.seen.Conns[conn], p.dead[conn] = Conn{Heard: p.clock, Path: estimate.Path{RTT: 50 * ms}}, false
+	p.seen.Conns[conn], p.dead[conn] = Conn{Heard: p.clock, Path: congestion.Path{RTT: 50 * ms}}, false
 }
 
 func (p *tcpPath) send(conn int) {

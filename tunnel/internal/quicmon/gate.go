@@ -5,7 +5,7 @@ import (
 
 	"github.com/quic-go/quic-go/qlog"
 
-	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/socket"
 )
 
@@ -56,7 +56,7 @@ func (g *gate) acked(all bool) {
 
 // withholds reports whether an ack-eliciting packet should be held back. A
 // needed packet is always sent.
-func (g *gate) withholds(now time.Time, path estimate.Path, size int, needed bool) bool {
+func (g *gate) withholds(now time.Time, path congestion.Path, size int, needed bool) bool {
 	if g.probes > 0 {
 		first := g.probes == probesPerTimeout
 		g.probes--
@@ -75,7 +75,7 @@ func (g *gate) withholds(now time.Time, path estimate.Path, size int, needed boo
 	return false
 }
 
-func (g *gate) decide(now time.Time, path estimate.Path) {
+func (g *gate) decide(now time.Time, path congestion.Path) {
 	if g.holding.IsZero() {
 		g.holding = g.lastSent
 	}
@@ -86,7 +86,7 @@ func (g *gate) decide(now time.Time, path estimate.Path) {
 }
 
 // answerTime returns how long to wait for an answer before a retransmission is worthwhile.
-func (g *gate) answerTime(path estimate.Path) time.Duration {
+func (g *gate) answerTime(path congestion.Path) time.Duration {
 	switch {
 	case path.RTT == 0:
 		return slowestAnswer

@@ -17,7 +17,7 @@ import (
 	"github.com/quic-go/quic-go/qlog"
 	"github.com/quic-go/quic-go/qlogwriter"
 
-	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/socket"
 )
 
@@ -40,7 +40,7 @@ const (
 
 // A Snapshot is the state of a connection at one moment.
 type Snapshot struct {
-	Path estimate.Path
+	Path congestion.Path
 	// Awaiting is since when an acknowledgement has been outstanding, or zero.
 	Awaiting time.Time
 	// Heard is when the last packet arrived, and Sampled when the round trip was last measured.
@@ -59,7 +59,7 @@ type Monitor struct {
 
 	mu         sync.Mutex
 	report     func(Events)
-	estimator  estimate.Estimator
+	estimator  congestion.Estimator
 	gate       gate
 	heard      time.Time
 	pinged     time.Time
@@ -90,7 +90,7 @@ func (m *Monitor) Snapshot() Snapshot {
 }
 
 // Estimates returns the path, and the size of quic-go's congestion window.
-func (m *Monitor) Estimates() (_ estimate.Path, quicWindow int) {
+func (m *Monitor) Estimates() (_ congestion.Path, quicWindow int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.estimator.Path(), m.gate.metrics.CongestionWindow
@@ -112,14 +112,14 @@ func (m *Monitor) SentUntracked(now time.Time, size int) {
 }
 
 // RecordDatagram records a datagram that is sent outside QUIC.
-func (m *Monitor) RecordDatagram(now time.Time, size int) estimate.SentDatagram {
+func (m *Monitor) RecordDatagram(now time.Time, size int) congestion.SentDatagram {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.estimator.RecordDatagram(now, size)
 }
 
 // RecordDelivery records which of those datagrams have arrived or were lost.
-func (m *Monitor) RecordDelivery(now time.Time, d estimate.Delivery) {
+func (m *Monitor) RecordDelivery(now time.Time, d congestion.Delivery) {
 	m.mu.Lock()
 	m.estimator.RecordDelivery(now, d)
 	report := m.report
@@ -222,7 +222,7 @@ func (m *Monitor) sent(now time.Time, e *qlog.PacketSent) Events {
 	if slices.ContainsFunc(e.Frames, isFrame[qlog.DatagramFrame]) {
 		m.pingQueued = false
 	}
-	p := estimate.Packet{Space: spaceOf(e.Header), Number: int64(e.Header.PacketNumber), Size: e.Raw.Length + m.headers}
+	p := congestion.Packet{Space: spaceOf(e.Header), Number: int64(e.Header.PacketNumber), Size: e.Raw.Length + m.headers}
 	needed := e.DatagramPayloadChecksum == 0 || slices.ContainsFunc(e.Frames, isFrame[qlog.AckFrame])
 	p.Withheld = m.gate.withholds(now, m.estimator.Path(), p.Size, needed)
 	if p.Withheld {
@@ -251,7 +251,7 @@ func (m *Monitor) received(now time.Time, e *qlog.PacketReceived) Events {
 	for _, f := range e.Frames {
 		if ack, ok := f.Frame.(*qlog.AckFrame); ok {
 			covers := func(n int64) bool { return ack.AcksPacket(qlog.PacketNumber(n)) }
-			if m.estimator.Acked(now, estimate.Ack{Space: spaceOf(e.Header), Largest: int64(ack.LargestAcked()), Delay: ack.DelayTime, Covers: covers}) {
+			if m.estimator.Acked(now, congestion.Ack{Space: spaceOf(e.Header), Largest: int64(ack.LargestAcked()), Delay: ack.DelayTime, Covers: covers}) {
 				events, m.releases = events|Acked, 0
 				m.gate.acked(m.estimator.Awaiting().IsZero())
 			}

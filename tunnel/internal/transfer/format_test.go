@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/congestion"
 )
 
 func TestRecordHeaders(t *testing.T) {
@@ -135,7 +135,7 @@ func FuzzReceipt(f *testing.F) {
 		s.addChunks(now, make([]byte, 8*maxChunk))
 		for range 6 {
 			now = now.Add(time.Second)
-			s.nextChunk(now, estimate.Path{Pace: 1e6})
+			s.nextChunk(now, congestion.Path{Pace: 1e6})
 		}
 		p, _ := path.Estimates()
 		s.receive(now.Add(time.Second), r, p)

@@ -16,8 +16,8 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"sheaf/internal/testbed/netem"
+	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/datagram"
-	"sheaf/tunnel/internal/estimate"
 	"sheaf/tunnel/internal/socket"
 )
 
@@ -40,7 +40,7 @@ type end struct {
 	// fault, if set, returns the extra delay of each copy of a datagram.
 	fault     func(packet []byte) []time.Duration
 	shared    bottleneck // shared, if set, lies before the link.
-	estimator estimate.Estimator
+	estimator congestion.Estimator
 	dropped   map[int64]bool // dropped holds the numbers of QUIC packets that the bottleneck dropped.
 	reno      float64        // reno is QUIC's congestion window in packets. It applies only with shared.
 	halved    int64          // halved is the number of the last packet before it was reduced.
@@ -192,7 +192,7 @@ func (e *end) transmit(p *streamPacket) {
 	e.packets++
 	number := e.packets
 	e.streamed += size
-	e.estimator.Sent(time.Now(), estimate.Packet{Number: number, Size: size + 60})
+	e.estimator.Sent(time.Now(), congestion.Packet{Number: number, Size: size + 60})
 	link, ok := e.pass(size + 60)
 	if !ok {
 		e.dropped[number] = true
@@ -207,7 +207,7 @@ func (e *end) transmit(p *streamPacket) {
 		e.peer.locked(func() {
 			_, _ = e.peer.stream.Send(netem.Link{Delay: e.peer.link.Delay + e.peer.link.TransmissionTime(55)}, 0, func() {
 				e.locked(func() {
-					e.estimator.Acked(time.Now(), estimate.Ack{Largest: number, Covers: func(n int64) bool { return !e.dropped[n] }})
+					e.estimator.Acked(time.Now(), congestion.Ack{Largest: number, Covers: func(n int64) bool { return !e.dropped[n] }})
 					e.unacked--
 					if e.shared != nil && e.unacked >= int(e.reno)-1 {
 						e.reno += 1 / e.reno
@@ -220,7 +220,7 @@ func (e *end) transmit(p *streamPacket) {
 	})
 }
 
-func (e *end) Estimates() (p estimate.Path, quicWindow int) {
+func (e *end) Estimates() (p congestion.Path, quicWindow int) {
 	e.locked(func() { p, quicWindow = e.estimator.Path(), int(e.reno)*socket.MaxPayload })
 	return p, quicWindow
 }
@@ -230,12 +230,12 @@ func (e *end) AckedSince(t time.Time) (acked bool) {
 	return acked
 }
 
-func (e *end) RecordDatagram(now time.Time, size int) (f estimate.SentDatagram) {
+func (e *end) RecordDatagram(now time.Time, size int) (f congestion.SentDatagram) {
 	e.locked(func() { f = e.estimator.RecordDatagram(now, size) })
 	return f
 }
 
-func (e *end) RecordDelivery(now time.Time, d estimate.Delivery) {
+func (e *end) RecordDelivery(now time.Time, d congestion.Delivery) {
 	e.locked(func() { e.estimator.RecordDelivery(now, d) })
 	notify(e.acked)
 }

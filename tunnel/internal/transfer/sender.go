@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/congestion"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // its offset is the nonce.
 type chunk struct {
 	span
-	datagram estimate.SentDatagram
+	datagram congestion.SentDatagram
 	state    chunkState
 }
 
@@ -135,7 +135,7 @@ func (s *sender) addChunks(now time.Time, b []byte) {
 // ready reports whether a chunk can be sent as soon as pacing allows. Only
 // retransmissions are checked against the window, which may have shrunk far
 // below them. The lane already keeps new bytes within it.
-func (s *sender) ready(p estimate.Path) bool {
+func (s *sender) ready(p congestion.Path) bool {
 	if s.waiting == 0 || !s.probed.IsZero() {
 		return false
 	}
@@ -146,7 +146,7 @@ func (s *sender) ready(p estimate.Path) bool {
 }
 
 // nextChunk returns the next chunk that is due, and counts it as sent.
-func (s *sender) nextChunk(now time.Time, p estimate.Path) (_ span, again, ok bool) {
+func (s *sender) nextChunk(now time.Time, p congestion.Path) (_ span, again, ok bool) {
 	if !s.ready(p) || s.paced.After(now.Add(burstTime)) {
 		return span{}, false, false
 	}
@@ -167,12 +167,12 @@ func (s *sender) nextChunk(now time.Time, p estimate.Path) (_ span, again, ok bo
 }
 
 // receive processes a receipt.
-func (s *sender) receive(now time.Time, r receipt, p estimate.Path) {
+func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 	if r.read > s.written {
 		return
 	}
 	s.read = max(s.read, r.read)
-	d := estimate.Delivery{ReturnQueue: s.returns.queue(now, r.clock)}
+	d := congestion.Delivery{ReturnQueue: s.returns.queue(now, r.clock)}
 	held := r.held
 	for i := range s.chunks {
 		c := &s.chunks[i]
@@ -227,7 +227,7 @@ func (c chunk) wasSentBefore(t time.Time) bool {
 
 // lose marks the chunks in flight as lost if they were sent before a time and
 // start below an offset. It queues them for retransmission and adds them to d.
-func (s *sender) lose(d *estimate.Delivery, before time.Time, below int64) {
+func (s *sender) lose(d *congestion.Delivery, before time.Time, below int64) {
 	for i := range s.chunks {
 		c := &s.chunks[i]
 		if c.from < below && c.wasSentBefore(before) {
@@ -262,7 +262,7 @@ func (s *sender) trim() {
 
 // expiry returns when overtaken chunks count as lost, or else when a receipt is overdue. It applies while
 // there are chunks.
-func (s *sender) expiry(p estimate.Path) time.Time {
+func (s *sender) expiry(p congestion.Path) time.Time {
 	if !s.lossAt.IsZero() {
 		return s.lossAt
 	}
@@ -275,7 +275,7 @@ func (s *sender) expiry(p estimate.Path) time.Time {
 func (s *sender) expire(now time.Time) {
 	s.progress = now
 	if !s.lossAt.IsZero() {
-		var d estimate.Delivery
+		var d congestion.Delivery
 		s.lose(&d, s.overtaker, maxOffset)
 		s.lossAt = time.Time{}
 		s.path.RecordDelivery(now, d)
@@ -297,7 +297,7 @@ func (s *sender) expire(now time.Time) {
 
 // repair hands the first n chunks over to the QUIC stream.
 func (s *sender) repair(now time.Time, n int) {
-	var d estimate.Delivery
+	var d congestion.Delivery
 	for i := range s.chunks[:n] {
 		c := &s.chunks[i]
 		if c.state == inFlight {
@@ -317,7 +317,7 @@ func (s *sender) repair(now time.Time, n int) {
 
 // abandon drops all chunks and records.
 func (s *sender) abandon(now time.Time) {
-	var d estimate.Delivery
+	var d congestion.Delivery
 	for _, c := range s.chunks {
 		if c.state == inFlight {
 			d.Abandoned.Add(c.datagram)

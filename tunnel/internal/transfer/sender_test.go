@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/congestion"
 )
 
 func TestSenderBoundsItsChunks(t *testing.T) {
@@ -30,7 +30,7 @@ func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
 		for i := range int64(chunks) {
 			now = now.Add(time.Second)
 			s.addChunks(now, []byte{0})
-			s.nextChunk(now, estimate.Path{Pace: 1e6})
+			s.nextChunk(now, congestion.Path{Pace: 1e6})
 			if i%2 == 1 && i < 2*spans {
 				r.addChunk(now, i, []byte{0})
 			}
@@ -47,7 +47,7 @@ func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
 // The last chunks of a burst leave too close together for the receipt itself to show their loss.
 func TestLostTailIsRepeatedWithoutAProbe(t *testing.T) {
 	const rtt = 400 * time.Millisecond
-	now, p := time.Unix(1, 0), estimate.Path{Pace: 1e6, RTT: rtt}
+	now, p := time.Unix(1, 0), congestion.Path{Pace: 1e6, RTT: rtt}
 	s, r := sender{path: new(end)}, receiver{}
 	for range 3 {
 		now = now.Add(time.Millisecond)

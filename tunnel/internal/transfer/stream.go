@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/datagram"
-	"sheaf/tunnel/internal/estimate"
 )
 
 // A QUICStream is the lane's stream. Its methods are those of quic-go.
@@ -20,11 +20,11 @@ type QUICStream interface {
 // A Path is the connection's estimator, which chunks share with QUIC's packets.
 type Path interface {
 	// Estimates returns the current estimates, and the size of QUIC's congestion window.
-	Estimates() (_ estimate.Path, quicWindow int)
+	Estimates() (_ congestion.Path, quicWindow int)
 	// AckedSince reports whether QUIC has got an acknowledgement for a packet sent since then.
 	AckedSince(time.Time) bool
-	RecordDatagram(now time.Time, size int) estimate.SentDatagram
-	RecordDelivery(now time.Time, d estimate.Delivery)
+	RecordDatagram(now time.Time, size int) congestion.SentDatagram
+	RecordDelivery(now time.Time, d congestion.Delivery)
 }
 
 // A Kind says what a datagram is for.

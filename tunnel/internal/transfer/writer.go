@@ -9,8 +9,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"sheaf/tunnel/internal/congestion"
 	"sheaf/tunnel/internal/datagram"
-	"sheaf/tunnel/internal/estimate"
 	"sheaf/tunnel/internal/socket"
 )
 
@@ -220,7 +220,7 @@ func (w *writer) send() {
 
 // seal appends the encrypted datagrams that are due, up to the limit of one
 // system call. A retransmission is sent alone. The caller holds mu.
-func (w *writer) seal(dst []byte, now time.Time, path estimate.Path) ([]byte, Kind) {
+func (w *writer) seal(dst []byte, now time.Time, path congestion.Path) ([]byte, Kind) {
 	for len(dst) < cap(dst) && len(dst)%socket.MaxPayload == 0 {
 		chunk, again, ok := w.out.nextChunk(now, path)
 		if !ok {

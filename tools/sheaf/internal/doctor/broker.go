@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -43,7 +43,7 @@ func localBrokers(cfg *engine.Config) (all []netip.AddrPort) {
 	if cfg.Enrol == nil || cfg.TUN == nil {
 		return nil
 	}
-	for _, entry := range setting.AccessOf(cfg, nil).Reach(cfg.Enrol.Reach) {
+	for _, entry := range setkeys.AccessOf(cfg, nil).Reach(cfg.Enrol.Reach) {
 		at, err := netip.ParseAddrPort(entry)
 		own := slices.ContainsFunc(cfg.TUN.Address, func(p engine.Prefix) bool { return p.Addr() == at.Addr() })
 		if err == nil && own && !terminates(cfg, at) {

@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 )
 
 // A transit describes the traffic that this host must forward between the tunnel and other hosts.
@@ -35,7 +35,7 @@ func (d *doctor) transit() (t transit) {
 	invited, recorded := d.joinNote()
 	var unrestricted []engine.Prefix
 	for _, p := range peers {
-		reach, _ := config.ParseReach(setting.AccessOf(d.cfg, p.Site).Reach(p.Reach)) // The configuration is valid.
+		reach, _ := config.ParseReach(setkeys.AccessOf(d.cfg, p.Site).Reach(p.Reach)) // The configuration is valid.
 		destinations := reach.Prefixes
 		for _, s := range reach.Services {
 			if !terminates(d.cfg, s) {

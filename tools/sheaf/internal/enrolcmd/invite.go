@@ -11,7 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/internal/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -152,7 +152,7 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 	}
 	fmt.Fprintf(w, "\nThis token lets %s join at %s until %s. Keep it secret.\nOn the site, run: sudo sheaf join TOKEN\n",
 		display.Count(uint64(c.terms.Uses), "site"), token.Endpoint, c.terms.Expires.Format(timeLayout))
-	c.host.WriteRoutes(w, c.host.HubLANs(setting.AccessOf(cfg, nil).Routes(), config.List(cfg.Enrol.Pool)), c.terms.HubPrefixes())
+	c.host.WriteRoutes(w, c.host.HubLANs(setkeys.AccessOf(cfg, nil).Routes(), config.List(cfg.Enrol.Pool)), c.terms.HubPrefixes())
 	return nil
 }
 

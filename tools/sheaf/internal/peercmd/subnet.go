@@ -13,7 +13,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/durable"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -65,7 +65,7 @@ type subnetEdit struct {
 	prefix netip.Prefix
 	cfg    *engine.Config
 	client *engine.Client // It is nil if the gateway has no control socket.
-	file   *setting.File
+	file   *setkeys.File
 }
 
 // runSubnetEdit returns a command's function, which parses the arguments, opens the files and calls edit.
@@ -87,7 +87,7 @@ func runSubnetEdit(gateway *cli.Gateway, edit func(*subnetEdit) error) func(*cob
 		if e.cfg.Listen == "" {
 			return errors.New("this gateway does not listen, so it has no sites: run the command on the hub")
 		}
-		if e.file, err = setting.Open(gateway.ConfigPath(), e.cfg, setting.Scope{Site: e.site}); err != nil {
+		if e.file, err = setkeys.Open(gateway.ConfigPath(), e.cfg, setkeys.Scope{Site: e.site}); err != nil {
 			return cli.Explain(err)
 		}
 		return cli.Explain(edit(e))
@@ -112,7 +112,7 @@ func (e *subnetEdit) add(mapRange netip.Prefix) error {
 }
 
 // ensure adds the subnet to the file's text, unless the site already has it on the same terms.
-func (e *subnetEdit) ensure(attached []netip.Prefix, mapRange netip.Prefix) (setting.Subnet, error) {
+func (e *subnetEdit) ensure(attached []netip.Prefix, mapRange netip.Prefix) (setkeys.Subnet, error) {
 	for _, s := range e.file.Subnets() {
 		switch {
 		case s.AtSite == e.prefix && cmp.Or(mapRange, e.prefix).Contains(s.AtHub.Addr()):
@@ -123,9 +123,9 @@ func (e *subnetEdit) ensure(attached []netip.Prefix, mapRange netip.Prefix) (set
 	}
 	atHub, err := engine.AssignSubnet(e.cfg, attached, e.site, e.prefix, mapRange)
 	if err != nil {
-		return setting.Subnet{}, err
+		return setkeys.Subnet{}, err
 	}
-	s := setting.Subnet{AtSite: e.prefix, AtHub: atHub}
+	s := setkeys.Subnet{AtSite: e.prefix, AtHub: atHub}
 	return s, e.file.AddSubnet(s)
 }
 
@@ -146,7 +146,7 @@ func (e *subnetEdit) remove() error {
 
 // commit saves the file, makes the gateway apply it, and reports that. If the gateway does not take the
 // change, the file is restored.
-func (e *subnetEdit) commit(s setting.Subnet, added bool) error {
+func (e *subnetEdit) commit(s setkeys.Subnet, added bool) error {
 	if err := e.file.Save(); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (e *subnetEdit) apply(ctx context.Context, prefix netip.Prefix) (routed boo
 	return slices.ContainsFunc(routes, func(r engine.Route) bool { return r.Prefix == prefix && r.Peer == e.site }), err
 }
 
-func describeSubnet(s setting.Subnet) string {
+func describeSubnet(s setkeys.Subnet) string {
 	if s.IsMapped() {
 		return fmt.Sprintf("the subnet %v, which the hub sees as %v", s.AtSite, s.AtHub)
 	}

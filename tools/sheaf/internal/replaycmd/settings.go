@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
@@ -46,7 +46,7 @@ func applySiteSettings(c *engine.Config) {
 	c.Quiet = cmp.Or(s.Quiet, c.Quiet)
 	c.AckWait = cmp.Or(s.AckWait, c.AckWait)
 	c.PingWait = cmp.Or(s.PingWait, c.PingWait)
-	switch on, off := setting.SplitMode(s, nil); {
+	switch on, off := setkeys.SplitMode(s, nil); {
 	case on:
 		t := s.Split
 		c.Split = &config.Split{Window: t.Window, ConfirmWindow: t.ConfirmWindow, Urgent: t.Urgent, Servers: t.Servers, Heartbeat: t.Heartbeat}

@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tunnel"
 )
 
@@ -30,10 +30,10 @@ func (a *announcement) reaches(peer string) bool {
 
 // announce makes current the hub's only fingerprint in every list of hubs that it sends, and passes each
 // changed file to save. If the fleet has no list, it gets one from [enrol].
-func announce(path string, cfg *engine.Config, previous []tunnel.Fingerprint, current tunnel.Fingerprint, save func(*setting.File) error) (announcement, error) {
+func announce(path string, cfg *engine.Config, previous []tunnel.Fingerprint, current tunnel.Fingerprint, save func(*setkeys.File) error) (announcement, error) {
 	a := announcement{own: map[string]bool{}}
 	keys := append(slices.Clone(previous), current)
-	edit := func(scope setting.Scope, name string) error {
+	edit := func(scope setkeys.Scope, name string) error {
 		f, err := withFingerprint(path, cfg, scope, name, current)
 		if err != nil {
 			return err
@@ -53,7 +53,7 @@ func announce(path string, cfg *engine.Config, previous []tunnel.Fingerprint, cu
 	}
 	a.listed = name != ""
 	if a.listed {
-		if err := edit(setting.Scope{}, name); err != nil {
+		if err := edit(setkeys.Scope{}, name); err != nil {
 			return a, err
 		}
 	}
@@ -67,7 +67,7 @@ func announce(path string, cfg *engine.Config, previous []tunnel.Fingerprint, cu
 		if name == "" {
 			continue
 		}
-		if err := edit(setting.Scope{Site: p.Name}, name); err != nil {
+		if err := edit(setkeys.Scope{Site: p.Name}, name); err != nil {
 			return a, err
 		}
 	}
@@ -75,7 +75,7 @@ func announce(path string, cfg *engine.Config, previous []tunnel.Fingerprint, cu
 }
 
 // dryRun makes announce leave the files as they are.
-func dryRun(*setting.File) error { return nil }
+func dryRun(*setkeys.File) error { return nil }
 
 // nameOf returns the name of the hub that has one of the keys, or "".
 func nameOf(hubs []engine.EnrolHub, keys []tunnel.Fingerprint) string {
@@ -89,12 +89,12 @@ func nameOf(hubs []engine.EnrolHub, keys []tunnel.Fingerprint) string {
 }
 
 // withFingerprint returns the file of a scope, in whose text the named hub has only the given key.
-func withFingerprint(path string, cfg *engine.Config, scope setting.Scope, name string, key tunnel.Fingerprint) (*setting.File, error) {
-	change, err := setting.ParseSet(fmt.Sprintf("hub.%s.fingerprint=%v", name, key))
+func withFingerprint(path string, cfg *engine.Config, scope setkeys.Scope, name string, key tunnel.Fingerprint) (*setkeys.File, error) {
+	change, err := setkeys.ParseSet(fmt.Sprintf("hub.%s.fingerprint=%v", name, key))
 	if err != nil {
 		return nil, err
 	}
-	f, err := setting.Open(path, cfg, scope)
+	f, err := setkeys.Open(path, cfg, scope)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func withFingerprint(path string, cfg *engine.Config, scope setting.Scope, name 
 	if slices.ContainsFunc(f.Settings(), isDone) {
 		return f, nil
 	}
-	if err := f.Change([]setting.Change{change}); err != nil {
+	if err := f.Change([]setkeys.Change{change}); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Path, err)
 	}
 	return f, nil

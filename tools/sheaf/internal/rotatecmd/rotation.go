@@ -13,7 +13,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -72,7 +72,7 @@ func (r *rotation) begin(ctx context.Context, agree consent) error {
 	if err != nil {
 		return fmt.Errorf("the sites do not get the new fingerprint yet: %w; fix that and repeat the command", err)
 	}
-	sent, err := announce(r.path, r.cfg, r.key.Previous(), current, (*setting.File).Save)
+	sent, err := announce(r.path, r.cfg, r.key.Previous(), current, (*setkeys.File).Save)
 	if err != nil {
 		return fmt.Errorf("not all sites get the new fingerprint yet: %w; fix that and repeat the command", err)
 	}
@@ -198,7 +198,7 @@ func (r *rotation) finish(ctx context.Context, force bool) error {
 			}
 		}
 		// A list that still has an old key would make the sites trust it for ever.
-		if _, err := announce(r.path, r.cfg, previous, r.key.Fingerprint(), (*setting.File).Save); err != nil {
+		if _, err := announce(r.path, r.cfg, previous, r.key.Fingerprint(), (*setkeys.File).Save); err != nil {
 			return err
 		}
 		if err := keyFile(r.cfg.Key).dropPrevious(); err != nil {
@@ -261,7 +261,7 @@ func (r *rotation) awaitPeers(ctx context.Context, sent *announcement) ([]engine
 		}
 		waiting := slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return whyNotReady(&p, sent.reaches(p.Name)) == "" })
 		isCatchingUp := func(p engine.PeerSummary) bool {
-			return setting.IsPending(p.Settings) && (p.State == status.ConditionUp || time.Since(p.Heard) < reconnectTime)
+			return setkeys.IsPending(p.Settings) && (p.State == status.ConditionUp || time.Since(p.Heard) < reconnectTime)
 		}
 		if !slices.ContainsFunc(waiting, isCatchingUp) || time.Now().After(deadline) {
 			return waiting, nil

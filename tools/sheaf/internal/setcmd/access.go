@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -18,9 +18,9 @@ import (
 const maxReturnRoutes = 10
 
 // writeLostRoutes names the routes that a change takes from the sites, and says how to restore them.
-func (c *command) writeLostRoutes(earlier setting.Access, changes []setting.Change) {
+func (c *command) writeLostRoutes(earlier setkeys.Access, changes []setkeys.Change) {
 	now := c.file.Access()
-	if lost := now.LostRoutes(earlier); len(lost) > 0 && len(now.Routes()) > 0 && isNamed(changes, setting.KeyRoutes) {
+	if lost := now.LostRoutes(earlier); len(lost) > 0 && len(now.Routes()) > 0 && isNamed(changes, setkeys.KeyRoutes) {
 		list := display.List(lost)
 		fmt.Fprintf(c.out, "Warning: the routes no longer include %s, so clients lose any broker there. To restore that, run:\n  %s\n",
 			list, c.commandLine("routes+="+strings.ReplaceAll(list, " ", "")))
@@ -31,7 +31,7 @@ func (c *command) writeLostRoutes(earlier setting.Access, changes []setting.Chan
 }
 
 // writeHostSteps prints what the hosts need for the destinations that a change has added.
-func (c *command) writeHostSteps(ctx context.Context, earlier setting.Access) {
+func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 	added := c.file.Access().NewDestinations(earlier)
 	if len(added) == 0 || c.cfg.TUN == nil {
 		return
@@ -43,7 +43,7 @@ func (c *command) writeHostSteps(ctx context.Context, earlier setting.Access) {
 	host, remote := hostsetup.Local(), c.sitePrefixes(tunnel)
 	g := hostsetup.Gateway{Remote: remote[:min(len(remote), maxReturnRoutes)]}
 	for _, destination := range added {
-		lans := host.HubLANs([]netip.Prefix{setting.RouteTo(destination)}, tunnel)
+		lans := host.HubLANs([]netip.Prefix{setkeys.RouteTo(destination)}, tunnel)
 		g.LANs = append(g.LANs, lans...)
 		if server, err := netip.ParseAddrPort(destination); err == nil && len(lans) == 0 {
 			g.Brokers = append(g.Brokers, server)

@@ -11,14 +11,14 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )
 
 // change edits the file, applies it and reports the result. It reports false if the change is saved,
 // but is not in effect everywhere that it could be.
-func (c *command) change(ctx context.Context, changes []setting.Change) (complete bool, err error) {
+func (c *command) change(ctx context.Context, changes []setkeys.Change) (complete bool, err error) {
 	before, earlier := c.file.Settings(), c.file.Access()
 	if err := c.file.Change(changes); err != nil {
 		return false, fmt.Errorf("%w; nothing has changed", err)
@@ -57,7 +57,7 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 	case !applied:
 		fmt.Fprintln(c.out, "The change is saved, but it is not in effect.")
 	case c.scope.Local:
-		fmt.Fprintln(c.out, withLimits("The gateway has applied it", setting.LocalLimits(inEffect, keys))+".")
+		fmt.Fprintln(c.out, withLimits("The gateway has applied it", setkeys.LocalLimits(inEffect, keys))+".")
 	case len(keys) == 0:
 		fmt.Fprintln(c.out, "The gateway has applied it.")
 	default:
@@ -66,7 +66,7 @@ func (c *command) change(ctx context.Context, changes []setting.Change) (complet
 		}
 		complete = c.writeSites(peers, keys) && complete
 	}
-	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setting.IsSent))
+	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setkeys.IsSent))
 	c.writeHostSteps(ctx, earlier)
 	return complete, nil
 }
@@ -121,50 +121,50 @@ func (c *command) apply(ctx context.Context) (unapplied []string, err error) {
 }
 
 // affected returns the settings in effect that the changes name, or that have changed with them.
-func affected(before, after, inEffect []status.Setting, changes []setting.Change) []status.Setting {
+func affected(before, after, inEffect []status.Setting, changes []setkeys.Change) []status.Setting {
 	return slices.DeleteFunc(slices.Clone(inEffect), func(s status.Setting) bool {
-		return !isNamed(changes, s.Key) && setting.Find(before, s.Key) == setting.Find(after, s.Key)
+		return !isNamed(changes, s.Key) && setkeys.Find(before, s.Key) == setkeys.Find(after, s.Key)
 	})
 }
 
-func isNamed(changes []setting.Change, key string) bool {
-	return slices.ContainsFunc(changes, func(c setting.Change) bool { return c.Covers(key) })
+func isNamed(changes []setkeys.Change, key string) bool {
+	return slices.ContainsFunc(changes, func(c setkeys.Change) bool { return c.Covers(key) })
 }
 
 // sentKeys returns the changed keys that sites receive.
-func sentKeys(shown []status.Setting, changes []setting.Change) (keys []string) {
+func sentKeys(shown []status.Setting, changes []setkeys.Change) (keys []string) {
 	for _, change := range changes {
 		keys = append(keys, change.Key)
 	}
 	for _, s := range shown {
-		if s.Source != setting.SourceDefault && s.Key != setting.KeyRoutes { // Routes that follow from reach apply to every site.
+		if s.Source != setkeys.SourceDefault && s.Key != setkeys.KeyRoutes { // Routes that follow from reach apply to every site.
 			keys = append(keys, s.Key)
 		}
 	}
-	return slices.DeleteFunc(keys, func(key string) bool { return !setting.IsSent(key) })
+	return slices.DeleteFunc(keys, func(key string) bool { return !setkeys.IsSent(key) })
 }
 
 // writeNotes says what else it takes for a change to have its effect.
-func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setting.Change) {
-	if isNamed(changes, setting.KeyPage) {
+func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setkeys.Change) {
+	if isNamed(changes, setkeys.KeyPage) {
 		c.writePage()
 	}
 	setsSplitKey := slices.ContainsFunc(shown, func(s status.Setting) bool {
-		return setting.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setting.SourceDefault
+		return setkeys.Table(s.Key) == "split" && s.Key != keyEnabled && s.Source != setkeys.SourceDefault
 	})
-	if setsSplitKey && setting.Find(inEffect, keyEnabled).Value == "false" {
+	if setsSplitKey && setkeys.Find(inEffect, keyEnabled).Value == "false" {
 		fmt.Fprintf(c.out, "Split mode is off. To turn it on, run:\n  %s\n", c.commandLine(keyEnabled+"=true --reconnect"))
 	}
-	if window, err := time.ParseDuration(setting.Find(shown, "split.confirm_window").Value); err == nil {
+	if window, err := time.ParseDuration(setkeys.Find(shown, "split.confirm_window").Value); err == nil {
 		for _, sentence := range display.ConfirmWindowCaution(window) {
 			fmt.Fprintln(c.out, sentence)
 		}
 	}
-	if profile := setting.Find(shown, "profile").Value; !c.scope.Local && profile != "" && profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
+	if profile := setkeys.Find(shown, "profile").Value; !c.scope.Local && profile != "" && profile != string(cmp.Or(c.cfg.Profile, engine.ProfileDefault)) {
 		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=%s%s\n", profile, c.gateway.Flags())
 	}
 	restoresDefault := slices.ContainsFunc(shown, func(s status.Setting) bool {
-		return s.Source == setting.SourceDefault && setting.IsSent(s.Key) && s.Key != setting.KeyReach && isNamed(changes, s.Key)
+		return s.Source == setkeys.SourceDefault && setkeys.IsSent(s.Key) && s.Key != setkeys.KeyReach && isNamed(changes, s.Key)
 	})
 	if restoresDefault && !c.scope.Local {
 		fmt.Fprintln(c.out, defaultNote)
@@ -177,10 +177,10 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setting
 const keyEnabled = "split.enabled"
 
 // checkNotOverruled reports false, and says why, if a site's hub keeps split mode on against a change.
-func (c *command) checkNotOverruled(shown []status.Setting, changes []setting.Change) bool {
-	off, _ := setting.ParseSet(keyEnabled + "=false")
-	on, _ := setting.ParseSet(keyEnabled + "=true")
-	switch value := setting.Find(shown, keyEnabled).Value; {
+func (c *command) checkNotOverruled(shown []status.Setting, changes []setkeys.Change) bool {
+	off, _ := setkeys.ParseSet(keyEnabled + "=false")
+	on, _ := setkeys.ParseSet(keyEnabled + "=true")
+	switch value := setkeys.Find(shown, keyEnabled).Value; {
 	case slices.Contains(changes, off) && value == "true", slices.Contains(changes, on) && value == "false":
 		fmt.Fprintln(c.errs, "sheaf: not applied: the hub's settings for its sites decide on split mode; change them on the hub, without --local")
 		return false

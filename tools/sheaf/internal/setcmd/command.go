@@ -17,7 +17,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/durable"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -27,7 +27,7 @@ const defaultTimeout = time.Minute
 
 type command struct {
 	gateway   cli.Gateway
-	scope     setting.Scope
+	scope     setkeys.Scope
 	unset     []string
 	reconnect bool
 	timeout   time.Duration
@@ -35,7 +35,7 @@ type command struct {
 	// The fields below are set while the command runs. client is nil unless a gateway is running.
 	out, errs io.Writer
 	cfg       *engine.Config
-	file      *setting.File
+	file      *setkeys.File
 	client    *engine.Client
 	// lastUp has the time at which each site was last seen to be connected, while a change was awaited.
 	lastUp map[string]time.Time
@@ -103,13 +103,13 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 	c.gateway.AddFlags(f)
 	// These calls fail only for an unknown flag.
 	_ = cmd.RegisterFlagCompletionFunc("site", c.gateway.CompletePeers)
-	_ = cmd.RegisterFlagCompletionFunc("unset", cobra.FixedCompletions(setting.Names(), cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("unset", cobra.FixedCompletions(setkeys.Names(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
 func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ cobra.ShellCompDirective) {
-	for _, name := range setting.Names() {
-		if name == setting.KeyReach {
+	for _, name := range setkeys.Names() {
+		if name == setkeys.KeyReach {
 			name += "+"
 		}
 		all = append(all, name+"=")
@@ -162,14 +162,14 @@ func (c *command) chooseSite(name string) error {
 }
 
 // parse returns the removals, followed by the new values.
-func (c *command) parse(args []string) (changes []setting.Change, err error) {
+func (c *command) parse(args []string) (changes []setkeys.Change, err error) {
 	if c.scope.Site != "" && c.scope.Local {
 		return nil, errors.New("choose either --site or --local")
 	}
 	for i, text := range slices.Concat(c.unset, args) {
-		parse := setting.ParseSet
+		parse := setkeys.ParseSet
 		if i < len(c.unset) {
-			parse = setting.ParseUnset
+			parse = setkeys.ParseUnset
 		}
 		change, err := parse(text)
 		if err != nil {
@@ -190,7 +190,7 @@ func (c *command) open(ctx context.Context) (err error) {
 		return errors.New("this gateway does not listen, so it has no sites: run the command on the hub")
 	}
 	c.scope.Local = c.scope.Local || c.cfg.Listen == ""
-	if c.file, err = setting.Open(path, c.cfg, c.scope); err != nil || c.cfg.Control == "off" {
+	if c.file, err = setkeys.Open(path, c.cfg, c.scope); err != nil || c.cfg.Control == "off" {
 		return err
 	}
 	if c.client, err = c.gateway.Client(); err != nil {
@@ -217,7 +217,7 @@ func (c *command) inEffect(ctx context.Context) ([]status.Setting, error) {
 			return nil, err
 		}
 		withHub, _ := engine.WithHubSettings(own) // A gateway also starts without settings that it cannot read.
-		return setting.DescribeLocal(own, withHub), nil
+		return setkeys.DescribeLocal(own, withHub), nil
 	}
 	return c.file.Settings(), nil
 }
@@ -225,13 +225,13 @@ func (c *command) inEffect(ctx context.Context) ([]status.Setting, error) {
 // agreesWithFile reports whether the settings in effect are those of the file, apart from a hub's.
 func (c *command) agreesWithFile(inEffect []status.Setting) bool {
 	// A gateway of release 0.3.0 does not report its page.
-	reportsPage := slices.ContainsFunc(inEffect, func(s status.Setting) bool { return s.Key == setting.KeyPage })
+	reportsPage := slices.ContainsFunc(inEffect, func(s status.Setting) bool { return s.Key == setkeys.KeyPage })
 	ignored := func(s status.Setting) bool {
-		if s.Key == setting.KeyPage && !reportsPage {
+		if s.Key == setkeys.KeyPage && !reportsPage {
 			return true
 		}
-		return s.Source == setting.SourceDefault || slices.ContainsFunc(inEffect, func(o status.Setting) bool {
-			return o.Key == s.Key && (o.Source == setting.SourceHub || o.Source == setting.SourceMerged)
+		return s.Source == setkeys.SourceDefault || slices.ContainsFunc(inEffect, func(o status.Setting) bool {
+			return o.Key == s.Key && (o.Source == setkeys.SourceHub || o.Source == setkeys.SourceMerged)
 		})
 	}
 	return slices.Equal(slices.DeleteFunc(slices.Clone(inEffect), ignored), slices.DeleteFunc(c.file.Settings(), ignored))

@@ -8,20 +8,20 @@ import (
 	"strings"
 
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 )
 
 // changesOnlyPage reports whether the changes are about the status page alone, and so need no --local.
-func changesOnlyPage(changes []setting.Change) bool {
-	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c setting.Change) bool { return c.Key != setting.KeyPage })
+func changesOnlyPage(changes []setkeys.Change) bool {
+	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c setkeys.Change) bool { return c.Key != setkeys.KeyPage })
 }
 
 // checkPage fails if the gateway could not open the page at a new address. That address must not
 // stay in the file, because it would keep the gateway from starting again.
 func (c *command) checkPage(inEffect []status.Setting, unapplied []string) error {
-	wanted := setting.Find(c.file.Settings(), setting.KeyPage).Value
-	if wanted == c.cfg.HTTP || wanted == setting.Find(inEffect, setting.KeyPage).Value {
+	wanted := setkeys.Find(c.file.Settings(), setkeys.KeyPage).Value
+	if wanted == c.cfg.HTTP || wanted == setkeys.Find(inEffect, setkeys.KeyPage).Value {
 		return nil
 	}
 	return errors.New(display.OneLine(strings.Join(unapplied, "; ")))

@@ -9,17 +9,17 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 )
 
 var sources = map[string]string{
-	setting.SourceSite:    "set for this site",
-	setting.SourceFleet:   "set for all sites",
-	setting.SourceLocal:   "this gateway's file",
-	setting.SourceHub:     "the hub",
-	setting.SourceMerged:  "this gateway's file and the hub",
-	setting.SourceDefault: "default",
+	setkeys.SourceSite:    "set for this site",
+	setkeys.SourceFleet:   "set for all sites",
+	setkeys.SourceLocal:   "this gateway's file",
+	setkeys.SourceHub:     "the hub",
+	setkeys.SourceMerged:  "this gateway's file and the hub",
+	setkeys.SourceDefault: "default",
 }
 
 // defaultNote qualifies the defaults that a hub shows, because a site reports only the keys in which it
@@ -69,8 +69,8 @@ func writeSettings(w io.Writer, all []status.Setting, kept []string) {
 	t := display.NewTable("key", "value", "source")
 	for _, s := range all {
 		source := sources[s.Source]
-		if s.Source != setting.SourceDefault && slices.Contains(kept, setting.Table(s.Key)) {
-			source += ", but the site keeps its own " + setting.Table(s.Key)
+		if s.Source != setkeys.SourceDefault && slices.Contains(kept, setkeys.Table(s.Key)) {
+			source += ", but the site keeps its own " + setkeys.Table(s.Key)
 		}
 		t.Add(s.Key, display.OrDash(s.Value), source)
 	}
@@ -83,14 +83,14 @@ func writeSettings(w io.Writer, all []status.Setting, kept []string) {
 // overrides returns, by site, those of the keys that are set for that site alone. It is empty unless
 // the scope is the fleet.
 func (c *command) overrides(keys []string) map[string][]string {
-	if c.scope != (setting.Scope{}) || len(keys) == 0 {
+	if c.scope != (setkeys.Scope{}) || len(keys) == 0 {
 		return nil
 	}
 	found := map[string][]string{}
 	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
 	for i := range peers {
 		for _, key := range keys {
-			if name := peers[i].Name; setting.Overrides(&peers[i], key) && !slices.Contains(found[name], key) {
+			if name := peers[i].Name; setkeys.Overrides(&peers[i], key) && !slices.Contains(found[name], key) {
 				found[name] = append(found[name], key)
 			}
 		}
@@ -101,12 +101,12 @@ func (c *command) overrides(keys []string) map[string][]string {
 // limits returns, by site, why the keys lack their full effect there. Without keys, all count.
 func (c *command) limits(keys []string) map[string][]string {
 	if keys == nil {
-		keys = setting.Names()
+		keys = setkeys.Names()
 	}
 	found := map[string][]string{}
 	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
 	for i := range peers {
-		found[peers[i].Name] = setting.Limits(c.cfg, &peers[i], keys)
+		found[peers[i].Name] = setkeys.Limits(c.cfg, &peers[i], keys)
 	}
 	return found
 }

@@ -11,7 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/setting"
+	"sheaf/internal/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -54,7 +54,7 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 				c.lastUp[p.Name] = time.Now()
 			}
 			at, wasUp := c.lastUp[p.Name]
-			if setting.IsPending(p.Settings) && wasUp && (time.Since(at) < absence || p.Settings.State == status.SettingsTrying) {
+			if setkeys.IsPending(p.Settings) && wasUp && (time.Since(at) < absence || p.Settings.State == status.SettingsTrying) {
 				awaited++
 			}
 		}
@@ -78,11 +78,11 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 	case s == nil:
 		return inEffectText, true
 	}
-	if slices.Contains(keys, setting.KeyReach) { // The site receives only the routes for it.
-		keys = append(slices.Clone(keys), setting.KeyRoutes)
+	if slices.Contains(keys, setkeys.KeyReach) { // The site receives only the routes for it.
+		keys = append(slices.Clone(keys), setkeys.KeyRoutes)
 	}
 	isOther := func(table string) bool {
-		return keys != nil && !slices.ContainsFunc(keys, func(key string) bool { return setting.Table(key) == table })
+		return keys != nil && !slices.ContainsFunc(keys, func(key string) bool { return setkeys.Table(key) == table })
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.Local), func(table string) bool { return table == "redirect" || isOther(table) })
 	unsupported := slices.DeleteFunc(slices.Clone(s.Unsupported), isOther)
@@ -96,12 +96,12 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 		return inEffectText, true
 	case s.State == status.SettingsCurrent:
 		return "Not wholly in effect, because the site " + describeKept(kept), false
-	case setting.IsPending(p.Settings) && p.State != status.ConditionUp && !c.lastUp[p.Name].IsZero():
+	case setkeys.IsPending(p.Settings) && p.State != status.ConditionUp && !c.lastUp[p.Name].IsZero():
 		// The hub cannot tell whether the change has caused that, or the link had already failed.
 		return `Offline since this command began, and not confirmed ("sheaf peer list" follows it)`, true
-	case setting.IsPending(p.Settings) && p.State != status.ConditionUp && s.State != status.SettingsTrying:
+	case setkeys.IsPending(p.Settings) && p.State != status.ConditionUp && s.State != status.SettingsTrying:
 		return offlineText, true
-	case setting.IsPending(p.Settings):
+	case setkeys.IsPending(p.Settings):
 		return `Not confirmed yet ("sheaf peer list" follows it)`, false
 	case s.State == status.SettingsNoConsent:
 		return `Not accepted, because the site lacks settings_from (add that, or run "sheaf set" there)`, false

@@ -1,10 +1,10 @@
-// Package setting implements the keys of "sheaf set": how their values are spelled, where they are
+// Package setkeys implements the keys of "sheaf set": how their values are spelled, where they are
 // written in a gateway's files, and which value is in effect.
 //
 // A key has one of three scopes. The fleet's are in the hub's [sites] table, a site's are in its
 // peer's site table and override those, and local ones are the keys of that name in a gateway's own
 // file. The keys of the bill stay at the hub, and are not sent to the sites.
-package setting
+package setkeys
 
 import (
 	"errors"

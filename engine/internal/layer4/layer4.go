@@ -1,5 +1,5 @@
-// Package packet reads the transport fields that the gateway's filters and monitors look at.
-package packet
+// Package layer4 reads the transport fields that the gateway's filters and monitors look at.
+package layer4
 
 import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"

@@ -1,8 +1,8 @@
-// Package record lists what can stand between the frames on a lane's stream.
+// Package recordtype lists what can stand between the frames on a lane's stream.
 //
 // A frame begins with its length. No valid frame begins with one of these values, so the
 // first byte is enough to tell the records from frames and from one another.
-package record
+package recordtype
 
 // These are the first bytes of the records, with their sections of engine/wire/SPEC.md.
 const (

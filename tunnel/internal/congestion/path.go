@@ -1,9 +1,9 @@
-// Package estimate measures a network path from the packets that were sent on it and
+// Package congestion measures a network path from the packets that were sent on it and
 // their acknowledgements. It has no clock, goroutine or lock.
 //
 // quic-go has estimates of its own, but it forgets a packet when it retransmits it. On a
 // path that is slower than it expects it therefore takes no samples, just when they matter.
-package estimate
+package congestion
 
 import "time"
 

@@ -1,4 +1,4 @@
-// Package order keeps a client's new connection from overtaking its previous one. Otherwise a broker would take
+// Package connorder keeps a client's new connection from overtaking its previous one. Otherwise a broker would take
 // the session over, drop the messages that were still to come, and publish a will that a DISCONNECT had cancelled.
 //
 //  1. At the client's end, the new connection's first bytes wait until the old one has written all of
@@ -10,7 +10,7 @@
 //
 // Each connection has a [Place], to which it reports its [Status]. A report wakes the connections that wait for
 // it. The package has no goroutine, clock or I/O.
-package order
+package connorder
 
 import (
 	"net/netip"

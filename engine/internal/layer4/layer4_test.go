@@ -1,4 +1,4 @@
-package packet
+package layer4
 
 import (
 	"net/netip"
@@ -6,7 +6,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/packettest"
 	"sheaf/parsers/ip"
 )
 
