@@ -22,20 +22,13 @@ var layers = map[string]string{
 	"e2e/guest": "internal/testbed/mqttclient e2e/order",
 	"e2e/order": "std",
 
-	"internal/connmem":    "std",
-	"internal/durable":    "std",
-	"internal/linksize":   "std",
-	"internal/quantity":   "std",
-	"internal/rawcall":    "std",
-	"internal/timerwheel": "std",
-	"internal/recordtype": "std",
-	"internal/usertext":   "std",
+	"internal/base/":            "std",
+	"internal/base/prefixtable": "",
+	"internal/base/system":      "",
 
-	"internal/prefixtable": "",
-
-	"internal/binding":  "parsers parsers/builtin",
-	"internal/estimate": "engine/thin internal/split/stream parsers/ip tunnel",
-	"internal/lanecore": "internal/recordtype engine/aggregate engine/thin engine/wire parsers/ip tunnel",
+	"internal/core/binding":  "parsers parsers/builtin",
+	"internal/core/estimate": "engine/thin internal/core/split/stream parsers/ip tunnel",
+	"internal/core/lanecore": "engine/aggregate engine/thin engine/wire parsers/ip tunnel",
 
 	"internal/testbed/netem":      "std",
 	"internal/testbed/mqttclient": "",
@@ -47,68 +40,68 @@ var layers = map[string]string{
 	"internal/testbed/lab/deployment": "internal/testbed/lab internal/testbed/lab/userhost internal/testbed/sites netstack/certtest",
 	"internal/testbed/lab/userhost":   "engine internal/testbed/lab internal/testbed/mqttclient",
 
-	"tools/":           "internal/setkeys internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
+	"tools/":           "internal/store/setkeys internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 
-	"tools/replay":                     "tools/replay/internal/splitmodel internal/estimate internal/lanecore internal/split/hold engine/ tunnel parsers parsers/ pcap",
-	"tools/replay/internal/splitmodel": "internal/lanecore internal/split/ engine/aggregate engine/thin parsers parsers/mqtt",
+	"tools/replay":                     "tools/replay/internal/splitmodel internal/core/estimate internal/core/lanecore internal/core/split/hold engine/ tunnel parsers parsers/ pcap",
+	"tools/replay/internal/splitmodel": "internal/core/lanecore internal/core/split/ engine/aggregate engine/thin parsers parsers/mqtt",
 
 	"tools/replay/msglog/internal/logformat": "",
 
 	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
 
-	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding engine/config internal/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials internal/setkeys",
+	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
 	"tools/sheaf/internal/forecast":  "tools/replay tools/replay/msglog tunnel",
-	"tools/sheaf/internal/replaycmd": "internal/setkeys tools/sheaf/internal/forecast internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
+	"tools/sheaf/internal/replaycmd": "internal/store/setkeys tools/sheaf/internal/forecast internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
-	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
+	"tools/sheaf/internal/privilege": "engine netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
-	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/siteidentity tools/sheaf/internal/identitycmd internal/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel internal/setkeys",
-	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/setkeys engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine engine/status",
-	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/configedit internal/setkeys engine engine/config engine/status tunnel",
-	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/setkeys engine engine/status tools/sheaf/internal/hostsetup engine/config",
+	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel internal/store/setkeys",
+	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/store/setkeys engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine engine/status",
+	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/store/configedit internal/store/setkeys engine engine/config engine/status tunnel",
+	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/store/setkeys engine engine/status tools/sheaf/internal/hostsetup engine/config",
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
-	"tools/sheaf/internal/identitycmd": "internal/siteidentity tools/sheaf/internal/cli tools/sheaf/internal/display engine",
+	"tools/sheaf/internal/identitycmd": "internal/store/siteidentity tools/sheaf/internal/cli tools/sheaf/internal/display engine",
 
-	"engine":                     "internal/siteidentity internal/binding internal/lanecore internal/setkeys internal/configedit internal/split/hold internal/split/stream parsers engine/ netstack netstack/system parsers/ip tunnel",
-	"engine/internal/roster":     "engine/config internal/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
-	"engine/internal/settings":   "parsers internal/binding engine/config engine/status engine/wire tunnel",
+	"engine":                     "internal/store/siteidentity internal/core/binding internal/core/lanecore internal/store/setkeys internal/store/configedit internal/core/split/hold internal/core/split/stream parsers engine/ netstack parsers/ip tunnel",
+	"engine/internal/roster":     "engine/config internal/store/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
+	"engine/internal/settings":   "parsers internal/core/binding engine/config engine/status engine/wire tunnel",
 	"engine/internal/hubs":       "engine/config engine/internal/peers engine/internal/routes engine/status tunnel",
-	"engine/internal/trial":      "engine/config engine/internal/peers engine/internal/probe engine/internal/routes engine/status engine/internal/userspace netstack/system",
-	"engine/internal/probe":      "engine/config netstack/system",
+	"engine/internal/trial":      "engine/config engine/internal/peers engine/internal/probe engine/internal/routes engine/status engine/internal/userspace",
+	"engine/internal/probe":      "engine/config",
 	"engine/internal/routes":     "engine/config engine/internal/peers engine/internal/refusal engine/status netstack",
 	"engine/internal/refusal":    "engine/config engine/internal/enrol engine/status",
-	"engine/internal/peers":      "engine/internal/verdict internal/estimate engine/bill engine/internal/billing engine/internal/settings engine/internal/split engine/config engine/internal/lane engine/internal/lanestatus engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry engine/internal/advice engine/internal/conntrack internal/setkeys netstack",
+	"engine/internal/peers":      "engine/internal/verdict internal/core/estimate engine/bill engine/internal/billing engine/internal/settings engine/internal/split engine/config engine/internal/lane engine/internal/lanestatus engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry engine/internal/advice engine/internal/conntrack internal/store/setkeys netstack",
 	"engine/internal/underlay":   "netstack parsers/ip tunnel",
-	"engine/internal/admin":      "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link netstack/system tunnel",
+	"engine/internal/admin":      "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link tunnel",
 	"engine/internal/vm":         "engine/config engine/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":  "engine/config engine/internal/probe netstack netstack/vsock",
-	"engine/internal/tlsterm":    "engine/internal/probe internal/siteidentity engine/config engine/status engine/credentials netstack netstack/system parsers/ip",
+	"engine/internal/tlsterm":    "engine/internal/probe internal/store/siteidentity engine/config engine/status engine/credentials netstack parsers/ip",
 	"engine/internal/tlskeys":    "engine/config engine/status engine/aggregate/seal engine/keylog parsers",
-	"engine/internal/peerdir":    "engine/config internal/configedit netstack/system",
-	"internal/configedit":        "engine/config engine/status netstack/system tunnel",
-	"engine/config":              "internal/binding internal/split/hold internal/split/keepalive engine/internal/limit engine/internal/prefixmap engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
-	"engine/internal/lane":       "internal/estimate internal/lanecore internal/recordtype engine/internal/lanestatus engine/internal/settings engine/internal/advice engine/internal/topics engine/aggregate/codec engine/internal/split engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
-	"engine/internal/lanestatus": "internal/lanecore engine/internal/topics engine/aggregate engine/aggregate/seal engine/status engine/thin parsers tunnel",
-	"engine/internal/advice":     "internal/estimate engine/thin engine/status internal/split/ parsers parsers/ip tunnel",
+	"engine/internal/peerdir":    "engine/config internal/store/configedit",
+	"internal/store/configedit":  "engine/config engine/status tunnel",
+	"engine/config":              "internal/core/binding internal/core/split/hold internal/core/split/keepalive engine/internal/limit engine/internal/prefixmap engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/vsock parsers parsers/builtin tunnel",
+	"engine/internal/lane":       "internal/core/estimate internal/core/lanecore engine/internal/lanestatus engine/internal/settings engine/internal/advice engine/internal/topics engine/aggregate/codec engine/internal/split engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack parsers parsers/ip tunnel",
+	"engine/internal/lanestatus": "internal/core/lanecore engine/internal/topics engine/aggregate engine/aggregate/seal engine/status engine/thin parsers tunnel",
+	"engine/internal/advice":     "internal/core/estimate engine/thin engine/status internal/core/split/ parsers parsers/ip tunnel",
 	"engine/internal/topics":     "engine/internal/monitor engine/aggregate engine/aggregate/codec engine/aggregate/seal parsers parsers/ip",
 	"engine/internal/conntrack":  "engine/internal/probe parsers parsers/ip",
-	"internal/setkeys":           "internal/binding internal/configedit engine/aggregate engine/bill engine/config engine/status tunnel parsers",
+	"internal/store/setkeys":     "internal/core/binding internal/store/configedit engine/aggregate engine/bill engine/config engine/status tunnel parsers",
 	"engine/internal/limit":      "engine/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":    "engine/internal/layer4 engine/internal/probe engine/status parsers/ip tunnel",
 	"engine/internal/verdict":    "engine/internal/probe engine/internal/conntrack engine/internal/monitor engine/internal/split engine/status tunnel",
 	"engine/internal/sitecert":   "",
-	"engine/internal/enrol":      "engine/internal/sitecert internal/siteidentity internal/statedir internal/binding internal/setkeys engine/config internal/configedit engine/internal/settings netstack netstack/system tunnel",
+	"engine/internal/enrol":      "engine/internal/sitecert internal/store/siteidentity internal/core/binding internal/store/setkeys engine/config internal/store/configedit engine/internal/settings netstack tunnel",
 	"engine/internal/billing":    "engine/status engine/bill engine/internal/calendar engine/internal/monthfile",
 	"engine/internal/calendar":   "std",
 	"engine/internal/monthfile":  "std engine/internal/calendar",
 	"engine/status":              "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
 	"engine/control":             "engine/config engine/internal/sockowner engine/status",
-	"engine/internal/sockowner":  "netstack/system",
+	"engine/internal/sockowner":  "",
 	"engine/internal/fairshare":  "std",
 	"engine/internal/fairqueue":  "parsers/ip",
 	"engine/internal/prefixmap":  "parsers/ip",
@@ -124,9 +117,9 @@ var layers = map[string]string{
 	"engine/logs/logtest":  "std",
 	"engine/page":          "std engine/page/uplot",
 	"engine/page/uplot":    "std",
-	"engine/thin":          "engine/wire internal/recordtype",
+	"engine/thin":          "engine/wire",
 	"engine/version":       "std",
-	"engine/wire":          "std internal/recordtype",
+	"engine/wire":          "std",
 	"engine/wire/wiretest": "std",
 
 	"engine/aggregate":                   "engine/aggregate/ engine/wire parsers parsers/ip parsers/tls",
@@ -140,7 +133,7 @@ var layers = map[string]string{
 	"engine/aggregate/seal":              "parsers parsers/ip parsers/tls",
 	"engine/aggregate/seal/sealtest":     "engine/aggregate/seal netstack/certtest parsers parsers/ip",
 
-	"tunnel":                     "tunnel/internal/ tunnel/registry netstack/system",
+	"tunnel":                     "tunnel/internal/ tunnel/registry",
 	"tunnel/registry":            "",
 	"tunnel/internal/addrbook":   "",
 	"tunnel/internal/admission":  "tunnel/internal/identity",
@@ -150,47 +143,42 @@ var layers = map[string]string{
 	"tunnel/internal/liveness":   "tunnel/internal/congestion",
 	"tunnel/internal/quicmon":    "tunnel/internal/congestion tunnel/internal/socket",
 	"tunnel/internal/transfer":   "tunnel/internal/datagram tunnel/internal/congestion tunnel/internal/socket",
-	"tunnel/internal/socket":     "netstack/system",
+	"tunnel/internal/socket":     "",
 	"tunnel/wire":                "engine/wire engine/aggregate/model", // It has only deprecated aliases.
 
-	"netstack":                     "netstack/internal/ netstack/system parsers/ip",
+	"netstack":                     "netstack/internal/ parsers/ip",
 	"netstack/internal/budget":     "std",
 	"netstack/internal/relay":      "netstack/internal/budget",
-	"netstack/internal/stack":      "netstack/internal/budget netstack/internal/packet netstack/internal/relay netstack/system parsers/ip",
-	"netstack/internal/tlsproxy":   "netstack/internal/budget netstack/internal/relay netstack/system",
+	"netstack/internal/stack":      "netstack/internal/budget netstack/internal/packet netstack/internal/relay parsers/ip",
+	"netstack/internal/tlsproxy":   "netstack/internal/budget netstack/internal/relay",
 	"netstack/internal/nettest":    "parsers/ip",
 	"netstack/internal/packet":     "parsers/ip",
 	"netstack/internal/tun":        "netstack/internal/packet parsers/ip",
 	"netstack/boundedfile":         "std",
+	"netstack/system":              "std",
 	"netstack/certtest":            "std",
-	"netstack/firsthop":            "netstack netstack/internal/packet netstack/link netstack/system parsers/ip",
+	"netstack/firsthop":            "netstack netstack/internal/packet netstack/link parsers/ip",
 	"netstack/governor":            "",
-	"netstack/link":                "netstack/system",
+	"netstack/link":                "",
 	"netstack/link/linktest":       "netstack/link",
 	"netstack/porttest":            "std",
-	"netstack/system":              "",
 	"netstack/vhostuser":           "netstack/link netstack/virtio",
 	"netstack/vhostuser/vhosttest": "netstack/link netstack/virtio netstack/virtio/virtiotest",
 	"netstack/virtio":              "",
 	"netstack/virtio/virtiotest":   "netstack/virtio",
 	"netstack/vsock":               "netstack/link netstack/vhostuser netstack/virtio",
 
-	"engine/internal/split":    "engine/internal/monitor internal/estimate engine/internal/layer4 engine/internal/prefixmap engine/status engine/wire internal/split/ netstack parsers/ip tunnel engine/internal/probe netstack/system",
-	"internal/split/hold":      "internal/split/keepalive internal/split/stream parsers parsers/ip",
-	"internal/split/keepalive": "parsers/mqtt",
-	"internal/split/conncore":  "internal/estimate internal/split/ tunnel",
-	"internal/split/connorder": "internal/split/keepalive internal/split/stream",
-	"internal/split/servers":   "internal/split/stream",
-	"internal/split/stream":    "",
+	"engine/internal/split":         "engine/internal/monitor internal/core/estimate engine/internal/layer4 engine/internal/prefixmap engine/status engine/wire internal/core/split/ netstack parsers/ip tunnel engine/internal/probe",
+	"internal/core/split/hold":      "internal/core/split/keepalive internal/core/split/stream parsers parsers/ip",
+	"internal/core/split/keepalive": "parsers/mqtt",
+	"internal/core/split/conncore":  "internal/core/estimate internal/core/split/ tunnel",
+	"internal/core/split/connorder": "internal/core/split/keepalive internal/core/split/stream",
+	"internal/core/split/servers":   "internal/core/split/stream",
+	"internal/core/split/stream":    "",
 
-	"internal/siteidentity/identitytest": "internal/siteidentity netstack/certtest",
+	"internal/store/siteidentity/identitytest": "internal/store/siteidentity netstack/certtest",
 
-	"internal/secretfile":          "std netstack/system",
-	"internal/durable/durabletest": "std",
-	"internal/statedir":            "std netstack/system",
-	"internal/siteidentity":        "std internal/statedir engine/config engine/status tunnel",
-	"internal/dial":                "std",
-	"internal/natsinfo":            "std",
+	"internal/store/siteidentity": "std engine/config engine/status tunnel",
 
 	"parsers":            "parsers/ip",
 	"parsers/":           "parsers parsers/ip",
@@ -203,10 +191,10 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "engine/internal/flash engine/internal/tabledir internal/connmem internal/dial internal/prefixtable internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/timerwheel internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "internal/base/ engine/internal/flash engine/internal/tabledir"
 	// core lists the deterministic packages, and impure what they must not import.
-	core   = "internal/estimate internal/lanecore internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/congestion tunnel/internal/liveness"
-	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"
+	core   = "internal/core/estimate internal/core/lanecore internal/core/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/congestion tunnel/internal/liveness"
+	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/internal/base/boundedfile"
 )
 
 // isTestHelper reports whether a package of this module exists only for tests.
@@ -275,6 +263,45 @@ func TestImportsPointDown(t *testing.T) {
 	}
 }
 
+// levels lists the folders from the bottom up, as docs/architecture.md does. A package belongs to the
+// longest pattern that matches it. tunnel/wire has only deprecated aliases of the codec's names.
+var levels = []string{
+	"internal/base/",
+	"parsers parsers/ pcap",
+	"tunnel tunnel/",
+	"netstack netstack/",
+	"engine/aggregate engine/aggregate/ engine/thin engine/wire tunnel/wire",
+	"internal/core/",
+	"engine/bill engine/config engine/status",
+	"internal/store/",
+	"engine engine/",
+}
+
+// levelOf returns a package's index in levels. The tools and the test bed lie above all levels.
+func levelOf(pkg string) int {
+	level, longest := len(levels), 0
+	for i, patterns := range levels {
+		for pattern := range strings.FieldsSeq(patterns) {
+			if matches(pkg, pattern) && len(pattern) > longest {
+				level, longest = i, len(pattern)
+			}
+		}
+	}
+	return level
+}
+
+func TestNoFolderImportsAHigherOne(t *testing.T) {
+	for pkg, imports := range importGraph(t) {
+		for _, path := range imports {
+			dep, own := strings.CutPrefix(path, "sheaf/")
+			withinEngine := matches(pkg, "engine/bill engine/config engine/status") && matches(dep, "engine/")
+			if own && !isTestHelper(pkg) && !withinEngine && levelOf(dep) > levelOf(pkg) {
+				t.Errorf("%s imports %s, which is on a higher level", pkg, dep)
+			}
+		}
+	}
+}
+
 func TestNothingImportsTestHelpers(t *testing.T) {
 	for pkg, imports := range importGraph(t) {
 		if isTestHelper(pkg) || pkg == "tools/bench" { // The benchmarks use the tests' simulated guest.
@@ -323,8 +350,8 @@ func TestGatewayHasNoBroker(t *testing.T) {
 // The compiler would instantiate bart again in every package above one that imports it.
 func TestOnlyOnePackageImportsBart(t *testing.T) {
 	for pkg, imports := range importGraph(t) {
-		if pkg != "internal/prefixtable" && slices.Contains(imports, "github.com/gaissmai/bart") {
-			t.Errorf("%s imports bart instead of internal/prefixtable", pkg)
+		if pkg != "internal/base/prefixtable" && slices.Contains(imports, "github.com/gaissmai/bart") {
+			t.Errorf("%s imports bart instead of internal/base/prefixtable", pkg)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/internal/vm"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
-	"sheaf/internal/configedit"
+	"sheaf/internal/store/configedit"
 	"sheaf/tunnel"
 )
 

@@ -15,8 +15,8 @@ import (
 	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
+	"sheaf/internal/base/system"
 	"sheaf/netstack"
-	"sheaf/netstack/system"
 	"sheaf/tunnel"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/netstack/certtest"
 )
 

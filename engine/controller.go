@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/status"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 )
 
 // controller adds the methods that [admin.Controller] needs beyond the public API.

@@ -30,7 +30,7 @@ import (
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/trial"
 	"sheaf/engine/logs"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )

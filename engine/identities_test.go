@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/siteidentity"
-	"sheaf/internal/siteidentity/identitytest"
+	"sheaf/internal/store/siteidentity"
+	"sheaf/internal/store/siteidentity/identitytest"
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/porttest"
 )

@@ -16,7 +16,7 @@ import (
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/routes"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"

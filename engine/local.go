@@ -14,7 +14,7 @@ import (
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

@@ -13,7 +13,7 @@ import (
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/wire"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

@@ -12,8 +12,8 @@ import (
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/tabledir"
-	"sheaf/internal/configedit"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/configedit"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"
 )
 

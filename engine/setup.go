@@ -26,7 +26,7 @@ import (
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/underlay"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"
 )
 

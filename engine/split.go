@@ -10,8 +10,8 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/split"
-	"sheaf/internal/binding"
-	"sheaf/internal/split/hold"
+	"sheaf/internal/core/binding"
+	"sheaf/internal/core/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers"
 )

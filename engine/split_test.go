@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/porttest"
-	"sheaf/netstack/system"
 )
 
 // startSplitPair is like startPair, with more configuration for each gateway.

@@ -12,11 +12,11 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/internal/stack"
 	"sheaf/netstack/internal/tlsproxy"
-	"sheaf/netstack/system"
 )
 
 const (

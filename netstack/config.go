@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 )
 
 // This file holds the settings and counters of a Stack. The slim build has them too.

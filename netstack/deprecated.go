@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
-	hostdial "sheaf/internal/dial"
-	"sheaf/internal/natsinfo"
+	hostdial "sheaf/internal/base/dial"
+	"sheaf/internal/base/natsinfo"
 )
 
 // A Port is a source and sink of IP packets, such as a [TUN] or a [Stack].

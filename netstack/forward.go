@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
-	"sheaf/netstack/system"
 )
 
 const (

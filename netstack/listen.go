@@ -11,8 +11,8 @@ import (
 	"os"
 	"strings"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/relay"
-	"sheaf/netstack/system"
 )
 
 // listener returns the paused listener of a Forwarder. It listens once to find errors early.

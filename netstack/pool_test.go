@@ -9,7 +9,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 	"sheaf/netstack/internal/nettest"
 )
 

@@ -3,7 +3,7 @@ package netstack
 import (
 	"net"
 
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )

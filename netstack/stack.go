@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/packet"
 	"sheaf/netstack/internal/relay"

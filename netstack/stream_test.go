@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/nettest"
-	"sheaf/netstack/system"
 )
 
 // A stack accepts connections to an address that it does not own, from an address that the other

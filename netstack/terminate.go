@@ -13,11 +13,11 @@ import (
 	"slices"
 	"sync"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/internal/stack"
 	"sheaf/netstack/internal/tlsproxy"
-	"sheaf/netstack/system"
 )
 
 // A Terminator relays the connections that come out of the tunnel for its prefixes to their servers.

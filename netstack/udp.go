@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
-	"sheaf/netstack/system"
 )
 
 const idleSession = 60 * time.Second

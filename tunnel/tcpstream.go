@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 	"sheaf/tunnel/internal/socket"
 )
 

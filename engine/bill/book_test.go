@@ -11,7 +11,7 @@ import (
 
 	"sheaf/engine/internal/calendar"
 	"sheaf/engine/internal/monthfile"
-	"sheaf/internal/durable"
+	"sheaf/internal/base/durable"
 )
 
 var may = time.Date(2030, 5, 1, 0, 0, 0, 0, time.UTC)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
 )
 
 func TestMonthFileSurvivesAPowerFailure(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"sheaf/internal/quantity"
+	"sheaf/internal/base/quantity"
 )
 
 // maxBytes is the largest volume in a price or a budget. A float64 represents it exactly.

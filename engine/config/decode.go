@@ -13,8 +13,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"sheaf/internal/quantity"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/quantity"
+	"sheaf/internal/base/usertext"
 )
 
 // maxTables limits an array of tables, because an empty table takes far more memory than text.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"sheaf/engine/page"
-	"sheaf/internal/usertext"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/usertext"
 )
 
 const minTokenLength = 16

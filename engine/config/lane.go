@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
-	"sheaf/internal/binding"
+	"sheaf/internal/core/binding"
 	"sheaf/parsers"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"sheaf/internal/usertext"
-	"sheaf/netstack/boundedfile"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/system"
+	"sheaf/internal/base/usertext"
 )
 
 // These are the size limits of the files that are read whole, in bytes.

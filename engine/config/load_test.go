@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
 	"sheaf/tunnel"
 )
 

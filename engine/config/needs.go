@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 // Need is a file or directory that the gateway opens after it has dropped root's privileges.

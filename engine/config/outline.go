@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/internal/usertext"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/usertext"
 )
 
 // An outline records where a table or key appears in a file, and what it contains.

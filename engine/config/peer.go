@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"sheaf/engine/bill"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tunnel"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"sheaf/engine/internal/tabledir"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 )
 
 const (

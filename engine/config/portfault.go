@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"sheaf/engine/internal/tabledir"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 // PortFault is a problem with a port or the port directory that is found before the gateway

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/internal/binding"
+	"sheaf/internal/core/binding"
 	"sheaf/tunnel"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/internal/quantity"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/quantity"
+	"sheaf/internal/base/usertext"
 )
 
 // A form is the value of a field's "input" tag. It says which other spellings the key accepts. The

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/internal/split/hold"
-	"sheaf/internal/split/keepalive"
+	"sheaf/internal/core/split/hold"
+	"sheaf/internal/core/split/keepalive"
 )
 
 // Split is the [split] table. If both gateways have it, they end the hosts' TCP connections, and only

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"sheaf/internal/quantity"
+	"sheaf/internal/base/quantity"
 )
 
 // Duration is written like "5ms". Set distinguishes an explicit zero from an absent key. A struct literal

@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"sheaf/internal/secretfile"
-	"sheaf/internal/usertext"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/secretfile"
+	"sheaf/internal/base/usertext"
 )
 
 // These constants index the files of a Config.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
 	"sheaf/netstack/certtest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 )
 
 // The report has the file, the line number and the cause, and none of the line's text.

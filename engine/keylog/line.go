@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"sheaf/engine/aggregate/seal"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 )
 
 // A label says what a secret is for.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tunnel"
 )
 

@@ -3,7 +3,7 @@ package thin
 import (
 	"time"
 
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 )
 
 const (

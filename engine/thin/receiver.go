@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 )
 
 // minReorder is the reordering allowance on top of an eighth of the round trip (RFC 9002

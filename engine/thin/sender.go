@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 )
 
 // An Echo is a request or a reply between the frames of a stream (SPEC.md section 13). A reply describes

@@ -3,7 +3,7 @@ package wire
 import (
 	"encoding/binary"
 
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 )
 
 // A Note is a record between the frames of the messages lane. It concerns the settings that a hub sends to

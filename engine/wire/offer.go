@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 )
 
 // An Offer says that a gateway is willing to carry connections in split mode. It directly follows the

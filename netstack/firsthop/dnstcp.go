@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"sync"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack"
-	"sheaf/netstack/system"
 	"sheaf/parsers/ip"
 )
 

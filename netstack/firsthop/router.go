@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 	"sheaf/netstack"
 	"sheaf/netstack/link"
 )

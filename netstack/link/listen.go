@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 // These errors describe problems with a socket path. Listen and the Open functions wrap them.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 const (

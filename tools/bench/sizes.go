@@ -12,7 +12,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/keylog"
-	"sheaf/internal/linksize"
+	"sheaf/internal/base/linksize"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"

@@ -11,7 +11,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
-	"sheaf/internal/estimate"
+	"sheaf/internal/core/estimate"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )

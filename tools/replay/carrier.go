@@ -6,8 +6,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/thin"
-	"sheaf/internal/estimate"
-	"sheaf/internal/linksize"
+	"sheaf/internal/base/linksize"
+	"sheaf/internal/core/estimate"
 	"sheaf/tunnel"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )

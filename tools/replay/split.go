@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
-	"sheaf/internal/split/hold"
+	"sheaf/internal/core/split/hold"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 	"sheaf/tools/replay/internal/splitmodel"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/internal/estimate"
+	"sheaf/internal/core/estimate"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 	"sheaf/tunnel"

@@ -21,7 +21,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/version"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"

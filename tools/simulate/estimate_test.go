@@ -11,7 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/estimate"
+	"sheaf/internal/core/estimate"
 	"sheaf/tunnel"
 )
 

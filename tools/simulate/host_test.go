@@ -27,7 +27,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
-	"sheaf/internal/linksize"
+	"sheaf/internal/base/linksize"
 	"sheaf/tunnel"
 )
 

@@ -18,7 +18,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 )
 
 var (

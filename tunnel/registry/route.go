@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 )
 
 // Route says where packets for a prefix are sent, and which peers may send packets from it. The two

@@ -22,9 +22,9 @@ import (
 	"time"
 
 	"sheaf/engine/status"
-	"sheaf/internal/estimate"
-	"sheaf/internal/linksize"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/base/linksize"
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/stream"
 	"sheaf/tunnel"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine/aggregate/codec/codectest"
 	"sheaf/engine/thin"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"

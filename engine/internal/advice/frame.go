@@ -1,8 +1,8 @@
 package advice
 
 import (
-	"sheaf/internal/split/hold"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/hold"
+	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )

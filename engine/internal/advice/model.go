@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
-	"sheaf/internal/estimate"
-	"sheaf/internal/linksize"
-	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/base/linksize"
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
 	"sheaf/tunnel"
 )
 

@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"sheaf/internal/durable"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
 )
 
 // A ledgerFile is the state of a ledger's file. The file is replaced as a whole, so a crash or a

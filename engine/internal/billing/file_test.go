@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
-	"sheaf/internal/durable"
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/durable/durabletest"
 )
 
 // storedHub returns a stopped hub whose file has 100 bytes for peer a.

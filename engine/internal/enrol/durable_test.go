@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
 	"sheaf/tunnel"
 )
 

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"sheaf/internal/durable"
-	"sheaf/internal/statedir"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/statedir"
+	"sheaf/internal/base/system"
 	"sheaf/tunnel"
 )
 

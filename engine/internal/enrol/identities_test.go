@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/internal/siteidentity"
-	"sheaf/internal/siteidentity/identitytest"
+	"sheaf/internal/store/siteidentity"
+	"sheaf/internal/store/siteidentity/identitytest"
 	"sheaf/tunnel"
 )
 

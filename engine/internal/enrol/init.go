@@ -15,10 +15,10 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
-	"sheaf/internal/binding"
-	"sheaf/internal/durable"
-	"sheaf/internal/statedir"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/statedir"
+	"sheaf/internal/core/binding"
 )
 
 // InitOptions describes a new hub.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 	"sheaf/tunnel"
 )
 

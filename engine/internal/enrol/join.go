@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/internal/binding"
-	"sheaf/internal/configedit"
+	"sheaf/internal/core/binding"
+	"sheaf/internal/store/configedit"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

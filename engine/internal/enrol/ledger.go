@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/internal/durable"
-	"sheaf/internal/statedir"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/statedir"
 	"sheaf/tunnel"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/settings"
-	"sheaf/internal/configedit"
-	"sheaf/internal/durable"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/usertext"
+	"sheaf/internal/store/configedit"
 	"sheaf/tunnel"
 )
 

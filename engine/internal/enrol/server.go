@@ -16,9 +16,9 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
-	"sheaf/internal/binding"
-	"sheaf/internal/setkeys"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/core/binding"
+	"sheaf/internal/store/setkeys"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"
 )
 

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/internal/durable"
-	"sheaf/internal/statedir"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/statedir"
 	"sheaf/tunnel"
 )
 

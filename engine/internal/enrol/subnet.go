@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
 

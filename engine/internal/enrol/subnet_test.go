@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/internal/configedit"
+	"sheaf/internal/store/configedit"
 )
 
 func TestJoinWithoutATokenRecordsANewLAN(t *testing.T) {

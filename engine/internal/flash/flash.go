@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sheaf/internal/durable"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
 )
 
 // persistentDir is writable even where the root file system is not, and a firmware upgrade keeps it.

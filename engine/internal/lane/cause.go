@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 	"sheaf/tunnel"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
 )

@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/lanestatus"
-	"sheaf/internal/estimate"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/lanecore"
 	"sheaf/tunnel"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/tunnel"
 )
 

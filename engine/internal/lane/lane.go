@@ -14,7 +14,7 @@ import (
 	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/wire"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )

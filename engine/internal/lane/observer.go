@@ -7,7 +7,7 @@ import (
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/topics"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )

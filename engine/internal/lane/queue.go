@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/fairqueue"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 )
 
 // A coreQueue is a lane's fair queue as a [lanecore.Queue].

@@ -8,8 +8,8 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
-	"sheaf/internal/lanecore"
-	"sheaf/internal/rawcall"
+	"sheaf/internal/base/rawcall"
+	"sheaf/internal/core/lanecore"
 	"sheaf/tunnel"
 )
 

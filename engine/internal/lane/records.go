@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
-	"sheaf/internal/recordtype"
+	"sheaf/internal/base/recordtype"
 )
 
 // Between its frames, a stream carries the records that package record lists. A new kind of record needs

@@ -3,7 +3,7 @@ package lane
 import (
 	"time"
 
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/tunnel"
 )
 

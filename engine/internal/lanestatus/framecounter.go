@@ -8,7 +8,7 @@ import (
 	"sheaf/engine/internal/topics"
 	"sheaf/engine/status"
 	"sheaf/engine/thin"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/tunnel"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/thin"
-	"sheaf/internal/lanecore"
+	"sheaf/internal/core/lanecore"
 	"sheaf/tunnel"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/status"
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 )
 
 // A ProcessBudget adds up the memory of all peers and connections. The zero value has no limit.

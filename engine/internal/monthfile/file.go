@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"sheaf/internal/durable"
+	"sheaf/internal/base/durable"
 )
 
 // A file is written when the month has grown by one part in saveShare, or after saveEvery if it has

@@ -9,7 +9,7 @@ import (
 	"io"
 	"os"
 
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
 )
 
 // A month file is two lines of slotSize bytes, which are overwritten in turn:

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"sheaf/engine/config"
-	"sheaf/internal/configedit"
-	"sheaf/internal/durable"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/store/configedit"
 )
 
 // ErrNone reports that a configuration has no peer directory.

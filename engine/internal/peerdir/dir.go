@@ -18,7 +18,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/tabledir"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 const (

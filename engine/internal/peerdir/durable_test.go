@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/internal/configedit"
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
+	"sheaf/internal/store/configedit"
 )
 
 func TestPeerFileAndRecordSurviveAPowerFailure(t *testing.T) {

@@ -3,8 +3,8 @@ package peerdir
 import (
 	"encoding/json"
 
-	"sheaf/internal/configedit"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/store/configedit"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 )
 
 // adviceCommands returns the commands that follow a piece of advice about the named peer.

@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 )
 
 func TestAdviceCommands(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/monitor"
-	"sheaf/internal/estimate"
+	"sheaf/internal/core/estimate"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )

@@ -19,7 +19,7 @@ import (
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 	"sheaf/tunnel/registry"
 )

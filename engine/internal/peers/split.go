@@ -8,7 +8,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"

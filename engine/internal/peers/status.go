@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/status"
-	"sheaf/internal/estimate"
+	"sheaf/internal/core/estimate"
 	"sheaf/tunnel"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/status"
-	"sheaf/internal/estimate"
+	"sheaf/internal/core/estimate"
 	"sheaf/tunnel"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"sheaf/engine/config"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 const (

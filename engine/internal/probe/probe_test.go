@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 func TestProbeTriesAnotherPort(t *testing.T) {

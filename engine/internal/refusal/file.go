@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"sheaf/internal/durable"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
 )
 
 const (

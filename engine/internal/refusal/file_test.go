@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
 )
 
 // version1 must open whole in every later release. A synctest bubble starts on 1 January 2000.

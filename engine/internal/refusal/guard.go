@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"sheaf/engine/status"
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 )
 
 const (

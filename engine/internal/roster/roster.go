@@ -20,7 +20,7 @@ import (
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/tabledir"
-	"sheaf/internal/configedit"
+	"sheaf/internal/store/configedit"
 	"sheaf/tunnel"
 )
 

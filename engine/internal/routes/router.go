@@ -10,7 +10,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/refusal"
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 	"sheaf/netstack"
 )
 

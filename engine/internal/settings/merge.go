@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
-	"sheaf/internal/binding"
+	"sheaf/internal/core/binding"
 	"sheaf/tunnel"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/flash"
-	"sheaf/internal/durable"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
 	"sheaf/tunnel"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
 	"sheaf/tunnel"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"sheaf/internal/durable"
+	"sheaf/internal/base/durable"
 )
 
 // These are the names of the files, which lie beside the site's configuration.

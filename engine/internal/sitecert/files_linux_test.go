@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sheaf/internal/durable"
-	"sheaf/internal/secretfile"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/secretfile"
 )
 
 func TestServiceCanReadTheKey(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 // userAt returns the user at the other end of a unix socket.

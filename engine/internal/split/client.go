@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"sheaf/engine/internal/monitor"
-	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/base/system"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
-	"sheaf/netstack/system"
 )
 
 // This file has the opening of a connection at the client's end.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
-	"sheaf/internal/split/servers"
+	"sheaf/internal/base/system"
+	"sheaf/internal/core/split/servers"
 	"sheaf/netstack"
-	"sheaf/netstack/system"
 )
 
 // An answer is what a client's SYN gets.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 )
 

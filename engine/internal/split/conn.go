@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"sheaf/engine/internal/monitor"
-	"sheaf/internal/split/conncore"
-	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/stream"
-	"sheaf/internal/timerwheel"
+	"sheaf/internal/base/timerwheel"
+	"sheaf/internal/core/split/conncore"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 )
 

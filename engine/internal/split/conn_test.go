@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/internal/split/conncore"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/conncore"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 )
 

@@ -13,5 +13,5 @@
 // The slim build has no stack, and uses the host's sockets instead (sockets.go).
 //
 // This package has the locks, goroutines and timers. The decisions are made without them, in
-// sheaf/internal/split/conncore and the packages beside it.
+// sheaf/internal/core/split/conncore and the packages beside it.
 package split

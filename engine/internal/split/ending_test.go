@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/internal/split/conncore"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/conncore"
+	"sheaf/internal/core/split/stream"
 )
 
 // acknowledgeSlowly lets a host acknowledge one byte of its backlog after each pause.

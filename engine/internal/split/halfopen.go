@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"sheaf/internal/split/servers"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/servers"
+	"sheaf/internal/core/split/stream"
 )
 
 // A halfOpenTable holds the lost connections whose hosts have not answered a probe. Its addresses are

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"sheaf/engine/internal/monitor"
-	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
 	"sheaf/tunnel"
 )
 

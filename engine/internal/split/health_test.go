@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sheaf/engine/internal/monitor"
-	"sheaf/internal/split/hold"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
+	"sheaf/internal/core/split/hold"
 	"sheaf/parsers/builtin"
 )
 

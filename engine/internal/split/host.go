@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/internal/split/conncore"
+	"sheaf/internal/core/split/conncore"
 	"sheaf/netstack"
 )
 

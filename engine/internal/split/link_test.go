@@ -17,7 +17,7 @@ import (
 
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/wire"
-	"sheaf/internal/split/hold"
+	"sheaf/internal/core/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers/builtin"
 )

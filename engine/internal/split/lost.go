@@ -3,8 +3,8 @@ package split
 import (
 	"net/netip"
 
-	"sheaf/internal/split/servers"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/servers"
+	"sheaf/internal/core/split/stream"
 )
 
 // A gateway that crashes cannot reset its hosts' connections, and a host that only listens would wait

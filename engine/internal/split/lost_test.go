@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/prefixmap"
-	"sheaf/internal/split/hold"
+	"sheaf/internal/core/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers/builtin"
 )

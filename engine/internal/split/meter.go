@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"sheaf/engine/status"
-	"sheaf/internal/estimate"
-	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
 	"sheaf/tunnel"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"time"
 
-	"sheaf/internal/split/conncore"
-	"sheaf/internal/split/hold"
+	"sheaf/internal/core/split/conncore"
+	"sheaf/internal/core/split/hold"
 )
 
 // Options are the settings of split mode that can change while the gateway runs.

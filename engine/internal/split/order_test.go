@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/internal/split/conncore"
-	"sheaf/internal/split/connorder"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/conncore"
+	"sheaf/internal/core/split/connorder"
+	"sheaf/internal/core/split/stream"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
-	"sheaf/internal/estimate"
-	"sheaf/internal/split/conncore"
-	"sheaf/internal/split/servers"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/conncore"
+	"sheaf/internal/core/split/servers"
+	"sheaf/internal/core/split/stream"
 	"sheaf/tunnel"
 )
 

@@ -13,9 +13,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/layer4"
-	"sheaf/internal/connmem"
-	"sheaf/internal/split/stream"
-	"sheaf/internal/timerwheel"
+	"sheaf/internal/base/connmem"
+	"sheaf/internal/base/timerwheel"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )

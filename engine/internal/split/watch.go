@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"time"
 
-	"sheaf/internal/split/servers"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/servers"
+	"sheaf/internal/core/split/stream"
 )
 
 // Clients keep retrying while their server is down, and each attempt would cost two datagrams. The client's

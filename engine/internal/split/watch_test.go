@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/internal/split/servers"
-	"sheaf/internal/split/stream"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
+	"sheaf/internal/core/split/servers"
+	"sheaf/internal/core/split/stream"
 )
 
 // A failedServer counts the connections that it fails.

@@ -18,8 +18,8 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/credentials"
 	"sheaf/engine/status"
+	"sheaf/internal/base/system"
 	"sheaf/netstack"
-	"sheaf/netstack/system"
 )
 
 // warnInterval limits the warnings about failed handshakes, because a misconfigured client retries forever.

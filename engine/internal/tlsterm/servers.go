@@ -13,7 +13,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/netstack"
 )
 

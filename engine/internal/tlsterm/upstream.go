@@ -18,9 +18,9 @@ import (
 	"sheaf/engine/credentials"
 	"sheaf/engine/internal/probe"
 	"sheaf/engine/status"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/base/system"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/netstack"
-	"sheaf/netstack/system"
 )
 
 // upstream is the server of an [[upstream]] table, or the unencrypted backend of a [[tls]] table.

@@ -17,8 +17,8 @@ import (
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/status"
-	"sheaf/internal/dial"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/dial"
+	"sheaf/internal/base/system"
 )
 
 const (

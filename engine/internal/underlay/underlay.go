@@ -12,8 +12,8 @@ import (
 	"strings"
 	"sync"
 
+	"sheaf/internal/base/boundedfile"
 	"sheaf/netstack"
-	"sheaf/netstack/boundedfile"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )

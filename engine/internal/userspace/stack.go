@@ -14,7 +14,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/probe"
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 	"sheaf/netstack"
 	"sheaf/netstack/vsock"
 )

@@ -12,7 +12,7 @@ import (
 	"math/bits"
 	"sync/atomic"
 
-	"sheaf/internal/connmem"
+	"sheaf/internal/base/connmem"
 )
 
 // These costs are in bytes. TestMemoryOfStalledConnections compares them with Go's heap statistics.

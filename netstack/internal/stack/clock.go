@@ -5,7 +5,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip"
 
-	"sheaf/internal/timerwheel"
+	"sheaf/internal/base/timerwheel"
 )
 
 // timerPrecision gives the shortest retransmission timeout, 200 ms, a granularity of 64 ms. That is within

@@ -17,9 +17,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
-	"sheaf/netstack/system"
 )
 
 // keepalive is the idle time before a TCP keepalive probe. It is long because every probe crosses the link, and

@@ -8,10 +8,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/packet"
 	"sheaf/netstack/internal/relay"
-	"sheaf/netstack/system"
 )
 
 // A Request is a SYN that has not been answered yet. It implements relay.Request.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/internal/dial"
-	"sheaf/internal/natsinfo"
+	"sheaf/internal/base/dial"
+	"sheaf/internal/base/natsinfo"
 	"sheaf/netstack/internal/relay"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/internal/natsinfo"
+	"sheaf/internal/base/natsinfo"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )

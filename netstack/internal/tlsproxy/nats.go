@@ -1,7 +1,7 @@
 package tlsproxy
 
 import (
-	"sheaf/internal/natsinfo"
+	"sheaf/internal/base/natsinfo"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/natsinfo"
+	"sheaf/internal/base/natsinfo"
 	"sheaf/netstack/internal/relay"
 )
 

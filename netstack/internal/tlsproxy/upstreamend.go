@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/internal/natsinfo"
+	"sheaf/internal/base/natsinfo"
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
-	"sheaf/netstack/system"
 )
 
 func isHangUp(err error) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
 )
 
 // checkAddresses fails if another interface uses one of the addresses or a part of its subnet.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 	"sheaf/parsers/ip"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 	"sheaf/netstack/internal/nettest"
 	"sheaf/netstack/internal/packet"
 	"sheaf/parsers/ip"

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 )
 
 // hostRoutes indexes the routes that other programs have put into the main table, so that adding

@@ -14,7 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 )
 
 // FindDetours asks the kernel how it would route clients' packets to the prefixes, and returns one

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 	wgtun "golang.zx2c4.com/wireguard/tun"
 
-	"sheaf/internal/prefixtable"
+	"sheaf/internal/base/prefixtable"
 	"sheaf/netstack/internal/packet"
 )
 

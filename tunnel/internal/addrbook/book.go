@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"sheaf/internal/durable"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
 )
 
 const (

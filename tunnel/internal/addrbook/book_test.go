@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/logs/logtest"
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
 )
 
 const version1 = `{"version":1,"peers":{"hub":{"remote":"[2001:db8::1]:4747","endpoint":"hub.example:4747"},"site":{"remote":"192.0.2.1:9","local":"192.0.2.2"}}}` + "\n"

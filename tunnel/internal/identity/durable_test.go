@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
 )
 
 func TestKeySurvivesAPowerFailure(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"io/fs"
 	"os"
 
-	"sheaf/internal/durable"
-	"sheaf/internal/secretfile"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/secretfile"
+	"sheaf/internal/base/usertext"
 )
 
 // Key is a gateway's Ed25519 private key. The zero Key is not usable. Printing

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"net"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 )
 
 // limitUnsent does nothing: the kernel's send buffer is what bounds unsent bytes.

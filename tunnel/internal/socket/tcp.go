@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"sheaf/internal/linksize"
+	"sheaf/internal/base/linksize"
 )
 
 // These header sizes, in bytes, are not in the kernel's counters.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/ipv4"
 
-	"sheaf/internal/linksize"
+	"sheaf/internal/base/linksize"
 )
 
 const (

@@ -3,7 +3,7 @@ package schedule
 import (
 	"time"
 
-	"sheaf/internal/linksize"
+	"sheaf/internal/base/linksize"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
 )

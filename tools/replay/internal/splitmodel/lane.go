@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"sheaf/engine/thin"
-	"sheaf/internal/lanecore"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/lanecore"
+	"sheaf/internal/core/split/stream"
 )
 
 // maxInFlight bounds the transmissions on their way to the hub. Beyond it, the oldest arrives early.

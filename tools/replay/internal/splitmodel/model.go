@@ -18,10 +18,10 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/thin"
-	"sheaf/internal/lanecore"
-	"sheaf/internal/split/hold"
-	"sheaf/internal/split/keepalive"
-	"sheaf/internal/split/stream"
+	"sheaf/internal/core/lanecore"
+	"sheaf/internal/core/split/hold"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
 )
 
 // An End is one of the two gateways.

@@ -14,8 +14,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/credentials"
-	"sheaf/internal/dial"
-	"sheaf/internal/natsinfo"
+	"sheaf/internal/base/dial"
+	"sheaf/internal/base/natsinfo"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/display"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine"
-	"sheaf/internal/quantity"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/quantity"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/display"
 )
 

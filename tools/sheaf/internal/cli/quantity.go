@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"sheaf/internal/quantity"
+	"sheaf/internal/base/quantity"
 )
 
 // A quantityValue is the value of a flag that takes a size, a duration or a price.

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/privilege"
 )

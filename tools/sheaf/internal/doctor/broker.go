@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )

@@ -7,7 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 )
 
 // A transit describes the traffic that this host must forward between the tunnel and other hosts.

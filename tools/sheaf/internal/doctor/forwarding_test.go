@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/configedit"
+	"sheaf/internal/store/configedit"
 )
 
 // reaching gives the only peer these prefixes and keys.

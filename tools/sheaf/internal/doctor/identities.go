@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/identitycmd"
 )

@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/siteidentity"
-	"sheaf/internal/siteidentity/identitytest"
+	"sheaf/internal/store/siteidentity"
+	"sheaf/internal/store/siteidentity/identitytest"
 	"sheaf/netstack/certtest"
 	"sheaf/tunnel"
 )

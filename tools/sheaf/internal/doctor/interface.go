@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack"
-	"sheaf/netstack/system"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/privilege"
 )

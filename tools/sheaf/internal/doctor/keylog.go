@@ -10,7 +10,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/keylog"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/display"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
 )
 
 const (

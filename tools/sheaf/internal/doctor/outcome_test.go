@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"sheaf/engine/status"
-	"sheaf/internal/configedit"
+	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/internal/binding"
+	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/display"
 )
 

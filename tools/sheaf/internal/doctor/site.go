@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/configedit"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
+	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/privilege"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/brokercheck"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/setkeys"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/setkeys"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"

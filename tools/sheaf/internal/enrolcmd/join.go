@@ -15,8 +15,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/binding"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
+	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/cli"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/internal/quantity"
+	"sheaf/internal/base/quantity"
 )
 
 // parseLifetime parses the lifetime of a token.

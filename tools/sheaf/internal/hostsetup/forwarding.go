@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/internal/durable"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
 	"sheaf/tools/sheaf/internal/display"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/internal/durable/durabletest"
+	"sheaf/internal/base/durable/durabletest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
 	"sheaf/tools/sheaf/internal/display"
 )
 

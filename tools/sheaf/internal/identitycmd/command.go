@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 )
 

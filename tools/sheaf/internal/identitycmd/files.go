@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine"
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/internal/siteidentity"
+	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"sheaf/engine"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )

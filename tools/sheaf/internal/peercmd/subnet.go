@@ -12,8 +12,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/internal/durable"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"

@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"sheaf/engine"
-	"sheaf/netstack/system"
+	"sheaf/internal/base/system"
 	"sheaf/netstack/vsock"
 )
 

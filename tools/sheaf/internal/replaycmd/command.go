@@ -14,7 +14,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tools/replay"

@@ -8,7 +8,7 @@ import (
 	"regexp"
 
 	"sheaf/engine"
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 )

@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"sheaf/engine/keylog"
-	"sheaf/internal/usertext"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/usertext"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 )

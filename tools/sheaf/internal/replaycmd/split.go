@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/internal/split/hold"
+	"sheaf/internal/core/split/hold"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 )

@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
 

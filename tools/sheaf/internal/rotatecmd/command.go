@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sheaf/internal/durable"
+	"sheaf/internal/base/durable"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )

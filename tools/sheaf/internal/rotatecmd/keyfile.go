@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"slices"
 
-	"sheaf/internal/configedit"
-	"sheaf/internal/durable"
-	"sheaf/internal/usertext"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/usertext"
+	"sheaf/internal/store/configedit"
 	"sheaf/tunnel"
 )
 

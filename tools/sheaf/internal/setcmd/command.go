@@ -16,8 +16,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/durable"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sheaf/engine/status"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 )
 

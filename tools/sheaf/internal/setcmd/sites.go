@@ -11,7 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/setkeys"
+	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 )
 

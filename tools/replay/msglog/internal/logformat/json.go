@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 )
 
 // jsonSpace matches white space and comments. A Markdown fence counts as a comment.

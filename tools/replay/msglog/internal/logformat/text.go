@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"sheaf/internal/usertext"
+	"sheaf/internal/base/usertext"
 )
 
 var errTooLong = fmt.Errorf("longer than %d MiB", MaxRecord>>20)

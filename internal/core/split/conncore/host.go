@@ -1,0 +1,88 @@
+package conncore
+
+import (
+	"time"
+
+	"sheaf/internal/core/split/stream"
+)
+
+const (
+	// TCP keepalives pause while bytes are unacknowledged, and nothing reads from a host after its end of
+	// file. In both states the host is checked at CheckInterval instead. It counts as dead after
+	// DeadHostTime of retransmissions.
+	CheckInterval, DeadHostTime = 15 * time.Second, 45 * time.Second
+	// UnheardTime is longer than the first retransmissions on a local network take. It replaces
+	// CheckInterval while a reset or another connection waits for the host.
+	UnheardTime = time.Second
+)
+
+// A HostState is a reading of the TCP connection to the host.
+type HostState struct {
+	Unacknowledged int // Unacknowledged counts the bytes that were written and that the host has not acknowledged.
+	// Retransmits is set while bytes are sent again after a timeout. A closed receive window does not set it.
+	Retransmits bool
+	Ended       bool
+}
+
+// A delivery is the state of the bytes that the host has last been given.
+type delivery uint8
+
+const (
+	acknowledged delivery = iota
+	writing               // The driver is writing them to the host's connection.
+	written               // The host is not known to have acknowledged them.
+)
+
+// A host is what a connection knows about its local host as a receiver.
+type host struct {
+	HostState               // HostState is the last reading.
+	checkAt   time.Duration // checkAt is when the next reading is due, or Never.
+	silence   stall         // silence runs while the host is sent retransmissions.
+	sentReset bool          // sentReset is set once a reset has been seen, which the TCP stack may find invalid.
+
+	delivery delivery
+	given    int64         // given counts the stream's bytes that Read has returned.
+	givenAt  time.Duration // givenAt is when it last did, or 0.
+}
+
+func (h *host) give(now time.Duration, bytes int) {
+	h.delivery, h.givenAt = writing, now
+	h.given += int64(bytes)
+	h.checkBy(now + CheckInterval)
+}
+
+func (h *host) checkBy(at time.Duration) { h.checkAt = min(h.checkAt, at) }
+
+func (h *host) record(now time.Duration, s HostState) {
+	h.HostState, h.checkAt = s, stream.Never
+	if s.Unacknowledged > 0 || h.delivery == writing {
+		h.checkBy(now + CheckInterval)
+	}
+	switch {
+	case h.delivery == writing:
+	case s.Unacknowledged > 0:
+		h.delivery = written
+	default:
+		h.delivery = acknowledged
+	}
+}
+
+// isUnheard reports whether the host has not acknowledged bytes for so long that it has probably
+// lost the connection. A host that is merely slow closes its window instead.
+func (h *host) isUnheard(now time.Duration) bool {
+	return h.Retransmits && now-h.givenAt >= UnheardTime
+}
+
+// A stall measures how long a counter has not changed. Its zero value starts with the first reading.
+type stall struct {
+	count int64
+	since time.Duration
+}
+
+// lasted takes a reading, and returns how long the counter has had that value.
+func (s *stall) lasted(now time.Duration, count int64) time.Duration {
+	if s.since == 0 || count != s.count {
+		s.count, s.since = count, now
+	}
+	return now - s.since
+}

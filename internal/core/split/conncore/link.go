@@ -1,0 +1,80 @@
+package conncore
+
+import (
+	"time"
+
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/connorder"
+	"sheaf/internal/core/split/hold"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/servers"
+	"sheaf/internal/core/split/stream"
+)
+
+// answerTime is how long a host may take for a prompt reply.
+const answerTime = 500 * time.Millisecond
+
+// Settings are the choices that can change while connections are open.
+type Settings struct {
+	Policy *hold.Policy
+	// FollowClients replaces the heartbeats by a probe at each ping while all clients ping rarely.
+	FollowClients bool
+}
+
+// A Link is what the connections to one peer share.
+type Link struct {
+	// The driver sets these fields.
+	Session   *stream.Session
+	Settings  func() Settings // Settings returns the current ones.
+	Agreed    bool            // Agreed is set while both gateways use split mode.
+	Heartbeat time.Duration
+	RTT       time.Duration
+	Drains    int // Drains counts the drains in progress, during which nothing waits for a window.
+
+	// The connections keep these fields up to date.
+	Clients         connorder.Table
+	Servers         servers.Table
+	HeartbeatDemand keepalive.HeartbeatDemand
+	Tally           estimate.Tally
+	Counts          Counts
+	repeats         hold.Repeats
+	isProbed        bool // isProbed is set while the ping of some connection waits for the peer to be heard.
+}
+
+// Counts are the totals of a link's connections.
+type Counts struct {
+	PingsAnswered, PingsSent uint64
+	Expired                  uint64 // Expired counts the hosts that were silent for longer than their keepalive allows.
+	Delivered                uint64 // Delivered counts the peer's bytes that hosts have been given.
+}
+
+// Heard is [stream.Session.Heard]. If it reports true, the driver must call [Conn.Revive] on all connections.
+func (l *Link) Heard(now time.Duration, frames uint64, rtt time.Duration) (revives bool) {
+	revives = l.isProbed || !l.isAlive(now)
+	l.RTT, l.isProbed = rtt, false
+	l.Session.Heard(now, frames, rtt)
+	return revives
+}
+
+// probe asks the peer for an immediate answer, unless one is outstanding.
+func (l *Link) probe(now time.Duration) {
+	l.isProbed = true
+	if !l.Session.Flushing() {
+		l.Session.Flush(now)
+	}
+}
+
+// isAlive reports whether the heartbeat shows that the peer is alive.
+func (l *Link) isAlive(now time.Duration) bool {
+	return l.Agreed && now < l.Session.LastHeard()+l.Heartbeat*3/2
+}
+
+// HeartbeatInterval returns how long the peer may be silent before it is asked, or 0 for no limit.
+func (l *Link) HeartbeatInterval() time.Duration {
+	return l.HeartbeatDemand.Interval(l.Heartbeat, l.Session.Extended() && l.Settings().FollowClients)
+}
+
+// ReplyTime returns how long a prompt reply of a host behind the peer may take.
+func (l *Link) ReplyTime() time.Duration { return answerTime + 2*l.RTT }
+
+func (l *Link) policy() *hold.Policy { return l.Settings().Policy }

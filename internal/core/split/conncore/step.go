@@ -1,0 +1,290 @@
+package conncore
+
+import (
+	"time"
+
+	"sheaf/internal/core/split/connorder"
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
+)
+
+const (
+	// ResetLinger is the least time between a host's last bytes and its reset. Some TCP stacks discard
+	// unread bytes on a reset, and a window can bring the two closer together than they were sent.
+	ResetLinger = 250 * time.Millisecond
+	// ResetPatience is how long the bytes before a reset may fail to move. A slow reader opens its
+	// receive window in large steps.
+	ResetPatience = 2 * time.Minute
+	// MaxDiscarded bounds the bytes that are dropped for a host whose connection has broken. It covers what the
+	// peer's stack can have acknowledged. Beyond it, the other host is still sending, and gets no more credit.
+	MaxDiscarded = connorder.MaxLeadOfClient
+	// quietTime is how long Write must not have been blocked before the host counts as having no backlog.
+	quietTime = 50 * time.Millisecond
+)
+
+// Actions are what the driver must do or know after a step.
+type Actions struct {
+	// WakeReader and WakeWriter are set if a Read or Write that would have blocked is worth repeating.
+	WakeReader, WakeWriter bool
+	// ResetHost is set if the host's connection must be reset.
+	ResetHost bool
+	// Each of these is set once: when the first bytes have shown who the client is, when the client's end has
+	// learnt the stream's outcome, and when Read and Write begin to fail.
+	Identified, Answered, Aborted bool
+	// HungUp is set once at the client's end, if the server accepts and then closes without answering the login.
+	HungUp bool
+	// Resent and Abandoned count the signs that the host has lost patience with a window.
+	Resent, Abandoned uint64
+	// Deadline is when the next step is due without an event, or [stream.Never].
+	Deadline time.Duration
+}
+
+// Step draws the conclusions from the events since the last step, and from the time. If [Conn.NeedsHostState]
+// holds, the driver calls [Conn.HostReported] first.
+func (c *Conn) Step(now time.Duration) Actions {
+	c.actions.Deadline = stream.Never
+	if c.woken && c.phase != aborted {
+		c.woken = false
+		c.stepStream(now)
+	}
+	if c.phase == relaying {
+		c.stepKeepalive(now)
+	}
+	if c.isEnding() {
+		c.stepEnding(now)
+	}
+	if c.hasClientClosed() {
+		c.place.ClientClosed()
+	}
+	if c.phase != aborted {
+		c.stepOrder(now)
+		c.stepHost(now)
+	}
+	c.mqtt.recount(c.phase != aborted)
+	c.isTimerLate = false
+	actions := c.actions
+	c.actions = Actions{}
+	return actions
+}
+
+// TimerIsLate records that the last deadline has passed, and that the driver's timer has yet to fire. The next
+// step then leaves the keepalive to that timer, because the traffic that causes the step may make a ping needless.
+func (c *Conn) TimerIsLate() { c.isTimerLate = true }
+
+func (c *Conn) stepBy(at time.Duration) { c.actions.Deadline = min(c.actions.Deadline, at) }
+
+// stepStream follows what has arrived from the peer.
+func (c *Conn) stepStream(now time.Duration) {
+	hintChanged := c.mqtt.takeHint()
+	if hintChanged || c.hasUndelivered() || c.isAtEOF() {
+		c.actions.WakeReader = true
+	}
+	if c.in.isBlocked() {
+		c.actions.WakeWriter = true
+	}
+	if c.side == keepalive.Client {
+		c.followServer(now)
+	} else {
+		c.followClient(now)
+	}
+	if c.stream.Err() != nil {
+		c.enter(now, resetting)
+	}
+}
+
+// A server is what the client's end has noted about the other host.
+type server uint8
+
+const (
+	serverUnknown server = iota
+	serverAnswered
+	serverClosed
+)
+
+// followServer decides at the client's end whether the server is to be trusted.
+func (c *Conn) followServer(now time.Duration) {
+	address, outcome := c.stream.Key().Remote, c.stream.Outcome()
+	if c.server == serverUnknown && outcome != stream.Pending {
+		c.server = serverAnswered
+		c.actions.Answered, c.actions.WakeReader = true, true
+		if outcome == stream.Connected {
+			c.link.Servers.Trust(address)
+		} else {
+			c.link.Servers.Distrust(address)
+		}
+	}
+	if c.server != serverClosed && c.stream.PeerClosed() {
+		c.server = serverClosed
+		if c.isCloseUnprompted(now) {
+			c.link.Servers.Distrust(address)
+			c.actions.HungUp = outcome == stream.Connected && c.isLoginUnanswered()
+		}
+	}
+}
+
+// isLoginUnanswered reports whether a server that has closed sent nothing in reply to a CONNECT, or reset the
+// connection before the client could send one. In other protocols, a server may never need to reply.
+func (c *Conn) isLoginUnanswered() bool {
+	if c.host.given > 0 || c.hasUndelivered() {
+		return false
+	}
+	return c.mqtt.IsMQTT() || !c.mqtt.Identified() && c.stream.Err() != nil
+}
+
+// isCloseUnprompted reports whether the server's close suggests that it has stopped. It does not if
+// the client has left first, or has been replaced by its own next connection.
+func (c *Conn) isCloseUnprompted(now time.Duration) bool {
+	switch {
+	case c.phase >= stopping, c.in.state != inputOpen, c.mqtt.Left(), c.place.IsSuperseded():
+		return false
+	case c.mqtt.IsMQTT(), c.stream.Err() != nil:
+		return true
+	}
+	return now-c.in.sentAt > c.link.ReplyTime() // Other protocols may have said goodbye in their last bytes.
+}
+
+// followClient identifies the client at the server's end. It drops an attempt that the client has reset or
+// repeated, if that is only a CONNECT which the broker has not seen. The broker would publish its will for nothing.
+func (c *Conn) followClient(now time.Duration) {
+	data, _ := c.stream.Peek()
+	if !c.mqtt.Identified() && len(data) > c.out.followed {
+		c.out.followed += c.mqtt.ToHost(now, data[c.out.followed:])
+	}
+	c.identify(now)
+	onlyConnect := c.mqtt.OnlyConnect() && len(data) > 0 && len(data) == c.out.followed
+	isAbandoned := c.stream.PeerClosed() && (c.place.IsSuperseded() || c.stream.Err() != nil)
+	if c.host.given == 0 && onlyConnect && isAbandoned {
+		c.stream.Reset(now, c.link.policy().Prompt())
+		c.out.followed = 0
+	}
+}
+
+// identify gives the connection its place, as soon as its first bytes show who the client is.
+func (c *Conn) identify(now time.Duration) {
+	if c.mqtt.Identified() && !c.place.IsIdentified() {
+		c.place.Identify(now, c.mqtt.ClientID(), c.mqtt.IsMQTT())
+		c.place.Advance(now, c.link.RTT)
+		c.actions.Identified = true
+	}
+}
+
+func (c *Conn) stepKeepalive(now time.Duration) {
+	if !c.isTimerLate && now >= c.mqtt.deadline(now) {
+		if c.in.isBlocked() {
+			c.mqtt.Excuse(now)
+		}
+		c.actions.WakeReader = true
+		hasExpired := c.mqtt.tick(now)
+		if hasExpired {
+			c.link.Counts.Expired++
+			c.ShutDown(now)
+			c.enter(now, expired)
+			return
+		}
+	}
+	c.stepBy(c.mqtt.deadline(now))
+}
+
+// stepEnding resets the host once the bytes before the reset have arrived, or have stopped moving.
+func (c *Conn) stepEnding(now time.Duration) {
+	if c.out.state == outputBroken {
+		c.discard(now)
+	}
+	if c.phase == relaying && c.stream.Unacknowledged() > 0 {
+		c.stall = stall{} // The link is slow or down, which is not the fault of the other host.
+		return
+	}
+	at := now + ResetPatience - c.stall.lasted(now, c.Progress())
+	// A host that has closed soon forgets the connection, and resets the gateway's TCP keepalive. Without the
+	// gateways, the other host would not notice that until it sent something.
+	isUnnoticed := c.phase == resetting && c.stream.Complete() && !c.in.isCutOff
+	if isUnnoticed && !c.host.Ended {
+		at = stream.Never
+	}
+	isHopeless := c.out.state == outputBroken || c.phase == expired
+	if c.phase != relaying && (isHopeless || c.HostHasAll()) {
+		at = min(at, c.lingerEnd())
+	}
+	if now < at {
+		c.stepBy(at)
+		return
+	}
+	c.enter(now, aborted)
+	c.actions.ResetHost = true
+}
+
+// discard drops the bytes that the host can no longer get, and returns their credit. If the other host is gone
+// too, each gateway's reset would otherwise wait behind bytes that the other never takes.
+func (c *Conn) discard(now time.Duration) {
+	data, _ := c.stream.Peek()
+	if n := min(len(data), MaxDiscarded-c.out.discarded); n > 0 {
+		c.stream.Consume(now, n)
+		c.out.discarded += n
+		c.out.followed = 0
+	}
+}
+
+// lingerEnd returns the earliest time for the host's reset. After a shutdown, the host gets a moment
+// to close its side instead.
+func (c *Conn) lingerEnd() time.Duration {
+	switch {
+	case c.phase >= stopping:
+		return max(c.endedAt, c.host.givenAt) + ResetLinger
+	case c.host.given == 0:
+		return c.endedAt
+	}
+	return c.host.givenAt + ResetLinger
+}
+
+// stepOrder follows the predecessor, and reports to the successors.
+func (c *Conn) stepOrder(now time.Duration) {
+	if now >= c.place.Deadline(c.link.RTT) {
+		c.place.Advance(now, c.link.RTT)
+		c.actions.WakeReader, c.actions.WakeWriter = true, true
+	}
+	c.stepBy(c.place.Deadline(c.link.RTT))
+	status := connorder.Status{Progress: c.Progress()}
+	if c.side == keepalive.Client {
+		status.State = c.orderAtClient(now)
+	} else {
+		status.State = c.orderAtServer(now)
+	}
+	c.place.Report(now, status)
+	if quietAt := c.in.unblockedAt + quietTime; c.place.IsAwaited() && now < quietAt {
+		c.stepBy(quietAt)
+	}
+}
+
+// orderAtClient is Clear once the stream has everything that the client has sent.
+func (c *Conn) orderAtClient(now time.Duration) connorder.State {
+	isQuiet := !c.in.isBlocked() && (c.in.unblockedAt == 0 || now >= c.in.unblockedAt+quietTime)
+	switch {
+	case c.in.state == inputEnded, c.in.state == inputOpen && isQuiet:
+		return connorder.Clear
+	case c.stream.Unacknowledged() > 0:
+		return connorder.AwaitsNetwork
+	}
+	return connorder.AwaitsHost
+}
+
+// orderAtServer is Clear once a successor can no longer overtake anything at the server. A broker shows by its
+// own close that it has read a closed connection. Other servers need not close.
+func (c *Conn) orderAtServer(now time.Duration) connorder.State {
+	owesReaction := c.place.HasID() && (!c.mqtt.Local() || c.stream.PeerClosed())
+	isLost := c.place.IsAwaited() && c.host.isUnheard(now) // Otherwise the reading may be old.
+	switch {
+	case c.in.state == inputEnded, c.phase == expired, isLost, c.HostHasAll() && !owesReaction:
+		return connorder.Clear
+	case c.stream.Outcome() == stream.Pending:
+		return connorder.AwaitsNetwork
+	}
+	return connorder.AwaitsHost
+}
+
+// stepHost plans the next reading of the host's connection.
+func (c *Conn) stepHost(now time.Duration) {
+	if c.AwaitsHost() && c.host.delivery != acknowledged {
+		c.host.checkBy(now + UnheardTime)
+	}
+	c.stepBy(c.host.checkAt)
+}

@@ -1,0 +1,187 @@
+package hold
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
+	"sheaf/parsers"
+	"sheaf/parsers/ip"
+)
+
+// blockedGap is how soon after receiving bytes a host must send its next confirmed message to count
+// as having waited for them. It covers a LAN's round trip and a small device's processing.
+const blockedGap = 50 * time.Millisecond
+
+// A Flow applies a Policy to what one host sends on one connection. It must not be copied once in use.
+type Flow struct {
+	policy  *Policy
+	key     parsers.FlowKey
+	scanner parsers.Stream
+	spans   []parsers.Span
+	current stream.Delivery // current is the delivery of the newest message.
+
+	// requests is nil unless the host speaks NATS.
+	requests *natsRequests
+
+	hasRequested bool          // hasRequested is set by the host's first confirmed message.
+	answered     time.Duration // answered is when the host has last received something since then, or 0.
+
+	qos       uint8 // qos is that of the newest message, if it is an MQTT PUBLISH.
+	slots     slots
+	roundTrip time.Duration
+
+	host       netip.Addr
+	repeats    *Repeats  // repeats is nil unless Watch was called.
+	source     *source   // source is that of the newest message, until its payload begins.
+	unanswered []*source // unanswered are those that have sent since the host last received something.
+	repeated   int
+}
+
+// maxUnanswered bounds Flow.unanswered. Further sources count as getting no reply.
+const maxUnanswered = 32
+
+// NewFlow returns the flow that the local host of a stream sends.
+func (p *Policy) NewFlow(key stream.Key) Flow {
+	return Flow{
+		policy: p, host: key.Local.Addr(), current: p.Prompt(),
+		key: parsers.FlowKey{Proto: ip.TCP, SrcPort: key.Local.Port(), DstPort: key.Remote.Port()},
+	}
+}
+
+// SetPolicy applies another policy for the same registry to the host's next bytes.
+func (f *Flow) SetPolicy(p *Policy) { f.policy = p }
+
+// SetRoundTrip gives the flow the link's current round-trip time.
+func (f *Flow) SetRoundTrip(rtt time.Duration) { f.roundTrip = rtt }
+
+// Watch makes the flow look for repeated messages, together with the other flows that use r.
+func (f *Flow) Watch(r *Repeats) { f.repeats = r }
+
+// TakeRepeated returns how many repeats the flow has proven since the last call. It leaves out those
+// that [keepalive.Conn.Resent] counts.
+func (f *Flow) TakeRepeated() int {
+	n := f.repeated
+	f.repeated = 0
+	return n
+}
+
+// Received records that the host has been given b from the link. The bytes are borrowed for the call.
+func (f *Flow) Received(now time.Duration, b []byte) {
+	if f.requests != nil {
+		f.requests.scan(now, f.policy, b)
+	}
+	// Any bytes may be the ones that the host waits for. A reply can follow other messages, or have
+	// several steps, as at QoS 2.
+	if f.hasRequested {
+		f.answered = now
+	}
+	for _, s := range f.unanswered {
+		if s.last.answeredAt == 0 {
+			s.last.answeredAt = now
+		}
+	}
+	f.unanswered = f.unanswered[:0]
+}
+
+// Delivery scans the host's next bytes, which mqtt has already seen, and returns how they must be
+// delivered. Of several messages, the most pressing one decides. The last unsent of the host's earlier
+// bytes are still waiting for a frame.
+func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive.Conn) stream.Delivery {
+	p, all := f.policy, stream.Delivery{Wait: stream.Never}
+	f.spans = f.scanner.ScanInner(p.registry, &f.key, b, f.spans[:0])
+	for i := range f.spans {
+		span := &f.spans[i]
+		isNATS := span.Protocol == p.nats && span.Protocol != parsers.Opaque
+		if isNATS && f.requests == nil {
+			f.requests = newNATSRequests(f.key)
+		}
+		if span.At == 0 {
+			f.qos = p.qos(span, b[0])
+		}
+		switch {
+		case span.Protocol == parsers.Opaque:
+			f.current = p.Prompt()
+		case span.Front == parsers.FrontCut: // The topic is not known yet. The rest will decide.
+			f.current = stream.Delivery{Wait: max(p.settings.ConfirmWindow, p.settings.Burst), Kind: stream.OneWay}
+		case span.Front.Identifies(span.At):
+			f.current = f.pace(now, p.message(span, b[:span.Len], f.current), mqtt.Limit())
+			if isNATS && f.requests.isReply(now, span, b[:span.Len]) {
+				f.current = stream.Delivery{Wait: min(f.current.Wait, p.settings.Burst), Kind: stream.Reply}
+			}
+		}
+		if f.repeats != nil && p.settings.ConfirmWindow >= keepalive.MinRetry && mqtt.Resent() == 0 {
+			f.watch(now, span, b[:span.Len])
+		}
+		// The other host waits for the rest of a message that has begun to cross, and no ping fits in.
+		if i == 0 && span.At > unsent {
+			all.Wait = p.settings.Burst
+		}
+		all.Wait, all.Kind = min(all.Wait, f.current.Wait), max(all.Kind, f.current.Kind)
+		b = b[span.Len:]
+	}
+	if all.Kind == stream.Request && mqtt.AtLimit() {
+		all.Wait = min(all.Wait, p.settings.Burst)
+	}
+	clear(f.spans)
+	if cap(f.spans) > maxIdleSpans {
+		f.spans = nil
+	}
+	return all
+}
+
+// maxIdleSpans is the longest list of spans that a flow keeps between calls.
+const maxIdleSpans = 4
+
+// pace shortens the wait of a confirmed message whose sender seems to have waited for the reply to
+// the previous one, or will soon have limit messages in flight. A window may delay such a sender, but
+// must not limit its rate.
+func (f *Flow) pace(now time.Duration, d stream.Delivery, limit int) stream.Delivery {
+	if d.Kind != stream.Request {
+		return d
+	}
+	f.hasRequested = true
+	burst := f.policy.settings.Burst
+	if f.qos > 0 {
+		replyTime := time.Duration(f.qos) * f.roundTrip // QoS 2 takes two round trips.
+		wait := f.slots.take(now, limit, replyTime)
+		d.Wait = min(d.Wait, max(wait, burst))
+	}
+	if f.wasBlocked(now) {
+		d.Wait = min(d.Wait, burst)
+	}
+	return d
+}
+
+// wasBlocked reports whether a host that sends now seems to have waited for a reply.
+func (f *Flow) wasBlocked(now time.Duration) bool {
+	return f.answered > 0 && now-f.answered < blockedGap
+}
+
+// watch shows the first payload bytes of each confirmed message to its source, and shortens the
+// message's wait if that source is on trial. The span's bytes are b.
+func (f *Flow) watch(now time.Duration, span *parsers.Span, b []byte) {
+	p := f.policy
+	if f.current.Kind != stream.Request {
+		return
+	}
+	if span.Front.Identifies(span.At) && p.role(span) != continued {
+		f.source = f.repeats.find(now, sourceKey{f.host, span.Key}, p.settings.ConfirmWindow)
+	}
+	s := f.source
+	if s == nil || span.Body == span.Len {
+		return
+	}
+	f.source = nil
+	f.repeated += s.observe(sample{
+		at: now, payload: hashPayload(span, b), held: f.current.Wait >= keepalive.MinRetry, blocked: f.wasBlocked(now),
+	})
+	if s.onTrial() {
+		f.current.Wait = min(f.current.Wait, p.settings.Burst)
+	}
+	if len(f.unanswered) < maxUnanswered && !slices.Contains(f.unanswered, s) {
+		f.unanswered = append(f.unanswered, s)
+	}
+}

@@ -1,0 +1,171 @@
+// Package hold decides how long the bytes of a split connection may wait for a frame.
+//
+//	what the host sends                               how long it waits
+//	a message on an urgent topic, or on an unknown    not at all
+//	  one if there are urgent topics
+//	a message that its sender does not wait for       Window
+//	a message that awaits a reply, or may do so       ConfirmWindow
+//	  if its sender cannot send another meanwhile     a burst
+//	  if that will soon be so (slots.go)              until its reply is just in time
+//	  if its sender may have timed out (repeats.go)   a burst
+//	anything else: connects, subscriptions, replies,  a burst
+//	  other protocols' pings, unrecognised bytes
+//	the rest of a message that has begun to cross     a burst
+//	a SYN without data                                25 ms
+//
+// All of these are limits, because a frame takes along whatever waits. The package has no goroutine,
+// clock or I/O.
+package hold
+
+import (
+	"slices"
+	"time"
+
+	"sheaf/internal/core/split/stream"
+	"sheaf/parsers"
+)
+
+const (
+	// MaxWindow is the longest Window and ConfirmWindow.
+	MaxWindow = 15 * time.Minute
+	// DefaultConfirmWindow limits ConfirmWindow unless that is configured. Some clients resend or
+	// disconnect if a reply takes a second.
+	DefaultConfirmWindow = 200 * time.Millisecond
+	// maxBurst is the longest that anything waits for which a host is waiting.
+	maxBurst = 25 * time.Millisecond
+)
+
+// Settings are a gateway's choices for what it sends.
+type Settings struct {
+	Window, ConfirmWindow time.Duration
+	// Burst is the gateway's ordinary window, which lets the copies of a fan-out share a frame.
+	Burst  time.Duration
+	Urgent []Filter
+}
+
+// A role says what a kind of message is to its sender.
+type role uint8
+
+const (
+	other     role = iota
+	oneWay         // The sender never waits.
+	confirmed      // The sender may wait, and the message does not show whether it does.
+	byQoS          // The first byte of an MQTT PUBLISH shows it.
+	byReplyTo      // A NATS message with a reply subject is a request.
+	continued      // The message is a part of the one before it.
+)
+
+// roles lists the messages that carry users' data, by protocol and name.
+var roles = map[string]map[string]role{
+	"mqtt":    {"PUBLISH": byQoS},
+	"mqtt-ws": {"PUBLISH": confirmed},
+	"nats":    {"PUB": byReplyTo, "HPUB": byReplyTo, "MSG": byReplyTo, "HMSG": byReplyTo},
+	"amqp":    {"basic.publish": confirmed, "basic.deliver": confirmed, "content-header": continued, "content-body": continued},
+	"amqp10":  {"transfer": confirmed},
+	"stomp":   {"SEND": confirmed, "MESSAGE": confirmed},
+	"redis":   {"PUBLISH": confirmed, "SPUBLISH": confirmed, "XADD": confirmed, "message": oneWay, "pmessage": oneWay, "smessage": oneWay},
+	"kafka":   {"Produce": confirmed},
+	"zmtp":    {"MESSAGE": confirmed},
+}
+
+// A Policy applies Settings to the protocols of a registry. It is immutable.
+type Policy struct {
+	settings  Settings
+	registry  *parsers.Registry
+	roles     [][]role // roles is indexed by protocol and name.
+	nats      parsers.ProtocolID
+	mqttPorts []uint16
+}
+
+// NewPolicy returns the policy for the given settings.
+func NewPolicy(s Settings, registry *parsers.Registry) *Policy {
+	s.Burst = min(s.Burst, maxBurst)
+	p := &Policy{settings: s, registry: registry}
+	p.nats, _ = registry.Lookup("nats")
+	for id, protocol := range registry.Names() {
+		description := registry.Protocol(parsers.ProtocolID(id))
+		if protocol == "mqtt" || protocol == "mqtt-ws" {
+			p.mqttPorts = slices.Concat(p.mqttPorts, description.Ports, description.SecurePorts)
+		}
+		var list []role
+		for _, name := range description.MessageNames {
+			list = append(list, roles[protocol][name])
+		}
+		p.roles = append(p.roles, list)
+	}
+	return p
+}
+
+// Settings returns the settings in effect.
+func (p *Policy) Settings() Settings { return p.settings }
+
+// Prompt returns the delivery of anything for which a host may be waiting.
+func (p *Policy) Prompt() stream.Delivery {
+	return stream.Delivery{Wait: p.settings.Burst, Kind: stream.Reply}
+}
+
+// Open returns the delivery of a SYN. It waits for the client's first bytes, which then share its
+// frame. Only protocols in which the server speaks first pay the whole wait.
+func (p *Policy) Open() stream.Delivery { return stream.Delivery{Wait: maxBurst, Kind: stream.Reply} }
+
+// Kind returns the kind of a span whose bytes are b, without regard to the rest of its flow.
+func (p *Policy) Kind(span *parsers.Span, b []byte) stream.Kind {
+	return p.message(span, b, stream.Delivery{Kind: stream.Request}).Kind
+}
+
+// message returns the delivery of the message that span identifies. Its bytes are b.
+func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery) stream.Delivery {
+	switch r := p.role(span); {
+	case r == continued:
+		return previous
+	case r == other, span.Class != parsers.ClassData:
+		return p.Prompt()
+	case p.mayBeUrgent(span.Event):
+		return stream.Delivery{Kind: stream.Request}
+	case r == byReplyTo && isSystemSubject(span.Event):
+		return p.Prompt()
+	case r == oneWay, span.At == 0 && (r == byQoS && b[0]&maskQoS == 0 || r == byReplyTo && replySubject(b) == nil):
+		return stream.Delivery{Wait: p.settings.Window, Kind: stream.OneWay}
+	}
+	return stream.Delivery{Wait: p.settings.ConfirmWindow, Kind: stream.Request}
+}
+
+func (p *Policy) role(span *parsers.Span) role {
+	if list := p.roles[span.Protocol]; int(span.Name) < len(list) {
+		return list[span.Name]
+	}
+	return other
+}
+
+// qos returns the QoS of a message with the given first byte, or 0 if it is no MQTT PUBLISH.
+func (p *Policy) qos(span *parsers.Span, first byte) uint8 {
+	if p.role(span) != byQoS {
+		return 0
+	}
+	return first & maskQoS >> 1
+}
+
+// maskQoS selects the QoS in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1.2).
+const maskQoS = 0x06
+
+// mayBeUrgent reports whether a topic is urgent. A scanner gives no topic for an alias that it does
+// not remember, and may cut off a long one. Such a message may be an alarm too.
+func (p *Policy) mayBeUrgent(topic []byte) bool {
+	if len(topic) == 0 || len(topic) >= parsers.MaxKeyEvent {
+		return len(p.settings.Urgent) > 0
+	}
+	return slices.ContainsFunc(p.settings.Urgent, func(f Filter) bool { return f.Match(topic) })
+}
+
+// IsMQTTPort reports whether MQTT brokers usually listen on a port, with or without TLS or WebSocket, or whether its
+// binding allows for one.
+func (p *Policy) IsMQTTPort(port uint16) bool {
+	switch p.registry.Bound(port) {
+	case "mqtt", "mqtt-ws", "tls", parsers.Auto:
+		return true
+	}
+	return slices.Contains(p.mqttPorts, port)
+}
+
+// Holds reports whether a window can delay a message for long enough that the connection looks idle.
+func (p *Policy) Holds() bool { return max(p.settings.Window, p.settings.ConfirmWindow) > time.Second }

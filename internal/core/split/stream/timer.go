@@ -1,0 +1,225 @@
+package stream
+
+import (
+	"math"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/internal/base/linksize"
+)
+
+// Never is later than any reading of the clock.
+const Never time.Duration = math.MaxInt64
+
+// A Delivery says how long bytes may wait for a frame, and how soon their loss must be noticed.
+type Delivery struct {
+	Wait time.Duration
+	Kind Kind
+}
+
+// A Kind decides whether a frame asks for an acknowledgement, which usually costs a datagram.
+type Kind uint8
+
+const (
+	// OneWay bytes are not awaited by anyone. Their frame asks only if no other frame is expected
+	// soon, because the next frame reveals a loss for free.
+	OneWay Kind = iota + 1
+	// Reply bytes are awaited. Their frame asks, unless it answers the peer's request for an
+	// acknowledgement: the peer then notices the loss.
+	Reply
+	// Request bytes are answered by the host at the other end. Their frame always asks, because
+	// that answer carries the acknowledgement.
+	Request
+)
+
+const (
+	// minReveal is how long the loss of one-way bytes may stay unnoticed. For bytes that may wait
+	// more than half of it, the limit is twice their wait.
+	minReveal = 10 * time.Second
+	// gapWeight is the inverse of the weight of a new sample in the mean gap between frames.
+	gapWeight = 4
+)
+
+// Asks reports whether a frame of this kind asks for an acknowledgement. It answers if the peer has
+// asked for one. It is overdue if a loss or the peer's silence would otherwise be noticed too late.
+func (k Kind) Asks(answers, overdue bool) bool {
+	return k == Request || !answers && (k == Reply || overdue)
+}
+
+// revealTime returns how long the loss of one-way bytes with the given wait may stay unnoticed.
+func revealTime(wait time.Duration) time.Duration { return max(minReveal, 2*wait) }
+
+// IsSparse reports whether frames of one-way bytes with the given wait are too far apart for the next
+// one to reveal a loss.
+func IsSparse(gap, wait time.Duration) bool { return gap > revealTime(wait)*3/4 }
+
+// HeartbeatIsNear reports whether a heartbeat would soon be due, so that a frame should stand in for it.
+// The peer has been neither heard nor asked for the time silent. An interval of 0 means no heartbeats.
+func HeartbeatIsNear(silent, interval time.Duration) bool {
+	return interval > 0 && silent >= interval*3/4
+}
+
+// A frameTimer decides when a session's next frame is due, and whether that frame asks for an
+// acknowledgement. A frame takes along everything that waits. It is due at the earliest of:
+//
+//   - the end of any wait;
+//   - a burst after the waiting bytes are expected to fill a datagram;
+//   - the time by which one-way bytes should have been followed by another frame;
+//   - one heartbeat interval after the peer was last heard or asked.
+type frameTimer struct {
+	burst time.Duration
+	// reliable is set if no frame can be lost.
+	reliable bool
+
+	// These fields describe what waits.
+	due     time.Duration
+	kind    Kind          // kind is the highest, or 0.
+	longest time.Duration // longest is the longest wait of one-way bytes.
+	bytes   int
+	flushes bool // flushes is set if a heartbeat must ask the peer to send what it holds.
+	answers bool // answers is set if the peer has asked for that.
+
+	// These fields describe the frame that is being filled.
+	filled  bool
+	payload int
+
+	// content and coded are fading sums of recent frames before and after compression.
+	content, coded int64
+	// meanGap is a moving average of the time between frames with segments, or Never.
+	meanGap, sentAt time.Duration
+
+	// The frame numbered unconfirmed has one-way bytes and did not ask. Unless a frame that asks
+	// follows by revealAt, a heartbeat does.
+	unconfirmed uint64
+	revealAt    time.Duration
+
+	interval         time.Duration
+	heardAt, askedAt time.Duration
+	// flushFrame is the frame with the last request to flush, until it is acknowledged.
+	flushFrame uint64
+}
+
+func newFrameTimer(burst time.Duration) frameTimer {
+	return frameTimer{burst: burst, due: Never, meanGap: Never, revealAt: Never, content: 1, coded: 1}
+}
+
+func (t *frameTimer) reset() {
+	*t = frameTimer{burst: t.burst, reliable: t.reliable, interval: t.interval, due: Never, meanGap: Never, revealAt: Never, content: 1, coded: 1}
+}
+
+// resume begins an epoch, whose frames are numbered from 1 again.
+func (t *frameTimer) resume(now time.Duration, resends bool) {
+	flushes := t.flushes || t.flushFrame != 0
+	t.reset()
+	t.heardAt, t.sentAt = now, now
+	if resends {
+		t.add(now, 0, Delivery{Kind: Reply})
+	}
+	if flushes {
+		t.flush(now)
+	}
+}
+
+func (t *frameTimer) add(now time.Duration, size int, d Delivery) {
+	t.due, t.kind, t.bytes = min(t.due, now+d.Wait), max(t.kind, d.Kind), t.bytes+size
+	if d.Kind == OneWay {
+		t.longest = max(t.longest, d.Wait)
+	}
+	// The overhead of a few small frames does not mean that a batch would grow in the codec.
+	if int64(t.bytes)*min(t.coded, t.content) > linksize.FullBatch*t.content {
+		t.due = min(t.due, now+t.burst)
+	}
+}
+
+// flush makes a frame due that the peer acknowledges at once.
+func (t *frameTimer) flush(now time.Duration) {
+	t.flushes = true
+	t.add(now, 0, Delivery{Kind: Request})
+}
+
+// answer makes a frame due because the peer has flushed.
+func (t *frameTimer) answer(now time.Duration) {
+	t.answers = true
+	t.add(now, 0, Delivery{Kind: Reply})
+}
+
+// answered reports whether no request to flush is waiting or unacknowledged.
+func (t *frameTimer) answered() bool { return !t.flushes && t.flushFrame == 0 }
+
+func (t *frameTimer) deadline() time.Duration { return min(t.due, t.probeAt()) }
+
+// probeAt returns when a frame must ask for an acknowledgement even if nothing waits.
+func (t *frameTimer) probeAt() time.Duration {
+	if t.interval == 0 {
+		return t.revealAt
+	}
+	return min(t.revealAt, max(t.heardAt, t.askedAt)+t.interval)
+}
+
+// took records that a segment with so much payload has entered the frame.
+func (t *frameTimer) took(payload int) {
+	t.filled, t.payload, t.bytes = true, t.payload+payload, max(t.bytes-payload, 0)
+}
+
+// heartbeat is called when no stream has a segment for the frame. It reports whether the frame
+// needs a heartbeat, and returns its flags. A frame without any segment would not be acknowledged.
+func (t *frameTimer) heartbeat(now time.Duration, frame uint64) (flags header.TCPFlags, ok bool) {
+	switch {
+	case t.flushes:
+		t.flushes, t.flushFrame, flags = false, frame, flagPSH
+	case t.filled:
+		return 0, false
+	case !t.answers && now < t.probeAt():
+		t.clear() // What was due has been acknowledged or reset meanwhile.
+		return 0, false
+	}
+	t.filled = true
+	return flags, true
+}
+
+// clear records that nothing waits.
+func (t *frameTimer) clear() { t.due, t.kind, t.longest, t.bytes, t.answers = Never, 0, 0, 0, false }
+
+// flushed ends a frame, and reports whether it asks for an acknowledgement.
+func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers, idle bool) (asks bool) {
+	if !t.filled {
+		return false
+	}
+	if t.payload > 0 {
+		t.content, t.coded = t.content/2+int64(t.payload), t.coded/2+int64(size)
+	}
+	reveal := revealTime(t.longest)
+	if gap := min(now-t.sentAt, 2*reveal); t.meanGap == Never {
+		t.meanGap = 2 * reveal // The first frames ask, until a shorter gap has been seen.
+	} else {
+		t.meanGap += (gap - t.meanGap) / gapWeight
+	}
+	mayBeLost := t.kind == OneWay && !t.reliable
+	lossWouldLinger := mayBeLost && IsSparse(t.meanGap, t.longest)
+	probes := now >= t.probeAt() || HeartbeatIsNear(now-max(t.heardAt, t.askedAt), t.interval)
+	asks = t.kind.Asks(answers, lossWouldLinger || probes)
+	switch {
+	case asks:
+		t.askedAt, t.revealAt = now, Never
+	case answers:
+		t.revealAt = Never
+	case mayBeLost:
+		t.unconfirmed, t.revealAt = frame, now+reveal
+	}
+	t.filled, t.payload, t.sentAt = false, 0, now
+	if idle && !t.flushes {
+		t.clear()
+	}
+	return asks
+}
+
+func (t *frameTimer) heard(now time.Duration, frames uint64) {
+	t.heardAt = now
+	if frames >= t.unconfirmed {
+		t.revealAt = Never
+	}
+	if frames >= t.flushFrame {
+		t.flushFrame = 0
+	}
+}

@@ -1,0 +1,140 @@
+package setkeys
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"sheaf/engine/config"
+	"sheaf/internal/store/configedit"
+)
+
+// An editor applies changes to the text of a File. It keeps the first error, and then does nothing more.
+type editor struct {
+	file *File
+	text string
+	err  error
+	// hubs lists the scope's own hub tables in the order of the text.
+	hubs []config.EnrolHub
+	// lists has the list keys that earlier changes have written. Nil stands for a removed key.
+	lists map[string][]string
+}
+
+func newEditor(f *File) *editor {
+	e := &editor{file: f, text: f.text, lists: map[string][]string{}}
+	e.hubs = append(e.hubs, e.sites().Hubs...)
+	return e
+}
+
+// sites returns the scope's [sites] or site table, as it was before the changes.
+func (e *editor) sites() *config.Sites {
+	if peer := e.file.peer; peer != nil {
+		return cmp.Or(peer.Site, new(config.Sites))
+	}
+	return cmp.Or(e.file.cfg.Sites, new(config.Sites))
+}
+
+// place returns where a key is written. The fleet's and local keys get headers, and a site's are dotted.
+func (e *editor) place(name string) (table, key string) {
+	switch scope := e.file.scope; {
+	case scope.Site != "" && IsSent(name):
+		return e.file.table, "site." + name
+	case scope.Site != "":
+		return e.file.table, name
+	case !scope.Local && IsSent(name):
+		name = "sites." + name
+	case !scope.Local && name == keyBudget:
+		name = "peer_budget"
+	}
+	dot := strings.LastIndexByte(name, '.')
+	return name[:max(dot, 0)], name[dot+1:]
+}
+
+func (e *editor) path(name string) string {
+	table, key := e.place(name)
+	return strings.TrimPrefix(table+"."+key, ".")
+}
+
+func (e *editor) edit(do func(text string) (string, error)) {
+	if e.err == nil {
+		e.text, e.err = do(e.text)
+	}
+}
+
+func (e *editor) fail(err error) { e.err = cmp.Or(e.err, err) }
+
+func (e *editor) setIn(table, key, value string) {
+	e.edit(func(text string) (string, error) { return configedit.Set(text, table, key, value) })
+}
+
+func (e *editor) set(name, value string) {
+	table, key := e.place(name)
+	e.setIn(table, key, value)
+}
+
+func (e *editor) unset(path string) {
+	e.edit(func(text string) (string, error) { return configedit.Unset(text, path) })
+}
+
+func (e *editor) apply(c Change) {
+	scope := e.file.scope
+	switch {
+	case scope.Site != "" && (c.Key == keyDay || c.Key == keyProtocols):
+		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))
+	case scope.Local && (c.Key == tableHub || c.Key == KeyRoutes || c.Key == KeyReach || c.Key == keySerial):
+		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
+	case !scope.Local && c.Key == KeyPage:
+		e.fail(errors.New("http is this gateway's own status page: set it without --site and without the sites' keys"))
+	case c.Key == tableHub:
+		e.applyHub(c)
+	case scope.Local && c.Key == keyEnabled:
+		e.switchLocalSplit(c.value == "true")
+	case slices.Contains(editableLists, c.Key):
+		e.editList(c)
+	case c.Removes():
+		e.remove(c.Key)
+	default:
+		e.put(c.Key, c.value)
+	}
+}
+
+func (e *editor) isFleet() bool { return e.file.scope == Scope{} }
+
+func (e *editor) put(key, value string) {
+	// The first key of a split table turns split mode on. Saying so keeps it on when that key is removed.
+	inherited := e.file.peer != nil && e.file.cfg.Sites != nil && e.file.cfg.Sites.Split != nil
+	if Table(key) == tableSplit && !e.file.scope.Local && !inherited && !configedit.Has(e.text, e.path(tableSplit)) {
+		e.set(keyEnabled, "true")
+	}
+	e.set(key, value)
+	if key == keyProfile && e.isFleet() { // A link needs the profile at both ends.
+		e.setIn("", keyProfile, value)
+	}
+}
+
+func (e *editor) remove(key string) {
+	e.unset(e.path(key))
+	if fleet := e.sites().Profile; key == keyProfile && e.isFleet() && fleet != "" && fleet == e.file.cfg.Profile {
+		e.unset(keyProfile)
+	}
+	if table := e.path(tableSplit); key == keyEnabled && configedit.IsEmpty(e.text, table) { // An empty table would mean on.
+		e.unset(table)
+	}
+}
+
+// switchLocalSplit adds or removes the [split] table, which has no key for that.
+func (e *editor) switchLocalSplit(on bool) {
+	switch {
+	case on:
+		e.edit(func(text string) (string, error) { return configedit.AddTable(text, tableSplit) })
+	case configedit.IsEmpty(e.text, tableSplit):
+		e.unset(tableSplit)
+	default:
+		e.fail(errors.New("the keys in this gateway's [split] table keep split mode on: remove them all with --unset split"))
+	}
+}
+
+// raiseSerial makes the sites prefer the new settings to those that they have from another hub.
+func (e *editor) raiseSerial() { e.set(keySerial, fmt.Sprint(uint64(e.sites().Serial)+1)) }

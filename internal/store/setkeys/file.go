@@ -1,0 +1,178 @@
+package setkeys
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/usertext"
+	"sheaf/internal/store/configedit"
+)
+
+// A Scope says whose settings are meant. The zero value is the fleet.
+type Scope struct {
+	Site  string
+	Local bool
+}
+
+// A File is the one file that holds the settings of a scope. Changes are made to its text, and
+// reach the disk only through [File.Save].
+type File struct {
+	Path string
+	// IsPeerFile is set if the file is in the peer directory, and not the configuration itself.
+	IsPeerFile bool
+
+	scope Scope
+	// loaded is the configuration as it was read, with its paths resolved.
+	loaded *config.Config
+	// cfg and peer are the meaning of text. peer is nil unless the scope is a site.
+	cfg  *config.Config
+	peer *config.Peer
+	// table is the path of the site's [[peer]] table, or empty.
+	table string
+
+	original []byte
+	text     string
+}
+
+// Open reads the file for a scope of the configuration cfg, which was loaded from path.
+func Open(path string, cfg *config.Config, scope Scope) (*File, error) {
+	f := &File{Path: path, scope: scope, loaded: cfg, cfg: cfg}
+	limit := int64(config.MaxFileSize)
+	switch i := f.peerIndex(); {
+	case scope.Site == "":
+	case i >= 0:
+		f.table = fmt.Sprint("peer.", i)
+	case cfg.PeersDir == "" || config.CheckPeerName(scope.Site) != nil:
+		return nil, unknownSite(scope.Site)
+	default:
+		f.Path, f.IsPeerFile, limit = config.PeerPath(cfg.PeersDir, scope.Site), true, config.MaxPeerFileSize
+	}
+	var err error
+	f.original, err = boundedfile.Read(f.Path, limit)
+	if f.IsPeerFile && errors.Is(err, fs.ErrNotExist) {
+		return nil, unknownSite(scope.Site)
+	} else if err != nil {
+		return nil, err
+	}
+	f.text = string(usertext.Decode(f.original))
+	if err := f.parse(); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Path, err)
+	}
+	return f, nil
+}
+
+func unknownSite(name string) error {
+	return fmt.Errorf(`there is no site %q; "sheaf peer list" names them`, name)
+}
+
+func (f *File) peerIndex() int {
+	return slices.IndexFunc(f.cfg.Peers, func(p config.Peer) bool { return p.Name == f.scope.Site })
+}
+
+// parse validates the text, and updates cfg and peer.
+func (f *File) parse() error {
+	if f.IsPeerFile {
+		if len(f.text) > config.MaxPeerFileSize {
+			return fmt.Errorf("the peer's file would be larger than the limit of %d KiB", config.MaxPeerFileSize>>10)
+		}
+		peer, err := config.ParsePeer(f.scope.Site, []byte(f.text))
+		if err == nil {
+			f.peer = peer
+		}
+		return err
+	}
+	cfg, err := config.Parse([]byte(f.text))
+	if err != nil {
+		return err
+	}
+	f.cfg = cfg
+	if f.scope.Site == "" {
+		return nil
+	}
+	i := f.peerIndex()
+	if i < 0 {
+		return configedit.ErrChanged
+	}
+	f.peer = &cfg.Peers[i]
+	return nil
+}
+
+// Settings returns what the text says. For the local scope, that leaves out the settings of a hub.
+func (f *File) Settings() []status.Setting {
+	if f.scope.Local {
+		return DescribeLocal(f.cfg, f.cfg)
+	}
+	return Describe(f.cfg, f.peer)
+}
+
+// Access returns what the text gives to the sites in the scope.
+func (f *File) Access() Access {
+	if f.peer == nil {
+		return AccessOf(f.cfg, nil)
+	}
+	return AccessOf(f.cfg, f.peer.Site)
+}
+
+// position matches the start of a parser's error. It refers to a text that the user never sees.
+var position = regexp.MustCompile(`^(configuration: )?line \d+: `)
+
+// Change makes all the changes and validates the result. After an error, the File must not be saved.
+func (f *File) Change(changes []Change) error {
+	e := newEditor(f)
+	before := f.Settings()
+	for _, c := range changes {
+		e.apply(c)
+	}
+	if err := f.adopt(e); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Key == KeyReach && c.op == opAdd }) {
+		access := f.Access()
+		if _, err := access.extendRoutes(access.listedRoutes()); err != nil {
+			return err
+		}
+	}
+	setsSerial := slices.ContainsFunc(changes, func(c Change) bool { return c.Key == keySerial })
+	if f.HasSeveralHubs() && !setsSerial && !slices.Equal(sent(before), sent(f.Settings())) {
+		e.raiseSerial()
+		return f.adopt(e)
+	}
+	return nil
+}
+
+func (f *File) adopt(e *editor) error {
+	if e.err != nil {
+		return e.err
+	}
+	f.text = e.text
+	if err := f.parse(); err != nil {
+		return errors.New(position.ReplaceAllString(err.Error(), ""))
+	}
+	return nil
+}
+
+func sent(all []status.Setting) []status.Setting {
+	return slices.DeleteFunc(slices.Clone(all), func(s status.Setting) bool { return !IsSent(s.Key) })
+}
+
+// HasSeveralHubs reports whether the sites in the scope also know another hub.
+func (f *File) HasSeveralHubs() bool {
+	listed := f.cfg.Sites != nil && len(f.cfg.Sites.Hubs) > 1
+	enrolled := f.cfg.Enrol != nil && len(f.cfg.Enrol.Hubs) > 0
+	return !f.scope.Local && (listed || enrolled)
+}
+
+// IsChanged reports whether the text differs from the file's.
+func (f *File) IsChanged() bool { return f.text != string(usertext.Decode(f.original)) }
+
+// Save writes the text, unless another program has changed the file since it was opened.
+func (f *File) Save() error { return configedit.Swap(f.Path, f.original, []byte(f.text)) }
+
+// Restore undoes Save.
+func (f *File) Restore() error { return configedit.Swap(f.Path, []byte(f.text), f.original) }

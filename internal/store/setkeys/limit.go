@@ -1,0 +1,133 @@
+package setkeys
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+	"sheaf/internal/core/binding"
+)
+
+// Limits returns the reasons for which keys lack their full effect at a site that has accepted them.
+// Each is a clause that can follow "but". A key may also be the name of a table.
+func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []string) {
+	all := Describe(hub, peer)
+	isNamed := func(key string) bool { return slices.Contains(keys, key) || slices.Contains(keys, Table(key)) }
+	setsSplitKey := slices.ContainsFunc(all, func(s status.Setting) bool {
+		return Table(s.Key) == tableSplit && s.Key != keyEnabled && s.Source != SourceDefault && isNamed(s.Key)
+	})
+	switch on, off := SplitMode(hub.Sites, peer.Site); {
+	case off && setsSplitKey:
+		reasons = append(reasons, "split mode is off there")
+	case !on && !off && hub.Split != nil && isNamed(keyEnabled):
+		reasons = append(reasons, "the hub's own [split] table keeps split mode on if the site has that table too")
+	case on:
+		heartbeat := durationOf(all, keyHeartbeat)
+		if own := cmp.Or(hub.Split, new(config.Split)).Heartbeat; own.Set && own.Duration < heartbeat {
+			heartbeat = own.Duration
+			if isNamed(keyHeartbeat) {
+				reasons = append(reasons, fmt.Sprintf("the hub's own split.heartbeat of %v is shorter, and applies", heartbeat))
+			}
+		}
+		reasons = append(reasons, windowLimits(all, heartbeat, keys)...)
+	}
+	if Find(all, KeyRoutes).Value == emptyList && isNamed(KeyRoutes) {
+		reasons = append(reasons, "an empty list leaves the site the routes of its own file")
+	}
+	if unrouted := unroutedDestinations(AccessOf(hub, peer.Site)); len(unrouted) > 0 && isNamed(KeyReach) {
+		reasons = append(reasons, "the hub sends no route to "+strings.Join(unrouted, " and ")+", so the site's own file needs one")
+	}
+	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(KeyRoutes) {
+		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=PREFIX")`)
+	}
+	if refused := unreachablePorts(hub, peer); len(refused) > 0 && isNamed(keyProtocols) {
+		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=ADDR:PORT")`)
+	}
+	return reasons
+}
+
+// LocalLimits is like [Limits] for the settings that a gateway uses itself.
+func LocalLimits(inEffect []status.Setting, keys []string) (reasons []string) {
+	if Find(inEffect, keyEnabled).Value != "true" {
+		return nil
+	}
+	if slices.Contains(keys, keyEnabled) && Find(inEffect, keyEnabled).Source == SourceLocal {
+		reasons = append(reasons, "split mode starts only with a peer that has it on too")
+	}
+	if slices.Contains(keys, keyHeartbeat) {
+		reasons = append(reasons, "a peer's split.heartbeat applies if it is shorter")
+	}
+	return append(reasons, windowLimits(inEffect, durationOf(inEffect, keyHeartbeat), keys)...)
+}
+
+// windowLimits reports the windows that exceed the heartbeat, whose frame takes the waiting messages along.
+func windowLimits(all []status.Setting, heartbeat time.Duration, keys []string) (reasons []string) {
+	for _, key := range []string{"split.window", "split.confirm_window"} {
+		if durationOf(all, key) > heartbeat && (slices.Contains(keys, key) || slices.Contains(keys, keyHeartbeat)) {
+			reasons = append(reasons, fmt.Sprintf("the split.heartbeat of %v can end %s early", heartbeat, key))
+		}
+	}
+	return reasons
+}
+
+// unroutedDestinations returns the added destinations for which the hub cannot give a site a route.
+func unroutedDestinations(a Access) []string {
+	routes := a.Routes()
+	return slices.DeleteFunc(a.added(), func(destination string) bool { return isCovered(RouteTo(destination), routes) })
+}
+
+// unreachableRoutes returns the routes of a site for which the hub is certain to refuse its connections.
+func unreachableRoutes(hub *config.Config, peer *config.Peer) (refused []string) {
+	reach, _ := config.ParseReach(AccessOf(hub, peer.Site).Reach(peer.Reach)) // The configuration has been validated.
+	if reach.Local || reach.Gateway || reach.Peers {
+		return nil // What these cover depends on the hub's networks.
+	}
+	permitted := reach.Prefixes
+	for _, service := range reach.Services {
+		permitted = append(permitted, netip.PrefixFrom(service.Addr(), service.Addr().BitLen()))
+	}
+	routes := cmp.Or(peer.Site, new(config.Sites)).Routes
+	if routes == nil && hub.Sites != nil {
+		routes = hub.Sites.Routes
+	}
+	for _, route := range routes {
+		// Every site gets a route to the hub's tunnel address, so that it can ping the hub and answer it.
+		leadsToHub := hub.TUN != nil && slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return route.Contains(p.Addr()) })
+		if !leadsToHub && !slices.ContainsFunc(permitted, route.Overlaps) {
+			refused = append(refused, route.String())
+		}
+	}
+	return refused
+}
+
+// unreachablePorts names the fleet's brokers' ports on which the hub is certain to refuse a site's connections.
+func unreachablePorts(hub *config.Config, peer *config.Peer) (refused []string) {
+	reach, _ := config.ParseReach(AccessOf(hub, peer.Site).Reach(peer.Reach)) // The configuration has been validated.
+	if hub.Sites == nil || reach.Local || reach.Gateway || reach.Peers || len(reach.Prefixes) > 0 {
+		return nil
+	}
+	for _, port := range binding.NamedTCPPorts(hub.Sites.Protocols) {
+		if !slices.ContainsFunc(reach.Services, func(s netip.AddrPort) bool { return s.Port() == port }) {
+			refused = append(refused, fmt.Sprint("port ", port))
+		}
+	}
+	return refused
+}
+
+// Find returns the setting with a key, or the zero value.
+func Find(all []status.Setting, key string) status.Setting {
+	if i := slices.IndexFunc(all, func(s status.Setting) bool { return s.Key == key }); i >= 0 {
+		return all[i]
+	}
+	return status.Setting{}
+}
+
+func durationOf(all []status.Setting, key string) time.Duration {
+	d, _ := time.ParseDuration(Find(all, key).Value) // This package has formatted the value.
+	return d
+}

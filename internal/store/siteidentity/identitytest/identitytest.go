@@ -1,0 +1,26 @@
+// Package identitytest makes site identities for tests.
+package identitytest
+
+import (
+	"crypto/x509"
+	"testing"
+	"time"
+
+	"sheaf/internal/store/siteidentity"
+	"sheaf/netstack/certtest"
+)
+
+// Give adds a new identity with a common name and an expiry time to a holder, and returns it.
+func Give(t testing.TB, store siteidentity.Store, h siteidentity.Holder, name string, until time.Time) siteidentity.Identity {
+	t.Helper()
+	pair := certtest.NewCA(t, "devices").Issue(t, certtest.Leaf{Name: name, Until: until})
+	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := siteidentity.Identity{Chain: pair.Certificate, Key: key}
+	if _, err := store.Add(h, []siteidentity.Identity{id}); err != nil {
+		t.Fatal(err)
+	}
+	return id
+}

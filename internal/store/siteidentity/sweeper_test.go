@@ -1,0 +1,91 @@
+package siteidentity_test
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/internal/store/siteidentity"
+	"sheaf/internal/store/siteidentity/identitytest"
+	"sheaf/tunnel"
+)
+
+// A fixedRoster has these peers, and a file that is not in effect for the name "invalid".
+type fixedRoster []*config.Peer
+
+func (r fixedRoster) ByKey(key tunnel.Fingerprint) *config.Peer {
+	for _, p := range r {
+		if slices.Contains(p.Fingerprint, key.String()) {
+			return p
+		}
+	}
+	return nil
+}
+
+func (fixedRoster) Undecided(name string) bool { return name == "invalid" }
+
+func (s testStore) startSweeper(peers ...*config.Peer) *siteidentity.Sweeper {
+	sweeper := siteidentity.NewSweeper(s.Store, fixedRoster(peers), slog.New(slog.DiscardHandler))
+	go sweeper.Run(s.t.Context())
+	synctest.Wait()
+	return sweeper
+}
+
+func TestSweeperFollowsPeersAndInvitations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		removed, invalid := peer("removed", 1), peer("invalid", 2)
+		for _, p := range []*config.Peer{removed, invalid, peer("rotating", 3)} {
+			s.give(p)
+		}
+		invited := siteidentity.Invitation("0a", "invited", time.Now().Add(time.Hour))
+		identitytest.Give(t, s.Store, invited, "device", time.Time{})
+		must(t, os.WriteFile(s.file(9), []byte(`{"version":2}`), 0o600))
+		sweeper := s.startSweeper(peer("rotating", 3, 4), peer("removed", 5))
+
+		time.Sleep(time.Hour - time.Second)
+		s.wantCount(invited, 1)
+		s.wantCount(siteidentity.Peer(removed), 1)
+		time.Sleep(3 * time.Second)
+		s.wantCount(invited, 0)
+		s.wantCount(siteidentity.Peer(peer("removed", 1, 5)), 0)
+		s.wantCount(siteidentity.Peer(invalid), 1)
+		s.wantCount(siteidentity.Peer(peer("rotating", 4)), 1)
+		if got := sweeper.Status(); got.Sites != 1 || len(got.Faults) != 1 {
+			t.Errorf("the status is %+v", got)
+		}
+	})
+}
+
+func TestStatusListsTheSitesThatExpireFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		var peers []*config.Peer
+		for i := range byte(101) {
+			peers = append(peers, peer(fmt.Sprint("pump-", i), i))
+			s.give(peers[i])
+		}
+		sweeper, soon := s.startSweeper(peers...), time.Now().Add(time.Minute)
+		identitytest.Give(t, s.Store, siteidentity.Peer(peers[99]), "device", soon)
+		time.Sleep(2 * time.Second)
+		got := sweeper.Status()
+		if first := got.Expiries[0]; got.Sites != 101 || len(got.Expiries) != 100 || first.Peer != "pump-99" || !first.Until.Equal(soon) {
+			t.Errorf("%d of %d sites are listed, starting with %v", len(got.Expiries), got.Sites, first)
+		}
+	})
+}
+
+func TestDeleteExpired(t *testing.T) {
+	s, now := newStore(t), time.Now()
+	invited := siteidentity.Invitation("0a", "invited", now)
+	identitytest.Give(t, s.Store, invited, "device", time.Time{})
+	s.DeleteExpired(now.Add(-time.Second))
+	s.wantCount(invited, 1)
+	s.DeleteExpired(now)
+	s.wantCount(invited, 0)
+}
