@@ -194,16 +194,16 @@ bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other 
 
 .PHONY: api
 api: ## Regenerate testdata/api.txt, the list of public Go names
-	$(GO) test . -count=1 -run TestPublicAPIIsListed -api
+	$(GO) test ./internal/repotest -count=1 -run TestPublicAPIIsListed -api
 
 notices: ## Regenerate THIRD_PARTY_NOTICES
-	$(GO) test . -count=1 -run TestThirdPartyNotices -notices
+	$(GO) test ./internal/repotest -count=1 -run TestThirdPartyNotices -notices
 
 .PHONY: figures
 figures: ## Redraw the charts, and refresh the tables in the docs, from the benchmarks' files in docs/data
 	@$(INSTALL) gnuplot-nox
 	gnuplot tools/bench/charts.gp
-	$(GO) test . -count=1 -run TestDocsFigures -figures
+	$(GO) test ./internal/repotest -count=1 -run TestDocsFigures -figures
 
 captures: ## Regenerate the simulated captures in testdata
 	$(GO) run ./tools/mkcapture -dir testdata

@@ -1,4 +1,4 @@
-package sheaf
+package repotest
 
 import (
 	"bytes"
@@ -12,15 +12,16 @@ import (
 // slash stands for all packages below it, but every internal package needs a row of its own.
 // The word "std" also forbids third-party modules.
 var layers = map[string]string{
-	"sheaf":     "",
-	"packaging": "",
-	"examples/": "parsers parsers/ip",
-	"e2e":       "",
-	"e2e/bench": "",
-	"e2e/tls":   "",
-	"e2e/vm":    "",
-	"e2e/guest": "internal/testbed/mqttclient e2e/order",
-	"e2e/order": "std",
+	"sheaf":             "",
+	"packaging":         "",
+	"internal/repotest": "",
+	"examples/":         "parsers parsers/ip",
+	"e2e":               "",
+	"e2e/bench":         "",
+	"e2e/tls":           "",
+	"e2e/vm":            "",
+	"e2e/guest":         "internal/testbed/mqttclient e2e/order",
+	"e2e/order":         "std",
 
 	"internal/base/":            "std",
 	"internal/base/prefixtable": "",

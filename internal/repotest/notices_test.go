@@ -1,4 +1,4 @@
-package sheaf
+package repotest
 
 import (
 	"flag"
