@@ -326,9 +326,11 @@ func (s *fleetSite) report(o fleetOrder) (r fleetReport) {
 	for _, d := range s.devices {
 		at := d.times()
 		deviceBroke = deviceBroke || at.broke.After(o.Fault)
-		// In split mode, a connection does not outlive the hub's process.
+		// A split connection does not outlive the hub's process. One that a full hub has left to packet mode
+		// does, and a PUBACK through the new tunnel shows that.
+		isStale := s.fleet.Metered && at.connected.Before(o.Since) && at.acknowledged.Before(hub.Since)
 		switch {
-		case at.connected.IsZero(), s.fleet.Metered && at.connected.Before(o.Since), at.acknowledged.Before(o.AcknowledgedSince):
+		case at.connected.IsZero(), isStale, at.acknowledged.Before(o.AcknowledgedSince):
 			r.Ready = 0
 		case at.connected.After(r.LastDevice):
 			r.LastDevice = at.connected
