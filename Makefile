@@ -170,8 +170,8 @@ SITES  ?= -sites.page ../../docs/benchmarks.md
 MONTHS ?= .
 bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 12 minutes)
 	@$(INSTALL) $(LAB)
-	cd e2e/bench && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
-	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md
+	cd e2e/bench && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES); live=$$?; \
+	cd ../../tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md && exit $$live
 
 .PHONY: bench-links
 LINKS ?= -links.page ../../docs/benchmarks.md
