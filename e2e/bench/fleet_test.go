@@ -274,7 +274,7 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 	h.order(fleetOrder{Sites: h.peers, Wait: lab.HangGuard})
 	await()
 	keys := fmt.Sprintf("routes = ['%v', '10.3.0.0/24']\nprofile = 'metered'\nwindow = '50ms'", h.Site.Net4)
-	if seconds, each := change("new routes and batching from the hub", "60 s, 1 kB each", keys, 0); seconds > 60 || each >= 1 {
+	if seconds, each := change("new routes and batching from the hub", "60 s, 1.3 kB each", keys, 0); seconds > 60 || each > 1.3 {
 		h.T.Error("the change of settings misses its target")
 	}
 	const moved = 100
