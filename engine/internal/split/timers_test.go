@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/internal/timerwheel"
+	"sheaf/internal/base/timerwheel"
 )
 
 // connectWithoutKeepalive returns the CONNECT of client number i.
