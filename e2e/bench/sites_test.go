@@ -32,8 +32,11 @@ var (
 const replayTolerance = 0.15
 
 // estimateTolerance is the share by which a gateway's bytes without sheaf may differ from the plain run.
-// A correction for the warm-up can fall into the counted minutes, which gives differences of up to 18 %.
-const estimateTolerance = 0.2
+const estimateTolerance = 0.15
+
+// With long windows, the site's correction for the warm-up can reach the hub in the counted minutes. That
+// estimate has been up to 18 % too high, so it has a wider tolerance.
+const lateEstimate, lateEstimateTolerance = "without sheaf at the hub in split-10s", 0.2
 
 // TestBenchSites is the live half of make bench-sites. It fails if a message is lost, repeated or reordered, if split
 // mode misses a target, if replay does not predict it, or if a gateway misjudges the bytes without sheaf.
@@ -162,7 +165,8 @@ func (r *siteRow) misses() (missed []string) {
 		}
 	}
 	for what, share := range r.estimates {
-		if math.Abs(share) > estimateTolerance {
+		isLate := what == lateEstimate && share > 0 && share <= lateEstimateTolerance
+		if math.Abs(share) > estimateTolerance && !isLate {
 			missed = append(missed, fmt.Sprintf("%s differs from the plain run by %+.1f %%", what, 100*share))
 		}
 	}
@@ -231,5 +235,11 @@ func TestSiteRowChecksTheEstimates(t *testing.T) {
 	}
 	if got := row.misses(); !slices.Equal(got, want) {
 		t.Errorf("the misses are %q", got)
+	}
+	for atHub, misses := range map[float64]int{119.9: 1, 120.1: 2, 84.9: 2} {
+		row.live[siteSplitWindows].shown = [2]float64{100, atHub}
+		if got := row.misses(); len(got) != misses {
+			t.Errorf("with %v at the hub, the misses are %q", atHub, got)
+		}
 	}
 }
