@@ -20,13 +20,7 @@ func TestMosquittoClients(t *testing.T) {
 	for _, host := range []netip.Addr{l.Broker().Host4, l.Broker().Host6} {
 		for qos := range 3 {
 			topic, level := fmt.Sprintf("plant/%d", qos), fmt.Sprint(qos)
-			sub := lab.Launch(t, "mosquitto_sub", l.Clients().LAN.Command("stdbuf", "-oL", "mosquitto_sub", "-d", "-h", host.String(), "-t", topic, "-q", level, "-C", "20", "-W", "60"))
-			lab.Eventually(t, lab.HangGuard, func() string {
-				if !strings.Contains(sub.Log.String(), "SUBACK") {
-					return "no SUBACK: " + sub.Log.String()
-				}
-				return ""
-			})
+			sub := l.Clients().LAN.MosquittoSub("-h", host.String(), "-t", topic, "-q", level, "-C", "20", "-W", "60")
 			pub := l.Clients().LAN.Command("mosquitto_pub", "-h", host.String(), "-t", topic, "-q", level, "-l")
 			var want []string
 			for i := range 20 {
@@ -88,8 +82,9 @@ func TestRabbitMQ(t *testing.T) {
 		},
 		lab.Trial{
 			FanOut:   lab.FanOut{Protocol: "amqp", Topic: "plant.line-3.orders", QoS: 1, PublisherAtSite: true},
-			Delivery: lab.TopicKey{Protocol: "amqp", Message: "basic.deliver", Topic: pubsub.Exchange + "/plant.line-3.orders"}, Ack: lab.TopicKey{Protocol: "amqp", Message: "basic.ack", Topic: ""},
-			Typical: 5.8,
+			Delivery: lab.TopicKey{Protocol: "amqp", Message: "basic.deliver", Topic: pubsub.Exchange + "/plant.line-3.orders"},
+			Ack:      lab.TopicKey{Protocol: "amqp", Message: "basic.ack"},
+			Typical:  5.8,
 		},
 		lab.Trial{
 			FanOut:   lab.FanOut{Protocol: "stomp", Topic: "plant.line-4.state"},
@@ -98,8 +93,9 @@ func TestRabbitMQ(t *testing.T) {
 		},
 		lab.Trial{
 			FanOut:   lab.FanOut{Protocol: "stomp", Topic: "plant.line-4.orders", QoS: 1, PublisherAtSite: true},
-			Delivery: lab.TopicKey{Protocol: "stomp", Message: "MESSAGE", Topic: "/topic/plant.line-4.orders"}, Ack: lab.TopicKey{Protocol: "stomp", Message: "ACK", Topic: ""},
-			Typical: 7.9,
+			Delivery: lab.TopicKey{Protocol: "stomp", Message: "MESSAGE", Topic: "/topic/plant.line-4.orders"},
+			Ack:      lab.TopicKey{Protocol: "stomp", Message: "ACK"},
+			Typical:  7.9,
 		},
 	)
 }
@@ -118,8 +114,9 @@ func TestWebSocket(t *testing.T) {
 		},
 		lab.Trial{
 			FanOut:   lab.FanOut{Protocol: "mqtt over websocket", Topic: "plant/line-3/orders", QoS: 1, PublisherAtSite: true},
-			Delivery: lab.TopicKey{Protocol: "mqtt-ws", Message: "PUBLISH", Topic: "plant/line-3/orders"}, Ack: lab.TopicKey{Protocol: "mqtt-ws", Message: "PUBACK", Topic: ""},
-			Typical: 10.2,
+			Delivery: lab.TopicKey{Protocol: "mqtt-ws", Message: "PUBLISH", Topic: "plant/line-3/orders"},
+			Ack:      lab.TopicKey{Protocol: "mqtt-ws", Message: "PUBACK"},
+			Typical:  10.2,
 		},
 	)
 }
@@ -136,8 +133,9 @@ func TestNATS(t *testing.T) {
 		},
 		lab.Trial{
 			FanOut:   lab.FanOut{Protocol: "nats", Topic: "plant.line-3.orders", QoS: 1, PublisherAtSite: true},
-			Delivery: lab.TopicKey{Protocol: "nats", Message: "MSG", Topic: "plant.line-3.orders"}, Ack: lab.TopicKey{Protocol: "nats", Message: "PUB", Topic: "$JS.ACK." + pubsub.Stream},
-			Typical: 8.4,
+			Delivery: lab.TopicKey{Protocol: "nats", Message: "MSG", Topic: "plant.line-3.orders"},
+			Ack:      lab.TopicKey{Protocol: "nats", Message: "PUB", Topic: "$JS.ACK." + pubsub.Stream},
+			Typical:  8.4,
 		},
 	)
 }

@@ -33,12 +33,7 @@ func startBrowser(n *lab.Node) *browser {
 	cmd := n.Command("unshare", "--pid", "--kill-child", "--mount-proc", "chromedriver", "--port=9515")
 	cmd.Env = append(os.Environ(), "HOME="+n.Lab.Dir, "TMPDIR="+n.Lab.Dir)
 	driver := lab.Launch(t, "chromedriver", cmd)
-	lab.Eventually(t, lab.HangGuard, func() string {
-		if !strings.Contains(driver.Log.String(), "started successfully") {
-			return "chromedriver does not listen"
-		}
-		return ""
-	})
+	driver.AwaitOutput("started successfully")
 	transport := &http.Transport{DialContext: n.Dial(netip.MustParseAddr("127.0.0.1"))}
 	t.Cleanup(transport.CloseIdleConnections)
 	b := &browser{t, &http.Client{Transport: transport, Timeout: 3 * time.Minute}, "http://127.0.0.1:9515/session"}

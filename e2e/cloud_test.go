@@ -34,7 +34,7 @@ func TestCloudPageWithCertificateAndBridge(t *testing.T) {
 	l, centre := followCloudPage(t, "With a certificate, as at AWS", true)
 	config := "user root\nlistener 1883 127.0.0.1\nallow_anonymous true\n" + userhost.ExampleBridge(t, netip.MustParseAddrPort("10.99.0.1:1883")) + "\ntry_private false"
 	bridge := l.Plant.Start("cat >/run/bridge.conf <<'EOF'\n" + config + "\nEOF\nexec mosquitto -c /run/bridge.conf")
-	l.Plant.Await(bridge, "running")
+	bridge.AwaitOutput("running")
 	device := userhost.BrokerAccess{Host: l.Plant, From: "127.0.0.1", Broker: "127.0.0.1:1883"}.Connect("sensor", nil)
 	device.SubscribeTo("cmd/#")
 	device.Send("site/plant-7/sensor", 1, "reading")

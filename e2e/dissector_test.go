@@ -134,9 +134,7 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 	gateways := l.Configure(lab.TunnelOptions{MTU: 9000, Top: fmt.Sprintf("carrier = [%q]\nstall = \"60s\"", carrier)})
 	g, path, keys, ignored := gateways[0], filepath.Join(l.Dir, "wan.pcap"), filepath.Join(l.Dir, "keys"), filepath.Join(l.Dir, "ignored")
 	dump := lab.Launch(t, "tcpdump", g.Site.Router.Command("tcpdump", "-i", "wan0", "-w", path, "-U", "-s", "2000", "-B", "16384", "--immediate-mode", "-Z", "root", "port 4747"))
-	lab.Eventually(t, lab.HangGuard, func() string {
-		return lab.MissingUnless(strings.Contains(dump.Log.String(), "listening on"), "no tcpdump")
-	})
+	dump.AwaitOutput("listening on")
 	for i, g := range slices.Backward(gateways) {
 		cmd := g.Site.Router.Command(programs[i], "up", "-c", g.Config)
 		cmd.Env = append(os.Environ(), "SSLKEYLOGFILE="+map[bool]string{true: ignored, false: keys}[programs[i] == lab.Sheaf(t)])

@@ -41,7 +41,7 @@ func TestEnrolBroker(t *testing.T) {
 	branch.WantOutput(join, "unchanged.*10.99.0.1:1883 accepts.*exit 0")
 	branch.WantOutput(join+" -c /etc/second/sheaf.toml", "has been used.*exit 2")
 	hub.Sh("rm /var/lib/sheaf/peers/plant.toml")
-	hub.Await(hub.Gateway, "peer removed")
+	hub.Gateway.AwaitOutput("peer removed")
 	branch.WantOutput(join, "was removed.*exit 2")
 }
 

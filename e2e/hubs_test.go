@@ -11,7 +11,6 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/mqttclient"
 )
 
 // TestHubs makes the hub in use fail in each way, while clients exchange messages at QoS 1.
@@ -85,16 +84,11 @@ type messageLoop struct {
 
 func (l *hubsLab) startLoop(from, broker netip.Addr) *messageLoop {
 	t, m, topic := l.T, &messageLoop{last: time.Now()}, from.String()
-	options := mqttclient.Options("tcp://"+netip.AddrPortFrom(broker, 1883).String(), l.Clients().LAN.Dial(from), "")
-	client, err := mqttclient.Connect(options.SetKeepAlive(30 * time.Second).SetPingTimeout(10 * time.Second))
-	if err == nil {
-		err = mqttclient.Wait(client.Subscribe(topic, 1, m.receive), lab.HangGuard)
-	}
-	if err != nil {
-		t.Fatalf("client at %v did not start: %v", from, err)
-	}
+	client := l.Clients().LAN.ConnectMQTT("", from, netip.AddrPortFrom(broker, 1883), func(o *mqtt.ClientOptions) {
+		o.SetKeepAlive(30 * time.Second).SetPingTimeout(10 * time.Second)
+	})
+	client.SubscribeFunc(topic, 1, m.receive)
 	go func() {
-		defer client.Disconnect(0)
 		for n := 0; t.Context().Err() == nil; n++ {
 			client.Publish(topic, 1, false, strconv.Itoa(n))
 			m.mu.Lock()

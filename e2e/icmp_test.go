@@ -147,7 +147,7 @@ func TestUnreachableReachesAllClients(t *testing.T) {
 	a.LAN.AwaitUnreachable(b.Host4)
 	const clients = 1000
 	var r refusals
-	a.LAN.StartRole("refused", dials{l.BrokerAddress(), lab.AddressAfter(a.Host4, 1), clients}).Wait(&r)
+	a.LAN.StartRole("refused", dials{l.BrokerAddress(), a.Host(1), clients}).Wait(&r)
 	t.Logf("of %d clients %d were told, %d of their first SYN, the last after %v", clients, r.Unreachable, r.AtOnce, r.Last.Round(time.Millisecond))
 	if r.Unreachable < clients || r.AtOnce < clients*9/10 {
 		t.Error("some waited")

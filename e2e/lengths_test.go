@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -154,13 +153,9 @@ func TestBigTCP(t *testing.T) {
 	// Without this, the size of a segment follows the rate that the machine achieves.
 	a.LAN.Sysctl("net.ipv4.tcp_min_tso_segs=128", "net.ipv4.tcp_congestion_control=reno")
 	seen := lab.Launch(t, "tcpdump on lan0", a.Router.Command("tcpdump", "-i", "lan0", "-n", "-l", "-c", "1", "--immediate-mode", "ip6 and greater 65600"))
-	lab.Eventually(t, lab.HangGuard, func() string {
-		return lab.MissingUnless(strings.Contains(seen.Log.String(), "listening on"), "tcpdump")
-	})
+	seen.AwaitOutput("listening on")
 	server := lab.Launch(t, "iperf3 server", b.LAN.Command("iperf3", "-s", "-1", "-B", b.Host6.String()))
-	lab.Eventually(t, lab.HangGuard, func() string {
-		return lab.MissingUnless(b.LAN.Command("sh", "-c", "ss -ltn | grep -q :5201").Run() == nil, "iperf3 does not listen")
-	})
+	b.LAN.AwaitListening(":5201")
 	out, err := lab.RunFor(a.LAN.Command("iperf3", "-6", "-c", b.Host6.String(), "-B", a.Host6.String(), "-n", "40M", "-l", "1M"), lab.HangGuard)
 	if err != nil {
 		t.Fatalf("iperf3: %v\n%s", err, out)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/netip"
 	"os"
 	"regexp"
@@ -95,14 +94,7 @@ func TestLoss(t *testing.T) {
 func transfer(l *lab.Lab) <-chan float64 {
 	const slowStart, length = 15 * time.Second, 30 * time.Second
 	t := l.T
-	var server net.Listener
-	if err := l.Broker().LAN.Inside(func() (err error) {
-		server, err = net.Listen("tcp", netip.AddrPortFrom(l.Broker().Host4, 0).String())
-		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { server.Close() })
+	server := l.Broker().LAN.Listen(netip.AddrPortFrom(l.Broker().Host4, 0))
 	go func() {
 		if conn, err := server.Accept(); err == nil {
 			defer conn.Close()

@@ -16,14 +16,7 @@ import (
 // openConnection opens a TCP connection from a client to the broker's host and returns both ends.
 func openConnection(l *lab.Lab, from, to netip.Addr) []net.Conn {
 	l.T.Helper()
-	var listener net.Listener
-	err := l.Broker().LAN.Inside(func() (err error) {
-		listener, err = net.Listen("tcp", netip.AddrPortFrom(to, 0).String())
-		return err
-	})
-	if err != nil {
-		l.T.Fatal(err)
-	}
+	listener := l.Broker().LAN.Listen(netip.AddrPortFrom(to, 0))
 	defer listener.Close()
 	client, err := l.Clients().LAN.Dial(from)(l.T.Context(), "tcp", listener.Addr().String())
 	if err != nil {
@@ -160,7 +153,7 @@ func TestMigration(t *testing.T) {
 			a.ReplaceInConfig(`fallback = "plain"`, "")
 			a.Start()
 			want := map[bool]string{true: `fallback = "plain"`, false: "sheaf is up"}[c.wider == 0]
-			lab.Eventually(t, lab.HangGuard, func() string { return lab.MissingUnless(strings.Contains(a.Log.String(), want), "no "+want) })
+			a.AwaitOutput(want)
 			if c.wider > 0 {
 				a.Site.LAN.Ping(false, "-W", "0.3", b.Site.Host4.String())
 				a.Site.LAN.Ping(false, "-W", "0.3", b.Site.Host6.String())

@@ -61,10 +61,10 @@ func besideLarge(l *lab.Lab, fall func()) (small, large *lab.Measurement) {
 	const length, trace = 7 * time.Second, 6000
 	topic := "plant/line-3/trace"
 	subs := l.Clients().LAN.StartRole("subscribe", lab.Subscribers{
-		Broker: l.BrokerAddress(), First: lab.AddressAfter(l.Clients().Host4, 1000), Count: largeSubscribers, Topic: topic,
+		Broker: l.BrokerAddress(), First: l.Clients().Host(1000), Count: largeSubscribers, Topic: topic,
 	})
 	pub := l.Broker().LAN.StartRole("publish", lab.Publisher{
-		Broker: l.BrokerAddress(), From: lab.AddressAfter(l.Broker().Host4, 2), Topic: topic, Rate: 4, For: length, Trace: trace,
+		Broker: l.BrokerAddress(), From: l.Broker().Host(2), Topic: topic, Rate: 4, For: length, Trace: trace,
 	})
 	small = l.FanOutWith(lab.FanOut{Subscribers: smallSubscribers, Rate: 20, Length: length - time.Second}, fall)
 	var p check.Log

@@ -70,11 +70,7 @@ func TestReadmeBill(t *testing.T) {
 			devices[i%len(devices)].Send(topic, qos, string(body))
 			lab.SleepUntil(start.Add(time.Duration(i+1) * interval))
 		}
-		var got []string
-		lab.Eventually(t, lab.HangGuard, func() string {
-			got = append(got, app.Take()...)
-			return lab.MissingUnless(len(got) >= n, "messages are missing")
-		})
+		got := app.TakeAtLeast(n, lab.HangGuard)
 		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(sent))) {
 			t.Fatal("other messages have arrived than were sent")
 		}

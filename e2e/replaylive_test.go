@@ -23,9 +23,7 @@ func startLiveReplay(n *lab.Node, args ...string) (p *lab.Process, report func(s
 	cmd := n.Command(lab.Sheaf(t), append([]string{"replay", "--json", "--live"}, args...)...)
 	cmd.Stdout = &out
 	p = lab.Launch(t, "replay --live "+args[0], cmd)
-	lab.Eventually(t, lab.HangGuard, func() string {
-		return lab.MissingUnless(strings.Contains(p.Log.String(), "listening on"), "not listening")
-	})
+	p.AwaitOutput("listening on")
 	return p, func(sig syscall.Signal) (r replay.Report) {
 		t.Helper()
 		_ = cmd.Process.Signal(sig)

@@ -87,9 +87,7 @@ func TestFallback(t *testing.T) {
 			a.Router.IP("link set clear up", "route add default dev clear")
 			a.Router.Run("ip", "-6", "route", "add", "default", "dev", "clear")
 			seen := lab.Launch(t, "tcpdump on clear", a.Router.Command("tcpdump", "-i", "clear", "-n", "-l", "--immediate-mode", "icmp or icmp6"))
-			lab.Eventually(t, lab.HangGuard, func() string {
-				return lab.MissingUnless(strings.Contains(seen.Log.String(), "listening on"), "tcpdump")
-			})
+			seen.AwaitOutput("listening on")
 			left := func() int { return strings.Count(seen.Log.String(), "echo request") }
 			gateways := l.Configure(lab.TunnelOptions{Offload: true, Fallback: fallback})
 			g := gateways[0]

@@ -167,7 +167,7 @@ func TestSettingsAddASubnet(t *testing.T) {
 	check := l.watch()
 	l.hub.IP("addr add 10.3.0.1/24 dev lan0")
 	l.hub.LAN.IP("addr add 10.3.0.10/24 dev eth0")
-	l.hub.LAN.Await(l.hub.LAN.Start(`printf 'listener 1883 10.3.0.10\nallow_anonymous true\n' >/run/m.conf; exec mosquitto -c /run/m.conf`), "running")
+	l.hub.LAN.Start(`printf 'listener 1883 10.3.0.10\nallow_anonymous true\n' >/run/m.conf; exec mosquitto -c /run/m.conf`).AwaitOutput("running")
 	l.hub.Run("nft", "insert rule inet filter forward ip daddr 10.3.0.0/24 accept; insert rule inet filter forward ip saddr 10.3.0.0/24 accept")
 	l.withPumpOffline("behind", func() {
 		l.hub.Sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)

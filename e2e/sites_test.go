@@ -38,7 +38,7 @@ func fanOutTo(l *lab.Lab, sites []*lab.Site, each int) float64 {
 	}
 	last := sites[len(sites)-1]
 	pub := last.LAN.StartRole("publish", lab.Publisher{
-		Broker: l.BrokerAddress(), From: lab.AddressAfter(last.Host4, each), Topic: "plant/line-3/state", Rate: 20, For: 5 * time.Second,
+		Broker: l.BrokerAddress(), From: last.Host(each), Topic: "plant/line-3/state", Rate: 20, For: 5 * time.Second,
 	})
 	sent0, got0 := l.Broker().WANCounters()
 	var p check.Log
@@ -63,7 +63,7 @@ func TestManyConnections(t *testing.T) {
 	l := lab.New(t, 2)
 	l.Broker().StartMosquitto()
 	gateways := l.Tunnel(lab.TunnelOptions{Offload: true, Top: lab.LongQueue})
-	a := connections{Broker: l.BrokerAddress(), First: lab.AddressAfter(l.Clients().Host4, 256), Sources: 1000, Count: 10_000}
+	a := connections{Broker: l.BrokerAddress(), First: l.Clients().Host(256), Sources: 1000, Count: 10_000}
 	h := l.Clients().LAN.StartRole("connect", a)
 	const most = 78.0 // MiB; 60 is typical, of which 26 to 32 are the program file.
 	for _, g := range gateways {

@@ -31,7 +31,7 @@ func TestSplit(t *testing.T) {
 	}
 	for i, c := range clients {
 		// The broker's log has no brackets around IPv6 addresses.
-		broker.AwaitOutput("New client connected from "+strings.NewReplacer("[", "", "]", "").Replace(c.Local.String())+" as ipv", 1)
+		broker.AwaitOutput("New client connected from " + strings.NewReplacer("[", "", "]", "").Replace(c.Local.String()) + " as ipv")
 		c.SubscribeTo(fmt.Sprint("to/", i))
 	}
 	for qos := range byte(3) {
@@ -83,9 +83,9 @@ func TestSplitKeepalivesAndWills(t *testing.T) {
 					"--will-topic", "will", "--will-payload", name)
 			}
 			leaving, killed, frozen := start("leaving"), start("killed"), start("frozen")
-			frozen.AwaitOutput("received PINGRESP", 1)
+			frozen.AwaitOutput("received PINGRESP")
 			before := l.Site.MustStatus().Peers[0].Sent.Frames
-			frozen.AwaitOutput("received PINGRESP", 3) // The broker would have given up by now without the hub's pings.
+			frozen.AwaitOutputCount("received PINGRESP", 3, lab.HangGuard) // The broker would have given up by now without the hub's pings.
 			if frames := l.Site.MustStatus().Peers[0].Sent.Frames - before; frames > 1 {
 				t.Errorf("the site sent %d frames while its clients only pinged", frames)
 			}
@@ -93,7 +93,7 @@ func TestSplitKeepalivesAndWills(t *testing.T) {
 			l.Hub.AwaitSplit("pings to the broker", func(s status.Split) bool { return s.PingsSent >= 6 })
 
 			wills.Send("leaving", 1, "leave")
-			leaving.AwaitOutput("sending DISCONNECT", 1)
+			leaving.AwaitOutput("sending DISCONNECT")
 			killed.Stop(syscall.SIGKILL)
 			wills.Want("killed")
 			l.OrFatal(frozen.Cmd.Process.Signal(syscall.SIGSTOP))

@@ -96,8 +96,7 @@ func (p *splitPath) wantRefusal() {
 // still gets a large answer, and each in turn resets.
 func (p *splitPath) wantStreams() {
 	p.T.Helper()
-	var listener net.Listener
-	p.OrFatal(p.Broker().LAN.Inside(func() (err error) { listener, err = net.Listen("tcp", p.server.String()); return err }))
+	listener := p.Broker().LAN.Listen(p.server)
 	defer listener.Close()
 	accept := func() net.Conn {
 		p.OrFatal(listener.(*net.TCPListener).SetDeadline(time.Now().Add(lab.HangGuard)))
@@ -107,7 +106,7 @@ func (p *splitPath) wantStreams() {
 	}
 	if p.entry != p.server {
 		accept().Close() // This is the forward's probe.
-		p.Site.AwaitOutput("server is reachable", 1)
+		p.Site.AwaitOutput("server is reachable")
 	}
 	connect := func() (ends [2]*net.TCPConn) {
 		client, err := p.dial()

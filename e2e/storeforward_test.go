@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -88,11 +87,7 @@ func testStoreAndForward(t *testing.T, release mosquittoRelease) {
 	}
 	before := l.SentBytes()
 	l.WAN.IP("link set to-near master br0")
-	var got []string
-	lab.Eventually(t, userhost.CommandTimeout, func() string { // The bridge needs a keepalive and a pause to connect again.
-		got = append(got, centre.Take()...)
-		return lab.MissingUnless(len(got) >= len(backlog), fmt.Sprintf("%d of %d messages have arrived", len(got), len(backlog)))
-	})
+	got := centre.TakeAtLeast(len(backlog), userhost.CommandTimeout) // The bridge needs a keepalive and a pause to connect again.
 	if !slices.Equal(got, backlog) {
 		t.Errorf("the %d messages that have arrived are not those that were sent, in order", len(got))
 	}

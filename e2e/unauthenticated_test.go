@@ -52,7 +52,7 @@ func TestHandshakeFloods(t *testing.T) {
 		}
 		calls := firstDials{Endpoint: to4.String(), Fingerprint: g.Fingerprint}
 		for i, key := range keys {
-			call := firstDial{key, lab.AddressAfter(far.Host4, i), []tunnel.Carrier{carrier}}
+			call := firstDial{key, far.Host(i), []tunnel.Carrier{carrier}}
 			if c.at == far {
 				call.From = lab.AddressAfter(c.First, i%c.Sources)
 			}

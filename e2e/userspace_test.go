@@ -30,8 +30,7 @@ func TestStalledConnections(t *testing.T) {
 	o.Top = fmt.Sprint("memory.connections = ", limit)
 	gateways := l.Tunnel(o)
 	g, at := gateways[1], l.BrokerAddress().String()
-	var listener net.Listener
-	l.OrFatal(l.Broker().LAN.Inside(func() (err error) { listener, err = net.Listen("tcp", at); return err }))
+	listener := l.Broker().LAN.Listen(l.BrokerAddress())
 	defer listener.Close()
 	plenty := make([]byte, download)
 	go func() { // The server echoes the first byte, and answers the second with the download.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -199,14 +199,7 @@ func (c cell) keep(captures ...*lab.Capture) {
 func bulkDownload(l *lab.Lab, length time.Duration) int {
 	t := l.T
 	t.Helper()
-	var server net.Listener
-	err := l.Broker().LAN.Inside(func() (err error) {
-		server, err = net.Listen("tcp", l.Broker().Host4.String()+":0")
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := l.Broker().LAN.Listen(netip.AddrPortFrom(l.Broker().Host4, 0))
 	defer server.Close()
 	sent := make(chan int64, 1)
 	go func() {

@@ -19,8 +19,6 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/mqttclient"
-	"sheaf/internal/testbed/pubsub"
 	"sheaf/pcap"
 	"sheaf/tools/checker/check"
 	"sheaf/tools/replay/msglog"
@@ -67,7 +65,7 @@ func (r feedRun) run(t *testing.T) {
 	clients := map[string]mqtt.Client{}
 	for _, m := range messages {
 		if clients[m.Client] == nil {
-			clients[m.Client] = connectFeedClient(l, l.Clients().LAN.Dial(lab.AddressAfter(l.Clients().Host4, len(clients))), m.Client)
+			clients[m.Client] = l.Clients().LAN.ConnectMQTT(m.Client, l.Clients().Host(len(clients)), l.BrokerAddress(), withoutPings)
 		}
 	}
 	settle := time.Second + 2*r.window
@@ -146,15 +144,8 @@ func replayedBytes(t *testing.T, config string, input []byte) float64 {
 	return report.Bytes
 }
 
-// connectFeedClient connects a client that sends no pings.
-func connectFeedClient(l *lab.Lab, dial pubsub.DialFunc, name string) mqtt.Client {
-	c, err := mqttclient.Connect(mqttclient.Options("tcp://"+l.BrokerAddress().String(), dial, name).SetKeepAlive(time.Hour))
-	if err != nil {
-		l.T.Fatal(err)
-	}
-	l.T.Cleanup(func() { c.Disconnect(0) })
-	return c
-}
+// withoutPings gives a client a keepalive that outlasts the measurement.
+func withoutPings(o *mqtt.ClientOptions) { o.SetKeepAlive(time.Hour) }
 
 // A feedReceiver subscribes beside the broker, and times the messages that arrive unchanged.
 type feedReceiver struct {
@@ -165,8 +156,8 @@ type feedReceiver struct {
 
 func receiveFeed(l *lab.Lab) *feedReceiver {
 	r := &feedReceiver{sent: map[[2]string][]time.Time{}}
-	c := connectFeedClient(l, l.Broker().LAN.Dial(l.Broker().Host4), "receiver")
-	l.OrFatal(mqttclient.Wait(c.Subscribe("#", 0, r.receive), lab.HangGuard))
+	c := l.Broker().LAN.ConnectMQTT("receiver", l.Broker().Host4, l.BrokerAddress(), withoutPings)
+	c.SubscribeFunc("#", 0, r.receive)
 	return r
 }
 

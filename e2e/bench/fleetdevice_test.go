@@ -162,11 +162,8 @@ type fleetConsumer struct {
 }
 
 func newFleetConsumer(s *lab.Site, broker netip.AddrPort) *fleetConsumer {
-	l, c := s.LAN.Lab, &fleetConsumer{received: make(map[string]int64)}
-	client, err := mqttclient.Connect(mqttclient.Options("tcp://"+broker.String(), s.LAN.Dial(s.Host4), "consumer"))
-	l.OrFatal(err)
-	l.T.Cleanup(func() { client.Disconnect(0) })
-	l.OrFatal(mqttclient.Wait(client.Subscribe("telemetry/#", 0, c.receive), lab.HangGuard))
+	c := &fleetConsumer{received: make(map[string]int64)}
+	s.LAN.ConnectMQTT("consumer", s.Host4, broker, nil).SubscribeFunc("telemetry/#", 0, c.receive)
 	return c
 }
 

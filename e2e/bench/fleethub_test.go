@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -38,6 +37,9 @@ type fleetHub struct {
 	cpuPercent  int              // cpuPercent is the part of the time for which limitCPU lets the hub run, or 0 for no limit.
 	throttle    *lab.RoleProcess // throttle enforces that limit.
 }
+
+// hubHangGuard replaces lab.HangGuard for a hub that may have thousands of peers.
+const hubHangGuard = 10 * lab.HangGuard
 
 // sitesPerProcess keeps the sockets of the sites and their devices within a limit of 20,000 open files.
 const sitesPerProcess = 2000
@@ -113,19 +115,9 @@ func (h *fleetHub) writePeer(key tunnel.Fingerprint) {
 	h.lab.OrFatal(err, f.Close())
 }
 
-// awaitLog waits until the hub has written the text.
-func (h *fleetHub) awaitLog(text string) {
-	lab.Eventually(h.T, 10*lab.HangGuard, func() string {
-		if !h.Running() {
-			h.T.Fatalf("the hub has ended: %v", h.Err)
-		}
-		return lab.MissingUnless(strings.Contains(h.Log.String(), text), "the hub has not logged "+text)
-	})
-}
-
 func (h *fleetHub) startAndWait() {
 	h.Start()
-	h.awaitLog("sheaf is up")
+	h.AwaitOutputCount("sheaf is up", 1, hubHangGuard)
 }
 
 // command runs a sheaf command against the hub.
@@ -139,7 +131,7 @@ func (h *fleetHub) addPeer() {
 	if h.tables {
 		h.writePeer(key)
 		h.lab.OrFatal(h.Cmd.Process.Signal(syscall.SIGHUP))
-		h.awaitLog("reloaded")
+		h.AwaitOutputCount("reloaded", 1, hubHangGuard)
 		return
 	}
 	out, err := h.command("peer", "add", fmt.Sprint("site-", h.peers), "-c", h.Config, "--fingerprint", key.String(), "--allowed", siteLAN(h.peers).String())
@@ -261,7 +253,7 @@ func TestFleet(t *testing.T) {
 	h.startAndWait()
 	back := h.order(fleetOrder{Talking: true, Since: restarted, Wait: lab.HangGuard})
 	h.order(fleetOrder{Sites: 2 * room, Talking: true})
-	h.awaitLog("the memory limit is reached")
+	h.AwaitOutputCount("the memory limit is reached", 1, hubHangGuard)
 	full := h.order(fleetOrder{Talking: true})
 	if before.Up != room || back.Up != room || full.Up != room || full.Epochs != back.Epochs || full.Broken > 0 {
 		t.Errorf("at first %+v\nafter the crash %+v\nwith too many sites %+v", before, back, full)

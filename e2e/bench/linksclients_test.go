@@ -49,7 +49,7 @@ func connectLinkClients(l *lab.Lab, load links.Load) *linkClients {
 	})
 	c.connect(l.Broker(), l.Broker().Host4, "app", load.Commands)
 	for i := range load.Devices {
-		c.connect(l.Clients(), lab.AddressAfter(l.Clients().Host4, i), fmt.Sprintf("dev-%03d", i), !load.Commands)
+		c.connect(l.Clients(), l.Clients().Host(i), fmt.Sprintf("dev-%03d", i), !load.Commands)
 	}
 	return c
 }

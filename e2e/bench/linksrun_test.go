@@ -4,7 +4,6 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"sync"
 	"testing"
@@ -105,13 +104,7 @@ func (r *linkRun) measure(clients *linkClients, drain time.Duration) linkResult 
 // download sends random bytes to the site until the deadline, and returns how many arrived.
 func (r *linkRun) download(deadline time.Time) int {
 	t, hub, site := r.lab.T, r.lab.Broker(), r.lab.Clients()
-	var listener net.Listener
-	if err := hub.LAN.Inside(func() (err error) {
-		listener, err = net.Listen("tcp4", netip.AddrPortFrom(hub.Host4, 8080).String())
-		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	listener := hub.LAN.Listen(netip.AddrPortFrom(hub.Host4, 8080))
 	defer listener.Close()
 	go func() {
 		if c, err := listener.Accept(); err == nil {

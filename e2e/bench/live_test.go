@@ -32,7 +32,7 @@ var (
 	benchPage      = flag.String("page", "", "bench-live: a Markdown page whose data files and tables are updated")
 )
 
-// chosen reports whether the pattern matches all of the name.
+// chosen reports whether a flag's regular expression matches the whole name.
 func chosen(pattern, name string) bool {
 	return regexp.MustCompile("^(" + pattern + ")$").MatchString(name)
 }

@@ -53,7 +53,7 @@ func (c *siteClients) connect(at *lab.Site, from netip.Addr, name string, keepal
 
 func (c *siteClients) connectDevice(i int) (mqtt.Client, error) {
 	at := c.lab.Clients()
-	return c.connect(at, lab.AddressAfter(at.Host4, i), sites.ClientID(i), c.load.Keepalive(i))
+	return c.connect(at, at.Host(i), sites.ClientID(i), c.load.Keepalive(i))
 }
 
 // publish sends a message, and waits for its PUBACK if it has one.

@@ -84,7 +84,7 @@ func (r *cloudRun) prepare(t *testing.T) {
 		gw.Sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
 	}
 	for i := 1; i < deployment.CloudDevices; i++ {
-		l.Plant.LAN.IP(fmt.Sprintf("addr add %v/24 dev eth0", lab.AddressAfter(l.Clients().Host4, i)))
+		l.Plant.LAN.IP(fmt.Sprintf("addr add %v/24 dev eth0", l.Clients().Host(i)))
 	}
 }
 

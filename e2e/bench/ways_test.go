@@ -13,7 +13,7 @@ import (
 	"sheaf/internal/testbed/lab"
 )
 
-// A way is one of the compared ways to connect the two sites, including sheaf itself.
+// A way connects the two sites: sheaf, or an alternative that it is compared with.
 type way struct {
 	name string
 	// only restricts the way to one protocol. Such a way is a second broker on the clients' gateway. It runs
@@ -95,12 +95,12 @@ func startOpenVPN(l *lab.Lab, _ cell) (both []*lab.Process) {
 		s, o := l.Sites[1-i], l.Sites[i]
 		args := fmt.Sprintf("%s %s --ifconfig %s %s", common, side, s.Tunnel4, o.Tunnel4)
 		p := lab.Launch(l.T, "openvpn on "+s.Router.Name, s.Router.Command("openvpn", strings.Fields(args)...))
-		p.WaitSaid("link remote")
+		p.AwaitOutput("link remote")
 		s.Router.IP(fmt.Sprintf("route add %s dev tun0", o.Net4))
 		both = append(both, p)
 	}
 	for _, p := range both {
-		p.WaitSaid("Initialization Sequence Completed")
+		p.AwaitOutput("Initialization Sequence Completed")
 	}
 	return both
 }
@@ -126,7 +126,7 @@ func mosquittoBridge(l *lab.Lab, c cell) []*lab.Process {
 	config := l.WriteLines("bridge.conf", append(lines, "topic joined in 0")...)
 	l.Broker().LAN.Run("mosquitto_pub", "-h", l.Broker().Host4.String(), "-t", "joined", "-m", "yes", "-r")
 	p := lab.Launch(l.T, "bridge", l.Clients().Router.Command("sh", "-c", "ulimit -n $(ulimit -Hn); exec mosquitto -c "+config))
-	p.WaitSaid(" running")
+	p.AwaitOutput(" running")
 	l.Clients().LAN.Run("mosquitto_sub", "-h", nearBroker.String(), "-t", "joined", "-C", "1", "-W", "30")
 	return []*lab.Process{p}
 }
@@ -137,7 +137,7 @@ func leafNode(l *lab.Lab, _ cell) []*lab.Process {
 	l.SetDirectRoutes(true)
 	config := l.WriteLines("leaf.conf", fmt.Sprintf(`leafnodes { remotes = [{url: "nats://%s:7422"}] }`, l.Broker().Host4))
 	p := lab.Launch(l.T, "leaf node", l.Clients().Router.Command("nats-server", "-a", nearBroker.String(), "-c", config))
-	p.WaitSaid("Server is ready")
-	p.WaitSaid("Leafnode connection created")
+	p.AwaitOutput("Server is ready")
+	p.AwaitOutput("Leafnode connection created")
 	return []*lab.Process{p}
 }

@@ -23,7 +23,7 @@ func few(protocol, topic string) lab.FanOut {
 func secureNATS(s *lab.Site, p *lab.PKI) netip.AddrPort {
 	l := s.LAN.Lab
 	l.T.Helper()
-	at := netip.AddrPortFrom(lab.AddressAfter(s.Host4, 1), 4222)
+	at := netip.AddrPortFrom(s.Host(1), 4222)
 	config := filepath.Join(l.Dir, "nats.conf")
 	lines := fmt.Sprintf("listen: %q\ntls { cert_file: %q, key_file: %q, ca_file: %q, verify: true }\n",
 		at, p.Path("server.pem"), p.Path("server.key"), p.Path("ca.pem"))
@@ -31,17 +31,8 @@ func secureNATS(s *lab.Site, p *lab.PKI) netip.AddrPort {
 		l.T.Fatal(err)
 	}
 	lab.Launch(l.T, "nats-server for TLS", s.LAN.Command("nats-server", "-c", config))
-	awaitListeningAt(s, at)
+	s.LAN.AwaitListening(at.String())
 	return at
-}
-
-// awaitListeningAt waits until something on the site's LAN listens at an address.
-func awaitListeningAt(s *lab.Site, at netip.AddrPort) {
-	l := s.LAN.Lab
-	l.T.Helper()
-	lab.Eventually(l.T, lab.HangGuard, func() string {
-		return lab.MissingUnless(s.LAN.Run("ss", "-Hltn", "src", at.String()) != "", "nothing listens at "+at.String())
-	})
 }
 
 // The gateways decrypt NATS, where TLS starts after an unencrypted INFO line. The server cannot write a key
@@ -77,7 +68,7 @@ func TestTLSRabbitMQ(t *testing.T) {
 		"ssl_options.fail_if_no_peer_cert = true",
 		"ssl_options.versions.1 = tlsv1.3",
 	)
-	awaitListeningAt(l.Broker(), at)
+	l.Broker().LAN.AwaitListening(at.String())
 	p.IssueClients(50)
 	c := p.Credentials()
 	c.KeyLog = keylog
@@ -97,7 +88,7 @@ func TestTLSRedis(t *testing.T) {
 	at := netip.AddrPortFrom(l.Broker().Host4, 6380)
 	l.Broker().StartRedisWith(l.PreloadEnv(keylog), "--tls-port", fmt.Sprint(at.Port()),
 		"--tls-cert-file", p.Path("server.pem"), "--tls-key-file", p.Path("server.key"), "--tls-ca-cert-file", p.Path("ca.pem"))
-	awaitListeningAt(l.Broker(), at)
+	l.Broker().LAN.AwaitListening(at.String())
 	p.IssueClients(50)
 	c := p.Credentials()
 	c.KeyLog = known

@@ -57,7 +57,7 @@ func TestTLSTermination(t *testing.T) {
 	l.RequireProgram("openssl", "openssl")
 	p := l.NewPKI()
 	names := p.IssueClients(subscribers)
-	p.IssueClient("publisher-" + lab.AddressAfter(l.Clients().Host4, subscribers).String())
+	p.IssueClient("publisher-" + l.Clients().Host(subscribers).String())
 	p.IssueClient("revoked")
 	p.Revoke("crl", p.LastSerial)
 	plain := l.Broker().StartMosquitto()
@@ -95,7 +95,10 @@ func TestTLSTermination(t *testing.T) {
 
 	c := p.Credentials()
 	c.KeyLog = l.NewKeyLog()
-	f := lab.Trial{FanOut: lab.FanOut{Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: 3 * time.Second, PublisherAtSite: true, Broker: at, TLS: c}, Delivery: lab.TopicKey{Protocol: "mqtt", Message: "PUBLISH", Topic: "plant/line-3/state"}}
+	f := lab.Trial{
+		FanOut:   lab.FanOut{Protocol: "mqtt", Subscribers: subscribers, Rate: 20, Length: 3 * time.Second, PublisherAtSite: true, Broker: at, TLS: c},
+		Delivery: lab.TopicKey{Protocol: "mqtt", Message: "PUBLISH", Topic: "plant/line-3/state"},
+	}
 	delivered := l.RunTrial(f, "TLS 1.3").Received
 	f.QoS, c.Max = 1, tls.VersionTLS12
 	delivered += l.RunTrial(f, "TLS 1.2").Received
@@ -104,9 +107,7 @@ func TestTLSTermination(t *testing.T) {
 	lab.WantNothingLost(t, gateways...)
 
 	p.Sign("server", lab.ServerName)
-	lab.Eventually(t, lab.HangGuard, func() string {
-		return lab.MissingUnless(strings.Contains(gateways[1].Log.String(), "reloaded the TLS certificate files"), "the new certificate is not taken")
-	})
+	gateways[1].AwaitOutput("reloaded the TLS certificate files")
 	if out := handshake(l, p, at, append(p.ClientFlags(names[0]), "-verify_hostname", lab.ServerName)...); !strings.Contains(out, "Verification: OK") {
 		t.Errorf("with a renewed certificate: %s", out)
 	}
@@ -116,10 +117,7 @@ func TestTLSTermination(t *testing.T) {
 // receives it from the address at.
 func publishOnce(l *lab.Lab, t *testing.T, to, at netip.AddrPort, options ...string) {
 	t.Helper()
-	sub := lab.Launch(t, "mosquitto_sub", l.Broker().LAN.Command("stdbuf", "-oL", "mosquitto_sub", "-d", "-h", at.Addr().String(), "-t", "once", "-C", "1", "-W", "20"))
-	lab.Eventually(t, lab.HangGuard, func() string {
-		return lab.MissingUnless(strings.Contains(sub.Log.String(), "SUBACK"), "no SUBACK")
-	})
+	sub := l.Broker().LAN.MosquittoSub("-h", at.Addr().String(), "-t", "once", "-C", "1", "-W", "20")
 	args := append([]string{"-h", to.Addr().String(), "-p", strconv.Itoa(int(to.Port())), "-t", "once", "-m", "over the tunnel", "-q", "1"}, options...)
 	l.Clients().LAN.Run("mosquitto_pub", args...)
 	<-sub.Done
@@ -159,9 +157,7 @@ func TestTLSTerminationRestart(t *testing.T) {
 		"--cafile", p.Path("ca.pem"), "--cert", p.Path("plc-7.pem"), "--key", p.Path("plc-7.key")))
 	subscribed := func(times int) {
 		t.Helper()
-		lab.Eventually(t, lab.HangGuard, func() string {
-			return lab.MissingUnless(strings.Count(sub.Log.String(), "SUBACK") >= times, "no SUBACK: "+sub.Log.String())
-		})
+		sub.AwaitOutputCount("SUBACK", times, lab.HangGuard)
 	}
 	subscribed(1)
 	gateways[1].Kill()
@@ -314,7 +310,7 @@ func TestTLSTerminationRabbitMQ(t *testing.T) {
 	l := lab.New(t, 2)
 	p := l.NewPKI()
 	p.IssueClients(20)
-	p.IssueClient("publisher-" + lab.AddressAfter(l.Clients().Host4, 20).String())
+	p.IssueClient("publisher-" + l.Clients().Host(20).String())
 	server := l.Broker().StartRabbitMQ("proxy_protocol = true", "log.console.level = info")
 	at := netip.AddrPortFrom(l.Broker().Host4, 5671)
 	gateways := l.Tunnel(lab.TunnelOptions{Offload: true, Top: lab.LongQueue, Tables: terminationTables(l, p, netip.AddrPortFrom(at.Addr(), 5672), "proxy = true", at)})
@@ -324,7 +320,7 @@ func TestTLSTerminationRabbitMQ(t *testing.T) {
 	f.Delivery = lab.TopicKey{Protocol: "amqp", Message: "basic.deliver", Topic: pubsub.Exchange + "/" + key}
 	l.RunTrial(f, "TLS")
 	for i := range 20 {
-		from := lab.AddressAfter(l.Clients().Host4, i).String() + ":"
+		from := l.Clients().Host(i).String() + ":"
 		if !strings.Contains(server.Log.String(), from) {
 			t.Errorf("RabbitMQ does not log a connection from %s", from)
 		}

@@ -31,9 +31,7 @@ func managedBroker(l *lab.Lab, p *lab.PKI, devices ...string) *lab.Process {
 	certtest.WriteFile(t, p.Path("managed.conf"), fmt.Appendf(nil, "user root\nlistener 8883 127.0.0.1\ncafile %s\ncertfile %s\nkeyfile %s\n"+
 		"require_certificate true\nuse_identity_as_username true\n", p.Path("cloud.pem"), certificate, key))
 	broker := lab.Launch(t, "managed mosquitto", l.Broker().Router.Command("mosquitto", "-c", p.Path("managed.conf")))
-	lab.Eventually(t, lab.HangGuard, func() string {
-		return lab.MissingUnless(strings.Contains(broker.Log.String(), " running"), "mosquitto is not running")
-	})
+	broker.AwaitOutput(" running")
 	return broker
 }
 
@@ -56,7 +54,7 @@ func TestTLSUpstream(t *testing.T) {
 	const subscribers = 30
 	l := lab.New(t, 2)
 	p := l.NewPKI()
-	publisher := "publisher-" + lab.AddressAfter(l.Clients().Host4, subscribers).String()
+	publisher := "publisher-" + l.Clients().Host(subscribers).String()
 	p.IssueClient(publisher)
 	devices := append(p.IssueClients(subscribers)[:subscribers], publisher)
 	broker := managedBroker(l, p, devices...)

@@ -20,7 +20,7 @@ func TestSplitGuest(t *testing.T) {
 		c.publish(10, fastInterval)
 		c.settled()
 		c.end()
-		broker.AwaitOutput(fmt.Sprintf("New client connected from %v:", at.addresses(k)[qos]), 1)
+		broker.AwaitOutput(fmt.Sprintf("New client connected from %v:", at.addresses(k)[qos]))
 	}
 	l.WantOpened(2)
 	l.WantReleased()

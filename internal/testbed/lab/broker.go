@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 )
 
 // StartMosquitto starts the broker on a site's LAN and returns its address.
@@ -51,21 +50,6 @@ func (l *Lab) RequireProgram(path, debian string) {
 	if _, err := exec.LookPath(path); err != nil {
 		l.T.Fatalf("end to end: %s is not installed; the Debian package is %s", path, debian)
 	}
-}
-
-// awaitListening waits until something on the site's LAN listens on each of the ports.
-func (s *Site) awaitListening(ports ...int) {
-	l := s.LAN.Lab
-	l.T.Helper()
-	Eventually(l.T, 2*time.Minute, func() string {
-		time.Sleep(200 * time.Millisecond) // Frequent polling would take CPU time from the starting server.
-		for _, port := range ports {
-			if s.LAN.Run("ss", "-Hltn", fmt.Sprintf("sport = :%d", port)) == "" {
-				return fmt.Sprintf("nothing listens on port %d", port)
-			}
-		}
-		return ""
-	})
 }
 
 // StartRabbitMQ starts RabbitMQ with AMQP, STOMP and the extra configuration lines. Its files are in the lab's
@@ -113,7 +97,9 @@ func (s *Site) StartRabbitMQ(lines ...string) *Process {
 		cmd := s.LAN.Command(program)
 		cmd.Env, cmd.Dir = env, dir
 		p := Launch(l.T, filepath.Base(program), cmd)
-		s.awaitListening(ports...)
+		for _, port := range ports {
+			s.LAN.AwaitListening(fmt.Sprint(":", port))
+		}
 		return p
 	}
 	start("epmd", 4369)
@@ -134,7 +120,7 @@ func (s *Site) StartRedisWith(env []string, args ...string) {
 	all := append(slices.Clone(env), "redis-server", "--bind", s.Host4.String(), "--port", "6379",
 		"--protected-mode", "no", "--save", "", "--appendonly", "no", "--dir", l.Dir)
 	Launch(l.T, "redis-server", s.LAN.Command("env", append(all, args...)...))
-	s.awaitListening(6379)
+	s.LAN.AwaitListening(":6379")
 }
 
 // StartNATS starts nats-server, with JetStream and more arguments.
@@ -144,5 +130,5 @@ func (s *Site) StartNATS(args ...string) {
 	l.RequireProgram("nats-server", "nats-server")
 	args = append(args, "-a", s.Host4.String(), "-p", "4222", "-js", "-sd", l.Dir+"/jetstream")
 	Launch(l.T, "nats-server", s.LAN.Command("nats-server", args...))
-	s.awaitListening(4222)
+	s.LAN.AwaitListening(":4222")
 }

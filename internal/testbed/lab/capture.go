@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -42,12 +41,7 @@ func (s *Site) CaptureOn(device string, size int) *Capture {
 		args = append(args, "not (ifindex 1 and outbound)")
 	}
 	c.Process = Launch(l.T, "tcpdump on "+s.Router.Name, s.Router.Command("tcpdump", args...))
-	Eventually(l.T, HangGuard, func() string {
-		if !strings.Contains(c.Log.String(), "listening on") {
-			return "tcpdump is not listening: " + c.Log.String()
-		}
-		return ""
-	})
+	c.AwaitOutput("listening on")
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
@@ -58,7 +59,13 @@ func (c *MQTTClient) Record(_ mqtt.Client, m mqtt.Message) {
 // SubscribeTo subscribes to a filter, waits for the SUBACK, and records the messages.
 func (c *MQTTClient) SubscribeTo(filter string) {
 	c.T.Helper()
-	if err := mqttclient.Wait(c.Subscribe(filter, 2, c.Record), HangGuard); err != nil {
+	c.SubscribeFunc(filter, 2, c.Record)
+}
+
+// SubscribeFunc subscribes to a filter, waits for the SUBACK, and passes the messages to handle.
+func (c *MQTTClient) SubscribeFunc(filter string, qos byte, handle mqtt.MessageHandler) {
+	c.T.Helper()
+	if err := mqttclient.Wait(c.Subscribe(filter, qos, handle), HangGuard); err != nil {
 		c.T.Fatal(err)
 	}
 }
@@ -85,15 +92,21 @@ func (c *MQTTClient) Take() (payloads []string) {
 	return payloads
 }
 
+// TakeAtLeast waits up to limit until [MQTTClient.Take] has yielded n payloads, and returns all of them.
+func (c *MQTTClient) TakeAtLeast(n int, limit time.Duration) (payloads []string) {
+	c.T.Helper()
+	Eventually(c.T, limit, func() string {
+		payloads = append(payloads, c.Take()...)
+		latest := payloads[max(0, len(payloads)-10):]
+		return MissingUnless(len(payloads) >= n, fmt.Sprintf("%d of %d messages have arrived, ending with %q", len(payloads), n, latest))
+	})
+	return payloads
+}
+
 // Want checks that exactly these payloads arrive next.
 func (c *MQTTClient) Want(payloads ...string) {
 	c.T.Helper()
-	var got []string
-	Eventually(c.T, HangGuard, func() string {
-		got = append(got, c.Take()...)
-		return MissingUnless(len(got) >= len(payloads), fmt.Sprintf("got %q, want %q", got, payloads))
-	})
-	if !slices.Equal(got, payloads) {
+	if got := c.TakeAtLeast(len(payloads), HangGuard); !slices.Equal(got, payloads) {
 		c.T.Errorf("got %q, want %q", got, payloads)
 	}
 }
@@ -116,7 +129,7 @@ func Numbered(name string, n int) (payloads []string) {
 func (n *Node) MosquittoSub(args ...string) *Process {
 	n.Lab.T.Helper()
 	p := Launch(n.Lab.T, "mosquitto_sub", n.Command("stdbuf", append([]string{"-oL", "mosquitto_sub", "-d"}, args...)...))
-	p.AwaitOutput("SUBACK", 1)
+	p.AwaitOutput("SUBACK")
 	return p
 }
 

@@ -58,9 +58,9 @@ func (l *Lab) FanOutWith(f FanOut, meanwhile func()) *Measurement {
 	})
 	time.Sleep(500 * time.Millisecond) // Wait for the last ACKs of the subscriptions.
 	sent0, got0 := l.Clients().WANCounters()
-	beside, from := l.Broker(), AddressAfter(l.Broker().Host4, 1)
+	beside, from := l.Broker(), l.Broker().Host(1)
 	if f.PublisherAtSite {
-		beside, from = l.Clients(), AddressAfter(l.Clients().Host4, f.Subscribers)
+		beside, from = l.Clients(), l.Clients().Host(f.Subscribers)
 	}
 	pub := beside.LAN.StartRole("publish", Publisher{
 		Protocol: f.Protocol, Broker: publishAt, From: from, Topic: topic, QoS: f.QoS, Rate: f.Rate, For: f.Length, Extend: true, TLS: publishTLS,

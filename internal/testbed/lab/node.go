@@ -156,3 +156,26 @@ func (n *Node) Retransmissions() (segments uint64) {
 	n.Lab.OrFatal(err)
 	return segments
 }
+
+// Listen opens a TCP listener on the node, in the test's own process. It is closed when the test ends.
+func (n *Node) Listen(at netip.AddrPort) (listener net.Listener) {
+	n.Lab.T.Helper()
+	n.Lab.OrFatal(n.Inside(func() (err error) {
+		listener, err = net.Listen("tcp", at.String())
+		return err
+	}))
+	n.Lab.T.Cleanup(func() { listener.Close() })
+	return listener
+}
+
+// AwaitListening waits until the node has a TCP listener at "ADDRESS:PORT" or ":PORT".
+func (n *Node) AwaitListening(at string) {
+	n.Lab.T.Helper()
+	Eventually(n.Lab.T, 2*HangGuard, func() string {
+		if n.Run("ss", "-Hltn", "src", at) != "" {
+			return ""
+		}
+		time.Sleep(200 * time.Millisecond) // Frequent polling would take CPU time from the starting server.
+		return "nothing listens at " + at
+	})
+}

@@ -35,7 +35,7 @@ func (l *Lab) NewPKI() *PKI {
 	certtest.WriteFile(l.T, p.Path("ca.pem"), certtest.PEM("CERTIFICATE", p.ca.Certificate.Raw))
 	hosts := []string{ServerName}
 	for i := range 4 { // Servers use the first addresses of the LAN.
-		hosts = append(hosts, AddressAfter(l.Broker().Host4, i).String())
+		hosts = append(hosts, l.Broker().Host(i).String())
 	}
 	p.Sign("server", hosts...)
 	return p
@@ -52,9 +52,9 @@ func (p *PKI) IssueClient(name string) {
 func (p *PKI) IssueClients(subscribers int) (names []string) {
 	p.lab.T.Helper()
 	for i := range subscribers {
-		names = append(names, "subscriber-"+AddressAfter(p.lab.Clients().Host4, i).String())
+		names = append(names, "subscriber-"+p.lab.Clients().Host(i).String())
 	}
-	names = append(names, "publisher-"+AddressAfter(p.lab.Broker().Host4, 1).String())
+	names = append(names, "publisher-"+p.lab.Broker().Host(1).String())
 	for _, name := range names {
 		p.IssueClient(name)
 	}

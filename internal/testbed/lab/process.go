@@ -115,19 +115,28 @@ func (p *Process) CPUTime() time.Duration {
 	return time.Duration(used.Nano())
 }
 
-// AwaitOutput waits until the process has printed the text n times.
-func (p *Process) AwaitOutput(text string, n int) {
+// AwaitOutput waits until the process has printed the text. An empty text matches any output.
+func (p *Process) AwaitOutput(text string) {
 	p.T.Helper()
-	Eventually(p.T, HangGuard, func() string {
-		return MissingUnless(strings.Count(p.Log.String(), text) >= n, fmt.Sprintf("%s has not printed %q %d times", p.Name, text, n))
-	})
+	p.AwaitOutputCount(text, 1, HangGuard)
 }
 
-// WaitSaid waits until the process has written a text.
-func (p *Process) WaitSaid(text string) {
+// AwaitOutputCount waits up to limit until the process has printed the text n times. It fails the
+// test at once if the process exits without doing so.
+func (p *Process) AwaitOutputCount(text string, n int, limit time.Duration) {
 	p.T.Helper()
-	Eventually(p.T, HangGuard, func() string {
-		return MissingUnless(strings.Contains(p.Log.String(), text), p.Name+" has not said "+text)
+	Eventually(p.T, limit, func() string {
+		running := p.Running() // This is read first, because the output is complete only after the exit.
+		output := p.Log.String()
+		count := strings.Count(output, text)
+		if output != "" && count >= n {
+			return ""
+		}
+		missing := fmt.Sprintf("%s has printed %q %d of %d times", p.Name, text, count, n)
+		if !running {
+			p.T.Fatalf("%s, and has exited: %v", missing, p.Err)
+		}
+		return missing
 	})
 }
 

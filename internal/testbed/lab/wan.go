@@ -137,9 +137,7 @@ func (s *Site) DropInbound(length time.Duration) {
 func (l *Lab) Iperf(from, to *Site, args ...string) []byte {
 	l.T.Helper()
 	server := Launch(l.T, "iperf3 server", to.LAN.Command("iperf3", "-s", "-1", "-B", to.Host4.String()))
-	Eventually(l.T, HangGuard, func() string {
-		return MissingUnless(to.LAN.Command("sh", "-c", "ss -ltn | grep -q :5201").Run() == nil, "iperf3 does not listen")
-	})
+	to.LAN.AwaitListening(":5201")
 	cmd := from.LAN.Command("iperf3", append([]string{"-J", "-c", to.Host4.String(), "-B", from.Host4.String()}, args...)...)
 	out, err := RunFor(cmd, HangGuard)
 	if err != nil {

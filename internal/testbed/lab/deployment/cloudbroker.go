@@ -45,7 +45,7 @@ func StartCloudBroker(h *userhost.Host, port string, wantsCertificate bool) *Clo
 	t := h.Lab.T
 	b := &CloudBroker{host: h, port: port, CA: certtest.NewCA(t, "public CA"), wantsCertificate: wantsCertificate, policies: map[string]string{}}
 	b.backend = h.Start(`printf 'user root\nallow_anonymous true\nset_tcp_nodelay true\nlistener 1883\n' >/run/broker.conf && exec mosquitto -c /run/broker.conf`)
-	h.Await(b.backend, "running")
+	b.backend.AwaitOutput("running")
 	cfg := &tls.Config{Certificates: []tls.Certificate{b.CA.Issue(t, certtest.Leaf{Hosts: []string{cloudName}})}, NextProtos: []string{cloudALPN}}
 	if wantsCertificate {
 		cfg.ClientAuth = tls.RequireAnyClientCert

@@ -94,7 +94,7 @@ func (l *Lab) StartBroker(h *userhost.Host) (*lab.Process, userhost.BrokerAccess
 		config += fmt.Sprintf("certfile %s\nkeyfile %s\n", certificate, key)
 	}
 	p := h.Start("echo '" + config + "' >/run/broker.conf && exec mosquitto -c /run/broker.conf")
-	h.Await(p, "running")
+	p.AwaitOutput("running")
 	return p, userhost.BrokerAccess{Host: h, From: "127.0.0.1", Broker: "127.0.0.1:" + l.Port()}
 }
 

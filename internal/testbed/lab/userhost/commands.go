@@ -56,14 +56,14 @@ func (h *Host) Follow(text string) string {
 		defer h.StartGateway("sheaf up")
 	case untilInterrupt.MatchString(line):
 		p := h.Start(line)
-		h.Await(p, "")
+		p.AwaitOutput("")
 		h.Run("ping", "-c", "8", "-i", "0.3", "10.1.0.10") // Generate traffic for the command to observe.
 		return h.Finish(p, true)
 	case strings.HasPrefix(text, "systemctl reload"):
 		h.StartGateway("exec sheaf up")
-		h.Await(h.Gateway, "sheaf is up")
+		h.Gateway.AwaitOutput("sheaf is up")
 		line = fmt.Sprintf("export MAINPID=%d; %s", h.Gateway.Cmd.Process.Pid, line)
-		defer h.Await(h.Gateway, "reloaded")
+		defer h.Gateway.AwaitOutput("reloaded")
 	case enrols.MatchString(line):
 		return h.Enrol(line)
 	case strings.Contains(line, "FINGERPRINT"):
@@ -144,7 +144,7 @@ func (h *Host) RestartOffline(signal syscall.Signal) {
 	h.Lab.OrFatal(syscall.Kill(-h.Gateway.Cmd.Process.Pid, signal))
 	<-h.Gateway.Done
 	h.Gateway = h.Start("exec sheaf up")
-	h.Await(h.Gateway, "sheaf is up")
+	h.Gateway.AwaitOutput("sheaf is up")
 }
 
 // Status returns the status of the host's gateway.

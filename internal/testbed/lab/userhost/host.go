@@ -46,7 +46,7 @@ func New(l *lab.Lab, name string) *Host {
 		zcat "$0/monday.pcap.gz" >"$0/wan.pcap"
 		sysctl -qw net.ipv4.ip_forward=0
 		echo is fresh; exec sleep 3600`, root))
-	h.Await(h.holder, "is fresh")
+	h.holder.AwaitOutput("is fresh")
 	return h
 }
 
@@ -54,18 +54,6 @@ func New(l *lab.Lab, name string) *Host {
 func (h *Host) shell(line string) *exec.Cmd {
 	return exec.Command("nsenter", "-t", strconv.Itoa(h.holder.Cmd.Process.Pid), "-m", "-n",
 		"setsid", "env", "-u", "SSL_CERT_DIR", "-C", h.root, "no_proxy=127.0.0.1", "bash", "-o", "pipefail", "-c", line)
-}
-
-// Await waits until a process has printed the text.
-func (h *Host) Await(p *lab.Process, text string) {
-	lab.Eventually(p.T, time.Minute, func() string {
-		running, said := p.Running(), p.Log.String()
-		has := said != "" && strings.Contains(said, text)
-		if !has && !running {
-			p.T.Fatalf("%s: %s has ended: %v\n%s", h.Name, p.Name, p.Err, said)
-		}
-		return lab.MissingUnless(has, p.Name+" does not say "+text)
-	})
 }
 
 // Finish optionally interrupts a process, waits for it to exit and returns its output. The process must
