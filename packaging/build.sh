@@ -21,7 +21,7 @@ VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
 # These packages handle no packets. Without inlining in them, the slim program is 0.5 MB smaller.
 small=()
-for pattern in sheaf/tools/... sheaf/engine/{config,internal/{enrol,settings,billing}} sheaf/internal/{configedit,setting} \
+for pattern in sheaf/tools/... sheaf/engine/{config,internal/{enrol,settings,billing}} sheaf/internal/store/... \
 	net/http/... crypto/x509 encoding/{json,asn1} github.com/{spf13,pelletier,vishvananda}/...; do
 	small+=("-gcflags=$pattern=-l")
 done

@@ -42,7 +42,7 @@ func UsageError(cmd *cobra.Command, err error) error {
 func Execute(root *cobra.Command, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	stdout, stderr = display.NewWriter(stdout), display.NewWriter(stderr)
 	root.SilenceErrors, root.SilenceUsage = true, true
-	root.SetUsageTemplate(usageTemplate)
+	listSwitchesPlainly(root)
 	root.SetFlagErrorFunc(UsageError)
 	root.PersistentPreRun = warnOfAmbiguity
 	root.SetArgs(args)

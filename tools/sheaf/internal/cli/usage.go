@@ -1,29 +1,32 @@
 package cli
 
 import (
-	"strings"
-
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-func init() { cobra.AddTemplateFunc("flagUsages", flagUsages) }
-
-// usageTemplate is cobra's own, except that it lists the flags with flagUsages.
-var usageTemplate = strings.ReplaceAll(new(cobra.Command).UsageTemplate(), ".FlagUsages", " | flagUsages")
-
-// flagUsages is like [pflag.FlagSet.FlagUsages], but does not print "[=true|false]" after each switch.
-func flagUsages(flags *pflag.FlagSet) string {
-	shown := pflag.NewFlagSet("", pflag.ContinueOnError)
-	shown.SortFlags = false
-	flags.VisitAll(func(f *pflag.Flag) {
-		f = new(*f)
-		if f.Value.Type() == "bool" {
-			f.Value = switchValue{f.Value}
+// listSwitchesPlainly keeps the help from printing "[=true|false]" after each switch.
+//
+// It wraps cobra's usage function instead of setting a template. A program that can execute a
+// template keeps every exported method, which would make the slim build a fifth larger.
+func listSwitchesPlainly(root *cobra.Command) {
+	printUsage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		originals := make(map[*pflag.Flag]pflag.Value)
+		wrap := func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				originals[f] = f.Value
+				f.Value = switchValue{f.Value}
+			}
 		}
-		shown.AddFlag(f)
+		cmd.LocalFlags().VisitAll(wrap)
+		cmd.InheritedFlags().VisitAll(wrap)
+		err := printUsage(cmd)
+		for f, value := range originals {
+			f.Value = value
+		}
+		return err
 	})
-	return shown.FlagUsages()
 }
 
 // A switchValue has the type of switch that pflag lists without a value.
