@@ -48,7 +48,7 @@ func TestPageSection(t *testing.T) {
 
 // operationSteps returns the commands of a section of the operations page, including inline ones.
 // A test that has to act or check between them passes them to followSteps in parts.
-// The heading must be a literal, by which withoutTestedSections finds it.
+// The heading must be a literal, by which testedSections finds it.
 func operationSteps(t *testing.T, heading string) []instruction {
 	t.Helper()
 	steps := instructions(pageSection(lab.RepositoryFile(t, operationsPage), heading))
@@ -58,15 +58,30 @@ func operationSteps(t *testing.T, heading string) []instruction {
 	return steps
 }
 
-// withoutTestedSections removes from the operations page the sections that a test passes to
-// operationSteps. TestPagesEnrolment follows the rest, so every command runs somewhere.
-func withoutTestedSections(t *testing.T, page string) string {
+// testedSections returns the headings that tests pass to operationSteps.
+func testedSections(t *testing.T) (headings []string) {
 	call := regexp.MustCompile(`operationSteps\(t, "([^"]+)"\)`)
 	files, _ := filepath.Glob("*_test.go") // The pattern is valid.
 	for _, file := range files {
 		for _, m := range call.FindAllStringSubmatch(lab.RepositoryFile(t, "e2e/"+file), -1) {
-			page = strings.Replace(page, pageSection(page, m[1]), "", 1)
+			headings = append(headings, m[1])
 		}
+	}
+	return headings
+}
+
+// This needs no lab, so every commit shows whether it has taken away a test's commands.
+func TestTestedSectionsHaveCommands(t *testing.T) {
+	for _, heading := range testedSections(t) {
+		operationSteps(t, heading)
+	}
+}
+
+// withoutTestedSections removes the tested sections from the operations page. TestPagesEnrolment
+// follows the rest, so every command runs somewhere.
+func withoutTestedSections(t *testing.T, page string) string {
+	for _, heading := range testedSections(t) {
+		page = strings.Replace(page, pageSection(page, heading), "", 1)
 	}
 	return page
 }

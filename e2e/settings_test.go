@@ -156,6 +156,7 @@ func TestSettingsAddAHub(t *testing.T) {
 		second.Sh("cd " + l.Dir + " && cp sheaf.toml /etc/sheaf && cp -r peers /var/lib/sheaf")
 		second.StartGateway("sheaf up")
 	})
+	second.WantOutput("sheaf invite depot", "invite the site there.*exit [^0]")
 	l.hub.StopGateway()
 	l.awaitState(second, "plant-7", "current")
 	l.awaitState(second, "pump", "current")
@@ -168,11 +169,7 @@ func TestSettingsAddASubnet(t *testing.T) {
 	l.hub.IP("addr add 10.3.0.1/24 dev lan0")
 	l.hub.LAN.IP("addr add 10.3.0.10/24 dev eth0")
 	l.hub.LAN.Start(`printf 'listener 1883 10.3.0.10\nallow_anonymous true\n' >/run/m.conf; exec mosquitto -c /run/m.conf`).AwaitOutput("running")
-	l.hub.Run("nft", "insert rule inet filter forward ip daddr 10.3.0.0/24 accept; insert rule inet filter forward ip saddr 10.3.0.0/24 accept")
-	l.withPumpOffline("behind", func() {
-		l.hub.Sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
-		followSteps(t, l.hosts, operationSteps(t, "Add a subnet"))
-	})
+	l.withPumpOffline("behind", func() { l.hub.Enrol("sheaf set reach+=10.3.0.0/24") })
 	l.wantMessages("10.3.0.10")
 	check()
 
