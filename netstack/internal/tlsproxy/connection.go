@@ -3,6 +3,7 @@ package tlsproxy
 import (
 	"cmp"
 	"context"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -21,6 +22,9 @@ const (
 
 	// greetingDelay is the default for Upstream.GreetingDelay.
 	greetingDelay = 300 * time.Millisecond
+
+	// infoDelay is how much longer than the dial a NATS server may take to send an unencrypted INFO line.
+	infoDelay = 100 * time.Millisecond
 )
 
 // A Connection leads to an [Upstream] on behalf of one client. It is opened before the client's SYN
@@ -36,9 +40,11 @@ type Connection struct {
 	awaitRemote func(context.Context) (UpstreamClient, error)
 	remote      UpstreamClient
 
-	socket *relay.Socket
-	opened time.Time
-	unread []byte // Greet has read these bytes from the socket.
+	socket   *relay.Socket
+	opened   time.Time
+	dialTime time.Duration
+	secured  *tlsSocketEnd // secured is set once a TLS handshake has started on the socket.
+	unread   []byte        // A greeting has read these bytes from the socket, or from secured if that is set.
 
 	greeted bool // The client has received an INFO line.
 	pinned  bool // That line had a nonce for the client to sign, so the socket cannot be replaced.
@@ -61,16 +67,21 @@ func Connect(ctx context.Context, u *Upstream, client, server netip.AddrPort, ti
 func (c *Connection) open(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+	start := time.Now()
 	conn, err := c.dial(ctx, address)
-	if err == nil {
-		c.socket, c.opened, c.unread = relay.NewSocket(conn), time.Now(), nil
+	if err != nil {
+		return err
 	}
-	return err
+	c.socket, c.secured, c.unread = relay.NewSocket(conn), nil, nil
+	c.opened, c.dialTime = time.Now(), time.Since(start)
+	return nil
 }
 
-// refresh replaces a socket that has waited too long by one to the same address.
+// refresh replaces a socket by one to the same address if it has waited too long, or if a greeting
+// has used it for a handshake without the client's certificate and protocol.
 func (c *Connection) refresh(ctx context.Context) error {
-	if c.pinned || time.Since(c.opened) <= maxUnused {
+	isUsable := c.secured == nil && time.Since(c.opened) <= maxUnused
+	if c.pinned || isUsable {
 		return nil
 	}
 	c.socket.Close()
@@ -110,6 +121,11 @@ func (c *Connection) greet(ctx context.Context, client relay.Stream) {
 		}
 		info = c.readInfo(ctx)
 	}
+	c.sendInfo(ctx, client, info)
+}
+
+// sendInfo passes the server's INFO line, if there is one, to a client that still waits for it.
+func (c *Connection) sendInfo(ctx context.Context, client relay.Stream, info natsinfo.Info) {
 	if info != nil && ctx.Err() == nil {
 		c.greeted, c.pinned = true, info["nonce"] != nil
 		_ = client.Send(info.WithoutURLs().Line(true)) // The handshake notices a broken stream.
@@ -123,7 +139,11 @@ func (c *Connection) readInfo(ctx context.Context) natsinfo.Info {
 		conn.SetReadDeadline(time.Now())
 		close(interrupted)
 	})
-	c.unread, _ = natsinfo.Read(c.unread, conn) // A later read finds the connection broken too.
+	var from io.Reader = conn
+	if c.secured != nil {
+		from = c.secured.conn
+	}
+	c.unread, _ = natsinfo.Read(c.unread, from) // A later read finds the connection broken too.
 	if !stop() {
 		<-interrupted
 		conn.SetReadDeadline(time.Time{})
@@ -152,10 +172,43 @@ func (c *Connection) AwaitRemoteTLS(ctx context.Context, client relay.Stream) (e
 	if c.awaitRemote == nil {
 		return nil
 	}
-	_, stop := c.Greet(ctx, client)
-	defer stop()
+	greeting, stop := context.WithCancel(ctx)
+	failure := make(chan error, 1)
+	go func() { failure <- c.greetRemote(greeting, client) }()
 	c.remote, err = c.awaitRemote(ctx)
+	stop()
+	// Establish makes its own attempt, so the greeting's failure matters only if the client never got that far.
+	if cause := <-failure; cause != nil && err != nil {
+		c.upstream.report(describeClose(cause))
+	}
 	return err
+}
+
+// greetRemote passes the server's INFO line to a client of another gateway. It starts at once, because that
+// gateway connects before the client's handshake only if the client has been silent.
+//
+// A NATS server with handshake_first is silent too, until its own handshake is complete. The gateway
+// therefore performs one as for a client without TLS, and keeps that connection only if the line has a nonce.
+func (c *Connection) greetRemote(ctx context.Context, client relay.Stream) error {
+	unencrypted, cancel := context.WithTimeout(ctx, c.dialTime+infoDelay)
+	defer cancel()
+	if info := c.readInfo(unencrypted); info != nil || ctx.Err() != nil {
+		c.sendInfo(ctx, client, info)
+		return nil
+	}
+	info, err := c.handshake(ctx, UpstreamClient{})
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case err != nil && (info == nil || info["nonce"] != nil): // A nonce is useless without its connection.
+		return err
+	case info == nil:
+		info = c.readInfo(ctx)
+	default: // The unencrypted line was only late.
+		c.unread = info.Line(true)
+	}
+	c.sendInfo(ctx, client, info)
+	return nil
 }
 
 // Establish makes the connection ready for the client's data, and reports a failure. session is nil
@@ -188,6 +241,23 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 		end.unread = c.unread
 		return end, nil
 	}
+	if c.secured != nil { // The greeting has completed the handshake.
+		server.End, end.unread = c.secured, c.unread
+		return end, nil
+	}
+	info, err := c.handshake(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	server.End = c.secured
+	if info != nil {
+		end.unread = info.WithoutURLs().Line(end.clientTLS)
+	}
+	return end, nil
+}
+
+// handshake starts TLS on the socket. It returns the server's unencrypted INFO line, if there was one, even after an error.
+func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (natsinfo.Info, error) {
 	client.Address = c.client
 	cfg, err := c.upstream.TLS(client)
 	if err != nil {
@@ -196,13 +266,7 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	raw := natsinfo.NewConn(c.socket.Conn, c.unread)
-	secured := newTLSSocketEnd(c.socket, raw, cfg)
-	if err := secured.conn.HandshakeContext(ctx); err != nil {
-		return nil, err
-	}
-	server.End = secured
-	if info := natsinfo.TakeInfo(raw); info != nil {
-		end.unread = info.WithoutURLs().Line(end.clientTLS)
-	}
-	return end, nil
+	c.secured, c.unread = newTLSSocketEnd(c.socket, raw, cfg), nil
+	err = c.secured.conn.HandshakeContext(ctx)
+	return natsinfo.TakeInfo(raw), err
 }
