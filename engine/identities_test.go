@@ -56,6 +56,11 @@ type identityHub struct {
 
 func startIdentityHub(t *testing.T, auth tls.ClientAuthType, tables string) *identityHub {
 	dir := t.TempDir()
+	return startIdentityHubFor(t, dir, startNamingBroker(t, filepath.Join(dir, "ca.crt"), auth), tables)
+}
+
+// startIdentityHubFor starts a hub in dir, which has the broker's CA in ca.crt.
+func startIdentityHubFor(t *testing.T, dir string, broker net.Addr, tables string) *identityHub {
 	newKey(t, filepath.Join(dir, "key"))
 	if err := os.Mkdir(filepath.Join(dir, "peers"), 0o755); err != nil {
 		t.Fatal(err)
@@ -71,7 +76,7 @@ prefixes = ["10.2.0.10/32"]
 server = ["10.2.0.10:1883"]
 to = %q
 ca = "%[1]s/ca.crt"
-`, dir, porttest.Free(t), startNamingBroker(t, filepath.Join(dir, "ca.crt"), auth))+tables)
+`, dir, porttest.Free(t), broker)+tables)
 	return &identityHub{site: hub, t: t, tables: tables, store: siteidentity.StoreOf(hub.g.cfg), sites: map[string]string{}}
 }
 

@@ -121,10 +121,21 @@ func (g *Gateway) openTLS() (err error) {
 	g.closers.push(g.tlsKeys.Close)
 	owner := func(a netip.Addr) string { return g.router.ShareOf(a) } // The router does not exist yet.
 	g.tlsKeys.ShareAmong(owner)
-	site := func(a netip.Addr) *Peer { return g.roster.Settings(g.router.SoleSource(a)) }
 	g.identities = siteidentity.NewSweeper(siteidentity.StoreOf(g.cfg), g.roster, g.log)
-	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Site: site, Log: g.log})
+	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Origin: g.originOf, Log: g.log})
 	return err
+}
+
+// originOf says which site has opened a connection that is being accepted. A split connection belongs to the peer
+// of its stream, which may have lost the address while the stream waited for its turn to dial.
+func (g *Gateway) originOf(client, server netip.AddrPort) tlsterm.Origin {
+	opener, awaitTLS := g.split.Opener(client, server)
+	owner := g.router.SoleSource(client.Addr())
+	isOpener := owner != nil && (opener == nil || opener == owner.Split)
+	return tlsterm.Origin{
+		Site: g.roster.Settings(owner), AwaitTLS: awaitTLS,
+		HasMoved: func() bool { return !isOpener || g.router.SoleSource(client.Addr()) != owner },
+	}
 }
 
 // buildDataPath connects the parts that packets pass through. It opens nothing.

@@ -38,7 +38,6 @@ func (g *Gateway) openSplit() error {
 		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
 		Write: func(packets [][]byte) { _ = g.local.write(packets) },
 	})
-	g.tlsServers.SetRemoteTLS(g.split.RemoteTLS)
 	g.closers.push(g.split.Close)
 	return nil
 }

@@ -39,35 +39,22 @@ func (c *conn) wasRejected() bool {
 	return c.stream.ClientRejected()
 }
 
-// RemoteTLS implements [netstack.Upstream.RemoteTLS] for the connections that this proxy dials.
-func (x *Proxy) RemoteTLS(client, server netip.AddrPort) func(context.Context) (netstack.UpstreamClient, error) {
-	p := x.cfg.Route(client.Addr())
-	if p == nil {
-		return nil
+// Opener returns the peer for whose stream the proxy is dialling from client to server, or nil. If that peer
+// terminates the client's TLS, awaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
+func (x *Proxy) Opener(client, server netip.AddrPort) (p *Peer, awaitTLS func(context.Context) (netstack.UpstreamClient, error)) {
+	dialling, ok := x.dialling.Load(stream.Key{Local: server, Remote: client})
+	if !ok {
+		return nil, nil
 	}
+	c := dialling.(*conn)
+	p = c.peer
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.streamOf(p.keyOf(server, client))
-	if s == nil {
-		return nil
-	}
+	s := c.stream
 	if _, announced := s.ClientTLS(); !announced {
-		return nil
+		return p, nil
 	}
-	return func(ctx context.Context) (netstack.UpstreamClient, error) { return p.awaitClientTLS(ctx, s) }
-}
-
-// streamOf also finds a stream that has been reset, because its bytes are still delivered. The caller holds mu.
-func (p *Peer) streamOf(key stream.Key) *stream.Stream {
-	if s := p.link.Session.Lookup(key); s != nil {
-		return s
-	}
-	for s := range p.conns {
-		if s.Key() == key {
-			return s
-		}
-	}
-	return nil
+	return p, func(ctx context.Context) (netstack.UpstreamClient, error) { return p.awaitClientTLS(ctx, s) }
 }
 
 func (p *Peer) awaitClientTLS(ctx context.Context, s *stream.Stream) (netstack.UpstreamClient, error) {

@@ -86,6 +86,8 @@ type Proxy struct {
 	dials  dialQueue
 	timers *timerwheel.Wheel
 	prober serverProber
+	// dialling maps the stream.Key of each dial in progress, with the addresses that this end's hosts see, to its *conn.
+	dialling sync.Map
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
 

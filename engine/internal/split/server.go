@@ -40,7 +40,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 	var host netstack.Stream
 	err := c.dialInSlot(func(ctx context.Context) (err error) {
-		host, err = x.dial(ctx, client, server)
+		host, err = x.dial(ctx, c, client, server)
 		return err
 	})
 	if err != nil {
@@ -53,15 +53,27 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 	x.relay(c, host)
 }
 
-func (x *Proxy) dial(ctx context.Context, client, server netip.AddrPort) (netstack.Stream, error) {
-	for x.HasConnection(client, server) { // The previous connection between these ports is closing.
+// dial connects to the server from the client's address. Meanwhile, Opener finds c by these addresses.
+func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort) (netstack.Stream, error) {
+	key := stream.Key{Local: server, Remote: client}
+	for !x.claimPorts(key, c) {
 		select {
 		case <-time.After(portsPoll):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
+	defer x.dialling.Delete(key)
 	return x.Dial(ctx, client, server)
+}
+
+// claimPorts records that c is dialling. It fails while the previous connection between these ports is closing or dialling.
+func (x *Proxy) claimPorts(key stream.Key, c *conn) bool {
+	if x.HasConnection(key.Remote, key.Local) {
+		return false
+	}
+	_, taken := x.dialling.LoadOrStore(key, c)
+	return !taken
 }
 
 // dialInSlot waits for the connection's slot and calls dial, whose context also ends if c is aborted.

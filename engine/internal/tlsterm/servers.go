@@ -23,9 +23,19 @@ type Gateway struct {
 	KeyLog func() io.Writer
 	// Owner names the peer whose share of the connections and sessions a client uses. It may be nil.
 	Owner func(client netip.Addr) string
-	// Site returns the only peer that can send from a client's address, or nil. It may be nil.
-	Site func(client netip.Addr) *config.Peer
-	Log  *slog.Logger
+	// Origin is called once for each connection to an upstream with TLS, before the broker is dialled. It may be nil.
+	Origin func(client, server netip.AddrPort) Origin
+	Log    *slog.Logger
+}
+
+// An Origin says where a connection came from at the time when it was accepted.
+type Origin struct {
+	// Site is the only peer that could send from the client's address, or nil.
+	Site *config.Peer
+	// HasMoved reports whether the address has changed its owner since the client connected. It is set if Site is.
+	HasMoved func() bool
+	// AwaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
+	AwaitTLS func(context.Context) (netstack.UpstreamClient, error)
 }
 
 // Servers holds the TLS servers and the upstreams of a gateway. The zero value has none.
@@ -62,8 +72,9 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 			return Servers{}, err
 		}
 		opened := newUpstream(u.Addresses(), u.To, client, g.Log)
+		opened.originOf = g.Origin
 		if siteidentity.AppliesTo(u) {
-			opened.siteOf, opened.identities = g.Site, siteidentity.StoreOf(cfg)
+			opened.identities = siteidentity.StoreOf(cfg)
 		}
 		all.upstreams = append(all.upstreams, opened)
 	}
@@ -91,13 +102,6 @@ func (all Servers) EachAtSite(f func(server, to netip.AddrPort, front *netstack.
 				f(a, s.remote, s.front, s.countRejection)
 			}
 		}
-	}
-}
-
-// SetRemoteTLS sets [netstack.Upstream.RemoteTLS] for all upstreams. It must be called before they serve.
-func (all Servers) SetRemoteTLS(f func(client, server netip.AddrPort) func(context.Context) (netstack.UpstreamClient, error)) {
-	for _, u := range all.upstreams {
-		u.relay.RemoteTLS = f
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -14,9 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"sheaf/engine/config"
 	"sheaf/engine/credentials"
-	"sheaf/engine/internal/probe"
 	"sheaf/engine/status"
 	"sheaf/internal/base/system"
 	"sheaf/internal/store/siteidentity"
@@ -31,9 +28,8 @@ type upstream struct {
 	log    *slog.Logger
 	warn   rate.Sometimes
 
-	// siteOf is nil unless the upstream gets the sites' identities.
-	siteOf     func(client netip.Addr) *config.Peer
-	identities siteidentity.Store
+	originOf   func(client, server netip.AddrPort) Origin // originOf may be nil.
+	identities siteidentity.Store                         // identities is empty unless the upstream gets the sites' identities.
 
 	mu    sync.Mutex
 	state status.Upstream
@@ -44,9 +40,23 @@ func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, 
 	u.state = status.Upstream{Servers: addressStrings(addrs), To: to, TLS: client != nil, Failed: make(map[string]uint64)}
 	u.relay = netstack.Upstream{Address: to, Report: u.count}
 	if client != nil {
-		u.relay.TLS = u.tlsConfig
+		u.relay.TLS, u.relay.ForClient = u.tlsConfig, u.forClient
 	}
 	return u
+}
+
+// forClient ties a new connection to the site that has opened it.
+func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
+	if u.originOf == nil {
+		return &u.relay
+	}
+	relay, origin := u.relay, u.originOf(client, server)
+	relay.AwaitTLS = origin.AwaitTLS
+	if u.identities != "" && origin.Site != nil {
+		c := &siteClient{upstream: u, address: client, origin: origin}
+		relay.TLS, relay.Check = c.tlsConfig, c.check
+	}
+	return &relay
 }
 
 // tlsConfig returns the settings for one connection. They have no session cache, because a resumed
@@ -59,35 +69,7 @@ func (u *upstream) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error
 	if len(cfg.NextProtos) == 0 && device.Protocol != "" {
 		cfg.NextProtos = []string{device.Protocol}
 	}
-	u.offerIdentity(cfg, device.Address, device.Fingerprint)
 	return cfg, nil
-}
-
-// errProbe ends the connection with which a gateway has tested the path. It has no certificate to select
-// one of several identities, which is no failure.
-var errProbe = errors.New("a probe has no identity")
-
-// offerIdentity lets a connection use an identity of the client's site. The choice waits until the
-// broker asks for a certificate, so it cannot fail at a broker that wants only a password.
-func (u *upstream) offerIdentity(cfg *tls.Config, client netip.AddrPort, presented siteidentity.Fingerprint) {
-	if u.siteOf == nil {
-		return
-	}
-	site := u.siteOf(client.Addr())
-	if site == nil {
-		return
-	}
-	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		switch pair, err := u.identities.Select(site, presented); {
-		case err != nil && presented == siteidentity.Fingerprint{} && probe.IsOwnPort(client.Port()):
-			return nil, errProbe
-		case err != nil:
-			return nil, fmt.Errorf("%w %v: %w", credentials.ErrIdentity, client.Addr(), err)
-		case pair != nil:
-			return pair, nil
-		}
-		return new(tls.Certificate), nil // The broker may accept a password or a token instead.
-	}
 }
 
 // count records the outcome of one connection.

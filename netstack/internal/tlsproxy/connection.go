@@ -32,13 +32,10 @@ const (
 // is replaced, so that the server's timeouts do not include that time.
 type Connection struct {
 	upstream *Upstream
-	client   netip.AddrPort
 	timeout  time.Duration
 	dial     func(ctx context.Context, address string) (net.Conn, error)
 
-	// awaitRemote is set if another gateway terminates the client's TLS, and remote is its result.
-	awaitRemote func(context.Context) (UpstreamClient, error)
-	remote      UpstreamClient
+	remote UpstreamClient // remote is the result of upstream.AwaitTLS.
 
 	socket   *relay.Socket
 	opened   time.Time
@@ -52,10 +49,10 @@ type Connection struct {
 
 // Connect opens a connection to an upstream. The timeout applies to each dial and to the handshake.
 func Connect(ctx context.Context, u *Upstream, client, server netip.AddrPort, timeout time.Duration) (*Connection, error) {
-	c := &Connection{upstream: u, client: client, timeout: timeout, dial: dial.TCP}
-	if u.TLS != nil && u.RemoteTLS != nil {
-		c.awaitRemote = u.RemoteTLS(client, server)
+	if u.ForClient != nil {
+		u = u.ForClient(client, server)
 	}
+	c := &Connection{upstream: u, timeout: timeout, dial: dial.TCP}
 	if err := c.open(ctx, u.Address); err != nil {
 		u.report(err)
 		return nil, err
@@ -169,13 +166,13 @@ func (s watchedStream) TryRead(b []byte) (int, error) {
 // AwaitRemoteTLS waits for the client's handshake with another gateway, if there is one. A NATS client
 // gets its INFO line meanwhile, because it would not start that handshake otherwise.
 func (c *Connection) AwaitRemoteTLS(ctx context.Context, client relay.Stream) (err error) {
-	if c.awaitRemote == nil {
+	if c.upstream.TLS == nil || c.upstream.AwaitTLS == nil {
 		return nil
 	}
 	greeting, stop := context.WithCancel(ctx)
 	failure := make(chan error, 1)
 	go func() { failure <- c.greetRemote(greeting, client) }()
-	c.remote, err = c.awaitRemote(ctx)
+	c.remote, err = c.upstream.AwaitTLS(ctx)
 	stop()
 	// Establish makes its own attempt, so the greeting's failure matters only if the client never got that far.
 	if cause := <-failure; cause != nil && err != nil {
@@ -258,7 +255,6 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 
 // handshake starts TLS on the socket. It returns the server's unencrypted INFO line, if there was one, even after an error.
 func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (natsinfo.Info, error) {
-	client.Address = c.client
 	cfg, err := c.upstream.TLS(client)
 	if err != nil {
 		return nil, err

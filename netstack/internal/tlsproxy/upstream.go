@@ -22,9 +22,16 @@ type Upstream struct {
 	// TLS returns the settings for one connection. If it is nil, connections are unencrypted.
 	TLS func(UpstreamClient) (*tls.Config, error)
 
-	// RemoteTLS is called before a client's SYN is answered. If another gateway terminates that client's
-	// TLS, it returns a function that waits for the result of the handshake, and otherwise nil. It may be nil.
-	RemoteTLS func(client, server netip.AddrPort) func(context.Context) (UpstreamClient, error)
+	// ForClient returns the Upstream that serves one connection in place of this one. It is called before the
+	// server is dialled and the client's SYN is answered. It may be nil.
+	ForClient func(client, server netip.AddrPort) *Upstream
+
+	// AwaitTLS waits for the result of the client's handshake with another gateway. It is nil unless another
+	// gateway terminates the client's TLS.
+	AwaitTLS func(context.Context) (UpstreamClient, error)
+
+	// Check is called before data is relayed in either direction, and an error ends the connection. It may be nil.
+	Check func() error
 
 	// Report is called at most once per connection: with nil when the server first sends data, or
 	// with the reason why it never will. It is not called if the client leaves first. It may be nil.
@@ -35,19 +42,16 @@ type Upstream struct {
 	GreetingDelay time.Duration
 }
 
-// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted. Only Address is
-// set if the client does not use TLS.
+// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted. It is zero if the
+// client does not use TLS.
 type UpstreamClient struct {
 	Identity string // Identity is the first common name of the client's verified certificate.
 	Protocol string // Protocol was negotiated with ALPN.
 
 	// Certificate is the client's verified certificate, or nil. It must not be modified.
 	Certificate *x509.Certificate
-	// Fingerprint is the SHA-256 of that certificate, or of the one that [Upstream.RemoteTLS] has reported, or zero.
+	// Fingerprint is the SHA-256 of that certificate, or of the one that [Upstream.AwaitTLS] has reported, or zero.
 	Fingerprint [sha256.Size]byte
-
-	// Address is the source of the client's connection.
-	Address netip.AddrPort
 }
 
 // These errors are passed to [Upstream.Report].
@@ -61,4 +65,11 @@ func (u *Upstream) report(err error) {
 	if u.Report != nil {
 		u.Report(err)
 	}
+}
+
+func (u *Upstream) check() error {
+	if u.Check == nil {
+		return nil
+	}
+	return u.Check()
 }

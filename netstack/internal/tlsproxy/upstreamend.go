@@ -37,7 +37,7 @@ type upstreamEnd struct {
 }
 
 func (e *upstreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
-	c, n, err := e.End.Receive(memory)
+	c, n, err := e.receive(memory)
 	select {
 	case <-e.reacted:
 		return c, n, err
@@ -54,7 +54,23 @@ func (e *upstreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error)
 	return c, n, err
 }
 
+// receive discards the server's data if the connection may no longer be used.
+func (e *upstreamEnd) receive(memory *budget.Budget) (*budget.Chunk, int, error) {
+	c, n, err := e.End.Receive(memory)
+	if err != nil {
+		return c, n, err
+	}
+	if err := e.upstream.check(); err != nil {
+		memory.Put(c)
+		return nil, 0, err
+	}
+	return c, n, nil
+}
+
 func (e *upstreamEnd) Send(b []byte) error {
+	if err := e.upstream.check(); err != nil {
+		return err
+	}
 	e.waiting.Store(true)
 	err := e.End.Send(b)
 	if err != nil {

@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"crypto/tls"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"sheaf/internal/store/siteidentity/identitytest"
+	"sheaf/netstack/certtest"
+)
+
+// A stallingBroker is a TLS server that can keep dials waiting. It answers a client's first byte with its common name.
+type stallingBroker struct {
+	*net.TCPListener
+	stalled sync.Mutex
+	seen    sync.Map // seen has the common name of each client certificate as a key.
+}
+
+func startStallingBroker(t *testing.T, caFile string) *stallingBroker {
+	ca := certtest.NewCA(t, "brokers")
+	certtest.WriteFile(t, caFile, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
+	cfg := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{"127.0.0.1"}})}, ClientAuth: tls.RequestClientCert}
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	b := &stallingBroker{TCPListener: l}
+	serve := func(c *tls.Conn) {
+		defer c.Close()
+		_, _ = c.Read(make([]byte, 1))
+		name := "anonymous"
+		if chain := c.ConnectionState().PeerCertificates; len(chain) > 0 {
+			name = chain[0].Subject.CommonName
+		}
+		b.seen.Store(name, true)
+		_, _ = io.WriteString(c, name)
+	}
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			b.stalled.Lock()
+			go serve(tls.Server(c, cfg))
+			b.stalled.Unlock()
+		}
+	}()
+	return b
+}
+
+// stall fills the listener's backlog, so that the kernel drops further SYNs until resume is called.
+func (b *stallingBroker) stall(t *testing.T) (resume func()) {
+	raw, err := b.SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), 0) })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.stalled.Lock()
+	dial(t, b.Addr().String()) // The pending Accept takes this connection.
+	dial(t, b.Addr().String())
+	return b.stalled.Unlock
+}
+
+// renumber replaces the start of a site's prefix in its file, and applies the change.
+func (h *identityHub) renumber(site, from, to string) {
+	h.t.Helper()
+	path := filepath.Join(h.g.cfg.PeersDir, site+".toml")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	certtest.WriteFile(h.t, path, []byte(strings.ReplaceAll(string(text), from, to)))
+	if err := h.g.roster.Sync(site); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// Neither site's identity is safe to use once the prefix has moved. The old owner may have sent data already,
+// and the new owner receives the connection's packets.
+func TestPrefixMovesWhileTheHubDials(t *testing.T) {
+	dir := t.TempDir()
+	broker := startStallingBroker(t, filepath.Join(dir, "ca.crt"))
+	h := startIdentityHubFor(t, dir, broker.Addr(), "[split]")
+	north, south := h.startSite("north"), h.startSite("south")
+	h.wantName("north", "anonymous")
+	h.wantName("south", "anonymous")
+	identitytest.Give(t, h.store, north, "pump", time.Time{})
+	identitytest.Give(t, h.store, south, "valve", time.Time{})
+
+	streams := h.g.peers.ByName("north").Split
+	eventually(t, "north has no connection", func() bool { return streams.Status().Connections == 0 })
+	resume := broker.stall(t)
+	_, _ = dial(t, h.sites["north"]).Write([]byte{0})
+	eventually(t, "the hub dials for north", func() bool { return streams.Status().Connections > 0 })
+	h.renumber("north", "10.128.0.", "10.128.9.")
+	h.renumber("south", "10.128.1.", "10.128.0.")
+	resume()
+
+	eventually(t, "the hub has refused the connection", func() bool {
+		if _, ok := broker.seen.Load("valve"); ok {
+			t.Fatal("north's device has used south's identity")
+		}
+		u := h.g.Status().Upstreams[0]
+		return u.Failed["no identity"] > 0 && strings.Contains(u.LastError, "has moved to another site")
+	})
+	h.wantName("south", "valve")
+}
