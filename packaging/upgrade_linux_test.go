@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/engine/version"
+	"sheaf/internal/testbed/released"
 )
 
 type release struct{ commit, version string }
@@ -21,8 +22,7 @@ func (r release) built(t *testing.T) artifacts {
 	defer building.Unlock()
 	out := filepath.Join(packages, r.version)
 	if !finished[r.version] {
-		source := t.TempDir()
-		run(t, "bash", "-eo", "pipefail", "-c", `git -C .. archive "$0" | tar -C "$1" -x`, r.commit, source)
+		source := released.Checkout(t, r.commit)
 		run(t, "env", "XZ_OPT=-0", source+"/packaging/build.sh", out, runtime.GOARCH)
 		finished[r.version] = true
 	}

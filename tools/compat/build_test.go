@@ -2,9 +2,7 @@ package compat
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,30 +26,6 @@ type build struct {
 	release
 	source, program string
 	flags           []string // flags are passed to the go command.
-}
-
-// checkout returns a directory with the files of a commit. The path is the same in every run, so
-// that Go's build cache applies.
-func checkout(t *testing.T, commit string) string {
-	cache, err := os.UserCacheDir()
-	must(t, err)
-	dir := filepath.Join(cache, "sheaf-compat", commit)
-	if _, err := os.Stat(dir); err == nil {
-		return dir
-	}
-	archive := filepath.Join(t.TempDir(), "source.tar")
-	if _, err := run(t.Context(), "../..", "git", "archive", "-o", archive, commit); err != nil {
-		t.Fatalf("%v\nThe check needs the full history. In a shallow clone, run: git fetch --unshallow", err)
-	}
-	partial := fmt.Sprint(dir, ".", os.Getpid())
-	must(t, os.MkdirAll(partial, 0o755))
-	defer os.RemoveAll(partial)
-	_, err = run(t.Context(), partial, "tar", "-xf", archive)
-	must(t, err)
-	if err := os.Rename(partial, dir); !errors.Is(err, fs.ErrExist) { // Another run may have been faster.
-		must(t, err)
-	}
-	return dir
 }
 
 func compile(t *testing.T, r release, source string, flags ...string) *build {

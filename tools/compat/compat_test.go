@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"sheaf/engine/version"
+	"sheaf/internal/testbed/released"
 )
 
 // A release describes a published commit. The zero values describe the working tree.
@@ -100,7 +101,7 @@ func TestReleases(t *testing.T) {
 	tree := compile(t, release{}, "../..")
 	for _, r := range releases {
 		t.Run(r.commit, func(t *testing.T) {
-			old, accepted := compile(t, r, checkout(t, r.commit)), acceptedBreaks(t, r.commit)
+			old, accepted := compile(t, r, released.Checkout(t, r.commit)), acceptedBreaks(t, r.commit)
 			if out, err := old.sheaf("version"); (err == nil) != (r.version != "") || err == nil && !strings.Contains(out, " "+r.version+",") {
 				t.Errorf("the release is listed with version %q, but prints %q, %v", r.version, out, err)
 			}
@@ -127,7 +128,7 @@ func TestReleases(t *testing.T) {
 func TestWireVersion4(t *testing.T) {
 	requireOptIn(t)
 	r := release{commit: "ed3066b", coreOnly: true}
-	for _, line := range checkTraffic(t, compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")) {
+	for _, line := range checkTraffic(t, compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")) {
 		t.Error("broken:", line)
 	}
 }
@@ -187,7 +188,7 @@ func TestChecksCatchBreaks(t *testing.T) {
 		{"traffic", "tunnel/identity.go", `"sheaf/1"`, `"sheaf/2"`, "quic"},
 	}
 	r := release{commit: "c6558af"}
-	source, dir, replace := checkout(t, r.commit), t.TempDir(), map[string]string{}
+	source, dir, replace := released.Checkout(t, r.commit), t.TempDir(), map[string]string{}
 	for i, b := range breaks {
 		path := filepath.Join(source, b.file)
 		text := readFile(t, cmp.Or(replace[path], path))

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"sheaf/internal/testbed/released"
 )
 
 const fleetConfig = `key = "hub.key"
@@ -88,7 +90,7 @@ func checkFleet(t *testing.T, old, next *build) []string {
 func TestReplacementWithAnEarlierRelease(t *testing.T) {
 	requireOptIn(t)
 	r := release{commit: "789a015", enrols: true}
-	old, next := compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")
+	old, next := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
 	f := newFleet(t, old, next)
 	join, file := f.joiner(t, old), f.path("peers/pump-1.toml")
 	hub := f.start(t, old, "hub")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/internal/testbed/released"
 	"sheaf/netstack/porttest"
 )
 
@@ -74,7 +75,7 @@ func checkRefusal(t *testing.T, old, next *build) []string {
 func TestRollbackNeedsSplitTable(t *testing.T) {
 	requireOptIn(t)
 	r := release{commit: "7a216be"}
-	old, tree := compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")
+	old, tree := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
 	p := splitBySet(t, old, tree, tree)
 	if _, err := old.sheaf("up", "--check", "-c", p.path("hub.toml")); err == nil || !strings.Contains(err.Error(), "add a [split] table") {
 		t.Fatalf("without the table: %v", err)

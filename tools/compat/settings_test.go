@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sheaf/internal/testbed/released"
 )
 
 // siteSettings uses every key of the first release with site settings.
@@ -61,7 +63,7 @@ func checkSettings(t *testing.T, old, next *build) []string {
 func TestSettingsWithAnEarlierRelease(t *testing.T) {
 	requireOptIn(t)
 	r := release{commit: "789a015"}
-	old, tree := compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")
+	old, tree := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
 	t.Run("new hub", func(t *testing.T) {
 		p := newPair(t, old, tree, "quic")
 		p.extend(t, "hub", "[sites]\nprofile = 'metered'\n")

@@ -12,6 +12,7 @@ import (
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
 	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/released"
 )
 
 // checkSplit connects the two builds in split mode, in both roles and over both encrypted transports.
@@ -89,7 +90,7 @@ func TestSplitFallsBackToPacketMode(t *testing.T) {
 	requireOptIn(t)
 	const why = "the peer runs an older release (wire version 6)"
 	r := release{commit: "789a015"}
-	old, tree := compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")
+	old, tree := compile(t, r, released.Checkout(t, r.commit)), compile(t, release{}, "../..")
 	for role, builds := range map[string][2]*build{"site": {old, tree}, "hub": {tree, old}} {
 		t.Run("new "+role, func(t *testing.T) {
 			p := newPair(t, old, tree, "quic")

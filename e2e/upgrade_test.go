@@ -1,0 +1,88 @@
+package e2e
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"sheaf/engine/version"
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/internal/testbed/released"
+)
+
+// lastRelease is the commit of the release that users upgrade from.
+const lastRelease, lastVersion = "03b5272", "0.3.0"
+
+// buildLastRelease returns the path of that release's program.
+func buildLastRelease(t *testing.T) string {
+	program := filepath.Join(t.TempDir(), "sheaf")
+	build := exec.Command("go", "build", "-buildvcs=false", "-o", program, "./tools/sheaf")
+	build.Dir = released.Checkout(t, lastRelease)
+	if _, err := lab.Download(build); err != nil {
+		t.Fatal(err)
+	}
+	return program
+}
+
+// TestUpgradeAndRollBack follows docs/upgrading.md on a metered hub and site that the last release has
+// set up. It upgrades one gateway at a time, uses the new commands, and returns to the last release.
+func TestUpgradeAndRollBack(t *testing.T) {
+	lab.Require(t)
+	previous, current := buildLastRelease(t), lab.Sheaf(t)
+	lab.Parallel(t)
+	hosts := guideHosts(lab.New(t, 0))
+	hub, plant, client := hosts["the hub"][0], hosts["the site"][0], hosts["a client"][0]
+	followSteps(t, hosts, []instruction{
+		{"install " + previous + " /usr/bin/sheaf", "both gateways"},
+		{"sheaf init --metered --endpoint gw.example.net --subnet 10.2.0.0/24 --yes", "the hub"},
+		{"sheaf up", "the hub"},
+		{"sheaf invite plant-7 --subnet 10.1.0.0/16", "the hub"},
+		{"sheaf join TOKEN --yes", "the site"},
+		{"sheaf up", "the site"},
+	})
+	wantSplitMessage := func(flags string) {
+		t.Helper()
+		plant.AwaitSplit("plant-7")
+		before := plant.Status().Peers[0].Split.Opened
+		client.WantOutput(echoMessage+"10.2.0.10"+flags, "returned")
+		if plant.Status().Peers[0].Split.Opened == before {
+			t.Error("the connection did not use split mode")
+		}
+	}
+	replace := func(h *userhost.Host, program, number string) {
+		t.Helper()
+		h.WantOutput(program+" up --check", "exit 0")
+		h.StopGateway()
+		h.Sh("install " + program + " /usr/bin/sheaf")
+		h.StartGateway("sheaf up")
+		h.WantOutput("sheaf version", number)
+		wantSplitMessage("")
+	}
+	wantSplitMessage("")
+	replace(hub, current, version.Number)
+	replace(plant, current, version.Number)
+	for _, h := range []*userhost.Host{hub, plant} {
+		h.WantOutput("sheaf doctor", "exit 0")
+	}
+
+	const fromNewLAN = " -A 192.168.1.10"
+	followSteps(t, hosts, []instruction{
+		{"sheaf set protocols=mqtt@11883", "the hub"},
+		{"sheaf set http=on", "the hub"},
+		{"sheaf set reach+=10.3.0.0/24", "the hub"},
+		{"sheaf peer add-subnet plant-7 192.168.1.0/24 --map 10.128.0.0/16", "the hub"},
+		{"sheaf join --refresh --yes", "the site"},
+	})
+	wantSplitMessage(fromNewLAN)
+
+	// These are the steps of "Back to 0.3.0" that apply.
+	hub.WantOutput(previous+" up --check", "exit [^0]")
+	hub.Sh("sheaf set --unset protocols")
+	hub.Sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
+	hub.Sh("sheaf set routes=10.99.0.1,10.2.0.0/24,10.3.0.0/24 --unset reach")
+	replace(plant, previous, lastVersion)
+	replace(hub, previous, lastVersion)
+	wantSplitMessage(fromNewLAN)
+	plant.WantOutput("ping -c 1 -W 20 10.3.0.10", "exit 0")
+}
