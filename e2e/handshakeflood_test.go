@@ -50,7 +50,7 @@ func floodHandshakes(s handshakeFlood) (float64, error) {
 	}
 	go func() {
 		for i := 0; s.Idle == 0 && ctx.Err() == nil; i++ {
-			time.Sleep(time.Until(begin.Add(time.Duration(i) * time.Second / floodRate)))
+			lab.SleepUntil(begin.Add(time.Duration(i) * time.Second / floodRate))
 			if udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: lab.AddressAfter(s.First, i%s.Sources).AsSlice()}); err == nil {
 				calls.Add(1)
 				go retryOnlyConn{udp, &s}.handshake()

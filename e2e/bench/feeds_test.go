@@ -18,6 +18,7 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"sheaf/internal/testbed/delivery"
 	"sheaf/internal/testbed/lab"
 	"sheaf/pcap"
 	"sheaf/tools/checker/check"
@@ -61,7 +62,7 @@ func (r feedRun) run(t *testing.T) {
 	l := cell{Workload: "telemetry-10"}.build(t) // The workload only selects the broker.
 	gateways := l.Configure(lab.TunnelOptions{Offload: true, Top: fmt.Sprintf("window = %q", r.window)})
 	connectQuietly(l, gateways[0], gateways[1])
-	receiver := receiveFeed(l)
+	tracker := receiveFeed(l)
 	clients := map[string]mqtt.Client{}
 	for _, m := range messages {
 		if clients[m.Client] == nil {
@@ -75,10 +76,11 @@ func (r feedRun) run(t *testing.T) {
 	for i, m := range messages {
 		lab.SleepUntil(start.Add(m.Time.Sub(first)))
 		messages[i].Time = time.Now() // A publisher that wakes late sends a burst, and so must replay.
-		receiver.expect(m)
+		tracker.Sent(m.Payload, feedKey{m.Topic, string(m.Payload)})
 		clients[m.Client].Publish(m.Topic, r.qos, false, m.Payload)
 	}
-	delay := receiver.wait(t, len(messages))
+	lab.Eventually(t, lab.HangGuard, tracker.Missing)
+	delay := check.NewQuantiles(tracker.Latencies())
 	time.Sleep(settle)
 	live, predicted := takeReadout(gateways[0]).steady()-before.steady(), r.predict(t, messages, gateways[0].Config)
 	lab.LogGateways(t, gateways...)
@@ -147,42 +149,15 @@ func replayedBytes(t *testing.T, config string, input []byte) float64 {
 // withoutPings gives a client a keepalive that outlasts the measurement.
 func withoutPings(o *mqtt.ClientOptions) { o.SetKeepAlive(time.Hour) }
 
-// A feedReceiver subscribes beside the broker, and times the messages that arrive unchanged.
-type feedReceiver struct {
-	mu     sync.Mutex
-	sent   map[[2]string][]time.Time // sent is keyed by topic and payload.
-	delays []time.Duration
-}
+// A feedKey identifies a message by its content, because several clients may publish to one topic.
+type feedKey struct{ topic, payload string }
 
-func receiveFeed(l *lab.Lab) *feedReceiver {
-	r := &feedReceiver{sent: map[[2]string][]time.Time{}}
+// receiveFeed subscribes beside the broker, and reports each message to the tracker that it returns.
+func receiveFeed(l *lab.Lab) *delivery.Tracker[feedKey] {
+	tracker := new(delivery.Tracker[feedKey])
 	c := l.Broker().LAN.ConnectMQTT("receiver", l.Broker().Host4, l.BrokerAddress(), withoutPings)
-	c.SubscribeFunc("#", 0, r.receive)
-	return r
-}
-
-func (r *feedReceiver) expect(m msglog.Message) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	key := [2]string{m.Topic, string(m.Payload)}
-	r.sent[key] = append(r.sent[key], time.Now())
-}
-
-func (r *feedReceiver) receive(_ mqtt.Client, m mqtt.Message) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	key := [2]string{m.Topic(), string(m.Payload())}
-	if sent := r.sent[key]; len(sent) > 0 {
-		r.delays, r.sent[key] = append(r.delays, time.Since(sent[0])), sent[1:]
-	}
-}
-
-// wait returns the delays once n messages have arrived.
-func (r *feedReceiver) wait(t *testing.T, n int) check.Quantiles {
-	lab.Eventually(t, lab.HangGuard, func() string {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return lab.MissingUnless(len(r.delays) == n, fmt.Sprintf("%d of %d messages arrived", len(r.delays), n))
+	c.SubscribeFunc("#", 0, func(_ mqtt.Client, m mqtt.Message) {
+		tracker.Arrived(m.Payload(), feedKey{m.Topic(), string(m.Payload())})
 	})
-	return check.NewQuantiles(r.delays)
+	return tracker
 }

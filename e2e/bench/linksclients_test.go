@@ -85,14 +85,14 @@ func (c *linkClients) publish(from, to time.Time) {
 	for i, client := range c.publishers {
 		all.Go(func() {
 			random := rand.New(rand.NewPCG(uint64(i), 0))
-			due := from.Add(time.Duration(random.Int64N(int64(c.load.Interval))))
+			due := from.Add(lab.RandomBelow(random, c.load.Interval))
 			for seq := 0; due.Before(to); seq, due = seq+1, due.Add(c.load.Interval) {
 				body := fmt.Sprintf(`{"id":"dev-%03d","seq":%d,"ts":%d,"temp":%.2f,"hum":%.1f,"state":"ok"}`,
 					i, seq, due.Unix(), 21+random.NormFloat64(), 45+2*random.NormFloat64())
 				c.mu.Lock()
 				c.messages[body] = linkMessage{due, map[string]time.Duration{}}
 				c.mu.Unlock()
-				time.Sleep(time.Until(due))
+				lab.SleepUntil(due)
 				client.Publish(fmt.Sprintf("site/dev-%03d/data", i), 1, false, body)
 			}
 		})

@@ -76,20 +76,20 @@ func (r *linkRun) measure(clients *linkClients, drain time.Duration) linkResult 
 	to := from.Add(r.duration)
 	var publishing sync.WaitGroup
 	publishing.Go(func() { clients.publish(from.Add(-r.warmup/2), to) })
-	time.Sleep(time.Until(from))
+	lab.SleepUntil(from)
 	before, downloaded := r.lab.SentBytes(), 0
 	if r.profile.Download {
 		downloaded = r.download(to)
 	}
-	time.Sleep(time.Until(to))
+	lab.SleepUntil(to)
 	after := r.lab.SentBytes()
 	publishing.Wait()
 
-	result := linkResult{Result: clients.deliveries(from)}
-	for len(result.Latencies) < result.Expected && time.Since(to) < drain {
-		time.Sleep(250 * time.Millisecond)
+	var result linkResult
+	lab.Poll(to.Add(drain), 250*time.Millisecond, func() bool {
 		result.Result = clients.deliveries(from)
-	}
+		return len(result.Latencies) >= result.Expected
+	})
 	result.connected = clients.readyAfter(r.began)
 	result.WarmupBytes, result.Duration, result.Downloaded = before, r.duration, downloaded
 	result.Bytes = after - before - int(r.endRelay().OutageBytes)

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
+	"sheaf/internal/testbed/delivery"
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/mqttclient"
 	"sheaf/internal/testbed/pubsub"
@@ -44,10 +44,7 @@ const pingEvery = time.Minute
 type player struct {
 	playArgs
 	workload
-	mu     sync.Mutex
-	due    map[subscription][]check.Event // sent and not yet delivered, oldest first
-	took   []time.Duration
-	faults []string
+	tracker delivery.Tracker[subscription]
 }
 
 // A subscription identifies a client and one of its topics.
@@ -60,7 +57,7 @@ type subscription struct {
 type sendFunc func(topic string, body []byte)
 
 func play(a playArgs) (*playResult, error) {
-	p := &player{playArgs: a, workload: workloadNamed(a.Workload), due: map[subscription][]check.Event{}}
+	p := &player{playArgs: a, workload: workloadNamed(a.Workload)}
 	feeds, connect := p.allFeeds(), p.connectDriver
 	switch {
 	case p.idle > 0:
@@ -95,17 +92,13 @@ func play(a playArgs) (*playResult, error) {
 	for _, c := range cues {
 		lab.SleepUntil(start.Add(c.at))
 		body := c.body(c.seq, time.Now())
-		p.sent(c.feed, body)
+		p.tracker.Sent(body, c.subscriptions()...)
 		senders[slices.Index(clients, c.from)](c.topic, body)
 	}
-	for end := time.Now().Add(30 * time.Second); p.missing() != nil && time.Now().Before(end); {
-		time.Sleep(50 * time.Millisecond)
-	}
+	lab.Poll(time.Now().Add(30*time.Second), 50*time.Millisecond, p.tracker.Complete)
 	lab.SignalReady()
 	lab.AwaitFinish()
-	missing := p.missing()
-	p.mu.Lock() // The lock is never released, so later messages are not recorded.
-	return &playResult{check.NewQuantiles(p.took), append(p.faults, missing...)}, nil
+	return &playResult{check.NewQuantiles(p.tracker.Latencies()), p.tracker.Problems()}, nil
 }
 
 // A cue schedules one message of a feed.
@@ -126,50 +119,20 @@ func cuesOf(feeds []feed, length time.Duration) (all []cue) {
 	return all
 }
 
-// sent records which subscribers must receive a message. The checker is unsuitable here because it identifies
-// messages by their bodies, which are identical in some workloads.
-func (p *player) sent(f *feed, body []byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	e := check.NewEvent(body)
-	for _, to := range f.to {
-		s := subscription{to, f.topic}
-		p.due[s] = append(p.due[s], e)
+// subscriptions returns the subscriptions that must receive each message of the feed.
+func (f *feed) subscriptions() []subscription {
+	all := make([]subscription, len(f.to))
+	for i, client := range f.to {
+		all[i] = subscription{client, f.topic}
 	}
-}
-
-// got records a delivery, which must match the oldest outstanding message.
-func (p *player) got(s subscription, body []byte) {
-	e := check.NewEvent(body)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	due := p.due[s]
-	if len(due) == 0 || due[0].Hash != e.Hash {
-		p.faults = append(p.faults, fmt.Sprintf("%+v: not the message that is due: %.40q", s, body))
-		return
-	}
-	p.took, p.due[s] = append(p.took, time.Duration(e.At-due[0].At)), due[1:]
-}
-
-// missing returns a line for each subscription that has undelivered messages.
-func (p *player) missing() (lines []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for s, due := range p.due {
-		if len(due) > 0 {
-			lines = append(lines, fmt.Sprintf("%+v: %d did not come", s, len(due)))
-		}
-	}
-	return lines
+	return all
 }
 
 // caller returns a client by its number.
 func (p *player) caller(client int) pubsub.Caller {
 	port := lab.ProtocolOf(p.protocol).Port
 	c := pubsub.Caller{Name: fmt.Sprintf("client-%04d", client), QoS: p.qos, Lost: func(err error) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.faults = append(p.faults, fmt.Sprintf("client %d: %v", client, err))
+		p.tracker.Faultf("client %d: %v", client, err)
 	}}
 	if client < 0 {
 		c.Broker, c.Dial = netip.AddrPortFrom(p.Broker, port), (&lab.Node{Namespace: p.BrokerNS}).Dial(p.Broker)
@@ -187,7 +150,7 @@ func (p *player) connectMQTT(client int, topics []string) (sendFunc, error) {
 	conn, err := mqttclient.Connect(mqttclient.Options("tcp://"+c.Broker.String(), c.Dial, c.Name).
 		SetKeepAlive(pingEvery).
 		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.Lost(err) }).
-		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { p.got(subscription{client, m.Topic()}, m.Payload()) }))
+		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { p.tracker.Arrived(m.Payload(), subscription{client, m.Topic()}) }))
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +166,7 @@ func (p *player) connectMQTT(client int, topics []string) (sendFunc, error) {
 func (p *player) connectDriver(client int, topics []string) (sendFunc, error) {
 	c, driver, topic := p.caller(client), lab.ProtocolOf(p.protocol), p.allFeeds()[0].topic
 	if len(topics) > 0 {
-		return nil, driver.Subscribe(c, topic, func(body []byte) { p.got(subscription{client, topic}, body) })
+		return nil, driver.Subscribe(c, topic, func(body []byte) { p.tracker.Arrived(body, subscription{client, topic}) })
 	}
 	bodies, outcome := make(chan []byte), make(chan error, 2)
 	go func() {
@@ -222,7 +185,7 @@ func (p *player) connectDriver(client int, topics []string) (sendFunc, error) {
 func pingFeeds(clients int) (all []feed) {
 	r := seeded()
 	for i := range clients {
-		all = append(all, feed{"", i, []int{i}, phaseIn(r, pingEvery), pingEvery, func(int, time.Time) []byte { return nil }})
+		all = append(all, feed{"", i, []int{i}, lab.RandomBelow(r, pingEvery), pingEvery, func(int, time.Time) []byte { return nil }})
 	}
 	return all
 }
@@ -245,7 +208,7 @@ func (p *player) connectIdle(client int, _ []string) (sendFunc, error) {
 				c.Lost(err)
 				return
 			}
-			p.got(subscription{client: client}, nil)
+			p.tracker.Arrived(nil, subscription{client: client})
 		}
 	}()
 	return func(string, []byte) {

@@ -1,10 +1,8 @@
 package bench
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
 	"net/netip"
 	"sync"
@@ -13,6 +11,7 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"sheaf/internal/testbed/delivery"
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/mqttclient"
 	"sheaf/internal/testbed/sites"
@@ -26,7 +25,7 @@ type siteClients struct {
 	tls     func(clientID string) *tls.Config // tls is nil unless devices use TLS.
 	sources []sites.Source
 	app     mqtt.Client
-	ledger  messageLedger
+	tracker delivery.Tracker[string] // tracker is keyed by topic.
 }
 
 // connect returns a client that does not reconnect.
@@ -47,8 +46,8 @@ func (c *siteClients) connect(at *lab.Site, from netip.Addr, name string, keepal
 		return conn, nil
 	}
 	return mqttclient.Connect(mqttclient.Options("tcp://"+server.String(), dial, name).SetProtocolVersion(4).SetKeepAlive(keepalive).
-		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { c.ledger.arrived(m.Topic(), m.Payload()) }).
-		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.ledger.fault("%s lost its connection: %v", name, err) }))
+		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { c.tracker.Arrived(m.Payload(), m.Topic()) }).
+		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.tracker.Faultf("%s lost its connection: %v", name, err) }))
 }
 
 func (c *siteClients) connectDevice(i int) (mqtt.Client, error) {
@@ -59,7 +58,7 @@ func (c *siteClients) connectDevice(i int) (mqtt.Client, error) {
 // publish sends a message, and waits for its PUBACK if it has one.
 func (c *siteClients) publish(client mqtt.Client, qos byte, next sites.Source) error {
 	topic, body := next()
-	c.ledger.sent(topic, body)
+	c.tracker.Sent(body, topic)
 	return mqttclient.Wait(client.Publish(topic, qos, false, body), lab.HangGuard)
 }
 
@@ -82,7 +81,7 @@ func (c *siteClients) train() {
 		l.OrFatal(c.publish(trainer, 0, c.sources[i%len(c.sources)]))
 		time.Sleep(sites.TrainingInterval)
 	}
-	lab.Eventually(l.T, lab.HangGuard, c.ledger.missing)
+	lab.Eventually(l.T, lab.HangGuard, c.tracker.Missing)
 }
 
 // run plays the load from now until end. The devices stay connected until the test ends.
@@ -92,7 +91,7 @@ func (c *siteClients) run(warmup time.Duration, end time.Time) {
 	for i, schedule := range c.load.Schedules(warmup) {
 		all.Go(func() {
 			if err := c.runDevice(i, start.Add(schedule.Connect), start.Add(schedule.First), end); err != nil {
-				c.ledger.fault("device %d: %v", i, err)
+				c.tracker.Faultf("device %d: %v", i, err)
 			}
 		})
 	}
@@ -130,11 +129,11 @@ func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
 	defer publishing.Wait()
 	send := func() error {
 		topic, body := c.sources[i]()
-		c.ledger.sent(topic, body)
+		c.tracker.Sent(body, topic)
 		token := client.Publish(topic, c.load.QoS, false, body)
 		publishing.Go(func() {
 			if err := mqttclient.Wait(token, lab.HangGuard); err != nil {
-				c.ledger.fault("device %d: %v", i, err)
+				c.tracker.Faultf("device %d: %v", i, err)
 			}
 		})
 		return nil
@@ -155,73 +154,6 @@ func (c *siteClients) repeat(first, end time.Time, f func() error) error {
 		}
 	}
 	return nil
-}
-
-// A messageLedger checks that each topic's messages arrive once, unchanged and in order.
-type messageLedger struct {
-	mu     sync.Mutex
-	due    map[string][][]byte // due holds the bodies that have yet to arrive, by topic.
-	faults []string
-}
-
-func (l *messageLedger) sent(topic string, body []byte) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.due == nil {
-		l.due = map[string][][]byte{}
-	}
-	l.due[topic] = append(l.due[topic], body)
-}
-
-func (l *messageLedger) arrived(topic string, body []byte) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if due := l.due[topic]; len(due) > 0 && bytes.Equal(due[0], body) {
-		l.due[topic] = due[1:]
-	} else {
-		l.faults = append(l.faults, fmt.Sprintf("%s: %q is not the next message", topic, body))
-	}
-}
-
-func (l *messageLedger) fault(format string, args ...any) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.faults = append(l.faults, fmt.Sprintf(format, args...))
-}
-
-// missing says how many messages have yet to arrive, or returns "".
-func (l *messageLedger) missing() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := 0
-	for _, due := range l.due {
-		n += len(due)
-	}
-	return lab.MissingUnless(n == 0, fmt.Sprintf("%d messages have not arrived", n))
-}
-
-// problems returns all that has gone wrong so far.
-func (l *messageLedger) problems() (all []string) {
-	if missing := l.missing(); missing != "" {
-		all = append(all, missing)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return append(all, l.faults...)
-}
-
-func TestMessageLedger(t *testing.T) {
-	for arrivals, ok := range map[string]bool{"ab": true, "a": false, "b": false, "ba": false, "bab": false, "aab": false, "abb": false, "ax": false} {
-		var l messageLedger
-		l.sent("topic", []byte("a"))
-		l.sent("topic", []byte("b"))
-		for _, body := range []byte(arrivals) {
-			l.arrived("topic", []byte{body})
-		}
-		if problems := l.problems(); (len(problems) == 0) != ok {
-			t.Errorf("a and b arrive as %q: the problems are %q", arrivals, problems)
-		}
-	}
 }
 
 // siteSource returns the messages of a device. A PLC sends the sparkplug feed, if the feeds are present.

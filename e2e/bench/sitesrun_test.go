@@ -157,11 +157,9 @@ func (r *siteRun) count(t *testing.T, clients *siteClients) (counted linkVolume,
 	lab.SleepUntil(to)
 	counted = r.sent().sub(before)
 	running.Wait()
-	for clients.ledger.missing() != "" && time.Since(to) < lab.HangGuard {
-		time.Sleep(250 * time.Millisecond)
-	}
+	lab.Poll(to.Add(lab.HangGuard), 250*time.Millisecond, clients.tracker.Complete)
 	time.Sleep(time.Second) // A duplicate would arrive now.
-	if problems := clients.ledger.problems(); len(problems) > 0 {
+	if problems := clients.tracker.Problems(); len(problems) > 0 {
 		t.Errorf("%d problems, beginning with %q", len(problems), problems[:min(5, len(problems))])
 		return counted, from, false
 	}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"sheaf/internal/testbed/lab"
 )
 
 // A workload describes traffic between the clients' site and the broker's. Its phases and values come from a
@@ -90,11 +92,6 @@ const (
 	consumer = -2
 )
 
-// phaseIn returns a random time within a period.
-func phaseIn(r *rand.Rand, period time.Duration) time.Duration {
-	return time.Duration(r.Int64N(int64(period)))
-}
-
 // drifting returns a value that takes a normally distributed step at each call.
 func drifting(r *rand.Rand, value, deviation float64) func() float64 {
 	return func() float64 {
@@ -122,7 +119,7 @@ func readings(devices int, every time.Duration) func(*rand.Rand) []feed {
 			temp, hum := drifting(r, 18+10*r.Float64(), 0.05), drifting(r, 30+40*r.Float64(), 0.2)
 			pres, vbat := drifting(r, 990+40*r.Float64(), 0.03), drifting(r, 3.3+0.7*r.Float64(), 0.00001)
 			lat, lon := 48+r.Float64(), 11+r.Float64()
-			all = append(all, feed{fmt.Sprintf("site/1/dev/%d/telemetry", i), i, []int{consumer}, phaseIn(r, every), every, func(seq int, now time.Time) []byte {
+			all = append(all, feed{fmt.Sprintf("site/1/dev/%d/telemetry", i), i, []int{consumer}, lab.RandomBelow(r, every), every, func(seq int, now time.Time) []byte {
 				return fmt.Appendf(nil, `{"id":"dev-%04d","ts":%d,"seq":%d,"temp":%.2f,"hum":%.1f,"pres":%.2f,"vbat":%.3f,"rssi":%d,"lat":%.5f,"lon":%.5f}`,
 					i, now.UnixMilli(), seq, temp(), hum(), pres(), vbat(), -60-r.IntN(20), lat, lon)
 			}})
@@ -140,7 +137,7 @@ func commandsAndStatus(r *rand.Rand) (all []feed) {
 	for i := range 200 {
 		all = append(all,
 			feed{fmt.Sprintf("unit/%d/cmd", i), producer, []int{i}, 300 * time.Millisecond, time.Second, always(`{"cmd":"keepalive","grp":"main"}`)},
-			feed{fmt.Sprintf("unit/%d/status", i), i, []int{consumer}, phaseIn(r, time.Second), time.Second, always(`{"st":"ok","mode":"auto","e":0}`)})
+			feed{fmt.Sprintf("unit/%d/status", i), i, []int{consumer}, lab.RandomBelow(r, time.Second), time.Second, always(`{"st":"ok","mode":"auto","e":0}`)})
 	}
 	return all
 }
@@ -160,7 +157,7 @@ func mixedTopics(r *rand.Rand) (all []feed) {
 	for i := range 50 {
 		every, size := time.Duration(float64(time.Second)/between(0.2, 5)), int(between(50, 2000))
 		topic := fmt.Sprintf("fab/%d/%s/%d", i%7, subjects[i%len(subjects)], i)
-		all = append(all, feed{topic, producer, r.Perm(200)[:20], phaseIn(r, every), every, func(seq int, now time.Time) []byte {
+		all = append(all, feed{topic, producer, r.Perm(200)[:20], lab.RandomBelow(r, every), every, func(seq int, now time.Time) []byte {
 			b := fmt.Appendf(nil, `{"seq":%d,"ts":%d`, seq+1, now.UnixMilli())
 			for k := 0; len(b) < size; k++ {
 				b = fmt.Appendf(b, `,"%s%d":%s`, keys[k%len(keys)], k, values[k%len(values)]())

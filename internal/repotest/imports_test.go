@@ -34,6 +34,7 @@ var layers = map[string]string{
 	"internal/testbed/netem":      "std",
 	"internal/testbed/mqttclient": "",
 	"internal/testbed/released":   "std",
+	"internal/testbed/delivery":   "",
 	"internal/testbed/results":    "std",
 	"internal/testbed/sites":      "std",
 	"internal/testbed/pubsub":     "internal/testbed/mqttclient",

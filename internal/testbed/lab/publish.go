@@ -137,7 +137,7 @@ func reportTelemetry(a Reporters) (*published, error) {
 	for _, d := range devices {
 		all.Go(func() {
 			for at := d.phase; at < a.For; at += a.Every {
-				time.Sleep(time.Until(start.Add(at)))
+				SleepUntil(start.Add(at))
 				sent := time.Now()
 				err := d.publish()
 				mu.Lock()

@@ -11,15 +11,26 @@ const HangGuard = time.Minute
 // Eventually polls f until it returns "". Any other result describes the unmet condition.
 func Eventually(t *testing.T, limit time.Duration, f func() string) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); ; time.Sleep(50 * time.Millisecond) {
-		missing := f()
-		if missing == "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("after %v: %s", limit, missing)
-		}
+	var missing string
+	met := Poll(time.Now().Add(limit), 50*time.Millisecond, func() bool {
+		missing = f()
+		return missing == ""
+	})
+	if !met {
+		t.Fatalf("after %v: %s", limit, missing)
 	}
+}
+
+// Poll calls done at intervals until it returns true or the deadline has passed, and returns its last
+// result. It is for roles, which have no test to fail, and for benchmarks that report what is missing.
+func Poll(deadline time.Time, interval time.Duration, done func() bool) bool {
+	for !done() {
+		if time.Now().After(deadline) {
+			return false
+		}
+		time.Sleep(interval)
+	}
+	return true
 }
 
 // LongestTimer exceeds the longest TCP retransmission timeout (TCP_RTO_MAX, 120 s).
