@@ -30,7 +30,7 @@ var (
 // fails if sheaf does not deliver every message or misses the target for downloads.
 func TestBenchLinks(t *testing.T) {
 	if *linksProfiles == "" {
-		t.Skip("takes 25 minutes: run it with make bench-links")
+		t.Skip("a benchmark: see the bench targets in make help")
 	}
 	lab.Require(t)
 	cells := selectLinkCells(t)

@@ -61,7 +61,7 @@ func chosenCells() (busy, sparse []cell) {
 // bytes for ten minutes, once and all at the same time. A median over its limit fails the run.
 func TestBenchLive(t *testing.T) {
 	if *benchWorkloads == "" && *benchScenarios == "" && !*benchSpeed {
-		t.Skip("a benchmark: run it with make bench-live")
+		t.Skip("a benchmark: see the bench targets in make help")
 	}
 	lab.Require(t)
 	if *benchPrevious != "" {

@@ -42,7 +42,7 @@ const lateEstimate, lateEstimateTolerance = "without sheaf at the hub in split-1
 // mode misses a target, if replay does not predict it, or if a gateway misjudges the bytes without sheaf.
 func TestBenchSites(t *testing.T) {
 	if *sitesNames == "" {
-		t.Skip("takes 6 minutes: run it with make bench-sites")
+		t.Skip("a benchmark: see the bench targets in make help")
 	}
 	lab.Require(t)
 	var rows, conditionRows []*siteRow

@@ -143,7 +143,7 @@ func steady(t *testing.T, payload func(i, round int) []byte) {
 // A flow costs at most 1 KiB in a gateway, its two directions together.
 func TestMemoryPerFlow(t *testing.T) {
 	if testing.Short() {
-		t.Skip("100,000 flows take a second or two: not with -short")
+		t.Skip("too slow for -short: make test-full")
 	}
 	const n = 100_000
 	heap := func() uint64 {

@@ -196,7 +196,7 @@ var leakSettings = []struct {
 // results.
 func TestLeak(t *testing.T) {
 	if testing.Short() {
-		t.Skip("short: it makes 6,400 lanes")
+		t.Skip("too slow for -short: make test-full")
 	}
 	t.Parallel()
 	const lanes = 400

@@ -11,7 +11,7 @@ import (
 // The example of package engine must work in another module, which cannot import internal packages.
 func TestExampleRunsInAnotherModule(t *testing.T) {
 	if testing.Short() {
-		t.Skip("building the example in another module is too slow for -short")
+		t.Skip("too slow for -short: make test-full")
 	}
 	checkout, err := os.Getwd()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"sheaf/parsers/amqp10"
 	"sheaf/parsers/builtin"
 	"sheaf/parsers/parsertest"
+	"sheaf/pcap/pcaptest"
 )
 
 // A tally counts what the scanners found in a capture.
@@ -42,6 +43,7 @@ func count(t *testing.T, segs []parsers.Segment) tally {
 
 // TestCapturesReassembled counts the messages in captures whose segments have been sorted.
 func TestCapturesReassembled(t *testing.T) {
+	pcaptest.Others(t)
 	for file, want := range map[string]map[string]int{
 		"amqp091-ndpi-celery.pcap": {
 			"basic.deliver celeryev/worker.heartbeat": 3,

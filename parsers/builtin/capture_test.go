@@ -9,6 +9,7 @@ import (
 	"sheaf/parsers/builtin"
 	"sheaf/parsers/mqtt"
 	"sheaf/parsers/parsertest"
+	"sheaf/pcap/pcaptest"
 )
 
 // published is the number of PUBLISH messages in each capture from another project. Unless noted, it matches the
@@ -54,6 +55,7 @@ var published = map[string]int{
 // TestCapturesReassembled counts the PUBLISH messages in captures whose segments have been sorted, and checks that
 // each has a topic. The other protocols' packages count their own captures.
 func TestCapturesReassembled(t *testing.T) {
+	pcaptest.Others(t)
 	for file, want := range published {
 		t.Run(file, func(t *testing.T) {
 			reg := builtin.Registry()

@@ -6,6 +6,7 @@ import (
 	"sheaf/parsers"
 	"sheaf/parsers/kafka"
 	"sheaf/parsers/parsertest"
+	"sheaf/pcap/pcaptest"
 )
 
 // TestCapturesOfOthers checks that no other protocol's traffic is mistaken for Kafka.
@@ -16,6 +17,7 @@ func TestCapturesOfOthers(t *testing.T) {
 // TestCaptures counts requests. On ports other than 9092 the responses are left
 // opaque.
 func TestCaptures(t *testing.T) {
+	pcaptest.Others(t)
 	reg := parsers.NewRegistry(kafka.Protocol())
 	for file, want := range map[string]map[string]int{
 		"kafka-ndpi-produce-v3.pcapng":     {"Produce": 3},

@@ -8,6 +8,7 @@ import (
 	"sheaf/parsers/builtin"
 	"sheaf/parsers/nats"
 	"sheaf/parsers/parsertest"
+	"sheaf/pcap/pcaptest"
 )
 
 // TestCapturesOfOthers checks that no other protocol's traffic is mistaken for NATS.
@@ -17,6 +18,7 @@ func TestCapturesOfOthers(t *testing.T) {
 
 // TestCaptures counts the messages and distinct topics in captures whose segments have been sorted.
 func TestCaptures(t *testing.T) {
+	pcaptest.Others(t)
 	for file, want := range map[string][2]int{
 		"nats-spicy-simple.pcap":          {4, 1},
 		"nats-spicy-jetstream-kv.pcap":    {28, 8},

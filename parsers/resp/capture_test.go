@@ -8,6 +8,7 @@ import (
 	"sheaf/parsers/builtin"
 	"sheaf/parsers/parsertest"
 	"sheaf/parsers/resp"
+	"sheaf/pcap/pcaptest"
 )
 
 // TestCapturesOfOthers checks that no other protocol's traffic is mistaken for RESP.
@@ -18,6 +19,7 @@ func TestCapturesOfOthers(t *testing.T) {
 // TestCaptures counts the published or delivered messages, and all others, in captures whose segments have been
 // sorted.
 func TestCaptures(t *testing.T) {
+	pcaptest.Others(t)
 	for file, want := range map[string]struct{ published, others, events, opaque int }{
 		"redis-zeek-pubsub-resp2.pcap":       {5, 12, 2, 0},
 		"redis-zeek-inline-almost-resp.pcap": {0, 2, 0, 42}, // almost, but not quite, valid RESP

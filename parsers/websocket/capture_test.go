@@ -7,6 +7,7 @@ import (
 	"sheaf/parsers/mqtt"
 	"sheaf/parsers/parsertest"
 	"sheaf/parsers/websocket"
+	"sheaf/pcap/pcaptest"
 )
 
 func registry() *parsers.Registry {
@@ -15,6 +16,7 @@ func registry() *parsers.Registry {
 
 // TestCaptures counts messages, and checks that everything is recognised.
 func TestCaptures(t *testing.T) {
+	pcaptest.Others(t)
 	reg := registry()
 	id, _ := reg.Lookup("websocket")
 	for file, want := range map[string]map[websocket.Name]int{

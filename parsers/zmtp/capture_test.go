@@ -6,10 +6,12 @@ import (
 	"sheaf/parsers"
 	"sheaf/parsers/parsertest"
 	"sheaf/parsers/zmtp"
+	"sheaf/pcap/pcaptest"
 )
 
 // TestCaptures counts messages, and checks that everything is recognised.
 func TestCaptures(t *testing.T) {
+	pcaptest.Others(t)
 	reg := parsers.NewRegistry(zmtp.Protocol())
 	for file, want := range map[string]int{
 		"zmtp-deepflow-pubsub-all.pcap":   35,

@@ -26,7 +26,7 @@ func Others(t testing.TB) string {
 // for skipping the test.
 func others(root, name string) (path, missing string) {
 	if name == "" {
-		return "", "needs the captures of other projects: CAPTURES names their folder"
+		return "", "needs the optional captures in pcap/pcaptest/outside.txt: make test CAPTURES=DIR"
 	}
 	path = name
 	if !filepath.IsAbs(path) {

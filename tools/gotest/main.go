@@ -1,15 +1,15 @@
-// Gotest runs go test, shows what go test shows, and says at the end how many
-// tests were skipped and why:
+// Gotest runs go test and prints its output, followed by one line for each reason why tests
+// were skipped:
 //
 //	go run ./tools/gotest [arguments of go test, such as -race ./engine]
 //
 //	ok  	sheaf/pcap	0.213s
 //	...
-//	31 tests skipped:
-//	  28  takes minutes, root and real brokers: make e2e
-//	   3  needs root for a network namespace: operation not permitted
+//	Skipped for 2 reasons:
+//	  end to end, needs root and real brokers: make e2e (28 tests)
+//	  needs root for a network namespace: operation not permitted (3 tests)
 //
-// A reason is what the test said last. The exit code is that of go test.
+// A test's reason is the last message that it logged. The exit code is that of go test.
 package main
 
 import (
@@ -30,7 +30,7 @@ func main() {
 	os.Exit(code)
 }
 
-// run runs go test and returns its exit code, or 1 and what kept it from running.
+// run runs go test and returns its exit code, or 1 and an error if it could not run.
 func run(args []string, stdout, stderr io.Writer) (code int, err error) {
 	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = stderr
@@ -44,7 +44,7 @@ func run(args []string, stdout, stderr io.Writer) (code int, err error) {
 	r := newReport(stdout, slices.ContainsFunc(args, isVerbose))
 	readErr := r.read(events)
 	if readErr != nil {
-		_, _ = io.Copy(io.Discard, events) // or go test waits for a reader
+		_, _ = io.Copy(io.Discard, events) // Otherwise go test would block on its output.
 	}
 	err = cmd.Wait()
 	r.conclude()
@@ -60,7 +60,7 @@ func run(args []string, stdout, stderr io.Writer) (code int, err error) {
 	return 0, nil
 }
 
-// isVerbose tells whether an argument asks go test for all that tests say.
+// isVerbose reports whether an argument turns on the verbose output of go test.
 func isVerbose(arg string) bool {
 	name, value, valued := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 	return strings.HasPrefix(arg, "-") && (name == "v" || name == "test.v") && (!valued || value == "true" || value == "1")

@@ -46,10 +46,10 @@ func TestWrong(t *testing.T) {
 }
 `
 
-const summary = `4 tests skipped:
-  2  no tree
-  1  for no reason given
-  1  no house anywhere
+const summary = `Skipped for 3 reasons:
+  no tree (2 tests)
+  for no reason given (1 test)
+  no house anywhere (1 test)
 `
 
 func TestSummary(t *testing.T) {

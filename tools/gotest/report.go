@@ -2,15 +2,17 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// An event is one of test2json's (go doc test2json).
+// An event is a line of the output of go test -json. See go doc test2json.
 type event struct {
 	Action  string
 	Package string
@@ -18,22 +20,22 @@ type event struct {
 	Output  string
 }
 
-// A test is one of a package.
+// A test identifies a test or a subtest.
 type test struct{ pkg, name string }
 
 // A report shows events as go test does without -json, and counts skips.
 type report struct {
 	out     io.Writer
 	verbose bool
-	said    map[test][]string // lines of tests that have not ended
-	skipped map[string]int    // by reason
+	said    map[test][]string // said holds the output of the tests that have not ended.
+	skipped map[string]int    // skipped counts the skipped tests by reason.
 }
 
 func newReport(out io.Writer, verbose bool) *report {
 	return &report{out: out, verbose: verbose, said: map[test][]string{}, skipped: map[string]int{}}
 }
 
-// read takes events until their end. A line that is none is shown as it is.
+// read handles all events. It prints any other line unchanged.
 func (r *report) read(events io.Reader) error {
 	lines := bufio.NewReader(events)
 	for {
@@ -56,7 +58,7 @@ func (r *report) read(events io.Reader) error {
 	}
 }
 
-// take shows an event. Without -v, what a test says is shown if it fails.
+// take handles an event. Without -v, a test's output is printed only if the test fails.
 func (r *report) take(e event) {
 	t := test{e.Package, e.Test}
 	if e.Test == "" {
@@ -89,8 +91,7 @@ func (r *report) take(e event) {
 	delete(r.said, t)
 }
 
-// showUnended shows what the tests of a package said that a panic or the end of
-// the time ended.
+// showUnended prints the output of a package's tests that a panic or a timeout interrupted.
 func (r *report) showUnended(pkg string) {
 	var unended []test
 	for t := range r.said {
@@ -105,7 +106,7 @@ func (r *report) showUnended(pkg string) {
 	}
 }
 
-// show shows what a test said, unless it was shown already.
+// show prints a test's output, unless -v has already printed it.
 func (r *report) show(t test) {
 	if r.verbose {
 		return
@@ -132,20 +133,20 @@ func (r *report) recall(t test) {
 	}
 }
 
-// logged is a line that a test logged: where, and what.
+// logged matches the first line of a logged message, and captures the text after its position.
 var logged = regexp.MustCompile(`^ *[\w.-]+\.go:\d+: (.*)`)
 
-// noReason stands for that of a test that gave none.
+// noReason is reported for a test that skipped without a message.
 const noReason = "for no reason given"
 
-// reason returns what a test said last, in one line.
+// reason returns a test's last message as one line.
 func reason(said []string) string {
 	last := ""
 	for _, line := range said {
 		switch m := logged.FindStringSubmatch(strings.TrimRight(line, "\n")); {
 		case m != nil:
 			last = m[1]
-		case last != "" && strings.HasPrefix(line, "        "): // of the same
+		case last != "" && strings.HasPrefix(line, "        "): // The message continues.
 			last += " " + strings.TrimSpace(line)
 		}
 	}
@@ -155,35 +156,26 @@ func reason(said []string) string {
 	return last
 }
 
-// conclude shows how many tests were skipped, and why: the most frequent reason
-// first.
+// conclude prints each reason for a skip once, with the number of tests and subtests that gave it.
+// The most frequent reason comes first.
 func (r *report) conclude() {
-	type count struct {
-		reason string
-		n      int
-	}
-	var all []count
-	sum := 0
-	for reason, n := range r.skipped {
-		all = append(all, count{reason, n})
-		sum += n
-	}
-	slices.SortFunc(all, func(a, b count) int {
-		if a.n != b.n {
-			return b.n - a.n
-		}
-		return strings.Compare(a.reason, b.reason)
-	})
-	switch sum {
-	case 0:
+	if len(r.skipped) == 0 {
 		fmt.Fprintln(r.out, "no test skipped")
 		return
-	case 1:
-		fmt.Fprintln(r.out, "1 test skipped:")
-	default:
-		fmt.Fprintf(r.out, "%d tests skipped:\n", sum)
 	}
-	for _, c := range all {
-		fmt.Fprintf(r.out, "  %*d  %s\n", len(fmt.Sprint(sum)), c.n, c.reason)
+	reasons := slices.SortedFunc(maps.Keys(r.skipped), func(a, b string) int {
+		return cmp.Or(r.skipped[b]-r.skipped[a], strings.Compare(a, b))
+	})
+	fmt.Fprintf(r.out, "Skipped for %s:\n", count(len(reasons), "reason"))
+	for _, reason := range reasons {
+		fmt.Fprintf(r.out, "  %s (%s)\n", reason, count(r.skipped[reason], "test"))
 	}
+}
+
+// count returns a number followed by a noun, in the singular or the plural.
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -66,6 +66,7 @@ func withoutParsers(t *testing.T, names []string) {
 // TestLoopback checks that packets with unfinished, offloaded checksums are compressed, and that their
 // messages are counted.
 func TestLoopback(t *testing.T) {
+	pcaptest.Others(t)
 	for name, messages := range map[string]uint64{"nats-spicy-simple.pcap": 4, "redis-zeek-django-cache.pcap": 316} {
 		t.Run(name, func(t *testing.T) {
 			p := replayFile(t, pcaptest.Outside(t, name), config(5*time.Millisecond))

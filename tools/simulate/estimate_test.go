@@ -85,7 +85,7 @@ func TestWithoutSheafIsTrue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if testing.Short() && name != "PLC" && name != "idle" {
-				t.Skip("the short run takes a sample")
+				t.Skip("too slow for -short: make test-full")
 			}
 			direct := scripted(0, newLink(100*ms, 1e6))
 			direct.plain = true

@@ -52,7 +52,7 @@ const (
 // split mode misses its limit, or if the simulation differs from the live run of the first half.
 func TestBenchMonths(t *testing.T) {
 	if *monthsPage == "" {
-		t.Skip("a benchmark: run it with make bench-sites")
+		t.Skip("a benchmark: see the bench targets in make help")
 	}
 	live, err := results.Read(filepath.Join(filepath.Dir(*monthsPage), "data", "conditions.csv"))
 	if err != nil {

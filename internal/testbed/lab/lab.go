@@ -40,7 +40,7 @@ var requirements = []string{"ip", "tc", "ethtool", "mosquitto", "mosquitto_pub",
 func Require(t *testing.T) {
 	t.Helper()
 	if os.Getenv("E2E") == "" {
-		t.Skip("end to end: takes minutes, root and a real broker; run it with make e2e, or E2E=1 or E2E=quick")
+		t.Skip("end to end, needs root and real brokers: make e2e")
 	}
 	if os.Getuid() != 0 {
 		t.Fatalf("end to end: needs root for network namespaces and devices")
