@@ -67,6 +67,27 @@ func TestSubnetsAreAddedAndRemoved(t *testing.T) {
 	}
 }
 
+// The command edits a copy of the configuration, which the running hub does not read.
+func TestUnappliedSubnetChangeIsRestored(t *testing.T) {
+	pair := clitest.NewPair(t, "127.0.0.1:1")
+	running := clitest.Edited(t, pair.Broker, `"10.99.0.1/32"`, `"10.99.0.1/32", "10.1.0.0/24"`)
+	other := clitest.Edited(t, running)
+	before := clitest.ReadText(t, other)
+	started(t, running)
+	f := &testFleet{Pair: pair, t: t}
+	eventually(t, "the hub", func() bool { return sheaf(t, nil, "route", "list", "-c", running).Code == cli.ExitOK })
+
+	f.run(other, "peer remove-subnet clients 10.1.0.0/24", cli.ExitUnusable, "has not applied the change", "taken back")
+	if after := clitest.ReadText(t, other); after != before {
+		t.Errorf("the file has become:\n%s", after)
+	}
+
+	f.run(running, "peer remove-subnet clients 10.1.0.0/24", cli.ExitOK, "no longer has")
+	if after := clitest.ReadText(t, running); strings.Contains(after, "10.1.0.0/24") {
+		t.Errorf("the applied change is not saved:\n%s", after)
+	}
+}
+
 func TestSubnetsOfASiteAreLimited(t *testing.T) {
 	h := newStoppedHub(t, "")
 	h.addSite(1, "")

@@ -21,7 +21,7 @@ type Scope struct {
 }
 
 // A File is the one file that holds the settings of a scope. Changes are made to its text, and
-// reach the disk only through [File.Save].
+// reach the disk only through [File.Save] or [File.Commit].
 type File struct {
 	Path string
 	// IsPeerFile is set if the file is in the peer directory, and not the configuration itself.
@@ -174,5 +174,16 @@ func (f *File) IsChanged() bool { return f.text != string(usertext.Decode(f.orig
 // Save writes the text, unless another program has changed the file since it was opened.
 func (f *File) Save() error { return configedit.Swap(f.Path, f.original, []byte(f.text)) }
 
-// Restore undoes Save.
-func (f *File) Restore() error { return configedit.Swap(f.Path, []byte(f.text), f.original) }
+// Commit saves the text and calls apply, which makes the gateway use it. If apply fails, Commit restores
+// the file's earlier contents.
+func (f *File) Commit(apply func() error) error {
+	if err := f.Save(); err != nil {
+		return err
+	}
+	err := apply()
+	if err == nil {
+		return nil
+	}
+	restoreErr := configedit.Swap(f.Path, []byte(f.text), f.original)
+	return errors.Join(fmt.Errorf("%w; the change is taken back", err), restoreErr)
+}

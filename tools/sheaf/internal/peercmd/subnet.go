@@ -147,16 +147,21 @@ func (e *subnetEdit) remove() error {
 // commit saves the file, makes the gateway apply it, and reports that. If the gateway does not take the
 // change, the file is restored.
 func (e *subnetEdit) commit(s setkeys.Subnet, added bool) error {
-	if err := e.file.Save(); err != nil {
+	var isStopped bool
+	err := e.file.Commit(func() error {
+		routed, err := e.apply(e.cmd.Context(), s.AtHub)
+		switch {
+		case errors.Is(err, engine.ErrNotRunning):
+			isStopped = true
+		case err != nil:
+			return err
+		case routed != added:
+			return errors.New(`the running gateway has not applied the change: run "sheaf doctor", or name its configuration with -c FILE`)
+		}
+		return nil
+	})
+	if err != nil {
 		return err
-	}
-	routed, err := e.apply(e.cmd.Context(), s.AtHub)
-	if err == nil && routed != added {
-		err = errors.New(`the running gateway has not applied the change: run "sheaf doctor", or name its configuration with -c FILE`)
-	}
-	isStopped := errors.Is(err, engine.ErrNotRunning)
-	if err != nil && !isStopped {
-		return errors.Join(fmt.Errorf("%w; the change is taken back", err), e.file.Restore())
 	}
 	w := e.cmd.OutOrStdout()
 	if added {

@@ -82,23 +82,24 @@ func withLimits(text string, limits []string) string {
 // commit saves the file and makes the gateway apply it. It returns the settings in effect, and what else
 // the gateway could not apply. If the gateway does not take the change, the file is restored.
 func (c *command) commit(ctx context.Context) (inEffect []status.Setting, unapplied []string, err error) {
-	if c.file.IsChanged() {
-		if err := c.file.Save(); err != nil {
-			return nil, nil, err
+	apply := func() (err error) {
+		unapplied, err = c.apply(ctx)
+		if err != nil {
+			return err
 		}
-	}
-	unapplied, err = c.apply(ctx)
-	if err == nil {
 		inEffect, err = c.inEffect(ctx)
+		if err != nil {
+			return err
+		}
+		if len(unapplied) == 0 && !c.agreesWithFile(inEffect) {
+			return errors.New("the running gateway uses another configuration: name that with -c FILE")
+		}
+		return c.checkPage(inEffect, unapplied)
 	}
-	if err == nil && len(unapplied) == 0 && !c.agreesWithFile(inEffect) {
-		err = errors.New("the running gateway uses another configuration: name that with -c FILE")
-	}
-	if err == nil {
-		err = c.checkPage(inEffect, unapplied)
-	}
-	if err != nil && c.file.IsChanged() {
-		return nil, nil, errors.Join(fmt.Errorf("%w; the change is taken back", err), c.file.Restore())
+	if c.file.IsChanged() {
+		err = c.file.Commit(apply)
+	} else {
+		err = apply()
 	}
 	return inEffect, unapplied, err
 }
