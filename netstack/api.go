@@ -163,12 +163,6 @@ func AppendReset(dst []byte, from, to netip.AddrPort, next uint32) []byte {
 	return packet.AppendReset(dst, from, to, next)
 }
 
-// AppendSYN appends a SYN, or a SYN-ACK if ack is set. A host that already has the connection answers
-// either with the sequence number that [AppendReset] needs (RFC 5961 section 4.2).
-func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
-	return packet.AppendSYN(dst, from, to, ack)
-}
-
 // AppendRejection appends a gateway's answers to the packet p, which its policy denies: an ICMP
 // error, and a TCP reset if p is a SYN. An answer that must not be sent is nil.
 func AppendRejection(dst, p []byte) (report, reset []byte) { return packet.AppendRejection(dst, p) }

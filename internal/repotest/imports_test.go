@@ -26,6 +26,7 @@ var layers = map[string]string{
 	"internal/base/":            "std",
 	"internal/base/prefixtable": "",
 	"internal/base/system":      "",
+	"internal/base/tcpsegment":  "",
 
 	"internal/core/binding":  "parsers parsers/builtin",
 	"internal/core/estimate": "engine/thin internal/core/split/stream parsers/ip tunnel",

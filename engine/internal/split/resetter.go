@@ -9,6 +9,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -118,7 +119,7 @@ func (r *resetter) sendRound(p *resetProbe) {
 	p.denials = 0
 	r.mu.Unlock()
 	from, host := p.key.Remote, p.key.Local
-	r.write([][]byte{netstack.AppendSYN(nil, from, host, true), netstack.AppendSYN(nil, from, host, false)})
+	r.write([][]byte{tcpsegment.AppendSYN(nil, from, host, true), tcpsegment.AppendSYN(nil, from, host, false)})
 }
 
 // acquire returns the probe for a connection. The caller must release it.

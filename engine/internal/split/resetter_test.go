@@ -8,8 +8,8 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/internal/core/split/stream"
-	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )
 
@@ -49,7 +49,7 @@ func TestResetter(t *testing.T) {
 					if got.Flags() == rst && got.SequenceNumber() == expected {
 						resets++
 					}
-					h, answer := parse(netstack.AppendSYN(nil, key.Local, key.Remote, false))
+					h, answer := parse(tcpsegment.AppendSYN(nil, key.Local, key.Remote, false))
 					answer.SetFlags(uint8(test.answers[got.Flags()]))
 					answer.SetAckNumber(expected)
 					if answer.Flags() != 0 && !r.input(key, h) {

@@ -6,6 +6,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/parsers/ip"
 )
 
@@ -36,7 +37,7 @@ func AppendRejection(dst, packet []byte) (report, reset []byte) {
 	if h.Proto != ip.TCP || len(syn) < header.TCPMinimumSize || syn.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
 		return report, nil
 	}
-	both := AppendSegment(report, tcpip.AddrFromSlice(h.Dst().AsSlice()), tcpip.AddrFromSlice(h.Src().AsSlice()), &header.TCPFields{
+	both := tcpsegment.Append(report, tcpip.AddrFromSlice(h.Dst().AsSlice()), tcpip.AddrFromSlice(h.Src().AsSlice()), &header.TCPFields{
 		SrcPort: syn.DestinationPort(), DstPort: syn.SourcePort(), AckNum: syn.SequenceNumber() + 1,
 		DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst | header.TCPFlagAck,
 	})

@@ -4,7 +4,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 
-	"sheaf/netstack/internal/packet"
+	"sheaf/internal/base/tcpsegment"
 )
 
 // strayTCP handles a segment that belongs to no connection. A SYN goes to the listener for its address. Anything
@@ -46,5 +46,5 @@ func appendReset(dst []byte, id stack.TransportEndpointID, p *stack.PacketBuffer
 			fields.AckNum++
 		}
 	}
-	return packet.AppendSegment(dst, id.LocalAddress, id.RemoteAddress, &fields)
+	return tcpsegment.Append(dst, id.LocalAddress, id.RemoteAddress, &fields)
 }

@@ -1,0 +1,47 @@
+// Package tcpsegment builds IPv4 and IPv6 packets that hold a TCP segment without options or payload.
+package tcpsegment
+
+import (
+	"net/netip"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// hopLimit is the IPv4 time to live or the IPv6 hop limit of every packet.
+const hopLimit = 64
+
+// AppendSYN appends a SYN, or a SYN-ACK if ack is set, whose sequence numbers and window are zero.
+// A host that already has the connection answers either with the sequence number that a reset needs
+// (RFC 5961 section 4.2).
+func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
+	fields := header.TCPFields{SrcPort: from.Port(), DstPort: to.Port(), DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn}
+	if ack {
+		fields.Flags |= header.TCPFlagAck
+	}
+	return Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &fields)
+}
+
+// Append appends a TCP segment without options or payload.
+func Append(dst []byte, from, to tcpip.Address, fields *header.TCPFields) []byte {
+	n := len(dst)
+	at := header.IPv4MinimumSize
+	if from.Len() == header.IPv6AddressSize {
+		at = header.IPv6MinimumSize
+	}
+	dst = append(dst, make([]byte, at+header.TCPMinimumSize)...)
+	packet := dst[n:]
+	if at == header.IPv6MinimumSize {
+		header.IPv6(packet).Encode(&header.IPv6Fields{PayloadLength: header.TCPMinimumSize, TransportProtocol: header.TCPProtocolNumber, HopLimit: hopLimit, SrcAddr: from, DstAddr: to})
+	} else {
+		v4 := header.IPv4(packet)
+		v4.Encode(&header.IPv4Fields{TotalLength: uint16(len(packet)), Flags: header.IPv4FlagDontFragment, TTL: hopLimit, Protocol: uint8(header.TCPProtocolNumber), SrcAddr: from, DstAddr: to})
+		v4.SetChecksum(^v4.CalculateChecksum())
+	}
+	answer := header.TCP(packet[at:])
+	answer.Encode(fields)
+	sum := header.PseudoHeaderChecksum(header.TCPProtocolNumber, from, to, header.TCPMinimumSize)
+	answer.SetChecksum(^checksum.Checksum(answer, sum))
+	return dst
+}
