@@ -118,6 +118,8 @@ func InviteReplacement(cfg *Config, name string, expires time.Time) (Token, erro
 // AssignSubnet returns the prefix under which a hub can see a further subnet of a site. That is a free
 // part of mapRange or, if that is zero, the subnet itself. It checks for conflicts as [Invite] does,
 // and saves nothing.
+//
+// Deprecated: Only sheaf itself needs this.
 func AssignSubnet(cfg *Config, attached []netip.Prefix, site string, subnet, mapRange netip.Prefix) (netip.Prefix, error) {
 	peers, _ := InspectPeers(cfg) // The addresses in invalid files are avoided too.
 	return enrol.AssignSubnet(config.Normalize(cfg), peers, attached, enrol.SiteSubnet{Site: site, Subnet: subnet, Map: mapRange})

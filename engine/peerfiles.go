@@ -146,6 +146,8 @@ func InspectPeers(cfg *Config) ([]Peer, []error) {
 
 // PeerFileWarnings is like [Config.Warnings] for the peer files that a gateway would apply. Each
 // warning starts with the file's path.
+//
+// Deprecated: Only sheaf itself needs this.
 func PeerFileWarnings(cfg *Config) []string {
 	dir, err := inspectPeerDir(cfg)
 	if err != nil {

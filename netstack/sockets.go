@@ -28,7 +28,10 @@ type SocketRelay struct{ memory *budget.Budget }
 // Deprecated: Only sheaf itself needs this.
 func NewSocketRelay(memory int64) *SocketRelay { return &SocketRelay{budget.New(memory, memory)} }
 
-// SetPool is like StackConfig.Pool. It must be called before the relay is used.
+// SetPool makes the relay share its memory with the rest of a gateway, as StackConfig.Pool does for a
+// [Stack]. It must be called before the relay is used.
+//
+// Deprecated: Only sheaf itself needs this.
 func (r *SocketRelay) SetPool(p *connmem.Pool) { r.memory.Pool = p }
 
 // Admit reserves the memory of one connection until Release, and reports whether there was room.

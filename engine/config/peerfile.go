@@ -54,6 +54,8 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 
 // InspectPeerFile parses and validates the file of the named peer. Its warnings are like those of
 // [Config.Warnings].
+//
+// Deprecated: Only sheaf itself needs this.
 func InspectPeerFile(name string, text []byte) (_ *Peer, warnings []string, _ error) {
 	if err := tabledir.CheckName(name); err != nil {
 		return nil, nil, err

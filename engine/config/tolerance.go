@@ -13,6 +13,8 @@ import (
 // Accept returns the normalized configuration with which a gateway runs. It is more lenient than
 // [Config.Validate], because releases up to 0.2.0 did not validate a struct literal: a value that a
 // file may not have, but that does no harm, keeps its effect and adds to [Config.Warnings].
+//
+// Deprecated: Only sheaf itself needs this.
 func Accept(c *Config) (*Config, error) {
 	c = Normalize(c)
 	doc := document{warnings: slices.Clip(c.warnings)}

@@ -282,7 +282,7 @@ func (r *Replay) Finish() error {
 	return err
 }
 
-// FinishAt is like Finish for a capture that continues without packets until the given time.
+// FinishAt is like [Replay.Finish] for a capture that continues without packets until the given time.
 func (r *Replay) FinishAt(end time.Duration) error {
 	r.end = end
 	return r.Finish()

@@ -29,7 +29,7 @@ type Synthesiser struct {
 	// Keepalive is the clients' MQTT keepalive, or 0 for none. Like libmosquitto and Paho, a client pings
 	// when it has received nothing for that long, even if it publishes at QoS 0. Set it before the first call.
 	Keepalive time.Duration
-	// End, if it is after the last message, is how long the clients continue to ping.
+	// End, if it is after the last message, is the time until which the clients continue to ping.
 	End time.Time
 
 	next      *Message  // next has been read, and waits for the pings that precede it.
