@@ -134,20 +134,20 @@ func (a *attack) try(t tester, twins [2]*Merger, n int, r *rand.Rand) int {
 	return size[1] - size[0]
 }
 
-// A tally counts the lanes in which a right guess made a shorter frame than a wrong one, and
+// A guessScore counts the lanes in which a right guess made a shorter frame than a wrong one, and
 // those in which it made a longer one.
-type tally struct{ shorter, longer int }
+type guessScore struct{ shorter, longer int }
 
 // leaks reports whether the two counts differ by more than three standard deviations in the sign test.
-func (c tally) leaks() bool {
+func (c guessScore) leaks() bool {
 	return math.Abs(float64(c.shorter-c.longer)) > 3*math.Sqrt(float64(c.shorter+c.longer))
 }
 
 // measureLeak runs each attack on the given number of lanes, with a new secret each time.
-func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
+func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []guessScore {
 	cfg.Registry, cfg.Limits = builtin.Registry(), wire.DefaultLimits
 	cfg.Limits.Templates = 128 // A small table is enough, and quicker to create.
-	tallies := make([]tally, len(attacks))
+	scores := make([]guessScore, len(attacks))
 	r := rand.New(rand.NewPCG(1, 2))
 	var twins [2]*Merger
 	for range lanes {
@@ -163,11 +163,11 @@ func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
 		}
 		for n := range attacks {
 			d := attacks[n].try(t, twins, n, r)
-			tallies[n].shorter += b2i(d > 0)
-			tallies[n].longer += b2i(d < 0)
+			scores[n].shorter += b2i(d > 0)
+			scores[n].longer += b2i(d < 0)
 		}
 	}
-	return tallies
+	return scores
 }
 
 // leakSettings are the columns of the published table, each with the attacks that it

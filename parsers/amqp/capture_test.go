@@ -17,19 +17,19 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// A tally counts what the scanners found in a capture.
-type tally struct {
+// scanCounts holds what the scanners found in a capture.
+type scanCounts struct {
 	spans  map[string]int // by protocol
 	bytes  map[string]int
 	events map[string]int // AMQP messages with content, by name and topic
 }
 
-func count(t *testing.T, segs []parsers.Segment) tally {
+func count(t *testing.T, segs []parsers.Segment) scanCounts {
 	t.Helper()
 	reg := builtin.Registry()
 	first, _ := reg.Lookup("amqp")
 	second, _ := reg.Lookup("amqp10")
-	out := tally{map[string]int{}, map[string]int{}, map[string]int{}}
+	out := scanCounts{map[string]int{}, map[string]int{}, map[string]int{}}
 	parsertest.Scan(t, reg, segs, func(_ *parsers.Segment, sp parsers.Span) {
 		out.spans[reg.Name(sp.Protocol)]++
 		out.bytes[reg.Name(sp.Protocol)] += sp.Len

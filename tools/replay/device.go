@@ -38,7 +38,7 @@ type devices struct {
 }
 
 // count counts the packets of a frame that cost wire bytes on the link.
-func (d *devices) count(l *ledger, wire int) {
+func (d *devices) count(l *sentLog, wire int) {
 	for _, e := range l.entries {
 		share := Share{uint64(e.to - e.from), float64(wire) * float64(e.to-e.from) / float64(len(l.bytes))}
 		d.of(e.flow.client()).add(&DeviceReport{Packets: 1, Share: share})

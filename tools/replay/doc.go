@@ -5,7 +5,7 @@
 //	            -> lane core      builds a frame when it is due, by the capture's clock
 //	            -> carrier        counts the transport's packets
 //	            -> lane core      decodes the frame at the other end
-//	            -> ledger         compares each flow's packets, in order and byte for byte
+//	            -> sentLog        compares each flow's packets, in order and byte for byte
 //	            -> Report         has the totals, the protocols and the topics
 //
 // Replay drives the same lane core and codec as a live gateway. They have no clock, so the same capture

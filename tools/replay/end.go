@@ -18,7 +18,7 @@ type end struct {
 
 	codec    *aggregate.Lane
 	core     *lanecore.End // core decides what it sends, and when.
-	ledger   ledger
+	sentLog  sentLog
 	batchEnd time.Duration // batchEnd is when the latest batch was sent.
 }
 
@@ -59,7 +59,7 @@ func (e *end) take(f *flow) (sent []byte, number int, ok bool) {
 	if !isOurs || f.first == 0 {
 		return nil, 0, false
 	}
-	sent, number = e.ledger.take(f)
+	sent, number = e.sentLog.take(f)
 	return sent, number, true
 }
 

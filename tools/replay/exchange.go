@@ -90,12 +90,12 @@ func (r *Replay) ask(at time.Duration, c captured) {
 	x.asking[d], x.senders[d].seq = true, r.seg.Seq
 }
 
-// crossed records that the packets in an end's ledger have crossed the link. It returns how many
+// crossed records that the packets in an end's sentLog have crossed the link. It returns how many
 // retransmissions the hosts would have sent while those packets waited. It also reports whether the
 // frame holds only an acknowledgement, and one that has not waited long.
 func (r *Replay) crossed(from *end) (copies uint64, lone bool) {
 	d := from.dir
-	for i, e := range from.ledger.entries {
+	for i, e := range from.sentLog.entries {
 		x := &e.flow.of.exchange
 		waited := r.now - x.since[d]
 		if !from.codec.Merger.Asks() {

@@ -59,7 +59,7 @@ func (g *guests) of(key *parsers.FlowKey) (ends []int) {
 }
 
 // count counts the packets of a frame, given its own size and its cost on the link.
-func (g *guests) count(l *ledger, frame, wire int) {
+func (g *guests) count(l *sentLog, frame, wire int) {
 	if g == nil || len(l.bytes) == 0 {
 		return
 	}

@@ -224,7 +224,7 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 	f, packet := c.flow, c.packet
 	r.ask(at, c)
 	e := r.endOf(f)
-	e.ledger.send(f, c.number, packet)
+	e.sentLog.send(f, c.number, packet)
 	if err := r.shareHandshake(e, packet); err != nil {
 		return err
 	}
@@ -292,8 +292,8 @@ func (r *Replay) FinishAt(end time.Duration) error {
 func (r *Replay) drain(at time.Duration) error {
 	r.now = max(r.now, at)
 	for _, ends := range r.ends {
-		for e := ends[Up]; !e.ledger.empty() || !e.peer.ledger.empty(); e = e.peer {
-			if e.ledger.empty() {
+		for e := ends[Up]; !e.sentLog.empty() || !e.peer.sentLog.empty(); e = e.peer {
+			if e.sentLog.empty() {
 				continue
 			}
 			if err := r.flush(e, aggregate.FlushEnd); err != nil {
@@ -355,25 +355,25 @@ func (r *Replay) flush(e *end, why aggregate.Reason) error {
 	r.Encode += middle.Sub(start)
 
 	size := m.Stats().BytesFrames - before
-	b := burst{Output: out, extra: r.resend(r.crossed(e)), isReport: e.ledger.empty()}
+	b := burst{Output: out, extra: r.resend(r.crossed(e)), isReport: e.sentLog.empty()}
 	onLink := r.link.carry(dir, r.now, b)
 	w.Frames++
 	w.BytesFrames += size
-	r.sides.guests.count(&e.ledger, int(size), onLink)
+	r.sides.guests.count(&e.sentLog, int(size), onLink)
 	if r.survey != nil {
-		r.survey.devices.count(&e.ledger, onLink)
+		r.survey.devices.count(&e.sentLog, onLink)
 		r.survey.timeline.carry(r.now, r.Total().Carried)
 	}
 	if err != nil {
 		for _, ends := range r.ends {
 			for d := range ends {
-				r.ways[d].Mismatched += ends[d].ledger.pending()
+				r.ways[d].Mismatched += ends[d].sentLog.pending()
 			}
 		}
 		return &FaultError{Direction: dir, Frame: w.Frames, Err: err}
 	}
 	for _, v := range r.rivals {
-		if err := v.frame(dir, r.now, &e.ledger, m.Asks()); err != nil {
+		if err := v.frame(dir, r.now, &e.sentLog, m.Asks()); err != nil {
 			return err
 		}
 	}
@@ -404,13 +404,13 @@ func (r *Replay) check(e *end, packets [][]byte) error {
 			}
 		}
 	}
-	if number, lost := e.ledger.lost(); lost {
+	if number, lost := e.sentLog.lost(); lost {
 		r.note("packet %d %s was lost", number, dir)
 	}
 	w.Rebuilt += uint64(len(packets))
 	w.Identical += identical
-	w.Mismatched += max(uint64(len(packets)), e.ledger.size()) - identical
-	e.ledger.reset()
+	w.Mismatched += max(uint64(len(packets)), e.sentLog.size()) - identical
+	e.sentLog.reset()
 	return nil
 }
 

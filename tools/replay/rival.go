@@ -38,7 +38,7 @@ type rival struct {
 
 // A coder returns the compressed size of a frame's packets, which are borrowed for the call.
 type coder interface {
-	size(l *ledger) (int, error)
+	size(l *sentLog) (int, error)
 }
 
 func newRivals(cfg *Config) ([]*rival, error) {
@@ -57,7 +57,7 @@ func newRivals(cfg *Config) ([]*rival, error) {
 }
 
 // frame sends the packets of one of sheaf's frames. For a report, it sends only an answer that is owed.
-func (v *rival) frame(d Direction, now time.Duration, l *ledger, asks bool) (err error) {
+func (v *rival) frame(d Direction, now time.Duration, l *sentLog, asks bool) (err error) {
 	f := rivalFrame{packets: len(l.entries), asks: asks}
 	if f.packets > 0 {
 		f.size, err = v.coders[d].size(l)
@@ -89,7 +89,7 @@ func (r *Replay) compared() []Rival {
 // headers is header compression alone. Each packet of a frame is preceded by its length.
 type headers struct{ model *headerModel }
 
-func (h headers) size(l *ledger) (int, error) {
+func (h headers) size(l *sentLog) (int, error) {
 	n := 0
 	for i := range l.entries {
 		c := h.model.cost(l.packet(&l.entries[i]))
@@ -124,7 +124,7 @@ func newZstdStream(level int) (*zstdStream, error) {
 	return z, nil
 }
 
-func (z *zstdStream) size(l *ledger) (int, error) {
+func (z *zstdStream) size(l *sentLog) (int, error) {
 	before := z.out
 	if _, err := z.enc.Write(l.bytes); err != nil {
 		return 0, fmt.Errorf("compressing with zstd: %w", err)

@@ -81,7 +81,7 @@ type conversation struct {
 type flow struct {
 	key         parsers.FlowKey
 	dir         Direction
-	first, last int // These are the indexes of its ledger entries plus one, or 0.
+	first, last int // These are the indexes of its sentLog entries plus one, or 0.
 	of          *conversation
 	bridged     *bridgeFlow // bridged is nil until the bridge model sees the flow.
 }

@@ -139,7 +139,7 @@ func TestAlarmOvertakesSmallPackets(t *testing.T) {
 }
 
 // A flow moves between datagrams, the stream and transfers, while datagrams are lost, late and duplicated.
-// The ledger checks the order of its packets.
+// The packetLog checks the order of its packets.
 func TestFlowStaysInOrderOnTheBulkLane(t *testing.T) {
 	p := scripted(0, newLink(exchangeRTT, 2e6))
 	p.sessions = []session{

@@ -116,14 +116,14 @@ type month struct {
 	way     way
 	w       *world
 	tls     *tls.Config // tls serves both ends of a bridge, and is otherwise nil.
-	tally   *tally
+	counter *messageCounter
 	sources []sites.Source
 	// unbilled counts the bytes that were sent while the link was down.
 	unbilled int
 }
 
 func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way) (b monthBill) {
-	m := &month{Case: c, way: way, tally: &tally{waiting: map[string]bool{}}}
+	m := &month{Case: c, way: way, counter: &messageCounter{waiting: map[string]bool{}}}
 	for i := range c.Load.Devices {
 		m.sources = append(m.sources, c.Load.Readings(i))
 	}
@@ -146,16 +146,16 @@ func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way) (b monthB
 		b = m.run()
 	}
 	s.check(t, p)
-	if missing := m.tally.missing(); missing > mostMissing {
+	if missing := m.counter.missing(); missing > mostMissing {
 		t.Errorf("%s: %.1f %% of the messages did not arrive", way, 100*missing)
 	}
-	t.Logf("%s: %.2f MB a month in the first minutes and %.2f over a day; %.2f %% of the messages are missing", way, b.minutes, b.month, 100*m.tally.missing())
+	t.Logf("%s: %.2f MB a month in the first minutes and %.2f over a day; %.2f %% of the messages are missing", way, b.minutes, b.month, 100*m.counter.missing())
 	return b
 }
 
 func (m *month) run() (b monthBill) {
 	w := m.w
-	broker := &thriftyBroker{tally: m.tally, tls: m.tls, clients: map[string]io.Closer{}, subscribers: map[string]io.Writer{}}
+	broker := &thriftyBroker{counter: m.counter, tls: m.tls, clients: map[string]io.Closer{}, subscribers: map[string]io.Writer{}}
 	listener := w.sites[1].hosts.listen(ports[tunnel.ClassMessages], func(io.Closer) {})
 	defer listener.Close()
 	go broker.run(listener)
@@ -170,7 +170,7 @@ func (m *month) run() (b monthBill) {
 	defer stopCommands()
 	if m.Load.Idle {
 		source := m.Load.Commands()
-		go m.repeat(commands, start+sites.Warmup*9/10, func() { broker.command(m.tally.next(source, m.Load.QoS)) })
+		go m.repeat(commands, start+sites.Warmup*9/10, func() { broker.command(m.counter.next(source, m.Load.QoS)) })
 	}
 	switchOff := m.switchOn(start)
 	time.Sleep(sites.Warmup)
@@ -197,7 +197,7 @@ func (m *month) run() (b monthBill) {
 
 func (m *month) newClient(id string, keepalive time.Duration, topics ...string) *thriftyClient {
 	const stored = 1000 // mosquitto stores that many messages by default.
-	return &thriftyClient{w: m.w, id: id, keepalive: keepalive, topics: topics, tls: m.tls, tally: m.tally, outbox: make(chan *packets.PublishPacket, stored)}
+	return &thriftyClient{w: m.w, id: id, keepalive: keepalive, topics: topics, tls: m.tls, counter: m.counter, outbox: make(chan *packets.PublishPacket, stored)}
 }
 
 // train waits for the gateways to connect, and sends the messages from which their compression learns.
@@ -214,10 +214,10 @@ func (m *month) train() {
 	trainer := m.newClient(sites.ClientID(m.Load.Devices), minute)
 	go trainer.run(ctx)
 	for i := range sites.Training {
-		trainer.outbox <- m.tally.next(m.sources[i%len(m.sources)], 0)
+		trainer.outbox <- m.counter.next(m.sources[i%len(m.sources)], 0)
 		time.Sleep(sites.TrainingInterval)
 	}
-	m.w.await("the training messages", patience, func() bool { return m.tally.missing() == 0 })
+	m.w.await("the training messages", patience, func() bool { return m.counter.missing() == 0 })
 }
 
 // switchOn starts the site's devices, and its bridge if it has one. Their messages keep to the
@@ -239,7 +239,7 @@ func (m *month) switchOn(start time.Duration) (switchOff func()) {
 				running.Go(func() { client.run(ctx) })
 			}
 			if !m.Load.Idle {
-				m.repeat(ctx, start+schedule.First, func() { client.outbox <- m.tally.next(m.sources[i], m.Load.QoS) })
+				m.repeat(ctx, start+schedule.First, func() { client.outbox <- m.counter.next(m.sources[i], m.Load.QoS) })
 			}
 		})
 	}

@@ -34,22 +34,22 @@ type thriftyClient struct {
 	keepalive time.Duration
 	topics    []string    // topics are its subscriptions.
 	tls       *tls.Config // tls is nil for a connection without TLS.
-	tally     *tally
+	counter   *messageCounter
 	outbox    chan *packets.PublishPacket
 
 	lastID  uint16
 	unacked []*packets.PublishPacket
 }
 
-// A tally counts the messages of a simulation.
-type tally struct {
+// A messageCounter counts the messages of a simulation.
+type messageCounter struct {
 	mu      sync.Mutex
 	sent    int
 	waiting map[string]bool // waiting has the topic and body of those that have not arrived.
 }
 
 // next returns the PUBLISH for a source's next message.
-func (t *tally) next(source sites.Source, qos byte) *packets.PublishPacket {
+func (t *messageCounter) next(source sites.Source, qos byte) *packets.PublishPacket {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
@@ -61,7 +61,7 @@ func (t *tally) next(source sites.Source, qos byte) *packets.PublishPacket {
 }
 
 // receive counts a message, and acknowledges it on conn.
-func (t *tally) receive(conn net.Conn, p *packets.PublishPacket) {
+func (t *messageCounter) receive(conn net.Conn, p *packets.PublishPacket) {
 	t.mu.Lock()
 	delete(t.waiting, p.TopicName+string(p.Payload))
 	t.mu.Unlock()
@@ -71,7 +71,7 @@ func (t *tally) receive(conn net.Conn, p *packets.PublishPacket) {
 }
 
 // missing returns the share of the messages that have not arrived.
-func (t *tally) missing() float64 {
+func (t *messageCounter) missing() float64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return float64(len(t.waiting)) / float64(t.sent)
@@ -188,7 +188,7 @@ func (c *thriftyClient) receive(conn net.Conn, packet packets.ControlPacket) (an
 	case *packets.PubackPacket:
 		c.unacked = slices.DeleteFunc(c.unacked, func(o *packets.PublishPacket) bool { return o.MessageID == p.MessageID })
 	case *packets.PublishPacket:
-		c.tally.receive(conn, p)
+		c.counter.receive(conn, p)
 		return p.Qos > 0
 	}
 	return false
@@ -196,8 +196,8 @@ func (c *thriftyClient) receive(conn net.Conn, packet packets.ControlPacket) (an
 
 // A thriftyBroker serves thriftyClients. It keeps no sessions.
 type thriftyBroker struct {
-	tally *tally
-	tls   *tls.Config // tls is nil for a listener without TLS.
+	counter *messageCounter
+	tls     *tls.Config // tls is nil for a listener without TLS.
 
 	mu          sync.Mutex
 	clients     map[string]io.Closer // clients has the latest socket of each client identifier.
@@ -236,7 +236,7 @@ func (b *thriftyBroker) serve(socket net.Conn) {
 		case *packets.SubscribePacket:
 			b.subscribe(conn, p)
 		case *packets.PublishPacket:
-			b.tally.receive(conn, p)
+			b.counter.receive(conn, p)
 		case *packets.PingreqPacket:
 			writePacket(conn, packets.NewControlPacket(packets.Pingresp))
 		}

@@ -70,8 +70,8 @@ func (s *site) sendProbes(interval time.Duration) (stop func()) {
 
 // awaitDelivery returns the time until the next packet from the site leaves the other gateway.
 func (s *site) awaitDelivery() time.Duration {
-	before := read(s.w, &s.ledger.delivered)
-	return s.w.await("a packet from the "+s.name, 2*time.Hour, func() bool { return read(s.w, &s.ledger.delivered) > before })
+	before := read(s.w, &s.packetLog.delivered)
+	return s.w.await("a packet from the "+s.name, 2*time.Hour, func() bool { return read(s.w, &s.packetLog.delivered) > before })
 }
 
 // crossing sends probes from a site and returns the time until one is delivered.

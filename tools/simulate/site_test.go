@@ -18,15 +18,15 @@ import (
 
 // A site is a gateway with the hosts behind it. Site 0 dials, and site 1 is the hub, which listens.
 type site struct {
-	w       *world
-	number  int
-	name    string
-	hosts   *host
-	lan     *lan // lan, if it is set, gets the packets instead of hosts.
-	uplink  *uplink
-	ledger  *ledger  // ledger tracks the packets that the site's hosts send.
-	process *process // process is nil while no gateway runs.
-	revoked bool     // revoked makes the next gateway start without its peer's key.
+	w         *world
+	number    int
+	name      string
+	hosts     *host
+	lan       *lan // lan, if it is set, gets the packets instead of hosts.
+	uplink    *uplink
+	packetLog *packetLog // packetLog tracks the packets that the site's hosts send.
+	process   *process   // process is nil while no gateway runs.
+	revoked   bool       // revoked makes the next gateway start without its peer's key.
 }
 
 const gatewayPort = 4747
@@ -43,7 +43,7 @@ func hostAddr(site int, v6 bool) netip.Addr {
 }
 
 func newSite(ctx context.Context, w *world, number int) *site {
-	s := &site{w: w, number: number, name: siteNames[number], ledger: newLedger()}
+	s := &site{w: w, number: number, name: siteNames[number], packetLog: newPacketLog()}
 	s.hosts = newHost(w.plan.sender(s.toGateway), hostAddr(number, false), hostAddr(number, true))
 	if w.plan.linuxHosts {
 		// Linux keeps its retransmission timeout at least 200 ms above the round trip.
@@ -161,7 +161,7 @@ func (s *site) toGatewayLocked(packet []byte) {
 		s.w.note("%s takes %s", s.name, describe(packet))
 	}
 	if s.w.plan.split == nil {
-		s.ledger.in(s.w.now(), packet)
+		s.packetLog.in(s.w.now(), packet)
 	}
 	if s.w.plan.plain {
 		s.uplink.sendLocked(&transit{data: packet, tcp: true, deliver: func() { s.other().fromGateway(packet) }})
@@ -182,7 +182,7 @@ func (s *site) fromGateway(packet []byte) {
 	if src, _, ok := netstack.Quoted(packet); ok && src == hostAddr(s.number, src.Is6()) {
 		w.refused++ // The gateway itself sent this, because it has no route for the host's packet.
 	} else if w.plan.split == nil { // Split mode promises messages, not packets.
-		if broken := s.other().ledger.out(packet); broken != "" {
+		if broken := s.other().packetLog.out(packet); broken != "" {
 			w.findLocked(broken, "%s hands out %x", s.name, packet[:min(len(packet), 80)])
 		}
 	}

@@ -65,11 +65,11 @@ func overTLS(seed uint64, rtt time.Duration, rate int) *plan {
 // crossingOn is like crossing, for a lane of either class.
 func (w *world) crossingOn(site int, class tunnel.Class) time.Duration {
 	s := w.sites[site]
-	before := read(w, &s.ledger.delivered)
+	before := read(w, &s.packetLog.delivered)
 	return w.await(fmt.Sprint("a packet on the ", class, " lane"), time.Hour, func() bool {
 		w.locked(func() { s.toGatewayLocked(probe(s, int(class))) })
 		time.Sleep(tick)
-		return read(w, &s.ledger.delivered) > before
+		return read(w, &s.packetLog.delivered) > before
 	})
 }
 

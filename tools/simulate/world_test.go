@@ -195,7 +195,7 @@ func (w *world) measureLocked() {
 		w.calm = now
 	}
 	for _, s := range w.sites {
-		for class, waiting := range s.ledger.lanes {
+		for class, waiting := range s.packetLog.lanes {
 			if len(waiting) == 0 {
 				continue
 			}
@@ -230,7 +230,7 @@ func (w *world) probeLocked() {
 		return
 	}
 	for _, s := range w.sites {
-		for class, waiting := range s.ledger.lanes {
+		for class, waiting := range s.packetLog.lanes {
 			if len(waiting) > 0 && w.now()-waiting[0].at > w.link.RTT()+tick {
 				s.toGatewayLocked(probe(s, class))
 			}
@@ -335,8 +335,8 @@ func (w *world) judge() {
 	}
 	dropped := 0
 	for _, s := range w.sites {
-		w.packets += s.ledger.count
-		dropped += s.ledger.dropped
+		w.packets += s.packetLog.count
+		dropped += s.packetLog.dropped
 	}
 	if w.plan.unnoticed && (w.epochs != 1 || dropped > 0 || w.refused > 0) {
 		w.findLocked(noticed, "%d epochs, %d packets dropped, %d refused", w.epochs, dropped, w.refused)

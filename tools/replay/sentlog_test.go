@@ -18,7 +18,7 @@ func udp(port byte, body string) []byte {
 	return append(p, body...)
 }
 
-func TestLedger(t *testing.T) {
+func TestSentLog(t *testing.T) {
 	one, two, other := udp(1, "one"), udp(1, "two"), udp(2, "one")
 	for _, test := range []struct {
 		name       string
@@ -48,7 +48,7 @@ func TestLedger(t *testing.T) {
 				w, e := &r.ways[Up], r.endOf(r.sides.flow(one))
 				*w = Counts{}
 				for i, p := range test.sent {
-					e.ledger.send(r.sides.flow(p), i+1, p)
+					e.sentLog.send(r.sides.flow(p), i+1, p)
 				}
 				if err := r.check(e, test.back); err != nil {
 					t.Fatal(err)
@@ -56,7 +56,7 @@ func TestLedger(t *testing.T) {
 				if w.Identical != test.identical || w.Mismatched != test.mismatched || w.Rebuilt != uint64(len(test.back)) {
 					t.Errorf("round %d: %+v", round, *w)
 				}
-				if !e.ledger.empty() || !strings.Contains(r.Worst, test.note) || (test.note == "") != (r.Worst == "") {
+				if !e.sentLog.empty() || !strings.Contains(r.Worst, test.note) || (test.note == "") != (r.Worst == "") {
 					t.Errorf("round %d: note %q, want %q", round, r.Worst, test.note)
 				}
 			}

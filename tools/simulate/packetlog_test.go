@@ -15,8 +15,8 @@ import (
 	"sheaf/tunnel"
 )
 
-// A ledger compares the packets that leave one gateway with those that entered the other.
-type ledger struct {
+// A packetLog compares the packets that leave one gateway with those that entered the other.
+type packetLog struct {
 	count     int                        // count is the number of packets that entered.
 	owed      map[string]int             // owed maps a packet's bytes to the copies that have entered but not left.
 	flows     map[flow][]entry           // flows holds the packets that entered after each flow's last delivered one.
@@ -38,7 +38,7 @@ type entry struct {
 // ports holds a server port for each lane.
 var ports = [tunnel.NumClasses]uint16{tunnel.ClassMessages: 1883, tunnel.ClassBulk: 873}
 
-func newLedger() *ledger { return &ledger{owed: map[string]int{}, flows: map[flow][]entry{}} }
+func newPacketLog() *packetLog { return &packetLog{owed: map[string]int{}, flows: map[flow][]entry{}} }
 
 func flowOf(packet []byte) (flow, tunnel.Class) {
 	var h ip.Header
@@ -66,7 +66,7 @@ func describe(packet []byte) string {
 		t.SourcePort(), t.DestinationPort(), t.Flags(), t.SequenceNumber(), t.AckNumber(), t.WindowSize(), len(t.Payload()))
 }
 
-func (l *ledger) in(now time.Duration, packet []byte) {
+func (l *packetLog) in(now time.Duration, packet []byte) {
 	l.count++
 	e := entry{l.count, now, string(packet)}
 	f, class := flowOf(packet)
@@ -76,7 +76,7 @@ func (l *ledger) in(now time.Duration, packet []byte) {
 }
 
 // out records a packet that leaves. It returns the promise that this breaks, or "".
-func (l *ledger) out(packet []byte) promise {
+func (l *packetLog) out(packet []byte) promise {
 	switch n, ok := l.owed[string(packet)]; {
 	case !ok:
 		return wrongByte
@@ -101,7 +101,7 @@ func (l *ledger) out(packet []byte) promise {
 // probe returns a unique UDP packet from a site that travels on the given lane.
 func probe(from *site, class int) []byte {
 	packet := header.IPv4(make([]byte, header.IPv4MinimumSize+header.UDPMinimumSize))
-	packet = binary.BigEndian.AppendUint32(packet, uint32(from.ledger.count))
+	packet = binary.BigEndian.AppendUint32(packet, uint32(from.packetLog.count))
 	packet.Encode(&header.IPv4Fields{
 		TotalLength: uint16(len(packet)), TTL: 64, Protocol: uint8(header.UDPProtocolNumber),
 		SrcAddr: addressOf(hostAddr(from.number, false)), DstAddr: addressOf(hostAddr(1-from.number, false)),

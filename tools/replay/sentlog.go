@@ -2,10 +2,10 @@ package replay
 
 import "fmt"
 
-// A ledger holds the packets of one end that wait for their frame, so that they can be compared
+// A sentLog holds the packets of one end that wait for their frame, so that they can be compared
 // with what the other gateway decodes. It compares each flow's packets in the order in which they were
 // sent. The cost of an operation does not depend on the number of flows.
-type ledger struct {
+type sentLog struct {
 	bytes   []byte
 	entries []entry
 	taken   int
@@ -14,13 +14,13 @@ type ledger struct {
 // An entry describes a packet that was sent.
 type entry struct {
 	flow     *flow
-	from, to int // from and to are its bounds in ledger.bytes.
+	from, to int // from and to are its bounds in sentLog.bytes.
 	number   int // number is its position in the capture.
 	next     int // next is the index of the flow's next entry plus one, or 0.
 }
 
 // send records a copy of a packet.
-func (l *ledger) send(f *flow, number int, packet []byte) {
+func (l *sentLog) send(f *flow, number int, packet []byte) {
 	from := len(l.bytes)
 	l.bytes = append(l.bytes, packet...)
 	l.entries = append(l.entries, entry{flow: f, from: from, to: len(l.bytes), number: number})
@@ -32,26 +32,26 @@ func (l *ledger) send(f *flow, number int, packet []byte) {
 	}
 }
 
-// take returns the oldest packet of a flow, which must have one in the ledger.
-func (l *ledger) take(f *flow) (sent []byte, number int) {
+// take returns the oldest packet of a flow, which must have one in the sentLog.
+func (l *sentLog) take(f *flow) (sent []byte, number int) {
 	e := &l.entries[f.first-1]
 	f.first = e.next
 	l.taken++
 	return l.packet(e), e.number
 }
 
-func (l *ledger) packet(e *entry) []byte { return l.bytes[e.from:e.to] }
+func (l *sentLog) packet(e *entry) []byte { return l.bytes[e.from:e.to] }
 
 // size returns how many packets were sent since the last reset.
-func (l *ledger) size() uint64 { return uint64(len(l.entries)) }
+func (l *sentLog) size() uint64 { return uint64(len(l.entries)) }
 
-func (l *ledger) empty() bool { return len(l.entries) == 0 }
+func (l *sentLog) empty() bool { return len(l.entries) == 0 }
 
 // pending returns how many of those have not been taken.
-func (l *ledger) pending() uint64 { return uint64(len(l.entries) - l.taken) }
+func (l *sentLog) pending() uint64 { return uint64(len(l.entries) - l.taken) }
 
 // lost returns the number in the capture of a packet that was not taken.
-func (l *ledger) lost() (number int, any bool) {
+func (l *sentLog) lost() (number int, any bool) {
 	if l.taken == len(l.entries) {
 		return 0, false
 	}
@@ -64,7 +64,7 @@ func (l *ledger) lost() (number int, any bool) {
 }
 
 // reset forgets all packets.
-func (l *ledger) reset() {
+func (l *sentLog) reset() {
 	for i := range l.entries {
 		l.entries[i].flow.first = 0
 	}
