@@ -120,7 +120,7 @@ func TestBrokerAddressChange(t *testing.T) {
 		back = time.Since(begin)
 	})
 	m.Log(t, "with the broker's gateway moved")
-	t.Logf("connected anew after %v", back.Round(10*time.Millisecond))
+	t.Logf("reconnected after %v", back.Round(10*time.Millisecond))
 	m.WantComplete(t, f.Subscribers)
 }
 

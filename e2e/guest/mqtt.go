@@ -42,8 +42,8 @@ func clientOf(name string) (*client, error) {
 	return nil, fmt.Errorf("no client %q", name)
 }
 
-// patience is the timeout for the broker's responses. It allows for a restart of the tunnel.
-const patience = 60 * time.Second
+// brokerTimeout is the timeout for the broker's responses. It allows for a restart of the tunnel.
+const brokerTimeout = 60 * time.Second
 
 func connect(a order.Client) (any, error) {
 	c := &client{name: a.Name, topics: map[string]order.Sequence{}}
@@ -60,7 +60,7 @@ func connect(a order.Client) (any, error) {
 		return nil, err
 	}
 	if a.Topic != "" {
-		if err := mqttclient.Wait(c.Subscribe(a.Topic, a.QoS, func(_ mqtt.Client, m mqtt.Message) { c.got(m) }), patience); err != nil {
+		if err := mqttclient.Wait(c.Subscribe(a.Topic, a.QoS, func(_ mqtt.Client, m mqtt.Message) { c.got(m) }), brokerTimeout); err != nil {
 			return nil, err
 		}
 	}
@@ -124,7 +124,7 @@ func publish(a order.Publish) (any, error) {
 		tokens = append(tokens, c.Publish(a.Topic, a.QoS, false, body))
 	}
 	for _, t := range tokens {
-		if err := mqttclient.Wait(t, patience); err != nil {
+		if err := mqttclient.Wait(t, brokerTimeout); err != nil {
 			return nil, err
 		}
 	}

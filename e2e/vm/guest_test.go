@@ -194,7 +194,7 @@ func (g *guest) listen(out io.Reader) {
 		if l.ID == 0 {
 			var b order.Booted
 			_ = json.Unmarshal(l.Result, &b)
-			g.forget("the guest has booted anew")
+			g.forget("the guest has rebooted")
 			g.boots <- b
 			continue
 		}
@@ -289,7 +289,7 @@ func TestGuest(t *testing.T) {
 	for boot := range 2 {
 		if boot > 0 {
 			begin = time.Now()
-			if err := g.try("reboot", struct{}{}, nil); err == nil || !strings.Contains(err.Error(), "anew") {
+			if err := g.try("reboot", struct{}{}, nil); err == nil || !strings.Contains(err.Error(), "has rebooted") {
 				t.Errorf("reboot: %v", err)
 			}
 			g.awaitBoot()

@@ -65,7 +65,7 @@ func hostile(t *rapid.T) []byte {
 		}
 	}
 	b[1], b[8] = byte(r.Uint32()), byte(r.Uint32())
-	if rapid.Bool().Draw(t, "stranger") {
+	if rapid.Bool().Draw(t, "unrelated") {
 		random(b[12:24])
 	}
 	if r.IntN(4) > 0 {

@@ -7,8 +7,8 @@
 // without one, by the Host header, so that no web site can read it by giving its own name a
 // loopback address (DNS rebinding).
 //
-// Topics and errors are strangers' text. The script only ever makes text nodes of them, and the
-// Content-Security-Policy lets it do nothing else, nor load anything.
+// Topics and errors are untrusted text. The script puts them only into text nodes, and the
+// Content-Security-Policy prevents it from doing anything else with them or loading anything.
 //
 // Limits: it changes nothing, and speaks no TLS.
 package page

@@ -1,5 +1,5 @@
-// Package version tells which build of sheaf this is. That says nothing of whom it can talk
-// to: wire.Version does.
+// Package version reports the release number, commit and platform of the running program.
+// Whether two gateways are compatible depends on their wire versions (wire.Version), and not on these.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package version
@@ -12,20 +12,20 @@ import (
 	"sync"
 )
 
-// Number is the version of this source, and of the packages that are made of it.
+// Number is the version of this source, and of the packages that are built from it.
 const Number = "0.4.0"
 
-// commit is set by the Makefile, with the linker's -X, since the go command notes none under
+// commit is set by the Makefile with the linker's -X flag, because the go command records no commit with
 // -buildvcs=false or outside a repository.
 var commit string
 
 // A Build describes a program.
 type Build struct {
-	Version  string `json:"version"`        // Number
-	Commit   string `json:"commit"`         // 12 hex digits, with "-dirty" if files were changed since; or "unknown"
-	Go       string `json:"go"`             // such as "go1.26.8"
-	Platform string `json:"platform"`       // such as "linux/arm64"
-	Tags     string `json:"tags,omitempty"` // build tags, with commas between
+	Version  string `json:"version"`        // Version is Number.
+	Commit   string `json:"commit"`         // Commit is 12 hex digits, with "-dirty" if files were modified, or "unknown".
+	Go       string `json:"go"`             // Go is the toolchain, such as "go1.26.8".
+	Platform string `json:"platform"`       // Platform is the system and CPU, such as "linux/arm64".
+	Tags     string `json:"tags,omitempty"` // Tags lists the build tags, separated by commas.
 }
 
 // Get describes the running program.
@@ -55,10 +55,10 @@ func describe(stamped string, settings []debug.BuildSetting) Build {
 	}
 }
 
-// Short returns version and commit as one word: "0.4.0+0430625a1b2c".
+// Short returns the version and the commit as one word, such as "0.4.0+0430625a1b2c".
 func (b Build) Short() string { return b.Version + "+" + b.Commit }
 
-// String returns all of it: "0.4.0, commit 0430625a1b2c, go1.26.8, linux/mipsle, slim".
+// String returns all fields, such as "0.4.0, commit 0430625a1b2c, go1.26.8, linux/mipsle, slim".
 func (b Build) String() string {
 	s := fmt.Sprintf("%s, commit %s, %s, %s", b.Version, b.Commit, b.Go, b.Platform)
 	if b.Tags != "" {

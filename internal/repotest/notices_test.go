@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-var writeNotices = flag.Bool("notices", false, "write THIRD_PARTY_NOTICES anew")
+var writeNotices = flag.Bool("notices", false, "regenerate THIRD_PARTY_NOTICES")
 
 // notices returns the licences and notices of all that is linked into the programs which are
 // installed, by their names: those in a package's folder, and above it in its module.

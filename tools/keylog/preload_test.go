@@ -405,7 +405,7 @@ func TestOtherCallbackStays(t *testing.T) {
 	b.same(b.known(&random), want)
 }
 
-// A file is made anew once it is gone, whoever took it away.
+// The file is created again after any process has removed it.
 func TestRotation(t *testing.T) {
 	b := newBench(t)
 	address, _ := freePort(t)

@@ -37,11 +37,11 @@ func (r *recording) run(stdout io.Writer) error {
 	for _, w := range all {
 		err := writeFile(filepath.Join(r.dir, w.File()), func(out io.Writer) (int, error) { return r.write(w, out) }, stdout)
 		if errors.Is(err, record.ErrNoBroker) && r.only == "" {
-			mend := "name one: -only " + w.Name + " -broker ADDRESS"
+			fix := "name one: -only " + w.Name + " -broker ADDRESS"
 			if w.TLS() {
-				mend = "apt-get install mosquitto openssl"
+				fix = "apt-get install mosquitto openssl"
 			}
-			fmt.Fprintf(stdout, "not recorded: %v; %s\n", err, mend)
+			fmt.Fprintf(stdout, "not recorded: %v; %s\n", err, fix)
 			continue
 		}
 		if err != nil {

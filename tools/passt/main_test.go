@@ -140,7 +140,7 @@ func TestAsQEMUStartsIt(t *testing.T) {
 	l := open(t, q.port)
 	q.exchange(l)
 
-	// The gateway goes away: QEMU sees the end of its socket, and starts the program anew.
+	// When the gateway exits, QEMU sees the end of its socket and starts the program again.
 	l.Close()
 	q.end.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if _, err := q.end.Read(make([]byte, 1)); err != io.EOF {

@@ -12,11 +12,11 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// A mishap is something that can happen to a packet on its way to a gateway.
-type mishap int
+// An impairment is something that can happen to a packet on its way to a gateway.
+type impairment int
 
 const (
-	none mishap = iota
+	none impairment = iota
 	dropped
 	doubled
 	delayed   // The packet falls behind those of any flow, including its own.
@@ -25,9 +25,9 @@ const (
 	cut
 )
 
-// TestMishaps checks that packets leave the gateways unchanged and in order within each flow, whatever
+// TestImpairedPacketsStayExact checks that packets leave the gateways unchanged and in order within each flow, whatever
 // has happened to them before.
-func TestMishaps(t *testing.T) {
+func TestImpairedPacketsStayExact(t *testing.T) {
 	var all [][]capturedPacket
 	for _, name := range captures(t) {
 		all = append(all, load(t, name))
@@ -51,7 +51,7 @@ func TestMishaps(t *testing.T) {
 			Registry:    builtin.Registry(),
 		}}
 		cfg.Link = rapid.SampledFrom([]*Link{nil, usualLink()}).Draw(t, "link")
-		rate := rapid.SampledFrom([]int{0, 3, 20}).Draw(t, "mishaps in a hundred")
+		rate := rapid.SampledFrom([]int{0, 3, 20}).Draw(t, "impairments in a hundred")
 		sent := disturb(t, packets, rate)
 		r, err := New(cfg)
 		if err != nil {
@@ -71,9 +71,9 @@ func TestMishaps(t *testing.T) {
 	})
 }
 
-// disturb applies mishaps to packets. The resulting times never decrease.
+// disturb applies impairments to packets. The resulting times never decrease.
 func disturb(t *rapid.T, packets []capturedPacket, rate int) []capturedPacket {
-	mishaps := []mishap{none, dropped, doubled, delayed, overtaken, damaged, cut}
+	impairments := []impairment{none, dropped, doubled, delayed, overtaken, damaged, cut}
 	sent := bytesOf(packets)
 	for i := 0; i < len(sent); i++ {
 		if rate == 0 || rapid.IntRange(0, 99).Draw(t, "luck") >= rate || len(sent[i]) == 0 {
@@ -81,7 +81,7 @@ func disturb(t *rapid.T, packets []capturedPacket, rate int) []capturedPacket {
 		}
 		p := sent[i]
 		to := min(len(sent)-1, i+rapid.IntRange(1, 40).Draw(t, "by"))
-		switch rapid.SampledFrom(mishaps).Draw(t, "mishap") {
+		switch rapid.SampledFrom(impairments).Draw(t, "impairment") {
 		case dropped:
 			sent[i] = nil
 		case doubled:

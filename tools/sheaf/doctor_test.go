@@ -110,19 +110,19 @@ func anotherVersion(t *testing.T, p *clitest.Pair, hello wire.Hello) {
 func TestDoctorVersions(t *testing.T) {
 	for name, test := range map[string]struct {
 		version uint8
-		mend    string
+		fix     string
 	}{"newer": {wire.Version + 1, "fix: upgrade sheaf on this host"}, "older": {wire.MinVersion - 1, "fix: upgrade sheaf on the peer"}} {
 		t.Run(name, func(t *testing.T) {
 			p := clitest.NewPair(t, "127.0.0.1:1")
 			anotherVersion(t, p, wire.Hello{Min: test.version, Max: test.version, Limits: wire.DefaultLimits})
 			versions := fmt.Sprintf("versions %d to %d here, %d to %[3]d there", wire.MinVersion, wire.Version, test.version)
-			doctorOn(t, p.Clients, cli.ExitFailing, "FAIL peer broker answers over quic from "+p.Listen+", but: ", versions, test.mend)
+			doctorOn(t, p.Clients, cli.ExitFailing, "FAIL peer broker answers over quic from "+p.Listen+", but: ", versions, test.fix)
 			_, _, stderr := started(t, p.Clients)
 			eventually(t, "a reason", func() bool {
 				s, err := engine.NewClient(p.Control).Status(t.Context())
 				return err == nil && s.Peers[0].Connected && !s.Peers[0].Up && strings.Contains(s.Peers[0].Error, versions)
 			})
-			doctorOn(t, p.Clients, cli.ExitFailing, "FAIL peer broker is connected, but: no common version: ", versions, test.mend)
+			doctorOn(t, p.Clients, cli.ExitFailing, "FAIL peer broker is connected, but: no common version: ", versions, test.fix)
 			if got := sheaf(t, nil, "status", "--control", p.Control); !strings.Contains(got.Stdout, versions) {
 				t.Error(got.Stdout)
 			}

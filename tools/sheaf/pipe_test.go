@@ -92,8 +92,8 @@ func TestUpWithoutReader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Each time it is told to read its routes anew it logs that it has. What is logged
-	// after the first is written before the second is read.
+	// The gateway logs each reload of its routes. It writes the line for one reload
+	// before it starts the next.
 	for _, prefix := range []string{"10.3.0.0/24", "10.4.0.0/24", "10.5.0.0/24"} {
 		more := strings.Replace(string(text), `"10.2.0.0/24"`, `"10.2.0.0/24", "`+prefix+`"`, 1)
 		if err := os.WriteFile(p.Clients, []byte(more), 0o600); err != nil {

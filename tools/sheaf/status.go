@@ -19,7 +19,7 @@ import (
 	"sheaf/tools/sheaf/internal/view"
 )
 
-// watchInterval is how often --watch asks anew.
+// watchInterval is how often --watch requests the status.
 const watchInterval = time.Second
 
 // statusOptions are the options of the subcommand.

@@ -160,7 +160,7 @@ func TestTargetSmallMTU(t *testing.T) {
 						}
 						w.sleepUntil(at + length)
 						w.locked(func() { w.sites[0].uplink.knownMTU, w.sites[1].uplink.knownMTU = linkMTU, linkMTU })
-						w.await("all messages", patience, w.sessionsEnded)
+						w.await("all messages", recoveryLimit, w.sessionsEnded)
 						atMost(t, "longest delay in seconds", w.deliveries(w.sessions, 0, w.now()).Quantile(1), 30)
 					}
 					s.check(t, p)

@@ -60,7 +60,7 @@ func (w *world) enrol(dir, transport string) error {
 	must(err)
 	hub, err := engine.NewOn(cfg, slog.New(slog.DiscardHandler), processes[1], processes[1])
 	must(err)
-	ctx, cancel := context.WithTimeout(w.ctx, patience)
+	ctx, cancel := context.WithTimeout(w.ctx, recoveryLimit)
 	result := make(chan error, 1)
 	go func() {
 		defer cancel()

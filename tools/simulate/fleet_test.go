@@ -139,7 +139,7 @@ func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duratio
 	for _, p := range cfg.Peers {
 		for !hub.Peer(p.Name).Status().Connected {
 			time.Sleep(sec)
-			if time.Since(began) > patience {
+			if time.Since(began) > recoveryLimit {
 				t.Fatalf("site %s has not returned", p.Name)
 			}
 		}

@@ -75,12 +75,12 @@ func (p *splitPlan) build() *plan {
 			p.during(w)
 		}
 		running.Wait()
-		w.watch(patience, func() bool { return read(w, &w.pending) == 0 })
+		w.watch(recoveryLimit, func() bool { return read(w, &w.pending) == 0 })
 		// The gateways must forget every connection, whatever has happened to it.
-		w.await("the gateways to close all split connections", patience, func() bool {
+		w.await("the gateways to close all split connections", recoveryLimit, func() bool {
 			return !slices.ContainsFunc(w.gateways(), func(s *site) bool { return s.status().Split.Connections > 0 })
 		})
-		w.watch(patience, func() (closed bool) {
+		w.watch(recoveryLimit, func() (closed bool) {
 			w.locked(func() {
 				closed = !slices.ContainsFunc(w.connections, func(c *connection) bool { return c.acceptedAt != 0 && c.closedAt == 0 })
 			})

@@ -205,7 +205,7 @@ func (m *month) train() {
 	if m.w.plan.plain {
 		return
 	}
-	m.w.await("a connection", patience, func() bool { return m.w.sites[0].status().Up })
+	m.w.await("a connection", recoveryLimit, func() bool { return m.w.sites[0].status().Up })
 	if m.Load.Idle {
 		return
 	}
@@ -217,7 +217,7 @@ func (m *month) train() {
 		trainer.outbox <- m.counter.next(m.sources[i%len(m.sources)], 0)
 		time.Sleep(sites.TrainingInterval)
 	}
-	m.w.await("the training messages", patience, func() bool { return m.counter.missing() == 0 })
+	m.w.await("the training messages", recoveryLimit, func() bool { return m.counter.missing() == 0 })
 }
 
 // switchOn starts the site's devices, and its bridge if it has one. Their messages keep to the

@@ -36,7 +36,7 @@ func (w *world) await(what string, limit time.Duration, done func() bool) time.D
 
 // awaitConnection waits until both gateways are up over their preferred transport.
 func (w *world) awaitConnection() time.Duration {
-	return w.await("a connection", 3*patience, w.settled)
+	return w.await("a connection", 3*recoveryLimit, w.settled)
 }
 
 // bytesDuring waits for d and returns the IP bytes that were sent meanwhile.

@@ -238,9 +238,9 @@ func (w *world) probeLocked() {
 	}
 }
 
-// patience is the time after the last fault by which everything must have recovered. Gateways try their
+// recoveryLimit is the time after the last fault by which everything must have recovered. Gateways try their
 // preferred transport at least every 5 minutes.
-const patience = 10 * time.Minute
+const recoveryLimit = 10 * time.Minute
 
 func (w *world) run() {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -267,8 +267,8 @@ func (w *world) run() {
 		w.plan.script(w)
 	}
 	w.watch(time.Hour, func() bool { return read(w, &w.pending) == 0 && w.now() >= shortest })
-	w.watch(patience, w.sessionsEnded)
-	for end := w.now() + patience; !w.settled() && w.now() < end; {
+	w.watch(recoveryLimit, w.sessionsEnded)
+	for end := w.now() + recoveryLimit; !w.settled() && w.now() < end; {
 		w.watch(5*sec, func() bool { return false })
 	}
 	w.judge()

@@ -81,9 +81,8 @@ func TestStreamsKeepTheNewest(t *testing.T) {
 	}
 }
 
-// A peer that began anew has the connections reset that ended with it: in the
-// peer's name, with the number that the host expects next. One that has a device,
-// and so did not end them, has none.
+// When a peer restarts, the connections that ended in it are reset on its behalf, with the sequence
+// number that the host expects. A peer with a TUN interface ends no connections, so none are reset.
 func TestPeerRestarted(t *testing.T) {
 	for _, ends := range []bool{true, false} {
 		t.Run(fmt.Sprint("ends ", ends), func(t *testing.T) {

@@ -95,10 +95,9 @@ func TestStallEndsTheEpoch(t *testing.T) {
 	})
 }
 
-// A process that stood still (stopped, or its machine) may find that its peer was
-// silent for too long before it has read what came meanwhile: that is no stall. A
-// peer that is silent from then on is one.
-func TestStandingStillIsNoStall(t *testing.T) {
+// After its process or machine was suspended, a lane may find its peer overdue before it has read the
+// data that arrived meanwhile. That is not a stall, unless the peer stays silent afterwards.
+func TestSuspensionIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := wirePair(300*time.Millisecond, 1<<16)
 		b := newBench(t, w, wirePair(300*time.Millisecond, 1<<16))

@@ -157,11 +157,11 @@ func (t *Attempts) add(now time.Duration, path Path) *Attempt {
 
 // resultOf returns an attempt's result, which is Silent once its answer is overdue.
 func (t *Attempts) resultOf(now time.Duration, a *Attempt) Result {
-	patience := silentAfter
+	timeout := silentAfter
 	if a.Direction == tunnel.Sent {
-		patience += t.roundTrip
+		timeout += t.roundTrip
 	}
-	if a.Result == Pending && now-a.since >= patience && (a.Server.Port() != 0 || a.tries >= silentPings) {
+	if a.Result == Pending && now-a.since >= timeout && (a.Server.Port() != 0 || a.tries >= silentPings) {
 		return Silent
 	}
 	return a.Result

@@ -31,7 +31,7 @@ func TestResetWaitsForTheHostsACK(t *testing.T) {
 		socket.backlog.Store(3)
 		server.send("bye")
 		server.Reset()
-		acknowledgeSlowly(t, socket, conncore.ResetPatience-sec)
+		acknowledgeSlowly(t, socket, conncore.ResetStallTimeout-sec)
 		client.want("bye", net.ErrClosed)
 	})
 }
@@ -42,7 +42,7 @@ func TestHostThatNeverReadsIsReset(t *testing.T) {
 		socket := attachSocket(client.conn)
 		socket.backlog.Store(3)
 		server.Reset()
-		time.Sleep(conncore.ResetPatience + sec)
+		time.Sleep(conncore.ResetStallTimeout + sec)
 		if !socket.reset.Load() {
 			t.Error("the connection is still there")
 		}
@@ -124,7 +124,7 @@ func TestFailedWritesAtBothEndsDoNotWaitForEachOther(t *testing.T) {
 				go c.awaitHostEOF()
 				go func() { sent <- c.Send(make([]byte, size)) }()
 			}
-			time.Sleep(conncore.ResetPatience / 2)
+			time.Sleep(conncore.ResetStallTimeout / 2)
 			if len(sent) != want {
 				t.Errorf("%d of the gateways have got rid of %d bytes", len(sent), size)
 			}
@@ -133,7 +133,7 @@ func TestFailedWritesAtBothEndsDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
-	patience := func(s *fakeSocket) time.Duration {
+	silenceLimit := func(s *fakeSocket) time.Duration {
 		config := s.probes.Load()
 		return config.Idle + time.Duration(config.Count)*config.Interval
 	}
@@ -147,8 +147,8 @@ func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
 			atSite := attachSocket(client.conn)
 			client.send(text)
 			atHub := attachSocket(<-l.hub.accepted)
-			if got := patience(atSite); got < sleep || sleep == 0 && got > time.Minute || patience(atHub) > time.Minute {
-				t.Errorf("%q: the client may be silent for %v, and the server for %v", text, got, patience(atHub))
+			if got := silenceLimit(atSite); got < sleep || sleep == 0 && got > time.Minute || silenceLimit(atHub) > time.Minute {
+				t.Errorf("%q: the client may be silent for %v, and the server for %v", text, got, silenceLimit(atHub))
 			}
 		})
 	}
@@ -221,7 +221,7 @@ func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
 }
 
 func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
-	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainPatience, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
+	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainStallTimeout, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
 		bubble(t, func(t *testing.T, l *link) {
 			client := l.site.open(l.nextClient(), broker, false)
 			l.newHost(<-l.hub.accepted, false).send("x")

@@ -62,7 +62,7 @@ func TestReconnectFollowsABacklogOnASlowLink(t *testing.T) {
 }
 
 func TestStuckPredecessorDelaysAConnectOnlyBriefly(t *testing.T) {
-	const patience = connorder.Patience + 4*delay
+	const timeout = connorder.PredecessorTimeout + 4*delay
 	bubble(t, func(t *testing.T, l *link) {
 		first := l.open()
 		go first.Send([]byte(connect + strings.Repeat(publish0, stream.InitialWindow)))
@@ -71,11 +71,11 @@ func TestStuckPredecessorDelaysAConnectOnlyBriefly(t *testing.T) {
 		time.Sleep(sec)
 		began := l.now()
 		l.open().send(connect)
-		if took := l.now() - began; took != patience {
+		if took := l.now() - began; took != timeout {
 			t.Errorf("the site held the CONNECT for %v", took)
 		}
 		second := l.newHost(<-l.hub.accepted, true)
-		time.Sleep(patience)
+		time.Sleep(timeout)
 		second.want("", nil)
 		time.Sleep(sec)
 		second.want(connect, nil)
@@ -132,7 +132,7 @@ func TestAttemptsReachTheBrokerInOrder(t *testing.T) {
 		conns := l.acceptAll(4)
 		servers := make([]*host, len(conns))
 		for i, c := range slices.Backward(conns) {
-			time.Sleep(2 * connorder.Patience)
+			time.Sleep(2 * connorder.PredecessorTimeout)
 			if i < 3 {
 				servers[3].want("", nil)
 			}
@@ -201,18 +201,18 @@ func TestClientsAreForgotten(t *testing.T) {
 }
 
 func TestAttemptThatWasGivenUpFiresNoWill(t *testing.T) {
-	for patience, want := range map[time.Duration]string{0: connectWill, 30 * sec: ""} {
+	for timeout, want := range map[time.Duration]string{0: connectWill, 30 * sec: ""} {
 		bubble(t, func(t *testing.T, l *link) {
 			l.down()
 			client := l.open()
 			client.send(connectWill)
-			time.Sleep(patience)
+			time.Sleep(timeout)
 			client.hangUp()
 			l.up()
 			server := l.newHost(<-l.hub.accepted, true)
 			time.Sleep(sec)
 			if got := string(locked(server, &server.got)); got != want {
-				t.Errorf("the client closed after %v, and the broker got %q", patience, got)
+				t.Errorf("the client closed after %v, and the broker got %q", timeout, got)
 			}
 		})
 	}

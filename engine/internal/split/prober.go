@@ -11,9 +11,9 @@ import (
 const (
 	// probePause separates a failed probe of a server from the next one.
 	probePause = time.Second
-	// probePatience is how long an unanswered probe delays that pause. The probe itself goes on, so that a
+	// probeAnswerWait is how long an unanswered probe delays that pause. The probe itself goes on, so that a
 	// slow server can still answer it, and so that a late ICMP error does not cross the link.
-	probePatience = 2 * time.Second
+	probeAnswerWait = 2 * time.Second
 )
 
 // A serverProber finds out when failed servers accept connections again. Each server gets at most one
@@ -87,7 +87,7 @@ func (r *serverProber) run(ctx context.Context, s *probedServer) {
 			r.probe(ctx, s)
 		})
 		select {
-		case <-time.After(probePatience):
+		case <-time.After(probeAnswerWait):
 		case <-done:
 		}
 	}

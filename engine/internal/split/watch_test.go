@@ -154,7 +154,7 @@ func TestBlockedClientDoesNotHideARecovery(t *testing.T) {
 		defer r.join(broker, &watcher{admitted, func() bool { return false }, end})()
 		began := l.now()
 		<-ctx.Done()
-		if took := l.now() - began; took != 2*probePause+probePatience {
+		if took := l.now() - began; took != 2*probePause+probeAnswerWait {
 			t.Errorf("the recovery was noticed after %v", took)
 		}
 	})

@@ -36,7 +36,7 @@ func (d natsDialer) Dial(_, _ string) (net.Conn, error) {
 	return d.Connect()
 }
 
-// ConnectNATS connects, and does not mend the connection when it breaks.
+// ConnectNATS connects a client that does not reconnect.
 func ConnectNATS(c Caller, more ...nats.Option) (*nats.Conn, error) {
 	options := append([]nats.Option{nats.Name(c.Name), nats.SetCustomDialer(natsDialer{c}), nats.Timeout(20 * time.Second), nats.NoReconnect()}, more...)
 	if c.TLS != nil {

@@ -19,7 +19,7 @@ func (redisDriver) client(c Caller, dial func(ctx context.Context, network, addr
 }
 
 func (d redisDriver) Subscribe(c Caller, topic string, got func(body []byte)) error {
-	// The library mends a connection without a word: a second one tells.
+	// The library reconnects silently, so a second dial is the only sign of a lost connection.
 	var dials atomic.Int64
 	client := d.client(c, func(ctx context.Context, network, address string) (net.Conn, error) {
 		if dials.Add(1) > 1 {

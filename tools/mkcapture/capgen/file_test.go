@@ -37,7 +37,7 @@ func TestFilesAreWhatTheProgramMakes(t *testing.T) {
 			continue
 		}
 		if !bytes.Equal(plain(t, f.Name, stored), made.Bytes()) {
-			t.Errorf("%s is not what the program makes; write it anew with: go run ./tools/mkcapture -dir testdata", f.Name)
+			t.Errorf("%s is not what the program makes; regenerate it with: go run ./tools/mkcapture -dir testdata", f.Name)
 		}
 		checkReadable(t, f.Name, &made, packets)
 	}

@@ -55,8 +55,7 @@ func (r *reading) next(now time.Time) []byte {
 	return append(b, "]}"...)
 }
 
-// A state is a body of a certain size: many values, of which each message has some
-// anew.
+// A state is a body of a certain size. It has many values, and each message changes some of them.
 type state struct {
 	seq    int
 	values []int

@@ -21,8 +21,8 @@
 //
 // # Limits
 //
-// In which order the copies of a message come is the machine's choice, so a capture
-// made anew is not the same byte for byte. The stacks are gVisor's: timestamps,
+// The order of a message's copies depends on scheduling, so two recordings
+// are not the same byte for byte. The stacks are gVisor's: timestamps,
 // window scaling and selective acknowledgements are on, as with Linux;
 // acknowledgements are not delayed. The cable has no delay of its own, and loses nothing
 // where the workload does not say so. What brokers and clients do by their own clocks,

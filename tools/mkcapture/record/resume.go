@@ -16,7 +16,7 @@ func resuming(c *tls.Config) {
 	c.CurvePreferences = []tls.CurveID{tls.X25519}
 }
 
-// reconnects is n devices that sleep, and connect for each report anew. All connections
+// reconnects returns n devices that sleep, and connect again for each report. All connections
 // of a device but its first resume a session, with a pre-shared key in TLS 1.3.
 func reconnects(name string, n, times int, interval time.Duration) Workload {
 	return Workload{

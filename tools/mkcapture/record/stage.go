@@ -43,8 +43,8 @@ type stage struct {
 // deliver is told of a message at a subscriber.
 func (s *stage) deliver([]byte) { s.delivered.Add(1) }
 
-// turn has something done at a time that brings about so many deliveries, and
-// waits for all that it brings about.
+// turn calls do at the given time, and waits for the given number of deliveries and for
+// all other traffic that results.
 func (s *stage) turn(at time.Time, deliveries int, do func() error) error {
 	s.clock.until(at)
 	s.due += int64(deliveries)
@@ -78,7 +78,7 @@ func (s *stage) timed(do func() error) error {
 	}
 }
 
-// wait lets time go on where packets are lost: what mends that are timers.
+// wait lets time advance if packets are lost, because only timers cause retransmissions.
 func (s *stage) wait() {
 	if s.rec.loses > 0 {
 		s.clock.until(s.clock.Now().Add(look))

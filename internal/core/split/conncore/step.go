@@ -12,9 +12,9 @@ const (
 	// ResetLinger is the least time between a host's last bytes and its reset. Some TCP stacks discard
 	// unread bytes on a reset, and a window can bring the two closer together than they were sent.
 	ResetLinger = 250 * time.Millisecond
-	// ResetPatience is how long the bytes before a reset may fail to move. A slow reader opens its
+	// ResetStallTimeout is how long the bytes before a reset may fail to move. A slow reader opens its
 	// receive window in large steps.
-	ResetPatience = 2 * time.Minute
+	ResetStallTimeout = 2 * time.Minute
 	// MaxDiscarded bounds the bytes that are dropped for a host whose connection has broken. It covers what the
 	// peer's stack can have acknowledged. Beyond it, the other host is still sending, and gets no more credit.
 	MaxDiscarded = connorder.MaxLeadOfClient
@@ -194,7 +194,7 @@ func (c *Conn) stepEnding(now time.Duration) {
 		c.stall = stall{} // The link is slow or down, which is not the fault of the other host.
 		return
 	}
-	at := now + ResetPatience - c.stall.lasted(now, c.Progress())
+	at := now + ResetStallTimeout - c.stall.lasted(now, c.Progress())
 	// A host that has closed soon forgets the connection, and resets the gateway's TCP keepalive. Without the
 	// gateways, the other host would not notice that until it sent something.
 	isUnnoticed := c.phase == resetting && c.stream.Complete() && !c.in.isCutOff

@@ -20,7 +20,7 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
-// object is a JSON object as a stranger would read it.
+// object is a JSON object as another program would read it.
 type object = map[string]any
 
 // replayJSON runs `sheaf replay --json` and returns its objects.
