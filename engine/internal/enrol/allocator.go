@@ -16,10 +16,10 @@ const quarantine = 24 * time.Hour
 
 // An allocator chooses a site's name and prefixes. It prefers those that no peer has ever had.
 type allocator struct {
-	cfg    *config.Config
-	roster Roster
-	ledger *ledger // It must be up to date.
-	now    time.Time
+	cfg      *config.Config
+	roster   Roster
+	leaseLog *leaseLog // It must be up to date.
+	now      time.Time
 }
 
 // assign returns an assignment for the next site of an invitation, or a *Refusal.
@@ -36,7 +36,7 @@ func (al allocator) assign(e *Entry, req *request) (a Assignment, err error) {
 		}
 		p, ok := al.choose(a.Name, pool, pool.Addr().BitLen(), func(match func(tenure) bool) []netip.Prefix {
 			// A peer's prefix that covers the whole pool is a route, and the pool is more specific.
-			return append(slices.DeleteFunc(al.ledger.overlapping(pool, match), func(p netip.Prefix) bool { return covers(p, pool) }), avoid...)
+			return append(slices.DeleteFunc(al.leaseLog.overlapping(pool, match), func(p netip.Prefix) bool { return covers(p, pool) }), avoid...)
 		})
 		if !ok {
 			return a, refusef("no tunnel address is left in the pool %v%s", pool, al.explainQuarantine(pool))
@@ -57,7 +57,7 @@ func (al allocator) assign(e *Entry, req *request) (a Assignment, err error) {
 
 // place returns a free prefix of a length in a range, for a subnet of the named site.
 func (al allocator) place(name string, within netip.Prefix, bits int) (netip.Prefix, error) {
-	taken := func(match func(tenure) bool) []netip.Prefix { return al.ledger.overlapping(within, match) }
+	taken := func(match func(tenure) bool) []netip.Prefix { return al.leaseLog.overlapping(within, match) }
 	if bits == within.Bits() { // The operator has chosen this very prefix, so its past does not matter.
 		if len(taken(tenure.held)) > 0 {
 			return netip.Prefix{}, refusef("%v is taken by other peers", within)
@@ -87,7 +87,7 @@ func (al allocator) inQuarantine(t tenure) bool {
 
 // explainQuarantine returns the end of a refusal, which says whether waiting will help.
 func (al allocator) explainQuarantine(within netip.Prefix) string {
-	if len(al.ledger.overlapping(within, al.inQuarantine)) == 0 {
+	if len(al.leaseLog.overlapping(within, al.inQuarantine)) == 0 {
 		return ""
 	}
 	return "; what a removed site had becomes free a day after its removal"
@@ -105,7 +105,7 @@ func (al allocator) name(e *Entry, suffix string) (string, error) {
 	case suffix != "":
 		name += "-" + suffix
 	case e.Uses > 1:
-		for n := e.Used + 1; name == e.Name || al.ledger.wasUsed(name) || al.roster.HasName(name); n++ {
+		for n := e.Used + 1; name == e.Name || al.leaseLog.wasUsed(name) || al.roster.HasName(name); n++ {
 			name = fmt.Sprintf("%s-%d", e.Name, n)
 		}
 	}
@@ -115,7 +115,7 @@ func (al allocator) name(e *Entry, suffix string) (string, error) {
 	if al.roster.HasName(name) {
 		return "", refusef("another peer has the name %s", name)
 	}
-	if al.ledger.hasFile(name) {
+	if al.leaseLog.hasFile(name) {
 		return "", refusef("the hub has a file for a peer %s that is not in effect; run there: sheaf peer remove %[1]s", name)
 	}
 	return name, nil

@@ -3,7 +3,7 @@
 //  1. [Init] writes the hub's key and configuration.
 //  2. [Invite] saves an [Invitation] in the hub's [Store] and returns its [Token].
 //  3. [Join] creates the site's key and sends the token's secret to the hub.
-//  4. The hub's [Server] assigns a name and addresses that its ledger shows to be free, adds the
+//  4. The hub's [Server] assigns a name and addresses that its lease log shows to be free, adds the
 //     peer, and replies with a [Grant].
 //  5. Join validates the grant and writes the site's configuration.
 //
@@ -15,7 +15,7 @@
 // The site connects to the hub's ordinary port over QUIC or TLS 1.3, with its new key and the ALPN
 // protocol "sheaf-enrol/1". It sends one request and gets one reply, each at most 16 KiB of JSON after
 // a two-byte length; protocol.go has the fields. The hub admits one site at a time. It takes a use by
-// writing a pending claim, writes and applies the peer file, updates the ledger, confirms the claim,
+// writing a pending claim, writes and applies the peer file, updates the lease log, confirms the claim,
 // and replies. Once the peer exists, a repeated request succeeds even if the token has expired.
 // [Token] and [Store] describe their formats.
 //

@@ -57,7 +57,7 @@ func TestHubSurvivesAPowerFailure(t *testing.T) {
 	if _, state, err := storeIn(disk.Crash()).claimOf(token.ID(), tunnel.Fingerprint{1}); state != joined || err != nil {
 		t.Errorf("after the reply, the claim is %q, %v", state, err)
 	}
-	disk.Check(func() error { _, err := h.request(token, 2, ""); return err }, durabletest.Content("etc/invitations/"+ledgerFile))
+	disk.Check(func() error { _, err := h.request(token, 2, ""); return err }, durabletest.Content("etc/invitations/"+leaseLogFile))
 	disk.Check(func() error { _, err := h.server.store().Revoke("pump"); return err }, invitations)
 }
 

@@ -184,7 +184,7 @@ func TestOnlyReplacementsHaveVersion2(t *testing.T) {
 		store.path(first.ID(), invitationFile):                           `{"version":1,`,
 		store.path(token.ID(), invitationFile):                           `{"version":2,`,
 		store.path(token.ID(), claimFile(tunnel.Fingerprint{1}, joined)): `{"version":1,`,
-		store.path("", ledgerFile):                                       `{"version":1,`,
+		store.path("", leaseLogFile):                                     `{"version":1,`,
 	} {
 		if text := readText(t, path); !strings.HasPrefix(text, want) {
 			t.Errorf("%s has %s", path, text)

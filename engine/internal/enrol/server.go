@@ -47,7 +47,7 @@ type Server struct {
 	// mu serialises enrolments, so that no use or address is given out twice.
 	mu       sync.Mutex
 	cfg      *config.Config // It is nil until the gateway is ready.
-	ledger   *ledger        // It is nil until it has been read.
+	leaseLog *leaseLog      // It is nil until it has been read.
 	throttle throttle
 }
 
@@ -79,8 +79,8 @@ func (s *Server) Configure(cfg *config.Config) {
 	if cfg.Enrol == nil {
 		return
 	}
-	if l := s.ledger; l != nil && (l.store != s.store() || l.peersDir != cfg.PeersDir) {
-		s.ledger = nil
+	if l := s.leaseLog; l != nil && (l.store != s.store() || l.peersDir != cfg.PeersDir) {
+		s.leaseLog = nil
 	}
 	all, err := s.store().List()
 	for _, e := range all {
@@ -114,26 +114,26 @@ func (s *Server) pinOldInvitations(all []Entry) {
 func (s *Server) store() Store { return Store(s.cfg.Enrol.Directory) }
 
 const (
-	// The ledger is updated this soon after the peer directory has changed.
-	ledgerPoll = time.Second
+	// The lease log is updated this soon after the peer directory has changed.
+	leaseLogPoll = time.Second
 	// It is also updated this often, for files that are edited in place and for reloads.
-	ledgerSweep = 10 * time.Minute
+	leaseLogSweep = 10 * time.Minute
 )
 
-// Watch keeps the ledger up to date until ctx ends, so that it learns of peers that come and go
+// Watch keeps the lease log up to date until ctx ends, so that it learns of peers that come and go
 // between two enrolments. It returns at once if enrolment is not configured.
 func (s *Server) Watch(ctx context.Context) {
 	var seen fs.FileInfo
 	var updated time.Time
-	for tick, first := time.Tick(ledgerPoll), true; ; first = false {
+	for tick, first := time.Tick(leaseLogPoll), true; ; first = false {
 		s.mu.Lock()
 		enabled := s.cfg.Enrol != nil
 		if enabled {
 			info, _ := os.Stat(s.cfg.PeersDir) // The update reports the error.
 			changed := (info != nil || seen != nil) && !tabledir.Unchanged(seen, info)
 			// The gateway applies a removal within a second, so a change is looked at twice.
-			if changed || time.Since(updated) >= ledgerSweep {
-				_ = s.updateLedger() // It has logged the error.
+			if changed || time.Since(updated) >= leaseLogSweep {
+				_ = s.updateLeaseLog() // It has logged the error.
 				seen, updated = info, time.Now()
 				if changed {
 					updated = time.Time{}
@@ -152,14 +152,14 @@ func (s *Server) Watch(ctx context.Context) {
 	}
 }
 
-// updateLedger reads the ledger if necessary, and updates it. If that fails, it logs the cause and
+// updateLeaseLog reads the lease log if necessary, and updates it. If that fails, it logs the cause and
 // returns a temporary refusal. The caller holds mu.
-func (s *Server) updateLedger() (err error) {
-	if s.ledger == nil {
-		s.ledger, err = openLedger(s.store(), s.cfg.PeersDir)
+func (s *Server) updateLeaseLog() (err error) {
+	if s.leaseLog == nil {
+		s.leaseLog, err = openLeaseLog(s.store(), s.cfg.PeersDir)
 	}
 	if err == nil {
-		err = s.ledger.update(time.Now(), s.roster.Prefixes)
+		err = s.leaseLog.update(time.Now(), s.roster.Prefixes)
 	}
 	if err != nil {
 		s.log.Error("cannot tell which addresses are free, so no site can join", "err", err)
@@ -266,10 +266,10 @@ func (s *Server) stands(inv *Invitation, a Assignment, peer string) bool {
 
 // redeemUnknown answers a site whose key no peer in effect has. The caller holds mu.
 func (s *Server) redeemUnknown(id string, inv Invitation, key tunnel.Fingerprint, state claimState, req *request) (a Assignment, err error) {
-	if err := s.updateLedger(); err != nil {
+	if err := s.updateLeaseLog(); err != nil {
 		return a, err
 	}
-	if name := s.ledger.fileWithKey(key); name != "" {
+	if name := s.leaseLog.fileWithKey(key); name != "" {
 		return a, refusef("this key belongs to the peer %s, whose file on the hub is not in effect; see the hub's log", name)
 	}
 	switch state {
@@ -283,10 +283,10 @@ func (s *Server) redeemUnknown(id string, inv Invitation, key tunnel.Fingerprint
 	return s.admit(id, inv, key, req)
 }
 
-// confirm finishes an enrolment whose peer is in effect. The ledger has the peer before the site
+// confirm finishes an enrolment whose peer is in effect. The lease log has the peer before the site
 // learns its addresses. The caller holds mu.
 func (s *Server) confirm(id string, key tunnel.Fingerprint) error {
-	if err := s.updateLedger(); err != nil {
+	if err := s.updateLeaseLog(); err != nil {
 		return err
 	}
 	return s.store().confirm(id, key)
@@ -308,7 +308,7 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *r
 	if inv.isReplacement() {
 		return s.replace(id, &inv, key, req)
 	}
-	if a, err = (allocator{s.cfg, s.roster, s.ledger, time.Now()}).assign(&e, req); err != nil {
+	if a, err = (allocator{s.cfg, s.roster, s.leaseLog, time.Now()}).assign(&e, req); err != nil {
 		return a, err
 	}
 	if err := req.fit(newGrant(s.cfg, &inv, a)); err != nil {

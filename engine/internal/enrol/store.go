@@ -23,7 +23,7 @@ import (
 
 // A Store is the path of a directory of invitations:
 //
-//	assigned                the ledger of every name and prefix that a peer has had
+//	assigned                the lease log of every name and prefix that a peer has had
 //	ID/invitation           the terms, and the hash of the secret
 //	ID/hub                  the fingerprint that the token pins
 //	ID/FINGERPRINT.pending  a site's assignment, written before its peer file

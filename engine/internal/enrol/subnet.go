@@ -33,7 +33,7 @@ func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Pref
 	if err != nil {
 		return netip.Prefix{}, err
 	}
-	l, err := openLedger(Store(cfg.Enrol.Directory), cfg.PeersDir)
+	l, err := openLeaseLog(Store(cfg.Enrol.Directory), cfg.PeersDir)
 	if err != nil {
 		return netip.Prefix{}, err
 	}
@@ -41,7 +41,7 @@ func AssignSubnet(cfg *config.Config, peers []config.Peer, attached []netip.Pref
 	if err := l.refresh(now, allowedPrefixes(peers)); err != nil {
 		return netip.Prefix{}, err
 	}
-	return allocator{ledger: l, now: now}.place(s.Site, terms.HubPrefixes()[0], s.Subnet.Bits())
+	return allocator{leaseLog: l, now: now}.place(s.Site, terms.HubPrefixes()[0], s.Subnet.Bits())
 }
 
 // checkUnclaimed returns an error if a peer or an open invitation has the prefixes that the terms need.

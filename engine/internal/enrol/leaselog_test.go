@@ -31,7 +31,7 @@ func peerText(key byte, allowed string) string {
 	return fmt.Sprintf("allowed = [%s]\nfingerprint = %q\n", allowed, tunnel.Fingerprint{key})
 }
 
-func (h *testHub) ledgerPath() string { return filepath.Join(h.cfg.Enrol.Directory, ledgerFile) }
+func (h *testHub) leaseLogPath() string { return filepath.Join(h.cfg.Enrol.Directory, leaseLogFile) }
 
 func TestRemovedSiteLeavesNothingToInherit(t *testing.T) {
 	h := newHub(t)
@@ -40,7 +40,7 @@ func TestRemovedSiteLeavesNothingToInherit(t *testing.T) {
 	h.peers = nil
 	h.wantJoin(first, 2, "{pump-2 [10.99.0.3] [10.128.1.0/24]}")
 	h.peers = nil
-	_, err := h.server.store().Revoke("pump") // Now only the ledger knows of both sites.
+	_, err := h.server.store().Revoke("pump") // Now only the lease log knows of both sites.
 	must(t, err)
 	h.restart()
 	h.wantJoin(h.invite(factoryTerms()), 3, "{pump-3 [10.99.0.4] [10.128.2.0/24]}")
@@ -111,7 +111,7 @@ func TestFullPoolIsReusedAfterADay(t *testing.T) {
 		synctest.Wait()
 		must(t, os.Remove(tabledir.Path(h.cfg.PeersDir, "by-hand")))
 		must(t, os.Chtimes(h.cfg.PeersDir, time.Now(), time.Now()))
-		time.Sleep(ledgerPoll + quarantine - 1)
+		time.Sleep(leaseLogPoll + quarantine - 1)
 		h.wantRefusal(token, 1, "a day after its removal")
 		time.Sleep(time.Nanosecond)
 		h.wantJoin(token, 1, "{pump-1 [10.99.0.2] []}")
@@ -135,13 +135,13 @@ func TestOtherHubsKeepTheirAddresses(t *testing.T) {
 
 func TestUnreadableStateRefusesForNow(t *testing.T) {
 	for name, spoil := range map[string]func(*testHub) string{
-		"truncated ledger": func(h *testHub) string {
-			must(t, os.WriteFile(h.ledgerPath(), []byte(`{"version":1,"data":{"names":{}`), 0o600))
-			return h.ledgerPath()
+		"truncated lease log": func(h *testHub) string {
+			must(t, os.WriteFile(h.leaseLogPath(), []byte(`{"version":1,"data":{"names":{}`), 0o600))
+			return h.leaseLogPath()
 		},
-		"later ledger": func(h *testHub) string {
-			must(t, os.WriteFile(h.ledgerPath(), []byte(`{"version":2,"data":{}}`), 0o600))
-			return h.ledgerPath()
+		"later lease log": func(h *testHub) string {
+			must(t, os.WriteFile(h.leaseLogPath(), []byte(`{"version":2,"data":{}}`), 0o600))
+			return h.leaseLogPath()
 		},
 		"peer directory": func(h *testHub) string {
 			must(t, errors.Join(os.Remove(h.cfg.PeersDir), os.WriteFile(h.cfg.PeersDir, nil, 0o600)))
@@ -167,17 +167,17 @@ func TestUnreadableStateRefusesForNow(t *testing.T) {
 	}
 }
 
-func TestLedgerVersion1(t *testing.T) {
+func TestLeaseLogVersion1(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stored = `{"version":1,"data":{"names":{"a":{},"pump-1":{"released":"1999-12-31T23:00:00Z"}},` +
 			`"prefixes":{"10.99.0.2/32":{"peer":"pump-1","released":"1999-12-31T23:00:00Z"},"10.99.0.3/32":{"peer":"a"}}}}` + "\n"
 		h := newHub(t)
 		token := h.invite(terms("pump", 2, "", ""))
-		must(t, os.WriteFile(h.ledgerPath(), []byte(stored), 0o600))
+		must(t, os.WriteFile(h.leaseLogPath(), []byte(stored), 0o600))
 		h.writeFile("a", "")
-		must(t, h.server.updateLedger())
-		if b, _ := marshalRecord(h.server.ledger.assigned); string(b) != stored {
-			t.Errorf("the ledger became %s", b)
+		must(t, h.server.updateLeaseLog())
+		if b, _ := marshalRecord(h.server.leaseLog.assigned); string(b) != stored {
+			t.Errorf("the lease log became %s", b)
 		}
 		h.wantJoin(token, 1, "{pump-2 [10.99.0.4] []}")
 	})
@@ -190,7 +190,7 @@ func TestReleasedEntriesAreBounded(t *testing.T) {
 	}
 	never := func(int, tenure) bool { return false }
 	if follow(entries, map[int]tenure{-1: {}}, now, never) {
-		t.Error("a ledger at its limit has changed")
+		t.Error("a lease log at its limit has changed")
 	}
 	follow(entries, nil, now, never)
 	if _, hasOldest := entries[maxReleased-1]; hasOldest || len(entries) != maxReleased {

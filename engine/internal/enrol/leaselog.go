@@ -18,16 +18,16 @@ import (
 )
 
 const (
-	ledgerFile = "assigned"
-	// maxLedgerSize leaves about 500 bytes for each file of the largest peer directory.
-	maxLedgerSize = 128 << 20
+	leaseLogFile = "assigned"
+	// maxLeaseLogSize leaves about 500 bytes for each file of the largest peer directory.
+	maxLeaseLogSize = 128 << 20
 	// maxReleased limits the released names, and the released prefixes. The oldest are forgotten.
 	maxReleased = 100_000
 )
 
-// A ledger records every name and prefix that a peer of the hub has or has had. It follows the
+// A leaseLog records every name and prefix that a peer of the hub has or has had. It follows the
 // peers, so it also covers those that were added by hand. It is not safe for concurrent use.
-type ledger struct {
+type leaseLog struct {
 	store    Store
 	peersDir string
 	assigned assigned
@@ -36,7 +36,7 @@ type ledger struct {
 	unsaved bool
 }
 
-// assigned is the stored part of a ledger. A tunnel address is a prefix of full length.
+// assigned is the stored part of a lease log. A tunnel address is a prefix of full length.
 type assigned struct {
 	Names    map[string]tenure       `json:"names"`
 	Prefixes map[netip.Prefix]tenure `json:"prefixes"`
@@ -51,11 +51,11 @@ type tenure struct {
 
 func (t tenure) held() bool { return t.Released.IsZero() }
 
-// openLedger reads the ledger of a store, and adds the assignments of the store's invitations.
-// Those are all that a hub without a ledger knows of its removed sites.
-func openLedger(store Store, peersDir string) (*ledger, error) {
-	l := &ledger{store: store, peersDir: peersDir}
-	stored, err := readRecord[assigned](filepath.Join(string(store), ledgerFile), maxLedgerSize)
+// openLeaseLog reads the lease log of a store, and adds the assignments of the store's invitations.
+// Those are all that a hub without a lease log knows of its removed sites.
+func openLeaseLog(store Store, peersDir string) (*leaseLog, error) {
+	l := &leaseLog{store: store, peersDir: peersDir}
+	stored, err := readRecord[assigned](filepath.Join(string(store), leaseLogFile), maxLeaseLogSize)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w; restore that file, or move it away to have it rebuilt", err)
 	}
@@ -73,15 +73,15 @@ func openLedger(store Store, peersDir string) (*ledger, error) {
 	return l, nil
 }
 
-// update brings the ledger in line with the peer directory and with the prefixes that are in
+// update brings the lease log in line with the peer directory and with the prefixes that are in
 // effect, and saves it. After an error, what is free is not known.
-func (l *ledger) update(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
+func (l *leaseLog) update(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
 	err := l.refresh(now, inEffect)
 	return errors.Join(err, l.save())
 }
 
-// refresh is like update, but does not save. Commands use it, because only the gateway writes the ledger.
-func (l *ledger) refresh(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
+// refresh is like update, but does not save. Commands use it, because only the gateway writes the lease log.
+func (l *leaseLog) refresh(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
 	files, err := readHoldings(l.peersDir, l.files)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !missing {
@@ -141,8 +141,8 @@ func follow[K comparable](entries, held map[K]tenure, now time.Time, keep func(K
 	return changed
 }
 
-// save writes the ledger if it has changed.
-func (l *ledger) save() error {
+// save writes the lease log if it has changed.
+func (l *leaseLog) save() error {
 	if !l.unsaved {
 		return nil
 	}
@@ -150,33 +150,33 @@ func (l *ledger) save() error {
 	if err != nil {
 		return err
 	}
-	if len(b) > maxLedgerSize {
-		return fmt.Errorf("the record of assignments would be larger than %d MiB", maxLedgerSize>>20)
+	if len(b) > maxLeaseLogSize {
+		return fmt.Errorf("the record of assignments would be larger than %d MiB", maxLeaseLogSize>>20)
 	}
 	dir, err := statedir.Ensure(string(l.store), 0o700)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	err = durable.ReplaceIn(dir, ledgerFile, b, func(f *os.File) error { return statedir.InheritOwner(dir, f.Chown) })
+	err = durable.ReplaceIn(dir, leaseLogFile, b, func(f *os.File) error { return statedir.InheritOwner(dir, f.Chown) })
 	l.unsaved = err != nil
 	return err
 }
 
 // hasFile reports whether anything in the peer directory takes a name.
-func (l *ledger) hasFile(name string) bool {
+func (l *leaseLog) hasFile(name string) bool {
 	_, has := l.files[name]
 	return has
 }
 
 // wasUsed reports whether a peer has or has had a name.
-func (l *ledger) wasUsed(name string) bool {
+func (l *leaseLog) wasUsed(name string) bool {
 	_, used := l.assigned.Names[name]
 	return used || l.hasFile(name)
 }
 
 // fileWithKey returns the name of a peer whose file has a key, or "".
-func (l *ledger) fileWithKey(key tunnel.Fingerprint) string {
+func (l *leaseLog) fileWithKey(key tunnel.Fingerprint) string {
 	for name, f := range l.files {
 		if slices.Contains(f.keys, key) {
 			return name
@@ -187,7 +187,7 @@ func (l *ledger) fileWithKey(key tunnel.Fingerprint) string {
 
 // overlapping returns the prefixes that overlap a range and whose tenure matches. The guesses
 // from invalid files count as held, unless they exceed the range, which suggests a wrong guess.
-func (l *ledger) overlapping(within netip.Prefix, match func(tenure) bool) (all []netip.Prefix) {
+func (l *leaseLog) overlapping(within netip.Prefix, match func(tenure) bool) (all []netip.Prefix) {
 	for p, t := range l.assigned.Prefixes {
 		if p.Overlaps(within) && !isDefaultRoute(p) && match(t) {
 			all = append(all, p)
