@@ -66,6 +66,7 @@ type Gateway struct {
 	Secrets    *Secrets    `json:"secrets,omitempty"`
 	TLSServers []TLSServer `json:"tls_servers,omitempty"`
 	Upstreams  []Upstream  `json:"upstreams,omitempty"`
+	// Identities describes the client certificates that a hub stores for its sites.
 	Identities *Identities `json:"identities,omitempty"`
 	// Guests is nil without a [vm] table.
 	Guests *Guests `json:"guests,omitempty"`
