@@ -55,17 +55,24 @@ func startStallingBroker(t *testing.T, caFile string) *stallingBroker {
 
 // stall fills the listener's backlog, so that the kernel drops further SYNs until resume is called.
 func (b *stallingBroker) stall(t *testing.T) (resume func()) {
+	b.setBacklog(t, 0)
+	b.stalled.Lock()
+	dial(t, b.Addr().String()) // The pending Accept takes this connection.
+	dial(t, b.Addr().String())
+	return func() {
+		b.setBacklog(t, syscall.SOMAXCONN)
+		b.stalled.Unlock()
+	}
+}
+
+func (b *stallingBroker) setBacklog(t *testing.T, n int) {
 	raw, err := b.SyscallConn()
 	if err == nil {
-		_ = raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), 0) })
+		_ = raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), n) })
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.stalled.Lock()
-	dial(t, b.Addr().String()) // The pending Accept takes this connection.
-	dial(t, b.Addr().String())
-	return b.stalled.Unlock
 }
 
 // renumber replaces the start of a site's prefix in its file, and applies the change.
@@ -97,18 +104,21 @@ func TestPrefixMovesWhileTheHubDials(t *testing.T) {
 	streams := h.g.peers.ByName("north").Split
 	eventually(t, "north has no connection", func() bool { return streams.Status().Connections == 0 })
 	resume := broker.stall(t)
-	_, _ = dial(t, h.sites["north"]).Write([]byte{0})
-	eventually(t, "the hub dials for north", func() bool { return streams.Status().Connections > 0 })
+	const devices = 40 // The hub dials for 32 devices of a site at once, so the others reach the upstream only after the move.
+	for range devices {
+		_, _ = dial(t, h.sites["north"]).Write([]byte{0})
+	}
+	eventually(t, "the hub dials for north", func() bool { return streams.Status().Connections == devices })
 	h.renumber("north", "10.128.0.", "10.128.9.")
 	h.renumber("south", "10.128.1.", "10.128.0.")
 	resume()
 
-	eventually(t, "the hub has refused the connection", func() bool {
+	eventually(t, "the hub has refused the connections", func() bool {
 		if _, ok := broker.seen.Load("valve"); ok {
 			t.Fatal("north's device has used south's identity")
 		}
 		u := h.g.Status().Upstreams[0]
-		return u.Failed["no identity"] > 0 && strings.Contains(u.LastError, "has moved to another site")
+		return u.Failed["no identity"] >= devices && strings.Contains(u.LastError, "has moved to another site")
 	})
 	h.wantName("south", "valve")
 }
