@@ -27,10 +27,15 @@ func readService(t *testing.T, name, token string) service {
 	return file.Services[name]
 }
 
-// runService runs a service in a new copy of the image. Its volume is moved in from the directory volume if
-// that exists, and stop moves it back there. A new volume has the owner and mode of the image's directory,
-// as it does under Podman even with nocopy. The command sheaf runs the program in the container.
-func (n *node) runService(host shell, s service, volume string) (sheaf string, stop func()) {
+// A container is a copy of the image that is set up for a service.
+type container struct {
+	root, volume string // These are paths on this machine.
+	sheaf        string // sheaf is the command that runs the program in the container.
+}
+
+// newContainer moves the volume in from the directory volume, if that exists. A new volume has the owner and
+// mode of the image's directory, as it does under Podman even with nocopy.
+func (n *node) newContainer(s service, volume string) container {
 	t, root := n.t, n.buildah("mount", n.buildah("from", "--pull-never", "sheaf"))
 	_, mount, _ := strings.Cut(s.Volumes[0], ":")
 	mount = strings.TrimSuffix(mount, ":nocopy")
@@ -54,16 +59,32 @@ func (n *node) runService(host shell, s service, volume string) (sheaf string, s
 	} else {
 		command += " chroot --userspec=" + cmp.Or(s.User, "65532:65532")
 	}
-	command += " " + root + " /usr/bin/sheaf"
-	pid := background(t, append(host, "exec "+command+" "+strings.Join(s.Command, " "))...)
-	return command, func() {
+	return container{root: root, volume: root + mount, sheaf: command + " " + root + " /usr/bin/sheaf"}
+}
+
+// runService runs a service in a new container, and stop moves its volume back to the directory volume.
+func (n *node) runService(host shell, s service, volume string) (sheaf string, stop func()) {
+	t, c := n.t, n.newContainer(s, volume)
+	pid := background(t, append(host, "exec "+c.sheaf+" "+strings.Join(s.Command, " "))...)
+	return c.sheaf, func() {
 		run(t, "kill", "-KILL", pid)
 		await(t, "grep", "-q", "State:.Z", "/proc/"+pid+"/status")
-		run(t, "mv", root+mount, volume)
-		if left := run(t, "find", root, "-type", "f", "!", "-path", root+"/usr/*", "!", "-path", root+"/run/*"); left != "" {
+		run(t, "mv", c.volume, volume)
+		if left := run(t, "find", c.root, "-type", "f", "!", "-path", c.root+"/usr/*", "!", "-path", c.root+"/run/*"); left != "" {
 			t.Errorf("the container keeps files outside its volume:\n%s", left)
 		}
 	}
+}
+
+// addSite returns a second network namespace. It has the address 192.0.2.2, and the node has 192.0.2.1.
+func (n *node) addSite() shell {
+	t := n.t
+	pid := background(t, "unshare", "--net", "sh", "-ec", `touch "$0/site"; exec sleep infinity`, n.work)
+	await(t, "test", "-e", n.work+"/site")
+	site := shell{"nsenter", "--net", "--target", pid, "sh", "-ec"}
+	n.run(t, "ip link add wan type veth peer name wan netns "+pid+"; ip address add 192.0.2.1/24 dev wan; ip link set wan up")
+	site.run(t, "ip link set lo up; ip address add 192.0.2.2/24 dev wan; ip link set wan up")
+	return site
 }
 
 // Each service joins with a token. A new container then starts from the volume, without the token.
@@ -71,11 +92,7 @@ func (n *node) runService(host shell, s service, volume string) (sheaf string, s
 //	site 192.0.2.2 -- 192.0.2.1 hub, with the web server at 10.99.0.1:1883
 func TestComposeInTheImage(t *testing.T) {
 	n := newNode(t)
-	pid := background(t, "unshare", "--net", "sh", "-ec", `touch "$0/site"; exec sleep infinity`, n.work)
-	await(t, "test", "-e", n.work+"/site")
-	site := shell{"nsenter", "--net", "--target", pid, "sh", "-ec"}
-	n.run(t, "ip link add wan type veth peer name wan netns "+pid+"; ip address add 192.0.2.1/24 dev wan; ip link set wan up")
-	site.run(t, "ip link set lo up; ip address add 192.0.2.2/24 dev wan; ip link set wan up")
+	site := n.addSite()
 	hub := func(args string) string { return fmt.Sprintf("%s %s -c %s/hub/sheaf.toml", n.sheaf, args, n.work) }
 	n.run(t, hub("init --endpoint 192.0.2.1 --broker --metered"))
 	write(t, n.work+"/hub/sheaf.toml", "control = 'control'\n"+read(t, n.work+"/hub/sheaf.toml"))

@@ -7,8 +7,21 @@ import (
 	"testing"
 )
 
-// Two new Debian machines with the .deb become a working pair with three commands and one token.
-func TestEnrolment(t *testing.T) {
+// A machine is a running Debian system, whose files are under root.
+type machine struct {
+	shell
+	root string
+}
+
+func (m machine) pid() string { return m.shell[slices.Index(m.shell, "--target")+1] }
+
+// network returns a shell that runs this host's programs in the machine's network namespace.
+func (m machine) network() shell { return shell{"nsenter", "--net", "--target", m.pid(), "sh", "-ec"} }
+
+// bootPair starts two new Debian machines with the .deb.
+//
+//	site 192.0.2.1 -- 192.0.2.2 hub
+func bootPair(t *testing.T) (hub, site machine) {
 	a, dir := built(t, runtime.GOARCH), t.TempDir()
 	needNamespaces(t)
 	hubRoot, siteRoot := filepath.Join(dir, "hub"), filepath.Join(dir, "site")
@@ -17,16 +30,21 @@ func TestEnrolment(t *testing.T) {
 	run(t, "chroot", hubRoot, "dpkg", "-i", "/sheaf.deb")
 	write(t, hubRoot+"/etc/systemd/system/service.d/patient.conf", "[Service]\nTimeoutSec=infinity\nWatchdogSec=0\n")
 	run(t, "cp", "-a", hubRoot, siteRoot)
-	hub, site := boot(t, hubRoot), boot(t, siteRoot)
-	defer func() {
+	hub, site = machine{boot(t, hubRoot), hubRoot}, machine{boot(t, siteRoot), siteRoot}
+	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(hub.run(t, "journalctl -u sheaf -n 50"), site.run(t, "journalctl -u sheaf -n 50"))
 		}
-	}()
-	pid := func(m shell) string { return m[slices.Index(m, "--target")+1] }
-	run(t, "nsenter", "--net", "--target", pid(hub), "ip", "link", "add", "wan", "type", "veth", "peer", "name", "wan", "netns", pid(site))
+	})
+	hub.network().run(t, "ip link add wan type veth peer name wan netns "+site.pid())
 	site.run(t, "busybox ip address add 192.0.2.1/24 dev wan; busybox ip link set wan up")
 	hub.run(t, "busybox ip address add 192.0.2.2/24 dev wan; busybox ip link set wan up")
+	return hub, site
+}
+
+// Two new Debian machines with the .deb become a working pair with three commands and one token.
+func TestEnrolment(t *testing.T) {
+	hub, site := bootPair(t)
 	hub.run(t, "echo from afar >/srv/index.html; systemd-run busybox httpd -f -p 1883 -h /srv")
 	const carries = "timeout 60 busybox wget -qO- http://10.99.0.1:1883/ | grep 'from afar'"
 
@@ -36,7 +54,7 @@ func TestEnrolment(t *testing.T) {
 	joined := site.run(t, "umask 077; sheaf join --yes "+token)
 	t.Log(joined)
 	contains(t, joined, "10.99.0.1:1883 accepts")
-	for _, m := range []shell{site, hub} {
+	for _, m := range []machine{site, hub} {
 		contains(t, m.run(t, "systemctl is-enabled sheaf; stat -c '%U %a' /etc/sheaf/key; sheaf doctor"), "root 600")
 	}
 	hub.run(t, "systemctl restart sheaf; sheaf status | grep plant")
@@ -59,8 +77,8 @@ func TestEnrolment(t *testing.T) {
 	// This invitation precedes the service's first start, so systemd has to hand it over.
 	token = hub.run(t, "systemctl stop sheaf; rm -r /var/lib/sheaf /etc/sheaf/*; sheaf init --broker >&2; sheaf invite router; systemctl start sheaf")
 	site.run(t, "dpkg -r sheaf; rm -r /etc/sheaf")
-	run(t, "cp", built(t, runtime.GOARCH+"-slim").binary, siteRoot+"/usr/bin/sheaf")
-	run(t, "install", "-D", "-t", siteRoot+"/srv", "testdata/rc.sh", "testdata/router.sh", "openwrt/sheaf/files/sheaf.init", "openwrt/sheaf/files/sheaf.config")
+	run(t, "cp", built(t, runtime.GOARCH+"-slim").binary, site.root+"/usr/bin/sheaf")
+	run(t, "install", "-D", "-t", site.root+"/srv", "testdata/rc.sh", "testdata/router.sh", "openwrt/sheaf/files/sheaf.init", "openwrt/sheaf/files/sheaf.config")
 	contains(t, site.run(t, "unshare --mount sh -e /srv/router.sh sheaf join --yes "+token), "Started the sheaf service", "10.99.0.1:1883 accepts")
 	site.await(t, carries)
 }
