@@ -19,10 +19,13 @@ GOBIN=$tools "$go" install -trimpath -ldflags '-s -w' github.com/goreleaser/nfpm
 "$go" build -trimpath -ldflags '-s -w' -o "$tools/sheaf" ./tools/sheaf
 VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
-# These packages handle no packets. Without inlining in them, the slim program is 0.5 MB smaller.
+# These packages do little or no work for each packet. Without inlining in them, the slim program is smaller.
 small=()
-for pattern in sheaf/tools/... sheaf/engine/{config,internal/{enrol,settings,billing}} sheaf/internal/store/... \
-	net/http/... crypto/x509 encoding/{json,asn1} github.com/{spf13,pelletier,vishvananda}/...; do
+for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{config,credentials,status} \
+	sheaf/engine/internal/{admin,advice,billing,enrol,hubs,monitor,peerdir,routes,settings,sitecert,verdict} \
+	net/http/... crypto/{tls,x509,ecdsa,rsa,hpke} encoding/{json,asn1} log/slog regexp/... text/... \
+	golang.org/x/text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \
+	github.com/{spf13,pelletier,vishvananda,schollz}/...; do
 	small+=("-gcflags=$pattern=-l")
 done
 

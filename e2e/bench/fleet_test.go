@@ -92,7 +92,7 @@ func fleetSetups() []fleetSetup {
 // TestBenchFleet is make bench-fleet. With -previous, it measures that release too, in packet mode.
 func TestBenchFleet(t *testing.T) {
 	if *fleetSites == 0 {
-		t.Skip("a benchmark: run it with make bench-fleet")
+		t.Skip("a benchmark: see the bench targets in make help")
 	}
 	lab.Require(t)
 	lab.Sheaf(t)
