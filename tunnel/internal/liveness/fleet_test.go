@@ -161,6 +161,21 @@ func TestProbesBackOffWithTheSizeOfTheFleet(t *testing.T) {
 	}
 }
 
+// A stalled hub resets no connection, so the probes after a reset cannot pile up at one.
+func TestResetSiteProbesAsOftenAsOutsideAFleet(t *testing.T) {
+	afterReset := func(over Transport, window time.Duration) *script {
+		s := connectedScript(t, over, 50*ms).run(10 * sec)
+		s.SetReconnectWindow(window)
+		s.Disconnected(s.clock, Reset)
+		s.seen.Wanted = true
+		s.run(0).Failed(s.clock, over, false)
+		return s.run(10 * sec)
+	}
+	afterReset(tcp, 0).want(Probe, tcp, 9, 12)
+	afterReset(tcp, 100*sec).want(Probe, tcp, 9, 12)
+	afterReset(udp, 100*sec).want(Probe, udp, 3, 3)
+}
+
 func TestOnlyAFleetConfirmsItsFallback(t *testing.T) {
 	for _, window := range []time.Duration{0, sec} {
 		s := fleetOutage(t, window).run(2 * confirmFor)

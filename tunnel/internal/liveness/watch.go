@@ -152,7 +152,8 @@ func (w *watch) ping() {
 	w.do(Action{Op: Ping, Conn: w.index})
 	w.pinged, w.arrivals, w.idlePing = w.now, 0, false
 	if w.state != Up {
-		w.pings.advance(w.stepContext, w.searchInterval(w.pings.age(w.now), w.dialed))
+		age := w.pings.age(w.now)
+		w.pings.advance(w.stepContext, max(w.searchInterval(age, w.dialed), w.fleetInterval(age)))
 	}
 }
 
