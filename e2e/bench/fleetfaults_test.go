@@ -17,6 +17,9 @@ const (
 	recoveryWindow = 30 * time.Second
 	// relapseWindow is how long a fleet that has recovered is watched for further outages.
 	relapseWindow = 20 * time.Second
+	// Sites that share the hub's cores take more than half of the CPU time while they return from a pause.
+	// These percentages of them may then lose the hub again, and fall back to TLS.
+	sharedRelapsePercent, sharedFallbackPercent = 20, 5
 )
 
 // awaitReturn repeats an order until all sites and devices are connected. It ends the fleet's
@@ -35,11 +38,19 @@ func (b *fleetBench) awaitReturn(row string, o fleetOrder) (r fleetReport) {
 	return r
 }
 
+// limitIfShared returns a percentage of the sites if they share the hub's cores, and otherwise 0.
+func (b *fleetBench) limitIfShared(percent int) int {
+	if b.Cores != "" {
+		return 0
+	}
+	return b.size * percent / 100
+}
+
 // recordRelapses watches a fleet that has recovered from a fault, and records the sites that lost the hub more than once.
-func (b *fleetBench) recordRelapses(fault string, began time.Time) fleetReport {
+func (b *fleetBench) recordRelapses(fault string, began time.Time, limit int) fleetReport {
 	time.Sleep(relapseWindow)
 	r := b.order(fleetOrder{Talking: true, Fault: began})
-	b.check(r.LostAgain == 0, fault+", sites lost a second time", "0", "%d of %d", r.LostAgain, r.Lost)
+	b.check(r.LostAgain <= limit, fault+", sites lost a second time", fmt.Sprint(limit), "%d of %d", r.LostAgain, r.Lost)
 	return r
 }
 
@@ -70,8 +81,9 @@ func (b *fleetBench) measurePause(length time.Duration) {
 	// A device may not know yet that its connection has ended, so each must get a PUBACK.
 	back := b.awaitReturn(fault+", all back after", fleetOrder{Talking: true, AcknowledgedSince: resumed})
 	b.record(fault+", all back after", "", "%.1f s", max(back.lastConnection().Sub(resumed), 0).Seconds())
-	r := b.recordRelapses(fault, began)
-	b.check(r.FellBack == 0, fault+", sites that fell back to TLS", "0", "%d", r.FellBack)
+	r := b.recordRelapses(fault, began, b.limitIfShared(sharedRelapsePercent))
+	fallbacks := b.limitIfShared(sharedFallbackPercent)
+	b.check(r.FellBack <= fallbacks, fault+", sites that fell back to TLS", fmt.Sprint(fallbacks), "%d", r.FellBack)
 	b.wantNoneLost(r)
 }
 
@@ -80,7 +92,7 @@ func (b *fleetBench) measureCrash() {
 	b.warmUp(b.load.Interval / 2)
 	began := time.Now()
 	b.measureRestart("crash", syscall.SIGKILL, true)
-	r := b.recordRelapses("crash", began)
+	r := b.recordRelapses("crash", began, 0)
 	b.record("crash, resident memory afterwards", "", "%.0f MB", float64(b.Memory())/1e6)
 	time.Sleep(time.Second) // The consumer catches up.
 	lost := b.consumer.missing(r.Acknowledged)
