@@ -97,7 +97,7 @@ func TestForwardListen(t *testing.T) {
 			switch a.String() {
 			case "meter":
 				return own
-			case "stranger":
+			case "unknown":
 				return nettest.Server4
 			}
 			return netip.Addr{}
@@ -122,7 +122,7 @@ func TestForwardListen(t *testing.T) {
 		}
 		c.Close()
 	}
-	names <- "stranger"
+	names <- "unknown"
 	if err := firstError(f.Addr().String()); !errors.Is(err, unix.ECONNRESET) {
 		t.Errorf("from an address that is not the stack's: %v, want a reset", err)
 	}

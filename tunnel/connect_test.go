@@ -123,7 +123,7 @@ func TestWrongKeyIsRefused(t *testing.T) {
 					t.Errorf("%+v", s)
 				}
 				if end == "dialing" && p.b.Refused() == 0 {
-					t.Error("the listening end did not count the stranger")
+					t.Error("the listener did not count the unauthenticated client")
 				}
 				if p.toA.Status().Connected {
 					t.Error("the listening end thinks it is connected")

@@ -61,7 +61,7 @@ func TestChosenConnectionSurvives(t *testing.T) {
 				t.Errorf("%+v", got)
 			}
 			if p.b.Refused() != 0 {
-				t.Error("a call that was given up counts as a stranger's")
+				t.Error("an abandoned dial counts as an unauthenticated client's")
 			}
 		})
 	}

@@ -107,7 +107,7 @@ func TestPacerDeclines(t *testing.T) {
 		}
 		p.decline()
 		if got := wait(); got != declineMin {
-			t.Errorf("anew: %v", got)
+			t.Errorf("again: %v", got)
 		}
 	})
 }

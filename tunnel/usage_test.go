@@ -69,7 +69,7 @@ func TestUsageFollowsPeer(t *testing.T) {
 	}
 	defer fakePeerTLS.Close()
 	fakePeerTLS.Write(make([]byte, 72))
-	eventually(t, "the peer's bytes, and the stranger's beside them", func() bool {
+	eventually(t, "the peer's bytes, and the unauthenticated client's beside them", func() bool {
 		_, all := p.b.Total()
 		own := p.toA.Usage()[Received].Bytes
 		return own > 50_000 && all >= own+100

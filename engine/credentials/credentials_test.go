@@ -237,7 +237,7 @@ func TestOpenErrors(t *testing.T) {
 		{"broken client CA", func(b *fixture) { b.cfg.ClientCA = b.file("ca.crt", certtest.PEM("CERTIFICATE", []byte("hello"))) }, "ca.crt: x509: malformed"},
 		{"no list", func(b *fixture) { b.clientCA(); b.cfg.CRL = b.file("crl", nil) }, "crl: no revocation list"},
 		{"no list in PEM", func(b *fixture) { b.clientCA(); b.cfg.CRL = b.file("crl", certtest.PEM("CERTIFICATE", []byte{1})) }, `crl: no PEM block "X509 CRL"`},
-		{"a stranger's list", func(b *fixture) { b.clientCA(); b.cfg.CRL = b.file("crl", other.Revoke(t, time.Now().Add(time.Hour))) }, "its issuer is not in the client CA file"},
+		{"another authority's list", func(b *fixture) { b.clientCA(); b.cfg.CRL = b.file("crl", other.Revoke(t, time.Now().Add(time.Hour))) }, "its issuer is not in the client CA file"},
 		{"a forged list", func(b *fixture) {
 			b.clientCA()
 			b.cfg.CRL = b.file("crl", certtest.NewCA(t, "an authority").Revoke(t, time.Now().Add(time.Hour)))
@@ -278,7 +278,7 @@ func TestClientCertificates(t *testing.T) {
 					t.Errorf("with a certificate: %v", err)
 				}
 				if err := try(untrusted); !errors.As(err, new(*tls.CertificateVerificationError)) {
-					t.Errorf("with a stranger's certificate: %v", err)
+					t.Errorf("with another authority's certificate: %v", err)
 				}
 				expired := b.ca.Issue(t, certtest.Leaf{Name: "plc-9", Until: time.Now().Add(-time.Minute)})
 				if err := try(expired); !errors.As(err, new(*tls.CertificateVerificationError)) {

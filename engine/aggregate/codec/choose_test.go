@@ -99,7 +99,7 @@ func TestChooseSourceOfMembers(t *testing.T) {
 		{"the set has fewer others", []int{2, 0, 1}, []int{0, 1, 2}, []int{1, 2, 0, 4}, sourceSet, "[0 1 2]"},
 		{"those expected have fewer others", []int{2, 0, 1}, []int{0, 1, 2, 4}, []int{1, 2, 0}, sourceExpected, "[1 2 0]"},
 		{"nobody of those there are", []int{2, 1}, []int{7, 8}, []int{9}, sourceNone, "[2 1]"},
-		{"a set of one is no dearer than its member", []int{1, 2}, []int{1}, nil, sourceSet, "[1 2]"},
+		{"a set of one costs no more than its member", []int{1, 2}, []int{1}, nil, sourceSet, "[1 2]"},
 		{"four changes for a member", []int{1, 2}, []int{9, 1, 8, 2, 7, 6}, nil, sourceSet, "[1 2]"},
 		{"as many changes as members cost", []int{3}, []int{9, 3, 8}, nil, sourceSet, "[3]"},
 		{"a message's first group", []int{2, 0, 1}, nil, []int{1, 2, 0}, sourceNone, "[2 0 1]"},

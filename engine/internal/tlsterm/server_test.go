@@ -43,7 +43,7 @@ func TestFailures(t *testing.T) {
 		}
 	}
 
-	ca, stranger := certtest.NewCA(t, "an authority"), certtest.NewCA(t, "another")
+	ca, otherCA := certtest.NewCA(t, "an authority"), certtest.NewCA(t, "another")
 	server := &tls.Config{
 		Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{"broker.test"}})},
 		CipherSuites: credentials.Suites, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool(), NextProtos: []string{"mqtt"},
@@ -55,7 +55,7 @@ func TestFailures(t *testing.T) {
 		"":               func(*tls.Config) {},
 		"no certificate": func(c *tls.Config) { c.Certificates = nil },
 		"certificate": func(c *tls.Config) {
-			other := stranger.Issue(t, certtest.Leaf{})
+			other := otherCA.Issue(t, certtest.Leaf{})
 			c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &other, nil }
 		},
 		"protocol": func(c *tls.Config) { c.NextProtos = []string{"h2"} },
@@ -63,7 +63,7 @@ func TestFailures(t *testing.T) {
 		"suite": func(c *tls.Config) {
 			c.MaxVersion, c.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}
 		},
-		"client refused": func(c *tls.Config) { c.RootCAs = stranger.Pool() },
+		"client refused": func(c *tls.Config) { c.RootCAs = otherCA.Pool() },
 	} {
 		client := good()
 		change(client)
