@@ -11,6 +11,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -75,7 +76,7 @@ func TestBenchMonths(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s has no live figure: %v", way, err)
 				}
-				deviation := bills[way].minutes/measured - 1
+				deviation := bills[way].deviation(measured)
 				table.Set(c.Title(), "simulation's error in % for "+string(way), fmt.Sprint(int(math.Round(100*deviation))))
 				atMost(t, "difference from the live run for "+string(way), math.Abs(deviation), liveTolerance)
 			}
@@ -106,8 +107,25 @@ func TestMonthOfOneDevice(t *testing.T) {
 
 // A monthBill is what a site pays, in MB a month.
 type monthBill struct {
-	minutes float64 // minutes is scaled from the minutes that a live run counts, which have no events.
+	// samples are scaled from periods as long as a live run, which have no events. The first is the period that
+	// a live run counts. A lossy link has further ones, because a few random losses decide each figure.
+	samples []float64
 	month   float64 // month is scaled from a whole day.
+}
+
+// deviation returns the share by which the samples exceed a live figure. It is 0 if their range includes that figure.
+func (b monthBill) deviation(live float64) float64 {
+	nearest := min(max(live, slices.Min(b.samples)), slices.Max(b.samples))
+	return nearest/live - 1
+}
+
+func TestMonthBillDeviation(t *testing.T) {
+	b := monthBill{samples: []float64{150, 100, 200}}
+	for live, want := range map[float64]float64{80: 0.25, 100: 0, 200: 0, 400: -0.5} {
+		if got := b.deviation(live); got != want {
+			t.Errorf("the deviation from %v is %v, want %v", live, got, want)
+		}
+	}
 }
 
 // A month is the state of one simulated site.
@@ -149,7 +167,7 @@ func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way) (b monthB
 	if missing := m.counter.missing(); missing > mostMissing {
 		t.Errorf("%s: %.1f %% of the messages did not arrive", way, 100*missing)
 	}
-	t.Logf("%s: %.2f MB a month in the first minutes and %.2f over a day; %.2f %% of the messages are missing", way, b.minutes, b.month, 100*m.counter.missing())
+	t.Logf("%s: %.1f MB a month in short periods and %.2f over a day; %.2f %% of the messages are missing", way, b.samples, b.month, 100*m.counter.missing())
 	return b
 }
 
@@ -174,7 +192,11 @@ func (m *month) run() (b monthBill) {
 	}
 	switchOff := m.switchOn(start)
 	time.Sleep(sites.Warmup)
-	b.minutes = sites.Monthly(w.bytesDuring(sites.Counted), sites.Counted)
+	sample := func() { b.samples = append(b.samples, sites.Monthly(w.bytesDuring(sites.Counted), sites.Counted)) }
+	sample()
+	for m.Condition.Loss > 0 && w.now()+sites.Counted <= settling {
+		sample()
+	}
 
 	w.sleepUntil(settling)
 	before := read(w, &w.offered)
