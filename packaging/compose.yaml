@@ -9,7 +9,7 @@
 services:
   # This service has no privileges. Clients connect to its port 1883 instead of the broker.
   forward:
-    image: sheaf:0.4.0
+    image: sheaf:0.5.0
     profiles: [forward]
     command: [join, --up, --forward, ":1883"]
     environment:
@@ -24,7 +24,7 @@ services:
 
   # This service routes the hub's subnets through a TUN interface on the host.
   tun:
-    image: sheaf:0.4.0
+    image: sheaf:0.5.0
     profiles: [tun]
     user: "0:0"
     command: [join, --up]
