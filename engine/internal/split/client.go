@@ -44,7 +44,7 @@ func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 	switch err := p.link.Session.CanOpen(now, p.keyOf(client, server)); {
 	case !p.link.Agreed, p.isDraining():
 		return Wait
-	case mayRefuse, client.Port() == stream.WatchPort:
+	case mayRefuse, client.Port() == 0: // The peer refuses a stream from port 0.
 		return Pass
 	case err == stream.ErrFull:
 		p.countOverflows(1)
@@ -121,10 +121,6 @@ func (x *Proxy) terminateClient(r netstack.Request, t Termination, open func() *
 // consult waits until it is known how to answer a client's SYN. The error is the reason to refuse it.
 // If the server had to be asked, the result is the connection that it has accepted, and otherwise nil.
 func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort, terminatesTLS bool) (*conn, error) {
-	outcome, failed := p.failLocally(client, server)
-	if failed {
-		return nil, errorOf(outcome)
-	}
 	queueing, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	key := p.keyOf(client, server)
@@ -154,12 +150,8 @@ func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort, termi
 
 // trusts reports whether the link works and the server can be expected to accept. The caller holds mu.
 func (p *Peer) trusts(now time.Duration, server netip.AddrPort) bool {
-	return p.linkWorks(now, trustTime) && p.link.Servers.Trusts(now, server, p.link.ReplyTime())
-}
-
-// linkWorks reports whether the lane is up, and the peer was heard less than silence ago. The caller holds mu.
-func (p *Peer) linkWorks(now, silence time.Duration) bool {
-	return p.endEpoch != nil && now < p.link.Session.LastHeard()+silence && !p.cfg.IsDown()
+	linkWorks := p.endEpoch != nil && now < p.link.Session.LastHeard()+trustTime && !p.cfg.IsDown()
+	return linkWorks && p.link.Servers.Trusts(now, server, p.link.ReplyTime())
 }
 
 // ask opens a stream and waits for its outcome. The caller holds mu, which is released meanwhile.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -190,5 +191,48 @@ func TestReusedPortWaitsOneRoundTrip(t *testing.T) {
 			t.Errorf("%+v", a)
 		}
 		server.want(publish0+disconnect, io.EOF)
+	})
+}
+
+// failServer makes all of the hub's connections fail, and returns their counter.
+func (l *link) failServer() *atomic.Int64 {
+	attempts := new(atomic.Int64)
+	l.hub.proxy.connect = func(c *conn, _, _ netip.AddrPort) {
+		attempts.Add(1)
+		c.fail(system.ECONNREFUSED)
+	}
+	return attempts
+}
+
+// A hub of wire version 9 would probe the server if the site opened any further stream.
+func TestFailedServerSeesOnlyTheClientsAttempts(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		const retries = 100
+		attempts := l.failServer()
+		for range retries {
+			if a := <-l.syn(l.nextClient()); !errors.Is(a.err, system.ECONNREFUSED) {
+				t.Fatalf("got %+v", a)
+			}
+			time.Sleep(sec)
+			if reserved := l.site.Status().Reserved; reserved != 0 {
+				t.Fatalf("the site has a stream of its own, with %d bytes", reserved)
+			}
+		}
+		time.Sleep(time.Hour)
+		if n := attempts.Load(); n != retries {
+			t.Errorf("the server saw %d attempts, and the client made %d", n, retries)
+		}
+	})
+}
+
+// A site of wire version 9 asks for probes with a stream from port 0, and stops asking after a refusal.
+func TestRequestForProbesIsDeclined(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		attempts := l.failServer()
+		a := <-l.syn(netip.AddrPortFrom(l.nextClient().Addr(), 0))
+		time.Sleep(time.Hour)
+		if !errors.Is(a.err, system.ECONNREFUSED) || attempts.Load() != 0 || l.hub.Status().Reserved != 0 {
+			t.Errorf("the site got %+v, the server saw %d attempts, and the hub has %+v", a, attempts.Load(), l.hub.Status())
+		}
 	})
 }

@@ -99,7 +99,6 @@ func (c *conn) step(now time.Duration) {
 	}
 	if a.Answered {
 		c.recordOutcome(resultOf(c.stream.Outcome()))
-		c.peer.noteOutcome(now, c.stream)
 		c.peer.unblocked.send()
 	}
 	if a.HungUp {

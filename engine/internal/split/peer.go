@@ -14,7 +14,6 @@ import (
 	"sheaf/engine/wire"
 	"sheaf/internal/core/estimate"
 	"sheaf/internal/core/split/conncore"
-	"sheaf/internal/core/split/servers"
 	"sheaf/internal/core/split/stream"
 	"sheaf/tunnel"
 )
@@ -66,8 +65,6 @@ type Peer struct {
 	awaitingPorts int
 
 	halfOpen halfOpenTable
-	failures servers.Failures
-	watches  int // watches counts those that the peer has open.
 
 	lastOpened time.Duration
 	impatience Impatience

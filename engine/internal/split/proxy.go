@@ -85,7 +85,6 @@ type Proxy struct {
 	resets *resetter
 	dials  dialQueue
 	timers *timerwheel.Wheel
-	prober serverProber
 	// dialling maps the stream.Key of each dial in progress, with the addresses that this end's hosts see, to its *conn.
 	dialling sync.Map
 	// connect relays a stream that the peer has opened to its server, or fails it.
@@ -131,7 +130,6 @@ func newProxy(cfg Config, streamMemory int64) *Proxy {
 	x := &Proxy{cfg: cfg, started: make(chan struct{}), resets: newResetter(cfg.Write)}
 	x.budget.Pool = cfg.Pool
 	x.budget.SetLimit(streamMemory)
-	x.prober.try, x.prober.start = x.tryServer, x.start
 	x.timers = timerwheel.New(timerPrecision)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x

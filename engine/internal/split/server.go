@@ -24,10 +24,6 @@ const portsPoll = 10 * time.Millisecond
 // accept connects a stream that the peer has opened to its server, in a goroutine of its own. The
 // caller holds mu.
 func (p *Peer) accept(now time.Duration, s *stream.Stream) {
-	if s.IsWatch() && p.version >= watchVersion {
-		p.acceptWatch(now, s)
-		return
-	}
 	x, key := p.proxy, s.Key()
 	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
 	c.slot = x.dials.join(key.Local, p)

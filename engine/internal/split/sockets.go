@@ -91,11 +91,6 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 	if x.isOwnConnection(client) {
 		return errOwnClient
 	}
-	_, failed := p.failLocally(client, server)
-	if failed {
-		host.Reset()
-		return nil
-	}
 	if stream := x.awaitStream(client, server); stream != nil {
 		x.relaySocket(stream, host)
 		return nil

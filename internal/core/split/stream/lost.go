@@ -47,7 +47,7 @@ func (r *lostReport) resume() { r.sent = 0 }
 // includes a stream that this end has reset, because it leaves the session once the peer has the reset.
 func (s *Stream) openAtPeer() bool {
 	known := s.out.unsent > 0 || !s.opener
-	return known && !s.IsWatch() && !s.out.refusal && !(s.out.fin && s.out.acked == s.out.end())
+	return known && !s.out.refusal && !(s.out.fin && s.out.acked == s.out.end())
 }
 
 // OpenAtPeer returns the connections, of this session or an earlier one, that the peer's hosts may still have.

@@ -224,6 +224,8 @@ func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Strea
 	s.peerISN, s.in.next = g.seq, 1
 	s.serial, s.asked = g.seq*isnInverse, g.flags&flagPSH != 0
 	s.tls.announced = g.flags&flagECE != 0
+	// No host connects from port 0. With such a stream, wire version 9 asks this end to probe a failed server.
+	permitted = permitted && g.Key.Remote.Port() != 0
 	if permitted && ss.budget.admit() {
 		s.reserved = Cost
 		return s, nil
