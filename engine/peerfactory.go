@@ -52,7 +52,7 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p.Attempts.IsBroker = f.split.IsBrokerPort
 	p.Split = f.split.NewPeer(split.PeerConfig{
 		Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided, Attempts: &p.Attempts,
-		ServesSitePorts: func() bool { return p.Settings.Adoption().Servers },
+		ServesSitePorts: func() bool { return p.Settings.Coverage().Servers },
 	})
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))

@@ -22,8 +22,8 @@ func NeedRestart(a, b *Config) (keys []string) {
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		c.PeerBudget, c.BillingDay = bill.Budget{}, nil
 		c.HTTP, c.HTTPTokenFile = "", ""
-		c.Sites, c.SettingsReplace, c.Protocols = nil, nil, nil
-		c.Profile, c.Window, c.Quiet, c.AckWait, c.PingWait = "", Duration{}, Duration{}, Duration{}, Duration{}
+		c.Sites, c.SettingsReplace = nil, nil
+		c.clearSiteKeys()
 		if c.VM != nil {
 			c.VM = new(*c.VM)
 			c.VM.Ports = nil
@@ -40,6 +40,16 @@ func NeedRestart(a, b *Config) (keys []string) {
 		}
 	}
 	return keys
+}
+
+// clearSiteKeys clears the top-level keys that a hub can set too, because a site applies those while it runs.
+func (c *Config) clearSiteKeys() {
+	for key := range reflect.TypeFor[Sites]().Fields() {
+		own := reflect.ValueOf(c).Elem().FieldByName(key.Name)
+		if own.IsValid() && key.Type != reflect.TypeFor[*SiteSplit]() {
+			own.SetZero()
+		}
+	}
 }
 
 // fixedSplit returns the part of the [split] table that is in use from start-up on, or nil. That is the

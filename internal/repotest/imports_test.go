@@ -57,7 +57,7 @@ var layers = map[string]string{
 
 	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
 	"tools/sheaf/internal/forecast":  "tools/replay tools/replay/msglog tunnel",
-	"tools/sheaf/internal/replaycmd": "internal/store/setkeys tools/sheaf/internal/forecast internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
+	"tools/sheaf/internal/replaycmd": "internal/store/setkeys internal/store/sitekeys tools/sheaf/internal/forecast internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
@@ -73,7 +73,7 @@ var layers = map[string]string{
 
 	"engine":                     "internal/store/siteidentity internal/core/binding internal/core/lanecore internal/store/setkeys internal/store/configedit internal/core/split/hold internal/core/split/stream parsers engine/ netstack parsers/ip tunnel",
 	"engine/internal/roster":     "engine/config internal/store/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
-	"engine/internal/settings":   "parsers internal/core/binding engine/config engine/status engine/wire tunnel",
+	"engine/internal/settings":   "parsers internal/core/binding internal/store/sitekeys engine/config engine/status engine/wire tunnel",
 	"engine/internal/hubs":       "engine/config engine/internal/peers engine/internal/routes engine/status tunnel",
 	"engine/internal/trial":      "engine/config engine/internal/peers engine/internal/probe engine/internal/routes engine/status engine/internal/userspace",
 	"engine/internal/probe":      "engine/config",
@@ -94,7 +94,8 @@ var layers = map[string]string{
 	"engine/internal/advice":     "internal/core/estimate engine/thin engine/status internal/core/split/ parsers parsers/ip tunnel",
 	"engine/internal/topics":     "engine/internal/monitor engine/aggregate engine/aggregate/codec engine/aggregate/seal parsers parsers/ip",
 	"engine/internal/conntrack":  "engine/internal/probe parsers parsers/ip",
-	"internal/store/setkeys":     "internal/core/binding internal/store/configedit engine/aggregate engine/bill engine/config engine/status tunnel parsers",
+	"internal/store/setkeys":     "internal/core/binding internal/store/configedit internal/store/sitekeys engine/bill engine/config engine/status tunnel parsers",
+	"internal/store/sitekeys":    "engine/aggregate engine/config",
 	"engine/internal/limit":      "engine/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":    "engine/internal/layer4 engine/internal/probe engine/status parsers/ip tunnel",
 	"engine/internal/verdict":    "engine/internal/probe engine/internal/conntrack engine/internal/monitor engine/internal/split engine/status tunnel",

@@ -80,13 +80,13 @@ func (p *Peer) TrackSent(now time.Duration, h *ip.Header, onBrokerPort bool) {
 
 // hadChance reports whether split mode could have taken a connection that is being opened in packet mode.
 func (p *Peer) hadChance(local, remote netip.AddrPort) bool {
-	return p.Split.Active() && p.covers(local, remote) && !p.Settings.Adoption().Unsettled
+	return p.Split.Active() && p.covers(local, remote) && !p.Settings.Coverage().Unsettled
 }
 
 // covers reports whether split mode would take a connection between two hosts.
 func (p *Peer) covers(local, remote netip.AddrPort) bool {
 	servers := cmp.Or(p.siteSplit.Load(), new(siteSplit)).servers
-	return p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Adoption().Clients})
+	return p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Coverage().Clients})
 }
 
 // countPacketMode returns how many connections would move to split mode if they were reset.

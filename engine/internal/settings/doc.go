@@ -4,7 +4,7 @@
 //		                                                                     |
 //		                                                           machine, merge, record
 //
-//	 1. The hub encodes a [Document] for each site. Its fields are all that a hub can set.
+//	 1. The hub encodes a [Document] for each site. Package sitekeys lists all that a hub can set.
 //	 2. Each epoch starts with the hash that each end has. The [Link] sends the document if they differ.
 //	 3. The site's machine decides whether to try it, and later whether to keep it. It has no I/O.
 //	 4. If the document changes the hubs, the prover first tests them beside the connection in use.

@@ -1,19 +1,18 @@
 package settings
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
-	"net/netip"
 	"slices"
 	"unicode/utf8"
 
 	"sheaf/engine/config"
+	"sheaf/engine/wire"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/parsers"
 )
 
@@ -31,8 +30,11 @@ func (id ID) String() string {
 type Document struct {
 	text []byte
 	id   ID
-	// reduced is the document without its protocols, or nil if it has none. Only a hub has it.
-	reduced *Document
+	// older is the document for wire versions before since, which do not know the keys in newest. It is nil
+	// if every version knows all keys. Only a hub has it.
+	older  *Document
+	since  uint8
+	newest []string
 }
 
 // newDocument takes ownership of text, which may be invalid.
@@ -49,15 +51,13 @@ func (d *Document) ID() ID {
 	return d.id
 }
 
-// protocolsVersion is the first wire version in which a document can have protocols.
-const protocolsVersion = 9
-
-// forVersion returns what a site with a wire version can read of the document.
-func (d *Document) forVersion(version uint8) *Document {
-	if d == nil || d.reduced == nil || version >= protocolsVersion {
-		return d
+// forVersion returns what a site with a wire version can read of the document, and the keys that this leaves out.
+func (d *Document) forVersion(version uint8) (_ *Document, unsupported []string) {
+	for d != nil && d.older != nil && version < d.since {
+		unsupported = slices.Concat(d.newest, unsupported)
+		d = d.older
 	}
-	return d.reduced
+	return d, unsupported
 }
 
 // documentVersion is the format of documents. A site refuses any other, and any unknown field,
@@ -67,37 +67,6 @@ const documentVersion = 1
 // withdrawal is the document that sets nothing. A hub without settings sends it to a site that has some.
 var withdrawal = Encode(new(config.Sites), nil)
 
-// fields is the JSON form of a document. None of its fields can name a file, a command or a transport.
-type fields struct {
-	Version  int               `json:"version"`
-	Serial   uint32            `json:"serial,omitempty"`
-	Hubs     []config.EnrolHub `json:"hubs,omitempty"`
-	Routes   []netip.Prefix    `json:"routes,omitempty"`
-	Profile  config.Profile    `json:"profile,omitempty"`
-	Window   duration          `json:"window,omitzero"`
-	Quiet    duration          `json:"quiet,omitzero"`
-	AckWait  duration          `json:"ack_wait,omitzero"`
-	PingWait duration          `json:"ping_wait,omitzero"`
-	Split    *splitFields      `json:"split,omitempty"`
-
-	Protocols []string `json:"protocols,omitempty"`
-}
-
-type splitFields struct {
-	Enabled       bool     `json:"enabled"`
-	Window        duration `json:"window,omitzero"`
-	ConfirmWindow duration `json:"confirm_window,omitzero"`
-	Urgent        []string `json:"urgent,omitempty"`
-	Servers       []string `json:"server,omitempty"`
-	Heartbeat     duration `json:"heartbeat,omitzero"`
-}
-
-// A duration has the spelling and the range of a configuration's.
-type duration config.Duration
-
-func (d duration) MarshalText() ([]byte, error)  { return []byte(d.Duration.String()), nil }
-func (d *duration) UnmarshalText(b []byte) error { return (*config.Duration)(d).UnmarshalText(b) }
-
 // Encode returns the document for a site, from the fleet's table and the peer's, which must be valid.
 // Either may be nil, and the result is nil if both are. Equal settings give the same document,
 // however they are spelled, and however their hubs and routes are ordered.
@@ -105,51 +74,42 @@ func Encode(fleet, peer *config.Sites) *Document {
 	if fleet == nil && peer == nil {
 		return nil
 	}
-	f, p := cmp.Or(fleet, new(config.Sites)), cmp.Or(peer, new(config.Sites))
-	out := fields{
-		Version: documentVersion, Serial: f.Serial + min(p.Serial, math.MaxUint32-f.Serial),
-		Routes: config.List(firstList(p.Routes, f.Routes)), Profile: cmp.Or(p.Profile, f.Profile),
-		Window: duration(cmp.Or(p.Window, f.Window)), Quiet: duration(cmp.Or(p.Quiet, f.Quiet)),
-		AckWait: duration(cmp.Or(p.AckWait, f.AckWait)), PingWait: duration(cmp.Or(p.PingWait, f.PingWait)),
+	s := sitekeys.Overlay(fleet, peer)
+	normalize(s)
+	return encode(s, wire.Version)
+}
+
+// normalize replaces the lists of a table by copies in their standard spelling and order.
+func normalize(s *config.Sites) {
+	s.Hubs = slices.SortedFunc(slices.Values(s.Hubs), func(a, b config.EnrolHub) int { return cmp.Compare(a.Name, b.Name) })
+	for i := range s.Hubs {
+		s.Hubs[i].Fingerprint = canonical(s.Hubs[i].Fingerprint)
 	}
-	for _, hub := range firstList(p.Hubs, f.Hubs) {
-		hub.Fingerprint = canonical(hub.Fingerprint)
-		out.Hubs = append(out.Hubs, hub)
+	s.Routes = slices.SortedFunc(slices.Values(s.Routes), func(a, b config.Prefix) int { return a.Compare(b.Prefix) })
+	s.Protocols = slices.Clone(s.Protocols)
+	for i, text := range s.Protocols {
+		b, _ := parsers.ParseBinding(text)
+		s.Protocols[i] = b.String()
 	}
-	slices.SortFunc(out.Hubs, func(a, b config.EnrolHub) int { return cmp.Compare(a.Name, b.Name) })
-	slices.SortFunc(out.Routes, netip.Prefix.Compare)
-	if f.Split != nil || p.Split != nil {
-		f, p := cmp.Or(f.Split, new(config.SiteSplit)), cmp.Or(p.Split, new(config.SiteSplit))
-		out.Split = &splitFields{
-			Enabled: *cmp.Or(p.Enabled, f.Enabled, new(true)), Heartbeat: duration(cmp.Or(p.Heartbeat, f.Heartbeat)),
-			Window: duration(cmp.Or(p.Window, f.Window)), ConfirmWindow: duration(cmp.Or(p.ConfirmWindow, f.ConfirmWindow)),
-			Urgent: firstList(p.Urgent, f.Urgent), Servers: firstList(p.Servers, f.Servers),
+}
+
+// encode returns the document for a wire version, with those for the earlier ones. None of the keys
+// can name a file, a command or a transport.
+func encode(s *config.Sites, version uint8) *Document {
+	text := fmt.Appendf(nil, `{"version":%d`, documentVersion)
+	text = sitekeys.AppendMembers(text, s, version)
+	d := newDocument(append(text, '}'))
+	for since := version; since > wire.NoteVersion && d.older == nil; since-- {
+		for _, k := range sitekeys.All {
+			if k.Since == since && k.IsSent(s) {
+				d.newest = append(d.newest, k.Name)
+			}
+		}
+		if d.newest != nil {
+			d.older, d.since = encode(s, since-1), since
 		}
 	}
-	reduced := out.encode()
-	if len(f.Protocols) == 0 {
-		return reduced
-	}
-	for _, text := range f.Protocols {
-		b, _ := parsers.ParseBinding(text)
-		out.Protocols = append(out.Protocols, b.String())
-	}
-	whole := out.encode()
-	whole.reduced = reduced
-	return whole
-}
-
-func (f *fields) encode() *Document {
-	text, _ := json.Marshal(f) // These types cannot fail.
-	return newDocument(text)
-}
-
-// firstList returns a unless its key is absent. An empty list counts as present.
-func firstList[S ~[]E, E any](a, b S) S {
-	if a != nil {
-		return a
-	}
-	return b
+	return d
 }
 
 // canonical returns valid fingerprints in their standard spelling.
@@ -186,24 +146,12 @@ func (d *Document) decode() (*config.Sites, error) {
 	case v != documentVersion:
 		return nil, fmt.Errorf("the settings have format %d, and this release reads format %d: upgrade the site", v, documentVersion)
 	}
-	var f fields
-	decoder := json.NewDecoder(bytes.NewReader(d.text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&f); err != nil {
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(d.text, &members) // Only an object has a version.
+	delete(members, "version")
+	s, err := sitekeys.ParseMembers(members)
+	if err != nil {
 		return nil, fmt.Errorf("this release cannot read the settings: %w", err)
-	}
-	s := &config.Sites{
-		Serial: f.Serial, Hubs: f.Hubs, Profile: f.Profile, Window: config.Duration(f.Window), Quiet: config.Duration(f.Quiet),
-		AckWait: config.Duration(f.AckWait), PingWait: config.Duration(f.PingWait), Protocols: f.Protocols,
-	}
-	for _, p := range f.Routes {
-		s.Routes = append(s.Routes, config.Prefix{Prefix: p})
-	}
-	if t := f.Split; t != nil {
-		s.Split = &config.SiteSplit{
-			Enabled: &t.Enabled, Window: config.Duration(t.Window), ConfirmWindow: config.Duration(t.ConfirmWindow),
-			Urgent: t.Urgent, Servers: t.Servers, Heartbeat: config.Duration(t.Heartbeat),
-		}
 	}
 	return s, s.Check("sites")
 }

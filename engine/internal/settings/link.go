@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
+	"sheaf/internal/store/sitekeys"
 )
 
 // A Link exchanges notes with one peer, as its hub, as its site, or as neither. The messages lane calls
@@ -82,11 +84,12 @@ func (l *Link) release(d *Document) {
 	}
 }
 
-// wanted returns the document that the site should have, or nil if neither end has any settings.
-func (l *Link) wanted() *Document {
+// wanted returns the document that the site should have, or nil if neither end has any settings. It also
+// returns the keys that the site is too old for.
+func (l *Link) wanted() (_ *Document, unsupported []string) {
 	siteHasSome := l.silence == "" && l.heard.id != ID{} || l.sent != ID{}
 	if l.offered == nil && siteHasSome {
-		return withdrawal
+		return withdrawal, nil
 	}
 	return l.offered.forVersion(cmp.Or(l.version, wire.Version))
 }
@@ -96,7 +99,7 @@ func (l *Link) wanted() *Document {
 func (l *Link) Status() *status.Settings {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d := l.wanted()
+	d, unsupported := l.wanted()
 	s := status.Settings{State: l.silence, ID: d.ID().String()}
 	switch {
 	case d == nil:
@@ -110,15 +113,13 @@ func (l *Link) Status() *status.Settings {
 		return nil
 	default:
 		s = *l.heard.status()
-		if l.offered != nil && d != l.offered {
-			s.Unsupported = keyProtocols.names()
-		}
+		s.Unsupported = unsupported
 	}
 	return &s
 }
 
-// An Adoption says how far a site follows this gateway's settings for split mode and the brokers' ports.
-type Adoption struct {
+// A Coverage says how far a site follows this gateway's settings for split mode and the brokers' ports.
+type Coverage struct {
 	// Clients is set if the site splits its own clients on the ports in the settings, and Servers if it also
 	// connects this end's clients to its servers on them.
 	Clients, Servers bool
@@ -127,17 +128,17 @@ type Adoption struct {
 	Unsettled bool
 }
 
-// Adoption returns what the site's last report shows.
-func (l *Link) Adoption() Adoption {
+// Coverage returns what the site's last report shows.
+func (l *Link) Coverage() Coverage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d := l.wanted()
+	d, unsupported := l.wanted()
 	if d == nil || l.silence != "" {
-		return Adoption{}
+		return Coverage{}
 	}
 	current := l.heard.id == d.id && l.heard.phase == phaseCurrent
-	hasPorts, needsRule := current && d == l.offered, l.heard.kept&keyRedirect != 0
-	return Adoption{Clients: hasPorts, Servers: hasPorts && l.heard.kept&(keyProtocols|keyRedirect) == 0, Unsettled: !current || needsRule}
+	hasPorts, needsRule := current && l.offered != nil && !slices.Contains(unsupported, sitekeys.Protocols), l.heard.kept&sitekeys.KeptRedirect != 0
+	return Coverage{Clients: hasPorts, Servers: hasPorts && l.heard.kept&(sitekeys.KeptProtocols|sitekeys.KeptRedirect) == 0, Unsettled: !current || needsRule}
 }
 
 // NeedsSplit reports whether the site has said that its clients cannot connect without split mode.
@@ -181,7 +182,7 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 		l.ownWritten = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.version, l.own)})
 	}
-	switch d := l.wanted(); {
+	switch d, _ := l.wanted(); {
 	case d == nil, l.waiting:
 	case l.reported && l.sent != d.id && (l.heard.id != d.id || l.sent != ID{}): // One in flight must be undone too.
 		l.sent, l.hashed = d.id, true

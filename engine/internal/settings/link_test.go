@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
+	"sheaf/internal/store/sitekeys"
 )
 
 // carry passes the notes that are due to the other end, and returns their size.
@@ -183,14 +184,14 @@ func TestProtocolsGoOnlyToSitesThatKnowThem(t *testing.T) {
 	whole, reduced := hubDocument("window = '9ms'\nprotocols = ['mqtt@11883']"), hubDocument("window = '9ms'")
 	for _, test := range []struct {
 		version     uint8
-		kept        keySet
+		kept        sitekeys.Kept
 		document    *Document
 		unsupported []string
-		adoption    Adoption
+		coverage    Coverage
 	}{
-		{protocolsVersion - 1, keySplit, reduced, []string{"protocols"}, Adoption{}},
-		{protocolsVersion, keySplit, whole, nil, Adoption{Clients: true, Servers: true}},
-		{protocolsVersion, keyRedirect, whole, nil, Adoption{Clients: true, Unsettled: true}},
+		{8, sitekeys.KeptSplit, reduced, []string{"protocols"}, Coverage{}},
+		{9, sitekeys.KeptSplit, whole, nil, Coverage{Clients: true, Servers: true}},
+		{9, sitekeys.KeptRedirect, whole, nil, Coverage{Clients: true, Unsettled: true}},
 	} {
 		var hub, site Link
 		wake := func() {}
@@ -200,14 +201,14 @@ func TestProtocolsGoOnlyToSitesThatKnowThem(t *testing.T) {
 		site.Begin(test.version, wake)
 		carry(t, &site, &hub)
 		carry(t, &hub, &site)
-		if got := site.take().document; got.ID() != test.document.ID() || hub.Adoption() != (Adoption{Unsettled: true}) {
-			t.Fatalf("version %d gets %s, and the hub assumes %+v", test.version, textOf(got), hub.Adoption())
+		if got := site.take().document; got.ID() != test.document.ID() || hub.Coverage() != (Coverage{Unsettled: true}) {
+			t.Fatalf("version %d gets %s, and the hub assumes %+v", test.version, textOf(got), hub.Coverage())
 		}
 		site.follow(wake, report{id: test.document.id, kept: test.kept})
 		carry(t, &site, &hub)
 		wantState(t, &hub, status.SettingsCurrent)
-		if s := hub.Status(); !slices.Equal(s.Unsupported, test.unsupported) || !slices.Equal(s.Local, test.kept.names()) || hub.Adoption() != test.adoption {
-			t.Errorf("%+v: got %+v and %+v", test, s, hub.Adoption())
+		if s := hub.Status(); !slices.Equal(s.Unsupported, test.unsupported) || !slices.Equal(s.Local, test.kept.Names()) || hub.Coverage() != test.coverage {
+			t.Errorf("%+v: got %+v and %+v", test, s, hub.Coverage())
 		}
 	}
 }

@@ -9,56 +9,24 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/internal/core/binding"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/tunnel"
 )
-
-// A keySet holds the keys for which a site has kept its own value. Bit i stands for keyNames[i].
-type keySet uint16
-
-const (
-	keyHubs keySet = 1 << iota
-	keyRoutes
-	keyProfile
-	keyWindow
-	keyQuiet
-	keyAckWait
-	keyPingWait
-	keySplit
-	keyProtocols
-	// keyRedirect says that the hub has named a port that the file of a slim site lacks. The site splits the clients
-	// on that port if its firewall redirects them, but does not connect the hub's clients to its own servers there.
-	keyRedirect
-)
-
-var keyNames = [...]string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split", "protocols", "redirect"}
-
-func (k keySet) names() (all []string) {
-	for i, name := range keyNames {
-		if k&(1<<i) != 0 {
-			all = append(all, name)
-		}
-	}
-	return all
-}
 
 // A merged is a site's configuration with the settings of its hub.
 type merged struct {
 	*config.Config
 	// hubs holds the tables of the peers that may send settings.
 	hubs []config.Peer
-	kept keySet
+	kept sitekeys.Kept
 	host Host
 }
 
 // merge adds a hub's valid settings to a site's configuration, which it does not modify.
 func merge(local *config.Config, s *config.Sites, host Host) merged {
 	m := merged{Config: new(*local), host: host}
-	m.Profile = pick(&m.kept, keyProfile, local.Profile, s.Profile)
-	m.Window = pick(&m.kept, keyWindow, local.Window, s.Window)
-	m.Quiet = pick(&m.kept, keyQuiet, local.Quiet, s.Quiet)
-	m.AckWait = pick(&m.kept, keyAckWait, local.AckWait, s.AckWait)
-	m.PingWait = pick(&m.kept, keyPingWait, local.PingWait, s.PingWait)
-	m.mergeSplit(s.Split)
+	m.inherit(s, func(k sitekeys.Key) bool { return sitekeys.Table(k.Name) != sitekeys.Split })
+	m.mergeSplit(s)
 	m.mergeProtocols(s.Protocols)
 
 	own, others := localHubs(local)
@@ -74,23 +42,17 @@ func (m *merged) check() error {
 	return err
 }
 
-// pick returns the local value if it is set, and otherwise the hub's.
-func pick[T comparable](kept *keySet, key keySet, local, hub T) T {
-	var unset T
-	if local != unset && hub != unset && local != hub {
-		*kept |= key
+// inherit takes the hub's value for each of the chosen keys that the site's own file does not set.
+func (m *merged) inherit(s *config.Sites, chosen func(sitekeys.Key) bool) {
+	for _, k := range sitekeys.All {
+		if k.Rule == sitekeys.OwnWins && chosen(k) {
+			m.kept |= k.Inherit(m.Config, s)
+		}
 	}
-	return cmp.Or(local, hub)
 }
 
-func pickList(kept *keySet, key keySet, local, hub config.Strings) config.Strings {
-	if local != nil && hub != nil && !slices.Equal(local, hub) {
-		*kept |= key
-	}
-	return firstList(local, hub)
-}
-
-func (m *merged) mergeSplit(hub *config.SiteSplit) {
+func (m *merged) mergeSplit(s *config.Sites) {
+	hub := s.Split
 	// A [split] table can change where a [[tls]] table decrypts, so only the site may add one beside it.
 	terminatesTLS := slices.ContainsFunc(m.TLS, func(t config.TLS) bool { return t.Certificate != "" })
 	switch {
@@ -102,19 +64,15 @@ func (m *merged) mergeSplit(hub *config.SiteSplit) {
 		// Join writes this table at a slim site. It stays because the firewall still sends the clients
 		// to that port, and the hub declines split mode by itself.
 	case !*hub.Enabled, m.Split == nil && terminatesTLS, !m.host.HasStack && (m.Split == nil || m.Split.Redirect == 0):
-		m.kept |= keySplit
+		m.kept |= sitekeys.KeptSplit
 	default:
-		t := new(*cmp.Or(m.Split, new(config.Split)))
-		t.Window = pick(&m.kept, keySplit, t.Window, hub.Window)
-		t.ConfirmWindow = pick(&m.kept, keySplit, t.ConfirmWindow, hub.ConfirmWindow)
-		t.Heartbeat = pick(&m.kept, keySplit, t.Heartbeat, hub.Heartbeat)
-		t.Urgent = pickList(&m.kept, keySplit, t.Urgent, hub.Urgent)
-		if m.host.HasStack {
-			t.Servers = pickList(&m.kept, keySplit, t.Servers, hub.Servers)
-		} else if hub.Servers != nil && !slices.Equal(t.Servers, hub.Servers) {
-			m.kept |= keySplit // The slim build lets its peer reach these servers past the firewall.
+		m.Split = new(*cmp.Or(m.Split, new(config.Split)))
+		ownServers := m.Split.Servers
+		m.inherit(s, func(k sitekeys.Key) bool { return sitekeys.Table(k.Name) == sitekeys.Split })
+		if !m.host.HasStack && !slices.Equal(m.Split.Servers, ownServers) {
+			m.Split.Servers = ownServers // The slim build lets its peer reach these servers past the firewall.
+			m.kept |= sitekeys.KeptSplit
 		}
-		m.Split = t
 	}
 }
 
@@ -127,10 +85,10 @@ func (m *merged) needsSplit() bool {
 func (m *merged) mergeProtocols(hub []string) {
 	list, overruled := binding.Merge(hub, m.Protocols)
 	if overruled {
-		m.kept |= keyProtocols
+		m.kept |= sitekeys.KeptProtocols
 	}
 	if !m.host.HasStack && m.Split != nil && len(binding.NewPorts(list, m.Protocols)) > 0 {
-		m.kept |= keyRedirect
+		m.kept |= sitekeys.KeptRedirect
 	}
 	m.Protocols = list
 }
@@ -160,7 +118,10 @@ func byName(peers []config.Peer, name string) *config.Peer {
 
 // replaces reports whether a site lets the hub's list of hubs or routes replace its own.
 func replaces(site *config.Config, list string) bool {
-	return slices.Contains(firstList(site.SettingsReplace, []string{"hubs"}), list)
+	if site.SettingsReplace == nil {
+		return list == "hubs"
+	}
+	return slices.Contains(site.SettingsReplace, list)
 }
 
 // mergeHubs gives each listed hub a table. The other keys, such as reach, come from the local table of
@@ -178,7 +139,7 @@ func (m *merged) mergeHubs(own []config.Peer, listed []config.EnrolHub) {
 		return
 	}
 	if len(listed) > 0 && !slices.Equal(addressesOf(m.hubs), addressesOf(own)) {
-		m.kept |= keyHubs
+		m.kept |= sitekeys.KeptHubs
 	}
 	m.hubs = own
 }
@@ -205,7 +166,7 @@ func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer) {
 		switch {
 		case route.Addr().Is6() && !hasIPv6:
 		case !hasRoute(m.hubs, route) && m.conflicts(route.Prefix, others):
-			m.kept |= keyRoutes
+			m.kept |= sitekeys.KeptRoutes
 		default:
 			usable = append(usable, route)
 		}
@@ -217,7 +178,7 @@ func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer) {
 			if !slices.Contains(usable, own) && (len(usable) == 0 || len(p.Map) > 0 || !replaces(m.Config, "routes")) {
 				allowed = append(allowed, own)
 				if len(listed) > 0 {
-					m.kept |= keyRoutes
+					m.kept |= sitekeys.KeptRoutes
 				}
 			}
 		}

@@ -33,7 +33,7 @@ func hubTable(name string, key byte) string {
 }
 
 func describe(m merged) string {
-	text := fmt.Sprint(m.kept.names(), " ", m.Times().Window)
+	text := fmt.Sprint(m.kept.Names(), " ", m.Times().Window)
 	if m.Split != nil {
 		window, confirm := m.SplitWindows()
 		text += fmt.Sprint(" split ", window, " ", confirm, " ", m.Split.Urgent)
@@ -91,7 +91,7 @@ func TestMerge(t *testing.T) {
 	}
 	m = merge(siteConfig("split.redirect = 4748", ""), must(hubDocument("split.enabled = false").decode()), Host{})
 	if m.kept != 0 || m.Split == nil || m.Split.Redirect != 4748 {
-		t.Errorf("without split mode, the slim build keeps %q and has the table %v", m.kept.names(), m.Split)
+		t.Errorf("without split mode, the slim build keeps %q and has the table %v", m.kept.Names(), m.Split)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestMergeProtocolsAtASlimSite(t *testing.T) {
 		"split.redirect = 4748\nprotocols = ['auto@11883']": "[mqtt@11883 auto@11883] []",
 	} {
 		m := merge(siteConfig(keys, ""), hub, Host{})
-		if got := fmt.Sprint(m.Protocols, m.kept.names()); got != want {
+		if got := fmt.Sprint(m.Protocols, m.kept.Names()); got != want {
 			t.Errorf("%s: got %s, want %s", keys, got, want)
 		}
 	}

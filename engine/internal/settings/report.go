@@ -7,13 +7,14 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
+	"sheaf/internal/store/sitekeys"
 )
 
 // A report is what a site says about one document.
 type report struct {
 	id    ID
 	phase phase
-	kept  keySet
+	kept  sitekeys.Kept
 	why   string
 	// needsSplit is set if the site terminates TLS, which works only in split mode.
 	needsSplit bool
@@ -21,8 +22,9 @@ type report struct {
 
 const (
 	reportHeader = len(ID{}) + 2
-	// From protocolsVersion on, the phase has this many bits, and the rest of its byte continues the byte of keys.
-	phaseBits = 4
+	// From this wire version on, the phase has phaseBits, and the rest of its byte continues the byte of keys.
+	wideKeysVersion = 9
+	phaseBits       = 4
 	// needsSplitBit is the one bit of that rest that stands for no key.
 	needsSplitBit = 1 << 7
 	// maxWhy limits the reason in a report, in bytes.
@@ -31,7 +33,7 @@ const (
 
 func appendReport(dst []byte, version uint8, r report) []byte {
 	state := byte(r.phase)
-	if version >= protocolsVersion {
+	if version >= wideKeysVersion {
 		state |= byte(r.kept>>8) << phaseBits
 		if r.needsSplit {
 			state |= needsSplitBit
@@ -46,11 +48,11 @@ func parseReport(b []byte, version uint8) (report, error) {
 	if len(b) < reportHeader || len(b) > reportHeader+maxWhy {
 		return report{}, fmt.Errorf("%w: a report on settings has %d bytes", wire.ErrFrame, len(b))
 	}
-	state, kept := b[reportHeader-2], keySet(b[reportHeader-1])
+	state, kept := b[reportHeader-2], sitekeys.Kept(b[reportHeader-1])
 	needsSplit := false
-	if version >= protocolsVersion {
+	if version >= wideKeysVersion {
 		needsSplit = state&needsSplitBit != 0
-		kept |= keySet((state&^needsSplitBit)>>phaseBits) << 8
+		kept |= sitekeys.Kept((state&^needsSplitBit)>>phaseBits) << 8
 		state &= 1<<phaseBits - 1
 	}
 	return report{id: ID(b), phase: phase(state), kept: kept, needsSplit: needsSplit, why: printable(string(b[reportHeader:]))}, nil
@@ -71,7 +73,7 @@ var states = [...]status.SettingsState{
 }
 
 func (r report) status() *status.Settings {
-	s := &status.Settings{State: status.SettingsUnknown, ID: r.id.String(), Why: r.why, Local: r.kept.names()}
+	s := &status.Settings{State: status.SettingsUnknown, ID: r.id.String(), Why: r.why, Local: r.kept.Names()}
 	if int(r.phase) < len(states) {
 		s.State = states[r.phase]
 	}

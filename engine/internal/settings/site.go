@@ -457,7 +457,7 @@ func (s *Site) publish() {
 	s.logged = own
 	switch own.phase {
 	case phaseCurrent:
-		s.log.Info("using the hub's settings", "id", own.id, "kept_local", strings.Join(own.kept.names(), ","))
+		s.log.Info("using the hub's settings", "id", own.id, "kept_local", strings.Join(own.kept.Names(), ","))
 	case phaseTrying:
 		s.log.Info("trying new settings from the hub", "id", own.id)
 	case phaseFellBack:

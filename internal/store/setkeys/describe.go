@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
-	"sheaf/engine/aggregate"
 	"sheaf/engine/bill"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/store/sitekeys"
 )
 
 // These are the sources of a [status.Setting].
@@ -67,15 +66,15 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 		if hub.Sites != nil && hub.Sites.Split != nil {
 			implied = fleet
 		}
-		if site.values[keyEnabled] == "" {
-			implied.values[keyEnabled] = "true"
+		if site.values[sitekeys.SplitEnabled] == "" {
+			implied.values[sitekeys.SplitEnabled] = "true"
 		}
 	}
 	all := resolve(site, fleet)
 	completeAccess(all, AccessOf(hub, peer.Site), peer.Reach)
 	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage })
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
-		if Table(key) == tableHub {
+		if Table(key) == sitekeys.Hubs {
 			all = append(all, status.Setting{Key: key, Value: hubs.values[key], Source: hubs.source})
 		}
 	}
@@ -87,9 +86,9 @@ func completeAccess(all []status.Setting, a Access, ownReach []string) {
 	for i := range all {
 		switch s := &all[i]; {
 		case s.Key == KeyReach:
-			s.Value = list(a.Reach(ownReach))
+			s.Value = sitekeys.ListText(a.Reach(ownReach))
 		case s.Key == KeyRoutes && (s.Value == "" || a.addsRoutes()):
-			s.Value = list(texts(a.Routes()))
+			s.Value = sitekeys.ListText(texts(a.Routes()))
 			if s.Source == SourceDefault && a.addsRoutes() {
 				s.Source = Find(all, KeyReach).Source
 			}
@@ -99,7 +98,7 @@ func completeAccess(all []status.Setting, a Access, ownReach []string) {
 
 // Overrides reports whether a peer has its own value for a key that [Describe] lists.
 func Overrides(peer *config.Peer, key string) bool {
-	if Table(key) == tableHub {
+	if Table(key) == sitekeys.Hubs {
 		return peer.Site != nil && peer.Site.Hubs != nil
 	}
 	return key != KeyReach && siteLayer(peer).values[key] != "" // A site's reach adds to the fleet's.
@@ -111,21 +110,21 @@ func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 	local, received := localLayer(SourceLocal, own), localLayer(SourceHub, inEffect)
 	local.values[KeyPage] = own.HTTP
 	if own.Split != nil && inEffect.Split == nil {
-		delete(local.values, keyEnabled)
-		received.values[keyEnabled] = "false"
+		delete(local.values, sitekeys.SplitEnabled)
+		received.values[sitekeys.SplitEnabled] = "false"
 	}
 	merged := layer{source: SourceMerged}
 	if own.Protocols != nil && !slices.Equal(own.Protocols, inEffect.Protocols) {
-		merged.values = map[string]string{keyProtocols: list(inEffect.Protocols)}
+		merged.values = map[string]string{sitekeys.Protocols: sitekeys.ListText(inEffect.Protocols)}
 	}
 	if on, _ := SplitMode(own.Sites, nil); on && own.Split == nil {
-		return resolveLocal(merged, local, received, layer{SourceFleet, map[string]string{keyEnabled: "true"}})
+		return resolveLocal(merged, local, received, layer{SourceFleet, map[string]string{sitekeys.SplitEnabled: "true"}})
 	}
 	return resolveLocal(merged, local, received)
 }
 
 func resolveLocal(layers ...layer) []status.Setting {
-	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return s.Key == KeyReach || s.Key == KeyRoutes || s.Key == keySerial })
+	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return find(s.Key).Rule == sitekeys.HubOnly })
 }
 
 // resolve takes each key's value from the first layer that has one, or else gives it its default.
@@ -139,26 +138,25 @@ func resolve(layers ...layer) []status.Setting {
 		return status.Setting{Key: key, Source: SourceDefault}
 	}
 	// Some defaults depend on these values, which are valid or empty.
-	basis := &config.Config{Profile: config.Profile(first(keyProfile).Value), Split: new(config.Split)}
+	basis := &config.Config{Profile: config.Profile(first(sitekeys.Profile).Value), Split: new(config.Split)}
 	_ = basis.Window.UnmarshalText([]byte(first("window").Value))
 	_ = basis.Split.Window.UnmarshalText([]byte(first("split.window").Value))
 	layers = append(layers, defaults(basis))
 	all := make([]status.Setting, len(keys))
 	for i, k := range keys {
-		all[i] = first(k.name)
+		all[i] = first(k.Name)
 	}
 	return all
 }
 
 func defaults(basis *config.Config) layer {
-	times := basis.Times()
-	window, confirmWindow := basis.SplitWindows()
-	return layer{SourceDefault, map[string]string{
-		keyProfile: string(config.ProfileDefault), "window": times.Window.String(), "quiet": aggregate.Defaults().Quiet.String(),
-		"ack_wait": times.AckWait.String(), "ping_wait": times.PingWait.String(),
-		keyEnabled: "false", "split.window": window.String(), "split.confirm_window": confirmWindow.String(),
-		keyHeartbeat: basis.SplitHeartbeat().String(), keySerial: "0", keyDay: "1",
-	}}
+	l := layer{SourceDefault, map[string]string{}}
+	for _, k := range keys {
+		if k.Default != nil {
+			l.values[k.Name] = k.Default(basis)
+		}
+	}
+	return l
 }
 
 func siteLayer(peer *config.Peer) layer {
@@ -168,13 +166,7 @@ func siteLayer(peer *config.Peer) layer {
 }
 
 func localLayer(source string, c *config.Config) layer {
-	table := &config.Sites{Profile: c.Profile, Window: c.Window, Quiet: c.Quiet, AckWait: c.AckWait, PingWait: c.PingWait, Protocols: c.Protocols}
-	if t := c.Split; t != nil {
-		table.Split = &config.SiteSplit{
-			Enabled: new(true), Window: t.Window, ConfirmWindow: t.ConfirmWindow, Urgent: t.Urgent, Servers: t.Servers, Heartbeat: t.Heartbeat,
-		}
-	}
-	l := sitesLayer(source, table)
+	l := sitesLayer(source, sitekeys.Own(c))
 	l.putBill(c.Budget, c.Price, c.BillingDay)
 	return l
 }
@@ -182,23 +174,15 @@ func localLayer(source string, c *config.Config) layer {
 // sitesLayer returns the values of a table, which may be nil.
 func sitesLayer(source string, s *config.Sites) layer {
 	s = cmp.Or(s, new(config.Sites))
-	split := cmp.Or(s.Split, new(config.SiteSplit))
-	l := layer{source, map[string]string{
-		keyProfile: string(s.Profile), "window": duration(s.Window), "quiet": duration(s.Quiet),
-		"ack_wait": duration(s.AckWait), "ping_wait": duration(s.PingWait),
-		KeyReach: list(s.Reach), KeyRoutes: list(s.Routes), keyProtocols: list(s.Protocols),
-		"split.window": duration(split.Window), "split.confirm_window": duration(split.ConfirmWindow),
-		"split.urgent": list(split.Urgent), "split.server": list(split.Servers), keyHeartbeat: duration(split.Heartbeat),
-	}}
-	if split.Enabled != nil {
-		l.values[keyEnabled] = fmt.Sprint(*split.Enabled)
-	}
-	if s.Serial != 0 {
-		l.values[keySerial] = fmt.Sprint(s.Serial)
+	l := layer{source, map[string]string{}}
+	for _, k := range sitekeys.All {
+		if k.Kind != sitekeys.Tables {
+			l.values[k.Name] = k.Text(s)
+		}
 	}
 	for _, hub := range s.Hubs {
 		l.values["hub."+hub.Name+".endpoint"] = hub.Endpoint
-		l.values["hub."+hub.Name+".fingerprint"] = list(hub.Fingerprint)
+		l.values["hub."+hub.Name+".fingerprint"] = sitekeys.ListText(hub.Fingerprint)
 	}
 	return l
 }
@@ -213,25 +197,4 @@ func (l layer) putBill(budget bill.Budget, price bill.Price, day *bill.Day) {
 func text(v encoding.TextMarshaler) string {
 	b, _ := v.MarshalText() // Budgets and prices cannot fail.
 	return string(b)
-}
-
-func duration(d config.Duration) string {
-	if !d.Set {
-		return ""
-	}
-	return d.Duration.String()
-}
-
-const emptyList = "[]"
-
-// list tells an empty list from an absent one, because only the first overrides another.
-func list[S ~[]E, E string | config.Prefix](items S) string {
-	if items != nil && len(items) == 0 {
-		return emptyList
-	}
-	texts := make([]string, len(items))
-	for i, item := range items {
-		texts[i] = fmt.Sprint(item)
-	}
-	return strings.Join(texts, ",")
 }

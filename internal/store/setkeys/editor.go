@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"sheaf/engine/config"
 	"sheaf/internal/store/configedit"
+	"sheaf/internal/store/sitekeys"
 )
 
 // An editor applies changes to the text of a File. It keeps the first error, and then does nothing more.
@@ -79,19 +79,19 @@ func (e *editor) unset(path string) {
 }
 
 func (e *editor) apply(c Change) {
-	scope := e.file.scope
+	scope, key := e.file.scope, find(c.Key)
 	switch {
-	case scope.Site != "" && (c.Key == keyDay || c.Key == keyProtocols):
+	case scope.Site != "" && key.FleetOnly:
 		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))
-	case scope.Local && (c.Key == tableHub || c.Key == KeyRoutes || c.Key == KeyReach || c.Key == keySerial):
+	case scope.Local && key.Rule == sitekeys.HubOnly:
 		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
 	case !scope.Local && c.Key == KeyPage:
 		e.fail(errors.New("http is this gateway's own status page: set it without --site and without the sites' keys"))
-	case c.Key == tableHub:
+	case c.Key == sitekeys.Hubs:
 		e.applyHub(c)
-	case scope.Local && c.Key == keyEnabled:
+	case scope.Local && c.Key == sitekeys.SplitEnabled:
 		e.switchLocalSplit(c.value == "true")
-	case slices.Contains(editableLists, c.Key):
+	case key.Kind == sitekeys.Set:
 		e.editList(c)
 	case c.Removes():
 		e.remove(c.Key)
@@ -105,21 +105,21 @@ func (e *editor) isFleet() bool { return e.file.scope == Scope{} }
 func (e *editor) put(key, value string) {
 	// The first key of a split table turns split mode on. Saying so keeps it on when that key is removed.
 	inherited := e.file.peer != nil && e.file.cfg.Sites != nil && e.file.cfg.Sites.Split != nil
-	if Table(key) == tableSplit && !e.file.scope.Local && !inherited && !configedit.Has(e.text, e.path(tableSplit)) {
-		e.set(keyEnabled, "true")
+	if Table(key) == sitekeys.Split && !e.file.scope.Local && !inherited && !configedit.Has(e.text, e.path(sitekeys.Split)) {
+		e.set(sitekeys.SplitEnabled, "true")
 	}
 	e.set(key, value)
-	if key == keyProfile && e.isFleet() { // A link needs the profile at both ends.
-		e.setIn("", keyProfile, value)
+	if key == sitekeys.Profile && e.isFleet() { // A link needs the profile at both ends.
+		e.setIn("", sitekeys.Profile, value)
 	}
 }
 
 func (e *editor) remove(key string) {
 	e.unset(e.path(key))
-	if fleet := e.sites().Profile; key == keyProfile && e.isFleet() && fleet != "" && fleet == e.file.cfg.Profile {
-		e.unset(keyProfile)
+	if fleet := e.sites().Profile; key == sitekeys.Profile && e.isFleet() && fleet != "" && fleet == e.file.cfg.Profile {
+		e.unset(sitekeys.Profile)
 	}
-	if table := e.path(tableSplit); key == keyEnabled && configedit.IsEmpty(e.text, table) { // An empty table would mean on.
+	if table := e.path(sitekeys.Split); key == sitekeys.SplitEnabled && configedit.IsEmpty(e.text, table) { // An empty table would mean on.
 		e.unset(table)
 	}
 }
@@ -128,13 +128,13 @@ func (e *editor) remove(key string) {
 func (e *editor) switchLocalSplit(on bool) {
 	switch {
 	case on:
-		e.edit(func(text string) (string, error) { return configedit.AddTable(text, tableSplit) })
-	case configedit.IsEmpty(e.text, tableSplit):
-		e.unset(tableSplit)
+		e.edit(func(text string) (string, error) { return configedit.AddTable(text, sitekeys.Split) })
+	case configedit.IsEmpty(e.text, sitekeys.Split):
+		e.unset(sitekeys.Split)
 	default:
 		e.fail(errors.New("the keys in this gateway's [split] table keep split mode on: remove them all with --unset split"))
 	}
 }
 
 // raiseSerial makes the sites prefer the new settings to those that they have from another hub.
-func (e *editor) raiseSerial() { e.set(keySerial, fmt.Sprint(uint64(e.sites().Serial)+1)) }
+func (e *editor) raiseSerial() { e.set(sitekeys.Serial, fmt.Sprint(uint64(e.sites().Serial)+1)) }

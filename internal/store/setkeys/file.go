@@ -12,6 +12,7 @@ import (
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/configedit"
+	"sheaf/internal/store/sitekeys"
 )
 
 // A Scope says whose settings are meant. The zero value is the fleet.
@@ -138,7 +139,7 @@ func (f *File) Change(changes []Change) error {
 			return err
 		}
 	}
-	setsSerial := slices.ContainsFunc(changes, func(c Change) bool { return c.Key == keySerial })
+	setsSerial := slices.ContainsFunc(changes, func(c Change) bool { return c.Key == sitekeys.Serial })
 	if f.HasSeveralHubs() && !setsSerial && !slices.Equal(sent(before), sent(f.Settings())) {
 		e.raiseSerial()
 		return f.adopt(e)

@@ -11,6 +11,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"sheaf/engine/config"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/tunnel"
 )
 
@@ -111,22 +112,22 @@ var samples = map[string]string{
 func TestEveryKeyIsSetAndUnset(t *testing.T) {
 	for scope, source := range map[Scope]string{fleet: SourceFleet, inFile: SourceSite, inTable: SourceSite, local: SourceLocal} {
 		for _, k := range keys {
-			if k.name == KeyReach { // It takes only += and -=, which TestReachIsAddedAndTakenBack covers.
+			if k.Name == KeyReach { // It takes only += and -=, which TestReachIsAddedAndTakenBack covers.
 				continue
 			}
-			if scope.Site != "" && (k.name == keyDay || k.name == keyProtocols) || scope.Local && (k.name == KeyRoutes || k.name == keySerial) {
+			if scope.Site != "" && (k.Name == keyDay || k.Name == sitekeys.Protocols) || scope.Local && (k.Name == KeyRoutes || k.Name == sitekeys.Serial) {
 				continue
 			}
-			if !scope.Local && k.name == KeyPage {
+			if !scope.Local && k.Name == KeyPage {
 				continue
 			}
 			h := newTestHub(t, "\n[sites]\n")
 			before := h.open(scope).text
-			h.must(h.change(scope, k.name+"="+samples[k.name]))
-			h.want(scope, k.name+"="+samples[k.name]+"/"+source)
-			h.must(h.change(scope, k.name, keyEnabled))
+			h.must(h.change(scope, k.Name+"="+samples[k.Name]))
+			h.want(scope, k.Name+"="+samples[k.Name]+"/"+source)
+			h.must(h.change(scope, k.Name, sitekeys.SplitEnabled))
 			if after := h.open(scope).text; after != before {
-				t.Errorf("%+v: %s leaves\n%s", scope, k.name, after)
+				t.Errorf("%+v: %s leaves\n%s", scope, k.Name, after)
 			}
 		}
 	}
@@ -140,7 +141,7 @@ func TestEveryKeyOfSitesIsKnown(t *testing.T) {
 			if _, err := ParseUnset(name); err != nil {
 				t.Error(err)
 			}
-			if name == tableSplit {
+			if name == sitekeys.Split {
 				visit("split.", field.Type.Elem())
 			}
 		}

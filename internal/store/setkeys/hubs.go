@@ -10,13 +10,14 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/internal/store/configedit"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/tunnel"
 )
 
 // applyHub changes the list of hubs.
 func (e *editor) applyHub(c Change) {
 	if c.Removes() && c.hub == "" {
-		e.unset(e.path(tableHub))
+		e.unset(e.path(sitekeys.Hubs))
 		e.hubs = nil
 		return
 	}
@@ -50,14 +51,16 @@ func (e *editor) applyHub(c Change) {
 	}
 }
 
-func (e *editor) hubPath(i int) string { return fmt.Sprint(e.path(tableHub), ".", i) }
+func (e *editor) hubPath(i int) string { return fmt.Sprint(e.path(sitekeys.Hubs), ".", i) }
 
 func (e *editor) addHub(hub config.EnrolHub) {
 	fields := []string{"name = " + strconv.Quote(hub.Name)}
 	if hub.Endpoint != "" {
 		fields = append(fields, "endpoint = "+strconv.Quote(hub.Endpoint), "fingerprint = "+quoteList(hub.Fingerprint))
 	}
-	e.edit(func(text string) (string, error) { return configedit.AddElement(text, e.path(tableHub), fields...) })
+	e.edit(func(text string) (string, error) {
+		return configedit.AddElement(text, e.path(sitekeys.Hubs), fields...)
+	})
 	e.hubs = append(e.hubs, hub)
 }
 
@@ -69,7 +72,7 @@ func (e *editor) removeHub(i int, name string) {
 	e.unset(e.hubPath(i))
 	e.hubs = slices.Delete(e.hubs, i, i+1)
 	if len(e.hubs) == 0 {
-		e.unset(e.path(tableHub))
+		e.unset(e.path(sitekeys.Hubs))
 	}
 }
 

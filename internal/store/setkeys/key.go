@@ -17,79 +17,75 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"sheaf/engine/config"
 	"sheaf/internal/base/quantity"
 	"sheaf/internal/base/usertext"
-)
-
-// A kind is the type of a key's value.
-type kind int
-
-const (
-	kindText kind = iota
-	kindNumber
-	kindBool
-	kindPage
-	kindList
-	kindWords // A list whose items contain no spaces, which can therefore separate them.
+	"sheaf/internal/store/sitekeys"
 )
 
 // These keys make up a site's [Access].
 const (
-	KeyReach  = "reach"
-	KeyRoutes = "routes"
+	KeyReach  = sitekeys.Reach
+	KeyRoutes = sitekeys.Routes
 )
 
-// These keys and tables need special care.
+// These keys of the bill stay at the hub.
 const (
-	keyProfile   = "profile"
-	keyEnabled   = "split.enabled"
-	keyHeartbeat = "split.heartbeat"
-	keyProtocols = "protocols"
-	keySerial    = "serial"
-	keyBudget    = "budget"
-	keyPrice     = "price"
-	keyDay       = "billing_day"
-
-	tableSplit = "split"
-	tableHub   = "hub"
+	keyBudget = "budget"
+	keyPrice  = "price"
+	keyDay    = "billing_day"
 )
 
-// A key is a name that the command accepts. The keys of the hubs are not listed, because they
-// contain a hub's name.
-type key struct {
-	name string
-	kind kind
+// unsentKeys are the keys of the command that no [sites] table has.
+var unsentKeys = []sitekeys.Key{
+	{Name: keyBudget},
+	{Name: keyPrice},
+	{Name: keyDay, Kind: sitekeys.Number, FleetOnly: true, Default: func(*config.Config) string { return "1" }},
+	{Name: KeyPage},
 }
 
-// keys is in the order in which settings are shown.
-var keys = []key{
-	{keyProfile, kindText}, {"window", kindText}, {"quiet", kindText}, {"ack_wait", kindText}, {"ping_wait", kindText},
-	{keyEnabled, kindBool}, {"split.window", kindText}, {"split.confirm_window", kindText},
-	{"split.urgent", kindList}, {"split.server", kindWords}, {keyHeartbeat, kindText},
-	{keyProtocols, kindWords}, {KeyReach, kindWords}, {KeyRoutes, kindWords}, {keySerial, kindNumber},
-	{keyBudget, kindText}, {keyPrice, kindText}, {keyDay, kindNumber},
-	{KeyPage, kindPage},
+// keys has the names that the command accepts, in the order in which settings are shown. The keys of the hubs
+// are not listed, because they contain a hub's name.
+var keys = func() []sitekeys.Key {
+	var own, hubOnly []sitekeys.Key
+	for _, k := range sitekeys.All {
+		switch {
+		case k.Kind == sitekeys.Tables:
+		case k.Rule == sitekeys.HubOnly:
+			hubOnly = append(hubOnly, k)
+		default:
+			own = append(own, k)
+		}
+	}
+	slices.Reverse(hubOnly) // That puts the serial number last.
+	return slices.Concat(own, hubOnly, unsentKeys)
+}()
+
+// find returns the key with a name, or the zero value.
+func find(name string) sitekeys.Key {
+	if i := slices.IndexFunc(unsentKeys, func(k sitekeys.Key) bool { return k.Name == name }); i >= 0 {
+		return unsentKeys[i]
+	}
+	k, _ := sitekeys.Find(name)
+	return k
 }
 
-var hubFields = map[string]kind{"endpoint": kindText, "fingerprint": kindList}
+var hubFields = map[string]sitekeys.Kind{"endpoint": sitekeys.Text, "fingerprint": sitekeys.List}
 
 // Names returns the keys, with those of this hub for all hubs.
 func Names() (names []string) {
 	for _, k := range keys {
-		names = append(names, k.name)
+		names = append(names, k.Name)
 	}
 	return append(names, "hub.endpoint", "hub.fingerprint")
 }
 
 // Table returns the first part of a key, which is how a site names what it keeps its own value of.
-func Table(key string) string {
-	table, _, _ := strings.Cut(key, ".")
-	return table
-}
+func Table(key string) string { return sitekeys.Table(key) }
 
 // IsSent reports whether a hub sends a key to its sites.
 func IsSent(key string) bool {
-	return key != keyBudget && key != keyPrice && key != keyDay && key != KeyPage
+	return !slices.ContainsFunc(unsentKeys, func(k sitekeys.Key) bool { return k.Name == key })
 }
 
 // A Change sets a key or removes it.
@@ -128,18 +124,18 @@ func ParseSet(argument string) (Change, error) {
 	switch {
 	case err != nil:
 		return c, err
-	case c.Key == tableSplit:
-		c.Key, kind = keyEnabled, kindBool
-	case c.Key == tableHub && c.field == "":
+	case c.Key == sitekeys.Split:
+		c.Key, kind = sitekeys.SplitEnabled, sitekeys.Switch
+	case c.Key == sitekeys.Hubs && c.field == "":
 		return c, fmt.Errorf("%q: expected hub.endpoint, hub.NAME.endpoint or hub.NAME.fingerprint", name)
 	}
-	if c.value, err = kind.literal(strings.TrimSpace(value)); err != nil {
+	if c.value, err = literal(c.Key, kind, strings.TrimSpace(value)); err != nil {
 		return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)
 	}
 	if err := c.checkOperator(); err != nil {
 		return c, fmt.Errorf("%q: %w", argument, err)
 	}
-	if kind == kindText && c.Key != tableHub { // A file only warns of this, but here the user can correct it.
+	if kind == sitekeys.Text && c.Key != sitekeys.Hubs && c.Key != KeyPage { // A file only warns of this, but here the user can correct it.
 		if err := quantity.CheckPoints(unquote(value)); err != nil {
 			return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)
 		}
@@ -157,13 +153,13 @@ func ParseUnset(name string) (Change, error) {
 }
 
 // parseKey accepts any letter case, hyphens for underscores, and the name of the enclosing table.
-func parseKey(spelling string) (Change, kind, error) {
+func parseKey(spelling string) (Change, sitekeys.Kind, error) {
 	parts := strings.Split(strings.TrimSpace(spelling), ".")
 	if first := usertext.Keyword(parts[0]); len(parts) > 1 && (first == "sites" || first == "site") {
 		parts = parts[1:]
 	}
-	if usertext.Keyword(parts[0]) == tableHub {
-		c, last := Change{Key: tableHub}, usertext.Keyword(parts[len(parts)-1])
+	if usertext.Keyword(parts[0]) == sitekeys.Hubs {
+		c, last := Change{Key: sitekeys.Hubs}, usertext.Keyword(parts[len(parts)-1])
 		kind, isField := hubFields[last]
 		if isField {
 			c.field, parts = last, parts[:len(parts)-1]
@@ -173,41 +169,41 @@ func parseKey(spelling string) (Change, kind, error) {
 	}
 	name := strings.ReplaceAll(usertext.Keyword(strings.Join(parts, ".")), "-", "_")
 	switch name {
-	case tableSplit:
-		return Change{Key: name}, kindBool, nil
+	case sitekeys.Split:
+		return Change{Key: name}, sitekeys.Switch, nil
 	case "protocol":
-		name = keyProtocols
+		name = sitekeys.Protocols
 	case "page":
 		name = KeyPage
 	case "peer_budget":
 		name = keyBudget
 	}
-	i := slices.IndexFunc(keys, func(k key) bool { return k.name == name })
-	if i < 0 {
+	k := find(name)
+	if k.Name == "" {
 		return Change{}, 0, fmt.Errorf("unknown key %q: expected one of %s", spelling, strings.Join(Names(), ", "))
 	}
-	return Change{Key: name}, keys[i].kind, nil
+	return Change{Key: name}, k.Kind, nil
 }
 
 // literal converts a value from the command line to TOML. The configuration's parser validates it later.
-func (k kind) literal(value string) (string, error) {
+func literal(key string, k sitekeys.Kind, value string) (string, error) {
 	switch {
 	case !isPrintable(value):
 		return "", errNotPrintable
-	case k == kindList:
+	case k == sitekeys.List:
 		return listLiteral(value, ",")
-	case k == kindWords:
+	case k == sitekeys.Words, k == sitekeys.Set:
 		return listLiteral(value, ",; ")
 	}
 	value = unquote(value)
 	switch n, err := strconv.ParseInt(value, 10, 64); {
 	case value == "":
 		return "", errors.New("expected a value; --unset removes a key")
-	case k == kindPage:
+	case key == KeyPage:
 		return pageLiteral(value)
-	case k == kindBool:
+	case k == sitekeys.Switch:
 		return boolLiteral(value)
-	case k == kindNumber && err == nil:
+	case k == sitekeys.Number && err == nil:
 		return strconv.FormatInt(n, 10), nil
 	}
 	return strconv.Quote(value), nil

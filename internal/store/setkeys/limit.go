@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/core/binding"
+	"sheaf/internal/store/sitekeys"
 )
 
 // Limits returns the reasons for which keys lack their full effect at a site that has accepted them.
@@ -19,24 +20,24 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 	all := Describe(hub, peer)
 	isNamed := func(key string) bool { return slices.Contains(keys, key) || slices.Contains(keys, Table(key)) }
 	setsSplitKey := slices.ContainsFunc(all, func(s status.Setting) bool {
-		return Table(s.Key) == tableSplit && s.Key != keyEnabled && s.Source != SourceDefault && isNamed(s.Key)
+		return Table(s.Key) == sitekeys.Split && s.Key != sitekeys.SplitEnabled && s.Source != SourceDefault && isNamed(s.Key)
 	})
 	switch on, off := SplitMode(hub.Sites, peer.Site); {
 	case off && setsSplitKey:
 		reasons = append(reasons, "split mode is off there")
-	case !on && !off && hub.Split != nil && isNamed(keyEnabled):
+	case !on && !off && hub.Split != nil && isNamed(sitekeys.SplitEnabled):
 		reasons = append(reasons, "the hub's own [split] table keeps split mode on if the site has that table too")
 	case on:
-		heartbeat := durationOf(all, keyHeartbeat)
+		heartbeat := durationOf(all, sitekeys.Heartbeat)
 		if own := cmp.Or(hub.Split, new(config.Split)).Heartbeat; own.Set && own.Duration < heartbeat {
 			heartbeat = own.Duration
-			if isNamed(keyHeartbeat) {
+			if isNamed(sitekeys.Heartbeat) {
 				reasons = append(reasons, fmt.Sprintf("the hub's own split.heartbeat of %v is shorter, and applies", heartbeat))
 			}
 		}
 		reasons = append(reasons, windowLimits(all, heartbeat, keys)...)
 	}
-	if Find(all, KeyRoutes).Value == emptyList && isNamed(KeyRoutes) {
+	if Find(all, KeyRoutes).Value == sitekeys.EmptyList && isNamed(KeyRoutes) {
 		reasons = append(reasons, "an empty list leaves the site the routes of its own file")
 	}
 	if unrouted := unroutedDestinations(AccessOf(hub, peer.Site)); len(unrouted) > 0 && isNamed(KeyReach) {
@@ -45,7 +46,7 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(KeyRoutes) {
 		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=PREFIX")`)
 	}
-	if refused := unreachablePorts(hub, peer); len(refused) > 0 && isNamed(keyProtocols) {
+	if refused := unreachablePorts(hub, peer); len(refused) > 0 && isNamed(sitekeys.Protocols) {
 		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=ADDR:PORT")`)
 	}
 	return reasons
@@ -53,22 +54,22 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 
 // LocalLimits is like [Limits] for the settings that a gateway uses itself.
 func LocalLimits(inEffect []status.Setting, keys []string) (reasons []string) {
-	if Find(inEffect, keyEnabled).Value != "true" {
+	if Find(inEffect, sitekeys.SplitEnabled).Value != "true" {
 		return nil
 	}
-	if slices.Contains(keys, keyEnabled) && Find(inEffect, keyEnabled).Source == SourceLocal {
+	if slices.Contains(keys, sitekeys.SplitEnabled) && Find(inEffect, sitekeys.SplitEnabled).Source == SourceLocal {
 		reasons = append(reasons, "split mode starts only with a peer that has it on too")
 	}
-	if slices.Contains(keys, keyHeartbeat) {
+	if slices.Contains(keys, sitekeys.Heartbeat) {
 		reasons = append(reasons, "a peer's split.heartbeat applies if it is shorter")
 	}
-	return append(reasons, windowLimits(inEffect, durationOf(inEffect, keyHeartbeat), keys)...)
+	return append(reasons, windowLimits(inEffect, durationOf(inEffect, sitekeys.Heartbeat), keys)...)
 }
 
 // windowLimits reports the windows that exceed the heartbeat, whose frame takes the waiting messages along.
 func windowLimits(all []status.Setting, heartbeat time.Duration, keys []string) (reasons []string) {
 	for _, key := range []string{"split.window", "split.confirm_window"} {
-		if durationOf(all, key) > heartbeat && (slices.Contains(keys, key) || slices.Contains(keys, keyHeartbeat)) {
+		if durationOf(all, key) > heartbeat && (slices.Contains(keys, key) || slices.Contains(keys, sitekeys.Heartbeat)) {
 			reasons = append(reasons, fmt.Sprintf("the split.heartbeat of %v can end %s early", heartbeat, key))
 		}
 	}

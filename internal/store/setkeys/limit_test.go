@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
+	"sheaf/internal/store/sitekeys"
 )
 
 func TestLimits(t *testing.T) {
@@ -44,7 +45,7 @@ func TestReachLimitsANamedPort(t *testing.T) {
 	for reach, want := range map[string]string{
 		"10.2.0.10:1883": "the site's reach at the hub excludes port 11883 (see \"sheaf set reach+=ADDR:PORT\")", "10.2.0.10:11883": "", "10.2.0.0/24": "", "gateway": "",
 	} {
-		if got := strings.Join(Limits(hub, &config.Peer{Reach: []string{reach}}, []string{keyProtocols}), ""); got != want {
+		if got := strings.Join(Limits(hub, &config.Peer{Reach: []string{reach}}, []string{sitekeys.Protocols}), ""); got != want {
 			t.Errorf("%s: got %q", reach, got)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sheaf/internal/core/binding"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/parsers"
 )
 
@@ -21,8 +22,15 @@ const (
 	opSubtract                 // KEY-=ITEMS
 )
 
-// editableLists names the keys that accept all operators.
-var editableLists = []string{KeyReach, KeyRoutes, keyProtocols}
+// editableLists returns the keys that accept all operators.
+func editableLists() (names []string) {
+	for _, k := range keys {
+		if k.Kind == sitekeys.Set {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
 
 // cutOperator takes the operator from the text before an equals sign.
 func cutOperator(text string) (name string, op operator) {
@@ -41,8 +49,8 @@ func (c Change) checkOperator() error {
 		return errors.New("each site keeps its own reach, so write reach+= to add a destination, or reach-= to take that back")
 	case c.op == opAssign:
 		return nil
-	case !slices.Contains(editableLists, c.Key):
-		return fmt.Errorf("+= and -= apply only to %s", strings.Join(editableLists, ", "))
+	case find(c.Key).Kind != sitekeys.Set:
+		return fmt.Errorf("+= and -= apply only to %s", strings.Join(editableLists(), ", "))
 	case len(c.items()) == 0:
 		return errors.New("expected a value")
 	}
@@ -82,7 +90,7 @@ func (c Change) combine(current []string) ([]string, error) {
 	switch items := c.items(); {
 	case c.op == opSubtract:
 		return c.subtractFrom(current)
-	case c.Key == keyProtocols && len(items) > 0: // Naming one broker never drops another.
+	case c.Key == sitekeys.Protocols && len(items) > 0: // Naming one broker never drops another.
 		_, err := binding.Registry(items)
 		return binding.Add(current, items...), err
 	case c.op == opAssign:
@@ -103,7 +111,7 @@ func (c Change) subtractFrom(current []string) ([]string, error) {
 		case c.Key == KeyReach:
 			return nil, fmt.Errorf("%q was not added with reach+= and the same --site, if any; a site's own reach is in its peer file", item)
 		default:
-			return nil, fmt.Errorf("%q is not in the list of %s, which is %s", item, c.Key, cmp.Or(list(current), "empty"))
+			return nil, fmt.Errorf("%q is not in the list of %s, which is %s", item, c.Key, cmp.Or(sitekeys.ListText(current), "empty"))
 		}
 	}
 	return rest, nil

@@ -1,13 +1,13 @@
 package replaycmd
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/store/setkeys"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/tools/sheaf/internal/cli"
 )
 
@@ -37,20 +37,15 @@ func meteredConfig() *engine.Config {
 // applySiteSettings replaces a hub's own settings with those that it sends to its sites, because
 // replay takes the windows of the clients' gateway.
 func applySiteSettings(c *engine.Config) {
-	s := c.Sites
-	if s == nil {
-		return
-	}
-	c.Profile = cmp.Or(s.Profile, c.Profile)
-	c.Window = cmp.Or(s.Window, c.Window)
-	c.Quiet = cmp.Or(s.Quiet, c.Quiet)
-	c.AckWait = cmp.Or(s.AckWait, c.AckWait)
-	c.PingWait = cmp.Or(s.PingWait, c.PingWait)
-	switch on, off := setkeys.SplitMode(s, nil); {
+	switch on, off := setkeys.SplitMode(c.Sites, nil); {
 	case on:
-		t := s.Split
-		c.Split = &config.Split{Window: t.Window, ConfirmWindow: t.ConfirmWindow, Urgent: t.Urgent, Servers: t.Servers, Heartbeat: t.Heartbeat}
+		c.Split = new(config.Split)
 	case off:
 		c.Split = nil
+	}
+	for _, k := range sitekeys.All {
+		if k.Rule == sitekeys.OwnWins {
+			k.Impose(c, c.Sites)
+		}
 	}
 }
