@@ -88,6 +88,8 @@ var (
 	// forDevices matches the CA file, hosts line and dnsmasq line of join --tls, which are not commands.
 	forDevices  = regexp.MustCompile(`^(/.*\.crt|[0-9a-f]+[.:]\S+ \S+|address=/.*)$`)
 	printedStep = regexp.MustCompile(`(?m)^    (\S.*)$`)
+	// restartsBroker matches the end of a step that needs a service manager, which the hosts lack.
+	restartsBroker = regexp.MustCompile(`( && )?(\{ )?sudo service mosquitto restart.*`)
 )
 
 // Enrol runs init, invite or join, and pastes the commands that it prints as a user would. The
@@ -103,8 +105,8 @@ func (h *Host) Enrol(line string) string {
 	for _, m := range printedStep.FindAllStringSubmatch(out, -1) {
 		if step := m[1]; strings.Contains(step, "ip route add") {
 			h.LAN.Sh(strings.Replace(step, "route add", "route replace", 1)) // It may be there from an earlier join.
-		} else if before, restarts := strings.CutSuffix(step, " && sudo service mosquitto restart"); restarts {
-			h.Sh("yes " + BrokerPassword + " | head -2 >/run/typed; " + before + " </run/typed")
+		} else if restartsBroker.MatchString(step) {
+			h.Sh("yes " + BrokerPassword + " | head -2 >/run/typed; " + restartsBroker.ReplaceAllString(step, "") + " </run/typed")
 			h.RestartMosquitto()
 		} else if !startsGateway.MatchString(step) && !forDevices.MatchString(step) {
 			h.Sh(step)

@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"cmp"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -21,9 +23,13 @@ func (d *doctor) checkLocalBrokers() {
 			d.warn("broker", "", "%s was not checked: %v", display.List(at), err)
 			continue
 		}
-		missing := slices.DeleteFunc(slices.Clone(at), listeners.Serve)
-		advice, commands := h.BrokerAdvice(at)
-		fix := advice + ": " + strings.Join(commands, " && ")
+		missing := h.Unserved(at, listeners)
+		fix, commands := h.BrokerAdvice(at)
+		if len(commands) > 0 {
+			fix += ": " + strings.Join(commands, " && ")
+		} else if offers := d.adoptionOffers(h, at[0].Port()); len(offers) > 0 {
+			fix += ". " + offers[0]
+		}
 		switch {
 		case len(missing) == 0:
 			d.ok("broker", "a server listens on %s", display.List(at))
@@ -35,6 +41,11 @@ func (d *doctor) checkLocalBrokers() {
 			d.fail("broker", fix, "sites cannot use %s: the server listens only on %s", display.List(missing), display.List(listeners))
 		}
 	}
+}
+
+func (d *doctor) adoptionOffers(h *hostsetup.Host, port uint16) []string {
+	endpoint, _, _ := net.SplitHostPort(d.cfg.Enrol.Endpoint)
+	return h.AdoptionOffers([]uint16{port}, endpoint, cmp.Or(d.path, h.DefaultConfig()))
 }
 
 // localBrokers returns the services in the reach of new sites that are on the hub's tunnel

@@ -114,7 +114,7 @@ func TestInitWithoutIPv6(t *testing.T) {
 	h := newTestHost(t)
 	clitest.Must(t, os.MkdirAll(filepath.Join(h.Root, "proc/sys/net/ipv4"), 0o755))
 	h.sheaf("init --broker --pool 10.99.0.0/16,fd99::/64", 2, "fd99::/64 needs IPv6")
-	h.sheaf("init --broker", 0, "listener 1883 10.99.0.1", "ip_nonlocal_bind")
+	h.sheaf("init --broker", 0, "listen on 10.99.0.1:1883", "ip_nonlocal_bind")
 }
 
 func TestInitOverwritesNothing(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -110,8 +111,22 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 		cmd.PrintErrln("sheaf: warning: without --broker or --subnet, sites can reach nothing: set reach and routes under [enrol] before you invite them")
 	}
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
+	c.offerAdoption(w, g.Brokers, o.Endpoint)
 	fmt.Fprintf(w, "\nTo add a site, run: %s\n", c.host.Command("invite NAME", c.config))
 	return err
+}
+
+// offerAdoption names the command for the devices that already use this host's brokers. It is not indented
+// like the steps that users paste, because it is a choice.
+func (c *initCommand) offerAdoption(w io.Writer, brokers []netip.AddrPort, endpoint string) {
+	var ports []uint16
+	for _, b := range brokers {
+		ports = append(ports, b.Port())
+	}
+	host, _, _ := net.SplitHostPort(endpoint) // parseAddresses has joined them.
+	for _, offer := range c.host.AdoptionOffers(ports, host, c.config) {
+		fmt.Fprintf(w, "\n%s\n", offer)
+	}
 }
 
 const meteredQuestion = `Split mode and the metered profile cut the bill of a paid link several times more. In return,

@@ -13,9 +13,8 @@ import (
 	"strings"
 
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/mosquitto"
 )
-
-const mqttPort = 1883
 
 // Listeners holds the local addresses of a host's servers.
 type Listeners []netip.AddrPort
@@ -28,9 +27,26 @@ func (l Listeners) Serve(at netip.AddrPort) bool {
 	})
 }
 
+func (l Listeners) on(port uint16) Listeners {
+	return slices.DeleteFunc(slices.Clone(l), func(at netip.AddrPort) bool { return at.Port() != port })
+}
+
+// A socketTable is a file in /proc/net, with the state that a server's socket has in it.
+type socketTable struct{ name, state string }
+
+var (
+	tcpTables = []socketTable{{"tcp", "0A"}, {"tcp6", "0A"}}
+	udpTables = []socketTable{{"udp", "07"}, {"udp6", "07"}}
+)
+
 // Listeners returns the listening TCP sockets and the unconnected UDP sockets on a port.
-func (h *Host) Listeners(port uint16) (all Listeners, err error) {
-	for _, table := range []struct{ name, state string }{{"tcp", "0A"}, {"tcp6", "0A"}, {"udp", "07"}, {"udp6", "07"}} {
+func (h *Host) Listeners(port uint16) (Listeners, error) {
+	all, err := h.sockets(slices.Concat(tcpTables, udpTables))
+	return all.on(port), err
+}
+
+func (h *Host) sockets(tables []socketTable) (all Listeners, err error) {
+	for _, table := range tables {
 		f, err := os.Open(h.file("/proc/net/" + table.name))
 		if errors.Is(err, fs.ErrNotExist) && table.name != "tcp" {
 			continue
@@ -40,7 +56,7 @@ func (h *Host) Listeners(port uint16) (all Listeners, err error) {
 		lines := bufio.NewScanner(f)
 		for lines.Scan() {
 			if words := strings.Fields(lines.Text()); len(words) > 3 && words[3] == table.state {
-				if at, ok := parseSocket(words[1]); ok && at.Port() == port {
+				if at, ok := parseSocket(words[1]); ok {
 					all = append(all, at)
 				}
 			}
@@ -69,13 +85,31 @@ func parseSocket(text string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(a.Unmap(), uint16(port)), ok && err == nil
 }
 
+// Unserved returns those of the addresses at which none of the listeners accepts the sites' clients.
+func (h *Host) Unserved(at []netip.AddrPort, listeners Listeners) []netip.AddrPort {
+	m := h.readMosquitto()
+	return slices.DeleteFunc(slices.Clone(at), func(a netip.AddrPort) bool {
+		isExcluded := m != nil && mosquitto.Excludes(m.listeners, a)
+		return slices.Contains(listeners, a) || listeners.Serve(a) && !isExcluded
+	})
+}
+
 // BrokerAdvice says how to make this host's broker serve sites at addresses that have the same
-// port. It returns a sentence without its final punctuation, and any commands to run.
+// port. It returns a sentence without its final punctuation, and the commands to run. Without
+// commands, the sentence says why no change is known to be safe.
 //
-// The broker must not listen on all addresses, which would expose it to the Internet. But the
-// tunnel address does not exist yet when the broker starts at boot, so the kernel has to allow
-// binding to it. Hosts on the same link can reach that address too, hence the password.
+// The broker must not listen on all addresses, which would expose it to the Internet. Hosts on the
+// same link can reach the tunnel address too, so the listener needs access rules.
 func (h *Host) BrokerAdvice(at []netip.AddrPort) (advice string, run []string) {
+	if m := h.readMosquitto(); m.owns(at[0].Port()) {
+		return h.mosquittoAdvice(m, at)
+	}
+	return fmt.Sprintf("Make the broker listen on %s as well, and require authentication and its usual access rules there. So that it can start before the tunnel, run",
+		display.List(at)), h.bindCommands(at)
+}
+
+// bindCommands returns the commands that let a broker bind to tunnel addresses, which do not exist yet at boot.
+func (h *Host) bindCommands(at []netip.AddrPort) []string {
 	var settings []setting
 	for _, a := range at {
 		s := setting{"net/ipv4/ip_nonlocal_bind", "1"}
@@ -86,16 +120,7 @@ func (h *Host) BrokerAdvice(at []netip.AddrPort) (advice string, run []string) {
 			settings = append(settings, s)
 		}
 	}
-	run = h.sysctlCommands(settings)
-	if at[0].Port() != mqttPort || !h.hasStockMosquitto() {
-		example := ""
-		if at[0].Port() == mqttPort {
-			example = fmt.Sprintf(` (mosquitto: "listener %d %v", "allow_anonymous false" and "password_file FILE", which apply to all its listeners)`, mqttPort, at[0].Addr())
-		}
-		return fmt.Sprintf("Make the broker listen on %s and require authentication there%s. So that it can start before the tunnel, run", display.List(at), example), run
-	}
-	advice = fmt.Sprintf(`Make mosquitto listen on %s, also after a reboot, and choose a password for the user "site". %s`, display.List(at), localClientsNote)
-	return advice, append(run, h.mosquittoRecipe(at)...)
+	return h.sysctlCommands(settings)
 }
 
 // ByPort groups addresses by their port, in the order of first appearance.
@@ -111,14 +136,19 @@ func ByPort(all []netip.AddrPort) (groups [][]netip.AddrPort) {
 	return groups
 }
 
-// brokers returns a step for each broker that does not yet listen where sites expect it.
-func (h *Host) brokers(all []netip.AddrPort) (steps []step) {
+// brokers returns a step for each broker that does not yet listen where sites expect it, or else a note
+// that says why there is no step.
+func (h *Host) brokers(all []netip.AddrPort) (steps []step, notes []string) {
 	for _, at := range ByPort(all) {
 		listeners, _ := h.Listeners(at[0].Port()) // Without them, the advice does no harm.
-		if slices.ContainsFunc(at, func(a netip.AddrPort) bool { return !listeners.Serve(a) }) {
-			advice, run := h.BrokerAdvice(at)
+		if len(h.Unserved(at, listeners)) == 0 {
+			continue
+		}
+		if advice, run := h.BrokerAdvice(at); len(run) > 0 {
 			steps = append(steps, step{advice, run})
+		} else {
+			notes = append(notes, advice)
 		}
 	}
-	return steps
+	return steps, notes
 }

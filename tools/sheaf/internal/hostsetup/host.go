@@ -160,12 +160,16 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 		return false
 	}
 	propose(h.forwarding(g.LANs))
-	steps = append(steps, h.brokers(g.Brokers)...)
+	brokerSteps, notes := h.brokers(g.Brokers)
+	steps = append(steps, brokerSteps...)
 	started = propose(h.service(ctx, g))
 	for _, s := range steps {
 		s.write(w)
 	}
 	h.WriteRoutes(w, g.LANs, g.Remote)
+	for _, note := range notes {
+		fmt.Fprintf(w, "\n%s.\n", note)
+	}
 	return started, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
 func TestMosquittoHazards(t *testing.T) {
@@ -16,7 +17,7 @@ func TestMosquittoHazards(t *testing.T) {
 		files  files
 		repair string // It is empty if there is no hazard.
 	}{
-		"stock":                  {files{mosquittoMain: stockMosquitto}, ""},
+		"stock":                  {files{mosquitto.MainFile: stockMosquitto}, ""},
 		"old listeners":          {files{mosquittoFile: listeners}, "/d' " + mosquittoFile + " && sudo service mosquitto restart"},
 		"renamed":                {files{other: listeners}, "/d' '" + other + "' &&"},
 		"disabled":               {files{mosquittoFile + ".old": listeners}, ""},
@@ -25,9 +26,9 @@ func TestMosquittoHazards(t *testing.T) {
 		"anonymous elsewhere":    {files{mosquittoFile: listeners, other: "listener 1884\nallow_anonymous true\n"}, "remove that line"},
 		"not our recipe":         {files{other: "per_listener_settings true\n"}, ""},
 		"old bridge":             {files{other: bridge}, "queue_qos0_messages/d' '" + other + "' &&"},
-		"saved on Windows":       {files{mosquittoMain: strings.ReplaceAll(bridge, "\n", "\r\n")}, "/d' " + mosquittoMain},
-		"in another directory":   {files{mosquittoMain: "include_dir /data/\n", "/data/a.conf": bridge}, "/d' /data/a.conf"},
-		"included with a slash":  {files{mosquittoMain: "include_dir " + mosquittoDir + "/\n", other: bridge}, "queue_qos0_messages/d"},
+		"saved on Windows":       {files{mosquitto.MainFile: strings.ReplaceAll(bridge, "\n", "\r\n")}, "/d' " + mosquitto.MainFile},
+		"in another directory":   {files{mosquitto.MainFile: "include_dir /data/\n", "/data/a.conf": bridge}, "/d' /data/a.conf"},
+		"included with a slash":  {files{mosquitto.MainFile: "include_dir " + mosquittoDir + "/\n", other: bridge}, "queue_qos0_messages/d"},
 		"QoS 0 without a bridge": {files{other: "queue_qos0_messages true\n"}, ""},
 		"current bridge":         {files{other: clitest.ReadText(t, "../../../../examples/store-and-forward.conf")}, ""},
 	} {
@@ -43,21 +44,10 @@ func TestMosquittoHazards(t *testing.T) {
 }
 
 func TestMosquittoFileSizeIsBounded(t *testing.T) {
-	for size, readable := range map[int]bool{maxMosquittoSize: true, maxMosquittoSize + 1: false} {
-		h := newFakeHost(t, map[string]string{mosquittoMain: stockMosquitto, mosquittoFile: strings.Repeat("#", size)})
-		if _, err := h.MosquittoHazards(); (err == nil) != readable || h.hasStockMosquitto() != readable {
+	for size, readable := range map[int]bool{mosquitto.MaxFileSize: true, mosquitto.MaxFileSize + 1: false} {
+		h := newFakeHost(t, map[string]string{mosquitto.MainFile: stockMosquitto, mosquittoFile: strings.Repeat("#", size)})
+		if _, err := h.MosquittoHazards(); (err == nil) != readable {
 			t.Errorf("%d bytes: error %v", size, err)
 		}
 	}
-}
-
-func FuzzParseMosquitto(f *testing.F) {
-	f.Add(stockMosquitto)
-	f.Fuzz(func(t *testing.T, text string) {
-		for _, o := range parseMosquitto("file", text) {
-			if again := parseMosquitto("file", o.name+" "+o.value); len(again) != 1 || again[0] != o {
-				t.Errorf("%q became %q", o, again)
-			}
-		}
-	})
 }
