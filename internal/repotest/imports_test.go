@@ -108,6 +108,7 @@ var layers = map[string]string{
 	"engine/status":              "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
 	"engine/control":             "engine/config engine/internal/sockowner engine/status",
 	"engine/internal/sockowner":  "",
+	"engine/internal/hostconns":  "",
 	"engine/internal/fairshare":  "std",
 	"engine/internal/fairqueue":  "parsers/ip",
 	"engine/internal/prefixmap":  "parsers/ip",

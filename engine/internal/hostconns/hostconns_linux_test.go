@@ -1,0 +1,100 @@
+package hostconns
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+var (
+	defaults = timeouts{established: 432000 * time.Second, unacknowledged: 300 * time.Second, timeWait: 120 * time.Second}
+	client   = netip.MustParseAddrPort("10.1.0.10:40000")
+	server   = netip.MustParseAddrPort("192.0.2.2:1883")
+	target   = netip.MustParseAddrPort("10.1.0.1:4748")
+)
+
+const tuples = " src=10.1.0.10 dst=192.0.2.2 sport=40000 dport=1883 packets=3 bytes=9 src=10.1.0.1 dst=10.1.0.10 sport=4748 dport=40000 [ASSURED] use=2"
+
+func TestParseLine(t *testing.T) {
+	const none = -1
+	for start, idle := range map[string]time.Duration{
+		"ipv4     2 tcp      6 431990 ESTABLISHED": 10,
+		"ipv4     2 tcp      6 280 ESTABLISHED":    20,
+		"ipv4     2 tcp      6":                    0,
+		"ipv4     2 tcp      6 90 TIME_WAIT":       30,
+		"ipv4     2 tcp      6 119 SYN_SENT":       none,
+		"ipv4     2 tcp      6 9 CLOSE":            none,
+		"ipv4     2 udp      17 29":                none,
+	} {
+		got, ok := defaults.parseLine(start + tuples)
+		if want := (Conn{client, server, target, idle * time.Second, idle == 30}); ok != (idle != none) || ok && got != want {
+			t.Errorf("%s: got %+v, %v", start, got, ok)
+		}
+	}
+}
+
+func trackedMessage() []byte {
+	b := make([]byte, sizeofNfgenmsg)
+	for kind, ends := range map[int][2]netip.AddrPort{nl.CTA_TUPLE_ORIG: {client, server}, nl.CTA_TUPLE_REPLY: {target, client}} {
+		tuple := nl.NewRtAttr(unix.NLA_F_NESTED|kind, nil)
+		addresses, ports := tuple.AddRtAttr(nl.CTA_TUPLE_IP, nil), tuple.AddRtAttr(nl.CTA_TUPLE_PROTO, nil)
+		ports.AddRtAttr(nl.CTA_PROTO_NUM, []byte{unix.IPPROTO_TCP})
+		for i, end := range ends {
+			addresses.AddRtAttr(nl.CTA_IP_V4_SRC+i, end.Addr().AsSlice())
+			ports.AddRtAttr(nl.CTA_PROTO_SRC_PORT+i, nl.BEUint16Attr(end.Port()))
+		}
+		b = append(b, tuple.Serialize()...)
+	}
+	return append(b, nl.NewRtAttr(nl.CTA_TIMEOUT, nl.BEUint32Attr(431995)).Serialize()...)
+}
+
+func TestParseMessage(t *testing.T) {
+	if got, ok := defaults.parseMessage(trackedMessage()); !ok || got != (Conn{client, server, target, 5 * time.Second, false}) {
+		t.Errorf("got %+v, %v", got, ok)
+	}
+}
+
+func TestSockets(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	conn, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	accepted, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer accepted.Close()
+	found := 0
+	err = Sockets(func(c Conn) {
+		if c.Client.String() == conn.LocalAddr().String() && c.Server.String() == listener.Addr().String() && !c.Closed {
+			found++
+		}
+	})
+	if found < 2 || err != nil {
+		t.Errorf("found %d of the two sockets: %v", found, err)
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add(trackedMessage())
+	f.Add([]byte("ipv4 2 tcp 6 5 ESTABLISHED" + tuples))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		for _, parse := range []func([]byte) (Conn, bool){
+			parseSocket, defaults.parseMessage, func(b []byte) (Conn, bool) { return defaults.parseLine(string(b)) },
+		} {
+			if c, ok := parse(b); ok && (!c.Client.IsValid() || !c.Server.IsValid() || c.Idle < 0) {
+				t.Errorf("got %+v", c)
+			}
+		}
+	})
+}

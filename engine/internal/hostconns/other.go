@@ -1,0 +1,14 @@
+//go:build !linux
+
+package hostconns
+
+import "errors"
+
+// Sockets is not supported on this system.
+func Sockets(func(Conn)) error { return errors.ErrUnsupported }
+
+// Tracked is not supported on this system.
+func Tracked(func(Conn)) error { return errors.ErrUnsupported }
+
+// Forwards reports false, because a gateway on this system forwards no packets.
+func Forwards() bool { return false }
