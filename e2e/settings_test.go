@@ -180,10 +180,19 @@ func TestSettingsAddASubnet(t *testing.T) {
 	l.plant.WantOutput("ip route show 10.1.0.0/24", "^exit 0")
 	l.pump.WantOutput("ip route show 10.1.0.0/24", "sheaf0")
 	check()
+	for _, h := range []*userhost.Host{l.hub, l.plant} {
+		h.WantOutput("sheaf doctor", `warn .* declines a route: 10\.1\.0\.0/24`)
+	}
 
-	// A network that a site gains later takes the hub's route away, and no unreachable route stays in it.
+	// A network that a site gains later does not take the route out of the tunnel, even after a restart.
 	l.pump.IP("addr add 10.1.7.1/16 dev wan0")
-	l.awaitState(l.hub, "pump", "routes)")
+	l.pump.Gateway.AwaitOutput("stays in the tunnel")
+	l.pump.WantOutput("ip route get 10.1.0.9", "dev sheaf0")
+	l.pump.StartGateway("sheaf up")
+	l.pump.WantOutput("ip route get 10.1.0.9", "dev sheaf0")
+
+	// When the hub removes the route, no unreachable route stays in that network.
+	l.hub.Sh("sheaf set --site pump routes-=10.1.0.0/24")
 	l.pump.WantOutput("ip route show 10.1.0.0/24", "^exit 0")
 }
 

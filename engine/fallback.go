@@ -49,6 +49,10 @@ func (g *Gateway) openGuard() {
 		g.log.Warn("cannot read the record of subnets, so those removed before the last reboot are not refused", "err", err)
 	}
 	g.guard.Configure(g.cfg.Enrol)
+	if g.site != nil { // Only the hub may be able to reach this site, so a removal there must be enough.
+		host := describeHost(true)
+		g.guard.SpareLANs(func(p netip.Prefix) bool { return host().Hides(p) })
+	}
 }
 
 // adoptFallbacks hands the fallback routes of an earlier run to the guard, and removes those that

@@ -14,7 +14,6 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/underlay"
-	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -122,17 +121,6 @@ func (g siteGateway) Hub(name string) (*settings.Link, *tunnel.Peer) {
 
 func (g siteGateway) Verify(ctx context.Context, hub *config.Peer) error {
 	return g.tunnel.Verify(ctx, config.TunnelPeer(hub))
-}
-
-func (g siteGateway) Release(matches func(netip.Prefix) bool) {
-	for _, s := range g.guard.List() {
-		if s.Reason != status.RefusedRemoved || !matches(s.Prefix) {
-			continue
-		}
-		if err := g.guard.Release(s.Prefix); err != nil {
-			g.log.Warn("cannot release a removed subnet that is part of a LAN", "err", err)
-		}
-	}
 }
 
 func (g siteGateway) Apply(cfg *Config) (err error) {

@@ -8,7 +8,8 @@ type Settings struct {
 	State SettingsState `json:"state"`
 	// ID is the hash of the settings that State is about.
 	ID string `json:"id,omitempty"`
-	// Why is the site's reason for SettingsFellBack and SettingsRefused.
+	// Why is the site's reason for SettingsFellBack and SettingsRefused. With SettingsCurrent, it is set only if the
+	// site declines a route.
 	Why string `json:"why,omitempty"`
 	// Local names the keys for which the site keeps its own value, wholly or in part.
 	Local []string `json:"local,omitempty"`

@@ -74,7 +74,8 @@ var layers = map[string]string{
 
 	"engine":                     "internal/store/siteidentity internal/core/binding internal/core/lanecore internal/store/setkeys internal/store/configedit internal/core/split/hold internal/core/split/stream parsers engine/ netstack parsers/ip tunnel",
 	"engine/internal/roster":     "engine/config internal/store/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
-	"engine/internal/settings":   "parsers internal/core/binding internal/store/sitekeys engine/config engine/status engine/wire tunnel",
+	"engine/internal/hostnet":    "std",
+	"engine/internal/settings":   "engine/internal/hostnet parsers internal/core/binding internal/store/sitekeys engine/config engine/status engine/wire tunnel",
 	"engine/internal/hubs":       "engine/config engine/internal/peers engine/internal/routes engine/status tunnel",
 	"engine/internal/trial":      "engine/config engine/internal/peers engine/internal/probe engine/internal/routes engine/status engine/internal/userspace",
 	"engine/internal/probe":      "engine/config",
@@ -101,7 +102,7 @@ var layers = map[string]string{
 	"engine/internal/monitor":    "engine/internal/layer4 engine/internal/probe engine/status parsers/ip tunnel",
 	"engine/internal/verdict":    "engine/internal/probe engine/internal/conntrack engine/internal/monitor engine/internal/split engine/status tunnel",
 	"engine/internal/sitecert":   "",
-	"engine/internal/enrol":      "engine/internal/sitecert internal/store/siteidentity internal/core/binding internal/store/setkeys engine/config internal/store/configedit engine/internal/settings netstack tunnel",
+	"engine/internal/enrol":      "engine/internal/hostnet engine/internal/sitecert internal/store/siteidentity internal/core/binding internal/store/setkeys engine/config internal/store/configedit engine/internal/settings netstack tunnel",
 	"engine/internal/billing":    "engine/status engine/bill engine/internal/calendar engine/internal/monthfile",
 	"engine/internal/calendar":   "std",
 	"engine/internal/monthfile":  "std engine/internal/calendar",

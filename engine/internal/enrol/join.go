@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/hostnet"
 	"sheaf/internal/core/binding"
 	"sheaf/internal/store/configedit"
 	"sheaf/netstack"
@@ -139,16 +140,12 @@ func (o *JoinOptions) host() siteHost {
 	h := siteHost{NoIPv6: o.NoIPv6}
 	for _, own := range o.Attached {
 		h.Addresses = append(h.Addresses, own.Addr())
-		if own.Bits() > modemBits && !own.IsSingleIP() {
+		if hostnet.HasHosts(own) {
 			h.LANs = append(h.LANs, own.Masked())
 		}
 	}
 	return h
 }
-
-// modemBits is the prefix length that many cellular modems report for an address in 10.0.0.0/8. Such a
-// network contains the default pool, but has no other hosts.
-const modemBits = 8
 
 // origin returns the comment by which a repeated join recognises its configuration.
 func origin(t Token, key tunnel.Key) []byte {

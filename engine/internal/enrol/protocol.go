@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/hostnet"
 	"sheaf/engine/internal/tabledir"
 )
 
@@ -76,14 +77,13 @@ func (h siteHost) fit(g *Grant) error {
 			return errors.New("the tunnel needs IPv6, which is turned off on this host")
 		}
 	}
+	host := hostnet.Networks{Addresses: h.Addresses, LANs: h.LANs}
 	for _, p := range slices.Concat(g.Routes, hostPrefixes(g.Addresses)) {
-		if i := slices.IndexFunc(h.Addresses, p.Contains); i >= 0 {
-			return fmt.Errorf("the tunnel's prefix %v conflicts with this host's address %v", p, h.Addresses[i])
-		}
-		// A prefix that overlaps a LAN without containing the host's address lies inside the LAN.
-		if i := slices.IndexFunc(h.LANs, p.Overlaps); i >= 0 {
-			return fmt.Errorf("the tunnel's prefix %v lies inside this host's network %v, and would cut off the hosts that use it there "+
-				"(join --allow-overlap accepts that)", p, h.LANs[i])
+		switch err := host.CheckRoute(p); {
+		case errors.Is(err, hostnet.ErrInsideLAN):
+			return fmt.Errorf("the tunnel's prefix %w (join --allow-overlap accepts that)", err)
+		case err != nil:
+			return fmt.Errorf("the tunnel's prefix %w", err)
 		}
 	}
 	return nil

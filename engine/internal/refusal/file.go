@@ -74,6 +74,7 @@ func (g *Guard) load() error {
 		// Adding to now keeps its monotonic reading, so later steps of the clock have no effect.
 		s := g.entry(stored.Prefix)
 		s.peer, s.mapRange, s.until = stored.Peer, stored.Map, now.Add(max(left, 0))
+		s.wasInUse = stored.Until.IsZero()
 	}
 	return nil
 }

@@ -66,6 +66,8 @@ type Guard struct {
 	kernel      Kernel
 	pool        []netip.Prefix
 	invitations invitations
+	// hidesLAN is nil unless SpareLANs was called.
+	hidesLAN func(netip.Prefix) bool
 	// unsaved is true if the file is out of date.
 	unsaved bool
 }
@@ -80,6 +82,8 @@ type subnet struct {
 	pool, mapRange bool
 	// until is when the refusal of a removed prefix ends.
 	until time.Time
+	// wasInUse is true from Open to Start if the previous run has ended with the prefix in use.
+	wasInUse bool
 	// refused is true while the kernel has the unreachable route.
 	refused bool
 }
@@ -96,6 +100,15 @@ func Open(path string, log *slog.Logger) (*Guard, error) {
 		g.path = "" // The later release must find its file again.
 	}
 	return g, err
+}
+
+// SpareLANs makes the guard release a subnet at once if an unreachable route for it would hide a part of a LAN. The
+// guard asks only when the subnet is removed, so that a network which the host gains later releases nothing. SpareLANs
+// must be called before Start.
+func (g *Guard) SpareLANs(hides func(netip.Prefix) bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.hidesLAN = hides
 }
 
 // Start installs the unreachable routes. The routed prefixes are all that now lead into the tunnel.
@@ -115,8 +128,19 @@ func (g *Guard) install(kernel Kernel, routed, leftovers []netip.Prefix) {
 	}
 	for _, p := range leftovers {
 		if _, known := g.subnets.Get(p); !known && !IsDefault(p) {
-			g.entry(p).until = time.Now().Add(holdTime)
+			s := g.entry(p)
+			s.until, s.wasInUse = time.Now().Add(holdTime), true
 		}
+	}
+	var spared []netip.Prefix
+	for p, s := range g.subnets.All() {
+		if s.wasInUse && g.spares(s) {
+			spared = append(spared, p)
+		}
+		s.wasInUse = false
+	}
+	for _, p := range spared {
+		g.subnets.Delete(p)
 	}
 	g.kernel, g.unsaved = kernel, true
 	for _, s := range g.subnets.All() {
@@ -150,7 +174,7 @@ func (g *Guard) Remove(p netip.Prefix) {
 		return
 	}
 	s.routed, s.until, g.unsaved = false, time.Now().Add(holdTime), true
-	if IsDefault(p) {
+	if IsDefault(p) || g.spares(s) {
 		g.subnets.Delete(p)
 	}
 	g.applyWithin(p)
@@ -275,6 +299,11 @@ func (g *Guard) entry(p netip.Prefix) *subnet {
 		g.subnets.Insert(p, s)
 	}
 	return s
+}
+
+// spares reports whether a subnet that has just been removed must not be refused, for the sake of a LAN.
+func (g *Guard) spares(s *subnet) bool {
+	return g.hidesLAN != nil && !s.inUse() && !s.mapRange && !s.refused && g.hidesLAN(s.prefix)
 }
 
 // wants reports whether a subnet needs an unreachable route, because no route of the tunnel covers it.

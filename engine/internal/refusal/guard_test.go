@@ -76,10 +76,13 @@ func (k kernel) Release(p netip.Prefix) error {
 }
 
 // start starts a gateway whose peer "a" has the routed prefixes. It must run in a synctest bubble.
-func start(t *testing.T, path, routed, leftovers string) *gateway {
+func start(t *testing.T, path, routed, leftovers string, prepare ...func(*Guard)) *gateway {
 	t.Helper()
 	guard, err := Open(path, slog.New(slog.DiscardHandler))
 	must(t, err)
+	for _, f := range prepare {
+		f(guard)
+	}
 	g := &gateway{Guard: guard, t: t, routes: map[netip.Prefix]bool{}}
 	for _, p := range prefixes(routed) {
 		g.Add(p, "a")
@@ -233,5 +236,22 @@ enrol = {directory = "%[1]s/invitations", endpoint = "192.0.2.1:4747", pool = "1
 		g.want("10.128.0.0/16")
 		must(t, g.Release(prefix("10.128.0.0/16")))
 		g.want("")
+	})
+}
+
+func TestLANIsSparedOnlyWhenASubnetIsRemoved(t *testing.T) {
+	inBubble(t, func(t *testing.T, path string) {
+		lan := prefix("10.1.0.0/16")
+		spareLAN := func(g *Guard) { g.SpareLANs(func(p netip.Prefix) bool { return lan.Overlaps(p) }) }
+		g := start(t, path, "10.1.0.0/24 10.2.0.0/24 10.2.1.0/24 10.2.2.0/24", "", spareLAN)
+		g.Remove(prefix("10.1.0.0/24"))
+		g.Remove(prefix("10.2.0.0/24"))
+		g.want("10.2.0.0/24")
+		g.stop()
+
+		// While the gateway is stopped, the host moves to another network, and one more subnet is removed.
+		lan = prefix("10.2.0.0/16")
+		g = start(t, path, "10.2.2.0/24", "10.2.0.0/24 10.2.1.0/24 10.2.9.0/24 10.3.0.0/24", spareLAN)
+		g.want("10.2.0.0/24 10.3.0.0/24")
 	})
 }

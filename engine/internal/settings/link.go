@@ -112,7 +112,7 @@ func (l *Link) Status() *status.Settings {
 	case l.offered == nil && l.heard.phase == phaseCurrent:
 		return nil
 	default:
-		s = *l.heard.status()
+		s = *l.heard.explained(l.version).status()
 		s.Unsupported = unsupported
 	}
 	return &s

@@ -2,7 +2,6 @@ package settings
 
 import (
 	"cmp"
-	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,6 +19,8 @@ type merged struct {
 	hubs []config.Peer
 	kept sitekeys.Kept
 	host Host
+	// declined has the reason for each of the hub's routes that the site has left out.
+	declined []error
 }
 
 // merge adds a hub's valid settings to a site's configuration, which it does not modify.
@@ -155,64 +156,4 @@ func addressesOf(hubs []config.Peer) (all []string) {
 	}
 	slices.Sort(all)
 	return all
-}
-
-// mergeRoutes gives the hubs the listed routes. It leaves out those that would take something away from
-// this site, so that one such conflict does not keep the other settings from it.
-func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer) {
-	hasIPv6 := len(m.host.Addresses) == 0 || slices.ContainsFunc(m.host.Addresses, netip.Addr.Is6)
-	var usable config.Prefixes
-	for _, route := range listed {
-		switch {
-		case route.Addr().Is6() && !hasIPv6:
-		case !hasRoute(m.hubs, route) && m.conflicts(route.Prefix, others):
-			m.kept |= sitekeys.KeptRoutes
-		default:
-			usable = append(usable, route)
-		}
-	}
-	for i := range m.hubs {
-		p, allowed := &m.hubs[i], slices.Clone(usable)
-		for _, own := range p.Allowed {
-			// A map needs its prefixes in allowed.
-			if !slices.Contains(usable, own) && (len(usable) == 0 || len(p.Map) > 0 || !replaces(m.Config, "routes")) {
-				allowed = append(allowed, own)
-				if len(listed) > 0 {
-					m.kept |= sitekeys.KeptRoutes
-				}
-			}
-		}
-		p.Allowed = allowed
-	}
-}
-
-func hasRoute(peers []config.Peer, route config.Prefix) bool {
-	return slices.ContainsFunc(peers, func(p config.Peer) bool { return slices.Contains(p.Allowed, route) })
-}
-
-// conflicts reports whether a route contains an address of the host, a router or a hub's endpoint, lies in
-// a LAN, or overlaps a prefix of this end or of another peer.
-func (m *merged) conflicts(route netip.Prefix, others []config.Peer) bool {
-	addresses := slices.Concat(m.host.Addresses, m.host.Routers)
-	if m.TUN != nil { // The tunnel's own network may be a route.
-		addresses = slices.DeleteFunc(addresses, func(a netip.Addr) bool {
-			return slices.ContainsFunc(m.TUN.Address, func(p config.Prefix) bool { return p.Addr() == a })
-		})
-	}
-	for _, hub := range m.hubs {
-		if a, err := netip.ParseAddrPort(hub.Endpoint); err == nil {
-			addresses = append(addresses, a.Addr().Unmap())
-		}
-	}
-	var taken []netip.Prefix
-	if m.VM != nil {
-		taken = config.GuestNetworks(m.VM)
-	}
-	if m.Terminate != nil {
-		taken = append(taken, config.List(m.Terminate.Prefixes)...)
-	}
-	for _, p := range others {
-		taken = append(taken, config.List(p.Allowed)...)
-	}
-	return m.host.isLocal(route) || slices.ContainsFunc(addresses, route.Contains) || slices.ContainsFunc(taken, route.Overlaps)
 }

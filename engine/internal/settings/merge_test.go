@@ -47,7 +47,8 @@ func describe(m merged) string {
 func TestMerge(t *testing.T) {
 	const own, replace = "; hub/ 192.0.2.1:1 [10.2.0.0/24] []", "settings_replace = ['routes']"
 	other := fmt.Sprintf("[[peer]]\nname = 'x'\nendpoint = 'x:1'\nallowed = '10.5.0.0/16'\nfingerprint = %q", tunnel.Fingerprint{9})
-	host := Host{Addresses: []netip.Addr{netip.MustParseAddr("10.1.0.1"), netip.MustParseAddr("10.99.0.2")}, HasStack: true}
+	host := Host{HasStack: true}
+	host.Addresses = []netip.Addr{netip.MustParseAddr("10.1.0.1"), netip.MustParseAddr("10.99.0.2")}
 	host.LANs = []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("10.6.0.0/16")}
 	host.Routers = []netip.Addr{netip.MustParseAddr("100.64.0.1")}
 	for _, test := range []struct{ keys, text, hub, want string }{

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,6 +37,8 @@ type record struct {
 	// Next holds settings that have not been confirmed. Why is empty while they are tried.
 	Next string `json:"next,omitempty"`
 	Why  string `json:"why,omitempty"`
+	// Routes lists the hub's routes that the site has accepted. Releases before 0.5.0 ignore it.
+	Routes []netip.Prefix `json:"routes,omitempty"`
 }
 
 // recordPath returns the file of a site's record, or "" if the gateway has no state directory. The name

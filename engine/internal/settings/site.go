@@ -30,8 +30,6 @@ type Gateway interface {
 	Hub(name string) (*Link, *tunnel.Peer)
 	// Verify tests a hub's endpoint and keys, and disturbs no connection. It is called without the lock.
 	Verify(context.Context, *config.Peer) error
-	// Release stops refusing the removed subnets that match.
-	Release(matches func(netip.Prefix) bool)
 }
 
 // A Site applies the settings of its hubs to a gateway. The lock that is given to Run must be held for
@@ -55,6 +53,8 @@ type Site struct {
 	// applied is the document that the gateway has, and effect its result.
 	applied *Document
 	effect  merged
+	// accepted lists the hub's routes that stay whatever networks the host gains.
+	accepted []netip.Prefix
 	// held has the settings that the site has declined, by the name of the hub that still has them.
 	held   map[string]ID
 	logged report
@@ -69,7 +69,7 @@ func Open(local *config.Config, host func() Host, log *slog.Logger) (*Site, erro
 	if r.Next != "" { // Whatever ended the last run may have been caused by these settings.
 		s.machine.enter(time.Now(), phaseFellBack, cmp.Or(r.Why, "the site restarted while it was trying them"))
 	}
-	s.learned = r.Learned
+	s.learned, s.accepted = r.Learned, r.Routes
 	if now := fileHubs(local); r.Version != 0 && r.Local != now.hash() {
 		s.followEdit(r.fileHubs(now))
 	}
@@ -156,7 +156,7 @@ func (s *Site) mergeValid(local *config.Config, d *Document) merged {
 	if len(table.Hubs) == 0 && replaces(local, "hubs") {
 		table.Hubs = s.learned.fallbackFor(fileHubs(local))
 	}
-	return merge(local, table, s.host())
+	return merge(local, table, s.describeHost())
 }
 
 // HostChanged makes the site compare the hub's routes with the host's networks again. The site may be nil.
@@ -220,6 +220,7 @@ func (s *Site) step(now time.Time) {
 	s.advance(now)
 	s.apply(now)
 	s.followHost()
+	s.acceptRoutes()
 	if err := s.save(); err != nil && m.phase != phaseRefused {
 		s.log.Warn("cannot store the hub's settings", "err", err)
 	}
@@ -294,20 +295,6 @@ func (s *Site) try() error {
 		return fmt.Errorf("cannot store them: %w", err)
 	}
 	return s.put(s.machine.next)
-}
-
-// followHost keeps the hub's routes out of networks that the host has gained. It also releases what was
-// routed inside those, because an unreachable route would cut their hosts off just the same.
-func (s *Site) followHost() {
-	if s.hostChanged.Swap(false) {
-		m := s.mergeValid(s.local, s.applied)
-		if reflect.DeepEqual(m.Peers, s.effect.Peers) {
-			s.effect = m
-		} else if err := s.put(s.applied); err != nil && !errors.Is(err, tunnel.ErrClosed) {
-			s.log.Error("cannot adapt the hub's routes to the host's networks", "err", err)
-		}
-	}
-	s.gateway.Release(s.effect.host.isLocal)
 }
 
 // put applies a valid document.
@@ -392,7 +379,7 @@ func (s *Site) observe() (o observation) {
 
 func (s *Site) record() record {
 	m, file := &s.machine, fileHubs(s.local)
-	r := record{Version: recordVersion, Local: file.hash(), Source: m.source, Good: textOf(m.good)}
+	r := record{Version: recordVersion, Local: file.hash(), Source: m.source, Good: textOf(m.good), Routes: s.accepted}
 	if s.learned != nil {
 		r.File, r.Learned = file, s.learned
 	}
@@ -423,6 +410,9 @@ func (s *Site) report() report {
 	r := report{id: m.newest().ID(), phase: m.phase, why: printable(m.why), needsSplit: s.effect.needsSplit()}
 	if s.applied.ID() == r.id {
 		r.kept = s.effect.kept
+		if r.phase == phaseCurrent {
+			r.why = s.effect.whyDeclined()
+		}
 	}
 	return r
 }
@@ -458,6 +448,9 @@ func (s *Site) publish() {
 	switch own.phase {
 	case phaseCurrent:
 		s.log.Info("using the hub's settings", "id", own.id, "kept_local", strings.Join(own.kept.Names(), ","))
+		for _, why := range s.effect.declined {
+			s.log.Warn("declined a route of the hub", "why", why)
+		}
 	case phaseTrying:
 		s.log.Info("trying new settings from the hub", "id", own.id)
 	case phaseFellBack:

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,7 +30,6 @@ type hublessGateway struct {
 
 func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer)           { return nil, nil }
 func (g *hublessGateway) Verify(context.Context, *config.Peer) error { return nil }
-func (g *hublessGateway) Release(func(netip.Prefix) bool)            {}
 
 func (g *hublessGateway) Apply(c *config.Config) error {
 	g.windows = append(g.windows, c.Times().Window)

@@ -13,13 +13,13 @@ import (
 const minLANBits = 8
 
 // LANs returns the host's local networks, and the routers of all its routes. A network is local if the
-// main table reaches it directly, or through a router that no default route uses. Tunnels and other
-// point-to-point links lead to none. What cannot be read is left out.
+// main table reaches it directly, or through a router that no default route uses. Tunnels, raw-IP modems
+// and other links without broadcast lead to none. What cannot be read is left out.
 func LANs() (lans []netip.Prefix, routers []netip.Addr) {
 	routes, _ := netlink.RouteList(nil, netlink.FAMILY_ALL) // An interrupted listing is followed by a new event.
 	links, _ := net.Interfaces()
 	return classify(routes, func(index int) bool {
-		return slices.ContainsFunc(links, func(l net.Interface) bool { return l.Index == index && l.Flags&net.FlagPointToPoint != 0 })
+		return slices.ContainsFunc(links, func(l net.Interface) bool { return l.Index == index && l.Flags&net.FlagBroadcast == 0 })
 	})
 }
 

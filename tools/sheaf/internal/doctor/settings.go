@@ -1,29 +1,47 @@
 package doctor
 
 import (
+	"strings"
+
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )
+
+// declinedFix follows a warning about a declined route.
+const declinedFix = `packets for a declined route can leave the site unencrypted; give the site a route that does not overlap its networks, ` +
+	`or list the route under allowed in the site's own file`
 
 // checkSettings reports whether a site uses its hub's settings, and whether a hub's sites do.
 func (d *doctor) checkSettings() {
 	if !d.isRunning() {
 		return
 	}
-	if s := d.running.Settings; view.SettingsTrouble(s) != "" {
+	switch s := d.running.Settings; {
+	case declinesRoute(s):
+		d.warn("hub settings", declinedFix, "this site %s", s.Why)
+	case view.SettingsTrouble(s) != "":
 		d.warn("hub settings", "correct [sites] at the hub, or the cause here", "this site has %s", view.SettingsTrouble(s))
-	} else if s != nil && s.State == status.SettingsCurrent {
+	case s != nil && s.State == status.SettingsCurrent:
 		d.ok("hub settings", "the last ones received are in use")
 	}
-	var failed uint64
-	var example string
+	var failed, declining []string
 	for i := range d.running.Peers {
-		if p := &d.running.Peers[i]; view.SettingsTrouble(p.Settings) != "" {
-			failed, example = failed+1, p.Name+" "+view.SettingsTrouble(p.Settings)
+		p := &d.running.Peers[i]
+		if declinesRoute(p.Settings) {
+			declining = append(declining, p.Name+" "+p.Settings.Why)
+		} else if trouble := view.SettingsTrouble(p.Settings); trouble != "" {
+			failed = append(failed, p.Name+" "+trouble)
 		}
 	}
-	if failed > 0 {
-		d.warn("site settings", `"sheaf peer list" shows the state of each site`, "they are not in use at %s: %s", display.Count(failed, "site"), example)
+	if n := len(failed); n > 0 {
+		d.warn("site settings", `"sheaf peer list" shows the state of each site`, "they are not in use at %s: %s", display.Count(uint64(n), "site"), failed[n-1])
 	}
+	if n := len(declining); n > 0 {
+		d.warn("site settings", declinedFix, "the routes differ at %s: %s", display.Count(uint64(n), "site"), declining[n-1])
+	}
+}
+
+func declinesRoute(s *status.Settings) bool {
+	return s != nil && s.State == status.SettingsCurrent && strings.HasPrefix(s.Why, "declines ")
 }

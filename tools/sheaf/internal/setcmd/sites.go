@@ -94,6 +94,8 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 		return `Accepted, but the slim build splits a new port only with a firewall rule ("sheaf doctor" there checks it)`, true
 	case s.State == status.SettingsCurrent && len(kept) == 0:
 		return inEffectText, true
+	case s.State == status.SettingsCurrent && s.Why != "" && slices.Equal(kept, []string{setkeys.KeyRoutes}):
+		return "Not wholly in effect, because the site " + s.Why, false
 	case s.State == status.SettingsCurrent:
 		return "Not wholly in effect, because the site " + describeKept(kept), false
 	case setkeys.IsPending(p.Settings) && p.State != status.ConditionUp && !c.lastUp[p.Name].IsZero():

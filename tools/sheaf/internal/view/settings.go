@@ -22,10 +22,12 @@ func writeSettings(w io.Writer, label string, s *status.Settings) {
 	writeField(w, label, text)
 }
 
-// SettingsTrouble explains why a site has failed to use its hub's settings. It is empty if it has not.
+// SettingsTrouble explains why a site has failed to use all of its hub's settings. It is empty if it has not.
 func SettingsTrouble(s *status.Settings) string {
 	switch {
 	case s == nil:
+	case s.State == status.SettingsCurrent:
+		return s.Why
 	case s.State == status.SettingsFellBack:
 		return "returned to the previous settings: " + s.Why
 	case s.State == status.SettingsRefused:
