@@ -65,7 +65,9 @@ func (x *Proxy) serveClient(r netstack.Request) {
 		r.Refuse(system.EHOSTUNREACH)
 		return
 	}
-	asked, err := p.consult(x.ctx, client, server, terminates)
+	ctx, cancel := whileWanted(x.ctx, r)
+	asked, err := p.consult(ctx, client, server, terminates)
+	cancel()
 	if err != nil {
 		r.Refuse(err)
 		return
@@ -86,6 +88,17 @@ func (x *Proxy) serveClient(r netstack.Request) {
 	if asked != nil { // The client has given up, or has failed its TLS handshake.
 		asked.Close()
 	}
+}
+
+// whileWanted returns a context that also ends when the client replaces its attempt by one from the same port.
+func whileWanted(ctx context.Context, r netstack.Request) (context.Context, context.CancelFunc) {
+	type abandonable interface {
+		WhileWanted(context.Context) (context.Context, context.CancelFunc)
+	}
+	if r, ok := r.(abandonable); ok {
+		return r.WhileWanted(ctx)
+	}
+	return context.WithCancel(ctx)
 }
 
 func (x *Proxy) relayClient(r netstack.Request, open func() *conn) {

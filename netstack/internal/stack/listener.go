@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -16,6 +17,7 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 
 	"sheaf/netstack/internal/budget"
+	"sheaf/parsers/ip"
 )
 
 // maxInFlight disables gVisor's own limit on handshakes, in favour of ListenConfig.Pending.
@@ -52,7 +54,7 @@ type Listener struct {
 	stack *Stack
 
 	mu        sync.Mutex // mu guards pending and perClient.
-	pending   map[flow]pendingClient
+	pending   map[flow]*pendingClient
 	perClient map[netip.Addr]int // perClient counts the entries of pending by client address.
 	shares    budget.Shares
 }
@@ -62,6 +64,13 @@ type pendingClient struct {
 	owner string
 	nic   *nic   // nic is nil once the connection's account has taken it over.
 	quote []byte // An ICMP error would quote this part of its SYN.
+
+	isn        uint32
+	isAccepted bool // isAccepted is set once the TCP handshake is complete.
+	// wanted ends when the client abandons the attempt. Its next SYN then waits in successor, which is owned.
+	wanted    context.Context
+	abandon   context.CancelFunc
+	successor []byte
 }
 
 // An OverlapError reports that another listener already has some of the addresses.
@@ -82,7 +91,7 @@ func (s *Stack) Listen(cfg ListenConfig) (*Listener, error) {
 		}
 	}
 	s.useForeignAddresses()
-	l := &Listener{cfg: cfg, stack: s, pending: make(map[flow]pendingClient), perClient: make(map[netip.Addr]int)}
+	l := &Listener{cfg: cfg, stack: s, pending: make(map[flow]*pendingClient), perClient: make(map[netip.Addr]int)}
 	list := append(slices.Clone(old), l)
 	s.listeners.Store(&list)
 	return l, nil
@@ -119,7 +128,7 @@ func (s *Stack) listener(addr netip.Addr) *Listener {
 
 // addPending returns the NIC for a client's connection, or nil if the client is already pending or
 // would exceed a limit.
-func (l *Listener) addPending(f flow, quote []byte) *nic {
+func (l *Listener) addPending(f flow, isn uint32, quote []byte) *nic {
 	client, limit := f.remote.Addr(), l.cfg.Pending
 	owner := l.cfg.Owner(client)
 	l.mu.Lock()
@@ -132,43 +141,96 @@ func (l *Listener) addPending(f flow, quote []byte) *nic {
 		l.shares.Release(owner)
 		return nil
 	}
-	l.pending[f] = pendingClient{owner, n, quote}
+	wanted, abandon := context.WithCancel(context.Background())
+	l.pending[f] = &pendingClient{owner: owner, nic: n, quote: quote, isn: isn, wanted: wanted, abandon: abandon}
 	l.perClient[client]++
 	return n
 }
 
-// takeNIC passes a pending client's NIC to the caller, which must release it.
-func (l *Listener) takeNIC(f flow) *nic {
+// supersede reports whether a packet is a SYN with which a pending client begins a new attempt from the same port.
+// The old attempt then ends, and the SYN is served after it. The packet is borrowed.
+//
+// Devices reuse their port after a restart. The answer to the old attempt may be far off, and they would reject it.
+func (s *Stack) supersede(h *ip.Header) bool {
+	segment := header.TCP(h.Payload())
+	if h.Proto != ip.TCP || h.Fragment.Part() || !isSYN(segment) || len(h.Packet) > int(s.endpoint.mtu) {
+		return false
+	}
+	l := s.listener(h.Dst())
+	if l == nil {
+		return false
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	client, ok := l.pending[f]
-	if ok {
-		l.pending[f] = pendingClient{owner: client.owner, quote: client.quote}
+	client := l.pending[flowOf(h)]
+	// A SYN alone must not end an established connection (RFC 5961 section 4).
+	if client == nil || client.isAccepted || client.isn == segment.SequenceNumber() {
+		return false
 	}
-	return client.nic
+	client.successor = slices.Clone(h.Packet)
+	client.abandon()
+	return true
 }
 
-func (l *Listener) removePending(f flow) {
+// isSYN reports whether a segment is the first of a connection.
+func isSYN(segment header.TCP) bool {
+	return len(segment) >= header.TCPMinimumSize && segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+}
+
+// lookUp returns a pending client, or nil.
+func (l *Listener) lookUp(f flow) *pendingClient {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.shares.Release(l.pending[f].owner)
-	l.stack.nics.release(l.pending[f].nic)
+	return l.pending[f]
+}
+
+// takeNIC passes a pending client's NIC to the caller, which must release it.
+func (l *Listener) takeNIC(client *pendingClient) *nic {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := client.nic
+	client.nic = nil
+	return n
+}
+
+// accepted records the end of a pending client's TCP handshake.
+func (l *Listener) accepted(client *pendingClient) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	client.isAccepted = true
+}
+
+// removePending ends a client's attempt, and begins its next one if that is waiting.
+func (l *Listener) removePending(f flow) {
+	successor := l.forget(f)
+	if successor != nil {
+		l.stack.Input([][]byte{successor})
+	}
+}
+
+func (l *Listener) forget(f flow) (successor []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	pending := l.pending[f]
+	l.shares.Release(pending.owner)
+	l.stack.nics.release(pending.nic)
 	delete(l.pending, f)
 	client := f.remote.Addr()
 	l.perClient[client]--
 	if l.perClient[client] <= 0 {
 		delete(l.perClient, client)
 	}
+	return pending.successor
 }
 
 // offerTCP reports whether a segment is a SYN for a listener, and if so starts to serve it.
 func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bool {
 	segment, f := header.TCP(p.TransportHeader().Slice()), flowOfID(id)
 	l := s.listener(f.local.Addr())
-	if l == nil || len(segment) < header.TCPMinimumSize || segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) != header.TCPFlagSyn {
+	if l == nil || !isSYN(segment) {
 		return false
 	}
-	n := l.addPending(f, append(slices.Clone(p.NetworkHeader().Slice()), segment...))
+	n := l.addPending(f, segment.SequenceNumber(), append(slices.Clone(p.NetworkHeader().Slice()), segment...))
 	if n == nil {
 		return true // The client will retransmit its SYN.
 	}
@@ -188,12 +250,16 @@ func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bo
 func (s *Stack) serveTCP(syn *tcp.ForwarderRequest) {
 	f := flowOfID(syn.ID())
 	l := s.listener(f.local.Addr())
-	if l == nil || !s.startHandler() { // The listener or the stack was closed meanwhile.
+	var client *pendingClient
+	if l != nil {
+		client = l.lookUp(f)
+	}
+	if client == nil || !s.startHandler() { // The listener or the stack was closed meanwhile.
 		syn.Complete(true)
 		return
 	}
 	defer s.handlers.Done()
-	l.cfg.Serve(&Request{listener: l, flow: f, syn: syn})
+	l.cfg.Serve(&Request{listener: l, flow: f, client: client, syn: syn})
 }
 
 // serveUDP is called for a datagram that belongs to no session. If it reports false, gVisor answers
