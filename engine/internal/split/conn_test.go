@@ -52,7 +52,7 @@ func TestIdleClientsShareOneHeartbeat(t *testing.T) {
 
 func TestTrafficReplacesTheHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
-		client, server := l.connect(strings.Replace(connect, "\x1e", "\x00", 1))
+		client, server := l.connect(strings.Replace(connect, "\x1e", "\x3c", 1))
 		if n := l.framesDuring(func() {
 			for i := range time.Duration(10) {
 				time.Sleep(time.Minute - 100*ms + i%2*sec)

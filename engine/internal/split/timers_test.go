@@ -9,9 +9,9 @@ import (
 	"sheaf/internal/base/timerwheel"
 )
 
-// connectWithoutKeepalive returns the CONNECT of client number i.
-func connectWithoutKeepalive(i int) string {
-	return strings.NewReplacer("\x1e", "\x00", "id", fmt.Sprintf("%c%c", 'a'+i/26, 'a'+i%26)).Replace(connect)
+// connectWithLongKeepalive returns the CONNECT of client number i.
+func connectWithLongKeepalive(i int) string {
+	return strings.NewReplacer("\x00\x1e", "\xff\xff", "id", fmt.Sprintf("%c%c", 'a'+i/26, 'a'+i%26)).Replace(connect)
 }
 
 // A hub with many connections wakes a few times a second for their pings, and omits none.
@@ -19,7 +19,7 @@ func TestPingsOfManyConnectionsAreBatched(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		const clients, period, periods = 600, 45 * sec, 4
 		for i := range clients {
-			l.connect(connectWithoutKeepalive(i))
+			l.connect(connectWithLongKeepalive(i))
 		}
 		time.Sleep(3 * time.Minute) // The early pings end.
 		first := l.hub.Status().PingsSent
@@ -43,9 +43,9 @@ func TestTrafficReplacesALatePing(t *testing.T) {
 		bubble(t, func(t *testing.T, l *link) {
 			const others, period, transit = 200, 10 * sec, burst + delay
 			for i := range others { // With so many timers, the wheel rounds their deadlines.
-				l.connect(connectWithoutKeepalive(i))
+				l.connect(connectWithLongKeepalive(i))
 			}
-			client, server := l.connect(connectWithoutKeepalive(others))
+			client, server := l.connect(connectWithLongKeepalive(others))
 			time.Sleep(period - 2*transit + ms)
 			client.send(pubrel)
 			time.Sleep(transit)

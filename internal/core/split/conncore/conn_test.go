@@ -62,6 +62,21 @@ func TestScripts(t *testing.T) {
 			12.2s client gets EOF
 			12.3s broker gets EOF
 			12.45s client gets RESET`},
+		"the pings end while a client without a keepalive is silent": {script: `
+			0s client sends CONNECT0
+			100ms broker gets CONNECT0
+			100ms broker sends CONNACK
+			200ms client gets CONNACK
+			10.1s broker gets PINGREQ
+			20.1s broker gets PINGREQ
+			30.1s broker gets PINGREQ
+			1m40.2s client sends PINGREQ
+			1m40.2s client gets PINGRESP
+			1m40.3s broker gets PINGREQ
+			2m25.3s broker gets PINGREQ
+			3m10.3s broker gets PINGREQ
+			3m55.3s broker gets PINGREQ
+			1h0m0s end`},
 		"an idle connection relies on the heartbeat": {script: session + `
 			1s link fails
 			6.1s broker gets PINGREQ

@@ -36,6 +36,7 @@ const (
 
 var packets = map[string]string{
 	"CONNECT":    "\x10\x0e\x00\x04MQTT\x04\x02\x00\x08\x00\x02id", // The keepalive is 8 s.
+	"CONNECT0":   "\x10\x0e\x00\x04MQTT\x04\x02\x00\x00\x00\x02id", // There is no keepalive.
 	"CONNACK":    "\x20\x02\x00\x00",
 	"PUBLISH":    "\x30\x04\x00\x01tx",
 	"PINGREQ":    "\xc0\x00",

@@ -76,7 +76,7 @@ func TestHandshakes(t *testing.T) {
 		"5":                 {connect5, "\x20\x03\x00\x00\x00", true, 90 * time.Second},
 		"Server Keep Alive": {connect5, "\x20\x06\x00\x00\x03\x13\x00\x0a", true, 15 * time.Second},
 		"AUTH first":        {connect5, "\xf0\x00\x20\x03\x00\x00\x00", true, 90 * time.Second},
-		"no keepalive":      {packet(0x10, v311+"\x02\x00\x00"+clientID), connack, true, Never},
+		"no keepalive":      {packet(0x10, v311+"\x02\x00\x00"+clientID), connack, true, minSilence},
 		"the longest":       {longest, connack, true, 90 * time.Second},
 		"too long":          {tooLong, connack, false, Never},
 		"refused":           {connect, "\x20\x02\x00\x05", false, Never},
@@ -86,7 +86,7 @@ func TestHandshakes(t *testing.T) {
 	} {
 		site, hub := handshake(test.connect, test.connack)
 		if site.Local() != test.local || hub.Local() != test.local || site.Deadline(true) != test.silence {
-			t.Errorf("%s: local at the site: %v, at the hub: %v; closed after %v", name, site.Local(), hub.Local(), site.Deadline(true))
+			t.Errorf("%s: local at the site: %v, at the hub: %v; first deadline %v", name, site.Local(), hub.Local(), site.Deadline(true))
 		}
 		if crossed := send(site, 0, ping); (crossed == "") != test.local {
 			t.Errorf("%s: %q crossed", name, crossed)

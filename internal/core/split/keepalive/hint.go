@@ -1,10 +1,16 @@
 package keepalive
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // The broker must not see longer silences than it would without the gateways, because a balancer in
 // front of it may close idle connections. The broker's gateway therefore pings at the client's own
 // pace. That is the client's longest silence, which its gateway reports only if it is unusually short.
+//
+// The pings must also end if the client freezes, so that such a balancer can drop it. A keepalive ends them
+// by closing the connection. For a client without one, its gateway reports the silence instead.
 
 const (
 	// minPeriod and maxPeriod bound the time between the pings to a broker. The upper bound also
@@ -15,6 +21,10 @@ const (
 	earlyPeriod = 10 * time.Second
 	// paceUnit is the unit of the client's hint.
 	paceUnit = 100 * time.Millisecond
+	// hintSilent replaces the pace while the client is silent. Before wire version 10 it reads as a very slow pace.
+	hintSilent = math.MaxUint16
+	// minSilence is the shortest silence that is reported.
+	minSilence = 30 * time.Second
 
 	// stallTime is how long a broker may leave a ping unanswered before the client's pings go
 	// unanswered too. Its gateway then sends hintStalled, and 0 once it has heard the broker again.
@@ -66,7 +76,22 @@ func (c *Conn) Hint(holds bool) (hint uint16, due time.Duration) {
 	if c.state == accepted && (c.hasPinged || holds) {
 		due = c.updatePace()
 	}
+	if c.silent != c.wasSilent {
+		c.wasSilent, due = c.silent, 0
+	}
+	if c.silent {
+		return hintSilent, due
+	}
 	return uint16(c.pace / paceUnit), due
+}
+
+// silentAt returns when a client without a keepalive must be reported as silent, or Never. Its longest silence
+// stands in for the keepalive. Each needless report therefore makes the limit grow by half, and they soon end.
+func (c *Conn) silentAt() time.Duration {
+	if c.host == Broker || c.interval > 0 || c.silent {
+		return Never
+	}
+	return c.heard + max(minSilence, c.longest*3/2)
 }
 
 // updatePace changes the reported pace if it is far from the truth. It returns when the broker's gateway
@@ -107,10 +132,13 @@ func ProbeDelay(isPing bool, heartbeat time.Duration) time.Duration {
 
 // SetHint takes the other gateway's hint.
 func (c *Conn) SetHint(hint uint16) {
-	if c.host == Client {
+	switch {
+	case c.host == Client:
 		c.stalled = hint == hintStalled
-	} else {
-		c.pace = time.Duration(hint) * paceUnit
+	case hint == hintSilent:
+		c.silent = true
+	default:
+		c.silent, c.pace = false, time.Duration(hint)*paceUnit
 	}
 }
 

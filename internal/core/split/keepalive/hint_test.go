@@ -2,6 +2,7 @@ package keepalive
 
 import (
 	"encoding/binary"
+	"slices"
 	"testing"
 	"time"
 )
@@ -120,5 +121,25 @@ func TestPUBRECMakesRoom(t *testing.T) {
 	deliver(site, 0, true, pubcomp)
 	if n := site.InFlight(); n != 1 {
 		t.Errorf("%d of two messages are in flight after one exchange", n)
+	}
+}
+
+func TestSlowClientIsReportedAsSilentOnlyOnce(t *testing.T) {
+	const every = 5 * time.Minute
+	site, _ := handshake(connectWith(0), connack)
+	var reports []time.Duration
+	for now := sec; now < 20*every; now += sec {
+		if now%every == 0 && now <= 10*every {
+			send(site, now, publish0)
+		}
+		if now >= site.Deadline(true) {
+			site.Tick(now, true)
+		}
+		if hint, due := site.Hint(true); hint == hintSilent && due <= now {
+			reports = append(reports, now)
+		}
+	}
+	if want := []time.Duration{minSilence, 10*every + every*3/2}; !slices.Equal(reports, want) {
+		t.Errorf("the client was reported at %v, want %v", reports, want)
 	}
 }
