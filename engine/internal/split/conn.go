@@ -91,6 +91,9 @@ func (c *conn) step(now time.Duration) {
 	if a.ResetHost && c.host != nil {
 		go c.host.Reset() // The relay may be waiting for the host in both directions.
 	}
+	if a.ProbeHost && c.host != nil {
+		c.host.Probe()
+	}
 	if a.Identified && c.side == keepalive.Client {
 		c.configureProbes()
 		if c.awaitsOutcome && c.core.AwaitsConnack() { // The CONNACK will not wait for a window.

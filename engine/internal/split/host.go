@@ -17,6 +17,10 @@ type hostConn interface {
 	Unacknowledged() int
 	// Health reports whether bytes are being retransmitted after a timeout, and whether the connection has ended.
 	Health() (retransmits, ended bool)
+	// SegmentsReceived returns a number that changes with every segment from the host.
+	SegmentsReceived() uint64
+	// Probe sends a TCP keepalive although bytes are unacknowledged, if that is possible.
+	Probe()
 	// Watch calls a function once in another goroutine, at the latest when the last outstanding byte is acknowledged.
 	// If the gateway sees the host's packets, the end of the connection causes the call too.
 	Watch(func())
@@ -66,6 +70,9 @@ func (c *conn) readHost() (s conncore.HostState) {
 	}
 	s.Unacknowledged = c.host.Unacknowledged()
 	s.Retransmits, s.Ended = c.host.Health()
+	if s.Retransmits {
+		s.Segments = c.host.SegmentsReceived()
+	}
 	return s
 }
 
@@ -122,6 +129,9 @@ func newSocket(c *net.TCPConn) *socket {
 }
 
 func (s *socket) Reset() { s.end.Reset() }
+
+// Probe does nothing, because the kernel sends no keepalive while bytes are unacknowledged.
+func (s *socket) Probe() {}
 
 func (s *socket) Watch(f func()) {
 	hasElapsed := false

@@ -306,6 +306,9 @@ func (s *fakeSocket) Reset()              { s.reset.Store(true) }
 func (s *fakeSocket) Unacknowledged() int { return int(s.backlog.Load()) }
 func (s *fakeSocket) OnWriteError(func()) {}
 
+func (s *fakeSocket) Probe()                   {}
+func (s *fakeSocket) SegmentsReceived() uint64 { return 0 }
+
 func (s *fakeSocket) Watch(f func()) { s.watcher.Store(&f) }
 
 // acknowledge takes one byte off the backlog.

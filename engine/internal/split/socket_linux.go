@@ -45,12 +45,26 @@ func (s *socket) Unacknowledged() (bytes int) {
 
 // Health implements hostConn.
 func (s *socket) Health() (retransmits, ended bool) {
-	var info *unix.TCPInfo
-	if raw, err := s.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { info, _ = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
-	}
+	info := s.info()
 	if info == nil { // The socket is closed.
 		return false, true
 	}
 	return info.Retransmits > 0, info.State == unix.BPF_TCP_CLOSE
+}
+
+// SegmentsReceived implements hostConn.
+func (s *socket) SegmentsReceived() uint64 {
+	info := s.info()
+	if info == nil {
+		return 0
+	}
+	return uint64(info.Segs_in)
+}
+
+// info returns the kernel's state of the connection, or nil if the socket is closed.
+func (s *socket) info() (info *unix.TCPInfo) {
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { info, _ = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	}
+	return info
 }

@@ -17,3 +17,6 @@ func (s *socket) Unacknowledged() int { return 0 }
 
 // Health implements hostConn. Only Linux reports it.
 func (s *socket) Health() (retransmits, ended bool) { return false, false }
+
+// SegmentsReceived implements hostConn. Only Linux reports it.
+func (s *socket) SegmentsReceived() uint64 { return 0 }

@@ -220,6 +220,13 @@ func (a *account) isWindowClosed() bool {
 	return *a.queues.window == 0
 }
 
+// positions returns the first unacknowledged sequence number, and the next one that is expected.
+func (a *account) positions() (sendUnacked, receiveNext uint32) {
+	a.ep.LockUser()
+	defer a.ep.UnlockUser()
+	return uint32(*a.queues.sendUnacked), uint32(*a.queues.receiveNext)
+}
+
 // scheduleReview starts the timer for review if the account has memory left to release. The caller holds mu.
 func (a *account) scheduleReview() {
 	after := reviewEvery

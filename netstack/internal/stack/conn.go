@@ -14,10 +14,12 @@ import (
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
 	"sheaf/internal/base/system"
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )
@@ -33,6 +35,7 @@ const signalWhenEmpty = 2
 // A conn is a TCP connection of the stack, and implements relay.Stream. Unlike gonet.TCPConn, it can send a reset,
 // report one, and wait for data without a buffer.
 type conn struct {
+	stack   *Stack
 	ep      tcpip.Endpoint
 	queue   *waiter.Queue
 	account *account
@@ -51,8 +54,8 @@ type conn struct {
 	closed  bool
 }
 
-func newConn(ep tcpip.Endpoint, queue *waiter.Queue, a *account) *conn {
-	c := &conn{ep: ep, queue: queue, account: a, broken: make(chan struct{})}
+func (s *Stack) newConn(ep tcpip.Endpoint, queue *waiter.Queue, a *account) *conn {
+	c := &conn{stack: s, ep: ep, queue: queue, account: a, broken: make(chan struct{})}
 	c.readEntry, c.readable = waiter.NewChannelEntry(waiter.ReadableEvents)
 	c.writable = make(chan struct{}, 1)
 	c.writeEntry = waiter.NewFunctionEntry(waiter.WritableEvents, c.onWritable)
@@ -87,7 +90,7 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 		a.close()
 		return nil, stackError(terr)
 	}
-	c := newConn(ep, queue, a)
+	c := s.newConn(ep, queue, a)
 	ep.SocketOptions().SetReceiveBufferSize(min(firstBuffer, s.memory.ReceiveBuffer()), false)
 	if source.IsValid() {
 		ep.SocketOptions().SetReuseAddress(source.Port() != 0) // One port may connect to several servers.
@@ -212,6 +215,20 @@ func (c *conn) Health() (retransmits, ended bool) {
 	// gVisor also enters this state for each window probe. It ends the connection itself if those go unanswered.
 	retransmits = info.CcState == tcpip.RTORecovery && !c.account.isWindowClosed()
 	return retransmits, err != nil || state == tcp.StateClose || state == tcp.StateError
+}
+
+// SegmentsReceived counts all segments from the other side, even those that acknowledge nothing new.
+func (c *conn) SegmentsReceived() uint64 { return c.ep.Stats().(*tcp.Stats).SegmentsReceived.Value() }
+
+// Probe sends a TCP keepalive (RFC 9293 section 3.8.4), which gVisor does not do while bytes are unacknowledged.
+// A receiver that drops those bytes for lack of memory still answers it, because it has no payload.
+func (c *conn) Probe() {
+	from, to := fullAddress(c.account.flow.local), fullAddress(c.account.flow.remote)
+	unacked, next := c.account.positions()
+	c.stack.emit(tcpsegment.Append(nil, from.Addr, to.Addr, &header.TCPFields{
+		SrcPort: from.Port, DstPort: to.Port, SeqNum: unacked - 1, AckNum: next,
+		DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagAck,
+	}))
 }
 
 // SetKeepAliveConfig is like that of [net.TCPConn], but all fields must be set.

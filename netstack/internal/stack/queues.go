@@ -17,6 +17,8 @@ type queues struct {
 	received *atomicbitops.Int32 // received counts unread bytes, including gVisor's overhead.
 	unacked  *int                // unacked counts unacknowledged bytes. The endpoint's lock guards it.
 	window   *seqnum.Size        // window is the peer's receive window. The endpoint's lock guards it.
+	// These are SND.UNA and RCV.NXT of RFC 9293, which a probe needs. The endpoint's lock guards them.
+	sendUnacked, receiveNext *seqnum.Value
 }
 
 // queueFields locates the queues in a tcp.Endpoint.
@@ -24,19 +26,27 @@ type queueFields struct {
 	received endpointField[atomicbitops.Int32]
 	unacked  endpointField[int]
 	window   endpointField[seqnum.Size]
+
+	sendUnacked, receiveNext endpointField[seqnum.Value]
 }
 
 // The fields are resolved at start-up. With an incompatible gVisor, NewStack returns the error.
 var endpointQueues, errEndpointQueues = resolveQueueFields()
 
 func resolveQueueFields() (f queueFields, err error) {
-	err = errors.Join(f.received.resolve("rcvMemUsed"), f.unacked.resolve("sndQueueInfo", "SndBufUsed"), f.window.resolve("snd", "SndWnd"))
+	err = errors.Join(
+		f.received.resolve("rcvMemUsed"), f.unacked.resolve("sndQueueInfo", "SndBufUsed"), f.window.resolve("snd", "SndWnd"),
+		f.sendUnacked.resolve("snd", "SndUna"), f.receiveNext.resolve("rcv", "RcvNxt"),
+	)
 	return f, err
 }
 
 // of returns the queues of an endpoint that is or was connected.
 func (f *queueFields) of(ep *tcp.Endpoint) queues {
-	return queues{received: f.received.of(ep), unacked: f.unacked.of(ep), window: f.window.of(ep)}
+	return queues{
+		received: f.received.of(ep), unacked: f.unacked.of(ep), window: f.window.of(ep),
+		sendUnacked: f.sendUnacked.of(ep), receiveNext: f.receiveNext.of(ep),
+	}
 }
 
 // An endpointField is the position of a field of type T in a tcp.Endpoint.

@@ -75,7 +75,7 @@ func (r *Request) Accept() (relay.Stream, error) {
 		return nil, stackError(err)
 	}
 	r.account.attach(ep)
-	return newConn(ep, queue, r.account), nil
+	return s.newConn(ep, queue, r.account), nil
 }
 
 // handshake creates the endpoint. It gives up if the client is too slow or abandons the attempt.

@@ -51,6 +51,17 @@ func TestScripts(t *testing.T) {
 			1s client sends BYTES
 			1h0m0s broker resumes
 			1h0m0s broker gets BYTES`},
+		"so does one that is out of memory": {script: opaque + `
+			1s broker overflows
+			1s client sends BYTES
+			10m0s broker resumes
+			10m0s broker gets BYTES`},
+		"until it dies": {script: opaque + `
+			1s broker overflows
+			1s client sends BYTES
+			5m1s broker dies
+			6m0.1s broker gets RESET
+			6m0.2s client gets RESET`},
 		"a dead host loses it": {script: opaque + `
 			1s broker dies
 			1s client sends BYTES

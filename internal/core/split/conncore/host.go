@@ -9,7 +9,7 @@ import (
 const (
 	// TCP keepalives pause while bytes are unacknowledged, and nothing reads from a host after its end of
 	// file. In both states the host is checked at CheckInterval instead. It counts as dead after
-	// DeadHostTime of retransmissions.
+	// DeadHostTime of retransmissions without any segment from it.
 	CheckInterval, DeadHostTime = 15 * time.Second, 45 * time.Second
 	// UnheardTime is longer than the first retransmissions on a local network take. It replaces
 	// CheckInterval while a reset or another connection waits for the host.
@@ -22,6 +22,8 @@ type HostState struct {
 	// Retransmits is set while bytes are sent again after a timeout. A closed receive window does not set it.
 	Retransmits bool
 	Ended       bool
+	// Segments counts the host's segments. It matters only while Retransmits is set.
+	Segments uint64
 }
 
 // A delivery is the state of the bytes that the host has last been given.
@@ -38,6 +40,7 @@ type host struct {
 	HostState               // HostState is the last reading.
 	checkAt   time.Duration // checkAt is when the next reading is due, or Never.
 	silence   stall         // silence runs while the host is sent retransmissions.
+	probedAt  time.Duration // probedAt is when it was last probed during those, or 0.
 	sentReset bool          // sentReset is set once a reset has been seen, which the TCP stack may find invalid.
 
 	delivery delivery

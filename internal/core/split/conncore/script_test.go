@@ -21,6 +21,7 @@ import (
 //	HOST sends PACKET...   see packets; the first one opens the connection
 //	HOST closes, resets
 //	HOST pauses, resumes   it closes and opens its receive window
+//	HOST overflows         it drops all bytes with its window open, and answers only probes
 //	HOST dies              it acknowledges nothing any more
 //	HOST loses its gateway which shuts the connection down
 //	link fails, returns    frames wait meanwhile
@@ -76,6 +77,7 @@ type scriptedHost struct {
 	deadline time.Duration
 	state    HostState
 	isPaused bool
+	isDead   bool
 	hasEOF   bool
 	unread   []string // unread has what a paused host has been written.
 }
@@ -136,8 +138,8 @@ func (w *world) act(who string, what []string) {
 		h.ShutDown(w.now)
 	case "pauses":
 		h.isPaused = true
-	case "dies":
-		h.isPaused, h.state.Retransmits = true, true
+	case "overflows", "dies":
+		h.isPaused, h.state.Retransmits, h.isDead = true, true, what[0] == "dies"
 	case "resumes":
 		h.isPaused, h.state = false, HostState{}
 		for _, text := range h.unread {
@@ -217,6 +219,9 @@ func (w *world) step(h *scriptedHost) {
 	h.deadline = stream.Never
 	a := h.Step(w.now)
 	h.deadline = min(h.deadline, a.Deadline)
+	if a.ProbeHost && !h.isDead {
+		h.state.Segments++
+	}
 	if a.ResetHost {
 		w.note(h.name + " gets RESET")
 	}
