@@ -232,7 +232,7 @@ func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
 			defer client.unlock()
 			l.site.link.RTT = rtt
 			d := drain{peer: l.site.Peer, limit: now + maxDrain, progress: make(map[*conn]int64)}
-			d.followBacklog(now)
+			d.followBacklog(now, 0)
 			if got := d.deadline - now; got != want {
 				t.Errorf("with a round trip of %v, a backlog gets %v, want %v", rtt, got, want)
 			}

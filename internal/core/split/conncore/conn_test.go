@@ -140,6 +140,16 @@ func TestScripts(t *testing.T) {
 			1.1s broker gets PUBLISH DISCONNECT
 			1.1s broker gets EOF
 			1.2s client gets EOF`},
+		"the broker's close does not confirm bytes that a stop has dropped": {script: session + `
+			1s broker sends PUBLISH
+			1s client stalls
+			2s client loses its gateway
+			2s client sends PUBLISH DISCONNECT
+			2.1s broker gets EOF
+			2.1s broker closes
+			3s client resumes
+			3s client gets PUBLISH
+			3.25s client gets RESET`},
 		"a paused reader outlasts a sender that has closed and gone": {script: opaque + `
 			1s broker pauses
 			1s client sends BYTES

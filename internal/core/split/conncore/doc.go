@@ -17,7 +17,7 @@
 //
 //	            the stream is reset                   the host has all bytes,
 //	relaying --+--------------------> resetting --.   or takes no more
-//	           | ShutDown                         |
+//	           | ShutDown, Stop                   |
 //	           +--------------------> stopping ---+--------------------------> aborted
 //	           | the keepalive ends               |                               ^
 //	           +--------------------> expired ----'                               |

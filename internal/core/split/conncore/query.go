@@ -73,6 +73,9 @@ func (c *Conn) HostHasAll() bool { return !c.hasUndelivered() && c.host.delivery
 // HoldsBytes reports whether bytes wait for Read, or for room in the stream.
 func (c *Conn) HoldsBytes() bool { return c.hasUndelivered() || c.in.isBlocked() }
 
+// PeerHasMore is [stream.Stream.PeerHasMore].
+func (c *Conn) PeerHasMore(patience time.Duration) bool { return c.stream.PeerHasMore(patience) }
+
 // Backlog reports whether bytes have piled up in front of the host, and in front of the stream.
 func (c *Conn) Backlog(now time.Duration) (atHost, atStream bool) {
 	isSlow := c.host.delivery == writing && now-c.host.givenAt >= slowWrite

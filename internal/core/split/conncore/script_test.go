@@ -21,6 +21,7 @@ import (
 //	HOST sends PACKET...   see packets; the first one opens the connection
 //	HOST closes, resets
 //	HOST pauses, resumes   it closes and opens its receive window
+//	HOST stalls            the driver takes no more bytes for it, until it resumes
 //	HOST overflows         it drops all bytes with its window open, and answers only probes
 //	HOST dies              it acknowledges nothing any more
 //	HOST loses its gateway which shuts the connection down
@@ -73,13 +74,14 @@ type frame struct {
 // A scriptedHost is a host together with the driver of its connection.
 type scriptedHost struct {
 	*Conn
-	name     string
-	deadline time.Duration
-	state    HostState
-	isPaused bool
-	isDead   bool
-	hasEOF   bool
-	unread   []string // unread has what a paused host has been written.
+	name      string
+	deadline  time.Duration
+	state     HostState
+	isPaused  bool
+	isDead    bool
+	hasEOF    bool
+	isStalled bool
+	unread    []string // unread has what a paused host has been written.
 }
 
 func runScript(t *testing.T, window time.Duration, script string) {
@@ -136,12 +138,15 @@ func (w *world) act(who string, what []string) {
 		h.Reset(w.now)
 	case "loses":
 		h.ShutDown(w.now)
+	case "stalls":
+		h.isStalled = true
 	case "pauses":
 		h.isPaused = true
 	case "overflows", "dies":
 		h.isPaused, h.state.Retransmits, h.isDead = true, true, what[0] == "dies"
 	case "resumes":
-		h.isPaused, h.state = false, HostState{}
+		h.isPaused, h.isStalled, h.state = false, false, HostState{}
+		h.stream.Notify()
 		for _, text := range h.unread {
 			w.give(h, text)
 		}
@@ -225,7 +230,7 @@ func (w *world) step(h *scriptedHost) {
 	if a.ResetHost {
 		w.note(h.name + " gets RESET")
 	}
-	for b := make([]byte, 100); a.WakeReader && !h.hasEOF; {
+	for b := make([]byte, 100); a.WakeReader && !h.hasEOF && !h.isStalled; {
 		h.deadline = w.now
 		n, err := h.Read(w.now, b)
 		switch err {

@@ -50,7 +50,8 @@ type Session struct {
 	// inFlight is ordered by the streams' last frames.
 	inFlight queue
 
-	lost lostReport
+	lost     lostReport
+	arrivals Arrivals
 
 	extended bool
 	rtt      time.Duration
@@ -175,6 +176,7 @@ func (ss *Session) forget(s *Stream) {
 func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stream, error) {
 	if g.IsHeartbeat() {
 		if g.flags&flagPSH != 0 {
+			ss.arrivals.Flushes++
 			ss.timer.answer(now)
 		}
 		return nil, nil
@@ -198,8 +200,12 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	if len(g.payload) > 0 {
 		ss.bursts.replies.received()
 	}
+	expected := s.in.next
 	if !s.receive(g) {
 		s.Reset(now, Delivery{Kind: Reply})
+	}
+	if len(g.payload) > 0 && s.in.next > expected {
+		s.noteArrival(now, len(g.payload))
 	}
 	if s.opener && s.outcome == NoRoom {
 		ss.fullUntil = now + refusalPause

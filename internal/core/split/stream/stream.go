@@ -105,6 +105,7 @@ type receiveHalf struct {
 	next     int64  // next is the position that is expected.
 	consumed int64  // consumed counts the bytes that the host has taken.
 	fin, rst bool
+	isCut    bool // isCut is set if the last segment with bytes seems to have been cut off.
 
 	window    int64
 	limit     int64         // limit is the credit that segments announce.
@@ -178,6 +179,11 @@ func (s *Stream) CloseWrite(now time.Duration, d Delivery) {
 // Reset discards what has been received, and resets the peer's end after all written bytes.
 func (s *Stream) Reset(now time.Duration, d Delivery) {
 	s.in.data, s.in.rst, s.in.owed = buffer{}, true, false
+	s.ResetWrite(now, d)
+}
+
+// ResetWrite is like Reset, but what has been received can still be read.
+func (s *Stream) ResetWrite(now time.Duration, d Delivery) {
 	s.setRefusal(Refused)
 	if s.opener && s.serial == 0 && s.out.written == 0 {
 		s.detach() // The peer has not heard of the stream, and would get nothing from it.
@@ -237,6 +243,7 @@ func (s *Stream) Consume(now time.Duration, n int) {
 	h := &s.in
 	h.data.discard(n)
 	h.consumed += int64(n)
+	s.noteMovement(now)
 	if s.detached || h.fin || h.rst {
 		return
 	}
