@@ -78,6 +78,13 @@ type Config struct {
 	SettingsFrom string `toml:"settings_from"`
 	// SettingsReplace says which lists of its tables they may replace: "hubs", the default, and "routes".
 	SettingsReplace []string `toml:"settings_replace" input:"keyword"`
+	// Adopt is false if this site keeps its connections to the hub's adopted servers out of the tunnel.
+	Adopt *bool `toml:"adopt"`
+
+	// Adopted lists the servers whose connections this site moves into the tunnel, and AdoptedFrom the subnets of
+	// their clients. Only the settings from a hub set them.
+	Adopted     []AdoptedServer `toml:"-"`
+	AdoptedFrom []netip.Prefix  `toml:"-"`
 
 	// KeyOriginal describes the configured key file if Key is a service manager's copy of it.
 	KeyOriginal os.FileInfo `toml:"-"`

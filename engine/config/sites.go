@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/core/binding"
 	"sheaf/tunnel"
 )
@@ -30,7 +31,22 @@ type Sites struct {
 	// Reach lists subnets and servers that the hub adds to each site's own reach, and to its routes.
 	// The list of a peer is added to the fleet's.
 	Reach []string `toml:"reach" input:"keyword"`
+	// Adopt lists the servers, as HOST:PORT, whose connections the sites move into the tunnel.
+	Adopt Strings `toml:"adopt"`
+
+	// Adopted and AdoptedFrom are what a hub derives from Adopt for one site. See [Config].
+	Adopted     []AdoptedServer `toml:"-"`
+	AdoptedFrom []netip.Prefix  `toml:"-"`
 }
+
+// An AdoptedServer is one address of an entry in the adopt key of [Sites].
+type AdoptedServer struct {
+	Server netip.AddrPort `json:"server"`
+	TLS    bool           `json:"tls,omitempty"` // TLS is set if the hub terminates TLS for the server.
+}
+
+// maxAdopt limits the entries of an adopt key, each of which costs a site several policy rules.
+const maxAdopt = 16
 
 // SiteSplit is the [sites.split] table. Its keys are those of [Split], and Enabled defaults to true.
 // The hub uses split mode with each site for which it is enabled, even without a [split] table.
@@ -59,7 +75,7 @@ func (s *Sites) Check(name string) error {
 			return fmt.Errorf("[[%s.hub]] %d: %w", name, i+1, err)
 		}
 	}
-	if err := cmp.Or(CheckEnrolPrefixes("routes", List(s.Routes)), s.Profile.Check(), s.checkProtocols(name), s.checkReach()); err != nil {
+	if err := cmp.Or(CheckEnrolPrefixes("routes", List(s.Routes)), s.Profile.Check(), s.checkProtocols(name), s.checkReach(), s.checkAdopt()); err != nil {
 		return fmt.Errorf("[%s]: %w", name, err)
 	}
 	t := s.Split
@@ -104,6 +120,18 @@ func (s *Sites) checkReach() error {
 		}
 		if err := CheckEnrolPrefixes("reach", []netip.Prefix{route}); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func (s *Sites) checkAdopt() error {
+	if len(s.Adopt) > maxAdopt {
+		return fmt.Errorf("adopt lists %d servers: expected at most %d", len(s.Adopt), maxAdopt)
+	}
+	for i, entry := range s.Adopt {
+		if _, err := brokeraddr.Canonical(entry); err != nil {
+			return fmt.Errorf("adopt: entry %d is invalid: %w", i+1, err)
 		}
 	}
 	return nil

@@ -68,7 +68,7 @@ const documentVersion = 1
 var withdrawal = Encode(new(config.Sites), nil)
 
 // Encode returns the document for a site, from the fleet's table and the peer's, which must be valid.
-// Either may be nil, and the result is nil if both are. Equal settings give the same document,
+// The peer's table holds the adopted servers, if any. Either may be nil, and the result is nil if both are. Equal settings give the same document,
 // however they are spelled, and however their hubs and routes are ordered.
 func Encode(fleet, peer *config.Sites) *Document {
 	if fleet == nil && peer == nil {
@@ -76,6 +76,7 @@ func Encode(fleet, peer *config.Sites) *Document {
 	}
 	s := sitekeys.Overlay(fleet, peer)
 	normalize(s)
+	normalizeAdopted(s)
 	return encode(s, wire.Version)
 }
 
@@ -102,7 +103,7 @@ func encode(s *config.Sites, version uint8) *Document {
 	for since := version; since > wire.NoteVersion && d.older == nil; since-- {
 		for _, k := range sitekeys.All {
 			if k.Since == since && k.IsSent(s) {
-				d.newest = append(d.newest, k.Name)
+				d.newest = slices.Compact(append(d.newest, sitekeys.Table(k.Name)))
 			}
 		}
 		if d.newest != nil {
@@ -153,5 +154,5 @@ func (d *Document) decode() (*config.Sites, error) {
 	if err != nil {
 		return nil, fmt.Errorf("this release cannot read the settings: %w", err)
 	}
-	return s, s.Check("sites")
+	return s, cmp.Or(s.Check("sites"), checkAdopted(s))
 }

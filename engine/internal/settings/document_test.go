@@ -38,22 +38,32 @@ func TestLargestDocumentFitsANote(t *testing.T) {
 	for i := range config.MaxEnrolPrefixes {
 		s.Routes = append(s.Routes, config.Prefix{Prefix: netip.MustParsePrefix(fmt.Sprintf("fdff:ffff:ffff:ffff:ffff:ffff:ffff:ff%02x/128", i))})
 	}
+	for i := range max(MaxAdopted, MaxAdoptedFrom) {
+		a := netip.MustParseAddr(fmt.Sprintf("fdff:ffff:ffff:ffff:ffff:ffff:ffff:ff%02x", i))
+		s.Adopted = append(s.Adopted, config.AdoptedServer{Server: netip.AddrPortFrom(a, 65535), TLS: true})
+		s.AdoptedFrom = append(s.AdoptedFrom, netip.PrefixFrom(a, 128))
+	}
 	if n, err := len(Encode(s, nil).text), s.Check("sites"); n > wire.MaxNote || err != nil {
 		t.Errorf("%d bytes, %v", n, err)
 	}
 }
 
 var invalidDocuments = map[string]string{
-	``:                                       "not valid JSON",
-	`{"version":1} x`:                        "not valid JSON",
-	`{"version":2,"new":1}`:                  "upgrade the site",
-	`{"version":1,"key":"other"}`:            `unknown field "key"`,
-	`{"version":1,"carrier":["plain"]}`:      `unknown field "carrier"`,
-	`{"version":1,"split":{"redirect":1}}`:   `unknown field "redirect"`,
-	`{"version":1,"routes":["0.0.0.0/0"]}`:   "length 8 or more",
-	`{"version":1,"routes":[""]}`:            "is not a prefix",
-	`{"version":1,"window":"2h"}`:            "between 0 and 1h",
-	`{"version":1,"hubs":[{"name":"../x"}]}`: "expected a letter or digit",
+	``:                                     "not valid JSON",
+	`{"version":1} x`:                      "not valid JSON",
+	`{"version":2,"new":1}`:                "upgrade the site",
+	`{"version":1,"key":"other"}`:          `unknown field "key"`,
+	`{"version":1,"carrier":["plain"]}`:    `unknown field "carrier"`,
+	`{"version":1,"split":{"redirect":1}}`: `unknown field "redirect"`,
+	`{"version":1,"routes":["0.0.0.0/0"]}`: "length 8 or more",
+	`{"version":1,"routes":[""]}`:          "is not a prefix",
+	`{"version":1,"adopt":{"servers":[{"server":"127.0.0.1:22"}]}}`: "remote server",
+	`{"version":1,"adopt":{"servers":[{"server":"192.0.2.1:0"}]}}`:  "remote server",
+	`{"version":1,"adopt":{"servers":[{"key":"/etc/shadow"}]}}`:     `unknown field "key"`,
+	`{"version":1,"adopt":{"from":["10.1.0.1/24"]}}`:                "not a subnet",
+	`{"version":1,"reach":["10.1.0.0/24"]}`:                         `unknown field "reach"`,
+	`{"version":1,"window":"2h"}`:                                   "between 0 and 1h",
+	`{"version":1,"hubs":[{"name":"../x"}]}`:                        "expected a letter or digit",
 }
 
 func TestInvalidDocuments(t *testing.T) {
@@ -79,6 +89,7 @@ func FuzzDocument(f *testing.F) {
 		m := merge(local, s, Host{HasStack: true})
 		m.Profile, m.Split, m.Peers = local.Profile, local.Split, local.Peers
 		m.Window, m.Quiet, m.AckWait, m.PingWait = local.Window, local.Quiet, local.AckWait, local.PingWait
+		m.Protocols, m.Adopted, m.AdoptedFrom = local.Protocols, nil, nil
 		if !reflect.DeepEqual(m.Config, local) {
 			t.Errorf("%s gives %+v", b, m.Config)
 		}

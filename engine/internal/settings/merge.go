@@ -29,6 +29,7 @@ func merge(local *config.Config, s *config.Sites, host Host) merged {
 	m.inherit(s, func(k sitekeys.Key) bool { return sitekeys.Table(k.Name) != sitekeys.Split })
 	m.mergeSplit(s)
 	m.mergeProtocols(s.Protocols)
+	m.mergeAdopted(s)
 
 	own, others := localHubs(local)
 	m.mergeHubs(own, s.Hubs)

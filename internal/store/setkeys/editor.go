@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 
 	"sheaf/engine/config"
@@ -20,10 +21,12 @@ type editor struct {
 	hubs []config.EnrolHub
 	// lists has the list keys that earlier changes have written. Nil stands for a removed key.
 	lists map[string][]string
+	// ownLists has the adopt key of each site that the changes include.
+	ownLists map[string][]string
 }
 
 func newEditor(f *File) *editor {
-	e := &editor{file: f, text: f.text, lists: map[string][]string{}}
+	e := &editor{file: f, text: f.text, lists: map[string][]string{}, ownLists: maps.Clone(f.ownLists)}
 	e.hubs = append(e.hubs, e.sites().Hubs...)
 	return e
 }
@@ -83,6 +86,8 @@ func (e *editor) apply(c Change) {
 	switch {
 	case scope.Site != "" && key.FleetOnly:
 		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))
+	case scope.Local && c.Key == KeyAdopt:
+		e.fail(errOnlyHubAdopts)
 	case scope.Local && key.Rule == sitekeys.HubOnly:
 		e.fail(fmt.Errorf("only a hub sets %s, for its sites", c.Key))
 	case !scope.Local && c.Key == KeyPage:
@@ -91,6 +96,8 @@ func (e *editor) apply(c Change) {
 		e.applyHub(c)
 	case scope.Local && c.Key == sitekeys.SplitEnabled:
 		e.switchLocalSplit(c.value == "true")
+	case c.Key == KeyAdopt:
+		e.editAdopt(c)
 	case key.Kind == sitekeys.Set:
 		e.editList(c)
 	case c.Removes():

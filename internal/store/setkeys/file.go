@@ -27,6 +27,8 @@ type File struct {
 	Path string
 	// IsPeerFile is set if the file is in the peer directory, and not the configuration itself.
 	IsPeerFile bool
+	// ChangedSites names the sites whose own settings have changed with the fleet's. See [File.IncludeSites].
+	ChangedSites []string
 
 	scope Scope
 	// loaded is the configuration as it was read, with its paths resolved.
@@ -39,6 +41,10 @@ type File struct {
 
 	original []byte
 	text     string
+
+	// ownLists has the adopt key of each included site, and peerFiles those of their files that have changed.
+	ownLists  map[string][]string
+	peerFiles []*File
 }
 
 // Open reads the file for a scope of the configuration cfg, which was loaded from path.
@@ -130,7 +136,10 @@ func (f *File) Change(changes []Change) error {
 	for _, c := range changes {
 		e.apply(c)
 	}
-	if err := f.adopt(e); err != nil {
+	if err := f.accept(e); err != nil {
+		return err
+	}
+	if err := f.changeSites(e); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(changes, func(c Change) bool { return c.Key == KeyReach && c.op == opAdd }) {
@@ -140,14 +149,16 @@ func (f *File) Change(changes []Change) error {
 		}
 	}
 	setsSerial := slices.ContainsFunc(changes, func(c Change) bool { return c.Key == sitekeys.Serial })
-	if f.HasSeveralHubs() && !setsSerial && !slices.Equal(sent(before), sent(f.Settings())) {
+	reachesSites := f.ChangedSites != nil || !slices.Equal(sent(before), sent(f.Settings()))
+	if f.HasSeveralHubs() && !setsSerial && reachesSites {
 		e.raiseSerial()
-		return f.adopt(e)
+		return f.accept(e)
 	}
 	return nil
 }
 
-func (f *File) adopt(e *editor) error {
+// accept takes the text of an editor, and validates it.
+func (f *File) accept(e *editor) error {
 	if e.err != nil {
 		return e.err
 	}
@@ -169,22 +180,37 @@ func (f *File) HasSeveralHubs() bool {
 	return !f.scope.Local && (listed || enrolled)
 }
 
-// IsChanged reports whether the text differs from the file's.
-func (f *File) IsChanged() bool { return f.text != string(usertext.Decode(f.original)) }
+// IsChanged reports whether saving would change a file.
+func (f *File) IsChanged() bool { return len(f.changedFiles()) > 0 }
 
-// Save writes the text, unless another program has changed the file since it was opened.
-func (f *File) Save() error { return configedit.Swap(f.Path, f.original, []byte(f.text)) }
+func (f *File) changedFiles() []*File {
+	if f.text == string(usertext.Decode(f.original)) {
+		return f.peerFiles
+	}
+	return append([]*File{f}, f.peerFiles...)
+}
 
-// Commit saves the text and calls apply, which makes the gateway use it. If apply fails, Commit restores
-// the file's earlier contents.
+// Save writes the changes, unless another program has changed a file since it was opened.
+func (f *File) Save() error { return f.Commit(func() error { return nil }) }
+
+// Commit saves the changes and calls apply, which makes the gateway use them. If either fails, Commit
+// restores the earlier contents of the files.
 func (f *File) Commit(apply func() error) error {
-	if err := f.Save(); err != nil {
-		return err
+	files := f.changedFiles()
+	for i, file := range files {
+		if err := configedit.Swap(file.Path, file.original, []byte(file.text)); err != nil {
+			return errors.Join(err, restore(files[:i]))
+		}
 	}
-	err := apply()
-	if err == nil {
-		return nil
+	if err := apply(); err != nil {
+		return errors.Join(fmt.Errorf("%w; the change is taken back", err), restore(files))
 	}
-	restoreErr := configedit.Swap(f.Path, []byte(f.text), f.original)
-	return errors.Join(fmt.Errorf("%w; the change is taken back", err), restoreErr)
+	return nil
+}
+
+func restore(files []*File) (all error) {
+	for _, file := range files {
+		all = errors.Join(all, configedit.Swap(file.Path, []byte(file.text), file.original))
+	}
+	return all
 }

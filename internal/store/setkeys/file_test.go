@@ -107,6 +107,7 @@ var samples = map[string]string{
 	"split.enabled": "true", "split.window": "10s", "split.confirm_window": "1s", "split.urgent": `a/#,"b"c\`,
 	"split.server": "10.2.0.10:1883", "split.heartbeat": "30s", "routes": "10.2.0.0/24", "serial": "3",
 	"budget": "50 MB/month", "price": "4 EUR/GB", "billing_day": "15", "protocols": "mqtt@11883", "http": ":9477",
+	"adopt": "b.test:1883",
 }
 
 func TestEveryKeyIsSetAndUnset(t *testing.T) {
@@ -115,7 +116,7 @@ func TestEveryKeyIsSetAndUnset(t *testing.T) {
 			if k.Name == KeyReach { // It takes only += and -=, which TestReachIsAddedAndTakenBack covers.
 				continue
 			}
-			if scope.Site != "" && (k.Name == keyDay || k.Name == sitekeys.Protocols) || scope.Local && (k.Name == KeyRoutes || k.Name == sitekeys.Serial) {
+			if scope.Site != "" && (k.Name == keyDay || k.Name == sitekeys.Protocols) || scope.Local && k.Rule == sitekeys.HubOnly {
 				continue
 			}
 			if !scope.Local && k.Name == KeyPage {
@@ -138,7 +139,7 @@ func TestEveryKeyOfSitesIsKnown(t *testing.T) {
 	visit = func(prefix string, table reflect.Type) {
 		for field := range table.Fields() {
 			name := prefix + field.Tag.Get("toml")
-			if _, err := ParseUnset(name); err != nil {
+			if _, err := ParseUnset(name); err != nil && name != "-" {
 				t.Error(err)
 			}
 			if name == sitekeys.Split {

@@ -135,6 +135,13 @@ func ParseSet(argument string) (Change, error) {
 	if err := c.checkOperator(); err != nil {
 		return c, fmt.Errorf("%q: %w", argument, err)
 	}
+	if c.Key == KeyAdopt {
+		servers, err := canonicalServers(c.items())
+		if err != nil { // The value is not quoted, because a URL may hold a password.
+			return c, fmt.Errorf("%s: %w", c.Key, err)
+		}
+		c.value = quoteList(servers)
+	}
 	if kind == sitekeys.Text && c.Key != sitekeys.Hubs && c.Key != KeyPage { // A file only warns of this, but here the user can correct it.
 		if err := quantity.CheckPoints(unquote(value)); err != nil {
 			return c, fmt.Errorf("%s=%q: %w", strings.TrimSpace(name), value, err)

@@ -77,6 +77,8 @@ func (e *editor) currentList(key string) []string {
 		return items
 	case key == KeyRoutes:
 		return texts(e.file.Access().listedRoutes())
+	case key == KeyAdopt:
+		return e.file.Adopted()
 	case key == KeyReach:
 		return e.sites().Reach
 	case e.file.scope.Local:

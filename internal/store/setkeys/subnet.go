@@ -48,7 +48,7 @@ func (f *File) AddSubnet(s Subnet) error {
 	if s.IsMapped() {
 		e.setMap(append(f.mappings(), s))
 	}
-	return f.adopt(e)
+	return f.accept(e)
 }
 
 // RemoveSubnet takes one of its LANs from the site. After an error, the File must not be saved.
@@ -61,7 +61,7 @@ func (f *File) RemoveSubnet(s Subnet) error {
 	if s.IsMapped() {
 		e.setMap(slices.DeleteFunc(f.mappings(), func(other Subnet) bool { return other == s }))
 	}
-	return f.adopt(e)
+	return f.accept(e)
 }
 
 func (e *editor) editAllowed(p netip.Prefix, want bool) {

@@ -18,7 +18,7 @@ func (k Key) path() string { return cmp.Or(k.member, k.Name) }
 
 // IsSent reports whether the document of a table has the key. An empty list is left out.
 func (k Key) IsSent(s *config.Sites) bool {
-	v := get(s, k.Name)
+	v := get(s, k)
 	return k.Since != 0 && isSet(v) && (v.Kind() != reflect.Slice || v.Len() > 0)
 }
 
@@ -39,7 +39,7 @@ func AppendMembers(dst []byte, s *config.Sites, version uint8) []byte {
 			dst = fmt.Appendf(dst, "%q:{", object)
 		}
 		open = object
-		dst = fmt.Appendf(dst, "%q:%s", member, marshal(get(s, k.Name)))
+		dst = fmt.Appendf(dst, "%q:%s", member, marshal(get(s, k)))
 	}
 	if open != "" {
 		dst = append(dst, '}')
@@ -85,7 +85,7 @@ func parseMember(s *config.Sites, prefix, name string, value json.RawMessage) er
 		case k.path() == prefix+name:
 			decoder := json.NewDecoder(bytes.NewReader(value))
 			decoder.DisallowUnknownFields()
-			if err := decoder.Decode(put(s, k.Name).Addr().Interface()); err != nil {
+			if err := decoder.Decode(put(s, k).Addr().Interface()); err != nil {
 				return fmt.Errorf("%s: %w", k.Name, err)
 			}
 			return nil

@@ -15,6 +15,7 @@ const (
 	// KeptRedirect says that the hub has named a port that the file of a slim site lacks. The site splits the clients
 	// on that port if its firewall redirects them, but does not connect the hub's clients to its own servers there.
 	KeptRedirect Kept = 1 << 9
+	KeptAdopt    Kept = 1 << 10
 )
 
 // Redirect is the name of [KeptRedirect], which stands for no key.

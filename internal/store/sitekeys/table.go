@@ -25,6 +25,7 @@ const (
 	SplitServer  = "split.server"
 	Heartbeat    = "split.heartbeat"
 	Protocols    = "protocols"
+	Adopt        = "adopt"
 )
 
 // All has the keys in the order of a document. That order is part of the document's hash, and must not change.
@@ -45,6 +46,9 @@ var All = []Key{
 	{Name: SplitServer, Since: 7, Kind: Words, Kept: KeptSplit},
 	{Name: Heartbeat, Since: 7, Kept: KeptSplit, Default: func(c *config.Config) string { return c.SplitHeartbeat().String() }},
 	{Name: Protocols, Since: 9, Kind: Set, Rule: Combined, Kept: KeptProtocols, FleetOnly: true},
+	{Name: Adopt, Kind: Set, Rule: HubOnly, Kept: KeptAdopt},
+	{Name: "adopt.servers", Since: 10, Kind: Tables, Rule: HubOnly, derived: "Adopted"},
+	{Name: "adopt.from", Since: 10, Kind: Tables, Rule: HubOnly, derived: "AdoptedFrom"},
 }
 
 // A Key is one row of the table.
@@ -65,6 +69,8 @@ type Key struct {
 
 	// member is the key's name in a document, if that differs from Name.
 	member string
+	// derived names the field of a key that no file has, because the hub derives it from another.
+	derived string
 }
 
 // A Kind says how a key's value is written on the command line.
@@ -78,7 +84,7 @@ const (
 	List        // A List has commas between its items.
 	Words       // Words are a list whose items contain no spaces, which can therefore separate them.
 	Set         // A Set is a list of words to which += and -= apply.
-	Tables      // Tables have keys of their own.
+	Tables      // Tables are not written as one value.
 )
 
 // A Rule says how the hub's value meets the site's own file.

@@ -26,7 +26,9 @@ func namesOf(prefix string, table reflect.Type) (names []string) {
 func TestEveryKeyOfSitesHasOneRow(t *testing.T) {
 	var rows []string
 	for _, k := range All {
-		rows = append(rows, k.Name)
+		if k.derived == "" {
+			rows = append(rows, k.Name)
+		}
 		if k.Since != 0 && (k.Since < wire.NoteVersion || k.Since > wire.Version) {
 			t.Errorf("%s starts with wire version %d", k.Name, k.Since)
 		}
@@ -40,7 +42,7 @@ func TestEveryKeyOfSitesHasOneRow(t *testing.T) {
 }
 
 func TestKeptNamesFollowTheBitsOfAReport(t *testing.T) {
-	for bit, want := range []string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split", "protocols", "redirect"} {
+	for bit, want := range []string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split", "protocols", "redirect", "adopt"} {
 		if got := Kept(1 << bit).Names(); !slices.Equal(got, []string{want}) {
 			t.Errorf("bit %d is %q, want %s", bit, got, want)
 		}
@@ -50,7 +52,7 @@ func TestKeptNamesFollowTheBitsOfAReport(t *testing.T) {
 // sample returns a table in which only one key is set. Different numbers give different values.
 func sample(k Key, n int) *config.Sites {
 	s := new(config.Sites)
-	switch v := put(s, k.Name); v.Kind() {
+	switch v := put(s, k); v.Kind() {
 	case reflect.String:
 		v.SetString(string(rune('a' + n)))
 	case reflect.Slice:
@@ -71,11 +73,11 @@ func TestOwnValueWins(t *testing.T) {
 		if kept := k.Inherit(c, first) | k.Inherit(c, first) | k.Inherit(c, nil); kept != 0 || k.Text(Own(c)) != k.Text(first) {
 			t.Errorf("%s: a site without a value gets %q and keeps %q", k.Name, k.Text(Own(c)), kept.Names())
 		}
-		if kept := k.Inherit(c, second); kept != k.Kept || kept == 0 || !reflect.DeepEqual(get(c, k.Name).Interface(), get(first, k.Name).Interface()) {
+		if kept := k.Inherit(c, second); kept != k.Kept || kept == 0 || !reflect.DeepEqual(get(c, k).Interface(), get(first, k).Interface()) {
 			t.Errorf("%s: a site with a value gets %q and keeps %q", k.Name, k.Text(Own(c)), kept.Names())
 		}
 		k.Impose(c, second)
-		if !reflect.DeepEqual(get(c, k.Name).Interface(), get(second, k.Name).Interface()) {
+		if !reflect.DeepEqual(get(c, k).Interface(), get(second, k).Interface()) {
 			t.Errorf("%s: the imposed value is %q", k.Name, k.Text(Own(c)))
 		}
 		if restart := config.NeedRestart(new(config.Config), c); restart != nil {

@@ -14,9 +14,12 @@ import (
 type holder interface{ config.Sites | config.Config }
 
 // get returns the field of a key. The result is invalid if the key's table is absent.
-func get[H holder](h *H, name string) reflect.Value {
+func get[H holder](h *H, k Key) reflect.Value {
 	v := reflect.ValueOf(h)
-	for part := range strings.SplitSeq(name, ".") {
+	if h != nil && k.derived != "" {
+		return v.Elem().FieldByName(k.derived)
+	}
+	for part := range strings.SplitSeq(k.Name, ".") {
 		if v.IsNil() {
 			return reflect.Value{}
 		}
@@ -26,11 +29,12 @@ func get[H holder](h *H, name string) reflect.Value {
 }
 
 // put returns the field of a key, and adds the key's table if that is absent.
-func put[H holder](h *H, name string) reflect.Value {
-	if table := get(h, Table(name)); Table(name) != name && table.IsNil() {
+func put(s *config.Sites, k Key) reflect.Value {
+	if !get(s, k).IsValid() {
+		table := get(s, Key{Name: Table(k.Name)})
 		table.Set(reflect.New(table.Type().Elem()))
 	}
-	return get(h, name)
+	return get(s, k)
 }
 
 func fieldNamed(table reflect.Value, name string) reflect.Value {
@@ -59,8 +63,8 @@ func Overlay(fleet, peer *config.Sites) *config.Sites {
 			out.Split = cmp.Or(out.Split, &config.SiteSplit{Enabled: new(true)})
 		}
 		for _, k := range All {
-			if v := get(table, k.Name); isSet(v) {
-				put(out, k.Name).Set(v)
+			if v := get(table, k); isSet(v) {
+				put(out, k).Set(v)
 			}
 		}
 	}
@@ -76,8 +80,8 @@ func Own(c *config.Config) *config.Sites {
 		case k.Rule == HubOnly:
 		case k.Name == SplitEnabled && c.Split != nil: // A gateway's own table has no key for that.
 			out.Split = &config.SiteSplit{Enabled: new(true)}
-		case isSet(get(c, k.Name)):
-			put(out, k.Name).Set(get(c, k.Name))
+		case isSet(get(c, k)):
+			put(out, k).Set(get(c, k))
 		}
 	}
 	return out
@@ -86,7 +90,7 @@ func Own(c *config.Config) *config.Sites {
 // Inherit gives a configuration the hub's value, unless it has its own. It returns the key's bit if the
 // two differ. The key must follow [OwnWins]. Nothing happens if the configuration lacks the key's table.
 func (k Key) Inherit(c *config.Config, hub *config.Sites) Kept {
-	own, sent := get(c, k.Name), get(hub, k.Name)
+	own, sent := get(c, k), get(hub, k)
 	switch {
 	case !own.IsValid() || !isSet(sent):
 	case !isSet(own):
@@ -99,7 +103,7 @@ func (k Key) Inherit(c *config.Config, hub *config.Sites) Kept {
 
 // Impose is like [Key.Inherit], but the hub's value wins.
 func (k Key) Impose(c *config.Config, hub *config.Sites) {
-	if own, sent := get(c, k.Name), get(hub, k.Name); own.IsValid() && isSet(sent) {
+	if own, sent := get(c, k), get(hub, k); own.IsValid() && isSet(sent) {
 		own.Set(sent)
 	}
 }
@@ -107,7 +111,7 @@ func (k Key) Impose(c *config.Config, hub *config.Sites) {
 // Text returns the key's value in a table, which may be nil, as "sheaf set" shows it. It is empty if
 // the key is not set, or is of the kind [Tables].
 func (k Key) Text(s *config.Sites) string {
-	v := get(s, k.Name)
+	v := get(s, k)
 	switch {
 	case !isSet(v) || k.Kind == Tables:
 		return ""

@@ -20,6 +20,10 @@ import (
 // but is not in effect everywhere that it could be.
 func (c *command) change(ctx context.Context, changes []setkeys.Change) (complete bool, err error) {
 	before, earlier := c.file.Settings(), c.file.Access()
+	adopted := c.file.Adopted()
+	if err := c.prepareAdoption(changes); err != nil {
+		return false, fmt.Errorf("%w; nothing has changed", err)
+	}
 	if err := c.file.Change(changes); err != nil {
 		return false, fmt.Errorf("%w; nothing has changed", err)
 	}
@@ -44,6 +48,7 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 	writeSettings(c.out, shown, nil)
 	c.writeNotes(shown, inEffect, changes)
 	c.writeLostRoutes(earlier, changes)
+	c.writeAdoption(adopted)
 	for _, reason := range unapplied {
 		fmt.Fprintln(c.errs, "sheaf: not applied:", display.OneLine(reason))
 	}
@@ -165,7 +170,8 @@ func (c *command) writeNotes(shown, inEffect []status.Setting, changes []setkeys
 		fmt.Fprintf(c.out, "The hub keeps its own profile, which applies to all sites. To change that too, run:\n  sudo sheaf set --local profile=%s%s\n", profile, c.gateway.Flags())
 	}
 	restoresDefault := slices.ContainsFunc(shown, func(s status.Setting) bool {
-		return s.Source == setkeys.SourceDefault && setkeys.IsSent(s.Key) && s.Key != setkeys.KeyReach && isNamed(changes, s.Key)
+		siteCanSet := setkeys.IsSent(s.Key) && s.Key != setkeys.KeyReach && s.Key != setkeys.KeyAdopt
+		return s.Source == setkeys.SourceDefault && siteCanSet && isNamed(changes, s.Key)
 	})
 	if restoresDefault && !c.scope.Local {
 		fmt.Fprintln(c.out, defaultNote)

@@ -61,6 +61,8 @@ changes. Without arguments, set shows the settings and where each comes from.
   split.urgent           topics that are sent at once, with commas between them
   protocols              brokers on other ports, as NAME@PORT or auto@PORT; they are added
                          to the list; -= removes one, and --unset protocols all
+  adopt                  adopt+=HOST:PORT moves the connections of existing devices to that
+                         broker into the tunnel; adopt-= gives them back
   reach                  reach+= lets the sites reach a further subnet or ADDR:PORT, and
                          gives them a route to it; reach-= takes that back
   routes                 all that the sites route to the hub; += and -= change one entry
@@ -84,6 +86,7 @@ The exit code is 0 if every connected site has the change. It is 1 if the change
 saved, but a site has declined it or has not answered in time. It is 2 after an error.`,
 		Example: `  sudo sheaf set
   sudo sheaf set profile=metered split.enabled=true --reconnect
+  sudo sheaf set --site plant-7 adopt+=mqtt.example.net:1883
   sudo sheaf set reach+=10.3.0.0/24
   sudo sheaf set protocols=mqtt@11883 --reconnect
   sudo sheaf set --site plant-7 split.window=10s 'split.urgent=alarm/#'
@@ -109,7 +112,7 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 
 func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ cobra.ShellCompDirective) {
 	for _, name := range setkeys.Names() {
-		if name == setkeys.KeyReach {
+		if name == setkeys.KeyReach || name == setkeys.KeyAdopt {
 			name += "+"
 		}
 		all = append(all, name+"=")

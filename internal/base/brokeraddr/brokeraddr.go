@@ -1,0 +1,105 @@
+// Package brokeraddr spells and classifies the HOST:PORT at which devices dial their broker.
+package brokeraddr
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"path"
+	"strconv"
+	"strings"
+)
+
+// maxName is the length of the longest host name (RFC 1035 section 2.3.4).
+const maxName = 253
+
+// defaultPorts has the ports that the schemes of brokers' URLs imply. The others have none.
+var defaultPorts = map[string]string{
+	"mqtt": "1883", "mqtts": "8883", "mqtt+ssl": "8883", "mqtt+tls": "8883", "amqp": "5672", "amqps": "5671", "nats": "4222",
+	"ws": "80", "wss": "443",
+}
+
+// Canonical returns the standard spelling of a HOST:PORT, which may also be written as a URL. The error does
+// not quote the text, which may hold a password.
+func Canonical(text string) (string, error) {
+	address := strings.ToLower(strings.TrimSpace(text))
+	if scheme, rest, isURL := strings.Cut(address, "://"); isURL {
+		address = authority(rest)
+		if _, _, err := net.SplitHostPort(address); err != nil && defaultPorts[scheme] != "" {
+			address += ":" + defaultPorts[scheme]
+		}
+	}
+	host, service, err := net.SplitHostPort(address)
+	if err != nil || host == "" {
+		return "", errors.New("expected the HOST:PORT that the devices dial, such as mqtt.example.net:8883 or [2001:db8::1]:1883")
+	}
+	port, err := strconv.ParseUint(service, 10, 16)
+	if err != nil || port == 0 {
+		return "", errors.New("expected a port from 1 to 65535")
+	}
+	host, err = canonicalHost(host)
+	if err != nil {
+		return "", err
+	}
+	return net.JoinHostPort(host, fmt.Sprint(port)), nil
+}
+
+// authority returns the HOST[:PORT] of a URL without its scheme.
+func authority(rest string) string {
+	rest = rest[strings.LastIndexByte(rest, '@')+1:]
+	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
+		return rest[:end]
+	}
+	return rest
+}
+
+var errNotRemote = errors.New("expected the name or address at which the devices reach the broker, not a loopback, link-local or multicast address")
+
+func canonicalHost(host string) (string, error) {
+	if a, err := netip.ParseAddr(host); err == nil {
+		if !IsRemote(a) {
+			return "", errNotRemote
+		}
+		return a.Unmap().String(), nil
+	}
+	name := strings.TrimSuffix(host, ".")
+	isMistypedAddress := strings.Trim(name, "0123456789.") == ""
+	hasEmptyLabel := strings.Contains("."+name+".", "..")
+	switch {
+	case name == "localhost":
+		return "", errNotRemote
+	case isMistypedAddress, hasEmptyLabel, strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789._-") != "":
+		return "", errors.New("expected a host name or an IP address before the port")
+	case len(name) > maxName:
+		return "", fmt.Errorf("expected a host name of at most %d bytes", maxName)
+	}
+	return name, nil
+}
+
+// IsRemote reports whether an address means the same server to a device as to a gateway.
+func IsRemote(a netip.Addr) bool { return a.Zone() == "" && a.Unmap().IsGlobalUnicast() }
+
+// providers has the names of the managed brokers whose addresses change and are shared among customers.
+var providers = []struct{ pattern, name string }{
+	{"*.iot.*.amazonaws.com", "AWS IoT Core"},
+	{"*.iot.*.amazonaws.com.cn", "AWS IoT Core"},
+	{"*.iot.*.api.aws", "AWS IoT Core"},
+	{"*.azure-devices.*", "Azure IoT Hub"},
+	{"*.eventgrid.azure.net", "Azure Event Grid"},
+	{"*.hivemq.cloud", "HiveMQ Cloud"},
+	{"*.emqxsl.com", "EMQX Serverless"},
+	{"*.emqxsl.cn", "EMQX Serverless"},
+}
+
+// Provider returns the cloud service to which a host name belongs, if its addresses are known to change.
+// Otherwise it returns "".
+func Provider(host string) string {
+	host = strings.TrimSuffix(strings.ToLower(host), ".")
+	for _, p := range providers {
+		if matches, _ := path.Match(p.pattern, host); matches { // The patterns are valid.
+			return p.name
+		}
+	}
+	return ""
+}
