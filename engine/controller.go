@@ -20,6 +20,8 @@ func (c controller) PeerSum() PeerStatus    { return c.peers.Sum() }
 func (c controller) InspectRoutes() []Route { return c.routes.Inspect() }
 func (c controller) Ready() error           { return cmp.Or(c.drainer.Ready(), c.peers.Ready()) }
 
+func (c controller) RefreshNames() { c.names.Refresh() }
+
 func (c controller) History() []status.Sample {
 	return c.history.Samples(c.clock.Now(), time.Now(), c.peers.Totals())
 }

@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/namewatch"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/refusal"
 	"sheaf/engine/internal/roster"
@@ -57,6 +58,7 @@ type Gateway struct {
 	changes  *peers.Changes
 	failover *hubs.Failover
 	drainer  *hubs.Drainer
+	names    *namewatch.Watcher // It is nil unless the tunnel uses the host's network.
 
 	split     *split.Proxy
 	resets    *conntrack.Pacer[*peers.Peer]
@@ -138,6 +140,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.local.maintain(running) })
 	parts.Go(func() { g.failover.Run(running) })
 	parts.Go(func() { g.drainer.Watch(running) })
+	parts.Go(func() { g.names.Run(running) })
 	parts.Go(func() { g.resets.Run(running) })
 
 	// The ports close before the tunnel, so that the resets of local connections are still read.

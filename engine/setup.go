@@ -60,6 +60,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.openTunnel(sockets); err != nil {
 		return err
 	}
+	g.names = g.newNameWatcher(sockets)
 	if err := g.openAccount(); err != nil {
 		return err
 	}

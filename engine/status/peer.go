@@ -12,6 +12,8 @@ type Peer struct {
 	Name        string `json:"name"`
 	Fingerprint string `json:"fingerprint"`
 	Endpoint    string `json:"endpoint,omitempty"`
+	// EndpointFault warns that the name in Endpoint resolves into the tunnel.
+	EndpointFault string `json:"endpoint_fault,omitempty"`
 	// Group names the set of redundant hubs that the peer belongs to.
 	Group string `json:"group,omitempty"`
 	// Dialed is true if this gateway initiated the connection.

@@ -32,7 +32,7 @@ type PeerSummary struct {
 	Settings *Settings `json:"settings,omitempty"`
 	// PacketMode is as in [Split].
 	PacketMode int `json:"packet_mode_connections,omitempty"`
-	// Warning is the text of the peer's first [Verdict] with [AnswerNo], if it has one.
+	// Warning is the text of the peer's first [Verdict] with [AnswerNo], or else its EndpointFault.
 	Warning string `json:"warning,omitempty"`
 	// Bill covers the current billing month. PreviousBill is zero until a month has ended.
 	Bill         Bill `json:"bill,omitzero"`

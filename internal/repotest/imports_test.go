@@ -29,6 +29,7 @@ var layers = map[string]string{
 	"internal/base/tcpsegment":  "",
 
 	"internal/core/binding":  "parsers parsers/builtin",
+	"internal/core/hubname":  "std",
 	"internal/core/estimate": "engine/thin internal/core/split/stream parsers/ip tunnel",
 	"internal/core/lanecore": "engine/aggregate engine/thin engine/wire parsers/ip tunnel",
 
@@ -55,10 +56,10 @@ var layers = map[string]string{
 
 	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
 
-	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
+	"tools/sheaf/internal/doctor":    "internal/core/hubname tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
 	"tools/sheaf/internal/forecast":  "tools/replay tools/replay/msglog tunnel",
 	"tools/sheaf/internal/replaycmd": "internal/store/setkeys internal/store/sitekeys tools/sheaf/internal/forecast internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
-	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
+	"tools/sheaf/internal/view":      "internal/core/hubname tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
@@ -72,7 +73,7 @@ var layers = map[string]string{
 
 	"tools/sheaf/internal/identitycmd": "internal/store/siteidentity tools/sheaf/internal/cli tools/sheaf/internal/display engine",
 
-	"engine":                     "internal/store/siteidentity internal/core/binding internal/core/lanecore internal/store/setkeys internal/store/configedit internal/core/split/hold internal/core/split/stream parsers engine/ netstack parsers/ip tunnel",
+	"engine":                     "internal/core/hubname internal/store/siteidentity internal/core/binding internal/core/lanecore internal/store/setkeys internal/store/configedit internal/core/split/hold internal/core/split/stream parsers engine/ netstack parsers/ip tunnel",
 	"engine/internal/roster":     "engine/config internal/store/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
 	"engine/internal/hostnet":    "std",
 	"engine/internal/settings":   "engine/internal/hostnet parsers internal/core/binding internal/store/sitekeys engine/config engine/status engine/wire tunnel",
@@ -109,6 +110,7 @@ var layers = map[string]string{
 	"engine/status":              "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
 	"engine/control":             "engine/config engine/internal/sockowner engine/status",
 	"engine/internal/sockowner":  "",
+	"engine/internal/namewatch":  "internal/core/hubname",
 	"engine/internal/hostconns":  "",
 	"engine/internal/fairshare":  "std",
 	"engine/internal/fairqueue":  "parsers/ip",

@@ -27,6 +27,8 @@ type Controller interface {
 	Reporter
 	Ping(ctx context.Context, peer string) (status.Ping, error)
 	Try(ctx context.Context, server netip.AddrPort) status.Trial
+	// RefreshNames has the gateway look up its peers' names again, if its budget allows.
+	RefreshNames()
 	SetDraining(bool) error
 	Reread() (status.Reload, error)
 	// Settings and Reconnect are about one peer, or about all if the name is empty.
@@ -79,6 +81,7 @@ func listenControl(path string) (net.Listener, error) {
 func controlHandler(g Controller) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /status", query(func(r *http.Request) (s status.Gateway, err error) {
+		g.RefreshNames()
 		s, v := g.Overview(), r.URL.Query()
 		s.Peers, err = g.Peers(status.Selection{Peers: v["peer"], OmitUnusedLanes: v.Has("omit_unused_lanes")})
 		return s, err

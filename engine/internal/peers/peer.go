@@ -55,15 +55,16 @@ type Peer struct {
 	PrefixMap atomic.Pointer[prefixmap.Map]
 
 	// These fields feed the status report.
-	Refused   Refusals
-	carried   sharedCounter
-	Devices   monitor.Devices
-	Symptoms  monitor.Symptoms
-	Attempts  monitor.Attempts
-	usage     monitor.Usage
-	drops     monitor.Drops
-	lastHeard monitor.LastHeard
-	expected  atomic.Pointer[expectations]
+	Refused       Refusals
+	carried       sharedCounter
+	Devices       monitor.Devices
+	Symptoms      monitor.Symptoms
+	Attempts      monitor.Attempts
+	usage         monitor.Usage
+	drops         monitor.Drops
+	lastHeard     monitor.LastHeard
+	expected      atomic.Pointer[expectations]
+	endpointFault atomic.Pointer[string]
 
 	// bills is the set's ledger, whose lock guards billMeter.
 	bills     *billing.Ledger

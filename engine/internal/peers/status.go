@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -23,6 +24,9 @@ func (p *Peer) status() status.Peer {
 	}
 	p.reportLink(&s, link)
 	s.Settings, s.PreviousKey = p.Settings.Status(), link.PreviousKey
+	if fault := p.endpointFault.Load(); fault != nil {
+		s.EndpointFault = *fault
+	}
 	return s
 }
 
@@ -48,6 +52,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 			row.Warning = verdicts[i].Text
 		}
 	}
+	row.Warning = cmp.Or(row.Warning, s.EndpointFault)
 	if s.About != nil {
 		row.Version = s.About.Program
 	}

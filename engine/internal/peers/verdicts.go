@@ -20,7 +20,8 @@ const answerTrips = 4
 
 // expectations is what the configuration says about the traffic to a peer.
 type expectations struct {
-	window time.Duration
+	endpoint string
+	window   time.Duration
 	// forwards leads to the servers of the [[forward]] tables, whose clients are refused before they reach the tunnel.
 	forwards []monitor.Path
 }
@@ -29,7 +30,7 @@ func (p *Peer) expectations() *expectations { return cmp.Or(p.expected.Load(), n
 
 // configureVerdicts applies a configuration, and forgets the failures that the previous one has caused.
 func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
-	e := &expectations{window: cfg.Times().Window}
+	e := &expectations{endpoint: table.Endpoint, window: cfg.Times().Window}
 	for _, f := range cfg.Forward {
 		server, _ := netip.ParseAddrPort(f.To) // This was validated earlier.
 		if slices.ContainsFunc(table.Allowed, func(subnet config.Prefix) bool { return subnet.Contains(server.Addr()) }) {

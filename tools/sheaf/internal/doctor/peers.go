@@ -91,8 +91,10 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 			d.fail("peer", fixClonedKey, "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Standby():
 			d.reportStandby(p, verified[i])
+			d.checkEndpointName(p, s, lookups[i])
 		case s.Up:
 			d.ok("peer", "%s is up over %s with %s, %s", p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
+			d.checkEndpointName(p, s, lookups[i])
 		case lookups[i] != nil && !d.resolve(p, lookups[i]): // resolve has reported the problem.
 		case s.Connected:
 			d.fail("peer", d.fixForCause(p.Endpoint, cmp.Or(s.Cause, causeLane)), "%s is connected, but: %s", p.Name, view.Outage(d.running, s))
@@ -141,7 +143,7 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 					continue
 				}
 				if !d.isSupernet(allowed.Prefix) {
-					d.warn("peer", "use the peer's outer address as the endpoint, or exclude that address from allowed", "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
+					d.warn("peer", "use the peer's outer address as the endpoint, or a name that resolves to it on this host, or exclude that address from allowed", "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
 				}
 				if !d.isRunning() && d.net.has(allowed.Prefix, func(r netEntry) bool { return r.ours }) {
 					d.warn("peer", "start the gateway, or run: sheaf down", "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)

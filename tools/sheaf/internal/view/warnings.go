@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/core/hubname"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -124,6 +125,9 @@ func Fix(v status.Verdict, flags string) string {
 func (l *warnings) addPeer(p *engine.PeerStatus) {
 	if p.Plain {
 		l.addFault(p.Name, "its traffic bypasses the tunnel, unencrypted")
+	}
+	if p.EndpointFault != "" {
+		*l = append(*l, display.OneLine(p.Name+": "+p.EndpointFault)+"\n      fix: "+hubname.Fix)
 	}
 	if at := p.Symptoms.Clones; len(at) > 0 {
 		l.addFault(p.Name, "its key is cloned: in use at "+strings.Join(at, " and "))

@@ -1,0 +1,50 @@
+package doctor
+
+import (
+	"cmp"
+	"net/netip"
+
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/internal/core/hubname"
+)
+
+// checkEndpointName warns if the name of a peer that is up or on standby resolves into the tunnel. Doctor's
+// own look-up is fresher than the gateway's, but the gateway may have another resolver.
+func (d *doctor) checkEndpointName(p *engine.Peer, s *engine.PeerStatus, found lookup) {
+	name := hubname.Of(p.Endpoint)
+	if name == "" || found == nil {
+		return
+	}
+	answers, err := found()
+	if problem := cmp.Or(d.runningTunnel().Problem(name, answers), s.EndpointFault); problem != "" {
+		d.warn("peer", hubname.Fix, "%s: %s", p.Name, problem)
+	} else if err != nil {
+		d.skip("peer", "%s: the addresses of its name were not checked: %v", p.Name, err)
+	}
+}
+
+// runningTunnel describes the addresses of the running gateway.
+func (d *doctor) runningTunnel() hubname.Tunnel {
+	t := hubname.Tunnel{Own: config.List(d.cfg.Address)}
+	if d.cfg.TUN != nil {
+		t.Own = config.List(d.cfg.TUN.Address)
+	}
+	for i := range d.running.Peers {
+		p := &d.running.Peers[i]
+		if remote, err := netip.ParseAddrPort(p.Remote); err == nil && p.Endpoint != "" {
+			t.Remotes = append(t.Remotes, remote.Addr().Unmap().WithZone(""))
+		}
+	}
+	t.Route = func(a netip.Addr) (longest netip.Prefix) {
+		for i := range d.running.Peers {
+			for _, text := range d.running.Peers[i].Allowed {
+				if p, _ := netip.ParsePrefix(text); p.Contains(a) && p.Bits() > longest.Bits() {
+					longest = p
+				}
+			}
+		}
+		return longest
+	}
+	return t
+}
