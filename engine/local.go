@@ -83,7 +83,7 @@ func newLocalSide(cfg *Config, port Port, log *slog.Logger) *localSide {
 func (l *localSide) open(servers tlsterm.Servers, own tunnel.Fingerprint) error {
 	switch {
 	case l.main != nil:
-		return nil
+		return l.openTLSStack(servers)
 	case l.userspaceMode:
 		return l.openUserspace(servers)
 	case l.cfg.TUN != nil:
@@ -109,14 +109,23 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 	}
 	l.main = l.tun
 	l.closers.push(l.tun.Close)
-	if !servers.Empty() {
-		stack := netstack.StackConfig{MTU: t.MTU, Memory: l.cfg.Memory.Connections, Pool: l.pool}
-		if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), stack); err != nil {
-			return fmt.Errorf("[[tls]]: %w", err)
-		}
-		l.closers.push(l.tlsStack.Close)
+	if err := l.openTLSStack(servers); err != nil {
+		return err
 	}
 	return l.openGuests(vm.Host{Log: l.log})
+}
+
+// openTLSStack serves the TLS servers and upstreams beside the TUN interface, or the port that replaces it.
+func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
+	if l.cfg.TUN == nil || servers.Empty() {
+		return nil
+	}
+	stack := netstack.StackConfig{MTU: l.cfg.TUN.MTU, Memory: l.cfg.Memory.Connections, Pool: l.pool}
+	if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), stack); err != nil {
+		return fmt.Errorf("[[tls]]: %w", err)
+	}
+	l.closers.push(l.tlsStack.Close)
+	return nil
 }
 
 func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {

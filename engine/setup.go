@@ -44,7 +44,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.openAdmin(); err != nil {
 		return err
 	}
-	if err := g.openTLS(); err != nil {
+	if err := g.openTLS(network); err != nil {
 		return err
 	}
 	if err := g.buildDataPath(); err != nil {
@@ -109,7 +109,7 @@ func (g *Gateway) openAdmin() error {
 	return nil
 }
 
-func (g *Gateway) openTLS() (err error) {
+func (g *Gateway) openTLS(network tunnel.Network) (err error) {
 	tables := slices.Clone(g.cfg.TLS)
 	for i, t := range tables {
 		if g.cfg.SiteTLSBackend(&t).IsValid() { // Its records cross only in packet mode, with the peer's keys.
@@ -123,7 +123,7 @@ func (g *Gateway) openTLS() (err error) {
 	owner := func(a netip.Addr) string { return g.router.ShareOf(a) } // The router does not exist yet.
 	g.tlsKeys.ShareAmong(owner)
 	g.identities = siteidentity.NewSweeper(siteidentity.StoreOf(g.cfg), g.roster, g.log)
-	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Origin: g.originOf, Log: g.log})
+	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Origin: g.originOf, Network: network, Log: g.log})
 	return err
 }
 

@@ -87,7 +87,7 @@ var layers = map[string]string{
 	"engine/internal/admin":      "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link tunnel",
 	"engine/internal/vm":         "engine/config engine/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":  "engine/config engine/internal/probe netstack netstack/vsock",
-	"engine/internal/tlsterm":    "engine/internal/probe internal/store/siteidentity engine/config engine/status engine/credentials netstack parsers/ip",
+	"engine/internal/tlsterm":    "engine/internal/probe internal/store/siteidentity engine/config engine/status engine/credentials netstack parsers/ip tunnel",
 	"engine/internal/tlskeys":    "engine/config engine/status engine/aggregate/seal engine/keylog parsers",
 	"engine/internal/peerdir":    "engine/config internal/store/configedit",
 	"internal/store/configedit":  "engine/config engine/status tunnel",

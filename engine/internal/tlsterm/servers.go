@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/netip"
 	"sync"
 
@@ -15,6 +16,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 // Gateway is what the servers need from the rest of the gateway.
@@ -25,7 +27,9 @@ type Gateway struct {
 	Owner func(client netip.Addr) string
 	// Origin is called once for each connection to an upstream with TLS, before the broker is dialled. It may be nil.
 	Origin func(client, server netip.AddrPort) Origin
-	Log    *slog.Logger
+	// Network, if it is set, replaces the host's network for connections to upstreams.
+	Network tunnel.Network
+	Log     *slog.Logger
 }
 
 // An Origin says where a connection came from at the time when it was accepted.
@@ -77,6 +81,11 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 			opened.identities = siteidentity.StoreOf(cfg)
 		}
 		all.upstreams = append(all.upstreams, opened)
+	}
+	if g.Network != nil {
+		for _, u := range all.upstreams {
+			u.relay.Dial = func(ctx context.Context, address string) (net.Conn, error) { return g.Network.DialTCP(ctx, address, 0) }
+		}
 	}
 	relays := all.TerminateConfig().Upstreams
 	for _, s := range all.servers {

@@ -53,6 +53,9 @@ func Connect(ctx context.Context, u *Upstream, client, server netip.AddrPort, ti
 		u = u.ForClient(client, server)
 	}
 	c := &Connection{upstream: u, timeout: timeout, dial: dial.TCP}
+	if u.Dial != nil {
+		c.dial = u.Dial
+	}
 	if err := c.open(ctx, u.Address); err != nil {
 		u.report(err)
 		return nil, err

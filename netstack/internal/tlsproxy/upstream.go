@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net"
 	"net/netip"
 	"time"
 )
@@ -18,6 +19,9 @@ import (
 type Upstream struct {
 	// Address is the server's HOST:PORT. A host name is resolved for every connection.
 	Address string
+
+	// Dial connects to Address. If it is nil, a socket of the host is opened.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 
 	// TLS returns the settings for one connection. If it is nil, connections are unencrypted.
 	TLS func(UpstreamClient) (*tls.Config, error)

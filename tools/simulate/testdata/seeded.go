@@ -13,7 +13,7 @@ var seeded struct {
 	turn        guintptr
 	ready       [1 << 14]guintptr // ready holds the goroutines that wait for their turn.
 	n           int               // n is the number of entries in ready.
-	processes   [3]struct {
+	processes   [8]struct {
 		stopped bool
 		held    gQueue // held has the goroutines that could run if the process were not stopped.
 		wall    int64  // wall is the offset of the process's wall clock in nanoseconds.
