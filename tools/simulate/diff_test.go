@@ -3,61 +3,105 @@
 package simulate
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
-// TestDifferential checks that whatever works over plain TCP works in split mode. Each seed passes
-// through these stages:
+// TestDifferential checks that split mode does no harm to a fleet. Each seed passes through these stages:
 //
-//  1. diffcase_test.go and difftrait_test.go generate a link, its faults, and the behaviour of clients and servers.
-//  2. difftrial_test.go runs that three times over a plain link, and once in split mode. The plain
-//     runs differ in the timing of the faults and in their losses, which shows what depends on luck.
+//  1. diffgen, difftrait and difffleet generate a scenario (diffcase): the gateways, their faults, and the hosts.
+//  2. difftrial runs it, with the gateways of diffgateway and diffupstream. After the last fault, and the time
+//     that is allowed for recovery, every client has one more session.
 //  3. The hosts (diffclient, diffserver, diffparty and diffdialect) record what they observe (diffrecord).
-//  4. difforacle_test.go finds what went worse in split mode than in every plain run.
-//  5. The test fails for each difference that diffpermit_test.go does not explain.
+//  4. diffinvariant judges that record, with the bounds of difftimeline.
+//  5. If luck has played no part, diffcompare also compares it with a run over a plain link.
+//
+// With KEEP=NAME, the scenario is stored for TestKeptScenarios.
 func TestDifferential(t *testing.T) {
-	s, needed := newSimulator(t), map[string]int{}
-	for _, seed := range seeds(t, 100) {
-		c, replay := generate(seed), replayCommand(t, seed)
-		_ = os.WriteFile(os.Getenv(replayFile), []byte(replay), 0o600)
-		if found := s.differ(t, c, needed); len(found) > 0 {
-			const most = 6
-			t.Errorf("%v\n%d differences from a plain link, of which the first are:\n\t%s\nrepeat with: %s",
-				c, len(found), strings.Join(found[:min(len(found), most)], "\n\t"), replay)
+	s, compared := newSimulator(t), 0
+	all := seeds(t, 100)
+	for _, seed := range all {
+		c := generate(seed)
+		if name := os.Getenv("KEEP"); name != "" {
+			c.store(t, filepath.Join(keptScenarios, name+".json"))
 		}
-		_ = os.Remove(os.Getenv(replayFile))
+		if s.checkScenario(t, c, replayCommand(t, seed)) {
+			compared++
+		}
 	}
-	for _, p := range permitted {
-		t.Logf("%5d differences needed the permission %q", needed[p.name], p.name)
+	t.Logf("seeds %d to %d have run, and %d were also compared with plain TCP", all[0], all[len(all)-1], compared)
+}
+
+const keptScenarios = "testdata/scenarios"
+
+// TestKeptScenarios runs the scenarios that have found a fault. They are stored, because the scenario of a seed
+// changes with the generator.
+func TestKeptScenarios(t *testing.T) {
+	files, err := filepath.Glob(filepath.Join(keptScenarios, "*.json"))
+	if len(files) == 0 {
+		t.Fatal("no scenarios", err)
+	}
+	s := newSimulator(t)
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".json"), func(t *testing.T) {
+			s.checkScenario(t, loadScenario(t, file), fmt.Sprintf("make simulate RUN=%s TRACE=1", t.Name()))
+		})
 	}
 }
 
-// differ runs a scenario and describes what is wrong. It counts the permissions that were needed.
-func (s *simulator) differ(t *testing.T, c *scenario, needed map[string]int) (found []string) {
-	run := func(p *plan) {
-		findings := s.run(t, p).findings
-		for _, promise := range slices.Sorted(maps.Keys(findings)) {
-			found = append(found, fmt.Sprintf("%s %s (plain link: %v)", promise, findings[promise], p.plain))
+// checkScenario fails the test with the findings of a scenario. It reports whether that was compared with plain TCP.
+func (s *simulator) checkScenario(t *testing.T, c *scenario, replay string) (compared bool) {
+	t.Helper()
+	_ = os.WriteFile(os.Getenv(replayFile), []byte(replay), 0o600)
+	defer os.Remove(os.Getenv(replayFile))
+	split := newTrial(t, c)
+	findings := s.run(t, split.splitPlan()).findings
+	split.checkInvariants()
+	if split.isComparable() {
+		plain := newTrial(t, c)
+		maps.Copy(findings, s.run(t, plain.plainPlan()).findings)
+		compared = plain.isComparable()
+		if compared {
+			split.compare(plain)
 		}
 	}
-	var plain []*trial
-	margin := 2*c.link.RTT() + 200*ms
-	for i, shift := range []time.Duration{0, -margin, margin} {
-		plain = append(plain, &trial{scenario: c, shift: shift})
-		run(plain[i].plainPlan(i))
+	var found string
+	for _, promise := range slices.Sorted(maps.Keys(findings)) {
+		found += fmt.Sprintf("FINDING %s: %s\n", promise, findings[promise])
 	}
-	split := &trial{scenario: c}
-	run(split.splitPlan())
-	for _, d := range compare(split, plain) {
-		if !d.isPermitted(needed) {
-			found = append(found, d.String())
-		}
+	if found != "" {
+		t.Errorf("%v\n%srepeat with: %s", c, found, replay)
 	}
-	return found
+	return compared
+}
+
+func (s *scenario) store(t *testing.T, path string) {
+	text, err := json.Marshal(s)
+	must(err)
+	for _, start := range []string{`"Faults"`, `{"Kind"`, `{"Addr"`, `{"Site"`} {
+		text = bytes.ReplaceAll(text, []byte(start), []byte("\n"+start))
+	}
+	if err := os.WriteFile(path, append(text, '\n'), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func loadScenario(t *testing.T, path string) (s *scenario) {
+	text, err := os.ReadFile(path)
+	if err == nil {
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.DisallowUnknownFields()
+		err = decoder.Decode(&s)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -22,59 +23,107 @@ type actor struct {
 
 // A visit is one session of a client. It needs several attempts if connections fail.
 type visit struct {
+	*trial
+	*clientSpec
 	*actor
-	index            int
-	start            time.Duration
-	next             [2]int // next has the number of each role's next message.
-	reached, settled *event // These are the expectations that a server gets the hello, and that the client gets the welcome.
-	concluded        bool
+	index     int
+	start     time.Duration
+	next      [2]int // next has the number of each role's next message.
+	concluded bool
 }
 
 // An attempt is one TCP connection of a client to one server.
 type attempt struct {
 	*visit
-	serial  int
-	server  *station
-	addrs   [2]netip.AddrPort // addrs and parties are indexed by role.
-	parties [2]*party
-	dialErr error
+	serial    int
+	server    *station
+	addrs     [2]netip.AddrPort // addrs and parties are indexed by role.
+	parties   [2]*party
+	dialErr   error
+	successor *attempt // successor is the attempt that has taken the session over at the broker, or nil.
+
+	sequence uint32 // sequence is that of the client's SYN, which it has sent synsSent times.
+	synsSent int
 
 	began, connected, accepted, welcomed time.Duration
+	slotsFullAt                          time.Duration // slotsFullAt is when a message first found no free slot.
 }
+
+func (a *attempt) String() string {
+	text := fmt.Sprintf("attempt %d of client %d, from %v", a.serial, a.number, a.began.Round(ms))
+	for _, p := range a.parties {
+		if p.why != "" {
+			text += fmt.Sprintf(", %s at the %v at %v", p.why, p.role, p.endedAt.Round(ms))
+		}
+	}
+	return text
+}
+
+// usesUpstream reports whether a hub relays the attempt over TLS.
+func (a *attempt) usesUpstream() bool { return a.server.Upstream && isMQTT(a.Dialect) }
 
 const (
 	// persistence is how long after the planned end of its session a client still makes new attempts.
 	persistence = 45 * sec
 	// watchdog is how long after that time it abandons a connection.
 	watchdog = 4 * minute
+	// A client doubles its pause with each attempt after the first eagerAttempts, up to longestRetry.
+	eagerAttempts, longestRetry = 8, 10 * sec
+	// lastSilence is how long a client that has fallen silent for good waits for the server to notice.
+	lastSilence = 150 * sec
 )
 
 func (c *actor) boot() {
 	if c.device != nil {
 		c.device.powerOff()
 	}
-	c.device, c.port = c.lans[0].boot(lanAddr(0, c.number, false), lanAddr(0, c.number, true)), 4096
+	c.device, c.port = c.lans[c.Site].boot(lanAddr(c.Site, c.number, false), lanAddr(c.Site, c.number, true)), 4096
 }
 
 // run returns after the client's last session. The client's machine stays on.
 func (c *actor) run() {
 	c.w.sleepUntil(c.Begin)
+	fallsSilent := c.Ending == switchesOff || c.Ending == freezes
 	for i := range c.Sessions {
-		if i == 0 || c.Reboots || c.Ending == switchesOff || c.Ending == freezes {
+		if i == 0 || c.Reboots || fallsSilent {
 			c.boot()
 		}
-		v := &visit{actor: c, index: i, start: c.w.now()}
-		for !v.try() && c.Retry > 0 && c.w.now() < v.start+c.Length+persistence {
-			time.Sleep(c.Retry)
-		}
+		c.visit(i, c.clientSpec)
 		time.Sleep(c.Pause)
+	}
+	if fallsSilent {
+		c.poll(lastSilence, func() bool { return !c.anyRuns(func(a *attempt) bool { return a.actor == c }) })
+		c.boot()
+	}
+	if len(c.Faults) > 0 || slices.ContainsFunc(c.stations, func(s *station) bool { return s.At > 0 }) {
+		c.awaitRecovery(c.Site)
+		c.visit(c.Sessions, c.checkup())
+	}
+}
+
+// checkup returns the behaviour of the client's session after the last fault. It has only one try.
+func (c *actor) checkup() *clientSpec {
+	exchange := habits{Count: 1, Size: minMessage, QoS: 1, Urgent: true}
+	return &clientSpec{
+		Site: c.Site, Dialect: c.Dialect, Servers: c.clientSpec.Servers, Will: c.Will, DialTimeout: c.DialTimeout, WelcomeTimeout: c.WelcomeTimeout,
+		Ending: saysByeAndWaits, Ends: [2]habits{clientRole: exchange},
+	}
+}
+
+func (c *actor) visit(index int, spec *clientSpec) {
+	v := &visit{trial: c.trial, clientSpec: spec, actor: c, index: index, start: c.w.now()}
+	for n, pause := 1, v.Retry; !v.try() && pause > 0 && c.w.now() < v.start+v.Length+persistence; n++ {
+		time.Sleep(pause)
+		if n >= eagerAttempts {
+			pause = min(2*pause, longestRetry)
+		}
 	}
 }
 
 // try uses the first server that accepts a connection, and reports whether the session has ended as
 // planned. Like most clients, it tries no further server once a connection has succeeded.
 func (v *visit) try() (concluded bool) {
-	for _, n := range v.Servers {
+	for _, n := range v.clientSpec.Servers {
 		a := v.newAttempt(v.stations[n])
 		if a.dial() {
 			a.parties[clientRole].runClient()
@@ -88,22 +137,9 @@ func (v *visit) try() (concluded bool) {
 func (v *visit) newAttempt(s *station) *attempt {
 	v.port++
 	a := &attempt{visit: v, server: s, began: v.w.now()}
-	a.addrs = [2]netip.AddrPort{netip.AddrPortFrom(lanAddr(0, v.number, s.Addr.Is6()), v.port), netip.AddrPortFrom(s.Addr, v.Dialect.port())}
+	a.addrs = [2]netip.AddrPort{netip.AddrPortFrom(lanAddr(v.Site, v.number, s.Addr.Is6()), v.port), netip.AddrPortFrom(s.Addr, v.Dialect.port())}
 	a.parties = [2]*party{{attempt: a, role: clientRole}, {attempt: a, role: serverRole}}
-	v.locked(func() {
-		a.serial, v.attempts = len(v.attempts), append(v.attempts, a)
-		if v.reached == nil {
-			v.reached = v.expect(setUp, a, nil, fmt.Sprintf("session %d reaches a server", v.index))
-			if !v.Pipelines {
-				v.settled = v.expect(setUp, a, nil, fmt.Sprintf("session %d is welcomed", v.index))
-			}
-		}
-		for _, e := range []*event{v.reached, v.settled} {
-			if e != nil && e.ended == 0 {
-				e.attempt = a
-			}
-		}
-	})
+	v.locked(func() { a.serial, v.attempts = len(v.attempts), append(v.attempts, a) })
 	return a
 }
 
@@ -116,16 +152,10 @@ func (a *attempt) dial() bool {
 	a.w.note("client %d, attempt %d: dialled %v at %v: %v", a.number, a.serial, a.addrs, a.began, err)
 	if err != nil {
 		a.parties[clientRole].endedAt, a.dialErr = a.w.now(), err
-		if !a.server.explains(err, a.began, a.w.now()) {
-			a.recordFailure(dialFailed, a, fmt.Sprintf("connecting fails: %v", err))
-		}
 		return false
 	}
 	a.connected = a.w.now()
-	if a.server.isDown(a.began, a.connected) {
-		a.recordFailure(falseAccept, a, fmt.Sprintf("connecting to %v succeeds although it is down", a.server.Addr))
-	}
-	a.parties[clientRole].openLocked(a.device, conn, bufio.NewReaderSize(conn, 16))
+	a.parties[clientRole].openLocked(a.device, a.addrs[clientRole], conn, conn, bufio.NewReaderSize(conn, 16))
 	return true
 }
 
@@ -135,11 +165,12 @@ func (p *party) runClient() {
 		if p.welcomed == 0 && !p.Pipelines {
 			return p.connected + p.WelcomeTimeout
 		}
-		return p.start + p.Length + watchdog
-	}, func() { p.stop("is given up", true) })
+		return never
+	}, func() { p.timeOut("is given up before the welcome", p.connected) })
+	go p.expire(func() time.Duration { return p.start + p.Length + watchdog }, func() { p.timeOut("is given up", p.w.now()-watchdog) })
 	go func() {
 		if _, err := io.ReadFull(p.reader, make([]byte, len(p.Dialect.greeting()))); err != nil {
-			p.fail(explain(err))
+			p.fail(err)
 			return
 		}
 		p.locked(func() { p.sendLocked(pdu{verb: hello, seq: p.serial}, 0) })
@@ -154,7 +185,6 @@ func (p *party) runClient() {
 
 func (p *party) welcomedLocked() {
 	p.welcomed = p.w.now()
-	p.meet(p.settled)
 	if !p.Pipelines {
 		go p.converse()
 	}
@@ -163,7 +193,7 @@ func (p *party) welcomedLocked() {
 	}
 }
 
-// ping pings the server, and gives the connection up if an answer is late.
+// ping pings the server until the client says bye, and gives the connection up if an answer is late.
 func (p *party) ping() {
 	for last := p.w.now(); p.ctx.Err() == nil; {
 		p.expire(func() time.Duration {
@@ -174,16 +204,18 @@ func (p *party) ping() {
 		}, func() {})
 		last = p.w.now()
 		p.locked(func() {
-			p.pings++
-			p.sendLocked(pdu{verb: ping}, 0)
+			if !p.closing {
+				p.pings++
+				p.sendLocked(pdu{verb: ping}, 0)
+			}
 		})
 		var answered bool
 		p.await(func() bool {
-			answered = p.pings <= 0
+			answered = p.pings <= 0 || p.closing
 			return answered || p.w.now() > last+p.PongWithin
 		})
 		if !answered {
-			p.stop("is given up, because a ping was not answered", true)
+			p.timeOut("is given up, because a ping was not answered", last)
 		}
 	}
 }

@@ -37,7 +37,7 @@ type pdu struct {
 	verb   verb
 	seq    int // seq numbers the messages of a session. In a hello, it numbers the attempts.
 	from   role
-	client *actor
+	client *visit
 	// The remaining fields apply to messages.
 	first   bool // first marks the first message of a connection.
 	blocked bool // blocked marks a message that has waited for the reply to an earlier one.
@@ -54,15 +54,33 @@ func (p *pdu) topic(separator string) string {
 	return "plant" + separator + "level"
 }
 
-// A dialect is a protocol. It needs no parser, because a receiver knows what the sender has written.
-type dialect interface {
+// A dialect is a protocol that is stored by its name.
+type dialect struct{ protocol }
+
+var dialects = []protocol{
+	mqttDialect{}, mqttDialect{1}, mqttDialect{64}, mqttDialect{65}, mqttDialect{1000}, natsDialect{"_INBOX"}, natsDialect{"replies"}, opaqueDialect{},
+}
+
+func (d dialect) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
+
+func (d *dialect) UnmarshalText(name []byte) error {
+	i := slices.IndexFunc(dialects, func(p protocol) bool { return p.String() == string(name) })
+	if i < 0 {
+		return fmt.Errorf("unknown dialect %q", name)
+	}
+	d.protocol = dialects[i]
+	return nil
+}
+
+// A protocol encodes pdus. It needs no parser, because a receiver knows what the sender has written.
+type protocol interface {
 	fmt.Stringer
 	port() uint16
 	maxQoS() byte
 	// greeting returns what a server says before the client's hello.
 	greeting() string
 	// encode returns the bytes of a pdu, or nil if the protocol lacks its verb. A message ends with
-	// its payload, or nearly so. All hellos of a client have the same length.
+	// its payload, or nearly so. No two attempts have the same hello.
 	encode(*pdu) []byte
 }
 
@@ -81,7 +99,7 @@ func (d mqttDialect) String() string {
 }
 
 func isMQTT(d dialect) bool {
-	_, ok := d.(mqttDialect)
+	_, ok := d.protocol.(mqttDialect)
 	return ok
 }
 

@@ -5,15 +5,18 @@ package simulate
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
 // A role is the client's or the server's end of a connection.
@@ -31,12 +34,14 @@ func (r role) String() string { return [...]string{"client", "server"}[r] }
 // whose names end in Locked need that.
 type party struct {
 	*attempt
-	role    role
-	machine *machine
-	conn    *tcpConn // conn is nil at a server that has not got the hello.
-	reader  *bufio.Reader
-	ctx     context.Context // ctx is cancelled when the party has ended.
-	cancel  func()
+	role         role
+	machine      *machine
+	conn         *tcpConn // conn is nil at a server that has not got the hello.
+	stream       net.Conn // stream is conn, or TLS over it.
+	reader       *bufio.Reader
+	acknowledged func() int      // acknowledged counts the bytes of conn that the other TCP has taken.
+	ctx          context.Context // ctx is cancelled when the party has ended.
+	cancel       func()
 
 	queue   chan *outgoing // queue holds what the party has yet to write.
 	unread  []*outgoing    // unread holds what the other end has yet to read.
@@ -44,14 +49,19 @@ type party struct {
 	written int
 
 	heardAt, sentAt time.Duration
+	readyAt         time.Duration // readyAt is the end of the party's last pause in reading.
+	longestPause    time.Duration // longestPause belongs to the reader.
 	published       int
 	pings, replies  int  // These count the answers that the party waits for.
 	closing         bool // The party has queued its last pdu.
 
 	endedAt time.Duration
-	why     string   // why explains an end that was not planned.
-	left    bool     // The party has ended by its own choice.
-	awaits  []*event // awaits holds the expectations that its end will meet.
+	why     string // why describes an end that was not planned.
+	err     error  // err is the error of the read that has ended the party.
+	// waitedSince is set if the party has timed out. It is when the thing that it waited for was sent or due.
+	waitedSince time.Duration
+	wasLeft     bool     // wasLeft is set if the other end had ended first, or had begun to.
+	awaits      []*event // awaits holds the expectations that its end will meet.
 }
 
 // An outgoing is a pdu that one party has queued, and the other has not yet read.
@@ -63,11 +73,13 @@ type outgoing struct {
 }
 
 func (p *party) peer() *party    { return p.parties[p.role.other()] }
+func (p *party) isRunning() bool { return p.conn != nil && p.endedAt == 0 }
 func (p *party) habits() *habits { return &p.Ends[p.role] }
 
 // openLocked gives the party its socket.
-func (p *party) openLocked(m *machine, conn *tcpConn, reader *bufio.Reader) {
-	p.machine, p.conn, p.reader, p.queue = m, conn, reader, make(chan *outgoing, 1024)
+func (p *party) openLocked(m *machine, local netip.AddrPort, conn *tcpConn, stream net.Conn, reader *bufio.Reader) {
+	p.machine, p.conn, p.stream, p.reader, p.queue = m, conn, stream, reader, make(chan *outgoing, 1024)
+	p.acknowledged = m.acknowledged(local, netip.MustParseAddrPort(conn.remote.String()))
 	p.heardAt, p.sentAt = p.w.now(), p.w.now()
 	p.ctx, p.cancel = context.WithCancel(p.w.ctx)
 	go p.write()
@@ -86,19 +98,7 @@ func (p *party) run() {
 		p.locked(func() { p.sendLocked(pdu{verb: publish, seq: p.habits().Count}, 0) })
 		p.drain()
 	}
-	if err == io.EOF {
-		p.locked(p.checkCloseLocked)
-	}
-	p.fail(explain(err))
-}
-
-// checkCloseLocked records a failure if the close for which the party has waited is not the other end's.
-func (p *party) checkCloseLocked() {
-	peer := p.peer()
-	mayHaveClosed := peer.endedAt != 0 || peer.conn == nil && p.server.Failure != ""
-	if p.closing && p.endedAt == 0 && !mayHaveClosed {
-		p.recordFailure(falseClose, p.attempt, "the connection is closed before the server has closed it")
-	}
+	p.fail(err)
 }
 
 // explain describes the error with which a connection has ended.
@@ -118,7 +118,7 @@ func (p *party) sendLocked(u pdu, delay time.Duration) {
 	if p.endedAt != 0 || p.closing {
 		return
 	}
-	u.from, u.client = p.role, p.actor
+	u.from, u.client = p.role, p.visit
 	if u.verb == publish {
 		u.first, u.payload = p.published == 0, make([]byte, p.habits().Size)
 		rand.NewChaCha8([32]byte{byte(p.number), byte(p.index), byte(p.role), byte(u.seq)}).Read(u.payload)
@@ -128,9 +128,9 @@ func (p *party) sendLocked(u pdu, delay time.Duration) {
 	if o.bytes == nil {
 		return
 	}
-	if u.verb >= publish && u.verb != ping && u.verb != pong {
-		o.event = p.expect(o.category(), p.attempt, p.peer(), fmt.Sprintf("session %d: the %v's %s %d arrives", p.index, p.role, verbNames[u.verb], u.seq))
-		o.event.began, o.event.size, o.event.unwritten = o.due, len(o.bytes), true
+	if u.verb != ping && u.verb != pong {
+		o.event = p.expectLocked(o.category(), fmt.Sprintf("the %v's %s %d arrives", p.role, verbNames[u.verb], u.seq))
+		o.event.began, o.event.size = o.due, len(o.bytes)
 	}
 	if !p.isMQTTPing(o.bytes[0]) {
 		p.unread = append(p.unread, o)
@@ -143,7 +143,7 @@ func (p *party) sendLocked(u pdu, delay time.Duration) {
 }
 
 func (u *pdu) category() category {
-	switch _, opaque := u.client.Dialect.(opaqueDialect); {
+	switch _, opaque := u.client.Dialect.protocol.(opaqueDialect); {
 	case opaque:
 		return prompt
 	case u.verb != publish || u.habits().Urgent || u.blocked:
@@ -174,15 +174,15 @@ func (p *party) write() {
 		rest := o.bytes
 		if gap := p.habits().WriteGap; gap > 0 && o.verb == publish {
 			head := len(rest) - len(o.payload)
-			p.conn.Write(rest[:head])
+			p.stream.Write(rest[:head])
 			rest = rest[head:]
 			time.Sleep(gap)
 		}
-		_, err := p.conn.Write(rest)
+		_, err := p.stream.Write(rest)
 		p.locked(func() {
 			p.written += len(o.bytes)
 			if o.event != nil && err == nil {
-				o.event.unwritten = false
+				o.event.writtenAt, o.event.offset = p.w.now(), int(p.conn.written.Load())
 			}
 		})
 	}
@@ -211,11 +211,22 @@ func (p *party) read() error {
 		if want.verb == bye {
 			return io.EOF
 		}
-		if want.verb == publish {
-			sleep(p.ctx, p.habits().ReadPause+onlyIf(want.seq == 0, p.habits().Busy))
+		if pause := p.habits().ReadPause + onlyIf(want.seq == 0, p.habits().Busy); want.verb == publish && pause > 0 {
+			p.pause(pause)
 		}
 	}
 	return net.ErrClosed
+}
+
+// pause stops reading for a while. If small segments fill the socket's memory meanwhile, TCP drops further ones, and
+// their sender's timeout grows as long as the pause.
+func (p *party) pause(length time.Duration) {
+	p.locked(func() { p.readyAt = max(p.readyAt, p.w.now()+length) })
+	sleep(p.ctx, length)
+	if p.conn.ep.Stats().(*tcp.Stats).ReceiveErrors.SegmentQueueDropped.Value() > 0 {
+		p.longestPause = max(p.longestPause, length)
+		p.locked(func() { p.readyAt = p.w.now() + p.longestPause + sec })
+	}
 }
 
 // next returns the pdu that must come next if it begins with the given byte, or nil.
@@ -232,7 +243,7 @@ func (p *party) next(first byte) (o *outgoing) {
 }
 
 func (p *party) corrupt() error {
-	p.locked(func() { p.recordFailure(corrupted, p.attempt, fmt.Sprintf("the %v gets wrong bytes", p.role)) })
+	p.locked(func() { p.w.find(wrongMessage, "the %v gets wrong bytes in %v", p.role, p.attempt) })
 	return errCorrupted
 }
 
@@ -241,7 +252,7 @@ func (p *party) receiveLocked(o *outgoing) {
 		return
 	}
 	p.heardAt = p.w.now()
-	p.meet(o.event)
+	p.meetLocked(o.event)
 	reply := func(v verb) { p.sendLocked(pdu{verb: v, seq: o.seq}, p.habits().ReplyDelay) }
 	switch o.verb {
 	case welcome:
@@ -264,7 +275,7 @@ func (p *party) receiveLocked(o *outgoing) {
 		p.pings--
 	}
 	if p.pings < 0 || o.verb == ping && p.role == clientRole {
-		p.recordFailure(corrupted, p.attempt, fmt.Sprintf("the %v gets a %s without a reason", p.role, verbNames[o.verb]))
+		p.w.find(wrongMessage, "the %v gets a %s without a reason in %v", p.role, verbNames[o.verb], p.attempt)
 	}
 }
 
@@ -305,7 +316,7 @@ func (p *party) publishLocked(blocked bool) {
 	h := p.habits()
 	for p.endedAt == 0 && p.nextDue() <= p.w.now() && !p.isFull() {
 		if blocked && h.Refuses {
-			p.recordFailure(slotsFull, p.attempt, "a message finds no free slot")
+			p.slotsFullAt = cmp.Or(p.slotsFullAt, p.w.now())
 		}
 		p.sendLocked(pdu{verb: publish, seq: p.visit.next[p.role], blocked: blocked}, 0)
 		p.replies += int(min(h.QoS, 1))
@@ -344,18 +355,18 @@ func (p *party) conclude() {
 			p.sendLocked(pdu{verb: bye}, 0)
 		}
 		p.closing, p.concluded = true, true
-		p.announceLocked(c, fmt.Sprintf("the end of session %d", p.index))
+		p.announceLocked(c, "the end")
 	})
 	p.drain()
 	if p.Flushes {
-		p.await(func() bool { return p.machine.acknowledged(p.addrs[p.role], p.addrs[p.role.other()]) >= p.bytes })
+		p.await(func() bool { return p.acknowledged() >= int(p.conn.written.Load()) })
 	}
 	waits := p.Ending.waits()
 	var ended bool
 	p.locked(func() {
 		ended = p.endedAt != 0
 		if !waits {
-			p.endLocked(true)
+			p.endLocked()
 		}
 	})
 	switch {
@@ -367,60 +378,64 @@ func (p *party) conclude() {
 	case p.Ending == switchesOff:
 		p.machine.powerOff()
 	default:
-		p.conn.Close()
+		p.stream.Close()
 	}
 }
 
 // announceLocked expects the other end to notice that this one is ending.
 func (p *party) announceLocked(c category, what string) {
 	if peer := p.peer(); p.endedAt == 0 && peer.endedAt == 0 {
-		e := p.expect(c, p.attempt, peer, fmt.Sprintf("the %v notices %s", peer.role, what))
-		e.isEnd, peer.awaits = true, append(peer.awaits, e)
+		e := p.expectLocked(c, fmt.Sprintf("the %v notices %s", peer.role, what))
+		peer.awaits = append(peer.awaits, e)
 	}
 }
 
 // endLocked stops the party, and reports whether it was still running. It leaves the socket open.
-func (p *party) endLocked(left bool) bool {
+func (p *party) endLocked() bool {
 	if p.endedAt != 0 {
 		return false
 	}
-	p.endedAt, p.left = p.w.now(), left
+	p.endedAt = p.w.now()
 	p.cancel()
 	for _, e := range p.awaits {
-		p.meet(e)
+		p.meetLocked(e)
 	}
 	return true
 }
 
-// fail ends the party because of what it has seen, and closes the socket.
-func (p *party) fail(why string) { p.stop(why, false) }
+// fail ends the party because of the error of a read, and closes the socket.
+func (p *party) fail(err error) { p.stop(explain(err), func() { p.err = err }) }
 
-// stop is like fail. If left is set, the party no longer expects what is on its way.
-func (p *party) stop(why string, left bool) {
+// timeOut ends the party because it has waited in vain for something that was sent or due at the given time.
+func (p *party) timeOut(why string, since time.Duration) {
+	p.stop(why, func() { p.waitedSince = since })
+}
+
+// stop ends the party and closes the socket, unless it has ended. It calls record with the mutex held.
+func (p *party) stop(why string, record func()) {
 	var running bool
-	p.locked(func() { running = p.stopLocked(why, left) })
+	p.locked(func() {
+		running = p.stopLocked(why)
+		if running {
+			record()
+		}
+	})
 	if running {
-		p.conn.Close()
+		p.stream.Close()
 	}
 }
 
-// stopLocked is like endLocked, and records a failure unless the other end has caused this.
-func (p *party) stopLocked(why string, left bool) bool {
-	if peer := p.peer(); peer.closing && p.Ending.waits() {
-		p.announceLocked(prompt, fmt.Sprintf("the close for which it waits in session %d", p.index))
+// stopLocked is like endLocked for an end that the party has not planned.
+func (p *party) stopLocked(why string) bool {
+	peer := p.peer()
+	if peer.closing && p.Ending.waits() {
+		p.announceLocked(prompt, "the close for which it waits")
 	}
-	if !p.endLocked(left) {
+	if !p.endLocked() {
 		return false
 	}
-	p.why = why
+	p.why, p.wasLeft = why, peer.endedAt != 0 || peer.closing
 	p.w.note("client %d, attempt %d: at the %v, the connection %s", p.number, p.serial, p.role, why)
-	switch peer := p.peer(); {
-	case p.closing:
-	case p.role == clientRole && p.welcomed == 0:
-		p.recordFailure(setUpFailed, p.attempt, "a connection fails before the welcome")
-	case peer.endedAt == 0 && !peer.closing:
-		p.recordFailure(broke, p.attempt, "a connection breaks")
-	}
 	return true
 }
 

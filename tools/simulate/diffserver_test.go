@@ -5,13 +5,13 @@ package simulate
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
-	"errors"
+	"crypto/tls"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
-	"slices"
-	"syscall"
 	"time"
 )
 
@@ -24,12 +24,6 @@ type station struct {
 // isDown reports whether the server accepts no TCP connection at any time between the two given ones.
 func (s *station) isDown(from, to time.Duration) bool {
 	return s.Failure != "" && s.Failure != processHangs && s.At <= from && to <= s.End
-}
-
-// explains reports whether the server's failure causes the given error between two times.
-func (s *station) explains(err error, from, to time.Duration) bool {
-	causes := map[failure]error{processExits: syscall.ECONNREFUSED, powerFails: context.DeadlineExceeded}
-	return errors.Is(err, causes[s.Failure]) && from <= s.End && s.At <= to
 }
 
 // run returns when the trial's servers are stopped.
@@ -72,8 +66,12 @@ type daemon struct {
 func (s *station) start(m *machine) *daemon {
 	d := &daemon{station: s, machine: m}
 	own := func(c io.Closer) { s.locked(func() { d.sockets = append(d.sockets, c) }) }
-	for _, speaks := range []dialect{mqttDialect{}, natsDialect{}, opaqueDialect{}} {
-		l := m.listen(speaks.port(), own)
+	for _, speaks := range []protocol{mqttDialect{}, natsDialect{}, opaqueDialect{}} {
+		port := speaks.port()
+		if s.Upstream && speaks == (mqttDialect{}) {
+			port = upstreamPort
+		}
+		l := m.listen(port, own)
 		own(l)
 		go func() {
 			for {
@@ -81,7 +79,7 @@ func (s *station) start(m *machine) *daemon {
 				if err != nil {
 					return
 				}
-				go d.serve(conn.(*tcpConn), speaks.greeting())
+				go d.serve(conn.(*tcpConn), port, speaks.greeting())
 			}
 		}()
 	}
@@ -99,8 +97,8 @@ func (d *daemon) freeze() {
 		c = prompt
 	}
 	for _, p := range d.parties {
-		p.announceLocked(c, fmt.Sprintf("in session %d that server %v %s", p.index, d.Addr, d.Failure))
-		p.endLocked(true)
+		p.announceLocked(c, fmt.Sprintf("that server %v %s", d.Addr, d.Failure))
+		p.endLocked()
 	}
 }
 
@@ -115,47 +113,62 @@ func (d *daemon) exit() {
 // helloTimeout is how long a server waits for a client's hello.
 const helloTimeout = minute
 
-func (d *daemon) serve(conn *tcpConn, greeting string) {
+func (d *daemon) serve(conn *tcpConn, port uint16, greeting string) {
 	var frozen bool
-	var candidates []*party // These are the attempts that came from the connection's address and port.
-	from := netip.MustParseAddrPort(conn.RemoteAddr().String())
 	d.locked(func() { frozen = d.frozen })
 	if frozen {
 		return
 	}
-	conn.Write([]byte(greeting))
-	conn.SetReadDeadline(time.Now().Add(helloTimeout))
-	reader := bufio.NewReaderSize(conn, 128)
-	_, err := reader.Peek(1)
-	d.locked(func() {
-		for _, a := range d.attempts {
-			if client := a.parties[clientRole]; a.addrs[clientRole] == from && a.server == d.station && a.accepted == 0 && len(client.unread) > 0 {
-				candidates = append(candidates, client)
-			}
-		}
-	})
-	var got []byte
-	if err == nil && len(candidates) > 0 {
-		got = make([]byte, len(candidates[0].Dialect.encode(&pdu{verb: hello, client: candidates[0].actor})))
-		_, err = io.ReadFull(reader, got)
+	var stream net.Conn = conn
+	if port == upstreamPort {
+		stream = tls.Server(conn, d.serverTLS)
+	} else {
+		conn.Write([]byte(greeting))
 	}
+	conn.SetReadDeadline(time.Now().Add(helloTimeout))
+	reader := bufio.NewReaderSize(stream, 128)
+	a, err := d.readHello(reader, netip.MustParseAddrPort(conn.RemoteAddr().String()))
 	conn.SetReadDeadline(time.Time{})
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	i := slices.IndexFunc(candidates, func(p *party) bool { return p.accepted == 0 && bytes.Equal(p.unread[0].bytes, got) })
 	switch {
 	case d.frozen:
 	case err != nil:
 		go conn.Close()
-	case i < 0:
-		d.w.find(wrongMessage, "%v got a connection from %v that no client made, or got it twice", d.Addr, from)
+	case a == nil:
+		d.w.find(wrongMessage, "%v got a hello from %v that no client sent, or got it twice", d.Addr, conn.RemoteAddr())
 	default:
-		candidates[i].unread = candidates[i].unread[1:]
-		p := candidates[i].peer()
-		p.openLocked(d.machine, conn, reader)
-		p.bytes, p.written = len(greeting), len(greeting)
+		if secured, ok := stream.(*tls.Conn); ok {
+			a.checkIdentity(secured)
+		}
+		p := a.parties[serverRole]
+		p.openLocked(d.machine, netip.AddrPortFrom(d.Addr, port), conn, stream, reader)
 		d.acceptLocked(p)
+	}
+}
+
+// readHello returns the attempt whose hello arrives from an address, or nil if there is none.
+func (d *daemon) readHello(reader *bufio.Reader, from netip.AddrPort) (*attempt, error) {
+	for n := 1; ; {
+		got, err := reader.Peek(n)
+		if err != nil {
+			return nil, err
+		}
+		var shortest *attempt
+		d.locked(func() {
+			for _, a := range d.attempts {
+				unread := a.parties[clientRole].unread
+				isCandidate := a.server == d.station && (a.addrs[clientRole] == from || a.usesUpstream()) && a.accepted == 0 && len(unread) > 0
+				if isCandidate && bytes.HasPrefix(unread[0].bytes, got) && (shortest == nil || len(unread[0].bytes) < n) {
+					shortest, n = a, len(unread[0].bytes)
+				}
+			}
+		})
+		if shortest == nil || n == len(got) {
+			_, err := reader.Discard(len(got))
+			return shortest, err
+		}
 	}
 }
 
@@ -163,21 +176,16 @@ const takenOver = "is taken over"
 
 // acceptLocked welcomes a client whose hello has arrived.
 func (d *daemon) acceptLocked(p *party) {
+	client := p.peer()
 	p.accepted = d.w.now()
-	d.w.note("client %d, attempt %d: the server has the hello", p.number, p.serial)
-	d.meet(p.reached)
-	if client := p.peer(); client.endedAt != 0 && !client.closing && isMQTT(p.Dialect) && p.Will {
-		d.recordFailure(ghost, p.attempt, "an attempt that was given up fires its will")
-	}
+	p.meetLocked(client.unread[0].event)
+	client.unread = client.unread[1:]
 	for _, old := range d.parties {
 		// A broker drops a client's previous connection (MQTT 3.1.1 section 3.1.4).
 		if old.actor == p.actor && old.endedAt == 0 && isMQTT(p.Dialect) {
-			if old.serial > p.serial {
-				d.recordFailure(ghost, p.attempt, "an earlier attempt takes the session over")
-			}
-			if old.stopLocked(takenOver, false) {
-				go old.conn.Close()
-			}
+			old.stopLocked(takenOver)
+			old.successor = p.attempt
+			go old.conn.Close()
 		}
 	}
 	d.parties = append(d.parties, p)
@@ -185,9 +193,15 @@ func (d *daemon) acceptLocked(p *party) {
 	go p.run()
 	go p.converse()
 	if p.Keepalive > 0 && isMQTT(p.Dialect) {
-		go p.expire(func() time.Duration { return p.heardAt + p.Keepalive*3/2 }, func() { p.fail("exceeds its keepalive") })
+		p.watchSilence("exceeds its keepalive", p.Keepalive*3/2, func() time.Duration { return p.heardAt })
 	}
 	if p.IdleCut > 0 {
-		go p.expire(func() time.Duration { return max(p.heardAt, p.sentAt) + p.IdleCut }, func() { p.fail("is cut for being idle") })
+		p.watchSilence("is cut for being idle", p.IdleCut, func() time.Duration { return max(p.heardAt, p.sentAt) })
 	}
+}
+
+// watchSilence ends the server's party once limit has passed since the time that last returns.
+func (p *party) watchSilence(why string, limit time.Duration, last func() time.Duration) {
+	pingInterval := cmp.Or(p.Ping, p.Keepalive)
+	go p.expire(func() time.Duration { return last() + limit }, func() { p.timeOut(why, p.w.now()-limit+pingInterval) })
 }

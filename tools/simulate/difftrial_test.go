@@ -4,32 +4,38 @@ package simulate
 
 import (
 	"context"
-	"fmt"
-	"maps"
+	"crypto/tls"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"sheaf/engine/config"
 )
 
-// A trial is one run of a scenario, over a plain link or in split mode.
+// A trial is one run of a scenario, with gateways or over a plain link.
 type trial struct {
 	*scenario
-	// shift moves the link's faults and the servers' failures.
-	shift time.Duration
+	test testing.TB
 
-	w        *world
-	lans     [2]*lan
-	stations []*station
-	past     []fault // past has the faults as they happened, once the trial has run.
+	w         *world
+	lans      map[int]*lan // lans has that of each site, and that of the hubs as number 1.
+	stations  []*station
+	serverTLS *tls.Config // serverTLS is nil unless a server is an upstream.
 
-	mu sync.Mutex // mu guards the record and the hosts' programs. It is not held during calls into TCP.
+	// mu guards the remaining fields and the hosts' programs. It is not held during calls into TCP or a gateway.
+	mu       sync.Mutex
+	settings settings
+	hubOf    [maxGateways]*site
 	record
 }
 
-// aftermath is how long a trial lasts after the last session, so that the servers can notice its end.
+// aftermath is how long the gateways may keep a connection after the last session.
 const aftermath = 4 * minute
+
+func newTrial(t testing.TB, c *scenario) *trial {
+	return &trial{scenario: c, test: t, lans: map[int]*lan{}, settings: settings{windows: c.Windows}}
+}
 
 func (t *trial) locked(f func()) {
 	t.mu.Lock()
@@ -37,71 +43,57 @@ func (t *trial) locked(f func()) {
 	f()
 }
 
-// plainPlan returns the plan of the n-th run over a plain link. A gateway's stop becomes a blackout,
-// as if a router rebooted.
-func (t *trial) plainPlan(n int) *plan {
+// plainPlan returns the plan of a run without gateways.
+func (t *trial) plainPlan() *plan {
 	p := t.basePlan()
-	p.plain, p.seed = true, t.seed+uint64(n)<<32 // Each run loses other packets.
-	for i := range p.faults {
-		f := &p.faults[i]
-		f.at += t.shift
-		if f.process {
-			f.kind = kindNamed("blackout")
-		}
-	}
+	p.plain = true
 	return p
 }
 
 func (t *trial) splitPlan() *plan {
 	p := t.basePlan()
-	p.draining = 30 * sec
-	p.split = &config.Split{Urgent: []string{"alarm/#", "alarm.>"}}
-	if t.window > 0 {
-		must(p.split.Window.UnmarshalText([]byte(t.window.String())))
-		must(p.split.ConfirmWindow.UnmarshalText([]byte(t.confirm.String())))
+	p.split, p.draining = new(config.Split), drainLimit
+	p.configure, p.prepare, p.logged = t.configure, t.prepare, t.followHub
+	p.moreGateways = make([]bool, t.Sites-1)
+	if t.SpareHub {
+		p.moreGateways = append(p.moreGateways, true)
+	}
+	for _, f := range t.Faults {
+		p.faults = append(p.faults, t.faultOf(f))
 	}
 	return p
 }
 
 func (t *trial) basePlan() *plan {
-	return &plan{seed: t.seed, link: t.link, carriers: []string{t.carrier}, faults: slices.Clone(t.faults), ownBroker: true, script: t.run}
+	return &plan{
+		seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, script: t.run,
+		dropped: func(s *site) { t.drops = append(t.drops, siteEvent{s.number, s.w.now()}) },
+	}
 }
 
 func (t *trial) run(w *world) {
-	t.w, t.lans = w, [2]*lan{newLAN(w.sites[0]), newLAN(w.sites[1])}
-	w.note("RUN with the plain link: %v, shifted by %v", w.plan.plain, t.shift)
-	t.expectations, t.failures = map[subject]*event{}, map[subject]*event{}
+	t.w = w
+	w.note("RUN with the plain link: %v", w.plan.plain)
+	t.connectLANs()
 	ctx, stopServers := context.WithCancel(w.ctx)
 	var servers, clients sync.WaitGroup
-	for _, spec := range t.servers {
+	for _, spec := range t.Servers {
 		s := &station{t, spec}
-		if s.At > 0 {
-			s.At, s.End = s.At+t.shift, s.End+t.shift
-		}
 		t.stations = append(t.stations, s)
 		servers.Go(func() { s.run(ctx) })
 	}
 	var actors []*actor
-	for i := range t.clients {
-		c := &actor{trial: t, clientSpec: &t.clients[i], number: i}
+	for i := range t.Clients {
+		c := &actor{trial: t, clientSpec: &t.Clients[i], number: i}
 		actors = append(actors, c)
 		clients.Go(c.run)
 	}
-	for _, f := range w.plan.faults {
-		if f.process {
-			clients.Go(func() { t.expectResets(f) })
-		}
-	}
 	clients.Wait()
-	time.Sleep(aftermath)
-
-	for _, s := range w.gateways() {
-		if split := s.status().Split; !split.Active || split.Overflowed > 0 {
-			w.find(notSplit, "the %s has %+v", s.name, *split)
-		}
+	t.poll(aftermath, func() bool { return !t.anyRuns(func(*attempt) bool { return true }) })
+	if !t.poll(aftermath, func() bool { return t.splitConnections() == "" }) {
+		w.find(leftover, "split connections: %s", t.splitConnections())
 	}
-	t.past = read(w, &w.past)
-	t.locked(t.finishLocked)
+	t.finish()
 	stopServers()
 	servers.Wait()
 	for _, c := range actors {
@@ -109,28 +101,64 @@ func (t *trial) run(w *world) {
 	}
 }
 
-// expectResets expects both ends of each connection to notice that a gateway has stopped.
-func (t *trial) expectResets(f fault) {
-	t.w.sleepUntil(f.at - time.Nanosecond)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, a := range t.attempts {
-		if !slices.ContainsFunc(a.parties[:], func(p *party) bool { return p.conn == nil || p.endedAt != 0 }) {
-			for _, p := range a.parties {
-				p.announceLocked(reset, fmt.Sprintf("in session %d that the %s's gateway has stopped", a.index, siteNames[f.site]))
-			}
+func (t *trial) connectLANs() {
+	for _, n := range append(t.siteNumbers(), 1) {
+		t.lans[n] = newLAN(t.w.sites[n])
+		t.lans[n].onSYN = t.noteClientSYN
+	}
+	centre := t.lans[1]
+	centre.onSYN, centre.gatewayFor = t.noteServerSYN, t.hubFor
+	for _, n := range t.hubNumbers() {
+		var own *machine
+		if t.serverTLS != nil {
+			own = centre.boot(lanAddr(1, 100+n, false), lanAddr(1, 100+n, true))
 		}
+		t.w.locked(func() { t.w.sites[n].lan, t.w.sites[n].lanHost = centre, own })
 	}
 }
 
-// finishLocked stops the programs that still run, which have then waited for as long as they could.
-// It drops the expectations of pdus that were never written.
-func (t *trial) finishLocked() {
-	maps.DeleteFunc(t.expectations, func(_ subject, e *event) bool { return e.unwritten })
+// poll waits until done reports true, and reports false if that takes longer than limit.
+func (t *trial) poll(limit time.Duration, done func() bool) bool {
+	for begin := t.w.now(); !done(); time.Sleep(max(250*ms, (t.w.now()-begin)/8)) {
+		if t.w.now()-begin > limit {
+			return false
+		}
+	}
+	return true
+}
+
+// anyRuns reports whether a server still has the connection of an attempt that matches.
+func (t *trial) anyRuns(match func(*attempt) bool) (found bool) {
+	t.locked(func() {
+		found = slices.ContainsFunc(t.attempts, func(a *attempt) bool { return a.parties[serverRole].isRunning() && match(a) })
+	})
+	return found
+}
+
+// awaitRecovery returns when the last fault is over, and the time has passed that a site has to recover from it.
+func (t *trial) awaitRecovery(site int) {
+	for _, f := range t.Faults {
+		t.w.sleepUntil(f.At + f.Length)
+	}
+	t.poll(never, func() bool { return read(t.w, &t.w.pending) == 0 })
+	var last time.Duration
+	for _, d := range t.timelineOf(site).disturbances {
+		last = max(last, d.to)
+	}
+	for _, s := range t.Servers {
+		last = max(last, onlyIf(s.End < never, s.End+sec))
+	}
+	t.w.sleepUntil(last)
+}
+
+// finish stops the programs that still run, which have then waited for as long as they could.
+func (t *trial) finish() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, a := range t.attempts {
 		if p := a.parties[serverRole]; p.conn != nil {
 			p.awaits = nil
-			p.endLocked(true)
+			p.endLocked()
 		}
 	}
 }

@@ -75,7 +75,10 @@ var kinds = []*kind{
 	{name: "blackout", outage: true, cuts: true, packet: func(_ *fault, t *transit) bool { return t.drop(true) }},
 	{name: "blackout-one-way", outage: true, cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(t.from.site.number == f.site) }},
 	{name: "address-change", begin: func(_ *fault, s *site) func() {
-		caller := s.w.sites[0].uplink
+		caller := s.uplink
+		if s.isHub {
+			caller = s.other().uplink
+		}
 		s.w.locked(func() { caller.outer = caller.outer.Next() })
 		return nil
 	}},

@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"net/netip"
@@ -24,6 +25,10 @@ var lanLink = links.Link{Delay: 500 * time.Microsecond, Rate: 100e6}
 // A lan connects machines to a site's gateway. Each has its own TCP stack, so it can lose power alone.
 type lan struct {
 	site *site
+	// These functions, if they are set, are called without a mutex.
+	gatewayFor func(to netip.Addr) *site // gatewayFor replaces site where several gateways share the lan.
+	// onSYN sees each SYN that a machine sends, and each that is addressed to one, even if that is off.
+	onSYN func(from, to netip.AddrPort, sequence uint32)
 
 	mu       sync.Mutex // mu guards the remaining fields, and those of the machines.
 	up, down *netem.Line
@@ -41,6 +46,7 @@ func newLAN(s *site) *lan {
 func (l *lan) receive(packet []byte) {
 	packet = slices.Clone(packet)
 	from, to, segment := dissect(packet)
+	l.noteSYN(from, to, segment)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.down.Send(lanLink, len(packet), func() {
@@ -54,6 +60,27 @@ func (l *lan) receive(packet []byte) {
 			m.receive(packet)
 		}
 	})
+}
+
+func (l *lan) noteSYN(from, to netip.AddrPort, segment header.TCP) {
+	if l.onSYN != nil && segment != nil && segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn {
+		l.onSYN(from, to, segment.SequenceNumber())
+	}
+}
+
+// forward passes on a packet that a machine has sent.
+func (l *lan) forward(packet []byte) {
+	from, to, segment := dissect(packet)
+	if to.Addr().IsPrivate() && siteOf(to.Addr()) == l.site.number {
+		l.receive(packet)
+		return
+	}
+	l.noteSYN(from, to, segment)
+	gateway := l.site
+	if l.gatewayFor != nil {
+		gateway = l.gatewayFor(to.Addr())
+	}
+	gateway.toGateway(packet)
 }
 
 // dissect returns the addresses of a packet, and its TCP segment or nil.
@@ -80,6 +107,7 @@ type machine struct {
 	lan   *lan
 	addrs []netip.Addr
 	off   bool
+	offAt time.Duration
 	// progress has the connections by local and remote address.
 	progress map[[2]netip.AddrPort]*sendProgress
 }
@@ -115,7 +143,7 @@ func (l *lan) boot(addrs ...netip.Addr) *machine {
 func (m *machine) powerOff() {
 	m.lan.mu.Lock()
 	wasOff := m.off
-	m.off = true
+	m.off, m.offAt = true, cmp.Or(m.offAt, m.lan.site.w.now())
 	for _, a := range m.addrs {
 		if m.lan.machines[a] == m {
 			delete(m.lan.machines, a)
@@ -138,15 +166,19 @@ func (m *machine) transmit(packet []byte) {
 		first := seqnum.Value(segment.SequenceNumber()).Add(1)
 		m.progress[[2]netip.AddrPort{from, to}] = &sendProgress{first, first}
 	}
-	l.up.Send(lanLink, len(packet), func() { l.site.toGateway(packet) })
+	l.up.Send(lanLink, len(packet), func() { l.forward(packet) })
 }
 
-// acknowledged returns how many bytes of a connection have been acknowledged.
-func (m *machine) acknowledged(local, remote netip.AddrPort) int {
+// acknowledged returns a function that tells how many bytes of a connection have been acknowledged. A FIN counts as one.
+func (m *machine) acknowledged(local, remote netip.AddrPort) func() int {
 	m.lan.mu.Lock()
 	defer m.lan.mu.Unlock()
 	p := m.progress[[2]netip.AddrPort{local, remote}]
-	return int(p.first.Size(p.acked))
+	return func() int {
+		m.lan.mu.Lock()
+		defer m.lan.mu.Unlock()
+		return int(p.first.Size(p.acked))
+	}
 }
 
 // dialFrom connects from a given port.

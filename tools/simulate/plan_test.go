@@ -30,6 +30,14 @@ type plan struct {
 	split     *config.Split               // split is the table of both gateways, or nil for packet mode.
 	configure func(*site, *engine.Config) // configure, if set, changes a gateway's configuration.
 
+	// moreGateways adds gateways from number 2 on, and says which of them are hubs. Each site has a link
+	// of its own. The function configure must then list the peers.
+	moreGateways []bool
+	prepare      func(*site, *engine.Gateway) // prepare, if set, is called before a gateway runs.
+	logged       func(*site)                  // logged, if set, is called when a gateway has logged something.
+	// dropped, if set, is called with the world's mutex held when a site's link loses a packet by chance or overflows.
+	dropped func(*site)
+
 	uplinkRate int  // uplinkRate limits the rate from the site, unless it is zero.
 	plain      bool // plain forwards the hosts' packets over the link without gateways.
 	ownBroker  bool // ownBroker leaves the broker's ports to the script, as split mode does.

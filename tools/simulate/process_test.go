@@ -26,16 +26,17 @@ import (
 // A process is one run of a gateway. It acts as the gateway's [engine.Port], [tunnel.Network] and
 // [slog.Handler].
 type process struct {
-	site    *site
-	gateway *engine.Gateway
-	cancel  context.CancelFunc
-	exited  chan struct{}
-	device  chan []byte   // device holds the packets that the gateway has not yet read.
-	traffic chan struct{} // traffic wakes the workers of the splitStack.
-	closed  bool          // closed is set once the port is closed.
-	backlog chan struct{} // backlog is set while the UDP sockets claim to have unread packets.
-	sockets []io.Closer
-	killed  bool // After killed is set, the gateway's actions have no effect.
+	site     *site
+	gateway  *engine.Gateway
+	cancel   context.CancelFunc
+	exited   chan struct{}
+	device   chan []byte   // device holds the packets that the gateway has not yet read.
+	traffic  chan struct{} // traffic wakes the workers of the splitStack.
+	closed   bool          // closed is set once the port is closed.
+	backlog  chan struct{} // backlog is set while the UDP sockets claim to have unread packets.
+	sockets  []io.Closer
+	stopping bool // stopping is set once the gateway has been told to stop.
+	killed   bool // After killed is set, the gateway's actions have no effect.
 }
 
 // deviceQueue is the number of packets that a TUN interface queues.
@@ -123,7 +124,11 @@ func (p *process) ListenTCP(string) (tunnel.TCPListener, error) {
 }
 
 func (p *process) DialTCP(ctx context.Context, address string, mss int) (tunnel.TCPConn, error) {
-	c, err := p.site.uplink.kernel.dial(ctx, netip.MustParseAddrPort(address), mss)
+	from, to := p.site.uplink.kernel, netip.MustParseAddrPort(address)
+	if to.Addr().IsPrivate() {
+		from = read(p.site.w, &p.site.lanHost).host
+	}
+	c, err := from.dial(ctx, to, mss)
 	if err == nil {
 		p.own(c)
 	}
@@ -177,6 +182,9 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 		line += " " + a.String()
 	}
 	p.site.w.note("%s", line)
+	if logged := p.site.w.plan.logged; logged != nil {
+		logged(p.site)
+	}
 	for _, err := range []error{
 		engine.ErrPeer, engine.ErrOwn, tunnel.ReasonCorrupt, tunnel.ReasonMalformed, tunnel.ReasonLimit, tunnel.ReasonVersion,
 	} {

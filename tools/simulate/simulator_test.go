@@ -26,7 +26,7 @@ import (
 type key struct{ path, fingerprint string }
 
 // A simulator runs the plans of a test. It has a key for each gateway and a spare one.
-type simulator struct{ keys [3]key }
+type simulator struct{ keys [maxGateways + 1]key }
 
 func newSimulator(t *testing.T) *simulator {
 	t.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "1")

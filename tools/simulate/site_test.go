@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -17,23 +18,29 @@ import (
 )
 
 // A site is a gateway with the hosts behind it. Site 0 dials, and site 1 is the hub, which listens.
+// A plan can add further ones of both kinds.
 type site struct {
 	w         *world
 	number    int
 	name      string
+	isHub     bool
 	hosts     *host
-	lan       *lan // lan, if it is set, gets the packets instead of hosts.
+	lan       *lan     // lan, if it is set, gets the packets instead of hosts.
+	lanHost   *machine // lanHost, if it is set, makes the gateway's own connections to its lan.
 	uplink    *uplink
 	packetLog *packetLog // packetLog tracks the packets that the site's hosts send.
 	process   *process   // process is nil while no gateway runs.
 	revoked   bool       // revoked makes the next gateway start without its peer's key.
 }
 
-const gatewayPort = 4747
+const gatewayPort, maxGateways = 4747, 5
 
 var siteNames = [2]string{"site", "hub"}
 
-func gatewayAddr(site int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + 128*site)}) }
+// gatewayAddr returns a gateway's first address. Its later ones are in the same block of 32.
+func gatewayAddr(site int) netip.Addr {
+	return netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + site%2*128 + site/2*32)})
+}
 
 func hostAddr(site int, v6 bool) netip.Addr {
 	if v6 {
@@ -42,8 +49,14 @@ func hostAddr(site int, v6 bool) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(site), 0, 1})
 }
 
-func newSite(ctx context.Context, w *world, number int) *site {
-	s := &site{w: w, number: number, name: siteNames[number], packetLog: newPacketLog()}
+func newSite(ctx context.Context, w *world, number int, isHub bool) *site {
+	s := &site{w: w, number: number, name: siteNames[0], isHub: isHub, packetLog: newPacketLog()}
+	if isHub {
+		s.name = siteNames[1]
+	}
+	if number > 1 {
+		s.name += fmt.Sprint("-", number)
+	}
 	s.hosts = newHost(w.plan.sender(s.toGateway), hostAddr(number, false), hostAddr(number, true))
 	if w.plan.linuxHosts {
 		// Linux keeps its retransmission timeout at least 200 ms above the round trip.
@@ -58,7 +71,32 @@ func newSite(ctx context.Context, w *world, number int) *site {
 	return s
 }
 
-func (s *site) other() *site { return s.w.sites[1-s.number] }
+// other returns the first hub for a site, and the first site for a hub.
+func (s *site) other() *site {
+	if s.isHub {
+		return s.w.sites[0]
+	}
+	return s.w.sites[1]
+}
+
+// key returns the gateway's key. The one with index 2 belongs to no gateway.
+func (s *site) key() key {
+	if s.number > 1 {
+		return s.w.keys[s.number+1]
+	}
+	return s.w.keys[(s.number+int(s.w.plan.seed%2))%2] // Either site may have the smaller fingerprint.
+}
+
+// subnets returns the prefixes of a site's hosts.
+func subnets(site int) (all engine.Prefixes) {
+	for _, v6 := range []bool{false, true} {
+		all = append(all, engine.Prefix{Prefix: netip.PrefixFrom(hostAddr(site, v6), 16).Masked()})
+	}
+	return all
+}
+
+// siteOf returns the number of the site that has a host's address.
+func siteOf(host netip.Addr) int { return int(host.AsSlice()[1]) }
 
 // pid returns the gateway's process number in the scheduler. All other goroutines have 0.
 func (s *site) pid() int { return 1 + s.number }
@@ -66,13 +104,9 @@ func (s *site) pid() int { return 1 + s.number }
 // config returns the gateway's configuration, which uses defaults wherever possible.
 func (s *site) config() *engine.Config {
 	plan, other := s.w.plan, s.other()
-	own := (s.number + int(plan.seed%2)) % 2 // Either site may have the smaller fingerprint.
-	c := &engine.Config{Key: s.w.keys[own].path, Control: "off", Carrier: plan.carriers, Profile: plan.profile}
+	c := &engine.Config{Key: s.key().path, Control: "off", Carrier: plan.carriers, Profile: plan.profile}
 	c.StateFile = filepath.Join(s.w.dir, s.name)
-	peer := engine.Peer{Name: other.name, Fingerprint: engine.Fingerprints{s.w.keys[1-own].fingerprint}}
-	for _, v6 := range []bool{false, true} {
-		peer.Allowed = append(peer.Allowed, engine.Prefix{Prefix: netip.PrefixFrom(hostAddr(other.number, v6), 16).Masked()})
-	}
+	peer := engine.Peer{Name: other.name, Fingerprint: engine.Fingerprints{other.key().fingerprint}, Allowed: subnets(other.number)}
 	if s.number == 0 || plan.bothCall {
 		peer.Endpoint = netip.AddrPortFrom(gatewayAddr(other.number), gatewayPort).String()
 	}
@@ -82,7 +116,7 @@ func (s *site) config() *engine.Config {
 	if s.revoked {
 		peer.Fingerprint = engine.Fingerprints{s.w.keys[2].fingerprint}
 	}
-	if s.number == 1 || plan.bothCall {
+	if s.isHub || plan.bothCall {
 		c.Listen = fmt.Sprint(":", gatewayPort)
 	}
 	c.Peers, c.Split = []engine.Peer{peer}, plan.split
@@ -100,8 +134,15 @@ func (s *site) start() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{site: s, cancel: cancel, exited: make(chan struct{}), device: make(chan []byte, deviceQueue), traffic: make(chan struct{}, 1)}
-	g, err := engine.NewOn(s.config(), slog.New(p), p, p)
+	cfg := s.config()
+	g, err := engine.NewOn(cfg, slog.New(p), p, p)
 	must(err)
+	if prepare := s.w.plan.prepare; prepare != nil {
+		prepare(s, g)
+	}
+	if len(cfg.Upstreams) > 0 && !exact {
+		p.pollStacks(ctx, g)
+	}
 	if s.w.plan.split != nil && !exact {
 		go splitStackOf(g).run(ctx, p.traffic)
 	}
@@ -121,6 +162,7 @@ const stopTime = 2 * time.Second
 // stop ends the gateway. It acts like SIGKILL if kill is set, and otherwise like SIGTERM.
 func (s *site) stop(kill bool) {
 	p := read(s.w, &s.process)
+	s.w.locked(func() { p.stopping = true })
 	defer s.w.locked(func() { s.process = nil }) // A gateway that drains still gets its hosts' packets.
 	if kill {
 		p.kill()
@@ -140,13 +182,28 @@ func (s *site) stop(kill bool) {
 	}
 }
 
-// status returns the gateway's status of its peer.
+// running returns the gateway, or nil if it has been told to stop.
+func (s *site) running() (g *engine.Gateway) {
+	s.w.locked(func() {
+		if p := s.process; p != nil && !p.stopping {
+			g = p.gateway
+		}
+	})
+	return g
+}
+
+// status returns the gateway's status of its first peer that is not on standby.
 func (s *site) status() engine.PeerStatus {
 	if exact {
 		sched.enter(s.pid())
 		defer sched.enter(0)
 	}
-	return read(s.w, &s.process).gateway.Status().Peers[0]
+	return peerInUse(read(s.w, &s.process).gateway)
+}
+
+func peerInUse(g *engine.Gateway) engine.PeerStatus {
+	peers := g.Status().Peers
+	return peers[max(0, slices.IndexFunc(peers, func(p engine.PeerStatus) bool { return !p.Standby() }))]
 }
 
 // toGateway takes ownership of a packet that a host sends.

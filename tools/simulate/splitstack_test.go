@@ -29,13 +29,16 @@ func field(v reflect.Value, name string) reflect.Value {
 	}
 	f := v.FieldByName(name)
 	if !f.IsValid() {
-		panic(fmt.Sprintf("%v has no field %s: adapt splitStackOf", v.Type(), name))
+		panic(fmt.Sprintf("%v has no field %s: adapt the simulator", v.Type(), name))
 	}
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer())
 }
 
-func splitStackOf(g *engine.Gateway) splitStack {
-	stack := field(field(reflect.ValueOf(g), "split"), "Stack")
+func splitStackOf(g *engine.Gateway) splitStack { return stackOf(field(reflect.ValueOf(g), "split")) }
+
+// stackOf returns the stack that owner embeds.
+func stackOf(owner reflect.Value) splitStack {
+	stack := field(owner, "Stack")
 	return splitStack{
 		tcp:    field(stack, "ip").Elem().Interface().(interface{ PauseTCP() func() }),
 		mu:     field(stack, "mu").Interface().(*sync.Mutex),
@@ -71,6 +74,22 @@ func (s splitStack) run(ctx context.Context, traffic <-chan struct{}) {
 		case <-poll:
 		}
 	}
+}
+
+// pollStacks runs the stack of a gateway's upstreams. No port sees the packets between that stack and the one
+// of split mode, so both are woken at intervals.
+func (p *process) pollStacks(ctx context.Context, g *engine.Gateway) {
+	polls := make(chan struct{}, 1)
+	go stackOf(field(field(reflect.ValueOf(g), "local"), "tlsStack")).run(ctx, polls)
+	go func() {
+		for sleep(ctx, 20*ms) {
+			p.noteTraffic()
+			select {
+			case polls <- struct{}{}:
+			default:
+			}
+		}
+	}()
 }
 
 // noteTraffic signals that the gateway has exchanged packets with its hosts.

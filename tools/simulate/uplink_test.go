@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -22,8 +23,8 @@ import (
 // maxInFlight is the number of packets on a link beyond which it drops.
 const maxInFlight = 4096
 
-// An uplink connects a gateway to the other one. It consists of the gateway's kernel, a NAT,
-// the active faults and the outgoing direction of the link.
+// An uplink connects a gateway to the others. It consists of the gateway's kernel, a NAT,
+// the active faults and, except at a hub, both directions of the link.
 type uplink struct {
 	site   *site
 	kernel *host
@@ -32,7 +33,7 @@ type uplink struct {
 	// The world's mutex guards the remaining fields.
 	outer    netip.Addr // outer is the address that the other gateway sees.
 	nat      nat
-	line     *netem.Line
+	up, down *netem.Line
 	random   *rand.Rand                    // random decides which packets a fault hits.
 	sockets  map[int]simnet.PacketReceiver // sockets holds the UDP sockets by port.
 	quicPort int                           // quicPort is the destination of the last QUIC packet.
@@ -45,11 +46,13 @@ func newUplink(ctx context.Context, s *site) *uplink {
 	addr, plan := gatewayAddr(s.number), s.w.plan
 	u := &uplink{
 		site: s, inner: addr, outer: addr, sockets: map[int]simnet.PacketReceiver{}, knownMTU: linkMTU,
-		line:   netem.NewLine(ctx, rand.New(rand.NewPCG(plan.seed, uint64(1+s.number))), maxInFlight),
 		random: rand.New(rand.NewPCG(plan.seed, uint64(3+s.number))),
 	}
-	if s.number == 0 {
-		u.nat = plan.nat
+	if !s.isHub {
+		line := func(n int) *netem.Line {
+			return netem.NewLine(ctx, rand.New(rand.NewPCG(plan.seed, uint64(n+16*s.number))), maxInFlight)
+		}
+		u.up, u.down, u.nat = line(1), line(2), plan.nat
 	}
 	u.kernel = newHost(plan.sender(u.sendTCP), addr)
 	return u
@@ -57,12 +60,12 @@ func newUplink(ctx context.Context, s *site) *uplink {
 
 // A transit is a packet that is about to enter the link. Faults modify it.
 type transit struct {
-	data    []byte // data is owned. It is a UDP payload or, if tcp is set, a whole IP packet.
-	tcp     bool
-	deliver func()
-	from    *uplink
-	copies  int           // copies is how many times the packet enters the link.
-	delay   time.Duration // delay is how long it is held before that.
+	data     []byte // data is owned. It is a UDP payload or, if tcp is set, a whole IP packet.
+	tcp      bool
+	deliver  func()
+	from, to *uplink       // to is nil for the other one of two gateways.
+	copies   int           // copies is how many times the packet enters the link.
+	delay    time.Duration // delay is how long it is held before that.
 }
 
 // size returns the length of the IP packet.
@@ -83,7 +86,17 @@ func (t *transit) trace(fate string) {
 		what = "tcp " + describe(t.data)
 	}
 	s := t.from.site
-	s.w.note("%4s > %-4s %4d B %s: %s", s.name, s.other().name, t.size(), what, fate)
+	s.w.note("%4s > %-4s %4d B %s: %s", s.name, t.to.site.name, t.size(), what, fate)
+}
+
+// uplinkAt returns the uplink that gets the packets for an address.
+func (u *uplink) uplinkAt(addr net.IP) *uplink {
+	for _, s := range u.site.w.sites[2:] {
+		if s.uplink.inner.As4()[3]/32 == addr.To4()[3]/32 {
+			return s.uplink
+		}
+	}
+	return u.site.other().uplink
 }
 
 // AddNode implements [simnet.Router]. The caller holds the world's mutex.
@@ -102,14 +115,16 @@ func (u *uplink) SendPacket(p simnet.Packet) error {
 	} else if p.Data[0]&0x40 != 0 {
 		u.quicPort = p.To.(*net.UDPAddr).Port
 	}
-	u.sendLocked(&transit{data: p.Data, deliver: func() { u.site.other().uplink.receiveUDP(p) }})
+	to := u.uplinkAt(p.To.(*net.UDPAddr).IP)
+	u.sendLocked(&transit{data: p.Data, to: to, deliver: func() { to.receiveUDP(p) }})
 	return nil
 }
 
 func (u *uplink) sendTCP(packet []byte) {
 	u.site.w.mu.Lock()
 	defer u.site.w.mu.Unlock()
-	ip, other := header.IPv4(packet), u.site.other().uplink
+	ip := header.IPv4(packet)
+	other := u.uplinkAt(ip.DestinationAddressSlice())
 	segment := header.TCP(ip.Payload())
 	u.kernel.states.sent(segment)
 	// Linux applies TCP_MAXSEG to both directions. gVisor only advertises it, so the SYN-ACK is
@@ -125,16 +140,29 @@ func (u *uplink) sendTCP(packet []byte) {
 	}
 	segment.UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), addressOf(u.outer), true)
 	ip.SetSourceAddressWithChecksumUpdate(addressOf(u.outer))
-	u.sendLocked(&transit{data: packet, tcp: true, deliver: func() { other.receiveTCP(packet) }})
+	u.sendLocked(&transit{data: packet, tcp: true, to: other, deliver: func() { other.receiveTCP(packet) }})
 }
 
 // sendLocked counts a packet, applies the active faults and passes it to the link.
 func (u *uplink) sendLocked(t *transit) {
 	w := u.site.w
-	t.from, t.copies = u, 1
+	t.from, t.to, t.copies = u, cmp.Or(t.to, u.site.other().uplink), 1
+	owner, line := u.site, u.up
+	if u.site.isHub {
+		owner, line = t.to.site, t.to.down
+	}
+	noteDrop := func() {
+		if w.plan.dropped != nil {
+			w.plan.dropped(owner)
+		}
+	}
 	for _, f := range w.active {
-		if f.packet != nil && t.copies > 0 && f.packet(f, t) {
+		isOnPath := f.site == u.site.number || f.site == t.to.site.number
+		if isOnPath && f.packet != nil && t.copies > 0 && f.packet(f, t) {
 			w.struck++
+			if f.lossy {
+				noteDrop()
+			}
 		}
 	}
 	w.offered += t.size()
@@ -145,10 +173,11 @@ func (u *uplink) sendLocked(t *transit) {
 	}
 	w.carried += t.size()
 	enter := func() {
-		if delay, err := u.line.Send(u.linkLocked(), t.size(), t.deliver); err == nil {
+		if delay, err := line.Send(u.linkLocked(), t.size(), t.deliver); err == nil {
 			t.trace(delay.Round(ms).String())
 		} else {
 			t.trace("lost")
+			noteDrop()
 		}
 	}
 	for range t.copies {
@@ -163,7 +192,7 @@ func (u *uplink) sendLocked(t *transit) {
 // linkLocked returns the link in this direction.
 func (u *uplink) linkLocked() netem.Link {
 	w := u.site.w
-	if u.site.number == 0 {
+	if !u.site.isHub {
 		return w.link.Narrowed(w.plan.uplinkRate)
 	}
 	return w.link

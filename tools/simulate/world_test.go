@@ -55,11 +55,11 @@ type outcome struct {
 // A world is the state of a running simulation.
 type world struct {
 	plan    *plan
-	keys    [3]key
+	keys    [maxGateways + 1]key
 	dir     string          // dir holds the gateways' state files.
 	ctx     context.Context // ctx is cancelled once the outcome has been judged.
 	began   time.Time
-	sites   [2]*site
+	sites   []*site
 	process chan struct{} // process is a semaphore that serialises the faults of gateway processes.
 
 	// mu guards the remaining fields and the mutable state of sites, uplinks and processes.
@@ -132,7 +132,10 @@ func (w *world) find(p promise, format string, args ...any) {
 
 func (w *world) findLocked(p promise, format string, args ...any) {
 	if w.findings[p] == "" {
-		w.findings[p] = fmt.Sprintf("at %v: ", w.now()) + fmt.Sprintf(format, args...)
+		w.findings[p] = fmt.Sprintf(format, args...)
+		if w.elapsed == 0 { // The simulation is still running.
+			w.findings[p] = fmt.Sprintf("at %v: %s", w.now(), w.findings[p])
+		}
 		w.note("FINDING: %s %s", p, w.findings[p])
 	}
 }
@@ -246,7 +249,9 @@ func (w *world) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	linkCtx, closeLink := context.WithCancel(context.Background())
 	w.ctx, w.began, w.process = ctx, time.Now(), make(chan struct{}, 1)
-	w.sites = [2]*site{newSite(linkCtx, w, 0), newSite(linkCtx, w, 1)}
+	for i, isHub := range append([]bool{false, true}, w.plan.moreGateways...) {
+		w.sites = append(w.sites, newSite(linkCtx, w, i, isHub))
+	}
 	for _, s := range w.gateways() {
 		s.start()
 	}
@@ -281,6 +286,9 @@ func (w *world) run() {
 	for _, s := range w.sites {
 		s.uplink.kernel.close()
 		s.hosts.close()
+		if s.lanHost != nil {
+			s.lanHost.powerOff()
+		}
 	}
 	time.Sleep(stopTime)
 }
@@ -290,7 +298,12 @@ func (w *world) gateways() []*site {
 	if w.plan.plain {
 		return nil
 	}
-	return w.sites[:]
+	return w.sites
+}
+
+// connectedGateways returns the gateways that are connected in the end. In a fleet, a hub may have no site.
+func (w *world) connectedGateways() []*site {
+	return slices.DeleteFunc(slices.Clone(w.gateways()), func(s *site) bool { return s.isHub && len(w.sites) > 2 })
 }
 
 func (w *world) sessionsEnded() bool {
@@ -309,9 +322,9 @@ func (w *world) epoch() (highest uint64) {
 	return highest
 }
 
-// settled reports whether both gateways are up over their preferred transport.
+// settled reports whether the gateways are up over their preferred transport.
 func (w *world) settled() bool {
-	return !slices.ContainsFunc(w.gateways(), func(s *site) bool {
+	return !slices.ContainsFunc(w.connectedGateways(), func(s *site) bool {
 		status := s.status()
 		return !status.Up || status.Carrier != w.plan.carriers[0]
 	})
@@ -319,7 +332,7 @@ func (w *world) settled() bool {
 
 // judge makes the checks that are possible only at the end of a simulation.
 func (w *world) judge() {
-	for _, s := range w.gateways() {
+	for _, s := range w.connectedGateways() {
 		if status := s.status(); !status.Up || status.Carrier != w.plan.carriers[0] {
 			w.find(unsettled, "%s: up: %v, over %q: %s", s.name, status.Up, status.Carrier, status.Error)
 		}

@@ -1,0 +1,89 @@
+//go:build linux
+
+package simulate
+
+import (
+	"slices"
+	"time"
+)
+
+// This file spreads the clients of a scenario over a fleet, and adds what happens to one.
+
+// siteNumbers returns the numbers of the gateways that are sites.
+func (f *fleetSpec) siteNumbers() []int { return []int{0, 2, 3}[:f.Sites] }
+
+// hubNumbers returns the numbers of the gateways that are hubs.
+func (f *fleetSpec) hubNumbers() []int {
+	if f.SpareHub {
+		return []int{1, f.Sites + 1}
+	}
+	return []int{1}
+}
+
+func (f *fleetSpec) isHub(gateway int) bool { return slices.Contains(f.hubNumbers(), gateway) }
+
+func (g *generator) chooseFleet() {
+	// Small scenarios find as many faults in a second as large ones, and are easier to trace.
+	g.Clients = g.Clients[:min(len(g.Clients), oneOf(g.Rand, 1, 2, 2, maxClients))]
+	if g.oneIn(5) { // Such a scenario can be compared with plain TCP.
+		g.Faults = nil
+		return
+	}
+	g.Sites = min(len(g.Clients), oneOf(g.Rand, 1, 1, 2, 3))
+	g.SpareHub, g.Managed = g.oneIn(5), g.oneIn(2)
+	for i := range g.Clients {
+		g.Clients[i].Site = g.siteNumbers()[i%g.Sites]
+	}
+	for i := range g.Servers {
+		g.Servers[i].Upstream = g.oneIn(5)
+	}
+	if g.oneIn(5) {
+		g.OldWire = []int{g.gateway()}
+	}
+	for range oneOf(g.Rand, 0, 1, 1, 2, 4) {
+		g.addFault()
+	}
+}
+
+func (g *generator) gateway() int {
+	return oneOf(g.Rand, append(g.siteNumbers(), g.hubNumbers()...)...)
+}
+
+// addFault adds a fault. It often begins while the gateways still react to the previous one.
+func (g *generator) addFault() {
+	choice := []string{
+		"blackout", "blackout-one-way", "stall", "kill", "restart", "restart", "reload", "set-windows", "set-heartbeat", "memory-limit",
+		oneOf(g.Rand, "loss", "bursts", "reordering", "duplication", "address-change", "udp-blocked"),
+	}
+	if g.Managed {
+		choice = append(choice, "split-off", "split-off")
+	}
+	if g.SpareHub {
+		choice = append(choice, "drain", "drain", "hub-lost", "hub-lost")
+	}
+	f := faultSpec{Kind: oneOf(g.Rand, choice...), Gateway: g.gateway(), At: g.moment(), Length: between(g.Rand, sec, oneOf(g.Rand, 6*sec, 40*sec))}
+	if n := len(g.Faults); n > 0 && g.oneIn(2) {
+		last := g.Faults[n-1]
+		f.At = last.At + oneOf(g.Rand, 0, last.Length) + between(g.Rand, 0, 5*sec)
+	}
+	switch f.Kind {
+	case "restart":
+		if g.oneIn(2) {
+			f.At = g.duringBurst()
+		}
+	case "set-windows":
+		f.Windows = g.windows()
+	case "udp-blocked":
+		g.Carriers = []string{"quic", "tls"}
+	case "drain":
+		f.Gateway = oneOf(g.Rand, g.hubNumbers()...)
+	case "hub-lost":
+		f.Kind, f.Gateway, f.Length = oneOf(g.Rand, "kill", "blackout"), oneOf(g.Rand, g.hubNumbers()...), failoverLimit+30*sec
+	}
+	g.Faults = append(g.Faults, f)
+}
+
+// duringBurst returns a time at which the first messages of a client are probably under way.
+func (g *generator) duringBurst() time.Duration {
+	return oneOf(g.Rand, g.Clients...).Begin + 2*g.Link.RTT() + between(g.Rand, 0, sec+g.Link.TransmissionTime(g.burst*burstMessage/2))
+}

@@ -1,0 +1,212 @@
+//go:build linux
+
+package simulate
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"slices"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/wire"
+	"sheaf/internal/base/connmem"
+)
+
+// This file configures the gateways of a trial, and has what an operator does to them.
+
+// settings are the values that `sheaf set` changes.
+type settings struct {
+	serial    uint32
+	windows   windowSpec
+	heartbeat time.Duration // heartbeat is zero for the default.
+	splitOff  bool
+}
+
+// configure completes the configuration of a gateway with the present settings.
+func (t *trial) configure(s *site, c *engine.Config) {
+	var set settings
+	t.locked(func() { set = t.settings })
+	duration := func(d time.Duration) engine.Duration { return engine.Duration{Duration: d, Set: d > 0} }
+	table := &config.Split{
+		Urgent: []string{"alarm/#", "alarm.>"}, Heartbeat: duration(set.heartbeat),
+		Window: duration(set.windows.Window), ConfirmWindow: duration(set.windows.Confirm),
+	}
+	c.Split, c.Peers = table, nil
+	for _, other := range s.w.sites {
+		if other.isHub != s.isHub {
+			c.Peers = append(c.Peers, t.peerTable(other))
+		}
+	}
+	switch {
+	case s.isHub:
+		t.addUpstreams(s.w, c)
+		if t.Managed {
+			c.Sites = &config.Sites{Serial: set.serial, Split: &config.SiteSplit{
+				Enabled: new(!set.splitOff), Window: table.Window, ConfirmWindow: table.ConfirmWindow, Urgent: table.Urgent, Heartbeat: table.Heartbeat,
+			}}
+		}
+	case t.Managed:
+		c.Split, c.SettingsFrom = new(config.Split), cmp.Or(c.Peers[0].Group, c.Peers[0].Name)
+	}
+}
+
+func (t *trial) peerTable(s *site) engine.Peer {
+	p := engine.Peer{Name: s.name, Fingerprint: engine.Fingerprints{s.key().fingerprint}, Allowed: subnets(s.number)}
+	if s.isHub {
+		p.Endpoint, p.Allowed = netip.AddrPortFrom(gatewayAddr(s.number), gatewayPort).String(), subnets(1)
+	}
+	if s.isHub && t.SpareHub {
+		p.Group = "hubs"
+	}
+	return p
+}
+
+// prepare limits a gateway to the previous wire version if the scenario says so. No key does that.
+func (t *trial) prepare(s *site, g *engine.Gateway) {
+	if !slices.Contains(t.OldWire, s.number) {
+		return
+	}
+	peers := field(reflect.ValueOf(g), "peers").Elem().MethodByName("All").Call(nil)[0]
+	for _, p := range peers.Seq2() {
+		for _, lane := range field(p, "Lanes").Elem().Seq2() {
+			field(lane, "Hello").Interface().(*wire.Hello).Max = wire.Version - 1
+		}
+	}
+}
+
+// stall holds the link's packets until it ends, as a cellular modem does during a handover.
+var stall = &kind{name: "stall", outage: true, cuts: true, packet: func(f *fault, t *transit) bool {
+	w := t.from.site.w
+	t.delay += f.end() - w.now() + time.Duration(w.struck) // The count keeps the packets in order.
+	return true
+}}
+
+// faultOf returns the fault of a specification.
+func (t *trial) faultOf(spec faultSpec) fault {
+	k := &kind{name: spec.Kind}
+	switch spec.Kind {
+	case "stall":
+		k = stall
+	case "reload":
+		k.begin = t.setting(func(*settings, bool) {})
+	case "set-windows":
+		k.begin = t.setting(func(s *settings, on bool) {
+			s.windows = t.Windows
+			if on {
+				s.windows = spec.Windows
+			}
+		})
+	case "set-heartbeat":
+		k.begin = t.setting(func(s *settings, on bool) { s.heartbeat = onlyIf(on, heartbeat/2) })
+	case "split-off":
+		k.process = true // Two of them must not overlap.
+		k.begin = t.setting(func(s *settings, on bool) { s.splitOff = on })
+	case "drain":
+		k.process, k.begin = true, drainHub
+	case "memory-limit":
+		k.begin = limitMemory
+	default:
+		k = kindNamed(spec.Kind)
+	}
+	return fault{k, spec.At, spec.Length, spec.Gateway, 1}
+}
+
+// setting returns the beginning of a fault that changes the settings while it lasts.
+func (t *trial) setting(change func(s *settings, on bool)) func(*fault, *site) func() {
+	apply := func(on bool) {
+		t.locked(func() {
+			change(&t.settings, on)
+			t.settings.serial++
+		})
+		for _, s := range t.w.sites {
+			if s.isHub || !t.Managed {
+				s.reload()
+			}
+		}
+	}
+	return func(*fault, *site) func() {
+		apply(true)
+		return func() { apply(false) }
+	}
+}
+
+// reload makes a gateway read its configuration again, unless it has stopped.
+func (s *site) reload() {
+	g := s.running()
+	if g == nil {
+		return
+	}
+	if err := g.Reload(s.config()); err != nil {
+		s.w.find(blame, "%s cannot reload: %v", s.name, err)
+	}
+}
+
+func drainHub(_ *fault, s *site) (end func()) {
+	g := s.running()
+	must(g.SetDraining(true))
+	return func() { must(g.SetDraining(false)) }
+}
+
+// limitMemory gives a gateway a memory limit, and fills it as the connections of a large fleet would. That leaves
+// room for at most one more split connection.
+func limitMemory(f *fault, s *site) (end func()) {
+	const limit = 128 << 20
+	g := s.running()
+	if g == nil {
+		return nil
+	}
+	g.SetMemoryLimit(limit)
+	g.SetLiveMemory(limit)
+	pool := field(field(reflect.ValueOf(g), "local"), "pool").Elem().Interface().(*connmem.Pool)
+	taken := max(0, pool.StreamRoom()*2/3-int64(f.at/ms%2)*56<<10)
+	pool.Charge(taken)
+	return func() {
+		pool.Charge(-taken)
+		g.SetLiveMemory(0)
+	}
+}
+
+// followHub routes a site's subnets to the hub that it uses, as the routers behind the hubs do.
+func (t *trial) followHub(s *site) {
+	if s.isHub || !t.SpareHub {
+		return
+	}
+	go func() {
+		time.Sleep(ms)
+		g := s.running()
+		if g == nil {
+			return
+		}
+		name := peerInUse(g).Name
+		hub := s.w.sites[slices.IndexFunc(s.w.sites, func(o *site) bool { return o.name == name })]
+		t.locked(func() {
+			if previous := t.hubOf[s.number]; previous != nil && previous != hub {
+				s.w.note("ROUTE to the %s through the %s", s.name, name)
+				t.moves = append(t.moves, siteEvent{s.number, s.w.now() - ms})
+			}
+			t.hubOf[s.number] = hub
+		})
+	}()
+}
+
+// hubFor returns the hub that gets the servers' packets for a client.
+func (t *trial) hubFor(client netip.Addr) (hub *site) {
+	t.locked(func() { hub = cmp.Or(t.hubOf[siteOf(client)], t.w.sites[1]) })
+	return hub
+}
+
+// splitConnections describes the split connections that the gateways still have, or returns "".
+func (t *trial) splitConnections() (found string) {
+	for _, s := range t.w.gateways() {
+		for _, p := range s.running().Status().Peers {
+			if p.Up && p.Split != nil && p.Split.Connections > 0 {
+				found += fmt.Sprintf("the %s has %d with the %s; ", s.name, p.Split.Connections, p.Name)
+			}
+		}
+	}
+	return found
+}

@@ -1,0 +1,414 @@
+//go:build linux
+
+package simulate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/netip"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// These are the invariants of TestDifferential, beside wrongMessage, late and lost. Whatever they
+// permit is listed in docs/split.md.
+const (
+	falseRefusal    promise = "connecting fails without a cause"
+	falseAccept     promise = "connecting to a server that is down succeeds"
+	falseClose      promise = "a clean close without delivery"
+	unnoticed       promise = "the end of a connection goes unnoticed"
+	extraConnection promise = "a server sees a connection that no client made"
+	wrongIdentity   promise = "a wrong identity"
+	wrongMode       promise = "a connection is not in the configured mode"
+	overtaken       promise = "a connection overtakes its successor"
+	noSlot          promise = "a window fills a client's slots"
+	needlessMove    promise = "a site leaves a hub that works"
+)
+
+// checkInvariants judges a trial that has ended. The findings go to its world.
+func (t *trial) checkInvariants() {
+	lines := map[int]*timeline{}
+	for _, n := range t.siteNumbers() {
+		lines[n] = t.timelineOf(n)
+		lines[n].checkMoves()
+	}
+	for _, a := range t.attempts {
+		l := lines[a.Site]
+		l.checkDial(a)
+		l.checkMode(a)
+		l.checkOrder(a)
+		l.checkSlots(a)
+		for _, p := range a.parties {
+			l.checkEnd(p)
+			l.checkClose(p)
+			l.checkReset(p)
+		}
+	}
+	for _, e := range t.events {
+		if l := lines[e.sender.Site]; e.isEnd() {
+			l.checkNotice(e)
+		} else {
+			l.checkDelivery(e)
+		}
+	}
+	t.checkConnections(lines)
+}
+
+// checkDial checks that connecting has the result that it would have without the gateways.
+func (l *timeline) checkDial(a *attempt) {
+	switch {
+	case a.dialErr != nil && !l.explainsDialError(a):
+		l.w.find(falseRefusal, "%v: %v at %v", a, a.dialErr, a.parties[clientRole].endedAt)
+	case a.dialErr == nil && a.server.isDown(a.began, a.connected) && !l.mayTrust(a):
+		l.w.find(falseAccept, "%v", a)
+	}
+}
+
+func (l *timeline) explainsDialError(a *attempt) bool {
+	s, failedAt := a.server, a.parties[clientRole].endedAt
+	timedOut := errors.Is(a.dialErr, context.DeadlineExceeded)
+	isUnreachable := errors.Is(a.dialErr, syscall.EHOSTUNREACH) || errors.Is(a.dialErr, syscall.ENETUNREACH)
+	if l.meetsFailure(a, failedAt) {
+		switch s.Failure {
+		case processExits:
+			if errors.Is(a.dialErr, syscall.ECONNREFUSED) {
+				return true
+			}
+		case powerFails:
+			if timedOut || isUnreachable && a.usesUpstream() {
+				return true
+			}
+		}
+	}
+	switch {
+	case l.lacksMemory(a) && a.usesUpstream(), !timedOut && len(l.meets(a.began, failedAt, closes)) > 0:
+		return true
+	case timedOut: // The client repeats its SYN at intervals that double.
+		resumed := max(l.resume(a.began, l.latency()), l.heldUntil(a))
+		return l.isHeldUp(a, a.began, failedAt) || resumed > a.began && l.deadline(a, 2*resumed-a.began+sec, failedAt) > failedAt
+	}
+	return false
+}
+
+// meetsFailure reports whether the attempt's server was out of service before a time, and after the attempt began.
+func (l *timeline) meetsFailure(a *attempt, until time.Duration) bool {
+	return a.server.Failure != "" && a.server.At <= until && a.began <= a.server.End+ms
+}
+
+// mayTrust reports whether the site may accept an attempt at once. It may if the server has accepted before, and
+// if no attempt since its failure has had the time to reveal that.
+func (l *timeline) mayTrust(a *attempt) (hasAccepted bool) {
+	for _, b := range l.attempts {
+		if b.Site != a.Site || b.addrs[serverRole] != a.addrs[serverRole] || b == a {
+			continue
+		}
+		hasAccepted = hasAccepted || b.began < a.server.At
+		if b.began > a.server.At && b.connected != 0 && l.deadline(b, max(b.connected, l.heldUntil(b)), a.began)+sec < a.began {
+			return false
+		}
+	}
+	return hasAccepted
+}
+
+func (l *timeline) checkMode(a *attempt) {
+	if a.accepted == 0 || a.usesUpstream() {
+		return
+	}
+	isOff := slices.ContainsFunc(l.splitIsOff, func(s span) bool { return s.from < a.began && a.connected < s.to })
+	if isPacketMode := l.usesPacketMode(a); isPacketMode && !l.permitsPacketMode(a) || !isPacketMode && isOff {
+		l.w.find(wrongMode, "%v: packet mode: %v", a, isPacketMode)
+	}
+}
+
+// checkOrder checks that an attempt which its client has given up does not end that client's later connection.
+func (l *timeline) checkOrder(a *attempt) {
+	old := a.successor
+	if old != nil && old.serial < a.serial && l.keepsOrder(old, a) {
+		l.w.find(overtaken, "%v, by %v", a, old)
+	}
+}
+
+// keepsOrder reports whether one pair of gateways has carried both attempts in split mode.
+func (l *timeline) keepsOrder(first, second *attempt) bool {
+	isSplit := !l.mayUsePacketMode(first) && !l.mayUsePacketMode(second)
+	return isSplit && len(l.meets(first.began, second.accepted, closes)) == 0
+}
+
+// checkSlots checks that a window alone does not make a steady publisher reach its limit of messages in flight.
+func (l *timeline) checkSlots(a *attempt) {
+	at := a.slotsFullAt
+	if at != 0 && !l.isDisturbed(a.began, at) && !l.meetsFailure(a, at) && l.backlog(a.began, at) < socketBuffer/4 {
+		l.w.find(noSlot, "%v: at %v", a, at)
+	}
+}
+
+func (l *timeline) checkMoves() {
+	for _, d := range l.disturbances {
+		if d.name == "move" && len(l.meets(d.from-failoverLimit, d.from, delays)) < 2 {
+			l.w.find(needlessMove, "gateway %d, at %v", l.site, d.from)
+		}
+	}
+}
+
+// checkEnd checks that a connection which both hosts still want ends only for a listed cause. A broker
+// publishes a will in no other case, unless a pdu is lost.
+func (l *timeline) checkEnd(p *party) {
+	hasAskedForIt := p.closing && p.waitedSince == 0
+	if p.why == "" || p.wasLeft || hasAskedForIt || p.why == takenOver {
+		return
+	}
+	if !l.meetsFailure(p.attempt, p.endedAt) && len(l.endings(p, closes)) == 0 && !l.explainsTimeout(p) && !l.explainsEarlyEnd(p) {
+		l.w.find(broken, "%v", p.attempt)
+	}
+}
+
+// endings returns the disturbances with at least the given effect that can have ended a party's connection.
+func (l *timeline) endings(p *party, least effect) []disturbance {
+	if !p.usesUpstream() && p.accepted != 0 && l.usesPacketMode(p.attempt) {
+		return nil
+	}
+	a := p.attempt
+	return l.meets(a.began, cmp.Or(p.endedAt, never), least)
+}
+
+// explainsTimeout reports whether a party has timed out while the link was disturbed or full.
+func (l *timeline) explainsTimeout(p *party) bool {
+	if errors.Is(p.err, syscall.ETIMEDOUT) { // Only in packet mode do TCP's keepalives cross the link.
+		return l.mayUsePacketMode(p.attempt) && l.isDisturbed(p.endedAt-4*p.habits().TCPKeepalive, p.endedAt)
+	}
+	return p.waitedSince != 0 && l.isHeldUp(p.attempt, p.waitedSince, p.endedAt)
+}
+
+// isHeldUp reports whether the link or a slow host may have delayed an exchange from one time until another.
+func (l *timeline) isHeldUp(a *attempt, from, to time.Duration) bool {
+	ready := max(from, l.heldUntil(a))
+	for _, e := range l.events {
+		isSlow := e.observer().habits().ReadPause+e.observer().habits().Busy+e.sender.habits().WriteGap+e.sender.habits().ReplyDelay > 0
+		if e.sender.attempt == a && isSlow && !e.isEnd() && e.began <= to+sec && e.until() >= from {
+			ready = max(ready, e.began, min(e.readyAt, to), onlyIf(e.ended == 0, min(e.observer().readyAt, to)))
+		}
+	}
+	isIdle := l.deadline(a, ready, to) < from+2*l.latency() && ready == from && l.backlog(from, to) < 2*linkMTU && !l.isDisturbed(from, to)
+	return !isIdle && l.deadline(a, ready, to) > to
+}
+
+// explainsEarlyEnd reports whether there is a cause for the end of a connection that no server has welcomed.
+func (l *timeline) explainsEarlyEnd(p *party) bool {
+	if p.accepted != 0 || p.err == nil {
+		return false
+	}
+	const upstreamTimeout = 10 * sec
+	hasServerGivenUp := p.endedAt-p.began >= min(helloTimeout, upstreamTimeout) && l.isHeldUp(p.attempt, p.began, p.endedAt-l.latency())
+	return l.lacksMemory(p.attempt) || hasServerGivenUp
+}
+
+// heldUntil returns until when an attempt may wait for the data of its client's earlier connections, or zero.
+func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
+	for _, e := range l.events {
+		from := e.sender
+		if from.actor != a.actor || from.role != clientRole || from.serial >= a.serial || e.category == death {
+			continue
+		}
+		isStillOpen := e.ended == 0 && e.observer().conn == nil && from.server == a.server
+		if isStillOpen { // The hub may still be connecting for that attempt.
+			until = max(until, l.deadline(from.attempt, e.began, e.began), onlyIf(l.meetsFailure(from.attempt, never), from.began+35*sec))
+		}
+		until = max(until, min(e.until(), cmp.Or(a.accepted, never)))
+	}
+	return onlyIf(until > a.began, until)
+}
+
+// due returns by when the other end must have observed an event.
+func (l *timeline) due(e *event, began time.Duration) time.Duration {
+	a, readyAt := e.sender.attempt, e.readyAt
+	if e.ended == 0 {
+		readyAt = e.observer().readyAt
+	}
+	leaves := began + l.window(e) + e.sender.habits().WriteGap
+	if e.category == unconfirmed && l.isDisturbed(began, leaves+l.latency()) { // No reply reveals its loss.
+		leaves += max(minReveal, 2*l.window(e))
+	}
+	return l.deadline(a, max(leaves, readyAt, l.heldUntil(a)), e.until()) + l.congestion(began, leaves)
+}
+
+// checkDelivery checks that a pdu arrives in time, or is lost for a listed cause.
+func (l *timeline) checkDelivery(e *event) {
+	from, to := e.sender, e.observer()
+	if e.until() <= e.began+l.latency() && e.ended != 0 {
+		return
+	}
+	// A host that has gone need not have sent what the other TCP has not acknowledged.
+	isTaken := e.writtenAt != 0 && from.acknowledged() >= e.offset
+	if e.ended == 0 && (e.writtenAt == 0 || !isTaken && !l.isDrained(e)) {
+		return
+	}
+	isCutOff := l.meetsFailure(from.attempt, e.until()+onlyIf(to.conn == nil, never)) || len(l.endings(to, closes)) > 0
+	switch {
+	case !isCutOff && e.until() > l.due(e, e.began):
+		l.w.find(late, "%v; it was due at %v", e, l.due(e, e.began))
+	case e.ended == 0 && !l.explainsLoss(e):
+		l.w.find(lost, "%v", e)
+	}
+}
+
+// explainsLoss reports whether there is a listed cause for the loss of a pdu that its sender has handed over.
+func (l *timeline) explainsLoss(e *event) bool {
+	from, to, a := e.sender, e.observer(), e.sender.attempt
+	isSlow := to.habits().ReadPause+to.habits().Busy > 0
+	if to.conn == nil {
+		// A hello that its client has given up may be dropped, and the end of that client has been checked.
+		hasGivenUp := from.why != "" && !from.closing
+		return hasGivenUp || l.meetsFailure(a, l.due(e, e.began)) || l.lacksMemory(a) || len(l.meets(a.began, l.due(e, e.began), closes)) > 0 ||
+			l.isHeldUp(a, a.began, a.began+helloTimeout)
+	}
+	switch {
+	case to.why == "", l.meetsFailure(a, to.endedAt): // The reader has left.
+		return true
+	case to.waitedSince != 0 || errors.Is(to.err, syscall.ETIMEDOUT):
+		return l.explainsTimeout(to) || l.meetsFailure(a, to.endedAt) || len(l.endings(to, closes)) > 0 || to.wasLeft && e.began > to.waitedSince-l.window(e)-l.latency() && from.fallsSilent()
+	case to.why == takenOver:
+		return !l.keepsOrder(a, a.successor) || to.habits().Busy > 0 || isSlow && (!a.Ending.waits() || a.usesUpstream())
+	case errors.Is(to.err, syscall.ECONNRESET) && (isSlow || l.mayUsePacketMode(a)): // A reset discards what the host has not read.
+		return true
+	}
+	return len(l.endings(to, closes)) > 0 && !l.isDrained(e)
+}
+
+// fallsSilent reports whether the party has ended as planned, and without a packet.
+func (p *party) fallsSilent() bool {
+	return p.closing && (p.Ending == freezes || p.Ending == switchesOff)
+}
+
+// isDrained reports whether a pdu was waiting when a gateway began a clean stop, and fits into that stop's time.
+func (l *timeline) isDrained(e *event) bool {
+	from, to, a := e.sender, e.observer(), e.sender.attempt
+	all := slices.DeleteFunc(l.meets(a.began, never, closes), func(d disturbance) bool { return d.name == "move" })
+	if len(all) == 0 || all[0].effect != closes || to.conn == nil || l.mayUsePacketMode(a) {
+		return false
+	}
+	stop := all[0]
+	wasWaiting := a.accepted < stop.from && e.writtenAt < stop.from-ms && (from.endedAt == 0 || from.endedAt > stop.from || from.acknowledged() >= e.offset)
+	if !wasWaiting || from.endedAt < stop.from+drainLimit && from.why == "" && from.acknowledged() < e.offset {
+		return false
+	}
+	for _, d := range l.meets(e.began, min(to.endedAt, stop.from+drainLimit), delays) {
+		isOverflow := d.isDrop && l.Link.Loss == 0 && !slices.ContainsFunc(l.w.past, func(f fault) bool { return f.lossy })
+		if d != stop && !isOverflow && (d.name != "move" || stop.name != "drain" || d.from < stop.from) {
+			return false
+		}
+	}
+	return to.habits().Busy == 0 && l.latency()+l.congestion(stop.from, stop.from+drainLimit) < drainLimit*2/3
+}
+
+// checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
+func (l *timeline) checkClose(p *party) {
+	server := p.peer()
+	waitsForProof := p.closing && (p.Ending == awaitsClose || p.Ending == saysByeAndWaits) && p.err == io.EOF
+	if !waitsForProof || p.habits().ReadPause+p.habits().Busy > 0 || l.meetsFailure(p.attempt, never) {
+		return
+	}
+	isServersOwn := server.conn == nil || server.err == nil && server.endedAt <= p.endedAt
+	stops := l.meets(p.began, cmp.Or(server.endedAt, p.endedAt), closes)
+	if isServersOwn || len(stops) > 1 || slices.ContainsFunc(stops, func(d disturbance) bool { return d.atHub }) {
+		return
+	}
+	own := slices.DeleteFunc(slices.Clone(l.events), func(e *event) bool { return e.sender != p || e.isEnd() })
+	if bye := own[len(own)-1]; bye.ended == 0 && bye.writtenAt != 0 && bye.writtenAt < p.endedAt-2*ms && server.waitedSince == 0 {
+		l.w.find(falseClose, "%v", bye)
+	}
+}
+
+// checkNotice checks that the end of a connection, or the death of a host, reaches the other host in time.
+func (l *timeline) checkNotice(e *event) {
+	from, to, a := e.sender, e.observer(), e.sender.attempt
+	if to.conn == nil || e.until() <= e.began+l.latency() || len(l.endings(to, closes)) > 0 {
+		return
+	}
+	began := max(e.began, from.endedAt)
+	for _, sent := range l.events {
+		if sent.sender == from && !sent.isEnd() && sent.ended != 0 {
+			began = max(began, sent.ended)
+		}
+	}
+	off := from.machine.offAt
+	isCutShort := off != 0 && off < e.until() && from.Ending != aborts && from.acknowledged() <= int(from.conn.written.Load())
+	switch {
+	case e.category == death || isCutShort:
+		began += l.silenceLimit(e, began)
+	case l.mayUsePacketMode(a) && l.isDisturbed(e.began, e.until()): // TCP does not repeat a reset.
+		return
+	}
+	if due := l.due(e, began); e.until() > due {
+		l.w.find(unnoticed, "%v; it was due at %v", e, due)
+	}
+}
+
+// silenceLimit returns how long after began the observer of an event may take to notice that its sender is silent.
+func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
+	const deadHostTime = 70 * sec
+	from, to, a := e.sender, e.observer(), e.sender.attempt
+	limit, maySleep := never, isMQTT(a.Dialect) && from.role == clientRole && (a.Keepalive > 0 || a.welcomed == 0)
+	if a.welcomed == 0 || to.habits().Busy+from.habits().Busy > 0 {
+		return never
+	}
+	if maySleep {
+		limit = a.Keepalive * 3 / 2
+	}
+	if from.role == clientRole && a.IdleCut > 0 {
+		limit = min(limit, max(0, to.sentAt-began)+a.IdleCut+minute)
+	}
+	if from.role == serverRole && a.Ping > 0 && !to.closing {
+		limit = min(limit, max(0, to.sentAt-began)+a.Ping+a.PongWithin+minute)
+	}
+	isProbed := !maySleep && !l.mayUsePacketMode(a) && (from.role == clientRole || !a.usesUpstream())
+	if off := from.machine.offAt; off != 0 && isProbed {
+		limit = min(limit, max(0, off-began)+deadHostTime)
+	}
+	return limit
+}
+
+// checkReset checks that a host learns that its connection has ended with a gateway, even if it only listens.
+func (l *timeline) checkReset(p *party) {
+	all := l.endings(p, closes)
+	if p.conn == nil || len(all) != 1 || l.SpareHub || l.mayUsePacketMode(p.attempt) || p.welcomed == 0 || p.welcomed > all[0].from {
+		return
+	}
+	stop := all[0]
+	if other := p.peer().endedAt; other < stop.from || l.meetsFailure(p.attempt, p.endedAt) {
+		return
+	}
+	if due := l.deadline(p.attempt, max(stop.to, p.readyAt), p.endedAt) + onlyIf(stop.effect == closes, drainLimit); p.endedAt > due {
+		l.w.find(unnoticed, "the %v of %v ends at %v, although the %s was over at %v", p.role, p.attempt, p.endedAt, stop.name, due)
+	}
+}
+
+// checkConnections checks that no server sees more attempts to connect than the clients have made. A client's
+// repeated SYN counts as a further attempt only if the first can have failed.
+func (t *trial) checkConnections(lines map[int]*timeline) {
+	made := map[[2]netip.AddrPort]int{}
+	for _, a := range t.attempts {
+		l, path, end := lines[a.Site], a.addrs, cmp.Or(a.connected, a.parties[clientRole].endedAt)
+		if a.usesUpstream() {
+			path = [2]netip.AddrPort{serverRole: netip.AddrPortFrom(a.server.Addr, upstreamPort)}
+		}
+		made[path]++
+		if l.isDisturbed(a.began, end) || l.meetsFailure(a, end) {
+			made[path] += max(0, a.synsSent-1)
+		}
+	}
+	for _, s := range t.syns {
+		path := [2]netip.AddrPort{s.from, s.to}
+		if s.to.Port() == upstreamPort {
+			path[clientRole] = netip.AddrPort{}
+		} else if s.sequence == 0 && len(lines[siteOf(s.from.Addr())].meets(0, s.at, closes)) > 0 {
+			continue // A gateway resets a connection that it has lost.
+		}
+		made[path]--
+		if made[path] < 0 {
+			t.w.find(extraConnection, "from %v to %v at %v", s.from, s.to, s.at)
+		}
+	}
+}

@@ -1,0 +1,276 @@
+//go:build linux
+
+package simulate
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// This file says how long the gateways may take. All bounds follow from the scenario, and from what the
+// link has actually done to the packets. A run in which no packet is lost therefore gets no time for repairs.
+
+const (
+	// drainLimit is how long a gateway that stops may deliver what waits.
+	drainLimit = 30 * sec
+	// failoverLimit is how long a site may take to replace a hub that has failed. An idle site must first miss a keepalive.
+	failoverLimit = 60 * sec
+)
+
+// An effect is what a disturbance may do to the connections that it meets.
+type effect int
+
+const (
+	delays effect = iota
+	closes        // They end after the waiting data has been delivered.
+	breaks
+)
+
+// A disturbance is a time during which a site's traffic may stand still. It includes the time to recover.
+type disturbance struct {
+	from, to time.Duration
+	effect   effect
+	name     string
+	atHub    bool
+	isDrop   bool // isDrop is set if the cause is a lost packet, and not a fault.
+}
+
+// A span is the time from one moment to another.
+type span struct{ from, to time.Duration }
+
+func (s span) overlaps(from, to time.Duration) bool { return s.from <= to && from <= s.to }
+
+func (d disturbance) overlaps(from, to time.Duration) bool {
+	return span{d.from, d.to}.overlaps(from, to)
+}
+
+// A timeline has what has happened to one site.
+type timeline struct {
+	*trial
+	site         int
+	disturbances []disturbance // They are sorted by their beginning.
+	// New connections may use packet mode during shortOfMemory and splitMayBeOff, and must do so during splitIsOff.
+	shortOfMemory, splitMayBeOff, splitIsOff []span
+}
+
+func (t *trial) timelineOf(site int) *timeline {
+	l := &timeline{trial: t, site: site}
+	var past []fault
+	var drops, moves []siteEvent
+	t.w.locked(func() { past, drops = slices.Clone(t.w.past), slices.Clone(t.drops) })
+	t.locked(func() { moves = slices.Clone(t.moves) })
+	slices.SortFunc(past, func(a, b fault) int { return cmp.Compare(a.at, b.at) })
+	l.addDrops(drops)
+	for _, f := range past {
+		if f.site == site || t.isHub(f.site) {
+			l.addFault(f, past)
+		}
+	}
+	for _, m := range moves {
+		if m.site == site {
+			l.add(disturbance{from: m.at, to: m.at + l.reconnectTime(), effect: breaks, name: "move", atHub: true})
+		}
+	}
+	for _, f := range past {
+		l.addSetting(f)
+	}
+	return l
+}
+
+func (l *timeline) add(d disturbance) {
+	l.disturbances = append(l.disturbances, d)
+	slices.SortStableFunc(l.disturbances, func(a, b disturbance) int { return cmp.Compare(a.from, b.from) })
+}
+
+// latency is how long anything may take on a link that is neither busy nor disturbed.
+func (t *trial) latency() time.Duration {
+	return 500*ms + 4*t.Link.RTT() + t.Link.TransmissionTime(linkMTU)
+}
+
+// reconnectTime is how long the gateways may take to carry traffic again once they have a path.
+func (t *trial) reconnectTime() time.Duration {
+	return 3*sec + 10*t.Link.RTT() + t.Link.TransmissionTime(10e3)
+}
+
+// addDrops allows a few round trips for the repair of each loss. If the repair is lost too, its timer doubles.
+func (l *timeline) addDrops(drops []siteEvent) {
+	repair := 2*sec + 10*l.Link.RTT() + l.Link.TransmissionTime(2*l.Link.Queue)
+	var previous time.Duration
+	for _, drop := range drops {
+		if drop.site != l.site {
+			continue
+		}
+		if n := len(l.disturbances); n > 0 && drop.at < l.disturbances[n-1].to {
+			d := &l.disturbances[n-1]
+			d.to = max(d.to, drop.at+repair+2*(drop.at-previous))
+		} else {
+			l.disturbances = append(l.disturbances, disturbance{from: drop.at, to: drop.at + repair, name: "loss", isDrop: true})
+		}
+		previous = drop.at
+	}
+}
+
+// addFault adds a fault of the site or a hub. The faults before it have been added.
+func (l *timeline) addFault(f fault, all []fault) {
+	d := disturbance{from: f.at, to: f.end(), name: f.name, atHub: l.isHub(f.site)}
+	switch f.name {
+	case "memory-limit":
+		l.shortOfMemory = append(l.shortOfMemory, span{f.at, f.end()})
+		return
+	case "reordering":
+		l.add(d)
+		return
+	case "address-change":
+		d.to = f.at + 30*sec // An idle site notices only through its keepalive.
+	case "udp-blocked":
+		d.to = f.at + 30*sec
+	case "kill":
+		d.effect = breaks
+	case "restart", "drain":
+		d.effect = closes
+	default:
+		if !f.cuts {
+			return
+		}
+	}
+	// The pause between probes grows with the length of an outage, which may have begun with an earlier fault.
+	outageBegan := f.at
+	for _, earlier := range slices.Backward(l.disturbances) {
+		if earlier.from <= outageBegan && outageBegan <= earlier.to && !earlier.isDrop {
+			outageBegan = earlier.from
+		}
+	}
+	d.to += l.reconnectTime() + (d.to-outageBegan)/4
+	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
+	if d.atHub && l.SpareHub && isAlone {
+		d.to = min(d.to, f.at+failoverLimit+l.reconnectTime())
+	}
+	l.add(d)
+}
+
+// addSetting adds the new epochs that a change of the settings causes, once it has reached the site.
+func (l *timeline) addSetting(f fault) {
+	if f.name != "split-off" && f.name != "set-heartbeat" {
+		return
+	}
+	applied := func(at time.Duration) time.Duration {
+		return l.resume(at, l.latency()) + l.latency() + l.reconnectTime()
+	}
+	on := disturbance{from: f.at, to: applied(f.at), name: f.name, atHub: true}
+	off := disturbance{from: f.end(), to: applied(f.end()), name: "end of " + f.name, atHub: true}
+	if f.name == "split-off" {
+		on.effect = closes
+		l.splitMayBeOff, l.splitIsOff = append(l.splitMayBeOff, span{on.from, off.to}), append(l.splitIsOff, span{on.to, off.from})
+	}
+	l.add(on)
+	l.add(off)
+}
+
+// resume returns when the disturbances are over that meet something which begins at a time and takes so long.
+func (l *timeline) resume(at, takes time.Duration) time.Duration {
+	for _, d := range l.disturbances {
+		if d.from <= at+takes && d.to > at {
+			at = d.to
+		}
+	}
+	return at
+}
+
+// resumeTCP is like resume for a TCP connection that crosses the link. Its timeout has doubled meanwhile.
+func (l *timeline) resumeTCP(at, takes time.Duration) time.Duration {
+	var began, ended time.Duration // These are the times of a row of disturbances.
+	for _, d := range l.disturbances {
+		if d.from > 2*ended-began+takes {
+			began = d.from
+		}
+		ended = max(ended, d.to)
+		if d.from <= at+takes {
+			at = max(at, 2*ended-began)
+		}
+	}
+	return at
+}
+
+// meets returns the disturbances between two times that have at least the given effect.
+func (l *timeline) meets(from, to time.Duration, least effect) (all []disturbance) {
+	for _, d := range l.disturbances {
+		if d.effect >= least && d.overlaps(from, to) {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+func (l *timeline) isDisturbed(from, to time.Duration) bool {
+	return len(l.meets(from, to, delays)) > 0
+}
+
+// backlog returns the bytes of the site's pdus that were under way between two times.
+func (l *timeline) backlog(from, to time.Duration) (bytes int) {
+	for _, e := range l.events {
+		until := e.until() + onlyIf(e.ended == 0, l.Link.TransmissionTime(maxClients*socketBuffer)) // Lost pdus may have crossed.
+		if e.sender.Site == l.site && e.began <= to && from <= until {
+			bytes += e.size
+		}
+	}
+	return bytes
+}
+
+// congestion returns how long the pdus that were under way between two times may occupy the link.
+func (l *timeline) congestion(from, to time.Duration) time.Duration {
+	const perRoundTrip = 8000 // This is the least that a connection's credit and a congestion window allow.
+	bytes := l.backlog(from, to)
+	return l.Link.TransmissionTime(bytes*3/2) + time.Duration(bytes/perRoundTrip)*l.Link.RTT()
+}
+
+// window returns the longest time for which a gateway may hold an event.
+func (l *timeline) window(e *event) (longest time.Duration) {
+	all := []windowSpec{l.Windows}
+	for _, f := range l.Faults {
+		if f.Kind == "set-windows" && f.At <= e.until() && e.began <= l.resume(f.At+f.Length, l.latency())+l.latency()+l.congestion(f.At, e.began) {
+			all = append(all, f.Windows)
+		}
+	}
+	for _, w := range all {
+		longest = max(longest, onlyIf(e.category == unconfirmed, w.Window), onlyIf(e.category == confirmed, w.Confirm))
+	}
+	return longest
+}
+
+// deadline returns by when something must have crossed that was due at from. It was under way until to.
+func (l *timeline) deadline(a *attempt, from, to time.Duration) time.Duration {
+	takes := l.latency() + l.congestion(from, to)
+	if l.mayUsePacketMode(a) {
+		return l.resumeTCP(from, takes) + takes
+	}
+	return l.resume(from, takes) + takes
+}
+
+// usesPacketMode reports whether the client's own SYN has reached the server.
+func (t *trial) usesPacketMode(a *attempt) bool {
+	return slices.ContainsFunc(t.syns, func(s serverSYN) bool { return s.sequence == a.sequence && s.from == a.addrs[clientRole] })
+}
+
+// mayUsePacketMode is like usesPacketMode, and also covers the attempts of which a server sees no SYN.
+func (l *timeline) mayUsePacketMode(a *attempt) bool {
+	if a.usesUpstream() || a.accepted == 0 {
+		return l.permitsPacketMode(a)
+	}
+	return l.usesPacketMode(a)
+}
+
+func (l *timeline) permitsPacketMode(a *attempt) bool {
+	return l.lacksMemory(a) || slices.ContainsFunc(l.splitMayBeOff, a.dialsDuring)
+}
+
+// lacksMemory reports whether an attempt may have met a gateway without room, or a site that still thinks so.
+func (l *timeline) lacksMemory(a *attempt) bool {
+	return slices.ContainsFunc(l.shortOfMemory, func(s span) bool {
+		return s.overlaps(a.began-10*sec, max(a.accepted, cmp.Or(a.accepted, a.parties[clientRole].endedAt)))
+	})
+}
+
+func (a *attempt) dialsDuring(s span) bool {
+	return s.overlaps(a.began, cmp.Or(a.connected, a.parties[clientRole].endedAt))
+}
