@@ -65,6 +65,24 @@ func TestDocumentedSizeAdmitsTheFleet(t *testing.T) {
 	}
 }
 
+// However many peers are connected, the connections fill the process up to their level and no further.
+func TestConnectionsGetWhatThePeersLeave(t *testing.T) {
+	const limit = 1 << 30
+	for _, peers := range []int{600, 1200, 2000} {
+		var l ProcessBudget
+		l.SetLimit(limit)
+		l.SetPeers(peers)
+		for range peers {
+			connect(t, &l, light)
+		}
+		openSplit(&l, math.MaxInt)
+		l.Connections().Charge(l.Connections().Spare())
+		if used := l.tracked() + l.untracked(); used > connectLevel.of(limit) || used < admitLevel.of(limit) {
+			t.Errorf("with %d peers, the process holds %d bytes", peers, used)
+		}
+	}
+}
+
 func TestOneSiteCannotFillTheHub(t *testing.T) {
 	var l ProcessBudget
 	l.SetLimit(115 << 20)

@@ -31,6 +31,24 @@ func TestFewTimersAreExact(t *testing.T) {
 	})
 }
 
+// Only pending timers count towards maxExact, however many have fired, been stopped or been reset before.
+func TestTimersAreExactAgainAfterABusyTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWheelWith(maxExact-1, 8)
+		for range maxExact {
+			w.AfterFunc(time.Second, func() {})
+			w.AfterFunc(time.Hour, func() {}).Stop()
+			w.AfterFunc(time.Hour, func() {}).Reset(time.Second)
+		}
+		time.Sleep(time.Minute)
+		began, fired := time.Now(), make(chan time.Time)
+		w.AfterFunc(time.Second, func() { fired <- time.Now() })
+		if got := (<-fired).Sub(began); got != time.Second {
+			t.Errorf("the timer fired after %v", got)
+		}
+	})
+}
+
 func TestSlackIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))

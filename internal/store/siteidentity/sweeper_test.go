@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,6 +60,39 @@ func TestSweeperFollowsPeersAndInvitations(t *testing.T) {
 		if got := sweeper.Status(); got.Sites != 1 || len(got.Faults) != 1 {
 			t.Errorf("the status is %+v", got)
 		}
+	})
+}
+
+// An absentRoster has no peers while away is set.
+type absentRoster struct {
+	fixedRoster
+	away atomic.Bool
+}
+
+func (r *absentRoster) ByKey(key tunnel.Fingerprint) *config.Peer {
+	if r.away.Load() {
+		return nil
+	}
+	return r.fixedRoster.ByKey(key)
+}
+
+// A peer's file may be missing again and again, as during a git checkout. Only one whole hour deletes its keys.
+func TestEachAbsenceOfAPeerGetsItsOwnHour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, pump := newStore(t), peer("pump", 1)
+		s.give(pump)
+		roster := &absentRoster{fixedRoster: fixedRoster{pump}}
+		go siteidentity.NewSweeper(s.Store, roster, slog.New(slog.DiscardHandler)).Run(t.Context())
+		stay := func(away bool, d time.Duration, identities int) {
+			t.Helper()
+			roster.away.Store(away)
+			time.Sleep(d)
+			s.wantCount(siteidentity.Peer(pump), identities)
+		}
+		stay(true, time.Minute, 1)
+		stay(false, 3*time.Second, 1)
+		stay(true, time.Hour-time.Second, 1)
+		stay(true, 4*time.Second, 0)
 	})
 }
 

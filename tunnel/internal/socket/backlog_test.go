@@ -42,6 +42,27 @@ func TestCatchUpWaitsForOnePassOfTheReader(t *testing.T) {
 	}
 }
 
+// A strugglingConn ends a pass every second, and is behind again at once.
+type strugglingConn struct{ UDPConn }
+
+func (strugglingConn) Backlog() <-chan struct{} {
+	passDone := make(chan struct{})
+	time.AfterFunc(time.Second, func() { close(passDone) })
+	return passDone
+}
+
+func TestCatchUpIsBoundedOverAllPasses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		began := time.Now()
+		NewUDP(strugglingConn{}, UDPConfig{}).CatchUp(ctx)
+		if got := time.Since(began); got != maxCatchUp {
+			t.Errorf("waited for %v, want %v", got, maxCatchUp)
+		}
+	})
+}
+
 func TestIdleReaderIsNotBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var progress readerProgress

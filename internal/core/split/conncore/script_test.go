@@ -84,7 +84,7 @@ type scriptedHost struct {
 	unread    []string // unread has what a paused host has been written.
 }
 
-func runScript(t *testing.T, window time.Duration, script string) {
+func newWorld(t *testing.T, window time.Duration) *world {
 	w := &world{t: t, now: start}
 	settings := Settings{Policy: hold.NewPolicy(hold.Settings{Window: window}, builtin.Registry())}
 	for i := range w.gateways {
@@ -93,6 +93,11 @@ func runScript(t *testing.T, window time.Duration, script string) {
 		session.Resume(start)
 		w.gateways[i].Link = Link{Session: session, Settings: func() Settings { return settings }, Agreed: true, Heartbeat: time.Minute}
 	}
+	return w
+}
+
+func runScript(t *testing.T, window time.Duration, script string) {
+	w := newWorld(t, window)
 	var want []string
 	for line := range strings.Lines(script) {
 		words := strings.Fields(line)
