@@ -64,6 +64,7 @@ type Gateway struct {
 	resets    *conntrack.Pacer[*peers.Peer]
 	protocols *parsers.Registry
 	site      *settings.Site // site is nil without settings_from.
+	steering  *steering
 	// timing holds the delays that a reload or the hub has set.
 	timing atomic.Pointer[aggregate.Config]
 
@@ -120,10 +121,11 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 	// Split mode needs the lanes and the ports to deliver what it holds, so they stop after it.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopSplit, stopSite := g.startSplit(), g.startSite()
+	stopSplit, stopSteering, stopSite := g.startSplit(), g.startSteering(), g.startSite()
 	stop := func() {
 		stopSite()
 		stopSplit()
+		stopSteering()
 		cancel()
 	}
 	defer context.AfterFunc(ctx, stop)()
@@ -209,7 +211,7 @@ func (g *Gateway) Ping(ctx context.Context, name string) (Ping, error) {
 // subnets is dialed through the tunnel. A server at this end is dialed directly, and is checked
 // against the reach setting of each peer.
 func (g *Gateway) Try(ctx context.Context, server netip.AddrPort) Trial {
-	parts := trial.Gateway{Config: g.cfg, Router: g.router, Peers: g.peers, Prober: &g.local.prober, Stack: g.local.stack, HasTUN: g.local.tun != nil}
+	parts := trial.Gateway{Config: g.cfg, Router: g.router, Peers: g.peers, Prober: &g.local.prober, Adopted: g.steering.hubFor, Stack: g.local.stack, HasTUN: g.local.tun != nil}
 	return trial.Run(ctx, parts, server)
 }
 

@@ -36,6 +36,7 @@ type inbound struct {
 	log        *slog.Logger
 	contention contention
 	rejecter   rejecter
+	steering   *steering
 }
 
 // deliver handles the packets of one frame. They are borrowed until it returns, and the slice is
@@ -158,7 +159,7 @@ func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bo
 	if h.Version == 0 || in.local.guests != nil && in.local.guests.Spoofed(src) {
 		return false
 	}
-	return in.router.BelongsTo(src, p) || in.isRelatedError(p, h)
+	return in.router.BelongsTo(src, p) || in.isRelatedError(p, h) || in.steering.allows(p, h)
 }
 
 // destinationAllowed enforces the peer's reach setting. Servers whose TLS the gateway terminates

@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/split"
+	"sheaf/engine/internal/steer"
 	"sheaf/engine/wire"
 	"sheaf/internal/core/lanecore"
 	"sheaf/netstack"
@@ -33,6 +34,8 @@ type outbound struct {
 	router *routes.Router
 	local  *localSide
 	split  *split.Proxy
+	// steering is nil unless the gateway is a site that takes settings from its hub.
+	steering *steering
 	// brokerPorts marks the server ports of pub-sub protocols.
 	brokerPorts atomic.Pointer[[1 << 16]bool]
 
@@ -143,13 +146,8 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 			return nil
 		}
 	}
-	if route == nil || route.NextHop == nil {
-		o.unroutable.Add(1)
-		o.reject(now, &h, nil)
-		return nil
-	}
-	p := route.NextHop
-	if o.divert(now, &h, p) {
+	p := o.nextHop(now, &h, route)
+	if p == nil || o.divert(now, &h, p) {
 		return nil
 	}
 	class := o.classify(&h)
@@ -168,6 +166,26 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	p.Attempts.Observe(now, tunnel.Sent, &h)
 	p.PrefixMap.Load().Outbound(packet)
 	return l
+}
+
+// nextHop returns the peer for a packet, or nil if it has dealt with the packet. A packet without a route may be for
+// an adopted server.
+func (o *outbound) nextHop(now time.Duration, h *ip.Header, route *peers.Route) (p *peers.Peer) {
+	if route != nil {
+		p = route.NextHop
+	} else if o.steering != nil {
+		switch o.steering.Route(now, h) {
+		case steer.Taken:
+			return nil
+		case steer.ToHub:
+			p = o.steering.hub()
+		}
+	}
+	if p == nil {
+		o.unroutable.Add(1)
+		o.reject(now, h, nil)
+	}
+	return p
 }
 
 // divert reports whether split mode has dealt with a packet. While the peer is unreachable, a new

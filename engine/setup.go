@@ -72,9 +72,11 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	}
 	g.closers.push(g.host.close)
 	g.openGuard()
+	g.openSteering()
 	g.routes = routes.NewEditor(g.cfg, g.peers, g.local.tun, g.guard, g.log)
 	g.failover = hubs.NewFailover(hubs.Config{
 		TUN: g.cfg.TUN, Site: g.key.Fingerprint(), Peers: g.peers, Routes: g.routes, Changes: g.changes, Log: g.log,
+		OnChange: g.steering.site().Wake,
 	})
 	if err := g.startRoster(); err != nil {
 		return err

@@ -53,6 +53,8 @@ type Gateway struct {
 
 	// Settings is nil unless this gateway has received settings from a hub.
 	Settings *Settings `json:"settings,omitempty"`
+	// Steering lists the servers that this site's hub has adopted.
+	Steering []Steering `json:"steering,omitempty"`
 
 	Memory Memory `json:"memory"`
 	// Calls counts incoming connection attempts by transport.

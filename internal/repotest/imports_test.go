@@ -77,6 +77,7 @@ var layers = map[string]string{
 	"engine/internal/roster":     "engine/config internal/store/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
 	"engine/internal/hostnet":    "std",
 	"engine/internal/settings":   "engine/internal/hostnet parsers internal/core/binding internal/store/sitekeys engine/config engine/status engine/wire tunnel",
+	"engine/internal/steer":      "engine/internal/conntrack engine/internal/hostconns engine/internal/monitor engine/status netstack parsers/ip tunnel",
 	"engine/internal/hubs":       "engine/config engine/internal/peers engine/internal/routes engine/status tunnel",
 	"engine/internal/trial":      "engine/config engine/internal/peers engine/internal/probe engine/internal/routes engine/status engine/internal/userspace",
 	"engine/internal/probe":      "engine/config",

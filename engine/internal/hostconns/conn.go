@@ -17,6 +17,8 @@ type Conn struct {
 	Client, Server netip.AddrPort
 	// Target is the address that answers. It differs from Server if a NAT rule redirects the connection.
 	Target netip.AddrPort
+	// Translated is the client as the server sees it, if a NAT rule changes its address or port, and otherwise zero.
+	Translated netip.AddrPort
 	// Idle is the time since the last data of a socket, the last packet of a tracked connection, or the close.
 	Idle time.Duration
 	// Closed means that the connection has ended. The kernel remembers it for a minute or two.

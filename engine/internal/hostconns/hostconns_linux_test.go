@@ -31,9 +31,16 @@ func TestParseLine(t *testing.T) {
 		"ipv4     2 udp      17 29":                none,
 	} {
 		got, ok := defaults.parseLine(start + tuples)
-		if want := (Conn{client, server, target, idle * time.Second, idle == 30}); ok != (idle != none) || ok && got != want {
+		if want := (Conn{client, server, target, netip.AddrPort{}, idle * time.Second, idle == 30}); ok != (idle != none) || ok && got != want {
 			t.Errorf("%s: got %+v, %v", start, got, ok)
 		}
+	}
+}
+
+func TestParseTranslatedLine(t *testing.T) {
+	line := "ipv4 2 tcp 6 431990 ESTABLISHED src=10.1.0.10 dst=192.0.2.2 sport=40000 dport=1883 src=192.0.2.2 dst=198.51.100.2 sport=1883 dport=50000"
+	if got, _ := defaults.parseLine(line); got.Target != server || got.Translated != netip.MustParseAddrPort("198.51.100.2:50000") {
+		t.Errorf("got %+v", got)
 	}
 }
 
@@ -53,7 +60,7 @@ func trackedMessage() []byte {
 }
 
 func TestParseMessage(t *testing.T) {
-	if got, ok := defaults.parseMessage(trackedMessage()); !ok || got != (Conn{client, server, target, 5 * time.Second, false}) {
+	if got, ok := defaults.parseMessage(trackedMessage()); !ok || got != (Conn{client, server, target, netip.AddrPort{}, 5 * time.Second, false}) {
 		t.Errorf("got %+v, %v", got, ok)
 	}
 }

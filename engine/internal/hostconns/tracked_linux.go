@@ -74,6 +74,9 @@ func (t timeouts) complete(c Conn, state uint8, seconds uint32) (Conn, bool) {
 		c.Idle = min(t.unacknowledged, t.established) - left
 	}
 	c.Idle = max(c.Idle, 0)
+	if c.Translated == c.Client {
+		c.Translated = netip.AddrPort{}
+	}
 	return c, c.Client.IsValid() && c.Server.IsValid() && c.Target.IsValid()
 }
 
@@ -94,6 +97,7 @@ func (t timeouts) parseMessage(b []byte) (c Conn, ok bool) {
 	c.Client = end(original, nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT)
 	c.Server = end(original, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)
 	c.Target = end(reply, nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT)
+	c.Translated = end(reply, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)
 	state, seconds := uint8(nl.TCP_CONNTRACK_ESTABLISHED), uint32(0) // An offloaded entry has neither.
 	if v := attribute(b, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE); len(v) == 1 {
 		state = v[0]
@@ -136,6 +140,7 @@ func (t timeouts) parseLine(line string) (c Conn, ok bool) {
 	for i, word := range words {
 		if strings.HasPrefix(word, "dport=") {
 			c.Target = cmp.Or(c.Target, end("src=", "sport=", words[i:]))
+			c.Translated = cmp.Or(c.Translated, end("dst=", "dport=", words[i+1:]))
 		}
 	}
 	seconds, err := strconv.ParseUint(words[4], 10, 32)

@@ -27,12 +27,13 @@ const bypassDelay = 200 * time.Millisecond
 // connection or lanes have reported a change.
 type Failover struct {
 	// tun may be nil.
-	tun     *config.TUN
-	site    tunnel.Fingerprint
-	peers   *peers.Set
-	routes  *routes.Editor
-	changes *peers.Changes
-	log     *slog.Logger
+	tun      *config.TUN
+	site     tunnel.Fingerprint
+	peers    *peers.Set
+	routes   *routes.Editor
+	changes  *peers.Changes
+	log      *slog.Logger
+	onChange func()
 
 	// mu guards the maps and serialises decisions. It is taken before the route editor's lock.
 	mu     sync.Mutex
@@ -57,12 +58,14 @@ type Config struct {
 	Routes  *routes.Editor
 	Changes *peers.Changes
 	Log     *slog.Logger
+	// OnChange is called after peers have changed and the hubs have been selected. It may be nil.
+	OnChange func()
 }
 
 // NewFailover returns a Failover that knows no groups yet.
 func NewFailover(c Config) *Failover {
 	return &Failover{
-		tun: c.TUN, site: c.Site, peers: c.Peers, routes: c.Routes, changes: c.Changes, log: c.Log,
+		tun: c.TUN, site: c.Site, peers: c.Peers, routes: c.Routes, changes: c.Changes, log: c.Log, onChange: c.OnChange,
 		groups: map[string]*hubGroup{}, bypasses: map[*peers.Peer]*bypass{},
 	}
 }
@@ -76,6 +79,9 @@ func (f *Failover) Run(ctx context.Context) {
 		case <-f.changes.Ready():
 			for _, p := range f.changes.Take() {
 				f.update(p)
+			}
+			if f.onChange != nil {
+				f.onChange()
 			}
 		}
 	}

@@ -224,6 +224,15 @@ func (t *Attempts) Forget(results ...Result) {
 	t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return slices.Contains(results, a.Result) })
 }
 
+// ForgetServer removes the attempts to reach a server through the peer, and stops probing it.
+func (t *Attempts) ForgetServer(server netip.AddrPort) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	matches := func(p Path) bool { return p.Direction == tunnel.Sent && p.Server == server }
+	t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return matches(a.Path) })
+	t.brokers = slices.DeleteFunc(t.brokers, func(b knownBroker) bool { return matches(b.Path) })
+}
+
 // Recent returns the attempts of the last [status.Recent], in the order of their first tries.
 func (t *Attempts) Recent(now time.Duration) (recent []Attempt) {
 	t.mu.Lock()

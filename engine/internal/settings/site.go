@@ -16,6 +16,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/tunnel"
 )
 
@@ -30,10 +31,13 @@ type Gateway interface {
 	Hub(name string) (*Link, *tunnel.Peer)
 	// Verify tests a hub's endpoint and keys, and disturbs no connection. It is called without the lock.
 	Verify(context.Context, *config.Peer) error
+	// Adopt moves the connections to the adopted servers of a configuration in effect to the hubs. It returns why it
+	// cannot do so for all of them, or "".
+	Adopt(cfg *config.Config, hubs []config.Peer, host Host) (problem string)
 }
 
 // A Site applies the settings of its hubs to a gateway. The lock that is given to Run must be held for
-// every other method but Status and HostChanged.
+// every other method but Status, HostChanged and Wake.
 type Site struct {
 	host    func() Host
 	log     *slog.Logger
@@ -58,6 +62,8 @@ type Site struct {
 	// held has the settings that the site has declined, by the name of the hub that still has them.
 	held   map[string]ID
 	logged report
+	// unadopted is the gateway's problem with the adopted servers.
+	unadopted string
 }
 
 // Open reads the stored settings of a site whose configuration has settings_from. The site can be used
@@ -127,7 +133,7 @@ func (s *Site) Reload(local *config.Config, reload func(*config.Config) bool) {
 	if s.machine.phase == phaseRefused { // The operator may have removed the cause.
 		s.machine.enter(time.Now(), phaseTrying, "")
 	}
-	s.wake()
+	s.Wake()
 }
 
 // followEdit applies an edit of the hubs in the site's own file. The parameter is the file's previous list.
@@ -163,7 +169,7 @@ func (s *Site) mergeValid(local *config.Config, d *Document) merged {
 func (s *Site) HostChanged() {
 	if s != nil {
 		s.hostChanged.Store(true)
-		s.wake()
+		s.Wake()
 	}
 }
 
@@ -189,7 +195,8 @@ func (s *Site) Run(ctx context.Context, lock sync.Locker) {
 	}
 }
 
-func (s *Site) wake() {
+// Wake makes the site examine the gateway again. It never blocks.
+func (s *Site) Wake() {
 	select {
 	case s.woken <- struct{}{}:
 	default:
@@ -274,7 +281,7 @@ func (s *Site) beginTrial(now time.Time) error {
 			return s.try()
 		}
 		m.proving = true
-		s.prover.start(claim, s.gateway.Verify, s.wake)
+		s.prover.start(claim, s.gateway.Verify, s.Wake)
 	}
 	select {
 	case err := <-s.prover.result:
@@ -413,6 +420,10 @@ func (s *Site) report() report {
 		if r.phase == phaseCurrent {
 			r.why = s.effect.whyDeclined()
 		}
+		if r.phase == phaseCurrent && s.unadopted != "" {
+			r.kept |= sitekeys.KeptAdopt
+			r.why = strings.TrimPrefix(r.why+"; "+printable(s.unadopted), "; ")
+		}
 	}
 	return r
 }
@@ -432,12 +443,13 @@ func (s *Site) ownStatus() *status.Settings {
 
 // publish passes the site's state to its hubs, its status and its log.
 func (s *Site) publish() {
+	s.unadopted = s.gateway.Adopt(s.effect.Config, s.effect.hubs, s.effect.host)
 	own := s.report()
 	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) {
 		if id, ok := s.held[hub.Name]; ok && id != own.id {
-			link.follow(s.wake, report{id: id, phase: phaseHeld, needsSplit: own.needsSplit})
+			link.follow(s.Wake, report{id: id, phase: phaseHeld, needsSplit: own.needsSplit})
 		} else {
-			link.follow(s.wake, own)
+			link.follow(s.Wake, own)
 		}
 	})
 	s.status.Store(s.ownStatus())

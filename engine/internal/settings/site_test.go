@@ -28,8 +28,9 @@ type hublessGateway struct {
 	rejects time.Duration
 }
 
-func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer)           { return nil, nil }
-func (g *hublessGateway) Verify(context.Context, *config.Peer) error { return nil }
+func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer)                 { return nil, nil }
+func (g *hublessGateway) Adopt(*config.Config, []config.Peer, Host) string { return "" }
+func (g *hublessGateway) Verify(context.Context, *config.Peer) error       { return nil }
 
 func (g *hublessGateway) Apply(c *config.Config) error {
 	g.windows = append(g.windows, c.Times().Window)

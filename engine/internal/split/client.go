@@ -60,7 +60,7 @@ func (x *Proxy) serveClient(r netstack.Request) {
 	if terminates {
 		server = termination.To
 	}
-	p := x.cfg.Route(server.Addr())
+	p := x.peerOf(server)
 	if p == nil {
 		r.Refuse(system.EHOSTUNREACH)
 		return

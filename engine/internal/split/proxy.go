@@ -50,6 +50,10 @@ type Config struct {
 
 	// Route returns the peer behind which a server is, or nil.
 	Route func(server netip.Addr) *Peer
+	// Adopted returns the peer for a server that has no route, or nil. Track is told of each redirected connection until
+	// untrack is called, and calls reset if the server's path changes. Both may be nil.
+	Adopted func(server netip.AddrPort) *Peer
+	Track   func(client, server netip.AddrPort, reset func()) (untrack func())
 	// IsOwn reports whether an address is this host's.
 	IsOwn func(netip.Addr) bool
 	// Write sends packets to the hosts. They are borrowed for the call.
@@ -177,7 +181,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	if !x.HasStarted() {
 		return Pass
 	}
-	client, server, ok := connectionOf(h)
+	client, server, ok := ConnectionOf(h)
 	switch {
 	case !ok:
 		return Pass
@@ -194,7 +198,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	}
 	if t, ok := x.cfg.TLS[server]; ok {
 		// Without split mode the client's packets cross as they are, still encrypted.
-		server, p = t.To, x.cfg.Route(t.To.Addr())
+		server, p = t.To, x.peerOf(t.To)
 	} else if !x.covers(server) {
 		return Pass
 	}
@@ -207,6 +211,14 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	return p.admit(now, client, server)
 }
 
+// peerOf returns the peer through which a server is reached, or nil.
+func (x *Proxy) peerOf(server netip.AddrPort) *Peer {
+	if p := x.cfg.Route(server.Addr()); p != nil || x.cfg.Adopted == nil {
+		return p
+	}
+	return x.cfg.Adopted(server)
+}
+
 // noteFlags records a host's FIN or reset, which the relay sees only after all bytes before it.
 func (x *Proxy) noteFlags(h *ip.Header, p *Peer, from, to netip.AddrPort) {
 	flags := layer4.TCPFlags(h)
@@ -214,16 +226,16 @@ func (x *Proxy) noteFlags(h *ip.Header, p *Peer, from, to netip.AddrPort) {
 		return
 	}
 	if t, ok := x.cfg.TLS[to]; ok {
-		to, p = t.To, x.cfg.Route(t.To.Addr())
+		to, p = t.To, x.peerOf(t.To)
 	}
 	if p != nil {
 		p.hostCloses(from, to, flags.Contains(header.TCPFlagRst))
 	}
 }
 
-// connectionOf returns the source and destination of a TCP segment. For an ICMP error about a
+// ConnectionOf returns the source and destination of a TCP segment. For an ICMP error about a
 // segment, it returns them as if the packet were the answer to that segment.
-func connectionOf(h *ip.Header) (from, to netip.AddrPort, ok bool) {
+func ConnectionOf(h *ip.Header) (from, to netip.AddrPort, ok bool) {
 	const quoteOffset = 8 // RFC 792; RFC 4443 section 3.
 	if h.Fragment.Part() || h.Authenticated {
 		return from, to, false

@@ -84,12 +84,15 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 		return fmt.Errorf("no rule has redirected it: %w", err)
 	}
 	// A client that connects to the port directly has this host as its server.
-	p := x.cfg.Route(server.Addr())
+	p := x.peerOf(server)
 	if x.cfg.IsOwn(server.Addr()) || server.Addr().IsLoopback() || p == nil {
 		return errNotBehindPeer
 	}
 	if x.isOwnConnection(client) {
 		return errOwnClient
+	}
+	if x.cfg.Track != nil {
+		defer x.cfg.Track(client, server, host.Reset)()
 	}
 	if stream := x.awaitStream(client, server); stream != nil {
 		x.relaySocket(stream, host)
@@ -107,7 +110,7 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 // dialInPacketMode connects to a server for a redirected client. It records the attempt, because the
 // packets do not have the client's address.
 func (x *Proxy) dialInPacketMode(client netip.Addr, server netip.AddrPort) (far *socket, err error) {
-	p := x.cfg.Route(server.Addr())
+	p := x.peerOf(server)
 	if p == nil {
 		return nil, errNotBehindPeer
 	}
@@ -133,7 +136,7 @@ func (x *Proxy) isOwnConnection(client netip.AddrPort) bool {
 // awaitStream opens a stream for a redirected client. It returns nil if the client must use packet mode.
 func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
 	for end := x.cfg.Clock() + agreementTimeout; x.covers(server) && x.cfg.Clock() < end && x.ctx.Err() == nil; x.pause() {
-		p := x.cfg.Route(server.Addr())
+		p := x.peerOf(server)
 		if p == nil {
 			return nil
 		}

@@ -35,6 +35,8 @@ type Gateway struct {
 	Router *routes.Router
 	Peers  *peers.Set
 	Prober *probe.Prober
+	// Adopted returns the hub through which new connections reach a server without a route, or nil.
+	Adopted func(server netip.AddrPort) *peers.Peer
 	// Stack is nil unless the gateway runs in userspace mode.
 	Stack  *userspace.Stack
 	HasTUN bool
@@ -43,7 +45,9 @@ type Gateway struct {
 // Run tests the path to a server, and adds the outcome to the evidence for the peers' verdicts.
 func Run(ctx context.Context, g Gateway, server netip.AddrPort) status.Trial {
 	t := trial{Trial: status.Trial{Server: server}, Gateway: g}
-	switch route := g.Router.Locate(server.Addr()).Route; {
+	switch route, hub := g.Router.Locate(server.Addr()).Route, g.Adopted(server); {
+	case hub != nil:
+		t.tryThrough(ctx, hub)
 	case route == nil:
 		t.tryHere(ctx)
 	case route.NextHop == nil:

@@ -69,7 +69,7 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 		}
 		dropped = append(dropped, r.prefix)
 	}
-	return dropped, dropStaleBypasses(kernel, routes)
+	return dropped, errors.Join(dropStaleBypasses(kernel, routes), dropStaleSteering(kernel))
 }
 
 // Fallbacks returns the prefixes of the kernel's fallback routes that have the interface's metric,

@@ -144,6 +144,9 @@ func (t *Interface) concerns(m syscall.NetlinkMessage) bool {
 	case unix.RTM_NEWROUTE:
 		r, ok := parseRoute(m.Data)
 		return ok && t.mayReplace(r)
+	case unix.RTM_DELRULE:
+		r, ok := parseSteeringRule(m.Data)
+		return ok && r.table == t.steeringTable()
 	}
 	return false
 }
@@ -241,7 +244,8 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 		faults = append(faults, Fault{What: detours})
 	}
 	more, err := t.inspectRoutes(subnets)
-	return append(faults, more...), err
+	steering, steeringErr := t.inspectSteering()
+	return slices.Concat(faults, more, steering), errors.Join(err, steeringErr)
 }
 
 // inspectRoutes checks the subnet routes and the added routes against one listing.

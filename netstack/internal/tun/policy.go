@@ -78,7 +78,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 	}
 	for _, r := range rules {
 		switch table := uint32(r.Table); {
-		case r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6:
+		case r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6, isSteeringTable(table):
 		case table>>24 == fallbackProtocol:
 			p.hasBypass = true
 		case table != unix.RT_TABLE_LOCAL && table != unix.RT_TABLE_MAIN && table != unix.RT_TABLE_DEFAULT:

@@ -59,6 +59,9 @@ type Interface struct {
 	exempt  exemptions
 	bypass  bypass
 	closed  bool
+	steered map[netip.AddrPort]steered
+	// steeringRoutes holds the routes of the steering table. It is nil until a server has been steered.
+	steeringRoutes map[netip.Prefix]route
 
 	policy policyWatch
 
@@ -104,6 +107,7 @@ func newInterface(cfg *Config) (*Interface, error) {
 		failed:    make(chan struct{}, 1),
 		routes:    make(map[netip.Prefix]routeState),
 		held:      make(map[netip.Prefix]bool),
+		steered:   make(map[netip.AddrPort]steered),
 		exempt:    exemptions{dormant: new(prefixtable.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}
 	var errs [6]error
@@ -349,6 +353,9 @@ func (t *Interface) Close() error {
 	}
 	t.exempt.listeners, t.exempt.covered = nil, nil
 	t.updateBypass()
+	if t.steeringRoutes != nil {
+		_, _ = t.removeSteeringRules(nil) // A rule that stays is harmless, and the next start removes it.
+	}
 	t.closed = true
 	t.closing.Store(true)
 	clear(t.routes)

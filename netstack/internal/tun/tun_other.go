@@ -30,6 +30,9 @@ type linuxDevice interface {
 	Exempt(Exemption)
 	Unexempt(Exemption)
 	Covers(netip.Addr) bool
+	CanSteer(server netip.Addr) error
+	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
+	Unsteered() ([]netip.AddrPort, error)
 	Routes() []netip.Prefix
 	Fallbacks() ([]netip.Prefix, error)
 	Refuse(netip.Prefix) error

@@ -1,0 +1,176 @@
+package steer
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/hostconns"
+	"sheaf/internal/base/tcpsegment"
+	"sheaf/netstack"
+)
+
+// This file moves the connections to a server from one path to the other. Its methods are called with the site's lock held.
+
+const (
+	// A client is prompted in promptRounds rounds, because a packet can be lost on the local network. Linux answers a
+	// prompt only every 500 ms (tcp_invalid_ratelimit).
+	promptRounds = 3
+	// roundTime is also how long the rules outlast the resets. It covers a delayed ACK, and ends before a client
+	// repeats its SYN.
+	roundTime = 600 * time.Millisecond
+	// queueTime is how long the gateway may still read packets that rules have selected before they changed.
+	queueTime = time.Second
+)
+
+// advance brings a server's phase in line with its plan and its selector, and returns when it must be called again.
+func (s *Site) advance(now time.Duration, v *server) (deadline time.Duration) {
+	wanted := v.selector.tunnel
+	switch carries := v.phase.carries(); {
+	case wanted && (!carries || v.plan.TLS != v.applied.TLS || !slices.Equal(v.plan.Sources, v.applied.Sources)):
+		s.enterTunnel(now, v)
+	case !wanted && carries:
+		s.leaveTunnel(now, v, false)
+	}
+	if v.phase != phaseEntering && v.phase != phaseLeaving {
+		return never
+	}
+	switch {
+	case now < v.due:
+	case v.rounds > 0:
+		s.prompt(v)
+		v.rounds--
+		v.due = now + roundTime
+	case v.phase == phaseEntering:
+		s.steer(v, false)
+		v.stale, v.due = nil, now
+		v.enter(phaseTunnel, nil)
+		return never
+	default:
+		v.stale, v.applied = nil, Plan{}
+		s.steer(v, false)
+		v.enter(phaseDirect, nil)
+		s.cfg.OnDirect(v.address)
+		return never
+	}
+	return v.due
+}
+
+// enterTunnel installs the rules of the current plan, and begins to reset the connections that do not fit it.
+func (s *Site) enterTunnel(now time.Duration, v *server) {
+	switch {
+	case !v.phase.carries():
+		v.changed, v.hostFault = now, ""
+		s.cfg.Log.Info("adopted server now uses the tunnel", "server", v.address)
+	case v.plan.TLS != v.applied.TLS:
+		s.reset(v, Plan{})
+	default:
+		s.reset(v, v.plan)
+	}
+	v.applied = v.plan
+	v.enter(phaseEntering, v.plan.Sources)
+	s.steer(v, false)
+	s.findStale(now, v, func(hostconns.Conn) bool { return true })
+}
+
+// leaveTunnel resets the connections. If some may be unknown, their clients are prompted.
+func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
+	v.changed = now
+	v.enter(phaseLeaving, v.applied.Sources)
+	incomplete := s.reset(v, Plan{})
+	v.stale, v.rounds = nil, 0
+	if unknown || incomplete {
+		// A connection with NAT is a direct one, and so is one from the host's address on another interface.
+		s.findStale(now, v, func(c hostconns.Conn) bool {
+			return !c.Translated.IsValid() && contains(v.applied.Sources, c.Client.Addr())
+		})
+	}
+	if v.rounds == 0 {
+		v.due = now + roundTime
+	}
+}
+
+// reset resets the known connections at both their hosts, except those that a plan keeps. It reports whether the
+// tunnel has carried connections that are not known.
+func (s *Site) reset(v *server, keep Plan) (incomplete bool) {
+	flows, sockets, incomplete := v.connections(keep.Sources)
+	for _, c := range flows {
+		s.cfg.ToHub(netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
+		s.cfg.ToClient(netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects))
+	}
+	for _, c := range sockets {
+		c.reset()
+	}
+	return incomplete
+}
+
+// findStale schedules prompts for the kernel's connections that match, and that the rules would now select.
+func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Conn) bool) {
+	v.stale, v.rounds, v.due = nil, 0, now
+	hasOwn := false
+	for _, c := range s.connectionsTo(v.address) {
+		client := c.Client.Addr()
+		selected := contains(v.applied.Sources, client)
+		if !matches(c) || v.knows(c.Client) || !selected && !s.cfg.IsOwn(client) {
+			continue
+		}
+		hasOwn = hasOwn || !selected
+		if c.Translated.IsValid() && s.cfg.Untranslate(c) == nil {
+			c.Translated = netip.AddrPort{}
+		}
+		v.stale, v.rounds = append(v.stale, c), promptRounds
+	}
+	if hasOwn { // The rules leave the host's other addresses alone, but the answers to the prompts come from those.
+		s.steer(v, true)
+	}
+}
+
+// connectionsTo returns up to maxFlows open connections to a server, each once. It leaves out those that a NAT rule
+// has redirected elsewhere.
+func (s *Site) connectionsTo(server netip.AddrPort) (conns []hostconns.Conn) {
+	if s.cfg.Connections == nil {
+		return nil
+	}
+	seen := map[netip.AddrPort]bool{}
+	s.cfg.Connections(func(c hostconns.Conn) {
+		if c.Server != server || c.Closed || seen[c.Client] || len(seen) == maxFlows {
+			return
+		}
+		seen[c.Client] = true
+		if c.Target == server {
+			conns = append(conns, c)
+		}
+	})
+	return conns
+}
+
+// prompt makes the clients of the stale connections send an ACK, which has the sequence number for a reset (RFC 5961
+// section 4.2). Connection tracking passes a SYN-ACK if it still has the connection, and may pass only a SYN otherwise.
+func (s *Site) prompt(v *server) {
+	isFirst := v.rounds == promptRounds
+	for _, c := range v.stale {
+		if v.knows(c.Client) { // The client has connected again from the same port.
+			continue
+		}
+		if c.Translated.IsValid() {
+			s.cfg.ToClient(tcpsegment.AppendSYN(nil, c.Server, c.Translated, true))
+		}
+		s.cfg.ToClient(tcpsegment.AppendSYN(nil, c.Server, c.Client, true))
+		if !isFirst && c.Translated.IsValid() {
+			s.cfg.ToClient(tcpsegment.AppendSYN(nil, c.Server, c.Client, false))
+		}
+	}
+}
+
+// steer gives the host the rules of the applied plan. After a failure, the selector falls back.
+func (s *Site) steer(v *server, allOwn bool) {
+	err := s.cfg.Steer(v.address, v.applied.Sources, allOwn)
+	switch {
+	case err == nil:
+	case v.phase.carries():
+		v.hostFault = err.Error()
+		s.Wake()
+	default:
+		s.cfg.Log.Error("cannot change the policy rules for an adopted server", "server", v.address, "err", err)
+	}
+}

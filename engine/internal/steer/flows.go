@@ -1,0 +1,100 @@
+package steer
+
+import (
+	"maps"
+	"net/netip"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+)
+
+const (
+	// maxFlows bounds the table of one server at about 800 kB.
+	maxFlows = 8192
+	// A full table forgets the connections that have been idle for idleTimeout, or for endedTimeout if the client
+	// has closed them or never completed its handshake. It is searched for them once in each sweepInterval.
+	idleTimeout, endedTimeout, sweepInterval = time.Hour, 10 * time.Second, time.Second
+)
+
+// A flow holds what a client's segments show about its connection.
+type flow struct {
+	// next and acked are the sequence numbers that the server and the client expect.
+	next, acked seqnum.Value
+	seen        time.Duration
+	// established is set once the client has sent an ACK, and closed once it has sent a FIN.
+	established, closed bool
+}
+
+// A flowTable holds the connections to one server that began in the tunnel, by their clients. It sees only the
+// clients' segments, which pass the gateway in both packet mode and split mode. The zero value is empty.
+type flowTable struct {
+	flows map[netip.AddrPort]flow
+	// incomplete is set once a connection has been forgotten or left out.
+	incomplete bool
+	swept      time.Duration
+	// served is when a client has last acknowledged data from the server.
+	served time.Duration
+}
+
+// open records a client's SYN.
+func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment header.TCP) {
+	next := seqnum.Value(segment.SequenceNumber()).Add(1)
+	f, known := t.flows[client]
+	if known && f.established && !f.closed && f.next == next { // The SYN has been repeated or delayed.
+		return
+	}
+	if known || t.makeRoom(now) {
+		t.flows[client] = flow{next: next, seen: now}
+	}
+}
+
+// update records any other segment, and reports whether its connection may have begun in the tunnel.
+func (t *flowTable) update(now time.Duration, client netip.AddrPort, segment header.TCP) bool {
+	f, known := t.flows[client]
+	flags := segment.Flags()
+	switch {
+	case !known:
+		return t.incomplete
+	case flags.Contains(header.TCPFlagRst):
+		delete(t.flows, client)
+		return true
+	case !flags.Contains(header.TCPFlagAck):
+		return true
+	}
+	next := seqnum.Value(segment.SequenceNumber()).Add(seqnum.Size(len(segment) - int(segment.DataOffset())))
+	if flags.Contains(header.TCPFlagFin) {
+		next, f.closed = next.Add(1), true
+	}
+	if f.next.LessThan(next) { // A retransmission does not take it back.
+		f.next = next
+	}
+	acked := seqnum.Value(segment.AckNumber())
+	if f.established && f.acked.Add(1).LessThan(acked) { // One alone may be the server's FIN.
+		t.served = now
+	}
+	if !f.established || f.acked.LessThan(acked) {
+		f.acked = acked
+	}
+	f.established, f.seen = true, now
+	t.flows[client] = f
+	return true
+}
+
+// makeRoom reports whether another connection fits.
+func (t *flowTable) makeRoom(now time.Duration) bool {
+	if t.flows == nil {
+		t.flows = map[netip.AddrPort]flow{}
+	}
+	if len(t.flows) < maxFlows {
+		return true
+	}
+	t.incomplete = true
+	if now-t.swept >= sweepInterval {
+		t.swept = now
+		maps.DeleteFunc(t.flows, func(_ netip.AddrPort, f flow) bool {
+			return now-f.seen >= idleTimeout || now-f.seen >= endedTimeout && (f.closed || !f.established)
+		})
+	}
+	return len(t.flows) < maxFlows
+}

@@ -1,0 +1,114 @@
+package steer
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+)
+
+// maxRules bounds the pairs of a server and a source, each of which needs a policy rule. The kernel walks the rules
+// for every packet that it routes. Further servers are not adopted.
+const maxRules = 256
+
+// A Plan says what a site does about one adopted server.
+type Plan struct {
+	Server netip.AddrPort
+	// TLS is set if the hub terminates TLS for the server. A change resets the connections.
+	TLS bool
+	// Sources lists the subnets whose connections are steered. Without any, the server's path is left alone.
+	Sources []netip.Prefix
+	// Why is the reason for leaving out some or all of the site's subnets. Problem is set if devices may therefore
+	// miss the tunnel.
+	Why     string
+	Problem bool
+	// Routed is set if an ordinary route leads to the server through the tunnel.
+	Routed bool
+}
+
+// A Survey describes a site, as far as adoption depends on it.
+type Survey struct {
+	// Servers has a plan for each adopted server, in which only Server and TLS are set.
+	Servers []Plan
+	// Subnets lists the addresses that the hub accepts from the site.
+	Subnets []netip.Prefix
+	// Addresses lists the addresses of the host, and LANs the networks that it reaches without its default routers.
+	Addresses []netip.Addr
+	LANs      []netip.Prefix
+	// Endpoints lists the addresses and ports at which the gateway reaches its peers.
+	Endpoints []netip.AddrPort
+
+	// RouteOf returns the peer whose subnets contain an address, if any, and whether that is a hub.
+	RouteOf func(netip.Addr) (peer string, isHub bool)
+	// Unsupported returns why the host cannot steer the connections to an address, or nil.
+	Unsupported func(netip.Addr) error
+	// Blocked returns why a subnet's connections to a server would fail in the tunnel, or nil.
+	Blocked func(subnet netip.Prefix, server netip.AddrPort) error
+}
+
+// plans decides on each server. The hub's outer address counts as an endpoint, in case the configuration has a name.
+func (s Survey) plans(remote netip.AddrPort) []Plan {
+	s.Endpoints = append(slices.Clip(s.Endpoints), remote)
+	plans, rules := slices.Clone(s.Servers), 0
+	for i := range plans {
+		p := &plans[i]
+		s.complete(p)
+		if rules+len(p.Sources) > maxRules {
+			p.Sources = nil
+			p.decline(fmt.Sprintf("the site's servers and subnets need more than %d policy rules", maxRules))
+		}
+		rules += len(p.Sources)
+	}
+	return plans
+}
+
+func (p *Plan) decline(why string) { p.Why, p.Problem = why, true }
+
+func (s *Survey) complete(p *Plan) {
+	a := p.Server.Addr()
+	subnets := slices.DeleteFunc(slices.Clone(s.Subnets), func(subnet netip.Prefix) bool { return subnet.Addr().Is4() != a.Is4() })
+	switch peer, isHub := s.RouteOf(a); {
+	case slices.Contains(s.Addresses, a):
+		p.decline("it is the site's own address")
+	case isHub:
+		p.Routed, p.Why = true, "it is in the hub's subnets"
+	case peer != "":
+		p.decline(fmt.Sprintf("it is in the subnets of peer %q", peer))
+	case slices.Contains(s.Endpoints, p.Server):
+		p.decline("it is the tunnel's own endpoint")
+	case s.isInLAN(a):
+		p.decline("it is in the site's own LAN")
+	case len(subnets) == 0 && a.Is6() && !slices.ContainsFunc(s.Addresses, isPublicIPv6):
+		p.Why = "the site does not use IPv6"
+	case len(subnets) == 0 && a.Is6():
+		p.decline("the hub accepts no IPv6 address from the site")
+	case len(subnets) == 0:
+		p.decline("the hub accepts no IPv4 address from the site")
+	default:
+		s.selectSources(p, subnets)
+	}
+}
+
+func isPublicIPv6(a netip.Addr) bool { return a.Is6() && a.IsGlobalUnicast() && !a.IsPrivate() }
+
+// isInLAN reports whether an address belongs to a host at the site. The hub may have another host with the same
+// private address. A network that also leads to a peer is the site's uplink, and not its LAN.
+func (s *Survey) isInLAN(a netip.Addr) bool {
+	isLAN := func(p netip.Prefix) bool {
+		return p.Contains(a) && p.Bits() > 0 && !slices.ContainsFunc(s.Endpoints, func(e netip.AddrPort) bool { return p.Contains(e.Addr()) })
+	}
+	return slices.ContainsFunc(s.Subnets, isLAN) || a.IsPrivate() && slices.ContainsFunc(s.LANs, isLAN)
+}
+
+func (s *Survey) selectSources(p *Plan, subnets []netip.Prefix) {
+	if err := s.Unsupported(p.Server.Addr()); err != nil {
+		p.decline(err.Error())
+		return
+	}
+	for _, subnet := range subnets {
+		if err := s.Blocked(subnet, p.Server); err == nil {
+			p.Sources = append(p.Sources, subnet)
+		} else if !p.Problem {
+			p.decline(err.Error())
+		}
+	}
+}

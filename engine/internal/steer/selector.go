@@ -1,0 +1,201 @@
+package steer
+
+import (
+	"math"
+	"time"
+)
+
+// never is a time that does not come.
+const never = time.Duration(math.MaxInt64)
+
+const (
+	// A fall-back resets connections that would survive a short outage, so the tunnel must have been down for
+	// outageGrace. While a device is trying to connect, connectGrace applies. Both are extended by graceTrips round
+	// trips, which a new epoch takes.
+	outageGrace, connectGrace = 10 * time.Second, 2 * time.Second
+	graceTrips                = 4
+
+	// pingDelay is how long the hub may be silent after a device's SYN before it is pinged. The keepalives of a
+	// metered link would take minutes to show that it is gone.
+	pingDelay = time.Second
+	// pingInterval spaces the pings that must be answered before the devices return.
+	pingInterval = 10 * time.Second
+
+	// A server counts as out of the hub's reach if attempts fail for this long. One that has accepted a connection
+	// through the tunnel gets longer, because it is probably just restarting.
+	unprovenLimit, provenLimit = 2 * time.Second, 30 * time.Second
+	// answerTime is how long an attempt may take to succeed, besides graceTrips round trips.
+	answerTime = 2 * time.Second
+
+	// After a fall-back, the tunnel must stay up for a hold-down. That starts at minHoldDown, and doubles with each
+	// failure that the hub did not announce. It is minHoldDown again once the tunnel has worked for stableTime.
+	minHoldDown, maxHoldDown = 30 * time.Second, time.Hour
+	stableTime               = 10 * time.Minute
+)
+
+// A cause says why a selector has fallen back to the direct path.
+type cause uint8
+
+const (
+	causeNone        cause = iota
+	causeOutage            // The tunnel went down.
+	causeShutdown          // The hub has announced its shutdown.
+	causeUnreachable       // The tunnel is up, but the devices do not reach the server through it.
+	causeHost              // The host does not steer the packets as it should.
+)
+
+// An observation is what a selector knows about the tunnel and its server. The times are those of the latest such
+// event, or zero.
+type observation struct {
+	// down is set while the tunnel carries nothing, and shutdown if the hub has announced that.
+	down, shutdown bool
+	rtt            time.Duration
+	// heard is when the hub has shown that it is alive.
+	heard time.Duration
+	// tried is when a device has sent a SYN, failed when an attempt has failed, and served when the server has
+	// accepted a connection or sent data.
+	tried, failed, served time.Duration
+	// hostFault is set if the host does not steer the packets as it should.
+	hostFault bool
+}
+
+// A decision is the result of a step.
+type decision struct {
+	// ping asks for a ping of the hub, whose answer counts as heard.
+	ping bool
+	// deadline is when the next step is due, unless an observation changes earlier.
+	deadline time.Duration
+}
+
+// A selector chooses the path to one server. It has no goroutine, clock or I/O. The zero value uses the direct
+// path, and takes the tunnel as soon as that is up.
+type selector struct {
+	tunnel bool
+	// cause is why the tunnel was last left, and entered when it was last taken.
+	cause   cause
+	entered time.Duration
+
+	// up is the tunnel's state, and since when that last changed or the selector fell back.
+	up    bool
+	since time.Duration
+	// holdDown applies to the current fall-back, and nextHoldDown to the next.
+	holdDown, nextHoldDown time.Duration
+
+	// waiting is the time of the first SYN since the hub was heard, and pinged that of the last ping.
+	waiting, pinged time.Duration
+	// failing is the time of the first failure since the server has answered. retried is that of the first SYN after
+	// the failures had lasted long enough.
+	failing, retried time.Duration
+}
+
+// step takes an observation into account. The time must be positive.
+func (s *selector) step(now time.Duration, o observation) decision {
+	if s.up && o.down && s.tunnel && now-s.since >= stableTime {
+		s.nextHoldDown = minHoldDown
+	}
+	if s.up == o.down {
+		s.up, s.since = !o.down, now
+	}
+	if !s.tunnel {
+		d := s.awaitStability(now, o)
+		if !s.tunnel {
+			return d
+		}
+	}
+	d := s.watchHub(now, o)
+	why, at := s.nextFailure(now, o)
+	if now < at {
+		d.deadline = min(d.deadline, at)
+		return d
+	}
+	s.fallBack(now, why, o)
+	return s.awaitStability(now, o)
+}
+
+// returnTime returns when the hold-down ends, or never while the tunnel is down.
+func (s *selector) returnTime() time.Duration {
+	if !s.up {
+		return never
+	}
+	return s.since + s.holdDown
+}
+
+// awaitStability takes the tunnel once the hub has been heard after the hold-down. An idle tunnel can seem to be up
+// for minutes after it has failed.
+func (s *selector) awaitStability(now time.Duration, o observation) decision {
+	at := s.returnTime()
+	switch {
+	case now < at:
+		return decision{deadline: at}
+	case s.holdDown == 0 || o.heard >= at:
+		s.tunnel, s.entered = true, now
+		s.waiting, s.failing, s.retried = 0, 0, 0
+		return decision{deadline: never}
+	case s.pinged < at || now >= s.pinged+pingInterval:
+		s.pinged = now
+		return decision{ping: true, deadline: now + pingInterval}
+	}
+	return decision{deadline: s.pinged + pingInterval}
+}
+
+// watchHub pings a hub that stays silent after a device's SYN.
+func (s *selector) watchHub(now time.Duration, o observation) decision {
+	if o.heard >= s.waiting {
+		s.waiting = 0
+	}
+	if s.waiting == 0 && o.tried > max(o.heard, s.entered) {
+		s.waiting = o.tried
+	}
+	at := s.waiting + pingDelay + 2*o.rtt
+	switch {
+	case s.waiting == 0 || !s.up || s.pinged >= at:
+		return decision{deadline: never}
+	case now < at:
+		return decision{deadline: at}
+	}
+	s.pinged = now
+	return decision{ping: true, deadline: never}
+}
+
+// nextFailure returns when and why the tunnel will be left, unless an observation changes.
+func (s *selector) nextFailure(now time.Duration, o observation) (cause, time.Duration) {
+	trips := graceTrips * o.rtt
+	if !s.up || o.served >= s.failing { // An outage explains the failed attempts.
+		s.failing, s.retried = 0, 0
+	}
+	switch {
+	case o.hostFault:
+		return causeHost, now
+	case o.down && o.shutdown:
+		return causeShutdown, now
+	case o.down && s.waiting != 0:
+		return causeOutage, s.since + connectGrace + trips
+	case o.down:
+		return causeOutage, s.since + outageGrace + trips
+	}
+	if s.failing == 0 && o.failed > max(o.served, s.entered, s.since) {
+		s.failing = o.failed
+	}
+	limit := unprovenLimit
+	if o.served > s.entered {
+		limit = provenLimit
+	}
+	if s.failing != 0 && s.retried == 0 && o.tried >= s.failing+limit {
+		s.retried = o.tried
+	}
+	if s.retried == 0 {
+		return causeNone, never
+	}
+	return causeUnreachable, s.retried + answerTime + trips
+}
+
+func (s *selector) fallBack(now time.Duration, why cause, o observation) {
+	if s.up && o.served-s.entered >= stableTime {
+		s.nextHoldDown = minHoldDown
+	}
+	s.tunnel, s.cause, s.since = false, why, now
+	s.holdDown = max(s.nextHoldDown, minHoldDown)
+	if why != causeShutdown {
+		s.nextHoldDown = min(2*s.holdDown, maxHoldDown)
+	}
+}

@@ -1,0 +1,360 @@
+package steer
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/engine/internal/hostconns"
+	"sheaf/engine/internal/monitor"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+const (
+	// retirement is how long the hub's late packets are accepted from a server that it has given back.
+	retirement = time.Minute
+	// stepInterval is the shortest time between two steps, however many clients connect.
+	stepInterval = 20 * time.Millisecond
+	// pollInterval paces the steps while the tunnel is down, because an unstable lane recovers without an event.
+	pollInterval = 5 * time.Second
+)
+
+// A Link describes the tunnel to the hub in use.
+type Link struct {
+	// Down is set while the tunnel carries nothing, and Shutdown if the site's only hub has announced that.
+	Down, Shutdown bool
+	// Remote is the hub's outer address, or zero without a connection.
+	Remote netip.AddrPort
+	RTT    time.Duration
+	// Heard is when the last frame arrived.
+	Heard time.Duration
+	// Attempts has the recent results of the clients' attempts to connect.
+	Attempts []monitor.Attempt
+}
+
+// Config connects a Site to its gateway.
+type Config struct {
+	Clock func() time.Duration
+	Log   *slog.Logger
+	IsOwn func(netip.Addr) bool
+
+	// Steer makes the host send the gateway the connections from the sources to a server, or ends that if there are
+	// no sources. With allOwn it also sends the host's own packets, whatever their source.
+	Steer func(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
+	// Connections lists the connections that the host knows, and Untranslate ends the NAT of one. Both may be nil.
+	Connections func(yield func(hostconns.Conn))
+	Untranslate func(hostconns.Conn) error
+	// Orphaned lists the servers that an earlier run was steering when it was killed.
+	Orphaned []netip.AddrPort
+
+	Link func() Link
+	// Ping returns once the hub in use has answered, or has failed to.
+	Ping func(context.Context) error
+	// ToClient delivers a packet to the host, and ToHub routes one as if the host had sent it. Both borrow the packet.
+	ToClient, ToHub func(packet []byte)
+	// OnProblem is called when the result of [Site.Problem] has changed. It must not block.
+	OnProblem func()
+	// OnDirect is called once the last connection to a server has left the tunnel.
+	OnDirect func(server netip.AddrPort)
+}
+
+// A Site steers the connections to a site's adopted servers. Its methods are safe for concurrent use, and those of
+// the packet path take no lock unless a packet belongs to such a server.
+type Site struct {
+	cfg   Config
+	woken chan struct{}
+	// servers is replaced and never modified.
+	servers atomic.Pointer[map[netip.AddrPort]*server]
+	problem atomic.Pointer[string]
+	// answered is when the hub last answered a ping, and pinging is set while one runs.
+	answered atomic.Int64
+	pinging  atomic.Bool
+
+	// mu serialises the steps. It is taken before the lock of the outbound path, which is taken before a server's.
+	mu sync.Mutex
+	// ctx is nil before Run.
+	ctx     context.Context
+	pings   sync.WaitGroup
+	stopped bool
+	survey  Survey
+	// down is the tunnel's state at the last step, and remote the last address that the hub was reached at.
+	down   bool
+	remote netip.AddrPort
+	// orphaned is Config.Orphaned until the first step.
+	orphaned []netip.AddrPort
+}
+
+// New returns a Site without servers.
+func New(cfg Config) *Site {
+	s := &Site{cfg: cfg, woken: make(chan struct{}, 1), orphaned: cfg.Orphaned, down: true}
+	s.servers.Store(new(map[netip.AddrPort]*server))
+	s.problem.Store(new(string))
+	return s
+}
+
+// now returns a positive time, because zero stands for no event.
+func (s *Site) now() time.Duration { return max(s.cfg.Clock(), 1) }
+
+// server returns an adopted or recently retired server, or nil. The site may be nil.
+func (s *Site) server(address netip.AddrPort) *server {
+	if s == nil {
+		return nil
+	}
+	return (*s.servers.Load())[address]
+}
+
+// Configure replaces the servers and the description of the site. If the site runs and the tunnel is up, new
+// connections follow the change when it returns.
+func (s *Site) Configure(survey Survey) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.survey = survey
+	s.replan()
+	if s.ctx != nil {
+		s.step()
+		s.Wake()
+	}
+	s.publishProblem()
+}
+
+// replan decides anew what the site does about each server. The caller holds mu.
+func (s *Site) replan() {
+	now, plans, servers := s.now(), s.survey.plans(s.remote), map[netip.AddrPort]*server{}
+	for address, v := range *s.servers.Load() {
+		servers[address] = v
+		if v.retired == 0 && !slices.ContainsFunc(plans, func(p Plan) bool { return p.Server == address }) {
+			v.plan, v.retired = Plan{}, now
+		}
+	}
+	for _, p := range plans {
+		v := servers[p.Server]
+		if v == nil {
+			v = &server{address: p.Server, changed: now}
+			servers[p.Server] = v
+		}
+		if p.Problem && p.Why != v.plan.Why {
+			s.cfg.Log.Warn("cannot adopt a server, so connections to it keep their direct path", "server", p.Server, "why", p.Why)
+		}
+		v.plan, v.retired = p, 0
+	}
+	s.servers.Store(&servers)
+}
+
+// Wake makes the site observe the tunnel again. It never blocks, and the site may be nil.
+func (s *Site) Wake() {
+	if s == nil {
+		return
+	}
+	select {
+	case s.woken <- struct{}{}:
+	default:
+	}
+}
+
+// Run steers until ctx ends. It then resets the connections in the tunnel and removes the rules, for which the
+// gateway must still be reading from the host.
+func (s *Site) Run(ctx context.Context) {
+	defer s.pings.Wait()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for done := ctx.Done(); ; {
+		s.mu.Lock()
+		s.ctx, s.stopped = ctx, ctx.Err() != nil
+		deadline := s.step()
+		s.mu.Unlock()
+		if s.stopped && deadline == never {
+			return
+		}
+		if s.stopped {
+			done = nil
+		}
+		timer.Stop()
+		if deadline != never {
+			timer.Reset(deadline - s.now())
+		}
+		select {
+		case <-s.woken:
+			time.Sleep(stepInterval)
+		case <-timer.C:
+		case <-done:
+		}
+	}
+}
+
+// step decides on each server, and returns when the next step is due. The caller holds mu.
+func (s *Site) step() (deadline time.Duration) {
+	if len(*s.servers.Load()) == 0 {
+		return never
+	}
+	now, link := s.now(), s.cfg.Link()
+	if link.Remote.IsValid() && link.Remote != s.remote {
+		s.remote = link.Remote
+		s.replan()
+	}
+	s.down, deadline = link.Down, never
+	for _, v := range *s.servers.Load() {
+		if slices.Contains(s.orphaned, v.address) && len(v.plan.Sources) > 0 {
+			v.applied = v.plan
+			s.steer(v, false)
+			s.leaveTunnel(now, v, true)
+		}
+		deadline = min(deadline, s.decide(now, v, &link))
+		deadline = min(deadline, s.advance(now, v))
+		if v.retired != 0 && !s.stopped {
+			deadline = min(deadline, s.expire(now, v))
+		}
+	}
+	s.orphaned = nil
+	s.publishProblem()
+	return deadline
+}
+
+// decide steps the selector of a server, and returns its deadline.
+func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.Duration) {
+	if len(v.plan.Sources) == 0 || s.stopped {
+		v.selector = selector{}
+		return never
+	}
+	wasTunnel := v.selector.tunnel
+	d := v.selector.step(now, s.observe(v, link))
+	if wasTunnel && !v.selector.tunnel {
+		s.cfg.Log.Warn("adopted server now uses the direct path", "server", v.address, "why", s.why(v), "hold_down", v.selector.holdDown)
+	}
+	if d.ping && !s.pinging.Swap(true) {
+		ctx := s.ctx
+		s.pings.Go(func() { s.ping(ctx) })
+	}
+	if link.Down {
+		return min(d.deadline, now+pollInterval)
+	}
+	return d.deadline
+}
+
+func (s *Site) ping(ctx context.Context) {
+	defer s.Wake()
+	defer s.pinging.Store(false)
+	if s.cfg.Ping(ctx) == nil {
+		s.answered.Store(int64(s.now()))
+	}
+}
+
+// failures describes the results that show that a client has not reached a server.
+var failures = map[monitor.Result]string{
+	monitor.Silent:      "get no answer",
+	monitor.Refused:     "are refused",
+	monitor.Unreachable: "cannot reach it",
+	monitor.OutOfReach:  "are rejected by the hub's reach setting",
+}
+
+func (s *Site) observe(v *server, link *Link) observation {
+	o := observation{
+		down: link.Down, shutdown: link.Shutdown, rtt: link.RTT, heard: max(link.Heard, time.Duration(s.answered.Load())),
+	}
+	if !v.selector.tunnel {
+		return o
+	}
+	for _, a := range link.Attempts {
+		switch {
+		case a.Direction != tunnel.Sent || a.Server != v.address || !a.Client.IsValid():
+		case a.Result == monitor.Connected:
+			o.served = max(o.served, a.At)
+		case failures[a.Result] != "" && a.At > o.failed:
+			o.failed, v.failure = a.At, failures[a.Result]
+		}
+	}
+	if foreign := v.observe(&o); foreign.IsValid() {
+		v.hostFault = fmt.Sprintf("a NAT rule changes the devices' address to %v, which the hub does not accept", foreign)
+	}
+	o.hostFault = v.hostFault != ""
+	return o
+}
+
+// expire forgets a server that was given back long enough ago. Otherwise it returns when that will be.
+func (s *Site) expire(now time.Duration, v *server) (deadline time.Duration) {
+	if at := v.retired + retirement; now < at {
+		return at
+	}
+	if v.phase == phaseDirect {
+		servers := maps.Clone(*s.servers.Load())
+		delete(servers, v.address)
+		s.servers.Store(&servers)
+	}
+	return never
+}
+
+// A Verdict says what becomes of a host's packet for which no peer has a route.
+type Verdict uint8
+
+const (
+	// Unrelated means that the packet is not for an adopted server.
+	Unrelated Verdict = iota
+	// ToHub sends the packet to the hub in use.
+	ToHub
+	// Taken means that the site has answered or dropped the packet.
+	Taken
+)
+
+// Route decides on a host's packet, which is borrowed. The site may be nil.
+func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
+	if h.Proto != ip.TCP {
+		return Unrelated
+	}
+	src, dst := h.Ports()
+	v, segment := s.server(netip.AddrPortFrom(h.Dst(), dst)), header.TCP(h.Payload())
+	if v == nil || len(segment) < header.TCPMinimumSize || int(segment.DataOffset()) > len(segment) {
+		return Unrelated
+	}
+	pass, reply := v.admit(now, netip.AddrPortFrom(h.Src(), src), segment)
+	if segment.Flags().Contains(header.TCPFlagSyn) {
+		s.Wake()
+	}
+	if reply != nil {
+		s.cfg.ToClient(reply)
+	}
+	if pass {
+		return ToHub
+	}
+	return Taken
+}
+
+// Has reports whether the hubs may send from a server's address and port. That does not depend on the current path,
+// because the packets that end a connection come after a fall-back. The site may be nil.
+func (s *Site) Has(address netip.AddrPort) bool {
+	v := s.server(address)
+	if v == nil {
+		return false
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.sources != nil
+}
+
+// Carries reports whether new connections to a server use the tunnel. The site may be nil.
+func (s *Site) Carries(address netip.AddrPort) bool {
+	v := s.server(address)
+	return v != nil && v.carries()
+}
+
+// Track records a connection that a firewall rule has redirected to the gateway, until untrack is called. The site
+// calls reset if the path changes. It ignores servers that it does not steer, and may be nil.
+func (s *Site) Track(client, address netip.AddrPort, reset func()) (untrack func()) {
+	if !s.Has(address) {
+		return func() {}
+	}
+	v, c := s.server(address), &socket{reset: reset, opened: s.now()}
+	if v == nil || !v.track(client, c) {
+		reset()
+		return func() {}
+	}
+	s.Wake()
+	return func() { v.untrack(client, c) }
+}

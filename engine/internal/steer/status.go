@@ -1,0 +1,80 @@
+package steer
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/status"
+)
+
+// Status returns the path to each adopted server, sorted by address. The site may be nil.
+func (s *Site) Status() []status.Steering {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.status()
+}
+
+func (s *Site) status() (all []status.Steering) {
+	servers, start := *s.servers.Load(), time.Now().Add(-s.now())
+	for _, address := range slices.SortedFunc(maps.Keys(servers), netip.AddrPort.Compare) {
+		v := servers[address]
+		if v.retired != 0 {
+			continue
+		}
+		t := status.Steering{
+			Server: address, Tunnel: v.selector.tunnel || v.plan.Routed, Since: start.Add(v.changed),
+			From: v.plan.Sources, Why: v.plan.Why, Problem: v.plan.Problem,
+		}
+		if len(v.plan.Sources) > 0 && !t.Tunnel {
+			t.Why = s.why(v)
+			t.Problem = !s.down && (v.selector.cause == causeHost || v.selector.cause == causeUnreachable)
+			if at := v.selector.returnTime(); at != never {
+				t.Return = start.Add(at)
+			}
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+// why explains why a selector uses the direct path.
+func (s *Site) why(v *server) string {
+	switch cause := v.selector.cause; {
+	case s.down || cause == causeNone:
+		return "the tunnel is down"
+	case cause == causeHost:
+		return v.hostFault
+	case cause == causeUnreachable:
+		return "connections through the tunnel " + v.failure
+	}
+	return fmt.Sprintf("the tunnel was down, and must first stay up for %v", v.selector.holdDown)
+}
+
+// Problem describes the first server that the site cannot adopt, in words that follow the site's name. It returns ""
+// if there is none, or the site is nil. An outage of the tunnel does not count.
+func (s *Site) Problem() string {
+	if s == nil {
+		return ""
+	}
+	return *s.problem.Load()
+}
+
+// publishProblem updates the result of Problem. The caller holds mu.
+func (s *Site) publishProblem() {
+	var problem string
+	if problems := slices.DeleteFunc(s.status(), func(t status.Steering) bool { return !t.Problem }); len(problems) > 0 {
+		problem = fmt.Sprintf("cannot adopt %v: %s", problems[0].Server, problems[0].Why)
+		if len(problems) > 1 {
+			problem += fmt.Sprintf(" (and %d more)", len(problems)-1)
+		}
+	}
+	if *s.problem.Swap(&problem) != problem {
+		s.cfg.OnProblem()
+	}
+}

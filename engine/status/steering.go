@@ -1,0 +1,23 @@
+package status
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Steering says which path a site's connections to an adopted server take.
+type Steering struct {
+	Server netip.AddrPort `json:"server"`
+	// Tunnel is true if new connections use the tunnel, and false if they use their direct path. Since is when that
+	// last changed.
+	Tunnel bool      `json:"tunnel"`
+	Since  time.Time `json:"since"`
+	// From lists the subnets whose connections the site steers while the tunnel works.
+	From []netip.Prefix `json:"from,omitempty"`
+	// Why explains the direct path, or why From lacks one of the site's subnets.
+	Why string `json:"why,omitempty"`
+	// Problem is true if the reason is something other than an outage, and needs the operator's attention.
+	Problem bool `json:"problem,omitempty"`
+	// Return is when the connections will return to the tunnel if it stays up, or zero.
+	Return time.Time `json:"return,omitzero"`
+}

@@ -1,0 +1,219 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/hostconns"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/settings"
+	"sheaf/engine/internal/split"
+	"sheaf/engine/internal/steer"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+// steering connects a site's adopted servers to its hubs and its host. It is nil at a gateway without settings_from.
+type steering struct {
+	*steer.Site
+	// hubs lists the peers that settings_from names.
+	hubs atomic.Pointer[[]*peers.Peer]
+}
+
+// A steeringPort is a port whose host can send it the connections to single servers, as a TUN interface is.
+type steeringPort interface {
+	CanSteer(server netip.Addr) error
+	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
+}
+
+var (
+	errNoSteeringPort = errors.New("the site's gateway has no [tun] table")
+	errNoHub          = errors.New("the site has no hub")
+)
+
+// openSteering prepares a site for adopted servers. It must be called before the rules of an earlier run are removed.
+func (g *Gateway) openSteering() {
+	if g.site == nil {
+		return
+	}
+	s := new(steering)
+	s.hubs.Store(new([]*peers.Peer))
+	cfg := steer.Config{
+		Clock: g.clock.Now, Log: g.log, IsOwn: g.router.IsOwn, Link: s.link, Ping: s.ping, OnProblem: g.site.Wake, OnDirect: s.forget,
+		ToClient: func(packet []byte) { _ = g.local.write([][]byte{packet}) }, // The port fails only when it is closed.
+		ToHub:    func(packet []byte) { g.outbound.route(fromHost, packet) },
+	}
+	if port, ok := g.local.main.(steeringPort); ok {
+		cfg.Steer = port.Steer
+	}
+	if tun := g.local.tun; tun != nil {
+		cfg.Connections, cfg.Untranslate = listConnections, hostconns.Untranslate
+		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
+	}
+	s.Site = steer.New(cfg)
+	g.steering, g.outbound.steering, g.inbound.steering = s, s, s
+}
+
+// listConnections lists what the kernel knows. Either source may be missing, and the other then has to do.
+func listConnections(yield func(hostconns.Conn)) {
+	_ = hostconns.Tracked(yield)
+	_ = hostconns.Sockets(yield)
+}
+
+// site returns nil if s is nil.
+func (s *steering) site() *steer.Site {
+	if s == nil {
+		return nil
+	}
+	return s.Site
+}
+
+// hub returns the hub in use, or nil.
+func (s *steering) hub() *peers.Peer {
+	for _, p := range *s.hubs.Load() {
+		if !p.Role.Spare.Load() {
+			return p
+		}
+	}
+	return nil
+}
+
+// hubFor returns the hub through which new connections reach a server, or nil. The receiver may be nil.
+func (s *steering) hubFor(server netip.AddrPort) *peers.Peer {
+	if !s.site().Carries(server) {
+		return nil
+	}
+	return s.hub()
+}
+
+// splitHub returns the split connections of the hub through which new connections reach a server, or nil.
+func (g *Gateway) splitHub(server netip.AddrPort) *split.Peer {
+	if p := g.steering.hubFor(server); p != nil {
+		return p.Split
+	}
+	return nil
+}
+
+func (g *Gateway) trackRedirected(client, server netip.AddrPort, reset func()) (untrack func()) {
+	return g.steering.site().Track(client, server, reset)
+}
+
+// allows reports whether a packet from a peer is an adopted server's segment, or an ICMP error about a segment for
+// one. The receiver may be nil.
+func (s *steering) allows(p *peers.Peer, h *ip.Header) bool {
+	server, _, ok := split.ConnectionOf(h)
+	return ok && s.site().Has(server) && slices.Contains(*s.hubs.Load(), p)
+}
+
+// forget removes what the hubs' verdicts know about a server that the tunnel no longer leads to.
+func (s *steering) forget(server netip.AddrPort) {
+	for _, p := range *s.hubs.Load() {
+		p.Attempts.ForgetServer(server)
+	}
+}
+
+func (s *steering) link() steer.Link {
+	p := s.hub()
+	if p == nil {
+		return steer.Link{Down: true}
+	}
+	t, fault := p.Tunnel.Status(), p.Fault()
+	link := steer.Link{
+		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
+		RTT: t.RTT, Heard: p.Lanes[tunnel.ClassMessages].LastHeard(), Attempts: p.Attempts.Recent(p.Clock.Now()),
+	}
+	if t.Remote != nil {
+		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())
+	}
+	return link
+}
+
+func (s *steering) ping(ctx context.Context) error {
+	p := s.hub()
+	if p == nil {
+		return errNoHub
+	}
+	_, err := p.Lanes[tunnel.ClassMessages].Ping(ctx)
+	return err
+}
+
+// startSteering steers the adopted servers, and returns the function that gives them back and waits for that.
+func (g *Gateway) startSteering() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var site sync.WaitGroup
+	if g.steering != nil {
+		site.Go(func() { g.steering.Run(ctx) })
+	}
+	return func() {
+		cancel()
+		site.Wait()
+	}
+}
+
+// Adopt implements [settings.Gateway].
+func (g siteGateway) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) (problem string) {
+	var selected []*peers.Peer
+	for i := range hubs {
+		if p := g.peers.ByName(hubs[i].Name); p != nil {
+			selected = append(selected, p)
+		}
+	}
+	g.steering.hubs.Store(&selected)
+	survey := steer.Survey{
+		Subnets: cfg.AdoptedFrom, Addresses: host.Addresses, LANs: host.LANs, Unsupported: g.cannotSteer,
+		RouteOf: func(a netip.Addr) (peer string, isHub bool) {
+			if route := g.router.PeerRoute(a); route != nil && route.NextHop != nil {
+				return route.NextHop.Name, slices.Contains(selected, route.NextHop)
+			}
+			return "", false
+		},
+		Blocked: func(subnet netip.Prefix, _ netip.AddrPort) error { return g.blocksSubnet(selected, subnet) },
+	}
+	for _, s := range cfg.Adopted {
+		survey.Servers = append(survey.Servers, steer.Plan{Server: s.Server, TLS: s.TLS})
+	}
+	for i := range cfg.Peers {
+		if a, err := netip.ParseAddrPort(cfg.Peers[i].Endpoint); err == nil {
+			survey.Endpoints = append(survey.Endpoints, a)
+		}
+	}
+	g.steering.Configure(survey)
+	return g.steering.Problem()
+}
+
+// cannotSteer returns why the host cannot send the gateway its connections to an address, or nil.
+func (g *Gateway) cannotSteer(server netip.Addr) error {
+	port, ok := g.local.main.(steeringPort)
+	if !ok {
+		return errNoSteeringPort
+	}
+	return port.CanSteer(server)
+}
+
+// blocksSubnet returns why the gateway would drop the packets between a subnet and an adopted server, or nil.
+func (g *Gateway) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix) error {
+	a := subnet.Addr()
+	if g.cfg.VM != nil && slices.ContainsFunc(config.GuestNetworks(g.cfg.VM), subnet.Overlaps) {
+		return fmt.Errorf("the guests in %v reach it through the host", subnet)
+	}
+	zone := g.router.Locate(a).Zone
+	if subnet.IsSingleIP() && zone == routes.ZoneGateway { // The host always gets the replies to its own connections.
+		return nil
+	}
+	isHere := zone == routes.ZoneLocal || zone == routes.ZoneGateway
+	for _, hub := range hubs {
+		reach := hub.Reach.Load()
+		isListed := reach != nil && slices.ContainsFunc(reach.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) && p.Bits() <= subnet.Bits() })
+		if reach != nil && !isListed && !(reach.Local && isHere) {
+			return fmt.Errorf("the site's reach setting for %s does not include %v", hub.Name, subnet)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+//go:build linux
+
+package tun
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// A steeringRule is a policy rule (ip-rule(8)) that sends the packets for one address to a steering table.
+// Package netlink cannot set the flag findsSource.
+type steeringRule struct {
+	table uint32
+	to    netip.Addr
+	// from is invalid for any source.
+	from netip.Prefix
+	// port is the TCP destination port, or zero for any packet.
+	port uint16
+	// mark is the value of the bits markMask in the firewall mark, or zero for any mark.
+	mark uint32
+	// own limits the rule to the host's own packets.
+	own bool
+	// findsSource makes an IPv6 rule match a socket that has no address yet, if the address that it would get is in from.
+	findsSource bool
+}
+
+const (
+	// steeringPriority puts the rules before those of VPNs and multi-WAN managers, which would keep the packets.
+	steeringPriority = 116
+	markMask         = 0xFFFF0000
+	// sizeofRuleHeader is the size of struct fib_rule_hdr.
+	sizeofRuleHeader = 12
+)
+
+// message encodes the rule as a struct fib_rule_hdr with its attributes.
+//
+//	0       1        2        3    4      5         7       8      12
+//	family  dst_len  src_len  tos  table  reserved  action  flags  attributes
+func (r steeringRule) message() []byte {
+	var flags uint32
+	if r.findsSource {
+		flags = unix.FIB_RULE_FIND_SADDR
+	}
+	m := []byte{byte(family(r.to)), byte(r.to.BitLen()), byte(max(r.from.Bits(), 0)), 0, unix.RT_TABLE_UNSPEC, 0, 0, unix.FR_ACT_TO_TBL}
+	m = binary.NativeEndian.AppendUint32(m, flags)
+	m = appendUint32Attribute(m, unix.FRA_PRIORITY, steeringPriority)
+	m = appendUint32Attribute(m, unix.FRA_TABLE, r.table)
+	m = appendAttribute(m, unix.FRA_DST, r.to.AsSlice())
+	if r.from.IsValid() {
+		m = appendAttribute(m, unix.FRA_SRC, r.from.Addr().AsSlice())
+	}
+	if r.port != 0 {
+		port := binary.NativeEndian.AppendUint16(nil, r.port)
+		m = appendAttribute(m, unix.FRA_IP_PROTO, []byte{unix.IPPROTO_TCP})
+		m = appendAttribute(m, unix.FRA_DPORT_RANGE, append(port, port...))
+	}
+	if r.mark != 0 {
+		m = appendUint32Attribute(m, unix.FRA_FWMARK, r.mark)
+		m = appendUint32Attribute(m, unix.FRA_FWMASK, markMask)
+	}
+	if r.own {
+		m = appendAttribute(m, unix.FRA_IIFNAME, []byte("lo\x00"))
+	}
+	return m
+}
+
+// parseSteeringRule is the inverse of message. It reports false for a rule that leads to no steering table.
+func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
+	if len(m) < sizeofRuleHeader {
+		return r, false
+	}
+	r.findsSource = uint32Of(m[8:])&unix.FIB_RULE_FIND_SADDR != 0
+	for kind, value := range attributes(m[sizeofRuleHeader:]) {
+		switch kind {
+		case unix.FRA_TABLE:
+			r.table = uint32Of(value)
+		case unix.FRA_DST:
+			r.to, _ = netip.AddrFromSlice(value)
+		case unix.FRA_SRC:
+			from, _ := netip.AddrFromSlice(value)
+			r.from = netip.PrefixFrom(from, int(m[2]))
+		case unix.FRA_DPORT_RANGE:
+			if len(value) >= 2 {
+				r.port = binary.NativeEndian.Uint16(value)
+			}
+		case unix.FRA_FWMARK:
+			r.mark = uint32Of(value)
+		case unix.FRA_IIFNAME:
+			r.own = true
+		}
+	}
+	return r, isSteeringTable(r.table) && r.to.IsValid()
+}
+
+func (s *routeSocket) addRule(r steeringRule) error {
+	err := s.request(unix.RTM_NEWRULE, unix.NLM_F_ACK|unix.NLM_F_CREATE, r.message(), nil)
+	if err != nil {
+		return fmt.Errorf("adding a policy rule for %v: %w", r.to, err)
+	}
+	return nil
+}
+
+// removeRule deletes a rule, unless it is already gone. The kernel deletes the first rule that has all of its
+// selectors, so that may be a narrower one.
+func (s *routeSocket) removeRule(r steeringRule) error {
+	err := s.request(unix.RTM_DELRULE, unix.NLM_F_ACK, r.message(), nil)
+	if err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("removing a policy rule for %v: %w", r.to, err)
+	}
+	return nil
+}
+
+// steeringRules returns the rules that lead to the steering table of any interface.
+func (s *routeSocket) steeringRules() (rules []steeringRule, err error) {
+	for range listAttempts {
+		rules = rules[:0]
+		err = s.request(unix.RTM_GETRULE, unix.NLM_F_DUMP, make([]byte, sizeofRuleHeader), func(m []byte) {
+			if r, ok := parseSteeringRule(m); ok {
+				rules = append(rules, r)
+			}
+		})
+		if !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // A kernel may lack policy routing.
+		return nil, fmt.Errorf("listing the host's rules: %w", err)
+	}
+	return rules, nil
+}
