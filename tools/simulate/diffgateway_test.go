@@ -186,7 +186,7 @@ func (t *trial) followHub(s *site) {
 		t.locked(func() {
 			if previous := t.hubOf[s.number]; previous != nil && previous != hub {
 				s.w.note("ROUTE to the %s through the %s", s.name, name)
-				t.moves = append(t.moves, siteEvent{s.number, s.w.now() - ms})
+				t.moves = append(t.moves, move{siteEvent{s.number, s.w.now() - ms}, previous.number})
 			}
 			t.hubOf[s.number] = hub
 		})

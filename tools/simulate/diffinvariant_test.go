@@ -160,18 +160,19 @@ func (l *timeline) checkEnd(p *party) {
 	if p.why == "" || p.wasLeft || hasAskedForIt || p.why == takenOver {
 		return
 	}
-	if !l.meetsFailure(p.attempt, p.endedAt) && len(l.endings(p, closes)) == 0 && !l.explainsTimeout(p) && !l.explainsEarlyEnd(p) {
+	if !l.meetsFailure(p.attempt, p.endedAt) && len(l.endings(p)) == 0 && !l.explainsTimeout(p) && !l.explainsEarlyEnd(p) {
 		l.w.find(broken, "%v", p.attempt)
 	}
 }
 
-// endings returns the disturbances with at least the given effect that can have ended a party's connection.
-func (l *timeline) endings(p *party, least effect) []disturbance {
+// endings returns the disturbances that can have ended a party's connection.
+func (l *timeline) endings(p *party) []disturbance {
 	if !p.usesUpstream() && p.accepted != 0 && l.usesPacketMode(p.attempt) {
 		return nil
 	}
-	a := p.attempt
-	return l.meets(a.began, cmp.Or(p.endedAt, never), least)
+	return slices.DeleteFunc(l.meets(p.began, cmp.Or(p.endedAt, never), closes), func(d disturbance) bool {
+		return p.accepted != 0 && p.began > d.restarted // The new gateway has carried the connection.
+	})
 }
 
 // explainsTimeout reports whether a party has timed out while the link was disturbed or full.
@@ -241,17 +242,23 @@ func (l *timeline) checkDelivery(e *event) {
 		return
 	}
 	// A host that has gone need not have sent what the other TCP has not acknowledged.
-	isTaken := e.writtenAt != 0 && from.acknowledged() >= e.offset
-	if e.ended == 0 && (e.writtenAt == 0 || !isTaken && !l.isDrained(e)) {
-		return
+	isTaken := e.writtenAt != 0 && from.progress.acknowledgedBy(never) >= e.offset
+	until, due := e.until(), l.due(e, e.began)
+	if e.ended == 0 && !isTaken {
+		until = min(until, from.endedAt)
 	}
-	isCutOff := l.meetsFailure(from.attempt, e.until()+onlyIf(to.conn == nil, never)) || len(l.endings(to, closes)) > 0
 	switch {
-	case !isCutOff && e.until() > l.due(e, e.began):
-		l.w.find(late, "%v; it was due at %v", e, l.due(e, e.began))
-	case e.ended == 0 && !l.explainsLoss(e):
+	case until > due && !l.isCutOff(to, due):
+		l.w.find(late, "%v; it was due at %v", e, due)
+	case e.ended == 0 && isTaken && !l.explainsLoss(e):
 		l.w.find(lost, "%v", e)
 	}
+}
+
+// isCutOff reports whether a party's connection may have been lost with a server or a gateway by the given time.
+func (l *timeline) isCutOff(p *party, by time.Duration) bool {
+	endings := l.endings(p)
+	return l.meetsFailure(p.attempt, by) || len(endings) > 0 && endings[0].from <= by
 }
 
 // explainsLoss reports whether there is a listed cause for the loss of a pdu that its sender has handed over.
@@ -268,13 +275,13 @@ func (l *timeline) explainsLoss(e *event) bool {
 	case to.why == "", l.meetsFailure(a, to.endedAt): // The reader has left.
 		return true
 	case to.waitedSince != 0 || errors.Is(to.err, syscall.ETIMEDOUT):
-		return l.explainsTimeout(to) || l.meetsFailure(a, to.endedAt) || len(l.endings(to, closes)) > 0 || to.wasLeft && e.began > to.waitedSince-l.window(e)-l.latency() && from.fallsSilent()
+		return l.explainsTimeout(to) || l.meetsFailure(a, to.endedAt) || len(l.endings(to)) > 0 || to.wasLeft && e.began > to.waitedSince-l.window(e)-l.latency() && from.fallsSilent()
 	case to.why == takenOver:
 		return !l.keepsOrder(a, a.successor) || to.habits().Busy > 0 || isSlow && (!a.Ending.waits() || a.usesUpstream())
 	case errors.Is(to.err, syscall.ECONNRESET) && (isSlow || l.mayUsePacketMode(a)): // A reset discards what the host has not read.
 		return true
 	}
-	return len(l.endings(to, closes)) > 0 && !l.isDrained(e)
+	return len(l.endings(to)) > 0 && !l.isDrained(e)
 }
 
 // fallsSilent reports whether the party has ended as planned, and without a packet.
@@ -282,21 +289,21 @@ func (p *party) fallsSilent() bool {
 	return p.closing && (p.Ending == freezes || p.Ending == switchesOff)
 }
 
-// isDrained reports whether a pdu was waiting when a gateway began a clean stop, and fits into that stop's time.
+// isDrained reports whether a gateway had taken a pdu when a clean stop began, and the pdu fits into that stop's time.
 func (l *timeline) isDrained(e *event) bool {
-	from, to, a := e.sender, e.observer(), e.sender.attempt
-	all := slices.DeleteFunc(l.meets(a.began, never, closes), func(d disturbance) bool { return d.name == "move" })
-	if len(all) == 0 || all[0].effect != closes || to.conn == nil || l.mayUsePacketMode(a) {
+	to, a := e.observer(), e.sender.attempt
+	endings := l.endings(to)
+	if len(endings) == 0 || endings[0].effect != closes || to.conn == nil || l.mayUsePacketMode(a) {
 		return false
 	}
-	stop := all[0]
-	wasWaiting := a.accepted < stop.from && e.writtenAt < stop.from-ms && (from.endedAt == 0 || from.endedAt > stop.from || from.acknowledged() >= e.offset)
-	if !wasWaiting || from.endedAt < stop.from+drainLimit && from.why == "" && from.acknowledged() < e.offset {
+	stop := endings[0]
+	if a.accepted > stop.from || e.sender.progress.acknowledgedBy(stop.from) < e.offset {
 		return false
 	}
-	for _, d := range l.meets(e.began, min(to.endedAt, stop.from+drainLimit), delays) {
+	for _, d := range l.meets(e.began, to.endedAt, delays) {
 		isOverflow := d.isDrop && l.Link.Loss == 0 && !slices.ContainsFunc(l.w.past, func(f fault) bool { return f.lossy })
-		if d != stop && !isOverflow && (d.name != "move" || stop.name != "drain" || d.from < stop.from) {
+		isItsMove := d.name == "move" && d.from > stop.from
+		if d != stop && !isOverflow && !isItsMove {
 			return false
 		}
 	}
@@ -311,8 +318,8 @@ func (l *timeline) checkClose(p *party) {
 		return
 	}
 	isServersOwn := server.conn == nil || server.err == nil && server.endedAt <= p.endedAt
-	stops := l.meets(p.began, cmp.Or(server.endedAt, p.endedAt), closes)
-	if isServersOwn || len(stops) > 1 || slices.ContainsFunc(stops, func(d disturbance) bool { return d.atHub }) {
+	stops := l.endings(server)
+	if isServersOwn || len(stops) > 1 || len(stops) > 0 && p.usesUpstream() && stops[0].effect == breaks {
 		return
 	}
 	own := slices.DeleteFunc(slices.Clone(l.events), func(e *event) bool { return e.sender != p || e.isEnd() })
@@ -324,7 +331,7 @@ func (l *timeline) checkClose(p *party) {
 // checkNotice checks that the end of a connection, or the death of a host, reaches the other host in time.
 func (l *timeline) checkNotice(e *event) {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
-	if to.conn == nil || e.until() <= e.began+l.latency() || len(l.endings(to, closes)) > 0 {
+	if to.conn == nil || e.until() <= e.began+l.latency() {
 		return
 	}
 	began := max(e.began, from.endedAt)
@@ -334,14 +341,14 @@ func (l *timeline) checkNotice(e *event) {
 		}
 	}
 	off := from.machine.offAt
-	isCutShort := off != 0 && off < e.until() && from.Ending != aborts && from.acknowledged() <= int(from.conn.written.Load())
+	isCutShort := off != 0 && off < e.until() && from.Ending != aborts && from.progress.acknowledgedBy(never) <= int(from.conn.written.Load())
 	switch {
 	case e.category == death || isCutShort:
 		began += l.silenceLimit(e, began)
 	case l.mayUsePacketMode(a) && l.isDisturbed(e.began, e.until()): // TCP does not repeat a reset.
 		return
 	}
-	if due := l.due(e, began); e.until() > due {
+	if due := l.due(e, began); e.until() > due && !slices.ContainsFunc(l.endings(to), func(d disturbance) bool { return d.from <= due }) {
 		l.w.find(unnoticed, "%v; it was due at %v", e, due)
 	}
 }
@@ -357,11 +364,12 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	if maySleep {
 		limit = a.Keepalive * 3 / 2
 	}
-	if from.role == clientRole && a.IdleCut > 0 {
-		limit = min(limit, max(0, to.sentAt-began)+a.IdleCut+minute)
+	pingsForEver := isMQTT(a.Dialect) && a.Keepalive == 0 && len(l.OldWire) > 0
+	if from.role == clientRole && a.IdleCut > 0 && !pingsForEver {
+		limit = min(limit, max(0, l.lastPDU(to)-began)+a.IdleCut+minute)
 	}
 	if from.role == serverRole && a.Ping > 0 && !to.closing {
-		limit = min(limit, max(0, to.sentAt-began)+a.Ping+a.PongWithin+minute)
+		limit = min(limit, max(0, l.lastPDU(to)-began)+a.Ping+a.PongWithin+minute)
 	}
 	isProbed := !maySleep && !l.mayUsePacketMode(a) && (from.role == clientRole || !a.usesUpstream())
 	if off := from.machine.offAt; off != 0 && isProbed {
@@ -370,10 +378,18 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	return limit
 }
 
+// lastPDU returns when a party last sent something other than a ping or its answer.
+func (t *trial) lastPDU(p *party) (at time.Duration) {
+	for _, e := range t.events {
+		at = max(at, onlyIf(e.sender == p && !e.isEnd(), e.began))
+	}
+	return at
+}
+
 // checkReset checks that a host learns that its connection has ended with a gateway, even if it only listens.
 func (l *timeline) checkReset(p *party) {
-	all := l.endings(p, closes)
-	if p.conn == nil || len(all) != 1 || l.SpareHub || l.mayUsePacketMode(p.attempt) || p.welcomed == 0 || p.welcomed > all[0].from {
+	all := l.endings(p)
+	if p.conn == nil || len(all) != 1 || l.SpareHub && all[0].effect == breaks || l.mayUsePacketMode(p.attempt) || p.welcomed == 0 || p.welcomed > all[0].from {
 		return
 	}
 	stop := all[0]

@@ -34,14 +34,14 @@ func (r role) String() string { return [...]string{"client", "server"}[r] }
 // whose names end in Locked need that.
 type party struct {
 	*attempt
-	role         role
-	machine      *machine
-	conn         *tcpConn // conn is nil at a server that has not got the hello.
-	stream       net.Conn // stream is conn, or TLS over it.
-	reader       *bufio.Reader
-	acknowledged func() int      // acknowledged counts the bytes of conn that the other TCP has taken.
-	ctx          context.Context // ctx is cancelled when the party has ended.
-	cancel       func()
+	role     role
+	machine  *machine
+	conn     *tcpConn // conn is nil at a server that has not got the hello.
+	stream   net.Conn // stream is conn, or TLS over it.
+	reader   *bufio.Reader
+	progress *sendProgress
+	ctx      context.Context // ctx is cancelled when the party has ended.
+	cancel   func()
 
 	queue   chan *outgoing // queue holds what the party has yet to write.
 	unread  []*outgoing    // unread holds what the other end has yet to read.
@@ -79,7 +79,7 @@ func (p *party) habits() *habits { return &p.Ends[p.role] }
 // openLocked gives the party its socket.
 func (p *party) openLocked(m *machine, local netip.AddrPort, conn *tcpConn, stream net.Conn, reader *bufio.Reader) {
 	p.machine, p.conn, p.stream, p.reader, p.queue = m, conn, stream, reader, make(chan *outgoing, 1024)
-	p.acknowledged = m.acknowledged(local, netip.MustParseAddrPort(conn.remote.String()))
+	p.progress = m.progressOf(local, netip.MustParseAddrPort(conn.remote.String()))
 	p.heardAt, p.sentAt = p.w.now(), p.w.now()
 	p.ctx, p.cancel = context.WithCancel(p.w.ctx)
 	go p.write()
@@ -359,7 +359,7 @@ func (p *party) conclude() {
 	})
 	p.drain()
 	if p.Flushes {
-		p.await(func() bool { return p.acknowledged() >= int(p.conn.written.Load()) })
+		p.await(func() bool { return p.progress.acknowledgedBy(never) >= int(p.conn.written.Load()) })
 	}
 	waits := p.Ending.waits()
 	var ended bool

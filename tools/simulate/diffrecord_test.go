@@ -62,6 +62,12 @@ type siteEvent struct {
 	at   time.Duration
 }
 
+// A move is a site's change from one hub to another.
+type move struct {
+	siteEvent
+	from int
+}
+
 // A serverSYN is an attempt to connect as a server's firewall sees it. Retransmissions do not count.
 type serverSYN struct {
 	from, to netip.AddrPort
@@ -74,7 +80,7 @@ type record struct {
 	attempts []*attempt
 	events   []*event
 	syns     []serverSYN
-	moves    []siteEvent // moves has the moves to another hub.
+	moves    []move
 	drops    []siteEvent // drops has the packets that links have lost. The world's mutex guards it.
 }
 

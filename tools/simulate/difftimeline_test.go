@@ -32,8 +32,9 @@ type disturbance struct {
 	from, to time.Duration
 	effect   effect
 	name     string
-	atHub    bool
-	isDrop   bool // isDrop is set if the cause is a lost packet, and not a fault.
+	// restarted is when the gateway that has ended connections was replaced. Later connections are safe.
+	restarted time.Duration
+	isDrop    bool // isDrop is set if the cause is a lost packet, and not a fault.
 }
 
 // A span is the time from one moment to another.
@@ -54,22 +55,36 @@ type timeline struct {
 	shortOfMemory, splitMayBeOff, splitIsOff []span
 }
 
+// timelineOf returns the timeline of a site once the trial has ended.
 func (t *trial) timelineOf(site int) *timeline {
+	l := t.disturbancesOf(site)
+	for _, f := range t.w.past {
+		if f.name == "memory-limit" && (f.site == site || t.isHub(f.site)) { // A site remembers a hub's refusal for a minute.
+			reported := l.resume(f.end(), l.latency()) + l.latency() + l.congestion(f.at, f.end())
+			l.shortOfMemory = append(l.shortOfMemory, span{f.at, reported + minute})
+		}
+	}
+	return l
+}
+
+// disturbancesOf returns a timeline with the disturbances so far.
+func (t *trial) disturbancesOf(site int) *timeline {
 	l := &timeline{trial: t, site: site}
 	var past []fault
-	var drops, moves []siteEvent
+	var drops []siteEvent
+	var moves []move
 	t.w.locked(func() { past, drops = slices.Clone(t.w.past), slices.Clone(t.drops) })
 	t.locked(func() { moves = slices.Clone(t.moves) })
 	slices.SortFunc(past, func(a, b fault) int { return cmp.Compare(a.at, b.at) })
 	l.addDrops(drops)
 	for _, f := range past {
 		if f.site == site || t.isHub(f.site) {
-			l.addFault(f, past)
+			l.addFault(f, past, l.usesHub(f, moves))
 		}
 	}
 	for _, m := range moves {
 		if m.site == site {
-			l.add(disturbance{from: m.at, to: m.at + l.reconnectTime(), effect: breaks, name: "move", atHub: true})
+			l.add(disturbance{from: m.at, to: m.at + l.reconnectTime(), effect: breaks, name: "move", restarted: m.at})
 		}
 	}
 	for _, f := range past {
@@ -112,12 +127,9 @@ func (l *timeline) addDrops(drops []siteEvent) {
 }
 
 // addFault adds a fault of the site or a hub. The faults before it have been added.
-func (l *timeline) addFault(f fault, all []fault) {
-	d := disturbance{from: f.at, to: f.end(), name: f.name, atHub: l.isHub(f.site)}
+func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
+	d := disturbance{from: f.at, to: f.end(), name: f.name, restarted: f.end()}
 	switch f.name {
-	case "memory-limit":
-		l.shortOfMemory = append(l.shortOfMemory, span{f.at, f.end()})
-		return
 	case "reordering":
 		l.add(d)
 		return
@@ -143,10 +155,27 @@ func (l *timeline) addFault(f fault, all []fault) {
 	}
 	d.to += l.reconnectTime() + (d.to-outageBegan)/4
 	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
-	if d.atHub && l.SpareHub && isAlone {
+	if l.isHub(f.site) && l.SpareHub && isAlone {
 		d.to = min(d.to, f.at+failoverLimit+l.reconnectTime())
 	}
-	l.add(d)
+	switch {
+	case f.site == l.site || isInUse:
+		l.add(d)
+	case !isAlone: // The site may have needed that hub.
+		d.effect = delays
+		l.add(d)
+	}
+}
+
+// usesHub reports whether a fault has hit a hub while the site used it.
+func (l *timeline) usesHub(f fault, moves []move) (uses bool) {
+	l.locked(func() { uses = !l.SpareHub || l.hubOf[l.site] == nil || l.hubOf[l.site].number == f.site })
+	for _, m := range slices.Backward(moves) {
+		if m.site == l.site && m.at >= f.at {
+			uses = m.from == f.site || uses && m.at <= f.end()
+		}
+	}
+	return uses
 }
 
 // addSetting adds the new epochs that a change of the settings causes, once it has reached the site.
@@ -157,8 +186,8 @@ func (l *timeline) addSetting(f fault) {
 	applied := func(at time.Duration) time.Duration {
 		return l.resume(at, l.latency()) + l.latency() + l.reconnectTime()
 	}
-	on := disturbance{from: f.at, to: applied(f.at), name: f.name, atHub: true}
-	off := disturbance{from: f.end(), to: applied(f.end()), name: "end of " + f.name, atHub: true}
+	on := disturbance{from: f.at, to: applied(f.at), name: f.name, restarted: never}
+	off := disturbance{from: f.end(), to: applied(f.end()), name: "end of " + f.name}
 	if f.name == "split-off" {
 		on.effect = closes
 		l.splitMayBeOff, l.splitIsOff = append(l.splitMayBeOff, span{on.from, off.to}), append(l.splitIsOff, span{on.to, off.from})
@@ -267,7 +296,7 @@ func (l *timeline) permitsPacketMode(a *attempt) bool {
 // lacksMemory reports whether an attempt may have met a gateway without room, or a site that still thinks so.
 func (l *timeline) lacksMemory(a *attempt) bool {
 	return slices.ContainsFunc(l.shortOfMemory, func(s span) bool {
-		return s.overlaps(a.began-10*sec, max(a.accepted, cmp.Or(a.accepted, a.parties[clientRole].endedAt)))
+		return s.overlaps(a.began, cmp.Or(a.accepted, a.parties[clientRole].endedAt+l.latency()))
 	})
 }
 

@@ -142,7 +142,7 @@ func (t *trial) awaitRecovery(site int) {
 	}
 	t.poll(never, func() bool { return read(t.w, &t.w.pending) == 0 })
 	var last time.Duration
-	for _, d := range t.timelineOf(site).disturbances {
+	for _, d := range t.disturbancesOf(site).disturbances {
 		last = max(last, d.to)
 	}
 	for _, s := range t.Servers {

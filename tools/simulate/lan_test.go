@@ -113,15 +113,36 @@ type machine struct {
 }
 
 // A sendProgress tracks how many bytes the other TCP has acknowledged, as SIOCOUTQ does on Linux.
-type sendProgress struct{ first, acked seqnum.Value }
+type sendProgress struct {
+	lan          *lan
+	first, acked seqnum.Value
+	steps        []ackStep
+}
+
+type ackStep struct {
+	at    time.Duration
+	bytes int
+}
 
 // follow notes a segment from the other TCP. It may be called on nil.
 func (p *sendProgress) follow(segment header.TCP) {
 	const plausible = 1 << 20 // An ACK further ahead belongs to an earlier connection between these ports.
 	ack := seqnum.Value(segment.AckNumber())
-	if p != nil && segment.Flags().Contains(header.TCPFlagAck) && ack.InWindow(p.acked, plausible) {
-		p.acked = ack
+	if p != nil && segment.Flags().Contains(header.TCPFlagAck) && ack.InWindow(p.acked.Add(1), plausible) {
+		p.acked, p.steps = ack, append(p.steps, ackStep{p.lan.site.w.now(), int(p.first.Size(ack))})
 	}
+}
+
+// acknowledgedBy returns how many bytes had been acknowledged at a time. A FIN counts as one.
+func (p *sendProgress) acknowledgedBy(at time.Duration) int {
+	p.lan.mu.Lock()
+	defer p.lan.mu.Unlock()
+	for _, step := range slices.Backward(p.steps) {
+		if step.at <= at {
+			return step.bytes
+		}
+	}
+	return 0
 }
 
 // boot starts a machine with the given addresses.
@@ -164,21 +185,21 @@ func (m *machine) transmit(packet []byte) {
 	}
 	if from, to, segment := dissect(packet); segment != nil && segment.Flags().Contains(header.TCPFlagSyn) {
 		first := seqnum.Value(segment.SequenceNumber()).Add(1)
-		m.progress[[2]netip.AddrPort{from, to}] = &sendProgress{first, first}
+		m.progress[[2]netip.AddrPort{from, to}] = &sendProgress{lan: l, first: first, acked: first}
 	}
 	l.up.Send(lanLink, len(packet), func() { l.forward(packet) })
 }
 
-// acknowledged returns a function that tells how many bytes of a connection have been acknowledged. A FIN counts as one.
-func (m *machine) acknowledged(local, remote netip.AddrPort) func() int {
+// progressOf returns the record of a machine's latest connection between two addresses.
+func (m *machine) progressOf(local, remote netip.AddrPort) *sendProgress {
 	m.lan.mu.Lock()
 	defer m.lan.mu.Unlock()
-	p := m.progress[[2]netip.AddrPort{local, remote}]
-	return func() int {
-		m.lan.mu.Lock()
-		defer m.lan.mu.Unlock()
-		return int(p.first.Size(p.acked))
-	}
+	return m.progress[[2]netip.AddrPort{local, remote}]
+}
+
+// acknowledged returns how many bytes of a connection have been acknowledged.
+func (m *machine) acknowledged(local, remote netip.AddrPort) int {
+	return m.progressOf(local, remote).acknowledgedBy(never)
 }
 
 // dialFrom connects from a given port.
