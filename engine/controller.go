@@ -55,6 +55,7 @@ func (c controller) RemovedPeers() []PeerSummary { return c.peers.Bills.Removed(
 
 func (c controller) SyncPeer(name string) (present bool, err error) {
 	err = c.roster.Sync(name)
+	c.adoption.Settle(context.Background())
 	return c.peers.ByName(name) != nil, err
 }
 

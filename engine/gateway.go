@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
+	"sheaf/engine/internal/adoptrelay"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/enrol"
 	"sheaf/engine/internal/hubs"
@@ -70,6 +71,7 @@ type Gateway struct {
 
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
+	adoption   *adoptrelay.Hub
 	identities *siteidentity.Sweeper
 	memory     limit.ProcessBudget
 	history    monitor.History
@@ -138,6 +140,8 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
 	parts.Go(func() { g.tlsServers.Watch(running) })
+	parts.Go(func() { g.adoption.Run(running) })
+	parts.Go(g.carryAdopted)
 	parts.Go(func() { g.host.watch(running, g.tunnel, g.site) })
 	parts.Go(func() { g.local.maintain(running) })
 	parts.Go(func() { g.failover.Run(running) })

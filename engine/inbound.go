@@ -117,6 +117,10 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 			result = monitor.NotAllowed
 			message, setting = "packet refused: source is outside the peer's allowed subnets", "allowed"
 		case !in.destinationAllowed(now, p, &h, dst):
+			if p.Adopted.HasGivenBack(&h) { // The client repeats its SYN on the direct path.
+				p.CountRefused(now, b)
+				continue
+			}
 			p.Refused.Reach.Add(1)
 			result = monitor.OutOfReach
 			in.rejecter.reject(now, p, &h)
@@ -162,11 +166,14 @@ func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bo
 	return in.router.BelongsTo(src, p) || in.isRelatedError(p, h) || in.steering.allows(p, h)
 }
 
-// destinationAllowed enforces the peer's reach setting. Servers whose TLS the gateway terminates
-// count as local, and the gateway's host may always receive replies to its own requests.
+// destinationAllowed enforces the peer's reach setting. Adopted servers are always permitted, servers whose TLS the
+// gateway terminates count as local, and the gateway's host may always receive replies to its own requests.
 func (in *inbound) destinationAllowed(now time.Duration, p *peers.Peer, h *ip.Header, dst netip.Addr) bool {
 	reach, at := p.Reach.Load(), in.router.Locate(dst)
 	if at.Within(reach, dst) || reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
+		return true
+	}
+	if p.Adopted.Permits(h) {
 		return true
 	}
 	_, port := h.Ports()

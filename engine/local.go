@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/adoptrelay"
 	"sheaf/engine/internal/probe"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/userspace"
@@ -56,6 +57,8 @@ type localSide struct {
 	stack *userspace.Stack
 	// tlsStack terminates TLS in TUN mode. It is nil if no TLS server or upstream is configured.
 	tlsStack *tlsterm.Stack
+	// adoption takes the connections to adopted servers into a stack of its own, which is read apart from the ports.
+	adoption *adoptrelay.Hub
 	// guests is nil without a [vm] table. If guestsOnly is set, its router is the main port.
 	guests     *vm.Network
 	guestsOnly bool
@@ -186,6 +189,7 @@ func (l *localSide) inputs() []input {
 // write passes each packet to the port that has its destination. The packets are borrowed until it
 // returns, and the slice is overwritten.
 func (l *localSide) write(packets [][]byte) (err error) {
+	packets = l.adoption.Divert(packets)
 	if l.tlsStack != nil {
 		packets = l.tlsStack.Divert(packets)
 	}
@@ -278,6 +282,7 @@ func (l *localSide) report(s *Status) {
 
 // closePorts ends all reads. Connections that end in this process are reset first.
 func (l *localSide) closePorts() {
+	_ = l.adoption.Close()
 	for _, in := range slices.Backward(l.inputs()) {
 		_ = in.port.Close()
 	}

@@ -107,9 +107,18 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	l.Self.Announce, l.Split = true, p.Split
 	l.Advisor, l.Settings = advice.New(f.rules, p.LinkBytes), &p.Settings
 	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
-	if c := f.tlsKeys.SealConfig(); c != nil {
-		c.Trusted = func(from netip.Addr) bool { return f.router.BelongsTo(p.PrefixMap.Load().Local(from), p) }
-		l.TLS, l.Hello.Seals = seal.NewTable(*c, 0), true // The lane sizes the table for each epoch.
-	}
+	l.OpenTLS = func() *seal.Table { return f.newTLSTable(p) }
 	return lane.New(l)
+}
+
+// newTLSTable returns the table for a peer's decrypted connections, or nil while there can be none.
+func (f *peerFactory) newTLSTable(p *peers.Peer) *seal.Table {
+	if !f.tlsKeys.HasServers() && !p.Adopted.DecryptsAny() {
+		return nil
+	}
+	c := f.tlsKeys.SealConfig()
+	isListed := c.Served
+	c.Served = func(server netip.AddrPort) bool { return isListed(server) || p.Adopted.Decrypts(server) }
+	c.Trusted = func(from netip.Addr) bool { return f.router.BelongsTo(p.PrefixMap.Load().Local(from), p) }
+	return seal.NewTable(c, 0) // The lane sizes the table for each epoch.
 }

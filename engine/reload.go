@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -26,6 +27,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if err != nil {
 		return err
 	}
+	defer g.adoption.Settle(context.Background()) // This runs without the lock.
 	g.reloadMu.Lock()
 	defer g.reloadMu.Unlock()
 	logWarnings(g.log, cfg)

@@ -30,7 +30,8 @@ func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	t.Helper()
 	out, cfg, log := &sink{}, &Config{}, slog.New(slog.DiscardHandler)
 	g := &Gateway{cfg: cfg, reloaded: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, out, log)}
-	must(t, g.buildDataPath())
+	must(t, g.openTLS(nil))
+	must(t, g.buildDataPath(nil))
 	g.routes = routes.NewEditor(cfg, g.peers, nil, nil, log)
 	for name, list := range subnets {
 		p := &peers.Peer{Name: name, Budget: g.memory.NewBudget(), Lanes: [...]*lane.Lane{idleLane(), idleLane()}}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"net/netip"
@@ -47,7 +48,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.openTLS(network); err != nil {
 		return err
 	}
-	if err := g.buildDataPath(); err != nil {
+	if err := g.buildDataPath(network); err != nil {
 		return err
 	}
 	g.drainer = hubs.NewDrainer(g.cfg.Health, network, g.peers, g.log)
@@ -81,6 +82,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.startRoster(); err != nil {
 		return err
 	}
+	g.adoption.Settle(context.Background())
 	g.enrolment.Configure(g.cfg)
 	g.peers.SetTunnelNetworks(g.ownAddresses(), g.cfg.Enrol)
 	for _, warning := range append(config.RoutingWarnings(g.cfg, g.roster.All()), g.routes.Faults()...) {
@@ -142,7 +144,7 @@ func (g *Gateway) originOf(client, server netip.AddrPort) tlsterm.Origin {
 }
 
 // buildDataPath connects the parts that packets pass through. It opens nothing.
-func (g *Gateway) buildDataPath() error {
+func (g *Gateway) buildDataPath(network tunnel.Network) error {
 	protocols, err := config.Registry(g.cfg)
 	if err != nil {
 		return err
@@ -160,9 +162,6 @@ func (g *Gateway) buildDataPath() error {
 	if err := g.openSplit(); err != nil {
 		return err
 	}
-	if err := g.configureBrokers(g.cfg); err != nil {
-		return err
-	}
 	g.outbound.split = g.split
 	g.resets = conntrack.NewPacer(g.resetOne)
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
@@ -173,7 +172,8 @@ func (g *Gateway) buildDataPath() error {
 	}
 	rand.Read(factory.instance[:])
 	g.peers = peers.NewSet(registry, &g.memory, factory.newPeer, g.log)
-	return nil
+	g.openAdoption(network)
+	return g.configureBrokers(g.cfg)
 }
 
 func (g *Gateway) openTunnel(network tunnel.Network) (err error) {

@@ -46,17 +46,21 @@ func (g *Gateway) openSplit() error {
 // and split mode.
 func (g *Gateway) configureBrokers(cfg *Config) error {
 	bindings := cfg.Bindings()
-	if err := binding.Apply(g.protocols, bindings); err != nil {
+	byHub, decryptedByHub := adoptedAtHub(cfg)
+	here := g.adoption.Servers()
+	if err := binding.Apply(g.protocols, append(binding.Auto(portsOf(byHub, here)), bindings...)); err != nil {
 		return err
 	}
+	g.decryptAdopted(decryptedByHub)
 	decrypted := g.tlsKeys.ServerPorts()
 	addedTo := func(base []string) []uint16 {
 		return slices.DeleteFunc(binding.NewPorts(bindings, base), func(port uint16) bool { return slices.Contains(decrypted, port) })
 	}
 	ports := split.Ports{
-		All: slices.Concat(g.protocols.ServerPorts(), decrypted), FromHub: addedTo(g.reloaded.Bindings()), ForSites: addedTo(cfg.Protocols),
+		All: slices.Concat(binding.Ports(bindings), decrypted), FromHub: addedTo(g.reloaded.Bindings()), ForSites: addedTo(cfg.Protocols),
+		AdoptedByHub: byHub, AdoptedHere: here,
 	}
-	g.outbound.setBrokerPorts(ports.All)
+	g.outbound.setBrokerPorts(slices.Concat(ports.All, portsOf(byHub, here)))
 	return g.configureSplit(cfg, ports)
 }
 
@@ -73,10 +77,8 @@ func (g *Gateway) configureSplit(cfg *Config, ports split.Ports) error {
 	if err := g.split.Configure(options); err != nil {
 		return fmt.Errorf("[split]: %w", err)
 	}
-	if g.peers != nil {
-		for _, p := range g.peers.All() {
-			p.RenewSplit()
-		}
+	for _, p := range g.peers.All() {
+		p.RenewSplit()
 	}
 	return nil
 }

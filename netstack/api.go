@@ -64,6 +64,10 @@ type (
 	Upstream = tlsproxy.Upstream
 	// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted.
 	UpstreamClient = tlsproxy.UpstreamClient
+	// An Interception describes how a stack relays one connection to the server that its client asked for.
+	//
+	// Deprecated: Only sheaf itself needs this.
+	Interception = tlsproxy.Interception
 )
 
 // ErrFull means that a stack has no memory for another connection.

@@ -27,6 +27,7 @@ type wholeStack interface {
 	RemoveAddress(netip.Addr) error
 	Forward(context.Context, ForwardConfig) (io.Closer, error)
 	Terminate(TerminateConfig) (io.Closer, error)
+	Intercept(owner func(netip.Addr) string, find func(client, server netip.AddrPort) *Interception) (io.Closer, error)
 	Try(ctx context.Context, source netip.Addr, to netip.AddrPort) error
 	Retry()
 	Listen(ListenConfig) (io.Closer, error)

@@ -43,13 +43,22 @@ type Terminator struct {
 //
 // UDP is relayed too. Each pair of client and server gets a socket until it is idle.
 func (s *Stack) Terminate(cfg TerminateConfig) (*Terminator, error) {
+	return s.startTerminator(cfg, func(t *Terminator) stack.ListenConfig {
+		return stack.ListenConfig{Serve: func(r *stack.Request) { t.serve(r) }, ServeUDP: t.serveUDP}
+	})
+}
+
+// startTerminator starts a Terminator whose listener has the handlers that the function returns.
+func (s *Stack) startTerminator(cfg TerminateConfig, handlers func(*Terminator) stack.ListenConfig) (*Terminator, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
 	t := &Terminator{cfg: cfg, stack: s, group: relay.Group{Counters: &s.terminals, Memory: s.memory}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
+	listener := handlers(t)
+	listener.Prefixes, listener.Owner = cfg.Prefixes, cfg.Owner
 	var err error
-	t.listener, err = s.listen(stack.ListenConfig{Prefixes: cfg.Prefixes, Owner: cfg.Owner, Serve: func(r *stack.Request) { t.serve(r) }, ServeUDP: t.serveUDP}, cfg.Limits)
+	t.listener, err = s.listen(listener, cfg.Limits)
 	if err != nil {
 		t.cancel()
 		return nil, err
@@ -102,7 +111,7 @@ func reserve(r Request) (ready func(), ok bool) {
 
 // serve relays one connection until it ends.
 func (t *Terminator) serve(r Request) {
-	ready, release, ok := t.admit(r)
+	ready, release, ok := t.admit(r, t.tlsCost(r))
 	if !ok {
 		t.stack.terminals.Refused.Add(1)
 		t.reportLimit(r)
@@ -125,23 +134,32 @@ func (t *Terminator) reportLimit(r Request) {
 	if u == nil || u.Report == nil {
 		return
 	}
+	u.Report(t.limitError())
+}
+
+func (t *Terminator) limitError() error {
 	stats := t.stack.Stats()
-	u.Report(fmt.Errorf("%w: %d of %d connections and %d of %d MiB are in use", ErrUpstreamLimit,
-		stats.Terminal.Active, t.cfg.Limits.Connections, stats.Memory.Held>>20, stats.Memory.Limit>>20))
+	return fmt.Errorf("%w: %d of %d connections and %d of %d MiB are in use", ErrUpstreamLimit,
+		stats.Terminal.Active, t.cfg.Limits.Connections, stats.Memory.Held>>20, stats.Memory.Limit>>20)
+}
+
+// tlsCost returns the memory that the TLS sessions of a connection take.
+func (t *Terminator) tlsCost(r Request) (cost int64) {
+	_, server := r.Addrs()
+	if t.cfg.TLS[server] != nil {
+		cost += budget.TLSCost
+	}
+	if u := t.cfg.Upstreams[server]; u != nil && u.TLS != nil {
+		cost += budget.TLSCost
+	}
+	return cost
 }
 
 // admit reserves memory and one of the owner's slots for a connection. The caller must call ready
 // after the set-up, and release when the connection has ended.
-func (t *Terminator) admit(r Request) (ready, release func(), ok bool) {
-	client, server := r.Addrs()
+func (t *Terminator) admit(r Request, tlsCost int64) (ready, release func(), ok bool) {
+	client, _ := r.Addrs()
 	owner, memory := t.cfg.Owner(client.Addr()), t.stack.memory
-	var tlsCost int64
-	if t.cfg.TLS[server] != nil {
-		tlsCost += budget.TLSCost
-	}
-	if u := t.cfg.Upstreams[server]; u != nil && u.TLS != nil {
-		tlsCost += budget.TLSCost
-	}
 	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.Active.Load(), memory.Room(budget.ConnectionCost+tlsCost))
 	if !t.connectionShares.Take(owner, free) {
 		return nil, nil, false

@@ -10,6 +10,8 @@ import (
 
 	"sheaf/engine/bill"
 	"sheaf/engine/internal/flash"
+	"sheaf/internal/base/brokeraddr"
+	"sheaf/internal/base/brokercert"
 	"sheaf/tunnel"
 )
 
@@ -43,6 +45,12 @@ func (c *Config) resolvePaths(file string) {
 	for i := range c.Upstreams {
 		u := &c.Upstreams[i]
 		paths = append(paths, &u.CA, &u.Certificate, &u.PrivateKey, &u.Identities)
+	}
+	for i := range c.Adoptions {
+		a := &c.Adoptions[i]
+		server, _ := brokeraddr.Canonical(a.Server) // This was validated earlier.
+		a.Copy = brokercert.CopiesFor(file).Path(server)
+		paths = append(paths, &a.Certificate, &a.PrivateKey)
 	}
 	if c.Enrol != nil {
 		paths = append(paths, &c.Enrol.Directory)

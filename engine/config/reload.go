@@ -22,6 +22,7 @@ func NeedRestart(a, b *Config) (keys []string) {
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		c.PeerBudget, c.BillingDay = bill.Budget{}, nil
 		c.HTTP, c.HTTPTokenFile = "", ""
+		c.Adoptions = nil
 		c.Sites, c.SettingsReplace = nil, nil
 		c.clearSiteKeys()
 		if c.VM != nil {

@@ -68,6 +68,8 @@ type Gateway struct {
 	Secrets    *Secrets    `json:"secrets,omitempty"`
 	TLSServers []TLSServer `json:"tls_servers,omitempty"`
 	Upstreams  []Upstream  `json:"upstreams,omitempty"`
+	// Adopted lists the servers that this hub has adopted for its sites.
+	Adopted []AdoptedServer `json:"adopted,omitempty"`
 	// Identities describes the client certificates that a hub stores for its sites.
 	Identities *Identities `json:"identities,omitempty"`
 	// Guests is nil without a [vm] table.

@@ -73,6 +73,8 @@ type Config struct {
 	Timing *atomic.Pointer[aggregate.Config]
 	// TLS holds the connections that are decrypted for compression. It may be nil.
 	TLS *seal.Table
+	// OpenTLS, if set, is asked for that table before each epoch until it returns one. Run then owns TLS.
+	OpenTLS func() *seal.Table
 	// StreamOnly stops this end from sending thin datagrams.
 	StreamOnly bool
 	// Stall is the shortest time without progress that ends an epoch.

@@ -43,6 +43,8 @@ type Lane struct {
 	counters lanestatus.Counters
 	reply    atomic.Pointer[reply]
 	grace    atomic.Int64 // grace is the stall time of the path as last observed.
+	// offersTLS is set once the lane's Hello accepts decrypted TLS.
+	offersTLS atomic.Bool
 
 	mu      sync.Mutex        // mu is taken after epoch.mu.
 	totals  lanestatus.Totals // totals covers the epochs that have ended.
@@ -136,6 +138,13 @@ func (l *Lane) Renew() {
 	}
 }
 
+// RenewForTLS is like Renew, unless the lane already accepts decrypted TLS.
+func (l *Lane) RenewForTLS() {
+	if !l.offersTLS.Load() {
+		l.Renew()
+	}
+}
+
 func (l *Lane) setStream(s Stream) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -211,7 +220,12 @@ func (l *Lane) runEpoch(ctx context.Context, s Stream) error {
 
 // negotiate exchanges Hellos and returns an epoch with the agreed parameters.
 func (l *Lane) negotiate(s Stream) (*epoch, error) {
+	if l.TLS == nil && l.OpenTLS != nil {
+		l.TLS = l.OpenTLS()
+	}
+	l.offersTLS.Store(l.TLS != nil)
 	own := l.Hello
+	own.Seals = own.Seals || l.TLS != nil
 	own.Privacy, own.Limits = l.Codec.Privacy(), l.proposeLimits()
 	datagrams := datagramsOf(s) // The peer may send datagrams as soon as it has our Hello.
 	theirs, limits, err := handshake(s, own)

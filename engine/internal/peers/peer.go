@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/adoptrelay"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/lane"
@@ -43,6 +44,7 @@ type Peer struct {
 
 	// These fields limit what the peer may do. Reach is nil until Configure is called.
 	Reach    atomic.Pointer[config.Reach]
+	Adopted  adoptrelay.Site
 	UDPFlows UDPFlows
 	Meter    limit.Meter
 	Budget   *limit.Budget

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/adoptrelay"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/settings"
@@ -36,6 +37,8 @@ type Set struct {
 	*Registry
 	// Bills has a bill for each configured peer. Every look at a peer's totals updates it.
 	Bills *billing.Ledger
+	// Adoption serves the peers' adopted servers. It may be nil, and must be set before Configure is called.
+	Adoption *adoptrelay.Hub
 
 	memory  *limit.ProcessBudget
 	newPeer func(name string, link *tunnel.Peer) *Peer
@@ -93,6 +96,9 @@ func (s *Set) remove(name string) {
 	s.leaving = append(s.leaving, p)
 	p.addTotals(&s.removed)
 	s.Bills.Remove(name)
+	if s.Adoption != nil {
+		s.Adoption.Assign(&p.Adopted, nil, 0)
+	}
 	s.log.Info("peer removed", "peer", name)
 }
 
@@ -104,11 +110,14 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	defer s.mu.Unlock()
 	s.memory.SetPeers(s.Len())
 	s.registerBills(cfg, peers)
+	if s.Adoption != nil {
+		s.Adoption.Configure(cfg)
+	}
 	var rollout settings.Rollout
 	fleet := settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, nil))
 	for i := range peers {
 		p, document := s.ByName(peers[i].Name), fleet
-		if own := peers[i].Site; own != nil {
+		if own := s.siteTable(cfg, &peers[i], p, rollout.Delay()); own != nil {
 			document = settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, own))
 		}
 		rollout.Offer(&p.Settings, document)

@@ -86,7 +86,7 @@ func (p *Peer) hadChance(local, remote netip.AddrPort) bool {
 // covers reports whether split mode would take a connection between two hosts.
 func (p *Peer) covers(local, remote netip.AddrPort) bool {
 	servers := cmp.Or(p.siteSplit.Load(), new(siteSplit)).servers
-	return p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Coverage().Clients})
+	return p.Adopted.Has(local) || p.Split.Covers(local, remote, split.Site{Servers: servers, HasPorts: p.Settings.Coverage().Clients})
 }
 
 // countPacketMode returns how many connections would move to split mode if they were reset.

@@ -91,6 +91,9 @@ func (p *Peer) verdicts(split *status.Split) []status.Verdict {
 // probes returns the paths to the servers that clients use, and to those that the configuration names.
 func (p *Peer) probes() []monitor.Path {
 	paths := append(p.Attempts.Probes(p.Clock.Now()), p.expectations().forwards...)
+	for _, server := range p.Adopted.Servers() {
+		paths = append(paths, monitor.Path{Direction: tunnel.Received, Server: server})
+	}
 	if reach := p.Reach.Load(); reach != nil {
 		for _, server := range reach.Services {
 			if p.Attempts.IsBroker(server.Port()) {

@@ -127,6 +127,13 @@ func (r *Roster) configure(peers []config.Peer, previous []netip.Prefix) error {
 	return errors.Join(append(errs, r.routes.Prune(previous, peers))...)
 }
 
+// Reassign offers all peers their settings again, after the addresses of their adopted servers have changed.
+func (r *Roster) Reassign() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.peers.Configure(r.cfg, r.All())
+}
+
 // Watch applies changes in the peer directory until ctx ends.
 func (r *Roster) Watch(ctx context.Context) {
 	if r.path == "" {

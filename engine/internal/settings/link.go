@@ -56,6 +56,9 @@ type Rollout struct{ delay time.Duration }
 // that had all their handshakes at once would answer too late for their trials.
 const rolloutInterval = 25 * time.Millisecond
 
+// Delay returns how long the next settings that are offered may have to wait.
+func (r *Rollout) Delay() time.Duration { return r.delay }
+
 // Offer sets the settings that this gateway has for a link's peer. They may be nil.
 func (r *Rollout) Offer(l *Link, d *Document) {
 	l.mu.Lock()

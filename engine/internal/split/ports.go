@@ -11,11 +11,19 @@ type Ports struct {
 	// FromHub has those of All that only the settings from this gateway's hub name, and ForSites those that only its
 	// settings for its own sites name.
 	FromHub, ForSites []uint16
+	// AdoptedByHub lists the servers that this gateway's hub has adopted, and AdoptedHere those that it has adopted
+	// for its own sites. They are brokers whatever their ports, which other servers may use for something else.
+	AdoptedByHub, AdoptedHere []netip.AddrPort
 }
 
 // covers reports whether this gateway splits the clients of a server.
 func (x *Proxy) covers(server netip.AddrPort) bool {
 	o := x.options.Load()
+	return o.lists(server) || slices.Contains(o.Ports.AdoptedByHub, server)
+}
+
+// lists is like covers, but ignores adoption.
+func (o *Options) lists(server netip.AddrPort) bool {
 	if len(o.Servers) > 0 {
 		return slices.Contains(o.Servers, server)
 	}
@@ -25,7 +33,8 @@ func (x *Proxy) covers(server netip.AddrPort) bool {
 // coversByOwnFile is like covers, but ignores what a hub has added.
 func (x *Proxy) coversByOwnFile(server netip.AddrPort) bool {
 	o := x.options.Load()
-	return x.covers(server) && (len(o.Servers) > 0 || !slices.Contains(o.Ports.FromHub, server.Port()))
+	isOwnChoice := len(o.Servers) > 0 || !slices.Contains(o.Ports.FromHub, server.Port())
+	return o.lists(server) && isOwnChoice || slices.Contains(o.Ports.AdoptedHere, server)
 }
 
 // mayRefuse reports whether the peer may refuse streams to a covered server, as a slim gateway does on a port that
@@ -57,5 +66,7 @@ func (p *Peer) Covers(local, remote netip.AddrPort, site Site) bool {
 
 // IsBrokerPort reports whether pub-sub servers listen on a port. It takes no lock.
 func (x *Proxy) IsBrokerPort(port uint16) bool {
-	return slices.Contains(x.options.Load().Ports.All, port)
+	ports := &x.options.Load().Ports
+	hasPort := func(server netip.AddrPort) bool { return server.Port() == port }
+	return slices.Contains(ports.All, port) || slices.ContainsFunc(ports.AdoptedByHub, hasPort) || slices.ContainsFunc(ports.AdoptedHere, hasPort)
 }

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/netip"
+	"slices"
+	"sync/atomic"
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/config"
@@ -18,21 +20,20 @@ import (
 )
 
 // Keys knows which servers are decrypted, and holds the session keys that were found at this end.
-// A nil *Keys decrypts nothing.
 type Keys struct {
 	servers []string
 	served  map[netip.AddrPort]bool
+	adopted atomic.Pointer[[]netip.AddrPort]
 	store   *keylog.Store // store is nil if only the peer has keys.
+	owner   func(parsers.FlowKey) string
 	logs    []*keylog.Follower
 }
 
-// Open starts following the key logs of the [[tls]] tables. It returns nil if there is no table.
+// Open starts following the key logs of the [[tls]] tables.
 // A missing or unusable key log is only logged, because the broker may start after the gateway.
 func Open(tables []config.TLS, log *slog.Logger) (*Keys, error) {
-	if len(tables) == 0 {
-		return nil, nil
-	}
 	s := &Keys{served: make(map[netip.AddrPort]bool)}
+	s.adopted.Store(new([]netip.AddrPort))
 	for i := range tables {
 		t := &tables[i]
 		servers, err := config.TLSServers(t)
@@ -43,14 +44,21 @@ func Open(tables []config.TLS, log *slog.Logger) (*Keys, error) {
 			s.served[a] = true
 			s.servers = append(s.servers, a.String())
 		}
-		if s.store == nil && (t.KeyLog != "" || t.Certificate != "") {
-			s.store = keylog.NewStore(0)
+		if t.KeyLog != "" || t.Certificate != "" {
+			s.openStore()
 		}
 		if t.KeyLog != "" {
 			s.follow(t, log)
 		}
 	}
 	return s, nil
+}
+
+func (s *Keys) openStore() {
+	if s.store == nil {
+		s.store = keylog.NewStore(0)
+		s.store.Owner = s.owner
+	}
 }
 
 func (s *Keys) follow(t *config.TLS, log *slog.Logger) {
@@ -78,18 +86,28 @@ func logState(log *slog.Logger, f keylog.FileStatus) {
 // ShareAmong divides the store fairly among the peers that owner names for addresses. It must be
 // called before a lane starts.
 func (s *Keys) ShareAmong(owner func(netip.Addr) string) {
-	if s != nil && s.store != nil {
-		s.store.Owner = func(flow parsers.FlowKey) string { return cmp.Or(owner(flow.SrcAddr()), owner(flow.DstAddr())) }
+	s.owner = func(flow parsers.FlowKey) string { return cmp.Or(owner(flow.SrcAddr()), owner(flow.DstAddr())) }
+	if s.store != nil {
+		s.store.Owner = s.owner
 	}
 }
 
-// SealConfig returns a new configuration for one lane, or nil if nothing is decrypted.
-func (s *Keys) SealConfig() *seal.Config {
-	if s == nil {
-		return nil
+// SetAdopted replaces the servers that this gateway's hub decrypts. A gateway with a key log ignores them, because a
+// hub could otherwise name any server whose keys are logged here, and be sent those keys.
+func (s *Keys) SetAdopted(servers []netip.AddrPort) {
+	if len(s.logs) == 0 {
+		s.adopted.Store(&servers)
 	}
-	c := &seal.Config{Served: func(server netip.AddrPort) bool {
-		return s.served[netip.AddrPortFrom(server.Addr().Unmap(), server.Port())]
+}
+
+// HasServers reports whether any server is decrypted.
+func (s *Keys) HasServers() bool { return len(s.served)+len(*s.adopted.Load()) > 0 }
+
+// SealConfig returns a configuration for one lane.
+func (s *Keys) SealConfig() seal.Config {
+	c := seal.Config{Served: func(server netip.AddrPort) bool {
+		server = netip.AddrPortFrom(server.Addr().Unmap(), server.Port())
+		return s.served[server] || slices.Contains(*s.adopted.Load(), server)
 	}}
 	if s.store != nil {
 		c.Secrets = s.store
@@ -97,12 +115,15 @@ func (s *Keys) SealConfig() *seal.Config {
 	return c
 }
 
-// Writer returns the key log for a TLS server in this process. One of the tables must have a certificate.
-func (s *Keys) Writer() io.Writer { return s.store.Writer() }
+// Writer returns the key log for a TLS server in this process. It must be called before a lane starts.
+func (s *Keys) Writer() io.Writer {
+	s.openStore()
+	return s.store.Writer()
+}
 
 // Close stops following the key logs and erases all keys.
 func (s *Keys) Close() error {
-	if s == nil || s.store == nil {
+	if s.store == nil {
 		return nil
 	}
 	return s.store.Close()
@@ -110,10 +131,13 @@ func (s *Keys) Close() error {
 
 // Status returns the counters, or nil if nothing is decrypted.
 func (s *Keys) Status() *status.Secrets {
-	if s == nil {
+	if !s.HasServers() {
 		return nil
 	}
-	out := &status.Secrets{Servers: s.servers}
+	out := &status.Secrets{Servers: slices.Clone(s.servers)}
+	for _, server := range *s.adopted.Load() {
+		out.Servers = append(out.Servers, server.String())
+	}
 	if s.store == nil {
 		return out
 	}
@@ -131,12 +155,10 @@ func (s *Keys) Status() *status.Secrets {
 	return out
 }
 
-// ServerPorts returns the ports of the servers that are decrypted.
+// ServerPorts returns the ports of the servers in the [[tls]] tables.
 func (s *Keys) ServerPorts() (ports []uint16) {
-	if s != nil {
-		for server := range s.served {
-			ports = append(ports, server.Port())
-		}
+	for server := range s.served {
+		ports = append(ports, server.Port())
 	}
 	return ports
 }

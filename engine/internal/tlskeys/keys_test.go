@@ -27,7 +27,7 @@ func masterLine(n byte) (line string, random [seal.RandomLen]byte, master []byte
 
 func TestSecretsWithoutTables(t *testing.T) {
 	s, err := Open(nil, slog.New(slog.DiscardHandler))
-	if err != nil || s.SealConfig() != nil || s.Status() != nil || s.Close() != nil {
+	if err != nil || s.HasServers() || s.Status() != nil || s.Close() != nil {
 		t.Errorf("%+v, %v", s, err)
 	}
 }

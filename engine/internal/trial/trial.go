@@ -121,13 +121,19 @@ func (t *trial) tryHere(ctx context.Context) {
 	a := t.Server.Addr()
 	at, terminate := t.Router.Locate(a), t.Config.Terminate
 	terminated := terminate != nil && slices.ContainsFunc(terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(a) })
+	terminated = terminated || slices.ContainsFunc(t.Peers.All(), func(p *peers.Peer) bool { return p.Adopted.Has(t.Server) })
 	if a.IsLoopback() || !t.HasTUN && !terminated {
 		t.Outcome = status.OutcomeNoRoute
 		return
 	}
 	address, terminatesTLS := t.backend()
 	for _, p := range t.Peers.Sorted() {
-		if reach := p.Reach.Load(); reach != nil && (at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || reach.Local && terminatesTLS) {
+		if backend, isAdopted := p.Adopted.Backend(t.Server); isAdopted {
+			t.Permitted++
+			if backend != t.Server {
+				address = backend.String()
+			}
+		} else if reach := p.Reach.Load(); reach != nil && (at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || reach.Local && terminatesTLS) {
 			t.Permitted++
 		} else {
 			t.Denied = append(t.Denied, p.Name)

@@ -68,11 +68,16 @@ func Backend(s *Server) netip.AddrPort { return s.cfg.To }
 // owns the stream. After an error the caller should close the stream without a reset, which could
 // overtake the alert that gives the reason.
 func Accept(ctx context.Context, s *Server, stream relay.Stream, client, server netip.AddrPort) (*Session, error) {
-	session, err := s.handshake(ctx, &streamConn{stream: stream, client: client, server: server, handshaking: true})
+	return s.accept(ctx, s.cfg.Config(), &streamConn{stream: stream, client: client, server: server, handshaking: true})
+}
+
+// accept is [Accept] with the given settings.
+func (s *Server) accept(ctx context.Context, cfg *tls.Config, raw *streamConn) (*Session, error) {
+	session, err := s.handshake(ctx, cfg, raw)
 	if err != nil {
 		s.failed.Add(1)
 		if s.cfg.Failed != nil {
-			s.cfg.Failed(client, err)
+			s.cfg.Failed(raw.client, err)
 		}
 		return nil, err
 	}
@@ -84,8 +89,7 @@ func Accept(ctx context.Context, s *Server, stream relay.Stream, client, server 
 	return session, nil
 }
 
-func (s *Server) handshake(ctx context.Context, raw *streamConn) (*Session, error) {
-	cfg := s.cfg.Config()
+func (s *Server) handshake(ctx context.Context, cfg *tls.Config, raw *streamConn) (*Session, error) {
 	session := &Session{Stream: raw.stream, server: s, conn: tls.Server(raw, cfg), raw: raw}
 	if err := session.conn.HandshakeContext(ctx); err != nil {
 		if cause := context.Cause(ctx); cause != nil {

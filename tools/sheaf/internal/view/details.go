@@ -71,6 +71,9 @@ func writeGateway(w io.Writer, s *engine.Status, v *Options) {
 	if s.Stack != nil {
 		writeStack(w, s.Stack)
 	}
+	for i := range s.Adopted {
+		writeAdopted(w, &s.Adopted[i])
+	}
 	for i := range s.TLSServers {
 		writeTLSServer(w, &s.TLSServers[i])
 	}

@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/status"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -159,6 +160,12 @@ func writeUpstream(w io.Writer, u *engine.UpstreamStatus) {
 	fmt.Fprintf(w, "  %s upstream %s for %s: %s answered\n",
 		kind, display.Escape(u.To), display.Escape(strings.Join(u.Servers, ", ")), display.Count(u.Answered, "connection"))
 	writeFailures(w, "connections", u.Failed)
+}
+
+// writeAdopted writes the addresses and counters of a server that a hub has adopted.
+func writeAdopted(w io.Writer, a *status.AdoptedServer) {
+	fmt.Fprintf(w, "  adopted server %s for %s at %s: %s relayed\n", display.Escape(a.Server), display.Count(uint64(a.Sites), "site"),
+		cmp.Or(display.List(a.Addresses), "no address"), display.Count(a.Connections, "connection"))
 }
 
 func writeFailures(w io.Writer, what string, byReason map[string]uint64) {

@@ -87,6 +87,11 @@ func (l *warnings) addGateway(s *engine.Status) {
 	if s.Bills != nil {
 		l.addFault("the peers' bills", s.Bills.Fault)
 	}
+	for i := range s.Adopted {
+		for _, fault := range s.Adopted[i].Faults {
+			l.addFault("adopted server "+s.Adopted[i].Server, fault)
+		}
+	}
 	for i := range s.TLSServers {
 		l.addTLSServer(&s.TLSServers[i])
 	}

@@ -1,0 +1,207 @@
+package adoptrelay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/settings"
+	"sheaf/engine/internal/tlsterm"
+	"sheaf/engine/status"
+	"sheaf/internal/store/setkeys"
+	"sheaf/netstack"
+)
+
+// An entry is one HOST:PORT of the adopt keys. The hub's lock guards all but its outcomes.
+type entry struct {
+	server, host string
+	port         uint16
+	sites        int // sites counts the sites that have the entry.
+
+	standIn *tlsterm.StandIn // standIn is nil without a certificate.
+	targets []*target
+	// faults says why addresses are missing from targets.
+	faults []string
+	// isCut is set if a site has had no room for one of the targets since the last reload.
+	isCut    bool
+	outcomes outcomes
+}
+
+// A target is one address of an entry, and says how the hub serves it. It is immutable.
+type target struct {
+	entry *entry
+	// server is what the devices dial, and backend what the hub dials for them.
+	server, backend netip.AddrPort
+	// isRelayed is false if the packets go to the gateway's ports like any others.
+	isRelayed bool
+	standIn   *tlsterm.StandIn
+	// hasKeys is set if the hub gets the TLS session keys, from the stand-in or from a [[tls]] table.
+	hasKeys bool
+}
+
+func newEntry(server string) *entry {
+	host, service, _ := net.SplitHostPort(server) // The configuration has been validated.
+	port, _ := strconv.ParseUint(service, 10, 16)
+	return &entry{server: server, host: host, port: uint16(port)}
+}
+
+// addressesOf returns the addresses of a host name, or the address that the text is.
+func (h *Hub) addressesOf(host string) ([]netip.Addr, error) {
+	if a, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{a.Unmap()}, nil
+	}
+	return h.names.Addresses(host)
+}
+
+// update derives an entry's targets from the configuration, the addresses and the host's routes. It reports
+// whether they have changed. The caller holds mu.
+func (h *Hub) update(e *entry) (changed bool) {
+	table := setkeys.AdoptionOf(h.current, e.server)
+	e.faults = nil
+	h.updateStandIn(e, table)
+	addresses, err := h.addressesOf(e.host)
+	if err != nil && len(addresses) > 0 {
+		e.faults = append(e.faults, fmt.Sprintf("the sites keep its last addresses, because the hub cannot resolve it: %v", err))
+	} else if err != nil {
+		e.faults = append(e.faults, fmt.Sprintf("the hub cannot resolve it: %v", err))
+	}
+	var targets []*target
+	var skipped []string
+	for _, a := range addresses {
+		t, err := h.targetFor(e, netip.AddrPortFrom(a, e.port), table.Local)
+		if err != nil {
+			skipped = append(skipped, err.Error())
+		} else {
+			targets = append(targets, t)
+		}
+	}
+	if len(targets) == 0 { // It is usual for a hub to lack one IP version.
+		e.faults = append(e.faults, skipped...)
+	}
+	if slices.EqualFunc(targets, e.targets, func(a, b *target) bool { return *a == *b }) {
+		return false
+	}
+	e.targets = targets
+	h.cfg.Log.Info("adopted server", "server", e.server, "addresses", e.addresses())
+	return true
+}
+
+func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
+	switch files := setkeys.CertificateFiles(table); {
+	case table.Certificate == "":
+		e.standIn = nil
+	case !netstack.HasStack:
+		e.faults = append(e.faults, "its TLS stays encrypted, because the slim build has no TLS server; install the full build on the hub")
+	case e.standIn == nil || e.standIn.Files != files:
+		e.standIn = tlsterm.NewStandIn(e.server, files, h.cfg.KeyLog, h.cfg.Log)
+	}
+}
+
+// targetFor decides how one address of an entry is served. The caller holds mu.
+func (h *Hub) targetFor(e *entry, server netip.AddrPort, isLocal bool) (*target, error) {
+	t := &target{entry: e, server: server, backend: server}
+	hasTable, hasKeys := tablesFor(h.cfg.Start, server)
+	t.hasKeys = hasKeys
+	isTerminated := h.cfg.Start.Terminate != nil && slices.ContainsFunc(h.cfg.Start.Terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(server.Addr()) })
+	if hasTable || isTerminated && e.standIn == nil { // The operator has said where these connections go.
+		return t, nil
+	}
+	source := h.cfg.Network.Source(net.TCPAddrFromAddrPort(server))
+	switch {
+	case !source.IsValid():
+		return nil, fmt.Errorf("the hub has no route to %v", server.Addr())
+	case !netstack.HasStack && !h.cfg.IsOwn(server.Addr()):
+		return nil, fmt.Errorf("the slim build cannot relay to %v, which is on none of the hub's interfaces; install the full build on the hub", server.Addr())
+	case !netstack.HasStack:
+		return t, nil
+	case isLocal && !h.cfg.IsOwn(server.Addr()) && h.isPublic(e, server.Addr()):
+		t.backend = netip.AddrPortFrom(source, server.Port())
+	}
+	if err := h.openStack(); err != nil {
+		return nil, err
+	}
+	t.isRelayed, t.standIn, t.hasKeys = true, e.standIn, hasKeys || e.standIn != nil
+	return t, nil
+}
+
+// tablesFor reports whether an [[upstream]] or [[tls]] table ends the connections to a server in the gateway, and
+// whether a [[tls]] table provides their keys.
+func tablesFor(cfg *config.Config, server netip.AddrPort) (endsHere, hasKeys bool) {
+	for i := range cfg.TLS {
+		if servers, _ := config.TLSServers(&cfg.TLS[i]); slices.Contains(servers, server) { // This was validated earlier.
+			return cfg.TLS[i].Certificate != "", true
+		}
+	}
+	return slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return slices.Contains(u.Addresses(), server) }), false
+}
+
+// isPublic reports whether an address of a local entry is the hub's own public one. A name may have moved to
+// another host since, so it counts only while the hub's endpoint has the same address.
+func (h *Hub) isPublic(e *entry, a netip.Addr) bool {
+	endpoint := setkeys.PublicHost(h.current)
+	public, _ := h.addressesOf(endpoint)
+	return !isName(e.host) || endpoint == "" || slices.Contains(public, a)
+}
+
+func isName(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err != nil && host != ""
+}
+
+func (e *entry) addresses() (all []netip.AddrPort) {
+	for _, t := range e.targets {
+		all = append(all, t.server)
+	}
+	return all
+}
+
+// outcomes records the hub's attempts to connect for an entry's clients.
+type outcomes struct {
+	mu       sync.Mutex
+	accepted uint64
+	// failure is the last error, unless a connection to failedAt has succeeded since.
+	failure  error
+	failedAt netip.AddrPort
+	when     time.Time
+}
+
+// count records one attempt, and reports whether it is the first of a series of failures.
+func (o *outcomes) count(server netip.AddrPort, err error) (isNew bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case errors.Is(err, context.Canceled):
+	case err != nil:
+		isNew = o.failure == nil
+		o.failure, o.failedAt, o.when = err, server, time.Now()
+	case server == o.failedAt:
+		o.failure = nil
+		fallthrough
+	default:
+		o.accepted++
+	}
+	return isNew
+}
+
+// status describes an entry. The caller holds the hub's lock.
+func (e *entry) status() status.AdoptedServer {
+	out := status.AdoptedServer{Server: e.server, Sites: e.sites, Addresses: e.addresses(), Faults: slices.Clone(e.faults)}
+	if e.isCut {
+		out.Faults = append(out.Faults, fmt.Sprintf("some of its addresses stay direct, because a site can adopt at most %d", settings.MaxAdopted))
+	}
+	o := &e.outcomes
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	out.Connections = o.accepted
+	if o.failure != nil && slices.Contains(out.Addresses, o.failedAt) {
+		out.Faults = append(out.Faults, fmt.Sprintf("the hub's connection failed at %s UTC: %v", o.when.UTC().Format(time.DateTime), o.failure))
+	}
+	return out
+}

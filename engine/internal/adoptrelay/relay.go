@@ -1,0 +1,119 @@
+package adoptrelay
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync/atomic"
+
+	"sheaf/netstack"
+	"sheaf/parsers/ip"
+)
+
+// A relay holds the stack in which the devices' connections end. It is opened for the first server that needs it.
+type relay struct {
+	stack   atomic.Pointer[netstack.Stack]
+	started chan struct{}
+	closed  bool // The hub's lock guards closed.
+}
+
+// openStack opens the stack, unless it is open. The caller holds mu.
+func (h *Hub) openStack() error {
+	if h.relay.closed {
+		return net.ErrClosed
+	}
+	if h.relay.stack.Load() != nil {
+		return nil
+	}
+	stack, err := netstack.NewStack(h.cfg.Stack)
+	if err != nil {
+		return err
+	}
+	if _, err := stack.Intercept(h.cfg.Owner, h.intercept); err != nil {
+		return errors.Join(err, stack.Close())
+	}
+	h.relay.stack.Store(stack)
+	close(h.relay.started)
+	return nil
+}
+
+// AwaitStack returns the stack once it is open, or nil if the hub was closed without one. The caller must
+// send the stack's packets to the sites.
+func (h *Hub) AwaitStack() *netstack.Stack {
+	<-h.relay.started
+	return h.relay.stack.Load()
+}
+
+// Close resets all connections. Further calls do nothing.
+func (h *Hub) Close() error {
+	h.mu.Lock()
+	stack := h.relay.stack.Load()
+	if stack == nil && !h.relay.closed {
+		close(h.relay.started)
+	}
+	h.relay.closed = true
+	h.mu.Unlock()
+	if stack == nil {
+		return nil
+	}
+	return stack.Close()
+}
+
+// Divert consumes the packets of the relayed connections. It returns the others in order, reusing the slice.
+// The packets are borrowed until it returns. The hub may be nil.
+func (h *Hub) Divert(packets [][]byte) [][]byte {
+	if h == nil || h.relay.stack.Load() == nil {
+		return packets
+	}
+	stack, others := h.relay.stack.Load(), packets[:0]
+	var header ip.Header
+	for i, p := range packets {
+		if header.Parse(p) == nil && h.takes(stack, &header) {
+			stack.Input(packets[i : i+1])
+		} else {
+			others = append(others, p)
+		}
+	}
+	return others
+}
+
+// takes reports whether a packet is for the stack. After a give-back, that is true only of its remaining
+// connections, because the site may also reach the server without adoption.
+func (h *Hub) takes(stack *netstack.Stack, header *ip.Header) bool {
+	client, server := connectionOf(header)
+	g := h.grantFor(client, server)
+	return g != nil && g.target.Load().isRelayed && (!g.hasEnded() || stack.HasConnection(server, client))
+}
+
+func (h *Hub) grantFor(client, server netip.AddrPort) *grant {
+	if !server.IsValid() {
+		return nil
+	}
+	if site := h.cfg.SiteOf(client.Addr()); site != nil {
+		return site.find(server)
+	}
+	return nil
+}
+
+// intercept says how a new connection is relayed.
+func (h *Hub) intercept(client, server netip.AddrPort) *netstack.Interception {
+	g := h.grantFor(client, server)
+	if g == nil || g.hasEnded() {
+		return nil
+	}
+	t := g.target.Load()
+	i := &netstack.Interception{
+		Context: g.ctx,
+		Dial:    func(ctx context.Context) (net.Conn, error) { return h.cfg.Network.Dial(ctx, t.backend.String()) },
+		Report: func(err error) {
+			if t.entry.outcomes.count(server, err) {
+				h.cfg.Log.Warn("cannot connect to an adopted server", "server", t.entry.server, "client", client, "err", err)
+			}
+		},
+	}
+	if t.standIn != nil {
+		t.standIn.Prepare(i, client.Addr(), &g.exempt)
+	}
+	return i
+}

@@ -1,0 +1,180 @@
+package adoptrelay
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/internal/tlsterm"
+	"sheaf/netstack"
+	"sheaf/parsers/ip"
+)
+
+// lingerTime is how long the packets to a server that was given back are dropped without a complaint. They are
+// in flight, or come from a site that has yet to apply its new settings.
+const lingerTime = time.Minute
+
+// A Site holds what one peer may reach through adoption. The zero value has nothing. Its exported methods
+// are safe for concurrent use, and take no lock.
+type Site struct {
+	// grants is replaced whole, under the hub's lock.
+	grants atomic.Pointer[[]*grant]
+	// entries is guarded by the hub's lock.
+	entries []*entry
+}
+
+// A grant lets one site connect to one address.
+type grant struct {
+	server netip.AddrPort
+	target atomic.Pointer[target]
+	// ctx ends with the grant, which resets its connections.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// ending is set once the server has been given back. The hub's lock guards it.
+	ending *time.Timer
+	exempt tlsterm.Exemptions
+}
+
+func (g *grant) hasEnded() bool { return g.ctx.Err() != nil }
+
+func (s *Site) all() []*grant {
+	if list := s.grants.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// find returns the grant for a server, which may have ended, or nil.
+func (s *Site) find(server netip.AddrPort) *grant {
+	for _, g := range s.all() {
+		if g.server == server {
+			return g
+		}
+	}
+	return nil
+}
+
+// targetOf returns how the site's connections to a server are served, or nil if it is not adopted.
+func (s *Site) targetOf(server netip.AddrPort) *target {
+	if g := s.find(server); g != nil && !g.hasEnded() {
+		return g.target.Load()
+	}
+	return nil
+}
+
+// Backend returns where the hub connects for an adopted server. It reports false for any other server.
+func (s *Site) Backend(server netip.AddrPort) (netip.AddrPort, bool) {
+	if t := s.targetOf(server); t != nil {
+		return t.backend, true
+	}
+	return netip.AddrPort{}, false
+}
+
+// Has reports whether a server is adopted for the site.
+func (s *Site) Has(server netip.AddrPort) bool { return s.targetOf(server) != nil }
+
+// Servers returns the adopted servers.
+func (s *Site) Servers() (all []netip.AddrPort) {
+	for _, g := range s.all() {
+		if !g.hasEnded() {
+			all = append(all, g.server)
+		}
+	}
+	return all
+}
+
+// Decrypts reports whether the hub has the session keys of the site's connections to a server.
+func (s *Site) Decrypts(server netip.AddrPort) bool {
+	t := s.targetOf(server)
+	return t != nil && t.hasKeys
+}
+
+// DecryptsAny reports whether that is true of any server.
+func (s *Site) DecryptsAny() bool { return slices.ContainsFunc(s.Servers(), s.Decrypts) }
+
+// Permits reports whether a packet belongs to a TCP connection with an adopted server.
+func (s *Site) Permits(h *ip.Header) bool {
+	if len(s.all()) == 0 {
+		return false
+	}
+	_, server := connectionOf(h)
+	return s.Has(server)
+}
+
+// HasGivenBack reports whether a packet belongs to a connection with a server that was adopted a moment ago.
+func (s *Site) HasGivenBack(h *ip.Header) bool {
+	_, server := connectionOf(h)
+	g := s.find(server)
+	return g != nil && g.hasEnded()
+}
+
+// connectionOf returns the source and destination of a TCP segment. For an ICMP error about a segment, it returns
+// them as if the packet were the answer to that segment. They are zero for any other packet, and for a fragment.
+func connectionOf(h *ip.Header) (client, server netip.AddrPort) {
+	const quoteOffset = 8 // RFC 792; RFC 4443 section 3.
+	if h.Fragment.Part() {
+		return client, server
+	}
+	if h.Proto == ip.TCP {
+		src, dst := h.Ports()
+		return netip.AddrPortFrom(h.Src(), src), netip.AddrPortFrom(h.Dst(), dst)
+	}
+	var quote ip.Header
+	if _, _, ok := netstack.Quoted(h.Packet); !ok || quote.Parse(h.Payload()[quoteOffset:]) != nil || quote.Proto != ip.TCP || quote.Src() != h.Dst() {
+		return client, server
+	}
+	src, dst := quote.Ports()
+	return netip.AddrPortFrom(quote.Dst(), dst), netip.AddrPortFrom(quote.Src(), src)
+}
+
+// grant gives a site exactly these targets. The other grants end after the delay. The caller holds mu.
+func (h *Hub) grant(s *Site, targets []*target, delay time.Duration) {
+	var next []*grant
+	for _, t := range targets {
+		g := s.find(t.server)
+		if g == nil || g.hasEnded() {
+			g = &grant{server: t.server}
+			g.ctx, g.cancel = context.WithCancel(context.Background())
+		}
+		if g.ending != nil {
+			g.ending.Stop()
+			g.ending = nil
+		}
+		g.target.Store(t)
+		next = append(next, g)
+	}
+	for _, g := range s.all() {
+		if slices.ContainsFunc(targets, func(t *target) bool { return t.server == g.server }) {
+			continue
+		}
+		next = append(next, g)
+		if g.ending == nil {
+			h.endAfter(s, g, delay)
+		}
+	}
+	s.grants.Store(&next)
+}
+
+// endAfter ends a grant after a delay, and forgets it later. The caller holds mu.
+func (h *Hub) endAfter(s *Site, g *grant, delay time.Duration) {
+	next := func() { h.endAfter(s, g, 0) }
+	if delay == 0 {
+		g.cancel()
+		delay = lingerTime
+		next = func() {
+			rest := slices.DeleteFunc(slices.Clone(s.all()), func(other *grant) bool { return other == g })
+			s.grants.Store(&rest)
+		}
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(delay, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if g.ending == timer { // The server may have been adopted again.
+			next()
+		}
+	})
+	g.ending = timer
+}

@@ -1,0 +1,188 @@
+// Package hostnames follows the IPv4 and IPv6 addresses of host names.
+//
+// Only an answer with addresses can take an address away, and only once the address has been missing from
+// the answers for a while. A failing DNS therefore changes nothing, and neither does one that answers with
+// a different part of a name's addresses each time. The addresses are stored, so that also holds at start-up.
+//
+// # Limitations
+//
+//   - Go's resolver does not report TTLs, so the caller asks at a fixed [Interval].
+package hostnames
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"sheaf/internal/base/brokeraddr"
+)
+
+const (
+	// Interval is how often the names should be looked up.
+	Interval = 30 * time.Second
+	// retention is how long an address stays after the last answer that had it. It lets the clients' caches expire.
+	retention = 5 * time.Minute
+	// MaxAddresses limits the addresses of a name. Further ones are ignored until others have expired.
+	MaxAddresses = 8
+
+	lookupTimeout   = 10 * time.Second
+	parallelLookups = 8
+)
+
+// A Lookup is like [net.Resolver.LookupNetIP].
+type Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+
+// A Table holds the addresses of some names. It is safe for concurrent use.
+type Table struct {
+	lookup Lookup
+	file   file
+
+	mu    sync.Mutex // mu guards names and file.
+	names map[string]*name
+}
+
+// A name is what is known about one host name.
+type name struct {
+	// seen has the time of the last answer with each address.
+	seen map[netip.Addr]time.Time
+	// asked is set once a look-up has ended, and fault is why the last one found nothing.
+	asked bool
+	fault error
+}
+
+// Open returns a table with the addresses that are stored at path, which may be empty. It is usable even
+// after an error, which says why it has none.
+func Open(path string, lookup Lookup) (*Table, error) {
+	t := &Table{lookup: lookup, file: file{path: path}, names: map[string]*name{}}
+	stored, err := t.file.read()
+	for host, addresses := range stored {
+		t.names[host] = &name{seen: map[netip.Addr]time.Time{}}
+		t.names[host].add(addresses, time.Now())
+	}
+	return t, err
+}
+
+// Addresses returns a name's addresses in ascending order, and why its last look-up failed.
+func (t *Table) Addresses(host string) ([]netip.Addr, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.names[host]
+	if n == nil {
+		return nil, nil
+	}
+	return n.addresses(), n.fault
+}
+
+// IsNew reports whether a name has neither stored addresses nor been looked up.
+func (t *Table) IsNew(host string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.names[host]
+	return n == nil || !n.asked && len(n.seen) == 0
+}
+
+// Refresh looks up names, until ctx ends.
+func (t *Table) Refresh(ctx context.Context, hosts []string) {
+	slots := make(chan struct{}, parallelLookups)
+	var lookups sync.WaitGroup
+	defer lookups.Wait()
+	for _, host := range hosts {
+		select {
+		case slots <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		lookups.Go(func() {
+			t.refresh(ctx, host)
+			<-slots
+		})
+	}
+}
+
+// An answer is the result of a look-up for one IP version.
+type answer struct {
+	addresses []netip.Addr
+	err       error
+}
+
+// isDefinite reports whether the answer lists all addresses of its version, which may be none.
+func (a answer) isDefinite() bool {
+	dns, ok := errors.AsType[*net.DNSError](a.err)
+	return a.err == nil || ok && dns.IsNotFound || errors.As(a.err, new(*net.AddrError))
+}
+
+// refresh asks for each IP version separately, because a joint look-up hides the failure of one.
+func (t *Table) refresh(ctx context.Context, host string) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	var v4, v6 answer
+	var other sync.WaitGroup
+	other.Go(func() { v6.addresses, v6.err = t.lookup(ctx, "ip6", host) })
+	v4.addresses, v4.err = t.lookup(ctx, "ip4", host)
+	other.Wait()
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.names[host] == nil {
+		t.names[host] = &name{seen: map[netip.Addr]time.Time{}}
+	}
+	t.names[host].update(v4, v6, time.Now())
+}
+
+func (n *name) update(v4, v6 answer, now time.Time) {
+	found := slices.Concat(v4.addresses, v6.addresses)
+	n.asked, n.fault = true, cmp.Or(v4.err, v6.err)
+	if len(found) == 0 {
+		return
+	}
+	if !slices.ContainsFunc(found, brokeraddr.IsRemote) {
+		n.fault = fmt.Errorf("the name resolves to %v here, which no other host can dial", found[0].Unmap())
+		return
+	}
+	n.fault = nil
+	n.add(found, now)
+	maps.DeleteFunc(n.seen, func(a netip.Addr, seen time.Time) bool {
+		isRefuted := a.Is4() && v4.isDefinite() || a.Is6() && v6.isDefinite()
+		return isRefuted && now.Sub(seen) >= retention
+	})
+	n.add(found, now) // There may be room now.
+}
+
+func (n *name) add(addresses []netip.Addr, now time.Time) {
+	for _, a := range addresses {
+		a = a.Unmap()
+		if _, known := n.seen[a]; known || brokeraddr.IsRemote(a) && len(n.seen) < MaxAddresses {
+			n.seen[a] = now
+		}
+	}
+}
+
+func (n *name) addresses() []netip.Addr {
+	return slices.SortedFunc(maps.Keys(n.seen), netip.Addr.Compare)
+}
+
+// Keep forgets all other names, and stores the addresses if they have changed.
+func (t *Table) Keep(hosts []string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	kept, stored := map[string]*name{}, map[string][]netip.Addr{}
+	for _, host := range hosts {
+		n := t.names[host]
+		if n == nil {
+			continue
+		}
+		kept[host] = n
+		if len(n.seen) > 0 {
+			stored[host] = n.addresses()
+		}
+	}
+	t.names = kept
+	return t.file.write(stored)
+}

@@ -1,0 +1,18 @@
+package status
+
+import "net/netip"
+
+// AdoptedServer describes an entry of the adopt key, as the hub sees it.
+type AdoptedServer struct {
+	Server string `json:"server"` // Server is the entry, as HOST:PORT.
+	Sites  int    `json:"sites"`  // Sites counts the sites that have the entry.
+	// Addresses lists the addresses that those sites get.
+	Addresses []netip.AddrPort `json:"addresses"`
+	// Connections counts the connections that the server has accepted from the hub.
+	Connections uint64 `json:"connections"`
+	// TLS is set if the hub has a certificate for the server, and UsesCopy if it cannot read the original.
+	TLS      bool `json:"tls,omitempty"`
+	UsesCopy bool `json:"uses_copy,omitempty"`
+	// Faults says why the hub cannot resolve or reach the server.
+	Faults []string `json:"faults,omitempty"`
+}
