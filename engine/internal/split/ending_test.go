@@ -10,6 +10,7 @@ import (
 
 	"sheaf/internal/core/split/conncore"
 	"sheaf/internal/core/split/stream"
+	"sheaf/netstack"
 )
 
 // acknowledgeSlowly lets a host acknowledge one byte of its backlog after each pause.
@@ -238,4 +239,43 @@ func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDrainDoesNotAcceptForASilentServer(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.hub.dialsSlowly = true
+		result := l.syn(l.nextClient())
+		<-l.hub.accepted
+		l.hub.Drain()
+		if a := <-result; a.err != netstack.ErrNoAnswer {
+			t.Errorf("the client got %+v", a)
+		}
+	})
+}
+
+func TestDrainWaitsForARepeatedSYN(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.hub.dialsSlowly = true
+		l.open().send(tlsRecord)
+		server := <-l.hub.accepted
+		go l.hub.Drain()
+		time.Sleep(3 * sec)
+		server.connected()
+		reader := l.newHost(server, false)
+		time.Sleep(sec)
+		reader.want(tlsRecord, io.EOF)
+	})
+}
+
+// Without memory, a stream sends 4 KiB in each round trip, and the last segment of those is short.
+func TestDrainWaitsForAPeerThatLacksMemory(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(tlsRecord)
+		l.site.SetMemory(stream.Cost)
+		backlog := strings.Repeat("x", 300<<10)
+		go client.Send([]byte(backlog))
+		time.Sleep(sec)
+		l.hub.Drain()
+		server.want(backlog, io.EOF)
+	})
 }

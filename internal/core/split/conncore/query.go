@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sheaf/internal/core/split/keepalive"
+	"sheaf/internal/core/split/stream"
 )
 
 // This file has the questions about a connection's state. They change nothing.
@@ -34,6 +35,11 @@ func (c *Conn) ExpectsInput() bool { return c.in.state != inputEnded && c.phase 
 
 // AwaitsConnack reports whether an MQTT client has sent its CONNECT and nothing else.
 func (c *Conn) AwaitsConnack() bool { return c.mqtt.OnlyConnect() }
+
+// isDialling reports whether the server at this end has yet to accept the connection.
+func (c *Conn) isDialling() bool {
+	return c.side == keepalive.Broker && c.stream.Outcome() == stream.Pending
+}
 
 func (c *Conn) hasClientClosed() bool {
 	if c.side == keepalive.Client {
@@ -80,7 +86,8 @@ func (c *Conn) PeerHasMore(patience time.Duration) bool { return c.stream.PeerHa
 func (c *Conn) Backlog(now time.Duration) (atHost, atStream bool) {
 	isSlow := c.host.delivery == writing && now-c.host.givenAt >= slowWrite
 	delaysEnd := c.phase >= stopping && now >= c.lingerEnd() && c.host.Unacknowledged > 0
-	return isSlow || delaysEnd, c.in.isBlocked()
+	awaitsTurn := c.phase != aborted && c.hasUndelivered() && (c.isDialling() || c.side == keepalive.Broker && c.place.Waits())
+	return isSlow || delaysEnd || awaitsTurn, c.in.isBlocked()
 }
 
 // Progress returns a number that changes while the host or the stream takes bytes.
