@@ -19,6 +19,8 @@ const (
 	// A host is probed up to probeRounds times, because a packet can be lost on the local network.
 	probeRounds  = 3
 	roundTimeout = time.Second
+	// synDelay is how long a round's SYN waits for the answer to its SYN-ACK.
+	synDelay = 200 * time.Millisecond
 	// urgentRounds bounds the rounds for which a new connection waits. One is not enough, because Linux
 	// answers such probes only every 500 ms (tcp_invalid_ratelimit).
 	urgentRounds = 2
@@ -30,9 +32,12 @@ const (
 // an open connection answers with an ACK, which has the number for the reset (RFC 9293 section 3.5.1).
 //
 // Connection tracking passes a SYN only from the client's side, and a SYN-ACK only from the server's.
-// The peer does not report which side the host was, so each round sends both. A firewall drops the
+// The peer does not report which side the host was, so a round tries both. A firewall drops the
 // wrong one, and a NAT may answer it with a reset of its own. Only two denials therefore prove that
 // the connection is gone.
+//
+// A server's firewall may count a SYN as an attempt to connect. The SYN-ACK therefore goes first, and no SYN
+// follows once the host has revealed its number.
 type resetter struct {
 	write func(packets [][]byte)
 	slots chan struct{} // slots is a semaphore. The caller of probe holds a slot.
@@ -49,6 +54,8 @@ type resetProbe struct {
 	key      stream.Key
 	users    int
 	denials  int           // denials counts those of the current round.
+	syn      *time.Timer   // syn sends the SYN of the current round. It is nil before the first.
+	reset    []byte        // reset is the segment that the host has been sent, or nil. It is immutable.
 	answered chan struct{} // answered is closed when the host has been sent its reset, or needs none.
 	gone     chan struct{} // gone is closed when the host no longer has the connection.
 }
@@ -63,7 +70,11 @@ func (r *resetter) probe(ctx context.Context, key stream.Key, inUse func() bool)
 	p := r.acquire(key)
 	defer r.release(p)
 	for i := 0; i < probeRounds && !inUse(); i++ {
+		wasAnswered := isClosed(p.answered)
 		r.sendRound(p)
+		if wasAnswered {
+			return true
+		}
 		select {
 		case <-time.After(roundTimeout):
 		case <-p.gone:
@@ -113,14 +124,26 @@ func (r *resetter) runRound(ctx context.Context, probes []*resetProbe) bool {
 	return true
 }
 
-// sendRound sends a SYN-ACK and a SYN to the host.
+// sendRound sends a SYN-ACK to the host, and a SYN unless that is answered. If the host has been sent its reset,
+// the round only repeats that, because it may have been lost.
 func (r *resetter) sendRound(p *resetProbe) {
 	r.mu.Lock()
-	p.denials = 0
+	segment := p.reset
+	if segment == nil {
+		segment, p.denials = tcpsegment.AppendSYN(nil, p.key.Remote, p.key.Local, true), 0
+		p.cancelSYN()
+		p.syn = time.AfterFunc(synDelay, func() { r.sendSYN(p) })
+	}
 	r.mu.Unlock()
-	from, host := p.key.Remote, p.key.Local
-	r.write([][]byte{tcpsegment.AppendSYN(nil, from, host, true), tcpsegment.AppendSYN(nil, from, host, false)})
+	r.write([][]byte{slices.Clone(segment)})
 }
+
+func (r *resetter) sendSYN(p *resetProbe) {
+	r.write([][]byte{tcpsegment.AppendSYN(nil, p.key.Remote, p.key.Local, false)})
+}
+
+// cancelSYN reports whether the round's SYN was still to be sent. The caller holds the resetter's lock.
+func (p *resetProbe) cancelSYN() bool { return p.syn != nil && p.syn.Stop() }
 
 // acquire returns the probe for a connection. The caller must release it.
 func (r *resetter) acquire(key stream.Key) *resetProbe {
@@ -142,6 +165,7 @@ func (r *resetter) release(p *resetProbe) {
 	r.users.Add(-1)
 	p.users--
 	if p.users == 0 {
+		p.cancelSYN()
 		delete(r.probes, p.key)
 	}
 }
@@ -162,12 +186,26 @@ func (r *resetter) input(key stream.Key, h *ip.Header) bool {
 	if h.Proto == ip.TCP && len(segment) >= header.TCPMinimumSize {
 		flags = segment.Flags() & (header.TCPFlagSyn | header.TCPFlagAck | header.TCPFlagRst)
 	}
-	needsReset := flags.Contains(header.TCPFlagAck) && !flags.Contains(header.TCPFlagRst)
-	if needsReset {
-		r.write([][]byte{netstack.AppendReset(nil, key.Remote, key.Local, segment.AckNumber())})
+	var reset []byte
+	if flags.Contains(header.TCPFlagAck) && !flags.Contains(header.TCPFlagRst) {
+		reset = netstack.AppendReset(nil, key.Remote, key.Local, segment.AckNumber())
+		r.write([][]byte{slices.Clone(reset)})
 	}
+	needsSYN := r.record(p, flags, reset)
+	if needsSYN {
+		r.sendSYN(p)
+	}
+	return flags != header.TCPFlagSyn
+}
+
+// record follows a host's answer, and keeps the reset that it has caused, if any. It reports whether the round's
+// SYN is due now, because the answer has settled nothing.
+func (r *resetter) record(p *resetProbe, flags header.TCPFlags, reset []byte) (needsSYN bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if reset != nil {
+		p.reset = reset
+	}
 	if flags.Intersects(header.TCPFlagRst | header.TCPFlagSyn) { // A server takes the SYN for a new connection.
 		p.denials++
 	}
@@ -176,10 +214,11 @@ func (r *resetter) input(key stream.Key, h *ip.Header) bool {
 	if isGone && !isClosed(p.gone) {
 		close(p.gone)
 	}
-	if (isGone || needsReset) && !isClosed(p.answered) {
+	if (isGone || reset != nil) && !isClosed(p.answered) {
 		close(p.answered)
 	}
-	return !reconnects
+	wasWaiting := p.cancelSYN()
+	return wasWaiting && !isClosed(p.answered)
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -2,6 +2,7 @@ package split
 
 import (
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,20 +19,21 @@ func TestResetter(t *testing.T) {
 	type answers map[header.TCPFlags]header.TCPFlags
 	key := stream.Key{Local: netip.MustParseAddrPort("10.1.0.5:4096"), Remote: broker}
 	for name, test := range map[string]struct {
-		answers        answers // answers stays the same, as if every reset were lost.
-		inUse          bool
-		resets, passed int
-		rounds         time.Duration // rounds counts those that last until their timeout.
+		answers              answers // answers stays the same, as if every reset were lost.
+		inUse                bool
+		syns, resets, passed int64
+		rounds               time.Duration // rounds counts those that last until their timeout.
 	}{
-		"client behind a firewall":   {answers: answers{syn | ack: ack}, resets: probeRounds, rounds: probeRounds},
-		"server behind a firewall":   {answers: answers{syn: ack}, resets: probeRounds, rounds: probeRounds},
-		"client behind NAT":          {answers: answers{syn | ack: ack, syn: rst | ack}, resets: probeRounds, rounds: probeRounds},
-		"server behind NAT":          {answers: answers{syn | ack: rst, syn: ack}, resets: probeRounds, rounds: probeRounds},
-		"client that has closed":     {answers: answers{syn | ack: rst, syn: rst | ack}},
-		"server that has closed":     {answers: answers{syn | ack: rst, syn: syn | ack}, resets: 1},
-		"client that connects again": {answers: answers{syn | ack: syn, syn: ack}, passed: 2},
+		"host without a firewall":    {answers: answers{syn | ack: ack, syn: ack}, resets: 2, rounds: 1},
+		"client behind a firewall":   {answers: answers{syn | ack: ack}, resets: 2, rounds: 1},
+		"server behind a firewall":   {answers: answers{syn: ack}, syns: 1, resets: 2, rounds: 1},
+		"client behind NAT":          {answers: answers{syn | ack: ack, syn: rst | ack}, resets: 2, rounds: 1},
+		"server behind NAT":          {answers: answers{syn | ack: rst, syn: ack}, syns: 1, resets: 2, rounds: 1},
+		"client that has closed":     {answers: answers{syn | ack: rst, syn: rst | ack}, syns: 1},
+		"server that has closed":     {answers: answers{syn | ack: rst, syn: syn | ack}, syns: 1, resets: 1},
+		"client that connects again": {answers: answers{syn | ack: syn, syn: ack}, passed: 1},
 		"live connection":            {answers: answers{syn: ack}, inUse: true},
-		"silent host":                {rounds: probeRounds},
+		"silent host":                {syns: probeRounds, rounds: probeRounds},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			parse := func(packet []byte) (*ip.Header, header.TCP) {
@@ -41,27 +43,31 @@ func TestResetter(t *testing.T) {
 				}
 				return h, h.Payload()
 			}
-			var resets, passed int
+			var syns, resets, passed atomic.Int64
 			r := newResetter(nil)
 			r.write = func(packets [][]byte) {
 				for _, packet := range packets {
 					_, got := parse(packet)
 					if got.Flags() == rst && got.SequenceNumber() == expected {
-						resets++
+						resets.Add(1)
+					}
+					if got.Flags() == syn {
+						syns.Add(1)
 					}
 					h, answer := parse(tcpsegment.AppendSYN(nil, key.Local, key.Remote, false))
 					answer.SetFlags(uint8(test.answers[got.Flags()]))
 					answer.SetAckNumber(expected)
 					if answer.Flags() != 0 && !r.input(key, h) {
-						passed++
+						passed.Add(1)
 					}
 				}
 			}
 			r.slots <- struct{}{}
 			begin := time.Now()
 			r.probe(t.Context(), key, func() bool { return test.inUse })
-			if took := time.Since(begin); resets != test.resets || passed != test.passed || took != test.rounds*roundTimeout || len(r.probes) > 0 {
-				t.Errorf("%s: %d resets and %d packets passed in %v, and %d probes are left", name, resets, passed, took, len(r.probes))
+			got, want := [...]int64{syns.Load(), resets.Load(), passed.Load()}, [...]int64{test.syns, test.resets, test.passed}
+			if took := time.Since(begin); got != want || took != test.rounds*roundTimeout || len(r.probes) > 0 {
+				t.Errorf("%s: %v SYNs, resets and passed packets in %v, and %d probes are left", name, got, took, len(r.probes))
 			}
 		})
 	}
@@ -73,10 +79,11 @@ func TestNewConnectionWaitsBrieflyForUnansweredProbes(t *testing.T) {
 		for port := range uint16(maxProbes + 1) {
 			keys = append(keys, stream.Key{Local: broker, Remote: netip.AddrPortFrom(netip.MustParseAddr("10.1.0.5"), 1+port)})
 		}
-		probed := 0
-		r := newResetter(func([][]byte) { probed++ })
+		var packets atomic.Int64
+		r := newResetter(func([][]byte) { packets.Add(1) })
 		begin := time.Now()
 		r.probeNow(t.Context(), keys, func(key stream.Key) bool { return key == keys[0] })
+		probed := packets.Load() / 2 // An unanswered round has two.
 		if took := time.Since(begin); took != urgentRounds*roundTimeout || probed != urgentRounds*(maxProbes-1) || len(r.probes) > 0 {
 			t.Errorf("%d probes in %v, and %d are left", probed, took, len(r.probes))
 		}
