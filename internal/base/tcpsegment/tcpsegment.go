@@ -23,6 +23,12 @@ func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
 	return Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &fields)
 }
 
+// IsBareSYN reports whether a SYN is one of AppendSYN. It tests for an old connection, and no host would open one
+// without a sequence number, a window and options. The segment must have a whole header.
+func IsBareSYN(segment header.TCP) bool {
+	return segment.SequenceNumber() == 0 && segment.WindowSize() == 0 && segment.DataOffset() == header.TCPMinimumSize
+}
+
 // Append appends a TCP segment without options or payload.
 func Append(dst []byte, from, to tcpip.Address, fields *header.TCPFields) []byte {
 	n := len(dst)

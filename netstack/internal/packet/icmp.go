@@ -108,6 +108,21 @@ func IsError(h *ip.Header) bool {
 	return false
 }
 
+// GeneraliseUnreachable changes an ICMPv6 destination unreachable message to "no route", unless it is about the
+// port. gVisor ignores the other reasons, and would go on repeating its SYN. Any other packet stays as it is.
+func GeneraliseUnreachable(packet []byte) {
+	var h ip.Header
+	if h.Parse(packet) != nil || h.Version != 6 || h.Fragment.Part() || !quotesPacket(&h) {
+		return
+	}
+	message := header.ICMPv6(h.Payload())
+	if message.Type() != header.ICMPv6DstUnreachable || message.Code() == header.ICMPv6PortUnreachable {
+		return
+	}
+	message.SetChecksum(^checksum.Combine(^message.Checksum(), ^uint16(message.Code()))) // RFC 1624 section 3.
+	message.SetCode(header.ICMPv6NetworkUnreachable)
+}
+
 // Quoted returns the addresses of the packet that an ICMP or ICMPv6 error quotes. packet is
 // borrowed for the call, and its checksums are not verified.
 //

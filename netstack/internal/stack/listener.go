@@ -16,6 +16,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/netstack/internal/budget"
 	"sheaf/parsers/ip"
 )
@@ -172,9 +173,24 @@ func (s *Stack) supersede(h *ip.Header) bool {
 	return true
 }
 
-// isSYN reports whether a segment is the first of a connection.
+// isSYN reports whether a segment is a client's attempt to connect. A gateway's test for a lost connection is not,
+// and must not make a listener dial its server.
 func isSYN(segment header.TCP) bool {
-	return len(segment) >= header.TCPMinimumSize && segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+	const flags = header.TCPFlagSyn | header.TCPFlagAck
+	return len(segment) >= header.TCPMinimumSize && segment.Flags()&flags == header.TCPFlagSyn && !tcpsegment.IsBareSYN(segment)
+}
+
+// inTimeWait returns the closed connection whose ports a client's SYN reuses, or nil. gVisor would ignore that SYN,
+// whereas Linux opens a new connection (RFC 1122 section 4.2.2.13).
+func (s *Stack) inTimeWait(h *ip.Header) *tcp.Endpoint {
+	if h.Proto != ip.TCP || h.Fragment.Part() || !isSYN(h.Payload()) || s.listener(h.Dst()) == nil {
+		return nil
+	}
+	ep, ok := s.findTCP(flowOf(h)).(*tcp.Endpoint)
+	if !ok || ep.EndpointState() != tcp.StateTimeWait {
+		return nil
+	}
+	return ep
 }
 
 // lookUp returns a pending client, or nil.

@@ -27,12 +27,6 @@ func newPair(t testing.TB) *pair {
 		t.Cleanup(func() { s.Close(func() {}) })
 		return s
 	}
-	carry := func(from, to *Stack) {
-		bufs, sizes := [][]byte{make([]byte, 1500)}, []int{0}
-		for _, err := from.Read(bufs, sizes); err == nil; _, err = from.Read(bufs, sizes) {
-			to.Input([][]byte{bufs[0][:sizes[0]]})
-		}
-	}
 	p := &pair{clients: newStack(), servers: newStack(), accepted: make(chan relay.Stream, 1)}
 	wires.Go(func() { carry(p.clients, p.servers) })
 	wires.Go(func() { carry(p.servers, p.clients) })
