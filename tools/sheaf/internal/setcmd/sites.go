@@ -94,10 +94,8 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 		return `Accepted, but the slim build splits a new port only with a firewall rule ("sheaf doctor" there checks it)`, true
 	case s.State == status.SettingsCurrent && len(kept) == 0:
 		return inEffectText, true
-	case s.State == status.SettingsCurrent && s.Why != "" && slices.Equal(kept, []string{setkeys.KeyRoutes}):
-		return "Not wholly in effect, because the site " + s.Why, false
 	case s.State == status.SettingsCurrent:
-		return "Not wholly in effect, because the site " + describeKept(kept), false
+		return "Not wholly in effect, because the site " + describeKept(kept, s.Why), false
 	case setkeys.IsPending(p.Settings) && p.State != status.ConditionUp && !c.lastUp[p.Name].IsZero():
 		// The hub cannot tell whether the change has caused that, or the link had already failed.
 		return `Offline since this command began, and not confirmed ("sheaf peer list" follows it)`, true
@@ -118,13 +116,22 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 }
 
 // describeKept says how a site differs from its settings in the given keys or tables, and how to see that.
-func describeKept(kept []string) string {
+// The site's reason explains a declined route first, and then a server that it cannot adopt.
+func describeKept(kept []string, why string) string {
+	const cannotAdopt = "cannot adopt"
+	routeReason, adoptReason, hasAdoptReason := strings.Cut(why, cannotAdopt)
 	var clauses []string
 	for _, key := range kept {
-		switch key {
-		case "routes":
+		switch {
+		case key == setkeys.KeyAdopt && hasAdoptReason:
+			clauses = append(clauses, cannotAdopt+adoptReason)
+		case key == setkeys.KeyAdopt:
+			clauses = append(clauses, "declines adoption with adopt = false in its own file")
+		case key == setkeys.KeyRoutes && routeReason != "":
+			clauses = append(clauses, strings.TrimSuffix(routeReason, "; "))
+		case key == setkeys.KeyRoutes:
 			clauses = append(clauses, `skips a route into its own networks or keeps its own routes ("sheaf route list" there shows them)`)
-		case "hub":
+		case key == "hub":
 			clauses = append(clauses, "keeps the hubs of its own file")
 		default:
 			clauses = append(clauses, "keeps its own "+key+` ("sheaf set" there shows it)`)

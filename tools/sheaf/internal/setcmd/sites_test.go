@@ -15,6 +15,8 @@ func TestOutcome(t *testing.T) {
 	kept := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "window"}}
 	old := &status.Settings{State: status.SettingsCurrent, Unsupported: []string{"protocols"}}
 	slim := &status.Settings{State: status.SettingsCurrent, Local: []string{"redirect"}}
+	declining := &status.Settings{State: status.SettingsCurrent, Local: []string{"adopt"}}
+	unable := &status.Settings{State: status.SettingsCurrent, Local: []string{"routes", "adopt"}, Why: "declines a route: A; cannot adopt B"}
 	for _, test := range []struct {
 		peer      engine.PeerSummary
 		key, want string
@@ -28,6 +30,9 @@ func TestOutcome(t *testing.T) {
 		{engine.PeerSummary{State: status.ConditionUp, Settings: old}, "quiet", "In effect", true},
 		{engine.PeerSummary{State: status.ConditionUp, Settings: slim}, "protocols", "firewall rule", true},
 		{engine.PeerSummary{State: status.ConditionUp, Settings: slim}, "quiet", "In effect", true},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: declining}, "adopt", "adopt = false", false},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: unable}, "adopt", "because the site cannot adopt B", false},
+		{engine.PeerSummary{State: status.ConditionUp, Settings: unable}, "routes", "because the site declines a route: A", false},
 	} {
 		if got, ok := c.outcome(&test.peer, []string{test.key}); !strings.Contains(got, test.want) || ok != test.ok {
 			t.Errorf("%+v: got %q, %v", test, got, ok)
