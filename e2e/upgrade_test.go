@@ -11,25 +11,28 @@ import (
 	"sheaf/internal/testbed/released"
 )
 
-// lastRelease is the commit of the release that users upgrade from.
-const lastRelease, lastVersion = "03b5272", "0.3.0"
-
-// buildLastRelease returns the path of that release's program.
-func buildLastRelease(t *testing.T) string {
+// buildRelease returns the path of a release's program.
+func buildRelease(t *testing.T, commit string) string {
 	program := filepath.Join(t.TempDir(), "sheaf")
 	build := exec.Command("go", "build", "-buildvcs=false", "-o", program, "./tools/sheaf")
-	build.Dir = released.Checkout(t, lastRelease)
+	build.Dir = released.Checkout(t, commit)
 	if _, err := lab.Download(build); err != nil {
 		t.Fatal(err)
 	}
 	return program
 }
 
-// TestUpgradeAndRollBack follows docs/upgrading.md on a metered hub and site that the last release has
-// set up. It upgrades one gateway at a time, uses the new commands, and returns to the last release.
+// TestUpgradeAndRollBack follows docs/upgrading.md on a metered hub and site that an earlier release has
+// set up. It upgrades one gateway at a time, uses the new commands, and returns to that release.
 func TestUpgradeAndRollBack(t *testing.T) {
-	lab.Require(t)
-	previous, current := buildLastRelease(t), lab.Sheaf(t)
+	lab.ParallelUnlimited(t)
+	for number, commit := range map[string]string{"0.3.0": "03b5272", "0.4.0": "b2455ea"} {
+		t.Run(number, func(t *testing.T) { testUpgradeAndRollBack(t, commit, number) })
+	}
+}
+
+func testUpgradeAndRollBack(t *testing.T, lastRelease, lastVersion string) {
+	previous, current := buildRelease(t, lastRelease), lab.Sheaf(t)
 	lab.Parallel(t)
 	hosts := guideHosts(lab.New(t, 0))
 	hub, plant, client := hosts["the hub"][0], hosts["the site"][0], hosts["a client"][0]
@@ -76,11 +79,12 @@ func TestUpgradeAndRollBack(t *testing.T) {
 	})
 	wantSplitMessage(fromNewLAN)
 
-	// These are the steps of "Back to 0.3.0" that apply.
-	hub.WantOutput(previous+" up --check", "exit [^0]")
-	hub.Sh("sheaf set --unset protocols")
-	hub.Sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
-	hub.Sh("sheaf set routes=10.99.0.1,10.2.0.0/24,10.3.0.0/24 --unset reach")
+	if lastVersion == "0.3.0" { // These are the steps of "Back to 0.3.0" that apply.
+		hub.WantOutput(previous+" up --check", "exit [^0]")
+		hub.Sh("sheaf set --unset protocols")
+		hub.Sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
+		hub.Sh("sheaf set routes=10.99.0.1,10.2.0.0/24,10.3.0.0/24 --unset reach")
+	}
 	replace(plant, previous, lastVersion)
 	replace(hub, previous, lastVersion)
 	wantSplitMessage(fromNewLAN)

@@ -31,6 +31,8 @@ type release struct {
 	wire7 bool
 	// wire8 marks a release with the command "set", whose hub uses split mode when a site asks for it.
 	wire8 bool
+	// wire9 marks a release with site identities, TLS that a site terminates, and the record that join writes for doctor.
+	wire9 bool
 }
 
 var releases = []release{
@@ -39,6 +41,7 @@ var releases = []release{
 	{commit: "789a015", version: "0.1.0", enrols: true},
 	{commit: "7a216be", version: "0.2.0", enrols: true, wire7: true},
 	{commit: "03b5272", version: "0.3.0", enrols: true, wire7: true, wire8: true},
+	{commit: "b2455ea", version: "0.4.0", enrols: true, wire7: true, wire8: true, wire9: true},
 }
 
 // A package manager upgrades only to a higher version.
@@ -67,7 +70,7 @@ var checks = []check{
 	{"outputs", checkOutputs}, {"files", checkFiles}, {"fleet", checkFleet}, {"traffic", checkTraffic}, {"tls", checkTLS},
 	{"bills", checkBills}, {"addresses", checkAddresses}, {"subnets", checkSubnets},
 	{"settings", checkSettings}, {"split", checkSplit}, {"transfers", checkTransfers},
-	{"refusal", checkRefusal}, {"set", checkSet},
+	{"refusal", checkRefusal}, {"set", checkSet}, {"identities", checkIdentities}, {"note", checkJoinNote},
 }
 
 // A report collects the result of a check.

@@ -24,6 +24,11 @@
 //	refusal    mixed pairs in split mode whose server is down
 //	set        split mode by "sheaf set" alone, across an upgrade and a rollback (from 0.3.0)
 //
+// These checks apply to releases from 0.4.0:
+//
+//	identities  site identities across an upgrade and a rollback, chosen by a device's certificate in mixed pairs
+//	note        the record that join writes for doctor, across an upgrade
+//
 // Separate tests check that split mode and site settings do not disturb a release that has neither.
 //
 // A deliberate break is listed in testdata/COMMIT.accepted, below the heading of the section of

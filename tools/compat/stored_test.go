@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"sheaf/internal/store/configedit"
 )
 
 var formatField = regexp.MustCompile(`^(?:\{\s*"version":\s*|(?:#.*\n)*version = )(\d+)`)
@@ -189,3 +191,25 @@ state_file = "state"
 tun = { address = "10.98.255.254/32" }
 enrol = { directory = "invitations", endpoint = "192.0.2.1:4747", pool = "10.98.0.0/17", routes = "10.2.0.0/24" }
 `
+
+// checkJoinNote requires the record that old's join has written for doctor to keep its meaning, and a repeated join
+// to leave it as it is.
+func checkJoinNote(t *testing.T, old, next *build) []string {
+	if !old.wire9 {
+		return nil
+	}
+	f := newFleet(t, old, next)
+	f.token = f.command(t, old, "invite", "depot", "--subnet", "192.168.78.0/24", "--reach", "10.2.0.10:1883")
+	f.start(t, old, "hub")
+	must(t, f.joiner(t, old)("depot"))
+	written := readFile(t, f.path("depot/sheaf.toml"))
+	if !strings.Contains(written, `"sheaf doctor" (version 1)`) {
+		t.Fatalf("the site has no record of format 1:\n%s", written)
+	}
+	var breaks report
+	note, _ := configedit.ParseJoinNote(written)
+	breaks.add("upgrade", difference("[192.168.78.0/24] [10.2.0.10:1883]", fmt.Sprint(note.LANs, note.Brokers)))
+	breaks.add("repeating the join", f.joiner(t, next)("depot"))
+	breaks.add("the file after that", difference(written, readFile(t, f.path("depot/sheaf.toml"))))
+	return breaks
+}

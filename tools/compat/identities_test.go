@@ -1,0 +1,116 @@
+package compat
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/netstack/certtest"
+	"sheaf/netstack/porttest"
+)
+
+const (
+	identityHubConfig = `key = "hub.key"
+control = "hub.sock"
+listen = %[1]q
+peers_dir = "peers"
+state_file = "state"
+split = {}
+terminate = { prefixes = ["10.2.0.10"] }
+upstream = [{ server = ["10.2.0.10:1883"], to = %[2]q, server_name = "broker", ca = "ca" }]
+enrol = { directory = "invitations", endpoint = %[1]q, pool = "10.98.0.0/16", routes = "10.2.0.0/24" }
+`
+	// identitySiteTables make the site terminate its devices' TLS, and report their certificates to the hub.
+	identitySiteTables = `, to = "10.2.0.10:1883", certificate = "broker.crt", private_key = "broker.key", client_ca = "ca"`
+)
+
+// An identityFleet has a broker that greets each client with the name in its certificate.
+//
+//	device --TLS--> site ==tunnel==> hub --TLS with the device's identity--> broker
+type identityFleet struct {
+	*fleet
+	ca *certtest.CA
+}
+
+func newIdentityFleet(t *testing.T, old *build) *identityFleet {
+	p := &pair{dir: t.TempDir(), entry: porttest.Free(t), listen: porttest.Free(t)}
+	f := &identityFleet{&fleet{pair: p}, certtest.NewCA(t, "ca")}
+	leaf := f.ca.Issue(t, certtest.Leaf{Hosts: []string{"broker"}})
+	certtest.Write(t, p.dir, "broker", leaf)
+	writeFile(t, p.dir, "ca", string(certtest.PEM("CERTIFICATE", f.ca.Certificate.Raw)))
+	secured := &tls.Config{Certificates: []tls.Certificate{leaf}, ClientCAs: f.ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
+	broker := server(t, secured, func(c net.Conn) {
+		if _, err := c.Read(make([]byte, 1)); err == nil {
+			io.WriteString(c, c.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName)
+		}
+	})
+	writeFile(t, p.dir, "site.toml", fmt.Sprintf(tlsSiteConfig, old.keygen(t, p.path("hub.key")), p.listen, p.entry, identitySiteTables)+"[split]\n")
+	writeFile(t, p.dir, "hub.toml", fmt.Sprintf(identityHubConfig, p.listen, broker))
+	f.command(t, old, "peer", "add", "site", "--fingerprint", old.keygen(t, p.path("site.key")), "--allowed", "10.99.0.1", "--reach", "10.2.0.10:1883")
+	return f
+}
+
+// give runs a command that stores a new identity for a device, and returns the command's output.
+func (f *identityFleet) give(t *testing.T, b *build, device string, command ...string) string {
+	certificate, key := certtest.Write(t, f.dir, device, f.ca.Issue(t, certtest.Leaf{Name: device}))
+	return f.command(t, b, append(command, "--certificate", certificate, "--key", key)...)
+}
+
+// greet returns an error unless the broker sees the device's own certificate.
+func (f *identityFleet) greet(t *testing.T, device string) error {
+	own, err := tls.LoadX509KeyPair(f.path(device+".crt"), f.path(device+".key"))
+	must(t, err)
+	client := &tls.Config{RootCAs: f.ca.Pool(), ServerName: "broker", Certificates: []tls.Certificate{own}}
+	c, err := tls.DialWithDialer(&net.Dialer{Timeout: hangGuard}, "tcp", f.entry, client)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(hangGuard))
+	io.WriteString(c, "?")
+	if name, err := io.ReadAll(c); string(name) != device {
+		return fmt.Errorf("the broker has seen %q: %v", name, err)
+	}
+	return nil
+}
+
+// checkIdentities requires each build's hub to present the identities that the other build has stored, to the
+// devices behind the other build's site.
+func checkIdentities(t *testing.T, old, next *build) []string {
+	if !old.wire9 {
+		return nil
+	}
+	f := newIdentityFleet(t, old)
+	f.token = f.give(t, old, "sensor", "invite", "depot")
+	f.requireFormat(t, "peers.identities/*.invitation", 1)
+	var breaks report
+	var devices []string
+	for _, m := range []mix{{"upgrade", next, old}, {"rollback", old, next}} {
+		for _, device := range []string{m.name + "-meter", m.name + "-pump"} {
+			f.give(t, m.site, device, "identity", "add", "site")
+			devices = append(devices, device)
+		}
+		f.requireFormat(t, "peers.identities/*.site", 1)
+		hub, site := f.start(t, m.hub, "hub"), f.start(t, m.site, "site")
+		site.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
+		for _, device := range devices {
+			breaks.add(m.name+": "+device, f.greet(t, device))
+		}
+		site.stop()
+		hub.stop()
+	}
+
+	defer f.start(t, next, "hub").stop()
+	breaks.add("joining with an old invitation", f.joiner(t, next)("depot"))
+	for _, b := range []*build{old, next} {
+		list := f.command(t, b, "identity", "list", "--json")
+		if strings.Count(list, `"joined":true`) != len(devices)+1 || !strings.Contains(list, "sensor") {
+			breaks.add("the list of identities", fmt.Errorf("release %q has:\n%s", b.version, list))
+		}
+	}
+	return breaks
+}
