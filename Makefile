@@ -229,7 +229,7 @@ kubernetes-tools:
 		micromamba create -qy -p $(abspath bin/kubernetes) -c conda-forge kubernetes-server kubernetes-client etcd
 
 lab-core:
-	@$(INSTALL) $(LAB) sudo qemu-system-x86 $(BROWSER_PACKAGES)
+	@$(INSTALL) $(LAB) sudo python3 qemu-system-x86 $(BROWSER_PACKAGES)
 
 # The tests start their own brokers in their own namespaces, and ignore Debian's services.
 lab: lab-core newer-mosquitto
