@@ -20,6 +20,7 @@ func (c controller) PeerSum() PeerStatus    { return c.peers.Sum() }
 func (c controller) InspectRoutes() []Route { return c.routes.Inspect() }
 func (c controller) Ready() error           { return cmp.Or(c.drainer.Ready(), c.peers.Ready()) }
 
+func (c controller) FindBypass()   { c.findBypass() }
 func (c controller) RefreshNames() { c.names.Refresh() }
 
 func (c controller) History() []status.Sample {

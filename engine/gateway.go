@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/adoptrelay"
+	"sheaf/engine/internal/bypass"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/enrol"
 	"sheaf/engine/internal/hubs"
@@ -59,7 +60,9 @@ type Gateway struct {
 	changes  *peers.Changes
 	failover *hubs.Failover
 	drainer  *hubs.Drainer
-	names    *namewatch.Watcher // It is nil unless the tunnel uses the host's network.
+	// These two are nil unless the tunnel uses the host's network.
+	names  *namewatch.Watcher
+	bypass *bypass.Pacer
 
 	split     *split.Proxy
 	resets    *conntrack.Pacer[*peers.Peer]

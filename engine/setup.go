@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/internal/bypass"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/flash"
 	"sheaf/engine/internal/hubs"
@@ -62,6 +63,9 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.names = g.newNameWatcher(sockets)
+	if network == nil && g.local.main == nil {
+		g.bypass = new(bypass.Pacer)
+	}
 	if err := g.openAccount(); err != nil {
 		return err
 	}

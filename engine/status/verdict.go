@@ -20,6 +20,7 @@ const (
 	QuestionReachability Question = "reachability" // Do the clients reach their servers?
 	QuestionSplitMode    Question = "split mode"   // Do the connections work in the configured mode?
 	QuestionSavings      Question = "savings"      // Does the link carry less than it would without sheaf?
+	QuestionBypass       Question = "bypass"       // Do the connections to brokers use the tunnel, and not pass beside it?
 )
 
 // An Answer is the result of a [Verdict].

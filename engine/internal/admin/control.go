@@ -82,6 +82,7 @@ func controlHandler(g Controller) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /status", query(func(r *http.Request) (s status.Gateway, err error) {
 		g.RefreshNames()
+		g.FindBypass()
 		s, v := g.Overview(), r.URL.Query()
 		s.Peers, err = g.Peers(status.Selection{Peers: v["peer"], OmitUnusedLanes: v.Has("omit_unused_lanes")})
 		return s, err
@@ -91,6 +92,7 @@ func controlHandler(g Controller) http.Handler {
 		if err != nil {
 			return status.PeerList{}, err
 		}
+		g.FindBypass()
 		rows := g.PeerSummaries()
 		if q.Removed {
 			rows = append(rows, g.RemovedPeers()...)

@@ -109,6 +109,7 @@ func (c *viewCache) load(name string, exact bool) (view, []status.PeerSummary) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.taken) >= snapshotLifetime {
+		c.source.FindBypass()
 		c.snapshot = view{Gateway: c.source.Overview(), History: c.source.History()}
 		c.summaries, c.details, c.taken = c.source.PeerSummaries(), map[string][]status.Peer{}, time.Now()
 		c.snapshot.Fleet = newFleet(c.summaries)

@@ -20,6 +20,8 @@ type fixedReporter struct {
 	calls  int
 }
 
+func (r *fixedReporter) FindBypass() {}
+
 func (r *fixedReporter) Overview() status.Gateway {
 	r.calls++
 	s := r.status

@@ -25,6 +25,8 @@ type Reporter interface {
 	// Overview returns a snapshot without peers, and Peers returns the selected ones by name.
 	Overview() status.Gateway
 	Peers(status.Selection) ([]status.Peer, error)
+	// FindBypass updates the verdicts on connections beside the tunnel. The metrics have none, and do not call it.
+	FindBypass()
 	// PeerSummaries returns a row for each peer, in any order.
 	PeerSummaries() []status.PeerSummary
 	// PeerSum returns the counters of all present and former peers.

@@ -21,6 +21,7 @@ import (
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
+	"sheaf/engine/internal/verdict"
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
@@ -66,6 +67,7 @@ type Peer struct {
 	drops         monitor.Drops
 	lastHeard     monitor.LastHeard
 	expected      atomic.Pointer[expectations]
+	bypass        atomic.Pointer[verdict.Bypass]
 	endpointFault atomic.Pointer[string]
 
 	// bills is the set's ledger, whose lock guards billMeter.

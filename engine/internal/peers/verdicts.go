@@ -24,6 +24,9 @@ type expectations struct {
 	window   time.Duration
 	// forwards leads to the servers of the [[forward]] tables, whose clients are refused before they reach the tunnel.
 	forwards []monitor.Path
+	// adopted lists the servers that this hub has adopted for the peer, since adoptedAt.
+	adopted   []netip.AddrPort
+	adoptedAt time.Time
 }
 
 func (p *Peer) expectations() *expectations { return cmp.Or(p.expected.Load(), new(expectations)) }
@@ -36,6 +39,10 @@ func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
 		if slices.ContainsFunc(table.Allowed, func(subnet config.Prefix) bool { return subnet.Contains(server.Addr()) }) {
 			e.forwards = append(e.forwards, monitor.Path{Direction: tunnel.Sent, Server: server})
 		}
+	}
+	e.adopted, e.adoptedAt = p.Adopted.Servers(), time.Now()
+	if earlier := p.expectations(); slices.Equal(e.adopted, earlier.adopted) {
+		e.adoptedAt = earlier.adoptedAt
 	}
 	p.expected.Store(e)
 	p.Attempts.Forget(monitor.NoRoute, monitor.NotAllowed, monitor.OutOfReach, monitor.RateLimited)
@@ -73,7 +80,8 @@ func (p *Peer) reading() monitor.Reading {
 func (p *Peer) verdicts(split *status.Split) []status.Verdict {
 	now := p.Clock.Now()
 	p.updateRoundTrip()
-	reachability := verdict.Reachability{Now: now, Attempts: p.Attempts.Recent(now), Dropped: p.drops.Recent()}
+	bypass := p.bypass.Load()
+	reachability := verdict.Reachability{Now: now, Attempts: p.Attempts.Recent(now), Dropped: p.drops.Recent(), IsBypassed: bypass.Any()}
 	var latest time.Duration
 	for _, l := range p.Lanes {
 		if from, at := l.Queue.LastDrop(); at > latest {
@@ -85,7 +93,7 @@ func (p *Peer) verdicts(split *status.Split) []status.Verdict {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
 	}
 	savings := verdict.Savings(p.usage.Period(now, p.reading()))
-	return slices.Concat(reachability.Judge(), mode.Judge(), savings.Judge())
+	return slices.Concat(reachability.Judge(), mode.Judge(), savings.Judge(), bypass.Judge())
 }
 
 // probes returns the paths to the servers that clients use, and to those that the configuration names.

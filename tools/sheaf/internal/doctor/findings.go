@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,10 +25,13 @@ type findingKind struct {
 	n                        int
 }
 
+// siteName matches the name of a site in a command.
+var siteName = regexp.MustCompile(`(--site|add-subnet) \S+`)
+
 // report prints a finding unless its kind has reached maxSimilar.
 func (d *doctor) report(severity, about, fix, format string, args ...any) {
 	what := fmt.Sprintf(format, args...)
-	words := slices.DeleteFunc(strings.Fields(fix), func(w string) bool { return strings.ContainsAny(w, "0123456789") })
+	words := slices.DeleteFunc(strings.Fields(siteName.ReplaceAllString(fix, "")), func(w string) bool { return strings.ContainsAny(w, "0123456789") })
 	key := fmt.Sprint(severity, about, format, words)
 	at := slices.IndexFunc(d.kinds, func(k findingKind) bool { return k.key == key })
 	if at < 0 {

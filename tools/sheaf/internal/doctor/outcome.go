@@ -27,7 +27,7 @@ func (d *doctor) checkOutcome(ctx context.Context) {
 		d.skip("traffic", "not checked: the running gateway is of an older release, so restart it")
 	default:
 		d.probeServers(ctx)
-		for _, q := range []status.Question{status.QuestionReachability, status.QuestionSplitMode, status.QuestionSavings} {
+		for _, q := range []status.Question{status.QuestionReachability, status.QuestionBypass, status.QuestionSplitMode, status.QuestionSavings} {
 			d.reportVerdicts(q)
 		}
 	}

@@ -1,0 +1,135 @@
+package engine
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/bypass"
+	"sheaf/engine/internal/hostconns"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/underlay"
+	"sheaf/engine/internal/verdict"
+	"sheaf/internal/base/addrscope"
+)
+
+// This file gathers what package bypass needs to know about the gateway.
+
+// findBypass updates the peers' evidence on the connections that pass beside the tunnel, if that is due.
+func (g *Gateway) findBypass() {
+	if g.bypass != nil {
+		g.bypass.Run(g.scanHost)
+	}
+}
+
+// scanHost returns how long the scan took, without its wait for a reload.
+func (g *Gateway) scanHost() time.Duration {
+	g.reloadMu.Lock()
+	cfg := g.inEffect()
+	g.reloadMu.Unlock()
+	start := time.Now()
+	host := &bypass.Host{
+		IsOwn: hostAddresses(), IsBroker: g.split.IsBrokerPort, Uptime: g.clock.Now(), Sockets: hostconns.Sockets, Tracked: hostconns.Tracked,
+	}
+	members := map[*peers.Peer]*bypass.Member{}
+	site, hub := g.bypassAtSite(cfg, host), g.bypassAtHub(cfg, host, members)
+	var hubs []*peers.Peer
+	for _, p := range g.peers.Active() {
+		remote := p.Remote()
+		switch {
+		case !remote.IsValid():
+			p.SetBypass(nil)
+		case p.IsHub(cfg):
+			hubs, site.Hubs = append(hubs, p), append(site.Hubs, remote)
+		default:
+			members[p] = g.peers.Member(p, remote.Addr())
+			hub.Add(members[p])
+		}
+	}
+	var finders []func(hostconns.Conn)
+	if len(hubs) > 0 {
+		site.LANs, _ = underlay.LANs()
+		finders = append(finders, site.Find)
+	}
+	if len(members) > 0 {
+		finders = append(finders, hub.Find)
+	}
+	if len(finders) == 0 {
+		return 0
+	}
+	gaps := bypass.Scan(host, finders...)
+	for p, m := range members {
+		p.SetBypass(hub.Evidence(m, gaps))
+	}
+	reportAtSite(cfg, site, hubs, gaps)
+	return time.Since(start)
+}
+
+// hostAddresses returns a function that reports whether an address is one of the host's present ones.
+func hostAddresses() func(netip.Addr) bool {
+	own := map[netip.Addr]bool{}
+	all, _ := net.InterfaceAddrs() // Without netlink, the scan reports that it could not look.
+	for _, a := range all {
+		p, _ := netip.ParsePrefix(a.String())
+		own[p.Addr()] = true
+	}
+	return func(a netip.Addr) bool { return a.IsLoopback() || own[a] }
+}
+
+func (g *Gateway) bypassAtSite(cfg *Config, host *bypass.Host) *bypass.Site {
+	return &bypass.Site{
+		Host: host, Forwards: cfg.TUN != nil && hostconns.Forwards(), Adopted: g.steering.site().Status(), Subnets: cfg.AdoptedFrom,
+		IsTunnelled: func(a netip.Addr) bool { return g.router.Locate(a).Zone == routes.ZonePeers },
+	}
+}
+
+// reportAtSite gives a site's evidence to one of its hubs, so that each problem is shown once. That is
+// a selected hub from which the site takes settings, if there is one.
+func reportAtSite(cfg *Config, site *bypass.Site, hubs []*peers.Peer, gaps bypass.Gaps) {
+	rank := func(p *peers.Peer) (n int) {
+		if p.Role.Spare.Load() {
+			n++
+		}
+		if p.HubObstacle() == verdict.NoSettings {
+			n += 2
+		}
+		return n
+	}
+	slices.SortFunc(hubs, func(a, b *peers.Peer) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Name, b.Name)) })
+	for i, p := range hubs {
+		switch {
+		case i > 0:
+			p.SetBypass(nil)
+		case cfg.Adopt != nil && !*cfg.Adopt:
+			p.SetBypass(site.Evidence(gaps, verdict.Declined))
+		case cfg.TUN == nil:
+			p.SetBypass(site.Evidence(gaps, verdict.Userspace))
+		default:
+			p.SetBypass(site.Evidence(gaps, p.HubObstacle()))
+		}
+	}
+}
+
+func (g *Gateway) bypassAtHub(cfg *Config, host *bypass.Host, members map[*peers.Peer]*bypass.Member) *bypass.Hub {
+	hub := &bypass.Hub{Host: host}
+	if cfg.Enrol != nil {
+		hub.Endpoint, _, _ = net.SplitHostPort(cfg.Enrol.Endpoint)
+	}
+	if a := g.Addr(); a != nil {
+		listen, _ := netip.ParseAddrPort(a.String())
+		hub.Port = listen.Port()
+	}
+	hub.OwnerOf = func(client netip.Addr, server netip.AddrPort) (*bypass.Member, bool) {
+		route := g.router.Locate(client).Route
+		if route == nil || route.NextHop == nil {
+			return nil, false
+		}
+		p, reach := route.NextHop, route.NextHop.Reach.Load()
+		inReach := reach == nil || slices.Contains(reach.Services, server) || g.router.Locate(server.Addr()).Within(reach, server.Addr())
+		return members[p], inReach || p.Adopted.Has(server) || !addrscope.IsPublic(server.Addr())
+	}
+	return hub
+}

@@ -1,0 +1,89 @@
+package peers
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/bypass"
+	"sheaf/engine/internal/settings"
+	"sheaf/engine/internal/verdict"
+	"sheaf/engine/status"
+)
+
+// These are the times in which a site moves its connections into the tunnel: once it has new settings, once
+// it has connected to a hub that has just started, and at most after an outage. See package steer.
+const (
+	settleAfterChange = 10 * time.Second
+	settleAfterStart  = 2 * time.Minute
+	settleAfterOutage = time.Hour + time.Minute
+)
+
+// SetBypass sets the evidence on the connections that pass beside the tunnel. With nil, there is no verdict on them.
+func (p *Peer) SetBypass(e *verdict.Bypass) { p.bypass.Store(e) }
+
+// IsHub reports whether this gateway is the peer's site. Without settings, the end that only dials is the site.
+func (p *Peer) IsHub(cfg *config.Config) bool {
+	role := p.Settings.Role()
+	return role == settings.RoleHub || role == settings.RoleNone && cfg.Listen == ""
+}
+
+// HubObstacle returns what keeps a hub from adopting servers for this site.
+func (p *Peer) HubObstacle() verdict.Obstacle {
+	switch {
+	case p.Settings.Role() != settings.RoleHub:
+		return verdict.NoSettings
+	case !p.Settings.CanAdopt():
+		return verdict.PeerTooOld
+	}
+	return verdict.NoObstacle
+}
+
+// Member describes a connected site with its outer address.
+func (s *Set) Member(p *Peer, outer netip.Addr) *bypass.Member {
+	allowed := s.Allowed(p)
+	m := &bypass.Member{Name: p.Name, Outer: outer, HasNoLAN: len(s.TunnelAddresses(allowed)) == len(allowed), Adopts: p.adopts}
+	state := p.Settings.Status()
+	if state == nil {
+		state = &status.Settings{State: status.SettingsCurrent}
+	}
+	keepsOwn := slices.Contains(state.Local, "adopt")
+	switch {
+	case !p.Settings.CanAdopt():
+		m.Obstacle = verdict.PeerTooOld
+	case p.Settings.Role() != settings.RoleSite:
+		m.Obstacle = verdict.NoSettings
+	case keepsOwn && !strings.Contains(state.Why, "cannot adopt"):
+		m.Obstacle = verdict.Declined
+	case keepsOwn:
+		m.Settled, m.Why = -1, "the site "+state.Why
+	case state.State != status.SettingsCurrent:
+		m.Settled, m.Why = -1, "the site's settings are not current"
+	default:
+		m.Settled, m.Why = p.settled()
+	}
+	return m
+}
+
+// adopts reports whether a site has adopted a server, which this host may know by a private address.
+func (p *Peer) adopts(server netip.AddrPort) bool {
+	return slices.ContainsFunc(p.Adopted.Servers(), func(adopted netip.AddrPort) bool {
+		backend, _ := p.Adopted.Backend(adopted)
+		return adopted == server || backend == server
+	})
+}
+
+// settled returns [bypass.Member.Settled], and the reason for the wait.
+func (p *Peer) settled() (time.Duration, string) {
+	const outage = "the site returns to the tunnel once that has been stable"
+	link, changed := p.Tunnel.Status(), p.expectations().adoptedAt
+	switch {
+	case changed.After(link.Since):
+		return time.Since(changed) - settleAfterChange, "the site is about to move them"
+	case link.LastError == nil:
+		return time.Since(link.Since) - settleAfterStart, outage
+	}
+	return time.Since(link.Since) - settleAfterOutage, outage
+}

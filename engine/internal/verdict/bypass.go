@@ -1,0 +1,177 @@
+package verdict
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"sheaf/engine/status"
+	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/usertext"
+)
+
+// Bypass is the evidence on whether pub-sub connections pass beside the tunnel to a peer.
+type Bypass struct {
+	// Site is the peer's name if this gateway is its hub, and empty if this gateway is the site.
+	Site     string
+	Obstacle Obstacle
+	// HasNoLAN is set if a hub accepts only the site's own address.
+	HasNoLAN bool
+	Found    []Bypassing
+	// More is set if connections to further servers were left out.
+	More bool
+	// Unchecked says which connections could not be seen, and why. It is empty if all could.
+	Unchecked string
+}
+
+// An Obstacle keeps a site from adopting any server.
+type Obstacle uint8
+
+// These are the obstacles.
+const (
+	NoObstacle Obstacle = iota
+	PeerTooOld          // The peer's release has no adoption.
+	NoSettings          // The site takes no settings from the hub.
+	Userspace           // The site has no TUN interface.
+	Declined            // The site's own file declines adoption.
+)
+
+// Bypassing describes the connections that pass beside the tunnel to one server for one cause.
+type Bypassing struct {
+	Server netip.AddrPort
+	Cause  Cause
+	// Why completes the cause DirectPath.
+	Why string
+	// Adopt is the server as "sheaf set" needs it.
+	Adopt string
+	// IsHub is set if the server has the hub's address.
+	IsHub bool
+	// Clients holds some of the clients, and LAN the site's network of one that is not the gateway itself.
+	Clients []netip.Addr
+	LAN     string
+	// Connections counts those that are open or have just closed.
+	Connections int
+}
+
+// A Cause says why connections pass beside the tunnel.
+type Cause uint8
+
+// These are the causes.
+const (
+	NotAdopted Cause = iota
+	UnknownLAN       // The server is adopted, but the clients are outside the site's subnets.
+	NotSteered       // The server is adopted, and the hub cannot see why the connections stay outside.
+	DirectPath       // The server is adopted, and is on its direct path for a reason that is reported or will pass.
+)
+
+// Judge returns the verdicts. There are none if the evidence is nil.
+func (e *Bypass) Judge() []status.Verdict {
+	if e == nil {
+		return nil
+	}
+	a := answers{question: status.QuestionBypass}
+	var expected string
+	for _, b := range e.Found {
+		switch seen := e.describe(b); {
+		case e.Obstacle == Declined:
+			expected = seen + ", because the site declines adoption"
+		case b.Cause == DirectPath:
+			expected = seen + ", on the adopted server's direct path: " + b.Why
+		case b.Cause == UnknownLAN:
+			a.no("on the hub, with this site's name, and with --map if other sites have the same addresses, run: sudo sheaf peer add-subnet NAME "+b.LAN,
+				"%s, although the server is adopted, because the hub does not know that LAN", seen)
+		case b.Cause == NotSteered:
+			a.no(fmt.Sprintf(`run "sheaf doctor" on the site; if the hub does not know the clients' LAN, add it with "sheaf peer add-subnet %s PREFIX"; `+
+				"if the clients have another router, give that a route to the server through the site's gateway", usertext.ShellQuote(e.Site)),
+				"%s, although the server is adopted", seen)
+		default:
+			fix, command := e.adoption(b)
+			a.no(fix, "%s", seen)
+			a.list[len(a.list)-1].Command = command
+		}
+	}
+	if e.More && len(a.list) > 0 {
+		a.no("", "connections to further servers pass beside the tunnel")
+	}
+	switch {
+	case expected != "":
+		return a.otherwise(status.AnswerUnknown, "%s", expected)
+	case e.Unchecked != "":
+		return a.otherwise(status.AnswerUnknown, "%s", e.Unchecked)
+	case e.Site != "":
+		return a.otherwise(status.AnswerYes, "no broker on this host has a connection from the site's outer address")
+	}
+	return a.otherwise(status.AnswerYes, "this host has no connection to a remote broker outside the tunnel")
+}
+
+func (e *Bypass) describe(b Bypassing) string {
+	var clients []string
+	for _, c := range b.Clients[:min(len(b.Clients), maxNamed)] {
+		clients = append(clients, c.String())
+	}
+	from := strings.Join(clients, ", ")
+	if len(b.Clients) > maxNamed {
+		from += " and others"
+	}
+	verb := "pass"
+	if b.Connections == 1 {
+		verb = "passes"
+	}
+	return fmt.Sprintf("%s from %s to %s %s beside the tunnel", count(b.Connections, "connection"), from, b.Adopt, verb)
+}
+
+// plainPorts lists the standard ports on which clients do not use TLS.
+var plainPorts = []uint16{1883, 5672, 6379, 9092, 61613}
+
+// adoption returns the fix for a server that is not adopted, and the command if that runs on this host.
+func (e *Bypass) adoption(b Bypassing) (fix, command string) {
+	switch e.Obstacle {
+	case Userspace:
+		return "point the clients at a [[forward]] of this gateway, because only a site in TUN mode can adopt a server; see docs/userspace.md", ""
+	case NoSettings:
+		return "route the server through the tunnel as in docs/routing.md, or set settings_from at the site, so that the hub can adopt the server", ""
+	}
+	steps := e.preparations(b)
+	if !slices.Contains(plainPorts, b.Server.Port()) {
+		steps = append(steps, "clients with TLS save little unless you add --certificate FILE --key FILE with the broker's own certificate")
+	}
+	adopt := usertext.ShellQuote("adopt+=" + b.Adopt)
+	if e.Site != "" {
+		steps = append(steps, "to move the connections into the tunnel, run this, or leave out --site for all sites")
+		return strings.Join(steps, "; "), "sudo sheaf set --site " + usertext.ShellQuote(e.Site) + " " + adopt
+	}
+	steps = append(steps, "to move the connections into the tunnel, run on the hub, with --site NAME for this site alone: sudo sheaf set "+adopt)
+	return strings.Join(steps, "; "), ""
+}
+
+// preparations returns what must be true or done before the command that adopts a server works.
+func (e *Bypass) preparations(b Bypassing) (steps []string) {
+	switch {
+	case e.Obstacle == PeerTooOld && e.Site != "":
+		steps = append(steps, "first upgrade sheaf on the site to 0.5.0 or later")
+	case e.Obstacle == PeerTooOld:
+		steps = append(steps, "first upgrade sheaf on the hub to 0.5.0 or later")
+	}
+	if !b.IsHub && addrscope.IsPublic(b.Server.Addr()) {
+		steps = append(steps, "a cloud broker, whose addresses change, needs the set-up in docs/cloud.md instead")
+	}
+	switch {
+	case e.HasNoLAN:
+		steps = append(steps, fmt.Sprintf(`the hub knows no LAN of this site, so clients in one also need "sheaf peer add-subnet %s PREFIX"`, usertext.ShellQuote(e.Site)))
+	case b.LAN != "":
+		steps = append(steps, fmt.Sprintf(`unless the hub knows the clients' LAN, it also needs "sheaf peer add-subnet NAME %s"`, b.LAN))
+	}
+	return steps
+}
+
+// Any reports whether connections pass beside the tunnel. The evidence may be nil.
+func (e *Bypass) Any() bool { return e != nil && len(e.Found) > 0 }
+
+// AddClient adds a client unless it is listed, or enough of them are.
+func (b *Bypassing) AddClient(a netip.Addr) {
+	if len(b.Clients) <= maxNamed && !slices.Contains(b.Clients, a) {
+		b.Clients = append(b.Clients, a)
+		slices.SortFunc(b.Clients, netip.Addr.Compare)
+	}
+}
