@@ -12,11 +12,14 @@ import (
 // hopLimit is the IPv4 time to live or the IPv6 hop limit of every packet.
 const hopLimit = 64
 
-// AppendSYN appends a SYN, or a SYN-ACK if ack is set, whose sequence numbers and window are zero.
+// probeSequence is the sequence number of AppendSYN. Its value is arbitrary.
+const probeSequence = 0x73686566
+
+// AppendSYN appends a SYN, or a SYN-ACK if ack is set, with a fixed sequence number and a window of zero.
 // A host that already has the connection answers either with the sequence number that a reset needs
 // (RFC 5961 section 4.2).
 func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
-	fields := header.TCPFields{SrcPort: from.Port(), DstPort: to.Port(), DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn}
+	fields := header.TCPFields{SrcPort: from.Port(), DstPort: to.Port(), SeqNum: probeSequence, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn}
 	if ack {
 		fields.Flags |= header.TCPFlagAck
 	}
@@ -24,9 +27,9 @@ func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
 }
 
 // IsBareSYN reports whether a SYN is one of AppendSYN. It tests for an old connection, and no host would open one
-// without a sequence number, a window and options. The segment must have a whole header.
+// with that sequence number, no window and no options. The segment must have a whole header.
 func IsBareSYN(segment header.TCP) bool {
-	return segment.SequenceNumber() == 0 && segment.WindowSize() == 0 && segment.DataOffset() == header.TCPMinimumSize
+	return segment.SequenceNumber() == probeSequence && segment.WindowSize() == 0 && segment.DataOffset() == header.TCPMinimumSize
 }
 
 // Append appends a TCP segment without options or payload.
