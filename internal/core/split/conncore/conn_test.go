@@ -134,6 +134,11 @@ func TestScripts(t *testing.T) {
 			1s client sends PUBLISH DISCONNECT
 			2s client loses its gateway
 			2.25s client gets RESET`},
+		"nor those of a client that has not waited for its CONNACK": {script: `
+			0s link fails
+			0s client sends CONNECT PUBLISH DISCONNECT
+			2s client loses its gateway
+			2.25s client gets RESET`},
 		"a gateway that stops closes once they have": {script: session + `
 			1s client sends PUBLISH DISCONNECT
 			1s client loses its gateway
