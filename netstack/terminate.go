@@ -181,7 +181,7 @@ func (t *Terminator) admit(r Request, tlsCost int64) (ready, release func(), ok 
 // setUp dials the server, answers the request and completes any TLS handshakes. It counts failures.
 func (t *Terminator) setUp(r Request) (client, server relay.End, err error) {
 	counters := &t.stack.terminals
-	backend, err := t.dialBackend(r.Addrs())
+	backend, err := t.dialBackend(r)
 	if err != nil {
 		if errors.Is(err, system.ECONNREFUSED) {
 			counters.Refused.Add(1)
@@ -257,11 +257,18 @@ func (b socketBackend) Establish(_ context.Context, session *tlsproxy.Session) (
 }
 
 // dialBackend connects to the server that stands behind the address that the client asked for.
-func (t *Terminator) dialBackend(client, server netip.AddrPort) (backend, error) {
-	if upstream := t.cfg.Upstreams[server]; upstream != nil {
-		return tlsproxy.Connect(t.ctx, upstream, client, server, t.cfg.Limits.DialTimeout)
+func (t *Terminator) dialBackend(r Request) (backend, error) {
+	ctx := t.ctx
+	if r, ok := r.(*stack.Request); ok {
+		wanted, cancel := r.WhileWanted(ctx)
+		defer cancel()
+		ctx = wanted
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
+	client, server := r.Addrs()
+	if upstream := t.cfg.Upstreams[server]; upstream != nil {
+		return tlsproxy.Connect(ctx, upstream, client, server, t.cfg.Limits.DialTimeout)
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()
 	tlsServer := t.cfg.TLS[server]
 	var at netip.AddrPort

@@ -253,3 +253,32 @@ func (s *Stack) terminator(addr netip.Addr) *Terminator {
 	}
 	return nil
 }
+
+// A client that has restarted sends a SYN with another sequence number. A repeated SYN changes nothing.
+func TestNewSYNEndsTheDialForTheOldOne(t *testing.T) {
+	s := newTestStack(t, StackConfig{})
+	dials := make(chan context.Context, 2)
+	_, err := s.Terminate(TerminateConfig{
+		Prefixes: []netip.Prefix{netip.PrefixFrom(nettest.Server4, 32)},
+		Limits:   Limits{DialTimeout: time.Hour},
+		Dial: func(ctx context.Context, _ string, _ netip.AddrPort) (net.Conn, error) {
+			dials <- ctx
+			<-ctx.Done()
+			return nil, ctx.Err()
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	sendSYN := func(seq uint32) { s.Input([][]byte{nettest.Segment{Flags: header.TCPFlagSyn, Seq: seq}.Bytes()}) }
+	sendSYN(1)
+	first := <-dials
+	sendSYN(1)
+	if first.Err() != nil {
+		t.Error("a repeated SYN has ended the dial")
+	}
+	sendSYN(2)
+	if second := <-dials; first.Err() == nil || second.Err() != nil || s.ip.Stats().Queued != 0 {
+		t.Errorf("the dials have ended with %v and %v, and the client is sent %d packets", first.Err(), second.Err(), s.ip.Stats().Queued)
+	}
+}
