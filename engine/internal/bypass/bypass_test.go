@@ -94,28 +94,29 @@ func TestSite(t *testing.T) {
 		obstacle    verdict.Obstacle
 		want        string
 	}{
-		"devices":                  {connections: device + ";" + device, want: "no|2 connections from 10.1.0.10|add-subnet NAME 10.1.0.0/24|set adopt+=192.0.2.2:1883|!cloud|!--certificate"},
-		"a program on the gateway": {connections: "198.51.100.2 192.0.2.2:1883", want: "no|1 connection from|!add-subnet"},
-		"another broker with TLS":  {connections: "2001:db8:1::5 [2001:db8:2::1]:8883", want: "no|docs/cloud.md|--certificate FILE --key FILE|'adopt+=[2001:db8:2::1]:8883'"},
-		"short connections":        {connections: short + ";" + short + ";" + short, want: "no|3 connections"},
-		"somebody's test":          {connections: short + ";" + short, want: "yes"},
-		"before the start":         {connections: short + ";" + short + ";" + short + " idle=61s", want: "yes"},
-		"a device that is gone":    {connections: device + " idle=10m", want: "yes"},
-		"the tunnel itself":        {connections: "198.51.100.2 192.0.2.2:8883", want: "yes"},
-		"through the tunnel":       {connections: "10.1.0.10 10.99.0.1:1883;10.99.0.1 203.0.113.1:1883;" + device + " to=10.99.0.1:1883", want: "yes"},
-		"to the site's own broker": {connections: "10.1.0.10 10.1.0.1:1883;10.1.0.1 10.1.0.9:1883;10.1.0.10 10.7.0.1:1883;2001:db8:9::1 [2001:db8:1::5]:1883;" + device + " to=10.1.0.1:1883", want: "yes"},
-		"other traffic":            {connections: "10.1.0.10 192.0.2.2:22;10.1.0.10 203.0.113.1:5223", want: "yes"},
-		"a private link":           {connections: "10.1.0.10 10.7.0.1:1883", change: func(s *Site) { s.Hubs[0] = addrPort("10.7.0.2:4747") }, want: "no|!cloud"},
-		"adopted":                  {connections: device, change: adopt(status.Steering{Tunnel: true}), want: "yes"},
-		"after an outage":          {connections: device, change: adopt(status.Steering{Why: "it was down"}), want: "unknown|direct path: it was down"},
-		"an unknown LAN":           {connections: "10.1.0.99 192.0.2.2:1883", change: adopt(status.Steering{Tunnel: true}), want: "no|sudo sheaf peer add-subnet NAME 10.1.0.0/24|!adopt+="},
-		"declined":                 {connections: device, obstacle: verdict.Declined, want: "unknown|declines"},
-		"an old hub":               {connections: device, obstacle: verdict.PeerTooOld, want: "no|upgrade sheaf on the hub"},
-		"userspace":                {connections: device, obstacle: verdict.Userspace, want: "no|[[forward]]|!adopt+="},
-		"no tracking":              {connections: device, change: func(s *Site) { s.Tracked = fails }, want: "unknown|forwards were not checked: no access"},
-		"nothing to track":         {connections: device, change: func(s *Site) { s.Tracked, s.Forwards = fails, false }, want: "yes"},
-		"only tracking":            {connections: "198.51.100.2 192.0.2.2:1883", change: func(s *Site) { s.Sockets = fails }, want: "no|1 connection"},
-		"no tables":                {connections: device, change: func(s *Site) { s.Sockets, s.Tracked = fails, fails }, want: "unknown|not checked: no access"},
+		"devices":                   {connections: device + ";" + device, want: "no|2 connections from 10.1.0.10|add-subnet NAME 10.1.0.0/24|set adopt+=192.0.2.2:1883|!cloud|!--certificate"},
+		"a program on the gateway":  {connections: "198.51.100.2 192.0.2.2:1883", want: "no|1 connection from|!add-subnet"},
+		"another broker with TLS":   {connections: "2001:db8:1::5 [2001:db8:2::1]:8883", want: "no|docs/cloud.md|--certificate FILE --key FILE|'adopt+=[2001:db8:2::1]:8883'"},
+		"short connections":         {connections: short + ";" + short + ";" + short, want: "no|3 connections"},
+		"somebody's test":           {connections: short + ";" + short, want: "yes"},
+		"before the start":          {connections: short + ";" + short + ";" + short + " idle=61s", want: "yes"},
+		"a server that may be gone": {connections: "198.51.100.2 192.0.2.2:1883 idle=61s", want: "unknown|received nothing"},
+		"a device that is gone":     {connections: device + " idle=10m", want: "yes"},
+		"the tunnel itself":         {connections: "198.51.100.2 192.0.2.2:8883", want: "yes"},
+		"through the tunnel":        {connections: "10.1.0.10 10.99.0.1:1883;10.99.0.1 203.0.113.1:1883;" + device + " to=10.99.0.1:1883", want: "yes"},
+		"to the site's own broker":  {connections: "10.1.0.10 10.1.0.1:1883;10.1.0.1 10.1.0.9:1883;10.1.0.10 10.7.0.1:1883;2001:db8:9::1 [2001:db8:1::5]:1883;" + device + " to=10.1.0.1:1883", want: "yes"},
+		"other traffic":             {connections: "10.1.0.10 192.0.2.2:22;10.1.0.10 203.0.113.1:5223", want: "yes"},
+		"a private link":            {connections: "10.1.0.10 10.7.0.1:1883", change: func(s *Site) { s.Hubs[0] = addrPort("10.7.0.2:4747") }, want: "no|!cloud"},
+		"adopted":                   {connections: device, change: adopt(status.Steering{Tunnel: true}), want: "yes"},
+		"after an outage":           {connections: device, change: adopt(status.Steering{Why: "it was down"}), want: "unknown|direct path: it was down"},
+		"an unknown LAN":            {connections: "10.1.0.99 192.0.2.2:1883", change: adopt(status.Steering{Tunnel: true}), want: "no|sudo sheaf peer add-subnet NAME 10.1.0.0/24|!adopt+="},
+		"declined":                  {connections: device, obstacle: verdict.Declined, want: "unknown|declines"},
+		"an old hub":                {connections: device, obstacle: verdict.PeerTooOld, want: "no|upgrade sheaf on the hub"},
+		"userspace":                 {connections: device, obstacle: verdict.Userspace, want: "no|[[forward]]|!adopt+="},
+		"no tracking":               {connections: device, change: func(s *Site) { s.Tracked = fails }, want: "unknown|forwards were not checked: no access"},
+		"nothing to track":          {connections: device, change: func(s *Site) { s.Tracked, s.Forwards = fails, false }, want: "yes"},
+		"only tracking":             {connections: "198.51.100.2 192.0.2.2:1883", change: func(s *Site) { s.Sockets = fails }, want: "no|1 connection"},
+		"no tables":                 {connections: device, change: func(s *Site) { s.Sockets, s.Tracked = fails, fails }, want: "unknown|not checked: no access"},
 	} {
 		s := siteWith(test.connections)
 		if test.change != nil {
@@ -222,7 +223,7 @@ func TestPacerLimitsTheShareOfScans(t *testing.T) {
 			}
 		}
 		time.Sleep(cost)
-		if len(scans) != 10 {
+		if len(scans) != 11 {
 			t.Errorf("got %d scans", len(scans))
 		}
 	})

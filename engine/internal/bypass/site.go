@@ -31,6 +31,8 @@ type Site struct {
 	Subnets []netip.Prefix
 
 	tally tally
+	// unheard is a server to which a local program has a socket that has received nothing since the gateway started.
+	unheard netip.AddrPort
 }
 
 // Find examines a connection.
@@ -56,6 +58,10 @@ func (s *Site) Find(c hostconns.Conn) {
 		default:
 			b.Cause, b.Why = verdict.DirectPath, path.Why
 		}
+	}
+	if b.Cause == verdict.NotAdopted && s.IsOwn(client) && c.Idle >= s.Uptime { // The server may be gone.
+		s.unheard = c.Server
+		return
 	}
 	s.tally.add(c, b)
 }
@@ -111,6 +117,8 @@ func (s *Site) Evidence(gaps Gaps, obstacle verdict.Obstacle) *verdict.Bypass {
 		e.Unchecked = fmt.Sprint("not checked: ", gaps.Own)
 	case gaps.Forwarded != nil && s.Forwards:
 		e.Unchecked = fmt.Sprint("the connections that this host forwards were not checked: ", gaps.Forwarded)
+	case s.unheard.IsValid():
+		e.Unchecked = fmt.Sprintf("not enough traffic yet: a program here is connected to %v beside the tunnel, but has received nothing since the gateway started", s.unheard)
 	}
 	return e
 }
