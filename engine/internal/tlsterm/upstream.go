@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,6 +20,9 @@ import (
 	"sheaf/internal/store/siteidentity"
 	"sheaf/netstack"
 )
+
+// portsWithoutGreeting are those of MQTT and AMQP, whose clients speak first.
+var portsWithoutGreeting = []uint16{1883, 8883, 5672, 5671}
 
 // upstream is the server of an [[upstream]] table, or the unencrypted backend of a [[tls]] table.
 type upstream struct {
@@ -52,6 +56,9 @@ func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
 	}
 	relay, origin := u.relay, u.originOf(client, server)
 	relay.AwaitTLS = origin.AwaitTLS
+	if slices.Contains(portsWithoutGreeting, server.Port()) {
+		relay.GreetingDelay = -1 // To fetch a greeting can take a connection of its own.
+	}
 	if u.identities != "" && origin.Site != nil {
 		c := &siteClient{upstream: u, address: client, origin: origin}
 		relay.TLS, relay.Check = c.tlsConfig, c.check

@@ -3,9 +3,11 @@ package tlsproxy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"time"
 
@@ -15,10 +17,12 @@ import (
 )
 
 const (
-	// maxUnused is how long a connection may have waited for its client and still be used. Servers
-	// allow only a short time for the handshake and the login, such as 2 s in nats-server, and the
+	// maxUnused is how long a connection may have waited for its client and still be used without a check. A server
+	// may allow only a short time for the handshake and the login, such as 2 s in nats-server, and the
 	// client's own handshakes take one to three round trips of the link.
 	maxUnused = 500 * time.Millisecond
+	// checkTime is how long that check reads. The read of a socket fails untried once its deadline has passed.
+	checkTime = 10 * time.Millisecond
 
 	// greetingDelay is the default for Upstream.GreetingDelay.
 	greetingDelay = 300 * time.Millisecond
@@ -28,8 +32,9 @@ const (
 )
 
 // A Connection leads to an [Upstream] on behalf of one client. It is opened before the client's SYN
-// is answered, so that a refusal reaches the client. If the client is slow to get ready, the socket
-// is replaced, so that the server's timeouts do not include that time.
+// is answered, so that a refusal reaches the client. If the client is slow to get ready and the server
+// is impatient, the socket is replaced, so that the server's timeouts do not include that time. Any other server
+// sees one connection for each of the client's.
 type Connection struct {
 	upstream *Upstream
 	timeout  time.Duration
@@ -77,13 +82,35 @@ func (c *Connection) open(ctx context.Context, address string) error {
 	return nil
 }
 
-// refresh replaces a socket by one to the same address if it has waited too long, or if a greeting
+// refresh replaces a socket if it has waited too long for an impatient server, or if a greeting
 // has used it for a handshake without the client's certificate and protocol.
 func (c *Connection) refresh(ctx context.Context) error {
-	isUsable := c.secured == nil && time.Since(c.opened) <= maxUnused
-	if c.pinned || isUsable {
+	if c.pinned {
 		return nil
 	}
+	if c.secured == nil && (!c.hasWaited() || c.isServerQuiet()) {
+		return nil
+	}
+	return c.replace(ctx)
+}
+
+func (c *Connection) hasWaited() bool { return time.Since(c.opened) > maxUnused }
+
+// isServerQuiet reports whether the server has neither closed the socket nor sent anything. One that speaks first,
+// as NATS does, is timing the answer. Unless the result is true, the socket may have lost a byte.
+func (c *Connection) isServerQuiet() bool {
+	if len(c.unread) > 0 {
+		return false
+	}
+	conn := c.socket.Conn
+	conn.SetReadDeadline(time.Now().Add(checkTime))
+	defer conn.SetReadDeadline(time.Time{})
+	_, err := conn.Read(make([]byte, 1))
+	return errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+// replace opens another socket to the same address.
+func (c *Connection) replace(ctx context.Context) error {
 	c.socket.Close()
 	return c.open(ctx, c.socket.Conn.RemoteAddr().String())
 }
@@ -98,6 +125,9 @@ func (c *Connection) Close() { c.socket.Close() }
 // a stream for the handshake. If the client stays silent and the server has sent such a line, the
 // line is passed on. The caller must call stop before it uses the connection again.
 func (c *Connection) Greet(ctx context.Context, client relay.Stream) (_ relay.Stream, stop func()) {
+	if c.upstream.GreetingDelay < 0 {
+		return client, func() {}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	timer := time.AfterFunc(cmp.Or(c.upstream.GreetingDelay, greetingDelay), func() {
@@ -185,11 +215,14 @@ func (c *Connection) AwaitRemoteTLS(ctx context.Context, client relay.Stream) (e
 }
 
 // greetRemote passes the server's INFO line to a client of another gateway. It starts at once, because that
-// gateway connects before the client's handshake only if the client has been silent.
+// gateway usually connects before the client's handshake only if the client has been silent.
 //
 // A NATS server with handshake_first is silent too, until its own handshake is complete. The gateway
 // therefore performs one as for a client without TLS, and keeps that connection only if the line has a nonce.
 func (c *Connection) greetRemote(ctx context.Context, client relay.Stream) error {
+	if c.upstream.GreetingDelay < 0 {
+		return nil
+	}
 	unencrypted, cancel := context.WithTimeout(ctx, c.dialTime+infoDelay)
 	defer cancel()
 	if info := c.readInfo(unencrypted); info != nil || ctx.Err() != nil {
@@ -225,6 +258,20 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 	if err := c.refresh(ctx); err != nil {
 		return nil, err
 	}
+	mayTimeOut := c.hasWaited() && !c.pinned
+	end, err := c.begin(ctx, session)
+	if !mayTimeOut || !errors.Is(describeClose(err), ErrUpstreamClosed) {
+		return end, err
+	}
+	// The server's patience may have ended during the handshake.
+	if err := c.replace(ctx); err != nil {
+		return nil, err
+	}
+	return c.begin(ctx, session)
+}
+
+// begin sends what precedes the client's data on the current socket.
+func (c *Connection) begin(ctx context.Context, session *Session) (relay.End, error) {
 	client := c.remote
 	if session != nil {
 		client = session.client()

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/netstack/certtest"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )
@@ -47,23 +48,41 @@ func TestUpstreamHandshakeTimesOut(t *testing.T) {
 	})
 }
 
-// However long the client takes, the server gets its ClientHello soon after it has accepted.
-func TestServerDoesNotWaitForSlowClient(t *testing.T) {
-	for wait, want := range map[time.Duration]int{0: 1, maxUnused: 1, maxUnused + 1: 2, 2400 * time.Millisecond: 2} {
+// A server gets a second connection only if it shows that it will not wait for a slow client.
+func TestSlowClientCausesOneConnection(t *testing.T) {
+	const patience, info = 2 * time.Second, `INFO {"server_id":"a","tls_required":true}` + "\r\n"
+	certificate := certtest.NewCA(t, "test").Issue(t, certtest.Leaf{Hosts: []string{"managed.test"}})
+	for name, test := range map[string]struct {
+		wait     time.Duration
+		greeting string
+		timeout  time.Duration // timeout is when the server closes a connection that has no handshake yet.
+		dials    int
+	}{
+		"a patient server":           {20 * time.Second, "", time.Minute, 1},
+		"a greeting, at the bound":   {maxUnused, info, patience, 1},
+		"a greeting, past the bound": {maxUnused + 1, info, patience, 2},
+		"a close before":             {patience + time.Second, "", patience, 2},
+		"a close in the handshake":   {patience - 2*checkTime, "", patience, 2},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			waited := make(chan time.Duration, 1)
-			c, dials := connect(t, &Upstream{TLS: anyServer}, func(c net.Conn, _ int) {
+			trusting := func(UpstreamClient) (*tls.Config, error) { return &tls.Config{InsecureSkipVerify: true}, nil }
+			c, dials := connect(t, &Upstream{TLS: trusting}, func(c net.Conn, _ int) {
 				defer c.Close()
-				start := time.Now()
-				if _, err := c.Read(make([]byte, 1)); err == nil {
-					waited <- time.Since(start)
+				c.SetDeadline(time.Now().Add(test.timeout))
+				if test.greeting != "" {
+					go io.WriteString(c, test.greeting)
 				}
+				server := tls.Server(c, &tls.Config{SessionTicketsDisabled: true, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+					time.Sleep(100 * time.Millisecond)
+					return &certificate, nil
+				}})
+				server.Handshake()
 			})
-			time.Sleep(wait)
-			c.Establish(t.Context(), nil)
-			if got := <-waited; got > maxUnused || *dials != want {
-				t.Errorf("with a client that takes %v, the server waited %v after %d dials", wait, got, *dials)
+			time.Sleep(test.wait)
+			if _, err := c.Establish(t.Context(), nil); err != nil || *dials != test.dials {
+				t.Errorf("%s: %v after %d dials", name, err, *dials)
 			}
+			time.Sleep(time.Minute)
 		})
 	}
 }
@@ -145,4 +164,24 @@ func TestSilentServerIsNotGreeted(t *testing.T) {
 			t.Errorf("got %q after %d dials", got, *dials)
 		}
 	})
+}
+
+// The client of another gateway is slow to finish its handshake there.
+func TestOnlyAGreetingTakesAConnectionOfItsOwn(t *testing.T) {
+	for delay, want := range map[time.Duration]int{0: 2, -1: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			u := &Upstream{TLS: anyServer, GreetingDelay: delay, AwaitTLS: func(context.Context) (UpstreamClient, error) {
+				time.Sleep(time.Second)
+				return UpstreamClient{}, nil
+			}}
+			c, dials := connect(t, u, func(c net.Conn, _ int) { io.Copy(io.Discard, c) })
+			if err := c.AwaitRemoteTLS(t.Context(), new(fakeClient)); err != nil {
+				t.Fatal(err)
+			}
+			c.Establish(t.Context(), nil)
+			if *dials != want {
+				t.Errorf("with a GreetingDelay of %v, the server saw %d connections", delay, *dials)
+			}
+		})
+	}
 }
