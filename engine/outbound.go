@@ -201,6 +201,9 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 		if port, _ := h.Ports(); o.local.prober.IsSource(netip.AddrPortFrom(h.Src(), port)) {
 			return false
 		}
+		if p.PacketMode.IsRepeatedSYN(now, h) {
+			return false
+		}
 		if _, unreachable := p.Lanes[tunnel.ClassMessages].Admit(now, h); unreachable {
 			o.reject(now, h, &p.ICMPReserve)
 		} else if verdict == split.Open {

@@ -79,6 +79,7 @@ type Table struct {
 	conns    map[parsers.FlowKey]entry // The source of a key is the local host.
 	swept    time.Duration
 	lastMiss miss
+	openings openings
 }
 
 // segment returns the TCP header of a packet, or nil.
@@ -104,6 +105,10 @@ func (t *Table) Sent(now time.Duration, h *ip.Header, onBrokerPort bool, hadChan
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	isRepeated := t.openings.follow(now, key, b)
+	if isRepeated { // The first SYN has shown whether split mode had a chance.
+		return
+	}
 	e, known := t.conns[key]
 	if !known && !t.makeRoom(now, onBrokerPort) {
 		return
@@ -135,6 +140,7 @@ func (t *Table) Received(now time.Duration, h *ip.Header) {
 	key := parsers.KeyOf(h).Reverse()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	delete(t.openings.syns, key)
 	if _, known := t.conns[key]; known {
 		t.conns[key] = entry{state: stateClosed, seen: now}
 	}

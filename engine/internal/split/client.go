@@ -56,6 +56,7 @@ func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 // serveClient answers a client's SYN as its server would, and relays the connection.
 func (x *Proxy) serveClient(r netstack.Request) {
 	client, server := r.Addrs()
+	syn := stream.Key{Local: client, Remote: server}
 	termination, terminates := x.cfg.TLS[server]
 	if terminates {
 		server = termination.To
@@ -66,7 +67,9 @@ func (x *Proxy) serveClient(r netstack.Request) {
 		return
 	}
 	ctx, cancel := whileWanted(x.ctx, r)
+	x.consulting.Store(syn, nil)
 	asked, err := p.consult(ctx, client, server, terminates)
+	x.consulting.Delete(syn)
 	cancel()
 	if err != nil {
 		r.Refuse(err)

@@ -13,8 +13,10 @@ import (
 
 	"sheaf/engine/wire"
 	"sheaf/internal/base/system"
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/internal/core/split/servers"
 	"sheaf/netstack"
+	"sheaf/parsers/ip"
 )
 
 // An answer is what a client's SYN gets.
@@ -233,6 +235,32 @@ func TestRequestForProbesIsDeclined(t *testing.T) {
 		time.Sleep(time.Hour)
 		if !errors.Is(a.err, system.ECONNREFUSED) || attempts.Load() != 0 || l.hub.Status().Reserved != 0 {
 			t.Errorf("the site got %+v, the server saw %d attempts, and the hub has %+v", a, attempts.Load(), l.hub.Status())
+		}
+	})
+}
+
+// Split mode is turned off while the client's first SYN waits for the server.
+func TestRepeatOfAPendingSYNDoesNotCross(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		x, client := l.site.proxy, l.nextClient()
+		x.cfg.Route = func(netip.Addr) *Peer { return l.site.Peer }
+		repeat := func() Verdict {
+			synctest.Wait()
+			var h ip.Header
+			if err := h.Parse(tcpsegment.AppendSYN(nil, client, broker, false)); err != nil {
+				t.Fatal(err)
+			}
+			return x.Divert(l.now(), &h, l.site.Peer)
+		}
+		l.hub.dialsSlowly = true
+		go x.serveClient(goneClient(client))
+		server := <-l.hub.accepted
+		x.enabled.Store(false)
+		pending := repeat()
+		server.fail(context.DeadlineExceeded)
+		time.Sleep(sec)
+		if afterwards := repeat(); pending != Wait || afterwards != Pass {
+			t.Errorf("the verdicts are %v and then %v", pending, afterwards)
 		}
 	})
 }

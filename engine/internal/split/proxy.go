@@ -91,6 +91,8 @@ type Proxy struct {
 	timers *timerwheel.Wheel
 	// dialling maps the stream.Key of each dial in progress, with the addresses that this end's hosts see, to its *conn.
 	dialling sync.Map
+	// consulting has the stream.Key of each SYN that waits for its answer, with the addresses in that SYN.
+	consulting sync.Map
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
 
@@ -196,6 +198,15 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	case h.Proto != ip.TCP || layer4.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
 		return Pass
 	}
+	verdict := x.judgeSYN(now, client, server, p)
+	if _, isPending := x.consulting.Load(stream.Key{Local: client, Remote: server}); isPending && verdict == Pass {
+		return Wait // The stack may still answer the client's first SYN, so the server must not answer this one.
+	}
+	return verdict
+}
+
+// judgeSYN decides on a client's SYN whose next hop is the peer p.
+func (x *Proxy) judgeSYN(now time.Duration, client, server netip.AddrPort, p *Peer) Verdict {
 	if t, ok := x.cfg.TLS[server]; ok {
 		// Without split mode the client's packets cross as they are, still encrypted.
 		server, p = t.To, x.peerOf(t.To)
