@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 	"time"
 
 	"sheaf/engine/internal/monitor"
@@ -52,7 +53,9 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 // dial connects to the server from the client's address. Meanwhile, Opener finds c by these addresses.
 func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort) (netstack.Stream, error) {
 	key := stream.Key{Local: server, Remote: client}
+	displace := sync.OnceFunc(c.displacePredecessors)
 	for !x.claimPorts(key, c) {
+		displace()
 		select {
 		case <-time.After(portsPoll):
 		case <-ctx.Done():
@@ -61,6 +64,18 @@ func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort
 	}
 	defer x.dialling.Delete(key)
 	return x.Dial(ctx, client, server)
+}
+
+// displacePredecessors tells the earlier connections between c's ports that c needs those.
+func (c *conn) displacePredecessors() {
+	c.lock()
+	defer c.unlock()
+	for s, old := range c.peer.conns {
+		if s.Key() == c.stream.Key() && s.Detached() && old != c {
+			old.core.Displace()
+			old.wake()
+		}
+	}
 }
 
 // claimPorts records that c is dialling. It fails while the previous connection between these ports is closing or dialling.

@@ -164,7 +164,14 @@ func TestScripts(t *testing.T) {
 			1h0m0s broker gets BYTES
 			1h0m0s broker gets EOF
 			1h0m0s broker gets RESET`},
-		"unless it sends to that host": {script: opaque + `
+		"but not a new connection between the same ports": {script: opaque + `
+			1s broker pauses
+			1s client sends BYTES
+			1s client closes
+			2s client resets
+			5m0s broker is displaced
+			5m5s broker gets RESET`},
+		"nor its own attempt to send to that host": {script: opaque + `
 			1s broker pauses
 			1s client sends BYTES
 			1s client closes

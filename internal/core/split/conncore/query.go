@@ -27,7 +27,7 @@ func (c *Conn) IsAborted() bool { return c.phase == aborted }
 
 // isEnding reports whether a reset in either direction waits for the bytes before it.
 func (c *Conn) isEnding() bool {
-	return c.phase != aborted && (c.phase != relaying || c.out.state == outputBroken)
+	return c.phase != aborted && (c.phase != relaying || c.out.state == outputBroken || c.isDisplaced)
 }
 
 // ExpectsInput reports whether the host may have sent bytes that Write has yet to get.
@@ -39,6 +39,11 @@ func (c *Conn) AwaitsConnack() bool { return c.mqtt.OnlyConnect() }
 // isDialling reports whether the server at this end has yet to accept the connection.
 func (c *Conn) isDialling() bool {
 	return c.side == keepalive.Broker && c.stream.Outcome() == stream.Pending
+}
+
+// awaitsTurn reports whether the server's first bytes wait for the dial or for an earlier connection.
+func (c *Conn) awaitsTurn() bool {
+	return c.isDialling() || c.side == keepalive.Broker && c.place.Waits()
 }
 
 func (c *Conn) hasClientClosed() bool {
@@ -58,7 +63,7 @@ func (c *Conn) MaySleep() (interval time.Duration, ok bool) {
 // AwaitsHost reports whether the driver must take a step as soon as the host has acknowledged all
 // bytes, or its connection has ended.
 func (c *Conn) AwaitsHost() bool {
-	isClosing := c.phase != relaying || c.stream.Err() != nil || c.link.Drains > 0
+	isClosing := c.phase != relaying || c.stream.Err() != nil || c.link.Drains > 0 || c.isDisplaced
 	awaitsACK := isClosing || c.side == keepalive.Broker && c.place.IsAwaited()
 	awaitsEnd := c.host.sentReset && c.in.state == inputEnded
 	return c.phase != aborted && (awaitsACK || awaitsEnd)
@@ -86,8 +91,8 @@ func (c *Conn) PeerHasMore(patience time.Duration) bool { return c.stream.PeerHa
 func (c *Conn) Backlog(now time.Duration) (atHost, atStream bool) {
 	isSlow := c.host.delivery == writing && now-c.host.givenAt >= slowWrite
 	delaysEnd := c.phase >= stopping && now >= c.lingerEnd() && c.host.Unacknowledged > 0
-	awaitsTurn := c.phase != aborted && c.hasUndelivered() && (c.isDialling() || c.side == keepalive.Broker && c.place.Waits())
-	return isSlow || delaysEnd || awaitsTurn, c.in.isBlocked()
+	isHeldBack := c.phase != aborted && c.hasUndelivered() && c.awaitsTurn()
+	return isSlow || delaysEnd || isHeldBack, c.in.isBlocked()
 }
 
 // Progress returns a number that changes while the host or the stream takes bytes.

@@ -22,6 +22,7 @@ import (
 //	HOST closes, resets
 //	HOST pauses, resumes   it closes and opens its receive window
 //	HOST stalls            the driver takes no more bytes for it, until it resumes
+//	HOST is displaced      a new connection needs its ports
 //	HOST overflows         it drops all bytes with its window open, and answers only probes
 //	HOST dies              it acknowledges nothing any more
 //	HOST loses its gateway which shuts the connection down
@@ -143,6 +144,8 @@ func (w *world) act(who string, what []string) {
 		h.Reset(w.now)
 	case "loses":
 		h.ShutDown(w.now)
+	case "is":
+		h.Displace()
 	case "stalls":
 		h.isStalled = true
 	case "pauses":

@@ -196,12 +196,19 @@ func (c *Conn) stepEnding(now time.Duration) {
 		c.stall = stall{} // The link is slow or down, which is not the fault of the other host.
 		return
 	}
-	at := now + ResetStallTimeout - c.stall.lasted(now, c.Progress())
+	movedAt := now - c.stall.lasted(now, c.Progress())
+	at := movedAt + ResetStallTimeout
 	// A host that has closed soon forgets the connection, and resets the gateway's TCP keepalive. Without the
 	// gateways, the other host would not notice that until it sent something.
 	isUnnoticed := c.phase == resetting && c.stream.Complete() && !c.in.isCutOff
 	if isUnnoticed && !c.host.Ended {
 		at = stream.Never
+	}
+	switch {
+	case c.isDisplaced && c.awaitsTurn():
+		c.stall = stall{} // The host has had no chance to take bytes.
+	case c.isDisplaced:
+		at = movedAt + connorder.PredecessorTimeout
 	}
 	isHopeless := c.out.state == outputBroken || c.phase == expired
 	if c.phase != relaying && (isHopeless || c.HostHasAll()) {
