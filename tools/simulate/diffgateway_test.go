@@ -5,9 +5,11 @@ package simulate
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/netip"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine"
@@ -65,17 +67,32 @@ func (t *trial) peerTable(s *site) engine.Peer {
 	return p
 }
 
+// peersOf returns a gateway's peers, which it does not export.
+func peersOf(g *engine.Gateway) iter.Seq2[reflect.Value, reflect.Value] {
+	return field(reflect.ValueOf(g), "peers").Elem().MethodByName("All").Call(nil)[0].Seq2()
+}
+
 // prepare limits a gateway to the previous wire version if the scenario says so. No key does that.
 func (t *trial) prepare(s *site, g *engine.Gateway) {
+	t.followHub(s)
 	if !slices.Contains(t.OldWire, s.number) {
 		return
 	}
-	peers := field(reflect.ValueOf(g), "peers").Elem().MethodByName("All").Call(nil)[0]
-	for _, p := range peers.Seq2() {
+	for _, p := range peersOf(g) {
 		for _, lane := range field(p, "Lanes").Elem().Seq2() {
 			field(lane, "Hello").Interface().(*wire.Hello).Max = wire.Version - 1
 		}
 	}
+}
+
+// selectedHub returns the name of the hub to which a site routes its packets.
+func selectedHub(g *engine.Gateway) (name string) {
+	for _, p := range peersOf(g) {
+		if !field(field(p, "Role"), "Spare").Interface().(*atomic.Bool).Load() {
+			name = field(p, "Name").Elem().String()
+		}
+	}
+	return name
 }
 
 // stall holds the link's packets until it ends, as a cellular modem does during a handover.
@@ -181,7 +198,7 @@ func (t *trial) followHub(s *site) {
 		if g == nil {
 			return
 		}
-		name := peerInUse(g).Name
+		name := selectedHub(g)
 		hub := s.w.sites[slices.IndexFunc(s.w.sites, func(o *site) bool { return o.name == name })]
 		t.locked(func() {
 			if previous := t.hubOf[s.number]; previous != nil && previous != hub {

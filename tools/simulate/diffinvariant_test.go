@@ -84,13 +84,14 @@ func (l *timeline) explainsDialError(a *attempt) bool {
 		}
 	}
 	switch {
-	case l.lacksMemory(a) && a.usesUpstream(), !timedOut && len(l.meets(a.began, failedAt, closes)) > 0:
+	case l.lacksMemory(a) && a.usesUpstream():
 		return true
-	case timedOut: // The client repeats its SYN at intervals that double.
-		resumed := max(l.resume(a.began, l.latency()), l.heldUntil(a))
-		return l.isHeldUp(a, a.began, failedAt) || resumed > a.began && l.deadline(a, 2*resumed-a.began+sec, failedAt) > failedAt
+	case !timedOut: // After a hub has announced its stop, a site refuses new connections until it has a hub again.
+		return slices.ContainsFunc(l.meets(0, failedAt, closes), func(d disturbance) bool { return a.began <= l.resume(d.to, 0) })
 	}
-	return false
+	// The client repeats its SYN at intervals that double.
+	resumed := max(l.resume(a.began, l.latency()), l.heldUntil(a))
+	return l.isHeldUp(a, a.began, failedAt) || resumed > a.began && l.deadline(a, 2*resumed-a.began+sec, failedAt) > failedAt
 }
 
 // meetsFailure reports whether the attempt's server was out of service before a time, and after the attempt began.
@@ -217,6 +218,9 @@ func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
 		if isStillOpen { // The hub may still be connecting for that attempt.
 			until = max(until, l.deadline(from.attempt, e.began, e.began), onlyIf(l.meetsFailure(from.attempt, never), from.began+35*sec))
 		}
+		if e.ended == 0 && from.addrs == a.addrs && a.server.Failure == processHangs && e.began < a.server.End {
+			until = max(until, min(a.server.End, never)) // The ports are in use until the server has read the data.
+		}
 		until = max(until, min(e.until(), cmp.Or(a.accepted, never)))
 	}
 	return onlyIf(until > a.began, until)
@@ -323,7 +327,11 @@ func (l *timeline) checkClose(p *party) {
 		return
 	}
 	own := slices.DeleteFunc(slices.Clone(l.events), func(e *event) bool { return e.sender != p || e.isEnd() })
-	if bye := own[len(own)-1]; bye.ended == 0 && bye.writtenAt != 0 && bye.writtenAt < p.endedAt-2*ms && server.waitedSince == 0 {
+	bye, closedAt := own[len(own)-1], p.endedAt-2*ms
+	if len(stops) > 0 && stops[0].gateway != l.site {
+		closedAt = stops[0].from // A hub's close can cross a later bye, as that of a server can.
+	}
+	if bye.ended == 0 && bye.writtenAt != 0 && p.progress.acknowledgedBy(closedAt) >= bye.offset && server.waitedSince == 0 {
 		l.w.find(falseClose, "%v", bye)
 	}
 }
@@ -364,8 +372,8 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	if maySleep {
 		limit = a.Keepalive * 3 / 2
 	}
-	pingsForEver := isMQTT(a.Dialect) && a.Keepalive == 0 && len(l.OldWire) > 0
-	if from.role == clientRole && a.IdleCut > 0 && !pingsForEver {
+	hubKeepsPinging := isMQTT(a.Dialect) && (a.Keepalive > 0 || len(l.OldWire) > 0)
+	if from.role == clientRole && a.IdleCut > 0 && !hubKeepsPinging {
 		limit = min(limit, max(0, l.lastPDU(to)-began)+a.IdleCut+minute)
 	}
 	if from.role == serverRole && a.Ping > 0 && !to.closing {

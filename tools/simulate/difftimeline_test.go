@@ -32,6 +32,7 @@ type disturbance struct {
 	from, to time.Duration
 	effect   effect
 	name     string
+	gateway  int // gateway is the number of the one that has stopped.
 	// restarted is when the gateway that has ended connections was replaced. Later connections are safe.
 	restarted time.Duration
 	isDrop    bool // isDrop is set if the cause is a lost packet, and not a fault.
@@ -84,7 +85,7 @@ func (t *trial) disturbancesOf(site int) *timeline {
 	}
 	for _, m := range moves {
 		if m.site == site {
-			l.add(disturbance{from: m.at, to: m.at + l.reconnectTime(), effect: breaks, name: "move", restarted: m.at})
+			l.add(disturbance{from: m.at, to: m.at + l.reconnectTime(), effect: breaks, name: "move", gateway: m.from, restarted: m.at})
 		}
 	}
 	for _, f := range past {
@@ -128,7 +129,7 @@ func (l *timeline) addDrops(drops []siteEvent) {
 
 // addFault adds a fault of the site or a hub. The faults before it have been added.
 func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
-	d := disturbance{from: f.at, to: f.end(), name: f.name, restarted: f.end()}
+	d := disturbance{from: f.at, to: f.end(), name: f.name, gateway: f.site, restarted: f.end()}
 	switch f.name {
 	case "reordering":
 		l.add(d)
@@ -186,7 +187,7 @@ func (l *timeline) addSetting(f fault) {
 	applied := func(at time.Duration) time.Duration {
 		return l.resume(at, l.latency()) + l.latency() + l.reconnectTime()
 	}
-	on := disturbance{from: f.at, to: applied(f.at), name: f.name, restarted: never}
+	on := disturbance{from: f.at, to: applied(f.at), name: f.name, gateway: 1, restarted: never}
 	off := disturbance{from: f.end(), to: applied(f.end()), name: "end of " + f.name}
 	if f.name == "split-off" {
 		on.effect = closes

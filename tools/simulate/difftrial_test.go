@@ -90,7 +90,8 @@ func (t *trial) run(w *world) {
 	}
 	clients.Wait()
 	t.poll(aftermath, func() bool { return !t.anyRuns(func(*attempt) bool { return true }) })
-	if !t.poll(aftermath, func() bool { return t.splitConnections() == "" }) {
+	keepsConnections := slices.ContainsFunc(t.Servers, func(s serverSpec) bool { return s.Failure == processHangs && s.End >= never })
+	if !keepsConnections && !t.poll(aftermath, func() bool { return t.splitConnections() == "" }) {
 		w.find(leftover, "split connections: %s", t.splitConnections())
 	}
 	t.finish()

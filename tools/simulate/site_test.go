@@ -192,18 +192,14 @@ func (s *site) running() (g *engine.Gateway) {
 	return g
 }
 
-// status returns the gateway's status of its first peer that is not on standby.
+// status returns the gateway's status of its first peer that is up, or else of its first.
 func (s *site) status() engine.PeerStatus {
 	if exact {
 		sched.enter(s.pid())
 		defer sched.enter(0)
 	}
-	return peerInUse(read(s.w, &s.process).gateway)
-}
-
-func peerInUse(g *engine.Gateway) engine.PeerStatus {
-	peers := g.Status().Peers
-	return peers[max(0, slices.IndexFunc(peers, func(p engine.PeerStatus) bool { return !p.Standby() }))]
+	peers := read(s.w, &s.process).gateway.Status().Peers
+	return peers[max(0, slices.IndexFunc(peers, func(p engine.PeerStatus) bool { return p.Up }))]
 }
 
 // toGateway takes ownership of a packet that a host sends.
