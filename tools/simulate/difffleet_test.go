@@ -53,7 +53,8 @@ func (g *generator) gateway() int {
 func (g *generator) addFault() {
 	choice := []string{
 		"blackout", "blackout-one-way", "stall", "kill", "restart", "restart", "reload", "set-windows", "set-heartbeat", "memory-limit",
-		oneOf(g.Rand, "loss", "bursts", "reordering", "duplication", "address-change", "udp-blocked"),
+		oneOf(g.Rand, "loss", "bursts", "corruption", "heavy-loss", "address-change", "udp-blocked", "tcp-blocked"),
+		oneOf(g.Rand, "reordering", "duplication", "jitter", "datagrams-blocked", "datagrams-mangled", "path-mtu-silent"),
 	}
 	if g.Managed {
 		choice = append(choice, "split-off", "split-off")
@@ -67,7 +68,7 @@ func (g *generator) addFault() {
 		f.At = last.At + oneOf(g.Rand, 0, last.Length) + between(g.Rand, 0, 5*sec)
 	}
 	switch f.Kind {
-	case "restart":
+	case "restart", "split-off":
 		if g.oneIn(2) {
 			f.At = g.duringBurst()
 		}
@@ -75,6 +76,8 @@ func (g *generator) addFault() {
 		f.Windows = g.windows()
 	case "udp-blocked":
 		g.Carriers = []string{"quic", "tls"}
+	case "tcp-blocked":
+		g.Carriers = []string{"tls", "quic"}
 	case "drain":
 		f.Gateway = oneOf(g.Rand, g.hubNumbers()...)
 	case "hub-lost":

@@ -86,6 +86,8 @@ func (l *timeline) explainsDialError(a *attempt) bool {
 	switch {
 	case l.lacksMemory(a) && a.usesUpstream():
 		return true
+	case slices.ContainsFunc(l.meets(a.began, failedAt, closes), func(d disturbance) bool { return a.began < d.restarted }):
+		return true // An attempt ends with its gateway, as a connection does.
 	case !timedOut: // After a hub has announced its stop, a site refuses new connections until it has a hub again.
 		return slices.ContainsFunc(l.meets(0, failedAt, closes), func(d disturbance) bool { return a.began <= l.resume(d.to, 0) })
 	}
@@ -181,7 +183,15 @@ func (l *timeline) explainsTimeout(p *party) bool {
 	if errors.Is(p.err, syscall.ETIMEDOUT) { // Only in packet mode do TCP's keepalives cross the link.
 		return l.mayUsePacketMode(p.attempt) && l.isDisturbed(p.endedAt-4*p.habits().TCPKeepalive, p.endedAt)
 	}
-	return p.waitedSince != 0 && l.isHeldUp(p.attempt, p.waitedSince, p.endedAt)
+	return p.waitedSince != 0 && (l.isHeldUp(p.attempt, p.waitedSince, p.endedAt) || l.isIdleForAWindow(p))
+}
+
+// isIdleForAWindow reports whether a load balancer has cut a connection while the site held a message. The hub
+// keeps only MQTT connections busy meanwhile.
+func (l *timeline) isIdleForAWindow(server *party) bool {
+	return server.why == cutAsIdle && !isMQTT(server.Dialect) && slices.ContainsFunc(l.events, func(e *event) bool {
+		return e.observer() == server && e.ended == 0 && e.began < server.endedAt && server.endedAt < e.began+l.window(e)+l.latency()
+	})
 }
 
 // isHeldUp reports whether the link or a slow host may have delayed an exchange from one time until another.
@@ -427,8 +437,8 @@ func (t *trial) checkConnections(lines map[int]*timeline) {
 		path := [2]netip.AddrPort{s.from, s.to}
 		if s.to.Port() == upstreamPort {
 			path[clientRole] = netip.AddrPort{}
-		} else if s.sequence == 0 && len(lines[siteOf(s.from.Addr())].meets(0, s.at, closes)) > 0 {
-			continue // A gateway resets a connection that it has lost.
+		} else if s.isBare && len(lines[siteOf(s.from.Addr())].meets(0, s.at, closes)) > 0 {
+			continue
 		}
 		made[path]--
 		if made[path] < 0 {

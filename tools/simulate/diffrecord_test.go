@@ -7,6 +7,10 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/internal/base/tcpsegment"
 )
 
 // A category says what an event is about.
@@ -73,6 +77,7 @@ type serverSYN struct {
 	from, to netip.AddrPort
 	sequence uint32
 	at       time.Duration
+	isBare   bool // isBare is set for the SYN with which a gateway resets a lost connection.
 }
 
 // A record holds what has been observed in one run.
@@ -99,7 +104,8 @@ func (p *party) meetLocked(e *event) {
 	}
 }
 
-func (t *trial) noteClientSYN(from, to netip.AddrPort, sequence uint32) {
+func (t *trial) noteClientSYN(from, to netip.AddrPort, syn header.TCP) {
+	sequence := syn.SequenceNumber()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, a := range slices.Backward(t.attempts) {
@@ -111,12 +117,13 @@ func (t *trial) noteClientSYN(from, to netip.AddrPort, sequence uint32) {
 	}
 }
 
-func (t *trial) noteServerSYN(from, to netip.AddrPort, sequence uint32) {
+func (t *trial) noteServerSYN(from, to netip.AddrPort, syn header.TCP) {
+	sequence := syn.SequenceNumber()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	isRepeated := slices.ContainsFunc(t.syns, func(s serverSYN) bool { return s.sequence == sequence && s.from == from && s.to == to })
 	if !isRepeated {
-		t.syns = append(t.syns, serverSYN{from, to, sequence, t.w.now()})
+		t.syns = append(t.syns, serverSYN{from, to, sequence, t.w.now(), tcpsegment.IsBareSYN(syn)})
 	}
 }
 

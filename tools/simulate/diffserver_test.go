@@ -172,7 +172,7 @@ func (d *daemon) readHello(reader *bufio.Reader, from netip.AddrPort) (*attempt,
 	}
 }
 
-const takenOver = "is taken over"
+const takenOver, cutAsIdle = "is taken over", "is cut for being idle"
 
 // acceptLocked welcomes a client whose hello has arrived.
 func (d *daemon) acceptLocked(p *party) {
@@ -196,7 +196,7 @@ func (d *daemon) acceptLocked(p *party) {
 		p.watchSilence("exceeds its keepalive", p.Keepalive*3/2, func() time.Duration { return p.heardAt })
 	}
 	if p.IdleCut > 0 {
-		p.watchSilence("is cut for being idle", p.IdleCut, func() time.Duration { return max(p.heardAt, p.sentAt) })
+		p.watchSilence(cutAsIdle, p.IdleCut, func() time.Duration { return max(p.heardAt, p.sentAt) })
 	}
 }
 

@@ -131,12 +131,15 @@ func (l *timeline) addDrops(drops []siteEvent) {
 func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 	d := disturbance{from: f.at, to: f.end(), name: f.name, gateway: f.site, restarted: f.end()}
 	switch f.name {
-	case "reordering":
+	case "reordering", "jitter":
 		l.add(d)
 		return
+	case "datagrams-blocked", "datagrams-mangled":
+	case "heavy-loss":
+		d.to += f.length + 20*sec // A handshake that survives it has backed off for as long.
 	case "address-change":
 		d.to = f.at + 30*sec // An idle site notices only through its keepalive.
-	case "udp-blocked":
+	case "udp-blocked", "tcp-blocked":
 		d.to = f.at + 30*sec
 	case "kill":
 		d.effect = breaks
@@ -148,13 +151,17 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		}
 	}
 	// The pause between probes grows with the length of an outage, which may have begun with an earlier fault.
-	outageBegan := f.at
+	outageBegan, answerTime := f.at, l.Link.RTT()+l.Link.TransmissionTime(2*linkMTU)
 	for _, earlier := range slices.Backward(l.disturbances) {
 		if earlier.from <= outageBegan && outageBegan <= earlier.to && !earlier.isDrop {
 			outageBegan = earlier.from
+			answerTime += onlyIf(earlier.name == stall.name, earlier.restarted-earlier.from)
 		}
 	}
 	d.to += l.reconnectTime() + (d.to-outageBegan)/4
+	if outageBegan < f.at { // The fault may have interrupted a handshake, whose timeout depends on its first answer.
+		d.to = max(d.to, f.at+min(max(24*answerTime, 5*sec), 3*minute)+l.reconnectTime())
+	}
 	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
 	if l.isHub(f.site) && l.SpareHub && isAlone {
 		d.to = min(d.to, f.at+failoverLimit+l.reconnectTime())

@@ -28,7 +28,7 @@ type lan struct {
 	// These functions, if they are set, are called without a mutex.
 	gatewayFor func(to netip.Addr) *site // gatewayFor replaces site where several gateways share the lan.
 	// onSYN sees each SYN that a machine sends, and each that is addressed to one, even if that is off.
-	onSYN func(from, to netip.AddrPort, sequence uint32)
+	onSYN func(from, to netip.AddrPort, syn header.TCP)
 
 	mu       sync.Mutex // mu guards the remaining fields, and those of the machines.
 	up, down *netem.Line
@@ -64,7 +64,7 @@ func (l *lan) receive(packet []byte) {
 
 func (l *lan) noteSYN(from, to netip.AddrPort, segment header.TCP) {
 	if l.onSYN != nil && segment != nil && segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn {
-		l.onSYN(from, to, segment.SequenceNumber())
+		l.onSYN(from, to, segment)
 	}
 }
 
