@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/adoptrelay"
+	"sheaf/engine/internal/hostconns"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -66,6 +67,21 @@ func (g *Gateway) reassignAdopted() {
 			g.log.Warn("cannot apply the addresses of the adopted servers", "err", err)
 		}
 	}
+}
+
+// NATTargets returns where this host's NAT rules have led the recent connections to a server, by client. It needs
+// root, and knows nothing unless the kernel tracks connections.
+//
+// Deprecated: Only sheaf itself needs this.
+func NATTargets(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort {
+	const maxClients = 1 << 16
+	targets := map[netip.AddrPort]netip.AddrPort{}
+	_ = hostconns.Tracked(func(c hostconns.Conn) { // A kernel that tracks nothing has no NAT rule either.
+		if c.Server == server && c.Target != server && len(targets) < maxClients {
+			targets[c.Client] = c.Target
+		}
+	})
+	return targets
 }
 
 // carryAdopted sends the relay's packets to the sites, until the relay is closed.

@@ -8,7 +8,7 @@ prefix=${2?usage: stage.sh DESTDIR PREFIX [SHEAF]} sheaf=${3:-}
 lib=$1$prefix/lib share=$1$prefix/share
 
 mkdir -p "$lib/systemd/system"
-for unit in packaging/systemd/*.service; do
+for unit in packaging/systemd/*.{service,path}; do
 	text=$(<"$unit")
 	printf '%s\n' "${text//=\/usr\/bin\//"=$prefix/bin/"}" >"$lib/systemd/system/${unit##*/}"
 done

@@ -16,8 +16,8 @@ type Adoption struct {
 	// Certificate and PrivateKey are the broker's own files, with which the hub terminates TLS.
 	Certificate string `toml:"certificate"`
 	PrivateKey  string `toml:"private_key"`
-	// Local says that the broker runs on the hub, although the hub's public address is on none of its interfaces.
-	Local bool `toml:"local"`
+	// To is the ADDR:PORT to which a NAT leads the devices, if it does not lead the hub there too.
+	To string `toml:"to"`
 
 	// Copy is where root's commands keep a copy of the two files. It is empty unless the table was read from a file.
 	Copy string `toml:"-"`
@@ -30,11 +30,14 @@ func (c *Config) checkAdoptions() error {
 	for i, a := range c.Adoptions {
 		server, err := brokeraddr.Canonical(a.Server)
 		address, _ := netip.ParseAddrPort(server)
+		to, toErr := netip.ParseAddrPort(a.To)
 		switch t := c.tlsTableOf(address); {
 		case err != nil:
 			err = fmt.Errorf("server is invalid: %w", err)
 		case slices.Contains(servers, server):
 			err = fmt.Errorf("server %s appears twice: write it once", server)
+		case a.To != "" && (toErr != nil || to.Port() == 0 || to.Addr().Is4In6() || !brokeraddr.IsRemote(to.Addr())):
+			err = fmt.Errorf("to = %q: expected the broker's private ADDR:PORT, such as 10.2.0.10:1883, and no loopback address", a.To)
 		case a.Certificate != "" && a.PrivateKey == "":
 			err = errors.New("private_key is missing: set it to the path of the certificate's key")
 		case a.Certificate == "" && a.PrivateKey != "":

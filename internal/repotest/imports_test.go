@@ -66,7 +66,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel internal/store/setkeys",
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/store/setkeys engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine engine/status",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/store/configedit internal/store/setkeys engine engine/config engine/status tunnel",
-	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/cli tools/sheaf/internal/display internal/store/setkeys engine engine/status tools/sheaf/internal/hostsetup engine/config",
+	"tools/sheaf/internal/setcmd":    "netstack tunnel tools/sheaf/internal/brokercheck tools/sheaf/internal/cli tools/sheaf/internal/display internal/store/setkeys engine engine/status tools/sheaf/internal/hostsetup engine/config",
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display tools/sheaf/internal/mosquitto",
 	"tools/sheaf/internal/mosquitto": "std",
 	"tools/sheaf/internal/display":   "",

@@ -38,7 +38,7 @@ func configFlag(cmd *cobra.Command, path *string) {
 // newUp returns the subcommand that runs a gateway.
 func newUp() *cobra.Command {
 	var path string
-	var check, refuse bool
+	var check, refuse, certificates bool
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Run a gateway",
@@ -66,13 +66,17 @@ could not start or had to stop.`,
 			if refuse {
 				return refuseOnly(path, cmd.OutOrStdout())
 			}
+			if certificates {
+				return copyCertificates(cmd.Context(), path, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			}
 			return runGateway(cmd, path)
 		},
 	}
 	configFlag(cmd, &path)
 	cmd.Flags().BoolVar(&check, "check", false, "check the configuration, keys, ports and routes as a start would, then exit")
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "add the unreachable routes for the peers' subnets, then exit; for use at boot")
-	cmd.MarkFlagsMutuallyExclusive("check", "refuse")
+	cmd.Flags().BoolVar(&certificates, "certificates", false, "run no gateway, but keep its copies of the adopted brokers' certificates up to date")
+	cmd.MarkFlagsMutuallyExclusive("check", "refuse", "certificates")
 	return cmd
 }
 

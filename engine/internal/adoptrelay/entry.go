@@ -72,10 +72,11 @@ func (h *Hub) update(e *entry) (changed bool) {
 	} else if err != nil {
 		e.faults = append(e.faults, fmt.Sprintf("the hub cannot resolve it: %v", err))
 	}
+	to, _ := netip.ParseAddrPort(table.To) // It is zero without that key.
 	var targets []*target
 	var skipped []string
 	for _, a := range addresses {
-		t, err := h.targetFor(e, netip.AddrPortFrom(a, e.port), table.Local)
+		t, err := h.targetFor(e, netip.AddrPortFrom(a, e.port), to)
 		if err != nil {
 			skipped = append(skipped, err.Error())
 		} else {
@@ -105,7 +106,7 @@ func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
 }
 
 // targetFor decides how one address of an entry is served. The caller holds mu.
-func (h *Hub) targetFor(e *entry, server netip.AddrPort, isLocal bool) (*target, error) {
+func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	t := &target{entry: e, server: server, backend: server}
 	hasTable, hasKeys := tablesFor(h.cfg.Start, server)
 	t.hasKeys = hasKeys
@@ -113,16 +114,17 @@ func (h *Hub) targetFor(e *entry, server netip.AddrPort, isLocal bool) (*target,
 	if hasTable || isTerminated && e.standIn == nil { // The operator has said where these connections go.
 		return t, nil
 	}
-	source := h.cfg.Network.Source(net.TCPAddrFromAddrPort(server))
+	if to.IsValid() && h.isTranslated(e, server.Addr(), to.Addr()) {
+		t.backend = to
+	}
 	switch {
-	case !source.IsValid():
-		return nil, fmt.Errorf("the hub has no route to %v", server.Addr())
-	case !netstack.HasStack && !h.cfg.IsOwn(server.Addr()):
-		return nil, fmt.Errorf("the slim build cannot relay to %v, which is on none of the hub's interfaces; install the full build on the hub", server.Addr())
-	case !netstack.HasStack:
+	case !h.cfg.Network.Source(net.TCPAddrFromAddrPort(t.backend)).IsValid():
+		return nil, fmt.Errorf("the hub has no route to %v", t.backend.Addr())
+	case netstack.HasStack:
+	case t.backend == server && h.cfg.IsOwn(server.Addr()):
 		return t, nil
-	case isLocal && !h.cfg.IsOwn(server.Addr()) && h.isPublic(e, server.Addr()):
-		t.backend = netip.AddrPortFrom(source, server.Port())
+	default:
+		return nil, fmt.Errorf("the slim build cannot relay to %v, and adopts only listeners at the hub's own addresses; install the full build on the hub", t.backend)
 	}
 	if err := h.openStack(); err != nil {
 		return nil, err
@@ -142,12 +144,11 @@ func tablesFor(cfg *config.Config, server netip.AddrPort) (endsHere, hasKeys boo
 	return slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return slices.Contains(u.Addresses(), server) }), false
 }
 
-// isPublic reports whether an address of a local entry is the hub's own public one. A name may have moved to
-// another host since, so it counts only while the hub's endpoint has the same address.
-func (h *Hub) isPublic(e *entry, a netip.Addr) bool {
-	endpoint := setkeys.PublicHost(h.current)
-	public, _ := h.addressesOf(endpoint)
-	return !isName(e.host) || endpoint == "" || slices.Contains(public, a)
+// isTranslated reports whether an entry's to key applies to one of its addresses. A name may have moved to another
+// host since that key was written, so its address counts only while it is also one of the hub's.
+func (h *Hub) isTranslated(e *entry, a, to netip.Addr) bool {
+	public, _ := h.addressesOf(setkeys.PublicHost(h.current))
+	return !isName(e.host) || a.Is4() == to.Is4() && (h.cfg.IsOwn(a) || slices.Contains(public, a))
 }
 
 func isName(host string) bool {

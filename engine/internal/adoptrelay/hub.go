@@ -193,7 +193,7 @@ func (h *Hub) hosts() (all []string) {
 	defer h.mu.Unlock()
 	for _, e := range h.entries {
 		all = append(all, e.host)
-		if setkeys.AdoptionOf(h.current, e.server).Local {
+		if setkeys.AdoptionOf(h.current, e.server).To != "" {
 			all = append(all, setkeys.PublicHost(h.current))
 		}
 	}

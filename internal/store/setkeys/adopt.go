@@ -130,7 +130,7 @@ func (f *File) changeSite(name string, list []string) error {
 	}
 	f.ChangedSites = append(f.ChangedSites, name)
 	if site.IsPeerFile {
-		f.peerFiles = append(f.peerFiles, site)
+		f.otherFiles = append(f.otherFiles, site)
 	} else {
 		f.text, f.cfg = site.text, site.cfg
 	}

@@ -1,12 +1,17 @@
 package setkeys
 
 import (
+	"fmt"
+	"maps"
 	"net"
+	"net/netip"
 	"slices"
+	"strconv"
 
 	"sheaf/engine/config"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/base/brokercert"
+	"sheaf/internal/store/configedit"
 )
 
 // AdoptionOf returns the [[adoption]] table of a server in its standard spelling. It is zero if there is none.
@@ -40,4 +45,106 @@ func PublicHost(hub *config.Config) string {
 	}
 	host, _, _ := net.SplitHostPort(endpoint)
 	return host
+}
+
+// Certificates returns the files of all [[adoption]] tables that have a certificate.
+func Certificates(hub *config.Config) (all []brokercert.Files) {
+	for _, a := range hub.Adoptions {
+		if a.Certificate != "" {
+			all = append(all, CertificateFiles(a))
+		}
+	}
+	return all
+}
+
+// HasTLSTable reports whether a [[tls]] table lists a server, which is in its standard spelling.
+func HasTLSTable(hub *config.Config, server string) bool {
+	address, _ := netip.ParseAddrPort(server)
+	return slices.ContainsFunc(hub.TLS, func(t config.TLS) bool {
+		servers, _ := config.TLSServers(&t) // The configuration has been validated.
+		return slices.Contains(servers, address)
+	})
+}
+
+// UpdateAdoptions follows [File.Change]. It writes the given [[adoption]] tables into the configuration at path. If
+// the peers are complete, it also removes the tables that no site needs any more. The peers are those before the change.
+func (f *File) UpdateAdoptions(path string, tables []config.Adoption, peers []config.Peer, complete bool) (err error) {
+	hub := f
+	if f.IsPeerFile {
+		if hub, err = Open(path, f.loaded, Scope{}); err != nil {
+			return err
+		}
+	}
+	before := hub.text
+	for _, table := range tables {
+		if err := hub.putAdoption(table); err != nil {
+			return err
+		}
+	}
+	used := f.adoptedAnywhere(peers)
+	for _, a := range hub.cfg.Adoptions {
+		server, _ := brokeraddr.Canonical(a.Server) // The configuration has been validated.
+		if !complete || used[server] {
+			continue
+		}
+		if err := hub.putAdoption(config.Adoption{Server: server}); err != nil {
+			return err
+		}
+		if a.Certificate != "" {
+			f.ForgottenCertificates = append(f.ForgottenCertificates, server)
+		}
+	}
+	f.ChangesAdoptions = hub.text != before
+	if hub != f && f.ChangesAdoptions {
+		f.otherFiles = append(f.otherFiles, hub)
+	}
+	return nil
+}
+
+// putAdoption makes the text have a table, or none for that server if the table sets nothing.
+func (f *File) putAdoption(table config.Adoption) error {
+	e, i := newEditor(f), adoptionIndex(f.cfg, table.Server)
+	if table.Certificate == "" && table.To == "" {
+		if i >= 0 {
+			e.unset(fmt.Sprint("adoption.", i))
+		}
+		return f.accept(e)
+	}
+	if i < 0 {
+		i = len(f.cfg.Adoptions)
+		e.edit(func(text string) (string, error) {
+			return configedit.AddElement(text, "adoption", "server = "+strconv.Quote(table.Server))
+		})
+	}
+	path, old := fmt.Sprint("adoption.", i), AdoptionOf(f.loaded, table.Server)
+	if table.Certificate != old.Certificate || table.PrivateKey != old.PrivateKey {
+		e.setIn(path, "certificate", strconv.Quote(table.Certificate))
+		e.setIn(path, "private_key", strconv.Quote(table.PrivateKey))
+	}
+	if table.To == "" {
+		e.unset(path + ".to")
+	} else if table.To != old.To {
+		e.setIn(path, "to", strconv.Quote(table.To))
+	}
+	return f.accept(e)
+}
+
+// adoptedAnywhere returns the servers that the fleet or any site adopts once the changes are saved.
+func (f *File) adoptedAnywhere(peers []config.Peer) map[string]bool {
+	tables := map[string]*config.Sites{}
+	for _, p := range slices.Concat(peers, f.cfg.Peers) {
+		tables[p.Name] = p.Site
+	}
+	for _, file := range append([]*File{f}, f.otherFiles...) {
+		if file.peer != nil {
+			tables[file.peer.Name] = file.peer.Site
+		}
+	}
+	used := map[string]bool{}
+	for _, site := range append(slices.Collect(maps.Values(tables)), nil) {
+		for _, server := range Adopted(f.cfg, site) {
+			used[server] = true
+		}
+	}
+	return used
 }

@@ -29,6 +29,10 @@ type File struct {
 	IsPeerFile bool
 	// ChangedSites names the sites whose own settings have changed with the fleet's. See [File.IncludeSites].
 	ChangedSites []string
+	// ChangesAdoptions is set if the change includes the hub's [[adoption]] tables, and ForgottenCertificates names the
+	// servers whose tables with a certificate it removes.
+	ChangesAdoptions      bool
+	ForgottenCertificates []string
 
 	scope Scope
 	// loaded is the configuration as it was read, with its paths resolved.
@@ -42,9 +46,9 @@ type File struct {
 	original []byte
 	text     string
 
-	// ownLists has the adopt key of each included site, and peerFiles those of their files that have changed.
-	ownLists  map[string][]string
-	peerFiles []*File
+	// ownLists has the adopt key of each included site, and otherFiles the further files that have changed.
+	ownLists   map[string][]string
+	otherFiles []*File
 }
 
 // Open reads the file for a scope of the configuration cfg, which was loaded from path.
@@ -185,9 +189,9 @@ func (f *File) IsChanged() bool { return len(f.changedFiles()) > 0 }
 
 func (f *File) changedFiles() []*File {
 	if f.text == string(usertext.Decode(f.original)) {
-		return f.peerFiles
+		return f.otherFiles
 	}
-	return append([]*File{f}, f.peerFiles...)
+	return append([]*File{f}, f.otherFiles...)
 }
 
 // Save writes the changes, unless another program has changed a file since it was opened.

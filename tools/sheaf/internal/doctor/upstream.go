@@ -17,8 +17,9 @@ var upstreamTerms = brokercheck.Terms{
 	UseCertificate: "set certificate and private_key in [[upstream]] to a client certificate that the broker accepts",
 }
 
-// checkUpstreams connects to each [[upstream]], and reports the running gateway's failures.
+// checkUpstreams connects to each [[upstream]], and reports the running gateway's failures with those and with adopted servers.
 func (d *doctor) checkUpstreams(ctx context.Context) {
+	d.checkAdoptedServers()
 	for i := range d.cfg.Upstreams {
 		u := &d.cfg.Upstreams[i]
 		switch client, err := d.cfg.OpenUpstream(i); {

@@ -1,33 +1,103 @@
 package setcmd
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 
 	"sheaf/engine"
-	"sheaf/internal/base/brokeraddr"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+	"sheaf/internal/base/brokercert"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/brokercheck"
+	"sheaf/tools/sheaf/internal/display"
 )
 
-// prepareAdoption refuses the servers that cannot be adopted, and extends a fleet's change to the sites
-// that have their own list.
-func (c *command) prepareAdoption(changes []setkeys.Change) error {
-	if !isNamed(changes, setkeys.KeyAdopt) {
-		return nil
-	}
+// An adoptee is a server that the command adopts, with what one connection to it has shown.
+type adoptee struct {
+	// table is the [[adoption]] table that it needs.
+	table config.Adoption
+	// pair is nil unless the command names a certificate.
+	pair *brokercert.Pair
+	// notes holds the sentences for the user.
+	notes []string
+}
+
+func (a *adoptee) note(format string, args ...any) {
+	a.notes = append(a.notes, display.OneLine(fmt.Sprintf(format, args...)))
+}
+
+func adoptedBy(changes []setkeys.Change) (servers []string) {
 	for _, change := range changes {
-		for _, server := range change.Adopts() {
-			host, _, _ := net.SplitHostPort(server) // The change has its standard spelling.
-			if provider := brokeraddr.Provider(host); provider != "" {
-				return fmt.Errorf("%s belongs to %s, whose addresses change, so it cannot be adopted; "+
-					`cloud brokers have their own set-up with "sheaf init --broker" and "sheaf join --tls" (docs/cloud.md)`, host, provider)
-			}
-		}
+		servers = append(servers, change.Adopts()...)
 	}
-	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
-	c.file.IncludeSites(peers)
-	return nil
+	slices.Sort(servers)
+	return slices.Compact(servers)
+}
+
+// edit makes the changes in the files' texts. It extends a fleet's change of adopt to the sites that have their own
+// list, checks the servers that are adopted, and keeps the hub's [[adoption]] tables in step.
+func (c *command) edit(ctx context.Context, changes []setkeys.Change) error {
+	if !isNamed(changes, setkeys.KeyAdopt) {
+		return c.file.Change(changes)
+	}
+	peers, faults := engine.InspectPeers(c.cfg)
+	c.file.IncludeSites(peers) // A bad file is not in effect.
+	if err := c.file.Change(changes); err != nil {
+		return err
+	}
+	var tables []config.Adoption
+	for _, server := range adoptedBy(changes) {
+		a, err := c.examine(ctx, server)
+		if err != nil {
+			return err
+		}
+		c.adoptees, tables = append(c.adoptees, a), append(tables, a.table)
+	}
+	return c.file.UpdateAdoptions(c.gateway.ConfigPath(), tables, peers, len(faults) == 0)
+}
+
+// examine connects to a server once. An error means that it must not be adopted as the command asks.
+func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err error) {
+	a := &adoptee{table: setkeys.AdoptionOf(c.cfg, server)}
+	a.table.Server = server
+	host, _, _ := net.SplitHostPort(server) // The server has its standard spelling.
+	if err := c.network.checkProvider(ctx, host); err != nil {
+		return nil, err
+	}
+	if err := c.readCertificate(a); err != nil {
+		return nil, err
+	}
+	addresses, err := c.network.resolve(ctx, host)
+	if err != nil && !errors.Is(err, errUnanswered) {
+		return nil, err
+	}
+	var conn *connection
+	if err == nil {
+		conn, err = c.network.connect(ctx, c.cfg, a.table, addresses)
+	}
+	switch {
+	case err != nil && a.pair != nil:
+		return nil, fmt.Errorf("the hub cannot connect to %s, so it cannot check the certificate: %w", server, err)
+	case err != nil:
+		a.note("Warning: the hub cannot connect to %s: %v.", server, err)
+		a.note("Each site returns to the direct path after a few failed connections. Correct that, and repeat this command.")
+		a.note("If a router forwards that port, name the broker's private address as to in an [[adoption]] table (docs/configuration.md).")
+		return a, nil
+	}
+	defer conn.Close()
+	a.table.To = ""
+	if conn.to.IsValid() {
+		a.table.To = conn.to.String()
+		a.note("%s is behind a NAT, so the hub connects to %v. If the devices reach another listener, correct to in [[adoption]].", server, conn.to)
+	}
+	if hasRelay {
+		a.note("%s sees the devices at the hub's address %v, which its access rules must not trust more than theirs.", server, conn.from)
+	}
+	return a, c.checkListener(a, brokercheck.Inspect(ctx, conn, serverName(host, a.pair), a.pair != nil))
 }
 
 // writeAdoption says what a change of the adopted servers does to the devices.
@@ -41,4 +111,48 @@ func (c *command) writeAdoption(earlier []string) {
 	if slices.ContainsFunc(earlier, func(server string) bool { return !slices.Contains(now, server) }) {
 		fmt.Fprintln(c.out, "Connections to a server that is given back are reset once, and then connect directly.")
 	}
+	for _, a := range c.adoptees {
+		for _, note := range a.notes {
+			fmt.Fprintln(c.out, note)
+		}
+	}
+	for _, server := range c.file.ForgottenCertificates {
+		fmt.Fprintf(c.out, "No site adopts %s any more, so the hub has forgotten its certificate.\n", server)
+	}
+}
+
+// confirmAdoption writes what keeps the running hub from serving the servers that the command adopts. It reports
+// false if the sites cannot have been sent one of them, or if the hub cannot use its certificate.
+func (c *command) confirmAdoption(ctx context.Context, peers []engine.PeerSummary) (ok bool, err error) {
+	if c.client == nil || len(c.adoptees) == 0 || len(peers) == 0 {
+		return true, nil
+	}
+	s, err := c.client.SelectStatus(ctx, status.Selection{Peers: []string{peers[0].Name}}) // A large hub has much to say about all.
+	if err != nil {
+		return false, err
+	}
+	ok = true
+	for _, a := range c.adoptees {
+		i := slices.IndexFunc(s.Adopted, func(running status.AdoptedServer) bool { return running.Server == a.table.Server })
+		if i < 0 {
+			continue
+		}
+		var faults []string
+		if len(s.Adopted[i].Addresses) == 0 {
+			faults = s.Adopted[i].Faults
+		}
+		for j := range s.TLSServers {
+			if t := &s.TLSServers[j]; t.To == a.table.Server && t.Fault != "" {
+				faults = append(faults, t.Fault)
+			}
+		}
+		for _, fault := range faults {
+			fmt.Fprintf(c.errs, "sheaf: not applied: %s: %s\n", a.table.Server, display.OneLine(fault))
+		}
+		ok = ok && len(faults) == 0
+		if s.Adopted[i].UsesCopy {
+			c.writeCopyNote(a)
+		}
+	}
+	return ok, nil
 }

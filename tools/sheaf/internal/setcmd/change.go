@@ -21,10 +21,7 @@ import (
 func (c *command) change(ctx context.Context, changes []setkeys.Change) (complete bool, err error) {
 	before, earlier := c.file.Settings(), c.file.Access()
 	adopted := c.file.Adopted()
-	if err := c.prepareAdoption(changes); err != nil {
-		return false, fmt.Errorf("%w; nothing has changed", err)
-	}
-	if err := c.file.Change(changes); err != nil {
+	if err := c.edit(ctx, changes); err != nil {
 		return false, fmt.Errorf("%w; nothing has changed", err)
 	}
 	peers, err := c.peers(ctx)
@@ -32,6 +29,9 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 		return false, err
 	}
 	inEffect, unapplied, err := c.commit(ctx)
+	if isNamed(changes, setkeys.KeyAdopt) {
+		c.pruneCopies()
+	}
 	if err != nil {
 		return false, err
 	}
@@ -52,7 +52,11 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 	for _, reason := range unapplied {
 		fmt.Fprintln(c.errs, "sheaf: not applied:", display.OneLine(reason))
 	}
-	applied := c.checkNotOverruled(shown, changes) && c.agreesWithFile(inEffect)
+	isServed, err := c.confirmAdoption(ctx, peers)
+	if err != nil {
+		return false, err
+	}
+	applied := c.checkNotOverruled(shown, changes) && c.agreesWithFile(inEffect) && isServed
 	complete = applied && len(unapplied) == 0
 
 	keys := sentKeys(shown, changes)
@@ -101,6 +105,9 @@ func (c *command) commit(ctx context.Context) (inEffect []status.Setting, unappl
 		}
 		return c.checkPage(inEffect, unapplied)
 	}
+	if err := c.writeCopies(); err != nil {
+		return nil, nil, err
+	}
 	if c.file.IsChanged() {
 		err = c.file.Commit(apply)
 	} else {
@@ -113,7 +120,7 @@ func (c *command) apply(ctx context.Context) (unapplied []string, err error) {
 	if c.client == nil {
 		return nil, nil
 	}
-	if c.file.IsPeerFile { // This spares a large hub from reading all its files.
+	if c.file.IsPeerFile && !c.file.ChangesAdoptions && c.certificate == "" { // This spares a large hub from reading all its files.
 		_, err := c.client.SyncPeer(ctx, c.scope.Site)
 		if inEffect, _ := c.inEffect(ctx); err == nil && c.agreesWithFile(inEffect) {
 			return nil, nil

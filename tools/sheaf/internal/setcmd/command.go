@@ -31,6 +31,9 @@ type command struct {
 	unset     []string
 	reconnect bool
 	timeout   time.Duration
+	// certificate and key name the files of the brokers that the command adopts.
+	certificate, key string
+	network          network
 
 	// The fields below are set while the command runs. client is nil unless a gateway is running.
 	out, errs io.Writer
@@ -38,14 +41,17 @@ type command struct {
 	file      *setkeys.File
 	client    *engine.Client
 	// lastUp has the time at which each site was last seen to be connected, while a change was awaited.
-	lastUp map[string]time.Time
+	lastUp   map[string]time.Time
+	adoptees []*adoptee
 	// unlock lets other commands edit the files.
 	unlock func()
 }
 
 // New returns the command.
-func New() *cobra.Command {
-	var c command
+func New() *cobra.Command { return newCommand(hostNetwork) }
+
+func newCommand(n network) *cobra.Command {
+	c := command{network: n}
 	cmd := &cobra.Command{
 		Use:   "set [KEY=VALUE...]",
 		Short: "Show or change the settings of all sites, or of one",
@@ -78,6 +84,9 @@ changes. Without arguments, set shows the settings and where each comes from.
 With --local, and always on a gateway that does not listen, set changes the gateway's
 own keys instead. A site's own keys win against those from its hub.
 
+adopt+= connects to the broker once, as a test. If the devices use TLS, --certificate and
+--key let the hub decrypt it with the broker's own files. Without them, TLS saves little.
+
 Clients that were connected before split mode covered them stay in packet mode.
 --reconnect resets their connections, four a second at each site, so that they connect
 again. The broker publishes their wills, and QoS 0 messages in flight can be lost.
@@ -87,6 +96,7 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 		Example: `  sudo sheaf set
   sudo sheaf set profile=metered split.enabled=true --reconnect
   sudo sheaf set --site plant-7 adopt+=mqtt.example.net:1883
+  sudo sheaf set adopt+=mqtt.example.net:8883 --certificate fullchain.pem --key privkey.pem
   sudo sheaf set reach+=10.3.0.0/24
   sudo sheaf set protocols=mqtt@11883 --reconnect
   sudo sheaf set --site plant-7 split.window=10s 'split.urgent=alarm/#'
@@ -102,6 +112,8 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 	f.BoolVar(&c.scope.Local, "local", false, "for this gateway itself, and not for its sites")
 	f.StringSliceVar(&c.unset, "unset", nil, "remove `KEY`, or all keys of split or hub; may be repeated")
 	f.BoolVar(&c.reconnect, "reconnect", false, "reset the connections that have stayed in packet mode")
+	f.StringVar(&c.certificate, "certificate", "", "with adopt+=, terminate TLS with the broker's own certificate chain in `FILE`")
+	f.StringVar(&c.key, "key", "", "the private key of that certificate, in `FILE`")
 	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "how long to wait for the next site's answer")
 	c.gateway.AddFlags(f)
 	// These calls fail only for an unknown flag.
@@ -122,6 +134,9 @@ func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ c
 
 func (c *command) run(cmd *cobra.Command, args []string) error {
 	changes, err := c.parse(args)
+	if err == nil {
+		err = c.checkCertificateFlags(changes, cmd.Flags().Changed("certificate") || cmd.Flags().Changed("key"))
+	}
 	if err != nil {
 		return cli.UsageError(cmd, err)
 	}

@@ -1,0 +1,83 @@
+package brokercheck
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"sheaf/internal/base/natsinfo"
+)
+
+// A Listener describes how a server has answered a ClientHello.
+type Listener struct {
+	// Chain is empty unless the server has presented certificates. They have not been verified.
+	Chain              []*x509.Certificate
+	AsksForCertificate bool
+	// Err is why the handshake has failed.
+	Err error
+}
+
+// Inspect starts TLS on c, with a server name that may be empty. It presents no certificate and sends no data.
+// Unless TLS is expected, it waits only briefly, because many servers without TLS stay silent.
+func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool) (l Listener) {
+	c.SetDeadline(time.Now().Add(replyWait))
+	if expectsTLS {
+		c.SetDeadline(time.Now().Add(timeout))
+	}
+	secured := tls.Client(&natsinfo.Conn{Conn: c}, &tls.Config{
+		ServerName: serverName, InsecureSkipVerify: true,
+		VerifyConnection: func(state tls.ConnectionState) error {
+			l.Chain = state.PeerCertificates
+			return nil
+		},
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			l.AsksForCertificate = true
+			return new(tls.Certificate), nil
+		},
+	})
+	defer secured.Close()
+	l.Err = secured.HandshakeContext(ctx)
+	return l
+}
+
+// SpeaksTLS reports whether the server has answered with certificates or with an alert.
+func (l Listener) SpeaksTLS() bool { return len(l.Chain) > 0 || isAlert(l.Err) }
+
+// ErrAsksForCertificate reports that a listener's clients can log in with a certificate, which a hub cannot pass on.
+var ErrAsksForCertificate = errors.New("it asks its clients for certificates")
+
+// CheckStandIn returns why a hub with the given certificate could not take the listener's place for its clients.
+func (l Listener) CheckStandIn(own *tls.Certificate) error {
+	switch {
+	case l.AsksForCertificate:
+		return ErrAsksForCertificate
+	case !l.SpeaksTLS():
+		return fmt.Errorf("it does not answer with TLS (%v)", l.Err)
+	case l.Err != nil:
+		return fmt.Errorf("the TLS handshake with it fails (%v); the hub needs TLS 1.2 with ECDHE, or TLS 1.3", l.Err)
+	case !l.Chain[0].Equal(own.Leaf):
+		return fmt.Errorf("it presents %s, but the file holds %s; name the broker's own files, and reload the broker if they have been renewed",
+			describe(l.Chain[0]), describe(own.Leaf))
+	}
+	for _, issuer := range l.Chain[1:] {
+		isRoot := bytes.Equal(issuer.RawIssuer, issuer.RawSubject) // Devices have the root already.
+		if !isRoot && !slices.ContainsFunc(own.Certificate, func(der []byte) bool { return bytes.Equal(der, issuer.Raw) }) {
+			return fmt.Errorf("it also sends the intermediate certificate %q, which the file lacks; name a file with the whole chain, such as fullchain.pem", issuer.Subject)
+		}
+	}
+	return nil
+}
+
+func describe(c *x509.Certificate) string {
+	name := c.Subject.CommonName
+	if len(c.DNSNames) > 0 {
+		name = c.DNSNames[0]
+	}
+	return fmt.Sprintf("a certificate for %q (serial %X, valid until %s)", name, c.SerialNumber, c.NotAfter.UTC().Format(time.DateOnly))
+}

@@ -1,0 +1,50 @@
+package doctor
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/store/setkeys"
+)
+
+// checkAdoptedServers reports what the running hub knows of the servers that it has adopted. The peers' checks
+// connect to them.
+func (d *doctor) checkAdoptedServers() {
+	if !d.isRunning() {
+		return
+	}
+	for i := range d.running.Adopted {
+		a := &d.running.Adopted[i]
+		for _, fault := range a.Faults {
+			d.warn("adoption", `check the broker, and this host's DNS and firewall; then repeat "sheaf set adopt+=", which tests the connection`,
+				"%s: %s", a.Server, fault)
+		}
+		isOwn := func(s engine.TLSServerStatus) bool { return slices.Equal(s.Servers, []string{a.Server}) }
+		if j := slices.IndexFunc(d.running.TLSServers, isOwn); a.TLS && j >= 0 {
+			d.checkAdoptedCertificate(a, &d.running.TLSServers[j])
+		}
+	}
+}
+
+// checkAdoptedCertificate checks that the hub uses the broker's current certificate.
+func (d *doctor) checkAdoptedCertificate(a *status.AdoptedServer, s *engine.TLSServerStatus) {
+	files := setkeys.CertificateFiles(setkeys.AdoptionOf(d.cfg, a.Server))
+	switch pair, err := files.ReadOriginal(nil); {
+	case s.Fault != "":
+		d.warn("adoption", `repeat "sheaf set adopt+=" with --certificate and --key, which tests the files and the broker`, "%s: %s", a.Server, s.Fault)
+	case files.Certificate == "":
+		d.warn("adoption", `run "sheaf reload"`, "%s: the running gateway has a certificate that the configuration no longer names", a.Server)
+	case errors.Is(err, fs.ErrPermission):
+		d.warn("adoption", "run as root", "%s: this user has no permission to read the certificate or key: %v", a.Server, err)
+	case err != nil:
+		d.warn("adoption", "correct the file; the gateway keeps its previous certificate", "%s: %v", a.Server, err)
+	case a.UsesCopy && !pair.Leaf.NotAfter.Equal(s.Until):
+		d.warn("adoption", `start sheaf-certificates.service, or keep "sheaf up --certificates" running`,
+			"%s: %s has been renewed, but the gateway's copy has not", a.Server, files.Certificate)
+	default:
+		d.checkExpiry("adoption", a.Server+": "+files.Certificate, s.Until)
+	}
+}
