@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"testing"
 
-	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/lab/deployment"
 	"sheaf/internal/testbed/lab/userhost"
 	"sheaf/internal/testbed/results"
@@ -73,19 +72,7 @@ type cloudRun struct {
 }
 
 func (r *cloudRun) prepare(t *testing.T) {
-	setup := deployment.Setup{Broker: deployment.BrokerInCloud, Port: deployment.StandardPort, Clients: deployment.ClientsInLAN, IP: deployment.OverIPv4, Traffic: deployment.SendsOverTLS}
-	l := deployment.NewWith(t, setup, lab.Sheaf(t), lab.Link{Delay: sites.RTT / 2})
-	r.lab = l
-	for i, gw := range []*userhost.Host{l.Plant, l.Hub} {
-		l.Sites[i].LAN = gw.LAN.Node
-		l.Sites[i].Host4 = netip.AddrFrom4([4]byte{10, byte(i + 1), 0, 10})
-		// A cellular link has neither ARP nor router solicitations.
-		gw.IP(fmt.Sprintf("neigh replace 192.0.2.%d lladdr %s dev wan0", 2-i, l.Sites[1-i].WANInterface().HardwareAddr))
-		gw.Sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
-	}
-	for i := 1; i < deployment.CloudDevices; i++ {
-		l.Plant.LAN.IP(fmt.Sprintf("addr add %v/24 dev eth0", l.Clients().Host(i)))
-	}
+	r.lab = newUsersLab(t, deployment.BrokerInCloud)
 }
 
 // start starts the broker, and connects the site to it.
@@ -123,12 +110,7 @@ func (r *cloudRun) start() {
 }
 
 func (r *cloudRun) measure(t *testing.T) {
-	run := siteRun{lab: r.lab.Lab, warmup: *sitesWarmup, duration: *sitesDuration}
-	counted, _, ok := run.count(t, r.clients)
-	if !ok {
-		return
-	}
-	live := run.monthly(counted).total
+	live := measureUsersLab(t, r.lab.Lab, r.clients)
 	r.row.live[r.way] = live
 	if limit := r.row.limits[r.way]; limit > 0 && live > limit {
 		t.Errorf("it costs %.1f MB a month, and the target is %.0f", live, limit)
