@@ -48,6 +48,7 @@ func TestRead(t *testing.T) {
 		"PKCS #1":           {chain(aws), awsKey, aws},
 		"openssl ecparam":   {crt, slices.Concat(certtest.PEM("EC PARAMETERS", []byte{6}), certtest.PEM("EC PRIVATE KEY", sec1)), leaf},
 		"full chain":        {chain(leaf, root), key, leaf, root},
+		"two issuers":       {chain(leaf, aws, root), key, leaf, aws, root},
 		"root first":        {chain(root, aws, leaf), key, leaf, aws, root},
 		"one file":          {both, both, leaf},
 		"DER":               {leaf, pkcs8, leaf},
@@ -75,6 +76,9 @@ func TestRead(t *testing.T) {
 		"2 private keys":              {crt, slices.Concat(key, awsKey)},
 		"truncated":                   {slices.Concat(crt, crt[:100]), key},
 		"PEM or DER":                  {nil, key},
+		"key: ":                       {crt, append(padded, '\n')},
+		"x509: ":                      {chain(leaf, []byte{1}), key},
+		"certificate in PEM or DER":   {{0x30, 5, 2, 1, 4, 0x30, 0}, key},
 		"64 KiB":                      {append(padded, '\n'), key},
 	} {
 		if _, err := read(files[0], files[1]); !strings.Contains(fmt.Sprint(err), want) {

@@ -2,6 +2,7 @@ package siteidentity_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -111,7 +112,18 @@ func TestFormat(t *testing.T) {
 	id := s.give(p)
 	must(t, os.WriteFile(s.file(1), []byte(`{"version":1,"site":"plant","identities":[{"chain":["AA=="],"key":"AA=="}]}`), 0o600))
 	s.wantCount(siteidentity.Peer(p), 1)
-	for text, want := range map[string]string{`{"version":2,"identities":7}`: "upgrade sheaf", `{"version":1,"ident`: "damaged", "": "damaged"} {
+	if _, err := s.Select(p, siteidentity.Fingerprint{}); !strings.Contains(fmt.Sprint(err), "is damaged") {
+		t.Errorf("an invalid key gives %v", err)
+	}
+	for text, want := range map[string]string{
+		`{"version":2,"identities":7}`:  "upgrade sheaf",
+		`{"version":1,"ident`:           "damaged",
+		"":                              "damaged",
+		`{"version":1,"identities":[]}`: "damaged",
+		`{"version":1,"identities":[{"chain":["AA=="]}]}`:                       "damaged",
+		`{"identities":[{"chain":["AA=="],"key":"AA=="}]}`:                      "damaged",
+		`{"version":1,"site":7,"identities":[{"chain":["AA=="],"key":"AA=="}]}`: "damaged",
+	} {
 		must(t, os.WriteFile(s.file(1), []byte(text), 0o600))
 		_, err := s.Add(siteidentity.Peer(p), []siteidentity.Identity{id})
 		if after, _ := os.ReadFile(s.file(1)); !strings.Contains(fmt.Sprint(err), want) || string(after) != text {
@@ -150,4 +162,99 @@ func TestForgetSparesOtherSites(t *testing.T) {
 	s.wantCount(siteidentity.Peer(peer("plant", 1, 2)), 0)
 	s.wantCount(siteidentity.Peer(peer("renamed", 3)), 1)
 	s.wantCount(siteidentity.Peer(peer("invalid", 4)), 1)
+}
+
+func TestForgetFindsASiteByItsKey(t *testing.T) {
+	s := newStore(t)
+	s.give(peer("earlier name", 1))
+	for _, key := range []byte{2, 3} {
+		must(t, os.WriteFile(s.file(key), []byte("damaged"), 0o600))
+	}
+	must(t, s.Forget(siteidentity.Peer(peer("", 1, 2)), nil))
+	if left, _ := filepath.Glob(filepath.Join(string(s.Store), "*")); len(left) != 1 || left[0] != s.file(3) {
+		t.Errorf("the store keeps %q", left)
+	}
+}
+
+func TestUpdateChangesAllOrNothing(t *testing.T) {
+	s, p := newStore(t), peer("plant", 1, 2)
+	h, first := siteidentity.Peer(p), s.give(p)
+	if total, err := s.Add(h, []siteidentity.Identity{first, s.give(peer("other", 3))}); total != 2 || err != nil {
+		t.Errorf("the site has %d identities: %v", total, err)
+	}
+	for _, want := range []error{errors.New("no such identity"), nil} {
+		s.wantCount(h, 2)
+		if err := s.Update(h, func([]siteidentity.Identity) ([]siteidentity.Identity, error) { return nil, want }); err != want {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+	s.wantCount(h, 0)
+}
+
+func TestDelete(t *testing.T) {
+	s, h := newStore(t), siteidentity.Peer(peer("plant", 1, 2))
+	s.give(peer("plant", 2))
+	must(t, s.Delete(h))
+	s.wantCount(h, 0)
+
+	// A key that is still on the disk must not be reported as deleted.
+	must(t, os.MkdirAll(filepath.Join(s.file(1), "inside"), 0o700))
+	if _, err := s.Load(h); !strings.Contains(fmt.Sprint(err), "not a regular file") || s.Delete(h) == nil {
+		t.Errorf("a directory in place of the file was deleted, or gives %v", err)
+	}
+}
+
+func TestEnrolMovesIdentitiesOnlyToASiteThatIsAdmitted(t *testing.T) {
+	s, joining, replaced := newStore(t), peer("plant", 1), peer("plant", 2)
+	site, invited := siteidentity.Peer(joining), siteidentity.Invitation("0a", "plant", time.Now().Add(time.Hour))
+	sources := []siteidentity.Holder{siteidentity.Invitation("0b", "plant", time.Time{}), invited, siteidentity.Peer(replaced)}
+	want := identitytest.Give(t, s.Store, invited, "device", time.Time{})
+	s.give(replaced)
+	for _, failure := range []error{errors.New("the disk is full"), nil} {
+		s.wantCount(site, 0)
+		s.wantCount(invited, 1)
+		s.wantCount(siteidentity.Peer(replaced), 1)
+		s.give(joining)
+		err := s.Enrol(site, sources, func() error {
+			if all, _ := s.Load(site); len(all) != 1 || all[0].Fingerprint() != want.Fingerprint() {
+				t.Errorf("the site is admitted with %v", all)
+			}
+			return failure
+		})
+		if !errors.Is(err, failure) {
+			t.Errorf("got %v, want %v", err, failure)
+		}
+	}
+	s.wantCount(site, 1)
+	for _, source := range sources {
+		s.wantCount(source, 0)
+	}
+
+	must(t, os.WriteFile(s.file(2), []byte("damaged"), 0o600))
+	if err := s.Enrol(site, sources, func() error { return nil }); err == nil {
+		t.Error("a site was admitted without the identities of a damaged file")
+	}
+	s.wantCount(site, 1)
+}
+
+func TestGatewayWithoutPeerDirectoryHasNoStore(t *testing.T) {
+	s, p := testStore{siteidentity.StoreOf(new(config.Config)), t}, peer("plant", 1)
+	h, isAdmitted := siteidentity.Peer(p), false
+	t.Chdir(t.TempDir())
+	must(t, os.WriteFile(s.file(1), []byte("a file of the working directory"), 0o600))
+	s.wantCount(h, 0)
+	must(t, s.Delete(h))
+	must(t, s.Enrol(h, nil, func() error { isAdmitted = true; return nil }))
+	_, missing := os.Stat(s.file(1))
+	if _, err := s.Add(h, nil); !strings.Contains(fmt.Sprint(err), "peers_dir is not set") || !isAdmitted || missing != nil {
+		t.Errorf("adding gives %v; admitted: %v; the other file: %v", err, isAdmitted, missing)
+	}
+}
+
+func TestUpstreamsThatGetTheIdentities(t *testing.T) {
+	for i, u := range []config.Upstream{{}, {Plaintext: true}, {Certificate: "client.crt"}, {Identities: "devices"}} {
+		if siteidentity.AppliesTo(u) != (i == 0) {
+			t.Errorf("wrong for %+v", u)
+		}
+	}
 }

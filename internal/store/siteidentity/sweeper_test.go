@@ -1,16 +1,21 @@
 package siteidentity_test
 
 import (
+	"bytes"
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/logs/logtest"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/internal/store/siteidentity/identitytest"
 	"sheaf/tunnel"
@@ -114,12 +119,104 @@ func TestStatusListsTheSitesThatExpireFirst(t *testing.T) {
 	})
 }
 
+func TestSweeperFollowsChangesOfAFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, renamed, soon := newStore(t), peer("renamed", 1), time.Now().Add(time.Minute)
+		site, invited := siteidentity.Peer(peer("pump", 1)), siteidentity.Invitation("0a", "invited", time.Now().Add(time.Second))
+		identitytest.Give(t, s.Store, invited, "device", time.Time{})
+		for _, until := range []time.Time{soon.Add(time.Hour), soon, soon.Add(time.Minute)} {
+			identitytest.Give(t, s.Store, site, "device", until)
+		}
+		must(t, os.WriteFile(filepath.Join(string(s.Store), "notes.txt"), nil, 0o600))
+		sweeper := s.startSweeper(renamed)
+		time.Sleep(3 * time.Second)
+		s.wantCount(invited, 0)
+		stored, err := os.ReadFile(s.file(1))
+		if got := sweeper.Status(); len(got.Faults) != 0 || !got.Expiries[0].Until.Equal(soon) || !bytes.Contains(stored, []byte(`"renamed"`)) {
+			t.Errorf("the status is %+v, or the file has the old name; %v", got, err)
+		}
+
+		for _, step := range []struct {
+			change func() error
+			fault  string
+		}{
+			{func() error { return os.Chmod(s.file(1), 0o644) }, "chmod 600"},
+			{func() error { return os.Chmod(s.file(1), 0o600) }, "[]"},
+			{func() error {
+				return os.WriteFile(s.file(1), []byte(`{"version":1,"identities":[{"chain":["AA=="],"key":"AA=="}]}`), 0o600)
+			}, "damaged"},
+		} {
+			must(t, step.change())
+			time.Sleep(2 * time.Second)
+			if got := fmt.Sprint(sweeper.Status().Faults); !strings.Contains(got, step.fault) {
+				t.Errorf("the faults are %s, want %q", got, step.fault)
+			}
+		}
+	})
+}
+
+// A hookRoster has no peers, and calls a function in the middle of each sweep.
+type hookRoster struct {
+	fixedRoster
+	during func()
+}
+
+func (r hookRoster) ByKey(tunnel.Fingerprint) *config.Peer {
+	r.during()
+	return nil
+}
+
+func TestSiteThatJoinsAgainDuringTheSweepKeepsItsIdentities(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, pump, orphanedUntil := newStore(t), peer("pump", 1), time.Now().Add(time.Hour)
+		s.give(pump)
+		join := sync.OnceFunc(func() { s.give(pump) })
+		roster := hookRoster{during: func() {
+			if !time.Now().Before(orphanedUntil) {
+				join()
+			}
+		}}
+		go siteidentity.NewSweeper(s.Store, roster, slog.New(slog.DiscardHandler)).Run(t.Context())
+		time.Sleep(time.Hour + 5*time.Second)
+		s.wantCount(siteidentity.Peer(pump), 2)
+	})
+}
+
+func TestFaultsAreBoundedAndLoggedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		must(t, os.Mkdir(string(s.Store), 0o700))
+		var log logtest.Buffer
+		sweeper := siteidentity.NewSweeper(s.Store, fixedRoster{}, slog.New(slog.NewTextHandler(&log, nil)))
+		go sweeper.Run(t.Context())
+		synctest.Wait()
+		if got := sweeper.Status(); got != nil {
+			t.Errorf("an empty store has the status %+v", got)
+		}
+		for key := range byte(101) {
+			must(t, os.WriteFile(s.file(key), nil, 0o600))
+			if key == 0 {
+				time.Sleep(1500 * time.Millisecond)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		if faults, lines := len(sweeper.Status().Faults), strings.Count(log.String(), "\n"); faults != 100 || lines != 100 {
+			t.Errorf("%d faults, and %d lines in the log", faults, lines)
+		}
+	})
+}
+
 func TestDeleteExpired(t *testing.T) {
 	s, now := newStore(t), time.Now()
 	invited := siteidentity.Invitation("0a", "invited", now)
 	identitytest.Give(t, s.Store, invited, "device", time.Time{})
 	s.DeleteExpired(now.Add(-time.Second))
 	s.wantCount(invited, 1)
+	newer := filepath.Join(string(s.Store), "0b.invitation")
+	must(t, os.WriteFile(newer, []byte(`{"version":2}`), 0o600))
 	s.DeleteExpired(now)
 	s.wantCount(invited, 0)
+	if _, err := os.Stat(newer); err != nil {
+		t.Errorf("the file of a later release: %v", err)
+	}
 }

@@ -244,6 +244,23 @@ func TestPredecessorLearnsWhetherItIsAwaited(t *testing.T) {
 	}
 }
 
+// The wait ends when the predecessor has written its bytes, so the streams must keep the order from there on.
+func TestSuccessorsBytesLeaveLast(t *testing.T) {
+	g := newGateway(t, keepalive.Client)
+	old, next := g.connect("a"), g.connect("a")
+	g.carry()
+	old.stream.Write(g.now, make([]byte, 8<<10), stream.Delivery{})
+	g.report(old, Status{State: Clear})
+	next.stream.Write(g.now, []byte("x"), stream.Delivery{})
+	for next.stream.Unsent() > 0 {
+		g.site.Next(nil, g.now, g.frames+1, true)
+		g.site.Next(nil, g.now, g.frames+1, false)
+	}
+	if n := old.stream.Unsent(); n > 0 {
+		t.Errorf("the successor has overtaken %d bytes", n)
+	}
+}
+
 // An unrelated upload from the same address must not hold a connection up for as long as it lasts.
 func TestWaitForAnAddressEndsAfterItsLead(t *testing.T) {
 	g := newGateway(t, keepalive.Client)
@@ -276,7 +293,9 @@ func TestNoConnectionOvertakesAnEarlierOne(t *testing.T) {
 		for step := 0; step < 40 && !t.Failed(); step++ {
 			if len(g.conns) == 0 || random.IntN(3) == 0 {
 				g.report(g.connect([]string{"a", "b"}[random.IntN(2)]), Status{State: AwaitsNetwork})
-			} else if c := g.conns[random.IntN(len(g.conns))]; c.status.State != Ended {
+			} else if c := g.conns[random.IntN(len(g.conns))]; c.stage == identified && random.IntN(3) == 0 {
+				c.ClientClosed()
+			} else if c.status.State != Ended {
 				g.report(c, Status{State: []State{Clear, Ended, Ended}[random.IntN(3)]})
 			} else if c.stage != removed {
 				c.Remove()

@@ -19,7 +19,7 @@ func TestTrustEndsWithTheOldestUnansweredStream(t *testing.T) {
 		}
 	}
 	s.Expect(start, trustedServer)
-	want("before its first connection", start, false)
+	want("before its first connection", 0, false)
 	s.Trust(trustedServer)
 	want("while it is idle", 2*start, true)
 	for now := 2 * start; now < 2*start+replyTime; now += time.Second {
@@ -46,6 +46,11 @@ func TestAskingStreamsAreBounded(t *testing.T) {
 	}
 	if other := netip.AddrPortFrom(trustedServer.Addr(), 1); s.MayAsk(trustedServer) || !s.MayAsk(other) {
 		t.Error("the bound does not apply to exactly one server")
+	}
+	s.EndAsking(trustedServer)
+	s.BeginAsking(trustedServer)
+	if s.MayAsk(trustedServer) {
+		t.Error("one outcome has made room for several streams")
 	}
 	for range MaxAsking {
 		s.EndAsking(trustedServer)
