@@ -150,8 +150,11 @@ fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executi
 frames: ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
 	@CAPTURES=$(CAPTURES) GO=$(GO) ./tools/frames.sh $(BEFORE)
 
-mutants: ## Run mutation tests on the core (10 minutes)
+# The generated mutants take about 40 minutes, so the default is a sample. MUTANTS= tests all of them.
+MUTANTS ?= -sample 300
+mutants: ## Run mutation tests on the codec, split mode, site identities and the verdicts (15 minutes)
 	$(GO) run ./tools/mutants
+	$(GO) run ./tools/mutants -generate -survivors 40 $(MUTANTS) ./internal/core/split/... ./engine/internal/split ./internal/store/siteidentity ./engine/internal/verdict
 
 soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
 	@$(INSTALL) $(LAB)

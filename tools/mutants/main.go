@@ -21,6 +21,14 @@
 // mutant no longer matches the code or does not compile, in which case the list
 // needs updating. A mutant that makes the tests hang or run out of memory
 // counts as caught.
+//
+// With -generate, the arguments are packages, and the mutants are generated from
+// their code (generate.go). Any test of those packages may catch a mutant, and
+// runs with -short. Only the survivors are listed, as NOT RUN if no test executes
+// their code. Some survivors do not change the behaviour, so the exit status is 1
+// only if their share exceeds -survivors.
+//
+//	go run ./tools/mutants -generate -only place.go ./internal/core/split/...
 package main
 
 import (
@@ -54,12 +62,21 @@ func run(args []string, stdout, stderr io.Writer) error {
 	flags.SetOutput(stderr)
 	only := flags.String("only", "", "leave out those whose package and rule do not match the `regexp`")
 	allow := flags.Int("allow", defaultAllow, "how many may be missed")
+	generates := flags.Bool("generate", false, "generate the mutants of the packages that the arguments name")
+	var o surveyOptions
+	flags.IntVar(&o.sample, "sample", 0, "with -generate, test only this many")
+	flags.Uint64Var(&o.seed, "seed", 1, "the seed of -sample")
+	flags.Float64Var(&o.percent, "survivors", 0, "with -generate, the `percentage` that may survive")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	chosen, err := regexp.Compile(*only)
 	if err != nil {
 		return fmt.Errorf("-only: %w", err)
+	}
+	if *generates {
+		o.only = chosen
+		return runSurvey(flags.Args(), o, stdout)
 	}
 	name := defaultList
 	switch flags.NArg() {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -69,7 +68,7 @@ func (t *tester) test(m *mutant) (v verdict, err error) {
 		v.fault = err
 		return v, nil
 	}
-	overlay, err := t.overlay(m.file, source)
+	overlay, err := writeOverlay(t.dir, map[string][]byte{m.file: source})
 	if err != nil {
 		return v, err
 	}
@@ -123,25 +122,6 @@ func (t *tester) suite(pkg string) (*suite, error) {
 	s.took = time.Since(start)
 	t.packages[pkg] = s
 	return s, nil
-}
-
-// overlay writes a file for go's -overlay flag that replaces file with source,
-// and returns its path.
-func (t *tester) overlay(file string, source []byte) (string, error) {
-	replaced, err := filepath.Abs(file)
-	if err != nil {
-		return "", err
-	}
-	by := filepath.Join(t.dir, "mutant.go")
-	if err := os.WriteFile(by, source, 0o644); err != nil {
-		return "", err
-	}
-	text, err := json.Marshal(map[string]map[string]string{"Replace": {replaced: by}})
-	if err != nil {
-		return "", err
-	}
-	name := filepath.Join(t.dir, "overlay.json")
-	return name, os.WriteFile(name, text, 0o644)
 }
 
 // build builds the tests of a package. An *exec.ExitError says that it does not
