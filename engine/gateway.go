@@ -153,8 +153,11 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.resets.Run(running) })
 
 	// The ports close before the tunnel, so that the resets of local connections are still read.
-	closePorts := sync.OnceFunc(g.local.closePorts) // A second caller waits for the first.
-	defer context.AfterFunc(running, closePorts)()
+	portsClosed := make(chan struct{})
+	context.AfterFunc(running, func() {
+		defer close(portsClosed)
+		g.local.closePorts()
+	})
 	inputs := g.local.inputs()
 	for _, in := range inputs[1:] {
 		parts.Go(func() { _ = g.outbound.run(in) }) // These ports fail only when they are closed.
@@ -164,7 +167,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 		err = nil
 	}
 	stop()
-	closePorts()
+	<-portsClosed
 	_ = g.tunnel.Close()
 	parts.Wait()
 	g.peers.Wait()
