@@ -25,6 +25,8 @@ type steering struct {
 	*steer.Site
 	// hubs lists the peers that settings_from names.
 	hubs atomic.Pointer[[]*peers.Peer]
+	// forwardCheck may be nil. It does not change once the gateway runs.
+	forwardCheck func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error
 }
 
 // A steeringPort is a port whose host can send it the connections to single servers, as a TUN interface is.
@@ -59,6 +61,15 @@ func (g *Gateway) openSteering() {
 	}
 	s.Site = steer.New(cfg)
 	g.steering, g.outbound.steering, g.inbound.steering = s, s, s
+}
+
+// SetForwardCheck sets a function that says why the host's firewall would drop the connections from a subnet to a server
+// behind the named TUN interface, or returns nil. A site leaves such connections to an adopted server on their direct
+// path. SetForwardCheck must be called before [Gateway.Run], and the function is not called concurrently.
+func (g *Gateway) SetForwardCheck(check func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error) {
+	if g.steering != nil {
+		g.steering.forwardCheck = check
+	}
 }
 
 // listConnections lists what the kernel knows. Either source may be missing, and the other then has to do.
@@ -174,7 +185,9 @@ func (g siteGateway) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) 
 			}
 			return "", false
 		},
-		Blocked: func(subnet netip.Prefix, _ netip.AddrPort) error { return g.blocksSubnet(selected, subnet) },
+		Blocked: func(subnet netip.Prefix, server netip.AddrPort) error {
+			return g.blocksSubnet(selected, subnet, server)
+		},
 	}
 	for _, s := range cfg.Adopted {
 		survey.Servers = append(survey.Servers, steer.Plan{Server: s.Server, TLS: s.TLS})
@@ -197,8 +210,8 @@ func (g *Gateway) cannotSteer(server netip.Addr) error {
 	return port.CanSteer(server)
 }
 
-// blocksSubnet returns why the gateway would drop the packets between a subnet and an adopted server, or nil.
-func (g *Gateway) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix) error {
+// blocksSubnet returns why the gateway or the firewall would drop the packets between a subnet and an adopted server, or nil.
+func (g *Gateway) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server netip.AddrPort) error {
 	a := subnet.Addr()
 	if g.cfg.VM != nil && slices.ContainsFunc(config.GuestNetworks(g.cfg.VM), subnet.Overlaps) {
 		return fmt.Errorf("the guests in %v reach it through the host", subnet)
@@ -214,6 +227,9 @@ func (g *Gateway) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix) error {
 		if reach != nil && !isListed && !(reach.Local && isHere) {
 			return fmt.Errorf("the site's reach setting for %s does not include %v", hub.Name, subnet)
 		}
+	}
+	if check := g.steering.forwardCheck; check != nil && g.local.tun != nil {
+		return check(g.local.tun.Name(), subnet, server)
 	}
 	return nil
 }

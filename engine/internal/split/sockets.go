@@ -91,7 +91,7 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 	if x.isOwnConnection(client) {
 		return errOwnClient
 	}
-	if x.cfg.Track != nil {
+	if x.cfg.Track != nil && x.cfg.Route(server.Addr()) == nil {
 		defer x.cfg.Track(client, server, host.Reset)()
 	}
 	if stream := x.awaitStream(client, server); stream != nil {

@@ -1,6 +1,7 @@
 package steer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -26,6 +27,9 @@ const (
 	stepInterval = 20 * time.Millisecond
 	// pollInterval paces the steps while the tunnel is down, because an unstable lane recovers without an event.
 	pollInterval = 5 * time.Second
+	// A change of the firewall causes no event, so the plans are made again after replanInterval, or after
+	// problemInterval while one has a problem.
+	replanInterval, problemInterval = 10 * time.Minute, time.Minute
 )
 
 // A Link describes the tunnel to the hub in use.
@@ -86,6 +90,8 @@ type Site struct {
 	pings   sync.WaitGroup
 	stopped bool
 	survey  Survey
+	// replanAt is when the plans expire.
+	replanAt time.Duration
 	// down is the tunnel's state at the last step, and remote the last address that the hub was reached at.
 	down   bool
 	remote netip.AddrPort
@@ -147,6 +153,10 @@ func (s *Site) replan() {
 		v.plan, v.retired = p, 0
 	}
 	s.servers.Store(&servers)
+	s.replanAt = now + replanInterval
+	if slices.ContainsFunc(plans, func(p Plan) bool { return p.Problem }) {
+		s.replanAt = now + problemInterval
+	}
 }
 
 // Wake makes the site observe the tunnel again. It never blocks, and the site may be nil.
@@ -195,12 +205,16 @@ func (s *Site) step() (deadline time.Duration) {
 	if len(*s.servers.Load()) == 0 {
 		return never
 	}
-	now, link := s.now(), s.cfg.Link()
-	if link.Remote.IsValid() && link.Remote != s.remote {
-		s.remote = link.Remote
+	link := s.cfg.Link()
+	if remote := cmp.Or(link.Remote, s.remote); remote != s.remote || s.now() >= s.replanAt {
+		s.remote = remote
 		s.replan()
 	}
-	s.down, deadline = link.Down, never
+	now := s.now()
+	s.down, deadline = link.Down, s.replanAt
+	if s.stopped {
+		deadline = never
+	}
 	for _, v := range *s.servers.Load() {
 		if slices.Contains(s.orphaned, v.address) && len(v.plan.Sources) > 0 {
 			v.applied = v.plan

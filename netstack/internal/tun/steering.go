@@ -42,6 +42,9 @@ func (t *Interface) CanSteer(server netip.Addr) error {
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+	if t.steers[family(server)] {
+		return nil
+	}
 	inert := steeringRule{table: t.steeringTable(), to: netip.IPv6Loopback(), port: 1}
 	if server.Is4() {
 		inert.to = netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -53,6 +56,7 @@ func (t *Interface) CanSteer(server netip.Addr) error {
 	if err == nil && !slices.Contains(listed, inert) {
 		err = errNoSteering
 	}
+	t.steers[family(server)] = err == nil
 	return cmp.Or(err, t.kernel.removeRule(inert))
 }
 

@@ -60,6 +60,7 @@ type Interface struct {
 	bypass  bypass
 	closed  bool
 	steered map[netip.AddrPort]steered
+	steers  map[int]bool // steers marks the address families in which CanSteer has succeeded.
 	// steeringRoutes holds the routes of the steering table. It is nil until a server has been steered.
 	steeringRoutes map[netip.Prefix]route
 
@@ -107,6 +108,7 @@ func newInterface(cfg *Config) (*Interface, error) {
 		failed:    make(chan struct{}, 1),
 		routes:    make(map[netip.Prefix]routeState),
 		held:      make(map[netip.Prefix]bool),
+		steers:    make(map[int]bool),
 		steered:   make(map[netip.AddrPort]steered),
 		exempt:    exemptions{dormant: new(prefixtable.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}

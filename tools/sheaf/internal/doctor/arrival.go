@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"net/netip"
 	"path"
 	"regexp"
 	"slices"
@@ -19,6 +20,9 @@ type arrival struct {
 	egress   string // egress is the interface on which a forwarded packet leaves, or empty for any other than iface.
 	// redirected is true for a client that a NAT rule has sent to the port. Peers connect to the port itself.
 	redirected bool
+	// from and to are the addresses of a forwarded packet, if they are known.
+	from netip.Prefix
+	to   netip.Addr
 }
 
 // A match says whether a condition holds. The lowest value of a rule's conditions is the rule's.
@@ -209,12 +213,28 @@ func (a arrival) matchesValue(field, value string) match {
 		if a.port != 0 && errLow == nil && errHigh == nil {
 			return matchIf(low <= a.port && a.port <= high)
 		}
+	case "saddr", "-s":
+		return matchAddresses(value, a.from)
+	case "daddr", "-d":
+		return matchAddresses(value, netip.PrefixFrom(a.to, a.to.BitLen()))
 	case "iif", "iifname", "-i":
 		return matchInterface(value, a.iface, a.egress)
 	case "oif", "oifname", "-o":
 		return matchInterface(value, a.egress, a.iface)
 	}
 	return perhaps
+}
+
+// matchAddresses compares an address or a prefix in a rule with the addresses that a packet may have.
+func matchAddresses(value string, packet netip.Prefix) match {
+	p, _ := netip.ParsePrefix(value)
+	if a, err := netip.ParseAddr(value); err == nil {
+		p = netip.PrefixFrom(a, a.BitLen())
+	}
+	if !p.IsValid() || !packet.IsValid() || p.Overlaps(packet) && p.Bits() > packet.Bits() {
+		return perhaps
+	}
+	return matchIf(p.Overlaps(packet))
 }
 
 // matchInterface compares a pattern with one of a packet's interfaces. An empty name stands for any

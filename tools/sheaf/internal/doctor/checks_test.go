@@ -192,6 +192,10 @@ var checkCases = map[string]struct {
 		x.start()
 		x.status.Peers[0].Up = !x.broken
 	}},
+	"adoption": {"warn adoption", func(x *trial) {
+		x.start()
+		x.status.Steering = []status.Steering{{Server: adoptedServer, Tunnel: !x.broken, Problem: x.broken, Why: "it is so"}}
+	}},
 	"settings": {"warn hub settings", func(x *trial) {
 		x.start()
 		x.status.Settings = &status.Settings{State: either(x, status.SettingsCurrent, status.SettingsFellBack)}

@@ -93,6 +93,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"symptoms", valid, d.checkSymptoms},
 		{"split mode", valid, d.checkSplit},
 		{"redirect", usesTUN, func() { d.checkRedirect(ctx) }},
+		{"adoption", valid, func() { d.checkSteering(ctx) }},
 		{"settings", valid, d.checkSettings},
 	}
 }

@@ -168,15 +168,20 @@ func (d *doctor) tunnelInterface() string {
 // firewalldFix returns the commands that "sheaf init" would print for a gateway's needs. They go on
 // after an error, because the tunnel's zone or policies may exist already.
 func (d *doctor) firewalldFix(ctx context.Context, g hostsetup.Gateway) string {
+	fix := strings.Join(d.setupWithInterfaces().FirewalldCommands(ctx, g), "; ")
+	if d.cfg.TUN != nil {
+		fix = strings.ReplaceAll(fix, "=sheaf0", "="+display.ShellQuote(d.tunnelInterface()))
+	}
+	return fix
+}
+
+// setupWithInterfaces returns the host as "sheaf init" sees it, with its interfaces outside the tunnel.
+func (d *doctor) setupWithInterfaces() *hostsetup.Host {
 	h := d.host.setup()
 	h.Interfaces = map[netip.Addr]hostsetup.Interface{}
 	for _, a := range d.ownAddresses() {
 		h.Attached = append(h.Attached, a.prefix)
 		h.Interfaces[a.prefix.Addr()] = hostsetup.Interface{Name: a.iface}
 	}
-	fix := strings.Join(h.FirewalldCommands(ctx, g), "; ")
-	if d.cfg.TUN != nil {
-		fix = strings.ReplaceAll(fix, "=sheaf0", "="+display.ShellQuote(d.tunnelInterface()))
-	}
-	return fix
+	return h
 }

@@ -42,7 +42,7 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 				continue
 			}
 			hook := c.hookIn(all)
-			if hook != "" {
+			if hook != "" && !r.isForAdopted() {
 				rules = append(rules, redirectRule{c, strings.TrimSpace(line)})
 			}
 			switch hook {

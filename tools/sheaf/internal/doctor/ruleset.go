@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -19,12 +20,19 @@ const commandTimeout = 30 * time.Second
 
 // commandOutput runs a system administration command and returns its standard output.
 func commandOutput(ctx context.Context, command string) (string, error) {
+	return runCommand(ctx, command, nil)
+}
+
+// runCommand is commandOutput with attributes for the process, which may be nil.
+func runCommand(ctx context.Context, command string, attributes *syscall.SysProcAttr) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	args := strings.Fields(command)
 	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
 		if program, err := exec.LookPath(dir + args[0]); err == nil {
-			out, err := exec.CommandContext(ctx, program, args[1:]...).Output()
+			cmd := exec.CommandContext(ctx, program, args[1:]...)
+			cmd.SysProcAttr = attributes
+			out, err := cmd.Output()
 			return string(out), err
 		}
 	}

@@ -20,6 +20,7 @@ func (d *doctor) checkSettings() {
 	switch s := d.running.Settings; {
 	case declinesRoute(s):
 		d.warn("hub settings", declinedFix, "this site %s", s.Why)
+	case s != nil && s.State == status.SettingsCurrent && s.Why != "": // The check of adoption has reported it.
 	case view.SettingsTrouble(s) != "":
 		d.warn("hub settings", "correct [sites] at the hub, or the cause here", "this site has %s", view.SettingsTrouble(s))
 	case s != nil && s.State == status.SettingsCurrent:

@@ -17,9 +17,10 @@ import (
 const FirstOwnPort, LastOwnPort = 12000, 14999
 
 const (
-	// firewall4 includes this file in its table. It and the script are kept by a firmware upgrade.
-	firewall4File   = "/etc/nftables.d/90-sheaf.nft"
-	firewall3Script = "/etc/sheaf/redirect.sh"
+	// firewall4 includes these files in its table. They and the script are kept by a firmware upgrade.
+	firewall4File        = "/etc/nftables.d/90-sheaf.nft"
+	firewall4AdoptedFile = "/etc/nftables.d/91-sheaf-adopted.nft"
+	firewall3Script      = "/etc/sheaf/redirect.sh"
 	// maxMultiport is how many ports one iptables rule can list.
 	maxMultiport = 15
 )
@@ -75,19 +76,31 @@ func (c *commands) addFile(name string, lines []string) {
 // nftChains returns chain definitions of one line each. Their rules ask the routing table whether a
 // server is behind the tunnel, so they stay correct when the hub changes the site's routes.
 func (r Redirect) nftChains(lans []lan) (chains []string) {
-	action := fmt.Sprintf("tcp dport { %s } redirect to :%d;", joinPorts(r.ServerPorts, ", "), r.Port)
 	var rules string
 	for _, l := range lans {
-		if l.device != "" {
-			rules += " iifname " + l.nftDevice()
-		}
-		rules += fmt.Sprintf(` %s saddr %v fib daddr oifname "sheaf0" %s`, l.pick("ip", "ip6"), l.prefix, action)
+		rules += l.nftSource() + ` fib daddr oifname "sheaf0" ` + r.nftAction()
 	}
 	if rules != "" {
 		chains = append(chains, "chain sheaf_clients { type nat hook prerouting priority -100;"+rules+" }")
 	}
-	return append(chains, fmt.Sprintf(`chain sheaf_programs { type nat hook output priority -100; oifname "sheaf0" tcp sport != %d-%d %s }`,
-		FirstOwnPort, LastOwnPort, action))
+	return append(chains, r.programsChain("sheaf_programs"))
+}
+
+// programsChain returns the chain for the host's own programs, whose packets have been routed before it sees them.
+func (r Redirect) programsChain(name string) string {
+	return fmt.Sprintf(`chain %s { type nat hook output priority -100; oifname "sheaf0" tcp sport != %d-%d %s }`, name, FirstOwnPort, LastOwnPort, r.nftAction())
+}
+
+// nftSource returns the conditions that match the LAN's packets, with a leading space.
+func (l lan) nftSource() (conditions string) {
+	if l.device != "" {
+		conditions = " iifname " + l.nftDevice()
+	}
+	return fmt.Sprintf("%s %s saddr %v", conditions, l.pick("ip", "ip6"), l.prefix)
+}
+
+func (r Redirect) nftAction() string {
+	return fmt.Sprintf("tcp dport { %s } redirect to :%d;", joinPorts(r.ServerPorts, ", "), r.Port)
 }
 
 // iptablesRules applies a format to the program and the text of each rule. iptables cannot match a
@@ -124,4 +137,44 @@ func joinPorts(ports []uint16, separator string) string {
 		texts = append(texts, strconv.Itoa(int(port)))
 	}
 	return strings.Join(texts, separator)
+}
+
+// AdoptedRedirectCommands returns the commands that redirect the clients of the adopted servers on some ports. It
+// returns none without nftables, because an iptables rule cannot depend on whether the gateway runs.
+func (h *Host) AdoptedRedirectCommands(ctx context.Context, g Gateway) []string {
+	if h.query(ctx, "nft --version") == "" {
+		return nil
+	}
+	var c commands
+	chains := g.Redirect.adoptedChains(h.needs(g).lans)
+	if h.isOpenWrt() && h.has(path.Dir(firewall4File)) {
+		c.addFile(firewall4AdoptedFile, chains)
+		return append(c, "/etc/init.d/firewall reload")
+	}
+	c.addf("nft add table inet sheaf_adopted")
+	c.addf("nft delete table inet sheaf_adopted")
+	for _, chain := range chains {
+		c.addf("nft %s", display.ShellQuote("table inet sheaf_adopted { "+chain+"; }"))
+	}
+	return c
+}
+
+// adoptedChains is like nftChains for adopted servers. Their rules match only while the gateway steers a server into
+// the tunnel, so they stay correct after a fall-back, a crash, or a change of the server's address.
+//
+// The route look-up of a firewall has no port, so the gateway has policy rules that take it from the upper half of the
+// mark. The second XOR restores the mark, whether or not the client is redirected.
+func (r Redirect) adoptedChains(lans []lan) (chains []string) {
+	var rules string
+	for _, l := range lans {
+		for _, port := range r.ServerPorts {
+			clients := fmt.Sprintf("%s tcp dport %d", l.nftSource(), port)
+			toggle := fmt.Sprintf("meta mark set meta mark xor %#x", uint32(port)<<16)
+			rules += fmt.Sprintf(`%[1]s %[2]s fib daddr . mark oifname "sheaf0" %[2]s redirect to :%[3]d;%[1]s %[2]s;`, clients, toggle, r.Port)
+		}
+	}
+	if rules != "" {
+		chains = append(chains, "chain sheaf_adopted_clients { type nat hook prerouting priority -100;"+rules+" }")
+	}
+	return append(chains, r.programsChain("sheaf_adopted_programs"))
 }

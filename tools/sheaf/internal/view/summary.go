@@ -37,6 +37,7 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 		writePeers(w, s, peers, max(v.Top, len(v.Peers)))
 	}
 	writeSettings(w, "hub settings", s.Settings)
+	writeSteering(w, s)
 	writeTotals(w, all, rates)
 	writeMonthField(w, s, peers, len(v.Peers) > 0)
 	writeGuestsField(w, s)

@@ -1,0 +1,108 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/view"
+)
+
+// checkSteering reports which path a site's connections to each adopted server take.
+func (d *doctor) checkSteering(ctx context.Context) {
+	if !d.isRunning() || len(d.running.Steering) == 0 {
+		return
+	}
+	rules := d.host.readRuleset(ctx, true, true)
+	for i := range d.running.Steering {
+		s := &d.running.Steering[i]
+		text := view.DescribeSteering(d.running, s)
+		switch blocked := d.blockedSubnet(rules, s); {
+		case s.Problem:
+			d.warn("adoption", fmt.Sprintf("remove the cause, or run on the hub: sheaf set --site NAME adopt-=HOST:%d", s.Server.Port()), "%s", text)
+		case blocked != nil: // The gateway cannot read every kind of firewall.
+			d.fail("adoption", `run "sheaf join --refresh", and the firewall commands that it prints`, "devices cannot reach %v: %v", s.Server, blocked)
+		case !s.Tunnel && len(s.From) > 0:
+			d.warn("adoption", "they return by themselves once the tunnel is stable", "%s", text)
+		default:
+			d.ok("adoption", "%s", text)
+		}
+	}
+	if d.host.slim && d.redirectPort() != 0 {
+		d.checkAdoptedRedirect(ctx, rules)
+	}
+}
+
+// blockedSubnet returns why the firewall drops the connections from one of the steered subnets, or nil.
+func (d *doctor) blockedSubnet(rules ruleset, s *status.Steering) error {
+	for _, lan := range d.steeredLANs(s) {
+		if err := rules.dropsForwarded(d.ownAddresses(), d.tunnelInterface(), lan, s.Server); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *doctor) steeredLANs(s *status.Steering) []netip.Prefix {
+	if d.cfg.TUN == nil { // The file has changed since the gateway started.
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.From), d.isGatewayAddress)
+}
+
+// checkAdoptedRedirect prints the rules that the slim build needs for split mode on the ports of adopted servers.
+func (d *doctor) checkAdoptedRedirect(ctx context.Context, rules ruleset) {
+	var lans []netip.Prefix
+	var ports []uint16
+	var missing []netip.AddrPort
+	for i := range d.running.Steering {
+		s := &d.running.Steering[i]
+		if len(s.From) == 0 {
+			continue
+		}
+		own := d.steeredLANs(s)
+		lans, ports = append(lans, own...), append(ports, s.Server.Port())
+		if !rules.redirectsAdopted(own, s.Server.Port()) {
+			missing = append(missing, s.Server)
+		}
+	}
+	if len(missing) == 0 {
+		return
+	}
+	slices.SortFunc(lans, netip.Prefix.Compare)
+	slices.Sort(ports)
+	g := hostsetup.Gateway{LANs: slices.Compact(lans), Redirect: hostsetup.Redirect{Port: uint16(d.redirectPort()), ServerPorts: slices.Compact(ports)}}
+	fix := "install the full build or nftables; an iptables rule would refuse the devices whenever the gateway is stopped"
+	if commands := d.setupWithInterfaces().AdoptedRedirectCommands(ctx, g); len(commands) > 0 {
+		fix = "run as root: " + strings.Join(commands, " && ") + saveRules
+	}
+	d.warn("redirect", fix, "no firewall rule redirects all clients of the adopted %s, so they use packet mode", display.List(missing))
+}
+
+// redirectsAdopted reports whether the firewall redirects the host's own programs and the LANs, for the adopted
+// servers on a port.
+func (s *ruleset) redirectsAdopted(lans []netip.Prefix, port uint16) bool {
+	all := slices.Concat(s.iptables, s.nft)
+	has := func(hook string, matches func(rule) bool) bool {
+		return slices.ContainsFunc(all, func(c *chain) bool {
+			return c.hookIn(all) == hook && slices.ContainsFunc(c.lines, func(line string) bool {
+				r := parseRule(line)
+				return r.has("redirect") && !(redirectRule{c, line}).excludes(port) && matches(r)
+			})
+		})
+	}
+	lacks := func(lan netip.Prefix) bool {
+		return !has("prerouting", func(r rule) bool {
+			return r.isForAdopted() && matchAddresses(r.valueOf("saddr"), lan) == certainly
+		})
+	}
+	return !slices.ContainsFunc(lans, lacks) && has("output", func(rule) bool { return true })
+}
+
+// isForAdopted reports whether a redirect rule asks the policy rules of adopted servers. It works only for its own port.
+func (r rule) isForAdopted() bool { return r.has("fib") && r.has("mark") }

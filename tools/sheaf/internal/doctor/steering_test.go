@@ -1,0 +1,74 @@
+package doctor
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
+)
+
+var adoptedServer, adoptedLAN = netip.MustParseAddrPort("192.0.2.2:8883"), netip.MustParsePrefix("10.1.0.0/24")
+
+func forwardChain(rules string) string {
+	return "table inet fw {\nchain c {\ntype filter hook forward priority 0; policy drop;\nct state established accept\n" + rules + "\n}\n}\n"
+}
+
+func TestDropsForwarded(t *testing.T) {
+	addresses := []netEntry{{prefix: netip.MustParsePrefix("10.1.0.1/24"), iface: "lan"}}
+	for rules, drops := range map[string]bool{
+		`iifname "lan" oifname "wan" accept`:                true,
+		`iifname "docker0" accept`:                          true,
+		`oifname "sheaf0" ip saddr 10.1.1.0/24 accept`:      true,
+		`oifname "sheaf0" ip daddr 10.99.0.1 accept`:        true,
+		`oifname "sheaf0" tcp dport 1883 accept`:            true,
+		`iifname "lan" accept`:                              false,
+		`oifname "sheaf0" ip saddr 10.1.0.0/16 accept`:      false,
+		`oifname "sheaf0" ip saddr 10.1.0.7 accept`:         false,
+		`oifname "sheaf0" ip saddr @devices accept`:         false,
+		`ip daddr { 192.0.2.1, 192.0.2.2 } accept`:          false,
+		`ip saddr != 10.1.1.0/24 ip daddr 0.0.0.0/0 accept`: false,
+	} {
+		s := ruleset{nft: parseNft(forwardChain(rules))}
+		if err := s.dropsForwarded(addresses, "sheaf0", adoptedLAN, adoptedServer); (err != nil) != drops {
+			t.Errorf("%s: got %v", rules, err)
+		}
+	}
+}
+
+func TestSteeringFindings(t *testing.T) {
+	from := []netip.Prefix{netip.MustParsePrefix("10.99.0.2/32"), adoptedLAN}
+	tunnel := status.Steering{Server: adoptedServer, Tunnel: true, From: from}
+	programs := natChain("output", "tcp dport 8883 redirect to :4748")
+	named := natChain("prerouting", `ip saddr 10.1.0.0/24 fib daddr oifname "sheaf0" tcp dport 8883 redirect to :4748`)
+	adopted := strings.Replace(named, "fib daddr", "fib daddr . mark", 1)
+	for _, test := range []struct {
+		steering          status.Steering
+		slim, hasNft      bool
+		rules, want, omit string
+	}{
+		{steering: tunnel, want: "ok adoption 192.0.2.2:8883 uses the tunnel, from 10.99.0.2/32", omit: "warn"},
+		{steering: tunnel, rules: forwardChain(""), want: "FAIL adoption devices cannot reach 192.0.2.2:8883: chain c", omit: "ok"},
+		{steering: status.Steering{Server: adoptedServer, From: from, Why: "the tunnel is down"}, want: "warn adoption 192.0.2.2:8883 uses the direct path, because the tunnel is down", omit: "ok"},
+		{steering: status.Steering{Server: adoptedServer, Why: "x", Problem: true}, want: "adopt-=", omit: "ok"},
+		{steering: tunnel, slim: true, hasNft: true, rules: named + programs, want: "ip saddr 10.1.0.0/24 tcp dport 8883 meta mark set meta mark xor 0x22b30000 fib", omit: "10.99.0.2/32 tcp"},
+		{steering: tunnel, slim: true, hasNft: true, rules: adopted, want: "warn redirect", omit: "FAIL"},
+		{steering: tunnel, slim: true, hasNft: true, rules: adopted + programs, want: "ok adoption", omit: "warn"},
+		{steering: tunnel, slim: true, want: "install the full build or nftables", omit: "run as root"},
+	} {
+		var out strings.Builder
+		h := newFakeHost(t)
+		h.host.slim, h.outputs = test.slim, map[string]string{"nft list ruleset": test.rules}
+		if test.hasNft {
+			h.outputs["nft --version"] = "nftables"
+		}
+		cfg := &engine.Config{Split: &config.Split{Redirect: 4748}, TUN: &config.TUN{Address: engine.Prefixes{{Prefix: from[0]}}}}
+		d := &doctor{host: h.host, cfg: cfg, out: &out, running: &engine.Status{Steering: []status.Steering{test.steering}}}
+		d.checkSteering(t.Context())
+		if got := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(got, test.want) || strings.Contains(got, test.omit+" ") {
+			t.Errorf("got %q, want %q without %q", got, test.want, test.omit)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// writeSteering writes the path to each server that a site's hub has adopted.
+func writeSteering(w io.Writer, s *engine.Status) {
+	label := "adopted"
+	for i := range s.Steering {
+		writeField(w, label, DescribeSteering(s, &s.Steering[i]))
+		label = ""
+	}
+}
+
+// DescribeSteering says which path the connections to an adopted server take, and why.
+func DescribeSteering(s *engine.Status, t *status.Steering) string {
+	switch {
+	case t.Tunnel && len(t.From) == 0:
+		return fmt.Sprintf("%v uses the tunnel, because %s", t.Server, t.Why)
+	case t.Tunnel && t.Why != "":
+		return fmt.Sprintf("%v uses the tunnel only from %s, because %s", t.Server, display.List(t.From), t.Why)
+	case t.Tunnel:
+		return fmt.Sprintf("%v uses the tunnel, from %s", t.Server, display.List(t.From))
+	}
+	text := fmt.Sprintf("%v uses the direct path, because %s", t.Server, t.Why)
+	if wait := t.Return.Sub(timeOf(s)).Round(time.Second); wait > 0 {
+		text += "; next try in " + display.Duration(wait)
+	}
+	return text
+}
