@@ -35,8 +35,9 @@ type process struct {
 	closed   bool          // closed is set once the port is closed.
 	backlog  chan struct{} // backlog is set while the UDP sockets claim to have unread packets.
 	sockets  []io.Closer
-	stopping bool // stopping is set once the gateway has been told to stop.
-	killed   bool // After killed is set, the gateway's actions have no effect.
+	steered  map[netip.AddrPort][]netip.Prefix // steered holds the sources for each adopted server.
+	stopping bool                              // stopping is set once the gateway has been told to stop.
+	killed   bool                              // After killed is set, the gateway's actions have no effect.
 }
 
 // deviceQueue is the number of packets that a TUN interface queues.

@@ -1,0 +1,125 @@
+package tun
+
+import (
+	"net/netip"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"sheaf/netstack/internal/nettest"
+)
+
+var (
+	adopted4, adopted6 = netip.MustParseAddrPort("192.0.2.2:1883"), netip.MustParseAddrPort("[2001:db8::2]:1883")
+	sources4, sources6 = nettest.Prefixes("10.99.0.1/32", "10.1.0.0/25"), nettest.Prefixes("fd99::1/128", "fd01::/120")
+)
+
+// openSteering makes a router whose default routes use vpn, and steers one server of each IP version.
+func openSteering(t *testing.T) *Interface {
+	d := openRouter(t, netip.MustParsePrefix("10.2.0.0/24"))
+	ipCommand(t, "route add default dev vpn", "-6 route add default dev vpn", "addr add 2001:db8:1::2/64 dev vpn nodad")
+	must(t, d.CanSteer(adopted4.Addr()))
+	must(t, d.CanSteer(adopted6.Addr()))
+	must(t, d.Steer(adopted4, sources4, false))
+	must(t, d.Steer(adopted6, sources6, false))
+	return d
+}
+
+func steeringRuleCount(t *testing.T) int {
+	out, err := exec.Command("sh", "-c", "ip rule; ip -6 rule").Output()
+	must(t, err)
+	return strings.Count(string(out), "116:")
+}
+
+func wantRoutes(t *testing.T, routes map[string]string) {
+	t.Helper()
+	for query, want := range routes {
+		if got, _ := exec.Command("ip", strings.Fields("route get "+query)...).CombinedOutput(); !strings.Contains(string(got), want) {
+			t.Errorf("%s: got %s, want %s", query, got, want)
+		}
+	}
+}
+
+const mqtt, fromDevice, fromUplink = " ipproto tcp dport 1883", "192.0.2.2 from 10.1.0.10 iif lan", "192.0.2.2 from 203.0.113.2"
+
+func TestSteer(t *testing.T) {
+	d := openSteering(t)
+	wantRoutes(t, map[string]string{
+		fromDevice + mqtt:                            d.Name(),
+		fromDevice + " ipproto tcp dport 1884":       "vpn",
+		fromDevice + " ipproto udp dport 1883":       "vpn",
+		"192.0.2.2 from 10.1.0.200 iif lan" + mqtt:   "vpn",
+		"192.0.2.3 from 10.1.0.10 iif lan" + mqtt:    "vpn",
+		"192.0.2.2" + mqtt:                           "src 10.99.0.1",
+		fromUplink + mqtt:                            "vpn",
+		"2001:db8::2 from fd01::10 iif lan" + mqtt:   d.Name(),
+		"2001:db8::2 from fd01::1:10 iif lan" + mqtt: "vpn",
+		"2001:db8::2" + mqtt:                         "src fd99::1",
+		"2001:db8::2 ipproto tcp dport 4747":         "vpn",
+		"2001:db8::2 from 2001:db8:1::2" + mqtt:      "vpn",
+	})
+	must(t, d.Steer(adopted4, sources4, true))
+	wantRoutes(t, map[string]string{fromUplink + mqtt: d.Name()})
+	must(t, d.Steer(adopted4, nettest.Prefixes("0.0.0.0/0"), true))
+	must(t, d.Steer(adopted4, sources4[:1], false))
+	wantRoutes(t, map[string]string{fromUplink + mqtt: "vpn", fromDevice + mqtt: "vpn", "192.0.2.2" + mqtt: d.Name()})
+	must(t, d.Steer(adopted4, nil, false))
+	wantRoutes(t, map[string]string{"192.0.2.2" + mqtt: "vpn"})
+	must(t, d.Close())
+	if n := steeringRuleCount(t); n != 0 {
+		t.Errorf("%d rules are left", n)
+	}
+}
+
+func TestSteeringIsRestored(t *testing.T) {
+	d := openSteering(t)
+	for _, damage := range [][]string{nil, {"rule flush pref 116"}, {"route flush table all to 192.0.2.2"}} {
+		ipCommand(t, damage...)
+		if repaired, err := d.Restore(); err != nil || len(repaired) != len(damage) {
+			t.Errorf("after %q: repaired %v, %v", damage, repaired, err)
+		}
+		wantRoutes(t, map[string]string{fromDevice + mqtt: d.Name()})
+	}
+}
+
+func TestSteeringBehindAnotherRule(t *testing.T) {
+	d := openSteering(t)
+	ipCommand(t, "rule add pref 5270 lookup 52")
+	must(t, d.Steer(adopted4, sources4, false))
+	ipCommand(t, "rule add pref 100 lookup 52")
+	if err := d.Steer(adopted4, sources4, false); err == nil || !strings.Contains(err.Error(), "table 52") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRulesOfAKilledGateway(t *testing.T) {
+	d := openSteering(t)
+	must(t, d.Steer(adopted4, sources4, true))
+	rules := steeringRuleCount(t)
+	_, err := DropFallbacks(testFallback, nil)
+	must(t, err)
+	must(t, d.device.Close())
+	wantRoutes(t, map[string]string{fromDevice + mqtt: "vpn", "192.0.2.2" + mqtt: "vpn", "2001:db8::2" + mqtt: "vpn"})
+	if n := steeringRuleCount(t); n != rules {
+		t.Fatalf("%d of the running gateway's %d rules are left", n, rules)
+	}
+	if servers, err := openTestTUN(t, Config{}).Unsteered(); err != nil || !slices.Equal(servers, []netip.AddrPort{adopted4, adopted6}) {
+		t.Errorf("got %v, %v", servers, err)
+	}
+	_, err = DropFallbacks(testFallback, nil)
+	if n := steeringRuleCount(t); n != 0 || err != nil {
+		t.Errorf("%d rules are left: %v", n, err)
+	}
+}
+
+func FuzzParseSteeringRule(f *testing.F) {
+	f.Add(steeringRule{table: steeringTables + 3, to: adopted4.Addr(), from: sources4[1], port: 1883, mark: 1 << 16, own: true}.message())
+	f.Fuzz(func(t *testing.T, m []byte) {
+		if r, ok := parseSteeringRule(m); ok && r.from.IsValid() {
+			if again, _ := parseSteeringRule(r.message()); again != r {
+				t.Errorf("%+v became %+v", r, again)
+			}
+		}
+	})
+}
