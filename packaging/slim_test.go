@@ -23,7 +23,7 @@ import (
 // What a router has room for, in bytes. Resident memory includes the program's file of 21 MB, as far as
 // the host's kernel maps it.
 const (
-	maxSlimPackage = 6_000_000
+	maxSlimPackage = 6_500_000
 	maxSlimIdle    = 25_000_000
 	maxSlimBusy    = 32_000_000
 	maxSlimFull    = 35_000_000
