@@ -33,7 +33,8 @@ type windowSpec struct{ Window, Confirm time.Duration }
 type fleetSpec struct {
 	Sites    int
 	SpareHub bool
-	Managed  bool  // The sites have no [split] table, and take their settings from the hubs.
+	Managed  bool // The sites have no [split] table, and take their settings from the hubs.
+	Metered  bool
 	OldWire  []int // These gateways are limited to the previous wire version.
 }
 

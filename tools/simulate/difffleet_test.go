@@ -29,8 +29,12 @@ func (g *generator) chooseFleet() {
 		g.Faults = nil
 		return
 	}
+	stopsDuringBacklog := g.oneIn(8)
+	if stopsDuringBacklog {
+		g.Clients = g.Clients[:1]
+	}
 	g.Sites = min(len(g.Clients), oneOf(g.Rand, 1, 1, 2, 3))
-	g.SpareHub, g.Managed = g.oneIn(5), g.oneIn(2)
+	g.SpareHub, g.Managed, g.Metered = g.oneIn(5), g.oneIn(2), g.oneIn(3)
 	for i := range g.Clients {
 		g.Clients[i].Site = g.siteNumbers()[i%g.Sites]
 	}
@@ -39,6 +43,10 @@ func (g *generator) chooseFleet() {
 	}
 	if g.oneIn(5) {
 		g.OldWire = []int{g.gateway()}
+	}
+	if stopsDuringBacklog {
+		g.stopDuringBacklog()
+		return
 	}
 	for range oneOf(g.Rand, 0, 1, 1, 2, 4) {
 		g.addFault()
@@ -84,6 +92,27 @@ func (g *generator) addFault() {
 		f.Kind, f.Gateway, f.Length = oneOf(g.Rand, "kill", "blackout"), oneOf(g.Rand, g.hubNumbers()...), failoverLimit+30*sec
 	}
 	g.Faults = append(g.Faults, f)
+}
+
+// stopDuringBacklog stops a gateway cleanly while one end has a backlog of several seconds. Independent
+// random choices would too rarely give a backlog that is long and still fits the time of a stop.
+func (g *generator) stopDuringBacklog() {
+	loss := g.Link.Loss
+	g.Link = newLink(g.Link.RTT(), oneOf[int](g.Rand, 20e3, 40e3))
+	g.Link.Loss = loss
+	c, sender := &g.Clients[0], oneOf(g.Rand, clientRole, serverRole)
+	length := between(g.Rand, 4*sec, 10*sec)
+	c.Ends[sender.other()].Count = 0
+	c.Ends[sender] = habits{Count: int(length / g.Link.TransmissionTime(burstMessage)), Size: burstMessage, QoS: oneOf[byte](g.Rand, 0, 0, 1)}
+	c.DialTimeout, c.WelcomeTimeout, c.PongWithin, c.IdleCut = g.timeout(20*sec), g.timeout(20*sec), g.timeout(20*sec), 0
+	stop := faultSpec{Kind: "restart", Gateway: g.gateway(), At: c.Begin + 3*g.Link.RTT() + between(g.Rand, 0, length/2), Length: 2 * sec}
+	switch {
+	case g.isHub(stop.Gateway) && g.oneIn(3):
+		stop.Kind = "drain"
+	case g.Managed && g.oneIn(3):
+		stop.Kind, stop.Length = "split-off", 20*sec
+	}
+	g.Faults = []faultSpec{stop}
 }
 
 // duringBurst returns a time at which the first messages of a client are probably under way.

@@ -23,7 +23,7 @@ const (
 	extraConnection promise = "a server sees a connection that no client made"
 	wrongIdentity   promise = "a wrong identity"
 	wrongMode       promise = "a connection is not in the configured mode"
-	overtaken       promise = "a connection overtakes its successor"
+	overtaken       promise = "a connection overtakes its predecessor"
 	noSlot          promise = "a window fills a client's slots"
 	needlessMove    promise = "a site leaves a hub that works"
 )
@@ -126,18 +126,22 @@ func (l *timeline) checkMode(a *attempt) {
 	}
 }
 
-// checkOrder checks that an attempt which its client has given up does not end that client's later connection.
+// checkOrder checks that an attempt reaches its server after all that the client has sent there before.
 func (l *timeline) checkOrder(a *attempt) {
-	old := a.successor
-	if old != nil && old.serial < a.serial && l.keepsOrder(old, a) {
-		l.w.find(overtaken, "%v, by %v", a, old)
+	for _, e := range l.events {
+		earlier, reader := e.sender.attempt, e.observer().habits()
+		isEarlier := e.sender.role == clientRole && earlier.actor == a.actor && earlier.serial < a.serial && earlier.server == a.server
+		isOvertaken := a.accepted != 0 && e.ended > a.accepted && !e.isEnd()
+		if isEarlier && isOvertaken && reader.ReadPause+reader.Busy == 0 && l.keepsOrder(earlier, a) {
+			l.w.find(overtaken, "%v, but the hello of %v at %v", e, a, a.accepted)
+		}
 	}
 }
 
 // keepsOrder reports whether one pair of gateways has carried both attempts in split mode.
 func (l *timeline) keepsOrder(first, second *attempt) bool {
 	isSplit := !l.mayUsePacketMode(first) && !l.mayUsePacketMode(second)
-	return isSplit && len(l.meets(first.began, second.accepted, closes)) == 0
+	return isSplit && len(l.meets(first.began, max(first.accepted, second.accepted), closes)) == 0
 }
 
 // checkSlots checks that a window alone does not make a steady publisher reach its limit of messages in flight.
@@ -414,7 +418,9 @@ func (l *timeline) checkReset(p *party) {
 	if other := p.peer().endedAt; other < stop.from || l.meetsFailure(p.attempt, p.endedAt) {
 		return
 	}
-	if due := l.deadline(p.attempt, max(stop.to, p.readyAt), p.endedAt) + onlyIf(stop.effect == closes, drainLimit); p.endedAt > due {
+	due := l.deadline(p.attempt, max(stop.to, p.readyAt), p.endedAt) + onlyIf(stop.effect == closes, drainLimit)
+	isRevoked := stop.name == "split-off" && p.peer().endedAt > due // The setting need not have reached the site.
+	if p.endedAt > due && !isRevoked {
 		l.w.find(unnoticed, "the %v of %v ends at %v, although the %s was over at %v", p.role, p.attempt, p.endedAt, stop.name, due)
 	}
 }

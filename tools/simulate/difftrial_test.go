@@ -54,6 +54,9 @@ func (t *trial) splitPlan() *plan {
 	p := t.basePlan()
 	p.split, p.draining = new(config.Split), drainLimit
 	p.configure, p.prepare, p.logged = t.configure, t.prepare, t.followHub
+	if t.Metered {
+		p.profile = config.ProfileMetered
+	}
 	p.moreGateways = make([]bool, t.Sites-1)
 	if t.SpareHub {
 		p.moreGateways = append(p.moreGateways, true)

@@ -1,4 +1,4 @@
-// Package simulate runs pairs of complete gateways in one process and in virtual time
+// Package simulate runs complete gateways in one process and in virtual time
 // ([testing/synctest]). It checks the promises of docs/guarantees.md under faults, and measures
 // the targets for slow links. The package consists of tests and runs on Linux.
 //
@@ -8,12 +8,14 @@
 //	make simulate                            random mixes of faults with exact replay, until Ctrl-C
 //	make simulate SEED=28 SEEDS=1 TRACE=1    one mix, with its faults and logs
 //	make simulate RUN=.                      all tests, with exact replay
+//	make simulate-new                        1,000 new seeds of TestDifferential
 //
 // These environment variables apply to both forms:
 //
 //	SEED, SEEDS  the first seed and the number of seeds
 //	MESSAGES     the deliveries in each cell of the link matrix (default 300)
 //	SITES        the size of the fleet in TestTargetBusyHub (default 300)
+//	KEEP         the name under which TestDifferential stores the scenario of its seed
 //	TRACE        1 prints faults and logs, 2 adds link packets, 3 adds the hosts' packets
 //
 // # What runs
@@ -50,8 +52,25 @@
 // a will is published without a reason, late or never. Only a gateway that stops, or an outage of
 // more than half a heartbeat, may break a connection.
 //
-// TestDifferential generates clients, servers and link faults, runs them over a plain link and in
-// split mode, and compares what the hosts observe. diffpermit_test.go lists the permitted differences.
+// # Fleets
+//
+// TestDifferential generates up to three sites and two hubs, with clients and servers of several protocols.
+// It adds faults of links, gateways and servers, changes of settings, a memory limit, upstreams with TLS and
+// identities, and a gateway with the previous wire version. Every failure of it is a bug. Its invariants are:
+//
+//   - Bytes arrive once, in order and in time. Only the other host confirms a message.
+//   - What a gateway has acknowledged arrives, unless a listed cause ends the connection.
+//   - A clean close after a goodbye means delivery. A clean stop loses nothing that fits its time.
+//   - No connection fails or ends, and so no will is published, without a listed cause. Each end is noticed.
+//   - No server sees more attempts to connect than the clients have made.
+//   - A hub presents only the identity of the client's own site.
+//   - After the last fault, every client is served at its first try, in the configured mode.
+//
+// The time to recover from a fault is 3 s, ten round trips, the link time of 10 kB and a quarter of the outage.
+// difftimeline_test.go has the other bounds. If nothing has failed and no packet was lost, the test also
+// compares the run with one over plain TCP. TestKeptScenarios runs the scenarios that have found a fault.
+//
+// # Bills
 //
 // TestBenchMonths prices whole days of the sites and conditions in internal/testbed/sites, and compares
 // their first minutes with a live run. `make bench-sites` runs both.
@@ -71,5 +90,5 @@
 // time does not advance while a goroutine waits for a mutex. Flags such as -race do not reach the
 // overlay build. Functions started by [time.AfterFunc] are not affected by sigstop or clock-jump.
 // gVisor's TCP does not delay ACKs, so outside the months the baseline sends more bytes than Linux
-// would. There is no TUN interface, guest or TLS decryption, and the link carries IPv4.
+// would. There is no TUN interface, guest or TLS client at a site, and the link carries IPv4.
 package simulate
