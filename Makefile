@@ -39,7 +39,7 @@ CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools
 
 .PHONY: help build passt preload test test-full race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 .PHONY: install uninstall packages packagers kubernetes-tools test-packages test-packages-core test-packages-rest
-.PHONY: test-cross compat check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
+.PHONY: test-cross compat check check-all fuzz-short simulate-exact simulate-new lab lab-core e2e-core e2e-rest page
 
 ##@ Build and try
 
@@ -79,7 +79,7 @@ check: lab-core packagers ## Run what CI runs: test-full, race, compat and the c
 	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
 
 check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln vet-slim' 'test-packages-rest test-cross'
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact simulate-new vuln vet-slim' 'test-packages-rest test-cross'
 
 ##@ Run one kind of check
 
@@ -134,6 +134,9 @@ simulate: ## Simulate faults with exact replay until Ctrl-C, or SEEDS seeds from
 
 simulate-exact:
 	@$(MAKE) simulate RUN=.
+
+simulate-new: ## Check the invariants of split mode on 1,000 new seeds, or on SEEDS of them
+	@$(MAKE) simulate RUN=TestDifferential SEED=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ') SEEDS=$(or $(SEEDS),1000)
 
 fuzz: ## Run every fuzz target for FUZZTIME
 	@FUZZTIME=$(FUZZTIME) GO=$(GO) ./tools/fuzz.sh
