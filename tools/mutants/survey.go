@@ -21,9 +21,9 @@ import (
 	"time"
 )
 
-// stallLimit ends a test that waits for ever. A test that spins is ended by its CPU time instead, so
-// that a busy machine does not make a mutant count as caught.
-const stallLimit = 10 * time.Minute
+// A usage is what a test takes or may take. A test that spins is ended by its CPU time, so that a busy machine
+// does not make a mutant count as caught. The generous limit of elapsed time is for deadlocks.
+type usage struct{ cpu, elapsed time.Duration }
 
 // A survey tests the generated mutants of some packages against all tests of those packages.
 type survey struct {
@@ -36,7 +36,7 @@ type survey struct {
 // A testCase is a top-level test in a binary that contains all variants.
 type testCase struct {
 	binary, pkg, name string
-	cost              time.Duration // cost is the CPU time of a run without a mutant.
+	cost              usage // cost is that of a run without a mutant.
 }
 
 // surveyOptions choose the variants, and say how many may survive.
@@ -166,7 +166,7 @@ func (s *survey) addTests(pkg, binary, overlay string) error {
 			return err
 		}
 		test := &testCase{binary: binary, pkg: pkg, name: name}
-		if test.cost, err = test.run("MUTANT_LOG="+log, stallLimit); err != nil {
+		if test.cost, err = test.run("MUTANT_LOG="+log, usage{10 * time.Minute, time.Hour}); err != nil {
 			return fmt.Errorf("%s fails without a bug: %w", name, err)
 		}
 		reached, err := os.ReadFile(log)
@@ -194,9 +194,10 @@ func (s *survey) choose(o surveyOptions) (chosen []int) {
 
 // test runs the tests that reach a variant, cheapest first, until one fails.
 func (s *survey) test(i int) (isCaught bool, err error) {
-	slices.SortStableFunc(s.reachedBy[i], func(a, b *testCase) int { return cmp.Compare(a.cost, b.cost) })
+	slices.SortStableFunc(s.reachedBy[i], func(a, b *testCase) int { return cmp.Compare(a.cost.cpu, b.cost.cpu) })
 	for _, test := range s.reachedBy[i] {
-		_, err := test.run(fmt.Sprint("MUTANT=", i), time.Second+timeoutFactor*test.cost)
+		limit := usage{time.Second + timeoutFactor*test.cost.cpu, time.Minute + timeoutFactor*test.cost.elapsed}
+		_, err := test.run(fmt.Sprint("MUTANT=", i), limit)
 		if _, failed := errors.AsType[*exec.ExitError](err); failed {
 			return true, nil
 		} else if err != nil {
@@ -206,16 +207,17 @@ func (s *survey) test(i int) (isCaught bool, err error) {
 	return false, nil
 }
 
-// run runs the test with a variable in its environment and a limit of CPU time, and returns the CPU time that it took.
-func (c *testCase) run(variable string, limit time.Duration) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), stallLimit)
+// run runs the test with a variable in its environment, and returns what it took.
+func (c *testCase) run(variable string, limit usage) (usage, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit.elapsed)
 	defer cancel()
-	limited := fmt.Sprintf(`ulimit -v %d && ulimit -t %.0f && exec "$@"`, memory, limit.Seconds())
+	limited := fmt.Sprintf(`ulimit -v %d && ulimit -t %.0f && exec "$@"`, memory, limit.cpu.Seconds())
 	cmd := exec.CommandContext(ctx, "sh", "-c", limited, "sh", c.binary, "-test.short", "-test.failfast", "-test.run=^"+c.name+"$")
 	cmd.Dir = c.pkg
 	cmd.Env = append(os.Environ(), variable, "GOMAXPROCS=1", "RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms")
+	began := time.Now()
 	if err := cmd.Run(); err != nil {
-		return 0, err
+		return usage{}, err
 	}
-	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
+	return usage{cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), time.Since(began)}, nil
 }
