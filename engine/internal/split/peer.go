@@ -123,6 +123,7 @@ func (p *Peer) Decline(version uint8) {
 		p.proxy.cfg.Log.Info("using packet mode instead of split mode", "peer", p.cfg.Name, "why", why)
 	}
 	p.reset()
+	p.link.Session.ForgetLost()
 	p.link.Session.SetExtended(false)
 	p.link.Agreed, p.declined = false, why
 }
@@ -233,6 +234,9 @@ func (p *Peer) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reset()
+	if !p.Enabled() {
+		p.link.Session.ForgetLost()
+	}
 }
 
 // reset ends the session. The next offer tells the peer. The caller holds mu.

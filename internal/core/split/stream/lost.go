@@ -61,6 +61,10 @@ func (ss *Session) OpenAtPeer() []Key {
 	return keys
 }
 
+// ForgetLost drops the report, because an epoch runs without split mode. The hosts may use the same ports in
+// packet mode meanwhile, and a later report would reset those connections.
+func (ss *Session) ForgetLost() { ss.lost = lostReport{} }
+
 // ReportLost names a connection that another peer has carried, ahead of any stream that is opened
 // later. If an epoch is running, the session must be extended.
 func (ss *Session) ReportLost(now time.Duration, key Key) {
