@@ -27,8 +27,9 @@ type brokerLab struct {
 }
 
 const (
-	adoptedPort = "31883" // No parser has this port.
-	siteAddress = "192.0.2.1"
+	adoptedPort  = "31883" // No parser has this port.
+	siteAddress  = "192.0.2.1"
+	mappedDevice = "10.128.0.10"
 )
 
 func newBrokerLab(t *testing.T, behindNAT bool) *brokerLab {
@@ -57,7 +58,7 @@ func newBrokerLab(t *testing.T, behindNAT bool) *brokerLab {
 	}
 	l.hub.Sh("sheaf init --metered --yes --endpoint 192.0.2.2")
 	l.hub.Run("nft", `table inet closed {
-		chain input { type filter hook input priority 0; iifname sheaf0 drop; }
+		chain input { type filter hook input priority 0; policy drop; iifname != sheaf0 accept; }
 		chain forward { type filter hook forward priority 0; iifname sheaf0 drop; }
 	}`)
 	return l
@@ -121,20 +122,20 @@ func TestAdoptedBrokerInEachPlace(t *testing.T) {
 		// host is what the device dials, and source where the broker sees it once it is adopted.
 		host, source, says string
 	}{
-		"on the hub": {host: "192.0.2.2", source: "192.0.2.2", start: func(l *brokerLab) *lab.Process {
+		"on the hub": {host: "192.0.2.2", source: mappedDevice, says: "nft insert rule inet closed input [^\n]*" + adoptedPort, start: func(l *brokerLab) *lab.Process {
 			return startListeners(l.hub, fmt.Sprintf(open+decoy, "192.0.2.2", "127.0.0.1"))
 		}},
-		"behind a NAT": {behindNAT: true, host: "gw.example.net", source: "172.31.0.5", says: "connects to 172.31.0.5:", start: func(l *brokerLab) *lab.Process {
+		"behind a NAT": {behindNAT: true, host: "gw.example.net", source: "172.31.0.5", says: "connects to 172.31.0.5:.*at the hub's address", start: func(l *brokerLab) *lab.Process {
 			return startListeners(l.hub, fmt.Sprintf(open+decoy, "172.31.0.5", "127.0.0.1"))
 		}},
-		"in the LAN": {host: "192.0.2.2", source: "10.2.0.1", says: "connects to 10.2.0.10:", start: func(l *brokerLab) *lab.Process {
+		"in the LAN": {host: "192.0.2.2", source: "10.2.0.1", says: "connects to 10.2.0.10:.*at the hub's address", start: func(l *brokerLab) *lab.Process {
 			host := userhost.New(l.Lab, "broker")
 			addLAN(l.hub.Node, host.Node, "10.2.0.1", "10.2.0.10")
 			l.hub.Run("nft", "table ip nat { chain in { type nat hook prerouting priority -100; iifname wan0 tcp dport "+adoptedPort+" dnat to 10.2.0.10; }; }")
 			startListeners(l.hub, fmt.Sprintf(decoy, "192.0.2.2"))
 			return startListeners(host, fmt.Sprintf(open, "10.2.0.10"))
 		}},
-		"on another host": {host: "192.0.2.3", source: "192.0.2.2", start: func(l *brokerLab) *lab.Process {
+		"on another host": {host: "192.0.2.3", source: "192.0.2.2", says: "at the hub's address 192.0.2.2", start: func(l *brokerLab) *lab.Process {
 			host := userhost.New(l.Lab, "broker")
 			l.plugIn(host.Node, "192.0.2.3")
 			startListeners(l.hub, fmt.Sprintf(decoy, "0.0.0.0"))
@@ -148,7 +149,11 @@ func TestAdoptedBrokerInEachPlace(t *testing.T) {
 			server, dial := c.host+":"+adoptedPort, "-h "+c.host+" -p "+adoptedPort
 			l.awaitSource(dial, siteAddress)
 
-			l.hub.WantOutput("sheaf set --site plant adopt+="+server, c.says+".*at the hub's address "+c.source+".*In effect.*exit 0")
+			l.hub.WantOutput("sheaf set --site plant adopt+="+server, c.says+".*exit 0")
+			if c.source == mappedDevice { // Only there do the packets meet the hub's firewall.
+				l.hub.WantOutput("sheaf doctor", "drops TCP connections from the tunnel to "+server)
+				l.hub.Sh("nft insert rule inet closed input iifname sheaf0 tcp dport " + adoptedPort + " accept")
+			}
 			l.awaitSource(dial, c.source)
 			if peer := l.hub.Status().Peers[0]; peer.Split.Opened == 0 || peer.Split.PacketMode > 0 {
 				t.Errorf("split mode has not carried the connection: %+v", peer.Split)
@@ -245,7 +250,8 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 
 	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8884"+flags, "asks its clients for certificates.*nothing has changed.*exit 2")
 	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8883", "saves little.*--certificate FILE --key FILE.*In effect.*exit 0")
-	l.awaitSource(dial, "192.0.2.2")
+	l.hub.Sh("nft insert rule inet closed input iifname sheaf0 tcp dport 8883 accept")
+	l.awaitSource(dial, mappedDevice)
 	l.hub.WantOutput("sheaf set"+flags+" adopt+=gw.example.net:8883", "terminates TLS.*uses a copy.*In effect.*exit 0")
 	wantDecrypted()
 

@@ -89,7 +89,7 @@ var layers = map[string]string{
 	"engine/internal/vm":         "engine/config engine/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":  "engine/config engine/internal/probe netstack netstack/vsock",
 	"engine/internal/tlsterm":    "engine/internal/probe internal/store/siteidentity engine/config engine/status engine/credentials netstack parsers/ip tunnel",
-	"engine/internal/adoptrelay": "engine/config engine/internal/hostnames engine/internal/settings engine/internal/tlsterm engine/status internal/store/setkeys netstack parsers/ip",
+	"engine/internal/adoptrelay": "engine/config internal/core/split/stream engine/internal/layer4 engine/internal/hostnames engine/internal/settings engine/internal/tlsterm engine/status internal/store/setkeys netstack parsers/ip",
 	"engine/internal/hostnames":  "internal/store/configedit",
 	"engine/internal/tlskeys":    "engine/config engine/status engine/aggregate/seal engine/keylog parsers",
 	"engine/internal/peerdir":    "engine/config internal/store/configedit",

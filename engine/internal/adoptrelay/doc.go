@@ -1,21 +1,24 @@
 // Package adoptrelay is a hub's side of adoption. It turns the adopt key into addresses for each site, and
 // connects the sites' devices to those servers.
 //
-//		adopt key -- entry -- hostnames -- targets -- grants of a Site -- settings of that site
-//		                                                 |
-//		device ~~ tunnel ~~ inbound filter -- stack -- socket of the hub -- server
+//	adopt key -- entry -- hostnames -- targets -- grants of a Site -- settings of that site
+//	                                                 |
+//	device ~~ tunnel ~~ inbound filter -- stack -- socket of the hub -- server
 //
-//	 1. [Hub.Assign] gives a [Site] a grant for each address of its entries. The site's settings list the same.
-//	 2. The inbound path admits the packets that a grant covers, and [Hub.Divert] takes them into a TCP/IP stack.
-//	 3. The hub connects to the server from its own address, and only then answers the device. It thereby needs
-//	    no forwarding, no firewall rule and no route back, wherever the server is. If that connection fails, the
-//	    site sees the failure and returns to the direct path.
-//	 4. With a certificate, a [tlsterm.StandIn] decrypts in between.
+// A connection takes these steps:
+//
+//  1. [Hub.Assign] gives a [Site] a grant for each address of its entries. The site's settings list the same.
+//  2. The inbound path admits the packets that a grant covers. If the server is at one of the hub's own addresses and
+//     has no certificate, they go to the host as they are. Otherwise [Hub.Divert] takes them into a TCP/IP stack.
+//  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs
+//     no forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure
+//     and returns to the direct path.
+//  4. With a certificate, a [tlsterm.StandIn] decrypts in between.
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
 //
 // # Limitations
 //
-//   - The server sees all devices at one address of the hub, and their connections end with the gateway.
-//   - The slim build has no stack. It passes the packets to its host, so it serves only the host's own addresses.
+//   - A relayed server sees all devices at one address of the hub, and their connections end with the gateway.
+//   - The slim build has no stack. It therefore serves only the host's own addresses.
 package adoptrelay

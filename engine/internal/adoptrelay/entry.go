@@ -41,7 +41,9 @@ type target struct {
 	server, backend netip.AddrPort
 	// isRelayed is false if the packets go to the gateway's ports like any others.
 	isRelayed bool
-	standIn   *tlsterm.StandIn
+	// isOnHost is set if the server is this host's, and the gateway can pass packets to it.
+	isOnHost bool
+	standIn  *tlsterm.StandIn
 	// hasKeys is set if the hub gets the TLS session keys, from the stand-in or from a [[tls]] table.
 	hasKeys bool
 }
@@ -117,13 +119,13 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	if to.IsValid() && h.isTranslated(e, server.Addr(), to.Addr()) {
 		t.backend = to
 	}
+	t.isOnHost = t.backend == server && h.cfg.Start.TUN != nil && h.cfg.IsOwn(server.Addr())
 	switch {
+	case t.isOnHost && e.standIn == nil:
+		return t, nil
 	case !h.cfg.Network.Source(net.TCPAddrFromAddrPort(t.backend)).IsValid():
 		return nil, fmt.Errorf("the hub has no route to %v", t.backend.Addr())
-	case netstack.HasStack:
-	case t.backend == server && h.cfg.IsOwn(server.Addr()):
-		return t, nil
-	default:
+	case !netstack.HasStack:
 		return nil, fmt.Errorf("the slim build cannot relay to %v, and adopts only listeners at the hub's own addresses; install the full build on the hub", t.backend)
 	}
 	if err := h.openStack(); err != nil {
@@ -194,6 +196,11 @@ func (o *outcomes) count(server netip.AddrPort, err error) (isNew bool) {
 // status describes an entry. The caller holds the hub's lock.
 func (e *entry) status() status.AdoptedServer {
 	out := status.AdoptedServer{Server: e.server, Sites: e.sites, Addresses: e.addresses(), Faults: slices.Clone(e.faults)}
+	for _, t := range e.targets {
+		if t.isOnHost && !t.isRelayed {
+			out.OnHost = append(out.OnHost, t.server)
+		}
+	}
 	if e.isCut {
 		out.Faults = append(out.Faults, fmt.Sprintf("some of its addresses stay direct, because a site can adopt at most %d", settings.MaxAdopted))
 	}

@@ -58,7 +58,7 @@ func newHub(t *testing.T, cfg *config.Config) *rig {
 			return own
 		}},
 		SiteOf: func(client netip.Addr) *Site { return map[netip.Addr]*Site{device: &r.site}[client] },
-		IsOwn:  func(netip.Addr) bool { return false },
+		IsOwn:  func(a netip.Addr) bool { return a.String() == "192.0.2.2" },
 		Changed: func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -322,6 +322,33 @@ func TestTablesKeepTheirServers(t *testing.T) {
 	for server, isRelayed := range map[string]bool{"192.0.2.3:1": false, "192.0.2.3:2": true, "192.0.2.3:3": false} {
 		if left := r.Divert([][]byte{segmentTo(server).Packet}); len(left) == 0 != isRelayed {
 			t.Errorf("%s is relayed: %v", server, !isRelayed)
+		}
+	}
+}
+
+func TestPacketsToTheHubItselfPassAsTheyAre(t *testing.T) {
+	const own = "192.0.2.2:1883"
+	reset, data := segmentTo(own), segmentTo(own)
+	data.Payload()[13] = 0x10 // These flags have only ACK.
+	for _, c := range []struct {
+		name                  string
+		cfg                   config.Config
+		takesData, takesReset bool
+	}{
+		{"with a TUN interface", config.Config{TUN: new(config.TUN)}, false, false},
+		{"with a certificate", config.Config{TUN: new(config.TUN), Adoptions: []config.Adoption{{Server: own, Certificate: t.TempDir()}}}, true, false},
+		{"behind a NAT rule", config.Config{TUN: new(config.TUN), Adoptions: []config.Adoption{{Server: own, To: "10.2.0.10:1883"}}}, true, true},
+		{"in userspace mode", config.Config{}, true, true},
+	} {
+		r := newRig(t, &c.cfg)
+		r.adopt(0, own, broker.String())
+		takes := func(h *ip.Header) bool { return len(r.Divert([][]byte{h.Packet})) == 0 }
+		if onHost := r.status().Adopted[0].OnHost; takes(data) != c.takesData || takes(reset) != c.takesReset || onHost == nil != c.takesData {
+			t.Errorf("%s: the relay takes data %v and resets %v, and the host gets %v", c.name, takes(data), takes(reset), onHost)
+		}
+		r.adopt(0)
+		if r.site.Permits(data) || r.site.Permits(reset) == c.takesReset {
+			t.Errorf("%s: after the give-back, data is permitted %v and resets %v", c.name, r.site.Permits(data), r.site.Permits(reset))
 		}
 	}
 }

@@ -83,7 +83,12 @@ func (h *Hub) Divert(packets [][]byte) [][]byte {
 func (h *Hub) takes(stack *netstack.Stack, header *ip.Header) bool {
 	client, server := connectionOf(header)
 	g := h.grantFor(client, server)
-	return g != nil && g.target.Load().isRelayed && (!g.hasEnded() || stack.HasConnection(server, client))
+	if g == nil {
+		return false
+	}
+	t := g.target.Load()
+	mayEndHostConnection := t.isOnHost && isReset(header) // The host has those from before the hub had a certificate.
+	return t.isRelayed && !g.hasEnded() && !mayEndHostConnection || stack.HasConnection(server, client)
 }
 
 func (h *Hub) grantFor(client, server netip.AddrPort) *grant {
@@ -99,7 +104,7 @@ func (h *Hub) grantFor(client, server netip.AddrPort) *grant {
 // intercept says how a new connection is relayed.
 func (h *Hub) intercept(client, server netip.AddrPort) *netstack.Interception {
 	g := h.grantFor(client, server)
-	if g == nil || g.hasEnded() {
+	if g == nil || g.hasEnded() || !g.target.Load().isRelayed {
 		return nil
 	}
 	t := g.target.Load()

@@ -7,7 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/tlsterm"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )
@@ -94,13 +98,20 @@ func (s *Site) Decrypts(server netip.AddrPort) bool {
 // DecryptsAny reports whether that is true of any server.
 func (s *Site) DecryptsAny() bool { return slices.ContainsFunc(s.Servers(), s.Decrypts) }
 
-// Permits reports whether a packet belongs to a TCP connection with an adopted server.
+// Permits reports whether a packet belongs to a TCP connection with an adopted server. For a while after
+// a give-back, it still permits the resets with which the site ends its connections to the hub's own host.
 func (s *Site) Permits(h *ip.Header) bool {
 	if len(s.all()) == 0 {
 		return false
 	}
 	_, server := connectionOf(h)
-	return s.Has(server)
+	g := s.find(server)
+	return g != nil && (!g.hasEnded() || g.target.Load().isOnHost && isReset(h))
+}
+
+// isReset reports whether a packet is a host's TCP reset, which can neither open a connection nor carry data.
+func isReset(h *ip.Header) bool {
+	return layer4.TCPFlags(h)&(header.TCPFlagRst|header.TCPFlagSyn) == header.TCPFlagRst && !stream.IsSegment(h.Packet)
 }
 
 // HasGivenBack reports whether a packet belongs to a connection with a server that was adopted a moment ago.

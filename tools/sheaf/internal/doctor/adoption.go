@@ -3,6 +3,7 @@ package doctor
 import (
 	"errors"
 	"io/fs"
+	"net/netip"
 	"slices"
 
 	"sheaf/engine"
@@ -27,6 +28,17 @@ func (d *doctor) checkAdoptedServers() {
 			d.checkAdoptedCertificate(a, &d.running.TLSServers[j])
 		}
 	}
+}
+
+// adoptedOnHost returns the adopted servers that the sites' packets reach through this host's firewall.
+func (d *doctor) adoptedOnHost() (all []netip.AddrPort) {
+	if !d.isRunning() {
+		return nil
+	}
+	for i := range d.running.Adopted {
+		all = append(all, d.running.Adopted[i].OnHost...)
+	}
+	return all
 }
 
 // checkAdoptedCertificate checks that the hub uses the broker's current certificate.

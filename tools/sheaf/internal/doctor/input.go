@@ -67,7 +67,7 @@ func (d *doctor) dialledAddress() netip.Addr {
 
 // checkBrokerInput reports the input chains that keep the sites from a broker on this host.
 func (d *doctor) checkBrokerInput(ctx context.Context) {
-	for _, at := range localBrokers(d.cfg) {
+	for _, at := range append(localBrokers(d.cfg), d.adoptedOnHost()...) {
 		// A NAT rule may send the clients to a container, past the input chains.
 		listeners, _ := d.host.setup().Listeners(at.Port())
 		if !listeners.Serve(at) {

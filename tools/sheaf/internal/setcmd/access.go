@@ -30,10 +30,14 @@ func (c *command) writeLostRoutes(earlier setkeys.Access, changes []setkeys.Chan
 	}
 }
 
-// writeHostSteps prints what the hosts need for the destinations that a change has added.
+// writeHostSteps prints what the hosts need for the destinations that a change has added or adopted.
 func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 	added := c.file.Access().NewDestinations(earlier)
-	if len(added) == 0 || c.cfg.TUN == nil {
+	var adopted []netip.AddrPort
+	for _, a := range c.adoptees {
+		adopted = append(adopted, a.onHost...)
+	}
+	if len(added)+len(adopted) == 0 || c.cfg.TUN == nil {
 		return
 	}
 	var tunnel []netip.Prefix
@@ -41,7 +45,7 @@ func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 		tunnel = append(tunnel, own.Masked())
 	}
 	host, remote := hostsetup.Local(), c.sitePrefixes(tunnel)
-	g := hostsetup.Gateway{Remote: remote[:min(len(remote), maxReturnRoutes)]}
+	g := hostsetup.Gateway{Brokers: adopted, Remote: remote[:min(len(remote), maxReturnRoutes)]}
 	for _, destination := range added {
 		lans := host.HubLANs([]netip.Prefix{setkeys.RouteTo(destination)}, tunnel)
 		g.LANs = append(g.LANs, lans...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 
 	"sheaf/engine"
@@ -22,6 +23,8 @@ type adoptee struct {
 	table config.Adoption
 	// pair is nil unless the command names a certificate.
 	pair *brokercert.Pair
+	// onHost lists the addresses at which the devices' packets must pass this host's firewall.
+	onHost []netip.AddrPort
 	// notes holds the sentences for the user.
 	notes []string
 }
@@ -90,11 +93,13 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	}
 	defer conn.Close()
 	a.table.To = ""
-	if conn.to.IsValid() {
-		a.table.To = conn.to.String()
-		a.note("%s is behind a NAT, so the hub connects to %v. If the devices reach another listener, correct to in [[adoption]].", server, conn.to)
+	if conn.isBehindNAT {
+		a.table.To = conn.address.String()
+		a.note("%s is behind a NAT, so the hub connects to %v. If the devices reach another listener, correct to in [[adoption]].", server, conn.address)
 	}
-	if hasRelay {
+	if conn.from == conn.address.Addr() && !conn.isBehindNAT && a.table.Certificate == "" && c.cfg.TUN != nil {
+		a.onHost = []netip.AddrPort{conn.address}
+	} else if hasRelay {
 		a.note("%s sees the devices at the hub's address %v, which its access rules must not trust more than theirs.", server, conn.from)
 	}
 	return a, c.checkListener(a, brokercheck.Inspect(ctx, conn, serverName(host, a.pair), a.pair != nil))
@@ -149,7 +154,7 @@ func (c *command) confirmAdoption(ctx context.Context, peers []engine.PeerSummar
 		for _, fault := range faults {
 			fmt.Fprintf(c.errs, "sheaf: not applied: %s: %s\n", a.table.Server, display.OneLine(fault))
 		}
-		ok = ok && len(faults) == 0
+		ok, a.onHost = ok && len(faults) == 0, s.Adopted[i].OnHost
 		if s.Adopted[i].UsesCopy {
 			c.writeCopyNote(a)
 		}

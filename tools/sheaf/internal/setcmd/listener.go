@@ -88,9 +88,11 @@ func (n network) checkProvider(ctx context.Context, host string) error {
 // A connection leads to the listener of an adopted server.
 type connection struct {
 	net.Conn
-	// to is the listener's address if that is not the server's, and from is where the listener sees the hub.
-	to   netip.AddrPort
-	from netip.Addr
+	// address is the listener's, and from is where the listener sees the hub.
+	address netip.AddrPort
+	from    netip.Addr
+	// isBehindNAT is set if address is not one of the server's.
+	isBehindNAT bool
 }
 
 // A search looks for the listener that the devices reach at a server. It connects to no listener twice.
@@ -167,7 +169,7 @@ func (s *search) tryBehind(ctx context.Context, to netip.AddrPort) *connection {
 	}
 	c := s.try(ctx, to)
 	if c != nil {
-		c.to = to
+		c.isBehindNAT = true
 	}
 	return c
 }
@@ -178,5 +180,5 @@ func (s *search) try(ctx context.Context, address netip.AddrPort) *connection {
 		s.failure = cmp.Or(s.failure, err)
 		return nil
 	}
-	return &connection{Conn: c, from: s.source(net.TCPAddrFromAddrPort(address))}
+	return &connection{Conn: c, address: address, from: s.source(net.TCPAddrFromAddrPort(address))}
 }

@@ -164,8 +164,11 @@ func writeUpstream(w io.Writer, u *engine.UpstreamStatus) {
 
 // writeAdopted writes the addresses and counters of a server that a hub has adopted.
 func writeAdopted(w io.Writer, a *status.AdoptedServer) {
-	fmt.Fprintf(w, "  adopted server %s for %s at %s: %s relayed\n", display.Escape(a.Server), display.Count(uint64(a.Sites), "site"),
-		cmp.Or(display.List(a.Addresses), "no address"), display.Count(a.Connections, "connection"))
+	fmt.Fprintf(w, "  adopted server %s for %s at %s", display.Escape(a.Server), display.Count(uint64(a.Sites), "site"), cmp.Or(display.List(a.Addresses), "no address"))
+	if a.Connections > 0 {
+		fmt.Fprintf(w, ": %s relayed", display.Count(a.Connections, "connection"))
+	}
+	fmt.Fprintln(w)
 }
 
 func writeFailures(w io.Writer, what string, byReason map[string]uint64) {
