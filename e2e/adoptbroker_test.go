@@ -238,13 +238,14 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 	l.hub.Sh("chown nobody /etc/letsencrypt/{live,archive}")
 	l.join()
 	dial := "-h gw.example.net -p 8883 --cafile " + caFile
-	decrypted := func() uint64 { return l.site.Status().Peers[0].Lanes[0].TLS.Records }
 	wantDecrypted := func() {
 		t.Helper()
-		before := decrypted()
 		l.awaitSource(dial, "192.0.2.2")
-		if decrypted() == before {
-			t.Fatalf("the site has decrypted nothing:\n%s", l.site.Sh("sheaf status --verbose"))
+		const size = 50_000 // Encrypted, this message would cost at least as many bytes in each direction.
+		before := l.site.Status().Link
+		l.device.Sh(fmt.Sprintf("head -c %d /dev/zero | mosquitto_pub %s -q 1 -r -t big -s && mosquitto_sub %[2]s -t big -C 1 -W 20 >/dev/null", size, dial))
+		if now := l.site.Status().Link; now.Sent-before.Sent > size/2 || now.Received-before.Received > size/2 {
+			t.Fatalf("the link has gone from %+v to %+v:\n%s", before, now, l.site.Sh("sheaf status --verbose"))
 		}
 	}
 

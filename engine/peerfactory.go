@@ -119,6 +119,9 @@ func (f *peerFactory) newTLSTable(p *peers.Peer) *seal.Table {
 	c := f.tlsKeys.SealConfig()
 	isListed := c.Served
 	c.Served = func(server netip.AddrPort) bool { return isListed(server) || p.Adopted.Decrypts(server) }
-	c.Trusted = func(from netip.Addr) bool { return f.router.BelongsTo(p.PrefixMap.Load().Local(from), p) }
+	c.Trusted = func(from netip.Addr) bool {
+		isHubsServer := f.tlsKeys.HasAdopted(from) && f.inbound.steering.isHub(p) // No route leads to an adopted server.
+		return isHubsServer || f.router.BelongsTo(p.PrefixMap.Load().Local(from), p)
+	}
 	return seal.NewTable(c, 0) // The lane sizes the table for each epoch.
 }

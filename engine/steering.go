@@ -120,8 +120,11 @@ func (g *Gateway) trackRedirected(client, server netip.AddrPort, reset func()) (
 // one. The receiver may be nil.
 func (s *steering) allows(p *peers.Peer, h *ip.Header) bool {
 	server, _, ok := split.ConnectionOf(h)
-	return ok && s.site().Has(server) && slices.Contains(*s.hubs.Load(), p)
+	return ok && s.site().Has(server) && s.isHub(p)
 }
+
+// isHub reports whether a peer is one that settings_from names. The receiver may be nil.
+func (s *steering) isHub(p *peers.Peer) bool { return s != nil && slices.Contains(*s.hubs.Load(), p) }
 
 // forget removes what the hubs' verdicts know about a server that the tunnel no longer leads to.
 func (s *steering) forget(server netip.AddrPort) {

@@ -138,3 +138,23 @@ func TestKeyLogIsLogged(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAGatewayWithoutKeyLogDecryptsWhatItsHubNames(t *testing.T) {
+	server := netip.MustParseAddrPort("192.0.2.2:8883")
+	for keyLog, want := range map[string]bool{"": true, filepath.Join(t.TempDir(), "log"): false} {
+		s, err := Open([]config.TLS{{Servers: []string{"10.2.0.10:8883"}, KeyLog: keyLog}}, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		lane := s.SealConfig()
+		s.SetAdopted([]netip.AddrPort{server})
+		if lane.Served(server) != want || s.HasAdopted(server.Addr()) != want {
+			t.Errorf("with the key log %q, the server is decrypted: %v", keyLog, !want)
+		}
+		s.SetAdopted(nil)
+		if lane.Served(server) {
+			t.Error("a server that was given back is still decrypted")
+		}
+	}
+}
