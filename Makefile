@@ -153,7 +153,7 @@ fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executi
 frames: ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
 	@CAPTURES=$(CAPTURES) GO=$(GO) ./tools/frames.sh $(BEFORE)
 
-# The generated mutants take about 40 minutes, so the default is a sample. MUTANTS= tests all of them.
+# The generated mutants take about half an hour, so the default is a sample. MUTANTS= tests all of them.
 MUTANTS ?= -sample 300
 mutants: ## Run mutation tests on the codec, split mode, site identities and the verdicts (15 minutes)
 	$(GO) run ./tools/mutants

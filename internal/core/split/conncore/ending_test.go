@@ -1,6 +1,7 @@
 package conncore
 
 import (
+	"bytes"
 	"slices"
 	"testing"
 	"time"
@@ -56,4 +57,19 @@ func TestExpiredClientIsResetWithoutReading(t *testing.T) {
 		12.1s broker gets PINGREQ
 		12.3s broker gets EOF
 		12.45s client gets RESET`)
+}
+
+// A client cannot ping while its gateway takes no bytes from it.
+func TestBlockedClientDoesNotExpire(t *testing.T) {
+	w := newSession(t, 0)
+	w.act("link", []string{"fails"})
+	client := w.host("client")
+	if _, err := client.Write(w.now, bytes.Repeat([]byte(packets["PUBLISH"]), 1<<16)); err != ErrWouldBlock {
+		t.Fatal(err)
+	}
+	client.deadline = w.now
+	w.runUntil(w.now + time.Minute)
+	if !client.IsRelaying() {
+		t.Errorf("the connection has ended: %q", w.log)
+	}
 }

@@ -109,3 +109,35 @@ func TestBytesAfterThePeersEndOfFileResetTheStream(t *testing.T) {
 	}
 	p.wantRead(server, "", ErrReset)
 }
+
+// A peer with wire version 7 would take a hint for credit.
+func TestHintNeedsAnExtendedSession(t *testing.T) {
+	for extended, want := range map[bool]uint16{true: 7, false: 0} {
+		p := newPair(t)
+		p.site.SetExtended(extended)
+		p.hub.SetExtended(extended)
+		client, server := p.connect(1)
+		client.SetHint(7)
+		client.Write(p.now, []byte("bytes"), prompt)
+		p.settle()
+		p.wantRead(server, "bytes", nil)
+		if server.Hint() != want {
+			t.Errorf("extended: %v, and the hint is %d", extended, server.Hint())
+		}
+	}
+}
+
+// After a restart, only these connections need a reset at the peer.
+func TestConnectionsThatAreOpenAtThePeer(t *testing.T) {
+	p := newPair(t)
+	open, _ := p.connect(1)
+	closed, _ := p.connect(2)
+	closed.CloseWrite(p.now, prompt)
+	p.settle()
+	if _, err := p.site.Open(p.now, keyOf(3), prompt); err != nil {
+		t.Fatal(err)
+	}
+	if got := p.site.OpenAtPeer(); len(got) != 1 || got[0] != open.Key() {
+		t.Errorf("got %v, want only %v", got, open.Key())
+	}
+}
