@@ -32,6 +32,8 @@ type account struct {
 	flow   flow
 	nic    *nic // nic is nil unless the connection has acquired one, which the account then releases.
 
+	collapsed collapsed
+
 	// mu guards the fields below. Take it after the endpoint's lock, whose holder may be waiting for Stack.Read.
 	// Never block while holding it, because Stack.Input takes it.
 	mu       sync.Mutex
@@ -41,6 +43,9 @@ type account struct {
 	in, out  int64 // These are the buffer charges for the two directions.
 	early    int64 // early counts the bytes that arrived while ep was nil.
 	wanted   int64 // wanted is the largest receive buffer that gVisor's auto-tuning has chosen.
+
+	collapsedSize int64 // collapsedSize counts the collapsed bytes until the last of them has been read.
+	isCollapsing  bool
 
 	writes  []write // writes lists those not fully acknowledged, oldest first.
 	written write   // written is the sum of writes.
@@ -137,14 +142,17 @@ func (a *account) arrive(n int64) bool {
 	a.wanted = max(a.wanted, size)
 	// The buffer never shrinks below its contents. They may be waiting for a missing segment, which must still be
 	// accepted.
-	size = max(min(a.wanted, share), min(size, used))
+	size = max(a.buffer(), min(size, used))
 	options.SetReceiveBufferSize(size, false)
+	if used > size {
+		a.startCollapse()
+	}
 	// gVisor does not enforce the size strictly. It accepts one segment of any length beyond it, and any number of
 	// empty segments.
 	if used+n > size+slack {
 		return false
 	}
-	a.charge(&a.in, 2*(used+n)-budget.FloorIn)
+	a.chargeInput(used + n)
 	a.scheduleReview()
 	return true
 }
@@ -153,7 +161,7 @@ func (a *account) arrive(n int64) bool {
 func (a *account) consumed() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.charge(&a.in, 2*int64(a.queues.received.Load())-budget.FloorIn)
+	a.chargeInput(int64(a.queues.received.Load()))
 }
 
 // writable reports whether the connection may take another write, which gVisor will then accept in full. If not,
@@ -247,7 +255,7 @@ func (a *account) review(due bool) {
 	defer a.mu.Unlock()
 	a.due = a.due && !due
 	unacked := a.settle()
-	a.charge(&a.in, 2*int64(a.queues.received.Load())-budget.FloorIn)
+	a.chargeInput(int64(a.queues.received.Load()))
 	switch state := a.ep.EndpointState(); {
 	case a.closed && (state == tcp.StateClose || state == tcp.StateError):
 		a.keep(0)
@@ -278,7 +286,7 @@ func (a *account) close() {
 	}
 	a.table.mu.Unlock()
 	a.mu.Lock()
-	a.closed = true
+	a.closed, a.collapsedSize = true, 0
 	if a.ep == nil {
 		a.keep(0)
 	}

@@ -120,13 +120,10 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 }
 
 func (c *conn) TryRead(b []byte) (int, error) {
-	w := tcpip.SliceWriter(b)
-	res, err := c.ep.Read(&w, tcpip.ReadOptions{})
+	n, err := c.account.read(b)
 	switch err.(type) {
 	case nil:
-		c.ep.ModerateRecvBuf(res.Count)
-		c.account.consumed()
-		return res.Count, nil
+		return n, nil
 	case *tcpip.ErrWouldBlock:
 		return 0, relay.ErrWouldBlock
 	case *tcpip.ErrClosedForReceive:
@@ -262,6 +259,10 @@ func (c *conn) Close() {
 	c.closed = true
 	c.queue.EventUnregister(&c.readEntry)
 	c.queue.EventUnregister(&c.writeEntry)
+	wereUnread := c.account.stopReading()
+	if wereUnread { // A close would tell the sender that its bytes have been read (RFC 1122 section 4.2.2.13).
+		c.ep.Abort()
+	}
 	c.ep.Close()
 	c.account.close()
 }
