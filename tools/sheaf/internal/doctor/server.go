@@ -83,7 +83,7 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		where = "through peer " + t.Peer
 		next = fmt.Sprintf("; to see the other end, run on %s: sheaf doctor '%v'", t.Peer, to)
 	}
-	listen := fmt.Sprintf("make the server listen on %v, not only on loopback (mosquitto: listener %d)", t.Server.Addr(), t.Server.Port())
+	listen := fmt.Sprintf("make the server listen on %v with its usual access rules, not only on loopback (mosquitto: listener %d %[1]v, beside the listeners that it has)", t.Server.Addr(), t.Server.Port())
 	switch t.Outcome {
 	case engine.OutcomeConnected:
 		d.ok("server", "%v accepts connections %s (%s)", t.Server, where, display.Duration(t.Took))
