@@ -7,12 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/config"
 	"sheaf/engine/internal/bypass"
 	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/underlay"
 	"sheaf/engine/internal/verdict"
+	"sheaf/engine/status"
 	"sheaf/internal/base/addrscope"
 )
 
@@ -80,8 +82,12 @@ func hostAddresses() func(netip.Addr) bool {
 }
 
 func (g *Gateway) bypassAtSite(cfg *Config, host *bypass.Host) *bypass.Site {
+	// The steering follows the configuration a moment later, and a server that was given back has no subnets.
+	adopted := slices.DeleteFunc(g.steering.site().Status(), func(s status.Steering) bool {
+		return !slices.ContainsFunc(cfg.Adopted, func(a config.AdoptedServer) bool { return a.Server == s.Server })
+	})
 	return &bypass.Site{
-		Host: host, Forwards: cfg.TUN != nil && hostconns.Forwards(), Adopted: g.steering.site().Status(), Subnets: cfg.AdoptedFrom,
+		Host: host, Forwards: cfg.TUN != nil && hostconns.Forwards(), Adopted: adopted, Subnets: cfg.AdoptedFrom,
 		IsTunnelled: func(a netip.Addr) bool { return g.router.Locate(a).Zone == routes.ZonePeers },
 	}
 }

@@ -72,7 +72,7 @@ func (h *Hub) Find(c hostconns.Conn) {
 	}
 	for _, m := range h.sitesOf(c) {
 		b := verdict.Bypassing{Server: c.Server, Adopt: h.publicName(c), IsHub: true}
-		if m.Obstacle == verdict.NoObstacle && m.Adopts(c.Server) {
+		if m.Obstacle == verdict.NoObstacle && (m.Adopts(c.Server) || m.Adopts(c.Target)) {
 			switch {
 			case c.Closed, m.Settled >= 0 && c.Idle >= m.Settled:
 				continue // The broker may not have noticed yet that the client has moved.

@@ -45,7 +45,7 @@ func (t Tunnel) Problem(name string, answers []netip.Addr) string {
 		return ""
 	}
 	for _, a := range answers {
-		if a = a.Unmap(); t.leadsInto(a) {
+		if a := a.Unmap(); t.leadsInto(a) {
 			return fmt.Sprintf("its name %s resolves to %v, which leads into the tunnel, so this gateway cannot connect to it once the state file is lost, as it can be at a reboot", name, a)
 		}
 	}
