@@ -108,7 +108,7 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	c.reportConfig(w, created)
 	c.describe(w, &o)
 	if len(brokers)+len(o.Subnets) == 0 {
-		cmd.PrintErrln("sheaf: warning: without --broker or --subnet, sites can reach nothing: set reach and routes under [enrol] before you invite them")
+		cmd.PrintErrln(`sheaf: warning: without --broker or --subnet, sites can reach nothing until you run "sheaf set adopt+=HOST:PORT" or "sheaf set reach+=SUBNET"`)
 	}
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	c.offerAdoption(w, g.Brokers, o.Endpoint)
