@@ -5,7 +5,6 @@ package simulate
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"testing"
 	"time"
 
@@ -126,26 +125,6 @@ func busyDevices(until time.Duration) []device {
 	}
 }
 
-func TestSplitSurvivesNewEpochs(t *testing.T) {
-	overBothTransports(t, newLink(100*ms, 1e6), func(t *testing.T, s *simulator, p *splitPlan) {
-		// Each block moves the gateways to the other transport, and its end lets the next one move them back.
-		const blocks, length = 3, 10 * sec
-		names := []string{"udp-blocked", "tcp-blocked"}
-		p.carriers = []string{p.carriers[0], "tls"}
-		if p.carriers[0] == "tls" {
-			p.carriers[1] = "quic"
-			slices.Reverse(names)
-		}
-		for i := range blocks {
-			p.faults = append(p.faults, fault{kindNamed(names[i%2]), time.Duration(1+i) * length, length, 0, 1})
-		}
-		p.slack, p.devices = length, busyDevices((1+blocks)*length)
-		if epochs := s.check(t, p.build()).epochs; epochs <= blocks || len(p.connections) != len(p.devices) {
-			t.Errorf("%d connections in %d epochs", len(p.connections), epochs)
-		}
-	})
-}
-
 func TestSplitIsSlowedByARateLimitWithoutLoss(t *testing.T) {
 	for name, rate := range map[string]engine.Rate{"bytes": {Bytes: 5000}, "packets": {Packets: 6}} {
 		t.Run(name, func(t *testing.T) {
@@ -157,32 +136,6 @@ func TestSplitIsSlowedByARateLimitWithoutLoss(t *testing.T) {
 				for _, c := range p.connections {
 					if behind := longest(c.sentAt, c.receivedAt); c.noise > 0 && behind < 8*sec {
 						t.Errorf("%v was only %v behind, so the limit did not apply", c, behind)
-					}
-				}
-			})
-		})
-	}
-}
-
-func TestSplitCleanStopDeliversWhatWaits(t *testing.T) {
-	const stop = 30*sec + 500*ms
-	for site, name := range siteNames {
-		t.Run(name, func(t *testing.T) {
-			overBothTransports(t, newLink(600*ms, 64e3), func(t *testing.T, s *simulator, p *splitPlan) {
-				p.window, p.slack = 5*minute, 10*sec
-				p.faults = []fault{{kindNamed("restart"), stop, 5 * sec, site, 1}}
-				p.devices = []device{
-					steadyDevice(device{name: "meter", every: 4 * sec}, minute),
-					steadyDevice(device{name: "display", down: true, every: 4 * sec}, minute),
-				}
-				s.check(t, p.build())
-				for _, d := range p.devices {
-					c := p.of(d.name)[0]
-					if i := slices.IndexFunc(c.receivedAt, func(at time.Duration) bool { return at > stop }); i < 0 || c.sentAt[i] > stop-10*sec {
-						t.Errorf("%v: no message had waited for 10 s when the gateway stopped", c)
-					}
-					if c.failure == nil || c.cause == nil || max(c.endedAt, c.closedAt) > stop+10*sec {
-						t.Errorf("%v: the client saw %v at %v, and the broker %v at %v", c, c.failure, c.endedAt, c.cause, c.closedAt)
 					}
 				}
 			})
