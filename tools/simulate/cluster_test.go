@@ -116,7 +116,7 @@ func (m *member) start(settings string) {
 	m.Gateway, err = engine.NewOn(m.config(settings), m.c.log.Logger().With(slog.Any("at", m.addr)), m, m)
 	must(err)
 	if m.c.toHosts != nil {
-		go splitStackOf(m.Gateway).run(m.ctx, m.traffic)
+		go runSplitStack(m.ctx, m.Gateway, m.traffic)
 	}
 	go func() {
 		must(errors.Join(m.Run(m.ctx), m.Gateway.Close()))

@@ -144,7 +144,7 @@ func (s *site) start() {
 		p.pollStacks(ctx, g)
 	}
 	if s.w.plan.split != nil && !exact {
-		go splitStackOf(g).run(ctx, p.traffic)
+		go runSplitStack(ctx, g, p.traffic)
 	}
 	s.w.locked(func() { p.gateway, s.process = g, p })
 	go func() {

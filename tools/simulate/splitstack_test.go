@@ -34,7 +34,21 @@ func field(v reflect.Value, name string) reflect.Value {
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer())
 }
 
-func splitStackOf(g *engine.Gateway) splitStack { return stackOf(field(reflect.ValueOf(g), "split")) }
+// runSplitStack runs the stack of a gateway, which exists once split mode has been turned on.
+func runSplitStack(ctx context.Context, g *engine.Gateway, traffic <-chan struct{}) {
+	owner := field(reflect.ValueOf(g), "split")
+	proxy := owner.Elem().Interface().(interface {
+		Started() <-chan struct{}
+		HasStarted() bool
+	})
+	select {
+	case <-proxy.Started():
+	case <-ctx.Done():
+	}
+	if proxy.HasStarted() {
+		stackOf(owner).run(ctx, traffic)
+	}
+}
 
 // stackOf returns the stack that owner embeds.
 func stackOf(owner reflect.Value) splitStack {
