@@ -224,7 +224,7 @@ func TestDocsUseReadersTerms(t *testing.T) {
 		internal = regexp.MustCompile(`(?i)\b(?:lane|epoch|frame|datagram)s?\b`)
 
 		forContributors = []string{"architecture.md", "benchmarks.md", "contributing.md"}
-		guide           = []string{"replay.md", "getting-started.md", "lower-the-bill.md", "store-and-forward.md", "operations.md"}
+		guide           = []string{"replay.md", "getting-started.md", "existing-fleet.md", "lower-the-bill.md", "store-and-forward.md", "operations.md"}
 	)
 	for _, path := range pages(t) {
 		name, text := filepath.Base(path), hidden.ReplaceAllString(prose(t, path), "")
