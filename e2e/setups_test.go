@@ -46,7 +46,7 @@ func testSetups(t *testing.T, setups []deployment.Setup) {
 				t.Error("the tunnel saves nothing")
 			}
 			savings := `ok +savings`
-			if s.Traffic == deployment.SendsOverTLS && !s.TerminatesAtSite() { // Only headers shrink, which is within the error of the hub's estimate.
+			if s.StaysEncrypted() { // Only headers shrink, which is within the error of the hub's estimate.
 				savings = `(ok +savings|skip +savings +too close)`
 			}
 			for _, h := range []*userhost.Host{l.Plant, l.Hub} {

@@ -34,6 +34,8 @@ type Lab struct {
 	// Cloud is nil unless the broker is a managed one. identities holds its certificates by client ID.
 	Cloud      *CloudBroker
 	identities map[string]CloudIdentity
+	// certificateFlags names the certificate of a broker with TLS for sheaf set.
+	certificateFlags string
 }
 
 // A Route says how the devices at the site, and an application beside the broker, reach the broker.
@@ -90,8 +92,9 @@ func (l *Lab) Port() string {
 func (l *Lab) StartBroker(h *userhost.Host) (*lab.Process, userhost.BrokerAccess) {
 	config := "user root\nallow_anonymous true\nlistener " + l.Port() + "\n"
 	if l.setup.Traffic == SendsOverTLS {
-		certificate, key := certtest.Write(l.T, l.Dir, "broker", l.CA.Issue(l.T, certtest.Leaf{Hosts: []string{"broker.test"}}))
+		certificate, key := certtest.Write(l.T, l.Dir, "broker", l.CA.Issue(l.T, certtest.Leaf{Hosts: []string{"broker.test"}, Until: time.Now().AddDate(1, 0, 0)}))
 		config += fmt.Sprintf("certfile %s\nkeyfile %s\n", certificate, key)
+		l.certificateFlags = " --certificate " + certificate + " --key " + key
 	}
 	p := h.Start("echo '" + config + "' >/run/broker.conf && exec mosquitto -c /run/broker.conf")
 	p.AwaitOutput("running")
@@ -102,8 +105,7 @@ func (l *Lab) StartBroker(h *userhost.Host) (*lab.Process, userhost.BrokerAccess
 func (l *Lab) MeasureControl() int {
 	server, application := l.StartBroker(l.Hub)
 	defer l.Hub.Finish(server, true)
-	broker := net.JoinHostPort(l.pick("192.0.2.2", "fd00:ff::2"), l.Port())
-	return l.Measure(Route{userhost.BrokerAccess{Host: l.Plant, From: l.pick("192.0.2.1", "fd00:ff::1"), Broker: broker}, application})
+	return l.Measure(Route{userhost.BrokerAccess{Host: l.Plant, From: l.pick("192.0.2.1", "fd00:ff::1"), Broker: l.publicBroker()}, application})
 }
 
 // Enrol sets up the hub and the site, and pastes whatever their commands print.
@@ -121,6 +123,9 @@ func (l *Lab) Enrol() {
 	case ClientsOnGateway:
 		lan = ""
 		l.Route.Devices = userhost.BrokerAccess{Host: l.Plant, From: l.pick("10.99.0.2", "fd00:99::2"), Broker: broker}
+		if l.setup.Broker == BrokerAdopted { // An unchanged program lets the kernel choose its address.
+			l.Route.Devices.From = l.pick("0.0.0.0", "::")
+		}
 	case ClientsMapped:
 		lan += " --map " + l.pick("10.128.0.0/16", "fd00:128::/48")
 	}
@@ -135,6 +140,10 @@ func (l *Lab) Enrol() {
 		l.Route.Devices.User = "site"
 	}
 	l.Join(invite, join)
+	if l.setup.Broker == BrokerAdopted {
+		l.openDirectPath()
+		l.adopt()
+	}
 }
 
 // Join invites and starts the site, with further flags for the two commands.
@@ -165,6 +174,8 @@ func (l *Lab) setUpHub() (broker string) {
 		host = l.Hub
 		broker = net.JoinHostPort(l.pick("10.99.0.1", "fd00:99::1"), l.Port())
 		flags = "--broker " + l.Port()
+	case BrokerAdopted:
+		host, broker, flags = l.Hub, l.publicBroker(), "--broker "+l.Port()
 	case BrokerInSubnet:
 		flags = "--subnet " + l.pick("10.2.0.0/24", "fd00:2::/64")
 	}

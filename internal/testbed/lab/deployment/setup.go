@@ -19,6 +19,8 @@ const (
 	// init has --broker mqtts://NAME. Devices that get commands have a password, and those that send
 	// readings share their site's identity. Those with TLS have one each, and their site joins with --tls.
 	BrokerInCloud BrokerPlace = "cloud"
+	// The devices dial the hub's public address, as they did before sheaf, and set adopts it. For TLS, it gets the certificate.
+	BrokerAdopted BrokerPlace = "adopted"
 
 	StandardPort BrokerPort = "standard"
 	OtherPort    BrokerPort = "other"
@@ -35,7 +37,7 @@ const (
 
 	SendsReadings Traffic = "readings" // Devices publish at QoS 1.
 	GetsCommands  Traffic = "commands" // Devices subscribe.
-	SendsOverTLS  Traffic = "tls"      // Devices publish over TLS, which sheaf decrypts only for BrokerInCloud.
+	SendsOverTLS  Traffic = "tls"      // Devices publish over TLS, which sheaf decrypts only for BrokerInCloud and BrokerAdopted.
 )
 
 // A Setup is made only with init, invite, join and set.
@@ -56,7 +58,7 @@ func (s Setup) Choices() []string {
 }
 
 // SampledSetups is how many of Setups run in CI.
-const SampledSetups = 4
+const SampledSetups = 5
 
 // Setups covers every pair of choices.
 var Setups = []Setup{
@@ -64,6 +66,9 @@ var Setups = []Setup{
 	{BrokerOnHost, StandardPort, ClientsMapped, OverIPv6, FullBuild, SendsReadings, stopBroker},
 	{BrokerInSubnet, OtherPort, ClientsMapped, OverIPv4, FullBuild, GetsCommands, dropAtBroker},
 	{BrokerInCloud, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, borrowIdentity},
+	{BrokerAdopted, StandardPort, ClientsOnGateway, OverIPv4, FullBuild, GetsCommands, giveBack},
+	{BrokerAdopted, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, SendsReadings, useUnknownLAN},
+	{BrokerAdopted, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, giveBack},
 	{BrokerInCloud, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, removeIdentity},
 	{BrokerInCloud, OtherPort, ClientsInLAN, OverIPv6, FullBuild, GetsCommands, moveCloud},
 	{BrokerInSubnet, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, stopHubForwarding},
@@ -77,4 +82,9 @@ var Setups = []Setup{
 // TerminatesAtSite reports whether the site joins with --tls.
 func (s Setup) TerminatesAtSite() bool {
 	return s.Broker == BrokerInCloud && s.Traffic == SendsOverTLS
+}
+
+// StaysEncrypted reports whether the messages cross the tunnel in TLS records that sheaf cannot decrypt.
+func (s Setup) StaysEncrypted() bool {
+	return s.Traffic == SendsOverTLS && s.Broker != BrokerInCloud && s.Broker != BrokerAdopted
 }
