@@ -146,6 +146,9 @@ func (f *Flow) pace(now time.Duration, d stream.Delivery, limit int) stream.Deli
 	burst := f.policy.settings.Burst
 	if f.qos > 0 {
 		replyTime := time.Duration(f.qos) * f.roundTrip // QoS 2 takes two round trips.
+		if burst > adaptiveBurst {
+			replyTime += time.Duration(2*f.qos-1) * burst // Each of the replies waits too.
+		}
 		wait := f.slots.take(now, limit, replyTime)
 		d.Wait = min(d.Wait, max(wait, burst))
 	}

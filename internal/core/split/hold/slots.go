@@ -7,6 +7,9 @@ import (
 	"sheaf/internal/core/split/stream"
 )
 
+// adaptiveBurst is the longest burst window that a gateway shortens when no further message is expected.
+const adaptiveBurst = 5 * time.Millisecond
+
 // slots predicts when an MQTT host will reach its limit of messages in flight. Some clients refuse to
 // publish at that limit, so the replies must arrive earlier.
 //
