@@ -134,6 +134,7 @@ func (x *Proxy) openStack(memory int64) (err error) {
 
 func newProxy(cfg Config, streamMemory int64) *Proxy {
 	x := &Proxy{cfg: cfg, started: make(chan struct{}), resets: newResetter(cfg.Write)}
+	x.resets.isClient = func(key stream.Key) bool { return x.covers(key.Remote) && !x.covers(key.Local) }
 	x.budget.Pool = cfg.Pool
 	x.budget.SetLimit(streamMemory)
 	x.timers = timerwheel.New(timerPrecision)

@@ -37,10 +37,13 @@ const (
 // the connection is gone.
 //
 // A server's firewall may count a SYN as an attempt to connect. The SYN-ACK therefore goes first, and no SYN
-// follows once the host has revealed its number.
+// follows once the host has revealed its number. A host that is known to be the client gets none, because it may be
+// connecting again from the same port, and a SYN would then spoil its handshake.
 type resetter struct {
 	write func(packets [][]byte)
 	slots chan struct{} // slots is a semaphore. The caller of probe holds a slot.
+	// isClient, if it is set, reports whether the host key.Local is known to be the client.
+	isClient func(key stream.Key) bool
 
 	// users counts the users of all probes, so that input takes no lock while there are none.
 	users atomic.Int32
@@ -52,6 +55,7 @@ type resetter struct {
 // A resetProbe collects a host's answers about one connection. Concurrent callers share it.
 type resetProbe struct {
 	key      stream.Key
+	isClient bool
 	users    int
 	denials  int           // denials counts those of the current round.
 	syn      *time.Timer   // syn sends the SYN of the current round. It is nil before the first.
@@ -132,7 +136,9 @@ func (r *resetter) sendRound(p *resetProbe) {
 	if segment == nil {
 		segment, p.denials = tcpsegment.AppendSYN(nil, p.key.Remote, p.key.Local, true), 0
 		p.cancelSYN()
-		p.syn = time.AfterFunc(synDelay, func() { r.sendSYN(p) })
+		if !p.isClient {
+			p.syn = time.AfterFunc(synDelay, func() { r.sendSYN(p) })
+		}
 	}
 	r.mu.Unlock()
 	r.write([][]byte{slices.Clone(segment)})
@@ -152,6 +158,7 @@ func (r *resetter) acquire(key stream.Key) *resetProbe {
 	p := r.probes[key]
 	if p == nil {
 		p = &resetProbe{key: key, answered: make(chan struct{}), gone: make(chan struct{})}
+		p.isClient = r.isClient != nil && r.isClient(key)
 		r.probes[key] = p
 	}
 	p.users++
@@ -210,7 +217,7 @@ func (r *resetter) record(p *resetProbe, flags header.TCPFlags, reset []byte) (n
 		p.denials++
 	}
 	reconnects := flags == header.TCPFlagSyn
-	isGone := reconnects || p.denials == 2
+	isGone := reconnects || p.denials == 2 || p.isClient && p.denials == 1
 	if isGone && !isClosed(p.gone) {
 		close(p.gone)
 	}
