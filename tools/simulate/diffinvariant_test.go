@@ -218,7 +218,11 @@ func (l *timeline) explainsEarlyEnd(p *party) bool {
 	}
 	const upstreamTimeout = 10 * sec
 	hasServerGivenUp := p.endedAt-p.began >= min(helloTimeout, upstreamTimeout) && l.isHeldUp(p.attempt, p.began, p.endedAt-l.latency())
-	return l.lacksMemory(p.attempt) || hasServerGivenUp
+	// On the stock runtime, pollStacks can give an upstream's stack the reset and the next SYN of the same ports at once.
+	isPolled := !exact && p.usesUpstream() && slices.ContainsFunc(l.attempts[:p.serial], func(old *attempt) bool {
+		return old.addrs == p.addrs && old.parties[serverRole].endedAt > p.began
+	})
+	return l.lacksMemory(p.attempt) || hasServerGivenUp || isPolled
 }
 
 // heldUntil returns until when an attempt may wait for the data of its client's earlier connections, or zero.
@@ -284,8 +288,9 @@ func (l *timeline) explainsLoss(e *event) bool {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
 	isSlow := to.habits().ReadPause+to.habits().Busy > 0
 	if to.conn == nil {
-		// A hello that its client has given up may be dropped, and the end of that client has been checked.
-		hasGivenUp := from.why != "" && !from.closing
+		// A hello may be dropped if its client has given up, or has reset the connection without sending more.
+		isAlone := isMQTT(a.Dialect) && e.offset == int(from.conn.written.Load()) && e.offset == e.size
+		hasGivenUp := from.why != "" && !from.closing || isAlone && a.Ending == aborts
 		return hasGivenUp || l.meetsFailure(a, l.due(e, e.began)) || l.lacksMemory(a) || len(l.meets(a.began, l.due(e, e.began), closes)) > 0 ||
 			l.isHeldUp(a, a.began, a.began+helloTimeout)
 	}
