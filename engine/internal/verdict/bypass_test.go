@@ -31,7 +31,7 @@ func TestBypassVerdicts(t *testing.T) {
 		"not checked":        {&Bypass{Unchecked: "no access"}, []string{"unknown no access"}},
 		"declined":           {&Bypass{Found: one, Obstacle: Declined}, []string{"unknown " + seen + ".* declines"}},
 		"on its direct path": {&Bypass{Found: found(Bypassing{Cause: DirectPath, Why: "an outage"})}, []string{"unknown " + seen + ".*: an outage"}},
-		"an unknown LAN":     {&Bypass{Found: found(Bypassing{Cause: UnknownLAN, LAN: "10.1.0.0/24"})}, []string{"no .* add-subnet NAME 10.1.0.0/24"}},
+		"an unknown LAN":     {&Bypass{Found: found(Bypassing{Cause: UnknownLAN, LAN: "10.1.0.0/24"})}, []string{"no .* does not know that LAN .* add-subnet NAME 10.1.0.0/24"}},
 		"not steered":        {&Bypass{Site: "pump", Found: found(Bypassing{Cause: NotSteered})}, []string{"no .* is adopted .* add-subnet pump"}},
 		"further servers":    {&Bypass{Found: one, More: true}, []string{"no " + seen, "no connections to further servers"}},
 

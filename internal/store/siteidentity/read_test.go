@@ -76,7 +76,7 @@ func TestRead(t *testing.T) {
 		"2 private keys":              {crt, slices.Concat(key, awsKey)},
 		"truncated":                   {slices.Concat(crt, crt[:100]), key},
 		"PEM or DER":                  {nil, key},
-		"key: ":                       {crt, append(padded, '\n')},
+		"key: read":                   {crt, append(padded, '\n')},
 		"x509: ":                      {chain(leaf, []byte{1}), key},
 		"certificate in PEM or DER":   {{0x30, 5, 2, 1, 4, 0x30, 0}, key},
 		"64 KiB":                      {append(padded, '\n'), key},
