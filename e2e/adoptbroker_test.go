@@ -184,11 +184,19 @@ func TestAdoptedNameIsFollowed(t *testing.T) {
 	host := userhost.New(l.Lab, "broker")
 	l.plugIn(host.Node, "192.0.2.3")
 	host.IP("addr add 192.0.2.4/24 dev wan0")
-	l.broker = startListeners(host, "listener 1883 0.0.0.0\nallow_anonymous true\n")
+	for i, h := range []*userhost.Host{l.site, l.hub, host} {
+		h.IP(fmt.Sprintf("addr add 2001:db8::%d/64 dev wan0", i+1))
+	}
+	l.site.Sysctl("net.ipv6.conf.all.forwarding=1")
+	l.site.IP("addr add fd00:1::1/64 dev lan0")
+	l.device.IP("addr add fd00:1::10/64 dev eth0", "route add default via fd00:1::1")
+	l.broker = startListeners(host, "listener 1883\nallow_anonymous true\n")
 	l.join()
-	l.hub.Sh("cp /etc/hosts /run/hosts && echo 192.0.2.3 mqtt.example.net >>/etc/hosts && echo nameserver 127.0.0.1 >/etc/resolv.conf")
+	l.hub.Sh(`sheaf peer add-subnet plant fd00:1::/64 && echo nameserver 127.0.0.1 >/etc/resolv.conf && cp /etc/hosts /run/hosts &&
+		printf '%s mqtt.example.net\n' 192.0.2.3 2001:db8::3 >>/etc/hosts`)
 	l.hub.WantOutput("sheaf set adopt+=mqtt.example.net:1883", "In effect.*exit 0")
 	l.awaitSource("-h 192.0.2.3", "192.0.2.2")
+	l.awaitSource("-h 2001:db8::3", "2001:db8::2")
 	l.awaitSource("-h 192.0.2.4", siteAddress)
 
 	l.hub.Sh("sed -i s/192.0.2.3/192.0.2.4/ /etc/hosts")
