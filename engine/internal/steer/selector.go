@@ -163,12 +163,14 @@ func (s *selector) nextFailure(now time.Duration, o observation) (cause, time.Du
 	if !s.up || o.served >= s.failing { // An outage explains the failed attempts.
 		s.failing, s.retried = 0, 0
 	}
+	// A frame that was already on its way does not answer a device's attempt.
+	isConnecting := s.waiting != 0 || o.tried > max(o.served, s.since-outageGrace)
 	switch {
 	case o.hostFault:
 		return causeHost, now
 	case o.down && o.shutdown:
 		return causeShutdown, now
-	case o.down && s.waiting != 0:
+	case o.down && isConnecting:
 		return causeOutage, s.since + connectGrace + trips
 	case o.down:
 		return causeOutage, s.since + outageGrace + trips

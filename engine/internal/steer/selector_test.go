@@ -30,6 +30,8 @@ func runSelector(events map[int]string, end int) string {
 					mute = true
 				case "slow":
 					o.rtt = sec
+				case "hear":
+					o.heard = now
 				case "try":
 					o.tried = now
 				case "fail":
@@ -66,16 +68,18 @@ func TestSelector(t *testing.T) {
 		events events
 		want   string
 	}{
-		"waits for the first connection": {events{1: "down", 50: "up"}, "50:tunnel"},
-		"outlasts a short outage":        {events{10: "down", 19: "up"}, "1:tunnel"},
-		"leaves a long outage":           {events{10: "down", 21: "up"}, "1:tunnel 20:direct 51:tunnel"},
-		"allows for a slow link":         {events{10: "slow down", 30: "up"}, "1:tunnel 24:direct 60:tunnel"},
-		"leaves at once after a stop":    {events{10: "stop", 11: "up"}, "1:tunnel 10:direct 41:tunnel"},
-		"hurries for a device":           {events{9: "mute", 10: "try", 13: "down"}, "1:tunnel 11:lost-ping 15:direct"},
-		"hurries for a later device":     {events{10: "down", 15: "try"}, "1:tunnel 15:direct"},
-		"does not ping a hub that talks": {events{9: "mute", 10: "serve"}, "1:tunnel"},
-		"returns only after an answer":   {events{10: "stop", 11: "up", 12: "mute", 55: "up"}, "1:tunnel 10:direct 41:lost-ping 51:lost-ping 61:tunnel"},
-		"restarts the hold-down":         {events{10: "stop", 11: "up", 40: "down", 41: "up"}, "1:tunnel 10:direct 71:tunnel"},
+		"waits for the first connection":   {events{1: "down", 50: "up"}, "50:tunnel"},
+		"outlasts a short outage":          {events{10: "down", 19: "up"}, "1:tunnel"},
+		"leaves a long outage":             {events{10: "down", 21: "up"}, "1:tunnel 20:direct 51:tunnel"},
+		"allows for a slow link":           {events{10: "slow down", 30: "up"}, "1:tunnel 24:direct 60:tunnel"},
+		"leaves at once after a stop":      {events{10: "stop", 11: "up"}, "1:tunnel 10:direct 41:tunnel"},
+		"hurries for a device":             {events{9: "mute", 10: "try", 13: "down"}, "1:tunnel 11:lost-ping 15:direct"},
+		"hurries after an unrelated frame": {events{10: "try hear", 13: "down"}, "1:tunnel 15:direct"},
+		"forgets an old attempt":           {events{10: "try hear", 30: "down"}, "1:tunnel 40:direct"},
+		"hurries for a later device":       {events{10: "down", 15: "try"}, "1:tunnel 15:direct"},
+		"does not ping a hub that talks":   {events{9: "mute", 10: "serve"}, "1:tunnel"},
+		"returns only after an answer":     {events{10: "stop", 11: "up", 12: "mute", 55: "up"}, "1:tunnel 10:direct 41:lost-ping 51:lost-ping 61:tunnel"},
+		"restarts the hold-down":           {events{10: "stop", 11: "up", 40: "down", 41: "up"}, "1:tunnel 10:direct 71:tunnel"},
 		"doubles the hold-down": {
 			events{10: "down", 30: "up", 70: "down", 90: "up", 160: "down", 180: "up"},
 			"1:tunnel 20:direct 60:tunnel 80:direct 150:tunnel 170:direct 300:tunnel",
