@@ -80,7 +80,7 @@ func TestSlowDeviceKeepsItsIdentityAndProtocol(t *testing.T) {
 		_, address := startSiteWithIdentities(t, ca, "", identities...)
 		raw := dial(t, address)
 		_ = raw.SetDeadline(time.Now().Add(hangGuard))
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Second)
 		c := tls.Client(raw, &tls.Config{ServerName: "127.0.0.1", RootCAs: ca.Pool(), NextProtos: []string{"mqtt"}, Certificates: []tls.Certificate{a}})
 		var name, protocol string
 		if _, err := fmt.Fscanln(c, &name, &protocol); name != "a" || protocol != "mqtt" {

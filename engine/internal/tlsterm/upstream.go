@@ -21,8 +21,12 @@ import (
 	"sheaf/netstack"
 )
 
-// portsWithoutGreeting are those of MQTT and AMQP, whose clients speak first.
-var portsWithoutGreeting = []uint16{1883, 8883, 5672, 5671}
+// clientFirstPorts are those of MQTT and AMQP, whose clients speak first.
+var clientFirstPorts = []uint16{1883, 8883, 5672, 5671}
+
+// clientFirstDelay is how long a site's client on such a port may take for its handshake before it is taken for one
+// that awaits a greeting. To fetch that can take a connection of its own. NATS clients wait for 2 s.
+const clientFirstDelay = time.Second
 
 // upstream is the server of an [[upstream]] table, or the unencrypted backend of a [[tls]] table.
 type upstream struct {
@@ -56,8 +60,8 @@ func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
 	}
 	relay, origin := u.relay, u.originOf(client, server)
 	relay.AwaitTLS = origin.AwaitTLS
-	if slices.Contains(portsWithoutGreeting, server.Port()) {
-		relay.GreetingDelay = -1 // To fetch a greeting can take a connection of its own.
+	if origin.AwaitTLS != nil && slices.Contains(clientFirstPorts, server.Port()) {
+		relay.GreetingDelay = clientFirstDelay
 	}
 	if u.identities != "" && origin.Site != nil {
 		c := &siteClient{upstream: u, address: client, origin: origin}

@@ -125,9 +125,6 @@ func (c *Connection) Close() { c.socket.Close() }
 // a stream for the handshake. If the client stays silent and the server has sent such a line, the
 // line is passed on. The caller must call stop before it uses the connection again.
 func (c *Connection) Greet(ctx context.Context, client relay.Stream) (_ relay.Stream, stop func()) {
-	if c.upstream.GreetingDelay < 0 {
-		return client, func() {}
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	timer := time.AfterFunc(cmp.Or(c.upstream.GreetingDelay, greetingDelay), func() {
@@ -220,10 +217,7 @@ func (c *Connection) AwaitRemoteTLS(ctx context.Context, client relay.Stream) (e
 // A NATS server with handshake_first is silent too, until its own handshake is complete. The gateway
 // therefore performs one as for a client without TLS, and keeps that connection only if the line has a nonce.
 func (c *Connection) greetRemote(ctx context.Context, client relay.Stream) error {
-	if c.upstream.GreetingDelay < 0 {
-		return nil
-	}
-	unencrypted, cancel := context.WithTimeout(ctx, c.dialTime+infoDelay)
+	unencrypted, cancel := context.WithTimeout(ctx, c.dialTime+max(infoDelay, c.upstream.GreetingDelay))
 	defer cancel()
 	if info := c.readInfo(unencrypted); info != nil || ctx.Err() != nil {
 		c.sendInfo(ctx, client, info)

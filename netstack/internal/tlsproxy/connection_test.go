@@ -168,7 +168,7 @@ func TestSilentServerIsNotGreeted(t *testing.T) {
 
 // The client of another gateway is slow to finish its handshake there.
 func TestOnlyAGreetingTakesAConnectionOfItsOwn(t *testing.T) {
-	for delay, want := range map[time.Duration]int{0: 2, -1: 1} {
+	for delay, want := range map[time.Duration]int{0: 2, 2 * time.Second: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			u := &Upstream{TLS: anyServer, GreetingDelay: delay, AwaitTLS: func(context.Context) (UpstreamClient, error) {
 				time.Sleep(time.Second)

@@ -43,7 +43,7 @@ type Upstream struct {
 
 	// GreetingDelay is how long a TLS client must be silent to be taken for a NATS client that waits
 	// for INFO. The default is 300 ms. Other clients start their handshake as soon as they are connected.
-	// If it is negative, no client is taken for one.
+	// With AwaitTLS, it delays only a greeting for which the gateway needs a handshake of its own.
 	GreetingDelay time.Duration
 }
 
