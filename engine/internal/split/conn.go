@@ -199,6 +199,7 @@ func (c *conn) close(now time.Duration) {
 	c.core.Close(now)
 	c.wake()
 	c.releaseSlot()
+	c.leavePortQueue()
 	c.host = nil
 	delete(c.peer.conns, c.stream)
 	if c.timer != nil {

@@ -50,16 +50,18 @@ type Peer struct {
 	budget stream.Budget
 	on     peerSwitch
 
-	mu        sync.Mutex // mu guards the fields below, and all conns. It is taken after the epoch's lock.
-	link      conncore.Link
-	conns     map[*stream.Stream]*conn
-	woken     []*conn      // woken has the connections that need a step. It is empty while mu is free.
-	unblocked broadcast    // unblocked is sent when a waiting client may be able to go on.
-	changed   broadcast    // changed is sent when a drain may be able to go on.
-	lost      []stream.Key // lost has the connections that the peer has reported, until their hosts have been probed.
-	probing   bool         // probing is set while a goroutine does that.
-	counts    status.SplitCounters
-	frame     uint64 // frame is the number of the last frame that has taken a segment.
+	mu    sync.Mutex // mu guards the fields below, and all conns. It is taken after the epoch's lock.
+	link  conncore.Link
+	conns map[*stream.Stream]*conn
+	// portQueues has the connections that have yet to reach their server, in the order of their streams.
+	portQueues map[stream.Key][]*conn
+	woken      []*conn      // woken has the connections that need a step. It is empty while mu is free.
+	unblocked  broadcast    // unblocked is sent when a waiting client may be able to go on.
+	changed    broadcast    // changed is sent when a drain may be able to go on.
+	lost       []stream.Key // lost has the connections that the peer has reported, until their hosts have been probed.
+	probing    bool         // probing is set while a goroutine does that.
+	counts     status.SplitCounters
+	frame      uint64 // frame is the number of the last frame that has taken a segment.
 
 	// awaitingPorts counts the clients that wait for the end of an earlier stream between their ports.
 	awaitingPorts int

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,10 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 	x, key := p.proxy, s.Key()
 	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
 	c.slot = x.dials.join(key.Local, p)
+	if p.portQueues == nil {
+		p.portQueues = make(map[stream.Key][]*conn)
+	}
+	p.portQueues[key] = append(p.portQueues[key], c)
 	if p.isDraining() || !x.start(func() { x.connect(c, client, key.Local) }) {
 		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then find a gateway that runs.
 		c.close(now)
@@ -54,7 +59,7 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort) (netstack.Stream, error) {
 	key := stream.Key{Local: server, Remote: client}
 	displace := sync.OnceFunc(c.displacePredecessors)
-	for !x.claimPorts(key, c) {
+	for !c.isNextForPorts() || !x.claimPorts(key, c) {
 		displace()
 		select {
 		case <-time.After(portsPoll):
@@ -64,6 +69,25 @@ func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort
 	}
 	defer x.dialling.Delete(key)
 	return x.Dial(ctx, client, server)
+}
+
+// isNextForPorts reports whether all earlier streams between c's ports have dialled. If c went first, it would keep
+// the ports from a predecessor for which its bytes then wait.
+func (c *conn) isNextForPorts() bool {
+	c.peer.mu.Lock()
+	defer c.peer.mu.Unlock()
+	return slices.Index(c.peer.portQueues[c.stream.Key()], c) <= 0
+}
+
+// leavePortQueue lets the next stream between c's ports dial. The caller holds the peer's lock.
+func (c *conn) leavePortQueue() {
+	queues, key := c.peer.portQueues, c.stream.Key()
+	rest := slices.DeleteFunc(queues[key], func(other *conn) bool { return other == c })
+	if len(rest) == 0 {
+		delete(queues, key)
+	} else {
+		queues[key] = rest
+	}
 }
 
 // displacePredecessors tells the earlier connections between c's ports that c needs those.
@@ -121,6 +145,7 @@ func (c *conn) connected() {
 	defer c.unlock()
 	c.cancelDial = nil
 	c.slot.connected()
+	c.leavePortQueue()
 	c.recordAttempt(monitor.Connected)
 	c.stream.Connect(now, c.peer.proxy.policy().Prompt())
 }
