@@ -35,7 +35,8 @@ func (t *trial) compare(plain *trial) {
 			continue
 		}
 		limit := want.ended - want.began + l.allowance(e)
-		if held := l.heldUntil(e.sender.attempt); e.until()-max(e.began, held) > limit {
+		began := max(e.began, l.heldUntil(e.sender.attempt), onlyIf(e.isEnd(), l.lastPDU(e.sender)))
+		if e.until()-began > limit {
 			t.w.find(worseThanPlain, "%v; plain TCP took %v, which allows %v", e, want.ended-want.began, limit)
 		}
 	}

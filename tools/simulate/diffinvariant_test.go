@@ -69,7 +69,7 @@ func (l *timeline) checkDial(a *attempt) {
 
 func (l *timeline) explainsDialError(a *attempt) bool {
 	s, failedAt := a.server, a.parties[clientRole].endedAt
-	timedOut := errors.Is(a.dialErr, context.DeadlineExceeded)
+	timedOut := errors.Is(a.dialErr, context.DeadlineExceeded) || errors.Is(a.dialErr, syscall.ETIMEDOUT)
 	isUnreachable := errors.Is(a.dialErr, syscall.EHOSTUNREACH) || errors.Is(a.dialErr, syscall.ENETUNREACH)
 	if l.meetsFailure(a, failedAt) {
 		switch s.Failure {
@@ -229,7 +229,11 @@ func (l *timeline) explainsEarlyEnd(p *party) bool {
 func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
 	for _, e := range l.events {
 		from := e.sender
-		if from.actor != a.actor || from.role != clientRole || from.serial >= a.serial || e.category == death {
+		if from.actor != a.actor || from.role != clientRole || from.serial >= a.serial {
+			continue
+		}
+		if e.category == death { // The reset of a connection whose ports are used again follows its last bytes by 250 ms.
+			until = max(until, onlyIf(from.addrs == a.addrs, min(e.until(), a.connected+l.Link.RTT()+250*ms)))
 			continue
 		}
 		isStillOpen := e.ended == 0 && e.observer().conn == nil && from.server == a.server
