@@ -174,7 +174,7 @@ func (l *adoptionLab) changePaths(slim, packetMode bool) {
 
 	l.T.Log("a network manager deletes the rules")
 	l.Plant.Sh("ip rule flush pref 116; ip -6 rule flush pref 116")
-	l.Plant.Gateway.AwaitOutput("the policy rules or routes of adopted servers have changed")
+	l.Plant.AwaitOutput("ip rule; ip -6 rule", "from "+l.lan+" .* dport 1883")
 	l.wantServed(clients...)
 
 	l.T.Log("the tunnel is blocked while a device connects")
