@@ -104,12 +104,16 @@ func (l *timeline) meetsFailure(a *attempt, until time.Duration) bool {
 // mayTrust reports whether the site may accept an attempt at once. It may if the server has accepted before, and
 // if no attempt since its failure has had the time to reveal that.
 func (l *timeline) mayTrust(a *attempt) (hasAccepted bool) {
+	patience := sec
+	for _, d := range l.meets(0, a.began, delays) { // The site waits for two measured round trips, and a stall counts as one.
+		patience = max(patience, onlyIf(d.name == stall.name, sec+2*(d.restarted-d.from)))
+	}
 	for _, b := range l.attempts {
 		if b.Site != a.Site || b.addrs[serverRole] != a.addrs[serverRole] || b == a {
 			continue
 		}
 		hasAccepted = hasAccepted || b.began < a.server.At
-		if b.began > a.server.At && b.connected != 0 && l.deadline(b, max(b.connected, l.heldUntil(b)), a.began)+sec < a.began {
+		if b.began > a.server.At && b.connected != 0 && l.deadline(b, max(b.connected, l.heldUntil(b)), a.began)+patience < a.began {
 			return false
 		}
 	}
@@ -131,7 +135,7 @@ func (l *timeline) checkOrder(a *attempt) {
 	for _, e := range l.events {
 		earlier, reader := e.sender.attempt, e.observer().habits()
 		isEarlier := e.sender.role == clientRole && earlier.actor == a.actor && earlier.serial < a.serial && earlier.server == a.server
-		isOvertaken := a.accepted != 0 && e.ended > a.accepted && !e.isEnd()
+		isOvertaken := a.accepted != 0 && e.ended > a.accepted+10*ms && !e.isEnd() // A server reads its sockets in any order.
 		if isEarlier && isOvertaken && reader.ReadPause+reader.Busy == 0 && l.keepsOrder(earlier, a) {
 			l.w.find(overtaken, "%v, but the hello of %v at %v", e, a, a.accepted)
 		}
@@ -191,9 +195,10 @@ func (l *timeline) explainsTimeout(p *party) bool {
 }
 
 // isIdleForAWindow reports whether a load balancer has cut a connection while the site held a message. The hub
-// keeps only MQTT connections busy meanwhile.
+// keeps only MQTT connections busy meanwhile, and pings every 10 s until it knows the client's pace.
 func (l *timeline) isIdleForAWindow(server *party) bool {
-	return server.why == cutAsIdle && !isMQTT(server.Dialect) && slices.ContainsFunc(l.events, func(e *event) bool {
+	isKeptBusy := isMQTT(server.Dialect) && server.IdleCut > 10*sec
+	return server.why == cutAsIdle && !isKeptBusy && slices.ContainsFunc(l.events, func(e *event) bool {
 		return e.observer() == server && e.ended == 0 && e.began < server.endedAt && server.endedAt < e.began+l.window(e)+l.latency()
 	})
 }
@@ -258,6 +263,9 @@ func (l *timeline) due(e *event, began time.Duration) time.Duration {
 	if e.category == unconfirmed && l.isDisturbed(began, leaves+l.latency()) { // No reply reveals its loss.
 		leaves += max(minReveal, 2*l.window(e))
 	}
+	if e.sender.habits().WriteGap > 0 && slices.ContainsFunc(l.shortOfMemory, func(s span) bool { return s.overlaps(a.began, e.until()) }) {
+		leaves += 2 * minute // A gateway without memory drops small segments, and the host's timeout grows up to this.
+	}
 	return l.deadline(a, max(leaves, readyAt, l.heldUntil(a)), e.until()) + l.congestion(began, leaves)
 }
 
@@ -302,7 +310,8 @@ func (l *timeline) explainsLoss(e *event) bool {
 	case to.why == "", l.meetsFailure(a, to.endedAt): // The reader has left.
 		return true
 	case to.waitedSince != 0 || errors.Is(to.err, syscall.ETIMEDOUT):
-		return l.explainsTimeout(to) || l.meetsFailure(a, to.endedAt) || len(l.endings(to)) > 0 || to.wasLeft && e.began > to.waitedSince-l.window(e)-l.latency() && from.fallsSilent()
+		wasLastWord := to.wasLeft && from.fallsSilent() && e.began > to.waitedSince-l.window(e)-l.latency()
+		return l.explainsTimeout(to) || len(l.endings(to)) > 0 || wasLastWord
 	case to.why == takenOver:
 		return !l.keepsOrder(a, a.successor) || to.habits().Busy > 0 || isSlow && (!a.Ending.waits() || a.usesUpstream())
 	case errors.Is(to.err, syscall.ECONNRESET) && (isSlow || l.mayUsePacketMode(a)): // A reset discards what the host has not read.
@@ -327,8 +336,9 @@ func (l *timeline) isDrained(e *event) bool {
 	if a.accepted > stop.from || e.sender.progress.acknowledgedBy(stop.from) < e.offset {
 		return false
 	}
+	hasMoved := slices.ContainsFunc(l.events, func(o *event) bool { return o.sender == e.sender && !o.isEnd() && o.ended > to.endedAt-5*sec })
 	for _, d := range l.meets(e.began, to.endedAt, delays) {
-		isOverflow := d.isDrop && l.Link.Loss == 0 && !slices.ContainsFunc(l.w.past, func(f fault) bool { return f.lossy })
+		isOverflow := hasMoved && d.isDrop && l.Link.Loss == 0 && !slices.ContainsFunc(l.w.past, func(f fault) bool { return f.lossy })
 		isItsMove := d.name == "move" && d.from > stop.from
 		if d != stop && !isOverflow && !isItsMove {
 			return false
@@ -402,7 +412,7 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	if from.role == serverRole && a.Ping > 0 && !to.closing {
 		limit = min(limit, max(0, l.lastPDU(to)-began)+a.Ping+a.PongWithin+minute)
 	}
-	isProbed := !maySleep && !l.mayUsePacketMode(a) && (from.role == clientRole || !a.usesUpstream())
+	isProbed := !maySleep && !to.closing && !l.mayUsePacketMode(a) && (from.role == clientRole || !a.usesUpstream())
 	if off := from.machine.offAt; off != 0 && isProbed {
 		limit = min(limit, max(0, off-began)+deadHostTime)
 	}
@@ -428,7 +438,7 @@ func (l *timeline) checkReset(p *party) {
 		return
 	}
 	due := l.deadline(p.attempt, max(stop.to, p.readyAt), p.endedAt) + onlyIf(stop.effect == closes, drainLimit)
-	isRevoked := stop.name == "split-off" && p.peer().endedAt > due // The setting need not have reached the site.
+	isRevoked := stop.name == "split-off" && (p.peer().endedAt > due || p.peer().why == "") // The setting need not have reached the site.
 	if p.endedAt > due && !isRevoked {
 		l.w.find(unnoticed, "the %v of %v ends at %v, although the %s was over at %v", p.role, p.attempt, p.endedAt, stop.name, due)
 	}
