@@ -249,7 +249,7 @@ func TestSiteReachesExactlyItsServers(t *testing.T) {
 		r.wantSent("[]")
 		time.Sleep(time.Second - 1)
 		want("while the settings wait", true, false)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		want("once they are sent", false, true)
 		time.Sleep(lingerTime)
 		want("later", false, false)

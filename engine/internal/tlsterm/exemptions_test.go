@@ -30,7 +30,7 @@ func TestExemptions(t *testing.T) {
 		fail(1)
 		time.Sleep(exemptionTime)
 		want("at the limit", 1, true, false)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		want("later", 1, false, false)
 
 		a := client

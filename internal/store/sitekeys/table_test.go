@@ -70,8 +70,10 @@ func TestOwnValueWins(t *testing.T) {
 		}
 		first, second := sample(k, 0), sample(k, 1)
 		c := &config.Config{Split: new(config.Split)}
-		if kept := k.Inherit(c, first) | k.Inherit(c, first) | k.Inherit(c, nil); kept != 0 || k.Text(Own(c)) != k.Text(first) {
-			t.Errorf("%s: a site without a value gets %q and keeps %q", k.Name, k.Text(Own(c)), kept.Names())
+		for _, hub := range []*config.Sites{first, first, nil} { // An equal or absent value is no difference.
+			if kept := k.Inherit(c, hub); kept != 0 || k.Text(Own(c)) != k.Text(first) {
+				t.Errorf("%s: a site without another value gets %q and keeps %q", k.Name, k.Text(Own(c)), kept.Names())
+			}
 		}
 		if kept := k.Inherit(c, second); kept != k.Kept || kept == 0 || !reflect.DeepEqual(get(c, k).Interface(), get(first, k).Interface()) {
 			t.Errorf("%s: a site with a value gets %q and keeps %q", k.Name, k.Text(Own(c)), kept.Names())
