@@ -80,6 +80,20 @@ type serverSYN struct {
 	isBare   bool // isBare is set for the SYN with which a gateway resets a lost connection.
 }
 
+// A segmentID identifies a segment of a TCP connection between two gateways.
+type segmentID struct {
+	site     int
+	from, to uint16
+	sequence uint32
+}
+
+// A duplicate is a segment that TCP has sent again although the link has not lost it.
+type duplicate struct {
+	span // span is its time on the link.
+	site int
+	size int
+}
+
 // A record holds what has been observed in one run.
 type record struct {
 	attempts []*attempt
@@ -87,6 +101,23 @@ type record struct {
 	syns     []serverSYN
 	moves    []move
 	drops    []siteEvent // drops has the packets that links have lost. The world's mutex guards it.
+
+	// The world's mutex also guards the segments that links have accepted, and the duplicates among them.
+	segments   map[segmentID]bool
+	duplicates []duplicate
+}
+
+// noteSegment records a packet of the TLS transport that a site's link delivers after a delay.
+func (t *trial) noteSegment(s *site, packet header.IPv4, delay time.Duration) {
+	segment := header.TCP(packet.Payload())
+	if len(segment.Payload()) == 0 {
+		return
+	}
+	id, now := segmentID{s.number, segment.SourcePort(), segment.DestinationPort(), segment.SequenceNumber()}, s.w.now()
+	if t.segments[id] {
+		t.duplicates = append(t.duplicates, duplicate{span{now, now + delay}, s.number, len(packet)})
+	}
+	t.segments[id] = true
 }
 
 // expectLocked begins an event of the party.

@@ -262,6 +262,18 @@ func (l *timeline) congestion(from, to time.Duration) time.Duration {
 	return l.Link.TransmissionTime(bytes*3/2) + time.Duration(bytes/perRoundTrip)*l.Link.RTT()
 }
 
+// duplication returns how long the duplicates that were under way between two times have occupied the link. If a
+// burst outlasts TCP's timeout on a slow link, TCP sends it again, and later data or its ACKs queue behind the copies.
+func (l *timeline) duplication(from, to time.Duration) time.Duration {
+	var bytes int
+	for _, d := range l.duplicates {
+		if d.site == l.site && d.overlaps(from, to) {
+			bytes += d.size
+		}
+	}
+	return l.Link.TransmissionTime(bytes)
+}
+
 // window returns the longest time for which a gateway may hold an event.
 func (l *timeline) window(e *event) (longest time.Duration) {
 	all := []windowSpec{l.Windows}
@@ -278,7 +290,7 @@ func (l *timeline) window(e *event) (longest time.Duration) {
 
 // deadline returns by when something must have crossed that was due at from. It was under way until to.
 func (l *timeline) deadline(a *attempt, from, to time.Duration) time.Duration {
-	takes := l.latency() + l.congestion(from, to)
+	takes := l.latency() + l.congestion(from, to) + l.duplication(from, to)
 	if l.mayUsePacketMode(a) {
 		return l.resumeTCP(from, takes) + takes
 	}

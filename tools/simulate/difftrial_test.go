@@ -34,7 +34,10 @@ type trial struct {
 const aftermath = 4 * minute
 
 func newTrial(t testing.TB, c *scenario) *trial {
-	return &trial{scenario: c, test: t, lans: map[int]*lan{}, settings: settings{windows: c.Windows}}
+	return &trial{
+		scenario: c, test: t, lans: map[int]*lan{}, settings: settings{windows: c.Windows},
+		record: record{segments: map[segmentID]bool{}},
+	}
 }
 
 func (t *trial) locked(f func()) {
@@ -54,6 +57,7 @@ func (t *trial) splitPlan() *plan {
 	p := t.basePlan()
 	p.split, p.draining = new(config.Split), drainLimit
 	p.configure, p.prepare, p.logged = t.configure, t.prepare, t.followHub
+	p.carried = t.noteSegment
 	if t.Metered {
 		p.profile = config.ProfileMetered
 	}

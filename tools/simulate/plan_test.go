@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/tools/simulate/links"
@@ -37,6 +39,8 @@ type plan struct {
 	logged       func(*site)                  // logged, if set, is called when a gateway has logged something.
 	// dropped, if set, is called with the world's mutex held when a site's link loses a packet by chance or overflows.
 	dropped func(*site)
+	// carried, if set, is called likewise when a site's link accepts a gateway's TCP packet, which it borrows.
+	carried func(s *site, packet header.IPv4, delay time.Duration)
 
 	uplinkRate int  // uplinkRate limits the rate from the site, unless it is zero.
 	plain      bool // plain forwards the hosts' packets over the link without gateways.

@@ -175,6 +175,9 @@ func (u *uplink) sendLocked(t *transit) {
 	enter := func() {
 		if delay, err := line.Send(u.linkLocked(), t.size(), t.deliver); err == nil {
 			t.trace(delay.Round(ms).String())
+			if t.tcp && w.plan.carried != nil {
+				w.plan.carried(owner, t.data, delay)
+			}
 		} else {
 			t.trace("lost")
 			noteDrop()
