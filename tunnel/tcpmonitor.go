@@ -31,6 +31,7 @@ type tcpMonitor struct {
 	mu        sync.Mutex
 	last      liveness.Conn
 	received  uint64    // The kernel's count of segments at the last poll.
+	unacked   uint64    // The segments in flight at the last poll.
 	written   bool      // There has been a write since the last observation.
 	pinged    time.Time // When the unanswered ping was sent, or zero.
 	blocked   bool      // The peer's receive window is closed, so no acknowledgement is expected.
@@ -117,6 +118,7 @@ func (m *tcpMonitor) poll() bool {
 		m.received = info.Received
 		m.heard(now)
 	}
+	m.followFlight(now, info.Unacked, info.RTT)
 	o.Path = Path{RTT: info.RTT, MinRTT: min(cmp.Or(o.Path.MinRTT, info.RTT), info.RTT), LatestRTT: info.RTT, RTTVar: info.RTT / 2}
 	o.Path.Loss = min(float64(info.Resent)/float64(max(info.DataSent, 1)), 1)
 	o.Path.InFlight = int(info.Unacked) * socket.MaxSegment
@@ -130,6 +132,19 @@ func (m *tcpMonitor) poll() bool {
 		m.await(now)
 	}
 	return true
+}
+
+// followFlight updates Stalled. An acknowledgement of data reduces the segments in flight. If new ones have
+// taken their place, it still shows as a new estimate of the round trip. The caller holds mu.
+func (m *tcpMonitor) followFlight(now time.Time, unacked uint64, rtt time.Duration) {
+	o := &m.last
+	switch {
+	case unacked == 0:
+		o.Stalled = time.Time{}
+	case o.Stalled.IsZero(), unacked < m.unacked, rtt != o.Path.RTT:
+		o.Stalled = now
+	}
+	m.unacked = unacked
 }
 
 // heard records that a segment has arrived. The caller holds mu.

@@ -29,6 +29,8 @@
 //     while packets still arrive.
 //   - A silent connection is kept. It is replaced only if it stays silent for 3 T after the peer has
 //     answered a probe over another path.
+//   - Either end closes a TCP connection whose data is still unacknowledged although the peer has been
+//     heard again for 2 T, and at least T + 1 s, after a silence.
 //   - A handshake gets 20 s for its first answer, which covers a 10 s round trip at 4.8 kbit/s. It
 //     has stalled after 24 times the delay of that answer without progress, between 5 s and 3 minutes.
 //

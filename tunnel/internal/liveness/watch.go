@@ -32,6 +32,7 @@ type watch struct {
 	pinged   time.Time
 	prompted time.Time // When an event last caused a ping.
 	doubted  time.Time // When a hint last said that the connection may have failed.
+	revived  time.Time // When the peer was first heard again after a silence that has stalled the data.
 	idlePing bool      // The last ping was sent because the connection was idle.
 	closing  bool
 
@@ -60,6 +61,9 @@ func (a *stepContext) idleLimit() time.Duration {
 
 func (w *watch) observe(c Conn) {
 	w.seen = c
+	if w.state == Silent && !c.Awaiting.Equal(w.awaiting) && !w.revived.After(c.Stalled) {
+		w.revived = c.Heard
+	}
 	if w.state != Up && !c.Awaiting.Equal(w.awaiting) {
 		w.state, w.demand = Up, time.Time{}
 	}
@@ -76,11 +80,26 @@ func (w *watch) step(all *Observation, isolated bool) {
 	case w.closing:
 	case w.seen.BlackHole:
 		w.close(LeavePath)
+	case w.isStuck():
+		w.close(Abandon)
 	case w.state == Up:
 		w.stepUp(heard, all.CanDial || w.cfg.WatchInitiators)
 	default:
 		w.stepUnanswered(heard, isolated)
 	}
+}
+
+// isStuck reports whether the peer has been heard for a while after a silence, but has still not
+// acknowledged the data from before. That data waits for a TCP retransmission timer that has backed off
+// for up to two minutes. The other end cannot see that, because its own segments are acknowledged.
+func (w *watch) isStuck() bool {
+	stalled := w.seen.Stalled
+	return !stalled.IsZero() && w.revived.After(stalled) && w.seen.Heard.Sub(w.revived) >= w.answerTime()
+}
+
+// answerTime returns how long a peer that is in doubt has to answer.
+func (w *watch) answerTime() time.Duration {
+	return max(2*w.timeout(), minProbeInterval+w.timeout())
 }
 
 // stepUp pings a connection that is idle or whose acknowledgement is overdue.
@@ -134,7 +153,7 @@ func (w *watch) stepUnanswered(heard time.Time, isolated bool) {
 	// While packets still arrive, the acknowledgement may be queued behind them.
 	// The extra wait is limited, because the path may have failed in only one
 	// direction.
-	wait := max(2*w.timeout(), minProbeInterval+w.timeout())
+	wait := w.answerTime()
 	wait += min(max(w.pings.age(heard), 0), 2*wait)
 	if isolated && w.doubted.After(heard) {
 		wait = 0 // The peer has already timed out on this connection.

@@ -96,6 +96,38 @@ func TestRecheckFindsADeadConnectionAtOnce(t *testing.T) {
 	p.wantSilent(false, true, Up)
 }
 
+// After an outage, the peer's segments arrive while this end's data may still wait for its retransmission.
+func TestConnectionWithStuckDataIsClosed(t *testing.T) {
+	for name, test := range map[string]struct {
+		outage, heardFor time.Duration
+		isAcknowledged   bool
+		want             int
+	}{
+		"stuck":            {outage: 30 * sec, heardFor: sec + minTimeout, want: 1},
+		"only just heard":  {outage: 30 * sec, heardFor: sec + minTimeout - ms},
+		"acknowledged":     {outage: 30 * sec, heardFor: 5 * sec, isAcknowledged: true},
+		"was never silent": {outage: 100 * ms, heardFor: 5 * sec},
+	} {
+		for role, dialed := range map[string]bool{"initiator": true, "listener": false} {
+			t.Run(name+"/"+role, func(t *testing.T) {
+				p := newTCPPath(t, dialed)
+				p.run(sec)
+				c := &p.seen.Conns[0]
+				p.dead[0], c.Stalled = true, p.clock
+				p.send(0)
+				p.run(test.outage)
+				c.Heard, c.Awaiting = p.clock, p.clock
+				p.run(test.heardFor)
+				c.Heard, c.Awaiting = p.clock, p.clock
+				if test.isAcknowledged {
+					c.Stalled = p.clock
+				}
+				p.run(0).want(Abandon, 0, test.want, test.want)
+			})
+		}
+	}
+}
+
 func TestResetOfOneConnectionChecksTheOther(t *testing.T) {
 	for reset, want := range map[bool]int{false: 0, true: 1} {
 		p := newTCPPath(t, true)
