@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/internal/base/connmem"
 )
@@ -74,6 +75,7 @@ func peersOf(g *engine.Gateway) iter.Seq2[reflect.Value, reflect.Value] {
 
 // prepare limits a gateway to the previous wire version if the scenario says so. No key does that.
 func (t *trial) prepare(s *site, g *engine.Gateway) {
+	t.noteFallback(s, g)
 	t.followHub(s)
 	if !slices.Contains(t.OldWire, s.number) {
 		return
@@ -82,6 +84,14 @@ func (t *trial) prepare(s *site, g *engine.Gateway) {
 		for _, lane := range field(p, "Lanes").Elem().Seq2() {
 			field(lane, "Hello").Interface().(*wire.Hello).Max = wire.Version - 1
 		}
+	}
+}
+
+// noteFallback records if a site starts with its previous settings, because it was trying new ones when it stopped.
+func (t *trial) noteFallback(s *site, g *engine.Gateway) {
+	own := field(reflect.ValueOf(g), "site").Elem().Interface().(interface{ Status() *status.Settings }).Status()
+	if own != nil && own.State == status.SettingsFellBack {
+		t.locked(func() { t.fallbacks = append(t.fallbacks, siteEvent{s.number, s.w.now()}) })
 	}
 }
 

@@ -100,7 +100,9 @@ type record struct {
 	events   []*event
 	syns     []serverSYN
 	moves    []move
-	drops    []siteEvent // drops has the packets that links have lost. The world's mutex guards it.
+	// fallbacks has the starts at which a site has returned to its previous settings.
+	fallbacks []siteEvent
+	drops     []siteEvent // drops has the packets that links have lost. The world's mutex guards it.
 
 	// The world's mutex also guards the segments that links have accepted, and the duplicates among them.
 	segments   map[segmentID]bool

@@ -16,6 +16,8 @@ const (
 	drainLimit = 30 * sec
 	// failoverLimit is how long a site may take to replace a hub that has failed. An idle site must first miss a keepalive.
 	failoverLimit = 60 * sec
+	// settingsRetry is how long a site keeps its previous settings if it has restarted while it was trying new ones.
+	settingsRetry = 5 * minute
 )
 
 // An effect is what a disturbance may do to the connections that it meets.
@@ -51,7 +53,8 @@ func (d disturbance) overlaps(from, to time.Duration) bool {
 type timeline struct {
 	*trial
 	site         int
-	disturbances []disturbance // They are sorted by their beginning.
+	disturbances []disturbance   // They are sorted by their beginning.
+	retries      []time.Duration // These are the times at which the site tries settings again, in order.
 	// New connections may use packet mode during shortOfMemory and splitMayBeOff, and must do so during splitIsOff.
 	shortOfMemory, splitMayBeOff, splitIsOff []span
 }
@@ -75,7 +78,14 @@ func (t *trial) disturbancesOf(site int) *timeline {
 	var drops []siteEvent
 	var moves []move
 	t.w.locked(func() { past, drops = slices.Clone(t.w.past), slices.Clone(t.drops) })
-	t.locked(func() { moves = slices.Clone(t.moves) })
+	t.locked(func() {
+		moves = slices.Clone(t.moves)
+		for _, f := range t.fallbacks {
+			if f.site == site {
+				l.retries = append(l.retries, f.at+settingsRetry)
+			}
+		}
+	})
 	slices.SortFunc(past, func(a, b fault) int { return cmp.Compare(a.at, b.at) })
 	l.addDrops(drops)
 	for _, f := range past {
@@ -192,17 +202,39 @@ func (l *timeline) addSetting(f fault) {
 	if f.name != "split-off" && f.name != "set-heartbeat" {
 		return
 	}
-	applied := func(at time.Duration) time.Duration {
-		return l.resume(at, l.latency()) + l.latency() + l.reconnectTime()
-	}
-	on := disturbance{from: f.at, to: applied(f.at), name: f.name, gateway: 1, restarted: never}
-	off := disturbance{from: f.end(), to: applied(f.end()), name: "end of " + f.name}
+	on := disturbance{from: f.at, to: l.applied(f.at), name: f.name, gateway: 1, restarted: never}
+	off := disturbance{from: f.end(), to: l.applied(f.end()), name: "end of " + f.name}
 	if f.name == "split-off" {
 		on.effect = closes
-		l.splitMayBeOff, l.splitIsOff = append(l.splitMayBeOff, span{on.from, off.to}), append(l.splitIsOff, span{on.to, off.from})
+	}
+	lastOn, lastOff := l.retried(on), l.retried(off)
+	if f.name == "split-off" {
+		l.splitMayBeOff, l.splitIsOff = append(l.splitMayBeOff, span{on.from, lastOff.to}), append(l.splitIsOff, span{lastOn.to, off.from})
 	}
 	l.add(on)
 	l.add(off)
+	if lastOn != on && lastOn.from <= off.to { // Otherwise newer settings have replaced these.
+		l.add(lastOn)
+	}
+	if lastOff != off {
+		l.add(lastOff)
+	}
+}
+
+// applied returns by when the site uses the settings that it gets or tries from a time on.
+func (l *timeline) applied(at time.Duration) time.Duration {
+	return l.resume(at, l.latency()) + l.latency() + l.reconnectTime()
+}
+
+// retried moves a change of the settings to their last trial, if restarts of the site have interrupted the others.
+func (l *timeline) retried(d disturbance) disturbance {
+	changed := d.from
+	for _, retry := range l.retries {
+		if restart := retry - settingsRetry; changed <= restart && restart <= l.resume(d.to, 0) {
+			d.from, d.to = retry, l.applied(retry)
+		}
+	}
+	return d
 }
 
 // resume returns when the disturbances are over that meet something which begins at a time and takes so long.
@@ -278,7 +310,11 @@ func (l *timeline) duplication(from, to time.Duration) time.Duration {
 func (l *timeline) window(e *event) (longest time.Duration) {
 	all := []windowSpec{l.Windows}
 	for _, f := range l.Faults {
-		if f.Kind == "set-windows" && f.At <= e.until() && e.began <= l.resume(f.At+f.Length, l.latency())+l.latency()+l.congestion(f.At, e.began) {
+		if f.Kind != "set-windows" || f.At > e.until() {
+			continue
+		}
+		undone := l.retried(disturbance{from: f.At + f.Length, to: l.applied(f.At + f.Length)}).from
+		if e.began <= l.resume(undone, l.latency())+l.latency()+l.congestion(f.At, e.began) {
 			all = append(all, f.Windows)
 		}
 	}
