@@ -46,6 +46,8 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 			IsOwn: func(a netip.Addr) bool { return a.String() == "198.51.100.2" },
 			Steer: func(_ netip.AddrPort, sources []netip.Prefix, allOwn bool) error {
 				s.note("rules:%d%s", len(sources), map[bool]string{true: "+own"}[allOwn])
+				s.mu.Lock()
+				defer s.mu.Unlock()
 				return s.steerErr
 			},
 			Connections: func(yield func(hostconns.Conn)) {
@@ -87,6 +89,13 @@ func (s *testSite) note(format string, args ...any) {
 	s.log = append(s.log, fmt.Sprintf(format, args...))
 }
 
+// failSteering sets the result of the next changes of rules.
+func (s *testSite) failSteering(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.steerErr = err
+}
+
 func (s *testSite) notePacket(packet []byte) {
 	var h ip.Header
 	_ = h.Parse(packet)
@@ -103,6 +112,8 @@ func (s *testSite) want(after time.Duration, want string) {
 	s.t.Helper()
 	time.Sleep(after)
 	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if got := strings.Join(s.log, " "); got != want {
 		s.t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -224,12 +235,12 @@ func TestHostFaults(t *testing.T) {
 		if want := "cannot adopt 192.0.2.2:1883: a NAT rule changes the devices' address to 198.51.100.2"; !strings.HasPrefix(s.Problem(), want) {
 			t.Errorf("the problem is %q", s.Problem())
 		}
-		s.steerErr = errors.New("no memory")
+		s.failSteering(errors.New("no memory"))
 		time.Sleep(minHoldDown + sec)
 		if s.Carries(broker) || !strings.HasSuffix(s.Problem(), "no memory") {
 			t.Errorf("the problem is %q", s.Problem())
 		}
-		s.steerErr = nil
+		s.failSteering(nil)
 		time.Sleep(2 * minHoldDown)
 		if !s.Carries(broker) || s.Problem() != "" {
 			t.Errorf("the problem is still %q", s.Problem())
