@@ -171,6 +171,30 @@ func TestHostThatAcknowledgesNothingIsReset(t *testing.T) {
 	}
 }
 
+// A host's minute begins with its last segment, and not with the bytes that it fails to acknowledge.
+func TestBytesDoNotRestartAHostsSilence(t *testing.T) {
+	for silence, left := range map[time.Duration]time.Duration{
+		0:        conncore.SilenceLimit,
+		20 * sec: conncore.SilenceLimit - 20*sec,
+		42 * sec: conncore.SilenceLimit - 42*sec,
+		54 * sec: conncore.CheckInterval + conncore.UnheardTime,
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(strings.Replace(connect, "\x1e", "\x00", 1))
+			socket := attachSocket(server.conn)
+			socket.heardAt.Store(new(time.Now().Add(-silence)))
+			socket.backlog.Store(2)
+			socket.retransmits.Store(true)
+			time.Sleep(left - sec/2)
+			if socket.reset.Load() {
+				t.Errorf("after a silence of %v, the host is reset before %v", silence, left)
+			}
+			time.Sleep(sec + sec/2)
+			client.want("", net.ErrClosed)
+		})
+	}
+}
+
 func TestSleepingClientMayMissAMessage(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		client, server := l.connect(connectRare)

@@ -19,6 +19,8 @@ type hostConn interface {
 	Health() (retransmits, ended bool)
 	// SegmentsReceived returns a number that changes with every segment from the host.
 	SegmentsReceived() uint64
+	// Silence returns the age of the last segment from the host, or 0 if that is unknown.
+	Silence() time.Duration
 	// Probe sends a TCP keepalive although bytes are unacknowledged, if that is possible.
 	Probe()
 	// Watch calls a function once in another goroutine, at the latest when the last outstanding byte is acknowledged.
@@ -71,7 +73,7 @@ func (c *conn) readHost() (s conncore.HostState) {
 	s.Unacknowledged = c.host.Unacknowledged()
 	s.Retransmits, s.Ended = c.host.Health()
 	if s.Retransmits {
-		s.Segments = c.host.SegmentsReceived()
+		s.Segments, s.Silence = c.host.SegmentsReceived(), c.host.Silence()
 	}
 	return s
 }

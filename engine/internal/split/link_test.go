@@ -294,6 +294,7 @@ type fakeSocket struct {
 	retransmits, ended atomic.Bool
 	watcher            atomic.Pointer[func()]
 	probes             atomic.Pointer[net.KeepAliveConfig]
+	heardAt            atomic.Pointer[time.Time]
 }
 
 func attachSocket(c *conn) *fakeSocket {
@@ -308,6 +309,13 @@ func (s *fakeSocket) OnWriteError(func()) {}
 
 func (s *fakeSocket) Probe()                   {}
 func (s *fakeSocket) SegmentsReceived() uint64 { return 0 }
+
+func (s *fakeSocket) Silence() time.Duration {
+	if at := s.heardAt.Load(); at != nil {
+		return time.Since(*at)
+	}
+	return 0
+}
 
 func (s *fakeSocket) Watch(f func()) { s.watcher.Store(&f) }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -59,6 +60,15 @@ func (s *socket) SegmentsReceived() uint64 {
 		return 0
 	}
 	return uint64(info.Segs_in)
+}
+
+// Silence implements hostConn. The kernel's keepalive measures the same time.
+func (s *socket) Silence() time.Duration {
+	info := s.info()
+	if info == nil {
+		return 0
+	}
+	return time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
 }
 
 // info returns the kernel's state of the connection, or nil if the socket is closed.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"time"
 )
 
 func originalDestination(*net.TCPConn, bool) (netip.AddrPort, error) {
@@ -20,3 +21,6 @@ func (s *socket) Health() (retransmits, ended bool) { return false, false }
 
 // SegmentsReceived implements hostConn. Only Linux reports it.
 func (s *socket) SegmentsReceived() uint64 { return 0 }
+
+// Silence implements hostConn. Only Linux reports it.
+func (s *socket) Silence() time.Duration { return 0 }

@@ -44,6 +44,8 @@ type account struct {
 	early    int64 // early counts the bytes that arrived while ep was nil.
 	wanted   int64 // wanted is the largest receive buffer that gVisor's auto-tuning has chosen.
 
+	heardAt time.Time // heardAt is when the last segment arrived, even if it was dropped.
+
 	collapsedSize int64 // collapsedSize counts the collapsed bytes until the last of them has been read.
 	isCollapsing  bool
 
@@ -126,6 +128,7 @@ func (a *account) arrive(n int64) bool {
 	n += segmentCost
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.heardAt = time.Now()
 	switch {
 	case a.closed:
 		return true // gVisor keeps no data for a closed connection, and answers it with a reset.
@@ -219,6 +222,16 @@ func (a *account) unacknowledged() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return int(a.settle())
+}
+
+// silence returns the age of the last segment that has arrived, or 0 if none has.
+func (a *account) silence() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.heardAt.IsZero() {
+		return 0
+	}
+	return time.Since(a.heardAt)
 }
 
 // isWindowClosed reports whether the other side's receive window is zero.

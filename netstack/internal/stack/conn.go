@@ -217,6 +217,9 @@ func (c *conn) Health() (retransmits, ended bool) {
 // SegmentsReceived counts all segments from the other side, even those that acknowledge nothing new.
 func (c *conn) SegmentsReceived() uint64 { return c.ep.Stats().(*tcp.Stats).SegmentsReceived.Value() }
 
+// Silence returns the age of the last segment from the other side.
+func (c *conn) Silence() time.Duration { return c.account.silence() }
+
 // Probe sends a TCP keepalive (RFC 9293 section 3.8.4), which gVisor does not do while bytes are unacknowledged.
 // A receiver that drops those bytes for lack of memory still answers it, because it has no payload.
 func (c *conn) Probe() {

@@ -11,6 +11,9 @@ const (
 	// file. In both states the host is checked at CheckInterval instead. It counts as dead after
 	// DeadHostTime of retransmissions without any segment from it.
 	CheckInterval, DeadHostTime = 15 * time.Second, 45 * time.Second
+	// SilenceLimit ends those retransmissions earlier if the host was already silent before them. Otherwise bytes
+	// for a host that has missed some keepalives would restart the wait.
+	SilenceLimit = time.Minute
 	// UnheardTime is longer than the first retransmissions on a local network take. It replaces
 	// CheckInterval while a reset or another connection waits for the host.
 	UnheardTime = time.Second
@@ -24,6 +27,8 @@ type HostState struct {
 	Ended       bool
 	// Segments counts the host's segments. It matters only while Retransmits is set.
 	Segments uint64
+	// Silence is the age of the last of them, or 0 if that is unknown. It matters only while Retransmits is set.
+	Silence time.Duration
 }
 
 // A delivery is the state of the bytes that the host has last been given.
@@ -74,6 +79,14 @@ func (h *host) record(now time.Duration, s HostState) {
 // lost the connection. A host that is merely slow closes its window instead.
 func (h *host) isUnheard(now time.Duration) bool {
 	return h.Retransmits && now-h.givenAt >= UnheardTime
+}
+
+// checkSilence follows a reading that shows retransmissions, and reports whether the host counts as dead. One
+// reading never suffices, because the host's answer may be waiting for a gateway that has been suspended.
+func (h *host) checkSilence(now time.Duration, progress int64) (isDead bool) {
+	unanswered := h.silence.lasted(now, progress+int64(h.Segments))
+	h.checkBy(now + max(SilenceLimit-h.Silence, UnheardTime))
+	return unanswered >= DeadHostTime || unanswered >= UnheardTime && h.Silence >= SilenceLimit
 }
 
 // A stall measures how long a counter has not changed. Its zero value starts with the first reading.
