@@ -140,13 +140,7 @@ func (a *account) arrive(n int64) bool {
 		a.charge(&a.in, 2*a.early-budget.FloorIn)
 		return true
 	}
-	options := a.ep.SocketOptions()
-	size, used := options.GetReceiveBufferSize(), int64(a.queues.received.Load())
-	a.wanted = max(a.wanted, size)
-	// The buffer never shrinks below its contents. They may be waiting for a missing segment, which must still be
-	// accepted.
-	size = max(a.buffer(), min(size, used))
-	options.SetReceiveBufferSize(size, false)
+	size, used := a.limitBuffer()
 	if used > size {
 		a.startCollapse()
 	}
@@ -160,11 +154,36 @@ func (a *account) arrive(n int64) bool {
 	return true
 }
 
-// consumed updates the charge after a read.
+// limitBuffer resizes the receive buffer to the current share, and returns its size and how much of it is used.
+// The caller holds mu.
+func (a *account) limitBuffer() (size, used int64) {
+	options := a.ep.SocketOptions()
+	size, used = options.GetReceiveBufferSize(), int64(a.queues.received.Load())
+	a.wanted = max(a.wanted, size)
+	// The buffer never shrinks below its contents. They may be waiting for a missing segment, which must still be
+	// accepted.
+	size = max(a.buffer(), min(size, used))
+	options.SetReceiveBufferSize(size, false)
+	return size, used
+}
+
+// tuneBuffer runs gVisor's auto-tuning after a read of n bytes, unless the buffer already has its share. The tuning
+// ignores the share, and would offer a window whose segments are then dropped.
+func (a *account) tuneBuffer(n int) {
+	a.mu.Lock()
+	mayGrow := a.wanted < a.budget.ReceiveBuffer()
+	a.mu.Unlock()
+	if mayGrow {
+		a.ep.ModerateRecvBuf(n)
+	}
+}
+
+// consumed updates the buffer and the charge after a read.
 func (a *account) consumed() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.chargeInput(int64(a.queues.received.Load()))
+	_, used := a.limitBuffer()
+	a.chargeInput(used)
 }
 
 // writable reports whether the connection may take another write, which gVisor will then accept in full. If not,

@@ -110,7 +110,7 @@ func (a *account) read(b []byte) (int, tcpip.Error) {
 	w := tcpip.SliceWriter(b)
 	res, err := a.ep.Read(&w, tcpip.ReadOptions{})
 	if err == nil {
-		a.ep.ModerateRecvBuf(res.Count)
+		a.tuneBuffer(res.Count)
 		a.consumed()
 	}
 	return res.Count, err
