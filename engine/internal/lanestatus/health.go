@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/status"
+	"sheaf/tunnel"
 )
 
 const (
@@ -67,7 +68,8 @@ func (h *Health) PeerRestarted() {
 	h.short = 0
 }
 
-// End records why an epoch or handshake ended, and returns how many have failed in a row.
+// End records why an epoch or handshake ended, and returns how many have failed in a row. An epoch that either
+// gateway has closed on purpose, as it does for new settings, has not failed.
 func (h *Health) End(now time.Duration, cause error) (repeats int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,7 +81,9 @@ func (h *Health) End(now time.Duration, cause error) (repeats int) {
 	if now-h.began >= h.steady {
 		h.short = 0
 	}
-	h.short++
+	if !errors.Is(cause, tunnel.ReasonClosed) {
+		h.short++
+	}
 	end := status.EpochEnd{At: time.Now(), Lasted: now - h.began, Why: fmt.Sprintf("%.300v", cause)}
 	h.ends = append([]status.EpochEnd{end}, h.ends[:min(len(h.ends), maxEnds-1)]...)
 	h.running = false

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/tunnel"
 )
 
 const steady = 10 * time.Second
@@ -50,6 +52,20 @@ func TestHealth(t *testing.T) {
 	at(40*time.Second, 0, "<nil>")
 	if again := h.End(40*time.Second, why); again != 1 {
 		t.Errorf("%d in a row", again)
+	}
+}
+
+func TestEpochsThatEndOnPurposeAreNoFlaps(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		var h Health
+		for range Flaps + 1 {
+			h.Begin(0, steady)
+			h.End(1, fmt.Errorf("read: %w", &tunnel.ResetError{Reason: tunnel.ReasonClosed, Remote: remote}))
+		}
+		h.Begin(2, steady)
+		if err := h.Fault(3); err != nil {
+			t.Errorf("closed by the peer: %t: %v", remote, err)
+		}
 	}
 }
 
