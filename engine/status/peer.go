@@ -74,6 +74,8 @@ type Peer struct {
 	Unsaved      Unsaved `json:"unsaved"`
 	// Devices lists the busiest clients first.
 	Devices []Device `json:"devices,omitempty"`
+	// Clients lists up to 64 clients of brokers: first those with a problem, and then the most recently active.
+	Clients []Client `json:"clients,omitempty"`
 	// Advice lists the settings that would cut the link's bytes markedly.
 	Advice []Advice `json:"advice,omitempty"`
 	// Split is nil unless this gateway has offered split mode to the peer.
