@@ -205,8 +205,11 @@ var wrongSetUps = []struct {
 		c.b.ReplaceInConfig("allowed =", "reach = [\"10.2.0.11/32\"]\nallowed =")
 		c.up()
 		c.try()
-		diagnose(c.b, "warn reachability 10.1.0.10 could not reach 10.2.0.10 ", `add "10.2.0.10" to the peer's reach`)
-		diagnose(c.a, "warn reachability 10.1.0.10 could not reach 10.2.0.10 ", "on the peer, add")
+		diagnose(c.b, "warn reachability 10.1.0.10 could not reach 10.2.0.10 ", "leave it closed")
+		lab.Launch(c.T, "a client", c.a.Site.LAN.Command("mosquitto_pub", "-h", "10.2.0.10", "-t", "x", "-n"))
+		diagnose(c.b, "warn reachability 10.1.0.10 could not reach 10.2.0.10:1883 ", `add "10.2.0.10:1883" to reach of the peer "gw1"`)
+		diagnose(c.a, "warn reachability 10.1.0.10 could not reach 10.2.0.10:1883 ", `"sheaf doctor" on the peer`)
+		c.b.Site.StartMosquitto()
 		c.b.EditAndReload("10.2.0.11/32", "local")
 		c.wantHealthy()
 	}},

@@ -45,12 +45,11 @@ func testSetups(t *testing.T, setups []deployment.Setup) {
 			if tunnelled >= plain {
 				t.Error("the tunnel saves nothing")
 			}
-			savings := `ok +savings`
-			if s.StaysEncrypted() { // Only headers shrink, which is within the error of the hub's estimate.
-				savings = `(ok +savings|skip +savings +too close)`
+			if s.StaysEncrypted() {
+				l.Decrypt()
 			}
 			for _, h := range []*userhost.Host{l.Plant, l.Hub} {
-				h.WantOutput("sheaf doctor", `ok +reachability.*`+savings+`.*\n(all checks passed|no problems found).*exit 0`)
+				h.WantOutput("sheaf doctor", `ok +reachability.*ok +savings.*\n(all checks passed|no problems found).*exit 0`)
 			}
 			h, finding := s.InjectFault(l)
 			h.WantOutput("sheaf doctor", `(warn|FAIL) +(?-s:`+finding+`)`)

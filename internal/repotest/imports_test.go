@@ -30,6 +30,7 @@ var layers = map[string]string{
 
 	"internal/core/binding":  "parsers parsers/builtin",
 	"internal/core/hubname":  "std",
+	"internal/core/permit":   "std",
 	"internal/core/estimate": "engine/thin internal/core/split/stream parsers/ip tunnel",
 	"internal/core/lanecore": "engine/aggregate engine/thin engine/wire parsers/ip tunnel",
 
@@ -56,7 +57,7 @@ var layers = map[string]string{
 
 	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
 
-	"tools/sheaf/internal/doctor":    "internal/core/hubname tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
+	"tools/sheaf/internal/doctor":    "internal/core/permit internal/core/hubname tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
 	"tools/sheaf/internal/forecast":  "tools/replay tools/replay/msglog tunnel",
 	"tools/sheaf/internal/replaycmd": "internal/store/setkeys internal/store/sitekeys tools/sheaf/internal/forecast internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "internal/core/hubname tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
@@ -104,7 +105,7 @@ var layers = map[string]string{
 	"internal/store/sitekeys":    "engine/aggregate engine/config",
 	"engine/internal/limit":      "engine/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":    "engine/internal/layer4 engine/internal/probe engine/status parsers/ip tunnel",
-	"engine/internal/verdict":    "engine/internal/probe engine/internal/conntrack engine/internal/monitor engine/internal/split engine/status tunnel",
+	"engine/internal/verdict":    "internal/core/permit engine/internal/advice engine/internal/settings engine/internal/probe engine/internal/conntrack engine/internal/monitor engine/internal/split engine/status tunnel",
 	"engine/internal/sitecert":   "",
 	"engine/internal/enrol":      "engine/internal/hostnet engine/internal/sitecert internal/store/siteidentity internal/core/binding internal/store/setkeys engine/config internal/store/configedit engine/internal/settings netstack tunnel",
 	"engine/internal/billing":    "engine/status engine/bill engine/internal/calendar engine/internal/monthfile",

@@ -189,3 +189,12 @@ func (h *Hub) endAfter(s *Site, g *grant, delay time.Duration) {
 	})
 	g.ending = timer
 }
+
+// Entry returns the item of the adopt key that a server belongs to, or "". It also reports whether the hub gets
+// the server's TLS session keys.
+func (s *Site) Entry(server netip.AddrPort) (name string, hasKeys bool) {
+	if t := s.targetOf(server); t != nil {
+		return t.entry.server, t.hasKeys
+	}
+	return "", false
+}

@@ -78,10 +78,11 @@ type Advisor struct {
 	rules     *Rules
 	linkBytes func() uint64
 
-	mu                 sync.Mutex
-	started, inSplit   bool
-	models             [numModels]model
-	encrypted, records int64
+	mu               sync.Mutex
+	started, inSplit bool
+	models           [numModels]model
+	ciphertext       Ciphertext
+	records          int64
 	// from is where the estimates begin, and next is where they will begin in the next generation.
 	from, next reading
 }
@@ -118,7 +119,7 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 	case now-a.next.at >= generation:
 		a.from, a.next = a.next, a.read(now)
 	}
-	a.encrypted += int64(f.encrypted)
+	a.ciphertext.add(d, &f)
 	a.records += int64(f.records)
 	a.models[present].add(now, d, f.Size, 0, 0, &link)
 
@@ -144,7 +145,7 @@ func (a *Advisor) Add(now time.Duration, d tunnel.Direction, f Frame, link Link)
 
 // read returns the counters. The caller holds mu.
 func (a *Advisor) read(now time.Duration) reading {
-	r := reading{at: now, link: a.linkBytes(), encrypted: a.encrypted, records: a.records}
+	r := reading{at: now, link: a.linkBytes(), encrypted: int64(a.ciphertext.Bytes), records: a.records}
 	for i := range a.models {
 		r.models[i] = a.models[i].bytes
 	}

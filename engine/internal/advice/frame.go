@@ -20,6 +20,8 @@ type Frame struct {
 	hostTCP bool
 	// encrypted counts the bytes of the TLS application data that was not decrypted, and records its records.
 	encrypted, records int
+	// encryptedFlow is the last flow with such data, and decryptedFlow the last whose data was decrypted.
+	encryptedFlow, decryptedFlow parsers.FlowKey
 }
 
 // Rules classify packets. They are immutable, and shared by all peers.
@@ -54,11 +56,15 @@ func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []pars
 	if seg.Flags&(parsers.FlagFIN|parsers.FlagRST) != 0 || isSegment && len(payload) == 0 {
 		f.kind = max(f.kind, stream.Reply)
 	}
+	if decrypted {
+		f.decryptedFlow = seg.Key
+	}
 	for i := range spans {
 		s := &spans[i]
 		switch {
 		case s.Encrypted && s.Protocol == r.tls && s.Name == applicationData:
 			f.encrypted += s.Len
+			f.encryptedFlow = seg.Key
 			if s.At == 0 {
 				f.records++
 			}

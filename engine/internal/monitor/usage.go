@@ -23,11 +23,13 @@ type Reading struct {
 	Plain uint64 // Plain is what the link would have carried without sheaf.
 	// Link leaves out the tunnel's set-up, and includes Keepalives.
 	Link, Keepalives uint64
+	// Encrypted counts the TLS data on brokers' ports that was not decrypted.
+	Encrypted uint64
 }
 
 func (r Reading) minus(o Reading) Reading {
 	grown := func(to, from uint64) uint64 { return to - min(from, to) }
-	return Reading{grown(r.Plain, o.Plain), grown(r.Link, o.Link), grown(r.Keepalives, o.Keepalives)}
+	return Reading{grown(r.Plain, o.Plain), grown(r.Link, o.Link), grown(r.Keepalives, o.Keepalives), grown(r.Encrypted, o.Encrypted)}
 }
 
 // A Period describes a peer's recent traffic.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 
@@ -69,6 +70,9 @@ type Peer struct {
 	expected      atomic.Pointer[expectations]
 	bypass        atomic.Pointer[verdict.Bypass]
 	endpointFault atomic.Pointer[string]
+
+	// isBehindPeer reports whether an address is in the subnets of any peer of the set.
+	isBehindPeer func(netip.Addr) bool
 
 	// bills is the set's ledger, whose lock guards billMeter.
 	bills     *billing.Ledger

@@ -69,7 +69,7 @@ func (p *Peer) updateRoundTrip() {
 }
 
 func (p *Peer) reading() monitor.Reading {
-	r := monitor.Reading{Plain: p.plainBytes().Sum(), Link: p.LinkBytes()}
+	r := monitor.Reading{Plain: p.plainBytes().Sum(), Link: p.LinkBytes(), Encrypted: p.ciphertext().Bytes}
 	for _, volume := range p.Tunnel.Usage() {
 		r.Keepalives += volume.Kinds[tunnel.Keepalives]
 	}
@@ -82,6 +82,7 @@ func (p *Peer) verdicts(split *status.Split) []status.Verdict {
 	p.updateRoundTrip()
 	bypass := p.bypass.Load()
 	reachability := verdict.Reachability{Now: now, Attempts: p.Attempts.Recent(now), Dropped: p.drops.Recent(), IsBypassed: bypass.Any()}
+	reachability.Access = verdict.Access{Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer}
 	var latest time.Duration
 	for _, l := range p.Lanes {
 		if from, at := l.Queue.LastDrop(); at > latest {
@@ -92,7 +93,7 @@ func (p *Peer) verdicts(split *status.Split) []status.Verdict {
 	if split != nil && split.Active {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
 	}
-	savings := verdict.Savings(p.usage.Period(now, p.reading()))
+	savings := verdict.Savings{Period: p.usage.Period(now, p.reading()), Peer: p.Name, Role: p.Settings.Role(), TLS: p.tlsServer()}
 	return slices.Concat(reachability.Judge(), mode.Judge(), savings.Judge(), bypass.Judge())
 }
 

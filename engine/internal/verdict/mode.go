@@ -59,7 +59,7 @@ func (e Mode) Judge() []status.Verdict {
 func (e Mode) explainMissed() (why, fix string) {
 	switch {
 	case e.Health.NeedsRedirect && !probe.IsOwnPort(e.Here.Client.Port()): // The gateway relays a redirected client from those ports.
-		return "no firewall rule has redirected it", `run the firewall commands that "sheaf join" printed, or add the rules under "The slim build" in docs/split.md`
+		return "no firewall rule has redirected it", `run "sheaf join --refresh" and the firewall commands that it prints, or add the rules under "The slim build" in docs/split.md`
 	case e.Split.Overflowed > 0:
 		return whyNoMemory, fixNoMemory
 	}

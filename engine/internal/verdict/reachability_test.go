@@ -60,14 +60,12 @@ func TestFixDependsOnTheEndThatSeesTheFailure(t *testing.T) {
 		direction tunnel.Direction
 		want      string
 	}{
-		"refused here":       {client, monitor.Refused, tunnel.Received, `refused \| start the server, .* port \| $`},
-		"refused there":      {client, monitor.Refused, tunnel.Sent, `refused \| start the server, .* port` + askPeer},
-		"unreachable":        {client, monitor.Unreachable, tunnel.Received, `unreachable \| check that the server's host is up`},
-		"silent":             {client, monitor.Silent, tunnel.Received, `no answer \| .* route back to the client \| $`},
-		"silent to a probe":  {probe, monitor.Silent, tunnel.Sent, `no answer \| .* let one connect \| $`},
-		"refuses a probe":    {probe, monitor.Refused, tunnel.Sent, `refused \| start the server, .* port \| $`},
-		"out of reach here":  {client, monitor.OutOfReach, tunnel.Received, `reach list \| to permit this, .* 'reach\+=10.2.0.10:1883'`},
-		"out of reach there": {client, monitor.OutOfReach, tunnel.Sent, `for this gateway \| on the peer, .* 'reach\+=10.2.0.10:1883'`},
+		"refused here":      {client, monitor.Refused, tunnel.Received, `refused \| start the server, .* port \| $`},
+		"refused there":     {client, monitor.Refused, tunnel.Sent, `refused \| start the server, .* port` + askPeer},
+		"unreachable":       {client, monitor.Unreachable, tunnel.Received, `unreachable \| check that the server's host is up`},
+		"silent":            {client, monitor.Silent, tunnel.Received, `no answer \| .* route back to the client \| $`},
+		"silent to a probe": {probe, monitor.Silent, tunnel.Sent, `no answer \| .* let one connect \| $`},
+		"refuses a probe":   {probe, monitor.Refused, tunnel.Sent, `refused \| start the server, .* port \| $`},
 	} {
 		a := attempt(c.client, c.result, 0)
 		a.Direction = c.direction
@@ -107,6 +105,6 @@ func TestVerdictsDescribeTheLatestEvidence(t *testing.T) {
 		"only a ping":        {attempts{ping(monitor.Connected)}, []string{"unknown not enough traffic"}},
 		"a rejected ping":    {attempts{ping(monitor.OutOfReach)}, []string{"no .* reach 10.2.0.10 0 s ago"}},
 	} {
-		wantVerdicts(t, name, Reachability{Now: now, Attempts: c.attempts}.Judge(), c.want...)
+		wantVerdicts(t, name, Reachability{Now: now, Attempts: c.attempts, Access: Access{IsBroker: func(uint16) bool { return false }}}.Judge(), c.want...)
 	}
 }

@@ -1,10 +1,15 @@
 package verdict
 
 import (
+	"cmp"
+	"fmt"
 	"time"
 
+	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
+	"sheaf/internal/base/usertext"
 )
 
 const (
@@ -14,10 +19,30 @@ const (
 	// tolerance is the extra cost that is no problem. It covers the tunnel's headers on incompressible
 	// transfers, and the error of the estimate.
 	tolerance = 0.1
+	// TLS is worth a mention if its data is one in cipherShare of the link's bytes. It gets a "no" if the link also
+	// carries more than one in littleSaving of the bytes without sheaf.
+	cipherShare, littleSaving = 4, 2
 )
 
 // Savings is the evidence on whether the link carries less than it would without sheaf.
-type Savings monitor.Period
+type Savings struct {
+	monitor.Period
+	Peer string
+	Role settings.Role
+	TLS  TLSServer
+}
+
+// A TLSServer is the server with the most data that stays encrypted.
+type TLSServer struct {
+	advice.Ciphertext
+	// CanAdopt is set if both gateways have adoption.
+	CanAdopt bool
+	// Adopted is the hub's name for the server if it has adopted it, and HasKeys is set if it should decrypt that.
+	Adopted string
+	HasKeys bool
+	// IsRouted is set if the server is in a peer's subnets.
+	IsRouted bool
+}
 
 // Judge returns the verdict. Keepalives alone never cause a "no", because an idle site has nothing to save.
 func (e Savings) Judge() []status.Verdict {
@@ -25,7 +50,15 @@ func (e Savings) Judge() []status.Verdict {
 	a := answers{question: status.QuestionSavings}
 	plain, link := float64(e.Plain), float64(e.Link)
 	extra := link - float64(e.Keepalives) - plain
+	encrypted := min(e.Encrypted, e.TLS.Unbroken)
+	isEncrypted := encrypted >= minBytes && cipherShare*encrypted >= e.Link && e.Plain > 0
 	switch {
+	case isEncrypted && littleSaving*link > plain:
+		fix, command := e.decryption()
+		a.no(fix, "TLS to %v is not decrypted, so its messages cannot be compressed: "+carried, e.TLS.Server, duration(e.Length), 100*link/plain)
+		a.list[0].Command = command
+	case isEncrypted:
+		return a.otherwise(status.AnswerYes, carried+"; decrypting TLS to %v would save more (docs/tls.md)", duration(e.Length), 100*link/plain, e.TLS.Server)
 	case plain >= minBytes && link < plain:
 		return a.otherwise(status.AnswerYes, carried, duration(e.Length), 100*link/plain)
 	case plain >= minBytes && link <= (1+tolerance)*plain:
@@ -36,4 +69,29 @@ func (e Savings) Judge() []status.Verdict {
 			link/1000, plain/1000, duration(e.Length), service(e.Busiest))
 	}
 	return a.otherwise(status.AnswerUnknown, "not enough traffic yet")
+}
+
+// decryption returns the fix for TLS that is not decrypted, and the command if that runs on this host.
+func (e Savings) decryption() (fix, command string) {
+	const (
+		others = "docs/tls.md has the set-ups for a managed broker and for client certificates; for any other broker, "
+		files  = " --certificate FILE --key FILE"
+	)
+	t := e.TLS
+	isAtHub := e.Role == settings.RoleSite && t.IsHere && !t.IsRouted || e.Role == settings.RoleHub && !t.IsHere
+	switch {
+	case t.HasKeys:
+		return `"sheaf status --verbose" shows why the records stay encrypted; see docs/troubleshooting.md`, ""
+	case !isAtHub, !t.CanAdopt:
+		return "give the gateways the session keys, or let one terminate TLS; see docs/tls.md", ""
+	case e.Role == settings.RoleSite:
+		adopt := usertext.ShellQuote("adopt+=" + cmp.Or(t.Adopted, t.Server.String()))
+		return others + "run with the files of its own certificate", "sudo sheaf set --site " + usertext.ShellQuote(e.Peer) + " " + adopt + files
+	}
+	server := t.Server.String()
+	if !t.IsRouted { // Only the hub knows the name by which it has adopted the server.
+		server = fmt.Sprint("HOST:", t.Server.Port())
+	}
+	return others + "run on the hub, with the files of its own certificate, and with --site NAME for this site alone: sudo sheaf set " +
+		usertext.ShellQuote("adopt+="+server) + files, ""
 }

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/settings"
 )
 
 func TestBoundsOfSavings(t *testing.T) {
@@ -21,7 +23,58 @@ func TestBoundsOfSavings(t *testing.T) {
 		"no traffic of hosts":  {0, 1e6, broker, "unknown not enough"},
 		"no server to name":    {1e6, 2e6, netip.AddrPort{}, "unknown not enough"},
 	} {
-		e := Savings{Reading: monitor.Reading{Plain: c.plain, Link: c.link}, Length: time.Hour, Busiest: c.busiest}
+		e := Savings{Period: monitor.Period{Reading: monitor.Reading{Plain: c.plain, Link: c.link}, Length: time.Hour, Busiest: c.busiest}}
 		wantVerdicts(t, name, e.Judge(), c.want)
+	}
+}
+
+func encryptedSavings(plain, link, encrypted, unbroken uint64) Savings {
+	return Savings{
+		Period: monitor.Period{Reading: monitor.Reading{Plain: plain, Link: link, Encrypted: encrypted}, Length: time.Hour, Busiest: broker},
+		Peer:   "far", TLS: TLSServer{Ciphertext: advice.Ciphertext{Server: broker, Unbroken: unbroken}, CanAdopt: true},
+	}
+}
+
+func TestBoundsOfBlamingTLS(t *testing.T) {
+	const blamed, mentioned, silent = "no TLS to 10.2.0.10:1883 is not decrypted", "yes .* decrypting TLS", `yes [^;]* \|`
+	for name, c := range map[string]struct {
+		evidence Savings
+		want     string
+	}{
+		"saves less than half":  {encryptedSavings(2e5-1, 1e5, 5e4, 5e4), blamed},
+		"saves half":            {encryptedSavings(2e5, 1e5, 5e4, 5e4), mentioned},
+		"costs more":            {encryptedSavings(5e4, 1e5, 4e4, 4e4), blamed},
+		"a quarter of the link": {encryptedSavings(11e4, 1e5, 25e3, 25e3), blamed},
+		"less of the link":      {encryptedSavings(11e4, 1e5, 25e3-1, 5e4), silent},
+		"enough bytes":          {encryptedSavings(2e4, 15e3, minBytes, minBytes), blamed},
+		"too few bytes":         {encryptedSavings(2e4, 15e3, minBytes-1, minBytes), silent},
+		"decrypted since":       {encryptedSavings(11e4, 1e5, 5e4, 0), silent},
+	} {
+		wantVerdicts(t, name, c.evidence.Judge(), c.want)
+	}
+}
+
+func TestFixForTLS(t *testing.T) {
+	const files, manual = " --certificate FILE --key FILE", `give the gateways the session keys.* \| $`
+	const atHub, atSite = settings.RoleSite, settings.RoleHub
+	for name, c := range map[string]struct {
+		role   settings.Role
+		change func(*TLSServer)
+		want   string
+	}{
+		"hub":             {atHub, func(s *TLSServer) { s.IsHere = true }, `\| sudo sheaf set --site far adopt\+=10.2.0.10:1883` + files + "$"},
+		"hub, adopted":    {atHub, func(s *TLSServer) { s.IsHere, s.Adopted = true, "b.example:1883" }, `\| sudo sheaf set --site far adopt\+=b.example:1883` + files + "$"},
+		"hub with keys":   {atHub, func(s *TLSServer) { s.IsHere, s.HasKeys = true, true }, `status --verbose.* \| $`},
+		"site":            {atSite, func(s *TLSServer) { s.IsRouted = true }, `on the hub.* adopt\+=10.2.0.10:1883` + files + ` \| $`},
+		"site, adopted":   {atSite, func(*TLSServer) {}, `on the hub.* adopt\+=HOST:1883` + files + ` \| $`},
+		"old site":        {atHub, func(s *TLSServer) { s.IsHere, s.CanAdopt = true, false }, manual},
+		"site's server":   {atSite, func(s *TLSServer) { s.IsHere = true }, manual},
+		"at another site": {atHub, func(s *TLSServer) { s.IsHere, s.IsRouted = true, true }, manual},
+		"no settings":     {settings.RoleNone, func(s *TLSServer) { s.IsHere = true }, manual},
+	} {
+		e := encryptedSavings(1e5, 1e5, 5e4, 5e4)
+		e.Role = c.role
+		c.change(&e.TLS)
+		wantVerdicts(t, name, e.Judge(), "no .*"+c.want)
 	}
 }

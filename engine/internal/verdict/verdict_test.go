@@ -22,7 +22,7 @@ func attempt(client netip.Addr, r monitor.Result, at time.Duration) monitor.Atte
 func TestVerdicts(t *testing.T) {
 	tried := func(all ...monitor.Attempt) Reachability { return Reachability{Attempts: all} }
 	used := func(plain, link, keepalives uint64, length time.Duration) Savings {
-		return Savings{Reading: monitor.Reading{Plain: plain, Link: link, Keepalives: keepalives}, Length: length, Busiest: broker}
+		return Savings{Period: monitor.Period{Reading: monitor.Reading{Plain: plain, Link: link, Keepalives: keepalives}, Length: length, Busiest: broker}}
 	}
 	client, probe := device.Addr(), netip.Addr{}
 	idle, busy := &status.Split{Active: true}, &status.Split{Active: true, Connections: 1, SplitCounters: status.SplitCounters{Opened: 1, Overflowed: 1, Resent: 1}}

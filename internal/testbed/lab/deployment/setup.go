@@ -37,7 +37,7 @@ const (
 
 	SendsReadings Traffic = "readings" // Devices publish at QoS 1.
 	GetsCommands  Traffic = "commands" // Devices subscribe.
-	SendsOverTLS  Traffic = "tls"      // Devices publish over TLS, which sheaf decrypts only for BrokerInCloud and BrokerAdopted.
+	SendsOverTLS  Traffic = "tls"      // Devices publish over TLS, which sheaf decrypts from the start only for BrokerInCloud and BrokerAdopted.
 )
 
 // A Setup is made only with init, invite, join and set.

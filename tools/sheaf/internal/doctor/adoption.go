@@ -20,7 +20,7 @@ func (d *doctor) checkAdoptedServers() {
 	for i := range d.running.Adopted {
 		a := &d.running.Adopted[i]
 		for _, fault := range a.Faults {
-			d.warn("adoption", `check the broker, and this host's DNS and firewall; then repeat "sheaf set adopt+=", which tests the connection`,
+			d.warn("adoption", `check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`,
 				"%s: %s", a.Server, fault)
 		}
 		isOwn := func(s engine.TLSServerStatus) bool { return slices.Equal(s.Servers, []string{a.Server}) }
@@ -46,9 +46,9 @@ func (d *doctor) checkAdoptedCertificate(a *status.AdoptedServer, s *engine.TLSS
 	files := setkeys.CertificateFiles(setkeys.AdoptionOf(d.cfg, a.Server))
 	switch pair, err := files.ReadOriginal(nil); {
 	case s.Fault != "":
-		d.warn("adoption", `repeat "sheaf set adopt+=" with --certificate and --key, which tests the files and the broker`, "%s: %s", a.Server, s.Fault)
+		d.warn("adoption", `repeat the "sheaf set" command that adopted it, with --certificate and --key, which tests the files and the broker`, "%s: %s", a.Server, s.Fault)
 	case files.Certificate == "":
-		d.warn("adoption", `run "sheaf reload"`, "%s: the running gateway has a certificate that the configuration no longer names", a.Server)
+		d.warn("adoption", "run: "+d.command("reload"), "%s: the running gateway has a certificate that the configuration no longer names", a.Server)
 	case errors.Is(err, fs.ErrPermission):
 		d.warn("adoption", "run as root", "%s: this user has no permission to read the certificate or key: %v", a.Server, err)
 	case err != nil:

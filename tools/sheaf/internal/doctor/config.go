@@ -132,7 +132,7 @@ func (d *doctor) checkKey() {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		d.fail("key", "sheaf keygen "+path, "%s does not exist", path)
+		d.fail("key", "sheaf keygen "+display.ShellQuote(path), "%s does not exist", path)
 		return
 	case errors.Is(err, tunnel.ErrPermissions):
 		d.fail("key", "chmod 600 "+path+"; replace the key if another user may have copied it", "%s is readable by other users", path)
@@ -144,7 +144,7 @@ func (d *doctor) checkKey() {
 		d.fail("key", "run as its owner, or as root", "%s cannot be read by this user", path)
 		return
 	case err != nil:
-		d.fail("key", "move the file away and create a new key: sheaf keygen "+path, "%v", err)
+		d.fail("key", "move the file away and create a new key: sheaf keygen "+display.ShellQuote(path), "%v", err)
 		return
 	}
 	d.key = &key

@@ -10,7 +10,6 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/view"
 )
 
 // maxProbes limits the servers that one run probes, and with them its cost on the link.
@@ -94,7 +93,7 @@ func (d *doctor) reportVerdicts(q status.Question) {
 			switch {
 			case v.Question != q:
 			case v.Answer == status.AnswerNo:
-				d.warn(string(q), view.Fix(v, ""), "%s", text)
+				d.warn(string(q), d.withCommand(v.Fix, v.Command), "%s", text)
 			default:
 				others[v.Answer] = append(others[v.Answer], text)
 			}

@@ -63,7 +63,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 	d.checkMemory()
 	if d.running.Draining {
-		d.warn("peer", "to accept them again, run: sheaf drain --undo", "this hub is drained and refuses its sites")
+		d.warn("peer", "to accept them again, run: "+d.command("drain --undo"), "this hub is drained and refuses its sites")
 	}
 	if why := d.running.Unhealthy; why != "" {
 		d.fail("peer", "check the servers in [health] and the routes to them", "this hub refuses its sites: %s", why)
@@ -146,7 +146,7 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 					d.warn("peer", "use the peer's outer address as the endpoint, or a name that resolves to it on this host, or exclude that address from allowed", "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
 				}
 				if !d.isRunning() && d.net.has(allowed.Prefix, func(r netEntry) bool { return r.ours }) {
-					d.warn("peer", "start the gateway, or run: sheaf down", "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)
+					d.warn("peer", "start the gateway, or run: "+d.command("down"), "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)
 					return false
 				}
 			}

@@ -10,7 +10,7 @@ import (
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
-const addRedirect = `run the firewall commands that "sheaf join" printed, or add the rules under "The slim build" in docs/split.md`
+const addRedirect = `run "sheaf join --refresh" and the firewall commands that it prints, or add the rules under "The slim build" in docs/split.md`
 
 // redirectPort returns the port to which the firewall must redirect the clients, or 0.
 func (d *doctor) redirectPort() int {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/internal/core/permit"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -95,7 +96,7 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 	case engine.OutcomeNoSource:
 		d.warn("server", "test it from a client, or from the other end", "%v was not tested: this gateway has no address to connect from, or passes it on by name", to)
 	case engine.OutcomeDenied:
-		d.fail("server", reachFix(t.Peer, to), "peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
+		d.fail("server", fmt.Sprintf("to see how to permit it, run on %s: sheaf doctor '%v'", t.Peer, to), "peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
 	case engine.OutcomeRefused:
 		d.fail("server", "start the server, check the port, and "+listen+next, "%v refuses connections %s", t.Server, where)
 	case engine.OutcomeLoopbackOnly:
@@ -114,6 +115,12 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		say = d.fail
 	}
 	for _, peer := range t.Denied {
-		say("server", fmt.Sprintf("add %q to reach for that peer and reload; on a hub, run: sheaf set 'reach+=%[1]v'", to), "%v is outside the reach list of peer %s", to, peer)
+		say("server", d.withCommand(permit.Fix(to, peer, d.isSite(peer))), "%v is outside the reach list of peer %s", to, peer)
 	}
+}
+
+// isSite reports whether this gateway is the hub of a peer, as far as the configuration shows that.
+func (d *doctor) isSite(peer string) bool {
+	isHub := d.cfg.Enrol != nil || d.cfg.Sites != nil
+	return isHub && peer != d.cfg.SettingsFrom
 }

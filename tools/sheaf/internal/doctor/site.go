@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"net/netip"
 	"slices"
@@ -105,7 +104,7 @@ func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
 	for _, broker := range brokers {
 		switch t, err := client.Try(ctx, broker); {
 		case err != nil:
-			d.warn("broker", fmt.Sprintf("run: sheaf doctor '%v'", broker), "%v was not tested: %v", broker, err)
+			d.warn("broker", "run: "+d.command("doctor "+usertext.ShellQuote(broker.String())), "%v was not tested: %v", broker, err)
 		case t.Outcome == engine.OutcomeConnected:
 			d.ok("broker", "%v accepts connections through the tunnel", broker)
 		case t.Outcome == engine.OutcomeRefused:

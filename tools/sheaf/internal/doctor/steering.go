@@ -24,9 +24,9 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		text := view.DescribeSteering(d.running, s)
 		switch blocked := d.blockedSubnet(rules, s); {
 		case s.Problem:
-			d.warn("adoption", fmt.Sprintf("remove the cause, or run on the hub: sheaf set --site NAME adopt-=HOST:%d", s.Server.Port()), "%s", text)
+			d.warn("adoption", fmt.Sprintf("remove the cause, or run on the hub: sudo sheaf set --site NAME adopt-=HOST:%d", s.Server.Port()), "%s", text)
 		case blocked != nil: // The gateway cannot read every kind of firewall.
-			d.fail("adoption", `run "sheaf join --refresh", and the firewall commands that it prints`, "devices cannot reach %v: %v", s.Server, blocked)
+			d.fail("adoption", "run this, and the firewall commands that it prints: "+d.command("join --refresh"), "devices cannot reach %v: %v", s.Server, blocked)
 		case !s.Tunnel && len(s.From) > 0:
 			d.warn("adoption", "they return by themselves once the tunnel is stable", "%s", text)
 		default:

@@ -43,10 +43,6 @@ func (d *doctor) checkRejectedConnections() {
 	}
 }
 
-func reachFix(peer string, to netip.AddrPort) string {
-	return fmt.Sprintf(`on %s, add %q to reach for this gateway and reload; on a hub, run: sheaf set 'reach+=%[2]v'`, peer, to)
-}
-
 // checkReturnPath suggests a route for each host at this end whose replies do not return through the tunnel.
 func (d *doctor) checkReturnPath(p *engine.PeerStatus) {
 	if d.net == nil { // In userspace mode the gateway itself replies.

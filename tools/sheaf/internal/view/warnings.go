@@ -113,14 +113,14 @@ func (l *warnings) addVerdicts(p *engine.PeerStatus, gateway string) {
 		}
 		text := display.OneLine(p.Name + ": " + v.Text)
 		if v.Fix != "" {
-			text += "\n      fix: " + display.OneLine(Fix(v, gateway))
+			text += "\n      fix: " + display.OneLine(fixOf(v, gateway))
 		}
 		*l = append(*l, text)
 	}
 }
 
-// Fix returns a verdict's fix, followed by its command with the given flags.
-func Fix(v status.Verdict, flags string) string {
+// fixOf returns a verdict's fix, followed by its command with the given flags.
+func fixOf(v status.Verdict, flags string) string {
 	if v.Command == "" {
 		return v.Fix
 	}
