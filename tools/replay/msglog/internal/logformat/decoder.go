@@ -144,6 +144,10 @@ func detect(t *text, timed bool) (f format, likely bool, err error) {
 			return nil, true, err
 		}
 	}
+	if err := layout.checkColumns(lines, timed); err != nil {
+		t.notes = nil
+		return nil, true, err
+	}
 	return layout, likely, nil
 }
 

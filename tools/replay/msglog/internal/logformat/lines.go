@@ -1,6 +1,7 @@
 package logformat
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -84,6 +85,46 @@ func (l *linesFormat) readsFirst(lines []string) bool {
 		}
 	}
 	return false
+}
+
+// checkColumns looks for CSV that lacks only its header, whose further columns would become part of the payloads.
+// That is an error if the needed times are among them, and otherwise gets a note.
+func (l *linesFormat) checkColumns(lines []string, timed bool) error {
+	const addHeader = `add a header row that names every column, with "time", "topic" and "payload" among them`
+	if l.separator == " " {
+		return nil
+	}
+	var rows, wide, withTime int
+	for _, line := range lines {
+		_, _, payload, ok := l.split(line)
+		if !ok || isFiller(line) {
+			continue
+		}
+		rows++
+		cells, err := splitRow(line, l.separator, -1, func() (string, error) { return "", io.EOF })
+		if err != nil || len(cells) <= l.columns() || json.Valid([]byte(payload)) {
+			continue
+		}
+		wide++
+		if slices.ContainsFunc(cells[1:], func(cell string) bool { return isTime(cell) && isAbsolute(cell) }) {
+			withTime++
+		}
+	}
+	if timed && l.time == timeAbsent && 2*withTime > rows {
+		return errors.New("this looks like CSV without a header; " + addHeader)
+	}
+	if 2*wide > rows {
+		l.notes.add("several cells of each line were read as its payload; if they are columns, " + addHeader)
+	}
+	return nil
+}
+
+// columns returns the number of fields in the layout.
+func (l *linesFormat) columns() int {
+	if l.time == timeAbsent {
+		return 2
+	}
+	return 3
 }
 
 // A fit counts the lines of a sample that suit a layout.
@@ -196,6 +237,9 @@ func (l *linesFormat) next() (*fields, error) {
 		payload = ""
 	}
 	f := &fields{spreadsheet: l.separator != " ", untimed: "if this is the output of mosquitto_sub -v, " + recordJSON}
+	if f.spreadsheet {
+		f.untimed = `add a header row that names the columns "time", "topic" and "payload"`
+	}
 	f.set(column{role: roleTime}, at)
 	f.set(column{role: roleTopic}, topic)
 	if l.hex {
