@@ -14,7 +14,7 @@ function linkBill({ saved: { month: total }, month, bills: { current: peers } },
   const forecast = total.bytes_link + peers.forecast_bytes - peers.bytes_link, price = (tariff.price_per_gb ?? 0) / 1e9;
   return {
     ...tariff, month: total.name, since: total.since, bytes_link: total.bytes_link, bytes_plain: total.bytes_plain,
-    bytes_saved: total.bytes_plain - total.bytes_link, forecast_bytes: forecast, forecast_early: peers.forecast_early,
+    bytes_saved: peers.bytes_saved_total ?? 0, forecast_bytes: forecast, forecast_early: peers.forecast_early,
     cost: price * total.bytes_link, forecast_cost: price * forecast, costs: tariff.currency ? undefined : peers.costs,
     over_budget: forecast > tariff.budget_bytes, forecast_pending: peers.forecast_pending,
   };

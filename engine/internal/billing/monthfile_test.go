@@ -38,7 +38,7 @@ func (h *hub) wantTotal(want string) {
 	if got := fmt.Sprintf("%d+%d+%d of %d, %d", is.Link, is.Unidentified, is.CarriedOver, r.Saved.Month.Plain, r.Month.Previous.Bytes); got != want {
 		h.t.Errorf("the month is %q, want %q", got, want)
 	}
-	if sum := is.Link + is.Unidentified + is.CarriedOver; r.Month.Bytes != sum || r.Saved.Month.Link != sum ||
+	if sum := is.Link + is.Unidentified + is.CarriedOver; r.Month.Bytes != sum || r.Saved.Month.Link != sum || float64(is.TotalSaved) != r.Saved.Month.Saved() ||
 		r.Month.Previous.Bytes != was.Link+was.Unidentified+was.CarriedOver || r.Month.Name != is.Month || r.Saved.Month.Name != is.Month {
 		h.t.Errorf("the views differ: %+v, %+v, %+v", r.Bills, r.Month, r.Saved)
 	}

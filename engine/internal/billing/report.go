@@ -10,13 +10,16 @@ import (
 	"sheaf/engine/status"
 )
 
+// saved returns the bytes that did not have to cross the link. It is negative if the tunnel added bytes.
+func (v volume) saved() int64 { return int64(v.Plain - v.Link) }
+
 // billOf returns an entry's bill for the current or the previous month.
 func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 	m, c := &s.Months[index], &e.Counts[index]
 	if index == previous && m.Name == "" {
 		return status.Bill{}
 	}
-	u := status.Usage{Link: c.Link, Plain: c.Plain, Saved: int64(c.Plain - c.Link), Forecast: c.Link}
+	u := status.Usage{Link: c.Link, Plain: c.Plain, Saved: c.saved(), Forecast: c.Link}
 	switch {
 	case index == previous || !e.present:
 	case m.Contains(now):
@@ -38,7 +41,7 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 	m, r := &s.Months[index], &s.Rest[index]
 	f := status.FleetBill{
 		Month: m.Name, Start: m.Start, End: m.End, Since: cmp.Or(r.PeersSince, m.Since),
-		Unidentified: r.Unidentified, CarriedOver: r.CarriedOver.Link,
+		Unidentified: r.Unidentified, CarriedOver: r.CarriedOver.Link, TotalSaved: s.total(index).saved(),
 	}
 	var early uint64
 	var active, pending int

@@ -15,7 +15,7 @@ const billedList = `{"at":"2030-06-20T12:00:00Z","states":{"up":1,"removed":1},"
  "previous_bill":{"month":"2030-05-15","bytes_link":7,"forecast_bytes":7}},
 {"name":"old","state":"removed","bill":{"month":"2030-06-15"}}],
 "bills":{"current":{"month":"2030-06-15","start":"2030-06-15T00:00:00Z","end":"2030-07-15T00:00:00Z","since":"2030-06-20T09:30:00Z",
-  "bytes_link":2000000,"bytes_saved":-1500000,"forecast_bytes":9000000,"forecast_early":true,"over_budget":1,
+  "bytes_link":2000000,"bytes_saved":-1500000,"bytes_saved_total":-1600000,"forecast_bytes":9000000,"forecast_early":true,"over_budget":1,
   "costs":[{"currency":"EUR","cost":0.008,"forecast_cost":0.036}]},
  "previous":{"month":"2030-05-15","end":"2030-06-15T00:00:00Z","bytes_link":7}}}`
 
@@ -27,7 +27,7 @@ func TestBillOutputs(t *testing.T) {
 	for previous, want := range map[bool][]string{
 		false: {
 			`=A1\x0a up 1 min 0 s ago 2.0 MB -1.5 MB 0.0080 EUR 9.0 MB* 5.0 MB over budget old removed never 0 B 0 B - 0 B - 2 peers: 1 up, 1 removed`,
-			"all peers: 2.0 MB, 0.0080 EUR; saved -1.5 MB; counted since 2030-06-20 09:30 UTC",
+			"all peers: 2.0 MB, 0.0080 EUR; saved -1.6 MB; counted since 2030-06-20 09:30 UTC",
 			"forecast until 2030-07-15: 9.0 MB, 0.036 EUR (early estimate); 1 peer over budget * marks",
 			`currency "'=A1\x0a",up,2030-06-20T11:59:00Z,2030-06-15,2000000,500000,-1500000,9000000,true,5000000,true,4.0,0.008,0.036,EUR`,
 			`"old",removed,,2030-06-15,0,0,0,0,false,,false,,,,`,

@@ -55,7 +55,9 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 		used += ", " + Money(c.Cost, bill.Tariff{Currency: c.Currency})
 		forecast += ", " + Money(c.ForecastCost, bill.Tariff{Currency: c.Currency})
 	}
-	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s", display.Escape(cmp.Or(f.Month, "unknown")), used, Saved(f.Usage), countedSince(f))
+	total := f.Usage
+	total.Saved = cmp.Or(f.TotalSaved, f.Saved)
+	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s", display.Escape(cmp.Or(f.Month, "unknown")), used, Saved(total), countedSince(f))
 	if !ended && !f.End.IsZero() {
 		fmt.Fprintf(w, "\n  forecast until %s: %s", f.End.UTC().Format(time.DateOnly), qualifyForecast(forecast, f.Usage))
 	}
