@@ -67,7 +67,8 @@ type Gateway struct {
 	split     *split.Proxy
 	resets    *conntrack.Pacer[*peers.Peer]
 	protocols *parsers.Registry
-	site      *settings.Site // site is nil without settings_from.
+	bindings  atomic.Pointer[[]string] // bindings is the protocols key in effect.
+	site      *settings.Site           // site is nil without settings_from.
 	steering  *steering
 	// timing holds the delays that a reload or the hub has set.
 	timing atomic.Pointer[aggregate.Config]
@@ -219,9 +220,10 @@ func (g *Gateway) Ping(ctx context.Context, name string) (Ping, error) {
 
 // Try tests the path to a TCP server with a connection that carries no data. A server in a peer's
 // subnets is dialed through the tunnel. A server at this end is dialed directly, and is checked
-// against the reach setting of each peer.
+// against the reach setting of each peer. A port of CoAP or MQTT-SN also gets that protocol's ping over UDP.
 func (g *Gateway) Try(ctx context.Context, server netip.AddrPort) Trial {
 	parts := trial.Gateway{Config: g.cfg, Router: g.router, Peers: g.peers, Prober: &g.local.prober, Adopted: g.steering.hubFor, Stack: g.local.stack, HasTUN: g.local.tun != nil}
+	parts.Bindings = *g.bindings.Load()
 	return trial.Run(ctx, parts, server)
 }
 

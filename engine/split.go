@@ -51,6 +51,7 @@ func (g *Gateway) configureBrokers(cfg *Config) error {
 	if err := binding.Apply(g.protocols, append(binding.Auto(portsOf(byHub, here)), bindings...)); err != nil {
 		return err
 	}
+	g.bindings.Store(&bindings)
 	g.decryptAdopted(decryptedByHub)
 	decrypted := g.tlsKeys.ServerPorts()
 	addedTo := func(base []string) []uint16 {

@@ -14,8 +14,10 @@ type Trial struct {
 	From []netip.Addr `json:"from,omitempty"`
 	// Server is the address that was dialed, which differs if the gateway redirects connections.
 	Server netip.AddrPort `json:"server"`
-	Took   time.Duration  `json:"took"`
-	Error  string         `json:"error,omitempty"`
+	// UDP is true if the outcome is that of a ping over UDP, which follows a failure on a port of CoAP or MQTT-SN.
+	UDP   bool          `json:"udp,omitempty"`
+	Took  time.Duration `json:"took"`
+	Error string        `json:"error,omitempty"`
 	// Denied lists the peers whose reach setting excludes a server at this end, and Permitted counts
 	// the others.
 	Denied    []string `json:"denied,omitempty"`
@@ -36,4 +38,5 @@ const (
 	OutcomeLoopbackOnly Outcome = "loopback-only" // A server on this host listens only on loopback.
 	OutcomeUnreachable  Outcome = "unreachable"   // A router or a firewall reported an error.
 	OutcomeSilent       Outcome = "silent"        // There was no answer.
+	OutcomeInconclusive Outcome = "inconclusive"  // There was no answer to a ping that the server may ignore.
 )

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/sitecert"
+	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
@@ -25,9 +26,6 @@ type NamedBroker struct {
 }
 
 const mqttsPort = 8883
-
-// tlsPorts maps the ports of AMQP and NATS to those that their TLS clients use.
-var tlsPorts = map[uint16]uint16{5672: 5671, 4222: 4222}
 
 // namedBroker describes the first upstream that has a host name and serves a site without TLS, or
 // returns nil.
@@ -88,7 +86,7 @@ func (g *Grant) tlsServers(backend netip.AddrPort) (all []netip.AddrPort) {
 	if !contains(g.Routes, backend.Addr()) {
 		return nil
 	}
-	standard := netip.AddrPortFrom(backend.Addr(), cmp.Or(tlsPorts[backend.Port()], mqttsPort))
+	standard := netip.AddrPortFrom(backend.Addr(), cmp.Or(brokeraddr.TLSPort(backend.Port()), mqttsPort))
 	if standard == backend || !slices.Contains(g.Brokers, standard) {
 		all = append(all, standard)
 	}

@@ -3,7 +3,6 @@ package peers
 import (
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"sheaf/engine/config"
@@ -11,6 +10,7 @@ import (
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/verdict"
 	"sheaf/engine/status"
+	"sheaf/internal/store/sitekeys"
 )
 
 // These are the times in which a site moves its connections into the tunnel: once it has new settings, once
@@ -55,7 +55,7 @@ func (s *Set) Member(p *Peer, outer netip.Addr) *bypass.Member {
 		m.Obstacle = verdict.PeerTooOld
 	case p.Settings.Role() != settings.RoleSite:
 		m.Obstacle = verdict.NoSettings
-	case keepsOwn && !strings.Contains(state.Why, "cannot adopt"):
+	case keepsOwn && sitekeys.ParseReasons(state.Why).Adopt == "":
 		m.Obstacle = verdict.Declined
 	case keepsOwn:
 		m.Settled, m.Why = -1, "the site "+state.Why

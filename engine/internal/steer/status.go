@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/status"
+	"sheaf/internal/store/sitekeys"
 )
 
 // Status returns the path to each adopted server, sorted by address. The site may be nil.
@@ -69,7 +70,7 @@ func (s *Site) Problem() string {
 func (s *Site) publishProblem() {
 	var problem string
 	if problems := slices.DeleteFunc(s.status(), func(t status.Steering) bool { return !t.Problem }); len(problems) > 0 {
-		problem = fmt.Sprintf("cannot adopt %v: %s", problems[0].Server, problems[0].Why)
+		problem = fmt.Sprintf("%s %v: %s", sitekeys.CannotAdopt, problems[0].Server, problems[0].Why)
 		if len(problems) > 1 {
 			problem += fmt.Sprintf(" (and %d more)", len(problems)-1)
 		}

@@ -1,4 +1,4 @@
-// Package trial tests the path from a gateway to a TCP server, and reports where it ends.
+// Package trial tests the path from a gateway to a server, and reports where it ends.
 package trial
 
 import (
@@ -40,6 +40,8 @@ type Gateway struct {
 	// Stack is nil unless the gateway runs in userspace mode.
 	Stack  *userspace.Stack
 	HasTUN bool
+	// Bindings is the protocols key in effect.
+	Bindings []string
 }
 
 // Run tests the path to a server, and adds the outcome to the evidence for the peers' verdicts.
@@ -77,9 +79,13 @@ func (t *trial) tryThrough(ctx context.Context, p *peers.Peer) {
 	}
 	for _, source := range t.sources() {
 		t.From = append(t.From, source)
-		t.dial(ctx, trialTimeout+4*(p.Tunnel.LatestRTT()+t.Config.Times().Window), func(ctx context.Context) error {
+		timeout := trialTimeout + 4*(p.Tunnel.LatestRTT()+t.Config.Times().Window)
+		t.dial(ctx, timeout, func(ctx context.Context) error {
 			return t.Prober.Run(ctx, t.Config, connect, source, t.Server)
 		})
+		if t.Stack == nil && !p.Symptoms.RejectedSince(start, t.Server) { // The stack forwards only TCP.
+			t.tryUDP(ctx, timeout, source)
+		}
 		switch fault := p.Fault(); {
 		case t.Outcome == status.OutcomeConnected:
 		case p.Symptoms.RejectedSince(start, t.Server):
@@ -154,6 +160,9 @@ func (t *trial) tryHere(ctx context.Context) {
 	}
 	t.Server = backend
 	t.dial(ctx, trialTimeout, func(ctx context.Context) error { return connectFromHost(ctx, netip.AddrPort{}, backend) })
+	if !terminatesTLS {
+		t.tryUDP(ctx, trialTimeout, netip.Addr{})
+	}
 	switch {
 	case t.Outcome == status.OutcomeConnected:
 	case t.Outcome == status.OutcomeRefused && listensOnLoopback(ctx, backend):

@@ -14,20 +14,14 @@ import (
 // maxName is the length of the longest host name (RFC 1035 section 2.3.4).
 const maxName = 253
 
-// defaultPorts has the ports that the schemes of brokers' URLs imply. The others have none.
-var defaultPorts = map[string]string{
-	"mqtt": "1883", "mqtts": "8883", "mqtt+ssl": "8883", "mqtt+tls": "8883", "amqp": "5672", "amqps": "5671", "nats": "4222",
-	"ws": "80", "wss": "443",
-}
-
 // Canonical returns the standard spelling of a HOST:PORT, which may also be written as a URL. The error does
 // not quote the text, which may hold a password.
 func Canonical(text string) (string, error) {
 	address := strings.ToLower(strings.TrimSpace(text))
 	if scheme, rest, isURL := strings.Cut(address, "://"); isURL {
-		address = authority(rest)
-		if _, _, err := net.SplitHostPort(address); err != nil && defaultPorts[scheme] != "" {
-			address += ":" + defaultPorts[scheme]
+		address, _ = Authority(rest)
+		if _, _, err := net.SplitHostPort(address); err != nil && impliedPort(scheme) != 0 {
+			address += fmt.Sprint(":", impliedPort(scheme))
 		}
 	}
 	host, service, err := net.SplitHostPort(address)
@@ -43,15 +37,6 @@ func Canonical(text string) (string, error) {
 		return "", err
 	}
 	return net.JoinHostPort(host, fmt.Sprint(port)), nil
-}
-
-// authority returns the HOST[:PORT] of a URL without its scheme.
-func authority(rest string) string {
-	rest = rest[strings.LastIndexByte(rest, '@')+1:]
-	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
-		return rest[:end]
-	}
-	return rest
 }
 
 var errNotRemote = errors.New("expected the name or address at which the devices reach the broker, not a loopback, link-local or multicast address")

@@ -131,3 +131,30 @@ func parse(text string) parsers.Binding {
 	b, _ := parsers.ParseBinding(text)
 	return b
 }
+
+// UDPProtocol returns the name of the UDP protocol that a port is likely to carry, or "". That is the one that a list
+// names. If the list names nothing there, it is the one whose well-known port no TCP protocol shares.
+func UDPProtocol(list []string, port uint16) (name string) {
+	isNamed := false
+	for _, text := range Add(nil, list...) {
+		b := parse(text)
+		id, isProtocol := standard.Lookup(b.Name)
+		if b.Port != port || !isProtocol {
+			continue
+		}
+		if standard.Protocol(id).UDP {
+			return b.Name
+		}
+		isNamed = true
+	}
+	for id := range standard.Names() {
+		switch p := standard.Protocol(parsers.ProtocolID(id)); {
+		case !slices.Contains(p.Ports, port):
+		case isNamed, !p.UDP:
+			return ""
+		default:
+			name = p.Name
+		}
+	}
+	return name
+}

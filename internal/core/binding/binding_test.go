@@ -80,3 +80,20 @@ func TestAutoRecognisesTheFirstBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestUDPProtocol(t *testing.T) {
+	for _, c := range []struct {
+		list []string
+		port uint16
+		want string
+	}{
+		{nil, 5683, "coap"}, {nil, 1884, "mqttsn"}, {nil, 1883, ""}, {nil, 22, ""},
+		{[]string{"auto@5683"}, 5683, "coap"}, {[]string{"auto@10000"}, 10000, ""},
+		{[]string{"mqtt@1884"}, 1884, ""}, {[]string{"mqtt@1884", "mqttsn@1884"}, 1884, "mqttsn"},
+		{[]string{"mqttsn@1883"}, 1883, "mqttsn"}, {[]string{"coap@7", "opaque@7"}, 7, ""},
+	} {
+		if got := UDPProtocol(c.list, c.port); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}

@@ -43,6 +43,9 @@ func Limits(hub *config.Config, peer *config.Peer, keys []string) (reasons []str
 	if unrouted := unroutedDestinations(AccessOf(hub, peer.Site)); len(unrouted) > 0 && isNamed(KeyReach) {
 		reasons = append(reasons, "the hub sends no route to "+strings.Join(unrouted, " and ")+", so the site's own file needs one")
 	}
+	if atSites := siteGateways(hub, peer); len(atSites) > 0 && isNamed(KeyReach) {
+		reasons = append(reasons, "only reach in a site's own file opens that site's gateway at "+strings.Join(atSites, " and "))
+	}
 	if refused := unreachableRoutes(hub, peer); len(refused) > 0 && isNamed(KeyRoutes) {
 		reasons = append(reasons, "the site's reach at the hub excludes "+strings.Join(refused, " and ")+` (see "sheaf set reach+=PREFIX")`)
 	}
@@ -80,6 +83,24 @@ func windowLimits(all []status.Setting, heartbeat time.Duration, keys []string) 
 func unroutedDestinations(a Access) []string {
 	routes := a.Routes()
 	return slices.DeleteFunc(a.added(), func(destination string) bool { return isCovered(RouteTo(destination), routes) })
+}
+
+// siteGateways returns the added destinations that are on a site's gateway.
+func siteGateways(hub *config.Config, peer *config.Peer) []string {
+	return slices.DeleteFunc(AccessOf(hub, peer.Site).added(), func(destination string) bool { return !IsSiteGateway(hub, destination) })
+}
+
+// IsSiteGateway reports whether a valid destination is a tunnel address other than the hub's.
+func IsSiteGateway(hub *config.Config, destination string) bool {
+	route := RouteTo(destination)
+	if hub.TUN == nil || !route.IsSingleIP() {
+		return false
+	}
+	isOwn := slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return p.Addr() == route.Addr() })
+	isRelayed := slices.ContainsFunc(hub.Upstreams, func(u config.Upstream) bool {
+		return slices.ContainsFunc(u.Addresses(), func(a netip.AddrPort) bool { return a.Addr() == route.Addr() })
+	})
+	return !isOwn && !isRelayed && slices.ContainsFunc(hub.TUN.Address, func(p config.Prefix) bool { return p.Contains(route.Addr()) })
 }
 
 // unreachableRoutes returns the routes of a site for which the hub is certain to refuse its connections.

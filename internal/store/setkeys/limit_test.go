@@ -28,6 +28,8 @@ func TestLimits(t *testing.T) {
 		{"sites.reach = ['10.3.0.0/24']", "", "reach", "the hub sends no route to 10.3.0.0/24, so the site's own file needs one"},
 		{"sites.routes = ['10.3.0.0/24']", "reach = ['10.2.0.0/16']\nsite.routes = ['10.2.0.0/24']", "routes", ""},
 		{"sites.routes = ['10.3.0.0/24']", "", "routes", ""},
+		{"sites.routes = ['10.99.0.0/16']\nsites.reach = ['10.99.0.2:1883']", "", "reach", "only reach in a site's own file opens that site's gateway at 10.99.0.2:1883"},
+		{"sites.routes = ['10.99.0.0/16']\nsites.reach = ['10.99.0.1:1883']", "", "reach", ""},
 		{"sites.routes = []", "", "routes", "an empty list leaves the site the routes of its own file"},
 	} {
 		hub, err := config.Parse([]byte("key = 'key'\nlisten = ':4747'\ntun.address = '10.99.0.1/16'\n" + test.tables + "\n" + peer + test.peer))

@@ -68,24 +68,26 @@ func (d *doctor) dialledAddress() netip.Addr {
 // checkBrokerInput reports the input chains that keep the sites from a broker on this host.
 func (d *doctor) checkBrokerInput(ctx context.Context) {
 	for _, at := range append(localBrokers(d.cfg), d.adoptedOnHost()...) {
-		// A NAT rule may send the clients to a container, past the input chains.
-		listeners, _ := d.host.setup().Listeners(at.Port())
-		if !listeners.Serve(at) {
-			continue
+		// Without a listener, a NAT rule may send the clients to a container, past the input chains.
+		for _, protocol := range d.host.setup().Transports(at) {
+			d.checkBrokerChains(ctx, protocol, at)
 		}
-		a := arrival{protocol: "tcp", port: int(at.Port()), v6: at.Addr().Is6(), iface: d.tunnelInterface()}
-		s := d.host.readRuleset(ctx, !a.v6, a.v6)
-		for _, c := range s.inputChainsThatDrop(a) {
-			format := "nft insert rule %s %s iifname %s tcp dport %d accept"
-			if slices.Contains(s.iptables, c) {
-				format = "%s -I %s -i %s -p tcp --dport %d -j ACCEPT"
-			}
-			fix := fmt.Sprintf(format, c.table, c.name, a.iface, a.port) + saveRules
-			if c.isFirewalld() {
-				fix = d.firewalldFix(ctx, hostsetup.Gateway{Brokers: []netip.AddrPort{at}})
-			}
-			d.warn("firewall", fix, "chain %s of %s drops TCP connections from the tunnel to %v", c.name, c.table, at)
+	}
+}
+
+func (d *doctor) checkBrokerChains(ctx context.Context, protocol string, at netip.AddrPort) {
+	a := arrival{protocol: protocol, port: int(at.Port()), v6: at.Addr().Is6(), iface: d.tunnelInterface()}
+	s := d.host.readRuleset(ctx, !a.v6, a.v6)
+	for _, c := range s.inputChainsThatDrop(a) {
+		format := "nft insert rule %s %s iifname %s %s dport %d accept"
+		if slices.Contains(s.iptables, c) {
+			format = "%s -I %s -i %s -p %s --dport %d -j ACCEPT"
 		}
+		fix := fmt.Sprintf(format, c.table, c.name, a.iface, protocol, a.port) + saveRules
+		if c.isFirewalld() {
+			fix = d.firewalldFix(ctx, hostsetup.Gateway{Brokers: []netip.AddrPort{at}})
+		}
+		d.warn("firewall", fix, "chain %s of %s drops %s connections from the tunnel to %v", c.name, c.table, strings.ToUpper(protocol), at)
 	}
 }
 

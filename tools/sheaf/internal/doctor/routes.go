@@ -128,7 +128,7 @@ func (d *doctor) checkFallback() {
 	subnets := display.Count(uint64(all), "subnet")
 	switch {
 	case len(stale) > 0:
-		d.warn("fallback", "unless another gateway on this host needs the route, run sheaf up or sheaf down with the original key, or: "+fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]),
+		d.warn("fallback", `unless another gateway on this host needs the route, run "sheaf up" or "sheaf down" with the original key, or: `+fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]),
 			"a leftover unreachable route blocks %v, which belongs to no peer", stale[0])
 	case d.cfg.TUN.Plain():
 		d.checkFallbackRoutes()

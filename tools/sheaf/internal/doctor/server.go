@@ -10,11 +10,12 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/internal/core/permit"
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// A Server is a TCP server whose path is to be tested. The zero value means none.
+// A Server is a server whose path is to be tested. The zero value means none.
 type Server struct {
 	Host string
 	Port uint16
@@ -78,6 +79,16 @@ func (d *doctor) forwardTarget(at netip.AddrPort) netip.AddrPort {
 	return at
 }
 
+const ignoredPing = "%v neither refuses nor answers a ping over UDP, which an MQTT-SN gateway may ignore; test it with a client"
+
+// success says what a server has done in a trial that has succeeded.
+func success(t *engine.Trial) string {
+	if t.UDP {
+		return "answers over UDP"
+	}
+	return "accepts connections"
+}
+
 func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 	where, next := "from this host, outside the tunnel", ""
 	if t.Peer != "" {
@@ -87,7 +98,9 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 	listen := fmt.Sprintf("make the server listen on %v with its usual access rules, not only on loopback (mosquitto: listener %d %[1]v, beside the listeners that it has)", t.Server.Addr(), t.Server.Port())
 	switch t.Outcome {
 	case engine.OutcomeConnected:
-		d.ok("server", "%v accepts connections %s (%s)", t.Server, where, display.Duration(t.Took))
+		d.ok("server", "%v %s %s (%s)", t.Server, success(t), where, display.Duration(t.Took))
+	case status.OutcomeInconclusive:
+		d.skip("server", ignoredPing, t.Server)
 	case engine.OutcomeNoRoute:
 		d.fail("server", "use the address that the server has at the other end, and list its subnet in allowed", "%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
 		return
@@ -102,6 +115,9 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 	case engine.OutcomeLoopbackOnly:
 		d.fail("server", listen, "the server on port %d listens only on loopback", t.Server.Port())
 	case engine.OutcomeSilent:
+		if t.UDP {
+			where = "over UDP " + where
+		}
 		fix := "check that the server is up and not firewalled"
 		if t.Peer != "" {
 			fix += fmt.Sprintf(", that the peer forwards packets and lists one of %v in allowed, and that the server has a route back", t.From)

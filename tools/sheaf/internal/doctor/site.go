@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
@@ -22,7 +23,7 @@ type Site struct {
 	Started bool // Started means that the gateway has been told to start.
 	// Outdated means that a running gateway has an earlier configuration.
 	Outdated bool
-	// Brokers lists the TCP services that should answer through the tunnel.
+	// Brokers lists the services that should answer through the tunnel.
 	Brokers []netip.AddrPort
 }
 
@@ -106,11 +107,13 @@ func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
 		case err != nil:
 			d.warn("broker", "run: "+d.command("doctor "+usertext.ShellQuote(broker.String())), "%v was not tested: %v", broker, err)
 		case t.Outcome == engine.OutcomeConnected:
-			d.ok("broker", "%v accepts connections through the tunnel", broker)
+			d.ok("broker", "%v %s through the tunnel", broker, success(&t))
+		case t.Outcome == status.OutcomeInconclusive:
+			d.skip("broker", ignoredPing, broker)
 		case t.Outcome == engine.OutcomeRefused:
 			d.warn("broker", `run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`, "%v refuses connections", broker)
 		default:
-			d.warn("broker", `add the firewall rules and routes that "sheaf init" printed on the hub`, "%v cannot be reached: %s", broker, cmp.Or(t.Error, "it does not answer"))
+			d.warn("broker", `add the firewall rules and routes that "sheaf init" printed on the hub, where "sheaf doctor" checks them`, "%v cannot be reached: %s", broker, cmp.Or(t.Error, "it does not answer"))
 		}
 	}
 }

@@ -41,7 +41,7 @@ func (d *doctor) reportStandby(hub *engine.Peer, result <-chan error) {
 	case slices.Contains(d.transports(), tunnel.Plain):
 		d.skip("peer", "%s is on standby, and cannot be tested over the plain transport", hub.Name)
 	case deferred:
-		d.warn("peer", "run sheaf doctor on that hub", "%s is on standby, and takes no sites at present: %s", hub.Name, why)
+		d.warn("peer", `run "sheaf doctor" on that hub`, "%s is on standby, and takes no sites at present: %s", hub.Name, why)
 	case errors.Is(err, tunnel.ErrRefused):
 		d.fail("peer", "copy this site's peer file or [[peer]] table from the hub in use to that hub, and reload it",
 			"%s is on standby, and would refuse this site: it does not know the key %v", hub.Name, d.key.Fingerprint())

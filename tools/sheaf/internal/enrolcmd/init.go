@@ -15,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/base/brokeraddr"
+	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
@@ -196,6 +198,9 @@ func (c *initCommand) adaptBrokers(cmd *cobra.Command, brokers []broker) {
 	for i, b := range brokers {
 		if b.hadLogin {
 			cmd.PrintErrln("sheaf: warning: the user name and password in --broker are ignored: each client sends its own")
+		}
+		if name := binding.UDPProtocol(nil, b.port); name != "" && b.isRelayed() && b.tls == brokeraddr.TLSIfRequired {
+			cmd.PrintErrf("sheaf: warning: the hub relays only TCP to a broker that has a name: for %s over UDP, give its IP address\n", name)
 		}
 		if !b.isRelayed() && !b.isLocal() && c.isEndpoint(cmd.Context(), b.addr()) {
 			cmd.PrintErrf("sheaf: warning: sites dial the hub at %s, so they cannot route that address into the tunnel: clients must use the hub's tunnel address\n", b.host)

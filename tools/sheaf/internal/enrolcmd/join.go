@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
+	"os"
 	"slices"
 	"time"
 
@@ -175,8 +176,21 @@ func explainFailure(cmd *cobra.Command, err error) error {
 	if !errors.Is(err, engine.ErrHubUnreachable) {
 		return suggestRoot(err)
 	}
-	cli.PrintError(cmd.ErrOrStderr(), fmt.Errorf("%s; check that the hub is running and its port is open for UDP or TCP, then repeat the command", display.OneLine(err.Error())))
+	cli.PrintError(cmd.ErrOrStderr(), fmt.Errorf("%s; %s", display.OneLine(err.Error()), unreachableFix(os.Getenv)))
 	return cli.ExitCode(cli.ExitFailing)
+}
+
+// unreachableFix says what to do if the hub does not answer. It always mentions proxies, because sudo
+// removes their variables. It never shows a variable's value, which may hold a password.
+func unreachableFix(getenv func(string) string) string {
+	const checkHub = "check that the hub is running and its port is open for UDP or TCP"
+	const direct = "the site's firewall must let this host connect to the hub's port directly"
+	for _, name := range []string{"HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy", "HTTP_PROXY", "http_proxy"} {
+		if getenv(name) != "" {
+			return name + " is set, but sheaf cannot connect through a proxy: " + direct + "; also " + checkHub + ", then repeat the command"
+		}
+	}
+	return checkHub + ", then repeat the command; sheaf cannot connect through a proxy, so " + direct
 }
 
 // attached returns the host's addresses. Each has the length of its network only if the tunnel must stay

@@ -3,6 +3,7 @@ package enrolcmd
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -16,6 +17,17 @@ func TestJoinProtectsOnlyLANs(t *testing.T) {
 		c.allowOverlap = allow
 		if got := fmt.Sprint(c.attached()); got != want {
 			t.Errorf("with --allow-overlap=%v: got %s, want %s", allow, got, want)
+		}
+	}
+}
+
+func TestUnreachableHubNamesTheProxy(t *testing.T) {
+	for variable, want := range map[string]string{"": "check that the hub", "HTTPS_PROXY": "HTTPS_PROXY is set", "all_proxy": "all_proxy is set"} {
+		fix := unreachableFix(func(name string) string {
+			return map[string]string{variable: "http://user:secret@192.0.2.1:3128"}[name]
+		})
+		if !strings.HasPrefix(fix, want) || !strings.Contains(fix, "cannot connect through a proxy") || strings.Contains(fix, "secret") {
+			t.Errorf("with %q: %s", variable, fix)
 		}
 	}
 }

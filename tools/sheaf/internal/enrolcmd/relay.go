@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/cli"
@@ -58,7 +59,7 @@ func (f *relayFlags) addUpstreams(cmd *cobra.Command, brokers []broker, o *engin
 func (f *relayFlags) impliesTLS() bool { return f.ca != "" || len(f.alpn) > 0 }
 
 func (f *relayFlags) usesTLS(b broker) bool {
-	return b.tls == tlsOn || b.isRelayed() && b.tls == tlsIfRequired && f.impliesTLS()
+	return b.tls == brokeraddr.TLSOn || b.isRelayed() && b.tls == brokeraddr.TLSIfRequired && f.impliesTLS()
 }
 
 // checkFlags refuses TLS settings that nothing would use, and two brokers on one port of the hub.
@@ -96,7 +97,7 @@ func (f *relayFlags) upstream(b broker, pools []netip.Prefix) engine.Upstream {
 // tryUpstream connects to a broker, and adapts the table to what it finds.
 func tryUpstream(cmd *cobra.Command, u *engine.Upstream, b broker, endpoint string) brokercheck.Result {
 	r := brokercheck.Try(cmd.Context(), u)
-	if r.Outcome == brokercheck.ExpectsTLS && b.tls == tlsIfRequired {
+	if r.Outcome == brokercheck.ExpectsTLS && b.tls == brokeraddr.TLSIfRequired {
 		u.Plaintext = false
 		r = brokercheck.Try(cmd.Context(), u)
 	}

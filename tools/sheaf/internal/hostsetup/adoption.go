@@ -7,12 +7,10 @@ import (
 	"slices"
 
 	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/brokeraddr"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
-
-// tlsPorts maps the standard ports of protocols to those for TLS.
-var tlsPorts = map[uint16]uint16{mosquitto.Port: mosquitto.TLSPort, 5672: 5671}
 
 // AdoptionOffers returns a sentence for each address at which devices can already reach this host's brokers
 // without the tunnel. It ends in the command that adopts the address. ports are the brokers' ports that the
@@ -20,7 +18,7 @@ var tlsPorts = map[uint16]uint16{mosquitto.Port: mosquitto.TLSPort, 5672: 5671}
 func (h *Host) AdoptionOffers(ports []uint16, endpoint, config string) (offers []string) {
 	m := h.readMosquitto()
 	for _, port := range slices.Clone(ports) {
-		ports = append(ports, tlsPorts[port])
+		ports = append(ports, brokeraddr.TLSPort(port))
 		if m.owns(port) {
 			for _, l := range m.listeners {
 				ports = append(ports, l.Port)

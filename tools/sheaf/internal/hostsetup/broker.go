@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
@@ -43,6 +44,22 @@ var (
 func (h *Host) Listeners(port uint16) (Listeners, error) {
 	all, err := h.sockets(slices.Concat(tcpTables, udpTables))
 	return all.on(port), err
+}
+
+// Transports returns "tcp", "udp", both or neither, by the sockets that serve an address.
+func (h *Host) Transports(at netip.AddrPort) (all []string) {
+	for _, tables := range [][]socketTable{tcpTables, udpTables} {
+		if sockets, _ := h.sockets(tables); sockets.Serve(at) { // Without them, nothing is known to listen.
+			all = append(all, tables[0].name)
+		}
+	}
+	return all
+}
+
+// usesUDP reports whether a broker's port is that of a UDP protocol, or has a UDP socket.
+func (h *Host) usesUDP(g Gateway, port uint16) bool {
+	sockets, _ := h.sockets(udpTables) // Without them, the port decides.
+	return binding.UDPProtocol(g.Protocols, port) != "" || len(sockets.on(port)) > 0
 }
 
 func (h *Host) sockets(tables []socketTable) (all Listeners, err error) {

@@ -128,3 +128,21 @@ func TestFailedRestartIsUndone(t *testing.T) {
 		}
 	}
 }
+
+func TestFirewallOpensUDPForItsBrokers(t *testing.T) {
+	const socketOn10000 = "0: 00000000:2710 00000000:0000 07"
+	for firewall, want := range map[[2]string]string{
+		{"iptables-save", ":INPUT DROP"}:    "-i sheaf0 -p udp --dport %d ",
+		{"firewall-cmd --state", "running"}: "--zone=sheaf --add-port=%d/udp",
+		{"nft -j list chains", `{"nftables":[{"chain":{"family":"inet","table":"f","name":"in","type":"filter","hook":"input"}}]}`}: "sheaf0 udp dport %d ",
+	} {
+		h := newFakeHost(t, map[string]string{firewall[0]: firewall[1], "/proc/net/udp": socketOn10000})
+		for port, usesUDP := range map[uint16]bool{5683: true, 1884: true, 10000: true, 7000: true, 1883: false, 31883: false} {
+			var out strings.Builder
+			h.WriteSteps(t.Context(), Gateway{Brokers: []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("10.99.0.1"), port)}, Protocols: []string{"coap@7000"}}, &out)
+			if strings.Contains(out.String(), fmt.Sprintf(want, port)) != usesUDP {
+				t.Errorf("port %d:\n%s", port, &out)
+			}
+		}
+	}
+}

@@ -17,9 +17,15 @@ import (
 type needs struct {
 	listen   []string // These are the protocols of port, which is open to everyone.
 	port     uint16
-	brokers  []uint16 // These TCP ports are open to the tunnel.
-	lans     []lan    // Packets are forwarded between the tunnel and these.
-	redirect uint16   // This TCP port is open to the LANs, unless it is 0.
+	brokers  []brokerPort // These are open to the tunnel.
+	lans     []lan        // Packets are forwarded between the tunnel and these.
+	redirect uint16       // This TCP port is open to the LANs, unless it is 0.
+}
+
+// A brokerPort is a port of "tcp" or "udp".
+type brokerPort struct {
+	protocol string
+	number   uint16
 }
 
 // redirected returns the LANs whose clients connect to the redirect port.
@@ -58,7 +64,11 @@ func (h *Host) needs(g Gateway) needs {
 		n.listen = []string{"udp", "tcp"}
 	}
 	for _, at := range ByPort(g.Brokers) {
-		n.brokers = append(n.brokers, at[0].Port())
+		port := at[0].Port()
+		n.brokers = append(n.brokers, brokerPort{"tcp", port}) // Brokers with TCP use the UDP protocols' ports too.
+		if h.usesUDP(g, port) {
+			n.brokers = append(n.brokers, brokerPort{"udp", port})
+		}
 	}
 	for _, prefix := range g.LANs {
 		// The interface is known only if the whole prefix is on its link.
@@ -128,7 +138,9 @@ func (c *commands) addUFW(n needs) {
 		c.addf("ufw allow %d/%s", n.port, protocol)
 	}
 	for _, port := range n.brokers {
-		c.addf("ufw allow in on sheaf0 to any port %d", port)
+		if port.protocol == "tcp" { // The rule covers UDP too.
+			c.addf("ufw allow in on sheaf0 to any port %d", port.number)
+		}
 	}
 	for _, l := range n.redirected() {
 		c.addf("ufw allow%s from %v to any port %d proto tcp", option("in on", l.device), l.prefix, n.redirect)
@@ -165,7 +177,7 @@ func (c *commands) addFirewalld(n needs, uplinks []string, zoneOf func(device st
 		c.addf("%s --zone=sheaf --change-interface=sheaf0", change)
 	}
 	for _, port := range n.brokers {
-		c.addf("%s --zone=sheaf --add-port=%d/tcp", change, port)
+		c.addf("%s --zone=sheaf --add-port=%d/%s", change, port.number, port.protocol)
 	}
 	var zones []string
 	for _, l := range n.lans {
@@ -247,7 +259,7 @@ func (c *commands) addNft(n needs, listing string) {
 				c.addf("%s %s dport %d accept", insert, protocol, n.port)
 			}
 			for _, port := range n.brokers {
-				c.addf("%s iifname sheaf0 tcp dport %d accept", insert, port)
+				c.addf("%s iifname sheaf0 %s dport %d accept", insert, port.protocol, port.number)
 			}
 			for _, l := range n.redirected() {
 				if family := l.pick("ip", "ip6"); chain.Family == "inet" || chain.Family == family {
@@ -275,7 +287,7 @@ func (c *commands) addIptables(n needs, program, saved string) {
 		c.addf("%s -I INPUT -p %s --dport %d -j ACCEPT", program, protocol, n.port)
 	}
 	for _, port := range n.brokers {
-		c.addf("%s -I INPUT -i sheaf0 -p tcp --dport %d -j ACCEPT", program, port)
+		c.addf("%s -I INPUT -i sheaf0 -p %s --dport %d -j ACCEPT", program, port.protocol, port.number)
 	}
 	for _, l := range n.redirected() {
 		if l.pick("iptables", "ip6tables") == program {

@@ -120,7 +120,9 @@ type Gateway struct {
 	Remote   []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
 	Changed  bool             // Changed means that it may be running with an earlier configuration.
 
-	Redirect Redirect
+	// Protocols is its protocols key, which says which of the brokers use UDP.
+	Protocols []string
+	Redirect  Redirect
 }
 
 // An offer is a change that needs the user's consent. If apply is nil, it is only printed.

@@ -45,11 +45,11 @@ func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 		tunnel = append(tunnel, own.Masked())
 	}
 	host, remote := hostsetup.Local(), c.sitePrefixes(tunnel)
-	g := hostsetup.Gateway{Brokers: adopted, Remote: remote[:min(len(remote), maxReturnRoutes)]}
+	g := hostsetup.Gateway{Brokers: adopted, Protocols: c.cfg.Bindings(), Remote: remote[:min(len(remote), maxReturnRoutes)]}
 	for _, destination := range added {
 		lans := host.HubLANs([]netip.Prefix{setkeys.RouteTo(destination)}, tunnel)
 		g.LANs = append(g.LANs, lans...)
-		if server, err := netip.ParseAddrPort(destination); err == nil && len(lans) == 0 {
+		if server, err := netip.ParseAddrPort(destination); err == nil && len(lans) == 0 && !setkeys.IsSiteGateway(c.cfg, destination) {
 			g.Brokers = append(g.Brokers, server)
 		}
 	}

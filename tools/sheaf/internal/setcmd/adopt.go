@@ -25,6 +25,8 @@ type adoptee struct {
 	pair *brokercert.Pair
 	// onHost lists the addresses at which the devices' packets must pass this host's firewall.
 	onHost []netip.AddrPort
+	// isUnreachable is set if the hub could not connect to it.
+	isUnreachable bool
 	// notes holds the sentences for the user.
 	notes []string
 }
@@ -86,6 +88,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	case err != nil && a.pair != nil:
 		return nil, fmt.Errorf("the hub cannot connect to %s, so it cannot check the certificate: %w", server, err)
 	case err != nil:
+		a.isUnreachable = true
 		a.note("Warning: the hub cannot connect to %s: %v.", server, err)
 		a.note("Each site returns to the direct path after a few failed connections. Correct that, and repeat this command.")
 		a.note("If a router forwards that port, name the broker's private address as to in an [[adoption]] table (docs/configuration.md).")
@@ -124,6 +127,16 @@ func (c *command) writeAdoption(earlier []string) {
 	for _, server := range c.file.ForgottenCertificates {
 		fmt.Fprintf(c.out, "No site adopts %s any more, so the hub has forgotten its certificate.\n", server)
 	}
+}
+
+// adoptionLimits returns a clause for each adopted server that the hub could not connect to.
+func (c *command) adoptionLimits() (reasons []string) {
+	for _, a := range c.adoptees {
+		if a.isUnreachable {
+			reasons = append(reasons, "the hub cannot connect to "+a.table.Server)
+		}
+	}
+	return reasons
 }
 
 // confirmAdoption writes what keeps the running hub from serving the servers that the command adopts. It reports

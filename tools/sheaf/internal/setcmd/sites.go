@@ -12,6 +12,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
+	"sheaf/internal/store/sitekeys"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -95,7 +96,7 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 	case s.State == status.SettingsCurrent && len(kept) == 0:
 		return inEffectText, true
 	case s.State == status.SettingsCurrent:
-		return "Not wholly in effect, because the site " + describeKept(kept, s.Why), false
+		return "Not wholly in effect, because the site " + describeKept(kept, sitekeys.ParseReasons(s.Why)), false
 	case setkeys.IsPending(p.Settings) && p.State != status.ConditionUp && !c.lastUp[p.Name].IsZero():
 		// The hub cannot tell whether the change has caused that, or the link had already failed.
 		return `Offline since this command began, and not confirmed ("sheaf peer list" follows it)`, true
@@ -116,19 +117,16 @@ func (c *command) outcome(p *engine.PeerSummary, keys []string) (text string, ok
 }
 
 // describeKept says how a site differs from its settings in the given keys or tables, and how to see that.
-// The site's reason explains a declined route first, and then a server that it cannot adopt.
-func describeKept(kept []string, why string) string {
-	const cannotAdopt = "cannot adopt"
-	routeReason, adoptReason, hasAdoptReason := strings.Cut(why, cannotAdopt)
+func describeKept(kept []string, why sitekeys.Reasons) string {
 	var clauses []string
 	for _, key := range kept {
 		switch {
-		case key == setkeys.KeyAdopt && hasAdoptReason:
-			clauses = append(clauses, cannotAdopt+adoptReason)
+		case key == setkeys.KeyAdopt && why.Adopt != "":
+			clauses = append(clauses, why.Adopt)
 		case key == setkeys.KeyAdopt:
 			clauses = append(clauses, "declines adoption with adopt = false in its own file")
-		case key == setkeys.KeyRoutes && routeReason != "":
-			clauses = append(clauses, strings.TrimSuffix(routeReason, "; "))
+		case key == setkeys.KeyRoutes && why.Routes != "":
+			clauses = append(clauses, why.Routes)
 		case key == setkeys.KeyRoutes:
 			clauses = append(clauses, `skips a route into its own networks or keeps its own routes ("sheaf route list" there shows them)`)
 		case key == "hub":
@@ -149,13 +147,14 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 	overrides, limits := c.overrides(keys), c.limits(keys)
 	for i := range peers {
 		text, ok := c.outcome(&peers[i], keys)
-		switch own, reasons := overrides[peers[i].Name], limits[peers[i].Name]; {
-		case text != inEffectText && text != offlineText:
-		case own != nil:
-			text = withLimits(text+" except for "+strings.Join(own, " and ")+", set with --site", reasons)
-		case reasons != nil && text == inEffectText:
-			text = withLimits("Accepted", reasons)
-		default:
+		if text == inEffectText || text == offlineText {
+			own, reasons := overrides[peers[i].Name], limits[peers[i].Name]
+			if reasons != nil && text == inEffectText {
+				text = "Accepted"
+			}
+			if own != nil {
+				text += " except for " + strings.Join(own, " and ") + ", set with --site"
+			}
 			text = withLimits(text, reasons)
 		}
 		groups[text] = append(groups[text], peers[i].Name)
