@@ -112,7 +112,7 @@ type record struct {
 // noteSegment records a packet of the TLS transport that a site's link delivers after a delay.
 func (t *trial) noteSegment(s *site, packet header.IPv4, delay time.Duration) {
 	segment := header.TCP(packet.Payload())
-	if len(segment.Payload()) == 0 {
+	if int(segment.DataOffset()) >= len(segment) { // A fault may have corrupted the offset.
 		return
 	}
 	id, now := segmentID{s.number, segment.SourcePort(), segment.DestinationPort(), segment.SequenceNumber()}, s.w.now()
