@@ -278,20 +278,35 @@ func (l *timeline) isDisturbed(from, to time.Duration) bool {
 
 // backlog returns the bytes of the site's pdus that were under way between two times.
 func (l *timeline) backlog(from, to time.Duration) (bytes int) {
+	for _, e := range l.underWay(from, to) {
+		bytes += e.size
+	}
+	return bytes
+}
+
+// underWay returns the site's events that were under way between two times.
+func (l *timeline) underWay(from, to time.Duration) (all []*event) {
 	for _, e := range l.events {
 		until := e.until() + onlyIf(e.ended == 0, l.Link.TransmissionTime(maxClients*socketBuffer)) // Lost pdus may have crossed.
 		if e.sender.Site == l.site && e.began <= to && from <= until {
-			bytes += e.size
+			all = append(all, e)
 		}
 	}
-	return bytes
+	return all
 }
 
 // congestion returns how long the pdus that were under way between two times may occupy the link.
 func (l *timeline) congestion(from, to time.Duration) time.Duration {
 	const perRoundTrip = 8000 // This is the least that a connection's credit and a congestion window allow.
-	bytes := l.backlog(from, to)
-	return l.Link.TransmissionTime(bytes*3/2) + time.Duration(bytes/perRoundTrip)*l.Link.RTT()
+	const headers = 52        // A short pdu may have a packet to itself, as it does over plain TCP.
+	var bytes, onLink int
+	for _, e := range l.underWay(from, to) {
+		if e.size > 0 {
+			bytes += e.size
+			onLink += max(e.size*3/2, e.size+headers)
+		}
+	}
+	return l.Link.TransmissionTime(onLink) + time.Duration(bytes/perRoundTrip)*l.Link.RTT()
 }
 
 // duplication returns how long the duplicates that were under way between two times have occupied the link. If a
