@@ -66,6 +66,12 @@ type siteEvent struct {
 	at   time.Duration
 }
 
+// A drop is a packet that a site's link has lost.
+type drop struct {
+	siteEvent
+	isTCP bool
+}
+
 // A move is a site's change from one hub to another.
 type move struct {
 	siteEvent
@@ -102,7 +108,7 @@ type record struct {
 	moves    []move
 	// fallbacks has the starts at which a site has returned to its previous settings.
 	fallbacks []siteEvent
-	drops     []siteEvent // drops has the packets that links have lost. The world's mutex guards it.
+	drops     []drop // drops has the packets that links have lost. The world's mutex guards it.
 
 	// The world's mutex also guards the segments that links have accepted, and the duplicates among them.
 	segments   map[segmentID]bool

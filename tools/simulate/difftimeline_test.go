@@ -75,7 +75,7 @@ func (t *trial) timelineOf(site int) *timeline {
 func (t *trial) disturbancesOf(site int) *timeline {
 	l := &timeline{trial: t, site: site}
 	var past []fault
-	var drops []siteEvent
+	var drops []drop
 	var moves []move
 	t.w.locked(func() { past, drops = slices.Clone(t.w.past), slices.Clone(t.drops) })
 	t.locked(func() {
@@ -87,7 +87,7 @@ func (t *trial) disturbancesOf(site int) *timeline {
 		}
 	})
 	slices.SortFunc(past, func(a, b fault) int { return cmp.Compare(a.at, b.at) })
-	l.addDrops(drops)
+	l.addDrops(drops, past)
 	for _, f := range past {
 		if f.site == site || t.isHub(f.site) {
 			l.addFault(f, past, l.usesHub(f, moves))
@@ -120,12 +120,15 @@ func (t *trial) reconnectTime() time.Duration {
 }
 
 // addDrops allows a few round trips for the repair of each loss. If the repair is lost too, its timer doubles.
-func (l *timeline) addDrops(drops []siteEvent) {
-	repair := 2*sec + 10*l.Link.RTT() + l.Link.TransmissionTime(2*l.Link.Queue)
+func (l *timeline) addDrops(drops []drop, faults []fault) {
 	var previous time.Duration
 	for _, drop := range drops {
 		if drop.site != l.site {
 			continue
+		}
+		repair := 2*sec + 10*l.Link.RTT() + l.Link.TransmissionTime(2*l.Link.Queue)
+		if drop.isTCP {
+			repair += l.timeoutAfterStalls(drop.at, faults)
 		}
 		if n := len(l.disturbances); n > 0 && drop.at < l.disturbances[n-1].to {
 			d := &l.disturbances[n-1]
@@ -135,6 +138,16 @@ func (l *timeline) addDrops(drops []siteEvent) {
 		}
 		previous = drop.at
 	}
+}
+
+// timeoutAfterStalls returns how much the stalls until a time may have added to the retransmission timeout of the TLS
+// transport. The kernel takes a stall for a round trip, and may then wait three times as long (RFC 6298 section 2.2).
+func (l *timeline) timeoutAfterStalls(at time.Duration, faults []fault) (timeout time.Duration) {
+	for _, f := range faults {
+		isOnPath := f.site == l.site || l.isHub(f.site)
+		timeout = max(timeout, onlyIf(f.kind == stall && isOnPath && f.at <= at, 3*f.length))
+	}
+	return timeout
 }
 
 // addFault adds a fault of the site or a hub. The faults before it have been added.

@@ -74,7 +74,7 @@ func (t *trial) splitPlan() *plan {
 func (t *trial) basePlan() *plan {
 	return &plan{
 		seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, script: t.run,
-		dropped: func(s *site) { t.drops = append(t.drops, siteEvent{s.number, s.w.now()}) },
+		dropped: func(s *site, isTCP bool) { t.drops = append(t.drops, drop{siteEvent{s.number, s.w.now()}, isTCP}) },
 	}
 }
 

@@ -153,7 +153,7 @@ func (u *uplink) sendLocked(t *transit) {
 	}
 	noteDrop := func() {
 		if w.plan.dropped != nil {
-			w.plan.dropped(owner)
+			w.plan.dropped(owner, t.tcp)
 		}
 	}
 	for _, f := range w.active {
