@@ -83,6 +83,7 @@ type JoinOptions = enrol.JoinOptions
 //	OtherHubs  []EnrolHub
 //	Split      bool // set if the hub uses split mode, so that the site gets a [split] table
 //	Ports      []uint16 // the brokers' ports that the hub adds to the standard ones
+//	Managed    []netip.AddrPort // those of Brokers to which the hub makes the TLS connections
 //	NamedBroker // nil without JoinOptions.TLS; the site answers for its Name at the Grant's TLSServers()
 type Grant = enrol.Grant
 

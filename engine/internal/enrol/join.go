@@ -98,6 +98,9 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 	if o.Suffix != "" && !strings.HasSuffix(g.Name, "-"+o.Suffix) {
 		return nil, false, errCopiedKey(g.Name)
 	}
+	if g.NamedBroker != nil && len(g.Managed) == 0 { // A hub of release 0.4.0 reports only these.
+		g.Managed = g.NamedBroker.Backends
+	}
 	if !o.TLS {
 		g.NamedBroker = nil // Only the site can choose to terminate TLS.
 	}
@@ -233,7 +236,7 @@ redirect = 4748
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint
 // come from the token.
 func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]byte, error) {
-	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\n%s\nkey = %q\n", g.Name, g.note(), keyName)
+	b := fmt.Appendf(origin(t, key), "\n%s\n%s\nkey = %q\n", configedit.NameNote(g.Name), g.note(), keyName)
 	if len(g.Transports) > 0 {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
 	}
@@ -278,7 +281,7 @@ func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]by
 }
 
 func (g *Grant) note() configedit.JoinNote {
-	return configedit.JoinNote{LANs: g.Subnets, Brokers: g.Brokers}
+	return configedit.JoinNote{LANs: g.Subnets, Brokers: g.Brokers, Managed: g.Managed}
 }
 
 // serverOf returns the server of a forward. The default is the hub's only broker, or else its only

@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/sitecert"
+	"sheaf/internal/store/configedit"
 	"sheaf/tunnel"
 )
 
@@ -98,4 +99,20 @@ func TestOlderHubRefusesTLSBeforeItUsesTheToken(t *testing.T) {
 	o.TLS = true
 	_, _, err := Join(t.Context(), o)
 	wantError(t, err, "0.4.0 or later on the hub")
+}
+
+func TestJoinRecordsTheManagedBroker(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(h.server.Handle)
+	_, _, err := Join(t.Context(), o)
+	must(t, err)
+	if note, _ := configedit.ParseJoinNote(readText(t, o.Config)); fmt.Sprint(note.Managed) != "[10.99.0.1:1883]" {
+		t.Errorf("the note is %v", note)
+	}
+	h.cfg.Upstreams[0].Plaintext = true
+	_, _, err = Join(t.Context(), JoinOptions{Config: o.Config})
+	must(t, err)
+	if note, _ := configedit.ParseJoinNote(readText(t, o.Config)); note.Managed != nil {
+		t.Errorf("without TLS, the note is %v", note)
+	}
 }

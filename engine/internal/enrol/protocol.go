@@ -138,6 +138,8 @@ type Grant struct {
 	// Ports lists the brokers' ports that the hub's settings add to the standard ones. The site's file gets them
 	// for the same reason, and the firewall rules of a slim site need them.
 	Ports []uint16 `json:"ports,omitempty"`
+	// Managed lists those of Brokers to which the hub makes the TLS connections, as it does for a cloud provider's.
+	Managed []netip.AddrPort `json:"managed,omitempty"`
 	// NamedBroker is the broker for whose name the site may answer. Join discards it unless the site has chosen TLS.
 	NamedBroker *NamedBroker `json:"named_broker,omitempty"`
 }
@@ -149,7 +151,9 @@ func (g *Grant) dropIPv6() {
 		*list = slices.DeleteFunc(slices.Clone(*list), is6)
 	}
 	g.Addresses = slices.DeleteFunc(slices.Clone(g.Addresses), netip.Addr.Is6)
-	g.Brokers = slices.DeleteFunc(slices.Clone(g.Brokers), func(b netip.AddrPort) bool { return b.Addr().Is6() })
+	for _, list := range []*[]netip.AddrPort{&g.Brokers, &g.Managed} {
+		*list = slices.DeleteFunc(slices.Clone(*list), func(b netip.AddrPort) bool { return b.Addr().Is6() })
+	}
 }
 
 // maxReason is how many characters of a hub's refusal are shown.
@@ -186,7 +190,7 @@ func (g *Grant) check() error {
 		return errors.New("its mapped prefixes do not match its subnets")
 	case slices.Contains(g.Ports, 0):
 		return errors.New("a broker's port is 0")
-	case max(len(g.Brokers), len(g.Ports)) > config.MaxEnrolPrefixes || len(g.OtherHubs) > config.MaxEnrolHubs:
+	case max(len(g.Brokers), len(g.Managed), len(g.Ports)) > config.MaxEnrolPrefixes || len(g.OtherHubs) > config.MaxEnrolHubs:
 		return errors.New("it has too many brokers or hubs")
 	}
 	for _, t := range g.Transports {
@@ -194,7 +198,7 @@ func (g *Grant) check() error {
 			return fmt.Errorf("transport %.20q: expected quic or tls", t)
 		}
 	}
-	for _, b := range g.Brokers {
+	for _, b := range slices.Concat(g.Brokers, g.Managed) {
 		if !contains(g.Routes, b.Addr()) {
 			return fmt.Errorf("broker %q is outside the routes", b)
 		}

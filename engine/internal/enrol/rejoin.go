@@ -22,11 +22,8 @@ import (
 // previousSuffix ends the name of the copy that Join makes before it edits a configuration.
 const previousSuffix = ".previous"
 
-// These match the comments that [Grant.render] writes.
-var (
-	originComment = regexp.MustCompile(`# Written by "sheaf join" for invitation (\w+) and key [\w-]+\.`)
-	nameComment   = regexp.MustCompile(`# The hub calls this site \S+\.`)
-)
+// originComment matches the first comment that [Grant.render] writes.
+var originComment = regexp.MustCompile(`# Written by "sheaf join" for invitation (\w+) and key [\w-]+\.`)
 
 // A siteConfig is a configuration that an earlier Join wrote, with the operator's edits.
 type siteConfig struct {
@@ -197,7 +194,7 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 		}
 	}
 	e.text = originComment.ReplaceAllLiteralString(e.text, string(origin(t, key)))
-	e.text = nameComment.ReplaceAllLiteralString(e.text, "# The hub calls this site "+g.Name+".")
+	e.text = configedit.UpdateNameNote(e.text, g.Name)
 	e.text = g.note().Update(e.text)
 	return e
 }

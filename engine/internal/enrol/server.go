@@ -351,6 +351,11 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 	reach, _ := config.ParseReach(access.Reach(inv.Reach))
 	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
 	g.Brokers = g.Brokers[:min(len(g.Brokers), config.MaxEnrolPrefixes)]
+	for _, b := range g.Brokers {
+		if slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return !u.Plaintext && slices.Contains(u.Addresses(), b) }) {
+			g.Managed = append(g.Managed, b)
+		}
+	}
 	g.NamedBroker = namedBroker(cfg, func(a netip.AddrPort) bool { return contains(g.Routes, a.Addr()) && permits(cfg, &reach, a) })
 	transports, _ := config.Transports(cfg)
 	for _, t := range transports {

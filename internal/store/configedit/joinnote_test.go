@@ -11,6 +11,7 @@ func FuzzJoinNote(f *testing.F) {
 	full := JoinNote{
 		LANs:    []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")},
 		Brokers: []netip.AddrPort{netip.MustParseAddrPort("10.99.0.1:1883"), netip.MustParseAddrPort("[fd99::1]:1883")},
+		Managed: []netip.AddrPort{netip.MustParseAddrPort("[fd99::1]:1883")},
 	}
 	f.Add("key = 'key'\n")
 	f.Add(strings.Replace(full.String(), "/24", "", 1) + "\r\n")
