@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"net/netip"
 	"testing"
 
 	"sheaf/internal/testbed/lab"
@@ -29,13 +28,12 @@ func followCloudPage(t *testing.T, section string, wantsCertificate bool) (*depl
 
 func TestCloudPageWithPassword(t *testing.T) { followCloudPage(t, "With a password", false) }
 
-// The example bridge forwards in both directions, with the one line that the guide adds.
+// The bridge finds the managed broker by itself, and forwards in both directions.
 func TestCloudPageWithCertificateAndBridge(t *testing.T) {
 	l, centre := followCloudPage(t, "With a certificate, as at AWS", true)
-	config := "user root\nlistener 1883 127.0.0.1\nallow_anonymous true\n" + userhost.ExampleBridge(t, netip.MustParseAddrPort("10.99.0.1:1883")) + "\ntry_private false"
-	bridge := l.Plant.Start("cat >/run/bridge.conf <<'EOF'\n" + config + "\nEOF\nexec mosquitto -c /run/bridge.conf")
-	bridge.AwaitOutput("running")
-	device := userhost.BrokerAccess{Host: l.Plant, From: "127.0.0.1", Broker: "127.0.0.1:1883"}.Connect("sensor", nil)
+	l.Plant.Follow("sudo sheaf bridge --install")
+	l.Plant.WantOutput("cat /etc/mosquitto/conf.d/sheaf-bridge.conf", "max_inflight_messages 5.*bridge_max_packet_size 131072.*try_private false")
+	device := userhost.BrokerAccess{Host: l.Plant, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "device"}.Connect("sensor", nil)
 	device.SubscribeTo("cmd/#")
 	device.Send("site/plant-7/sensor", 1, "reading")
 	centre.Want("reading")

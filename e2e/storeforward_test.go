@@ -1,7 +1,7 @@
 package e2e
 
 import (
-	"regexp"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -13,34 +13,83 @@ import (
 
 const storedPage = "docs/store-and-forward.md"
 
-// The page has the example's settings in a command, because not every installation has the example.
-func TestStoredPageHasTheExample(t *testing.T) {
-	settings := regexp.MustCompile(`(?m)^(#.*)?\n`).ReplaceAllString(lab.RepositoryFile(t, "examples/store-and-forward.conf"), "")
-	if !strings.Contains(lab.RepositoryFile(t, storedPage), "<<EOF\n"+settings+"EOF\n") {
-		t.Errorf("%s lacks these lines:\n%s", storedPage, settings)
+// setUpBridge follows the page. The site's firewall is closed to the LAN.
+func setUpBridge(t *testing.T, hosts map[string][]*userhost.Host) {
+	hosts["the site"][0].Sh("nft insert rule inet filter input iifname lan0 ct state new drop")
+	followSteps(t, hosts, pagesInstructions(t, storedPage))
+}
+
+// TestBridgeFaults sets up the bridge as a script would, after the README's set-up. No mistake
+// on the way may go unnoticed, stop the site's broker, or lose a message that it has acknowledged.
+func TestBridgeFaults(t *testing.T) { forEachMosquitto(t, testBridgeFaults) }
+
+func testBridgeFaults(t *testing.T, release mosquittoRelease) {
+	lab.Parallel(t)
+	l := lab.New(t, 0)
+	plant, hub := userhost.NewGateways(l)
+	for _, h := range []*userhost.Host{plant, hub} {
+		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
 	}
-}
+	release.install(plant)
+	hub.RestartMosquitto()
+	followReadme(plant, hub)
+	plant.UseMosquittoService()
+	central := userhost.BrokerAccess{Host: hub, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "site"}
+	local := userhost.BrokerAccess{Host: plant, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "device"}
+	centre, commands := central.Connect("centre", nil), central.Connect("commands", nil)
+	centre.SubscribeTo("any/#")
+	commands.SubscribeTo("cmd/#")
+	publish := func(payloads ...string) {
+		device := local.Connect("sensor", nil)
+		defer device.Disconnect(1000)
+		device.Send("any/topic", 1, payloads...)
+	}
+	install := func(password, want string) {
+		t.Helper()
+		plant.WantOutput(fmt.Sprintf(`printf '%s\r\n' >/run/devices; printf '%s\n' >/run/central; `, userhost.BrokerPassword, password)+
+			"sheaf bridge --install --user site --password-file /run/central --device-password-file /run/devices --max-size 100kB", want)
+	}
+	hub.WantOutput("sheaf bridge", "configuration of a hub.*exit 2")
 
-// setUpBridge follows the page as far as its test, whose steps it returns. As after the installation
-// of a package, the site has no examples in its working directory. Its firewall is closed to the LAN.
-func setUpBridge(t *testing.T, hosts map[string][]*userhost.Host) (test []instruction) {
-	plant := hosts["the site"][0]
-	plant.Sh("rm -r examples && nft insert rule inet filter input iifname lan0 ct state new drop")
-	steps, rest := cutSteps(t, pagesInstructions(t, storedPage), "service mosquitto restart")
-	followSteps(t, hosts, steps[:len(steps)-1])
-	plant.RestartMosquitto()
-	steps, test = cutSteps(t, rest, "nft insert")
-	followSteps(t, hosts, steps)
-	return test
-}
+	install("wrong", "FAIL +bridge +plant-7 to 10.99.0.1:1883 is not connected[^\n]*authori[sz]ed.*exit 1")
+	publish("while refused")
+	plant.WantOutput("sheaf doctor", "FAIL +bridge .*exit 1")
+	install(`\357\277\277`, "runs with its earlier files again.*exit 2") // mosquitto does not start with U+FFFF in a value.
+	publish("after a failed restart")
+	install(userhost.BrokerPassword, "Restarted mosquitto.*ok +bridge.*exit 0")
+	centre.Want("while refused", "after a failed restart")
+	install(userhost.BrokerPassword, "^[^\n]*(warning[^\n]*\n[^\n]*)?is unchanged.*ok +bridge.*exit 0")
+	plant.WantOutput("sheaf doctor", "ok +bridge")
 
-func TestStoredPageNoticesARefusedBridge(t *testing.T) {
-	hosts := operationsLab(t)
-	central := hosts["the broker"][0]
-	central.Run("nft", "table ip closed { chain in { type filter hook input priority 0; iifname eth0 tcp dport 1883 reject with tcp reset; }; }")
-	test := setUpBridge(t, hosts)
-	followSteps(t, hosts, test[:1])
-	hosts[test[1].on][0].WantOutput(test[1].text, "Timed out.*exit [^0]")
+	// These are more than mosquitto keeps in flight.
+	publish(append(slices.Repeat([]string{strings.Repeat("x", 100_000)}, 25), "after large ones")...)
+	centre.Want("after large ones")
+
+	// The site's copy of a retained command must not come back, and must not replace a newer one.
+	const retain = "mosquitto_pub -u site -P " + userhost.BrokerPassword + " -q 1 -r -t cmd/plant-7/valve -m "
+	hub.Sh(retain + "old")
+	plant.WantOutput("mosquitto_sub -u device -P "+userhost.BrokerPassword+" -C 1 -W 60 -t cmd/plant-7/valve", "^old\n")
+	plant.Sh("service mosquitto stop")
+	plant.AwaitOutput("sheaf doctor", "FAIL +bridge .*mosquitto is not running")
+	hub.Sh(retain + "new")
+	plant.WantOutput("sheaf bridge --install", "ok +bridge.*exit 0")
+	publish("after the commands")
+	centre.Want("after the commands")
+	commands.Want("old", "new")
+
+	// Either a reload keeps the queue through the next outage, or doctor warns.
+	if strings.Contains(plant.Sh("sheaf doctor || true"), "deletes the queue of a bridge") {
+		plant.WantOutput("mosquitto -h", `version 2\.[1-9]`)
+		return
+	}
+	plant.Sh("service mosquitto reload")
+	hub.StopGateway()
+	plant.AwaitOutput("sheaf doctor", "FAIL +bridge")
+	publish("after a reload")
+	hub.StartGateway("sheaf up")
+	if got := centre.TakeAtLeast(1, userhost.CommandTimeout); !slices.Contains(got, "after a reload") {
+		t.Errorf("after a reload and an outage, the centre got %q", got)
+	}
 }
 
 // TestStoreAndForward follows the guide. It then publishes at every QoS during an outage in which both
@@ -54,10 +103,7 @@ func testStoreAndForward(t *testing.T, release mosquittoRelease) {
 	release.install(plant)
 	central := userhost.BrokerAccess{Host: hub.LAN, From: "10.2.0.10", Broker: "10.2.0.10:1883", User: ""}
 	local := userhost.BrokerAccess{Host: plant.LAN, From: "10.1.0.10", Broker: "10.1.0.1:1883", User: "device"}
-	hello := central.Connect("hello", nil)
-	hello.SubscribeTo("site/plant-7/hello")
-	followSteps(t, hosts, setUpBridge(t, hosts))
-	hello.Want("stored", "")
+	setUpBridge(t, hosts)
 	centre := central.Connect("centre", nil)
 	centre.SubscribeTo("site/+/sensor")
 	readings := central.LeaveSession("site/plant-7/meter")
@@ -67,7 +113,10 @@ func testStoreAndForward(t *testing.T, release mosquittoRelease) {
 	backlog := lab.Numbered("stored", 1200)
 	events := []func(){
 		func() {},
-		plant.RestartMosquitto,
+		func() {
+			plant.Sh("service mosquitto restart")
+			plant.AwaitOutput("ss -ltn", ":1883 ")
+		},
 		func() { plant.RestartOffline(syscall.SIGKILL) },
 		func() { hub.RestartOffline(syscall.SIGINT) },
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/tools/sheaf/internal/bridgecmd"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/enrolcmd"
 	"sheaf/tools/sheaf/internal/identitycmd"
@@ -41,7 +42,7 @@ SHEAF_CONFIG names another file.`,
 	// The first three groups follow the manual's guide.
 	addGroup(root, "Find out whether it helps", replaycmd.New(), newDemo())
 	addGroup(root, "Set up a hub and its sites", append(enrolcmd.New(runGateway), newUp())...)
-	addGroup(root, "Watch the sites and lower the bill", newStatus(), peercmd.New(), setcmd.New(), newDoctor())
+	addGroup(root, "Watch the sites and lower the bill", newStatus(), peercmd.New(), setcmd.New(), bridgecmd.New(), newDoctor())
 	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), identitycmd.New(), newDown())
 	addGroup(root, "Configure by hand", newKeygen(), newRoute(), newPort())
 	help := addGroup(root, "Diagnose and get help", newPing(), newBugreport(), newVersion(), newMan())

@@ -11,6 +11,7 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"sheaf/internal/base/usertext"
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/mqttclient"
 )
@@ -127,8 +128,21 @@ func (h *Host) RestartMosquitto() {
 	})
 }
 
-// ExampleBridge returns the example's bridge, for the broker and the topics of TestBenchSites.
+// AtTerminal returns a line that runs a command at a terminal, and types the answers. The command
+// may start mosquitto's service, which then ends with the test.
+func (h *Host) AtTerminal(command string, answers ...string) string {
+	h.UseMosquittoService()
+	return fmt.Sprintf("printf '%%s\\n' '%s' | script -qec %s /dev/null | tr -d '\\r'", strings.Join(answers, "' '"), usertext.ShellQuote(command))
+}
+
+// UseMosquittoService prepares the host for Debian's init script, and stops that service when the test ends.
+func (h *Host) UseMosquittoService() {
+	h.Sh("install -d -o mosquitto /run/mosquitto /var/log/mosquitto /var/lib/mosquitto")
+	h.Lab.T.Cleanup(func() { _ = h.shell("service mosquitto stop").Run() })
+}
+
+// ExampleBridge returns the example's bridge, for the broker and the commands of TestBenchSites.
 func ExampleBridge(t *testing.T, broker netip.AddrPort) string {
 	_, bridge, _ := strings.Cut(lab.RepositoryFile(t, "examples/store-and-forward.conf"), "\nconnection ")
-	return "connection " + strings.NewReplacer("10.2.0.10:1883", broker.String(), "cmd/plant-7/#", "cmd/#").Replace(bridge) + "topic spBv1.0/# out 1"
+	return "connection " + strings.NewReplacer("10.2.0.10:1883", broker.String(), "cmd/plant-7/#", "cmd/#").Replace(bridge)
 }

@@ -41,6 +41,7 @@ const recordOne = `mosquitto_sub -h 192.0.2.2 -c -i recorder -q 1 -t '#' -R -E &
 var (
 	startsGateway  = regexp.MustCompile(`^(sudo )?sheaf up( 2>.*)?$`)
 	needsNoGateway = regexp.MustCompile(`sheaf (down|up --refuse)`)
+	installsBridge = regexp.MustCompile(`sheaf bridge .*--install`)
 	untilInterrupt = regexp.MustCompile(`^(sudo )?tcpdump |--watch|--live`)
 )
 
@@ -64,6 +65,8 @@ func (h *Host) Follow(text string) string {
 		h.Gateway.AwaitOutput("sheaf is up")
 		line = fmt.Sprintf("export MAINPID=%d; %s", h.Gateway.Cmd.Process.Pid, line)
 		defer h.Gateway.AwaitOutput("reloaded")
+	case installsBridge.MatchString(line):
+		return h.Sh(h.AtTerminal(line, "", BrokerPassword, BrokerPassword))
 	case enrols.MatchString(line):
 		return h.Enrol(line)
 	case strings.Contains(line, "FINGERPRINT"):

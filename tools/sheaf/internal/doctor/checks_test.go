@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -161,6 +162,17 @@ var checkCases = map[string]struct {
 	}},
 	"mosquitto": {"warn mosquitto /etc/mosquitto/conf.d/sheaf.conf has", func(x *trial) {
 		x.set(x.T, "/etc/mosquitto/conf.d/sheaf.conf", "per_listener_settings "+either(x, "false", "true"))
+	}},
+	"bridges": {"FAIL bridge plant-7 to 10.0.0.10:1883 is not connected", func(x *trial) {
+		x.set(x.T, "/etc/mosquitto/mosquitto.conf", "connection hub\naddress 10.0.0.10\nremote_clientid plant-7\n")
+		x.set(x.T, "/proc/net/tcp", "0: 00000000:075B 00000000:0000 0A 0:0 0:0 0 4321 0 1\n"+
+			"1: 7F00007F:9000 0A00000A:075B 01 0:0 0:0 0 "+either(x, "4321", "4322")+" 0 2\n")
+		x.host.output = func(context.Context, string) (string, error) {
+			return "mosquitto version 2.0.11", errors.New("exit status 3")
+		}
+		x.start()
+		bridge := status.Client{ID: "plant-7", Server: netip.MustParseAddrPort("10.0.0.10:1883"), Login: status.LoginAccepted, Connected: true}
+		x.status.Peers = []status.Peer{{Up: true, Clients: []status.Client{bridge}}}
 	}},
 	"key logs": {"warn TLS", func(x *trial) {
 		x.config += fmt.Sprintf("[[tls]]\nserver = [%q]\n", either(x, "10.2.0.10:8883", "10.7.0.10:8883"))

@@ -83,6 +83,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"listen", valid, d.checkListen},
 		{"local brokers", usesTUN, d.checkLocalBrokers},
 		{"mosquitto", func() bool { return d.host.setup().HasMosquitto() }, d.checkMosquitto},
+		{"bridges", always, func() { d.checkBridges(ctx) }},
 		{"key logs", valid, d.checkTLS},
 		{"userspace", valid, func() { d.checkUserspace(ctx) }},
 		{"TLS servers", valid, func() { d.checkTLSServers(ctx) }},

@@ -2,6 +2,8 @@ package doctor
 
 import (
 	"context"
+	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -43,11 +45,11 @@ func (h *host) setup() *hostsetup.Host {
 	run := func(ctx context.Context, command string) (string, error) {
 		out, err := h.output(ctx, command)
 		if err != nil {
-			return "", err
+			return "", fmt.Errorf("%w: %s", err, out)
 		}
 		return strings.TrimSpace(out), nil
 	}
-	return &hostsetup.Host{Root: h.root, Run: run}
+	return &hostsetup.Host{Root: h.root, Run: run, LookupIP: net.DefaultResolver.LookupNetIP}
 }
 
 // file returns the location of a system file.

@@ -38,6 +38,8 @@ type socketTable struct{ name, state string }
 var (
 	tcpTables = []socketTable{{"tcp", "0A"}, {"tcp6", "0A"}}
 	udpTables = []socketTable{{"udp", "07"}, {"udp6", "07"}}
+	// establishedTables selects the open TCP connections instead.
+	establishedTables = []socketTable{{"tcp", "01"}, {"tcp6", "01"}}
 )
 
 // Listeners returns the listening TCP sockets and the unconnected UDP sockets on a port.
@@ -63,6 +65,20 @@ func (h *Host) usesUDP(g Gateway, port uint16) bool {
 }
 
 func (h *Host) sockets(tables []socketTable) (all Listeners, err error) {
+	rows, err := h.socketRows(tables)
+	for _, row := range rows {
+		all = append(all, row.local)
+	}
+	return all, err
+}
+
+// A socketRow is a line of a socketTable.
+type socketRow struct {
+	local, remote netip.AddrPort
+	uid, inode    string
+}
+
+func (h *Host) socketRows(tables []socketTable) (all []socketRow, err error) {
 	for _, table := range tables {
 		f, err := os.Open(h.file("/proc/net/" + table.name))
 		if errors.Is(err, fs.ErrNotExist) && table.name != "tcp" {
@@ -72,10 +88,8 @@ func (h *Host) sockets(tables []socketTable) (all Listeners, err error) {
 		}
 		lines := bufio.NewScanner(f)
 		for lines.Scan() {
-			if words := strings.Fields(lines.Text()); len(words) > 3 && words[3] == table.state {
-				if at, ok := parseSocket(words[1]); ok {
-					all = append(all, at)
-				}
+			if row, ok := table.parse(lines.Text()); ok {
+				all = append(all, row)
 			}
 		}
 		if err := errors.Join(lines.Err(), f.Close()); err != nil {
@@ -83,6 +97,20 @@ func (h *Host) sockets(tables []socketTable) (all Listeners, err error) {
 		}
 	}
 	return all, nil
+}
+
+// parse reports false unless the line describes a socket in the table's state.
+func (t socketTable) parse(line string) (row socketRow, ok bool) {
+	words := strings.Fields(line)
+	if len(words) < 4 || words[3] != t.state {
+		return row, false
+	}
+	if len(words) > 9 {
+		row.uid, row.inode = words[7], words[9]
+	}
+	row.remote, _ = parseSocket(words[2])
+	row.local, ok = parseSocket(words[1])
+	return row, ok
 }
 
 // parseSocket parses an address of /proc/net/tcp, which is printed as 32-bit words in the host's

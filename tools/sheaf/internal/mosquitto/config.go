@@ -1,5 +1,6 @@
 // Package mosquitto reads the configuration of a mosquitto broker, and derives from it a further
-// listener that gives no client more access than it has already. It follows the parsers of releases 2.0 and 2.1.
+// listener that gives no client more access than it has already. It also writes the file for a bridge
+// that stores and forwards. It follows the parsers of releases 2.0 and 2.1.
 //
 // Limitations: it does not read the files that the configuration names, such as passwords and ACLs, and
 // it cannot know about options on mosquitto's command line.
@@ -95,9 +96,12 @@ type Config struct {
 }
 
 // Read reads the configuration. root is prepended to all paths.
-func Read(root string) *Config {
+func Read(root string) *Config { return ReadMain(root, MainFile) }
+
+// ReadMain is like [Read] for a broker that is started with another file than MainFile.
+func ReadMain(root, main string) *Config {
 	c := &Config{root: root}
-	for _, o := range c.readFile(MainFile) {
+	for _, o := range c.readFile(main) {
 		c.Options = append(c.Options, o)
 		if o.Name == "include_dir" { // mosquitto ignores this option in other files.
 			c.Include(o.Value)

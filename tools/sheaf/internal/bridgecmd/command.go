@@ -1,0 +1,235 @@
+// Package bridgecmd implements sheaf bridge, which configures a site's mosquitto to store and forward.
+package bridgecmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/doctor"
+	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/mosquitto"
+)
+
+type command struct {
+	*cobra.Command
+	host    *hostsetup.Host
+	config  string
+	install bool
+	// given holds the values of the flags.
+	given                            mosquitto.Recipe
+	passwordFile, devicePasswordFile string
+}
+
+// New returns the subcommand.
+func New() *cobra.Command { return newCommand(hostsetup.Local) }
+
+func newCommand(host func() *hostsetup.Host) *cobra.Command {
+	c := &command{}
+	c.Command = &cobra.Command{
+		Use:   "bridge [BROKER]",
+		Short: "Make a site's mosquitto store and forward its messages",
+		Long: `Print the configuration of a mosquitto at this site, which stores the devices' messages
+and forwards them to the central broker. By default, all topics go out, and the commands
+below cmd/SITE/ come in.
+
+BROKER is the central broker, as HOST[:PORT] or mqtts://HOST[:PORT]. You can leave it out
+if the hub offers one MQTT broker. At a terminal, the command asks for the accounts.
+
+With --install, it writes the file, restarts mosquitto, and checks that the central broker
+accepts the bridge. If mosquitto does not start, its earlier configuration is restored.
+Unless mosquitto has listeners or access rules already, it gets a listener with a password
+for the user "device". Other options in mosquitto's own files stay in effect.
+
+When you repeat the command, the queue is kept, and so are the values that you leave out.
+It overwrites no file that it did not write, or that you have edited.
+
+The exit code is 0 on success, 1 if the file is installed but the bridge is not connected,
+and 2 after any other error.`,
+		Example: `  sudo sheaf bridge --install
+  sudo sheaf bridge 10.2.0.10 --install --out 'site/#' --in 'cmd/all/#'
+  sudo sheaf bridge --install --user site --password-file hub.pw --device-password-file device.pw`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(_ *cobra.Command, args []string) error {
+			c.host = host()
+			err := c.run(strings.Join(args, ""))
+			if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 && !strings.Contains(err.Error(), "as root") {
+				return fmt.Errorf("%w; run as root", err)
+			}
+			return err
+		},
+	}
+	f := c.Flags()
+	f.SortFlags = false
+	f.BoolVar(&c.install, "install", false, "install the file, restart mosquitto and check the bridge")
+	f.StringVar(&c.given.User, "user", "", "log in to the central broker as `NAME`")
+	f.StringVar(&c.passwordFile, "password-file", "", "read the password for the central broker from `FILE`")
+	f.StringVar(&c.devicePasswordFile, "device-password-file", "", "with --install, read the devices' password from `FILE`")
+	f.StringVar(&c.given.ClientID, "client-id", "", "connect with this client `ID` (default: the site's name)")
+	f.StringArrayVar(&c.given.Out, "out", nil, "forward only the topics that match `FILTER`; may be repeated")
+	f.StringArrayVar(&c.given.In, "in", nil, "receive the topics that match `FILTER` instead, or none if it is empty; may be repeated")
+	f.Var(cli.Size(&c.given.MaxSize, 0), "max-size", "largest packet that the central broker accepts (default: 2MB, or 128KiB for a managed broker)")
+	f.StringVar(&c.given.CA, "broker-ca", "", "verify an mqtts broker with the CA in this PEM `FILE` (default: the public CAs)")
+	f.StringVarP(&c.config, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
+	return c.Command
+}
+
+func (c *command) run(broker string) error {
+	if c.devicePasswordFile != "" && !c.install {
+		return cli.UsageError(c.Command, errors.New("--device-password-file needs --install"))
+	}
+	s, err := loadSite(c.Context(), c.config)
+	if err != nil {
+		return err
+	}
+	plan, err := c.host.PlanBridge(c.Context(), s.forwardedPorts())
+	if err == nil && c.install {
+		err = plan.Check()
+	}
+	if err != nil {
+		return err
+	}
+	r, err := c.recipe(s, plan.Previous, broker)
+	if err != nil {
+		return err
+	}
+	if conflict := plan.Supersede(r); conflict != nil && c.install {
+		return conflict
+	} else if conflict != nil {
+		c.warn("%v", conflict)
+	}
+	if err := c.readAccount(&r); err != nil {
+		return err
+	}
+	if err := r.Check(); err != nil {
+		return err
+	}
+	if servers := c.host.Resolve(c.Context(), r.Address); len(servers) > 0 && !slices.ContainsFunc(servers, s.carries) {
+		c.warn("%s is not known to be behind the hub, so the bridge may not use the tunnel", r.Address)
+	}
+	for _, hazard := range plan.Hazards() {
+		c.warn("%s; %s", hazard.Problem, hazard.Repair)
+	}
+	if c.install {
+		return c.installRecipe(s, plan, r)
+	}
+	return c.print(r.Render(plan.Setting), r.Password != "")
+}
+
+func (c *command) warn(format string, args ...any) {
+	c.PrintErrln("sheaf: warning:", display.OneLine(fmt.Sprintf(format, args...)))
+}
+
+// recipe returns the previous recipe with the site's current facts and the flags.
+func (c *command) recipe(s *site, r mosquitto.Recipe, argument string) (mosquitto.Recipe, error) {
+	b, err := s.broker(argument, broker{address: r.Address, tls: r.TLS})
+	if err != nil {
+		return r, err
+	}
+	if b.address != r.Address || b.tls != r.TLS { // These belong to the previous broker.
+		r.User, r.Password, r.CA, r.MaxSize = "", "", "", 0
+	}
+	r.Site, r.Address, r.TLS, r.Managed = s.name, b.address, b.tls, b.managed
+	r.ClientID, r.MaxSize = cmp.Or(c.given.ClientID, r.ClientID), cmp.Or(c.given.MaxSize, r.MaxSize)
+	if c.given.Out != nil {
+		r.Out = withoutEmpty(c.given.Out)
+	}
+	if c.given.In != nil {
+		r.In = withoutEmpty(c.given.In)
+	}
+	if c.given.CA != "" {
+		if !r.TLS {
+			return r, cli.UsageError(c.Command, errors.New("--broker-ca needs a BROKER that begins with mqtts://"))
+		}
+		if _, err := os.Stat(c.given.CA); err != nil {
+			return r, fmt.Errorf("--broker-ca: %w", err)
+		}
+		if r.CA, err = filepath.Abs(c.given.CA); err != nil {
+			return r, err
+		}
+	}
+	if r.Identifier() == "" {
+		return r, fmt.Errorf("%s does not say what the hub calls this site; add --client-id with a name that no other site has", c.config)
+	}
+	return r, r.Check()
+}
+
+func withoutEmpty(filters []string) []string {
+	return slices.DeleteFunc(filters, func(filter string) bool { return filter == "" })
+}
+
+// print writes the file to standard output. If it holds a password and goes to a file, other users lose their access to that.
+func (c *command) print(text string, hasPassword bool) error {
+	out := display.Raw(c.OutOrStdout()) // An escape would change a value, and the values have no control characters.
+	if f, isFile := out.(*os.File); isFile && hasPassword {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Mode()&0o007 != 0 {
+			if err := f.Chmod(info.Mode() &^ 0o007); err != nil {
+				return fmt.Errorf("all users could read the password in the output: %w", err)
+			}
+			c.warn("the output holds a password, so only its owner and group can now read it; give it mosquitto's group")
+		}
+	}
+	_, err := io.WriteString(out, text)
+	return err
+}
+
+func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto.Recipe) error {
+	devicePassword, err := c.readDevicePassword(plan)
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	w, text := c.OutOrStdout(), r.Render(plan.Setting)
+	check := doctor.BridgeCheck{Host: c.host, Gateway: s.gateway, File: plan.File}
+	if plan.IsInstalled(text) && check.IsAccepted(ctx) {
+		fmt.Fprintf(w, "%s was written earlier and is unchanged.\n", plan.File)
+	} else {
+		check.Restarted = time.Now()
+		written, err := plan.Install(ctx, text, devicePassword)
+		for _, what := range written {
+			fmt.Fprintf(w, "Wrote %s.\n", what)
+		}
+		if errors.Is(err, hostsetup.ErrNoService) {
+			cli.PrintError(c.ErrOrStderr(), fmt.Errorf("%w; restart it yourself with -c %s, and then run: %s", err, mosquitto.MainFile, c.host.Command("doctor", c.config)))
+			return cli.ExitCode(cli.ExitFailing)
+		} else if err != nil {
+			return err
+		}
+		fmt.Fprintln(w, "Restarted mosquitto.")
+	}
+	fmt.Fprintln(w, plan.Devices())
+	describe(w, r, plan.Setting)
+	fmt.Fprint(w, "\nChecking the bridge:\n")
+	if err := check.Await(ctx, w); err != nil {
+		fmt.Fprintln(w, "\nmosquitto stores the messages and keeps trying. To change the bridge, repeat this command.")
+		return err
+	}
+	return nil
+}
+
+// describe says what the bridge forwards.
+func describe(w io.Writer, r mosquitto.Recipe, s mosquitto.Setting) {
+	out, in := r.Topics()
+	fmt.Fprintf(w, "The bridge sends %s to %s, and receives %s.\n", strings.Join(out, ", "), r.Address, cmp.Or(strings.Join(in, ", "), "nothing"))
+	fmt.Fprintf(w, "Messages above %s are dropped.\n", display.Size(float64(r.MaxPayload())))
+	for _, name := range []string{"autosave_interval", "max_queued_messages", "max_queued_bytes", "message_size_limit", "max_inflight_messages"} {
+		if s.Own.Has(name) {
+			fmt.Fprintf(w, "mosquitto's own files set %s to %s, which stays in effect.\n", name, s.Own.Get(name))
+		}
+	}
+}

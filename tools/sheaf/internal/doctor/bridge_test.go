@@ -1,0 +1,51 @@
+package doctor
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+func TestJudgeBridge(t *testing.T) {
+	server, own := netip.MustParseAddrPort("10.2.0.10:1883"), netip.MustParseAddrPort("10.99.0.2:40000")
+	accepted := status.Client{ID: "plant-7", Server: server, Login: status.LoginAccepted, Connected: true}
+	refused := status.Client{ID: "plant-7", Server: server, Login: status.LoginRefused, Problem: "bad password", Age: time.Minute}
+	type world struct {
+		bridge *hostsetup.Bridge
+		peer   *status.Peer
+		client *status.Client
+	}
+	for name, c := range map[string]struct {
+		change func(world)
+		state  bridgeState
+		text   string
+	}{
+		"accepted":       {func(world) {}, bridgeAccepted, "has accepted it"},
+		"stopped":        {func(w world) { w.bridge.IsRunning, w.bridge.Local = false, netip.AddrPort{} }, bridgeDown, "not running"},
+		"no socket":      {func(w world) { w.bridge.Local = netip.AddrPort{} }, bridgeDown, "not connected"},
+		"tunnel down":    {func(w world) { w.peer.Up = false }, bridgeDown, "tunnel is down"},
+		"refused":        {func(w world) { *w.client = refused }, bridgeRejected, "bad password"},
+		"old refusal":    {func(w world) { *w.client = refused; w.client.Age++ }, bridgeUnseen, "does not see"},
+		"unacknowledged": {func(w world) { w.client.Unacknowledged = 1 }, bridgeRejected, "not acknowledged"},
+		"subscription":   {func(w world) { w.client.Problem = "no subscription" }, bridgeImpaired, "no subscription"},
+		"pending":        {func(w world) { w.client.Login, w.client.Connected = status.LoginPending, false }, bridgeWaiting, "waiting"},
+		"other client":   {func(w world) { w.client.ID = "" }, bridgeUnseen, "does not see"},
+		"other server":   {func(w world) { w.client.Server = own }, bridgeUnseen, "does not see"},
+		"closed early": {func(w world) {
+			w.bridge.Local = netip.AddrPort{}
+			*w.client = status.Client{Address: own.Addr(), Server: server, Login: status.LoginClosed, Problem: "it hangs up"}
+		}, bridgeRejected, "it hangs up"},
+	} {
+		b := hostsetup.Bridge{ID: "plant-7", Servers: []netip.AddrPort{server}, IsRunning: true, Local: own}
+		s := &engine.Status{Device: "sheaf0", Addresses: []netip.Addr{own.Addr()}, Peers: []status.Peer{{Up: true, Clients: []status.Client{accepted}}}}
+		c.change(world{&b, &s.Peers[0], &s.Peers[0].Clients[0]})
+		if got := judgeBridge(b, s, time.Minute); got.state != c.state || !strings.Contains(got.text, c.text) {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
