@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/logins"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
@@ -54,6 +55,10 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 		Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided, Attempts: &p.Attempts,
 		ServesSitePorts: func() bool { return p.Settings.Coverage().Servers },
 	})
+	p.Logins.Init(logins.Config{
+		Registry: f.codec.Registry, Clock: f.clock.Now, IsBroker: f.split.IsBrokerPort, HasStream: p.Split.HasStream,
+		Translate: func(remote netip.Addr) netip.Addr { return p.PrefixMap.Load().Local(remote) },
+	})
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
 	}
@@ -68,6 +73,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	}
 	up := func() {
 		p.Attempts.Forget(monitor.Pending, monitor.Silent, monitor.Unreachable) // The outage explains them.
+		p.Logins.Resume(f.clock.Now())
 		f.changes.Add(p)
 		f.local.laneUp()
 	}
@@ -87,6 +93,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		Deliver:    func(packets [][]byte) { f.inbound.deliver(p, class, packets) },
 		OnSend:     p.CountSent,
 		OnUp:       up,
+		Logins:     &p.Logins,
 		Hello:      lane.NewHello(f.instance, connectionsEndHere),
 		Self:       lane.Identity{Program: version.Get().Short(), MTU: config.MTU(f.cfg), Wall: time.Now},
 		Codec:      f.codec,

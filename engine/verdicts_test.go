@@ -23,12 +23,12 @@ func TestProbeUpdatesTheVerdict(t *testing.T) {
 			t.Fatalf("want %s: %+v, servers %v, warning %q", want, p.Verdicts, p.Servers, row.Warning)
 		}
 	}
-	probe(broker, status.AnswerYes)
-	probe(netip.MustParseAddrPort("127.0.0.1:1883"), status.AnswerYes) // No client uses it, and it has no route.
+	probe(broker, status.AnswerUnknown) // A probe is not a client.
+	probe(netip.MustParseAddrPort("127.0.0.1:1883"), status.AnswerUnknown) // No client uses it, and it has no route.
 	listener.Close()
 	probe(broker, status.AnswerNo)
 	again, err := net.Listen("tcp", listener.Addr().String())
 	must(t, err)
 	defer again.Close()
-	probe(broker, status.AnswerYes)
+	probe(broker, status.AnswerUnknown)
 }

@@ -78,6 +78,11 @@ type Observer interface {
 	Received(a *codec.Arrival, literalCost float64)
 }
 
+// A copyObserver is an Observer that also wants the copies that Sending leaves out.
+type copyObserver interface {
+	SendingCopy(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool)
+}
+
 // Similarity is a set of criteria for finding similar messages.
 type Similarity = codec.Similarity
 

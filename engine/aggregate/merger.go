@@ -141,6 +141,8 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	g := &p.list[f.group.index()]
 	if o := m.cfg.Observer; o != nil && len(g.Members) == 0 {
 		o.Sending(seg, payload, m.spans, opened)
+	} else if o, ok := o.(copyObserver); ok {
+		o.SendingCopy(seg, payload, m.spans, opened)
 	}
 	p.work += codec.MostWork(len(packet)-len(seg.Payload())+len(s.secrets), m.spans, len(g.Members) == 0)
 	g.Members = append(g.Members, *mb)

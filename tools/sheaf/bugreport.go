@@ -39,7 +39,7 @@ OpenWrt). The report is not uploaded anywhere.
 
 It omits private keys, key logs, the status page's token, environment variables,
 configuration comments, payloads and topic names. It includes addresses, host and
-peer names, paths and public key fingerprints.`,
+peer names, MQTT client identifiers, paths and public key fingerprints.`,
 		Example: `  sudo sheaf bugreport > report.txt`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

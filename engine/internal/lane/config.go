@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/logins"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/wire"
@@ -56,6 +57,8 @@ type Config struct {
 	Advisor *advice.Advisor
 	// PortFinder, if set, is shown the messages of each packet.
 	PortFinder *advice.PortFinder
+	// Logins, if set, is shown the messages of each packet too. The lanes of one peer share it.
+	Logins *logins.Table
 	// Settings, if set, exchanges notes with the peer.
 	Settings *settings.Link
 	// Deliver receives the peer's packets, which are borrowed for the call.

@@ -6,31 +6,52 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/internal/advice"
+	"sheaf/engine/internal/logins"
 	"sheaf/engine/internal/topics"
 	"sheaf/internal/core/lanecore"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )
 
-// An observer passes an epoch's packets to the lane's topic counter, advisor and port finder. The epoch's mu guards it.
+// An observer passes an epoch's packets to the lane's topic counter, advisor, port finder and table of logins.
+// The epoch's mu guards it.
 type observer struct {
 	scanner *topics.Scanner
 	advisor *advice.Advisor    // advisor may be nil.
 	finder  *advice.PortFinder // finder may be nil.
-	frames  [2]advice.Frame    // frames describes the current frame of each tunnel.Direction.
+	logins  *logins.Table      // logins may be nil.
+	class   tunnel.Class
+	frames  [2]advice.Frame // frames describes the current frame of each tunnel.Direction.
 }
 
 func newObserver(l *Lane, cfg *aggregate.Config) *observer {
-	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor, finder: l.PortFinder}
-	o.scanner.OnSpans = func(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
-		o.observe(tunnel.Received, seg, payload, spans, decrypted)
-	}
+	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor, finder: l.PortFinder, logins: l.Logins, class: l.Class}
+	o.scanner.OnSpans = o.receivedSpans
 	return o
+}
+
+func (o *observer) receivedSpans(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool) {
+	if a.Member == 0 {
+		o.observe(tunnel.Received, &a.Segment, payload, spans, a.Group.Opened)
+	}
+	if o.logins != nil {
+		o.logins.Observe(&logins.Packet{
+			Direction: tunnel.Received, Class: o.class, Segment: &a.Segment, Payload: payload, Spans: spans, Decrypted: a.Group.Opened, More: more,
+		})
+	}
 }
 
 // Sending implements [aggregate.Observer].
 func (o *observer) Sending(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
 	o.observe(tunnel.Sent, seg, payload, spans, decrypted)
+	o.SendingCopy(seg, payload, spans, decrypted)
+}
+
+// SendingCopy is Sending for a packet that costs next to nothing, because another in its frame has the same payload.
+func (o *observer) SendingCopy(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
+	if o.logins != nil {
+		o.logins.Observe(&logins.Packet{Direction: tunnel.Sent, Class: o.class, Segment: seg, Payload: payload, Spans: spans, Decrypted: decrypted})
+	}
 }
 
 func (o *observer) observe(d tunnel.Direction, seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {

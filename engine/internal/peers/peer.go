@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/logins"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/settings"
@@ -64,6 +65,7 @@ type Peer struct {
 	Devices       monitor.Devices
 	Symptoms      monitor.Symptoms
 	Attempts      monitor.Attempts
+	Logins        logins.Table
 	usage         monitor.Usage
 	drops         monitor.Drops
 	lastHeard     monitor.LastHeard

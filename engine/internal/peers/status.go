@@ -47,7 +47,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 		row.PacketMode = split.PacketMode
 	}
 	if s.Up {
-		verdicts := p.verdicts(split)
+		verdicts := p.verdicts(p.reachability(), split)
 		if i := slices.IndexFunc(verdicts, func(v status.Verdict) bool { return v.Answer == status.AnswerNo }); i >= 0 {
 			row.Warning = verdicts[i].Text
 		}
@@ -222,7 +222,8 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
 		p.Attempts.Report(p.Clock.Now(), &s.Symptoms)
 		if s.Up {
-			s.Verdicts, s.Servers = p.verdicts(s.Split), p.servers()
+			reachability := p.reachability()
+			s.Verdicts, s.Clients, s.Servers = p.verdicts(reachability, s.Split), reachability.Clients(), p.servers()
 		}
 		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
 			s.Symptoms.Clones = []string{link.Remote.String(), link.Rival.String()}

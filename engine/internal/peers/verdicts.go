@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/logins"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/verdict"
 	"sheaf/engine/status"
@@ -50,6 +51,7 @@ func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
 
 // Sample updates the recent traffic of all active peers. It must be called every few seconds.
 func (s *Set) Sample() {
+	contested := make(map[logins.Session]*Peer)
 	for _, p := range s.Active() {
 		now := p.Clock.Now()
 		p.usage.Sample(now, p.reading())
@@ -61,11 +63,25 @@ func (s *Set) Sample() {
 		}
 		p.drops.Sample(now, queues)
 		p.updateRoundTrip()
+		p.findRivals(now, contested)
+	}
+}
+
+// findRivals names the peers whose clients take over each other's sessions. Each sees only that its own client is dropped.
+func (p *Peer) findRivals(now time.Duration, contested map[logins.Session]*Peer) {
+	for _, session := range p.Logins.Contested(now) {
+		if other := contested[session]; other != nil && other != p {
+			p.Logins.SetRivalPeer(session, other.Name)
+			other.Logins.SetRivalPeer(session, p.Name)
+		}
+		contested[session] = p
 	}
 }
 
 func (p *Peer) updateRoundTrip() {
-	p.Attempts.SetRoundTrip(answerTrips * (p.Tunnel.LatestRTT() + p.expectations().window))
+	rtt, window := p.Tunnel.LatestRTT(), p.expectations().window
+	p.Attempts.SetRoundTrip(answerTrips * (rtt + window))
+	p.Logins.SetDelays(logins.Delays{Link: answerTrips * rtt, Window: 2 * max(window, p.Split.LongestWindow())})
 }
 
 func (p *Peer) reading() monitor.Reading {
@@ -76,19 +92,26 @@ func (p *Peer) reading() monitor.Reading {
 	return r
 }
 
-// verdicts judges a peer that is up, given the result of splitStatus.
-func (p *Peer) verdicts(split *status.Split) []status.Verdict {
+// reachability gathers the evidence on the clients of a peer that is up.
+func (p *Peer) reachability() verdict.Reachability {
 	now := p.Clock.Now()
 	p.updateRoundTrip()
-	bypass := p.bypass.Load()
-	reachability := verdict.Reachability{Now: now, Attempts: p.Attempts.Recent(now), Dropped: p.drops.Recent(), IsBypassed: bypass.Any()}
-	reachability.Access = verdict.Access{Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer}
+	e := verdict.Reachability{
+		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), IsBypassed: p.bypass.Load().Any(),
+	}
+	e.Access = verdict.Access{Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer}
 	var latest time.Duration
 	for _, l := range p.Lanes {
 		if from, at := l.Queue.LastDrop(); at > latest {
-			reachability.DroppedFrom, latest = from, at
+			e.DroppedFrom, latest = from, at
 		}
 	}
+	return e
+}
+
+// verdicts judges a peer that is up, given the results of reachability and splitStatus.
+func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split) []status.Verdict {
+	now, bypass := p.Clock.Now(), p.bypass.Load()
 	mode := verdict.Mode{Split: split, Health: p.Split.Health()}
 	if split != nil && split.Active {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)

@@ -46,6 +46,22 @@ func (p *Peer) Health() Health {
 	return h
 }
 
+// HasStream reports whether a connection is still being relayed. The key has the addresses on the link.
+func (p *Peer) HasStream(key stream.Key) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.conns[p.link.Session.Lookup(key)] != nil
+}
+
+// LongestWindow returns how long this gateway may hold a message. The peer may be nil.
+func (p *Peer) LongestWindow() time.Duration {
+	if !p.Enabled() {
+		return 0
+	}
+	s := p.proxy.policy().Settings()
+	return max(s.Window, s.ConfirmWindow)
+}
+
 // expireImpatience forgets signs that are outdated. The caller holds mu.
 func (p *Peer) expireImpatience() {
 	if window := p.proxy.policy().Settings().ConfirmWindow; window != p.impatience.Window || p.now()-p.impatience.at >= impatienceTime {

@@ -31,9 +31,9 @@ var spanLists = sync.Pool{New: func() any { return new([]parsers.Span) }}
 
 // A Scanner finds the messages in the packets of one epoch. It must not be used concurrently.
 type Scanner struct {
-	// OnSpans, if set, is called with the spans of the first packet of each group, in one or more
-	// parts. All arguments are borrowed for the call.
-	OnSpans func(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool)
+	// OnSpans, if set, is called with the spans of each packet, in one or more parts, of which all but the last
+	// have more set. It is not called for the copies of a bare ACK. All arguments are borrowed for the call.
+	OnSpans func(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool)
 
 	counter  *Counter
 	registry *parsers.Registry
@@ -44,6 +44,7 @@ type Scanner struct {
 	flowsUse int // flowsUse sums the flows' held.
 	part     parsers.Segment
 	packet   packet
+	end      int // end is where the last part of the current packet's payload ends.
 }
 
 type flow struct {
@@ -66,7 +67,7 @@ func (s *Scanner) Add(a *codec.Arrival, literalCost float64) {
 	if a.Fresh || seg.Flags&parsers.FlagSYN != 0 {
 		s.forget(a.Flow)
 	}
-	if a.Member > 0 && len(a.Payload) == 0 && seg.Flags&(parsers.FlagFIN|parsers.FlagRST) == 0 {
+	if a.Member > 0 && len(a.Payload) == 0 && seg.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) == 0 {
 		return
 	}
 	cost := g.Cost.Bits/8 + float64(g.Cost.Literals)*literalCost
@@ -80,22 +81,23 @@ func (s *Scanner) Add(a *codec.Arrival, literalCost float64) {
 		s.scan(a)
 		s.packet = packet{}
 	} else {
-		s.report(a, nil, nil)
+		s.report(a, nil, nil, false)
 	}
 	if seg.Flags&(parsers.FlagFIN|parsers.FlagRST) != 0 {
 		s.forget(a.Flow)
 	}
 }
 
-func (s *Scanner) report(a *codec.Arrival, payload []byte, spans []parsers.Span) {
-	if s.OnSpans != nil && a.Member == 0 {
-		s.OnSpans(&a.Segment, payload, spans, a.Group.Opened)
+func (s *Scanner) report(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool) {
+	if s.OnSpans != nil {
+		s.OnSpans(a, payload, spans, more)
 	}
 }
 
 // scan counts the messages of a packet with payload.
 func (s *Scanner) scan(a *codec.Arrival) {
 	f, spans := s.flow(a.Flow), spanLists.Get().(*[]parsers.Span)
+	s.end = len(a.Payload)
 	switch {
 	case !a.Group.Opened:
 		s.scanRange(a, f, spans, 0, len(a.Payload))
@@ -104,7 +106,9 @@ func (s *Scanner) scan(a *codec.Arrival) {
 		*spans = append((*spans)[:0], parsers.Span{Len: len(a.Payload), At: 1, Protocol: protocol, Key: parsers.MessageKey(protocol, 0, nil, 0)})
 		s.count(a, *spans, 0, len(a.Payload))
 	default:
-		for _, data := range s.tls.Data() {
+		extents := s.tls.Data()
+		s.end -= extents[len(extents)-1].After
+		for _, data := range extents {
 			end := len(a.Payload) - data.After
 			s.scanRange(a, f, spans, end-data.Len, end)
 		}
@@ -154,7 +158,7 @@ func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, fr
 
 // count adds the spans of a part of the payload.
 func (s *Scanner) count(a *codec.Arrival, spans []parsers.Span, from, to int) {
-	s.report(a, a.Payload[from:to], spans)
+	s.report(a, a.Payload[from:to], spans, to < s.end)
 	for i := range spans {
 		span := &spans[i]
 		from += span.Len

@@ -69,7 +69,7 @@ func TestBypassingClientsAreBounded(t *testing.T) {
 
 func TestProbeSpeaksOnlyForClientsThatUseTheTunnel(t *testing.T) {
 	probed := []monitor.Attempt{attempt(netip.Addr{}, monitor.Connected, 0)}
-	wantVerdicts(t, "no client passes beside it", Reachability{Attempts: probed}.Judge(), "yes")
+	wantVerdicts(t, "no client passes beside it", Reachability{Attempts: probed}.Judge(), "unknown only a probe .*: no client has connected")
 	ping := attempt(device.Addr(), monitor.Connected, 0)
 	ping.Server = netip.AddrPortFrom(broker.Addr(), 0)
 	probed = append(probed, ping, attempt(device.Addr(), monitor.Pending, 0))

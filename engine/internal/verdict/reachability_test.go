@@ -94,7 +94,7 @@ func TestVerdictsDescribeTheLatestEvidence(t *testing.T) {
 		attempts attempts
 		want     []string
 	}{
-		"the latest success": {attempts{ago(1, monitor.Connected, 300), ago(2, monitor.Connected, 119), ago(3, monitor.Connected, 200)}, []string{"yes .* 119 s ago"}},
+		"only handshakes":    {attempts{ago(1, monitor.Connected, 300), ago(2, monitor.Connected, 119)}, []string{"unknown only the TCP connection to 10.2.0.10:1883 was seen"}},
 		"the latest failure": {attempts{ago(1, monitor.Refused, 300), ago(2, monitor.Refused, 120), ago(3, monitor.Refused, 200)}, []string{"no .* 2 min ago"}},
 		"a client and probe": {attempts{attempt(netip.Addr{}, monitor.Refused, now), ago(1, monitor.Refused, 30)}, []string{"no 10.1.0.1 .* 30 s ago"}},
 		"two causes":         {attempts{ago(1, monitor.Refused, 0), ago(2, monitor.Silent, 0)}, []string{"no 10.1.0.1 .* refused", "no 10.1.0.2 .* no answer"}},

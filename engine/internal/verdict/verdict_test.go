@@ -33,9 +33,9 @@ func TestVerdicts(t *testing.T) {
 	}{
 		"no client":     {tried(), "unknown not enough traffic"},
 		"waiting":       {tried(attempt(client, monitor.Pending, 0)), "unknown"},
-		"connected":     {tried(attempt(client, monitor.Connected, 0)), "yes 10.2.0.10:1883"},
+		"connected":     {tried(attempt(client, monitor.Connected, 0)), "unknown only the TCP connection to 10.2.0.10:1883"},
 		"only a probe":  {Reachability{Attempts: []monitor.Attempt{attempt(probe, monitor.Connected, 0)}, IsBypassed: true}, "unknown only a probe"},
-		"some clients":  {Reachability{Attempts: []monitor.Attempt{attempt(client, monitor.Connected, 0)}, IsBypassed: true}, "yes"},
+		"some clients":  {Reachability{Attempts: []monitor.Attempt{attempt(client, monitor.Connected, 0)}, IsBypassed: true}, "unknown only the TCP"},
 		"probe fails":   {tried(attempt(client, monitor.Connected, 0), attempt(probe, monitor.Silent, 1)), "no this gateway .* no answer$"},
 		"probe ignored": {tried(attempt(client, monitor.Connected, 0), attempt(probe, monitor.Inconclusive, 1)), "unknown .* probe"},
 		"all refused":   {tried(attempt(client, monitor.Refused, 0), attempt(client.Next(), monitor.Refused, 0)), "no 10.1.0.7, 10.1.0.8 .* refused$"},

@@ -1,0 +1,20 @@
+// Package logins follows what MQTT brokers answer to the clients whose connections cross to one peer.
+//
+//  1. The lanes pass each TCP packet to [Table.Observe], with the spans that the codec's parsers have found.
+//     The segments of split mode look like packets, and decrypted TLS and WebSocket frames have the same spans.
+//  2. A conn follows a connection's opening and its end (conn.go), and its MQTT messages (messages.go).
+//  3. Its results go to a client, which outlives the connection (client.go).
+//  4. [Table.Report] returns the evidence, which package verdict puts into words.
+//
+// Both gateways see the same bytes, so they need not tell each other anything. Of a CONNECT, only the client
+// identifier is kept. A connection that has sent nothing from a probe's port is never a client.
+//
+// The package has no goroutine or I/O. It allocates for a connection, but not for a packet.
+//
+// # Limitations
+//
+//   - Only the TCP connection is seen of other protocols, of TLS that stays encrypted, and of compressed WebSocket frames.
+//   - On a port that is not a broker's, a connection is followed from its CONNECT, so TLS is not noticed there.
+//   - Clients at one address that send no identifier count as one client.
+//   - After a gap in the broker's bytes, the messages that awaited an acknowledgement are forgotten.
+package logins

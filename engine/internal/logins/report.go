@@ -1,0 +1,212 @@
+package logins
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/status"
+	"sheaf/tunnel"
+)
+
+// A Result says what became of a login.
+type Result uint8
+
+// These are the results. Those from Refused on are failures.
+const (
+	Pending          Result = iota // The answer is not due yet.
+	Accepted                       // The broker has let the client in.
+	Unseen                         // Only the TCP connection was seen.
+	Refused                        // The CONNACK has a refusal.
+	Closed                         // The server has closed the connection without a reply.
+	Unanswered                     // The answer is overdue.
+	ExpectsTLS                     // The server has answered unencrypted bytes with TLS.
+	LacksTLS                       // The server has answered a TLS handshake with something else.
+	HandshakeRefused               // The server has answered a TLS handshake with an alert.
+	OtherProtocol                  // The server has answered a CONNECT or a WebSocket upgrade with something else.
+)
+
+// Failed reports whether the client was not let in.
+func (r Result) Failed() bool { return r >= Refused }
+
+// A Transport says whether a client uses TLS.
+type Transport uint8
+
+// These are the transports.
+const (
+	Unencrypted Transport = iota
+	TLS                   // Its TLS crosses the tunnel.
+	Terminated            // The gateway beside it has terminated its TLS.
+)
+
+// A Session is what a broker gives to only one connection at a time.
+type Session struct {
+	Server netip.AddrPort
+	ID     string // ID is untrusted. It is empty if the client has none, or if it was not seen.
+}
+
+// A Login is the latest result of a client.
+type Login struct {
+	Session
+	Address   netip.Addr
+	direction tunnel.Direction
+	Result    Result
+	Code      uint8 // Code is the reason of Refused.
+	Transport Transport
+	At        time.Duration
+	// Acknowledged counts the messages that the broker has accepted.
+	Acknowledged uint64
+}
+
+// Drops describes the recent connections that the broker has closed after it had accepted them.
+type Drops struct {
+	Count int
+	// IsPattern is set while the broker keeps doing so.
+	IsPattern bool
+	// IsLatest is set if the client has not been let in since.
+	IsLatest bool
+
+	// The other fields describe the last of them.
+	At             time.Duration
+	Code           uint8      // Code is the reason in its DISCONNECT, or 0.
+	Unacknowledged int        // Unacknowledged counts the messages that awaited their acknowledgements.
+	Rival          netip.Addr // Rival has taken the session over, unless it is zero.
+	RivalPeer      string     // RivalPeer is another peer that has a client with the same session and problem.
+}
+
+// IsProblem reports whether the drops are more than a restart of the broker or a device's new connection would cause.
+func (d *Drops) IsProblem() bool {
+	return d.IsPattern || d.IsLatest && (isComplaint(d.Code) || d.Unacknowledged > 0)
+}
+
+// A Denial is the last PUBLISH or SUBSCRIBE that the broker has refused, unless its Code is 0.
+type Denial struct {
+	IsSubscription bool
+	Code           uint8
+	At             time.Duration
+}
+
+// A Client is the evidence on one client. Its addresses are those that the hosts at this end use.
+type Client struct {
+	Login
+	IsConnected bool
+	HeardAt     time.Duration // HeardAt is the time of its last packet, or else that of its result.
+	// Unacknowledged counts the messages whose acknowledgements are overdue. The first was sent at OldestAt.
+	Unacknowledged int
+	OldestAt       time.Duration
+	Drops          Drops
+	Denial         Denial
+}
+
+// A Report is the evidence on the clients that are connected or have been active recently.
+type Report struct {
+	Clients []Client
+	// IsPartial is set if the table is full, so that some connections are not followed.
+	IsPartial bool
+}
+
+// Report returns the current evidence.
+func (t *Table) Report(now time.Duration) Report {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.conns)+len(t.clients) == 0 {
+		return Report{}
+	}
+	for _, c := range t.conns {
+		if c.isSplit && now-c.heardAt >= closingTime && !t.cfg.HasStream(c.streamKey()) {
+			t.remove(now, c)
+		}
+	}
+	t.sweep(now)
+	r := Report{IsPartial: len(t.conns) == maxConns, Clients: make([]Client, len(t.clients))}
+	rows := make(map[*client]*Client, len(t.clients))
+	for i, cl := range t.clients {
+		r.Clients[i] = t.describe(now, cl)
+		rows[cl] = &r.Clients[i]
+	}
+	for _, c := range t.conns {
+		row := rows[c.client]
+		isCurrent := c.isSplit || now-c.heardAt < status.Recent // In packet mode, a host may vanish without a sign.
+		switch {
+		case row == nil, c.closedBy != nobody, !isCurrent:
+		case c.isConnected():
+			row.IsConnected, row.HeardAt = true, max(row.HeardAt, c.heardAt)
+			if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
+				row.Unacknowledged, row.OldestAt = n, oldest
+			}
+		case row.Result == Unseen && c.stage == stageSettled:
+			row.HeardAt = max(row.HeardAt, c.heardAt)
+		}
+	}
+	r.Clients = slices.DeleteFunc(r.Clients, func(c Client) bool { return !c.IsConnected && now-c.HeardAt >= status.Recent })
+	return r
+}
+
+// describe returns a client's evidence without what its open connections add.
+func (t *Table) describe(now time.Duration, cl *client) Client {
+	c := Client{Login: cl.Login, HeardAt: max(cl.At, cl.expiresAt-status.Recent)}
+	if cl.Result.Failed() && now-cl.At >= status.Recent { // Another of its connections has kept the client.
+		c.Result = Unseen
+	}
+	if now-cl.abandonedAt < status.Recent {
+		c.Unacknowledged, c.OldestAt = cl.abandoned, cl.oldestAt
+	}
+	// A subscription is missing for as long as its connection lasts.
+	if now-cl.denial.At < status.Recent || cl.denial.IsSubscription && cl.denied != nil && cl.denied.isConnected() {
+		c.Denial = cl.denial
+	}
+	if now-cl.drops.At < status.Recent {
+		c.Drops = cl.drops
+		c.Drops.IsPattern = t.isPattern(now, cl)
+	}
+	if cl.direction == tunnel.Sent {
+		c.Server = netip.AddrPortFrom(t.cfg.Translate(c.Server.Addr()), c.Server.Port())
+		return c
+	}
+	c.Address = t.cfg.Translate(c.Address)
+	if c.Drops.Rival.IsValid() {
+		c.Drops.Rival = t.cfg.Translate(c.Drops.Rival)
+	}
+	return c
+}
+
+// isPattern reports whether the broker keeps closing a client's connections. Rivals share their drops.
+func (t *Table) isPattern(now time.Duration, cl *client) bool {
+	count, gap, last := cl.drops.Count, cl.longestGap, cl.drops.At
+	if cl.drops.Rival.IsValid() {
+		for _, other := range t.clients {
+			if other != cl && other.Session == cl.Session && other.drops.Rival.IsValid() && now-other.drops.At < status.Recent {
+				count, gap, last = count+other.drops.Count, max(gap, other.longestGap), max(last, other.drops.At)
+			}
+		}
+	}
+	return count >= minDrops && now-last < calmTime(gap)
+}
+
+// Contested returns the sessions at this end's servers from which the peer's clients keep being dropped for no visible reason.
+func (t *Table) Contested(now time.Duration) (sessions []Session) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.droppedAt == 0 || now-t.droppedAt >= status.Recent {
+		return nil
+	}
+	for _, cl := range t.clients {
+		isRecent := cl.drops.Count > 0 && now-cl.drops.At < status.Recent
+		mayBeTakeover := cl.drops.Code == 0 || cl.drops.Code == codeTakenOver
+		if isRecent && mayBeTakeover && cl.direction == tunnel.Received && cl.ID != "" && !cl.drops.Rival.IsValid() {
+			sessions = append(sessions, cl.Session)
+		}
+	}
+	return sessions
+}
+
+// SetRivalPeer records that another peer has a client that contests a session too.
+func (t *Table) SetRivalPeer(s Session, peer string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, cl := range t.clients {
+		if cl.Session == s {
+			cl.drops.RivalPeer = peer
+		}
+	}
+}
