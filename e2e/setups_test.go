@@ -32,7 +32,7 @@ func TestMoreOrdinarySetups(t *testing.T) {
 }
 
 // testSetups checks in each set-up that the messages arrive, that they cost less than without a tunnel,
-// and that doctor passes at both ends until something is broken.
+// and that doctor passes at both ends until something is broken, first at the broker and then on the way to it.
 func testSetups(t *testing.T, setups []deployment.Setup) {
 	lab.ParallelUnlimited(t)
 	for _, s := range setups {
@@ -46,11 +46,13 @@ func testSetups(t *testing.T, setups []deployment.Setup) {
 				t.Error("the tunnel saves nothing")
 			}
 			if s.StaysEncrypted() {
+				l.Plant.WantOutput("sheaf doctor", `skip +reachability +only the TCP connection [^\n]*TLS hides`)
 				l.Decrypt()
 			}
 			for _, h := range []*userhost.Host{l.Plant, l.Hub} {
-				h.WantOutput("sheaf doctor", `ok +reachability.*ok +savings.*\n(all checks passed|no problems found).*exit 0`)
+				h.WantOutput("sheaf doctor", deployment.AllServed+`.*ok +savings.*\n(all checks passed|no problems found).*exit 0`)
 			}
+			s.BreakBroker(l)
 			h, finding := s.InjectFault(l)
 			h.WantOutput("sheaf doctor", `(warn|FAIL) +(?-s:`+finding+`)`)
 		})

@@ -48,6 +48,8 @@ type Setup struct {
 	IP      IPVersion
 	Build   SiteBuild
 	Traffic Traffic
+	// BreakBroker makes the broker fail a device, checks that both doctors object, and repairs it.
+	BreakBroker func(*Lab)
 	// InjectFault breaks one thing. It returns the host whose doctor must object, and a pattern for the finding.
 	InjectFault func(*Lab) (*userhost.Host, string)
 }
@@ -62,21 +64,21 @@ const SampledSetups = 5
 
 // Setups covers every pair of choices.
 var Setups = []Setup{
-	{BrokerOnHub, OtherPort, ClientsInLAN, OverIPv4, SlimBuild, SendsReadings, removeRedirect},
-	{BrokerOnHost, StandardPort, ClientsMapped, OverIPv6, FullBuild, SendsReadings, stopBroker},
-	{BrokerInSubnet, OtherPort, ClientsMapped, OverIPv4, FullBuild, GetsCommands, dropAtBroker},
-	{BrokerInCloud, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, borrowIdentity},
-	{BrokerAdopted, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, giveBack},
-	{BrokerAdopted, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, SendsReadings, useUnknownLAN},
-	{BrokerAdopted, StandardPort, ClientsOnGateway, OverIPv4, FullBuild, GetsCommands, giveBack},
-	{BrokerInCloud, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, removeIdentity},
-	{BrokerInCloud, OtherPort, ClientsInLAN, OverIPv6, FullBuild, GetsCommands, moveCloud},
-	{BrokerInSubnet, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, stopHubForwarding},
-	{BrokerOnHub, StandardPort, ClientsOnGateway, OverIPv6, FullBuild, GetsCommands, useForbiddenPort},
-	{BrokerOnHost, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, GetsCommands, closeForwardChain},
-	{BrokerOnHub, StandardPort, ClientsMapped, OverIPv4, SlimBuild, SendsOverTLS, stopSiteForwarding},
-	{BrokerOnHost, OtherPort, ClientsOnGateway, OverIPv4, FullBuild, SendsOverTLS, useUninvitedAddress},
-	{BrokerInSubnet, StandardPort, ClientsInLAN, OverIPv6, FullBuild, SendsOverTLS, stopBroker},
+	{BrokerOnHub, OtherPort, ClientsInLAN, OverIPv4, SlimBuild, SendsReadings, refuseLogin, removeRedirect},
+	{BrokerOnHost, StandardPort, ClientsMapped, OverIPv6, FullBuild, SendsReadings, denyTopic, stopBroker},
+	{BrokerInSubnet, OtherPort, ClientsMapped, OverIPv4, FullBuild, GetsCommands, hangBroker, dropAtBroker},
+	{BrokerInCloud, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, publishForbidden, borrowIdentity},
+	{BrokerAdopted, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, refuseLogin, giveBack},
+	{BrokerAdopted, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, SendsReadings, shareIdentifier, useUnknownLAN},
+	{BrokerAdopted, StandardPort, ClientsOnGateway, OverIPv4, FullBuild, GetsCommands, withholdAcks, giveBack},
+	{BrokerInCloud, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, publishForbidden, removeIdentity},
+	{BrokerInCloud, OtherPort, ClientsInLAN, OverIPv6, FullBuild, GetsCommands, refuseLogin, moveCloud},
+	{BrokerInSubnet, StandardPort, ClientsOnGateway, OverIPv4, SlimBuild, SendsReadings, misuseTLS, stopHubForwarding},
+	{BrokerOnHub, StandardPort, ClientsOnGateway, OverIPv6, FullBuild, GetsCommands, denyTopic, useForbiddenPort},
+	{BrokerOnHost, OtherPort, ClientsInLAN, OverIPv6, SlimBuild, GetsCommands, fillBroker, closeForwardChain},
+	{BrokerOnHub, StandardPort, ClientsMapped, OverIPv4, SlimBuild, SendsOverTLS, misuseTLS, stopSiteForwarding},
+	{BrokerOnHost, OtherPort, ClientsOnGateway, OverIPv4, FullBuild, SendsOverTLS, hangBroker, useUninvitedAddress},
+	{BrokerInSubnet, StandardPort, ClientsInLAN, OverIPv6, FullBuild, SendsOverTLS, misuseTLS, stopBroker},
 }
 
 // TerminatesAtSite reports whether the site joins with --tls.
