@@ -189,7 +189,8 @@ func (l *timeline) endings(p *party) []disturbance {
 // explainsTimeout reports whether a party has timed out while the link was disturbed or full.
 func (l *timeline) explainsTimeout(p *party) bool {
 	if errors.Is(p.err, syscall.ETIMEDOUT) { // Only in packet mode do TCP's keepalives cross the link.
-		return l.mayUsePacketMode(p.attempt) && l.isDisturbed(p.endedAt-4*p.habits().TCPKeepalive, p.endedAt)
+		unnoticed := p.habits().Busy // A busy host learns of the timeout only when it reads again.
+		return l.mayUsePacketMode(p.attempt) && l.isDisturbed(p.endedAt-unnoticed-4*p.habits().TCPKeepalive, p.endedAt)
 	}
 	return p.waitedSince != 0 && (l.isHeldUp(p.attempt, p.waitedSince, p.endedAt) || l.isIdleForAWindow(p))
 }
