@@ -128,7 +128,7 @@ func (l *timeline) addDrops(drops []drop, faults []fault) {
 		}
 		repair := 2*sec + 10*l.Link.RTT() + l.Link.TransmissionTime(2*l.Link.Queue)
 		if drop.isTCP {
-			repair += l.timeoutAfterStalls(drop.at, faults)
+			repair += l.timeoutAfterOutages(drop.at, faults)
 		}
 		if n := len(l.disturbances); n > 0 && drop.at < l.disturbances[n-1].to {
 			d := &l.disturbances[n-1]
@@ -140,12 +140,13 @@ func (l *timeline) addDrops(drops []drop, faults []fault) {
 	}
 }
 
-// timeoutAfterStalls returns how much the stalls until a time may have added to the retransmission timeout of the TLS
-// transport. The kernel takes a stall for a round trip, and may then wait three times as long (RFC 6298 section 2.2).
-func (l *timeline) timeoutAfterStalls(at time.Duration, faults []fault) (timeout time.Duration) {
+// timeoutAfterOutages returns how much the outages until a time may have added to the retransmission timeout of the TLS
+// transport. The kernel can take a stall, or a handshake across an outage, for a round trip. It may then wait three
+// times as long (RFC 6298 section 2.2).
+func (l *timeline) timeoutAfterOutages(at time.Duration, faults []fault) (timeout time.Duration) {
 	for _, f := range faults {
 		isOnPath := f.site == l.site || l.isHub(f.site)
-		timeout = max(timeout, onlyIf(f.kind == stall && isOnPath && f.at <= at, 3*f.length))
+		timeout = max(timeout, onlyIf(f.cuts && isOnPath && f.at <= at, 3*f.length))
 	}
 	return timeout
 }
