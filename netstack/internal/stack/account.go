@@ -111,6 +111,7 @@ func (a *account) attach(ep tcpip.Endpoint) {
 	defer a.mu.Unlock()
 	a.ep = ep.(*tcp.Endpoint)
 	a.queues = endpointQueues.of(a.ep)
+	a.limitBuffer() // The first write announces a window, perhaps before any segment has arrived.
 }
 
 // charge sets the charge for one direction. held is its memory above the floor, and may be negative.
