@@ -86,6 +86,8 @@ func (l *timeline) explainsDialError(a *attempt) bool {
 	switch {
 	case l.lacksMemory(a) && a.usesUpstream():
 		return true
+	case !timedOut && slices.ContainsFunc(l.shortOfMemory, func(s span) bool { return a.began < s.from && s.from <= failedAt }):
+		return true // The memory has run out while the SYN waited.
 	case slices.ContainsFunc(l.meets(a.began, failedAt, closes), func(d disturbance) bool { return a.began < d.restarted }):
 		return true // An attempt ends with its gateway, as a connection does.
 	case !timedOut: // After a hub has announced its stop, a site refuses new connections until it has a hub again.
@@ -136,7 +138,9 @@ func (l *timeline) checkOrder(a *attempt) {
 		earlier, reader := e.sender.attempt, e.observer().habits()
 		isEarlier := e.sender.role == clientRole && earlier.actor == a.actor && earlier.serial < a.serial && earlier.server == a.server
 		isOvertaken := a.accepted != 0 && e.ended > a.accepted+10*ms && !e.isEnd() // A server reads its sockets in any order.
-		if isEarlier && isOvertaken && reader.ReadPause+reader.Busy == 0 && l.keepsOrder(earlier, a) {
+		// A gateway without memory may have dropped the pdu, and cannot know that the host will send it again.
+		wasDropped := e.sender.progress.acknowledgedBy(a.began) < e.offset && l.isShortOfMemory(earlier.began, a.began)
+		if isEarlier && isOvertaken && !wasDropped && reader.ReadPause+reader.Busy == 0 && l.keepsOrder(earlier, a) {
 			l.w.find(overtaken, "%v, but the hello of %v at %v", e, a, a.accepted)
 		}
 	}
@@ -264,7 +268,7 @@ func (l *timeline) due(e *event, began time.Duration) time.Duration {
 	if e.category == unconfirmed && l.isDisturbed(began, leaves+l.latency()) { // No reply reveals its loss.
 		leaves += max(minReveal, 2*l.window(e))
 	}
-	if e.sender.habits().WriteGap > 0 && slices.ContainsFunc(l.shortOfMemory, func(s span) bool { return s.overlaps(a.began, e.until()) }) {
+	if e.sender.habits().WriteGap > 0 && l.isShortOfMemory(a.began, e.until()) {
 		leaves += 2 * minute // A gateway without memory drops small segments, and the host's timeout grows up to this.
 	}
 	return l.deadline(a, max(leaves, readyAt, l.heldUntil(a)), e.until()) + l.congestion(began, leaves)

@@ -381,9 +381,11 @@ func (l *timeline) permitsPacketMode(a *attempt) bool {
 
 // lacksMemory reports whether an attempt may have met a gateway without room, or a site that still thinks so.
 func (l *timeline) lacksMemory(a *attempt) bool {
-	return slices.ContainsFunc(l.shortOfMemory, func(s span) bool {
-		return s.overlaps(a.began, cmp.Or(a.accepted, a.parties[clientRole].endedAt+l.latency()))
-	})
+	return l.isShortOfMemory(a.began, cmp.Or(a.accepted, a.parties[clientRole].endedAt+l.latency()))
+}
+
+func (l *timeline) isShortOfMemory(from, to time.Duration) bool {
+	return slices.ContainsFunc(l.shortOfMemory, func(s span) bool { return s.overlaps(from, to) })
 }
 
 func (a *attempt) dialsDuring(s span) bool {
