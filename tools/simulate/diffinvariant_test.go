@@ -11,6 +11,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"sheaf/internal/core/split/connorder"
 )
 
 // These are the invariants of TestDifferential, beside wrongMessage, late and lost. Whatever they
@@ -241,6 +243,11 @@ func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
 		from := e.sender
 		if from.actor != a.actor || from.role != clientRole || from.serial >= a.serial {
 			continue
+		}
+		// The hub waits for a server that has lost power to acknowledge the end of the earlier connection.
+		isUnanswered := a.usesUpstream() && from.server == a.server && a.server.Failure == powerFails && from.began < a.server.End
+		if isUnanswered && a.server.At < a.began && a.began < from.endedAt+connorder.PredecessorTimeout {
+			until = max(until, a.began+connorder.PredecessorTimeout)
 		}
 		if e.category == death { // The reset of a connection whose ports are used again follows its last bytes by 250 ms.
 			until = max(until, onlyIf(from.addrs == a.addrs, min(e.until(), a.connected+l.Link.RTT()+250*ms)))
