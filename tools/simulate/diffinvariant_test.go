@@ -194,7 +194,7 @@ func (l *timeline) endings(p *party) []disturbance {
 
 // explainsTimeout reports whether a party has timed out while the link was disturbed or full.
 func (l *timeline) explainsTimeout(p *party) bool {
-	if errors.Is(p.err, syscall.ETIMEDOUT) { // Only in packet mode do TCP's keepalives cross the link.
+	if hasTCPGivenUp(p.err) { // Only in packet mode do TCP's keepalives cross the link.
 		unnoticed := p.habits().Busy // A busy host learns of the timeout only when it reads again.
 		return l.mayUsePacketMode(p.attempt) && l.isDisturbed(p.endedAt-unnoticed-4*p.habits().TCPKeepalive, p.endedAt)
 	}
@@ -321,7 +321,7 @@ func (l *timeline) explainsLoss(e *event) bool {
 	switch {
 	case to.why == "", l.meetsFailure(a, to.endedAt): // The reader has left.
 		return true
-	case to.waitedSince != 0 || errors.Is(to.err, syscall.ETIMEDOUT):
+	case to.waitedSince != 0 || hasTCPGivenUp(to.err):
 		wasLastWord := to.wasLeft && from.fallsSilent() && e.began > to.waitedSince-l.window(e)-l.latency()
 		return l.explainsTimeout(to) || len(l.endings(to)) > 0 || wasLastWord
 	case to.why == takenOver:

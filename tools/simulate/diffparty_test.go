@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"syscall"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -58,6 +59,7 @@ type party struct {
 	endedAt time.Duration
 	why     string // why describes an end that was not planned.
 	err     error  // err is the error of the read that has ended the party.
+	timeout error  // timeout is set if a write has reported that TCP gave up.
 	// waitedSince is set if the party has timed out. It is when the thing that it waited for was sent or due.
 	waitedSince time.Duration
 	wasLeft     bool     // wasLeft is set if the other end had ended first, or had begun to.
@@ -174,11 +176,11 @@ func (p *party) write() {
 		rest := o.bytes
 		if gap := p.habits().WriteGap; gap > 0 && o.verb == publish {
 			head := len(rest) - len(o.payload)
-			p.stream.Write(rest[:head])
+			p.writeBytes(rest[:head])
 			rest = rest[head:]
 			time.Sleep(gap)
 		}
-		_, err := p.stream.Write(rest)
+		err := p.writeBytes(rest)
 		p.locked(func() {
 			p.written += len(o.bytes)
 			if o.event != nil && err == nil {
@@ -186,6 +188,20 @@ func (p *party) write() {
 			}
 		})
 	}
+}
+
+// writeBytes writes to the connection. A socket reports a timeout only once, so it is kept for the reader.
+func (p *party) writeBytes(b []byte) error {
+	_, err := p.stream.Write(b)
+	if hasTCPGivenUp(err) {
+		p.locked(func() { p.timeout = err })
+	}
+	return err
+}
+
+// hasTCPGivenUp reports whether an error is TCP's timeout, which takes the name of the last ICMP error if there was one.
+func hasTCPGivenUp(err error) bool {
+	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
 }
 
 var errCorrupted = errors.New("the bytes are not those that were sent")
@@ -404,7 +420,13 @@ func (p *party) endLocked() bool {
 }
 
 // fail ends the party because of the error of a read, and closes the socket.
-func (p *party) fail(err error) { p.stop(explain(err), func() { p.err = err }) }
+func (p *party) fail(err error) {
+	if err == io.EOF && tcp.EndpointState(p.conn.ep.State()) == tcp.StateError {
+		time.Sleep(time.Microsecond) // The writer has taken the error, and records it meanwhile.
+	}
+	p.locked(func() { err = cmp.Or(p.timeout, err) })
+	p.stop(explain(err), func() { p.err = err })
+}
 
 // timeOut ends the party because it has waited in vain for something that was sent or due at the given time.
 func (p *party) timeOut(why string, since time.Duration) {
