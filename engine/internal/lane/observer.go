@@ -20,12 +20,11 @@ type observer struct {
 	advisor *advice.Advisor    // advisor may be nil.
 	finder  *advice.PortFinder // finder may be nil.
 	logins  *logins.Table      // logins may be nil.
-	class   tunnel.Class
-	frames  [2]advice.Frame // frames describes the current frame of each tunnel.Direction.
+	frames  [2]advice.Frame    // frames describes the current frame of each tunnel.Direction.
 }
 
 func newObserver(l *Lane, cfg *aggregate.Config) *observer {
-	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor, finder: l.PortFinder, logins: l.Logins, class: l.Class}
+	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor, finder: l.PortFinder, logins: l.Logins}
 	o.scanner.OnSpans = o.receivedSpans
 	return o
 }
@@ -36,7 +35,7 @@ func (o *observer) receivedSpans(a *codec.Arrival, payload []byte, spans []parse
 	}
 	if o.logins != nil {
 		o.logins.Observe(&logins.Packet{
-			Direction: tunnel.Received, Class: o.class, Segment: &a.Segment, Payload: payload, Spans: spans, Decrypted: a.Group.Opened, More: more,
+			Direction: tunnel.Received, Segment: &a.Segment, Payload: payload, Spans: spans, Decrypted: a.Group.Opened, More: more,
 		})
 	}
 }
@@ -50,7 +49,7 @@ func (o *observer) Sending(seg *parsers.Segment, payload []byte, spans []parsers
 // SendingCopy is Sending for a packet that costs next to nothing, because another in its frame has the same payload.
 func (o *observer) SendingCopy(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
 	if o.logins != nil {
-		o.logins.Observe(&logins.Packet{Direction: tunnel.Sent, Class: o.class, Segment: seg, Payload: payload, Spans: spans, Decrypted: decrypted})
+		o.logins.Observe(&logins.Packet{Direction: tunnel.Sent, Segment: seg, Payload: payload, Spans: spans, Decrypted: decrypted})
 	}
 }
 

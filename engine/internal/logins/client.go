@@ -171,9 +171,13 @@ func (t *Table) makeRoomForClient(now time.Duration) {
 
 // settle ends a connection's wait with a result.
 func (t *Table) settle(now time.Duration, c *conn, r Result, code uint8) {
-	c.stage = stageSettled
-	if r == Accepted {
+	switch r {
+	case Accepted:
 		c.stage = stageAccepted
+	case Unseen:
+		c.stage = stageUnseen
+	default:
+		c.stage = stageSettled
 	}
 	t.record(now, c, r, code)
 }

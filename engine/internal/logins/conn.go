@@ -21,8 +21,9 @@ const (
 	stageOpening  stage = iota // The client has sent nothing.
 	stageGreeted               // It has begun a TLS handshake or a WebSocket upgrade.
 	stageAsked                 // It has begun its CONNECT.
-	stageSettled               // The login has failed or cannot be seen. A CONNECT or a CONNACK still changes that.
-	stageEarlier               // The login was missed. Messages in both directions prove its success.
+	stageUnseen                // The login is hidden, or there is none. Messages in both directions prove its success.
+	stageSettled               // The login has failed. A CONNACK still changes that.
+	stageEarlier               // This is like stageUnseen, for a connection that was open before its first packet was seen.
 	stageAccepted              // The broker has let the client in.
 )
 
@@ -40,7 +41,7 @@ type flow struct {
 	first, next seqnum.Value // These are the numbers of its first byte, and of the one after the highest so far.
 	isStarted   bool         // isStarted is set once next is valid.
 	hasSYN      bool         // hasSYN is set if first is valid.
-	hasMessages bool         // hasMessages is set once it has carried MQTT.
+	hasMessages bool         // hasMessages is set once it has carried MQTT that is not part of a login.
 	isClosed    bool
 	// header holds the last bytes before the body of its CONNECT or CONNACK, which may arrive in pieces.
 	header uint64
@@ -57,6 +58,7 @@ type conn struct {
 
 	isSplit       bool
 	isEstablished bool // isEstablished is set once the server has accepted the TCP connection.
+	isRecognised  bool // isRecognised is set once the codec has taken the server's bytes for MQTT.
 	isOverdue     bool // isOverdue is set once the missing answer has been recorded.
 	readsID       bool // readsID is set from the start of the CONNECT until its client identifier.
 	mayHaveLeft   bool // mayHaveLeft is set while the client's last bytes may have been its goodbye.
@@ -71,8 +73,8 @@ type conn struct {
 	connect []byte    // connect is owned. It has the part of an incomplete CONNECT that precedes the identifier's end.
 	awaited []request // awaited has the oldest requests without an acknowledgement.
 	drop    drop
-	// subscribing is the identifier of the last SUBSCRIBE, or 0 if that was not seen.
-	subscribing uint16
+	// current is the packet identifier of the client's last PUBLISH or SUBSCRIBE, or 0 if it has shown none.
+	current uint16
 }
 
 // streamKey returns the connection's hosts as they appear on the link.
@@ -175,7 +177,7 @@ func (t *Table) readFirstBytes(now time.Duration, c *conn, from host, p *Packet)
 		t.settle(now, c, HandshakeRefused, 0)
 	case c.transport == TLS && record == 0 && len(wire) > 1:
 		t.settle(now, c, LacksTLS, 0)
-	case c.stage >= stageSettled:
+	case c.stage >= stageUnseen:
 	case c.transport != TLS && record != 0:
 		t.settle(now, c, ExpectsTLS, 0)
 	case c.stage == stageGreeted && (c.transport == TLS || isUpgrade):

@@ -2,7 +2,7 @@
 //
 //  1. The lanes pass each TCP packet to [Table.Observe], with the spans that the codec's parsers have found.
 //     The segments of split mode look like packets, and decrypted TLS and WebSocket frames have the same spans.
-//  2. A conn follows a connection's opening and its end (conn.go), and its MQTT messages (messages.go).
+//  2. A conn follows a connection's opening and its end (conn.go), and its MQTT messages (requests.go, answers.go).
 //  3. Its results go to a client, which outlives the connection (client.go).
 //  4. [Table.Report] returns the evidence, which package verdict puts into words.
 //
@@ -15,6 +15,7 @@
 //
 //   - Only the TCP connection is seen of other protocols, of TLS that stays encrypted, and of compressed WebSocket frames.
 //   - On a port that is not a broker's, a connection is followed from its CONNECT, so TLS is not noticed there.
+//     Until the parsers recognise the broker's side, its answers are read only if they fill whole segments.
 //   - Clients at one address that send no identifier count as one client.
 //   - After a gap in the broker's bytes, the messages that awaited an acknowledgement are forgotten.
 package logins

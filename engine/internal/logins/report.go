@@ -134,7 +134,7 @@ func (t *Table) Report(now time.Duration) Report {
 			if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
 				row.Unacknowledged, row.OldestAt = n, oldest
 			}
-		case row.Result == Unseen && c.stage == stageSettled:
+		case row.Result == Unseen && c.stage == stageUnseen:
 			row.HeardAt = max(row.HeardAt, c.heardAt)
 		}
 	}

@@ -31,7 +31,7 @@ type gateway struct {
 }
 
 func (g *gateway) Sending(seg *parsers.Segment, payload []byte, spans []parsers.Span, _ bool) {
-	g.table.Observe(&logins.Packet{Direction: tunnel.Sent, Class: tunnel.ClassMessages, Segment: seg, Payload: payload, Spans: spans})
+	g.table.Observe(&logins.Packet{Direction: tunnel.Sent, Segment: seg, Payload: payload, Spans: spans})
 }
 
 func (g *gateway) SendingCopy(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
@@ -64,7 +64,7 @@ func newRig(t testing.TB, f framing) *rig {
 		g.scanner = topics.NewScanner(new(topics.Counter), registry, nil)
 		g.scanner.OnSpans = func(a *codec.Arrival, payload []byte, spans []parsers.Span, more bool) {
 			g.table.Observe(&logins.Packet{
-				Direction: tunnel.Received, Class: tunnel.ClassMessages, Segment: &a.Segment, Payload: payload, Spans: spans, More: more,
+				Direction: tunnel.Received, Segment: &a.Segment, Payload: payload, Spans: spans, More: more,
 			})
 		}
 		var err error
@@ -83,6 +83,10 @@ func (r *rig) carry(s codectest.Segment) {
 	packet := s.Packet()
 	if s.Port < 0 {
 		binary.BigEndian.PutUint16(packet[20+2*btoi(s.Down):], uint16(-s.Port))
+		codectest.FixSum(packet)
+	}
+	if r.framing.hasOtherPort {
+		binary.BigEndian.PutUint16(packet[22-2*btoi(s.Down):], 31883)
 		codectest.FixSum(packet)
 	}
 	if r.isSplit {
@@ -123,7 +127,7 @@ func (r *rig) want(patterns ...string) {
 	for name, g := range map[string]*gateway{"site": &r.site, "hub": &r.hub} {
 		var got []string
 		for _, v := range (verdict.Reachability{Now: r.now, Logins: g.table.Report(r.now)}).Judge() {
-			got = append(got, fmt.Sprint(v.Answer, " ", v.Text, " | ", v.Fix))
+			got = append(got, fmt.Sprint(v.Answer, " ", strings.ReplaceAll(v.Text, ":31883", ":1883"), " | ", v.Fix))
 		}
 		matches := func(s, pattern string) bool { return regexp.MustCompile("^" + pattern).MatchString(s) }
 		if !slices.EqualFunc(got, patterns, matches) || strings.Contains(fmt.Sprint(got), secret) {
@@ -134,12 +138,14 @@ func (r *rig) want(patterns ...string) {
 
 // A framing says how hosts put their messages into segments.
 type framing struct {
-	isWebSocket bool
-	piece       int // piece is the size of a client's writes, or 0 for whole messages.
+	isWebSocket  bool
+	hasOtherPort bool // hasOtherPort moves the broker to port 31883, where parsers recognise MQTT only by its content.
+	piece        int  // piece is the size of a client's writes, or 0 for whole messages.
 }
 
 var framings = map[string]framing{
-	"TCP": {}, "TCP in pieces": {piece: 3}, "WebSocket": {isWebSocket: true}, "WebSocket in pieces": {isWebSocket: true, piece: 7},
+	"TCP": {}, "another port": {hasOtherPort: true},
+	"TCP in pieces": {piece: 3}, "WebSocket": {isWebSocket: true}, "WebSocket in pieces": {isWebSocket: true, piece: 7},
 }
 
 // A side is one host of a connection.

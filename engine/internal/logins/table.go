@@ -57,6 +57,7 @@ type Table struct {
 	sweptAt   time.Duration
 	droppedAt time.Duration // droppedAt is when a broker last closed a client's connection, or 0.
 	delays    Delays
+	rescanner *rescanner // rescanner is nil until it is needed.
 }
 
 // Init prepares a Table.
@@ -86,7 +87,6 @@ func (t *Table) ackTimeout() time.Duration { return ackTime + t.delays.Link + t.
 // A Packet is a packet that a lane carries, or a part of one. Everything in it is borrowed for the call.
 type Packet struct {
 	Direction tunnel.Direction
-	Class     tunnel.Class
 	Segment   *parsers.Segment
 	// Spans describe Payload, which is decrypted if Decrypted is set. A sent one has no WebSocket masks.
 	Payload   []byte
@@ -125,13 +125,9 @@ func (t *Table) firstName(p *Packet) mqtt.Name {
 	return 0
 }
 
-// Observe examines a packet. It takes no lock for bare ACKs and for bulk data.
+// Observe examines a packet. It takes no lock for a bare ACK.
 func (t *Table) Observe(p *Packet) {
-	if p.Segment.Key.Proto != ip.TCP {
-		return
-	}
-	isMessage := p.Class == tunnel.ClassMessages && (len(p.Payload) > 0 || p.has(parsers.FlagSYN))
-	if !isMessage && !p.has(flagsEnd) && t.firstName(p) == 0 {
+	if p.Segment.Key.Proto != ip.TCP || len(p.Payload) == 0 && !p.has(parsers.FlagSYN|flagsEnd) {
 		return
 	}
 	now := t.cfg.Clock()
@@ -213,7 +209,7 @@ func (t *Table) makeRoom(now time.Duration) {
 // worth ranks a connection by what it may still show.
 func (t *Table) worth(now time.Duration, c *conn) int {
 	switch {
-	case c.stage < stageSettled && now-c.askedAt < t.answerTimeout(), len(c.awaited) > 0:
+	case c.stage < stageUnseen && now-c.askedAt < t.answerTimeout(), len(c.awaited) > 0:
 		return 2
 	case c.isConnected():
 		return 1
@@ -247,12 +243,13 @@ func (t *Table) Resume(now time.Duration) {
 	defer t.mu.Unlock()
 	for _, c := range t.conns {
 		c.askedAt, c.isOverdue = now, false
-		for i := range c.awaited {
-			c.awaited[i].at = seconds(now)
-		}
+		c.excuse(now)
 	}
 	for _, cl := range t.clients {
 		cl.abandoned = 0
+		if cl.drops.Code == 0 { // A gateway that stops closes connections in the broker's name.
+			cl.drops.IsLatest = false
+		}
 		if cl.Result == Unanswered {
 			cl.Result = Pending
 		}

@@ -2,6 +2,7 @@ package logins_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -170,6 +171,30 @@ var wholeScripts = map[string]func(r *rig){
 		r.hub.table.Resume(r.now)
 		r.want(letIn)
 	},
+	"long messages on a slow link": func(r *rig) {
+		c := r.login(1, 4, "camera", 0)
+		c.broker.write(publish(4, "command", 1)) // On another port, the start of a long message would not be recognised.
+		trickle := func(s *side, message string) {
+			for b := range slices.Chunk([]byte(message), 1000) {
+				s.write(string(b))
+				r.wait(second / 2)
+			}
+			r.want(letIn)
+		}
+		long := message(0x32, text("t"), number(1), strings.Repeat("x", 50_000))
+		trickle(&c.client, long)
+		trickle(&c.broker, long)
+		r.wait(time.Minute)
+		r.want("no .* 1 message unacknowledged")
+	},
+	"a gateway has stopped": func(r *rig) {
+		c := r.login(1, 4, "pump", 0)
+		c.client.write(publish(4, "t", 1))
+		c.drop()
+		r.site.table.Resume(r.now)
+		r.hub.table.Resume(r.now)
+		r.want(letIn)
+	},
 	"retransmissions and losses": func(r *rig) {
 		c := r.login(1, 4, "bridge", 0)
 		again := c.client
@@ -254,7 +279,7 @@ var wholeScripts = map[string]func(r *rig){
 
 func TestWholeScripts(t *testing.T) {
 	for name, script := range wholeScripts {
-		for _, framingName := range []string{"TCP", "WebSocket"} {
+		for _, framingName := range []string{"TCP", "another port", "WebSocket"} {
 			t.Run(name+"/"+framingName, func(t *testing.T) { script(newRig(t, framings[framingName])) })
 		}
 	}
@@ -314,6 +339,18 @@ func TestConnackInPieces(t *testing.T) {
 		}
 		r.want("no .* bad user name")
 	}
+}
+
+func TestUnreadableConnackIsNoVerdict(t *testing.T) {
+	r := newRig(t, framings["WebSocket"])
+	c := r.ask(1, 4, "pump")
+	c.broker.write(connack(4, 0)[:3])
+	c.broker.write(connack(4, 0)[3:])
+	r.wait(time.Minute)
+	r.want("unknown only the TCP connection")
+	c.client.write(publish(4, "t", 1))
+	c.broker.write(puback(1, ""))
+	r.want(letIn)
 }
 
 func TestProbesAndRefusedHandshakesAreNoClients(t *testing.T) {
@@ -400,7 +437,7 @@ func TestPacketsDoNotAllocate(t *testing.T) {
 			t.Fatal(err)
 		}
 		spans := streams[d].Scan(r.registry, seg, nil)
-		packets[d] = logins.Packet{Direction: tunnel.Direction(d), Class: tunnel.ClassMessages, Segment: seg, Payload: seg.Payload(), Spans: spans}
+		packets[d] = logins.Packet{Direction: tunnel.Direction(d), Segment: seg, Payload: seg.Payload(), Spans: spans}
 	}
 	allocs := testing.AllocsPerRun(100, func() {
 		for _, p := range packets {
