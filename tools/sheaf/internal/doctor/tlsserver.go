@@ -122,8 +122,25 @@ func (d *doctor) checkSiteTLS(t *engine.TLS, to netip.AddrPort) {
 	}
 }
 
+// skipRemoteBackend reports whether an unencrypted server is in a peer's subnet, and says that it is not tested then.
+// The test begins a TLS handshake, which the gateways would take for that of a misconfigured device.
+func (d *doctor) skipRemoteBackend(topic, address string) bool {
+	to, _ := netip.ParseAddrPort(address)
+	isNamedSubnet := func(p engine.Prefix) bool { return p.Bits() > 0 && p.Contains(to.Addr()) }
+	for i := range d.cfg.Peers {
+		if slices.ContainsFunc(d.cfg.Peers[i].Allowed, isNamedSubnet) {
+			d.skip(topic, "%v is behind peer %s; to test it, run: sheaf doctor '%[1]v'", to, d.cfg.Peers[i].Name)
+			return true
+		}
+	}
+	return false
+}
+
 // checkBackend checks that the unencrypted backend accepts connections.
 func (d *doctor) checkBackend(ctx context.Context, t *engine.TLS) {
+	if d.skipRemoteBackend("TLS server", t.To) {
+		return
+	}
 	c, err := brokercheck.Dial(ctx, t.To, dialTimeout)
 	if err != nil {
 		d.warn("TLS server", "start the server, or correct \"to\" in [[tls]]", "cannot connect to backend %s: %v", t.To, err)

@@ -47,6 +47,9 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 
 // checkUpstream checks that the gateway and the broker accept each other's certificates.
 func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
+	if u.Plaintext && d.skipRemoteBackend("upstream", u.To) {
+		return
+	}
 	switch r := brokercheck.Try(ctx, u); {
 	case r.AsksForCertificate && u.Identities != "":
 		d.ok("upstream", "%s has a valid certificate; the devices' certificates were not tried", u.To)

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/netstack/certtest"
 )
 
@@ -60,7 +62,7 @@ func TestUpstreamAndBackend(t *testing.T) {
 	} {
 		to := startBroker(t, test.greeting, test.tls)
 		var out bytes.Buffer
-		d := &doctor{host: &host{now: time.Now}, out: &out}
+		d := &doctor{host: &host{now: time.Now}, out: &out, cfg: new(engine.Config)}
 		expect := func(pattern string) {
 			if text := strings.Join(strings.Fields(out.String()), " "); !regexp.MustCompile(pattern).MatchString(text) {
 				t.Errorf("%s: %q does not match %q", test.name, text, pattern)
@@ -71,5 +73,11 @@ func TestUpstreamAndBackend(t *testing.T) {
 		expect(test.upstream)
 		d.checkBackend(t.Context(), &engine.TLS{To: to})
 		expect(test.backend)
+
+		// Through the tunnel, the handshake of these checks would look like a client's.
+		d.cfg.Peers = []config.Peer{{Name: "hub", Allowed: []engine.Prefix{{Prefix: netip.MustParsePrefix("127.0.0.0/8")}}}}
+		d.checkUpstream(t.Context(), &engine.Upstream{To: to, Plaintext: true})
+		d.checkBackend(t.Context(), &engine.TLS{To: to})
+		expect("^skip upstream .* behind peer hub.* skip TLS server .* behind peer hub")
 	}
 }
