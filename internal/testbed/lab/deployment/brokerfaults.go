@@ -2,10 +2,14 @@ package deployment
 
 import (
 	"fmt"
+	"io"
 	"net/netip"
 	"path/filepath"
 	"regexp"
 	"syscall"
+	"time"
+
+	"github.com/eclipse/paho.mqtt.golang/packets"
 
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/lab/userhost"
@@ -86,13 +90,27 @@ func shareIdentifier(l *Lab) {
 
 // misuseTLS lets a device use TLS if the broker does not, and the reverse.
 func misuseTLS(l *Lab) {
-	flags, finding := l.trust(l.CA), "the client uses TLS"
 	if l.setup.Traffic == SendsOverTLS {
-		flags, finding = "", "expects TLS"
+		l.loginWithoutTLS()
+		l.wantObjection(named + ".*expects TLS")
+	} else {
+		l.Route.Devices.Host.WantOutput("mosquitto_pub -t x -m x"+l.deviceFlags(l.trust(l.CA)), "exit [^0]")
+		l.wantObjection("the client uses TLS")
 	}
-	l.Route.Devices.Host.WantOutput("mosquitto_pub -t x -m x"+l.deviceFlags(flags), "exit [^0]")
-	l.wantObjection(finding)
 	l.wantRecovery()
+}
+
+// loginWithoutTLS sends a CONNECT, and waits for the close. mosquitto_pub would turn TLS on for port 8883.
+func (l *Lab) loginWithoutTLS() {
+	device := l.Route.Devices
+	c, err := device.Host.Dial(netip.MustParseAddr(device.From))(l.T.Context(), "tcp", device.Broker)
+	l.OrFatal(err)
+	defer c.Close()
+	l.OrFatal(c.SetDeadline(time.Now().Add(lab.HangGuard)))
+	connect := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
+	connect.ProtocolName, connect.ProtocolVersion, connect.ClientIdentifier = "MQTT", 4, newcomer
+	l.OrFatal(connect.Write(c))
+	_, _ = io.Copy(io.Discard, c) // The broker may end it with a reset.
 }
 
 func (l *Lab) stop(p *lab.Process) {
