@@ -176,9 +176,10 @@ func TestInstallFitsTheHost(t *testing.T) {
 		line, file, text string
 	}{
 		"upstream":      {files{mosquitto.MainFile: "# last line"}, install, mosquitto.MainFile, "# last line\ninclude_dir /etc/mosquitto/sheaf.d\n"},
-		"upstream's db": {files{mosquitto.MainFile: ""}, install, own, "persistence_location /var/lib/mosquitto/"},
+		"upstream's db": {files{mosquitto.MainFile: "persistence true"}, install, own, "persistence_location /var/lib/mosquitto/"},
 		"OpenWrt":       {files{mosquitto.MainFile: "", "/etc/openwrt_release": ""}, install, own, "autosave_interval 300\npersistence_location /etc/mosquitto/sheaf.d/queue/"},
 		"UCI":           {files{"/tmp/mosquitto.generated.conf": "include_dir /etc/m", "/etc/mosquitto/x": "", "/etc/openwrt_release": "", uci: "1"}, install, "/etc/m/sheaf-bridge.conf", "listener"},
+		"CA bundle":     {files{mosquitto.MainFile: debian, "/etc/ssl/certs/ca-certificates.crt": ""}, install + " mqtts://b.test", installed, "bridge_cafile /etc/ssl"},
 		"own listener":  {files{mosquitto.MainFile: debian + "listener 1885\n"}, "--install", installed, "plant-7\n\nset_tcp_nodelay"},
 		"other bridge":  {files{mosquitto.MainFile: debian + "connection other\naddress h\n"}, install, installed, "connection sheaf"},
 	} {

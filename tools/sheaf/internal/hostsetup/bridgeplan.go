@@ -24,6 +24,8 @@ const (
 	// OpenWrt keeps /var in memory.
 	queueDir        = "/var/lib/mosquitto"
 	openWrtQueueDir = bridgeDir + "/queue"
+	// caBundle holds the public CAs. OpenWrt has them in no other form.
+	caBundle = "/etc/ssl/certs/ca-certificates.crt"
 )
 
 // A BridgePlan says how the file of a bridge fits into this host's mosquitto.
@@ -82,13 +84,17 @@ func (p *BridgePlan) includedDir() (dir string) {
 func (p *BridgePlan) replace(file string) {
 	p.others = slices.DeleteFunc(slices.Clone(p.others), func(o mosquitto.Option) bool { return o.File == file })
 	s := mosquitto.Setting{Own: p.others}
+	if p.host.has(caBundle) {
+		s.CABundle = caBundle
+	}
 	if p.others.NeedsListener() {
 		for s.Port = mosquitto.Port; slices.Contains(p.taken, s.Port); {
 			s.Port++
 		}
 	}
 	switch {
-	case p.others.Has("persistence_location"), p.others.Persists(): // The broker's stored state stays where it is.
+	// The broker's stored state stays where it is. Without a location, a service keeps it in the root directory if it can.
+	case p.others.Has("persistence_location"), path.IsAbs(p.others.Get("persistence_file")), p.host.has("/mosquitto.db"):
 	case p.host.isOpenWrt():
 		s.QueueDir, s.OnFlash = openWrtQueueDir, true
 	case len(p.config.Files) > 0:

@@ -137,6 +137,8 @@ type Setting struct {
 	QueueDir string
 	// OnFlash means that the queue is in a router's small flash memory.
 	OnFlash bool
+	// CABundle is a file with the public CAs, or "" if only OpenSSL's directory is known.
+	CABundle string
 }
 
 // NeedsListener reports whether a broker with these options has neither listeners nor access rules of its own.
@@ -179,7 +181,7 @@ func (r Recipe) Render(s Setting) string {
 	t.line("")
 	t.global("set_tcp_nodelay", "true")
 	r.renderQueue(t, s)
-	r.renderConnection(t)
+	r.renderConnection(t, cmp.Or(r.CA, s.CABundle))
 	r.renderTopics(t)
 	return fmt.Sprintf("# Written by \"sheaf bridge\" (version %d, checksum %s).\n%s", recipeVersion, checksum(t.String()), t.String())
 }
@@ -210,12 +212,12 @@ func (r Recipe) renderQueue(t *recipeText, s Setting) {
 	}
 }
 
-func (r Recipe) renderConnection(t *recipeText) {
+func (r Recipe) renderConnection(t *recipeText, ca string) {
 	host, port, _ := net.SplitHostPort(r.Address) // The caller has validated it.
 	t.line("\nconnection %s\naddress %s:%s", BridgeName, host, port)
 	switch {
-	case r.TLS && r.CA != "":
-		t.line("bridge_cafile %s", r.CA)
+	case r.TLS && ca != "":
+		t.line("bridge_cafile %s", ca)
 	case r.TLS:
 		t.line("bridge_capath /etc/ssl/certs")
 	}
