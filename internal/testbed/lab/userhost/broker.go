@@ -138,6 +138,8 @@ func (h *Host) AtTerminal(command string, answers ...string) string {
 // UseMosquittoService prepares the host for Debian's init script, and stops that service when the test ends.
 func (h *Host) UseMosquittoService() {
 	h.Sh("install -d -o mosquitto /run/mosquitto /var/log/mosquitto /var/lib/mosquitto")
+	// The script writes the PID file as root, and mosquitto exits if it cannot write that file too.
+	h.Sh("sed -i /^pid_file/d /etc/mosquitto/mosquitto.conf")
 	h.Lab.T.Cleanup(func() { _ = h.shell("service mosquitto stop").Run() })
 }
 

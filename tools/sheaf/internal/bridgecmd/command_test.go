@@ -146,7 +146,7 @@ const install = "--install --device-password-file @/pw"
 
 func TestRepeatedInstallKeepsItsValues(t *testing.T) {
 	f := newFixture(t, files{mosquitto.MainFile: debian})
-	out := f.run(install+" --user site --password-file @/pw --out a/# --in= --max-size 1MB", cli.ExitFailing, "no service for mosquitto")
+	out := f.run(install+" --user site --password-file @/pw --out a/# --in= --max-size 1MB", cli.ExitFailing, "no working service")
 	first := f.snapshot()
 	clitest.WantWords(t, f.read(installed), "remote_password a #b #", "topic a/# out 1", "bridge_max_packet_size 1000000", "Another file sets persistence")
 	if strings.Contains(out, "a #b") || strings.Contains(f.read(installed), "\npersistence_location") {
@@ -185,7 +185,7 @@ func TestInstallFitsTheHost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, c.files)
-			f.run(c.line, cli.ExitFailing, "no service for mosquitto")
+			f.run(c.line, cli.ExitFailing, "no working service")
 			if text := f.read(c.file); !strings.Contains(text, c.text) {
 				t.Errorf("no %q in:\n%s", c.text, text)
 			}
@@ -250,6 +250,19 @@ func TestFailedRestartRestoresTheFiles(t *testing.T) {
 	if after := f.snapshot(); !maps.Equal(after, before) {
 		t.Errorf("got %q", after)
 	}
+}
+
+func TestBrokenServiceLeavesTheRestartToTheUser(t *testing.T) {
+	f := newFixture(t, files{mosquitto.MainFile: debian, "/run/systemd/system": "", "systemctl show -P LoadState mosquitto": "loaded"})
+	query := f.host.Run
+	f.host.Run = func(ctx context.Context, command string) (string, error) {
+		if command == "systemctl restart mosquitto" {
+			return "", errors.New("it failed")
+		}
+		return query(ctx, command)
+	}
+	f.run(install, cli.ExitFailing, "also fails with the earlier files (it failed); restart it yourself")
+	clitest.WantWords(t, f.read(installed), "connection sheaf")
 }
 
 func TestWarnings(t *testing.T) {

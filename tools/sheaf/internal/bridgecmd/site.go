@@ -177,7 +177,10 @@ func (s *site) candidates() (servers []netip.AddrPort) {
 		}
 		return servers
 	}
-	if servers = slices.Concat(s.note.Brokers, s.adopted()); len(servers) > 0 {
+	if len(s.note.Brokers) > 0 {
+		return slices.Clone(s.note.Brokers)
+	}
+	if servers = s.adopted(); len(servers) > 0 {
 		return servers
 	}
 	for i := range s.status.Peers { // The site's clients have used these.

@@ -26,7 +26,7 @@ const (
 )
 
 // ErrNoService reports that the files are installed, but that mosquitto has not been restarted.
-var ErrNoService = errors.New("this host has no service for mosquitto")
+var ErrNoService = errors.New("this host has no working service for mosquitto")
 
 // A bridgeInstall changes mosquitto's files, and can take the changes back.
 type bridgeInstall struct {
@@ -77,7 +77,17 @@ func (p *BridgePlan) Install(ctx context.Context, text, devicePassword string) (
 		err = tryLogin(p.Setting.Port, devicePassword)
 	}
 	if err != nil {
-		return nil, in.revert(ctx, restart, err)
+		err = in.revert(ctx, restart, err)
+	}
+	if errors.Is(err, ErrNoService) { // The new files are not the cause. Debian's init script fails like that without systemd.
+		in = &bridgeInstall{BridgePlan: p}
+		if failure := in.write(text, devicePassword); failure != nil {
+			return nil, errors.Join(failure, in.takeBack())
+		}
+		return in.written, err
+	}
+	if err != nil {
+		return nil, err
 	}
 	if enable != "" {
 		_, err = p.host.Run(ctx, enable)
@@ -97,7 +107,7 @@ func (in *bridgeInstall) revert(ctx context.Context, restart string, cause error
 		in.host.query(ctx, "systemctl reset-failed mosquitto") // The failed starts have used up the unit's rate limit.
 	}
 	if err := in.restart(ctx, restart); err != nil {
-		return fmt.Errorf("%w; the earlier files are back, but the service does not start with them either. Stop any broker that runs outside the service, and read mosquitto's log", cause)
+		return fmt.Errorf("%w, because it also fails with the earlier files (%v)", ErrNoService, err)
 	}
 	return fmt.Errorf("%w; mosquitto runs with its earlier files again, and its log may say more", cause)
 }
@@ -205,6 +215,8 @@ func (h *Host) mosquittoService(ctx context.Context) (enable, restart string) {
 		return "", ""
 	case h.isOpenWrt():
 		return script + " enable", script + " restart"
+	case h.has("/usr/sbin/service") || h.has("/sbin/service"):
+		return "", restartMosquitto
 	}
 	return "", script + " restart"
 }
