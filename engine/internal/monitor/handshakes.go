@@ -72,7 +72,7 @@ func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, 
 	}
 	client, server := endpoints(h)
 	path := Path{d, client.Addr(), server}
-	switch isProbe := h.Proto == ip.TCP && probe.IsOwnPort(client.Port()); {
+	switch isProbe := probe.IsOwnPort(client.Port()); {
 	case isProbe && why != OutOfReach:
 		return
 	case isProbe && d == tunnel.Sent:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"sheaf/engine/internal/probe"
 	"sheaf/engine/status"
 	"sheaf/internal/core/binding"
 )
@@ -36,7 +37,9 @@ func (t *trial) tryUDP(ctx context.Context, timeout time.Duration, source netip.
 		return
 	}
 	start := time.Now()
-	switch err := p.exchange(ctx, timeout, source, t.Server); {
+	// The source port tells the peer that this is no client.
+	err := probe.FromOwnPort(func(port uint16) error { return p.exchange(ctx, timeout, netip.AddrPortFrom(source, port), t.Server) })
+	switch {
 	case err == nil:
 		t.Outcome, t.UDP, t.Took, t.Error = status.OutcomeConnected, true, time.Since(start), ""
 	case !os.IsTimeout(err), t.Outcome != status.OutcomeRefused: // The outcome for TCP says as much.
@@ -48,8 +51,8 @@ func (t *trial) tryUDP(ctx context.Context, timeout time.Duration, source netip.
 }
 
 // exchange sends the ping until any datagram comes back.
-func (p ping) exchange(ctx context.Context, timeout time.Duration, source netip.Addr, server netip.AddrPort) error {
-	c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(source, 0)), net.UDPAddrFromAddrPort(server))
+func (p ping) exchange(ctx context.Context, timeout time.Duration, source, server netip.AddrPort) error {
+	c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(source), net.UDPAddrFromAddrPort(server))
 	if err != nil {
 		return err
 	}
