@@ -23,7 +23,8 @@ fix for each problem. Nothing is changed.
 
 If a gateway is running, doctor begins with the outcome: whether the clients reach
 their servers, use the configured mode, and cost less than without sheaf. For that the
-gateway opens a TCP connection to each broker that it knows.
+gateway opens a TCP connection to each broker that it knows, and pings CoAP and MQTT-SN
+servers over UDP.
 
 Otherwise doctor makes one connection attempt to each peer with the gateway's key. That
 can take minutes if the link is very slow; --timeout limits the wait.

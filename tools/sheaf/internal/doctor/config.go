@@ -163,9 +163,9 @@ func (d *doctor) checkKey() {
 			other, there := seen[f]
 			switch {
 			case there && other == "":
-				d.fail("key", "use the fingerprint that \"sheaf keygen\" prints at the other end; each gateway needs its own key", "[[peer]] %q: the fingerprint is this gateway's own", p.Name)
+				d.fail("key", "use the fingerprint that \"sheaf keygen KEY_FILE\" prints at the other end; each gateway needs its own key", "[[peer]] %q: the fingerprint is this gateway's own", p.Name)
 			case there:
-				d.fail("key", "run \"sheaf keygen\" on each peer and use those fingerprints; each gateway needs its own key", "[[peer]] %q and %q have the same fingerprint", other, p.Name)
+				d.fail("key", "run \"sheaf keygen KEY_FILE\" on each peer and use those fingerprints; if they are the same, first remove one of the keys", "[[peer]] %q and %q have the same fingerprint", other, p.Name)
 			}
 			seen[f] = p.Name
 		}

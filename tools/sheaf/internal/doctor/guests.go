@@ -25,7 +25,7 @@ func (d *doctor) checkGuests() {
 		}
 	}
 	if len(ports) == 0 && len(faults) == 0 {
-		d.warn("guests", `add a [[vm.port]] table, or use "sheaf port add"`, "[vm] has no ports")
+		d.warn("guests", `add a [[vm.port]] table, or use "sheaf port add NAME KIND:PATH"`, "[vm] has no ports")
 	}
 	if !d.isRunning() {
 		if len(faults) == 0 && len(ports) > 0 {
@@ -47,7 +47,7 @@ func (d *doctor) checkGuests() {
 	}
 	for i := range ports {
 		if !there[ports[i].Name] {
-			d.warn("guests", `reload the gateway, or use "sheaf port add"`, "the running gateway does not have port %q", ports[i].Name)
+			d.warn("guests", `reload the gateway, or use "sheaf port add NAME KIND:PATH"`, "the running gateway does not have port %q", ports[i].Name)
 		}
 	}
 }

@@ -215,7 +215,7 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func
 }
 
 // fixClonedKey is for gateways that share a key.
-const fixClonedKey = `give each gateway its own key ("sheaf keygen") and its own [[peer]] table; if one of them is not yours, remove the fingerprint`
+const fixClonedKey = `give each gateway its own key (remove the copy, and run "sheaf keygen KEY_FILE") and its own [[peer]] table; if one of them is not yours, remove the fingerprint`
 
 // causeLane applies to a connected peer whose lanes are down for an unknown reason.
 const causeLane engine.Cause = "lane"
@@ -223,7 +223,7 @@ const causeLane engine.Cause = "lane"
 // fixForCause says what to do about a peer that is not up.
 func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 	port := cli.PortOf(endpoint)
-	fingerprint := "the output of \"sheaf keygen\" on this host"
+	fingerprint := "the output of \"sheaf keygen KEY_FILE\" on this host"
 	if d.key != nil {
 		fingerprint = d.key.Fingerprint().String()
 	}
@@ -245,7 +245,7 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 	case engine.CauseVersion, engine.CauseLimit:
 		return "upgrade the older gateway, or both"
 	case engine.CauseKey:
-		return "set the fingerprint of this [[peer]] to what \"sheaf keygen\" prints on the peer; if it already matches, the endpoint points to another gateway"
+		return "set the fingerprint of this [[peer]] to what \"sheaf keygen KEY_FILE\" prints on the peer; if it already matches, the endpoint points to another gateway"
 	case engine.CauseRefused:
 		return "in the peer's configuration, set this gateway's fingerprint to " + fingerprint
 	case engine.CauseProtocol:

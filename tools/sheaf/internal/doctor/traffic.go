@@ -33,7 +33,7 @@ func (d *doctor) checkRejectedConnections() {
 	taken := slices.ContainsFunc(d.running.Peers, func(p engine.PeerStatus) bool { return p.Fingerprint == c.Fingerprint })
 	switch calls := display.Count(d.running.Strangers, "connection attempt"); {
 	case c.Fingerprint != "" && !taken:
-		fix := `if "sheaf keygen" prints this fingerprint on one of your gateways, add it to that [[peer]] table and reload`
+		fix := `if "sheaf keygen KEY_FILE" prints this fingerprint on one of your gateways, add it to that [[peer]] table and reload`
 		if listed {
 			fix = "the configuration already lists this key; reload it: systemctl reload sheaf, or send SIGHUP"
 		}

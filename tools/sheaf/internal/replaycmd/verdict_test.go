@@ -111,7 +111,7 @@ func TestVerdictEndsTheReport(t *testing.T) {
 	_, end, _ := strings.Cut(replayText(t, log, "--price", "1 EUR/MB"), "\nVerdict: ")
 	priced := func(n uint64) string { return fmt.Sprintf("%s, %.2f EUR", display.Size(float64(n)), float64(n)/1e6) }
 	clitest.WantWords(t, end, "sheaf would help.", "without sheaf: "+priced(v.Without), "after init --metered: "+priced(v.With),
-		"one link", "keepalive of 60 s", "sudo sheaf init --metered")
+		"one link", "Each site has one client", "keepalive of 60 s", "sudo sheaf init --metered")
 	if strings.Count(end, "\n") > 12 {
 		t.Errorf("the verdict is too long:\n%s", end)
 	}
