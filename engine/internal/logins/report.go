@@ -131,6 +131,9 @@ func (t *Table) Report(now time.Duration) Report {
 		case row == nil, c.closedBy != nobody, !isCurrent:
 		case c.isConnected():
 			row.IsConnected, row.HeardAt = true, max(row.HeardAt, c.heardAt)
+			if row.Result == Unseen { // The client's later attempts no longer say anything.
+				row.Result = Accepted
+			}
 			if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
 				row.Unacknowledged, row.OldestAt = n, oldest
 			}

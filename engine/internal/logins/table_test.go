@@ -389,6 +389,17 @@ func TestIdleStreamCountsUntilItIsGone(t *testing.T) {
 	r.want(nothing)
 }
 
+func TestOpenConnectionOutlastsAFailure(t *testing.T) {
+	r := newRig(t, framing{})
+	r.isSplit = true
+	r.login(1, 4, "", 0)
+	r.login(1, 4, "", 5)
+	r.wait(status.Recent - 1)
+	r.want("no .* refused")
+	r.wait(1)
+	r.want(letIn)
+}
+
 func TestRivalAtAnotherPeer(t *testing.T) {
 	r := newRig(t, framing{})
 	for range 3 {
