@@ -276,12 +276,14 @@ func (ss *Session) unblock(now time.Duration, s *Stream) {
 }
 
 // Next appends the next segment to dst, or returns dst unchanged if there is none. The caller puts
-// it into the frame with the given number. With sparseOnly, streams that have a backlog wait.
+// it into the frame with the given number. With sparseOnly, streams that have a backlog wait. The answer to a flush
+// has one of their segments all the same, because the peer takes an answer without bytes to mean that none wait.
 func (ss *Session) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
 	if key, ok := ss.lost.next(frame); ok {
 		ss.timer.took(0)
 		return appendSegment(dst, &Segment{Key: key, flags: flagsLost})
 	}
+	sparseOnly = sparseOnly && !ss.timer.owesBytes
 	for {
 		s := ss.fresh.first()
 		if s == nil && !sparseOnly {

@@ -313,6 +313,19 @@ func TestSparseStreamsOvertakeTransfers(t *testing.T) {
 	p.wantRead(alarmServer, "fire!", nil)
 }
 
+func TestAnswerToAFlushShowsABacklog(t *testing.T) {
+	p := newPair(t)
+	bulk, _ := p.connect(1)
+	bulk.Write(p.now, make([]byte, InitialWindow), prompt)
+	p.hub.Flush(p.now)
+	p.pass(p.hub)
+	for _, want := range []int{1, 0} {
+		if f := p.send(p.site, 1, true); len(f.segments) != want {
+			t.Errorf("%d segments entered a full link, want %d", len(f.segments), want)
+		}
+	}
+}
+
 func TestSessionResetEndsAllStreams(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)

@@ -79,6 +79,8 @@ type frameTimer struct {
 	bytes   int
 	flushes bool // flushes is set if a heartbeat must ask the peer to send what it holds.
 	answers bool // answers is set if the peer has asked for that.
+	// owesBytes is set from the peer's request until the next segment with bytes.
+	owesBytes bool
 
 	// These fields describe the frame that is being filled.
 	filled  bool
@@ -140,7 +142,7 @@ func (t *frameTimer) flush(now time.Duration) {
 
 // answer makes a frame due because the peer has flushed.
 func (t *frameTimer) answer(now time.Duration) {
-	t.answers = true
+	t.answers, t.owesBytes = true, true
 	t.add(now, 0, Delivery{Kind: Reply})
 }
 
@@ -160,6 +162,7 @@ func (t *frameTimer) probeAt() time.Duration {
 // took records that a segment with so much payload has entered the frame.
 func (t *frameTimer) took(payload int) {
 	t.filled, t.payload, t.bytes = true, t.payload+payload, max(t.bytes-payload, 0)
+	t.owesBytes = t.owesBytes && payload == 0
 }
 
 // heartbeat is called when no stream has a segment for the frame. It reports whether the frame
@@ -179,7 +182,10 @@ func (t *frameTimer) heartbeat(now time.Duration, frame uint64) (flags header.TC
 }
 
 // clear records that nothing waits.
-func (t *frameTimer) clear() { t.due, t.kind, t.longest, t.bytes, t.answers = Never, 0, 0, 0, false }
+func (t *frameTimer) clear() {
+	t.due, t.kind, t.longest, t.bytes = Never, 0, 0, 0
+	t.answers, t.owesBytes = false, false
+}
 
 // flushed ends a frame, and reports whether it asks for an acknowledgement.
 func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers, idle bool) (asks bool) {
