@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/lab/deployment"
@@ -158,7 +159,8 @@ var curedFaults = map[string]func(fixLab){
 		startOpenBroker(l.Plant.LAN, 1883)
 		l.Hub.WantOutput("sheaf set --site plant adopt+=10.1.0.10:1883", "cannot adopt.*exit 1")
 		l.Hub.Sh(strings.NewReplacer("NAME", "plant", "HOST", "10.1.0.10").Replace(l.command(l.Plant, "adoption")))
-		l.wantCured()
+		l.Plant.AwaitOutput("sheaf doctor | grep -c adoption", "^0\n")
+		l.Hub.AwaitOutput("sheaf doctor | grep -c 'site settings'", "^0\n")
 	},
 	"UDP brokers": func(l fixLab) {
 		for _, port := range []int{5683, 1884} {
@@ -202,8 +204,11 @@ func TestPrintedFixesCure(t *testing.T) {
 		l.Plant.LAN.Start("exec stdbuf -oL mosquitto_sub -d -h 192.0.2.2 -A 10.3.0.10 -t x").AwaitOutput("SUBACK")
 		l.Hub.Sh(strings.Replace(l.command(l.Plant, "bypass"), "NAME", "plant", 1))
 		l.Plant.Enrol("sheaf join --refresh --yes") // The command asks for this.
-		l.Plant.Sh("sheaf reload")                  // Otherwise the gateway notices the new rules only after a minute.
-		l.Hub.AwaitOutput("sheaf status --json", `"address": *"10.3.0.10"`)
+		// The site reads its firewall again after a minute.
+		lab.Eventually(l.T, time.Minute+lab.HangGuard, func() string {
+			time.Sleep(time.Second)
+			return lab.MissingUnless(strings.Contains(l.Hub.Sh("sheaf status --json || true"), `"address": "10.3.0.10"`), "the device stays beside the tunnel")
+		})
 		l.Plant.AwaitOutput("sheaf doctor", "ok +bypass")
 	})
 }
