@@ -104,8 +104,11 @@ func (l *Lab) StartBroker(h *userhost.Host) (*lab.Process, userhost.BrokerAccess
 // MeasureControl returns what the traffic costs on the same link without a tunnel.
 func (l *Lab) MeasureControl() int {
 	server, application := l.StartBroker(l.Hub)
-	defer l.Hub.Finish(server, true)
-	return l.Measure(Route{userhost.BrokerAccess{Host: l.Plant, From: l.pick("192.0.2.1", "fd00:ff::1"), Broker: l.publicBroker()}, application})
+	bytes := l.Measure(Route{userhost.BrokerAccess{Host: l.Plant, From: l.pick("192.0.2.1", "fd00:ff::1"), Broker: l.publicBroker()}, application})
+	l.Hub.Finish(server, true)
+	// A firewall that interrupted the close would keep these connections alive, and doctor would report a bypass.
+	l.Plant.AwaitOutput("ss -Htn | wc -l", `^0\n`)
+	return bytes
 }
 
 // Enrol sets up the hub and the site, and pastes whatever their commands print.
