@@ -19,7 +19,7 @@ type Client struct {
 	// Connected is true while a connection that the broker has accepted is open.
 	Connected bool `json:"connected"`
 	// Acknowledged counts the messages that the broker has accepted with a PUBACK or PUBREC.
-	// Unacknowledged counts those whose acknowledgement is overdue, up to 64.
+	// Unacknowledged counts those whose acknowledgement is overdue.
 	Acknowledged   uint64 `json:"acknowledged"`
 	Unacknowledged int    `json:"unacknowledged"`
 	// Problem says what is wrong, and Fix what to do about it. Both are empty if nothing is known to be

@@ -2,6 +2,7 @@ package logins
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"time"
 
@@ -102,7 +103,7 @@ func (t *Table) readUnrecognised(now time.Duration, c *conn, p *Packet, b []byte
 }
 
 // missAnswers gives up the requests whose acknowledgements may have passed unseen.
-func (c *conn) missAnswers() { c.awaited, c.missesAnswers = c.awaited[:0], true }
+func (c *conn) missAnswers() { c.awaited, c.surplus, c.missesAnswers = c.awaited[:0], 0, true }
 
 // readUnknown follows bytes of the server that are not MQTT. If they are encrypted, they may have been its answer.
 func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bool) {
@@ -142,11 +143,11 @@ func (t *Table) readConnack(now time.Duration, c *conn, m *piece, isBare bool) {
 // readAck follows a PUBACK, a PUBREC or a SUBACK (sections 3.4, 3.5 and 3.9).
 func (t *Table) readAck(now time.Duration, c *conn, m *piece, isNew bool) {
 	id := m.packetID()
-	if id == 0 {
-		if m.Front.Identifies(m.At) { // The identifier is split.
-			c.missAnswers()
-		}
+	if id == 0 && !m.Front.Identifies(m.At) {
 		return
+	}
+	if id == 0 && isNew { // The identifier is split, so only the number of the awaited messages is still known.
+		c.surplus, c.surplusAt, c.awaited = c.publishes(math.MaxUint32), seconds(now), c.awaited[:0]
 	}
 	c.missesAnswers = false
 	var r request
@@ -158,6 +159,9 @@ func (t *Table) readAck(now time.Duration, c *conn, m *piece, isNew bool) {
 		return
 	case mqtt.Name(m.Name) == mqtt.SUBACK:
 		r.subject = 1
+	case c.surplus > 0:
+		c.surplus--
+		c.surplusAt = seconds(now)
 	}
 	codes := m.body()
 	switch {

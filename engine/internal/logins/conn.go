@@ -1,6 +1,7 @@
 package logins
 
 import (
+	"math"
 	"net/netip"
 	"time"
 
@@ -73,6 +74,9 @@ type conn struct {
 	connect []byte    // connect is owned. It has the part of an incomplete CONNECT that precedes the identifier's end.
 	awaited []request // awaited has the oldest requests without an acknowledgement.
 	drop    drop
+	// surplus counts the other messages without one. surplusAt is the second in which it last changed.
+	surplus   int
+	surplusAt uint32
 	// current is the packet identifier of the client's last PUBLISH or SUBSCRIBE, or 0 if it has shown none.
 	current uint16
 }
@@ -231,7 +235,7 @@ func (t *Table) serverLeaves(now time.Duration, c *conn, code uint8) {
 	case c.stage == stageOpening && !probe.IsOwnPort(client.Port()) && now-c.askedAt < t.answerTimeout():
 		t.settle(now, c, Closed, 0) // A broker that is full does not wait for the CONNECT.
 	case c.stage == stageAccepted && (!c.mayHaveLeft || code != 0):
-		c.drop, c.hasDrop = drop{code: code, unacknowledged: c.publishes(seconds(now) + 1), rival: t.rivalOf(c)}, true
+		c.drop, c.hasDrop = drop{code: code, unacknowledged: c.publishes(math.MaxUint32), rival: t.rivalOf(c)}, true
 		if now-c.spokeAt < t.answerTimeout() || isComplaint(code) {
 			t.confirmDrop(now, c)
 		}

@@ -2,6 +2,7 @@ package logins
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"time"
 
@@ -17,7 +18,7 @@ const (
 	maxID = 128
 	// maxConnect is how far into a CONNECT's body the identifier is looked for. It follows the properties.
 	maxConnect = 384
-	// maxAwaited limits the requests of a connection that await their acknowledgements. Later ones are not followed.
+	// maxAwaited limits the requests of a connection that await their acknowledgements. Further messages are only counted.
 	maxAwaited = 64
 	// maxFilters is how many bytes of a SUBSCRIBE tell it from others.
 	maxFilters = 256
@@ -45,6 +46,9 @@ func seconds(d time.Duration) uint32 { return uint32(max(d, 0) / time.Second) }
 
 // publishes counts the awaited messages that were sent before the given second.
 func (c *conn) publishes(before uint32) (n int) {
+	if c.surplusAt < before {
+		n = c.surplus
+	}
 	for _, r := range c.awaited {
 		if r.isPublish() && r.at < before {
 			n++
@@ -55,11 +59,17 @@ func (c *conn) publishes(before uint32) (n int) {
 
 // overdue counts the messages whose acknowledgements are overdue, and returns when the first was sent.
 func (t *Table) overdue(now time.Duration, c *conn) (n int, oldest time.Duration) {
-	first := slices.IndexFunc(c.awaited, request.isPublish)
-	if c.stage != stageAccepted || first < 0 {
+	if c.stage != stageAccepted {
 		return 0, 0
 	}
-	return c.publishes(seconds(now - t.ackTimeout())), time.Duration(c.awaited[first].at) * time.Second
+	at := uint32(math.MaxUint32)
+	if c.surplus > 0 {
+		at = c.surplusAt
+	}
+	if first := slices.IndexFunc(c.awaited, request.isPublish); first >= 0 {
+		at = min(at, c.awaited[first].at)
+	}
+	return c.publishes(seconds(now - t.ackTimeout())), time.Duration(at) * time.Second
 }
 
 // A piece is the part of an MQTT message that one span covers.

@@ -51,6 +51,9 @@ func (c *conn) readRequest(now time.Duration, m *piece) {
 		c.await(r)
 	}
 	i := c.indexOf(c.current)
+	if i < 0 && isPublish && c.current != 0 && m.At > 0 {
+		c.surplusAt = seconds(now)
+	}
 	if i < 0 || c.awaited[i].isPublish() != isPublish {
 		return
 	}
@@ -68,13 +71,19 @@ func (c *conn) readRequest(now time.Duration, m *piece) {
 
 // await adds a request, unless it has no identifier or cannot be followed.
 func (c *conn) await(r request) {
-	if r.id != 0 && !c.missesAnswers && len(c.awaited) < maxAwaited && c.indexOf(r.id) < 0 {
+	switch {
+	case r.id == 0, c.missesAnswers, c.indexOf(r.id) >= 0:
+	case len(c.awaited) < maxAwaited:
 		c.awaited = append(c.awaited, r)
+	case r.isPublish():
+		c.surplus++
+		c.surplusAt = r.at
 	}
 }
 
 // excuse restarts the wait for all acknowledgements.
 func (c *conn) excuse(now time.Duration) {
+	c.surplusAt = seconds(now)
 	for i := range c.awaited {
 		c.awaited[i].at = seconds(now)
 	}

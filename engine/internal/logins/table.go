@@ -209,7 +209,7 @@ func (t *Table) makeRoom(now time.Duration) {
 // worth ranks a connection by what it may still show.
 func (t *Table) worth(now time.Duration, c *conn) int {
 	switch {
-	case c.stage < stageUnseen && now-c.askedAt < t.answerTimeout(), len(c.awaited) > 0:
+	case c.stage < stageUnseen && now-c.askedAt < t.answerTimeout(), len(c.awaited)+c.surplus > 0:
 		return 2
 	case c.isConnected():
 		return 1
