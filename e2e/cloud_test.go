@@ -32,7 +32,7 @@ func TestCloudPageWithPassword(t *testing.T) { followCloudPage(t, "With a passwo
 func TestCloudPageWithCertificateAndBridge(t *testing.T) {
 	l, centre := followCloudPage(t, "With a certificate, as at AWS", true)
 	l.Plant.Follow("sudo sheaf bridge --install")
-	l.Plant.WantOutput("cat /etc/mosquitto/conf.d/sheaf-bridge.conf", "max_inflight_messages 5.*bridge_max_packet_size 131072.*try_private false")
+	l.Plant.WantOutput("cat /etc/mosquitto/conf.d/sheaf-bridge.conf", "max_inflight_messages [15]\\n.*bridge_max_packet_size 131072.*try_private false")
 	device := userhost.BrokerAccess{Host: l.Plant, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "device"}.Connect("sensor", nil)
 	device.SubscribeTo("cmd/#")
 	device.Send("site/plant-7/sensor", 1, "reading")

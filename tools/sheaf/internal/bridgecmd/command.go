@@ -124,6 +124,10 @@ func (c *command) run(broker string) error {
 	for _, hazard := range plan.Hazards() {
 		c.warn("%s; %s", hazard.Problem, hazard.Repair)
 	}
+	if r.SendsSingly(plan.Setting) {
+		c.warn("with mosquitto %v and a managed broker, the bridge sends one message at a time, and devices cannot use QoS 2; "+
+			"for a lower bill, install 2.0.13 or a later 2.0 release, and repeat this command", plan.Release)
+	}
 	if c.install {
 		return c.installRecipe(s, plan, r)
 	}

@@ -54,7 +54,7 @@ func siteConfig(mode, brokers, managed string) string {
 }
 
 func newFixture(t *testing.T, changes files) *fixture {
-	all := files{siteFile: siteConfig(tun, "10.2.0.10:1883", ""), "/pw": "a #b\r\n", "/proc/net/tcp": "", "mosquitto -h": "mosquitto version 2.0.11"}
+	all := files{siteFile: siteConfig(tun, "10.2.0.10:1883", ""), "/pw": "a #b\r\n", "/proc/net/tcp": "", "mosquitto -h": "mosquitto version 2.0.13"}
 	maps.Copy(all, changes)
 	f := &fixture{T: t, host: &hostsetup.Host{Root: t.TempDir()}, stdin: strings.NewReader("")}
 	f.host.Run = func(_ context.Context, command string) (string, error) {
@@ -267,7 +267,15 @@ func TestBrokenServiceLeavesTheRestartToTheUser(t *testing.T) {
 
 func TestWarnings(t *testing.T) {
 	f := newFixture(t, files{mosquitto.MainFile: debian, "mosquitto -h": "mosquitto version 2.1.2", "/proc/mounts": "a / ext4 rw\ntmpfs /var tmpfs rw\nb /var/li ext4 rw\n"})
-	f.run("", cli.ExitOK, "mosquitto 2.1 deletes the queue", "/var/lib/mosquitto/ is in memory")
+	f.run("", cli.ExitOK, "mosquitto 2.1.2 deletes the queue", "/var/lib/mosquitto/ is in memory")
+}
+
+func TestOldReleaseSendsSinglyToAManagedBroker(t *testing.T) {
+	f := newFixture(t, files{siteFile: siteConfig(tun, "10.99.0.1:1883", "10.99.0.1:1883"), "mosquitto -h": "mosquitto version 2.0.12"})
+	f.run("", cli.ExitOK, "one message at a time", "max_qos 1", "max_inflight_messages 1 ")
+	if out := f.run("10.2.0.10", cli.ExitOK); strings.Contains(out, "max_qos") || strings.Contains(out, "inflight") {
+		t.Errorf("another broker has these limits too:\n%s", out)
+	}
 }
 
 func TestPrompts(t *testing.T) {

@@ -83,7 +83,7 @@ func (p *BridgePlan) includedDir() (dir string) {
 // replace fits the recipe to a configuration without a file.
 func (p *BridgePlan) replace(file string) {
 	p.others = slices.DeleteFunc(slices.Clone(p.others), func(o mosquitto.Option) bool { return o.File == file })
-	s := mosquitto.Setting{Own: p.others}
+	s := mosquitto.Setting{Own: p.others, Release: p.Release}
 	if p.host.has(caBundle) {
 		s.CABundle = caBundle
 	}

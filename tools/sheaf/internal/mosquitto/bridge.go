@@ -2,6 +2,7 @@ package mosquitto
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"regexp"
 	"strconv"
@@ -57,20 +58,25 @@ func (b Bridge) StaysConnected() bool {
 }
 
 // A Release is a version of mosquitto. The zero value is an unknown one.
-type Release struct{ Major, Minor int }
+type Release struct{ Major, Minor, Patch int }
 
-var releaseLine = regexp.MustCompile(`mosquitto version (\d{1,4})\.(\d{1,4})`)
+var releaseLine = regexp.MustCompile(`mosquitto version (\d{1,4})\.(\d{1,4})\.(\d{1,4})`)
 
 // ParseRelease finds the release in the output of "mosquitto -h".
 func ParseRelease(help string) (r Release) {
 	if m := releaseLine.FindStringSubmatch(help); m != nil {
 		r.Major, _ = strconv.Atoi(m[1]) // The pattern admits only numbers.
 		r.Minor, _ = strconv.Atoi(m[2])
+		r.Patch, _ = strconv.Atoi(m[3])
 	}
 	return r
 }
 
-func (r Release) String() string { return strconv.Itoa(r.Major) + "." + strconv.Itoa(r.Minor) }
+func (r Release) String() string { return fmt.Sprintf("%d.%d.%d", r.Major, r.Minor, r.Patch) }
+
+// OutrunsInflightLimit reports whether the release answers each acknowledgement with up to max_inflight_messages
+// messages of a backlog. Only a limit of 1 then holds.
+func (r Release) OutrunsInflightLimit() bool { return r.Major == 2 && r.Minor == 0 && r.Patch <= 12 }
 
 // ReloadDropsQueue reports whether SIGHUP makes the release rebuild its bridges without their queues. That happens
 // at once or at the next outage, depending on bridge_reload_type, so no setting prevents it. No release is known to fix it.

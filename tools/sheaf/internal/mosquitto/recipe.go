@@ -131,6 +131,8 @@ func checkFilter(filter string) error {
 type Setting struct {
 	// Own holds the broker's other options. The recipe repeats none of them, because mosquitto refuses some duplicates.
 	Own Options
+	// Release is zero if mosquitto is not installed.
+	Release Release
 	// Port is the port of a new listener for the devices, or 0 for none.
 	Port uint16
 	// QueueDir is the directory for the queue, or "" to leave it to the other files.
@@ -177,6 +179,9 @@ func (r Recipe) Render(s Setting) string {
 	if s.Port != 0 {
 		t.line("\n# Devices connect with a password. Keep the port closed on the WAN side.")
 		t.line("listener %d\nallow_anonymous false\npassword_file %s", s.Port, DevicePasswordFile)
+		if r.SendsSingly(s) {
+			t.line("# With one message in flight, mosquitto would acknowledge and drop a device's second one at QoS 2.\nmax_qos 1")
+		}
 	}
 	t.line("")
 	t.global("set_tcp_nodelay", "true")
@@ -206,10 +211,19 @@ func (r Recipe) renderQueue(t *recipeText, s Setting) {
 	// bridge_max_packet_size alone is not enough. Each message that it drops keeps its place among those in flight.
 	t.line("# A message that the central broker refuses for its size would block the queue, so it is dropped.")
 	t.global("message_size_limit", strconv.Itoa(r.MaxPayload()))
-	if r.Managed {
+	switch {
+	case r.SendsSingly(s):
+		t.line("# AWS discards more than 100 messages a second, and mosquitto %v keeps to no higher limit than this.", s.Release)
+		t.global("max_inflight_messages", "1")
+	case r.Managed:
 		t.line("# AWS discards more than 100 messages a second. This stays below that if a round trip takes 50 ms.")
 		t.global("max_inflight_messages", "5")
 	}
+}
+
+// SendsSingly reports whether the bridge must wait for each acknowledgement, which leaves nothing to batch.
+func (r Recipe) SendsSingly(s Setting) bool {
+	return r.Managed && s.Release.OutrunsInflightLimit() && !s.Own.Has("max_inflight_messages")
 }
 
 func (r Recipe) renderConnection(t *recipeText, ca string) {
