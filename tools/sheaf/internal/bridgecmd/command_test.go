@@ -97,7 +97,8 @@ func (f *fixture) run(line string, code int, wants ...string) string {
 func (f *fixture) snapshot() files {
 	all := files{}
 	clitest.Must(f.T, filepath.WalkDir(f.host.Root, func(path string, e fs.DirEntry, err error) error {
-		if all[path] = ""; err == nil && !e.IsDir() {
+		all[path] = ""
+		if err == nil && !e.IsDir() {
 			all[path] = clitest.ReadText(f.T, path)
 		}
 		return err
@@ -239,7 +240,8 @@ func TestFailedRestartRestoresTheFiles(t *testing.T) {
 		if command != "/etc/init.d/mosquitto restart" {
 			return query(ctx, command)
 		}
-		if restarts++; restarts == 1 {
+		restarts++
+		if restarts == 1 {
 			return "", errors.New("it failed")
 		}
 		clitest.WriteText(t, f.path("/proc/net/tcp"), "0: 00000000:075B 00000000:0000 0A\n")

@@ -119,7 +119,8 @@ type broker struct {
 
 // broker returns the broker that the argument names, or else the previous one, or else the site's only one.
 func (s *site) broker(argument string, previous broker) (b broker, err error) {
-	switch b = previous; {
+	b = previous
+	switch {
 	case argument != "":
 		b, err = parseBroker(argument)
 	case b.address == "":
@@ -180,8 +181,8 @@ func (s *site) candidates() (servers []netip.AddrPort) {
 	if len(s.note.Brokers) > 0 {
 		return slices.Clone(s.note.Brokers)
 	}
-	if servers = s.adopted(); len(servers) > 0 {
-		return servers
+	if adopted := s.adopted(); len(adopted) > 0 {
+		return adopted
 	}
 	for i := range s.status.Peers { // The site's clients have used these.
 		servers = append(servers, s.status.Peers[i].Servers...)

@@ -51,7 +51,8 @@ type BridgePlan struct {
 // PlanBridge reads mosquitto's configuration, which may be missing. The devices' listener avoids the taken ports.
 func (h *Host) PlanBridge(ctx context.Context, taken []uint16) (*BridgePlan, error) {
 	p := &BridgePlan{host: h, main: h.mosquittoMain(ctx), Release: h.MosquittoRelease(ctx), taken: taken}
-	if p.config = mosquitto.ReadMain(h.Root, p.main); p.config.Err != nil {
+	p.config = mosquitto.ReadMain(h.Root, p.main)
+	if p.config.Err != nil {
 		return nil, fmt.Errorf("reading mosquitto's configuration: %w", p.config.Err)
 	}
 	p.File = path.Join("/", cmp.Or(p.includedDir(), bridgeDir), bridgeFileName)
@@ -59,7 +60,8 @@ func (h *Host) PlanBridge(ctx context.Context, taken []uint16) (*BridgePlan, err
 		p.File = p.config.Files[i]
 	}
 	var err error
-	switch p.previousText, err = boundedfile.Read(h.file(p.File), mosquitto.MaxFileSize); {
+	p.previousText, err = boundedfile.Read(h.file(p.File), mosquitto.MaxFileSize)
+	switch {
 	case err == nil:
 		p.Previous, p.foreign = mosquitto.ParseRecipe(string(p.previousText))
 	case !errors.Is(err, fs.ErrNotExist):

@@ -28,7 +28,8 @@ func (h *Host) mosquittoMain(ctx context.Context) string {
 func (h *Host) MosquittoRelease(ctx context.Context) (r mosquitto.Release) {
 	for _, program := range []string{"mosquitto", "/usr/sbin/mosquitto"} {
 		// The exit code is not 0, and the error then holds the output.
-		if r = mosquitto.ParseRelease(fmt.Sprint(h.Run(ctx, program+" -h"))); r.Major != 0 {
+		r = mosquitto.ParseRelease(fmt.Sprint(h.Run(ctx, program+" -h")))
+		if r.Major != 0 {
 			break
 		}
 	}
