@@ -245,9 +245,9 @@ func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
 			continue
 		}
 		// The hub waits for a server that has lost power to acknowledge the end of the earlier connection.
-		isUnanswered := a.usesUpstream() && from.server == a.server && a.server.Failure == powerFails && from.began < a.server.End
-		if isUnanswered && a.server.At < a.began && a.began < from.endedAt+connorder.PredecessorTimeout {
-			until = max(until, a.began+connorder.PredecessorTimeout)
+		isUnanswered := from.server == a.server && a.server.Failure == powerFails && from.began < a.server.End
+		if isUnanswered && a.server.At < a.began && !l.hasServedSince(a, a.server.End) {
+			until = max(until, cmp.Or(a.connected, a.began)+connorder.PredecessorTimeout)
 		}
 		if e.category == death { // The reset of a connection whose ports are used again follows its last bytes by 250 ms.
 			until = max(until, onlyIf(from.addrs == a.addrs, min(e.until(), a.connected+l.Link.RTT()+250*ms)))
@@ -263,6 +263,13 @@ func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
 		until = max(until, min(e.until(), cmp.Or(a.accepted, never)))
 	}
 	return onlyIf(until > a.began, until)
+}
+
+// hasServedSince reports whether an attempt's server has accepted an earlier one of the same client after a time.
+func (l *timeline) hasServedSince(a *attempt, since time.Duration) bool {
+	return slices.ContainsFunc(l.attempts[:a.serial], func(b *attempt) bool {
+		return b.actor == a.actor && b.server == a.server && b.accepted > since
+	})
 }
 
 // due returns by when the other end must have observed an event.
