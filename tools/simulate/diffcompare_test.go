@@ -50,6 +50,7 @@ func (l *timeline) allowance(e *event) time.Duration {
 	// together. A connection's credit doubles with each round trip, as a TCP window does.
 	bytes := l.backlog(e.began, e.until())
 	most += l.Link.TransmissionTime(bytes*5/4) + time.Duration(bits.Len(uint(bytes/5000)))*l.Link.RTT()
+	most += l.duplication(e.began, e.until())
 	if e.readyAt > e.began || e.ended == 0 {
 		most += max(e.readyAt, onlyIf(e.ended == 0, e.observer().readyAt), e.began) - e.began
 	}
