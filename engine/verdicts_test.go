@@ -23,7 +23,7 @@ func TestProbeUpdatesTheVerdict(t *testing.T) {
 			t.Fatalf("want %s: %+v, servers %v, warning %q", want, p.Verdicts, p.Servers, row.Warning)
 		}
 	}
-	probe(broker, status.AnswerUnknown) // A probe is not a client.
+	probe(broker, status.AnswerUnknown)                                    // A probe is not a client.
 	probe(netip.MustParseAddrPort("127.0.0.1:1883"), status.AnswerUnknown) // No client uses it, and it has no route.
 	listener.Close()
 	probe(broker, status.AnswerNo)
