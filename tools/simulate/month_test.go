@@ -19,6 +19,7 @@ import (
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
+	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
@@ -64,7 +65,7 @@ func TestBenchMonths(t *testing.T) {
 		t.Run(c.Name(), func(t *testing.T) {
 			bills := map[way]monthBill{}
 			for _, way := range []way{plainWay, bridgeWay, packetWay, splitWay} {
-				bills[way] = s.simulateMonth(t, c, way)
+				bills[way] = s.simulateMonth(t, c, way, number(t, "SEED", 0))
 				table.Set(c.Title(), string(way), results.Figure(bills[way].month))
 			}
 			atMost(t, "MB a month in split mode", bills[splitWay].month, cmp.Or(c.Limit, bills[plainWay].month))
@@ -98,9 +99,9 @@ func TestMonthOfOneDevice(t *testing.T) {
 		t.Run(c.Name(), func(t *testing.T) {
 			limit := c.Limit
 			if limit == 0 {
-				limit = s.simulateMonth(t, c, plainWay).month
+				limit = s.simulateMonth(t, c, plainWay, number(t, "SEED", 0)).month
 			}
-			atMost(t, "MB a month", s.simulateMonth(t, c, splitWay).month, limit)
+			atMost(t, "MB a month", s.simulateMonth(t, c, splitWay, number(t, "SEED", 0)).month, limit)
 		})
 	}
 }
@@ -110,7 +111,8 @@ type monthBill struct {
 	// samples are scaled from periods as long as a live run, which have no events. The first is the period that
 	// a live run counts. A lossy link has further ones, because a few random losses decide each figure.
 	samples []float64
-	month   float64 // month is scaled from a whole day.
+	month   float64     // month is scaled from a whole day.
+	items   itemisation // items divides that day's packets by kind.
 }
 
 // deviation returns the share by which the samples exceed a live figure. It is 0 if their range includes that figure.
@@ -138,9 +140,10 @@ type month struct {
 	sources []sites.Source
 	// unbilled counts the bytes that were sent while the link was down.
 	unbilled int
+	items    itemisation // The world's mutex guards items. It is nil outside the counted day.
 }
 
-func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way) (b monthBill) {
+func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way, seed uint64) (b monthBill) {
 	m := &month{Case: c, way: way, counter: &messageCounter{waiting: map[string]bool{}}}
 	for i := range c.Load.Devices {
 		m.sources = append(m.sources, c.Load.Readings(i))
@@ -152,12 +155,17 @@ func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way) (b monthB
 			InsecureSkipVerify: true,                      // The certificate is not valid in virtual time.
 		}
 	}
-	p := scripted(number(t, "SEED", 0), newLink(sites.RTT, 10e6))
+	p := scripted(seed, newLink(sites.RTT, 10e6))
 	p.profile, p.ownBroker, p.delayedAcks = "metered", true, true
-	p.nat.timeout, p.link.Loss = c.Condition.NATTimeout, c.Condition.Loss
+	p.nat, p.link.Loss = nat{timeout: c.Condition.NATTimeout, beyondLink: true}, c.Condition.Loss
+	if jitter := c.Condition.Jitter; jitter > 0 {
+		p.link.Delay, p.link.Tail = sites.LeastDelay, jitter
+	}
+	p.billed = func(t *transit) { m.items.add(t) }
 	p.plain = way == plainWay || way == bridgeWay
 	if way == splitWay {
 		p.split = &config.Split{}
+		p.configure = m.configure
 	}
 	p.script = func(w *world) {
 		m.w = w
@@ -169,6 +177,14 @@ func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way) (b monthB
 	}
 	t.Logf("%s: %.1f MB a month in short periods and %.2f over a day; %.2f %% of the messages are missing", way, b.samples, b.month, 100*m.counter.missing())
 	return b
+}
+
+// configure applies the case's settings, as "sheaf set --site" does.
+func (m *month) configure(s *site, c *engine.Config) {
+	if !s.isHub {
+		window := config.Duration{Duration: m.Settings.Window}
+		c.Split = &config.Split{Window: window, ConfirmWindow: window, Heartbeat: config.Duration{Duration: m.Settings.Heartbeat}}
+	}
 }
 
 func (m *month) run() (b monthBill) {
@@ -200,6 +216,7 @@ func (m *month) run() (b monthBill) {
 
 	w.sleepUntil(settling)
 	before := read(w, &w.offered)
+	w.locked(func() { m.items = itemisation{} })
 	events := m.Condition.Outages + m.Condition.PowerCuts
 	for i := range events {
 		// The events are spread over the day, and meet the devices' intervals at different points.
@@ -213,6 +230,7 @@ func (m *month) run() (b monthBill) {
 	}
 	w.sleepUntil(settling + day)
 	b.month = sites.Monthly(float64(read(w, &w.offered)-before-m.unbilled), day)
+	w.locked(func() { b.items, m.items = m.items, nil })
 	switchOff()
 	return b
 }

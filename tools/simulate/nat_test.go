@@ -10,7 +10,10 @@ import "time"
 type nat struct {
 	timeout  time.Duration
 	samePort bool // samePort keeps a flow's port, as a firewall or Linux does. Otherwise each flow gets a new one.
-	flows    []*binding
+	// beyondLink puts the NAT at the hub's end of the link, where a carrier has it. A packet that the link
+	// loses then refreshes no mapping, and a packet that the NAT drops is not billed.
+	beyondLink bool
+	flows      []*binding
 }
 
 type binding struct {

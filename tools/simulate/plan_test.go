@@ -41,6 +41,8 @@ type plan struct {
 	dropped func(s *site, isTCP bool)
 	// carried, if set, is called likewise when a site's link accepts a gateway's TCP packet, which it borrows.
 	carried func(s *site, packet header.IPv4, delay time.Duration)
+	// billed, if set, is called likewise for each packet that is sent towards a link.
+	billed func(*transit)
 
 	uplinkRate int  // uplinkRate limits the rate from the site, unless it is zero.
 	plain      bool // plain forwards the hosts' packets over the link without gateways.

@@ -109,14 +109,28 @@ func (u *uplink) SendPacket(p simnet.Packet) error {
 	w := u.site.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p.From = &net.UDPAddr{IP: u.outer.AsSlice(), Port: u.nat.out(w.now(), p.From.(*net.UDPAddr).Port)}
+	translate := func() {
+		p.From = &net.UDPAddr{IP: u.outer.AsSlice(), Port: u.nat.out(w.now(), p.From.(*net.UDPAddr).Port)}
+	}
+	if !u.nat.beyondLink {
+		translate()
+	}
 	if len(p.Data) <= 1 {
 		w.keepalives++
 	} else if p.Data[0]&0x40 != 0 {
 		u.quicPort = p.To.(*net.UDPAddr).Port
 	}
 	to := u.uplinkAt(p.To.(*net.UDPAddr).IP)
-	u.sendLocked(&transit{data: p.Data, to: to, deliver: func() { to.receiveUDP(p) }})
+	if to.nat.beyondLink && to.nat.in(w.now(), p.To.(*net.UDPAddr).Port) == 0 {
+		w.note("the carrier has no NAT binding for %v", p.To)
+		return nil
+	}
+	u.sendLocked(&transit{data: p.Data, to: to, deliver: func() {
+		if w.plan.nat.beyondLink && !u.site.isHub {
+			w.locked(translate)
+		}
+		to.receiveUDP(p)
+	}})
 	return nil
 }
 
@@ -166,6 +180,9 @@ func (u *uplink) sendLocked(t *transit) {
 		}
 	}
 	w.offered += t.size()
+	if w.plan.billed != nil {
+		w.plan.billed(t)
+	}
 	w.hashLocked(t.data)
 	if t.copies == 0 {
 		t.trace("dropped by a fault")

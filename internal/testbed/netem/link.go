@@ -17,12 +17,13 @@ import (
 type Link struct {
 	Delay  time.Duration // Delay is the one-way propagation time.
 	Jitter time.Duration // Jitter is the maximum of a uniformly distributed extra delay.
+	Tail   time.Duration // Tail is the mean of a further delay, which is exponentially distributed.
 	Rate   int           // Rate is in bits of IP packets per second. Zero means unlimited.
 	Queue  int           // Queue is the size of the tail-drop buffer in bytes. Zero means unlimited.
 	Loss   float64       // Loss is the probability that a packet is lost.
 }
 
-// RTT returns the longest round trip of the unloaded link, without transmission time.
+// RTT returns the longest round trip of the unloaded link, without transmission time and Tail.
 func (l Link) RTT() time.Duration { return 2 * (l.Delay + l.Jitter) }
 
 // TransmissionTime returns how long the given number of bytes occupies the link.

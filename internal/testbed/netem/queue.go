@@ -37,6 +37,9 @@ func (q *Queue) Send(link Link, now time.Time, size int) (time.Duration, error) 
 		return 0, ErrLost
 	}
 	delay += link.Delay + time.Duration(q.random.Float64()*float64(link.Jitter))
+	if link.Tail > 0 {
+		delay += time.Duration(q.random.ExpFloat64() * float64(link.Tail))
+	}
 	// Distinct arrival times let the receiver run between packets under any schedule.
 	delay = max(delay, q.lastArrival.Sub(now)+time.Microsecond)
 	q.lastArrival = now.Add(delay)

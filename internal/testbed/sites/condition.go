@@ -8,12 +8,18 @@ const (
 	PowerCutLength = 10 * time.Second
 )
 
+// LeastDelay is the shortest one-way delay of a link with jitter.
+const LeastDelay = 30 * time.Millisecond
+
 // A Condition is what a carrier's network does to a site. The zero value is a perfect link.
 type Condition struct {
 	Name, Title string
 	BlocksUDP   bool
 	NATTimeout  time.Duration // NATTimeout is how long an idle UDP mapping lasts. Zero means that there is no NAT.
 	Loss        float64       // Loss is the share of packets that are lost in each direction.
+	// Jitter, if set, makes the one-way delay LeastDelay plus an exponentially distributed time with this mean.
+	// Packets stay in order, as on a radio bearer.
+	Jitter time.Duration
 	// Outages and PowerCuts count the events of a day. Nothing is billed while they last. A power cut
 	// restarts the gateway and the devices, and the site returns with a new address.
 	Outages, PowerCuts int
@@ -23,6 +29,7 @@ type Condition struct {
 type Case struct {
 	Load      Load
 	Condition Condition
+	Settings  Settings
 	// Limit is the most that split mode may cost in MB a month. Zero stands for the cost without a tunnel.
 	Limit float64
 	// Live is set if the counted minutes of a live run have enough messages to check the simulation.
