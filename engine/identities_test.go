@@ -21,6 +21,18 @@ import (
 // startNamingBroker starts a TLS server that answers a client's first byte with the common name of
 // its certificate. It issues session tickets. The certificate of its CA is written to caFile.
 func startNamingBroker(t *testing.T, caFile string, auth tls.ClientAuthType) net.Addr {
+	return startTLSBroker(t, caFile, auth, func(c *tls.Conn) {
+		_, _ = c.Read(make([]byte, 1))
+		name := "anonymous"
+		if chain := c.ConnectionState().PeerCertificates; len(chain) > 0 {
+			name = chain[0].Subject.CommonName
+		}
+		_, _ = io.WriteString(c, name)
+	})
+}
+
+// startTLSBroker calls serve for each connection, and then closes it.
+func startTLSBroker(t *testing.T, caFile string, auth tls.ClientAuthType, serve func(*tls.Conn)) net.Addr {
 	ca := certtest.NewCA(t, "brokers")
 	certtest.WriteFile(t, caFile, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
 	own := ca.Issue(t, certtest.Leaf{Hosts: []string{"127.0.0.1"}})
@@ -33,12 +45,7 @@ func startNamingBroker(t *testing.T, caFile string, auth tls.ClientAuthType) net
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			go func() {
 				defer c.Close()
-				_, _ = c.Read(make([]byte, 1))
-				name := "anonymous"
-				if chain := c.(*tls.Conn).ConnectionState().PeerCertificates; len(chain) > 0 {
-					name = chain[0].Subject.CommonName
-				}
-				_, _ = io.WriteString(c, name)
+				serve(c.(*tls.Conn))
 			}()
 		}
 	}()
@@ -52,6 +59,8 @@ type identityHub struct {
 	tables string // The hub and its sites have these tables.
 	store  siteidentity.Store
 	sites  map[string]string // sites holds the addresses that devices connect to.
+	// isStrict applies to the sites that are started later.
+	isStrict bool
 }
 
 func startIdentityHub(t *testing.T, auth tls.ClientAuthType, tables string) *identityHub {
@@ -83,6 +92,7 @@ ca = "%[1]s/ca.crt"
 func (h *identityHub) startSite(name string) siteidentity.Holder {
 	key, mapped := filepath.Join(h.t.TempDir(), "key"), fmt.Sprintf("10.128.%d.0/24", len(h.sites))
 	p := Peer{Name: name, Fingerprint: Fingerprints{newKey(h.t, key).String()}, Allowed: make([]Prefix, 1), Map: map[string]string{"192.168.1.0/24": mapped}}
+	p.StrictIdentities = h.isStrict
 	_ = p.Allowed[0].UnmarshalText([]byte(mapped))
 	if err := h.g.AddPeer(p); err != nil {
 		h.t.Fatal(err)
@@ -147,6 +157,51 @@ func TestSitesUseOnlyTheirOwnIdentities(t *testing.T) {
 			}
 			h.wantName("north", "anonymous")
 		})
+	}
+}
+
+func TestStrictSiteGivesNoIdentityToAClientWithoutTLS(t *testing.T) {
+	for mode, tables := range map[string]string{"packet": "", "split": "[split]"} {
+		t.Run(mode, func(t *testing.T) {
+			h := startIdentityHub(t, tls.RequestClientCert, tables)
+			h.isStrict = true
+			north := h.startSite("north")
+			identitytest.Give(t, h.store, north, "pump", time.Time{})
+			h.wantName("north", "anonymous")
+			identitytest.Give(t, h.store, north, "valve", time.Time{})
+			h.wantName("north", "anonymous")
+		})
+	}
+}
+
+// startRefusingBroker starts an MQTT broker that makes certificates optional, and answers every CONNECT with the reply.
+func startRefusingBroker(t *testing.T, caFile, reply string) net.Addr {
+	return startTLSBroker(t, caFile, tls.RequestClientCert, func(c *tls.Conn) {
+		if _, err := io.ReadFull(c, make([]byte, len(pumpConnect))); err == nil {
+			_, _ = io.WriteString(c, reply)
+		}
+	})
+}
+
+const pumpConnect = "\x10\x10\x00\x04MQTT\x04\x02\x00\x3c\x00\x04pump"
+
+func TestMissingIdentityIsNamedIfCertificatesAreOptional(t *testing.T) {
+	for mode, tables := range map[string]string{"packet": "", "split": "[split]"} {
+		for answer, reply := range map[string]string{"refused": "\x20\x02\x00\x05", "closed": ""} {
+			t.Run(mode+"/"+answer, func(t *testing.T) {
+				dir := t.TempDir()
+				h := startIdentityHubFor(t, dir, startRefusingBroker(t, filepath.Join(dir, "ca.crt"), reply), tables)
+				h.startSite("north")
+				c := dial(t, h.sites["north"])
+				defer c.Close()
+				_, _ = io.WriteString(c, pumpConnect)
+				eventually(t, "the hub names the cause", func() bool {
+					clients := h.g.Status().Peers[0].Clients
+					return len(clients) == 1 && string(clients[0].Login) == answer &&
+						strings.Contains(clients[0].Problem, "north has no identity") && strings.Contains(clients[0].Fix, "sheaf identity add")
+				})
+			})
+		}
 	}
 }
 

@@ -144,6 +144,10 @@ func (g *Gateway) originOf(client, server netip.AddrPort) tlsterm.Origin {
 	return tlsterm.Origin{
 		Site: g.roster.Settings(owner), AwaitTLS: awaitTLS,
 		HasMoved: func() bool { return !isOpener || g.router.SoleSource(client.Addr()) != owner },
+		NoCertificate: func(reason string) {
+			remote := netip.AddrPortFrom(owner.PrefixMap.Load().Remote(client.Addr()), client.Port())
+			owner.Logins.SetNoCertificate(remote, server, reason)
+		},
 	}
 }
 

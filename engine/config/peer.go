@@ -31,6 +31,9 @@ type Peer struct {
 	Price  bill.Price  `toml:"price" since:"2"`
 	Budget bill.Budget `toml:"budget" since:"2"`
 	Site   *Sites      `toml:"site" since:"2"` // Site overrides [sites].
+
+	// StrictIdentities reserves each of a site's identities for the device that has presented its certificate.
+	StrictIdentities bool `toml:"strict_identities" since:"3"`
 }
 
 // checkPeers validates the [[peer]] tables and checks that they do not conflict.

@@ -21,7 +21,7 @@ const (
 	PeerFileVersion = 1
 	// newestPeerFile is the latest format. Its keys are accepted whatever version a file states,
 	// because users add them to files that "sheaf join" wrote.
-	newestPeerFile = 2
+	newestPeerFile = 3
 	// MaxPeerFileSize is the size limit of a peer file in bytes.
 	//
 	// Deprecated: Only sheaf itself needs this.

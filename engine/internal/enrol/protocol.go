@@ -142,6 +142,8 @@ type Grant struct {
 	Managed []netip.AddrPort `json:"managed,omitempty"`
 	// NamedBroker is the broker for whose name the site may answer. Join discards it unless the site has chosen TLS.
 	NamedBroker *NamedBroker `json:"named_broker,omitempty"`
+	// IdentityUse is empty if the hub is older than 0.5.0, or has no broker to present certificates to.
+	IdentityUse IdentityUse `json:"identity_use,omitempty"`
 }
 
 // dropIPv6 removes every IPv6 address and prefix. It leaves the original slices unchanged.

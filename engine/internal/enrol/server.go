@@ -201,6 +201,9 @@ func (s *Server) serve(from netip.Addr, key tunnel.Fingerprint, message []byte) 
 		return nil, errThrottled
 	}
 	grant, err := s.redeem(key, message)
+	if err == nil {
+		grant.IdentityUse = s.identityUse(grant.Name)
+	}
 	if refusal, refused := errors.AsType[*Refusal](err); refused && refusal != errNoState {
 		s.throttle.fail(time.Now(), from)
 	}
@@ -314,7 +317,9 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *r
 	if err := req.fit(newGrant(s.cfg, &inv, a)); err != nil {
 		return a, refuseUnused(err)
 	}
-	return a, s.commit(id, &inv, key, a, func() error { return s.roster.AddPeer(inv.peer(key, a)) })
+	p := inv.peer(key, a)
+	p.StrictIdentities = req.TLS != nil // Only a new site gets this, because an existing one may have devices without TLS.
+	return a, s.commit(id, &inv, key, a, func() error { return s.roster.AddPeer(p) })
 }
 
 // commit takes a use of an invitation, and calls save to put the site's key into effect. The use is

@@ -195,8 +195,10 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 	cl.Result, cl.Code, cl.Transport, cl.At = r, code, c.transport, now
 	cl.touch(now)
 	if r.Failed() {
+		cl.NoCertificate = c.noCertificate
 		return
 	}
+	cl.NoCertificate = ""
 	if r == Accepted {
 		cl.drops.IsLatest = false
 		if cl.denied == nil || !cl.denied.isConnected() { // The client will repeat its request.

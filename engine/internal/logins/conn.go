@@ -71,6 +71,8 @@ type conn struct {
 	// askedAt is when the wait for the server began, and spokeAt when the client last sent bytes.
 	askedAt, spokeAt, heardAt, closedAt time.Duration
 
+	noCertificate string // noCertificate is for [Login.NoCertificate].
+
 	connect []byte    // connect is owned. It has the part of an incomplete CONNECT that precedes the identifier's end.
 	awaited []request // awaited has the oldest requests without an acknowledgement.
 	drop    drop

@@ -54,6 +54,8 @@ type Login struct {
 	Code      uint8 // Code is the reason of Refused.
 	Transport Transport
 	At        time.Duration
+	// NoCertificate says why the hub had no certificate for a broker that asked for one, and then failed the login.
+	NoCertificate string
 	// Acknowledged counts the messages that the broker has accepted.
 	Acknowledged uint64
 }

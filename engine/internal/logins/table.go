@@ -80,6 +80,18 @@ func (t *Table) SetDelays(d Delays) {
 	t.delays = d
 }
 
+// SetNoCertificate records why the hub presents no certificate to the broker for a connection. The addresses are
+// those on the link.
+func (t *Table) SetNoCertificate(client, server netip.AddrPort, reason string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.conns {
+		if c.streamKey() == (stream.Key{Local: server, Remote: client}) {
+			c.noCertificate = reason
+		}
+	}
+}
+
 func (t *Table) answerTimeout() time.Duration { return answerTime + t.delays.Link }
 
 func (t *Table) ackTimeout() time.Duration { return ackTime + t.delays.Link + t.delays.Window }

@@ -114,7 +114,7 @@ func TestBadFileAffectsNoOtherPeer(t *testing.T) {
 	for text, fault := range map[string]string{
 		"allowed = [":                     "bad.toml",
 		"[[peer]]\n" + peerText(9, 9):     "no [[peer]] header",
-		"version = 3\nnew = 1\n":          "upgrade sheaf",
+		"version = 4\nnew = 1\n":          "upgrade sheaf",
 		"name = 'x'\n" + peerText(9, 9):   "rename the file",
 		peerText(1, 9):                    `already used by "good"`,
 		peerText(9, 1):                    `already assigned to a peer, "good"`,

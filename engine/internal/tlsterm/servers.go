@@ -38,6 +38,9 @@ type Origin struct {
 	Site *config.Peer
 	// HasMoved reports whether the address has changed its owner since the client connected. It is set if Site is.
 	HasMoved func() bool
+	// NoCertificate learns why the broker, which has asked for a certificate, gets none. The reason is empty if it gets
+	// one. It is set if Site is.
+	NoCertificate func(reason string)
 	// AwaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
 	AwaitTLS func(context.Context) (netstack.UpstreamClient, error)
 }

@@ -65,7 +65,7 @@ func (u *upstream) forClient(client, server netip.AddrPort) *netstack.Upstream {
 	}
 	if u.identities != "" && origin.Site != nil {
 		c := &siteClient{upstream: u, address: client, origin: origin}
-		relay.TLS, relay.Check = c.tlsConfig, c.check
+		relay.TLS, relay.Check, relay.Report = c.tlsConfig, c.check, c.report
 	}
 	return &relay
 }
@@ -104,6 +104,9 @@ func (u *upstream) count(err error) {
 	u.state.LastError, u.state.LastFailure = err.Error(), time.Now()
 }
 
+// failedRejected means that the server has sent an alert.
+const failedRejected = "rejected"
+
 // upstreamFailure maps an error to a metric label.
 func upstreamFailure(err error) string {
 	op, _ := errors.AsType[*net.OpError](err)
@@ -127,8 +130,8 @@ func upstreamFailure(err error) string {
 		return "certificate"
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return "no TLS"
-	case op != nil && op.Op == "remote error": // The server sent an alert.
-		return "rejected"
+	case op != nil && op.Op == "remote error":
+		return failedRejected
 	case op != nil && op.Op == "dial":
 		return "unreachable"
 	}

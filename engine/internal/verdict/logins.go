@@ -20,11 +20,13 @@ const (
 	// These are the registered ports of MQTT without and with TLS.
 	mqttPort, mqttsPort = 1883, 8883
 
-	fixReadLog   = "the broker's log has the details"
-	fixUniqueID  = "give each client its own identifier, because a broker closes a connection when another one uses the same"
-	fixUseTLS    = "turn TLS on in the client, or use the broker's port without TLS"
-	fixAvoidTLS  = "turn TLS off in the client, or use the broker's port for TLS"
-	fixPermit    = "permit the topic for this client in the broker's access rules, or correct the topic"
+	fixReadLog  = "the broker's log has the details"
+	fixUniqueID = "give each client its own identifier, because a broker closes a connection when another one uses the same"
+	fixUseTLS   = "turn TLS on in the client, or use the broker's port without TLS"
+	fixAvoidTLS = "turn TLS off in the client, or use the broker's port for TLS"
+	fixPermit   = "permit the topic for this client in the broker's access rules, or correct the topic"
+	fixIdentity = `a device that logs in with a certificate needs an identity ("sheaf identity add SITE --certificate FILE --key FILE"), ` +
+		"and with strict_identities it must present that certificate to its site"
 	fixHangingUp = `check the broker's log and its limit on connections, the client's identifier and certificate, and whether the port needs TLS; ` +
 		`"sheaf doctor" on the hub tests any upstream`
 )
@@ -62,6 +64,10 @@ func (e Reachability) problemOf(c *logins.Client) (p problem) {
 	case c.Result.Failed():
 		p = e.explainLogin(c)
 		p.at = c.At
+		if c.NoCertificate != "" && (c.Result == logins.Refused || c.Result == logins.Closed) {
+			p.reason += "; the hub presented no identity, because " + c.NoCertificate
+			p.fix += "; " + fixIdentity
+		}
 	case c.Drops.IsProblem():
 		p = explainDrops(&c.Drops)
 		p.at = c.Drops.At

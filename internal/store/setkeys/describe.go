@@ -53,7 +53,8 @@ type layer struct {
 func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	fleet := sitesLayer(SourceFleet, hub.Sites)
 	fleet.putBill(hub.PeerBudget, hub.Price, hub.BillingDay)
-	if peer == nil {
+	isFleet := peer == nil
+	if isFleet {
 		peer = &config.Peer{Reach: cmp.Or(hub.Enrol, new(config.Enrol)).Reach}
 	}
 	site := siteLayer(peer)
@@ -72,7 +73,7 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	}
 	all := resolve(site, fleet)
 	completeAccess(all, AccessOf(hub, peer.Site), peer.Reach)
-	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage })
+	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage || s.Key == keyStrict && isFleet })
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
 		if Table(key) == sitekeys.Hubs {
 			all = append(all, status.Setting{Key: key, Value: hubs.values[key], Source: hubs.source})
@@ -124,7 +125,7 @@ func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 }
 
 func resolveLocal(layers ...layer) []status.Setting {
-	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return find(s.Key).Rule == sitekeys.HubOnly })
+	return slices.DeleteFunc(resolve(layers...), func(s status.Setting) bool { return find(s.Key).Rule == sitekeys.HubOnly || s.Key == keyStrict })
 }
 
 // resolve takes each key's value from the first layer that has one, or else gives it its default.
@@ -162,6 +163,9 @@ func defaults(basis *config.Config) layer {
 func siteLayer(peer *config.Peer) layer {
 	l := sitesLayer(SourceSite, peer.Site)
 	l.putBill(peer.Budget, peer.Price, nil)
+	if peer.StrictIdentities {
+		l.values[keyStrict] = "true"
+	}
 	return l
 }
 

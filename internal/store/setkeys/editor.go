@@ -86,6 +86,8 @@ func (e *editor) apply(c Change) {
 	switch {
 	case scope.Site != "" && key.FleetOnly:
 		e.fail(fmt.Errorf("%s is the same for all sites: leave out --site", c.Key))
+	case scope.Site == "" && c.Key == keyStrict:
+		e.fail(fmt.Errorf("the hub has %s for each site: set it there, with --site NAME", c.Key))
 	case scope.Local && c.Key == KeyAdopt:
 		e.fail(errOnlyHubAdopts)
 	case scope.Local && key.Rule == sitekeys.HubOnly:

@@ -107,7 +107,7 @@ var samples = map[string]string{
 	"split.enabled": "true", "split.window": "10s", "split.confirm_window": "1s", "split.urgent": `a/#,"b"c\`,
 	"split.server": "10.2.0.10:1883", "split.heartbeat": "30s", "routes": "10.2.0.0/24", "serial": "3",
 	"budget": "50 MB/month", "price": "4 EUR/GB", "billing_day": "15", "protocols": "mqtt@11883", "http": ":9477",
-	"adopt": "b.test:1883",
+	"adopt": "b.test:1883", "strict_identities": "true",
 }
 
 func TestEveryKeyIsSetAndUnset(t *testing.T) {
@@ -123,6 +123,12 @@ func TestEveryKeyIsSetAndUnset(t *testing.T) {
 				continue
 			}
 			h := newTestHub(t, "\n[sites]\n")
+			if scope.Site == "" && k.Name == keyStrict {
+				if err := h.change(scope, keyStrict+"=true"); !strings.Contains(fmt.Sprint(err), "--site NAME") {
+					t.Errorf("%+v: %s gives %v", scope, keyStrict, err)
+				}
+				continue
+			}
 			before := h.open(scope).text
 			h.must(h.change(scope, k.Name+"="+samples[k.Name]))
 			h.want(scope, k.Name+"="+samples[k.Name]+"/"+source)

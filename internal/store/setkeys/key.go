@@ -36,11 +36,15 @@ const (
 	keyDay    = "billing_day"
 )
 
+// keyStrict is a key of a site's peer table, and of no other scope.
+const keyStrict = "strict_identities"
+
 // unsentKeys are the keys of the command that no [sites] table has.
 var unsentKeys = []sitekeys.Key{
 	{Name: keyBudget},
 	{Name: keyPrice},
 	{Name: keyDay, Kind: sitekeys.Number, FleetOnly: true, Default: func(*config.Config) string { return "1" }},
+	{Name: keyStrict, Kind: sitekeys.Switch, Default: func(*config.Config) string { return "false" }},
 	{Name: KeyPage},
 }
 

@@ -16,6 +16,8 @@ const (
 type Holder struct {
 	Site    string    // Site is the name of the peer, or of the invited site.
 	Expires time.Time // Expires is zero for a peer.
+	// IsStrict is set for a peer whose devices must present their certificates.
+	IsStrict bool
 
 	// files have the same content. A peer has two during the rotation of its key.
 	files []string
@@ -24,7 +26,9 @@ type Holder struct {
 // Peer returns the holder for a valid peer.
 func Peer(p *config.Peer) Holder {
 	keys, _ := p.Fingerprint.Parse() // This was validated earlier.
-	return Site(p.Name, keys...)
+	h := Site(p.Name, keys...)
+	h.IsStrict = p.StrictIdentities
+	return h
 }
 
 // Site returns the holder for the site that has the tunnel keys.

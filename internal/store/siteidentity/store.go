@@ -2,9 +2,7 @@ package siteidentity
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -66,28 +64,6 @@ func (s Store) Load(h Holder) ([]Identity, error) {
 		}
 	}
 	return nil, nil
-}
-
-// Select returns the certificate for a connection from a site, or nil if the site has no identity.
-// device is the certificate that the device has presented, or zero. The site may have made it up, so
-// it chooses only among the site's own identities.
-func (s Store) Select(site *config.Peer, device Fingerprint) (*tls.Certificate, error) {
-	all, err := s.Load(Peer(site))
-	if len(all) == 0 {
-		return nil, err
-	}
-	if device == (Fingerprint{}) {
-		if len(all) > 1 {
-			return nil, fmt.Errorf(`%s has %d identities, and the device presented no certificate to select one; use TLS with its certificate (see "sheaf join --tls"), or keep one identity`, site.Name, len(all))
-		}
-		return all[0].keyPair()
-	}
-	for _, id := range all {
-		if id.Fingerprint() == device {
-			return id.keyPair()
-		}
-	}
-	return nil, fmt.Errorf(`its certificate %s is not an identity of %s; see "sheaf identity list %[2]s"`, device.Short(), site.Name)
 }
 
 // Update replaces a holder's identities with the result of change, which may modify its argument.

@@ -62,24 +62,37 @@ func (s testStore) wantCount(h siteidentity.Holder, n int) {
 func TestSelect(t *testing.T) {
 	s, one, two := newStore(t), peer("one", 1), peer("two", 2)
 	only, first, second := s.give(one), s.give(two), s.give(two)
+	strict := func(p *config.Peer) *config.Peer {
+		changed := *p
+		changed.StrictIdentities = true
+		return &changed
+	}
 	for name, test := range map[string]struct {
-		site   *config.Peer
-		device siteidentity.Fingerprint
-		want   []byte
-		err    string
+		site        *config.Peer
+		device      siteidentity.Fingerprint
+		want        []byte
+		err, reason string
 	}{
 		"one identity, no TLS":      {site: one, want: only.Chain[0]},
 		"the first of two":          {site: two, device: first.Fingerprint(), want: first.Chain[0]},
 		"the second of two":         {site: two, device: second.Fingerprint(), want: second.Chain[0]},
 		"two identities, no TLS":    {site: two, err: "two has 2 identities"},
 		"that of another site":      {site: one, device: first.Fingerprint(), err: "not an identity of one"},
-		"a later site of that name": {site: peer("one", 3), device: only.Fingerprint()},
+		"a later site of that name": {site: peer("one", 3), device: only.Fingerprint(), reason: "not an identity of one"},
+		"no identity, no TLS":       {site: peer("none", 3), reason: "none has no identity"},
+		"strict, its own":           {site: strict(one), device: only.Fingerprint(), want: only.Chain[0]},
+		"strict, one, no TLS":       {site: strict(one), reason: "presented no certificate"},
+		"strict, two, no TLS":       {site: strict(two), reason: "presented no certificate"},
+		"strict, another site's":    {site: strict(one), device: first.Fingerprint(), reason: "not an identity of one"},
 		"during a key rotation":     {site: peer("one", 3, 1), want: only.Chain[0]},
 	} {
 		var got []byte
-		pair, err := s.Select(test.site, test.device)
-		if pair != nil {
-			got = pair.Certificate[0]
+		choice, err := s.Select(test.site, test.device)
+		if choice.Certificate != nil {
+			got = choice.Certificate.Certificate[0]
+		}
+		if (choice.Reason == "") != (test.reason == "") || !strings.Contains(choice.Reason, test.reason) {
+			t.Errorf("%s: the reason is %q", name, choice.Reason)
 		}
 		if !bytes.Equal(got, test.want) || (err == nil) != (test.err == "") || !strings.Contains(fmt.Sprint(err), test.err) {
 			t.Errorf("%s: wrong certificate or error: %v", name, err)

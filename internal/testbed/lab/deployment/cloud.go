@@ -52,8 +52,8 @@ func (l *Lab) DeviceTLS(id string, roots *x509.CertPool) *tls.Config {
 	return &tls.Config{RootCAs: roots, ServerName: cloudName, Certificates: []tls.Certificate{l.identities[id].pair}}
 }
 
-// wantIdentitiesIsolated enrols a second site. It can log in with its own identity, but not as a
-// device of the first site, even if it presents that device's certificate.
+// wantIdentitiesIsolated enrols a second site. It can log in with its own identity, at first only by presenting
+// that certificate. It cannot log in as a device of the first site, even if it presents that device's certificate.
 func (l *Lab) wantIdentitiesIsolated() {
 	h := userhost.New(l.Lab, "neighbour")
 	h.Peer = l.Hub
@@ -71,8 +71,10 @@ func (l *Lab) wantIdentitiesIsolated() {
 		return fmt.Sprintf(" -p 8883 --cafile /etc/sheaf/tls-ca.crt --cert %s --key %s", id.Certificate, id.Key)
 	}
 	device := sites.ClientID(0)
-	h.Sh(publish + "neighbour")
 	h.Sh(publish + "neighbour" + present(own))
+	h.WantOutput(publish+"neighbour", "exit [^0]")
+	l.Hub.Sh("sheaf set --site neighbour strict_identities=false")
+	h.Sh(publish + "neighbour")
 	h.WantOutput(publish+device, "exit [^0]")
 	h.WantOutput(publish+device+present(l.identities[device]), "exit [^0]")
 	h.WantOutput("sheaf doctor", "warn +reachability[^\n]*without a reply")

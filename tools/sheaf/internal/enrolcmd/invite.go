@@ -142,7 +142,7 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 	w := cmd.ErrOrStderr()
 	if len(identities) > 0 {
 		fmt.Fprintln(w)
-		identitycmd.WriteCount(w, c.terms.Name, len(identities))
+		identitycmd.WriteCount(w, c.holder(cfg, token), len(identities))
 	}
 	if c.replace {
 		fmt.Fprintf(w, "\nThis token lets new hardware join as %s at %s until %s. Keep it secret.\n"+
@@ -154,6 +154,19 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 		display.Count(uint64(c.terms.Uses), "site"), token.Endpoint, c.terms.Expires.Format(timeLayout))
 	c.host.WriteRoutes(w, c.host.HubLANs(setkeys.AccessOf(cfg, nil).Routes(), config.List(cfg.Enrol.Pool)), c.terms.HubPrefixes())
 	return nil
+}
+
+// holder describes the site that will have the invitation's identities. New hardware keeps the settings of its peer.
+func (c *inviteCommand) holder(cfg *engine.Config, token engine.Token) siteidentity.Holder {
+	if c.replace {
+		peers, _ := engine.InspectPeers(cfg) // Another peer's bad file does not matter.
+		for i := range peers {
+			if peers[i].Name == c.terms.Name {
+				return siteidentity.Peer(&peers[i])
+			}
+		}
+	}
+	return siteidentity.Invitation(token.ID(), c.terms.Name, c.terms.Expires)
 }
 
 // deliver saves an invitation's identities and then prints its token, so that no site can join without them.

@@ -251,7 +251,8 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.G
 		fmt.Fprintf(w, "Clients find the broker at %s.\n", display.List(g.Brokers))
 	}
 	if c.tls {
-		return g, c.explainTLS(w, g)
+		err = c.explainTLS(w, g)
 	}
-	return g, nil
+	c.explainIdentities(w, g)
+	return g, err
 }

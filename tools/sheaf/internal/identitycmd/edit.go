@@ -20,7 +20,8 @@ func newAdd(h *hub) *cobra.Command {
 devices. Adding the same certificate again succeeds.
 
 A site with one identity uses it for devices without TLS. With several, each device
-must present its own certificate.`,
+must present its own certificate. So it must at a site that has strict_identities,
+which a new site gets when it joins with --tls.`,
 		Example: `  sudo sheaf identity add pump-12 --certificate device.crt --key device.key`,
 	}
 	files.AddFlags(cmd.Flags())
@@ -43,7 +44,7 @@ must present its own certificate.`,
 		for _, id := range added {
 			fmt.Fprintf(cmd.OutOrStdout(), "Added identity %v.\n", id)
 		}
-		WriteCount(cmd.OutOrStdout(), args[0], total)
+		WriteCount(cmd.OutOrStdout(), holders[0], total)
 		return nil
 	})
 }
@@ -117,7 +118,7 @@ revoke the certificate at the broker if its device is no longer trusted.`,
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), "Removed. Open connections stay until they are closed.")
-		WriteCount(cmd.OutOrStdout(), args[0], len(kept))
+		WriteCount(cmd.OutOrStdout(), holders[0], len(kept))
 		return nil
 	})
 }

@@ -49,12 +49,17 @@ func (f *Files) Read(cmd *cobra.Command, cfg *engine.Config) (all []siteidentity
 }
 
 // WriteCount says how many identities a site has, and what that means for its devices.
-func WriteCount(w io.Writer, site string, n int) {
-	switch n {
-	case 0:
+func WriteCount(w io.Writer, h siteidentity.Holder, n int) {
+	switch site := h.Site; {
+	case n == 0:
 		fmt.Fprintf(w, "%s has no identity at the broker.\n", site)
-	case 1:
+	case n == 1 && h.IsStrict:
+		fmt.Fprintf(w, "%s has one identity at the broker, whose key this hub holds. Only the device that presents this certificate can use it.\n", site)
+	case n == 1:
 		fmt.Fprintf(w, "%s has one identity at the broker, whose key this hub holds. Any device at the site can use it, without TLS.\n", site)
+		if !h.Expires.IsZero() {
+			fmt.Fprintln(w, "If the site joins with --tls, only the device that presents this certificate can.")
+		}
 	default:
 		fmt.Fprintf(w, "%s has %d identities at the broker, whose keys this hub holds.\n"+
 			"Each device must select one with its own certificate, so the site needs \"sheaf join --tls\".\n", site, n)

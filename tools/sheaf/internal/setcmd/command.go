@@ -79,6 +79,8 @@ changes. Without arguments, set shows the settings and where each comes from.
                          any of the sites' hubs
   budget, price          each site's monthly allowance, and what it pays
   billing_day            the day on which the month begins, for all sites
+  strict_identities      with --site: true reserves each of the site's identities for the
+                         device that presents its certificate
   http                   this gateway's status page: on, off, a port or HOST:PORT
 
 With --local, and always on a gateway that does not listen, set changes the gateway's

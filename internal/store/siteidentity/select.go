@@ -1,0 +1,50 @@
+package siteidentity
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+
+	"sheaf/engine/config"
+)
+
+// A Choice is what the hub answers when a broker asks for a certificate.
+type Choice struct {
+	// Certificate is nil if the hub presents none. The broker may then accept a password or a token.
+	Certificate *tls.Certificate
+	// Reason says why there is no certificate, in case the broker turns the device away.
+	Reason string
+	// IsExpected is set if neither the site nor the device has a certificate, as with a broker that wants only passwords.
+	IsExpected bool
+}
+
+// Select chooses the certificate for a connection from a site. After an error, the connection must fail.
+// device is the certificate that the device has presented, or zero. The site may have made it up, so
+// it chooses only among the site's own identities.
+func (s Store) Select(site *config.Peer, device Fingerprint) (c Choice, err error) {
+	all, err := s.Load(Peer(site))
+	if err != nil {
+		return c, err
+	}
+	isAnonymous := device == Fingerprint{}
+	for _, id := range all {
+		if id.Fingerprint() == device || isAnonymous && len(all) == 1 && !site.StrictIdentities {
+			c.Certificate, err = id.keyPair()
+			return c, err
+		}
+	}
+	switch {
+	case !isAnonymous:
+		c.Reason = fmt.Sprintf(`the device's certificate %s is not an identity of %s; see "sheaf identity list %[2]s"`, device.Short(), site.Name)
+	case len(all) == 0:
+		c.Reason, c.IsExpected = site.Name+" has no identity", true
+	case site.StrictIdentities:
+		c.Reason = fmt.Sprintf("the device presented no certificate, and %s has strict_identities", site.Name)
+	default:
+		c.Reason = fmt.Sprintf(`%s has %d identities, and the device presented no certificate to select one; use TLS with its certificate (see "sheaf join --tls"), or keep one identity`, site.Name, len(all))
+	}
+	if len(all) > 0 && !site.StrictIdentities {
+		return Choice{}, errors.New(c.Reason)
+	}
+	return c, nil
+}
