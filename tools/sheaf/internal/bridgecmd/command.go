@@ -49,6 +49,9 @@ below cmd/SITE/ come in.
 BROKER is the central broker, as HOST[:PORT] or mqtts://HOST[:PORT]. You can leave it out
 if the hub offers one MQTT broker. At a terminal, the command asks for the accounts.
 
+At a site that has joined with --tls, a bridge that logs in with one of the site's
+identities needs --certificate and --key. --install gives mosquitto a copy of them.
+
 With --install, it writes the file, restarts mosquitto, and checks that the central broker
 accepts the bridge. If mosquitto does not start, its earlier configuration is restored.
 Unless mosquitto has listeners or access rules already, it gets a listener with a password
@@ -84,6 +87,8 @@ and 2 after any other error.`,
 	f.StringArrayVar(&c.given.In, "in", nil, "receive the topics that match `FILTER` instead, or none if it is empty; may be repeated")
 	f.Var(cli.Size(&c.given.MaxSize, 0), "max-size", "largest packet that the central broker accepts (default: 2MB, or 128KiB for a managed broker)")
 	f.StringVar(&c.given.CA, "broker-ca", "", "verify an mqtts broker with the CA in this PEM `FILE` (default: the public CAs)")
+	f.StringVar(&c.given.Certificate, "certificate", "", "log in with the client certificate in `FILE`, through this site's TLS server or to an mqtts broker")
+	f.StringVar(&c.given.Key, "key", "", "`FILE` with that certificate's private key")
 	f.StringVarP(&c.config, "config", "c", cli.DefaultConfig(), "configuration `FILE`")
 	return c.Command
 }
@@ -91,6 +96,9 @@ and 2 after any other error.`,
 func (c *command) run(broker string) error {
 	if c.devicePasswordFile != "" && !c.install {
 		return cli.UsageError(c.Command, errors.New("--device-password-file needs --install"))
+	}
+	if (c.given.Certificate == "") != (c.given.Key == "") {
+		return cli.UsageError(c.Command, errors.New("expected both --certificate and --key"))
 	}
 	s, err := loadSite(c.Context(), c.config)
 	if err != nil {
@@ -103,7 +111,7 @@ func (c *command) run(broker string) error {
 	if err != nil {
 		return err
 	}
-	r, err := c.recipe(s, plan.Previous, broker)
+	r, err := c.recipe(s, plan, broker)
 	if err != nil {
 		return err
 	}
@@ -121,6 +129,7 @@ func (c *command) run(broker string) error {
 	if servers := c.host.Resolve(c.Context(), r.Address); len(servers) > 0 && !slices.ContainsFunc(servers, s.carries) {
 		c.warn("%s is not known to be behind the hub, so the bridge may not use the tunnel", r.Address)
 	}
+	c.adviseCertificate(s, r)
 	for _, hazard := range plan.Hazards() {
 		c.warn("%s; %s", hazard.Problem, hazard.Repair)
 	}
@@ -139,15 +148,23 @@ func (c *command) warn(format string, args ...any) {
 }
 
 // recipe returns the previous recipe with the site's current facts and the flags.
-func (c *command) recipe(s *site, r mosquitto.Recipe, argument string) (mosquitto.Recipe, error) {
-	b, err := s.broker(argument, broker{address: r.Address, tls: r.TLS})
+func (c *command) recipe(s *site, plan *hostsetup.BridgePlan, argument string) (mosquitto.Recipe, error) {
+	r := plan.Previous
+	previous := broker{address: r.Address, tls: r.TLS}
+	b, err := s.broker(argument, previous, c.given.Certificate != "")
 	if err != nil {
 		return r, err
 	}
-	if b.address != r.Address || b.tls != r.TLS { // These belong to the previous broker.
-		r.User, r.Password, r.CA, r.MaxSize = "", "", "", 0
+	if !s.isSameBroker(b, previous) { // These belong to the previous broker.
+		r.User, r.Password, r.CA, r.Certificate, r.Key, r.MaxSize = "", "", "", "", "", 0
 	}
-	r.Site, r.Address, r.TLS, r.Managed = s.name, b.address, b.tls, b.managed
+	if b, err = s.route(b, cmp.Or(c.given.Certificate, r.Certificate) != ""); err != nil {
+		return r, err
+	}
+	r.Site, r.Address, r.TLS, r.IsLocalTLS, r.Managed = s.name, b.address, b.tls, b.localChain != "", b.managed
+	if err := c.addCertificates(&r, b, plan); err != nil {
+		return r, err
+	}
 	r.ClientID, r.MaxSize = cmp.Or(c.given.ClientID, r.ClientID), cmp.Or(c.given.MaxSize, r.MaxSize)
 	if c.given.Out != nil {
 		r.Out = withoutEmpty(c.given.Out)

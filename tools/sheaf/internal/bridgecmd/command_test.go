@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/internal/store/configedit"
+	"sheaf/netstack/certtest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -166,6 +167,49 @@ func TestRepeatedInstallKeepsItsValues(t *testing.T) {
 	// The queue keeps its name, and another broker does not get the password.
 	if out := f.run("10.2.0.11 --client-id new", cli.ExitOK, "remote_clientid new", "local_clientid local.plant-7"); strings.Contains(out, "a #b") {
 		t.Errorf("the password is in:\n%s", out)
+	}
+}
+
+func TestCertificateUsesTheSitesTLSServer(t *testing.T) {
+	const (
+		table   = "[split]\n[[tls]]\nserver = ['10.99.0.1:8883']\nto = '10.99.0.1:1883'\ncertificate = 'chain'\nprivate_key = 'k'\nclient_auth = 'request'\n"
+		forward = "address = '10.99.0.2/32'\n[[forward]]\nfrom = 'tcp::8883'\nto = '10.99.0.1:8883'\n"
+		broker  = "10.99.0.1:1883"
+		keyCopy = "/etc/mosquitto/certs/sheaf-bridge.pem"
+	)
+	ca := certtest.NewCA(t, "devices")
+	newFlags := func() string {
+		certificate, key := certtest.Write(t, t.TempDir(), "device", ca.Issue(t, certtest.Leaf{Name: "device"}))
+		return " --certificate " + certificate + " --key " + key
+	}
+	newSite := func(mode string) *fixture {
+		return newFixture(t, files{siteFile: siteConfig(mode, broker, broker), "/etc/sheaf/chain": "the chain", mosquitto.MainFile: debian})
+	}
+	newSite(tun).run(newFlags(), 2, "needs a site that has joined with --tls")
+	newSite(tun).run("--key k", 2, "both --certificate and --key")
+	newSite(tun).run("mqtts://broker.test"+newFlags(), cli.ExitOK, "address broker.test:8883", "device.key")
+	newSite(forward+table).run(newFlags(), cli.ExitOK, "address 127.0.0.1:8883", "bridge_insecure true", "try_private false")
+
+	f := newSite(tun + table)
+	f.run(install+" --user site", cli.ExitFailing, "add --certificate and --key")
+	f.run("--install"+newFlags(), cli.ExitFailing)
+	clitest.WantWords(t, f.read(installed), "address 10.99.0.1:8883", "bridge_keyfile "+keyCopy, "remote_username site", "try_private false")
+	if info, err := os.Stat(f.path(keyCopy)); err != nil || info.Mode() != 0o640 || f.read("/etc/mosquitto/certs/sheaf-site-ca.pem") != "the chain" {
+		t.Errorf("the copies are wrong: %v, %v", info, err)
+	}
+	first := f.snapshot()
+	for _, argument := range []string{"", "10.99.0.1"} {
+		f.run("--install "+argument, cli.ExitFailing)
+		if !maps.Equal(f.snapshot(), first) {
+			t.Errorf("the files have changed:\n%s", f.read(installed))
+		}
+	}
+	f.run("--install"+newFlags(), cli.ExitFailing)
+	if f.read(keyCopy) == first[f.path(keyCopy)] {
+		t.Error("the certificate was not renewed")
+	}
+	if out := f.run("10.2.0.11", cli.ExitOK); strings.Contains(out, "bridge_keyfile") {
+		t.Errorf("another broker gets the certificate:\n%s", out)
 	}
 }
 

@@ -115,29 +115,62 @@ func (s *site) adopted() (servers []netip.AddrPort) {
 type broker struct {
 	address      string
 	tls, managed bool
+	// localChain is the certificate file of the site's own TLS server, if mosquitto dials that.
+	localChain string
 }
 
 // broker returns the broker that the argument names, or else the previous one, or else the site's only one.
-func (s *site) broker(argument string, previous broker) (b broker, err error) {
+func (s *site) broker(argument string, previous broker, hasCertificate bool) (b broker, err error) {
 	b = previous
 	switch {
 	case argument != "":
 		b, err = parseBroker(argument)
 	case b.address == "":
-		b.address, err = s.onlyBroker()
+		b.address, err = s.onlyBroker(hasCertificate)
 	}
-	if err != nil {
-		return b, err
+	return b, err
+}
+
+// serverAt returns the server that mosquitto reaches by dialling an address. It is zero for a name.
+func (s *site) serverAt(address string) netip.AddrPort {
+	server, _ := netip.ParseAddrPort(address)
+	if i := slices.IndexFunc(s.forwards, func(f forward) bool { return f.from == server }); i >= 0 {
+		return s.forwards[i].to
 	}
+	return server
+}
+
+// route returns how mosquitto dials a broker. To present a certificate, it uses the site's own TLS server for that broker.
+func (s *site) route(b broker, hasCertificate bool) (broker, error) {
 	host, _, _ := net.SplitHostPort(b.address)
-	server, _ := netip.ParseAddrPort(b.address) // It is zero for a name.
-	if i := slices.IndexFunc(s.forwards, func(f forward) bool { return f.to == server || f.from == server }); i >= 0 {
-		b.address, server = s.forwards[i].from.String(), s.forwards[i].to
+	server := s.serverAt(b.address)
+	backend := s.backendOf(server)
+	if own := s.tlsServerFor(backend); hasCertificate && !b.tls && own.IsValid() {
+		b.address, server = own.String(), own
+	}
+	if table := s.tlsTableAt(server); table != nil {
+		b.tls, b.localChain = true, table.Certificate
+	}
+	if hasCertificate && !b.tls {
+		return b, errors.New(`--certificate needs a site that has joined with --tls, or a BROKER that begins with mqtts://; ` +
+			`without those, give the certificate to the hub with "sheaf identity add"`)
+	}
+	if i := slices.IndexFunc(s.forwards, func(f forward) bool { return f.to == server }); i >= 0 {
+		b.address = s.forwards[i].from.String()
 	} else if s.cfg.TUN == nil {
 		return b, fmt.Errorf("this site has no TUN interface, and forwards no port to %s; add a [[forward]] table for it", b.address)
 	}
-	b.managed = slices.Contains(s.note.Managed, server) || brokeraddr.Provider(host) != ""
+	b.managed = slices.Contains(s.note.Managed, backend) || brokeraddr.Provider(host) != ""
 	return b, nil
+}
+
+// isSameBroker reports whether two addresses lead to one broker, directly or through the site's own TLS server.
+func (s *site) isSameBroker(a, b broker) bool {
+	behindA, behindB := s.backendOf(s.serverAt(a.address)), s.backendOf(s.serverAt(b.address))
+	if behindA.IsValid() && behindA == behindB && (a.tls == b.tls || s.tlsServerFor(behindA).IsValid()) {
+		return true
+	}
+	return a.address == b.address && a.tls == b.tls
 }
 
 // parseBroker never quotes its argument, which may hold a password.
@@ -191,8 +224,13 @@ func (s *site) candidates() (servers []netip.AddrPort) {
 }
 
 // onlyBroker returns the address of the site's MQTT broker, if there is no doubt about it.
-func (s *site) onlyBroker() (string, error) {
+func (s *site) onlyBroker(hasCertificate bool) (string, error) {
 	all := s.candidates()
+	for i, server := range all {
+		if hasCertificate {
+			all[i] = s.backendOf(server)
+		}
+	}
 	slices.SortFunc(all, netip.AddrPort.Compare)
 	all = slices.Compact(all)
 	if len(all) == 0 {

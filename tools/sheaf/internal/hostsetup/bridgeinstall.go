@@ -1,10 +1,13 @@
 package hostsetup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"os/user"
@@ -36,8 +39,13 @@ type bridgeInstall struct {
 	written  []string
 }
 
-// IsInstalled reports whether File already has the text.
+// IsInstalled reports whether File already has the text, and the copies are current.
 func (p *BridgePlan) IsInstalled(text string) bool {
+	for name, content := range p.copies {
+		if old, _ := boundedfile.Read(p.host.file(name), mosquitto.MaxFileSize); !bytes.Equal(old, content) {
+			return false
+		}
+	}
 	return string(p.previousText) == text && slices.Contains(p.config.Files, p.File) && !p.NeedsDevicePassword()
 }
 
@@ -136,6 +144,11 @@ func (in *bridgeInstall) write(text, devicePassword string) error {
 			return err
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(in.copies)) {
+		if err := in.putCopy(name); err != nil {
+			return err
+		}
+	}
 	// mosquitto reads the file as its own user when it reloads.
 	if err := in.put(in.File, []byte(text), in.previousText, in.permit(os.Geteuid(), 0o640)); err != nil {
 		return err
@@ -144,6 +157,17 @@ func (in *bridgeInstall) write(text, devicePassword string) error {
 		return in.include()
 	}
 	return nil
+}
+
+func (in *bridgeInstall) putCopy(name string) error {
+	if err := in.makeDir(path.Dir(name), os.Geteuid(), 0o755); err != nil {
+		return err
+	}
+	previous, err := boundedfile.Read(in.host.file(name), mosquitto.MaxFileSize)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return in.put(name, in.copies[name], previous, in.permit(os.Geteuid(), 0o640))
 }
 
 func (in *bridgeInstall) permit(uid int, mode os.FileMode) durable.Permit {

@@ -24,6 +24,8 @@ const (
 	// OpenWrt keeps /var in memory.
 	queueDir        = "/var/lib/mosquitto"
 	openWrtQueueDir = bridgeDir + "/queue"
+	// AppArmor lets mosquitto read certificates only in this directory.
+	copyDir = "/etc/mosquitto/certs"
 	// caBundle holds the public CAs. OpenWrt has them in no other form.
 	caBundle = "/etc/ssl/certs/ca-certificates.crt"
 )
@@ -46,6 +48,8 @@ type BridgePlan struct {
 	// previousText is the content of File, and foreign says why it must stay.
 	previousText []byte
 	foreign      error
+	// copies holds the contents of the files that are installed with the recipe, by path.
+	copies map[string][]byte
 }
 
 // PlanBridge reads mosquitto's configuration, which may be missing. The devices' listener avoids the taken ports.
@@ -70,6 +74,16 @@ func (h *Host) PlanBridge(ctx context.Context, taken []uint16) (*BridgePlan, err
 	p.others = p.config.Options
 	p.replace(p.File)
 	return p, nil
+}
+
+// AddCopy plans a file that only root and mosquitto can read, and returns its path.
+func (p *BridgePlan) AddCopy(name string, content []byte) string {
+	if p.copies == nil {
+		p.copies = make(map[string][]byte)
+	}
+	file := path.Join(copyDir, name)
+	p.copies[file] = content
+	return file
 }
 
 // includedDir returns the last directory that the main file includes, or "".

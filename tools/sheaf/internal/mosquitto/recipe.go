@@ -43,7 +43,11 @@ type Recipe struct {
 	Address string // Address is the HOST:PORT that mosquitto dials.
 	TLS     bool
 	CA      string // CA is the path of the broker's CA. The default is the public CAs.
-	Managed bool   // Managed means that the broker may have the limits of a cloud provider.
+	// IsLocalTLS means that the site's own gateway is the TLS server. Its certificate is for another name than Address.
+	IsLocalTLS bool
+	// Certificate and Key are the paths of the bridge's client certificate and its key.
+	Certificate, Key string
+	Managed          bool // Managed means that the broker may have the limits of a cloud provider.
 
 	ClientID       string // ClientID is the site's name by default.
 	User, Password string
@@ -92,7 +96,8 @@ func (r Recipe) Check() error {
 		return fmt.Errorf("the maximum size must be from %d to %d bytes", MinMaxSize, MaxMaxSize)
 	}
 	err := cmp.Or(checkValue("the site's name", r.Site), checkValue("the client ID", r.ClientID), checkValue("the user name", r.User),
-		checkValue("the password", r.Password), checkValue("the path of the CA", r.CA))
+		checkValue("the password", r.Password), checkValue("the path of the CA", r.CA),
+		checkValue("the path of the certificate", r.Certificate), checkValue("the path of the key", r.Key))
 	for _, filter := range slices.Concat(out, in) {
 		err = cmp.Or(err, checkFilter(filter))
 	}
@@ -235,6 +240,12 @@ func (r Recipe) renderConnection(t *recipeText, ca string) {
 	case r.TLS:
 		t.line("bridge_capath /etc/ssl/certs")
 	}
+	if r.IsLocalTLS {
+		t.line("# The gateway on this host answers, with a certificate for the broker's name.\nbridge_insecure true")
+	}
+	if r.Certificate != "" {
+		t.line("bridge_certfile %s\nbridge_keyfile %s", r.Certificate, r.Key)
+	}
 	t.line("remote_clientid %s", r.Identifier())
 	if r.User != "" {
 		t.line("remote_username %s", r.User)
@@ -302,6 +313,7 @@ func ParseRecipe(text string) (r Recipe, err error) {
 	r = Recipe{
 		Address: bridges[0].Addresses()[0], TLS: o.Has("bridge_cafile", "bridge_capath"), CA: o.Get("bridge_cafile"), Managed: o.Has("try_private"),
 		User: o.Get("remote_username"), Password: o.Get("remote_password"), QueueID: o.Get("local_clientid"),
+		IsLocalTLS: o.Has("bridge_insecure"), Certificate: o.Get("bridge_certfile"), Key: o.Get("bridge_keyfile"),
 	}
 	if m := recipeSite.FindStringSubmatch(text); m != nil {
 		r.Site = m[1]

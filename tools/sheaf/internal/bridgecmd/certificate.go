@@ -1,0 +1,104 @@
+package bridgecmd
+
+import (
+	"cmp"
+	"encoding/pem"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/store/siteidentity"
+	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/mosquitto"
+)
+
+// This file lets a bridge present a client certificate, as the hub requires at a site with strict_identities.
+
+// tlsTableAt returns the [[tls]] table with which the site itself answers at an address, or nil.
+func (s *site) tlsTableAt(server netip.AddrPort) *engine.TLS {
+	for i := range s.cfg.TLS {
+		if t := &s.cfg.TLS[i]; s.cfg.SiteTLSBackend(t).IsValid() && slices.Contains(serversOf(t), server) {
+			return t
+		}
+	}
+	return nil
+}
+
+// backendOf returns the server behind the site's own TLS server at an address, or else that address.
+func (s *site) backendOf(server netip.AddrPort) netip.AddrPort {
+	if t := s.tlsTableAt(server); t != nil {
+		return s.cfg.SiteTLSBackend(t)
+	}
+	return server
+}
+
+// tlsServerFor returns the site's own TLS server for a backend, or zero.
+func (s *site) tlsServerFor(backend netip.AddrPort) netip.AddrPort {
+	for i := range s.cfg.TLS {
+		if t := &s.cfg.TLS[i]; backend.IsValid() && s.cfg.SiteTLSBackend(t) == backend {
+			return serversOf(t)[0]
+		}
+	}
+	return netip.AddrPort{}
+}
+
+func serversOf(t *engine.TLS) (all []netip.AddrPort) {
+	for _, text := range t.Servers {
+		server, _ := netip.ParseAddrPort(text) // The configuration has been validated.
+		all = append(all, server)
+	}
+	return all
+}
+
+// addCertificates completes a recipe with the files of its TLS. With --install, mosquitto gets copies, because its
+// user can rarely read the originals.
+func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup.BridgePlan) (err error) {
+	const caCopy = "sheaf-site-ca.pem"
+	hasOwnCA := c.given.CA != "" || r.CA != "" && filepath.Base(r.CA) != caCopy
+	if r.IsLocalTLS && !hasOwnCA {
+		chain, err := boundedfile.Read(b.localChain, mosquitto.MaxFileSize) // It ends with the site's CA.
+		if err != nil {
+			return err
+		}
+		if c.install {
+			r.CA = plan.AddCopy(caCopy, chain)
+		} else if r.CA, err = filepath.Abs(b.localChain); err != nil {
+			return err
+		}
+	}
+	if c.given.Certificate == "" {
+		return nil
+	}
+	id, err := siteidentity.Read(c.given.Certificate, c.given.Key, time.Now())
+	if err != nil {
+		return err
+	}
+	if c.install {
+		r.Certificate = plan.AddCopy("sheaf-bridge.pem", encodePEM(id))
+		r.Key = r.Certificate
+		return nil
+	}
+	certificate, certificateErr := filepath.Abs(c.given.Certificate)
+	key, keyErr := filepath.Abs(c.given.Key)
+	r.Certificate, r.Key = certificate, key
+	return cmp.Or(certificateErr, keyErr)
+}
+
+// encodePEM returns the certificates of an identity, followed by its key.
+func encodePEM(id siteidentity.Identity) (text []byte) {
+	for _, der := range id.Chain {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	return append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: id.Key})...)
+}
+
+// adviseCertificate names the flags that a bridge may lack. Only the hub knows whether the site has strict_identities.
+func (c *command) adviseCertificate(s *site, r mosquitto.Recipe) {
+	if r.Managed && r.Certificate == "" && r.Password == "" && s.tlsServerFor(s.backendOf(s.serverAt(r.Address))).IsValid() {
+		c.warn("at a site that has joined with --tls, the hub may present a certificate only for a client that has its key; " +
+			"if the broker needs one, add --certificate and --key")
+	}
+}
