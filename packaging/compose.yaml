@@ -5,6 +5,10 @@
 # Only the first start needs the token. To keep it out of the environment, mount it as a secret
 # and set SHEAF_TOKEN_FILE to its path.
 #
+# Both services set SHEAF_CONFIG, so commands such as "sheaf doctor" find the configuration in the volume.
+# A hub keeps the CA from "init --broker-ca" and the sites' identities in its volume too, so mount their
+# source files only for the command that reads them.
+#
 # A gateway that is stopped first delivers the messages that it holds, which can take 30 s.
 services:
   # This service has no privileges. Clients connect to its port 1883 instead of the broker.

@@ -3,6 +3,8 @@
 #
 # A hub terminates its sites' TCP connections. When its pod ends, the sites move to the other
 # hubs, and their clients must reconnect.
+#
+# One ConfigMap holds about 7,000 short peer files, and a projected volume can combine several of them.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -113,6 +115,15 @@ spec:
 ---
 # Sites choose a hub themselves, so each hub has its own address. It stays reachable while it is not
 # ready, because its refusal moves a site sooner than a timeout would.
+#
+# Each Service carries UDP and TCP on one port. If your load balancer cannot do that, remove the TCP
+# port. Sites then cannot connect from networks that block UDP. Two platforms need settings before
+# you create the Services:
+#   - EKS needs AWS Load Balancer Controller 2.13, "loadBalancerClass: service.k8s.aws/nlb", and the annotations
+#       service.beta.kubernetes.io/aws-load-balancer-enable-tcp-udp-listener: "true"
+#       service.beta.kubernetes.io/aws-load-balancer-scheme: internet-facing
+#   - GKE needs 1.36.2-gke.1498000, the HttpLoadBalancing add-on, and
+#     "loadBalancerClass: networking.gke.io/l4-regional-external".
 apiVersion: v1
 kind: Service
 metadata:

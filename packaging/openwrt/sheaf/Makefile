@@ -1,5 +1,12 @@
 # sheaf for the OpenWrt releases that use apk; see docs/install.md. This packages the static slim binary
 # from `make packages`, because the SDK's Go may be too old to build it.
+#
+# Run `make packages` with the router's slim target, and then run this in the router's SDK:
+#
+#   cp feeds.conf.default feeds.conf
+#   echo "src-link sheaf /path/to/sheaf/packaging/openwrt" >>feeds.conf
+#   ./scripts/feeds update base sheaf && ./scripts/feeds install sheaf
+#   make defconfig && make package/sheaf/compile
 
 include $(TOPDIR)/rules.mk
 
