@@ -38,7 +38,7 @@
 //	               WriteFailed                                  '----------- HostReported --------------'
 //
 // The packages beside this one make the other decisions: stream for delivery and credit, hold for the windows,
-// keepalive for MQTT's pings, order for a client's successive connections, and servers for trust.
+// keepalive for MQTT's pings, connorder for a client's successive connections, and servers for trust.
 //
 // # Limitations
 //

@@ -29,6 +29,8 @@ const (
 // Such a repeat looks like a sensor's unchanged reading, so equal payloads only begin a trial, in which
 // the source's messages are not held. A host that had timed out then stops repeating and changes its
 // rhythm. A sensor carries on as before, and is not tried again.
+// A host is missed if it gives up without a repeat, changes the payload when it repeats, repeats a whole
+// batch at its usual time, or also sends equal readings on the same topic.
 //
 //	watching --a held message is repeated--> on trial --new messages in another rhythm--> watching
 //	    |                                       |

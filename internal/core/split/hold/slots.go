@@ -11,7 +11,7 @@ import (
 const adaptiveBurst = 5 * time.Millisecond
 
 // slots predicts when an MQTT host will reach its limit of messages in flight. Some clients refuse to
-// publish at that limit, so the replies must arrive earlier.
+// publish at that limit, so the replies must arrive earlier. Messages inside WebSocket are not counted.
 //
 // With a limit of n, a message's slot is needed again n messages later. The prediction is that those
 // take as long as the last n did, which is true of steady senders and of regular bursts.
