@@ -13,7 +13,7 @@ import (
 // guides lists the pages whose commands TestPages runs, in order. The first sets up the hosts
 // for the others. The packaging tests cover installation.
 var guides = []string{
-	"docs/manual-setup.md", "docs/routing.md", "docs/billing.md", "docs/tuning.md", "docs/monitoring.md",
+	"docs/routing.md#Manual set-up", "docs/routing.md", "docs/billing.md", "docs/tuning.md", "docs/monitoring.md",
 	"docs/troubleshooting.md", "docs/security.md", "docs/replay.md", "docs/replay-reference.md", "docs/vm.md",
 }
 
@@ -53,16 +53,21 @@ func instructions(page string) (all []instruction) {
 	return all
 }
 
-// pagesInstructions returns the commands of the given pages.
+// pagesInstructions returns the commands of the given pages. A path that ends in # and a heading
+// selects that section.
 func pagesInstructions(t *testing.T, paths ...string) (all []instruction) {
-	for _, path := range paths {
+	for _, part := range paths {
+		path, heading, isSection := strings.Cut(part, "#")
 		page := lab.RepositoryFile(t, path)
+		if isSection {
+			page = pageSection(page, heading)
+		}
 		if path == operationsPage {
 			page = withoutTestedSections(t, page)
 		}
 		found := instructions(page)
 		if len(found) == 0 {
-			t.Errorf("%s has no commands", path)
+			t.Errorf("%s has no commands", part)
 		}
 		all = append(all, found...)
 	}

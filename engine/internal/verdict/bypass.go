@@ -128,7 +128,7 @@ var plainPorts = []uint16{1883, 5672, 6379, 9092, 61613}
 func (e *Bypass) adoption(b Bypassing) (fix, command string) {
 	switch e.Obstacle {
 	case Userspace:
-		return "point the clients at a [[forward]] of this gateway, because only a site in TUN mode can adopt a server; see docs/userspace.md", ""
+		return `point the clients at a [[forward]] of this gateway, because only a site in TUN mode can adopt a server; see "Userspace mode" in docs/routing.md`, ""
 	case NoSettings:
 		return "route the server through the tunnel as in docs/routing.md, or set settings_from at the site, so that the hub can adopt the server", ""
 	}
