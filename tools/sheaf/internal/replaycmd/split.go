@@ -14,8 +14,11 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// splitWindows are the windows for which the summary shows split mode.
-var splitWindows = []time.Duration{0, time.Second, 10 * time.Second, time.Minute}
+// tolerableWindow is the longest usual window that stays below the 5 s after which common clients time out.
+const tolerableWindow = 4 * time.Second
+
+// splitWindows are the windows for which the summary shows split mode, from the shortest.
+var splitWindows = []time.Duration{0, time.Second, tolerableWindow, 10 * time.Second, time.Minute}
 
 // maxSplitPackets is the largest capture for which split mode is predicted without --split. The
 // prediction takes several times as long as the replay, and busy links gain least from it.

@@ -126,18 +126,41 @@ func (o *options) settingsLabel() string {
 
 // nextStep says what to do about a result that has a verdict.
 func nextStep(res result, o *options) string {
-	someWindowHelps := slices.ContainsFunc(res.Split, func(s replay.SplitReport) bool {
-		return s.Window >= time.Second && helps(forecast.Usage{Without: res.BytesIn, With: s.BytesWire})
-	})
-	switch {
-	case o.path != "":
+	if o.path != "" {
 		return `Next: "sudo sheaf set" shows and changes the settings; see docs/lower-the-bill.md.`
+	}
+	offer := windowOffer(res)
+	switch {
 	case res.Verdict.Helps:
-		return "Next, on the broker's host (see docs/getting-started.md for other set-ups):\n  sudo sheaf init --metered --broker --endpoint PUBLIC_NAME"
-	case someWindowHelps:
-		return "Next: if messages may be late, compare the longer windows in the table of modes."
+		return "Next, on the broker's host (see docs/getting-started.md for other set-ups):\n  sudo sheaf init --metered --broker --endpoint PUBLIC_NAME" + offer
+	case offer != "":
+		return "Next: compare the longer windows in the table of modes." + offer
 	}
 	return "Next: docs/guarantees.md describes the traffic that gains little, and why."
+}
+
+// windowOffer returns the lines that offer the shortest long window that helps, each after a line break.
+// If sheaf helps already, the window must improve on split mode without one.
+func windowOffer(res result) string {
+	if len(res.Split) == 0 {
+		return ""
+	}
+	before := res.BytesIn
+	if res.Verdict.Helps {
+		before = min(before, res.Split[0].BytesWire)
+	}
+	i := slices.IndexFunc(res.Split, func(s replay.SplitReport) bool {
+		return s.Window >= tolerableWindow && helps(forecast.Usage{Without: before, With: s.BytesWire})
+	})
+	if i < 0 {
+		return ""
+	}
+	seconds := res.Split[i].Window / time.Second
+	if res.Split[i].Window > tolerableWindow {
+		return fmt.Sprintf("\nIf messages may be %d s late, store and forward saves more; see docs/store-and-forward.md.", seconds)
+	}
+	return fmt.Sprintf("\nIf clients can wait %d s for each acknowledgement, this saves more (see docs/lower-the-bill.md):\n"+
+		"  sudo sheaf set split.window=%[1]ds split.confirm_window=%[1]ds", seconds)
 }
 
 // writeSites writes the most expensive sites, the median one and the fleet. v may be nil.
