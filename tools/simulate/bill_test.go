@@ -21,8 +21,11 @@ func TestBenchBills(t *testing.T) {
 	}
 	s, table := newSimulator(t), &results.Table{}
 	for _, bill := range sites.Bills {
-		for _, link := range []sites.Condition{sites.Perfect, sites.Cellular, sites.Poor} {
+		for _, link := range bill.Links {
 			for _, way := range []way{plainWay, splitWay} {
+				if way == plainWay && bill.Settings != (sites.Settings{}) {
+					continue
+				}
 				t.Run(fmt.Sprint(bill.Name, "/", link.Name, "/", way), func(t *testing.T) {
 					var mean float64
 					seeds := seeds(t, 1)

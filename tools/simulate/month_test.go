@@ -179,13 +179,16 @@ func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way, seed uint
 	return b
 }
 
-// configure applies the case's settings, as "sheaf set --site" does.
+// configure applies the case's settings, as "sheaf set --site" does. The hub takes over the heartbeat.
 func (m *month) configure(s *site, c *engine.Config) {
+	c.Split = &config.Split{Heartbeat: optional(m.Settings.Heartbeat)}
 	if !s.isHub {
-		window := config.Duration{Duration: m.Settings.Window}
-		c.Split = &config.Split{Window: window, ConfirmWindow: window, Heartbeat: config.Duration{Duration: m.Settings.Heartbeat}}
+		c.Split.Window, c.Split.ConfirmWindow = optional(m.Settings.Window), optional(m.Settings.Window)
 	}
 }
+
+// optional returns the value of a key that is left out if it is zero.
+func optional(d time.Duration) config.Duration { return config.Duration{Duration: d, Set: d > 0} }
 
 func (m *month) run() (b monthBill) {
 	w := m.w
@@ -266,8 +269,13 @@ func (m *month) switchOn(start time.Duration) (switchOff func()) {
 	ctx, cancel := context.WithCancel(m.w.ctx)
 	var running sync.WaitGroup
 	var bridge *thriftyClient
-	if m.way == bridgeWay {
+	switch {
+	case m.way == bridgeWay:
 		bridge = m.newClient("works-2", sites.BridgeKeepalive, allCommands)
+	case m.Settings.Stores:
+		bridge = m.newClient("works-2", sites.StoringKeepalive, allCommands)
+	}
+	if bridge != nil {
 		running.Go(func() { bridge.run(ctx) })
 	}
 	for i, schedule := range m.Load.Schedules(sites.Warmup) {
