@@ -1,14 +1,14 @@
-// Mkcapture writes captures of pub-sub traffic: simulated ones, of which the same
-// arguments give the same bytes, and recordings of real clients and brokers.
+// Mkcapture writes captures of pub-sub traffic. It either simulates the traffic, or records real clients and brokers.
+// A simulation always produces the same bytes for the same arguments.
 //
 //	go run ./tools/mkcapture -dir testdata
 //	go run ./tools/mkcapture -workload fanout -clients 500 -messages 100 -o fanout.pcap.gz
 //	go run ./tools/mkcapture -record testdata/recorded
 //	go run ./tools/mkcapture -record . -only amqp-fanout-100 -broker 127.0.0.1:5672
 //
-// The first writes the standard captures, the second one of any size: what a
-// workload is, package capgen says. The others record, in minutes, what package
-// record says; the last with a broker of this machine's.
+// The first command writes the standard captures, and the second writes one capture of any size. Package capgen
+// describes their workloads. The third command records the workloads of package record, which takes several minutes.
+// The last one records a single workload with a broker that already runs on this host.
 package main
 
 import (
@@ -36,7 +36,7 @@ func main() {
 	}
 }
 
-// errUsage is a mistake in the arguments that has been reported.
+// errUsage means that the arguments are invalid, and that the error has already been printed.
 var errUsage = errors.New("wrong arguments")
 
 func run(args []string, stdout, stderr io.Writer) error {
@@ -73,7 +73,7 @@ func run(args []string, stdout, stderr io.Writer) error {
 		if errors.Is(err, flag.ErrHelp) {
 			return err
 		}
-		return errUsage // the flag package has said what is wrong
+		return errUsage // The flag package has printed the error.
 	}
 	switch {
 	case flags.NArg() > 0:
@@ -130,8 +130,8 @@ func writeStandard(dir string, stdout io.Writer) error {
 	return nil
 }
 
-// writeFile leaves either the whole file or none of it. What write returns is the
-// number of packets.
+// writeFile writes a file atomically, so that a failure leaves no partial file.
+// The write function returns the number of packets that it has written.
 func writeFile(path string, write func(io.Writer) (int, error), stdout io.Writer) (err error) {
 	out, err := os.CreateTemp(filepath.Dir(path), "."+strings.TrimPrefix(filepath.Base(path), ".")+"-*")
 	if err != nil {

@@ -13,17 +13,18 @@ import (
 	"sheaf/tools/mkcapture/record"
 )
 
-// A recording is what -record asks for.
+// A recording holds the values of -record and its related flags.
 type recording struct {
 	record.Config
 	dir  string
 	only string
 }
 
-// asked tells whether there are arguments for a recording.
+// asked reports whether -only, -broker or -length was given.
 func (r *recording) asked() bool { return r.only != "" || r.Config != record.Config{} }
 
-// run records into files, one after the other: time is real.
+// run records each selected workload into a file of its own.
+// The workloads run one at a time, because they wait for their traffic in real time.
 func (r *recording) run(stdout io.Writer) error {
 	all := record.Workloads()
 	if r.only != "" {
@@ -51,13 +52,14 @@ func (r *recording) run(stdout io.Writer) error {
 	return nil
 }
 
-// write records a workload, gzipped.
+// write records a workload to out, compressed with gzip.
 func (r *recording) write(w record.Workload, out io.Writer) (packets int, err error) {
 	zip, err := gzip.NewWriterLevel(out, gzip.BestCompression)
 	if err != nil {
 		return 0, err
 	}
-	buffer := bufio.NewWriterSize(zip, 1<<20) // a packet is recorded while it waits
+	// The recorder blocks each packet until it is written, so the buffer is large.
+	buffer := bufio.NewWriterSize(zip, 1<<20)
 	if packets, err = w.Record(r.Config, buffer); err != nil {
 		return packets, err
 	}

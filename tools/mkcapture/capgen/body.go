@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// A walk is a value that drifts: a decimal number, kept as an integer so that
-// it is the same on every machine.
+// A walk is a decimal number that follows a bounded random walk.
+// It is stored in fixed point, so that it is the same on every machine.
 type walk struct {
 	value, low, high int
-	step             int // greatest change
+	step             int // step is the largest change in one call of drift.
 	decimals         int
 }
 
@@ -19,7 +19,7 @@ func (w *walk) drift(r *rand.Rand) {
 	w.value = min(max(w.value, w.low), w.high)
 }
 
-// appendField appends a name and the value as JSON, after a comma.
+// appendField appends a comma and then the value as a JSON field with the given name.
 func (w *walk) appendField(dst []byte, name string) []byte {
 	return appendDecimal(appendName(dst, name), w.value, w.decimals)
 }
@@ -58,7 +58,7 @@ func appendSeqTime(dst []byte, seq int, now time.Duration) []byte {
 	return strconv.AppendInt(dst, Epoch.UnixMilli()+now.Milliseconds(), 10)
 }
 
-// An alarm is the body of the fan-out workloads, about 116 bytes.
+// An alarm generates the message bodies of the fan-out workloads, which have about 116 bytes.
 type alarm struct {
 	seq                    int
 	temp, press, flow, rpm walk
@@ -88,7 +88,7 @@ func (a *alarm) appendBody(dst []byte, r *rand.Rand, now time.Duration) []byte {
 	return append(dst, `,"state":"RUN"}`...)
 }
 
-// A reading is the body of the telemetry workload, about 137 bytes.
+// A reading generates the message bodies of the telemetry workload, which have about 137 bytes.
 type reading struct {
 	id                                     string
 	seq                                    int
@@ -131,8 +131,8 @@ func (a *reading) appendBody(dst []byte, r *rand.Rand, now time.Duration) []byte
 	return append(dst, '}')
 }
 
-// appendRecord appends the body of a mixed topic: fields of several kinds with
-// new values, until it is about size bytes.
+// appendRecord appends a JSON body of about size bytes for the mixed workload.
+// Its fields have several types, and random values.
 func appendRecord(dst []byte, r *rand.Rand, seq int, now time.Duration, size int) []byte {
 	states := [...]string{`"OK"`, `"IDLE"`, `"RUNNING"`, `"WARN"`}
 	names := [...]string{"temperature", "pressure", "status", "message", "position", "operator"}

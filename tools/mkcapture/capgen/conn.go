@@ -7,15 +7,15 @@ import (
 
 const brokerPort = 1883
 
-// How soon a receiver acknowledges data that it does not answer.
+// An ackMode says how soon a receiver acknowledges data if it sends no reply.
 type ackMode int
 
 const (
-	ackNow   ackMode = iota // Linux' quick acknowledgement
-	ackLater                // delayed by 40 ms
+	ackNow   ackMode = iota // The ACK is sent at once, as in Linux's quick ACK mode.
+	ackLater                // The ACK is delayed by about 40 ms.
 )
 
-// An endpoint is one end of a connection: what its TCP knows.
+// An endpoint holds the TCP state of one end of a connection.
 type endpoint struct {
 	host     *host
 	port     uint16
@@ -25,25 +25,24 @@ type endpoint struct {
 	id       uint16 // next IPv4 identification
 	tsOffset uint32
 	tsRecent uint32
-	window   uint16 // scaled
-	ackDue   bool   // at ackAt
+	window   uint16 // window is the value in the header, before window scaling.
+	ackDue   bool   // ackDue is set while an ACK is scheduled for ackAt.
 	ackAt    time.Duration
-	ackTimer uint64 // tells the timer that counts from those that were replaced
+	ackTimer uint64 // ackTimer numbers the ACK timers, so that a superseded one does nothing.
 	lastSent time.Duration
 }
 
-// A conn is a TCP connection from a client to the broker, with what an MQTT
-// session keeps beside it.
+// A conn is a TCP connection from a client to the broker, together with the state of its MQTT session.
 type conn struct {
 	sim            *sim
 	index          int
 	client, broker endpoint
 	mss            int
-	packetID       uint16 // of the last message with QoS 1 that the publishing side sent
+	packetID       uint16 // packetID is the latest MQTT packet identifier that was used.
 	closed         bool
 }
 
-// newConn makes the state of a connection before its handshake.
+// newConn returns a connection that has not begun its handshake.
 func (s *sim) newConn(index int) *conn {
 	h := s.clients[index%len(s.clients)]
 	c := &conn{sim: s, index: index, mss: 1460 - 12}
@@ -72,8 +71,8 @@ func (s *sim) newEndpoint(h, peer *host, port, window uint16) endpoint {
 	}
 }
 
-// tsOffset is a host's timestamp offset towards a peer: Linux hashes the pair
-// of addresses with a secret.
+// tsOffset returns the offset of a host's TCP timestamps towards a peer.
+// Like Linux, it hashes the two addresses with a secret.
 func (s *sim) tsOffset(h, peer *host) uint32 {
 	a, b := h.addr.As16(), peer.addr.As16()
 	x := mix(s.cfg.Seed + 1)
@@ -98,7 +97,7 @@ func (c *conn) peer(e *endpoint) *endpoint {
 	return &c.client
 }
 
-// midstream puts the connection into a state as after some traffic.
+// midstream marks the connection as established, without sending a handshake.
 func (c *conn) midstream() {
 	c.client.received, c.broker.received = c.broker.next, c.client.next
 	c.client.tsRecent = c.broker.tsOffset + c.broker.host.clock(c.sim.now)
@@ -118,9 +117,8 @@ func (c *conn) handshake(opened func()) {
 	})
 }
 
-// transmit sends data in segments of at most the MSS, and then runs arrived at
-// the receiver, which acknowledges by mode if it has not answered until then.
-// Data is borrowed until transmit returns.
+// transmit sends data in segments of at most the MSS, and calls arrived when the last one reaches the receiver.
+// The receiver acknowledges them as mode says, unless it sends a reply first. Data is borrowed until transmit returns.
 func (c *conn) transmit(from *endpoint, data []byte, mode ackMode, arrived func()) {
 	to := c.peer(from)
 	from.lastSent = c.sim.now
@@ -143,8 +141,8 @@ func (c *conn) transmit(from *endpoint, data []byte, mode ackMode, arrived func(
 	}
 }
 
-// send builds one segment now and captures it after it has queued; arrived runs
-// at the receiver, whose TCP has taken the segment in.
+// send builds one segment, which leaves its sender after the delay in queued.
+// It calls arrived once the receiver's TCP has processed the segment.
 func (c *conn) send(from *endpoint, flags uint16, payload []byte, queued time.Duration, arrived func()) {
 	s, to := c.sim, c.peer(from)
 	tsVal := from.tsOffset + from.host.clock(s.now)
@@ -193,7 +191,7 @@ func (c *conn) options(from *endpoint, flags uint16, tsVal uint32) []byte {
 	return appendSYNOptions(room[:0], uint16(c.mss+12), tsVal, from.tsRecent)
 }
 
-// scheduleAck makes sure that e acknowledges in time, if it sends nothing first.
+// scheduleAck schedules an ACK from e. The ACK is cancelled if e sends another segment first.
 func (c *conn) scheduleAck(e *endpoint, mode ackMode) {
 	s := c.sim
 	wait := s.between(2*time.Microsecond, 6*time.Microsecond)
@@ -214,8 +212,8 @@ func (c *conn) scheduleAck(e *endpoint, mode ackMode) {
 	})
 }
 
-// growWindow opens a receive window a little when much comes, as Linux' receive
-// buffer tuning does, and now and then takes a step back.
+// growWindow imitates Linux's receive buffer autotuning after a segment of n bytes.
+// Large segments tend to raise the window, and occasionally lower it.
 func (c *conn) growWindow(e *endpoint, n int) {
 	r := c.sim.rng
 	switch {
@@ -228,8 +226,8 @@ func (c *conn) growWindow(e *endpoint, n int) {
 	}
 }
 
-// closeByClient ends the session: DISCONNECT and FIN from the client, the
-// broker's FIN, the last acknowledgement.
+// closeByClient ends the session. The client sends DISCONNECT and a FIN, the broker answers with its FIN,
+// and the client acknowledges that.
 func (c *conn) closeByClient() {
 	s := c.sim
 	if idle := s.now - c.client.lastSent; idle < s.quiet() {

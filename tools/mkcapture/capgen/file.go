@@ -13,19 +13,18 @@ import (
 	"github.com/google/gopacket/pcapgo"
 )
 
-// SnapLength is what the header of every file says.
+// SnapLength is the snapshot length in the header of every file.
 const SnapLength = 262144
 
-// A File is a capture and what to make it from.
+// A File describes a capture file and the workload that generates it.
 type File struct {
-	Name     string // gzipped when it ends in .gz
+	Name     string // The file is gzipped if Name ends in .gz.
 	Workload Workload
 	Config   Config
-	Nanos    bool // times in nanoseconds instead of microseconds
+	Nanos    bool // Nanos selects timestamps in nanoseconds instead of microseconds.
 }
 
-// Standard returns the captures that lie in testdata. Files above 100 kB are
-// gzipped.
+// Standard returns the captures that are stored in testdata. Files above 100 kB are gzipped.
 func Standard() []File {
 	return []File{
 		{Name: "fanout-100.pcap.gz", Workload: Fanout, Config: Config{Clients: 100, Messages: 15, Seed: 1}},
@@ -43,8 +42,7 @@ func Standard() []File {
 	}
 }
 
-// Write writes the capture, gzipped when its name says so, and returns how many
-// packets it has.
+// Write writes the capture and returns the number of packets. The output is gzipped if the name ends in .gz.
 func (f *File) Write(w io.Writer) (packets int, err error) {
 	if !strings.HasSuffix(f.Name, ".gz") {
 		return f.WritePcap(w)
@@ -59,8 +57,7 @@ func (f *File) Write(w io.Writer) (packets int, err error) {
 	return packets, z.Close()
 }
 
-// WritePcap writes the capture as a pcap file of raw IP packets, whatever its
-// name, and returns how many packets it has.
+// WritePcap writes the capture as an uncompressed pcap file of raw IP packets, and returns the number of packets.
 func (f *File) WritePcap(w io.Writer) (packets int, err error) {
 	b := bufio.NewWriterSize(w, 1<<16)
 	p := pcapgo.NewWriter(b)

@@ -15,9 +15,8 @@ import (
 
 const testdata = "../../../testdata"
 
-// TestFilesAreWhatTheProgramMakes keeps the committed captures and the program
-// from drifting apart. It compares what is inside the gzip files: another Go
-// release may compress otherwise.
+// TestFilesAreWhatTheProgramMakes keeps the committed captures and the program from drifting apart.
+// It compares the uncompressed contents, because another Go release may compress differently.
 func TestFilesAreWhatTheProgramMakes(t *testing.T) {
 	total := 0
 	for _, f := range Standard() {

@@ -7,13 +7,11 @@ import (
 	"time"
 )
 
-// FlowStream makes the packets of very many flows from the middle of their
-// life: in each round, every flow gets one PUBLISH with QoS 0 of about 60 bytes,
-// the same for all. What a flow needs is computed from its number, so a stream of
-// 100,000 flows takes no more memory than a stream of one.
+// A FlowStream generates the packets of a large number of established flows.
+// In each round, every flow carries the same QoS 0 PUBLISH of about 60 bytes.
+// A flow's state is computed from its index, so 100,000 flows take no more memory than one.
 type FlowStream struct {
-	// Acks puts the client's pure acknowledgement behind every PUBLISH, as a flow
-	// of its own. Set it before the first Next.
+	// Acks adds the client's pure ACK, in the reverse flow, after every PUBLISH. Set it before the first call of Next.
 	Acks bool
 
 	n      int
@@ -23,7 +21,7 @@ type FlowStream struct {
 
 	flow, round int
 	ack         bool          // the acknowledgement of the current flow comes next
-	now         time.Duration // of the next packet
+	now         time.Duration // now is the time of the next packet
 	gap, pause  time.Duration
 	sent        uint32 // bytes each flow had sent before this round
 	message     []byte
@@ -31,7 +29,7 @@ type FlowStream struct {
 	options     [12]byte
 }
 
-// NewFlows makes a stream of n flows, 1 to MaxFlows; it panics for other n.
+// NewFlows returns a stream of n flows. It panics unless n is between 1 and MaxFlows.
 func NewFlows(n int, seed uint64) *FlowStream {
 	if n < 1 || n > MaxFlows {
 		panic("capgen: NewFlows: " + strconv.Itoa(n) + " flows: want 1 to " + strconv.Itoa(MaxFlows))
@@ -41,8 +39,7 @@ func NewFlows(n int, seed uint64) *FlowStream {
 	return s
 }
 
-// Next returns the next packet and its time; there is always one. The packet is
-// borrowed until the next call.
+// Next returns the next packet and its time. The stream never ends. The packet is borrowed until the next call.
 func (s *FlowStream) Next() (time.Duration, []byte) {
 	key := mix(s.seed + uint64(s.flow))
 	down, up := mix(key), mix(key+1)
@@ -73,7 +70,7 @@ func (s *FlowStream) Next() (time.Duration, []byte) {
 	return at, s.packet
 }
 
-// lastAck is the clock of the client's host when it acknowledged the round before.
+// lastAck returns the client's clock, in milliseconds, at its ACK in the previous round.
 func (s *FlowStream) lastAck() uint32 {
 	packets := time.Duration(s.n)
 	if s.Acks {
@@ -123,7 +120,7 @@ func flowAddr(flow int, ipv6 bool) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 1, byte(h >> 8), byte(h)})
 }
 
-// runFlows is the Flows workload: Messages rounds over Clients flows.
+// runFlows runs the Flows workload, with cfg.Messages rounds over cfg.Clients flows.
 func runFlows(cfg Config, emit emitFunc) error {
 	s := NewFlows(cfg.Clients, cfg.Seed)
 	s.ipv6, s.broker = cfg.IPv6, brokerAddr(cfg.IPv6)

@@ -39,7 +39,7 @@ func appendSubscribe(dst []byte, id uint16, qos byte, topics []string) []byte {
 	return dst
 }
 
-// appendSubAck appends a SUBACK that grants n topics one QoS (section 3.9).
+// appendSubAck appends a SUBACK that grants the same QoS for n topics (section 3.9).
 func appendSubAck(dst []byte, id uint16, qos byte, n int) []byte {
 	dst = appendMQTTHeader(dst, mqttSubAck, 2+n)
 	dst = binary.BigEndian.AppendUint16(dst, id)
@@ -67,8 +67,8 @@ func appendPubAck(dst []byte, id uint16) []byte {
 	return append(dst, mqttPubAck, 2, byte(id>>8), byte(id))
 }
 
-// appendMQTTHeader appends the fixed header with the remaining length, seven
-// bits a byte, low ones first (section 2.2.3).
+// appendMQTTHeader appends the fixed header. The remaining length n is encoded with seven bits per byte,
+// least significant first (section 2.2.3).
 func appendMQTTHeader(dst []byte, first byte, n int) []byte {
 	dst = append(dst, first)
 	for n >= 0x80 {

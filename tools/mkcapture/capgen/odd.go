@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// An oddity is a part of the odd workload.
+// An oddity is one case of the odd workload.
 type oddity struct {
 	name  string
 	write func(o *oddWriter)
@@ -15,7 +15,7 @@ type oddity struct {
 
 var oddities = slices.Concat(tcpOddities, streamOddities, ipOddities)
 
-// odd writes every oddity, with addresses and random numbers of its own.
+// odd writes all oddities. Each has its own client address and random number generator.
 func odd(cfg Config, emit emitFunc) error {
 	o := &oddWriter{emit: emit}
 	for _, odd := range oddities {
@@ -30,13 +30,13 @@ func odd(cfg Config, emit emitFunc) error {
 	return nil
 }
 
-// An oddWriter emits hand-made packets.
+// An oddWriter emits packets that are built one by one, without the simulation.
 type oddWriter struct {
 	emit   emitFunc
 	err    error
 	rng    *rand.Rand
 	t      time.Duration
-	number int // of the oddity, from 1
+	number int // number identifies the current oddity, counted from 1.
 }
 
 // put emits packets 18 us apart.
@@ -49,7 +49,7 @@ func (o *oddWriter) put(packets ...[]byte) {
 	}
 }
 
-// wait lets time pass.
+// wait advances the clock by d.
 func (o *oddWriter) wait(d time.Duration) { o.t += d }
 
 // random returns n random bytes.
@@ -70,15 +70,14 @@ func (o *oddWriter) ip(ipv6 bool) ipHeader {
 	}
 }
 
-// client is the client host of this oddity.
+// client returns the address of this oddity's client host.
 func (o *oddWriter) client(ipv6 bool) netip.Addr { return clientAddr(1000+o.number, ipv6) }
 
-// A talk is a connection in the middle of its life whose segments are made by
-// hand.
+// A talk is an established TCP connection whose segments an oddity builds one by one.
 type talk struct {
 	o        *oddWriter
-	up, down segment // next of each direction, without options
-	upTS     uint32  // offset of the timestamps; no timestamps when both are 0
+	up, down segment // up and down are the next segment in each direction, without options.
+	upTS     uint32  // upTS and downTS are timestamp offsets. An offset of 0 turns timestamps off.
 	downTS   uint32
 }
 
@@ -102,8 +101,8 @@ func (o *oddWriter) talk(port uint16, ipv6 bool) *talk {
 // A tweak changes a segment before it is built.
 type tweak func(*segment)
 
-// fromClient builds the client's next segment and moves both directions on, as
-// if it arrived.
+// fromClient builds the client's next segment, and advances the sequence and acknowledgement
+// numbers as if the segment had arrived.
 func (t *talk) fromClient(payload []byte, tweaks ...tweak) []byte {
 	return t.build(&t.up, &t.down, t.upTS, t.downTS, payload, tweaks)
 }
@@ -134,7 +133,7 @@ func (t *talk) build(from, to *segment, ts, echo uint32, payload []byte, tweaks 
 	return appendSegment(nil, &s, payload)
 }
 
-// exchange puts n rounds of a message from the broker and its acknowledgement.
+// exchange emits n messages from the broker, each followed by the client's ACK.
 func (t *talk) exchange(n int, message func(i int) []byte) {
 	for i := range n {
 		t.o.put(t.fromBroker(message(i)), t.fromClient(nil))
@@ -152,10 +151,10 @@ func (o *oddWriter) alarms() func(i int) []byte {
 
 func flags(f uint16) tweak { return func(s *segment) { s.flags = f } }
 
-// moreOptions puts options behind those that the segment has.
+// moreOptions appends TCP options to the segment's own.
 func moreOptions(b ...byte) tweak {
 	return func(s *segment) { s.options = append(s.options, b...) }
 }
 
-// onlyOptions puts options in place of those that the segment has.
+// onlyOptions replaces the segment's TCP options.
 func onlyOptions(b ...byte) tweak { return func(s *segment) { s.options = b } }

@@ -10,7 +10,7 @@ import (
 	"github.com/google/gopacket/layers"
 )
 
-// writeOddity returns the packets of the oddity of a name.
+// writeOddity returns the packets of the named oddity.
 func writeOddity(t *testing.T, name string) [][]byte {
 	t.Helper()
 	for _, odd := range oddities {

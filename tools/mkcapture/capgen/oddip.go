@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// ipOddities is what IP carries beside TCP, and headers that are rare or wrong.
+// ipOddities covers protocols other than TCP, and IP headers that are rare or invalid.
 var ipOddities = []oddity{
 	{"IPv4 fragments", func(o *oddWriter) {
 		t := o.talk(brokerPort, false)
@@ -48,7 +48,7 @@ var ipOddities = []oddity{
 		p[27] ^= 1
 		o.put(p)
 		p = appendDatagram(nil, &h, 40000, 5353, nil)
-		p[25] = 200 // longer than its packet
+		p[25] = 200 // The UDP length exceeds the packet.
 		o.put(p)
 		h6 := o.ip(true)
 		o.put(appendDatagram(nil, &h6, 40000, 5683, append([]byte{0x40, 1, 0, 7}, "\xb4temp"...)))
@@ -64,9 +64,9 @@ var ipOddities = []oddity{
 		o.put(t.fromBroker(alarm(3), ext(protoDestOpts, protoTCP, 0, 1, 4, 0, 0, 0, 0)))
 		o.put(t.fromBroker(alarm(4), ext(protoHopByHop, protoDestOpts, 0, 1, 4, 0, 0, 0, 0, protoTCP, 0, 1, 4, 0, 0, 0, 0)))
 		o.put(t.fromBroker(alarm(5), ext(protoRouting, protoTCP, 0, 4, 0, 0, 0, 0, 0)))
-		o.put(t.fromBroker(alarm(6), ext(protoFragment, protoTCP, 0, 0, 0, 1, 2, 3, 4))) // the only fragment
+		o.put(t.fromBroker(alarm(6), ext(protoFragment, protoTCP, 0, 0, 0, 1, 2, 3, 4))) // an atomic fragment
 		o.put(t.fromBroker(alarm(7), ext(protoFragment, protoTCP, 0, 0, 0x11, 1, 2, 3, 5)))
-		o.put(t.fromBroker(alarm(8), ext(protoHopByHop, protoTCP, 9, 5, 2, 0, 0, 1, 0))) // past the end of the header
+		o.put(t.fromBroker(alarm(8), ext(protoHopByHop, protoTCP, 9, 5, 2, 0, 0, 1, 0))) // The header claims 80 bytes, but has 8.
 		for i := range 3 {
 			o.put(t.fromBroker(alarm(9+i), func(s *segment) { s.ip.label = uint32(i); s.ip.tos = byte(i); s.ip.ttl = byte(60 + i) }))
 		}
@@ -98,7 +98,7 @@ var ipOddities = []oddity{
 	{"bytes behind a consistent packet", func(o *oddWriter) {
 		t, alarm := o.talk(brokerPort, false), o.alarms()
 		t.exchange(1, alarm)
-		o.put(append(t.fromClient(nil), 0, 0, 0, 0, 0, 0)) // as Ethernet pads
+		o.put(append(t.fromClient(nil), 0, 0, 0, 0, 0, 0)) // Ethernet padding
 		o.put(append(t.fromBroker(alarm(1)), o.random(13)...))
 		o.put(append(o.talk(brokerPort, true).fromBroker(alarm(2)), o.random(5)...))
 		t.exchange(1, func(int) []byte { return alarm(3) })
@@ -112,7 +112,7 @@ var ipOddities = []oddity{
 		o.put(lengthen(t.fromBroker(alarm(0)), 20))
 		o.put(lengthen(t.fromBroker(alarm(1)), -30))
 		p := t.fromBroker(alarm(2))
-		o.put(lengthen(p, -len(p))) // 0, as segmentation offload writes it
+		o.put(lengthen(p, -len(p))) // The total length is 0, as with segmentation offload.
 		p = t.fromBroker(alarm(3))
 		p[10] ^= 0xff
 		o.put(p)
@@ -123,16 +123,16 @@ var ipOddities = []oddity{
 		p[0] = 0x44 // a header of 16 bytes
 		o.put(fixIPv4(p))
 		p = t.fromBroker(alarm(6))
-		p[0] = 0x4f // a header that reaches into the segment
+		p[0] = 0x4f // The header length includes 40 bytes of the TCP segment.
 		o.put(p)
 		p = t.fromBroker(alarm(7))
 		p[0] = 0x55 // version 5
 		o.put(p)
 		p = o.talk(brokerPort, true).fromBroker(alarm(8))
-		p[5] += 50 // a payload past the end
+		p[5] += 50 // The payload length exceeds the packet.
 		o.put(p)
 		p = o.talk(brokerPort, true).fromBroker(alarm(9))
-		p[4], p[5] = 0, 0 // a jumbogram without its option
+		p[4], p[5] = 0, 0 // The length is 0, as in a jumbogram, but the Jumbo Payload option is missing.
 		o.put(p)
 	}},
 	{"cut off garbage of 1 to 40 bytes", func(o *oddWriter) {
@@ -163,8 +163,8 @@ func icmp(h *ipHeader, proto, kind, code byte, body []byte) []byte {
 	return p
 }
 
-// fragmentIPv4 cuts a packet without options into fragments of n bytes, a
-// multiple of 8, of payload.
+// fragmentIPv4 splits a packet without IP options into fragments with at most n bytes of payload.
+// The size n must be a multiple of 8.
 func fragmentIPv4(packet []byte, n int) [][]byte {
 	var parts [][]byte
 	payload := packet[20:]
@@ -182,7 +182,7 @@ func fragmentIPv4(packet []byte, n int) [][]byte {
 	return parts
 }
 
-// fixIPv4 makes the checksum of a header of 20 bytes right.
+// fixIPv4 recomputes the checksum of a 20-byte IPv4 header.
 func fixIPv4(p []byte) []byte {
 	p[10], p[11] = 0, 0
 	binary.BigEndian.PutUint16(p[10:], ^fold(sum(p[:20], 0)))

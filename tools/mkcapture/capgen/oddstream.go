@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// streamOddities is streams whose bytes are not, or not nicely, pub-sub.
+// streamOddities covers TCP streams that are not pub-sub, or whose messages are malformed or unusually segmented.
 var streamOddities = []oddity{
 	{"MQTT cut anywhere and several to a segment", func(o *oddWriter) {
 		t, alarm := o.talk(brokerPort, false), o.alarms()
@@ -40,7 +40,7 @@ var streamOddities = []oddity{
 		t.exchange(1, alarm)
 		o.put(t.fromBroker([]byte{0x30, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1, 2, 3}), t.fromClient(nil))
 		o.put(t.fromBroker([]byte{0xf0, 0}), t.fromBroker([]byte{0, 0}))
-		o.put(t.fromBroker([]byte{0x30, 4, 0xff, 0xff, 'a', 'b'})) // a topic past the end
+		o.put(t.fromBroker([]byte{0x30, 4, 0xff, 0xff, 'a', 'b'})) // The topic length exceeds the message.
 		o.put(t.fromBroker([]byte{0x30, 0xff, 0xff, 0xff, 0x7f, 0, 1, 'a'}))
 		t.exchange(2, alarm)
 	}},

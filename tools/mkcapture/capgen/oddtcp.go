@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// tcpOddities is what TCP does when not all goes well, or what it may do.
+// tcpOddities covers TCP's loss recovery, its rarely used features, and invalid segments.
 var tcpOddities = []oddity{
 	{"retransmission", func(o *oddWriter) {
 		t, alarm := o.talk(brokerPort, false), o.alarms()
@@ -67,7 +67,7 @@ var tcpOddities = []oddity{
 			message := appendPublish(nil, "a/b", 0, 0, []byte{'x', 'y', 0, 0, 0})
 			p := t.fromBroker(message)
 			at := len(p) - 2 - len(p)%2
-			copy(p[at:], p[36:38]) // adds the checksum to the sum, which makes it 0xffff
+			copy(p[at:], p[36:38]) // This makes the sum 0xffff, so both 0 and 0xffff are valid checksums.
 			binary.BigEndian.PutUint16(p[36:], want)
 			o.put(p)
 			if i%2 == 1 {
@@ -78,10 +78,10 @@ var tcpOddities = []oddity{
 	{"urgent data, unknown options, other option orders", func(o *oddWriter) {
 		t, alarm := o.talk(brokerPort, false), o.alarms()
 		o.put(t.fromBroker(alarm(0), func(s *segment) { s.flags |= flagURG; s.urgent = 7 }))
-		o.put(t.fromBroker(alarm(1), func(s *segment) { s.urgent = 9 })) // without the flag
+		o.put(t.fromBroker(alarm(1), func(s *segment) { s.urgent = 9 })) // an urgent pointer without URG
 		o.put(t.fromClient(nil, moreOptions(253, 8, 0xca, 0xfe, 1, 2, 3, 4)))
 		o.put(t.fromBroker(alarm(2), moreOptions(1, 1, 1, 0)))                          // end of list
-		o.put(t.fromBroker(alarm(3), moreOptions(77, 2, 78, 2)))                        // no data in them
+		o.put(t.fromBroker(alarm(3), moreOptions(77, 2, 78, 2)))                        // unknown options without data
 		o.put(t.fromClient(nil, moreOptions(9, 0, 1, 1)))                               // a length of 0
 		o.put(t.fromClient(nil, moreOptions(9, 40, 1, 1)))                              // a length past the end
 		o.put(t.fromBroker(alarm(4), onlyOptions(8, 10, 0, 0, 0, 9, 0, 0, 0, 8, 1, 1))) // NOPs at the end
@@ -116,7 +116,7 @@ var tcpOddities = []oddity{
 		}
 		o.put(t.fromClient(appendConnect(nil, "fast-open", 60), flags(flagSYN), // RFC 7413
 			onlyOptions(2, 4, 5, 0xb4, 34, 10, 1, 2, 3, 4, 5, 6, 7, 8, 1, 1)))
-		o.put(t.fromClient(nil, flags(0x3f)), t.fromClient(nil, flags(0))) // all flags, none
+		o.put(t.fromClient(nil, flags(0x3f)), t.fromClient(nil, flags(0))) // the six classic flags, and then none
 	}},
 	{"keep-alive, zero window, window update", func(o *oddWriter) {
 		t, alarm := o.talk(brokerPort, false), o.alarms()
@@ -125,7 +125,7 @@ var tcpOddities = []oddity{
 		o.put(t.fromBroker(nil, func(s *segment) { s.seq-- }))
 		t.down.seq, t.up.ack = before, before
 		o.put(t.fromClient(nil))
-		o.put(t.fromBroker([]byte{0}, func(s *segment) { s.seq-- })) // with the last byte again
+		o.put(t.fromBroker([]byte{0}, func(s *segment) { s.seq-- })) // a keep-alive probe with one garbage byte
 		t.down.seq, t.up.ack = before, before
 		window := func(n uint16) tweak { return func(s *segment) { s.window = n } }
 		o.put(t.fromClient(nil, window(0)), t.fromClient(nil, window(1)), t.fromClient(nil, window(0xffff)))
@@ -172,9 +172,9 @@ var tcpOddities = []oddity{
 		p[32] = 0x40 // a header of 16 bytes
 		o.put(p)
 		p = t.fromBroker(nil)
-		p[32] = 0xf0 // a header past the end
+		p[32] = 0xf0 // The data offset exceeds the packet.
 		o.put(p)
 		h := o.ip(false)
-		o.put(append(appendIP(nil, &h, protoTCP, 11), o.random(11)...)) // no room for a header
+		o.put(append(appendIP(nil, &h, protoTCP, 11), o.random(11)...)) // The payload is too short for a TCP header.
 	}},
 }

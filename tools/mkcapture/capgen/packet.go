@@ -31,14 +31,13 @@ const (
 	flagCWR
 )
 
-// IPv4 flags with the fragment offset, as they stand in the header.
+// IPv4 flags, as bits of the 16-bit field that they share with the fragment offset.
 const (
 	dontFragment  = 0x4000
 	moreFragments = 0x2000
 )
 
-// ipHeader holds the fields of an IPv4 or IPv6 header; which one it is follows
-// from the source address.
+// ipHeader holds the fields of an IPv4 or IPv6 header. The source address decides the IP version.
 type ipHeader struct {
 	src, dst netip.Addr
 	ttl, tos byte
@@ -57,12 +56,12 @@ type segment struct {
 	ip               ipHeader
 	srcPort, dstPort uint16
 	seq, ack         uint32
-	flags            uint16 // with the reserved bits, 12 in all
+	flags            uint16 // flags has 12 bits, including the reserved ones
 	window, urgent   uint16
 	options          []byte // a multiple of 4 bytes; borrowed
 }
 
-// appendIP appends the header for n bytes of payload of a protocol.
+// appendIP appends the IP header for a payload of n bytes of the given protocol.
 func appendIP(dst []byte, h *ipHeader, proto byte, n int) []byte {
 	start := len(dst)
 	if h.src.Is4() {
@@ -90,7 +89,7 @@ func appendIP(dst []byte, h *ipHeader, proto byte, n int) []byte {
 	return append(dst, h.extensions...)
 }
 
-// appendSegment appends a whole packet with right checksums.
+// appendSegment appends a complete TCP packet with correct checksums.
 func appendSegment(dst []byte, s *segment, payload []byte) []byte {
 	size := 20 + len(s.options)
 	dst = appendIP(dst, &s.ip, protoTCP, size+len(payload))
@@ -109,7 +108,7 @@ func appendSegment(dst []byte, s *segment, payload []byte) []byte {
 	return dst
 }
 
-// appendDatagram appends a whole UDP packet with right checksums.
+// appendDatagram appends a complete UDP packet with correct checksums.
 func appendDatagram(dst []byte, h *ipHeader, srcPort, dstPort uint16, payload []byte) []byte {
 	dst = appendIP(dst, h, protoUDP, 8+len(payload))
 	start := len(dst)
@@ -163,8 +162,8 @@ func fold(s uint64) uint16 {
 	return uint16(s)
 }
 
-// appendSYNOptions appends a SYN's options in the order of Linux: MSS, SACK
-// permitted, timestamps, window scale 10.
+// appendSYNOptions appends a SYN's options in the order that Linux uses: MSS, SACK permitted,
+// timestamps and a window scale of 10.
 func appendSYNOptions(dst []byte, mss uint16, tsVal, tsEcr uint32) []byte {
 	dst = append(dst, 2, 4, byte(mss>>8), byte(mss), 4, 2, 8, 10)
 	dst = binary.BigEndian.AppendUint32(dst, tsVal)

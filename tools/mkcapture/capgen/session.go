@@ -2,10 +2,10 @@ package capgen
 
 import "time"
 
-// A login says how a client begins its session.
+// A login describes a client's CONNECT and SUBSCRIBE.
 type login struct {
 	clientID string
-	topics   []string // subscribed to; may be empty
+	topics   []string // topics are the client's subscriptions, and may be empty.
 	qos      byte
 }
 
@@ -32,7 +32,7 @@ func (c *conn) logIn(l login) {
 	s := c.sim
 	keepAlive := uint16(60)
 	if c.index%10 == 3 {
-		keepAlive = 3 // some ping within the length of a short capture
+		keepAlive = 3 // One client in ten pings often enough to appear in a short capture.
 	}
 	c.handshake(func() {
 		s.after(s.between(300*time.Microsecond, 1500*time.Microsecond), func() {
@@ -64,7 +64,7 @@ func (c *conn) subscribe(l login) {
 		c.message(&c.client, appendSubscribe(nil, id, l.qos, l.topics), ackLater, func() {
 			s.onBroker(30*time.Microsecond, 100*time.Microsecond, func() {
 				c.message(&c.broker, appendSubAck(nil, id, l.qos, len(l.topics)), ackLater, func() {
-					c.packetID = 0 // from here on it counts PUBLISH messages
+					c.packetID = 0 // The identifiers of PUBLISH messages start at 1 again.
 				})
 			})
 		})
@@ -89,8 +89,7 @@ func (c *conn) keepAlive(interval time.Duration) {
 	})
 }
 
-// deliver sends a PUBLISH from the broker to the client, which acknowledges it
-// with QoS 1.
+// deliver sends a PUBLISH from the broker to the client. With QoS 1, the client answers with a PUBACK.
 func (c *conn) deliver(topic string, qos byte, body []byte) {
 	s := c.sim
 	if qos > 0 {
@@ -102,15 +101,13 @@ func (c *conn) deliver(topic string, qos byte, body []byte) {
 			return
 		}
 		s.after(s.between(200*time.Microsecond, 3*time.Millisecond), func() {
-			// A broker reads a batch of these before its TCP owes anything: most are
-			// acknowledged late, by the next message.
+			// The broker's TCP delays its ACK for most PUBACKs, so the next PUBLISH often carries it.
 			c.message(&c.client, appendPubAck(nil, id), c.someLater(3), func() {})
 		})
 	})
 }
 
-// publish sends a PUBLISH from the client, which the broker acknowledges with
-// QoS 1.
+// publish sends a PUBLISH from the client to the broker. With QoS 1, the broker answers with a PUBACK.
 func (c *conn) publish(topic string, qos byte, body []byte) {
 	s := c.sim
 	if qos == 0 {
@@ -126,7 +123,7 @@ func (c *conn) publish(topic string, qos byte, body []byte) {
 	})
 }
 
-// nextPacketID counts on; 0 is not an identifier (section 2.3.1).
+// nextPacketID increments the packet identifier. It skips 0, which is invalid (MQTT 3.1.1 section 2.3.1).
 func (c *conn) nextPacketID() {
 	c.packetID++
 	if c.packetID == 0 {
@@ -134,7 +131,7 @@ func (c *conn) nextPacketID() {
 	}
 }
 
-// someLater is ackLater in all but one of n cases.
+// someLater returns ackNow with a probability of 1/n, and ackLater otherwise.
 func (c *conn) someLater(n int) ackMode {
 	if c.sim.rng.IntN(n) == 0 {
 		return ackNow
@@ -142,11 +139,11 @@ func (c *conn) someLater(n int) ackMode {
 	return ackLater
 }
 
-// quiet is long enough for all that the last message leads to.
+// quiet returns a time that is long enough for all replies to a message, and their ACKs.
 func (s *sim) quiet() time.Duration { return 100*time.Millisecond + 2*s.cfg.RTT }
 
-// closeAll ends all sessions, a fraction of a millisecond apart, from a time on
-// or when the broker has done its work.
+// closeAll ends all sessions, a fraction of a millisecond apart.
+// It begins at the time from, or later if the broker still has work queued then.
 func (s *sim) closeAll(conns []*conn, from time.Duration) {
 	s.at(from, func() {
 		if s.brokerFree > s.now {

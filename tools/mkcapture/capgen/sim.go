@@ -10,7 +10,7 @@ import (
 
 const defaultRTT = 8 * time.Microsecond
 
-// A sim is one run of a workload: a queue of events in order of time.
+// A sim is one run of a workload. It processes a queue of events in chronological order.
 type sim struct {
 	cfg    Config
 	rng    *rand.Rand
@@ -19,19 +19,19 @@ type sim struct {
 	pushed uint64
 	emit   emitFunc
 	err    error
-	spare  [][]byte // buffers of packets that were emitted
+	spare  [][]byte // spare holds the buffers of emitted packets, for reuse.
 
 	broker     host
 	clients    []*host
-	oneWay     time.Duration // between the capture point, which is at the broker, and the clients
-	brokerFree time.Duration // when the broker's one thread has done all it was given so far
+	oneWay     time.Duration // oneWay is the delay between the clients and the capture point at the broker.
+	brokerFree time.Duration // brokerFree is when the single-threaded broker finishes its queued work.
 }
 
 // A host has an address and a millisecond clock that all its connections share.
 type host struct {
 	addr  netip.Addr
 	phase time.Duration
-	ttl   byte // as it arrives at the capture point
+	ttl   byte // ttl is the TTL of the host's packets at the capture point.
 }
 
 func (h *host) clock(now time.Duration) uint32 {
@@ -41,12 +41,13 @@ func (h *host) clock(now time.Duration) uint32 {
 // An event either runs a function or emits a packet.
 type event struct {
 	at     time.Duration
-	order  uint64 // events of one time run in the order in which they were pushed
+	order  uint64 // Simultaneous events run in the order in which they were pushed.
 	run    func()
 	packet []byte
 }
 
-// simulated makes a workload of a function that sets up the first events.
+// simulated returns a workload's run function. It calls start to schedule the first events, and then runs the
+// simulation until no event is left or emit fails.
 func simulated(start func(s *sim)) func(Config, emitFunc) error {
 	return func(cfg Config, emit emitFunc) error {
 		s := newSim(cfg, emit)
@@ -77,12 +78,12 @@ func newSim(cfg Config, emit emitFunc) *sim {
 	return s
 }
 
-// at runs f at a time, or now when that has passed.
+// at schedules f for time t, or for the current time if t has passed.
 func (s *sim) at(t time.Duration, f func()) { s.push(event{at: t, run: f}) }
 
 func (s *sim) after(d time.Duration, f func()) { s.at(s.now+d, f) }
 
-// capture emits a packet at a time; the packet is owned from here on.
+// capture schedules a packet to be emitted at time t. It takes ownership of the packet.
 func (s *sim) capture(t time.Duration, packet []byte) { s.push(event{at: t, packet: packet}) }
 
 func (s *sim) push(e event) {
@@ -92,14 +93,14 @@ func (s *sim) push(e event) {
 	heap.Push(&s.queue, e)
 }
 
-// onBroker runs f when the broker's thread has done what it was given before
-// and then as much work as takes between lo and hi.
+// onBroker queues a job on the broker's only thread, and calls f when the job is done.
+// The job takes a random time between lo and hi.
 func (s *sim) onBroker(lo, hi time.Duration, f func()) {
 	s.brokerFree = max(s.brokerFree, s.now) + s.between(lo, hi)
 	s.at(s.brokerFree, f)
 }
 
-// between draws a duration from lo up to hi.
+// between returns a random duration in the range [lo, hi).
 func (s *sim) between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(s.rng.Int64N(int64(hi-lo)))
 }
@@ -140,8 +141,8 @@ func brokerAddr(ipv6 bool) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 2, 0, 10})
 }
 
-// clientAddr is the address of a client host, counted from 0: 10.1.1.1 to
-// 10.1.1.250, 10.1.2.1 and so on, or fd00:1::1 and so on.
+// clientAddr returns the address of client host i, counted from 0. The IPv4 addresses run from 10.1.1.1 to 10.1.1.250
+// and continue at 10.1.2.1. The IPv6 addresses start at fd00:1::1.
 func clientAddr(i int, ipv6 bool) netip.Addr {
 	if ipv6 {
 		a := [16]byte{0: 0xfd, 3: 1}

@@ -8,8 +8,8 @@ import (
 
 const alarmTopic = "plant/4/alarms"
 
-// How long the broker takes for one copy of a fan-out. With the
-// acknowledgement in between, that is a packet every 15 us or so.
+// The broker takes between copyLow and copyHigh to send one copy of a fan-out.
+// Together with the clients' ACKs, that gives about one packet every 17 us.
 const (
 	copyLow  = 28 * time.Microsecond
 	copyHigh = 42 * time.Microsecond
@@ -35,11 +35,11 @@ func fanoutSkew(s *sim) {
 	s.fanOut(conns, 0)
 }
 
-// fanOut publishes alarms to all connections, and returns when all
-// is quiet, unless the broker has too much to do.
+// fanOut publishes alarms to all connections. It returns the time by which the traffic will have ended,
+// unless the broker is overloaded.
 func (s *sim) fanOut(conns []*conn, start time.Duration) time.Duration {
 	qos, period := s.cfg.qos(), s.cfg.period()
-	order := s.rng.Perm(len(conns)) // a broker's own, but always the same
+	order := s.rng.Perm(len(conns)) // A broker serves its subscribers in an arbitrary but fixed order.
 	body := newAlarm()
 	remaining := s.cfg.Messages
 	var tick func()
@@ -59,8 +59,8 @@ func (s *sim) fanOut(conns []*conn, start time.Duration) time.Duration {
 	return start + time.Duration(s.cfg.Messages)*period + s.quiet()
 }
 
-// periodically calls f for each connection at its own phase, with jitter, and
-// returns when all is quiet, unless the broker has too much to do.
+// periodically calls f once per period for each connection, with a random phase and some jitter.
+// It returns the time by which the traffic will have ended, unless the broker is overloaded.
 func (s *sim) periodically(conns []*conn, start time.Duration, f func(i int)) time.Duration {
 	period := s.cfg.period()
 	for i := range conns {
@@ -166,12 +166,12 @@ func mixed(s *sim) {
 	}
 }
 
-// newChannels draws topics, half as many as clients but at least four, with
-// log-uniform rates and sizes, and for each client the topics that it wants.
+// newChannels creates the topics, whose rates and sizes are spread on a logarithmic scale.
+// There are half as many topics as clients, but at least four. It also picks each client's subscriptions.
 func (s *sim) newChannels() (channels []*channel, topicsOf [][]int) {
 	kinds := [...]string{"pos", "state", "alarm", "price"}
 	sizes := [...]int{50, 75, 115, 175, 260, 400, 600, 900, 1350, 2000}
-	slowdown := [...]time.Duration{10, 15, 23, 34, 51, 77, 115, 173, 250} // tenths
+	slowdown := [...]time.Duration{10, 15, 23, 34, 51, 77, 115, 173, 250} // in tenths of the configured period
 	n := max(4, s.cfg.Clients/2)
 	for k := range n {
 		channels = append(channels, &channel{

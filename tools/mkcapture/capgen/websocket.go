@@ -8,17 +8,16 @@ import (
 	"time"
 )
 
-// webSocketPort is where brokers like to listen for MQTT over WebSocket.
+// webSocketPort is the customary port for MQTT over WebSocket.
 const webSocketPort = 9001
 
-// First bytes of WebSocket frames (RFC 6455, 5.2), each a message of its own.
+// First bytes of unfragmented WebSocket frames (RFC 6455 section 5.2).
 const (
 	frameBinary = 0x82
 	frameClose  = 0x88
 )
 
-// message sends an MQTT message like transmit, in a frame where the connection is
-// a WebSocket.
+// message sends an MQTT message with transmit. On a WebSocket connection, it wraps the message in a frame.
 func (c *conn) message(from *endpoint, m []byte, mode ackMode, arrived func()) {
 	if c.sim.cfg.WebSocket {
 		m = c.appendFrame(nil, from, frameBinary, m)
@@ -26,8 +25,7 @@ func (c *conn) message(from *endpoint, m []byte, mode ackMode, arrived func()) {
 	c.transmit(from, m, mode, arrived)
 }
 
-// appendFrame appends a frame. A client's is masked with a key that nobody
-// can guess (RFC 6455, 5.3).
+// appendFrame appends a WebSocket frame. A client's frame is masked with a random key (RFC 6455 section 5.3).
 func (c *conn) appendFrame(dst []byte, from *endpoint, first byte, data []byte) []byte {
 	mask := byte(0)
 	if from == &c.client {
@@ -53,8 +51,8 @@ func (c *conn) appendFrame(dst []byte, from *endpoint, first byte, data []byte) 
 	return dst
 }
 
-// upgrade turns the connection into a WebSocket, where it is to be one (RFC 6455,
-// 1.3), and then runs upgraded at the client.
+// upgrade runs the WebSocket opening handshake if the workload uses WebSocket (RFC 6455 section 1.3).
+// In either case, it then calls upgraded at the client.
 func (c *conn) upgrade(upgraded func()) {
 	s := c.sim
 	if !s.cfg.WebSocket {
@@ -77,7 +75,7 @@ func (c *conn) upgrade(upgraded func()) {
 	})
 }
 
-// goodbye is the last that a client sends.
+// goodbye returns a client's last bytes, which are a DISCONNECT and, on a WebSocket, a Close frame.
 func (c *conn) goodbye() []byte {
 	disconnect := []byte{mqttDisconnect, 0}
 	if !c.sim.cfg.WebSocket {

@@ -8,8 +8,8 @@ import (
 	"sheaf/parsers/websocket"
 )
 
-// unframe checks that a stream is an HTTP head and whole frames, masked or not, and
-// returns what is in those of data.
+// unframe checks that a stream is an HTTP upgrade followed by complete frames with the expected masking.
+// It returns the payload of the binary frames.
 func unframe(b []byte, masked bool) (data []byte, err error) {
 	for i := 0; len(b) > 0; i++ {
 		m, n, err := websocket.Parse(b)

@@ -11,24 +11,23 @@ import (
 type Workload string
 
 const (
-	// Fanout publishes one topic to every client; all copies are identical but
-	// for the packet identifier with QoS 1.
+	// Fanout publishes one topic to every client.
+	// All copies are identical, except for the packet identifier with QoS 1.
 	Fanout Workload = "fanout"
-	// FanoutSkew is Fanout in the middle of its life, without handshakes: each
-	// client has had a different number of messages, so packet identifiers differ.
+	// FanoutSkew is like Fanout, but starts on established connections.
+	// Each client has already received a random number of messages, so their packet identifiers differ.
 	FanoutSkew Workload = "fanoutskew"
-	// Telemetry has every client publish a reading of its own at its own phase.
+	// Telemetry has every client publish its own readings periodically, each with a random phase.
 	Telemetry Workload = "telemetry"
-	// Control has every client publish an identical status, and get an identical
-	// command in a burst, each under a topic of its own.
+	// Control has every client publish the same status, and receive the same command in a burst.
+	// Each client uses its own topics.
 	Control Workload = "control"
 	// Mixed has topics of many rates and body sizes (50 to 2000 bytes), with
 	// several subscribers each.
 	Mixed Workload = "mixed"
-	// Odd is one packet or a few of everything that is legal but rare, broken, or
-	// not pub-sub. It takes only the seed.
+	// Odd has a few packets of each kind that is valid but rare, malformed, or not pub-sub. Only the seed affects it.
 	Odd Workload = "odd"
-	// Flows is a plain round robin over very many flows; see NewFlows.
+	// Flows sends packets round robin over a large number of flows. See [NewFlows].
 	Flows Workload = "flows"
 )
 
@@ -42,33 +41,31 @@ const (
 	MaxFlows    = 1 << 24
 )
 
-const maxPerHost = 1 << 15 // ports from 32768 on
+const maxPerHost = 1 << 15 // Client ports start at 32768.
 
-// Config says how much of a workload to make. The zero value of a field stands
-// for the default of the workload.
+// Config sets the size and the options of a workload. A zero field selects the workload's default.
 type Config struct {
-	Clients  int           // client connections; for Flows the flows
-	Hosts    int           // client hosts they are spread over; default one each
-	Messages int           // per publisher; for Mixed over all topics, for Flows the rounds
-	Rate     float64       // messages a second per publisher; for Mixed of the fastest topic
-	QoS      int           // 1, or -1 for QoS 0
-	RTT      time.Duration // between clients and broker; default about 10 us
-	Seed     uint64        // of all randomness
+	Clients  int           // Clients is the number of connections, or of flows for Flows.
+	Hosts    int           // Hosts is the number of client hosts. The default is one per client.
+	Messages int           // Messages counts per publisher. It is the total for Mixed, and the rounds for Flows.
+	Rate     float64       // Rate is in messages a second per publisher. For Mixed, it is that of the fastest topic.
+	QoS      int           // QoS is 1, or -1 for QoS 0.
+	RTT      time.Duration // RTT is the round-trip time between clients and broker. The default is 8 us.
+	Seed     uint64        // Seed determines all random numbers.
 	IPv6     bool
 
-	// WebSocket has MQTT over WebSocket, on port 9001. The odd and flows workloads
-	// do not have it.
+	// WebSocket carries MQTT over WebSocket, on port 9001. The odd and flows workloads do not support it.
 	WebSocket bool
 }
 
-// spec is what Generate knows of a workload.
+// A spec holds a workload's description, its defaults and the function that runs it.
 type spec struct {
 	about    string
 	defaults Config
 	run      func(cfg Config, emit emitFunc) error
 }
 
-// emitFunc gets a packet; it is borrowed until the call returns.
+// An emitFunc receives a packet, which is borrowed until the call returns.
 type emitFunc func(t time.Duration, packet []byte) error
 
 var specs = map[Workload]spec{
@@ -81,7 +78,7 @@ var specs = map[Workload]spec{
 	Flows:      {"round robin over very many flows from the middle of their life", Config{Clients: 1000, Messages: 10, Rate: 1, QoS: -1}, runFlows},
 }
 
-// Workloads returns the workloads by name, in alphabetical order.
+// Workloads returns the names of all workloads in alphabetical order.
 func Workloads() []Workload {
 	var names []Workload
 	for w := range specs {
@@ -91,12 +88,11 @@ func Workloads() []Workload {
 	return names
 }
 
-// About says in a line what a workload is; empty for an unknown one.
+// About returns a one-line description of the workload, or "" if the workload is unknown.
 func (w Workload) About() string { return specs[w].about }
 
-// Generate makes the packets of a workload, in order of time since Epoch. It
-// ends with the first error that emit returns. The packet is borrowed until emit
-// returns.
+// Generate passes the packets of a workload to emit in chronological order, with their times since Epoch.
+// It stops at the first error that emit returns. Each packet is borrowed until emit returns.
 func Generate(w Workload, cfg Config, emit func(t time.Duration, packet []byte) error) error {
 	sp, cfg, err := prepare(w, cfg)
 	if err != nil {
@@ -159,7 +155,7 @@ func workloadList() string {
 	return strings.Join(names, ", ")
 }
 
-// qos is the level that goes into messages.
+// qos returns the QoS level as it appears in MQTT messages.
 func (c *Config) qos() byte {
 	if c.QoS > 0 {
 		return 1

@@ -15,15 +15,14 @@ import (
 	"github.com/google/gopacket/layers"
 )
 
-// TestRegularWorkloads checks that what the simulation makes is what healthy
-// connections between Linux hosts look like, packet by packet.
+// TestRegularWorkloads checks that each simulated packet could belong to a healthy connection between Linux hosts.
 func TestRegularWorkloads(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		workload  Workload
 		cfg       Config
-		open      bool // connections are opened and closed inside
-		published int  // how many messages there are, 0 for any
+		open      bool // the capture includes each connection's SYN and FIN
+		published int  // the expected number of PUBLISH messages, or 0 for any
 	}{
 		{"fanout", Fanout, Config{Clients: 12}, true, 180},
 		{"fanout QoS 1", Fanout, Config{Clients: 12, QoS: 1, Messages: 60}, true, 720},
@@ -221,8 +220,7 @@ func (w *watcher) checkTCP(key flowKey) error {
 	return errors.New("no timestamps")
 }
 
-// countPublish checks that a stream is whole MQTT messages, and counts those
-// that are PUBLISH.
+// countPublish checks that a stream consists of complete MQTT messages, and counts the PUBLISH messages.
 func countPublish(b []byte) (int, error) {
 	published := 0
 	for at := 0; at < len(b); {

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// A body makes the next message at a time.
+// A body returns the payload of the next message, which is published at the given time.
 type body func(now time.Time) []byte
 
-// An alarm is the body of a fan-out's messages: values that drift.
+// An alarm generates the payloads of a fan-out, whose values drift slowly.
 type alarm struct {
 	seq    int
 	values [4]float64
@@ -27,7 +27,7 @@ func (a *alarm) next(now time.Time) []byte {
 		a.seq, now.UnixMilli(), a.values[0], a.values[1], a.values[2], a.values[3])
 }
 
-// A reading is the body of a device's messages: values that walk at random.
+// A reading generates the payloads of one device, whose values follow a random walk.
 type reading struct {
 	id, seq int
 	values  [8]float64
@@ -55,7 +55,7 @@ func (r *reading) next(now time.Time) []byte {
 	return append(b, "]}"...)
 }
 
-// A state is a body of a certain size. It has many values, and each message changes some of them.
+// A state generates payloads of a given size. It has many values, and each message changes some of them.
 type state struct {
 	seq    int
 	values []int

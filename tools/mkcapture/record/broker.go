@@ -14,25 +14,26 @@ import (
 	nats "github.com/nats-io/nats-server/v2/server"
 )
 
-// ErrNoBroker is the error where there is no broker to embed and none was named.
+// ErrNoBroker means that a workload's broker is neither embedded nor given by its address, or that mosquitto or
+// openssl is needed and cannot be run.
 var ErrNoBroker = errors.New("there is no broker to embed")
 
 // A broker listens on loopback.
 type broker struct {
-	address string // without TLS
-	secure  string // with TLS; both may be one
+	address string // address accepts unencrypted connections.
+	secure  string // secure accepts TLS. It equals address if the broker requires TLS there.
 	end     func()
 }
 
-// brokers start those that can be embedded, by protocol.
+// brokers maps each protocol to the function that starts its embedded broker.
 var brokers = map[string]func() (*broker, error){
 	"mqtt":  startMQTT,
 	"nats":  startNATS,
 	"redis": startRedis,
 }
 
-// startBroker starts a broker for a protocol, or takes the one at an address of
-// this machine if there is one given.
+// startBroker starts the embedded broker for a protocol.
+// If at is not empty, it uses the running broker at that address instead.
 func startBroker(protocol, at string) (*broker, error) {
 	if at != "" {
 		return &broker{address: at, end: func() {}}, nil
@@ -65,7 +66,7 @@ func startMQTT() (*broker, error) {
 
 func startNATS() (*broker, error) { return startNATSWith(&nats.Options{}) }
 
-// startNATSWith starts nats-server with options besides where it listens.
+// startNATSWith starts nats-server with the given options, on a free loopback port.
 func startNATSWith(o *nats.Options) (*broker, error) {
 	o.Host, o.Port, o.NoSigs, o.NoLog = "127.0.0.1", nats.RANDOM_PORT, true, true
 	s, err := nats.NewServer(o)

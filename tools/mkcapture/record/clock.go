@@ -8,19 +8,19 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/faketime"
 )
 
-// perPacket is how long a packet takes on the cable and in its hosts: about what
-// lies between two copies that mosquitto writes on a machine of today.
+// perPacket is the time that each packet takes on the link and in its hosts.
+// It is about the gap between two copies of a message that mosquitto sends on current hardware.
 const perPacket = 10 * time.Microsecond
 
-// A clock is the time of the two stacks and of the capture. It moves with each
-// packet, and where a workload says so; while the machine works, it stands still.
+// A clock is the virtual clock of the two stacks and of the capture.
+// It advances only with each packet and when a workload moves it, so processing takes no time.
 type clock struct {
 	*faketime.ManualClock
-	ahead atomic.Int64 // of the manual clock: what packets took
+	ahead atomic.Int64 // ahead is the total time of all packets, which is added to the manual clock.
 }
 
-// newClock returns a clock that shows the beginning of a year, so that captures
-// and times in messages look as they do.
+// newClock returns a clock that is set to the start of 2026, so that the timestamps in
+// captures and messages are realistic.
 func newClock() *clock {
 	c := &clock{ManualClock: faketime.NewManualClock()}
 	c.until(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
@@ -37,14 +37,14 @@ func (c *clock) NowMonotonic() tcpip.MonotonicTime {
 	return c.ManualClock.NowMonotonic().Add(time.Duration(c.ahead.Load()))
 }
 
-// tick moves the clock by what a packet takes, and returns the time after it. No
-// timer goes off: whoever sends a packet may hold what the timers want.
+// tick advances the clock by perPacket, and returns the new time.
+// It fires no timers, because the packet's sender may hold locks that they need.
 func (c *clock) tick() time.Time {
 	c.ahead.Add(int64(perPacket))
 	return c.Now()
 }
 
-// until moves the clock to a time, unless that is past; timers go off on the way.
+// until advances the clock to the given time, unless that has passed. It fires the timers that expire meanwhile.
 func (c *clock) until(at time.Time) {
 	if d := at.Sub(c.Now()); d > 0 {
 		c.Advance(d)

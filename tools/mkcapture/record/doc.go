@@ -1,30 +1,25 @@
-// Package record makes captures of real clients and real brokers without a network
-// and without root: both run in this process, and speak through two TCP/IP stacks
-// of gVisor's that a recorded cable joins.
+// Package record captures the traffic of real clients and brokers, and needs neither a network nor root. Clients and
+// brokers talk through two gVisor TCP/IP stacks in this process, and the link between the stacks is recorded.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 //
-//	client libraries -- stack --- cable --- stack -- forward -- broker
+//	client libraries -- stack --- link ---- stack -- forward -- broker
 //	10.1.0.1, ...                   |       10.2.0.10           on loopback
 //	                              capture
 //
-// Brokers are embedded: mochi's for MQTT, nats-server, miniredis. Another one, such
-// as RabbitMQ, of which there is none to embed, is reached where it listens.
-// For TLS, mosquitto is started beside, for its OpenSSL, or nats-server is asked for it;
-// the capture then has the secrets, which the clients tell, in front of its packets.
-// Publishers that belong beside the broker connect over loopback and are not
-// recorded. The cable is recorded beside the broker, as raw IP.
+// The embedded brokers are mochi-mqtt, nats-server and miniredis. Any other broker, such as RabbitMQ, must already
+// be running, and is given by its address. Workloads that store TLS secrets start mosquitto, which uses OpenSSL, as
+// a separate process, or turn on TLS in nats-server. Their captures have the clients' key logs before the first packet.
+// Publishers and subscribers on the broker's network connect over loopback, and are not recorded.
+// The link is recorded at the broker's end, as raw IP.
 //
-// Time is the workload's. It stands still while the machine works: a packet takes
-// 10 us, and when all that a message brings about has happened, time goes on to the
-// next message. So a busy machine leaves no traces in a capture.
+// The timestamps come from a virtual clock, so the load on the machine does not affect them. Each packet advances the
+// clock by 10 us. Once all traffic that a message causes has ended, the clock jumps to the time of the next message.
 //
 // # Limits
 //
-// The order of a message's copies depends on scheduling, so two recordings
-// are not the same byte for byte. The stacks are gVisor's: timestamps,
-// window scaling and selective acknowledgements are on, as with Linux;
-// acknowledgements are not delayed. The cable has no delay of its own, and loses nothing
-// where the workload does not say so. What brokers and clients do by their own clocks,
-// such as the pings of nats-server, comes at odd times.
+// The order of a message's copies depends on scheduling, so two recordings are not identical. Like Linux,
+// gVisor uses timestamps, window scaling and selective acknowledgements, but it does not delay acknowledgements.
+// The link adds no delay, and loses packets only if the workload asks for that. Brokers and clients run their own
+// timers on the real clock, so traffic such as the pings of nats-server appears at arbitrary times.
 package record

@@ -10,8 +10,8 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// keyUpdates is a fan-out whose clients ask for new keys in turn, each after so many
-// messages. A client that acknowledges sends with new ones soon after.
+// keyUpdates returns a fan-out whose n clients take turns to request a TLS key update. The parameter after is the
+// number of messages between two requests of one client. Each client's next PUBACK uses its new keys.
 func keyUpdates(name string, n, after int, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: length,
@@ -55,7 +55,7 @@ func keyUpdates(name string, n, after int, length time.Duration) Workload {
 	}
 }
 
-// playUpdates publishes to all clients, and has one after the other update its keys.
+// playUpdates publishes to all clients, and makes them update their keys in turn.
 func (s *stage) playUpdates(clients []*opensslConn, after int) error {
 	publisher, err := connect(s.beside())
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// large is a fan-out of few messages that are longer than a segment, the longest longer
-// than a record of TLS (16 kB).
+// large returns a fan-out with one message of each given size. It is meant for messages that span several TCP segments,
+// or several TLS records of 16 kB.
 func large(name string, n int, sizes []int) Workload {
 	const interval = time.Second
 	return Workload{

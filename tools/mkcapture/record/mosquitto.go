@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// startMosquitto starts Debian's mosquitto with a listener without TLS and one with, which
-// has further lines of configuration. Its certificate is of the authority.
+// startMosquitto starts the installed mosquitto with an unencrypted listener and a TLS listener.
+// The lines are added to the configuration of the TLS listener, whose certificate the authority issues.
 func startMosquitto(a *authority, lines []string) (*broker, error) {
 	program, err := exec.LookPath("mosquitto")
 	if err != nil {
@@ -35,8 +35,8 @@ func startMosquitto(a *authority, lines []string) (*broker, error) {
 	}
 }
 
-// launches is how often mosquitto is started until it has its ports: somebody else may take
-// one between freeAddresses and it.
+// launches limits the attempts to start mosquitto. Another process may take a port after freeAddresses has returned
+// it and before mosquitto binds it.
 const launches = 5
 
 // launch writes mosquitto's configuration and starts it.
@@ -91,13 +91,13 @@ func (b *broker) launch(program, dir string, a *authority, lines []string) (err 
 	}
 }
 
-// freeAddresses returns two addresses of loopback that nobody listens at.
+// freeAddresses returns two different loopback addresses whose ports are free.
 func freeAddresses() (one, other string, err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", "", err
 	}
-	defer l.Close() // behind the second, which is not the same then
+	defer l.Close() // The first listener stays open, so that the second gets another port.
 	second, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", "", err

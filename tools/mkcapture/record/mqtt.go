@@ -31,22 +31,22 @@ func (s *stage) connectAll(at netip.AddrPort, do func(i int, c paho.Client) erro
 	})
 }
 
-// told is deliver for paho.
+// told is the paho message handler that calls deliver.
 func (s *stage) told(_ paho.Client, m paho.Message) { s.deliver(m.Payload()) }
 
-// telemetry is n devices that report in turn, at random phases, QoS 1.
+// telemetry returns a workload in which n devices publish readings periodically with QoS 1, at random phases.
 func telemetry(name string, n int, interval, length time.Duration) Workload {
 	return reports(name, n, interval, length, func(i int) body { return newReading(i).next },
 		fmt.Sprintf("mqtt: %d devices publish about 137 bytes every %v, QoS 1", n, interval))
 }
 
-// single is one device that reports each second: each frame is for one message.
+// single returns a workload in which one device publishes once a second, so that each frame carries only one message.
 func single(name string, length time.Duration) Workload {
 	return reports(name, 1, time.Second, length, func(i int) body { return newReading(i).next },
 		"mqtt: one device publishes about 137 bytes each second, QoS 1")
 }
 
-// noise is n devices whose reports nobody can predict.
+// noise returns a workload in which n devices publish random bytes.
 func noise(name string, n int, length time.Duration) Workload {
 	return reports(name, n, 2*time.Second, length, func(int) body {
 		return func(time.Time) []byte {
@@ -57,7 +57,7 @@ func noise(name string, n int, length time.Duration) Workload {
 	}, fmt.Sprintf("mqtt: %d devices publish 64 random bytes every 2 s, QoS 1", n))
 }
 
-// reports is n devices that publish bodies of their own.
+// reports returns a workload in which n devices publish periodically. Device i takes its payloads from body(i).
 func reports(name string, n int, interval, length time.Duration, body func(i int) body, about string) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: length, About: about,
@@ -86,8 +86,7 @@ func reports(name string, n int, interval, length time.Duration, body func(i int
 	}
 }
 
-// control is n units that tell their state each second, and are all sent the same
-// command each second.
+// control returns a workload in which n units each publish their status and receive the same command once a second.
 func control(name string, n int, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: length,
@@ -130,8 +129,8 @@ func control(name string, n int, length time.Duration) Workload {
 	}
 }
 
-// mixed is 50 topics of many rates and body sizes, 20 subscribers each, over 200
-// connections.
+// mixed returns a workload of 50 topics with different rates and payload sizes.
+// Each topic has 20 subscribers among 200 connections.
 func mixed(name string, length time.Duration) Workload {
 	const topics, each, clients = 50, 20, 200
 	topic := func(i int) string { return fmt.Sprintf("plant/%d/line/%d/state", i/10, i%10) }
@@ -173,9 +172,8 @@ func mixed(name string, length time.Duration) Workload {
 	}
 }
 
-// skewed is a fan-out with QoS 1 whose subscribers have got 0 to 299 messages
-// before, so that the packet identifiers of a message's copies differ. Recording
-// begins when they have.
+// skewed returns a QoS 1 fan-out in which the copies of a message have different packet identifiers.
+// To that end, each subscriber receives 0 to 299 messages before the recording begins.
 func skewed(name string, n int, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: length,

@@ -35,8 +35,7 @@ func client(i int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 1, byte(1 + i/250), byte(1 + i%250)})
 }
 
-// A network is the hosts of the clients, that of the broker, and the cable between
-// them.
+// A network consists of a TCP/IP stack for all client hosts, one for the broker's host, and the link between them.
 type network struct {
 	clients, broker *stack.Stack
 	tap             *tap
@@ -47,8 +46,8 @@ type network struct {
 	serving sync.WaitGroup
 }
 
-// newNetwork makes a network with so many clients, whose cable is recorded by rec
-// and whose time is rec's.
+// newNetwork returns a network with the given number of client hosts.
+// The stacks use the clock of rec, which also records the link.
 func newNetwork(clients int, rec *recorder) (*network, error) {
 	near, far := pipe.New("", "", mtu)
 	n := &network{tap: newTap(far, rec)}
@@ -69,8 +68,8 @@ func newNetwork(clients int, rec *recorder) (*network, error) {
 	return n, nil
 }
 
-// disableRetransmission is for a cable that loses nothing. Otherwise a busy machine could move the
-// clock past a timer before the sender has processed the acknowledgement.
+// disableRetransmission turns off loss detection and sets the longest retransmission timeout, for a link without loss.
+// Otherwise a busy machine could move the clock past a timer before the sender has processed the acknowledgement.
 func disableRetransmission(s *stack.Stack) error {
 	const longestTimeout = 2 * time.Minute // gVisor allows no more.
 	for _, option := range []tcpip.SettableTransportProtocolOption{
@@ -111,7 +110,7 @@ func fullAddress(a netip.AddrPort) tcpip.FullAddress {
 	return tcpip.FullAddress{NIC: nic, Addr: tcpip.AddrFromSlice(a.Addr().AsSlice()), Port: a.Port()}
 }
 
-// dialer dials from a client's host.
+// dialer returns a function that dials from the host of client i.
 func (n *network) dialer(i int) pubsub.DialFunc {
 	return func(ctx context.Context, _, address string) (net.Conn, error) {
 		to, err := netip.ParseAddrPort(address)
@@ -126,7 +125,8 @@ func (n *network) dialer(i int) pubsub.DialFunc {
 	}
 }
 
-// keep makes close close c.
+// keep registers c to be closed with the network.
+// If the network is already closing, keep closes c and returns an error.
 func (n *network) keep(c io.Closer) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -137,8 +137,7 @@ func (n *network) keep(c io.Closer) error {
 	return nil
 }
 
-// serve has the broker's host take connections at a port and calls handle for
-// each, which owns it.
+// serve listens on a port of the broker's host, and calls handle for each connection. The handler owns the connection.
 func (n *network) serve(port uint16, handle func(net.Conn)) (netip.AddrPort, error) {
 	at := netip.AddrPortFrom(brokerHost, port)
 	l, err := gonet.ListenTCP(n.broker, fullAddress(at), ipv4.ProtocolNumber)
@@ -159,7 +158,7 @@ func (n *network) serve(port uint16, handle func(net.Conn)) (netip.AddrPort, err
 	return at, n.keep(listener{l})
 }
 
-// A listener is gVisor's with a Close that ends Accept.
+// A listener wraps a gVisor listener, so that Close also unblocks Accept.
 type listener struct{ *gonet.TCPListener }
 
 // Close implements io.Closer.
@@ -168,8 +167,8 @@ func (l listener) Close() error {
 	return l.TCPListener.Close()
 }
 
-// forward has the broker's host carry connections at a port to a broker at an
-// address of this machine, through TLS if cfg is not nil.
+// forward listens on a port of the broker's host, and relays each connection to the real broker at the address to.
+// If cfg is not nil, it terminates the client's TLS.
 func (n *network) forward(port uint16, to string, cfg *tls.Config) (netip.AddrPort, error) {
 	return n.serve(port, func(c net.Conn) {
 		b, err := net.DialTimeout("tcp", to, 10*time.Second)
@@ -184,7 +183,7 @@ func (n *network) forward(port uint16, to string, cfg *tls.Config) (netip.AddrPo
 	})
 }
 
-// splice carries bytes both ways until one of the connections ends.
+// splice copies bytes in both directions until one of the connections ends.
 func splice(a, b net.Conn) {
 	var both sync.WaitGroup
 	for _, way := range [][2]net.Conn{{a, b}, {b, a}} {
@@ -197,8 +196,7 @@ func splice(a, b net.Conn) {
 	both.Wait()
 }
 
-// close ends all connections and the stacks. What they say then is recorded no
-// more.
+// close stops the recording, and then closes all connections and both stacks.
 func (n *network) close() {
 	n.tap.rec.stop()
 	n.mu.Lock()
@@ -209,6 +207,7 @@ func (n *network) close() {
 		c.Close()
 	}
 	n.serving.Wait()
-	n.clients.Close() // without waiting for connections that wait for time to go on
+	// Waiting for the stacks could block, because closing connections need timers and the clock has stopped.
+	n.clients.Close()
 	n.broker.Close()
 }

@@ -13,20 +13,20 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// An opensslConn is a connection of TLS 1.3 that OpenSSL's s_client has made. Of a client
-// in Go nobody can ask for new keys; s_client takes letters for that from its input.
+// An opensslConn is a TLS 1.3 connection that runs through OpenSSL's s_client.
+// Go's crypto/tls has no way to request a key update, but s_client accepts a command for that on its standard input.
 //
 //	client library -- pipes -- s_client -- loopback -- splice -- Conn
 type opensslConn struct {
-	net.Conn // what s_client speaks through; here for its addresses
+	net.Conn // Conn carries the TLS records of s_client, and provides the addresses.
 	in       io.WriteCloser
 	out      io.Reader
 	cmd      *exec.Cmd
 	end      sync.Once
 }
 
-// dialOpenSSL is dial with s_client over it, whose secrets go to the file keyLog. made is
-// told of each connection.
+// dialOpenSSL returns a dial function that runs s_client over each connection from dial.
+// The TLS secrets are written to the file keyLog. The function made is called for each new connection.
 func (s *stage) dialOpenSSL(dial pubsub.DialFunc, keyLog string, made func(*opensslConn)) pubsub.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)
@@ -47,8 +47,9 @@ func (s *stage) dialOpenSSL(dial pubsub.DialFunc, keyLog string, made func(*open
 			return nil, err
 		}
 		o := &opensslConn{Conn: c}
+		// The option -quiet also turns off the commands that updateKeys needs, and -no_ign_eof turns them on again.
 		o.cmd = exec.Command("openssl", "s_client", "-connect", l.Addr().String(), "-servername", brokerName,
-			"-tls1_3", "-keylogfile", keyLog, "-quiet", "-no_ign_eof") // quiet and yet with letters
+			"-tls1_3", "-keylogfile", keyLog, "-quiet", "-no_ign_eof")
 		if o.in, err = o.cmd.StdinPipe(); err != nil {
 			return nil, err
 		}
@@ -63,9 +64,8 @@ func (s *stage) dialOpenSSL(dial pubsub.DialFunc, keyLog string, made func(*open
 	}
 }
 
-// updateKeys has the connection use new keys for what it sends, from its next message on,
-// and ask the other end for new ones. Nothing may be on the way to s_client, which takes
-// the letter for a command only where it begins what was read.
+// updateKeys makes s_client update its sending keys, and request the same from the server.
+// No other input may be waiting for s_client, because it recognises a command only at the start of a read.
 func (o *opensslConn) updateKeys() error {
 	_, err := io.WriteString(o.in, "K\n")
 	return err
@@ -87,11 +87,11 @@ func (o *opensslConn) Close() error {
 	return o.Conn.Close()
 }
 
-// SetDeadline implements net.Conn: there is none.
+// SetDeadline implements net.Conn. It does nothing.
 func (o *opensslConn) SetDeadline(time.Time) error { return nil }
 
-// SetReadDeadline implements net.Conn: there is none.
+// SetReadDeadline implements net.Conn. It does nothing.
 func (o *opensslConn) SetReadDeadline(time.Time) error { return nil }
 
-// SetWriteDeadline implements net.Conn: there is none.
+// SetWriteDeadline implements net.Conn. It does nothing.
 func (o *opensslConn) SetWriteDeadline(time.Time) error { return nil }

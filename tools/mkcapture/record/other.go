@@ -12,8 +12,8 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// skewedNATS is a fan-out whose subscribers have 0 to 149 other subscriptions, so
-// that the identifiers in a message's copies differ.
+// skewedNATS returns a NATS fan-out in which the copies of a message have different subscription identifiers.
+// To that end, each subscriber first makes 0 to 149 other subscriptions.
 func skewedNATS(name string, n int, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "nats", Clients: n, Length: length,
@@ -49,7 +49,7 @@ func skewedNATS(name string, n int, length time.Duration) Workload {
 	}
 }
 
-// overTLS is a fan-out whose connections are TLS 1.3: what is in them is noise.
+// overTLS returns a fan-out over TLS 1.3 whose secrets are not stored, so that its payload is incompressible.
 func overTLS(name string, n int, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: length,
@@ -77,7 +77,7 @@ func overTLS(name string, n int, length time.Duration) Workload {
 	}
 }
 
-// bulk is a download of random bytes.
+// bulk returns a workload in which one client downloads size random bytes.
 func bulk(name string, size int64) Workload {
 	return Workload{
 		Name: name, Clients: 1, About: fmt.Sprintf("a download of %d random bytes", size),

@@ -15,14 +15,13 @@ import (
 	"sheaf/pcap"
 )
 
-// counts are what a capture holds.
+// counts summarises a capture.
 type counts struct {
-	packets, again int // again: with bytes that an earlier one of the flow had
+	packets, again int // again counts the retransmissions.
 	messages       map[string]int
 }
 
-// count reads a capture, whose packets have to be whole and in the order of their
-// times.
+// count reads a capture, and checks that its packets are complete and in chronological order.
 func count(t *testing.T, capture []byte) counts {
 	t.Helper()
 	r, err := pcap.NewReader(bytes.NewReader(capture))
@@ -69,8 +68,8 @@ func count(t *testing.T, capture []byte) counts {
 	}
 }
 
-// TestRecord records half a second of workloads of each kind, and holds that every
-// delivery is in the capture once.
+// TestRecord records half a second of each kind of workload, and checks that every delivery
+// appears in the capture exactly once.
 func TestRecord(t *testing.T) {
 	const length = 500 * time.Millisecond // ten messages of a fan-out
 	for name, want := range map[string]map[string]int{
@@ -111,7 +110,7 @@ func workload(t *testing.T, name string) Workload {
 	return Workload{}
 }
 
-// A broker that cannot be embedded has to be named.
+// A workload without an embedded broker needs the address of a running one.
 func TestNoBroker(t *testing.T) {
 	_, err := workload(t, "amqp-fanout-100").Record(Config{}, io.Discard)
 	if !errors.Is(err, ErrNoBroker) {
@@ -119,7 +118,7 @@ func TestNoBroker(t *testing.T) {
 	}
 }
 
-// The clock stands still but for packets, and goes on when told, and never back.
+// The clock advances only with tick and until, and never goes back.
 func TestClock(t *testing.T) {
 	c := newClock()
 	start := c.Now()
@@ -143,8 +142,8 @@ func TestClock(t *testing.T) {
 	}
 }
 
-// recordTLS records a workload over TLS, and returns the capture. It needs brokers that
-// are not embedded.
+// recordTLS records a workload over TLS, and returns the capture.
+// It skips the test if the workload needs mosquitto or openssl and that is not installed.
 func recordTLS(t *testing.T, name string, length time.Duration) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -176,13 +175,12 @@ func keyLog(t *testing.T, capture []byte) string {
 	return lines.String()
 }
 
-// A capture of TLS has the secrets of each of its connections, and of no other: what is
-// beside the broker is not recorded.
+// A TLS capture has the secrets of each recorded connection, but not those of the clients on the broker's network.
 func TestRecordTLS(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		length      time.Duration
-		label       string // of a line that each connection has one of
+		label       string // label starts one line of the key log for each connection.
 		connections int
 	}{
 		{"mqtt-tls13-fanout-20", 200 * time.Millisecond, "CLIENT_TRAFFIC_SECRET_0", 20},
@@ -204,14 +202,14 @@ func TestRecordTLS(t *testing.T) {
 	}
 }
 
-// What is lost behind the tap is sent again, and all messages come.
+// Dropped packets are retransmitted, and all messages arrive.
 func TestRecordLoss(t *testing.T) {
 	if got := count(t, recordTLS(t, "mqtt-tls13-large-3-lossy", 0)); got.again == 0 {
 		t.Errorf("of %d packets none repeats bytes", got.packets)
 	}
 }
 
-// A broker for TLS has to have a certificate that the clients know.
+// A TLS workload refuses an external broker, because the clients would not trust its certificate.
 func TestNoOtherBrokerForTLS(t *testing.T) {
 	if _, err := workload(t, "nats-tls13-fanout-20").Record(Config{Broker: "127.0.0.1:4222"}, io.Discard); err == nil {
 		t.Error("another broker was taken")

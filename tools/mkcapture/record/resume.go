@@ -9,15 +9,15 @@ import (
 	"sheaf/internal/testbed/pubsub"
 )
 
-// resuming keeps a client's session for its next connection. Its key share is of X25519
-// alone, as that of devices which wake up for a message.
+// resuming makes a client cache its TLS session for the next connection. The client offers only an X25519 key share,
+// like a small device that wakes up to send one message.
 func resuming(c *tls.Config) {
 	c.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	c.CurvePreferences = []tls.CurveID{tls.X25519}
 }
 
-// reconnects returns n devices that sleep, and connect again for each report. All connections
-// of a device but its first resume a session, with a pre-shared key in TLS 1.3.
+// reconnects returns a workload in which n devices open a new connection for each report.
+// After its first connection, a device resumes its TLS 1.3 session with a pre-shared key.
 func reconnects(name string, n, times int, interval time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: "mqtt", Clients: n, Length: time.Duration(times) * interval,

@@ -10,15 +10,15 @@ import (
 	"sheaf/pcap"
 )
 
-// A vault keeps packets until the secrets of all their connections are known: a capture
-// has those in front.
+// A vault buffers the packets and the TLS key log until the recording ends, because the key log must
+// precede the packets in the capture.
 type vault struct {
 	mu   sync.Mutex
 	log  []byte
 	kept []kept
 }
 
-// A kept packet is one with the time that it was recorded at.
+// A kept is a buffered packet with its timestamp.
 type kept struct {
 	at     time.Time
 	packet []byte // owned
@@ -32,7 +32,7 @@ func (v *vault) Write(at time.Time, packet []byte) error {
 	return nil
 }
 
-// A logWriter is where clients write their key logs to.
+// A logWriter appends the clients' TLS key logs to a vault.
 type logWriter struct{ *vault }
 
 // Write implements io.Writer for lines of a key log.

@@ -7,20 +7,19 @@ import (
 	nats "github.com/nats-io/nats-server/v2/server"
 )
 
-// mqttsPort is where brokers of MQTT take TLS.
+// mqttsPort is the standard port for MQTT over TLS.
 const mqttsPort = 8883
 
-// A security is how clients and broker of a workload speak TLS. The capture has the
-// secrets of their connections.
+// A security holds the TLS settings of a workload whose capture includes the TLS secrets.
 type security struct {
 	about        string
-	lines        []string          // of mosquitto's configuration, for its listener of TLS
-	configure    func(*tls.Config) // of each client; nil for nothing
-	certificates bool              // of the clients
-	loses        int               // of so many packets with data one is lost; 0: none
+	lines        []string          // lines are added to the configuration of mosquitto's TLS listener.
+	configure    func(*tls.Config) // configure, if set, adjusts each client's TLS configuration.
+	certificates bool              // certificates is set if the clients present certificates.
+	loses        int               // The link drops one in this many data packets, or none if it is 0.
 }
 
-// over returns the workload over TLS.
+// over returns a copy of the workload that runs over TLS with the given settings.
 func (w Workload) over(s security) Workload {
 	w.security = &s
 	if s.about != "" {
@@ -29,7 +28,7 @@ func (w Workload) over(s security) Workload {
 	return w
 }
 
-// secure starts the broker of a workload over TLS, and says how its clients speak TLS.
+// secure starts a broker with TLS, and creates the clients' TLS configurations.
 func (s *stage) secure() error {
 	a, err := newAuthority()
 	if err != nil {
@@ -62,7 +61,7 @@ func (s *stage) secure() error {
 	return nil
 }
 
-// startSecureNATS starts a nats-server that asks for TLS behind its INFO.
+// startSecureNATS starts a nats-server that requires a TLS handshake after its INFO message.
 func startSecureNATS(a *authority) (*broker, error) {
 	cert, err := a.issue(brokerName)
 	if err != nil {
@@ -76,8 +75,8 @@ func startSecureNATS(a *authority) (*broker, error) {
 	return b, nil
 }
 
-// forward has the broker's host take connections for the broker at its port, or where MQTT
-// has another for TLS, at that.
+// forward relays a port of the broker's host to the real broker.
+// For MQTT over TLS, it uses mqttsPort instead of the given port.
 func (s *stage) forward(port uint16) (netip.AddrPort, error) {
 	switch {
 	case s.security == nil:
@@ -88,7 +87,7 @@ func (s *stage) forward(port uint16) (netip.AddrPort, error) {
 	return s.net.forward(port, s.broker.secure, nil)
 }
 
-// tls12 has a client speak TLS 1.2 with AES-128-GCM.
+// tls12 restricts a client to TLS 1.2 with AES-128-GCM.
 func tls12(c *tls.Config) {
 	c.MaxVersion = tls.VersionTLS12
 	c.CipherSuites = []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}

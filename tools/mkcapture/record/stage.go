@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	rate    = 20                     // messages a second, of a fan-out
-	pause   = time.Second            // after all have connected
-	arrival = 2 * time.Millisecond   // between two clients that connect
-	alarms  = "plant/4/alarms"       // topic of a fan-out
-	timeout = 20 * time.Second       // of this machine's time, for what has to happen
-	look    = 500 * time.Microsecond // of this machine's time, between two looks
-	quiet   = 40                     // looks without a packet: nothing more comes
+	rate    = 20                     // rate is the messages per second of a fan-out.
+	pause   = time.Second            // pause separates the last client's connection from the first message.
+	arrival = 2 * time.Millisecond   // arrival is the time between two clients' connections.
+	alarms  = "plant/4/alarms"       // alarms is the MQTT topic of a fan-out.
+	timeout = 20 * time.Second       // timeout limits the wait for a reply or a delivery, in real time.
+	look    = 500 * time.Microsecond // look is the polling interval, in real time.
+	quiet   = 40                     // Traffic counts as ended after this many polls without a packet.
 )
 
-// A stage is what a workload runs on.
+// A stage holds the clock, the recorder, the broker and the network for one run of a workload.
 type stage struct {
 	Workload
 	clock  *clock
@@ -32,15 +32,15 @@ type stage struct {
 	broker *broker
 	net    *network
 
-	vault     *vault        // nil where there are no secrets
-	tls       []*tls.Config // of the clients
-	besideTLS *tls.Config   // of whoever is beside the broker
+	vault     *vault        // vault is nil unless the capture includes TLS secrets.
+	tls       []*tls.Config // tls has each client's TLS configuration.
+	besideTLS *tls.Config   // besideTLS is for the unrecorded clients on the broker's network.
 
-	delivered atomic.Int64 // messages, to whoever subscribed
-	due       int64        // of them, so far
+	delivered atomic.Int64 // delivered counts the messages that subscribers have received.
+	due       int64        // due counts the deliveries that are expected so far.
 }
 
-// deliver is told of a message at a subscriber.
+// deliver counts a message that a subscriber has received.
 func (s *stage) deliver([]byte) { s.delivered.Add(1) }
 
 // turn calls do at the given time, and waits for the given number of deliveries and for
@@ -61,7 +61,7 @@ func (s *stage) turn(at time.Time, deliveries int, do func() error) error {
 	return nil
 }
 
-// timed has something done, and lets time go on meanwhile where packets are lost.
+// timed calls do. If the link is lossy, it advances the clock while do runs, so that lost packets are retransmitted.
 func (s *stage) timed(do func() error) error {
 	if s.rec.loses == 0 {
 		return do()
@@ -78,15 +78,15 @@ func (s *stage) timed(do func() error) error {
 	}
 }
 
-// wait lets time advance if packets are lost, because only timers cause retransmissions.
+// wait advances the clock by one polling interval if the link is lossy, so that retransmission timers can expire.
 func (s *stage) wait() {
 	if s.rec.loses > 0 {
 		s.clock.until(s.clock.Now().Add(look))
 	}
 }
 
-// settle waits until no more packets come. It counts looks and not time, which goes
-// on where a busy machine lets nobody in this process run.
+// settle waits until no more packets are sent. It counts polls instead of elapsed time, because a busy machine may
+// suspend the whole process for a while.
 func (s *stage) settle() {
 	last := s.rec.count()
 	for looks := 0; looks < quiet; looks++ {
@@ -98,7 +98,7 @@ func (s *stage) settle() {
 	}
 }
 
-// each has every client do something, such as connect, one after the other.
+// each calls do for one client after the other, for example to connect it.
 func (s *stage) each(do func(i int) error) error {
 	start := s.clock.Now()
 	for i := range s.Clients {
@@ -109,14 +109,14 @@ func (s *stage) each(do func(i int) error) error {
 	return nil
 }
 
-// An event is something that is done at a time after all have connected.
+// An event is an action in the steady part of a workload. Its time is relative to the start of that part.
 type event struct {
 	at         time.Duration
 	deliveries int
 	do         func() error
 }
 
-// every returns the events of what is done in an interval, from a random phase on.
+// every returns events that call do once per interval, starting at a random phase.
 func (s *stage) every(interval time.Duration, deliveries int, do func() error) (all []event) {
 	for at := rand.N(interval); at < s.Length; at += interval {
 		all = append(all, event{at, deliveries, do})
@@ -124,7 +124,7 @@ func (s *stage) every(interval time.Duration, deliveries int, do func() error) (
 	return all
 }
 
-// play lets events happen, in the order of their times.
+// play runs the events in chronological order.
 func (s *stage) play(all []event) error {
 	slices.SortStableFunc(all, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	start := s.clock.Now().Add(pause)
@@ -136,7 +136,7 @@ func (s *stage) play(all []event) error {
 	return nil
 }
 
-// caller returns the caller at a client's host.
+// caller returns the settings with which client i connects over the recorded link.
 func (s *stage) caller(i int, qos byte, at netip.AddrPort) pubsub.Caller {
 	c := pubsub.Caller{
 		Broker: at, Dial: s.net.dialer(i), Name: clientName(i), QoS: qos, Lost: func(error) {},
@@ -149,7 +149,7 @@ func (s *stage) caller(i int, qos byte, at netip.AddrPort) pubsub.Caller {
 
 func clientName(i int) string { return fmt.Sprintf("client-%04d", i) }
 
-// beside returns the caller of a client beside the broker, which is not recorded.
+// beside returns the settings for a client on the broker's network. It connects directly, and is not recorded.
 func (s *stage) beside() pubsub.Caller {
 	at := netip.MustParseAddrPort(s.broker.address)
 	c := pubsub.Caller{Broker: at, Dial: new(net.Dialer).DialContext, Name: "beside", Lost: func(error) {}}

@@ -12,7 +12,7 @@ import (
 	"sheaf/pcap"
 )
 
-// A tap is an interface whose packets are recorded both ways.
+// A tap is a link endpoint that records the packets of both directions.
 type tap struct {
 	nested.Endpoint
 	rec *recorder
@@ -24,15 +24,14 @@ func newTap(lower stack.LinkEndpoint, rec *recorder) *tap {
 	return t
 }
 
-// DeliverNetworkPacket implements stack.NetworkDispatcher: a packet comes in.
+// DeliverNetworkPacket implements stack.NetworkDispatcher. It records an incoming packet.
 func (t *tap) DeliverNetworkPacket(protocol tcpip.NetworkProtocolNumber, p *stack.PacketBuffer) {
 	if t.rec.take(p) {
 		t.Endpoint.DeliverNetworkPacket(protocol, p)
 	}
 }
 
-// WritePackets implements stack.LinkWriter: packets go out. Who sends them is not told of
-// those that are lost.
+// WritePackets implements stack.LinkWriter. It records outgoing packets, and reports the dropped ones as written too.
 func (t *tap) WritePackets(packets stack.PacketBufferList) (int, tcpip.Error) {
 	var arriving stack.PacketBufferList
 	for _, p := range packets.AsSlice() {
@@ -46,25 +45,25 @@ func (t *tap) WritePackets(packets stack.PacketBufferList) (int, tcpip.Error) {
 	return packets.Len(), nil
 }
 
-// A packetWriter takes packets, borrowed for the call.
+// A packetWriter stores packets. Each packet is borrowed until Write returns.
 type packetWriter interface {
 	Write(at time.Time, packet []byte) error
 }
 
-// A recorder writes packets to a capture. It begins and ends when told.
+// A recorder writes packets to a capture between the calls of start and stop.
 type recorder struct {
 	clock   *clock
 	mu      sync.Mutex
 	w       packetWriter
 	on      bool
-	loses   int // of so many packets with data, while recorded, one is lost behind the tap; 0: none
-	data    int // of those, how many there were
-	seen    int // packets
-	packets int // of them recorded
+	loses   int // One in this many data packets is dropped after it is recorded, or none if it is 0.
+	data    int // data counts the recorded data packets on a lossy link.
+	seen    int // seen counts all packets.
+	packets int // packets counts the recorded packets.
 	err     error
 }
 
-// newRecorder returns a recorder to w, which has not begun.
+// newRecorder returns a recorder that writes to w once it is started.
 func newRecorder(w io.Writer, c *clock) (*recorder, error) {
 	pw, err := pcap.NewWriter(w)
 	return &recorder{clock: c, w: pw}, err
@@ -91,8 +90,8 @@ func (r *recorder) count() int {
 	return r.seen
 }
 
-// take moves the clock and records a packet, and reports whether it arrives. Packets lie
-// in the capture in the order of their times.
+// take advances the clock, records a packet, and reports whether the link delivers it.
+// The lock keeps the capture in chronological order.
 func (r *recorder) take(p *stack.PacketBuffer) (arrives bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,6 +111,6 @@ func (r *recorder) take(p *stack.PacketBuffer) (arrives bool) {
 	return r.data%r.loses != 0
 }
 
-// withData is from which length on, in bytes, a packet has data: past headers with all
-// options.
+// withData is the size in bytes from which a packet counts as a data packet.
+// It is the largest possible size of the IPv4 and TCP headers together.
 const withData = 120

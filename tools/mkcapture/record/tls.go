@@ -18,11 +18,11 @@ import (
 // brokerName is the name in the broker's certificate.
 const brokerName = "broker.example"
 
-// An authority signs the certificates of a broker and of its clients, ECDSA P-256.
+// An authority is a CA that issues ECDSA P-256 certificates for a broker and its clients.
 type authority struct {
 	cert   *x509.Certificate
 	key    *ecdsa.PrivateKey
-	signed int64 // certificates
+	signed int64 // signed counts the certificates, and provides their serial numbers.
 }
 
 func newAuthority() (*authority, error) {
@@ -41,7 +41,7 @@ func newAuthority() (*authority, error) {
 	return a, err
 }
 
-// about returns what a certificate says that is valid today.
+// about returns the template for a certificate that is valid for the next 24 hours.
 func (a *authority) about(name string) *x509.Certificate {
 	a.signed++
 	return &x509.Certificate{
@@ -67,15 +67,15 @@ func (a *authority) issue(name string) (tls.Certificate, error) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }
 
-// roots returns the pool that the authority is in.
+// roots returns a pool that contains the authority's certificate.
 func (a *authority) roots() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
 	return pool
 }
 
-// save writes the authority's certificate and one of the broker's with its key into a
-// folder, as ca.pem, broker.pem and broker.key.
+// save issues a certificate for the broker. It writes the authority's certificate, the broker's certificate and the
+// broker's key to ca.pem, broker.pem and broker.key in dir.
 func (a *authority) save(dir string) error {
 	cert, err := a.issue(brokerName)
 	if err != nil {
@@ -96,7 +96,7 @@ func (a *authority) save(dir string) error {
 	return nil
 }
 
-// tlsConfigs makes a certificate for the broker, and returns what both sides use.
+// tlsConfigs issues a certificate for the broker, and returns TLS 1.3 configurations for the server and the clients.
 func tlsConfigs() (server, client *tls.Config, err error) {
 	a, err := newAuthority()
 	if err != nil {

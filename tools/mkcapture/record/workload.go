@@ -11,21 +11,21 @@ import (
 
 // A Workload is traffic to record.
 type Workload struct {
-	Name     string // of its capture
+	Name     string // Name is the base name of the capture file.
 	About    string
-	Protocol string        // of its broker
-	Clients  int           // hosts of clients
-	Length   time.Duration // of the steady part
-	security *security     // nil where the capture has no secrets of TLS
+	Protocol string        // Protocol is the broker's protocol, or empty if there is no broker.
+	Clients  int           // Clients is the number of client hosts.
+	Length   time.Duration // Length is the duration of the steady part, after all clients have connected.
+	security *security     // security is nil unless the capture includes TLS secrets.
 	run      func(*stage) error
 }
 
-// TLS tells whether the capture has the secrets of connections over TLS, for which the
-// broker is started with a certificate: mosquitto, of which none can be embedded, or
-// nats-server.
+// TLS reports whether the capture includes the secrets of its TLS connections. Such a workload starts its own broker
+// with a certificate, which is either the installed mosquitto or the embedded nats-server.
 func (w Workload) TLS() bool { return w.security != nil }
 
-// File returns the name of the workload's capture, gzipped: pcapng where it has secrets.
+// File returns the name of the workload's gzipped capture.
+// The format is pcapng if the capture includes TLS secrets, and pcap otherwise.
 func (w Workload) File() string {
 	if w.TLS() {
 		return w.Name + ".pcapng.gz"
@@ -33,7 +33,7 @@ func (w Workload) File() string {
 	return w.Name + ".pcap.gz"
 }
 
-// Workloads are those of the benchmark page's table, in its order.
+// Workloads returns all workloads that can be recorded.
 func Workloads() []Workload {
 	return []Workload{
 		fanout("mqtt-fanout-10", "mqtt", 10, 0, 20*time.Second),
@@ -69,13 +69,13 @@ func Workloads() []Workload {
 	}
 }
 
-// A Config says how to record.
+// A Config holds the options of a recording.
 type Config struct {
-	Broker string        // address of one on this machine, in the place of an embedded one
-	Length time.Duration // of the steady part; 0 is the workload's own
+	Broker string        // Broker, if set, is the address of a local broker to use instead of an embedded one.
+	Length time.Duration // Length, if set, overrides the duration of the steady part.
 }
 
-// Record records the workload to w and returns the number of packets.
+// Record records the workload to out, and returns the number of packets.
 func (w Workload) Record(cfg Config, out io.Writer) (packets int, err error) {
 	if cfg.Length > 0 {
 		w.Length = cfg.Length
@@ -119,7 +119,7 @@ func (s *stage) prepare(cfg Config, out io.Writer) (err error) {
 	return err
 }
 
-// fanout is one topic with n subscribers.
+// fanout returns a workload of one topic with n subscribers.
 func fanout(name, protocol string, n int, qos byte, length time.Duration) Workload {
 	return Workload{
 		Name: name, Protocol: protocol, Clients: n, Length: length,
@@ -140,7 +140,7 @@ func fanout(name, protocol string, n int, qos byte, length time.Duration) Worklo
 	}
 }
 
-// fanOut publishes at the rate of a fan-out from beside the broker, to all clients.
+// fanOut publishes to all clients at the fan-out rate, from a client on the broker's network.
 func (s *stage) fanOut(p pubsub.Protocol, topic string, qos byte) error {
 	next := newAlarm().next
 	var failed error
@@ -163,7 +163,7 @@ func (s *stage) fanOut(p pubsub.Protocol, topic string, qos byte) error {
 	return errors.Join(failed, err)
 }
 
-// topicOf returns the topic of a fan-out as a protocol writes it.
+// topicOf returns the topic of a fan-out in the protocol's syntax.
 func topicOf(protocol string) string {
 	switch protocol {
 	case "nats", "amqp":
