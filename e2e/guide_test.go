@@ -56,6 +56,7 @@ func TestGuideOutput(t *testing.T) {
 	follow("docs/lower-the-bill.md")
 	follow("docs/store-and-forward.md")
 	follow(operationsPage)
+	follow("docs/hubs.md")
 }
 
 // firstUnprinted returns the first line of a text's output blocks that output lacks, or "" if it has

@@ -88,7 +88,7 @@ func TestPages(t *testing.T) {
 
 // TestPagesEnrolment follows the guides that set up the hosts with a token.
 func TestPagesEnrolment(t *testing.T) {
-	followPages(t, guideHosts(pagesLab(t)), "docs/getting-started.md", "docs/enrolment.md", "docs/operations.md")
+	followPages(t, guideHosts(pagesLab(t)), "docs/getting-started.md", "docs/enrolment.md", "docs/operations.md", "docs/hubs.md#Drain a hub")
 }
 
 // TestPagesReadme follows the README, where the client and the broker run on the gateways' hosts.

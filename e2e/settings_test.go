@@ -151,7 +151,7 @@ func TestSettingsAddAHub(t *testing.T) {
 	key := strings.TrimSpace(second.Sh("mkdir -p /etc/sheaf /var/lib/sheaf && sheaf keygen /etc/sheaf/key 2>/dev/null"))
 	l.withPumpOffline("behind", func() {
 		l.hub.Peer.Fingerprint = key // This stands for FINGERPRINT in the page's command.
-		followSteps(t, l.hosts, operationSteps(t, "Add a hub"))
+		followSteps(t, l.hosts, pagesInstructions(t, "docs/hubs.md#Add a hub"))
 		l.hub.Sh("cp -r /etc/sheaf/sheaf.toml /var/lib/sheaf/peers " + l.Dir)
 		second.Sh("cd " + l.Dir + " && cp sheaf.toml /etc/sheaf && cp -r peers /var/lib/sheaf")
 		second.StartGateway("sheaf up")
