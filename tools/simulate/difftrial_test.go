@@ -98,7 +98,9 @@ func (t *trial) run(w *world) {
 	clients.Wait()
 	t.poll(aftermath, func() bool { return !t.anyRuns(func(*attempt) bool { return true }) })
 	keepsConnections := slices.ContainsFunc(t.Servers, func(s serverSpec) bool { return s.Failure == processHangs && s.End >= never })
-	if !keepsConnections && !t.poll(aftermath, func() bool { return t.splitConnections() == "" }) {
+	// A hub that its site has left during an outage notices that only when the site's keepalive is overdue.
+	const longestKeepalive = 450 * sec
+	if !keepsConnections && !t.poll(aftermath+onlyIf(t.SpareHub, longestKeepalive), func() bool { return t.splitConnections() == "" }) {
 		w.find(leftover, "split connections: %s", t.splitConnections())
 	}
 	t.finish()
