@@ -64,6 +64,7 @@
 //
 // The initiator keeps the path open, and the listener pings only after the
 // longest interval. Over UDP the initiator tests how long NAT bindings last.
+// A lost binding shortens the interval below the configured one only if it happens twice in a row.
 // Over TCP the interval doubles until a mapping is lost.
 //
 // # Restarts and address changes

@@ -30,6 +30,8 @@ type natKeepalive struct {
 	interval *time.Duration
 	sent     time.Time // When the last keepalive was sent.
 	warmAt   time.Time
+	rebound  bool // A binding has been lost on this path.
+	renewals int  // How many keepalives have been sent since.
 
 	phase     phase
 	trial     time.Duration // The interval under test.
@@ -55,6 +57,7 @@ func (k *natKeepalive) step(lastSent time.Time) (ping bool) {
 		return false
 	}
 	k.sent = k.now
+	k.renewals++
 	if k.phase == resting && !k.now.Before(k.restUntil) {
 		k.do(Action{Op: OpenBinding})
 		k.test(warming, warmUp)
@@ -105,12 +108,18 @@ func (k *natKeepalive) rest() { k.phase, k.restUntil = resting, k.now.Add(restFa
 // interrupt discards the running test, whose echo an outage may have swallowed.
 func (k *natKeepalive) interrupt() { k.phase = resting }
 
-// bindingLost handles a notification. If that answers a keepalive, the NAT
-// binding had expired, so the interval is too long.
+// bindingLost handles a notification. If that answers a keepalive, the NAT binding had expired, so the
+// interval may be too long. Up to the configured interval, it is more likely that the previous keepalive
+// was lost. The interval and its tests then stay as they are, unless the next keepalive is late too.
 func (k *natKeepalive) bindingLost() {
-	if k.now.Sub(k.sent) < k.answerTime() {
-		k.shorten()
+	isRepeated := k.rebound && k.renewals == 1
+	if *k.interval > k.cfg.KeepAlive || isRepeated {
+		if k.now.Sub(k.sent) < k.answerTime() {
+			k.shorten()
+		}
+		k.restart()
 	}
+	k.rebound, k.renewals, k.warmAt = true, 0, k.now.Add(warmUp+k.timeout())
 }
 
 func (k *natKeepalive) shorten() {

@@ -195,10 +195,11 @@ func (w *watch) prompt() bool {
 // changed. The ping migrates the connection to the new path, or reveals that
 // the peer has restarted.
 func (w *watch) pathChanged(fromPeer bool) {
-	if w.prompt() && w.natKeepalive != nil {
-		if fromPeer {
-			w.natKeepalive.bindingLost()
-		}
+	switch {
+	case !w.prompt() || w.natKeepalive == nil:
+	case fromPeer:
+		w.natKeepalive.bindingLost()
+	default:
 		w.natKeepalive.restart()
 	}
 }
