@@ -28,13 +28,14 @@
 //
 // An outage does not end a lane. The peer becomes [StateSilent] and is probed with small
 // packets until it answers. Package internal/liveness describes the states and their timers.
+// A QUIC connection also follows its initiator to a new address. SECURITY.md gives the conditions.
 //
 // # Internal packages
 //
 //	liveness   the connection state machine, without I/O
 //	estimate   round trip, rate and loss, without I/O
 //	quicmon    follows quic-go's events and withholds futile retransmissions
-//	socket     sockets, signals and byte counting
+//	socket     sockets, signals, changes of port and byte counting
 //	identity   keys, fingerprints and the TLS configuration
 //	admission  limits on unauthenticated handshakes, and load shedding
 //	datagram   encryption of the datagrams beside QUIC

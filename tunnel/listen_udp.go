@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -36,7 +37,7 @@ type udpListener struct {
 	keyQueries *rate.Limiter
 
 	mu      sync.Mutex
-	byAddr  map[netip.AddrPort]*quicConn
+	byAddr  map[netip.AddrPort]*inboundConn
 	byToken map[socket.EchoToken]*inboundConn
 }
 
@@ -45,6 +46,8 @@ type inboundConn struct {
 	conn *quicConn
 	addr netip.AddrPort
 	echo *time.Timer // It sends the pending echo reply, or is nil.
+	// displaced is set when another connection has taken addr.
+	displaced atomic.Bool
 }
 
 // A signal is a request that waits for its answer.
@@ -57,9 +60,9 @@ type signal struct {
 func newUDPListener(t *Tunnel, conn UDPConn) *udpListener {
 	l := &udpListener{
 		t: t, signals: make(chan signal, maxSignals), keyQueries: rate.NewLimiter(keyQueryRate, keyQueryRate),
-		byAddr: map[netip.AddrPort]*quicConn{}, byToken: map[socket.EchoToken]*inboundConn{},
+		byAddr: map[netip.AddrPort]*inboundConn{}, byToken: map[socket.EchoToken]*inboundConn{},
 	}
-	l.socket = socket.NewUDP(conn, socket.UDPConfig{Meter: t.meter, Repeat: t.cfg.Repeat, Receive: l.receive})
+	l.socket = socket.NewUDP(conn, socket.UDPConfig{Meter: t.meter, Repeat: t.cfg.Repeat, Receive: l.receive, Roaming: true})
 	l.socket.Establish()
 	return l
 }
@@ -71,6 +74,7 @@ func (l *udpListener) start(id *identity.Identity) error {
 	// packet (RFC 9000 section 10.3), and are spared a Retry (section 8.1.3).
 	l.transport = &quic.Transport{
 		Conn:                l.socket,
+		ConnectionIDLength:  socket.ConnectionIDLen,
 		StatelessResetKey:   new(quic.StatelessResetKey(id.Secret("stateless reset"))),
 		TokenGeneratorKey:   new(quic.TokenGeneratorKey(id.Secret("address validation"))),
 		VerifySourceAddress: func(net.Addr) bool { return l.t.handshakes[QUIC].Retry() },
@@ -103,7 +107,9 @@ func (l *udpListener) stop() {
 
 func (l *udpListener) configFor(client *quic.ClientInfo) (*quic.Config, error) {
 	in := l.t.newIncoming(QUIC, client.RemoteAddr, client.AddrVerified)
-	conf := quicConfig(quicmon.New(l.socket, socket.AddrPort(in.from)))
+	monitor := quicmon.New(l.socket, socket.AddrPort(in.from))
+	monitor.Roamer = l.socket.NewRoamer()
+	conf := quicConfig(monitor)
 	conf.MaxIncomingStreams = maxStreams
 	conf.HandshakeIdleTimeout = in.table.Timeout(in.entry)
 	return conf, nil
@@ -157,7 +163,8 @@ func (l *udpListener) serve(conn *quic.Conn) {
 	record := &inboundConn{conn: c}
 	c.monitor.Report(func(events quicmon.Events) {
 		c.report(events)
-		if events&quicmon.Moved != 0 {
+		isBack := events&quicmon.Received != 0 && record.displaced.Load() && c.monitor.Roamer.FromCurrent()
+		if events&quicmon.Moved != 0 || isBack {
 			l.index(record)
 			p.dialer.remember(c)
 			c.signal(socket.Notify) // Behind a NAT the peer cannot see that its binding is new.
@@ -175,18 +182,22 @@ func (l *udpListener) serve(conn *quic.Conn) {
 func (l *udpListener) index(r *inboundConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.byAddr[r.addr] == r.conn {
+	if l.byAddr[r.addr] == r {
 		delete(l.byAddr, r.addr)
 	}
 	r.addr = socket.AddrPort(r.conn.RemoteAddr())
-	l.byAddr[r.addr], l.byToken[r.conn.echoToken] = r.conn, r
+	if previous := l.byAddr[r.addr]; previous != nil {
+		previous.displaced.Store(true)
+	}
+	r.displaced.Store(false)
+	l.byAddr[r.addr], l.byToken[r.conn.echoToken] = r, r
 	r.conn.monitor.Counter.Follow(r.addr)
 }
 
 func (l *udpListener) unindex(r *inboundConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.byAddr[r.addr] == r.conn {
+	if l.byAddr[r.addr] == r {
 		delete(l.byAddr, r.addr)
 	}
 	if l.byToken[r.conn.echoToken] == r {
@@ -204,11 +215,11 @@ func (l *udpListener) receive(b, oob []byte, from netip.AddrPort) {
 	switch {
 	case sealed || len(b) == 1 && b[0] == socket.Keepalive:
 		l.mu.Lock()
-		c := l.byAddr[from]
+		r := l.byAddr[from]
 		l.mu.Unlock()
-		if c != nil {
+		if r != nil {
 			if sealed {
-				c.receiveDatagram(b)
+				r.conn.receiveDatagram(b)
 			}
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -75,10 +76,21 @@ func newQUICConn(p *Peer, k keys, conn *quic.Conn, s *socket.UDP) *quicConn {
 	c := &quicConn{connInfo: connInfo{peer: p, carrier: QUIC, keys: k}, Conn: conn, socket: s}
 	c.monitor = conn.QlogTrace().(*quicmon.Monitor)
 	c.monitor.Counter.ChargeTo(&c.peer.account)
+	if r := c.monitor.Roamer; r != nil {
+		r.Start(conn.RemoteAddr)
+	}
 	state := conn.ConnectionState().TLS
 	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken)) // This cannot fail in TLS 1.3.
 	copy(c.echoToken[:], token)
 	return c
+}
+
+// RemoteAddr returns the peer's true address. quic-go may still have an earlier port.
+func (c *quicConn) RemoteAddr() net.Addr {
+	if r := c.monitor.Roamer; r != nil {
+		return r.Addr()
+	}
+	return c.Conn.RemoteAddr()
 }
 
 // report passes the monitor's events on to the supervisor and the lanes.

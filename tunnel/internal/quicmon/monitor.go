@@ -52,6 +52,8 @@ type Snapshot struct {
 type Monitor struct {
 	// Counter classifies the connection's bytes.
 	Counter *socket.QUICCounter
+	// Roamer follows the peer's port. It is nil at the end that dialed.
+	Roamer *socket.Roamer
 
 	socket  *socket.UDP
 	headers int // The size of the IP and UDP headers.
@@ -182,6 +184,9 @@ func (m *Monitor) AddProducer() qlogwriter.Recorder { return m }
 func (m *Monitor) Close() error {
 	m.socket.CancelDiversions(&m.held)
 	m.Counter.Close()
+	if m.Roamer != nil {
+		m.Roamer.Close()
+	}
 	return nil
 }
 
@@ -189,12 +194,16 @@ func (m *Monitor) Close() error {
 func (m *Monitor) RecordEvent(event qlogwriter.Event) {
 	var events Events
 	m.mu.Lock()
+	if m.Roamer != nil && m.Roamer.Record(event) {
+		events = Moved
+		m.estimator.Moved(time.Now()) // What went to the old port was not lost to congestion.
+	}
 	switch e := event.(type) {
 	case qlog.PacketSent:
 		events = m.sent(time.Now(), &e)
 	case qlog.PacketReceived:
 		m.Counter.Received(&e)
-		events = m.received(time.Now(), &e)
+		events |= m.received(time.Now(), &e)
 	case qlog.PacketDropped:
 		m.Counter.Dropped(&e)
 	case qlog.MetricsUpdated:

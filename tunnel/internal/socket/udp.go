@@ -40,6 +40,8 @@ type UDPConfig struct {
 	// Receive, if set, takes the non-empty packets that are not QUIC. It runs on the reading
 	// goroutine, and its arguments are borrowed until it returns.
 	Receive func(payload, oob []byte, from netip.AddrPort)
+	// Roaming lets the socket's connections have a [Roamer].
+	Roaming bool
 }
 
 // A UDP is a socket that QUIC shares with thin datagrams and signals. quic-go uses different
@@ -48,6 +50,7 @@ type UDP struct {
 	UDPConn
 	diversions
 	cfg          UDPConfig
+	roamers      *roamers // It is nil without cfg.Roaming.
 	opened       time.Time
 	lastSent     atomic.Int64 // In nanoseconds since opened.
 	repeats      atomic.Int64
@@ -57,7 +60,11 @@ type UDP struct {
 
 // NewUDP takes over a socket.
 func NewUDP(conn UDPConn, cfg UDPConfig) *UDP {
-	return &UDP{UDPConn: conn, cfg: cfg, opened: time.Now(), segmentation: sync.OnceValue(func() []byte { return segmentControl(conn) })}
+	u := &UDP{UDPConn: conn, cfg: cfg, opened: time.Now(), segmentation: sync.OnceValue(func() []byte { return segmentControl(conn) })}
+	if cfg.Roaming {
+		u.roamers = newRoamers()
+	}
+	return u
 }
 
 // OpenUDP opens a socket on a free port for talking to one address.
@@ -93,7 +100,9 @@ func (u *UDP) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 		deliver := err != nil
 		for i := range n {
 			m := &ms[i]
-			deliver = u.received(m.Buffers[0][:m.N], m.OOB[:m.NN], m.Addr) || deliver
+			if b := m.Buffers[0][:m.N]; u.received(b, m.OOB[:m.NN], m.Addr) {
+				m.Addr, deliver = u.source(b, m.Addr), true
+			}
 		}
 		if deliver {
 			return n, err
@@ -104,8 +113,12 @@ func (u *UDP) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 // ReadFrom implements net.PacketConn.
 func (u *UDP) ReadFrom(b []byte) (int, net.Addr, error) {
 	for {
-		if n, from, err := u.UDPConn.ReadFrom(b); err != nil || u.received(b[:n], nil, from) {
+		n, from, err := u.UDPConn.ReadFrom(b)
+		if err != nil {
 			return n, from, err
+		}
+		if u.received(b[:n], nil, from) {
+			return n, u.source(b[:n], from), nil
 		}
 	}
 }
@@ -113,10 +126,22 @@ func (u *UDP) ReadFrom(b []byte) (int, net.Addr, error) {
 // ReadMsgUDP implements quic.OOBCapablePacketConn.
 func (u *UDP) ReadMsgUDP(b, oob []byte) (n, oobn, flags int, from *net.UDPAddr, err error) {
 	for {
-		if n, oobn, flags, from, err = u.UDPConn.ReadMsgUDP(b, oob); err != nil || u.received(b[:n], oob[:oobn], from) {
+		n, oobn, flags, from, err = u.UDPConn.ReadMsgUDP(b, oob)
+		if err != nil {
 			return n, oobn, flags, from, err
 		}
+		if u.received(b[:n], oob[:oobn], from) {
+			return n, oobn, flags, u.source(b[:n], from).(*net.UDPAddr), nil
+		}
 	}
+}
+
+// source returns the address with which the reader gets a packet.
+func (u *UDP) source(b []byte, from net.Addr) net.Addr {
+	if from, ok := from.(*net.UDPAddr); ok && u.roamers != nil {
+		return u.roamers.source(b, from)
+	}
+	return from
 }
 
 // received counts a packet and reports whether the reader should get it.
@@ -157,6 +182,12 @@ func (p Packet) clone() Packet { return Packet{bytes.Clone(p.Payload), bytes.Clo
 
 // Send sends a packet, which is borrowed until it returns.
 func (u *UDP) Send(p Packet) error {
+	if u.roamers != nil {
+		p.To = u.roamers.destination(p.To)
+		if p.To.Port == 0 {
+			return nil // A stand-in has outlived its redirect. An error would end the connection.
+		}
+	}
 	v := udpVolume(p.Payload, p.OOB, AddrPort(p.To))
 	if err := u.send(p, v); err != nil {
 		return err
