@@ -106,18 +106,31 @@ func bridgeClient(b hostsetup.Bridge, s *engine.Status) (peer *status.Peer, foun
 	const maxID = 128 // The gateway cuts identifiers to this length.
 	// Behind a forwarded port, the gateway knows the server by another address.
 	isForwarded := s.Device == ""
+	servers := withBackends(b.Servers, s.TLSServers)
 	for i := range s.Peers {
 		for _, c := range s.Peers[i].Clients {
 			isNamed := c.ID == b.ID[:min(len(b.ID), maxID)]
 			// A broker can close a connection before its CONNECT is seen. Such a record can only explain a missing connection.
 			explains := c.ID == "" && c.Login == status.LoginClosed && !b.Local.IsValid() && slices.Contains(s.Addresses, c.Address)
-			matches := (isNamed || explains) && (isForwarded || slices.Contains(b.Servers, c.Server))
+			matches := (isNamed || explains) && (isForwarded || slices.Contains(servers, c.Server))
 			if matches && (peer == nil || c.Age < found.Age) {
 				peer, found = &s.Peers[i], c
 			}
 		}
 	}
 	return peer, found
+}
+
+// withBackends adds the backend of each server at which the gateway terminates TLS, because it records the clients under that.
+func withBackends(servers []netip.AddrPort, terminated []engine.TLSServerStatus) []netip.AddrPort {
+	all := slices.Clone(servers)
+	for _, t := range terminated {
+		isDialled := slices.ContainsFunc(servers, func(s netip.AddrPort) bool { return slices.Contains(t.Servers, s.String()) })
+		if backend, err := netip.ParseAddrPort(t.To); err == nil && isDialled {
+			all = append(all, backend)
+		}
+	}
+	return all
 }
 
 // A BridgeCheck names a bridge that has just been installed.
