@@ -85,6 +85,7 @@ type JoinOptions = enrol.JoinOptions
 //	Ports      []uint16 // the brokers' ports that the hub adds to the standard ones
 //	Managed    []netip.AddrPort // those of Brokers to which the hub makes the TLS connections
 //	NamedBroker // nil without JoinOptions.TLS; the site answers for its Name at the Grant's TLSServers()
+//	IdentityUse // IsStrict() if the hub presents a certificate only for a device that has presented it, and IsShared() if it has one for all
 type Grant = enrol.Grant
 
 // These tables configure enrolment, which docs/enrolment.md describes. Package
