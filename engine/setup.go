@@ -118,7 +118,8 @@ func (g *Gateway) openAdmin() error {
 }
 
 func (g *Gateway) openTLS(network tunnel.Network) (err error) {
-	tables := slices.Clone(g.cfg.TLS)
+	// The port of a table with passthrough also serves other protocols, so it must not count as a broker's.
+	tables := slices.DeleteFunc(slices.Clone(g.cfg.TLS), func(t TLS) bool { return t.Passthrough })
 	for i, t := range tables {
 		if g.cfg.SiteTLSBackend(&t).IsValid() { // Its records cross only in packet mode, with the peer's keys.
 			tables[i] = TLS{Servers: t.Servers}

@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/split"
+	"sheaf/engine/internal/tlsterm"
 	"sheaf/internal/core/binding"
 	"sheaf/internal/core/split/hold"
 	"sheaf/netstack"
@@ -26,9 +27,7 @@ func lacksRedirect(cfg *Config) bool {
 // openSplit creates the proxy of split mode, which opens nothing until that is turned on.
 func (g *Gateway) openSplit() error {
 	terminated := make(map[netip.AddrPort]split.Termination)
-	g.tlsServers.EachAtSite(func(server, to netip.AddrPort, front *netstack.TLSFront, rejected func(netip.AddrPort)) {
-		terminated[server] = split.Termination{Front: front, To: to, Rejected: rejected}
-	})
+	g.tlsServers.EachAtSite(func(server netip.AddrPort, t tlsterm.SiteTermination) { terminated[server] = split.Termination(t) })
 	if !netstack.HasStack && len(terminated) > 0 {
 		return errors.New("[[tls]]: the slim build has no TLS server; install the full build")
 	}

@@ -44,6 +44,14 @@ func (s *Stack) Listen(cfg ListenConfig) (io.Closer, error) {
 // bytes until the connection or ctx ends. It calls open for the backend, normally after the handshake,
 // with a stream that serves only to reset the client. The front's To and Proxy do not apply.
 func (s *Stack) ServeTLS(ctx context.Context, r Request, front *TLSFront, open func(client Stream) (Stream, error)) {
+	s.ServeOrPassTLS(ctx, r, front, open, nil)
+}
+
+// ServeOrPassTLS is like [Stack.ServeTLS], but relays the clients that the front's Terminates function declines as
+// they are, to the stream that pass returns. If pass is nil, that function is not asked.
+//
+// Deprecated: Only sheaf itself needs this.
+func (s *Stack) ServeOrPassTLS(ctx context.Context, r Request, front *TLSFront, open, pass func(client Stream) (Stream, error)) {
 	if !s.memory.Admit(budget.TLSCost) {
 		r.Refuse(system.ECONNREFUSED)
 		return
@@ -59,18 +67,39 @@ func (s *Stack) ServeTLS(ctx context.Context, r Request, front *TLSFront, open f
 		ready()
 		return
 	}
-	backend := &tlsproxy.LateBackend{Open: func() (Stream, error) { return open(client) }, Memory: s.memory}
 	from, to := r.Addrs()
 	handshake, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, system.ETIMEDOUT)
-	session, err := backend.Accept(handshake, front, client, from, to)
+	stream, terminates := client, true
+	if pass != nil {
+		stream, terminates, err = tlsproxy.Select(handshake, front, client)
+	}
+	var server relay.End
+	switch {
+	case err != nil:
+	case terminates:
+		backend := &tlsproxy.LateBackend{Open: func() (Stream, error) { return open(client) }, Memory: s.memory}
+		stream, err = backend.Accept(handshake, front, stream, from, to)
+		server = backend
+	default:
+		server, err = passThrough(client, pass)
+	}
 	cancel()
 	ready()
 	if err != nil {
 		client.Close()
 		return
 	}
-	defer context.AfterFunc(ctx, backend.Reset)()
-	relay.Splice(relay.StreamEnd{Stream: session}, backend, s.memory)
+	defer context.AfterFunc(ctx, server.Reset)()
+	relay.Splice(relay.StreamEnd{Stream: stream}, server, s.memory)
+}
+
+// passThrough opens the server of a client whose TLS is not terminated. If that fails, it resets the client.
+func passThrough(client Stream, open func(client Stream) (Stream, error)) (relay.End, error) {
+	server, err := open(client)
+	if err != nil {
+		client.Reset()
+	}
+	return relay.StreamEnd{Stream: server}, err
 }
 
 // listen completes cfg with the limits and the defaults, and starts a listener.

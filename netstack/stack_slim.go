@@ -34,6 +34,7 @@ type wholeStack interface {
 	Dial(ctx context.Context, source, server netip.AddrPort) (Stream, error)
 	HasConnection(local, remote netip.AddrPort) bool
 	ServeTLS(context.Context, Request, *TLSFront, func(Stream) (Stream, error))
+	ServeOrPassTLS(ctx context.Context, r Request, front *TLSFront, open, pass func(Stream) (Stream, error))
 	Splice(a, b Stream)
 	SetMemory(bytes int64)
 	Stats() StackStats

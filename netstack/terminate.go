@@ -44,7 +44,7 @@ type Terminator struct {
 // UDP is relayed too. Each pair of client and server gets a socket until it is idle.
 func (s *Stack) Terminate(cfg TerminateConfig) (*Terminator, error) {
 	return s.startTerminator(cfg, func(t *Terminator) stack.ListenConfig {
-		return stack.ListenConfig{Serve: func(r *stack.Request) { t.serve(r) }, ServeUDP: t.serveUDP}
+		return stack.ListenConfig{Serve: t.dispatch, ServeUDP: t.serveUDP}
 	})
 }
 
@@ -107,6 +107,18 @@ func reserve(r Request) (ready func(), ok bool) {
 		return r.Reserve()
 	}
 	return func() {}, true
+}
+
+// dispatch serves a request, unless its upstream intercepts it.
+func (t *Terminator) dispatch(r *stack.Request) {
+	client, server := r.Addrs()
+	if u := t.cfg.Upstreams[server]; u != nil && u.Intercept != nil {
+		if i := u.Intercept(client, server); i != nil {
+			t.intercept(r, i)
+			return
+		}
+	}
+	t.serve(r)
 }
 
 // serve relays one connection until it ends.

@@ -29,6 +29,10 @@ type TLS struct {
 	CRL         string   `toml:"crl"`
 	ALPN        []string `toml:"alpn"`
 	Proxy       bool     `toml:"proxy"` // Proxy enables PROXY protocol v2.
+
+	// Passthrough makes a site terminate only the clients that offer nothing but ALPN's protocols. The others
+	// reach the server undecrypted.
+	Passthrough bool `toml:"passthrough"`
 }
 
 // These are the values of client_auth.
@@ -98,7 +102,7 @@ func (t *TLS) checkTermination(atSite bool) error {
 	if t.Certificate == "" {
 		for key, set := range map[string]bool{
 			"to": t.To != "", "private_key": t.PrivateKey != "", "client_ca": t.ClientCA != "", "client_auth": t.ClientAuth != "",
-			"crl": t.CRL != "", "alpn": len(t.ALPN) > 0, "proxy": t.Proxy,
+			"crl": t.CRL != "", "alpn": len(t.ALPN) > 0, "proxy": t.Proxy, "passthrough": t.Passthrough,
 		} {
 			if set {
 				return fmt.Errorf("%s needs certificate, which enables TLS termination", key)
@@ -115,6 +119,10 @@ func (t *TLS) checkTermination(atSite bool) error {
 		return fmt.Errorf("to = %q: expected HOST:PORT, for example 127.0.0.1:1883", t.To)
 	case t.ClientCA == "" && t.ClientAuth != "" && !acceptsAnyIssuer:
 		return errors.New("client_auth needs client_ca, the CA that signs client certificates")
+	case t.Passthrough && !atSite:
+		return errors.New("passthrough needs [split] and a server behind a peer: remove it, or set it in an [[upstream]] table")
+	case t.Passthrough && len(t.ALPN) == 0:
+		return errors.New("passthrough needs alpn, the protocols whose TLS is terminated")
 	case t.ClientCA == "" && t.CRL != "":
 		return errors.New("crl needs client_ca, the CA that signs client certificates")
 	case t.ClientAuth != "" && t.ClientAuth != authRequire && t.ClientAuth != authRequest:

@@ -28,6 +28,9 @@ type Upstream struct {
 	Identities  string `toml:"identities"` // Identities is a directory with a certificate for each device.
 
 	Plaintext bool `toml:"plaintext"` // Plaintext turns off TLS towards the server.
+	// Passthrough relays the clients' own TLS for the server's name. Only a client whose TLS a site has
+	// terminated gets the gateway's.
+	Passthrough bool `toml:"passthrough"`
 }
 
 // Addresses returns the addresses that clients connect to. The table must be valid.
@@ -73,6 +76,8 @@ func (c *Config) checkUpstream(u *Upstream, relayed map[netip.AddrPort]bool) err
 		switch t := c.tlsTableOf(s); {
 		case relayed[s]:
 			return fmt.Errorf("server %v appears twice: write it once", s)
+		case t != nil && u.Passthrough:
+			return fmt.Errorf("server %v is also in a [[tls]] table, but passthrough leaves its TLS encrypted: remove one of the two", s)
 		case t != nil && t.Certificate == "":
 			return fmt.Errorf("server %v is also in a [[tls]] table without certificate, so it would be encrypted twice: terminate TLS there, or remove it", s)
 		case t != nil && t.To != "":
@@ -94,7 +99,7 @@ func (u *Upstream) check() error {
 		return errors.New("to is missing: set it to the HOST:PORT of the broker")
 	case !isServerAddress(u.To):
 		return fmt.Errorf("to = %q: expected HOST:PORT without a scheme, for example broker.example.com:8883", u.To)
-	case u.Plaintext && (len(u.ALPN) > 0 || cmp.Or(u.ServerName, u.CA, u.Certificate, u.PrivateKey, u.Identities) != ""):
+	case u.Plaintext && (u.Passthrough || len(u.ALPN) > 0 || cmp.Or(u.ServerName, u.CA, u.Certificate, u.PrivateKey, u.Identities) != ""):
 		return errors.New("plaintext turns TLS off: remove it, or keep only server and to")
 	case notIP != nil && strings.ContainsAny(u.ServerName, ":/ "):
 		return fmt.Errorf("server_name = %q: expected a host name without a port", u.ServerName)

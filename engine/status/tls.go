@@ -74,6 +74,8 @@ type Upstream struct {
 	Servers []string `json:"servers"`
 	To      string   `json:"to"`
 	TLS     bool     `json:"tls"`
+	// Passthrough means that clients' own TLS is relayed. Answered then also counts those that were let through.
+	Passthrough bool `json:"passthrough,omitempty"`
 	// Until is when the fixed client certificate expires.
 	Until time.Time `json:"certificate_until,omitzero"`
 	// Fault explains why changed certificate files could not be loaded.

@@ -53,9 +53,8 @@ func Init(o InitOptions) (created bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	released, _ := o.render(nil) // Releases up to 0.3.0 wrote this for the same options.
 	switch have, err := boundedfile.Read(o.Config, config.MaxFileSize); {
-	case err == nil && (bytes.Equal(have, text) || bytes.Equal(have, released)):
+	case err == nil && (bytes.Equal(have, text) || o.wasWrittenByRelease(have)):
 		return false, o.storeCA()
 	case err == nil:
 		return false, fmt.Errorf("%s exists and is never overwritten: edit it (see docs/enrolment.md), move it away, or choose another file with -c", o.Config)
@@ -82,6 +81,20 @@ func Init(o InitOptions) (created bool, err error) {
 		return false, err
 	}
 	return true, dir.writeConfig(o.Config, text)
+}
+
+// wasWrittenByRelease reports whether an earlier release has written a text for the same options.
+func (o *InitOptions) wasWrittenByRelease(text []byte) bool {
+	earlier := *o
+	earlier.Upstreams = o.brokerUpstreams()
+	until030, _ := earlier.render(nil)
+	until040, _ := earlier.render(o.protocols())
+	return bytes.Equal(text, until030) || bytes.Equal(text, until040)
+}
+
+// brokerUpstreams returns the upstreams without those for a provider's other services.
+func (o *InitOptions) brokerUpstreams() []config.Upstream {
+	return slices.DeleteFunc(slices.Clone(o.Upstreams), func(u config.Upstream) bool { return u.Passthrough })
 }
 
 const (
@@ -179,9 +192,21 @@ server = %s
 to = %q
 `
 
+const passthroughTable = `
+# After "sheaf join --tls", devices also come here for HTTPS under the broker's name. The hub does not decrypt that.
+[[upstream]]
+server = %s
+to = %q
+passthrough = true
+`
+
 // renderUpstream returns the text of an [[upstream]] table.
 func (o *InitOptions) renderUpstream(u config.Upstream) string {
-	text := fmt.Sprintf(upstreamTable, tomlList(u.Servers), u.To)
+	table := upstreamTable
+	if u.Passthrough {
+		table = passthroughTable
+	}
+	text := fmt.Sprintf(table, tomlList(u.Servers), u.To)
 	if u.Plaintext {
 		return text + "plaintext = true\n"
 	}
@@ -197,10 +222,10 @@ func (o *InitOptions) renderUpstream(u config.Upstream) string {
 	return text
 }
 
-// services returns the addresses at which sites find the brokers. A zero address stands for the hub.
-func (o *InitOptions) services() []netip.AddrPort {
+// services returns the addresses at which sites find the brokers and some upstreams. A zero address stands for the hub.
+func (o *InitOptions) services(upstreams []config.Upstream) []netip.AddrPort {
 	all := slices.Clone(o.Brokers)
-	for _, u := range o.Upstreams {
+	for _, u := range upstreams {
 		all = append(all, u.Addresses()...)
 	}
 	return all
@@ -209,7 +234,7 @@ func (o *InitOptions) services() []netip.AddrPort {
 // protocols returns the bindings for the brokers' ports.
 func (o *InitOptions) protocols() []string {
 	var ports []uint16
-	for _, broker := range o.services() {
+	for _, broker := range o.services(o.brokerUpstreams()) {
 		ports = append(ports, broker.Port())
 	}
 	return binding.Auto(ports)
@@ -259,7 +284,7 @@ func (o *InitOptions) access(own []netip.Addr) (routes []netip.Prefix, reach []s
 	for _, subnet := range o.Subnets {
 		reach = append(reach, subnet.String())
 	}
-	for _, broker := range o.services() {
+	for _, broker := range o.services(o.Upstreams) {
 		hosts := own
 		if broker.Addr().IsValid() {
 			hosts = []netip.Addr{broker.Addr()}

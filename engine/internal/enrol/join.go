@@ -294,7 +294,13 @@ func (g *Grant) serverOf(f config.Forward) (netip.AddrPort, error) {
 		}
 		return server, err
 	}
-	brokers := prefer(slices.Concat(g.TLSServers(), g.Brokers), func(b netip.AddrPort) bool { return strings.HasSuffix(f.From, fmt.Sprint(":", b.Port())) })
+	hasOwnPort := func(b netip.AddrPort) bool { return strings.HasSuffix(f.From, fmt.Sprint(":", b.Port())) }
+	if g.NamedBroker != nil {
+		if i := slices.IndexFunc(g.NamedBroker.Passthrough, hasOwnPort); i >= 0 && contains(g.Routes, g.NamedBroker.Passthrough[i].Addr()) {
+			return g.NamedBroker.Passthrough[i], nil
+		}
+	}
+	brokers := prefer(slices.Concat(g.TLSServers(), g.Brokers), hasOwnPort)
 	brokers = prefer(brokers, func(b netip.AddrPort) bool { return b.Addr().Is4() }) // A hub can have its own broker at two addresses.
 	if len(brokers) > 0 && slices.Contains(g.TLSServers(), brokers[0]) {
 		return brokers[0], nil

@@ -3,11 +3,13 @@ package enrol
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"slices"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/sitecert"
+	"sheaf/internal/store/configedit"
 	"sheaf/netstack"
 )
 
@@ -21,6 +23,12 @@ to = %q
 certificate = %q
 private_key = %q
 client_auth = "request"
+`
+
+// passthroughKeys completes the table of a port that the provider shares between MQTT and HTTPS.
+const passthroughKeys = `# The site answers only these protocols. HTTPS and WebSocket go to the hub undecrypted.
+alpn = %s
+passthrough = true
 `
 
 // prepareTLS finds the local obstacles to terminating TLS.
@@ -49,23 +57,58 @@ func (g *Grant) tlsTables(existing *config.Config) (text string, err error) {
 	}
 	for _, backend := range g.NamedBroker.Backends {
 		var missing []string
-		for _, server := range g.tlsServers(backend) {
-			switch t := tlsTableOf(existing, server); {
+		var shared string
+		for _, s := range g.siteServers(backend) {
+			switch t := tlsTableOf(existing, s.address); {
+			case t == nil && s.isShared:
+				shared += renderTLSTable([]string{s.address.String()}, s.to) + fmt.Sprintf(passthroughKeys, tomlList(g.NamedBroker.protocols()))
 			case t == nil:
-				missing = append(missing, server.String())
-			case filepath.Base(t.Certificate) != sitecert.ChainFile:
-				return "", fmt.Errorf("its configuration already has another [[tls]] table for %v", server)
+				missing = append(missing, s.address.String())
+			case !isJoinsTable(t) && !s.isShared: // On a shared port, the operator's table may stay.
+				return "", fmt.Errorf("its configuration already has another [[tls]] table for %v", s.address)
 			}
 		}
 		if len(missing) > 0 {
-			text += fmt.Sprintf(tlsTable, sitecert.CAFile, tomlList(missing), backend, sitecert.ChainFile, sitecert.KeyFile)
+			text += renderTLSTable(missing, backend)
 		}
+		text += shared
 	}
 	return text, nil
 }
 
+func renderTLSTable(servers []string, to netip.AddrPort) string {
+	return fmt.Sprintf(tlsTable, sitecert.CAFile, tomlList(servers), to, sitecert.ChainFile, sitecert.KeyFile)
+}
+
+func isJoinsTable(t *config.TLS) bool { return filepath.Base(t.Certificate) == sitecert.ChainFile }
+
+// updateSharedPorts adapts the tables of an earlier join to a hub that has gained or lost passthrough. A shared port
+// leaves a table without passthrough, both in the text and in the configuration, and so becomes missing.
+func (e *siteEdit) updateSharedPorts(existing *config.Config, g *Grant) {
+	for _, backend := range g.NamedBroker.Backends {
+		for _, s := range g.siteServers(backend) {
+			for i := range existing.TLS {
+				t, table := &existing.TLS[i], configedit.Table{Name: "tls", Index: i}
+				others := slices.DeleteFunc(slices.Clone(t.Servers), func(server string) bool { return server == s.address.String() })
+				switch {
+				case !isJoinsTable(t), len(others) == len(t.Servers):
+				case t.Passthrough && len(others) == 0:
+					e.set(table, "to", []string{t.To}, s.to.String())
+				case !t.Passthrough && s.isShared && len(others) > 0:
+					e.set(table, "server", t.Servers, others...)
+					t.Servers = others
+				}
+			}
+		}
+	}
+}
+
 // addTLS makes an existing configuration terminate TLS for the named broker, if the grant has one.
 func (e *siteEdit) addTLS(existing *config.Config, g *Grant) {
+	if g.NamedBroker == nil {
+		return
+	}
+	e.updateSharedPorts(existing, g)
 	tables, err := g.tlsTables(existing)
 	e.err = errors.Join(e.err, err)
 	if tables == "" {

@@ -354,7 +354,9 @@ func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
 		g.Ports = binding.NewPorts(cfg.Sites.Protocols, nil)
 	}
 	reach, _ := config.ParseReach(access.Reach(inv.Reach))
-	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
+	g.Brokers = slices.DeleteFunc(slices.Clone(reach.Services), func(s netip.AddrPort) bool {
+		return !contains(g.Routes, s.Addr()) || isPassthrough(cfg, s)
+	})
 	g.Brokers = g.Brokers[:min(len(g.Brokers), config.MaxEnrolPrefixes)]
 	for _, b := range g.Brokers {
 		if slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return !u.Plaintext && slices.Contains(u.Addresses(), b) }) {

@@ -66,6 +66,10 @@ func (x *Proxy) serveClient(r netstack.Request) {
 		r.Refuse(system.EHOSTUNREACH)
 		return
 	}
+	if termination.Passthrough { // The server cannot be asked yet, because the ClientHello decides which stream to open.
+		x.terminateClient(r, termination, func() *conn { return p.open(client, server, true) })
+		return
+	}
 	ctx, cancel := whileWanted(x.ctx, r)
 	x.consulting.Store(syn, nil)
 	asked, err := p.consult(ctx, client, server, terminates)
@@ -119,19 +123,31 @@ func (x *Proxy) relayClient(r netstack.Request, open func() *conn) {
 }
 
 func (x *Proxy) terminateClient(r netstack.Request, t Termination, open func() *conn) {
-	client, _ := r.Addrs()
+	client, server := r.Addrs()
 	var c *conn
-	x.ServeTLS(x.ctx, r, t.Front, func(host netstack.Stream) (netstack.Stream, error) {
+	decrypted := func(host netstack.Stream) (netstack.Stream, error) {
 		c = open()
-		if c == nil {
-			return nil, errNoStream
+		return attached(c, host)
+	}
+	var encrypted func(netstack.Stream) (netstack.Stream, error)
+	if p := x.peerOf(server); t.Passthrough && p != nil {
+		encrypted = func(host netstack.Stream) (netstack.Stream, error) {
+			return attached(p.open(client, server, false), host)
 		}
-		c.attach(host.(hostConn))
-		return c, nil
-	})
+	}
+	x.ServeOrPassTLS(x.ctx, r, t.Front, decrypted, encrypted)
 	if c != nil && c.wasRejected() {
 		t.Rejected(client)
 	}
+}
+
+// attached returns a new connection with its host, or an error if it is nil.
+func attached(c *conn, host netstack.Stream) (netstack.Stream, error) {
+	if c == nil {
+		return nil, errNoStream
+	}
+	c.attach(host.(hostConn))
+	return c, nil
 }
 
 // consult waits until it is known how to answer a client's SYN. The error is the reason to refuse it.

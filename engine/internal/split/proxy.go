@@ -66,6 +66,8 @@ type Config struct {
 type Termination struct {
 	Front *netstack.TLSFront
 	To    netip.AddrPort
+	// Passthrough means that Front declines some clients, which then reach the server that they have dialled.
+	Passthrough bool
 	// Rejected is called if the peer ends a connection after its handshake, without a byte from the server.
 	Rejected func(client netip.AddrPort)
 }
@@ -237,11 +239,16 @@ func (x *Proxy) noteFlags(h *ip.Header, p *Peer, from, to netip.AddrPort) {
 	if !flags.Intersects(header.TCPFlagFin | header.TCPFlagRst) {
 		return
 	}
-	if t, ok := x.cfg.TLS[to]; ok {
-		to, p = t.To, x.peerOf(t.To)
+	reset := flags.Contains(header.TCPFlagRst)
+	t, terminates := x.cfg.TLS[to]
+	if p != nil && (!terminates || t.Passthrough && t.To != to) {
+		p.hostCloses(from, to, reset)
 	}
-	if p != nil {
-		p.hostCloses(from, to, flags.Contains(header.TCPFlagRst))
+	if !terminates {
+		return
+	}
+	if p := x.peerOf(t.To); p != nil {
+		p.hostCloses(from, t.To, reset)
 	}
 }
 

@@ -15,12 +15,13 @@ type server struct {
 	addrs       []netip.AddrPort
 	backend     string
 	remote      netip.AddrPort // remote is the backend if that is behind a peer.
+	passthrough bool
 	credentials *credentials.Credentials
 	*handshakes
 }
 
 func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err error) {
-	s = &server{backend: t.To, remote: remote}
+	s = &server{backend: t.To, remote: remote, passthrough: t.Passthrough}
 	if s.addrs, err = config.TLSServers(t); err != nil {
 		return nil, err
 	}
@@ -37,7 +38,11 @@ func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err
 		anyIssuer := cfg.Optional && cfg.ClientCA == ""
 		current = func() *tls.Config { return siteConfig(s.credentials.Config(), anyIssuer) }
 	}
-	s.handshakes = newHandshakes(s.addrs[0].String(), netstack.TLSFrontConfig{Config: current, Proxy: t.Proxy}, g.Log)
+	front := netstack.TLSFrontConfig{Config: current, Proxy: t.Proxy}
+	if t.Passthrough {
+		front.Terminates = s.terminates
+	}
+	s.handshakes = newHandshakes(s.addrs[0].String(), front, g.Log)
 	return s, nil
 }
 

@@ -83,6 +83,9 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 		if siteidentity.AppliesTo(u) {
 			opened.identities = siteidentity.StoreOf(cfg)
 		}
+		if u.Passthrough {
+			opened.passThrough(u.Credentials().ServerName)
+		}
 		all.upstreams = append(all.upstreams, opened)
 	}
 	if g.Network != nil {
@@ -105,13 +108,21 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	return all, nil
 }
 
-// EachAtSite calls f for each address behind a peer whose TLS is terminated for split mode. The function
-// rejected records a client that the other end has turned away after its handshake here.
-func (all Servers) EachAtSite(f func(server, to netip.AddrPort, front *netstack.TLSFront, rejected func(client netip.AddrPort))) {
+// A SiteTermination is what split mode needs to terminate TLS for a server behind a peer.
+type SiteTermination struct {
+	Front       *netstack.TLSFront
+	To          netip.AddrPort
+	Passthrough bool
+	// Rejected records a client that the other end has turned away after its handshake here.
+	Rejected func(client netip.AddrPort)
+}
+
+// EachAtSite calls f for each address behind a peer whose TLS is terminated for split mode.
+func (all Servers) EachAtSite(f func(server netip.AddrPort, t SiteTermination)) {
 	for _, s := range all.servers {
 		for _, a := range s.addrs {
 			if s.atSite() {
-				f(a, s.remote, s.front, s.countRejection)
+				f(a, SiteTermination{Front: s.front, To: s.remote, Passthrough: s.passthrough, Rejected: s.countRejection})
 			}
 		}
 	}

@@ -15,7 +15,9 @@ func (s *server) countRejection(client netip.AddrPort) { s.countFailure(client, 
 // requirements it does not know. With anyIssuer, it asks for a certificate and checks only that the client
 // has its key. Without an alpn key, it accepts the client's first protocol.
 func siteConfig(base *tls.Config, anyIssuer bool) *tls.Config {
-	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	// A table with passthrough compares a ClientHello with these settings before it answers.
+	outer := &tls.Config{Certificates: base.Certificates, MinVersion: base.MinVersion, CipherSuites: base.CipherSuites}
+	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		cfg := base.Clone()
 		if anyIssuer {
 			cfg.ClientAuth = tls.RequestClientCert
@@ -26,5 +28,6 @@ func siteConfig(base *tls.Config, anyIssuer bool) *tls.Config {
 			cfg.NextProtos = hello.SupportedProtos[i : i+1]
 		}
 		return cfg, nil
-	}}
+	}
+	return outer
 }

@@ -132,7 +132,7 @@ func (s *StandIn) Prepare(i *netstack.Interception, client netip.Addr, exempt *E
 // toServer returns the settings with which the gateway repeats a client's request to the broker, or nil if it
 // cannot answer that client itself.
 func (s *StandIn) toServer(hello *tls.ClientHelloInfo, pair *brokercert.Pair) *tls.Config {
-	if !s.servesName(hello.ServerName, pair) || !canAnswer(*hello, pair) {
+	if !s.servesName(hello.ServerName, pair) || !canAnswer(*hello, &pair.Certificate) {
 		return nil
 	}
 	cfg := &tls.Config{
@@ -159,9 +159,9 @@ var (
 )
 
 // canAnswer reports whether the gateway shares a version, a cipher suite and a signature scheme with a client.
-func canAnswer(hello tls.ClientHelloInfo, pair *brokercert.Pair) bool {
+func canAnswer(hello tls.ClientHelloInfo, certificate *tls.Certificate) bool {
 	hello.ServerName = ""
-	if hello.SupportsCertificate(&pair.Certificate) != nil {
+	if hello.SupportsCertificate(certificate) != nil {
 		return false
 	}
 	return !slices.Contains(hello.SupportedVersions, tls.VersionTLS13) || intersect(hello.CipherSuites, suites13) && intersect(hello.SupportedCurves, curves)

@@ -114,6 +114,8 @@ func upstreamFailure(err error) string {
 	switch {
 	case errors.Is(err, credentials.ErrIdentity):
 		return "no identity"
+	case errors.Is(err, errNotForBroker):
+		return "other name"
 	case errors.Is(err, netstack.ErrUpstreamLimit):
 		return "limit"
 	case errors.Is(err, netstack.ErrUpstreamExpectsTLS):

@@ -3,10 +3,10 @@ package tlsproxy
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"net/netip"
+	"sync"
 	"time"
 
 	"sheaf/netstack/internal/relay"
@@ -22,6 +22,10 @@ type Interception struct {
 	// Report is called once: with nil when the server has accepted, or with the reason why it has not.
 	Report func(error)
 
+	// Admit decides from the ClientHello whether a client may be relayed. It gets nil if the client has sent something
+	// else, and is not called for one that sends nothing. No byte passes before that. It may be nil.
+	Admit func(*tls.ClientHelloInfo) error
+
 	// Front terminates the client's TLS. If it is nil, the fields below are not used.
 	Front *Server
 	// ToServer returns the settings for the gateway's own handshake with the server. If it returns nil,
@@ -36,6 +40,16 @@ type Interception struct {
 //
 // The server's handshake comes first, so that the client gets the ALPN protocol that the server has chosen.
 func Intercept(ctx context.Context, i *Interception, client relay.Stream, server *relay.Socket, from, to netip.AddrPort) (near, far relay.End, err error) {
+	if i.Admit != nil {
+		admitted, err := i.admit(ctx, client)
+		if err != nil {
+			client.Reset()
+			client.Close()
+			server.Close()
+			return nil, nil, err
+		}
+		client = admitted
+	}
 	if i.Front == nil {
 		return relay.StreamEnd{Stream: client}, server, nil
 	}
@@ -66,41 +80,25 @@ func Intercept(ctx context.Context, i *Interception, client relay.Stream, server
 	return relay.StreamEnd{Stream: session}, secured, nil
 }
 
-// errHelloRead stops crypto/tls once it has parsed a ClientHello, or has read too much to find one.
-var errHelloRead = errors.New("the client's first flight has been read")
-
 // readHello reads a client's first bytes, and returns a stream that yields them again. The settings are nil
 // unless these bytes are a ClientHello that the gateway can answer with its own settings.
 func (i *Interception) readHello(ctx context.Context, own *tls.Config, client relay.Stream, server *relay.Socket) (_ relay.Stream, toServer *tls.Config) {
-	defer context.AfterFunc(ctx, client.Reset)()
-	stopGreeting := passGreeting(client, server.Conn)
-	reader := &helloReader{streamConn: streamConn{stream: client, handshaking: true}}
-	var first [1]byte
-	_, err := io.ReadFull(reader, first[:])
-	stopGreeting()
-	if err == nil && first[0] == recordHandshake {
-		reader.unread = first[:]
-		parser := own.Clone()
-		parser.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			if chainFits(own, recordLimit(reader.flight)) {
-				toServer = i.ToServer(hello)
-			}
-			return nil, errHelloRead
-		}
-		_ = tls.Server(reader, parser).Handshake() // It always fails. The relay finds a broken stream again.
+	stopGreeting := sync.OnceFunc(passGreeting(client, server.Conn))
+	defer stopGreeting()
+	flight := readFirstFlight(ctx, own, watchedStream{client, stopGreeting})
+	if flight.canBeAnswered(own) {
+		toServer = i.ToServer(flight.hello)
 	}
-	return &replayedStream{Stream: client, unread: reader.flight}, toServer
+	return flight.replay(client), toServer
 }
 
-// chainFits reports whether the certificates fit into one of the client's records. crypto/tls does not
-// fragment its handshake to suit a client.
-func chainFits(own *tls.Config, limit int) bool {
-	const messageOverhead, entryOverhead = 8, 5 // RFC 8446 section 4.4.2.
-	size := messageOverhead
-	for _, der := range own.Certificates[0].Certificate {
-		size += entryOverhead + len(der)
+// admit returns the client's stream if [Interception.Admit] accepts its first bytes.
+func (i *Interception) admit(ctx context.Context, client relay.Stream) (relay.Stream, error) {
+	flight := readFirstFlight(ctx, new(tls.Config), client)
+	if len(flight.bytes) == 0 {
+		return nil, io.EOF
 	}
-	return size <= limit
+	return flight.replay(client), i.Admit(flight.hello)
 }
 
 // passGreeting copies what a server sends before its client has spoken, such as the INFO line of NATS. The
@@ -128,48 +126,4 @@ func passGreeting(client relay.Stream, server net.Conn) (stop func()) {
 		<-done
 		server.SetReadDeadline(time.Time{})
 	}
-}
-
-// A helloReader lets crypto/tls parse a ClientHello without answering it. All that it reads is kept in flight.
-type helloReader struct {
-	streamConn
-	unread []byte // unread has been read from the stream already.
-}
-
-func (r *helloReader) Read(b []byte) (int, error) {
-	if len(r.unread) > 0 {
-		n := copy(b, r.unread)
-		r.unread = r.unread[n:]
-		return n, nil
-	}
-	room := maxHelloFlight - len(r.flight)
-	if room == 0 {
-		return 0, errHelloRead
-	}
-	return r.streamConn.Read(b[:min(len(b), room)])
-}
-
-func (r *helloReader) Write(b []byte) (int, error) { return len(b), nil }
-
-// A replayedStream yields some bytes before those of its stream.
-type replayedStream struct {
-	relay.Stream
-	unread []byte // unread is owned.
-}
-
-func (s *replayedStream) TryRead(b []byte) (int, error) {
-	if len(s.unread) == 0 {
-		s.unread = nil
-		return s.Stream.TryRead(b)
-	}
-	n := copy(b, s.unread)
-	s.unread = s.unread[n:]
-	return n, nil
-}
-
-func (s *replayedStream) WaitRead() error {
-	if len(s.unread) > 0 {
-		return nil
-	}
-	return s.Stream.WaitRead()
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"sync/atomic"
 
@@ -28,6 +29,10 @@ type ServerConfig struct {
 	// Proxy starts each backend connection with a PROXY protocol version 2 header, which holds the
 	// client's address, the address that it dialled, and its TLS session. The backend must expect it.
 	Proxy bool
+
+	// Terminates decides whether the server answers a ClientHello, where other clients can be passed through.
+	// It is nil if the server answers all clients.
+	Terminates func(*tls.ClientHelloInfo) bool
 
 	// Failed is called for each failed handshake, possibly concurrently. It may be nil.
 	Failed func(client netip.AddrPort, err error)
@@ -63,6 +68,20 @@ func (s *Server) Stats() ServerStats {
 // Backend returns the address of a server's backend. Like [Accept], it is not a method because
 // Server is part of the public API.
 func Backend(s *Server) netip.AddrPort { return s.cfg.To }
+
+// Select reads a client's first bytes, and reports whether the server should answer them. The stream yields those
+// bytes again. The error is io.EOF if the client has left without any.
+func Select(ctx context.Context, s *Server, client relay.Stream) (_ relay.Stream, terminates bool, err error) {
+	if s.cfg.Terminates == nil {
+		return client, true, nil
+	}
+	own := s.cfg.Config()
+	flight := readFirstFlight(ctx, own, client)
+	if len(flight.bytes) == 0 {
+		return nil, false, io.EOF
+	}
+	return flight.replay(client), flight.canBeAnswered(own) && s.cfg.Terminates(flight.hello), ctx.Err()
+}
 
 // Accept performs the server's handshake on a stream, and counts and reports the result. The session
 // owns the stream. After an error the caller should close the stream without a reset, which could

@@ -30,6 +30,9 @@ type Upstream struct {
 	// server is dialled and the client's SYN is answered. It may be nil.
 	ForClient func(client, server netip.AddrPort) *Upstream
 
+	// Intercept may take over a connection before ForClient is called, by returning how to relay it. It may be nil.
+	Intercept func(client, server netip.AddrPort) *Interception
+
 	// AwaitTLS waits for the result of the client's handshake with another gateway. It is nil unless another
 	// gateway terminates the client's TLS.
 	AwaitTLS func(context.Context) (UpstreamClient, error)

@@ -50,6 +50,10 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 	if u.Plaintext && d.skipRemoteBackend("upstream", u.To) {
 		return
 	}
+	if u.Passthrough {
+		d.checkPassthrough(ctx, u)
+		return
+	}
 	switch r := brokercheck.Try(ctx, u); {
 	case r.AsksForCertificate && u.Identities != "":
 		d.ok("upstream", "%s has a valid certificate; the devices' certificates were not tried", u.To)
@@ -63,4 +67,16 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 	default:
 		d.ok("upstream", "%s has a valid certificate and accepts the handshake", u.To)
 	}
+}
+
+// checkPassthrough tries the port of an upstream with passthrough. Many providers serve nothing there, so a failure
+// matters only when the running gateway has one with a device.
+func (d *doctor) checkPassthrough(ctx context.Context, u *engine.Upstream) {
+	c, err := brokercheck.Dial(ctx, u.To, dialTimeout)
+	if err != nil {
+		d.skip("upstream", "%s accepts no connection, which matters only if devices use that port: %v", u.To, err)
+		return
+	}
+	defer c.Close()
+	d.ok("upstream", "%s accepts connections, to which the devices' own TLS is passed through", u.To)
 }

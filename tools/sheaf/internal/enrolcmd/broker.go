@@ -87,3 +87,11 @@ func (b broker) isLocal() bool {
 func (b broker) isRelayed() bool {
 	return b.tls == brokeraddr.TLSOn || !b.isLocal() && !b.addr().IsValid()
 }
+
+// takes reports whether sites find the broker at a port of the hub's tunnel address.
+func (b broker) takes(port uint16) bool {
+	if b.isRelayed() {
+		return b.relayPort == port
+	}
+	return b.isLocal() && b.port == port
+}

@@ -291,6 +291,10 @@ func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
 		}
 	}
 	for _, u := range o.Upstreams {
+		if u.Passthrough {
+			fmt.Fprintf(w, "Sites may also reach %s through the hub, for HTTPS under the broker's name.\n", u.To)
+			continue
+		}
 		security := "over TLS"
 		if u.Plaintext {
 			security = "without encryption"

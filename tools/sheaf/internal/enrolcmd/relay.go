@@ -53,7 +53,40 @@ func (f *relayFlags) addUpstreams(cmd *cobra.Command, brokers []broker, o *engin
 		}
 		o.Upstreams = append(o.Upstreams, u)
 	}
+	o.Upstreams = append(o.Upstreams, passthroughUpstreams(brokers, o)...)
 	return nil
+}
+
+// webPorts are those on which providers serve HTTPS and WebSocket under a broker's name.
+var webPorts = []uint16{443, 8443}
+
+// passthroughUpstreams returns the tables for the other services of the broker for whose name a site may answer.
+func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []engine.Upstream) {
+	i := slices.IndexFunc(o.Upstreams, func(u engine.Upstream) bool {
+		_, notIP := netip.ParseAddr(u.Credentials().ServerName)
+		return !u.Plaintext && notIP != nil
+	})
+	if i < 0 {
+		return nil
+	}
+	named := o.Upstreams[i]
+	name := named.Credentials().ServerName
+	_, ownPort, _ := splitAddress(named.To, 0)
+	for _, port := range webPorts {
+		isTaken := slices.ContainsFunc(brokers, func(b broker) bool { return b.takes(port) })
+		if isTaken || port == ownPort && len(named.ALPN) == 0 { // Without ALPN, nothing tells MQTT from HTTPS there.
+			continue
+		}
+		all = append(all, engine.Upstream{Servers: serversOnHub(o.Pool, port), To: joinAddress(name, port), CA: named.CA, Passthrough: true})
+	}
+	return all
+}
+
+func serversOnHub(pools []netip.Prefix, port uint16) (servers []string) {
+	for _, at := range onHub(pools, port) {
+		servers = append(servers, at.String())
+	}
+	return servers
 }
 
 func (f *relayFlags) impliesTLS() bool { return f.ca != "" || len(f.alpn) > 0 }
@@ -69,11 +102,7 @@ func (f *relayFlags) checkFlags(brokers []broker) error {
 	}
 	for i, b := range brokers {
 		for j, other := range brokers {
-			taken := other.isLocal() && other.port == b.relayPort
-			if other.isRelayed() {
-				taken = other.relayPort == b.relayPort
-			}
-			if b.isRelayed() && i != j && taken {
+			if b.isRelayed() && i != j && other.takes(b.relayPort) {
 				return fmt.Errorf("--broker: %s and %s both need port %d of the hub's tunnel address: name one here, and add the other as an [[upstream]] (see docs/tls.md)",
 					b.address(), other.address(), b.relayPort)
 			}
@@ -84,12 +113,9 @@ func (f *relayFlags) checkFlags(brokers []broker) error {
 
 // upstream returns the table that serves a broker on the hub's tunnel addresses.
 func (f *relayFlags) upstream(b broker, pools []netip.Prefix) engine.Upstream {
-	u := engine.Upstream{To: b.address(), Plaintext: !f.usesTLS(b)}
+	u := engine.Upstream{Servers: serversOnHub(pools, b.relayPort), To: b.address(), Plaintext: !f.usesTLS(b)}
 	if !u.Plaintext {
 		u.CA, u.ALPN = f.ca, f.alpn
-	}
-	for _, at := range onHub(pools, b.relayPort) {
-		u.Servers = append(u.Servers, at.String())
 	}
 	return u
 }

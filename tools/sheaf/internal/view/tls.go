@@ -154,7 +154,10 @@ func writeTLSServer(w io.Writer, s *engine.TLSServerStatus) {
 // writeUpstream writes the counters of a broker that the gateway connects to.
 func writeUpstream(w io.Writer, u *engine.UpstreamStatus) {
 	kind := "unencrypted"
-	if u.TLS {
+	switch {
+	case u.Passthrough:
+		kind = "passthrough"
+	case u.TLS:
 		kind = "TLS"
 	}
 	fmt.Fprintf(w, "  %s upstream %s for %s: %s answered\n",
