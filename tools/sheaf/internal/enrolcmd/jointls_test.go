@@ -44,14 +44,16 @@ func TestOnlyAJoinedSiteNeedsNoToken(t *testing.T) {
 }
 
 func TestJoinSaysWhatTLSDevicesNeed(t *testing.T) {
-	const grant = `{"routes": ["10.99.0.1/32"], "named_broker": {"name": "broker.test", "port": 8883, "backends": ["10.99.0.1:1883"]}}`
+	const grant = `{"routes": ["10.99.0.1/32"], "named_broker": {"name": "broker.test", "port": 8883, "backends": ["10.99.0.1:1883"],
+		"passthrough": ["10.99.0.1:443", "10.99.0.1:8443"]}}`
 	const forward = "address = ['10.99.0.2/32']\n[[forward]]\nfrom = 'tcp:127.0.0.1:18883'\nto = "
 	var g engine.Grant
 	clitest.Must(t, json.Unmarshal([]byte(grant), &g))
 	for tables, wants := range map[string][]string{
-		tunTable:                     {"tls-ca.crt", "10.99.0.1 broker.test", "address=/broker.test/10.99.0.1", "sheaf peer add-subnet", "--endpoint"},
-		forward + "'10.99.0.1:8883'": {"127.0.0.1 broker.test", "port 18883"},
-		forward + "'10.99.0.1:1883'": {"No local port"},
+		tunTable:                     {"tls-ca.crt", "10.99.0.1 broker.test", "address=/broker.test/10.99.0.1", "local=/broker.test/", "keep the provider's CA", "only: 443, 8443.", "sheaf peer add-subnet", "--endpoint"},
+		forward + "'10.99.0.1:8883'": {"127.0.0.1 broker.test", "port 18883", "only on loopback", `from = "tcp:127.0.0.1:443"`, `to = "10.99.0.1:8443"`},
+		strings.Replace(forward, "127.0.0.1", "", 1) + "'10.99.0.1:8883'": {"address=/broker.test/ADDRESS_OF_THIS_HOST", `from = "tcp::443"`},
+		forward + "'10.99.0.1:1883'":                                      {"No local port"},
 	} {
 		h := newTestHost(t)
 		h.writeSite(tables, "broker.test:4747")
@@ -59,5 +61,8 @@ func TestJoinSaysWhatTLSDevicesNeed(t *testing.T) {
 		var out strings.Builder
 		clitest.Must(t, c.explainTLS(&out, &g))
 		clitest.WantWords(t, out.String(), wants...)
+		if strings.Contains(out.String(), "address=/broker.test/127.") {
+			t.Errorf("the LAN gets a loopback address:\n%s", &out)
+		}
 	}
 }

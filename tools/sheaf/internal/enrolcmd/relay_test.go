@@ -2,14 +2,18 @@ package enrolcmd
 
 import (
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"sheaf/engine/config"
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -100,4 +104,41 @@ func TestInitCopiesOnlyTheCA(t *testing.T) {
 	if got := clitest.ReadText(t, filepath.Join(h.Root, "etc/sheaf/broker-ca.crt")); got != string(certtest.PEM("CERTIFICATE", ca.Certificate.Raw)) {
 		t.Errorf("the copy is:\n%s", got)
 	}
+}
+
+func TestInitPassesTheProvidersOtherServicesThrough(t *testing.T) {
+	for flags, want := range map[string]string{
+		"mqtts://b.test":                       "[10.99.0.1:443]>b.test:443 [10.99.0.1:8443]>b.test:8443",
+		"amqps://b.test,mqtts://second.test":   "[10.99.0.1:443]>b.test:443 [10.99.0.1:8443]>b.test:8443",
+		"mqtts://b.test:443":                   "[10.99.0.1:8443]>b.test:8443",
+		"mqtts://b.test,443":                   "[10.99.0.1:8443]>b.test:8443",
+		"mqtts://b.test:8443 --pool fd00::/64": "[[fd00::1]:443]>b.test:443",
+		"mqtts://b.test:443 --broker-alpn x":   "[10.99.0.1:443]>b.test:443 [10.99.0.1:8443]>b.test:8443",
+		"mqtt://b.test":                        "",
+		"mqtts://192.0.2.7":                    "",
+	} {
+		h := newTestHost(t)
+		h.sheaf("init --no-check --broker "+flags, 0)
+		cfg, err := config.Load(h.DefaultConfig())
+		clitest.Must(t, err)
+		var got []string
+		for _, u := range cfg.Upstreams {
+			if u.Passthrough && slices.Contains(cfg.Enrol.Reach, u.Servers[0]) {
+				got = append(got, fmt.Sprintf("%v>%s", u.Servers, u.To))
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %v, want %s", flags, got, want)
+		}
+	}
+}
+
+func TestInitAcceptsItsFileFromBeforePassthrough(t *testing.T) {
+	const line = "init --no-check --metered --broker mqtts://b.test"
+	h := newTestHost(t)
+	h.sheaf(line, 0, "b.test:443")
+	added := regexp.MustCompile(`\n# After.*\n.*\n.*\n.*\npassthrough = true\n|, "10.99.0.1:8?443"`)
+	earlier := added.ReplaceAllString(clitest.ReadText(t, h.DefaultConfig()), "")
+	clitest.Must(t, os.WriteFile(h.DefaultConfig(), []byte(earlier), 0o644))
+	h.sheaf(line, 0, "unchanged")
 }
