@@ -92,7 +92,7 @@ func TestSharedPortDecryptsOnlyMQTT(t *testing.T) {
 		{"BROKER.test", "mqtt", "site hub mqtt"},
 		{"", "mqtt", "site hub mqtt"},
 		{"broker.test", "", "provider device"},
-		{"BROKER.test", "http/1.1", "provider device"},
+		{"BROKER.test", "http/1.1 mqtt", "provider device mqtt"},
 		{"", "", "provider device"},
 		{"broker.test", "x-amzn-http-ca x-amzn-mqtt-ca", "provider device x-amzn-mqtt-ca"},
 		{"other.test", "", ""},
@@ -137,7 +137,7 @@ func TestSharedPortWorksWithoutSplitMode(t *testing.T) {
 func TestSharedPortServesMQTTAtAHubWithoutPassthrough(t *testing.T) {
 	refusing := fmt.Sprintf("map = { '10.2.0.10:443' = %q }\n", porttest.Free(t))
 	p := startSharedPort(t, "10.2.0.10:1883", refusing+"[split]\n[[upstream]]\nserver = ['10.2.0.10:1883']\nPROVIDER\n")
-	for offer, want := range map[string]string{"x-amzn-mqtt-ca": "site hub x-amzn-mqtt-ca", "http/1.1": ""} {
+	for offer, want := range map[string]string{"x-amzn-mqtt-ca": "site hub x-amzn-mqtt-ca", "": ""} {
 		if got := p.ask(t, "broker.test", offer); got != want {
 			t.Errorf("ALPN %q: got %q, want %q", offer, got, want)
 		}

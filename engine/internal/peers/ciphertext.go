@@ -1,6 +1,10 @@
 package peers
 
 import (
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/config"
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/verdict"
 	"sheaf/tunnel"
@@ -16,6 +20,31 @@ func (p *Peer) tlsServer() verdict.TLSServer {
 	if t.Server.IsValid() {
 		t.Adopted, t.HasKeys = p.Adopted.Entry(t.Server)
 		t.IsRouted = p.isBehindPeer(t.Server.Addr())
+		t.IsPassthrough = slices.Contains(p.expectations().passthrough, t.Server.Addr()) && !p.Attempts.IsBroker(t.Server.Port())
 	}
 	return t
+}
+
+// namedAddresses returns the addresses at which a hub or a site stands for a broker with TLS, and those with passthrough.
+func namedAddresses(cfg *config.Config) (named, passthrough []netip.Addr) {
+	add := func(servers []netip.AddrPort, hasPassthrough bool) {
+		for _, server := range servers {
+			named = append(named, server.Addr())
+			if hasPassthrough {
+				passthrough = append(passthrough, server.Addr())
+			}
+		}
+	}
+	for i := range cfg.Upstreams {
+		if u := &cfg.Upstreams[i]; !u.Plaintext {
+			add(u.Addresses(), u.Passthrough)
+		}
+	}
+	for i := range cfg.TLS {
+		if t := &cfg.TLS[i]; cfg.SiteTLSBackend(t).IsValid() {
+			servers, _ := config.TLSServers(t) // This was validated earlier.
+			add(servers, t.Passthrough)
+		}
+	}
+	return named, passthrough
 }

@@ -28,6 +28,8 @@ type expectations struct {
 	// adopted lists the servers that this hub has adopted for the peer, since adoptedAt.
 	adopted   []netip.AddrPort
 	adoptedAt time.Time
+	// named lists the addresses that stand for a managed broker, and passthrough those of them with other ports that stay encrypted.
+	named, passthrough []netip.Addr
 }
 
 func (p *Peer) expectations() *expectations { return cmp.Or(p.expected.Load(), new(expectations)) }
@@ -41,6 +43,7 @@ func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
 			e.forwards = append(e.forwards, monitor.Path{Direction: tunnel.Sent, Server: server})
 		}
 	}
+	e.named, e.passthrough = namedAddresses(cfg)
 	e.adopted, e.adoptedAt = p.Adopted.Servers(), time.Now()
 	if earlier := p.expectations(); slices.Equal(e.adopted, earlier.adopted) {
 		e.adoptedAt = earlier.adoptedAt
@@ -99,7 +102,7 @@ func (p *Peer) reachability() verdict.Reachability {
 	e := verdict.Reachability{
 		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), IsBypassed: p.bypass.Load().Any(),
 	}
-	e.Access = verdict.Access{Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer}
+	e.Access = verdict.Access{Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer, Named: p.expectations().named}
 	var latest time.Duration
 	for _, l := range p.Lanes {
 		if from, at := l.Queue.LastDrop(); at > latest {

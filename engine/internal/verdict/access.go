@@ -3,6 +3,7 @@ package verdict
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/settings"
@@ -19,6 +20,8 @@ type Access struct {
 	// the subnets of any peer.
 	IsBroker     func(port uint16) bool
 	IsBehindPeer func(netip.Addr) bool
+	// Named lists the addresses to which devices may resolve the name of a managed broker.
+	Named []netip.Addr
 }
 
 // explain returns the cause and the fix of an attempt that a gateway's settings have stopped, and the command if
@@ -64,6 +67,8 @@ func (e Access) routeServer(server netip.AddrPort) string {
 // entry for a ping would open every port of its host.
 func (e Access) permitServer(p monitor.Path) (fix, command string) {
 	switch {
+	case !e.IsBroker(p.Server.Port()) && slices.Contains(e.Named, p.Server.Addr()):
+		return `if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`, ""
 	case !e.IsBroker(p.Server.Port()):
 		return "no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/routing.md explains reach", ""
 	case p.Direction == tunnel.Sent:

@@ -59,3 +59,9 @@ func TestStrayConnectionsOpenNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherPortOfABrokersNameLeadsToTheGuide(t *testing.T) {
+	e := refusal(settings.RoleSite, monitor.OutOfReach, tunnel.Received, netip.AddrPortFrom(broker.Addr(), 443))
+	e.Access.Named = []netip.Addr{broker.Addr()}
+	wantVerdicts(t, "HTTPS", e.Judge(), `no .*"Other services" in docs/cloud.md.* \| $`)
+}

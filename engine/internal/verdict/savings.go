@@ -42,6 +42,8 @@ type TLSServer struct {
 	HasKeys bool
 	// IsRouted is set if the server is in a peer's subnets.
 	IsRouted bool
+	// IsPassthrough is set if the gateways are meant to leave the server's TLS encrypted.
+	IsPassthrough bool
 }
 
 // Judge returns the verdict. Keepalives alone never cause a "no", because an idle site has nothing to save.
@@ -53,6 +55,14 @@ func (e Savings) Judge() []status.Verdict {
 	encrypted := min(e.Encrypted, e.TLS.Unbroken)
 	isEncrypted := encrypted >= minBytes && cipherShare*encrypted >= e.Link && e.Plain > 0
 	switch {
+	case isEncrypted && e.TLS.IsPassthrough && link <= (1+tolerance)*plain:
+		answer := status.AnswerUnknown
+		if link < plain {
+			answer = status.AnswerYes
+		}
+		return a.otherwise(answer, carried+"; TLS to %v is passed through, which saves nothing (docs/cloud.md)", duration(e.Length), 100*link/plain, e.TLS.Server)
+	case isEncrypted && e.TLS.IsPassthrough:
+		a.no(`see "Other services" in docs/cloud.md`, "TLS to %v is passed through, which adds the tunnel's cost: "+carried, e.TLS.Server, duration(e.Length), 100*link/plain)
 	case isEncrypted && littleSaving*link > plain:
 		fix, command := e.decryption()
 		a.no(fix, "TLS to %v is not decrypted, so its messages cannot be compressed: "+carried, e.TLS.Server, duration(e.Length), 100*link/plain)

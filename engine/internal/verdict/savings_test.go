@@ -78,3 +78,11 @@ func TestFixForTLS(t *testing.T) {
 		wantVerdicts(t, name, e.Judge(), "no .*"+c.want)
 	}
 }
+
+func TestPassthroughIsNotToBeDecrypted(t *testing.T) {
+	for link, want := range map[uint64]string{9e4: "yes .* passed through", 11e4: "unknown .* passed through", 11e4 + 1: "no .* passed through.*Other services"} {
+		e := encryptedSavings(1e5, link, 8e4, 8e4)
+		e.TLS.IsPassthrough = true
+		wantVerdicts(t, want, e.Judge(), want)
+	}
+}

@@ -89,7 +89,7 @@ var (
 	enrols       = regexp.MustCompile(`sheaf (init |invite |join |peer add-subnet |set reach\+=)`)
 	printedToken = regexp.MustCompile(`sheaf1_\w+`)
 	// forDevices matches the CA file, hosts line and dnsmasq line of join --tls, which are not commands.
-	forDevices  = regexp.MustCompile(`^(/.*\.crt|[0-9a-f]+[.:]\S+ \S+|address=/.*)$`)
+	forDevices  = regexp.MustCompile(`^(/.*\.crt|[0-9a-f]+[.:]\S+ \S+|(address|local|server)=/.*)$`)
 	printedStep = regexp.MustCompile(`(?m)^    (\S.*)$`)
 	// restartsBroker matches the end of a step that needs a service manager, which the hosts lack.
 	restartsBroker = regexp.MustCompile(`( && )?(\{ )?sudo service mosquitto restart.*`)

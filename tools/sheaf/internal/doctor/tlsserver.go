@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/brokercheck"
 )
 
@@ -104,7 +105,10 @@ func (d *doctor) checkSiteTLS(t *engine.TLS, to netip.AddrPort) {
 	}
 	name := d.peerOf(to.Addr())
 	selectsIdentity := t.ClientAuth != "" && t.ClientCA == ""
-	isServed := func(s engine.TLSServerStatus) bool { return s.To == t.To }
+	servers, _ := config.TLSServers(t) // The configuration is valid.
+	isServed := func(s engine.TLSServerStatus) bool {
+		return s.To == t.To && slices.Contains(s.Servers, servers[0].String())
+	}
 	if !slices.ContainsFunc(d.running.TLSServers, isServed) {
 		d.fail("TLS server", "restart the gateway", "%s: the running gateway does not have this [[tls]] table", strings.Join(t.Servers, ", "))
 		return

@@ -50,6 +50,10 @@ func (h *testHost) brokerSettings() string {
 	clitest.Must(h.t, err)
 	text := strings.Join(cfg.Enrol.Reach, " ")
 	for _, u := range cfg.Upstreams {
+		if u.Passthrough { // These tables have a test of their own.
+			text = strings.Replace(text, " "+u.Servers[0], "", 1)
+			continue
+		}
 		text += " " + u.To
 		if u.Plaintext {
 			text += " plaintext"

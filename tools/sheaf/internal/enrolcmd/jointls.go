@@ -70,7 +70,7 @@ func (c *joinCommand) explainTLS(w io.Writer, g *engine.Grant) error {
 // name's addresses of the other IP version. Both lines also cover the subdomains, which the third gives back.
 func explainResolution(w io.Writer, name, address string) {
 	fmt.Fprintf(w, "Add this line to their /etc/hosts:\n    %s %s\n", address, name)
-	fmt.Fprintf(w, "Or add these to the LAN's dnsmasq:\n    address=/%s/%s\n    local=/%[1]s/\n    server=/*.%[1]s/#\n", name, address)
+	fmt.Fprintf(w, "Or add these to the LAN's dnsmasq (before its version 2.86, only the first):\n    address=/%s/%s\n    local=/%[1]s/\n    server=/*.%[1]s/#\n", name, address)
 }
 
 // explainOtherPorts says which of the provider's other services the devices keep under the broker's name.

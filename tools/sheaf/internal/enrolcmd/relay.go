@@ -71,6 +71,9 @@ func passthroughUpstreams(brokers []broker, o *engine.InitOptions) (all []engine
 	}
 	named := o.Upstreams[i]
 	name := named.Credentials().ServerName
+	if (broker{host: name}).isLocal() { // No device knows the broker by that name, and the hub's own ports must stay closed.
+		return nil
+	}
 	_, ownPort, _ := splitAddress(named.To, 0)
 	for _, port := range webPorts {
 		isTaken := slices.ContainsFunc(brokers, func(b broker) bool { return b.takes(port) })

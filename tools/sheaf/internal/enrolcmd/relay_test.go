@@ -114,6 +114,7 @@ func TestInitPassesTheProvidersOtherServicesThrough(t *testing.T) {
 		"mqtts://b.test,443":                   "[10.99.0.1:8443]>b.test:8443",
 		"mqtts://b.test:8443 --pool fd00::/64": "[[fd00::1]:443]>b.test:443",
 		"mqtts://b.test:443 --broker-alpn x":   "[10.99.0.1:443]>b.test:443 [10.99.0.1:8443]>b.test:8443",
+		"mqtts://localhost":                    "",
 		"mqtt://b.test":                        "",
 		"mqtts://192.0.2.7":                    "",
 	} {
