@@ -72,6 +72,15 @@ func TestProvidersOtherServices(t *testing.T) {
 			if body, _ := io.ReadAll(reply.Body); string(body) != "100000 from device" {
 				t.Errorf("the upload's reply is %q", body)
 			}
+
+			// The mock reads a whole MQTT packet before it hangs up, also from a client without ALPN.
+			raw, err := dial(t.Context(), "tcp", ":443")
+			l.OrFatal(err)
+			defer raw.Close()
+			cfg := device.Clone()
+			cfg.ServerName = providerName
+			_, err = tls.Client(raw, cfg).Write(append([]byte{0x10, 0x80, 0x80, 0x10}, make([]byte, 200_000)...))
+			l.OrFatal(err)
 			for _, h := range []*userhost.Host{l.Hub, l.Plant} {
 				h.AwaitOutput("sheaf doctor", "savings[^\n]*passed through")
 			}

@@ -107,7 +107,7 @@ func (d *doctor) checkSiteTLS(t *engine.TLS, to netip.AddrPort) {
 	selectsIdentity := t.ClientAuth != "" && t.ClientCA == ""
 	servers, _ := config.TLSServers(t) // The configuration is valid.
 	isServed := func(s engine.TLSServerStatus) bool {
-		return s.To == t.To && slices.Contains(s.Servers, servers[0].String())
+		return s.To == t.To && slices.EqualFunc(s.Servers, servers, func(text string, a netip.AddrPort) bool { return text == a.String() })
 	}
 	if !slices.ContainsFunc(d.running.TLSServers, isServed) {
 		d.fail("TLS server", "restart the gateway", "%s: the running gateway does not have this [[tls]] table", strings.Join(t.Servers, ", "))

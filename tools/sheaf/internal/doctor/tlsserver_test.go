@@ -79,11 +79,15 @@ func TestSiteTLS(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		d := &doctor{cfg: cfg, out: &out, running: &engine.Status{Peers: []status.Peer{{Name: "hub", Split: &split}}}}
-		table := &engine.TLS{To: "10.2.0.10:1883", ClientAuth: "request"}
+		table := &engine.TLS{Servers: []string{"10.2.0.10:8883"}, To: "10.2.0.10:1883", ClientAuth: "request"}
 		d.checkSiteTLS(table, netip.MustParseAddrPort(table.To))
 		clitest.WantWords(t, out.String(), "restart the gateway")
 		out.Reset()
-		d.running.TLSServers = []status.TLSServer{{To: table.To}}
+		d.running.TLSServers = []status.TLSServer{{To: table.To, Servers: []string{"10.2.0.10:443"}}}
+		d.checkSiteTLS(table, netip.MustParseAddrPort(table.To))
+		clitest.WantWords(t, out.String(), "restart the gateway")
+		out.Reset()
+		d.running.TLSServers[0].Servers = table.Servers
 		d.checkSiteTLS(table, netip.MustParseAddrPort(table.To))
 		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, want) || strings.HasPrefix(text, "ok") != split.ClientTLS {
 			t.Errorf("%q lacks %q", text, want)

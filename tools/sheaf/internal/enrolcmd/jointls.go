@@ -52,7 +52,7 @@ func (c *joinCommand) explainTLS(w io.Writer, g *engine.Grant) error {
 	} else {
 		explainResolution(w, name, servers[0].Addr().String())
 		if len(g.Subnets) == 0 {
-			fmt.Fprintf(w, "Only clients on this host can connect. To add its LAN, run on the hub: sudo sheaf peer add-subnet %s PREFIX\n", g.Name)
+			fmt.Fprintf(w, "No LAN is routed through the tunnel. To add one, run on the hub: sudo sheaf peer add-subnet %s PREFIX\n", g.Name)
 		}
 	}
 	explainOtherPorts(w, g)
