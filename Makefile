@@ -179,6 +179,11 @@ bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and s
 	cd e2e/bench && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES); live=$$?; \
 	cd ../../tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md && exit $$live
 
+.PHONY: bench-bills
+BILLS ?= .
+bench-bills: ## Simulate the monthly bytes of small sites on a lossy cellular link; BILLS selects (6 minutes)
+	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchBills$$/($(BILLS))' -args -bills -bills.page ../../docs/benchmarks.md
+
 .PHONY: bench-links
 LINKS ?= -links.page ../../docs/benchmarks.md
 bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 25 minutes)

@@ -73,7 +73,8 @@
 // # Bills
 //
 // TestBenchMonths prices whole days of the sites and conditions in internal/testbed/sites, and compares
-// their first minutes with a live run. `make bench-sites` runs both.
+// their first minutes with a live run. `make bench-sites` runs both. TestBenchBills (`make bench-bills`) prices
+// days on a lossy cellular link, also with the settings that the manual recommends.
 //
 // # Exact replay
 //

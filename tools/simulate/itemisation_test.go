@@ -7,19 +7,23 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"sheaf/internal/testbed/sites"
 )
 
-// An itemisation counts the packets of a day by their sender and kind. A nil one counts nothing.
-type itemisation map[string]tally
+// An itemisation counts the packets of a period by their sender and kind. The zero value counts nothing.
+type itemisation struct {
+	period time.Duration
+	items  map[string]tally
+}
 
 type tally struct{ packets, bytes int }
 
 func (it itemisation) add(t *transit) {
-	if it != nil {
+	if it.items != nil {
 		item := t.kind() + " from the " + t.from.site.name
-		it[item] = tally{it[item].packets + 1, it[item].bytes + t.size()}
+		it.items[item] = tally{it.items[item].packets + 1, it.items[item].bytes + t.size()}
 	}
 }
 
@@ -41,12 +45,20 @@ func (t *transit) kind() string {
 	return "QUIC"
 }
 
+// surcharge returns the MB a month that some more bytes for each packet would add.
+func (it itemisation) surcharge(bytes int) (month float64) {
+	for _, c := range it.items {
+		month += sites.Monthly(float64(bytes*c.packets), it.period)
+	}
+	return month
+}
+
 // String lists the items with their share of a month.
 func (it itemisation) String() string {
 	var b strings.Builder
-	for _, item := range slices.Sorted(maps.Keys(it)) {
-		c := it[item]
-		fmt.Fprintf(&b, "\n%7.2f MB a month: %6d packets a day of %4d bytes: %s", sites.Monthly(float64(c.bytes), day), c.packets, c.bytes/c.packets, item)
+	for _, item := range slices.Sorted(maps.Keys(it.items)) {
+		c := it.items[item]
+		fmt.Fprintf(&b, "\n%7.2f MB a month: %6d packets of %4d bytes: %s", sites.Monthly(float64(c.bytes), it.period), c.packets, c.bytes/c.packets, item)
 	}
 	return b.String()
 }

@@ -140,7 +140,7 @@ type month struct {
 	sources []sites.Source
 	// unbilled counts the bytes that were sent while the link was down.
 	unbilled int
-	items    itemisation // The world's mutex guards items. It is nil outside the counted day.
+	items    itemisation // The world's mutex guards items. It is zero outside the counted day.
 }
 
 func (s *simulator) simulateMonth(t *testing.T, c sites.Case, way way, seed uint64) (b monthBill) {
@@ -219,7 +219,8 @@ func (m *month) run() (b monthBill) {
 
 	w.sleepUntil(settling)
 	before := read(w, &w.offered)
-	w.locked(func() { m.items = itemisation{} })
+	length := cmp.Or(m.Length, day)
+	w.locked(func() { m.items = itemisation{length, map[string]tally{}} })
 	events := m.Condition.Outages + m.Condition.PowerCuts
 	for i := range events {
 		// The events are spread over the day, and meet the devices' intervals at different points.
@@ -231,9 +232,9 @@ func (m *month) run() (b monthBill) {
 		m.cutPower(switchOff)
 		switchOff = m.switchOn(start)
 	}
-	w.sleepUntil(settling + day)
-	b.month = sites.Monthly(float64(read(w, &w.offered)-before-m.unbilled), day)
-	w.locked(func() { b.items, m.items = m.items, nil })
+	w.sleepUntil(settling + length)
+	b.month = sites.Monthly(float64(read(w, &w.offered)-before-m.unbilled), length)
+	w.locked(func() { b.items, m.items = m.items, itemisation{} })
 	switchOff()
 	return b
 }

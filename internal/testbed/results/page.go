@@ -1,6 +1,7 @@
 package results
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -10,8 +11,8 @@ import (
 	"strings"
 )
 
-// marker matches the line before a table that quotes a data file. The path is relative to the page.
-var marker = regexp.MustCompile(`^<!-- from (\S+\.csv) -->$`)
+// marker matches the line before a table that quotes data files. The paths are relative to the page.
+var marker = regexp.MustCompile(`^<!-- from (\S+\.csv(?: \S+\.csv)*) -->$`)
 
 // Fill returns the text of a page in which every marked table has the figures of its data file. A
 // row or a right-aligned column that the file does not have is an error.
@@ -30,7 +31,7 @@ func Fill(page string) (string, error) {
 		for end < len(lines) && strings.HasPrefix(lines[end], "|") {
 			end++
 		}
-		data, err := Read(filepath.Join(filepath.Dir(page), m[1]))
+		data, err := readJoined(filepath.Dir(page), strings.Fields(m[1]))
 		if err == nil {
 			err = data.fill(lines[i+1 : end])
 		}
@@ -39,6 +40,21 @@ func Fill(page string) (string, error) {
 		}
 	}
 	return strings.Join(lines, "\n"), nil
+}
+
+// readJoined reads data files into one table. Of two figures for the same cell, the first one counts.
+func readJoined(dir string, paths []string) (*Table, error) {
+	joined := &Table{}
+	for _, path := range paths {
+		t, err := Read(filepath.Join(dir, path))
+		if err != nil {
+			return nil, err
+		}
+		for at, text := range t.cells {
+			joined.Set(at.row, at.column, cmp.Or(joined.Get(at.row, at.column), text))
+		}
+	}
+	return joined, nil
 }
 
 // fill rewrites the lines of a Markdown table in place.

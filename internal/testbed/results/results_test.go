@@ -40,6 +40,22 @@ func TestPublishFillsThePage(t *testing.T) {
 	}
 }
 
+func TestFillJoinsDataFiles(t *testing.T) {
+	page := writePage(t, "")
+	for name, data := range map[string]*Table{"t": table("a", "x", "1", "b", "x", "2"), "u": table("a", "y", "3", "a", "x", "4")} {
+		if err := data.Publish(page, name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const heading = "<!-- from data/t.csv data/u.csv -->\n| | x | y |\n|---|--:|--:|\n"
+	if err := os.WriteFile(page, []byte(heading+"| a | | |\n| b | | |\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Fill(page); err != nil || got != heading+"| a | 1 | 3 |\n| b | 2 |  |\n" {
+		t.Errorf("the page is\n%s%v", got, err)
+	}
+}
+
 // A repeated row keeps no figure of the earlier run, because its commit would be wrong for that figure.
 func TestRowsAreReplacedWhole(t *testing.T) {
 	stored := &Table{}

@@ -9,7 +9,8 @@
 //	| One sensor | QoS 1 | 25.4 |
 //
 // The author of the page chooses the rows and the columns by writing their names. Fill writes the
-// cells of the right-aligned columns, and leaves the rest alone.
+// cells of the right-aligned columns, and leaves the rest alone. A comment that names several files,
+// separated by spaces, joins their rows by name.
 package results
 
 import (

@@ -30,6 +30,8 @@ type Case struct {
 	Load      Load
 	Condition Condition
 	Settings  Settings
+	// Length, if set, shortens the simulated day. The condition must then have no events.
+	Length time.Duration
 	// Limit is the most that split mode may cost in MB a month. Zero stands for the cost without a tunnel.
 	Limit float64
 	// Live is set if the counted minutes of a live run have enough messages to check the simulation.
