@@ -35,7 +35,8 @@ func readReference(t *testing.T) map[string]referenceRow {
 		t.Fatal(err)
 	}
 	rows, header := map[string]referenceRow{}, ""
-	for line := range strings.Lines(string(page)) {
+	keys, _, _ := strings.Cut(string(page), "\n## Protocols\n")
+	for line := range strings.Lines(keys) {
 		if strings.HasPrefix(line, "## `") {
 			header = strings.Trim(line, "# `\n")
 		} else if c := strings.Split(line, " | "); len(c) == 6 && strings.HasPrefix(line, "| `") {

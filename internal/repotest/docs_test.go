@@ -62,7 +62,7 @@ func rows(t *testing.T, page, heading string) map[string][]string {
 
 // TestDocsProtocols checks the protocol table against the registry.
 func TestDocsProtocols(t *testing.T) {
-	page := read(t, "docs", "protocols.md")
+	page := read(t, "docs", "configuration.md")
 	about := rows(t, page, "| protocol | versions | over | ports | topic | not parsed |")
 	reg := builtin.Registry()
 	for id, name := range reg.Names() {
@@ -84,14 +84,14 @@ func TestDocsProtocols(t *testing.T) {
 			ports += strconv.Itoa(int(n))
 		}
 		if row := about[name]; len(row) != 6 {
-			t.Errorf("docs/protocols.md: %s has %d cells, want 6", name, len(row))
+			t.Errorf("docs/configuration.md: %s has %d cells, want 6", name, len(row))
 		} else if row[2] != over || row[3] != ports {
-			t.Errorf("docs/protocols.md: %s is over %s on ports %s, want %s on %s", name, row[2], row[3], over, ports)
+			t.Errorf("docs/configuration.md: %s is over %s on ports %s, want %s on %s", name, row[2], row[3], over, ports)
 		}
 		delete(about, name)
 	}
 	for name := range about {
-		t.Errorf("docs/protocols.md: there is no protocol %s", name)
+		t.Errorf("docs/configuration.md: there is no protocol %s", name)
 	}
 }
 

@@ -122,6 +122,6 @@ func writeOpaque(w io.Writer, events []engine.EventStatus) {
 	if opaque < MinOpaqueBytes || float64(opaque) < MinOpaqueShare*float64(all) {
 		return
 	}
-	fmt.Fprintf(w, "\n  hint: %.0f%% of the sent traffic uses an unknown protocol. If docs/protocols.md lists\n", 100*float64(opaque)/float64(all))
+	fmt.Fprintf(w, "\n  hint: %.0f%% of the sent traffic uses an unknown protocol. If docs/configuration.md lists\n", 100*float64(opaque)/float64(all))
 	fmt.Fprintln(w, `  the protocol, name its port with: sudo sheaf set protocols=NAME@PORT`)
 }
