@@ -85,7 +85,7 @@ func (c *command) checkListener(a *adoptee, l brokercheck.Listener) error {
 	case errors.Is(err, brokercheck.ErrAsksForCertificate):
 		return fmt.Errorf("%s asks its clients for certificates, which a hub that terminates TLS cannot present in their place. "+
 			"You can adopt it without --certificate and --key, which saves only about a tenth, and add a key log to save more (docs/tls.md), "+
-			"or terminate TLS at the sites, for which the devices must trust a further CA, and the hub needs their keys (docs/identities.md)", server)
+			"or terminate TLS at the sites, for which the devices must trust a further CA, and the hub needs their keys (see Site identities in docs/tls.md)", server)
 	case err != nil:
 		return fmt.Errorf("the hub cannot terminate TLS for %s, because %w", server, err)
 	}
