@@ -13,7 +13,7 @@ import (
 	"sheaf/netstack"
 )
 
-// This file has the opening of a connection at the client's end.
+// This file opens connections at the client's end.
 //
 // A client must see a refusal or a timeout where it would without the gateways, or it never tries its
 // next address. Its SYN therefore waits until the peer has connected to the server. That costs a round
@@ -25,14 +25,14 @@ const (
 	trustTime = 90 * time.Second
 	// askTimeout is how long a stream waits for its outcome. Linux gives up a SYN after about as long.
 	askTimeout = 2 * time.Minute
-	// queueTimeout is how long a SYN waits without a stream. A client that still cares then repeats it.
+	// queueTimeout is how long a SYN waits for a stream. It is then dropped, and the client may repeat it.
 	queueTimeout = 10 * time.Second
 )
 
 var errNoStream = errors.New("split mode cannot carry another connection")
 
-// admit decides on the SYN of a client whose server is covered by split mode. Until the peer has
-// been heard, the client waits, or its connection would stay in packet mode for its whole life.
+// admit decides on the SYN of a client whose server is covered by split mode. The client must wait until the peer has
+// answered the offer, because its connection would otherwise stay in packet mode for its whole life.
 func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
 	mayRefuse := p.mayRefuse(server)
 	p.mu.Lock()
@@ -150,8 +150,8 @@ func attached(c *conn, host netstack.Stream) (netstack.Stream, error) {
 	return c, nil
 }
 
-// consult waits until it is known how to answer a client's SYN. The error is the reason to refuse it.
-// If the server had to be asked, the result is the connection that it has accepted, and otherwise nil.
+// consult waits until it is known how to answer a client's SYN. An error is the reason to refuse the SYN.
+// If the peer had to connect to the server first, consult returns that connection. Otherwise it returns nil.
 func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort, terminatesTLS bool) (*conn, error) {
 	queueing, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()

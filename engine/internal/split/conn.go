@@ -26,9 +26,9 @@ type conn struct {
 	queued             bool // queued is set while the connection is in Peer.woken.
 
 	cancelDial func()    // cancelDial is set while the server's end connects.
-	slot       *dialSlot // slot is set at the server's end until the server has answered.
-	// awaitsOutcome is set while the client's end can still learn what the server has done. With an older
-	// peer or after an abort it cannot, because a failure can then look like a success.
+	slot       *dialSlot // slot is the dial slot at the server's end, until the server has answered.
+	// awaitsOutcome is set while the client's end can still learn whether the server has accepted.
+	// With an older peer or after an abort it cannot, because a failure can then look like a success.
 	awaitsOutcome bool
 }
 
@@ -51,14 +51,14 @@ func (c *conn) lock() time.Duration {
 	return c.peer.now()
 }
 
-// unlock follows the events since lock, and releases the peer's lock.
+// unlock steps the connection and all others that have been woken, and then releases the peer's lock.
 func (c *conn) unlock() {
 	c.wake()
 	c.peer.update(c.peer.now())
 	c.peer.mu.Unlock()
 }
 
-// wake queues the connection for a step, which [Peer.update] takes.
+// wake queues the connection, so that the next call of [Peer.update] steps it.
 func (c *conn) wake() {
 	if !c.queued {
 		c.queued = true
@@ -66,7 +66,7 @@ func (c *conn) wake() {
 	}
 }
 
-// tick takes a step for the timer or the host's connection.
+// tick steps the connection when its timer fires or the state of the host's connection changes.
 func (c *conn) tick() {
 	c.lock()
 	defer c.unlock()
@@ -118,8 +118,8 @@ func (c *conn) step(now time.Duration) {
 	c.schedule(now, a.Deadline)
 }
 
-// schedule makes the timer fire at the given time, unless it is due earlier. A deadline that has moved away
-// is noticed only then, so that traffic does not keep resetting the timer.
+// schedule makes the timer fire at the given time, unless it is already set to fire earlier.
+// A postponed deadline takes effect only when the timer fires, so that traffic does not keep resetting the timer.
 func (c *conn) schedule(now, at time.Duration) {
 	if at >= c.timerAt {
 		return

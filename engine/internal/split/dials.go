@@ -15,10 +15,11 @@ const (
 	maxDials = 64
 	// maxDialsOfPeer leaves slots for the others if the server ignores the SYNs of one peer's clients.
 	maxDialsOfPeer = maxDials / 2
-	// synTime ends the slot of a dial whose SYN is unanswered. TCP repeats it then (RFC 6298 section 2.1).
+	// synTime is how long a dial keeps its slot while its SYN is unanswered.
+	// TCP then repeats the SYN (RFC 6298 section 2.1).
 	synTime = time.Second
-	// A connection stays in the listen queue after its handshake, and only the server's first bytes show
-	// that it has left. acceptTime ends the slot if there are none.
+	// acceptTime is how long a connection keeps its slot after the handshake if the server sends nothing.
+	// It stays in the listen queue until the server accepts it, and only the server's first bytes prove that.
 	acceptTime = 100 * time.Millisecond
 )
 

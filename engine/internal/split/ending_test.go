@@ -171,7 +171,8 @@ func TestHostThatAcknowledgesNothingIsReset(t *testing.T) {
 	}
 }
 
-// A host's minute begins with its last segment, and not with the bytes that it fails to acknowledge.
+// A host's one-minute timeout starts at its last segment, and not when it is sent the
+// bytes that it fails to acknowledge.
 func TestBytesDoNotRestartAHostsSilence(t *testing.T) {
 	for silence, left := range map[time.Duration]time.Duration{
 		0:        conncore.SilenceLimit,

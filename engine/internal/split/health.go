@@ -10,7 +10,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// impatienceTime is how long impatience is reported. It covers devices that wake once an hour.
+// impatienceTime is how long an [Impatience] is reported after its last sign. It covers devices that wake once an hour.
 const impatienceTime = time.Hour
 
 // Health is the evidence on how well split mode works with a peer.
@@ -21,11 +21,12 @@ type Health struct {
 	Impatience    Impatience
 }
 
-// Impatience counts the recent signs that confirm_window is too long, like the fields of the same
-// names in the status. It starts again when that window changes or the peer restarts.
+// Impatience counts the recent signs that confirm_window exceeds the hosts' timeouts: messages that they have resent,
+// and connections that they have abandoned, while they waited for a reply.
+// The counts restart when that window changes or the peer restarts.
 type Impatience struct {
 	Resent, Abandoned uint64
-	Host              netip.Addr // Host has shown the last sign.
+	Host              netip.Addr // Host is the host that was counted last.
 	Window            time.Duration
 	at                time.Duration
 }
@@ -69,8 +70,8 @@ func (p *Peer) expireImpatience() {
 	}
 }
 
-// countImpatience counts what a host has done while it waited for a reply. The window is not to blame
-// if the link is down.
+// countImpatience counts the messages that a host has resent, and the connections that it has abandoned,
+// while it waited for a reply. Nothing is counted while the link is down, because the window is not the cause then.
 func (c *conn) countImpatience(resent, abandoned uint64) {
 	p := c.peer
 	if resent+abandoned == 0 || p.endEpoch == nil || p.cfg.IsDown() {
@@ -84,7 +85,7 @@ func (c *conn) countImpatience(resent, abandoned uint64) {
 	p.impatience.Host, p.impatience.at = c.stream.Key().Local.Addr(), p.now()
 }
 
-// recordOutcome records the result of the client's attempt, unless it is too late for one.
+// recordOutcome records the result of the client's attempt to connect, if the connection still awaits one.
 func (c *conn) recordOutcome(r monitor.Result) {
 	if c.awaitsOutcome {
 		c.awaitsOutcome = false

@@ -69,7 +69,7 @@ func TestRareClientLearnsOfADeadLinkAtItsNextPing(t *testing.T) {
 	})
 }
 
-// The first ping comes just too early for a probe. The broker must still be fed before it gives up.
+// The first ping comes just too early for a probe. The broker must still get a ping before its keepalive expires.
 func TestBrokerKeepsARareClient(t *testing.T) {
 	const keepalive = 2 * time.Minute
 	bubble(t, func(t *testing.T, l *link) {

@@ -24,7 +24,7 @@ type hostConn interface {
 	// Probe sends a TCP keepalive although bytes are unacknowledged, if that is possible.
 	Probe()
 	// Watch calls a function once in another goroutine, at the latest when the last outstanding byte is acknowledged.
-	// If the gateway sees the host's packets, the end of the connection causes the call too.
+	// If the gateway sees the host's packets, Watch also calls it when the connection ends.
 	Watch(func())
 	// OnWriteError sets a function that a failed write calls before it returns.
 	OnWriteError(func())
@@ -40,7 +40,7 @@ const (
 	maxProbeCount = 127
 )
 
-// attach names the host's connection, which is then reset together with c.
+// attach sets the host's connection. From then on, an abort of c also resets that connection.
 func (c *conn) attach(host hostConn) {
 	host.OnWriteError(c.awaitHostEOF)
 	c.lock()
@@ -50,7 +50,7 @@ func (c *conn) attach(host hostConn) {
 }
 
 // configureProbes sets the TCP keepalive of the host's connection. A host that may sleep is probed too,
-// so that its reset shows when it has restarted.
+// because it answers with a reset if it has restarted.
 func (c *conn) configureProbes() {
 	if c.host == nil {
 		return
@@ -78,8 +78,8 @@ func (c *conn) readHost() (s conncore.HostState) {
 	return s
 }
 
-// awaitHostEOF is called when a write to the host has failed. The relay is going to reset the
-// connection, so it is held up until it has read the bytes that the host sent before.
+// awaitHostEOF is called when a write to the host has failed. The relay is about to reset the connection,
+// so awaitHostEOF blocks until the relay has read the bytes that the host sent before the failure.
 func (c *conn) awaitHostEOF() {
 	c.lock()
 	defer c.unlock()
@@ -108,8 +108,8 @@ func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
 	p.update(p.now())
 }
 
-// The kernel does not signal acknowledgements, so a socket that is watched is read at intervals. They
-// double between these bounds while its backlog does not change.
+// The kernel does not signal acknowledgements, so Watch polls the socket.
+// The interval doubles between these bounds while the socket's backlog does not change.
 const minSocketPoll, maxSocketPoll = 10 * time.Millisecond, time.Second
 
 // A socket is a hostConn in the kernel.

@@ -24,7 +24,7 @@ import (
 
 const (
 	ms, sec = time.Millisecond, time.Second
-	delay   = 50 * ms // delay is the link's, in each direction.
+	delay   = 50 * ms // delay is the link's one-way delay.
 	burst   = 5 * ms
 )
 
@@ -89,7 +89,7 @@ func (l *link) newGateway(window time.Duration) *gateway {
 	return g
 }
 
-// A frame is on its way until at.
+// A frame is in flight until the time at.
 type frame struct {
 	at       time.Time
 	segments [][]byte

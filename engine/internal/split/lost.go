@@ -7,11 +7,11 @@ import (
 	"sheaf/internal/core/split/stream"
 )
 
-// A gateway that crashes cannot reset its hosts' connections, and a host that only listens would wait
-// on one for ever. The peer therefore names them in the next session, and this end resets them. A
-// site that moves to another hub names them to that hub, which reaches the same servers.
+// A gateway that crashes cannot reset its hosts' connections, and a host that only listens would wait on one for ever.
+// The peer therefore reports these lost connections in the next session, and this end resets them.
+// A site that moves to another hub reports them to the new hub, which reaches the same servers.
 
-// maxLost bounds the connections of one peer that wait for a probe. Further ones get none.
+// maxLost bounds the lost connections of one peer that wait for a probe. Further ones are not probed.
 const maxLost = 2 * stream.MaxStreams
 
 // TakeOver makes the peer reset the connections that another hub of its group has carried. It must be
@@ -39,8 +39,8 @@ func (p *Peer) TakeOver(previous *Peer) {
 // resetPredecessors resets the lost connections from a client's address to a server that has just accepted
 // a new one. A broker then publishes their wills before it reads the new CONNECT.
 //
-// The probes in the background cannot ensure that. They may still be queued, and after a failover their
-// answers go to the old hub until the routers have converged. The new handshake proves that they have.
+// The background probes cannot ensure that order. They may still be queued, and after a failover their answers go to
+// the old hub until the routes have converged. The new connection's handshake proves that the routes have converged.
 func (p *Peer) resetPredecessors(client netip.Addr, server netip.AddrPort) {
 	x, path := p.proxy, servers.Path{Client: client, Server: server}
 	p.mu.Lock()
@@ -80,7 +80,8 @@ func (p *Peer) probeLost() {
 	for key, ok := p.nextLost(); ok; key, ok = p.nextLost() {
 		remote := p.remoteOf(key)
 		p.startProbe(remote, key.Local)
-		for server, t := range x.cfg.TLS { // The client may have connected to a server that stands for that one.
+		// The client may have dialled an address whose TLS this gateway terminates and forwards to that server.
+		for server, t := range x.cfg.TLS {
 			if t.To == remote && server != remote {
 				p.startProbe(server, key.Local)
 			}
@@ -99,7 +100,7 @@ func (p *Peer) nextLost() (key stream.Key, ok bool) {
 	return key, true
 }
 
-// startProbe waits for room, and then probes a host in the background.
+// startProbe waits for a free slot, and then probes a host in the background.
 func (p *Peer) startProbe(from, host netip.AddrPort) {
 	x, key := p.proxy, stream.Key{Local: host, Remote: from}
 	x.resets.slots <- struct{}{}

@@ -27,7 +27,7 @@ func (c *conn) Handshaken(fromClient, toClient int, state *tls.ConnectionState) 
 	})
 }
 
-// chargeClient reports what the meter has counted since the last call.
+// chargeClient passes the bytes that the meter has counted since the last call to OnAvoided, with the client's address.
 func (c *conn) chargeClient() {
 	v := c.core.Meter.Take()
 	if v.Sum() == 0 || c.peer.cfg.OnAvoided == nil {
@@ -40,8 +40,8 @@ func (c *conn) chargeClient() {
 	c.peer.cfg.OnAvoided(client.Addr(), v)
 }
 
-// appendStatement appends a segment with this end's statement, if one is due. It rides only on a frame
-// that has taken another segment, so it never costs a datagram.
+// appendStatement appends a segment with this end's statement, if one is due.
+// A statement is only added to a frame that already has another segment, so it never costs a datagram.
 func (p *Peer) appendStatement(dst []byte, frame uint64) []byte {
 	if frame != p.frame || p.version < statementVersion {
 		return dst

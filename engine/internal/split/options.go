@@ -12,10 +12,10 @@ import (
 type Options struct {
 	Policy    *hold.Policy
 	Heartbeat time.Duration
-	// FollowClients replaces the heartbeats by a probe at each ping while all clients ping rarely. It is
-	// set unless the configuration has a heartbeat.
+	// FollowClients turns off the heartbeats while all clients ping rarely. Each of their pings then triggers a probe
+	// of the peer instead. It is set unless the configuration specifies a heartbeat.
 	FollowClients bool
-	// Servers lists the servers whose clients are split. If it is empty, Ports does.
+	// Servers lists the servers whose clients are split. If it is empty, Ports selects the servers.
 	Servers []netip.AddrPort
 	Ports   Ports
 	// OnRequest limits split mode to the peers for which [Peer.Request] has asked for it.
@@ -33,7 +33,7 @@ func (x *Proxy) Configure(o *Options) (err error) {
 	return err
 }
 
-// ensureStarted opens the hosts' side when split mode is first on.
+// ensureStarted calls openHostSide the first time that split mode is turned on.
 func (x *Proxy) ensureStarted() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -47,7 +47,8 @@ func (x *Proxy) ensureStarted() error {
 	return nil
 }
 
-// Started returns a channel that is closed once split mode has been on. Only then is the proxy a port.
+// Started returns a channel that is closed when split mode is first turned on.
+// The proxy cannot be used as a port before that.
 func (x *Proxy) Started() <-chan struct{} { return x.started }
 
 // HasStarted reports whether split mode has ever been on. The proxy may be nil.

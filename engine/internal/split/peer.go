@@ -29,7 +29,8 @@ type PeerConfig struct {
 	Name string
 	// PrefixMap returns the peer's current address translation, or nil.
 	PrefixMap func() *prefixmap.Map
-	// Wake is called, without a lock, when a host sends. It may hasten the end of an outage.
+	// Wake is called, without a lock, when a host sends.
+	// During an outage, it can bring the next reconnection attempt forward.
 	Wake func()
 	// IsDown reports whether the peer has stopped responding. It must not block.
 	IsDown func() bool
@@ -42,8 +43,8 @@ type PeerConfig struct {
 }
 
 // A Peer holds the split connections to one other gateway, across the epochs of its messages lane.
-// The lane calls the methods from Offer to End. All methods are safe for concurrent use. End, Reset,
-// Drain and those that report may be called on a nil Peer.
+// The lane calls the methods from Offer to End. All methods are safe for concurrent use.
+// End, Reset, Drain, Status and Counters may be called on a nil Peer.
 type Peer struct {
 	proxy  *Proxy
 	cfg    PeerConfig
@@ -56,10 +57,10 @@ type Peer struct {
 	// portQueues has the connections that have yet to reach their server, in the order of their streams.
 	portQueues map[stream.Key][]*conn
 	woken      []*conn      // woken has the connections that need a step. It is empty while mu is free.
-	unblocked  broadcast    // unblocked is sent when a waiting client may be able to go on.
-	changed    broadcast    // changed is sent when a drain may be able to go on.
+	unblocked  broadcast    // unblocked fires when a waiting client may be able to continue.
+	changed    broadcast    // changed fires when a drain or awaitClientTLS may be able to continue.
 	lost       []stream.Key // lost has the connections that the peer has reported, until their hosts have been probed.
-	probing    bool         // probing is set while a goroutine does that.
+	probing    bool         // probing is set while a goroutine runs probeLost.
 	counts     status.SplitCounters
 	frame      uint64 // frame is the number of the last frame that has taken a segment.
 
@@ -77,11 +78,11 @@ type Peer struct {
 	// peer has not been heard yet.
 	declined string
 
-	// These two belong to the running epoch. They are nil without one.
+	// wakeWriter and endEpoch are the callbacks of the running epoch. They are nil between epochs.
 	wakeWriter func()
 	endEpoch   func(error)
 	deadline   time.Duration // deadline is the session's deadline as the writer knows it.
-	expiry     *time.Timer   // expiry runs between epochs.
+	expiry     *time.Timer   // expiry resets the streams if no epoch begins within retention.
 }
 
 // NewPeer returns the state for one peer. It allocates little until the peer connects.
@@ -241,7 +242,7 @@ func (p *Peer) Reset() {
 	}
 }
 
-// reset ends the session. The next offer tells the peer. The caller holds mu.
+// reset ends the session, and picks a new token so that the peer learns of it from the next offer. The caller holds mu.
 func (p *Peer) reset() {
 	if p.expiry != nil {
 		p.expiry.Stop()
@@ -251,7 +252,7 @@ func (p *Peer) reset() {
 	rand.Read(p.token[:])
 }
 
-// endSession resets all streams, and forgets what they have shown about the peer's servers. The caller holds mu.
+// endSession resets all streams, and forgets which of the peer's servers are trusted to accept. The caller holds mu.
 func (p *Peer) endSession() {
 	p.link.Session.Reset()
 	p.link.Tally.NewSession()
@@ -321,7 +322,8 @@ func (p *Peer) remoteOf(key stream.Key) netip.AddrPort {
 	return netip.AddrPortFrom(p.cfg.PrefixMap().Local(key.Remote.Addr()), key.Remote.Port())
 }
 
-// revive lets the connections resume their pings and answers. The caller holds mu, and calls update next.
+// revive lets the connections send and answer pings again, because the peer has been heard.
+// The caller holds mu, and calls update next.
 func (p *Peer) revive() {
 	for _, c := range p.conns {
 		needsStep := c.core.Revive()
@@ -331,7 +333,7 @@ func (p *Peer) revive() {
 	}
 }
 
-// stepWoken takes the steps that are due, and those that they cause. The caller holds mu.
+// stepWoken steps every connection in woken, including those that these steps wake. The caller holds mu.
 func (p *Peer) stepWoken(now time.Duration) {
 	slices.SortFunc(p.woken, func(a, b *conn) int { return a.core.Compare(b.core) })
 	for i := 0; i < len(p.woken); i++ {
@@ -344,7 +346,8 @@ func (p *Peer) stepWoken(now time.Duration) {
 	p.changed.send()
 }
 
-// update follows a change of the session or its connections. The caller holds mu.
+// update must be called after every change of the session or its connections. It steps the woken connections,
+// and wakes the lane's writer if a frame is due earlier than the writer expects. The caller holds mu.
 func (p *Peer) update(now time.Duration) {
 	p.stepWoken(now)
 	p.link.Session.SetHeartbeat(p.link.HeartbeatInterval())

@@ -8,11 +8,12 @@ import (
 // Ports lists the ports of pub-sub servers.
 type Ports struct {
 	All []uint16
-	// FromHub has those of All that only the settings from this gateway's hub name, and ForSites those that only its
-	// settings for its own sites name.
+	// FromHub lists the ports in All that come only from the settings that this site has received from its hub.
+	// ForSites lists the ports in All that come only from the settings that this hub sends to its sites.
 	FromHub, ForSites []uint16
-	// AdoptedByHub lists the servers that this gateway's hub has adopted, and AdoptedHere those that it has adopted
-	// for its own sites. They are brokers whatever their ports, which other servers may use for something else.
+	// AdoptedByHub lists the servers that this site's hub has adopted,
+	// and AdoptedHere those that this hub has adopted for its sites. They count as brokers on any port.
+	// Their ports are not added to All, because other servers may use the same ports for other protocols.
 	AdoptedByHub, AdoptedHere []netip.AddrPort
 }
 
@@ -30,15 +31,16 @@ func (o *Options) lists(server netip.AddrPort) bool {
 	return slices.Contains(o.Ports.All, server.Port())
 }
 
-// coversByOwnFile is like covers, but ignores what a hub has added.
+// coversByOwnFile reports whether this gateway's own configuration covers a server. Unlike covers, it ignores the ports
+// and the adopted servers that a hub has sent, and includes the servers that this gateway has adopted.
 func (x *Proxy) coversByOwnFile(server netip.AddrPort) bool {
 	o := x.options.Load()
 	isOwnChoice := len(o.Servers) > 0 || !slices.Contains(o.Ports.FromHub, server.Port())
 	return o.lists(server) && isOwnChoice || slices.Contains(o.Ports.AdoptedHere, server)
 }
 
-// mayRefuse reports whether the peer may refuse streams to a covered server, as a slim gateway does on a port that
-// its file lacks. Packet mode still reaches that server.
+// mayRefuse reports whether the peer may refuse streams to a covered server.
+// A slim gateway does so if the port is not in its own configuration file. Packet mode still reaches that server.
 func (p *Peer) mayRefuse(server netip.AddrPort) bool {
 	o := p.proxy.options.Load()
 	return len(o.Servers) == 0 && slices.Contains(o.Ports.ForSites, server.Port()) && !p.cfg.ServesSitePorts()

@@ -23,14 +23,14 @@ import (
 const (
 	// minMTU is the minimum for IPv6 (RFC 8200 section 5). Segments respect a host's smaller MSS.
 	minMTU = 1280
-	// timeWait is how long the stack remembers a connection that it closed first. It is all but zero,
-	// because the stack would ignore a new SYN between the same ports meanwhile. Old packets cannot
-	// linger on the local network, and the other host answers a repeated FIN with a reset.
+	// timeWait is how long the stack remembers a connection that it closed first.
+	// It is almost zero, because the stack would ignore a new SYN between the same ports meanwhile.
+	// Old packets cannot linger on the local network, and the other host answers a repeated FIN with a reset.
 	timeWait = time.Millisecond
 	// timerPrecision lets the timers of many connections be late by 3 % of their wait, so that a hub pings in batches.
 	timerPrecision = 32
-	// streamShare is the inverse of the part of the memory that is for streams. It is a little less
-	// than their part of a connection's cost, so that a peer's streams run out before the stack does.
+	// The streams get 1/streamShare of the memory. That is a little less than their share of a connection's cost,
+	// so that the streams run out of memory before the stack does.
 	streamShare = 5
 )
 
@@ -50,8 +50,8 @@ type Config struct {
 
 	// Route returns the peer behind which a server is, or nil.
 	Route func(server netip.Addr) *Peer
-	// Adopted returns the peer for a server that has no route, or nil. Track is told of each redirected connection until
-	// untrack is called, and calls reset if the server's path changes. Both may be nil.
+	// Adopted returns the peer for a server that has no route, or nil. Track registers a redirected connection to such
+	// a server until untrack is called, and calls reset if the server's path changes. Both may be nil.
 	Adopted func(server netip.AddrPort) *Peer
 	Track   func(client, server netip.AddrPort, reset func()) (untrack func())
 	// IsOwn reports whether an address is this host's.
@@ -100,7 +100,7 @@ type Proxy struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	mu     sync.Mutex // mu orders Close with the start of a relay and of the hosts' side.
+	mu     sync.Mutex // mu serialises Close with start and ensureStarted.
 	relays sync.WaitGroup
 }
 

@@ -32,13 +32,13 @@ const (
 // an open connection answers with an ACK, which has the number for the reset (RFC 9293 section 3.5.1).
 //
 // Connection tracking passes a SYN only from the client's side, and a SYN-ACK only from the server's.
-// The peer does not report which side the host was, so a round tries both. A firewall drops the
-// wrong one, and a NAT may answer it with a reset of its own. Only two denials therefore prove that
-// the connection is gone.
+// The peer does not report which side the host was, so each round sends both.
+// A firewall drops the wrong one, and a NAT may answer it with a reset of its own.
+// A denial is an answer with RST or SYN, and only a denial of both segments proves that the connection is gone.
 //
-// A server's firewall may count a SYN as an attempt to connect. The SYN-ACK therefore goes first, and no SYN
-// follows once the host has revealed its number. A host that is known to be the client gets none, because it may be
-// connecting again from the same port, and a SYN would then spoil its handshake.
+// A server's firewall may count a SYN as an attempt to connect. The SYN-ACK therefore goes first, and no
+// SYN follows once the host has revealed its sequence number. A host that is known to be the client gets no SYN at all,
+// because it may be connecting again from the same port, and a SYN would then break its handshake.
 type resetter struct {
 	write func(packets [][]byte)
 	slots chan struct{} // slots is a semaphore. The caller of probe holds a slot.
@@ -57,7 +57,7 @@ type resetProbe struct {
 	key      stream.Key
 	isClient bool
 	users    int
-	denials  int           // denials counts those of the current round.
+	denials  int           // denials counts the host's denials in the current round.
 	syn      *time.Timer   // syn sends the SYN of the current round. It is nil before the first.
 	reset    []byte        // reset is the segment that the host has been sent, or nil. It is immutable.
 	answered chan struct{} // answered is closed when the host has been sent its reset, or needs none.
@@ -128,8 +128,8 @@ func (r *resetter) runRound(ctx context.Context, probes []*resetProbe) bool {
 	return true
 }
 
-// sendRound sends a SYN-ACK to the host, and a SYN unless that is answered. If the host has been sent its reset,
-// the round only repeats that, because it may have been lost.
+// sendRound sends a SYN-ACK to the host, and schedules a SYN in case that gets no answer.
+// If the host has already been sent its reset, sendRound only repeats the reset, which may have been lost.
 func (r *resetter) sendRound(p *resetProbe) {
 	r.mu.Lock()
 	segment := p.reset
@@ -205,8 +205,8 @@ func (r *resetter) input(key stream.Key, h *ip.Header) bool {
 	return flags != header.TCPFlagSyn
 }
 
-// record follows a host's answer, and keeps the reset that it has caused, if any. It reports whether the round's
-// SYN is due now, because the answer has settled nothing.
+// record updates the probe with a host's answer, and stores the reset that was sent in reply, if any.
+// It reports whether the round's SYN must be sent now, because the answer was inconclusive.
 func (r *resetter) record(p *resetProbe, flags header.TCPFlags, reset []byte) (needsSYN bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,12 +15,13 @@ import (
 	"sheaf/netstack"
 )
 
-// This file has the opening of a connection at the server's end.
+// This file opens connections at the server's end.
 
 // dialTimeout is how long a server may take to answer. It allows for five repeated SYNs.
 const dialTimeout = 35 * time.Second
 
-// portsPoll paces the rare wait for ports that an earlier connection still has. gVisor does not signal their release.
+// portsPoll is the polling interval of the rare wait for ports that an earlier connection still uses.
+// gVisor does not signal their release.
 const portsPoll = 10 * time.Millisecond
 
 // accept connects a stream that the peer has opened to its server, in a goroutine of its own. The
@@ -34,7 +35,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 	}
 	p.portQueues[key] = append(p.portQueues[key], c)
 	if p.isDraining() || !x.start(func() { x.connect(c, client, key.Local) }) {
-		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then find a gateway that runs.
+		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then reach a running gateway.
 		c.close(now)
 	}
 }
@@ -71,8 +72,8 @@ func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort
 	return x.Dial(ctx, client, server)
 }
 
-// isNextForPorts reports whether all earlier streams between c's ports have dialled. If c went first, it would keep
-// the ports from a predecessor for which its bytes then wait.
+// isNextForPorts reports whether all earlier streams between c's ports have dialled.
+// If c dialled first, it would take the ports that a predecessor needs, while its own bytes wait for that predecessor.
 func (c *conn) isNextForPorts() bool {
 	c.peer.mu.Lock()
 	defer c.peer.mu.Unlock()
@@ -90,7 +91,8 @@ func (c *conn) leavePortQueue() {
 	}
 }
 
-// displacePredecessors tells the earlier connections between c's ports that c needs those.
+// displacePredecessors marks the earlier connections that still use c's ports.
+// Such a connection is reset if its host stops taking bytes, so that c can dial.
 func (c *conn) displacePredecessors() {
 	c.lock()
 	defer c.unlock()

@@ -16,7 +16,7 @@ func originalDestination(c *net.TCPConn, is4 bool) (server netip.AddrPort, err e
 	if err != nil {
 		return server, err
 	}
-	// Package unix has no getter for a socket address. These two have results that are large enough.
+	// Package unix has no getsockopt function for a socket address, so this uses two whose results are large enough.
 	// IP6T_SO_ORIGINAL_DST has the same value as SO_ORIGINAL_DST.
 	closed := raw.Control(func(fd uintptr) {
 		if is4 {

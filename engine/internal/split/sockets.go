@@ -20,7 +20,8 @@ import (
 const (
 	// agreementTimeout is how long a redirected client waits for split mode before it uses packet mode.
 	agreementTimeout = 3 * time.Second
-	// retryInterval paces that wait, and the attempts to accept after an error such as EMFILE.
+	// retryInterval is the polling interval of that wait.
+	// It is also the pause after Accept fails with an error such as EMFILE.
 	retryInterval = 50 * time.Millisecond
 )
 
@@ -151,15 +152,16 @@ func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
 	return nil
 }
 
-// canOpenNow reports whether the lane carries streams now, and no earlier stream has the ports.
+// canOpenNow reports whether an epoch is running and the session can open a stream between these ports.
 func (p *Peer) canOpenNow(client, server netip.AddrPort) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.endEpoch != nil && p.link.Session.CanOpen(p.now(), p.keyOf(client, server)) == nil
 }
 
-// mayDialFromHost reports whether the peer may have a connection from the host itself. That bypasses the
-// firewall rules for the tunnel, so the peer gets one only to a server that this gateway's own file covers.
+// mayDialFromHost reports whether the gateway may connect to a server from the host's own address,
+// on the peer's behalf. Such a connection bypasses the firewall rules for the tunnel, so the server must be covered
+// by this gateway's own configuration.
 func (x *Proxy) mayDialFromHost(server netip.AddrPort) bool {
 	return x.coversByOwnFile(server) && server.Addr().IsGlobalUnicast() && !server.Addr().Is4In6()
 }
@@ -209,7 +211,8 @@ func (x *Proxy) relaySocket(c *conn, host *socket) {
 	x.sockets.Splice(host.end, c)
 }
 
-// passUnredirected leaves a client's SYN to packet mode, and reports the first that a rule has missed.
+// passUnredirected leaves a client's SYN to packet mode.
+// It logs a warning for the first client that no firewall rule has redirected.
 func (x *Proxy) passUnredirected(client, server netip.AddrPort) Verdict {
 	if !x.isOwnConnection(client) {
 		x.missedRule.Do(func() {

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// A peerSwitch records whether split mode is on for one peer. The methods in this file that only report
-// may be called on a nil Peer.
+// A peerSwitch records whether split mode is on for one peer.
+// The methods Enabled, WasEnabled, Active and Undecided may be called on a nil Peer.
 type peerSwitch struct {
 	requested, wasOn atomic.Bool
-	// heartbeat is the one that is offered, or zero if there is no offer.
+	// heartbeat is the interval that this end offers, or zero if it makes no offer.
 	heartbeat atomic.Int64
-	// siteHeartbeat is the one in this gateway's settings for the peer, or zero.
+	// siteHeartbeat is the interval in the site settings that this gateway sends to the peer, or zero.
 	siteHeartbeat atomic.Int64
 }
 
-// Request turns split mode on for this peer alone, or withdraws that. The heartbeat is the one in the
-// peer's settings, or zero.
+// Request turns split mode on for this peer alone, or withdraws that request.
+// The heartbeat is the interval in the peer's site settings, or zero.
 func (p *Peer) Request(on bool, heartbeat time.Duration) (err error) {
 	p.on.siteHeartbeat.Store(int64(heartbeat))
 	if on {
@@ -26,8 +26,8 @@ func (p *Peer) Request(on bool, heartbeat time.Duration) (err error) {
 	return err
 }
 
-// UpdateOffer reports whether this end's offer has changed since the last call. Only a new epoch can
-// make it.
+// UpdateOffer reports whether this end's offer has changed since the last call.
+// A changed offer can be sent only at the start of a new epoch.
 func (p *Peer) UpdateOffer() (changed bool) {
 	var heartbeat time.Duration
 	if p.Enabled() {
@@ -37,8 +37,8 @@ func (p *Peer) UpdateOffer() (changed bool) {
 	return p.on.heartbeat.Swap(int64(heartbeat)) != int64(heartbeat)
 }
 
-// ownHeartbeat returns the heartbeat that this end offers. The shorter of the two offers applies, so a
-// mere default must not undercut the heartbeat that this gateway has sent to the peer as a setting.
+// ownHeartbeat returns the heartbeat interval that this end offers. The shorter of the two offers applies. This end's
+// default is therefore raised to the interval in the peer's site settings, which it would otherwise override.
 func (p *Peer) ownHeartbeat() time.Duration {
 	o := p.proxy.options.Load()
 	if isDefault := o.FollowClients; isDefault {
@@ -50,7 +50,7 @@ func (p *Peer) ownHeartbeat() time.Duration {
 // Enabled reports whether this end offers split mode to the peer.
 func (p *Peer) Enabled() bool { return p != nil && (p.proxy.enabled.Load() || p.on.requested.Load()) }
 
-// WasEnabled reports whether it ever has.
+// WasEnabled reports whether this end has ever offered split mode to the peer.
 func (p *Peer) WasEnabled() bool { return p.Enabled() || p != nil && p.on.wasOn.Load() }
 
 // Active reports whether both ends have agreed on split mode.

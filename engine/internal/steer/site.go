@@ -132,7 +132,7 @@ func (s *Site) Configure(survey Survey) {
 	s.publishProblem()
 }
 
-// replan decides anew what the site does about each server. The caller holds mu.
+// replan recomputes the site's plan for each server. The caller holds mu.
 func (s *Site) replan() {
 	now, plans, servers := s.now(), s.survey.plans(s.remote), map[netip.AddrPort]*server{}
 	for address, v := range *s.servers.Load() {

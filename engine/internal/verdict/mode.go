@@ -66,7 +66,7 @@ func (e Mode) explainMissed() (why, fix string) {
 	return "split mode was unavailable when it began", "read the logs of both gateways"
 }
 
-// judgeWindow reports the hosts that have lost patience with the window.
+// judgeWindow reports the hosts whose timeouts seem to be shorter than the window.
 func (e Mode) judgeWindow(a *answers) {
 	if h := e.Health.Impatience; h.Resent+h.Abandoned > 0 {
 		a.no("lower split.confirm_window, lengthen the clients' timeouts, or use store and forward; docs/split.md lists common timeouts",

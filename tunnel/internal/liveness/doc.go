@@ -80,7 +80,8 @@
 // of them see its faults at once, so three more rules apply:
 //
 //   - Pings and probes are spaced by twice the outage, up to two windows or 28 s. Sweeps are at least
-//     four windows or a minute apart, whichever is shorter. Probes after a TCP reset keep their usual pace.
+//     four windows or a minute apart, whichever is shorter. Over TCP, probes slow down only if the listener
+//     has stopped answering or has announced its shutdown, and not after a reset, another close or a refusal.
 //   - A site falls back to TCP only after the listener's process has answered a probe. See [Action.Confirm].
 //   - After a stateless reset or an announced shutdown, the handshake waits for a random part of the
 //     window. After other faults, a site waits only if the listener refuses it as busy.

@@ -85,7 +85,9 @@ func (c *Conn) HostHasAll() bool { return !c.hasUndelivered() && c.host.delivery
 func (c *Conn) HoldsBytes() bool { return c.hasUndelivered() || c.in.isBlocked() }
 
 // PeerHasMore is [stream.Stream.PeerHasMore].
-func (c *Conn) PeerHasMore(patience time.Duration) bool { return c.stream.PeerHasMore(patience) }
+func (c *Conn) PeerHasMore(backlogTimeout time.Duration) bool {
+	return c.stream.PeerHasMore(backlogTimeout)
+}
 
 // Backlog reports whether bytes have piled up in front of the host, and in front of the stream.
 func (c *Conn) Backlog(now time.Duration) (atHost, atStream bool) {

@@ -35,7 +35,8 @@ type Actions struct {
 	Identified, Answered, Aborted bool
 	// HungUp is set once at the client's end, if the server accepts and then closes without answering the login.
 	HungUp bool
-	// Resent and Abandoned count the signs that the host has lost patience with a window.
+	// Resent and Abandoned count the messages that the host has repeated, and the connections that it has closed,
+	// while it waited for a reply. Both suggest that a window exceeds the host's timeout.
 	Resent, Abandoned uint64
 	// Deadline is when the next step is due without an event, or [stream.Never].
 	Deadline time.Duration

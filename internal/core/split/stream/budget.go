@@ -6,8 +6,8 @@ import (
 	"sheaf/internal/base/connmem"
 )
 
-// A Budget bounds the bytes that streams may buffer. It counts what they have been promised, which
-// is usually far more than they hold. It is safe for concurrent use.
+// A Budget bounds the bytes that streams may buffer. It counts their reservations, which are usually far larger than
+// the bytes that they hold. It is safe for concurrent use.
 type Budget struct {
 	// Parent, if set, is charged as well. A peer's budget has that of the gateway as its parent.
 	Parent *Budget
@@ -17,7 +17,7 @@ type Budget struct {
 	limit, used atomic.Int64
 }
 
-// SetLimit sets the limit in bytes. Lowering it takes nothing back.
+// SetLimit sets the limit in bytes. A lower limit does not revoke existing reservations.
 func (b *Budget) SetLimit(bytes int64) { b.limit.Store(bytes) }
 
 // Used returns the bytes that are reserved.
@@ -53,8 +53,8 @@ func (b *Budget) leave() {
 	}
 }
 
-// grow reserves bytes that only make a stream faster. They come from the first half of the budget,
-// so that transfers cannot keep new streams out.
+// grow reserves n more bytes for a larger window or send buffer. It fails if that would use more than half of the
+// budget, or more than the pool can spare, so that large transfers leave room for new streams.
 func (b *Budget) grow(n int64) bool {
 	b.charge(n)
 	for each := b; each != nil; each = each.Parent {

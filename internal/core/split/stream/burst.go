@@ -3,12 +3,13 @@ package stream
 import "time"
 
 const (
-	// maxBrief is the longest burst that can end early. Whoever configures a longer one prefers bytes to delay.
+	// maxBrief is the longest burst setting for which a wait can end early.
+	// A longer setting shows that the user values saved bytes over a low delay.
 	maxBrief = 5 * time.Millisecond
-	// quietTime is how long a burst of several writes must pause before it counts as over. The copies of
-	// a fan-out change their order, so the one that was last before may be only nearly last.
+	// quietTime is how long a burst of several writes must pause before it counts as over.
+	// The order of a fan-out's copies varies, so a few more may follow the stream that was last in the previous burst.
 	quietTime = time.Millisecond
-	// minMatches is how many bursts in a row must have ended with their last reply before the next is expected to.
+	// minMatches is for how many bursts in a row the replyCounter must have been right before its prediction is used.
 	minMatches = 8
 )
 
@@ -17,17 +18,18 @@ const (
 // burst will probably be last again. If the hosts only reply to the peer's segments, as a broker does
 // with PUBACKs, the number of replies is a better guide. The zero value is ready to use.
 type burstPredictor struct {
-	newest   *Stream // newest made the latest write.
-	isFirst  bool    // isFirst is set if that was the stream's first.
+	newest   *Stream // newest is the stream that made the latest write.
+	isFirst  bool    // isFirst is set if that was the stream's first write.
 	newestAt time.Duration
-	pending  bool // pending is set while such a write waits for its frame.
+	pending  bool // pending is set while a recorded write waits for its frame.
 	ending   bool // ending is set once that frame is due at endAt.
 	endAt    time.Duration
 	replies  replyCounter
 }
 
-// wrote records a write of size bytes that may wait for at most a burst. A stream's first write predicts
-// nothing, because a client awaits the answer to it. The rest of a short connection thus stays together.
+// wrote records a write of size bytes that may wait for at most a burst.
+// A stream's first write is not taken for the end of a burst, because a client waits for the answer to it.
+// The remaining writes of a short connection can then share a frame.
 func (p *burstPredictor) wrote(now, burst time.Duration, s *Stream, size int) {
 	if p.newest != nil {
 		p.newest.wasLast = !p.isFirst && now-p.newestAt >= burst
@@ -55,7 +57,7 @@ func (p *burstPredictor) deadline() time.Duration {
 	return p.endAt
 }
 
-// clear records that the earlier writes have left.
+// clear records that the earlier writes have been sent.
 func (p *burstPredictor) clear() { p.pending, p.ending = false, false }
 
 // A replyCounter predicts that a burst has one write for each data segment in the peer's latest frame.
@@ -71,8 +73,8 @@ func (c *replyCounter) beginFrame() { c.awaited = 0 }
 // received records a data segment of that frame.
 func (c *replyCounter) received() { c.awaited++ }
 
-// wrote records a write, and predicts whether it is the last of its burst. That is not known if the
-// write is no reply, or if a recent prediction was wrong.
+// wrote records a write, and predicts whether it is the last of its burst.
+// The result isKnown is false if the write is not a reply, or if a recent prediction was wrong.
 func (c *replyCounter) wrote() (isLast, isKnown bool) {
 	isReply := c.awaited > 0
 	c.predictedLast = c.awaited == 1

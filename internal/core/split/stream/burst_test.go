@@ -73,7 +73,7 @@ func TestWaitEndsWithTheLastReply(t *testing.T) {
 	}
 	for _, step := range []struct {
 		name             string
-		after            int // So many ordinary exchanges come first.
+		after            int // after is the number of ordinary exchanges that come first.
 		requests, writes int
 		want             []time.Duration
 	}{

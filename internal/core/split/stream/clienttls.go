@@ -11,7 +11,7 @@ const maxProtocol = 255
 // ClientTLS describes the handshake of a client whose TLS the opener has terminated (SPEC.md, "Client TLS").
 type ClientTLS struct {
 	Protocol string // Protocol was negotiated with ALPN, and has at most maxProtocol bytes.
-	// Fingerprint is the SHA-256 of the certificate whose key the client has proved. It is zero for none.
+	// Fingerprint is the SHA-256 of the certificate with which the client has authenticated, or zero if it had none.
 	Fingerprint [sha256.Size]byte
 }
 
@@ -52,7 +52,7 @@ type clientTLSState struct {
 // Ask, and the peer must speak wire version 9.
 func (s *Stream) AnnounceTLS() { s.tls.announced = true }
 
-// SetClientTLS sends what AnnounceTLS has promised. It does nothing for other streams.
+// SetClientTLS sends the description of the client's handshake. It does nothing unless AnnounceTLS was called.
 func (s *Stream) SetClientTLS(now time.Duration, c ClientTLS, d Delivery) {
 	if s.tls.announced && !s.detached {
 		s.tls.value, s.tls.owed = &c, true
@@ -75,7 +75,7 @@ func (s *Stream) noteRejection() {
 	}
 }
 
-// resumeClientTLS sends the description again in a new epoch, unless the peer has something that followed it.
+// resumeClientTLS sends the description again in a new epoch, unless the peer has acknowledged a later position.
 func (s *Stream) resumeClientTLS() { s.tls.owed = s.opener && s.tls.value != nil && s.out.acked <= 1 }
 
 // clientTLSSegment returns the segment with the description. Its payload ends just before position 1, so

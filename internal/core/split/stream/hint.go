@@ -2,16 +2,15 @@ package stream
 
 import "time"
 
-// A hintState holds the number that each end of a stream may pass to the other beside the bytes.
-// Only the newest value counts, and it starts as 0.
+// A hintState holds a stream's two hints. A hint is a 16-bit value that one end sends to the other outside the byte
+// stream, and package keepalive defines its meaning. Only the newest value counts, and the initial value is 0.
 type hintState struct {
 	own, peer uint16
 	used      bool // used is set once own has been changed.
 	owed      bool // owed is set while own has not been sent.
 }
 
-// SetHint changes this end's hint, which rides on the next frame. It does nothing unless the
-// session is extended.
+// SetHint changes this end's hint, which is added to the next frame. It does nothing unless the session is extended.
 func (s *Stream) SetHint(hint uint16) {
 	if hint == s.hint.own || s.detached || !s.session.extended {
 		return
@@ -20,7 +19,7 @@ func (s *Stream) SetHint(hint uint16) {
 	s.session.enqueue(s)
 }
 
-// Hasten makes a frame due for a hint that has not been sent.
+// Hasten schedules a frame, as d says, if the hint has not been sent yet.
 func (s *Stream) Hasten(now time.Duration, d Delivery) {
 	if s.owesHint() {
 		s.session.submit(now, s, 0, d)

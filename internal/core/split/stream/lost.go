@@ -43,8 +43,8 @@ func (r *lostReport) heard(frames uint64) {
 // resume makes the whole list pending again.
 func (r *lostReport) resume() { r.sent = 0 }
 
-// openAtPeer reports whether the peer's host may have a connection on which it still expects bytes. That
-// includes a stream that this end has reset, because it leaves the session once the peer has the reset.
+// openAtPeer reports whether the peer's host may have a connection on which it still expects bytes. That includes a
+// stream that this end has reset, because the session keeps such a stream only until the peer acknowledges the reset.
 func (s *Stream) openAtPeer() bool {
 	known := s.out.unsent > 0 || !s.opener
 	return known && !s.out.refusal && !(s.out.fin && s.out.acked == s.out.end())
@@ -65,8 +65,8 @@ func (ss *Session) OpenAtPeer() []Key {
 // packet mode meanwhile, and a later report would reset those connections.
 func (ss *Session) ForgetLost() { ss.lost = lostReport{} }
 
-// ReportLost names a connection that another peer has carried, ahead of any stream that is opened
-// later. If an epoch is running, the session must be extended.
+// ReportLost adds a connection that another peer has carried to the list of lost connections.
+// That list is sent before any stream that is opened later. If an epoch is running, the session must be extended.
 func (ss *Session) ReportLost(now time.Duration, key Key) {
 	ss.lost.add(key)
 	ss.timer.add(now, 0, Delivery{Kind: Reply})

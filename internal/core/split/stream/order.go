@@ -1,15 +1,15 @@
 package stream
 
-// Follow makes the stream's bytes leave after everything that an earlier stream of this end has to
-// send now, also when both are resent in a new epoch. They may still share a frame.
+// Follow delays the stream's bytes until leader, an earlier stream of this end, has sent everything that it has now.
+// The order also holds if both are resent in a new epoch. The two streams may still share a frame.
 func (s *Stream) Follow(leader *Stream) {
 	if !s.detached && !leader.detached {
 		s.leader, s.leaderEnd = leader, leader.out.end()
 	}
 }
 
-// ahead returns the stream that sends in the turn of s. That is s itself, unless it has bytes that
-// must follow those of another. A SYN is never sent out of turn, because the peer relies on their order.
+// ahead returns the stream that may send when it is the turn of s. That is s itself, unless its bytes must wait for
+// those of a leader. A SYN is never sent out of turn, because the peer relies on the order of SYNs.
 func (s *Stream) ahead() *Stream {
 	for s.leader != nil && s.out.next > 0 && s.out.next < s.out.end() {
 		leader := s.leader

@@ -9,8 +9,8 @@ type Outcome uint8
 const (
 	// Pending means that there is no result yet.
 	Pending Outcome = iota
-	// Connected means that the server has accepted. A peer that is not extended also reports it
-	// ahead of the reset that follows a failure.
+	// Connected means that the server has accepted. A peer with wire version 7 cannot send a refusal,
+	// so it also reports Connected after a failure, and then resets the stream.
 	Connected
 	// Refused means that the server has answered with a reset, or that the peer's policy forbids it.
 	Refused
@@ -36,8 +36,8 @@ func (g *Segment) outcome() Outcome {
 // Outcome returns what is known of the connection to the server.
 func (s *Stream) Outcome() Outcome { return s.outcome }
 
-// Connect records that the server of an accepted stream has accepted too. If the opener waits for
-// that, it is delivered as d says. Otherwise it rides on the next frame.
+// Connect records that this end has connected to the server of an accepted stream. If the opener waits for the outcome,
+// that is sent as d says. Otherwise it is added to the next frame.
 func (s *Stream) Connect(now time.Duration, d Delivery) {
 	if s.detached || s.out.rst {
 		return

@@ -75,7 +75,7 @@ func (p *pair) newEpoch() {
 	}
 }
 
-// send writes a frame of at most so many segments. The frame is a tenth of their size.
+// send writes a frame with at most the given number of segments. It assumes compression to a tenth of their size.
 func (p *pair) send(e *end, segments int, sparseOnly bool) frame {
 	e.written++
 	f, size := frame{acked: e.decoded}, 0

@@ -13,19 +13,19 @@ const (
 	flagACK = header.TCPFlagAck
 	flagFIN = header.TCPFlagFin
 	flagRST = header.TCPFlagRst
-	// flagPSH marks a SYN whose opener waits for the outcome, a heartbeat that asks for everything
-	// that its receiver holds, and in version 7 a reset that refuses a stream for lack of memory.
+	// flagPSH has three meanings. On a SYN, the opener waits for the outcome. On a heartbeat, the receiver must send
+	// all waiting bytes. On a reset in wire version 7, the stream is refused for lack of memory.
 	flagPSH = header.TCPFlagPsh
 	// flagURG marks a segment that has a hint in place of the credit.
 	flagURG = header.TCPFlagUrg
 	// flagECE marks a SYN that announces a ClientTLS.
 	flagECE = header.TCPFlagEce
 
-	// flagsRefusal are those of the only segment of a refused stream. It has the outcome in place of the credit.
+	// flagsRefusal marks the only segment of a refused stream. Its credit field carries the outcome.
 	flagsRefusal = flagSYN | flagACK | flagRST
-	// flagsLost are those of a segment that names a connection of an earlier session.
+	// flagsLost marks a segment that names a connection of an earlier session.
 	flagsLost = flagFIN | flagRST
-	// flagsClientTLS are those of the segment whose payload is a ClientTLS.
+	// flagsClientTLS marks the segment whose payload is a ClientTLS.
 	flagsClientTLS = flagACK | flagECE
 
 	// hopLimit6 is the offset of the hop limit in an IPv6 header (RFC 8200 section 3).

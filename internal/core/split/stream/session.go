@@ -14,9 +14,9 @@ const (
 	// maxAccepted bounds the streams that the peer has opened. It is larger, because this end
 	// remembers a stream until the peer has acknowledged its end.
 	maxAccepted = 2 * MaxStreams
-	// MaxSegment is the most payload of a segment, and so the most that a stream sends in its turn.
+	// MaxSegment is the largest payload of a segment. A stream sends one segment in each turn.
 	MaxSegment = 1400
-	// maxSparse is the largest backlog of a stream that may still enter a full link.
+	// maxSparse is how many unsent bytes a stream may have and still be served while the link is full.
 	maxSparse = 576
 	// refusalPause is how long Open fails after the peer has refused a stream for lack of memory.
 	refusalPause = time.Minute
@@ -36,7 +36,7 @@ type Session struct {
 	budget   *Budget
 	streams  map[Key]*Stream
 	accepted int // accepted counts the streams that the peer opened.
-	// serial and peerSerial belong to the newest streams that each end has opened.
+	// serial and peerSerial are the serial numbers of the newest streams that this end and the peer have opened.
 	serial, peerSerial uint32
 	// priorSerial is what peerSerial was before the current frame. The codec may reorder the SYNs
 	// within a frame, so only those up to this one are duplicates.
@@ -59,8 +59,8 @@ type Session struct {
 	bursts   burstPredictor
 }
 
-// NewSession returns a session without streams. The budget may be nil. Bytes that fill a datagram
-// wait no longer than burst, which lets the copies of a fan-out join them.
+// NewSession returns a session without streams. The budget may be nil. Once the waiting bytes fill a datagram,
+// they are delayed by at most burst, so that the remaining copies of a fan-out can join them.
 func NewSession(budget *Budget, burst time.Duration) *Session {
 	return &Session{budget: budget, streams: make(map[Key]*Stream), timer: newFrameTimer(burst)}
 }
@@ -68,8 +68,8 @@ func NewSession(budget *Budget, burst time.Duration) *Session {
 // SetBurst changes the burst that NewSession was given.
 func (s *Session) SetBurst(burst time.Duration) { s.timer.burst = burst }
 
-// SetExtended says whether the peer understands the segments of wire version 8: outcomes, hints and
-// lost connections. The answer must not change while the session has streams.
+// SetExtended sets whether the peer understands the segments of wire version 8: outcomes, hints and lost connections.
+// The value must not change while the session has streams.
 func (ss *Session) SetExtended(extended bool) {
 	ss.extended = extended
 	if !extended {
@@ -138,9 +138,9 @@ func (ss *Session) Ask(now time.Duration, key Key) (*Stream, error) {
 	return s, err
 }
 
-// CanOpen returns ErrInUse or ErrFull if Open would. An earlier stream between the same ports is in
-// the way until it is closed and the peer has all of it. If only the acknowledgement of its end is
-// missing, CanOpen asks for that, so that a later attempt succeeds.
+// CanOpen returns ErrInUse or ErrFull if Open would.
+// An earlier stream keeps its ports until it is closed and the peer has acknowledged all of it.
+// If only that acknowledgement is missing, CanOpen requests it, so that a later attempt succeeds.
 func (ss *Session) CanOpen(now time.Duration, key Key) error {
 	if old := ss.streams[key]; old != nil && !old.finished() {
 		if old.closed && ss.timer.answered() {
@@ -170,9 +170,9 @@ func (ss *Session) forget(s *Stream) {
 	}
 }
 
-// Receive processes a segment from the peer. If that opens a stream, Receive returns it, and the
-// caller must close it in the end. A segment that is not permitted, or that breaks the protocol,
-// resets its stream. After ErrFlood, the caller must end the session.
+// Receive processes a segment from the peer. If that opens a stream, Receive returns it, and
+// the caller must eventually close it. A segment that is not permitted, or that breaks the protocol, resets its stream.
+// After ErrFlood, the caller must end the session.
 func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stream, error) {
 	if g.IsHeartbeat() {
 		if g.flags&flagPSH != 0 {
@@ -214,10 +214,10 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	return nil, nil
 }
 
-// Overflows returns how many of the peer's streams the budget has had no room for.
+// Overflows returns how many of the peer's streams were refused because the budget was full.
 func (ss *Session) Overflows() uint64 { return ss.overflows }
 
-// accept creates the stream that g opens. Its SYN waits for the first data.
+// accept creates the stream that g opens. Its SYN-ACK is not queued until there is an outcome or data to send.
 func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Stream, error) {
 	if old := ss.streams[g.Key]; old != nil {
 		old.abandon()
@@ -258,15 +258,15 @@ func (ss *Session) submit(now time.Duration, s *Stream, size int, d Delivery) {
 	ss.timer.add(now, size, d)
 }
 
-// enqueue lets a stream ride on the next frame.
+// enqueue adds a stream to the next frame, without making that frame due.
 func (ss *Session) enqueue(s *Stream) {
 	if s.waiting.queue == nil {
 		ss.fresh.push(&s.waiting)
 	}
 }
 
-// unblock handles a stream whose writer has no room. The peer returns credit by itself once it has
-// the data, but room in the send buffer takes an acknowledgement.
+// unblock is called when a stream has no room for a write. If the send buffer is full, it requests the acknowledgement
+// that frees it. If the credit is used up, it only sends the waiting bytes, because the peer returns credit by itself.
 func (ss *Session) unblock(now time.Duration, s *Stream) {
 	if s.out.written < s.out.limit {
 		ss.timer.flush(now)
@@ -275,9 +275,9 @@ func (ss *Session) unblock(now time.Duration, s *Stream) {
 	}
 }
 
-// Next appends the next segment to dst, or returns dst unchanged if there is none. The caller puts
-// it into the frame with the given number. With sparseOnly, streams that have a backlog wait. The answer to a flush
-// has one of their segments all the same, because the peer takes an answer without bytes to mean that none wait.
+// Next appends the next segment to dst, or returns dst unchanged if there is none. The caller puts the segment into the
+// frame with the given number. With sparseOnly, streams that have a backlog are skipped. The answer to a flush still
+// includes one of their segments, because the peer takes an answer without bytes to mean that there is no backlog.
 func (ss *Session) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
 	if key, ok := ss.lost.next(frame); ok {
 		ss.timer.took(0)
@@ -337,8 +337,8 @@ func (ss *Session) Deadline() time.Duration {
 	return min(ss.timer.deadline(), ss.bursts.deadline())
 }
 
-// Flushed records that a frame of size bytes was written, with or without segments. It answers if
-// the peer has asked for an acknowledgement. Flushed reports whether the frame must ask for one.
+// Flushed records that a frame of size bytes was written, with or without segments. The argument answers is true if the
+// frame answers the peer's request for an acknowledgement. Flushed reports whether the frame must ask for one.
 func (ss *Session) Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool) {
 	return ss.timer.flushed(now, frame, size, answers, ss.idle())
 }
@@ -364,8 +364,8 @@ func (ss *Session) LastHeard() time.Duration { return ss.timer.heardAt }
 // the interval. Zero turns that off.
 func (ss *Session) SetHeartbeat(interval time.Duration) { ss.timer.interval = interval }
 
-// Probe makes a frame ask for an acknowledgement by the given time, as a heartbeat does. It does
-// nothing if the peer has been heard or asked since the time since.
+// Probe makes a frame ask for an acknowledgement no later than the time by, as a heartbeat does.
+// It does nothing if the peer has been heard, or asked for an acknowledgement, after the time since.
 func (ss *Session) Probe(by, since time.Duration) {
 	if t := &ss.timer; max(t.heardAt, t.askedAt) <= since {
 		t.revealAt = min(t.revealAt, by)
@@ -393,7 +393,7 @@ func (ss *Session) Resume(now time.Duration) {
 			again = append(again, s)
 		}
 	}
-	// The peer takes a SYN for a duplicate if an earlier frame had a newer one, so SYNs keep their order.
+	// The SYNs must keep their order, because the peer drops a SYN as a duplicate if an earlier frame had a newer one.
 	slices.SortStableFunc(again, func(a, b *Stream) int { return cmp.Compare(ss.synOrder(a), ss.synOrder(b)) })
 	for _, s := range again {
 		ss.fresh.push(&s.waiting)
@@ -413,8 +413,8 @@ func (ss *Session) synOrder(s *Stream) int64 {
 	return int64(int32(s.serial - ss.serial))
 }
 
-// Reset ends all streams, because the peer has lost its session or will be told of a new one. The
-// next extended session reports the connections that were still open at the peer.
+// Reset ends all streams, because the peer has lost its session or this end is about to announce a new one.
+// The next extended session reports the connections that were still open at the peer.
 func (ss *Session) Reset() {
 	ss.lost.resume()
 	for _, s := range slices.Collect(maps.Values(ss.streams)) {

@@ -2,8 +2,9 @@ package stream
 
 import "net/netip"
 
-// A Statement says what the hosts at one end would have cost without the tunnel (SPEC.md 16.6). The
-// direction away from that end comes first. It belongs to no stream, and is not for a Session.
+// A Statement says how many bytes the hosts at one end would have cost without the tunnel (SPEC.md 16.6).
+// The first Account is for the direction away from that end.
+// A statement belongs to no stream, and must not be passed to a Session.
 type Statement [2]Account
 
 // An Account is one direction of a Statement. Package estimate gives its fields their meaning.

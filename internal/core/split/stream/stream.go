@@ -15,9 +15,9 @@ const (
 	// MaxWindow is the most that a stream buffers in each direction. It fills 50 Mbit/s over a
 	// geostationary satellite.
 	MaxWindow = 4 << 20
-	// minSendBuffer is what a stream may always have unacknowledged.
+	// minSendBuffer is how many unacknowledged bytes a stream may hold even if the budget has no room.
 	minSendBuffer = 4 << 10
-	// Cost is what every stream reserves from the [Budget].
+	// Cost is how many bytes every stream reserves from the [Budget].
 	Cost = InitialWindow + minSendBuffer
 )
 
@@ -41,23 +41,23 @@ type Stream struct {
 	key     Key
 	opener  bool
 	asked   bool    // asked is set if the opener waits for the outcome.
-	outcome Outcome // outcome is what this end has reported or been sent.
+	outcome Outcome // outcome is the result that this end has reported or received.
 	serial  uint32  // serial numbers an opener's streams in the order of their first SYN, from 1.
-	// isn and peerISN are the sequence numbers of position 0. That of the acceptor is 0.
+	// isn and peerISN are the sequence numbers of position 0 in each direction. The accepting end always uses 0.
 	isn, peerISN uint32
-	reserved     int64 // reserved is what the stream holds of the budget.
+	reserved     int64 // reserved counts the bytes that the stream has reserved from the budget.
 
 	out  sendHalf
 	in   receiveHalf
 	hint hintState
 	tls  clientTLSState
 
-	// The stream's bytes follow the positions of leader that are before leaderEnd.
+	// The stream sends its bytes only after leader has sent all positions before leaderEnd. See [Stream.Follow].
 	leader    *Stream
 	leaderEnd int64
 
-	waiting  link   // waiting is the place among the streams that have something to send.
-	inFlight link   // inFlight is the place among those whose last frame is unacknowledged.
+	waiting  link   // waiting links the stream into a queue of streams that have something to send.
+	inFlight link   // inFlight links it into the queue of streams whose last frame is unacknowledged.
 	frame    uint64 // frame is the number of that frame.
 
 	wasLast bool // wasLast is set if the stream's previous write was the last of its burst.
@@ -71,10 +71,10 @@ type sendHalf struct {
 	data     buffer // data holds the unacknowledged bytes.
 	written  int64  // written counts all bytes.
 	fin, rst bool
-	refusal  bool // refusal is set if position 0 is a refusal, and so the only one.
+	refusal  bool // refusal is set if position 0 carries a refusal. No other position follows then.
 
-	// These are positions: the first that is unacknowledged, the next to send, and the first
-	// that was never sent.
+	// acked is the first unacknowledged position, next is the next one to send, and unsent is the
+	// first one that has never been sent.
 	acked, next, unsent int64
 
 	limit    int64 // limit is how many bytes the peer accepts in total.
@@ -96,7 +96,7 @@ func (h *sendHalf) end() int64 {
 	return end
 }
 
-// released returns how many bytes have left data.
+// released returns how many bytes have been removed from the send buffer.
 func (h *sendHalf) released() int64 { return h.written - int64(h.data.len()) }
 
 // A receiveHalf is the direction from the peer to the local host.
@@ -111,7 +111,7 @@ type receiveHalf struct {
 	limit     int64         // limit is the credit that segments announce.
 	owed      bool          // owed is set while a new limit has not been sent.
 	exhausted time.Duration // exhausted is when half of the window was last used up, or 0.
-	tunedAt   int64         // tunedAt is what limit was then.
+	tunedAt   int64         // tunedAt is the value of limit at that time.
 }
 
 // Key returns the stream's addresses.
@@ -146,8 +146,8 @@ func (s *Stream) Written() int64 { return s.out.written }
 // Detached reports whether nothing more will be sent or received.
 func (s *Stream) Detached() bool { return s.detached }
 
-// Write copies as much of b as there is room for, and returns that number. If it is short of len(b),
-// everything is sent at once, because only an answer from the peer makes more room.
+// Write copies as much of b as there is room for, and returns the number of bytes.
+// After a short write, all waiting bytes are sent at once, because only an answer from the peer makes more room.
 func (s *Stream) Write(now time.Duration, b []byte, d Delivery) int {
 	h := &s.out
 	if s.detached || h.fin || h.rst {
@@ -195,8 +195,8 @@ func (s *Stream) ResetWrite(now time.Duration, d Delivery) {
 	s.notify()
 }
 
-// Close says that the caller has finished with the stream. What has been written is still delivered.
-// It resets the stream if CloseWrite was not called, or if there are or will be bytes that nobody reads.
+// Close records that the caller has finished with the stream. The written bytes are still delivered.
+// The stream is reset if CloseWrite was not called, if received bytes are unread, or if more arrive later.
 func (s *Stream) Close(now time.Duration, d Delivery) {
 	if !s.out.fin || s.in.data.len() > 0 {
 		s.Reset(now, d)
@@ -229,7 +229,7 @@ func (s *Stream) Complete() bool {
 	return s.in.fin && s.in.consumed+int64(s.in.data.len()) == s.in.next-synAndFIN
 }
 
-// Err returns ErrReset if nothing that is written can arrive any more.
+// Err returns ErrReset if further writes can no longer reach the peer.
 func (s *Stream) Err() error {
 	if s.in.rst || s.detached && !s.out.fin {
 		return ErrReset
@@ -237,8 +237,8 @@ func (s *Stream) Err() error {
 	return nil
 }
 
-// Consume removes the first n bytes that Peek returned, and returns their credit to the peer. The
-// credit rides on the next frame once a quarter of the window is used, and is urgent at a half.
+// Consume removes the first n bytes that Peek returned, and returns their credit to the peer.
+// Once a quarter of the window is used, the credit is added to the next frame. Once half is used, it is sent at once.
 func (s *Stream) Consume(now time.Duration, n int) {
 	h := &s.in
 	h.data.discard(n)
@@ -258,8 +258,8 @@ func (s *Stream) Consume(now time.Duration, n int) {
 	}
 }
 
-// tuneWindow doubles the window while half of it lasts less than two round trips, and halves it
-// once it lasts much longer. At most half of it is still promised, so no credit is taken back.
+// tuneWindow doubles the receive window if half of it was used up in less than two round trips, and halves it if that
+// took much longer. At most half of the window is outstanding at this point, so halving it revokes no credit.
 func (s *Stream) tuneWindow(now time.Duration) {
 	const minInterval, shrinkFactor = 100 * time.Millisecond, 32
 	h := &s.in
@@ -291,7 +291,7 @@ func (s *Stream) shrink(n int64) {
 	s.reserved -= n
 }
 
-// releaseMemory returns all that the stream holds of the budget. A refused stream holds nothing.
+// releaseMemory returns the stream's whole reservation to the budget. A refused stream has none.
 func (s *Stream) releaseMemory() {
 	if s.reserved > 0 {
 		s.shrink(s.reserved - Cost)
@@ -311,7 +311,7 @@ func (s *Stream) pending() bool {
 	return s.out.next < s.out.end() || s.in.owed || s.owesHint() || s.tls.owed
 }
 
-// isBacklog reports whether the stream has more to send than may enter a full link.
+// isBacklog reports whether the stream has too many unsent bytes to be served while the link is full.
 func (s *Stream) isBacklog() bool { return s.out.next > 0 && s.Unsent() > maxSparse }
 
 // finished reports whether the caller has closed the stream and the peer has all of it.
@@ -442,9 +442,9 @@ func (s *Stream) receive(g *Segment) bool {
 	return true
 }
 
-// settle forgets the stream once the peer needs nothing more from it. It releases the memory once the
-// caller has closed the stream and its buffer is no larger than an idle one. That cannot wait for the
-// acknowledgement of the last frame, because on an idle link it may never come.
+// settle detaches the stream once it has ended and the peer has acknowledged everything.
+// It releases the memory once the caller has closed the stream and its send buffer is no larger than an idle one.
+// The release cannot wait for the acknowledgement of the last frame, because on an idle link that may never come.
 func (s *Stream) settle() {
 	if h := &s.out; h.acked == h.end() && (h.rst || h.fin && s.in.fin) {
 		s.detach()

@@ -22,27 +22,28 @@ type Delivery struct {
 type Kind uint8
 
 const (
-	// OneWay bytes are not awaited by anyone. Their frame asks only if no other frame is expected
-	// soon, because the next frame reveals a loss for free.
+	// OneWay marks bytes that no host waits for. Their frame asks for an acknowledgement only if no other frame is
+	// expected soon, because the next frame reveals a loss at no cost.
 	OneWay Kind = iota + 1
-	// Reply bytes are awaited. Their frame asks, unless it answers the peer's request for an
-	// acknowledgement: the peer then notices the loss.
+	// Reply marks bytes that a host waits for. Their frame asks for an acknowledgement, unless it answers the peer's
+	// request for one. In that case, the peer notices a loss.
 	Reply
-	// Request bytes are answered by the host at the other end. Their frame always asks, because
-	// that answer carries the acknowledgement.
+	// Request marks bytes that the host at the other end will answer. Their frame always asks for an acknowledgement,
+	// because that answer can carry it.
 	Request
 )
 
 const (
-	// minReveal is how long the loss of one-way bytes may stay unnoticed. For bytes that may wait
-	// more than half of it, the limit is twice their wait.
+	// minReveal is how long the loss of one-way bytes may stay unnoticed.
+	// If twice their maximum delay is longer, that limit applies instead.
 	minReveal = 10 * time.Second
 	// gapWeight is the inverse of the weight of a new sample in the mean gap between frames.
 	gapWeight = 4
 )
 
-// Asks reports whether a frame of this kind asks for an acknowledgement. It answers if the peer has
-// asked for one. It is overdue if a loss or the peer's silence would otherwise be noticed too late.
+// Asks reports whether a frame of this kind asks for an acknowledgement.
+// The argument answers is true if the frame answers the peer's request for one.
+// The argument overdue is true if a loss or the peer's silence would otherwise be noticed too late.
 func (k Kind) Asks(answers, overdue bool) bool {
 	return k == Request || !answers && (k == Reply || overdue)
 }
@@ -54,14 +55,15 @@ func revealTime(wait time.Duration) time.Duration { return max(minReveal, 2*wait
 // one to reveal a loss.
 func IsSparse(gap, wait time.Duration) bool { return gap > revealTime(wait)*3/4 }
 
-// HeartbeatIsNear reports whether a heartbeat would soon be due, so that a frame should stand in for it.
-// The peer has been neither heard nor asked for the time silent. An interval of 0 means no heartbeats.
+// HeartbeatIsNear reports whether a heartbeat is due so soon that the current frame should replace it.
+// The argument silent is the time since the peer was last heard or asked for an acknowledgement.
+// An interval of 0 means no heartbeats.
 func HeartbeatIsNear(silent, interval time.Duration) bool {
 	return interval > 0 && silent >= interval*3/4
 }
 
-// A frameTimer decides when a session's next frame is due, and whether that frame asks for an
-// acknowledgement. A frame takes along everything that waits. It is due at the earliest of:
+// A frameTimer decides when a session's next frame is due, and whether that frame asks for an acknowledgement.
+// A frame carries all waiting bytes. It is due at the earliest of:
 //
 //   - the end of any wait;
 //   - a burst after the waiting bytes are expected to fill a datagram;
@@ -72,13 +74,13 @@ type frameTimer struct {
 	// reliable is set if no frame can be lost.
 	reliable bool
 
-	// These fields describe what waits.
+	// These fields describe the bytes and requests that wait for a frame.
 	due     time.Duration
-	kind    Kind          // kind is the highest, or 0.
+	kind    Kind          // kind is the highest Kind among them, or 0.
 	longest time.Duration // longest is the longest wait of one-way bytes.
 	bytes   int
 	flushes bool // flushes is set if a heartbeat must ask the peer to send what it holds.
-	answers bool // answers is set if the peer has asked for that.
+	answers bool // answers is set if the peer has sent such a request.
 	// owesBytes is set from the peer's request until the next segment with bytes.
 	owesBytes bool
 
@@ -86,13 +88,13 @@ type frameTimer struct {
 	filled  bool
 	payload int
 
-	// content and coded are fading sums of recent frames before and after compression.
+	// content and coded are exponentially decaying sums of recent frame sizes, before and after compression.
 	content, coded int64
 	// meanGap is a moving average of the time between frames with segments, or Never.
 	meanGap, sentAt time.Duration
 
-	// The frame numbered unconfirmed has one-way bytes and did not ask. Unless a frame that asks
-	// follows by revealAt, a heartbeat does.
+	// unconfirmed is the latest frame that carried one-way bytes without asking for an acknowledgement.
+	// If no frame asks for one by revealAt, a heartbeat is sent to do so.
 	unconfirmed uint64
 	revealAt    time.Duration
 
@@ -128,13 +130,14 @@ func (t *frameTimer) add(now time.Duration, size int, d Delivery) {
 	if d.Kind == OneWay {
 		t.longest = max(t.longest, d.Wait)
 	}
-	// The overhead of a few small frames does not mean that a batch would grow in the codec.
+	// The compression ratio is capped at 1, because the overhead of a few small frames
+	// does not mean that a batch would grow.
 	if int64(t.bytes)*min(t.coded, t.content) > linksize.FullBatch*t.content {
 		t.due = min(t.due, now+t.burst)
 	}
 }
 
-// flush makes a frame due that the peer acknowledges at once.
+// flush makes a frame due at once, which asks the peer to send its waiting bytes and an acknowledgement.
 func (t *frameTimer) flush(now time.Duration) {
 	t.flushes = true
 	t.add(now, 0, Delivery{Kind: Request})
@@ -159,7 +162,7 @@ func (t *frameTimer) probeAt() time.Duration {
 	return min(t.revealAt, max(t.heardAt, t.askedAt)+t.interval)
 }
 
-// took records that a segment with so much payload has entered the frame.
+// took records that a segment with the given number of payload bytes has been added to the frame.
 func (t *frameTimer) took(payload int) {
 	t.filled, t.payload, t.bytes = true, t.payload+payload, max(t.bytes-payload, 0)
 	t.owesBytes = t.owesBytes && payload == 0
