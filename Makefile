@@ -78,7 +78,7 @@ test: lint ## Run the linters and the tests that need no lab, with samples of th
 check: lab-core packagers ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
 	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
 
-check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
+check-all: lab sdks packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
 	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact simulate-new vuln vet-slim' 'test-packages-rest test-cross'
 
 ##@ Run one kind of check
@@ -102,13 +102,13 @@ race: ## Test the concurrent packages with the race detector
 compat: ## Check compatibility with the released commits (needs the git history)
 	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m
 
-e2e: lab ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
+e2e: lab sdks ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
 	$(E2E_TEST) -timeout 55m $(E2EFLAGS)
 
 e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, split mode, TLS, one guest and the page (root)
 	$(E2E_TEST) -timeout 20m -run '$(CORE_E2E)'
 
-e2e-rest: lab
+e2e-rest: lab sdks
 	$(E2E_TEST) -timeout 55m -skip '$(CORE_E2E)'
 
 page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
@@ -238,6 +238,16 @@ newer-mosquitto:
 kubernetes-tools:
 	@[ -x bin/kubernetes/bin/kube-apiserver ] || ! command -v micromamba >/dev/null || \
 		micromamba create -qy -p $(abspath bin/kubernetes) -c conda-forge kubernetes-server kubernetes-client etcd
+
+# TestProviderSDKs connects the device SDKs of AWS and Azure to a mock. Their packages need no install scripts.
+# Some builds of nodejs include npm, and conflict with Debian's package of it.
+SDKS := e2e/testdata/sdks
+.PHONY: sdks
+sdks: $(SDKS)/node_modules/.package-lock.json
+
+$(SDKS)/node_modules/.package-lock.json: $(SDKS)/package-lock.json
+	@command -v npm >/dev/null || $(INSTALL) nodejs npm
+	cd $(SDKS) && npm ci --ignore-scripts --no-audit --no-fund
 
 lab-core:
 	@$(INSTALL) $(LAB) sudo python3 qemu-system-x86 $(BROWSER_PACKAGES)

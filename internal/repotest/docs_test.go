@@ -185,7 +185,7 @@ func TestDocsReferences(t *testing.T) {
 	declaration, pageName := regexp.MustCompile(`(?m)^func (Test\w+)\(`), regexp.MustCompile(`\bdocs/[\w-]+\.md`)
 	declared := map[string]bool{}
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-		if path == "bin" {
+		if path == "bin" || filepath.Base(path) == "node_modules" {
 			return filepath.SkipDir
 		}
 		if err != nil || d.IsDir() || !slices.Contains([]string{".go", ".toml", ".service", ".yaml", ".yml", ".lua"}, filepath.Ext(path)) {

@@ -35,7 +35,7 @@ func (l *Lab) StartCloud() (flags string) {
 	}
 	flags = "--broker mqtts://" + cloudName
 	if l.setup.Port == OtherPort {
-		flags += ":443 --broker-alpn " + cloudALPN + " --broker-ca " + l.Cloud.writeCA()
+		flags += ":443 --broker-alpn " + cloudALPN + " --broker-ca " + l.Cloud.WriteCA()
 	}
 	return flags
 }

@@ -1,12 +1,16 @@
 package deployment
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -22,6 +26,9 @@ import (
 const (
 	cloudName = "broker.example.com"
 	cloudALPN = "x-amzn-mqtt-ca"
+
+	// CloudSharedKey signs the tokens of all devices. It is in Base64.
+	CloudSharedKey = "dGhlIGxhYidzIGtleQ=="
 )
 
 // A CloudBroker is a mock of a managed broker. It checks each client strictly, and passes it on to a
@@ -29,7 +36,6 @@ const (
 // up on a bridge's protocol extension, on a topic that starts with "$", and on UNSUBSCRIBE.
 type CloudBroker struct {
 	host    *userhost.Host
-	port    string
 	CA      *certtest.CA
 	backend *lab.Process
 	// wantsCertificate means that clients log in with a certificate instead of a password.
@@ -42,25 +48,37 @@ type CloudBroker struct {
 
 // StartCloudBroker starts the mock on a host. Clients log in with either a certificate or a password.
 func StartCloudBroker(h *userhost.Host, port string, wantsCertificate bool) *CloudBroker {
+	if wantsCertificate {
+		return startCloudBroker(h, tls.RequireAnyClientCert, port)
+	}
+	return startCloudBroker(h, tls.NoClientCert, port)
+}
+
+// StartProvider starts a mock for the providers' SDKs. It has AWS's ports. Like Azure IoT Hub, it asks every client
+// for a certificate, and accepts a token that is signed with [CloudSharedKey] from one that presents none.
+func StartProvider(h *userhost.Host) *CloudBroker {
+	return startCloudBroker(h, tls.RequestClientCert, "8883", "443")
+}
+
+func startCloudBroker(h *userhost.Host, auth tls.ClientAuthType, ports ...string) *CloudBroker {
 	t := h.Lab.T
-	b := &CloudBroker{host: h, port: port, CA: certtest.NewCA(t, "public CA"), wantsCertificate: wantsCertificate, policies: map[string]string{}}
+	b := &CloudBroker{host: h, CA: certtest.NewCA(t, "public CA"), wantsCertificate: auth != tls.NoClientCert, policies: map[string]string{}}
 	b.backend = h.Start(`printf 'user root\nallow_anonymous true\nset_tcp_nodelay true\nlistener 1883\n' >/run/broker.conf && exec mosquitto -c /run/broker.conf`)
 	b.backend.AwaitOutput("running")
-	cfg := &tls.Config{Certificates: []tls.Certificate{b.CA.Issue(t, certtest.Leaf{Hosts: []string{cloudName}})}, NextProtos: []string{cloudALPN}}
-	if wantsCertificate {
-		cfg.ClientAuth = tls.RequireAnyClientCert
+	cfg := &tls.Config{Certificates: []tls.Certificate{b.CA.Issue(t, certtest.Leaf{Hosts: []string{cloudName}})}, NextProtos: []string{cloudALPN}, ClientAuth: auth}
+	for _, port := range ports {
+		var listener net.Listener
+		h.Lab.OrFatal(h.Inside(func() (err error) {
+			listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(t.Context(), "tcp", ":"+port)
+			return err
+		}))
+		t.Cleanup(func() { listener.Close() })
+		go func() {
+			for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
+				go b.serve(tls.Server(c, cfg), port)
+			}
+		}()
 	}
-	var listener net.Listener
-	h.Lab.OrFatal(h.Inside(func() (err error) {
-		listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(t.Context(), "tcp", ":"+port)
-		return err
-	}))
-	t.Cleanup(func() { listener.Close() })
-	go func() {
-		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
-			go b.serve(tls.Server(c, cfg))
-		}
-	}()
 	return b
 }
 
@@ -71,10 +89,11 @@ func (b *CloudBroker) Application() userhost.BrokerAccess {
 
 // PublishTo makes a host resolve the broker's name to an address, and trust its CA as a public one.
 func (b *CloudBroker) PublishTo(h *userhost.Host, address string) {
-	h.Sh(fmt.Sprintf("echo %s %s >>/etc/hosts && install -D %s /etc/ssl/certs/cloud.pem", address, cloudName, b.writeCA()))
+	h.Sh(fmt.Sprintf("echo %s %s >>/etc/hosts && install -D %s /etc/ssl/certs/cloud.pem", address, cloudName, b.WriteCA()))
 }
 
-func (b *CloudBroker) writeCA() (path string) {
+// WriteCA writes the certificate of the broker's CA to a file that all hosts can read.
+func (b *CloudBroker) WriteCA() (path string) {
 	path = filepath.Join(b.host.Lab.Dir, "cloud-ca.crt")
 	certtest.WriteFile(b.host.Lab.T, path, certtest.PEM("CERTIFICATE", b.CA.Certificate.Raw))
 	return path
@@ -101,7 +120,7 @@ func (b *CloudBroker) Register(prefix string) (id CloudIdentity) {
 	return id
 }
 
-func (b *CloudBroker) serve(client *tls.Conn) {
+func (b *CloudBroker) serve(client *tls.Conn, port string) {
 	defer client.Close()
 	backend, err := b.host.Dial(netip.MustParseAddr("127.0.0.1"))(b.host.Lab.T.Context(), "tcp", "127.0.0.1:1883")
 	if err != nil {
@@ -114,16 +133,16 @@ func (b *CloudBroker) serve(client *tls.Conn) {
 	}()
 	for {
 		p, err := packets.ReadPacket(client)
-		if err != nil || !b.permits(client.ConnectionState(), p) || p.Write(backend) != nil {
+		if err != nil || !b.permits(client.ConnectionState(), port, p) || p.Write(backend) != nil {
 			return
 		}
 	}
 }
 
-func (b *CloudBroker) permits(state tls.ConnectionState, p packets.ControlPacket) bool {
+func (b *CloudBroker) permits(state tls.ConnectionState, port string, p packets.ControlPacket) bool {
 	switch p := p.(type) {
 	case *packets.ConnectPacket:
-		addressed := state.ServerName == cloudName && (b.port != "443" || state.NegotiatedProtocol == cloudALPN)
+		addressed := state.ServerName == cloudName && (port != "443" || state.NegotiatedProtocol == cloudALPN)
 		standard := p.ProtocolVersion == 4 && !strings.HasPrefix(p.WillTopic, "$")
 		return addressed && standard && b.authenticates(state.PeerCertificates, p)
 	case *packets.PublishPacket:
@@ -138,8 +157,21 @@ func (b *CloudBroker) authenticates(chain []*x509.Certificate, p *packets.Connec
 	if !b.wantsCertificate {
 		return string(p.Password) == userhost.BrokerPassword
 	}
+	if len(chain) == 0 {
+		return isValidToken(string(p.Password), p.ClientIdentifier)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	prefix, ok := b.policies[string(chain[0].Raw)]
 	return ok && strings.HasPrefix(p.ClientIdentifier, prefix)
+}
+
+// isValidToken checks the signature of a device's shared access signature, as Azure IoT Hub does.
+func isValidToken(password, device string) bool {
+	query, isToken := strings.CutPrefix(password, "SharedAccessSignature ")
+	fields, _ := url.ParseQuery(query) // An invalid token lacks its signature.
+	key, _ := base64.StdEncoding.DecodeString(CloudSharedKey)
+	mac := hmac.New(sha256.New, key)
+	fmt.Fprint(mac, url.QueryEscape(cloudName+"/devices/"+device), "\n", fields.Get("se"))
+	return isToken && fields.Get("sig") == base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
