@@ -35,10 +35,10 @@ func (s *site) backendOf(server netip.AddrPort) netip.AddrPort {
 	return server
 }
 
-// tlsServerFor returns the site's own TLS server for a backend, or zero.
+// tlsServerFor returns the site's own TLS server for a backend, or zero. One with passthrough would need ALPN.
 func (s *site) tlsServerFor(backend netip.AddrPort) netip.AddrPort {
 	for i := range s.cfg.TLS {
-		if t := &s.cfg.TLS[i]; backend.IsValid() && s.cfg.SiteTLSBackend(t) == backend {
+		if t := &s.cfg.TLS[i]; backend.IsValid() && !t.Passthrough && s.cfg.SiteTLSBackend(t) == backend {
 			return serversOf(t)[0]
 		}
 	}
