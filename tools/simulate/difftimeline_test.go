@@ -14,7 +14,7 @@ import (
 const (
 	// drainLimit is how long a gateway that stops may deliver what waits.
 	drainLimit = 30 * sec
-	// failoverLimit is how long a site may take to replace a hub that has failed. An idle site must first miss a keepalive.
+	// failoverLimit is how long a site may take to replace a hub that has failed, once it has something to send.
 	failoverLimit = 60 * sec
 	// settingsRetry is how long a site keeps its previous settings if it has restarted while it was trying new ones.
 	settingsRetry = 5 * minute
@@ -189,7 +189,7 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 	}
 	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
 	if l.isHub(f.site) && l.SpareHub && isAlone {
-		d.to = min(d.to, f.at+failoverLimit+l.reconnectTime())
+		d.to = min(d.to, l.nextUse(f.at)+failoverLimit+l.reconnectTime())
 	}
 	switch {
 	case f.site == l.site || isInUse:
@@ -198,6 +198,23 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		d.effect = delays
 		l.add(d)
 	}
+}
+
+// nextUse returns when one of the site's hosts first sends something from a time on. An idle site may not notice
+// a failure before that. Without such a host, it returns the given time.
+func (l *timeline) nextUse(from time.Duration) time.Duration {
+	next := never
+	l.locked(func() {
+		for _, e := range l.events {
+			if e.sender.Site == l.site && e.began >= from {
+				next = min(next, e.began)
+			}
+		}
+	})
+	if next == never {
+		return from
+	}
+	return next
 }
 
 // usesHub reports whether a fault has hit a hub while the site used it.
