@@ -108,7 +108,7 @@ func TestFailedHandshakes(t *testing.T) {
 		t.Errorf("earlier failures are reported: %s", text)
 	}
 	server.Failure = status.HandshakeFailure{At: time.Now(), Client: netip.MustParseAddr("10.1.0.7"), Reason: "client refused"}
-	clitest.WantWords(t, check(), "warn TLS server 10.2.0.10:8883: 10 of 10 handshakes have failed", "10.1.0.7", "trust the CA")
+	clitest.WantWords(t, check(), "warn TLS server 10.2.0.10:8883: 10 of 10 handshakes have failed", "10.1.0.7", "add the CA")
 	server.Failure.Reason = "backend refused"
 	clitest.WantWords(t, check(), "10.1.0.7 completed its handshake", "sheaf identity list")
 }
