@@ -56,7 +56,7 @@ func (d *doctor) checkHandshakes(s *engine.TLSServerStatus) {
 func handshakeRemedy(reason string) string {
 	switch reason {
 	case "client refused", "closed":
-		return "make the device trust the CA of this gateway's certificate as well as its other CAs, and check the device's clock and the name that it connects to"
+		return "add the CA of this gateway's certificate to those that the device trusts, and check the device's clock and the name that it connects to"
 	case "certificate", "no certificate", "revoked":
 		return "give the device a valid certificate from client_ca in [[tls]], and check this host's clock"
 	case "no revocation list":
