@@ -10,7 +10,7 @@ import (
 )
 
 // Sparse traffic travels in thin datagrams. Those that a link loses, reorders or blocks are
-// repeated on the stream, so that every message arrives once and no epoch ends.
+// sent again, so that every message arrives once and no epoch ends.
 func TestThinDatagrams(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	const delay = 25 * time.Millisecond

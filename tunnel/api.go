@@ -135,7 +135,7 @@ type RefusedCall = admission.RefusedCall
 
 // A Datagram is a thin datagram in clear text. Its fields are:
 //
-//	Number  uint64 // It starts at 1 and must grow, because it is the nonce.
+//	Number  uint64 // It starts at 1 and must grow, because it is the nonce. Repeats, with the flag 0x08, count separately.
 //	Flags   uint8  // It is at most 0x1f, or 0x0f on the bulk lane. It is authenticated but not encrypted.
 //	Payload []byte
 type Datagram = datagram.Datagram

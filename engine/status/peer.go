@@ -175,7 +175,7 @@ func (b LinkBytes) All(yield func(kind string, bytes uint64) bool) {
 // Datagrams counts the frames that were sent to a peer as thin datagrams.
 type Datagrams struct {
 	Sent     uint64 `json:"sent"`
-	Repeated uint64 `json:"repeated"` // The frame was sent again on the stream.
+	Repeated uint64 `json:"repeated"` // The frame was sent again, in a datagram or on the stream.
 	Losses   uint64 `json:"losses"`   // The datagram was unacknowledged or overtaken.
 }
 

@@ -11,9 +11,12 @@
 //	answer   <-- datagram 4 ----   acknowledges 7
 //	TCP ACK  --- datagram 8 --->   requests none; the next frame back will cover it
 //
-// The stream is the fallback. It carries large frames, retransmissions of lost datagrams,
-// and all frames while the lane is busy or has just had a loss. Unacknowledged datagrams
-// are repeated ahead of any stream frame, so the stream's reader never waits for one.
+// A lost datagram is sent once more, as a repeat. A peer that gets the repeat of a frame that it
+// has acknowledged repeats its answer.
+//
+// The stream is the fallback. It carries large frames, the lost frames that a repeat cannot repair,
+// and all frames while the lane is busy or has just had such a loss. Unacknowledged datagrams
+// are written ahead of any stream frame, so the stream's reader never waits for one.
 //
 // An [End] has no goroutine, clock, key or socket. Gateways and replays both drive it.
 package thin

@@ -10,6 +10,9 @@ const (
 	// Hold is how long a requested acknowledgement waits for a frame that can carry it. It
 	// depends on the hosts, which answer within 200 ms, and not on the path.
 	Hold = 250 * time.Millisecond
+	// repeatHold replaces Hold for a repeat, so that a second loss is noticed sooner. It still leaves time
+	// for the answer of a host that is quick.
+	repeatHold = 40 * time.Millisecond
 	// grace is the minimum time that a sender waits for an acknowledgement, on top of Hold and the round
 	// trip.
 	grace = 100 * time.Millisecond
@@ -22,6 +25,8 @@ type Config struct {
 	RTT    func() time.Duration // RTT returns the smoothed round-trip time.
 	Padded bool                 // Padded is set if outgoing frames are padded.
 	Off    bool                 // Off disables sending datagrams, but not receiving them.
+	// Repeats is set if the peer accepts a lost frame in a second datagram. Otherwise it goes on the stream.
+	Repeats bool
 
 	// Margin, if set, returns how much jitter and transmission time can add to the round
 	// trip of datagrams with this total size.
@@ -45,10 +50,10 @@ type End struct {
 // Stats counts datagrams and their retransmissions.
 type Stats struct {
 	Datagrams     uint64 // Datagrams counts the frames sent as datagrams.
-	Repeated      uint64 // Repeated counts those sent again on the stream.
-	BytesRepeated uint64 // BytesRepeated is their size.
+	Repeated      uint64 // Repeated counts those sent again, in a datagram or on the stream.
+	BytesRepeated uint64 // BytesRepeated is the size of all further copies.
 	Losses        uint64 // Losses counts the timeouts and reported gaps.
-	BytesTwice    uint64 // BytesTwice is the size of the peer's frames that arrived both ways.
+	BytesTwice    uint64 // BytesTwice is the size of the peer's frames that arrived again.
 }
 
 // Output holds the data that the caller must send. The caller sends the datagrams first, and then clears
@@ -80,27 +85,21 @@ func (e *End) allowance() allowance {
 
 // RepairAt returns when Repair must be called, unless a frame arrives first.
 func (e *End) RepairAt() (at time.Duration, ok bool) {
-	at = min(e.lackedAt(), e.unansweredAt(), e.overtakenAt())
+	at = min(e.lackedAt(), e.missedAnswerAt(), e.unansweredAt(), e.overtakenAt())
 	return at, at != never
 }
 
 // never is later than any time.
 const never time.Duration = 1<<63 - 1
 
-// Repair adds the retransmissions and loss reports that are due to the stream.
+// Repair adds the retransmissions and loss reports that are due to out.
 func (e *End) Repair(out *Output, now time.Duration) {
-	lost := min(e.unansweredAt(), e.lackedAt()) <= now
-	if lost {
-		e.stats.Losses++
-		e.gate.lost(now)
-		e.lossyUntil = now + lossMemory
-		e.repeat(out)
-	}
+	streamed := e.resendLost(out, now)
 	overtaken := e.overtakenAt() <= now
 	if overtaken {
 		e.missed = e.rebuilt + 1
 	}
-	if overtaken || lost { // The lost datagram may have been the answer, so the peer must know.
+	if overtaken || streamed { // The lost datagram may have been the answer, so the peer must know.
 		out.Stream = appendMark(out.Stream, recordtype.Lack, e.rebuilt+1)
 	}
 }

@@ -175,7 +175,7 @@ func FuzzAnyFate(f *testing.F) { f.Fuzz(rapid.MakeFuzz(anyFate)) }
 
 func anyFate(t *rapid.T) {
 	times := rapid.SampledFrom([]time.Duration{0, 0, 0, ms, 20 * ms, 240 * ms, 400 * ms, 3 * time.Second})
-	l := newLink(t, rapid.SampledFrom([]time.Duration{0, 25 * ms, 300 * ms}).Draw(t, "delay"), Config{Padded: rapid.Bool().Draw(t, "padded")})
+	l := newLink(t, rapid.SampledFrom([]time.Duration{0, 25 * ms, 300 * ms}).Draw(t, "delay"), Config{Padded: rapid.Bool().Draw(t, "padded"), Repeats: rapid.Bool().Draw(t, "repeats")})
 	l.b.cfg.Off = rapid.IntRange(0, 9).Draw(t, "off") == 5
 	sides := []*side{l.a, l.b}
 	for _, s := range sides {

@@ -3,6 +3,7 @@ package thin
 import (
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"sheaf/engine/wire"
 )
@@ -30,7 +31,16 @@ const (
 	flagAsks     = 1 << iota // flagAsks requests an acknowledgement within Hold.
 	flagLiterals             // flagLiterals is the lowest bit of the omitted length field.
 	flagWhole                // flagWhole means that the length field is present.
+	flagRepeat               // flagRepeat marks a frame's second datagram, for which repeatHold replaces Hold.
 )
+
+// hold returns how long the acknowledgement that d requests may wait.
+func (d Datagram) hold() time.Duration {
+	if d.Flags&flagRepeat != 0 {
+		return repeatHold
+	}
+	return Hold
+}
 
 // strip removes a frame's length, which a datagram implies. Padded frames stay whole, so
 // that all frames of one size look the same.

@@ -10,7 +10,7 @@ const (
 	fullPacket = Overhead + MaxPayload
 	// burstTrips is how many round trips' allowance may be sent at once (RFC 5681 section 3.1).
 	burstTrips = 3
-	// After a loss, all frames use the congestion-controlled stream for minPause. The pause
+	// After a loss that repeats do not repair, all frames use the congestion-controlled stream for minPause. The pause
 	// doubles up to maxPause unless goodRun datagrams have arrived since the last one. A path
 	// that drops all datagrams therefore delays one frame in ten minutes.
 	minPause, maxPause = time.Second, 10 * time.Minute

@@ -41,15 +41,17 @@ type side struct {
 	heard     uint64          // heard counts the frames that the peer has acknowledged.
 	reportAt  time.Duration   // reportAt is when frames from the stream must be acknowledged.
 	held      []byte
-	streamEnd time.Duration // streamEnd is when the last write to the stream arrives.
-	writes    int           // writes counts the writes to the stream.
+	streamEnd time.Duration   // streamEnd is when the last write to the stream arrives.
+	writes    int             // writes counts the writes to the stream.
+	datagrams int             // datagrams counts those sent, including repeats.
+	highest   map[bool]uint64 // highest holds the last number of a repeat and that of a first datagram.
 }
 
 func newLink(t fataler, delay time.Duration, cfg Config) *link {
 	l := &link{t: t, delay: delay}
 	cfg.RTT = func() time.Duration { return 2 * delay }
 	one := func() *side {
-		return &side{End: New(cfg), link: l, reportAt: never, fate: lose(), lag: func() time.Duration { return 0 }}
+		return &side{End: New(cfg), link: l, highest: map[bool]uint64{}, reportAt: never, fate: lose(), lag: func() time.Duration { return 0 }}
 	}
 	l.a, l.b = one(), one()
 	l.a.peer, l.b.peer = l.b, l.a
@@ -63,6 +65,16 @@ func lose(numbers ...uint64) func(Datagram) []time.Duration {
 			return nil
 		}
 		return []time.Duration{0}
+	}
+}
+
+// loseOnce is like lose, but lets the repeats pass.
+func loseOnce(numbers ...uint64) func(Datagram) []time.Duration {
+	return func(d Datagram) []time.Duration {
+		if d.Flags&flagRepeat != 0 {
+			return []time.Duration{0}
+		}
+		return lose(numbers...)(d)
 	}
 }
 
@@ -95,6 +107,12 @@ func (s *side) write(size int, asks bool) bool {
 func (s *side) send(out Output) {
 	l := s.link
 	for _, d := range out.Datagrams {
+		isRepeat := d.Flags&flagRepeat != 0
+		if d.Number <= s.highest[isRepeat] || isRepeat && !s.cfg.Repeats {
+			l.t.Fatalf("datagram %d with flags %#x follows %v", d.Number, d.Flags, s.highest)
+		}
+		s.highest[isRepeat] = d.Number
+		s.datagrams++
 		for _, late := range s.fate(d) {
 			l.events = append(l.events, event{l.now + l.delay + late, func() {
 				s.peer.Receive(l.now, d)

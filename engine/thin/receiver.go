@@ -15,6 +15,7 @@ const minReorder = 2 * time.Millisecond
 // A receiver is the half of an End that reads.
 type receiver struct {
 	rebuilt  uint64           // rebuilt counts the peer's decoded frames.
+	reported uint64           // reported is what rebuilt was when the last frame was written.
 	position uint64           // position is the last frame that the stream carried or skipped.
 	early    [Window]Datagram // early is the reorder buffer, indexed by number.
 	highest  uint64           // highest is the highest datagram number received.
@@ -89,6 +90,9 @@ func (e *End) mark(now time.Duration, b []byte) (int, error) {
 // Receive takes ownership of a datagram and buffers it until it is next in sequence. It
 // drops one that is late or beyond the Window.
 func (e *End) Receive(now time.Duration, d Datagram) {
+	if d.Flags&flagRepeat != 0 {
+		e.receivedRepeat(now, d)
+	}
 	if d.Number <= e.rebuilt || d.Number > e.rebuilt+Window {
 		return
 	}
@@ -96,7 +100,23 @@ func (e *End) Receive(now time.Duration, d Datagram) {
 		e.gapSince = now
 	}
 	e.highest = max(e.highest, d.Number)
-	e.early[d.Number%Window] = d
+	if held := &e.early[d.Number%Window]; held.Number != d.Number || d.Flags&flagRepeat != 0 {
+		*held = d
+	}
+}
+
+// receivedRepeat records that the peer had no acknowledgement of a frame when it sent d.
+func (e *End) receivedRepeat(now time.Duration, d Datagram) {
+	e.lossyUntil = now + lossMemory
+	if d.Number > e.rebuilt {
+		return
+	}
+	e.stats.BytesTwice += uint64(d.size())
+	if d.Number <= e.reported {
+		e.answerMissed(now, d.Number)
+	} else if d.Flags&flagAsks != 0 {
+		e.owed.by(now + repeatHold)
+	}
 }
 
 // nextInSequence returns the datagram that is next in sequence, if it has arrived.
@@ -128,7 +148,7 @@ func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint6
 		if e.owed.datagrams >= Window/2 || e.owed.bytes >= maxFlight/2 {
 			e.owed.by(now) // The sender's window must not run out.
 		} else if d.Flags&flagAsks != 0 {
-			e.owed.by(now + Hold)
+			e.owed.by(now + d.hold())
 		}
 	} else {
 		e.position++

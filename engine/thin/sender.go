@@ -24,20 +24,24 @@ const (
 
 // A sender is the half of an End that writes.
 type sender struct {
-	written    uint64 // written counts all frames.
-	acked      uint64 // acked counts those that the peer has decoded.
-	streamed   uint64 // streamed is the last frame sent on the stream.
-	lacked     uint64 // lacked is the last frame that the peer reported missing.
-	flight     []sent // flight holds the datagrams after acked and streamed, in order.
-	inFlight   int    // inFlight is their size on the link.
-	gate       gate
-	lossyUntil time.Duration
-	useStream  bool
+	written      uint64 // written counts all frames.
+	acked        uint64 // acked counts those that the peer has decoded.
+	streamed     uint64 // streamed is the last frame sent on the stream.
+	lacked       uint64 // lacked is the last frame that the peer reported missing.
+	missedAnswer uint64 // missedAnswer is the last frame that acknowledges one which the peer has since repeated.
+	flight       []sent // flight holds the datagrams after acked and streamed, in order.
+	inFlight     int    // inFlight is their size on the link.
+	gate         gate
+	lossyUntil   time.Duration
+	useStream    bool
+	// wasLate is set from repeats for a late answer until an answer is in time or the stream takes over.
+	wasLate bool
 }
 
 type sent struct {
 	Datagram
-	at time.Duration
+	at   time.Duration // at is when the latest copy was sent.
+	acks uint64        // acks is how many of the peer's frames it acknowledges.
 }
 
 func (d Datagram) size() int { return Overhead + len(d.Payload) }
@@ -71,7 +75,7 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 	overdue := request == AskIfOverdue && len(e.flight) > 0 && now-e.flight[0].at > askAfter+rtt
 	// The peer does not retransmit a delivered stream frame, so its answer must be reliable.
 	asks := request == Ask || overdue || e.owed.reliable
-	e.owed = pendingAck{}
+	e.owed, e.reported = pendingAck{}, e.rebuilt
 	e.written++
 	d := Datagram{Number: e.written}
 	d.Payload, d.Flags = strip(frame, e.cfg.Padded)
@@ -79,7 +83,7 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 	risky := packets >= manyPackets && now < e.lossyUntil
 	if e.cfg.Off || e.useStream || !e.gate.admits(now, e.allowance(), d.size(), fits && !risky) {
 		e.useStream = false
-		e.repeat(out)
+		e.moveToStream(out)
 		out.Stream = append(e.skipTo(out.Stream, d.Number), frame...)
 		return packets > 0
 	}
@@ -87,7 +91,7 @@ func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, re
 		d.Flags |= flagAsks
 	}
 	d.Payload = bytes.Clone(d.Payload)
-	e.flight = append(e.flight, sent{d, now})
+	e.flight = append(e.flight, sent{d, now, e.rebuilt})
 	e.inFlight += d.size()
 	e.stats.Datagrams++
 	out.Datagrams = append(out.Datagrams, d)
@@ -100,17 +104,6 @@ func (e *End) OutageEnded() { e.gate, e.lossyUntil = gate{}, 0 }
 
 // UseStream makes the next frame go on the stream.
 func (e *End) UseStream() { e.useStream = true }
-
-// repeat hands the datagrams in flight over to the stream.
-func (e *End) repeat(out *Output) {
-	for _, s := range e.flight {
-		before := e.skipTo(out.Stream, s.Number)
-		out.Stream = appendFrame(before, s.Datagram)
-		e.stats.Repeated++
-		e.stats.BytesRepeated += uint64(len(out.Stream) - len(before))
-	}
-	e.land(len(e.flight))
-}
 
 // skipTo appends the mark that makes the given frame the next one on the stream.
 func (s *sender) skipTo(stream []byte, number uint64) []byte {
@@ -126,6 +119,9 @@ func (s *sender) acknowledge(frames uint64) {
 	s.acked = max(s.acked, frames)
 	n := 0
 	for n < len(s.flight) && s.flight[n].Number <= frames {
+		if s.flight[n].Flags&(flagAsks|flagRepeat) == flagAsks {
+			s.wasLate = false
+		}
 		n++
 	}
 	s.gate.passed += n
@@ -138,29 +134,4 @@ func (s *sender) land(n int) {
 		s.inFlight -= d.size()
 	}
 	s.flight = slices.Delete(s.flight, 0, n)
-}
-
-// lackedAt returns the send time of the datagram that the peer reported missing, or never.
-func (s *sender) lackedAt() time.Duration {
-	if len(s.flight) > 0 && s.flight[0].Number == s.lacked {
-		return s.flight[0].at
-	}
-	return never
-}
-
-// unansweredAt returns when the first datagram that requested an acknowledgement is declared
-// lost (RFC 9002 section 6.1.2), or never.
-func (e *End) unansweredAt() time.Duration {
-	size := 0
-	for _, s := range e.flight {
-		size += s.size()
-		if s.Flags&flagAsks != 0 {
-			margin := grace
-			if e.cfg.Margin != nil {
-				margin = max(margin, e.cfg.Margin(size))
-			}
-			return s.at + e.rtt()*9/8 + Hold + margin
-		}
-	}
-	return never
 }

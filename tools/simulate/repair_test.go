@@ -12,13 +12,17 @@ import (
 	"sheaf/engine/config"
 )
 
-// A client sends a request every 10 s. The link holds one exchange up for 3 s, and later loses one packet of another.
+// A client sends a request every 10 s. The link holds one exchange up for a while, and later loses a packet of another.
+// It may lose the packet's second copy too.
 func TestStallDoesNotSlowLaterRepairs(t *testing.T) {
-	const every, stallTime = 10 * sec, 3 * sec
+	const every = 10 * sec
 	s, server := newSimulator(t), netip.AddrPortFrom(lanAddr(1, 0, false), 1883)
-	for _, later := range []int{2, 30} {
+	for _, c := range []struct {
+		stallTime     time.Duration
+		later, copies int
+	}{{3 * sec, 2, 1}, {3 * sec, 30, 1}, {3 * sec, 2, 2}, {3 * sec, 30, 2}, {36 * sec, 3, 2}} {
 		for loser, packet := range []string{"request", "reply"} {
-			t.Run(fmt.Sprintf("%s after %v", packet, time.Duration(later)*every), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s lost %d times, %v after a stall of %v", packet, c.copies, time.Duration(c.later)*every, c.stallTime), func(t *testing.T) {
 				p := scripted(0, newLink(100*ms, 1e6))
 				p.ownBroker, p.split, p.carriers = true, new(config.Split), []string{"quic"}
 				p.script = func(w *world) {
@@ -45,19 +49,26 @@ func TestStallDoesNotSlowLaterRepairs(t *testing.T) {
 					for range 5 {
 						exchange()
 					}
-					resumesAt, held := w.now()+stallTime, time.Duration(0)
-					w.dropFor(stallTime, func(t *transit) bool {
+					resumesAt, held := w.now()+c.stallTime, time.Duration(0)
+					w.dropFor(c.stallTime, func(t *transit) bool {
 						held++ // This keeps the packets in order.
 						t.delay += resumesAt - w.now() + held
 						return false
 					})
-					for range later {
+					for range c.later {
 						exchange()
 					}
-					w.dropFor(80*ms, func(t *transit) bool { return t.from.site.number == loser })
+					lost := 0
+					w.dropFor(sec, func(t *transit) bool {
+						loses := t.from.site.number == loser && lost < c.copies
+						if loses {
+							lost++
+						}
+						return loses
+					})
 					took := exchange()
-					if took < 200*ms {
-						t.Errorf("no packet was lost")
+					if took < time.Duration(c.copies)*300*ms {
+						t.Errorf("the exchange took only %v, so it has not lost its packets", took)
 					}
 					atMost(t, "seconds", took.Seconds(), 1)
 					client.Close()

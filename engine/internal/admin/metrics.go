@@ -73,7 +73,7 @@ var (
 	peerMemoryEnded  = metric("memory_ended_epochs_total", "Epochs ended by the memory limit of the peer or the process.", "peer")
 	transportBytes   = metric("carrier_bytes_total", "IP bytes on the link, by purpose.", "peer", "direction", "kind")
 	transportPackets = metric("carrier_packets_total", "IP packets on the link.", "peer", "direction")
-	datagrams        = metric("datagrams_total", "Frames sent as thin datagrams, and how many of them were repeated on the stream.", "peer", "outcome")
+	datagrams        = metric("datagrams_total", "Frames sent as thin datagrams, and how many of them were sent again.", "peer", "outcome")
 	datagramLosses   = metric("datagram_losses_total", "Times that a thin datagram was unacknowledged or overtaken.", "peer")
 )
 

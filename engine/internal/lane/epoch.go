@@ -71,6 +71,7 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint
 	e.core = lanecore.New(lanecore.Config{
 		Codec: e.codec, Queue: &coreQueue{queue: l.Queue, onSend: l.OnSend}, Class: l.Class, Path: s.Path(), Stall: l.Stall,
 		Datagrams: d != nil, StreamOnly: l.StreamOnly, Padded: cfg.Pad != 0, Reliable: e.overTCP,
+		Repeats: version >= repeatVersion,
 		OnFrame: e.countSent, Stopwatch: l.Clock,
 	})
 	return e, nil

@@ -30,7 +30,7 @@ type LinkUsage struct {
 type FrameBytes struct {
 	Frames   uint64 // Frames counts those that carry packets.
 	Reports  uint64 // Reports counts those without packets, including transport overhead.
-	Repeated uint64 // Repeated counts those sent on the stream after a datagram.
+	Repeated uint64 // Repeated counts those sent again after a datagram.
 }
 
 // Add adds o to u.

@@ -27,6 +27,8 @@ type Config struct {
 	// Datagrams is set if both ends and the transport support thin datagrams. StreamOnly then stops
 	// this end from sending them, and Padded says that the codec pads its frames.
 	Datagrams, StreamOnly, Padded bool
+	// Repeats is set if both ends accept a lost frame in a second datagram (SPEC.md 11.3).
+	Repeats bool
 
 	// Reliable is set if the transport has no datagrams and both ends report only the frames that ask
 	// for it (SPEC.md 19).
@@ -117,8 +119,9 @@ func (e *End) BeginSplit(s Streams, afterOffer bool) {
 // Retime replaces the codec's delays from the next frame on, unless timing is the same as last time.
 func (e *End) Retime(timing *aggregate.Config) { e.framer.timing = timing }
 
-// Path returns the state of the path as it was last set.
-func (e *End) Path() tunnel.Path { return e.path }
+// Path returns the state of the path as it was last set, with a round trip that is no longer than the
+// peer's answers have since shown.
+func (e *End) Path() tunnel.Path { return e.channel.roundTrip.apply(e.path) }
 
 // SetPath records the state of the path. acked says that the transport has received an
 // acknowledgement since the last call, so that path.InFlight covers all earlier polls.

@@ -6,25 +6,28 @@ import (
 	"sheaf/tunnel"
 )
 
-// A roundTripCap limits the round trip from which the repair of datagrams is timed.
+// A roundTripCap limits the transport's round trip by what the lane has seen since.
 //
 // The transport's estimates move only with its own samples, and a lane that sends datagrams causes none. One stall
-// of the link would therefore slow every repair for minutes. The cap follows the latest evidence instead, which is
-// the transport's last sample or the time that the peer has since taken to answer a datagram.
+// of the link would therefore slow every repair for minutes. The cap follows the last two measurements instead.
+// Each is a sample of the transport, or the time that the peer took to answer a datagram.
 //
-// If the round trip grows beyond the cap, a datagram is repeated in vain. That gives the transport a new sample.
+// If the round trip grows beyond the cap, datagrams go on the stream in vain. That gives the transport a new sample.
 type roundTripCap struct {
-	sample time.Duration // sample is the transport's last one, or 0.
-	answer time.Duration // answer includes the peer's wait for a frame. It is 0 if there was none since the sample.
+	sample           time.Duration // sample is the transport's last one, or 0.
+	latest, previous time.Duration // These are the last two measurements, or 0.
 
 	// One datagram at a time is timed. Its frame is 0 if there is none.
 	frame  uint64
 	sentAt time.Duration
 }
 
+func (r *roundTripCap) measured(d time.Duration) { r.latest, r.previous = d, r.latest }
+
 func (r *roundTripCap) pathChanged(p *tunnel.Path) {
 	if p.LatestRTT != r.sample {
-		r.sample, r.answer = p.LatestRTT, 0
+		r.sample = p.LatestRTT
+		r.measured(r.sample)
 	}
 }
 
@@ -35,22 +38,29 @@ func (r *roundTripCap) asked(now time.Duration, frame uint64) {
 	}
 }
 
-// acknowledged records how many frames the peer has. The answer to a repeated datagram counts too, because the
-// time since the first copy can only be too long.
+// lost ends the timing, because the answer would include a repair (RFC 6298 section 3).
+func (r *roundTripCap) lost() { r.frame = 0 }
+
+// acknowledged records how many frames the peer has. The time of an answer includes the peer's wait for a
+// frame, so it can only be too long.
 func (r *roundTripCap) acknowledged(now time.Duration, frames uint64) {
 	if r.frame != 0 && frames >= r.frame {
-		r.frame, r.answer = 0, now-r.sentAt
+		r.frame = 0
+		r.measured(now - r.sentAt)
 	}
 }
 
-// apply returns the path with its estimates capped. The cap is wide enough to leave ordinary jitter alone.
+// apply returns the path with its estimates capped. The cap is wide enough to leave ordinary jitter alone. A
+// variation that exceeds both measurements is left over from a stall, so the estimates then start again as they
+// do with a first sample (RFC 9002 section 5.3).
 func (r *roundTripCap) apply(p tunnel.Path) tunnel.Path {
-	latest := r.sample
-	if r.answer > 0 {
-		latest = min(latest, r.answer)
+	if r.sample == 0 {
+		return p
 	}
-	if latest > 0 {
-		p.RTT, p.RTTVar = min(p.RTT, 2*latest), min(p.RTTVar, latest)
+	if recent := max(r.latest, r.previous); p.RTTVar > recent {
+		p.RTT, p.RTTVar = min(p.RTT, recent), recent/2
 	}
+	least := min(r.sample, r.latest)
+	p.RTT, p.RTTVar = min(p.RTT, 2*least), min(p.RTTVar, least)
 	return p
 }

@@ -10,6 +10,10 @@ const (
 	// staleAfter is the age, in timeouts, at which the smoothed round trip counts no more
 	// than a new sample. A connection that carries mostly thin datagrams has few samples.
 	staleAfter = 16
+	// stallVariation is the factor by which the variation must exceed two samples in a row for the estimates
+	// to start again. Jitter does not cause that, but a stall of the link does. A connection with few
+	// samples would otherwise remember the stall for hours.
+	stallVariation = 2
 	// smallPacket is a size that every path carries (RFC 791).
 	smallPacket = 576
 	// blackHoleRounds is how many acknowledgements in a row must show that a large packet was
@@ -223,9 +227,12 @@ func (e *Estimator) arrived(now time.Time, r record, ack Ack) {
 // sample updates the round-trip estimates as in RFC 9002 section 5.3.
 func (e *Estimator) sample(now time.Time, rtt time.Duration) {
 	p := &e.path
-	if p.RTT == 0 {
+	switch recent := max(rtt, p.LatestRTT); {
+	case p.RTT == 0:
 		p.RTT, p.MinRTT, p.RTTVar = rtt, rtt, rtt/2
-	} else {
+	case p.RTTVar > stallVariation*recent:
+		p.RTT, p.RTTVar = recent, recent/2
+	default:
 		gain := time.Duration(8)
 		if now.Sub(e.sampled) > staleAfter*p.Timeout() {
 			gain = 2

@@ -44,6 +44,21 @@ func TestRoundTripAndLoss(t *testing.T) {
 	}
 }
 
+func TestTwoSamplesEndTheMemoryOfAStall(t *testing.T) {
+	const rtt = 100 * time.Millisecond
+	var x exchange
+	x.round(rtt, 100)
+	x.round(36*time.Second, 100)
+	x.round(rtt, 100)
+	if timeout := x.Path().Timeout(); timeout < 30*time.Second {
+		t.Errorf("the timeout is %v after one quick answer", timeout)
+	}
+	x.round(rtt, 100)
+	if timeout := x.Path().Timeout(); timeout > 3*rtt+maxAckDelay {
+		t.Errorf("the timeout is still %v", timeout)
+	}
+}
+
 func TestBlackHole(t *testing.T) {
 	var x exchange
 	for range 2 {

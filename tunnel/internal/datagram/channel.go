@@ -1,7 +1,7 @@
 // Package datagram encrypts and decrypts thin datagrams (SPEC.md 11.1): packets that travel
 // beside a QUIC connection with 18 bytes of overhead. They may be lost or reordered, but
-// none is delivered twice, modified, or to another lane. Acknowledgements and congestion
-// control are the caller's job.
+// none is delivered twice, modified, or to another lane. A repeat is a datagram in its own right.
+// Acknowledgements and congestion control are the caller's job.
 package datagram
 
 import (
@@ -23,6 +23,11 @@ const (
 	// With phaseBits, each key seals 1/128 of the packets that RFC 9001 section 6.6 allows.
 	phaseBits     = 16
 	exporterLabel = "EXPORTER-sheaf-thin-datagram"
+
+	// flagRepeat marks the second datagram with a number. Repeats have keys of their own, so that no
+	// nonce is used twice and nobody else can turn a datagram into its repeat.
+	flagRepeat  = 0x08
+	repeatLabel = "EXPORTER-sheaf-thin-repeat"
 )
 
 var (
@@ -50,7 +55,8 @@ func Lane(packet []byte) (class uint8, ok bool) {
 
 // A Datagram is a thin datagram in clear text.
 type Datagram struct {
-	// Number starts at 1 and must grow with each datagram, because it is the nonce.
+	// Number starts at 1 and must grow with each datagram, because it is the nonce. That holds
+	// separately for repeats, which have the flag 0x08.
 	Number uint64
 	// Flags is at most 0x1f, or 0x0f on the bulk lane. It is authenticated but not encrypted.
 	Flags   uint8
@@ -73,18 +79,27 @@ type Channel struct {
 	class    uint8
 	expected atomic.Uint64
 
-	sealing *Cipher
-	last    uint64
-	packet  []byte
+	sealing, sealingRepeats sequence
+	packet                  []byte
 
-	opening *Cipher
-	seen    [Window]uint64
-	plain   []byte
+	opening, openingRepeats sequence
+	seen                    [Window]uint64 // seen does not cover repeats.
+	plain                   []byte
+}
+
+// A sequence is a cipher with the number that it has last sealed or opened.
+type sequence struct {
+	*Cipher
+	last uint64
 }
 
 // NewChannel returns the initiator's or the listener's end, for a lane of class 0 or 1.
 func NewChannel(s Session, class uint8, initiator bool) *Channel {
-	c := &Channel{class: class, sealing: NewCipher(s, exporterLabel, phaseBits, initiator), opening: NewCipher(s, exporterLabel, phaseBits, !initiator)}
+	c := &Channel{class: class}
+	c.sealing.Cipher = NewCipher(s, exporterLabel, phaseBits, initiator)
+	c.opening.Cipher = NewCipher(s, exporterLabel, phaseBits, !initiator)
+	c.sealingRepeats.Cipher = NewCipher(s, repeatLabel, phaseBits, initiator)
+	c.openingRepeats.Cipher = NewCipher(s, repeatLabel, phaseBits, !initiator)
 	c.Expect(1)
 	return c
 }
@@ -94,13 +109,16 @@ func (c *Channel) Expect(number uint64) { c.expected.Store(number) }
 
 // Seal returns the packet for a datagram. It is borrowed until the next call.
 func (c *Channel) Seal(g Datagram) (packet []byte, err error) {
-	first := firstBytes[c.class]
-	if g.Number <= c.last || g.Flags > first.flagMask || len(g.Payload) > MaxPayload {
-		return nil, fmt.Errorf("%w: number %d after %d, flags %#x, %d bytes", ErrInvalid, g.Number, c.last, g.Flags, len(g.Payload))
+	first, s := firstBytes[c.class], &c.sealing
+	if g.Flags&flagRepeat != 0 {
+		s = &c.sealingRepeats
 	}
-	c.last = g.Number
+	if g.Number <= s.last || g.Flags > first.flagMask || len(g.Payload) > MaxPayload {
+		return nil, fmt.Errorf("%w: number %d after %d, flags %#x, %d bytes", ErrInvalid, g.Number, s.last, g.Flags, len(g.Payload))
+	}
+	s.last = g.Number
 	header := append(c.packet[:0], first.prefix|g.Flags, byte(g.Number))
-	if c.packet, err = c.sealing.Seal(header, header, g.Payload, g.Number); err != nil {
+	if c.packet, err = s.Seal(header, header, g.Payload, g.Number); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return c.packet, nil
@@ -111,15 +129,24 @@ func (c *Channel) Open(packet []byte) (Datagram, error) {
 	if len(packet) < headerLen+TagLen || len(packet) > socket.MaxPayload {
 		return Datagram{}, ErrInvalid
 	}
+	s, isRepeat := &c.opening, packet[0]&flagRepeat != 0
 	expected := c.expected.Load()
-	number := expected + uint64(packet[1]-byte(expected))
-	if number-expected >= Window || c.seen[number%Window] == number {
+	lowest := expected
+	if isRepeat { // The repeat of a datagram that has arrived shows that its acknowledgement was lost.
+		s = &c.openingRepeats
+		lowest = max(expected-min(expected, Window), s.last+1)
+	}
+	number := lowest + uint64(packet[1]-byte(lowest))
+	if number >= expected+Window || !isRepeat && c.seen[number%Window] == number {
 		return Datagram{}, ErrDuplicate
 	}
-	plain, err := c.opening.Open(c.plain[:0], packet[:headerLen], packet[headerLen:], number)
+	plain, err := s.Open(c.plain[:0], packet[:headerLen], packet[headerLen:], number)
 	if err != nil {
 		return Datagram{}, ErrInvalid
 	}
-	c.plain, c.seen[number%Window] = plain, number
+	c.plain, s.last = plain, number
+	if !isRepeat {
+		c.seen[number%Window] = number
+	}
 	return Datagram{number, packet[0] & firstBytes[c.class].flagMask, bytes.Clone(plain)}, nil
 }

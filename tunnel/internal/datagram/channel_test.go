@@ -75,6 +75,63 @@ func TestDatagramsAreAcceptedOnce(t *testing.T) {
 	}
 }
 
+// A repeat is accepted once, whether or not the first datagram has arrived, and only the sender can make one.
+func TestRepeatsAreAcceptedOnce(t *testing.T) {
+	const expected = 1<<phaseBits + 1 // The window spans two key phases.
+	repeat := func(number uint64) []byte {
+		packet, err := channel("x", 4, true).Seal(Datagram{number, flagRepeat, []byte("payload")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return packet
+	}
+	b, first := channel("x", 4, false), sealed(t, channel("x", 4, true), expected)
+	relabelled := bytes.Clone(first)
+	relabelled[0] |= flagRepeat
+	if !b.accepts(repeat(1)) {
+		t.Error("the repeat of the first frame is not taken")
+	}
+	b.Expect(expected)
+	for _, test := range []struct {
+		name   string
+		packet []byte
+		taken  bool
+	}{
+		{"before the window", repeat(expected - Window - 1), false},
+		{"an old one with the counter of a new one", repeat(expected - 256), false},
+		{"past the window", repeat(expected + Window), false},
+		{"the window's first", repeat(expected - Window), true},
+		{"again", repeat(expected - Window), false},
+		{"a first datagram with the flag added", relabelled, false},
+		{"the expected one", repeat(expected), true},
+		{"its first datagram, which is late", first, true},
+		{"the expected one again", repeat(expected), false},
+		{"one that was overtaken", repeat(expected - 1), false},
+		{"the window's last", repeat(expected + Window - 1), true},
+		{"the last again", repeat(expected + Window - 1), false},
+	} {
+		if b.accepts(test.packet) != test.taken {
+			t.Errorf("%s: taken is not %v", test.name, test.taken)
+		}
+	}
+}
+
+func TestNoNonceIsUsedTwice(t *testing.T) {
+	c, payloads := channel("x", 4, true), map[string]bool{}
+	for i, flags := range []uint8{0, flagRepeat, 0, flagRepeat, flagRepeat | 1} {
+		packet, err := c.Seal(Datagram{1, flags, []byte("payload")})
+		if (err == nil) != (i < 2) {
+			t.Fatalf("copy %d: %v", i, err)
+		}
+		if err == nil {
+			payloads[string(packet[headerLen:len(packet)-TagLen])] = true
+		}
+	}
+	if len(payloads) != 2 {
+		t.Error("a datagram and its repeat have the same key stream")
+	}
+}
+
 // SPEC.md 11.4.
 func TestDatagramVectors(t *testing.T) {
 	for suite, want := range map[uint16]string{
@@ -88,6 +145,10 @@ func TestDatagramVectors(t *testing.T) {
 		if err != nil || hex.EncodeToString(got) != want {
 			t.Errorf("%s: %x, %v", tls.CipherSuiteName(suite), got, err)
 		}
+	}
+	got, err := channel("", 4, true).Seal(Datagram{0x20102, 1 | flagRepeat, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})
+	if err != nil || hex.EncodeToString(got) != "0902412d1d924a3e6e74312d858828bb8667df3e7d82fc" {
+		t.Errorf("the repeat: %x, %v", got, err)
 	}
 }
 

@@ -94,7 +94,7 @@ func writeLink(w io.Writer, p *engine.PeerStatus) {
 		t.Write(w)
 	}
 	if d := p.Datagrams; d.Sent > 0 {
-		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s resent on the stream, %s lost\n", display.Number(d.Sent), display.Number(d.Repeated), display.Number(d.Losses))
+		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s resent, %s lost\n", display.Number(d.Sent), display.Number(d.Repeated), display.Number(d.Losses))
 	}
 }
 
