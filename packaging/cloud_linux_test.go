@@ -50,6 +50,7 @@ func TestCloudBrokerWithTheService(t *testing.T) {
 	hub.run(t, "umask 077; sheaf"+cloudInit+" --broker-ca /srv/ca.crt --yes")
 	token := hub.run(t, "umask 077; sheaf invite plant"+identityFlags("pump"))
 	site.run(t, "umask 077; sheaf join --tls --yes "+token)
+	hub.run(t, "umask 077; sheaf set --site plant strict_identities=false") // The first client has no TLS.
 	site.network().run(t, echoesAs("pump", "-h 10.99.0.1"))
 
 	hub.run(t, "umask 077; sheaf identity add plant"+identityFlags("valve")+"; rm /srv/*")
