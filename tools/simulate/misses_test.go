@@ -54,12 +54,6 @@ var knownMisses = []miss{
 	{"TestTargetOutage/iridium/5s/from-hub", "seconds to recover", always, 6.5},
 	// Each of 60 outages costs a ping and a retransmission, which uses up nearly all of the budget.
 	{"TestTargetMatrix/flap/1x30s", "bytes relative to budget", 50, 1.15},
-	// Repeated losses pause thin datagrams, and each frame on the stream costs a QUIC ACK. The
-	// figure reaches 1.3.
-	{"TestTargetMatrix/geo3/1x1s", "bytes relative to budget", 6, 1.6},
-	{"TestTargetMatrix/geo3/5x10s", "bytes relative to budget", 6, 1.6},
-	{"TestTargetMatrix/geo3/20x10s", "bytes relative to budget", 6, 1.6},
-	{"TestTargetMatrix/geo3/cmd", "bytes relative to budget", 50, 1.6},
 	// A ping finds the link up to a second after it returns, which makes up to 5.7 s. If plain's
 	// retransmission happens to come sooner, the target is 4.75 s.
 	{"TestTargetMatrix/blip/fan20", "p99 seconds, lower bound", 5, 6.5},
