@@ -14,7 +14,7 @@ import (
 // for the others. The packaging tests cover installation.
 var guides = []string{
 	"docs/routing.md#Manual set-up", "docs/routing.md", "docs/billing.md", "docs/tuning.md", "docs/monitoring.md",
-	"docs/troubleshooting.md", "docs/replay.md", "docs/replay-reference.md", "docs/vm.md",
+	"docs/troubleshooting.md", "docs/replay.md", "docs/vm.md",
 }
 
 // An instruction is a command on a page.

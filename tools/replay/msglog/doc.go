@@ -5,14 +5,18 @@
 //
 //	text -> Reader -> Message -> Synthesiser -> pcap.Packet
 //
-// A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/replay-reference.md lists the
-// forms. The Reader sorts the messages by time, and leaves out retained ones.
+// A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/replay.md lists the forms.
+// The Reader sorts the messages by time, and leaves out retained ones.
 //
 // # Limits
 //
 //   - Each client publishes over one MQTT 3.1.1 connection. There are no subscribers.
 //   - A client never disconnects, but stops its pings 30 days after its last message.
 //   - QoS 2 is treated as QoS 1.
+//   - A message can be up to 16 MiB long, and a log can have up to 65,536 clients. A log of more than
+//     128 MiB must be roughly in order of time.
+//   - Comment lines and a title are skipped. A JSON log that is cut off yields its complete messages.
+//     Any other invalid message is an error that names its line.
 //   - The hosts resemble Linux with TCP_NODELAY on a LAN. They lose nothing, and no congestion
 //     or receive window limits them. A client writes about 16,000 messages per second at most.
 package msglog
