@@ -173,7 +173,9 @@ func (c *Conn) identify(now time.Duration) {
 
 func (c *Conn) stepKeepalive(now time.Duration) {
 	if !c.isTimerLate && now >= c.mqtt.deadline(now) {
-		if c.in.isBlocked() {
+		// A client that has closed its side cannot ping, and may still be waiting for the broker's last bytes.
+		hasClosed := c.side == keepalive.Client && c.in.state == inputEnded
+		if c.in.isBlocked() || hasClosed {
 			c.mqtt.Excuse(now)
 		}
 		c.actions.WakeReader = true
