@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"testing"
+	"time"
 
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
@@ -49,6 +50,32 @@ func TestBenchBills(t *testing.T) {
 	}
 	if err := table.Publish(*billsPage, "bills"); err != nil {
 		t.Error(err)
+	}
+}
+
+// Loss and a forgetful NAT add little to a bill. The periods are as short as chance allows, and each limit
+// leaves room for the figure's spread over such periods.
+func TestBillsOnALossyLink(t *testing.T) {
+	s := newSimulator(t)
+	for _, c := range []struct {
+		bill   string
+		link   sites.Condition
+		length time.Duration
+		limit  float64
+	}{
+		{"5x10s", sites.Poor, time.Hour, 180},
+		{"1x30s", sites.Cellular, 4 * time.Hour, 14.5},
+		{"1x5m", sites.Cellular, 8 * time.Hour, 8.8},
+		{"1x5m-ka", sites.Cellular, 8 * time.Hour, 5.5},
+		{"decade", sites.CellularNAT(120), 8 * time.Hour, 4.1},
+	} {
+		t.Run(c.bill, func(t *testing.T) {
+			site := sites.BillNamed(c.bill).On(c.link)
+			site.Length = c.length
+			for _, seed := range seeds(t, 1) {
+				atMost(t, "MB a month", s.simulateMonth(t, site, splitWay, seed).month, c.limit)
+			}
+		})
 	}
 }
 
