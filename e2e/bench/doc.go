@@ -47,4 +47,15 @@
 // make bench-fleet measures one hub with many sites.
 //
 //	make bench-fleet FLEET="-previous /usr/bin/sheaf -fleet.sites 100 -fleet.peers 1000"
+//
+// PARTS is a regular expression that selects parts or single scenarios, as in
+// PARTS='metered|limited/pause30'. A run replaces only the rows that it measures, also if they miss
+// a target.
+//
+//	part                  scenarios
+//	metered, packet       load, idle, crash, restart, full
+//	limited               pause30, pause5, pause120, crash
+//	large                 load, pause5, pause120, crash
+//	nat                   crash
+//	configured, settings  none
 package bench
