@@ -65,7 +65,7 @@ func (a *attempt) usesUpstream() bool { return a.server.Upstream && isMQTT(a.Dia
 const (
 	// persistence is how long after the planned end of its session a client still makes new attempts.
 	persistence = 45 * sec
-	// watchdog is how long after that time it abandons a connection.
+	// watchdog is how long after that time, or after a later dial has succeeded, it abandons a connection.
 	watchdog = 4 * minute
 	// A client doubles its pause with each attempt after the first eagerAttempts, up to longestRetry.
 	eagerAttempts, longestRetry = 8, 10 * sec
@@ -167,7 +167,7 @@ func (p *party) runClient() {
 		}
 		return never
 	}, func() { p.timeOut("is given up before the welcome", p.connected) })
-	go p.expire(func() time.Duration { return p.start + p.Length + watchdog }, func() { p.timeOut("is given up", p.w.now()-watchdog) })
+	go p.expire(func() time.Duration { return max(p.start+p.Length, p.connected) + watchdog }, func() { p.timeOut("is given up", p.w.now()-watchdog) })
 	go func() {
 		if _, err := io.ReadFull(p.reader, make([]byte, len(p.Dialect.greeting()))); err != nil {
 			p.fail(err)
