@@ -69,7 +69,8 @@ type siteEvent struct {
 // A drop is a packet that a site's link has lost.
 type drop struct {
 	siteEvent
-	isTCP bool
+	isTCP   bool
+	segment segmentID // segment is zero unless the packet had TCP data.
 }
 
 // A move is a site's change from one hub to another.
@@ -111,21 +112,38 @@ type record struct {
 	drops     []drop // drops has the packets that links have lost. The world's mutex guards it.
 
 	// The world's mutex also guards the segments that links have accepted, and the duplicates among them.
-	segments   map[segmentID]bool
+	segments   map[segmentID]time.Duration // The values are the times of their first arrival.
 	duplicates []duplicate
+}
+
+// idOf returns the zero value for a segment without data.
+func idOf(s *site, packet header.IPv4) segmentID {
+	segment := header.TCP(packet.Payload())
+	if int(segment.DataOffset()) >= len(segment) { // A fault may have corrupted the offset.
+		return segmentID{}
+	}
+	return segmentID{s.number, segment.SourcePort(), segment.DestinationPort(), segment.SequenceNumber()}
+}
+
+// noteDrop records a packet that a site's link has lost.
+func (t *trial) noteDrop(s *site, packet *transit) {
+	d := drop{siteEvent: siteEvent{s.number, s.w.now()}, isTCP: packet.tcp}
+	if packet.tcp {
+		d.segment = idOf(s, packet.data)
+	}
+	t.drops = append(t.drops, d)
 }
 
 // noteSegment records a packet of the TLS transport that a site's link delivers after a delay.
 func (t *trial) noteSegment(s *site, packet header.IPv4, delay time.Duration) {
-	segment := header.TCP(packet.Payload())
-	if int(segment.DataOffset()) >= len(segment) { // A fault may have corrupted the offset.
-		return
-	}
-	id, now := segmentID{s.number, segment.SourcePort(), segment.DestinationPort(), segment.SequenceNumber()}, s.w.now()
-	if t.segments[id] {
+	id, now := idOf(s, packet), s.w.now()
+	switch {
+	case id == segmentID{}:
+	case t.segments[id] != 0:
 		t.duplicates = append(t.duplicates, duplicate{span{now, now + delay}, s.number, len(packet)})
+	default:
+		t.segments[id] = now + delay
 	}
-	t.segments[id] = true
 }
 
 // expectLocked begins an event of the party.

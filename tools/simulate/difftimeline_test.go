@@ -129,6 +129,7 @@ func (l *timeline) addDrops(drops []drop, faults []fault) {
 		repair := 2*sec + 10*l.Link.RTT() + l.Link.TransmissionTime(2*l.Link.Queue)
 		if drop.isTCP {
 			repair += l.timeoutAfterOutages(drop.at, faults)
+			l.w.locked(func() { repair = max(repair, l.segments[drop.segment]-drop.at) }) // The kernel decides when it repeats a segment.
 		}
 		if n := len(l.disturbances); n > 0 && drop.at < l.disturbances[n-1].to {
 			d := &l.disturbances[n-1]

@@ -36,7 +36,7 @@ const aftermath = 4 * minute
 func newTrial(t testing.TB, c *scenario) *trial {
 	return &trial{
 		scenario: c, test: t, lans: map[int]*lan{}, settings: settings{windows: c.Windows},
-		record: record{segments: map[segmentID]bool{}},
+		record: record{segments: map[segmentID]time.Duration{}},
 	}
 }
 
@@ -74,7 +74,7 @@ func (t *trial) splitPlan() *plan {
 func (t *trial) basePlan() *plan {
 	return &plan{
 		seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, script: t.run,
-		dropped: func(s *site, isTCP bool) { t.drops = append(t.drops, drop{siteEvent{s.number, s.w.now()}, isTCP}) },
+		dropped: t.noteDrop,
 	}
 }
 

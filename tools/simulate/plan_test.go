@@ -38,7 +38,7 @@ type plan struct {
 	prepare      func(*site, *engine.Gateway) // prepare, if set, is called before a gateway runs.
 	logged       func(*site)                  // logged, if set, is called when a gateway has logged something.
 	// dropped, if set, is called with the world's mutex held when a site's link loses a packet by chance or overflows.
-	dropped func(s *site, isTCP bool)
+	dropped func(*site, *transit)
 	// carried, if set, is called likewise when a site's link accepts a gateway's TCP packet, which it borrows.
 	carried func(s *site, packet header.IPv4, delay time.Duration)
 	// billed, if set, is called likewise for each packet that is sent towards a link.

@@ -167,7 +167,7 @@ func (u *uplink) sendLocked(t *transit) {
 	}
 	noteDrop := func() {
 		if w.plan.dropped != nil {
-			w.plan.dropped(owner, t.tcp)
+			w.plan.dropped(owner, t)
 		}
 	}
 	for _, f := range w.active {
