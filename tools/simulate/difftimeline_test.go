@@ -380,9 +380,19 @@ func (l *timeline) deadline(a *attempt, from, to time.Duration) time.Duration {
 	return l.resume(from, takes) + takes
 }
 
-// usesPacketMode reports whether the client's own SYN has reached the server.
-func (t *trial) usesPacketMode(a *attempt) bool {
-	return slices.ContainsFunc(t.syns, func(s serverSYN) bool { return s.sequence == a.sequence && s.from == a.addrs[clientRole] })
+// usesPacketMode reports whether the client's own SYN has reached the server. It does not count if the server has then
+// accepted a gateway's SYN instead, because the mode changed before the client repeated it.
+func (t *trial) usesPacketMode(a *attempt) (isOwn bool) {
+	for _, s := range t.syns {
+		switch {
+		case s.from != a.addrs[clientRole]:
+		case s.sequence == a.sequence:
+			isOwn = true
+		case s.to == a.addrs[serverRole] && !s.isBare && s.at <= a.accepted:
+			isOwn = false
+		}
+	}
+	return isOwn
 }
 
 // mayUsePacketMode is like usesPacketMode, and also covers the attempts of which a server sees no SYN.
