@@ -128,7 +128,7 @@ func idOf(s *site, packet header.IPv4) segmentID {
 // noteDrop records a packet that a site's link has lost.
 func (t *trial) noteDrop(s *site, packet *transit) {
 	d := drop{siteEvent: siteEvent{s.number, s.w.now()}, isTCP: packet.tcp}
-	if packet.tcp {
+	if packet.tcp && !s.w.plan.plain { // A plain link carries the hosts' own packets.
 		d.segment = idOf(s, packet.data)
 	}
 	t.drops = append(t.drops, d)
