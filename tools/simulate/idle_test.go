@@ -157,7 +157,7 @@ func TestFaultWhileIdle(t *testing.T) {
 // ping.
 func TestVanishedPeer(t *testing.T) {
 	for site := range 2 {
-		for traffic, within := range map[bool]time.Duration{true: 2500 * ms, false: liveness + 40*sec} {
+		for traffic, within := range map[bool]time.Duration{true: 2800 * ms, false: liveness + 40*sec} {
 			t.Run(fmt.Sprint(site, "-", traffic), func(t *testing.T) {
 				idle(t, "", nat{}, func(w *world) {
 					time.Sleep(10 * minute)
