@@ -142,7 +142,9 @@ func (l *timeline) checkOrder(a *attempt) {
 		isOvertaken := a.accepted != 0 && e.ended > a.accepted+10*ms && !e.isEnd() // A server reads its sockets in any order.
 		// A gateway without memory may have dropped the pdu, and cannot know that the host will send it again.
 		wasDropped := e.sender.progress.acknowledgedBy(a.began) < e.offset && l.isShortOfMemory(earlier.began, a.began)
-		if isEarlier && isOvertaken && !wasDropped && reader.ReadPause+reader.Busy == 0 && l.keepsOrder(earlier, a) {
+		// Without an identifier, a connection that was never closed may be that of another program on the same host.
+		isUnrelated := !isMQTT(a.Dialect) && e.sender.fallsSilent()
+		if isEarlier && isOvertaken && !wasDropped && !isUnrelated && reader.ReadPause+reader.Busy == 0 && l.keepsOrder(earlier, a) {
 			l.w.find(overtaken, "%v, but the hello of %v at %v", e, a, a.accepted)
 		}
 	}
