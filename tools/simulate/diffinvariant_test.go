@@ -321,9 +321,10 @@ func (l *timeline) explainsLoss(e *event) bool {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
 	isSlow := to.habits().ReadPause+to.habits().Busy > 0
 	if to.conn == nil {
-		// A hello may be dropped if its client has given up, or has reset the connection without sending more.
+		// A hello may be dropped if its client has given up, or has sent no more and then reset the connection or connected again.
 		isAlone := isMQTT(a.Dialect) && e.offset == int(from.conn.written.Load()) && e.offset == e.size
-		hasGivenUp := from.why != "" && !from.closing || isAlone && a.Ending == aborts
+		isRepeated := slices.ContainsFunc(l.attempts[a.serial+1:], func(b *attempt) bool { return b.actor == a.actor && b.began < l.due(e, e.began) })
+		hasGivenUp := from.why != "" && !from.closing || isAlone && (a.Ending == aborts || isRepeated)
 		return hasGivenUp || l.meetsFailure(a, l.due(e, e.began)) || l.lacksMemory(a) || len(l.meets(a.began, l.due(e, e.began), closes)) > 0 ||
 			l.isHeldUp(a, a.began, a.began+helloTimeout)
 	}
