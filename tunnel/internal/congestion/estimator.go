@@ -14,6 +14,9 @@ const (
 	// to start again. Jitter does not cause that, but a stall of the link does. A connection with few
 	// samples would otherwise remember the stall for hours.
 	stallVariation = 2
+	// quietFlight is the most that may be in flight then. A busy connection has enough samples, and a
+	// timeout that shrinks under its backlog would repeat that in vain.
+	quietFlight = 2 * smallPacket
 	// smallPacket is a size that every path carries (RFC 791).
 	smallPacket = 576
 	// blackHoleRounds is how many acknowledgements in a row must show that a large packet was
@@ -230,7 +233,7 @@ func (e *Estimator) sample(now time.Time, rtt time.Duration) {
 	switch recent := max(rtt, p.LatestRTT); {
 	case p.RTT == 0:
 		p.RTT, p.MinRTT, p.RTTVar = rtt, rtt, rtt/2
-	case p.RTTVar > stallVariation*recent:
+	case p.RTTVar > stallVariation*recent && p.InFlight <= quietFlight:
 		p.RTT, p.RTTVar = recent, recent/2
 	default:
 		gain := time.Duration(8)
