@@ -30,7 +30,7 @@ type answer struct {
 func (l *link) syn(client netip.AddrPort) <-chan answer {
 	result, began := make(chan answer, 1), l.now()
 	go func() {
-		c, err := l.site.consult(context.Background(), client, broker, false)
+		c, err := l.site.clients.consult(context.Background(), client, broker, false)
 		result <- answer{c, err, l.now() - began}
 	}()
 	return result
@@ -41,7 +41,7 @@ func (l *link) trusts() bool {
 	synctest.Wait()
 	l.site.mu.Lock()
 	defer l.site.mu.Unlock()
-	return l.site.trusts(l.now(), broker)
+	return l.site.clients.trusts(l.now(), broker)
 }
 
 func TestClientSeesWhatItsServerDid(t *testing.T) {

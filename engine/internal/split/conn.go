@@ -91,18 +91,18 @@ func (c *conn) step(now time.Duration) {
 	if a.ResetHost && c.host != nil {
 		go c.host.Reset() // The relay may be waiting for the host in both directions.
 	}
-	if a.ProbeHost && c.host != nil {
-		c.host.Probe()
+	if a.SendKeepalive && c.host != nil {
+		c.host.SendKeepalive()
 	}
 	if a.Identified && c.side == keepalive.Client {
-		c.configureProbes()
+		c.configureKeepalive()
 		if c.awaitsOutcome && c.core.AwaitsConnack() { // The CONNACK will not wait for a window.
 			c.recordAttempt(monitor.Pending)
 		}
 	}
 	if a.Answered {
 		c.recordOutcome(resultOf(c.stream.Outcome()))
-		c.peer.unblocked.send()
+		c.peer.clients.unblocked.send()
 	}
 	if a.HungUp {
 		c.recordAttempt(monitor.HungUp)
@@ -205,5 +205,5 @@ func (c *conn) close(now time.Duration) {
 	if c.timer != nil {
 		c.timer.Stop()
 	}
-	c.peer.unblocked.send()
+	c.peer.clients.unblocked.send()
 }

@@ -205,7 +205,7 @@ func TestRefusalArrivesAsAReset(t *testing.T) {
 			(<-l.hub.accepted).fail(cause)
 			time.Sleep(burst + delay)
 			client.want("", net.ErrClosed)
-			if v := l.site.admit(l.now(), netip.MustParseAddrPort("10.1.0.7:9"), broker); v != next {
+			if v := l.site.clients.admit(l.now(), netip.MustParseAddrPort("10.1.0.7:9"), broker); v != next {
 				t.Errorf("after %v, the next SYN gets %v", cause, v)
 			}
 		})
@@ -215,12 +215,12 @@ func TestRefusalArrivesAsAReset(t *testing.T) {
 func TestSYNWaitsUntilThePeerHasBeenHeard(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		g, client := l.newGateway(burst), netip.MustParseAddrPort("10.1.0.7:9")
-		if v := g.admit(l.now(), client, broker); v != Wait {
+		if v := g.clients.admit(l.now(), client, broker); v != Wait {
 			t.Errorf("before the first epoch: %v", v)
 		}
 		for version, why := range map[uint8]string{6: "older release", 7: "no [split] table"} {
 			g.Decline(version)
-			if v, s := g.admit(l.now(), client, broker), g.Status(); v != Pass || s.Active || !strings.Contains(s.Why, why) {
+			if v, s := g.clients.admit(l.now(), client, broker), g.Status(); v != Pass || s.Active || !strings.Contains(s.Why, why) {
 				t.Errorf("version %d: %v, %+v", version, v, s)
 			}
 		}

@@ -3,7 +3,7 @@
 //		host --TCP-- stack -- conn -- stream ~~ lane ~~ stream -- conn -- stack --TCP-- server
 //
 //	 1. [Proxy.Divert] takes a client's SYN out of the outbound path, and gives it to the proxy's stack.
-//	 2. A conn opens a stream to the server's [Peer] (client.go). The SYN is answered with the outcome
+//	 2. A conn opens a stream to the server's [Peer] (admission.go). The SYN is answered with the outcome
 //	    of that, or at once if the server is trusted to accept.
 //	 3. The peer's proxy connects to the server from the client's own address and port (server.go), when
 //	    that connection has a dial slot (dials.go).

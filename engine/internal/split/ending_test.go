@@ -89,7 +89,7 @@ func TestDrainWaitsForASlowLink(t *testing.T) {
 func TestFailedWriteWaitsForTheHostsLastBytes(t *testing.T) {
 	for fin, want := range map[bool]error{false: nil, true: io.EOF} {
 		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.open(l.nextClient(), broker, false)
+			client := l.site.clients.open(l.nextClient(), broker, false)
 			server := l.newHost(<-l.hub.accepted, false)
 			l.site.hostCloses(client.stream.Key().Local, broker, !fin)
 			failed := make(chan struct{})
@@ -119,7 +119,7 @@ func TestFailedWriteWaitsForTheHostsLastBytes(t *testing.T) {
 func TestFailedWritesAtBothEndsDoNotWaitForEachOther(t *testing.T) {
 	for size, want := range map[int]int{conncore.MaxDiscarded: 2, 2 * (conncore.MaxDiscarded + stream.MaxWindow): 0} {
 		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.open(l.nextClient(), broker, false)
+			client := l.site.clients.open(l.nextClient(), broker, false)
 			sent := make(chan error, 2)
 			for _, c := range []*conn{client, <-l.hub.accepted} {
 				go c.awaitHostEOF()
@@ -135,7 +135,7 @@ func TestFailedWritesAtBothEndsDoNotWaitForEachOther(t *testing.T) {
 
 func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
 	silenceLimit := func(s *fakeSocket) time.Duration {
-		config := s.probes.Load()
+		config := s.keepalive.Load()
 		return config.Idle + time.Duration(config.Count)*config.Interval
 	}
 	for text, sleep := range map[string]time.Duration{
@@ -249,7 +249,7 @@ func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
 func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
 	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainStallTimeout, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
 		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.open(l.nextClient(), broker, false)
+			client := l.site.clients.open(l.nextClient(), broker, false)
 			l.newHost(<-l.hub.accepted, false).send("x")
 			time.Sleep(sec)
 			client.TryRead(make([]byte, 1)) // The write to the host never returns.

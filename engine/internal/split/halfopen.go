@@ -8,11 +8,11 @@ import (
 	"sheaf/internal/core/split/stream"
 )
 
-// A halfOpenTable holds the lost connections whose hosts have not answered a probe. Its addresses are
+// A halfOpenTable holds the lost connections whose hosts have not answered the resetter. Its addresses are
 // those that the hosts at this end use. The peer's lock guards it, and the zero value is empty.
 type halfOpenTable struct {
 	keys map[servers.Path]map[stream.Key]bool
-	// size is the number of keys. Past maxLost, further ones are only probed in the background.
+	// size is the number of keys. Past maxLost, further ones are only reset in the background.
 	size int
 	// resets has the paths whose connections are being reset. Each channel is closed afterwards.
 	resets map[servers.Path]chan struct{}

@@ -31,6 +31,13 @@ type Impatience struct {
 	at                time.Duration
 }
 
+// expire forgets the signs if they are outdated, or if confirm_window has changed.
+func (i *Impatience) expire(now, window time.Duration) {
+	if window != i.Window || now-i.at >= impatienceTime {
+		*i = Impatience{Window: window}
+	}
+}
+
 // Health returns the current evidence. The peer may be nil.
 func (p *Peer) Health() Health {
 	if !p.Enabled() {
@@ -39,7 +46,7 @@ func (p *Peer) Health() Health {
 	h := Health{Undecided: p.Undecided(), NeedsRedirect: p.proxy.cfg.NoStack}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.expireImpatience()
+	p.impatience.expire(p.now(), p.proxy.policy().Settings().ConfirmWindow)
 	h.LastOpened = p.lastOpened
 	if p.impatience.Window > p.proxy.policy().Settings().Burst { // Otherwise there is nothing to shorten.
 		h.Impatience = p.impatience
@@ -63,13 +70,6 @@ func (p *Peer) LongestWindow() time.Duration {
 	return max(s.Window, s.ConfirmWindow)
 }
 
-// expireImpatience forgets signs that are outdated. The caller holds mu.
-func (p *Peer) expireImpatience() {
-	if window := p.proxy.policy().Settings().ConfirmWindow; window != p.impatience.Window || p.now()-p.impatience.at >= impatienceTime {
-		p.impatience = Impatience{Window: window}
-	}
-}
-
 // countImpatience counts the messages that a host has resent, and the connections that it has abandoned,
 // while it waited for a reply. Nothing is counted while the link is down, because the window is not the cause then.
 func (c *conn) countImpatience(resent, abandoned uint64) {
@@ -79,7 +79,7 @@ func (c *conn) countImpatience(resent, abandoned uint64) {
 	}
 	p.counts.Resent += resent
 	p.counts.Abandoned += abandoned
-	p.expireImpatience()
+	p.impatience.expire(p.now(), p.proxy.policy().Settings().ConfirmWindow)
 	p.impatience.Resent += resent
 	p.impatience.Abandoned += abandoned
 	p.impatience.Host, p.impatience.at = c.stream.Key().Local.Addr(), p.now()

@@ -21,8 +21,8 @@ type hostConn interface {
 	SegmentsReceived() uint64
 	// Silence returns the age of the last segment from the host, or 0 if that is unknown.
 	Silence() time.Duration
-	// Probe sends a TCP keepalive although bytes are unacknowledged, if that is possible.
-	Probe()
+	// SendKeepalive sends a TCP keepalive although bytes are unacknowledged, if that is possible.
+	SendKeepalive()
 	// Watch calls a function once in another goroutine, at the latest when the last outstanding byte is acknowledged.
 	// If the gateway sees the host's packets, Watch also calls it when the connection ends.
 	Watch(func())
@@ -31,13 +31,13 @@ type hostConn interface {
 	SetKeepAliveConfig(net.KeepAliveConfig) error
 }
 
-// The gateway answers a host's TCP keepalives, so it must probe the other host in their place. Those
-// probes stay on the local network.
+// The gateway answers a host's TCP keepalives, so it must send its own to the other host in their place. Those
+// stay on the local network.
 const (
-	probeIdle, probeInterval = 30 * time.Second, 5 * time.Second
-	probeCount               = 5
-	// maxProbeCount is the most probes that Linux allows.
-	maxProbeCount = 127
+	keepaliveIdle, keepaliveInterval = 30 * time.Second, 5 * time.Second
+	keepaliveCount                   = 5
+	// maxKeepaliveCount is the most unanswered keepalives that Linux allows.
+	maxKeepaliveCount = 127
 )
 
 // attach sets the host's connection. From then on, an abort of c also resets that connection.
@@ -46,18 +46,18 @@ func (c *conn) attach(host hostConn) {
 	c.lock()
 	defer c.unlock()
 	c.host = host
-	c.configureProbes()
+	c.configureKeepalive()
 }
 
-// configureProbes sets the TCP keepalive of the host's connection. A host that may sleep is probed too,
+// configureKeepalive sets the TCP keepalive of the host's connection. A host that may sleep gets keepalives too,
 // because it answers with a reset if it has restarted.
-func (c *conn) configureProbes() {
+func (c *conn) configureKeepalive() {
 	if c.host == nil {
 		return
 	}
-	config := net.KeepAliveConfig{Enable: true, Idle: probeIdle, Interval: probeInterval, Count: probeCount}
+	config := net.KeepAliveConfig{Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount}
 	if interval, maySleep := c.core.MaySleep(); maySleep {
-		config.Interval, config.Count = max(probeIdle, 2*interval/maxProbeCount), maxProbeCount
+		config.Interval, config.Count = max(keepaliveIdle, 2*interval/maxKeepaliveCount), maxKeepaliveCount
 	}
 	_ = c.host.SetKeepAliveConfig(config) // It fails only if the connection has ended.
 }
@@ -119,7 +119,7 @@ type socket struct {
 	onWriteError atomic.Pointer[func()]
 
 	// The peer's lock guards these fields of Watch.
-	watch    *time.Timer
+	poll     *time.Timer
 	interval time.Duration
 	backlog  int
 }
@@ -132,13 +132,13 @@ func newSocket(c *net.TCPConn) *socket {
 
 func (s *socket) Reset() { s.end.Reset() }
 
-// Probe does nothing, because the kernel sends no keepalive while bytes are unacknowledged.
-func (s *socket) Probe() {}
+// SendKeepalive does nothing, because the kernel sends no keepalive while bytes are unacknowledged.
+func (s *socket) SendKeepalive() {}
 
 func (s *socket) Watch(f func()) {
 	hasElapsed := false
-	if s.watch != nil {
-		hasElapsed = !s.watch.Stop()
+	if s.poll != nil {
+		hasElapsed = !s.poll.Stop()
 	}
 	switch backlog := s.Unacknowledged(); {
 	case backlog != s.backlog:
@@ -147,7 +147,7 @@ func (s *socket) Watch(f func()) {
 		s.interval = min(2*s.interval, maxSocketPoll)
 	}
 	if s.backlog > 0 {
-		s.watch = time.AfterFunc(s.interval, f)
+		s.poll = time.AfterFunc(s.interval, f)
 	}
 }
 

@@ -278,7 +278,7 @@ func (h *host) hangUp() {
 
 // open returns a new client.
 func (l *link) open() *host {
-	return l.newHost(l.site.open(l.nextClient(), broker, false), false)
+	return l.newHost(l.site.clients.open(l.nextClient(), broker, false), false)
 }
 
 // nextClient returns an address with a port that has not been used.
@@ -293,7 +293,7 @@ type fakeSocket struct {
 	reset              atomic.Bool
 	retransmits, ended atomic.Bool
 	watcher            atomic.Pointer[func()]
-	probes             atomic.Pointer[net.KeepAliveConfig]
+	keepalive          atomic.Pointer[net.KeepAliveConfig]
 	heardAt            atomic.Pointer[time.Time]
 }
 
@@ -307,7 +307,7 @@ func (s *fakeSocket) Reset()              { s.reset.Store(true) }
 func (s *fakeSocket) Unacknowledged() int { return int(s.backlog.Load()) }
 func (s *fakeSocket) OnWriteError(func()) {}
 
-func (s *fakeSocket) Probe()                   {}
+func (s *fakeSocket) SendKeepalive()           {}
 func (s *fakeSocket) SegmentsReceived() uint64 { return 0 }
 
 func (s *fakeSocket) Silence() time.Duration {
@@ -330,7 +330,7 @@ func (s *fakeSocket) acknowledge() {
 func (s *fakeSocket) Health() (retransmits, ended bool) { return s.retransmits.Load(), s.ended.Load() }
 
 func (s *fakeSocket) SetKeepAliveConfig(config net.KeepAliveConfig) error {
-	s.probes.Store(&config)
+	s.keepalive.Store(&config)
 	return nil
 }
 

@@ -56,18 +56,13 @@ type Peer struct {
 	conns map[*stream.Stream]*conn
 	// portQueues has the connections that have yet to reach their server, in the order of their streams.
 	portQueues map[stream.Key][]*conn
-	woken      []*conn      // woken has the connections that need a step. It is empty while mu is free.
-	unblocked  broadcast    // unblocked fires when a waiting client may be able to continue.
-	changed    broadcast    // changed fires when a drain or awaitClientTLS may be able to continue.
-	lost       []stream.Key // lost has the connections that the peer has reported, until their hosts have been probed.
-	probing    bool         // probing is set while a goroutine runs probeLost.
+	woken      []*conn   // woken has the connections that need a step. It is empty while mu is free.
+	changed    broadcast // changed fires when a drain or awaitClientTLS may be able to continue.
 	counts     status.SplitCounters
-	frame      uint64 // frame is the number of the last frame that has taken a segment.
 
-	// awaitingPorts counts the clients that wait for the end of an earlier stream between their ports.
-	awaitingPorts int
-
-	halfOpen halfOpenTable
+	clients    admission
+	lost       lostConns
+	statements statementExchange
 
 	lastOpened time.Duration
 	impatience Impatience
@@ -91,6 +86,9 @@ func (x *Proxy) NewPeer(cfg PeerConfig) *Peer {
 		cfg.Attempts = new(monitor.Attempts)
 	}
 	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*stream.Stream]*conn)}
+	p.clients.peer = p
+	p.lost = lostConns{proxy: x, remoteOf: p.remoteOf, mu: &p.mu}
+	p.statements.tally = &p.link.Tally
 	p.budget.Parent = &x.budget
 	p.link.Session = stream.NewSession(&p.budget, 0) // Begin sets the burst.
 	p.link.Settings = x.settings
@@ -142,7 +140,8 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 		}
 		p.endSession()
 	}
-	p.version, p.frame = version, 0
+	p.version = version
+	p.statements.begin(version)
 	p.link.Session.SetExtended(version >= outcomeVersion)
 	now, o := p.now(), p.proxy.options.Load()
 	p.link.Session.SetBurst(o.Policy.Settings().Burst)
@@ -173,12 +172,12 @@ func (p *Peer) Deadline() time.Duration {
 func (p *Peer) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if statement := p.appendStatement(dst, frame); len(statement) > len(dst) {
+	if statement := p.statements.append(dst, frame); len(statement) > len(dst) {
 		return statement
 	}
 	segment := p.link.Session.Next(dst, now, frame, sparseOnly)
 	if len(segment) > len(dst) {
-		p.frame = frame
+		p.statements.frame = frame
 	}
 	return segment
 }
@@ -201,9 +200,7 @@ func (p *Peer) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 		p.revive()
 	}
 	p.update(now)
-	if p.awaitingPorts > 0 {
-		p.unblocked.send()
-	}
+	p.clients.peerHeard()
 }
 
 // End records the end of an epoch or of its handshake. The streams wait for the next one.
@@ -242,6 +239,28 @@ func (p *Peer) Reset() {
 	}
 }
 
+// TakeOver makes the peer reset the connections that another hub of its group has carried. It must be
+// called before clients are routed to the peer. Either peer may be nil.
+func (p *Peer) TakeOver(previous *Peer) {
+	if !p.Enabled() || previous == nil {
+		return
+	}
+	previous.mu.Lock()
+	keys := previous.link.Session.OpenAtPeer()
+	previous.mu.Unlock()
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.endEpoch != nil && !p.link.Session.Extended() {
+		return
+	}
+	now := p.now()
+	for _, key := range keys {
+		p.link.Session.ReportLost(now, p.keyOf(key.Local, previous.remoteOf(key)))
+	}
+	p.update(now)
+}
+
 // reset ends the session, and picks a new token so that the peer learns of it from the next offer. The caller holds mu.
 func (p *Peer) reset() {
 	if p.expiry != nil {
@@ -257,10 +276,10 @@ func (p *Peer) endSession() {
 	p.link.Session.Reset()
 	p.link.Tally.NewSession()
 	p.link.Servers.DistrustAll()
-	p.halfOpen.clear()
+	p.lost.endSession()
 	p.impatience = Impatience{}
 	p.stepWoken(p.now())
-	p.unblocked.send()
+	p.clients.unblocked.send()
 }
 
 // Receive consumes the segments among the packets of one frame. It returns the other packets,
@@ -280,12 +299,12 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 			continue
 		}
 		bytes += len(b)
-		if p.takeStatement(now, &g) {
+		if p.statements.take(now, &g) {
 			continue
 		}
 		permitted := g.IsHeartbeat() || permit(b)
 		if g.IsLost() && permitted {
-			p.noteLost(g.Key)
+			p.lost.add(g.Key)
 		}
 		s, err := p.link.Session.Receive(now, &g, permitted)
 		if err != nil {

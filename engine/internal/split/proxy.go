@@ -222,7 +222,7 @@ func (x *Proxy) judgeSYN(now time.Duration, client, server netip.AddrPort, p *Pe
 	case x.Stack == nil:
 		return x.passUnredirected(client, server)
 	}
-	return p.admit(now, client, server)
+	return p.clients.admit(now, client, server)
 }
 
 // peerOf returns the peer through which a server is reached, or nil.

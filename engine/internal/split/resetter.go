@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	// A host is probed up to probeRounds times, because a packet can be lost on the local network.
-	probeRounds  = 3
+	// An attempt has up to maxRounds rounds, because a packet can be lost on the local network.
+	maxRounds    = 3
 	roundTimeout = time.Second
 	// synDelay is how long a round's SYN waits for the answer to its SYN-ACK.
 	synDelay = 200 * time.Millisecond
 	// urgentRounds bounds the rounds for which a new connection waits. One is not enough, because Linux
-	// answers such probes only every 500 ms (tcp_invalid_ratelimit).
+	// sends a challenge ACK only every 500 ms (tcp_invalid_ratelimit).
 	urgentRounds = 2
-	// maxProbes bounds the probes of all peers at a time. Further ones wait their turn.
-	maxProbes = 256
+	// maxAttempts bounds the attempts of all peers at a time. Further ones wait their turn.
+	maxAttempts = 256
 )
 
 // A resetter resets hosts' connections whose sequence numbers it does not know. A host that gets a SYN on
-// an open connection answers with an ACK, which has the number for the reset (RFC 9293 section 3.5.1).
+// an open connection answers with a challenge ACK, which has the number for the reset (RFC 9293 section 3.5.1).
 //
 // Connection tracking passes a SYN only from the client's side, and a SYN-ACK only from the server's.
 // The peer does not report which side the host was, so each round sends both.
@@ -41,19 +41,19 @@ const (
 // because it may be connecting again from the same port, and a SYN would then break its handshake.
 type resetter struct {
 	write func(packets [][]byte)
-	slots chan struct{} // slots is a semaphore. The caller of probe holds a slot.
+	slots chan struct{} // slots is a semaphore. The caller of reset holds a slot.
 	// isClient, if it is set, reports whether the host key.Local is known to be the client.
 	isClient func(key stream.Key) bool
 
-	// users counts the users of all probes, so that input takes no lock while there are none.
+	// users counts the users of all attempts, so that input takes no lock while there are none.
 	users atomic.Int32
 
-	mu     sync.Mutex // mu guards probes and their counters.
-	probes map[stream.Key]*resetProbe
+	mu       sync.Mutex // mu guards attempts and their counters.
+	attempts map[stream.Key]*resetAttempt
 }
 
-// A resetProbe collects a host's answers about one connection. Concurrent callers share it.
-type resetProbe struct {
+// A resetAttempt collects a host's answers about one connection. Concurrent callers share it.
+type resetAttempt struct {
 	key      stream.Key
 	isClient bool
 	users    int
@@ -65,44 +65,44 @@ type resetProbe struct {
 }
 
 func newResetter(write func([][]byte)) *resetter {
-	return &resetter{write: write, slots: make(chan struct{}, maxProbes), probes: map[stream.Key]*resetProbe{}}
+	return &resetter{write: write, slots: make(chan struct{}, maxAttempts), attempts: map[stream.Key]*resetAttempt{}}
 }
 
-// probe resets the connection at the host key.Local, and reports whether the host has answered. It stops
+// reset resets the connection at the host key.Local, and reports whether the host has answered. It stops
 // if inUse reports that a live connection has the same addresses and ports.
-func (r *resetter) probe(ctx context.Context, key stream.Key, inUse func() bool) (answered bool) {
-	p := r.acquire(key)
-	defer r.release(p)
-	for i := 0; i < probeRounds && !inUse(); i++ {
-		wasAnswered := isClosed(p.answered)
-		r.sendRound(p)
+func (r *resetter) reset(ctx context.Context, key stream.Key, inUse func() bool) (answered bool) {
+	a := r.acquire(key)
+	defer r.release(a)
+	for i := 0; i < maxRounds && !inUse(); i++ {
+		wasAnswered := isClosed(a.answered)
+		r.sendRound(a)
 		if wasAnswered {
 			return true
 		}
 		select {
 		case <-time.After(roundTimeout):
-		case <-p.gone:
+		case <-a.gone:
 			return true
 		case <-ctx.Done():
 			return false
 		}
 	}
-	return isClosed(p.answered)
+	return isClosed(a.answered)
 }
 
-// probeNow is like probe for a caller that cannot wait for slots. It returns as soon as the resets have
+// resetNow is like reset for a caller that cannot wait for slots. It returns as soon as the resets have
 // been sent, or after urgentRounds rounds without an answer. The keys are borrowed for the call.
-func (r *resetter) probeNow(ctx context.Context, keys []stream.Key, inUse func(stream.Key) bool) {
+func (r *resetter) resetNow(ctx context.Context, keys []stream.Key, inUse func(stream.Key) bool) {
 	rounds := urgentRounds
-	for batch := range slices.Chunk(keys, maxProbes) {
-		var waiting []*resetProbe
+	for batch := range slices.Chunk(keys, maxAttempts) {
+		var waiting []*resetAttempt
 		for _, key := range batch {
-			p := r.acquire(key)
-			defer r.release(p)
-			waiting = append(waiting, p)
+			a := r.acquire(key)
+			defer r.release(a)
+			waiting = append(waiting, a)
 		}
 		for ; rounds > 0; rounds-- {
-			waiting = slices.DeleteFunc(waiting, func(p *resetProbe) bool { return isClosed(p.answered) || inUse(p.key) })
+			waiting = slices.DeleteFunc(waiting, func(a *resetAttempt) bool { return isClosed(a.answered) || inUse(a.key) })
 			answered := r.runRound(ctx, waiting)
 			if answered {
 				break
@@ -111,16 +111,16 @@ func (r *resetter) probeNow(ctx context.Context, keys []stream.Key, inUse func(s
 	}
 }
 
-// runRound sends one round of each probe, and reports whether all were answered in time.
-func (r *resetter) runRound(ctx context.Context, probes []*resetProbe) bool {
+// runRound sends one round of each attempt, and reports whether all were answered in time.
+func (r *resetter) runRound(ctx context.Context, attempts []*resetAttempt) bool {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	for _, p := range probes {
-		r.sendRound(p)
+	for _, a := range attempts {
+		r.sendRound(a)
 	}
-	for _, p := range probes {
+	for _, a := range attempts {
 		select {
-		case <-p.answered:
+		case <-a.answered:
 		case <-ctx.Done():
 			return false
 		}
@@ -130,62 +130,62 @@ func (r *resetter) runRound(ctx context.Context, probes []*resetProbe) bool {
 
 // sendRound sends a SYN-ACK to the host, and schedules a SYN in case that gets no answer.
 // If the host has already been sent its reset, sendRound only repeats the reset, which may have been lost.
-func (r *resetter) sendRound(p *resetProbe) {
+func (r *resetter) sendRound(a *resetAttempt) {
 	r.mu.Lock()
-	segment := p.reset
+	segment := a.reset
 	if segment == nil {
-		segment, p.denials = tcpsegment.AppendSYN(nil, p.key.Remote, p.key.Local, true), 0
-		p.cancelSYN()
-		if !p.isClient {
-			p.syn = time.AfterFunc(synDelay, func() { r.sendSYN(p) })
+		segment, a.denials = tcpsegment.AppendSYN(nil, a.key.Remote, a.key.Local, true), 0
+		a.cancelSYN()
+		if !a.isClient {
+			a.syn = time.AfterFunc(synDelay, func() { r.sendSYN(a) })
 		}
 	}
 	r.mu.Unlock()
 	r.write([][]byte{slices.Clone(segment)})
 }
 
-func (r *resetter) sendSYN(p *resetProbe) {
-	r.write([][]byte{tcpsegment.AppendSYN(nil, p.key.Remote, p.key.Local, false)})
+func (r *resetter) sendSYN(a *resetAttempt) {
+	r.write([][]byte{tcpsegment.AppendSYN(nil, a.key.Remote, a.key.Local, false)})
 }
 
 // cancelSYN reports whether the round's SYN was still to be sent. The caller holds the resetter's lock.
-func (p *resetProbe) cancelSYN() bool { return p.syn != nil && p.syn.Stop() }
+func (a *resetAttempt) cancelSYN() bool { return a.syn != nil && a.syn.Stop() }
 
-// acquire returns the probe for a connection. The caller must release it.
-func (r *resetter) acquire(key stream.Key) *resetProbe {
+// acquire returns the attempt for a connection. The caller must release it.
+func (r *resetter) acquire(key stream.Key) *resetAttempt {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.probes[key]
-	if p == nil {
-		p = &resetProbe{key: key, answered: make(chan struct{}), gone: make(chan struct{})}
-		p.isClient = r.isClient != nil && r.isClient(key)
-		r.probes[key] = p
+	a := r.attempts[key]
+	if a == nil {
+		a = &resetAttempt{key: key, answered: make(chan struct{}), gone: make(chan struct{})}
+		a.isClient = r.isClient != nil && r.isClient(key)
+		r.attempts[key] = a
 	}
-	p.users++
+	a.users++
 	r.users.Add(1)
-	return p
+	return a
 }
 
-func (r *resetter) release(p *resetProbe) {
+func (r *resetter) release(a *resetAttempt) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.users.Add(-1)
-	p.users--
-	if p.users == 0 {
-		p.cancelSYN()
-		delete(r.probes, p.key)
+	a.users--
+	if a.users == 0 {
+		a.cancelSYN()
+		delete(r.attempts, a.key)
 	}
 }
 
-// input consumes a host's packet if it answers a probe, and reports whether it did. The packet is borrowed.
+// input consumes a host's packet if it answers an attempt's segment, and reports whether it did. The packet is borrowed.
 func (r *resetter) input(key stream.Key, h *ip.Header) bool {
 	if r.users.Load() == 0 {
 		return false
 	}
 	r.mu.Lock()
-	p := r.probes[key]
+	a := r.attempts[key]
 	r.mu.Unlock()
-	if p == nil || isClosed(p.gone) {
+	if a == nil || isClosed(a.gone) {
 		return false
 	}
 	var flags header.TCPFlags // An ICMP error has none.
@@ -198,34 +198,34 @@ func (r *resetter) input(key stream.Key, h *ip.Header) bool {
 		reset = netstack.AppendReset(nil, key.Remote, key.Local, segment.AckNumber())
 		r.write([][]byte{slices.Clone(reset)})
 	}
-	needsSYN := r.record(p, flags, reset)
+	needsSYN := r.record(a, flags, reset)
 	if needsSYN {
-		r.sendSYN(p)
+		r.sendSYN(a)
 	}
 	return flags != header.TCPFlagSyn
 }
 
-// record updates the probe with a host's answer, and stores the reset that was sent in reply, if any.
+// record updates the attempt with a host's answer, and stores the reset that was sent in reply, if any.
 // It reports whether the round's SYN must be sent now, because the answer was inconclusive.
-func (r *resetter) record(p *resetProbe, flags header.TCPFlags, reset []byte) (needsSYN bool) {
+func (r *resetter) record(a *resetAttempt, flags header.TCPFlags, reset []byte) (needsSYN bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if reset != nil {
-		p.reset = reset
+		a.reset = reset
 	}
 	if flags.Intersects(header.TCPFlagRst | header.TCPFlagSyn) { // A server takes the SYN for a new connection.
-		p.denials++
+		a.denials++
 	}
 	reconnects := flags == header.TCPFlagSyn
-	isGone := reconnects || p.denials == 2 || p.isClient && p.denials == 1
-	if isGone && !isClosed(p.gone) {
-		close(p.gone)
+	isGone := reconnects || a.denials == 2 || a.isClient && a.denials == 1
+	if isGone && !isClosed(a.gone) {
+		close(a.gone)
 	}
-	if (isGone || reset != nil) && !isClosed(p.answered) {
-		close(p.answered)
+	if (isGone || reset != nil) && !isClosed(a.answered) {
+		close(a.answered)
 	}
-	wasWaiting := p.cancelSYN()
-	return wasWaiting && !isClosed(p.answered)
+	wasWaiting := a.cancelSYN()
+	return wasWaiting && !isClosed(a.answered)
 }
 
 func isClosed(c <-chan struct{}) bool {

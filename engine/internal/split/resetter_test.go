@@ -33,7 +33,7 @@ func TestResetter(t *testing.T) {
 		"server that has closed":     {answers: answers{syn | ack: rst, syn: syn | ack}, syns: 1, resets: 1},
 		"client that connects again": {answers: answers{syn | ack: syn, syn: ack}, passed: 1},
 		"live connection":            {answers: answers{syn: ack}, inUse: true},
-		"silent host":                {syns: probeRounds, rounds: probeRounds},
+		"silent host":                {syns: maxRounds, rounds: maxRounds},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			parse := func(packet []byte) (*ip.Header, header.TCP) {
@@ -64,28 +64,28 @@ func TestResetter(t *testing.T) {
 			}
 			r.slots <- struct{}{}
 			begin := time.Now()
-			r.probe(t.Context(), key, func() bool { return test.inUse })
+			r.reset(t.Context(), key, func() bool { return test.inUse })
 			got, want := [...]int64{syns.Load(), resets.Load(), passed.Load()}, [...]int64{test.syns, test.resets, test.passed}
-			if took := time.Since(begin); got != want || took != test.rounds*roundTimeout || len(r.probes) > 0 {
-				t.Errorf("%s: %v SYNs, resets and passed packets in %v, and %d probes are left", name, got, took, len(r.probes))
+			if took := time.Since(begin); got != want || took != test.rounds*roundTimeout || len(r.attempts) > 0 {
+				t.Errorf("%s: %v SYNs, resets and passed packets in %v, and %d attempts are left", name, got, took, len(r.attempts))
 			}
 		})
 	}
 }
 
-func TestNewConnectionWaitsBrieflyForUnansweredProbes(t *testing.T) {
+func TestNewConnectionWaitsBrieflyForUnansweredResets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var keys []stream.Key
-		for port := range uint16(maxProbes + 1) {
+		for port := range uint16(maxAttempts + 1) {
 			keys = append(keys, stream.Key{Local: broker, Remote: netip.AddrPortFrom(netip.MustParseAddr("10.1.0.5"), 1+port)})
 		}
 		var packets atomic.Int64
 		r := newResetter(func([][]byte) { packets.Add(1) })
 		begin := time.Now()
-		r.probeNow(t.Context(), keys, func(key stream.Key) bool { return key == keys[0] })
-		probed := packets.Load() / 2 // An unanswered round has two.
-		if took := time.Since(begin); took != urgentRounds*roundTimeout || probed != urgentRounds*(maxProbes-1) || len(r.probes) > 0 {
-			t.Errorf("%d probes in %v, and %d are left", probed, took, len(r.probes))
+		r.resetNow(t.Context(), keys, func(key stream.Key) bool { return key == keys[0] })
+		rounds := packets.Load() / 2 // An unanswered round has two.
+		if took := time.Since(begin); took != urgentRounds*roundTimeout || rounds != urgentRounds*(maxAttempts-1) || len(r.attempts) > 0 {
+			t.Errorf("%d rounds in %v, and %d are left", rounds, took, len(r.attempts))
 		}
 	})
 }

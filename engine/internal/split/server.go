@@ -52,7 +52,7 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 		return
 	}
 	c.connected()
-	c.peer.resetPredecessors(client.Addr(), server)
+	c.peer.lost.resetPredecessors(client.Addr(), server)
 	x.relay(c, host)
 }
 

@@ -142,21 +142,14 @@ func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
 			return nil
 		}
 		p.cfg.Wake()
-		switch verdict := p.admit(x.cfg.Clock(), client, server); {
+		switch verdict := p.clients.admit(x.cfg.Clock(), client, server); {
 		case verdict == Pass:
 			return nil
-		case verdict == Open && p.canOpenNow(client, server):
-			return p.open(client, server, false)
+		case verdict == Open && p.clients.canOpenNow(client, server):
+			return p.clients.open(client, server, false)
 		}
 	}
 	return nil
-}
-
-// canOpenNow reports whether an epoch is running and the session can open a stream between these ports.
-func (p *Peer) canOpenNow(client, server netip.AddrPort) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.endEpoch != nil && p.link.Session.CanOpen(p.now(), p.keyOf(client, server)) == nil
 }
 
 // mayDialFromHost reports whether the gateway may connect to a server from the host's own address,

@@ -220,9 +220,9 @@ func (c *conn) SegmentsReceived() uint64 { return c.ep.Stats().(*tcp.Stats).Segm
 // Silence returns the age of the last segment from the other side.
 func (c *conn) Silence() time.Duration { return c.account.silence() }
 
-// Probe sends a TCP keepalive (RFC 9293 section 3.8.4), which gVisor does not do while bytes are unacknowledged.
+// SendKeepalive sends a TCP keepalive (RFC 9293 section 3.8.4), which gVisor does not do while bytes are unacknowledged.
 // A receiver that drops those bytes for lack of memory still answers it, because it has no payload.
-func (c *conn) Probe() {
+func (c *conn) SendKeepalive() {
 	from, to := fullAddress(c.account.flow.local), fullAddress(c.account.flow.remote)
 	unacked, next := c.account.positions()
 	c.stack.emit(tcpsegment.Append(nil, from.Addr, to.Addr, &header.TCPFields{

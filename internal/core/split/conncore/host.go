@@ -42,11 +42,11 @@ const (
 
 // A host is what a connection knows about its local host as a receiver.
 type host struct {
-	HostState               // HostState is the last reading.
-	checkAt   time.Duration // checkAt is when the next reading is due, or Never.
-	silence   stall         // silence runs while the host is sent retransmissions.
-	probedAt  time.Duration // probedAt is when it was last probed during those, or 0.
-	sentReset bool          // sentReset is set once a reset has been seen, which the TCP stack may find invalid.
+	HostState                 // HostState is the last reading.
+	checkAt     time.Duration // checkAt is when the next reading is due, or Never.
+	silence     stall         // silence runs while the host is sent retransmissions.
+	keepaliveAt time.Duration // keepaliveAt is when it was last sent a TCP keepalive during those, or 0.
+	sentReset   bool          // sentReset is set once a reset has been seen, which the TCP stack may find invalid.
 
 	delivery delivery
 	given    int64         // given counts the stream's bytes that Read has returned.

@@ -23,7 +23,7 @@ import (
 //	HOST pauses, resumes   it closes and opens its receive window
 //	HOST stalls            the driver takes no more bytes for it, until it resumes
 //	HOST is displaced      a new connection needs its ports
-//	HOST overflows         it drops all bytes with its window open, and answers only probes
+//	HOST overflows         it drops all bytes with its window open, and answers only TCP keepalives
 //	HOST dies              it acknowledges nothing any more
 //	HOST loses its gateway which shuts the connection down
 //	link fails, returns    frames wait meanwhile
@@ -232,7 +232,7 @@ func (w *world) step(h *scriptedHost) {
 	h.deadline = stream.Never
 	a := h.Step(w.now)
 	h.deadline = min(h.deadline, a.Deadline)
-	if a.ProbeHost && !h.isDead {
+	if a.SendKeepalive && !h.isDead {
 		h.state.Segments++
 	}
 	if a.ResetHost {

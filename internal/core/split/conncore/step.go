@@ -28,8 +28,8 @@ type Actions struct {
 	WakeReader, WakeWriter bool
 	// ResetHost is set if the host's connection must be reset.
 	ResetHost bool
-	// ProbeHost is set if the host should be sent a TCP keepalive, although bytes are unacknowledged.
-	ProbeHost bool
+	// SendKeepalive is set if the host should be sent a TCP keepalive, although bytes are unacknowledged.
+	SendKeepalive bool
 	// Each of these is set once: when the first bytes have shown who the client is, when the client's end has
 	// learnt the stream's outcome, and when Read and Write begin to fail.
 	Identified, Answered, Aborted bool

@@ -1,0 +1,47 @@
+package split
+
+import (
+	"time"
+
+	"sheaf/internal/core/estimate"
+	"sheaf/internal/core/split/stream"
+)
+
+// statementVersion is the first wire version with statements (SPEC.md 16.6).
+const statementVersion = 8
+
+// A statementExchange sends the statements of this end's tally to the peer, and applies the peer's.
+// The peer's lock guards it.
+type statementExchange struct {
+	tally       *estimate.Tally
+	isSupported bool   // isSupported is set if the epoch's wire version has statements.
+	frame       uint64 // frame is the number of the last frame that has taken a segment.
+}
+
+// begin starts an epoch of the given wire version.
+func (e *statementExchange) begin(version uint8) {
+	e.isSupported, e.frame = version >= statementVersion, 0
+}
+
+// append appends a segment with this end's statement, if one is due.
+// A statement is only added to a frame that already has another segment, so it never costs a datagram.
+func (e *statementExchange) append(dst []byte, frame uint64) []byte {
+	if frame != e.frame || !e.isSupported {
+		return dst
+	}
+	s, due := e.tally.Statement()
+	if !due {
+		return dst
+	}
+	return stream.AppendStatement(dst, s)
+}
+
+// take reports whether a segment is the peer's statement, and applies it if so.
+func (e *statementExchange) take(now time.Duration, g *stream.Segment) bool {
+	s, ok := g.Statement()
+	if !ok || !e.isSupported {
+		return false
+	}
+	e.tally.Receive(now, s)
+	return true
+}
