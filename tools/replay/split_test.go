@@ -62,6 +62,32 @@ func TestSplitDatagrams(t *testing.T) {
 	}
 }
 
+// A client with a long keepalive needs no heartbeat, unless its site has reported that it sends much more often.
+// The heartbeat then runs until the client's next ping shows that it has slowed down.
+func TestSplitFollowsTheClientsPace(t *testing.T) {
+	const keepalive, messages = 20 * time.Minute, 60
+	r, err := New(splitConfig(10 * time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var n int64
+	s := msglog.NewSynthesiser(func() (msglog.Message, error) {
+		n++
+		if n > messages {
+			return msglog.Message{}, io.EOF
+		}
+		return msglog.Message{Time: time.Unix(n, 0), Client: "sensor", Topic: "site/sensor", QoS: 1}, nil
+	})
+	s.Keepalive, s.End = keepalive, time.Unix(messages, 0).Add(3*keepalive)
+	if _, _, err := r.Run(s); err != nil {
+		t.Fatal(err)
+	}
+	const ofHeartbeats = 2 * 18 // One is due every 64 s for a keepalive, and each takes two datagrams.
+	if got := r.Report("site", nil).Split[0].CarrierPackets; got < ofHeartbeats || got > 2*ofHeartbeats {
+		t.Errorf("%d datagrams", got)
+	}
+}
+
 func TestSplitHonoursUrgentTopics(t *testing.T) {
 	cfg := splitConfig(time.Minute)
 	cfg.Split.Urgent = []string{"site/sensor-3"}

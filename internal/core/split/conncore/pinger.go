@@ -7,12 +7,14 @@ import (
 	"sheaf/internal/core/split/stream"
 )
 
-// A pinger connects a connection's MQTT keepalive to the link.
+// A Pinger connects a connection's MQTT keepalive to the link.
 //
 // The gateways keep pings local only while each knows that the other is alive. A steady heartbeat shows
 // that. If all clients ping less often than it would beat, their own packets cause a probe instead, and
 // the answer to a ping waits for its result. So does a ping on a connection whose traffic puts the link in doubt.
-type pinger struct {
+//
+// A [Conn] has one. Replay's model of split mode uses it without a Conn.
+type Pinger struct {
 	keepalive.Conn
 	link      *Link
 	stream    *stream.Stream
@@ -23,9 +25,17 @@ type pinger struct {
 	inDoubt   bool // inDoubt is set from such a ping until the peer is heard.
 }
 
+// NewPinger returns the Pinger of a connection whose host at this end is side.
+func NewPinger(link *Link, side keepalive.Host) Pinger {
+	return Pinger{Conn: keepalive.New(side), link: link, side: side}
+}
+
+// Attach sets the connection's stream. It must be called before FromHost, Sending or VerifyLink.
+func (p *Pinger) Attach(s *stream.Stream) { p.stream = s }
+
 // isPeerAlive reports whether the gateway may speak for the other host. A client that pings rarely may do so just
 // too early to cause a probe. The broker's end pings for longer then, so that the broker still waits for the next.
-func (p *pinger) isPeerAlive(now time.Duration) bool {
+func (p *Pinger) isPeerAlive(now time.Duration) bool {
 	l := p.link
 	if p.inDoubt {
 		return false
@@ -36,12 +46,12 @@ func (p *pinger) isPeerAlive(now time.Duration) bool {
 	return l.isAlive(now)
 }
 
-// fromHost is [keepalive.Conn.FromHost]. It also reports whether a ping or an answer was taken out.
-func (p *pinger) fromHost(now time.Duration, b []byte) (cross, rest []byte, tookPing bool) {
-	cross, rest = p.FromHost(now, b)
+// FromHost is [keepalive.Conn.FromHost]. It also reports whether a ping or an answer was taken out.
+func (p *Pinger) FromHost(now time.Duration, b []byte) (cross, rest []byte, tookPing bool) {
+	cross, rest = p.Conn.FromHost(now, b)
 	tookPing = len(cross)+len(rest) < len(b)
 	if tookPing && p.side == keepalive.Client {
-		p.verifyLink(now)
+		p.VerifyLink(now)
 	}
 	p.sendHint(now)
 	if l := p.link; p.side == keepalive.Client && p.pingState.Local && l.HeartbeatInterval() == 0 {
@@ -50,37 +60,40 @@ func (p *pinger) fromHost(now time.Duration, b []byte) (cross, rest []byte, took
 	return cross, rest, tookPing
 }
 
-// toHost is [keepalive.Conn.ToHost].
-func (p *pinger) toHost(now time.Duration, b []byte) int {
+// ToHost is [keepalive.Conn.ToHost].
+func (p *Pinger) ToHost(now time.Duration, b []byte) int {
 	if p.Local() {
 		p.traffic.Arrived(now)
 	}
-	return p.ToHost(now, b)
+	return p.Conn.ToHost(now, b)
 }
 
-// sending records that so many of the host's bytes are about to enter the stream.
-func (p *pinger) sending(now time.Duration, bytes int, d stream.Delivery) {
+// Sending records that so many of the host's bytes are about to enter the stream.
+func (p *Pinger) Sending(now time.Duration, bytes int, d stream.Delivery) {
 	if d.Kind != stream.Reply { // The host that awaits a reply notices its loss.
 		p.traffic.Sent(now, d.Wait, p.stream.Written()+int64(bytes), p.stream.Acknowledged())
 	}
 }
 
-// verifyLink is called when a ping or an answer is due. If the link is in doubt, that waits for a probe.
-func (p *pinger) verifyLink(now time.Duration) {
+// VerifyLink is called when a ping or an answer is due. If the link is in doubt, that waits for a probe.
+func (p *Pinger) VerifyLink(now time.Duration) {
 	if p.isPeerAlive(now) && p.traffic.InDoubt(now, p.Interval(), p.link.Session.LastHeard(), p.stream.Acknowledged()) {
 		p.inDoubt = true
 		p.link.probe(now)
 	}
 }
 
+// Revive ends the doubt about the link. It must be called when [Link.Heard] reports true.
+func (p *Pinger) Revive() { p.inDoubt = false }
+
 // deadline returns when tick must be called.
-func (p *pinger) deadline(now time.Duration) time.Duration { return p.Deadline(p.isPeerAlive(now)) }
+func (p *Pinger) deadline(now time.Duration) time.Duration { return p.Deadline(p.isPeerAlive(now)) }
 
 // tick runs the timers, and reports whether the host has been silent for too long.
-func (p *pinger) tick(now time.Duration) (expired bool) {
+func (p *Pinger) tick(now time.Duration) (expired bool) {
 	p.PeerHeard(p.link.Session.LastHeard())
 	if p.side == keepalive.Broker {
-		p.verifyLink(now)
+		p.VerifyLink(now)
 	}
 	if p.Tick(now, p.isPeerAlive(now)) {
 		return true
@@ -90,7 +103,7 @@ func (p *pinger) tick(now time.Duration) (expired bool) {
 }
 
 // sendHint passes the keepalive's hint to the peer, if it has changed.
-func (p *pinger) sendHint(now time.Duration) {
+func (p *Pinger) sendHint(now time.Duration) {
 	policy := p.link.policy()
 	hint, due := p.Hint(policy.Holds())
 	p.stream.SetHint(hint)
@@ -103,7 +116,7 @@ func (p *pinger) sendHint(now time.Duration) {
 }
 
 // takeHint applies the peer's hint, and reports whether it has changed.
-func (p *pinger) takeHint() bool {
+func (p *Pinger) takeHint() bool {
 	if p.stream.Hint() == p.hint {
 		return false
 	}
@@ -112,7 +125,8 @@ func (p *pinger) takeHint() bool {
 	return true
 }
 
-// recount updates the connection's part in the demand for heartbeats.
-func (p *pinger) recount(isOpen bool) {
-	p.link.HeartbeatDemand.Update(p.side, &p.pingState, keepalive.PingState{Local: p.Local() && isOpen, PingsRarely: p.PingsRarely(p.link.Heartbeat)})
+// Recount updates the connection's part in the demand for heartbeats.
+// The argument reports whether the connection is open and its pings stay off the link.
+func (p *Pinger) Recount(isLocal bool) {
+	p.link.HeartbeatDemand.Update(p.side, &p.pingState, keepalive.PingState{Local: isLocal, PingsRarely: p.PingsRarely(p.link.Heartbeat)})
 }

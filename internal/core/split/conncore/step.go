@@ -63,7 +63,7 @@ func (c *Conn) Step(now time.Duration) Actions {
 		c.stepOrder(now)
 		c.stepHost(now)
 	}
-	c.mqtt.recount(c.phase != aborted)
+	c.mqtt.Recount(c.mqtt.Local() && c.phase != aborted)
 	c.isTimerLate = false
 	actions := c.actions
 	c.actions = Actions{}
@@ -151,7 +151,7 @@ func (c *Conn) isCloseUnprompted(now time.Duration) bool {
 func (c *Conn) followClient(now time.Duration) {
 	data, _ := c.stream.Peek()
 	if !c.mqtt.Identified() && len(data) > c.out.followed {
-		c.out.followed += c.mqtt.ToHost(now, data[c.out.followed:])
+		c.out.followed += c.mqtt.Conn.ToHost(now, data[c.out.followed:])
 	}
 	c.identify(now)
 	onlyConnect := c.mqtt.OnlyConnect() && len(data) > 0 && len(data) == c.out.followed

@@ -26,14 +26,16 @@ func (m *Model) newCore(e End) *lanecore.End {
 	cfg := m.cfg.Cores[e]
 	cfg.OnFrame = func(_ time.Duration, f lanecore.Frame, _ []lanecore.Arrival) { m.packets += f.Packets }
 	core := lanecore.New(cfg)
-	core.BeginSplit(drainable{m.sessions[e], m}, false)
+	core.BeginSplit(drainable{m.gateways[e].Session, m, e}, false)
 	return core
 }
 
 // A drainable is a session whose segments are due at once while the model drains.
+// It also tells the pingers when the other end is heard.
 type drainable struct {
 	*stream.Session
 	model *Model
+	end   End
 }
 
 func (s drainable) Deadline() time.Duration {
@@ -41,6 +43,16 @@ func (s drainable) Deadline() time.Duration {
 		return s.model.now
 	}
 	return s.Session.Deadline()
+}
+
+func (s drainable) Heard(now time.Duration, frames uint64, rtt time.Duration) {
+	revives := s.model.gateways[s.end].Heard(now, frames, rtt)
+	if !revives {
+		return
+	}
+	for _, c := range s.model.conns {
+		c.hosts[s.end].pinger.Revive()
+	}
 }
 
 func (m *Model) rtt() time.Duration { return m.cfg.Cores[Site].Path.RTT }
@@ -76,7 +88,7 @@ func (m *Model) Finish(at time.Duration) error {
 	if err := m.Advance(at); err != nil {
 		return err
 	}
-	m.sessions[Site].SetHeartbeat(0)
+	m.gateways[Site].Session.SetHeartbeat(0)
 	if err := m.drain(); err != nil {
 		return err
 	}
@@ -95,10 +107,10 @@ func (m *Model) drain() error {
 			return err
 		}
 		m.runHosts()
-		if !m.sessions[Site].Unsent() && !m.sessions[Hub].Unsent() {
+		if !m.gateways[Site].Session.Unsent() && !m.gateways[Hub].Session.Unsent() {
 			return nil
 		}
-		if m.sessions[e].Unsent() {
+		if m.gateways[e].Session.Unsent() {
 			if err := m.poll(e); err != nil {
 				return err
 			}
@@ -167,7 +179,7 @@ func (m *Model) deliver(to End, packets [][]byte) error {
 		if !g.Parse(b) {
 			continue
 		}
-		s, err := m.sessions[to].Receive(m.now, &g, true)
+		s, err := m.gateways[to].Session.Receive(m.now, &g, true)
 		if err != nil {
 			return err
 		}

@@ -1,14 +1,14 @@
 // Package splitmodel predicts what a capture would cost in split mode.
 //
 // A [Capture] reassembles what the hosts wrote. A [Model] gives that to the gateways' own streams,
-// windows, lane core and codec, and its link counts the frames.
+// windows, ping rules, lane core and codec, and its link counts the frames.
 //
 // The site's frames take the whole round trip, and the hub's arrive at once. A capture at the site has
 // the broker's replies one round trip after their requests, so they are known when they are needed.
 //
 // Limitations: hosts read at once. A host reacts to a reply as soon as it has it, but the times of its
 // messages are those of the capture. MQTT's pings never cross, even on a connection that a gateway
-// would not follow.
+// would not follow. The hub's pings are due at the same times as the client's.
 package splitmodel
 
 import (
@@ -19,9 +19,11 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/thin"
 	"sheaf/internal/core/lanecore"
+	"sheaf/internal/core/split/conncore"
 	"sheaf/internal/core/split/hold"
 	"sheaf/internal/core/split/keepalive"
 	"sheaf/internal/core/split/stream"
+	"sheaf/parsers/mqtt"
 )
 
 // An End is one of the two gateways.
@@ -33,6 +35,8 @@ const Site, Hub End = 0, 1
 // maxQueued bounds the bytes of writes that wait for the data to which they react. Beyond it, hosts
 // write without waiting.
 const maxQueued = 16 << 20
+
+var pingRequest = []byte{byte(mqtt.PINGREQ) << 4, 0}
 
 // A Link counts what the gateways send.
 type Link interface {
@@ -55,14 +59,13 @@ type Config struct {
 // A Model is two gateways in split mode.
 type Model struct {
 	cfg      Config
-	sessions [2]*stream.Session
+	gateways [2]conncore.Link
 	cores    [2]*lanecore.End
 	packets  int // packets counts those in the frames of the current poll.
 	conns    map[*captured]*conn
 	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not arrived, by the opener's key.
 	inFlight []transmission       // inFlight has what the site has sent and the hub has not received.
 	ready    []*conn              // ready has the connections whose hosts may be able to act.
-	demand   keepalive.HeartbeatDemand
 	queued   int
 	draining bool
 	now      time.Duration
@@ -73,16 +76,14 @@ type conn struct {
 	captured            *captured
 	hosts               [2]host
 	opened, ready, mqtt bool
-	pingState           keepalive.PingState // pingState is how the connection is counted in Model.demand.
 }
 
 type host struct {
-	stream    *stream.Stream // stream is nil until this end has sent or received the SYN.
-	flow      hold.Flow
-	keepalive keepalive.Conn
-	traffic   keepalive.Traffic
-	queue     []Write // queue holds what the host has yet to do. Its data is owned.
-	received  int64
+	stream   *stream.Stream // stream is nil until this end has sent or received the SYN.
+	flow     hold.Flow
+	pinger   conncore.Pinger
+	queue    []Write // queue holds what the host has yet to do. Its data is owned.
+	received int64
 	// rest is the part of queue[0].data for which the stream had no room, and delivery says how it is
 	// sent.
 	rest     []byte
@@ -93,8 +94,11 @@ type host struct {
 // New returns a model of gateways that are connected.
 func New(cfg Config) *Model {
 	m := &Model{cfg: cfg, conns: make(map[*captured]*conn), byKey: make(map[stream.Key]*conn)}
-	for e := range m.sessions {
-		m.sessions[e] = stream.NewSession(nil, cfg.Policies[e].Settings().Burst)
+	for e, policy := range cfg.Policies {
+		session := stream.NewSession(nil, policy.Settings().Burst)
+		session.SetExtended(true)
+		settings := func() conncore.Settings { return conncore.Settings{Policy: policy, FollowClients: cfg.FollowClients} }
+		m.gateways[e] = conncore.Link{Session: session, Settings: settings, Agreed: true, Heartbeat: cfg.Heartbeat}
 		m.cores[e] = m.newCore(End(e))
 	}
 	return m
@@ -123,18 +127,15 @@ func (m *Model) Add(at time.Duration, w Write) error {
 	c := m.conns[w.conn]
 	if c == nil {
 		c = &conn{captured: w.conn}
-		c.hosts[Site].keepalive, c.hosts[Hub].keepalive = keepalive.New(keepalive.Client), keepalive.New(keepalive.Broker)
+		c.hosts[Site].pinger = conncore.NewPinger(&m.gateways[Site], keepalive.Client)
+		c.hosts[Hub].pinger = conncore.NewPinger(&m.gateways[Hub], keepalive.Broker)
 		m.conns[w.conn] = c
 	}
 	if w.mqtt && !c.mqtt {
 		m.followMQTT(c)
 	}
-	clientSends := w.mqtt && w.from == Site
-	if clientSends && m.heartbeatInterval() == 0 {
-		m.sessions[Site].Probe(m.now+keepalive.ProbeDelay(len(w.data) == 0, m.cfg.Heartbeat), m.now-m.cfg.Heartbeat)
-	}
-	if clientSends && !w.crosses() {
-		m.verifyLink(c)
+	if isPing := w.mqtt && w.from == Site && !w.crosses(); isPing {
+		m.ping(c)
 	}
 	if w.crosses() {
 		if !c.opened {
@@ -153,19 +154,19 @@ func (m *Model) Add(at time.Duration, w Write) error {
 	return nil
 }
 
-// verifyLink sends the probe that a client's ping causes while its traffic puts the link in doubt. The hub's
-// pings are taken to be due at the same time, and one probe serves both ends.
-func (m *Model) verifyLink(c *conn) {
-	for e, session := range m.sessions {
-		h := &c.hosts[e]
-		if h.stream == nil || session.Flushing() {
-			return
-		}
-		if h.traffic.InDoubt(m.now, h.keepalive.Interval(), session.LastHeard(), h.stream.Acknowledged()) {
-			session.Flush(m.now)
-			return
-		}
+// ping gives the site a client's PINGREQ, and lets the hub prepare its own. One probe serves both ends.
+// A ping is left out while the client's earlier writes wait, because it would overtake them.
+func (m *Model) ping(c *conn) {
+	client, broker := &c.hosts[Site], &c.hosts[Hub]
+	if client.stream == nil || len(client.queue) > 0 {
+		return
 	}
+	client.pinger.FromHost(m.now, pingRequest)
+	client.pinger.Insert(m.now, true) // No client of the model waits for the answer.
+	if broker.stream != nil && !m.gateways[Site].Session.Flushing() {
+		broker.pinger.VerifyLink(m.now)
+	}
+	m.wake(c) // The ping may have changed the client's pace.
 }
 
 // open opens the stream of a connection for its first write. The SYN is not sent at its captured time,
@@ -186,16 +187,16 @@ func (m *Model) open(c *conn, writer End) error {
 		}
 		return key
 	}
-	for m.sessions[e].CanOpen(m.now, own()) == stream.ErrInUse {
+	for m.gateways[e].Session.CanOpen(m.now, own()) == stream.ErrInUse {
 		key.Local = netip.AddrPortFrom(key.Local.Addr(), key.Local.Port()+1)
 	}
-	if m.sessions[e].CanOpen(m.now, own()) == stream.ErrFull {
-		m.sessions[e].Flush(m.now)
+	if m.gateways[e].Session.CanOpen(m.now, own()) == stream.ErrFull {
+		m.gateways[e].Session.Flush(m.now)
 		if err := m.drain(); err != nil {
 			return err
 		}
 	}
-	s, err := m.sessions[e].Open(m.now, own(), delivery)
+	s, err := m.gateways[e].Session.Open(m.now, own(), delivery)
 	if err != nil {
 		return err
 	}
@@ -209,6 +210,7 @@ func reverse(key stream.Key) stream.Key { return stream.Key{Local: key.Remote, R
 func (m *Model) attach(c *conn, e End, s *stream.Stream) {
 	h := &c.hosts[e]
 	h.stream, h.flow = s, m.cfg.Policies[e].NewFlow(s.Key())
+	h.pinger.Attach(s)
 	s.Notify = func() { m.wake(c) }
 	m.wake(c)
 }
@@ -220,7 +222,7 @@ func (m *Model) followMQTT(c *conn) {
 	m.recount(c, true)
 	if c.captured.resumed {
 		connect, connack := []byte("\x10\x0c\x00\x04MQTT\x04\x00\x00\x00\x00\x00"), []byte("\x20\x02\x01\x00")
-		client, broker := &c.hosts[Site].keepalive, &c.hosts[Hub].keepalive
+		client, broker := &c.hosts[Site].pinger.Conn, &c.hosts[Hub].pinger.Conn
 		client.FromHost(m.now, connect)
 		broker.ToHost(m.now, connect)
 		broker.FromHost(m.now, connack)
@@ -228,18 +230,13 @@ func (m *Model) followMQTT(c *conn) {
 	}
 }
 
-// heartbeatInterval returns how long the site lets the hub be silent, or 0 for no limit.
-func (m *Model) heartbeatInterval() time.Duration {
-	return m.demand.Interval(m.cfg.Heartbeat, m.cfg.FollowClients)
-}
-
 // recount updates how a connection is counted in the demand for heartbeats, and adjusts the heartbeat if necessary.
 func (m *Model) recount(c *conn, open bool) {
-	before := m.heartbeatInterval()
-	pingsRarely := c.hosts[Site].keepalive.PingsRarely(m.cfg.Heartbeat)
-	m.demand.Update(keepalive.Client, &c.pingState, keepalive.PingState{Local: c.mqtt && open, PingsRarely: pingsRarely})
-	if interval := m.heartbeatInterval(); interval != before {
-		m.sessions[Site].SetHeartbeat(interval)
+	site := &m.gateways[Site]
+	before := site.HeartbeatInterval()
+	c.hosts[Site].pinger.Recount(c.mqtt && open)
+	if interval := site.HeartbeatInterval(); interval != before {
+		site.Session.SetHeartbeat(interval)
 	}
 }
 
@@ -282,10 +279,7 @@ func (m *Model) runHost(c *conn, e End) {
 		return
 	}
 	if b, _ := h.stream.Peek(); len(b) > 0 {
-		if h.keepalive.Local() {
-			h.traffic.Arrived(m.now)
-		}
-		h.keepalive.ToHost(m.now, b)
+		h.pinger.ToHost(m.now, b)
 		h.flow.Received(m.now, b)
 		h.stream.Consume(m.now, len(b))
 		h.received += int64(len(b))
@@ -294,12 +288,10 @@ func (m *Model) runHost(c *conn, e End) {
 	for ; h.mayAct(broken); h.queue = h.queue[1:] {
 		w := &h.queue[0]
 		if h.rest == nil && len(w.data) > 0 {
-			h.keepalive.FromHost(m.now, w.data)
+			h.pinger.FromHost(m.now, w.data)
 			h.flow.SetRoundTrip(m.rtt())
-			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, h.stream.Unsent(), &h.keepalive)
-			if h.delivery.Kind != stream.Reply {
-				h.traffic.Sent(m.now, h.delivery.Wait, h.stream.Written()+int64(len(w.data)), h.stream.Acknowledged())
-			}
+			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, h.stream.Unsent(), &h.pinger.Conn)
+			h.pinger.Sending(m.now, len(w.data), h.delivery)
 		}
 		h.rest = h.rest[h.stream.Write(m.now, h.rest, h.delivery):]
 		awaitsRoom := len(h.rest) > 0 && !broken && !h.done
