@@ -194,10 +194,11 @@ func (t *Interface) Restore() (repaired []Fault, err error) {
 	if t.closed {
 		return nil, nil
 	}
-	faults, err := t.inspect()
-	if errors.Is(err, ErrGone) {
-		_ = t.device.Close() // This unblocks Read even if the interface moved to another namespace.
-	}
+	return t.repair(t.inspect())
+}
+
+// repair takes the results of inspect, and returns those of Restore.
+func (t *Interface) repair(faults []Fault, err error) (repaired []Fault, _ error) {
 	for _, f := range faults {
 		if f.repair == nil {
 			continue
@@ -208,18 +209,35 @@ func (t *Interface) Restore() (repaired []Fault, err error) {
 		}
 		repaired = append(repaired, f)
 	}
+	if err == nil {
+		return repaired, nil
+	}
+	// The kernel takes an interface down before it removes it, so an inspection can mistake the removal for a fault.
+	if _, missing := t.currentLink(); errors.Is(missing, ErrGone) {
+		_ = t.device.Close() // This unblocks Read even if the interface moved to another namespace.
+		return nil, missing
+	}
 	return repaired, err
+}
+
+// currentLink asks the kernel for the interface's state.
+func (t *Interface) currentLink() (netlink.Link, error) {
+	link, err := t.handle.LinkByIndex(t.index)
+	if errors.As(err, &netlink.LinkNotFoundError{}) {
+		err = ErrGone
+	}
+	if err != nil {
+		return nil, fmt.Errorf("TUN interface %s: %w", t.name, err)
+	}
+	return link, nil
 }
 
 // inspect compares the kernel's state with the configuration. It returns the faults in the
 // order in which they must be repaired.
 func (t *Interface) inspect() (faults []Fault, err error) {
-	link, err := t.handle.LinkByIndex(t.index)
-	if errors.As(err, &netlink.LinkNotFoundError{}) {
-		return nil, fmt.Errorf("TUN interface %s: %w", t.name, ErrGone)
-	}
+	link, err := t.currentLink()
 	if err != nil {
-		return nil, fmt.Errorf("TUN interface %s: %w", t.name, err)
+		return nil, err
 	}
 	up := link.Attrs().Flags&net.FlagUp != 0
 	if !up {

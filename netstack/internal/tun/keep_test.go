@@ -187,6 +187,20 @@ func TestKeepGone(t *testing.T) {
 	}
 }
 
+func TestRemovalDuringARepairIsReportedAsSuch(t *testing.T) {
+	nettest.EnterNamespace(t)
+	d := openTestTUN(t, Config{Name: "sheaf0"})
+	ipCommand(t, "link set sheaf0 down")
+	faults, err := d.Faults()
+	if len(faults) != 1 || err != nil {
+		t.Fatalf("faults %+v, %v", faults, err)
+	}
+	ipCommand(t, "link del sheaf0")
+	if repaired, err := d.repair(faults, nil); len(repaired) > 0 || !errors.Is(err, ErrGone) {
+		t.Errorf("repaired %+v, %v", repaired, err)
+	}
+}
+
 // Lost netlink messages count as a change, because they may have reported damage.
 func TestKeepLosesNothing(t *testing.T) {
 	nettest.NoLeaks(t)
