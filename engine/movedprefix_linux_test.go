@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/internal/peers"
 	"sheaf/internal/store/siteidentity/identitytest"
 	"sheaf/netstack/certtest"
 )
@@ -87,6 +89,27 @@ func (h *identityHub) renumber(site, from, to string) {
 	if err := h.g.roster.Sync(site); err != nil {
 		h.t.Fatal(err)
 	}
+}
+
+// A stream can reach the upstream at any step of a move, including the one at which the prefix has no owner.
+func TestStreamKeepsItsSiteWhileThePrefixMoves(t *testing.T) {
+	h := startIdentityHub(t, tls.RequestClientCert, "[split]")
+	h.startSite("north")
+	h.startSite("south")
+	north, south, client := h.g.peers.ByName("north"), h.g.peers.ByName("south"), netip.MustParseAddr("10.128.0.5")
+	check := func(step string, owner *peers.Peer) {
+		if h.g.siteOf(client, north.Split) != north {
+			t.Errorf("%s, north's stream does not belong to north", step)
+		}
+		if h.g.siteOf(client, nil) != owner {
+			t.Errorf("%s, a connection in packet mode does not belong to the owner of its address", step)
+		}
+	}
+	check("before the move", north)
+	h.renumber("north", "10.128.0.", "10.128.9.")
+	check("during the move", nil)
+	h.renumber("south", "10.128.1.", "10.128.0.")
+	check("after the move", south)
 }
 
 // Neither site's identity is safe to use once the prefix has moved. The old owner may have sent data already,

@@ -25,6 +25,7 @@ import (
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/underlay"
@@ -136,20 +137,35 @@ func (g *Gateway) openTLS(network tunnel.Network) (err error) {
 	return err
 }
 
-// originOf says which site has opened a connection that is being accepted. A split connection belongs to the peer
-// of its stream, which may have lost the address while the stream waited for its turn to dial.
+// originOf says which site has opened a connection that is being accepted.
 func (g *Gateway) originOf(client, server netip.AddrPort) tlsterm.Origin {
 	opener, awaitTLS := g.split.Opener(client, server)
-	owner := g.router.SoleSource(client.Addr())
-	isOpener := owner != nil && (opener == nil || opener == owner.Split)
+	site := g.siteOf(client.Addr(), opener)
 	return tlsterm.Origin{
-		Site: g.roster.Settings(owner), AwaitTLS: awaitTLS,
-		HasMoved: func() bool { return !isOpener || g.router.SoleSource(client.Addr()) != owner },
+		Site: g.roster.Settings(site), AwaitTLS: awaitTLS,
+		HasMoved: func() bool { return g.router.SoleSource(client.Addr()) != site },
 		NoCertificate: func(reason string) {
-			remote := netip.AddrPortFrom(owner.PrefixMap.Load().Remote(client.Addr()), client.Port())
-			owner.Logins.SetNoCertificate(remote, server, reason)
+			remote := netip.AddrPortFrom(site.PrefixMap.Load().Remote(client.Addr()), client.Port())
+			site.Logins.SetNoCertificate(remote, server, reason)
 		},
 	}
+}
+
+// siteOf returns the peer whose identities apply to a client, or nil if several peers share the address.
+// opener is nil in packet mode. A split connection belongs to the peer of its stream, even if that peer has lost
+// the address while the stream waited for its turn to dial.
+func (g *Gateway) siteOf(client netip.Addr, opener *split.Peer) *peers.Peer {
+	if opener == nil {
+		return g.router.SoleSource(client)
+	}
+	site := g.peers.ByName(opener.Name())
+	if site == nil || site.Split != opener {
+		return nil // The peer has been removed, which resets its streams.
+	}
+	if route := g.router.Locate(client).Route; route.Allows(site) && len(route.Sources) > 1 {
+		return nil
+	}
+	return site
 }
 
 // buildDataPath connects the parts that packets pass through. It opens nothing.

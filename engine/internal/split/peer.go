@@ -96,6 +96,9 @@ func (x *Proxy) NewPeer(cfg PeerConfig) *Peer {
 	return p
 }
 
+// Name returns the name that NewPeer was given.
+func (p *Peer) Name() string { return p.cfg.Name }
+
 // SetMemory bounds what the peer's streams may buffer, in bytes.
 func (p *Peer) SetMemory(bytes int64) { p.budget.SetLimit(bytes) }
 

@@ -34,7 +34,7 @@ type Gateway struct {
 
 // An Origin says where a connection came from at the time when it was accepted.
 type Origin struct {
-	// Site is the only peer that could send from the client's address, or nil.
+	// Site is the peer that has opened the connection. It is nil if several peers could send from the client's address.
 	Site *config.Peer
 	// HasMoved reports whether the address has changed its owner since the client connected. It is set if Site is.
 	HasMoved func() bool
