@@ -266,6 +266,33 @@ func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
 	}
 }
 
+func TestDrainAllowsForTheQueueOfTheSlowestLink(t *testing.T) {
+	const atStall = slowestLink * int(drainStallTimeout/sec)
+	for queued, want := range map[int]time.Duration{
+		atStall - 1: drainStallTimeout,
+		atStall:     drainStallTimeout,
+		atStall + 1: drainStallTimeout + sec/slowestLink,
+		4 * atStall: 4 * drainStallTimeout,
+		5 * atStall: 4*drainStallTimeout + sec/2, // This is the drain's limit.
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			client := l.site.clients.open(l.nextClient(), broker, false)
+			l.newHost(<-l.hub.accepted, false).send("x")
+			time.Sleep(sec)
+			client.TryRead(make([]byte, 1)) // The write to the host never returns.
+			time.Sleep(sec)
+			client.Send(make([]byte, queued))
+			now := client.lock()
+			defer client.unlock()
+			d := drain{peer: l.site.Peer, limit: now + 4*drainStallTimeout + sec/2, progress: make(map[*conn]int64)}
+			d.followBacklog(now, 0)
+			if got := d.deadline - now; got != want {
+				t.Errorf("with %d unacknowledged bytes, a backlog gets %v, want %v", client.stream.Unacknowledged(), got, want)
+			}
+		})
+	}
+}
+
 func TestDrainDoesNotAcceptForASilentServer(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.hub.dialsSlowly = true

@@ -23,7 +23,7 @@ var (
 
 // newLingeringStack returns a stack that stays in TIME-WAIT for longer than any test.
 func newLingeringStack(t *testing.T) *Stack {
-	s, err := New(Config{MTU: 1500, Queue: 512, Buffer: 1 << 16, Memory: budget.New(1<<40, 1<<16), TimeWait: time.Hour})
+	s, err := New(Config{MTU: 1500, Queue: 512, Buffer: 1 << 16, Memory: budget.New(1<<40, 1<<17), TimeWait: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

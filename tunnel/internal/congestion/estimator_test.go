@@ -59,6 +59,22 @@ func TestTwoSamplesEndTheMemoryOfAStall(t *testing.T) {
 	}
 }
 
+func TestBusyConnectionRemembersAStall(t *testing.T) {
+	const rtt = 100 * time.Millisecond
+	for inFlight, isForgotten := range map[int]bool{quietFlight: true, quietFlight + 1: false} {
+		var x exchange
+		x.round(rtt, 100)
+		x.round(36*time.Second, 100)
+		x.round(rtt, 100)
+		x.send(100)
+		x.send(inFlight)
+		x.Acked(x.now.Add(1+rtt), Ack{Largest: x.number - 1, Covers: func(int64) bool { return true }})
+		if p := x.Path(); p.InFlight != inFlight || (p.Timeout() < time.Second) != isForgotten {
+			t.Errorf("with %d bytes in flight, the timeout is %v", p.InFlight, p.Timeout())
+		}
+	}
+}
+
 func TestBlackHole(t *testing.T) {
 	var x exchange
 	for range 2 {
