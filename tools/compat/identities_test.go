@@ -96,7 +96,7 @@ func checkIdentities(t *testing.T, old, next *build) []string {
 		}
 		f.requireFormat(t, "peers.identities/*.site", 1)
 		hub, site := f.start(t, m.hub, "hub"), f.start(t, m.site, "site")
-		site.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
+		site.awaitSplit(t)
 		for _, device := range devices {
 			breaks.add(m.name+": "+device, f.greet(t, device))
 		}

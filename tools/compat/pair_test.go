@@ -187,14 +187,31 @@ func (p *pair) connect(t *testing.T, b *build) (*gateway, error) {
 	return site, exchange(p.entry)
 }
 
-// awaitPeer waits until the peer is up. It fails as soon as the two versions are reported not to match.
+// awaitPeer waits until a site's peer is up and its clients can connect. It fails as soon as the two versions
+// are reported not to match.
 func (g *gateway) awaitPeer(t *testing.T) error {
 	peer := g.await(t, func(s status) bool { return s.Peers[0].Up || mismatch.MatchString(s.Peers[0].Error) }).Peers[0]
 	if !peer.Up {
 		return errors.New(peer.Error)
 	}
+	g.awaitEntry(t)
 	return nil
 }
+
+// awaitSplit waits until a site's clients can connect in split mode.
+func (g *gateway) awaitSplit(t *testing.T) {
+	g.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
+	g.awaitEntry(t)
+}
+
+// awaitEntry waits until a site listens for clients. A [[forward]] table opens its port only when a probe
+// has reached the server, which is some time after the peer has come up.
+func (g *gateway) awaitEntry(t *testing.T) {
+	g.await(t, func(status) bool { return g.basic || entryOpened.MatchString(g.log.String()) })
+}
+
+// entryOpened matches what a release logs when it has opened that port. A basic one opens it at the start.
+var entryOpened = regexp.MustCompile(`server (is reachable|answers)`)
 
 var mismatch = regexp.MustCompile(`version|protocol`)
 

@@ -3,8 +3,10 @@ package compat
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"sheaf/internal/testbed/released"
@@ -22,7 +24,7 @@ func splitBySet(t *testing.T, old, next, setter *build) *pair {
 
 // exchangeSplit waits for split mode, and requires traffic to use it.
 func (p *pair) exchangeSplit(t *testing.T, site *gateway) error {
-	site.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
+	site.awaitSplit(t)
 	if err := exchange(p.entry); err != nil {
 		return err
 	}
@@ -57,12 +59,15 @@ func checkRefusal(t *testing.T, old, next *build) []string {
 	var breaks report
 	for _, m := range mixes(old, next) {
 		p := newPair(t, old, next, "quic")
-		p.edit(t, "hub", p.server, porttest.Free(t))
+		broker, err := net.Listen("tcp", porttest.Free(t))
+		must(t, err)
+		p.edit(t, "hub", p.server, broker.Addr().String())
 		p.extend(t, "hub", "[split]\n")
 		p.extend(t, "site", "[split]\n")
 		hub, site := p.start(t, m.hub, "hub"), p.start(t, m.site, "site")
-		site.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
-		if err := session(p.entry); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		site.awaitSplit(t)
+		broker.Close() // The site would not have opened its port without the broker.
+		if err := session(p.entry); err == nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNREFUSED) {
 			breaks.add(m.name, fmt.Errorf("the client got %v", err))
 		}
 		site.stop()

@@ -46,6 +46,7 @@ func checkSettings(t *testing.T, old, next *build) []string {
 			return nil
 		}
 		breaks.add(m.name, inUse(site))
+		site.awaitEntry(t)
 		breaks.add(m.name+": traffic", exchange(p.entry))
 		site.stop()
 		hub.stop()

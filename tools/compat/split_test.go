@@ -29,7 +29,7 @@ func checkSplit(t *testing.T, old, next *build) []string {
 			p.extend(t, "hub", "[split]\n")
 			p.extend(t, "site", "[split]\n")
 			hub, site := p.start(t, m.hub, "hub"), p.start(t, m.site, "site")
-			site.await(t, func(s status) bool { return s.Peers[0].Up && s.Peers[0].Split.Active })
+			site.awaitSplit(t)
 			breaks.add(name, exchange(p.entry))
 			breaks.add(name+": an MQTT session", session(p.entry))
 			if s := site.status(t).Peers[0].Split; s.Opened != exchangeConnections+1 || s.PingsAnswered != 1 {
