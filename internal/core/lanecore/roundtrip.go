@@ -50,17 +50,13 @@ func (r *roundTripCap) acknowledged(now time.Duration, frames uint64) {
 	}
 }
 
-// apply returns the path with its estimates capped. The cap is wide enough to leave ordinary jitter alone. A
-// variation that exceeds both measurements is left over from a stall, so the estimates then start again as they
-// do with a first sample (RFC 9002 section 5.3).
+// apply returns the path with its estimates capped. The longer of the two measurements limits them to what a first
+// sample would give (RFC 9002 section 5.3). That one may be left over from a stall, so twice the shortest is a limit too.
 func (r *roundTripCap) apply(p tunnel.Path) tunnel.Path {
 	if r.sample == 0 {
 		return p
 	}
-	if recent := max(r.latest, r.previous); p.RTTVar > recent {
-		p.RTT, p.RTTVar = min(p.RTT, recent), recent/2
-	}
-	least := min(r.sample, r.latest)
-	p.RTT, p.RTTVar = min(p.RTT, 2*least), min(p.RTTVar, least)
+	limit := min(max(r.latest, r.previous), 2*min(r.sample, r.latest))
+	p.RTT, p.RTTVar = min(p.RTT, limit), min(p.RTTVar, limit/2)
 	return p
 }
