@@ -47,9 +47,9 @@ func (l *timeline) allowance(e *event) time.Duration {
 	// Anything may take one round trip and the gateways' own batching longer. A reset follows the last bytes by 250 ms.
 	most := l.window(e) + 100*ms + l.Link.RTT() + l.Link.TransmissionTime(500) + onlyIf(e.isEnd(), 250*ms)
 	// The messages that are under way together share the link in another order, and reach a slow reader closer
-	// together. A connection's credit doubles with each round trip, as a TCP window does.
+	// together.
 	bytes := l.backlog(e.began, e.until())
-	most += l.Link.TransmissionTime(bytes*5/4) + time.Duration(bits.Len(uint(bytes/5000)))*l.Link.RTT()
+	most += l.Link.TransmissionTime(bytes*5/4) + time.Duration(l.extraRoundTrips(bytes))*l.Link.RTT()
 	most += l.duplication(e.began, e.until())
 	if e.readyAt > e.began || e.ended == 0 {
 		most += max(e.readyAt, onlyIf(e.ended == 0, e.observer().readyAt), e.began) - e.began
@@ -57,4 +57,15 @@ func (l *timeline) allowance(e *event) time.Duration {
 	// A host that falls silent is noticed up to a minute later. An MQTT client may be silent for as long as its keepalive allows.
 	a := e.sender.attempt
 	return most + onlyIf(e.category == death, max(minute, onlyIf(isMQTT(a.Dialect), a.Keepalive*3/2)))
+}
+
+// extraRoundTrips returns how many more round trips than over a plain link a burst may take. A connection's credit
+// doubles with each one, as a TCP window does. On a slow link, the congestion window takes the time that a full
+// packet needs for a queue, and hardly grows at first.
+func (l *timeline) extraRoundTrips(bytes int) int {
+	const firstWindow, shortQueue = 5000, 12 * ms
+	if l.Link.TransmissionTime(linkMTU) > shortQueue {
+		return bytes / firstWindow
+	}
+	return bits.Len(uint(bytes / firstWindow))
 }
