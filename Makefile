@@ -25,6 +25,12 @@ LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
 # The packages run one at a time, because each can fill the CPUs.
 E2E_TEST   = $(LAB_TEST) -p 1 ./e2e ./e2e/tls ./e2e/vm ./e2e/bench
 
+# Go's build cache keeps each combination of flags apart, so all targets compile with those of the static program.
+# Debugging information would add an eighth to the compile time, and stack traces and profiles do not need it.
+SHARED_FLAGS := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(SHARED_FLAGS) $(filter-out $(SHARED_FLAGS),$(shell $(GO) -C / env GOFLAGS 2>/dev/null))
+export CGO_ENABLED := 0
+
 # Property tests draw the same cases in every run. With RAPID_SEED=0 they draw new ones.
 export RAPID_SEED ?= 1
 
@@ -50,8 +56,8 @@ demo: ## Show the savings on a fan-out and at an ordinary site (17 seconds, afte
 	@$(GO) run ./tools/demo
 
 build: ## Build static bin/sheaf and bin/sheaf-demo
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(STAMP)' -o bin/sheaf ./tools/sheaf
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/sheaf-demo ./tools/demo
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-w $(STAMP)' -o bin/sheaf ./tools/sheaf
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags -w -o bin/sheaf-demo ./tools/demo
 
 install: ## Install the programs, service and documentation below DESTDIR and PREFIX (/usr/local)
 	@packaging/install.sh install '$(DESTDIR)' '$(PREFIX)'
@@ -63,7 +69,7 @@ packages: ## Build .deb, .rpm, .ipk and .tar.xz packages for TARGETS in bin/pack
 	GO=$(GO) GOTOOLCHAIN=$(PACKAGE_GO) packaging/build.sh bin/packages $(TARGETS)
 
 passt: ## Build bin/passt, which QEMU's -netdev passt starts instead of passt (docs/vm.md)
-	$(GO) build -trimpath -o bin/passt ./tools/passt
+	$(GO) build -trimpath -ldflags -w -o bin/passt ./tools/passt
 
 preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a key log (docs/tls.md)
 	@mkdir -p $(dir $(PRELOAD))
@@ -83,11 +89,13 @@ check-all: lab sdks packagers kubernetes-tools ## Run every check that `make che
 
 ##@ Run one kind of check
 
+# `go tool staticcheck` would ignore GOFLAGS, and compile the standard library again.
+lint: export GOGC ?= 400
 lint: ## Run gofmt, go vet, staticcheck, and the check for statements in if and switch headers
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	@$(GO) run ./tools/headerlint $$(git ls-files '*.go')
 	$(GO) vet $(PACKAGES)
-	$(GO) tool staticcheck $(PACKAGES)
+	$(GO) run honnef.co/go/tools/cmd/staticcheck $(PACKAGES)
 
 .PHONY: vet-slim
 vet-slim:
@@ -97,7 +105,7 @@ test-full: lint ## Run `make test` with every case of the sweeps
 	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -timeout 20m $(PACKAGES)
 
 race: ## Test the concurrent packages with the race detector
-	$(GO) run ./tools/gotest -vet=off -race $(CONCURRENT)
+	CGO_ENABLED=1 $(GO) run ./tools/gotest -vet=off -race $(CONCURRENT)
 
 compat: ## Check compatibility with the released commits (needs the git history)
 	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m

@@ -42,10 +42,11 @@ func guideNetwork(l *lab.Lab) map[string][]*userhost.Host {
 }
 
 // pagesLab returns an empty lab for documented commands. It fills the build cache first, so that
-// compiling does not hold up the tests that run in parallel.
+// compiling does not hold up the tests that run in parallel. The Makefile compiles with flags of its own.
 func pagesLab(t *testing.T) *lab.Lab {
 	lab.Require(t)
-	warm := exec.Command("sh", "-c", "CGO_ENABLED=0 go build -trimpath -o "+os.DevNull+" sheaf/tools/sheaf && go build sheaf/tools/demo sheaf/tools/checker")
+	warm := exec.Command("sh", "-c", "make --eval='warm: ; go build ./tools/sheaf ./tools/demo' warm && go build -o "+os.DevNull+" ./tools/checker")
+	warm.Dir = lab.RepositoryPath(".")
 	if _, err := lab.Download(warm); err != nil {
 		t.Fatal(err)
 	}
