@@ -77,7 +77,11 @@ func TestTargetCloneFindsDeadHolder(t *testing.T) {
 					w.strike("blackout", 0, 100*ms) // The hub misses the kernel's resets.
 					site.stop(true)
 					w.locked(func() { site.process = waiter })
-					atMost(t, "seconds from its attempt until the other one takes over", (w.awaitConnection() - lead).Seconds(), 10)
+					// The first takeovers may have marked a lane as unstable. It then carries packets before it counts as up.
+					took := w.await("the takeover", 3*recoveryLimit, func() bool { return site.status().Carrier != "" })
+					took += w.crossing(0)
+					atMost(t, "seconds from its attempt until the other one takes over", (took - lead).Seconds(), 10)
+					w.awaitConnection()
 				}
 				s.check(t, p)
 			})
