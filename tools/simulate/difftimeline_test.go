@@ -186,7 +186,10 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 	d.to += l.reconnectTime() + (d.to-outageBegan)/4
 	if outageBegan < f.at { // The fault may have interrupted a handshake, whose timeout depends on its first answer.
 		answerTime += onlyIf(f.kind == stall, f.length)
-		d.to = max(d.to, f.at+min(max(24*answerTime, 5*sec), 3*minute)+l.reconnectTime())
+		timeout := max(24*answerTime, 5*sec)
+		// A handshake that outlasts the fault repeats its packets after a backoff, and their answer restarts the timeout.
+		timeout += onlyIf(f.length < timeout, 2*f.length)
+		d.to = max(d.to, f.at+min(timeout, 3*minute)+l.reconnectTime())
 	}
 	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
 	if l.isHub(f.site) && l.SpareHub && isAlone {
