@@ -179,7 +179,11 @@ func (l *timeline) checkEnd(p *party) {
 	if p.why == "" || p.wasLeft || hasAskedForIt || p.why == takenOver {
 		return
 	}
-	if !l.meetsFailure(p.attempt, p.endedAt) && len(l.endings(p)) == 0 && !l.explainsTimeout(p) && !l.explainsEarlyEnd(p) {
+	// The TCP of a busy host resets the connection after a timeout that its program learns of only later.
+	other := p.peer()
+	followsTimeout := hasTCPGivenUp(other.err) && other.endedAt-other.habits().Busy <= p.endedAt && l.explainsTimeout(other)
+	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || l.explainsEarlyEnd(p)
+	if !isExplained && !followsTimeout {
 		l.w.find(broken, "%v", p.attempt)
 	}
 }
