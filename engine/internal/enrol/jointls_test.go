@@ -22,8 +22,11 @@ func newTLSHub(t *testing.T) *testHub {
 	return h
 }
 
-// joinWithTLS joins, and returns the resulting configuration.
-func joinWithTLS(t *testing.T, o JoinOptions) *config.Config {
+// ownPortTables describes the [[tls]] tables that a site of newTLSHub gets.
+const ownPortTables = "[8883 443]>1883 [] false"
+
+// joinWithTLS joins, and compares the ports, backends, protocols and passthrough of the site's [[tls]] tables.
+func joinWithTLS(t *testing.T, o JoinOptions, want string) (*Grant, *config.Config) {
 	t.Helper()
 	o.TLS = true
 	g, _, err := Join(t.Context(), o)
@@ -31,21 +34,26 @@ func joinWithTLS(t *testing.T, o JoinOptions) *config.Config {
 	cfg, err := config.Load(o.Config)
 	must(t, err)
 	must(t, cfg.Inspect())
-	if len(cfg.TLS) != 1 || fmt.Sprint(cfg.TLS[0].Servers, cfg.SiteTLSBackend(&cfg.TLS[0])) != "[10.99.0.1:8883 10.99.0.1:443] 10.99.0.1:1883" {
-		t.Fatalf("%+v", cfg.TLS)
+	var tables []string
+	for _, table := range cfg.TLS {
+		tables = append(tables, fmt.Sprintf("%v>%v %v %v", table.Servers, cfg.SiteTLSBackend(&table), table.ALPN, table.Passthrough))
+	}
+	if got := strings.ReplaceAll(strings.Join(tables, "; "), "10.99.0.1:", ""); got != want {
+		t.Fatalf("got  %s\nwant %s", got, want)
 	}
 	if g.NamedBroker.Name != "broker.test" {
 		t.Errorf("the name is %q", g.NamedBroker.Name)
 	}
-	return cfg
+	return g, cfg
 }
 
 func TestJoinWithTLSAndForwards(t *testing.T) {
 	h := newTLSHub(t)
 	o := h.listen(h.server.Handle)
 	o.Forward = []config.Forward{{From: "tcp:127.0.0.1:1883"}, {From: "tcp:127.0.0.1:18883"}}
-	joinWithTLS(t, o)
-	if f := joinWithTLS(t, o).Forward; f[0].To != "10.99.0.1:1883" || f[1].To != "10.99.0.1:8883" {
+	joinWithTLS(t, o, ownPortTables)
+	_, cfg := joinWithTLS(t, o, ownPortTables)
+	if f := cfg.Forward; f[0].To != "10.99.0.1:1883" || f[1].To != "10.99.0.1:8883" {
 		t.Errorf("%+v", f)
 	}
 }
@@ -59,7 +67,7 @@ func TestJoinedSiteAddsTLSWithoutAToken(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(filepath.Dir(o.Config), sitecert.CAFile)); err == nil || strings.Contains(before, "[[tls]]") {
 		t.Fatal("the hub has turned TLS on")
 	}
-	joinWithTLS(t, JoinOptions{Config: o.Config})
+	joinWithTLS(t, JoinOptions{Config: o.Config}, ownPortTables)
 	if !strings.HasPrefix(readText(t, o.Config), before) {
 		t.Error("other settings have changed")
 	}

@@ -20,33 +20,15 @@ func (h *testHub) addPassthrough(name string, ports ...int) {
 	}
 }
 
-// wantTables joins with TLS, and compares the ports and protocols of the site's [[tls]] tables.
-func wantTables(t *testing.T, o JoinOptions, want string) (*Grant, *config.Config) {
-	t.Helper()
-	o.TLS = true
-	g, _, err := Join(t.Context(), o)
-	must(t, err)
-	cfg, err := config.Load(o.Config)
-	must(t, err)
-	var tables []string
-	for _, table := range cfg.TLS {
-		tables = append(tables, fmt.Sprintf("%v>%s %v %v", table.Servers, table.To, table.ALPN, table.Passthrough))
-	}
-	if got := strings.ReplaceAll(strings.Join(tables, "; "), "10.99.0.1:", ""); got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
-	return g, cfg
-}
-
 func TestSiteFollowsAHubThatGainsPassthrough(t *testing.T) {
 	h := newTLSHub(t)
 	h.cfg.Upstreams[0].To = "broker.test:8883"
 	o := h.listen(h.server.Handle)
-	wantTables(t, o, "[8883]>1883 [] false; [443]>1883 [x-amzn-mqtt-ca mqtt] true")
+	joinWithTLS(t, o, "[8883]>1883 [] false; [443]>1883 [x-amzn-mqtt-ca mqtt] true")
 	h.addPassthrough("Broker.test.", 443, 8443)
 	h.addPassthrough("other.test", 9443)
 	for range 2 {
-		g, _ := wantTables(t, JoinOptions{Config: o.Config}, "[8883]>1883 [] false; [443]>443 [x-amzn-mqtt-ca mqtt] true")
+		g, _ := joinWithTLS(t, JoinOptions{Config: o.Config}, "[8883]>1883 [] false; [443]>443 [x-amzn-mqtt-ca mqtt] true")
 		if got := fmt.Sprint(g.NamedBroker.Passthrough, g.Managed); got != "[10.99.0.1:443 10.99.0.1:8443] [10.99.0.1:1883]" || strings.Contains(fmt.Sprint(g.Brokers), "443") {
 			t.Errorf("passthrough and managed brokers: %s; brokers: %v", got, g.Brokers)
 		}
@@ -57,16 +39,16 @@ func TestBrokersOwnPortBecomesShared(t *testing.T) {
 	h := newTLSHub(t)
 	h.cfg.Upstreams[0].ALPN = []string{"mqtt", "own", "\x00"}
 	o := h.listen(h.server.Handle)
-	wantTables(t, o, "[8883 443]>1883 [] false")
+	joinWithTLS(t, o, ownPortTables)
 	h.addPassthrough("broker.test", 443)
-	wantTables(t, JoinOptions{Config: o.Config}, "[8883]>1883 [] false; [443]>443 [x-amzn-mqtt-ca mqtt own] true")
+	joinWithTLS(t, JoinOptions{Config: o.Config}, "[8883]>1883 [] false; [443]>443 [x-amzn-mqtt-ca mqtt own] true")
 }
 
 func TestSiteLeavesPort443ToTheHubsOwnService(t *testing.T) {
 	h := newTLSHub(t)
 	h.cfg.Upstreams[0].To = "broker.test:8883"
 	h.cfg.Sites = &config.Sites{Reach: []string{"10.99.0.1:443"}}
-	wantTables(t, h.listen(h.server.Handle), "[8883]>1883 [] false")
+	joinWithTLS(t, h.listen(h.server.Handle), "[8883]>1883 [] false")
 }
 
 func TestForwardsFindThePortsWithPassthrough(t *testing.T) {
@@ -75,7 +57,7 @@ func TestForwardsFindThePortsWithPassthrough(t *testing.T) {
 	h.addPassthrough("broker.test", 443, 8443)
 	o := h.listen(h.server.Handle)
 	o.Forward = []config.Forward{{From: "tcp::18883"}, {From: "tcp::443"}, {From: "tcp::8443"}}
-	_, cfg := wantTables(t, o, "[8883]>1883 [] false; [443]>443 [x-amzn-mqtt-ca mqtt] true")
+	_, cfg := joinWithTLS(t, o, "[8883]>1883 [] false; [443]>443 [x-amzn-mqtt-ca mqtt] true")
 	if f := cfg.Forward; f[0].To+" "+f[1].To+" "+f[2].To != "10.99.0.1:8883 10.99.0.1:443 10.99.0.1:8443" {
 		t.Errorf("%+v", f)
 	}
