@@ -34,7 +34,11 @@ const (
 
 func newBrokerLab(t *testing.T, behindNAT bool) *brokerLab {
 	lab.Require(t)
-	program := lab.Sheaf(t)
+	return newBrokerLabWith(t, lab.Sheaf(t), behindNAT)
+}
+
+// newBrokerLabWith is newBrokerLab with the given program on both gateways.
+func newBrokerLabWith(t *testing.T, program string, behindNAT bool) *brokerLab {
 	lab.Parallel(t)
 	l := &brokerLab{Lab: lab.New(t, 0)}
 	l.device, l.site, l.hub = userhost.New(l.Lab, "device"), userhost.New(l.Lab, "site"), userhost.New(l.Lab, "hub")

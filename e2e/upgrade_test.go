@@ -3,6 +3,7 @@ package e2e
 import (
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"sheaf/engine/version"
@@ -20,6 +21,18 @@ func buildRelease(t *testing.T, commit string) string {
 		t.Fatal(err)
 	}
 	return program
+}
+
+// changeRelease checks a gateway's files with another release's program, which must not warn, and then restarts it with that program.
+func changeRelease(h *userhost.Host, program, number string) {
+	h.Lab.T.Helper()
+	if out := h.Sh(program + " up --check"); strings.Contains(strings.ToLower(out), "warn") {
+		h.Lab.T.Errorf("%s: release %s warns:\n%s", h.Name, number, out)
+	}
+	h.StopGateway()
+	h.Sh("install " + program + " /usr/bin/sheaf")
+	h.StartGateway("sheaf up")
+	h.WantOutput("sheaf version", number)
 }
 
 // TestUpgradeAndRollBack follows docs/upgrading.md on a metered hub and site that an earlier release has
@@ -55,11 +68,7 @@ func testUpgradeAndRollBack(t *testing.T, lastRelease, lastVersion string) {
 	}
 	replace := func(h *userhost.Host, program, number string) {
 		t.Helper()
-		h.WantOutput(program+" up --check", "exit 0")
-		h.StopGateway()
-		h.Sh("install " + program + " /usr/bin/sheaf")
-		h.StartGateway("sheaf up")
-		h.WantOutput("sheaf version", number)
+		changeRelease(h, program, number)
 		wantSplitMessage("")
 	}
 	wantSplitMessage("")

@@ -1,0 +1,191 @@
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"sheaf/engine/version"
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/netstack/certtest"
+)
+
+// An upgradePlan takes a hub and a site from release 0.4.0 to this one and back, as docs/upgrading.md describes.
+type upgradePlan struct {
+	previous, current string // These are the paths of the programs.
+	hubFirst          bool
+}
+
+// forEachOrder runs a test with the hub upgraded first, and with the site upgraded first.
+func forEachOrder(t *testing.T, test func(*testing.T, upgradePlan)) {
+	lab.ParallelUnlimited(t)
+	previous, current := buildRelease(t, "b2455ea"), lab.Sheaf(t)
+	for name, hubFirst := range map[string]bool{"hub first": true, "site first": false} {
+		t.Run(name, func(t *testing.T) { test(t, upgradePlan{previous, current, hubFirst}) })
+	}
+}
+
+func (r upgradePlan) order(hub *userhost.Host) []*userhost.Host {
+	if r.hubFirst {
+		return []*userhost.Host{hub, hub.Peer}
+	}
+	return []*userhost.Host{hub.Peer, hub}
+}
+
+// upgrade gives one gateway after the other the current release, and calls check after each.
+func (r upgradePlan) upgrade(hub *userhost.Host, check func(upgraded *userhost.Host, isLast bool)) {
+	for i, h := range r.order(hub) {
+		changeRelease(h, r.current, version.Number)
+		hub.Peer.AwaitSplit("plant")
+		check(h, i == 1)
+	}
+}
+
+// rollBack returns the gateways to release 0.4.0 in the reverse order. It calls prepare before each, and check after it.
+func (r upgradePlan) rollBack(hub *userhost.Host, prepare func(*userhost.Host), check func()) {
+	for _, h := range slices.Backward(r.order(hub)) {
+		prepare(h)
+		changeRelease(h, r.previous, "0.4.0")
+		hub.Peer.AwaitSplit("plant")
+		check()
+	}
+}
+
+// wantDoctors checks that doctor has a finding, and neither a warning nor a failure, at the hub and at its site.
+func wantDoctors(hub *userhost.Host, finding string) {
+	hub.Lab.T.Helper()
+	for _, h := range []*userhost.Host{hub, hub.Peer} {
+		h.WantOutput("sheaf doctor", finding+".*no problems found")
+	}
+}
+
+// The hub adopts its broker as soon as it has been upgraded. The device moves into the tunnel once the site
+// has been upgraded too, and keeps its direct path at all other times.
+func TestUpgradeAndRollBackWithAdoption(t *testing.T) { forEachOrder(t, testUpgradeWithAdoption) }
+
+func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
+	const server, hubAddress = "gw.example.net:8883", "192.0.2.2"
+	l, ca := newBrokerLabWith(t, r.previous, false), certtest.NewCA(t, "CA")
+	caFile := l.Dir + "/ca.crt"
+	certtest.WriteFile(t, caFile, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
+	dial := "-h gw.example.net -p 8883 --cafile " + caFile
+	certificate, key := certtest.Write(t, l.Dir, "broker", ca.Issue(t, certtest.Leaf{Hosts: []string{"gw.example.net"}, Until: time.Now().AddDate(1, 0, 0)}))
+	l.broker = startListeners(l.hub, "listener 8883 0.0.0.0\nallow_anonymous true\ncertfile "+certificate+"\nkeyfile "+key+"\n")
+	l.hub.Sh("nft delete table inet closed")
+	l.join()
+	wantDirect := func() {
+		t.Helper()
+		l.awaitSource(dial, siteAddress)
+		l.site.WantOutput(listRules, "^0\n")
+		wantDoctors(l.hub, "ok +peer")
+	}
+	wantDirect()
+
+	r.upgrade(l.hub, func(upgraded *userhost.Host, isLast bool) {
+		if upgraded == l.hub {
+			outcome := map[bool]string{false: "needs an upgrade for adopt.*exit 1", true: "In effect.*exit 0"}[isLast]
+			l.hub.WantOutput("sheaf set --site plant adopt+="+server+" --certificate "+certificate+" --key "+key, outcome)
+		}
+		if !isLast {
+			wantDirect()
+		}
+	})
+	l.awaitSource(dial, hubAddress)
+	if l.site.Status().Peers[0].Lanes[0].TLS.Records == 0 {
+		t.Error("the site has decrypted nothing")
+	}
+	wantDoctors(l.hub, "ok +adoption")
+	l.hub.WantOutput("sheaf set adopt+="+server, "In effect.*exit 0")
+
+	l.hub.WantOutput(r.previous+" up --check", "exit [^0]")
+	r.rollBack(l.hub, func(h *userhost.Host) {
+		switch {
+		case h == l.hub:
+			l.hub.WantOutput("sheaf set adopt-="+server, "exit 0")
+		case r.hubFirst: // The site returns before the hub.
+			l.hub.WantOutput("sheaf set --site plant adopt-="+server, "In effect.*exit 0")
+		}
+	}, wantDirect)
+	l.site.WantOutput("sheaf ping -c 1 hub", "exit 0")
+}
+
+// A site has joined with --tls, and its devices have identities. After the upgrade it gets passthrough and
+// strict identities, which the way back removes again. On port 443, passthrough replaces a part of the site's first table.
+func TestUpgradeAndRollBackWithCloud(t *testing.T) {
+	forEachOrder(t, func(t *testing.T, r upgradePlan) {
+		lab.ParallelUnlimited(t)
+		for _, port := range []string{"8883", "443"} {
+			t.Run(port, func(t *testing.T) { testUpgradeWithCloud(t, r, port) })
+		}
+	})
+}
+
+func testUpgradeWithCloud(t *testing.T, r upgradePlan, port string) {
+	const (
+		otherServices   = "10.99.0.1:443,10.99.0.1:8443"
+		passthrough     = `printf '\n[[upstream]]\nserver = ["10.99.0.1:%[1]d"]\nto = "broker.example.com:%[1]d"\npassthrough = true\n' >>/etc/sheaf/sheaf.toml`
+		restorePeerFile = `sed -i -e '/^strict_identities/d' -e 's/^version = 3/version = 2/' /var/lib/sheaf/peers/*.toml`
+		// removePassthrough deletes each paragraph that has the key.
+		removePassthrough = `awk -v RS= -v ORS='\n\n' '!/passthrough = true/' /etc/sheaf/sheaf.toml >/run/edited && cat /run/edited >/etc/sheaf/sheaf.toml`
+	)
+	l := deployment.New(t, deployment.Setup{IP: deployment.OverIPv4})
+	cloud := deployment.StartProvider(l.Hub.LAN)
+	cloud.PublishTo(l.Hub, "10.2.0.10")
+	serveHTTPS(t, l.Hub.LAN, cloud.CA, "8443")
+	centre := cloud.Application().Connect("centre", nil)
+	centre.SubscribeTo("site/#")
+	devices := map[string]deployment.CloudIdentity{"meter": cloud.Register("meter"), "pump": cloud.Register("pump")}
+	var identities, alpn string
+	for _, id := range devices {
+		identities += " --certificate " + id.Certificate + " --key " + id.Key
+	}
+	if port == "443" {
+		alpn = " --broker-alpn x-amzn-mqtt-ca"
+	}
+	l.Hub.Sh("install " + r.previous + " /usr/bin/sheaf")
+	l.Plant.Sh("install " + r.previous + " /usr/bin/sheaf && echo 10.99.0.1 " + providerName + " >>/etc/hosts")
+	l.InitHub("--broker mqtts://" + providerName + ":" + port + alpn)
+	l.Join(identities, " --tls")
+	l.Plant.Sh("cp /etc/sheaf/tls-ca.crt /run/device-ca.crt") // The devices keep this file throughout.
+
+	wantMessages := func(port string) {
+		t.Helper()
+		for name, id := range devices {
+			l.Plant.Sh(fmt.Sprintf("timeout 30 mosquitto_pub -q 1 -t site/x -m %[1]s -i %[1]s -h %s -p %s --tls-alpn x-amzn-mqtt-ca --cafile /run/device-ca.crt --cert %s --key %s",
+				name, providerName, port, id.Certificate, id.Key))
+			centre.Want(name)
+		}
+		wantDoctors(l.Hub, "ok +reachability")
+	}
+	wantMessages(port)
+	r.upgrade(l.Hub, func(*userhost.Host, bool) { wantMessages(port) })
+
+	l.Hub.Sh(fmt.Sprintf(passthrough, 443) + " && " + fmt.Sprintf(passthrough, 8443))
+	l.Hub.StartGateway("sheaf up")
+	l.Hub.Sh("sheaf set reach+=" + otherServices)
+	joinAgain := func() {
+		l.Plant.Enrol("sheaf join --tls")
+		l.Plant.StartGateway("sheaf up")
+		l.Plant.AwaitSplit("plant")
+	}
+	joinAgain()
+	l.Hub.Sh("sheaf set --site plant strict_identities=true")
+	wantMessages("8883")
+	wantMessages("443")
+	l.Plant.WantOutput(fmt.Sprintf("curl -sS --noproxy '*' -d x --cacert %s --cert %s --key %s https://%s:8443",
+		cloud.WriteCA(), devices["pump"].Certificate, devices["pump"].Key, providerName), "^1 from AWS")
+
+	r.rollBack(l.Hub, func(h *userhost.Host) {
+		h.WantOutput(r.previous+" up --check", "exit [^0]")
+		if h == l.Hub {
+			h.Sh("sheaf set reach-=" + otherServices + " && " + restorePeerFile)
+		}
+		h.Sh(removePassthrough)
+	}, func() {
+		joinAgain()
+		wantMessages(port)
+	})
+}
