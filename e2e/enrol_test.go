@@ -46,11 +46,7 @@ func TestEnrolBroker(t *testing.T) {
 }
 
 func TestEnrolStockMosquitto(t *testing.T) {
-	lab.Parallel(t)
-	branch, hub := userhost.NewGateways(lab.New(t, 0))
-	for _, h := range []*userhost.Host{branch, hub} {
-		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
-	}
+	branch, hub := installedGateways(t)
 	hub.RestartMosquitto()
 	hub.Sh("sheaf init --broker")
 	hub.WantOutput("sheaf doctor", "FAIL +broker.*listener 1883 10.99.0.1")

@@ -2,18 +2,11 @@ package e2e
 
 import (
 	"testing"
-
-	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/lab/userhost"
 )
 
 // TestHubNameResolvesIntoTheTunnel overrides the hub's name in /etc/hosts of a running site.
 func TestHubNameResolvesIntoTheTunnel(t *testing.T) {
-	lab.Parallel(t)
-	plant, hub := userhost.NewGateways(lab.New(t, 0))
-	for _, h := range []*userhost.Host{plant, hub} {
-		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
-	}
+	plant, hub := installedGateways(t)
 	hub.Sh("sheaf init --broker --endpoint gw.example.net --pool 10.99.0.0/16,fd00:99::/64")
 	hub.StartGateway("sheaf up")
 	hub.Enrol("sheaf invite plant")

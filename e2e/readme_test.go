@@ -17,6 +17,16 @@ import (
 	"sheaf/internal/testbed/sites"
 )
 
+// installedGateways makes the test parallel, and returns two connected hosts that have the program.
+func installedGateways(t *testing.T) (plant, hub *userhost.Host) {
+	lab.Parallel(t)
+	plant, hub = userhost.NewGateways(lab.New(t, 0))
+	for _, h := range []*userhost.Host{plant, hub} {
+		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
+	}
+	return plant, hub
+}
+
 // followReadme sets up two hosts that have the program with the README's commands.
 func followReadme(plant, hub *userhost.Host) {
 	t := hub.Lab.T
@@ -36,13 +46,11 @@ func TestReadmeBill(t *testing.T) {
 	}
 	promised, _ := strconv.ParseFloat(figures.Get(load.Title, "split mode"), 64)
 
-	lab.Parallel(t)
-	l := lab.New(t, 0)
-	plant, hub := userhost.NewGateways(l)
+	plant, hub := installedGateways(t)
+	l := hub.Lab
 	for _, h := range []*userhost.Host{plant, hub} {
 		h.DisableOffloads("wan0")
 		h.Sysctl("net.ipv6.conf.wan0.disable_ipv6=1") // Its router solicitations would be counted.
-		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
 	}
 	l.Relay(lab.Link{Delay: sites.RTT / 2})
 	hub.RestartMosquitto()

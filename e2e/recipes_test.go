@@ -77,15 +77,12 @@ func repairMosquitto(h *userhost.Host) {
 func TestBrokerRecipe(t *testing.T) { forEachMosquitto(t, testBrokerRecipe) }
 
 func testBrokerRecipe(t *testing.T, release mosquittoRelease) {
-	lab.Parallel(t)
-	l := lab.New(t, 0)
-	plant, hub := userhost.NewGateways(l)
+	plant, hub := installedGateways(t)
 	for _, h := range []*userhost.Host{plant, hub} {
 		h.DisableOffloads("wan0")
-		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
 		release.install(h)
 	}
-	t.Cleanup(l.Relay(lab.CellularLink))
+	t.Cleanup(hub.Lab.Relay(lab.CellularLink))
 	hub.RestartMosquitto()
 	local := userhost.BrokerAccess{Host: hub, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: ""}
 	wantOfflineDelivery(hub, "control", local, local)

@@ -24,12 +24,7 @@ func setUpBridge(t *testing.T, hosts map[string][]*userhost.Host) {
 func TestBridgeFaults(t *testing.T) { forEachMosquitto(t, testBridgeFaults) }
 
 func testBridgeFaults(t *testing.T, release mosquittoRelease) {
-	lab.Parallel(t)
-	l := lab.New(t, 0)
-	plant, hub := userhost.NewGateways(l)
-	for _, h := range []*userhost.Host{plant, hub} {
-		h.Sh("install " + lab.Sheaf(t) + " /usr/bin/sheaf")
-	}
+	plant, hub := installedGateways(t)
 	release.install(plant)
 	hub.RestartMosquitto()
 	followReadme(plant, hub)
