@@ -71,8 +71,11 @@ var lengths = []int{
 // A packet of 1 to 65,575 bytes is rebuilt, alone or in a group, whatever its length field says. Any other is
 // refused and counted, and the lane continues.
 func TestLengths(t *testing.T) {
-	for _, window := range []time.Duration{-1, 5 * time.Millisecond} {
-		for _, limits := range []wire.Limits{wire.DefaultLimits, {Flows: 8, Templates: 4, Bodies: 1 << 12, Packets: 8, Bytes: wire.MaxPacket}} {
+	for i, window := range []time.Duration{-1, 5 * time.Millisecond} {
+		for k, limits := range []wire.Limits{wire.DefaultLimits, {Flows: 8, Templates: 4, Bodies: 1 << 12, Packets: 8, Bytes: wire.MaxPacket}} {
+			if testing.Short() && k != i {
+				continue
+			}
 			p := newPair(t, Config{Window: window, Limits: limits})
 			now := time.Duration(0)
 			for _, n := range lengths {

@@ -200,6 +200,15 @@ func lanesOpenTLS(t tester, choose sealtest.Choose) uint64 {
 	return l.records()
 }
 
+// suites returns the cipher suites that a test runs. With -short, they are one of TLS 1.3 and one of TLS 1.2.
+func suites() []seal.Suite {
+	all := seal.Suites()
+	if testing.Short() {
+		return []seal.Suite{all[0], all[len(all)-1]}
+	}
+	return all
+}
+
 // fanout returns a lane with n established connections of a cipher suite.
 func fanout(t tester, suite seal.Suite, n int) (*tlsLane, []*sealtest.Conn) {
 	t.Helper()
@@ -231,7 +240,7 @@ func (l *tlsLane) say(conns []*sealtest.Conn, text string) int {
 
 // A fan-out inside TLS is sent once, as it is without TLS.
 func TestFanoutInsideTLS(t *testing.T) {
-	for _, suite := range seal.Suites() {
+	for _, suite := range suites() {
 		const n = 20
 		l, conns := fanout(t, suite, n)
 		bytes := 0
@@ -246,7 +255,7 @@ func TestFanoutInsideTLS(t *testing.T) {
 
 // In a new epoch, decryption resumes with each connection's second segment, even if one gateway was restarted.
 func TestNewEpochOpensAgain(t *testing.T) {
-	for _, suite := range seal.Suites() {
+	for _, suite := range suites() {
 		for name, killed := range map[string][]int{"none": nil, "clients'": {0}, "servers'": {1}} {
 			const n = 8
 			l, conns := fanout(t, suite, n)

@@ -58,6 +58,9 @@ func TestTableLimit(t *testing.T) {
 }
 
 func TestHundredThousandPeers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	const peers = 100_000
 	text := []byte(good(t))
 	for i := 1; i < peers; i++ {

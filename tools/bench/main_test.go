@@ -72,6 +72,9 @@ func TestSpeed(t *testing.T) {
 }
 
 func TestFlows(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	full := 0
 	all, err := measureFlows([]int{10, 2000}, func() error { full++; return nil })
 	if err != nil {
@@ -190,6 +193,9 @@ var sharedRun *commandRun
 // runOnce runs the command on the repository's captures alone. That is slow, so the tests share it.
 func runOnce(t *testing.T) *commandRun {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	if sharedRun != nil {
 		return sharedRun
 	}

@@ -10,6 +10,9 @@ import (
 
 // The package q is tested only through p. One of its mutants never ends.
 func TestSurvey(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	t.Chdir(t.TempDir())
 	write(t, "go.mod", "module m\n\ngo 1.21\n")
 	write(t, "q/q_test.go", "package q\n")

@@ -66,8 +66,12 @@ func TestSentLog(t *testing.T) {
 
 // TestExactness replays every capture in the repository with windows from zero to a second.
 func TestExactness(t *testing.T) {
-	for _, name := range captures(t) {
-		for _, window := range []time.Duration{0, 100 * time.Microsecond, 5 * time.Millisecond, 50 * time.Millisecond, time.Second} {
+	windows := []time.Duration{0, 100 * time.Microsecond, 5 * time.Millisecond, 50 * time.Millisecond, time.Second}
+	for i, name := range captures(t) {
+		for k, window := range windows {
+			if testing.Short() && k != i%len(windows) {
+				continue
+			}
 			p := replayFile(t, name, config(window))
 			if n := p.Packets - p.Skipped; !p.Exact() || p.Identical != n || p.Rebuilt != n || n == 0 {
 				t.Errorf("%s, window %v: %d packets, %d skipped, %+v: %s%s", name, window, p.Packets, p.Skipped, p.Counts, p.Difference, p.Fault)

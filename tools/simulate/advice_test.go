@@ -109,7 +109,7 @@ func TestAdviceIsTrue(t *testing.T) {
 		"short lives": {several(5, device{name: "sleeper", every: 20 * sec, qos: 1, lifetime: 30 * sec}), 0.3},
 	} {
 		for _, carrier := range []string{"quic", "tls"} {
-			if testing.Short() && name != "sensors" && (carrier == "tls" || name == "PLC" || name == "short lives") {
+			if testing.Short() && name != "sensors" {
 				continue
 			}
 			t.Run(name+"/"+carrier, func(t *testing.T) {

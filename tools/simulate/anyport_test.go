@@ -86,7 +86,7 @@ func longWindowPlan() *plan {
 // Feeds are batched as on a pub-sub port.
 func TestLongWindowOnAnyPort(t *testing.T) {
 	s := newSimulator(t)
-	for _, x := range exchanges {
+	for _, x := range sample(3, exchanges) {
 		t.Run(x.name, func(t *testing.T) {
 			bytes, slowest := x.measure(t, s, longWindowPlan(), tunnel.ClassBulk)
 			if x.reply == 0 {
@@ -119,7 +119,7 @@ func TestLongWindowOnAnyPort(t *testing.T) {
 // Thin datagrams are outside QUIC's priorities, so those of the bulk lane must not fill the link's queue.
 func TestAlarmOvertakesSmallPackets(t *testing.T) {
 	s := newSimulator(t)
-	for _, rate := range []int{32e3, 64e3, 256e3} {
+	for _, rate := range sample(3, []int{32e3, 64e3, 256e3}) {
 		t.Run(fmt.Sprint(rate), func(t *testing.T) {
 			const length, size = 60 * sec, 200
 			p := scripted(0, newLink(exchangeRTT, rate))

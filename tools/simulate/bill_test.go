@@ -57,7 +57,7 @@ func TestBenchBills(t *testing.T) {
 // leaves room for the figure's spread over such periods.
 func TestBillsOnALossyLink(t *testing.T) {
 	s := newSimulator(t)
-	for _, c := range []struct {
+	for _, c := range sample(5, []struct {
 		bill   string
 		link   sites.Condition
 		length time.Duration
@@ -68,7 +68,7 @@ func TestBillsOnALossyLink(t *testing.T) {
 		{"1x5m", sites.Cellular, 8 * time.Hour, 8.8},
 		{"1x5m-ka", sites.Cellular, 8 * time.Hour, 5.5},
 		{"decade", sites.CellularNAT(120), 8 * time.Hour, 4.1},
-	} {
+	}) {
 		t.Run(c.bill, func(t *testing.T) {
 			site := sites.BillNamed(c.bill).On(c.link)
 			site.Length = c.length

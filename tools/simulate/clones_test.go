@@ -14,7 +14,7 @@ import (
 // on the first day. The second and third hour stand for the rest of it.
 func TestTargetClones(t *testing.T) {
 	s := newSimulator(t)
-	for _, transport := range []string{"quic", "tls"} {
+	for _, transport := range sample(2, []string{"quic", "tls"}) {
 		for _, profile := range []engine.Profile{"default", "metered"} {
 			t.Run(fmt.Sprint(transport, "/", profile), func(t *testing.T) {
 				p := scripted(0, newLink(100*ms, 1e6))

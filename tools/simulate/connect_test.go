@@ -67,7 +67,7 @@ func staysConnected(t *testing.T, steps func(*world)) func(*world) {
 // TestTargetRange runs telemetry over the extreme links with 10 % loss.
 func TestTargetRange(t *testing.T) {
 	s := newSimulator(t)
-	for _, profile := range extremeLinks {
+	for _, profile := range sample(3, extremeLinks) {
 		t.Run(profile.Name, func(t *testing.T) {
 			for _, seed := range seeds(t, 2) {
 				p := scripted(seed, profile.Link)

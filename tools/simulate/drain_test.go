@@ -98,7 +98,7 @@ func (c stopCase) read(conn *tcpConn) (got []byte) {
 func forEachStop(t *testing.T, name string, c stopCase, check func(*testing.T, stopCase, stopResult)) {
 	s := newSimulator(t)
 	for c.sender = range 2 {
-		for _, c.stopping = range [][]int{{0}, {1}, {0, 1}} {
+		for _, c.stopping = range sample(3, [][]int{{0}, {1}, {0, 1}}) {
 			t.Run(fmt.Sprintf("%s/from %d/stopping %v", name, c.sender, c.stopping), func(t *testing.T) { check(t, c, c.run(t, s)) })
 		}
 	}

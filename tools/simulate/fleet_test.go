@@ -156,7 +156,7 @@ func TestTargetBusyHub(t *testing.T) {
 	const bytesPerHandshake, busy = 4500, 15
 	newSimulator(t)
 	sites := int(number(t, "SITES", 300))
-	for _, queue := range []time.Duration{sec, 2 * sec} {
+	for _, queue := range sample(2, []time.Duration{sec, 2 * sec}) {
 		t.Run(fmt.Sprint("queue-", queue), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rate := sites * bytesPerHandshake / busy

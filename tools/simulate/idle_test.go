@@ -51,7 +51,7 @@ func (w *world) cutOff(d time.Duration) (sum time.Duration) {
 // TestIdleCost measures the bytes of an idle pair in its first ten minutes, and after it has learnt the
 // NAT's timeout. The initiator must stay reachable while it learns.
 func TestIdleCost(t *testing.T) {
-	for _, c := range []struct {
+	for _, c := range sample(6, []struct {
 		profile      engine.Profile
 		timeout      time.Duration
 		first, later float64 // These are in MB a day.
@@ -66,7 +66,7 @@ func TestIdleCost(t *testing.T) {
 		{"metered", 60 * sec, 0.12, 0.085},
 		{"metered", 120 * sec, 0.12, 0.065},
 		{"metered", 300 * sec, 0.12, 0.045},
-	} {
+	}) {
 		t.Run(fmt.Sprint(c.profile, "-", c.timeout), func(t *testing.T) {
 			idle(t, c.profile, nat{timeout: c.timeout}, func(w *world) {
 				w.plan.unnoticed = true
@@ -93,10 +93,10 @@ func TestIdleCost(t *testing.T) {
 // The keepalive interval shrinks if a NAT's timeout becomes shorter, or is below the configured interval.
 // That also works if the NAT keeps its ports.
 func TestNATThatForgetsSooner(t *testing.T) {
-	for _, c := range []struct {
+	for _, c := range sample(3, []struct {
 		profile       engine.Profile
 		before, after time.Duration
-	}{{"default", 300 * sec, 30 * sec}, {"default", 20 * sec, 20 * sec}, {"metered", 20 * sec, 20 * sec}} {
+	}{{"default", 300 * sec, 30 * sec}, {"default", 20 * sec, 20 * sec}, {"metered", 20 * sec, 20 * sec}}) {
 		for samePort, within := range map[bool]time.Duration{false: liveness + 10*sec, true: 25 * minute} {
 			t.Run(fmt.Sprint(c.profile, "-", c.before, "-", samePort), func(t *testing.T) {
 				idle(t, c.profile, nat{timeout: c.before, samePort: samePort}, func(w *world) {

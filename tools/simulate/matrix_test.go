@@ -87,7 +87,7 @@ func (s *simulator) measure(t *testing.T, c cell) (r links.Result) {
 // With -short, each profile runs one load.
 func TestTargetMatrix(t *testing.T) {
 	s, messages := newSimulator(t), time.Duration(number(t, "MESSAGES", 300))
-	for i, profile := range links.Profiles {
+	for i, profile := range sample(2, links.Profiles) {
 		for k, load := range links.Loads {
 			if testing.Short() && k != i%len(links.Loads) {
 				continue
@@ -123,7 +123,7 @@ func TestTargetMatrix(t *testing.T) {
 func TestTargetAlarms(t *testing.T) {
 	const start, end = 20 * sec, 80 * sec
 	s, link := newSimulator(t), links.Link{Delay: 40 * ms, Rate: 256e3, Queue: 6400}
-	for _, c := range []struct {
+	for _, c := range sample(3, []struct {
 		name      string
 		link      links.Link
 		class     tunnel.Class
@@ -135,7 +135,7 @@ func TestTargetAlarms(t *testing.T) {
 		{"mqtt-down-4", link, tunnel.ClassMessages, 4, true},
 		{"bulk-down", link, tunnel.ClassBulk, 1, true},
 		{"mqtt-down-64k", newLink(200*ms, 64e3), tunnel.ClassMessages, 1, true},
-	} {
+	}) {
 		t.Run(c.name, func(t *testing.T) {
 			measure := func(plain bool) (r links.Result) {
 				p := scripted(0, c.link)
@@ -164,7 +164,7 @@ func TestTargetAlarms(t *testing.T) {
 func TestTargetMetered(t *testing.T) {
 	s := newSimulator(t)
 	rare := links.Load{Name: "rare-cmd", Devices: 1, Interval: 217 * sec, Commands: true}
-	for _, natTimeout := range []time.Duration{0, 30 * sec} {
+	for _, natTimeout := range sample(2, []time.Duration{0, 30 * sec}) {
 		for _, load := range append([]links.Load{rare}, links.Loads...) {
 			t.Run(fmt.Sprint("nat-", natTimeout, "/", load.Name), func(t *testing.T) {
 				c := cell{profile: links.Profile{Link: newLink(200*ms, 300e3), NATTimeout: natTimeout}, load: load, duration: 2 * minute}
@@ -191,13 +191,13 @@ func TestTargetMetered(t *testing.T) {
 // TestTargetFastLink holds the bytes per delivery on a fast link within 5 % of release c6558af.
 func TestTargetFastLink(t *testing.T) {
 	s := newSimulator(t)
-	for _, c := range []struct {
+	for _, c := range sample(3, []struct {
 		load     links.Load
 		released float64
 	}{
 		{links.Load{Name: "fan-out", Devices: 50, Interval: 100 * ms, Commands: true}, 4.02},
 		{links.Load{Name: "telemetry", Devices: 40, Interval: 2 * sec}, 101.4},
-	} {
+	}) {
 		t.Run(c.load.Name, func(t *testing.T) {
 			r := s.measure(t, cell{profile: links.Profile{Link: newLink(20*ms, 100e6)}, load: c.load, duration: 50 * c.load.Interval})
 			atMost(t, "bytes per delivery", float64(r.Bytes)/float64(r.Expected), 1.05*c.released)

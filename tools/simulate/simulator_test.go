@@ -86,6 +86,16 @@ func (s *simulator) check(t *testing.T, p *plan) outcome {
 	return o
 }
 
+// sample returns the cases of a sweep that a test runs. With -short, they are the first and every nth after it.
+func sample[Case any](n int, cases []Case) (selected []Case) {
+	for i, c := range cases {
+		if !testing.Short() || i%n == 0 {
+			selected = append(selected, c)
+		}
+	}
+	return selected
+}
+
 // seeds returns the seeds that a test runs: SEEDS of them, by default count, starting at SEED.
 // With -short, the default is a fifth of count, but at least two so that both sites have a turn.
 func seeds(t *testing.T, count uint64) []uint64 {

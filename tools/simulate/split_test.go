@@ -52,10 +52,10 @@ func adaptToFault(p *splitPlan, k *kind) {
 }
 
 // TestSplitFault runs each fault of TestFault in split mode, over both transports and with default
-// and long windows. With -short, a fault runs once for each transport, site and kind of window.
+// and long windows. With -short, a sampled fault runs once for each transport, site and kind of window.
 func TestSplitFault(t *testing.T) {
 	s := newSimulator(t)
-	for n, k := range kinds {
+	for n, k := range sample(3, kinds) {
 		if !k.available() {
 			continue
 		}
@@ -95,12 +95,12 @@ func TestSplitFault(t *testing.T) {
 	}
 }
 
-// TestSplitProfile runs the devices for 500 s on every link profile. With -short, each profile has
+// TestSplitProfile runs the devices for 500 s on every link profile. With -short, each sampled profile has
 // one combination of transport and windows.
 func TestSplitProfile(t *testing.T) {
 	const begin, unit = minute, 10 * sec
 	s := newSimulator(t)
-	for n, profile := range links.Profiles {
+	for n, profile := range sample(2, links.Profiles) {
 		t.Run(profile.Name, func(t *testing.T) {
 			for i, c := range splitCases {
 				if testing.Short() && i != n%len(splitCases) {

@@ -20,6 +20,9 @@ func replay(t *testing.T, cfg Config, all []codectest.Captured) {
 // with tables so small that they are always full.
 func TestStatesAgree(t *testing.T) {
 	for i, name := range codectest.Captures(t, "../../..") {
+		if testing.Short() && i%3 != 0 {
+			continue
+		}
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			all := codectest.Load(t, name, 6_000)
 			replay(t, Config{}, all)

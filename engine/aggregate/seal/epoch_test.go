@@ -167,9 +167,13 @@ func TestHandshakeIsInterruptedAnywhere(t *testing.T) {
 		"server's flow evicted": func(l *link) { l.drop(0, sealtest.Server) },
 		"new epoch":             func(l *link) { l.begin() },
 	}
+	seeds := uint64(300)
+	if testing.Short() {
+		seeds = 30
+	}
 	for name, interrupt := range interruptions {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(300) {
+			for seed := range seeds {
 				c := sealtest.New(seal.AES256GCM13, 0, rand.New(rand.NewPCG(seed, 0)).IntN)
 				c.Handshake()
 				segments := c.Segments(true, false)
