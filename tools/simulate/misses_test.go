@@ -49,9 +49,6 @@ var knownMisses = []miss{
 	{"TestTargetOutage/iridium/2m0s/from-hub", "extra bytes", 1, 2500},
 	{"TestTargetOutage/iridium/10m0s/from-site", "extra bytes", 2, 2500},
 	{"TestTargetOutage/iridium/10m0s/from-hub", "extra bytes", 1, 2500},
-	// The outage ends before the hub's first retransmission timeout, and the repair then takes
-	// another round trip. That makes up to 6 s.
-	{"TestTargetOutage/iridium/5s/from-hub", "seconds to recover", always, 6.5},
 	// Each of 60 outages costs a ping and a retransmission, which uses up nearly all of the budget.
 	{"TestTargetMatrix/flap/1x30s", "bytes relative to budget", 50, 1.15},
 	// A ping finds the link up to a second after it returns, which makes up to 5.7 s. If plain's
