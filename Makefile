@@ -25,11 +25,14 @@ LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
 # The packages run one at a time, because each can fill the CPUs.
 E2E_TEST   = $(LAB_TEST) -p 1 ./e2e ./e2e/tls ./e2e/vm ./e2e/bench
 
-# Go's build cache keeps each combination of flags apart, so all targets compile with those of the static program.
+# Go's build cache keeps each combination of flags apart, so the targets compile with those of the static program.
 # Debugging information would add an eighth to the compile time, and stack traces and profiles do not need it.
 SHARED_FLAGS := -trimpath -gcflags=all=-dwarf=false
-export GOFLAGS := $(SHARED_FLAGS) $(filter-out $(SHARED_FLAGS),$(shell $(GO) -C / env GOFLAGS 2>/dev/null))
+USER_FLAGS   := $(filter-out $(SHARED_FLAGS),$(shell $(GO) -C / env GOFLAGS 2>/dev/null))
+export GOFLAGS := $(SHARED_FLAGS) $(USER_FLAGS)
 export CGO_ENABLED := 0
+# The packages are the same whether make or a packager runs their script.
+packages test-packages test-packages-core test-packages-rest test-cross: export GOFLAGS := $(USER_FLAGS)
 
 # Property tests draw the same cases in every run. With RAPID_SEED=0 they draw new ones.
 export RAPID_SEED ?= 1
