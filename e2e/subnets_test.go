@@ -142,8 +142,10 @@ func TestDoctorTriesServer(t *testing.T) {
 			site, hub := gateways[0], gateways[1]
 			wantOutput(site, true, "accepts connections through peer gw2", "doctor", "10.2.0.10:1883")
 			wantOutput(site, false, "is in no peer's allowed list", "doctor", "10.7.0.1:1883")
-			wantOutput(site, false, `add "[fd00:99::2]:1884" to reach`, "doctor", "[fd00:99::2]:1884")
-			wantOutput(site, false, `add "10.99.0.2:1884" to reach`, "doctor", "10.99.0.2:1884")
+			for _, server := range []string{"[fd00:99::2]:1884", "10.99.0.2:1884"} {
+				wantOutput(site, false, "run on gw2: sheaf doctor '"+server+"'", "doctor", server)
+				wantOutput(hub, false, `add "`+server+`" to reach`, "doctor", server)
+			}
 			wantOutput(site, true, "could not reach 10.99.0.2:1884", "doctor")
 			wantOutput(hub, false, "outside the reach list of peer gw1", "doctor", "10.99.0.2:1884")
 			hub.EditAndReload(`name = "gw1"`, "name = 'gw1'\nreach = ['local', 'gateway']")
