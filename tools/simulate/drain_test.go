@@ -4,10 +4,12 @@ package simulate
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/netip"
+	"syscall"
 	"testing"
 	"time"
 
@@ -55,14 +57,19 @@ func (c stopCase) run(t *testing.T, s *simulator) (r stopResult) {
 		addrs := [2]netip.AddrPort{netip.MustParseAddrPort(accepted.RemoteAddr().String()), server}
 		sender, reader := ends[c.sender], ends[1-c.sender]
 		w.sleepUntil(firstSession)
-		go c.write(sender, data)
+		writeErr := make(chan error, 1)
+		go func() { writeErr <- c.write(sender, data) }()
 		received := make(chan []byte, 1)
 		go func() { received <- c.read(reader) }()
 		w.sleepUntil(stopAt)
 		r.acknowledged = machines[c.sender].acknowledged(addrs[c.sender], addrs[1-c.sender])
 		_, r.senderErr = io.Copy(io.Discard, sender)
 		r.took = w.now() - stopAt
+		time.Sleep(time.Nanosecond) // A socket reports a reset to only one call, which may be the writer's at this instant.
 		sender.Close()
+		if err := <-writeErr; errors.Is(err, syscall.ECONNRESET) {
+			r.senderErr = err
+		}
 		got := <-received
 		r.received = len(got)
 		if !bytes.HasPrefix(data, got) {
@@ -74,13 +81,14 @@ func (c stopCase) run(t *testing.T, s *simulator) (r stopResult) {
 	return r
 }
 
-func (c stopCase) write(conn *tcpConn, data []byte) {
+func (c stopCase) write(conn *tcpConn, data []byte) error {
 	for ; len(data) > 0; data = data[c.size:] {
 		if _, err := conn.Write(data[:c.size]); err != nil {
-			return
+			return err
 		}
 		time.Sleep(c.every)
 	}
+	return nil
 }
 
 func (c stopCase) read(conn *tcpConn) (got []byte) {
