@@ -20,4 +20,7 @@ type Steering struct {
 	Problem bool `json:"problem,omitempty"`
 	// Return is when the connections will return to the tunnel if it stays up, or zero.
 	Return time.Time `json:"return,omitzero"`
+	// Direct counts the devices that are on the direct path, and DirectWhy is the latest reason.
+	Direct    int    `json:"direct,omitempty"`
+	DirectWhy string `json:"direct_why,omitempty"`
 }

@@ -40,6 +40,9 @@ type server struct {
 	hostFault, failure string
 	// changed is when the path last changed.
 	changed time.Duration
+	// directDevices counts the connections that the host does not steer, until countAt.
+	directDevices int
+	countAt       time.Duration
 	// stale lists the connections whose clients are prompted, in the rounds that are left. due is the time of the next
 	// round, or of the end of the phase.
 	stale  []hostconns.Conn

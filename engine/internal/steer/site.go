@@ -27,6 +27,8 @@ const (
 	stepInterval = 20 * time.Millisecond
 	// pollInterval paces the steps while the tunnel is down, because an unstable lane recovers without an event.
 	pollInterval = 5 * time.Second
+	// countInterval paces the readings of the kernel's connections, with which the devices on the direct path are counted.
+	countInterval = 15 * time.Second
 	// A change of the firewall causes no event, so the plans are made again after replanInterval, or after
 	// problemInterval while one has a problem.
 	replanInterval, problemInterval = 10 * time.Minute, time.Minute
@@ -65,7 +67,7 @@ type Config struct {
 	Ping func(context.Context) error
 	// ToClient delivers a packet to the host, and ToHub routes one as if the host had sent it. Both borrow the packet.
 	ToClient, ToHub func(packet []byte)
-	// OnProblem is called when the result of [Site.Problem] has changed. It must not block.
+	// OnProblem is called when the result of [Site.Problem] or [Site.Direct] has changed. It must not block.
 	OnProblem func()
 	// OnDirect is called once the last connection to a server has left the tunnel.
 	OnDirect func(server netip.AddrPort)
@@ -78,7 +80,7 @@ type Site struct {
 	woken chan struct{}
 	// servers is replaced and never modified.
 	servers atomic.Pointer[map[netip.AddrPort]*server]
-	problem atomic.Pointer[string]
+	summary atomic.Pointer[summary]
 	// answered is when the hub last answered a ping, and pinging is set while one runs.
 	answered atomic.Int64
 	pinging  atomic.Bool
@@ -103,7 +105,7 @@ type Site struct {
 func New(cfg Config) *Site {
 	s := &Site{cfg: cfg, woken: make(chan struct{}, 1), orphaned: cfg.Orphaned, down: true}
 	s.servers.Store(new(map[netip.AddrPort]*server))
-	s.problem.Store(new(string))
+	s.summary.Store(new(summary))
 	return s
 }
 
@@ -129,7 +131,7 @@ func (s *Site) Configure(survey Survey) {
 		s.step()
 		s.Wake()
 	}
-	s.publishProblem()
+	s.publishSummary()
 }
 
 // replan recomputes the site's plan for each server. The caller holds mu.
@@ -168,6 +170,19 @@ func (s *Site) Wake() {
 	case s.woken <- struct{}{}:
 	default:
 	}
+}
+
+// Reconnect returns the devices that are on the direct path to the tunnel, as soon as that is up. The site may be nil.
+func (s *Site) Reconnect() {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range *s.servers.Load() {
+		v.selector.holdDown, v.selector.nextHoldDown = 0, 0
+	}
+	s.Wake()
 }
 
 // Run steers until ctx ends. It then resets the connections in the tunnel and removes the rules, for which the
@@ -223,12 +238,13 @@ func (s *Site) step() (deadline time.Duration) {
 		}
 		deadline = min(deadline, s.decide(now, v, &link))
 		deadline = min(deadline, s.advance(now, v))
+		deadline = min(deadline, s.countDirect(now, v))
 		if v.retired != 0 && !s.stopped {
 			deadline = min(deadline, s.expire(now, v))
 		}
 	}
 	s.orphaned = nil
-	s.publishProblem()
+	s.publishSummary()
 	return deadline
 }
 
@@ -290,6 +306,18 @@ func (s *Site) observe(v *server, link *Link) observation {
 	}
 	o.hostFault = v.hostFault != ""
 	return o
+}
+
+// countDirect counts the connections of a server that the host does not steer, and returns when that is due again.
+func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration) {
+	if v.phase != phaseDirect || len(v.plan.Sources) == 0 || s.stopped {
+		v.directDevices, v.countAt = 0, 0
+		return never
+	}
+	if now >= v.countAt {
+		v.directDevices, v.countAt = len(s.connectionsTo(v.address)), now+countInterval
+	}
+	return v.countAt
 }
 
 // expire forgets a server that was given back long enough ago. Otherwise it returns when that will be.

@@ -39,6 +39,9 @@ func (s *Site) status() (all []status.Steering) {
 				t.Return = start.Add(at)
 			}
 		}
+		if len(v.plan.Sources) > 0 && !t.Tunnel && v.directDevices > 0 {
+			t.Direct, t.DirectWhy = v.directDevices, t.Why
+		}
 		all = append(all, t)
 	}
 	return all
@@ -63,19 +66,43 @@ func (s *Site) Problem() string {
 	if s == nil {
 		return ""
 	}
-	return *s.problem.Load()
+	return s.summary.Load().problem
 }
 
-// publishProblem updates the result of Problem. The caller holds mu.
-func (s *Site) publishProblem() {
-	var problem string
-	if problems := slices.DeleteFunc(s.status(), func(t status.Steering) bool { return !t.Problem }); len(problems) > 0 {
-		problem = fmt.Sprintf("%s %v: %s", sitekeys.CannotAdopt, problems[0].Server, problems[0].Why)
-		if len(problems) > 1 {
-			problem += fmt.Sprintf(" (and %d more)", len(problems)-1)
+// Direct returns how many devices are on the direct path to any server, and the reason for the server that has the
+// most. It takes no lock, and the site may be nil.
+func (s *Site) Direct() (devices int, why string) {
+	if s == nil {
+		return 0, ""
+	}
+	summary := s.summary.Load()
+	return summary.direct, summary.directWhy
+}
+
+// A summary is what a site reports to its hubs.
+type summary struct {
+	problem   string
+	direct    int
+	directWhy string
+}
+
+// publishSummary updates the results of Problem and Direct. The caller holds mu.
+func (s *Site) publishSummary() {
+	var next summary
+	all, most := s.status(), 0
+	for _, t := range all {
+		next.direct += t.Direct
+		if t.Direct > most {
+			most, next.directWhy = t.Direct, t.DirectWhy
 		}
 	}
-	if *s.problem.Swap(&problem) != problem {
+	if problems := slices.DeleteFunc(all, func(t status.Steering) bool { return !t.Problem }); len(problems) > 0 {
+		next.problem = fmt.Sprintf("%s %v: %s", sitekeys.CannotAdopt, problems[0].Server, problems[0].Why)
+		if len(problems) > 1 {
+			next.problem += fmt.Sprintf(" (and %d more)", len(problems)-1)
+		}
+	}
+	if *s.summary.Swap(&next) != next {
 		s.cfg.OnProblem()
 	}
 }
