@@ -78,6 +78,10 @@ func (r Release) String() string { return fmt.Sprintf("%d.%d.%d", r.Major, r.Min
 // messages of a backlog. Only a limit of 1 then holds.
 func (r Release) OutrunsInflightLimit() bool { return r.Major == 2 && r.Minor == 0 && r.Patch <= 12 }
 
+// StallsOnRetained reports whether the release counts the retained messages that it queues before it connects as
+// messages in flight. If they reach max_inflight_messages, it sends nothing until it receives an acknowledgement.
+func (r Release) StallsOnRetained() bool { return r.OutrunsInflightLimit() }
+
 // ReloadDropsQueue reports whether SIGHUP makes the release rebuild its bridges without their queues. That happens
 // at once or at the next outage, depending on bridge_reload_type, so no setting prevents it. No release is known to fix it.
 func (r Release) ReloadDropsQueue() bool { return r.Major > 2 || r.Major == 2 && r.Minor >= 1 }

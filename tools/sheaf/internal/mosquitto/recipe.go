@@ -23,6 +23,8 @@ const (
 
 	// CopyPrefix is put before the topics of commands that the site sends to the central broker.
 	CopyPrefix = "sheaf/copy/"
+	// StatePrefix is followed by the client identifier in the topic that says whether the bridge is connected.
+	StatePrefix = "sheaf/state/"
 
 	// MinMaxSize and MaxMaxSize bound [Recipe.MaxSize]. The latter is MQTT's own limit.
 	MinMaxSize = 2 * headerRoom
@@ -73,6 +75,15 @@ func (r Recipe) Topics() (out, in []string) {
 	}
 	return out, in
 }
+
+// StateTopic returns the topic on which the central broker retains 1 while the bridge is connected, and otherwise 0.
+func (r Recipe) StateTopic() string {
+	return StatePrefix + strings.NewReplacer("+", "_", "#", "_", " ", "_").Replace(r.Identifier())
+}
+
+// reportsState reports whether the bridge publishes its state. A managed broker may forbid the topic, so there it
+// does so only if mosquitto could stall otherwise.
+func (r Recipe) reportsState(s Setting) bool { return !r.Managed || s.Release.StallsOnRetained() }
 
 func (r Recipe) maxPacket() int {
 	if r.Managed {
@@ -192,6 +203,7 @@ func (r Recipe) Render(s Setting) string {
 	t.global("set_tcp_nodelay", "true")
 	r.renderQueue(t, s)
 	r.renderConnection(t, cmp.Or(r.CA, s.CABundle))
+	r.renderState(t, s)
 	r.renderTopics(t)
 	return fmt.Sprintf("# Written by \"sheaf bridge\" (version %d, checksum %s).\n%s", recipeVersion, checksum(t.String()), t.String())
 }
@@ -260,10 +272,23 @@ func (r Recipe) renderConnection(t *recipeText, ca string) {
 	t.line("# The bridge tries again after 5 to 30 seconds. In split mode, its pings do not cross the link.")
 	t.line("restart_timeout 5 30\nkeepalive_interval 30")
 	t.line("bridge_max_packet_size %d", r.maxPacket())
-	t.line("# Some brokers disconnect a bridge that reports its state under $SYS, or that unsubscribes.")
-	t.line("notifications false\nbridge_attempt_unsubscribe false")
+	t.line("# Some brokers disconnect a bridge that unsubscribes.\nbridge_attempt_unsubscribe false")
 	if r.Managed {
 		t.line("# A managed broker may refuse mosquitto's extension for bridges.\ntry_private false")
+	}
+}
+
+// renderState writes the lines for the state topic. mosquitto retains the state at the site too, and would repeat
+// an old 0 after the 1.
+func (r Recipe) renderState(t *recipeText, s Setting) {
+	if !r.reportsState(s) {
+		t.line("# The broker may disconnect a bridge that reports its state.\nnotifications false")
+		return
+	}
+	t.line("# The central broker retains 1 or 0 on this topic. Without it, mosquitto 2.0.12 and earlier can stall.")
+	t.line("notifications true\nnotification_topic %s", r.StateTopic())
+	if out, _ := r.Topics(); slices.Contains(out, "#") {
+		t.line(`topic %s out 0 "" %s`, r.StateTopic(), CopyPrefix)
 	}
 }
 
@@ -286,8 +311,8 @@ func (r Recipe) renderTopics(t *recipeText) {
 	}
 }
 
-// recipeVersion is the version of the file's format.
-const recipeVersion = 1
+// recipeVersion is the version of the file's format. Version 1, which sheaf 0.5.0 wrote, has a subset of its lines.
+const recipeVersion = 2
 
 var (
 	recipeHeader = regexp.MustCompile(`^# Written by "sheaf bridge" \(version (\d+), checksum (\w+)\)\.\n`)
@@ -304,7 +329,7 @@ func ParseRecipe(text string) (r Recipe, err error) {
 	switch {
 	case header == nil:
 		return r, errors.New("sheaf did not write it")
-	case header[1] != strconv.Itoa(recipeVersion):
+	case header[1] != "1" && header[1] != strconv.Itoa(recipeVersion):
 		return r, errors.New("a later release of sheaf wrote it")
 	case header[2] != checksum(text[len(header[0]):]) || len(bridges) != 1 || len(bridges[0].Addresses()) != 1:
 		return r, errors.New("it has been edited")

@@ -1,6 +1,7 @@
 package mosquitto
 
 import (
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -25,13 +26,24 @@ func TestRecipeIsReadBack(t *testing.T) {
 	}
 }
 
+func TestRecipeOfVersion1IsRead(t *testing.T) {
+	text, err := os.ReadFile("testdata/bridge-0.5.0.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := ParseRecipe(string(text))
+	if want := (Recipe{Site: "plant-7", Address: "10.2.0.10:1883", QueueID: "local.plant-7"}); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
 func TestOnlyAnUneditedRecipeIsRead(t *testing.T) {
 	text := Recipe{Site: "s", Address: "10.2.0.10:1883"}.Render(Setting{})
 	for changed, want := range map[string]string{
 		"":                      "did not write",
 		"# mine\n" + text:       "did not write",
 		text + "topic a in 1\n": "edited",
-		strings.Replace(text, "version 1", "version 2", 1): "later release",
+		strings.Replace(text, "version 2", "version 3", 1): "later release",
 	} {
 		if _, err := ParseRecipe(changed); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
