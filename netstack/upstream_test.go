@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
@@ -120,5 +122,22 @@ func TestUpstreamReportsTheMemoryLimit(t *testing.T) {
 		if err := <-outcomes; !errors.Is(err, want) {
 			t.Errorf("reported %v, want %v", err, want)
 		}
+	}
+}
+
+func TestTLSUpstreamIsResetIfTheClientsHandshakeIsCutShort(t *testing.T) {
+	client, _ := upstreamConfigs(t)
+	ended := make(chan error, 2)
+	ft, _ := newUpstream(t, client, func(c *net.TCPConn) {
+		_, err := io.ReadAll(c)
+		ended <- err
+	})
+	<-ended // This was the forwarder's probe.
+	cfg := ft.client()
+	cfg.VerifyConnection = func(tls.ConnectionState) error { return ft.brokers.terminator(nettest.Server4).Close() }
+	c, _ := ft.dial(t, cfg)
+	_ = c.Handshake() // Its last flight may or may not precede the reset.
+	if err := <-ended; !errors.Is(err, unix.ECONNRESET) {
+		t.Errorf("the server got %v", err)
 	}
 }

@@ -4,6 +4,7 @@ package adoptrelay
 
 import (
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/internal/base/system"
 	"sheaf/netstack/certtest"
 )
 
@@ -187,4 +189,62 @@ func TestRenewals(t *testing.T) {
 	atHub(r.ca.Issue(t, certtest.Leaf{Hosts: []string{brokerName}, Until: time.Now().Add(-time.Minute)}))
 	r.want("with an expired certificate at the hub", "encrypted")
 	r.wantFault("expired")
+}
+
+func TestBrokersResetIsNoClose(t *testing.T) {
+	r, _ := newTLSRig(t)
+	connected := make(chan struct{})
+	r.change(func() {
+		r.serve = func(c net.Conn) {
+			<-connected
+			_ = c.(*net.TCPConn).SetLinger(0)
+		}
+	})
+	c, err := r.connect()
+	close(connected)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, system.ECONNRESET) {
+		t.Errorf("a device that has yet to send its ClientHello gets %v", err)
+	}
+}
+
+func TestBrokerIsResetIfTheDevicesHandshakeFails(t *testing.T) {
+	r, own := newTLSRig(t)
+	ended := make(chan error, 1)
+	r.change(func() {
+		r.serve = func(c net.Conn) {
+			cfg := &tls.Config{Certificates: []tls.Certificate{own}, SessionTicketsDisabled: true}
+			_, err := io.ReadAll(tls.Server(c, cfg))
+			ended <- err
+		}
+	})
+	if got, _ := r.try(&tls.Config{ServerName: brokerName, RootCAs: certtest.NewCA(t, "other").Pool()}); got != "failed" {
+		t.Fatalf("the connection is %s", got)
+	}
+	if err := <-ended; !errors.Is(err, system.ECONNRESET) {
+		t.Errorf("the broker gets %v", err)
+	}
+}
+
+func TestStopResetsTheBroker(t *testing.T) {
+	for name, serverName := range map[string]string{"decrypted": brokerName, "encrypted": "www.example.net"} {
+		r, own := newTLSRig(t)
+		ended := make(chan error, 1)
+		r.change(func() {
+			r.serve = func(c net.Conn) {
+				secured := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{own}})
+				_, err := io.Copy(secured, secured)
+				ended <- err
+			}
+		})
+		if got, _ := r.try(&tls.Config{ServerName: serverName, InsecureSkipVerify: true}); got != name {
+			t.Fatalf("the connection is %s, not %s", got, name)
+		}
+		r.Close()
+		if err := <-ended; !errors.Is(err, system.ECONNRESET) {
+			t.Errorf("%s: the broker gets %v", name, err)
+		}
+	}
 }

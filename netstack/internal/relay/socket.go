@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"sheaf/netstack/internal/budget"
@@ -11,12 +12,17 @@ import (
 
 // A Socket is the [End] for a net.Conn. It waits without a buffer if the connection is a Unix
 // file descriptor, or has a WaitRead method that blocks until Read would return.
+//
+// Only CloseWrite and Close send a FIN. If the process dies before them, the kernel resets the connection.
 type Socket struct {
 	Conn net.Conn
 
 	raw     syscall.RawConn       // raw is nil if the descriptor cannot be polled.
 	poll    func(fd uintptr) bool // poll is stored so that Receive does not allocate a closure.
 	closing sync.Once
+	closed  chan struct{} // Reset and Close close it. It is nil if raw is.
+	// isSending is set during Send, and stays set if that fails.
+	isSending atomic.Bool
 
 	// These fields are the argument and the results of poll.
 	memory *budget.Budget
@@ -57,7 +63,9 @@ func (e *Socket) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 
 // Send implements [End].
 func (e *Socket) Send(b []byte) error {
+	e.isSending.Store(true)
 	_, err := e.Conn.Write(b)
+	e.isSending.Store(err != nil)
 	return err
 }
 
@@ -65,20 +73,36 @@ func (e *Socket) Send(b []byte) error {
 // end both directions.
 func (e *Socket) CloseWrite() error {
 	if c, ok := e.Conn.(interface{ CloseWrite() error }); ok {
-		return c.CloseWrite()
+		err := c.CloseWrite()
+		if err == nil {
+			e.setLinger(lingerClose) // The bytes before the FIN now outlast the process.
+		}
+		return err
 	}
 	return net.ErrClosed
 }
 
 // Reset implements [End].
-func (e *Socket) Reset() {
+func (e *Socket) Reset() { e.close(lingerReset) }
+
+// Close implements [End].
+func (e *Socket) Close() { e.close(lingerClose) }
+
+func (e *Socket) close(linger int) {
 	e.closing.Do(func() {
-		if c, ok := e.Conn.(interface{ SetLinger(int) error }); ok {
-			c.SetLinger(0) // Close now sends a reset.
-		}
+		e.setLinger(linger)
 		e.Conn.Close()
+		if e.closed != nil {
+			close(e.closed)
+		}
 	})
 }
 
-// Close implements [End].
-func (e *Socket) Close() { e.closing.Do(func() { e.Conn.Close() }) }
+// These arguments of [net.TCPConn.SetLinger] decide what the kernel sends when a socket is closed.
+const lingerReset, lingerClose = 0, -1
+
+func (e *Socket) setLinger(linger int) {
+	if c, ok := e.Conn.(interface{ SetLinger(int) error }); ok {
+		_ = c.SetLinger(linger) // It fails only if the connection is closed.
+	}
+}

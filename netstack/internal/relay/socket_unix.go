@@ -12,11 +12,13 @@ import (
 // NewSocket returns the end for c, which it owns from now on.
 func NewSocket(c net.Conn) *Socket {
 	e := &Socket{Conn: c}
+	e.setLinger(lingerReset)
 	if c, ok := c.(syscall.Conn); ok {
 		e.raw, _ = c.SyscallConn()
 	}
 	if e.raw != nil {
 		_ = e.raw.Control(readUrgentInLine)
+		e.closed = make(chan struct{})
 	}
 	e.poll = e.tryRead
 	return e
@@ -42,6 +44,19 @@ func (e *Socket) tryRead(fd uintptr) bool {
 			e.got = nil
 			return false
 		}
+		if e.n == 0 && e.hasSendTakenReset(fd) {
+			e.err = unix.ECONNRESET
+		}
 		return true
 	}
+}
+
+// hasSendTakenReset reports whether an end of file stands for a reset. The kernel reports a reset only once, to a
+// read or a write.
+func (e *Socket) hasSendTakenReset(fd uintptr) bool {
+	if !e.isSending.Load() {
+		return false
+	}
+	_, err := unix.Getpeername(int(fd))
+	return err == unix.ENOTCONN
 }

@@ -85,3 +85,6 @@ func (e StreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 		}
 	}
 }
+
+// Flush implements [End]. It returns at once, because a stream decides itself whether its reset follows its bytes.
+func (StreamEnd) Flush() {}

@@ -127,6 +127,9 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	case *tcpip.ErrWouldBlock:
 		return 0, relay.ErrWouldBlock
 	case *tcpip.ErrClosedForReceive:
+		if tcp.EndpointState(c.ep.State()) == tcp.StateError { // gVisor reports a reset only once, perhaps to Send.
+			return 0, system.ECONNRESET
+		}
 		return 0, io.EOF
 	}
 	return 0, stackError(err)

@@ -6,6 +6,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -56,5 +57,15 @@ func TestWatchReportsTheLastACKAndAReset(t *testing.T) {
 	<-called
 	if _, ended := writer.Health(); !ended {
 		t.Error("the connection has not ended")
+	}
+}
+
+func TestResetThatSendHasTakenIsNoEndOfFile(t *testing.T) {
+	near, far := newPair(t).connect(t, 1)
+	far.Reset()
+	for near.Send([]byte("x")) == nil {
+	}
+	if _, err := near.TryRead(make([]byte, 1)); err != system.ECONNRESET {
+		t.Errorf("got %v", err)
 	}
 }

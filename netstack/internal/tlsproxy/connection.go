@@ -111,15 +111,21 @@ func (c *Connection) isServerQuiet() bool {
 
 // replace opens another socket to the same address.
 func (c *Connection) replace(ctx context.Context) error {
-	c.socket.Close()
+	c.Close()
 	return c.open(ctx, c.socket.Conn.RemoteAddr().String())
 }
 
 // Reset aborts a connection that was not established.
 func (c *Connection) Reset() { c.socket.Reset() }
 
-// Close closes a connection that was not established.
-func (c *Connection) Close() { c.socket.Close() }
+// Close ends a connection that was not established. A TLS server gets a reset, because no close_notify has been sent.
+func (c *Connection) Close() {
+	if c.upstream.TLS != nil {
+		c.socket.Reset()
+		return
+	}
+	c.socket.Close()
+}
 
 // Greet serves a NATS client that waits for an unencrypted INFO line before it starts TLS. It returns
 // a stream for the handshake. If the client stays silent and the server has sent such a line, the

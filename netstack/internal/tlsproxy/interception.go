@@ -3,9 +3,11 @@ package tlsproxy
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"time"
 
@@ -36,7 +38,7 @@ type Interception struct {
 }
 
 // Intercept returns the two ends to splice for an accepted client and the socket to its server. After an
-// error, it has closed both. The context limits the handshakes.
+// error, it has closed the client and reset the server. The context limits the handshakes.
 //
 // The server's handshake comes first, so that the client gets the ALPN protocol that the server has chosen.
 func Intercept(ctx context.Context, i *Interception, client relay.Stream, server *relay.Socket, from, to netip.AddrPort) (near, far relay.End, err error) {
@@ -45,7 +47,7 @@ func Intercept(ctx context.Context, i *Interception, client relay.Stream, server
 		if err != nil {
 			client.Reset()
 			client.Close()
-			server.Close()
+			server.Reset()
 			return nil, nil, err
 		}
 		client = admitted
@@ -63,7 +65,7 @@ func Intercept(ctx context.Context, i *Interception, client relay.Stream, server
 		i.ServerFailed(err)
 		client.Reset()
 		client.Close()
-		server.Close()
+		server.Reset()
 		return nil, nil, err
 	}
 	if protocol := secured.conn.ConnectionState().NegotiatedProtocol; protocol != "" {
@@ -74,7 +76,7 @@ func Intercept(ctx context.Context, i *Interception, client relay.Stream, server
 	i.ClientDone(err)
 	if err != nil {
 		client.Close()
-		server.Close()
+		server.Reset()
 		return nil, nil, err
 	}
 	return relay.StreamEnd{Stream: session}, secured, nil
@@ -113,8 +115,11 @@ func passGreeting(client relay.Stream, server net.Conn) (stop func()) {
 			if n > 0 && client.Send(buf[:n]) != nil {
 				return
 			}
-			if isHangUp(err) {
+			switch {
+			case err == io.EOF:
 				_ = client.CloseWrite() // The relay finds a broken stream again.
+			case err != nil && !errors.Is(err, os.ErrDeadlineExceeded):
+				client.Reset()
 			}
 			if err != nil {
 				return
