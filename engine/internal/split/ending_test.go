@@ -13,6 +13,9 @@ import (
 	"sheaf/netstack"
 )
 
+// A drain closes the connections of a protocol that it does not know, unless that may be TLS.
+const unknownProtocol = "\x00\xfe\x03"
+
 // acknowledgeSlowly lets a host acknowledge one byte of its backlog after each pause.
 func acknowledgeSlowly(t *testing.T, s *fakeSocket, pause time.Duration) {
 	t.Helper()
@@ -75,7 +78,7 @@ func TestDrainWaitsForTheHostsACK(t *testing.T) {
 
 func TestDrainWaitsForASlowLink(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
-		client, server := l.connect(tlsRecord)
+		client, server := l.connect(unknownProtocol)
 		backlog := strings.Repeat("x", 2*stream.InitialWindow) // It takes 12 s.
 		l.slowDown(500 * ms)
 		go client.Send([]byte(backlog))
@@ -308,21 +311,21 @@ func TestDrainDoesNotAcceptForASilentServer(t *testing.T) {
 func TestDrainWaitsForARepeatedSYN(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.hub.dialsSlowly = true
-		l.open().send(tlsRecord)
+		l.open().send(unknownProtocol)
 		server := <-l.hub.accepted
 		go l.hub.Drain()
 		time.Sleep(3 * sec)
 		server.connected()
 		reader := l.newHost(server, false)
 		time.Sleep(sec)
-		reader.want(tlsRecord, io.EOF)
+		reader.want(unknownProtocol, io.EOF)
 	})
 }
 
 // Without memory, a stream sends 4 KiB in each round trip, and the last segment of those is short.
 func TestDrainWaitsForAPeerThatLacksMemory(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
-		client, server := l.connect(tlsRecord)
+		client, server := l.connect(unknownProtocol)
 		l.site.SetMemory(stream.Cost)
 		backlog := strings.Repeat("x", 300<<10)
 		go client.Send([]byte(backlog))
@@ -330,4 +333,37 @@ func TestDrainWaitsForAPeerThatLacksMemory(t *testing.T) {
 		l.hub.Drain()
 		server.want(backlog, io.EOF)
 	})
+}
+
+func TestDrainResetsTLSAfterItsBytes(t *testing.T) {
+	for _, name := range []string{"site", "hub"} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(tlsRecord)
+			client.send(tlsRecord)
+			server.send(tlsRecord)
+			go map[string]*gateway{"site": l.site, "hub": l.hub}[name].Drain()
+			time.Sleep(sec)
+			client.want(tlsRecord, net.ErrClosed)
+			server.want(tlsRecord, net.ErrClosed)
+		})
+	}
+}
+
+// A hub before wire version 11 flushes and sends a FIN when it stops.
+func TestFINOfAnOlderPeersStopBecomesAReset(t *testing.T) {
+	for version, want := range map[uint8]error{tlsResetVersion - 1: net.ErrClosed, tlsResetVersion: io.EOF} {
+		bubble(t, func(t *testing.T, l *link) {
+			l.down()
+			l.version = version
+			l.up()
+			client, server := l.connect(tlsRecord)
+			server.send(tlsRecord)
+			now := server.lock()
+			l.hub.link.Session.Flush(now)
+			server.core.CloseWrite(now)
+			server.unlock()
+			time.Sleep(sec)
+			client.want(tlsRecord, want)
+		})
+	}
 }

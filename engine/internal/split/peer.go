@@ -24,6 +24,9 @@ const retention = 15 * time.Minute
 // outcomeVersion is the first wire version whose streams have outcomes and hints, and that reports lost connections.
 const outcomeVersion = 8
 
+// tlsResetVersion is the first wire version in which a gateway that stops resets the streams that may carry TLS.
+const tlsResetVersion = 11
+
 // PeerConfig connects a Peer to the rest of the gateway.
 type PeerConfig struct {
 	Name string
@@ -146,6 +149,7 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 	p.version = version
 	p.statements.begin(version)
 	p.link.Session.SetExtended(version >= outcomeVersion)
+	p.link.PeerClosesTLS = version < tlsResetVersion
 	now, o := p.now(), p.proxy.options.Load()
 	p.link.Session.SetBurst(o.Policy.Settings().Burst)
 	p.peerToken, p.link.Agreed, p.declined = theirs.Session, true, ""

@@ -8,7 +8,8 @@
 //	Link: last heard; the time -----'            '--> the next deadline
 //
 // A gateway tells its host only what it has evidence for. It does not close in the other host's name, and it
-// answers or sends a ping only while the peer has been heard recently enough (pinger.go).
+// answers or sends a ping only while the peer has been heard recently enough (pinger.go). A gateway that stops
+// closes only the connections that are known not to carry TLS, and resets the others (opening.go).
 //
 // # States
 //
@@ -17,7 +18,7 @@
 //
 //	            the stream is reset                   the host has all bytes,
 //	relaying --+--------------------> resetting --.   or takes no more
-//	           | ShutDown, Stop                   |
+//	           | Stop                             |
 //	           +--------------------> stopping ---+--------------------------> aborted
 //	           | the keepalive ends               |                               ^
 //	           +--------------------> expired ----'                               |

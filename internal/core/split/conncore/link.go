@@ -30,6 +30,8 @@ type Link struct {
 	Heartbeat time.Duration
 	RTT       time.Duration
 	Drains    int // Drains counts the drains in progress, during which nothing waits for a window.
+	// PeerClosesTLS is set if the peer is so old that it sends a FIN on every stream when it stops.
+	PeerClosesTLS bool
 
 	// The connections keep these fields up to date.
 	Clients         connorder.Table
@@ -67,6 +69,13 @@ func (l *Link) probe(now time.Duration) {
 // isAlive reports whether the heartbeat shows that the peer is alive.
 func (l *Link) isAlive(now time.Duration) bool {
 	return l.Agreed && now < l.Session.LastHeard()+l.Heartbeat*3/2
+}
+
+// mayBeClosingAll reports whether a FIN that arrives now may be that of an older peer which stops. Such a peer
+// flushes a round trip before its FINs, and again after the last one. At other times, flushes are rare.
+func (l *Link) mayBeClosingAll(now time.Duration) bool {
+	flushedAt := l.Session.Arrivals().FlushedAt
+	return l.PeerClosesTLS && flushedAt != 0 && now <= flushedAt+l.ReplyTime()
 }
 
 // HeartbeatInterval returns how long the peer may be silent before it is asked, or 0 for no limit.

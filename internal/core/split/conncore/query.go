@@ -53,6 +53,20 @@ func (c *Conn) hasClientClosed() bool {
 	return c.stream.PeerClosed() && c.phase != aborted
 }
 
+// isComplete reports whether the host is due the peer's FIN, after the bytes before it.
+func (c *Conn) isComplete() bool { return c.stream.Complete() && c.out.peer != peerStopping }
+
+// mayBeTLS reports whether the stream may carry the hosts' TLS, to which the gateway cannot add a close_notify.
+// TLS takes a FIN without one for an attack (RFC 8446 section 6.1), and some clients then never connect again.
+func (c *Conn) mayBeTLS() bool {
+	start := c.opening
+	if c.side == keepalive.Broker {
+		undelivered, _ := c.stream.Peek()
+		start.scan(undelivered)
+	}
+	return !c.mqtt.IsMQTT() && start.mayBeTLS()
+}
+
 // MaySleep reports whether the host is an MQTT client that may be silent for as long as its own
 // keepalive allows. The interval is 0 if TLS hides it.
 func (c *Conn) MaySleep() (interval time.Duration, ok bool) {

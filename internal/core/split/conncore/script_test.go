@@ -25,7 +25,10 @@ import (
 //	HOST is displaced      a new connection needs its ports
 //	HOST overflows         it drops all bytes with its window open, and answers only TCP keepalives
 //	HOST dies              it acknowledges nothing any more
-//	HOST loses its gateway which shuts the connection down
+//	HOST connects          it opens the connection without sending
+//	HOST loses its gateway which stops
+//	HOST has an old peer   the other gateway has wire version 10
+//	HOST flushes           its gateway does, as in a drain or a probe
 //	link fails, returns    frames wait meanwhile
 //	end
 //
@@ -45,7 +48,8 @@ var packets = map[string]string{
 	"PINGREQ":    "\xc0\x00",
 	"PINGRESP":   "\xd0\x00",
 	"DISCONNECT": "\xe0\x00",
-	"BYTES":      "\x16\x03\x03\x00\x01x",
+	"BYTES":      "\x00\xfe\x03\x00\x01x",
+	"HELLO":      "\x16\x03\x01\x00\x01\x01", // A TLS handshake begins.
 }
 
 // A world is two gateways and their hosts, without goroutines.
@@ -143,7 +147,12 @@ func (w *world) act(who string, what []string) {
 	case "resets":
 		h.Reset(w.now)
 	case "loses":
-		h.ShutDown(w.now)
+		h.Stop(w.now, 0)
+	case "connects":
+	case "has":
+		h.link.PeerClosesTLS = true
+	case "flushes":
+		h.link.Session.Flush(w.now)
 	case "is":
 		h.Displace()
 	case "stalls":

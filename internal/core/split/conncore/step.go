@@ -78,6 +78,7 @@ func (c *Conn) stepBy(at time.Duration) { c.actions.Deadline = min(c.actions.Dea
 
 // stepStream follows what has arrived from the peer.
 func (c *Conn) stepStream(now time.Duration) {
+	c.followPeerEnd(now)
 	hintChanged := c.mqtt.takeHint()
 	if hintChanged || c.hasUndelivered() || c.isAtEOF() {
 		c.actions.WakeReader = true
@@ -90,8 +91,19 @@ func (c *Conn) stepStream(now time.Duration) {
 	} else {
 		c.followClient(now)
 	}
-	if c.stream.Err() != nil {
+	if c.stream.Err() != nil || c.out.peer == peerStopping {
 		c.enter(now, resetting)
+	}
+}
+
+// followPeerEnd decides whether the peer's FIN is its host's, when that FIN arrives.
+func (c *Conn) followPeerEnd(now time.Duration) {
+	switch {
+	case c.out.peer != peerOpen || !c.stream.PeerClosed():
+	case c.link.mayBeClosingAll(now) && c.mayBeTLS():
+		c.out.peer = peerStopping
+	default:
+		c.out.peer = peerEnded
 	}
 }
 
@@ -182,7 +194,7 @@ func (c *Conn) stepKeepalive(now time.Duration) {
 		hasExpired := c.mqtt.tick(now)
 		if hasExpired {
 			c.link.Counts.Expired++
-			c.ShutDown(now)
+			c.shutDown(now)
 			c.enter(now, expired)
 			return
 		}
@@ -203,7 +215,7 @@ func (c *Conn) stepEnding(now time.Duration) {
 	at := movedAt + ResetStallTimeout
 	// A host that has closed soon forgets the connection, and resets the gateway's TCP keepalive. Without the
 	// gateways, the other host would not notice that until it sent something.
-	isUnnoticed := c.phase == resetting && c.stream.Complete() && !c.in.isCutOff
+	isUnnoticed := c.phase == resetting && c.isComplete() && !c.in.isCutOff
 	if isUnnoticed && !c.host.Ended {
 		at = stream.Never
 	}

@@ -11,6 +11,8 @@ import "time"
 type Arrivals struct {
 	Bytes   uint64
 	Flushes uint64 // Flushes counts the peer's calls of [Session.Flush].
+	// FlushedAt is when the last of those calls arrived, or 0.
+	FlushedAt time.Duration
 	// CutAt is when a cut-off segment last arrived, or when bytes were last read from a stream whose latest segment was
 	// cut off. It is 0 if no segment has been cut off.
 	CutAt time.Duration

@@ -177,6 +177,7 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	if g.IsHeartbeat() {
 		if g.flags&flagPSH != 0 {
 			ss.arrivals.Flushes++
+			ss.arrivals.FlushedAt = now
 			ss.timer.answer(now)
 		}
 		return nil, nil

@@ -1,0 +1,136 @@
+package conncore
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestOpening(t *testing.T) {
+	const proxyHeader = "PROXY TCP4 10.1.0.7 10.2.0.10 40000 8883\r\n"
+	hello := packets["HELLO"]
+	for sent, want := range map[string]bool{
+		"":                       true,
+		hello[:recordStartLen-1]: true,
+		hello:                    true,
+		"\x16\x03\x00":           true,
+		"\x16\x03\x04":           true,
+		"\x16\x03\x05":           false,
+		"\x16\x02\xff":           false,
+		"PING\r\n":               false,
+		proxyHeader:              false,
+		proxyHeader + hello:      true,
+		strings.Repeat("x", maxPreamble-recordStartLen) + hello:   true,
+		strings.Repeat("x", maxPreamble-recordStartLen+1) + hello: false,
+	} {
+		for cut := range len(sent) + 1 {
+			var o opening
+			o.scan([]byte(sent[:cut]))
+			o.scan([]byte(sent[cut:]))
+			if o.mayBeTLS() != want {
+				t.Fatalf("%.60q, cut after %d bytes: got %v", sent, cut, !want)
+			}
+		}
+	}
+}
+
+func TestTLSIsClosedOnlyByItsHosts(t *testing.T) {
+	const (
+		handshake = `
+			0s client sends HELLO
+			100ms broker gets HELLO`
+		oldHub = handshake + `
+			1s client has an old peer`
+		oldSite = handshake + `
+			1s broker has an old peer`
+	)
+	for name, script := range map[string]string{
+		"the site stops": handshake + `
+			1s client sends BYTES
+			1s client loses its gateway
+			1.1s broker gets BYTES
+			1.25s client gets RESET
+			1.35s broker gets RESET`,
+		"the hub stops": handshake + `
+			1s broker sends BYTES
+			1s broker loses its gateway
+			1.1s client gets BYTES
+			1.25s broker gets RESET
+			1.35s client gets RESET`,
+		"the hub stops before the ClientHello arrives": `
+			0s client connects
+			1s client sends HELLO
+			1s broker loses its gateway
+			1.1s client gets RESET
+			1.1s broker gets HELLO
+			1.35s broker gets RESET`,
+		"the site stops before the client has sent it": `
+			0s client connects
+			1s client loses its gateway
+			1.1s broker gets RESET
+			1.25s client gets RESET`,
+		"TLS starts after other bytes": opaque + `
+			1s client sends HELLO
+			1.1s broker gets HELLO
+			2s broker loses its gateway
+			2.1s client gets RESET
+			2.25s broker gets RESET`,
+		"a paused reader gets its bytes before the reset": handshake + `
+			1s client pauses
+			1s broker sends BYTES
+			1s broker loses its gateway
+			1.25s broker gets RESET
+			1m0s client resumes
+			1m0s client gets BYTES
+			1m0s client gets RESET`,
+		"a host's own close is passed on": handshake + `
+			1s broker closes
+			1s broker loses its gateway
+			1.1s client gets EOF
+			1.1s client closes
+			1.2s broker gets EOF`,
+		"an unknown protocol is closed": opaque + `
+			1s broker loses its gateway
+			1s broker gets EOF
+			1.1s client gets EOF`,
+		// An older gateway's stop looks like a flush, followed by a close of its host.
+		"an older hub stops": oldHub + `
+			2s broker flushes
+			2.2s broker sends BYTES
+			2.2s broker closes
+			2.3s client gets BYTES
+			2.55s client gets RESET`,
+		"an older site stops": oldSite + `
+			2s client flushes
+			2s client closes
+			2.1s broker gets RESET`,
+		"the reset for its stop does not wait for ever": oldHub + `
+			2s client pauses
+			2s broker flushes
+			2s broker sends BYTES
+			2s broker closes
+			2m2.1s client gets RESET`,
+		"an older hub passes on its host's close": oldHub + `
+			2s broker flushes
+			3s client stalls
+			3s broker closes
+			4s broker flushes
+			5s client resumes
+			5s client gets EOF`,
+		"an older site closes an unknown protocol": `
+			0s client connects
+			1s broker has an old peer
+			1s broker stalls
+			1s client flushes
+			1s client sends BYTES
+			1s client closes
+			2s broker resumes
+			2s broker gets BYTES
+			2s broker gets EOF`,
+		"a current hub's close is its host's": handshake + `
+			2s broker flushes
+			2s broker closes
+			2.1s client gets EOF`,
+	} {
+		t.Run(name, func(t *testing.T) { runScript(t, 0, script) })
+	}
+}
