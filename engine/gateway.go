@@ -70,6 +70,8 @@ type Gateway struct {
 	bindings  atomic.Pointer[[]string] // bindings is the protocols key in effect.
 	site      *settings.Site           // site is nil without settings_from.
 	steering  *steering
+	// firewallFault is nil until SetFirewallFault is called.
+	firewallFault atomic.Pointer[string]
 	// timing holds the delays that a reload or the hub has set.
 	timing atomic.Pointer[aggregate.Config]
 

@@ -17,8 +17,8 @@ const (
 	agreementPoll    = 20 * time.Millisecond
 )
 
-// reconnect begins to reset the connections that were open before split mode, those of the named
-// peer or of all.
+// reconnect begins to reset the connections that were open before split mode, and those that are on the direct path
+// to an adopted server. It acts on the named peer or on all.
 func (g *Gateway) reconnect(ctx context.Context, name string) (r status.Reconnection, err error) {
 	selected := g.peers.Active()
 	if name != "" {
@@ -36,7 +36,28 @@ func (g *Gateway) reconnect(ctx context.Context, name string) (r status.Reconnec
 		}
 	}
 	r.Connections, r.Duration = g.resets.Add(marked)
+	r.Direct = g.returnDirect(name)
 	return r, nil
+}
+
+// returnDirect returns the devices on the direct path to the tunnel, at the named site, or else here and at all sites.
+// Its result is nil if none of them has adopted servers.
+func (g *Gateway) returnDirect(name string) *status.DirectReturn {
+	var r status.DirectReturn
+	for _, p := range g.peers.Sorted() {
+		if name == "" || p.Name == name {
+			p.RequestReconnect(&r)
+		}
+	}
+	own := g.steering.site()
+	if name == "" && len(own.Status()) > 0 {
+		devices, _ := own.Direct()
+		r.Devices += devices
+		own.Reconnect()
+	} else if r == (status.DirectReturn{}) {
+		return nil
+	}
+	return &r
 }
 
 // awaitAgreement waits until each connected peer has accepted or declined split mode.

@@ -144,8 +144,8 @@ func (c *Client) Settings(ctx context.Context, peer string) (l status.SettingLis
 	return l, c.do(ctx, http.MethodGet, "/settings?peer="+url.QueryEscape(peer), nil, &l)
 }
 
-// Reconnect makes the gateway reset the connections that were open before split mode, those of the
-// named peer or, if the name is empty, of all. It returns when that has begun.
+// Reconnect makes the gateway reset the connections that were open before split mode or are on the direct path,
+// those of the named peer or, if the name is empty, of all. It returns when that has begun.
 func (c *Client) Reconnect(ctx context.Context, peer string) (r status.Reconnection, err error) {
 	return r, c.do(ctx, http.MethodPost, "/reconnect?peer="+url.QueryEscape(peer), nil, &r)
 }

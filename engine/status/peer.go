@@ -84,6 +84,8 @@ type Peer struct {
 	PreviousKey bool `json:"previous_key,omitempty"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
+	// Paths is nil unless the peer is a connected site that has adopted servers and runs release 0.6.0 or later.
+	Paths *Paths `json:"paths,omitempty"`
 	// Verdicts answers each [Question] while the peer is up.
 	Verdicts []Verdict `json:"verdicts,omitempty"`
 	// Servers lists the servers at either end for which a [Trial] would update the verdicts.

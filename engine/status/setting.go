@@ -21,9 +21,21 @@ type SettingList struct {
 }
 
 // Reconnection describes the connections that a gateway has begun to reset, so that their clients
-// connect again in split mode.
+// connect again in split mode, or through the tunnel.
 type Reconnection struct {
 	Connections int `json:"connections"`
 	// Duration is about how long that takes.
 	Duration time.Duration `json:"duration_ns"`
+	// Direct is nil unless the gateway, or one of the selected sites, has adopted servers.
+	Direct *DirectReturn `json:"direct,omitempty"`
+}
+
+// DirectReturn describes a request to return the devices on the direct path to the tunnel.
+type DirectReturn struct {
+	// Devices counts those that were known to be on the direct path, here and at the sites that were asked.
+	Devices int `json:"devices"`
+	// Asked counts the sites that were sent the request. The others are Offline, or TooOld for it.
+	Asked   int `json:"asked"`
+	Offline int `json:"offline"`
+	TooOld  int `json:"too_old"`
 }

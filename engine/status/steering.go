@@ -24,3 +24,14 @@ type Steering struct {
 	Direct    int    `json:"direct,omitempty"`
 	DirectWhy string `json:"direct_why,omitempty"`
 }
+
+// Paths is what a site has told its hub about the paths to the adopted servers. A site that keeps changing reports
+// once a minute. The texts come from the site, and are printable.
+type Paths struct {
+	// Direct counts the devices that are on the direct path, and DirectWhy is the site's reason. The count leaves out
+	// the servers and subnets that the site declines or cannot adopt, which [Settings] reports.
+	Direct    int    `json:"direct"`
+	DirectWhy string `json:"direct_why,omitempty"`
+	// FirewallFault says why the site's gateway cannot read its firewall, which may therefore block the devices.
+	FirewallFault string `json:"firewall_fault,omitempty"`
+}

@@ -30,6 +30,8 @@ type PeerSummary struct {
 	PreviousKey bool `json:"previous_key,omitempty"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
+	// Paths is as in [Peer].
+	Paths *Paths `json:"paths,omitempty"`
 	// PacketMode is as in [Split].
 	PacketMode int `json:"packet_mode_connections,omitempty"`
 	// Warning is the text of the peer's first [Verdict] with [AnswerNo], or else its EndpointFault.

@@ -17,9 +17,11 @@ type Note struct {
 type NoteKind uint8
 
 const (
-	NoteHash     NoteKind = iota // The hub names the settings that it has for the site.
-	NoteSettings                 // The hub sends them.
-	NoteReport                   // The site reports whether it has applied them.
+	NoteHash      NoteKind = iota // The hub names the settings that it has for the site.
+	NoteSettings                  // The hub sends them.
+	NoteReport                    // The site reports whether it has applied them.
+	NotePaths                     // The site reports its devices on the direct path to adopted servers.
+	NoteReconnect                 // The hub asks the site to return those devices to the tunnel.
 )
 
 const (

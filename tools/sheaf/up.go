@@ -206,7 +206,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 		}
 		return next, err
 	})
-	g.SetForwardCheck(doctor.NewForwardCheck())
+	g.SetForwardCheck(doctor.NewForwardCheck(g.SetFirewallFault))
 	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package bypass
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -112,6 +113,13 @@ func contains(prefixes []netip.Prefix, a netip.Addr) bool {
 func (s *Site) Evidence(gaps Gaps, obstacle verdict.Obstacle) *verdict.Bypass {
 	e := &verdict.Bypass{Obstacle: obstacle}
 	s.tally.report(e)
+	for _, a := range s.Adopted {
+		if !e.Adopts {
+			e.Adopts, e.Paths = true, new(status.Paths)
+		}
+		e.Paths.Direct += a.Direct
+		e.Paths.DirectWhy = cmp.Or(e.Paths.DirectWhy, a.DirectWhy)
+	}
 	switch {
 	case gaps.Own != nil:
 		e.Unchecked = fmt.Sprint("not checked: ", gaps.Own)

@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/settings"
+	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
@@ -47,3 +48,36 @@ func ownSubnets(table *config.Peer) []netip.Prefix {
 
 // OfferDecryption starts a new epoch if the current one cannot carry decrypted TLS.
 func (p *Peer) OfferDecryption() { p.Lanes[tunnel.ClassMessages].RenewForTLS() }
+
+// Paths returns what a site with adopted servers has said about its paths, or nil if they are unknown.
+func (p *Peer) Paths() *status.Paths {
+	if len(p.Adopted.Servers()) == 0 {
+		return nil
+	}
+	return p.Settings.Paths()
+}
+
+// isAdoptingSite reports whether the peer has taken, or may yet take, adopted servers from this hub.
+func (p *Peer) isAdoptingSite() bool {
+	if len(p.Adopted.Servers()) == 0 {
+		return false
+	}
+	return p.Fault() != nil || p.Settings.Role() == settings.RoleSite && p.Settings.CanAdopt()
+}
+
+// RequestReconnect asks a site to return its devices from the direct path to the tunnel, and adds the outcome to r.
+// It ignores a peer without adopted servers.
+func (p *Peer) RequestReconnect(r *status.DirectReturn) {
+	switch paths := p.Paths(); {
+	case !p.isAdoptingSite():
+	case p.Fault() != nil:
+		r.Offline++
+	case paths == nil:
+		r.TooOld++
+	case p.Settings.RequestReconnect():
+		r.Asked++
+		r.Devices += paths.Direct
+	default:
+		r.Offline++
+	}
+}

@@ -24,6 +24,25 @@ const (
 // SetBypass sets the evidence on the connections that pass beside the tunnel. With nil, there is no verdict on them.
 func (p *Peer) SetBypass(e *verdict.Bypass) { p.bypass.Store(e) }
 
+// bypassEvidence returns the result of the last scan, with what a site has reported since. It may return nil.
+func (p *Peer) bypassEvidence() *verdict.Bypass {
+	scanned := p.bypass.Load()
+	if !p.isAdoptingSite() {
+		return scanned
+	}
+	paths, state := p.Paths(), p.Settings.Status()
+	steersAll := state != nil && !slices.Contains(state.Local, "adopt")
+	if !steersAll && (paths == nil || paths.Direct == 0) { // A site does not count the devices that it leaves alone.
+		return scanned
+	}
+	e := verdict.Bypass{Site: p.Name, Unchecked: "not checked: this host's connections were not examined"}
+	if scanned != nil {
+		e = *scanned
+	}
+	e.Adopts, e.Paths = true, paths
+	return &e
+}
+
 // IsHub reports whether this gateway is the peer's site. Without settings, the end that only dials is the site.
 func (p *Peer) IsHub(cfg *config.Config) bool {
 	role := p.Settings.Role()

@@ -24,6 +24,9 @@ func (p *Peer) status() status.Peer {
 	}
 	p.reportLink(&s, link)
 	s.Settings, s.PreviousKey = p.Settings.Status(), link.PreviousKey
+	if s.Up {
+		s.Paths = p.Paths()
+	}
 	if fault := p.endpointFault.Load(); fault != nil {
 		s.EndpointFault = *fault
 	}
@@ -41,7 +44,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	}
 	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
 	row.PreviousKey = s.PreviousKey
-	row.Settings = s.Settings
+	row.Settings, row.Paths = s.Settings, s.Paths
 	split := p.splitStatus()
 	if split != nil {
 		row.PacketMode = split.PacketMode

@@ -114,7 +114,7 @@ func (p *Peer) reachability() verdict.Reachability {
 
 // verdicts judges a peer that is up, given the results of reachability and splitStatus.
 func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split) []status.Verdict {
-	now, bypass := p.Clock.Now(), p.bypass.Load()
+	now, bypass := p.Clock.Now(), p.bypassEvidence()
 	mode := verdict.Mode{Split: split, Health: p.Split.Health()}
 	if split != nil && split.Active {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)

@@ -10,6 +10,7 @@
 //	 4. If the document changes the hubs, the prover first tests them beside the connection in use.
 //	 5. The [Site] writes its record, merges the document into the local configuration, and reloads.
 //
+// The link also carries the site's count of devices on the direct path, and the hub's request to end that.
 // SPEC.md section 17 defines the messages.
 //
 // # Limitations

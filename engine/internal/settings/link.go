@@ -35,18 +35,23 @@ type Link struct {
 	// needsSplit comes from the first report of an epoch, so needChanged is called at most once in each.
 	needsSplit  bool
 	needChanged func()
+	// heardPaths is the site's last note on paths in this epoch.
+	heardPaths   status.Paths
+	reconnectDue bool // reconnectDue is set until a request to reconnect is written.
 
 	// These fields serve a site.
 	wakeSite   func() // wakeSite is nil unless the peer may send settings.
 	own        report
 	ownWritten bool
+	ownPaths   pathsWriter
 	inbox      inbox
 }
 
 // An inbox holds the last things that a hub has sent.
 type inbox struct {
-	hash     ID
-	document *Document
+	hash      ID
+	document  *Document
+	reconnect bool
 }
 
 // A Rollout offers settings to many peers. The zero value is ready.
@@ -166,6 +171,8 @@ func (l *Link) Begin(version uint8, wake func()) {
 	l.version = version
 	l.running, l.accepted, l.waiting = true, false, false
 	l.reported, l.hashed, l.sent, l.ownWritten = false, false, ID{}, false
+	l.heardPaths, l.reconnectDue = status.Paths{}, false
+	l.ownPaths.begin()
 	if version >= wire.NoteVersion {
 		l.wakeWriter = wake
 		return
@@ -181,6 +188,9 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 	if l.wakeWriter == nil {
 		return dst
 	}
+	if l.wakeSite != nil && l.version >= pathsVersion { // The hub takes the report as the sign that it knows the paths.
+		dst = l.ownPaths.appendDue(dst, l.wakeWriter)
+	}
 	if l.wakeSite != nil && !l.ownWritten {
 		l.ownWritten = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.version, l.own)})
@@ -193,6 +203,10 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 	case !l.hashed && l.offered != nil:
 		l.hashed = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteHash, Body: d.id[:]})
+	}
+	if l.reconnectDue {
+		l.reconnectDue = false
+		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReconnect})
 	}
 	return dst
 }
@@ -216,11 +230,21 @@ func (l *Link) Receive(n wire.Note) error {
 		}
 		l.heard, l.seen, l.silence, l.reported = r, true, "", true
 		call(l.wakeWriter)
+	case n.Kind == wire.NotePaths && l.version >= pathsVersion:
+		p, err := parsePaths(n.Body)
+		if err != nil {
+			return err
+		}
+		l.heardPaths = p
 	case n.Kind == wire.NoteHash && len(n.Body) != len(ID{}):
 		return fmt.Errorf("%w: a hash of settings has %d bytes", wire.ErrFrame, len(n.Body))
 	case l.wakeSite == nil:
 	case n.Kind == wire.NoteHash:
 		l.inbox.hash = ID(n.Body)
+		l.wakeSite()
+	case n.Kind == wire.NoteReconnect && l.version >= pathsVersion:
+		l.inbox.reconnect = true
+		l.ownPaths.gap = 0 // The operator is waiting for the result.
 		l.wakeSite()
 	case n.Kind == wire.NoteSettings:
 		l.accepted = l.running // The document answers a report, and may overtake the echo reply.

@@ -34,6 +34,10 @@ type Gateway interface {
 	// Adopt moves the connections to the adopted servers of a configuration in effect to the hubs. It returns why it
 	// cannot do so for all of them, or "".
 	Adopt(cfg *config.Config, hubs []config.Peer, host Host) (problem string)
+	// Paths describes the paths to the adopted servers of a configuration in effect.
+	Paths(cfg *config.Config) status.Paths
+	// Reconnect returns the devices that are on the direct path to the tunnel.
+	Reconnect()
 }
 
 // A Site applies the settings of its hubs to a gateway. The lock that is given to Run must be held for
@@ -232,6 +236,12 @@ func (s *Site) step(now time.Time) {
 		s.log.Warn("cannot store the hub's settings", "err", err)
 	}
 	s.publish()
+	for name, in := range inboxes {
+		if in.reconnect {
+			s.log.Info("the hub asks to return the devices on the direct path to the tunnel", "hub", name)
+			s.gateway.Reconnect()
+		}
+	}
 }
 
 // advance steps the machine, and remembers the hubs of the settings that it confirms.
@@ -444,8 +454,9 @@ func (s *Site) ownStatus() *status.Settings {
 // publish passes the site's state to its hubs, its status and its log.
 func (s *Site) publish() {
 	s.unadopted = s.gateway.Adopt(s.effect.Config, s.effect.hubs, s.effect.host)
-	own := s.report()
+	own, paths := s.report(), s.gateway.Paths(s.effect.Config)
 	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) {
+		link.setPaths(paths)
 		if id, ok := s.held[hub.Name]; ok && id != own.id {
 			link.follow(s.Wake, report{id: id, phase: phaseHeld, needsSplit: own.needsSplit})
 		} else {

@@ -30,6 +30,8 @@ type hublessGateway struct {
 
 func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer)                 { return nil, nil }
 func (g *hublessGateway) Adopt(*config.Config, []config.Peer, Host) string { return "" }
+func (g *hublessGateway) Paths(*config.Config) status.Paths                { return status.Paths{} }
+func (g *hublessGateway) Reconnect()                                       {}
 func (g *hublessGateway) Verify(context.Context, *config.Peer) error       { return nil }
 
 func (g *hublessGateway) Apply(c *config.Config) error {

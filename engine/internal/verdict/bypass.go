@@ -23,6 +23,9 @@ type Bypass struct {
 	More bool
 	// Unchecked says which connections could not be seen, and why. It is empty if all could.
 	Unchecked string
+	// Adopts is set if the site has adopted servers. Paths is then nil if its release does not report them.
+	Adopts bool
+	Paths  *status.Paths
 }
 
 // An Obstacle keeps a site from adopting any server.
@@ -72,10 +75,20 @@ func (e *Bypass) Judge() []status.Verdict {
 	}
 	a := answers{question: status.QuestionBypass}
 	var expected string
+	hasDirect := e.Paths != nil && e.Paths.Direct > 0
+	switch {
+	case hasDirect && e.Site != "":
+		a.no("remove the cause if it lasts; the devices return by themselves once the tunnel has worked for some minutes, or at once with this",
+			"%s", e.describeDirect())
+		a.list[0].Command = "sudo sheaf set --site " + usertext.ShellQuote(e.Site) + " --reconnect"
+	case hasDirect: // A site warns of that for each server.
+		expected = e.describeDirect()
+	}
 	for _, b := range e.Found {
 		switch seen := e.describe(b); {
 		case e.Obstacle == Declined:
 			expected = seen + ", because the site declines adoption"
+		case hasDirect && (b.Cause == DirectPath || b.Cause == NotSteered): // The site's own account explains these.
 		case b.Cause == DirectPath:
 			expected = seen + ", on the adopted server's direct path: " + b.Why
 		case b.Cause == UnknownLAN:
@@ -97,12 +110,24 @@ func (e *Bypass) Judge() []status.Verdict {
 	switch {
 	case expected != "":
 		return a.otherwise(status.AnswerUnknown, "%s", expected)
+	case e.Adopts && e.Paths == nil:
+		return a.otherwise(status.AnswerUnknown, "not checked: the site needs release 0.6.0 or later to report its devices on the direct path")
 	case e.Unchecked != "":
 		return a.otherwise(status.AnswerUnknown, "%s", e.Unchecked)
+	case e.Site != "" && e.Adopts:
+		return a.otherwise(status.AnswerYes, "no broker on this host has a connection from the site's outer address, and the site reports no device on the direct path")
 	case e.Site != "":
 		return a.otherwise(status.AnswerYes, "no broker on this host has a connection from the site's outer address")
 	}
 	return a.otherwise(status.AnswerYes, "this host has no connection to a remote broker outside the tunnel")
+}
+
+func (e *Bypass) describeDirect() string {
+	text := count(e.Paths.Direct, "device") + " on the direct path"
+	if e.Paths.DirectWhy != "" {
+		text += ": " + e.Paths.DirectWhy
+	}
+	return text
 }
 
 func (e *Bypass) describe(b Bypassing) string {

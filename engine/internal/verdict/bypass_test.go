@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/status"
 )
 
 func TestBypassVerdicts(t *testing.T) {
@@ -21,6 +22,7 @@ func TestBypassVerdicts(t *testing.T) {
 	}
 	fix := func(pattern string) []string { return []string{"no " + seen + ` \| ` + pattern} }
 	one, public := found(Bypassing{}), netip.MustParseAddrPort("8.8.8.8:1883")
+	direct := &status.Paths{Direct: 3, DirectWhy: "a ban"}
 	for name, c := range map[string]struct {
 		evidence *Bypass
 		want     []string
@@ -34,6 +36,12 @@ func TestBypassVerdicts(t *testing.T) {
 		"an unknown LAN":     {&Bypass{Found: found(Bypassing{Cause: UnknownLAN, LAN: "10.1.0.0/24"})}, []string{"no .* does not know that LAN .* add-subnet NAME 10.1.0.0/24"}},
 		"not steered":        {&Bypass{Site: "pump", Found: found(Bypassing{Cause: NotSteered})}, []string{"no .* is adopted .* add-subnet pump"}},
 		"further servers":    {&Bypass{Found: one, More: true}, []string{"no " + seen, "no connections to further servers"}},
+
+		"direct devices":             {&Bypass{Site: "pump", Adopts: true, Paths: direct}, []string{`no 3 devices on the direct path: a ban \| .* \| sudo sheaf set --site pump --reconnect$`}},
+		"the hub sees them too":      {&Bypass{Site: "pump", Adopts: true, Paths: direct, Found: found(Bypassing{Cause: NotSteered})}, []string{"no 3 devices"}},
+		"direct devices at a site":   {&Bypass{Adopts: true, Paths: direct}, []string{"unknown 3 devices on the direct path: a ban"}},
+		"no direct devices":          {&Bypass{Site: "pump", Adopts: true, Paths: new(status.Paths)}, []string{"yes .* reports no device"}},
+		"a site that does not count": {&Bypass{Site: "pump", Adopts: true}, []string{"unknown not checked: the site needs release"}},
 
 		"at a site":          {&Bypass{Found: one}, fix(atSite)},
 		"at a hub":           {&Bypass{Site: "pump", Found: one}, fix(atHub)},

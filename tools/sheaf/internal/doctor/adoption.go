@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/netip"
 	"slices"
@@ -10,6 +12,12 @@ import (
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
 )
+
+// checkAdoption examines the paths to adopted servers, at this site and at this hub's sites.
+func (d *doctor) checkAdoption(ctx context.Context) {
+	d.checkSteering(ctx)
+	d.checkSiteFirewalls()
+}
 
 // checkAdoptedServers reports what the running hub knows of the servers that it has adopted. The peers' checks
 // connect to them.
@@ -27,6 +35,22 @@ func (d *doctor) checkAdoptedServers() {
 		if j := slices.IndexFunc(d.running.TLSServers, isOwn); a.TLS && j >= 0 {
 			d.checkAdoptedCertificate(a, &d.running.TLSServers[j])
 		}
+	}
+}
+
+// checkSiteFirewalls reports the sites that cannot tell whether their firewall blocks the devices of adopted servers.
+func (d *doctor) checkSiteFirewalls() {
+	if !d.isRunning() {
+		return
+	}
+	var unread []string
+	for i := range d.running.Peers {
+		if p := &d.running.Peers[i]; p.Paths != nil && p.Paths.FirewallFault != "" {
+			unread = append(unread, fmt.Sprintf(`the firewall of %s is not checked (%s); run "sudo sheaf doctor" there`, p.Name, p.Paths.FirewallFault))
+		}
+	}
+	for _, text := range d.summarise(unread) {
+		d.skip("adoption", "%s", text)
 	}
 }
 

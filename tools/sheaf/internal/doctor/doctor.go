@@ -94,7 +94,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"symptoms", valid, d.checkSymptoms},
 		{"split mode", valid, d.checkSplit},
 		{"redirect", usesTUN, func() { d.checkRedirect(ctx) }},
-		{"adoption", valid, func() { d.checkSteering(ctx) }},
+		{"adoption", valid, func() { d.checkAdoption(ctx) }},
 		{"settings", valid, d.checkSettings},
 	}
 }

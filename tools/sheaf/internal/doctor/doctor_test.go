@@ -71,6 +71,8 @@ func newFakeHost(t *testing.T) *fakeHost {
 		listener: privilege.ListenerOf,
 		detours:  func(string, []netip.Prefix) ([]netstack.Detour, bool, error) { return nil, false, nil },
 		links:    fakePath{},
+
+		forwardHooks: func() ([]string, error) { return nil, nil },
 	}
 	p.set(t, tunDriver, "")
 	p.set(t, "/proc/self/status", "Name:\tsheaf\nCapEff:\t0000000000001000\n")

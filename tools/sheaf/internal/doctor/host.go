@@ -31,12 +31,18 @@ type host struct {
 	// links opens the connections that test the path to a peer.
 	links pathNetwork
 	slim  bool // slim is true in the slim build.
+	// generation and forwardHooks ask the kernel about nftables. Their error is [errors.ErrUnsupported] if it has none.
+	generation   func() (uint32, error)
+	forwardHooks func() (chains []string, err error)
+	// tableNames has the files that holdTableNames has opened, by program.
+	tableNames map[string]*os.File
 }
 
 func localHost() *host {
 	return &host{
 		network: readNetwork, now: time.Now, output: commandOutput,
 		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{}, slim: !netstack.HasStack,
+		generation: readGeneration, forwardHooks: readForwardHooks,
 	}
 }
 

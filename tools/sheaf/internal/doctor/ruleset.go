@@ -183,28 +183,75 @@ type ruleset struct {
 	iptables, nft []*chain
 	listed        bool  // listed is true if any program listed its rules.
 	err           error // err is the failure of a program that is installed.
+	iptablesErr   error // iptablesErr is err without a failure of nft.
+	// hasLegacy is true if the legacy backend of iptables is in use, and unreadLegacy if its rules are missing here.
+	hasLegacy, unreadLegacy bool
 }
+
+// iptablesPrograms names the programs for IPv4 and for IPv6.
+var iptablesPrograms = [...]string{"iptables", "ip6tables"}
 
 // readRuleset lists the chains that apply to the given IP versions.
 func (h *host) readRuleset(ctx context.Context, v4, v6 bool) (s ruleset) {
-	list := func(command string) string {
+	list := func(command string) (text string, ok bool) {
 		text, err := h.output(ctx, command)
 		if err != nil && !errors.Is(err, exec.ErrNotFound) {
 			s.err = fmt.Errorf("%s: %w", command, err)
 		}
 		s.listed = s.listed || err == nil
-		return text
+		return text, err == nil
 	}
 	viaNft := false // With the nf_tables backend, nft also lists the iptables chains.
-	for i, program := range []string{"iptables", "ip6tables"} {
-		if []bool{v4, v6}[i] {
-			text := list(program + "-save")
-			s.iptables, viaNft = append(s.iptables, parseIptables(program, text)...), viaNft || strings.Contains(text, "(nf_tables)")
+	for i, program := range iptablesPrograms {
+		if ![]bool{v4, v6}[i] {
+			continue
 		}
+		text, ok := list(program + "-save")
+		s.iptablesErr = s.err
+		isNft := strings.Contains(text, "(nf_tables)")
+		s.iptables, viaNft = append(s.iptables, parseIptables(program, text)...), viaNft || isNft
+		if !h.hasLegacyFilter(program) {
+			continue
+		}
+		if isNft || !strings.Contains(text, "*filter") { // The default program belongs to the other backend.
+			text, ok = list(program + "-legacy-save")
+			s.iptables = append(s.iptables, parseIptables(program+"-legacy", text)...)
+		}
+		s.hasLegacy, s.unreadLegacy = true, s.unreadLegacy || !ok
 	}
-	s.nft = slices.DeleteFunc(parseNft(list("nft list ruleset")), func(c *chain) bool {
+	text, _ := list("nft list ruleset")
+	s.nft = slices.DeleteFunc(parseNft(text), func(c *chain) bool {
 		family, _, _ := strings.Cut(c.table, " ")
 		return family != "inet" && (viaNft && (c.name == "FORWARD" || c.name == "INPUT") || !(family == "ip" && v4 || family == "ip6" && v6))
 	})
 	return s
+}
+
+// unread returns why forward chains that the kernel has are missing from a ruleset of both IP versions, or nil.
+func (h *host) unread(s *ruleset) error {
+	if s.unreadLegacy {
+		return errors.New("the rules of the legacy iptables need root and iptables-save")
+	}
+	hooked, err := h.forwardHooks()
+	hasNone := errors.Is(err, errors.ErrUnsupported) || err == nil && len(hooked) == 0
+	switch {
+	case s.iptablesErr != nil: // The program may be the legacy one, whose tables only root can see.
+		return s.iptablesErr
+	case hasNone:
+		return nil
+	case s.err != nil:
+		return s.err
+	}
+	listed := slices.Concat(s.iptables, s.nft)
+	for _, name := range hooked {
+		i := slices.IndexFunc(listed, func(c *chain) bool { return c.forward && c.name == name })
+		if i < 0 {
+			return errors.New("nftables has forward chains, but nft is not installed")
+		}
+		listed = slices.Delete(listed, i, i+1)
+	}
+	if err != nil && !s.listed {
+		return fmt.Errorf("asking the kernel for its chains: %w", err)
+	}
+	return nil
 }

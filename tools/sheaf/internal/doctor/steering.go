@@ -19,6 +19,10 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		return
 	}
 	rules := d.host.readRuleset(ctx, true, true)
+	if err := d.host.unread(&rules); err != nil && d.cfg.TUN != nil {
+		d.warn("adoption", "run doctor as root, and install the firewall's program if it is missing",
+			"the firewall may block the devices, and cannot be read: %v", err)
+	}
 	for i := range d.running.Steering {
 		s := &d.running.Steering[i]
 		text := view.DescribeSteering(d.running, s)
@@ -29,6 +33,8 @@ func (d *doctor) checkSteering(ctx context.Context) {
 			d.fail("adoption", "run this, and the firewall commands that it prints: "+d.command("join --refresh"), "devices cannot reach %v: %v", s.Server, blocked)
 		case !s.Tunnel && len(s.From) > 0:
 			d.warn("adoption", "they return by themselves once the tunnel is stable", "%s", text)
+		case s.Direct > 0:
+			d.warn("adoption", "they return by themselves once the tunnel has worked for some minutes, or at once with: "+d.command("set --reconnect"), "%s", text)
 		default:
 			d.ok("adoption", "%s", text)
 		}

@@ -53,6 +53,7 @@ func TestSteeringFindings(t *testing.T) {
 		{steering: tunnel, rules: forwardChain(""), want: "FAIL adoption devices cannot reach 192.0.2.2:8883: chain c", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, From: from, Why: "the tunnel is down"}, want: "warn adoption 192.0.2.2:8883 uses the direct path, because the tunnel is down", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, Why: "x", Problem: true}, want: "adopt-=", omit: "ok"},
+		{steering: status.Steering{Server: adoptedServer, Tunnel: true, From: from, Direct: 2, DirectWhy: "a ban"}, want: "; 2 devices on the direct path: a ban", omit: "ok"},
 		{steering: tunnel, slim: true, hasNft: true, rules: named + programs, want: "ip saddr 10.1.0.0/24 tcp dport 8883 meta mark set meta mark xor 0x22b30000 fib", omit: "10.99.0.2/32 tcp"},
 		{steering: tunnel, slim: true, hasNft: true, rules: adopted, want: "warn redirect", omit: "FAIL"},
 		{steering: tunnel, slim: true, hasNft: true, rules: adopted + programs, want: "ok adoption", omit: "warn"},
@@ -70,5 +71,20 @@ func TestSteeringFindings(t *testing.T) {
 		if got := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(got, test.want) || strings.Contains(got, test.omit+" ") {
 			t.Errorf("got %q, want %q without %q", got, test.want, test.omit)
 		}
+	}
+}
+
+func TestUnreadFirewallIsNotPassed(t *testing.T) {
+	var out strings.Builder
+	h := newFakeHost(t)
+	h.host.forwardHooks = func() ([]string, error) { return []string{"c"}, nil }
+	d := &doctor{host: h.host, cfg: &engine.Config{TUN: new(config.TUN)}, out: &out, running: &engine.Status{
+		Steering: []status.Steering{{Server: adoptedServer, Tunnel: true}},
+		Peers:    []status.Peer{{Name: "pump", Paths: &status.Paths{FirewallFault: "legacy"}}, {Name: "mill", Paths: new(status.Paths)}},
+	}}
+	d.checkAdoption(t.Context())
+	got := strings.Join(strings.Fields(out.String()), " ")
+	if d.warnings != 1 || d.skipped != 1 || !strings.Contains(got, "nft is not installed") || !strings.Contains(got, "pump is not checked (legacy)") {
+		t.Error(got)
 	}
 }

@@ -24,7 +24,8 @@ func newList(gateway *cli.Gateway) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list [SEARCH...]", Aliases: []string{"ls"}, Short: "Search and sort the peers of a running gateway",
 		Long: `List each peer with its state, when it was last seen, its version, its tunnel address, its
-subnets, and the bytes without and with sheaf since the gateway started.
+subnets, and the bytes without and with sheaf since the gateway started. While a site has
+devices on an adopted server's direct path, the column "direct" counts them.
 
 Every word of SEARCH must occur in the peer's name, version, fingerprint, remote address
 or subnets. An IP address finds the peer whose subnets contain it, or that connects from it.
@@ -108,8 +109,10 @@ func writeList(w io.Writer, list *engine.PeerList) {
 		t.AddColumn("address", func(row int) string { return display.OrDash(display.List(list.Peers[row].Addresses)) })
 	}
 	addSettings(t, list)
+	addDirect(t, list)
 	writeTable(w, t, list)
 	writeSettings(w, list)
+	writeDirect(w, list)
 	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
 		fmt.Fprintf(w, "  %s over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
 	}

@@ -92,6 +92,8 @@ adopt+= connects to the broker once, as a test. If the devices use TLS, --certif
 Clients that were connected before split mode covered them stay in packet mode.
 --reconnect resets their connections, four a second at each site, so that they connect
 again. The broker publishes their wills, and QoS 0 messages in flight can be lost.
+--reconnect also returns the devices that are on an adopted server's direct path to the
+tunnel at once, with or without split mode. It works on the hub, and on the site itself.
 
 The exit code is 0 if every connected site has the change. It is 1 if the change is
 saved, but a site has declined it or has not answered in time. It is 2 after an error.`,
@@ -113,7 +115,7 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 	f.Func("site", "only for the site with this `NAME`", c.chooseSite)
 	f.BoolVar(&c.scope.Local, "local", false, "for this gateway itself, and not for its sites")
 	f.StringSliceVar(&c.unset, "unset", nil, "remove `KEY`, or all keys of split or hub; may be repeated")
-	f.BoolVar(&c.reconnect, "reconnect", false, "reset the connections that have stayed in packet mode")
+	f.BoolVar(&c.reconnect, "reconnect", false, "reset the connections that are in packet mode or on the direct path")
 	f.StringVar(&c.certificate, "certificate", "", "with adopt+=, terminate TLS with the broker's own certificate chain in `FILE`")
 	f.StringVar(&c.key, "key", "", "the private key of that certificate, in `FILE`")
 	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "how long to wait for the next site's answer")
@@ -268,7 +270,7 @@ func (c *command) whom() string {
 	return "all sites"
 }
 
-// handlePacketMode resets the connections that have stayed in packet mode, or says how to.
+// handlePacketMode carries out --reconnect, or says how to reset the connections that have stayed in packet mode.
 func (c *command) handlePacketMode(ctx context.Context, changed bool) error {
 	switch {
 	case c.client == nil && c.reconnect && !changed:
@@ -277,11 +279,8 @@ func (c *command) handlePacketMode(ctx context.Context, changed bool) error {
 		return nil
 	case c.reconnect:
 		r, err := c.client.Reconnect(ctx, c.scope.Site)
-		if err == nil && r.Connections == 0 {
-			fmt.Fprintln(c.out, "No connection is known that a reset would move to split mode.")
-		} else if err == nil {
-			fmt.Fprintf(c.out, "Resetting %s within about %s. The clients use split mode when they connect again.\n",
-				display.Count(uint64(r.Connections), "connection"), display.Duration(max(r.Duration, time.Second)))
+		if err == nil {
+			writeReconnection(c.out, r)
 		}
 		return err
 	}

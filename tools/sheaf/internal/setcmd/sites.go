@@ -148,8 +148,8 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 	for i := range peers {
 		text, ok := c.outcome(&peers[i], keys)
 		if text == inEffectText || text == offlineText {
-			own, reasons := overrides[peers[i].Name], limits[peers[i].Name]
-			if reasons != nil && text == inEffectText {
+			own, reasons := overrides[peers[i].Name], slices.Concat(limits[peers[i].Name], firewallLimits(&peers[i], keys))
+			if len(reasons) > 0 && text == inEffectText {
 				text = "Accepted"
 			}
 			if own != nil {
@@ -176,6 +176,15 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 		fmt.Fprintln(c.out, "The hub has no sites yet. They get the settings when they join.")
 	}
 	return complete
+}
+
+// firewallLimits returns a clause if a site cannot tell whether its firewall lets the adopted devices into the tunnel.
+// Only the given keys matter, or all if there are none.
+func firewallLimits(p *engine.PeerSummary, keys []string) []string {
+	if p.Paths == nil || p.Paths.FirewallFault == "" || keys != nil && !slices.Contains(keys, setkeys.KeyAdopt) {
+		return nil
+	}
+	return []string{fmt.Sprintf(`the site cannot read its firewall (%s), so run "sudo sheaf doctor" there`, p.Paths.FirewallFault)}
 }
 
 // writeGroup writes a line that counts and names sites, unless there are none.

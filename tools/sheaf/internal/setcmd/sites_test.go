@@ -39,3 +39,21 @@ func TestOutcome(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadFirewallLimitsAdoption(t *testing.T) {
+	current := &status.Settings{State: status.SettingsCurrent}
+	peers := []engine.PeerSummary{
+		{Name: "a", State: status.ConditionUp, Settings: current, Paths: &status.Paths{FirewallFault: "no nft"}},
+		{Name: "b", State: status.ConditionUp, Settings: current, Paths: new(status.Paths)},
+	}
+	for key, want := range map[string]string{
+		"adopt": `Accepted, but the site cannot read its firewall (no nft), so run "sudo sheaf doctor" there: 1 site (a)` + "\nIn effect: 1 site (b)\n",
+		"quiet": "In effect: 2 sites (a, b)\n",
+	} {
+		var out strings.Builder
+		c := command{out: &out, cfg: new(engine.Config)}
+		if complete := c.writeSites(peers, []string{key}); !complete || out.String() != want {
+			t.Errorf("%s: got %q, %v", key, out.String(), complete)
+		}
+	}
+}

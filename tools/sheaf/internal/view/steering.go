@@ -21,6 +21,18 @@ func writeSteering(w io.Writer, s *engine.Status) {
 
 // DescribeSteering says which path the connections to an adopted server take, and why.
 func DescribeSteering(s *engine.Status, t *status.Steering) string {
+	text := describeNewConnections(s, t)
+	if t.Direct == 0 {
+		return text
+	}
+	text += "; " + display.Count(uint64(t.Direct), "device") + " on the direct path"
+	if t.DirectWhy != "" && t.DirectWhy != t.Why {
+		text += ": " + t.DirectWhy
+	}
+	return text
+}
+
+func describeNewConnections(s *engine.Status, t *status.Steering) string {
 	switch {
 	case t.Tunnel && len(t.From) == 0:
 		return fmt.Sprintf("%v uses the tunnel, because %s", t.Server, t.Why)
