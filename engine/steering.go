@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/hostconns"
+	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/settings"
@@ -119,7 +120,7 @@ func (g *Gateway) trackRedirected(client, server netip.AddrPort, reset func()) (
 // allows reports whether a packet from a peer is an adopted server's segment, or an ICMP error about a segment for
 // one. The receiver may be nil.
 func (s *steering) allows(p *peers.Peer, h *ip.Header) bool {
-	server, _, ok := split.ConnectionOf(h)
+	server, _, ok := layer4.ConnectionOf(h)
 	return ok && s.site().Has(server) && s.isHub(p)
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"sheaf/engine/internal/layer4"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )
@@ -81,7 +82,7 @@ func (h *Hub) Divert(packets [][]byte) [][]byte {
 // takes reports whether a packet is for the stack. After a give-back, that is true only of its remaining
 // connections, because the site may also reach the server without adoption.
 func (h *Hub) takes(stack *netstack.Stack, header *ip.Header) bool {
-	client, server := connectionOf(header)
+	client, server, _ := layer4.ConnectionOf(header)
 	g := h.grantFor(client, server)
 	if g == nil {
 		return false

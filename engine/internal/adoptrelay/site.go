@@ -12,7 +12,6 @@ import (
 	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/internal/core/split/stream"
-	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )
 
@@ -104,7 +103,7 @@ func (s *Site) Permits(h *ip.Header) bool {
 	if len(s.all()) == 0 {
 		return false
 	}
-	_, server := connectionOf(h)
+	_, server, _ := layer4.ConnectionOf(h)
 	g := s.find(server)
 	return g != nil && (!g.hasEnded() || g.target.Load().isOnHost && isReset(h))
 }
@@ -116,28 +115,9 @@ func isReset(h *ip.Header) bool {
 
 // HasGivenBack reports whether a packet belongs to a connection with a server that was adopted a moment ago.
 func (s *Site) HasGivenBack(h *ip.Header) bool {
-	_, server := connectionOf(h)
+	_, server, _ := layer4.ConnectionOf(h)
 	g := s.find(server)
 	return g != nil && g.hasEnded()
-}
-
-// connectionOf returns the source and destination of a TCP segment. For an ICMP error about a segment, it returns
-// them as if the packet were the answer to that segment. They are zero for any other packet, and for a fragment.
-func connectionOf(h *ip.Header) (client, server netip.AddrPort) {
-	const quoteOffset = 8 // RFC 792; RFC 4443 section 3.
-	if h.Fragment.Part() {
-		return client, server
-	}
-	if h.Proto == ip.TCP {
-		src, dst := h.Ports()
-		return netip.AddrPortFrom(h.Src(), src), netip.AddrPortFrom(h.Dst(), dst)
-	}
-	var quote ip.Header
-	if _, _, ok := netstack.Quoted(h.Packet); !ok || quote.Parse(h.Payload()[quoteOffset:]) != nil || quote.Proto != ip.TCP || quote.Src() != h.Dst() {
-		return client, server
-	}
-	src, dst := quote.Ports()
-	return netip.AddrPortFrom(quote.Dst(), dst), netip.AddrPortFrom(quote.Src(), src)
 }
 
 // grant gives a site exactly these targets. The other grants end after the delay. The caller holds mu.

@@ -186,7 +186,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	if !x.HasStarted() {
 		return Pass
 	}
-	client, server, ok := ConnectionOf(h)
+	client, server, ok := layer4.ConnectionOf(h)
 	switch {
 	case !ok:
 		return Pass
@@ -250,25 +250,6 @@ func (x *Proxy) noteFlags(h *ip.Header, p *Peer, from, to netip.AddrPort) {
 	if p := x.peerOf(t.To); p != nil {
 		p.hostCloses(from, t.To, reset)
 	}
-}
-
-// ConnectionOf returns the source and destination of a TCP segment. For an ICMP error about a
-// segment, it returns them as if the packet were the answer to that segment.
-func ConnectionOf(h *ip.Header) (from, to netip.AddrPort, ok bool) {
-	const quoteOffset = 8 // RFC 792; RFC 4443 section 3.
-	if h.Fragment.Part() || h.Authenticated {
-		return from, to, false
-	}
-	if h.Proto == ip.TCP {
-		src, dst := h.Ports()
-		return netip.AddrPortFrom(h.Src(), src), netip.AddrPortFrom(h.Dst(), dst), true
-	}
-	var quote ip.Header
-	if _, _, ok := netstack.Quoted(h.Packet); !ok || quote.Parse(h.Payload()[quoteOffset:]) != nil || quote.Proto != ip.TCP {
-		return from, to, false
-	}
-	src, dst := quote.Ports()
-	return netip.AddrPortFrom(quote.Dst(), dst), netip.AddrPortFrom(quote.Src(), src), true
 }
 
 // start runs a relay in a goroutine for which Close waits. It reports false if the proxy is closed.

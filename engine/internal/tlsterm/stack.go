@@ -3,12 +3,10 @@ package tlsterm
 import (
 	"net/netip"
 
+	"sheaf/engine/internal/layer4"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )
-
-// quoteOffset is where an ICMP error quotes the original packet (RFC 792; RFC 4443 section 3).
-const quoteOffset = 8
 
 // Stack terminates TLS in TUN mode. It receives the packets for the servers and upstreams instead of the
 // TUN interface, and the gateway reads its replies like those of any other port.
@@ -71,21 +69,9 @@ func (s *Stack) Divert(packets [][]byte) [][]byte {
 // Accepts reports whether a packet is TCP to one of the servers, or an ICMP error about TCP from one.
 func (s *Stack) Accepts(packet []byte) bool {
 	var h ip.Header
-	if h.Parse(packet) != nil || h.Fragment.Part() {
+	if h.Parse(packet) != nil {
 		return false
 	}
-	switch h.Proto {
-	case ip.TCP:
-		_, port := h.Ports()
-		return s.servers[netip.AddrPortFrom(h.Dst(), port)]
-	case ip.ICMP, ip.ICMPv6:
-		from, _, ok := netstack.Quoted(packet)
-		var q ip.Header
-		if !ok || q.Parse(h.Payload()[quoteOffset:]) != nil || q.Proto != ip.TCP {
-			return false
-		}
-		port, _ := q.Ports()
-		return s.servers[netip.AddrPortFrom(from, port)]
-	}
-	return false
+	_, server, ok := layer4.ConnectionOf(&h)
+	return ok && s.servers[server]
 }
