@@ -4,7 +4,8 @@
 // is closed or the process ends. Only the unreachable routes of Config.Fallback stay behind,
 // until [DropFallbacks] removes them. [Interface.Keep] restores what other programs delete.
 // [Interface.Exempt] keeps the tunnel's own packets out of its routes (bypass.go).
-// [Interface.Steer] sends the connections to single servers into it (steering.go).
+// [Interface.Steer] sends the connections to single servers into it (steering.go), except those of
+// [Interface.DialDirect] (direct.go).
 // [Interface.WatchPolicy] reports other programs' rules that override those routes (policy.go).
 //
 // With Config.Offload, the kernel may deliver TCP and UDP super-segments and partial checksums.

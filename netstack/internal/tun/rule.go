@@ -15,6 +15,8 @@ import (
 // A steeringRule is a policy rule (ip-rule(8)) that sends the packets for one address to a steering table.
 // Package netlink cannot set the flag findsSource.
 type steeringRule struct {
+	action ruleAction
+	// table also shows whose rule it is if the action needs no table.
 	table uint32
 	to    netip.Addr
 	// from is invalid for any source.
@@ -27,6 +29,25 @@ type steeringRule struct {
 	own bool
 	// findsSource makes an IPv6 rule match a socket that has no address yet, if the address that it would get is in from.
 	findsSource bool
+}
+
+// A ruleAction says what a steeringRule does with its packets.
+type ruleAction uint8
+
+const (
+	actionSteer ruleAction = iota // The rule sends them to its table.
+	actionJump                    // The rule makes those from the direct ports skip the rules that steer.
+	actionLand                    // The rule does nothing, but the kernel can jump only to a rule that exists.
+)
+
+// kernelActions has the kernel's action and the priority for each ruleAction.
+var kernelActions = [...]struct {
+	action   byte
+	priority uint32
+}{
+	actionSteer: {unix.FR_ACT_TO_TBL, steeringPriority},
+	actionJump:  {unix.FR_ACT_GOTO, steeringPriority - 1},
+	actionLand:  {unix.FR_ACT_NOP, steeringPriority + 1},
 }
 
 const (
@@ -46,9 +67,10 @@ func (r steeringRule) message() []byte {
 	if r.findsSource {
 		flags = unix.FIB_RULE_FIND_SADDR
 	}
-	m := []byte{byte(family(r.to)), byte(r.to.BitLen()), byte(max(r.from.Bits(), 0)), 0, unix.RT_TABLE_UNSPEC, 0, 0, unix.FR_ACT_TO_TBL}
+	kernel := kernelActions[r.action]
+	m := []byte{byte(family(r.to)), byte(r.to.BitLen()), byte(max(r.from.Bits(), 0)), 0, unix.RT_TABLE_UNSPEC, 0, 0, kernel.action}
 	m = binary.NativeEndian.AppendUint32(m, flags)
-	m = appendUint32Attribute(m, unix.FRA_PRIORITY, steeringPriority)
+	m = appendUint32Attribute(m, unix.FRA_PRIORITY, kernel.priority)
 	m = appendUint32Attribute(m, unix.FRA_TABLE, r.table)
 	m = appendAttribute(m, unix.FRA_DST, r.to.AsSlice())
 	if r.from.IsValid() {
@@ -58,6 +80,11 @@ func (r steeringRule) message() []byte {
 		port := binary.NativeEndian.AppendUint16(nil, r.port)
 		m = appendAttribute(m, unix.FRA_IP_PROTO, []byte{unix.IPPROTO_TCP})
 		m = appendAttribute(m, unix.FRA_DPORT_RANGE, append(port, port...))
+	}
+	if r.action == actionJump {
+		ports := binary.NativeEndian.AppendUint16(nil, firstDirectPort)
+		m = appendAttribute(m, unix.FRA_SPORT_RANGE, binary.NativeEndian.AppendUint16(ports, lastDirectPort))
+		m = appendUint32Attribute(m, unix.FRA_GOTO, kernelActions[actionLand].priority)
 	}
 	if r.mark != 0 {
 		m = appendUint32Attribute(m, unix.FRA_FWMARK, r.mark)
@@ -73,6 +100,11 @@ func (r steeringRule) message() []byte {
 func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 	if len(m) < sizeofRuleHeader {
 		return r, false
+	}
+	for action, kernel := range kernelActions {
+		if kernel.action == m[7] {
+			r.action = ruleAction(action)
+		}
 	}
 	r.findsSource = uint32Of(m[8:])&unix.FIB_RULE_FIND_SADDR != 0
 	for kind, value := range attributes(m[sizeofRuleHeader:]) {

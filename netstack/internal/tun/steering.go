@@ -28,8 +28,11 @@ func isSteeringTable(table uint32) bool { return table>>24 == steeringTables>>24
 
 // A steered holds the rules and the route for one server.
 type steered struct {
-	rules []steeringRule
-	route route
+	sources []netip.Prefix
+	rules   []steeringRule
+	route   route
+	// spared is the host's address whose direct ports are exempt from the rules, if any (direct.go).
+	spared netip.Addr
 }
 
 var errNoSteering = errors.New("this needs Linux 4.17 or later with policy routing")
@@ -69,9 +72,14 @@ func (t *Interface) Steer(server netip.AddrPort, sources []netip.Prefix, allOwn 
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
+	spared := t.steered[server].spared
 	delete(t.steered, server)
 	if len(sources) > 0 {
-		t.steered[server] = t.planSteering(server, sources, allOwn)
+		s := t.planSteering(server, sources, allOwn)
+		if spared.IsValid() {
+			s = s.sparing(spared)
+		}
+		t.steered[server] = s
 	}
 	err := t.applySteering()
 	if err != nil {
@@ -85,6 +93,7 @@ func (t *Interface) steeringTable() uint32 { return steeringTables + uint32(t.in
 
 func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, allOwn bool) (s steered) {
 	to := server.Addr()
+	s.sources = slices.Clone(sources)
 	s.route = route{
 		prefix: netip.PrefixFrom(to, to.BitLen()), table: t.steeringTable(), link: t.index,
 		kind: unix.RTN_UNICAST, protocol: unix.RTPROT_STATIC, scope: unix.RT_SCOPE_LINK,

@@ -1,11 +1,19 @@
 package tun
 
 import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
 	"net/netip"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"sheaf/netstack/internal/nettest"
 )
@@ -29,7 +37,7 @@ func openSteering(t *testing.T) *Interface {
 func steeringRuleCount(t *testing.T) int {
 	out, err := exec.Command("sh", "-c", "ip rule; ip -6 rule").Output()
 	must(t, err)
-	return strings.Count(string(out), "116:")
+	return strings.Count(string(out), "116:") + strings.Count(string(out), "115:") + strings.Count(string(out), "117:")
 }
 
 func wantRoutes(t *testing.T, routes map[string]string) {
@@ -70,6 +78,75 @@ func TestSteer(t *testing.T) {
 	if n := steeringRuleCount(t); n != 0 {
 		t.Errorf("%d rules are left", n)
 	}
+}
+
+// A listener in another namespace stands for the server, so a connection succeeds only if it avoids the interface.
+func TestDialDirect(t *testing.T) {
+	for name, sources := range map[string][]netip.Prefix{
+		"uplink outside the sources": sources4,
+		"uplink in the sources":      append(nettest.Prefixes("203.0.113.0/24"), sources4...),
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := openSteering(t)
+			setSysctl(t, "ipv4/conf/all/rp_filter", "1")
+			listenBehindUplink(t)
+			must(t, d.Steer(adopted4, sources, false))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			c, err := d.DialDirect(ctx, adopted4)
+			must(t, err)
+			defer c.Close()
+			must(t, d.Steer(adopted4, sources, false))
+			if repaired, err := d.Restore(); err != nil || len(repaired) > 0 {
+				t.Errorf("repaired %v, %v", repaired, err)
+			}
+			port := c.LocalAddr().(*net.TCPAddr).Port
+			wantRoutes(t, map[string]string{
+				fromDevice + mqtt + " sport 15000":              d.Name(),
+				"192.0.2.2" + mqtt + " sport 15000":             d.Name(),
+				fromUplink + mqtt + fmt.Sprint(" sport ", port): "uplink",
+			})
+			if len(sources) > len(sources4) {
+				wantRoutes(t, map[string]string{
+					fromUplink + mqtt + " sport 14999": d.Name(),
+					fromUplink + mqtt + " sport 15999": "uplink",
+					fromUplink + mqtt + " sport 16000": d.Name(),
+				})
+			}
+			must(t, d.Close())
+			if n := steeringRuleCount(t); n != 0 {
+				t.Errorf("%d rules are left", n)
+			}
+		})
+	}
+}
+
+// listenBehindUplink replaces the uplink by one that leads to a listener for adopted4 in a namespace of its own.
+func listenBehindUplink(t *testing.T) {
+	ready, linked := make(chan int), make(chan struct{})
+	listening := make(chan error)
+	go func() {
+		runtime.LockOSThread() // The thread ends with the goroutine.
+		err := unix.Unshare(unix.CLONE_NEWNET)
+		ready <- unix.Gettid()
+		<-linked
+		for _, command := range []string{"link set far up", "addr add 192.0.2.2/32 dev far", "route add default dev far"} {
+			err = cmp.Or(err, exec.Command("ip", strings.Fields(command)...).Run())
+		}
+		if err != nil {
+			listening <- err
+			return
+		}
+		l, err := net.Listen("tcp", adopted4.String())
+		if err == nil {
+			t.Cleanup(func() { l.Close() })
+		}
+		listening <- err
+	}()
+	ipCommand(t, fmt.Sprint("link add uplink type veth peer name far netns ", <-ready), "link set uplink up",
+		"addr del 203.0.113.2/24 dev vpn", "addr add 203.0.113.2/24 dev uplink", "route replace default dev uplink")
+	close(linked)
+	must(t, <-listening)
 }
 
 func TestSteeringIsRestored(t *testing.T) {

@@ -5,6 +5,7 @@ package tun
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"runtime"
 
@@ -32,6 +33,7 @@ type linuxDevice interface {
 	Covers(netip.Addr) bool
 	CanSteer(server netip.Addr) error
 	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
+	DialDirect(ctx context.Context, server netip.AddrPort) (net.Conn, error)
 	Unsteered() ([]netip.AddrPort, error)
 	Routes() []netip.Prefix
 	Fallbacks() ([]netip.Prefix, error)
