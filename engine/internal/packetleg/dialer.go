@@ -1,0 +1,101 @@
+// Package packetleg connects a site's devices to an adopted server in packet mode, after the site has ended their
+// own connections.
+//
+// A TCP/IP stack dials the server from the device's address and port, so the hub and the server see the same
+// addresses as if the device had sent the packets. The stack is a second one, because the first has the same
+// connection in the server's role. It is opened for the first connection, so a site in split mode does not pay for it.
+package packetleg
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/netstack"
+)
+
+// timeWait is almost zero, so that a device can use its port again. A repeated FIN then gets a reset.
+const timeWait = time.Millisecond
+
+// A Dialer holds the stack. It is safe for concurrent use.
+type Dialer struct {
+	cfg     netstack.StackConfig
+	stack   atomic.Pointer[netstack.Stack]
+	started chan struct{}
+
+	mu     sync.Mutex // mu serialises open and Close, and guards closed.
+	closed bool
+}
+
+// New returns a Dialer whose stack is not open yet.
+func New(cfg netstack.StackConfig) *Dialer {
+	cfg.TimeWait = timeWait
+	return &Dialer{cfg: cfg, started: make(chan struct{})}
+}
+
+func (d *Dialer) open() (*netstack.Stack, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		return nil, net.ErrClosed
+	}
+	if stack := d.stack.Load(); stack != nil {
+		return stack, nil
+	}
+	stack, err := netstack.NewStack(d.cfg)
+	if err != nil {
+		return nil, err
+	}
+	d.stack.Store(stack)
+	close(d.started)
+	return stack, nil
+}
+
+// Dial connects from a client's address and port to a server. It returns [netstack.ErrNoAnswer] while the previous
+// connection between them is still closing.
+func (d *Dialer) Dial(ctx context.Context, client, server netip.AddrPort) (netstack.Stream, error) {
+	stack, err := d.open()
+	if err != nil {
+		return nil, err
+	}
+	if stack.HasConnection(client, server) {
+		return nil, netstack.ErrNoAnswer
+	}
+	return stack.Dial(ctx, client, server)
+}
+
+// Take consumes a packet from a server to a client if the stack has that connection, and reports whether it has.
+// The packet is borrowed until it returns.
+func (d *Dialer) Take(server, client netip.AddrPort, packet []byte) bool {
+	stack := d.stack.Load()
+	if stack == nil || !stack.HasConnection(client, server) {
+		return false
+	}
+	stack.Input([][]byte{packet})
+	return true
+}
+
+// AwaitStack returns the stack once it is open, or nil if the Dialer was closed without one. The caller must send
+// the stack's packets to the hub.
+func (d *Dialer) AwaitStack() *netstack.Stack {
+	<-d.started
+	return d.stack.Load()
+}
+
+// Close resets all connections. Further calls do nothing.
+func (d *Dialer) Close() error {
+	d.mu.Lock()
+	stack := d.stack.Load()
+	if stack == nil && !d.closed {
+		close(d.started)
+	}
+	d.closed = true
+	d.mu.Unlock()
+	if stack == nil {
+		return nil
+	}
+	return stack.Close()
+}

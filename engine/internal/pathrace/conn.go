@@ -1,0 +1,377 @@
+package pathrace
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/internal/base/system"
+	"sheaf/netstack"
+)
+
+// pollInterval is how often a race looks at the tunnel while nothing else happens.
+const pollInterval = 500 * time.Millisecond
+
+// deviceKeepalive finds a device that has restarted, and lets one sleep for four hours. It stays on the local network.
+var deviceKeepalive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 2 * time.Minute, Count: 127}
+
+// A keepaliveSetter is a TCP connection whose keepalive can be set.
+type keepaliveSetter interface {
+	SetKeepAliveConfig(net.KeepAliveConfig) error
+}
+
+// An event changes a race. It runs in the race's goroutine.
+type event func(now time.Duration)
+
+// A conn is one client's connection. It runs the race in a goroutine of its own, while the client is spliced to a
+// [serverEnd].
+type conn struct {
+	server *Server
+	client netip.AddrPort
+	// ctx ends when the gateway resets the connection.
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	// The race's goroutine owns this group.
+	race race
+	// lost is why the client's previous attempt has failed, if this one prefers the direct path for that reason.
+	lost           Cause
+	tunnel, direct *leg
+	// tunnelErr and directErr are why the last attempt on each path has ended.
+	tunnelErr, directErr error
+	// held has the client's bytes so far, and is owned.
+	held       []byte
+	host       netstack.Stream // host is nil until the client's handshake is complete.
+	isAdmitted bool
+
+	events chan event
+	// input has the events that carry bytes. It is not read while held is full.
+	input chan event
+	// admission gets nil if the client's SYN is to be accepted, and otherwise the reason to refuse it.
+	admission chan error
+	// decided is closed once chosen is final. That is nil if the connection has failed.
+	decided chan struct{}
+	chosen  *leg
+	workers sync.WaitGroup
+	// hasClientEnded is set once the client has closed or reset its connection.
+	hasClientEnded atomic.Bool
+
+	// The server's lock guards the path, and the time when it was chosen.
+	path     path
+	placedAt time.Duration
+}
+
+// A path says which way a connection takes.
+type path uint8
+
+const (
+	pathUndecided path = iota
+	pathTunnel
+	pathDirect
+	pathEnded // The gateway has reset the connection.
+)
+
+func newConn(ctx context.Context, s *Server, client netip.AddrPort) *conn {
+	c := &conn{
+		server: s, client: client, events: make(chan event), input: make(chan event), admission: make(chan error, 1),
+		decided: make(chan struct{}),
+	}
+	c.ctx, c.cancel = context.WithCancel(ctx)
+	return c
+}
+
+// serve answers the client's SYN when the race says so, and relays the connection until it ends.
+func (c *conn) serve(r netstack.Request) {
+	defer c.cancel()
+	end := newServerEnd(c)
+	c.workers.Go(func() {
+		c.run()
+		end.settle()
+	})
+	defer context.AfterFunc(c.ctx, end.abort)()
+	if err := <-c.admission; err != nil {
+		r.Refuse(err)
+		end.Close()
+		return
+	}
+	host, err := r.Accept()
+	if err != nil {
+		end.Reset()
+		end.Close()
+		return
+	}
+	defer context.AfterFunc(c.ctx, host.Reset)()
+	if k, ok := host.(keepaliveSetter); ok {
+		_ = k.SetKeepAliveConfig(deviceKeepalive) // It fails only if the connection has ended.
+	}
+	isInTime := c.post(c.events, func(now time.Duration) { c.race.client, c.race.acceptedAt, c.host = clientOpen, now, host })
+	if !isInTime {
+		c.attach(host)
+	}
+	c.server.cfg.Splice(host, end)
+}
+
+// post passes an event to the race, and reports false if that has ended.
+func (c *conn) post(queue chan<- event, e event) bool {
+	select {
+	case queue <- e:
+		return true
+	case <-c.decided:
+		return false
+	}
+}
+
+// attach introduces the client's connection to the chosen leg.
+func (c *conn) attach(host netstack.Stream) {
+	if c.chosen == nil || host == nil {
+		return
+	}
+	if a, ok := c.chosen.stream.(attacher); ok {
+		a.Attach(host)
+	}
+}
+
+// run steps the race until it has ended.
+func (c *conn) run() {
+	timer := time.NewTimer(pollInterval)
+	defer timer.Stop()
+	for {
+		now, conditions := c.server.observe()
+		a, deadline := c.race.step(now, conditions)
+		switch a {
+		case dialTunnel:
+			c.dialTunnel(now)
+			continue
+		case dialDirect:
+			c.dialDirect(now)
+			continue
+		case wait:
+		default:
+			c.finish(now, a, conditions)
+			return
+		}
+		if c.race.tunnel.isOpen() || c.race.direct.isOpen() {
+			c.admit(nil)
+		}
+		c.feedTunnel(now)
+		timer.Reset(min(deadline-now, pollInterval))
+		if !c.await(timer.C) {
+			c.decide(nil, netstack.ErrNoAnswer)
+			return
+		}
+	}
+}
+
+// await runs the next event, or waits for the timer. It reports false if the gateway has reset the connection.
+func (c *conn) await(timer <-chan time.Time) bool {
+	input := c.input
+	if len(c.held) >= maxGreeting {
+		input = nil
+	}
+	select {
+	case e := <-c.events:
+		e(c.server.now())
+	case e := <-input:
+		e(c.server.now())
+	case <-timer:
+	case <-c.ctx.Done():
+	}
+	return c.ctx.Err() == nil
+}
+
+// admit answers the client's SYN, unless that has been done.
+func (c *conn) admit(err error) {
+	if !c.isAdmitted {
+		c.isAdmitted = true
+		c.admission <- err
+	}
+}
+
+func (c *conn) dialTunnel(now time.Duration) {
+	// A login that waits in a stalled hub could later displace the session on the direct path. Only a hello is
+	// therefore sent before the hub has confirmed the connection, and only on the first attempt.
+	isOptimistic := c.race.tunnel.state == attemptUnused && !c.race.prefersDirect && c.server.expectsHello()
+	c.dropTunnel(now)
+	c.race.beginTunnel(now)
+	c.tunnel = c.dial(&c.race.tunnel, &c.tunnelErr, func(ctx context.Context) (netstack.Stream, error) {
+		return c.server.cfg.DialTunnel(ctx, c.client, isOptimistic)
+	})
+}
+
+func (c *conn) dialDirect(now time.Duration) {
+	c.race.direct = attempt{state: attemptDialling, began: now}
+	c.direct = c.dial(&c.race.direct, &c.directErr, c.server.dialDirect)
+}
+
+// dial starts a leg, whose progress is recorded in a and whose error in failure.
+func (c *conn) dial(a *attempt, failure *error, open func(context.Context) (netstack.Stream, error)) *leg {
+	ctx, cancel := context.WithCancel(c.ctx)
+	l := &leg{cancel: cancel, replied: make(chan struct{})}
+	fail := func(err error) event {
+		return func(now time.Duration) {
+			a.state, a.ended, *failure = attemptFailed, now, err
+			if errors.Is(err, netstack.ErrNoAnswer) {
+				a.state = attemptInterrupted
+			}
+			if cause := causeOf(err); cause == CauseRefused || cause == CauseUnreachable { // The bytes have not left the hub.
+				a.hasBytes = false
+			}
+		}
+	}
+	c.workers.Go(func() {
+		defer cancel()
+		stream, err := open(ctx)
+		if err != nil {
+			c.post(c.events, fail(err))
+			return
+		}
+		isInTime := c.post(c.events, func(now time.Duration) { a.state, a.ended, l.stream, l.askedAt = attemptConnected, now, stream, now })
+		if !isInTime {
+			stream.Reset()
+			stream.Close()
+			return
+		}
+		l.readReply(stream)
+		if l.err != nil {
+			c.post(c.events, fail(l.err))
+			return
+		}
+		c.post(c.events, func(time.Duration) { a.state = attemptAnswered })
+	})
+	return l
+}
+
+// feedTunnel passes the client's new bytes to an open tunnel leg. The write can block, so it has its own goroutine.
+func (c *conn) feedTunnel(now time.Duration) {
+	l := c.tunnel
+	if !c.race.tunnel.isOpen() || l.isWriting() {
+		return
+	}
+	b, eof := c.take(now, l)
+	if len(b) == 0 && !eof {
+		return
+	}
+	c.race.tunnel.hasBytes = l.given > 0
+	written := make(chan struct{})
+	l.written = written
+	c.workers.Go(func() {
+		l.write(b, eof)
+		close(written)
+		c.post(c.events, func(time.Duration) {})
+	})
+}
+
+// take returns what a leg has yet to be given. The bytes are borrowed from held, which only grows.
+func (c *conn) take(now time.Duration, l *leg) (b []byte, eof bool) {
+	b, eof = c.held[l.given:], c.race.client == clientClosed && !l.isClosed
+	if l.given == 0 && len(b) > 0 {
+		l.askedAt = now
+	}
+	l.given, l.isClosed = len(c.held), l.isClosed || eof
+	return b, eof
+}
+
+// dropTunnel discards the tunnel leg, if there is one.
+func (c *conn) dropTunnel(now time.Duration) {
+	l := c.tunnel
+	if c.race.tunnel.isOpen() && c.race.greeting != greetingHello && l.stream.(TunnelLeg).Unacknowledged() > 0 {
+		c.server.noteStaleLogin(now)
+	}
+	c.tunnel = nil
+	l.discard()
+}
+
+// finish carries out the race's decision.
+func (c *conn) finish(now time.Duration, a action, conditions conditions) {
+	switch a {
+	case useTunnel:
+		c.decide(c.tunnel, nil)
+	case useDirect:
+		c.decide(c.direct, nil)
+	case resetClient:
+		c.server.lose(c.client.Addr(), c.cause())
+		c.decide(nil, system.ECONNREFUSED)
+	case abandon:
+		if c.race.isDirectReady(conditions) && c.race.tunnel.state != attemptAnswered && !c.race.prefersDirect {
+			c.server.lose(c.client.Addr(), c.cause())
+		}
+		c.decide(nil, netstack.ErrNoAnswer)
+	case giveUp:
+		if c.race.tunnel.state == attemptFailed && c.race.direct.state == attemptFailed {
+			c.server.noteServerDown()
+		}
+		c.decide(nil, c.refusal())
+	}
+}
+
+// cause returns why the tunnel has not served the client.
+func (c *conn) cause() Cause {
+	switch {
+	case c.race.prefersDirect:
+		return c.lost
+	case c.race.tunnel.state == attemptFailed:
+		return causeOf(c.tunnelErr)
+	}
+	return CauseSilent
+}
+
+// refusal returns the answer that the client's SYN would have got on the direct path.
+func (c *conn) refusal() error {
+	switch {
+	case c.race.direct.state != attemptFailed, errors.Is(c.directErr, system.ETIMEDOUT):
+		return netstack.ErrNoAnswer
+	case causeOf(c.directErr) == CauseUnreachable:
+		return c.directErr
+	}
+	return system.ECONNREFUSED
+}
+
+// decide ends the race. It discards the other legs, and gives the chosen one what the client has sent so far. If no
+// leg is chosen, refusal is the answer to a SYN that has had none.
+func (c *conn) decide(chosen *leg, refusal error) {
+	now, way := c.server.now(), pathDirect
+	result := answer{client: c.client.Addr(), began: c.race.began, cause: c.cause(), wasLost: c.lost != CauseNone}
+	if chosen != nil && chosen == c.tunnel {
+		way, result.cause = pathTunnel, CauseNone
+	} else {
+		c.dropTunnel(now)
+	}
+	if chosen != c.direct {
+		c.direct.discard()
+	}
+	c.chosen = chosen
+	c.attach(c.host)
+	if chosen != nil {
+		c.server.place(c, way, result.cause)
+	}
+	close(c.decided)
+	c.admit(refusal)
+	if chosen == nil {
+		return
+	}
+	b, eof := c.take(now, chosen)
+	result.greeting, c.held = c.race.greeting, nil
+	c.workers.Go(func() { c.report(way, result) })
+	chosen.awaitWrite()
+	chosen.write(b, eof)
+}
+
+// report tells the server what has become of the chosen leg, once that is known.
+func (c *conn) report(way path, result answer) {
+	l := c.chosen
+	<-l.replied
+	result.took = c.server.now() - l.askedAt
+	switch {
+	case l.err == nil:
+		c.server.noteAnswer(way, result)
+	case c.hasClientEnded.Load(), c.ctx.Err() != nil, result.took >= raceTime:
+	case way == pathTunnel:
+		c.server.lose(result.client, causeOf(l.err))
+	case result.cause != CauseNone:
+		c.server.noteServerDown()
+	}
+}

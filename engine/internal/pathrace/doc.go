@@ -1,0 +1,29 @@
+// Package pathrace chooses the path for each new connection to an adopted server, and leaves working connections alone.
+//
+// The site ends the device's connection, and opens a second one, called a leg, to the server:
+//
+//	                    .-- tunnel leg: a stream of split mode, or TCP in packet mode --.
+//	device --TCP-- conn +                                                               +-- server
+//	                    '-- direct leg: a socket of the site's host --------------------'
+//
+// The tunnel has a head start, as the preferred address has in RFC 8305. If the server's first bytes do not come that
+// way, the direct leg gets the device's bytes instead. Bytes are repeated only if they are a mere greeting.
+//
+// A direct leg that connects shows that the link works, but not that the tunnel has failed, because the link may have
+// returned only a moment ago. Each decision against the tunnel therefore follows a grace period. While both paths are
+// dead, nothing is decided and nothing is reset.
+//
+//	race.go      decides on one connection
+//	greeting.go  says which bytes may be repeated
+//	history.go   remembers failures, and decides when the devices return to the tunnel
+//	conn.go      runs a race on real connections
+//	server.go    holds the connections to one server, and resets those that have a better path
+//	probe.go     tests the direct path during an outage
+//
+// The first three have no goroutine, clock or I/O.
+//
+// # Limitations
+//
+//   - A direct leg comes from the address of the site's host, and ends with the gateway.
+//   - Devices that share an address share what is remembered about them.
+package pathrace

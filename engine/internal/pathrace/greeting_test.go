@@ -1,0 +1,52 @@
+package pathrace
+
+import (
+	"strings"
+	"testing"
+)
+
+var greetings = map[string]greeting{
+	hello:         greetingHello,
+	hello + hello: greetingHello,
+	login:         greetingLogin,
+	"\x10\x0e\x00\x06MQIsdp\x03\x02\x00\x3c\x00\x00":                   greetingLogin,
+	"\x10\x80\x01\x00\x04MQTT" + strings.Repeat("x", 122):              greetingLogin,
+	"AMQP\x00\x00\x09\x01":                                             greetingHello,
+	"GET /mqtt HTTP/1.1\r\nHost: broker\r\nUpgrade: websocket\r\n\r\n": greetingHello,
+	"CONNECT\naccept-version:1.2\n\n\x00\n":                            greetingLogin,
+	"STOMP\r\n\r\n\x00":                                                greetingLogin,
+}
+
+func TestGreetings(t *testing.T) {
+	const earlyData = "\x17\x03\x03\x00\x20"
+	for text, want := range greetings {
+		for n := 1; n <= len(text); n++ {
+			if got := classify([]byte(text[:n])); got != want {
+				t.Errorf("%q is %d, want %d", text[:n], got, want)
+			}
+		}
+		for _, more := range []string{publish, earlyData} {
+			if got := classify([]byte(text + more)); got != greetingPipelined {
+				t.Errorf("%q is %d, want it pipelined", text+more, got)
+			}
+		}
+	}
+	for _, text := range []string{publish, "*1\r\n$4\r\nPING\r\n", "POST / HTTP/1.1\r\n\r\n", "CONNECT {}\r\n", "\x10\x02hi", "\x10\xff\xff\xff\xff\x01", "\x16\x09\x09\x00\x04abcd"} {
+		if got := classify([]byte(text)); got != greetingOpaque {
+			t.Errorf("%q is %d, want it opaque", text, got)
+		}
+	}
+}
+
+// Further bytes must never make a client's bytes repeatable again.
+func FuzzClassify(f *testing.F) {
+	for text := range greetings {
+		f.Add([]byte(text+publish), uint16(len(text)+1))
+	}
+	f.Fuzz(func(t *testing.T, b []byte, cut uint16) {
+		start := b[:min(int(cut), len(b))]
+		if !classify(start).isRepeatable() && classify(b).isRepeatable() {
+			t.Errorf("%q may be repeated, but its start %q may not", b, start)
+		}
+	})
+}

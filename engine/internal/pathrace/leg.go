@@ -1,0 +1,122 @@
+package pathrace
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"sheaf/internal/base/system"
+	"sheaf/netstack"
+)
+
+// replySize is how many of the server's first bytes a leg reads ahead.
+const replySize = 2 << 10
+
+// A TunnelLeg is a connection to the server through the tunnel. If the tunnel could not carry it to the server,
+// TryRead returns [netstack.ErrNoAnswer].
+type TunnelLeg interface {
+	netstack.Stream
+	// Unacknowledged returns how many bytes may still be on their way.
+	Unacknowledged() int
+}
+
+// An attacher is a leg that follows the state of the client's connection once it has been chosen.
+type attacher interface{ Attach(client netstack.Stream) }
+
+// A leg is one attempt's connection to the server. The race's goroutine owns it until the race has ended.
+type leg struct {
+	// stream is nil until the dial has succeeded.
+	stream netstack.Stream
+	cancel context.CancelFunc
+
+	// given counts the client's bytes that have been passed to stream, and isClosed is set once its FIN has been.
+	given    int
+	isClosed bool
+	// askedAt is when the leg connected, or was given its first bytes.
+	askedAt time.Duration
+	// written is closed when the last write has returned. It is nil before the first.
+	written chan struct{}
+
+	// replied is closed once reply or err is set.
+	replied chan struct{}
+	reply   []byte // reply is owned.
+	err     error
+}
+
+// readReply waits for the server's first bytes, or for the end of the leg.
+func (l *leg) readReply(stream netstack.Stream) {
+	defer close(l.replied)
+	b := make([]byte, replySize)
+	n, err := read(stream, b)
+	l.reply, l.err = b[:n], err
+}
+
+// read waits for bytes or an error.
+func read(stream netstack.Stream, b []byte) (int, error) {
+	for {
+		n, err := stream.TryRead(b)
+		if !errors.Is(err, netstack.ErrWouldBlock) {
+			return n, err
+		}
+		if err := stream.WaitRead(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (l *leg) isWriting() bool { return l.written != nil && !isClosed(l.written) }
+
+// awaitWrite returns once no write is running.
+func (l *leg) awaitWrite() {
+	if l.written != nil {
+		<-l.written
+	}
+}
+
+// write passes bytes to the stream, and then the end of file if there is one. A broken leg shows in its reply.
+func (l *leg) write(b []byte, eof bool) {
+	if len(b) > 0 && l.stream.Send(b) != nil {
+		return
+	}
+	if eof {
+		_ = l.stream.CloseWrite()
+	}
+}
+
+// discard ends a leg that has not been chosen. The leg may be nil.
+func (l *leg) discard() {
+	if l == nil {
+		return
+	}
+	l.cancel()
+	if l.stream != nil {
+		l.stream.Reset()
+		<-l.replied
+		l.awaitWrite()
+		l.stream.Close()
+	}
+}
+
+// causeOf returns what the error of a tunnel leg says about the server.
+func causeOf(err error) Cause {
+	switch {
+	case errors.Is(err, netstack.ErrNoAnswer), errors.Is(err, system.ETIMEDOUT):
+		return CauseSilent
+	case errors.Is(err, system.ECONNREFUSED):
+		return CauseRefused
+	case errors.Is(err, system.EHOSTUNREACH), errors.Is(err, system.ENETUNREACH):
+		return CauseUnreachable
+	case errors.Is(err, netstack.ErrFull):
+		return CauseFull
+	}
+	return CauseClosed
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

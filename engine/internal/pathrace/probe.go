@@ -1,0 +1,114 @@
+package pathrace
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"sheaf/internal/base/system"
+	"sheaf/netstack"
+)
+
+const (
+	// routeInterval is how often a probe is tried while the host has no route. Such a try sends nothing.
+	routeInterval = 5 * time.Second
+	// recoveryTime is how long the tunnel gets once the link has returned, before all its connections are reset. It
+	// covers the longest pause between the probes of a large fleet.
+	recoveryTime = 30 * time.Second
+	// maxFarewell bounds what a probe reads from a server that has been sent its FIN.
+	maxFarewell = 64 << 10
+)
+
+// startProbe begins the one test of the direct path in the current outage. The caller holds mu.
+func (s *Server) startProbe() {
+	s.endProbe()
+	ctx, cancel := context.WithCancel(context.Background())
+	outage, c := s.history.since, s.history.conditions(s.link.RTT)
+	s.probedOutage, s.stopProbe = outage, cancel
+	s.probes.Go(func() {
+		if s.probe(ctx, c) {
+			s.noteProbe(outage)
+		}
+	})
+}
+
+// endProbe stops the probe, if one is running. The caller holds mu.
+func (s *Server) endProbe() {
+	if s.stopProbe != nil {
+		s.stopProbe()
+		s.stopProbe = nil
+	}
+}
+
+// noteProbe records that the direct path works, unless the outage that began at the given time has ended.
+func (s *Server) noteProbe(outage time.Duration) {
+	now, _ := s.observe()
+	s.mu.Lock()
+	isCurrent := s.history.down && s.history.since == outage
+	if isCurrent {
+		s.history.bypass(now)
+	}
+	s.mu.Unlock()
+	if isCurrent {
+		s.cfg.Log.Warn("resetting the connections to an adopted server, because the tunnel is down and the direct path works")
+		s.cfg.OnChange()
+	}
+}
+
+// probe reports whether the direct path works both before and after a grace period for the tunnel. It makes one
+// connection, and sends no bytes. The handshake is the first test, and the server's answer to a close the second.
+func (s *Server) probe(ctx context.Context, c conditions) bool {
+	began := s.now()
+	leg, err := s.dialDirect(ctx)
+	for errors.Is(err, system.ENETUNREACH) && sleep(ctx, routeInterval) {
+		leg, err = s.dialDirect(ctx)
+	}
+	if err != nil {
+		return false
+	}
+	defer leg.Close()
+	defer context.AfterFunc(ctx, leg.Reset)()
+	pause := c.grace()
+	if c.isSlow(s.now() - began) {
+		pause = recoveryTime
+	}
+	if !sleep(ctx, pause) {
+		return false
+	}
+	began = s.now()
+	_ = leg.CloseWrite() // A server that has closed first still shows in the read.
+	switch {
+	case !awaitClose(leg):
+		return false
+	case c.isSlow(s.now() - began):
+		s.searchHub()
+		return sleep(ctx, recoveryTime)
+	}
+	return true
+}
+
+// awaitClose reports whether the server closes or resets a connection, or goes on sending.
+func awaitClose(leg netstack.Stream) bool {
+	b := make([]byte, replySize)
+	for total := 0; total < maxFarewell; {
+		n, err := read(leg, b)
+		if err != nil {
+			return errors.Is(err, io.EOF) || errors.Is(err, system.ECONNRESET)
+		}
+		total += n
+	}
+	return true
+}
+
+// sleep reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,323 @@
+package pathrace
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"time"
+
+	"sheaf/netstack"
+)
+
+const (
+	// Connections in the tunnel are reset only once it has been down for outageGrace and graceTrips round trips.
+	outageGrace = 10 * time.Second
+	// returnInterval spaces the resets of direct connections, because each client answers with a handshake.
+	returnInterval = 250 * time.Millisecond
+	// They need a sign of life from the hub that is younger than freshness. An idle tunnel can seem to be up for
+	// minutes after it has failed.
+	freshness = 10 * time.Second
+)
+
+// A Link describes the tunnel to the hub in use.
+type Link struct {
+	// Down is set while the tunnel carries nothing, and Shutdown if the site's only hub has announced that.
+	Down, Shutdown bool
+	RTT            time.Duration
+	// Heard is when the hub last showed that it is alive.
+	Heard time.Duration
+}
+
+// Config connects a Server to its gateway. Its functions are called without a lock.
+type Config struct {
+	// Clock must return positive times.
+	Clock func() time.Duration
+	Log   *slog.Logger
+	Link  func() Link
+
+	// DialTunnel connects a client to the server through the tunnel. It returns [netstack.ErrNoAnswer] if the tunnel
+	// cannot carry the attempt now. If isOptimistic is set, it need not wait until the server has accepted.
+	DialTunnel func(ctx context.Context, client netip.AddrPort, isOptimistic bool) (TunnelLeg, error)
+	DialDirect func(context.Context) (netstack.Stream, error)
+	// Splice relays between two streams until they have ended, and closes both.
+	Splice func(a, b netstack.Stream)
+
+	// SearchHub makes the tunnel look for the hub at once, because the link has been seen to work.
+	SearchHub func()
+	// DiscardUnsent makes the tunnel drop everything that the hub has not received.
+	DiscardUnsent func()
+	// OnChange asks for a call of [Server.Step]. It must not block.
+	OnChange func()
+}
+
+// A Server holds a site's connections to one adopted server. It is safe for concurrent use.
+type Server struct {
+	cfg Config
+
+	mu      sync.Mutex // mu guards the fields below.
+	history history
+	link    Link
+	conns   map[*conn]struct{}
+	// staleLoginAt is when a login was last abandoned that the tunnel may still deliver, or zero.
+	staleLoginAt time.Duration
+	// probedOutage is the beginning of the last outage that has had its probe. stopProbe is nil unless that is running.
+	probedOutage time.Duration
+	stopProbe    context.CancelFunc
+	nextReturn   time.Duration
+	isClosed     bool
+
+	probes sync.WaitGroup
+}
+
+// New returns a Server without connections.
+func New(cfg Config) *Server { return &Server{cfg: cfg, conns: map[*conn]struct{}{}} }
+
+func (s *Server) now() time.Duration { return s.cfg.Clock() }
+
+// Serve answers a client's request, and relays the connection until it or ctx ends.
+func (s *Server) Serve(ctx context.Context, r netstack.Request) {
+	client, _ := r.Addrs()
+	c := newConn(ctx, s, client)
+	now, _ := s.observe()
+	s.mu.Lock()
+	if s.isClosed {
+		c.cancel()
+	}
+	c.race, c.lost = s.history.begin(now, client.Addr())
+	s.conns[c] = struct{}{}
+	s.mu.Unlock()
+
+	c.serve(r)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+	if d := s.history.devices[client.Addr()]; d != nil && d.directAt != 0 && c.path == pathDirect {
+		d.directAt = s.now()
+	}
+}
+
+// observe reads the state of the tunnel, and returns the time and the conditions for a race.
+func (s *Server) observe() (time.Duration, conditions) {
+	link := s.cfg.Link()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.now()
+	s.link = link
+	s.history.observe(now, link)
+	return now, s.history.conditions(link.RTT)
+}
+
+// dialDirect opens a direct leg. Its success shows that the link works, which a tunnel that is down may not know yet.
+func (s *Server) dialDirect(ctx context.Context) (netstack.Stream, error) {
+	stream, err := s.cfg.DialDirect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.searchHub()
+	return stream, nil
+}
+
+// searchHub makes a tunnel that is down look for the hub, unless the link has worked throughout the outage.
+func (s *Server) searchHub() {
+	s.mu.Lock()
+	isUseful := s.history.down && !s.history.isBypassed
+	s.mu.Unlock()
+	if isUseful {
+		s.cfg.SearchHub()
+	}
+}
+
+func (s *Server) expectsHello() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.history.expectsHello
+}
+
+// place records the path that a connection has chosen. A direct one must not be displaced by an abandoned login.
+func (s *Server) place(c *conn, way path, cause Cause) {
+	s.mu.Lock()
+	if c.path == pathUndecided {
+		c.path, c.placedAt = way, s.now()
+	}
+	if c.path == pathDirect {
+		s.history.landed(c.placedAt, c.client.Addr(), cause)
+	}
+	mustDiscard := way == pathDirect && s.history.down && s.staleLoginAt > s.link.Heard
+	if mustDiscard {
+		s.staleLoginAt = 0
+	}
+	s.mu.Unlock()
+	if mustDiscard {
+		s.cfg.DiscardUnsent()
+	}
+	if way == pathDirect {
+		s.cfg.OnChange()
+	}
+}
+
+func (s *Server) noteStaleLogin(now time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.staleLoginAt = now
+}
+
+func (s *Server) noteServerDown() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history.serverDownAt = s.now()
+}
+
+func (s *Server) lose(client netip.Addr, cause Cause) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history.lose(s.now(), client, cause)
+}
+
+// noteAnswer records that the server has sent its first bytes on a path.
+func (s *Server) noteAnswer(way path, a answer) {
+	s.mu.Lock()
+	now, h := s.now(), &s.history
+	wasFailing, wasAvoided := h.failures > 0, h.avoidsTunnel(now)
+	if way == pathTunnel {
+		h.answeredInTunnel(a)
+	} else {
+		h.answeredDirectly(now, a)
+	}
+	isAvoided, cause := h.avoidsTunnel(now), h.cause
+	s.mu.Unlock()
+	if isAvoided && !wasAvoided {
+		s.cfg.Log.Warn("new connections to an adopted server use the direct path", "why", cause)
+	}
+	if wasFailing || way == pathDirect {
+		s.cfg.OnChange()
+	}
+}
+
+// Step resets the connections that have a better path. It returns whether the hub should be pinged, and when the next
+// step is due unless the tunnel's state changes or Config.OnChange is called.
+func (s *Server) Step() (needsPing bool, deadline time.Duration) {
+	now, _ := s.observe()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.history.down && !s.isClosed {
+		return false, s.followOutage(now)
+	}
+	s.endProbe()
+	return s.returnOne(now)
+}
+
+// followOutage resets the connections in the tunnel once the direct path is known to work. The caller holds mu.
+func (s *Server) followOutage(now time.Duration) (deadline time.Duration) {
+	if due := s.history.since + outageGrace + graceTrips*s.link.RTT; now < due {
+		return due
+	}
+	for c := range s.conns {
+		switch {
+		case c.path != pathTunnel:
+		case s.history.isBypassed:
+			c.reset()
+		case s.probedOutage != s.history.since:
+			s.startProbe()
+		}
+	}
+	return never
+}
+
+// returnOne resets the direct connection whose turn it is. The caller holds mu.
+func (s *Server) returnOne(now time.Duration) (needsPing bool, deadline time.Duration) {
+	var next *conn
+	deadline = never
+	for c := range s.conns {
+		if c.path != pathDirect {
+			continue
+		}
+		if due := max(s.history.returnTime(c.client.Addr(), c.placedAt), s.nextReturn); due < deadline {
+			next, deadline = c, due
+		}
+	}
+	switch {
+	case now < deadline:
+		return false, deadline
+	case now-s.link.Heard > freshness:
+		return true, now + freshness
+	}
+	s.history.returned(now, next.client.Addr())
+	next.reset()
+	s.nextReturn = now + returnInterval
+	return false, s.nextReturn
+}
+
+// reset resets a connection at both hosts. The caller holds the server's lock.
+func (c *conn) reset() {
+	c.path = pathEnded
+	c.cancel()
+}
+
+// Reset resets the connections of all clients except those that keep selects.
+func (s *Server) Reset(keep func(client netip.Addr) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if !keep(c.client.Addr()) {
+			c.reset()
+		}
+	}
+}
+
+// Reconnect forgets all failures, and makes the next steps return the direct connections to the tunnel.
+func (s *Server) Reconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history.hurry(s.now())
+}
+
+// Close ends the races and the probe, and answers no further request. Connections that have their path go on.
+func (s *Server) Close() {
+	s.mu.Lock()
+	s.isClosed = true
+	s.endProbe()
+	for c := range s.conns {
+		if c.path == pathUndecided {
+			c.reset()
+		}
+	}
+	s.mu.Unlock()
+	s.probes.Wait()
+}
+
+// A Status says which paths the connections to a server take.
+type Status struct {
+	// Down is set while the tunnel is, and IsBypassed once the direct path has been shown to work meanwhile.
+	Down, IsBypassed bool
+	// IsFailing is set if the tunnel is up, and has not served a connection since it failed one.
+	IsFailing bool
+	// Direct counts the devices on the direct path, and Cause is the last reason why one has taken it.
+	Direct int
+	Cause  Cause
+	// Since is when the tunnel went down or last failed, and Retry when a new connection will try it first again.
+	Since, Retry time.Duration
+}
+
+// Status returns the current state.
+func (s *Server) Status() Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, h := s.now(), &s.history
+	t := Status{Down: h.down, IsBypassed: h.isBypassed, Cause: h.cause, Since: max(h.since, h.failedAt), Retry: h.avoidUntil}
+	isConnected := map[netip.Addr]bool{}
+	for c := range s.conns {
+		if c.path == pathDirect {
+			t.Direct++
+			isConnected[c.client.Addr()] = true
+		}
+	}
+	for client, d := range h.devices {
+		if d.directAt != 0 && now-d.directAt < countTime && !isConnected[client] {
+			t.Direct++
+		}
+	}
+	t.IsFailing = !h.down && h.failures > 0 && (t.Direct > 0 || now < h.avoidUntil)
+	return t
+}
