@@ -32,7 +32,7 @@ func (g *Gateway) openAdoption(network tunnel.Network) {
 	}
 	g.adoption = adoptrelay.New(adoptrelay.Config{
 		Start: g.cfg, File: file, Network: serverNetwork(network), KeyLog: keyLog,
-		Stack: netstack.StackConfig{MTU: max(config.MTU(g.cfg), minStackMTU), Memory: g.cfg.Memory.Connections, Pool: g.local.pool},
+		Stack: g.relayStackConfig(),
 		SiteOf: func(client netip.Addr) *adoptrelay.Site {
 			if p := g.router.SoleSource(client); p != nil {
 				return &p.Adopted
@@ -43,6 +43,11 @@ func (g *Gateway) openAdoption(network tunnel.Network) {
 	})
 	g.closers.push(g.adoption.Close)
 	g.local.adoption, g.peers.Adoption = g.adoption, g.adoption
+}
+
+// relayStackConfig describes a stack whose connections to adopted servers cross the tunnel.
+func (g *Gateway) relayStackConfig() netstack.StackConfig {
+	return netstack.StackConfig{MTU: max(config.MTU(g.cfg), minStackMTU), Memory: g.cfg.Memory.Connections, Pool: g.local.pool}
 }
 
 // serverNetwork returns the given network, or the host's if that is nil.

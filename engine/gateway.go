@@ -132,6 +132,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	stopSplit, stopSteering, stopSite := g.startSplit(), g.startSteering(), g.startSite()
 	stop := func() {
 		stopSite()
+		g.steering.site().Close()
 		stopSplit()
 		stopSteering()
 		cancel()
@@ -148,6 +149,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.tlsServers.Watch(running) })
 	parts.Go(func() { g.adoption.Run(running) })
 	parts.Go(g.carryAdopted)
+	parts.Go(g.carryPacketLegs)
 	parts.Go(func() { g.host.watch(running, g.tunnel, g.site) })
 	parts.Go(func() { g.local.maintain(running) })
 	parts.Go(func() { g.failover.Run(running) })

@@ -28,7 +28,8 @@ import (
 //  2. Split mode takes its segments. The peer's meter drops the other packets if they exceed its rate.
 //  3. If the peer has a map, the sources are translated.
 //  4. filter drops the packets whose source or destination the peer may not use.
-//  5. deliver writes the rest to the local ports, alternating with other peers.
+//  5. A site takes the packets of the connections that it has opened to adopted servers.
+//  6. deliver writes the rest to the local ports, alternating with other peers.
 type inbound struct {
 	clock      peers.Clock
 	router     *routes.Router
@@ -60,7 +61,8 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		defer translationBuffers.Put(buf)
 		*buf = appendTranslated((*buf)[:0], m, packets[:n])
 	}
-	for chunk := range slices.Chunk(in.filter(now, p, packets[:n]), in.contention.quantum(now, p)) {
+	permitted := in.steering.divert(now, p, in.filter(now, p, packets[:n]))
+	for chunk := range slices.Chunk(permitted, in.contention.quantum(now, p)) {
 		if err := in.local.write(chunk); err != nil && !isClosed(err) {
 			in.log.Warn("packets not delivered", "peer", p.Name, "packets", len(chunk), "err", err)
 		}

@@ -62,6 +62,7 @@ type origin uint8
 const (
 	fromHost origin = iota // The packet came from the TUN interface or a userspace stack.
 	fromGuests
+	fromPacketLeg // The site has sent it to an adopted server, in a client's place.
 )
 
 // newOutbound returns a path that is ready once setBrokerPorts has been called.
@@ -132,6 +133,9 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		o.unroutable.Add(1)
 		return nil
 	}
+	if from == fromPacketLeg {
+		return o.laneOfLeg(now, &h)
+	}
 	src, dst := h.Src(), h.Dst()
 	route := o.router.PeerRoute(dst)
 	if guests := o.local.guests; guests != nil {
@@ -150,22 +154,43 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	if p == nil || o.divert(now, &h, p) {
 		return nil
 	}
-	class := o.classify(&h)
-	p.TrackSent(now, &h, class == tunnel.ClassMessages)
-	l := p.Lanes[class]
-	enqueue, unreachable := l.Admit(now, &h)
+	l, unreachable := o.admit(now, &h, p)
 	if unreachable {
 		o.reject(now, &h, &p.ICMPReserve)
 	}
-	if !enqueue {
+	if l == nil {
 		return nil
 	}
 	if h.Proto == ip.UDP && o.router.IsOwn(src) {
 		p.UDPFlows.Add(now, &h)
 	}
-	p.Attempts.Observe(now, tunnel.Sent, &h)
 	p.PrefixMap.Load().Outbound(packet)
 	return l
+}
+
+// laneOfLeg is selectLane for a packet that the site has sent to an adopted server. An outage causes no ICMP error,
+// because the client's connection is another one.
+func (o *outbound) laneOfLeg(now time.Duration, h *ip.Header) *lane.Lane {
+	hub := o.steering.hub()
+	if hub == nil {
+		return nil
+	}
+	l, _ := o.admit(now, h, hub)
+	hub.PrefixMap.Load().Outbound(h.Packet)
+	return l
+}
+
+// admit returns the peer's lane that takes a packet, or nil. It also reports whether the peer counts as unreachable.
+func (o *outbound) admit(now time.Duration, h *ip.Header, p *peers.Peer) (_ *lane.Lane, unreachable bool) {
+	class := o.classify(h)
+	p.TrackSent(now, h, class == tunnel.ClassMessages)
+	l := p.Lanes[class]
+	enqueue, unreachable := l.Admit(now, h)
+	if !enqueue {
+		return nil, unreachable
+	}
+	p.Attempts.Observe(now, tunnel.Sent, h)
+	return l, unreachable
 }
 
 // nextHop returns the peer for a packet, or nil if it has dealt with the packet. A packet without a route may be for
@@ -176,6 +201,9 @@ func (o *outbound) nextHop(now time.Duration, h *ip.Header, route *peers.Route) 
 	} else if o.steering != nil {
 		switch o.steering.Route(now, h) {
 		case steer.Taken:
+			return nil
+		case steer.ToStack:
+			o.split.Terminate(h, o.steering.hubStreams())
 			return nil
 		case steer.ToHub:
 			p = o.steering.hub()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/status"
 	"sheaf/netstack"
@@ -74,9 +75,7 @@ func awaitAgreement(ctx context.Context, all []*peers.Peer) {
 	}
 }
 
-// resetOne resets a marked connection of a peer at both its hosts, and reports false if there is none.
-// A host that expects another sequence number answers with an ACK (RFC 5961 section 3.2), and the
-// other host then resets it.
+// resetOne resets a marked connection of a peer, and reports false if there is none.
 func (g *Gateway) resetOne(p *peers.Peer) bool {
 	if !p.Split.Active() {
 		return false
@@ -85,12 +84,23 @@ func (g *Gateway) resetOne(p *peers.Peer) bool {
 	if !ok {
 		return false
 	}
+	g.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", c.Local, "remote", c.Remote)
+	isLeg := g.steering != nil && g.steering.packets.Take(c.Remote, c.Local, netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects))
+	if isLeg { // The relay passes the reset on to the client.
+		g.outbound.route(fromPacketLeg, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
+	} else {
+		g.resetConnection(c)
+	}
+	return true
+}
+
+// resetConnection resets a host's connection at both its ends. An end that expects another sequence number answers
+// with an ACK (RFC 5961 section 3.2), and the other end then resets it.
+func (g *Gateway) resetConnection(c conntrack.Conn) {
 	from := fromHost
 	if guests := g.local.guests; guests != nil && guests.Spoofed(c.Local.Addr()) {
 		from = fromGuests
 	}
-	g.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", c.Local, "remote", c.Remote)
 	g.outbound.route(from, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
 	_ = g.local.write([][]byte{netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects)}) // The port fails only when it is closed.
-	return true
 }

@@ -34,7 +34,8 @@ func (g *Gateway) openSplit() error {
 	g.split = split.New(split.Config{
 		TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Pool: g.memory.Connections(), Route: g.splitPeer,
 		Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect), NoStack: !netstack.HasStack,
-		Adopted: g.splitHub, Track: g.trackRedirected, IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
+		Adopted: g.splitHub, Track: g.trackRedirected, ServeAdopted: g.serveAdopted,
+		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
 		Write: func(packets [][]byte) { _ = g.local.write(packets) },
 	})
 	g.closers.push(g.split.Close)

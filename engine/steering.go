@@ -12,6 +12,8 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/layer4"
+	"sheaf/engine/internal/packetleg"
+	"sheaf/engine/internal/pathrace"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/settings"
@@ -26,6 +28,8 @@ type steering struct {
 	*steer.Site
 	// hubs lists the peers that settings_from names.
 	hubs atomic.Pointer[[]*peers.Peer]
+	// packets opens the connections through the tunnel in packet mode.
+	packets *packetleg.Dialer
 	// forwardCheck may be nil. It does not change once the gateway runs.
 	forwardCheck func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error
 }
@@ -46,12 +50,13 @@ func (g *Gateway) openSteering() {
 	if g.site == nil {
 		return
 	}
-	s := new(steering)
+	s := &steering{packets: packetleg.New(g.relayStackConfig())}
+	g.closers.push(s.packets.Close)
 	s.hubs.Store(new([]*peers.Peer))
 	cfg := steer.Config{
 		Clock: g.clock.Now, Log: g.log, IsOwn: g.router.IsOwn, Link: s.link, Ping: s.ping, OnProblem: g.site.Wake, OnDirect: s.forget,
 		ToClient: func(packet []byte) { _ = g.local.write([][]byte{packet}) }, // The port fails only when it is closed.
-		ToHub:    func(packet []byte) { g.outbound.route(fromHost, packet) },
+		Reset:    g.resetConnection, Paths: g.pathsTo, HasRoom: g.split.HasRoom, IsProbe: g.isProbe,
 	}
 	if port, ok := g.local.main.(steeringPort); ok {
 		cfg.Steer = port.Steer
@@ -97,6 +102,14 @@ func (s *steering) hub() *peers.Peer {
 	return nil
 }
 
+// hubStreams returns the split connections of the hub in use, or nil.
+func (s *steering) hubStreams() *split.Peer {
+	if p := s.hub(); p != nil {
+		return p.Split
+	}
+	return nil
+}
+
 // hubFor returns the hub through which new connections reach a server, or nil. The receiver may be nil.
 func (s *steering) hubFor(server netip.AddrPort) *peers.Peer {
 	if !s.site().Carries(server) {
@@ -137,12 +150,13 @@ func (s *steering) forget(server netip.AddrPort) {
 func (s *steering) link() steer.Link {
 	p := s.hub()
 	if p == nil {
-		return steer.Link{Down: true}
+		return steer.Link{Link: pathrace.Link{Down: true}}
 	}
 	t, fault := p.Tunnel.Status(), p.Fault()
-	link := steer.Link{
+	link := steer.Link{Attempts: p.Attempts.Recent(p.Clock.Now())}
+	link.Link = pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
-		RTT: t.RTT, Heard: p.Lanes[tunnel.ClassMessages].LastHeard(), Attempts: p.Attempts.Recent(p.Clock.Now()),
+		RTT: t.RTT, Heard: p.Lanes[tunnel.ClassMessages].LastHeard(),
 	}
 	if t.Remote != nil {
 		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())
@@ -169,6 +183,9 @@ func (g *Gateway) startSteering() (stop func()) {
 	return func() {
 		cancel()
 		site.Wait()
+		if g.steering != nil {
+			_ = g.steering.packets.Close() // Gateway.Close reports the error.
+		}
 	}
 }
 

@@ -68,3 +68,7 @@ func (t *Tunnel) SetMetered(metered bool) {
 // Recheck pings a connected peer at once, unless an earlier such ping may still be answered.
 // If the peer then answers on only one of two TCP connections, the other is replaced without delay.
 func (p *Peer) Recheck() { p.event(p.ctx, func(now time.Time) { p.machine.Recheck(now) }) }
+
+// Search looks at once for a peer that is silent or down, because the caller has seen that the network works.
+// Unlike [Peer.Wake], it is not limited to a few calls in each outage.
+func (p *Peer) Search() { p.event(p.ctx, func(now time.Time) { p.machine.RouteChanged(now) }) }

@@ -166,6 +166,13 @@ func (q *Queue) Recycle(packets []*Packet) {
 	clear(packets)
 }
 
+// Clear drops all queued packets.
+func (q *Queue) Clear() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.shed(0)
+}
+
 // Bytes returns the size of the queued packets.
 func (q *Queue) Bytes() int {
 	q.mu.Lock()

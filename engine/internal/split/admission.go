@@ -58,13 +58,21 @@ func (a *admission) admit(now time.Duration, client, server netip.AddrPort) Verd
 	return Open
 }
 
+// A request is a client's attempt to connect to a server behind the peer.
+type request struct {
+	client, server netip.AddrPort
+	terminatesTLS  bool
+	// mustAsk makes the client wait even for a server that is trusted to accept.
+	mustAsk bool
+}
+
 // consult waits until it is known how to answer a client's SYN. An error is the reason to refuse the SYN.
 // If the peer had to connect to the server first, consult returns that connection. Otherwise it returns nil.
-func (a *admission) consult(ctx context.Context, client, server netip.AddrPort, terminatesTLS bool) (*conn, error) {
+func (a *admission) consult(ctx context.Context, r request) (*conn, error) {
 	p := a.peer
 	queueing, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	key := p.keyOf(client, server)
+	key := p.keyOf(r.client, r.server)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for queueing.Err() == nil {
@@ -78,10 +86,10 @@ func (a *admission) consult(ctx context.Context, client, server netip.AddrPort, 
 			a.awaitingPorts++
 			p.await(queueing, a.unblocked.next())
 			a.awaitingPorts--
-		case !p.link.Session.Extended(), a.trusts(now, key.Remote):
+		case !p.link.Session.Extended(), !r.mustAsk && a.trusts(now, key.Remote):
 			return nil, nil
 		case p.link.Servers.MayAsk(key.Remote):
-			return a.ask(ctx, key, terminatesTLS)
+			return a.ask(ctx, key, r.terminatesTLS)
 		default:
 			p.await(queueing, a.unblocked.next())
 		}

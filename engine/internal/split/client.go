@@ -15,6 +15,9 @@ var errNoStream = errors.New("split mode cannot carry another connection")
 
 // serveClient answers a client's SYN as its server would, and relays the connection.
 func (x *Proxy) serveClient(r netstack.Request) {
+	if x.cfg.ServeAdopted != nil && x.cfg.ServeAdopted(x.ctx, r) {
+		return
+	}
 	client, server := r.Addrs()
 	syn := stream.Key{Local: client, Remote: server}
 	termination, terminates := x.cfg.TLS[server]
@@ -32,7 +35,7 @@ func (x *Proxy) serveClient(r netstack.Request) {
 	}
 	ctx, cancel := whileWanted(x.ctx, r)
 	x.consulting.Store(syn, nil)
-	asked, err := p.clients.consult(ctx, client, server, terminates)
+	asked, err := p.clients.consult(ctx, request{client: client, server: server, terminatesTLS: terminates})
 	x.consulting.Delete(syn)
 	cancel()
 	if err != nil {

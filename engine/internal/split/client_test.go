@@ -30,7 +30,7 @@ type answer struct {
 func (l *link) syn(client netip.AddrPort) <-chan answer {
 	result, began := make(chan answer, 1), l.now()
 	go func() {
-		c, err := l.site.clients.consult(context.Background(), client, broker, false)
+		c, err := l.site.clients.consult(context.Background(), request{client: client, server: broker})
 		result <- answer{c, err, l.now() - began}
 	}()
 	return result

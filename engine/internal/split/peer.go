@@ -278,6 +278,15 @@ func (p *Peer) reset() {
 	rand.Read(p.token[:])
 }
 
+// abortEpoch ends the session together with the running epoch, if there is one. The caller holds mu.
+func (p *Peer) abortEpoch(reason error) {
+	if p.endEpoch != nil {
+		p.endEpoch(reason)
+	}
+	p.reset()
+	p.endEpoch = nil
+}
+
 // endSession resets all streams, and forgets which of the peer's servers are trusted to accept. The caller holds mu.
 func (p *Peer) endSession() {
 	p.link.Session.Reset()
@@ -315,9 +324,7 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 		}
 		s, err := p.link.Session.Receive(now, &g, permitted)
 		if err != nil {
-			p.endEpoch(fmt.Errorf("%w: %w", tunnel.ReasonLimit, err))
-			p.reset()
-			p.endEpoch = nil
+			p.abortEpoch(fmt.Errorf("%w: %w", tunnel.ReasonLimit, err))
 			return nil, bytes
 		}
 		if s != nil {

@@ -54,6 +54,9 @@ type Config struct {
 	// a server until untrack is called, and calls reset if the server's path changes. Both may be nil.
 	Adopted func(server netip.AddrPort) *Peer
 	Track   func(client, server netip.AddrPort, reset func()) (untrack func())
+	// ServeAdopted serves a client of the stack until ctx ends, if the site chooses that connection's path. Otherwise
+	// it reports false. It may be nil.
+	ServeAdopted func(ctx context.Context, r netstack.Request) bool
 	// IsOwn reports whether an address is this host's.
 	IsOwn func(netip.Addr) bool
 	// Write sends packets to the hosts. They are borrowed for the call.

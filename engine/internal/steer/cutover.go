@@ -7,7 +7,6 @@ import (
 
 	"sheaf/engine/internal/hostconns"
 	"sheaf/internal/base/tcpsegment"
-	"sheaf/netstack"
 )
 
 // This file moves the connections to a server from one path to the other. Its methods are called with the site's lock held.
@@ -93,10 +92,17 @@ func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 // reset resets the known connections at both their hosts, except those that a plan keeps. It reports whether the
 // tunnel has carried connections that are not known.
 func (s *Site) reset(v *server, keep Plan) (incomplete bool) {
-	flows, sockets, incomplete := v.connections(keep.Sources)
+	if v.races != nil {
+		defer v.races.Reset(func(client netip.Addr) bool { return contains(keep.Sources, client) })
+	}
+	return s.resetMatching(v, func(client netip.Addr, _ flow) bool { return !contains(keep.Sources, client) })
+}
+
+// resetMatching is like reset for the connections that match.
+func (s *Site) resetMatching(v *server, matches func(client netip.Addr, f flow) bool) (incomplete bool) {
+	flows, sockets, incomplete := v.connections(matches)
 	for _, c := range flows {
-		s.cfg.ToHub(netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
-		s.cfg.ToClient(netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects))
+		s.cfg.Reset(c)
 	}
 	for _, c := range sockets {
 		c.reset()

@@ -1,13 +1,16 @@
-// Package steer decides at a site whether the connections to an adopted server use the tunnel or their direct path,
-// and moves them from one to the other.
+// Package steer makes a site's host send the gateway the connections to adopted servers, and gives them back.
 //
-// Adopted devices worked before sheaf, so they use the tunnel only while that works. Each server has a selector
-// (selector.go), a state machine without I/O that chooses the path. A [Site] observes the hub for the selectors, and
-// takes each server through these phases:
+// A [Site] takes each server through these phases:
 //
 //	direct ---> entering ---> tunnel ---> leaving ---> direct
 //
-// A connection cannot change its path, because the server would see another address. It is therefore reset:
+// A server enters once the tunnel is up. The gateway then ends each connection, and package pathrace chooses its
+// path (races.go). The server leaves only when the hub gives it back, the gateway stops, or the host cannot steer it.
+//
+// The slim build cannot end the connections, so their packets enter the tunnel as they are. Its selector
+// (selector.go), a state machine without I/O, also makes a server leave while the tunnel does not work.
+//
+// A connection cannot follow a change of phase, because the server would see another address. It is therefore reset:
 //
 //   - While entering, the host already sends the server's packets to the gateway. The gateway prompts the client of
 //     each connection that the kernel knows to send a segment, and answers every segment of an unknown connection
@@ -15,7 +18,8 @@
 //   - While leaving, the gateway resets the connections that it has carried (flows.go). The host's rules stay a
 //     little longer, because strict rp_filter would drop the resets otherwise.
 //
-// plan.go lists the servers that a site cannot adopt. Their path is left alone.
+// plan.go lists the servers and subnets that a site cannot adopt, and handshakes.go finds those that its firewall
+// strands. Their path is left alone.
 //
 // # Limitations
 //

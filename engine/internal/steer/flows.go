@@ -1,8 +1,10 @@
 package steer
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -24,9 +26,13 @@ type flow struct {
 	seen        time.Duration
 	// established is set once the client has sent an ACK, and closed once it has sent a FIN.
 	established, closed bool
+	// answered is set once the client has been sent a SYN-ACK.
+	answered bool
+	// terminated is set if the connection ends in the gateway, which chooses its path.
+	terminated bool
 }
 
-// A flowTable holds the connections to one server that began in the tunnel, by their clients. It sees only the
+// A flowTable holds the connections to one server that began in the gateway, by their clients. It sees only the
 // clients' segments, which pass the gateway in both packet mode and split mode. The zero value is empty.
 type flowTable struct {
 	flows map[netip.AddrPort]flow
@@ -37,16 +43,37 @@ type flowTable struct {
 	served time.Duration
 }
 
-// open records a client's SYN.
-func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment header.TCP) {
+// open records a client's SYN, and returns its connection. A new one is terminated as the argument says.
+func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment header.TCP, terminated bool) flow {
 	next := seqnum.Value(segment.SequenceNumber()).Add(1)
 	f, known := t.flows[client]
-	if known && f.established && !f.closed && f.next == next { // The SYN has been repeated or delayed.
-		return
+	if isRepeated := known && !f.closed && f.next == next; !isRepeated {
+		f = flow{next: next, terminated: terminated}
 	}
+	f.seen = now
 	if known || t.makeRoom(now) {
-		t.flows[client] = flow{next: next, seen: now}
+		t.flows[client] = f
 	}
+	return f
+}
+
+// answer records that a client has been sent a SYN-ACK.
+func (t *flowTable) answer(client netip.AddrPort) {
+	if f, known := t.flows[client]; known {
+		f.answered = true
+		t.flows[client] = f
+	}
+}
+
+// latest returns up to n open connections from a subnet, those that were seen last.
+func (t *flowTable) latest(subnet netip.Prefix, n int) (clients []netip.AddrPort) {
+	for client, f := range t.flows {
+		if f.established && !f.closed && subnet.Contains(client.Addr()) {
+			clients = append(clients, client)
+		}
+	}
+	slices.SortFunc(clients, func(a, b netip.AddrPort) int { return cmp.Compare(t.flows[b].seen, t.flows[a].seen) })
+	return clients[:min(len(clients), n)]
 }
 
 // update records any other segment, and reports whether its connection may have begun in the tunnel.

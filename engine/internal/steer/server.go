@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/hostconns"
+	"sheaf/engine/internal/pathrace"
 	"sheaf/netstack"
 )
 
@@ -28,6 +29,8 @@ func (p phase) carries() bool { return p == phaseEntering || p == phaseTunnel }
 // A server is one adopted address and port.
 type server struct {
 	address netip.AddrPort
+	// races is nil unless the gateway ends the connections, and chooses the path for each.
+	races *pathrace.Server
 
 	// The site's lock guards this group.
 	plan     Plan
@@ -43,6 +46,11 @@ type server struct {
 	// directDevices counts the connections that the host does not steer, until countAt.
 	directDevices int
 	countAt       time.Duration
+	// suspect is the source whose handshakes have been stuck since suspectedAt, and stranded has those that were
+	// given up for that reason.
+	suspect     netip.Prefix
+	suspectedAt time.Duration
+	stranded    map[netip.Prefix]stranding
 	// stale lists the connections whose clients are prompted, in the rounds that are left. due is the time of the next
 	// round, or of the end of the phase.
 	stale  []hostconns.Conn
@@ -60,6 +68,12 @@ type server struct {
 	// foreign is the source of a SYN that no rule should have selected, and foreignAt its time.
 	foreign   netip.Addr
 	foreignAt time.Duration
+	// repeats counts the SYNs that each client has repeated in spite of an answer, since its source last got a packet.
+	repeats map[netip.Addr]int
+	// crowdedAt is when a connection could last not be terminated for lack of memory.
+	crowdedAt time.Duration
+	// isClosing is set once the gateway stops, and takes no new connection.
+	isClosing bool
 }
 
 // A socket is a redirected connection. The gateway does not see its packets.
@@ -68,30 +82,78 @@ type socket struct {
 	reset  func()
 }
 
-// admit decides on a client's segment. If it must not enter the tunnel, reply may hold a packet for the client.
-func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.TCP) (pass bool, reply []byte) {
+// A handling says what the gateway can do with a new connection.
+type handling uint8
+
+const (
+	handleAsPackets handling = iota // Its packets enter the tunnel as they are.
+	handleCrowded                   // They do so only for lack of memory.
+	handleTerminated
+)
+
+// admitSYN decides on a client's SYN. If it is taken, reply may hold a packet for the client.
+func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment header.TCP, how handling) (_ Verdict, reply []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	flags := segment.Flags() & (header.TCPFlagSyn | header.TCPFlagAck | header.TCPFlagRst)
-	selected := s.selects(client.Addr())
-	switch {
-	case flags == header.TCPFlagSyn && selected && s.phase.carries():
-		s.tried = now
-		s.flows.open(now, client, segment)
-		return true, nil
-	case flags == header.TCPFlagSyn:
-		if s.phase == phaseTunnel {
+	if selected := s.selects(client.Addr()); !selected || !s.phase.carries() || s.isClosing {
+		if !selected && s.phase == phaseTunnel {
 			s.foreign, s.foreignAt = client.Addr(), now
 		}
-		return false, s.clearAttempt(client)
-	case flags.Contains(header.TCPFlagRst):
-		return selected && s.flows.update(now, client, segment), nil
-	case selected && s.phase.carries() && s.flows.update(now, client, segment):
-		return true, nil
-	case flags.Contains(header.TCPFlagAck):
-		return false, netstack.AppendReset(nil, s.address, client, segment.AckNumber())
+		return Taken, s.clearAttempt(client)
 	}
-	return false, nil
+	s.tried = now
+	if how == handleCrowded {
+		s.crowdedAt = now
+	}
+	f := s.flows.open(now, client, segment, how == handleTerminated)
+	if f.answered && !f.established {
+		s.countRepeat(client.Addr())
+	}
+	return verdictOf(f.terminated), nil
+}
+
+// admit is like admitSYN for any other segment.
+func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.TCP) (_ Verdict, reply []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	flags := segment.Flags()
+	before, known := s.flows.flows[client]
+	isReset, isAck := flags.Contains(header.TCPFlagRst), flags.Contains(header.TCPFlagAck)
+	mayPass := s.selects(client.Addr()) && (isReset || s.phase.carries())
+	if !mayPass || !s.flows.update(now, client, segment) {
+		if isAck && !isReset {
+			reply = netstack.AppendReset(nil, s.address, client, segment.AckNumber())
+		}
+		return Taken, reply
+	}
+	// A segment with bytes or a FIN may be a retransmission, but a bare ACK answers something.
+	isBareAck := flags == header.TCPFlagAck && int(segment.DataOffset()) == len(segment)
+	if isBareAck || isAck && !isReset && known && !before.established {
+		s.noteDelivery(client.Addr())
+	}
+	return verdictOf(before.terminated || !known && s.races != nil), nil
+}
+
+func verdictOf(terminated bool) Verdict {
+	if terminated {
+		return ToStack
+	}
+	return ToHub
+}
+
+// answer records that a client has been sent a SYN-ACK.
+func (s *server) answer(client netip.AddrPort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.flows.answer(client)
+}
+
+// exchangesPackets reports whether the server's packets for a client are meant for that host.
+func (s *server) exchangesPackets(client netip.AddrPort) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, known := s.flows.flows[client]
+	return s.races == nil || known && !f.terminated
 }
 
 // clearAttempt returns a reset without an ACK. A client that is connecting ignores it (RFC 9293 section 3.10.7.3), but
@@ -102,6 +164,14 @@ func (s *server) clearAttempt(client netip.AddrPort) []byte {
 
 // selects reports whether a client's connections are steered. The caller holds mu.
 func (s *server) selects(client netip.Addr) bool { return contains(s.sources, client) }
+
+// sourceOf returns the source that contains a client, or the zero value. The caller holds mu.
+func (s *server) sourceOf(client netip.Addr) netip.Prefix {
+	if i := slices.IndexFunc(s.sources, func(p netip.Prefix) bool { return p.Contains(client) }); i >= 0 {
+		return s.sources[i]
+	}
+	return netip.Prefix{}
+}
 
 func contains(prefixes []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
@@ -116,7 +186,7 @@ func (s *server) enter(p phase, sources []netip.Prefix) {
 		s.sources = sources
 	}
 	if p == phaseDirect {
-		s.flows, s.foreign = flowTable{}, netip.Addr{}
+		s.flows, s.foreign, s.repeats = flowTable{}, netip.Addr{}, nil
 	}
 }
 
@@ -135,17 +205,17 @@ func (s *server) knows(client netip.AddrPort) bool {
 	return s.phase.carries() && (known || s.sockets[client] != nil)
 }
 
-// connections returns the connections whose clients are outside the given sources.
-func (s *server) connections(except []netip.Prefix) (flows []conntrack.Conn, sockets []*socket, incomplete bool) {
+// connections returns the flows that match, and the sockets whose clients do.
+func (s *server) connections(matches func(client netip.Addr, f flow) bool) (flows []conntrack.Conn, sockets []*socket, incomplete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for client, f := range s.flows.flows {
-		if !contains(except, client.Addr()) {
+		if matches(client.Addr(), f) {
 			flows = append(flows, conntrack.Conn{Local: client, Remote: s.address, LocalExpects: uint32(f.acked), RemoteExpects: uint32(f.next)})
 		}
 	}
 	for client, c := range s.sockets {
-		if !contains(except, client.Addr()) {
+		if matches(client.Addr(), flow{}) {
 			sockets = append(sockets, c)
 		}
 	}

@@ -12,11 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip/header"
-
+	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/monitor"
-	"sheaf/parsers/ip"
+	"sheaf/engine/internal/pathrace"
 	"sheaf/tunnel"
 )
 
@@ -25,24 +24,17 @@ const (
 	retirement = time.Minute
 	// stepInterval is the shortest time between two steps, however many clients connect.
 	stepInterval = 20 * time.Millisecond
-	// pollInterval paces the steps while the tunnel is down, because an unstable lane recovers without an event.
+	// pollInterval paces the steps and the plans, because a lane that is unstable and a firewall change without an event.
 	pollInterval = 5 * time.Second
 	// countInterval paces the readings of the kernel's connections, with which the devices on the direct path are counted.
 	countInterval = 15 * time.Second
-	// A change of the firewall causes no event, so the plans are made again after replanInterval, or after
-	// problemInterval while one has a problem.
-	replanInterval, problemInterval = 10 * time.Minute, time.Minute
 )
 
 // A Link describes the tunnel to the hub in use.
 type Link struct {
-	// Down is set while the tunnel carries nothing, and Shutdown if the site's only hub has announced that.
-	Down, Shutdown bool
+	pathrace.Link
 	// Remote is the hub's outer address, or zero without a connection.
 	Remote netip.AddrPort
-	RTT    time.Duration
-	// Heard is when the last frame arrived.
-	Heard time.Duration
 	// Attempts has the recent results of the clients' attempts to connect.
 	Attempts []monitor.Attempt
 }
@@ -65,8 +57,19 @@ type Config struct {
 	Link func() Link
 	// Ping returns once the hub in use has answered, or has failed to.
 	Ping func(context.Context) error
-	// ToClient delivers a packet to the host, and ToHub routes one as if the host had sent it. Both borrow the packet.
-	ToClient, ToHub func(packet []byte)
+	// ToClient delivers a packet to the host, and borrows it.
+	ToClient func(packet []byte)
+	// Reset resets a connection at both its ends. It passes the client's reset to [Site.Route].
+	Reset func(conntrack.Conn)
+
+	// Paths returns the ways to a server, or false if the gateway cannot end its connections. The site sets the fields
+	// Clock, Log, Link and OnChange. Paths may be nil.
+	Paths func(server netip.AddrPort) (pathrace.Config, bool)
+	// HasRoom reports whether the gateway can end a further connection, and IsProbe whether a client is the gateway
+	// itself, which tests the tunnel. They are called only for a server that has paths.
+	HasRoom func() bool
+	IsProbe func(client netip.AddrPort) bool
+
 	// OnProblem is called when the result of [Site.Problem] or [Site.Direct] has changed. It must not block.
 	OnProblem func()
 	// OnDirect is called once the last connection to a server has left the tunnel.
@@ -136,7 +139,11 @@ func (s *Site) Configure(survey Survey) {
 
 // replan recomputes the site's plan for each server. The caller holds mu.
 func (s *Site) replan() {
-	now, plans, servers := s.now(), s.survey.plans(s.remote), map[netip.AddrPort]*server{}
+	survey := s.survey
+	survey.Blocked = func(subnet netip.Prefix, server netip.AddrPort) error {
+		return cmp.Or(s.survey.Blocked(subnet, server), s.whyStranded(subnet, server))
+	}
+	now, plans, servers := s.now(), survey.plans(s.remote), map[netip.AddrPort]*server{}
 	for address, v := range *s.servers.Load() {
 		servers[address] = v
 		if v.retired == 0 && !slices.ContainsFunc(plans, func(p Plan) bool { return p.Server == address }) {
@@ -146,7 +153,7 @@ func (s *Site) replan() {
 	for _, p := range plans {
 		v := servers[p.Server]
 		if v == nil {
-			v = &server{address: p.Server, changed: now}
+			v = &server{address: p.Server, races: s.newRaces(p.Server), changed: now}
 			servers[p.Server] = v
 		}
 		if p.Problem && p.Why != v.plan.Why {
@@ -155,10 +162,7 @@ func (s *Site) replan() {
 		v.plan, v.retired = p, 0
 	}
 	s.servers.Store(&servers)
-	s.replanAt = now + replanInterval
-	if slices.ContainsFunc(plans, func(p Plan) bool { return p.Problem }) {
-		s.replanAt = now + problemInterval
-	}
+	s.replanAt = now + pollInterval
 }
 
 // Wake makes the site observe the tunnel again. It never blocks, and the site may be nil.
@@ -180,15 +184,36 @@ func (s *Site) Reconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range *s.servers.Load() {
-		v.selector.holdDown, v.selector.nextHoldDown = 0, 0
+		v.selector.holdDown, v.selector.nextHoldDown, v.stranded = 0, 0, nil
+		if v.races != nil {
+			v.races.Reconnect()
+		}
 	}
+	s.replanAt = 0
 	s.Wake()
+}
+
+// Close makes the site take no new connection, because the gateway stops. Clients that try repeat their SYNs, and
+// then use their direct path. The site may be nil.
+func (s *Site) Close() {
+	if s == nil {
+		return
+	}
+	for _, v := range *s.servers.Load() {
+		v.mu.Lock()
+		v.isClosing = true
+		v.mu.Unlock()
+		if v.races != nil {
+			v.races.Close()
+		}
+	}
 }
 
 // Run steers until ctx ends. It then resets the connections in the tunnel and removes the rules, for which the
 // gateway must still be reading from the host.
 func (s *Site) Run(ctx context.Context) {
 	defer s.pings.Wait()
+	defer s.Close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for done := ctx.Done(); ; {
@@ -220,7 +245,7 @@ func (s *Site) step() (deadline time.Duration) {
 	if len(*s.servers.Load()) == 0 {
 		return never
 	}
-	link := s.cfg.Link()
+	link := s.link()
 	if remote := cmp.Or(link.Remote, s.remote); remote != s.remote || s.now() >= s.replanAt {
 		s.remote = remote
 		s.replan()
@@ -236,6 +261,7 @@ func (s *Site) step() (deadline time.Duration) {
 			s.steer(v, false)
 			s.leaveTunnel(now, v, true)
 		}
+		deadline = min(deadline, s.checkHandshakes(now, v))
 		deadline = min(deadline, s.decide(now, v, &link))
 		deadline = min(deadline, s.advance(now, v))
 		deadline = min(deadline, s.countDirect(now, v))
@@ -259,14 +285,21 @@ func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.D
 	if wasTunnel && !v.selector.tunnel {
 		s.cfg.Log.Warn("adopted server now uses the direct path", "server", v.address, "why", s.why(v), "hold_down", v.selector.holdDown)
 	}
+	if v.races != nil && v.selector.tunnel {
+		d = s.stepRaces(v)
+	}
 	if d.ping && !s.pinging.Swap(true) {
 		ctx := s.ctx
 		s.pings.Go(func() { s.ping(ctx) })
 	}
-	if link.Down {
-		return min(d.deadline, now+pollInterval)
-	}
 	return d.deadline
+}
+
+// link returns the state of the tunnel. The answer to a ping shows that the hub is alive, although it is no frame.
+func (s *Site) link() Link {
+	link := s.cfg.Link()
+	link.Heard = max(link.Heard, time.Duration(s.answered.Load()))
+	return link
 }
 
 func (s *Site) ping(ctx context.Context) {
@@ -286,9 +319,7 @@ var failures = map[monitor.Result]string{
 }
 
 func (s *Site) observe(v *server, link *Link) observation {
-	o := observation{
-		down: link.Down, shutdown: link.Shutdown, rtt: link.RTT, heard: max(link.Heard, time.Duration(s.answered.Load())),
-	}
+	o := observation{down: link.Down, shutdown: link.Shutdown, rtt: link.RTT, heard: link.Heard}
 	if !v.selector.tunnel {
 		return o
 	}
@@ -304,18 +335,28 @@ func (s *Site) observe(v *server, link *Link) observation {
 	if foreign := v.observe(&o); foreign.IsValid() {
 		v.hostFault = fmt.Sprintf("a NAT rule changes the devices' address to %v, which the hub does not accept", foreign)
 	}
+	if v.races != nil { // The races deal with the tunnel's failures, so the rules stay.
+		s.checkCrowding(v)
+		o = observation{served: o.served}
+	}
 	o.hostFault = v.hostFault != ""
 	return o
 }
 
-// countDirect counts the connections of a server that the host does not steer, and returns when that is due again.
+// countDirect counts the devices' connections that the host does not steer, and returns when that is due again.
 func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration) {
-	if v.phase != phaseDirect || len(v.plan.Sources) == 0 || s.stopped {
+	isLeftOut := v.plan.Problem || len(v.plan.Sources) > 0 && v.phase == phaseDirect
+	if !isLeftOut || s.stopped {
 		v.directDevices, v.countAt = 0, 0
 		return never
 	}
 	if now >= v.countAt {
-		v.directDevices, v.countAt = len(s.connectionsTo(v.address)), now+countInterval
+		isOther := func(c hostconns.Conn) bool {
+			client := c.Client.Addr()
+			isDevice := contains(s.survey.Subnets, client) || v.phase == phaseDirect && s.cfg.IsOwn(client)
+			return !isDevice || contains(v.applied.Sources, client)
+		}
+		v.directDevices, v.countAt = len(slices.DeleteFunc(s.connectionsTo(v.address), isOther)), now+countInterval
 	}
 	return v.countAt
 }
@@ -328,75 +369,10 @@ func (s *Site) expire(now time.Duration, v *server) (deadline time.Duration) {
 	if v.phase == phaseDirect {
 		servers := maps.Clone(*s.servers.Load())
 		delete(servers, v.address)
+		if v.races != nil {
+			v.races.Close()
+		}
 		s.servers.Store(&servers)
 	}
 	return never
-}
-
-// A Verdict says what becomes of a host's packet for which no peer has a route.
-type Verdict uint8
-
-const (
-	// Unrelated means that the packet is not for an adopted server.
-	Unrelated Verdict = iota
-	// ToHub sends the packet to the hub in use.
-	ToHub
-	// Taken means that the site has answered or dropped the packet.
-	Taken
-)
-
-// Route decides on a host's packet, which is borrowed. The site may be nil.
-func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
-	if h.Proto != ip.TCP {
-		return Unrelated
-	}
-	src, dst := h.Ports()
-	v, segment := s.server(netip.AddrPortFrom(h.Dst(), dst)), header.TCP(h.Payload())
-	if v == nil || len(segment) < header.TCPMinimumSize || int(segment.DataOffset()) > len(segment) {
-		return Unrelated
-	}
-	pass, reply := v.admit(now, netip.AddrPortFrom(h.Src(), src), segment)
-	if segment.Flags().Contains(header.TCPFlagSyn) {
-		s.Wake()
-	}
-	if reply != nil {
-		s.cfg.ToClient(reply)
-	}
-	if pass {
-		return ToHub
-	}
-	return Taken
-}
-
-// Has reports whether the hubs may send from a server's address and port. That does not depend on the current path,
-// because the packets that end a connection come after a fall-back. The site may be nil.
-func (s *Site) Has(address netip.AddrPort) bool {
-	v := s.server(address)
-	if v == nil {
-		return false
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.sources != nil
-}
-
-// Carries reports whether new connections to a server use the tunnel. The site may be nil.
-func (s *Site) Carries(address netip.AddrPort) bool {
-	v := s.server(address)
-	return v != nil && v.carries()
-}
-
-// Track records a connection that a firewall rule has redirected to the gateway, until untrack is called. The site
-// calls reset if the path changes. It ignores servers that it does not steer, and may be nil.
-func (s *Site) Track(client, address netip.AddrPort, reset func()) (untrack func()) {
-	if !s.Has(address) {
-		return func() {}
-	}
-	v, c := s.server(address), &socket{reset: reset, opened: s.now()}
-	if v == nil || !v.track(client, c) {
-		reset()
-		return func() {}
-	}
-	s.Wake()
-	return func() { v.untrack(client, c) }
 }

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/hostconns"
 	"sheaf/internal/base/tcpsegment"
 	"sheaf/parsers/ip"
@@ -36,6 +38,7 @@ type testSite struct {
 	conns          []hostconns.Conn
 	steerErr       error
 	lacksCtnetlink bool
+	isFull         atomic.Bool
 }
 
 func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
@@ -56,8 +59,9 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 				}
 			},
 			Untranslate: func(hostconns.Conn) error { return map[bool]error{true: errors.ErrUnsupported}[s.lacksCtnetlink] },
-			Link:        func() Link { return s.link }, Ping: func(context.Context) error { return nil },
-			ToClient: s.notePacket, ToHub: s.notePacket, OnProblem: func() {}, OnDirect: func(netip.AddrPort) {},
+			Link:        s.currentLink, Ping: func(context.Context) error { return nil },
+			ToClient: s.notePacket, Reset: s.noteReset,
+			OnProblem: func() {}, OnDirect: func(netip.AddrPort) {},
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -105,6 +109,18 @@ func (s *testSite) notePacket(packet []byte) {
 		text += fmt.Sprint(segment.SequenceNumber())
 	}
 	s.note("%s>%v", text, h.Dst())
+}
+
+func (s *testSite) currentLink() Link {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.link
+}
+
+// noteReset passes the client's reset back to the site, as the gateway does.
+func (s *testSite) noteReset(c conntrack.Conn) {
+	s.note("R%d>%v R%d>%v", c.RemoteExpects, c.Remote.Addr(), c.LocalExpects, c.Local.Addr())
+	s.Route(s.now(), parsed(c.Local, header.TCPFlagRst, c.RemoteExpects, 0))
 }
 
 // want checks what the site has done until a time has passed.

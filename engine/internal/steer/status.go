@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/internal/pathrace"
 	"sheaf/engine/status"
 	"sheaf/internal/store/sitekeys"
 )
@@ -39,19 +40,43 @@ func (s *Site) status() (all []status.Steering) {
 				t.Return = start.Add(at)
 			}
 		}
-		if len(v.plan.Sources) > 0 && !t.Tunnel && v.directDevices > 0 {
+		if v.directDevices > 0 {
 			t.Direct, t.DirectWhy = v.directDevices, t.Why
+		}
+		if v.races != nil && v.selector.tunnel {
+			addRaces(&t, v.races.Status(), start)
 		}
 		all = append(all, t)
 	}
 	return all
 }
 
+// addRaces adds what the connections that end in the gateway have chosen. The site's clock began at start.
+func addRaces(t *status.Steering, races pathrace.Status, start time.Time) {
+	why := races.Cause.String()
+	if races.Down {
+		why = whyDown
+	}
+	if races.Direct > 0 {
+		t.Direct += races.Direct
+		t.DirectWhy = why
+	}
+	if !races.Down && !races.IsFailing {
+		return
+	}
+	t.Tunnel, t.Why, t.Since = false, why, start.Add(races.Since)
+	if races.IsFailing {
+		t.Problem, t.Return = true, start.Add(races.Retry)
+	}
+}
+
+const whyDown = "the tunnel is down"
+
 // why explains why a selector uses the direct path.
 func (s *Site) why(v *server) string {
 	switch cause := v.selector.cause; {
 	case s.down || cause == causeNone:
-		return "the tunnel is down"
+		return whyDown
 	case cause == causeHost:
 		return v.hostFault
 	case cause == causeUnreachable:

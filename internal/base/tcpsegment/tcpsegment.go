@@ -26,6 +26,14 @@ func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
 	return Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &fields)
 }
 
+// AppendKeepalive appends a TCP keepalive (RFC 9293 section 3.8.4). The receiver expects the sequence number
+// unacked, and has sent everything before next.
+func AppendKeepalive(dst []byte, from, to netip.AddrPort, unacked, next uint32) []byte {
+	return Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &header.TCPFields{
+		SrcPort: from.Port(), DstPort: to.Port(), SeqNum: unacked - 1, AckNum: next, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagAck,
+	})
+}
+
 // IsBareSYN reports whether a SYN is one of AppendSYN. It tests for an old connection, and no host would open one
 // with that sequence number, no window and no options. The segment must have a whole header.
 func IsBareSYN(segment header.TCP) bool {

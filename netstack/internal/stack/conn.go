@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
 
@@ -226,12 +225,8 @@ func (c *conn) Silence() time.Duration { return c.account.silence() }
 // SendKeepalive sends a TCP keepalive (RFC 9293 section 3.8.4), which gVisor does not do while bytes are unacknowledged.
 // A receiver that drops those bytes for lack of memory still answers it, because it has no payload.
 func (c *conn) SendKeepalive() {
-	from, to := fullAddress(c.account.flow.local), fullAddress(c.account.flow.remote)
 	unacked, next := c.account.positions()
-	c.stack.emit(tcpsegment.Append(nil, from.Addr, to.Addr, &header.TCPFields{
-		SrcPort: from.Port, DstPort: to.Port, SeqNum: unacked - 1, AckNum: next,
-		DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagAck,
-	}))
+	c.stack.emit(tcpsegment.AppendKeepalive(nil, c.account.flow.local, c.account.flow.remote, unacked, next))
 }
 
 // SetKeepAliveConfig is like that of [net.TCPConn], but all fields must be set.

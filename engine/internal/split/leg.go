@@ -1,0 +1,112 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+
+	"sheaf/engine/internal/layer4"
+	"sheaf/internal/core/split/stream"
+	"sheaf/netstack"
+	"sheaf/parsers/ip"
+)
+
+// This file serves a site that chooses the path for each connection to an adopted server. Such a connection ends in
+// the proxy's stack in either mode, and a stream is only one of its ways to the server.
+
+// spareMemory is what the stack must have left for a further connection to be ended in it. It covers the connections
+// whose handshakes are under way, and their second stack in packet mode.
+const spareMemory = 512 << 10
+
+// ErrPacketMode means that split mode does not carry a connection, and that packet mode must.
+var ErrPacketMode = errors.New("split mode does not carry the connection")
+
+// Start opens the stack for [Config.ServeAdopted], even if split mode is off.
+func (x *Proxy) Start() error { return x.ensureStarted() }
+
+// TerminatesTLS reports whether the proxy terminates the TLS of a server's clients.
+func (x *Proxy) TerminatesTLS(server netip.AddrPort) bool {
+	_, terminates := x.cfg.TLS[server]
+	return terminates
+}
+
+// HasRoom reports whether the stack can take a further connection. The proxy must have been started.
+func (x *Proxy) HasRoom() bool {
+	memory := x.Stats().Memory
+	return !x.IsFull() && memory.Limit-memory.Held >= min(spareMemory, memory.Limit/4)
+}
+
+// Terminate gives a client's segment to the stack. The packet is borrowed, and the peer of its server may be nil.
+func (x *Proxy) Terminate(h *ip.Header, p *Peer) {
+	if client, server, ok := layer4.ConnectionOf(h); ok {
+		x.noteFlags(h, p, client, server)
+	}
+	x.Input([][]byte{h.Packet})
+}
+
+// SocketStream returns a stream for a connection of the host, which it owns from now on. The proxy must have been started.
+func (x *Proxy) SocketStream(c net.Conn) netstack.Stream { return x.sockets.Stream(c) }
+
+// A Leg is a stream to a server, opened for a client that may yet take another path.
+type Leg struct{ *conn }
+
+// Dial opens a stream from a client to a server behind the peer, and waits until the server has accepted. If
+// isOptimistic is set, it does not wait for a server that is trusted to accept. The error is [ErrPacketMode],
+// [netstack.ErrNoAnswer] if the attempt may be repeated, or the server's refusal. The peer may be nil.
+func (p *Peer) Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (Leg, error) {
+	if !p.Enabled() {
+		return Leg{}, ErrPacketMode
+	}
+	switch p.clients.admit(p.now(), client, server) {
+	case Pass:
+		return Leg{}, ErrPacketMode
+	case Wait:
+		return Leg{}, netstack.ErrNoAnswer
+	}
+	c, err := p.clients.consult(ctx, request{client: client, server: server, mustAsk: !isOptimistic})
+	if err != nil {
+		return Leg{}, err
+	}
+	if c == nil {
+		c = p.clients.open(client, server, false)
+	}
+	if c == nil {
+		return Leg{}, netstack.ErrNoAnswer
+	}
+	return Leg{c}, nil
+}
+
+// TryRead implements [netstack.Stream]. If the stream has not reached the server, the error is like that of [Peer.Dial].
+func (l Leg) TryRead(b []byte) (int, error) {
+	n, err := l.conn.TryRead(b)
+	if err == nil || err == netstack.ErrWouldBlock {
+		return n, err
+	}
+	l.peer.mu.Lock()
+	defer l.peer.mu.Unlock()
+	if outcome := l.stream.Outcome(); outcome != stream.Connected {
+		return 0, errorOf(outcome)
+	}
+	return 0, err
+}
+
+// Unacknowledged returns how many bytes the peer is not known to have.
+func (l Leg) Unacknowledged() int {
+	l.peer.mu.Lock()
+	defer l.peer.mu.Unlock()
+	return l.stream.Unacknowledged()
+}
+
+// Attach makes the stream follow its client's connection, which must be one of the proxy's stack.
+func (l Leg) Attach(client netstack.Stream) { l.attach(client.(hostConn)) }
+
+// Discard resets all streams without sending what they still hold, and ends the epoch. The peer may be nil.
+func (p *Peer) Discard(reason error) {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.abortEpoch(reason)
+}

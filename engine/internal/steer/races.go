@@ -1,0 +1,85 @@
+package steer
+
+import (
+	"context"
+	"net/netip"
+
+	"sheaf/engine/internal/pathrace"
+	"sheaf/netstack"
+)
+
+// This file hands the connections to package pathrace, where the gateway can end them.
+
+// newRaces returns the races of a new server, or nil if its selector must choose one path for all connections.
+func (s *Site) newRaces(address netip.AddrPort) *pathrace.Server {
+	if s.cfg.Paths == nil {
+		return nil
+	}
+	cfg, ok := s.cfg.Paths(address)
+	if !ok {
+		return nil
+	}
+	cfg.Clock, cfg.Log, cfg.OnChange = s.now, s.cfg.Log.With("server", address), s.Wake
+	cfg.Link = func() pathrace.Link { return s.link().Link }
+	return pathrace.New(cfg)
+}
+
+// handlingOf decides on a client's new connection.
+func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
+	switch {
+	case v.races == nil || s.cfg.IsProbe(client):
+		return handleAsPackets
+	case !s.cfg.HasRoom():
+		return handleCrowded
+	}
+	return handleTerminated
+}
+
+// Serve answers a client of the gateway's stack, and relays its connection until that or ctx ends. It reports false
+// if the site does not choose the path to the client's server. The site may be nil.
+func (s *Site) Serve(ctx context.Context, r netstack.Request) bool {
+	_, address := r.Addrs()
+	v := s.server(address)
+	if v == nil || v.races == nil || !v.carries() {
+		return false
+	}
+	v.races.Serve(ctx, watchedRequest{r, v})
+	return true
+}
+
+// A watchedRequest records when its client is sent a SYN-ACK.
+type watchedRequest struct {
+	netstack.Request
+	server *server
+}
+
+// Accept implements [netstack.Request].
+func (r watchedRequest) Accept() (netstack.Stream, error) {
+	client, _ := r.Addrs()
+	r.server.answer(client)
+	return r.Request.Accept()
+}
+
+// stepRaces resets the connections that have a better path. That includes those whose packets enter the tunnel
+// as they are. The caller holds mu.
+func (s *Site) stepRaces(v *server) (d decision) {
+	d.ping, d.deadline = v.races.Step()
+	if s.down && v.races.Status().IsBypassed {
+		s.resetMatching(v, func(_ netip.Addr, f flow) bool { return !f.terminated })
+	}
+	return d
+}
+
+// checkCrowding gives a server back to the host if a device needs the direct path, and the gateway has no memory to
+// take it there. The caller holds mu.
+func (s *Site) checkCrowding(v *server) {
+	v.mu.Lock()
+	crowdedAt := v.crowdedAt
+	v.mu.Unlock()
+	if crowdedAt <= v.selector.entered {
+		return
+	}
+	if races := v.races.Status(); crowdedAt > races.Since && (races.IsBypassed || races.IsFailing) {
+		v.hostFault = "the site has no memory to connect all its devices directly"
+	}
+}

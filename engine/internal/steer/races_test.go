@@ -1,0 +1,192 @@
+package steer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"sheaf/engine/internal/pathrace"
+	"sheaf/netstack"
+)
+
+// enablePaths lets the gateway end connections. The tunnel never carries one, and the direct path answers at once.
+func (s *testSite) enablePaths() {
+	s.cfg.HasRoom = func() bool { return !s.isFull.Load() }
+	s.cfg.IsProbe = func(client netip.AddrPort) bool { return client.Port() == 12000 }
+	s.cfg.Paths = func(netip.AddrPort) (pathrace.Config, bool) {
+		return pathrace.Config{
+			DialTunnel: func(context.Context, netip.AddrPort, bool) (pathrace.TunnelLeg, error) {
+				return nil, netstack.ErrNoAnswer
+			},
+			DialDirect: func(context.Context) (netstack.Stream, error) { return new(greeter), nil },
+			Splice:     func(a, b netstack.Stream) { b.Close() }, SearchHub: func() {},
+		}, true
+	}
+	s.Configure(newSurvey(broker))
+	s.want(sec, "rules:2 rules:2")
+}
+
+// A greeter is a connection that yields one byte, and then ends.
+type greeter struct{ hasGreeted bool }
+
+func (g *greeter) TryRead([]byte) (int, error) {
+	if g.hasGreeted {
+		return 0, io.EOF
+	}
+	g.hasGreeted = true
+	return 1, nil
+}
+
+func (*greeter) WaitRead() error   { return nil }
+func (*greeter) Send([]byte) error { return nil }
+func (*greeter) CloseWrite() error { return nil }
+func (*greeter) Reset()            {}
+func (*greeter) Close()            {}
+
+// A request is that of the device. Its handshake fails with err.
+type request struct{ err error }
+
+func (request) Addrs() (client, server netip.AddrPort) { return device, broker }
+func (r request) Accept() (netstack.Stream, error)     { return new(greeter), r.err }
+func (request) Refuse(error)                           {}
+
+func (s *testSite) setDown(down bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.link.Down = down
+	s.Wake()
+}
+
+func TestRulesOutlastAnOutage(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		probe := endpoint("10.99.0.2:12000")
+		s.send(device, syn, 100, 0, ToStack)
+		s.send(device, ack, 101, 501, ToStack)
+		s.send(probe, syn, 1, 0, ToHub)
+		if s.IsForHost(broker, device, ack) || s.IsForHost(broker, endpoint("10.1.0.99:1"), ack) || !s.IsForHost(broker, probe, syn|ack) {
+			t.Error("only the probe must get the hub's packets")
+		}
+		s.setDown(true)
+		s.want(time.Hour, "")
+		s.send(endpoint("10.1.0.11:1"), syn, 1, 0, ToStack)
+		s.Serve(s.t.Context(), request{})
+		s.want(sec, "R2>192.0.2.2 R0>10.99.0.2")
+		if devices, why := s.Direct(); devices != 1 || why != "the tunnel is down" || s.Problem() != "" {
+			t.Errorf("%d devices are direct, because %q; the problem is %q", devices, why, s.Problem())
+		}
+	})
+}
+
+func TestClosingSiteTakesNoConnection(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		s.send(device, syn, 100, 0, ToStack)
+		s.Close()
+		s.send(device, ack, 101, 501, ToStack)
+		s.send(endpoint("10.1.0.11:1"), syn, 1, 0, Taken)
+		s.want(0, "R0>10.1.0.11")
+	})
+}
+
+func TestFullSiteStrandsNoDevice(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		s.isFull.Store(true)
+		s.send(device, syn, 100, 0, ToHub)
+		s.send(device, ack, 101, 501, ToHub)
+		s.setDown(true)
+		s.want(time.Minute, "")
+		s.Serve(s.t.Context(), request{})
+		s.want(sec, "R101>192.0.2.2 R501>10.1.0.10")
+		s.send(device, syn, 200, 0, ToHub)
+		s.want(sec, "R201>192.0.2.2 R0>10.1.0.10 rules:0")
+	})
+}
+
+// repeatSYN makes the device repeat a SYN that has been answered, in the stack or by the server.
+func (s *testSite) repeatSYN(times int, verdict Verdict) {
+	s.send(device, syn, 100, 0, verdict)
+	if verdict == ToStack {
+		watchedRequest{request{errors.New("no ACK")}, s.server(broker)}.Accept()
+	} else {
+		s.IsForHost(broker, device, syn|ack)
+	}
+	for range times {
+		s.send(device, syn, 100, 0, verdict)
+	}
+}
+
+func TestSubnetWithoutRepliesIsGivenBack(t *testing.T) {
+	for _, verdict := range []Verdict{ToStack, ToHub} {
+		runSite(t, nil, func(s *testSite) {
+			if verdict == ToStack {
+				s.enablePaths()
+			} else {
+				s.Configure(newSurvey(broker))
+				s.want(sec, "rules:2 rules:2")
+			}
+			for _, stranding := range []time.Duration{minStranding, 2 * minStranding} {
+				s.repeatSYN(stuckRepeats-1, verdict)
+				s.want(time.Minute, "")
+				s.send(device, syn, 100, 0, verdict)
+				s.want(witnessTime+sec, "R101>192.0.2.2 R0>10.1.0.10 rules:1 rules:1")
+				if want := "handshakes from 10.1.0.0/24 do not complete"; !strings.Contains(s.Problem(), want) {
+					t.Errorf("the problem is %q", s.Problem())
+				}
+				s.want(stranding-2*sec, "")
+				s.want(pollInterval+2*sec, "rules:2 rules:2")
+			}
+		})
+	}
+}
+
+func TestOneDeafDeviceCostsTheOthersNothing(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		for i := range uint16(maxWitnesses + 1) {
+			witness := netip.AddrPortFrom(device.Addr().Next(), i)
+			s.send(witness, syn, 1, 0, ToStack)
+			s.send(witness, ack, 2, 2, ToStack)
+		}
+		s.repeatSYN(stuckRepeats, ToStack)
+		s.want(sec, strings.TrimSpace(strings.Repeat("A>10.1.0.11 ", maxWitnesses)))
+		s.send(netip.AddrPortFrom(device.Addr().Next(), 0), ack, 2, 2, ToStack)
+		s.want(time.Minute, "")
+	})
+}
+
+func TestStuckClientsAreBounded(t *testing.T) {
+	var v server
+	for i := range byte(maxStuck + 1) {
+		v.countRepeat(netip.AddrFrom4([4]byte{10, 1, 0, i}))
+	}
+	first := netip.MustParseAddr("10.1.0.0")
+	v.countRepeat(first)
+	if len(v.repeats) != maxStuck || v.repeats[first] != 2 {
+		t.Errorf("%d clients are counted, the first one %d times", len(v.repeats), v.repeats[first])
+	}
+}
+
+func TestFirewallChangeIsNoticed(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		var hasReloaded atomic.Bool
+		survey := newSurvey(broker)
+		survey.Blocked = func(subnet netip.Prefix, _ netip.AddrPort) error {
+			return map[bool]error{true: errors.New("no rule")}[hasReloaded.Load() && subnet.Contains(device.Addr())]
+		}
+		s.conns = append(s.conns, tracked(device, "198.51.100.2:9"), tracked(endpoint("10.1.9.10:1"), ""))
+		s.Configure(survey)
+		hasReloaded.Store(true)
+		s.want(pollInterval+sec, "rules:1 rules:1")
+		if devices, why := s.Direct(); devices != 1 || why != "no rule" {
+			t.Errorf("%d devices are direct, because %q", devices, why)
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package steer
+
+import (
+	"net/netip"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/parsers/ip"
+)
+
+// This file has the methods of a Site that the packet paths call.
+
+// A Verdict says what becomes of a host's packet for which no peer has a route.
+type Verdict uint8
+
+const (
+	// Unrelated means that the packet is not for an adopted server.
+	Unrelated Verdict = iota
+	// ToHub sends the packet to the hub in use.
+	ToHub
+	// ToStack gives the packet to the stack whose clients [Site.Serve] gets.
+	ToStack
+	// Taken means that the site has answered or dropped the packet.
+	Taken
+)
+
+// Route decides on a host's packet, which is borrowed. The site may be nil.
+func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
+	if h.Proto != ip.TCP {
+		return Unrelated
+	}
+	src, dst := h.Ports()
+	v, segment := s.server(netip.AddrPortFrom(h.Dst(), dst)), header.TCP(h.Payload())
+	if v == nil || len(segment) < header.TCPMinimumSize || int(segment.DataOffset()) > len(segment) {
+		return Unrelated
+	}
+	client := netip.AddrPortFrom(h.Src(), src)
+	var verdict Verdict
+	var reply []byte
+	if segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) == header.TCPFlagSyn {
+		verdict, reply = v.admitSYN(now, client, segment, s.handlingOf(v, client))
+		s.Wake()
+	} else {
+		verdict, reply = v.admit(now, client, segment)
+	}
+	if reply != nil {
+		s.cfg.ToClient(reply)
+	}
+	return verdict
+}
+
+// IsForHost reports whether a hub's packet from a server to a client is meant for that host. It is not if the client's
+// connection ends in the gateway, or has ended. The flags are the packet's, and the site may be nil.
+func (s *Site) IsForHost(address, client netip.AddrPort, flags header.TCPFlags) bool {
+	v := s.server(address)
+	if v == nil || !s.Has(address) {
+		return true
+	}
+	isForHost := v.exchangesPackets(client)
+	if isForHost && flags.Contains(header.TCPFlagSyn|header.TCPFlagAck) {
+		v.answer(client)
+	}
+	return isForHost
+}
+
+// HasServers reports whether any server is adopted or was recently. The site may be nil.
+func (s *Site) HasServers() bool { return s != nil && len(*s.servers.Load()) > 0 }
+
+// Has reports whether the hubs may send from a server's address and port. That does not depend on the current path,
+// because the packets that end a connection come after a fall-back. The site may be nil.
+func (s *Site) Has(address netip.AddrPort) bool {
+	v := s.server(address)
+	if v == nil {
+		return false
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.sources != nil
+}
+
+// Carries reports whether new connections to a server use the tunnel. The site may be nil.
+func (s *Site) Carries(address netip.AddrPort) bool {
+	v := s.server(address)
+	return v != nil && v.carries()
+}
+
+// Track records a connection that a firewall rule has redirected to the gateway, until untrack is called. The site
+// calls reset if the path changes. It ignores servers that it does not steer, and may be nil.
+func (s *Site) Track(client, address netip.AddrPort, reset func()) (untrack func()) {
+	if !s.Has(address) {
+		return func() {}
+	}
+	v, c := s.server(address), &socket{reset: reset, opened: s.now()}
+	if v == nil || !v.track(client, c) {
+		reset()
+		return func() {}
+	}
+	s.Wake()
+	return func() { v.untrack(client, c) }
+}
