@@ -193,8 +193,16 @@ func (l *adoptionLab) changePaths(slim, packetMode bool) {
 	clients = l.wantPath(true)
 	l.Plant.WantOutput("sheaf status", "uses the direct path, because the tunnel is down")
 	l.Hub.Run("nft", "delete table inet block")
-	l.Plant.AwaitOutput("sheaf status", "must first stay up for 30s")
-	l.wantServed(clients...)
+	if slim {
+		l.Plant.AwaitOutput("sheaf status", "must first stay up for 30s")
+		l.wantServed(clients...)
+	} else {
+		l.Plant.AwaitOutput("sheaf status", "uses the tunnel, [^\n]*on the direct path: the tunnel was down")
+		l.wantPath(false)
+		l.wantServed(clients...)
+		l.Hub.AwaitOutput("sheaf status", "devices on the direct path")
+		l.Hub.Sh("sheaf set --reconnect")
+	}
 	l.Plant.AwaitOutput("sheaf status", "uses the tunnel")
 	l.wantReset(clients)
 	clients = l.wantPath(false)
@@ -275,6 +283,19 @@ func TestAdoptedServerThatTheHubCannotReach(t *testing.T) {
 	l.Join(" --subnet "+l.lan, "")
 	l.mustSet("+=")
 	l.Hub.Run("nft", "table inet block { chain input { type filter hook input priority 0; ip daddr 192.0.2.2 tcp dport 1883 iifname != wan0 drop; }; }")
-	l.wantPath(true) // The device's first attempt succeeds, with one of its repeated SYNs.
+	l.wantPath(true) // The device's first attempt succeeds.
 	l.Hub.AwaitOutput("sheaf status", "cannot adopt 192.0.2.2:1883: connections through the tunnel get no answer")
+}
+
+// TestAdoptedSiteWithOneInterface has a gateway whose uplink address is in the adopted subnet, so its own direct
+// connections match its policy rules.
+func TestAdoptedSiteWithOneInterface(t *testing.T) {
+	l := newAdoptionLab(t, deployment.Setup{IP: deployment.OverIPv4, Build: deployment.FullBuild})
+	l.Plant.IP("route replace " + l.server.Addr().String() + " dev wan0 src 10.1.0.1")
+	l.Join(" --subnet "+l.lan+" --map 10.128.0.0/16", "")
+	l.mustSet("+=")
+	l.wantPath(false)
+	l.Hub.Run("nft", "table inet block { chain input { type filter hook input priority 0; tcp dport 1883 iifname sheaf0 tcp flags syn reject with tcp reset; }; }")
+	l.wantPath(true)
+	l.Plant.WantOutput("ip rule", "115:.* sport 15000-15999 .*goto 117")
 }

@@ -12,7 +12,7 @@
 //     has no certificate, they go to the host as they are. Otherwise [Hub.Divert] takes them into a TCP/IP stack.
 //  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs
 //     no forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure
-//     and returns to the direct path.
+//     and uses the direct path.
 //  4. With a certificate, a [tlsterm.StandIn] decrypts in between.
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.

@@ -90,7 +90,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	case err != nil:
 		a.isUnreachable = true
 		a.note("Warning: the hub cannot connect to %s: %v.", server, err)
-		a.note("Each site returns to the direct path after a few failed connections. Correct that, and repeat this command.")
+		a.note("The sites will connect their devices directly. Correct that, and repeat this command.")
 		a.note("If a router forwards that port, name the broker's private address as to in an [[adoption]] table (docs/configuration.md).")
 		return a, nil
 	}
@@ -113,7 +113,7 @@ func (c *command) writeAdoption(earlier []string) {
 	writeGroup(c.out, "Also changed the list that was set with --site", c.file.ChangedSites)
 	now := c.file.Adopted()
 	if slices.ContainsFunc(now, func(server string) bool { return !slices.Contains(earlier, server) }) {
-		fmt.Fprintln(c.out, "Connections to an adopted server are reset once, and then use the tunnel. While the tunnel is down,")
+		fmt.Fprintln(c.out, "Connections to an adopted server are reset once, and then use the tunnel. If that does not work,")
 		fmt.Fprintln(c.out, "they connect directly as before, without the tunnel's encryption, whatever fallback says.")
 	}
 	if slices.ContainsFunc(earlier, func(server string) bool { return !slices.Contains(now, server) }) {
