@@ -121,51 +121,45 @@ const (
 // awaitNoRules waits until the site has finished giving the server back.
 func (l *adoptionLab) awaitNoRules() { l.Plant.AwaitOutput(listRules, "^0\n") }
 
-// pasteRedirectRules runs the commands that doctor prints at a slim site.
-func (l *adoptionLab) pasteRedirectRules() {
-	out := l.Plant.Sh("sheaf doctor || true")
-	fix := regexp.MustCompile(`(?m)fix: run as root: (nft .*sheaf_adopted.*); also add`).FindStringSubmatch(out)
-	if fix == nil {
-		l.T.Fatalf("doctor prints no rules:\n%s", out)
-	}
-	l.Plant.Sh(fix[1])
-}
-
 // TestAdoptedDevicesChangePaths takes devices into the tunnel and out again in each way. Whenever the path changes, the
 // idle subscribers on the old one must be reset. The other port and the other LAN must never notice.
 func TestAdoptedDevicesChangePaths(t *testing.T) {
 	for _, test := range []struct {
 		setup      deployment.Setup
 		packetMode bool
+		// isBlocked makes the firewall keep the devices from a slim gateway's port.
+		isBlocked bool
 	}{
-		{deployment.Setup{IP: deployment.OverIPv4, Build: deployment.FullBuild, Clients: deployment.ClientsMapped}, false},
-		{deployment.Setup{IP: deployment.OverIPv4, Build: deployment.FullBuild, Clients: deployment.ClientsInLAN}, true},
-		{deployment.Setup{IP: deployment.OverIPv6, Build: deployment.FullBuild, Clients: deployment.ClientsInLAN}, false},
-		{deployment.Setup{IP: deployment.OverIPv4, Build: deployment.SlimBuild, Clients: deployment.ClientsInLAN}, false},
+		{deployment.Setup{IP: deployment.OverIPv4, Build: deployment.FullBuild, Clients: deployment.ClientsMapped}, false, false},
+		{deployment.Setup{IP: deployment.OverIPv4, Build: deployment.FullBuild, Clients: deployment.ClientsInLAN}, true, false},
+		{deployment.Setup{IP: deployment.OverIPv6, Build: deployment.FullBuild, Clients: deployment.ClientsInLAN}, false, false},
+		{deployment.Setup{IP: deployment.OverIPv4, Build: deployment.SlimBuild, Clients: deployment.ClientsMapped}, false, false},
+		{deployment.Setup{IP: deployment.OverIPv6, Build: deployment.SlimBuild, Clients: deployment.ClientsInLAN}, true, false},
+		{deployment.Setup{IP: deployment.OverIPv4, Build: deployment.SlimBuild, Clients: deployment.ClientsInLAN}, false, true},
 	} {
-		t.Run(fmt.Sprintf("%s,%s,%s,packet=%v", test.setup.IP, test.setup.Build, test.setup.Clients, test.packetMode), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%s,%s,%s,packet=%v,blocked=%v", test.setup.IP, test.setup.Build, test.setup.Clients, test.packetMode, test.isBlocked), func(t *testing.T) {
 			l := newAdoptionLab(t, test.setup)
+			if test.isBlocked {
+				l.Plant.Run("nft", "table inet guard { chain input { type filter hook input priority 0; iifname sheaf0 tcp dport 4749 reject with tcp reset; }; }")
+			}
 			l.Join(" --subnet "+l.lan+map[bool]string{true: " --map 10.128.0.0/16"}[test.setup.Clients == deployment.ClientsMapped], "")
 			if test.packetMode {
 				l.Hub.Sh("sheaf set split.enabled=false")
 			}
-			l.changePaths(test.setup.Build == deployment.SlimBuild, test.packetMode)
+			l.changePaths(test.isBlocked, test.packetMode)
 		})
 	}
 }
 
-func (l *adoptionLab) changePaths(slim, packetMode bool) {
+func (l *adoptionLab) changePaths(isBlocked, packetMode bool) {
 	bystanders := []subscriber{l.subscribe(l.Plant.LAN, l.device, l.otherPort), l.subscribe(l.Plant.LAN, l.outsider, l.server)}
 	clients := l.wantPath(true)
 
 	l.T.Log("adoption")
 	l.mustSet("+=")
 	l.wantReset(clients)
-	if slim {
-		l.pasteRedirectRules()
-	}
 	clients = l.wantPath(false)
-	if split := l.Plant.Status().Peers[0].Split; !packetMode && split.Connections != len(clients) {
+	if split := l.Plant.Status().Peers[0].Split; !packetMode && !isBlocked && split.Connections != len(clients) {
 		l.T.Errorf("split mode has %d connections, want %d", split.Connections, len(clients))
 	}
 	bystanders = append(bystanders, l.subscribe(l.Plant.LAN, l.device, l.otherPort), l.subscribe(l.Plant.LAN, l.outsider, l.server))
@@ -193,7 +187,7 @@ func (l *adoptionLab) changePaths(slim, packetMode bool) {
 	clients = l.wantPath(true)
 	l.Plant.WantOutput("sheaf status", "uses the direct path, because the tunnel is down")
 	l.Hub.Run("nft", "delete table inet block")
-	if slim {
+	if isBlocked {
 		l.Plant.AwaitOutput("sheaf status", "must first stay up for 30s")
 		l.wantServed(clients...)
 	} else {

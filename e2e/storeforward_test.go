@@ -148,7 +148,9 @@ func testStoreAndForward(t *testing.T, release mosquittoRelease) {
 
 // TestBridgeWithRetainedMessages restarts a site's broker that has as many retained messages as may be in flight.
 // Debian's mosquitto 2.0.11 then sends nothing, unless the bridge's first message bypasses its queue.
-func TestBridgeWithRetainedMessages(t *testing.T) { forEachMosquitto(t, testBridgeWithRetainedMessages) }
+func TestBridgeWithRetainedMessages(t *testing.T) {
+	forEachMosquitto(t, testBridgeWithRetainedMessages)
+}
 
 func testBridgeWithRetainedMessages(t *testing.T, release mosquittoRelease) {
 	plant, hub := installedGateways(t)

@@ -36,7 +36,7 @@ var errStaleLogin = fmt.Errorf("a device has logged in on the direct path instea
 // pathsTo returns the ways to a server, or false if the gateway cannot end the connections to it.
 func (g *Gateway) pathsTo(server netip.AddrPort) (pathrace.Config, bool) {
 	port, canDial := g.local.main.(directPort)
-	if !canDial || !netstack.HasStack || g.split.TerminatesTLS(server) {
+	if !canDial || g.split.TerminatesTLS(server) {
 		return pathrace.Config{}, false
 	}
 	if err := g.split.Start(); err != nil {

@@ -155,9 +155,6 @@ func (c *rehearsal) tlsStack() error {
 }
 
 func (c *rehearsal) redirect() error {
-	if lacksRedirect(c.cfg) {
-		c.warnings = append(c.warnings, "traffic will use packet mode: "+whyRedirect)
-	}
 	if c.cfg.Split == nil || c.cfg.Split.Redirect == 0 {
 		return nil
 	}

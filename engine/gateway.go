@@ -24,6 +24,7 @@ import (
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/namewatch"
 	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/reflector"
 	"sheaf/engine/internal/refusal"
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/routes"
@@ -65,6 +66,7 @@ type Gateway struct {
 	bypass *bypass.Pacer
 
 	split     *split.Proxy
+	reflector *reflector.Reflector // reflector is nil unless the slim build has a TUN interface.
 	resets    *conntrack.Pacer[*peers.Peer]
 	protocols *parsers.Registry
 	bindings  atomic.Pointer[[]string] // bindings is the protocols key in effect.

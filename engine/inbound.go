@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/prefixmap"
+	"sheaf/engine/internal/reflector"
 	"sheaf/engine/internal/routes"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
@@ -38,6 +39,7 @@ type inbound struct {
 	contention contention
 	rejecter   rejecter
 	steering   *steering
+	reflector  *reflector.Reflector
 }
 
 // deliver handles the packets of one frame. They are borrowed until it returns, and the slice is
@@ -162,7 +164,7 @@ func (in *inbound) noteRejection(now time.Duration, p *peers.Peer, h *ip.Header)
 
 // sourceAllowed enforces the peer's allowed setting.
 func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bool {
-	if h.Version == 0 || in.local.guests != nil && in.local.guests.Spoofed(src) {
+	if h.Version == 0 || in.reflector.IsNeighbour(src) || in.local.guests != nil && in.local.guests.Spoofed(src) {
 		return false
 	}
 	return in.router.BelongsTo(src, p) || in.isRelatedError(p, h) || in.steering.allows(p, h)

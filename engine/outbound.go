@@ -10,6 +10,7 @@ import (
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/reflector"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/steer"
@@ -34,6 +35,8 @@ type outbound struct {
 	router *routes.Router
 	local  *localSide
 	split  *split.Proxy
+	// reflector is nil unless the kernel ends the connections of split mode.
+	reflector *reflector.Reflector
 	// steering is nil unless the gateway is a site that takes settings from its hub.
 	steering *steering
 	// brokerPorts marks the server ports of pub-sub protocols.
@@ -137,6 +140,9 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		return o.laneOfLeg(now, &h)
 	}
 	src, dst := h.Src(), h.Dst()
+	if o.reflector.IsNeighbour(dst) {
+		return o.reflect(now, &h)
+	}
 	route := o.router.PeerRoute(dst)
 	if guests := o.local.guests; guests != nil {
 		if from == fromGuests && route != nil && o.router.Locate(dst).Route == nil {
@@ -166,6 +172,18 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	}
 	p.PrefixMap.Load().Outbound(packet)
 	return l
+}
+
+// reflect is selectLane for a packet of a connection that the kernel ends for the gateway.
+func (o *outbound) reflect(now time.Duration, h *ip.Header) *lane.Lane {
+	switch side := o.reflector.Take(h); {
+	case side == nil:
+	case o.steering != nil && o.steering.packets.Uses(side):
+		return o.laneOfLeg(now, h)
+	default:
+		o.hairpin = append(o.hairpin, h.Packet)
+	}
+	return nil
 }
 
 // laneOfLeg is selectLane for a packet that the site has sent to an adopted server. An outage causes no ICMP error,

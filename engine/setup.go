@@ -73,6 +73,9 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.local.open(g.tlsServers, g.key.Fingerprint()); err != nil {
 		return err
 	}
+	if g.split.HasStarted() {
+		g.openReflector()
+	}
 	if g.host, err = newHostWatcher(g.cfg, g.local.tun, g.router, network == nil); err != nil {
 		return err
 	}
@@ -187,9 +190,9 @@ func (g *Gateway) buildDataPath(network tunnel.Network) error {
 	if err := g.openSplit(); err != nil {
 		return err
 	}
-	g.outbound.split = g.split
+	g.outbound.split, g.outbound.reflector = g.split, g.reflector
 	g.resets = conntrack.NewPacer(g.resetOne)
-	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
+	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, reflector: g.reflector, log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{
 		cfg: g.cfg, codec: codec, timing: &g.timing, rules: advice.NewRules(codec.Registry), clock: g.clock, log: g.log, memory: &g.memory,

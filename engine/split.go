@@ -17,13 +17,6 @@ import (
 	"sheaf/parsers"
 )
 
-const whyRedirect = "the slim build needs redirect in [split], and a firewall rule; see docs/split.md"
-
-// lacksRedirect reports whether this build has no way to take the connections that [split] covers.
-func lacksRedirect(cfg *Config) bool {
-	return !netstack.HasStack && cfg.Split != nil && cfg.Split.Redirect == 0
-}
-
 // openSplit creates the proxy of split mode, which opens nothing until that is turned on.
 func (g *Gateway) openSplit() error {
 	terminated := make(map[netip.AddrPort]split.Termination)
@@ -31,10 +24,12 @@ func (g *Gateway) openSplit() error {
 	if !netstack.HasStack && len(terminated) > 0 {
 		return errors.New("[[tls]]: the slim build has no TLS server; install the full build")
 	}
+	g.reflector = g.newReflector()
 	g.split = split.New(split.Config{
 		TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Pool: g.memory.Connections(), Route: g.splitPeer,
 		Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect), NoStack: !netstack.HasStack,
-		Adopted: g.splitHub, Track: g.trackRedirected, ServeAdopted: g.serveAdopted,
+		Reflector: g.reflector, OpenReflector: g.openReflector,
+		Adopted: g.splitHub, ServeAdopted: g.serveAdopted,
 		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
 		Write: func(packets [][]byte) { _ = g.local.write(packets) },
 	})
@@ -67,9 +62,6 @@ func (g *Gateway) configureBrokers(cfg *Config) error {
 
 // configureSplit applies a [split] table, or its absence, to the proxy.
 func (g *Gateway) configureSplit(cfg *Config, ports split.Ports) error {
-	if lacksRedirect(cfg) {
-		g.log.Warn("using packet mode instead of split mode", "why", whyRedirect)
-	}
 	options, err := splitOptions(cfg, g.protocols)
 	if err != nil {
 		return err
@@ -87,7 +79,7 @@ func (g *Gateway) configureSplit(cfg *Config, ports split.Ports) error {
 // splitOptions gives a gateway without a [split] table the defaults, for the sites whose settings turn
 // split mode on.
 func splitOptions(cfg *Config, protocols *parsers.Registry) (_ *split.Options, err error) {
-	onRequest := cfg.Split == nil || lacksRedirect(cfg)
+	onRequest := cfg.Split == nil
 	if cfg.Split == nil {
 		cfg = new(*cfg)
 		cfg.Split = new(config.Split)

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/internal/packetleg"
 	"sheaf/engine/internal/pathrace"
 	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/reflector"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
@@ -51,12 +52,15 @@ func (g *Gateway) openSteering() {
 		return
 	}
 	s := &steering{packets: packetleg.New(g.relayStackConfig())}
+	if g.reflector != nil {
+		s.packets = packetleg.InKernel(g.reflector.NewSide(reflector.SideConfig{Sockets: g.split.Sockets()}))
+	}
 	g.closers.push(s.packets.Close)
 	s.hubs.Store(new([]*peers.Peer))
 	cfg := steer.Config{
 		Clock: g.clock.Now, Log: g.log, IsOwn: g.router.IsOwn, Link: s.link, Ping: s.ping, OnProblem: g.site.Wake, OnDirect: s.forget,
 		ToClient: func(packet []byte) { _ = g.local.write([][]byte{packet}) }, // The port fails only when it is closed.
-		Reset:    g.resetConnection, Paths: g.pathsTo, HasRoom: g.split.HasRoom, IsProbe: g.isProbe,
+		Reset:    g.resetConnection, Paths: g.pathsTo, CanAccept: g.split.CanAccept, HasRoom: g.split.HasRoom, IsProbe: g.isProbe,
 	}
 	if port, ok := g.local.main.(steeringPort); ok {
 		cfg.Steer = port.Steer
@@ -124,10 +128,6 @@ func (g *Gateway) splitHub(server netip.AddrPort) *split.Peer {
 		return p.Split
 	}
 	return nil
-}
-
-func (g *Gateway) trackRedirected(client, server netip.AddrPort, reset func()) (untrack func()) {
-	return g.steering.site().Track(client, server, reset)
 }
 
 // allows reports whether a packet from a peer is an adopted server's segment, or an ICMP error about a segment for

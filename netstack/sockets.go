@@ -48,9 +48,14 @@ func (r *SocketRelay) Splice(a *Socket, b Stream) {
 // SpliceSockets is like Splice for two sockets.
 func (r *SocketRelay) SpliceSockets(a, b *Socket) { relay.Splice(a, b, r.memory) }
 
-// Stream returns a stream for c, which it owns from now on.
+// SpliceStreams is like Splice for two streams.
 //
 // Deprecated: Only sheaf itself needs this.
-func (r *SocketRelay) Stream(c net.Conn) Stream {
-	return relay.NewSocketStream(relay.NewSocket(c), r.memory)
+func (r *SocketRelay) SpliceStreams(a, b Stream) {
+	relay.Splice(relay.StreamEnd{Stream: a}, relay.StreamEnd{Stream: b}, r.memory)
 }
+
+// Stream returns a stream for s, which it owns from now on.
+//
+// Deprecated: Only sheaf itself needs this.
+func (r *SocketRelay) Stream(s *Socket) Stream { return relay.NewSocketStream(s, r.memory) }

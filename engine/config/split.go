@@ -12,6 +12,9 @@ import (
 	"sheaf/internal/core/split/keepalive"
 )
 
+// ReflectorPort is the TCP port on which the slim build listens at its TUN interface, to end its clients' connections.
+const ReflectorPort = 4749
+
 // Split is the [split] table. If both gateways have it, they end the hosts' TCP connections, and only
 // the connections' bytes cross the link. The windows apply to what this gateway sends.
 type Split struct {
@@ -28,7 +31,7 @@ type Split struct {
 	Servers Strings `toml:"server"`
 	// Heartbeat is how long the other gateway may be silent before it is asked for a sign of life.
 	Heartbeat Duration `toml:"heartbeat"`
-	// Redirect is the local port to which a firewall rule redirects clients. The slim build needs it.
+	// Redirect is the local port to which a firewall rule redirects clients. No build needs it.
 	Redirect int `toml:"redirect"`
 }
 

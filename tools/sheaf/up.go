@@ -141,8 +141,6 @@ func describeSplit(cfg *engine.Config, peers []engine.Peer) string {
 	}
 	var scope string
 	switch fleet, _ := setkeys.SplitMode(cfg.Sites, nil); {
-	case cfg.Split != nil && cfg.Split.Redirect == 0 && !netstack.HasStack:
-		return "off: the slim build needs redirect in [split]"
 	case cfg.Split != nil:
 		scope = "on"
 	case fleet && sites == uint64(len(peers)):

@@ -228,11 +228,6 @@ settings_from = %q
 settings_replace = ["hubs", "routes"]
 `
 
-// redirectKey completes the [split] table of a slim site.
-const redirectKey = `# The slim build also needs firewall rules that redirect the clients to this port. "sheaf join" prints them.
-redirect = 4748
-`
-
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint
 // come from the token.
 func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]byte, error) {
@@ -260,9 +255,6 @@ func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]by
 	}
 	if g.Split {
 		b = append(b, splitTable...)
-		if !netstack.HasStack {
-			b = append(b, redirectKey...)
-		}
 	}
 	tables, _ := g.tlsTables(new(config.Config)) // Only an existing table can conflict.
 	b = append(b, tables...)

@@ -4,6 +4,7 @@
 // A TCP/IP stack dials the server from the device's address and port, so the hub and the server see the same
 // addresses as if the device had sent the packets. The stack is a second one, because the first has the same
 // connection in the server's role. It is opened for the first connection, so a site in split mode does not pay for it.
+// In the slim build, the kernel dials instead, through a reflector.
 package packetleg
 
 import (
@@ -14,14 +15,24 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/reflector"
 	"sheaf/netstack"
 )
 
 // timeWait is almost zero, so that a device can use its port again. A repeated FIN then gets a reset.
 const timeWait = time.Millisecond
 
+// A tcpStack is a [netstack.Stack] or a [reflector.Side].
+type tcpStack interface {
+	Dial(ctx context.Context, source, server netip.AddrPort) (netstack.Stream, error)
+	HasConnection(local, remote netip.AddrPort) bool
+	Input(packets [][]byte)
+}
+
 // A Dialer holds the stack. It is safe for concurrent use.
 type Dialer struct {
+	// kernel replaces the stack unless it is nil.
+	kernel  *reflector.Side
 	cfg     netstack.StackConfig
 	stack   atomic.Pointer[netstack.Stack]
 	started chan struct{}
@@ -36,13 +47,32 @@ func New(cfg netstack.StackConfig) *Dialer {
 	return &Dialer{cfg: cfg, started: make(chan struct{})}
 }
 
-func (d *Dialer) open() (*netstack.Stack, error) {
+// InKernel returns a Dialer that uses a side of a reflector instead of a stack.
+func InKernel(side *reflector.Side) *Dialer {
+	return &Dialer{kernel: side, started: make(chan struct{})}
+}
+
+// Uses reports whether the packets of a reflector's side are the Dialer's, which the caller must send to the hub.
+func (d *Dialer) Uses(side *reflector.Side) bool { return side == d.kernel }
+
+// current returns the stack, or nil if it is not open.
+func (d *Dialer) current() tcpStack {
+	if d.kernel != nil {
+		return d.kernel
+	}
+	if stack := d.stack.Load(); stack != nil {
+		return stack
+	}
+	return nil
+}
+
+func (d *Dialer) open() (tcpStack, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return nil, net.ErrClosed
 	}
-	if stack := d.stack.Load(); stack != nil {
+	if stack := d.current(); stack != nil {
 		return stack, nil
 	}
 	stack, err := netstack.NewStack(d.cfg)
@@ -70,7 +100,7 @@ func (d *Dialer) Dial(ctx context.Context, client, server netip.AddrPort) (netst
 // Take consumes a packet from a server to a client if the stack has that connection, and reports whether it has.
 // The packet is borrowed until it returns.
 func (d *Dialer) Take(server, client netip.AddrPort, packet []byte) bool {
-	stack := d.stack.Load()
+	stack := d.current()
 	if stack == nil || !stack.HasConnection(client, server) {
 		return false
 	}

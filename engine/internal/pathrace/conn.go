@@ -93,11 +93,13 @@ func (c *conn) serve(r netstack.Request) {
 		end.settle()
 	})
 	defer context.AfterFunc(c.ctx, end.abort)()
-	if err := <-c.admission; err != nil {
+	if err := c.awaitAdmission(r); err != nil {
 		r.Refuse(err)
+		end.Reset()
 		end.Close()
 		return
 	}
+	c.server.cfg.OnAccept(c.client)
 	host, err := r.Accept()
 	if err != nil {
 		end.Reset()
@@ -113,6 +115,27 @@ func (c *conn) serve(r netstack.Request) {
 		c.attach(host)
 	}
 	c.server.cfg.Splice(host, end)
+}
+
+// An abandonable request notices that its client has given the attempt up, or has begun another from the same port.
+type abandonable interface {
+	WhileWanted(context.Context) (context.Context, context.CancelFunc)
+}
+
+// awaitAdmission returns nil once the client's SYN is to be accepted, and otherwise the reason to refuse it.
+func (c *conn) awaitAdmission(r netstack.Request) error {
+	var abandoned <-chan struct{}
+	if r, ok := r.(abandonable); ok {
+		wanted, cancel := r.WhileWanted(c.ctx)
+		defer cancel()
+		abandoned = wanted.Done()
+	}
+	select {
+	case err := <-c.admission:
+		return err
+	case <-abandoned:
+		return netstack.ErrNoAnswer
+	}
 }
 
 // post passes an event to the race, and reports false if that has ended.

@@ -47,6 +47,8 @@ type Config struct {
 	SearchHub func()
 	// DiscardUnsent makes the tunnel drop everything that the hub has not received.
 	DiscardUnsent func()
+	// OnAccept is called before a client is sent its SYN-ACK.
+	OnAccept func(client netip.AddrPort)
 	// OnChange asks for a call of [Server.Step]. It must not block.
 	OnChange func()
 }

@@ -157,6 +157,7 @@ func runWorld(t *testing.T, test func(*world)) {
 			Clock: w.clock, Log: slog.New(slog.DiscardHandler), Link: w.currentLink, DialTunnel: w.openTunnel, Splice: splice,
 			DialDirect: func(ctx context.Context) (netstack.Stream, error) { return w.open(ctx, "D", &w.direct) },
 			SearchHub:  func() {}, DiscardUnsent: func() { w.note("discard") }, OnChange: w.wake,
+			OnAccept: func(netip.AddrPort) {},
 		})
 		w.running.Go(w.stepServer)
 		defer w.running.Wait()

@@ -9,7 +9,7 @@ import (
 // A Host describes the machine of a site. Its networks are empty unless the gateway installs routes on it.
 type Host struct {
 	hostnet.Networks
-	// HasStack is false in the slim build, whose split mode needs a local firewall rule.
+	// HasStack is false in the slim build, which connects to servers from its own address if it has a redirect port.
 	HasStack bool
 
 	// accepted lists the hub's routes that the site has accepted earlier, and installed those that the host has now.

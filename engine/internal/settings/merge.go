@@ -63,16 +63,16 @@ func (m *merged) mergeSplit(s *config.Sites) {
 	case !*hub.Enabled && reflect.ValueOf(*m.Split).IsZero() && !terminatesTLS:
 		m.Split = nil // Join writes a table without keys, which is no choice of the site's operator.
 	case !*hub.Enabled && m.Split.Redirect != 0 && reflect.DeepEqual(*m.Split, config.Split{Redirect: m.Split.Redirect}):
-		// Join writes this table at a slim site. It stays because the firewall still sends the clients
+		// Earlier releases wrote this table at a slim site. It stays because the firewall still sends the clients
 		// to that port, and the hub declines split mode by itself.
-	case !*hub.Enabled, m.Split == nil && terminatesTLS, !m.host.HasStack && (m.Split == nil || m.Split.Redirect == 0):
+	case !*hub.Enabled, m.Split == nil && terminatesTLS:
 		m.kept |= sitekeys.KeptSplit
 	default:
 		m.Split = new(*cmp.Or(m.Split, new(config.Split)))
 		ownServers := m.Split.Servers
 		m.inherit(s, func(k sitekeys.Key) bool { return sitekeys.Table(k.Name) == sitekeys.Split })
-		if !m.host.HasStack && !slices.Equal(m.Split.Servers, ownServers) {
-			m.Split.Servers = ownServers // The slim build lets its peer reach these servers past the firewall.
+		if !m.host.HasStack && m.Split.Redirect != 0 && !slices.Equal(m.Split.Servers, ownServers) {
+			m.Split.Servers = ownServers // Such a gateway lets its peer reach these servers past the firewall.
 			m.kept |= sitekeys.KeptSplit
 		}
 	}
@@ -88,9 +88,6 @@ func (m *merged) mergeProtocols(hub []string) {
 	list, overruled := binding.Merge(hub, m.Protocols)
 	if overruled {
 		m.kept |= sitekeys.KeptProtocols
-	}
-	if !m.host.HasStack && m.Split != nil && len(binding.NewPorts(list, m.Protocols)) > 0 {
-		m.kept |= sitekeys.KeptRedirect
 	}
 	m.Protocols = list
 }

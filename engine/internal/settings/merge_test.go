@@ -83,7 +83,7 @@ func TestMerge(t *testing.T) {
 			t.Errorf("%+v: the result is invalid, or the site's configuration was modified: %v", test, err)
 		}
 	}
-	if got := describe(merge(siteConfig("", ""), must(hubDocument("[sites.split]").decode()), Host{})); got != "[split] 5ms"+own {
+	if got := describe(merge(siteConfig("", ""), must(hubDocument("[sites.split]").decode()), Host{})); got != "[] 5ms split 5ms 5ms []"+own {
 		t.Errorf("the slim build has %s", got)
 	}
 	m := merge(siteConfig("split.redirect = 4748", ""), must(hubDocument("split = { window = '9s', server = '10.1.0.9:22' }").decode()), Host{})
@@ -101,7 +101,7 @@ func TestMergeProtocolsAtASlimSite(t *testing.T) {
 	for keys, want := range map[string]string{
 		"protocols = ['nats@14222']":                        "[mqtt@11883 nats@14222] []",
 		"protocols = ['nats@11883']":                        "[nats@11883] [protocols]",
-		"split.redirect = 4748":                             "[mqtt@11883] [redirect]",
+		"split.redirect = 4748":                             "[mqtt@11883] []",
 		"split.redirect = 4748\nprotocols = ['auto@11883']": "[mqtt@11883 auto@11883] []",
 	} {
 		m := merge(siteConfig(keys, ""), hub, Host{})

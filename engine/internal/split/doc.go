@@ -10,7 +10,8 @@
 //	 4. Each end splices its host's connection to its conn, which runs the connection core (conn.go).
 //
 // The stack exchanges packets with the gateway's local ports, so a host can be behind any of them.
-// The slim build has no stack, and uses the host's sockets instead (sockets.go).
+// The slim build has no stack, and lets the kernel end the connections instead (kernel.go).
+// A firewall rule may also redirect clients to a socket (sockets.go).
 //
 // This package has the locks, goroutines and timers. The decisions are made without them, in
 // sheaf/internal/core/split/conncore and the packages beside it.

@@ -16,7 +16,7 @@ const impatienceTime = time.Hour
 // Health is the evidence on how well split mode works with a peer.
 type Health struct {
 	Undecided     bool          // Undecided is as in [Peer.Undecided].
-	NeedsRedirect bool          // NeedsRedirect is true if only a firewall rule can bring clients into split mode.
+	IsTurningAway bool          // IsTurningAway is true if the slim build's port could not take the last client.
 	LastOpened    time.Duration // LastOpened is when the latest connection began.
 	Impatience    Impatience
 }
@@ -43,7 +43,7 @@ func (p *Peer) Health() Health {
 	if !p.Enabled() {
 		return Health{}
 	}
-	h := Health{Undecided: p.Undecided(), NeedsRedirect: p.proxy.cfg.NoStack}
+	h := Health{Undecided: p.Undecided(), IsTurningAway: p.proxy.isTurningAway.Load()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.impatience.expire(p.now(), p.proxy.policy().Settings().ConfirmWindow)

@@ -13,6 +13,11 @@ import (
 // A hostConn is the host's side of a split connection, in the stack or in a socket.
 type hostConn interface {
 	Reset()
+	hostState
+}
+
+// A hostState shows and sets the state of a TCP connection.
+type hostState interface {
 	// Unacknowledged returns how many of the bytes that were written the host has not acknowledged.
 	Unacknowledged() int
 	// Health reports whether bytes are being retransmitted after a timeout, and whether the connection has ended.

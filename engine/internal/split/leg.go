@@ -23,7 +23,12 @@ const spareMemory = 512 << 10
 var ErrPacketMode = errors.New("split mode does not carry the connection")
 
 // Start opens the stack for [Config.ServeAdopted], even if split mode is off.
-func (x *Proxy) Start() error { return x.ensureStarted() }
+func (x *Proxy) Start() error {
+	if x.cfg.NoStack && x.cfg.Reflector == nil {
+		return errors.ErrUnsupported
+	}
+	return x.ensureStarted()
+}
 
 // TerminatesTLS reports whether the proxy terminates the TLS of a server's clients.
 func (x *Proxy) TerminatesTLS(server netip.AddrPort) bool {
@@ -33,6 +38,9 @@ func (x *Proxy) TerminatesTLS(server netip.AddrPort) bool {
 
 // HasRoom reports whether the stack can take a further connection. The proxy must have been started.
 func (x *Proxy) HasRoom() bool {
+	if x.Stack == nil { // The streams run out of memory before the sockets do.
+		return !x.IsFull()
+	}
 	memory := x.Stats().Memory
 	return !x.IsFull() && memory.Limit-memory.Held >= min(spareMemory, memory.Limit/4)
 }
@@ -46,7 +54,9 @@ func (x *Proxy) Terminate(h *ip.Header, p *Peer) {
 }
 
 // SocketStream returns a stream for a connection of the host, which it owns from now on. The proxy must have been started.
-func (x *Proxy) SocketStream(c net.Conn) netstack.Stream { return x.sockets.Stream(c) }
+func (x *Proxy) SocketStream(c net.Conn) netstack.Stream {
+	return x.sockets.Stream(netstack.NewSocket(c))
+}
 
 // A Leg is a stream to a server, opened for a client that may yet take another path.
 type Leg struct{ *conn }

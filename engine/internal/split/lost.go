@@ -29,7 +29,7 @@ type lostConns struct {
 // add queues a connection that the peer has reported. The caller holds mu.
 func (l *lostConns) add(key stream.Key) {
 	x := l.proxy
-	if x.Stack == nil || len(l.queue) >= maxLost { // Without a stack, the kernel has closed the connections.
+	if x.hosts == nil || len(l.queue) >= maxLost { // The kernel has closed the redirected connections.
 		return
 	}
 	l.queue = append(l.queue, key)
@@ -108,4 +108,4 @@ func (l *lostConns) resetPredecessors(client netip.Addr, server netip.AddrPort) 
 
 // isInUse reports whether the stack has a connection with the host key.Local. It does if the host has
 // connected again, or if this end has not crashed.
-func (x *Proxy) isInUse(key stream.Key) bool { return x.HasConnection(key.Remote, key.Local) }
+func (x *Proxy) isInUse(key stream.Key) bool { return x.hosts.HasConnection(key.Remote, key.Local) }

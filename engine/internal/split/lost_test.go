@@ -11,7 +11,7 @@ import (
 func TestLostConnectionsAreBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		p, x := l.hub.Peer, l.hub.proxy
-		x.Stack = new(netstack.Stack) // A reset that started would panic.
+		x.hosts = new(netstack.Stack) // A reset that started would panic.
 		for range maxAttempts {
 			x.resets.slots <- struct{}{}
 		}

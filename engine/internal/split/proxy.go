@@ -3,6 +3,7 @@ package split
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/layer4"
+	"sheaf/engine/internal/reflector"
 	"sheaf/internal/base/connmem"
 	"sheaf/internal/base/timerwheel"
 	"sheaf/internal/core/split/stream"
@@ -43,6 +45,10 @@ type Config struct {
 	Redirect uint16
 	// NoStack makes the proxy use only the host's sockets. It is not a port then.
 	NoStack bool
+	// Reflector stands in for the stack with NoStack, and may be nil. The proxy calls OpenReflector when it first
+	// needs it, and closes it.
+	Reflector     *reflector.Reflector
+	OpenReflector func()
 
 	MTU    int
 	Memory int64         // Memory bounds all connections together, in bytes. Zero leaves that to Pool.
@@ -50,11 +56,9 @@ type Config struct {
 
 	// Route returns the peer behind which a server is, or nil.
 	Route func(server netip.Addr) *Peer
-	// Adopted returns the peer for a server that has no route, or nil. Track registers a redirected connection to such
-	// a server until untrack is called, and calls reset if the server's path changes. Both may be nil.
+	// Adopted returns the peer for a server that has no route, or nil. It may be nil.
 	Adopted func(server netip.AddrPort) *Peer
-	Track   func(client, server netip.AddrPort, reset func()) (untrack func())
-	// ServeAdopted serves a client of the stack until ctx ends, if the site chooses that connection's path. Otherwise
+	// ServeAdopted serves a client until ctx ends, if the site chooses that connection's path. Otherwise
 	// it reports false. It may be nil.
 	ServeAdopted func(ctx context.Context, r netstack.Request) bool
 	// IsOwn reports whether an address is this host's.
@@ -75,13 +79,24 @@ type Termination struct {
 	Rejected func(client netip.AddrPort)
 }
 
+// A hostStack ends the hosts' TCP connections. It is a [netstack.Stack] or a kernelStack.
+type hostStack interface {
+	Input(packets [][]byte)
+	HasConnection(local, remote netip.AddrPort) bool
+	Dial(ctx context.Context, source, server netip.AddrPort) (netstack.Stream, error)
+	Splice(a, b netstack.Stream)
+}
+
 // A Proxy holds the split connections of a gateway. It is a port: the gateway reads the packets
 // that it sends to the hosts.
 type Proxy struct {
 	*netstack.Stack // Stack is nil with Config.NoStack.
-	sockets         *netstack.SocketRelay
-	redirected      *net.TCPListener // redirected is nil without Config.Redirect.
-	missedRule      sync.Once
+	// hosts is Stack or the reflector's side. It is nil without either.
+	hosts      hostStack
+	sockets    *netstack.SocketRelay
+	redirected *net.TCPListener // redirected is nil without Config.Redirect.
+	// isTurningAway is set while the last client was left to packet mode because the kernel could not take it.
+	isTurningAway atomic.Bool
 
 	options atomic.Pointer[Options] // options is nil until Configure is called.
 	enabled atomic.Bool
@@ -118,8 +133,11 @@ func (x *Proxy) openHostSide() (err error) {
 	memory := x.cfg.Memory - x.cfg.Memory/streamShare
 	x.sockets, x.connect = netstack.NewSocketRelay(memory), x.connectSocket
 	x.sockets.SetPool(x.cfg.Pool)
-	if !x.cfg.NoStack {
+	switch {
+	case !x.cfg.NoStack:
 		err = x.openStack(memory)
+	case x.cfg.Reflector != nil:
+		x.openKernelStack()
 	}
 	if err == nil && x.cfg.Redirect != 0 {
 		x.redirected, err = ListenRedirected(x.cfg.Redirect)
@@ -131,7 +149,7 @@ func (x *Proxy) openStack(memory int64) (err error) {
 	if x.Stack, err = netstack.NewStack(netstack.StackConfig{MTU: x.MTU(), Memory: memory, Pool: x.cfg.Pool, TimeWait: timeWait}); err != nil {
 		return err
 	}
-	x.connect = x.connectServer
+	x.hosts, x.connect = x.Stack, x.connectServer
 	everything := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
 	_, err = x.Listen(netstack.ListenConfig{Prefixes: everything, Serve: x.serveClient})
 	return err
@@ -165,7 +183,18 @@ func (x *Proxy) Close() (err error) {
 		err = x.Stack.Close()
 	}
 	x.relays.Wait()
-	return err
+	return errors.Join(err, x.cfg.Reflector.Close())
+}
+
+// Input gives the hosts' packets to the stack or the kernel. They are borrowed until it returns.
+func (x *Proxy) Input(packets [][]byte) { x.hosts.Input(packets) }
+
+// Splice copies bytes between two streams until both have half-closed or one breaks, and closes both.
+func (x *Proxy) Splice(a, b netstack.Stream) { x.hosts.Splice(a, b) }
+
+// CanAccept reports whether the proxy can end the connections of a server's clients, once it has been started.
+func (x *Proxy) CanAccept(server netip.Addr) bool {
+	return !x.cfg.NoStack || x.cfg.Reflector.CanAccept(server)
 }
 
 // A Verdict says what becomes of a host's packet.
@@ -195,7 +224,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		return Pass
 	case new(stream.Segment).Parse(h.Packet):
 		return Forged
-	case x.Stack != nil && x.HasConnection(server, client):
+	case x.hosts != nil && x.hosts.HasConnection(server, client):
 		x.noteFlags(h, p, client, server)
 		x.Input([][]byte{h.Packet})
 		return Taken
@@ -222,8 +251,13 @@ func (x *Proxy) judgeSYN(now time.Duration, client, server netip.AddrPort, p *Pe
 	switch {
 	case !p.Enabled():
 		return Pass
-	case x.Stack == nil:
-		return x.passUnredirected(client, server)
+	case x.cfg.NoStack && x.isOwnConnection(client):
+		return Pass
+	}
+	canAccept := x.CanAccept(server.Addr())
+	x.isTurningAway.Store(!canAccept)
+	if !canAccept {
+		return Pass
 	}
 	return p.clients.admit(now, client, server)
 }

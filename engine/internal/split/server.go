@@ -69,7 +69,7 @@ func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort
 		}
 	}
 	defer x.dialling.Delete(key)
-	return x.Dial(ctx, client, server)
+	return x.hosts.Dial(ctx, client, server)
 }
 
 // isNextForPorts reports whether all earlier streams between c's ports have dialled.
@@ -106,7 +106,7 @@ func (c *conn) displacePredecessors() {
 
 // claimPorts records that c is dialling. It fails while the previous connection between these ports is closing or dialling.
 func (x *Proxy) claimPorts(key stream.Key, c *conn) bool {
-	if x.HasConnection(key.Remote, key.Local) {
+	if x.hosts.HasConnection(key.Remote, key.Local) {
 		return false
 	}
 	_, taken := x.dialling.LoadOrStore(key, c)

@@ -14,8 +14,8 @@ import (
 	"sheaf/tunnel"
 )
 
-// Without a stack, connections end in the host's sockets. A firewall rule redirects the clients to a
-// local port, and the peer's streams are connected from the host's own address.
+// With Config.Redirect, a firewall rule redirects the clients to a local port. Without a stack, the peer's streams are
+// then connected from the host's own address.
 
 const (
 	// agreementTimeout is how long a redirected client waits for split mode before it uses packet mode.
@@ -92,8 +92,8 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 	if x.isOwnConnection(client) {
 		return errOwnClient
 	}
-	if x.cfg.Track != nil && x.cfg.Route(server.Addr()) == nil {
-		defer x.cfg.Track(client, server, host.Reset)()
+	if x.cfg.ServeAdopted != nil && x.cfg.ServeAdopted(x.ctx, redirectedRequest{x, client, server, host}) {
+		return nil
 	}
 	if stream := x.awaitStream(client, server); stream != nil {
 		x.relaySocket(stream, host)
@@ -202,15 +202,4 @@ func (x *Proxy) relaySocket(c *conn, host *socket) {
 	c.attach(host)
 	defer context.AfterFunc(x.ctx, c.Reset)()
 	x.sockets.Splice(host.end, c)
-}
-
-// passUnredirected leaves a client's SYN to packet mode.
-// It logs a warning for the first client that no firewall rule has redirected.
-func (x *Proxy) passUnredirected(client, server netip.AddrPort) Verdict {
-	if !x.isOwnConnection(client) {
-		x.missedRule.Do(func() {
-			x.cfg.Log.Warn("a client uses packet mode because no firewall rule redirects it; see docs/split.md", "from", client, "to", server, "redirect", x.cfg.Redirect)
-		})
-	}
-	return Pass
 }

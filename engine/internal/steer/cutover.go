@@ -100,12 +100,9 @@ func (s *Site) reset(v *server, keep Plan) (incomplete bool) {
 
 // resetMatching is like reset for the connections that match.
 func (s *Site) resetMatching(v *server, matches func(client netip.Addr, f flow) bool) (incomplete bool) {
-	flows, sockets, incomplete := v.connections(matches)
+	flows, incomplete := v.connections(matches)
 	for _, c := range flows {
 		s.cfg.Reset(c)
-	}
-	for _, c := range sockets {
-		c.reset()
 	}
 	return incomplete
 }

@@ -7,8 +7,8 @@
 // A server enters once the tunnel is up. The gateway then ends each connection, and package pathrace chooses its
 // path (races.go). The server leaves only when the hub gives it back, the gateway stops, or the host cannot steer it.
 //
-// The slim build cannot end the connections, so their packets enter the tunnel as they are. Its selector
-// (selector.go), a state machine without I/O, also makes a server leave while the tunnel does not work.
+// A slim gateway cannot end the connections while its firewall blocks its port. Their packets then enter the tunnel as
+// they are, and the selector (selector.go), a state machine without I/O, makes a server leave while that does not work.
 //
 // A connection cannot follow a change of phase, because the server would see another address. It is therefore reset:
 //

@@ -11,31 +11,36 @@ import (
 // This file hands the connections to package pathrace, where the gateway can end them.
 
 // newRaces returns the races of a new server, or nil if its selector must choose one path for all connections.
-func (s *Site) newRaces(address netip.AddrPort) *pathrace.Server {
+func (s *Site) newRaces(v *server) *pathrace.Server {
 	if s.cfg.Paths == nil {
 		return nil
 	}
-	cfg, ok := s.cfg.Paths(address)
+	cfg, ok := s.cfg.Paths(v.address)
 	if !ok {
 		return nil
 	}
-	cfg.Clock, cfg.Log, cfg.OnChange = s.now, s.cfg.Log.With("server", address), s.Wake
+	cfg.Clock, cfg.Log, cfg.OnAccept, cfg.OnChange = s.now, s.cfg.Log.With("server", v.address), v.answer, s.Wake
 	cfg.Link = func() pathrace.Link { return s.link().Link }
 	return pathrace.New(cfg)
 }
 
+// terminates reports whether the gateway can end a server's new connections at present.
+func (s *Site) terminates(v *server) bool { return v.races != nil && s.cfg.CanAccept(v.address.Addr()) }
+
 // handlingOf decides on a client's new connection.
 func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
 	switch {
-	case v.races == nil || s.cfg.IsProbe(client):
+	case !s.terminates(v):
 		return handleAsPackets
+	case s.cfg.IsProbe(client):
+		return handleProbe
 	case !s.cfg.HasRoom():
 		return handleCrowded
 	}
 	return handleTerminated
 }
 
-// Serve answers a client of the gateway's stack, and relays its connection until that or ctx ends. It reports false
+// Serve answers a client whose connection ends in the gateway, and relays its connection until that or ctx ends. It reports false
 // if the site does not choose the path to the client's server. The site may be nil.
 func (s *Site) Serve(ctx context.Context, r netstack.Request) bool {
 	_, address := r.Addrs()
@@ -43,21 +48,8 @@ func (s *Site) Serve(ctx context.Context, r netstack.Request) bool {
 	if v == nil || v.races == nil || !v.carries() {
 		return false
 	}
-	v.races.Serve(ctx, watchedRequest{r, v})
+	v.races.Serve(ctx, r)
 	return true
-}
-
-// A watchedRequest records when its client is sent a SYN-ACK.
-type watchedRequest struct {
-	netstack.Request
-	server *server
-}
-
-// Accept implements [netstack.Request].
-func (r watchedRequest) Accept() (netstack.Stream, error) {
-	client, _ := r.Addrs()
-	r.server.answer(client)
-	return r.Request.Accept()
 }
 
 // stepRaces resets the connections that have a better path. That includes those whose packets enter the tunnel

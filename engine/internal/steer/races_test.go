@@ -16,6 +16,7 @@ import (
 
 // enablePaths lets the gateway end connections. The tunnel never carries one, and the direct path answers at once.
 func (s *testSite) enablePaths() {
+	s.cfg.CanAccept = func(netip.Addr) bool { return !s.isBlocked.Load() }
 	s.cfg.HasRoom = func() bool { return !s.isFull.Load() }
 	s.cfg.IsProbe = func(client netip.AddrPort) bool { return client.Port() == 12000 }
 	s.cfg.Paths = func(netip.AddrPort) (pathrace.Config, bool) {
@@ -83,6 +84,17 @@ func TestRulesOutlastAnOutage(t *testing.T) {
 	})
 }
 
+func TestBlockedGatewayGivesTheServerBackInAnOutage(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		s.isBlocked.Store(true)
+		s.send(device, syn, 100, 0, ToHub)
+		s.send(device, ack, 101, 501, ToHub)
+		s.setDown(true)
+		s.want(outageGrace+sec, "R101>192.0.2.2 R501>10.1.0.10 rules:0")
+	})
+}
+
 func TestClosingSiteTakesNoConnection(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.enablePaths()
@@ -113,7 +125,7 @@ func TestFullSiteStrandsNoDevice(t *testing.T) {
 func (s *testSite) repeatSYN(times int, verdict Verdict) {
 	s.send(device, syn, 100, 0, verdict)
 	if verdict == ToStack {
-		watchedRequest{request{errors.New("no ACK")}, s.server(broker)}.Accept()
+		s.Serve(s.t.Context(), request{errors.New("no ACK")})
 	} else {
 		s.IsForHost(broker, device, syn|ack)
 	}

@@ -84,18 +84,3 @@ func (s *Site) Carries(address netip.AddrPort) bool {
 	v := s.server(address)
 	return v != nil && v.carries()
 }
-
-// Track records a connection that a firewall rule has redirected to the gateway, until untrack is called. The site
-// calls reset if the path changes. It ignores servers that it does not steer, and may be nil.
-func (s *Site) Track(client, address netip.AddrPort, reset func()) (untrack func()) {
-	if !s.Has(address) {
-		return func() {}
-	}
-	v, c := s.server(address), &socket{reset: reset, opened: s.now()}
-	if v == nil || !v.track(client, c) {
-		reset()
-		return func() {}
-	}
-	s.Wake()
-	return func() { v.untrack(client, c) }
-}

@@ -29,7 +29,7 @@ func (p phase) carries() bool { return p == phaseEntering || p == phaseTunnel }
 // A server is one adopted address and port.
 type server struct {
 	address netip.AddrPort
-	// races is nil unless the gateway ends the connections, and chooses the path for each.
+	// races is nil unless the gateway can end the connections, and choose the path for each.
 	races *pathrace.Server
 
 	// The site's lock guards this group.
@@ -62,24 +62,18 @@ type server struct {
 	phase   phase
 	sources []netip.Prefix
 	flows   flowTable
-	// sockets holds the connections that a firewall rule has redirected to the gateway.
-	sockets map[netip.AddrPort]*socket
 	tried   time.Duration
 	// foreign is the source of a SYN that no rule should have selected, and foreignAt its time.
 	foreign   netip.Addr
 	foreignAt time.Duration
 	// repeats counts the SYNs that each client has repeated in spite of an answer, since its source last got a packet.
 	repeats map[netip.Addr]int
+	// terminates is set if the gateway could end the last new connection. It stands for the flows that are not known.
+	terminates bool
 	// crowdedAt is when a connection could last not be terminated for lack of memory.
 	crowdedAt time.Duration
 	// isClosing is set once the gateway stops, and takes no new connection.
 	isClosing bool
-}
-
-// A socket is a redirected connection. The gateway does not see its packets.
-type socket struct {
-	opened time.Duration
-	reset  func()
 }
 
 // A handling says what the gateway can do with a new connection.
@@ -87,6 +81,7 @@ type handling uint8
 
 const (
 	handleAsPackets handling = iota // Its packets enter the tunnel as they are.
+	handleProbe                     // They do so because the gateway tests the tunnel.
 	handleCrowded                   // They do so only for lack of memory.
 	handleTerminated
 )
@@ -102,6 +97,9 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 		return Taken, s.clearAttempt(client)
 	}
 	s.tried = now
+	if how != handleProbe {
+		s.terminates = how == handleTerminated
+	}
 	if how == handleCrowded {
 		s.crowdedAt = now
 	}
@@ -131,7 +129,7 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	if isBareAck || isAck && !isReset && known && !before.established {
 		s.noteDelivery(client.Addr())
 	}
-	return verdictOf(before.terminated || !known && s.races != nil), nil
+	return verdictOf(before.terminated || !known && s.terminates), nil
 }
 
 func verdictOf(terminated bool) Verdict {
@@ -153,7 +151,7 @@ func (s *server) exchangesPackets(client netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, known := s.flows.flows[client]
-	return s.races == nil || known && !f.terminated
+	return known && !f.terminated || !known && !s.terminates
 }
 
 // clearAttempt returns a reset without an ACK. A client that is connecting ignores it (RFC 9293 section 3.10.7.3), but
@@ -202,11 +200,11 @@ func (s *server) knows(client netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, known := s.flows.flows[client]
-	return s.phase.carries() && (known || s.sockets[client] != nil)
+	return s.phase.carries() && known
 }
 
-// connections returns the flows that match, and the sockets whose clients do.
-func (s *server) connections(matches func(client netip.Addr, f flow) bool) (flows []conntrack.Conn, sockets []*socket, incomplete bool) {
+// connections returns the flows that match.
+func (s *server) connections(matches func(client netip.Addr, f flow) bool) (flows []conntrack.Conn, incomplete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for client, f := range s.flows.flows {
@@ -214,34 +212,7 @@ func (s *server) connections(matches func(client netip.Addr, f flow) bool) (flow
 			flows = append(flows, conntrack.Conn{Local: client, Remote: s.address, LocalExpects: uint32(f.acked), RemoteExpects: uint32(f.next)})
 		}
 	}
-	for client, c := range s.sockets {
-		if matches(client.Addr(), flow{}) {
-			sockets = append(sockets, c)
-		}
-	}
-	return flows, sockets, s.flows.incomplete
-}
-
-// track records a redirected connection, and reports whether it may use the tunnel.
-func (s *server) track(client netip.AddrPort, c *socket) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.phase.carries() || !s.selects(client.Addr()) {
-		return false
-	}
-	if s.sockets == nil {
-		s.sockets = map[netip.AddrPort]*socket{}
-	}
-	s.sockets[client], s.tried = c, c.opened
-	return true
-}
-
-func (s *server) untrack(client netip.AddrPort, c *socket) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.sockets[client] == c {
-		delete(s.sockets, client)
-	}
+	return flows, s.flows.incomplete
 }
 
 // observe adds what the clients' connections show. It returns the source of a SYN that a NAT rule must have changed,

@@ -63,12 +63,14 @@ type Config struct {
 	Reset func(conntrack.Conn)
 
 	// Paths returns the ways to a server, or false if the gateway cannot end its connections. The site sets the fields
-	// Clock, Log, Link and OnChange. Paths may be nil.
+	// Clock, Log, Link, OnAccept and OnChange. Paths may be nil.
 	Paths func(server netip.AddrPort) (pathrace.Config, bool)
-	// HasRoom reports whether the gateway can end a further connection, and IsProbe whether a client is the gateway
-	// itself, which tests the tunnel. They are called only for a server that has paths.
-	HasRoom func() bool
-	IsProbe func(client netip.AddrPort) bool
+	// CanAccept reports whether the gateway can end the connections to a server at present, HasRoom whether it has
+	// the memory for a further one, and IsProbe whether a client is the gateway itself, which tests the tunnel. They
+	// are called only for a server that has paths.
+	CanAccept func(server netip.Addr) bool
+	HasRoom   func() bool
+	IsProbe   func(client netip.AddrPort) bool
 
 	// OnProblem is called when the result of [Site.Problem] or [Site.Direct] has changed. It must not block.
 	OnProblem func()
@@ -153,7 +155,8 @@ func (s *Site) replan() {
 	for _, p := range plans {
 		v := servers[p.Server]
 		if v == nil {
-			v = &server{address: p.Server, races: s.newRaces(p.Server), changed: now}
+			v = &server{address: p.Server, changed: now}
+			v.races = s.newRaces(v)
 			servers[p.Server] = v
 		}
 		if p.Problem && p.Why != v.plan.Why {
@@ -286,7 +289,8 @@ func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.D
 		s.cfg.Log.Warn("adopted server now uses the direct path", "server", v.address, "why", s.why(v), "hold_down", v.selector.holdDown)
 	}
 	if v.races != nil && v.selector.tunnel {
-		d = s.stepRaces(v)
+		races := s.stepRaces(v)
+		d = decision{ping: d.ping || races.ping, deadline: min(d.deadline, races.deadline)}
 	}
 	if d.ping && !s.pinging.Swap(true) {
 		ctx := s.ctx
@@ -335,7 +339,7 @@ func (s *Site) observe(v *server, link *Link) observation {
 	if foreign := v.observe(&o); foreign.IsValid() {
 		v.hostFault = fmt.Sprintf("a NAT rule changes the devices' address to %v, which the hub does not accept", foreign)
 	}
-	if v.races != nil { // The races deal with the tunnel's failures, so the rules stay.
+	if s.terminates(v) { // The races deal with the tunnel's failures, so the rules stay.
 		s.checkCrowding(v)
 		o = observation{served: o.served}
 	}

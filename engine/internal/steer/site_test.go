@@ -38,6 +38,7 @@ type testSite struct {
 	conns          []hostconns.Conn
 	steerErr       error
 	lacksCtnetlink bool
+	isBlocked      atomic.Bool
 	isFull         atomic.Bool
 }
 
@@ -196,10 +197,8 @@ func TestOwnDirectConnectionIsReset(t *testing.T) {
 func TestGivingBack(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.open()
-		untrack := s.Track(endpoint("10.1.0.11:1"), broker, func() { s.note("socket") })
 		s.Configure(newSurvey())
-		s.want(0, "R101>192.0.2.2 R501>10.1.0.10 socket")
-		untrack()
+		s.want(0, "R101>192.0.2.2 R501>10.1.0.10")
 		s.send(device, ack, 101, 600, Taken)
 		s.send(device, syn, 200, 0, Taken)
 		s.want(roundTime, "R600>10.1.0.10 R0>10.1.0.10 rules:0")

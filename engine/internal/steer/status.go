@@ -64,6 +64,9 @@ func addRaces(t *status.Steering, races pathrace.Status, start time.Time) {
 	if !races.Down && !races.IsFailing {
 		return
 	}
+	if t.Problem { // The subnets that are left out need the operator too.
+		why += ", and " + t.Why
+	}
 	t.Tunnel, t.Why, t.Since = false, why, start.Add(races.Since)
 	if races.IsFailing {
 		t.Problem, t.Return = true, start.Add(races.Retry)

@@ -1,6 +1,9 @@
 package verdict
 
 import (
+	"fmt"
+
+	"sheaf/engine/config"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/probe"
 	"sheaf/engine/internal/split"
@@ -47,7 +50,7 @@ func (e Mode) Judge() []status.Verdict {
 	case m.Count > 0 && s.Overflowed > 0:
 		a.no(fixNoMemory+"; then let the clients connect again", missed, count(m.Count, "connection"), m.Client.Addr(), m.Server, whyNoMemory)
 	case m.Count > 0 && s.Connections == 0:
-		a.no(`run "sheaf doctor" on the peer, which may lack memory or redirect rules`, missed, count(m.Count, "connection"), m.Client.Addr(), m.Server, "the peer splits none")
+		a.no(`run "sheaf doctor" on the peer, which may lack memory or a firewall rule`, missed, count(m.Count, "connection"), m.Client.Addr(), m.Server, "the peer splits none")
 	case m.Count > 0: // The peer may have its own list of servers.
 		return a.otherwise(status.AnswerUnknown, missed, count(m.Count, "connection"), m.Client.Addr(), m.Server, "only the peer knows whether that is intended")
 	case s.Opened == 0:
@@ -58,8 +61,9 @@ func (e Mode) Judge() []status.Verdict {
 
 func (e Mode) explainMissed() (why, fix string) {
 	switch {
-	case e.Health.NeedsRedirect && !probe.IsOwnPort(e.Here.Client.Port()): // The gateway relays a redirected client from those ports.
-		return "no firewall rule has redirected it", `run "sheaf join --refresh" and the firewall commands that it prints, or add the rules under "The slim build" in docs/split.md`
+	case e.Health.IsTurningAway && !probe.IsOwnPort(e.Here.Client.Port()): // The gateway relays a redirected client from those ports.
+		return fmt.Sprintf("the gateway's port %d does not answer on the tunnel's interface", config.ReflectorPort),
+			`run "sheaf join --refresh" and the firewall commands that it prints; the gateway's log has any other cause`
 	case e.Split.Overflowed > 0:
 		return whyNoMemory, fixNoMemory
 	}

@@ -16,6 +16,6 @@ func TestCauseOfPacketModeNeedsEvidence(t *testing.T) {
 	}
 	const relayPort, unknown = 12000, "no 1 connection used .* unavailable when it began"
 	wantVerdicts(t, "memory has sufficed", Mode{Split: idle, Here: from(40000)}.Judge(), unknown)
-	wantVerdicts(t, "the client was redirected", Mode{Split: idle, Here: from(relayPort), Health: split.Health{NeedsRedirect: true}}.Judge(), unknown)
+	wantVerdicts(t, "the client was redirected", Mode{Split: idle, Here: from(relayPort), Health: split.Health{IsTurningAway: true}}.Judge(), unknown)
 	wantVerdicts(t, "from before", Mode{Split: &status.Split{Active: true, PacketMode: 1}}.Judge(), `no .* \| sudo sheaf set --reconnect$`)
 }

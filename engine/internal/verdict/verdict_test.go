@@ -51,7 +51,7 @@ func TestVerdicts(t *testing.T) {
 		"unused":           {Mode{Split: idle}, "unknown not enough traffic"},
 		"past trouble":     {Mode{Split: busy}, "yes"},
 		"from before":      {Mode{Split: &status.Split{Active: true, PacketMode: 3}}, "no .* 3 connections from before"},
-		"no rule":          {Mode{Split: idle, Here: missed, Health: split.Health{NeedsRedirect: true}}, "no 2 connections .* 10.1.0.7 .* firewall rule"},
+		"no rule":          {Mode{Split: idle, Here: missed, Health: split.Health{IsTurningAway: true}}, "no 2 connections .* 10.1.0.7 .* port 4749 does not answer"},
 		"no memory":        {Mode{Split: busy, Here: missed}, "no .* memory"},
 		"peer splits none": {Mode{Split: idle, There: missed}, "no 2 connections"},
 		"no memory at hub": {Mode{Split: busy, There: missed}, "no 2 connections .* memory"},

@@ -12,7 +12,8 @@ const (
 	KeptRoutes    Kept = 1 << 1
 	KeptSplit     Kept = 1 << 7
 	KeptProtocols Kept = 1 << 8
-	// KeptRedirect says that the hub has named a port that the file of a slim site lacks. The site splits the clients
+	// KeptRedirect says that the hub has named a port that the file of a slim site with 0.5.0 or earlier lacks.
+	// The site splits the clients
 	// on that port if its firewall redirects them, but does not connect the hub's clients to its own servers there.
 	KeptRedirect Kept = 1 << 9
 	KeptAdopt    Kept = 1 << 10

@@ -261,7 +261,7 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 	if detours := t.policy.current(); detours != "" {
 		faults = append(faults, Fault{What: detours})
 	}
-	more, err := t.inspectRoutes(subnets)
+	more, err := t.inspectRoutes(append(subnets, t.neighbours...))
 	steering, steeringErr := t.inspectSteering()
 	return slices.Concat(faults, more, steering), errors.Join(err, steeringErr)
 }

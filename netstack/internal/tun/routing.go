@@ -61,6 +61,22 @@ func (t *Interface) AddRoute(p netip.Prefix) (err error) {
 	return nil
 }
 
+// AddNeighbour routes an address into the interface for as long as that exists. Unlike [Interface.AddRoute], it adds
+// no fallback route, and the route is never withdrawn. [Interface.Keep] restores it.
+func (t *Interface) AddNeighbour(a netip.Addr) error {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
+	}
+	r := t.route(netip.PrefixFrom(a, a.BitLen()))
+	if err := t.putRoute(r); err != nil {
+		return err
+	}
+	t.neighbours = append(t.neighbours, r)
+	return nil
+}
+
 // checkRoute returns the reason why p cannot be added, if there is one.
 func (t *Interface) checkRoute(p netip.Prefix) error {
 	isSubnet := func(a netip.Prefix) bool { return a.Masked() == p && !a.IsSingleIP() }

@@ -160,6 +160,17 @@ func TestSteeringIsRestored(t *testing.T) {
 	}
 }
 
+func TestNeighbourRouteIsRestored(t *testing.T) {
+	d := openSteering(t)
+	must(t, d.AddNeighbour(netip.MustParseAddr("169.254.20.1")))
+	must(t, d.Select(func(netip.Prefix) bool { return false }))
+	ipCommand(t, "route del 169.254.20.1")
+	if repaired, err := d.Restore(); err != nil || len(repaired) != 1 {
+		t.Errorf("repaired %v, %v", repaired, err)
+	}
+	wantRoutes(t, map[string]string{"169.254.20.1": d.Name()})
+}
+
 func TestSteeringBehindAnotherRule(t *testing.T) {
 	d := openSteering(t)
 	ipCommand(t, "rule add pref 5270 lookup 52")

@@ -25,6 +25,7 @@ type linuxDevice interface {
 	Read(bufs [][]byte, sizes []int) (int, error)
 	Write(packets [][]byte) error
 	AddRoute(netip.Prefix) error
+	AddNeighbour(netip.Addr) error
 	SetInstalled(p netip.Prefix, installed bool) error
 	DelRoute(netip.Prefix) error
 	Select(wanted func(netip.Prefix) bool) error
