@@ -205,5 +205,15 @@ func (opaqueDialect) greeting() string { return "" }
 func (opaqueDialect) String() string   { return "opaque" }
 
 func (opaqueDialect) encode(p *pdu) []byte {
-	return slices.Concat([]byte{0, 0xfe, byte(p.verb)}, twoBytes(p.seq), p.payload)
+	start := []byte{0, 0xfe, byte(p.verb)}
+	if p.verb == hello && p.client.posesAsTLS() {
+		start = []byte{0x16, 3, 1}
+	}
+	return slices.Concat(start, twoBytes(p.seq), p.payload)
+}
+
+// posesAsTLS reports whether a client's hello starts like a ClientHello, as that of every second opaque one does.
+func (v *visit) posesAsTLS() bool {
+	_, isOpaque := v.Dialect.protocol.(opaqueDialect)
+	return isOpaque && v.number%2 == 1
 }

@@ -21,6 +21,7 @@ const (
 	falseRefusal    promise = "connecting fails without a cause"
 	falseAccept     promise = "connecting to a server that is down succeeds"
 	falseClose      promise = "a clean close without delivery"
+	truncated       promise = "a gateway closes a TLS connection"
 	unnoticed       promise = "the end of a connection goes unnoticed"
 	extraConnection promise = "a server sees a connection that no client made"
 	wrongIdentity   promise = "a wrong identity"
@@ -46,6 +47,7 @@ func (t *trial) checkInvariants() {
 		for _, p := range a.parties {
 			l.checkEnd(p)
 			l.checkClose(p)
+			l.checkTruncation(p)
 			l.checkReset(p)
 		}
 	}
@@ -395,6 +397,15 @@ func (l *timeline) checkClose(p *party) {
 	}
 }
 
+// checkTruncation checks that a host of a TLS connection gets a FIN only if the other host has closed.
+func (l *timeline) checkTruncation(p *party) {
+	other := p.peer()
+	isStillOpen := other.conn != nil && !other.closing && cmp.Or(other.endedAt, never) > p.endedAt
+	if p.posesAsTLS() && p.err == io.EOF && isStillOpen {
+		l.w.find(truncated, "at the %v of %v, at %v", p.role, p.attempt, p.endedAt)
+	}
+}
+
 // checkNotice checks that the end of a connection, or the death of a host, reaches the other host in time.
 func (l *timeline) checkNotice(e *event) {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
@@ -431,7 +442,7 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	if maySleep {
 		limit = a.Keepalive * 3 / 2
 	}
-	hubKeepsPinging := isMQTT(a.Dialect) && (a.Keepalive > 0 || len(l.OldWire) > 0)
+	hubKeepsPinging := isMQTT(a.Dialect) && a.Keepalive > 0
 	if from.role == clientRole && a.IdleCut > 0 && !hubKeepsPinging {
 		limit = min(limit, max(0, l.lastPDU(to)-began)+a.IdleCut+minute)
 	}

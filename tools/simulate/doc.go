@@ -61,6 +61,7 @@
 //   - Bytes arrive once, in order and in time. Only the other host confirms a message.
 //   - What a gateway has acknowledged arrives, unless a listed cause ends the connection.
 //   - A clean close after a goodbye means delivery. A clean stop loses nothing that fits its time.
+//   - Only the other host closes a connection that starts like TLS.
 //   - No connection fails or ends, and so no will is published, without a listed cause. Each end is noticed.
 //   - No server sees more attempts to connect than the clients have made.
 //   - A hub presents only the identity of the client's own site.
