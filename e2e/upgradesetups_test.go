@@ -13,18 +13,19 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// An upgradePlan takes a hub and a site from release 0.4.0 to this one and back, as docs/upgrading.md describes.
+// An upgradePlan takes a hub and a site from an earlier release to this one and back, as docs/upgrading.md describes.
 type upgradePlan struct {
 	previous, current string // These are the paths of the programs.
+	previousNumber    string
 	hubFirst          bool
 }
 
 // forEachOrder runs a test with the hub upgraded first, and with the site upgraded first.
-func forEachOrder(t *testing.T, test func(*testing.T, upgradePlan)) {
+func forEachOrder(t *testing.T, commit, number string, test func(*testing.T, upgradePlan)) {
 	lab.ParallelUnlimited(t)
-	previous, current := buildRelease(t, "b2455ea"), lab.Sheaf(t)
+	previous, current := buildRelease(t, commit), lab.Sheaf(t)
 	for name, hubFirst := range map[string]bool{"hub first": true, "site first": false} {
-		t.Run(name, func(t *testing.T) { test(t, upgradePlan{previous, current, hubFirst}) })
+		t.Run(name, func(t *testing.T) { test(t, upgradePlan{previous, current, number, hubFirst}) })
 	}
 }
 
@@ -44,11 +45,11 @@ func (r upgradePlan) upgrade(hub *userhost.Host, check func(upgraded *userhost.H
 	}
 }
 
-// rollBack returns the gateways to release 0.4.0 in the reverse order. It calls prepare before each, and check after it.
+// rollBack returns the gateways to the earlier release in the reverse order. It calls prepare before each, and check after it.
 func (r upgradePlan) rollBack(hub *userhost.Host, prepare func(*userhost.Host), check func()) {
 	for _, h := range slices.Backward(r.order(hub)) {
 		prepare(h)
-		changeRelease(h, r.previous, "0.4.0")
+		changeRelease(h, r.previous, r.previousNumber)
 		hub.Peer.AwaitSplit("plant")
 		check()
 	}
@@ -64,18 +65,29 @@ func wantDoctors(hub *userhost.Host, finding string) {
 
 // The hub adopts its broker as soon as it has been upgraded. The device moves into the tunnel once the site
 // has been upgraded too, and keeps its direct path at all other times.
-func TestUpgradeAndRollBackWithAdoption(t *testing.T) { forEachOrder(t, testUpgradeWithAdoption) }
+func TestUpgradeAndRollBackWithAdoption(t *testing.T) {
+	forEachOrder(t, "b2455ea", "0.4.0", testUpgradeWithAdoption)
+}
 
-func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
-	const server, hubAddress = "gw.example.net:8883", "192.0.2.2"
+const tlsBrokerOnHub, hubAddress = "gw.example.net:8883", "192.0.2.2"
+
+// startWithTLSBroker connects two gateways of the earlier release, and starts a TLS broker on the hub.
+// It returns the flags with which mosquitto's clients reach the broker, and those with which set gets its certificate.
+func (r upgradePlan) startWithTLSBroker(t *testing.T) (l *brokerLab, dial, files string) {
 	l, ca := newBrokerLabWith(t, r.previous, false), certtest.NewCA(t, "CA")
 	caFile := l.Dir + "/ca.crt"
 	certtest.WriteFile(t, caFile, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
-	dial := "-h gw.example.net -p 8883 --cafile " + caFile
+	dial = "-h gw.example.net -p 8883 --cafile " + caFile
 	certificate, key := certtest.Write(t, l.Dir, "broker", ca.Issue(t, certtest.Leaf{Hosts: []string{"gw.example.net"}, Until: time.Now().AddDate(1, 0, 0)}))
 	l.broker = startListeners(l.hub, "listener 8883 0.0.0.0\nallow_anonymous true\ncertfile "+certificate+"\nkeyfile "+key+"\n")
 	l.hub.Sh("nft delete table inet closed")
 	l.join()
+	return l, dial, " --certificate " + certificate + " --key " + key
+}
+
+func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
+	const server = tlsBrokerOnHub
+	l, dial, files := r.startWithTLSBroker(t)
 	wantDirect := func() {
 		t.Helper()
 		l.awaitSource(dial, siteAddress)
@@ -87,7 +99,7 @@ func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
 	r.upgrade(l.hub, func(upgraded *userhost.Host, isLast bool) {
 		if upgraded == l.hub {
 			outcome := map[bool]string{false: "needs an upgrade for adopt.*exit 1", true: "In effect.*exit 0"}[isLast]
-			l.hub.WantOutput("sheaf set --site plant adopt+="+server+" --certificate "+certificate+" --key "+key, outcome)
+			l.hub.WantOutput("sheaf set --site plant adopt+="+server+files, outcome)
 		}
 		if !isLast {
 			wantDirect()
@@ -112,10 +124,44 @@ func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
 	l.site.WantOutput("sheaf ping -c 1 hub", "exit 0")
 }
 
+// Release 0.5.0 has adopted the broker. The device uses the tunnel with every pair of releases, in both modes.
+func TestUpgradeAndRollBackWhileAdopted(t *testing.T) {
+	forEachOrder(t, "0b31ef2", "0.5.0", testUpgradeWhileAdopted)
+}
+
+func testUpgradeWhileAdopted(t *testing.T, r upgradePlan) {
+	l, dial, files := r.startWithTLSBroker(t)
+	l.hub.WantOutput("sheaf set --site plant adopt+="+tlsBrokerOnHub+files, "In effect.*exit 0")
+	wantDecrypted := func() {
+		t.Helper()
+		before := l.site.Status().Peers[0].Lanes[0].TLS.Records
+		l.awaitSource(dial, hubAddress)
+		if l.site.Status().Peers[0].Lanes[0].TLS.Records == before {
+			t.Error("the site has decrypted nothing")
+		}
+	}
+	wantAdopted := func() {
+		t.Helper()
+		wantDecrypted()
+		wantDoctors(l.hub, "ok +adoption")
+	}
+	wantAdopted()
+	r.upgrade(l.hub, func(_ *userhost.Host, isLast bool) {
+		wantAdopted()
+		if isLast {
+			return
+		}
+		l.hub.WantOutput("sheaf set split.enabled=false", "In effect.*exit 0")
+		wantDecrypted()
+		l.hub.WantOutput("sheaf set split.enabled=true", "In effect.*exit 0")
+	})
+	r.rollBack(l.hub, func(*userhost.Host) {}, wantAdopted)
+}
+
 // A site has joined with --tls, and its devices have identities. After the upgrade it gets passthrough and
 // strict identities, which the way back removes again. On port 443, passthrough replaces a part of the site's first table.
 func TestUpgradeAndRollBackWithCloud(t *testing.T) {
-	forEachOrder(t, func(t *testing.T, r upgradePlan) {
+	forEachOrder(t, "b2455ea", "0.4.0", func(t *testing.T, r upgradePlan) {
 		lab.ParallelUnlimited(t)
 		for _, port := range []string{"8883", "443"} {
 			t.Run(port, func(t *testing.T) { testUpgradeWithCloud(t, r, port) })

@@ -33,6 +33,8 @@ type release struct {
 	wire8 bool
 	// wire9 marks a release with site identities, TLS that a site terminates, and the record that join writes for doctor.
 	wire9 bool
+	// wire10 marks a release with strict identities and the command "bridge".
+	wire10 bool
 }
 
 var releases = []release{
@@ -42,6 +44,7 @@ var releases = []release{
 	{commit: "7a216be", version: "0.2.0", enrols: true, wire7: true},
 	{commit: "03b5272", version: "0.3.0", enrols: true, wire7: true, wire8: true},
 	{commit: "b2455ea", version: "0.4.0", enrols: true, wire7: true, wire8: true, wire9: true},
+	{commit: "0b31ef2", version: "0.5.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true},
 }
 
 // A package manager upgrades only to a higher version.
@@ -71,6 +74,7 @@ var checks = []check{
 	{"bills", checkBills}, {"addresses", checkAddresses}, {"subnets", checkSubnets},
 	{"settings", checkSettings}, {"split", checkSplit}, {"transfers", checkTransfers},
 	{"refusal", checkRefusal}, {"set", checkSet}, {"identities", checkIdentities}, {"note", checkJoinNote},
+	{"stop", checkStop}, {"strict", checkStrictIdentities}, {"tls-site", checkTLSSite}, {"bridge", checkBridge},
 }
 
 // A report collects the result of a check.

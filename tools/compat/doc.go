@@ -22,12 +22,21 @@
 //	split      mixed pairs in split mode
 //	transfers  mixed pairs that send chunks over a path with loss
 //	refusal    mixed pairs in split mode whose server is down
+//	stop       mixed pairs in split mode, of which one stops under a TLS connection
 //	set        split mode by "sheaf set" alone, across an upgrade and a rollback (from 0.3.0)
 //
 // These checks apply to releases from 0.4.0:
 //
 //	identities  site identities across an upgrade and a rollback, chosen by a device's certificate in mixed pairs
 //	note        the record that join writes for doctor, across an upgrade
+//
+// These checks apply to releases from 0.5.0:
+//
+//	strict    strict identities in mixed pairs, across an upgrade and a rollback
+//	tls-site  the peer file of a site that has joined with --tls, across an upgrade
+//	bridge    the file that "sheaf bridge" writes for mosquitto, across an upgrade (this needs user namespaces)
+//
+// Adoption needs a router, so the upgrade tests in e2e check it.
 //
 // Separate tests check that split mode and site settings do not disturb a release that has neither.
 //

@@ -129,7 +129,12 @@ func newFleet(t *testing.T, old, next *build) *fleet {
 
 // joiner returns a function with which a build enrols the site whose files are in a directory.
 func (f *fleet) joiner(t *testing.T, b *build) func(dir string) error {
-	source, err := filepath.Abs("testdata/join/main.go")
+	return f.joinerFrom(t, b, "testdata/join/main.go")
+}
+
+// joinerFrom is joiner with the given program.
+func (f *fleet) joinerFrom(t *testing.T, b *build, mainFile string) func(dir string) error {
+	source, err := filepath.Abs(mainFile)
 	must(t, err)
 	program := filepath.Join(t.TempDir(), "join")
 	b.goTool(t, "build", "-ldflags=-s -w", "-o", program, source)

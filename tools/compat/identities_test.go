@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -64,18 +65,24 @@ func (f *identityFleet) give(t *testing.T, b *build, device string, command ...s
 func (f *identityFleet) greet(t *testing.T, device string) error {
 	own, err := tls.LoadX509KeyPair(f.path(device+".crt"), f.path(device+".key"))
 	must(t, err)
-	client := &tls.Config{RootCAs: f.ca.Pool(), ServerName: "broker", Certificates: []tls.Certificate{own}}
+	if name, err := f.nameAtBroker(own); name != device {
+		return fmt.Errorf("the broker has seen %q: %v", name, err)
+	}
+	return nil
+}
+
+// nameAtBroker connects with a device's certificate, if it has one, and returns the name in the one that the broker sees.
+func (f *identityFleet) nameAtBroker(own ...tls.Certificate) (string, error) {
+	client := &tls.Config{RootCAs: f.ca.Pool(), ServerName: "broker", Certificates: own}
 	c, err := tls.DialWithDialer(&net.Dialer{Timeout: hangGuard}, "tcp", f.entry, client)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(hangGuard))
 	io.WriteString(c, "?")
-	if name, err := io.ReadAll(c); string(name) != device {
-		return fmt.Errorf("the broker has seen %q: %v", name, err)
-	}
-	return nil
+	name, err := io.ReadAll(c)
+	return string(name), err
 }
 
 // checkIdentities requires each build's hub to present the identities that the other build has stored, to the
@@ -114,3 +121,51 @@ func checkIdentities(t *testing.T, old, next *build) []string {
 	}
 	return breaks
 }
+
+// checkStrictIdentities requires each build's hub to honour the peer file in which the other build has reserved a
+// site's only identity for its device.
+func checkStrictIdentities(t *testing.T, old, next *build) []string {
+	if !old.wire10 {
+		return nil
+	}
+	var breaks report
+	for _, m := range []mix{{"upgrade", next, old}, {"rollback", old, next}} {
+		f := newIdentityFleet(t, old)
+		f.give(t, m.site, "meter", "identity", "add", "site")
+		f.edit(t, "site", `client_ca = "ca"`, `client_auth = "request"`)
+		f.command(t, m.site, "set", "--site", "site", "strict_identities=true")
+		hub, site := f.start(t, m.hub, "hub"), f.start(t, m.site, "site")
+		site.awaitSplit(t)
+		breaks.add(m.name+": the device", f.greet(t, "meter"))
+		if name, _ := f.nameAtBroker(); name != "" {
+			breaks.add(m.name+": a guest without a certificate", fmt.Errorf("the broker has seen %q", name))
+		}
+		site.stop()
+		hub.stop()
+	}
+	return breaks
+}
+
+// checkTLSSite requires next to use the peer file that old has written for a site that joined with --tls.
+func checkTLSSite(t *testing.T, old, next *build) []string {
+	if !old.wire10 {
+		return nil
+	}
+	f := newIdentityFleet(t, old)
+	f.token = f.command(t, old, "invite", "depot", "--reach", "10.2.0.10:1883")
+	join := f.joinerFrom(t, old, "testdata/jointls/main.go")
+	hub := f.start(t, old, "hub")
+	must(t, join("depot"))
+	hub.stop()
+	f.requireFormat(t, "peers/depot.toml", 3)
+
+	var breaks report
+	defer f.start(t, next, "hub").stop()
+	breaks.add("repeating the join", join("depot"))
+	if settings := f.command(t, next, "set", "--site", "depot"); !isStrict.MatchString(settings) {
+		breaks.add("strict identities", fmt.Errorf("the site has:\n%s", settings))
+	}
+	return breaks
+}
+
+var isStrict = regexp.MustCompile(`strict_identities +true`)
