@@ -319,7 +319,7 @@ func (c *conn) finish(now time.Duration, a action, conditions conditions) {
 		c.server.lose(c.client.Addr(), c.cause())
 		c.decide(nil, system.ECONNREFUSED)
 	case abandon:
-		if c.race.isDirectReady(conditions) && c.race.tunnel.state != attemptAnswered && !c.race.prefersDirect {
+		if c.race.hasTunnelLostClient(now, conditions) {
 			c.server.lose(c.client.Addr(), c.cause())
 		}
 		c.decide(nil, netstack.ErrNoAnswer)

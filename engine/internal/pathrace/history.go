@@ -127,8 +127,8 @@ func (h *history) observe(now time.Duration, link Link) {
 	}
 }
 
-func (h *history) conditions(rtt time.Duration) conditions {
-	c := conditions{down: h.down, rtt: rtt, answerTime: h.answerTime}
+func (h *history) conditions(link Link) conditions {
+	c := conditions{down: h.down, heard: link.Heard, rtt: link.RTT, answerTime: h.answerTime}
 	if !h.down {
 		c.upSince = h.since
 	}

@@ -24,7 +24,7 @@ const (
 func (s *Server) startProbe() {
 	s.endProbe()
 	ctx, cancel := context.WithCancel(context.Background())
-	outage, c := s.history.since, s.history.conditions(s.link.RTT)
+	outage, c := s.history.since, s.history.conditions(s.link)
 	s.probedOutage, s.stopProbe = outage, cancel
 	s.probes.Go(func() {
 		if s.probe(ctx, c) {

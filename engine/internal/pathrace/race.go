@@ -34,7 +34,9 @@ type conditions struct {
 	down bool
 	// upSince is when a tunnel that is not down came up.
 	upSince time.Duration
-	rtt     time.Duration
+	// heard is when the hub last showed that it is alive.
+	heard time.Duration
+	rtt   time.Duration
 	// backBy is when a hub that has announced its stop should be back, or zero.
 	backBy time.Duration
 	// answerTime is how long the server is known to take for its first bytes.
@@ -268,7 +270,15 @@ func (r *race) beginTunnel(now time.Duration) {
 	r.tunnel = attempt{state: attemptDialling, began: now}
 }
 
-// isDirectReady reports whether the direct path has connected without a sign of trouble on the link.
-func (r *race) isDirectReady(c conditions) bool {
-	return r.direct.isOpen() && !c.isSlow(r.direct.ended-r.direct.began)
+// hasTunnelLostClient reports whether a client has left because of the tunnel, and not because of a gap in the link.
+// Either the direct path has connected at once, or the client has not waited for that although the hub was answering.
+func (r *race) hasTunnelLostClient(now time.Duration, c conditions) bool {
+	hasTunnelJustReturned := c.upSince > r.began
+	switch {
+	case r.prefersDirect, r.tunnel.state == attemptAnswered, r.direct.state == attemptFailed, hasTunnelJustReturned:
+		return false
+	case r.direct.isOpen():
+		return !c.isSlow(r.direct.ended - r.direct.began)
+	}
+	return !c.down && c.heard > r.began && c.isSlow(now-r.tunnelSilentSince())
 }

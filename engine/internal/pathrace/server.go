@@ -108,7 +108,7 @@ func (s *Server) observe() (time.Duration, conditions) {
 	now := s.now()
 	s.link = link
 	s.history.observe(now, link)
-	return now, s.history.conditions(link.RTT)
+	return now, s.history.conditions(link)
 }
 
 // dialDirect opens a direct leg. Its success shows that the link works, which a tunnel that is down may not know yet.

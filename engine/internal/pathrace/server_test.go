@@ -169,6 +169,41 @@ func TestImpatientDeviceGoesDirectlyNextTime(t *testing.T) {
 	}
 }
 
+// The client gives up before the tunnel's head start has ended. Only a hub that answers shows that the link works.
+func TestVeryImpatientDeviceGoesDirectlyNextTime(t *testing.T) {
+	for isHubHeard, want := range map[bool]string{true: "D", false: "T"} {
+		runWorld(t, func(w *world) {
+			w.change(func() { w.tunnel = ignores })
+			c := w.dial(1, login)
+			time.Sleep(2 * sec)
+			w.change(func() {
+				w.tunnel = answers
+				if isHubHeard {
+					w.link.Heard = w.clock()
+				}
+			})
+			_ = c.CloseWrite()
+			time.Sleep(minute)
+			w.wantLog("T T:login")
+			w.dial(1, login).want(want, 2*rtt)
+		})
+	}
+}
+
+func TestDeviceThatGivesUpAfterAGapKeepsTheTunnel(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.link.Down, w.tunnel = true, ignores })
+		c := w.dial(1, login)
+		time.Sleep(sec)
+		w.change(func() { w.link.Down = false })
+		time.Sleep(sec)
+		_ = c.CloseWrite()
+		w.change(func() { w.tunnel = answers })
+		time.Sleep(sec)
+		w.dial(1, login).want("T", 2*rtt)
+	})
+}
+
 func TestSlowServerIsNoFailure(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.thinkTime = 10 * sec })
