@@ -156,7 +156,7 @@ func (s *steering) link() steer.Link {
 	link := steer.Link{Attempts: p.Attempts.Recent(p.Clock.Now())}
 	link.Link = pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
-		RTT: t.RTT, Heard: p.Lanes[tunnel.ClassMessages].LastHeard(),
+		RTT: t.RTT, Heard: p.Lanes[tunnel.ClassMessages].LastHeard(), Instance: p.Instance.Load(),
 	}
 	if t.Remote != nil {
 		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())
