@@ -258,7 +258,7 @@ func (c *conn) dial(a *attempt, failure *error, open func(context.Context) (nets
 			stream.Close()
 			return
 		}
-		l.readReply(stream)
+		l.readReply(stream, c.server.now)
 		if l.err != nil {
 			c.post(c.events, fail(l.err))
 			return
@@ -387,7 +387,7 @@ func (c *conn) decide(chosen *leg, refusal error) {
 func (c *conn) report(way path, result answer) {
 	l := c.chosen
 	<-l.replied
-	result.took = c.server.now() - l.askedAt
+	result.took = max(l.repliedAt-l.askedAt, 0) // A server that speaks first has not waited to be asked.
 	switch {
 	case l.err == nil:
 		c.server.noteAnswer(way, result)

@@ -44,11 +44,14 @@ type leg struct {
 	replied chan struct{}
 	reply   []byte // reply is owned.
 	err     error
+	// repliedAt is when that happened.
+	repliedAt time.Duration
 }
 
 // readReply waits for the server's first bytes, or for the end of the leg.
-func (l *leg) readReply(stream netstack.Stream) {
+func (l *leg) readReply(stream netstack.Stream, clock func() time.Duration) {
 	defer close(l.replied)
+	defer func() { l.repliedAt = clock() }()
 	b := make([]byte, replySize)
 	n, err := read(stream, b)
 	l.reply, l.err = b[:n], err

@@ -127,6 +127,15 @@ func TestFailureIsRemembered(t *testing.T) {
 	})
 }
 
+// The server's banner waits on the direct leg during the tunnel's grace period, which does not make that server slow.
+func TestFailureIsRememberedForAServerThatSpeaksFirst(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel, w.direct = drops, greets })
+		w.dial(1, "").want("D", afterSilence)
+		w.dial(2, "").want("D", rtt)
+	})
+}
+
 func TestTunnelServesWhileOnlyItWorks(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })
