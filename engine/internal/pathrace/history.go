@@ -235,9 +235,10 @@ func (h *history) bypass(now time.Duration) {
 	}
 }
 
-// fail records a failure of a tunnel that is up. Those of connections that ran side by side count as one.
+// fail records a failure of a tunnel that is up. Those of connections that began before the tunnel was to be tried
+// again count as one.
 func (h *history) fail(now time.Duration, a answer) {
-	if h.failures == 0 || a.began >= h.failedAt {
+	if h.failures == 0 || a.began >= h.avoidUntil {
 		h.failures++
 	}
 	avoidance := minAvoidance

@@ -136,6 +136,21 @@ func TestFailureIsRememberedForAServerThatSpeaksFirst(t *testing.T) {
 	})
 }
 
+func TestDevicesThatFailTogetherCountOnce(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = closes })
+		for device := range byte(3) {
+			w.dial(device, login+publish).want("reset", 2*rtt)
+		}
+		for device := range byte(3) {
+			w.dial(device, login+publish).want("D", 2*rtt)
+		}
+		w.change(func() { w.tunnel = answers })
+		time.Sleep(minAvoidance)
+		w.dial(3, login).want("T", 2*rtt)
+	})
+}
+
 func TestTunnelServesWhileOnlyItWorks(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })
