@@ -301,7 +301,7 @@ func (c *conn) take(now time.Duration, l *leg) (b []byte, eof bool) {
 // dropTunnel discards the tunnel leg, if there is one.
 func (c *conn) dropTunnel(now time.Duration) {
 	l := c.tunnel
-	if c.race.tunnel.isOpen() && c.race.greeting != greetingHello && l.stream.(TunnelLeg).Unacknowledged() > 0 {
+	if c.race.greeting != greetingHello && c.hasUndeliveredBytes() {
 		c.server.noteStaleLogin(now)
 	}
 	c.tunnel = nil
@@ -319,9 +319,7 @@ func (c *conn) finish(now time.Duration, a action, conditions conditions) {
 		c.server.lose(c.client.Addr(), c.cause())
 		c.decide(nil, system.ECONNREFUSED)
 	case abandon:
-		if c.race.hasTunnelLostClient(now, conditions) {
-			c.server.lose(c.client.Addr(), c.cause())
-		}
+		c.noteDeparture(now, conditions)
 		c.decide(nil, netstack.ErrNoAnswer)
 	case giveUp:
 		if c.race.tunnel.state == attemptFailed && c.race.direct.state == attemptFailed {
@@ -329,6 +327,20 @@ func (c *conn) finish(now time.Duration, a action, conditions conditions) {
 		}
 		c.decide(nil, c.refusal())
 	}
+}
+
+// noteDeparture makes the next attempt of a client that has left prefer the direct path, if the tunnel is to blame.
+// Bytes that a running tunnel has yet to deliver point to the link instead, and could displace that next attempt.
+func (c *conn) noteDeparture(now time.Duration, conditions conditions) {
+	isLinkLate := !conditions.down && c.hasUndeliveredBytes()
+	if !isLinkLate && c.race.hasTunnelLostClient(now, conditions) {
+		c.server.lose(c.client.Addr(), c.cause())
+	}
+}
+
+// hasUndeliveredBytes reports whether bytes of the client may still be on their way through the tunnel.
+func (c *conn) hasUndeliveredBytes() bool {
+	return c.race.tunnel.isOpen() && c.tunnel.stream.(TunnelLeg).Unacknowledged() > 0
 }
 
 // cause returns why the tunnel has not served the client.

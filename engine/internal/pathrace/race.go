@@ -271,11 +271,14 @@ func (r *race) beginTunnel(now time.Duration) {
 }
 
 // hasTunnelLostClient reports whether a client has left because of the tunnel, and not because of a gap in the link.
-// Either the direct path has connected at once, or the client has not waited for that although the hub was answering.
+// The tunnel must have had time for an answer. Then either the direct path has connected at once, or the client has
+// not waited for that although the hub was answering.
 func (r *race) hasTunnelLostClient(now time.Duration, c conditions) bool {
 	hasTunnelJustReturned := c.upSince > r.began
 	switch {
 	case r.prefersDirect, r.tunnel.state == attemptAnswered, r.direct.state == attemptFailed, hasTunnelJustReturned:
+		return false
+	case r.tunnel.isOpen() && !c.isSlow(now-r.tunnelSilentSince()):
 		return false
 	case r.direct.isOpen():
 		return !c.isSlow(r.direct.ended - r.direct.began)

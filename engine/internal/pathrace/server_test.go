@@ -228,6 +228,17 @@ func TestDeviceThatGivesUpAfterAGapKeepsTheTunnel(t *testing.T) {
 	})
 }
 
+func TestDeviceWhoseLoginIsUnderWayKeepsTheTunnel(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = stalls })
+		c := w.dial(1, login)
+		time.Sleep(3 * sec)
+		_ = c.CloseWrite()
+		w.change(func() { w.tunnel = answers })
+		w.dial(1, login).want("T", 2*rtt)
+	})
+}
+
 func TestSlowServerIsNoFailure(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.thinkTime = 10 * sec })
