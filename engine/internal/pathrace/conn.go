@@ -47,6 +47,8 @@ type conn struct {
 	held       []byte
 	host       netstack.Stream // host is nil until the client's handshake is complete.
 	isAdmitted bool
+	// isInconclusive is set if the direct path is used although the tunnel has not failed.
+	isInconclusive bool
 
 	events chan event
 	// input has the events that carry bytes. It is not read while held is full.
@@ -315,6 +317,10 @@ func (c *conn) finish(now time.Duration, a action, conditions conditions) {
 		c.decide(c.tunnel, nil)
 	case useDirect:
 		c.decide(c.direct, nil)
+	case flushDirectly:
+		c.noteDeparture(now, conditions)
+		c.isInconclusive = true
+		c.decide(c.direct, nil)
 	case resetClient:
 		c.server.lose(c.client.Addr(), c.cause())
 		c.decide(nil, system.ECONNREFUSED)
@@ -346,6 +352,8 @@ func (c *conn) hasUndeliveredBytes() bool {
 // cause returns why the tunnel has not served the client.
 func (c *conn) cause() Cause {
 	switch {
+	case c.isInconclusive:
+		return CauseNone
 	case c.race.prefersDirect:
 		return c.lost
 	case c.race.tunnel.state == attemptFailed:

@@ -90,6 +90,8 @@ const (
 	dialDirect
 	useTunnel
 	useDirect
+	// flushDirectly uses the direct path for a client that has given up, before the tunnel's grace period has ended.
+	flushDirectly
 	// giveUp refuses or resets the client, because neither path works.
 	giveUp
 	// resetClient does so because its bytes cannot be repeated on the direct path.
@@ -142,9 +144,11 @@ func at(now, due time.Duration, a action, deadline time.Duration) (action, time.
 }
 
 // hasClientLeft reports whether the client has gone, and has sent nothing that must still be delivered.
-func (r *race) hasClientLeft() bool {
-	hasGivenUp := r.client == clientClosed && r.greeting != greetingNone && r.closedAt-r.greetedAt >= giveUpTime
-	return r.greeting.isRepeatable() && (r.client == clientBroken || hasGivenUp)
+func (r *race) hasClientLeft() bool { return r.greeting.isRepeatable() && r.hasClientGivenUp() }
+
+func (r *race) hasClientGivenUp() bool {
+	hasClosedLate := r.client == clientClosed && r.greeting != greetingNone && r.closedAt-r.greetedAt >= giveUpTime
+	return hasClosedLate || r.client == clientBroken
 }
 
 // needsAnswer reports whether the server's silence would be a failure that the client can be saved from.
@@ -183,6 +187,8 @@ func (r *race) stepWhileUnanswered(now time.Duration, c conditions) (action, tim
 		return wait, never
 	case r.direct.state == attemptUnused:
 		return at(now, r.headStartEnd(c), dialDirect, never)
+	case r.direct.isOpen() && r.hasClientGivenUp() && !r.tunnel.hasBytes: // Its login must not follow its next one.
+		return flushDirectly, never
 	case r.direct.isOpen():
 		return at(now, r.graceEnd(c), r.afterGrace(), never)
 	case r.direct.state == attemptFailed && c.down:

@@ -90,6 +90,17 @@ func TestBytesBeforeAnEndArrive(t *testing.T) {
 	}
 }
 
+func TestAbandonedBytesPrecedeTheNextAttempt(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = drops })
+		c := w.dial(1, login+publish)
+		time.Sleep(5 * sec)
+		_ = c.CloseWrite()
+		w.wantLog("D D:login+publish")
+		w.dial(1, login).want("D", 2*rtt)
+	})
+}
+
 func TestHelloDoesNotWaitForTheHub(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.dial(1, hello).want("T", 2*rtt)
