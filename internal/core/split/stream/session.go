@@ -367,8 +367,11 @@ func (ss *Session) SetHeartbeat(interval time.Duration) { ss.timer.interval = in
 
 // Probe makes a frame ask for an acknowledgement no later than the time by, as a heartbeat does.
 // It does nothing if the peer has been heard, or asked for an acknowledgement, after the time since.
+// On a reliable transport the peer's frames ask for no answer, so this end must also have sent something since.
 func (ss *Session) Probe(by, since time.Duration) {
-	if t := &ss.timer; max(t.heardAt, t.askedAt) <= since {
+	t := &ss.timer
+	isUnheard := t.reliable && t.sentAt <= since
+	if isUnheard || max(t.heardAt, t.askedAt) <= since {
 		t.revealAt = min(t.revealAt, by)
 	}
 }
