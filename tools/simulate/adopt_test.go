@@ -8,8 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"reflect"
-	"slices"
 	"testing"
 	"time"
 
@@ -17,23 +15,11 @@ import (
 	"sheaf/engine/config"
 )
 
-// CanSteer and Steer let a gateway's port stand for a host with policy rules.
-func (p *process) CanSteer(netip.Addr) error { return nil }
-
-func (p *process) Steer(server netip.AddrPort, sources []netip.Prefix, _ bool) error {
-	p.site.w.locked(func() {
-		if p.steered == nil {
-			p.steered = map[netip.AddrPort][]netip.Prefix{}
-		}
-		p.steered[server] = sources
-	})
-	return nil
-}
-
 // A server greets each connection with the path that it has taken.
 const viaTunnel, viaDirect = "T", "D"
 
-// An adoption is a site whose device has two paths to one server. The direct path does not share the link's faults.
+// An adoption is a site whose device has two paths to one server. Its gateway cannot dial directly, as in the slim
+// build, and so selects one path for the server. The direct path does not share the link's faults.
 // The router applies the gateway's rules in both directions, as one with strict rp_filter does.
 //
 //	device --- router --- site gateway ~~~ hub --- server
@@ -58,7 +44,7 @@ func runAdoption(t *testing.T, script func(*adoption)) {
 			a := &adoption{t: t, server: netip.AddrPortFrom(lanAddr(1, 0, mode.ipv6), 1883)}
 			a.entries = []string{a.server.String()}
 			p := scripted(0, newLink(100*ms, 1e6))
-			p.ownBroker, p.profile, p.configure, p.prepare, p.bug = true, "metered", a.configure, a.prepare, a.fromGateway
+			p.ownBroker, p.profile, p.adopts, p.configure, p.bug = true, "metered", true, a.configure, a.fromGateway
 			if mode.split {
 				p.split = new(config.Split)
 			}
@@ -90,41 +76,12 @@ func (a *adoption) configure(s *site, c *engine.Config) {
 	}
 }
 
-// prepare runs the stack in which a hub relays the adopted connections. See [process.pollStacks].
-func (a *adoption) prepare(s *site, g *engine.Gateway) {
-	if !s.isHub || exact {
-		return
-	}
-	go func() {
-		stack := field(reflect.ValueOf(g), "adoption").Elem().MethodByName("AwaitStack").Call(nil)[0]
-		if stack.IsNil() {
-			return
-		}
-		polls, done := make(chan struct{}, 1), make(chan struct{})
-		go func() {
-			defer close(done)
-			stackOf(reflect.ValueOf(&struct{ Stack any }{stack.Interface()})).run(context.Background(), polls)
-		}()
-		for tick := time.Tick(50 * ms); ; {
-			select {
-			case polls <- struct{}{}:
-				<-tick
-			case <-done:
-				return
-			}
-			if p := read(s.w, &s.process); p != nil {
-				p.noteTraffic()
-			}
-		}
-	}()
-}
-
 func (a *adoption) start(w *world, ipv6 bool) {
 	device := newHost(func(packet []byte) { time.AfterFunc(ms, func() { a.route(packet) }) }, lanAddr(0, 0, ipv6))
 	w.locked(func() { a.world, a.device = w, device })
 	a.direct = newHost(func(packet []byte) {
 		time.AfterFunc(100*ms, func() {
-			if from, to, _ := dissect(packet); !a.steers(to, from) {
+			if from, to, _ := dissect(packet); !a.sites[0].steers(to, from) {
 				a.device.receive(packet)
 			}
 		})
@@ -151,18 +108,9 @@ func serveEchoes(l *tcpListener, greeting string) {
 	}
 }
 
-// steers reports whether the rules of a running gateway select a connection.
-func (a *adoption) steers(client, server netip.AddrPort) (selected bool) {
-	a.locked(func() {
-		p := a.sites[0].process
-		selected = p != nil && !p.closed && slices.ContainsFunc(p.steered[server], func(from netip.Prefix) bool { return from.Contains(client.Addr()) })
-	})
-	return selected
-}
-
 // route passes on a packet of the device.
 func (a *adoption) route(packet []byte) {
-	if from, to, _ := dissect(packet); !a.steers(from, to) {
+	if from, to, _ := dissect(packet); !a.sites[0].steers(from, to) {
 		time.AfterFunc(100*ms, func() { a.direct.receive(packet) })
 		return
 	}
@@ -179,7 +127,7 @@ func (a *adoption) fromGateway(s *site, packet []byte) {
 	if s.isHub || device == nil {
 		return
 	}
-	if from, to, _ := dissect(packet); a.steers(to, from) {
+	if from, to, _ := dissect(packet); a.sites[0].steers(to, from) {
 		time.AfterFunc(ms, func() { device.receive(packet) })
 	}
 }

@@ -14,7 +14,14 @@ import (
 	"testing"
 )
 
-// TestDifferential checks that split mode does no harm to a fleet. Each seed passes through these stages:
+// TestDifferential compares sheaf with plain TCP. Each seed has a scenario in each of two families. With KEEP=NAME,
+// the scenarios are stored for TestKeptScenarios.
+func TestDifferential(t *testing.T) {
+	t.Run("fleet", testFleets)
+	t.Run("adoption", testAdoptions)
+}
+
+// testFleets checks that split mode does no harm to a fleet. Each seed passes through these stages:
 //
 //  1. diffgen, difftrait and difffleet generate a scenario (diffcase): the gateways, their faults, and the hosts.
 //  2. difftrial runs it, with the gateways of diffgateway and diffupstream. After the last fault, and the time
@@ -22,15 +29,13 @@ import (
 //  3. The hosts (diffclient, diffserver, diffparty and diffdialect) record what they observe (diffrecord).
 //  4. diffinvariant judges that record, with the bounds of difftimeline.
 //  5. If luck has played no part, diffcompare also compares it with a run over a plain link.
-//
-// With KEEP=NAME, the scenario is stored for TestKeptScenarios.
-func TestDifferential(t *testing.T) {
+func testFleets(t *testing.T) {
 	s, compared := newSimulator(t), 0
 	all := seeds(t, 100)
 	for _, seed := range all {
 		c := generate(seed)
 		if name := os.Getenv("KEEP"); name != "" {
-			c.store(t, filepath.Join(keptScenarios, name+".json"))
+			store(t, c, filepath.Join(keptScenarios, name+".json"))
 		}
 		if s.checkScenario(t, c, replayCommand(t, seed)) {
 			compared++
@@ -44,14 +49,20 @@ const keptScenarios = "testdata/scenarios"
 // TestKeptScenarios runs the scenarios that have found a fault. They are stored, because the scenario of a seed
 // changes with the generator.
 func TestKeptScenarios(t *testing.T) {
-	files, err := filepath.Glob(filepath.Join(keptScenarios, "*.json"))
-	if len(files) == 0 {
-		t.Fatal("no scenarios", err)
-	}
 	s := newSimulator(t)
+	runKept(t, keptScenarios, func(t *testing.T, c *scenario, replay string) { s.checkScenario(t, c, replay) })
+	runKept(t, keptAdoptions, func(t *testing.T, c *adoptionCase, replay string) { s.checkAdoption(t, c, replay) })
+}
+
+// runKept runs each scenario of a folder as a subtest.
+func runKept[S scenario | adoptionCase](t *testing.T, dir string, check func(t *testing.T, s *S, replay string)) {
+	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
+	if len(files) == 0 {
+		t.Fatal("no scenarios in", dir, err)
+	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".json"), func(t *testing.T) {
-			s.checkScenario(t, loadScenario(t, file), fmt.Sprintf("make simulate RUN=%s TRACE=1", t.Name()))
+			check(t, load[S](t, file), fmt.Sprintf("make simulate RUN=%s TRACE=1", t.Name()))
 		})
 	}
 }
@@ -72,6 +83,13 @@ func (s *simulator) checkScenario(t *testing.T, c *scenario, replay string) (com
 			split.compare(plain)
 		}
 	}
+	reportFindings(t, c, findings, replay)
+	return compared
+}
+
+// reportFindings fails the test if a scenario has any findings.
+func reportFindings(t *testing.T, c fmt.Stringer, findings map[promise]string, replay string) {
+	t.Helper()
 	var found string
 	for _, promise := range slices.Sorted(maps.Keys(findings)) {
 		found += fmt.Sprintf("FINDING %s: %s\n", promise, findings[promise])
@@ -79,10 +97,9 @@ func (s *simulator) checkScenario(t *testing.T, c *scenario, replay string) (com
 	if found != "" {
 		t.Errorf("%v\n%srepeat with: %s", c, found, replay)
 	}
-	return compared
 }
 
-func (s *scenario) store(t *testing.T, path string) {
+func store[S scenario | adoptionCase](t *testing.T, s *S, path string) {
 	text, err := json.Marshal(s)
 	must(err)
 	for _, start := range []string{`"Faults"`, `{"Kind"`, `{"Addr"`, `{"Site"`} {
@@ -93,7 +110,7 @@ func (s *scenario) store(t *testing.T, path string) {
 	}
 }
 
-func loadScenario(t *testing.T, path string) (s *scenario) {
+func load[S scenario | adoptionCase](t *testing.T, path string) (s *S) {
 	text, err := os.ReadFile(path)
 	if err == nil {
 		decoder := json.NewDecoder(bytes.NewReader(text))

@@ -73,13 +73,16 @@ func peersOf(g *engine.Gateway) iter.Seq2[reflect.Value, reflect.Value] {
 	return field(reflect.ValueOf(g), "peers").Elem().MethodByName("All").Call(nil)[0].Seq2()
 }
 
-// prepare limits a gateway to the previous wire version if the scenario says so. No key does that.
 func (t *trial) prepare(s *site, g *engine.Gateway) {
 	t.noteFallback(s, g)
 	t.followHub(s)
-	if !slices.Contains(t.OldWire, s.number) {
-		return
+	if slices.Contains(t.OldWire, s.number) {
+		limitWireVersion(g)
 	}
+}
+
+// limitWireVersion limits a gateway to the previous wire version. No key does that.
+func limitWireVersion(g *engine.Gateway) {
 	for _, p := range peersOf(g) {
 		for _, lane := range field(p, "Lanes").Elem().Seq2() {
 			field(lane, "Hello").Interface().(*wire.Hello).Max = wire.Version - 1

@@ -15,7 +15,7 @@
 //	SEED, SEEDS  the first seed and the number of seeds
 //	MESSAGES     the deliveries in each cell of the link matrix (default 300)
 //	SITES        the size of the fleet in TestTargetBusyHub (default 300)
-//	KEEP         the name under which TestDifferential stores the scenario of its seed
+//	KEEP         the name under which TestDifferential stores the scenarios of its seed
 //	TRACE        1 prints faults and logs, 2 adds link packets, 3 adds the hosts' packets
 //
 // # What runs
@@ -54,7 +54,7 @@
 //
 // # Fleets
 //
-// TestDifferential generates up to three sites and two hubs, with clients and servers of several protocols.
+// TestDifferential/fleet generates up to three sites and two hubs, with clients and servers of several protocols.
 // It adds faults of links, gateways and servers, changes of settings, a memory limit, upstreams with TLS and
 // identities, and a gateway with the previous wire version. Every failure of it is a bug. Its invariants are:
 //
@@ -70,6 +70,25 @@
 // The time to recover from a fault is 3 s, ten round trips, the link time of 10 kB and a quarter of the outage.
 // difftimeline_test.go has the other bounds. If nothing has failed and no packet was lost, the test also
 // compares the run with one over plain TCP. TestKeptScenarios runs the scenarios that have found a fault.
+//
+// # Adoption
+//
+// TestDifferential/adoption generates a site whose devices use an adopted broker, in split and packet mode, with and
+// without TLS. The direct path shares the site's link. The faults are gaps, a blocked or stalled tunnel, stops and
+// crashes of either gateway, restarts of the broker, and a broker that turns the hub away. Each case also runs without
+// gateways, as the control. The invariants are:
+//
+//   - A message that arrives in the control arrives with gateways too, unless it is due during a stated silence.
+//   - Each will has a listed event of its own. A gap resets no connection.
+//   - An attempt to connect succeeds if either path works, unless the device is too impatient or has sent more than a
+//     greeting. Its next attempt then succeeds.
+//   - Nothing arrives more often than it was sent, and no abandoned attempt displaces a session.
+//   - A TLS host sees a FIN without a close_notify only if its peer has closed.
+//   - A device uses the direct path only for a cause, and is back in the tunnel in the end.
+//
+// adoptbounds_test.go and adoptsilence_test.go state the times, and adoptwill_test.go lists the events. The tests
+// named TestTwins check the exact paths and wills of chosen cases. Those named TestAdopt cover a gateway that cannot
+// dial directly, as in the slim build.
 //
 // # Bills
 //
@@ -92,5 +111,6 @@
 // time does not advance while a goroutine waits for a mutex. Flags such as -race do not reach the
 // overlay build. Functions started by [time.AfterFunc] are not affected by sigstop or clock-jump.
 // gVisor's TCP does not delay ACKs, so outside the months the baseline sends more bytes than Linux
-// would. There is no TUN interface, guest or TLS client at a site, and the link carries IPv4.
+// would. There is no TUN interface, guest or connection tracking at a site, and the tunnel uses IPv4.
+// The link of an adopted site loses no packets by chance.
 package simulate

@@ -28,7 +28,9 @@ type lan struct {
 	// These functions, if they are set, are called without a mutex.
 	gatewayFor func(to netip.Addr) *site // gatewayFor replaces site where several gateways share the lan.
 	// onSYN sees each SYN that a machine sends, and each that is addressed to one, even if that is off.
-	onSYN func(from, to netip.AddrPort, syn header.TCP)
+	onSYN  func(from, to netip.AddrPort, syn header.TCP)
+	route  func(packet []byte)      // route takes ownership of the packets that leave the lan, in place of a gateway.
+	admits func(packet []byte) bool // admits is a firewall in front of the machines. It borrows the packet.
 
 	mu       sync.Mutex // mu guards the remaining fields, and those of the machines.
 	up, down *netem.Line
@@ -47,6 +49,9 @@ func (l *lan) receive(packet []byte) {
 	packet = slices.Clone(packet)
 	from, to, segment := dissect(packet)
 	l.noteSYN(from, to, segment)
+	if l.admits != nil && !l.admits(packet) {
+		return
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.down.Send(lanLink, len(packet), func() {
@@ -58,6 +63,7 @@ func (l *lan) receive(packet []byte) {
 		l.mu.Unlock()
 		if m != nil {
 			m.receive(packet)
+			l.site.noteActivity()
 		}
 	})
 }
@@ -76,6 +82,10 @@ func (l *lan) forward(packet []byte) {
 		return
 	}
 	l.noteSYN(from, to, segment)
+	if l.route != nil {
+		l.route(packet)
+		return
+	}
 	gateway := l.site
 	if l.gatewayFor != nil {
 		gateway = l.gatewayFor(to.Addr())
@@ -83,12 +93,16 @@ func (l *lan) forward(packet []byte) {
 	gateway.toGateway(packet)
 }
 
+func networkHeader(packet []byte) header.Network {
+	if header.IPVersion(packet) == 4 {
+		return header.IPv4(packet)
+	}
+	return header.IPv6(packet)
+}
+
 // dissect returns the addresses of a packet, and its TCP segment or nil.
 func dissect(packet []byte) (from, to netip.AddrPort, segment header.TCP) {
-	var ip header.Network = header.IPv6(packet)
-	if header.IPVersion(packet) == 4 {
-		ip = header.IPv4(packet)
-	}
+	ip := networkHeader(packet)
 	var fromPort, toPort uint16
 	if ip.TransportProtocol() == header.TCPProtocolNumber {
 		segment = ip.Payload()
@@ -117,6 +131,7 @@ type sendProgress struct {
 	lan          *lan
 	first, acked seqnum.Value
 	steps        []ackStep
+	sawFIN       bool // sawFIN is set once the other TCP has sent a FIN.
 }
 
 type ackStep struct {
@@ -128,9 +143,18 @@ type ackStep struct {
 func (p *sendProgress) follow(segment header.TCP) {
 	const plausible = 1 << 20 // An ACK further ahead belongs to an earlier connection between these ports.
 	ack := seqnum.Value(segment.AckNumber())
+	if p != nil && segment.Flags().Contains(header.TCPFlagFin) {
+		p.sawFIN = true
+	}
 	if p != nil && segment.Flags().Contains(header.TCPFlagAck) && ack.InWindow(p.acked.Add(1), plausible) {
 		p.acked, p.steps = ack, append(p.steps, ackStep{p.lan.site.w.now(), int(p.first.Size(ack))})
 	}
+}
+
+func (p *sendProgress) hasFIN() bool {
+	p.lan.mu.Lock()
+	defer p.lan.mu.Unlock()
+	return p.sawFIN
 }
 
 // acknowledgedBy returns how many bytes had been acknowledged at a time. A FIN counts as one.
@@ -149,15 +173,19 @@ func (p *sendProgress) acknowledgedBy(at time.Duration) int {
 func (l *lan) boot(addrs ...netip.Addr) *machine {
 	m := &machine{lan: l, addrs: addrs, progress: map[[2]netip.AddrPort]*sendProgress{}}
 	m.host = newHost(m.transmit, addrs...)
-	// Linux keeps its retransmission timeout 200 ms above the round trip. It also lets a new connection
-	// replace one in TIME-WAIT, whatever its sequence number, which gVisor does not.
-	m.configure(new(tcpip.TCPMinRTOOption(l.site.w.plan.link.RTT()+200*ms)), new(tcpip.TCPTimeWaitTimeoutOption(10*ms)))
+	m.actLikeLinux(l.site.w.plan.link)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range addrs {
 		l.machines[a] = m
 	}
 	return m
+}
+
+// actLikeLinux keeps the retransmission timeout 200 ms above the round trip. Linux also lets a new connection
+// replace one in TIME-WAIT, whatever its sequence number, which gVisor does not.
+func (h *host) actLikeLinux(path links.Link) {
+	h.configure(new(tcpip.TCPMinRTOOption(path.RTT()+200*ms)), new(tcpip.TCPTimeWaitTimeoutOption(10*ms)))
 }
 
 // powerOff ends the machine's connections without a packet.

@@ -27,6 +27,7 @@ type plan struct {
 	faults   []fault
 	profile  engine.Profile
 	nat      nat          // nat is in front of the initiator.
+	setUp    func(*world) // setUp, if set, is called before the gateways start.
 	script   func(*world) // script, if set, runs beside the sessions and faults.
 
 	split     *config.Split               // split is the table of both gateways, or nil for packet mode.
@@ -47,6 +48,7 @@ type plan struct {
 	uplinkRate int  // uplinkRate limits the rate from the site, unless it is zero.
 	plain      bool // plain forwards the hosts' packets over the link without gateways.
 	ownBroker  bool // ownBroker leaves the broker's ports to the script, as split mode does.
+	adopts     bool // adopts runs the stacks that the gateways open for adopted servers.
 	useDNS     bool // useDNS configures the hub's endpoint by name.
 	linuxHosts bool // linuxHosts gives hosts CUBIC, large windows and Linux's retransmission limits.
 	// delayedAcks makes hosts and kernels delay their ACKs, so that they send as many packets as Linux.

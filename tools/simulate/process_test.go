@@ -32,6 +32,7 @@ type process struct {
 	exited   chan struct{}
 	device   chan []byte   // device holds the packets that the gateway has not yet read.
 	traffic  chan struct{} // traffic wakes the workers of the splitStack.
+	activity chan struct{} // activity says that a packet may soon pass between the gateway's stacks.
 	closed   bool          // closed is set once the port is closed.
 	backlog  chan struct{} // backlog is set while the UDP sockets claim to have unread packets.
 	sockets  []io.Closer
@@ -65,7 +66,7 @@ func (p *process) Write(packets [][]byte) error {
 	for _, packet := range packets {
 		if bug := p.site.w.plan.bug; bug != nil {
 			bug(p.site, slices.Clone(packet))
-		} else {
+		} else if r := p.site.router; r == nil || r.accepts(packet) {
 			p.site.fromGateway(packet)
 		}
 	}

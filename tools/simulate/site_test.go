@@ -25,8 +25,9 @@ type site struct {
 	name      string
 	isHub     bool
 	hosts     *host
-	lan       *lan     // lan, if it is set, gets the packets instead of hosts.
-	lanHost   *machine // lanHost, if it is set, makes the gateway's own connections to its lan.
+	lan       *lan        // lan, if it is set, gets the packets instead of hosts.
+	lanHost   *machine    // lanHost, if it is set, makes the gateway's own connections to its lan.
+	router    *siteRouter // router, if it is set, gives the hosts and the gateway a direct path.
 	uplink    *uplink
 	packetLog *packetLog // packetLog tracks the packets that the site's hosts send.
 	process   *process   // process is nil while no gateway runs.
@@ -133,15 +134,25 @@ func (s *site) start() {
 		defer sched.enter(0)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{site: s, cancel: cancel, exited: make(chan struct{}), device: make(chan []byte, deviceQueue), traffic: make(chan struct{}, 1)}
+	p := &process{
+		site: s, cancel: cancel, exited: make(chan struct{}), device: make(chan []byte, deviceQueue),
+		traffic: make(chan struct{}, 1), activity: make(chan struct{}, 1),
+	}
+	var port engine.Port = p
+	if s.router != nil {
+		port = routerPort{p}
+	}
 	cfg := s.config()
-	g, err := engine.NewOn(cfg, slog.New(p), p, p)
+	g, err := engine.NewOn(cfg, slog.New(p), port, p)
 	must(err)
 	if prepare := s.w.plan.prepare; prepare != nil {
 		prepare(s, g)
 	}
 	if len(cfg.Upstreams) > 0 && !exact {
 		p.pollStacks(ctx, g)
+	}
+	if s.w.plan.adopts && !exact {
+		go p.runAdoptionStacks(ctx, g)
 	}
 	if s.w.plan.split != nil && !exact {
 		go runSplitStack(ctx, g, p.traffic)

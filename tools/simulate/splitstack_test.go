@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/netstack"
 )
 
 // A splitStack is the TCP stack in which a gateway ends split connections. Its idle workers would
@@ -98,18 +99,62 @@ func (p *process) pollStacks(ctx context.Context, g *engine.Gateway) {
 	go func() {
 		for sleep(ctx, 20*ms) {
 			p.noteTraffic()
-			select {
-			case polls <- struct{}{}:
-			default:
-			}
+			wake(polls)
 		}
 	}()
 }
 
+// runAdoptionStacks runs the stack in which a hub relays, and that with which a site dials in packet mode. No port sees
+// their packets either. All stacks are therefore woken at intervals, which are short after any activity.
+func (p *process) runAdoptionStacks(ctx context.Context, g *engine.Gateway) {
+	owners := []reflect.Value{field(reflect.ValueOf(g), "adoption").Elem()}
+	if p.site.router != nil {
+		owners = append(owners, field(field(reflect.ValueOf(g), "steering"), "packets").Elem())
+	}
+	polls := []chan struct{}{p.traffic}
+	for _, owner := range owners {
+		poll := make(chan struct{}, 1)
+		polls = append(polls, poll)
+		go func() {
+			if stack := owner.Interface().(interface{ AwaitStack() *netstack.Stack }).AwaitStack(); stack != nil {
+				stackOf(reflect.ValueOf(&struct{ Stack *netstack.Stack }{stack})).run(ctx, poll)
+			}
+		}()
+	}
+	const shortest, longest = 20 * time.Microsecond, 100 * ms
+	for pause := shortest; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.activity:
+			time.Sleep(shortest)
+			pause = shortest
+		case <-time.After(pause):
+			pause = min(3*pause, longest)
+		}
+		for _, poll := range polls {
+			wake(poll)
+		}
+	}
+}
+
 // noteTraffic signals that the gateway has exchanged packets with its hosts.
 func (p *process) noteTraffic() {
+	wake(p.traffic)
+	wake(p.activity)
+}
+
+// noteActivity signals that a socket of the gateway may have received something.
+func (s *site) noteActivity() {
+	if p := read(s.w, &s.process); p != nil {
+		wake(p.activity)
+	}
+}
+
+// wake puts a token into a channel, unless that has one.
+func wake(c chan<- struct{}) {
 	select {
-	case p.traffic <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }

@@ -62,6 +62,7 @@ func newUplink(ctx context.Context, s *site) *uplink {
 type transit struct {
 	data     []byte // data is owned. It is a UDP payload or, if tcp is set, a whole IP packet.
 	tcp      bool
+	direct   bool // direct is set if the packet is on the direct path to an adopted server.
 	deliver  func()
 	from, to *uplink       // to is nil for the other one of two gateways.
 	copies   int           // copies is how many times the packet enters the link.
@@ -241,6 +242,7 @@ func (u *uplink) reportMTULocked(t *transit, mtu int) {
 
 func (u *uplink) receiveUDP(p simnet.Packet) {
 	w, to := u.site.w, p.To.(*net.UDPAddr)
+	defer u.site.noteActivity()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if socket := u.sockets[u.nat.in(w.now(), to.Port)]; socket != nil && to.IP.Equal(u.outer.AsSlice()) {
@@ -259,4 +261,5 @@ func (u *uplink) receiveTCP(packet []byte) {
 	ip.SetDestinationAddressWithChecksumUpdate(addressOf(u.inner))
 	u.kernel.states.received(ip)
 	u.kernel.receive(ip)
+	u.site.noteActivity()
 }

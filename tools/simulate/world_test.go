@@ -252,6 +252,9 @@ func (w *world) run() {
 	for i, isHub := range append([]bool{false, true}, w.plan.moreGateways...) {
 		w.sites = append(w.sites, newSite(linkCtx, w, i, isHub))
 	}
+	if w.plan.setUp != nil {
+		w.plan.setUp(w)
+	}
 	for _, s := range w.gateways() {
 		s.start()
 	}
@@ -288,6 +291,9 @@ func (w *world) run() {
 		s.hosts.close()
 		if s.lanHost != nil {
 			s.lanHost.powerOff()
+		}
+		if s.router != nil {
+			s.router.kernel.close()
 		}
 	}
 	time.Sleep(stopTime)

@@ -1,0 +1,82 @@
+//go:build linux
+
+package simulate
+
+import "time"
+
+// This file states the times of adoption, which docs/routing.md documents.
+
+const (
+	// patienceAfterGap is how much longer the tunnel may take if the direct connection was slow too.
+	patienceAfterGap = 10 * sec
+	// restartGrace is how long new connections wait for a hub that has announced its stop.
+	restartGrace = 10 * sec
+	// A site remembers a failure of the tunnel for shortestMemory. That doubles with each further one, up to longestMemory.
+	shortestMemory, longestMemory = minute, 15 * minute
+	// returnDelay is how long after the last failure the direct connections are reset.
+	returnDelay = 3 * minute
+	// returnSpacing is the least time between two such resets of one device.
+	returnSpacing = 30 * minute
+	// slowProbeGrace is how long the tunnel may stay down after a slow probe of the direct path.
+	slowProbeGrace = 30 * sec
+)
+
+// latency is how long a message may take while nothing is disturbed.
+func (c *adoptionCase) latency() time.Duration {
+	return sec + 2*c.Link.RTT() + c.Link.TransmissionTime(len(c.Devices)*linkMTU)
+}
+
+// handshakeTime is how long a device may take from its SYN to the CONNACK without gateways.
+func (c *adoptionCase) handshakeTime() time.Duration {
+	return 500*ms + 5*c.Link.RTT() + c.Link.TransmissionTime(maxClients*2*linkMTU)
+}
+
+// headStart is how long the tunnel may be silent before the site also dials directly.
+func (c *adoptionCase) headStart() time.Duration { return 2*sec + 3*c.Link.RTT() }
+
+// fallbackTime is how much longer a device may take to connect if the tunnel fails it. The direct connection takes a
+// round trip, and the tunnel then gets another 4 s and four round trips.
+func (c *adoptionCase) fallbackTime() time.Duration {
+	return c.headStart() + 4*sec + 5*c.Link.RTT() + c.latency()
+}
+
+// outageGrace is how long the tunnel is down before the site probes the direct path.
+func (c *adoptionCase) outageGrace() time.Duration { return 10*sec + 4*c.Link.RTT() }
+
+// evictionTime is how long the connections stay in a dead tunnel, from the first packet that it does not deliver. The
+// site needs 3 s and a few round trips to notice that, and resets them 5 s after its probe.
+func (c *adoptionCase) evictionTime() time.Duration {
+	return 3*sec + 8*c.Link.RTT() + c.outageGrace() + 5*sec + c.latency()
+}
+
+// recoveryTime is how long the gateways may take to carry traffic again after an outage of the given length.
+func (c *adoptionCase) recoveryTime(outage time.Duration) time.Duration {
+	return 3*sec + 10*c.Link.RTT() + c.Link.TransmissionTime(10e3) + outage/4
+}
+
+// idleTime is the longest time for which a connected device sends nothing.
+func (d *deviceSpec) idleTime() time.Duration {
+	if d.Kind == subscribingDevice {
+		return d.Keepalive
+	}
+	return min(d.Every, d.Keepalive)
+}
+
+// noticeTime is the longest time for which a connected device puts nothing into the tunnel that the hub must answer.
+// Split mode answers the pings that it can read and sends a heartbeat instead. It also lets the loss of messages at
+// QoS 0 go unnoticed for up to revealTime, and notices it with a later one.
+func (c *adoptionCase) noticeTime(d *deviceSpec) time.Duration {
+	const revealTime = 20 * sec
+	switch {
+	case !c.Split:
+		return d.idleTime()
+	case c.Broker.TLS == noTLS && d.Kind == subscribingDevice:
+		return max(d.Keepalive, heartbeat*3/2)
+	}
+	return d.idleTime() + onlyIf(d.QoS == 0, revealTime)
+}
+
+// tolerance is the shortest delay that can make a device or its broker give a connection up.
+func (c *adoptionCase) tolerance(d *deviceSpec) time.Duration {
+	return min(d.Keepalive/2, heartbeat/2)
+}

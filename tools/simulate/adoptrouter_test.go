@@ -1,0 +1,153 @@
+//go:build linux
+
+package simulate
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// A siteRouter is the host of a site's gateway. It sends the devices' packets to the gateway if the rules select
+// them, and otherwise over the direct path, with NAT. It applies the rules in both directions, as strict rp_filter does.
+//
+//	devices --- router --- site gateway ~~~~~~ hub --- broker
+//	              +------------ NAT ---------------------+
+//	                                  one link
+//
+// The router does not track connections, so a gateway can reset a direct connection only when its device next sends.
+type siteRouter struct {
+	site   *site
+	public netip.Addr
+	kernel *host // kernel has the router's own sockets.
+	// toServer takes ownership of a packet at the far end of the direct path.
+	toServer func(packet []byte)
+	// onRules is called when a gateway has installed its rules, or has removed them.
+	onRules func(p *process, areInstalled bool)
+}
+
+// Each device has its own range of ports, below those of the router's sockets. The NAT thereby needs no table.
+const portsPerDevice = 3000
+
+func firstPortOf(device int) uint16 { return uint16(1+device) * portsPerDevice }
+
+func newSiteRouter(s *site, ipv6 bool) *siteRouter {
+	r := &siteRouter{site: s, public: netip.MustParseAddr("198.51.100.1")}
+	if ipv6 {
+		r.public = netip.MustParseAddr("2001:db8::1")
+	}
+	r.kernel = newHost(r.sendDirectly, r.public)
+	r.kernel.actLikeLinux(s.w.plan.link)
+	s.router = r
+	return r
+}
+
+// CanSteer and Steer let a gateway's port stand for a host with policy rules.
+func (p *process) CanSteer(netip.Addr) error { return nil }
+
+func (p *process) Steer(server netip.AddrPort, sources []netip.Prefix, _ bool) error {
+	var hasChanged bool
+	p.site.w.locked(func() {
+		if p.steered == nil {
+			p.steered = map[netip.AddrPort][]netip.Prefix{}
+		}
+		hasChanged = !p.killed && !slices.Equal(p.steered[server], sources)
+		p.steered[server] = sources
+	})
+	if r := p.site.router; r != nil && hasChanged {
+		r.onRules(p, len(sources) > 0)
+	}
+	return nil
+}
+
+// steers reports whether the rules of a running gateway select a connection.
+func (s *site) steers(client, server netip.AddrPort) (selected bool) {
+	s.w.locked(func() {
+		p := s.process
+		selected = p != nil && !p.closed && slices.ContainsFunc(p.steered[server], func(from netip.Prefix) bool { return from.Contains(client.Addr()) })
+	})
+	return selected
+}
+
+// fromDevice takes ownership of a device's packet.
+func (r *siteRouter) fromDevice(packet []byte) {
+	from, to, segment := dissect(packet)
+	switch {
+	case segment == nil:
+	case r.site.steers(from, to):
+		r.site.toGateway(packet)
+	default:
+		ip := networkHeader(packet)
+		segment.UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), addressOf(r.public), true)
+		setAddresses(ip, r.public, to.Addr())
+		r.sendDirectly(packet)
+	}
+}
+
+// accepts reports whether the router passes on a packet of the gateway. The packet is borrowed.
+func (r *siteRouter) accepts(packet []byte) bool {
+	from, to, segment := dissect(packet)
+	return segment == nil || r.site.steers(to, from)
+}
+
+func (r *siteRouter) sendDirectly(packet []byte) {
+	r.site.uplink.sendBesideTunnel(packet, r.toServer)
+}
+
+// fromServer takes ownership of a packet that enters the direct path at its far end.
+func (r *siteRouter) fromServer(packet []byte) {
+	r.site.other().uplink.sendBesideTunnel(packet, r.receiveDirectly)
+}
+
+func (r *siteRouter) receiveDirectly(packet []byte) {
+	from, to, segment := dissect(packet)
+	device := int(to.Port())/portsPerDevice - 1
+	if device >= maxClients {
+		r.kernel.receive(packet)
+		r.site.noteActivity()
+		return
+	}
+	inner := netip.AddrPortFrom(lanAddr(r.site.number, device, r.public.Is6()), to.Port())
+	if segment == nil || r.site.steers(inner, from) {
+		return
+	}
+	segment.UpdateChecksumPseudoHeaderAddress(addressOf(r.public), addressOf(inner.Addr()), true)
+	setAddresses(networkHeader(packet), from.Addr(), inner.Addr())
+	r.site.lan.receive(packet)
+}
+
+// setAddresses rewrites an IP header, and leaves the checksum of its payload alone.
+func setAddresses(ip header.Network, from, to netip.Addr) {
+	ip.SetSourceAddress(addressOf(from))
+	ip.SetDestinationAddress(addressOf(to))
+	if v4, ok := ip.(header.IPv4); ok {
+		v4.SetChecksum(0)
+		v4.SetChecksum(^v4.CalculateChecksum())
+	}
+}
+
+// sendBesideTunnel takes ownership of a packet of the direct path, and puts it on the link.
+func (u *uplink) sendBesideTunnel(packet []byte, deliver func([]byte)) {
+	u.site.w.locked(func() {
+		u.sendLocked(&transit{data: packet, tcp: true, direct: true, deliver: func() { deliver(packet) }})
+	})
+}
+
+// A routerPort is the port of a gateway that can also open sockets on the direct path.
+type routerPort struct{ *process }
+
+func (p routerPort) DialDirect(ctx context.Context, server netip.AddrPort) (net.Conn, error) {
+	if read(p.site.w, &p.killed) {
+		return nil, net.ErrClosed
+	}
+	conn, err := p.site.router.kernel.dial(ctx, server, 0)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", err)}
+	}
+	p.own(conn)
+	return conn, nil
+}

@@ -1,0 +1,272 @@
+//go:build linux
+
+package simulate
+
+import (
+	"context"
+	"crypto/tls"
+	"net/netip"
+	"reflect"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/netstack"
+	"sheaf/netstack/certtest"
+)
+
+// An adoptionTrial is one run of an adoptionCase, with gateways or as the control without them.
+type adoptionTrial struct {
+	*adoptionCase
+	test testing.TB
+
+	// These fields are set before the gateways start.
+	w           *world
+	router      *siteRouter
+	broker      *adoptedBroker
+	certificate brokerCertificate
+
+	// mu guards the remaining fields. It is not held during calls into TCP or a gateway.
+	mu sync.Mutex
+	adoptionRecord
+}
+
+// A brokerCertificate has the TLS settings of the hosts, and the files for the hub.
+type brokerCertificate struct {
+	client, server *tls.Config
+	file, keyFile  string
+}
+
+func (t *adoptionTrial) locked(f func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f()
+}
+
+func (t *adoptionTrial) basePlan() *plan {
+	return &plan{seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, setUp: t.setUp, script: t.run}
+}
+
+// controlPlan returns the plan of a run without gateways. It has the shared faults at the times at which they have
+// happened with gateways, where the faults of processes wait for each other.
+func (t *adoptionTrial) controlPlan(happened []adoptionEvent) *plan {
+	p := t.basePlan()
+	p.plain = true
+	for _, e := range happened {
+		if e.kind.isShared() {
+			p.faults = append(p.faults, t.faultOf(incident{Kind: e.kind, At: e.from, Length: e.length()}))
+		}
+	}
+	return p
+}
+
+func (t *adoptionTrial) adoptedPlan() *plan {
+	p := t.basePlan()
+	// An adopted connection ends in the site's gateway in both modes, so its packets are not compared.
+	p.split, p.draining = new(config.Split), drainLimit
+	p.adopts, p.configure, p.prepare = true, t.configure, t.prepare
+	if t.Metered {
+		p.profile = config.ProfileMetered
+	}
+	for _, f := range t.Faults {
+		p.faults = append(p.faults, t.faultOf(f))
+	}
+	return p
+}
+
+// faultOf returns the fault of an incident. The fault has the name of the incident's kind.
+func (t *adoptionTrial) faultOf(f incident) fault {
+	var k kind
+	gateway := 1
+	switch f.Kind {
+	case coverageGap:
+		k = *kindNamed("blackout")
+	case tunnelBlocked:
+		k.packet = func(_ *fault, p *transit) bool { return p.drop(!p.direct) }
+	case tunnelStalls, hubFreezes:
+		k.packet = func(f *fault, p *transit) bool { return !p.direct && stall.packet(f, p) }
+		if f.Kind == hubFreezes && exact {
+			k = *kindNamed("sigstop")
+		}
+	case hubCrashes:
+		k = *kindNamed("kill")
+	case hubRestarts:
+		k = *kindNamed("restart")
+	case siteCrashes:
+		k, gateway = *kindNamed("kill"), 0
+	case siteRestarts:
+		k, gateway = *kindNamed("restart"), 0
+	case brokerRestarts:
+		k.process = true // Two of them must not overlap.
+		k.begin = func(*fault, *site) func() {
+			t.broker.stop(endedByExit)
+			return t.broker.start
+		}
+	default:
+		k.begin = func(*fault, *site) func() { return t.broker.ban(&f) }
+	}
+	k.name = string(f.Kind)
+	return fault{&k, f.At, f.Length, gateway, 1}
+}
+
+// setUp creates the networks at both ends, and starts the broker.
+func (t *adoptionTrial) setUp(w *world) {
+	w.note("RUN without gateways: %v", w.plan.plain)
+	t.w = w
+	if t.Broker.TLS != noTLS {
+		t.issueCertificate()
+	}
+	devices, centre := newLAN(w.sites[0]), newLAN(w.sites[1])
+	t.router = newSiteRouter(w.sites[0], t.Broker.IPv6)
+	t.router.toServer, t.router.onRules = centre.receive, t.noteRules
+	t.broker.w, t.broker.machine = w, centre.boot(t.Broker.address().Addr())
+	w.sites[1].lanHost = centre.boot(t.hubAddr())
+	devices.route, centre.route, centre.admits = t.router.fromDevice, t.fromCentre, t.broker.admits
+	t.broker.start()
+}
+
+// hubAddr returns the address from which the hub relays.
+func (t *adoptionTrial) hubAddr() netip.Addr { return lanAddr(1, 100, t.Broker.IPv6) }
+
+func (t *adoptionTrial) issueCertificate() {
+	ca := certtest.NewCA(t.test, "CA")
+	leaf := ca.Issue(t.test, certtest.Leaf{Name: brokerName, Hosts: []string{brokerName}, Until: time.Now().AddDate(1, 0, 0)})
+	c, curves := &t.certificate, []tls.CurveID{tls.X25519}
+	c.file, c.keyFile = certtest.Write(t.test, t.w.dir, "broker", leaf)
+	c.server = &tls.Config{Certificates: []tls.Certificate{leaf}, CurvePreferences: curves}
+	// The CA would expire during a long run.
+	issued := time.Now()
+	c.client = &tls.Config{ServerName: brokerName, RootCAs: ca.Pool(), CurvePreferences: curves, Time: func() time.Time { return issued }}
+}
+
+// fromCentre takes ownership of a packet that leaves the hub's network.
+func (t *adoptionTrial) fromCentre(packet []byte) {
+	if _, to, _ := dissect(packet); to.Addr() == t.router.public {
+		t.router.fromServer(packet)
+	} else {
+		t.w.sites[1].toGateway(packet)
+	}
+}
+
+func (t *adoptionTrial) configure(s *site, c *engine.Config) {
+	if !t.Split {
+		c.Split = nil
+	}
+	if !s.isHub {
+		c.SettingsFrom, c.Peers[0].Allowed = c.Peers[0].Name, subnets(2) // The site has no route to the broker.
+		return
+	}
+	server := t.Broker.address().String()
+	c.Sites = &config.Sites{Adopt: []string{server}}
+	c.TUN = &config.TUN{Address: engine.Prefixes{{Prefix: netip.MustParsePrefix("10.99.0.1/24")}}}
+	if t.Broker.TLS == tlsEndsAtHub {
+		c.Adoptions = []config.Adoption{{Server: server, Certificate: t.certificate.file, PrivateKey: t.certificate.keyFile}}
+	}
+}
+
+func (t *adoptionTrial) prepare(s *site, g *engine.Gateway) {
+	if s.isHub && t.Broker.OnHub {
+		addOwnAddress(s, g, t.Broker.address().Addr())
+	}
+	if s.isHub && t.OldHub {
+		limitWireVersion(g)
+	}
+}
+
+// addOwnAddress tells a gateway that its host has an address. Without a TUN interface it does not ask the kernel.
+func addOwnAddress(s *site, g *engine.Gateway, own netip.Addr) {
+	router := field(reflect.ValueOf(g), "router").Elem().Interface().(interface {
+		SetLocal(cfg *engine.Config, host netstack.HostNetworks, forwarding bool)
+	})
+	router.SetLocal(s.config(), netstack.HostNetworks{Own: []netip.Prefix{netip.PrefixFrom(own, own.BitLen())}}, true)
+	must(g.Reload(s.config()))
+}
+
+// noteRules records that the site's gateway has installed its rules, or has removed them.
+func (t *adoptionTrial) noteRules(p *process, isInstalled bool) {
+	t.w.note("RULES installed: %v", isInstalled)
+	switch {
+	case isInstalled:
+		t.locked(func() { t.installations = append(t.installations, t.w.now()) })
+	case !read(t.w, &p.stopping):
+		t.w.find(rulesRemoved, "the gateway still runs")
+	}
+}
+
+func newAdoptionTrial(test testing.TB, c *adoptionCase) *adoptionTrial {
+	t := &adoptionTrial{adoptionCase: c, test: test}
+	t.broker = &adoptedBroker{trial: t}
+	return t
+}
+
+const (
+	// lastDelivery is how long the hosts run after their last messages.
+	lastDelivery = 20 * sec
+	// longestRun is how long after the horizon a run waits for the devices to return to the tunnel.
+	longestRun = 5 * time.Hour
+)
+
+func (t *adoptionTrial) run(w *world) {
+	ctx, stop := context.WithCancel(w.ctx)
+	var running sync.WaitGroup
+	var devices []*adoptedDevice
+	for i := range t.Devices {
+		d := &adoptedDevice{deviceSpec: &t.Devices[i], trial: t, w: w, number: i}
+		devices = append(devices, d)
+		running.Go(func() { d.run(ctx) })
+	}
+	w.sleepUntil(t.horizon())
+	for read(w, &w.pending) > 0 || !w.plan.plain && !t.areAllInTunnel() && w.now() < t.horizon()+longestRun {
+		time.Sleep(5 * sec)
+	}
+	t.locked(func() { t.stopped = w.now() })
+	time.Sleep(lastDelivery)
+	t.broker.stop(endedByEndOfTest)
+	stop()
+	running.Wait()
+	time.Sleep(2 * t.latency())
+	for _, d := range devices {
+		d.machine.powerOff()
+	}
+	t.broker.machine.powerOff()
+}
+
+// dueUnlessStopped is like due, but returns never once the hosts have sent their last messages.
+func (t *adoptionTrial) dueUnlessStopped(d *deviceSpec, n int) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stopped != 0 && t.due(d, n) > t.stopped {
+		return never
+	}
+	return t.due(d, n)
+}
+
+// areAllInTunnel reports whether each device's latest message has used the tunnel, and was sent after the horizon.
+func (t *adoptionTrial) areAllInTunnel() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for device := range t.Devices {
+		if !t.isInTunnel(device) {
+			return false
+		}
+	}
+	return true
+}
+
+func (t *adoptionTrial) isInTunnel(device int) bool {
+	for _, s := range slices.Backward(t.sessions) {
+		if s.attempt.device != device {
+			continue
+		}
+		for n := range s.attempt.arrived {
+			if n != birth && s.attempt.sent[n] > t.horizon() {
+				return !s.isDirect
+			}
+		}
+		break
+	}
+	return false
+}
