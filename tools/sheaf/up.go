@@ -24,7 +24,7 @@ import (
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/doctor"
+	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
@@ -204,7 +204,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 		}
 		return next, err
 	})
-	g.SetForwardCheck(doctor.NewForwardCheck(g.SetFirewallFault))
+	g.SetForwardCheck(firewall.NewForwardCheck(privilege.ForNetworkTool(), g.SetFirewallFault))
 	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err

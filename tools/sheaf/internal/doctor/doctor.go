@@ -76,7 +76,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"rp_filter", hasNetwork, d.checkReversePath},
 		{"MTU", hasNetwork, d.checkMTU},
 		{"networkd", usesTUN, d.checkNetworkd},
-		{"forward chains", usesTUN, func() { d.checkFirewall(ctx) }},
+		{"forward chains", usesTUN, func() { d.checkForwardChains(ctx) }},
 		{"input chains", valid, func() { d.checkInput(ctx) }},
 		{"file access", valid, d.checkFileAccess},
 		{"UDP buffers", valid, d.checkBuffers},

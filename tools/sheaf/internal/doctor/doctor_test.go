@@ -21,6 +21,7 @@ import (
 	"sheaf/netstack"
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
 )
@@ -72,7 +73,7 @@ func newFakeHost(t *testing.T) *fakeHost {
 		detours:  func(string, []netip.Prefix) ([]netstack.Detour, bool, error) { return nil, false, nil },
 		links:    fakePath{},
 
-		forwardHooks: func() ([]string, error) { return nil, nil },
+		hookedChains: func() (map[firewall.Hook][]string, error) { return nil, nil },
 	}
 	p.set(t, tunDriver, "")
 	p.set(t, "/proc/self/status", "Name:\tsheaf\nCapEff:\t0000000000001000\n")

@@ -2,10 +2,14 @@ package doctor
 
 import (
 	"context"
+	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"sheaf/internal/store/configedit"
+	"sheaf/tools/sheaf/internal/firewall"
 )
 
 func TestDoctorFirewall(t *testing.T) {
@@ -17,7 +21,10 @@ func TestDoctorFirewall(t *testing.T) {
 		return map[string]string{program + "-save": "*filter\n:INPUT DROP [0:0]\n:FORWARD " + policy + " [0:0]\n:USER - [0:0]\n" + rules + "\nCOMMIT\n"}
 	}
 	const both = "iifname \"sheaf0\" accept\noifname { \"eth1\", \"sheaf*\" } counter packets 1 bytes 2 accept"
-	_, d := newFakeHost(t).examine(t, nil)
+	h := newFakeHost(t)
+	h.net.addresses = append(h.net.addresses, netEntry{prefix: netip.MustParsePrefix("fd00:1::1/64"), iface: "eth0"})
+	_, d := h.examine(t, nil)
+	d.host.hookedChains = func() (map[firewall.Hook][]string, error) { return nil, os.ErrPermission }
 	for _, c := range []struct {
 		listed         map[string]string
 		severity, text string
@@ -29,16 +36,18 @@ func TestDoctorFirewall(t *testing.T) {
 		{nft("drop", both, ""), "ok", ""},
 		{nft("drop", "jump zone", both), "ok", ""},
 		{nft("drop", "counter packets 0 bytes 0 accept", ""), "ok", ""},
-		{nft("drop", "ct state established,related accept\nip daddr 10.2.0.10 tcp dport 1883 accept", ""), "ok", ""},
+		{nft("drop", "ct state established,related accept\nip daddr 10.2.0.10 tcp dport 1883 accept\nip6 daddr fd00:2::10 accept", ""), "ok", ""},
+		{nft("drop", "ct state established,related accept\nip daddr 10.2.0.10 tcp dport 1883 accept", ""), "FAIL", ""},
 		{nft("drop", "ct state established,related accept", ""), "FAIL", ""},
-		{nft("drop", `iifname "sheaf0" accept`, ""), "warn", ""},
-		{nft("drop", strings.ReplaceAll(both, "name", "name !="), ""), "warn", ""},
+		{nft("drop", `iifname "sheaf0" accept`, ""), "FAIL", ""},
+		{nft("drop", strings.ReplaceAll(both, "name", "name !="), ""), "ok", ""}, // Each direction matches one of the rules.
+		{nft("drop", `iifname != "sheaf0" oifname != "sheaf0" accept`, ""), "FAIL", ""},
 		{nft("accept", "jump zone\n"+both, `reject comment "accept nothing"`), "FAIL", ""},
 		{nft("accept", `iifname "eth9" jump zone`, "drop"), "ok", ""},
 		{save("iptables", "ACCEPT", ""), "ok", ""},
-		{save("iptables", "DROP", ""), "FAIL", "iptables -t filter -I FORWARD -o sheaf0 -s LAN -j ACCEPT"},
+		{save("iptables", "DROP", ""), "FAIL", "iptables -I FORWARD -o sheaf0 -s LAN -j ACCEPT"},
 		{save("ip6tables", "ACCEPT", "-A FORWARD -j REJECT --reject-with icmp6-port-unreachable"), "FAIL", "ip6tables -t filter"},
-		{save("iptables", "DROP", "-A FORWARD -i docker0 ! -o docker0 -j ACCEPT"), "warn", ""},
+		{save("iptables", "DROP", "-A FORWARD -i docker0 ! -o docker0 -j ACCEPT\n-A FORWARD -o docker0 -m state --state ESTABLISHED -j ACCEPT"), "warn", ""},
 		{save("iptables", "DROP", "-A FORWARD -j USER\n-A USER -i sheaf+ -j ACCEPT\n-A USER -d 10.2.0.0/24 -j ACCEPT"), "ok", ""},
 	} {
 		var out strings.Builder
@@ -53,9 +62,48 @@ func TestDoctorFirewall(t *testing.T) {
 				return text, nil
 			}
 		}
-		d.checkFirewall(t.Context())
+		d.checkForwardChains(t.Context())
 		if !strings.HasPrefix(out.String(), c.severity) || !strings.Contains(out.String(), c.text) {
 			t.Errorf("%v\n%swant %s, %q", c.listed, &out, c.severity, c.text)
 		}
+	}
+}
+
+// The site's LAN has a part on eth0, and one on a VLAN. Its broker is 10.2.0.10:1883.
+func TestForwardChainsOfASite(t *testing.T) {
+	for rules, want := range map[string]string{
+		`iifname "eth0*" oifname "sheaf0" accept`:               "ok firewall no forward chain",
+		`ip daddr 10.2.0.10 tcp dport 1883 accept`:              "ok firewall no forward chain",
+		`iifname "eth0" oifname "sheaf0" accept`:                "FAIL firewall chain c of inet fw drops forwarded packets between 10.0.7.0/24 on eth0.7 and sheaf0 fix: nft insert",
+		`iifname "br-lan" oifname "sheaf0" accept`:              "FAIL",
+		`iifname "sheaf0" accept`:                               "FAIL",
+		`oifname "sheaf0" tcp dport 443 accept`:                 "FAIL",
+		"ip daddr 10.0.0.0/8 reject\noifname \"sheaf0\" accept": "FAIL",
+		`meta mark 0x1 accept`:                                  "warn",
+		"ip saddr @banned drop\naccept":                         "skip firewall not checked",
+		"ip saddr 10.0.7.9 drop\naccept":                        "skip firewall chain c of inet fw forwards only some",
+	} {
+		x := &trial{T: t, fakeHost: newFakeHost(t)}
+		note := configedit.JoinNote{LANs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/15")}, Brokers: []netip.AddrPort{netip.MustParseAddrPort("10.2.0.10:1883")}}
+		x.reaching("10.2.0.0/24", note.String())
+		x.net.addresses = append(x.net.addresses, netEntry{prefix: netip.MustParsePrefix("10.0.7.1/24"), iface: "eth0.7"})
+		x.outputs["nft list ruleset"] = forwardChain(rules)
+		if got := strings.Join(x.findings("forward chains"), " "); !strings.HasPrefix(got, want) || want[:2] != "ok" && strings.Contains(got, "ok firewall") {
+			t.Errorf("%s:\ngot  %s\nwant %s", rules, got, want)
+		}
+	}
+}
+
+// RutOS has an nft command, but its kernel cannot serve it.
+func TestUnusedProgramMayFail(t *testing.T) {
+	x := &trial{T: t, fakeHost: newFakeHost(t)}
+	x.host.output = func(_ context.Context, command string) (string, error) {
+		if strings.HasPrefix(command, "nft") {
+			return "", os.ErrInvalid
+		}
+		return "*filter\n:FORWARD ACCEPT [0:0]\nCOMMIT\n", nil
+	}
+	if got := strings.Join(x.findings("forward chains"), " "); !strings.HasPrefix(got, "ok firewall") {
+		t.Error(got)
 	}
 }

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -15,6 +16,8 @@ import (
 type transit struct {
 	v4, v6 bool
 	lans   []netip.Prefix // lans lists the networks on this side that the configuration names.
+	// servers lists those of the LANs that are named as single services.
+	servers []netip.AddrPort
 	// unknown is true if nothing says whether other hosts use the tunnel.
 	unknown bool
 }
@@ -26,6 +29,18 @@ func (t *transit) addVersionOf(p netip.Prefix) {
 	t.v6 = t.v6 || p.Addr().Is6()
 }
 
+// unnamedVersions returns a prefix of length 0 for each IP version that is forwarded without a known LAN.
+func (t *transit) unnamedVersions() (all []netip.Prefix) {
+	add := func(isForwarded bool, version netip.Prefix) {
+		if isForwarded && !slices.ContainsFunc(t.lans, version.Overlaps) {
+			all = append(all, version)
+		}
+	}
+	add(t.v4, netip.PrefixFrom(netip.IPv4Unspecified(), 0))
+	add(t.v6, netip.PrefixFrom(netip.IPv6Unspecified(), 0))
+	return all
+}
+
 // transit works out what this host must forward.
 func (d *doctor) transit() (t transit) {
 	peers := d.cfg.Peers
@@ -34,12 +49,14 @@ func (d *doctor) transit() (t transit) {
 	}
 	invited, recorded := d.joinNote()
 	var unrestricted []engine.Prefix
+	servers := map[netip.AddrPort]bool{}
 	for _, p := range peers {
 		reach, _ := config.ParseReach(setkeys.AccessOf(d.cfg, p.Site).Reach(p.Reach)) // The configuration is valid.
 		destinations := reach.Prefixes
 		for _, s := range reach.Services {
 			if !terminates(d.cfg, s) {
-				destinations = append(destinations, netip.PrefixFrom(s.Addr(), s.Addr().BitLen()))
+				destinations = append(destinations, hostPrefix(s.Addr()))
+				servers[s] = true
 			}
 		}
 		if reach.Local && recorded {
@@ -55,6 +72,7 @@ func (d *doctor) transit() (t transit) {
 			}
 		}
 	}
+	t.servers = slices.SortedFunc(maps.Keys(servers), netip.AddrPort.Compare)
 	d.guessTransit(&t, unrestricted)
 	return t
 }

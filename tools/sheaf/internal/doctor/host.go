@@ -13,6 +13,7 @@ import (
 
 	"sheaf/internal/base/prefixtable"
 	"sheaf/netstack"
+	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
@@ -31,18 +32,15 @@ type host struct {
 	// links opens the connections that test the path to a peer.
 	links pathNetwork
 	slim  bool // slim is true in the slim build.
-	// generation and forwardHooks ask the kernel about nftables. Their error is [errors.ErrUnsupported] if it has none.
-	generation   func() (uint32, error)
-	forwardHooks func() (chains []string, err error)
-	// tableNames has the files that holdTableNames has opened, by program.
-	tableNames map[string]*os.File
+	// hookedChains asks the kernel for the chains of nftables.
+	hookedChains func() (map[firewall.Hook][]string, error)
 }
 
 func localHost() *host {
+	f := firewall.Local()
 	return &host{
-		network: readNetwork, now: time.Now, output: commandOutput,
+		network: readNetwork, now: time.Now, output: f.Run, hookedChains: f.HookedChains,
 		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{}, slim: !netstack.HasStack,
-		generation: readGeneration, forwardHooks: readForwardHooks,
 	}
 }
 
@@ -55,7 +53,7 @@ func (h *host) setup() *hostsetup.Host {
 		}
 		return strings.TrimSpace(out), nil
 	}
-	return &hostsetup.Host{Root: h.root, Run: run, LookupIP: net.DefaultResolver.LookupNetIP}
+	return &hostsetup.Host{Root: h.root, Run: run, Firewall: h.firewall(), LookupIP: net.DefaultResolver.LookupNetIP}
 }
 
 // file returns the location of a system file.

@@ -49,10 +49,10 @@ func TestInputChains(t *testing.T) {
 		{nftInput("drop", "udp dport 4747 accept", ""), "warn firewall chain in of inet fw drops connections to TCP port 4747 fix"},
 		{nftInput("drop", "ip saddr 192.0.2.0/24 accept", ""), "warn firewall chain in of inet fw drops connections to UDP and TCP port 4747 over IPv6"},
 		{nftInput("drop", "ip6 saddr 2001:db8::/32 accept", ""), closed},
-		{nftInput("drop", "th dport @open accept", ""), open},
+		{nftInput("drop", "th dport @open accept", ""), "skip firewall not checked"},
 		{nftInput("drop", "th dport > 1023 accept", ""), open},
 		{nftInput("drop", "meta l4proto . th dport { udp . 4747, tcp . 4747 } accept", ""), open},
-		{nftInput("drop", "iifname vmap @zones", ""), open},
+		{nftInput("drop", "iifname vmap @zones", ""), "skip firewall not checked"},
 		{nftInput("accept", "th dport 4747 drop\naccept", ""), closed},
 		{nftInput("accept", "th dport != 22 reject with icmpx admin-prohibited", ""), closed},
 		{nftInput("accept", `iifname "eth0" quota over 5 mbytes drop`, ""), open},
@@ -63,7 +63,7 @@ func TestInputChains(t *testing.T) {
 		{nftInput("drop", `iifname vmap { "lo" : accept, "eth*" : jump zone }`, "th dport 4747 accept"), open},
 		{nftInput("drop", `iifname "br-lan" accept`, ""), "warn firewall chain in of inet fw drops connections to UDP and TCP port 4747 on eth0"},
 		{iptablesInput("iptables", "ACCEPT", iptablesServer), open},
-		{iptablesInput("iptables", "DROP", iptablesServer), "FAIL firewall chain INPUT of iptables -t filter drops connections to UDP and TCP port 4747 fix: iptables -t filter -I INPUT -p udp --dport 4747 -j ACCEPT &&"},
+		{iptablesInput("iptables", "DROP", iptablesServer), "FAIL firewall chain INPUT of iptables -t filter drops connections to UDP and TCP port 4747 fix: iptables -I INPUT -p udp --dport 4747 -j ACCEPT &&"},
 		{iptablesInput("iptables", "ACCEPT", iptablesServer+"-A USER ! -i lo -j REJECT --reject-with icmp-host-prohibited"), "FAIL"},
 		{iptablesInput("iptables", "DROP", iptablesServer+"-A USER -p udp -m udp --dport 4747 -j ACCEPT\n-A USER -p tcp -m tcp --dport 4747 --tcp-flags FIN,SYN,RST,ACK SYN -j ACCEPT"), open},
 		{iptablesInput("ip6tables", "DROP", ""), "warn firewall chain INPUT of ip6tables -t filter drops connections to UDP and TCP port 4747 over IPv6"},
@@ -84,21 +84,4 @@ func TestClosedPortOfInitiator(t *testing.T) {
 	x.top(`listen = ":4747"`)
 	x.outputs = nftInput("drop", "", "")
 	clitest.WantWords(t, strings.Join(x.findings("input chains"), " "), "warn firewall chain in")
-}
-
-// A first rule that accepts everything decides, whatever follows it.
-func FuzzInputChain(f *testing.F) {
-	f.Add(nftServer + "jump zone\ngoto\nvmap { : }\n! !=")
-	f.Add(iptablesServer + "-A USER -g USER\n-A USER")
-	f.Fuzz(func(t *testing.T, text string) {
-		all := append(parseNft(nftInput("drop", text, text)["nft list ruleset"]), parseIptables("iptables", iptablesInput("iptables", "DROP", text)["iptables-save"])...)
-		a := arrival{protocol: "udp", port: 4747}
-		for _, c := range all {
-			a.isDroppedBy(c, all)
-			c.lines = append([]string{"ct state new accept"}, c.lines...)
-			if a.isDroppedBy(c, all) {
-				t.Errorf("chain %s drops the packet", c.name)
-			}
-		}
-	})
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
+	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
@@ -30,29 +30,23 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 		}
 		return
 	}
-	s := d.host.readRuleset(ctx, true, true)
-	all := slices.Concat(s.iptables, s.nft)
+	s := d.host.firewall().Read(ctx)
 	before := d.failures + d.warnings
 	var covered []string
-	var rules []redirectRule
-	for _, c := range all {
-		for _, line := range c.lines {
-			r := parseRule(line)
-			if !r.has("redirect") || !r.has(fmt.Sprint(":", port), strconv.Itoa(port)) {
-				continue
-			}
-			hook := c.hookIn(all)
-			if hook != "" && !r.isForAdopted() {
-				rules = append(rules, redirectRule{c, strings.TrimSpace(line)})
-			}
-			switch hook {
-			case "prerouting":
-				covered = append(covered, "clients on the LAN")
-				d.checkRedirectInput(s, arrival{port: port, protocol: "tcp", redirected: true, iface: r.valueOf("iifname", "-i"), v6: c.isIPv6() || r.has("ip6")})
-			case "output":
-				covered = append(covered, "programs on this host")
-				d.checkOwnPorts(c, r)
-			}
+	var rules []firewall.Redirect
+	for _, r := range s.Redirects() {
+		if int(r.Port) != port {
+			continue
+		}
+		if !r.IsForAdopted() {
+			rules = append(rules, r)
+		}
+		if r.Hook == firewall.Prerouting {
+			covered = append(covered, "clients on the LAN")
+			d.checkRedirectInput(s, r)
+		} else {
+			covered = append(covered, "programs on this host")
+			d.checkOwnPorts(r)
 		}
 	}
 	d.checkRedirectedPorts(rules)
@@ -64,27 +58,26 @@ func (d *doctor) checkRedirect(ctx context.Context) {
 		d.ok("redirect", "the firewall has a rule for port %d, but only for %s", port, covered[0])
 	case len(covered) > 1:
 		d.ok("redirect", "the firewall has rules that send %s to port %d", strings.Join(covered, " and "), port)
-	case s.err != nil:
-		d.warn("redirect", "try sudo", "cannot read the firewall rules: %v", s.err)
-	case s.listed:
+	case s.Unread(firewall.Input) != nil:
+		d.warn("redirect", "try sudo", "cannot read the firewall rules: %v", s.Unread(firewall.Input))
+	case s.HasProgram():
 		d.warn("redirect", addRedirect, "no firewall rule redirects clients to port %d, so they use packet mode", port)
 	default:
 		d.skip("redirect", "rules not checked: neither nft nor iptables-save is installed")
 	}
 }
 
-// checkRedirectInput reports the input chains that drop redirected clients.
-func (d *doctor) checkRedirectInput(s ruleset, a arrival) {
-	for _, c := range s.inputChainsThatDrop(a) {
-		d.fail("redirect", fmt.Sprintf("accept TCP port %d from the LAN in that chain", a.port), "chain %s of %s drops the redirected clients", c.name, c.table)
+// checkRedirectInput reports a chain that drops the redirected clients.
+func (d *doctor) checkRedirectInput(rules *firewall.Ruleset, r firewall.Redirect) {
+	if v := rules.Judge(r.Client()); v.Outcome == firewall.Dropped {
+		d.fail("redirect", fmt.Sprintf("accept TCP port %d from the LAN in that chain", r.Port), "%v drops the redirected clients", v.Chain)
 	}
 }
 
 // checkOwnPorts reports a rule in the output hook that also matches the gateway's own connections.
-func (d *doctor) checkOwnPorts(c *chain, r rule) {
-	nft, iptables := fmt.Sprint(hostsetup.FirstOwnPort, "-", hostsetup.LastOwnPort), fmt.Sprint(hostsetup.FirstOwnPort, ":", hostsetup.LastOwnPort)
-	if !r.has(nft, iptables) {
-		d.warn("redirect", "exclude the source ports "+nft+" in that rule",
-			"chain %s of %s also redirects the gateway's own connections, so clients fail whenever split mode is unavailable", c.name, c.table)
+func (d *doctor) checkOwnPorts(r firewall.Redirect) {
+	if !r.SparesSourcePort(hostsetup.FirstOwnPort) || !r.SparesSourcePort(hostsetup.LastOwnPort) {
+		d.warn("redirect", fmt.Sprintf("exclude the source ports %d-%d in that rule", hostsetup.FirstOwnPort, hostsetup.LastOwnPort),
+			"%v also redirects the gateway's own connections, so clients fail whenever split mode is unavailable", r.Chain)
 	}
 }

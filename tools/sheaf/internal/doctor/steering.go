@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -18,8 +19,8 @@ func (d *doctor) checkSteering(ctx context.Context) {
 	if !d.isRunning() || len(d.running.Steering) == 0 {
 		return
 	}
-	rules := d.host.readRuleset(ctx, true, true)
-	if err := d.host.unread(&rules); err != nil && d.cfg.TUN != nil {
+	rules := d.host.firewall().Read(ctx)
+	if err := rules.Unread(firewall.Forward); err != nil && d.cfg.TUN != nil {
 		d.warn("adoption", "run doctor as root, and install the firewall's program if it is missing",
 			"the firewall may block the devices, and cannot be read: %v", err)
 	}
@@ -45,9 +46,9 @@ func (d *doctor) checkSteering(ctx context.Context) {
 }
 
 // blockedSubnet returns why the firewall drops the connections from one of the steered subnets, or nil.
-func (d *doctor) blockedSubnet(rules ruleset, s *status.Steering) error {
+func (d *doctor) blockedSubnet(rules *firewall.Ruleset, s *status.Steering) error {
 	for _, lan := range d.steeredLANs(s) {
-		if err := rules.dropsForwarded(d.ownAddresses(), d.tunnelInterface(), lan, s.Server); err != nil {
+		if err := rules.DropsForwarded(d.outsideNetwork(), d.tunnelInterface(), lan, s.Server); err != nil {
 			return err
 		}
 	}
@@ -62,7 +63,7 @@ func (d *doctor) steeredLANs(s *status.Steering) []netip.Prefix {
 }
 
 // checkAdoptedRedirect prints the rules that the slim build needs for split mode on the ports of adopted servers.
-func (d *doctor) checkAdoptedRedirect(ctx context.Context, rules ruleset) {
+func (d *doctor) checkAdoptedRedirect(ctx context.Context, rules *firewall.Ruleset) {
 	var lans []netip.Prefix
 	var ports []uint16
 	var missing []netip.AddrPort
@@ -73,7 +74,7 @@ func (d *doctor) checkAdoptedRedirect(ctx context.Context, rules ruleset) {
 		}
 		own := d.steeredLANs(s)
 		lans, ports = append(lans, own...), append(ports, s.Server.Port())
-		if !rules.redirectsAdopted(own, s.Server.Port()) {
+		if !redirectsAdopted(rules.Redirects(), own, s.Server.Port()) {
 			missing = append(missing, s.Server)
 		}
 	}
@@ -84,7 +85,7 @@ func (d *doctor) checkAdoptedRedirect(ctx context.Context, rules ruleset) {
 	slices.Sort(ports)
 	g := hostsetup.Gateway{LANs: slices.Compact(lans), Redirect: hostsetup.Redirect{Port: uint16(d.redirectPort()), ServerPorts: slices.Compact(ports)}}
 	fix := "install the full build or nftables; an iptables rule would refuse the devices whenever the gateway is stopped"
-	if commands := d.setupWithInterfaces().AdoptedRedirectCommands(ctx, g); len(commands) > 0 {
+	if commands := d.host.setup().AdoptedRedirectCommands(ctx, g); len(commands) > 0 {
 		fix = "run as root: " + strings.Join(commands, " && ") + saveRules
 	}
 	d.warn("redirect", fix, "no firewall rule redirects all clients of the adopted %s, so they use packet mode", display.List(missing))
@@ -92,23 +93,12 @@ func (d *doctor) checkAdoptedRedirect(ctx context.Context, rules ruleset) {
 
 // redirectsAdopted reports whether the firewall redirects the host's own programs and the LANs, for the adopted
 // servers on a port.
-func (s *ruleset) redirectsAdopted(lans []netip.Prefix, port uint16) bool {
-	all := slices.Concat(s.iptables, s.nft)
-	has := func(hook string, matches func(rule) bool) bool {
-		return slices.ContainsFunc(all, func(c *chain) bool {
-			return c.hookIn(all) == hook && slices.ContainsFunc(c.lines, func(line string) bool {
-				r := parseRule(line)
-				return r.has("redirect") && !(redirectRule{c, line}).excludes(port) && matches(r)
-			})
-		})
-	}
+func redirectsAdopted(all []firewall.Redirect, lans []netip.Prefix, port uint16) bool {
+	all = slices.DeleteFunc(all, func(r firewall.Redirect) bool { return r.SparesServerPort(port) })
 	lacks := func(lan netip.Prefix) bool {
-		return !has("prerouting", func(r rule) bool {
-			return r.isForAdopted() && matchAddresses(r.valueOf("saddr"), lan) == certainly
+		return !slices.ContainsFunc(all, func(r firewall.Redirect) bool {
+			return r.Hook == firewall.Prerouting && r.IsForAdopted() && r.IsFrom(lan)
 		})
 	}
-	return !slices.ContainsFunc(lans, lacks) && has("output", func(rule) bool { return true })
+	return !slices.ContainsFunc(lans, lacks) && slices.ContainsFunc(all, func(r firewall.Redirect) bool { return r.Hook == firewall.Output })
 }
-
-// isForAdopted reports whether a redirect rule asks the policy rules of adopted servers. It works only for its own port.
-func (r rule) isForAdopted() bool { return r.has("fib") && r.has("mark") }

@@ -8,34 +8,13 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/firewall"
 )
 
 var adoptedServer, adoptedLAN = netip.MustParseAddrPort("192.0.2.2:8883"), netip.MustParsePrefix("10.1.0.0/24")
 
 func forwardChain(rules string) string {
 	return "table inet fw {\nchain c {\ntype filter hook forward priority 0; policy drop;\nct state established accept\n" + rules + "\n}\n}\n"
-}
-
-func TestDropsForwarded(t *testing.T) {
-	addresses := []netEntry{{prefix: netip.MustParsePrefix("10.1.0.1/24"), iface: "lan"}}
-	for rules, drops := range map[string]bool{
-		`iifname "lan" oifname "wan" accept`:                true,
-		`iifname "docker0" accept`:                          true,
-		`oifname "sheaf0" ip saddr 10.1.1.0/24 accept`:      true,
-		`oifname "sheaf0" ip daddr 10.99.0.1 accept`:        true,
-		`oifname "sheaf0" tcp dport 1883 accept`:            true,
-		`iifname "lan" accept`:                              false,
-		`oifname "sheaf0" ip saddr 10.1.0.0/16 accept`:      false,
-		`oifname "sheaf0" ip saddr 10.1.0.7 accept`:         false,
-		`oifname "sheaf0" ip saddr @devices accept`:         false,
-		`ip daddr { 192.0.2.1, 192.0.2.2 } accept`:          false,
-		`ip saddr != 10.1.1.0/24 ip daddr 0.0.0.0/0 accept`: false,
-	} {
-		s := ruleset{nft: parseNft(forwardChain(rules))}
-		if err := s.dropsForwarded(addresses, "sheaf0", adoptedLAN, adoptedServer); (err != nil) != drops {
-			t.Errorf("%s: got %v", rules, err)
-		}
-	}
 }
 
 func TestSteeringFindings(t *testing.T) {
@@ -77,7 +56,9 @@ func TestSteeringFindings(t *testing.T) {
 func TestUnreadFirewallIsNotPassed(t *testing.T) {
 	var out strings.Builder
 	h := newFakeHost(t)
-	h.host.forwardHooks = func() ([]string, error) { return []string{"c"}, nil }
+	h.host.hookedChains = func() (map[firewall.Hook][]string, error) {
+		return map[firewall.Hook][]string{firewall.Forward: {"c"}}, nil
+	}
 	d := &doctor{host: h.host, cfg: &engine.Config{TUN: new(config.TUN)}, out: &out, running: &engine.Status{
 		Steering: []status.Steering{{Server: adoptedServer, Tunnel: true}},
 		Peers:    []status.Peer{{Name: "pump", Paths: &status.Paths{FirewallFault: "legacy"}}, {Name: "mill", Paths: new(status.Paths)}},

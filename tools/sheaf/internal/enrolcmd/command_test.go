@@ -16,6 +16,7 @@ import (
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tunnel"
 )
@@ -28,8 +29,14 @@ type testHost struct {
 }
 
 func newTestHost(t *testing.T) *testHost {
+	root, run := t.TempDir(), func(context.Context, string) (string, error) { return "", os.ErrNotExist }
 	return &testHost{t: t, Host: &hostsetup.Host{
-		Root: t.TempDir(), Run: func(context.Context, string) (string, error) { return "", os.ErrNotExist },
+		Root: root, Run: run,
+		Firewall: &firewall.Host{
+			Root: root, Run: run,
+			Network:      func() (n firewall.Network, err error) { return n, nil },
+			HookedChains: func() (map[firewall.Hook][]string, error) { return nil, nil },
+		},
 		Attached: []netip.Prefix{netip.MustParsePrefix("10.2.0.1/24"), netip.MustParsePrefix("192.0.2.2/24")},
 	}}
 }

@@ -132,9 +132,9 @@ func TestFailedRestartIsUndone(t *testing.T) {
 func TestFirewallOpensUDPForItsBrokers(t *testing.T) {
 	const socketOn10000 = "0: 00000000:2710 00000000:0000 07"
 	for firewall, want := range map[[2]string]string{
-		{"iptables-save", ":INPUT DROP"}:    "-i sheaf0 -p udp --dport %d ",
-		{"firewall-cmd --state", "running"}: "--zone=sheaf --add-port=%d/udp",
-		{"nft -j list chains", `{"nftables":[{"chain":{"family":"inet","table":"f","name":"in","type":"filter","hook":"input"}}]}`}: "sheaf0 udp dport %d ",
+		{"iptables-save", "*filter\n:INPUT DROP"}: "-i sheaf0 -p udp --dport %d ",
+		{"firewall-cmd --state", "running"}:       "--zone=sheaf --add-port=%d/udp",
+		{"nft list ruleset", "table inet f {\nchain in {\ntype filter hook input priority 0; policy drop;"}: "sheaf0 udp dport %d ",
 	} {
 		h := newFakeHost(t, map[string]string{firewall[0]: firewall[1], "/proc/net/udp": socketOn10000})
 		for port, usesUDP := range map[uint16]bool{5683: true, 1884: true, 10000: true, 7000: true, 1883: false, 31883: false} {

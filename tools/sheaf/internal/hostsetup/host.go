@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"sheaf/tools/sheaf/internal/firewall"
 )
 
 // A Host gives access to the operating system. Tests substitute its files and programs.
@@ -27,6 +29,7 @@ type Host struct {
 	Run func(ctx context.Context, command string) (string, error)
 	// LookupIP resolves a name, as [net.Resolver.LookupNetIP] does.
 	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	Firewall *firewall.Host
 }
 
 // An Interface is a network interface.
@@ -38,7 +41,7 @@ type Interface struct {
 
 // Local returns this machine.
 func Local() *Host {
-	h := &Host{Run: run, LookupIP: net.DefaultResolver.LookupNetIP, Interfaces: map[netip.Addr]Interface{}}
+	h := &Host{Run: run, Firewall: firewall.Local(), LookupIP: net.DefaultResolver.LookupNetIP, Interfaces: map[netip.Addr]Interface{}}
 	interfaces, _ := net.Interfaces() // Without them, conflicts show when the gateway starts.
 	for _, i := range interfaces {
 		addresses, _ := i.Addrs()
@@ -113,6 +116,7 @@ func (h *Host) StateDir(config string) string {
 // A Gateway describes what a new gateway needs from its host.
 type Gateway struct {
 	Config   string           // Config is the absolute path of its configuration.
+	Tunnel   string           // Tunnel names its TUN interface, unless that is sheaf0.
 	Listen   uint16           // Listen is the port on which it accepts peers, or 0.
 	Endpoint netip.Addr       // Endpoint is the address that peers dial, unless they use a name.
 	Brokers  []netip.AddrPort // Brokers lists the host's own addresses and ports that peers use.

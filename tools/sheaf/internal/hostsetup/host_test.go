@@ -11,6 +11,7 @@ import (
 
 	"sheaf/internal/base/durable/durabletest"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/firewall"
 )
 
 // A fakeHost has the given files, whose names start with a slash, and outputs of commands.
@@ -32,6 +33,13 @@ func newFakeHost(t *testing.T, contents map[string]string) *fakeHost {
 			return "", errors.New("it failed")
 		}
 		return contents[command], nil
+	}
+	h.Firewall = &firewall.Host{
+		Root: h.Root, Run: h.Run,
+		HookedChains: func() (map[firewall.Hook][]string, error) { return nil, nil },
+		Network: func() (firewall.Network, error) {
+			return firewall.Network{Addresses: []firewall.Segment{{Prefix: netip.MustParsePrefix("10.2.0.1/24"), Interface: "lan0"}}}, nil
+		},
 	}
 	return h
 }
@@ -85,20 +93,25 @@ func TestOpenWrtKeepsItsOwnConfiguration(t *testing.T) {
 }
 
 func TestFirewalls(t *testing.T) {
+	const closed = "*filter\n:INPUT DROP\n:FORWARD DROP\n"
 	var all strings.Builder
 	for _, contents := range []map[string]string{
-		{"iptables-save": ":INPUT ACCEPT"},
+		{"iptables-save": "*filter\n:INPUT ACCEPT"},
 		{"/etc/openwrt_release": ""},
 		{"firewall-cmd --state": "running", "firewall-cmd --get-zone-of-interface=lan0": "internal"},
 		{"env LC_ALL=C ufw status": "Status: active"},
-		{"iptables-save": ":INPUT DROP", "ip6tables-save": ":INPUT DROP", "nft -j list chains": `{"nftables":[{"metainfo":{}},
-			{"chain":{"family":"ip","table":"filter","name":"INPUT","type":"filter","hook":"input"}},
-			{"chain":{"family":"ip","table":"nat","name":"in","type":"nat","hook":"input"}},
-			{"chain":{"family":"inet","table":"mine","name":"in","type":"filter","hook":"input"}},
-			{"chain":{"family":"inet","table":"mine","name":"across","type":"filter","hook":"forward"}}]}`},
+		{"iptables-save": closed, "ip6tables-save": closed, "nft list ruleset": `table inet mine {
+			chain translate {
+				type nat hook input priority 0; policy drop;
+			}
+			chain in {
+				type filter hook input priority 0; policy drop;
+			}
+			chain across {
+				type filter hook forward priority 0; policy drop;
+			}`},
 	} {
 		h := newFakeHost(t, contents)
-		h.Interfaces = map[netip.Addr]Interface{h.Attached[0].Addr(): {Name: "lan0"}}
 		hub := Gateway{Listen: 4747, Brokers: []netip.AddrPort{netip.MustParseAddrPort("10.99.0.1:1883")}, LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
 		h.firewall(t.Context(), hub).write(&all)
 		routed := Gateway{LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/16"), netip.MustParsePrefix("fd02::/64")}}
@@ -118,7 +131,6 @@ func TestRedirects(t *testing.T) {
 	var all strings.Builder
 	for _, contents := range []map[string]string{{"/etc/openwrt_release": "", "/etc/nftables.d/README": "", "nft --version": "1.0"}, {"/etc/openwrt_release": ""}, {"nft --version": "1.0"}, nil} {
 		h := newFakeHost(t, contents)
-		h.Interfaces = map[netip.Addr]Interface{h.Attached[0].Addr(): {Name: "lan0"}}
 		h.redirect(t.Context(), g).write(&all)
 		h.redirect(t.Context(), Gateway{LANs: g.LANs, Remote: g.Remote}).write(&all) // The full build needs no rule.
 	}

@@ -38,7 +38,7 @@ func (h *Host) redirect(ctx context.Context, g Gateway) step {
 		return step{}
 	}
 	var c commands
-	r, lans := g.Redirect, h.needs(g).lans
+	r, lans := g.Redirect, h.lans(g)
 	heading := "Redirect the clients to the gateway, or they will not use split mode"
 	hasNft := h.query(ctx, "nft --version") != ""
 	switch {
@@ -49,7 +49,7 @@ func (h *Host) redirect(ctx context.Context, g Gateway) step {
 		// firewall3 runs the script at every reload, and may have kept the earlier rules.
 		lines := []string{`add() { p=$1; shift; $p -t nat -C "$@" 2>/dev/null || $p -t nat -I "$@"; }`}
 		c.addFile(firewall3Script, append(lines, r.iptablesRules("add %s %s", lans, g.Remote)...))
-		c.addUCISection("sheaf_redirect", "include", "path="+firewall3Script+" reload=1")
+		c.addf("uci set firewall.sheaf_redirect=include; for o in path=%s reload=1; do uci set firewall.sheaf_redirect.$o; done", firewall3Script)
 		c = append(c, "uci commit firewall", "/etc/init.d/firewall reload")
 	case hasNft:
 		for _, chain := range r.nftChains(lans) {
@@ -94,7 +94,7 @@ func (r Redirect) programsChain(name string) string {
 // nftSource returns the conditions that match the LAN's packets, with a leading space.
 func (l lan) nftSource() (conditions string) {
 	if l.device != "" {
-		conditions = " iifname " + l.nftDevice()
+		conditions = " iifname " + strconv.Quote(l.device)
 	}
 	return fmt.Sprintf("%s %s saddr %v", conditions, l.pick("ip", "ip6"), l.prefix)
 }
@@ -121,7 +121,7 @@ func (r Redirect) iptablesRules(format string, lans []lan, remote []netip.Prefix
 			for _, l := range lans {
 				for _, server := range servers {
 					if l.pick("iptables", "ip6tables") == program {
-						rules.addf(format, program, fmt.Sprintf("PREROUTING%s -s %v -d %s -p tcp %s", option("-i", l.device), l.prefix, server, action))
+						rules.addf(format, program, fmt.Sprintf("PREROUTING%s -s %v -d %s -p tcp %s", l.iptablesSource(), l.prefix, server, action))
 					}
 				}
 			}
@@ -142,12 +142,13 @@ func joinPorts(ports []uint16, separator string) string {
 // AdoptedRedirectCommands returns the commands that redirect the clients of the adopted servers on some ports. It
 // returns none without nftables, because an iptables rule cannot depend on whether the gateway runs.
 func (h *Host) AdoptedRedirectCommands(ctx context.Context, g Gateway) []string {
-	if h.query(ctx, "nft --version") == "" {
+	runsFirewall3 := h.isOpenWrt() && !h.has(path.Dir(firewall4File))
+	if runsFirewall3 || h.query(ctx, "nft --version") == "" {
 		return nil
 	}
 	var c commands
-	chains := g.Redirect.adoptedChains(h.needs(g).lans)
-	if h.isOpenWrt() && h.has(path.Dir(firewall4File)) {
+	chains := g.Redirect.adoptedChains(h.lans(g))
+	if h.isOpenWrt() {
 		c.addFile(firewall4AdoptedFile, chains)
 		return append(c, "/etc/init.d/firewall reload")
 	}
@@ -177,4 +178,42 @@ func (r Redirect) adoptedChains(lans []lan) (chains []string) {
 		chains = append(chains, "chain sheaf_adopted_clients { type nat hook prerouting priority -100;"+rules+" }")
 	}
 	return append(chains, r.programsChain("sheaf_adopted_programs"))
+}
+
+// commands collects command lines.
+type commands []string
+
+func (c *commands) addf(format string, args ...any) { *c = append(*c, fmt.Sprintf(format, args...)) }
+
+// A lan is a prefix with the interface that leads to it. The interface is empty if it is unknown.
+type lan struct {
+	prefix netip.Prefix
+	device string
+}
+
+func (h *Host) lans(g Gateway) (all []lan) {
+	n, _ := h.Firewall.Network() // Without it, the rules name no interface.
+	for _, prefix := range g.LANs {
+		l := lan{prefix: prefix}
+		if segments := n.Without(g.tunnel()).Segments(prefix); len(segments) == 1 && segments[0].Prefix == prefix {
+			l.device = segments[0].Interface
+		}
+		all = append(all, l)
+	}
+	return all
+}
+
+// pick returns the word for the LAN's IP version.
+func (l lan) pick(v4, v6 string) string {
+	if l.prefix.Addr().Is4() {
+		return v4
+	}
+	return v6
+}
+
+func (l lan) iptablesSource() string {
+	if l.device == "" {
+		return ""
+	}
+	return " -i " + display.ShellQuote(l.device)
 }

@@ -45,7 +45,7 @@ func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 		tunnel = append(tunnel, own.Masked())
 	}
 	host, remote := hostsetup.Local(), c.sitePrefixes(tunnel)
-	g := hostsetup.Gateway{Brokers: adopted, Protocols: c.cfg.Bindings(), Remote: remote[:min(len(remote), maxReturnRoutes)]}
+	g := hostsetup.Gateway{Tunnel: c.cfg.TUN.Name, Brokers: adopted, Protocols: c.cfg.Bindings(), Remote: remote[:min(len(remote), maxReturnRoutes)]}
 	for _, destination := range added {
 		lans := host.HubLANs([]netip.Prefix{setkeys.RouteTo(destination)}, tunnel)
 		g.LANs = append(g.LANs, lans...)

@@ -1,4 +1,4 @@
-package doctor
+package firewall
 
 import (
 	"context"
@@ -7,16 +7,15 @@ import (
 	"net/netip"
 	"os/exec"
 	"slices"
+	"syscall"
 	"time"
-
-	"sheaf/tools/sheaf/internal/privilege"
 )
 
 const (
 	// generationInterval lets the calls for all servers and subnets share one look at the generation of nftables.
 	generationInterval = time.Second
 	// A listing is used for listingLifetime while the generation stays the same. It is used for blindLifetime if the
-	// rules can change without that, and so are the host's addresses.
+	// rules can change without that, and so are the host's addresses and routes.
 	listingLifetime, blindLifetime = 10 * time.Minute, time.Minute
 	// A listing may take listingTimeout. After a failure the next follows firstRetry later, and that wait doubles.
 	listingTimeout, firstRetry = 5 * time.Second, 4 * time.Second
@@ -28,33 +27,34 @@ const (
 // subnet to a server in the tunnel. It returns nil if they may pass. The function is cheap while the rules do not
 // change, works in a gateway that has dropped its privileges since this call, and must not be called concurrently.
 // After each listing of the rules, it passes onListing the reason why some could not be read, or nil.
-func NewForwardCheck(onListing func(fault error)) func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error {
-	h := localHost()
-	h.output = func(ctx context.Context, command string) (string, error) {
-		return runCommand(ctx, command, privilege.ForNetworkTool())
-	}
+// The programs that list the rules are started with attributes.
+func NewForwardCheck(attributes *syscall.SysProcAttr, onListing func(fault error)) func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error {
+	h := Local()
+	h.Run = runner(attributes)
 	h.holdTableNames()
-	return newForwardCheck(*h, onListing).check
+	return newForwardCheck(*h, readGeneration, onListing).check
 }
 
 // A forwardCheck follows the firewall of a running gateway.
 type forwardCheck struct {
-	host      host
-	onListing func(fault error)
+	host Host
+	// readGeneration fails if the kernel has no nftables.
+	readGeneration func() (uint32, error)
+	onListing      func(fault error)
 
 	// outputs has the last text that each command has listed without failing.
 	outputs map[string]string
-	rules   ruleset
+	rules   *Ruleset
 	// The rules are listed again at listAt, or once the kernel's generation differs. It is zero if there is none.
 	listAt     time.Time
 	generation uint32
 	// retry is the wait after the last listing, if that has failed.
 	retry time.Duration
 
-	addresses []netEntry
-	// The generation is read again at lookAt, and the addresses at addressesAt.
-	lookAt, addressesAt time.Time
-	// answers holds what follows from the rules and the addresses.
+	network Network
+	// The generation is read again at lookAt, and the network at networkAt.
+	lookAt, networkAt time.Time
+	// answers holds what follows from the rules and the network.
 	answers map[forwardQuestion]error
 }
 
@@ -64,10 +64,10 @@ type forwardQuestion struct {
 	server netip.AddrPort
 }
 
-func newForwardCheck(h host, onListing func(error)) *forwardCheck {
-	c := &forwardCheck{host: h, onListing: onListing, outputs: map[string]string{}, answers: map[forwardQuestion]error{}}
-	c.host.output = func(ctx context.Context, command string) (string, error) {
-		text, err := h.output(ctx, command)
+func newForwardCheck(h Host, readGeneration func() (uint32, error), onListing func(error)) *forwardCheck {
+	c := &forwardCheck{host: h, readGeneration: readGeneration, onListing: onListing, outputs: map[string]string{}, answers: map[forwardQuestion]error{}}
+	c.host.Run = func(ctx context.Context, command string) (string, error) {
+		text, err := h.Run(ctx, command)
 		if err == nil || errors.Is(err, exec.ErrNotFound) {
 			c.outputs[command] = text
 		}
@@ -77,10 +77,10 @@ func newForwardCheck(h host, onListing func(error)) *forwardCheck {
 }
 
 func (c *forwardCheck) check(tunnel string, subnet netip.Prefix, server netip.AddrPort) error {
-	if now := c.host.now(); !now.Before(c.lookAt) {
+	if now := time.Now(); !now.Before(c.lookAt) {
 		c.followRules(now)
-		c.followAddresses(now)
-		c.lookAt = c.host.now().Add(generationInterval)
+		c.followNetwork(now)
+		c.lookAt = time.Now().Add(generationInterval)
 	}
 	q := forwardQuestion{tunnel, subnet, server}
 	answer, ok := c.answers[q]
@@ -90,7 +90,7 @@ func (c *forwardCheck) check(tunnel string, subnet netip.Prefix, server netip.Ad
 	if len(c.answers) == maxAnswers {
 		clear(c.answers)
 	}
-	answer = c.rules.dropsForwarded(c.addresses, tunnel, subnet, server)
+	answer = c.rules.DropsForwarded(c.network, tunnel, subnet, server)
 	c.answers[q] = answer
 	return answer
 }
@@ -98,7 +98,7 @@ func (c *forwardCheck) check(tunnel string, subnet netip.Prefix, server netip.Ad
 // followRules lists the rules if they may have changed. It reads the generation first, so that a change during the
 // listing causes another.
 func (c *forwardCheck) followRules(now time.Time) {
-	generation, err := c.host.generation()
+	generation, err := c.readGeneration()
 	if err != nil {
 		generation = 0
 	}
@@ -110,9 +110,9 @@ func (c *forwardCheck) followRules(now time.Time) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), listingTimeout)
 	defer cancel()
-	c.rules = c.host.readRuleset(ctx, true, true)
+	c.rules = c.host.Read(ctx)
 	clear(c.answers)
-	fault := c.host.unread(&c.rules)
+	fault := c.rules.Unread(Forward)
 	c.onListing(fault)
 
 	wait := listingLifetime
@@ -125,33 +125,32 @@ func (c *forwardCheck) followRules(now time.Time) {
 		c.retry = min(max(2*c.retry, firstRetry), wait)
 		wait = c.retry
 	}
-	c.listAt = c.host.now().Add(wait)
+	c.listAt = time.Now().Add(wait)
 }
 
-// followAddresses reads the host's addresses if that is due. It keeps the earlier ones after a failure.
-func (c *forwardCheck) followAddresses(now time.Time) {
-	if now.Before(c.addressesAt) {
+// followNetwork reads the host's addresses and routes if that is due. It keeps the earlier ones after a failure.
+func (c *forwardCheck) followNetwork(now time.Time) {
+	if now.Before(c.networkAt) {
 		return
 	}
-	c.addressesAt = now.Add(blindLifetime)
-	if n, err := c.host.network(); err == nil && !slices.Equal(n.addresses, c.addresses) {
-		c.addresses = n.addresses
+	c.networkAt = now.Add(blindLifetime)
+	n, err := c.host.Network()
+	isSame := slices.Equal(n.Addresses, c.network.Addresses) && slices.Equal(n.Routes, c.network.Routes)
+	if err == nil && !isSame {
+		c.network = n
 		clear(c.answers)
 	}
 }
 
-// dropsForwarded returns an error if a forward chain is certain to drop new connections from a subnet to a server in
-// the tunnel. The host's addresses show the subnet's interface.
-func (s *ruleset) dropsForwarded(addresses []netEntry, tunnel string, subnet netip.Prefix, server netip.AddrPort) error {
-	a := arrival{protocol: "tcp", port: int(server.Port()), v6: server.Addr().Is6(), egress: tunnel, from: subnet, to: server.Addr()}
-	isOnLink := func(own netEntry) bool { return own.prefix.Bits() <= subnet.Bits() && own.prefix.Overlaps(subnet) }
-	if i := slices.IndexFunc(addresses, isOnLink); i >= 0 {
-		a.iface = addresses[i].iface
-	}
-	all := slices.Concat(s.iptables, s.nft)
-	for _, c := range all {
-		if c.forward && (c.isDualStack() || c.isIPv6() == a.v6) && a.isDroppedBy(c, all) {
-			return fmt.Errorf("chain %s of %s does not forward from %v to %s", c.name, c.table, subnet, tunnel)
+// DropsForwarded returns an error if the firewall is certain to drop the connections to a server in the tunnel,
+// from a subnet or from its part on one interface.
+func (s *Ruleset) DropsForwarded(n Network, tunnel string, subnet netip.Prefix, server netip.AddrPort) error {
+	for _, segment := range n.Without(tunnel).Segments(subnet) {
+		p := segment.Into(tunnel)
+		p.Protocol, p.Ports = "tcp", []uint16{server.Port()}
+		p.To = []netip.Prefix{netip.PrefixFrom(server.Addr(), server.Addr().BitLen())}
+		if v := s.Judge(p); v.Outcome == Dropped {
+			return fmt.Errorf("%v does not forward from %v to %s", v.Chain, segment.Prefix, tunnel)
 		}
 	}
 	return nil

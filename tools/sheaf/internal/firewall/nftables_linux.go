@@ -1,4 +1,4 @@
-package doctor
+package firewall
 
 import (
 	"encoding/binary"
@@ -48,16 +48,19 @@ func readGeneration() (uint32, error) {
 	return 0, errors.New("the kernel's reply has no generation")
 }
 
-// readForwardHooks returns the names of the chains of nftables that see forwarded IP packets.
-func readForwardHooks() (chains []string, err error) {
+// readHookedChains returns the names of the chains of nftables that see incoming or forwarded IP packets.
+func readHookedChains() (map[Hook][]string, error) {
+	hooks := map[uint32]Hook{unix.NF_INET_LOCAL_IN: Input, unix.NF_INET_FORWARD: Forward}
+	chains := map[Hook][]string{}
 	replies, err := askNftables(unix.NFT_MSG_GETCHAIN, unix.NLM_F_DUMP)
 	for _, b := range replies {
-		hook := attribute(attribute(b, sizeofNfgenmsg, unix.NFTA_CHAIN_HOOK), 0, unix.NFTA_HOOK_HOOKNUM)
-		if len(hook) != 4 || binary.BigEndian.Uint32(hook) != unix.NF_INET_FORWARD {
+		number := attribute(attribute(b, sizeofNfgenmsg, unix.NFTA_CHAIN_HOOK), 0, unix.NFTA_HOOK_HOOKNUM)
+		if len(number) != 4 {
 			continue
 		}
-		if family := b[0]; family == unix.NFPROTO_INET || family == unix.NFPROTO_IPV4 || family == unix.NFPROTO_IPV6 {
-			chains = append(chains, strings.TrimRight(string(attribute(b, sizeofNfgenmsg, unix.NFTA_CHAIN_NAME)), "\x00"))
+		hook, family := hooks[binary.BigEndian.Uint32(number)], b[0]
+		if hook != "" && (family == unix.NFPROTO_INET || family == unix.NFPROTO_IPV4 || family == unix.NFPROTO_IPV6) {
+			chains[hook] = append(chains[hook], strings.TrimRight(string(attribute(b, sizeofNfgenmsg, unix.NFTA_CHAIN_NAME)), "\x00"))
 		}
 	}
 	return chains, err

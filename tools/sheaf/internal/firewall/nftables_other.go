@@ -1,9 +1,9 @@
 //go:build !linux
 
-package doctor
+package firewall
 
 import "errors"
 
 func readGeneration() (uint32, error) { return 0, errors.ErrUnsupported }
 
-func readForwardHooks() ([]string, error) { return nil, errors.ErrUnsupported }
+func readHookedChains() (map[Hook][]string, error) { return nil, errors.ErrUnsupported }

@@ -7,23 +7,6 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
-func TestStripRule(t *testing.T) {
-	for line, want := range map[string]string{
-		"jump zone_log\n":           "jump zone_log",
-		"goto log\n":                "goto log",
-		"jump counter_drop":         "jump counter_drop",
-		"-A no-comment -j counter":  "-A no-comment counter",
-		`iifname "log" accept`:      "iifname log accept",
-		`counter name "a b" accept`: "accept",
-		`counter packets 1 bytes 2 log prefix "accept; " level info drop comment "or accept"`: "drop",
-		`-m comment --comment "a \" accept" -j LOG --log-prefix "DROP "`:                      "LOG",
-	} {
-		if got := stripRule(line); got != want {
-			t.Errorf("%s: got %q, want %q", line, got, want)
-		}
-	}
-}
-
 // The listing has the filter chains of firewalld 1.3, with the uplink in the zone "external".
 func TestFirewalld(t *testing.T) {
 	const port = "udp dport 4747 accept\ntcp dport 4747 accept"
@@ -34,7 +17,8 @@ func TestFirewalld(t *testing.T) {
 		{"input chains", "filter_IN_external_allow", port, "from the tunnel to 10.99.0.1:1883 fix: firewall-cmd --permanent --new-zone=sheaf;"},
 		{"forward chains", "", "", "--policy=sheaf-out --add-rich-rule='rule family=ipv4 source address=10.1.0.0/16 accept'"},
 		{"forward chains", "filter_FORWARD_ZONES", `iifname "sheaf0" goto filter_FWD_public`, "drops forwarded packets"},
-		{"forward chains", "filter_FORWARD_POLICIES_pre", `iifname "sheaf0" oifname "lan0" accept`, "ok firewall"},
+		{"forward chains", "filter_FORWARD_POLICIES_pre", `iifname "sheaf0" oifname "lan0" accept`, "drops forwarded packets between 10.1.0.0/16 on eth0"},
+		{"forward chains", "filter_FORWARD_POLICIES_pre", `iifname "sheaf0" oifname "eth0" accept`, "ok firewall"},
 	} {
 		x := &trial{T: t, fakeHost: newFakeHost(t)}
 		x.reaching("10.99.0.2", "reach = ['10.1.0.0/16']")
@@ -42,7 +26,6 @@ func TestFirewalld(t *testing.T) {
 		start := "chain " + test.chain + " {\n"
 		x.outputs = map[string]string{
 			"nft list ruleset":                          strings.NewReplacer("wan0", "eth0", start, start+test.rules+"\n").Replace(clitest.ReadText(t, "testdata/firewalld.nft")),
-			"ip -4 route show default":                  "default via 10.1.0.254 dev eth0\n",
 			"firewall-cmd --get-zone-of-interface=eth0": "external\n",
 		}
 		got := strings.Join(x.findings(test.check), " ")

@@ -1,4 +1,4 @@
-package doctor
+package firewall
 
 import (
 	"errors"
@@ -15,12 +15,12 @@ import (
 // maxTableNames bounds what is read of a list of tables, in bytes. The kernel has five tables.
 const maxTableNames = 256
 
-func (h *host) openTableNames(program string) (*os.File, error) {
+func (h *Host) openTableNames(program string) (*os.File, error) {
 	return os.Open(h.file("/proc/net/" + strings.TrimSuffix(program, "tables") + "_tables_names"))
 }
 
 // holdTableNames opens the lists of tables for the rest of the process's life, which may go on under another user.
-func (h *host) holdTableNames() {
+func (h *Host) holdTableNames() {
 	h.tableNames = map[string]*os.File{}
 	for _, program := range iptablesPrograms {
 		if f, err := h.openTableNames(program); err == nil {
@@ -31,14 +31,13 @@ func (h *host) holdTableNames() {
 
 // hasLegacyFilter reports whether the legacy backend of a program has a filter table. Without access to the list of
 // tables, the sign is the table's module, which the kernel loads at its first use.
-func (h *host) hasLegacyFilter(program string) bool {
+func (h *Host) hasLegacyFilter(program string) bool {
 	f := h.tableNames[program]
 	if f == nil {
 		var err error
 		f, err = h.openTableNames(program)
 		if errors.Is(err, fs.ErrPermission) {
-			_, err := os.Stat(h.file("/sys/module/" + strings.TrimSuffix(program, "s") + "_filter/initstate"))
-			return err == nil
+			return h.has("/sys/module/" + strings.TrimSuffix(program, "s") + "_filter/initstate")
 		}
 		if err != nil {
 			return false
