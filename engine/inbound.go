@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/reflector"
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/split"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -39,6 +40,7 @@ type inbound struct {
 	contention contention
 	rejecter   rejecter
 	steering   *steering
+	split      *split.Proxy
 	reflector  *reflector.Reflector
 }
 
@@ -64,6 +66,9 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		*buf = appendTranslated((*buf)[:0], m, packets[:n])
 	}
 	permitted := in.steering.divert(now, p, in.filter(now, p, packets[:n]))
+	if class == tunnel.ClassMessages && p.Split.WasEnabled() {
+		permitted = slices.DeleteFunc(permitted, in.isSecondAnswer)
+	}
 	for chunk := range slices.Chunk(permitted, in.contention.quantum(now, p)) {
 		if err := in.local.write(chunk); err != nil && !isClosed(err) {
 			in.log.Warn("packets not delivered", "peer", p.Name, "packets", len(chunk), "err", err)
@@ -90,6 +95,12 @@ func (in *inbound) takeSegments(now time.Duration, p *peers.Peer, packets [][]by
 		p.Meter.Charge(now, len(packets)-len(others), bytes)
 	}
 	return others
+}
+
+// isSecondAnswer reports whether a packet would complete a handshake that split mode is answering.
+func (in *inbound) isSecondAnswer(packet []byte) bool {
+	var h ip.Header
+	return h.Parse(packet) == nil && in.split.IsSecondAnswer(&h)
 }
 
 var translationBuffers = sync.Pool{New: func() any { return new([]byte) }}

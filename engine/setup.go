@@ -192,7 +192,7 @@ func (g *Gateway) buildDataPath(network tunnel.Network) error {
 	}
 	g.outbound.split, g.outbound.reflector = g.split, g.reflector
 	g.resets = conntrack.NewPacer(g.resetOne)
-	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, reflector: g.reflector, log: g.log}
+	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, split: g.split, reflector: g.reflector, log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{
 		cfg: g.cfg, codec: codec, timing: &g.timing, rules: advice.NewRules(codec.Registry), clock: g.clock, log: g.log, memory: &g.memory,

@@ -240,6 +240,17 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	return verdict
 }
 
+// IsSecondAnswer reports whether a peer's packet is a server's SYN-ACK for a client that the proxy answers itself. An
+// earlier SYN of that client has then crossed in packet mode, as it can just before the gateway restarts.
+func (x *Proxy) IsSecondAnswer(h *ip.Header) bool {
+	if !layer4.TCPFlags(h).Contains(header.TCPFlagSyn|header.TCPFlagAck) || !x.HasStarted() || x.hosts == nil {
+		return false
+	}
+	server, client, _ := layer4.ConnectionOf(h)
+	_, isPending := x.consulting.Load(stream.Key{Local: client, Remote: server})
+	return isPending || x.hosts.HasConnection(server, client)
+}
+
 // judgeSYN decides on a client's SYN whose next hop is the peer p.
 func (x *Proxy) judgeSYN(now time.Duration, client, server netip.AddrPort, p *Peer) Verdict {
 	if t, ok := x.cfg.TLS[server]; ok {
