@@ -68,7 +68,7 @@ install: ## Install the programs, service and documentation below DESTDIR and PR
 uninstall: ## Remove what install wrote, and keep the key and the configuration
 	@packaging/install.sh uninstall '$(DESTDIR)' '$(PREFIX)'
 
-packages: ## Build .deb, .rpm, .ipk and .tar.xz packages for TARGETS in bin/packages
+packages: ## Build .deb, .rpm, .ipk, .apk and .tar.xz packages for TARGETS in bin/packages
 	GO=$(GO) GOTOOLCHAIN=$(PACKAGE_GO) packaging/build.sh bin/packages $(TARGETS)
 
 passt: ## Build bin/passt, which QEMU's -netdev passt starts instead of passt (docs/vm.md)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # build.sh FOLDER TARGET... makes a .deb, an .rpm and a .tar.xz in FOLDER for each target, and
 # leaves what they hold in FOLDER/TARGET. Targets are amd64, arm64, armv7, mips and mipsle, each
-# also with -slim behind it. A slim target also gets .ipk files for OpenWrt.
+# also with -slim behind it. A slim target also gets .ipk and .apk files for OpenWrt.
 # It needs Go, GNU tar, gzip and xz, and no root.
 set -euo pipefail
 umask 022
@@ -60,7 +60,7 @@ for target; do
 	for format in deb rpm; do
 		(cd "$root" && "$tools/nfpm" package -f "$tools/nfpm.yaml" -p $format -t "$file.$format")
 	done
-	[ "$cpu" = "$target" ] || packaging/ipk.sh "$out" "$root" "$cpu"
+	[ "$cpu" = "$target" ] || packaging/openwrt.sh "$out" "$root" "$cpu"
 done
 shopt -s nullglob
-cd "$out" && sha256sum ./*.deb ./*.rpm ./*.tar.xz ./*.ipk >SHA256SUMS
+cd "$out" && sha256sum ./*.deb ./*.rpm ./*.tar.xz ./*.ipk ./*.apk >SHA256SUMS

@@ -154,6 +154,8 @@ func TestTargets(t *testing.T) {
 			if strings.HasSuffix(target, "-slim") {
 				_, ipk := unpackIPK(t, ipkPath(cpu.ipk))
 				run(t, "cmp", a.binary, ipk+"/usr/bin/sheaf")
+				_, apk := unpackAPK(t, apkPath(cpu.ipk))
+				run(t, "cmp", a.binary, apk+"/usr/bin/sheaf")
 			}
 			checkStatic(t, a.binary)
 			info, err := buildinfo.ReadFile(a.binary)

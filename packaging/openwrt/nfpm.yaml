@@ -1,4 +1,5 @@
-# The .ipk, which ipk.sh builds without the SDK. It has the same files as the package of sheaf/Makefile.
+# The .ipk and the .apk, which openwrt.sh builds without the SDK. They have the same files as the package of
+# sheaf/Makefile. nfpm writes version 2 of the .apk format, which apk-tools 3 installs as well as its own.
 name: sheaf
 arch: ${ARCH}
 version: ${VERSION}
@@ -17,8 +18,15 @@ contents:
   - {src: sheaf/files/sheaf.config, dst: /etc/config/sheaf, type: config, file_info: {mode: 0600}}
   - {dst: /etc/sheaf, type: dir, file_info: {mode: 0755}}
   # A firmware upgrade keeps the paths that this file lists. The SDK generates it from the conffiles.
-  - {src: ipk/keep, dst: /lib/upgrade/keep.d/sheaf, file_info: {mode: 0644}}
+  - {src: control/keep, dst: /lib/upgrade/keep.d/sheaf, file_info: {mode: 0644}}
+  # openwrt.sh generates these two lists.
+  - {src: sheaf.list, dst: /lib/apk/packages/sheaf.list, packager: apk, file_info: {mode: 0644}}
+  - {src: sheaf.conffiles_static, dst: /lib/apk/packages/sheaf.conffiles_static, packager: apk, file_info: {mode: 0644}}
 scripts:
-  preinstall: ipk/preinst
-  postinstall: ipk/postinst
-  preremove: ipk/prerm
+  preinstall: control/preinst
+  postinstall: control/postinst
+  preremove: control/prerm
+apk:
+  scripts:
+    preupgrade: control/preinst
+    postupgrade: control/postinst

@@ -1,4 +1,4 @@
-# sheaf for the OpenWrt releases that use apk; see docs/install.md. This packages the static slim binary
+# sheaf for those who build their own OpenWrt feed or firmware. This packages the static slim binary
 # from `make packages`, because the SDK's Go may be too old to build it.
 #
 # Run `make packages` with the router's slim target, and then run this in the router's SDK:
