@@ -27,6 +27,7 @@ func TestIPKMatchesTheFeed(t *testing.T) {
 	contains(t, read(t, control+"/control"), "Package: sheaf\n", "Version: "+version.Number+"-1\n", "Depends: kmod-tun\n")
 	contains(t, read(t, control+"/conffiles"), "/etc/config/sheaf\n")
 	contains(t, read(t, data+"/lib/upgrade/keep.d/sheaf"), "/etc/sheaf/\n")
+	contains(t, read(t, "openwrt/sheaf/Makefile"), "/conffiles\n/etc/config/sheaf\n"+read(t, data+"/lib/upgrade/keep.d/sheaf")+"endef\n")
 	run(t, "sh", "-ec", `cd "$0"; test -x preinst -a -x postinst -a -x prerm`, control)
 
 	feed := installFromFeed(t, runtime.GOARCH)

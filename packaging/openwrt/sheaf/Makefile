@@ -40,6 +40,8 @@ endef
 define Package/sheaf/conffiles
 /etc/config/sheaf
 /etc/sheaf/
+/etc/mosquitto/sheaf.d/
+/etc/mosquitto/devices.passwd
 endef
 
 define Build/Compile
