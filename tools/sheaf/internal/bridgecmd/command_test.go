@@ -250,6 +250,8 @@ func TestRefusalChangesNothing(t *testing.T) {
 		line  string
 	}{
 		"apt-get install mosquitto":  {files{"mosquitto -h": ""}, install},
+		"opkg install mosquitto-ssl": {files{"mosquitto -h": "", "/etc/openwrt_release": ""}, install},
+		"apk add mosquitto-ssl":      {files{"mosquitto -h": "", "/etc/openwrt_release": "", "/usr/bin/apk": ""}, install},
 		"2.0 or later":               {files{"mosquitto -h": "mosquitto version 1.6.9"}, install},
 		"sheaf did not write it":     {files{installed: ""}, install},
 		"has been edited":            {files{installed: edited}, install},

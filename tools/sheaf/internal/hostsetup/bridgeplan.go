@@ -141,6 +141,9 @@ func (p *BridgePlan) Check() error {
 		install := "sudo apt-get install mosquitto"
 		if p.host.isOpenWrt() {
 			install = "opkg install mosquitto-ssl"
+			if p.host.has("/usr/bin/apk") {
+				install = "apk add mosquitto-ssl"
+			}
 		}
 		return fmt.Errorf("--install needs the program mosquitto and %s; install them, for example with: %s", mosquitto.MainFile, install)
 	case p.Release.Major < 2:
