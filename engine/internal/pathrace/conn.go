@@ -53,6 +53,8 @@ type conn struct {
 	events chan event
 	// input has the events that carry bytes. It is not read while held is full.
 	input chan event
+	// superseded has a token once the client has begun another connection.
+	superseded chan struct{}
 	// admission gets nil if the client's SYN is to be accepted, and otherwise the reason to refuse it.
 	admission chan error
 	// decided is closed once chosen is final. That is nil if the connection has failed.
@@ -80,7 +82,7 @@ const (
 func newConn(ctx context.Context, s *Server, client netip.AddrPort) *conn {
 	c := &conn{
 		server: s, client: client, events: make(chan event), input: make(chan event), admission: make(chan error, 1),
-		decided: make(chan struct{}),
+		superseded: make(chan struct{}, 1), decided: make(chan struct{}),
 	}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	return c
@@ -202,6 +204,8 @@ func (c *conn) await(timer <-chan time.Time) bool {
 		e(c.server.now())
 	case e := <-input:
 		e(c.server.now())
+	case <-c.superseded:
+		c.race.isSuperseded = c.race.client == clientClosed
 	case <-timer:
 	case <-c.ctx.Done():
 	}

@@ -112,6 +112,8 @@ type race struct {
 	tunnel, direct attempt
 	client         clientState
 	greeting       greeting
+	// isSuperseded is set if the client has begun another connection after its FIN.
+	isSuperseded bool
 	// These are the times of the client's handshake, of its first bytes and of its FIN.
 	acceptedAt, greetedAt, closedAt time.Duration
 }
@@ -148,7 +150,8 @@ func (r *race) hasClientLeft() bool { return r.greeting.isRepeatable() && r.hasC
 
 func (r *race) hasClientGivenUp() bool {
 	hasClosedLate := r.client == clientClosed && r.greeting != greetingNone && r.closedAt-r.greetedAt >= giveUpTime
-	return hasClosedLate || r.client == clientBroken
+	hasLoggedInAgain := r.isSuperseded && (r.greeting == greetingLogin || r.greeting == greetingPipelined)
+	return hasClosedLate || hasLoggedInAgain || r.client == clientBroken
 }
 
 // needsAnswer reports whether the server's silence would be a failure that the client can be saved from.

@@ -91,6 +91,7 @@ func (s *Server) Serve(ctx context.Context, r netstack.Request) {
 		c.cancel()
 	}
 	c.race, c.lost = s.history.begin(now, client.Addr())
+	s.supersede(client.Addr())
 	s.conns[c] = struct{}{}
 	s.mu.Unlock()
 
@@ -101,6 +102,19 @@ func (s *Server) Serve(ctx context.Context, r netstack.Request) {
 	delete(s.conns, c)
 	if d := s.history.devices[client.Addr()]; d != nil && d.directAt != 0 && c.path == pathDirect {
 		d.directAt = s.now()
+	}
+}
+
+// supersede tells a client's races that it has begun another connection. The caller holds mu.
+func (s *Server) supersede(client netip.Addr) {
+	for c := range s.conns {
+		if c.path != pathUndecided || c.client.Addr() != client {
+			continue
+		}
+		select {
+		case c.superseded <- struct{}{}:
+		default:
+		}
 	}
 }
 

@@ -101,6 +101,23 @@ func TestAbandonedBytesPrecedeTheNextAttempt(t *testing.T) {
 	})
 }
 
+// The client's timeout expires so soon after its login that the close may be a half-close.
+func TestNextAttemptEndsTheRaceOfAClosedLogin(t *testing.T) {
+	for first, want := range map[string]string{login: "D", login + publish: "D D:login+publish"} {
+		runWorld(t, func(w *world) {
+			w.change(func() { w.tunnel = drops })
+			c := w.dial(1, first)
+			time.Sleep(tunnelsHeadStart + 2*rtt)
+			_ = c.CloseWrite()
+			time.Sleep(rtt)
+			w.dial(1, "").leave()
+			w.wantLog(want)
+			time.Sleep(minute)
+			w.wantLog("D")
+		})
+	}
+}
+
 func TestHelloDoesNotWaitForTheHub(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.dial(1, hello).want("T", 2*rtt)
