@@ -84,6 +84,8 @@ type history struct {
 	since           time.Duration
 	// isBypassed is set once the direct path has been shown to work during the current outage.
 	isBypassed bool
+	// firstLossAt is when the current outage first cost a client an attempt, or zero.
+	firstLossAt time.Duration
 
 	// cause and failedAt describe the last failure that the direct path did not share.
 	cause    Cause
@@ -110,7 +112,7 @@ func (h *history) observe(now time.Duration, link Link) {
 	if link.Down == h.down {
 		return
 	}
-	h.down, h.since = link.Down, now
+	h.down, h.since, h.firstLossAt = link.Down, now, 0
 	if link.Down {
 		if h.cause == CauseSilent && h.failures == 1 && now-h.failedAt < raceTime { // The outage explains the silence.
 			h.cause, h.failures, h.avoidUntil, h.isBypassed = CauseOutage, 0, 0, true
@@ -215,6 +217,9 @@ func (h *history) answeredDirectly(now time.Duration, a answer) {
 	h.serverDownAt, h.answerTime = 0, min(a.took, maxAnswerTime)
 	isSlowOnBothPaths := a.cause == CauseSilent && a.took >= headStart
 	switch cause := h.explain(a.cause); {
+	case cause == CauseOutage && h.down && a.wasLost && now < h.firstLossAt+grace+recoveryGrace:
+		// The client has not given the tunnel a grace period, and the link may have returned only just before.
+		h.lose(now, a.client, cause)
 	case cause == CauseOutage && h.down:
 		h.bypass(now)
 	case cause == CauseNone, cause == CauseOutage, isSlowOnBothPaths:
@@ -251,6 +256,9 @@ func (h *history) fail(now time.Duration, a answer) {
 // lose makes a client's next attempt prefer the direct path.
 func (h *history) lose(now time.Duration, client netip.Addr, cause Cause) {
 	h.device(now, client).lost = h.explain(cause)
+	if h.down && h.firstLossAt == 0 {
+		h.firstLossAt = now
+	}
 }
 
 // returnTime returns when a client's direct connection, which was made at landedAt, may be reset.

@@ -302,6 +302,19 @@ func TestGapResetsNothing(t *testing.T) {
 	}
 }
 
+func TestImpatientDeviceResetsNoOtherAfterAGap(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.gap(minute, 3*sec)
+		time.Sleep(minute)
+		w.dial(2, login).leave()
+		time.Sleep(sec)
+		w.dial(2, login).want("D", 2*rtt)
+		time.Sleep(minute)
+		old.wantOpen()
+	})
+}
+
 // The link returns for long enough to answer the probe, but not for the tunnel.
 func TestSecondGapResetsNothing(t *testing.T) {
 	runWorld(t, func(w *world) {
