@@ -26,7 +26,6 @@ const (
 // checkInvariants judges a run with gateways that has ended. The findings go to its world.
 func (t *adoptionTrial) checkInvariants(control *adoptionRecord) {
 	events := t.events()
-	firstReturn := never
 	for i := range t.Devices {
 		v := &deviceView{t, &t.Devices[i], i, control, events}
 		for _, s := range t.sessionsOf(i) {
@@ -34,19 +33,23 @@ func (t *adoptionTrial) checkInvariants(control *adoptionRecord) {
 		}
 		v.checkAttempts()
 		v.checkLosses()
-		returns := v.checkWills()
-		v.checkSilence(returns)
-		firstReturn = slices.Min(append(returns, firstReturn))
+		v.checkSilence(v.checkWills())
 	}
-	t.checkReturn(events, firstReturn)
+	t.checkReturn(events)
 }
 
 // checkReturn checks that all devices are back in the tunnel in the end, and that no direct session has outlasted
 // the time for that. If a device has landed on the direct path after a return, the site may wait for hours.
-func (t *adoptionTrial) checkReturn(events []adoptionEvent, firstReturn time.Duration) {
+func (t *adoptionTrial) checkReturn(events []adoptionEvent) {
 	for device := range t.Devices {
 		if !t.isInTunnel(device) {
 			t.w.find(staysDirect, "device %d, until %v", device, t.stopped)
+		}
+	}
+	firstReturn := never
+	for _, s := range t.sessions {
+		if a := s.attempt; s.isDirect && a.reason == endedByNetwork && a.ended >= a.began+returnDelay {
+			firstReturn = min(firstReturn, a.ended)
 		}
 	}
 	if slices.ContainsFunc(t.sessions, func(s *brokerSession) bool { return s.isDirect && s.attempt.began >= firstReturn }) {
