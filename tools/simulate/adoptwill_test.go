@@ -107,7 +107,7 @@ func (v *deviceView) wasTooImpatient(a *deviceAttempt) bool {
 // mayBeReturn reports whether the site may have reset a session to bring its device back into the tunnel.
 func (v *deviceView) mayBeReturn(s *brokerSession, earlier []time.Duration) bool {
 	end := s.firstEnd()
-	if !s.isDirect || !v.anyEvent(func(e adoptionEvent) bool { return e.mayDivert() && e.from+returnDelay <= end.ended }) {
+	if !s.isDirect || end.ended < s.attempt.began+returnDelay { // checkSession judges why the session was direct.
 		return false
 	}
 	if len(earlier) == 0 {
