@@ -2,7 +2,10 @@
 
 package simulate
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // This file states the times of adoption, which docs/routing.md documents.
 
@@ -65,12 +68,13 @@ func (d *deviceSpec) idleTime() time.Duration {
 // noticeTime is the longest time for which a connected device puts nothing into the tunnel that the hub must answer.
 // Split mode answers the pings that it can read and sends a heartbeat instead. It also lets the loss of messages at
 // QoS 0 go unnoticed for up to revealTime, and notices it with a later one.
-func (c *adoptionCase) noticeTime(d *deviceSpec) time.Duration {
+// Over TCP, the kernel of a frozen hub still acknowledges such messages, and only the heartbeat or a ping notices.
+func (c *adoptionCase) noticeTime(d *deviceSpec, kind incidentKind) time.Duration {
 	const revealTime = 20 * sec
 	switch {
 	case !c.Split:
 		return d.idleTime()
-	case c.Broker.TLS == noTLS && d.Kind == subscribingDevice:
+	case c.Broker.TLS == noTLS && d.Kind == subscribingDevice, kind == hubFreezes && d.QoS == 0 && slices.Contains(c.Carriers, "tls"):
 		return max(d.Keepalive, heartbeat*3/2)
 	}
 	return d.idleTime() + onlyIf(d.QoS == 0, revealTime)

@@ -104,7 +104,7 @@ func (v *deviceView) silenceOf(e adoptionEvent) time.Duration {
 		return v.latency()
 	case e.kind.holdsTunnel(), e.kind.stopsHub():
 		meetsGap := v.anyEvent(func(o adoptionEvent) bool { return o.kind == coverageGap && o.affects(e.from, e.to) })
-		eviction := onlyIf(e.kind != hubRestarts, v.noticeTime(v.deviceSpec)) + v.evictionTime() + onlyIf(meetsGap, slowProbeGrace)
+		eviction := onlyIf(e.kind != hubRestarts, v.noticeTime(v.deviceSpec, e.kind)) + v.evictionTime() + onlyIf(meetsGap, slowProbeGrace)
 		return min(eviction, v.stallOf(e), v.connectionLeft(e.from)+v.latency())
 	case e.kind == siteCrashes, e.kind == rulesInstalled: // The device finds out when it next sends, or gives a handshake up.
 		return min(max(v.idleTime(), v.Timeout), v.connectionLeft(e.from)) + v.latency()
