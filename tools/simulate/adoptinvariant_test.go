@@ -82,7 +82,7 @@ func (v *deviceView) checkSession(s *brokerSession) {
 	if s.isDirect && !v.mayBeDirect(s) {
 		v.w.find(needlessDirect, "%v", s)
 	}
-	if v.isDisplaced(s) {
+	if v.isDisplaced(s) && !v.wasHeldUp(s.successor) {
 		v.w.find(displaced, "%v is taken over by %v", s, s.successor)
 	}
 	if s.sawBareFIN && s.attempt.ended > s.ended {
@@ -101,6 +101,15 @@ func (v *deviceView) isDisplaced(s *brokerSession) bool {
 		return !next.isDirect && s.isDirect
 	}
 	return !next.isDirect || !v.anyEvent(func(e adoptionEvent) bool { return e.kind == coverageGap && e.overlaps(next.attempt.began, next.began) })
+}
+
+// wasHeldUp reports whether a session's CONNECT has waited in a frozen hub or in a stalled link, from where the site
+// cannot take it back. The session may be nil.
+func (v *deviceView) wasHeldUp(s *brokerSession) bool {
+	return s != nil && !s.isDirect && v.anyEvent(func(e adoptionEvent) bool {
+		keepsPackets := e.kind == hubFreezes || e.kind == tunnelStalls
+		return keepsPackets && s.attempt.began <= e.from && e.to <= s.began && s.began <= e.to+v.latency()
+	})
 }
 
 // isHeld reports whether the tunnel may have cost a device an attempt before a time. The site then leaves the device on

@@ -88,7 +88,9 @@ func (v *deviceView) checkWills() (returns []time.Duration) {
 	}
 	for _, s := range v.willsOf(v.number) {
 		switch {
-		case s.firstEnd().ended >= v.stopped+lastDelivery, v.wasTooImpatient(s.attempt), assign(s, map[int]bool{}):
+		case s.firstEnd().ended >= v.stopped+lastDelivery:
+		case v.wasTooImpatient(s.attempt), v.wasHeldUp(s.successor):
+		case assign(s, map[int]bool{}):
 		case v.mayBeReturn(s, returns):
 			returns = append(returns, s.firstEnd().ended)
 		default:
