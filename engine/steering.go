@@ -66,7 +66,7 @@ func (g *Gateway) openSteering() {
 		cfg.Steer = port.Steer
 	}
 	if tun := g.local.tun; tun != nil {
-		cfg.Connections, cfg.Untranslate = listConnections, hostconns.Untranslate
+		cfg.Connections, cfg.Untranslate, cfg.Untrack = listConnections, hostconns.Untranslate, hostconns.Untrack
 		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
 	}
 	s.Site = steer.New(cfg)

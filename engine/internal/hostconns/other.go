@@ -15,3 +15,6 @@ func Forwards() bool { return false }
 
 // Untranslate is not supported on this system.
 func Untranslate(Conn) error { return errors.ErrUnsupported }
+
+// Untrack is not supported on this system.
+func Untrack(Conn) error { return errors.ErrUnsupported }

@@ -18,8 +18,7 @@ const (
 // packets over another interface, and a firewall still takes them for part of an established connection. With a
 // masqueraded entry, the kernel would drop the client's first such packet. It needs ctnetlink and CAP_NET_ADMIN.
 func Untranslate(c Conn) error {
-	remove := newRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, c)
-	if _, err := remove.Execute(unix.NETLINK_NETFILTER, 0); err != nil {
+	if err := Untrack(c); err != nil {
 		return err
 	}
 	info := nl.NewRtAttr(unix.NLA_F_NESTED|nl.CTA_PROTOINFO, nil)
@@ -32,6 +31,13 @@ func Untranslate(c Conn) error {
 	create.AddData(nl.NewRtAttr(nl.CTA_TIMEOUT, nl.BEUint32Attr(untranslatedTimeout)))
 	create.AddData(info)
 	_, err := create.Execute(unix.NETLINK_NETFILTER, 0)
+	return err
+}
+
+// Untrack removes the kernel's entry for a connection, so that the NAT rules apply to its next packet as to a first
+// one. It needs ctnetlink and CAP_NET_ADMIN.
+func Untrack(c Conn) error {
+	_, err := newRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, c).Execute(unix.NETLINK_NETFILTER, 0)
 	return err
 }
 

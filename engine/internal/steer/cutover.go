@@ -48,6 +48,7 @@ func (s *Site) advance(now time.Duration, v *server) (deadline time.Duration) {
 	default:
 		v.stale, v.applied = nil, Plan{}
 		s.steer(v, false)
+		s.untrackAttempts(v)
 		v.enter(phaseDirect, nil)
 		s.cfg.OnDirect(v.address)
 		return never
@@ -69,6 +70,7 @@ func (s *Site) enterTunnel(now time.Duration, v *server) {
 	v.applied = v.plan
 	v.enter(phaseEntering, v.plan.Sources)
 	s.steer(v, false)
+	s.untrackAttempts(v)
 	s.findStale(now, v, func(hostconns.Conn) bool { return true })
 }
 
@@ -92,6 +94,7 @@ func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 // reset resets the known connections at both their hosts, except those that a plan keeps. It reports whether the
 // tunnel has carried connections that are not known.
 func (s *Site) reset(v *server, keep Plan) (incomplete bool) {
+	v.attempts, _ = v.connections(func(client netip.Addr, f flow) bool { return !f.established && !contains(keep.Sources, client) })
 	if v.races != nil {
 		defer v.races.Reset(func(client netip.Addr) bool { return contains(keep.Sources, client) })
 	}
@@ -105,6 +108,17 @@ func (s *Site) resetMatching(v *server, matches func(client netip.Addr, f flow) 
 		s.cfg.Reset(c)
 	}
 	return incomplete
+}
+
+// untrackAttempts lets the repeated SYNs of the clients that are still connecting take the direct path. The host has
+// tracked them without NAT, so they would leave with a private source. A reset does not end that if the host drops it.
+func (s *Site) untrackAttempts(v *server) {
+	for _, c := range v.attempts {
+		if s.cfg.Untrack != nil && !contains(v.applied.Sources, c.Local.Addr()) {
+			_ = s.cfg.Untrack(hostconns.Conn{Client: c.Local, Server: c.Remote}) // The host may not track the connection.
+		}
+	}
+	v.attempts = nil
 }
 
 // findStale schedules prompts for the kernel's connections that match, and that the rules would now select.

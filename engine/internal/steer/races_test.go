@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/pathrace"
 	"sheaf/netstack"
 )
@@ -201,4 +202,30 @@ func TestFirewallChangeIsNoticed(t *testing.T) {
 			t.Errorf("%d devices are direct, because %q", devices, why)
 		}
 	})
+}
+
+func TestWaitingDeviceGetsTheDirectPathsNAT(t *testing.T) {
+	const reset = "R101>192.0.2.2 R0>10.1.0.10 "
+	for want, event := range map[string]func(*testSite){
+		reset + "rules:1 untrack:10.1.0.10:4000 rules:1": func(s *testSite) { s.repeatSYN(stuckRepeats, ToStack) },
+		reset + "rules:0 untrack:10.1.0.10:4000": func(s *testSite) {
+			s.repeatSYN(0, ToStack)
+			s.Configure(newSurvey())
+		},
+		"R101>192.0.2.2 R501>10.1.0.10 rules:0": func(s *testSite) {
+			s.repeatSYN(0, ToStack)
+			s.send(device, ack, 101, 501, ToStack)
+			s.Configure(newSurvey())
+		},
+	} {
+		runSite(t, nil, func(s *testSite) {
+			s.cfg.Untrack = func(c hostconns.Conn) error {
+				s.note("untrack:%v", c.Client)
+				return nil
+			}
+			s.enablePaths()
+			event(s)
+			s.want(witnessTime+sec, want)
+		})
+	}
 }

@@ -51,6 +51,8 @@ type server struct {
 	suspect     netip.Prefix
 	suspectedAt time.Duration
 	stranded    map[netip.Prefix]stranding
+	// attempts lists the handshakes that the last reset has cut short, until the rules no longer select them.
+	attempts []conntrack.Conn
 	// stale lists the connections whose clients are prompted, in the rounds that are left. due is the time of the next
 	// round, or of the end of the phase.
 	stale  []hostconns.Conn

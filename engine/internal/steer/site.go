@@ -51,6 +51,8 @@ type Config struct {
 	// Connections lists the connections that the host knows, and Untranslate ends the NAT of one. Both may be nil.
 	Connections func(yield func(hostconns.Conn))
 	Untranslate func(hostconns.Conn) error
+	// Untrack makes the host forget a connection. It may be nil.
+	Untrack func(hostconns.Conn) error
 	// Orphaned lists the servers that an earlier run was steering when it was killed.
 	Orphaned []netip.AddrPort
 
