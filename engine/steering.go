@@ -61,6 +61,7 @@ func (g *Gateway) openSteering() {
 		Clock: g.clock.Now, Log: g.log, IsOwn: g.router.IsOwn, Link: s.link, Ping: s.ping, OnProblem: g.site.Wake, OnDirect: s.forget,
 		ToClient: func(packet []byte) { _ = g.local.write([][]byte{packet}) }, // The port fails only when it is closed.
 		Reset:    g.resetConnection, Paths: g.pathsTo, CanAccept: g.split.CanAccept, HasRoom: g.split.HasRoom, IsProbe: g.isProbe,
+		PromptLeg: s.packets.Prompt,
 	}
 	if port, ok := g.local.main.(steeringPort); ok {
 		cfg.Steer = port.Steer
@@ -153,7 +154,7 @@ func (s *steering) link() steer.Link {
 		return steer.Link{Link: pathrace.Link{Down: true}}
 	}
 	t, fault := p.Tunnel.Status(), p.Fault()
-	link := steer.Link{Attempts: p.Attempts.Recent(p.Clock.Now())}
+	link := steer.Link{Since: t.Since, Attempts: p.Attempts.Recent(p.Clock.Now())}
 	link.Link = pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
 		RTT: t.RTT, Heard: p.Lanes[tunnel.ClassMessages].LastHeard(), Instance: p.Instance.Load(),

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/reflector"
+	"sheaf/internal/base/tcpsegment"
 	"sheaf/netstack"
 )
 
@@ -106,6 +107,11 @@ func (d *Dialer) Take(server, client netip.AddrPort, packet []byte) bool {
 	}
 	stack.Input([][]byte{packet})
 	return true
+}
+
+// Prompt makes the connection from a client to a server send an ACK (RFC 5961 section 4.2), if the stack has it.
+func (d *Dialer) Prompt(client, server netip.AddrPort) {
+	d.Take(server, client, tcpsegment.AppendSYN(nil, server, client, true))
 }
 
 // AwaitStack returns the stack once it is open, or nil if the Dialer was closed without one. The caller must send

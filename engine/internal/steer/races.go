@@ -62,6 +62,18 @@ func (s *Site) stepRaces(v *server) (d decision) {
 	return d
 }
 
+// promptLegs finds out which connections in packet mode have survived a change of the tunnel. A hub that has restarted
+// has lost those that it relayed, and resets each at its next segment. An idle client would not send one before its
+// keepalive. The caller holds mu.
+func (s *Site) promptLegs() {
+	for _, v := range *s.servers.Load() {
+		flows, _ := v.connections(func(_ netip.Addr, f flow) bool { return f.terminated && f.established })
+		for _, c := range flows {
+			s.cfg.PromptLeg(c.Local, c.Remote)
+		}
+	}
+}
+
 // checkCrowding gives a server back to the host if a device needs the direct path, and the gateway has no memory to
 // take it there. The caller holds mu.
 func (s *Site) checkCrowding(v *server) {

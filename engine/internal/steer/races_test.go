@@ -229,3 +229,21 @@ func TestWaitingDeviceGetsTheDirectPathsNAT(t *testing.T) {
 		})
 	}
 }
+
+func TestIdleLegsArePromptedWhenTheHubReturns(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.cfg.PromptLeg = func(client, _ netip.AddrPort) { s.note("prompt:%v", client) }
+		s.enablePaths()
+		s.send(device, syn, 100, 0, ToStack)
+		s.send(device, ack, 101, 501, ToStack)
+		s.send(endpoint("10.1.0.11:1"), syn, 1, 0, ToStack)
+		s.want(time.Minute, "")
+		s.setDown(true)
+		s.mu.Lock()
+		s.link.Since = time.Now()
+		s.mu.Unlock()
+		s.want(time.Minute, "")
+		s.setDown(false)
+		s.want(time.Minute, "prompt:10.1.0.10:4000")
+	})
+}

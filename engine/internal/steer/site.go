@@ -35,6 +35,8 @@ type Link struct {
 	pathrace.Link
 	// Remote is the hub's outer address, or zero without a connection.
 	Remote netip.AddrPort
+	// Since is when the connection to the hub last changed its state.
+	Since time.Time
 	// Attempts has the recent results of the clients' attempts to connect.
 	Attempts []monitor.Attempt
 }
@@ -73,6 +75,8 @@ type Config struct {
 	CanAccept func(server netip.Addr) bool
 	HasRoom   func() bool
 	IsProbe   func(client netip.AddrPort) bool
+	// PromptLeg makes a client's tunnel leg send the hub an ACK, if that leg uses packet mode.
+	PromptLeg func(client, server netip.AddrPort)
 
 	// OnProblem is called when the result of [Site.Problem] or [Site.Direct] has changed. It must not block.
 	OnProblem func()
@@ -104,6 +108,8 @@ type Site struct {
 	// down is the tunnel's state at the last step, and remote the last address that the hub was reached at.
 	down   bool
 	remote netip.AddrPort
+	// upSince is Link.Since from the last step at which the tunnel was up.
+	upSince time.Time
 	// orphaned is Config.Orphaned until the first step.
 	orphaned []netip.AddrPort
 }
@@ -259,6 +265,10 @@ func (s *Site) step() (deadline time.Duration) {
 	s.down, deadline = link.Down, s.replanAt
 	if s.stopped {
 		deadline = never
+	}
+	if !link.Down && !link.Since.Equal(s.upSince) {
+		s.upSince = link.Since
+		s.promptLegs()
 	}
 	for _, v := range *s.servers.Load() {
 		if slices.Contains(s.orphaned, v.address) && len(v.plan.Sources) > 0 {
