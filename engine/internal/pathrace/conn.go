@@ -110,7 +110,8 @@ func (c *conn) serve(r netstack.Request) {
 		end.Close()
 		return
 	}
-	defer context.AfterFunc(c.ctx, host.Reset)()
+	client := &clientEnd{Stream: host, clock: c.server.now}
+	defer context.AfterFunc(c.ctx, client.Reset)()
 	if k, ok := host.(keepaliveSetter); ok {
 		_ = k.SetKeepAliveConfig(deviceKeepalive) // It fails only if the connection has ended.
 	}
@@ -118,7 +119,7 @@ func (c *conn) serve(r netstack.Request) {
 	if !isInTime {
 		c.attach(host)
 	}
-	c.server.cfg.Splice(host, end)
+	c.server.cfg.Splice(client, end)
 }
 
 // An abandonable request notices that its client has given the attempt up, or has begun another from the same port.

@@ -17,6 +17,7 @@
 //	greeting.go  says which bytes may be repeated
 //	history.go   remembers failures, and decides when the devices return to the tunnel
 //	conn.go      runs a race on real connections
+//	clientend.go lets a client answer its last bytes before it is reset
 //	server.go    holds the connections to one server, and resets those that have a better path
 //	probe.go     tests the direct path during an outage
 //

@@ -462,7 +462,7 @@ func TestResetAndClose(t *testing.T) {
 	runWorld(t, func(w *world) {
 		kept, other := w.dial(1, login).want("T", 2*rtt), w.dial(2, login).want("T", 2*rtt)
 		w.Reset(func(client netip.Addr) bool { return client == kept.address.Addr() })
-		other.want("reset", 2*rtt)
+		other.want("reset", 2*rtt+answerTime)
 		w.change(func() { w.tunnel = drops })
 		waiting := w.dial(3, login)
 		time.Sleep(sec)
@@ -471,4 +471,15 @@ func TestResetAndClose(t *testing.T) {
 		w.dial(4, login).want("no answer", 0)
 		kept.wantOpen()
 	})
+}
+
+func TestClientMayAnswerBeforeItsReset(t *testing.T) {
+	for _, quiet := range []time.Duration{0, answerTime - ms, answerTime, minute} {
+		runWorld(t, func(w *world) {
+			c := w.dial(1, login).want("T", 2*rtt)
+			time.Sleep(quiet)
+			w.Reset(func(netip.Addr) bool { return false })
+			c.want("reset", 2*rtt+max(quiet, answerTime))
+		})
+	}
 }
