@@ -12,7 +12,7 @@ PACKAGES  := ./...
 BEFORE    ?= HEAD
 SOAK      ?= 20m
 LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 dnsmasq-base nftables frr procps openssl gcc libc6-dev
-OTHERS    := nats-server redis-server rabbitmq-server openvpn
+OTHERS    := nats-server redis-server rabbitmq-server openvpn iptables
 PACKAGING := debootstrap systemd-container rpm buildah busybox daemontools qemu-user xz-utils groff-base iproute2 nftables iptables openssl mosquitto mosquitto-clients
 TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim) mips-slim
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
@@ -38,7 +38,7 @@ packages test-packages test-packages-core test-packages-rest test-cross: export 
 export RAPID_SEED ?= 1
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
-CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|TUNIsRepaired|Fallback|TLSExact|TLSClientOutlivesGateways|TLSTermination|GuestsHost|BrokerRecipe|OrdinarySetups|PageInBrowser)$$
+CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|GuestsHost|BrokerRecipe|OrdinarySetups|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$$
 VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
@@ -116,7 +116,7 @@ compat: ## Check compatibility with the released commits (needs the git history)
 e2e: lab sdks ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
 	$(E2E_TEST) -timeout 55m $(E2EFLAGS)
 
-e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, split mode, TLS, one guest and the page (root)
+e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, split mode, adoption, TLS, one guest and the page (root)
 	$(E2E_TEST) -timeout 20m -run '$(CORE_E2E)'
 
 e2e-rest: lab sdks

@@ -44,6 +44,7 @@ var layers = map[string]string{
 
 	"internal/testbed/lab":            "engine engine/logs/logtest engine/status internal/testbed/mqttclient internal/testbed/netem internal/testbed/pubsub internal/testbed/results netstack/certtest parsers/ip pcap/pcaptest tools/checker/check",
 	"internal/testbed/lab/deployment": "internal/testbed/lab internal/testbed/lab/userhost internal/testbed/sites netstack/certtest",
+	"internal/testbed/lab/twins":      "internal/testbed/lab internal/testbed/lab/userhost internal/testbed/mqttclient netstack/certtest",
 	"internal/testbed/lab/userhost":   "engine internal/testbed/lab internal/testbed/mqttclient",
 
 	"tools/":           "internal/store/setkeys internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",

@@ -1,0 +1,258 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/twins"
+)
+
+// coverageGap is well within the devices' keepalive, so plain TCP rides it out.
+const coverageGap = 20 * time.Second
+
+// A twinCase is one story of the twin lab.
+type twinCase struct {
+	name  string
+	setup twins.Setup
+	run   func(twinLab)
+}
+
+type twinLab struct{ *twins.Lab }
+
+func runTwins(t *testing.T, cases []twinCase) {
+	lab.ParallelUnlimited(t)
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) { c.run(twinLab{twins.New(t, c.setup)}) })
+	}
+}
+
+// TestTwins compares an adopted site with one that has no gateway, in the commonest events.
+func TestTwins(t *testing.T) {
+	runTwins(t, []twinCase{
+		{name: "gap", run: func(l twinLab) {
+			l.startInTunnel()
+			l.rideOutGap()
+		}},
+		{name: "hub restart", run: func(l twinLab) {
+			l.startInTunnel()
+			l.restartHub()
+		}},
+		{name: "ban", run: func(l twinLab) {
+			l.startInTunnel()
+			l.banHub()
+		}},
+		{name: "meter after a hub crash", run: func(l twinLab) {
+			l.Adopt()
+			l.WakeMeters()
+			l.Crash(l.Hub)
+			l.WakeMeters()
+			l.WakeMeters()
+		}},
+	})
+}
+
+// TestTwinsAtLength has the events that take minutes, and the rarer ones.
+func TestTwinsAtLength(t *testing.T) {
+	runTwins(t, []twinCase{
+		{name: "a gap every two minutes", run: twinLab.keepSavings},
+		{name: "return after a hub crash", run: twinLab.returnAfterHubCrash},
+		{name: "packet mode", setup: twins.Setup{PacketMode: true}, run: func(l twinLab) {
+			l.startInTunnel()
+			l.rideOutGap()
+			l.banHub()
+			l.reconnect(l.Hub.Sh, "Asked 1 site")
+			l.restartHub()
+		}},
+		{name: "reconnect", run: func(l twinLab) {
+			l.startInTunnel()
+			l.banHub()
+			l.reconnect(l.Hub.Sh, "Asked 1 site")
+		}},
+		{name: "proxy", run: func(l twinLab) {
+			l.Adopt()
+			l.Broker.TurnHubAway()
+			l.startInTime()
+			l.wantDirect(twins.Devices)
+			l.WakeMeters()
+			l.reconnect(l.Gateway.Sh, fmt.Sprintf("Returning %d devices", twins.Devices+1)) // A sleeping meter counts too.
+		}},
+		{name: "limit", run: func(l twinLab) {
+			l.Adopt()
+			l.LimitConnections(2)
+			l.startInTime()
+			_, direct := l.Paths()
+			if direct < twins.Devices-2 {
+				l.T.Errorf("the limit has turned away only %d devices", direct)
+			}
+			l.wantDirect(direct)
+			l.WakeMeters()
+			l.Compare("calm at the limit", func() { time.Sleep(time.Minute) }).WantNoWorse(0)
+		}},
+		{name: "site restart and crash", run: twinLab.restartSite},
+		{name: "firewall reload", run: func(l twinLab) {
+			l.startInTunnel()
+			l.Compare("firewall reload", func() {
+				l.ReloadFirewalls()
+				l.Hub.AwaitOutput("sheaf status", "chain forward of inet filter does not forward")
+			}).WantNoWorse(twins.Devices)
+			l.WakeMeters()
+		}},
+		{name: "reverse path check", run: func(l twinLab) {
+			l.CheckReversePaths()
+			l.Adopt()
+			l.startInTime()
+			l.WakeMeters()
+		}},
+		{name: "legacy firewall", run: func(l twinLab) {
+			l.Gateway.Sh("iptables-legacy -A FORWARD -s 10.7.7.7 -j DROP")
+			l.adoptUnchecked("the rules of the legacy iptables")
+			l.Gateway.Sh("iptables-legacy -P FORWARD DROP")
+			l.Gateway.WantOutput("sheaf doctor", "adoption [^\n]*chain FORWARD of iptables-legacy -t filter does not forward")
+		}},
+		{name: "firewall without nft", run: func(l twinLab) {
+			l.Gateway.Sh("rm $(command -v nft)")
+			l.adoptUnchecked("nftables has forward chains, but nft is not installed")
+			l.Gateway.WantOutput("sheaf doctor", "warn +adoption +the firewall may block the devices")
+		}},
+	})
+}
+
+func (l twinLab) startInTunnel() {
+	l.T.Helper()
+	if out := l.Adopt(); !strings.Contains(out, "In effect") {
+		l.T.Fatal(out)
+	}
+	l.StartDevices()
+	l.wantTunnel()
+}
+
+// startInTime starts devices that meet an obstacle, which must cost them only a delay.
+func (l twinLab) startInTime() {
+	l.T.Helper()
+	l.Compare("start", l.StartDevices).WantNoWorse(0)
+}
+
+func (l twinLab) wantTunnel() {
+	l.T.Helper()
+	if tunnel, direct := l.Paths(); tunnel != twins.Devices {
+		l.T.Errorf("%d devices use the tunnel, and %d the direct path", tunnel, direct)
+	}
+}
+
+// wantDirect checks that so many devices use the direct path, and that both gateways say so.
+func (l twinLab) wantDirect(devices int) {
+	l.T.Helper()
+	if _, direct := l.Paths(); direct != devices {
+		l.T.Fatalf("%d devices use the direct path, want %d", direct, devices)
+	}
+	count := fmt.Sprint(devices, ` devices on the direct path`)
+	lab.Eventually(l.T, 2*lab.HangGuard, func() string { // The site may pace its reports to one a minute.
+		paths := l.Hub.Status().Peers[0].Paths
+		return lab.MissingUnless(paths != nil && paths.Direct == devices && paths.DirectWhy != "", fmt.Sprintf("the hub has the paths %+v", paths))
+	})
+	l.Hub.WantOutput("sheaf status", twins.SiteName+": "+count+`: \w.*--reconnect`)
+	l.Hub.WantOutput("sheaf peer list", count)
+	l.Hub.WantOutput("sheaf doctor", `warn +bypass +`+count)
+	l.Gateway.WantOutput("sheaf status", count)
+	l.Gateway.WantOutput("sheaf doctor", `warn +adoption [^\n]*`+count)
+}
+
+func (l twinLab) rideOutGap() {
+	l.Compare("gap", func() { l.Gap(coverageGap) }).WantNoWorse(0)
+	l.wantTunnel()
+}
+
+func (l twinLab) restartHub() {
+	l.Compare("hub restart", func() { l.Hub.RestartOffline(syscall.SIGTERM) }).WantNoWorse(twins.Devices)
+	l.wantTunnel()
+}
+
+func (l twinLab) banHub() {
+	l.Compare("ban", l.Broker.BanHub).WantNoWorse(twins.Devices)
+	l.wantDirect(twins.Devices)
+	l.WakeMeters()
+}
+
+// awaitTunnel waits until all devices have returned.
+func (l twinLab) awaitTunnel(limit time.Duration) {
+	l.T.Helper()
+	lab.Eventually(l.T, limit, func() string {
+		tunnel, direct := l.Paths()
+		return lab.MissingUnless(tunnel == twins.Devices, fmt.Sprint(direct, " devices are still on the direct path"))
+	})
+}
+
+// reconnect ends the broker's refusal, and brings the devices back with a command on one of the gateways.
+func (l twinLab) reconnect(sh func(string) string, want string) {
+	l.Broker.AdmitHub()
+	l.Compare("reconnect", func() {
+		if out := sh("sheaf set --reconnect"); !strings.Contains(out, want) {
+			l.T.Errorf("want %q in:\n%s", want, out)
+		}
+		l.awaitTunnel(lab.HangGuard) // That is far less than the time after which they return by themselves.
+	}).WantNoWorse(twins.Devices)
+	l.WakeMeters()
+	lab.Eventually(l.T, 2*lab.HangGuard, func() string {
+		paths := l.Hub.Status().Peers[0].Paths
+		return lab.MissingUnless(paths != nil && paths.Direct == 0, fmt.Sprintf("the hub has the paths %+v", paths))
+	})
+}
+
+func (l twinLab) keepSavings() {
+	const gaps, period = 3, 2 * time.Minute
+	l.startInTunnel()
+	calm := l.Compare("calm", func() { time.Sleep(time.Minute) })
+	calm.WantNoWorse(0)
+	rough := l.Compare("gaps", func() {
+		for range gaps {
+			l.Gap(coverageGap)
+			time.Sleep(period - coverageGap)
+		}
+	})
+	rough.WantNoWorse(0)
+	l.wantTunnel()
+	lab.Observe(l.T, lab.Sample{What: "saving with gaps, beside a calm link, %", Value: 100 * rough.Saving(), Baseline: 100 * calm.Saving()})
+	if calm.Saving() < 0.5 || rough.Saving() < calm.Saving()-0.1 {
+		l.T.Errorf("the site saves %.2f of the bill with gaps, and %.2f without", rough.Saving(), calm.Saving())
+	}
+}
+
+func (l twinLab) returnAfterHubCrash() {
+	l.startInTunnel()
+	l.Compare("hub crash", func() { l.Crash(l.Hub) }).WantNoWorse(twins.Devices)
+	l.Compare("return", func() {
+		l.Hub.StartGateway("exec sheaf up")
+		l.wantDirect(twins.Devices)
+		l.awaitTunnel(6 * time.Minute)
+	}).WantNoWorse(twins.Devices)
+}
+
+func (l twinLab) restartSite() {
+	l.startInTunnel()
+	// A device may connect directly while the gateway is away, and is then moved into the tunnel.
+	l.Compare("site restart", func() {
+		l.Gateway.RestartOffline(syscall.SIGTERM)
+		l.AwaitDevices()
+		l.awaitTunnel(6 * time.Minute)
+	}).WantNoWorse(2 * twins.Devices)
+	l.Compare("site crash", func() {
+		l.Crash(l.Gateway)
+		l.WakeMeters()
+		l.Gateway.StartGateway("exec sheaf up")
+	}).WantNoWorse(2 * twins.Devices)
+}
+
+// adoptUnchecked has a site that cannot read its firewall. It must adopt the server, and the hub must give the reason.
+func (l twinLab) adoptUnchecked(why string) {
+	want := "Accepted, but the site cannot read its firewall (" + why
+	if out := l.Adopt(); !strings.Contains(out, want) || strings.Contains(out, "In effect") {
+		l.T.Errorf("want %q in:\n%s", want, out)
+	}
+	l.StartDevices()
+	l.wantTunnel()
+	l.Hub.WantOutput("sheaf doctor", "skip +adoption +the firewall of "+twins.SiteName+" is not checked")
+}
