@@ -30,6 +30,7 @@ type adoption struct {
 	server         netip.AddrPort
 	entries        []string // entries is the hub's list of adopted servers.
 	device, direct *host
+	behindHub      *tcpListener // behindHub is the server as the hub reaches it.
 
 	// paths has the path of each connection of the subscriber, and connected is set while the last one is open.
 	paths     string
@@ -89,9 +90,10 @@ func (a *adoption) start(w *world, ipv6 bool) {
 	go serveEchoes(a.direct.listen(a.server.Port(), func(io.Closer) {}), viaDirect)
 
 	centre := newLAN(w.sites[1])
-	behindHub := centre.boot(a.server.Addr())
-	w.locked(func() { w.sites[1].lanHost = behindHub })
-	go serveEchoes(behindHub.listen(a.server.Port(), func(io.Closer) {}), viaTunnel)
+	server := centre.boot(a.server.Addr())
+	w.locked(func() { w.sites[1].lanHost = server })
+	a.behindHub = server.listen(a.server.Port(), func(io.Closer) {})
+	go serveEchoes(a.behindHub, viaTunnel)
 }
 
 func serveEchoes(l *tcpListener, greeting string) {
@@ -241,6 +243,18 @@ func TestAdoptedDeviceIgnoresAFlappingLink(t *testing.T) {
 			a.t.Errorf("the subscriber has used the paths %s, want one return before the hold-down has grown", got)
 		}
 		a.awaitPaths("TDTDT", minute)
+	})
+}
+
+func TestAdoptedDeviceLeavesAHubThatIsRefused(t *testing.T) {
+	runAdoption(t, func(a *adoption) {
+		a.behindHub.Close()
+		for end := a.now() + 40*sec; a.now() < end && read(a.world, &a.paths) == viaTunnel; time.Sleep(2 * sec) {
+			if c, _ := a.connect(a.ctx); c != nil {
+				c.Close()
+			}
+		}
+		a.awaitPaths("TD", 0)
 	})
 }
 
