@@ -65,6 +65,8 @@ type device struct {
 	returnedAt time.Duration
 	// directAt is when it last had a direct connection, unless it has used the tunnel since.
 	directAt time.Duration
+	// greetedAt is when the server last answered it through the tunnel before it had logged in, as happens with TLS.
+	greetedAt time.Duration
 }
 
 func (d *device) isIdle(now time.Duration) bool {
@@ -202,6 +204,18 @@ func (h *history) landed(now time.Duration, client netip.Addr, cause Cause) {
 	if cause != CauseNone && h.failures == 0 {
 		h.cause = h.explain(cause)
 	}
+}
+
+// takeLateLogin reports whether the hub has fallen silent so soon after a client's handshake that the login may
+// still be in the tunnel. It does so only once for each handshake.
+func (h *history) takeLateLogin(client netip.Addr, c conditions) bool {
+	d := h.devices[client]
+	if d == nil || d.greetedAt == 0 {
+		return false
+	}
+	isLate := !c.isSlow(c.heard - d.greetedAt)
+	d.greetedAt = 0
+	return isLate
 }
 
 // explain returns the cause of a failure, which is the outage if there is one and the server has said nothing.

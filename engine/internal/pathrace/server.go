@@ -164,7 +164,11 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 	if c.path == pathDirect {
 		s.history.landed(c.placedAt, c.client.Addr(), cause)
 	}
-	mustDiscard := way == pathDirect && s.history.down && s.staleLoginAt > s.link.Heard
+	if way == pathTunnel && c.race.greeting <= greetingHello {
+		s.history.device(c.placedAt, c.client.Addr()).greetedAt = s.now()
+	}
+	hasLateLogin := way == pathDirect && s.history.takeLateLogin(c.client.Addr(), s.history.conditions(s.link))
+	mustDiscard := way == pathDirect && s.history.down && (hasLateLogin || s.staleLoginAt > s.link.Heard)
 	if mustDiscard {
 		s.staleLoginAt = 0
 	}

@@ -396,6 +396,20 @@ func TestAbandonedLoginIsDiscarded(t *testing.T) {
 	}
 }
 
+func TestLoginAfterAHandshakeIsDiscarded(t *testing.T) {
+	for heardFor, want := range map[time.Duration]string{0: "D discard D:hello", 2 * sec: "D D:hello"} {
+		runWorld(t, func(w *world) {
+			c := w.dial(1, hello).want("T", 2*rtt)
+			w.wantLog("T T:hello")
+			time.Sleep(heardFor)
+			w.change(func() { w.link.Heard, w.link.Down = w.clock(), true })
+			c.Reset()
+			w.dial(1, hello).next()
+			w.wantLog(want)
+		})
+	}
+}
+
 func TestDevicesReturnAfterOneHasGotThrough(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })
