@@ -46,6 +46,8 @@ type adoptionEvent struct {
 	outage time.Duration
 	// recovered is by when the tunnel must work again.
 	recovered time.Duration
+	// splitsRace is set if a broker has started just after a device's SYN, perhaps between the attempts on the two paths.
+	splitsRace bool
 }
 
 func (e adoptionEvent) length() time.Duration { return e.to - e.from }
@@ -67,6 +69,9 @@ func (t *adoptionTrial) events() (all []adoptionEvent) {
 	var outage span // outage covers a row of interruptions, each of which begins before the recovery from the others.
 	for i := range all {
 		e := &all[i]
+		e.splitsRace = e.kind == brokerRestarts && slices.ContainsFunc(t.attempts, func(a *deviceAttempt) bool {
+			return a.began <= e.to && e.to <= min(a.began+t.latency(), a.ended) && len(a.sessions) > 0
+		})
 		if !e.kind.interruptsTunnel() {
 			continue
 		}
@@ -89,7 +94,9 @@ func (e adoptionEvent) mayDivert() bool {
 	switch e.kind {
 	case coverageGap:
 		return e.outage > 40*sec || e.outage > e.length()
-	case brokerRestarts, rulesInstalled:
+	case brokerRestarts:
+		return e.splitsRace
+	case rulesInstalled:
 		return false
 	}
 	return true

@@ -134,7 +134,9 @@ func (v *deviceView) mayBeDirect(s *brokerSession) bool {
 		}
 	}
 	hasRules := slices.ContainsFunc(v.installations, func(at time.Duration) bool { return lastStop <= at && at < from })
-	return !hasRules || v.isHeld(v.number, from, v.events) || v.anyEvent(func(e adoptionEvent) bool {
+	// The bytes of a device that has left must not wait for the tunnel to recover, or they would follow its next attempt.
+	isFlushed := v.Pipelines && s.attempt.ended <= to && v.anyEvent(func(e adoptionEvent) bool { return e.kind == coverageGap && e.affects(from, to) })
+	return !hasRules || isFlushed || v.isHeld(v.number, from, v.events) || v.anyEvent(func(e adoptionEvent) bool {
 		return e.mayDivert() && !e.kind.stopsSite() && span{e.from, v.memoryAfter(e, v.events)}.overlaps(from, to)
 	})
 }
