@@ -153,11 +153,11 @@ func (s *steering) link() steer.Link {
 	if p == nil {
 		return steer.Link{Link: pathrace.Link{Down: true}}
 	}
-	t, fault := p.Tunnel.Status(), p.Fault()
+	t, fault, messages := p.Tunnel.Status(), p.Fault(), p.Lanes[tunnel.ClassMessages]
 	link := steer.Link{Since: t.Since, Attempts: p.Attempts.Recent(p.Clock.Now())}
 	link.Link = pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
-		RTT: t.RTT, Heard: p.Lanes[tunnel.ClassMessages].LastHeard(), Instance: p.Instance.Load(),
+		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(), Instance: p.Instance.Load(),
 	}
 	if t.Remote != nil {
 		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())

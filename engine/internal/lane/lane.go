@@ -37,7 +37,8 @@ type Lane struct {
 	Config
 
 	flows  peerFlows // flows belongs to Run.
-	staged [][]byte  // staged belongs to the Batch that holds the lane.
+	minRTT atomic.Int64
+	staged [][]byte // staged belongs to the Batch that holds the lane.
 
 	health   lanestatus.Health
 	counters lanestatus.Counters
@@ -107,11 +108,15 @@ func (l *Lane) Fault(now time.Duration) error {
 // observe adapts the lane to the path of its current epoch.
 func (l *Lane) observe(p tunnel.Path) {
 	l.Queue.SetMaxAge(lanecore.ExchangeTime(p))
+	l.minRTT.Store(int64(p.MinRTT))
 	l.grace.Store(int64(lanecore.StallTime(l.Stall, p)))
 	if l.health.SetSilent(l.Clock(), p.Silent) && l.OnUp != nil {
 		l.OnUp()
 	}
 }
+
+// MinRTT returns the shortest round trip of the last epoch's path, or 0 if none was measured.
+func (l *Lane) MinRTT() time.Duration { return time.Duration(l.minRTT.Load()) }
 
 // LastHeard returns when the last frame arrived, or 0 if none has.
 func (l *Lane) LastHeard() time.Duration { return l.counters.LastHeard() }

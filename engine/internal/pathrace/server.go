@@ -31,6 +31,16 @@ type Link struct {
 	Instance uint64
 }
 
+// PlausibleRTT returns the round trip for a [Link]. The smoothed one takes a stall for a round trip, and would make the
+// devices wait for a multiple of that stall. The shortest round trip is zero if it is not known.
+func PlausibleRTT(smoothed, shortest time.Duration) time.Duration {
+	const factor, queueing = 4, 500 * time.Millisecond
+	if shortest == 0 {
+		return smoothed
+	}
+	return min(smoothed, factor*shortest+queueing)
+}
+
 // Config connects a Server to its gateway. Its functions are called without a lock.
 type Config struct {
 	// Clock must return positive times.

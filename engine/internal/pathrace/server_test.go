@@ -497,3 +497,13 @@ func TestClientMayAnswerBeforeItsReset(t *testing.T) {
 		})
 	}
 }
+
+func TestStallIsNoRoundTrip(t *testing.T) {
+	for _, c := range []struct{ smoothed, shortest, want time.Duration }{
+		{300 * ms, rtt, 300 * ms}, {10 * sec, rtt, 900 * ms}, {4 * sec, 1500 * ms, 4 * sec}, {10 * sec, 0, 10 * sec},
+	} {
+		if got := PlausibleRTT(c.smoothed, c.shortest); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
