@@ -34,22 +34,30 @@ func (c *adoptionCase) handshakeTime() time.Duration {
 	return 500*ms + 5*c.Link.RTT() + c.Link.TransmissionTime(maxClients*2*linkMTU)
 }
 
+// tunnelRTT is the longest round trip that the site may assume. A stall or a frozen hub lengthens its estimate.
+func (c *adoptionCase) tunnelRTT() time.Duration {
+	if slices.ContainsFunc(c.Faults, func(f incident) bool { return f.Kind == tunnelStalls || f.Kind == hubFreezes }) {
+		return 4*c.Link.RTT() + 500*ms
+	}
+	return c.Link.RTT()
+}
+
 // headStart is how long the tunnel may be silent before the site also dials directly.
-func (c *adoptionCase) headStart() time.Duration { return 2*sec + 3*c.Link.RTT() }
+func (c *adoptionCase) headStart() time.Duration { return 2*sec + 3*c.tunnelRTT() }
 
 // fallbackTime is how much longer a device may take to connect if the tunnel fails it. The direct connection takes a
 // round trip, and the tunnel then gets another 4 s and four round trips.
 func (c *adoptionCase) fallbackTime() time.Duration {
-	return c.headStart() + 4*sec + 5*c.Link.RTT() + c.latency()
+	return c.headStart() + c.Link.RTT() + 4*sec + 4*c.tunnelRTT() + c.latency()
 }
 
-// outageGrace is how long the tunnel is down before the site probes the direct path.
+// outageGrace is the least time for which the tunnel is down before the site probes the direct path.
 func (c *adoptionCase) outageGrace() time.Duration { return 10*sec + 4*c.Link.RTT() }
 
 // evictionTime is how long the connections stay in a dead tunnel, from the first packet that it does not deliver. The
 // site needs 3 s and a few round trips to notice that, and resets them 5 s after its probe.
 func (c *adoptionCase) evictionTime() time.Duration {
-	return 3*sec + 8*c.Link.RTT() + c.outageGrace() + 5*sec + c.latency()
+	return 3*sec + 4*c.Link.RTT() + 10*sec + 5*sec + 8*c.tunnelRTT() + c.latency()
 }
 
 // recoveryTime is how long the gateways may take to carry traffic again after an outage of the given length.
