@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/reflector"
@@ -13,6 +14,9 @@ import (
 )
 
 // This file lets the host's kernel end the connections of split mode and adoption, in a build without a TCP/IP stack.
+
+// dialKeepalive is like that of a stack's connections. It is rare because it may cross the link.
+var dialKeepalive = net.KeepAliveConfig{Enable: true, Idle: 10 * time.Minute, Interval: 75 * time.Second, Count: 9}
 
 // newReflector returns a reflector that opens nothing yet, or nil if the gateway needs none or can have none.
 func (g *Gateway) newReflector() *reflector.Reflector {
@@ -28,7 +32,7 @@ func (g *Gateway) newReflector() *reflector.Reflector {
 			return listener.Listen(context.Background(), "tcp", at.String())
 		},
 		Dial: func(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
-			dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0)), KeepAlive: -1}
+			dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0)), KeepAliveConfig: dialKeepalive}
 			return dialer.DialContext(ctx, "tcp", to.String())
 		},
 	})
