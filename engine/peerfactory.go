@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"encoding/binary"
 	"log/slog"
 	"net/netip"
 	"sync/atomic"
@@ -114,10 +113,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	}
 	l.Self.Announce, l.Split = true, p.Split
 	l.Advisor, l.Settings = advice.New(f.rules, p.LinkBytes), &p.Settings
-	l.OnHello = func(instance [8]byte) {
-		p.Instance.Store(binary.BigEndian.Uint64(instance[:]))
-		p.CheckForClone(instance, f.log)
-	}
+	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
 	l.OpenTLS = func() *seal.Table { return f.newTLSTable(p) }
 	return lane.New(l)
 }

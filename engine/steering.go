@@ -157,7 +157,7 @@ func (s *steering) link() steer.Link {
 	link := steer.Link{Since: t.Since, Attempts: p.Attempts.Recent(p.Clock.Now())}
 	link.Link = pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
-		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(), Instance: p.Instance.Load(),
+		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(),
 	}
 	if t.Remote != nil {
 		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())

@@ -23,9 +23,6 @@ type TunnelLeg interface {
 // An attacher is a leg that follows the state of the client's connection once it has been chosen.
 type attacher interface{ Attach(client netstack.Stream) }
 
-// A keepaliveSender is a leg whose TCP connection crosses the tunnel. SendKeepalive must not block.
-type keepaliveSender interface{ SendKeepalive() }
-
 // A leg is one attempt's connection to the server. The race's goroutine owns it until the race has ended.
 type leg struct {
 	// stream is nil until the dial has succeeded.

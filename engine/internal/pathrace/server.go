@@ -27,8 +27,6 @@ type Link struct {
 	RTT            time.Duration
 	// Heard is when the hub last showed that it is alive.
 	Heard time.Duration
-	// Instance identifies the hub's process.
-	Instance uint64
 }
 
 // PlausibleRTT returns the round trip for a [Link]. The smoothed one takes a stall for a round trip, and would make the
@@ -78,10 +76,8 @@ type Server struct {
 	// probedOutage is the beginning of the last outage that has had its probe. stopProbe is nil unless that is running.
 	probedOutage time.Duration
 	stopProbe    context.CancelFunc
-	// instance is that of the hub at the last step during which the tunnel was up.
-	instance   uint64
-	nextReturn time.Duration
-	isClosed   bool
+	nextReturn   time.Duration
+	isClosed     bool
 
 	probes sync.WaitGroup
 }
@@ -239,25 +235,7 @@ func (s *Server) Step() (needsPing bool, deadline time.Duration) {
 		return false, s.followOutage(now)
 	}
 	s.endProbe()
-	s.followInstance()
 	return s.returnOne(now)
-}
-
-// followInstance tests the legs in packet mode once another process serves as the hub. That resets those which the
-// previous one has relayed, and which a device that only listens would keep until its next ping. The caller holds mu.
-func (s *Server) followInstance() {
-	if s.link.Instance == s.instance {
-		return
-	}
-	s.instance = s.link.Instance
-	for c := range s.conns {
-		if c.path != pathTunnel {
-			continue
-		}
-		if k, ok := c.chosen.stream.(keepaliveSender); ok {
-			k.SendKeepalive()
-		}
-	}
 }
 
 // followOutage resets the connections in the tunnel once the direct path is known to work. The caller holds mu.

@@ -367,20 +367,6 @@ func TestAnnouncedRestartCostsOneReconnect(t *testing.T) {
 	}
 }
 
-func TestLegsAreTestedOnceAfterARestartOfTheHub(t *testing.T) {
-	runWorld(t, func(w *world) {
-		w.dial(1, login).want("T", 2*rtt)
-		w.change(func() { w.tunnel = refuses })
-		w.dial(2, login).want("D", 3*rtt)
-		w.wantLog("T T:login T! D D:login")
-		w.change(func() { w.link.Down, w.link.Instance = true, 1 })
-		w.wantLog("")
-		w.change(func() { w.link.Down = false })
-		w.change(func() {})
-		w.wantLog("T?")
-	})
-}
-
 func TestAbandonedLoginIsDiscarded(t *testing.T) {
 	for first, want := range map[string]string{login: "T D discard D:login", hello: "T D D:hello", login + publish: "T D D discard D:login+publish"} {
 		runWorld(t, func(w *world) {

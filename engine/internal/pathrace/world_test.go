@@ -36,8 +36,6 @@ type pipeEnd struct {
 	// unacknowledged reports how much of what this end has sent is still on its way. It may be nil.
 	unacknowledged func(sent int) int
 	sent           int
-	// onKeepalive may be nil.
-	onKeepalive func()
 }
 
 func newPipe() (a, b *pipeEnd) {
@@ -109,12 +107,6 @@ func (p *pipeEnd) fail(err error) {
 }
 
 func (p *pipeEnd) Close() { _ = p.CloseWrite() }
-
-func (p *pipeEnd) SendKeepalive() {
-	if p.onKeepalive != nil {
-		p.onKeepalive()
-	}
-}
 
 func (p *pipeEnd) Unacknowledged() int {
 	p.mu.Lock()
@@ -293,7 +285,6 @@ func (w *world) open(ctx context.Context, letter string, path *behaviour) (Tunne
 	}
 	near, far := newPipe()
 	near.unacknowledged = func(sent int) int { return map[bool]int{true: sent}[how == stalls] }
-	near.onKeepalive = func() { w.note("%s?", letter) }
 	w.running.Go(func() { w.serveBroker(far, letter, how) })
 	return near, nil
 }

@@ -40,8 +40,6 @@ type Peer struct {
 	Role     Role
 	Settings settings.Link
 	Split    *split.Peer
-	// Instance identifies the process that has sent the last Hello.
-	Instance atomic.Uint64
 	// PacketMode holds the TCP connections that do not use split mode.
 	PacketMode conntrack.Table
 	siteSplit  atomic.Pointer[siteSplit]
