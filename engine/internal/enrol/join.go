@@ -126,7 +126,10 @@ func (o *JoinOptions) save(dir configDir, earlier *siteConfig, g *Grant, key tun
 	if err != nil {
 		return err
 	}
-	return dir.writeConfig(o.Config, text)
+	if err := dir.writeConfig(o.Config, text); err != nil {
+		return err
+	}
+	return g.facts(o.Token, key).Store(o.Config)
 }
 
 // dialled returns the token with the endpoint that is in use.
@@ -150,10 +153,8 @@ func (o *JoinOptions) host() siteHost {
 	return h
 }
 
-// origin returns the comment by which a repeated join recognises its configuration.
-func origin(t Token, key tunnel.Key) []byte {
-	return fmt.Appendf(nil, `# Written by "sheaf join" for invitation %s and key %.15s.`, t.ID(), key.Fingerprint())
-}
+// keyID returns the part of a key's fingerprint by which a repeated join recognises its configuration.
+func keyID(key tunnel.Key) string { return fmt.Sprintf("%.15s", key.Fingerprint()) }
 
 // ask repeats the request until the hub gives a final answer.
 func (o *JoinOptions) ask(ctx context.Context, key tunnel.Key) (*Grant, error) {
@@ -231,7 +232,7 @@ settings_replace = ["hubs", "routes"]
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint
 // come from the token.
 func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]byte, error) {
-	b := fmt.Appendf(origin(t, key), "\n%s\n%s\nkey = %q\n", configedit.NameNote(g.Name), g.note(), keyName)
+	b := fmt.Appendf(nil, "%s\nkey = %q\n", g.facts(t, key).Comments(), keyName)
 	if len(g.Transports) > 0 {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
 	}
@@ -272,8 +273,9 @@ func (g *Grant) render(t Token, key tunnel.Key, forwards []config.Forward) ([]by
 	return b, nil
 }
 
-func (g *Grant) note() configedit.JoinNote {
-	return configedit.JoinNote{LANs: g.Subnets, Brokers: g.Brokers, Managed: g.Managed}
+func (g *Grant) facts(t Token, key tunnel.Key) configedit.JoinFacts {
+	note := &configedit.JoinNote{LANs: g.Subnets, Brokers: g.Brokers, Managed: g.Managed}
+	return configedit.JoinFacts{Name: g.Name, Invitation: t.ID(), Key: keyID(key), Note: note}
 }
 
 // serverOf returns the server of a forward. The default is the hub's only broker, or else its only

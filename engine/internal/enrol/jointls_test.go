@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -107,6 +108,32 @@ func TestOlderHubRefusesTLSBeforeItUsesTheToken(t *testing.T) {
 	o.TLS = true
 	_, _, err := Join(t.Context(), o)
 	wantError(t, err, "0.4.0 or later on the hub")
+}
+
+func TestJoinFactsOutliveTheComments(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(h.server.Handle)
+	_, _, err := Join(t.Context(), o)
+	must(t, err)
+	wantFacts := func(want string) {
+		t.Helper()
+		facts, err := configedit.ReadJoinFacts(o.Config)
+		if got := fmt.Sprint(facts.Name, " ", facts.Invited().Managed); err != nil || got != want {
+			t.Errorf("got %s and %v, want %s", got, err, want)
+		}
+	}
+	// A site of 0.5.0 has only the comments, and a join without a token stores them.
+	must(t, os.Remove(configedit.JoinFactsPath(o.Config)))
+	wantFacts("plant [10.99.0.1:1883]")
+	_, _, err = Join(t.Context(), JoinOptions{Config: o.Config})
+	must(t, err)
+	must(t, os.WriteFile(o.Config, regexp.MustCompile(`(?m)^#.*`).ReplaceAll([]byte(readText(t, o.Config)), nil), 0o644))
+	wantFacts("plant [10.99.0.1:1883]")
+
+	h.cfg.Upstreams[0].Plaintext = true
+	_, _, err = Join(t.Context(), JoinOptions{Config: o.Config})
+	must(t, err)
+	wantFacts("plant []")
 }
 
 func TestJoinRecordsTheManagedBroker(t *testing.T) {

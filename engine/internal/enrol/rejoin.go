@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -22,12 +21,10 @@ import (
 // previousSuffix ends the name of the copy that Join makes before it edits a configuration.
 const previousSuffix = ".previous"
 
-// originComment matches the first comment that [Grant.render] writes.
-var originComment = regexp.MustCompile(`# Written by "sheaf join" for invitation (\w+) and key [\w-]+\.`)
-
 // A siteConfig is a configuration that an earlier Join wrote, with the operator's edits.
 type siteConfig struct {
-	text string
+	text  string
+	facts configedit.JoinFacts
 	// repeated means that it was written for the same token, or that there is no token. Otherwise the site is joining again.
 	repeated bool
 	// cfg is nil if Join cannot edit the file. That is acceptable only for a repeated join.
@@ -50,7 +47,8 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 		return nil, err
 	}
 	c := &siteConfig{text: string(b)}
-	c.repeated = !o.hasToken() || strings.Contains(c.text, string(origin(o.Token, key)))
+	c.facts, _ = configedit.ReadJoinFacts(o.Config) // Join replaces a file that it cannot read.
+	c.repeated = !o.hasToken() || c.facts.Invitation == o.Token.ID() && c.facts.Key == keyID(key)
 	switch err := c.load(o, keyPath); {
 	case err == nil:
 	case !o.hasToken():
@@ -65,10 +63,11 @@ func (o *JoinOptions) readEarlier() (*siteConfig, error) {
 
 // load parses the configuration, finds the token's hub in it, and tries the edits.
 func (c *siteConfig) load(o *JoinOptions, keyPath string) (err error) {
-	switch written := originComment.FindStringSubmatch(c.text); {
-	case written == nil:
+	switch {
+	// The stored facts may belong to a file that the operator has replaced, so they do not suffice for another token.
+	case c.facts.Invitation == "", !c.repeated && !configedit.IsWrittenByJoin(c.text):
 		return errors.New("join did not write it")
-	case written[1] == o.Token.ID() && !c.repeated:
+	case c.facts.Invitation == o.Token.ID() && !c.repeated:
 		return errors.New("it was written for this token with another key")
 	}
 	if c.cfg, err = config.Parse([]byte(c.text)); err != nil {
@@ -169,12 +168,13 @@ func (c *siteConfig) renumbered(g *Grant) bool {
 
 // edit applies a valid grant. It removes no route, because the operator may have added it.
 func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
-	e, t, hub := siteEdit{text: c.text}, o.dialled(), &c.cfg.Peers[c.hub]
+	e, t, hub := siteEdit{text: c.text, facts: c.facts}, o.dialled(), &c.cfg.Peers[c.hub]
 	if !c.repeated || o.Endpoint != "" {
 		e.set(configedit.PeerTable(c.hub), "endpoint", []string{hub.Endpoint}, t.Endpoint)
 	}
 	if !o.hasToken() {
-		e.text = g.note().Update(e.text)
+		e.facts.Name, e.facts.Note = g.Name, g.facts(t, key).Note
+		e.text = e.facts.Note.Update(e.text)
 		return e
 	}
 	if c.repeated && !c.renumbered(g) {
@@ -193,9 +193,8 @@ func (c *siteConfig) edit(o *JoinOptions, g *Grant, key tunnel.Key) siteEdit {
 			e.add(configedit.PeerTable(i), "allowed", texts(missing))
 		}
 	}
-	e.text = originComment.ReplaceAllLiteralString(e.text, string(origin(t, key)))
-	e.text = configedit.UpdateNameNote(e.text, g.Name)
-	e.text = g.note().Update(e.text)
+	e.facts = g.facts(t, key)
+	e.text = e.facts.UpdateComments(e.text)
 	return e
 }
 
@@ -211,8 +210,11 @@ func (o *JoinOptions) update(g *Grant, key tunnel.Key) error {
 	}
 	e := c.edit(o, g, key)
 	e.addTLS(c.cfg, g)
-	if e.err != nil || e.text == c.text {
+	if e.err != nil {
 		return e.err
+	}
+	if e.text == c.text {
+		return e.facts.Store(o.Config)
 	}
 	if err := checkSite([]byte(e.text), key); err != nil {
 		return fmt.Errorf("with the edits in %s, %w", o.Config, err)
@@ -222,6 +224,9 @@ func (o *JoinOptions) update(g *Grant, key tunnel.Key) error {
 		return err
 	}
 	if err := configedit.Replace(o.Config, []byte(e.text)); err != nil {
+		return err
+	}
+	if err := e.facts.Store(o.Config); err != nil {
 		return err
 	}
 	if err := o.forgetOtherKeys(); err != nil {
@@ -246,6 +251,7 @@ func (o *JoinOptions) forgetOtherKeys() error {
 // A siteEdit collects changes to the text of a configuration. It stops at the first error.
 type siteEdit struct {
 	text    string
+	facts   configedit.JoinFacts
 	changes []string
 	err     error
 }

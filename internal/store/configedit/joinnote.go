@@ -7,37 +7,57 @@ import (
 	"strings"
 )
 
-// A JoinNote is the comment in which join records a site's invitation, so that doctor knows what to
-// check. It is not a table, because the gateway has no use for it and earlier releases would refuse the file.
+// A JoinNote is the part of [JoinFacts] that describes a site's invitation. In the configuration it is a comment,
+// because earlier releases would refuse a table.
 type JoinNote struct {
-	LANs    []netip.Prefix
-	Brokers []netip.AddrPort
+	LANs    []netip.Prefix   `json:"lans"`
+	Brokers []netip.AddrPort `json:"brokers"`
 	// Managed lists the brokers to which the hub makes the TLS connections. It has a line of its own, which
 	// earlier releases ignore.
-	Managed []netip.AddrPort
+	Managed []netip.AddrPort `json:"managed"`
 }
 
 var (
 	joinNote = regexp.MustCompile(`(?m)^# For "sheaf doctor" \(version 1\): it was invited with the LANs \[(.*?)\] and the brokers \[(.*)\]\.` +
 		`(?:\r?\n# For "sheaf bridge" \(version 1\): the hub makes the TLS connections for \[(.*)\]\.)?`)
-	nameNote = regexp.MustCompile(`# The hub calls this site (\S+)\.`)
+	nameNote   = regexp.MustCompile(`# The hub calls this site (\S+)\.`)
+	originNote = regexp.MustCompile(`# Written by "sheaf join" for invitation (\w+) and key ([\w-]+)\.`)
 )
 
-// NameNote returns the comment in which join records a site's name, without a line ending.
-func NameNote(name string) string { return "# The hub calls this site " + name + "." }
-
-// UpdateNameNote replaces that comment in a configuration, if that has one.
-func UpdateNameNote(text, name string) string {
-	return nameNote.ReplaceAllLiteralString(text, NameNote(name))
-}
-
-// ParseNameNote returns the name in that comment, or "".
-func ParseNameNote(text string) string {
+// parseComments returns the facts in the comments of a configuration.
+func parseComments(text string) (f JoinFacts) {
 	if m := nameNote.FindStringSubmatch(text); m != nil {
-		return m[1]
+		f.Name = m[1]
 	}
-	return ""
+	if m := originNote.FindStringSubmatch(text); m != nil {
+		f.Invitation, f.Key = m[1], m[2]
+	}
+	if note, ok := ParseJoinNote(text); ok {
+		f.Note = &note
+	}
+	return f
 }
+
+// IsWrittenByJoin reports whether a configuration has the comment that says so.
+func IsWrittenByJoin(text string) bool { return originNote.MatchString(text) }
+
+// Comments returns the facts as comments, without the last line ending.
+func (f JoinFacts) Comments() string {
+	return f.originComment() + "\n" + f.nameComment() + "\n" + f.Invited().String()
+}
+
+// UpdateComments replaces those of the comments that a configuration has.
+func (f JoinFacts) UpdateComments(text string) string {
+	text = originNote.ReplaceAllLiteralString(text, f.originComment())
+	text = nameNote.ReplaceAllLiteralString(text, f.nameComment())
+	return f.Invited().Update(text)
+}
+
+func (f JoinFacts) originComment() string {
+	return fmt.Sprintf(`# Written by "sheaf join" for invitation %s and key %s.`, f.Invitation, f.Key)
+}
+
+func (f JoinFacts) nameComment() string { return "# The hub calls this site " + f.Name + "." }
 
 // String returns the comment, without a line ending.
 func (n JoinNote) String() string {

@@ -51,7 +51,7 @@ func siteConfig(mode, brokers, managed string) string {
 		return all
 	}
 	return fmt.Sprintf("%s\n%v\nkey = 'key'\ncontrol = 'off'\n%s\n[[peer]]\nname = 'hub'\nendpoint = 'hub.test:4747'\nfingerprint = 'FINGERPRINT'\n"+
-		"allowed = ['10.99.0.1', '10.2.0.0/24', 'fd00::1']\n", configedit.NameNote("plant-7"), configedit.JoinNote{Brokers: parse(brokers), Managed: parse(managed)}, mode)
+		"allowed = ['10.99.0.1', '10.2.0.0/24', 'fd00::1']\n", "# The hub calls this site plant-7.", configedit.JoinNote{Brokers: parse(brokers), Managed: parse(managed)}, mode)
 }
 
 func newFixture(t *testing.T, changes files) *fixture {

@@ -14,7 +14,6 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -50,12 +49,11 @@ func loadSite(ctx context.Context, path string) (*site, error) {
 	if cfg.Enrol != nil {
 		return nil, fmt.Errorf("%s is the configuration of a hub; run this command at the site whose messages are to be stored", path)
 	}
-	text, err := usertext.ReadFile(path, config.MaxFileSize)
-	if err != nil {
+	facts, err := configedit.ReadJoinFacts(path)
+	if err != nil && facts.Note == nil { // A managed broker's limits would be unknown.
 		return nil, err
 	}
-	s := &site{cfg: cfg, name: configedit.ParseNameNote(string(text)), gateway: engine.NewClient(cmp.Or(cfg.Control, engine.DefaultControlPath()))}
-	s.note, _ = configedit.ParseJoinNote(string(text))
+	s := &site{cfg: cfg, name: facts.Name, note: facts.Invited(), gateway: engine.NewClient(cmp.Or(cfg.Control, engine.DefaultControlPath()))}
 	for _, f := range cfg.Forward {
 		if parsed, ok := parseForward(f); ok {
 			s.forwards = append(s.forwards, parsed)

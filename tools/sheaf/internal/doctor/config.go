@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sheaf/engine"
+	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tunnel"
@@ -45,6 +46,9 @@ func (d *doctor) checkConfig(ctx context.Context) {
 	d.ok("configuration", "%s: %s, %s", d.path, display.Count(uint64(len(cfg.Peers)), "peer"), way)
 	if err != nil {
 		d.warn("hub settings", "correct the cause, or delete the file", "the stored settings are not used: %v", err)
+	}
+	if _, err := configedit.ReadJoinFacts(d.path); err != nil {
+		d.warn("configuration", "", "%v", err)
 	}
 	for _, err := range faults {
 		d.fail("peer files", "correct or delete the file; other peers are not affected", "%v", err)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/internal/base/usertext"
 	"sheaf/internal/store/configedit"
@@ -82,10 +81,10 @@ func (d *doctor) awaitHub(ctx context.Context, started bool) {
 	}
 }
 
-// joinNote returns what join has recorded in the configuration, and reports whether there is a record.
+// joinNote returns what join has recorded of the invitation, and reports whether there is a record.
 func (d *doctor) joinNote() (configedit.JoinNote, bool) {
-	text, _ := usertext.ReadFile(d.path, config.MaxFileSize) // The check of the configuration reports an error.
-	return configedit.ParseJoinNote(string(text))
+	facts, _ := configedit.ReadJoinFacts(d.path) // The check of the configuration reports an error.
+	return facts.Invited(), facts.Note != nil
 }
 
 // invitedBrokers returns the brokers of the site's invitation that are still behind a peer.
