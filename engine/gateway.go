@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/adoptrelay"
+	"sheaf/engine/internal/bridge"
 	"sheaf/engine/internal/bypass"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/enrol"
@@ -72,6 +73,7 @@ type Gateway struct {
 	bindings  atomic.Pointer[[]string] // bindings is the protocols key in effect.
 	site      *settings.Site           // site is nil without settings_from.
 	steering  *steering
+	bridge    *bridge.Server // bridge is nil unless the gateway has a configuration file, and uses the host's network.
 	// firewallFault is nil until SetFirewallFault is called.
 	firewallFault atomic.Pointer[string]
 	// timing holds the delays that a reload or the hub has set.

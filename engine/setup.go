@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/internal/bridge"
 	"sheaf/engine/internal/bypass"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/flash"
@@ -80,6 +81,10 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.closers.push(g.host.close)
+	if network == nil {
+		g.bridge = bridge.Open(g.own.BridgePath(), g.log)
+		g.closers.push(g.bridge.Close)
+	}
 	g.openGuard()
 	g.openSteering()
 	g.routes = routes.NewEditor(g.cfg, g.peers, g.local.tun, g.guard, g.log)

@@ -90,9 +90,10 @@ type Config struct {
 	// KeyOriginal describes the configured key file if Key is a service manager's copy of it.
 	KeyOriginal os.FileInfo `toml:"-"`
 
-	stateDir string // stateDir is empty unless the configuration was read from a file.
-	baseName string // baseName is that file's name, without directory and extension.
-	warnings []string
+	stateDir   string // stateDir is empty unless the configuration was read from a file.
+	baseName   string // baseName is that file's name, without directory and extension.
+	bridgePath string
+	warnings   []string
 }
 
 // These are the values of the metrics_detail key.

@@ -67,8 +67,13 @@ func (c *Config) resolvePaths(file string) {
 	c.stateDir = stateDirFor(dir)
 	if c.stateDir != "" {
 		c.baseName = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
+		c.bridgePath = filepath.Join(dir, c.baseName+".bridge")
 	}
 }
+
+// BridgePath returns the file in which sheaf bridge describes the site's bridge to the gateway. It lies beside the
+// configuration file, and is "" without one.
+func (c *Config) BridgePath() string { return c.bridgePath }
 
 // stateDirFor returns the state directory for a configuration file in dir. A system-wide
 // installation uses the system's directory, and any other gateway stays inside its own.

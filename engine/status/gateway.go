@@ -55,6 +55,8 @@ type Gateway struct {
 	Settings *Settings `json:"settings,omitempty"`
 	// Steering lists the servers that this site's hub has adopted.
 	Steering []Steering `json:"steering,omitempty"`
+	// Bridge is nil unless sheaf bridge has installed a bridge beside this gateway.
+	Bridge *Bridge `json:"bridge,omitempty"`
 
 	Memory Memory `json:"memory"`
 	// Calls counts incoming connection attempts by transport.

@@ -22,6 +22,7 @@ const (
 	NoteReport                    // The site reports whether it has applied them.
 	NotePaths                     // The site reports its devices on the direct path to adopted servers.
 	NoteReconnect                 // The hub asks the site to return those devices to the tunnel.
+	NoteBridge                    // The site reports whether its bridge delivers.
 )
 
 const (

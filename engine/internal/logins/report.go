@@ -1,6 +1,7 @@
 package logins
 
 import (
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -44,6 +45,9 @@ type Session struct {
 	Server netip.AddrPort
 	ID     string // ID is untrusted. It is empty if the client has none, or if it was not seen.
 }
+
+// CutID returns the part of a client identifier that a Session holds.
+func CutID(id string) string { return id[:min(len(id), maxID)] }
 
 // A Login is the latest result of a client.
 type Login struct {
@@ -92,7 +96,9 @@ type Denial struct {
 type Client struct {
 	Login
 	IsConnected bool
-	HeardAt     time.Duration // HeardAt is the time of its last packet, or else that of its result.
+	// IsAwaiting is set while a message may await its acknowledgement.
+	IsAwaiting bool
+	HeardAt    time.Duration // HeardAt is the time of its last packet, or else that of its result.
 	// Unacknowledged counts the messages whose acknowledgements are overdue. The first was sent at OldestAt.
 	Unacknowledged int
 	OldestAt       time.Duration
@@ -133,6 +139,7 @@ func (t *Table) Report(now time.Duration) Report {
 		case row == nil, c.closedBy != nobody, !isCurrent:
 		case c.isConnected():
 			row.IsConnected, row.HeardAt = true, max(row.HeardAt, c.heardAt)
+			row.IsAwaiting = row.IsAwaiting || c.missesAnswers || c.publishes(math.MaxUint32) > 0
 			if row.Result == Unseen { // The client's later attempts no longer say anything.
 				row.Result = Accepted
 			}

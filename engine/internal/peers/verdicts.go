@@ -103,6 +103,7 @@ func (p *Peer) reachability() verdict.Reachability {
 		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), IsBypassed: p.bypass.Load().Any(),
 	}
 	e.Access = verdict.Access{Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer, Named: p.expectations().named}
+	e.OwnBridge, e.PeerBridge = p.Settings.Bridges()
 	var latest time.Duration
 	for _, l := range p.Lanes {
 		if from, at := l.Queue.LastDrop(); at > latest {

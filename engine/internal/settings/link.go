@@ -45,6 +45,8 @@ type Link struct {
 	ownWritten bool
 	ownPaths   pathsWriter
 	inbox      inbox
+
+	bridge bridgeNotes
 }
 
 // An inbox holds the last things that a hub has sent.
@@ -173,6 +175,7 @@ func (l *Link) Begin(version uint8, wake func()) {
 	l.reported, l.hashed, l.sent, l.ownWritten = false, false, ID{}, false
 	l.heardPaths, l.reconnectDue = status.Paths{}, false
 	l.ownPaths.begin()
+	l.bridge = bridgeNotes{own: l.bridge.own}
 	if version >= wire.NoteVersion {
 		l.wakeWriter = wake
 		return
@@ -191,6 +194,7 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 	if l.wakeSite != nil && l.version >= pathsVersion { // The hub takes the report as the sign that it knows the paths.
 		dst = l.ownPaths.appendDue(dst, l.wakeWriter)
 	}
+	dst = l.bridge.append(dst, l.version)
 	if l.wakeSite != nil && !l.ownWritten {
 		l.ownWritten = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.version, l.own)})
@@ -216,6 +220,8 @@ func (l *Link) Receive(n wire.Note) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
+	case n.Kind == wire.NoteBridge && l.version >= bridgeVersion:
+		return l.bridge.receive(n.Body)
 	case n.Kind == wire.NoteReport:
 		r, err := parseReport(n.Body, l.version)
 		if err != nil {

@@ -1,0 +1,145 @@
+// Package mqttpacket reads and writes the few MQTT packets with which sheaf takes part in a bridge's connection,
+// and compares topic filters. Sections are those of MQTT 5.0.
+//
+// Limitations: it checks only what it needs to find a field. Package parsers/mqtt follows other hosts' traffic.
+package mqttpacket
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// A Type is the kind of a packet (section 2.1.2).
+type Type uint8
+
+// These are the types that sheaf looks at.
+const (
+	CONNECT    Type = 1
+	CONNACK    Type = 2
+	PUBLISH    Type = 3
+	PUBACK     Type = 4
+	PUBCOMP    Type = 7
+	SUBSCRIBE  Type = 8
+	SUBACK     Type = 9
+	PINGREQ    Type = 12
+	PINGRESP   Type = 13
+	DISCONNECT Type = 14
+)
+
+const (
+	// Level311 and Level5 are the protocol levels of MQTT 3.1.1 and 5.0.
+	Level311, Level5 = 4, 5
+	// FirstFailure is the lowest reason code that reports a failure (section 2.4).
+	FirstFailure = 0x80
+	// MaxLength is the length of the longest body.
+	MaxLength = 1<<28 - 1
+	// MaxControl limits the packets that are read into memory. It fits a CONNECT with five of the longest strings.
+	MaxControl = 6 << 16
+)
+
+// ErrMalformed reports bytes that are not the expected packet.
+var ErrMalformed = errors.New("malformed MQTT packet")
+
+// A Header is the fixed header of a packet (section 2.1.1).
+type Header struct {
+	Type   Type
+	Flags  uint8
+	Length int // Length is that of the body.
+}
+
+// QoS returns the QoS of a PUBLISH.
+func (h Header) QoS() uint8 { return h.Flags >> 1 & 3 }
+
+// IsRetained returns the retain flag of a PUBLISH.
+func (h Header) IsRetained() bool { return h.Flags&1 != 0 }
+
+// Size returns the length of the whole packet.
+func (h Header) Size() int {
+	var buf [5]byte
+	return len(AppendHeader(buf[:0], h)) + h.Length
+}
+
+// AppendHeader appends h to dst.
+func AppendHeader(dst []byte, h Header) []byte {
+	return binary.AppendUvarint(append(dst, uint8(h.Type)<<4|h.Flags), uint64(h.Length))
+}
+
+// Append appends a packet to dst.
+func Append(dst []byte, t Type, flags uint8, body ...byte) []byte {
+	return append(AppendHeader(dst, Header{t, flags, len(body)}), body...)
+}
+
+// AppendString appends a string of at most 65,535 bytes with its length (section 1.5.4).
+func AppendString(dst []byte, s string) []byte {
+	return append(binary.BigEndian.AppendUint16(dst, uint16(len(s))), s...)
+}
+
+// ReadHeader reads the header of the next packet.
+func ReadHeader(r *bufio.Reader) (Header, error) {
+	first, err := r.ReadByte()
+	if err != nil {
+		return Header{}, err
+	}
+	h := Header{Type: Type(first >> 4), Flags: first & 0x0f}
+	for shift := 0; shift < 28; shift += 7 {
+		b, err := r.ReadByte()
+		if err != nil {
+			return Header{}, err
+		}
+		h.Length |= int(b&0x7f) << shift
+		if b < 0x80 {
+			return h, nil
+		}
+	}
+	return Header{}, ErrMalformed
+}
+
+// ReadBody reads the body that follows a header, unless it is longer than MaxControl.
+func ReadBody(r *bufio.Reader, h Header) ([]byte, error) {
+	if h.Length > MaxControl {
+		return nil, fmt.Errorf("%w: it has %d bytes", ErrMalformed, h.Length)
+	}
+	body := make([]byte, h.Length)
+	_, err := io.ReadFull(r, body)
+	return body, err
+}
+
+// Read reads the next packet, which must have the given type, and returns its body.
+func Read(r *bufio.Reader, want Type) ([]byte, error) {
+	h, err := ReadHeader(r)
+	if err != nil {
+		return nil, err
+	}
+	if h.Type != want {
+		return nil, fmt.Errorf("%w: its type is %d instead of %d", ErrMalformed, h.Type, want)
+	}
+	return ReadBody(r, h)
+}
+
+// SkipPublish reads the body of a PUBLISH (section 3.3) without keeping its payload. The identifier is nil at QoS 0.
+func SkipPublish(r *bufio.Reader, h Header) (topic string, id []byte, err error) {
+	prefix, err := r.Peek(min(2, h.Length))
+	if err != nil || len(prefix) < 2 {
+		return "", nil, errors.Join(ErrMalformed, err)
+	}
+	topicEnd := 2 + int(binary.BigEndian.Uint16(prefix))
+	end := topicEnd
+	if h.QoS() > 0 {
+		end += 2
+	}
+	if end > h.Length {
+		return "", nil, ErrMalformed
+	}
+	start, err := ReadBody(r, Header{Length: end})
+	if err != nil {
+		return "", nil, err
+	}
+	if end > topicEnd {
+		id = start[topicEnd:]
+	}
+	_, err = r.Discard(h.Length - end)
+	return string(start[2:topicEnd]), id, err
+}

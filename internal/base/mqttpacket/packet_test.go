@@ -1,0 +1,79 @@
+package mqttpacket
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// bridgeConnect is the body of a CONNECT of MQTT 5 with a Receive Maximum of 20, a user property and a user name.
+const bridgeConnect = "\x00\x04MQTT\x05\x80\x00\x1e\x0a\x21\x00\x14\x26\x00\x01a\x00\x01b\x00\x02id\x00\x01u"
+
+func reader(b []byte) *bufio.Reader { return bufio.NewReader(bytes.NewReader(b)) }
+
+func TestConnect(t *testing.T) {
+	c, err := ParseConnect([]byte(bridgeConnect))
+	if err != nil || c.ClientID != "id" || c.Keepalive != 30 || c.Properties.Number(ReceiveMaximum) != 20 || c.Properties.Number(SessionExpiry) != 0 {
+		t.Fatalf("got %+v, %v", c, err)
+	}
+	if got := AppendConnect(nil, c); string(got[2:]) != bridgeConnect {
+		t.Errorf("got %q", got)
+	}
+	for n := range strings.Index(bridgeConnect, "id") + 2 {
+		if _, err := ParseConnect([]byte(bridgeConnect[:n])); !errors.Is(err, ErrMalformed) {
+			t.Errorf("%d bytes: got %v", n, err)
+		}
+	}
+}
+
+func TestLengthBounds(t *testing.T) {
+	longest := Header{PUBLISH, 3, MaxLength}
+	if h, err := ReadHeader(reader(AppendHeader(nil, longest))); h != longest || err != nil || h.Size() != 5+MaxLength {
+		t.Errorf("got %+v, %v", h, err)
+	}
+	if _, err := ReadHeader(reader(AppendHeader(nil, Header{Length: MaxLength + 1}))); !errors.Is(err, ErrMalformed) {
+		t.Errorf("got %v", err)
+	}
+	for length, want := range map[int]error{MaxControl: nil, MaxControl + 1: ErrMalformed} {
+		if _, err := Read(reader(Append(nil, CONNECT, 0, make([]byte, length)...)), CONNECT); !errors.Is(err, want) {
+			t.Errorf("%d bytes: got %v", length, err)
+		}
+	}
+}
+
+func TestCovers(t *testing.T) {
+	for pair, want := range map[string]bool{
+		"# a/b": true, "a/# a": true, "a/# a/+/c": true, "a/+ a/b": true, "a/+ a/+": true, "+/+ /a": true, "$a/# $a/b": true, "# #": true,
+		"# $a/b": false, "+/b $a/b": false, "a/+ a": false, "a/+ a/#": false, "a/b a/+": false, "a a/b": false, "a/b/# a/#": false,
+	} {
+		if filter, other, _ := strings.Cut(pair, " "); Covers(filter, other) != want {
+			t.Errorf("%s: want %v", pair, want)
+		}
+	}
+}
+
+// What has been parsed means the same after it has been written again.
+func FuzzPacket(f *testing.F) {
+	f.Add(Append(nil, CONNECT, 0, []byte(bridgeConnect)...))
+	f.Add(Append(nil, PUBLISH, 2, 0, 1, 't', 0, 7, 'x'))
+	f.Fuzz(func(t *testing.T, packet []byte) {
+		r := reader(packet)
+		if h, err := ReadHeader(r); err == nil {
+			if topic, id, err := SkipPublish(r, h); err == nil && 2+len(topic)+len(id) > h.Length {
+				t.Errorf("%q and %q are not within %+v", topic, id, h)
+			}
+		}
+		body, _ := Read(reader(packet), CONNECT)
+		c, err := ParseConnect(body)
+		if err != nil {
+			return
+		}
+		body, _ = Read(reader(AppendConnect(nil, c)), CONNECT)
+		if again, err := ParseConnect(body); err != nil || !reflect.DeepEqual(again, c) {
+			t.Errorf("got %+v and %v, want %+v", again, err, c)
+		}
+	})
+}
