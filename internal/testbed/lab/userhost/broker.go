@@ -87,14 +87,14 @@ func (s OfflineSession) Resume() *lab.MQTTClient {
 // QueuedKinds lists what a stock mosquitto keeps of SendEveryKind for an offline subscriber.
 var QueuedKinds = []string{"QoS 1", "QoS 2", "retained", "will"}
 
-// WantBridged checks that the subscriber gets QueuedKinds across a bridge. The retained message can
-// follow again, because a bridge repeats it whenever it connects.
+// WantBridged checks that the subscriber gets QueuedKinds across a bridge. The retained message must
+// arrive in its place. It can also arrive earlier and later, because a bridge repeats it whenever it connects.
 func (s OfflineSession) WantBridged() {
 	t, c := s.Host.Lab.T, s.Resume()
 	var got []string
 	lab.Eventually(t, lab.HangGuard, func() string {
 		for _, payload := range c.Take() {
-			if payload != "retained" || !slices.Contains(got, payload) {
+			if payload != "retained" || len(got) == slices.Index(QueuedKinds, payload) {
 				got = append(got, payload)
 			}
 		}
