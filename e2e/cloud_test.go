@@ -32,13 +32,37 @@ func TestCloudPageWithPassword(t *testing.T) { followCloudPage(t, "With a passwo
 func TestCloudPageWithCertificateAndBridge(t *testing.T) {
 	l, centre := followCloudPage(t, "With a certificate, as at AWS", true)
 	l.Plant.Follow("sudo sheaf bridge --install")
-	l.Plant.WantOutput("cat /etc/mosquitto/conf.d/sheaf-bridge.conf", "max_inflight_messages [15]\\n.*bridge_max_packet_size 131072.*try_private false")
+	l.Plant.WantOutput("cat "+bridgeFile+" /etc/sheaf/sheaf.bridge", `bridge_max_packet_size 131072.*try_private false.*notifications false.*"max_inflight": 5,`)
 	device := userhost.BrokerAccess{Host: l.Plant, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "device"}.Connect("sensor", nil)
 	device.SubscribeTo("cmd/#")
 	device.Send("site/plant-7/sensor", 1, "reading")
 	centre.Want("reading")
 	centre.Send("cmd/plant-7/valve", 1, "command")
 	device.Want("command")
+
+	local := userhost.BrokerAccess{Host: l.Plant, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "device"}
+	restartWithRetainedMessages(local)
+	publish(local, "-t site/plant-7/sensor -m restarted")
+	centre.Want("restarted")
+
+	// The mock hangs up on an UNSUBSCRIBE.
+	l.Plant.WantOutput("sheaf bridge --install --in 'new/#'", "new session.*no longer receives cmd/plant-7/#.*ok +bridge.*exit 0")
+	device = local.Connect("sensor", nil)
+	device.SubscribeTo("+/+/valve")
+	centre.Send("cmd/plant-7/valve", 1, "removed")
+	centre.Send("new/plant-7/valve", 1, "added")
+	device.Want("added")
+}
+
+// A broker need not be known as a managed one to hang up on MQTT 5.
+func TestBridgeToABrokerWithoutMQTT5(t *testing.T) {
+	l, centre := followCloudPage(t, "With a password", false)
+	l.Cloud.KnowsBridges.Store(true)
+	l.Plant.UseMosquittoService()
+	l.Plant.Sh(`sed -i -z 's/"managed": \[[^]]*\]/"managed": []/' /etc/sheaf/sheaf.join; echo ` + userhost.BrokerPassword + " >/run/pw")
+	l.Plant.WantOutput("sheaf bridge --install --user site --password-file /run/pw --device-password-file /run/pw", "does not accept MQTT 5.*ok +bridge.*exit 0")
+	publish(userhost.BrokerAccess{Host: l.Plant, Broker: "127.0.0.1:1883", User: "device"}, "-t site/plant-7/sensor -m reading")
+	centre.Want("reading")
 }
 
 // A broker that has a name but no TLS needs no route to the sites either.

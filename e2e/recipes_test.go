@@ -21,16 +21,19 @@ type mosquittoRelease string
 func forEachMosquitto(t *testing.T, test func(*testing.T, mosquittoRelease)) {
 	lab.ParallelUnlimited(t)
 	t.Run("debian", func(t *testing.T) { test(t, "") })
-	t.Run("newer", func(t *testing.T) {
-		dir, err := filepath.Abs(cmp.Or(os.Getenv("E2E_MOSQUITTO"), "../bin/mosquitto"))
-		if err == nil {
-			_, err = os.Stat(dir + "/sbin/mosquitto")
-		}
-		if err != nil {
-			t.Skipf("needs micromamba and make newer-mosquitto, or E2E_MOSQUITTO: %v", err)
-		}
-		test(t, mosquittoRelease(dir))
-	})
+	t.Run("newer", func(t *testing.T) { test(t, newerMosquitto(t)) })
+}
+
+// newerMosquitto returns the newer release, or skips the test.
+func newerMosquitto(t *testing.T) mosquittoRelease {
+	dir, err := filepath.Abs(cmp.Or(os.Getenv("E2E_MOSQUITTO"), "../bin/mosquitto"))
+	if err == nil {
+		_, err = os.Stat(dir + "/sbin/mosquitto")
+	}
+	if err != nil {
+		t.Skipf("needs micromamba and make newer-mosquitto, or E2E_MOSQUITTO: %v", err)
+	}
+	return mosquittoRelease(dir)
 }
 
 // install replaces the host's broker. The host cannot see the repository's bin, so it gets a copy.

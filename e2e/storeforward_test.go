@@ -145,28 +145,3 @@ func testStoreAndForward(t *testing.T, release mosquittoRelease) {
 	readings.WantBridged()
 	commands.WantBridged()
 }
-
-// TestBridgeWithRetainedMessages restarts a site's broker that has as many retained messages as may be in flight.
-// Debian's mosquitto 2.0.11 then sends nothing, unless the bridge's first message bypasses its queue.
-func TestBridgeWithRetainedMessages(t *testing.T) {
-	forEachMosquitto(t, testBridgeWithRetainedMessages)
-}
-
-func testBridgeWithRetainedMessages(t *testing.T, release mosquittoRelease) {
-	plant, hub := installedGateways(t)
-	release.install(plant)
-	hub.RestartMosquitto()
-	followReadme(plant, hub)
-	plant.UseMosquittoService()
-	centre := userhost.BrokerAccess{Host: hub, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "site"}.Connect("centre", nil)
-	centre.SubscribeTo("site/n")
-	const publish = "mosquitto_pub -u device -P " + userhost.BrokerPassword + " -q 1 "
-	plant.Sh("echo " + userhost.BrokerPassword + " >/run/pw; sheaf bridge --install --user site --password-file /run/pw --device-password-file /run/pw")
-	plant.Sh("for i in $(seq 20); do " + publish + "-r -t site/state/$i -m on; done; " + publish + "-t site/n -m before")
-	centre.Want("before")
-	plant.AwaitOutput("sheaf status --json", `"acknowledged": *(2[1-9]|[3-9]\d)`) // A message that is still in flight would prevent the stall.
-	plant.Sh("service mosquitto restart")
-	hub.AwaitOutput("grep -c 'as plant-7' /var/log/mosquitto/mosquitto.log", "^2")
-	plant.Sh(publish + "-t site/n -m after")
-	centre.Want("after")
-}

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
@@ -40,6 +41,8 @@ type CloudBroker struct {
 	backend *lab.Process
 	// wantsCertificate means that clients log in with a certificate instead of a password.
 	wantsCertificate bool
+	// KnowsBridges makes it accept a bridge's protocol extension.
+	KnowsBridges atomic.Bool
 
 	mu sync.Mutex
 	// policies maps each registered certificate to the prefix of the client IDs that it may use.
@@ -143,7 +146,7 @@ func (b *CloudBroker) permits(state tls.ConnectionState, port string, p packets.
 	switch p := p.(type) {
 	case *packets.ConnectPacket:
 		addressed := state.ServerName == cloudName && (port != "443" || state.NegotiatedProtocol == cloudALPN)
-		standard := p.ProtocolVersion == 4 && !strings.HasPrefix(p.WillTopic, "$")
+		standard := (p.ProtocolVersion == 4 || p.ProtocolVersion == 0x84 && b.KnowsBridges.Load()) && !strings.HasPrefix(p.WillTopic, "$")
 		return addressed && standard && b.authenticates(state.PeerCertificates, p)
 	case *packets.PublishPacket:
 		return !strings.HasPrefix(p.TopicName, "$")

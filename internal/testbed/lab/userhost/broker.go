@@ -38,14 +38,9 @@ func (a BrokerAccess) Connect(id string, adjust func(*mqtt.ClientOptions)) *lab.
 	})
 }
 
-// SendEveryKind publishes at each QoS and a retained message, and then causes a will.
-// It returns when the broker has published all of them.
-func (a BrokerAccess) SendEveryKind(topic string) {
-	witness := a.Connect("witness", nil)
-	defer witness.Disconnect(1000)
-	witness.SubscribeTo(topic)
-	var conn net.Conn
-	sender := a.Connect("sender", func(o *mqtt.ClientOptions) {
+// connectWithWill connects a client that has a will, and also returns its connection.
+func (a BrokerAccess) connectWithWill(topic string) (sender *lab.MQTTClient, conn net.Conn) {
+	sender = a.Connect("sender", func(o *mqtt.ClientOptions) {
 		o.SetWill(topic, "will", 1, false)
 		open := o.CustomOpenConnectionFn
 		o.SetCustomOpenConnectionFn(func(uri *url.URL, o mqtt.ClientOptions) (_ net.Conn, err error) {
@@ -53,6 +48,26 @@ func (a BrokerAccess) SendEveryKind(topic string) {
 			return conn, err
 		})
 	})
+	return sender, conn
+}
+
+// CauseWill makes the broker publish a will, and returns when it has.
+func (a BrokerAccess) CauseWill(topic string) {
+	witness := a.Connect("witness", nil)
+	defer witness.Disconnect(1000)
+	witness.SubscribeTo(topic)
+	_, conn := a.connectWithWill(topic)
+	conn.Close()
+	witness.Want("will")
+}
+
+// SendEveryKind publishes at each QoS and a retained message, and then causes a will.
+// It returns when the broker has published all of them.
+func (a BrokerAccess) SendEveryKind(topic string) {
+	witness := a.Connect("witness", nil)
+	defer witness.Disconnect(1000)
+	witness.SubscribeTo(topic)
+	sender, conn := a.connectWithWill(topic)
 	for qos := range byte(3) {
 		sender.Send(topic, qos, fmt.Sprint("QoS ", qos))
 	}
@@ -115,11 +130,17 @@ func (s OfflineSession) WantRetained() {
 // BrokerPassword is the password in the manual's recipes.
 const BrokerPassword = "PASSWORD"
 
-// RestartMosquitto runs mosquitto with the host's own configuration, as Debian's service does.
-func (h *Host) RestartMosquitto() {
+// StopMosquitto stops the broker that RestartMosquitto has started, if that runs.
+func (h *Host) StopMosquitto() {
 	if h.broker != nil {
 		h.Finish(h.broker, true)
+		h.broker = nil
 	}
+}
+
+// RestartMosquitto runs mosquitto with the host's own configuration, as Debian's service does.
+func (h *Host) RestartMosquitto() {
+	h.StopMosquitto()
 	h.broker = h.Start("install -d -o mosquitto /run/mosquitto /var/log/mosquitto /var/lib/mosquitto && exec mosquitto -c /etc/mosquitto/mosquitto.conf")
 	lab.Eventually(h.Lab.T, lab.HangGuard, func() string {
 		out, err := h.Try("mosquitto_pub", "-t", "hello", "-m", "local")
@@ -143,8 +164,10 @@ func (h *Host) UseMosquittoService() {
 	h.Lab.T.Cleanup(func() { _ = h.shell("service mosquitto stop").Run() })
 }
 
-// ExampleBridge returns the example's bridge, for the broker and the commands of TestBenchSites.
+// ExampleBridge returns the example's bridge, for the broker and the commands of TestBenchSites. It uses MQTT 5, as an
+// installed one does.
 func ExampleBridge(t *testing.T, broker netip.AddrPort) string {
 	_, bridge, _ := strings.Cut(lab.RepositoryFile(t, "examples/store-and-forward.conf"), "\nconnection ")
-	return "connection " + strings.NewReplacer("10.2.0.10:1883", broker.String(), "cmd/plant-7/#", "cmd/#").Replace(bridge)
+	return "connection " + strings.NewReplacer("10.2.0.10:1883", broker.String(), "cmd/plant-7/#", "cmd/#").Replace(bridge) +
+		"bridge_protocol_version mqttv50\n"
 }

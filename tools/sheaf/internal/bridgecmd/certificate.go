@@ -1,16 +1,23 @@
 package bridgecmd
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/x509"
 	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"sheaf/engine"
 	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/store/siteidentity"
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
@@ -56,15 +63,17 @@ func serversOf(t *engine.TLS) (all []netip.AddrPort) {
 // addCertificates completes a recipe with the files of its TLS. With --install, mosquitto gets copies, because its
 // user can rarely read the originals.
 func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup.BridgePlan) (err error) {
-	const caCopy = "sheaf-site-ca.pem"
-	hasOwnCA := c.given.CA != "" || r.CA != "" && filepath.Base(r.CA) != caCopy
+	if err := c.addBrokerCA(r, plan); err != nil {
+		return err
+	}
+	hasOwnCA := r.CA != "" && filepath.Base(r.CA) != hostsetup.SiteCACopy
 	if r.IsLocalTLS && !hasOwnCA {
 		chain, err := boundedfile.Read(b.localChain, mosquitto.MaxFileSize) // It ends with the site's CA.
 		if err != nil {
 			return err
 		}
 		if c.install {
-			r.CA = plan.AddCopy(caCopy, chain)
+			r.CA = plan.AddCopy(hostsetup.SiteCACopy, chain)
 		} else if r.CA, err = filepath.Abs(b.localChain); err != nil {
 			return err
 		}
@@ -77,7 +86,7 @@ func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup
 		return err
 	}
 	if c.install {
-		r.Certificate = plan.AddCopy("sheaf-bridge.pem", encodePEM(id))
+		r.Certificate = plan.AddCopy(hostsetup.IdentityCopy, encodePEM(id))
 		r.Key = r.Certificate
 		return nil
 	}
@@ -85,6 +94,43 @@ func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup
 	key, keyErr := filepath.Abs(c.given.Key)
 	r.Certificate, r.Key = certificate, key
 	return cmp.Or(certificateErr, keyErr)
+}
+
+// addBrokerCA applies --broker-ca.
+func (c *command) addBrokerCA(r *mosquitto.Recipe, plan *hostsetup.BridgePlan) error {
+	if c.given.CA == "" {
+		return nil
+	}
+	if !r.TLS {
+		return cli.UsageError(c.Command, errors.New("--broker-ca needs a BROKER that begins with mqtts://"))
+	}
+	text, err := boundedfile.Read(c.given.CA, mosquitto.MaxFileSize)
+	if err != nil && (c.install || errors.Is(err, fs.ErrNotExist)) {
+		return fmt.Errorf("--broker-ca: %w", err)
+	}
+	if !c.install {
+		r.CA, err = filepath.Abs(c.given.CA)
+		return err
+	}
+	certificates := certificatesIn(text)
+	if len(certificates) == 0 {
+		return fmt.Errorf("--broker-ca: %s holds no certificate", c.given.CA)
+	}
+	r.CA = plan.AddCopy(hostsetup.BrokerCACopy, certificates)
+	return nil
+}
+
+// certificatesIn returns the certificates in a PEM or DER file as PEM, without any key that lies beside them.
+func certificatesIn(file []byte) (text []byte) {
+	if _, err := x509.ParseCertificate(file); err == nil {
+		return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: file})
+	}
+	for block, rest := pem.Decode(bytes.TrimPrefix(file, []byte("\ufeff"))); block != nil; block, rest = pem.Decode(rest) {
+		if strings.HasSuffix(block.Type, "CERTIFICATE") {
+			text = append(text, pem.EncodeToMemory(block)...)
+		}
+	}
+	return text
 }
 
 // encodePEM returns the certificates of an identity, followed by its key.

@@ -8,27 +8,22 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/doctor"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
 type command struct {
 	*cobra.Command
-	host    *hostsetup.Host
-	config  string
-	install bool
+	host                 *hostsetup.Host
+	config               string
+	install, remove, yes bool
 	// given holds the values of the flags.
 	given                            mosquitto.Recipe
 	passwordFile, devicePasswordFile string
@@ -43,8 +38,9 @@ func newCommand(host func() *hostsetup.Host) *cobra.Command {
 		Use:   "bridge [BROKER]",
 		Short: "Make a site's mosquitto store and forward its messages",
 		Long: `Print the configuration of a mosquitto at this site, which stores the devices' messages
-and forwards them to the central broker. By default, all topics go out, and the commands
-below cmd/SITE/ come in.
+and forwards them to the central broker. By default, the commands below cmd/SITE/ come in,
+and all topics go out, except those that begin with $. To forward those too, name them, as
+in --out '#' --out '$aws/#'.
 
 BROKER is the central broker, as HOST[:PORT] or mqtts://HOST[:PORT]. You can leave it out
 if the hub offers one MQTT broker. At a terminal, the command asks for the accounts.
@@ -52,15 +48,21 @@ if the hub offers one MQTT broker. At a terminal, the command asks for the accou
 At a site that has joined with --tls, a bridge that logs in with one of the site's
 identities needs --certificate and --key. --install gives mosquitto a copy of them.
 
-With --install, it writes the file, restarts mosquitto, and checks that the central broker
-accepts the bridge. If mosquitto does not start, its earlier configuration is restored.
+With --install, it writes the file, restarts mosquitto, and checks that the bridge delivers
+and can save its queue. If mosquitto does not start, its earlier configuration is restored.
 Unless mosquitto has listeners or access rules already, it gets a listener with a password
-for the user "device". Other options in mosquitto's own files stay in effect.
+for the user "device", which clients on this host then need too. Other options in
+mosquitto's own files stay in effect. Unless the bridge has TLS, it passes through the
+gateway, which lets it use MQTT 5.
 
 When you repeat the command, the queue is kept, and so are the values that you leave out.
-It overwrites no file that it did not write, or that you have edited.
+It overwrites no file that it did not write, or that you have edited. It does not restart a
+mosquitto that cannot save its queue.
 
-The exit code is 0 on success, 1 if the file is installed but the bridge is not connected,
+With --remove, it deletes the file, the queue, and the session at the central broker. It asks
+first if that would drop messages or leave the session behind.
+
+The exit code is 0 on success, 1 if the file is installed but the bridge does not deliver,
 and 2 after any other error.`,
 		Example: `  sudo sheaf bridge --install
   sudo sheaf bridge 10.2.0.10 --install --out 'site/#' --in 'cmd/all/#'
@@ -79,6 +81,8 @@ and 2 after any other error.`,
 	f := c.Flags()
 	f.SortFlags = false
 	f.BoolVar(&c.install, "install", false, "install the file, restart mosquitto and check the bridge")
+	f.BoolVar(&c.remove, "remove", false, "remove the bridge, its queue and its session, and restart mosquitto")
+	f.BoolVarP(&c.yes, "yes", "y", false, "with --remove, drop undelivered messages without asking")
 	f.StringVar(&c.given.User, "user", "", "log in to the central broker as `NAME`")
 	f.StringVar(&c.passwordFile, "password-file", "", "read the password for the central broker from `FILE`")
 	f.StringVar(&c.devicePasswordFile, "device-password-file", "", "with --install, read the devices' password from `FILE`")
@@ -94,6 +98,9 @@ and 2 after any other error.`,
 }
 
 func (c *command) run(broker string) error {
+	if err := c.checkRemovalFlags(broker); err != nil {
+		return cli.UsageError(c.Command, err)
+	}
 	if c.devicePasswordFile != "" && !c.install {
 		return cli.UsageError(c.Command, errors.New("--device-password-file needs --install"))
 	}
@@ -105,6 +112,9 @@ func (c *command) run(broker string) error {
 		return err
 	}
 	plan, err := c.host.PlanBridge(c.Context(), s.forwardedPorts())
+	if err == nil && c.remove {
+		return c.removeBridge(s, plan)
+	}
 	if err == nil && c.install {
 		err = plan.Check()
 	}
@@ -133,14 +143,28 @@ func (c *command) run(broker string) error {
 	for _, hazard := range plan.Hazards() {
 		c.warn("%s; %s", hazard.Problem, hazard.Repair)
 	}
-	if r.SendsSingly(plan.Setting) {
-		c.warn("with mosquitto %v and a managed broker, the bridge sends one message at a time, and devices cannot use QoS 2; "+
-			"for a lower bill, install 2.0.13 or a later 2.0 release, and repeat this command", plan.Release)
-	}
 	if c.install {
 		return c.installRecipe(s, plan, r)
 	}
+	c.warnOfLimits(r, plan.Setting)
 	return c.print(r.Render(plan.Setting), r.Password != "")
+}
+
+// warnOfLimits says what a bridge cannot do with this host's mosquitto.
+func (c *command) warnOfLimits(r mosquitto.Recipe, s mosquitto.Setting) {
+	const upgrade = "install 2.0.13 or a later 2.0 release, and repeat this command"
+	switch {
+	case r.SendsSingly(s):
+		c.warn("with mosquitto %v and a managed broker, the bridge sends one message at a time, devices cannot use QoS 2, "+
+			"and the broker must permit retained messages on %s; for a lower bill, %s", s.Release, r.StateTopic(), upgrade)
+	case r.OutrunsQuota(s):
+		c.warn("mosquitto %v sends a backlog faster than a managed broker may accept it; %s", s.Release, upgrade)
+	case r.CanStall(s):
+		c.warn("mosquitto %v stalls once it has max_inflight_messages retained messages; remove that option, or %s", s.Release, upgrade)
+	}
+	if r.BlocksOnLargeCommand(s) {
+		c.warn("one command above mosquitto's own max_packet_size would block the bridge; remove that option, and repeat this command")
+	}
 }
 
 func (c *command) warn(format string, args ...any) {
@@ -155,42 +179,24 @@ func (c *command) recipe(s *site, plan *hostsetup.BridgePlan, argument string) (
 	if err != nil {
 		return r, err
 	}
-	if !s.isSameBroker(b, previous) { // These belong to the previous broker.
+	isSameBroker := s.isSameBroker(b, previous)
+	if !isSameBroker { // These belong to the previous broker.
 		r.User, r.Password, r.CA, r.Certificate, r.Key, r.MaxSize = "", "", "", "", "", 0
+		r.Refused = mosquitto.Refusals{}
 	}
 	if b, err = s.route(b, cmp.Or(c.given.Certificate, r.Certificate) != ""); err != nil {
 		return r, err
 	}
-	r.Site, r.Address, r.TLS, r.IsLocalTLS, r.Managed = s.name, b.address, b.tls, b.localChain != "", b.managed
+	r.Site, r.Address, r.TLS, r.IsLocalTLS, r.Managed = s.facts.Name, b.address, b.tls, b.localChain != "", b.managed
 	if err := c.addCertificates(&r, b, plan); err != nil {
 		return r, err
 	}
 	r.ClientID, r.MaxSize = cmp.Or(c.given.ClientID, r.ClientID), cmp.Or(c.given.MaxSize, r.MaxSize)
-	if c.given.Out != nil {
-		r.Out = withoutEmpty(c.given.Out)
-	}
-	if c.given.In != nil {
-		r.In = withoutEmpty(c.given.In)
-	}
-	if c.given.CA != "" {
-		if !r.TLS {
-			return r, cli.UsageError(c.Command, errors.New("--broker-ca needs a BROKER that begins with mqtts://"))
-		}
-		if _, err := os.Stat(c.given.CA); err != nil {
-			return r, fmt.Errorf("--broker-ca: %w", err)
-		}
-		if r.CA, err = filepath.Abs(c.given.CA); err != nil {
-			return r, err
-		}
-	}
+	c.applyTopics(&r, plan.Previous, isSameBroker)
 	if r.Identifier() == "" {
 		return r, fmt.Errorf("%s does not say what the hub calls this site; add --client-id with a name that no other site has", c.config)
 	}
 	return r, r.Check()
-}
-
-func withoutEmpty(filters []string) []string {
-	return slices.DeleteFunc(filters, func(filter string) bool { return filter == "" })
 }
 
 // print writes the file to standard output. If it holds a password and goes to a file, other users lose their access to that.
@@ -206,51 +212,4 @@ func (c *command) print(text string, hasPassword bool) error {
 	}
 	_, err := io.WriteString(out, text)
 	return err
-}
-
-func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto.Recipe) error {
-	devicePassword, err := c.readDevicePassword(plan)
-	if err != nil {
-		return err
-	}
-	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	defer stop()
-	w, text := c.OutOrStdout(), r.Render(plan.Setting)
-	check := doctor.BridgeCheck{Host: c.host, Gateway: s.gateway, File: plan.File}
-	if plan.IsInstalled(text) && check.IsAccepted(ctx) {
-		fmt.Fprintf(w, "%s was written earlier and is unchanged.\n", plan.File)
-	} else {
-		check.Restarted = time.Now()
-		written, err := plan.Install(ctx, text, devicePassword)
-		for _, what := range written {
-			fmt.Fprintf(w, "Wrote %s.\n", what)
-		}
-		if errors.Is(err, hostsetup.ErrNoService) {
-			cli.PrintError(c.ErrOrStderr(), fmt.Errorf("%w; restart it yourself with -c %s, and then run: %s", err, mosquitto.MainFile, c.host.Command("doctor", c.config)))
-			return cli.ExitCode(cli.ExitFailing)
-		} else if err != nil {
-			return err
-		}
-		fmt.Fprintln(w, "Restarted mosquitto.")
-	}
-	fmt.Fprintln(w, plan.Devices())
-	describe(w, r, plan.Setting)
-	fmt.Fprint(w, "\nChecking the bridge:\n")
-	if err := check.Await(ctx, w); err != nil {
-		fmt.Fprintln(w, "\nmosquitto stores the messages and keeps trying. To change the bridge, repeat this command.")
-		return err
-	}
-	return nil
-}
-
-// describe says what the bridge forwards.
-func describe(w io.Writer, r mosquitto.Recipe, s mosquitto.Setting) {
-	out, in := r.Topics()
-	fmt.Fprintf(w, "The bridge sends %s to %s, and receives %s.\n", strings.Join(out, ", "), r.Address, cmp.Or(strings.Join(in, ", "), "nothing"))
-	fmt.Fprintf(w, "Messages above %s are dropped.\n", display.Size(float64(r.MaxPayload())))
-	for _, name := range []string{"autosave_interval", "max_queued_messages", "max_queued_bytes", "message_size_limit", "max_inflight_messages"} {
-		if s.Own.Has(name) {
-			fmt.Fprintf(w, "mosquitto's own files set %s to %s, which stays in effect.\n", name, s.Own.Get(name))
-		}
-	}
 }

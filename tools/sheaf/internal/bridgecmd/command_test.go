@@ -260,6 +260,11 @@ func TestRefusalChangesNothing(t *testing.T) {
 		"exists with other password": {files{mosquitto.DevicePasswordFile: "a:b\n"}, install},
 		"access rules of its own":    {files{"/etc/mosquitto/conf.d/z.conf": "allow_anonymous true"}, install},
 		"uci set":                    {files{"/etc/openwrt_release": "", "uci -q get mosquitto.@owrt[0].use_uci": "1"}, install},
+		"holds no certificate":       {nil, install + " mqtts://b.test --broker-ca @/pw"},
+		"combined with --in":         {nil, "--remove --in a"},
+		"--yes needs --remove":       {nil, install + " --yes"},
+		"move it away and restart":   {files{installed: edited}, "--remove --yes"},
+		"no valid filter":            {nil, install + " --out a/#,b+"},
 		"--device-password-file":     {nil, "--install"},
 		"on one line":                {files{"/pw": "a\nb\n"}, install},
 		"is empty":                   {files{"/pw": "\r\n"}, install},
@@ -349,4 +354,47 @@ func TestPrintedPasswordIsNotPublic(t *testing.T) {
 	if info, err := out.Stat(); err != nil || info.Mode() != 0o640 {
 		t.Errorf("got %v, %v", info, err)
 	}
+}
+
+func TestFilters(t *testing.T) {
+	for line, wants := range map[string][]string{
+		"--out a/#,b/+, --in c/#,d": {"$. topic a/# out 1 topic b/+ out 1 topic c/# in 1 topic d in 1"},
+		"--out a/b,c/d":             {"one filter with a comma", "topic a/b,c/d out 1"},
+		"--out a/b --out a/# --out a/c --out $aws/# --in x --in x": {"$. topic a/# out 1 topic $aws/# out 1 topic x in 1"},
+	} {
+		if out := newFixture(t, nil).run(line, cli.ExitOK, wants...); strings.Count(out, "x in 1") > 1 {
+			t.Errorf("a filter is repeated:\n%s", out)
+		}
+	}
+}
+
+func TestBrokerCAIsCopied(t *testing.T) {
+	ca := certtest.NewCA(t, "private").Certificate.Raw
+	text := string(certtest.PEM("CERTIFICATE", ca))
+	for _, file := range []string{text + string(certtest.PEM("PRIVATE KEY", []byte("secret"))), "\ufeff" + text, string(ca)} {
+		f := newFixture(t, files{mosquitto.MainFile: debian, "/home/ca": file})
+		f.run(install+" mqtts://b.test --broker-ca @/home/ca", cli.ExitFailing, "no working service")
+		f.run("--install", cli.ExitFailing)
+		const copied = "/etc/mosquitto/certs/sheaf-broker-ca.pem"
+		clitest.WantWords(t, f.read(installed), "bridge_cafile "+copied)
+		if f.read(copied) != text {
+			t.Errorf("the copy is:\n%s", f.read(copied))
+		}
+	}
+}
+
+func TestTopicsAreRetiredUntilTheBridgeConnects(t *testing.T) {
+	f := newFixture(t, files{mosquitto.MainFile: debian})
+	for _, in := range []string{"a/#", "b/#", "c/#", "a/#"} {
+		f.run(install+" --in "+in, cli.ExitFailing)
+	}
+	r, err := mosquitto.ParseRecipe(f.read(installed))
+	if err != nil || fmt.Sprint(r.In, r.Retired) != "[a/#] [b/# c/#]" {
+		t.Errorf("got %+v, %v", r, err)
+	}
+	clitest.WantWords(t, f.read(installed), "bridge_attempt_unsubscribe true", `topic b/# out 1 "" sheaf/copy/`)
+	if hazards := f.host.RecipeHazards(t.Context(), siteFile); len(hazards) != 1 || !strings.Contains(hazards[0].Problem, "b/#, c/#") {
+		t.Errorf("got %+v", hazards)
+	}
+	f.run("--install --client-id other", cli.ExitFailing, `keeps the session of "plant-7"`)
 }

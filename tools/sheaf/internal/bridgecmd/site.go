@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +16,12 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/brokeraddr"
+	"sheaf/internal/store/bridgerecord"
 	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/doctor"
+	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
@@ -31,8 +36,7 @@ var otherPorts = map[uint16]string{
 // A site is what this host's gateway knows about the central broker.
 type site struct {
 	cfg     *engine.Config
-	name    string // name is empty unless join has written the configuration.
-	note    configedit.JoinNote
+	facts   configedit.JoinFacts // facts is zero unless join has written the configuration.
 	gateway *engine.Client
 	status  engine.Status // status is zero if the gateway is not running.
 	// forwards holds the forwarded TCP ports.
@@ -53,7 +57,7 @@ func loadSite(ctx context.Context, path string) (*site, error) {
 	if err != nil && facts.Note == nil { // A managed broker's limits would be unknown.
 		return nil, err
 	}
-	s := &site{cfg: cfg, name: facts.Name, note: facts.Invited(), gateway: engine.NewClient(cmp.Or(cfg.Control, engine.DefaultControlPath()))}
+	s := &site{cfg: cfg, facts: facts, gateway: engine.NewClient(cmp.Or(cfg.Control, engine.DefaultControlPath()))}
 	for _, f := range cfg.Forward {
 		if parsed, ok := parseForward(f); ok {
 			s.forwards = append(s.forwards, parsed)
@@ -158,7 +162,7 @@ func (s *site) route(b broker, hasCertificate bool) (broker, error) {
 	} else if s.cfg.TUN == nil {
 		return b, fmt.Errorf("this site has no TUN interface, and forwards no port to %s; add a [[forward]] table for it", b.address)
 	}
-	b.managed = slices.Contains(s.note.Managed, backend) || brokeraddr.Provider(host) != ""
+	b.managed = slices.Contains(s.facts.Invited().Managed, backend) || brokeraddr.Provider(host) != ""
 	return b, nil
 }
 
@@ -209,8 +213,8 @@ func (s *site) candidates() (servers []netip.AddrPort) {
 		}
 		return servers
 	}
-	if len(s.note.Brokers) > 0 {
-		return slices.Clone(s.note.Brokers)
+	if len(s.facts.Invited().Brokers) > 0 {
+		return slices.Clone(s.facts.Invited().Brokers)
 	}
 	if adopted := s.adopted(); len(adopted) > 0 {
 		return adopted
@@ -247,4 +251,34 @@ func (s *site) onlyBroker(hasCertificate bool) (string, error) {
 		return "", fmt.Errorf("this site can reach several brokers (%s); name one, as in: sheaf bridge %s", display.List(usable), display.ShellQuote(usable[0].String()))
 	}
 	return usable[0].String(), nil
+}
+
+// hasControl reports whether commands can ask the gateway about a bridge that it serves.
+func (s *site) hasControl() bool { return s.cfg.Control != "off" && s.cfg.BridgePath() != "" }
+
+// checkServesBridge returns why the gateway does not serve the bridge in its record. One that is not running will do so later.
+func (s *site) checkServesBridge(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	switch status, err := s.gateway.Status(ctx); {
+	case err != nil:
+	case status.Bridge == nil:
+		return errors.New("the running gateway is of an older release, or has another configuration; restart it, and repeat this command")
+	case status.Bridge.Fault != "":
+		return errors.New(status.Bridge.Fault)
+	}
+	return nil
+}
+
+// bridgeCheck returns the check for the bridge that is installed now.
+func (s *site) bridgeCheck(host *hostsetup.Host, plan *hostsetup.BridgePlan) doctor.BridgeCheck {
+	record, _ := bridgerecord.Read(s.cfg.BridgePath()) // The command replaces one that it cannot read.
+	return doctor.BridgeCheck{Host: host, Gateway: s.gateway, File: plan.File, Record: record}
+}
+
+// storeFacts moves what an earlier join has left only in comments to its file.
+func (s *site) storeFacts(configFile string) {
+	if _, err := os.Stat(configedit.JoinFactsPath(configFile)); errors.Is(err, fs.ErrNotExist) && s.facts.Invitation != "" {
+		_ = s.facts.Store(configFile) // The comments still have them.
+	}
 }

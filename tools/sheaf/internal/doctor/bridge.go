@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,8 +11,9 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/internal/store/bridgerecord"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
 // A bridgeState says what is known about a bridge of the local mosquitto.
@@ -25,7 +25,9 @@ const (
 	bridgeWaiting                     // The broker's answer is not due yet.
 	bridgeUnseen                      // It has a TCP connection whose content the gateway does not see.
 	bridgeImpaired                    // It is connected, but the gateway has seen another problem.
-	bridgeAccepted
+	bridgeAccepted                    // The broker has accepted it. Its delivery has not been checked.
+	bridgeFailing                     // It does not send its queue, or cannot keep it.
+	bridgeDelivering
 )
 
 type bridgeFinding struct {
@@ -38,7 +40,15 @@ func (d *doctor) checkBridges(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
 	defer cancel()
 	h := d.host.setup()
-	bridges, err := h.Bridges(ctx)
+	var record *bridgerecord.Record
+	var recordErr error
+	if d.cfg != nil {
+		record, recordErr = bridgerecord.Read(d.cfg.BridgePath())
+	}
+	if recordErr != nil {
+		d.fail("bridge", "run: "+d.command("bridge --install"), "%v", recordErr)
+	}
+	bridges, err := h.Bridges(ctx, record)
 	if err != nil {
 		d.skip("bridge", "not checked: %v", err)
 	}
@@ -46,7 +56,8 @@ func (d *doctor) checkBridges(ctx context.Context) {
 		return
 	}
 	for _, b := range bridges {
-		d.reportBridge(judgeBridge(b, d.running, status.Recent))
+		_, client := bridgeClient(b, d.running)
+		d.reportBridge(judgeDelivery(judgeBridge(b, d.running, status.Recent), examineQueue(ctx, h, b, client)))
 	}
 	release := h.MosquittoRelease(ctx)
 	if hazard, has := hostsetup.ReloadHazard(release); has {
@@ -58,11 +69,11 @@ func (d *doctor) checkBridges(ctx context.Context) {
 
 func (d *doctor) reportBridge(f bridgeFinding) {
 	switch f.state {
-	case bridgeDown, bridgeRejected:
+	case bridgeDown, bridgeRejected, bridgeFailing:
 		d.fail("bridge", f.fix, "%s", f.text)
 	case bridgeImpaired:
 		d.warn("bridge", f.fix, "%s", f.text)
-	case bridgeAccepted:
+	case bridgeDelivering:
 		d.ok("bridge", "%s", f.text)
 	default:
 		d.skip("bridge", "%s", f.text)
@@ -73,23 +84,40 @@ func (d *doctor) reportBridge(f bridgeFinding) {
 // In split mode the TCP connection ends in the gateway, so it proves nothing by itself. Rejections count up to maxAge.
 func judgeBridge(b hostsetup.Bridge, s *engine.Status, maxAge time.Duration) bridgeFinding {
 	finding := func(state bridgeState, fix, format string, args ...any) bridgeFinding {
-		return bridgeFinding{state, fmt.Sprintf("%s to %s ", b.ID, strings.Join(b.Addresses(), ", ")) + fmt.Sprintf(format, args...), fix}
+		return bridgeFinding{state, fmt.Sprintf("%s to %s ", b.ID, strings.Join(b.Brokers, ", ")) + fmt.Sprintf(format, args...), fix}
 	}
-	const queued = "is not connected, so the devices' messages stay in the queue"
+	const down = "is not connected"
+	var served status.Bridge // This stays zero unless the gateway serves this bridge.
+	if s != nil && s.Bridge != nil && b.Name == mosquitto.BridgeName {
+		served = *s.Bridge
+	}
+	if b.IsRelayed && s != nil && !served.Relaying {
+		b.Local = netip.AddrPort{}
+	}
 	peer, c := bridgeClient(b, s)
 	switch hasSocket := b.Local.IsValid(); {
 	case !b.IsRunning && !hasSocket:
 		return finding(bridgeDown, "start mosquitto, or remove the bridge from "+b.File, "is configured, but mosquitto is not running")
+	case b.IsRelayed && served.Fault != "":
+		return finding(bridgeDown, "correct that; the gateway keeps trying", "%s, because the gateway cannot serve it: %s", down, served.Fault)
+	case b.IsRelayed && s != nil && s.Bridge == nil:
+		return finding(bridgeDown, "restart the gateway with this release", "%s, because the running gateway does not serve it", down)
+	case b.IsRelayed && s == nil && !hasSocket:
+		return finding(bridgeDown, "start the gateway, which does not answer", down)
 	case peer != nil && !peer.Up && (c.Connected || !hasSocket):
-		return finding(bridgeDown, "restore the tunnel to "+peer.Name, "%s: the tunnel is down", queued)
+		return finding(bridgeDown, "restore the tunnel to "+peer.Name, "%s: the tunnel is down", down)
 	case !c.Connected && c.Problem != "" && c.Age <= maxAge:
-		return finding(bridgeRejected, c.Fix+"; the bridge is in "+b.File, "%s: %s", queued, c.Problem)
+		return finding(bridgeRejected, c.Fix+"; the bridge is in "+b.File, "%s: %s", down, c.Problem)
 	case !hasSocket:
-		return finding(bridgeDown, "check its address and account in "+b.File+", restart mosquitto, and read mosquitto's log", queued)
+		return finding(bridgeDown, "check its address and account in "+b.File+", restart mosquitto, and read mosquitto's log", down)
+	case served.Condition == status.BridgeStalled:
+		return finding(bridgeFailing, fixStall, "is connected, but does not send the messages that the site's broker has accepted")
 	case c.Connected && c.Unacknowledged > 0:
 		return finding(bridgeRejected, c.Fix, "is connected, but its messages are not acknowledged: %s", c.Problem)
 	case c.Connected && c.Problem != "":
 		return finding(bridgeImpaired, c.Fix, "is connected, but: %s", c.Problem)
+	case c.Connected && served.Condition == status.BridgeDropping:
+		return finding(bridgeImpaired, "send smaller messages, or raise the limits of both brokers", "is connected, but has dropped a message for its size")
 	case c.Connected:
 		return finding(bridgeAccepted, "", "is connected, and the broker has accepted it")
 	case c.Login == status.LoginPending:
@@ -131,73 +159,4 @@ func withBackends(servers []netip.AddrPort, terminated []engine.TLSServerStatus)
 		}
 	}
 	return all
-}
-
-// A BridgeCheck names a bridge that has just been installed.
-type BridgeCheck struct {
-	Host    *hostsetup.Host
-	Gateway *engine.Client
-	File    string
-	// Restarted is when mosquitto was told to restart. Answers to its earlier connections do not count.
-	Restarted time.Time
-}
-
-const (
-	// bridgeTimeout covers three of mosquitto's attempts to connect.
-	bridgeTimeout = time.Minute
-	// bridgeProbation is how long a connection must last if its content is not seen. A broker closes one that it refuses.
-	bridgeProbation = 10 * time.Second
-)
-
-// judge returns the finding for the bridge, and its end of the TCP connection.
-func (c BridgeCheck) judge(ctx context.Context) (bridgeFinding, netip.AddrPort) {
-	bridges, err := c.Host.Bridges(ctx)
-	i := slices.IndexFunc(bridges, func(b hostsetup.Bridge) bool { return b.File == c.File })
-	if i < 0 {
-		return bridgeFinding{bridgeDown, fmt.Sprintf("%s was not found in mosquitto's configuration: %v", c.File, err), `run "sheaf doctor"`}, netip.AddrPort{}
-	}
-	b, sinceRestart := bridges[i], time.Since(c.Restarted)
-	s, err := c.Gateway.Status(ctx)
-	if err != nil {
-		f := judgeBridge(b, nil, sinceRestart)
-		if f.state == bridgeDown {
-			f.fix = "start the gateway, which does not answer"
-		}
-		return f, b.Local
-	}
-	f := judgeBridge(b, &s, sinceRestart)
-	if _, client := bridgeClient(b, &s); client.Connected && client.Age > sinceRestart && f.state != bridgeDown {
-		f = bridgeFinding{state: bridgeWaiting, text: b.ID + " is waiting for the broker's answer"}
-	}
-	return f, b.Local
-}
-
-// IsAccepted reports whether the bridge works now.
-func (c BridgeCheck) IsAccepted(ctx context.Context) bool {
-	f, _ := c.judge(ctx)
-	return f.state == bridgeAccepted
-}
-
-// Await waits until the central broker has answered the bridge, and prints the finding. It opens no connection
-// itself. If the bridge does not work, the error is a [cli.ExitCode].
-func (c BridgeCheck) Await(ctx context.Context, out io.Writer) error {
-	d := &doctor{out: out}
-	var connection netip.AddrPort
-	var since time.Time
-	for deadline := time.Now().Add(bridgeTimeout); ; time.Sleep(10 * pollInterval) {
-		f, local := c.judge(ctx)
-		if local != connection {
-			connection, since = local, time.Now()
-		}
-		isLate := time.Now().After(deadline) || ctx.Err() != nil
-		isOpen := f.state == bridgeDown || f.state == bridgeWaiting || f.state == bridgeUnseen && time.Since(since) < bridgeProbation
-		if isOpen && !isLate {
-			continue
-		}
-		d.reportBridge(f)
-		if isOpen || d.failures > 0 {
-			return cli.ExitCode(cli.ExitFailing)
-		}
-		return d.err
-	}
 }

@@ -13,9 +13,11 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -164,14 +166,15 @@ var checkCases = map[string]struct {
 		x.set(x.T, "/etc/mosquitto/conf.d/sheaf.conf", "per_listener_settings "+either(x, "false", "true"))
 	}},
 	"bridges": {"FAIL bridge plant-7 to 10.0.0.10:1883 is not connected", func(x *trial) {
-		x.set(x.T, "/etc/mosquitto/mosquitto.conf", "connection hub\naddress 10.0.0.10\nremote_clientid plant-7\n")
+		x.set(x.T, "/etc/mosquitto/mosquitto.conf", "persistence true\nconnection hub\naddress 10.0.0.10\nremote_clientid plant-7\n")
+		x.actAsMosquitto()
 		x.set(x.T, "/proc/net/tcp", "0: 00000000:075B 00000000:0000 0A 0:0 0:0 0 4321 0 1\n"+
 			"1: 7F00007F:9000 0A00000A:075B 01 0:0 0:0 0 "+either(x, "4321", "4322")+" 0 2\n")
 		x.host.output = func(context.Context, string) (string, error) {
 			return "mosquitto version 2.0.11", errors.New("exit status 3")
 		}
 		x.start()
-		bridge := status.Client{ID: "plant-7", Server: netip.MustParseAddrPort("10.0.0.10:1883"), Login: status.LoginAccepted, Connected: true}
+		bridge := status.Client{ID: "plant-7", Server: netip.MustParseAddrPort("10.0.0.10:1883"), Login: status.LoginAccepted, Connected: true, Acknowledged: 1}
 		x.status.Peers = []status.Peer{{Up: true, Clients: []status.Client{bridge}}}
 	}},
 	"key logs": {"warn TLS", func(x *trial) {
@@ -322,4 +325,24 @@ func TestBeforeSetUp(t *testing.T) {
 	d := &doctor{host: newFakeHost(t).host, path: filepath.Join(t.TempDir(), "sheaf.toml"), out: &out}
 	d.checkConfig(t.Context())
 	clitest.WantWords(t, out.String(), "FAIL configuration", "not set up yet", `"sheaf init"`, `"sheaf join TOKEN"`)
+}
+
+// actAsMosquitto makes the test's process pass for the host's mosquitto, which saves a database at a signal.
+func (x *trial) actAsMosquitto() {
+	process := fmt.Sprint("/proc/", os.Getpid())
+	x.set(x.T, process+"/comm", "mosquitto\n")
+	x.set(x.T, process+"/cmdline", "mosquitto\x00-c\x00/etc/mosquitto/mosquitto.conf\x00")
+	x.set(x.T, process+"/status", "SigCgt:\tffffffffffffffff\n")
+	x.set(x.T, "/saved", clitest.ReadText(x.T, "../mosquitto/testdata/mosquitto-2.0.11.db"))
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGUSR1)
+	x.Cleanup(func() {
+		signal.Stop(signals)
+		close(signals)
+	})
+	go func() {
+		for range signals {
+			_ = os.Rename(x.host.file("/saved"), x.host.file("/mosquitto.db")) // The check fails without it.
+		}
+	}()
 }

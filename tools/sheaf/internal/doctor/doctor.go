@@ -82,7 +82,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"UDP buffers", valid, d.checkBuffers},
 		{"listen", valid, d.checkListen},
 		{"local brokers", usesTUN, d.checkLocalBrokers},
-		{"mosquitto", func() bool { return d.host.setup().HasMosquitto() }, d.checkMosquitto},
+		{"mosquitto", func() bool { return d.host.setup().HasMosquitto() }, func() { d.checkMosquitto(ctx) }},
 		{"bridges", always, func() { d.checkBridges(ctx) }},
 		{"key logs", valid, d.checkTLS},
 		{"userspace", valid, func() { d.checkUserspace(ctx) }},

@@ -1,9 +1,12 @@
 package doctor
 
+import "context"
+
 // checkMosquitto looks in the local mosquitto's files for settings that lose messages. It warns
 // whichever release is installed, because the next upgrade may bring an affected one.
-func (d *doctor) checkMosquitto() {
+func (d *doctor) checkMosquitto(ctx context.Context) {
 	hazards, err := d.host.setup().MosquittoHazards()
+	hazards = append(hazards, d.host.setup().RecipeHazards(ctx, d.path)...)
 	for _, hazard := range hazards {
 		d.warn("mosquitto", hazard.Repair, "%s", hazard.Problem)
 	}

@@ -39,14 +39,14 @@ type bridgeInstall struct {
 	written  []string
 }
 
-// IsInstalled reports whether File already has the text, and the copies are current.
-func (p *BridgePlan) IsInstalled(text string) bool {
+// IsInstalled reports whether File already has a recipe, and the copies are current.
+func (p *BridgePlan) IsInstalled(r mosquitto.Recipe) bool {
 	for name, content := range p.copies {
 		if old, _ := boundedfile.Read(p.host.file(name), mosquitto.MaxFileSize); !bytes.Equal(old, content) {
 			return false
 		}
 	}
-	return string(p.previousText) == text && slices.Contains(p.config.Files, p.File) && !p.NeedsDevicePassword()
+	return string(p.previousText) == r.Render(p.Setting) && slices.Contains(p.config.Files, p.File) && !p.NeedsDevicePassword()
 }
 
 // CheckDevicePassword returns an error if a password for the devices would have no effect.
@@ -65,10 +65,19 @@ func (p *BridgePlan) CheckDevicePassword(password string) error {
 		mosquitto.DevicePasswordFile, p.host.chain("mosquitto_passwd "+mosquitto.DevicePasswordFile+" "+mosquitto.DeviceUser))
 }
 
-// Install writes the text of a recipe and the files that it needs, and restarts mosquitto. It returns the files that it has
-// written. After any error but [ErrNoService], the earlier configuration is back. A restart keeps the queue, and a reload may not.
-func (p *BridgePlan) Install(ctx context.Context, text, devicePassword string) (written []string, err error) {
+// A BridgeChange is a new state of a bridge.
+type BridgeChange struct {
+	Recipe         mosquitto.Recipe
+	DevicePassword string
+	// Tidy is called while mosquitto is stopped, unless it is nil. If it fails, the change is taken back.
+	Tidy func(Database) error
+}
+
+// Install writes a recipe and the files that it needs, and restarts mosquitto. It returns the files that it has written.
+// After any error but [ErrNoService], the earlier configuration is back. A restart keeps the queue, and a reload may not.
+func (p *BridgePlan) Install(ctx context.Context, c BridgeChange) (written []string, err error) {
 	ctx = context.WithoutCancel(ctx) // An interruption must not leave the broker stopped.
+	text, devicePassword := c.Recipe.Render(p.Setting), c.DevicePassword
 	in := &bridgeInstall{BridgePlan: p}
 	if err := in.write(text, devicePassword); err != nil {
 		if errors.Is(err, syscall.EROFS) {
@@ -76,11 +85,23 @@ func (p *BridgePlan) Install(ctx context.Context, text, devicePassword string) (
 		}
 		return nil, errors.Join(err, in.takeBack())
 	}
+	defer func() {
+		if written != nil {
+			p.previousText, p.config = []byte(text), mosquitto.ReadMain(p.host.Root, p.main)
+		}
+	}()
 	enable, restart := p.host.mosquittoService(ctx)
-	if restart == "" {
-		return in.written, ErrNoService
+	if c.Tidy != nil {
+		err = c.Tidy(p.stop(ctx, restart))
 	}
-	err = in.restart(ctx, restart)
+	switch {
+	case restart == "" && err != nil:
+		return nil, errors.Join(err, in.takeBack())
+	case restart == "":
+		return in.written, ErrNoService
+	case err == nil:
+		err = p.restart(ctx, restart)
+	}
 	if err == nil && devicePassword != "" {
 		err = tryLogin(p.Setting.Port, devicePassword)
 	}
@@ -246,20 +267,20 @@ func (h *Host) mosquittoService(ctx context.Context) (enable, restart string) {
 }
 
 // restart runs a command, and waits until a new process listens. Init scripts report success also if the broker exits at once.
-func (in *bridgeInstall) restart(ctx context.Context, command string) error {
-	config := mosquitto.ReadMain(in.host.Root, in.main)
-	before, err := in.host.mosquittoSockets(config)
+func (p *BridgePlan) restart(ctx context.Context, command string) error {
+	config := mosquitto.ReadMain(p.host.Root, p.main)
+	before, err := p.host.mosquittoSockets(config)
 	if err != nil {
 		return err
 	}
-	if _, err := in.host.Run(ctx, command); err != nil {
+	if _, err := p.host.Run(ctx, command); err != nil {
 		return err
 	}
 	isNew := func(row socketRow) bool { return !slices.Contains(before, row) }
 	// A broker that cannot bind its second port has opened its first for a moment, so the sockets must be seen twice.
 	var seen []socketRow
 	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(startPoll) {
-		now, _ := in.host.mosquittoSockets(config) // It has just worked.
+		now, _ := p.host.mosquittoSockets(config) // It has just worked.
 		if slices.ContainsFunc(now, isNew) && slices.Equal(now, seen) {
 			return nil
 		}

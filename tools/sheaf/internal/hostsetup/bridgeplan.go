@@ -26,8 +26,17 @@ const (
 	openWrtQueueDir = bridgeDir + "/queue"
 	// AppArmor lets mosquitto read certificates only in this directory.
 	copyDir = "/etc/mosquitto/certs"
+	// The gateway serves the bridge on the first free port from this one.
+	firstGatewayPort, gatewayPorts = 18830, 100
 	// caBundle holds the public CAs. OpenWrt has them in no other form.
 	caBundle = "/etc/ssl/certs/ca-certificates.crt"
+)
+
+// These are the names for [BridgePlan.AddCopy].
+const (
+	SiteCACopy   = "sheaf-site-ca.pem"
+	BrokerCACopy = "sheaf-broker-ca.pem"
+	IdentityCopy = "sheaf-bridge.pem"
 )
 
 // A BridgePlan says how the file of a bridge fits into this host's mosquitto.
@@ -84,6 +93,19 @@ func (p *BridgePlan) AddCopy(name string, content []byte) string {
 	file := path.Join(copyDir, name)
 	p.copies[file] = content
 	return file
+}
+
+// FreeGatewayPort returns a port on which the gateway can serve a new bridge, or 0.
+func (p *BridgePlan) FreeGatewayPort() uint16 {
+	listening, _ := p.host.socketRows(tcpTables) // The gateway reports a port that it cannot use.
+	for port := uint16(firstGatewayPort); port < firstGatewayPort+gatewayPorts; port++ {
+		isListening := slices.ContainsFunc(listening, func(row socketRow) bool { return row.local.Port() == port })
+		isConfigured := slices.ContainsFunc(p.config.Listeners(nil), func(l mosquitto.Listener) bool { return l.Port == port })
+		if !isListening && !isConfigured && !slices.Contains(p.taken, port) {
+			return port
+		}
+	}
+	return 0
 }
 
 // includedDir returns the last directory that the main file includes, or "".
@@ -167,7 +189,8 @@ func (p *BridgePlan) NeedsDevicePassword() bool {
 // Devices returns a sentence that says how the devices connect.
 func (p *BridgePlan) Devices() string {
 	if p.Setting.Port != 0 {
-		return fmt.Sprintf("Devices connect to port %d of this host, as the user %q or another in %s.", p.Setting.Port, mosquitto.DeviceUser, mosquitto.DevicePasswordFile)
+		return fmt.Sprintf("Devices connect to port %d of this host, as the user %q or another in %s.\nClients on this host need such an account too.",
+			p.Setting.Port, mosquitto.DeviceUser, mosquitto.DevicePasswordFile)
 	}
 	return fmt.Sprintf("Devices connect to mosquitto's own listeners, with their own access rules: %s.", display.List(p.config.Listeners(nil)))
 }
@@ -178,7 +201,7 @@ func (p *BridgePlan) Hazards() []Hazard {
 	if hazard, has := ReloadHazard(p.Release); has {
 		hazards = append(hazards, hazard)
 	}
-	if dir := cmp.Or(p.Setting.QueueDir, p.others.Get("persistence_location")); dir != "" && p.host.isInMemory(dir) {
+	if dir := cmp.Or(p.Setting.QueueDir, p.others.Get("persistence_location")); dir != "" && p.host.IsInMemory(dir) {
 		hazards = append(hazards, Hazard{
 			Problem: "the queue's directory " + dir + " is in memory, so a reboot loses it",
 			Repair:  "set persistence_location in mosquitto's configuration to a directory on a disk, and repeat this command",
@@ -187,8 +210,8 @@ func (p *BridgePlan) Hazards() []Hazard {
 	return hazards
 }
 
-// isInMemory reports whether a directory is known to be on a file system that a reboot empties.
-func (h *Host) isInMemory(dir string) (is bool) {
+// IsInMemory reports whether a directory is known to be on a file system that a reboot empties.
+func (h *Host) IsInMemory(dir string) (is bool) {
 	dir = h.file(dir)
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = resolved

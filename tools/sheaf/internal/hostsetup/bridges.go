@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"sheaf/internal/store/bridgerecord"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
@@ -47,20 +48,26 @@ func ReloadHazard(r mosquitto.Release) (Hazard, bool) {
 // A Bridge is a bridge of this host's mosquitto, with what the kernel's tables show of it.
 type Bridge struct {
 	mosquitto.Bridge
-	ID string // ID is its client identifier.
+	ID      string // ID is its client identifier.
+	QueueID string
+	// Brokers holds the other broker's addresses as HOST:PORT.
+	Brokers []string
+	// IsRelayed means that mosquitto dials the gateway, which dials the other broker.
+	IsRelayed bool
 	// Servers holds the addresses of the other broker, as far as they could be resolved.
 	Servers []netip.AddrPort
 	// IsRunning means that a server listens on one of mosquitto's ports.
 	IsRunning bool
-	// Local is this end of mosquitto's TCP connection to one of Servers. It is zero if there is none.
+	// Local is this end of the bridge's TCP connection to one of Servers. It is zero if there is none. If the bridge is
+	// relayed, it may be that of another client, so only the gateway can confirm it.
 	Local netip.AddrPort
 }
 
 // Bridges returns the bridges that this host's mosquitto should keep connected. An error means that their states are unknown.
-// [Host.MosquittoHazards] reports the files that cannot be read.
-func (h *Host) Bridges(ctx context.Context) (all []Bridge, err error) {
+// [Host.MosquittoHazards] reports the files that cannot be read. The gateway's record may be nil.
+func (h *Host) Bridges(ctx context.Context, record *bridgerecord.Record) (all []Bridge, err error) {
 	config := mosquitto.ReadMain(h.Root, h.mosquittoMain(ctx))
-	configured := slices.DeleteFunc(config.Options.Bridges(), func(b mosquitto.Bridge) bool { return !b.StaysConnected() })
+	configured := slices.DeleteFunc(config.Options.Bridges(), func(b mosquitto.Bridge) bool { return !b.StaysConnected() || b.Name == mosquitto.WatchName })
 	if len(configured) == 0 {
 		return nil, nil
 	}
@@ -82,12 +89,16 @@ func (h *Host) Bridges(ctx context.Context) (all []Bridge, err error) {
 	}
 	hostname, _ := os.Hostname() // Without it, the gateway's record of a bridge without a name is not found.
 	for _, c := range configured {
-		b := Bridge{Bridge: c, ID: c.ClientID(hostname), IsRunning: len(listening) > 0}
+		b := Bridge{Bridge: c, ID: c.ClientID(hostname), QueueID: c.QueueID(hostname), Brokers: c.Addresses(), IsRunning: len(listening) > 0}
 		for _, address := range c.Addresses() {
 			b.Servers = append(b.Servers, h.Resolve(ctx, address)...)
 		}
+		b.IsRelayed = record != nil && slices.Contains(b.Servers, record.Address())
+		if b.IsRelayed {
+			b.Brokers, b.Servers = []string{record.Broker}, h.Resolve(ctx, record.Broker)
+		}
 		for _, row := range connections {
-			if slices.Contains(b.Servers, row.remote) && slices.Contains(owners, row.uid) {
+			if slices.Contains(b.Servers, row.remote) && (b.IsRelayed || slices.Contains(owners, row.uid)) {
 				b.Local = row.local
 			}
 		}

@@ -1,10 +1,14 @@
 package hostsetup
 
 import (
+	"context"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
+	"strings"
 
+	"sheaf/internal/base/boundedfile"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
@@ -42,6 +46,26 @@ func (h *Host) MosquittoHazards() (hazards []Hazard, err error) {
 		}
 	}
 	return hazards, config.Err
+}
+
+// RecipeHazards finds the bridges whose owners must repeat sheaf bridge, given the gateway's configuration file.
+func (h *Host) RecipeHazards(ctx context.Context, gatewayConfig string) (hazards []Hazard) {
+	install := h.Command("bridge --install", gatewayConfig)
+	for _, file := range mosquitto.ReadMain(h.Root, h.mosquittoMain(ctx)).Files {
+		text, _ := boundedfile.Read(h.file(file), mosquitto.MaxFileSize) // MosquittoHazards reports the error.
+		r, err := mosquitto.ParseRecipe(string(text))
+		repair := "run: " + install
+		if err != nil || path.Base(file) != bridgeFileName {
+			repair = "move the file away, which keeps the queue, and give its broker, account and topics to: " + install
+		}
+		switch {
+		case mosquitto.IsOutdatedRecipe(string(text)):
+			hazards = append(hazards, Hazard{file + " was written by sheaf 0.5.0, whose bridge can stall unnoticed, and strips the properties of MQTT 5", repair})
+		case len(r.Retired) > 0:
+			hazards = append(hazards, Hazard{"the removal of " + strings.Join(r.Retired, ", ") + " from the bridge is not finished", "while the bridge is connected, " + repair})
+		}
+	}
+	return hazards
 }
 
 // listenerRepair says how to do without per_listener_settings in a file. The access options then

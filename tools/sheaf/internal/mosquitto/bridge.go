@@ -51,6 +51,11 @@ func (b Bridge) ClientID(hostname string) string {
 	return cmp.Or(b.Options.Get("remote_clientid"), b.Options.Get("clientid"), hostname+"."+b.Name)
 }
 
+// QueueID returns the name under which mosquitto stores the bridge's queue, on a host of that name.
+func (b Bridge) QueueID(hostname string) string {
+	return cmp.Or(b.Options.Get("local_clientid"), "local."+b.ClientID(hostname))
+}
+
 // StaysConnected reports whether mosquitto tries to keep the bridge connected at all times.
 func (b Bridge) StaysConnected() bool {
 	start, _, _ := strings.Cut(b.Options.Get("start_type"), " ")

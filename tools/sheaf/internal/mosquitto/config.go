@@ -1,6 +1,6 @@
 // Package mosquitto reads the configuration of a mosquitto broker, and derives from it a further
 // listener that gives no client more access than it has already. It also writes the file for a bridge
-// that stores and forwards. It follows the parsers of releases 2.0 and 2.1.
+// that stores and forwards, and finds its queue in the database. It follows the parsers of releases 2.0 and 2.1.
 //
 // Limitations: it does not read the files that the configuration names, such as passwords and ACLs, and
 // it cannot know about options on mosquitto's command line.
@@ -15,6 +15,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -53,6 +54,13 @@ func (all Options) Get(name string) string {
 
 // Has reports whether any of the named options is present.
 func (all Options) Has(names ...string) bool { return len(all.only(names)) > 0 }
+
+// number returns the value of a numeric option, or 0.
+func (all Options) number(name string) int {
+	word, _, _ := strings.Cut(all.Get(name), " ")
+	n, _ := strconv.Atoi(word)
+	return max(n, 0)
+}
 
 // isTrue reports whether a Boolean option is set.
 func (all Options) isTrue(name string) bool {

@@ -15,13 +15,15 @@ func TestRecipeIsReadBack(t *testing.T) {
 		"no name":  {ClientID: "a", Address: "broker.test:8883", TLS: true},
 		"all": {
 			Site: "s", Address: "broker.test:8883", TLS: true, CA: "/etc/my ca.pem", ClientID: "# id", User: "a b", Password: `#p "q" %d\`,
-			Out: []string{"a/+/b", "#"}, In: []string{"x/#", "y"}, MaxSize: MaxMaxSize,
+			Out: []string{"a/+/b", "#"}, In: []string{"x/#", "y"}, MaxSize: MaxMaxSize, Retired: []string{"z/#"}, Refused: Refusals{true, true},
 		},
 	} {
 		r.QueueID = "local.old"
-		got, err := ParseRecipe(r.Render(Setting{Port: Port}))
-		if r.Check() != nil || err != nil || !reflect.DeepEqual(got, r) {
-			t.Errorf("%s: got %+v, %v, %v", name, got, err, r.Check())
+		for _, s := range []Setting{{Port: Port}, {GatewayPort: 18830}} {
+			got, err := ParseRecipe(r.Render(s))
+			if r.Check() != nil || err != nil || !reflect.DeepEqual(got, r) {
+				t.Errorf("%s: got %+v, %v, %v", name, got, err, r.Check())
+			}
 		}
 	}
 }

@@ -1,0 +1,105 @@
+package mosquitto
+
+import (
+	"cmp"
+	"math"
+	"strings"
+
+	"sheaf/internal/store/bridgerecord"
+)
+
+// This file decides what a bridge uses, given both brokers and the gateway between them.
+
+const (
+	// defaultInflight is mosquitto's default for max_inflight_messages.
+	defaultInflight = 20
+	// managedInflight stays below AWS's 100 messages a second, if a round trip takes 50 ms.
+	managedInflight = 5
+	// raisedInflight is more than the retained messages of a site.
+	raisedInflight = 10000
+)
+
+// IsRelayed reports whether the bridge's connection passes through the gateway, which cannot change one with TLS.
+func (r Recipe) IsRelayed(s Setting) bool { return s.GatewayPort != 0 && !r.TLS }
+
+// UsesMQTT5 reports whether the bridge can use MQTT 5 without losing or blocking commands. mosquitto 2.0 cannot keep a
+// session in MQTT 5, and no release refuses a large command in a way that other brokers accept, so commands need the
+// relay. A managed broker may hang up, and would override the limit on messages in flight.
+func (r Recipe) UsesMQTT5(s Setting) bool {
+	_, in := r.Topics()
+	keepsLimits := s.Release.Major != 0 && !s.Release.OutrunsInflightLimit() && !s.hasOwnInflight()
+	return !r.Managed && !r.Refused.MQTT5 && (r.IsRelayed(s) || len(in) == 0 && keepsLimits)
+}
+
+// ReportsState reports whether the bridge publishes on [Recipe.StateTopic]. A managed broker may forbid the topic,
+// so there it does so only if nothing else keeps mosquitto from stalling.
+func (r Recipe) ReportsState(s Setting) bool {
+	hasOtherCure := r.IsRelayed(s) && !s.hasOwnInflight()
+	return !r.Refused.State && (!r.Managed || s.Release.StallsOnRetained() && !hasOtherCure)
+}
+
+// stallsAtLimit reports whether the bridge stalls once the site has max_inflight_messages retained messages. The
+// CONNACK of MQTT 5 prevents that, and so does the acknowledgement of the state.
+func (r Recipe) stallsAtLimit(s Setting) bool {
+	return s.Release.StallsOnRetained() && !r.UsesMQTT5(s) && !r.ReportsState(s)
+}
+
+// CanStall reports whether mosquitto's own limit on messages in flight lets retained messages stall the bridge.
+func (r Recipe) CanStall(s Setting) bool {
+	return r.stallsAtLimit(s) && s.Own.number("max_inflight_messages") > 0
+}
+
+// SendsSingly reports whether the bridge must wait for each acknowledgement, which leaves nothing to batch.
+func (r Recipe) SendsSingly(s Setting) bool {
+	return r.Managed && s.Release.OutrunsInflightLimit() && !s.hasOwnInflight() && !r.stallsAtLimit(s)
+}
+
+// OutrunsQuota reports whether nothing limits the rate at which a managed broker gets a backlog.
+func (r Recipe) OutrunsQuota(s Setting) bool {
+	return r.Managed && r.stallsAtLimit(s) && !r.IsRelayed(s) && !s.hasOwnInflight()
+}
+
+// BlocksOnLargeCommand reports whether a command above mosquitto's own max_packet_size would block the bridge.
+func (r Recipe) BlocksOnLargeCommand(s Setting) bool {
+	_, in := r.Topics()
+	limit := s.Own.number("max_packet_size")
+	return !r.IsRelayed(s) && len(in) > 0 && limit > 0 && limit < MaxMaxSize && !(r.Managed && limit >= r.maxPacket())
+}
+
+func (s Setting) hasOwnInflight() bool { return s.Own.Has("max_inflight_messages") }
+
+// Arriving returns filters for the topics on which commands arrive. Those of a shared subscription lack its prefix.
+func (r Recipe) Arriving() (filters []string) {
+	_, in := r.Topics()
+	for _, filter := range in {
+		if levels := strings.SplitN(filter, "/", 3); len(levels) == 3 && levels[0] == "$share" {
+			filter = levels[2]
+		}
+		filters = append(filters, filter)
+	}
+	return filters
+}
+
+// Record returns what the gateway must know about the bridge, or nil if it does not serve it.
+func (r Recipe) Record(s Setting) *bridgerecord.Record {
+	if s.GatewayPort == 0 {
+		return nil
+	}
+	record := &bridgerecord.Record{Port: s.GatewayPort, Broker: r.Address, ClientID: r.Identifier(), In: r.Arriving()}
+	if !r.IsRelayed(s) {
+		return record
+	}
+	inflight := s.Own.number("max_inflight_messages")
+	switch {
+	case s.hasOwnInflight():
+	case r.Managed:
+		inflight = managedInflight
+	case r.stallsAtLimit(s):
+		inflight = defaultInflight
+	}
+	record.Relay = &bridgerecord.Relay{
+		MaxInflight: uint16(min(inflight, math.MaxUint16)),
+		MaxCommand:  min(r.maxPacket(), cmp.Or(s.Own.number("max_packet_size"), MaxMaxSize)),
+	}
+	return record
+}

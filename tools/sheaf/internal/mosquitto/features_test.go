@@ -1,0 +1,57 @@
+package mosquitto
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestFeatures(t *testing.T) {
+	debian, newer := Release{2, 0, 11}, Release{2, 0, 20}
+	const port = 18830
+	ownInflight, ownSize := parse("", "max_inflight_messages 7"), parse("", "max_packet_size 5000 # small")
+	for name, c := range map[string]struct {
+		recipe  Recipe
+		setting Setting
+		want    string
+	}{
+		"relayed":           {Recipe{}, Setting{Release: debian, GatewayPort: port}, "MQTT5 state relay{0 2000000}"},
+		"own limits":        {Recipe{}, Setting{Release: debian, GatewayPort: port, Own: append(ownSize, ownInflight...)}, "MQTT5 state relay{7 5000}"},
+		"printed":           {Recipe{}, Setting{Release: newer}, "state"},
+		"TLS":               {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port}, "state"},
+		"TLS, own size":     {Recipe{TLS: true}, Setting{Release: newer, Own: ownSize}, "state blocks"},
+		"TLS, no commands":  {Recipe{TLS: true, In: []string{}}, Setting{Release: newer}, "MQTT5 state"},
+		"the same, Debian":  {Recipe{TLS: true, In: []string{}}, Setting{Release: debian}, "state"},
+		"no MQTT 5":         {Recipe{Refused: Refusals{MQTT5: true}}, Setting{Release: debian, GatewayPort: port}, "state relay{0 2000000}"},
+		"no state":          {Recipe{Refused: Refusals{State: true}}, Setting{Release: debian, GatewayPort: port}, "MQTT5 relay{0 2000000}"},
+		"neither":           {Recipe{Refused: Refusals{true, true}}, Setting{Release: debian, GatewayPort: port}, "inflight=10000 relay{20 2000000}"},
+		"neither, own":      {Recipe{Refused: Refusals{true, true}}, Setting{Release: debian, Own: ownInflight}, "stalls"},
+		"managed":           {Recipe{Managed: true}, Setting{Release: newer, GatewayPort: port}, "inflight=5 relay{5 131072}"},
+		"managed, Debian":   {Recipe{Managed: true}, Setting{Release: debian, GatewayPort: port}, "inflight=10000 relay{5 131072}"},
+		"the same with TLS": {Recipe{Managed: true, TLS: true}, Setting{Release: debian, GatewayPort: port}, "state singly inflight=1"},
+		"and no state":      {Recipe{Managed: true, TLS: true, Refused: Refusals{State: true}}, Setting{Release: debian}, "outruns inflight=10000"},
+	} {
+		r, s := c.recipe, c.setting
+		r.Site, r.Address = "s", "h:1"
+		options := parse("", r.Render(s))
+		var got []string
+		add := func(word string, has bool) {
+			if has {
+				got = append(got, word)
+			}
+		}
+		add("MQTT5", options.Get("bridge_protocol_version") == "mqttv50")
+		add("state", options.Get("notification_topic") == "sheaf/state/s")
+		add("singly", r.SendsSingly(s))
+		add("stalls", r.CanStall(s))
+		add("outruns", r.OutrunsQuota(s))
+		add("blocks", r.BlocksOnLargeCommand(s))
+		add("inflight="+options.Get("max_inflight_messages"), options.Has("max_inflight_messages"))
+		if record := r.Record(s); record != nil && record.Relay != nil {
+			add(fmt.Sprint("relay", *record.Relay), options.Bridges()[0].Addresses()[0] == "127.0.0.1:18830")
+		}
+		if got := strings.Join(got, " "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
