@@ -25,6 +25,7 @@ func (v *deviceView) checkSilence(returns []time.Duration) {
 		if v.Kind == sleepingDevice { // checkAttempts judges its attempts that have failed.
 			limit, mayBeLost = v.deliveryLimit(n), true
 		}
+		limit += v.queueingTime(due, limit)
 		for _, s := range silences {
 			if s.overlaps(due, limit) {
 				limit, mayBeLost = max(limit, s.to+v.latency()), true
@@ -37,6 +38,15 @@ func (v *deviceView) checkSilence(returns []time.Duration) {
 			v.w.find(longSilence, "message %d of device %d has arrived at %v instead of %v, and at %v in the control", n, v.number, got, limit, expected[n])
 		}
 	}
+}
+
+// queueingTime returns how long the link's queue may hold a packet between two times. Gateways that recover from an
+// outage can fill it, and the direct path shares it.
+func (v *deviceView) queueingTime(from, to time.Duration) time.Duration {
+	recovers := v.anyEvent(func(e adoptionEvent) bool {
+		return e.kind.interruptsTunnel() && span{e.to, e.recovered}.overlaps(from, to)
+	})
+	return onlyIf(recovers, v.Link.TransmissionTime(v.Link.Queue))
 }
 
 // deliveryLimit returns by when a sleeper's last attempt must have delivered a message.
