@@ -159,8 +159,19 @@ func (v *deviceView) checkAttempts() {
 		if isRemembered || !v.cannotFallBack(a) {
 			v.w.find(failedAttempt, "%v", a)
 		}
-		sacrificed = a
+		if !v.hasOnlyRevealedOutage(a) {
+			sacrificed = a
+		}
 	}
+}
+
+// hasOnlyRevealedOutage reports whether an attempt was the device's first during an outage, and has ended within the
+// tunnel's head start. The site has then learnt nothing about the direct path.
+func (v *deviceView) hasOnlyRevealedOutage(a *deviceAttempt) bool {
+	return a.ended < a.began+v.headStart()+v.Link.RTT() && v.anyEvent(func(e adoptionEvent) bool {
+		hasPredecessor := slices.ContainsFunc(v.attemptsOf(v.number), func(o *deviceAttempt) bool { return e.from < o.began && o.began < a.began })
+		return e.kind.interruptsTunnel() && e.overlaps(a.began, a.began) && !hasPredecessor
+	})
 }
 
 // isForgotten reports whether the site may have forgotten a failure between two attempts, because it has restarted or
