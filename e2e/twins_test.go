@@ -60,13 +60,9 @@ func TestTwinsAtLength(t *testing.T) {
 	runTwins(t, []twinCase{
 		{name: "a gap every two minutes", run: twinLab.keepSavings},
 		{name: "return after a hub crash", run: twinLab.returnAfterHubCrash},
-		{name: "packet mode", setup: twins.Setup{PacketMode: true}, run: func(l twinLab) {
-			l.startInTunnel()
-			l.rideOutGap()
-			l.banHub()
-			l.reconnect(l.Hub.Sh, "Asked 1 site")
-			l.restartHub()
-		}},
+		{name: "packet mode", setup: twins.Setup{PacketMode: true}, run: twinLab.meetCommonEvents},
+		{name: "slim", setup: twins.Setup{Slim: true}, run: twinLab.meetCommonEvents},
+		{name: "slim in packet mode", setup: twins.Setup{Slim: true, PacketMode: true}, run: twinLab.meetCommonEvents},
 		{name: "reconnect", run: func(l twinLab) {
 			l.startInTunnel()
 			l.banHub()
@@ -200,6 +196,14 @@ func (l twinLab) reconnect(sh func(string) string, want string) {
 		paths := l.Hub.Status().Peers[0].Paths
 		return lab.MissingUnless(paths != nil && paths.Direct == 0, fmt.Sprintf("the hub has the paths %+v", paths))
 	})
+}
+
+func (l twinLab) meetCommonEvents() {
+	l.startInTunnel()
+	l.rideOutGap()
+	l.banHub()
+	l.reconnect(l.Hub.Sh, "Asked 1 site")
+	l.restartHub()
 }
 
 func (l twinLab) keepSavings() {

@@ -21,8 +21,8 @@ var (
 
 // A Setup holds what tests vary.
 type Setup struct {
-	// SiteProgram is the path of the adopted site's build. The default is that of the hub.
-	SiteProgram string
+	// Slim gives the adopted site the slim build.
+	Slim bool
 	// PacketMode turns split mode off. The hub then has no certificate, and passes TLS on as it is.
 	PacketMode bool
 }
@@ -81,9 +81,9 @@ func (l *Lab) route(n *lab.Node, address netip.Addr) {
 
 // enrol sets up the hub and the site, and pastes the firewall rules that their commands print.
 func (l *Lab) enrol() {
-	program := l.setup.SiteProgram
-	if program == "" {
-		program = lab.Sheaf(l.T)
+	program := lab.Sheaf(l.T)
+	if l.setup.Slim {
+		program = lab.SlimSheaf(l.T)
 	}
 	l.Gateway.Sh("install " + program + " /usr/bin/sheaf")
 	l.Hub.Sh("install " + lab.Sheaf(l.T) + " /usr/bin/sheaf")
