@@ -3,6 +3,7 @@ package pathrace
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -285,7 +286,7 @@ func (c *conn) reset() {
 	c.cancel()
 }
 
-// Reset resets the connections of all clients except those that keep selects.
+// Reset resets the connections of all clients except those that keep selects, and forgets those clients.
 func (s *Server) Reset(keep func(client netip.Addr) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -294,6 +295,7 @@ func (s *Server) Reset(keep func(client netip.Addr) bool) {
 			c.reset()
 		}
 	}
+	maps.DeleteFunc(s.history.devices, func(client netip.Addr, _ *device) bool { return !keep(client) })
 }
 
 // Reconnect forgets all failures, and makes the next steps return the direct connections to the tunnel.

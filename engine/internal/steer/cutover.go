@@ -23,14 +23,33 @@ const (
 )
 
 // advance brings a server's phase in line with its plan and its selector, and returns when it must be called again.
-func (s *Site) advance(now time.Duration, v *server) (deadline time.Duration) {
+func (s *Site) advance(now time.Duration, v *server, rtt time.Duration) (deadline time.Duration) {
+	return min(s.followPlan(now, v, rtt), s.followPhase(now, v))
+}
+
+// followPlan begins a change of phase, and returns when it must be called again.
+func (s *Site) followPlan(now time.Duration, v *server, rtt time.Duration) (deadline time.Duration) {
 	wanted := v.selector.tunnel
+	if wanted && !v.phase.carries() { // The selector has served its hold-down for this fault.
+		v.hostFault = ""
+	}
+	if wanted && v.gainsSources() && !v.isNew {
+		if deadline := s.awaitLull(now, v, rtt); deadline != 0 {
+			return deadline
+		}
+	}
+	v.lull, v.isNew = lullWait{}, false
 	switch carries := v.phase.carries(); {
 	case wanted && (!carries || v.plan.TLS != v.applied.TLS || !slices.Equal(v.plan.Sources, v.applied.Sources)):
 		s.enterTunnel(now, v)
 	case !wanted && carries:
 		s.leaveTunnel(now, v, false)
 	}
+	return never
+}
+
+// followPhase carries out a change of phase, and returns when it must be called again.
+func (s *Site) followPhase(now time.Duration, v *server) (deadline time.Duration) {
 	if v.phase != phaseEntering && v.phase != phaseLeaving {
 		return never
 	}
@@ -60,7 +79,7 @@ func (s *Site) advance(now time.Duration, v *server) (deadline time.Duration) {
 func (s *Site) enterTunnel(now time.Duration, v *server) {
 	switch {
 	case !v.phase.carries():
-		v.changed, v.hostFault = now, ""
+		v.changed = now
 		s.cfg.Log.Info("adopted server now uses the tunnel", "server", v.address)
 	case v.plan.TLS != v.applied.TLS:
 		s.reset(v, Plan{})

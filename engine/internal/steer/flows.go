@@ -47,7 +47,9 @@ type flowTable struct {
 func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment header.TCP, terminated bool) flow {
 	next := seqnum.Value(segment.SequenceNumber()).Add(1)
 	f, known := t.flows[client]
-	if isRepeated := known && !f.closed && f.next == next; !isRepeated {
+	isRepeated := known && !f.closed && f.next == next
+	hasLostStack := f.terminated && !f.established && !terminated
+	if !isRepeated || hasLostStack {
 		f = flow{next: next, terminated: terminated}
 	}
 	f.seen = now

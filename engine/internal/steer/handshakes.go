@@ -68,6 +68,11 @@ func (s *server) stuckSource() (source netip.Prefix, keepalives [][]byte) {
 // checkHandshakes stops steering a subnet that the gateway's packets do not reach. It returns when it must be called
 // again. The caller holds the site's lock.
 func (s *Site) checkHandshakes(now time.Duration, v *server) (deadline time.Duration) {
+	if !s.terminates(v) {
+		v.mu.Lock()
+		v.noteHandling(false)
+		v.mu.Unlock()
+	}
 	source, keepalives := v.stuckSource()
 	if source != v.suspect {
 		v.suspect, v.suspectedAt = source, now

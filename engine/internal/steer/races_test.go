@@ -96,6 +96,17 @@ func TestBlockedGatewayGivesTheServerBackInAnOutage(t *testing.T) {
 	})
 }
 
+// The gateway's port turns out to be blocked while a device is repeating its SYN.
+func TestBlockedPortStrandsNoSubnet(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		s.repeatSYN(stuckRepeats, ToStack)
+		s.isBlocked.Store(true)
+		s.want(time.Minute, "")
+		s.send(device, syn, 100, 0, ToHub)
+	})
+}
+
 func TestClosingSiteTakesNoConnection(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.enablePaths()

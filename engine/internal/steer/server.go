@@ -37,6 +37,10 @@ type server struct {
 	selector selector
 	// retired is when the hub gave the server back, or zero.
 	retired time.Duration
+	// isNew is set until the first step after a running site has been given the server. The operator then waits for
+	// the change, and nothing has made the devices connect at that moment.
+	isNew bool
+	lull  lullWait
 	// applied is the plan that the host's rules follow.
 	applied Plan
 	// hostFault and failure describe the last fall-back with causeHost or causeUnreachable.
@@ -100,7 +104,7 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 	}
 	s.tried = now
 	if how != handleProbe {
-		s.terminates = how == handleTerminated
+		s.noteHandling(how == handleTerminated)
 	}
 	if how == handleCrowded {
 		s.crowdedAt = now
@@ -132,6 +136,15 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 		s.noteDelivery(client.Addr())
 	}
 	return verdictOf(before.terminated || !known && s.terminates), nil
+}
+
+// noteHandling records whether the gateway ends new connections. If it has ceased to, that explains the handshakes
+// that are stuck. The caller holds mu.
+func (s *server) noteHandling(terminates bool) {
+	if s.terminates && !terminates {
+		clear(s.repeats)
+	}
+	s.terminates = terminates
 }
 
 func verdictOf(terminated bool) Verdict {

@@ -170,6 +170,7 @@ func (s *Site) replan() {
 		if p.Problem && p.Why != v.plan.Why {
 			s.cfg.Log.Warn("cannot adopt a server, so connections to it keep their direct path", "server", p.Server, "why", p.Why)
 		}
+		v.isNew = v.isNew || s.ctx != nil && v.plan.Server != p.Server
 		v.plan, v.retired = p, 0
 	}
 	s.servers.Store(&servers)
@@ -278,7 +279,7 @@ func (s *Site) step() (deadline time.Duration) {
 		}
 		deadline = min(deadline, s.checkHandshakes(now, v))
 		deadline = min(deadline, s.decide(now, v, &link))
-		deadline = min(deadline, s.advance(now, v))
+		deadline = min(deadline, s.advance(now, v, link.RTT))
 		deadline = min(deadline, s.countDirect(now, v))
 		if v.retired != 0 && !s.stopped {
 			deadline = min(deadline, s.expire(now, v))

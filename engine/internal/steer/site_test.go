@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -55,7 +56,10 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 				return s.steerErr
 			},
 			Connections: func(yield func(hostconns.Conn)) {
-				for _, c := range s.conns {
+				s.mu.Lock()
+				conns := s.conns
+				s.mu.Unlock()
+				for _, c := range conns {
 					yield(c)
 				}
 			},
@@ -194,6 +198,43 @@ func TestOwnDirectConnectionIsReset(t *testing.T) {
 	})
 }
 
+// connectDirectly adds a device's direct connection to those that the kernel knows.
+func (s *testSite) connectDirectly(port uint16) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.conns = append(slices.Clip(s.conns), tracked(netip.AddrPortFrom(device.Addr(), port), ""))
+}
+
+func TestReturningTunnelResetsNoHandshake(t *testing.T) {
+	const prompt = " SA>10.1.0.10"
+	runSite(t, nil, func(s *testSite) {
+		s.setDown(true)
+		s.Configure(newSurvey(broker))
+		s.connectDirectly(1)
+		s.setDown(false)
+		s.want(sec, "")
+		s.connectDirectly(2)
+		s.want(handshakeTime, "")
+		s.want(handshakeTime-sec+2*stepInterval, "rules:2"+prompt+prompt)
+	})
+}
+
+func TestWaitForALullIsBounded(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.setDown(true)
+		s.Configure(newSurvey(broker))
+		s.setDown(false)
+		for port := range uint16(maxLullWait / sec) {
+			s.connectDirectly(port)
+			s.want(sec, "")
+		}
+		time.Sleep(2 * stepInterval)
+		if !s.Carries(broker) {
+			t.Error("the site is still waiting")
+		}
+	})
+}
+
 func TestGivingBack(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.open()
@@ -256,7 +297,8 @@ func TestHostFaults(t *testing.T) {
 			t.Errorf("the problem is %q", s.Problem())
 		}
 		s.failSteering(nil)
-		time.Sleep(2 * minHoldDown)
+		s.connectDirectly(1)
+		time.Sleep(2*minHoldDown + handshakeTime)
 		if !s.Carries(broker) || s.Problem() != "" {
 			t.Errorf("the problem is still %q", s.Problem())
 		}

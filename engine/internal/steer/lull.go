@@ -1,0 +1,62 @@
+package steer
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// After a restart or an outage, the devices connect directly at the very moment when the tunnel returns. Entering it
+// resets them, and libmosquitto exits for good if that happens during its TLS handshake. This file therefore waits
+// for a lull, in which no direct connection is that young.
+
+const (
+	// A connection has finished its handshakes after handshakeTime and handshakeTrips round trips.
+	handshakeTime, handshakeTrips = 1500 * time.Millisecond, 6
+	// maxLullWait bounds the wait at a site whose devices connect all the time.
+	maxLullWait = 15 * time.Second
+)
+
+// A lullWait follows the direct connections that a change of rules would reset. The zero value is not waiting.
+type lullWait struct {
+	began time.Duration
+	// clients has the connections of the last listing, and newestAt is when the last of them appeared.
+	clients  map[netip.AddrPort]bool
+	newestAt time.Duration
+	// listAt is when they are listed again.
+	listAt time.Duration
+}
+
+// awaitLull returns when it must be called again, or zero if a server's rules may be extended now. The caller holds
+// the site's lock.
+func (s *Site) awaitLull(now time.Duration, v *server, rtt time.Duration) (deadline time.Duration) {
+	w := &v.lull
+	if now < w.listAt {
+		return w.listAt
+	}
+	if w.began == 0 {
+		w.began = now
+	}
+	clients := map[netip.AddrPort]bool{}
+	for _, c := range s.connectionsTo(v.address) {
+		isSelected := contains(v.plan.Sources, c.Client.Addr()) || s.cfg.IsOwn(c.Client.Addr())
+		if !isSelected || v.knows(c.Client) {
+			continue
+		}
+		clients[c.Client] = true
+		if !w.clients[c.Client] {
+			w.newestAt = now
+		}
+	}
+	w.clients, w.listAt = clients, min(w.newestAt+handshakeTime+handshakeTrips*rtt, w.began+maxLullWait)
+	if len(clients) == 0 || now >= w.listAt {
+		return 0
+	}
+	return w.listAt
+}
+
+// gainsSources reports whether the plan selects a subnet that the host's rules do not.
+func (s *server) gainsSources() bool {
+	isNew := func(source netip.Prefix) bool { return !slices.Contains(s.applied.Sources, source) }
+	return !s.phase.carries() || slices.ContainsFunc(s.plan.Sources, isNew)
+}
