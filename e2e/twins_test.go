@@ -63,6 +63,10 @@ func TestTwinsAtLength(t *testing.T) {
 		{name: "packet mode", setup: twins.Setup{PacketMode: true}, run: twinLab.meetCommonEvents},
 		{name: "slim", setup: twins.Setup{Slim: true}, run: twinLab.meetCommonEvents},
 		{name: "slim in packet mode", setup: twins.Setup{Slim: true, PacketMode: true}, run: twinLab.meetCommonEvents},
+		{name: "slim with legacy iptables", setup: twins.Setup{Slim: true, LegacyFirewall: true}, run: func(l twinLab) {
+			l.adoptUnchecked("the rules of the legacy iptables")
+			l.meetEvents()
+		}},
 		{name: "reconnect", run: func(l twinLab) {
 			l.startInTunnel()
 			l.banHub()
@@ -115,6 +119,28 @@ func TestTwinsAtLength(t *testing.T) {
 			l.Gateway.WantOutput("sheaf doctor", "warn +adoption +the firewall may block the devices")
 		}},
 	})
+}
+
+// TestTwinsPayAlikeWithEitherBuild runs only the guide's commands at each site, and compares their calm bills.
+func TestTwinsPayAlikeWithEitherBuild(t *testing.T) {
+	setups := []twins.Setup{{}, {Slim: true}, {Slim: true, LegacyFirewall: true}}
+	bills := make([]int, len(setups))
+	lab.ParallelUnlimited(t)
+	t.Cleanup(func() {
+		for i, bill := range bills[1:] {
+			if bill == 0 || float64(bill) > 1.1*float64(bills[0]) {
+				t.Errorf("%+v pays %d bytes, and the full build %d", setups[i+1], bill, bills[0])
+			}
+		}
+	})
+	for i, setup := range setups {
+		t.Run(fmt.Sprintf("%+v", setup), func(t *testing.T) {
+			l := twinLab{twins.New(t, setup)}
+			l.Adopt()
+			l.StartDevices()
+			bills[i] = l.Compare("calm", func() { time.Sleep(3 * time.Minute) }).Adopted.Bill
+		})
+	}
 }
 
 func (l twinLab) startInTunnel() {
@@ -200,6 +226,10 @@ func (l twinLab) reconnect(sh func(string) string, want string) {
 
 func (l twinLab) meetCommonEvents() {
 	l.startInTunnel()
+	l.meetEvents()
+}
+
+func (l twinLab) meetEvents() {
 	l.rideOutGap()
 	l.banHub()
 	l.reconnect(l.Hub.Sh, "Asked 1 site")
@@ -236,13 +266,16 @@ func (l twinLab) returnAfterHubCrash() {
 }
 
 func (l twinLab) restartSite() {
+	const restarts = 5 // Each may meet the devices in another step of their handshakes.
 	l.startInTunnel()
 	// A device may connect directly while the gateway is away, and is then moved into the tunnel.
-	l.Compare("site restart", func() {
-		l.Gateway.RestartOffline(syscall.SIGTERM)
-		l.AwaitDevices()
-		l.awaitTunnel(6 * time.Minute)
-	}).WantNoWorse(2 * twins.Devices)
+	for range restarts {
+		l.Compare("site restart", func() {
+			l.Gateway.RestartOffline(syscall.SIGTERM)
+			l.AwaitDevices()
+			l.awaitTunnel(6 * time.Minute)
+		}).WantNoWorse(2 * twins.Devices)
+	}
 	l.Compare("site crash", func() {
 		l.Crash(l.Gateway)
 		l.WakeMeters()

@@ -23,6 +23,8 @@ var (
 type Setup struct {
 	// Slim gives the adopted site the slim build.
 	Slim bool
+	// LegacyFirewall gives the adopted site's router the legacy iptables instead of nftables.
+	LegacyFirewall bool
 	// PacketMode turns split mode off. The hub then has no certificate, and passes TLS on as it is.
 	PacketMode bool
 }
@@ -53,6 +55,9 @@ func New(t *testing.T, s Setup) *Lab {
 	l.Gateway.LAN = userhost.New(l.Lab, "adopted-lan")
 	l.Adopted = l.addSite(l.Gateway.Node, l.Gateway.LAN.Node, netip.MustParseAddr("198.51.100.2"))
 	l.Control = l.addSite(l.AddNode("control"), l.AddNode("control-lan"), netip.MustParseAddr("198.18.0.2"))
+	if s.LegacyFirewall {
+		l.Gateway.Sh(legacyFirewall)
+	}
 	l.plugIn(l.Hub.Node, hubAddress)
 	broker := l.AddNode("broker")
 	l.plugIn(broker, brokerAddress.Addr())

@@ -18,6 +18,19 @@ table inet filter {
 	}
 }`
 
+// legacyFirewall replaces that configuration by the same rules in the legacy iptables.
+const legacyFirewall = `set -e
+nft flush ruleset
+iptables-legacy -t nat -A POSTROUTING -o wan0 -j MASQUERADE
+for chain in INPUT FORWARD; do
+	iptables-legacy -P $chain DROP
+	iptables-legacy -A $chain -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+done
+iptables-legacy -A INPUT -i lo -j ACCEPT
+iptables-legacy -A INPUT -i lan0 -j ACCEPT
+iptables-legacy -A FORWARD -m conntrack --ctstate INVALID -j DROP
+iptables-legacy -A FORWARD -i lan0 -o wan0 -j ACCEPT`
+
 // The meter has the first address in each LAN, and the other devices follow.
 var meterAddress = netip.MustParseAddr("10.1.0.10")
 
