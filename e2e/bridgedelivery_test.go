@@ -126,6 +126,7 @@ func TestBridgeOnAFullDisk(t *testing.T) {
 		s := newBridgedSite(t, release)
 		centre := s.listen("site/n")
 		s.plant.Sh("mount -t tmpfs -o size=1m disk /var/lib/mosquitto && chown mosquitto /var/lib/mosquitto")
+		s.plant.Sh("echo autosave_interval 3600 >/etc/mosquitto/conf.d/a.conf") // mosquitto 2.1 crashes when a save fails.
 		s.install("", "ok +bridge.*exit 0")
 		s.plant.Sh("cat /dev/zero >/var/lib/mosquitto/other || true")
 		s.plant.WantOutput("sheaf doctor", "FAIL +bridge [^\n]*disk of [^ ]* is full.*exit 1")

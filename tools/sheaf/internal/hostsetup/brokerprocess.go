@@ -140,12 +140,14 @@ func (p *BrokerProcess) SaveQueue(ctx context.Context, queueID string) (mosquitt
 		return mosquitto.Queue{}, ErrNoPersistence
 	}
 	database := p.absolute(p.config.Options.Database())
+	if isFull(p.host.file(path.Dir(database))) { // At a failed save, mosquitto 2.0 can truncate its database, and 2.1 can crash.
+		return mosquitto.Queue{}, p.host.unsaved(database)
+	}
 	if err := p.save(ctx, database); err != nil {
 		return mosquitto.Queue{}, err
 	}
 	q, err := p.host.readQueue(database, queueID)
-	// mosquitto 2.0 does not notice every failed write. A save that has taken the last block was the last to succeed.
-	if errors.Is(err, mosquitto.ErrDamaged) || isFull(p.host.file(path.Dir(database))) {
+	if errors.Is(err, mosquitto.ErrDamaged) { // mosquitto 2.0 does not notice every failed write.
 		err = p.host.unsaved(database)
 	}
 	return q, err
