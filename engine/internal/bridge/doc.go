@@ -9,7 +9,7 @@
 //	 2. On the watch, mosquitto copies each message that its bridge must forward (watch.go).
 //	 3. The judge compares those with the central broker's acknowledgements. It has no clock or I/O (judge.go).
 //
-// The gateway stores no message, and acknowledges only those that it drops for their size.
+// The gateway stores no message, and confirms none. It refuses those that are too large, with an error code of MQTT 5.
 //
 // # Limitations
 //

@@ -21,7 +21,8 @@ const (
 
 // A prompter gets the bridge of mosquitto 2.0 past expired messages. That release takes messages from its queue only
 // when it gets an acknowledgement. If all that it takes have expired, it sends nothing, and so gets none. While nothing is in
-// flight, the prompter therefore repeats the last acknowledgement. That releases no message, and the link never sees it.
+// flight, the prompter therefore sends it a PUBCOMP. That belongs to QoS 2, so it cannot release one of the bridge's
+// messages at QoS 1, even if that has the same identifier. The link never sees it.
 type prompter struct {
 	// owed is the number of prompts that may still be needed to reach the end of the queue.
 	owed atomic.Int32
@@ -62,7 +63,7 @@ func (p *prompter) run(ctx context.Context, site *side, isIdle func() bool) erro
 		if n := min(p.owed.Load(), promptBatch); n > 0 && isIdle() {
 			id := p.lastID.Load()
 			p.owed.Add(-n)
-			if err := site.send(bytes.Repeat(mqttpacket.Append(nil, mqttpacket.PUBACK, 0, byte(id>>8), byte(id)), int(n))); err != nil {
+			if err := site.send(bytes.Repeat(mqttpacket.Append(nil, mqttpacket.PUBCOMP, 0, byte(id>>8), byte(id)), int(n))); err != nil {
 				return err
 			}
 			continue

@@ -90,8 +90,8 @@ type counters struct{ answers, dropped atomic.Uint64 }
 //   - It asks the central broker to keep the session. mosquitto 2.0 cannot do that in MQTT 5, so the commands
 //     of an outage would be lost.
 //   - It keeps to the central broker's limit on messages in flight, which mosquitto 2.0.12 and earlier exceed.
-//   - It drops a message that the receiving broker would refuse for its size. Such a message would block its queue,
-//     or keep its place among those in flight for ever.
+//   - In MQTT 5, it refuses a message that the receiving broker would refuse for its size. Such a message would block
+//     its queue, or keep its place among those in flight for ever. MQTT 3.1.1 has no way to refuse one.
 //   - In MQTT 5, it prompts mosquitto 2.0, which stalls on expired messages. From mosquitto 2.1 it withholds the
 //     acknowledgement of the state, at which that release deletes any queued message with the same identifier.
 type relay struct {
@@ -246,7 +246,7 @@ func (r *relay) carryCommands() error {
 		switch {
 		case h.Type == mqttpacket.PUBACK, h.Type == mqttpacket.PUBCOMP:
 			err = r.passAnswer(h)
-		case isOversized(h, r.limits.MaxCommand):
+		case r.isLevel5 && isOversized(h, r.limits.MaxCommand):
 			err = r.drop(h, r.centre, r.site)
 		default:
 			err = r.site.pass(h, r.centre)
@@ -282,7 +282,7 @@ func isOversized(h mqttpacket.Header, limit int) bool {
 	return h.Type == mqttpacket.PUBLISH && h.QoS() < 2 && limit > 0 && h.Size() > limit
 }
 
-// drop discards the message whose header has been read, and releases it from its sender's queue.
+// drop discards the message whose header has been read, and tells its sender in MQTT 5 that it has failed.
 func (r *relay) drop(h mqttpacket.Header, from, to *side) error {
 	if err := to.send(nil); err != nil { // The message may take minutes to arrive.
 		return err
@@ -295,8 +295,5 @@ func (r *relay) drop(h mqttpacket.Header, from, to *side) error {
 	if ack == nil {
 		return nil
 	}
-	if r.isLevel5 {
-		ack = append(ack, codeImplementation)
-	}
-	return from.send(mqttpacket.Append(nil, mqttpacket.PUBACK, 0, ack...))
+	return from.send(mqttpacket.Append(nil, mqttpacket.PUBACK, 0, append(ack, codeImplementation)...))
 }

@@ -154,21 +154,31 @@ func TestRelayDropsWhatWouldBlock(t *testing.T) {
 	})
 }
 
+// In MQTT 3.1.1, the answer to a dropped command would say that it has arrived.
+func TestRelayConfirmsNoCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		site, centre, _ := startRelay(t, connect311, bridgerecord.Relay{MaxCommand: 100})
+		const connack = "\x20\x02\x00\x00"
+		centre.send(connack, message(1, 200))
+		site.want(connack, message(1, 200))
+	})
+}
+
 func TestRelayPromptsOnlyWhileNothingIsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		site, centre, r := startRelay(t, connect5, bridgerecord.Relay{})
-		const connack = "\x20\x03\x00\x00\x00"
+		const connack, pubcomp = "\x20\x03\x00\x00\x00", "\x70\x02\x00\x07"
 		centre.send(connack)
 		site.send(message(7, 9))
 		time.Sleep(time.Minute)
 		site.want(connack)
 		centre.send(ack(7))
 		time.Sleep(time.Minute)
-		site.want(strings.Repeat(ack(7), 1+longestQueue/siteInflight))
+		site.want(ack(7), strings.Repeat(pubcomp, longestQueue/siteInflight))
 		for owed, sent := range map[int32]int{1: 1, longestQueue: longestQueue, longestQueue + 1: longestQueue} {
 			r.prompter.owe(owed)
 			time.Sleep(time.Hour)
-			site.want(strings.Repeat(ack(7), sent))
+			site.want(strings.Repeat(pubcomp, sent))
 		}
 	})
 }
