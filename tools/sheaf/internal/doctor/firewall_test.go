@@ -107,3 +107,13 @@ func TestUnusedProgramMayFail(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestUnnamedLANBehindARouter(t *testing.T) {
+	x := &trial{T: t, fakeHost: newFakeHost(t)}
+	x.reaching("10.2.0.0/24", "")
+	x.net.routes = append(x.net.routes, netEntry{prefix: netip.MustParsePrefix("10.5.0.0/24"), iface: "eth1", onward: true})
+	x.outputs["nft list ruleset"] = forwardChain(`oifname "sheaf0" ip saddr 10.5.0.0/24 accept`)
+	if got := strings.Join(x.findings("forward chains"), " "); !strings.HasPrefix(got, "ok firewall the forward chains let 10.5.0.0/24 use") {
+		t.Error(got)
+	}
+}

@@ -109,8 +109,8 @@ func (c *forwardChains) judgeServers(p firewall.Packet, servers []netip.AddrPort
 // containerBridge matches the interfaces that Docker and similar programs open for themselves.
 var containerBridge = regexp.MustCompile(`^(docker|podman|cni|virbr|lx[cd]br|br-[0-9a-f]{12}$)`)
 
-// checkUnnamedLANs covers the IP versions for which the configuration names no LAN. It objects unless one of the host's
-// own networks can use the tunnel. It returns those that can, if others cannot.
+// checkUnnamedLANs covers the IP versions for which the configuration names no LAN. It objects unless one of the networks
+// on this side can use the tunnel. It returns those that can, if others cannot.
 func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Prefix) {
 	var unnamed []netip.Prefix
 	var isCertain bool
@@ -146,11 +146,12 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 	return nil
 }
 
-// openNetworks returns the attached networks within a prefix from which some connections pass.
+// openNetworks returns the attached and routed networks within a prefix from which some connections pass.
 func (c *forwardChains) openNetworks(within netip.Prefix) (open []netip.Prefix) {
-	for _, own := range c.network.Addresses {
+	for _, own := range slices.Concat(c.network.Addresses, c.network.Routes) {
 		own.Prefix = own.Prefix.Masked()
-		isCandidate := within.Overlaps(own.Prefix) && !containerBridge.MatchString(own.Interface)
+		isLAN := own.Prefix.Addr().IsGlobalUnicast() && !containerBridge.MatchString(own.Interface)
+		isCandidate := isLAN && within.Overlaps(own.Prefix) && !slices.Contains(open, own.Prefix)
 		if isCandidate && c.judge(own.Into(c.tunnelInterface())).Outcome >= firewall.PartlyPassed {
 			open = append(open, own.Prefix)
 		}
