@@ -139,10 +139,13 @@ func TestAdoptedDevicesChangePaths(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s,%s,%s,packet=%v,blocked=%v", test.setup.IP, test.setup.Build, test.setup.Clients, test.packetMode, test.isBlocked), func(t *testing.T) {
 			l := newAdoptionLab(t, test.setup)
-			if test.isBlocked {
-				l.Plant.Run("nft", "table inet guard { chain input { type filter hook input priority 0; iifname sheaf0 tcp dport 4749 reject with tcp reset; }; }")
-			}
 			l.Join(" --subnet "+l.lan+map[bool]string{true: " --map 10.128.0.0/16"}[test.setup.Clients == deployment.ClientsMapped], "")
+			if test.isBlocked { // Join would print the rule that opens this chain, and the gateway tests its port when it starts.
+				l.Plant.Run("nft", "table inet guard { chain input { type filter hook input priority 0; iifname sheaf0 tcp dport 4749 reject with tcp reset; }; }")
+				l.killPlant()
+				l.Plant.StartGateway("sheaf up")
+				l.Plant.AwaitSplit("plant")
+			}
 			if test.packetMode {
 				l.Hub.Sh("sheaf set split.enabled=false")
 			}

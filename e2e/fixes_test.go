@@ -192,9 +192,9 @@ func TestPrintedFixesCure(t *testing.T) {
 	for name, run := range curedFaults {
 		examine(name, deployment.BrokerOnHub, deployment.FullBuild, run)
 	}
-	examine("no redirect rule", deployment.BrokerOnHub, deployment.SlimBuild, func(l fixLab) {
-		l.Plant.Sh("nft delete table inet sheaf_split")
-		l.Plant.Enrol(l.printedFix(l.Plant, "sheaf doctor", "redirect", "sheaf join --refresh"))
+	examine("closed port of the slim build", deployment.BrokerOnHub, deployment.SlimBuild, func(l fixLab) {
+		l.Plant.Sh("nft insert rule inet filter input tcp dport 4749 drop")
+		l.Plant.Sh(l.printedFix(l.Plant, "sheaf doctor", "firewall.* port 4749", "nft [^;]*"))
 		l.wantSuccess(l.Plant.LAN, "-h 10.99.0.1")
 		l.Plant.WantOutput("sheaf doctor", "ok +split mode +it has.*"+noProblems)
 	})

@@ -3,7 +3,6 @@ package packaging
 import (
 	"fmt"
 	"runtime"
-	"strings"
 	"testing"
 )
 
@@ -16,7 +15,14 @@ const rutOS = `
 	echo 'exec busybox ash /etc/rc.sh "" "" "$2"' >/etc/rc.common
 	sed -i "s/enabled '0'/enabled '1'/; s/# option config_file/option config_file/" /etc/config/sheaf`
 
-// A router with RutOS and firewall3 joins a hub. Its package is then removed, and installed again.
+// earlierRedirect adds the key that "sheaf join" wrote in 0.5.0, and the rules that it printed for firewall3.
+const earlierRedirect = `sed -i '/^\[split\]/a redirect = 4748' /etc/sheaf/sheaf.toml
+	echo 'add() { p=$1; shift; $p -t nat -C "$@" 2>/dev/null || $p -t nat -I "$@"; }' >/etc/sheaf/redirect.sh
+	echo 'add iptables PREROUTING -i br-lan -s 10.3.0.0/24 -d 10.99.0.1/32 -p tcp -m multiport --dports 1883,4222 -j REDIRECT --to-ports 4748' >>/etc/sheaf/redirect.sh
+	echo 'add iptables OUTPUT -o sheaf0 -p tcp ! --sport 12000:14999 -m multiport --dports 1883,4222 -j REDIRECT --to-ports 4748' >>/etc/sheaf/redirect.sh
+	uci set firewall.sheaf_redirect.path=/etc/sheaf/redirect.sh; /etc/init.d/firewall reload`
+
+// A router with RutOS and firewall3 has joined a hub, and has the NAT rules of 0.5.0. Its package is then removed, and installed again.
 func TestRutOS(t *testing.T) {
 	router, centre, lan := newSlimSite(t)
 	control, data := unpackIPK(t, ipkPath(cpus[runtime.GOARCH].ipk))
@@ -30,8 +36,8 @@ func TestRutOS(t *testing.T) {
 
 	const rules = "iptables -t nat -S"
 	foreign := site.run(t, "iptables -t nat -A PREROUTING -p tcp --dport 80 -j REDIRECT --to-ports 47480; "+rules)
-	_, commands, _ := strings.Cut(site.run(t, "sheaf join "+hub.run(t, "sheaf invite plant --subnet 10.3.0.0/24")), "Redirect the clients")
-	site.run(t, strings.Split(commands, "\n\n")[1])
+	site.run(t, firewallCommands(t, site.run(t, "sheaf join "+hub.run(t, "sheaf invite plant --subnet 10.3.0.0/24"))))
+	site.run(t, earlierRedirect)
 
 	for range 2 {
 		command := site.run(t, "/etc/init.d/sheaf start_service | sed -n 's/^command //p'")
@@ -42,8 +48,10 @@ func TestRutOS(t *testing.T) {
 			t.Errorf("the broker saw %q", seen)
 		}
 		site.run(t, `sheaf status --json | grep '"opened": *1'`)
+		contains(t, site.run(t, "sheaf doctor || true"), "rules that send clients on the LAN and programs on this host")
 
 		contains(t, site.run(t, "/etc/init.d/sheaf shutdown; sheaf status 2>&1 || true"), "start one with")
+		contains(t, site.run(t, "sheaf doctor || true"), "redirects clients to port 4748, on which nothing listens")
 		for range 2 { // The removal runs the command, and the user may have done so before.
 			if left := site.run(t, "/etc/init.d/sheaf down >&2; /etc/init.d/firewall reload; "+rules); left != foreign {
 				t.Errorf("the removal leaves\n%s\nexpected\n%s", left, foreign)

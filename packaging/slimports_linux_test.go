@@ -1,15 +1,16 @@
 package packaging
 
 import (
-	"regexp"
-	"strings"
 	"testing"
 )
 
-// A slim router splits the clients on the port of "init --broker" with the rules that join prints, and those on a
-// port that the hub names later with the rules that doctor prints.
+// With the rules that join prints, a slim router splits the clients on the port of "init --broker", and those on a
+// port that the hub names later.
 func TestSlimFollowsNamedPorts(t *testing.T) {
-	for _, name := range []string{"nftables", "iptables"} {
+	for name, openPort := range map[string]string{
+		"nftables": "nft insert rule inet filter input tcp dport 11883 accept",
+		"iptables": "iptables -I INPUT -p tcp --dport 11883 -j ACCEPT",
+	} {
 		t.Run(name, func(t *testing.T) {
 			router, centre, lan := newSlimSite(t)
 			site, hub := router.withOwnEtc(firewalls[name]), centre.withOwnEtc("")
@@ -29,31 +30,24 @@ func TestSlimFollowsNamedPorts(t *testing.T) {
 			}
 
 			joined := site.run(t, "sheaf join "+hub.run(t, "sheaf invite plant --subnet 10.3.0.0/24"))
-			_, commands, _ := strings.Cut(joined, "Redirect the clients")
-			site.run(t, strings.Split(commands, "\n\n")[1])
+			site.run(t, firewallCommands(t, joined))
 			site.run(t, `sed -i '/^allowed = /a reach = ["gateway", "local"]' /etc/sheaf/sheaf.toml`)
 			background(t, append(site, "exec sheaf up")...)
 			site.await(t, `sheaf status --json | grep '"active": *true'`)
 			wantSplit("31883", "2")
 
-			contains(t, hub.run(t, "sheaf set protocols=mqtt@11883"), "only with a firewall rule")
-			findings := site.run(t, "sheaf doctor || true")
-			fix := regexp.MustCompile(`port 11883.*\n.*run as root: (.*); also add`).FindStringSubmatch(findings)
-			if fix == nil {
-				t.Fatalf("doctor prints no rule:\n%s", findings)
-			}
-			site.run(t, fix[1])
-			contains(t, site.run(t, "sheaf doctor || true"), "rules that send clients on the LAN and programs on this host")
+			contains(t, hub.run(t, "sheaf set protocols=mqtt@11883"), "In effect")
 			wantSplit("11883", "4")
 			wantSplit("31883", "6")
 
-			// The hub reaches the router's own server on that port in packet mode, through its firewall.
-			if seen := centre.ask("10.99.0.2:11883"); seen != "10.99.0.1" {
-				t.Errorf("the router's server saw %q", seen)
-			}
+			// The router's firewall decides whether the hub reaches the router's own server on that port.
 			hub.run(t, "sheaf set --local protocols=mqtt@11883")
 			if seen := centre.ask("10.99.0.2:11883"); seen != "" {
 				t.Errorf("the hub's settings let %q past the router's firewall", seen)
+			}
+			site.run(t, openPort)
+			if seen := centre.ask("10.99.0.2:11883"); seen != "10.99.0.1" {
+				t.Errorf("the router's server saw %q", seen)
 			}
 		})
 	}

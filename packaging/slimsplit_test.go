@@ -14,7 +14,7 @@ import (
 	"sheaf/engine/status"
 )
 
-// redirectRules are those of docs/split.md.
+// redirectRules are those of the manual of 0.5.0.
 const redirectRules = `table inet sheaf_split {
 	chain clients {
 		type nat hook prerouting priority -100;
@@ -34,6 +34,14 @@ const outputRules = `table inet wrong {
 	}
 }`
 
+// closedPort keeps the gateway from ending connections without a NAT rule.
+const closedPort = `table inet closed {
+	chain input {
+		type filter hook input priority 0;
+		tcp dport 4749 drop
+	}
+}`
+
 // A device behind a slim gateway reaches a broker over IPv4 and IPv6, whatever is missing for split mode.
 //
 //	device ---- router (slim) ==== centre
@@ -45,10 +53,11 @@ func TestSlimSplit(t *testing.T) {
 		seen                   string // seen lists the sources that the broker sees.
 		streams                uint64
 	}{
-		{"split", redirect, "[split]", redirectRules, device, 2},
-		{"no key", "[split]", "[split]", "", device, 0},
-		{"no rule", redirect, "[split]", "", device, 0},
-		{"hub declines", redirect, "", redirectRules, gateway, 0},
+		{"split", "[split]", "[split]", "", device, 2},
+		{"hub declines", "[split]", "", "", device, 0},
+		{"redirect", redirect, "[split]", redirectRules + "\n" + closedPort, device, 2},
+		{"redirect without a rule", redirect, "[split]", "", device, 2},
+		{"hub declines redirect", redirect, "", redirectRules, gateway, 0},
 		{"rule would loop", redirect, "", redirectRules + "\n" + outputRules, " ", 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -60,7 +69,7 @@ func TestSlimSplit(t *testing.T) {
 			if got := router.streams(); got != test.streams {
 				t.Errorf("%d split connections, want %d", got, test.streams)
 			}
-			if test.streams == 0 {
+			if test.streams == 0 || test.site != redirect {
 				return
 			}
 			if seen := lan.ask("10.3.0.1:4748"); seen != "" {
@@ -70,24 +79,50 @@ func TestSlimSplit(t *testing.T) {
 	}
 }
 
+// The first clients come before the gateway has found that its port is closed. The later ones use packet mode at once.
+func TestSlimSplitWithAClosedPort(t *testing.T) {
+	router, centre, lan := startSlimSite(t, "[split]", "[split]", closedPort)
+	centre.reportSources(mqttPort)
+	var streams [2]uint64
+	for i := range streams {
+		if seen := lan.ask("10.2.0.1:1883") + " " + lan.ask("[fd00:2::1]:1883"); seen != "10.3.0.2 fd00:3::2" {
+			t.Errorf("the broker saw %q", seen)
+		}
+		streams[i] = router.streams()
+	}
+	if streams[1] != streams[0] {
+		t.Errorf("the split connections rose from %d to %d", streams[0], streams[1])
+	}
+}
+
 // A program on the router itself uses split mode, or packet mode if the hub declines that.
 func TestSlimSplitOfLocalPrograms(t *testing.T) {
-	for hub, streams := range map[string]uint64{"[split]": 2, "": 0} {
-		t.Run("hub"+hub, func(t *testing.T) {
-			router, centre, _ := startSlimSite(t, "[split]\nredirect = 4748", hub, redirectRules)
+	for name, test := range map[string]struct {
+		site, hub, rules string
+		streams          uint64
+	}{
+		"split":                 {"[split]", "[split]", "", 2},
+		"hub declines":          {"[split]", "", "", 0},
+		"redirect":              {"[split]\nredirect = 4748", "[split]", redirectRules, 2},
+		"hub declines redirect": {"[split]\nredirect = 4748", "", redirectRules, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			router, centre, _ := startSlimSite(t, test.site, test.hub, test.rules)
 			centre.reportSources(mqttPort)
 			if seen := router.ask("10.2.0.1:1883") + " " + router.ask("[fd00:2::1]:1883"); seen != "10.1.0.1 fd00:1::1" {
 				t.Errorf("the broker saw %q", seen)
 			}
-			if got := router.streams(); got != streams {
-				t.Errorf("%d split connections, want %d", got, streams)
+			if got := router.streams(); got != test.streams {
+				t.Errorf("%d split connections, want %d", got, test.streams)
 			}
 		})
 	}
 }
 
+// A gateway with redirect connects from the host itself, past the firewall, but only to the servers that its own file covers.
 func TestSlimSplitServesOnlyCoveredServers(t *testing.T) {
-	router, centre, _ := startSlimSite(t, "[split]\nredirect = 4748", "[split]\nserver = ['10.1.0.1:1883', '10.1.0.1:8000']", "")
+	const closed = "table inet closed { chain in { type filter hook input priority 0; iifname sheaf0 tcp dport { 1883, 8000 } reject with tcp reset; }; }"
+	router, centre, _ := startSlimSite(t, "[split]\nredirect = 4748", "[split]\nserver = ['10.1.0.1:1883', '10.1.0.1:8000']", closed)
 	for port, want := range map[string]string{mqttPort: router.address, bulkPort: ""} {
 		router.reportSources(port)
 		if seen := centre.ask(net.JoinHostPort(router.address, port)); seen != want {

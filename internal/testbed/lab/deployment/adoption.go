@@ -20,10 +20,7 @@ func (l *Lab) openDirectPath() {
 		table inet nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }'`)
 }
 
-var (
-	adoptCommand = regexp.MustCompile(`warn +bypass .*\n.*: (sudo sheaf set --site plant \S+)\n`)
-	redirectFix  = regexp.MustCompile(`fix: run as root: (nft .*); also add`)
-)
+var adoptCommand = regexp.MustCompile(`warn +bypass .*\n.*: (sudo sheaf set --site plant \S+)\n`)
 
 // adopt lets a device connect as it did before sheaf. Both doctors must warn of it, until the command
 // that the hub's doctor prints has been run.
@@ -37,9 +34,6 @@ func (l *Lab) adopt() {
 	}
 	l.Hub.Enrol(command[1] + l.certificateFlags)
 	l.Plant.AwaitOutput("sheaf status --json", `"tunnel": *true`)
-	if fix := redirectFix.FindStringSubmatch(l.Plant.Sh("sheaf doctor || true")); fix != nil && l.setup.Build == SlimBuild {
-		l.Plant.Sh(fix[1])
-	}
 	for _, h := range []*userhost.Host{l.Plant, l.Hub} {
 		h.AwaitOutput("sheaf doctor", "ok +bypass")
 	}

@@ -8,8 +8,8 @@ import (
 	"sheaf/internal/testbed/sites"
 )
 
-func removeRedirect(l *Lab) (*userhost.Host, string) {
-	l.Plant.Sh("nft delete table inet sheaf_split")
+func closeReflectorPort(l *Lab) (*userhost.Host, string) {
+	l.Plant.Sh("nft insert rule inet filter input tcp dport 4749 drop")
 	l.connect(l.Route.Devices, "late").Send("late", 1, "in packet mode")
 	return l.Plant, "split mode"
 }

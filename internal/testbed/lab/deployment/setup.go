@@ -64,7 +64,7 @@ const SampledSetups = 5
 
 // Setups covers every pair of choices.
 var Setups = []Setup{
-	{BrokerOnHub, OtherPort, ClientsInLAN, OverIPv4, SlimBuild, SendsReadings, refuseLogin, removeRedirect},
+	{BrokerOnHub, OtherPort, ClientsInLAN, OverIPv4, SlimBuild, SendsReadings, refuseLogin, closeReflectorPort},
 	{BrokerOnHost, StandardPort, ClientsMapped, OverIPv6, FullBuild, SendsReadings, denyTopic, stopBroker},
 	{BrokerInSubnet, OtherPort, ClientsMapped, OverIPv4, FullBuild, GetsCommands, hangBroker, dropAtBroker},
 	{BrokerInCloud, StandardPort, ClientsMapped, OverIPv4, FullBuild, SendsOverTLS, publishForbidden, borrowIdentity},

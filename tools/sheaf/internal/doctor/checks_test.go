@@ -138,9 +138,14 @@ var checkCases = map[string]struct {
 	"forward chains": {"FAIL firewall chain c of inet fw drops forwarded", func(x *trial) {
 		x.outputs["nft list ruleset"] = nftChain("forward", either(x, "accept", "drop"))
 	}},
-	"redirect": {"warn redirect no firewall rule", func(x *trial) {
+	"redirect": {"warn redirect chain prerouting of inet split redirects clients to port 4748, on which nothing", func(x *trial) {
 		x.config += "\n[split]\nredirect = 4748\n"
-		x.outputs["nft list ruleset"] = natChain("prerouting", "tcp dport 1883 redirect to :"+either(x, "4748", "4749"))
+		x.outputs["nft list ruleset"] = natChain("prerouting", "tcp dport 1883 redirect to :4748")
+		x.set(x.T, "/proc/net/tcp", either(x, redirectListener, ""))
+	}},
+	"reflector": {"warn firewall chain c of inet fw drops TCP port 4749", func(x *trial) {
+		x.host.slim = true
+		x.outputs["nft list ruleset"] = nftChain("input", either(x, "accept", "drop"))
 	}},
 	"input chains": {"FAIL firewall chain c of inet fw drops connections to UDP and TCP port 4747", func(x *trial) {
 		x.top(`listen = ":4747"`)

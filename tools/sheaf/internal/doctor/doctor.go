@@ -78,6 +78,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"networkd", usesTUN, d.checkNetworkd},
 		{"forward chains", usesTUN, func() { d.checkForwardChains(ctx) }},
 		{"input chains", valid, func() { d.checkInput(ctx) }},
+		{"reflector", func() bool { return usesTUN() && d.host.slim }, func() { d.checkReflector(ctx) }},
 		{"file access", valid, d.checkFileAccess},
 		{"UDP buffers", valid, d.checkBuffers},
 		{"listen", valid, d.checkListen},

@@ -3,16 +3,22 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"sheaf/tools/sheaf/internal/firewall"
-	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
-const addRedirect = `run "sheaf join --refresh" and the firewall commands that it prints, or add the rules under "The slim build" in docs/split.md`
+const (
+	// printedRedirectPort is the port of the rules that "sheaf join" printed up to 0.5.0.
+	printedRedirectPort = 4748
+	// A gateway with redirect makes its own connections to servers from these source ports. A rule that redirected
+	// them would send them back to the gateway.
+	firstOwnPort, lastOwnPort = 12000, 14999
+)
 
-// redirectPort returns the port to which the firewall must redirect the clients, or 0.
+// redirectPort returns the port on which the gateway accepts redirected clients, or 0.
 func (d *doctor) redirectPort() int {
 	if d.cfg.Split == nil {
 		return 0
@@ -20,51 +26,66 @@ func (d *doctor) redirectPort() int {
 	return d.cfg.Split.Redirect
 }
 
-// checkRedirect checks the firewall rules that the slim build needs for split mode.
+// checkRedirect checks that the NAT rules that send clients to the gateway do no harm. No gateway needs such rules.
 func (d *doctor) checkRedirect(ctx context.Context) {
-	port := d.redirectPort()
-	if port == 0 {
-		if d.host.slim && d.isRunning() && d.running.Settings != nil && slices.Contains(d.running.Settings.Local, "split") {
-			d.warn("redirect", "set redirect = 4748 in [split], restart the gateway, and add the rules in docs/split.md",
-				"the slim build cannot follow the hub into split mode without a redirect rule")
-		}
-		return
-	}
-	s := d.host.firewall().Read(ctx)
+	rules, port := d.host.firewall().Read(ctx), d.redirectPort()
 	before := d.failures + d.warnings
 	var covered []string
-	var rules []firewall.Redirect
-	for _, r := range s.Redirects() {
-		if int(r.Port) != port {
+	for _, r := range rules.Redirects() {
+		isConfigured := int(r.Port) == port
+		if !isConfigured && r.Port != printedRedirectPort {
 			continue
 		}
-		if !r.IsForAdopted() {
-			rules = append(rules, r)
-		}
-		if r.Hook == firewall.Prerouting {
+		d.checkRedirectListener(r, isConfigured)
+		switch {
+		case !isConfigured:
+		case r.Hook == firewall.Prerouting:
 			covered = append(covered, "clients on the LAN")
-			d.checkRedirectInput(s, r)
-		} else {
+			d.checkRedirectInput(rules, r)
+		default:
 			covered = append(covered, "programs on this host")
 			d.checkOwnPorts(r)
 		}
 	}
-	d.checkRedirectedPorts(rules)
 	slices.Sort(covered)
-	covered = slices.Compact(covered)
-	switch {
-	case d.failures+d.warnings != before:
-	case len(covered) == 1:
-		d.ok("redirect", "the firewall has a rule for port %d, but only for %s", port, covered[0])
-	case len(covered) > 1:
-		d.ok("redirect", "the firewall has rules that send %s to port %d", strings.Join(covered, " and "), port)
-	case s.Unread(firewall.Input) != nil:
-		d.warn("redirect", "try sudo", "cannot read the firewall rules: %v", s.Unread(firewall.Input))
-	case s.HasProgram():
-		d.warn("redirect", addRedirect, "no firewall rule redirects clients to port %d, so they use packet mode", port)
+	switch err := rules.Unread(firewall.Input); {
+	case port == 0 || d.failures+d.warnings != before:
+	case len(covered) > 0:
+		d.ok("redirect", "the firewall has rules that send %s to port %d", strings.Join(slices.Compact(covered), " and "), port)
+	case err != nil:
+		d.skip("redirect", "rules not checked: %v", err)
+	case !rules.HasProgram():
+		d.skip("redirect", "rules not checked: %v", firewall.ErrNoProgram)
 	default:
-		d.skip("redirect", "rules not checked: neither nft nor iptables-save is installed")
+		d.ok("redirect", "no firewall rule redirects clients to port %d, and none is needed", port)
 	}
+}
+
+// checkRedirectListener reports a rule whose clients are refused because nothing listens on its port.
+func (d *doctor) checkRedirectListener(r firewall.Redirect, isConfigured bool) {
+	awaitsGateway := isConfigured && !d.isRunning()
+	if awaitsGateway && r.Names(d.tunnelInterface()) || d.listensOn(r.Port) {
+		return
+	}
+	fix := "delete that rule, also from the saved firewall configuration"
+	if command := r.DeleteCommand(); command != "" {
+		fix = "run as root: " + command + "; also delete the rule from the saved firewall configuration"
+	}
+	if awaitsGateway {
+		fix = "start the gateway, or " + fix
+	}
+	d.warn("redirect", fix, "%v redirects clients to port %d, on which nothing listens", r.Chain, r.Port)
+}
+
+// listensOn reports whether a TCP port is open on any of the host's addresses.
+func (d *doctor) listensOn(port uint16) bool {
+	addresses := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}
+	for _, own := range d.ownAddresses() {
+		addresses = append(addresses, own.prefix.Addr())
+	}
+	return slices.ContainsFunc(addresses, func(a netip.Addr) bool {
+		return slices.Contains(d.host.setup().Transports(netip.AddrPortFrom(a, port)), "tcp")
+	})
 }
 
 // checkRedirectInput reports a chain that drops the redirected clients.
@@ -76,8 +97,8 @@ func (d *doctor) checkRedirectInput(rules *firewall.Ruleset, r firewall.Redirect
 
 // checkOwnPorts reports a rule in the output hook that also matches the gateway's own connections.
 func (d *doctor) checkOwnPorts(r firewall.Redirect) {
-	if !r.SparesSourcePort(hostsetup.FirstOwnPort) || !r.SparesSourcePort(hostsetup.LastOwnPort) {
-		d.warn("redirect", fmt.Sprintf("exclude the source ports %d-%d in that rule", hostsetup.FirstOwnPort, hostsetup.LastOwnPort),
+	if !r.SparesSourcePort(firstOwnPort) || !r.SparesSourcePort(lastOwnPort) {
+		d.warn("redirect", fmt.Sprintf("exclude the source ports %d-%d in that rule", firstOwnPort, lastOwnPort),
 			"%v also redirects the gateway's own connections, so clients fail whenever split mode is unavailable", r.Chain)
 	}
 }

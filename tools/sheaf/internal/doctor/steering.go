@@ -5,12 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"sheaf/engine/status"
-	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/firewall"
-	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/view"
 )
 
@@ -40,9 +37,6 @@ func (d *doctor) checkSteering(ctx context.Context) {
 			d.ok("adoption", "%s", text)
 		}
 	}
-	if d.host.slim && d.redirectPort() != 0 {
-		d.checkAdoptedRedirect(ctx, rules)
-	}
 }
 
 // blockedSubnet returns why the firewall drops the connections from one of the steered subnets, or nil.
@@ -60,45 +54,4 @@ func (d *doctor) steeredLANs(s *status.Steering) []netip.Prefix {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(s.From), d.isGatewayAddress)
-}
-
-// checkAdoptedRedirect prints the rules that the slim build needs for split mode on the ports of adopted servers.
-func (d *doctor) checkAdoptedRedirect(ctx context.Context, rules *firewall.Ruleset) {
-	var lans []netip.Prefix
-	var ports []uint16
-	var missing []netip.AddrPort
-	for i := range d.running.Steering {
-		s := &d.running.Steering[i]
-		if len(s.From) == 0 {
-			continue
-		}
-		own := d.steeredLANs(s)
-		lans, ports = append(lans, own...), append(ports, s.Server.Port())
-		if !redirectsAdopted(rules.Redirects(), own, s.Server.Port()) {
-			missing = append(missing, s.Server)
-		}
-	}
-	if len(missing) == 0 {
-		return
-	}
-	slices.SortFunc(lans, netip.Prefix.Compare)
-	slices.Sort(ports)
-	g := hostsetup.Gateway{LANs: slices.Compact(lans), Redirect: hostsetup.Redirect{Port: uint16(d.redirectPort()), ServerPorts: slices.Compact(ports)}}
-	fix := "install the full build or nftables; an iptables rule would refuse the devices whenever the gateway is stopped"
-	if commands := d.host.setup().AdoptedRedirectCommands(ctx, g); len(commands) > 0 {
-		fix = "run as root: " + strings.Join(commands, " && ") + saveRules
-	}
-	d.warn("redirect", fix, "no firewall rule redirects all clients of the adopted %s, so they use packet mode", display.List(missing))
-}
-
-// redirectsAdopted reports whether the firewall redirects the host's own programs and the LANs, for the adopted
-// servers on a port.
-func redirectsAdopted(all []firewall.Redirect, lans []netip.Prefix, port uint16) bool {
-	all = slices.DeleteFunc(all, func(r firewall.Redirect) bool { return r.SparesServerPort(port) })
-	lacks := func(lan netip.Prefix) bool {
-		return !slices.ContainsFunc(all, func(r firewall.Redirect) bool {
-			return r.Hook == firewall.Prerouting && r.IsForAdopted() && r.IsFrom(lan)
-		})
-	}
-	return !slices.ContainsFunc(lans, lacks) && slices.ContainsFunc(all, func(r firewall.Redirect) bool { return r.Hook == firewall.Output })
 }

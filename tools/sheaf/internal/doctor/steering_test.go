@@ -20,12 +20,9 @@ func forwardChain(rules string) string {
 func TestSteeringFindings(t *testing.T) {
 	from := []netip.Prefix{netip.MustParsePrefix("10.99.0.2/32"), adoptedLAN}
 	tunnel := status.Steering{Server: adoptedServer, Tunnel: true, From: from}
-	programs := natChain("output", "tcp dport 8883 redirect to :4748")
-	named := natChain("prerouting", `ip saddr 10.1.0.0/24 fib daddr oifname "sheaf0" tcp dport 8883 redirect to :4748`)
-	adopted := strings.Replace(named, "fib daddr", "fib daddr . mark", 1)
 	for _, test := range []struct {
 		steering          status.Steering
-		slim, hasNft      bool
+		slim              bool
 		rules, want, omit string
 	}{
 		{steering: tunnel, want: "ok adoption 192.0.2.2:8883 uses the tunnel, from 10.99.0.2/32", omit: "warn"},
@@ -33,17 +30,11 @@ func TestSteeringFindings(t *testing.T) {
 		{steering: status.Steering{Server: adoptedServer, From: from, Why: "the tunnel is down"}, want: "warn adoption 192.0.2.2:8883 uses the direct path, because the tunnel is down", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, Why: "x", Problem: true}, want: "adopt-=", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, Tunnel: true, From: from, Direct: 2, DirectWhy: "a ban"}, want: "; 2 devices on the direct path: a ban", omit: "ok"},
-		{steering: tunnel, slim: true, hasNft: true, rules: named + programs, want: "ip saddr 10.1.0.0/24 tcp dport 8883 meta mark set meta mark xor 0x22b30000 fib", omit: "10.99.0.2/32 tcp"},
-		{steering: tunnel, slim: true, hasNft: true, rules: adopted, want: "warn redirect", omit: "FAIL"},
-		{steering: tunnel, slim: true, hasNft: true, rules: adopted + programs, want: "ok adoption", omit: "warn"},
-		{steering: tunnel, slim: true, want: "install the full build or nftables", omit: "run as root"},
+		{steering: tunnel, slim: true, want: "ok adoption", omit: "warn"},
 	} {
 		var out strings.Builder
 		h := newFakeHost(t)
 		h.host.slim, h.outputs = test.slim, map[string]string{"nft list ruleset": test.rules}
-		if test.hasNft {
-			h.outputs["nft --version"] = "nftables"
-		}
 		cfg := &engine.Config{Split: &config.Split{Redirect: 4748}, TUN: &config.TUN{Address: engine.Prefixes{{Prefix: from[0]}}}}
 		d := &doctor{host: h.host, cfg: cfg, out: &out, running: &engine.Status{Steering: []status.Steering{test.steering}}}
 		d.checkSteering(t.Context())

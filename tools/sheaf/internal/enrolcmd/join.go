@@ -17,7 +17,6 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/base/usertext"
-	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"
@@ -125,7 +124,7 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	w := cmd.OutOrStdout()
 	g := hostsetup.Gateway{Config: c.config, Changed: c.changed}
 	if len(c.forward) == 0 {
-		g.LANs, g.Remote, g.Redirect = grant.Subnets, grant.Routes, redirectOf(c.config, grant)
+		g.LANs, g.Remote, g.Tunnel = grant.Subnets, grant.Routes, tunnelName(c.config)
 	}
 	started, err := c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	if err != nil {
@@ -135,15 +134,13 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	return doctor.CheckSite(cmd.Context(), doctor.Site{Config: c.config, Timeout: c.timeout, Started: started, Outdated: c.changed && !started, Brokers: grant.Brokers}, w)
 }
 
-// redirectOf returns the connections that a configuration expects the firewall to redirect. An operator
-// who has listed the servers by hand has also written the rules.
-func redirectOf(path string, grant *engine.Grant) hostsetup.Redirect {
+// tunnelName returns the name that a configuration gives the TUN interface, if any.
+func tunnelName(path string) string {
 	cfg, err := cli.LoadConfig(path)
-	if err != nil || cfg.Split == nil || len(cfg.Split.Servers) > 0 {
-		return hostsetup.Redirect{} // The path check reports an error.
+	if err != nil || cfg.TUN == nil {
+		return "" // The path check reports an error.
 	}
-	ports := binding.Ports(slices.Concat(binding.Auto(grant.Ports), cfg.Bindings())) // An earlier file may lack some.
-	return hostsetup.Redirect{Port: uint16(cfg.Split.Redirect), ServerPorts: ports}
+	return cfg.TUN.Name
 }
 
 // joinAndRun implements --up. A site that has a configuration starts whatever becomes of its token,

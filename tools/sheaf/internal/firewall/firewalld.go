@@ -66,10 +66,6 @@ func (f firewalld) policyCommands(ctx context.Context, p *plan) (c lines) {
 			if !covers {
 				zones = append(zones, cmp.Or(f.interfaceZone(ctx, s.Interface), "ANY"))
 			}
-			if p.Redirect != 0 {
-				c.addf("%s%s --add-rich-rule='rule family=%s source address=%v port port=%d protocol=tcp accept'",
-					changeFirewalld, zoneFlag(f.interfaceZone(ctx, s.Interface)), versionOf(l.prefix), l.prefix, p.Redirect)
-			}
 		}
 	}
 	slices.Sort(zones)

@@ -130,3 +130,22 @@ func TestAgainstTheKernel(t *testing.T) {
 		})
 	}
 }
+
+func TestDeleteCommands(t *testing.T) {
+	l := newKernelLab(t)
+	l.sh(l.router, `for port in 4748 80; do iptables-nft -t nat -A OUTPUT -p tcp ! --sport 1:2 -m comment --comment 'a "$(b)" \' -j REDIRECT --to-ports $port; done
+		nft 'table inet old { chain own { type nat hook output priority 0; tcp dport 1883 redirect to :4748; }
+			chain shared { type nat hook prerouting priority 0; tcp dport 1883 redirect to :4748; tcp dport 81 redirect to :80; }; }'`)
+	for _, r := range l.host.Read(t.Context()).Redirects() {
+		if r.Port == 4748 {
+			l.sh(l.router, r.DeleteCommand())
+		}
+	}
+	var left []uint16
+	for _, r := range l.host.Read(t.Context()).Redirects() {
+		left = append(left, r.Port)
+	}
+	if !slices.Equal(left, []uint16{80, 4748, 80}) {
+		t.Errorf("the rules for the ports %v are left", left)
+	}
+}

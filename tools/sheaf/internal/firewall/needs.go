@@ -16,8 +16,8 @@ type Needs struct {
 	// LANs lists the networks that exchange packets with the tunnel. A prefix of length 0 stands for an unknown
 	// network, for which the commands have the word LAN.
 	LANs []netip.Prefix
-	// Redirect is a TCP port that is open to the LANs, unless it is 0.
-	Redirect uint16
+	// Reflector is the TCP port to which the gateway itself sends packets through the TUN interface, or 0.
+	Reflector uint16
 }
 
 // A Port is a port of "tcp" or "udp".
@@ -29,6 +29,16 @@ type Port struct {
 // Arriving returns the packets that come in on an interface for the port.
 func (p Port) Arriving(in string, ipv6 bool) Packet {
 	return Packet{Hook: Input, IPv6: ipv6, Protocol: p.Protocol, In: in, Ports: []uint16{p.Number}}
+}
+
+// Reflected returns the packets that a gateway sends to its reflector's port. They come from an address that no host has.
+func Reflected(tunnel string, port uint16, ipv6 bool) Packet {
+	p := Port{"tcp", port}.Arriving(tunnel, ipv6)
+	p.From = []netip.Prefix{netip.MustParsePrefix("169.254.0.0/16")}
+	if ipv6 {
+		p.From = []netip.Prefix{netip.MustParsePrefix("fd00::/8")}
+	}
+	return p
 }
 
 // A plan is a gateway's needs with the host's interfaces.
@@ -45,6 +55,9 @@ type lan struct {
 }
 
 func newPlan(needs Needs, n Network) *plan {
+	if needs.Reflector != 0 {
+		needs.Private = append(slices.Clip(needs.Private), Port{"tcp", needs.Reflector})
+	}
 	n = n.Without(needs.Tunnel)
 	p := &plan{Needs: needs, uplinks: n.Uplinks(needs.Endpoint, needs.LANs)}
 	for _, prefix := range needs.LANs {
@@ -99,6 +112,9 @@ func (p *plan) openings() (all []opening) {
 		}
 		for _, port := range p.Private {
 			o := opening{port.Arriving(p.Tunnel, ipv6), []Packet{port.Arriving(p.Tunnel, ipv6)}}
+			if port == (Port{"tcp", p.Reflector}) {
+				o.probes = []Packet{Reflected(p.Tunnel, port.Number, ipv6)}
+			}
 			all = append(all, o, o.forReplies())
 		}
 	}
@@ -113,11 +129,6 @@ func (p *plan) openings() (all []opening) {
 				}
 			}
 			all = append(all, in, out)
-			if p.Redirect != 0 {
-				clients := Port{"tcp", p.Redirect}.Arriving(name, outbound.IPv6)
-				clients.From, clients.Redirected = outbound.From, true
-				all = append(all, opening{clients, []Packet{clients}})
-			}
 		}
 	}
 	return all

@@ -199,7 +199,8 @@ func (p *nftRule) parseComparison(fields []field) bool {
 		list = words{operator + p.next()}
 	default:
 		var known bool
-		if list, known = p.parseValues(); !known {
+		list, known = p.parseValues()
+		if !known {
 			p.doubt()
 			return true
 		}

@@ -51,9 +51,6 @@ func (o *openWrt) commands(ctx context.Context, p *plan, passes bool) []string {
 			suffix := z.String() + "_" + prefix
 			c.addSection("sheaf_in_"+suffix, "rule", "src=sheaf", "dest="+z.name, "dest_ip="+prefix, "proto=all", "target=ACCEPT")
 			c.addSection("sheaf_out_"+suffix, "rule", append(z.asSource(), "dest=sheaf", "src_ip="+prefix, "proto=all", "target=ACCEPT")...)
-			if p.Redirect != 0 {
-				c.addSection("sheaf_split_"+suffix, "rule", append(z.asSource(), "src_ip="+prefix, "proto=tcp", fmt.Sprint("dest_port=", p.Redirect), "target=ACCEPT")...)
-			}
 		}
 	}
 	return append(unique(c), "uci commit firewall", "/etc/init.d/firewall reload")

@@ -2,11 +2,9 @@ package firewall
 
 import (
 	"fmt"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -56,43 +54,31 @@ func (r Redirect) Client() Packet {
 	return p
 }
 
-// IsForAdopted reports whether the rule asks the policy rules of adopted servers. It works only for its own port.
-func (r Redirect) IsForAdopted() bool {
-	return slices.Contains(r.rule.text, "fib") && slices.Contains(r.rule.text, "mark")
+// Names reports whether the rule has an interface's name, as one does that matches only while the interface exists.
+func (r Redirect) Names(name string) bool {
+	return slices.ContainsFunc(r.rule.text, func(word string) bool { return unquote(word) == name })
 }
 
-// IsFrom reports whether the rule names all of a LAN.
-func (r Redirect) IsFrom(lan netip.Prefix) bool {
-	return matchAddresses(r.rule.text.after("saddr"), []netip.Prefix{lan}) == always
-}
-
-// destinationPorts matches the ports of a rule, unless they are negated or in a named set.
-var destinationPorts = regexp.MustCompile(`((?:tcp |[^!] --)dports? )(\{[^}]*\}|\d[\d,:-]*)`)
-
-// SparesServerPort reports whether the rule is certain not to match a server's port.
-func (r Redirect) SparesServerPort(port uint16) bool {
-	found := destinationPorts.FindStringSubmatch(strings.Join(r.rule.text, " "))
-	if found == nil {
-		return false
-	}
-	values := strings.FieldsFunc(strings.ReplaceAll(found[2], ":", "-"), func(c rune) bool { return strings.ContainsRune("{}, ", c) })
-	return !slices.ContainsFunc(values, func(v string) bool { return (&Packet{Ports: []uint16{port}}).matchesPort(v, true) != never })
-}
-
-var iptablesComment = regexp.MustCompile(`-m comment --comment ("(\\.|[^"])*"|\S+)`)
-
-// CopyCommand returns the command that adds the same rule for another port.
-func (r Redirect) CopyCommand(port uint16) string {
-	line, t := destinationPorts.ReplaceAllString(strings.Join(r.rule.text, " "), fmt.Sprint("${1}", port)), r.Chain.table
+// DeleteCommand returns the command that deletes the rule, or "" if that would need the rule's handle.
+func (r Redirect) DeleteCommand() string {
+	t := r.Chain.table
 	if t.isNft() {
-		return "nft " + display.ShellQuote(fmt.Sprintf("insert rule %s %s %s %s", t.family, t.name, r.Chain.name, line))
+		if slices.ContainsFunc(r.Chain.rules, func(other rule) bool { return other.action != redirect || other.argument != r.rule.argument }) {
+			return ""
+		}
+		return fmt.Sprintf("nft flush chain %s %s %s", t.family, display.ShellQuote(t.name), display.ShellQuote(r.Chain.name))
 	}
-	command := t.program + option("-t", t.name) + option("-I", r.Chain.name)
-	for word := range strings.FieldsSeq(iptablesComment.ReplaceAllString(line, "")) {
+	command := t.program + option("-t", t.name) + option("-D", r.Chain.name)
+	for _, word := range r.rule.text {
+		if len(word) > 1 && word[0] == '"' {
+			word = iptablesEscape.ReplaceAllString(word[1:len(word)-1], "$1")
+		}
 		command += " " + display.ShellQuote(word)
 	}
 	return command
 }
+
+var iptablesEscape = regexp.MustCompile(`\\(.)`)
 
 // SparesSourcePort reports whether the rule leaves the connections from a local port alone.
 func (r Redirect) SparesSourcePort(port uint16) bool {

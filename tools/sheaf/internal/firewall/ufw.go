@@ -35,9 +35,6 @@ func (ufw) commands(_ context.Context, p *plan, passes bool) []string {
 	}
 	for _, l := range p.lans {
 		for _, name := range l.interfaces() {
-			if p.Redirect != 0 {
-				c.addf("ufw allow%s from %s to any port %d proto tcp", option("in on", name), address(l.prefix), p.Redirect)
-			}
 			c.addf("ufw route allow%s%s to %s", option("in on", p.Tunnel), option("out on", name), address(l.prefix))
 			c.addf("ufw route allow%s%s from %s", option("in on", name), option("out on", p.Tunnel), address(l.prefix))
 		}

@@ -149,6 +149,7 @@ func FuzzListings(f *testing.F) {
 		s.Judge(devicePacket())
 		for _, r := range s.Redirects() {
 			s.Judge(r.Client())
+			r.DeleteCommand()
 		}
 		for _, c := range s.chains {
 			c.rules = append([]rule{{action: accept}}, c.rules...)

@@ -5,15 +5,16 @@ import (
 	"context"
 	"slices"
 
+	"sheaf/engine/config"
 	"sheaf/tools/sheaf/internal/firewall"
 )
 
-// tunnel returns the name of the gateway's TUN interface.
-func (g Gateway) tunnel() string { return cmp.Or(g.Tunnel, "sheaf0") }
-
 // needs returns what a firewall must let through for a gateway.
 func (h *Host) needs(g Gateway) firewall.Needs {
-	n := firewall.Needs{Tunnel: g.tunnel(), Endpoint: g.Endpoint, LANs: g.LANs, Redirect: g.Redirect.Port}
+	n := firewall.Needs{Tunnel: cmp.Or(g.Tunnel, "sheaf0"), Endpoint: g.Endpoint, LANs: g.LANs}
+	if h.IsSlim {
+		n.Reflector = config.ReflectorPort
+	}
 	if g.Listen != 0 {
 		n.Public = []firewall.Port{{Protocol: "udp", Number: g.Listen}, {Protocol: "tcp", Number: g.Listen}}
 	}

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/firewall"
 )
 
@@ -30,6 +31,7 @@ type Host struct {
 	// LookupIP resolves a name, as [net.Resolver.LookupNetIP] does.
 	LookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	Firewall *firewall.Host
+	IsSlim   bool // IsSlim is true if the gateway is the slim build.
 }
 
 // An Interface is a network interface.
@@ -41,7 +43,7 @@ type Interface struct {
 
 // Local returns this machine.
 func Local() *Host {
-	h := &Host{Run: run, Firewall: firewall.Local(), LookupIP: net.DefaultResolver.LookupNetIP, Interfaces: map[netip.Addr]Interface{}}
+	h := &Host{Run: run, Firewall: firewall.Local(), IsSlim: !netstack.HasStack, LookupIP: net.DefaultResolver.LookupNetIP, Interfaces: map[netip.Addr]Interface{}}
 	interfaces, _ := net.Interfaces() // Without them, conflicts show when the gateway starts.
 	for _, i := range interfaces {
 		addresses, _ := i.Addrs()
@@ -126,7 +128,6 @@ type Gateway struct {
 
 	// Protocols is its protocols key, which says which of the brokers use UDP.
 	Protocols []string
-	Redirect  Redirect
 }
 
 // An offer is a change that needs the user's consent. If apply is nil, it is only printed.
@@ -152,7 +153,7 @@ func (s step) write(w io.Writer) {
 // Prepare makes the changes that agree accepts, and prints the remaining steps, including any
 // that failed. It reports whether it has started the gateway.
 func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question string) bool, w io.Writer) (started bool, err error) {
-	steps := []step{h.firewall(ctx, g), h.redirect(ctx, g)}
+	steps := []step{h.firewall(ctx, g)}
 	propose := func(o offer) bool {
 		if o.apply != nil && agree(o.question) {
 			report, failure := o.apply()

@@ -116,31 +116,11 @@ func TestFirewalls(t *testing.T) {
 		h.firewall(t.Context(), hub).write(&all)
 		routed := Gateway{LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/16"), netip.MustParsePrefix("fd02::/64")}}
 		h.firewall(t.Context(), routed).write(&all)
-		h.firewall(t.Context(), Gateway{LANs: hub.LANs, Redirect: Redirect{Port: 4748}}).write(&all)
 		h.firewall(t.Context(), Gateway{}).write(&all) // A site without a LAN needs no rule.
+		h.IsSlim = true
+		h.firewall(t.Context(), Gateway{Tunnel: "tun7"}).write(&all)
 	}
 	clitest.Golden(t, "firewalls", all.String())
-}
-
-func TestRedirects(t *testing.T) {
-	g := Gateway{
-		LANs:     []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("fd02::/64")},
-		Remote:   []netip.Prefix{netip.MustParsePrefix("10.99.0.1/32"), netip.MustParsePrefix("fd99::1/128")},
-		Redirect: Redirect{Port: 4748, ServerPorts: []uint16{1883, 4222}},
-	}
-	var all strings.Builder
-	for _, contents := range []map[string]string{{"/etc/openwrt_release": "", "/etc/nftables.d/README": "", "nft --version": "1.0"}, {"/etc/openwrt_release": ""}, {"nft --version": "1.0"}, nil} {
-		h := newFakeHost(t, contents)
-		h.redirect(t.Context(), g).write(&all)
-		h.redirect(t.Context(), Gateway{LANs: g.LANs, Remote: g.Remote}).write(&all) // The full build needs no rule.
-	}
-	clitest.Golden(t, "redirects", all.String())
-
-	for ports, want := range map[int]int{maxMultiport: 1, maxMultiport + 1: 2} {
-		if rules := (Redirect{ServerPorts: make([]uint16, ports)}).iptablesRules("%s %s", nil, g.Remote[:1]); len(rules) != want {
-			t.Errorf("%d ports: got %q, want %d rules", ports, rules, want)
-		}
-	}
 }
 
 func TestForwardingWithReadOnlyEtc(t *testing.T) {
