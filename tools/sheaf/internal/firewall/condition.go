@@ -113,6 +113,9 @@ func (p *Packet) matchesValue(f field, value string) match {
 	case versionField:
 		return matchIf(p.IPv6 && (value == "ipv6" || value == "ip6") || !p.IPv6 && (value == "ipv4" || value == "ip"))
 	case stateField:
+		if p.isInvalid {
+			return matchIf(value == "invalid")
+		}
 		return matchIf(value == "new" && !p.isReply || value == "established" && p.isReply || value == "dnat" && p.Redirected)
 	case statusField:
 		if value == "dnat" {

@@ -61,7 +61,7 @@ func (h *Host) Missing(ctx context.Context, s *Ruleset, needs Needs) (c Commands
 	}
 	for _, chain := range unowned {
 		for _, o := range openings {
-			if o.isMissingIn(chain) {
+			if o.isMissingIn(chain) || o.losesInvalidIn(chain) {
 				c.Unsaved = append(c.Unsaved, chain.insertCommand(o.rule))
 			}
 		}

@@ -13,6 +13,7 @@ func TestRulesGoToTheProgramsThatRun(t *testing.T) {
 		want     string // want lists the first words of the commands.
 	}{
 		"nothing drops":              {map[string]string{listNft: forwardChain("accept"), "iptables-save": "*filter\n:FORWARD ACCEPT\n"}, ""},
+		"only invalid packets drop":  {map[string]string{listNft: forwardChain("ct state invalid drop\naccept")}, "nft"},
 		"iptables-nft":               {map[string]string{listNft: nftTwin, "iptables-save": viaNft + droppingFilter}, "iptables"},
 		"legacy with an nft command": {map[string]string{listNft: "", "iptables-save": droppingFilter, legacyNames: "filter"}, "iptables"},
 		"legacy beside nft": {map[string]string{

@@ -151,3 +151,12 @@ func (o opening) isMissingIn(c *Chain) bool {
 	}
 	return slices.ContainsFunc(o.probes, func(p Packet) bool { return c.judge(p) < enough })
 }
+
+// losesInvalidIn reports whether a forward chain needs the rule for the packets that connection tracking cannot place.
+// Those of a connection that has changed its path must reach the gateway, which answers them with a reset.
+func (o opening) losesInvalidIn(c *Chain) bool {
+	return c.hook == Forward && slices.ContainsFunc(o.probes, func(p Packet) bool {
+		p.isInvalid = true
+		return c.judge(p) < Passed
+	})
+}

@@ -15,7 +15,8 @@ type Packet struct {
 	// Redirected is true if a NAT rule has sent the packet to this host.
 	Redirected bool
 
-	isReply bool // isReply is true for the server's answer, whose source port is in Ports.
+	isReply   bool // isReply is true for the server's answer, whose source port is in Ports.
+	isInvalid bool // isInvalid is true if connection tracking cannot place the packet.
 }
 
 // reply returns the answer to the packet.
