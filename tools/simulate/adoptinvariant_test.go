@@ -33,7 +33,8 @@ func (t *adoptionTrial) checkInvariants(control *adoptionRecord) {
 		}
 		v.checkAttempts()
 		v.checkLosses()
-		v.checkSilence(v.checkWills())
+		v.checkWills()
+		v.checkSilence()
 	}
 	t.checkReturn(events)
 }
@@ -47,10 +48,8 @@ func (t *adoptionTrial) checkReturn(events []adoptionEvent) {
 		}
 	}
 	firstReturn := never
-	for _, s := range t.sessions {
-		if a := s.attempt; s.isDirect && a.reason == endedByNetwork && a.ended >= a.began+returnDelay {
-			firstReturn = min(firstReturn, a.ended)
-		}
+	for device := range t.Devices {
+		firstReturn = slices.Min(append(t.returnsOf(device), firstReturn))
 	}
 	if slices.ContainsFunc(t.sessions, func(s *brokerSession) bool { return s.isDirect && s.attempt.began >= firstReturn }) {
 		return

@@ -126,6 +126,16 @@ func (r *adoptionRecord) willsOf(device int) (all []*brokerSession) {
 	return all
 }
 
+// returnsOf returns when a device's direct connections were reset that were old enough for a return to the tunnel.
+func (r *adoptionRecord) returnsOf(device int) (all []time.Duration) {
+	for _, s := range r.sessionsOf(device) {
+		if a := s.attempt; s.isDirect && a.reason == endedByNetwork && a.ended >= a.began+returnDelay {
+			all = append(all, a.ended)
+		}
+	}
+	return all
+}
+
 // arrivalsOf returns when each message of a device has first arrived, by its number.
 func (r *adoptionRecord) arrivalsOf(device int) map[int]time.Duration {
 	first := map[int]time.Duration{}

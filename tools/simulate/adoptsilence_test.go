@@ -13,8 +13,8 @@ import (
 
 // checkSilence checks that each message which arrives at the control site also arrives with gateways, and hardly later.
 // The exceptions are the messages that are due during a silence that an event permits.
-func (v *deviceView) checkSilence(returns []time.Duration) {
-	silences := v.silences(returns)
+func (v *deviceView) checkSilence() {
+	silences := v.silences()
 	arrivals, expected := v.arrivalsOf(v.number), v.control.arrivalsOf(v.number)
 	for _, n := range slices.Sorted(maps.Keys(expected)) {
 		due := v.due(v.deviceSpec, n)
@@ -69,9 +69,9 @@ func (v *deviceView) detour(from, to time.Duration) (longest time.Duration) {
 
 // silences returns the times during which the device may be silent. If an event begins during the silence of an earlier
 // one, their times add up.
-func (v *deviceView) silences(returns []time.Duration) (all []span) {
+func (v *deviceView) silences() (all []span) {
 	events := slices.Clone(v.events)
-	for _, at := range append(returns, v.Begin) {
+	for _, at := range append(v.returnsOf(v.number), v.Begin) {
 		events = append(events, adoptionEvent{span: span{at, at}, kind: deviceConnects})
 	}
 	slices.SortStableFunc(events, func(a, b adoptionEvent) int { return cmp.Compare(a.from, b.from) })

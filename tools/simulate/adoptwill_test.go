@@ -63,8 +63,9 @@ func (v *deviceView) permitsOfGap(e adoptionEvent) []permit {
 	return all
 }
 
-// checkWills checks that each will has a permit of its own, or is a return to the tunnel. It lists the times of those.
-func (v *deviceView) checkWills() (returns []time.Duration) {
+// checkWills checks that each will has a permit of its own, or is a return to the tunnel.
+func (v *deviceView) checkWills() {
+	var returns []time.Duration
 	var permits []permit
 	for _, e := range v.events {
 		permits = append(permits, v.permitsOf(e)...)
@@ -97,7 +98,6 @@ func (v *deviceView) checkWills() (returns []time.Duration) {
 			v.w.find(extraWill, "%v; the control has %d", s, len(v.control.willsOf(v.number)))
 		}
 	}
-	return returns
 }
 
 // wasTooImpatient reports whether a device has given an attempt up before the site could choose its path. The CONNECT
