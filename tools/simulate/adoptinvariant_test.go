@@ -90,22 +90,22 @@ func (v *deviceView) checkSession(s *brokerSession) {
 }
 
 // isDisplaced reports whether an earlier attempt, or an abandoned copy of its own CONNECT, has taken over a session that
-// its device still used. On the direct path, a gap can cause that as it does without gateways.
+// its device still used.
 func (v *deviceView) isDisplaced(s *brokerSession) bool {
 	next := s.successor
 	if next == nil || next.attempt.serial > s.attempt.serial || s.attempt.ended <= next.began {
 		return false
 	}
-	if next.attempt == s.attempt {
-		return !next.isDirect && s.isDirect
-	}
-	return !next.isDirect || !v.anyEvent(func(e adoptionEvent) bool { return e.kind == coverageGap && e.overlaps(next.attempt.began, next.began) })
+	return next.attempt != s.attempt || s.isDirect && !next.isDirect
 }
 
-// wasHeldUp reports whether a session's CONNECT has waited in a frozen hub or in a stalled link, from where the site
-// cannot take it back. The session may be nil.
+// wasHeldUp reports whether a session's CONNECT has waited where the site cannot take it back: in a frozen hub, in a
+// stalled link, or for the end of a gap on the direct path, as it does without gateways.
 func (v *deviceView) wasHeldUp(s *brokerSession) bool {
-	return s != nil && !s.isDirect && v.anyEvent(func(e adoptionEvent) bool {
+	return v.anyEvent(func(e adoptionEvent) bool {
+		if s.isDirect {
+			return e.kind == coverageGap && e.overlaps(s.attempt.began, s.began)
+		}
 		keepsPackets := e.kind == hubFreezes || e.kind == tunnelStalls
 		return keepsPackets && s.attempt.began <= e.from && e.to <= s.began && s.began <= e.to+v.latency()
 	})

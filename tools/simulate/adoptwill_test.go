@@ -90,7 +90,7 @@ func (v *deviceView) checkWills() {
 	for _, s := range v.willsOf(v.number) {
 		switch {
 		case s.firstEnd().ended >= v.stopped+lastDelivery:
-		case v.wasTooImpatient(s.attempt), v.wasHeldUp(s.successor):
+		case v.wasTooImpatient(s.attempt), v.isDisplaced(s) && v.wasHeldUp(s.successor):
 		case assign(s, map[int]bool{}):
 		case v.mayBeReturn(s, returns):
 			returns = append(returns, s.firstEnd().ended)
