@@ -116,7 +116,8 @@ func (h *history) observe(now time.Duration, link Link) {
 	}
 	h.down, h.since, h.firstLossAt = link.Down, now, 0
 	if link.Down {
-		if h.cause == CauseSilent && h.failures == 1 && now-h.failedAt < raceTime { // The outage explains the silence.
+		explainsSilence := h.cause == CauseSilent && h.failures == 1 && now-h.failedAt < raceTime && link.Heard < h.failedAt
+		if explainsSilence {
 			h.cause, h.failures, h.avoidUntil, h.isBypassed = CauseOutage, 0, 0, true
 		}
 		return

@@ -241,7 +241,8 @@ func (s *Server) Step() (needsPing bool, deadline time.Duration) {
 
 // followOutage resets the connections in the tunnel once the direct path is known to work. The caller holds mu.
 func (s *Server) followOutage(now time.Duration) (deadline time.Duration) {
-	if due := s.history.since + outageGrace + graceTrips*s.link.RTT; now < due {
+	// A hub that is heard still carries messages, although its other lane is down.
+	if due := max(s.history.since, s.link.Heard) + outageGrace + graceTrips*s.link.RTT; now < due {
 		return due
 	}
 	for c := range s.conns {

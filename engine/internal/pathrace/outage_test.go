@@ -1,0 +1,31 @@
+package pathrace
+
+import (
+	"testing"
+	"time"
+)
+
+func TestGapAfterASilentServerResetsNothing(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.change(func() { w.tunnel = drops })
+		w.dial(2, login).want("D", afterSilence+rtt)
+		time.Sleep(sec)
+		w.change(func() { w.link.Heard = w.clock() })
+		w.gap(minute, 3*sec)
+		time.Sleep(2 * minute)
+		old.wantOpen()
+	})
+}
+
+func TestConnectionsStayWhileTheHubIsHeard(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.change(func() { w.link.Down = true })
+		for range 10 {
+			time.Sleep(outageGrace / 2)
+			w.change(func() { w.link.Heard = w.clock() })
+		}
+		old.wantOpen()
+	})
+}
