@@ -178,6 +178,7 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 	mustDiscard := way == pathDirect && s.history.down && (hasLateLogin || s.staleLoginAt > s.link.Heard)
 	if mustDiscard {
 		s.staleLoginAt = 0
+		s.resetClosed(c.client.Addr())
 	}
 	s.mu.Unlock()
 	if mustDiscard {
@@ -185,6 +186,16 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 	}
 	if way == pathDirect {
 		s.cfg.OnChange()
+	}
+}
+
+// resetClosed resets the connections in the tunnel that a client has closed. A leg in packet mode would otherwise send
+// the discarded bytes again. The caller holds mu.
+func (s *Server) resetClosed(client netip.Addr) {
+	for c := range s.conns {
+		if c.path == pathTunnel && c.client.Addr() == client && c.hasClientEnded.Load() {
+			c.reset()
+		}
 	}
 }
 
