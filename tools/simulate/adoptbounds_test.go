@@ -75,7 +75,8 @@ func (d *deviceSpec) idleTime() time.Duration {
 
 // noticeTime is the longest time for which a connected device puts nothing into the tunnel that the hub must answer.
 // Split mode answers the pings that it can read and sends a heartbeat instead. It also lets the loss of messages at
-// QoS 0 go unnoticed for up to revealTime, and notices it with a later one.
+// QoS 0 go unnoticed for up to revealTime. If they are frequent, they ask for no answer until a heartbeat is due.
+//
 // Over TCP, the kernel of a frozen hub still acknowledges such messages, and only the heartbeat or a ping notices.
 func (c *adoptionCase) noticeTime(d *deviceSpec, kind incidentKind) time.Duration {
 	const revealTime = 20 * sec
@@ -84,6 +85,8 @@ func (c *adoptionCase) noticeTime(d *deviceSpec, kind incidentKind) time.Duratio
 		return d.idleTime()
 	case c.Broker.TLS == noTLS && d.Kind == subscribingDevice, kind == hubFreezes && d.QoS == 0 && slices.Contains(c.Carriers, "tls"):
 		return max(d.Keepalive, heartbeat*3/2)
+	case d.QoS == 0 && d.Every < revealTime/2:
+		return d.idleTime() + heartbeat
 	}
 	return d.idleTime() + onlyIf(d.QoS == 0, revealTime)
 }

@@ -54,9 +54,19 @@ func (v *deviceView) deliveryLimit(n int) (limit time.Duration) {
 	for _, a := range v.attemptsOf(v.number) {
 		if _, hasSent := a.sent[n]; hasSent {
 			limit = a.began + v.handshakeTime() + v.latency() + v.detour(a.began, a.began+v.handshakeTime())
+			limit = max(limit, v.releaseTime(a))
 		}
 	}
 	return limit
+}
+
+// releaseTime returns by when the tunnel must deliver what a sleeper has left in it when it failed, or zero.
+func (v *deviceView) releaseTime(a *deviceAttempt) (at time.Duration) {
+	for _, e := range v.events {
+		isLeftBehind := e.kind.holdsTunnel() && a.began <= e.from && e.from <= a.ended+v.latency()
+		at = max(at, onlyIf(isLeftBehind, e.from+v.stallOf(e)))
+	}
+	return at
 }
 
 // detour returns the longest detour of the events between two times.
