@@ -105,6 +105,7 @@ func (d *adoptedDevice) use(ctx context.Context, a *deviceAttempt) connectionEnd
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	d.w.note("device %d, attempt %d: connected", d.number, a.serial)
+	d.trial.locked(func() { a.hasConnected = true })
 	c := newMQTTConn(d.machine, a.from, conn)
 	_ = c.SetReadDeadline(deadline)
 	err = d.logIn(c, a)

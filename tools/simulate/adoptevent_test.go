@@ -70,7 +70,7 @@ func (t *adoptionTrial) events() (all []adoptionEvent) {
 	for i := range all {
 		e := &all[i]
 		e.splitsRace = e.kind == brokerRestarts && slices.ContainsFunc(t.attempts, func(a *deviceAttempt) bool {
-			return a.began <= e.to && e.to <= min(a.began+t.latency(), a.ended) && len(a.sessions) > 0
+			return a.began <= e.to && e.to <= min(a.began+t.latency(), a.ended) && a.hasConnected
 		})
 		if !e.kind.interruptsTunnel() {
 			continue

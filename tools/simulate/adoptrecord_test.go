@@ -54,6 +54,7 @@ type deviceAttempt struct {
 	from           netip.AddrPort
 	pause          time.Duration // pause is how long the device had waited since its previous attempt.
 	began          time.Duration
+	hasConnected   bool // hasConnected is set once its SYN has been accepted.
 	// served is when the device has got its CONNACK, or when a sleeper has done all that it wanted.
 	served time.Duration
 	// sent and arrived have the times of the messages by their numbers.
