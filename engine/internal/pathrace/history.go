@@ -92,6 +92,8 @@ type history struct {
 	// cause and failedAt describe the last failure that the direct path did not share.
 	cause    Cause
 	failedAt time.Duration
+	// failedSince is when the last connection began that a running tunnel has failed, or zero if that is not known.
+	failedSince time.Duration
 	// failures counts those other than outages since the server last answered through the tunnel.
 	failures   int
 	avoidUntil time.Duration
@@ -116,7 +118,7 @@ func (h *history) observe(now time.Duration, link Link) {
 	}
 	h.down, h.since, h.firstLossAt = link.Down, now, 0
 	if link.Down {
-		explainsSilence := h.cause == CauseSilent && h.failures == 1 && now-h.failedAt < raceTime && link.Heard < h.failedAt
+		explainsSilence := h.cause == CauseSilent && h.failures == 1 && now-h.failedAt < raceTime && link.Heard <= h.failedSince
 		if explainsSilence {
 			h.cause, h.failures, h.avoidUntil, h.isBypassed = CauseOutage, 0, 0, true
 		}
@@ -260,6 +262,10 @@ func (h *history) bypass(now time.Duration) {
 func (h *history) fail(now time.Duration, a answer) {
 	if h.failures == 0 || a.began >= h.avoidUntil {
 		h.failures++
+	}
+	h.failedSince = a.began
+	if a.wasLost {
+		h.failedSince = 0
 	}
 	avoidance := minAvoidance
 	for i := 1; i < h.failures && avoidance < maxAvoidance; i++ {

@@ -9,9 +9,10 @@ func TestGapAfterASilentServerResetsNothing(t *testing.T) {
 	runWorld(t, func(w *world) {
 		old := w.dial(1, login).want("T", 2*rtt)
 		w.change(func() { w.tunnel = drops })
-		w.dial(2, login).want("D", afterSilence+rtt)
+		c := w.dial(2, login)
 		time.Sleep(sec)
 		w.change(func() { w.link.Heard = w.clock() })
+		c.want("D", afterSilence+rtt)
 		w.gap(minute, 3*sec)
 		time.Sleep(2 * minute)
 		old.wantOpen()
