@@ -419,11 +419,11 @@ func TestAliasesAreBoundedAndOrphansExpire(t *testing.T) {
 				t.Fatalf("alias %d has been refused", i)
 			}
 		}
-		time.Sleep(orphanTime - 1)
+		time.Sleep(orphanTime - time.Nanosecond)
 		if add() {
 			t.Error("an alias has been given twice")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if !add() || len(h.byAlias) != 1 {
 			t.Errorf("%d aliases are in use", len(h.byAlias))
 		}
