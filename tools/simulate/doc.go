@@ -88,7 +88,7 @@
 //
 // adoptbounds_test.go and adoptsilence_test.go state the times, and adoptwill_test.go lists the events. The tests
 // named TestTwins check the exact paths and wills of chosen cases. Those named TestAdopt cover a gateway that cannot
-// dial directly, as in the slim build.
+// dial directly, such as a slim build whose firewall blocks the reflector's port.
 //
 // # Bills
 //
