@@ -6,7 +6,7 @@ const (
 	recordStartLen                    = 3
 )
 
-// maxPreamble bounds what a client may send before its TLS begins, such as a PROXY header or a STARTTLS command.
+// maxPreamble bounds what a host may send before TLS begins, such as a PROXY header, a STARTTLS command or a banner.
 const maxPreamble = 1 << 10
 
 // An opening looks for the start of a TLS handshake among a client's first bytes.
@@ -14,6 +14,8 @@ type opening struct {
 	seen  int    // seen counts the bytes that have been examined.
 	last  uint32 // last holds the last recordStartLen of them.
 	isTLS bool
+	// banner counts the server's bytes, up to maxPreamble.
+	banner int
 }
 
 // scan examines the client's next bytes, which are borrowed for the call.
@@ -25,5 +27,10 @@ func (o *opening) scan(b []byte) {
 	}
 }
 
-// mayBeTLS reports whether the client has begun a handshake, or has sent too little to rule one out.
-func (o *opening) mayBeTLS() bool { return o.isTLS || o.seen < recordStartLen }
+// countBanner counts the server's next n bytes.
+func (o *opening) countBanner(n int) { o.banner = min(o.banner+n, maxPreamble) }
+
+// mayBeTLS reports whether the client has begun a handshake, or both hosts have sent too little to rule one out.
+func (o *opening) mayBeTLS() bool {
+	return o.isTLS || o.seen < recordStartLen && o.banner < maxPreamble
+}

@@ -33,6 +33,22 @@ func TestOpening(t *testing.T) {
 	}
 }
 
+func TestFeedToASilentClientIsNotTLS(t *testing.T) {
+	var o opening
+	o.countBanner(maxPreamble - 1)
+	if !o.mayBeTLS() {
+		t.Error("a banner rules out TLS")
+	}
+	o.countBanner(1)
+	if o.mayBeTLS() {
+		t.Error("a feed is taken for a banner")
+	}
+	o.scan([]byte(packets["HELLO"]))
+	if !o.mayBeTLS() {
+		t.Error("a handshake after a long banner is missed")
+	}
+}
+
 func TestTLSIsClosedOnlyByItsHosts(t *testing.T) {
 	const (
 		handshake = `

@@ -60,9 +60,11 @@ func (c *Conn) isComplete() bool { return c.stream.Complete() && c.out.peer != p
 // TLS takes a FIN without one for an attack (RFC 8446 section 6.1), and some clients then never connect again.
 func (c *Conn) mayBeTLS() bool {
 	start := c.opening
+	undelivered, _ := c.stream.Peek()
 	if c.side == keepalive.Broker {
-		undelivered, _ := c.stream.Peek()
 		start.scan(undelivered)
+	} else {
+		start.countBanner(len(undelivered))
 	}
 	return !c.mqtt.IsMQTT() && start.mayBeTLS()
 }
