@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"sheaf/internal/base/certfile"
 )
 
 // ClientConfig describes how to verify a TLS server and how to authenticate to it.
@@ -141,11 +143,11 @@ func loadPair(certificatePath, keyPath string) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("private_key: %w", err)
 	}
 	defer clear(key)
-	pair, err := tls.X509KeyPair(certificate, key)
+	pair, err := certfile.ParsePair(certfile.File{Path: certificatePath, Content: certificate}, certfile.File{Path: keyPath, Content: key})
 	if err != nil {
-		return nil, fmt.Errorf("certificate: %s with %s: %w", certificatePath, keyPath, err)
+		return nil, err
 	}
-	return &pair, nil
+	return &pair.Certificate, nil
 }
 
 func loadPool(path string) (*x509.CertPool, error) {

@@ -12,6 +12,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"sheaf/internal/base/certfile"
 )
 
 // interval is how often Watch checks the files. It is short so that a renewed
@@ -172,12 +174,12 @@ func (c *Credentials) load() error {
 			return err
 		}
 	}
-	pair, err := tls.X509KeyPair(content[fileCertificate], content[fileKey])
+	pair, err := certfile.ParsePair(certfile.File{Path: c.cfg.Certificate, Content: content[fileCertificate]}, certfile.File{Path: c.cfg.PrivateKey, Content: content[fileKey]})
 	if err != nil {
-		return fmt.Errorf("%s with %s: %w", c.cfg.Certificate, c.cfg.PrivateKey, err)
+		return err
 	}
 	snap := &snapshot{until: pair.Leaf.NotAfter, config: &tls.Config{
-		Certificates: []tls.Certificate{pair},
+		Certificates: []tls.Certificate{pair.Certificate},
 		MinVersion:   tls.VersionTLS12,
 		CipherSuites: Suites,
 		NextProtos:   c.cfg.ALPN,

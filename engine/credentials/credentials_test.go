@@ -229,7 +229,7 @@ func TestOpenErrors(t *testing.T) {
 	}{
 		{"no certificate", func(b *fixture) { b.cfg.Certificate = b.dir + "/none" }, "none: no such file"},
 		{"a folder", func(b *fixture) { b.cfg.Certificate = b.dir }, "is not a regular file"},
-		{"no PEM", func(b *fixture) { b.file("server.crt", []byte("hello")) }, "server.crt with "},
+		{"no PEM", func(b *fixture) { b.file("server.crt", []byte("hello")) }, "server.crt: expected a certificate in PEM"},
 		{"another key", func(b *fixture) { _, b.cfg.PrivateKey = certtest.Write(t, b.dir, "other", b.issue(3)) }, "does not match"},
 		{"a group may read the key", func(b *fixture) { _ = os.Chmod(b.cfg.PrivateKey, 0o640) }, "chmod 600 "},
 		{"others may read the key", func(b *fixture) { _ = os.Chmod(b.cfg.PrivateKey, 0o604) }, "has mode 0604"},

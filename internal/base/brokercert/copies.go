@@ -3,7 +3,6 @@ package brokercert
 import (
 	"bytes"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"sheaf/internal/base/certfile"
 	"sheaf/internal/base/durable"
 	"sheaf/internal/base/system"
 )
@@ -44,7 +44,7 @@ func (f Files) WriteCopy(p *Pair) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if old, err := readPEM(f.Copy); err == nil && bytes.Equal(old, text) {
+	if old, err := readFile(f.Copy); err == nil && bytes.Equal(old, text) {
 		return false, nil
 	}
 	dir := filepath.Dir(f.Copy)
@@ -60,11 +60,8 @@ func (f Files) WriteCopy(p *Pair) (changed bool, err error) {
 
 // encode returns only the chain and the key, so that nothing else in the originals is disclosed.
 func (p *Pair) encode() (text []byte, err error) {
-	for _, der := range p.Certificate.Certificate {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
-	}
 	key, err := x509.MarshalPKCS8PrivateKey(p.PrivateKey)
-	return append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...), err
+	return certfile.Encode(p.Certificate.Certificate, key), err
 }
 
 // Prune deletes the copies that are not among those to keep, and the directory if that leaves it empty.

@@ -16,7 +16,7 @@ import (
 	"os"
 
 	"sheaf/internal/base/boundedfile"
-	"sheaf/internal/base/usertext"
+	"sheaf/internal/base/certfile"
 )
 
 // maxFile limits a file in bytes. crypto/tls accepts no longer chain.
@@ -34,16 +34,16 @@ type Pair struct {
 	tls.Certificate
 	// IsCopy is set if the originals could not be used.
 	IsCopy bool
-	text   []byte // text is the PEM text of both.
+	text   []byte // text is the content of both files.
 }
 
 // ReadOriginal reads the broker's own files. It returns known, which may be nil, if they still hold that pair.
 func (f Files) ReadOriginal(known *Pair) (*Pair, error) {
-	certificate, err := readPEM(f.Certificate)
+	certificate, err := readFile(f.Certificate)
 	if err != nil {
 		return nil, err
 	}
-	key, err := readPEM(f.PrivateKey)
+	key, err := readFile(f.PrivateKey)
 	if err != nil {
 		return nil, err
 	}
@@ -51,19 +51,12 @@ func (f Files) ReadOriginal(known *Pair) (*Pair, error) {
 	if known != nil && !known.IsCopy && bytes.Equal(known.text, text) {
 		return known, nil
 	}
-	pair, err := tls.X509KeyPair(certificate, key)
+	// A flaw is no reason to refuse the files, because the broker serves with them, and set compares their chain with the broker's.
+	pair, err := certfile.ParsePair(certfile.File{Path: f.Certificate, Content: certificate}, certfile.File{Path: f.PrivateKey, Content: key})
 	if err != nil {
-		return nil, fmt.Errorf("%s with %s: %w", f.Certificate, f.PrivateKey, explain(err, key))
+		return nil, err
 	}
-	return &Pair{Certificate: pair, text: text}, nil
-}
-
-// explain replaces the error for a key with a passphrase, which crypto/tls takes for a damaged one.
-func explain(err error, key []byte) error {
-	if bytes.Contains(key, []byte("ENCRYPTED PRIVATE KEY")) || bytes.Contains(key, []byte("4,ENCRYPTED")) {
-		return errors.New(`the key has a passphrase; write a copy without it with "openssl pkey"`)
-	}
-	return err
+	return &Pair{Certificate: pair.Certificate, text: text}, nil
 }
 
 // Read is like [Files.ReadOriginal], but uses the copy if the originals are out of reach. Without a known
@@ -77,21 +70,22 @@ func (f Files) Read(known *Pair) (*Pair, error) {
 	if known != nil && !known.IsCopy && errors.Is(err, fs.ErrNotExist) {
 		return nil, err // A renewal may have removed a file for a moment, and the copy may be older than the known pair.
 	}
-	text, copyErr := readPEM(f.Copy)
+	text, copyErr := readFile(f.Copy)
 	if copyErr != nil {
 		return nil, err
 	}
 	if known != nil && known.IsCopy && bytes.Equal(known.text, text) {
 		return known, nil
 	}
-	copied, err := tls.X509KeyPair(text, text)
+	file := certfile.File{Path: f.Copy, Content: text}
+	copied, err := certfile.ParsePair(file, file)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.Copy, err)
+		return nil, err
 	}
-	return &Pair{Certificate: copied, IsCopy: true, text: text}, nil
+	return &Pair{Certificate: copied.Certificate, IsCopy: true, text: text}, nil
 }
 
-func readPEM(path string) ([]byte, error) {
+func readFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -99,6 +93,5 @@ func readPEM(path string) ([]byte, error) {
 	if !info.Mode().IsRegular() { // Opening a pipe could block.
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	b, err := boundedfile.Read(path, maxFile)
-	return usertext.Decode(b), err
+	return boundedfile.Read(path, maxFile)
 }

@@ -88,16 +88,8 @@ func TestRead(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(certtest.PEM("CERTIFICATE", certtest.NewCA(f, "root").Certificate.Raw))
-	f.Add(certtest.PEM("PRIVATE KEY", []byte{0x30, 0}))
 	f.Add([]byte(`{"version":1,"identities":[{"chain":[],"key":"AA=="}]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if chain, err := parseChain(b); (len(chain) == 0) == (err == nil) {
-			t.Errorf("%d certificates, %v", len(chain), err)
-		}
-		if key, err := parseKey(b); (key == nil) == (err == nil) {
-			t.Errorf("key of type %T, %v", key, err)
-		}
 		r, _ := parseRecord(b)
 		for _, id := range r.Identities {
 			if len(id.Chain) == 0 {

@@ -1,9 +1,7 @@
 package bridgecmd
 
 import (
-	"bytes"
 	"cmp"
-	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -11,11 +9,11 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"sheaf/engine"
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/certfile"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -86,7 +84,7 @@ func (c *command) addCertificates(r *mosquitto.Recipe, b broker, plan *hostsetup
 		return err
 	}
 	if c.install {
-		r.Certificate = plan.AddCopy(hostsetup.IdentityCopy, encodePEM(id))
+		r.Certificate = plan.AddCopy(hostsetup.IdentityCopy, certfile.Encode(id.Chain, id.Key))
 		r.Key = r.Certificate
 		return nil
 	}
@@ -112,33 +110,16 @@ func (c *command) addBrokerCA(r *mosquitto.Recipe, plan *hostsetup.BridgePlan) e
 		r.CA, err = filepath.Abs(c.given.CA)
 		return err
 	}
-	certificates := certificatesIn(text)
-	if len(certificates) == 0 {
-		return fmt.Errorf("--broker-ca: %s holds no certificate", c.given.CA)
+	blocks, err := certfile.Authorities(text)
+	if err != nil {
+		return fmt.Errorf("--broker-ca: %s holds no certificate: %w", c.given.CA, err)
+	}
+	var certificates []byte
+	for _, block := range blocks {
+		certificates = append(certificates, pem.EncodeToMemory(block)...)
 	}
 	r.CA = plan.AddCopy(hostsetup.BrokerCACopy, certificates)
 	return nil
-}
-
-// certificatesIn returns the certificates in a PEM or DER file as PEM, without any key that lies beside them.
-func certificatesIn(file []byte) (text []byte) {
-	if _, err := x509.ParseCertificate(file); err == nil {
-		return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: file})
-	}
-	for block, rest := pem.Decode(bytes.TrimPrefix(file, []byte("\ufeff"))); block != nil; block, rest = pem.Decode(rest) {
-		if strings.HasSuffix(block.Type, "CERTIFICATE") {
-			text = append(text, pem.EncodeToMemory(block)...)
-		}
-	}
-	return text
-}
-
-// encodePEM returns the certificates of an identity, followed by its key.
-func encodePEM(id siteidentity.Identity) (text []byte) {
-	for _, der := range id.Chain {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
-	}
-	return append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: id.Key})...)
 }
 
 // adviseCertificate names the flags that a bridge may lack. Only the hub knows whether the site has strict_identities.

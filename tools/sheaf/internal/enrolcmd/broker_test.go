@@ -80,7 +80,7 @@ func TestInitBrokerMistakes(t *testing.T) {
 		"mqtts://a.test --broker":          "both need port 1883",
 		"mqtt://b.test --broker-alpn mqtt": "need a broker with TLS",
 		"mqtts://b.test --broker-ca none":  "--broker-ca",
-		"b.test --broker-ca broker.go":     "no certificate in PEM",
+		"b.test --broker-ca broker.go":     "broker.go: expected a certificate in PEM or DER",
 	} {
 		h := newTestHost(t)
 		h.sheaf("init --no-check --broker "+flags, 2, want)

@@ -12,8 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/brokeraddr"
-	"sheaf/internal/base/usertext"
+	"sheaf/internal/base/certfile"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/cli"
 )
@@ -168,19 +169,23 @@ func reportUpstream(cmd *cobra.Command, u *engine.Upstream, r brokercheck.Result
 // maxCAFile is several times the size of a bundle of all public CAs.
 const maxCAFile = 1 << 20
 
-// readCertificates returns the certificates in a PEM file, without any private key that it also holds.
+// readCertificates returns the certificates in a file as PEM, without any private key that it also holds.
 func readCertificates(path string) (certificates []byte, err error) {
-	text, err := usertext.ReadFile(path, maxCAFile)
+	file, err := boundedfile.Read(path, maxCAFile)
 	if err != nil {
 		return nil, err
 	}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	blocks, err := certfile.Authorities(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	for _, block := range blocks {
 		if _, err := x509.ParseCertificate(block.Bytes); err == nil {
 			certificates = append(certificates, pem.EncodeToMemory(block)...)
 		}
 	}
 	if certificates == nil {
-		return nil, fmt.Errorf(`%s has no certificate in PEM format; "openssl x509 -inform der" converts a binary one`, path)
+		return nil, fmt.Errorf("%s has no certificate that can be parsed", path)
 	}
 	return certificates, nil
 }

@@ -171,7 +171,7 @@ func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 		flags + adopt + "5": "fullchain.pem",
 		flags + adopt + "6": "does not answer with TLS",
 		flags + adopt + "7": "cannot check the certificate",
-		strings.Replace(flags, "own.key", "other.key", 1) + adopt + "8883":   "private key does not match",
+		strings.Replace(flags, "own.key", "other.key", 1) + adopt + "8883":   "other.key does not match the certificate",
 		strings.Replace(flags, "own.key", "missing.key", 1) + adopt + "8883": "missing.key",
 		h.flags("expired", ca.Issue(t, leaf)) + adopt + "8883":               "expired",
 		"--key own.key " + adopt + "8883":                                    "belong together",
