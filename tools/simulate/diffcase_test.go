@@ -85,10 +85,14 @@ type clientSpec struct {
 	Will                        bool
 	Keepalive, Ping, PongWithin time.Duration
 	PingsWhenBusy               bool
+	Leniency                    time.Duration // Leniency is how much longer than 1.5 keepalives a broker waits.
 	IdleCut                     time.Duration // IdleCut is the idle timeout of a load balancer in front of the servers.
 
 	Ends [2]habits // Ends is indexed by role.
 }
+
+// expiry returns how long a broker lets the client be silent.
+func (c *clientSpec) expiry() time.Duration { return c.Keepalive*3/2 + c.Leniency }
 
 // A farewell is a way to end a session.
 type farewell string

@@ -54,9 +54,9 @@ func (l *timeline) allowance(e *event) time.Duration {
 	if e.readyAt > e.began || e.ended == 0 {
 		most += max(e.readyAt, onlyIf(e.ended == 0, e.observer().readyAt), e.began) - e.began
 	}
-	// A host that falls silent is noticed up to a minute later. An MQTT client may be silent for as long as its keepalive allows.
+	// A host that falls silent is noticed up to a minute later. A broker's keepalive runs from the hub's last ping.
 	a := e.sender.attempt
-	return most + onlyIf(e.category == death, max(minute, onlyIf(isMQTT(a.Dialect), a.Keepalive*3/2)))
+	return most + onlyIf(e.category == death, max(minute, onlyIf(isMQTT(a.Dialect), a.parties[clientRole].pingedFor())))
 }
 
 // extraRoundTrips returns how many more round trips than over a plain link a burst may take. A connection's credit

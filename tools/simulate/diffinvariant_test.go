@@ -440,7 +440,7 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 		return never
 	}
 	if maySleep {
-		limit = a.Keepalive * 3 / 2
+		limit = a.expiry() + from.pingedFor()
 	}
 	hubKeepsPinging := isMQTT(a.Dialect) && a.Keepalive > 0
 	if from.role == clientRole && a.IdleCut > 0 && !hubKeepsPinging {
@@ -454,6 +454,11 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 		limit = min(limit, max(0, off-began)+deadHostTime)
 	}
 	return limit
+}
+
+// pingedFor returns how long a hub may go on pinging for a client that has fallen silent.
+func (p *party) pingedFor() time.Duration {
+	return min(max(p.Keepalive, p.longestSilence)+1500*ms, p.Keepalive*3/2)
 }
 
 // lastPDU returns when a party last sent something other than a ping or its answer.

@@ -51,6 +51,7 @@ type party struct {
 
 	heardAt, sentAt time.Duration
 	readyAt         time.Duration // readyAt is the end of the party's last pause in reading.
+	longestSilence  time.Duration // longestSilence is the longest time between two of its pdus.
 	longestPause    time.Duration // longestPause belongs to the reader.
 	published       int
 	pings, replies  int  // These count the answers that the party waits for.
@@ -137,6 +138,7 @@ func (p *party) sendLocked(u pdu, delay time.Duration) {
 	if !p.isMQTTPing(o.bytes[0]) {
 		p.unread = append(p.unread, o)
 	}
+	p.longestSilence = max(p.longestSilence, o.due-p.sentAt)
 	p.sentAt, p.bytes = o.due, p.bytes+len(o.bytes)
 	if u.verb == publish {
 		p.sentAt += p.habits().WriteGap

@@ -193,7 +193,7 @@ func (d *daemon) acceptLocked(p *party) {
 	go p.run()
 	go p.converse()
 	if p.Keepalive > 0 && isMQTT(p.Dialect) {
-		p.watchSilence("exceeds its keepalive", p.Keepalive*3/2, func() time.Duration { return p.heardAt })
+		p.watchSilence("exceeds its keepalive", p.expiry(), func() time.Duration { return p.heardAt })
 	}
 	if p.IdleCut > 0 {
 		p.watchSilence(cutAsIdle, p.IdleCut, func() time.Duration { return max(p.heardAt, p.sentAt) })

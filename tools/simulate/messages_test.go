@@ -198,14 +198,14 @@ func (p *splitPlan) judgeIntactLocked(w *world, c *connection) {
 			w.findLocked(late, "%v: PUBACK %d was sent at %v and arrived at %v", c, i, at, c.ackedAt[i])
 		}
 	}
-	due := c.endedAt
-	if c.ending == goesSilent {
-		due = c.lastSent + c.keepalive*3/2
+	due, pingedFor := c.endedAt, time.Duration(0)
+	if c.ending == goesSilent { // The hub pings until the client is overdue.
+		due, pingedFor = c.lastSent+c.keepalive*3/2, c.keepalive+1500*ms
 	}
 	switch {
 	case c.ending == disconnects && c.cause != nil, c.closedAt != 0 && c.closedAt < due:
 		w.findLocked(falseWill, "%v, which ends by %s at %v: closed at %v: %v", c, c.ending, due, c.closedAt, c.cause)
-	case c.closedAt == 0, c.ending != disconnects && (c.cause == nil || !p.inTime(due, c.closedAt)):
+	case c.closedAt == 0, c.ending != disconnects && (c.cause == nil || !p.inTime(due+pingedFor, c.closedAt)):
 		w.findLocked(missingWill, "%v, which ends by %s at %v: closed at %v: %v", c, c.ending, due, c.closedAt, c.cause)
 	}
 }

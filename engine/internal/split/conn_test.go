@@ -83,11 +83,14 @@ func TestOnlyTheBrokerAcknowledges(t *testing.T) {
 	})
 }
 
-func TestSilentClientIsClosedAfterItsData(t *testing.T) {
+func TestSilentClientOfAnOldHubIsClosedAfterItsData(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
+		l.down()
+		l.version = silenceVersion - 1
+		l.up()
 		client, server := l.connect(connectWill)
 		client.send(publish0)
-		time.Sleep(45*sec - 1)
+		time.Sleep(75*sec - 1)
 		client.want("", nil)
 		server.want(publish0, nil)
 		time.Sleep(1 + burst + delay)

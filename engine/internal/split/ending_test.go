@@ -143,7 +143,7 @@ func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
 	}
 	for text, sleep := range map[string]time.Duration{
 		strings.Replace(connect, "\x00\x1e", "\x00\x00", 1): 0,
-		strings.Replace(connect, "\x00\x1e", "\xff\xff", 1): 0xffff * sec * 3 / 2,
+		strings.Replace(connect, "\x00\x1e", "\xff\xff", 1): 0xffff * sec * 4,
 		tlsRecord: time.Hour,
 	} {
 		bubble(t, func(t *testing.T, l *link) {

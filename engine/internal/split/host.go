@@ -62,7 +62,7 @@ func (c *conn) configureKeepalive() {
 	}
 	config := net.KeepAliveConfig{Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount}
 	if interval, maySleep := c.core.MaySleep(); maySleep {
-		config.Interval, config.Count = max(keepaliveIdle, 2*interval/maxKeepaliveCount), maxKeepaliveCount
+		config.Interval, config.Count = max(keepaliveIdle, 4*interval/maxKeepaliveCount), maxKeepaliveCount
 	}
 	_ = c.host.SetKeepAliveConfig(config) // It fails only if the connection has ended.
 }

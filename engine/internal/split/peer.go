@@ -24,6 +24,9 @@ const retention = 15 * time.Minute
 // outcomeVersion is the first wire version whose streams have outcomes and hints, and that reports lost connections.
 const outcomeVersion = 8
 
+// silenceVersion is the first wire version in which a gateway stops pinging for a client that is reported as silent.
+const silenceVersion = 10
+
 // tlsResetVersion is the first wire version in which a gateway that stops resets the streams that may carry TLS.
 const tlsResetVersion = 11
 
@@ -149,6 +152,7 @@ func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(err
 	p.version = version
 	p.statements.begin(version)
 	p.link.Session.SetExtended(version >= outcomeVersion)
+	p.link.PeerKeepsPinging = version < silenceVersion
 	p.link.PeerClosesTLS = version < tlsResetVersion
 	now, o := p.now(), p.proxy.options.Load()
 	p.link.Session.SetBurst(o.Policy.Settings().Burst)

@@ -67,12 +67,20 @@ func TestScripts(t *testing.T) {
 			1s client sends BYTES
 			1m0.1s broker gets RESET
 			1m0.2s client gets RESET`},
-		"a silent client expires": {script: session + `
+		"the broker decides how late a client may ping": {script: session + `
 			6.1s broker gets PINGREQ
-			12.1s broker gets PINGREQ
-			12.2s client gets EOF
-			12.3s broker gets EOF
-			12.45s client gets RESET`},
+			1m0s client sends PINGREQ
+			1m0s client gets PINGRESP
+			1m0.1s broker gets PINGREQ
+			1m6.1s broker gets PINGREQ
+			1m12.1s broker gets PINGREQ
+			1h0m0s end`},
+		"a silent client expires once the broker has closed": {script: session + `
+			6.1s broker gets PINGREQ
+			18.1s broker closes
+			18.2s client gets EOF
+			20.3s broker gets EOF
+			20.45s client gets RESET`},
 		"the pings end while a client without a keepalive is silent": {script: `
 			0s client sends CONNECT0
 			100ms broker gets CONNECT0

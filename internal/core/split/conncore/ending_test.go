@@ -54,9 +54,9 @@ func TestExpiredClientIsResetWithoutReading(t *testing.T) {
 		1s client pauses
 		1s broker sends PUBLISH
 		6.1s broker gets PINGREQ
-		12.1s broker gets PINGREQ
-		12.3s broker gets EOF
-		12.45s client gets RESET`)
+		18.1s broker closes
+		20.3s broker gets EOF
+		20.45s client gets RESET`)
 }
 
 // A client cannot ping while its gateway takes no bytes from it.

@@ -32,6 +32,8 @@ type Link struct {
 	Drains    int // Drains counts the drains in progress, during which nothing waits for a window.
 	// PeerClosesTLS is set if the peer is so old that it sends a FIN on every stream when it stops.
 	PeerClosesTLS bool
+	// PeerKeepsPinging is set if the peer is so old that it pings the broker for a client that is reported as silent.
+	PeerKeepsPinging bool
 
 	// The connections keep these fields up to date.
 	Clients         connorder.Table

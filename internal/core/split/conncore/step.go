@@ -184,6 +184,9 @@ func (c *Conn) identify(now time.Duration) {
 }
 
 func (c *Conn) stepKeepalive(now time.Duration) {
+	if c.link.PeerKeepsPinging || c.stream.PeerClosed() {
+		c.mqtt.Enforce()
+	}
 	if !c.isTimerLate && now >= c.mqtt.deadline(now) {
 		// A client that has closed its side cannot ping, and may still be waiting for the broker's last bytes.
 		hasClosed := c.side == keepalive.Client && c.in.state == inputEnded

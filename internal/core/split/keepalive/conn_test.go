@@ -70,14 +70,14 @@ func TestHandshakes(t *testing.T) {
 		local            bool
 		silence          time.Duration
 	}{
-		"3.1":               {packet(0x10, v31+"\x02\x00\x3c"+clientID), connack, true, 90 * time.Second},
-		"3.1.1":             {connect, connack, true, 90 * time.Second},
-		"a bridge":          {packet(0x10, "\x00\x04MQTT\x84\x02\x00\x3c"+clientID), connack, true, 90 * time.Second},
-		"5":                 {connect5, "\x20\x03\x00\x00\x00", true, 90 * time.Second},
-		"Server Keep Alive": {connect5, "\x20\x06\x00\x00\x03\x13\x00\x0a", true, 15 * time.Second},
-		"AUTH first":        {connect5, "\xf0\x00\x20\x03\x00\x00\x00", true, 90 * time.Second},
+		"3.1":               {packet(0x10, v31+"\x02\x00\x3c"+clientID), connack, true, keepalive60 + pingSlack},
+		"3.1.1":             {connect, connack, true, keepalive60 + pingSlack},
+		"a bridge":          {packet(0x10, "\x00\x04MQTT\x84\x02\x00\x3c"+clientID), connack, true, keepalive60 + pingSlack},
+		"5":                 {connect5, "\x20\x03\x00\x00\x00", true, keepalive60 + pingSlack},
+		"Server Keep Alive": {connect5, "\x20\x06\x00\x00\x03\x13\x00\x0a", true, 10*time.Second + pingSlack},
+		"AUTH first":        {connect5, "\xf0\x00\x20\x03\x00\x00\x00", true, keepalive60 + pingSlack},
 		"no keepalive":      {packet(0x10, v311+"\x02\x00\x00"+clientID), connack, true, minSilence},
-		"the longest":       {longest, connack, true, 90 * time.Second},
+		"the longest":       {longest, connack, true, keepalive60 + pingSlack},
 		"too long":          {tooLong, connack, false, Never},
 		"refused":           {connect, "\x20\x02\x00\x05", false, Never},
 		"unanswered":        {connect, "", false, Never},
@@ -197,12 +197,16 @@ func TestBrokerIsNotBlamedForAPingThatWaits(t *testing.T) {
 	}
 }
 
-func TestSilentClientExpires(t *testing.T) {
+func TestSilentClientExpiresOnlyIfTheBrokerCannotDecide(t *testing.T) {
 	site, _ := handshake(connect, connack)
 	send(site, 10*time.Second, ping)
 	deliver(site, 50*time.Second, true, publish0)
-	if site.Tick(100*time.Second-1, true) || !site.Tick(100*time.Second, false) {
-		t.Error("the client does not expire 1.5 keepalives after its last bytes")
+	if site.Tick(time.Hour, true) {
+		t.Error("the gateway decides in the broker's place")
+	}
+	site.Enforce()
+	if site.Tick(160*time.Second-1, true) || !site.Tick(160*time.Second, false) {
+		t.Error("the client does not expire 2.5 keepalives after its last bytes")
 	}
 	site.Excuse(time.Hour)
 	if site.Tick(time.Hour, true) {

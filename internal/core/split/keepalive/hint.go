@@ -9,8 +9,8 @@ import (
 // front of it may close idle connections. The broker's gateway therefore pings at the client's own
 // pace. That is the client's longest silence, which its gateway reports only if it is unusually short.
 //
-// The pings must also end if the client freezes, so that such a balancer can drop it. A keepalive ends them
-// by closing the connection. For a client without one, its gateway reports the silence instead.
+// The pings must also end if the client falls silent, so that the broker or such a balancer can drop it. Brokers
+// differ in how long they wait, and devices rely on that. The client's gateway therefore only reports the silence.
 
 const (
 	// minPeriod and maxPeriod bound the time between the pings to a broker. The upper bound also
@@ -23,8 +23,10 @@ const (
 	paceUnit = 100 * time.Millisecond
 	// hintSilent replaces the pace while the client is silent. Before wire version 10 it reads as a very slow pace.
 	hintSilent = math.MaxUint16
-	// minSilence is the shortest silence that is reported.
+	// minSilence is the shortest silence that is reported for a client without a keepalive.
 	minSilence = 30 * time.Second
+	// pingSlack is how late a punctual client may ping. Many check their keepalive once a second.
+	pingSlack = 1500 * time.Millisecond
 
 	// stallTime is how long a broker may leave a ping unanswered before the client's pings go
 	// unanswered too. Its gateway then sends hintStalled, and 0 once it has heard the broker again.
@@ -85,13 +87,17 @@ func (c *Conn) Hint(holds bool) (hint uint16, due time.Duration) {
 	return uint16(c.pace / paceUnit), due
 }
 
-// silentAt returns when a client without a keepalive must be reported as silent, or Never. Its longest silence
-// stands in for the keepalive. Each needless report therefore makes the limit grow by half, and they soon end.
+// silentAt returns when the client must be reported as silent, or Never. The broker's keepalive runs from the last
+// ping before that, so a will is late by up to this silence. The limit grows with the client's longest silence, so that
+// needless reports soon end.
 func (c *Conn) silentAt() time.Duration {
-	if c.host == Broker || c.interval > 0 || c.silent {
+	switch {
+	case c.host == Broker, c.silent:
 		return Never
+	case c.interval == 0:
+		return c.heard + max(minSilence, c.longest*3/2)
 	}
-	return c.heard + max(minSilence, c.longest*3/2)
+	return c.heard + min(max(c.interval, c.longest)+pingSlack, c.interval*3/2)
 }
 
 // updatePace changes the reported pace if it is far from the truth. It returns when the broker's gateway

@@ -143,3 +143,32 @@ func TestSlowClientIsReportedAsSilentOnlyOnce(t *testing.T) {
 		t.Errorf("the client was reported at %v, want %v", reports, want)
 	}
 }
+
+// The client has a keepalive of 10 s, pings ten times, and dies.
+func TestLateClientIsReportedAsSilent(t *testing.T) {
+	for _, test := range []struct {
+		every, last time.Duration // last is the silence after which its death is reported.
+		needless    int
+	}{
+		{5 * sec, 10*sec + pingSlack, 0},
+		{10*sec + pingSlack, 10*sec + 2*pingSlack, 0},
+		{10*sec + pingSlack + paceUnit, 10*sec + 2*pingSlack + paceUnit, 1},
+		{15 * sec, 15 * sec, 1},
+		{15*sec + paceUnit, 15 * sec, 10},
+	} {
+		site, _ := handshake(connectWith(10), connack)
+		var reports []time.Duration
+		for now := paceUnit; now < 20*test.every; now += paceUnit {
+			if now%test.every == 0 && now <= 10*test.every {
+				send(site, now, ping)
+			}
+			site.Tick(now, true)
+			if hint, due := site.Hint(true); hint == hintSilent && due <= now {
+				reports = append(reports, now)
+			}
+		}
+		if len(reports) != test.needless+1 || reports[test.needless] != 10*test.every+test.last {
+			t.Errorf("%+v: reported at %v", test, reports)
+		}
+	}
+}
