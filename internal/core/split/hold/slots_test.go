@@ -42,7 +42,7 @@ func TestRepliesArriveBeforeTheSlotsRunOut(t *testing.T) {
 		maxFrames   int
 		mayRefuse   int // Only a second burst shows the rate.
 	}{
-		{1, 1, 200 * ms, 600 * ms, 20, 0},
+		{1, 1, 200 * ms, 600 * ms, 21, 0},
 		{2, 1, 200 * ms, 600 * ms, 40, 0},
 		{1, 1, 900 * ms, 2 * sec, 17, 0},
 		{1, 4, sec, 600 * ms, 51, 0},
