@@ -57,6 +57,9 @@ func (f *Flow) SetPolicy(p *Policy) { f.policy = p }
 // SetRoundTrip gives the flow the link's current round-trip time.
 func (f *Flow) SetRoundTrip(rtt time.Duration) { f.roundTrip = rtt }
 
+// SetSentAt gives the flow the result of [stream.Stream.SentAt]. It is called before Delivery and Received.
+func (f *Flow) SetSentAt(at time.Duration) { f.slots.sent(at) }
+
 // Watch makes the flow look for repeated messages, together with the other flows that use r.
 func (f *Flow) Watch(r *Repeats) { f.repeats = r }
 
@@ -68,8 +71,9 @@ func (f *Flow) TakeRepeated() int {
 	return n
 }
 
-// Received records that the host has been given b from the link. The bytes are borrowed for the call.
-func (f *Flow) Received(now time.Duration, b []byte) {
+// Received records that the host has been given b from the link, which mqtt has already seen. The bytes are borrowed for the call.
+func (f *Flow) Received(now time.Duration, b []byte, mqtt *keepalive.Conn) {
+	f.slots.follow(now, mqtt.InFlight())
 	if f.requests != nil {
 		f.requests.scan(now, f.policy, b)
 	}
@@ -122,6 +126,7 @@ func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive
 		all.Wait, all.Kind = min(all.Wait, f.current.Wait), max(all.Kind, f.current.Kind)
 		b = b[span.Len:]
 	}
+	f.slots.follow(now, mqtt.InFlight())
 	if all.Kind == stream.Request && mqtt.AtLimit() {
 		all.Wait = min(all.Wait, p.settings.Burst)
 	}
@@ -145,11 +150,11 @@ func (f *Flow) pace(now time.Duration, d stream.Delivery, limit int) stream.Deli
 	f.hasRequested = true
 	burst := f.policy.settings.Burst
 	if f.qos > 0 {
-		replyTime := time.Duration(f.qos) * f.roundTrip // QoS 2 takes two round trips.
+		linkTime := time.Duration(f.qos) * f.roundTrip // QoS 2 takes two round trips.
 		if burst > adaptiveBurst {
-			replyTime += time.Duration(2*f.qos-1) * burst // Each of the replies waits too.
+			linkTime += time.Duration(2*f.qos-1) * burst // Each of the replies waits too.
 		}
-		wait := f.slots.take(now, limit, replyTime)
+		wait := f.slots.take(now, limit, int(f.qos), linkTime)
 		d.Wait = min(d.Wait, max(wait, burst))
 	}
 	if f.wasBlocked(now) {

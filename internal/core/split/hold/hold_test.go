@@ -59,7 +59,7 @@ func (c *client) send(text string) stream.Delivery {
 
 func (c *client) receive(text string) {
 	c.mqtt.ToHost(c.now, []byte(text))
-	c.flow.Received(c.now, []byte(text))
+	c.flow.Received(c.now, []byte(text), &c.mqtt)
 }
 
 func newMQTTClient(t testing.TB) *client {

@@ -1,6 +1,7 @@
 package hold
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -39,36 +40,44 @@ func TestRepliesArriveBeforeTheSlotsRunOut(t *testing.T) {
 	for _, test := range []struct {
 		qos, burst  int
 		period, rtt time.Duration
+		broker      time.Duration // broker is how long the broker takes for each reply.
 		maxFrames   int
 		mayRefuse   int // Only a second burst shows the rate.
 	}{
-		{1, 1, 200 * ms, 600 * ms, 21, 0},
-		{2, 1, 200 * ms, 600 * ms, 40, 0},
-		{1, 1, 900 * ms, 2 * sec, 17, 0},
-		{1, 4, sec, 600 * ms, 51, 0},
-		{1, 6, 3 * sec, 600 * ms, 100, 2},
-		{1, 1, 2100 * ms, 100 * ms, 21, 0}, // A slow sender keeps the whole window.
+		{1, 1, 200 * ms, 600 * ms, 0, 21, 0},
+		{2, 1, 200 * ms, 600 * ms, 0, 40, 0},
+		{1, 1, 900 * ms, 2 * sec, 0, 17, 0},
+		{1, 4, sec, 600 * ms, 0, 51, 0},
+		{1, 6, 3 * sec, 600 * ms, 0, 100, 2},
+		{1, 1, 2100 * ms, 100 * ms, 0, 21, 0}, // A slow sender keeps the whole window.
+		{1, 1, 100 * ms, 40 * ms, 200 * ms, 21, 0},
+		{1, 1, 100 * ms, 40 * ms, 600 * ms, 40, 0},
+		{2, 1, 100 * ms, 40 * ms, 200 * ms, 25, 0},
+		{1, 1, 500 * ms, 40 * ms, assumedAnswer, 25, 0},
 	} {
 		c := newMQTTClient(t)
 		c.flow.SetRoundTrip(test.rtt)
-		var replies []time.Duration
+		leg := test.rtt + test.broker
+		var replies, slotsFree []time.Duration
 		due, held, frames, refused := stream.Never, 0, 0, 0
 		for round := range rounds {
 			now := sec + time.Duration(round)*test.period
 			if due <= now {
 				for range held {
-					replies = append(replies, due+time.Duration(test.qos)*test.rtt)
+					replies, slotsFree = append(replies, due+leg), append(slotsFree, due+time.Duration(test.qos)*leg)
 				}
+				c.flow.SetSentAt(due)
 				due, held = stream.Never, 0
 				frames++
 			}
 			for ; len(replies) > 0 && replies[0] <= now; replies = replies[1:] {
-				c.now = replies[0] - blockedGap // No message may count as blocked by coincidence.
-				c.receive(puback)
+				c.now = min(replies[0], now-blockedGap) // No message may count as blocked by coincidence.
+				c.receive([]string{1: puback, 2: pubrec}[test.qos])
 			}
+			slotsFree = slices.DeleteFunc(slotsFree, func(at time.Duration) bool { return at <= now })
 			c.now = now
 			for range test.burst {
-				if held+len(replies) == keepalive.AssumedLimit {
+				if held+len(slotsFree) == keepalive.AssumedLimit {
 					refused++
 					continue
 				}

@@ -307,6 +307,7 @@ func (ss *Session) Next(dst []byte, now time.Duration, frame uint64, sparseOnly 
 			if ahead != s && ahead.isBacklog() {
 				ss.backlogged.push(&s.waiting) // Otherwise the backlog would get the priority of a new stream.
 			}
+			ahead.out.sentAt = now
 			return ss.send(dst, ahead, frame)
 		}
 	}

@@ -77,6 +77,8 @@ type sendHalf struct {
 	// first one that has never been sent.
 	acked, next, unsent int64
 
+	sentAt time.Duration // sentAt is when the last segment was put into a frame.
+
 	limit    int64 // limit is how many bytes the peer accepts in total.
 	capacity int64 // capacity is how many bytes data may hold.
 }
@@ -132,6 +134,14 @@ func (s *Stream) Unsent() int {
 		return 0
 	}
 	return int(max(s.out.written+1-max(s.out.next, 1), 0))
+}
+
+// SentAt returns a time by which all written bytes had been put into frames, or [Never] while some have not.
+func (s *Stream) SentAt() time.Duration {
+	if s.Unsent() > 0 {
+		return Never
+	}
+	return s.out.sentAt
 }
 
 // Unacknowledged returns how many written bytes the peer is not known to have.

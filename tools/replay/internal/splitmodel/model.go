@@ -280,7 +280,8 @@ func (m *Model) runHost(c *conn, e End) {
 	}
 	if b, _ := h.stream.Peek(); len(b) > 0 {
 		h.pinger.ToHost(m.now, b)
-		h.flow.Received(m.now, b)
+		h.flow.SetSentAt(h.stream.SentAt())
+		h.flow.Received(m.now, b, &h.pinger.Conn)
 		h.stream.Consume(m.now, len(b))
 		h.received += int64(len(b))
 	}
@@ -290,6 +291,7 @@ func (m *Model) runHost(c *conn, e End) {
 		if h.rest == nil && len(w.data) > 0 {
 			h.pinger.FromHost(m.now, w.data)
 			h.flow.SetRoundTrip(m.rtt())
+			h.flow.SetSentAt(h.stream.SentAt())
 			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, h.stream.Unsent(), &h.pinger.Conn)
 			h.pinger.Sending(m.now, len(w.data), h.delivery)
 		}
