@@ -74,6 +74,7 @@ func TestPlan(t *testing.T) {
 		"client certificates":         {config: users + local + "listener 8883;" + tls + "require_certificate true", refusal: "by their TLS certificates"},
 		"pre-shared keys":             {config: "psk_file /f;listener 8883;psk_hint h", refusal: "by their TLS certificates"},
 		"certificates, same port":     {config: "listener 8883 192.0.2.2;" + tls + "require_certificate true", at: "10.99.0.1:8883", want: "listener 8883 10.99.0.1;" + tls + "require_certificate true;"},
+		"revoked certificates":        {config: "listener 8883 192.0.2.2;" + tls + "require_certificate true;crlfile /r", at: "10.99.0.1:8883", want: "listener 8883 10.99.0.1;" + tls + "require_certificate true;crlfile /r;"},
 		"TLS from another port":       {config: users + "listener 443;" + tls, at: "10.99.0.1:8883", want: "listener 8883 10.99.0.1;" + tls},
 		"no TLS to copy":              {config: users + local, at: "10.99.0.1:8883", refusal: "no listener with TLS"},
 		"public without TLS":          {config: users + "listener 8883;" + tls, at: "192.0.2.3:1883", refusal: "public address without it"},
