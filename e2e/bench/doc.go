@@ -54,6 +54,7 @@
 //
 //	part                  scenarios
 //	metered, packet       load, idle, crash, restart, full
+//	sitetls, hubtls       load, records, crash
 //	limited               pause30, pause5, pause120, crash
 //	large                 load, pause5, pause120, crash
 //	nat                   crash

@@ -21,6 +21,7 @@ var (
 	fleetPeers = flag.Int("fleet.peers", 10_000, "bench-fleet: the largest number of configured peers")
 	fleetOnly  = flag.String("fleet.only", ".*", "bench-fleet: a regular expression for the parts to run, such as metered or limited/pause30")
 	fleetLarge = flag.Int("fleet.large", 10_000, "bench-fleet: the number of sites of the large hub")
+	fleetTLS   = flag.Int("fleet.tls", 500, "bench-fleet: the number of sites that end the TLS of 16 devices; the hub that ends it has 2/5 as many")
 	fleetIdle  = flag.Duration("fleet.idle", 2*time.Minute, "bench-fleet: how long idle sites are measured; the Go runtime collects garbage every two minutes")
 	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose data file and tables are updated")
 )
@@ -79,11 +80,16 @@ func fleetSetups() []fleetSetup {
 		load, {"idle", (*fleetBench).measureIdle}, crash, {"restart", (*fleetBench).measureRestarts}, {"full", (*fleetBench).measureFull},
 	}
 	short, medium, long := pauseScenario(5*time.Second), pauseScenario(30*time.Second), pauseScenario(2*time.Minute)
+	withTLS := []fleetScenario{
+		{"load", (*fleetBench).measureTLSMemory}, {"records", (*fleetBench).measureLargestRecords}, {"crash", (*fleetBench).measureReturn},
+	}
 	n := *fleetSites
 	return []fleetSetup{
 		{name: "metered", title: "metered sites", load: meteredSites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
 		{name: "packet", title: "sites in packet mode", load: busySites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
 		{name: "nat", title: "sites behind one NAT address", load: busySites, size: n, gibibytes: 1, oneAddress: true, scenarios: []fleetScenario{crash}},
+		{name: "sitetls", title: "sites that end TLS", load: tlsSites(tlsAtSites), size: *fleetTLS, gibibytes: 1, scenarios: withTLS},
+		{name: "hubtls", title: "sites whose hub ends TLS", load: tlsSites(tlsAtHub), size: *fleetTLS * 2 / 5, gibibytes: 1, scenarios: withTLS},
 		{name: "limited", title: "sites, limited hub", load: sparseSites, size: 2 * n, gibibytes: 5, cpuPercent: 25, scenarios: []fleetScenario{medium, short, long, crash}},
 		{name: "large", title: "sites of one device", load: sparseSites, size: *fleetLarge, gibibytes: 6, scenarios: []fleetScenario{load, short, long, crash}},
 	}

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -27,6 +28,7 @@ type fleetDevice struct {
 	ticks        <-chan time.Time // ticks keeps the device's phase across connections.
 	acknowledged atomic.Int64     // acknowledged counts the readings, which are numbered from 1.
 	unconfirmed  []byte           // unconfirmed is the PUBLISH that awaits its PUBACK.
+	hasEcho      atomic.Bool
 
 	mu sync.Mutex // mu guards at.
 	at deviceTimes
@@ -74,13 +76,21 @@ func (d *fleetDevice) run() {
 	}
 	for ; ; time.Sleep(time.Second) {
 		if c, err := dialer.Dial("tcp4", f.Broker.String()); err == nil {
-			d.serve(c)
+			d.serve(d.secure(c))
 			c.Close()
 			d.setTime(&d.at.connected, time.Time{})
 			d.setTime(&d.at.broke, time.Now())
 			f.broken.Add(1)
 		}
 	}
+}
+
+// secure adds TLS to a connection if the fleet uses it.
+func (d *fleetDevice) secure(c net.Conn) net.Conn {
+	if d.fleet.tls == nil {
+		return c
+	}
+	return tls.Client(c, d.fleet.tls)
 }
 
 // serve returns when the connection breaks. As common clients do, it pings when it has sent nothing for
@@ -98,8 +108,15 @@ func (d *fleetDevice) serve(c net.Conn) {
 	replies := readReplies(c)
 	awaitsAnswer := true       // The answer is a CONNACK or a PINGRESP.
 	var ticks <-chan time.Time // ticks is nil while the device cannot publish.
+	echo := d.fleet.echo
+	if d.hasEcho.Load() {
+		echo = nil
+	}
 	for {
 		select {
+		case <-echo:
+			echo = nil
+			send(d.echoRequest())
 		case <-ticks:
 			d.unconfirmed, ticks = d.nextReading(), nil
 			send(d.unconfirmed)
@@ -123,6 +140,9 @@ func (d *fleetDevice) serve(c net.Conn) {
 				d.unconfirmed = nil
 				d.acknowledged.Add(1)
 				d.setTime(&d.at.acknowledged, time.Now())
+			case *packets.SubackPacket:
+			case *packets.PublishPacket:
+				d.hasEcho.Store(true)
 			default:
 				return
 			}

@@ -82,7 +82,11 @@ func (h *fleetHub) setLoad(load fleetLoad) *fleetHub {
 	if load.Metered {
 		h.managed = true
 		h.lab.OrFatal(os.Remove(h.Config))
-		h.Site.Router.Run(lab.Sheaf(h.lab.T), "init", "--metered", fmt.Sprintf("--broker=%v:1883", h.Site.Host4), "--endpoint", h.Site.WAN4.String(), "-c", h.Config)
+		args := []string{"init", "--metered", "--endpoint", h.Site.WAN4.String(), "-c", h.Config}
+		if load.TLS == withoutTLS { // An adopted broker needs no route.
+			args = append(args, fmt.Sprintf("--broker=%v:1883", h.Site.Host4))
+		}
+		h.Site.Router.Run(lab.Sheaf(h.lab.T), args...)
 		text, err := os.ReadFile(h.Config)
 		h.lab.OrFatal(err)
 		h.writeConfig(string(text))
@@ -169,10 +173,15 @@ func (h *fleetHub) startFleet(oneAddress bool) {
 	l.Clients().Router.IP(fmt.Sprintf("route add local %v dev lo", fleetLANs), fmt.Sprintf("route add local %v dev lo", fleetWANs))
 	h.Site.Router.IP(fmt.Sprintf("route add %v via %v", fleetWANs, l.Clients().WAN4))
 	h.args = fleetArgs{
-		fleetLoad: h.load, Dir: l.Dir, Hub: netip.AddrPortFrom(h.Site.WAN4, 4747), Broker: h.Site.StartMosquitto(),
+		fleetLoad: h.load, Dir: l.Dir, Hub: netip.AddrPortFrom(h.Site.WAN4, 4747),
 		HubFingerprint: h.Fingerprint, OneAddress: oneAddress, Managed: h.managed,
 	}
-	h.consumer = newFleetConsumer(h.Site, h.args.Broker)
+	if h.load.TLS == withoutTLS {
+		h.args.Broker = h.Site.StartMosquitto()
+	} else {
+		h.adoptBroker()
+	}
+	h.consumer = newFleetConsumer(h.Site, netip.AddrPortFrom(h.Site.Host4, 1883))
 }
 
 // order passes an order to the sites and waits for their report.

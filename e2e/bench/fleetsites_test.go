@@ -3,6 +3,7 @@ package bench
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -42,6 +43,7 @@ type fleetLoad struct {
 	Interval  time.Duration // Interval is how often a device publishes while the fleet is talking.
 	Keepalive time.Duration // Keepalive is the devices' MQTT keepalive, or 0 for none.
 	RTT       time.Duration // RTT delays the UDP packets that a site sends.
+	TLS       tlsEnd
 }
 
 // readings returns how many readings so many sites take in d.
@@ -56,9 +58,10 @@ var (
 )
 
 var (
-	fleetLANs = netip.MustParsePrefix("10.128.0.0/9")
-	fleetTUNs = netip.MustParsePrefix("10.98.0.0/16")
-	fleetWANs = netip.MustParsePrefix("198.18.0.0/15") // RFC 2544 reserves this for benchmarks.
+	fleetLANs     = netip.MustParsePrefix("10.128.0.0/9")
+	fleetTUNs     = netip.MustParsePrefix("10.98.0.0/16")
+	fleetWANs     = netip.MustParsePrefix("198.18.0.0/15") // RFC 2544 reserves this for benchmarks.
+	unusedAddress = netip.MustParseAddr("10.97.0.1")
 )
 
 // fleetAddress returns the nth address of a prefix.
@@ -72,7 +75,7 @@ func siteLAN(i int) netip.Prefix {
 	return netip.PrefixFrom(fleetAddress(fleetLANs, i<<siteLANBits), 32-siteLANBits)
 }
 
-const siteLANBits = 4
+const siteLANBits = 5
 
 func siteKeyPath(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("site-%d.key", i)) }
 
@@ -83,14 +86,16 @@ type fleetArgs struct {
 	Dir            string // Dir holds the sites' keys.
 	Hub, Broker    netip.AddrPort
 	HubFingerprint string
-	OneAddress     bool // OneAddress puts all sites behind one NAT address.
-	Managed        bool // Managed makes the sites accept and store the hub's settings.
+	Certificate    []byte // Certificate is the broker's, if the devices use TLS.
+	OneAddress     bool   // OneAddress puts all sites behind one NAT address.
+	Managed        bool   // Managed makes the sites accept and store the hub's settings.
 }
 
 // A fleetOrder is a line of the role's input. The role answers it with a [fleetReport].
 type fleetOrder struct {
 	Sites   int // Sites is how many gateways must run.
 	Talking bool
+	Echo    bool // Echo makes each device send itself one large message, unless an earlier order has done so.
 	// The role waits until every site has connected after Since and is ready, but at most for Wait.
 	Since time.Time
 	Wait  time.Duration
@@ -114,6 +119,8 @@ type fleetReport struct {
 	Epochs uint64
 	// Split counts the connections in split mode.
 	Split int
+	// Echoed counts the devices that have received their large message.
+	Echoed int
 	// These count the sites that, after the order's Fault, have lost the hub, have done so more than once, have
 	// connected over TLS, and have lost either the hub or a device's connection.
 	Lost, LostAgain, FellBack, Disturbed int
@@ -136,6 +143,7 @@ func (r *fleetReport) readings() (n int64) {
 func (r *fleetReport) add(other fleetReport) {
 	r.Up, r.Ready, r.Broken, r.Epochs = r.Up+other.Up, r.Ready+other.Ready, r.Broken+other.Broken, r.Epochs+other.Epochs
 	r.Split += other.Split
+	r.Echoed += other.Echoed
 	r.Lost += other.Lost
 	r.LostAgain += other.LostAgain
 	r.FellBack += other.FellBack
@@ -161,7 +169,9 @@ type fleet struct {
 	byLAN   sync.Map // byLAN maps a site's prefix to the site.
 	talking atomic.Bool
 	broken  atomic.Int64
-	uplink  *netem.Line // uplink delays the UDP packets of all sites.
+	uplink  *netem.Line   // uplink delays the UDP packets of all sites.
+	tls     *tls.Config   // tls is nil if the devices do not use TLS.
+	echo    chan struct{} // The first order with Echo closes it.
 }
 
 func runFleet(args fleetArgs) (struct{}, error) {
@@ -169,7 +179,14 @@ func runFleet(args fleetArgs) (struct{}, error) {
 	// a third of its CPU time on waking them.
 	runtime.GOMAXPROCS(1)
 	f := &fleet{fleetArgs: args, uplink: netem.NewLine(context.Background(), lab.RandomFor("uplink"), 1<<16)}
+	f.echo = make(chan struct{})
+	startEcho := sync.OnceFunc(func() { close(f.echo) })
 	var err error
+	if args.TLS != withoutTLS {
+		if f.tls, err = deviceTLS(args.Broker.Addr(), args.Certificate); err != nil {
+			return struct{}{}, err
+		}
+	}
 	if f.lans, err = netstack.OpenTUN(netstack.TUNConfig{Name: args.Interface, Addresses: []netip.Prefix{netip.PrefixFrom(fleetAddress(fleetTUNs, 1+args.First), 32)}}); err != nil {
 		return struct{}{}, err
 	}
@@ -181,6 +198,9 @@ func runFleet(args fleetArgs) (struct{}, error) {
 			return struct{}{}, nil
 		}
 		f.talking.Store(o.Talking)
+		if o.Echo {
+			startEcho()
+		}
 		if err := f.grow(o.Sites); err != nil {
 			return struct{}{}, err
 		}
@@ -273,7 +293,11 @@ func (s *fleetSite) start(i int) error {
 	const text = "key = %q\ncontrol = 'off'\nstate_file = 'off'\n[tun]\naddress = '10.99.0.1/24'\n" +
 		"[[peer]]\nname = 'hub'\nfingerprint = %q\nendpoint = '%v'\nallowed = ['%v']\nreach = ['%v']\n"
 	f := s.fleet
-	cfg, err := engine.ParseConfig(fmt.Appendf(nil, text, siteKeyPath(f.Dir, i), f.HubFingerprint, f.Hub, f.Broker.Addr(), siteLAN(i)))
+	routed := f.Broker.Addr()
+	if f.tls != nil { // An adopted broker has no route.
+		routed = unusedAddress
+	}
+	cfg, err := engine.ParseConfig(fmt.Appendf(nil, text, siteKeyPath(f.Dir, i), f.HubFingerprint, f.Hub, routed, siteLAN(i)))
 	if err != nil {
 		return err
 	}
@@ -295,6 +319,9 @@ func (s *fleetSite) start(i int) error {
 			time.Sleep(time.Second)
 		}
 		s.awaitHub(func(hub status.Peer) bool { return hub.Up })
+		if f.tls != nil {
+			s.awaitAdoption()
+		}
 		for _, d := range s.devices {
 			go d.run()
 		}
@@ -325,6 +352,7 @@ func (s *fleetSite) report(o fleetOrder) (r fleetReport) {
 	deviceBroke := false
 	for _, d := range s.devices {
 		at := d.times()
+		r.Echoed += oneIf(d.hasEcho.Load())
 		deviceBroke = deviceBroke || at.broke.After(o.Fault)
 		// A split connection does not outlive the hub's process. One that a full hub has left to packet mode
 		// does, and a PUBACK through the new tunnel shows that.
