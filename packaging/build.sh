@@ -21,11 +21,13 @@ VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
 # These packages do little or no work for each packet. Without inlining in them, the slim program is smaller.
 small=()
-for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{config,credentials,status} \
-	sheaf/engine/internal/{admin,advice,billing,enrol,hubs,monitor,peerdir,routes,settings,sitecert,verdict} \
-	net/http/... crypto/{tls,x509,ecdsa,rsa,hpke} encoding/{json,asn1} log/slog regexp/... text/... \
-	golang.org/x/text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \
-	github.com/{spf13,pelletier,vishvananda,schollz}/...; do
+for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{config,credentials,keylog,status} \
+	sheaf/engine/internal/{admin,advice,billing,bridge,bypass,enrol,hostconns,hostnames,hubs,monitor,monthfile} \
+	sheaf/engine/internal/{peerdir,roster,routes,settings,sitecert,tabledir,tlsterm,trial,underlay,userspace,verdict,vm} \
+	sheaf/tunnel/internal/identity net net/{http/...,textproto,url} crypto/{tls,x509/...,ecdh,ecdsa,elliptic,rsa,hpke} \
+	crypto/internal/fips140/{ecdh,ecdsa,rsa} compress/... encoding/{json,asn1,csv,pem} fmt log/slog math/big mime/... \
+	os os/exec reflect regexp/... text/... golang.org/x/text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \
+	github.com/{spf13,pelletier,rivo,vishvananda,schollz}/...; do
 	small+=("-gcflags=$pattern=-l")
 done
 
