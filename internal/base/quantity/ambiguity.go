@@ -18,7 +18,7 @@ func CheckPoints(s string) error {
 	for rest := s; rest != ""; {
 		var number string
 		number, rest = CutNumber(strings.TrimLeftFunc(rest, func(r rune) bool { return !isDigit(r) }))
-		if !ambiguous.MatchString(number) || strings.Contains(number, ",") {
+		if !ambiguous().MatchString(number) || strings.Contains(number, ",") {
 			continue
 		}
 		if strings.HasSuffix(number, "0") || !isRestOfPrice(rest) {
@@ -38,7 +38,7 @@ func isRestOfPrice(s string) bool {
 // ambiguityOf returns an error that spells both meanings of an ambiguous number.
 func ambiguityOf(number, mark string) error {
 	decimal := strings.TrimSuffix(strings.TrimRight(strings.Replace(number, ",", ".", 1), "0"), ".")
-	if ambiguous.MatchString(decimal) {
+	if ambiguous().MatchString(decimal) {
 		decimal += "0"
 	}
 	return fmt.Errorf("%s is ambiguous, because a %s can mark thousands or decimals: write %s or %s", number, mark, digits(number), decimal)

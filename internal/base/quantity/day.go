@@ -2,12 +2,13 @@ package quantity
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
-var ordinal = regexp.MustCompile(`(?i)^(?:the\s+)?(\d{1,2})(?:st|nd|rd|th|\.)?$`)
+var ordinal = lazyregexp.New(`(?i)^(?:the\s+)?(\d{1,2})(?:st|nd|rd|th|\.)?$`)
 
 // ParseDay parses a day of the month such as 15, 15th or last. The last day is 31. The caller checks
 // the range.
@@ -19,7 +20,7 @@ func ParseDay(s string) (int, error) {
 	case "last":
 		return 31, nil
 	}
-	m := ordinal.FindStringSubmatch(s)
+	m := ordinal().FindStringSubmatch(s)
 	if m == nil {
 		return 0, fmt.Errorf(`%q is not a day of the month like 15, "15th" or "last"`, s)
 	}

@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // maxNumber is the length of the longest number in bytes. It bounds the cost of exact arithmetic.
@@ -18,13 +20,13 @@ const maxNumber = 40
 
 var (
 	// ambiguous matches a number whose comma or point could mark decimals or thousands.
-	ambiguous = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
+	ambiguous = lazyregexp.New(`^[1-9]\d{0,2}[.,]\d{3}$`)
 	// Each of numberForms captures the whole part and the fraction.
-	numberForms = []*regexp.Regexp{
-		regexp.MustCompile(`^(\d*)(?:[.,](\d+))?$`),
-		regexp.MustCompile(`^([1-9]\d{0,2}(?:[\p{Zs}_'’]\d{3})+)(?:[.,](\d+))?$`),
-		regexp.MustCompile(`^([1-9]\d{0,2}(?:,\d{3})+)(?:\.(\d+))?$`),
-		regexp.MustCompile(`^([1-9]\d{0,2}(?:\.\d{3})+)(?:,(\d+))?$`),
+	numberForms = []func() *regexp.Regexp{
+		lazyregexp.New(`^(\d*)(?:[.,](\d+))?$`),
+		lazyregexp.New(`^([1-9]\d{0,2}(?:[\p{Zs}_'’]\d{3})+)(?:[.,](\d+))?$`),
+		lazyregexp.New(`^([1-9]\d{0,2}(?:,\d{3})+)(?:\.(\d+))?$`),
+		lazyregexp.New(`^([1-9]\d{0,2}(?:\.\d{3})+)(?:,(\d+))?$`),
 	}
 )
 
@@ -42,11 +44,11 @@ func parseExact(s string) (*big.Rat, error) {
 	if len(s) > maxNumber {
 		return nil, fmt.Errorf("the number is longer than %d characters", maxNumber)
 	}
-	if ambiguous.MatchString(s) && strings.Contains(s, ",") {
+	if ambiguous().MatchString(s) && strings.Contains(s, ",") {
 		return nil, ambiguityOf(s, "comma")
 	}
 	for _, form := range numberForms {
-		if m := form.FindStringSubmatch(s); m != nil {
+		if m := form().FindStringSubmatch(s); m != nil {
 			if n, ok := new(big.Rat).SetString(digits(m[1]) + "." + m[2]); ok {
 				return n, nil
 			}

@@ -2,8 +2,9 @@ package quantity
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // sizeUnits includes Ki, Mi, Gi and Ti, which Kubernetes uses.
@@ -15,7 +16,7 @@ var sizeUnits = map[string]int64{
 }
 
 // bitUnit matches units such as Mb, in which the letter case looks deliberate and means bits.
-var bitUnit = regexp.MustCompile(`^[KMGT]i?b$`)
+var bitUnit = lazyregexp.New(`^[KMGT]i?b$`)
 
 // ParseSize parses a number of bytes such as 4096, 500MB or 1.5 GiB.
 func ParseSize(s string) (int64, error) {
@@ -25,7 +26,7 @@ func ParseSize(s string) (int64, error) {
 	switch {
 	case number == "":
 		return 0, fmt.Errorf(`%q is not a size like "500 MB" or "128 MiB"`, s)
-	case bitUnit.MatchString(name):
+	case bitUnit().MatchString(name):
 		return 0, fmt.Errorf(unknown+": it could mean bits or bytes; write %sB for bytes", name, name[:len(name)-1])
 	case len(name) == 1 && strings.Contains("KMGT", strings.ToUpper(name)):
 		return 0, fmt.Errorf("%q is ambiguous: write %[2]sB for a power of 1000, or %[2]siB for a power of 1024", name, strings.ToUpper(name))
@@ -42,11 +43,11 @@ func ParseSize(s string) (int64, error) {
 	return n.Int64(), nil
 }
 
-var per = regexp.MustCompile(`(?i)/|[\s\p{Zs}]per[\s\p{Zs}]`)
+var per = lazyregexp.New(`(?i)/|[\s\p{Zs}]per[\s\p{Zs}]`)
 
 // CutPer splits a ratio such as "500 MB/month" or "4 EUR per GB". The denominator is empty if s is
 // not a ratio. Neither result has surrounding space.
 func CutPer(s string) (numerator, denominator string) {
-	parts := append(per.Split(s, 2), "")
+	parts := append(per().Split(s, 2), "")
 	return strings.TrimSpace(parts[0]), strings.TrimSpace(parts[1])
 }

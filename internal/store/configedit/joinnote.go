@@ -3,8 +3,9 @@ package configedit
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // A JoinNote is the part of [JoinFacts] that describes a site's invitation. In the configuration it is a comment,
@@ -18,18 +19,18 @@ type JoinNote struct {
 }
 
 var (
-	joinNote = regexp.MustCompile(`(?m)^# For "sheaf doctor" \(version 1\): it was invited with the LANs \[(.*?)\] and the brokers \[(.*)\]\.` +
+	joinNote = lazyregexp.New(`(?m)^# For "sheaf doctor" \(version 1\): it was invited with the LANs \[(.*?)\] and the brokers \[(.*)\]\.` +
 		`(?:\r?\n# For "sheaf bridge" \(version 1\): the hub makes the TLS connections for \[(.*)\]\.)?`)
-	nameNote   = regexp.MustCompile(`# The hub calls this site (\S+)\.`)
-	originNote = regexp.MustCompile(`# Written by "sheaf join" for invitation (\w+) and key ([\w-]+)\.`)
+	nameNote   = lazyregexp.New(`# The hub calls this site (\S+)\.`)
+	originNote = lazyregexp.New(`# Written by "sheaf join" for invitation (\w+) and key ([\w-]+)\.`)
 )
 
 // parseComments returns the facts in the comments of a configuration.
 func parseComments(text string) (f JoinFacts) {
-	if m := nameNote.FindStringSubmatch(text); m != nil {
+	if m := nameNote().FindStringSubmatch(text); m != nil {
 		f.Name = m[1]
 	}
-	if m := originNote.FindStringSubmatch(text); m != nil {
+	if m := originNote().FindStringSubmatch(text); m != nil {
 		f.Invitation, f.Key = m[1], m[2]
 	}
 	if note, ok := ParseJoinNote(text); ok {
@@ -39,7 +40,7 @@ func parseComments(text string) (f JoinFacts) {
 }
 
 // IsWrittenByJoin reports whether a configuration has the comment that says so.
-func IsWrittenByJoin(text string) bool { return originNote.MatchString(text) }
+func IsWrittenByJoin(text string) bool { return originNote().MatchString(text) }
 
 // Comments returns the facts as comments, without the last line ending.
 func (f JoinFacts) Comments() string {
@@ -48,8 +49,8 @@ func (f JoinFacts) Comments() string {
 
 // UpdateComments replaces those of the comments that a configuration has.
 func (f JoinFacts) UpdateComments(text string) string {
-	text = originNote.ReplaceAllLiteralString(text, f.originComment())
-	text = nameNote.ReplaceAllLiteralString(text, f.nameComment())
+	text = originNote().ReplaceAllLiteralString(text, f.originComment())
+	text = nameNote().ReplaceAllLiteralString(text, f.nameComment())
 	return f.Invited().Update(text)
 }
 
@@ -70,12 +71,12 @@ func (n JoinNote) String() string {
 
 // Update replaces the comment in a configuration, if that has one.
 func (n JoinNote) Update(text string) string {
-	return joinNote.ReplaceAllLiteralString(text, n.String())
+	return joinNote().ReplaceAllLiteralString(text, n.String())
 }
 
 // ParseJoinNote finds the comment in a configuration. It reports false if there is no valid one.
 func ParseJoinNote(text string) (JoinNote, bool) {
-	m := joinNote.FindStringSubmatch(text)
+	m := joinNote().FindStringSubmatch(text)
 	if m == nil {
 		return JoinNote{}, false
 	}

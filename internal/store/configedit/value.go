@@ -3,8 +3,9 @@ package configedit
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // These functions edit any value, whether it is written under a header, with a dotted key or in an
@@ -16,8 +17,8 @@ import (
 var ErrLayout = errors.New("cannot edit this table as it is written; change it by hand")
 
 var (
-	hasIndex    = regexp.MustCompile(`(^|\.)\d+(\.|$)`)
-	endsInIndex = regexp.MustCompile(`\.\d+$`)
+	hasIndex    = lazyregexp.New(`(^|\.)\d+(\.|$)`)
+	endsInIndex = lazyregexp.New(`\.\d+$`)
 )
 
 // Has reports whether the text has a key or a header at the path or inside it.
@@ -60,7 +61,7 @@ func AddTable(text, table string) (string, error) {
 	if err != nil || table == "" || l.defines(table) {
 		return text, err
 	}
-	if c := l.container(table); c != nil && c.inline || hasIndex.MatchString(table) {
+	if c := l.container(table); c != nil && c.inline || hasIndex().MatchString(table) {
 		return l.insert(table, "{}")
 	}
 	return l.appendSection(len(text), "["+table+"]"), nil
@@ -91,7 +92,7 @@ func AddElement(text, array string, fields ...string) (string, error) {
 		return "", fmt.Errorf("%s: %w", array, ErrLayout)
 	case first != nil:
 		return l.appendSection(l.lineEnd(l.lastIn(array).to), text[first.from:first.to], fields...), nil
-	case c != nil && c.inline, hasIndex.MatchString(array):
+	case c != nil && c.inline, hasIndex().MatchString(array):
 		return l.insert(array, "["+inline+"]")
 	}
 	return l.appendSection(len(text), "[["+array+"]]", fields...), nil
@@ -109,7 +110,7 @@ func Unset(text, path string) (string, error) {
 			return text, nil
 		}
 		text = l.remove(e)
-		if e.path == path && endsInIndex.MatchString(path) { // The next element now has this index.
+		if e.path == path && endsInIndex().MatchString(path) { // The next element now has this index.
 			return text, nil
 		}
 	}
@@ -121,7 +122,7 @@ func (l *layout) insert(path, value string) (string, error) {
 	if c != nil {
 		key = path[len(c.path)+1:]
 	}
-	if hasIndex.MatchString(key) {
+	if hasIndex().MatchString(key) {
 		return "", fmt.Errorf("%s: %w", path, ErrLayout)
 	}
 	line := key + " = " + value

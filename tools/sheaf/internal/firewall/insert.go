@@ -2,9 +2,9 @@ package firewall
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -68,11 +68,11 @@ func (c *Chain) nftConditions(p Packet) string {
 	return text
 }
 
-var defaultTunnelName = regexp.MustCompile(`^sheaf\d+$`)
+var defaultTunnelName = lazyregexp.New(`^sheaf\d+$`)
 
 // nftName returns an interface's name in quotes if nft might take it for a keyword.
 func nftName(name string) string {
-	if name == "" || defaultTunnelName.MatchString(name) {
+	if name == "" || defaultTunnelName().MatchString(name) {
 		return name
 	}
 	return strconv.Quote(name)

@@ -21,7 +21,7 @@ var iptablesActions = map[string]action{
 func parseIptables(program, text string) (all []*Chain) {
 	var t *table
 	for line := range strings.Lines(text) {
-		w := words(iptablesWord.FindAllString(line, -1))
+		w := words(iptablesWord().FindAllString(line, -1))
 		switch first := w.next(); {
 		case strings.HasPrefix(first, "*"):
 			t = &table{program: program, family: familyOf(strings.HasPrefix(program, "ip6")), name: first[1:], chains: map[string]*Chain{}}

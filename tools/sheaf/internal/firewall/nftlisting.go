@@ -38,7 +38,7 @@ func (l *nftListing) parseLine(line string) {
 		l.set.parseLine(line)
 		return
 	}
-	w := words(nftWord.FindAllString(line, -1))
+	w := words(nftWord().FindAllString(line, -1))
 	switch first := w.peek(); {
 	case first == "}":
 		l.chain, l.set = nil, nil
@@ -83,7 +83,7 @@ func (s *namedSet) elements() (w words, known bool) {
 	if s == nil || s.unknown {
 		return nil, false
 	}
-	w = nftWord.FindAllString(s.text, -1)
+	w = nftWord().FindAllString(s.text, -1)
 	w.until("{")
 	return w.until("}"), true
 }

@@ -3,10 +3,10 @@ package firewall
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -56,14 +56,14 @@ func (o *openWrt) commands(ctx context.Context, p *plan, passes bool) []string {
 	return append(unique(c), "uci commit firewall", "/etc/init.d/firewall reload")
 }
 
-var notInSectionName = regexp.MustCompile(`\W`)
+var notInSectionName = lazyregexp.New(`\W`)
 
 func (l *lines) addSection(name, kind string, options ...string) {
 	var quoted []string
 	for _, o := range options {
 		quoted = append(quoted, display.ShellQuote(o))
 	}
-	l.addf("uci set firewall.%[1]s=%[2]s; for o in %[3]s; do uci set firewall.%[1]s.$o; done", notInSectionName.ReplaceAllString(name, "_"), kind, strings.Join(quoted, " "))
+	l.addf("uci set firewall.%[1]s=%[2]s; for o in %[3]s; do uci set firewall.%[1]s.$o; done", notInSectionName().ReplaceAllString(name, "_"), kind, strings.Join(quoted, " "))
 }
 
 // A zone is the place of some hosts in the configuration. An interface that is in none has the name "*".
@@ -132,7 +132,7 @@ func (o *openWrt) zonesOf(ctx context.Context, p Packet, shipped string) (zones 
 }
 
 // zoneChain matches the chains to which firewall4 and firewall3 send the packets from a zone.
-var zoneChain = regexp.MustCompile(`^(?:input|forward)_(.+)$|^zone_(.+)_(?:input|forward)$`)
+var zoneChain = lazyregexp.New(`^(?:input|forward)_(.+)$|^zone_(.+)_(?:input|forward)$`)
 
 // runningZones returns the zones to whose chains the running rules send some packets. It follows zones that are
 // defined by a subnet or by a pattern of names.
@@ -143,7 +143,7 @@ func (o *openWrt) runningZones(p Packet) (names []string) {
 		}
 		for i := range c.rules {
 			r := &c.rules[i]
-			found := zoneChain.FindStringSubmatch(r.argument)
+			found := zoneChain().FindStringSubmatch(r.argument)
 			isUsers := !c.table.isNft() && !strings.HasPrefix(r.argument, "zone_") // firewall3 has a chain input_rule.
 			if found == nil || isUsers {
 				continue

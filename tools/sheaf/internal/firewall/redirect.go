@@ -2,10 +2,10 @@ package firewall
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -71,14 +71,14 @@ func (r Redirect) DeleteCommand() string {
 	command := t.program + option("-t", t.name) + option("-D", r.Chain.name)
 	for _, word := range r.rule.text {
 		if len(word) > 1 && word[0] == '"' {
-			word = iptablesEscape.ReplaceAllString(word[1:len(word)-1], "$1")
+			word = iptablesEscape().ReplaceAllString(word[1:len(word)-1], "$1")
 		}
 		command += " " + display.ShellQuote(word)
 	}
 	return command
 }
 
-var iptablesEscape = regexp.MustCompile(`\\(.)`)
+var iptablesEscape = lazyregexp.New(`\\(.)`)
 
 // SparesSourcePort reports whether the rule leaves the connections from a local port alone.
 func (r Redirect) SparesSourcePort(port uint16) bool {

@@ -1,15 +1,16 @@
 package firewall
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // A quoted string is one word, and keeps its quotes so that it cannot be taken for a keyword.
 var (
-	nftWord      = regexp.MustCompile(`"[^"]*"|[{},()]|[^\s;{},()]+`)
-	iptablesWord = regexp.MustCompile(`"(\\.|[^"\\])*"|\S+`)
+	nftWord      = lazyregexp.New(`"[^"]*"|[{},()]|[^\s;{},()]+`)
+	iptablesWord = lazyregexp.New(`"(\\.|[^"\\])*"|\S+`)
 )
 
 // words holds the part of a line that has not been parsed yet.

@@ -3,10 +3,10 @@ package forecast
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/tools/replay/msglog"
 )
 
@@ -36,14 +36,14 @@ type Rule struct {
 const maxBits = 128
 
 var (
-	ruleSyntax = regexp.MustCompile(`^([a-z-]+)(?:[:=/ ]+([1-9]\d{0,2})(?:-([1-9]\d{0,2}))?)?$`)
-	word       = regexp.MustCompile(`[\pL\pM\pN]+`)
+	ruleSyntax = lazyregexp.New(`^([a-z-]+)(?:[:=/ ]+([1-9]\d{0,2})(?:-([1-9]\d{0,2}))?)?$`)
+	word       = lazyregexp.New(`[\pL\pM\pN]+`)
 )
 
 // ParseRule parses one of the Rules. A topic level can also be a range, such as 1-2.
 func ParseRule(text string) (Rule, error) {
 	errSyntax := fmt.Errorf("expected %s, such as topic:2 for site/plant-7/temp", Rules)
-	m := ruleSyntax.FindStringSubmatch(strings.ToLower(strings.TrimSpace(text)))
+	m := ruleSyntax().FindStringSubmatch(strings.ToLower(strings.TrimSpace(text)))
 	if m == nil {
 		return Rule{}, errSyntax
 	}
@@ -76,7 +76,7 @@ func (r Rule) siteOfMessage(m msglog.Message) (string, bool) {
 	case byTopic:
 		name = r.levelsOf(m.Topic)
 	case byClientWords:
-		if words := word.FindAllStringIndex(name, r.n); len(words) == r.n {
+		if words := word().FindAllStringIndex(name, r.n); len(words) == r.n {
 			name = name[:words[r.n-1][1]]
 		}
 	case byClientChars:

@@ -4,17 +4,17 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
 // accessOption matches the names of the options that a repair would extend to all listeners.
-var accessOption = regexp.MustCompile(`^(per_listener_settings|allow_\w+|(password|acl|psk)_file|(auth_|global_)?plugin(_load)?|auto_id_prefix)$`)
+var accessOption = lazyregexp.New(`^(per_listener_settings|allow_\w+|(password|acl|psk)_file|(auth_|global_)?plugin(_load)?|auto_id_prefix)$`)
 
 // A Hazard is a setting of the broker that loses acknowledged messages.
 type Hazard struct{ Problem, Repair string }
@@ -73,7 +73,7 @@ func (h *Host) RecipeHazards(ctx context.Context, gatewayConfig string) (hazards
 func (h *Host) listenerRepair(file string, options mosquitto.Options) string {
 	customised := slices.ContainsFunc(options, func(o mosquitto.Option) bool {
 		fromRecipe := o.Name == "per_listener_settings" || o.Name == "allow_anonymous" || o.Is("password_file", mosquitto.PasswordFile)
-		return accessOption.MatchString(o.Name) && !(fromRecipe && o.File == file)
+		return accessOption().MatchString(o.Name) && !(fromRecipe && o.File == file)
 	})
 	if customised || !slices.Contains(options, mosquitto.Option{File: file, Name: "password_file", Value: mosquitto.PasswordFile}) {
 		return `remove that line, keep one "allow_anonymous false" and one "password_file" for all listeners, and restart mosquitto. ` + localClientsNote

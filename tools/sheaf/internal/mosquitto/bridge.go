@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // A Bridge is a connection that mosquitto makes to another broker.
@@ -65,11 +66,11 @@ func (b Bridge) StaysConnected() bool {
 // A Release is a version of mosquitto. The zero value is an unknown one.
 type Release struct{ Major, Minor, Patch int }
 
-var releaseLine = regexp.MustCompile(`mosquitto version (\d{1,4})\.(\d{1,4})\.(\d{1,4})`)
+var releaseLine = lazyregexp.New(`mosquitto version (\d{1,4})\.(\d{1,4})\.(\d{1,4})`)
 
 // ParseRelease finds the release in the output of "mosquitto -h".
 func ParseRelease(help string) (r Release) {
-	if m := releaseLine.FindStringSubmatch(help); m != nil {
+	if m := releaseLine().FindStringSubmatch(help); m != nil {
 		r.Major, _ = strconv.Atoi(m[1]) // The pattern admits only numbers.
 		r.Minor, _ = strconv.Atoi(m[2])
 		r.Patch, _ = strconv.Atoi(m[3])

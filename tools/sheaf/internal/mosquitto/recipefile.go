@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/internal/base/mqttpacket"
 	"sheaf/internal/store/bridgerecord"
 )
@@ -27,9 +27,9 @@ const (
 )
 
 var (
-	recipeHeader = regexp.MustCompile(`^# Written by "sheaf bridge" \(version (\d+), checksum (\w+)\)\.\n`)
-	recipeSite   = regexp.MustCompile(`(?m)^# Site: (.*)`)
-	recipeBroker = regexp.MustCompile(`(?m)^# Broker: (.*)`)
+	recipeHeader = lazyregexp.New(`^# Written by "sheaf bridge" \(version (\d+), checksum (\w+)\)\.\n`)
+	recipeSite   = lazyregexp.New(`(?m)^# Site: (.*)`)
+	recipeBroker = lazyregexp.New(`(?m)^# Broker: (.*)`)
 )
 
 // A recipeText collects the lines of a recipe.
@@ -224,14 +224,14 @@ func checksum(text string) string { return fmt.Sprintf("%.4x", sha256.Sum256([]b
 
 // IsOutdatedRecipe reports whether sheaf 0.5.0 has written a file, which may have been edited since.
 func IsOutdatedRecipe(text string) bool {
-	header := recipeHeader.FindStringSubmatch(text)
+	header := recipeHeader().FindStringSubmatch(text)
 	return header != nil && header[1] == "1"
 }
 
 // ParseRecipe reads a file that [Recipe.Render] has written. A value that equals its default is returned as zero, so
 // that it follows a new name or broker. The error says why the file is not sheaf's to replace.
 func ParseRecipe(text string) (r Recipe, err error) {
-	header := recipeHeader.FindStringSubmatch(text)
+	header := recipeHeader().FindStringSubmatch(text)
 	bridges := slices.DeleteFunc(parse("", text).Bridges(), func(b Bridge) bool { return b.Name == WatchName })
 	switch {
 	case header == nil:
@@ -248,10 +248,10 @@ func ParseRecipe(text string) (r Recipe, err error) {
 		IsLocalTLS: o.Has("bridge_insecure"), Certificate: o.Get("bridge_certfile"), Key: o.Get("bridge_keyfile"),
 		Refused: Refusals{MQTT5: strings.Contains(text, "\n"+refusedMQTT5), State: strings.Contains(text, "\n"+refusedState)},
 	}
-	if m := recipeSite.FindStringSubmatch(text); m != nil {
+	if m := recipeSite().FindStringSubmatch(text); m != nil {
 		r.Site = m[1]
 	}
-	if m := recipeBroker.FindStringSubmatch(text); m != nil {
+	if m := recipeBroker().FindStringSubmatch(text); m != nil {
 		r.Address = m[1]
 	}
 	if id := o.Get("remote_clientid"); id != r.Site {

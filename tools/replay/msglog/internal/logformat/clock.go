@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // MaxSeconds is the latest time that a pcap file can hold.
@@ -57,7 +58,7 @@ func (c *clock) stamp(f *fields) (Stamp, error) {
 	if text == "" {
 		return Stamp{}, fmt.Errorf("no time: give the messages per second with --rate, or %s", cmp.Or(f.untimed, `add a "time" to every message`))
 	}
-	if date != "" && onlyClock.MatchString(text) {
+	if date != "" && onlyClock().MatchString(text) {
 		text = date + " " + text
 	}
 	s, err := c.parse(text, v.unit, f.spreadsheet)
@@ -95,9 +96,9 @@ func (c *clock) parse(text string, unit time.Duration, spreadsheet bool) (s Stam
 var (
 	// grouped matches a number with thousands separators. A number with a single separator matches only
 	// if it also has a fraction.
-	grouped        = regexp.MustCompile(`^(\d{1,3}(?:,\d{3}){2,}|\d{1,3}(?:\.\d{3}){2,}|\d{1,3}(?:[ '\x{a0}\x{202f}]\d{3})+)([.,]\d+)?$|^(\d{1,3},\d{3})(\.\d+)$|^(\d{1,3}\.\d{3})(,\d+)$`)
-	maybeGrouped   = regexp.MustCompile(`^[1-9]\d{0,2},\d{3}$`)
-	roundedByExcel = regexp.MustCompile(`^\d([.,]\d{1,7})?E\+(09|1\d)$`)
+	grouped        = lazyregexp.New(`^(\d{1,3}(?:,\d{3}){2,}|\d{1,3}(?:\.\d{3}){2,}|\d{1,3}(?:[ '\x{a0}\x{202f}]\d{3})+)([.,]\d+)?$|^(\d{1,3},\d{3})(\.\d+)$|^(\d{1,3}\.\d{3})(,\d+)$`)
+	maybeGrouped   = lazyregexp.New(`^[1-9]\d{0,2},\d{3}$`)
+	roundedByExcel = lazyregexp.New(`^\d([.,]\d{1,7})?E\+(09|1\d)$`)
 )
 
 // parseNumber accepts a decimal comma and thousands separators.
@@ -108,7 +109,7 @@ func parseNumber(text string) (float64, error) {
 	if n, err := strconv.ParseFloat(text, 64); err == nil {
 		return n, nil
 	}
-	if m := grouped.FindStringSubmatch(text); m != nil {
+	if m := grouped().FindStringSubmatch(text); m != nil {
 		text = strings.Join(strings.FieldsFunc(m[1]+m[3]+m[5], func(r rune) bool { return r < '0' || r > '9' }), "") + m[2] + m[4] + m[6]
 	}
 	return strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64)
@@ -134,10 +135,10 @@ func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadshe
 		}
 		return NoReading
 	}
-	if spreadsheet && roundedByExcel.MatchString(text) {
+	if spreadsheet && roundedByExcel().MatchString(text) {
 		return Stamp{}, errors.New("a spreadsheet has rounded it; format the column as a number and save it again")
 	}
-	if strings.Contains(text, ",") && maybeGrouped.MatchString(text) {
+	if strings.Contains(text, ",") && maybeGrouped().MatchString(text) {
 		c.notes.add("the comma in times such as 1,250 was read as a decimal comma")
 	}
 	if unit != 0 {
@@ -165,10 +166,10 @@ const clockPattern = `(\d{1,2}):(\d\d)(?::(\d\d))?(?:[.,:](\d{1,9}))?[\s\x{a0}\x
 	` ?(?:[Zz]|UTC|GMT)? ?(?:([+-])(\d\d?):?(\d\d)?)?(?: ?[A-Z]{1,4}T\b| UTC| \(.*\))?`
 
 var (
-	anyClock   = regexp.MustCompile(clockPattern)
-	onlyClock  = regexp.MustCompile(`^` + clockPattern + `$`)
-	compactISO = regexp.MustCompile(`^(\d{4})(\d\d)(\d\d)[T_ -](\d\d)(\d\d)(\d\d)`)
-	dateToken  = regexp.MustCompile(`\d+|\pL+`)
+	anyClock   = lazyregexp.New(clockPattern)
+	onlyClock  = lazyregexp.New(`^` + clockPattern + `$`)
+	compactISO = lazyregexp.New(`^(\d{4})(\d\d)(\d\d)[T_ -](\d\d)(\d\d)(\d\d)`)
+	dateToken  = lazyregexp.New(`\d+|\pL+`)
 
 	months   = strings.Fields("jan feb mar apr may jun jul aug sep oct nov dec")
 	weekdays = strings.Fields("mon tue wed thu fri sat sun")
@@ -178,9 +179,9 @@ var (
 // an offset is taken as UTC, because only the differences between times matter.
 func (c *clock) fromCalendar(text string) (Stamp, error) {
 	if !strings.Contains(text, ":") {
-		text = compactISO.ReplaceAllString(text, "$1-$2-$3 $4:$5:$6")
+		text = compactISO().ReplaceAllString(text, "$1-$2-$3 $4:$5:$6")
 	}
-	m := anyClock.FindStringSubmatch(text)
+	m := anyClock().FindStringSubmatch(text)
 	if m == nil {
 		return Stamp{}, errTime
 	}
@@ -227,7 +228,7 @@ func (c *clock) fromCalendar(text string) (Stamp, error) {
 func (c *clock) onDate(date string, sinceMidnight time.Duration) (Stamp, error) {
 	var n []int
 	month := 0
-	for _, token := range dateToken.FindAllString(strings.ToLower(date), -1) {
+	for _, token := range dateToken().FindAllString(strings.ToLower(date), -1) {
 		name := token[:min(3, len(token))]
 		if i, err := strconv.Atoi(token); err == nil {
 			n = append(n, i)

@@ -95,7 +95,7 @@ func IsLog(head []byte) bool {
 }
 
 // IsJSON reports whether a file that begins with head is in a JSON format.
-func IsJSON(head []byte) bool { return jsonStart.Match(newText(bytes.NewReader(head)).sample()) }
+func IsJSON(head []byte) bool { return jsonStart().Match(newText(bytes.NewReader(head)).sample()) }
 
 // unreadable lists the files that are likely to be mistaken for a supported log.
 var unreadable = []struct{ pattern, problem string }{
@@ -112,7 +112,7 @@ var unreadable = []struct{ pattern, problem string }{
 // reports whether there is better evidence than that.
 func detect(t *text, timed bool) (f format, likely bool, err error) {
 	sample := t.sample()
-	if jsonStart.Match(sample) {
+	if jsonStart().Match(sample) {
 		return &jsonFormat{text: t}, true, nil
 	}
 	lines := sampleLines(sample)
@@ -123,7 +123,7 @@ func detect(t *text, timed bool) (f format, likely bool, err error) {
 	if table != nil {
 		return table, true, nil
 	}
-	if m := titledJSON.FindSubmatch(sample); m != nil {
+	if m := titledJSON().FindSubmatch(sample); m != nil {
 		t.line += bytes.Count(m[1], []byte("\n"))
 		t.in.Discard(len(m[1]))
 		t.notes.add(fmt.Sprintf("the text above line %d was skipped", t.line))

@@ -5,11 +5,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // A role is the meaning of a column or a JSON key.
@@ -69,7 +70,7 @@ type column struct {
 	unit time.Duration // unit is zero unless the name states the unit of a time.
 }
 
-var word = regexp.MustCompile(`\p{Lu}?[\p{Ll}\d]+|\p{Lu}[\p{Lu}\d]*`)
+var word = lazyregexp.New(`\p{Lu}?[\p{Ll}\d]+|\p{Lu}[\p{Lu}\d]*`)
 
 // parseColumn finds the role of a name, regardless of case, punctuation and fillers.
 func parseColumn(name string) column {
@@ -79,7 +80,7 @@ func parseColumn(name string) column {
 	}
 	c := column{name: name}
 	var all, essential string
-	for _, w := range word.FindAllString(name, -1) {
+	for _, w := range word().FindAllString(name, -1) {
 		w = strings.ToLower(w)
 		all += w
 		if units[w] != 0 {

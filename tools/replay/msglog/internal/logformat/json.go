@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/internal/base/usertext"
 )
 
@@ -19,10 +19,10 @@ import (
 const jsonSpace = `(\s|(#|//|` + fence + `).*\n|/\*(?s:.*?)\*/)*`
 
 // titledJSON matches JSON messages below a few lines of other text, which are its first group.
-var titledJSON = regexp.MustCompile(`^((?:.*\n){1,5}?)\s*(\[\s*)?\{\s*("(?s:.*))?"(?i:topic|subject|channel)"\s*:`)
+var titledJSON = lazyregexp.New(`^((?:.*\n){1,5}?)\s*(\[\s*)?\{\s*("(?s:.*))?"(?i:topic|subject|channel)"\s*:`)
 
 // jsonStart distinguishes JSON from a topic that begins with a brace, and from a time in brackets.
-var jsonStart = regexp.MustCompile(`^` + jsonSpace + `((\[` + jsonSpace + `)*\{` + jsonSpace + `(["']|$)|\[\s*\]?\s*$)`)
+var jsonStart = lazyregexp.New(`^` + jsonSpace + `((\[` + jsonSpace + `)*\{` + jsonSpace + `(["']|$)|\[\s*\]?\s*$)`)
 
 const (
 	maxDepth = 8
@@ -239,7 +239,7 @@ func (j *jsonFormat) column(key string) column {
 	return c
 }
 
-var firstTopic = regexp.MustCompile(`(?i)^\[\s*\{[^\]]*"(topic|subject)"\s*:`)
+var firstTopic = lazyregexp.New(`(?i)^\[\s*\{[^\]]*"(topic|subject)"\s*:`)
 
 // isContainer reports whether the array that comes next holds messages, and is not a payload.
 func (j *jsonFormat) isContainer(key string) bool {
@@ -248,7 +248,7 @@ func (j *jsonFormat) isContainer(key string) bool {
 		return key == "messages"
 	}
 	ahead, _ := j.in.Peek(4 << 10)
-	return firstTopic.Match(ahead)
+	return firstTopic().Match(ahead)
 }
 
 // unescapedTopic reads a topic that mosquitto_sub has printed with %t before the key "hex", if

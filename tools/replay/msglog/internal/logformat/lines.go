@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 // A timePlace is the position of the time in a line.
@@ -34,9 +35,9 @@ type linesFormat struct {
 }
 
 var (
-	hexPayload = regexp.MustCompile(`^([0-9a-fA-F]{2})*$`)
+	hexPayload = lazyregexp.New(`^([0-9a-fA-F]{2})*$`)
 	// spacedTopic matches the rest of a topic with spaces, and the JSON object that shows its end.
-	spacedTopic = regexp.MustCompile(`^([^{\["]+) (\{".*\})$`)
+	spacedTopic = lazyregexp.New(`^([^{\["]+) (\{".*\})$`)
 )
 
 // detectLines chooses the layout that fits the most lines. Among equals it prefers one with a
@@ -144,7 +145,7 @@ func (l *linesFormat) fit(lines []string) (f fit) {
 		if strings.ContainsAny(strings.Trim(topic, "./"), "./") {
 			f.paths++
 		}
-		if hexPayload.MatchString(payload) {
+		if hexPayload().MatchString(payload) {
 			f.hex, f.hexLetters = f.hex+1, f.hexLetters || strings.ContainsFunc(payload, unicode.IsLetter)
 		}
 	}
@@ -217,7 +218,7 @@ func (l *linesFormat) next() (*fields, error) {
 	if err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(line, "{") && len(line) > 1 && jsonStart.MatchString(line) {
+	if strings.HasPrefix(line, "{") && len(line) > 1 && jsonStart().MatchString(line) {
 		return nil, errors.New("found JSON, but the log began with other text; remove what is not a message")
 	}
 	at, topic, payload, ok := l.split(line)
@@ -228,7 +229,7 @@ func (l *linesFormat) next() (*fields, error) {
 		return nil, fmt.Errorf(`found the number %.40q in place of the topic; add a header row such as "time,qos,topic,payload" to CSV, or %s`, topic, recordJSON)
 	}
 	if l.separator == " " && strings.Contains(payload, ` {"`) {
-		if m := spacedTopic.FindStringSubmatch(payload); m != nil {
+		if m := spacedTopic().FindStringSubmatch(payload); m != nil {
 			l.notes.add("words before a JSON payload were read as part of the topic")
 			topic, payload = topic+" "+m[1], m[2]
 		}

@@ -5,22 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"sheaf/internal/base/lazyregexp"
 )
 
 var (
 	// natsHeading matches the line before each message. The groups are the time that the old
 	// program nats-sub puts first, the time of --timestamp or --delta-time, and the description.
-	natsHeading   = regexp.MustCompile(`^([\d/:. ]+ )?\[#\d+\](?: @ (.*?))? (?:Received|Matched reply) ((?:on|JetStream message)\b.*)`)
-	natsCounter   = regexp.MustCompile(`^\S*\[#\d+\]`)
-	natsSubject   = regexp.MustCompile(`^on ("(?:[^"\\]|\\.)*")`)
-	natsInline    = regexp.MustCompile(`^on \[(\S+)\].*?: '(.*)'$`)
-	natsJetStream = regexp.MustCompile(`/ subject: (\S+)(?:.* / time: (.*))?`)
-	natsLog       = regexp.MustCompile(`^[\d/:. ]* ?(Subscribing (on|to) |Listening on \[|Disconnected due to|Reconnected \[)`)
-	natsHeaders   = regexp.MustCompile(`^([\w-]+: .*\n)+\n.`)
+	natsHeading   = lazyregexp.New(`^([\d/:. ]+ )?\[#\d+\](?: @ (.*?))? (?:Received|Matched reply) ((?:on|JetStream message)\b.*)`)
+	natsCounter   = lazyregexp.New(`^\S*\[#\d+\]`)
+	natsSubject   = lazyregexp.New(`^on ("(?:[^"\\]|\\.)*")`)
+	natsInline    = lazyregexp.New(`^on \[(\S+)\].*?: '(.*)'$`)
+	natsJetStream = lazyregexp.New(`/ subject: (\S+)(?:.* / time: (.*))?`)
+	natsLog       = lazyregexp.New(`^[\d/:. ]* ?(Subscribing (on|to) |Listening on \[|Disconnected due to|Reconnected \[)`)
+	natsHeaders   = lazyregexp.New(`^([\w-]+: .*\n)+\n.`)
 )
 
 // natsFormat reads the output of "nats sub": a heading, optional headers, the payload, and
@@ -31,7 +32,7 @@ type natsFormat struct {
 }
 
 func detectNATS(t *text, lines []string) *natsFormat {
-	if slices.ContainsFunc(lines, natsHeading.MatchString) {
+	if slices.ContainsFunc(lines, natsHeading().MatchString) {
 		return &natsFormat{text: t}
 	}
 	return nil
@@ -39,7 +40,7 @@ func detectNATS(t *text, lines []string) *natsFormat {
 
 // isHeading also accepts a damaged heading, which must not pass as part of a payload.
 func isHeading(line string) bool {
-	return strings.Contains(line, "[#") && (natsCounter.MatchString(line) || natsHeading.MatchString(line))
+	return strings.Contains(line, "[#") && (natsCounter().MatchString(line) || natsHeading().MatchString(line))
 }
 
 func (n *natsFormat) next() (*fields, error) {
@@ -49,12 +50,12 @@ func (n *natsFormat) next() (*fields, error) {
 			return nil, err
 		} else if isHeading(line) {
 			n.heading = line
-		} else if !natsLog.MatchString(line) {
+		} else if !natsLog().MatchString(line) {
 			n.notes.add("the lines before the first message were skipped")
 		}
 	}
 	n.start = n.line - 1
-	m := natsHeading.FindStringSubmatch(n.heading)
+	m := natsHeading().FindStringSubmatch(n.heading)
 	if m == nil {
 		return nil, fmt.Errorf("expected a heading of nats sub, not %.60q", n.heading)
 	}
@@ -63,11 +64,11 @@ func (n *natsFormat) next() (*fields, error) {
 		return nil, err
 	}
 	subject, at := "", cmp.Or(m[2], m[1])
-	if s := natsSubject.FindStringSubmatch(m[3]); s != nil {
+	if s := natsSubject().FindStringSubmatch(m[3]); s != nil {
 		subject, _ = strconv.Unquote(s[1]) // An empty subject is reported later.
-	} else if s := natsInline.FindStringSubmatch(m[3]); s != nil {
+	} else if s := natsInline().FindStringSubmatch(m[3]); s != nil {
 		subject, body = s[1], s[2]+"\n"
-	} else if s := natsJetStream.FindStringSubmatch(m[3]); s != nil {
+	} else if s := natsJetStream().FindStringSubmatch(m[3]); s != nil {
 		// For a stored message, --delta-time prints its age instead of its time.
 		subject = s[1]
 		if !strings.Contains(at, ":") {
@@ -80,7 +81,7 @@ func (n *natsFormat) next() (*fields, error) {
 		return nil, errors.New("the message has no payload line; record without --subjects-only")
 	}
 	body = strings.TrimRight(body, "\n")
-	if strings.Contains(body, "\n\n") && natsHeaders.MatchString(body) {
+	if strings.Contains(body, "\n\n") && natsHeaders().MatchString(body) {
 		n.notes.add("NATS headers were counted as part of the payload")
 		body = strings.TrimSuffix(body, "\nnil body")
 	} else if body == "nil body" {
@@ -109,7 +110,7 @@ func (n *natsFormat) body() (string, error) {
 			return b.String(), nil
 		case b.Len()+len(line) > MaxRecord:
 			return "", errTooLong
-		case !strings.HasSuffix(b.String(), "\n\n") || !natsLog.MatchString(line):
+		case !strings.HasSuffix(b.String(), "\n\n") || !natsLog().MatchString(line):
 			b.WriteString(line + "\n")
 		}
 	}

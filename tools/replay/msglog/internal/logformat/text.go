@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"sheaf/internal/base/lazyregexp"
 	"sheaf/internal/base/usertext"
 )
 
@@ -129,11 +129,11 @@ const timedOut = "Timed out"
 const fence = "```"
 
 // commentLine requires a space after the marker, because a topic or a cell can begin with one.
-var commentLine = regexp.MustCompile(`^((#+|//)( |$)|` + fence + `\w*$)`)
+var commentLine = lazyregexp.New(`^((#+|//)( |$)|` + fence + `\w*$)`)
 
 // isFiller reports whether a line between records can be ignored.
 func isFiller(line string) bool {
-	return strings.TrimSpace(line) == "" || line == timedOut || commentLine.MatchString(line)
+	return strings.TrimSpace(line) == "" || line == timedOut || commentLine().MatchString(line)
 }
 
 // startRecord returns the next line that has content, and makes it the start of a record.
