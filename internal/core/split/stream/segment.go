@@ -20,6 +20,7 @@ const (
 	flagURG = header.TCPFlagUrg
 	// flagECE marks a SYN that announces a ClientTLS.
 	flagECE = header.TCPFlagEce
+	flagCWR = header.TCPFlagCwr
 
 	// flagsRefusal marks the only segment of a refused stream. Its credit field carries the outcome.
 	flagsRefusal = flagSYN | flagACK | flagRST
@@ -27,6 +28,8 @@ const (
 	flagsLost = flagFIN | flagRST
 	// flagsClientTLS marks the segment whose payload is a ClientTLS.
 	flagsClientTLS = flagACK | flagECE
+	// flagsExchange marks a question or an answer. Its credit field carries the message's number.
+	flagsExchange = flagACK | flagCWR
 
 	// hopLimit6 is the offset of the hop limit in an IPv6 header (RFC 8200 section 3).
 	hopLimit6 = 7

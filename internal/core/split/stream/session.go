@@ -354,6 +354,7 @@ func (ss *Session) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	ss.bursts.replies.beginFrame()
 	for s := ss.inFlight.first(); s != nil && s.frame <= frames; s = ss.inFlight.first() {
 		s.inFlight.remove()
+		s.exchange.acknowledged()
 		s.acknowledge(s.out.next)
 		s.settle()
 	}
@@ -392,6 +393,7 @@ func (ss *Session) Resume(now time.Duration) {
 			s.in.owed = s.in.owed || s.inFlight.queue != nil && !s.PeerClosed()
 			s.hint.owed = s.hint.owed || s.inFlight.queue != nil && s.hint.used
 			s.resumeClientTLS()
+			s.exchange.resume()
 			s.out.next = s.out.acked
 			s.inFlight.remove()
 			s.waiting.remove()

@@ -52,6 +52,8 @@ type Stream struct {
 	hint hintState
 	tls  clientTLSState
 
+	exchange exchange
+
 	// The stream sends its bytes only after leader has sent all positions before leaderEnd. See [Stream.Follow].
 	leader    *Stream
 	leaderEnd int64
@@ -103,11 +105,12 @@ func (h *sendHalf) released() int64 { return h.written - int64(h.data.len()) }
 
 // A receiveHalf is the direction from the peer to the local host.
 type receiveHalf struct {
-	data     buffer // data holds the bytes that the host has not taken.
-	next     int64  // next is the position that is expected.
-	consumed int64  // consumed counts the bytes that the host has taken.
-	fin, rst bool
-	isCut    bool // isCut is set if the last segment with bytes seems to have been cut off.
+	data        buffer // data holds the bytes that the host has not taken.
+	next        int64  // next is the position that is expected.
+	consumed    int64  // consumed counts the bytes that the host has taken.
+	fin, rst    bool
+	isCut       bool // isCut is set if the last segment with bytes seems to have been cut off.
+	isAbandoned bool // isAbandoned is the result of WasAbandoned.
 
 	window    int64
 	limit     int64         // limit is the credit that segments announce.
@@ -318,7 +321,7 @@ func (s *Stream) notify() {
 
 // pending reports whether the stream has a segment to send.
 func (s *Stream) pending() bool {
-	return s.out.next < s.out.end() || s.in.owed || s.owesHint() || s.tls.owed
+	return s.out.next < s.out.end() || s.in.owed || s.owesHint() || s.tls.owed || s.owesPost()
 }
 
 // isBacklog reports whether the stream has too many unsent bytes to be served while the link is full.
@@ -333,6 +336,9 @@ func (s *Stream) nextSegment(size int) Segment {
 	if out.next > 0 && s.tls.owed {
 		s.tls.owed = false
 		return s.clientTLSSegment()
+	}
+	if out.next > 0 && s.owesPost() {
+		return s.postSegment()
 	}
 	g := Segment{Key: s.key, flags: flagACK, seq: s.isn + uint32(out.next), ack: s.peerISN + uint32(in.next)}
 	if out.next > 0 && s.owesHint() {
@@ -401,6 +407,9 @@ func (s *Stream) receive(g *Segment) bool {
 	if g.flags == flagsClientTLS {
 		return s.receiveClientTLS(g)
 	}
+	if g.flags == flagsExchange {
+		return s.receivePost(g)
+	}
 	if len(g.payload) > 0 && s.awaitsClientTLS() {
 		return false
 	}
@@ -439,7 +448,7 @@ func (s *Stream) receive(g *Segment) bool {
 			s.outcome = NoRoom
 		}
 		s.noteRejection()
-		in.rst = true
+		in.rst, in.isAbandoned = true, in.next == 1
 		s.detach()
 	case g.flags&flagSYN != 0:
 		in.next++
@@ -478,7 +487,7 @@ func (s *Stream) detach() {
 	if s.detached {
 		return
 	}
-	s.detached, s.out.data, s.leader = true, buffer{}, nil
+	s.detached, s.out.data, s.leader, s.exchange.own = true, buffer{}, nil, nil
 	s.waiting.remove()
 	s.inFlight.remove()
 	s.session.forget(s)
