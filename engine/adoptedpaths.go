@@ -77,6 +77,9 @@ func (s *steering) dialTunnel(ctx context.Context, client, server netip.AddrPort
 		return nil, netstack.ErrNoAnswer
 	}
 	leg, err := hub.Split.Dial(ctx, client, server, isOptimistic)
+	if signed := s.keyless.Find(server); signed != nil && err == nil && leg.CanAsk() {
+		return signed.NewConn(leg, client), nil
+	}
 	if !errors.Is(err, split.ErrPacketMode) {
 		return leg, err
 	}

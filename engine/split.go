@@ -29,7 +29,7 @@ func (g *Gateway) openSplit() error {
 		TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Pool: g.memory.Connections(), Route: g.splitPeer,
 		Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect), NoStack: !netstack.HasStack,
 		Reflector: g.reflector, OpenReflector: g.openReflector,
-		Adopted: g.splitHub, ServeAdopted: g.serveAdopted,
+		Adopted: g.splitHub, ServeAdopted: g.serveAdopted, Intercept: g.interceptStream,
 		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
 		Write: func(packets [][]byte) { _ = g.local.write(packets) },
 	})

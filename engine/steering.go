@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/steer"
+	"sheaf/engine/internal/tlsterm"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
@@ -31,6 +32,8 @@ type steering struct {
 	hubs atomic.Pointer[[]*peers.Peer]
 	// packets opens the connections through the tunnel in packet mode.
 	packets *packetleg.Dialer
+	// keyless has the servers whose TLS the hub can sign for.
+	keyless tlsterm.KeylessServers
 	// forwardCheck may be nil. It does not change once the gateway runs.
 	forwardCheck func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error
 }
@@ -52,6 +55,7 @@ func (g *Gateway) openSteering() {
 		return
 	}
 	s := &steering{packets: packetleg.New(g.relayStackConfig())}
+	s.keyless.Reserve, s.keyless.Log = g.split.ReserveTLS, g.log
 	if g.reflector != nil {
 		s.packets = packetleg.InKernel(g.reflector.NewSide(reflector.SideConfig{Sockets: g.split.Sockets()}))
 	}
@@ -219,6 +223,8 @@ func (g siteGateway) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) 
 			survey.Endpoints = append(survey.Endpoints, a)
 		}
 	}
+	_, withKeys := adoptedAtHub(cfg)
+	g.steering.keyless.Set(withKeys)
 	g.steering.Configure(survey)
 	return g.steering.Problem()
 }

@@ -25,8 +25,16 @@ func (s *Stack) Intercept(owner func(client netip.Addr) string, find func(client
 	})
 }
 
+// RelayRequest is like [Stack.Intercept] for one request that has not come through the stack, and shares its limits.
+// The listener is the result of Intercept. RelayRequest returns when the connection has ended.
+//
+// Deprecated: Only sheaf itself needs this.
+func RelayRequest(listener io.Closer, r Request, i *Interception) {
+	listener.(*Terminator).intercept(r, i)
+}
+
 // intercept relays one connection until it ends.
-func (t *Terminator) intercept(r *stack.Request, i *Interception) {
+func (t *Terminator) intercept(r Request, i *Interception) {
 	if i == nil {
 		r.Refuse(system.ECONNREFUSED)
 		return
@@ -35,31 +43,35 @@ func (t *Terminator) intercept(r *stack.Request, i *Interception) {
 	if i.Front != nil {
 		tlsCost = 2 * budget.TLSCost
 	}
-	ready, release, ok := t.admit(r, tlsCost)
+	ready, share, ok := t.admit(r, tlsCost)
 	if !ok {
 		i.Report(t.limitError())
 		r.Refuse(system.ECONNREFUSED)
 		return
 	}
-	defer release()
+	defer share.release()
 	ctx, cancel := context.WithCancel(i.Context)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	client, server, err := t.setUpInterception(ctx, r, i)
+	ends, err := t.setUpInterception(ctx, r, i)
 	ready()
 	if err != nil {
 		return
 	}
+	share.shrink(max(tlsCost-int64(ends.Sessions)*budget.TLSCost, 0))
 	defer context.AfterFunc(ctx, func() {
-		client.Reset()
-		server.Reset()
+		ends.Client.Reset()
+		ends.Server.Reset()
 	})()
-	t.group.Splice(client, server)
+	t.group.Splice(ends.Client, ends.Server)
+	if i.Ended != nil {
+		i.Ended()
+	}
 }
 
 // setUpInterception dials the server before it answers the request, so that the client sees a failure.
-func (t *Terminator) setUpInterception(ctx context.Context, r *stack.Request, i *Interception) (client, server relay.End, err error) {
-	wanted, cancel := r.WhileWanted(ctx)
+func (t *Terminator) setUpInterception(ctx context.Context, r Request, i *Interception) (tlsproxy.Ends, error) {
+	wanted, cancel := whileWanted(ctx, r)
 	defer cancel()
 	dialling, cancel := context.WithTimeout(wanted, t.cfg.Limits.DialTimeout)
 	defer cancel()
@@ -67,13 +79,13 @@ func (t *Terminator) setUpInterception(ctx context.Context, r *stack.Request, i 
 	i.Report(err)
 	if err != nil {
 		r.Refuse(err)
-		return nil, nil, err
+		return tlsproxy.Ends{}, err
 	}
 	socket := relay.NewSocket(conn)
 	stream, err := r.Accept()
 	if err != nil {
 		socket.Reset()
-		return nil, nil, err
+		return tlsproxy.Ends{}, err
 	}
 	handshakes, cancel := context.WithTimeoutCause(ctx, t.cfg.Limits.Handshake, system.ETIMEDOUT)
 	defer cancel()

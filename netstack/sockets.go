@@ -40,6 +40,13 @@ func (r *SocketRelay) Admit() bool { return r.memory.Admit(budget.ConnectionCost
 // Release returns what Admit has reserved.
 func (r *SocketRelay) Release() { r.memory.Release(budget.ConnectionCost) }
 
+// AdmitTLS reserves the memory of one TLS session until release is called, and reports whether there was room.
+//
+// Deprecated: Only sheaf itself needs this.
+func (r *SocketRelay) AdmitTLS() (release func(), ok bool) {
+	return func() { r.memory.Release(budget.TLSCost) }, r.memory.Admit(budget.TLSCost)
+}
+
 // Splice is like [Stack.Splice].
 func (r *SocketRelay) Splice(a *Socket, b Stream) {
 	relay.Splice(a, relay.StreamEnd{Stream: b}, r.memory)

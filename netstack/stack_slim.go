@@ -45,3 +45,8 @@ type wholeStack interface {
 func NewStack(StackConfig) (*Stack, error) {
 	return nil, errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the full build")
 }
+
+// RelayRequest refuses every request in the slim build.
+//
+// Deprecated: Only sheaf itself needs this.
+func RelayRequest(_ io.Closer, r Request, _ *Interception) { r.Refuse(errors.ErrUnsupported) }

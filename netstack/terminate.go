@@ -101,12 +101,26 @@ func (cfg *TerminateConfig) covers(a netip.Addr) bool {
 	return slices.ContainsFunc(cfg.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// reserve holds the memory and the backlog slot of one of the stack's requests until ready is called.
+// reserve holds the memory and the backlog slot of a request that has any, until ready is called.
 func reserve(r Request) (ready func(), ok bool) {
-	if r, ok := r.(*stack.Request); ok {
+	type reserver interface {
+		Reserve() (ready func(), ok bool)
+	}
+	if r, ok := r.(reserver); ok {
 		return r.Reserve()
 	}
 	return func() {}, true
+}
+
+// whileWanted returns a context that also ends when the client gives its attempt up, if the request notices that.
+func whileWanted(ctx context.Context, r Request) (context.Context, context.CancelFunc) {
+	type abandonable interface {
+		WhileWanted(context.Context) (context.Context, context.CancelFunc)
+	}
+	if r, ok := r.(abandonable); ok {
+		return r.WhileWanted(ctx)
+	}
+	return context.WithCancel(ctx)
 }
 
 // dispatch serves a request, unless its upstream intercepts it.
@@ -123,14 +137,14 @@ func (t *Terminator) dispatch(r *stack.Request) {
 
 // serve relays one connection until it ends.
 func (t *Terminator) serve(r Request) {
-	ready, release, ok := t.admit(r, t.tlsCost(r))
+	ready, share, ok := t.admit(r, t.tlsCost(r))
 	if !ok {
 		t.stack.terminals.Refused.Add(1)
 		t.reportLimit(r)
 		r.Refuse(system.ECONNREFUSED)
 		return
 	}
-	defer release()
+	defer share.release()
 	client, server, err := t.setUp(r)
 	ready()
 	if err == nil {
@@ -167,27 +181,45 @@ func (t *Terminator) tlsCost(r Request) (cost int64) {
 	return cost
 }
 
+// A reservation is the memory and the owner's slot of one connection.
+type reservation struct {
+	terminator *Terminator
+	owner      string
+	bytes      int64
+}
+
+// shrink returns some of the memory.
+func (r *reservation) shrink(bytes int64) {
+	r.bytes -= bytes
+	r.terminator.stack.memory.Release(bytes)
+}
+
+func (r *reservation) release() {
+	r.shrink(r.bytes)
+	r.terminator.connectionShares.Release(r.owner)
+}
+
 // admit reserves memory and one of the owner's slots for a connection. The caller must call ready
-// after the set-up, and release when the connection has ended.
-func (t *Terminator) admit(r Request, tlsCost int64) (ready, release func(), ok bool) {
+// after the set-up, and release the reservation when the connection has ended.
+func (t *Terminator) admit(r Request, tlsCost int64) (ready func(), _ *reservation, ok bool) {
 	client, _ := r.Addrs()
-	owner, memory := t.cfg.Owner(client.Addr()), t.stack.memory
+	memory := t.stack.memory
+	share := &reservation{terminator: t, owner: t.cfg.Owner(client.Addr()), bytes: tlsCost}
+	if _, isInStack := r.(*stack.Request); !isInStack { // The stack's own requests reserve this themselves.
+		share.bytes += budget.ConnectionCost
+	}
 	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.Active.Load(), memory.Room(budget.ConnectionCost+tlsCost))
-	if !t.connectionShares.Take(owner, free) {
+	if !t.connectionShares.Take(share.owner, free) {
 		return nil, nil, false
 	}
-	if !memory.Admit(tlsCost) {
-		t.connectionShares.Release(owner)
+	if !memory.Admit(share.bytes) {
+		t.connectionShares.Release(share.owner)
 		return nil, nil, false
-	}
-	release = func() {
-		memory.Release(tlsCost)
-		t.connectionShares.Release(owner)
 	}
 	if ready, ok = reserve(r); !ok {
-		release()
+		share.release()
 	}
-	return ready, release, ok
+	return ready, share, ok
 }
 
 // setUp dials the server, answers the request and completes any TLS handshakes. It counts failures.
@@ -270,12 +302,8 @@ func (b socketBackend) Establish(_ context.Context, session *tlsproxy.Session) (
 
 // dialBackend connects to the server that stands behind the address that the client asked for.
 func (t *Terminator) dialBackend(r Request) (backend, error) {
-	ctx := t.ctx
-	if r, ok := r.(*stack.Request); ok {
-		wanted, cancel := r.WhileWanted(ctx)
-		defer cancel()
-		ctx = wanted
-	}
+	ctx, stop := whileWanted(t.ctx, r)
+	defer stop()
 	client, server := r.Addrs()
 	if upstream := t.cfg.Upstreams[server]; upstream != nil {
 		return tlsproxy.Connect(ctx, upstream, client, server, t.cfg.Limits.DialTimeout)

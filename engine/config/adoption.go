@@ -18,6 +18,9 @@ type Adoption struct {
 	PrivateKey  string `toml:"private_key"`
 	// To is the ADDR:PORT to which a NAT leads the devices, if it does not lead the hub there too.
 	To string `toml:"to"`
+	// Sign says whether the hub signs for sites that end the devices' TLS. If it is nil, the hub does so unless the
+	// certificate is valid for more than the site has adopted.
+	Sign *bool `toml:"sign"`
 
 	// Copy is where root's commands keep a copy of the two files. It is empty unless the table was read from a file.
 	Copy string `toml:"-"`

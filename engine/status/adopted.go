@@ -15,6 +15,11 @@ type AdoptedServer struct {
 	// TLS is set if the hub has a certificate for the server, and UsesCopy if it cannot read the original.
 	TLS      bool `json:"tls,omitempty"`
 	UsesCopy bool `json:"uses_copy,omitempty"`
+	// TLSAtSites counts the connections whose TLS has ended at their site. TLSAtHub and TLSEncrypted count those whose
+	// TLS has ended at the hub or has stayed encrypted. Their keys are the reasons, as clauses that follow "because".
+	TLSAtSites   uint64            `json:"tls_at_sites,omitempty"`
+	TLSAtHub     map[string]uint64 `json:"tls_at_hub,omitempty"`
+	TLSEncrypted map[string]uint64 `json:"tls_encrypted,omitempty"`
 	// Faults says why the hub cannot resolve or reach the server.
 	Faults []string `json:"faults,omitempty"`
 }

@@ -34,6 +34,8 @@ type PeerSummary struct {
 	Paths *Paths `json:"paths,omitempty"`
 	// PacketMode is as in [Split].
 	PacketMode int `json:"packet_mode_connections,omitempty"`
+	// CrossingTLS says why the TLS of the peer's devices crosses the link, so that split mode cannot batch their messages.
+	CrossingTLS string `json:"crossing_tls,omitempty"`
 	// Warning is the text of the peer's first [Verdict] with [AnswerNo], or else its EndpointFault.
 	Warning string `json:"warning,omitempty"`
 	// Bill covers the current billing month. PreviousBill is zero until a month has ended.

@@ -51,6 +51,8 @@ type TLSServer struct {
 	Servers []string  `json:"servers"`
 	To      string    `json:"to"`
 	Until   time.Time `json:"certificate_until"`
+	// IsKeyless is set at a site that ends an adopted server's TLS with its hub's signatures. Until is zero then.
+	IsKeyless bool `json:"keyless,omitempty"`
 	// Fault explains why changed certificate files could not be loaded.
 	Fault string `json:"fault,omitempty"`
 	// Failed counts failed handshakes by reason.

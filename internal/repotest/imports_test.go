@@ -27,6 +27,7 @@ var layers = map[string]string{
 	"internal/base/prefixtable": "",
 	"internal/base/system":      "",
 	"internal/base/tcpsegment":  "",
+	"internal/base/tlshello":    "",
 
 	"internal/core/binding":  "parsers parsers/builtin",
 	"internal/core/hubname":  "std",
@@ -96,7 +97,8 @@ var layers = map[string]string{
 	"engine/internal/admin":       "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link tunnel",
 	"engine/internal/vm":          "engine/config engine/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":   "engine/config engine/internal/probe netstack netstack/vsock",
-	"engine/internal/tlsterm":     "engine/internal/layer4 engine/internal/probe internal/store/siteidentity engine/config engine/status engine/credentials netstack parsers/ip tunnel",
+	"engine/internal/keyless":     "engine/credentials internal/core/split/stream netstack",
+	"engine/internal/tlsterm":     "engine/internal/keyless internal/core/split/stream engine/internal/layer4 engine/internal/probe internal/store/siteidentity engine/config engine/status engine/credentials netstack parsers/ip tunnel",
 	"engine/internal/adoptrelay":  "engine/config internal/core/split/stream engine/internal/layer4 engine/internal/hostnames engine/internal/settings engine/internal/tlsterm engine/status internal/store/setkeys netstack parsers/ip",
 	"engine/internal/hostnames":   "internal/store/configedit",
 	"engine/internal/tlskeys":     "engine/config engine/status engine/aggregate/seal engine/keylog parsers",

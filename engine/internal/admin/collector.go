@@ -354,7 +354,9 @@ func (out scrape) secrets(s *status.Secrets) {
 func (out scrape) tlsServer(s *status.TLSServer) {
 	server := s.Servers[0]
 	out.gauge(tlsServerOpen, float64(s.Stats.Active), server)
-	out.gauge(tlsServerExpiry, float64(s.Until.Unix()), server)
+	if !s.IsKeyless {
+		out.gauge(tlsServerExpiry, float64(s.Until.Unix()), server)
+	}
 	out.flag(tlsServerFaults, s.Fault != "", server)
 	out.count(tlsServerHandshakes, s.Stats.Opened-s.Stats.Resumed, server, "full")
 	out.count(tlsServerHandshakes, s.Stats.Resumed, server, "resumed")

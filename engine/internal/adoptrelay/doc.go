@@ -13,7 +13,8 @@
 //  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs
 //     no forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure
 //     and uses the direct path.
-//  4. With a certificate, a [tlsterm.StandIn] decrypts in between.
+//  4. With a certificate, a [tlsterm.StandIn] decrypts in between, or signs for a site that does. A stream of split
+//     mode then needs no stack, and goes to [Hub.RelayStream].
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
 //

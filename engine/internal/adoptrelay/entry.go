@@ -46,6 +46,26 @@ type target struct {
 	standIn  *tlsterm.StandIn
 	// hasKeys is set if the hub gets the TLS session keys, from the stand-in or from a [[tls]] table.
 	hasKeys bool
+	signing signing
+}
+
+// signing is the value of the sign key.
+type signing uint8
+
+const (
+	signForAdoptedNames signing = iota
+	signAlways
+	signNever
+)
+
+func signingOf(table config.Adoption) signing {
+	switch {
+	case table.Sign == nil:
+		return signForAdoptedNames
+	case *table.Sign:
+		return signAlways
+	}
+	return signNever
 }
 
 func newEntry(server string) *entry {
@@ -82,6 +102,7 @@ func (h *Hub) update(e *entry) (changed bool) {
 		if err != nil {
 			skipped = append(skipped, err.Error())
 		} else {
+			t.signing = signingOf(table)
 			targets = append(targets, t)
 		}
 	}

@@ -299,6 +299,7 @@ func (h *Hub) Report(s *status.Gateway) {
 		if e.standIn != nil {
 			var tls status.TLSServer
 			tls, out.UsesCopy = e.standIn.Status()
+			e.standIn.Report(&out)
 			s.TLSServers, out.TLS = append(s.TLSServers, tls), true
 		}
 		s.Adopted = append(s.Adopted, out)

@@ -2,21 +2,26 @@ package adoptrelay
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"sync/atomic"
 
 	"sheaf/engine/internal/layer4"
+	"sheaf/engine/internal/tlsterm"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 )
 
 // A relay holds the stack in which the devices' connections end. It is opened for the first server that needs it.
 type relay struct {
-	stack   atomic.Pointer[netstack.Stack]
-	started chan struct{}
-	closed  bool // The hub's lock guards closed.
+	stack atomic.Pointer[netstack.Stack]
+	// listener is set before stack is.
+	listener io.Closer
+	started  chan struct{}
+	closed   bool // The hub's lock guards closed.
 }
 
 // openStack opens the stack, unless it is open. The caller holds mu.
@@ -31,7 +36,7 @@ func (h *Hub) openStack() error {
 	if err != nil {
 		return err
 	}
-	if _, err := stack.Intercept(h.cfg.Owner, h.intercept); err != nil {
+	if h.relay.listener, err = stack.Intercept(h.cfg.Owner, h.intercept); err != nil {
 		return errors.Join(err, stack.Close())
 	}
 	h.relay.stack.Store(stack)
@@ -102,8 +107,44 @@ func (h *Hub) grantFor(client, server netip.AddrPort) *grant {
 	return nil
 }
 
-// intercept says how a new connection is relayed.
+// A Stream is a site's stream to an adopted server, which has yet to be connected.
+type Stream interface {
+	netstack.Request
+	tlsterm.Asker
+	// Watch learns of each socket to the server, and returns the connection to use in its place.
+	Watch(net.Conn) net.Conn
+}
+
+// TakesStream reports whether the hub relays a client's stream to a server itself, because it has that server's key.
+func (h *Hub) TakesStream(client, server netip.AddrPort) bool {
+	g := h.grantFor(client, server)
+	return g != nil && !g.hasEnded() && g.target.Load().standIn != nil
+}
+
+// RelayStream relays a stream that TakesStream has accepted, until it ends.
+func (h *Hub) RelayStream(s Stream) {
+	client, server := s.Addrs()
+	i := h.interceptFor(client, server, s)
+	if i != nil {
+		dial := i.Dial
+		i.Dial = func(ctx context.Context) (net.Conn, error) {
+			c, err := dial(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return s.Watch(c), nil
+		}
+	}
+	netstack.RelayRequest(h.relay.listener, s, i)
+}
+
+// intercept says how a new connection in the stack is relayed.
 func (h *Hub) intercept(client, server netip.AddrPort) *netstack.Interception {
+	return h.interceptFor(client, server, nil)
+}
+
+// interceptFor says how a new connection is relayed. The asker is nil unless it is a stream.
+func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *netstack.Interception {
 	g := h.grantFor(client, server)
 	if g == nil || g.hasEnded() || !g.target.Load().isRelayed {
 		return nil
@@ -119,7 +160,10 @@ func (h *Hub) intercept(client, server netip.AddrPort) *netstack.Interception {
 		},
 	}
 	if t.standIn != nil {
-		t.standIn.Prepare(i, client.Addr(), &g.exempt)
+		t.standIn.Prepare(i, &tlsterm.Device{
+			Address: client.Addr(), Site: &g.tls, Asker: asker,
+			CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(t, leaf) },
+		})
 	}
 	return i
 }

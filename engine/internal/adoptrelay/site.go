@@ -2,6 +2,9 @@ package adoptrelay
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -11,6 +14,7 @@ import (
 
 	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/tlsterm"
+	"sheaf/internal/base/brokercert"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers/ip"
 )
@@ -30,6 +34,7 @@ type Site struct {
 
 // A grant lets one site connect to one address.
 type grant struct {
+	site   *Site
 	server netip.AddrPort
 	target atomic.Pointer[target]
 	// ctx ends with the grant, which resets its connections.
@@ -37,7 +42,7 @@ type grant struct {
 	cancel context.CancelFunc
 	// ending is set once the server has been given back. The hub's lock guards it.
 	ending *time.Timer
-	exempt tlsterm.Exemptions
+	tls    tlsterm.Site
 }
 
 func (g *grant) hasEnded() bool { return g.ctx.Err() != nil }
@@ -126,7 +131,7 @@ func (h *Hub) grant(s *Site, targets []*target, delay time.Duration) {
 	for _, t := range targets {
 		g := s.find(t.server)
 		if g == nil || g.hasEnded() {
-			g = &grant{server: t.server}
+			g = &grant{site: s, server: t.server}
 			g.ctx, g.cancel = context.WithCancel(context.Background())
 		}
 		if g.ending != nil {
@@ -177,4 +182,50 @@ func (s *Site) Entry(server netip.AddrPort) (name string, hasKeys bool) {
 		return t.entry.server, t.hasKeys
 	}
 	return "", false
+}
+
+var errSigningOff = errors.New("sign = false is set in [[adoption]]")
+
+// checkSigning returns why the site must get no signature for a target's certificate, or nil.
+func (s *Site) checkSigning(t *target, leaf *x509.Certificate) error {
+	switch t.signing {
+	case signAlways:
+		return nil
+	case signNever:
+		return errSigningOff
+	}
+	var hosts []string
+	for _, g := range s.all() {
+		if !g.hasEnded() {
+			hosts = append(hosts, g.target.Load().entry.host, g.server.Addr().String())
+		}
+	}
+	return brokercert.CheckNames(leaf, hosts)
+}
+
+// CrossingTLS says why the TLS of the site's devices crosses the link to an adopted server for which the hub has
+// keys. It returns "" if no such reason is known.
+func (s *Site) CrossingTLS() string {
+	for _, g := range s.all() {
+		if clause := s.crossing(g); clause != "" && !g.hasEnded() {
+			return fmt.Sprintf("TLS to %s %s", g.target.Load().entry.server, clause)
+		}
+	}
+	return ""
+}
+
+func (s *Site) crossing(g *grant) string {
+	t := g.target.Load()
+	switch {
+	case !t.hasKeys:
+		return ""
+	case t.standIn == nil:
+		return "crosses the link, because a [[tls]] table serves it"
+	}
+	if leaf := t.standIn.Leaf(); leaf != nil {
+		if err := s.checkSigning(t, leaf); err != nil {
+			return tlsterm.AtHub(err)
+		}
+	}
+	return g.tls.Crossing()
 }

@@ -154,7 +154,7 @@ func TestServerMaySpeakFirst(t *testing.T) {
 }
 
 func TestRenewals(t *testing.T) {
-	r, _ := newTLSRig(t)
+	r, first := newTLSRig(t)
 	issue := func(ca *certtest.CA, name string) tls.Certificate {
 		return ca.Issue(t, certtest.Leaf{Hosts: []string{name}})
 	}
@@ -163,22 +163,31 @@ func TestRenewals(t *testing.T) {
 		certtest.Write(t, r.dir, "broker", c)
 		r.standIns()[0].Poll()
 	}
+	wantPresented := func(when string, want tls.Certificate) {
+		t.Helper()
+		got, state := r.try(&tls.Config{InsecureSkipVerify: true})
+		if got != "decrypted" || !state.PeerCertificates[0].Equal(want.Leaf) || len(state.PeerCertificates) != len(want.Certificate) {
+			t.Errorf("%s, the connection is %s, or has another chain than the broker", when, got)
+		}
+	}
 	next := issue(r.ca, brokerName)
 	atHub(next)
-	r.want("before the broker has the new certificate", "decrypted")
+	wantPresented("before the broker has the new certificate", first)
 
 	next = issue(r.ca, brokerName)
 	certtest.Write(t, r.dir, "broker", next)
 	atBroker(next)
-	r.want("before the hub has looked at the new files", "decrypted")
-
-	atBroker(issue(r.ca, brokerName))
-	r.want("with a certificate that the hub cannot verify", "failed", "encrypted")
-	r.wantFault("another certificate")
+	wantPresented("before the hub has looked at the new files", next)
 
 	next.Certificate = append(next.Certificate, r.ca.Certificate.Raw)
+	atBroker(next)
+	wantPresented("with another chain for the same key", next)
+
 	atHub(next)
-	r.want("once the hub's chain has the issuer", "decrypted")
+	atBroker(issue(r.ca, brokerName))
+	r.want("with a valid successor whose key the hub lacks", "failed", "encrypted")
+	r.wantFault("another certificate")
+
 	for _, impostor := range []tls.Certificate{issue(r.ca, "www.example.net"), issue(certtest.NewCA(t, "CA"), brokerName)} {
 		r.standIns()[0].Retry()
 		atBroker(impostor)

@@ -25,6 +25,18 @@ func (p *Peer) tlsServer() verdict.TLSServer {
 	return t
 }
 
+// crossingTLS says why the TLS of the peer's devices crosses the link, or returns "".
+func (p *Peer) crossingTLS() string {
+	if reason := p.Adopted.CrossingTLS(); reason != "" {
+		return reason
+	}
+	if c := p.ciphertext(); c.Unbroken > 0 && p.Adopted.Has(c.Server) && !p.Adopted.Decrypts(c.Server) {
+		name, _ := p.Adopted.Entry(c.Server)
+		return "TLS to " + name + " stays encrypted, because the hub has no certificate for it"
+	}
+	return ""
+}
+
 // namedAddresses returns the addresses at which a hub or a site stands for a broker with TLS, and those with passthrough.
 func namedAddresses(cfg *config.Config) (named, passthrough []netip.Addr) {
 	add := func(servers []netip.AddrPort, hasPassthrough bool) {

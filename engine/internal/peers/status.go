@@ -49,6 +49,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	if split != nil {
 		row.PacketMode = split.PacketMode
 	}
+	row.CrossingTLS = p.crossingTLS()
 	if s.Up {
 		verdicts := p.verdicts(p.reachability(), split)
 		if i := slices.IndexFunc(verdicts, func(v status.Verdict) bool { return v.Answer == status.AnswerNo }); i >= 0 {

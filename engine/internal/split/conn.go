@@ -23,13 +23,16 @@ type conn struct {
 	readable, writable chan struct{}
 	timer              *timerwheel.Timer
 	timerAt            time.Duration
-	queued             bool // queued is set while the connection is in Peer.woken.
+	queued             bool      // queued is set while the connection is in Peer.woken.
+	stepped            broadcast // stepped fires after each step.
 
 	cancelDial func()    // cancelDial is set while the server's end connects.
 	slot       *dialSlot // slot is the dial slot at the server's end, until the server has answered.
 	// awaitsOutcome is set while the client's end can still learn whether the server has accepted.
 	// With an older peer or after an abort it cannot, because a failure can then look like a success.
 	awaitsOutcome bool
+	// takesQuestions is set at the server's end while a [Request] may still take the peer's questions.
+	takesQuestions bool
 }
 
 // newConn registers a connection. The caller holds mu.
@@ -115,6 +118,8 @@ func (c *conn) step(now time.Duration) {
 	}
 	c.countImpatience(a.Resent, a.Abandoned)
 	c.chargeClient()
+	c.declineQuestion(now)
+	c.stepped.send()
 	c.schedule(now, a.Deadline)
 }
 

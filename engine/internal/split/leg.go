@@ -45,6 +45,10 @@ func (x *Proxy) HasRoom() bool {
 	return !x.IsFull() && memory.Limit-memory.Held >= min(spareMemory, memory.Limit/4)
 }
 
+// ReserveTLS reserves the memory of one TLS session until release is called, and reports whether there was room. The
+// proxy must have been started.
+func (x *Proxy) ReserveTLS() (release func(), ok bool) { return x.sockets.AdmitTLS() }
+
 // Terminate gives a client's segment to the stack. The packet is borrowed, and the peer of its server may be nil.
 func (x *Proxy) Terminate(h *ip.Header, p *Peer) {
 	if client, server, ok := layer4.ConnectionOf(h); ok {
@@ -105,7 +109,7 @@ func (l Leg) TryRead(b []byte) (int, error) {
 func (l Leg) Unacknowledged() int {
 	l.peer.mu.Lock()
 	defer l.peer.mu.Unlock()
-	return l.stream.Unacknowledged()
+	return l.stream.Unacknowledged() + l.stream.UnacknowledgedPost()
 }
 
 // Attach makes the stream follow its client's connection, which must be one of the proxy's stack.

@@ -61,6 +61,9 @@ type Config struct {
 	// ServeAdopted serves a client until ctx ends, if the site chooses that connection's path. Otherwise
 	// it reports false. It may be nil.
 	ServeAdopted func(ctx context.Context, r netstack.Request) bool
+	// Intercept returns the function that connects a peer's stream to its server and relays it, if the gateway does
+	// that in place of a host. Otherwise it returns nil. It is called without a lock, and may be nil.
+	Intercept func(client, server netip.AddrPort) func(*Request)
 	// IsOwn reports whether an address is this host's.
 	IsOwn func(netip.Addr) bool
 	// Write sends packets to the hosts. They are borrowed for the call.

@@ -29,15 +29,27 @@ const portsPoll = 10 * time.Millisecond
 func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 	x, key := p.proxy, s.Key()
 	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
-	c.slot = x.dials.join(key.Local, p)
+	c.slot, c.takesQuestions = x.dials.join(key.Local, p), true
 	if p.portQueues == nil {
 		p.portQueues = make(map[stream.Key][]*conn)
 	}
 	p.portQueues[key] = append(p.portQueues[key], c)
-	if p.isDraining() || !x.start(func() { x.connect(c, client, key.Local) }) {
+	if p.isDraining() || !x.start(func() { x.serveStream(c, client, key.Local) }) {
 		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then reach a running gateway.
 		c.close(now)
 	}
+}
+
+// serveStream relays a stream that the peer has opened, or fails it.
+func (x *Proxy) serveStream(c *conn, client, server netip.AddrPort) {
+	if x.cfg.Intercept != nil {
+		if serve := x.cfg.Intercept(client, server); serve != nil {
+			x.intercept(&Request{conn: c, client: client, server: server}, serve)
+			return
+		}
+	}
+	c.endQuestions()
+	x.connect(c, client, server)
 }
 
 func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
@@ -117,13 +129,10 @@ func (x *Proxy) claimPorts(key stream.Key, c *conn) bool {
 func (c *conn) dialInSlot(dial func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(c.peer.proxy.ctx, dialTimeout)
 	defer cancel()
-	c.lock()
-	c.cancelDial = cancel
-	if c.core.IsAborted() {
-		cancel()
-	}
+	c.cancelOnAbort(cancel)
+	c.peer.mu.Lock()
 	slot := c.slot
-	c.unlock()
+	c.peer.mu.Unlock()
 	if err := slot.wait(ctx); err != nil {
 		return err
 	}
@@ -131,6 +140,16 @@ func (c *conn) dialInSlot(dial func(context.Context) error) error {
 	c.recordAttempt(monitor.Pending)
 	c.unlock()
 	return dial(ctx)
+}
+
+// cancelOnAbort calls cancel if c is aborted before its server has accepted.
+func (c *conn) cancelOnAbort(cancel func()) {
+	c.lock()
+	defer c.unlock()
+	c.cancelDial = cancel
+	if c.core.IsAborted() {
+		cancel()
+	}
 }
 
 // releaseSlot lets the next connection dial, because the server has answered this one or it has ended.

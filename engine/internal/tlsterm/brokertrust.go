@@ -2,6 +2,7 @@ package tlsterm
 
 import (
 	"bytes"
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -10,53 +11,49 @@ import (
 
 var errOtherCertificate = errors.New("the broker presents another certificate than the hub has")
 
-// verifyBroker accepts a broker that has the hub's key. Around a renewal, one of them has the new certificate
-// before the other. It therefore also accepts the keys that the hub has had, and a valid successor.
-func (s *StandIn) verifyBroker(state tls.ConnectionState) error {
-	if s.knows(state.PeerCertificates[0]) {
-		return nil
+// keyFor returns the hub's key for the certificate that a broker presents.
+//
+// Around a renewal, the hub or the broker has the new key before the other. The hub therefore reads its files again
+// for an unknown key, and also uses the keys that it has had.
+func (s *StandIn) keyFor(state *tls.ConnectionState) (crypto.PrivateKey, error) {
+	leaf := state.PeerCertificates[0]
+	key := s.findKey(leaf)
+	if key == nil {
+		s.Poll()
+		key = s.findKey(leaf)
 	}
-	s.Poll()
-	if s.knows(state.PeerCertificates[0]) || isSuccessor(state.PeerCertificates, &s.current().Certificates[0]) {
-		return nil
+	if key == nil {
+		return nil, errOtherCertificate
 	}
-	return errOtherCertificate
+	return key, nil
 }
 
-func (s *StandIn) knows(leaf *x509.Certificate) bool {
+func (s *StandIn) findKey(leaf *x509.Certificate) crypto.PrivateKey {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
-	isSame := func(key []byte) bool { return bytes.Equal(key, leaf.RawSubjectPublicKeyInfo) }
-	return isSame(s.pair.Leaf.RawSubjectPublicKeyInfo) || slices.ContainsFunc(s.earlier, isSame)
-}
-
-// isSuccessor reports whether a chain is valid for all the names of the hub's own certificate, and comes from
-// a CA in the hub's own chain or from one that the system trusts.
-func isSuccessor(chain []*x509.Certificate, own *tls.Certificate) bool {
-	names := slices.Clone(own.Leaf.DNSNames)
-	for _, address := range own.Leaf.IPAddresses {
-		names = append(names, address.String())
-	}
-	leaf := chain[0]
-	lacks := func(name string) bool {
-		return !slices.Contains(leaf.DNSNames, name) && leaf.VerifyHostname(name) != nil
-	}
-	if slices.ContainsFunc(names, lacks) || len(names) == 0 && !bytes.Equal(leaf.RawSubject, own.Leaf.RawSubject) {
-		return false
-	}
-	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
-	for _, c := range chain[1:] {
-		options.Intermediates.AddCert(c)
-	}
-	for _, der := range own.Certificate[1:] {
-		if issuer, err := x509.ParseCertificate(der); err == nil {
-			options.Roots.AddCert(issuer)
+	for _, pair := range s.pairs {
+		if bytes.Equal(pair.Leaf.RawSubjectPublicKeyInfo, leaf.RawSubjectPublicKeyInfo) {
+			return pair.PrivateKey
 		}
 	}
-	if _, err := leaf.Verify(options); err == nil {
-		return true
+	return nil
+}
+
+// imitate returns the settings with which the hub presents what the broker has presented in a completed handshake. A
+// device that pins a certificate thereby gets the same as without the tunnel. They become the current settings.
+func (s *StandIn) imitate(state *tls.ConnectionState) (*tls.Config, error) {
+	key, err := s.keyFor(state)
+	if err != nil {
+		return nil, err
 	}
-	options.Roots = nil
-	_, err := leaf.Verify(options)
-	return err == nil && len(names) > 0 // A public CA vouches only for these names.
+	certificate := tls.Certificate{Leaf: state.PeerCertificates[0], PrivateKey: key}
+	for _, c := range state.PeerCertificates {
+		certificate.Certificate = append(certificate.Certificate, c.Raw)
+	}
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	if !slices.EqualFunc(s.config.Certificates[0].Certificate, certificate.Certificate, bytes.Equal) {
+		s.present(certificate)
+	}
+	return s.config, nil
 }

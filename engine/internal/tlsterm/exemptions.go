@@ -18,40 +18,49 @@ const (
 	maxFailingClients = 64
 )
 
-// Exemptions says which clients of one site get their connections relayed without being decrypted, because
+var (
+	errFailingClient = errors.New("the device's last handshakes have failed")
+	errFailingSite   = errors.New("the handshakes of many devices at its site have failed")
+)
+
+// exemptions says which clients of one site get their connections relayed without being decrypted, because
 // decrypting them has failed. Each site has its own, so that none can take the savings from another. The zero
 // value has none, and is safe for concurrent use.
-type Exemptions struct {
+type exemptions struct {
 	mu         sync.Mutex
 	generation int       // generation is that of the [StandIn] when the fields below were set.
 	until      time.Time // until is when they are forgotten.
-	wholeSite  bool
+	wholeSite  error     // wholeSite is why all clients are exempt, or nil.
 	failures   map[netip.Addr]int
 }
 
 // expire forgets what is out of date. The caller holds mu.
-func (e *Exemptions) expire(generation int) {
+func (e *exemptions) expire(generation int) {
 	if generation > e.generation || time.Now().After(e.until) {
-		e.generation, e.wholeSite, e.failures = max(e.generation, generation), false, nil
+		e.generation, e.wholeSite, e.failures = max(e.generation, generation), nil, nil
 	}
 }
 
-func (e *Exemptions) has(client netip.Addr, generation int) bool {
+// reason returns why a client is exempt, or nil.
+func (e *exemptions) reason(client netip.Addr, generation int) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.expire(generation)
-	return e.wholeSite || e.failures[client] >= maxFailures
+	if e.wholeSite == nil && e.failures[client] >= maxFailures {
+		return errFailingClient
+	}
+	return e.wholeSite
 }
 
-func (e *Exemptions) addSite(generation int) {
+func (e *exemptions) addSite(generation int, why error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.expire(generation)
-	e.wholeSite, e.until = true, time.Now().Add(exemptionTime)
+	e.wholeSite, e.until = why, time.Now().Add(exemptionTime)
 }
 
 // count records the result of an attempt to decrypt a client's connection.
-func (e *Exemptions) count(client netip.Addr, generation int, err error) {
+func (e *exemptions) count(client netip.Addr, generation int, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.expire(generation)
@@ -63,7 +72,7 @@ func (e *Exemptions) count(client netip.Addr, generation int, err error) {
 	}
 	e.until = time.Now().Add(exemptionTime)
 	if e.failures[client] == 0 && len(e.failures) == maxFailingClients {
-		e.wholeSite = true
+		e.wholeSite = errFailingSite
 		return
 	}
 	if e.failures == nil {

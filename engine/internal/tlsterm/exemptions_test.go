@@ -10,11 +10,11 @@ import (
 
 func TestExemptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var e Exemptions
+		var e exemptions
 		client, other := netip.MustParseAddr("10.1.0.1"), netip.MustParseAddr("10.2.0.1")
 		want := func(when string, generation int, forClient, forOther bool) {
 			t.Helper()
-			if a, b := e.has(client, generation), e.has(other, generation); a != forClient || b != forOther {
+			if a, b := e.reason(client, generation) != nil, e.reason(other, generation) != nil; a != forClient || b != forOther {
 				t.Errorf("%s: the client is exempt: %v, and another: %v", when, a, b)
 			}
 		}

@@ -31,7 +31,7 @@ const maxErrorText = 300
 // handshakes counts and logs the clients' handshakes with one TLS server.
 type handshakes struct {
 	server string // server names it in the log.
-	front  *netstack.TLSFront
+	stats  func() netstack.TLSFrontStats
 	log    *slog.Logger
 
 	warn   rate.Sometimes
@@ -42,12 +42,17 @@ type handshakes struct {
 	openedBefore uint64
 }
 
-// newHandshakes starts a TLS server, whose Failed function it supplies.
-func newHandshakes(server string, cfg netstack.TLSFrontConfig, log *slog.Logger) *handshakes {
-	s := &handshakes{server: server, log: log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
+// newHandshakes returns counters whose stats function the caller must set.
+func newHandshakes(server string, log *slog.Logger) *handshakes {
+	return &handshakes{server: server, log: log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
+}
+
+// newFront starts the TLS server whose handshakes are counted. It supplies the Failed function.
+func (s *handshakes) newFront(cfg netstack.TLSFrontConfig) *netstack.TLSFront {
 	cfg.Failed = s.countFailure
-	s.front = netstack.NewTLSFront(cfg)
-	return s
+	front := netstack.NewTLSFront(cfg)
+	s.stats = front.Stats
+	return front
 }
 
 func (s *handshakes) countFailure(client netip.AddrPort, err error) {
@@ -60,7 +65,7 @@ func (s *handshakes) countFailure(client netip.AddrPort, err error) {
 	s.failed[why]++
 	if !isPortCheck {
 		s.lastFailure = status.HandshakeFailure{At: time.Now(), Client: client.Addr(), Reason: why, Error: fmt.Sprintf("%.*s", maxErrorText, err)}
-		s.openedBefore = s.front.Stats().Opened
+		s.openedBefore = s.stats().Opened
 	}
 	s.mu.Unlock()
 	if !isPortCheck {
@@ -121,7 +126,7 @@ func failure(err error) string {
 func (s *handshakes) report(out status.TLSServer) status.TLSServer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Failed, out.Stats = maps.Clone(s.failed), s.front.Stats()
+	out.Failed, out.Stats = maps.Clone(s.failed), s.stats()
 	if out.Stats.Opened <= s.openedBefore || time.Since(s.lastFailure.At) < status.Recent {
 		out.Failure = s.lastFailure
 	}

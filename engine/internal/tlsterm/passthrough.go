@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"sheaf/internal/base/dial"
+	"sheaf/internal/base/tlshello"
 	"sheaf/netstack"
 )
 
@@ -31,7 +32,7 @@ func (s *server) terminates(hello *tls.ClientHelloInfo) bool {
 	isOther := func(protocol string) bool { return !slices.Contains(cfg.NextProtos, protocol) }
 	offersOnlyOwn := len(hello.SupportedProtos) > 0 && !slices.ContainsFunc(hello.SupportedProtos, isOther)
 	hasName := hello.ServerName == "" || certificate.Leaf.VerifyHostname(hello.ServerName) == nil
-	return offersOnlyOwn && hasName && canAnswer(*hello, certificate)
+	return offersOnlyOwn && hasName && tlshello.CanAnswer(*hello, certificate)
 }
 
 // passThrough makes an upstream relay the clients whose TLS no site has terminated, if they ask for the given name.

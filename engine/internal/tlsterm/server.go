@@ -17,6 +17,7 @@ type server struct {
 	remote      netip.AddrPort // remote is the backend if that is behind a peer.
 	passthrough bool
 	credentials *credentials.Credentials
+	front       *netstack.TLSFront
 	*handshakes
 }
 
@@ -42,7 +43,8 @@ func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err
 	if t.Passthrough {
 		front.Terminates = s.terminates
 	}
-	s.handshakes = newHandshakes(s.addrs[0].String(), front, g.Log)
+	s.handshakes = newHandshakes(s.addrs[0].String(), g.Log)
+	s.front = s.newFront(front)
 	return s, nil
 }
 

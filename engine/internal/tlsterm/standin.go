@@ -3,13 +3,12 @@ package tlsterm
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -23,25 +22,31 @@ import (
 // PollInterval is how often [StandIn.Poll] should be called.
 const PollInterval = 2 * time.Second
 
-// maxEarlierKeys limits the replaced keys that a broker may still use, because it has not been reloaded.
-const maxEarlierKeys = 4
+// maxPairs limits the keys that the hub keeps. A broker may still use a replaced one, because it has not been reloaded.
+const maxPairs = 5
 
-var errAsksForCertificate = errors.New("the broker asks for client certificates")
+var (
+	errUnreadable = errors.New("the hub cannot read its certificate")
+	errExpired    = errors.New("the hub's certificate has expired")
+)
 
-// A StandIn terminates TLS with an adopted broker's own certificate, and connects to that broker's TLS
-// listener. Its clients could reach the broker without it. Whenever it cannot serve one as the broker
+// A StandIn terminates TLS with an adopted broker's own key, or signs for a site that does, and connects to that
+// broker's TLS listener. Its clients could reach the broker without it. Whenever it cannot serve one as the broker
 // would, it therefore leaves the connection encrypted instead of failing.
 type StandIn struct {
 	*handshakes
-	host  string
-	Files brokercert.Files
+	front    *netstack.TLSFront
+	outcomes outcomes
+	host     string
+	Files    brokercert.Files
 	// base has the settings that all certificates share, and the keys of the session tickets.
 	base *tls.Config
 
-	filesMu sync.Mutex // filesMu guards the fields below.
-	pair    *brokercert.Pair
-	config  *tls.Config // config is nil until a pair has been read.
-	earlier [][]byte    // earlier holds the public keys of replaced certificates.
+	filesMu sync.Mutex         // filesMu guards the fields below.
+	pair    *brokercert.Pair   // pair is nil until the files have been read.
+	pairs   []*brokercert.Pair // pairs has it and those that it has replaced.
+	// config presents the chain that the broker was last seen with, or that of a newer pair. It is nil if pair is.
+	config *tls.Config
 	// fault is why the files could not be read twice in a row, and lastErr the result of the last attempt.
 	fault, lastErr error
 	// generation ends all exemptions when it changes.
@@ -56,7 +61,8 @@ func NewStandIn(server string, files brokercert.Files, keyLog io.Writer, log *sl
 	s := &StandIn{Files: files}
 	s.host, _, _ = net.SplitHostPort(server)
 	s.base = &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: credentials.Suites, KeyLogWriter: keyLog, DynamicRecordSizingDisabled: true}
-	s.handshakes = newHandshakes(server, netstack.TLSFrontConfig{Config: s.current}, log)
+	s.handshakes = newHandshakes(server, log)
+	s.front = s.newFront(netstack.TLSFrontConfig{Config: s.current})
 	s.Poll()
 	return s
 }
@@ -65,6 +71,17 @@ func (s *StandIn) current() *tls.Config {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	return s.config
+}
+
+// presented returns the certificate that the broker is expected to present. A pair must have been read.
+func (s *StandIn) presented() *tls.Certificate { return &s.current().Certificates[0] }
+
+// Leaf returns the first certificate of the chain that the hub presents, or nil.
+func (s *StandIn) Leaf() *x509.Certificate {
+	if cfg := s.current(); cfg != nil {
+		return cfg.Certificates[0].Leaf
+	}
+	return nil
 }
 
 // Poll reads the files again. Invalid ones leave the previous certificate in use.
@@ -88,14 +105,17 @@ func (s *StandIn) Poll() {
 
 // use makes a pair the current one. The caller holds filesMu.
 func (s *StandIn) use(pair *brokercert.Pair) {
-	if s.pair != nil {
-		s.earlier = append(s.earlier[max(0, len(s.earlier)+1-maxEarlierKeys):], s.pair.Leaf.RawSubjectPublicKeyInfo)
-	}
-	s.pair, s.config = pair, s.base.Clone()
-	s.config.Certificates = []tls.Certificate{pair.Certificate}
-	s.config.WrapSession, s.config.UnwrapSession = s.base.EncryptTicket, s.base.DecryptTicket
+	s.pair, s.pairs = pair, append(s.pairs[max(0, len(s.pairs)+1-maxPairs):], pair)
+	s.present(pair.Certificate)
 	s.generation, s.refusal = s.generation+1, nil
 	s.log.Info("read the certificate of an adopted server", "server", s.server, "certificate_until", pair.Leaf.NotAfter, "copy", pair.IsCopy)
+}
+
+// present makes new settings for a certificate. The caller holds filesMu.
+func (s *StandIn) present(certificate tls.Certificate) {
+	s.config = s.base.Clone()
+	s.config.Certificates = []tls.Certificate{certificate}
+	s.config.WrapSession, s.config.UnwrapSession = s.base.EncryptTicket, s.base.DecryptTicket
 }
 
 // Retry ends all exemptions.
@@ -105,71 +125,42 @@ func (s *StandIn) Retry() {
 	s.generation, s.refusal = s.generation+1, nil
 }
 
-// Prepare makes an interception decrypt a client's connection if it can. The exemptions are those of the client's site.
-func (s *StandIn) Prepare(i *netstack.Interception, client netip.Addr, exempt *Exemptions) {
+func (s *StandIn) currentGeneration() int {
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	return s.generation
+}
+
+// obstacle returns why a device's connections stay encrypted whatever it sends, or nil.
+func (s *StandIn) obstacle(d *Device) error {
 	s.filesMu.Lock()
 	pair, generation := s.pair, s.generation
 	s.filesMu.Unlock()
-	if pair == nil || time.Now().After(pair.Leaf.NotAfter) || exempt.has(client, generation) {
-		return
+	switch {
+	case pair == nil:
+		return errUnreadable
+	case time.Now().After(pair.Leaf.NotAfter):
+		return errExpired
 	}
-	i.Front = s.front
-	i.ToServer = func(hello *tls.ClientHelloInfo) *tls.Config { return s.toServer(hello, pair) }
-	i.ClientDone = func(err error) { exempt.count(client, generation, err) }
-	i.ServerFailed = func(err error) {
-		s.warn.Do(func() { s.log.Warn("TLS handshake with an adopted server failed", "server", s.server, "err", err) })
-		if !errors.Is(err, errAsksForCertificate) && !errors.Is(err, errOtherCertificate) {
-			exempt.count(client, generation, err)
-			return
-		}
-		s.filesMu.Lock()
-		defer s.filesMu.Unlock()
-		s.refusal, s.refusedAt = err, time.Now()
-		exempt.addSite(s.generation)
-	}
+	return d.Site.exempt.reason(d.Address, generation)
 }
 
-// toServer returns the settings with which the gateway repeats a client's request to the broker, or nil if it
-// cannot answer that client itself.
-func (s *StandIn) toServer(hello *tls.ClientHelloInfo, pair *brokercert.Pair) *tls.Config {
-	if !s.servesName(hello.ServerName, pair) || !canAnswer(*hello, &pair.Certificate) {
-		return nil
-	}
-	cfg := &tls.Config{
-		ServerName: hello.ServerName, NextProtos: slices.Clone(hello.SupportedProtos), DynamicRecordSizingDisabled: true,
-		MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12,
-		InsecureSkipVerify: true, VerifyConnection: s.verifyBroker,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, errAsksForCertificate },
-	}
-	if slices.Contains(hello.SupportedVersions, tls.VersionTLS13) { // A broker that insists on it must still refuse other clients.
-		cfg.MaxVersion = tls.VersionTLS13
-	}
-	return cfg
+// exemptSite leaves a site's connections encrypted for a while, because of what the broker does.
+func (s *StandIn) exemptSite(site *Site, why error) {
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	s.refusal, s.refusedAt = why, time.Now()
+	site.exempt.addSite(s.generation, why)
 }
 
 // servesName reports whether a client asks for this broker. Other names may belong to other servers at the same port.
-func (s *StandIn) servesName(name string, pair *brokercert.Pair) bool {
-	return name == "" || strings.EqualFold(name, s.host) || strings.EqualFold(name, pair.Leaf.Subject.CommonName) || pair.Leaf.VerifyHostname(name) == nil
+func (s *StandIn) servesName(name string) bool {
+	leaf := s.presented().Leaf
+	return name == "" || strings.EqualFold(name, s.host) || strings.EqualFold(name, leaf.Subject.CommonName) || leaf.VerifyHostname(name) == nil
 }
 
-// These are what crypto/tls supports in TLS 1.3, for which [tls.ClientHelloInfo.SupportsCertificate] checks neither.
-var (
-	suites13 = []uint16{tls.TLS_AES_128_GCM_SHA256, tls.TLS_AES_256_GCM_SHA384, tls.TLS_CHACHA20_POLY1305_SHA256}
-	curves   = []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
-)
-
-// canAnswer reports whether the gateway shares a version, a cipher suite and a signature scheme with a client.
-func canAnswer(hello tls.ClientHelloInfo, certificate *tls.Certificate) bool {
-	hello.ServerName = ""
-	if hello.SupportsCertificate(certificate) != nil {
-		return false
-	}
-	return !slices.Contains(hello.SupportedVersions, tls.VersionTLS13) || intersect(hello.CipherSuites, suites13) && intersect(hello.SupportedCurves, curves)
-}
-
-func intersect[T comparable](a, b []T) bool {
-	return slices.ContainsFunc(a, func(v T) bool { return slices.Contains(b, v) })
-}
+// Report adds where the connections' TLS has ended to a status.
+func (s *StandIn) Report(out *status.AdoptedServer) { s.outcomes.report(out) }
 
 // Status returns the counters, and whether the certificate comes from the copy.
 func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {

@@ -27,6 +27,7 @@ const (
 	PINGREQ    Type = 12
 	PINGRESP   Type = 13
 	DISCONNECT Type = 14
+	AUTH       Type = 15
 )
 
 const (

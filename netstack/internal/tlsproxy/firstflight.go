@@ -6,11 +6,17 @@ import (
 	"errors"
 	"io"
 
+	"sheaf/internal/base/tlshello"
 	"sheaf/netstack/internal/relay"
 )
 
 // errHelloRead stops crypto/tls once it has parsed a ClientHello, or has read too much to find one.
 var errHelloRead = errors.New("the client's first flight has been read")
+
+var (
+	errNoHello      = errors.New("the device does not begin with a ClientHello")
+	errSmallRecords = errors.New("the device asks for a fragment length or record size that is too small for the certificates")
+)
 
 // A firstFlight is what a client has sent before any answer.
 type firstFlight struct {
@@ -24,7 +30,7 @@ func readFirstFlight(ctx context.Context, own *tls.Config, client relay.Stream) 
 	defer context.AfterFunc(ctx, client.Reset)()
 	reader := &helloReader{streamConn: streamConn{stream: client, handshaking: true}}
 	var first [1]byte
-	if _, err := io.ReadFull(reader, first[:]); err == nil && first[0] == recordHandshake {
+	if _, err := io.ReadFull(reader, first[:]); err == nil && first[0] == tlshello.ContentType {
 		reader.unread = first[:]
 		parser := own.Clone()
 		parser.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -42,20 +48,15 @@ func (f firstFlight) replay(client relay.Stream) relay.Stream {
 	return &replayedStream{Stream: client, unread: f.bytes}
 }
 
-// canBeAnswered reports whether the flight is a ClientHello whose sender has room for the gateway's certificates.
-func (f firstFlight) canBeAnswered(own *tls.Config) bool {
-	return f.hello != nil && chainFits(own, recordLimit(f.bytes))
-}
-
-// chainFits reports whether the certificates fit into one of the client's records. crypto/tls does not
-// fragment its handshake to suit a client.
-func chainFits(own *tls.Config, limit int) bool {
-	const messageOverhead, entryOverhead = 8, 5 // RFC 8446 section 4.4.2.
-	size := messageOverhead
-	for _, der := range own.Certificates[0].Certificate {
-		size += entryOverhead + len(der)
+// checkAnswerable returns an error unless the flight is a ClientHello whose sender has room for the gateway's certificates.
+func (f firstFlight) checkAnswerable(own *tls.Config) error {
+	switch {
+	case f.hello == nil:
+		return errNoHello
+	case !tlshello.ChainFits(own.Certificates[0].Certificate, tlshello.RecordLimit(f.bytes)):
+		return errSmallRecords
 	}
-	return size <= limit
+	return nil
 }
 
 // A helloReader lets crypto/tls parse a ClientHello without answering it. All that it reads is kept in flight.
@@ -70,7 +71,7 @@ func (r *helloReader) Read(b []byte) (int, error) {
 		r.unread = r.unread[n:]
 		return n, nil
 	}
-	room := maxHelloFlight - len(r.flight)
+	room := tlshello.MaxFlight - len(r.flight)
 	if room == 0 {
 		return 0, errHelloRead
 	}

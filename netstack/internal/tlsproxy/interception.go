@@ -15,7 +15,8 @@ import (
 )
 
 // An Interception relays one connection to the server that its client asked for. Unlike an [Upstream], it
-// dials exactly once and changes no byte, so it works for every client that could reach the server directly.
+// changes no byte, so it works for every client that could reach the server directly. It dials once, unless Delegate
+// has used that connection in vain.
 type Interception struct {
 	// Context resets the connection when it ends.
 	Context context.Context
@@ -28,58 +29,138 @@ type Interception struct {
 	// else, and is not called for one that sends nothing. No byte passes before that. It may be nil.
 	Admit func(*tls.ClientHelloInfo) error
 
+	// Delegate lets another gateway terminate the client's TLS, and may be nil. It is called before the client is
+	// read, and may call secure once, for the gateway's own handshake with the server. It reports whether the client's
+	// stream now carries the decrypted bytes. An error means that the client has sent nothing.
+	Delegate func(ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error)) (isDecrypted bool, err error)
+	// Passed learns why a connection stays encrypted, unless ToServer has decided that. The reason is nil without a
+	// Front. Ended is called when a relayed connection has ended. Both may be nil.
+	Passed func(reason error)
+	Ended  func()
+
 	// Front terminates the client's TLS. If it is nil, the fields below are not used.
 	Front *Server
 	// ToServer returns the settings for the gateway's own handshake with the server. If it returns nil,
 	// the connection is relayed without being decrypted.
 	ToServer func(*tls.ClientHelloInfo) *tls.Config
+	// ToClient returns the settings for the client's handshake, given the server's. If it is nil, they are the Front's.
+	ToClient func(*tls.ConnectionState) (*tls.Config, error)
 	// ServerFailed is called if that handshake fails. Otherwise ClientDone gets the result of the client's.
 	ServerFailed, ClientDone func(error)
 }
 
+// Ends are the two ends of an intercepted connection.
+type Ends struct {
+	Client, Server relay.End
+	// Sessions counts the TLS sessions that the gateway has for them.
+	Sessions int
+}
+
 // Intercept returns the two ends to splice for an accepted client and the socket to its server. After an
 // error, it has closed the client and reset the server. The context limits the handshakes.
-//
-// The server's handshake comes first, so that the client gets the ALPN protocol that the server has chosen.
-func Intercept(ctx context.Context, i *Interception, client relay.Stream, server *relay.Socket, from, to netip.AddrPort) (near, far relay.End, err error) {
-	if i.Admit != nil {
-		admitted, err := i.admit(ctx, client)
-		if err != nil {
-			client.Reset()
-			client.Close()
-			server.Reset()
-			return nil, nil, err
-		}
-		client = admitted
-	}
-	if i.Front == nil {
-		return relay.StreamEnd{Stream: client}, server, nil
-	}
-	own := i.Front.cfg.Config()
-	replayed, toServer := i.readHello(ctx, own, client, server)
-	if toServer == nil {
-		return relay.StreamEnd{Stream: replayed}, server, nil
-	}
-	secured := newTLSSocketEnd(server, server.Conn, toServer)
-	if err := secured.conn.HandshakeContext(ctx); err != nil {
-		i.ServerFailed(err)
-		client.Reset()
-		client.Close()
-		server.Reset()
-		return nil, nil, err
-	}
-	if protocol := secured.conn.ConnectionState().NegotiatedProtocol; protocol != "" {
-		own = own.Clone()
-		own.NextProtos = []string{protocol}
-	}
-	session, err := i.Front.accept(ctx, own, &streamConn{stream: replayed, client: from, server: to, handshaking: true})
-	i.ClientDone(err)
+func Intercept(ctx context.Context, i *Interception, client relay.Stream, server *relay.Socket, from, to netip.AddrPort) (Ends, error) {
+	p := &interceptor{Interception: i, client: client, server: server, from: from, to: to}
+	ends, err := p.run(ctx)
 	if err != nil {
+		if !p.hasAlerted {
+			client.Reset()
+		}
 		client.Close()
-		server.Reset()
-		return nil, nil, err
+		p.server.Reset()
 	}
-	return relay.StreamEnd{Stream: session}, secured, nil
+	return ends, err
+}
+
+// An interceptor sets up one connection.
+type interceptor struct {
+	*Interception
+	client   relay.Stream
+	server   *relay.Socket
+	from, to netip.AddrPort
+	// hasAlerted is set if the client's handshake has failed. A reset could overtake the alert that gives the reason.
+	hasAlerted bool
+}
+
+func (p *interceptor) run(ctx context.Context) (_ Ends, err error) {
+	if p.Admit != nil {
+		if p.client, err = p.admit(ctx, p.client); err != nil {
+			return Ends{}, err
+		}
+	}
+	if p.Delegate != nil {
+		if secured, err := p.delegate(ctx); secured != nil || err != nil {
+			return Ends{Client: relay.StreamEnd{Stream: p.client}, Server: secured, Sessions: 1}, err
+		}
+	}
+	var toServer *tls.Config
+	if p.Front == nil {
+		p.pass(nil)
+	} else {
+		p.client, toServer = p.readHello(ctx, p.Front.cfg.Config(), p.client, p.server)
+	}
+	if toServer == nil {
+		return Ends{Client: relay.StreamEnd{Stream: p.client}, Server: p.server}, nil
+	}
+	return p.terminate(ctx, toServer)
+}
+
+// delegate returns the server's end if another gateway has terminated the client's TLS. Otherwise it leaves a socket
+// on which nothing has been sent.
+func (p *interceptor) delegate(ctx context.Context) (secured *tlsSocketEnd, err error) {
+	stopGreeting := sync.OnceFunc(passGreeting(p.client, p.server.Conn))
+	isDecrypted, err := p.Delegate(ctx, func(cfg *tls.Config) (tls.ConnectionState, error) {
+		stopGreeting()
+		secured = newTLSSocketEnd(p.server, p.server.Conn, cfg)
+		err := secured.conn.HandshakeContext(ctx)
+		return secured.conn.ConnectionState(), err
+	})
+	stopGreeting()
+	switch {
+	case isDecrypted:
+		return secured, nil
+	case secured == nil:
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	p.server.Reset()
+	conn, err := p.Dial(ctx)
+	if err == nil {
+		p.server = relay.NewSocket(conn)
+	}
+	return nil, err
+}
+
+// terminate performs both handshakes. The server's comes first, so that the client gets the ALPN protocol that the
+// server has chosen.
+func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends, error) {
+	secured := newTLSSocketEnd(p.server, p.server.Conn, toServer)
+	err := secured.conn.HandshakeContext(ctx)
+	state, own := secured.conn.ConnectionState(), p.Front.cfg.Config()
+	if err == nil && p.ToClient != nil {
+		own, err = p.ToClient(&state)
+	}
+	if err != nil {
+		p.ServerFailed(err)
+		return Ends{}, err
+	}
+	if state.NegotiatedProtocol != "" {
+		own = own.Clone()
+		own.NextProtos = []string{state.NegotiatedProtocol}
+	}
+	session, err := p.Front.accept(ctx, own, &streamConn{stream: p.client, client: p.from, server: p.to, handshaking: true})
+	p.ClientDone(err)
+	if err != nil {
+		p.hasAlerted = true
+		return Ends{}, err
+	}
+	return Ends{Client: relay.StreamEnd{Stream: session}, Server: secured, Sessions: 2}, nil
+}
+
+func (i *Interception) pass(reason error) {
+	if i.Passed != nil {
+		i.Passed(reason)
+	}
 }
 
 // readHello reads a client's first bytes, and returns a stream that yields them again. The settings are nil
@@ -88,8 +169,10 @@ func (i *Interception) readHello(ctx context.Context, own *tls.Config, client re
 	stopGreeting := sync.OnceFunc(passGreeting(client, server.Conn))
 	defer stopGreeting()
 	flight := readFirstFlight(ctx, own, watchedStream{client, stopGreeting})
-	if flight.canBeAnswered(own) {
+	if err := flight.checkAnswerable(own); err == nil {
 		toServer = i.ToServer(flight.hello)
+	} else if len(flight.bytes) > 0 {
+		i.pass(err)
 	}
 	return flight.replay(client), toServer
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"testing"
 
+	"sheaf/internal/base/tlshello"
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/internal/relay"
 )
@@ -36,7 +37,7 @@ func FuzzReadHello(f *testing.F) {
 	_ = tls.Client(&hello, &tls.Config{ServerName: "broker.test"}).Handshake()
 	f.Add(hello.flight)
 	f.Add(hello.flight[:100])
-	for _, size := range []int{maxHelloFlight, maxHelloFlight + 1} {
+	for _, size := range []int{tlshello.MaxFlight, tlshello.MaxFlight + 1} {
 		f.Add(append([]byte("\x16\x03\x01\x40\x00\x01\x00\xff\xff"), make([]byte, size-9)...))
 	}
 	own := &tls.Config{Certificates: []tls.Certificate{certtest.NewCA(f, "CA").Issue(f, certtest.Leaf{})}}
@@ -50,11 +51,4 @@ func FuzzReadHello(f *testing.F) {
 			t.Errorf("%d of %d bytes are relayed, with the settings %v: %v", len(got), len(sent), toServer, err)
 		}
 	})
-}
-
-func TestChainFits(t *testing.T) {
-	own := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{make([]byte, 300), make([]byte, 194)}}}}
-	if !chainFits(own, 512) || chainFits(own, 511) {
-		t.Error("a message of 512 bytes is misjudged")
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/internal/base/natsinfo"
+	"sheaf/internal/base/tlsrecord"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )
@@ -62,6 +63,7 @@ func (b *LateBackend) Accept(ctx context.Context, s *Server, client relay.Stream
 		client.Reset()
 		return nil, err
 	}
+	session.cutter = new(tlsrecord.Cutter)
 	if observer, ok := b.stream.(handshakeObserver); ok {
 		observer.Handshaken(session.raw.read, session.raw.written, new(session.conn.ConnectionState()))
 	}

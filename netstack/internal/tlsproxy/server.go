@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"sheaf/internal/base/tlshello"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -80,7 +81,7 @@ func Select(ctx context.Context, s *Server, client relay.Stream) (_ relay.Stream
 	if len(flight.bytes) == 0 {
 		return nil, false, io.EOF
 	}
-	return flight.replay(client), flight.canBeAnswered(own) && s.cfg.Terminates(flight.hello), ctx.Err()
+	return flight.replay(client), flight.checkAnswerable(own) == nil && s.cfg.Terminates(flight.hello), ctx.Err()
 }
 
 // Accept performs the server's handshake on a stream, and counts and reports the result. The session
@@ -118,7 +119,7 @@ func (s *Server) handshake(ctx context.Context, cfg *tls.Config, raw *streamConn
 		}
 		return nil, err
 	}
-	session.recordLimit = recordLimit(raw.flight)
+	session.recordLimit = tlshello.RecordLimit(raw.flight)
 	raw.handshaking, raw.flight = false, nil
 	if !s.cfg.Proxy {
 		return session, nil

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/internal/base/tlshello"
+	"sheaf/internal/base/tlsrecord"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -20,6 +22,8 @@ type Session struct {
 	raw         *streamConn
 	recordLimit int    // The client accepts this much data in one record.
 	proxyHeader []byte // proxyHeader is nil unless the server has Proxy set.
+	// cutter is set if the server's bytes come over the link, which does not keep the boundaries of its records.
+	cutter *tlsrecord.Cutter
 }
 
 // SendProxyHeader sends the PROXY header to the backend, if the server is configured to. It does not
@@ -56,7 +60,11 @@ func (s *Session) TryRead(b []byte) (int, error) {
 
 // Send implements relay.Stream.
 func (s *Session) Send(b []byte) error {
-	for content := range slices.Chunk(b, s.recordLimit) {
+	records := slices.Chunk(b, s.recordLimit)
+	if s.cutter != nil {
+		records = s.cutter.Records(b, s.recordLimit)
+	}
+	for content := range records {
 		if _, err := s.conn.Write(content); err != nil {
 			return err
 		}
@@ -95,7 +103,7 @@ func (c *streamConn) Read(b []byte) (int, error) {
 			return n, err
 		}
 		c.read += n
-		c.flight = append(c.flight, b[:min(n, maxHelloFlight-len(c.flight))]...)
+		c.flight = append(c.flight, b[:min(n, tlshello.MaxFlight-len(c.flight))]...)
 		if !errors.Is(err, relay.ErrWouldBlock) {
 			return n, err
 		}

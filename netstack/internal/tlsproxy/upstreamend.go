@@ -97,6 +97,7 @@ func expectsTLS(b []byte) bool {
 
 // isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).
 func isAlertRecord(b []byte) bool {
+	const recordAlert = 21
 	return len(b) == 7 && b[0] == recordAlert && b[1] == 3 && b[3] == 0 && b[4] == 2
 }
 
@@ -114,8 +115,8 @@ func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSo
 	return e
 }
 
-// Receive waits for a single byte, so that an idle connection holds no chunk. It then adds
-// whatever crypto/tls has already read from the socket.
+// Receive returns at most one record, because a client may be unable to hold two that have been joined. It first
+// waits for a single byte, so that an idle connection holds no chunk.
 func (e *tlsSocketEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	e.transport.paused = false
 	if _, err := io.ReadFull(e.conn, e.first[:]); err != nil {
@@ -124,7 +125,7 @@ func (e *tlsSocketEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error
 	e.transport.paused = true
 	c := memory.Chunk()
 	c.Bytes[0] = e.first[0]
-	n, _ := io.ReadFull(e.conn, c.Bytes[1:]) // crypto/tls repeats a permanent error on the next call.
+	n, _ := e.conn.Read(c.Bytes[1:]) // crypto/tls repeats a permanent error on the next call.
 	return c, 1 + n, nil
 }
 

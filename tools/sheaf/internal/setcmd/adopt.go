@@ -23,6 +23,8 @@ type adoptee struct {
 	table config.Adoption
 	// pair is nil unless the command names a certificate.
 	pair *brokercert.Pair
+	// addresses lists those of its name.
+	addresses []netip.Addr
 	// onHost lists the addresses at which the devices' packets must pass this host's firewall.
 	onHost []netip.AddrPort
 	// isUnreachable is set if the hub could not connect to it.
@@ -76,13 +78,13 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	if err := c.readCertificate(a); err != nil {
 		return nil, err
 	}
-	addresses, err := c.network.resolve(ctx, host)
+	a.addresses, err = c.network.resolve(ctx, host)
 	if err != nil && !errors.Is(err, errUnanswered) {
 		return nil, err
 	}
 	var conn *connection
 	if err == nil {
-		conn, err = c.network.connect(ctx, c.cfg, a.table, addresses)
+		conn, err = c.network.connect(ctx, c.cfg, a.table, a.addresses)
 	}
 	switch {
 	case err != nil && a.pair != nil:

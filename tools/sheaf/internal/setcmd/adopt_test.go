@@ -124,7 +124,7 @@ func TestCertificateLastsAsLongAsASiteAdoptsItsServer(t *testing.T) {
 	own := ca.Issue(t, certtest.Leaf{Hosts: []string{"mqtt.example.net"}})
 	h.listeners["192.0.2.3:8883"] = &tls.Config{Certificates: []tls.Certificate{own}}
 	h.set("--site a "+adopt, 0, "saves little", "sudo sheaf set --site a", "--certificate FILE --key FILE")
-	h.set("--site a"+h.flags("own", own)+adopt, 0, "The hub terminates TLS for mqtt.example.net:8883")
+	h.set("--site a"+h.flags("own", own)+adopt, 0, "each site terminates TLS for mqtt.example.net:8883")
 	if len(h.accepted) != 1 {
 		t.Errorf("one check has made the connections %q", h.accepted)
 	}
@@ -140,6 +140,26 @@ func TestCertificateLastsAsLongAsASiteAdoptsItsServer(t *testing.T) {
 		}
 		h.set(adopt+h.flags("own", own), 0)
 	}
+}
+
+func TestBroadCertificateKeepsTerminationAtTheHub(t *testing.T) {
+	const adopt, atSites = "adopt+=mqtt.example.net:8883", "each site terminates TLS"
+	h, ca := newTestHub(t), certtest.NewCA(t, "CA")
+	flagsFor := func(hosts ...string) string {
+		own := ca.Issue(t, certtest.Leaf{Hosts: append(hosts, "mqtt.example.net")})
+		h.listeners["192.0.2.3:8883"] = &tls.Config{Certificates: []tls.Certificate{own}}
+		return h.flags("own", own)
+	}
+	h.set(flagsFor("192.0.2.3")+adopt, 0, atSites)
+	for _, other := range []string{"*.example.net", "www.example.net", "192.0.2.4"} {
+		h.set(flagsFor(other)+adopt, 0, "The hub terminates TLS", `also valid for "`+other+`"`, "crosses the link", "sign = true")
+	}
+	text := strings.Replace(clitest.ReadText(t, h.path), "[[adoption]]", "[[adoption]]\nsign = true", 1)
+	if err := os.WriteFile(h.path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	h.set(flagsFor("*.example.net")+adopt, 0, atSites)
+	clitest.WantWords(t, h.files(), "sign = true")
 }
 
 func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {

@@ -1,8 +1,10 @@
 package setcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"path/filepath"
 	"strings"
@@ -89,8 +91,35 @@ func (c *command) checkListener(a *adoptee, l brokercheck.Listener) error {
 	case err != nil:
 		return fmt.Errorf("the hub cannot terminate TLS for %s, because %w", server, err)
 	}
-	a.note("The hub terminates TLS for %s, and connects to that same listener. The key stays on the hub.", server)
+	c.noteTermination(a)
 	return nil
+}
+
+// noteTermination says which gateway will end the devices' TLS.
+func (c *command) noteTermination(a *adoptee) {
+	server, broad := a.table.Server, brokercert.CheckNames(a.pair.Leaf, c.adoptedHosts(a))
+	if *cmp.Or(a.table.Sign, new(broad == nil)) {
+		a.note("In split mode, each site terminates TLS for %s, and the hub signs its handshakes. The key stays on the hub.", server)
+		return
+	}
+	a.note("The hub terminates TLS for %s, and connects to that same listener. The key stays on the hub.", server)
+	if a.table.Sign == nil {
+		a.note("It signs no handshakes for the sites, because %v, which a stolen router could then pose as.", broad)
+	}
+	a.note("Every ping and handshake therefore crosses the link, and windows hold no messages. Idle devices cost up to 30 times as much.")
+	a.note("To end TLS at the sites, use a certificate with only the adopted names, or set sign = true in its [[adoption]] table (docs/tls.md).")
+}
+
+// adoptedHosts returns the names that the command's scope adopts, and the addresses that are known for them.
+func (c *command) adoptedHosts(a *adoptee) (hosts []string) {
+	for _, server := range c.file.Adopted() {
+		host, _, _ := net.SplitHostPort(server) // The server has its standard spelling.
+		hosts = append(hosts, host)
+	}
+	for _, address := range a.addresses {
+		hosts = append(hosts, address.String())
+	}
+	return hosts
 }
 
 func (c *command) noteEncrypted(a *adoptee, l brokercheck.Listener) {

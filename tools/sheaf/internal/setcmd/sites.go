@@ -148,7 +148,7 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 	for i := range peers {
 		text, ok := c.outcome(&peers[i], keys)
 		if text == inEffectText || text == offlineText {
-			own, reasons := overrides[peers[i].Name], slices.Concat(limits[peers[i].Name], firewallLimits(&peers[i], keys))
+			own, reasons := overrides[peers[i].Name], slices.Concat(limits[peers[i].Name], firewallLimits(&peers[i], keys), tlsLimits(&peers[i], keys))
 			if len(reasons) > 0 && text == inEffectText {
 				text = "Accepted"
 			}
@@ -185,6 +185,18 @@ func firewallLimits(p *engine.PeerSummary, keys []string) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf(`the site cannot read its firewall (%s), so run "sudo sheaf doctor" there`, p.Paths.FirewallFault)}
+}
+
+// batchingKeys act only on messages that split mode can read.
+var batchingKeys = []string{"split.window", "split.confirm_window", "split.urgent"}
+
+// tlsLimits returns a clause if one of the keys cannot act on a site's devices, because their TLS crosses the link.
+func tlsLimits(p *engine.PeerSummary, keys []string) []string {
+	isBatching := slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(batchingKeys, key) })
+	if p.CrossingTLS == "" || !isBatching {
+		return nil
+	}
+	return []string{"the windows cannot hold messages while " + p.CrossingTLS}
 }
 
 // writeGroup writes a line that counts and names sites, unless there are none.

@@ -57,3 +57,22 @@ func TestUnreadFirewallLimitsAdoption(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowsCannotActOnTLSThatCrossesTheLink(t *testing.T) {
+	current := &status.Settings{State: status.SettingsCurrent}
+	peers := []engine.PeerSummary{
+		{Name: "a", State: status.ConditionUp, Settings: current, CrossingTLS: "TLS to b:8883 ends at the hub"},
+		{Name: "b", State: status.ConditionUp, Settings: current},
+	}
+	for key, want := range map[string]string{
+		"split.window": "Accepted, but the windows cannot hold messages while TLS to b:8883 ends at the hub: 1 site (a)\nIn effect: 1 site (b)\n",
+		"quiet":        "In effect: 2 sites (a, b)\n",
+	} {
+		var out strings.Builder
+		c := command{out: &out, cfg: new(engine.Config)}
+		c.writeSites(peers, []string{key})
+		if out.String() != want {
+			t.Errorf("%s: got %q", key, out.String())
+		}
+	}
+}

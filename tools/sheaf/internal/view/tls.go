@@ -146,8 +146,13 @@ func writeKeys(w io.Writer, s *engine.Status) {
 
 // writeTLSServer writes the counters of a server whose TLS the gateway terminates.
 func writeTLSServer(w io.Writer, s *engine.TLSServerStatus) {
-	fmt.Fprintf(w, "  TLS server %s with backend %s: %d active, %d accepted, %d resumed, certificate valid until %s\n",
-		display.Escape(strings.Join(s.Servers, ", ")), display.Escape(s.To), s.Stats.Active, s.Stats.Opened, s.Stats.Resumed, s.Until.UTC().Format(time.DateTime))
+	servers := display.Escape(strings.Join(s.Servers, ", "))
+	counts := fmt.Sprintf("%d active, %d accepted, %d resumed", s.Stats.Active, s.Stats.Opened, s.Stats.Resumed)
+	if s.IsKeyless {
+		fmt.Fprintf(w, "  TLS server %s with the hub's signatures: %s\n", servers, counts)
+	} else {
+		fmt.Fprintf(w, "  TLS server %s with backend %s: %s, certificate valid until %s\n", servers, display.Escape(s.To), counts, s.Until.UTC().Format(time.DateTime))
+	}
 	writeFailures(w, "handshakes", s.Failed)
 }
 
@@ -172,6 +177,17 @@ func writeAdopted(w io.Writer, a *status.AdoptedServer) {
 		fmt.Fprintf(w, ": %s relayed", display.Count(a.Connections, "connection"))
 	}
 	fmt.Fprintln(w)
+	if a.TLSAtSites > 0 {
+		fmt.Fprintf(w, "    %s: TLS ended at the site\n", display.Count(a.TLSAtSites, "connection"))
+	}
+	writeReasons(w, "TLS ended at the hub", a.TLSAtHub)
+	writeReasons(w, "TLS stayed encrypted", a.TLSEncrypted)
+}
+
+func writeReasons(w io.Writer, outcome string, byReason map[string]uint64) {
+	for _, why := range slices.Sorted(maps.Keys(byReason)) {
+		fmt.Fprintf(w, "    %s: %s, because %s\n", display.Count(byReason[why], "connection"), outcome, display.OneLine(why))
+	}
 }
 
 func writeFailures(w io.Writer, what string, byReason map[string]uint64) {

@@ -1,27 +1,27 @@
-package tlsproxy
+package tlshello
 
 import "golang.org/x/crypto/cryptobyte"
 
-// These are TLS content types and extension numbers.
-const (
-	recordAlert     = 21
-	recordHandshake = 22
+// ContentType is the first byte of a ClientHello, as of every handshake record (RFC 8446 section 5.1).
+const ContentType = 22
 
+// These are extension numbers.
+const (
 	extensionMaxFragmentLength = 1  // RFC 6066 section 4
 	extensionRecordSizeLimit   = 28 // RFC 8449 section 4
 )
 
 // These sizes are in bytes.
 const (
-	maxRecordContent   = 1 << 14
+	MaxContent         = 1 << 14  // MaxContent is the most application data in one record.
+	MaxFlight          = 16 << 10 // No more of a client's first flight is examined.
 	minRecordSizeLimit = 64
-	maxHelloFlight     = 16 << 10 // No more of a client's first flight is examined.
 )
 
-// recordLimit returns the most application data that a client wants in one record, given the start
+// RecordLimit returns the most application data that a client wants in one record, given the start
 // of its stream. crypto/tls neither implements these extensions nor exposes their values.
-func recordLimit(stream []byte) int {
-	limit := maxRecordContent
+func RecordLimit(stream []byte) int {
+	limit := MaxContent
 	var kind uint16
 	var value cryptobyte.String
 	for rest := helloExtensions(stream); rest.ReadUint16(&kind) && rest.ReadUint16LengthPrefixed(&value); {
@@ -40,7 +40,7 @@ func recordLimit(stream []byte) int {
 func helloExtensions(stream cryptobyte.String) cryptobyte.String {
 	var hello, field cryptobyte.String
 	var kind uint8
-	for stream.ReadUint8(&kind) && kind == recordHandshake && stream.Skip(2) && stream.ReadUint16LengthPrefixed(&field) {
+	for stream.ReadUint8(&kind) && kind == ContentType && stream.Skip(2) && stream.ReadUint16LengthPrefixed(&field) {
 		hello = append(hello, field...)
 	}
 	// The extensions follow the session ID, the cipher suites and the compression methods.

@@ -1,4 +1,4 @@
-package tlsproxy
+package tlshello
 
 import (
 	"slices"
@@ -9,7 +9,7 @@ import (
 func helloRecords(extensions string, size int) (stream []byte) {
 	body := slices.Concat(make([]byte, 34), []byte{0, 0, 2, 0x13, 1, 1, 0, 0, byte(len(extensions))}, []byte(extensions))
 	for part := range slices.Chunk(append([]byte{1, 0, 0, byte(len(body))}, body...), size) {
-		stream = append(append(stream, recordHandshake, 3, 1, 0, byte(len(part))), part...)
+		stream = append(append(stream, ContentType, 3, 1, 0, byte(len(part))), part...)
 	}
 	return stream
 }
@@ -29,7 +29,7 @@ func TestRecordLimit(t *testing.T) {
 		fragment + "\x02" + size + "\x40\x01": 1024,
 	} {
 		for _, split := range []int{1, 7, 255} {
-			if got := recordLimit(helloRecords(extensions, split)); got != want {
+			if got := RecordLimit(helloRecords(extensions, split)); got != want {
 				t.Errorf("% x in records of %d: got %d, want %d", extensions, split, got, want)
 			}
 		}
@@ -39,8 +39,15 @@ func TestRecordLimit(t *testing.T) {
 func FuzzRecordLimit(f *testing.F) {
 	f.Add(helloRecords("\x00\x01\x00\x01\x03\x00\x1c\x00\x02\x00\x40", 30))
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		if n := recordLimit(stream); n < minRecordSizeLimit-1 || n > maxRecordContent {
+		if n := RecordLimit(stream); n < minRecordSizeLimit-1 || n > MaxContent {
 			t.Errorf("the limit is %d", n)
 		}
 	})
+}
+
+func TestChainFits(t *testing.T) {
+	chain := [][]byte{make([]byte, 300), make([]byte, 194)}
+	if !ChainFits(chain, 512) || ChainFits(chain, 511) {
+		t.Error("a message of 512 bytes is misjudged")
+	}
 }

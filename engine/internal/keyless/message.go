@@ -1,0 +1,191 @@
+package keyless
+
+import (
+	"crypto/sha256"
+	"errors"
+	"slices"
+
+	"golang.org/x/crypto/cryptobyte"
+)
+
+// ErrMalformed means that the peer has sent something that is no question or no answer.
+var ErrMalformed = errors.New("malformed message about a TLS handshake")
+
+// A ChainID is the start of the SHA-256 of a chain. The zero value stands for none.
+type ChainID [8]byte
+
+// IDOf returns the ID of a chain of DER certificates.
+func IDOf(chain [][]byte) ChainID {
+	sum := sha256.Sum256(slices.Concat(chain...))
+	return ChainID(sum[:])
+}
+
+// An Offer is what a ClientHello asks of the broker. The hub repeats it in its own handshake.
+type Offer struct {
+	ServerName string
+	Protocols  []string // Protocols lists the ALPN names.
+	HasTLS13   bool
+}
+
+// A Question asks the hub to approve a site's handshake with a device.
+type Question struct {
+	Offer
+	// Chain and Protocol are what the site has answered the offer with. Protocol is empty or one of Protocols.
+	Chain    ChainID
+	Protocol string
+	// ToSign is zero if the handshake needs no signature.
+	ToSign ToSign
+}
+
+// These bits make up the first byte of a question.
+const (
+	flagTLS13 = 1 << iota
+	flagPSS
+	// flagVerify marks a CertificateVerify, which is sent without its fixed prefix.
+	flagVerify
+	unknownFlags = ^uint8(flagTLS13 | flagPSS | flagVerify)
+)
+
+// AppendQuestion appends a question. It fails if a field is too long for its length.
+func AppendQuestion(dst []byte, q *Question) ([]byte, error) {
+	var flags uint8
+	if q.HasTLS13 {
+		flags |= flagTLS13
+	}
+	if q.ToSign.IsPSS {
+		flags |= flagPSS
+	}
+	message, isVerify := cutVerifyPrefix(q.ToSign.Message)
+	if isVerify {
+		flags |= flagVerify
+	}
+	b := cryptobyte.NewBuilder(dst)
+	b.AddUint8(flags)
+	b.AddBytes(q.Chain[:])
+	addString(b, q.ServerName)
+	b.AddUint8LengthPrefixed(func(b *cryptobyte.Builder) {
+		for _, protocol := range q.Protocols {
+			addString(b, protocol)
+		}
+	})
+	b.AddUint8(uint8(slices.Index(q.Protocols, q.Protocol) + 1))
+	b.AddUint8(uint8(q.ToSign.Hash))
+	b.AddBytes(message)
+	return b.Bytes()
+}
+
+// ParseQuestion parses all of b. The result does not borrow it.
+func ParseQuestion(b []byte) (*Question, error) {
+	var (
+		q                     Question
+		flags, chosen, hash   uint8
+		serverName, protocols cryptobyte.String
+	)
+	s := cryptobyte.String(b)
+	isComplete := s.ReadUint8(&flags) && s.CopyBytes(q.Chain[:]) && s.ReadUint8LengthPrefixed(&serverName) &&
+		s.ReadUint8LengthPrefixed(&protocols) && s.ReadUint8(&chosen) && s.ReadUint8(&hash)
+	if !isComplete || flags&unknownFlags != 0 {
+		return nil, ErrMalformed
+	}
+	for !protocols.Empty() {
+		var protocol cryptobyte.String
+		if !protocols.ReadUint8LengthPrefixed(&protocol) || protocol.Empty() {
+			return nil, ErrMalformed
+		}
+		q.Protocols = append(q.Protocols, string(protocol))
+	}
+	if int(chosen) > len(q.Protocols) {
+		return nil, ErrMalformed
+	}
+	if chosen > 0 {
+		q.Protocol = q.Protocols[chosen-1]
+	}
+	q.ServerName, q.HasTLS13 = string(serverName), flags&flagTLS13 != 0
+	q.ToSign = ToSign{Hash: HashAlgorithm(hash), IsPSS: flags&flagPSS != 0}
+	if flags&flagVerify != 0 {
+		q.ToSign.Message = []byte(verifyPrefix)
+	}
+	q.ToSign.Message = append(q.ToSign.Message, s...)
+	return &q, nil
+}
+
+// A Verdict is the kind of an answer.
+type Verdict uint8
+
+// These are the verdicts. All but the first appear on the wire, where that one is the empty answer.
+const (
+	// Refused means that the hub approves no handshake of this site with this server.
+	Refused Verdict = iota
+	// Declined means that it does not approve this one.
+	Declined
+	// Approved means that the stream now carries the decrypted bytes.
+	Approved
+	// Corrected means that the site should ask again, with the answer's protocol and chain.
+	Corrected
+)
+
+// An Answer is the hub's reply to a [Question].
+type Answer struct {
+	Verdict Verdict
+	// Signature goes with Approved, if the question has asked for one.
+	Signature []byte
+	// Protocol and Chain go with Corrected. Chain is empty if the site has the right one.
+	Protocol string
+	Chain    [][]byte
+}
+
+// AppendAnswer appends an answer. It fails if a field is too long for its length.
+func AppendAnswer(dst []byte, a *Answer) ([]byte, error) {
+	if a.Verdict == Refused {
+		return dst, nil
+	}
+	b := cryptobyte.NewBuilder(dst)
+	b.AddUint8(uint8(a.Verdict))
+	switch a.Verdict {
+	case Approved:
+		b.AddBytes(a.Signature)
+	case Corrected:
+		addString(b, a.Protocol)
+		for _, der := range a.Chain {
+			b.AddUint16LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(der) })
+		}
+	}
+	return b.Bytes()
+}
+
+// ParseAnswer parses all of b. The result borrows it.
+func ParseAnswer(b []byte) (*Answer, error) {
+	if len(b) == 0 {
+		return &Answer{Verdict: Refused}, nil
+	}
+	a, rest := &Answer{Verdict: Verdict(b[0])}, cryptobyte.String(b[1:])
+	switch a.Verdict {
+	case Declined:
+		return a, nil
+	case Approved:
+		a.Signature = rest
+		return a, nil
+	case Corrected:
+		return parseCorrection(rest)
+	}
+	return nil, ErrMalformed
+}
+
+func parseCorrection(s cryptobyte.String) (*Answer, error) {
+	var field cryptobyte.String
+	if !s.ReadUint8LengthPrefixed(&field) {
+		return nil, ErrMalformed
+	}
+	a := &Answer{Verdict: Corrected, Protocol: string(field)}
+	for !s.Empty() {
+		if !s.ReadUint16LengthPrefixed(&field) {
+			return nil, ErrMalformed
+		}
+		a.Chain = append(a.Chain, field)
+	}
+	return a, nil
+}
+
+func addString(b *cryptobyte.Builder, s string) {
+	b.AddUint8LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes([]byte(s)) })
+}

@@ -1,0 +1,93 @@
+package keyless
+
+import (
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"sheaf/netstack"
+)
+
+// maxIdleBuffer is the most that an idle connection keeps for its next records, in bytes.
+const maxIdleBuffer = 1 << 10
+
+// A transport presents a device's records to crypto/tls as a net.Conn. It ignores deadlines, because nothing blocks in it.
+type transport struct {
+	// The goroutine that passes in the device's bytes owns these fields. unread is borrowed from its caller.
+	unread  []byte
+	isEnded bool
+	// await is called if a handshake needs more bytes. Afterwards it is nil, and Read fails with a temporary error instead.
+	await func() error
+	// read counts the bytes that crypto/tls has taken.
+	read int
+
+	mu sync.Mutex // mu guards the fields below.
+	// records is owned. The device has yet to get it from the offset taken on.
+	records []byte
+	taken   int
+	written int
+}
+
+func (t *transport) Read(b []byte) (int, error) {
+	for len(t.unread) == 0 {
+		switch {
+		case t.isEnded:
+			return 0, io.EOF
+		case t.await == nil:
+			return 0, netstack.ErrWouldBlock
+		}
+		if err := t.await(); err != nil {
+			return 0, err
+		}
+	}
+	n := copy(b, t.unread)
+	t.unread = t.unread[n:]
+	t.read += n
+	return n, nil
+}
+
+func (t *transport) Write(b []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.records = append(t.records, b...)
+	t.written += len(b)
+	return len(b), nil
+}
+
+// take moves records to b, and returns the number of bytes.
+func (t *transport) take(b []byte) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := copy(b, t.records[t.taken:])
+	t.taken += n
+	if t.taken < len(t.records) {
+		return n
+	}
+	t.records, t.taken = t.records[:0], 0
+	if cap(t.records) > maxIdleBuffer {
+		t.records = nil
+	}
+	return n
+}
+
+// totalWritten returns how many bytes crypto/tls has written.
+func (t *transport) totalWritten() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.written
+}
+
+// backlog returns how many bytes the device has yet to get.
+func (t *transport) backlog() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.records) - t.taken
+}
+
+func (t *transport) Close() error                     { return nil }
+func (t *transport) LocalAddr() net.Addr              { return nil }
+func (t *transport) RemoteAddr() net.Addr             { return nil }
+func (t *transport) SetDeadline(time.Time) error      { return nil }
+func (t *transport) SetReadDeadline(time.Time) error  { return nil }
+func (t *transport) SetWriteDeadline(time.Time) error { return nil }

@@ -1,0 +1,108 @@
+package split
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"time"
+
+	"sheaf/netstack"
+)
+
+// A Request is a peer's stream that the gateway connects to its server through a socket of its own. It is a
+// [netstack.Request], so the stream passes through no TCP/IP stack.
+type Request struct {
+	conn           *conn
+	client, server netip.AddrPort
+	// host is the latest socket to the server, or nil. The peer's lock guards it.
+	host hostConn
+}
+
+// intercept calls serve once the request has a dial slot.
+func (x *Proxy) intercept(r *Request, serve func(*Request)) {
+	if err := r.conn.dialInSlot(func(context.Context) error { return nil }); err != nil {
+		r.Refuse(err)
+		return
+	}
+	defer context.AfterFunc(x.ctx, r.reset)()
+	serve(r)
+}
+
+func (r *Request) reset() {
+	r.conn.Reset()
+	r.conn.peer.mu.Lock()
+	host := r.host
+	r.conn.peer.mu.Unlock()
+	if host != nil {
+		host.Reset()
+	}
+}
+
+// Addrs implements [netstack.Request].
+func (r *Request) Addrs() (client, server netip.AddrPort) { return r.client, r.server }
+
+// Accept implements [netstack.Request].
+func (r *Request) Accept() (netstack.Stream, error) {
+	r.conn.connected()
+	return r.conn, nil
+}
+
+// Refuse implements [netstack.Request].
+func (r *Request) Refuse(reason error) { r.conn.fail(reason) }
+
+// WhileWanted returns a context that also ends if the stream is aborted before it has been accepted.
+func (r *Request) WhileWanted(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	r.conn.cancelOnAbort(cancel)
+	return ctx, cancel
+}
+
+// Watch makes a new socket the stream's host, and returns the connection to use in its place.
+func (r *Request) Watch(c net.Conn) net.Conn {
+	var host hostConn
+	if tcp, ok := c.(*net.TCPConn); ok {
+		s := newSocket(tcp)
+		host, c = s, s
+	} else {
+		host = opaqueHost{netstack.NewSocket(c)}
+	}
+	r.conn.peer.mu.Lock()
+	defer r.conn.peer.mu.Unlock()
+	r.host = host
+	return c
+}
+
+// Reserve reserves nothing, because the stream has its memory. The caller must call ready after any handshakes, and
+// before it relays. Only then does the stream follow its host, because a failed write waits for the relay to read.
+func (r *Request) Reserve() (ready func(), ok bool) {
+	return func() {
+		c := r.conn
+		c.endQuestions()
+		c.peer.mu.Lock()
+		host, isAborted := r.host, c.core.IsAborted()
+		c.peer.mu.Unlock()
+		if !isAborted {
+			c.attach(host)
+		}
+	}, true
+}
+
+// IsAbandoned reports whether the peer has reset the stream without a byte.
+func (r *Request) IsAbandoned() bool {
+	r.conn.peer.mu.Lock()
+	defer r.conn.peer.mu.Unlock()
+	return r.conn.stream.WasAbandoned()
+}
+
+// An opaqueHost is a connection of a network other than the kernel's, which does not show its state.
+type opaqueHost struct{ end *netstack.Socket }
+
+func (h opaqueHost) Reset()                                     { h.end.Reset() }
+func (opaqueHost) Unacknowledged() int                          { return 0 }
+func (opaqueHost) Health() (retransmits, ended bool)            { return false, false }
+func (opaqueHost) SegmentsReceived() uint64                     { return 0 }
+func (opaqueHost) Silence() time.Duration                       { return 0 }
+func (opaqueHost) SendKeepalive()                               {}
+func (opaqueHost) Watch(func())                                 {}
+func (opaqueHost) OnWriteError(func())                          {}
+func (opaqueHost) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }

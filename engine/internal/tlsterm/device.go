@@ -1,0 +1,69 @@
+package tlsterm
+
+import (
+	"context"
+	"crypto/x509"
+	"net/netip"
+	"sync"
+
+	"golang.org/x/time/rate"
+)
+
+// The hub signs signatureBurst handshakes at once for each site and server, and then signatureRate a second. There is
+// no limit that the sites share, so none can use up another's.
+const signatureBurst, signatureRate = 500, 5
+
+// A Device is the client of one connection to an adopted server.
+type Device struct {
+	Address netip.Addr
+	Site    *Site
+	// Asker is nil if the connection uses packet mode.
+	Asker Asker
+	// CheckSigning returns why the device's site must get no signature for a certificate, or nil.
+	CheckSigning func(*x509.Certificate) error
+}
+
+// An Asker is a site's stream, which may carry questions about the device's handshake before its first byte.
+type Asker interface {
+	// CanAsk reports whether the site is new enough for that.
+	CanAsk() bool
+	// NextQuestion returns nil once the stream's bytes have begun, and an error if it has ended without any.
+	NextQuestion(context.Context) ([]byte, error)
+	Answer([]byte)
+	// IsAbandoned reports whether the site has reset the stream without a byte.
+	IsAbandoned() bool
+}
+
+// A Site holds what the hub remembers of one site's connections to one server. The zero value is ready for use, and
+// is safe for concurrent use.
+type Site struct {
+	exempt exemptions
+
+	mu         sync.Mutex    // mu guards the fields below.
+	signatures *rate.Limiter // signatures is nil before the first.
+	crossing   string
+}
+
+// takeSignature reports whether the site may have another signature now.
+func (s *Site) takeSignature() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.signatures == nil {
+		s.signatures = rate.NewLimiter(signatureRate, signatureBurst)
+	}
+	return s.signatures.Allow()
+}
+
+func (s *Site) setCrossing(clause string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.crossing = clause
+}
+
+// Crossing says why the TLS of the site's latest connection has crossed the link, in a clause whose subject is that
+// TLS. It returns "" if that has ended at the site, or if there has been none.
+func (s *Site) Crossing() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.crossing
+}
