@@ -135,6 +135,48 @@ func TestBrokerKeepsItsRules(t *testing.T) {
 	r.wantFault("")
 }
 
+func TestHubKeepsTheBrokersRecordsApart(t *testing.T) {
+	const records, size = 40, 200
+	r, own := newTLSRig(t)
+	r.change(func() {
+		r.serve = func(c net.Conn) {
+			held := &heldConn{Conn: c}
+			secured := tls.Server(held, &tls.Config{Certificates: []tls.Certificate{own}})
+			held.isHolding = secured.Handshake() == nil
+			for range records {
+				_, _ = secured.Write(make([]byte, size))
+			}
+			_, _ = c.Write(held.bytes)
+			_, _ = io.Copy(io.Discard, c)
+		}
+	})
+	c, _ := r.connect()
+	secured := tls.Client(c, &tls.Config{ServerName: brokerName, RootCAs: r.ca.Pool()})
+	for i := range records {
+		if n, err := secured.Read(make([]byte, records*size)); n != size {
+			t.Fatalf("record %d has %d bytes: %v", i, n, err)
+		}
+	}
+	if got := r.status().Adopted[0].TLSAtHub; got["the connection uses packet mode"] != 1 {
+		t.Errorf("the status says %v", got)
+	}
+}
+
+// A heldConn can keep its writes, so that they leave in one piece.
+type heldConn struct {
+	net.Conn
+	isHolding bool
+	bytes     []byte
+}
+
+func (c *heldConn) Write(b []byte) (int, error) {
+	if !c.isHolding {
+		return c.Conn.Write(b)
+	}
+	c.bytes = append(c.bytes, b...)
+	return len(b), nil
+}
+
 func TestServerMaySpeakFirst(t *testing.T) {
 	const info = `INFO {"tls_required":true,"connect_urls":["192.0.2.4:4222"]}` + "\r\n"
 	r, own := newTLSRig(t)
