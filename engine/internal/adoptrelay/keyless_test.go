@@ -279,29 +279,51 @@ func TestDeviceThatFailsAtItsSiteStaysEncrypted(t *testing.T) {
 	r.wantReason("last handshakes have failed")
 }
 
+// verify is what a TLS 1.3 server signs.
+var verify = strings.Repeat(" ", 64) + "TLS 1.3, server CertificateVerify\x00" + strings.Repeat("h", 32)
+
+// ask asks the hub to sign a message with the broker's ECDSA key.
+func (r *siteRig) ask(site *keylesstest.End, own tls.Certificate, message string) *keyless.Answer {
+	r.t.Helper()
+	q := &keyless.Question{Chain: keyless.IDOf(own.Certificate), ToSign: keyless.ToSign{Message: []byte(message), Hash: 4}}
+	text, _ := keyless.AppendQuestion(nil, q)
+	reply, err := site.Ask(text)
+	answer, parseErr := keyless.ParseAnswer(reply)
+	if err := errors.Join(err, parseErr); err != nil {
+		r.t.Fatal(err)
+	}
+	return answer
+}
+
+func TestHubDeclinesSignaturesBeyondItsLimit(t *testing.T) {
+	const burst, giveUp = 500, 5000
+	r, own := newSiteRig(t)
+	signed := 0
+	for ; signed < giveUp; signed++ {
+		site, _, done := r.open()
+		verdict := r.ask(site, own, verify).Verdict
+		_ = site.CloseWrite()
+		<-done
+		if verdict != keyless.Approved {
+			break
+		}
+	}
+	if signed < burst || signed == giveUp {
+		t.Errorf("the hub has signed %d times", signed)
+	}
+}
+
 func TestHubSignsOnlyOneHandshakeForEachConnection(t *testing.T) {
 	r, own := newSiteRig(t)
-	verify := strings.Repeat(" ", 64) + "TLS 1.3, server CertificateVerify\x00" + strings.Repeat("h", 32)
-	ask := func(site *keylesstest.End, message string) *keyless.Answer {
-		t.Helper()
-		q := &keyless.Question{Chain: keyless.IDOf(own.Certificate), ToSign: keyless.ToSign{Message: []byte(message), Hash: 4}}
-		text, _ := keyless.AppendQuestion(nil, q)
-		reply, err := site.Ask(text)
-		answer, parseErr := keyless.ParseAnswer(reply)
-		if err := errors.Join(err, parseErr); err != nil {
-			t.Fatal(err)
-		}
-		return answer
-	}
 	site, _, _ := r.open()
 	for _, message := range []string{strings.Replace(verify, "server", "client", 1), verify} {
-		if answer := ask(site, message); answer.Verdict != keyless.Declined {
+		if answer := r.ask(site, own, message); answer.Verdict != keyless.Declined {
 			t.Errorf("after a bad question, the hub answers %+v", answer)
 		}
 	}
 
 	site, _, done := r.open()
-	if answer := ask(site, verify); answer.Verdict != keyless.Approved || len(answer.Signature) == 0 {
+	if answer := r.ask(site, own, verify); answer.Verdict != keyless.Approved || len(answer.Signature) == 0 {
 		t.Errorf("the hub answers %+v", answer)
 	}
 	site.Answer([]byte("a further question"))
