@@ -42,7 +42,7 @@ type Sites struct {
 // An AdoptedServer is one address of an entry in the adopt key of [Sites].
 type AdoptedServer struct {
 	Server netip.AddrPort `json:"server"`
-	TLS    bool           `json:"tls,omitempty"` // TLS is set if the hub terminates TLS for the server.
+	TLS    bool           `json:"tls,omitempty"` // TLS is set if the hub can terminate TLS for the server.
 }
 
 // maxAdopt limits the entries of an adopt key, each of which costs a site several policy rules.

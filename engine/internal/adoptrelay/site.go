@@ -194,13 +194,13 @@ func (s *Site) checkSigning(t *target, leaf *x509.Certificate) error {
 	case signNever:
 		return errSigningOff
 	}
-	var hosts []string
+	var servers []string
 	for _, g := range s.all() {
 		if !g.hasEnded() {
-			hosts = append(hosts, g.target.Load().entry.host, g.server.Addr().String())
+			servers = append(servers, g.target.Load().entry.server, g.server.String())
 		}
 	}
-	return brokercert.CheckNames(leaf, hosts)
+	return brokercert.CheckNames(leaf, servers)
 }
 
 // CrossingTLS says why the TLS of the site's devices crosses the link to an adopted server for which the hub has

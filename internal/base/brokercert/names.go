@@ -3,17 +3,18 @@ package brokercert
 import (
 	"crypto/x509"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
 )
 
-// CheckNames returns an error if a certificate is valid for anything but the given hosts, which are names or
-// addresses. A signature with its key would then be valid for that too.
-func CheckNames(leaf *x509.Certificate, hosts []string) error {
+// CheckNames returns an error if a certificate is valid for anything but the hosts of the given servers, each of
+// which is HOST:PORT. A signature with its key would then be valid for that too.
+func CheckNames(leaf *x509.Certificate, servers []string) error {
 	const maxName = 253 // RFC 1035 section 2.3.4.
 	for _, name := range namesOf(leaf) {
-		isListed := slices.ContainsFunc(hosts, func(host string) bool { return isSameHost(host, name) })
+		isListed := slices.ContainsFunc(servers, func(server string) bool { return hasHost(server, name) })
 		if !isListed {
 			return fmt.Errorf("the certificate is also valid for %.*q", maxName, name)
 		}
@@ -37,11 +38,12 @@ func namesOf(leaf *x509.Certificate) []string {
 	return names
 }
 
-func isSameHost(a, b string) bool {
-	first, firstErr := netip.ParseAddr(a)
-	second, secondErr := netip.ParseAddr(b)
+func hasHost(server, name string) bool {
+	host, _, _ := net.SplitHostPort(server) // An invalid server has no host.
+	first, firstErr := netip.ParseAddr(host)
+	second, secondErr := netip.ParseAddr(name)
 	if firstErr == nil && secondErr == nil {
 		return first.Unmap() == second.Unmap()
 	}
-	return strings.EqualFold(strings.TrimSuffix(a, "."), strings.TrimSuffix(b, "."))
+	return strings.EqualFold(strings.TrimSuffix(host, "."), strings.TrimSuffix(name, "."))
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"crypto/x509"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/base/brokercert"
 	"sheaf/internal/store/setkeys"
 )
 
@@ -82,5 +84,21 @@ func (d *doctor) checkAdoptedCertificate(a *status.AdoptedServer, s *engine.TLSS
 			"%s: %s has been renewed, but the gateway's copy has not", a.Server, files.Certificate)
 	default:
 		d.checkExpiry("adoption", a.Server+": "+files.Certificate, s.Until)
+		d.checkSigning(a, pair.Leaf)
+	}
+}
+
+// checkSigning warns if a certificate's further names keep the devices' TLS from ending at the sites.
+func (d *doctor) checkSigning(a *status.AdoptedServer, leaf *x509.Certificate) {
+	var servers []string
+	for i := range d.running.Adopted {
+		servers = append(servers, d.running.Adopted[i].Server)
+		for _, address := range d.running.Adopted[i].Addresses {
+			servers = append(servers, address.String())
+		}
+	}
+	if err := brokercert.CheckNames(leaf, servers); err != nil && setkeys.AdoptionOf(d.cfg, a.Server).Sign == nil {
+		d.warn("adoption", "use a certificate with only the adopted names, or decide with sign = true or false in [[adoption]]; see docs/tls.md",
+			"%s: TLS ends at the hub, so all pings and handshakes cross the link, because %v", a.Server, err)
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -97,7 +97,7 @@ func (c *command) checkListener(a *adoptee, l brokercheck.Listener) error {
 
 // noteTermination says which gateway will end the devices' TLS.
 func (c *command) noteTermination(a *adoptee) {
-	server, broad := a.table.Server, brokercert.CheckNames(a.pair.Leaf, c.adoptedHosts(a))
+	server, broad := a.table.Server, brokercert.CheckNames(a.pair.Leaf, c.adoptedServers(a))
 	if *cmp.Or(a.table.Sign, new(broad == nil)) {
 		a.note("In split mode, each site terminates TLS for %s, and the hub signs its handshakes. The key stays on the hub.", server)
 		return
@@ -110,16 +110,13 @@ func (c *command) noteTermination(a *adoptee) {
 	a.note("To end TLS at the sites, use a certificate with only the adopted names, or set sign = true in its [[adoption]] table (docs/tls.md).")
 }
 
-// adoptedHosts returns the names that the command's scope adopts, and the addresses that are known for them.
-func (c *command) adoptedHosts(a *adoptee) (hosts []string) {
-	for _, server := range c.file.Adopted() {
-		host, _, _ := net.SplitHostPort(server) // The server has its standard spelling.
-		hosts = append(hosts, host)
-	}
+// adoptedServers returns what the command's scope adopts, and the adoptee's addresses, each as HOST:PORT.
+func (c *command) adoptedServers(a *adoptee) []string {
+	servers := slices.Clone(c.file.Adopted())
 	for _, address := range a.addresses {
-		hosts = append(hosts, address.String())
+		servers = append(servers, netip.AddrPortFrom(address, 0).String())
 	}
-	return hosts
+	return servers
 }
 
 func (c *command) noteEncrypted(a *adoptee, l brokercheck.Listener) {
