@@ -63,8 +63,10 @@ func TestBenchSites(t *testing.T) {
 	for _, row := range cloudRows {
 		all = append(all, row.measurements(t)...)
 	}
-	adopted := &adoptRow{load: sites.LoadNamed("5x10s")}
-	all = append(all, adopted.measurements(t)...)
+	adoptRows := newAdoptRows()
+	for _, row := range adoptRows {
+		all = append(all, row.measurements(t)...)
+	}
 	if len(all) == 0 || *sitesWarmup < 10*time.Second || *sitesDuration < time.Minute || *sitesDuration%time.Minute != 0 {
 		t.Fatal("the flags must select a site and a way, a warm-up of at least 10 s, and a duration in whole minutes")
 	}
@@ -88,7 +90,7 @@ func TestBenchSites(t *testing.T) {
 	table = cloudTable(cloudRows)
 	fmt.Printf("Devices with TLS and their own certificates, and a mock of a managed broker.\n\n%v\n", table)
 	publishTable(t, table, *sitesPage, "cloud")
-	table = adopted.table()
+	table = adoptTable(adoptRows)
 	fmt.Printf("Unchanged devices with TLS, and their own broker on the hub.\n\n%v\n", table)
 	publishTable(t, table, *sitesPage, "adopt")
 }

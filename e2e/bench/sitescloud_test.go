@@ -72,7 +72,7 @@ type cloudRun struct {
 }
 
 func (r *cloudRun) prepare(t *testing.T) {
-	r.lab = newUsersLab(t, deployment.BrokerInCloud)
+	r.lab = newUsersLab(t, deployment.BrokerInCloud, r.row.load)
 }
 
 // start starts the broker, and connects the site to it.
