@@ -61,6 +61,7 @@ func TestTwinsAtLength(t *testing.T) {
 		{name: "a gap every two minutes", run: twinLab.keepSavings},
 		{name: "return after a hub crash", run: twinLab.returnAfterHubCrash},
 		{name: "packet mode", setup: twins.Setup{PacketMode: true}, run: twinLab.meetCommonEvents},
+		{name: "TLS at the hub", setup: twins.Setup{TLSAtHub: true}, run: twinLab.meetCommonEvents},
 		{name: "slim", setup: twins.Setup{Slim: true}, run: twinLab.meetCommonEvents},
 		{name: "slim in packet mode", setup: twins.Setup{Slim: true, PacketMode: true}, run: twinLab.meetCommonEvents},
 		{name: "slim with legacy iptables", setup: twins.Setup{Slim: true, LegacyFirewall: true}, run: func(l twinLab) {
@@ -163,6 +164,7 @@ func (l twinLab) wantTunnel() {
 	if tunnel, direct := l.Paths(); tunnel != twins.Devices {
 		l.T.Errorf("%d devices use the tunnel, and %d the direct path", tunnel, direct)
 	}
+	l.WantTLSEnded()
 }
 
 // wantDirect checks that so many devices use the direct path, and that both gateways say so.

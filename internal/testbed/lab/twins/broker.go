@@ -40,10 +40,13 @@ type Broker struct {
 	commands journal
 }
 
-func startBroker(n *lab.Node) *Broker {
+func startBroker(n *lab.Node, s Setup) *Broker {
 	l := n.Lab
 	b := &Broker{node: n, ca: certtest.NewCA(l.T, "CA")}
-	leaf := certtest.Leaf{Name: lab.ServerName, Hosts: []string{lab.ServerName, brokerAddress.Addr().String()}, Until: time.Now().AddDate(1, 0, 0)}
+	leaf := certtest.Leaf{Name: lab.ServerName, Hosts: []string{brokerAddress.Addr().String()}, Until: time.Now().AddDate(1, 0, 0)}
+	if s.TLSAtHub {
+		leaf.Hosts = append(leaf.Hosts, lab.ServerName)
+	}
 	b.certificate, b.key = certtest.Write(l.T, l.Dir, "broker", b.ca.Issue(l.T, leaf))
 	b.authority = l.WriteLines("ca.pem", string(certtest.PEM("CERTIFICATE", b.ca.Certificate.Raw)))
 	config := l.WriteLines("broker.conf", "user root", "allow_anonymous true", fmt.Sprint("listener ", plainAddress.Port()),

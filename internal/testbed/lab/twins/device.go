@@ -95,7 +95,7 @@ func (d *device) startPaho(qos byte, cleanSession bool) {
 		if err != nil {
 			return nil, err
 		}
-		return tls.Client(conn, &tls.Config{RootCAs: d.broker.ca.Pool(), ServerName: lab.ServerName}), nil
+		return tls.Client(conn, &tls.Config{RootCAs: d.broker.ca.Pool(), ServerName: brokerAddress.Addr().String()}), nil
 	}
 	o := mqttclient.Options("tcp://"+brokerAddress.String(), dial, d.id).SetProtocolVersion(4).SetCleanSession(cleanSession)
 	o.SetKeepAlive(keepalive).SetPingTimeout(keepalive/2).SetWill(willTopic+d.id, "offline", 1, false)

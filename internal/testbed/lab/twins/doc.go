@@ -8,7 +8,8 @@
 //	10.1.0.0/24    198.18.0.2                       203.0.113.10
 //
 // Both routers masquerade, and their firewalls drop what they do not know. Each has a link of its own with delay, loss
-// and a rate limit, and the isp drops private source addresses. The devices use TLS, and have a will.
+// and a rate limit, and the isp drops private source addresses. The devices have a will, and use TLS, which the
+// adopted site ends with the hub's signatures.
 //
 // A test takes these steps:
 //

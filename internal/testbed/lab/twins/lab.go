@@ -27,6 +27,9 @@ type Setup struct {
 	LegacyFirewall bool
 	// PacketMode turns split mode off. The hub then has no certificate, and passes TLS on as it is.
 	PacketMode bool
+	// TLSAtHub gives the broker's certificate a name that is not adopted. The hub then signs nothing for the site, and
+	// ends the devices' TLS itself.
+	TLSAtHub bool
 }
 
 // A Lab is the network that the package documentation draws.
@@ -61,7 +64,7 @@ func New(t *testing.T, s Setup) *Lab {
 	l.plugIn(l.Hub.Node, hubAddress)
 	broker := l.AddNode("broker")
 	l.plugIn(broker, brokerAddress.Addr())
-	l.Broker = startBroker(broker)
+	l.Broker = startBroker(broker, s)
 	l.enrol()
 	return l
 }
@@ -110,6 +113,26 @@ func (l *Lab) Adopt() string {
 		command += " --certificate " + l.Broker.certificate + " --key " + l.Broker.key
 	}
 	return l.Hub.Sh(command)
+}
+
+// WantTLSEnded checks that the TLS of all devices has ended where the set-up makes it end, since the hub has started.
+func (l *Lab) WantTLSEnded() {
+	l.T.Helper()
+	if l.setup.PacketMode {
+		return
+	}
+	s := l.Hub.Status().Adopted[0]
+	var atHub uint64
+	for _, n := range s.TLSAtHub {
+		atHub += n
+	}
+	wanted, others := s.TLSAtSites, atHub
+	if l.setup.TLSAtHub {
+		wanted, others = others, wanted
+	}
+	if wanted < uint64(Devices) || others > 0 || len(s.TLSEncrypted) > 0 {
+		l.T.Errorf("with %+v, the devices' TLS has ended in the wrong place: %+v", l.setup, s)
+	}
 }
 
 // Paths counts the devices at the adopted site by the path on which their latest connection has reached the broker.
