@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -268,13 +269,18 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 	l.hub.WantOutput("sheaf set"+flags+" adopt+=gw.example.net:8883", "terminates TLS.*uses a copy.*In effect.*exit 0")
 	wantDecrypted()
 
-	// The hub gets the new certificate before the broker does.
+	// The hub gets the new certificate before the broker does. The devices still see the broker's.
 	l.renew(ca, 2)
 	copier := l.hub.Start("exec sheaf up --certificates")
-	l.awaitSerial(ca, 2)
+	lab.Eventually(t, lab.HangGuard, func() string {
+		return lab.MissingUnless(!strings.Contains(l.hub.Sh("sheaf doctor || true"), "has been renewed"), "the gateway has the old copy")
+	})
+	l.awaitSerial(ca, 1)
 	wantDecrypted()
 	l.OrFatal(l.broker.Cmd.Process.Signal(syscall.SIGHUP))
 	l.broker.AwaitOutput("Reloading config")
+	l.awaitSerial(ca, 2)
+	wantDecrypted()
 	l.hub.Sh("sheaf set split.enabled=false")
 	l.site.AwaitOutput("sheaf status --json", `"off": true`)
 	wantDecrypted()

@@ -79,8 +79,8 @@ func TestExistingFleetGuide(t *testing.T) {
 	step("1. Connect a pilot site", pilot.address, other.address)
 	step("2. Adopt the broker at that site", hubAddress, other.address)
 	step("3. Compare the bills", hubAddress, other.address)
-	if pilot.router.Status().Peers[0].Lanes[0].TLS.Records == 0 {
-		t.Error("the pilot site has decrypted nothing")
+	if servers := pilot.router.Status().TLSServers; len(servers) == 0 || servers[0].Stats.Opened == 0 {
+		t.Error("the pilot site has terminated no TLS")
 	}
 	for _, in := range instructions(pageSection(page, "1. Connect a pilot site")) {
 		if in.on == "the site" {
