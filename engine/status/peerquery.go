@@ -23,6 +23,12 @@ var PeerStates = []string{
 	string(tunnel.StateConnecting), string(tunnel.StateStandby), ConditionUp,
 }
 
+// PeerHealths lists the results of [PeerSummary.Health], with those that need attention first.
+var PeerHealths = []string{
+	HealthFailing, ConditionFault, string(tunnel.StateRefused), string(tunnel.StateSilent), string(tunnel.StateDown),
+	string(tunnel.StateConnecting), HealthWarning, string(tunnel.StateStandby), ConditionUp,
+}
+
 // PeerSortKeys lists the values of [PeerQuery.Sort].
 var PeerSortKeys = []string{"name", "state", "seen", "version", "bytes", "savings", "month", "saved", "cost", "forecast", "budget"}
 
@@ -30,7 +36,7 @@ var PeerSortKeys = []string{"name", "state", "seen", "version", "bytes", "saving
 var orders = map[string]func(a, b *PeerSummary) int{
 	"name": func(a, b *PeerSummary) int { return compareNatural(a.Name, b.Name) },
 	"state": func(a, b *PeerSummary) int {
-		return slices.Index(PeerStates, a.State) - slices.Index(PeerStates, b.State)
+		return slices.Index(PeerHealths, a.Health()) - slices.Index(PeerHealths, b.Health())
 	},
 	"seen":    func(a, b *PeerSummary) int { return a.Heard.Compare(b.Heard) },
 	"version": func(a, b *PeerSummary) int { return compareNatural(a.Version, b.Version) },
@@ -69,7 +75,7 @@ type PeerQuery struct {
 	// peers that have it. [SettingsBehind] includes [SettingsUnknown], because a hub that has restarted
 	// cannot tell whether an offline site has its settings.
 	Search string
-	// State is empty or one of PeerStates.
+	// State is empty or one of PeerHealths. It selects the peers with that state or that health.
 	State string
 	// OverBudget selects only the peers whose forecast exceeds their budget.
 	OverBudget bool
@@ -91,6 +97,8 @@ type PeerList struct {
 	// States counts all peers by state, and Matched counts those that the query selects.
 	States  map[string]int `json:"states"`
 	Matched int            `json:"matched"`
+	// Attention counts the peers that are up but need it, by their [PeerSummary.Health].
+	Attention map[string]int `json:"attention,omitempty"`
 	// Offset is the position of the first row among the selected peers.
 	Offset int           `json:"offset"`
 	Peers  []PeerSummary `json:"peers"`
@@ -116,8 +124,8 @@ func (q *PeerQuery) Check() error {
 	switch {
 	case len(q.Search) > maxSearch:
 		return fmt.Errorf("the search is longer than %d bytes", maxSearch)
-	case q.State != "" && !slices.Contains(PeerStates, q.State):
-		return fmt.Errorf("state %q: expected one of %s", q.State, strings.Join(PeerStates, ", "))
+	case q.State != "" && !slices.Contains(PeerHealths, q.State):
+		return fmt.Errorf("state %q: expected one of %s", q.State, strings.Join(PeerHealths, ", "))
 	case q.Sort != "" && !slices.Contains(PeerSortKeys, q.Sort):
 		return fmt.Errorf("sort %q: expected one of %s", q.Sort, strings.Join(PeerSortKeys, ", "))
 	case q.Offset < 0 || q.Limit < 0:
@@ -154,7 +162,7 @@ func ParsePeerQuery(v url.Values) (q PeerQuery, err error) {
 // Apply runs a valid query on peers, which it does not modify. If the offset is past the end, for
 // example because peers were removed, the list starts again from the first row.
 func (q *PeerQuery) Apply(peers []PeerSummary, now time.Time) PeerList {
-	list := PeerList{At: now, States: map[string]int{}, Peers: []PeerSummary{}}
+	list := PeerList{At: now, States: map[string]int{}, Attention: map[string]int{}, Peers: []PeerSummary{}}
 	terms := parseSearch(q.Search)
 	var rows []*PeerSummary
 	for i := range peers {
@@ -163,13 +171,17 @@ func (q *PeerQuery) Apply(peers []PeerSummary, now time.Time) PeerList {
 			continue
 		}
 		list.States[p.State]++
+		if health := p.Health(); health != p.State {
+			list.Attention[health]++
+		}
 		if p.Settings != nil {
 			if list.Settings == nil {
 				list.Settings = map[SettingsState]int{}
 			}
 			list.Settings[p.Settings.State]++
 		}
-		if (q.State == "" || q.State == p.State) && (!q.OverBudget || q.BillOf(p).OverBudget) && matchesAll(p, terms) {
+		hasState := q.State == "" || q.State == p.State || q.State == p.Health()
+		if hasState && (!q.OverBudget || q.BillOf(p).OverBudget) && matchesAll(p, terms) {
 			rows = append(rows, p)
 		}
 	}

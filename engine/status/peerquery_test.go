@@ -153,3 +153,20 @@ func TestBehindIncludesSitesNotSeenSinceARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestPeersThatAreUpMayNeedAttention(t *testing.T) {
+	peers := []PeerSummary{
+		{Name: "a", State: ConditionUp}, {Name: "b", State: ConditionUp, Warning: "x"}, {Name: "c", State: "down", Warning: "x"},
+		{Name: "d", State: ConditionUp, Warning: "x", IsFailing: true},
+	}
+	for state, want := range map[string]string{"": "dcba", ConditionUp: "dba", HealthFailing: "d", HealthWarning: "b"} {
+		q := PeerQuery{State: state, Sort: "state"}
+		list, got := q.Apply(peers, time.Time{}), ""
+		for _, p := range list.Peers {
+			got += p.Name
+		}
+		if got != want || q.Check() != nil || list.States[ConditionUp] != 3 || len(list.Attention) != 2 {
+			t.Errorf("state %q selects %q, and counts %v and %v", state, got, list.States, list.Attention)
+		}
+	}
+}

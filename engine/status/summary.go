@@ -38,6 +38,9 @@ type PeerSummary struct {
 	CrossingTLS string `json:"crossing_tls,omitempty"`
 	// Warning is the text of the peer's first [Verdict] with [AnswerNo], or else its EndpointFault.
 	Warning string `json:"warning,omitempty"`
+	// Problems lists the questions that have [AnswerNo]. IsFailing is set if none of the peer's clients gets in.
+	Problems  []Question `json:"problems,omitempty"`
+	IsFailing bool       `json:"failing,omitempty"`
 	// Bill covers the current billing month. PreviousBill is zero until a month has ended.
 	Bill         Bill `json:"bill,omitzero"`
 	PreviousBill Bill `json:"previous_bill,omitzero"`
@@ -48,6 +51,23 @@ const (
 	ConditionUp    = "up"
 	ConditionFault = "fault" // The peer is connected, but one of its lanes is down.
 )
+
+// These are the results of [PeerSummary.Health] for a peer that is up but needs attention.
+const (
+	HealthFailing = "failing"
+	HealthWarning = "warning"
+)
+
+// Health is like State, but also says whether a peer that is up needs attention.
+func (p *PeerSummary) Health() string {
+	switch {
+	case p.IsFailing:
+		return HealthFailing
+	case p.State == ConditionUp && p.Warning != "":
+		return HealthWarning
+	}
+	return p.State
+}
 
 // StateRemoved is the state of a former peer that is listed for its bill.
 const StateRemoved = "removed"

@@ -1,5 +1,7 @@
 package status
 
+import "net/netip"
+
 // A Verdict answers a question about the result that the tunnel to a peer achieves. A question has
 // either one verdict, or one with [AnswerNo] for each problem.
 type Verdict struct {
@@ -10,6 +12,10 @@ type Verdict struct {
 	Fix  string `json:"fix,omitempty"`
 	// Command is a line for a shell on this host, if Fix refers to one.
 	Command string `json:"command,omitempty"`
+	// Server is the server that clients could not connect to, if the verdict is about one.
+	Server netip.AddrPort `json:"server,omitzero"`
+	// IsFailure is set on the first [AnswerNo] to [QuestionReachability] if none of the peer's clients gets in.
+	IsFailure bool `json:"failure,omitempty"`
 }
 
 // A Question is the subject of a [Verdict].

@@ -13,7 +13,7 @@ import (
 
 const (
 	// maxAttempts limits the pairs of a client and a server that are tracked. The pair with the fewest
-	// failed tries is evicted first, so that a network scan cannot hide a silent broker.
+	// failed tries is evicted first, and a broker's failure last, so that a network scan cannot hide a broker.
 	maxAttempts = 32
 	// maxBrokers limits the brokers that are remembered. The least recently used one is evicted.
 	maxBrokers = 8
@@ -146,8 +146,14 @@ func (t *Attempts) find(now time.Duration, path Path) *Attempt {
 func (t *Attempts) add(now time.Duration, path Path) *Attempt {
 	t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return now-a.At >= status.Recent })
 	if len(t.attempts) == maxAttempts {
+		weight := func(a Attempt) int {
+			if t.isBroker(a.Server) && a.tries > 0 {
+				return 1
+			}
+			return 0
+		}
 		least := slices.MinFunc(t.attempts, func(a, b Attempt) int {
-			return cmp.Or(cmp.Compare(a.tries, b.tries), cmp.Compare(a.At, b.At))
+			return cmp.Or(weight(a)-weight(b), cmp.Compare(a.tries, b.tries), cmp.Compare(a.At, b.At))
 		})
 		t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return a.Path == least.Path })
 	}

@@ -135,6 +135,27 @@ func TestScanNeitherGrowsTheTablesNorHidesABroker(t *testing.T) {
 	}
 }
 
+func TestScanDoesNotEvictABrokersOnlyFailure(t *testing.T) {
+	table := Attempts{IsBroker: func(port uint16) bool { return port == broker.Port() }}
+	table.Record(0, Path{tunnel.Sent, device.Addr(), broker}, Refused)
+	for port := range uint16(maxAttempts) {
+		table.Record(1, Path{tunnel.Sent, device.Addr(), netip.AddrPortFrom(broker.Addr(), 1+port)}, Refused)
+	}
+	if first := table.Recent(1)[0]; first.Server != broker {
+		t.Errorf("the first attempt is %+v", first)
+	}
+}
+
+func TestEndOfAnEarlierConnectionIsNoAttempt(t *testing.T) {
+	for flags, want := range map[header.TCPFlags]int{header.TCPFlagFin: 0, header.TCPFlagRst: 0, header.TCPFlagAck: 1} {
+		var table Attempts
+		table.Dropped(0, tunnel.Received, segment(broker, device, flags), NotAllowed)
+		if got := failures(&table, 0); len(got) != want {
+			t.Errorf("%v: %v", flags, got)
+		}
+	}
+}
+
 func TestWhichServersAreProbed(t *testing.T) {
 	table := Attempts{IsBroker: func(port uint16) bool { return port == 1883 }}
 	want := func(now time.Duration, want ...string) {

@@ -65,9 +65,10 @@ func (t *Attempts) Observe(now time.Duration, d tunnel.Direction, h *ip.Header) 
 	}
 }
 
-// Dropped records a client's packet that one of the gateways has refused to deliver.
+// Dropped records a client's packet that one of the gateways has refused to deliver. The end of an earlier
+// connection is no attempt.
 func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, why Result) {
-	if h.Version == 0 {
+	if h.Version == 0 || layer4.TCPFlags(h).Intersects(header.TCPFlagFin|header.TCPFlagRst) {
 		return
 	}
 	client, server := endpoints(h)

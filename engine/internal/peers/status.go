@@ -51,16 +51,26 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	}
 	row.CrossingTLS = p.crossingTLS()
 	if s.Up {
-		verdicts := p.verdicts(p.reachability(), split)
-		if i := slices.IndexFunc(verdicts, func(v status.Verdict) bool { return v.Answer == status.AnswerNo }); i >= 0 {
-			row.Warning = verdicts[i].Text
-		}
+		addProblems(&row, p.verdicts(p.reachability(), split))
 	}
 	row.Warning = cmp.Or(row.Warning, s.EndpointFault)
 	if s.About != nil {
 		row.Version = s.About.Program
 	}
 	return row
+}
+
+// addProblems sums up a peer's verdicts in its row.
+func addProblems(row *status.PeerSummary, verdicts []status.Verdict) {
+	for _, v := range verdicts {
+		if v.Answer != status.AnswerNo {
+			continue
+		}
+		row.Warning, row.IsFailing = cmp.Or(row.Warning, v.Text), row.IsFailing || v.IsFailure
+		if !slices.Contains(row.Problems, v.Question) {
+			row.Problems = append(row.Problems, v.Question)
+		}
+	}
 }
 
 // ReportCounters adds the peer's counters and lanes to s. It stops waiting for busy lanes when

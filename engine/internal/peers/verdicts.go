@@ -100,9 +100,12 @@ func (p *Peer) reachability() verdict.Reachability {
 	now := p.Clock.Now()
 	p.updateRoundTrip()
 	e := verdict.Reachability{
-		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), IsBypassed: p.bypass.Load().Any(),
+		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), Bypass: p.bypassEvidence(),
 	}
-	e.Access = verdict.Access{Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer, Named: p.expectations().named}
+	e.Access = verdict.Access{
+		Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer,
+		Named: p.expectations().named, Adopted: p.expectations().adopted,
+	}
 	e.OwnBridge, e.PeerBridge = p.Settings.Bridges()
 	var latest time.Duration
 	for _, l := range p.Lanes {
@@ -115,13 +118,13 @@ func (p *Peer) reachability() verdict.Reachability {
 
 // verdicts judges a peer that is up, given the results of reachability and splitStatus.
 func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split) []status.Verdict {
-	now, bypass := p.Clock.Now(), p.bypassEvidence()
+	now := p.Clock.Now()
 	mode := verdict.Mode{Split: split, Health: p.Split.Health()}
 	if split != nil && split.Active {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
 	}
 	savings := verdict.Savings{Period: p.usage.Period(now, p.reading()), Peer: p.Name, Role: p.Settings.Role(), TLS: p.tlsServer()}
-	return slices.Concat(reachability.Judge(), mode.Judge(), savings.Judge(), bypass.Judge())
+	return slices.Concat(reachability.Judge(), mode.Judge(), savings.Judge(), reachability.Bypass.Judge())
 }
 
 // probes returns the paths to the servers that clients use, and to those that the configuration names.

@@ -22,6 +22,17 @@ type Access struct {
 	IsBehindPeer func(netip.Addr) bool
 	// Named lists the addresses to which devices may resolve the name of a managed broker.
 	Named []netip.Addr
+	// Adopted lists the servers that this hub has adopted for the peer.
+	Adopted []netip.AddrPort
+}
+
+func (e Access) isBroker(server netip.AddrPort) bool {
+	return e.IsBroker != nil && e.IsBroker(server.Port())
+}
+
+// isAdopted reports whether a server that clients have tried is adopted. A site reaches no other without a route.
+func (e Access) isAdopted(server netip.AddrPort) bool {
+	return slices.Contains(e.Adopted, server) || e.Role == settings.RoleHub && !e.IsBehindPeer(server.Addr())
 }
 
 // explain returns the cause and the fix of an attempt that a gateway's settings have stopped, and the command if

@@ -193,6 +193,14 @@ func (e *Bypass) preparations(b Bypassing) (steps []string) {
 // Any reports whether connections pass beside the tunnel. The evidence may be nil.
 func (e *Bypass) Any() bool { return e != nil && len(e.Found) > 0 }
 
+// direct returns how many devices of the site use an adopted server's direct path. The evidence may be nil.
+func (e *Bypass) direct() int {
+	if e == nil || e.Paths == nil {
+		return 0
+	}
+	return e.Paths.Direct
+}
+
 // AddClient adds a client unless it is listed, or enough of them are.
 func (b *Bypassing) AddClient(a netip.Addr) {
 	if len(b.Clients) <= maxNamed && !slices.Contains(b.Clients, a) {

@@ -81,5 +81,5 @@ func TestProbeSpeaksOnlyForClientsThatUseTheTunnel(t *testing.T) {
 	ping := attempt(device.Addr(), monitor.Connected, 0)
 	ping.Server = netip.AddrPortFrom(broker.Addr(), 0)
 	probed = append(probed, ping, attempt(device.Addr(), monitor.Pending, 0))
-	wantVerdicts(t, "all do", Reachability{Attempts: probed, IsBypassed: true}.Judge(), "unknown only a probe")
+	wantVerdicts(t, "all do", Reachability{Attempts: probed, Bypass: &Bypass{Found: []Bypassing{{}}}}.Judge(), "unknown only a probe")
 }

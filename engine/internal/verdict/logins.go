@@ -64,6 +64,9 @@ func (e Reachability) problemOf(c *logins.Client) (p problem) {
 	case c.Result.Failed():
 		p = e.explainLogin(c)
 		p.at = c.At
+		if clause, fix, ok := e.explainElsewhere(c.Server, []netip.Addr{c.Address}); ok && (c.Result == logins.Closed || c.Result == logins.Unanswered) {
+			p.reason, p.fix = p.reason+clause, fix
+		}
 		if c.NoCertificate != "" && (c.Result == logins.Refused || c.Result == logins.Closed) {
 			p.reason += "; the hub presented no identity, because " + c.NoCertificate
 			p.fix += "; " + fixIdentity

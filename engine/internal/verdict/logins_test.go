@@ -75,6 +75,7 @@ func TestProblemsOfAcceptedClients(t *testing.T) {
 
 func TestLoginsReplaceHandshakes(t *testing.T) {
 	e := judged(login(logins.Closed, logins.Unencrypted, mqttPort))
+	e.Access = atHub().Access
 	e.Attempts = []monitor.Attempt{attempt(device.Addr(), monitor.HungUp, 0), attempt(device.Addr().Next(), monitor.HungUp, 0)}
 	wantVerdicts(t, "a failure is named once", e.Judge(), "no 10.1.0.8 could not reach", "no .* hung up on 10.1.0.7 ")
 

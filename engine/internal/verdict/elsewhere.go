@@ -1,0 +1,60 @@
+package verdict
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/settings"
+)
+
+// This file explains a broker's failure by what its clients do elsewhere: on the direct path, or at another address.
+
+// explainElsewhere returns a clause to add to a broker's failure, and a fix that replaces the usual one. It reports
+// false if nothing shows that the broker works. The clients are those that have failed, and none after a probe.
+func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Addr) (clause, fix string, ok bool) {
+	if direct := e.Bypass.direct(); direct > 0 && e.Access.isAdopted(server) {
+		return fmt.Sprintf(", although %s of the site connected to it directly", count(direct, "device")),
+			"if the server is running, it bans or limits the hub's address: exempt that address there, " +
+				"and then run on the hub: sudo sheaf set --reconnect", true
+	}
+	successor := e.findSuccessor(server, clients)
+	if !successor.IsValid() {
+		return "", "", false
+	}
+	fix = "if the broker has moved, correct the peer's allowed and reach lists"
+	switch {
+	case e.Access.isAdopted(server):
+		fix = fmt.Sprintf(`if the broker has moved, give its old entry back on the hub with "sheaf set adopt-=", and run there: sudo sheaf set 'adopt+=%v'`, successor)
+	case e.Access.Role != settings.RoleNone:
+		fix = fmt.Sprintf("if the broker has moved, run on the hub: sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)
+	}
+	return fmt.Sprintf("; its clients now try %v, so it seems to have moved", successor), fix, true
+}
+
+// findSuccessor returns another address with the server's port at which its clients have tried since they last tried
+// the server, or zero.
+func (e Reachability) findSuccessor(server netip.AddrPort, clients []netip.Addr) netip.AddrPort {
+	isOther := func(other netip.AddrPort) bool {
+		return other.Port() == server.Port() && other != server && other.Addr().Is4() == server.Addr().Is4()
+	}
+	for _, a := range e.Attempts {
+		isTurnedAway := a.Result == monitor.OutOfReach || a.Result == monitor.NoRoute
+		isLater := func(old monitor.Attempt) bool { return old.Client.IsValid() && old.Server == server && old.At > a.At }
+		isItsClient := len(clients) == 0 || slices.Contains(clients, a.Client)
+		if isTurnedAway && a.Client.IsValid() && isOther(a.Server) && isItsClient && !slices.ContainsFunc(e.Attempts, isLater) {
+			return a.Server
+		}
+	}
+	if e.Bypass == nil {
+		return netip.AddrPort{}
+	}
+	for _, b := range e.Bypass.Found {
+		hasItsClient := len(clients) == 0 || slices.ContainsFunc(b.Clients, func(c netip.Addr) bool { return slices.Contains(clients, c) })
+		if b.Cause == NotAdopted && isOther(b.Server) && hasItsClient {
+			return b.Server
+		}
+	}
+	return netip.AddrPort{}
+}
