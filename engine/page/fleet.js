@@ -5,6 +5,7 @@ const listRows = 25;
 const defaults = { search: "", state: "", over_budget: "", sort: "state", reverse: "", offset: "0" };
 const descending = ["savings", "month", "cost", "forecast", "budget"]; // These keys list the largest value first.
 const overBudget = "over budget"; // The menu of states has this entry too.
+const attentionRows = 5; // A card names this many peers.
 // These states of a site's settings need no attention.
 const settled = ["current", "unknown", "no-consent", "too-old"];
 
@@ -49,6 +50,11 @@ function fleetWarnings({ warned = 0, warned_peers: peers = [] }) {
   return warned > peers.length ? [...lines, `More peers with a warning: ${number(warned - peers.length)}.`] : lines;
 }
 
+function describeTrouble(p, now) {
+  if (p.failing) return "no device gets in";
+  return p.heard ? "seen " + ago(p.heard, now) : "never seen";
+}
+
 function showFleet({ fleet, list }, now) {
   const up = list.states.up ?? 0, counts = (all, skip) => Object.entries(all ?? {}).filter(([state]) => !skip.includes(state));
   const behind = counts(list.settings, settled);
@@ -62,7 +68,8 @@ function showFleet({ fleet, list }, now) {
     write(a, `Settings ${state}: ${number(n)}`);
     a.href = fleetURL({ ...defaults, search: state });
   });
-  showAttention("down", fleet.down, fleet.down_peers, { sort: "state" }, p => p.heard ? "seen " + ago(p.heard, now) : "never seen");
+  const troubled = [...fleet.failing_peers ?? [], ...fleet.down_peers ?? []].slice(0, attentionRows);
+  showAttention("down", fleet.down + fleet.failing, troubled, { sort: "state" }, p => describeTrouble(p, now));
   showAttention("over", fleet.over_budget, fleet.over_budget_peers, { over_budget: "true", sort: "budget" },
     p => `${p.bill.forecast_pending ? "over 100%" : share(p.bill.forecast_bytes, p.bill.budget_bytes)} of ${size(p.bill.budget_bytes)}`);
   showList(list, fleet.over_budget, now);
@@ -83,7 +90,7 @@ function showName(cell, { name, addresses = [] }) {
 
 function showRow(tr, p, now) {
   const bill = p.bill ?? {}, known = !!p.bill?.month, hasForecast = known && !bill.forecast_pending;
-  const badges = [[p.state, p.state], p.warning && ["warning", "warning"], bill.over_budget && [overBudget, "warning"],
+  const badges = [[p.state, p.state], p.failing ? ["failing", "fault"] : p.warning && ["warning", "warning"], bill.over_budget && [overBudget, "warning"],
     p.settings && !settled.includes(p.settings.state) && ["settings " + p.settings.state, "warning"]];
   const texts = [ago(p.heard, now), known ? size(bill.bytes_link) : "-", hasForecast ? size(bill.forecast_bytes) : "-",
     hasForecast && bill.budget_bytes ? share(bill.forecast_bytes, bill.budget_bytes) : "-", amount(bill.cost, bill.currency) || "-",
@@ -95,9 +102,9 @@ function showRow(tr, p, now) {
   ], (cell, show) => show(cell));
 }
 
-function showList({ states, matched, offset, peers }, over, now) {
+function showList({ states, attention, matched, offset, peers }, over, now) {
   // The chosen entry stays in the menu when its last peer leaves it.
-  const chosen = query.over_budget ? overBudget : query.state, counts = { ...states, ...over && { [overBudget]: over } };
+  const chosen = query.over_budget ? overBudget : query.state, counts = { ...states, ...attention, ...over && { [overBudget]: over } };
   fill($("filter"), () => "option", [...new Set(["", ...Object.keys(counts), chosen])].sort(), (option, state) => {
     option.value = state;
     write(option, state ? `${state} (${number(counts[state] ?? 0)})` : "any");

@@ -16,6 +16,21 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} is down. Run sheaf doctor."
 
+      # A verdict lasts five minutes after a client's last attempt, so a single attempt fires neither of these two.
+      - alert: SheafPeerFailing
+        expr: sheaf_peer_failing == 1
+        for: 6m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.peer }} is up, but none of its devices gets in. Run sheaf doctor."
+
+      - alert: SheafPeerProblem
+        expr: sheaf_peer_problem{question!="savings"} == 1 unless ignoring (question) sheaf_peer_failing
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} has a problem with {{ $labels.question }}. Run sheaf doctor."
+
       - alert: SheafDeviceBroken
         expr: sheaf_device_faults > 0
         for: 2m

@@ -27,6 +27,30 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'sheaf_peer_failing{instance="bad",peer="p"}', values: '1x9'}
+      - {series: 'sheaf_peer_failing{instance="good",peer="p"}', values: '_ _ 1x5'}
+    alert_rule_test:
+      - alertname: SheafPeerFailing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, peer: p}
+            exp_annotations: {summary: "p is up, but none of its devices gets in. Run sheaf doctor."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_peer_problem{instance="bad",peer="p",question="bypass"}', values: '1x39'}
+      - {series: 'sheaf_peer_problem{instance="good",peer="p",question="savings"}', values: '1x39'}
+      - {series: 'sheaf_peer_problem{instance="good",peer="q",question="reachability"}', values: '1x39'}
+      - {series: 'sheaf_peer_failing{instance="good",peer="q"}', values: '1x39'}
+    alert_rule_test:
+      - alertname: SheafPeerProblem
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, peer: p, question: bypass}
+            exp_annotations: {summary: "p has a problem with bypass. Run sheaf doctor."}
+
+  - interval: 1m
+    input_series:
       - {series: 'sheaf_device_faults{instance="bad"}', values: '1x9'}
       - {series: 'sheaf_device_faults{instance="good"}', values: '0x9'}
     alert_rule_test:

@@ -245,6 +245,12 @@ func (out scrape) peerStates(peers []status.PeerSummary, withStandby bool) {
 		p := &peers[i]
 		counts[p.State]++
 		out.flag(peerUp, p.State == status.ConditionUp, p.Name)
+		if p.IsFailing {
+			out.gauge(peerFailing, 1, p.Name)
+		}
+		for _, question := range p.Problems {
+			out.gauge(peerProblem, 1, p.Name, string(question))
+		}
 		if withStandby && p.State == string(tunnel.StateStandby) {
 			out.gauge(linkState, 1, p.Name, p.State) // The alert on peerUp needs this exception.
 		}

@@ -101,6 +101,30 @@ func TestSummaryKeepsOnlyTheStateOfEachPeer(t *testing.T) {
 	}
 }
 
+// A rowReporter has its own rows for the peer list.
+type rowReporter struct {
+	*fixedReporter
+	rows []status.PeerSummary
+}
+
+func (r rowReporter) PeerSummaries() []status.PeerSummary { return r.rows }
+
+func TestOnlyPeersWithAProblemHaveItsSeries(t *testing.T) {
+	source := rowReporter{&fixedReporter{status: status.Gateway{Peers: []status.Peer{{Name: "a"}}}}, []status.PeerSummary{
+		{Name: "a"}, {Name: "b", Problems: []status.Question{status.QuestionBypass}},
+		{Name: "c", Problems: []status.Question{status.QuestionReachability}, IsFailing: true},
+	}}
+	want := []string{
+		`sheaf_peer_failing{peer="c"} 1`, `sheaf_peer_problem{peer="b",question="bypass"} 1`, `sheaf_peer_problem{peer="c",question="reachability"} 1`,
+	}
+	for _, summary := range []bool{false, true} {
+		got := regexp.MustCompile(`(?m)^sheaf_peer_(failing|problem).*`).FindAllString(get(metricsHandler(source, summary)), -1)
+		if !slices.Equal(got, want) {
+			t.Errorf("got\n%s", strings.Join(got, "\n"))
+		}
+	}
+}
+
 func TestSummaryHasTheBillsOfTheMostExpensivePeers(t *testing.T) {
 	for _, n := range []int{maxSiteBills, maxSiteBills + 1} {
 		source := new(fixedReporter)

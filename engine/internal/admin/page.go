@@ -45,6 +45,9 @@ type fleet struct {
 	// Down counts the peers that are neither up nor on standby. Those seen last come first.
 	Down      int                  `json:"down"`
 	DownPeers []status.PeerSummary `json:"down_peers,omitempty"`
+	// Failing counts the peers that are up, but none of whose clients gets in.
+	Failing      int                  `json:"failing"`
+	FailingPeers []status.PeerSummary `json:"failing_peers,omitempty"`
 	// OverBudget counts the peers whose forecast exceeds their budget. The furthest over come first.
 	OverBudget      int                  `json:"over_budget"`
 	OverBudgetPeers []status.PeerSummary `json:"over_budget_peers,omitempty"`
@@ -54,11 +57,14 @@ type fleet struct {
 }
 
 func newFleet(peers []status.PeerSummary) *fleet {
-	var down, over, warned []*status.PeerSummary
+	var down, failing, over, warned []*status.PeerSummary
 	for i := range peers {
 		p := &peers[i]
 		if p.State != status.ConditionUp && p.State != string(tunnel.StateStandby) {
 			down = append(down, p)
+		}
+		if p.IsFailing {
+			failing = append(failing, p)
 		}
 		if p.Warning != "" {
 			warned = append(warned, p)
@@ -68,9 +74,13 @@ func newFleet(peers []status.PeerSummary) *fleet {
 		}
 	}
 	excess := func(p *status.PeerSummary) float64 { return float64(p.Bill.Forecast) / float64(p.Bill.Budget) }
+	byHealth := func(a, b *status.PeerSummary) int {
+		return slices.Index(status.PeerHealths, a.Health()) - slices.Index(status.PeerHealths, b.Health())
+	}
 	return &fleet{
-		Peers: len(peers), Down: len(down), OverBudget: len(over), Warned: len(warned),
-		WarnedPeers:     first(warned, func(_, _ *status.PeerSummary) int { return 0 }),
+		Peers: len(peers), Down: len(down), OverBudget: len(over), Warned: len(warned), Failing: len(failing),
+		WarnedPeers:     first(warned, byHealth),
+		FailingPeers:    first(failing, byHealth),
 		DownPeers:       first(down, func(a, b *status.PeerSummary) int { return b.Heard.Compare(a.Heard) }),
 		OverBudgetPeers: first(over, func(a, b *status.PeerSummary) int { return cmp.Compare(excess(b), excess(a)) }),
 	}

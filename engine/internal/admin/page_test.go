@@ -156,4 +156,8 @@ func TestFleetNamesTheFirstPeersWithAWarning(t *testing.T) {
 	if f := newFleet(peers); f.Warned != 6 || len(f.WarnedPeers) != attentionRows || f.WarnedPeers[0].Name != "b" {
 		t.Errorf("%d peers: %q", f.Warned, names(f.WarnedPeers))
 	}
+	peers[1].IsFailing = true
+	if f := newFleet(peers); f.Failing != 1 || f.FailingPeers[0].Name != "g" || f.WarnedPeers[0].Name != "g" {
+		t.Errorf("%d peers fail: %q", f.Failing, names(f.WarnedPeers))
+	}
 }

@@ -42,7 +42,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 		if b.OverBudget {
 			note = "over budget"
 		}
-		t.Add(p.Name, p.State, lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, forecast, budget, note)
+		t.Add(p.Name, stateOf(p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, forecast, budget, note)
 	}
 	writeTable(w, t, list)
 	view.WriteFleetBill(w, total, q.Previous)

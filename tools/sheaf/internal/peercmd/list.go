@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -25,7 +26,8 @@ func newList(gateway *cli.Gateway) *cobra.Command {
 		Use: "list [SEARCH...]", Aliases: []string{"ls"}, Short: "Search and sort the peers of a running gateway",
 		Long: `List each peer with its state, when it was last seen, its version, its tunnel address, its
 subnets, and the bytes without and with sheaf since the gateway started. While a site has
-devices on an adopted server's direct path, the column "direct" counts them.
+devices on an adopted server's direct path, the column "direct" counts them. A peer is "failing" if it
+is up but none of its devices gets in, and "sheaf doctor" explains the column "problems".
 
 Every word of SEARCH must occur in the peer's name, version, fingerprint, remote address
 or subnets. An IP address finds the peer whose subnets contain it, or that connects from it.
@@ -84,7 +86,7 @@ link bytes (month), bytes saved (saved), cost, forecast, or forecast per budget 
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.Var(cli.Keyword(&q.State, ""), "state", "list only peers in this `STATE`: "+display.OrList(engine.PeerStates))
+	f.Var(cli.Keyword(&q.State, ""), "state", "list only peers in this `STATE`: "+display.OrList(status.PeerHealths))
 	f.Var(cli.Keyword(&q.Sort, "name"), "sort", "sort by `KEY`: "+display.OrList(engine.PeerSortKeys))
 	f.BoolVarP(&q.Reverse, "reverse", "r", false, "reverse the order")
 	f.IntVar(&q.Limit, "top", 0, "show at most `N` peers (default: all)")
@@ -102,7 +104,7 @@ func writeList(w io.Writer, list *engine.PeerList) {
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		seen, ratio := lastSeen(list, p), display.SummaryRatio(p.Plain, p.Link)
-		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(subnets(p))),
+		t.Add(p.Name, stateOf(p), seen, cmp.Or(p.Version, "-"), display.OrDash(display.List(subnets(p))),
 			display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
 	}
 	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool { return len(p.Addresses) > 0 }) {
@@ -110,12 +112,35 @@ func writeList(w io.Writer, list *engine.PeerList) {
 	}
 	addSettings(t, list)
 	addDirect(t, list)
+	if len(list.Attention) > 0 {
+		t.AddColumn("problems", func(row int) string { return problemsOf(&list.Peers[row]) })
+	}
 	writeTable(w, t, list)
 	writeSettings(w, list)
 	writeDirect(w, list)
 	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
 		fmt.Fprintf(w, "  %s over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
 	}
+}
+
+// stateOf returns the text for the column "state". A peer with a mere warning is still up.
+func stateOf(p *engine.PeerSummary) string {
+	if p.IsFailing {
+		return status.HealthFailing
+	}
+	return p.State
+}
+
+// problemsOf lists the subjects under which doctor reports a peer's problems.
+func problemsOf(p *engine.PeerSummary) string {
+	var subjects []string
+	for _, question := range p.Problems {
+		subjects = append(subjects, string(question))
+	}
+	if len(subjects) == 0 && p.Health() == status.HealthWarning {
+		return "peer"
+	}
+	return display.OrDash(strings.Join(subjects, ", "))
 }
 
 // subnets returns a peer's allowed prefixes without its tunnel addresses.
@@ -148,6 +173,12 @@ func writeTable(w io.Writer, t *display.Table, list *engine.PeerList) {
 		return
 	}
 	fmt.Fprintf(w, "  %s: %s", display.Count(uint64(total), "peer"), strings.Join(states, ", "))
+	if n := list.Attention[status.HealthFailing]; n > 0 {
+		fmt.Fprintf(w, "; %s up but failing", display.Number(uint64(n)))
+	}
+	if n := list.Attention[status.HealthWarning]; n > 0 {
+		fmt.Fprintf(w, "; %s with a warning", display.Number(uint64(n)))
+	}
 	if list.Matched < total {
 		fmt.Fprintf(w, "; %s matching", display.Number(uint64(list.Matched)))
 	}
