@@ -236,7 +236,8 @@ func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) 
 	case state == unclaimed && inv.isReplacement() && peer == inv.Name:
 		err = errOldHardware
 	case state == unclaimed, !s.stands(&inv, a, peer):
-		err = refusef("this key already belongs to the peer %s; remove that peer, or move the key away", peer)
+		err = refusef("this key already belongs to the peer %s; if this host is a copy of that site, delete its key file and any configuration beside it, "+
+			"and repeat the command; remove that peer only if this host is that site", peer)
 	case state == pending:
 		err = s.confirm(id, key)
 	}

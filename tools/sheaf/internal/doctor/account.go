@@ -143,7 +143,7 @@ func (d *doctor) checkFileAccess() {
 	}
 	var denied []engine.Need
 	if err := a.Do(func() { denied = privilege.Denied(needs) }); err != nil {
-		d.warn("privileges", "try sudo", "cannot check the files as user %s: %v", a.name(), err)
+		d.warnUnchecked("privileges", "try sudo", "cannot check the files as user %s: %v", a.name(), err)
 		return
 	}
 	if len(denied) == 0 {

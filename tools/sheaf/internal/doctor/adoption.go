@@ -1,8 +1,8 @@
 package doctor
 
 import (
-	"crypto/x509"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -76,7 +76,7 @@ func (d *doctor) checkAdoptedCertificate(a *status.AdoptedServer, s *engine.TLSS
 	case files.Certificate == "":
 		d.warn("adoption", "run: "+d.command("reload"), "%s: the running gateway has a certificate that the configuration no longer names", a.Server)
 	case errors.Is(err, fs.ErrPermission):
-		d.warn("adoption", "run as root", "%s: this user has no permission to read the certificate or key: %v", a.Server, err)
+		d.warnUnchecked("adoption", "run as root", "%s: this user has no permission to read the certificate or key: %v", a.Server, err)
 	case err != nil:
 		d.warn("adoption", "correct the file; the gateway keeps its previous certificate", "%s: %v", a.Server, err)
 	case a.UsesCopy && !pair.Leaf.NotAfter.Equal(s.Until):

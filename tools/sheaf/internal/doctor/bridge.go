@@ -22,7 +22,7 @@ type bridgeState int
 const (
 	bridgeDown     bridgeState = iota // It is not connected, and the broker has given no reason.
 	bridgeRejected                    // The broker turns it away, or does not acknowledge its messages.
-	bridgeWaiting                     // The broker's answer is not due yet.
+	bridgeWaiting                     // The broker's answer is not due yet, or another fault keeps the bridge from connecting.
 	bridgeUnseen                      // It has a TCP connection whose content the gateway does not see.
 	bridgeImpaired                    // It is connected, but the gateway has seen another problem.
 	bridgeAccepted                    // The broker has accepted it. Its delivery has not been checked.
@@ -104,10 +104,14 @@ func judgeBridge(b hostsetup.Bridge, s *engine.Status, maxAge time.Duration) bri
 		return finding(bridgeDown, "restart the gateway with this release", "%s, because the running gateway does not serve it", down)
 	case b.IsRelayed && s == nil && !hasSocket:
 		return finding(bridgeDown, "start the gateway, which does not answer", down)
-	case peer != nil && !peer.Up && (c.Connected || !hasSocket):
-		return finding(bridgeDown, "restore the tunnel to "+peer.Name, "%s: the tunnel is down", down)
+	case peer != nil && !peer.Up && c.Connected, isTunnelDown(s) && (!hasSocket || b.IsRelayed):
+		return finding(bridgeWaiting, "", "waits for the tunnel, which is down")
+	case !c.Connected && s != nil && isReportedDown(s, withBackends(b.Servers, s.TLSServers)...):
+		return finding(bridgeWaiting, "", "waits for its broker, which cannot be reached")
 	case !c.Connected && c.Problem != "" && c.Age <= maxAge:
 		return finding(bridgeRejected, c.Fix+"; the bridge is in "+b.File, "%s: %s", down, c.Problem)
+	case !hasSocket && hasJustConnected(s):
+		return finding(bridgeWaiting, "", "has not connected yet, but the tunnel has only just come up, and mosquitto pauses between its attempts")
 	case !hasSocket:
 		return finding(bridgeDown, "check its address and account in "+b.File+", restart mosquitto, and read mosquitto's log", down)
 	case served.Condition == status.BridgeStalled:
@@ -124,6 +128,16 @@ func judgeBridge(b hostsetup.Bridge, s *engine.Status, maxAge time.Duration) bri
 		return finding(bridgeWaiting, "", "is waiting for the broker's answer")
 	}
 	return finding(bridgeUnseen, "", "has a TCP connection, but the gateway does not see whether the broker has accepted it")
+}
+
+// longestPause covers the default of mosquitto's restart_timeout, which ends at 30 s.
+const longestPause = 35 * time.Second
+
+// hasJustConnected reports whether a peer has come up within mosquitto's longest pause. s can be nil.
+func hasJustConnected(s *engine.Status) bool {
+	return s != nil && slices.ContainsFunc(s.Peers, func(p status.Peer) bool {
+		return p.Up && s.Since.Add(s.Uptime).Sub(p.Since) < longestPause
+	})
 }
 
 // bridgeClient returns the gateway's record of a bridge, and the peer that has it. The record is zero if there is none.

@@ -25,10 +25,17 @@ func TestJudgeBridge(t *testing.T) {
 		state  bridgeState
 		text   string
 	}{
-		"accepted":       {func(world) {}, bridgeAccepted, "has accepted it"},
-		"stopped":        {func(w world) { w.bridge.IsRunning, w.bridge.Local = false, netip.AddrPort{} }, bridgeDown, "not running"},
-		"no socket":      {func(w world) { w.bridge.Local = netip.AddrPort{} }, bridgeDown, "not connected"},
-		"tunnel down":    {func(w world) { w.peer.Up = false }, bridgeDown, "tunnel is down"},
+		"accepted":    {func(world) {}, bridgeAccepted, "has accepted it"},
+		"stopped":     {func(w world) { w.bridge.IsRunning, w.bridge.Local = false, netip.AddrPort{} }, bridgeDown, "not running"},
+		"no socket":   {func(w world) { w.bridge.Local = netip.AddrPort{} }, bridgeDown, "not connected"},
+		"tunnel down": {func(w world) { w.peer.Up = false }, bridgeWaiting, "waits for the tunnel"},
+		"outage":      {func(w world) { w.bridge.Local, *w.peer = netip.AddrPort{}, status.Peer{} }, bridgeWaiting, "waits for the tunnel"},
+		"broker down": {func(w world) {
+			w.bridge.Local, w.peer.Clients, w.peer.Verdicts = netip.AddrPort{}, nil, []status.Verdict{{Server: server}}
+		}, bridgeWaiting, "waits for its broker"},
+		"in its pause": {func(w world) {
+			w.bridge.Local, w.peer.Since = netip.AddrPort{}, w.peer.Since.Add(1)
+		}, bridgeWaiting, "only just come up"},
 		"refused":        {func(w world) { *w.client = refused }, bridgeRejected, "bad password"},
 		"old refusal":    {func(w world) { *w.client = refused; w.client.Age++ }, bridgeUnseen, "does not see"},
 		"unacknowledged": {func(w world) { w.client.Unacknowledged = 1 }, bridgeRejected, "not acknowledged"},
@@ -43,6 +50,7 @@ func TestJudgeBridge(t *testing.T) {
 	} {
 		b := hostsetup.Bridge{ID: "plant-7", Servers: []netip.AddrPort{server}, IsRunning: true, Local: own}
 		s := &engine.Status{Device: "sheaf0", Addresses: []netip.Addr{own.Addr()}, Peers: []status.Peer{{Up: true, Clients: []status.Client{accepted}}}}
+		s.Uptime = longestPause
 		c.change(world{&b, &s.Peers[0], &s.Peers[0].Clients[0]})
 		if got := judgeBridge(b, s, time.Minute); got.state != c.state || !strings.Contains(got.text, c.text) {
 			t.Errorf("%s: got %+v", name, got)

@@ -180,6 +180,7 @@ var checkCases = map[string]struct {
 		}
 		x.start()
 		bridge := status.Client{ID: "plant-7", Server: netip.MustParseAddrPort("10.0.0.10:1883"), Login: status.LoginAccepted, Connected: true, Acknowledged: 1}
+		x.status.Uptime = time.Hour
 		x.status.Peers = []status.Peer{{Up: true, Clients: []status.Client{bridge}}}
 	}},
 	"key logs": {"warn TLS", func(x *trial) {

@@ -98,7 +98,7 @@ func (d *doctor) checkControl(ctx context.Context) {
 		return
 	case errors.Is(err, os.ErrPermission):
 		d.mayBeRunning = true
-		d.warn("control", "try sudo", "%v", err)
+		d.warnUnchecked("control", "try sudo", "%v", err)
 		return
 	case errors.Is(err, engine.ErrControl):
 		d.mayBeRunning = true

@@ -37,6 +37,7 @@ type doctor struct {
 	mayBeRunning bool           // mayBeRunning is true if the control socket gave no clear answer.
 
 	kinds              []findingKind // kinds is ordered by first occurrence.
+	problems           []problem     // problems has the first finding of each kind that has a fix.
 	warnings, failures uint64
 	skipped            uint64
 	err                error // err is the first error from writing to out.
@@ -100,7 +101,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 	}
 }
 
-// run performs the checks that apply, and ends with a summary. It returns exit code 1 as an error
+// run performs the checks that apply, and ends with a summary and the likeliest cause. It returns exit code 1 as an error
 // if any of them fails.
 func (d *doctor) run(ctx context.Context) error {
 	for _, c := range d.checks(ctx) {
@@ -122,6 +123,7 @@ func (d *doctor) run(ctx context.Context) error {
 	default:
 		d.printf("\nall checks passed\n")
 	}
+	d.printCause()
 	if d.err != nil {
 		return fmt.Errorf("writing the findings to standard output: %w", d.err)
 	}

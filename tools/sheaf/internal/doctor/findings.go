@@ -18,6 +18,8 @@ func (d *doctor) printf(format string, args ...any) {
 // maxSimilar limits how many findings of one kind are printed.
 const maxSimilar = 5
 
+const severityFailure = "FAIL"
+
 // A findingKind counts the findings that differ only in names and numbers.
 type findingKind struct {
 	key                      string
@@ -38,6 +40,9 @@ func (d *doctor) report(severity, about, fix, format string, args ...any) {
 		at, d.kinds = len(d.kinds), append(d.kinds, findingKind{key, severity, about, what, 0})
 	}
 	d.kinds[at].n++
+	if d.kinds[at].n == 1 && fix != "" {
+		d.problems = append(d.problems, problem{severity == severityFailure, about, what, fix})
+	}
 	if d.all || d.kinds[at].n <= maxSimilar {
 		d.printFinding(severity, about, what, fix)
 	}
@@ -77,8 +82,15 @@ func (d *doctor) warn(about, fix, format string, args ...any) {
 	d.report("warn", about, fix, format, args...)
 }
 
+// warnUnchecked is like warn for a check that could not be made. That is never the cause of another finding.
+func (d *doctor) warnUnchecked(about, fix, format string, args ...any) {
+	known := len(d.problems)
+	d.warn(about, fix, format, args...)
+	d.problems = d.problems[:known]
+}
+
 // fail reports a problem that prevents the gateway from working.
 func (d *doctor) fail(about, fix, format string, args ...any) {
 	d.failures++
-	d.report("FAIL", about, fix, format, args...)
+	d.report(severityFailure, about, fix, format, args...)
 }

@@ -78,7 +78,7 @@ func (d *doctor) reportUnblocked(rules *firewall.Ruleset, hook firewall.Hook, fo
 	case err == nil && !rules.HasProgram(), errors.Is(err, firewall.ErrNoProgram):
 		d.skip("firewall", "%s chains not checked: %v", hook, firewall.ErrNoProgram)
 	case err != nil:
-		d.warn("firewall", "try sudo, and install the firewall's program if it is missing", "cannot read the %s chains: %v", hook, err)
+		d.warnUnchecked("firewall", "try sudo, and install the firewall's program if it is missing", "cannot read the %s chains: %v", hook, err)
 	default:
 		d.ok("firewall", format, args...)
 	}

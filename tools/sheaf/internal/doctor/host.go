@@ -31,7 +31,9 @@ type host struct {
 	detours func(iface string, prefixes []netip.Prefix) (found []netstack.Detour, untested bool, err error)
 	// links opens the connections that test the path to a peer.
 	links pathNetwork
-	slim  bool // slim is true in the slim build.
+	// lookUp asks the DNS whether a portal answers in its place. It may be nil.
+	lookUp func(ctx context.Context, network, name string) ([]netip.Addr, error)
+	slim   bool // slim is true in the slim build.
 	// hookedChains asks the kernel for the chains of nftables.
 	hookedChains func() (map[firewall.Hook][]string, error)
 }
@@ -39,7 +41,7 @@ type host struct {
 func localHost() *host {
 	f := firewall.Local()
 	return &host{
-		network: readNetwork, now: time.Now, output: f.Run, hookedChains: f.HookedChains,
+		network: readNetwork, now: time.Now, output: f.Run, hookedChains: f.HookedChains, lookUp: net.DefaultResolver.LookupNetIP,
 		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{}, slim: !netstack.HasStack,
 	}
 }

@@ -23,7 +23,7 @@ func (d *doctor) checkIdentities() {
 	rows, errs := identitycmd.Rows(store, holders)
 	for _, err := range errs {
 		if errors.Is(err, fs.ErrPermission) {
-			d.warn("identities", "run as root", "this user cannot check the sites' identities: %v", err)
+			d.warnUnchecked("identities", "run as root", "this user cannot check the sites' identities: %v", err)
 		} else {
 			d.fail("identities", "correct the file; the site cannot log in to the broker", "%v", err)
 		}

@@ -80,7 +80,7 @@ func serversByUse(peers []status.Peer) (servers []netip.AddrPort) {
 	return servers
 }
 
-// reportVerdicts prints a warning for each "no" to a question, and one line for each other answer.
+// reportVerdicts prints a problem for each "no" to a question, and one line for each other answer.
 func (d *doctor) reportVerdicts(q status.Question) {
 	others := make(map[status.Answer][]string)
 	for i := range d.running.Peers {
@@ -92,6 +92,8 @@ func (d *doctor) reportVerdicts(q status.Question) {
 			}
 			switch {
 			case v.Question != q:
+			case v.IsFailure:
+				d.fail(string(q), d.withCommand(v.Fix, v.Command), "%s; no client gets in", text)
 			case v.Answer == status.AnswerNo:
 				d.warn(string(q), d.withCommand(v.Fix, v.Command), "%s", text)
 			default:
@@ -105,6 +107,21 @@ func (d *doctor) reportVerdicts(q status.Question) {
 	for _, text := range d.summarise(others[status.AnswerUnknown]) {
 		d.skip(string(q), "%s", text)
 	}
+}
+
+// isTunnelDown reports whether a running gateway has peers, and none of them is up.
+func isTunnelDown(s *engine.Status) bool {
+	return s != nil && len(s.Peers) > 0 && !slices.ContainsFunc(s.Peers, func(p status.Peer) bool { return p.Up })
+}
+
+// isReportedDown reports whether a verdict already says that clients cannot connect to one of the servers.
+func isReportedDown(s *engine.Status, servers ...netip.AddrPort) bool {
+	return hasVerdict(s, func(v status.Verdict) bool { return slices.Contains(servers, v.Server) })
+}
+
+// hasVerdict reports whether a peer has a matching verdict. s can be nil.
+func hasVerdict(s *engine.Status, matches func(status.Verdict) bool) bool {
+	return s != nil && slices.ContainsFunc(s.Peers, func(p status.Peer) bool { return slices.ContainsFunc(p.Verdicts, matches) })
 }
 
 // summarise reduces the texts of several peers to one, unless all findings are wanted.

@@ -51,6 +51,16 @@ func TestOutcomeFollowsTheProbes(t *testing.T) {
 	}
 }
 
+func TestSiteWhoseClientsAreAllRefusedFails(t *testing.T) {
+	var out strings.Builder
+	refused := status.Verdict{Question: status.QuestionReachability, Answer: status.AnswerNo, Text: "refused", IsFailure: true}
+	d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{{Verdicts: []status.Verdict{refused}}}}}
+	d.reportVerdicts(status.QuestionReachability)
+	if d.failures != 1 || !strings.Contains(out.String(), "no client gets in") {
+		t.Error(&out)
+	}
+}
+
 func TestSiteWithoutTrafficProbesItsInvitedBroker(t *testing.T) {
 	for broker, probed := range map[string]bool{"10.2.0.10:1883": true, "10.3.0.10:1883": false} {
 		x := &trial{T: t, fakeHost: newFakeHost(t), broken: true}

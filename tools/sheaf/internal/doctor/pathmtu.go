@@ -33,6 +33,9 @@ type pathNetwork interface {
 // fixForOutage is like fixForCause. If the cause is unknown, it first tests whether the path
 // drops large packets, which looks like a firewall to the tunnel.
 func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why engine.Cause) string {
+	if portal := d.findPortal(ctx, endpoint); portal.IsValid() {
+		return fmt.Sprintf("the DNS answers every name with %v, which is a portal: %s", portal, fixPortal)
+	}
 	if why == "" && endpoint != "" {
 		if evidence := d.narrowPath(ctx, endpoint); evidence != "" {
 			return fmt.Sprintf("raise the path MTU to at least %d bytes for QUIC or %d for TCP; %s", quicMTU, tcpMTU, evidence)

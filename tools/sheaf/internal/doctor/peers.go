@@ -215,7 +215,8 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func
 }
 
 // fixClonedKey is for gateways that share a key.
-const fixClonedKey = `give each gateway its own key (remove the copy, and run "sheaf keygen KEY_FILE") and its own [[peer]] table; if one of them is not yours, remove the fingerprint`
+const fixClonedKey = `leave the original gateway and its peer as they are; on the copy only, stop sheaf, delete its key and configuration, ` +
+	`and run "sheaf join" with the token of "sheaf invite NEW_NAME" (without enrolment, give it a new key and its own [[peer]] table)`
 
 // causeLane applies to a connected peer whose lanes are down for an unknown reason.
 const causeLane engine.Cause = "lane"

@@ -18,13 +18,15 @@ func (d *doctor) checkSteering(ctx context.Context) {
 	}
 	rules := d.host.firewall().Read(ctx)
 	if err := rules.Unread(firewall.Forward); err != nil && d.cfg.TUN != nil {
-		d.warn("adoption", "run doctor as root, and install the firewall's program if it is missing",
+		d.warnUnchecked("adoption", "run doctor as root, and install the firewall's program if it is missing",
 			"the firewall may block the devices, and cannot be read: %v", err)
 	}
 	for i := range d.running.Steering {
 		s := &d.running.Steering[i]
 		text := view.DescribeSteering(d.running, s)
 		switch blocked := d.blockedSubnet(rules, s); {
+		case !s.Tunnel && blocked == nil && (isTunnelDown(d.running) && !s.Problem || isReportedDown(d.running, s.Server)):
+			d.skip("adoption", "%s", text) // The cause has a finding of its own.
 		case s.Problem:
 			d.warn("adoption", fmt.Sprintf("remove the cause, or run on the hub: sudo sheaf set --site NAME adopt-=HOST:%d", s.Server.Port()), "%s", text)
 		case blocked != nil: // The gateway cannot read every kind of firewall.

@@ -77,7 +77,7 @@ func (d *doctor) checkTLSFiles(t *engine.TLS) {
 	until, err := engine.InspectTLSServer(t)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		d.warn("TLS server", "run as root", "%s: this user has no permission to read the certificate or key: %v", what, err)
+		d.warnUnchecked("TLS server", "run as root", "%s: this user has no permission to read the certificate or key: %v", what, err)
 	case err != nil:
 		d.fail("TLS server", "correct the file; the gateway cannot start with it, and a running gateway reloads it automatically", "%s: %v", what, err)
 	default:

@@ -24,7 +24,7 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 		u := &d.cfg.Upstreams[i]
 		switch client, err := d.cfg.OpenUpstream(i); {
 		case errors.Is(err, fs.ErrPermission):
-			d.warn("upstream", "run as root", "this user has no permission to read a file: %v", err)
+			d.warnUnchecked("upstream", "run as root", "this user has no permission to read a file: %v", err)
 		case err != nil:
 			d.fail("upstream", "correct the file; the gateway cannot start with it", "%v", err)
 		default:

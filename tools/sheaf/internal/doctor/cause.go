@@ -1,0 +1,90 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// This file selects the one finding with which doctor's output ends.
+
+// A problem is a finding with a fix.
+type problem struct {
+	isFailure          bool
+	subject, text, fix string
+}
+
+// A layer orders the subjects so that a fault can cause findings only in its own layer and in later ones.
+type layer uint8
+
+const (
+	layerGateway layer = iota // The gateway cannot start, or cannot use its host.
+	layerTunnel
+	layerPath    // Something between the gateways and the hosts stops the clients.
+	layerClients // These findings say what has happened to the clients, and may know why.
+	layerService // These subjects work only if the clients get through.
+	layerOther
+)
+
+// layers has the subjects that are not in layerOther.
+var layers = map[string]layer{
+	"configuration": layerGateway, "control": layerGateway, "key": layerGateway, "driver": layerGateway,
+	"capability": layerGateway, "privileges": layerGateway, "address": layerGateway, "interface": layerGateway,
+	"memory": layerGateway,
+
+	"peer files": layerTunnel, "connections": layerTunnel, "peer": layerTunnel,
+
+	"routes": layerPath, "ip rules": layerPath, "forwarding": layerPath, "rp_filter": layerPath, "firewall": layerPath,
+	"redirect": layerPath, "forward": layerPath, "return path": layerPath, "broker": layerPath, "upstream": layerPath,
+	"identities": layerPath, "TLS server": layerPath,
+
+	"server": layerClients, string(status.QuestionReachability): layerClients,
+
+	"adoption": layerService, "bridge": layerService, string(status.QuestionBypass): layerService,
+	string(status.QuestionSplitMode): layerService, string(status.QuestionSavings): layerService,
+}
+
+func (p *problem) layer() layer {
+	if l, ok := layers[p.subject]; ok {
+		return l
+	}
+	return layerOther
+}
+
+// findCause returns the problem that is most likely to explain the others. There must be one.
+//
+// That is the failure in the earliest layer. A warning about the path may be intentional, so it precedes the clients'
+// own problems only if a server cannot be reached.
+func findCause(problems []problem, isServerUnreached bool) problem {
+	weight := func(p problem) int {
+		switch l := p.layer(); {
+		case p.isFailure && l != layerClients && l != layerService:
+			return 0
+		case isServerUnreached && l == layerPath:
+			return 1
+		case p.isFailure:
+			return 2
+		case l == layerClients:
+			return 3
+		case l == layerTunnel, l == layerService:
+			return 4
+		}
+		return 5
+	}
+	return slices.MinFunc(problems, func(a, b problem) int {
+		return cmp.Or(cmp.Compare(weight(a), weight(b)), cmp.Compare(a.layer(), b.layer()))
+	})
+}
+
+// printCause ends the output with the likeliest cause and its fix, if anything is wrong.
+func (d *doctor) printCause() {
+	if len(d.problems) == 0 {
+		return
+	}
+	isUnreached := func(v status.Verdict) bool { return v.Server.IsValid() && v.Command == "" }
+	hasFailedTrial := slices.ContainsFunc(d.problems, func(p problem) bool { return p.subject == "server" })
+	p := findCause(d.problems, hasFailedTrial || hasVerdict(d.running, isUnreached))
+	d.printf("start with: %s\n%12s%s\n", display.OneLine(p.text), "fix: ", display.OneLine(p.fix))
+}

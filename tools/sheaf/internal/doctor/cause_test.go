@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+)
+
+func TestOutputEndsWithOneCause(t *testing.T) {
+	unreached := &engine.Status{Peers: []status.Peer{{Verdicts: []status.Verdict{{Server: netip.MustParseAddrPort("10.2.0.10:1883")}}}}}
+	for _, c := range []struct {
+		findings string // Each is a subject, after "!" for a failure or "?" for a check that could not be made.
+		running  *engine.Status
+		want     string
+	}{
+		{"!reachability,!firewall,!bridge", unreached, "firewall"},
+		{"!bridge,!peer,adoption", nil, "peer"},
+		{"!peer,!key", nil, "key"},
+		{"!reachability,UDP buffers,broker", unreached, "broker"},
+		{"!reachability,forwarding", nil, "reachability"},
+		{"!reachability,?firewall,!bridge", unreached, "reachability"},
+		{"reachability,!bridge", nil, "bridge"},
+		{"clock,savings,reachability", nil, "reachability"},
+		{"clock,savings", nil, "savings"},
+		{"clock", nil, "clock"},
+	} {
+		var out strings.Builder
+		d := &doctor{out: &out, running: c.running}
+		for finding := range strings.SplitSeq(c.findings, ",") {
+			report, subject := d.warn, strings.TrimLeft(finding, "!?")
+			switch finding[0] {
+			case '!':
+				report = d.fail
+			case '?':
+				report = d.warnUnchecked
+			}
+			report(subject, "repair "+subject, "%s is wrong", subject)
+		}
+		out.Reset()
+		d.printCause()
+		if want := "start with: " + c.want + " is wrong\n       fix: repair " + c.want + "\n"; out.String() != want {
+			t.Errorf("%s: got %q", c.findings, &out)
+		}
+	}
+}
