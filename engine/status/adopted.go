@@ -22,4 +22,6 @@ type AdoptedServer struct {
 	TLSEncrypted map[string]uint64 `json:"tls_encrypted,omitempty"`
 	// Faults says why the hub cannot resolve or reach the server.
 	Faults []string `json:"faults,omitempty"`
+	// ConnectionFault repeats the one that is about a failed connection.
+	ConnectionFault string `json:"connection_fault,omitempty"`
 }

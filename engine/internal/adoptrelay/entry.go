@@ -230,7 +230,8 @@ func (e *entry) status() status.AdoptedServer {
 	defer o.mu.Unlock()
 	out.Connections = o.accepted
 	if o.failure != nil && slices.Contains(out.Addresses, o.failedAt) {
-		out.Faults = append(out.Faults, fmt.Sprintf("the hub's connection failed at %s UTC: %v", o.when.UTC().Format(time.DateTime), o.failure))
+		out.ConnectionFault = fmt.Sprintf("the hub's connection failed at %s UTC: %v", o.when.UTC().Format(time.DateTime), o.failure)
+		out.Faults = append(out.Faults, out.ConnectionFault)
 	}
 	return out
 }

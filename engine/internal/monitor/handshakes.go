@@ -66,9 +66,9 @@ func (t *Attempts) Observe(now time.Duration, d tunnel.Direction, h *ip.Header) 
 }
 
 // Dropped records a client's packet that one of the gateways has refused to deliver. The end of an earlier
-// connection is no attempt.
+// connection is no attempt, and nor is an ICMP error about one.
 func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, why Result) {
-	if h.Version == 0 || layer4.TCPFlags(h).Intersects(header.TCPFlagFin|header.TCPFlagRst) {
+	if h.Version == 0 || endsConnection(h) {
 		return
 	}
 	client, server := endpoints(h)
@@ -80,6 +80,12 @@ func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, 
 		path.Client = netip.Addr{}
 	}
 	t.Record(now, path, why)
+}
+
+// endsConnection reports whether a packet is a FIN, a reset or an ICMP error about a segment.
+func endsConnection(h *ip.Header) bool {
+	_, _, isOfConnection := layer4.ConnectionOf(h)
+	return isOfConnection && (h.Proto != ip.TCP || layer4.TCPFlags(h).Intersects(header.TCPFlagFin|header.TCPFlagRst))
 }
 
 // Rejected records the packet that the peer has quoted in a valid rejection.

@@ -30,6 +30,9 @@ func (d *doctor) checkAdoptedServers() {
 	for i := range d.running.Adopted {
 		a := &d.running.Adopted[i]
 		for _, fault := range a.Faults {
+			if fault == a.ConnectionFault && isReportedDown(d.running, a.Addresses...) {
+				continue
+			}
 			d.warn("adoption", `check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`,
 				"%s: %s", a.Server, fault)
 		}

@@ -61,6 +61,25 @@ func TestSiteWhoseClientsAreAllRefusedFails(t *testing.T) {
 	}
 }
 
+func TestBanIsOneFaultAtTheHub(t *testing.T) {
+	server := netip.MustParseAddrPort("192.0.2.3:8883")
+	site := status.Peer{
+		Up: true, Paths: &status.Paths{Direct: 1},
+		Settings: &status.Settings{State: status.SettingsCurrent, Local: []string{"adopt"}, Why: "cannot adopt it"},
+	}
+	adopted := status.AdoptedServer{Addresses: []netip.AddrPort{server}, Faults: []string{"refused"}, ConnectionFault: "refused"}
+	for warnings, verdicts := range map[uint64][]status.Verdict{2: nil, 0: {{Server: server}}} {
+		var out strings.Builder
+		site.Verdicts = verdicts
+		d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{site}, Adopted: []status.AdoptedServer{adopted}}}
+		d.checkAdoptedServers()
+		d.checkSettings()
+		if d.warnings != warnings {
+			t.Errorf("with %d verdicts:\n%s", len(verdicts), &out)
+		}
+	}
+}
+
 func TestSiteWithoutTrafficProbesItsInvitedBroker(t *testing.T) {
 	for broker, probed := range map[string]bool{"10.2.0.10:1883": true, "10.3.0.10:1883": false} {
 		x := &trial{T: t, fakeHost: newFakeHost(t), broken: true}

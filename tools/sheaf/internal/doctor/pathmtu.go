@@ -33,8 +33,8 @@ type pathNetwork interface {
 // fixForOutage is like fixForCause. If the cause is unknown, it first tests whether the path
 // drops large packets, which looks like a firewall to the tunnel.
 func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why engine.Cause) string {
-	if portal := d.findPortal(ctx, endpoint); portal.IsValid() {
-		return fmt.Sprintf("the DNS answers every name with %v, which is a portal: %s", portal, fixPortal)
+	if fix := d.fixForPortal(ctx, endpoint, why); fix != "" {
+		return fix
 	}
 	if why == "" && endpoint != "" {
 		if evidence := d.narrowPath(ctx, endpoint); evidence != "" {

@@ -88,7 +88,7 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 		}
 		switch s := running[p.Name]; {
 		case len(s.Symptoms.Clones) > 0:
-			d.fail("peer", fixClonedKey, "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
+			d.fail("peer", fixClonedKey+"; this finding ends some minutes later", "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Standby():
 			d.reportStandby(p, verified[i])
 			d.checkEndpointName(p, s, lookups[i])
@@ -100,6 +100,9 @@ func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 			d.fail("peer", d.fixForCause(p.Endpoint, cmp.Or(s.Cause, causeLane)), "%s is connected, but: %s", p.Name, view.Outage(d.running, s))
 		case p.Endpoint == "" && s.Cause == "":
 			fix := fmt.Sprintf("start the peer's gateway and check that it can reach this one on %s", d.cfg.Listen)
+			if !s.Heard.IsZero() {
+				fix = "it has been connected before, so check its power and its link, such as its SIM's credit; otherwise " + fix
+			}
 			if n := d.running.Strangers; n > 0 {
 				fix += fmt.Sprintf("; this gateway has refused %s (see its log)", display.Count(n, "connection attempt"))
 			}

@@ -4,17 +4,37 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 
+	"sheaf/engine"
+	"sheaf/internal/base/addrscope"
 	"sheaf/internal/core/hubname"
 )
 
 // realName exists, and has no subdomains that could match a random label (RFC 2606 section 3).
 const realName = "example.com."
 
-const fixPortal = "top up or unblock the SIM, or log in to the network's portal; the gateway then connects by itself"
+// unprovenCauses lists the causes of an outage that do not show that the peer itself has answered.
+var unprovenCauses = []engine.Cause{"", engine.CauseClosed, engine.CauseRoute, engine.CauseKey, engine.CauseProtocol}
+
+// fixForPortal returns the fix for an outage if a portal seems to answer in the DNS's place, or "".
+func (d *doctor) fixForPortal(ctx context.Context, endpoint string, why engine.Cause) string {
+	if !slices.Contains(unprovenCauses, why) {
+		return ""
+	}
+	portal := d.findPortal(ctx, endpoint)
+	fix := fmt.Sprintf("the DNS answers every name with %v, as a portal does: top up or unblock the SIM, or log in to the network's portal", portal)
+	switch {
+	case !portal.IsValid(), addrscope.IsPublic(portal) && hubname.Of(endpoint) == "":
+		return ""
+	case addrscope.IsPublic(portal): // A network that permits only the peer may answer in the same way.
+		return fix + "; if that is the peer's own address, " + d.fixForCause(endpoint, why)
+	}
+	return fix
+}
 
 // findPortal returns the address with which the DNS answers both a real name and one that does not exist, as it does
 // for a SIM without credit. Otherwise it returns zero. The real name is the endpoint's if it has one.

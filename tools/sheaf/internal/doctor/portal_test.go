@@ -20,6 +20,8 @@ func TestPortalAnswersEveryName(t *testing.T) {
 		"a hub without a name":         {"192.0.2.2:4747", portal, portal, true},
 		"an ordinary DNS":              {"gw.example.net:4747", hub, nil, false},
 		"a search page for typos only": {"gw.example.net:4747", hub, portal, false},
+		"only the hub is permitted":    {"192.0.2.2:4747", hub, hub, false},
+		"a public portal":              {"gw.example.net:4747", hub, hub, true},
 		"no DNS":                       {"gw.example.net:4747", nil, nil, false},
 		"a peer that dials":            {"", portal, portal, false},
 	} {
@@ -32,6 +34,9 @@ func TestPortalAnswersEveryName(t *testing.T) {
 		d := &doctor{host: &host{lookUp: lookUp}, cfg: new(engine.Config)}
 		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseClosed); strings.Contains(fix, "SIM") != c.want {
 			t.Errorf("%s: %s", name, fix)
+		}
+		if fix := d.fixForOutage(t.Context(), c.endpoint, engine.CauseRefused); strings.Contains(fix, "SIM") {
+			t.Errorf("%s, although the hub has answered: %s", name, fix)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"slices"
 	"strings"
 
 	"sheaf/engine/status"
@@ -31,7 +32,7 @@ func (d *doctor) checkSettings() {
 		p := &d.running.Peers[i]
 		if declinesRoute(p.Settings) {
 			declining = append(declining, p.Name+" "+p.Settings.Why)
-		} else if trouble := view.SettingsTrouble(p.Settings); trouble != "" {
+		} else if trouble := view.SettingsTrouble(p.Settings); trouble != "" && !isTurnedAway(p) {
 			failed = append(failed, p.Name+" "+trouble)
 		}
 	}
@@ -41,6 +42,12 @@ func (d *doctor) checkSettings() {
 	if n := len(declining); n > 0 {
 		d.warn("site settings", declinedFix, "the routes differ at %s: %s", display.Count(uint64(n), "site"), declining[n-1])
 	}
+}
+
+// isTurnedAway reports whether a site has its settings, and uses the direct path because of what a verdict reports.
+func isTurnedAway(p *status.Peer) bool {
+	isUnreached := func(v status.Verdict) bool { return v.Server.IsValid() }
+	return p.Settings.State == status.SettingsCurrent && p.Paths != nil && p.Paths.Direct > 0 && slices.ContainsFunc(p.Verdicts, isUnreached)
 }
 
 func declinesRoute(s *status.Settings) bool {
