@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/base/tlsrecord"
 	"sheaf/netstack"
 )
 
@@ -21,6 +22,8 @@ type transport struct {
 	await func() error
 	// read counts the bytes that crypto/tls has taken.
 	read int
+	// limit applies after the handshake.
+	limit tlsrecord.ReadLimit
 
 	mu sync.Mutex // mu guards the fields below.
 	// records is owned. The device has yet to get it from the offset taken on.
@@ -41,7 +44,11 @@ func (t *transport) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
+	if t.await == nil {
+		b = t.limit.Clip(b)
+	}
 	n := copy(b, t.unread)
+	t.limit.Advance(b[:n])
 	t.unread = t.unread[n:]
 	t.read += n
 	return n, nil

@@ -1,5 +1,6 @@
-// Package tlsrecord divides a broker's bytes into TLS records where the broker's own records are not known.
+// Package tlsrecord keeps the buffers for TLS records small, in the devices and in a gateway.
 //
+// A [Cutter] divides a broker's bytes into records where the broker's own records are not known.
 // A small device holds a whole record before it decrypts it, and rarely announces the size of its buffer. Some
 // clients also read only one message for each record. Both work because their broker writes each message by itself.
 package tlsrecord

@@ -91,14 +91,19 @@ func (s *Session) Close() {
 type streamConn struct {
 	stream         relay.Stream
 	client, server netip.AddrPort
-	handshaking    bool   // During the handshake, Read waits instead of returning ErrWouldBlock.
-	flight         []byte // flight is a copy of the first bytes that the handshake has read.
-	read, written  int    // These count the bytes of the handshake.
+	handshaking    bool                // During the handshake, Read waits instead of returning ErrWouldBlock.
+	flight         []byte              // flight is a copy of the first bytes that the handshake has read.
+	read, written  int                 // These count the bytes of the handshake.
+	limit          tlsrecord.ReadLimit // limit applies after the handshake.
 }
 
 func (c *streamConn) Read(b []byte) (int, error) {
+	if !c.handshaking {
+		b = c.limit.Clip(b)
+	}
 	for {
 		n, err := c.stream.TryRead(b)
+		c.limit.Advance(b[:n])
 		if !c.handshaking {
 			return n, err
 		}

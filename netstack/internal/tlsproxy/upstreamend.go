@@ -10,6 +10,7 @@ import (
 
 	"sheaf/internal/base/natsinfo"
 	"sheaf/internal/base/system"
+	"sheaf/internal/base/tlsrecord"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )
@@ -118,7 +119,7 @@ func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSo
 // Receive returns at most one record, because a client may be unable to hold two that have been joined. It first
 // waits for a single byte, so that an idle connection holds no chunk.
 func (e *tlsSocketEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
-	e.transport.paused = false
+	e.transport.paused, e.transport.isRelaying = false, true
 	if _, err := io.ReadFull(e.conn, e.first[:]); err != nil {
 		return nil, 0, err
 	}
@@ -147,13 +148,21 @@ func (e *tlsSocketEnd) CloseWrite() error {
 type pausableConn struct {
 	net.Conn
 	paused bool
+	// limit applies once isRelaying is set. A handshake's records are small.
+	limit      tlsrecord.ReadLimit
+	isRelaying bool
 }
 
 func (c *pausableConn) Read(b []byte) (int, error) {
 	if c.paused {
 		return 0, relay.ErrWouldBlock
 	}
-	return c.Conn.Read(b)
+	if c.isRelaying {
+		b = c.limit.Clip(b)
+	}
+	n, err := c.Conn.Read(b)
+	c.limit.Advance(b[:n])
+	return n, err
 }
 
 // SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the
