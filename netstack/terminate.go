@@ -205,10 +205,12 @@ func (t *Terminator) admit(r Request, tlsCost int64) (ready func(), _ *reservati
 	client, _ := r.Addrs()
 	memory := t.stack.memory
 	share := &reservation{terminator: t, owner: t.cfg.Owner(client.Addr()), bytes: tlsCost}
-	if _, isInStack := r.(*stack.Request); !isInStack { // The stack's own requests reserve this themselves.
-		share.bytes += budget.ConnectionCost
+	total := budget.ConnectionCost + tlsCost            // The stack's own requests reserve the first part themselves.
+	if _, isInStack := r.(*stack.Request); !isInStack { // Any other stream has reserved its own buffers.
+		share.bytes += budget.RelayCost
+		total = share.bytes
 	}
-	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.Active.Load(), memory.Room(budget.ConnectionCost+tlsCost))
+	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.Active.Load(), memory.Room(total))
 	if !t.connectionShares.Take(share.owner, free) {
 		return nil, nil, false
 	}

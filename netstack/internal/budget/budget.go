@@ -15,7 +15,8 @@ import (
 	"sheaf/internal/base/connmem"
 )
 
-// These costs are in bytes. TestMemoryOfStalledConnections compares them with Go's heap statistics.
+// These costs are in bytes. TestMemoryOfStalledConnections and TestMemoryOfStalledStreams compare them with
+// Go's heap statistics.
 const (
 	// MinShare is the smallest value of [Budget.Share].
 	MinShare = 8 << 10
@@ -25,9 +26,10 @@ const (
 	// including the write or segment that exceeds it.
 	FloorOut = MinShare + 6<<10
 	FloorIn  = 2*MinReceive + 6<<10
-	// ConnectionCost is what a TCP connection of the stack needs to make progress: its state and
-	// goroutines, both floors, and a small chunk for each direction.
-	ConnectionCost = 22<<10 + FloorOut + FloorIn + 6<<10
+	// RelayCost is what any relayed connection needs: its state and goroutines, and a small chunk for each direction.
+	RelayCost = 22<<10 + 6<<10
+	// ConnectionCost is what a TCP connection of the stack needs to make progress, which includes both floors.
+	ConnectionCost = RelayCost + FloorOut + FloorIn
 	// TLSCost is what crypto/tls adds: keys, deeper goroutine stacks and one incomplete record.
 	TLSCost = 48 << 10
 	// ClosedCost is what a closed connection keeps until TIME-WAIT ends.
