@@ -1,4 +1,5 @@
-// Package tlshello says whether crypto/tls can serve the sender of a ClientHello, and with how large records.
+// Package tlshello says whether crypto/tls can serve the sender of a ClientHello, with how large records,
+// and which server it asks for.
 package tlshello
 
 import (

@@ -43,11 +43,15 @@ func helloExtensions(stream cryptobyte.String) cryptobyte.String {
 	for stream.ReadUint8(&kind) && kind == ContentType && stream.Skip(2) && stream.ReadUint16LengthPrefixed(&field) {
 		hello = append(hello, field...)
 	}
-	// The extensions follow the session ID, the cipher suites and the compression methods.
 	const headerVersionRandom = 4 + 2 + 32
-	if hello.Skip(headerVersionRandom) && hello.ReadUint8LengthPrefixed(&field) && hello.ReadUint16LengthPrefixed(&field) &&
-		hello.ReadUint8LengthPrefixed(&field) && hello.ReadUint16LengthPrefixed(&field) {
+	if hello.Skip(headerVersionRandom) && skipToExtensions(&hello) && hello.ReadUint16LengthPrefixed(&field) {
 		return field
 	}
 	return nil
+}
+
+// skipToExtensions skips the session ID, the cipher suites and the compression methods of a ClientHello.
+func skipToExtensions(hello *cryptobyte.String) bool {
+	var field cryptobyte.String
+	return hello.ReadUint8LengthPrefixed(&field) && hello.ReadUint16LengthPrefixed(&field) && hello.ReadUint8LengthPrefixed(&field)
 }

@@ -17,13 +17,14 @@ type Capture struct {
 	cfg                 Config
 	link                *replay.Replay // link takes the packets if there is no rule, and spool does otherwise.
 	spool               *spool
+	brokers             *brokerFinder
 	packets, unassigned uint64
 	err                 error
 }
 
 // NewCapture returns a Capture without packets. The caller must close it.
 func NewCapture(cfg Config) (*Capture, error) {
-	c := &Capture{cfg: cfg, spool: newSpool()}
+	c := &Capture{cfg: cfg, spool: newSpool(), brokers: newBrokerFinder(cfg.Replay.Lane.Registry.IsServerPort)}
 	switch cfg.Rule.kind {
 	case oneLink:
 		c.link, c.err = replay.New(cfg.Replay)
@@ -37,6 +38,7 @@ func NewCapture(cfg Config) (*Capture, error) {
 // Add takes the next packet, which is borrowed for the call. If that fails, Finish returns the error.
 func (c *Capture) Add(at time.Duration, client netip.Addr, packet []byte) {
 	c.packets++
+	c.brokers.Add(client, packet)
 	switch {
 	case c.err != nil:
 	case c.cfg.MaxPackets > 0 && c.packets > uint64(c.cfg.MaxPackets):
@@ -90,6 +92,9 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 	}
 	return finish(r, length)
 }
+
+// Broker returns the busiest broker of the capture, or nil.
+func (c *Capture) Broker() *Broker { return c.brokers.Busiest() }
 
 // Close removes the temporary file, if there is one.
 func (c *Capture) Close() { c.spool.close() }

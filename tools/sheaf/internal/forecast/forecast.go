@@ -4,7 +4,7 @@
 //
 // Sites share neither packets nor compression state, so each needs a replay of its own. To bound the
 // memory, the traffic is first grouped by site in a spool, and the sites are then replayed in turn.
-// A capture of a single link needs no spool.
+// A capture of a single link needs no spool. A Capture also finds its busiest [Broker].
 //
 // # Limits
 //

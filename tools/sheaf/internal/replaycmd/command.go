@@ -69,7 +69,8 @@ for byte, and report how many bytes would have crossed the link. Replaying files
 needs no root privileges and opens no sockets.
 
 The report ends with a verdict: the bytes of a month without sheaf, and after
-"sheaf init --metered" or with the settings of --config.
+"sheaf init --metered" or with the settings of --config. It recommends the set-up
+that suits the busiest broker of a capture.
 
 Replay assumes that all traffic crosses one link. If it comes from several sites, use
 --sites to say what names a site:

@@ -124,6 +124,9 @@ func (r *runner) conclude(p *replay.Report, month forecaster) (result, error) {
 	switch {
 	case err == nil:
 		res.Verdict = newVerdict(fleet, p, &r.forecast, r.opts.gateway.Tariff())
+		if capture, ok := month.(*forecast.Capture); ok {
+			res.Verdict.setBroker(capture.Broker(), p)
+		}
 	case r.opts.sites != "":
 		return res, r.opts.sitesError(err)
 	case errors.Is(err, forecast.ErrTooManyPackets):

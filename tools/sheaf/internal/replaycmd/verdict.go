@@ -34,6 +34,9 @@ type verdict struct {
 	MoneyWithout float64       `json:"money_without,omitempty"`
 	MoneyWith    float64       `json:"money_with,omitempty"`
 	Assumptions  []string      `json:"assumptions"`
+
+	broker      *forecast.Broker // broker is nil if the input shows none.
+	isEncrypted bool             // isEncrypted is set if the broker's TLS was not decrypted.
 }
 
 func newVerdict(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config, tariff bill.Tariff) *verdict {
@@ -43,6 +46,17 @@ func newVerdict(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config, t
 		Assumptions: assumptions(fleet, p, cfg),
 	}
 }
+
+// setBroker records the broker of a capture, which may be nil.
+func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report) {
+	v.broker = b
+	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(p)
+	if v.isEncrypted {
+		v.Assumptions = append(v.Assumptions, "TLS stays encrypted. To predict the bill with decryption, replay a message log.")
+	}
+}
+
+func hasSessionKeys(p *replay.Report) bool { return p.Secrets != nil && p.Secrets.Met > 0 }
 
 func helps(u forecast.Usage) bool { return float64(u.With) <= (1-minSaving)*float64(u.Without) }
 
@@ -67,7 +81,7 @@ func assumptions(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config) 
 	add(isLog && p.Synthesised.Clients == 1, "Each site has one client, because the log names no others. Further clients add pings, mostly without sheaf.")
 	add(isLog && cfg.ClientKeepalive > 0, "Clients have a keepalive of %d s, with and without sheaf (--client-keepalive).", cfg.ClientKeepalive/time.Second)
 	add(isLog && cfg.ClientKeepalive == 0, "Clients send no pings, with or without sheaf (--client-keepalive).")
-	add(p.Secrets != nil && p.Secrets.Met > 0, "The hub gets the TLS session keys, as this replay did; see docs/tls.md.")
+	add(hasSessionKeys(p), "The hub gets the TLS session keys, as this replay did; see docs/tls.md.")
 	if l := cfg.Replay.Link; l != nil && l.Carrier == tunnel.QUIC {
 		add(l.Keepalive > 0, "UDP passes, and the tunnel needs a keepalive every %d s (--keepalive).", l.Keepalive/time.Second)
 	}
@@ -105,6 +119,8 @@ func (v *verdict) answer() string {
 	switch {
 	case v.Helps:
 		return "sheaf would help."
+	case v.isEncrypted:
+		return "sheaf would not help much unless it decrypts TLS."
 	case v.With > v.Without:
 		return "sheaf would not help. It would add bytes."
 	}
@@ -131,8 +147,8 @@ func nextStep(res result, o *options) string {
 	}
 	offer := windowOffer(res)
 	switch {
-	case res.Verdict.Helps:
-		return "Next, on the broker's host (see docs/getting-started.md for other set-ups):\n  sudo sheaf init --metered --broker --endpoint PUBLIC_NAME" + offer
+	case res.Verdict.Helps || res.Verdict.isEncrypted:
+		return setupAdvice(res.Verdict.broker) + offer
 	case offer != "":
 		return "Next: compare the longer windows in the table of modes." + offer
 	}
