@@ -16,7 +16,7 @@ const (
 	pastConnecting = 8 * time.Second
 )
 
-// A bridgedSite is the README's set-up, ready for sheaf bridge. The central broker is on the hub.
+// A bridgedSite is the set-up of a new broker, ready for sheaf bridge. The central broker is on the hub.
 type bridgedSite struct {
 	plant, hub     *userhost.Host
 	central, local userhost.BrokerAccess
@@ -27,7 +27,7 @@ func newBridgedSite(t *testing.T, release mosquittoRelease) *bridgedSite {
 	release.install(plant)
 	release.install(hub)
 	hub.RestartMosquitto()
-	followReadme(plant, hub)
+	followNewBrokerPage(plant, hub)
 	plant.UseMosquittoService()
 	plant.Sh("echo " + userhost.BrokerPassword + " >/run/pw")
 	return &bridgedSite{

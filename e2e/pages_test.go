@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/lab/userhost"
@@ -58,9 +59,16 @@ func pagesLab(t *testing.T) *lab.Lab {
 	return l
 }
 
-// followPages runs the pages' commands in order, as root. Every command must succeed, and the
-// documented test message must come back from the broker.
+// followPages is like runPages, and the documented test message must come back from the broker.
 func followPages(t *testing.T, hosts map[string][]*userhost.Host, paths ...string) {
+	if !runPages(t, hosts, paths...) {
+		t.Error("no message came back to the client")
+	}
+}
+
+// runPages runs the pages' commands in order, as root. Every command must succeed. It reports whether one of
+// them has printed the test message.
+func runPages(t *testing.T, hosts map[string][]*userhost.Host, paths ...string) bool {
 	done, carried := map[instruction]bool{}, false
 	for _, in := range pagesInstructions(t, paths...) {
 		if hosts[in.on] == nil {
@@ -76,9 +84,7 @@ func followPages(t *testing.T, hosts map[string][]*userhost.Host, paths ...strin
 			t.Logf("%s$ %.100s\n%.1000s", h.Name, in.text, out)
 		}
 	}
-	if !carried {
-		t.Error("no message came back to the client")
-	}
+	return carried
 }
 
 // TestPages follows the guides on hosts that have only the repository. A command that names no
@@ -92,11 +98,25 @@ func TestPagesEnrolment(t *testing.T) {
 	followPages(t, guideHosts(pagesLab(t)), "docs/getting-started.md", "docs/enrolment.md", "docs/operations.md", "docs/hubs.md#Drain a hub")
 }
 
-// TestPagesReadme follows the README, where the client and the broker run on the gateways' hosts.
+// TestPagesNewBroker follows the page on which the client and the broker run on the gateways' hosts.
+func TestPagesNewBroker(t *testing.T) {
+	plant, hub := installedGateways(t)
+	hub.RestartMosquitto()
+	followPages(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, "docs/new-broker.md")
+}
+
+// TestPagesReadme follows the README. A client's message must then reach the broker, and its TLS must end at the site.
 func TestPagesReadme(t *testing.T) {
 	near, far := userhost.NewGateways(pagesLab(t))
-	far.RestartMosquitto()
-	followPages(t, map[string][]*userhost.Host{
+	secure := startFleet(near, far)
+	runPages(t, map[string][]*userhost.Host{
 		"": {near}, "the site": {near}, "the hub": {far}, "both hosts": {far, near},
 	}, "README.md")
+	device := connectFleetDevice(near, "device", secure, time.Minute)
+	device.SubscribeTo("hello")
+	device.Send("hello", 1, "through the tunnel")
+	device.Want("through the tunnel")
+	if adopted := far.Status().Adopted; len(adopted) != 1 || adopted[0].TLSAtSites != 1 {
+		t.Errorf("the site has not ended the client's TLS: %+v", adopted)
+	}
 }

@@ -1,8 +1,13 @@
 package e2e
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
 	"math"
+	"net"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +20,7 @@ import (
 	"sheaf/internal/testbed/lab/userhost"
 	"sheaf/internal/testbed/results"
 	"sheaf/internal/testbed/sites"
+	"sheaf/netstack/certtest"
 )
 
 // installedGateways makes the test parallel, and returns two connected hosts that have the program.
@@ -27,45 +33,99 @@ func installedGateways(t *testing.T) (plant, hub *userhost.Host) {
 	return plant, hub
 }
 
-// followReadme sets up two hosts that have the program with the README's commands.
-func followReadme(plant, hub *userhost.Host) {
+// followNewBrokerPage sets up two hosts that have the program, with mosquitto on the hub.
+func followNewBrokerPage(plant, hub *userhost.Host) {
 	t := hub.Lab.T
-	steps := instructions(pageSection(lab.RepositoryFile(t, "README.md"), "Set it up"))
-	steps = slices.DeleteFunc(steps, func(in instruction) bool { return in.on == "" || strings.HasPrefix(in.text, "make build") })
+	steps := pagesInstructions(t, "docs/new-broker.md")
 	followSteps(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, steps)
 }
 
-// TestReadmeBill sets up two hosts with the README's commands. Five sensors there must then cost what its
-// table says for split mode, within 10 %. The load and the link are those of TestBenchSites.
-func TestReadmeBill(t *testing.T) {
-	const counted, tolerance = time.Minute, 0.1
-	load := sites.LoadNamed("5x10s")
-	figures, err := results.Read("../docs/data/sites.csv") // Another test checks that the README quotes it.
-	if err != nil {
-		t.Fatal(err)
-	}
-	promised, _ := strconv.ParseFloat(figures.Get(load.Title, "split mode"), 64)
+// startFleet creates what the README assumes: a LAN behind the site's router, and a broker with TLS on the hub.
+// The broker also listens without TLS on loopback. It returns the devices' TLS configuration.
+func startFleet(plant, hub *userhost.Host) *tls.Config {
+	const name, files = "gw.example.net", "/etc/letsencrypt/live/gw.example.net"
+	t := hub.Lab.T
+	plant.LAN = userhost.New(hub.Lab, "devices")
+	addLAN(plant.Node, plant.LAN.Node, "192.168.1.1", "192.168.1.10")
+	ca := certtest.NewCA(t, "CA")
+	certificate, key := certtest.Write(t, hub.Lab.Dir, "broker", ca.Issue(t, certtest.Leaf{Hosts: []string{name}}))
+	hub.Sh(fmt.Sprintf("install -D %s %[3]s/fullchain.pem && install -m 600 %[2]s %[3]s/privkey.pem", certificate, key, files))
+	startListeners(hub, "listener 1883 127.0.0.1\nallow_anonymous true\n"+
+		"listener 8883\nallow_anonymous true\ncertfile "+files+"/fullchain.pem\nkeyfile "+files+"/privkey.pem\n")
+	roots := x509.NewCertPool()
+	roots.AddCert(ca.Certificate)
+	return &tls.Config{RootCAs: roots, ServerName: name}
+}
 
-	plant, hub := installedGateways(t)
-	l := hub.Lab
+// connectFleetDevice connects a client in the LAN of startFleet to the broker's public address.
+func connectFleetDevice(plant *userhost.Host, id string, secure *tls.Config, keepalive time.Duration) *lab.MQTTClient {
+	from, broker := netip.MustParseAddr("192.168.1.10"), netip.MustParseAddrPort("192.0.2.2:8883")
+	return plant.LAN.ConnectMQTT(id, from, broker, func(o *mqtt.ClientOptions) {
+		open := o.CustomOpenConnectionFn
+		o.SetKeepAlive(keepalive).SetCustomOpenConnectionFn(func(uri *url.URL, options mqtt.ClientOptions) (net.Conn, error) {
+			conn, err := open(uri, options)
+			if err != nil {
+				return nil, err
+			}
+			return tls.Client(conn, secure), nil
+		})
+	})
+}
+
+// billedGateways is like installedGateways, with the link of TestBenchSites.
+func billedGateways(t *testing.T) (plant, hub *userhost.Host) {
+	plant, hub = installedGateways(t)
 	for _, h := range []*userhost.Host{plant, hub} {
 		h.DisableOffloads("wan0")
 		h.Sysctl("net.ipv6.conf.wan0.disable_ipv6=1") // Its router solicitations would be counted.
 	}
-	l.Relay(lab.Link{Delay: sites.RTT / 2})
-	hub.RestartMosquitto()
-	followReadme(plant, hub)
+	hub.Lab.Relay(lab.Link{Delay: sites.RTT / 2})
+	return plant, hub
+}
 
-	loopback := netip.MustParseAddrPort("127.0.0.1:1883")
-	app := hub.ConnectMQTT("app", loopback.Addr(), loopback, userhost.AsUser("site"))
+var hubBroker = netip.MustParseAddrPort("127.0.0.1:1883")
+
+// TestReadmeBill sets up two hosts with the README's commands. Five sensors with TLS must then cost what its table says.
+func TestReadmeBill(t *testing.T) {
+	plant, hub := billedGateways(t)
+	secure := startFleet(plant, hub)
+	steps := pagesInstructions(t, "README.md#Move an existing TLS fleet")
+	steps = slices.DeleteFunc(steps, func(in instruction) bool { return strings.HasPrefix(in.text, "make build") })
+	followSteps(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, steps)
+	app := hub.ConnectMQTT("app", hubBroker.Addr(), hubBroker, nil)
+	wantSensorsBill(hub.Lab, "adopt.csv", "adopted with the certificate", app, func(id string, keepalive time.Duration) *lab.MQTTClient {
+		return connectFleetDevice(plant, id, secure, keepalive)
+	})
+}
+
+// TestNewBrokerBill checks that the page of a new broker leads to the benchmarks' bill for split mode.
+func TestNewBrokerBill(t *testing.T) {
+	plant, hub := billedGateways(t)
+	hub.RestartMosquitto()
+	followNewBrokerPage(plant, hub)
+	app := hub.ConnectMQTT("app", hubBroker.Addr(), hubBroker, userhost.AsUser("site"))
+	wantSensorsBill(hub.Lab, "sites.csv", "split mode", app, func(id string, keepalive time.Duration) *lab.MQTTClient {
+		return plant.ConnectMQTT(id, netip.MustParseAddr("10.99.0.2"), netip.MustParseAddrPort("10.99.0.1:1883"), func(o *mqtt.ClientOptions) {
+			o.SetUsername("site").SetPassword(userhost.BrokerPassword).SetKeepAlive(keepalive)
+		})
+	})
+}
+
+// wantSensorsBill connects the five sensors of TestBenchSites, whose messages app must receive. Their bill must
+// be within 10 % of a column in a file of docs/data.
+func wantSensorsBill(l *lab.Lab, file, column string, app *lab.MQTTClient, connect func(id string, keepalive time.Duration) *lab.MQTTClient) {
+	const counted, tolerance = time.Minute, 0.1
+	t, load := l.T, sites.LoadNamed("5x10s")
+	figures, err := results.Read("../docs/data/" + file) // Another test checks that the pages quote it.
+	l.OrFatal(err)
+	promised, err := strconv.ParseFloat(figures.Get(load.Title, column), 64)
+	l.OrFatal(err)
+
 	app.SubscribeTo("site/#")
 	var devices []*lab.MQTTClient
 	var sources []sites.Source
 	for i := range load.Devices {
-		devices = append(devices, plant.ConnectMQTT("sensor-"+strconv.Itoa(i), netip.MustParseAddr("10.99.0.2"), netip.MustParseAddrPort("10.99.0.1:1883"),
-			func(o *mqtt.ClientOptions) {
-				o.SetUsername("site").SetPassword(userhost.BrokerPassword).SetKeepAlive(load.Keepalive(i))
-			}))
+		devices = append(devices, connect("sensor-"+strconv.Itoa(i), load.Keepalive(i)))
 		sources = append(sources, load.Readings(i))
 	}
 	// play publishes n messages, one from each device in turn, and waits for each.
@@ -89,7 +149,7 @@ func TestReadmeBill(t *testing.T) {
 	before := l.SentBytes()
 	play(int(counted/interval), load.QoS, interval)
 	got := sites.Monthly(float64(l.SentBytes()-before), counted)
-	t.Logf("%.0f MB a month, and the README says %.0f", got, promised)
+	t.Logf("%.0f MB a month, and the manual says %.0f", got, promised)
 	if math.Abs(got-promised) > tolerance*promised {
 		t.Error("that differs by more than 10 %")
 	}

@@ -75,7 +75,7 @@ func repairMosquitto(h *userhost.Host) {
 	h.WantOutput("sheaf doctor", "ok +mosquitto")
 }
 
-// TestBrokerRecipe checks that the README's set-up serves offline clients exactly as the stock broker
+// TestBrokerRecipe checks that the set-up of a new broker serves offline clients exactly as the stock broker
 // does, and so does the recipe of release 0.3.0 after doctor's repair.
 func TestBrokerRecipe(t *testing.T) { forEachMosquitto(t, testBrokerRecipe) }
 
@@ -90,7 +90,7 @@ func testBrokerRecipe(t *testing.T, release mosquittoRelease) {
 	local := userhost.BrokerAccess{Host: hub, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: ""}
 	wantOfflineDelivery(hub, "control", local, local)
 
-	followReadme(plant, hub)
+	followNewBrokerPage(plant, hub)
 	local.User = "site"
 	device := userhost.BrokerAccess{Host: plant, From: "10.99.0.2", Broker: "10.99.0.1:1883", User: "site"}
 	check := func(recipe string) {

@@ -19,7 +19,7 @@ func setUpBridge(t *testing.T, hosts map[string][]*userhost.Host) {
 	followSteps(t, hosts, pagesInstructions(t, storedPage))
 }
 
-// TestBridgeFaults sets up the bridge as a script would, after the README's set-up. No mistake
+// TestBridgeFaults sets up the bridge as a script would, after the set-up of a new broker. No mistake
 // on the way may go unnoticed, stop the site's broker, or lose a message that it has acknowledged.
 func TestBridgeFaults(t *testing.T) { forEachMosquitto(t, testBridgeFaults) }
 
@@ -27,7 +27,7 @@ func testBridgeFaults(t *testing.T, release mosquittoRelease) {
 	plant, hub := installedGateways(t)
 	release.install(plant)
 	hub.RestartMosquitto()
-	followReadme(plant, hub)
+	followNewBrokerPage(plant, hub)
 	plant.UseMosquittoService()
 	central := userhost.BrokerAccess{Host: hub, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "site"}
 	local := userhost.BrokerAccess{Host: plant, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "device"}

@@ -20,8 +20,8 @@ func tlsExample(t *testing.T, section string) string {
 	return m[1]
 }
 
-// TestTLSPageAfterReadme adds each example to the files that the README's commands have written.
-func TestTLSPageAfterReadme(t *testing.T) {
+// TestTLSPageAfterNewBroker adds each example to the files that the set-up of a new broker has written.
+func TestTLSPageAfterNewBroker(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	const overTLS = "-p 8883 --cafile /etc/sheaf/ca.crt"
 	atHub := tlsExample(t, "Terminate TLS in the gateway")

@@ -215,6 +215,23 @@ func TestDocsReferences(t *testing.T) {
 	}
 }
 
+// guide lists the pages that most users follow.
+var guide = []string{"replay.md", "existing-fleet.md", "new-broker.md", "getting-started.md", "cloud.md", "store-and-forward.md", "lower-the-bill.md", "operations.md"}
+
+// TestDocsGuideOrder checks that each page of the guide says where it belongs, because a hub can be created only once.
+func TestDocsGuideOrder(t *testing.T) {
+	place := regexp.MustCompile(`(?m)^This page (comes before|(starts|continues) [^.]*\]\()`)
+	for _, name := range guide {
+		introduction, _, _ := strings.Cut(read(t, "docs", name), "\n## ")
+		found := place.FindStringSubmatch(introduction)
+		if found == nil {
+			t.Errorf("%s does not name the page that it continues", name)
+		} else if createsHub := strings.Contains(read(t, "docs", name), "\nsudo sheaf init "); createsHub != (found[2] == "starts") {
+			t.Errorf("%s says %q, but exactly the pages that run init start a set-up", name, found[0])
+		}
+	}
+}
+
 // TestDocsUseReadersTerms checks that commits, tests and internal terms appear only on the pages whose readers need them.
 func TestDocsUseReadersTerms(t *testing.T) {
 	var (
@@ -224,7 +241,6 @@ func TestDocsUseReadersTerms(t *testing.T) {
 		internal = regexp.MustCompile(`(?i)\b(?:lane|epoch|frame|datagram)s?\b`)
 
 		forContributors = []string{"architecture.md", "benchmarks.md", "contributing.md"}
-		guide           = []string{"replay.md", "getting-started.md", "existing-fleet.md", "lower-the-bill.md", "store-and-forward.md", "operations.md"}
 	)
 	for _, path := range pages(t) {
 		name, text := filepath.Base(path), hidden.ReplaceAllString(prose(t, path), "")

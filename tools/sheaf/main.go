@@ -1,6 +1,6 @@
 // Sheaf is a tunnel that reduces the bandwidth of pub-sub traffic on slow or metered links. Each
 // subcommand is defined in a file named after it, here or in a package below internal.
-// docs/configuration.md lists the commands, and --help describes each.
+// --help lists the commands, and describes each.
 package main
 
 import (

@@ -6,6 +6,10 @@
 // uses it to route packets and to check their source addresses. Peers and routes are added and
 // removed one at a time, and no change or look-up scans the other peers.
 //
+// A route has one next hop, which receives its packets, and a list of sources, which may send from it.
+// The hubs of a group are all sources, and the selected one is the next hop. A route without a next hop
+// is unreachable, and does not fall back to a shorter prefix.
+//
 // The registry has no size limit of its own, because only the operator's configuration adds to it.
 package registry
 

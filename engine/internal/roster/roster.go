@@ -1,5 +1,8 @@
 // Package roster applies the configured peers to a running gateway, at start-up, at each reload and
 // whenever a peer file changes.
+//
+// A [Roster] first adds and removes keys, so that no later error can undo a revocation. It then starts lanes,
+// and installs new routes before it deletes old ones, so that no packet escapes by the default route.
 package roster
 
 import (
