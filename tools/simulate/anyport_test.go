@@ -43,6 +43,8 @@ func (x exchange) measure(t *testing.T, s *simulator, p *plan, class tunnel.Clas
 }
 
 // Small packets cost the same on any port as on a pub-sub port, and split mode's windows do not delay them.
+// With -v, the test prints the link's bytes for each request with its reply, over IPv4 with the metered
+// profile. The payloads are synthetic, and have each protocol's usual size.
 func TestSmallPacketsOnAnyPort(t *testing.T) {
 	s := newSimulator(t)
 	for _, x := range exchanges {

@@ -2,7 +2,8 @@
 //
 //	total = the sum of the peers' bills + the rest
 //
-// The rest is what no peer can be billed for, such as failed handshakes. A [Ledger] holds both, and
+// The rest is what no peer can be billed for, such as failed handshakes, or bytes that were counted before
+// the peers' bills began. A [Ledger] holds both, and
 // status, the page, the metrics and the two files are views of it. Package calendar decides when its
 // month ends. The ledger warns when a budget runs low, but it never holds traffic back.
 package billing

@@ -7,6 +7,10 @@
 // tunnel. A [Tally] and its [Conn] values add the headers, ACKs and pings that those would have been.
 // Status, the page, the metrics, the bills and the list of devices all show this one sum.
 //
+// The peer has to guess what only this gateway sees: its hosts' pings and TLS handshakes, and the separate
+// writes that a window joins. The gateway makes the same guess, so it knows when to send a statement that
+// corrects it. Statements join frames that are sent anyway, and take at most about 1 % of the link's bytes.
+//
 // A [Transport] describes the tunnel's own packets, for advice and replay. It takes their sizes from
 // the packages that define them. All sizes are in bytes, from the IP header on.
 //

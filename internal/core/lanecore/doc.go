@@ -17,6 +17,11 @@
 //     It lets package thin choose between a datagram and the stream.
 //   - The lag decides how much CPU time the codec may spend on a frame.
 //
+// [Classify] chooses a packet's lane, and send.go has the order of the steps of a poll. For messages, the
+// Merger's package engine/aggregate/internal/schedule says when a frame is due. The driver has the
+// handshake and the life of an epoch, and dispatches on the records that internal/base/recordtype
+// lists. Package engine/internal/lanestatus has the counters and the health.
+//
 // Every frame acknowledges the peer's frames that have been decoded. A frame that has no packets and
 // only does that is called a report. All instants are readings of the driver's monotonic clock.
 //

@@ -38,6 +38,7 @@
 //	             '---------------------> outputBroken           ^                                       |
 //	               WriteFailed                                  '----------- HostReported --------------'
 //
+// What an event does is in conn.go, and the deadlines, including those for a reset, are in step.go.
 // The packages beside this one make the other decisions: stream for delivery and credit, hold for the windows,
 // keepalive for MQTT's pings, connorder for a client's successive connections, and servers for trust.
 //
