@@ -52,6 +52,8 @@ const (
 
 // TestBenchMonths is the second half of make bench-sites. It simulates a day of each case, and fails if
 // split mode misses its limit, or if the simulation differs from the live run of the first half.
+// It simulates the same three minutes for that, without the outages. On a lossy link, a few losses decide
+// such a short measurement, so that row is compared with the range of the simulation's first hour.
 func TestBenchMonths(t *testing.T) {
 	if *monthsPage == "" {
 		t.Skip("a benchmark: see the bench targets in make help")
