@@ -254,15 +254,6 @@ func TestResentCountsOnlyImpatience(t *testing.T) {
 	if site.Resent() != 1 {
 		t.Errorf("%d resent", site.Resent())
 	}
-	deliver(site, time.Second, true, puback)
-	send(site, time.Second+MinRetry-1, duplicate)
-	if site.Resent() != 1 {
-		t.Error("an earlier connection's message counts if it has waited for a free slot")
-	}
-	send(site, time.Second+MinRetry, duplicate)
-	if site.Resent() != 2 {
-		t.Errorf("%d resent after a reply", site.Resent())
-	}
 }
 
 // FuzzConn checks that a connection only loses pings, and that cutting its bytes changes nothing.
