@@ -29,9 +29,11 @@ type Flow struct {
 	hasRequested bool          // hasRequested is set by the host's first confirmed message.
 	answered     time.Duration // answered is when the host has last received something since then, or 0.
 
-	qos       uint8 // qos is that of the newest message, if it is an MQTT PUBLISH.
-	slots     slots
-	roundTrip time.Duration
+	qos uint8 // qos is that of the newest message, if it is an MQTT PUBLISH.
+	// isRedelivery is set while the current message is an MQTT duplicate, as any lost connection causes them.
+	isRedelivery bool
+	slots        slots
+	roundTrip    time.Duration
 
 	host       netip.Addr
 	repeats    *Repeats  // repeats is nil unless Watch was called.
@@ -104,6 +106,7 @@ func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive
 		}
 		if span.At == 0 {
 			f.qos = p.qos(span, b[0])
+			f.isRedelivery = f.qos > 0 && b[0]&flagDup != 0
 		}
 		switch {
 		case span.Protocol == parsers.Opaque:
@@ -172,7 +175,7 @@ func (f *Flow) wasBlocked(now time.Duration) bool {
 // message's wait if that source is on trial. The span's bytes are b.
 func (f *Flow) watch(now time.Duration, span *parsers.Span, b []byte) {
 	p := f.policy
-	if f.current.Kind != stream.Request {
+	if f.current.Kind != stream.Request || f.isRedelivery {
 		return
 	}
 	if span.Front.Identifies(span.At) && p.role(span) != continued {

@@ -145,8 +145,8 @@ func (p *Policy) qos(span *parsers.Span, first byte) uint8 {
 	return first & maskQoS >> 1
 }
 
-// maskQoS selects the QoS in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1.2).
-const maskQoS = 0x06
+// These select the QoS and the mark of a duplicate in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1).
+const maskQoS, flagDup = 0x06, 0x08
 
 // mayBeUrgent reports whether a topic is urgent. A scanner gives no topic for an alias that it does
 // not remember, and may cut off a long one. Such a message may be an alarm too.

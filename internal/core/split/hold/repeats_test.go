@@ -211,3 +211,20 @@ func TestSourcesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// A bridge has one message in flight when the link fails. It sends that again on its next connection, and then its backlog.
+func TestRedeliveryAfterAnOutageIsNoRepeat(t *testing.T) {
+	for first, want := range map[string]int{"\x32": 1, "\x3a": 0} {
+		p := newPublisher(t, dialects["MQTT"])
+		p.post(1)
+		p.now += 90 * sec
+		p.reconnect(t)
+		p.publish = func(id byte, payload string) []string { return []string{first + mqttPublish(id, payload)[0][1:]} }
+		p.call(1)
+		p.publish = mqttPublish
+		p.call(2)
+		if p.repeated != want {
+			t.Errorf("with the first byte %q, %d messages count as repeated", first, p.repeated)
+		}
+	}
+}
