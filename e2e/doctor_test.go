@@ -122,7 +122,7 @@ var wrongSetUps = []struct {
 		c.Run("cp", c.a.Config, clone.Config)
 		clone.ReplaceInConfig("gw1.sock", "clone.sock")
 		clone.Start()
-		diagnose(c.b, "FAIL peer gw1 has a cloned key: the gateways at 192.0.2.1:.* and 192.0.2.77:", "its own key")
+		diagnose(c.b, "FAIL peer gw1 has a cloned key: the gateways at 192.0.2.1:.* and 192.0.2.77:", "leave the original .* on the copy only")
 		diagnose(c.a, "FAIL peer gw2", "using this gateway's key")
 		if n := strings.Count(c.b.Log.String(), `msg="cloned key`); n != 1 {
 			c.T.Errorf("the log tells of it %d times", n)
@@ -185,7 +185,7 @@ var wrongSetUps = []struct {
 		c.b.Site.LAN.IP("route del default")
 		c.up()
 		lab.Launch(c.T, "a client", c.a.Site.LAN.Command("mosquitto_pub", "-h", "10.2.0.10", "-t", "x", "-n"))
-		diagnose(c.a, "warn reachability 10.1.0.10 could not reach 10.2.0.10:1883 .* no answer", "route back")
+		diagnose(c.a, "FAIL reachability 10.1.0.10 could not reach 10.2.0.10:1883 .* no answer", "route back")
 		c.follow(c.b.Site.LAN, diagnose(c.b, "warn return path 10.2.0.10 has not answered", "ip route add 10.1.0.0/16 [^;]*"))
 	}},
 	{"no forwarding", func(c doctorLab) {
@@ -207,8 +207,8 @@ var wrongSetUps = []struct {
 		c.try()
 		diagnose(c.b, "warn reachability 10.1.0.10 could not reach 10.2.0.10 ", "leave it closed")
 		lab.Launch(c.T, "a client", c.a.Site.LAN.Command("mosquitto_pub", "-h", "10.2.0.10", "-t", "x", "-n"))
-		diagnose(c.b, "warn reachability 10.1.0.10 could not reach 10.2.0.10:1883 ", `add "10.2.0.10:1883" to reach of the peer "gw1"`)
-		diagnose(c.a, "warn reachability 10.1.0.10 could not reach 10.2.0.10:1883 ", `"sheaf doctor" on the peer`)
+		diagnose(c.b, "FAIL reachability 10.1.0.10 could not reach 10.2.0.10:1883 ", `add "10.2.0.10:1883" to reach of the peer "gw1"`)
+		diagnose(c.a, "FAIL reachability 10.1.0.10 could not reach 10.2.0.10:1883 ", `"sheaf doctor" on the peer`)
 		c.b.Site.StartMosquitto()
 		c.b.EditAndReload("10.2.0.11/32", "local")
 		c.wantHealthy()

@@ -79,7 +79,8 @@ func testBridgeFaults(t *testing.T, release mosquittoRelease) {
 	}
 	plant.Sh("service mosquitto reload")
 	hub.StopGateway()
-	plant.AwaitOutput("sheaf doctor", "FAIL +bridge")
+	plant.AwaitOutput("sheaf doctor", "FAIL +peer.*start with: hub is down")
+	plant.WantOutput("sheaf doctor", "skip +bridge [^\n]*waits for the tunnel")
 	publish("after a reload")
 	hub.StartGateway("sheaf up")
 	if got := centre.TakeAtLeast(1, userhost.CommandTimeout); !slices.Contains(got, "after a reload") {

@@ -182,7 +182,8 @@ func (l twinLab) wantDirect(devices int) {
 	l.Hub.WantOutput("sheaf peer list", count)
 	l.Hub.WantOutput("sheaf doctor", `warn +bypass +`+count)
 	l.Gateway.WantOutput("sheaf status", count)
-	l.Gateway.WantOutput("sheaf doctor", `warn +adoption [^\n]*`+count)
+	// The direct path is a fault of its own only if no other finding explains it.
+	l.Gateway.WantOutput("sheaf doctor", `(warn +adoption|warn +reachability.*skip +adoption) [^\n]*`+count)
 }
 
 func (l twinLab) rideOutGap() {

@@ -163,7 +163,7 @@ func (l *Lab) trust(ca *certtest.CA) string {
 // wantObjection waits until doctor has a finding at both gateways.
 func (l *Lab) wantObjection(finding string) {
 	for _, h := range []*userhost.Host{l.Plant, l.Hub} {
-		h.AwaitOutput("sheaf doctor", "warn +reachability .*"+finding)
+		h.AwaitOutput("sheaf doctor", "(warn|FAIL) +reachability .*"+finding)
 	}
 }
 

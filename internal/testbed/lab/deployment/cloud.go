@@ -77,5 +77,5 @@ func (l *Lab) wantIdentitiesIsolated() {
 	h.Sh(publish + "neighbour")
 	h.WantOutput(publish+device, "exit [^0]")
 	h.WantOutput(publish+device+present(l.identities[device]), "exit [^0]")
-	h.WantOutput("sheaf doctor", "warn +reachability[^\n]*without a reply")
+	h.WantOutput("sheaf doctor", "(warn|FAIL) +reachability[^\n]*without a reply")
 }

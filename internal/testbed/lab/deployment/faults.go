@@ -59,7 +59,7 @@ func borrowIdentity(l *Lab) (*userhost.Host, string) {
 func removeIdentity(l *Lab) (*userhost.Host, string) {
 	l.Hub.Sh("sheaf identity remove plant")
 	l.attempt("-i " + sites.ClientID(0))
-	l.Plant.WantOutput("sheaf doctor", "warn +reachability[^\n]*without a reply")
+	l.Plant.WantOutput("sheaf doctor", "(warn|FAIL) +reachability[^\n]*without a reply")
 	return l.Hub, "upstream.*no site has an identity"
 }
 
