@@ -57,6 +57,15 @@ func TestEnrolment(t *testing.T) {
 	for _, m := range []machine{site, hub} {
 		contains(t, m.run(t, "systemctl is-enabled sheaf; stat -c '%U %a' /etc/sheaf/key; sheaf doctor"), "root 600")
 	}
+	// A restart would end the clients' connections.
+	for m, repeat := range map[*machine]string{&site: "sheaf join --refresh --yes", &hub: "sheaf init --broker --yes"} {
+		const processID = "systemctl show -P MainPID sheaf"
+		before := m.run(t, processID)
+		contains(t, m.run(t, repeat), "keeps running")
+		if m.run(t, processID) != before {
+			t.Errorf("%q has restarted the service", repeat)
+		}
+	}
 	hub.run(t, "systemctl restart sheaf; sheaf status | grep plant")
 	site.await(t, carries)
 

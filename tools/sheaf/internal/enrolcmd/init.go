@@ -112,6 +112,9 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	if len(brokers)+len(o.Subnets) == 0 {
 		cmd.PrintErrln(`sheaf: warning: without --broker or --subnet, sites can reach nothing until you run "sheaf set adopt+=HOST:PORT" or "sheaf set reach+=SUBNET"`)
 	}
+	if !created {
+		g.Reload = reloader{config: c.config}.reload
+	}
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	c.offerAdoption(w, g.Brokers, o.Endpoint)
 	fmt.Fprintf(w, "\nTo add a site, run: %s\n", c.host.Command("invite NAME", c.config))

@@ -38,8 +38,8 @@ type joinCommand struct {
 	up           bool
 	allowOverlap bool
 	runGateway   Runner
-	// updated means that an existing configuration was edited, and changed that a setting in it was.
-	updated, changed bool
+	// created means that the configuration is new, updated that an existing one was edited, and changed that a setting in it was.
+	created, updated, changed bool
 }
 
 func newJoin(host func() *hostsetup.Host, runGateway Runner) *cobra.Command {
@@ -69,6 +69,7 @@ need. A site that has already joined can add this without a token.
 
 With --refresh, a site that has joined asks the hub for its current LANs and routes,
 and sets up this host for them. Use it after "sheaf peer add-subnet" on the hub.
+A running service is reloaded, and restarted only for a change that needs it.
 
 With --up, join runs the gateway itself, and does not set up the host. This suits a
 container, because the same command works without a token once the site has joined.
@@ -125,6 +126,9 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	g := hostsetup.Gateway{Config: c.config, Changed: c.changed}
 	if len(c.forward) == 0 {
 		g.LANs, g.Remote, g.Tunnel = grant.Subnets, grant.Routes, tunnelName(c.config)
+	}
+	if !c.created {
+		g.Reload = reloader{config: c.config, isChanged: c.changed, hasEnrolled: token.Endpoint != ""}.reload
 	}
 	started, err := c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	if err != nil {
@@ -232,6 +236,7 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (_ *engine.G
 	if err != nil {
 		return nil, err
 	}
+	c.created = created
 	if !c.updated {
 		c.reportConfig(w, created)
 	}

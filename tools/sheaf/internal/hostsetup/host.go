@@ -128,6 +128,9 @@ type Gateway struct {
 
 	// Protocols is its protocols key, which says which of the brokers use UDP.
 	Protocols []string
+	// Reload puts the configuration into effect in the running gateway, or returns the reason why that needs a restart.
+	// It is nil if the configuration is new.
+	Reload func(context.Context) error
 }
 
 // An offer is a change that needs the user's consent. If apply is nil, it is only printed.
@@ -151,7 +154,7 @@ func (s step) write(w io.Writer) {
 }
 
 // Prepare makes the changes that agree accepts, and prints the remaining steps, including any
-// that failed. It reports whether it has started the gateway.
+// that failed. It reports whether the service has been given the configuration, by a start or a reload.
 func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question string) bool, w io.Writer) (started bool, err error) {
 	steps := []step{h.firewall(ctx, g)}
 	propose := func(o offer) bool {

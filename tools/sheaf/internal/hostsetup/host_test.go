@@ -3,6 +3,7 @@ package hostsetup
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -166,6 +167,41 @@ func TestLacksIPv6(t *testing.T) {
 	}{{nil, false}, {map[string]string{v4: "0", v6: "0\n"}, false}, {map[string]string{v4: "0", v6: "1\n"}, true}, {map[string]string{v4: "0"}, true}} {
 		if got := newFakeHost(t, c.contents).LacksIPv6(); got != c.want {
 			t.Errorf("host %d: got %v", i, got)
+		}
+	}
+}
+
+// A restart would end the clients' connections and make the broker publish their wills.
+func TestRunningServiceIsRestartedOnlyIfAReloadIsNotEnough(t *testing.T) {
+	systemd := map[string]string{"/run/systemd/system": "", "systemctl show -P LoadState sheaf": "loaded", "systemctl show -P ActiveState sheaf": "active"}
+	openWrt := map[string]string{"/etc/openwrt_release": "", "/etc/init.d/sheaf": "", "uci -q get sheaf.main.enabled": "1"}
+	succeed := func(context.Context) error { return nil }
+	fail := func(context.Context) error { return errors.New("restart the gateway to change tun") }
+	for name, c := range map[string]struct {
+		reload                         func(context.Context) error
+		isStopped, agrees, wantRestart bool
+		want                           string
+	}{
+		"reloaded":          {reload: succeed, agrees: true, want: "keeps running with its connections"},
+		"partly reloaded":   {reload: fail, agrees: true, wantRestart: true, want: "clients must reconnect. A reload was not enough: restart the gateway to change tun."},
+		"new configuration": {agrees: true, wantRestart: true, want: "Restarted the sheaf service with the new configuration"},
+		"stopped":           {reload: succeed, isStopped: true, agrees: true, wantRestart: true, want: "Started the sheaf service"},
+		"no consent":        {reload: fail, want: "sheaf reload"},
+	} {
+		for _, system := range []map[string]string{systemd, openWrt} {
+			contents := maps.Clone(system)
+			if c.isStopped {
+				contents["systemctl show -P ActiveState sheaf"], contents["/etc/init.d/sheaf running"] = "inactive", "fails"
+			}
+			h := newFakeHost(t, contents)
+			contents["uci -q get sheaf.main.config_file"] = h.DefaultConfig()
+			var out strings.Builder
+			started, err := h.Prepare(t.Context(), Gateway{Config: h.DefaultConfig(), Reload: c.reload}, func(string) bool { return c.agrees }, &out)
+			isEnabled := strings.Contains(h.ran, "systemctl enable sheaf") || strings.Contains(h.ran, "sheaf enable")
+			if err != nil || started != c.agrees || isEnabled != c.agrees || strings.Contains(h.ran, "restart") != c.wantRestart {
+				t.Errorf("%s: started: %v, error: %v, ran:\n%s", name, started, err, h.ran)
+			}
+			clitest.WantWords(t, out.String(), c.want)
 		}
 	}
 }

@@ -7,45 +7,90 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// service offers to start the packaged service, or says how to run the gateway without it.
+// A packagedService holds the commands that control the packaged service on this host.
+type packagedService struct {
+	enable []string
+	// restart also starts a service that is stopped.
+	restart   string
+	isRunning bool
+}
+
+// service offers to put the configuration into effect in the packaged service, or says how to run the gateway without it.
 func (h *Host) service(ctx context.Context, g Gateway) offer {
-	commands := h.serviceCommands(ctx, g.Config)
-	if commands == nil {
+	s := h.findService(ctx, g.Config)
+	switch {
+	case s == nil:
 		heading := "Start the gateway, unless it is running"
 		if g.Changed {
 			heading = "Stop the gateway if it is running, and start it again"
 		}
 		return offer{manual: step{heading, []string{h.Command("up", g.Config)}}}
+	case s.isRunning && g.Reload != nil:
+		return h.offerReload(ctx, s, g)
+	}
+	// A running service is restarted, because it may still have a file that was moved away.
+	commands := append(s.enable, s.restart)
+	report := "Started the sheaf service and enabled it at boot."
+	if s.isRunning {
+		report = "Restarted the sheaf service with the new configuration, and enabled it at boot."
 	}
 	return offer{
 		question: "Start the sheaf service, now and at boot?",
 		manual:   step{"Start the gateway, now and at boot", h.asRoot(commands...)},
-		apply: func() (string, error) {
-			for _, c := range commands {
-				if _, err := h.Run(ctx, c); err != nil {
-					return "", err
-				}
-			}
-			return "Started the sheaf service and enabled it at boot.", nil
-		},
+		apply:    func() (string, error) { return report, h.runAll(ctx, commands) },
 	}
 }
 
-// serviceCommands returns nil unless a service can run the configuration without displacing
-// another one. It restarts the service, which may still be running with a file that was moved away.
-func (h *Host) serviceCommands(ctx context.Context, config string) []string {
+// offerReload offers to update a running service. A restart ends the clients' connections, so it is the last resort.
+func (h *Host) offerReload(ctx context.Context, s *packagedService, g Gateway) offer {
+	apply := func() (string, error) {
+		if err := h.runAll(ctx, s.enable); err != nil {
+			return "", err
+		}
+		obstacle := g.Reload(ctx)
+		if obstacle == nil {
+			return "The sheaf service keeps running with its connections, and is enabled at boot.", nil
+		}
+		_, err := h.Run(ctx, s.restart)
+		return "Restarted the sheaf service, so its clients must reconnect. A reload was not enough: " + display.OneLine(obstacle.Error()) + ".", err
+	}
+	manual := step{"The sheaf service is running. Reload it, and restart it only if the reload asks for that", []string{h.Command("reload", g.Config)}}
+	if g.Changed {
+		manual = step{"Restart the gateway, and start it at boot", h.asRoot(append(s.enable, s.restart)...)}
+	}
+	return offer{question: "Reload the sheaf service, and restart it if a change needs that?", manual: manual, apply: apply}
+}
+
+// findService returns nil unless a service can run the configuration without displacing another one.
+func (h *Host) findService(ctx context.Context, config string) *packagedService {
 	switch {
 	case config != h.DefaultConfig():
 	case h.has("/run/systemd/system") && h.query(ctx, "systemctl show -P LoadState sheaf") == "loaded":
-		return []string{"systemctl enable sheaf", "systemctl restart sheaf"}
+		return &packagedService{enable: []string{"systemctl enable sheaf"}, restart: "systemctl restart sheaf", isRunning: h.isUnitActive(ctx)}
 	case h.isOpenWrt() && h.has("/etc/init.d/sheaf"):
 		file := h.query(ctx, "uci -q get sheaf.main.config_file")
 		enabled := slices.Contains([]string{"1", "on", "true", "yes", "enabled"}, h.query(ctx, "uci -q get sheaf.main.enabled"))
 		if file == config || file == "" && !enabled {
-			return []string{
-				"uci set sheaf.main.config_file=" + config, "uci set sheaf.main.enabled=1", "uci commit sheaf",
-				"/etc/init.d/sheaf enable", "/etc/init.d/sheaf restart",
+			_, stopped := h.Run(ctx, "/etc/init.d/sheaf running")
+			return &packagedService{
+				enable:    []string{"uci set sheaf.main.config_file=" + config, "uci set sheaf.main.enabled=1", "uci commit sheaf", "/etc/init.d/sheaf enable"},
+				restart:   "/etc/init.d/sheaf restart",
+				isRunning: enabled && stopped == nil,
 			}
+		}
+	}
+	return nil
+}
+
+func (h *Host) isUnitActive(ctx context.Context) bool {
+	return h.query(ctx, "systemctl show -P ActiveState sheaf") == "active"
+}
+
+// runAll runs commands until one fails.
+func (h *Host) runAll(ctx context.Context, commands []string) error {
+	for _, c := range commands {
+		if _, err := h.Run(ctx, c); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -54,7 +99,7 @@ func (h *Host) serviceCommands(ctx context.Context, config string) []string {
 // RestartForKey restarts the packaged systemd service if it is running with a configuration, because it gets
 // its key only at start-up. It returns once the gateway is ready, and reports whether it has restarted it.
 func (h *Host) RestartForKey(ctx context.Context, config string) (bool, error) {
-	if config != h.DefaultConfig() || !h.has("/run/systemd/system") || h.query(ctx, "systemctl show -P ActiveState sheaf") != "active" {
+	if config != h.DefaultConfig() || !h.has("/run/systemd/system") || !h.isUnitActive(ctx) {
 		return false, nil
 	}
 	_, err := h.Run(ctx, "systemctl restart sheaf")
