@@ -69,24 +69,33 @@ func Auto(ports []uint16) (list []string) {
 		b := parsers.Binding{Name: parsers.Auto, Port: port}
 		_ = registry.Bind(b) // The name is valid.
 		if registry.Bound(port) == parsers.Auto {
-			list = Add(list, b.String())
+			list = append(list, b.String())
 		}
 	}
-	return list
+	return Add(nil, list...)
 }
 
 // Add returns a list with more items, each of which replaces the earlier ones for its port and transport. Valid
 // items get their standard spelling, and others stay as they are.
 func Add(list []string, more ...string) []string {
 	list = slices.Clone(list)
+	// A list is checked against its limit only afterwards, so there may be thousands of items.
+	hasPort := map[uint16]bool{}
+	for _, text := range list {
+		hasPort[parse(text).Port] = true
+	}
 	for _, text := range more {
-		if b, err := parsers.ParseBinding(text); err == nil {
+		b, err := parsers.ParseBinding(text)
+		if err == nil {
 			text = b.String()
+		}
+		if err == nil && hasPort[b.Port] {
 			list = slices.DeleteFunc(list, func(other string) bool { return other != text && overlap(parse(other), b) })
 		}
-		if !slices.Contains(list, text) {
+		if !hasPort[b.Port] || !slices.Contains(list, text) {
 			list = append(list, text)
 		}
+		hasPort[b.Port] = true
 	}
 	return list
 }

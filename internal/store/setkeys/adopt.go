@@ -43,9 +43,9 @@ func canonicalServers(list []string) (all []string, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		all = union(all, []string{server})
+		all = append(all, server)
 	}
-	return all, nil
+	return union(nil, all), nil
 }
 
 // IncludeSites makes a fleet's adopt+= and adopt-= apply also to those of the peers that have a list of their
@@ -69,8 +69,9 @@ func (e *editor) editAdopt(c Change) {
 	switch c.op {
 	case opAdd:
 		after = union(before, c.items())
+		added := without(after, before)
 		for site, own := range e.ownLists { // A site that has been left out of a server stays so.
-			e.ownLists[site] = union(own, without(after, before))
+			e.ownLists[site] = union(own, added)
 		}
 	case opSubtract:
 		known := before

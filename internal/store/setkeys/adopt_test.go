@@ -97,3 +97,28 @@ func TestFailedRollOutRestoresEveryFile(t *testing.T) {
 		t.Errorf("a peer file that has changed meanwhile gives %v and leaves %s", err, h.adopted())
 	}
 }
+
+// Comparing each item with all others took many seconds. The allocations stand in for that time.
+func TestHugeListsAreRefusedInLinearTime(t *testing.T) {
+	const items, allocationsPerItem = 5000, 200
+	h := newTestHub(t, "")
+	for key, format := range map[string]string{"adopt": "b.test:%d", "reach": "10.4.0.1:%d", "routes": "fd00::%d", "protocols": "mqtt@%d"} {
+		var list []string
+		for i := range items {
+			list = append(list, fmt.Sprintf(format, i+1))
+		}
+		var err error
+		allocations := testing.AllocsPerRun(1, func() { _, err = h.adopt("", key+"+="+strings.Join(list, ",")) })
+		if !strings.Contains(fmt.Sprint(err), "at most") || allocations > items*allocationsPerItem {
+			t.Errorf("%s: %v allocations, and the error %v", key, allocations, err)
+		}
+	}
+}
+
+func TestRepetitionsDoNotCountAgainstTheLimit(t *testing.T) {
+	h := newTestHub(t, "")
+	f, err := h.adopt("", "adopt+="+strings.Repeat("b.test:1,B.test:01,", 2500))
+	if err != nil || len(f.Adopted()) != 1 {
+		t.Errorf("the error is %v", err)
+	}
+}

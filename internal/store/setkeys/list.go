@@ -122,8 +122,13 @@ func (c Change) subtractFrom(current []string) ([]string, error) {
 // union returns a copy of a list, with those of the items that it lacks.
 func union(current, items []string) []string {
 	all := slices.Clone(current)
+	isListed := map[string]bool{} // The lists' limits apply only to the result, so there may be thousands of items.
+	for _, item := range current {
+		isListed[canonical(item)] = true
+	}
 	for _, item := range items {
-		if !slices.ContainsFunc(all, sameAs(item)) {
+		if spelling := canonical(item); !isListed[spelling] {
+			isListed[spelling] = true
 			all = append(all, item)
 		}
 	}
