@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"time"
 
 	"sheaf/internal/base/boundedfile"
@@ -63,7 +64,7 @@ func (c *Credentials) changed() bool {
 // readFile reads a regular file. If private is set, the file must pass
 // [secretfile.Check].
 func readFile(path string, private bool) ([]byte, fileVersion, error) {
-	f, err := os.Open(path)
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // Opening a FIFO would otherwise wait for a writer.
 	if err != nil {
 		return nil, fileVersion{}, err
 	}

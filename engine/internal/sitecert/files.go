@@ -1,6 +1,7 @@
 package sitecert
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"sheaf/internal/base/boundedfile"
 	"sheaf/internal/base/durable"
 )
 
@@ -19,6 +21,9 @@ const (
 	ChainFile = "tls-server.crt"
 	KeyFile   = "tls-server.key"
 )
+
+// maxFileSize limits each of the files. Those that this package writes have about 1 KiB.
+const maxFileSize = 1 << 20
 
 // serviceGroup is the group as which the packaged service runs.
 const serviceGroup = "sheaf"
@@ -59,7 +64,12 @@ func load(dir string) (*tls.Certificate, error) {
 		}
 		return nil, nil
 	}
-	pair, err := tls.LoadX509KeyPair(chain, filepath.Join(dir, KeyFile))
+	chainText, chainErr := boundedfile.Read(chain, maxFileSize)
+	keyText, keyErr := boundedfile.Read(filepath.Join(dir, KeyFile), maxFileSize)
+	if err := cmp.Or(chainErr, keyErr); err != nil {
+		return nil, errUnusable(chain, err)
+	}
+	pair, err := tls.X509KeyPair(chainText, keyText)
 	if err != nil {
 		return nil, errUnusable(chain, err)
 	}

@@ -72,3 +72,16 @@ func TestCheckName(t *testing.T) {
 		}
 	}
 }
+
+func TestOversizedChainIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	_, err := create(dir, "broker.test")
+	must(t, err)
+	chain := filepath.Join(dir, ChainFile)
+	must(t, os.Truncate(chain, maxFileSize))
+	must(t, CheckDir(dir))
+	must(t, os.Truncate(chain, maxFileSize+1))
+	if err := CheckDir(dir); err == nil || !strings.Contains(err.Error(), "larger than the limit") {
+		t.Errorf("the error is %v", err)
+	}
+}

@@ -103,7 +103,9 @@ func (c *command) addBrokerCA(r *mosquitto.Recipe, plan *hostsetup.BridgePlan) e
 		return cli.UsageError(c.Command, errors.New("--broker-ca needs a BROKER that begins with mqtts://"))
 	}
 	text, err := boundedfile.Read(c.given.CA, mosquitto.MaxFileSize)
-	if err != nil && (c.install || errors.Is(err, fs.ErrNotExist)) {
+	// Without --install, only mosquitto needs to be able to read the file.
+	_, isTooLarge := errors.AsType[*boundedfile.TooLargeError](err)
+	if err != nil && (c.install || isTooLarge || errors.Is(err, fs.ErrNotExist)) {
 		return fmt.Errorf("--broker-ca: %w", err)
 	}
 	if !c.install {

@@ -398,3 +398,14 @@ func TestTopicsAreRetiredUntilTheBridgeConnects(t *testing.T) {
 	}
 	f.run("--install --client-id other", cli.ExitFailing, `keeps the session of "plant-7"`)
 }
+
+func TestOversizedBrokerCAIsRefused(t *testing.T) {
+	const line = "mqtts://broker.test --broker-ca "
+	f := newFixture(t, files{"/ca": "", mosquitto.MainFile: debian})
+	clitest.Must(t, os.Truncate(f.path("/ca"), mosquitto.MaxFileSize))
+	f.run(line+"@/ca", cli.ExitOK, "bridge_cafile")
+	clitest.Must(t, os.Truncate(f.path("/ca"), mosquitto.MaxFileSize+1))
+	for _, flags := range []string{"@/ca", "/dev/zero", "@/ca " + install, "/dev/zero " + install} {
+		f.run(line+flags, cli.ExitUnusable, "--broker-ca", "larger than the limit of 1 MiB")
+	}
+}

@@ -89,7 +89,12 @@ func (c *command) tlsConfig(r mosquitto.Recipe) (*tls.Config, error) {
 	if r.Certificate == "" {
 		return cfg, nil
 	}
-	pair, err := tls.LoadX509KeyPair(filepath.Join(c.host.Root, r.Certificate), filepath.Join(c.host.Root, r.Key))
+	chain, chainErr := boundedfile.Read(filepath.Join(c.host.Root, r.Certificate), mosquitto.MaxFileSize)
+	key, keyErr := boundedfile.Read(filepath.Join(c.host.Root, r.Key), mosquitto.MaxFileSize)
+	if err := cmp.Or(chainErr, keyErr); err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(chain, key)
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	return cfg, err
 }

@@ -143,3 +143,16 @@ func TestInitAcceptsItsFileFromBeforePassthrough(t *testing.T) {
 	clitest.Must(t, os.WriteFile(h.DefaultConfig(), []byte(earlier), 0o644))
 	h.sheaf(line, 0, "unchanged")
 }
+
+func TestInitRefusesAnOversizedCA(t *testing.T) {
+	const line = "init --no-check --broker mqtts://b.test --broker-ca "
+	source := writeCA(t, certtest.NewCA(t, "CA"))
+	text := clitest.ReadText(t, source)
+	text += strings.Repeat("\n", maxCAFile-len(text))
+	h := newTestHost(t)
+	clitest.WriteText(t, source, text+"\n")
+	h.sheaf(line+source, 2, "larger than the limit")
+	h.sheaf(line+"/dev/zero", 2, "larger than the limit")
+	clitest.WriteText(t, source, text)
+	h.sheaf(line+source, 0, "Wrote")
+}
