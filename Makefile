@@ -1,7 +1,7 @@
 # Run `make` to list the targets. Those marked (root) install the Debian packages they need.
 
 GO        ?= go
-# Packages use the newest patch release. 1.26.8 can crash on 32-bit systems (golang/go#81037).
+# Packages use the newest patch release. 1.26.8 can crash on 32-bit systems (golang/go#81037), and lacks fixes to crypto/tls.
 PACKAGE_GO ?= go1.26.12
 PREFIX    ?= /usr/local
 FUZZTIME  ?= 30s
@@ -60,6 +60,7 @@ demo: ## Show the savings on a fan-out and at an ordinary site (17 seconds, afte
 	@$(GO) run ./tools/demo
 
 build: ## Build static bin/sheaf and bin/sheaf-demo
+	@packaging/checkgo.sh "$$($(GO) env GOVERSION)" $(PACKAGE_GO)
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-w $(STAMP)' -o bin/sheaf ./tools/sheaf
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags -w -o bin/sheaf-demo ./tools/demo
 
