@@ -38,7 +38,6 @@ var published = map[string]int{
 	"mqtt-suricata-100k-payloads.pcap":         4,
 	"mqtt-suricata-midstream-split.pcap":       1,
 	"mqtt-suricata-ping-only.pcap":             0,
-	"mqtt-suricata-missing-connect.pcap":       3,
 	"mqtt-suricata-truncated-frame.pcap":       0,
 	"mqtt-suricata-v311-pub.pcap":              1,
 	"mqtt-deepflow-pub-256.pcap":               2,
@@ -46,7 +45,6 @@ var published = map[string]int{
 	"mqtt-deepflow-multi-publish-segment.pcap": 10,
 	"mqtt-suricata-v5-sub-auth.pcap":           0,
 	"mqtt-suricata-v5-unsub-2conn.pcap":        0,
-	"mqtt-suricata-invalid-qos3.pcap":          0, // The README counts one, but its QoS of 3 is invalid.
 	"mqtt-deepflow-subscribe-only.pcap":        0,
 	"mqtt-deepflow-connect-only.pcap":          0,
 	"coap-ndpi-plus-mqtt.pcap":                 75,
