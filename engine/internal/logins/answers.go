@@ -14,22 +14,22 @@ import (
 
 // readServer follows the server's messages. A retransmission may fill a gap, so its answers count too.
 func (t *Table) readServer(now time.Duration, c *conn, p *Packet, isNew, followsGap bool) {
-	c.isEstablished = true
+	c.establish()
 	if followsGap {
 		c.missAnswers()
 	}
 	for m := range p.pieces {
 		switch {
 		case t.nameOf(m.Span) != 0:
-			c.isRecognised = true
+			c.server = serverRecognised
 			t.readAnswer(now, c, p, &m, isNew)
-		case m.Protocol == parsers.Opaque && c.level != 0 && !c.isRecognised && areWholeMessages(m.body()):
+		case m.Protocol == parsers.Opaque && c.level != 0 && c.server != serverRecognised && areWholeMessages(m.body()):
 			t.readUnrecognised(now, c, p, m.body(), isNew)
 		case isNew && !m.isMarker:
 			t.readUnknown(now, c, &m, c.transport == TLS && !p.Decrypted)
 		}
 	}
-	t.checkEarlier(now, c)
+	t.checkUnobserved(now, c)
 }
 
 // readAnswer follows a piece of one of the server's messages.
@@ -45,7 +45,7 @@ func (t *Table) readAnswer(now time.Duration, c *conn, p *Packet, m *piece, isNe
 			c.excuse(now)
 		}
 	case mqtt.PINGRESP:
-		c.missesAnswers = false
+		c.acks = acksFollowed
 	case mqtt.DISCONNECT:
 		if body := m.body(); len(body) > 0 && isNew {
 			t.serverLeaves(now, c, body[0])
@@ -103,7 +103,7 @@ func (t *Table) readUnrecognised(now time.Duration, c *conn, p *Packet, b []byte
 }
 
 // missAnswers gives up the requests whose acknowledgements may have passed unseen.
-func (c *conn) missAnswers() { c.awaited, c.surplus, c.missesAnswers = c.awaited[:0], 0, true }
+func (c *conn) missAnswers() { c.awaited, c.surplus, c.acks = c.awaited[:0], 0, acksMissed }
 
 // readUnknown follows bytes of the server that are not MQTT. If they are encrypted, they may have been its answer.
 func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bool) {
@@ -112,14 +112,14 @@ func (t *Table) readUnknown(now time.Duration, c *conn, m *piece, isEncrypted bo
 		return
 	}
 	c.missAnswers()
-	if isHidden && c.stage == stageAsked {
+	if isHidden && c.login == loginAsked {
 		t.settle(now, c, Unseen, 0)
 	}
 }
 
 // readConnack follows a CONNACK (section 3.2). Its pieces can be joined only if isBare says that nothing lies between them.
 func (t *Table) readConnack(now time.Duration, c *conn, m *piece, isBare bool) {
-	if c.stage == stageAccepted || c.transport == TLS && isBare {
+	if c.login == loginAccepted || c.transport == TLS && isBare {
 		return
 	}
 	const shortHeader = uint16(mqtt.CONNACK)<<12 | 2 // Before version 5, nothing follows the code.
@@ -135,7 +135,7 @@ func (t *Table) readConnack(now time.Duration, c *conn, m *piece, isBare bool) {
 	case code != 0:
 		t.settle(now, c, Refused, code)
 	default:
-		c.missesAnswers = false
+		c.acks = acksFollowed
 		t.settle(now, c, Accepted, 0)
 	}
 }
@@ -149,7 +149,7 @@ func (t *Table) readAck(now time.Duration, c *conn, m *piece, isNew bool) {
 	if id == 0 && isNew { // The identifier is split, so only the number of the awaited messages is still known.
 		c.surplus, c.surplusAt, c.awaited = c.publishes(math.MaxUint32), seconds(now), c.awaited[:0]
 	}
-	c.missesAnswers = false
+	c.acks = acksFollowed
 	var r request
 	switch i := c.indexOf(id); {
 	case i >= 0:

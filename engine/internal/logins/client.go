@@ -71,7 +71,7 @@ func (cl *client) hasProblem() bool {
 	return cl.Result.Failed() || cl.drops.Count > 0 || cl.denial.Code != 0 || cl.abandoned > 0
 }
 
-// touch keeps the client for the usual time.
+// touch keeps the client in the table for at least [status.Recent] from now.
 func (cl *client) touch(now time.Duration) { cl.expiresAt = max(cl.expiresAt, now+status.Recent) }
 
 // detach removes a connection from its client.
@@ -85,7 +85,7 @@ func (c *conn) detach() {
 	if cl.denied == c {
 		cl.denied = nil
 	}
-	if c.stage == stageAccepted {
+	if c.login == loginAccepted {
 		cl.touch(c.heardAt)
 	}
 	if cl.Result == Pending && cl.conns == 0 {
@@ -98,15 +98,16 @@ func (t *Table) identify(now time.Duration, c *conn, id string) {
 	nameless := c.client
 	c.detach()
 	t.attach(now, c, id, true)
-	if c.closedBy == theServer { // The close has crossed the CONNECT.
+	if c.closing.isByServer() { // The close has crossed the CONNECT.
 		t.settle(now, c, Closed, 0)
 	}
-	if nameless != nil && nameless.conns == 0 && (!nameless.hasProblem() || c.closedBy == theServer) {
+	if nameless != nil && nameless.conns == 0 && (!nameless.hasProblem() || c.closing.isByServer()) {
 		t.clients = slices.DeleteFunc(t.clients, func(cl *client) bool { return cl == nameless })
 	}
 }
 
-// attach finds or adds a connection's client. One that generates an identifier for each run keeps its problems.
+// attach finds or adds a connection's client. A device that generates a new identifier for each run remains
+// the same client while it has a problem, so that its failures add up.
 func (t *Table) attach(now time.Duration, c *conn, id string, hasID bool) {
 	from, server := c.endpoints()
 	isNeighbour := func(cl *client) bool {
@@ -173,11 +174,11 @@ func (t *Table) makeRoomForClient(now time.Duration) {
 func (t *Table) settle(now time.Duration, c *conn, r Result, code uint8) {
 	switch r {
 	case Accepted:
-		c.stage = stageAccepted
+		c.login = loginAccepted
 	case Unseen:
-		c.stage = stageUnseen
+		c.login = loginHidden
 	default:
-		c.stage = stageSettled
+		c.login = loginFailed
 	}
 	t.record(now, c, r, code)
 }
@@ -228,7 +229,8 @@ func (cl *client) disproves(other *client, was Result) bool {
 		isRenamed := (code == codeBadID || code == codeBadID5) && isSameHost && was == Pending
 		return isAccepted && isSameServer && (wasUnavailable || isRenamed)
 	case Unanswered, Closed:
-		// A broker that has hung or was full has recovered. One that closes may also dislike just that client.
+		// Any accepted login shows that a broker no longer hangs. A broker that closes connections may dislike just
+		// one client, so its recovery shows only when it accepts a client whose connection it had closed too.
 		if isAccepted && isSameServer && other.Transport == cl.Transport && (other.Result == Unanswered || was == Closed) {
 			return true
 		}

@@ -15,72 +15,73 @@ import (
 	"sheaf/tunnel"
 )
 
-// A stage is how far a connection's login has come.
-type stage uint8
-
-const (
-	stageOpening  stage = iota // The client has sent nothing.
-	stageGreeted               // It has begun a TLS handshake or a WebSocket upgrade.
-	stageAsked                 // It has begun its CONNECT.
-	stageUnseen                // The login is hidden, or there is none. Messages in both directions prove its success.
-	stageSettled               // The login has failed. A CONNACK still changes that.
-	stageEarlier               // This is like stageUnseen, for a connection that was open before its first packet was seen.
-	stageAccepted              // The broker has let the client in.
-)
-
 // A host is one end of a connection.
 type host uint8
 
 const (
-	nobody host = iota
-	theClient
+	theClient host = iota
 	theServer
 )
 
 // A flow is one direction of a connection.
 type flow struct {
-	first, next seqnum.Value // These are the numbers of its first byte, and of the one after the highest so far.
-	isStarted   bool         // isStarted is set once next is valid.
-	hasSYN      bool         // hasSYN is set if first is valid.
-	hasMessages bool         // hasMessages is set once it has carried MQTT that is not part of a login.
+	start flowStart
+	first seqnum.Value // first is the sequence number of the first byte, if start is startAtSYN.
+	next  seqnum.Value // next follows the highest sequence number so far, unless start is startUnknown.
+
+	hasMessages bool // hasMessages is set once the flow has carried MQTT that is not part of a login.
 	isClosed    bool
-	// header holds the last bytes before the body of its CONNECT or CONNACK, which may arrive in pieces.
+	// header holds the last bytes before the body of the CONNECT or CONNACK, which may arrive in pieces.
 	header uint64
 }
 
-// A conn follows one connection. The Table's lock guards it.
+// notePacket records the sequence number at which a packet's payload begins, or would begin.
+func (f *flow) notePacket(seq seqnum.Value, isSYN bool) {
+	if f.start == startUnknown {
+		f.start, f.next = startMissed, seq
+	}
+	if isSYN {
+		f.start, f.first = startAtSYN, seq
+	}
+}
+
+// beginsAt reports whether the flow's first byte is known to have the given sequence number.
+func (f *flow) beginsAt(seq seqnum.Value) bool { return f.start == startAtSYN && f.first == seq }
+
+// A conn follows one connection. The Table's lock guards it. The types of its states are in states.go.
 type conn struct {
 	key       parsers.FlowKey
 	direction tunnel.Direction // direction is that of the client's packets.
-	stage     stage
+	isSplit   bool
 	transport Transport
 	level     uint8 // level is the MQTT protocol level, or 0 if it is unknown.
-	closedBy  host  // closedBy has ended the connection first.
 
-	isSplit       bool
-	isEstablished bool // isEstablished is set once the server has accepted the TCP connection.
-	isRecognised  bool // isRecognised is set once the codec has taken the server's bytes for MQTT.
-	isOverdue     bool // isOverdue is set once the missing answer has been recorded.
-	readsID       bool // readsID is set from the start of the CONNECT until its client identifier.
-	mayHaveLeft   bool // mayHaveLeft is set while the client's last bytes may have been its goodbye.
-	missesAnswers bool // missesAnswers is set from a gap in the server's bytes until its next answer.
-	hasDrop       bool // hasDrop is set while drop awaits a sign that the client was still there.
+	login   loginState
+	wait    waitState
+	connect connectState
+	server  serverState
+	acks    ackState
+	closing closeState
 
 	fromClient, fromServer flow
 	client                 *client // client is nil until the connection has shown that it has one.
-	// askedAt is when the wait for the server began, and spokeAt when the client last sent bytes.
-	askedAt, spokeAt, heardAt, closedAt time.Duration
+
+	askedAt  time.Duration // askedAt is when the wait for the server began.
+	spokeAt  time.Duration // spokeAt is when the client last sent bytes.
+	heardAt  time.Duration // heardAt is the time of the last packet in either direction.
+	closedAt time.Duration // closedAt is when the first host closed the connection.
 
 	noCertificate string // noCertificate is for [Login.NoCertificate].
 
-	connect []byte    // connect is owned. It has the part of an incomplete CONNECT that precedes the identifier's end.
-	awaited []request // awaited has the oldest requests without an acknowledgement.
-	drop    drop
+	// connectBody is owned. It has the body of an incomplete CONNECT, up to the end of the client identifier.
+	connectBody []byte
+	awaited     []request // awaited has the oldest requests without an acknowledgement.
 	// surplus counts the other messages without one. surplusAt is the second in which it last changed.
 	surplus   int
 	surplusAt uint32
 	// current is the packet identifier of the client's last PUBLISH or SUBSCRIBE, or 0 if it has shown none.
 	current uint16
+	drop    drop // drop describes the server's close, while closing is dropSuspected.
 }
 
 // streamKey returns the connection's hosts as they appear on the link.
@@ -88,7 +89,7 @@ func (c *conn) streamKey() stream.Key {
 	return stream.Key{Local: netip.AddrPortFrom(c.key.SrcAddr(), c.key.SrcPort), Remote: netip.AddrPortFrom(c.key.DstAddr(), c.key.DstPort)}
 }
 
-// endpoints is streamKey by the hosts' roles.
+// endpoints returns the same hosts as streamKey, ordered by their roles.
 func (c *conn) endpoints() (client, server netip.AddrPort) {
 	key := c.streamKey()
 	if c.direction == tunnel.Sent {
@@ -97,54 +98,85 @@ func (c *conn) endpoints() (client, server netip.AddrPort) {
 	return key.Remote, key.Local
 }
 
-func (c *conn) isConnected() bool { return c.stage == stageAccepted && c.closedBy == nobody }
+func (c *conn) isConnected() bool { return c.login == loginAccepted && c.closing.isOpen() }
+
+// isEstablished reports whether the server has accepted the TCP connection.
+func (c *conn) isEstablished() bool { return c.server != serverSilent }
+
+// establish records that the server has accepted the TCP connection.
+func (c *conn) establish() {
+	if c.server == serverSilent {
+		c.server = serverConnected
+	}
+}
 
 // isReplacedBy reports whether a packet opens another connection between the same ports.
 func (c *conn) isReplacedBy(p *Packet) bool {
-	isRepeated := c.fromClient.hasSYN && c.fromClient.first == seqnum.Value(p.Segment.Seq+1)
+	isRepeated := c.fromClient.beginsAt(seqnum.Value(p.Segment.Seq + 1))
 	return p.has(parsers.FlagSYN) && !p.has(parsers.FlagACK) && !isRepeated
+}
+
+// flowOf returns the direction in which a host sends.
+func (c *conn) flowOf(sender host) *flow {
+	if sender == theClient {
+		return &c.fromClient
+	}
+	return &c.fromServer
 }
 
 // follow examines a packet of the connection.
 func (t *Table) follow(now time.Duration, c *conn, p *Packet) {
-	from, f := theClient, &c.fromClient
+	from := theClient
 	if p.Direction != c.direction {
-		from, f = theServer, &c.fromServer
+		from = theServer
 	}
 	c.heardAt = now
 	seq := seqnum.Value(p.Segment.Seq)
+	isFromEarlierSession := p.Segment.Flags&flagsEnd == flagsEnd
+	isRefused := p.has(parsers.FlagRST) && !c.isEstablished()
 	switch {
-	case p.Segment.Flags&flagsEnd == flagsEnd, p.has(parsers.FlagRST) && !c.isEstablished:
+	case isFromEarlierSession, isRefused:
 		t.remove(now, c) // The gateway's record of TCP handshakes has the failure.
 		return
 	case p.has(parsers.FlagSYN):
 		seq++
-		f.first, f.hasSYN = seq, true
-		c.isEstablished = c.isEstablished || from == theServer
-	case c.isSplit && p.has(flagECE): // Its payload is not the client's.
+		if from == theServer {
+			c.establish()
+		}
+	case c.isSplit && p.has(flagECE): // The payload describes the client's TLS, and is not part of the stream.
 		return
 	}
-	if !f.isStarted {
-		f.next, f.isStarted = seq, true
-	}
-	if wire := p.Segment.Payload(); len(p.Payload) > 0 && len(wire) > 0 {
-		isNew := !seq.LessThan(f.next)
-		isFirst := isNew && f.hasSYN && seq == f.first
-		if from == theClient {
-			t.readClient(now, c, p, isNew)
-		} else {
-			t.readServer(now, c, p, isNew, isNew && seq != f.next)
-		}
-		if isFirst && !p.More {
-			t.readFirstBytes(now, c, from, p)
-		}
-		if end := seq.Add(seqnum.Size(len(wire))); !p.More && f.next.LessThan(end) {
-			f.next = end
-		}
+	c.flowOf(from).notePacket(seq, p.has(parsers.FlagSYN))
+	if len(p.Payload) > 0 && len(p.Segment.Payload()) > 0 {
+		t.readPayload(now, c, from, p, seq)
 	}
 	if !p.More && p.has(flagsEnd) {
-		f.isClosed = true
+		c.flowOf(from).isClosed = true
 		t.end(now, c, from, p.has(parsers.FlagRST))
+	}
+}
+
+// readPayload follows the bytes of a packet, of which the first has the sequence number seq.
+func (t *Table) readPayload(now time.Duration, c *conn, from host, p *Packet, seq seqnum.Value) {
+	f := c.flowOf(from)
+	isNew := !seq.LessThan(f.next)
+	if from == theClient {
+		t.readClient(now, c, p, isNew)
+	} else {
+		followsGap := isNew && seq != f.next
+		t.readServer(now, c, p, isNew, followsGap)
+	}
+	if p.More { // The rest is done once, with the packet's last part.
+		return
+	}
+	switch isFirst := isNew && f.beginsAt(seq); {
+	case isFirst && from == theClient:
+		t.readGreeting(now, c, p)
+	case isFirst:
+		t.readFirstReply(now, c, p)
+	}
+	if end := seq.Add(seqnum.Size(len(p.Segment.Payload()))); f.next.LessThan(end) {
+		f.next = end
 	}
 }
 
@@ -156,53 +188,61 @@ func recordType(b []byte) tls.Name {
 	return tls.Name(b[0])
 }
 
-// readFirstBytes finds out whether the two hosts speak the same protocol, unless their MQTT has shown it.
-func (t *Table) readFirstBytes(now time.Duration, c *conn, from host, p *Packet) {
-	wire := p.Segment.Payload()
-	record := recordType(wire)
-	isUpgrade := len(p.Spans) > 0 && p.Spans[0].Protocol == t.webSocket && t.webSocket != parsers.Opaque
-	if from == theClient {
-		if record == tls.Handshake {
-			c.transport = TLS
-		}
-		switch {
-		case c.stage == stageSettled && c.closedBy == theServer && c.transport == TLS: // The close has crossed these bytes.
-			t.settle(now, c, Closed, 0)
-		case c.stage != stageOpening:
-		case c.transport == TLS, isUpgrade:
-			c.stage, c.askedAt = stageGreeted, now
-		default:
-			t.settle(now, c, Unseen, 0)
-		}
-		return
+// isUpgrade reports whether a packet begins with WebSocket's opening handshake.
+func (t *Table) isUpgrade(p *Packet) bool {
+	return len(p.Spans) > 0 && p.Spans[0].Protocol == t.webSocket && t.webSocket != parsers.Opaque
+}
+
+// readGreeting finds out from the client's first bytes which protocol it speaks, unless they were a CONNECT.
+func (t *Table) readGreeting(now time.Duration, c *conn, p *Packet) {
+	if recordType(p.Segment.Payload()) == tls.Handshake {
+		c.transport = TLS
 	}
-	switch name := mqtt.Name(wire[0] >> 4); {
-	case c.stage == stageOpening: // In MQTT, the client speaks first.
-		c.stage = stageSettled
-	case c.transport == TLS && record == tls.Alert:
-		t.settle(now, c, HandshakeRefused, 0)
-	case c.transport == TLS && record == 0 && len(wire) > 1:
-		t.settle(now, c, LacksTLS, 0)
-	case c.stage >= stageUnseen:
-	case c.transport != TLS && record != 0:
-		t.settle(now, c, ExpectsTLS, 0)
-	case c.stage == stageGreeted && (c.transport == TLS || isUpgrade):
+	hasCrossedClose := c.login == loginFailed && c.closing.isByServer()
+	switch {
+	case hasCrossedClose && c.transport == TLS:
+		t.settle(now, c, Closed, 0) // The failure is recorded again, because its transport is now known.
+	case c.login != loginSilent:
+	case c.transport == TLS, t.isUpgrade(p):
+		c.login, c.askedAt = loginGreeted, now
+	default:
 		t.settle(now, c, Unseen, 0)
-	case c.transport != TLS && !isUpgrade && name != mqtt.CONNACK && name != mqtt.AUTH:
+	}
+}
+
+// readFirstReply finds out whether the server speaks the client's protocol, unless its MQTT has already shown that.
+func (t *Table) readFirstReply(now time.Duration, c *conn, p *Packet) {
+	wire := p.Segment.Payload()
+	record, name := recordType(wire), mqtt.Name(wire[0]>>4)
+	clientUsesTLS, isUpgrade := c.transport == TLS, t.isUpgrade(p)
+	answersConnect := name == mqtt.CONNACK || name == mqtt.AUTH
+	switch {
+	case c.login == loginSilent: // In MQTT, the client speaks first.
+		c.login = loginFailed
+	case clientUsesTLS && record == tls.Alert:
+		t.settle(now, c, HandshakeRefused, 0)
+	case clientUsesTLS && record == 0 && len(wire) > 1:
+		t.settle(now, c, LacksTLS, 0)
+	case !c.login.isPending():
+	case !clientUsesTLS && record != 0:
+		t.settle(now, c, ExpectsTLS, 0)
+	case c.login == loginGreeted && (clientUsesTLS || isUpgrade):
+		t.settle(now, c, Unseen, 0)
+	case !clientUsesTLS && !isUpgrade && !answersConnect:
 		t.settle(now, c, OtherProtocol, 0)
 	}
 }
 
-// checkAnswer records that the client has waited in vain, if so. Until the server has accepted the TCP
-// connection, the gateway's record of TCP handshakes describes that better.
+// checkAnswer records the result Unanswered if the client has waited too long for the server. Until the server
+// has accepted the TCP connection, the gateway's record of TCP handshakes describes the failure better.
 func (t *Table) checkAnswer(now time.Duration, c *conn) {
 	until := now
-	if c.closedBy != nobody {
+	if !c.closing.isOpen() {
 		until = c.closedAt
 	}
-	isWaiting := c.stage == stageGreeted || c.stage == stageAsked
-	if isWaiting && c.isEstablished && !c.isOverdue && until-c.askedAt >= t.answerTimeout() {
-		c.isOverdue = true
+	isWaiting := c.login.awaitsServer() && c.isEstablished() && c.wait == waitInTime
+	if isWaiting && until-c.askedAt >= t.answerTimeout() {
+		c.wait = waitOverdue
 		t.record(until, c, Unanswered, 0)
 	}
 }
@@ -212,12 +252,12 @@ func (t *Table) end(now time.Duration, c *conn, from host, isReset bool) {
 	switch {
 	case from == theServer:
 		t.serverLeaves(now, c, 0)
-	case c.closedBy == nobody:
-		c.closedBy, c.closedAt = theClient, now
+	case c.closing.isOpen():
+		c.closing, c.closedAt = closedByClient, now
 		if n, oldest := t.overdue(now, c); n > 0 {
 			c.client.abandoned, c.client.abandonedAt, c.client.oldestAt = n, now, oldest
 		}
-	case !isReset: // A host that has slept or restarted sends a reset.
+	case !isReset: // A FIN shows that the client was still there. A host that has slept or restarted sends a reset.
 		t.confirmDrop(now, c)
 	}
 	if isReset || c.fromClient.isClosed && c.fromServer.isClosed {
@@ -227,31 +267,47 @@ func (t *Table) end(now time.Duration, c *conn, from host, isReset bool) {
 
 // serverLeaves follows the server's close, or its DISCONNECT with the given reason code.
 func (t *Table) serverLeaves(now time.Duration, c *conn, code uint8) {
-	if c.closedBy != nobody {
+	if !c.closing.isOpen() {
 		return
 	}
-	c.closedBy, c.closedAt = theServer, now
-	switch client, _ := c.endpoints(); {
-	case c.stage == stageGreeted, c.stage == stageAsked:
+	// A broker closes the connection after the client's DISCONNECT, but does not give a reason for that.
+	isRequested := c.closing == clientLeaving && code == 0
+	c.closing, c.closedAt = closedByServer, now
+	switch {
+	case c.login.awaitsServer(), t.isTurnedAway(now, c):
 		t.settle(now, c, Closed, 0)
-	case c.stage == stageOpening && !probe.IsOwnPort(client.Port()) && now-c.askedAt < t.answerTimeout():
-		t.settle(now, c, Closed, 0) // A broker that is full does not wait for the CONNECT.
-	case c.stage == stageAccepted && (!c.mayHaveLeft || code != 0):
-		c.drop, c.hasDrop = drop{code: code, unacknowledged: c.publishes(math.MaxUint32), rival: t.rivalOf(c)}, true
-		if now-c.spokeAt < t.answerTimeout() || isComplaint(code) {
-			t.confirmDrop(now, c)
-		}
+	case c.login == loginAccepted && !isRequested:
+		t.suspectDrop(now, c, code)
 	}
 }
 
-// confirmDrop counts the server's close against it, because the client was still there. A broker also closes
-// the connections that devices leave behind when they go to sleep, and that is no fault.
+// isTurnedAway reports whether a server that closes now has given the client no time to speak, as a broker
+// does that is full. The gateway's own probes never speak, so they do not count.
+func (t *Table) isTurnedAway(now time.Duration, c *conn) bool {
+	client, _ := c.endpoints()
+	return c.login == loginSilent && !probe.IsOwnPort(client.Port()) && now-c.askedAt < t.answerTimeout()
+}
+
+// suspectDrop records that the broker has closed an accepted connection unasked. That is no fault if the device has
+// gone to sleep, so it counts at once only if the client has just sent something, or if the reason code is a complaint.
+func (t *Table) suspectDrop(now time.Duration, c *conn, code uint8) {
+	c.closing = dropSuspected
+	c.drop = drop{code: code, unacknowledged: c.publishes(math.MaxUint32), rival: t.rivalOf(c)}
+	if now-c.spokeAt < t.answerTimeout() || isComplaint(code) {
+		t.confirmDrop(now, c)
+	}
+}
+
+// confirmDrop follows a sign that the client is still there. A suspected drop counts if that sign comes soon after the close.
 func (t *Table) confirmDrop(now time.Duration, c *conn) {
-	if c.hasDrop && now-c.closedAt < t.answerTimeout() {
+	if c.closing != dropSuspected {
+		return
+	}
+	c.closing = closedByServer
+	if now-c.closedAt < t.answerTimeout() {
 		c.client.addDrop(now, c.drop)
 		t.droppedAt = now
 	}
-	c.hasDrop = false
 }
 
 // rivalOf returns the address of another connection that has since used c's client identifier, if there is one.
@@ -260,7 +316,8 @@ func (t *Table) rivalOf(c *conn) netip.Addr {
 		return netip.Addr{}
 	}
 	for _, other := range t.conns {
-		if other != c && other.client != nil && other.askedAt >= c.askedAt && other.client.Session == c.client.Session {
+		sharesSession := other != c && other.client != nil && other.client.Session == c.client.Session
+		if sharesSession && other.askedAt >= c.askedAt {
 			return other.client.Address
 		}
 	}

@@ -59,7 +59,7 @@ func (c *conn) publishes(before uint32) (n int) {
 
 // overdue counts the messages whose acknowledgements are overdue, and returns when the first was sent.
 func (t *Table) overdue(now time.Duration, c *conn) (n int, oldest time.Duration) {
-	if c.stage != stageAccepted {
+	if c.login != loginAccepted {
 		return 0, 0
 	}
 	at := uint32(math.MaxUint32)

@@ -133,38 +133,50 @@ func (t *Table) Report(now time.Duration) Report {
 		rows[cl] = &r.Clients[i]
 	}
 	for _, c := range t.conns {
-		row := rows[c.client]
 		isCurrent := c.isSplit || now-c.heardAt < status.Recent // In packet mode, a host may vanish without a sign.
-		switch {
-		case row == nil, c.closedBy != nobody, !isCurrent:
-		case c.isConnected():
-			row.IsConnected, row.HeardAt = true, max(row.HeardAt, c.heardAt)
-			row.IsAwaiting = row.IsAwaiting || c.missesAnswers || c.publishes(math.MaxUint32) > 0
-			if row.Result == Unseen { // The client's later attempts no longer say anything.
-				row.Result = Accepted
-			}
-			if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
-				row.Unacknowledged, row.OldestAt = n, oldest
-			}
-		case row.Result == Unseen && c.stage == stageUnseen:
-			row.HeardAt = max(row.HeardAt, c.heardAt)
+		if row := rows[c.client]; row != nil && c.closing.isOpen() && isCurrent {
+			t.addConnection(now, row, c)
 		}
 	}
 	r.Clients = slices.DeleteFunc(r.Clients, func(c Client) bool { return !c.IsConnected && now-c.HeardAt >= status.Recent })
 	return r
 }
 
+// addConnection adds the evidence of an open connection to that of its client.
+func (t *Table) addConnection(now time.Duration, row *Client, c *conn) {
+	if c.login == loginHidden && row.Result == Unseen {
+		row.HeardAt = max(row.HeardAt, c.heardAt)
+	}
+	if c.login != loginAccepted {
+		return
+	}
+	row.IsConnected = true
+	row.HeardAt = max(row.HeardAt, c.heardAt)
+	row.IsAwaiting = row.IsAwaiting || c.acks == acksMissed || c.publishes(math.MaxUint32) > 0
+	// Unseen is the result of a later attempt that has shown nothing, or whose failure has expired. This connection
+	// is better evidence, because the broker has accepted it.
+	if row.Result == Unseen {
+		row.Result = Accepted
+	}
+	if n, oldest := t.overdue(now, c); n > row.Unacknowledged {
+		row.Unacknowledged, row.OldestAt = n, oldest
+	}
+}
+
 // describe returns a client's evidence without what its open connections add.
 func (t *Table) describe(now time.Duration, cl *client) Client {
-	c := Client{Login: cl.Login, HeardAt: max(cl.At, cl.expiresAt-status.Recent)}
-	if cl.Result.Failed() && now-cl.At >= status.Recent { // Another of its connections has kept the client.
+	touchedAt := cl.expiresAt - status.Recent
+	c := Client{Login: cl.Login, HeardAt: max(cl.At, touchedAt)}
+	// A client stays in the table while it has any connection, but a failed login is reported only while it is recent.
+	if cl.Result.Failed() && now-cl.At >= status.Recent {
 		c.Result = Unseen
 	}
 	if now-cl.abandonedAt < status.Recent {
 		c.Unacknowledged, c.OldestAt = cl.abandoned, cl.oldestAt
 	}
-	// A subscription is missing for as long as its connection lasts.
-	if now-cl.denial.At < status.Recent || cl.denial.IsSubscription && cl.denied != nil && cl.denied.isConnected() {
+	// A client does not repeat a refused SUBSCRIBE, so it lacks the subscription for as long as that connection lasts.
+	lacksSubscription := cl.denial.IsSubscription && cl.denied != nil && cl.denied.isConnected()
+	if now-cl.denial.At < status.Recent || lacksSubscription {
 		c.Denial = cl.denial
 	}
 	if now-cl.drops.At < status.Recent {
@@ -182,13 +194,17 @@ func (t *Table) describe(now time.Duration, cl *client) Client {
 	return c
 }
 
-// isPattern reports whether the broker keeps closing a client's connections. Rivals share their drops.
+// isPattern reports whether the broker keeps closing a client's connections. Clients that take a session from
+// each other are dropped in turn, so their drops count together.
 func (t *Table) isPattern(now time.Duration, cl *client) bool {
 	count, gap, last := cl.drops.Count, cl.longestGap, cl.drops.At
 	if cl.drops.Rival.IsValid() {
 		for _, other := range t.clients {
-			if other != cl && other.Session == cl.Session && other.drops.Rival.IsValid() && now-other.drops.At < status.Recent {
-				count, gap, last = count+other.drops.Count, max(gap, other.longestGap), max(last, other.drops.At)
+			isRival := other != cl && other.Session == cl.Session && other.drops.Rival.IsValid()
+			if isRival && now-other.drops.At < status.Recent {
+				count += other.drops.Count
+				gap = max(gap, other.longestGap)
+				last = max(last, other.drops.At)
 			}
 		}
 	}

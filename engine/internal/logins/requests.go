@@ -18,7 +18,7 @@ func (t *Table) readClient(now time.Duration, c *conn, p *Packet, isNew bool) {
 	for m := range p.pieces {
 		name := t.nameOf(m.Span)
 		if isNew && !m.isMarker || name == mqtt.DISCONNECT {
-			c.mayHaveLeft = name == mqtt.DISCONNECT || name == 0
+			c.noteLastMessage(name)
 		}
 		if !isNew || name == 0 {
 			continue
@@ -31,7 +31,18 @@ func (t *Table) readClient(now time.Duration, c *conn, p *Packet, isNew bool) {
 			c.readRequest(now, &m)
 		}
 	}
-	t.checkEarlier(now, c)
+	t.checkUnobserved(now, c)
+}
+
+// noteLastMessage records whether the client may be leaving. The name is 0 for bytes that cannot be read.
+func (c *conn) noteLastMessage(name mqtt.Name) {
+	switch {
+	case !c.closing.isOpen():
+	case name == mqtt.DISCONNECT, name == 0:
+		c.closing = clientLeaving
+	default:
+		c.closing = stillOpen
+	}
 }
 
 // belongsToLogin reports whether a message can also be part of a login that fails.
@@ -72,7 +83,7 @@ func (c *conn) readRequest(now time.Duration, m *piece) {
 // await adds a request, unless it has no identifier or cannot be followed.
 func (c *conn) await(r request) {
 	switch {
-	case r.id == 0, c.missesAnswers, c.indexOf(r.id) >= 0:
+	case r.id == 0, c.acks == acksMissed, c.indexOf(r.id) >= 0:
 	case len(c.awaited) < maxAwaited:
 		c.awaited = append(c.awaited, r)
 	case r.isPublish():
@@ -93,22 +104,24 @@ func (c *conn) indexOf(id uint16) int {
 	return slices.IndexFunc(c.awaited, func(r request) bool { return r.id == id })
 }
 
-// checkEarlier accepts a connection whose login was missed. One direction alone may be the remains of a closed one.
-func (t *Table) checkEarlier(now time.Duration, c *conn) {
-	if (c.stage == stageEarlier || c.stage == stageUnseen) && c.fromClient.hasMessages && c.fromServer.hasMessages {
+// checkUnobserved accepts a connection whose login was not seen, once both hosts have sent messages. Messages in only
+// one direction prove nothing, because they may be retransmissions on a connection that the other host has closed.
+func (t *Table) checkUnobserved(now time.Duration, c *conn) {
+	if c.login.isUnobserved() && c.fromClient.hasMessages && c.fromServer.hasMessages {
 		t.settle(now, c, Accepted, 0)
 	}
 }
 
 // readConnect follows a CONNECT as far as the client identifier (section 3.1).
 func (t *Table) readConnect(now time.Duration, c *conn, m *piece) {
-	if c.level == 0 && !c.readsID && c.stage <= stageSettled {
-		c.readsID = true
-		if c.closedBy == nobody {
-			c.stage, c.askedAt, c.isOverdue = stageAsked, now, false
+	isLoggedIn := c.login == loginAccepted || c.login == loginMissed
+	if c.connect == connectAwaited && !isLoggedIn {
+		c.connect = connectReading
+		if c.closing.isOpen() {
+			c.login, c.wait, c.askedAt = loginAsked, waitInTime, now
 		}
 	}
-	if !c.readsID {
+	if c.connect != connectReading {
 		return
 	}
 	c.fromClient.header = m.shiftHeader(c.fromClient.header)
@@ -119,7 +132,7 @@ func (t *Table) readConnect(now time.Duration, c *conn, m *piece) {
 	const mqtt311, mqtt31 = 'M'<<24 | 'Q'<<16 | 'T'<<8 | 'T', 'I'<<24 | 's'<<16 | 'd'<<8 | 'p'
 	protocol := c.fromClient.header >> 32
 	var buf [maxConnect]byte
-	had := copy(buf[:], c.connect)
+	had := copy(buf[:], c.connectBody)
 	body := buf[:had+len(m.read(buf[had:], m.Body))]
 	c.level = uint8(c.fromClient.header>>24) & 0x7f // A bridge may set the top bit.
 	id, isComplete := clientID(body, c.level)
@@ -129,10 +142,13 @@ func (t *Table) readConnect(now time.Duration, c *conn, m *piece) {
 	case isComplete:
 		t.identify(now, c, string(id))
 	case len(body) < maxConnect:
-		c.connect = append(c.connect, body[had:]...)
+		c.connectBody = append(c.connectBody, body[had:]...)
 		return
 	}
-	c.readsID, c.connect = false, nil
+	c.connect, c.connectBody = connectRead, nil
+	if c.level == 0 { // These bytes were no valid CONNECT.
+		c.connect = connectAwaited
+	}
 }
 
 // clientID returns the start of the identifier in a CONNECT's body. It reports false if more bytes are needed.

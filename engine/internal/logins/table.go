@@ -161,7 +161,7 @@ func (t *Table) Observe(p *Packet) {
 // open begins to follow the connection of a packet. It returns nil if that is of no interest.
 func (t *Table) open(now time.Duration, p *Packet) *conn {
 	key, name := &p.Segment.Key, t.firstName(p)
-	direction, stage := p.Direction, stageOpening
+	direction, login := p.Direction, loginSilent
 	switch {
 	case p.has(parsers.FlagRST):
 		return nil
@@ -173,15 +173,15 @@ func (t *Table) open(now time.Duration, p *Packet) *conn {
 	case name == 0, name == mqtt.CONNACK, len(t.conns) == maxConns, t.cfg.IsBroker(key.SrcPort) == t.cfg.IsBroker(key.DstPort):
 		return nil
 	default:
-		stage = stageEarlier
+		login = loginMissed
 		if t.cfg.IsBroker(key.SrcPort) {
 			direction = 1 - direction
 		}
 	}
 	t.makeRoom(now)
-	c := &conn{
-		key: p.localKey(), direction: direction, stage: stage, askedAt: now,
-		isSplit: stream.IsSegment(p.Segment.Packet), isEstablished: !p.has(parsers.FlagSYN),
+	c := &conn{key: p.localKey(), direction: direction, isSplit: stream.IsSegment(p.Segment.Packet), login: login, askedAt: now}
+	if !p.has(parsers.FlagSYN) {
+		c.establish()
 	}
 	switch {
 	case p.Decrypted:
@@ -221,7 +221,7 @@ func (t *Table) makeRoom(now time.Duration) {
 // worth ranks a connection by what it may still show.
 func (t *Table) worth(now time.Duration, c *conn) int {
 	switch {
-	case c.stage < stageUnseen && now-c.askedAt < t.answerTimeout(), len(c.awaited)+c.surplus > 0:
+	case c.login.isPending() && now-c.askedAt < t.answerTimeout(), len(c.awaited)+c.surplus > 0:
 		return 2
 	case c.isConnected():
 		return 1
@@ -234,7 +234,7 @@ func (t *Table) sweep(now time.Duration) {
 	t.sweptAt = now
 	for _, c := range t.conns {
 		t.checkAnswer(now, c)
-		isOpen := c.isEstablished && c.closedBy == nobody && c.stage != stageEarlier
+		isOpen := c.isEstablished() && c.closing.isOpen() && c.login != loginMissed
 		if silence := now - c.heardAt; silence >= closingTime && !isOpen || silence >= idleTime && !c.isSplit {
 			t.remove(now, c)
 		}
@@ -254,7 +254,7 @@ func (t *Table) Resume(now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.conns {
-		c.askedAt, c.isOverdue = now, false
+		c.askedAt, c.wait = now, waitInTime
 		c.excuse(now)
 	}
 	for _, cl := range t.clients {
