@@ -31,6 +31,7 @@ func TestHubs(t *testing.T) {
 	}
 	drain := func(g *lab.Gateway) { l.Run(lab.Sheaf(t), "drain", "--control", g.Control) }
 	undo := func(g *lab.Gateway) { l.Run(lab.Sheaf(t), "drain", "--control", g.Control, "--undo") }
+	loseLAN := func(g *lab.Gateway) { l.router.IP("link set " + g.Site.Port + " nomaster") }
 	for _, event := range []struct {
 		name         string
 		fail, repair func(*lab.Gateway)
@@ -39,7 +40,8 @@ func TestHubs(t *testing.T) {
 		{"SIGTERM", (*lab.Gateway).Terminate, (*lab.Gateway).Start},
 		{"Crash", (*lab.Gateway).Kill, (*lab.Gateway).Start},
 		{"WAN loss", func(g *lab.Gateway) { l.WAN.IP("link set " + g.Site.Port + " nomaster") }, l.plugIn},
-		{"LAN loss", func(g *lab.Gateway) { l.router.IP("link set " + g.Site.Port + " nomaster") }, l.plugIn},
+		{"LAN loss", loseLAN, l.plugIn},
+		{"LAN loss with an abandoned BGP connection", loseLAN, l.plugInWithAbandonedConnection},
 	} {
 		catchUp()
 		event.fail(hub)

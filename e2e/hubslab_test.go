@@ -2,9 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -23,6 +26,8 @@ type hubsLab struct {
 	site   *lab.Gateway
 	hubs   [2]*lab.Gateway
 	router *lab.Node
+	// routerPID is the process ID of the router's bgpd.
+	routerPID int
 }
 
 func newHubsLab(t *testing.T) *hubsLab {
@@ -39,7 +44,7 @@ func newHubsLab(t *testing.T) *hubsLab {
 	l.WAN.StartRole("relay", lab.Link{A: l.Clients().Port, B: "relay", Delay: 20 * time.Millisecond, Loss: 0.001, Rate: 10e6, Backlog: 100 * time.Millisecond})
 	l.router.IP("link add core address 02:00:00:00:03:fe type bridge forward_delay 0 mcast_snooping 0", "link set core up",
 		"addr add 10.3.0.254/24 dev core", "addr add fd00:3::254/64 dev core nodad")
-	startFRR(l.router, "frr-router.conf", strings.NewReplacer())
+	l.routerPID = startFRR(l.router, "frr-router.conf", strings.NewReplacer())
 	settings := "tun.address = ['10.99.0.1/24', 'fd00:99::1/64']\n"
 	for i := range l.hubs {
 		l.hubs[i] = l.addHub(i + 1)
@@ -77,6 +82,46 @@ func (l *hubsLab) plugIn(hub *lab.Gateway) {
 	l.router.IP("link set " + hub.Site.Port + " master core up")
 }
 
+// plugInWithAbandonedConnection is like plugIn, but the router's bgpd finds two connections from the hub waiting, of which
+// the first is closed. That happens by chance if the hub's connect timer expires just as its LAN returns.
+func (l *hubsLab) plugInWithAbandonedConnection(hub *lab.Gateway) {
+	const routerBGP, ownPort = "10.3.0.254:179", 20179
+	n := hub.Site.Router
+	l.router.Run("nft", fmt.Sprintf(`table ip hold {
+		chain input { type filter hook input priority 0; tcp dport 179 tcp flags syn tcp sport != %d drop; }
+	}`, ownPort))
+	l.plugIn(hub)
+	lab.Eventually(l.T, lab.HangGuard, func() string {
+		out, err := n.Try("ping", "-c1", "-W1", "10.3.0.254")
+		return lab.MissingUnless(err == nil, out)
+	})
+	l.signalRouter(syscall.SIGSTOP)
+	defer l.signalRouter(syscall.SIGCONT)
+	err := n.Inside(func() error {
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{Port: ownPort}, Timeout: lab.HangGuard}
+		conn, err := dialer.Dial("tcp", routerBGP)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	if err != nil {
+		l.T.Fatal(err)
+	}
+	l.router.Run("nft", "delete table ip hold")
+	lab.Eventually(l.T, lab.HangGuard, func() string {
+		sockets := n.Run("ss", "-Hnt", "state", "established")
+		return lab.MissingUnless(strings.Contains(sockets, routerBGP), "the hub has not connected to the router:\n"+sockets)
+	})
+}
+
+// signalRouter sends a signal to the router's bgpd.
+func (l *hubsLab) signalRouter(signal syscall.Signal) {
+	if err := syscall.Kill(l.routerPID, signal); err != nil {
+		l.T.Fatal(err)
+	}
+}
+
 func (l *hubsLab) newGateway(s *lab.Site) *lab.Gateway {
 	base := filepath.Join(l.Dir, s.Router.Name)
 	key, err := tunnel.GenerateKey()
@@ -97,8 +142,8 @@ func (l *hubsLab) writeConfig(g *lab.Gateway, settings string) {
 }
 
 // startFRR runs FRR with one of the examples. "ip netns exec" makes a mount namespace, so the daemons
-// share no file with the host's. They end when the network namespace is removed.
-func startFRR(n *lab.Node, example string, edit *strings.Replacer) {
+// share no file with the host's. They end when the network namespace is removed. It returns the process ID of bgpd.
+func startFRR(n *lab.Node, example string, edit *strings.Replacer) (bgpd int) {
 	t := n.Lab.T
 	text, err := os.ReadFile(filepath.Join("..", "examples", "hubs", example))
 	if err != nil {
@@ -111,13 +156,21 @@ func startFRR(n *lab.Node, example string, edit *strings.Replacer) {
 		touch /etc/frr/vtysh.conf
 		for daemon in zebra mgmtd staticd bfdd bgpd; do
 			[ -x /usr/lib/frr/$daemon ] || continue # FRR 8 has no mgmtd.
-			/usr/lib/frr/$daemon --daemon --vty_port 0 --profile datacenter >/run/log 2>&1 || { cat /run/log; exit 1; }
+			/usr/lib/frr/$daemon --daemon --vty_port 0 --profile datacenter >/run/log 2>&1 || { cat /run/log >&2; exit 1; }
 		done
-		vtysh --boot`)
+		vtysh --boot >&2
+		cat /run/frr/bgpd.pid`)
 	cmd.Stdin = strings.NewReader(edit.Replace(string(text)))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("FRR on %s: %v\n%s", n.Name, err, out)
+	var log strings.Builder
+	cmd.Stderr = &log
+	out, err := cmd.Output()
+	if err == nil {
+		bgpd, err = strconv.Atoi(strings.TrimSpace(string(out)))
 	}
+	if err != nil {
+		t.Fatalf("FRR on %s: %v\n%s", n.Name, err, &log)
+	}
+	return bgpd
 }
 
 // settle waits until exactly one hub announces the site, and the other one is healthy and has
