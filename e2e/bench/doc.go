@@ -48,6 +48,13 @@
 //
 //	make bench-fleet FLEET="-previous /usr/bin/sheaf -fleet.sites 100 -fleet.peers 1000"
 //
+// The limited hub has 5 GiB, and may use only 25 % of its core. The large one has 6 GiB, and its sites take
+// more than half of the two cores while their devices reconnect. With so few messages, much of the hub's CPU
+// time goes into keeping the connections alive. A site is lost when it logs that the hub does not answer or
+// has disconnected, and "0 of 900" means that 900 sites were lost, and none of them twice. After the limited
+// hub's pause of 30 s, from 0 to 17 sites have been lost a second time, and from 0 to 11 have fallen back to TLS.
+// A restart ends each split connection once, and a connection that broke "needlessly" is a further one.
+//
 // PARTS is a regular expression that selects parts or single scenarios, as in
 // PARTS='metered|limited/pause30'. A run replaces only the rows that it measures, also if they miss
 // a target.
