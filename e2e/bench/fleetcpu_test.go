@@ -27,7 +27,7 @@ func (h *fleetHub) pin() {
 			cores = append(cores, strconv.Itoa(i))
 		}
 	}
-	if h.peers > sitesPerCore*(len(cores)-1) {
+	if h.peers > sitesPerCore*(len(cores)-1) || h.load.TLS != withoutTLS { // Sites with TLS need more than their hub.
 		h.lab.T.Logf("the hub shares %d cores with its sites", len(cores))
 		return
 	}

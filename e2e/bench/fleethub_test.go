@@ -41,8 +41,14 @@ type fleetHub struct {
 // hubHangGuard replaces lab.HangGuard for a hub that may have thousands of peers.
 const hubHangGuard = 10 * lab.HangGuard
 
-// sitesPerProcess keeps the sockets of the sites and their devices within a limit of 20,000 open files.
-const sitesPerProcess = 2000
+// sitesPerProcess keeps the sockets of the sites and their devices within a limit of 20,000 open files. With TLS,
+// one thread cannot serve as many.
+func (l fleetLoad) sitesPerProcess() int {
+	if l.TLS != withoutTLS {
+		return 125
+	}
+	return 2000
+}
 
 // newFleetHub configures a hub for the given number of peers, of which the first withKeys can
 // connect. A program other than "" is the path of an earlier release.
@@ -186,6 +192,7 @@ func (h *fleetHub) startFleet(oneAddress bool) {
 
 // order passes an order to the sites and waits for their report.
 func (h *fleetHub) order(o fleetOrder) (r fleetReport) {
+	sitesPerProcess := h.load.sitesPerProcess()
 	for len(h.sites)*sitesPerProcess < o.Sites {
 		h.args.First, h.args.Interface = len(h.sites)*sitesPerProcess, fmt.Sprint("lans", len(h.sites))
 		h.sites = append(h.sites, h.lab.Clients().Router.StartRole("fleet", h.args))
@@ -207,7 +214,7 @@ func (h *fleetHub) order(o fleetOrder) (r fleetReport) {
 // connect runs n sites, and waits until all their devices are connected. One process starts sites at a time.
 func (h *fleetHub) connect(n int, talking bool) (r fleetReport) {
 	for sites := 0; sites < n; {
-		sites = min(sites+sitesPerProcess, n)
+		sites = min(sites+h.load.sitesPerProcess(), n)
 		r = h.order(fleetOrder{Sites: sites, Talking: talking, Wait: lab.HangGuard})
 		if r.Ready < sites {
 			h.T.Fatalf("of %d sites: %v", sites, r)

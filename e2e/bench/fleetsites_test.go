@@ -233,6 +233,9 @@ func (f *fleet) distribute() {
 // would take an overloaded machine for a failing path.
 const startInterval = 10 * time.Millisecond
 
+// handshakeTime is ample CPU time for a device's TLS handshake in the device, both gateways and the broker.
+const handshakeTime = 10 * time.Millisecond
+
 // halfRateSites is the number of running sites that leave only half of the CPU time for new ones.
 const halfRateSites = 4000
 
@@ -252,6 +255,9 @@ func (f *fleet) grow(n int) error {
 		f.byLAN.Store(siteLAN(i), s)
 		starting.Go(func() error { return s.start(i) })
 		time.Sleep(startInterval + startInterval*time.Duration(f.First)/halfRateSites)
+		if f.tls != nil {
+			time.Sleep(time.Duration(f.Devices) * handshakeTime)
+		}
 	}
 	return starting.Wait()
 }

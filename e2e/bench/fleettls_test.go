@@ -42,7 +42,7 @@ const (
 
 // tlsSites returns the load of metered sites whose devices use TLS.
 func tlsSites(end tlsEnd) fleetLoad {
-	load := meteredSites
+	load := sparseSites
 	load.Devices, load.TLS = tlsDevicesPerSite, end
 	return load
 }
@@ -101,7 +101,7 @@ func (d *fleetDevice) echoRequest() []byte {
 
 // measureTLSMemory measures the hub while the devices publish small readings.
 func (b *fleetBench) measureTLSMemory() {
-	b.warmUp(3 * b.load.Interval)
+	b.warmUp(b.load.Interval / 2)
 	r := b.order(fleetOrder{Talking: true})
 	b.wantNoneLost(r)
 	b.check(r.Broken == 0, "connections broken without a fault", "0", "%d", r.Broken)
