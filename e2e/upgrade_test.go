@@ -12,10 +12,10 @@ import (
 	"sheaf/internal/testbed/released"
 )
 
-// buildRelease returns the path of a release's program.
-func buildRelease(t *testing.T, commit string) string {
+// buildRelease returns the path of a release's program, which is built with the given tags.
+func buildRelease(t *testing.T, commit string, tags ...string) string {
 	program := filepath.Join(t.TempDir(), "sheaf")
-	build := exec.Command("go", "build", "-buildvcs=false", "-o", program, "./tools/sheaf")
+	build := exec.Command("go", "build", "-buildvcs=false", "-tags="+strings.Join(tags, ","), "-o", program, "./tools/sheaf")
 	build.Dir = released.Checkout(t, commit)
 	if _, err := lab.Download(build); err != nil {
 		t.Fatal(err)

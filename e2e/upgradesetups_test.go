@@ -15,17 +15,22 @@ import (
 
 // An upgradePlan takes a hub and a site from an earlier release to this one and back, as docs/upgrading.md describes.
 type upgradePlan struct {
-	previous, current string // These are the paths of the programs.
-	previousNumber    string
-	hubFirst          bool
+	hub, site      programs
+	previousNumber string
+	hubFirst       bool
 }
+
+// programs has the paths of one gateway's program in both releases.
+type programs struct{ previous, current string }
+
+const commit050 = "0b31ef2"
 
 // forEachOrder runs a test with the hub upgraded first, and with the site upgraded first.
 func forEachOrder(t *testing.T, commit, number string, test func(*testing.T, upgradePlan)) {
 	lab.ParallelUnlimited(t)
-	previous, current := buildRelease(t, commit), lab.Sheaf(t)
+	full := programs{buildRelease(t, commit), lab.Sheaf(t)}
 	for name, hubFirst := range map[string]bool{"hub first": true, "site first": false} {
-		t.Run(name, func(t *testing.T) { test(t, upgradePlan{previous, current, number, hubFirst}) })
+		t.Run(name, func(t *testing.T) { test(t, upgradePlan{full, full, number, hubFirst}) })
 	}
 }
 
@@ -36,22 +41,29 @@ func (r upgradePlan) order(hub *userhost.Host) []*userhost.Host {
 	return []*userhost.Host{hub.Peer, hub}
 }
 
+func (r upgradePlan) programsOf(h, hub *userhost.Host) programs {
+	if h == hub {
+		return r.hub
+	}
+	return r.site
+}
+
 // upgrade gives one gateway after the other the current release, and calls check after each.
 func (r upgradePlan) upgrade(hub *userhost.Host, check func(upgraded *userhost.Host, isLast bool)) {
 	for i, h := range r.order(hub) {
-		changeRelease(h, r.current, version.Number)
+		changeRelease(h, r.programsOf(h, hub).current, version.Number)
 		hub.Peer.AwaitSplit("plant")
 		check(h, i == 1)
 	}
 }
 
 // rollBack returns the gateways to the earlier release in the reverse order. It calls prepare before each, and check after it.
-func (r upgradePlan) rollBack(hub *userhost.Host, prepare func(*userhost.Host), check func()) {
+func (r upgradePlan) rollBack(hub *userhost.Host, prepare func(*userhost.Host), check func(returned *userhost.Host)) {
 	for _, h := range slices.Backward(r.order(hub)) {
 		prepare(h)
-		changeRelease(h, r.previous, r.previousNumber)
+		changeRelease(h, r.programsOf(h, hub).previous, r.previousNumber)
 		hub.Peer.AwaitSplit("plant")
-		check()
+		check(h)
 	}
 }
 
@@ -74,15 +86,25 @@ const tlsBrokerOnHub, hubAddress = "gw.example.net:8883", "192.0.2.2"
 // startWithTLSBroker connects two gateways of the earlier release, and starts a TLS broker on the hub.
 // It returns the flags with which mosquitto's clients reach the broker, and those with which set gets its certificate.
 func (r upgradePlan) startWithTLSBroker(t *testing.T) (l *brokerLab, dial, files string) {
-	l, ca := newBrokerLabWith(t, r.previous, false), certtest.NewCA(t, "CA")
+	l, ca := newBrokerLabWith(t, r.hub.previous, false), certtest.NewCA(t, "CA")
 	caFile := l.Dir + "/ca.crt"
 	certtest.WriteFile(t, caFile, certtest.PEM("CERTIFICATE", ca.Certificate.Raw))
 	dial = "-h gw.example.net -p 8883 --cafile " + caFile
 	certificate, key := certtest.Write(t, l.Dir, "broker", ca.Issue(t, certtest.Leaf{Hosts: []string{"gw.example.net"}, Until: time.Now().AddDate(1, 0, 0)}))
 	l.broker = startListeners(l.hub, "listener 8883 0.0.0.0\nallow_anonymous true\ncertfile "+certificate+"\nkeyfile "+key+"\n")
 	l.hub.Sh("nft delete table inet closed")
+	l.site.Sh("install " + r.site.previous + " /usr/bin/sheaf")
 	l.join()
 	return l, dial, " --certificate " + certificate + " --key " + key
+}
+
+// wantTLSEndsAtSite checks that the device uses the tunnel, and that the hub has signed a handshake for the site.
+func (l *brokerLab) wantTLSEndsAtSite(dial string) {
+	l.T.Helper()
+	l.awaitSource(dial, hubAddress)
+	if a := l.hub.Status().Adopted[0]; a.TLSAtSites == 0 {
+		l.T.Errorf("no TLS has ended at the site: %+v", a)
+	}
 }
 
 func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
@@ -105,14 +127,11 @@ func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
 			wantDirect()
 		}
 	})
-	l.awaitSource(dial, hubAddress)
-	if l.site.Status().Peers[0].Lanes[0].TLS.Records == 0 {
-		t.Error("the site has decrypted nothing")
-	}
+	l.wantTLSEndsAtSite(dial)
 	wantDoctors(l.hub, "ok +adoption")
 	l.hub.WantOutput("sheaf set adopt+="+server, "In effect.*exit 0")
 
-	l.hub.WantOutput(r.previous+" up --check", "exit [^0]")
+	l.hub.WantOutput(r.hub.previous+" up --check", "exit [^0]")
 	r.rollBack(l.hub, func(h *userhost.Host) {
 		switch {
 		case h == l.hub:
@@ -120,13 +139,14 @@ func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
 		case r.hubFirst: // The site returns before the hub.
 			l.hub.WantOutput("sheaf set --site plant adopt-="+server, "In effect.*exit 0")
 		}
-	}, wantDirect)
+	}, func(*userhost.Host) { wantDirect() })
 	l.site.WantOutput("sheaf ping -c 1 hub", "exit 0")
 }
 
 // Release 0.5.0 has adopted the broker. The device uses the tunnel with every pair of releases, in both modes.
+// Its TLS ends at the site while both gateways are new, and otherwise at the hub.
 func TestUpgradeAndRollBackWhileAdopted(t *testing.T) {
-	forEachOrder(t, "0b31ef2", "0.5.0", testUpgradeWhileAdopted)
+	forEachOrder(t, commit050, "0.5.0", testUpgradeWhileAdopted)
 }
 
 func testUpgradeWhileAdopted(t *testing.T, r upgradePlan) {
@@ -140,22 +160,128 @@ func testUpgradeWhileAdopted(t *testing.T, r upgradePlan) {
 			t.Error("the site has decrypted nothing")
 		}
 	}
-	wantAdopted := func() {
+	wantEndAtHub := func() {
 		t.Helper()
 		wantDecrypted()
 		wantDoctors(l.hub, "ok +adoption")
 	}
-	wantAdopted()
+	wantEndAtHub()
 	r.upgrade(l.hub, func(_ *userhost.Host, isLast bool) {
-		wantAdopted()
 		if isLast {
+			l.wantTLSEndsAtSite(dial)
+			wantDoctors(l.hub, "ok +adoption")
 			return
 		}
+		wantEndAtHub()
 		l.hub.WantOutput("sheaf set split.enabled=false", "In effect.*exit 0")
 		wantDecrypted()
 		l.hub.WantOutput("sheaf set split.enabled=true", "In effect.*exit 0")
 	})
-	r.rollBack(l.hub, func(*userhost.Host) {}, wantAdopted)
+	r.rollBack(l.hub, func(*userhost.Host) {}, func(*userhost.Host) { wantEndAtHub() })
+}
+
+// A slim site of release 0.5.0 has the NAT rules that its join and its doctor have printed. With every pair of releases,
+// a device reaches an adopted TLS broker in split mode. After a second upgrade, the site does without the rules.
+func TestUpgradeAndRollBackWithSlimSite(t *testing.T) {
+	lab.Require(t)
+	slim := programs{buildRelease(t, commit050, "slim"), lab.SlimSheaf(t)}
+	forEachOrder(t, commit050, "0.5.0", func(t *testing.T, r upgradePlan) {
+		r.site = slim
+		l, dial, files := r.startWithTLSBroker(t)
+		l.hub.WantOutput("sheaf set --site plant adopt+="+tlsBrokerOnHub+files, "In effect.*exit 0")
+		l.site.Enrol("sheaf join --refresh --yes")
+		l.site.Sh(`sheaf doctor | sed -n -e 's/; also .*//' -e 's/.*fix: run as root: //p' | sh -e`)
+		wantMessage := func(*userhost.Host) {
+			t.Helper()
+			before := l.site.Status().Peers[0].Split.Opened
+			l.awaitSource(dial, hubAddress)
+			if l.site.Status().Peers[0].Split.Opened == before {
+				t.Error("the connection did not use split mode")
+			}
+			l.site.WantOutput("sheaf version", "slim")
+			wantDoctors(l.hub, "ok +adoption")
+		}
+		wantMessage(nil)
+		r.upgrade(l.hub, func(h *userhost.Host, _ bool) { wantMessage(h) })
+		r.rollBack(l.hub, func(*userhost.Host) {}, wantMessage)
+
+		r.upgrade(l.hub, func(*userhost.Host, bool) {})
+		l.site.Sh("nft delete table inet sheaf_split && nft delete table inet sheaf_adopted && sed -i /^redirect/d /etc/sheaf/sheaf.toml")
+		l.site.StartGateway("sheaf up")
+		l.site.AwaitSplit("plant")
+		wantMessage(nil)
+	})
+}
+
+// Release 0.5.0 has installed a bridge. It delivers with every pair of releases, and the messages that it has
+// queued outlast the steps of docs/upgrading.md in both directions.
+func TestUpgradeAndRollBackWithBridge(t *testing.T) {
+	forEachOrder(t, commit050, "0.5.0", testUpgradeWithBridge)
+}
+
+func testUpgradeWithBridge(t *testing.T, r upgradePlan) {
+	const (
+		firstInstall = "echo " + userhost.BrokerPassword + " >/run/password && sheaf bridge --install --user site --password-file /run/password"
+		uninstall    = "mv /etc/mosquitto/conf.d/sheaf-bridge.conf /run && rm /etc/sheaf/sheaf.bridge"
+	)
+	lab.Parallel(t)
+	plant, hub := userhost.NewGateways(lab.New(t, 0))
+	hub.Sh("install " + r.hub.previous + " /usr/bin/sheaf")
+	plant.Sh("install " + r.site.previous + " /usr/bin/sheaf")
+	hub.RestartMosquitto()
+	hub.Enrol("sheaf init --metered --broker --endpoint " + hubAddress + " --yes")
+	hub.StartGateway("sheaf up")
+	hub.Enrol("sheaf invite plant")
+	plant.Enrol("sheaf join TOKEN --yes")
+	plant.StartGateway("sheaf up")
+	plant.UseMosquittoService()
+	plant.WantOutput(firstInstall+" --device-password-file /run/password", "ok +bridge.*exit 0")
+
+	centre := userhost.BrokerAccess{Host: hub, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "site"}.Connect("centre", nil)
+	centre.SubscribeTo("site/#")
+	published := 0
+	publish := func() string {
+		published++
+		payload := fmt.Sprint("reading ", published)
+		device := userhost.BrokerAccess{Host: plant, From: "127.0.0.1", Broker: "127.0.0.1:1883", User: "device"}.Connect("sensor", nil)
+		defer device.Disconnect(1000)
+		device.Send("site/plant/sensor", 1, payload)
+		return payload
+	}
+	// At QoS 1, a restart can repeat an earlier message.
+	wantDelivery := func(payload string) {
+		t.Helper()
+		lab.Eventually(t, userhost.CommandTimeout, func() string {
+			return lab.MissingUnless(slices.Contains(centre.Take(), payload), "the centre lacks "+payload)
+		})
+	}
+	installWithQueue := func(line string) {
+		t.Helper()
+		hub.StopGateway()
+		queued := publish()
+		plant.WantOutput(line, "Restarted mosquitto")
+		hub.StartGateway("sheaf up")
+		wantDelivery(queued)
+		plant.AwaitOutput("sheaf doctor", "(?s)ok +bridge.*no problems found")
+	}
+	wantDelivery(publish())
+	r.upgrade(hub, func(upgraded *userhost.Host, _ bool) {
+		wantDelivery(publish())
+		if upgraded == plant {
+			plant.WantOutput("sheaf doctor", "written by sheaf 0.5.0.*sheaf bridge --install")
+			installWithQueue("sheaf bridge --install")
+		}
+	})
+	r.rollBack(hub, func(h *userhost.Host) {
+		if h == plant {
+			plant.Sh(uninstall)
+		}
+	}, func(returned *userhost.Host) {
+		if returned == plant {
+			installWithQueue(firstInstall)
+		}
+		wantDelivery(publish())
+	})
 }
 
 // A site has joined with --tls, and its devices have identities. After the upgrade it gets passthrough and
@@ -191,8 +317,8 @@ func testUpgradeWithCloud(t *testing.T, r upgradePlan, port string) {
 	if port == "443" {
 		alpn = " --broker-alpn x-amzn-mqtt-ca"
 	}
-	l.Hub.Sh("install " + r.previous + " /usr/bin/sheaf")
-	l.Plant.Sh("install " + r.previous + " /usr/bin/sheaf && echo 10.99.0.1 " + providerName + " >>/etc/hosts")
+	l.Hub.Sh("install " + r.hub.previous + " /usr/bin/sheaf")
+	l.Plant.Sh("install " + r.site.previous + " /usr/bin/sheaf && echo 10.99.0.1 " + providerName + " >>/etc/hosts")
 	l.InitHub("--broker mqtts://" + providerName + ":" + port + alpn)
 	l.Join(identities, " --tls")
 	l.Plant.Sh("cp /etc/sheaf/tls-ca.crt /run/device-ca.crt") // The devices keep this file throughout.
@@ -225,12 +351,12 @@ func testUpgradeWithCloud(t *testing.T, r upgradePlan, port string) {
 		cloud.WriteCA(), devices["pump"].Certificate, devices["pump"].Key, providerName), "^1 from AWS")
 
 	r.rollBack(l.Hub, func(h *userhost.Host) {
-		h.WantOutput(r.previous+" up --check", "exit [^0]")
+		h.WantOutput(r.hub.previous+" up --check", "exit [^0]")
 		if h == l.Hub {
 			h.Sh("sheaf set reach-=" + otherServices + " && " + restorePeerFile)
 		}
 		h.Sh(removePassthrough)
-	}, func() {
+	}, func(*userhost.Host) {
 		joinAgain()
 		wantMessages(port)
 	})
