@@ -33,6 +33,9 @@ func (l *Lab) adopt() {
 		l.T.Fatalf("doctor names no command:\n%s", out)
 	}
 	l.Hub.Enrol(command[1] + l.certificateFlags)
+	if l.certificateFlags != "" {
+		l.chooseSigning(true)
+	}
 	l.Plant.AwaitOutput("sheaf status --json", `"tunnel": *true`)
 	for _, h := range []*userhost.Host{l.Plant, l.Hub} {
 		h.AwaitOutput("sheaf doctor", "ok +bypass")

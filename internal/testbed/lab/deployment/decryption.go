@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -18,5 +19,12 @@ func (l *Lab) Decrypt() {
 	if out := l.Hub.Enrol(command[1] + l.certificateFlags); !strings.Contains(out, "In effect") {
 		l.T.Errorf("the command is not in effect:\n%s", out)
 	}
+	l.chooseSigning(false)
 	l.T.Logf("%d bytes with decryption", l.Measure(l.Route))
+}
+
+// chooseSigning answers doctor's warning that the broker's certificate has a name which the site has not adopted.
+func (l *Lab) chooseSigning(sign bool) {
+	l.Hub.WantOutput("sheaf doctor", `warn +adoption [^\n]*also valid for "broker.test"\n[^\n]*sign = true or false`)
+	l.Hub.Sh(fmt.Sprintf(`sed -i '/^\[\[adoption]]/a sign = %t' /etc/sheaf/sheaf.toml && sheaf reload`, sign))
 }

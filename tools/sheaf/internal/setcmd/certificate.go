@@ -106,7 +106,7 @@ func (c *command) noteTermination(a *adoptee) {
 	if a.table.Sign == nil {
 		a.note("It signs no handshakes for the sites, because %v, which a stolen router could then pose as.", broad)
 	}
-	a.note("Every ping and handshake therefore crosses the link, and windows hold no messages. Idle devices cost up to 30 times as much.")
+	a.note("Every ping and handshake therefore crosses the link, and windows hold no messages. Idle devices can cost over 30 times as much.")
 	a.note("To end TLS at the sites, use a certificate with only the adopted names, or set sign = true in its [[adoption]] table (docs/tls.md).")
 }
 
