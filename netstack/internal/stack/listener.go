@@ -193,6 +193,37 @@ func (s *Stack) inTimeWait(h *ip.Header) *tcp.Endpoint {
 	return ep
 }
 
+// resetTime is longer than gVisor's workers take to process a reset.
+const resetTime = 100 * time.Millisecond
+
+// followsReset notes the resets for connections, and reports whether a packet is a SYN that would be queued behind
+// one. gVisor refuses such a SYN without asking the listener. If it is dropped instead, the client repeats it.
+func (s *Stack) followsReset(h *ip.Header) bool {
+	segment := header.TCP(h.Payload())
+	if h.Proto != ip.TCP || h.Fragment.Part() || len(segment) < header.TCPMinimumSize {
+		return false
+	}
+	if isSYN(segment) {
+		_, follows := s.resetting.Load(s.findTCP(flowOf(h)))
+		return follows
+	}
+	if segment.Flags().Contains(header.TCPFlagRst) {
+		s.noteReset(s.findTCP(flowOf(h)))
+	}
+	return false
+}
+
+// noteReset enters an endpoint into resetting, unless it is nil.
+func (s *Stack) noteReset(ep any) {
+	if ep == nil {
+		return
+	}
+	_, isKnown := s.resetting.LoadOrStore(ep, true)
+	if !isKnown {
+		time.AfterFunc(resetTime, func() { s.resetting.Delete(ep) })
+	}
+}
+
 // lookUp returns a pending client, or nil.
 func (l *Listener) lookUp(f flow) *pendingClient {
 	l.mu.Lock()

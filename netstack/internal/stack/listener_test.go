@@ -119,3 +119,33 @@ func TestSYNEndsTimeWait(t *testing.T) {
 		}
 	}
 }
+
+// A client that has restarted resets its old connection, and repeats its SYN at once.
+func TestSYNBehindAResetIsNotRefused(t *testing.T) {
+	accepted := make(chan error, 2)
+	s := newServer(t, func(r *Request) {
+		_, err := r.Accept()
+		accepted <- err
+	})
+	if _, err := newClient(t, s).Dial(t.Context(), client4, server4); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-accepted; err != nil {
+		t.Fatal(err)
+	}
+	old := s.findTCP(flow{server4, client4}).(*tcp.Endpoint)
+	segment := func(flags header.TCPFlags) []byte {
+		return tcpsegment.Append(nil, fullAddress(client4).Addr, fullAddress(server4).Addr, &header.TCPFields{
+			SrcPort: client4.Port(), DstPort: server4.Port(), DataOffset: header.TCPMinimumSize, Flags: flags,
+			SeqNum: uint32(*endpointQueues.of(old).receiveNext), WindowSize: 1000,
+		})
+	}
+	old.LockUser() // No worker can process the segments meanwhile.
+	defer old.UnlockUser()
+	s.Input([][]byte{segment(header.TCPFlagRst)})
+	before := endpointQueues.of(old).received.Load()
+	s.Input([][]byte{segment(header.TCPFlagSyn)})
+	if endpointQueues.of(old).received.Load() != before {
+		t.Error("the SYN waits behind the reset")
+	}
+}
