@@ -195,6 +195,13 @@ func TestScripts(t *testing.T) {
 			2s broker gets BYTES
 			2s broker gets EOF
 			2.25s broker gets RESET`},
+		"nor one that has no bytes before it": {script: opaque + `
+			1s link fails
+			1s client closes
+			1s client resets
+			2s link returns
+			2s broker gets EOF
+			2.25s broker gets RESET`},
 		"a message that waits for its window causes no probe": {window: 10 * time.Second, script: session + `
 			1s client sends PUBLISH
 			6.1s broker gets PINGREQ

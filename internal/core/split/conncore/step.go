@@ -103,7 +103,7 @@ func (c *Conn) followPeerEnd(now time.Duration) {
 	case c.link.mayBeClosingAll(now) && c.mayBeTLS():
 		c.out.peer = peerStopping
 	default:
-		c.out.peer = peerEnded
+		c.out.peer, c.out.peerEndedAt = peerEnded, now
 	}
 }
 
@@ -257,6 +257,8 @@ func (c *Conn) lingerEnd() time.Duration {
 	switch {
 	case c.phase >= stopping:
 		return max(c.endedAt, c.host.givenAt) + ResetLinger
+	case c.isComplete(): // The FIN goes first, even if the reset has arrived with it.
+		return max(c.out.peerEndedAt, c.host.givenAt) + ResetLinger
 	case c.host.given == 0:
 		return c.endedAt
 	}
