@@ -75,7 +75,7 @@ func (d *deviceSpec) idleTime() time.Duration {
 
 // noticeTime is the longest time for which a connected device puts nothing into the tunnel that the hub must answer.
 // Split mode answers the pings that it can read and sends a heartbeat instead. It also lets the loss of messages at
-// QoS 0 go unnoticed for up to revealTime. If they are frequent, they ask for no answer until a heartbeat or a ping is due.
+// QoS 0 go unnoticed for up to revealTime. If they are frequent, they ask for no answer for as long as a heartbeat.
 //
 // Over TCP, the kernel of a frozen hub still acknowledges such messages, and only the heartbeat or a ping notices.
 func (c *adoptionCase) noticeTime(d *deviceSpec, kind incidentKind) time.Duration {
@@ -86,7 +86,7 @@ func (c *adoptionCase) noticeTime(d *deviceSpec, kind incidentKind) time.Duratio
 	case c.Broker.TLS == noTLS && d.Kind == subscribingDevice, kind == hubFreezes && d.QoS == 0 && slices.Contains(c.Carriers, "tls"):
 		return max(d.Keepalive, heartbeat*3/2)
 	case d.QoS == 0 && d.Every < revealTime/2:
-		return d.idleTime() + max(heartbeat, d.Keepalive)
+		return d.idleTime() + heartbeat
 	}
 	return d.idleTime() + onlyIf(d.QoS == 0, revealTime)
 }

@@ -37,6 +37,9 @@ const (
 	// minReveal is how long the loss of one-way bytes may stay unnoticed.
 	// If twice their maximum delay is longer, that limit applies instead.
 	minReveal = 10 * time.Second
+	// Without a heartbeat, frequent frames of one-way bytes ask for an acknowledgement after minUnasked, so that an
+	// outage is noticed. If unaskedReveals times their reveal time is longer, that limit applies instead.
+	minUnasked, unaskedReveals = time.Minute, 3
 	// gapWeight is the inverse of the weight of a new sample in the mean gap between frames.
 	gapWeight = 4
 )
@@ -205,8 +208,10 @@ func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers,
 		t.meanGap += (gap - t.meanGap) / gapWeight
 	}
 	mayBeLost := t.kind == OneWay && !t.reliable
-	lossWouldLinger := mayBeLost && IsSparse(t.meanGap, t.longest)
-	probes := now >= t.probeAt() || HeartbeatIsNear(now-max(t.heardAt, t.askedAt), t.interval)
+	silent := now - max(t.heardAt, t.askedAt)
+	hidesOutage := t.interval == 0 && silent >= max(minUnasked, unaskedReveals*reveal)
+	lossWouldLinger := mayBeLost && (IsSparse(t.meanGap, t.longest) || hidesOutage)
+	probes := now >= t.probeAt() || HeartbeatIsNear(silent, t.interval)
 	asks = t.kind.Asks(answers, lossWouldLinger || probes)
 	switch {
 	case asks:

@@ -77,10 +77,10 @@ func TestDatagramsPerMessage(t *testing.T) {
 		heartbeat time.Duration
 		want      int // want is the number of datagrams for 120 messages.
 	}{
-		"the next message reveals a loss":  {time.Second, Delivery{0, OneWay}, false, 0, 120},
+		"the next message reveals a loss":  {time.Second, Delivery{0, OneWay}, false, 0, 120 + 2},
 		"the heartbeat rides on messages":  {time.Second, Delivery{0, OneWay}, false, time.Minute, 120 + 3},
 		"a lone message asks":              {30 * time.Second, Delivery{0, OneWay}, false, 0, 240},
-		"batches reveal each other":        {time.Second, Delivery{9500 * ms, OneWay}, false, 0, 12},
+		"batches reveal each other":        {time.Second, Delivery{9500 * ms, OneWay}, false, 0, 12 + 2},
 		"the reply is the acknowledgement": {time.Second, Delivery{0, Request}, true, time.Minute, 240},
 	} {
 		p := newPair(t)
@@ -103,6 +103,23 @@ func TestDatagramsPerMessage(t *testing.T) {
 		if datagrams != test.want {
 			t.Errorf("%s: %d datagrams, want %d", name, datagrams, test.want)
 		}
+	}
+}
+
+// Each message postpones the request for an answer, which would otherwise never reveal that the link has failed.
+func TestFrequentMessagesAskOnceAMinute(t *testing.T) {
+	p := newPair(t)
+	client, _ := p.connect(1)
+	var gap time.Duration
+	for range 300 {
+		p.now += time.Second
+		client.Write(p.now, []byte("m"), Delivery{0, OneWay})
+		heardAt := p.site.LastHeard()
+		p.run(0)
+		gap = max(gap, p.now-heardAt)
+	}
+	if gap != minUnasked {
+		t.Errorf("the peer was not heard for %v", gap)
 	}
 }
 
