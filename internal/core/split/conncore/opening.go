@@ -1,5 +1,7 @@
 package conncore
 
+import "sheaf/internal/core/split/keepalive"
+
 // A TLS handshake record starts with its type and a version from 3.0 to 3.4 (RFC 8446 section 5.1).
 const (
 	firstRecordStart, lastRecordStart = 0x160300, 0x160304
@@ -16,6 +18,15 @@ type opening struct {
 	isTLS bool
 	// banner counts the server's bytes, up to maxPreamble.
 	banner int
+}
+
+// follow takes a host's next bytes, which are borrowed for the call.
+func (o *opening) follow(sender keepalive.Host, b []byte) {
+	if sender == keepalive.Client {
+		o.scan(b)
+	} else {
+		o.countBanner(len(b))
+	}
 }
 
 // scan examines the client's next bytes, which are borrowed for the call.

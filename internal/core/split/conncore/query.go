@@ -61,11 +61,7 @@ func (c *Conn) isComplete() bool { return c.stream.Complete() && c.out.peer != p
 func (c *Conn) mayBeTLS() bool {
 	start := c.opening
 	undelivered, _ := c.stream.Peek()
-	if c.side == keepalive.Broker {
-		start.scan(undelivered)
-	} else {
-		start.countBanner(len(undelivered))
-	}
+	start.follow(c.side.Other(), undelivered)
 	return !c.mqtt.IsMQTT() && start.mayBeTLS()
 }
 
