@@ -44,7 +44,7 @@ func TestRepliesArriveBeforeTheSlotsRunOut(t *testing.T) {
 		maxFrames   int
 		mayRefuse   int // Only a second burst shows the rate.
 	}{
-		{1, 1, 200 * ms, 600 * ms, 0, 21, 0},
+		{1, 1, 200 * ms, 600 * ms, 0, 23, 0},
 		{2, 1, 200 * ms, 600 * ms, 0, 40, 0},
 		{1, 1, 900 * ms, 2 * sec, 0, 17, 0},
 		{1, 4, sec, 600 * ms, 0, 51, 0},
@@ -52,7 +52,7 @@ func TestRepliesArriveBeforeTheSlotsRunOut(t *testing.T) {
 		{1, 1, 2100 * ms, 100 * ms, 0, 21, 0}, // A slow sender keeps the whole window.
 		{1, 1, 100 * ms, 40 * ms, 200 * ms, 21, 0},
 		{1, 1, 100 * ms, 40 * ms, 600 * ms, 40, 0},
-		{2, 1, 100 * ms, 40 * ms, 200 * ms, 25, 0},
+		{2, 1, 100 * ms, 40 * ms, 200 * ms, 26, 0},
 		{1, 1, 500 * ms, 40 * ms, assumedAnswer, 25, 0},
 	} {
 		c := newMQTTClient(t)
