@@ -52,6 +52,7 @@ func TestRepliesArriveBeforeTheSlotsRunOut(t *testing.T) {
 		{1, 1, 2100 * ms, 100 * ms, 0, 21, 0}, // A slow sender keeps the whole window.
 		{1, 1, 100 * ms, 40 * ms, 200 * ms, 21, 0},
 		{1, 1, 100 * ms, 40 * ms, 600 * ms, 40, 0},
+		{1, 1, 100 * ms, 40 * ms, 800 * ms, 100, 0},
 		{2, 1, 100 * ms, 40 * ms, 200 * ms, 26, 0},
 		{1, 1, 500 * ms, 40 * ms, assumedAnswer, 25, 0},
 	} {
