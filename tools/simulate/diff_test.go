@@ -28,7 +28,7 @@ func TestDifferential(t *testing.T) {
 //     that is allowed for recovery, every client has one more session.
 //  3. The hosts (diffclient, diffserver, diffparty and diffdialect) record what they observe (diffrecord).
 //  4. diffinvariant judges that record, with the bounds of difftimeline.
-//  5. If luck has played no part, diffcompare also compares it with a run over a plain link.
+//  5. If a plain link can have the same faults, diffcompare also compares it with a run over such a link.
 func testFleets(t *testing.T) {
 	s, compared := newSimulator(t), 0
 	all := seeds(t, 100)
@@ -75,12 +75,13 @@ func (s *simulator) checkScenario(t *testing.T, c *scenario, replay string) (com
 	split := newTrial(t, c)
 	findings := s.run(t, split.splitPlan()).findings
 	split.checkInvariants()
-	if split.isComparable() {
-		plain := newTrial(t, c)
+	compared = c.isComparable()
+	if compared {
+		plain := newTrial(t, split.control())
 		maps.Copy(findings, s.run(t, plain.plainPlan()).findings)
-		compared = plain.isComparable()
-		if compared {
-			split.compare(plain)
+		split.compareHarm(plain)
+		if split.isUndisturbed() && plain.isUndisturbed() {
+			split.compareTimes(plain)
 		}
 	}
 	reportFindings(t, c, findings, replay)

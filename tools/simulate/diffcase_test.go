@@ -44,6 +44,7 @@ type faultSpec struct {
 	Gateway    int
 	At, Length time.Duration
 	Windows    windowSpec // Windows applies during the kind set-windows.
+	Rate       int        // Rate is that of a policer, in bits per second.
 }
 
 // A serverSpec describes a server behind the hubs. Each has one address.

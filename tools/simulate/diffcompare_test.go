@@ -10,15 +10,87 @@ import (
 
 const worseThanPlain promise = "worse than over plain TCP"
 
-// isComparable reports whether luck has played no part in a trial: nothing has failed during the sessions,
-// and no packet was lost.
-func (t *trial) isComparable() bool {
-	hasChanges := slices.ContainsFunc(t.Servers, func(s serverSpec) bool { return s.At > 0 || s.Upstream })
-	return len(t.Faults) == 0 && len(t.drops) == 0 && t.Sites == 1 && !t.SpareHub && !hasChanges
+// isComparable reports whether a scenario can run over a plain link, and no server fails during its sessions.
+func (s *scenario) isComparable() bool {
+	hasChanges := slices.ContainsFunc(s.Servers, func(s serverSpec) bool { return s.At > 0 || s.Upstream })
+	needsGateways := slices.ContainsFunc(s.Faults, func(f faultSpec) bool { return !f.isOutage() && f.Kind != "policer" })
+	return !needsGateways && s.Sites == 1 && !s.SpareHub && !hasChanges
 }
 
-// compare checks that whatever the hosts observed over a plain link they observe in split mode too, and no later.
-func (t *trial) compare(plain *trial) {
+func (f *faultSpec) isOutage() bool {
+	return f.Kind == "blackout" || f.Kind == "blackout-one-way" || f.Kind == stall.name
+}
+
+// isUndisturbed reports whether luck has played no part in a trial: nothing has failed, and no packet was lost.
+func (t *trial) isUndisturbed() bool { return len(t.Faults) == 0 && len(t.drops) == 0 }
+
+// control returns the scenario for the plain link. If luck has played a part, it is a little harder, so that a host
+// which gets through it has not done so by chance. Outages then include the gateways' time to recover. If packets
+// were lost, the hosts have half their patience.
+func (t *trial) control() *scenario {
+	c, l := *t.scenario, t.disturbancesOf(0, nil)
+	c.Faults, c.Clients = slices.Clone(c.Faults), slices.Clone(c.Clients)
+	for i, f := range c.Faults {
+		if f.isOutage() {
+			from := f.At - l.latency()
+			c.Faults[i] = faultSpec{Kind: "blackout", At: from, Length: l.resume(f.At, 0) - from}
+		}
+	}
+	if len(t.drops) == 0 {
+		return &c
+	}
+	for i := range c.Clients {
+		client := &c.Clients[i]
+		client.DialTimeout /= 2
+		client.WelcomeTimeout /= 2
+		client.PongWithin /= 2
+		client.IdleCut -= max(client.IdleCut-client.Ping, 0) / 2
+		client.Leniency -= client.Keepalive / 4
+	}
+	return &c
+}
+
+// harm returns a party of a client's session that has given up, or nil. A broker publishes a will in that case.
+func (t *trial) harm(v *visit) *party {
+	for _, a := range t.attempts {
+		for _, p := range a.parties {
+			hasGivenUp := p.waitedSince != 0 && !p.wasLeft || hasTCPGivenUp(p.err) && !p.wasLeft
+			isLate := p.role == clientRole && a.dialErr != nil && a.server.Failure == ""
+			if a.number == v.number && a.index == v.index && (hasGivenUp || isLate) {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
+// compareHarm checks that a session which is unharmed over a plain link has no will and loses no message in split mode.
+func (t *trial) compareHarm(plain *trial) {
+	l, hasArrived := t.timelineOf(0), map[string]bool{}
+	for _, e := range plain.events {
+		hasArrived[e.what] = e.ended != 0
+	}
+	isUnharmed := func(v *visit) bool {
+		i := slices.IndexFunc(plain.attempts, func(a *attempt) bool { return a.number == v.number && a.index == v.index })
+		// A client that an earlier session has delayed meets other parts of a fault.
+		return i >= 0 && (plain.attempts[i].start-v.start).Abs() <= l.latency() && plain.harm(v) == nil
+	}
+	for _, a := range t.attempts {
+		if p := t.harm(a.visit); p != nil && isUnharmed(a.visit) && !l.isIdleForAWindow(p) {
+			t.w.find(worseThanPlain, "the %v gives up in %v", p.role, p.attempt)
+		}
+	}
+	for _, e := range t.events {
+		to := e.observer()
+		isLost := !e.isEnd() && e.ended == 0 && hasArrived[e.what] && to.conn != nil && to.why != "" && !to.closing
+		if isLost && isUnharmed(e.sender.visit) && !l.isIdleForAWindow(to) {
+			t.w.find(worseThanPlain, "%v; it arrives over plain TCP", e)
+		}
+	}
+}
+
+// compareTimes checks that whatever the hosts observed over a plain link they observe in split mode too, and no later.
+func (t *trial) compareTimes(plain *trial) {
 	l, own := t.timelineOf(0), map[string]*event{}
 	for _, e := range t.events {
 		own[e.what] = e
@@ -26,15 +98,19 @@ func (t *trial) compare(plain *trial) {
 	isUnlucky := func(a *attempt) bool {
 		return slices.ContainsFunc(a.parties[:], func(p *party) bool { return p.waitedSince != 0 && !p.wasLeft })
 	}
-	if slices.ContainsFunc(plain.attempts, isUnlucky) || slices.ContainsFunc(t.attempts, isUnlucky) {
-		return // A busy link has made a host give up. The invariants have judged that.
+	if slices.ContainsFunc(plain.attempts, isUnlucky) {
+		return // A busy link has made a host give up, so the two runs differ in what the hosts have sent.
 	}
 	for _, want := range plain.events {
 		e := own[want.what]
 		if want.ended == 0 || e == nil || e.ended == 0 && e.observer().why != "" {
 			continue
 		}
-		limit := want.ended - want.began + l.allowance(e)
+		took := want.ended - want.began
+		if a := e.sender.attempt; e.category == death && isMQTT(a.Dialect) && a.Keepalive > 0 {
+			took = max(took, a.expiry()) // The hub answers the broker's TCP keepalives, because the client may be asleep.
+		}
+		limit := took + l.allowance(e)
 		began := max(e.began, l.heldUntil(e.sender.attempt), onlyIf(e.isEnd(), l.lastPDU(e.sender)))
 		if e.until()-began > limit {
 			t.w.find(worseThanPlain, "%v; plain TCP took %v, which allows %v", e, want.ended-want.began, limit)

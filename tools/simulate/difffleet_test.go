@@ -25,8 +25,12 @@ func (f *fleetSpec) isHub(gateway int) bool { return slices.Contains(f.hubNumber
 func (g *generator) chooseFleet() {
 	// Small scenarios find as many faults in a second as large ones, and are easier to trace.
 	g.Clients = g.Clients[:min(len(g.Clients), oneOf(g.Rand, 1, 2, 2, maxClients))]
-	if g.oneIn(5) { // Such a scenario can be compared with plain TCP.
+	switch g.IntN(6) { // Two of these cases can be compared with plain TCP.
+	case 0:
 		g.Faults = nil
+		return
+	case 1:
+		g.chooseLinkFault()
 		return
 	}
 	stopsDuringBacklog := g.oneIn(8)
@@ -51,6 +55,16 @@ func (g *generator) chooseFleet() {
 	for range oneOf(g.Rand, 0, 1, 1, 2, 4) {
 		g.addFault()
 	}
+}
+
+// chooseLinkFault replaces the faults by one that a plain link can have too.
+func (g *generator) chooseLinkFault() {
+	f := faultSpec{Kind: oneOf(g.Rand, "blackout", "blackout-one-way", "stall", "policer", "policer"), Gateway: g.IntN(2), At: g.moment()}
+	f.Length = between(g.Rand, sec, oneOf(g.Rand, 6*sec, 40*sec))
+	if f.Kind == "policer" {
+		f.Rate, f.Length = oneOf[int](g.Rand, 16e3, 32e3, 64e3), between(g.Rand, 20*sec, 2*minute)
+	}
+	g.Faults = []faultSpec{f}
 }
 
 func (g *generator) gateway() int {

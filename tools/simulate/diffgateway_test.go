@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/internal/base/connmem"
+	"sheaf/internal/testbed/netem"
 )
 
 // This file configures the gateways of a trial, and has what an operator does to them.
@@ -115,12 +116,28 @@ var stall = &kind{name: "stall", outage: true, cuts: true, packet: func(f *fault
 	return true
 }}
 
+// policer returns a kind that drops what exceeds a rate in either direction, as on a SIM that has used up its quota.
+func policer(rate int) *kind {
+	const burst = 8000
+	buckets := map[[2]*uplink]*netem.Queue{}
+	return &kind{name: "policer", cuts: true, lossy: true, packet: func(_ *fault, t *transit) bool {
+		path := [2]*uplink{t.from, t.to}
+		if buckets[path] == nil {
+			buckets[path] = netem.NewQueue(t.from.random)
+		}
+		_, err := buckets[path].Send(netem.Link{Rate: rate, Queue: burst}, time.Now(), t.size())
+		return t.drop(err != nil)
+	}}
+}
+
 // faultOf returns the fault of a specification.
 func (t *trial) faultOf(spec faultSpec) fault {
 	k := &kind{name: spec.Kind}
 	switch spec.Kind {
 	case "stall":
 		k = stall
+	case "policer":
+		k = policer(spec.Rate)
 	case "reload":
 		k.begin = t.setting(func(*settings, bool) {})
 	case "set-windows":

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"sheaf/internal/core/split/connorder"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
 // These are the invariants of TestDifferential, beside wrongMessage, late and lost. Whatever they
@@ -22,6 +22,7 @@ const (
 	falseAccept     promise = "connecting to a server that is down succeeds"
 	falseClose      promise = "a clean close without delivery"
 	truncated       promise = "a gateway closes a TLS connection"
+	wrongEnding     promise = "a close arrives as a reset, or a reset as a close"
 	unnoticed       promise = "the end of a connection goes unnoticed"
 	extraConnection promise = "a server sees a connection that no client made"
 	wrongIdentity   promise = "a wrong identity"
@@ -46,6 +47,7 @@ func (t *trial) checkInvariants() {
 		l.checkSlots(a)
 		for _, p := range a.parties {
 			l.checkEnd(p)
+			l.checkEnding(p)
 			l.checkClose(p)
 			l.checkTruncation(p)
 			l.checkReset(p)
@@ -142,11 +144,11 @@ func (l *timeline) checkOrder(a *attempt) {
 		earlier, reader := e.sender.attempt, e.observer().habits()
 		isEarlier := e.sender.role == clientRole && earlier.actor == a.actor && earlier.serial < a.serial && earlier.server == a.server
 		isOvertaken := a.accepted != 0 && e.ended > a.accepted+10*ms && !e.isEnd() // A server reads its sockets in any order.
-		// A gateway without memory may have dropped the pdu, and cannot know that the host will send it again.
-		wasDropped := e.sender.progress.acknowledgedBy(a.began) < e.offset && l.isShortOfMemory(earlier.began, a.began)
 		// Without an identifier, a connection that was never closed may be that of another program on the same host.
 		isUnrelated := !isMQTT(a.Dialect) && e.sender.fallsSilent()
-		if isEarlier && isOvertaken && !wasDropped && !isUnrelated && reader.ReadPause+reader.Busy == 0 && l.keepsOrder(earlier, a) {
+		// Only a broker shows by its close that it has read what its TCP has taken.
+		isUnread := reader.Busy > 0 || reader.ReadPause > 0 && !isMQTT(a.Dialect)
+		if isEarlier && isOvertaken && !isUnrelated && !isUnread && l.keepsOrder(earlier, a) {
 			l.w.find(overtaken, "%v, but the hello of %v at %v", e, a, a.accepted)
 		}
 	}
@@ -168,7 +170,8 @@ func (l *timeline) checkSlots(a *attempt) {
 
 func (l *timeline) checkMoves() {
 	for _, d := range l.disturbances {
-		if d.name == "move" && len(l.meets(d.from-failoverLimit, d.from, delays)) < 2 {
+		causes := slices.DeleteFunc(l.meets(d.from-failoverLimit, d.from, delays), func(cause disturbance) bool { return cause == d || cause.isDrop })
+		if d.name == "move" && len(causes) == 0 {
 			l.w.find(needlessMove, "gateway %d, at %v", l.site, d.from)
 		}
 	}
@@ -184,7 +187,8 @@ func (l *timeline) checkEnd(p *party) {
 	// The TCP of a busy host resets the connection after a timeout that its program learns of only later.
 	other := p.peer()
 	followsTimeout := hasTCPGivenUp(other.err) && other.endedAt-other.habits().Busy <= p.endedAt && l.explainsTimeout(other)
-	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || l.explainsEarlyEnd(p)
+	foundNoRoom := p.accepted == 0 && p.err != nil && l.lacksMemory(p.attempt)
+	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || foundNoRoom
 	if !isExplained && !followsTimeout {
 		l.w.find(broken, "%v", p.attempt)
 	}
@@ -231,39 +235,12 @@ func (l *timeline) isHeldUp(a *attempt, from, to time.Duration) bool {
 	return !isIdle && l.deadline(a, ready, to) > to
 }
 
-// explainsEarlyEnd reports whether there is a cause for the end of a connection that no server has welcomed.
-func (l *timeline) explainsEarlyEnd(p *party) bool {
-	if p.accepted != 0 || p.err == nil {
-		return false
-	}
-	const upstreamTimeout = 10 * sec
-	hasServerGivenUp := p.endedAt-p.began >= min(helloTimeout, upstreamTimeout) && l.isHeldUp(p.attempt, p.began, p.endedAt-l.latency())
-	// On the stock runtime, pollStacks can give an upstream's stack the reset and the next SYN of the same ports at once.
-	isPolled := !exact && p.usesUpstream() && slices.ContainsFunc(l.attempts[:p.serial], func(old *attempt) bool {
-		return old.addrs == p.addrs && old.parties[serverRole].endedAt > p.began
-	})
-	return l.lacksMemory(p.attempt) || hasServerGivenUp || isPolled
-}
-
 // heldUntil returns until when an attempt may wait for the data of its client's earlier connections, or zero.
 func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
 	for _, e := range l.events {
 		from := e.sender
-		if from.actor != a.actor || from.role != clientRole || from.serial >= a.serial {
+		if from.actor != a.actor || from.role != clientRole || from.serial >= a.serial || e.category == death {
 			continue
-		}
-		// The hub waits for a server that has lost power to acknowledge the end of the earlier connection.
-		isUnanswered := from.server == a.server && a.server.Failure == powerFails && from.began < a.server.End
-		if isUnanswered && a.server.At < a.began && !l.hasServedSince(a, a.server.End) {
-			until = max(until, cmp.Or(a.connected, a.began)+connorder.PredecessorTimeout)
-		}
-		if e.category == death { // The reset of a connection whose ports are used again follows its last bytes by 250 ms.
-			until = max(until, onlyIf(from.addrs == a.addrs, min(e.until(), a.connected+l.Link.RTT()+250*ms)))
-			continue
-		}
-		isStillOpen := e.ended == 0 && e.observer().conn == nil && from.server == a.server
-		if isStillOpen { // The hub may still be connecting for that attempt.
-			until = max(until, l.deadline(from.attempt, e.began, e.began), onlyIf(l.meetsFailure(from.attempt, never), from.began+35*sec))
 		}
 		if e.ended == 0 && from.addrs == a.addrs && a.server.Failure == processHangs && e.began < a.server.End {
 			until = max(until, min(a.server.End, never)) // The ports are in use until the server has read the data.
@@ -271,13 +248,6 @@ func (l *timeline) heldUntil(a *attempt) (until time.Duration) {
 		until = max(until, min(e.until(), cmp.Or(a.accepted, never)))
 	}
 	return onlyIf(until > a.began, until)
-}
-
-// hasServedSince reports whether an attempt's server has accepted an earlier one of the same client after a time.
-func (l *timeline) hasServedSince(a *attempt, since time.Duration) bool {
-	return slices.ContainsFunc(l.attempts[:a.serial], func(b *attempt) bool {
-		return b.actor == a.actor && b.server == a.server && b.accepted > since
-	})
 }
 
 // due returns by when the other end must have observed an event.
@@ -290,10 +260,13 @@ func (l *timeline) due(e *event, began time.Duration) time.Duration {
 	if e.category == unconfirmed && l.isDisturbed(began, leaves+l.latency()) { // No reply reveals its loss.
 		leaves += max(minReveal, 2*l.window(e))
 	}
-	if e.sender.habits().WriteGap > 0 && l.isShortOfMemory(a.began, e.until()) {
-		leaves += 2 * minute // A gateway without memory drops small segments, and the host's timeout grows up to this.
+	for _, f := range l.w.past {
+		// A gateway without memory drops small segments, and the host's timeout grows as long as the shortage.
+		if f.name == "memory-limit" && e.sender.habits().WriteGap > 0 && f.at <= e.until() && a.began <= f.end() {
+			leaves = max(leaves, f.end()+f.length)
+		}
 	}
-	return l.deadline(a, max(leaves, readyAt, l.heldUntil(a)), e.until()) + l.congestion(began, leaves)
+	return l.deadline(a, max(leaves, readyAt, l.heldUntil(a)), e.until())
 }
 
 // checkDelivery checks that a pdu arrives in time, or is lost for a listed cause.
@@ -327,10 +300,7 @@ func (l *timeline) explainsLoss(e *event) bool {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
 	isSlow := to.habits().ReadPause+to.habits().Busy > 0
 	if to.conn == nil {
-		// A hello may be dropped if its client has given up, or has sent no more and then reset the connection or connected again.
-		isAlone := isMQTT(a.Dialect) && e.offset == int(from.conn.written.Load()) && e.offset == e.size
-		isRepeated := slices.ContainsFunc(l.attempts[a.serial+1:], func(b *attempt) bool { return b.actor == a.actor && b.began < l.due(e, e.began) })
-		hasGivenUp := from.why != "" && !from.closing || isAlone && (a.Ending == aborts || isRepeated)
+		hasGivenUp := from.why != "" && !from.closing // The hello may then be dropped.
 		return hasGivenUp || l.meetsFailure(a, l.due(e, e.began)) || l.lacksMemory(a) || len(l.meets(a.began, l.due(e, e.began), closes)) > 0 ||
 			l.isHeldUp(a, a.began, a.began+helloTimeout)
 	}
@@ -342,10 +312,20 @@ func (l *timeline) explainsLoss(e *event) bool {
 		return l.explainsTimeout(to) || len(l.endings(to)) > 0 || wasLastWord
 	case to.why == takenOver:
 		return !l.keepsOrder(a, a.successor) || to.habits().Busy > 0 || isSlow && (!a.Ending.waits() || a.usesUpstream())
-	case errors.Is(to.err, syscall.ECONNRESET) && (isSlow || l.mayUsePacketMode(a)): // A reset discards what the host has not read.
-		return true
+	case errors.Is(to.err, syscall.ECONNRESET) && (to.progress.received() >= l.bytesUpTo(e) || l.mayUsePacketMode(a)):
+		return true // A reset discards what the host has not read.
 	}
 	return len(l.endings(to)) > 0 && !l.isDrained(e)
+}
+
+// bytesUpTo returns the length of a pdu and of its sender's earlier ones, without pings.
+func (t *trial) bytesUpTo(e *event) (bytes int) {
+	for _, earlier := range t.events[:slices.Index(t.events, e)+1] {
+		if earlier.sender == e.sender {
+			bytes += earlier.size
+		}
+	}
+	return bytes
 }
 
 // fallsSilent reports whether the party has ended as planned, and without a packet.
@@ -364,34 +344,54 @@ func (l *timeline) isDrained(e *event) bool {
 	if a.accepted > stop.from || e.sender.progress.acknowledgedBy(stop.from) < e.offset {
 		return false
 	}
-	hasMoved := slices.ContainsFunc(l.events, func(o *event) bool { return o.sender == e.sender && !o.isEnd() && o.ended > to.endedAt-5*sec })
 	for _, d := range l.meets(e.began, to.endedAt, delays) {
-		isOverflow := hasMoved && d.isDrop && l.Link.Loss == 0 && !slices.ContainsFunc(l.w.past, func(f fault) bool { return f.lossy })
 		isItsMove := d.name == "move" && d.from > stop.from
-		if d != stop && !isOverflow && !isItsMove {
+		if d != stop && !d.isDrop && !isItsMove {
 			return false
 		}
 	}
 	return to.habits().Busy == 0 && l.latency()+l.congestion(stop.from, stop.from+drainLimit) < drainLimit*2/3
 }
 
+// checkEnding checks that a host gets a FIN if the other TCP has begun with one, and a reset if that has sent none.
+func (l *timeline) checkEnding(p *party) {
+	other := p.peer()
+	if p.err == nil || other.conn == nil || other.progress.ending == 0 || other.progress.endingAt > p.endedAt || len(l.endings(p)) > 0 {
+		return
+	}
+	hasAborted := other.closing && other.Ending == aborts
+	sendsCloseNotify := p.usesUpstream() && other.role == serverRole && !hasAborted
+	switch gotFIN := p.progress.hasFIN(); {
+	case other.progress.ending == header.TCPFlagRst && gotFIN && !sendsCloseNotify:
+		l.w.find(wrongEnding, "the %v gets a FIN in %v", p.role, p.attempt)
+	case other.progress.ending == header.TCPFlagFin && !gotFIN && errors.Is(p.err, syscall.ECONNRESET) && !l.explainsReset(p):
+		l.w.find(wrongEnding, "the %v gets no FIN in %v", p.role, p.attempt)
+	}
+}
+
+// explainsReset reports whether there is a cause for a reset in place of the other host's FIN.
+func (l *timeline) explainsReset(p *party) bool {
+	other := p.peer()
+	// A host that has closed answers further bytes with a reset, and then never repeats a FIN that has not got through.
+	isLost := other.progress.acknowledgedBy(never) <= int(other.conn.written.Load())
+	hasGivenUp := p.role == serverRole && isMQTT(p.Dialect) && p.welcomed == 0 && other.waitedSince != 0
+	return isLost || hasGivenUp
+}
+
 // checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
 func (l *timeline) checkClose(p *party) {
 	server := p.peer()
 	waitsForProof := p.closing && (p.Ending == awaitsClose || p.Ending == saysByeAndWaits) && p.err == io.EOF
-	if !waitsForProof || p.habits().ReadPause+p.habits().Busy > 0 || l.meetsFailure(p.attempt, never) {
+	if !waitsForProof || l.meetsFailure(p.attempt, max(server.endedAt, p.endedAt)) {
 		return
 	}
 	isServersOwn := server.conn == nil || server.err == nil && server.endedAt <= p.endedAt
 	stops := l.endings(server)
-	if isServersOwn || len(stops) > 1 || len(stops) > 0 && p.usesUpstream() && stops[0].effect == breaks {
+	if isServersOwn || len(stops) > 0 && p.usesUpstream() && stops[0].effect == breaks {
 		return
 	}
 	own := slices.DeleteFunc(slices.Clone(l.events), func(e *event) bool { return e.sender != p || e.isEnd() })
 	bye, closedAt := own[len(own)-1], p.endedAt-2*ms
-	if len(stops) > 0 && stops[0].gateway != l.site {
-		closedAt = stops[0].from // A hub's close can cross a later bye, as that of a server can.
-	}
 	if bye.ended == 0 && bye.writtenAt != 0 && p.progress.acknowledgedBy(closedAt) >= bye.offset && server.waitedSince == 0 {
 		l.w.find(falseClose, "%v", bye)
 	}
@@ -436,10 +436,7 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	const deadHostTime = 70 * sec
 	from, to, a := e.sender, e.observer(), e.sender.attempt
 	limit, maySleep := never, isMQTT(a.Dialect) && from.role == clientRole && (a.Keepalive > 0 || a.welcomed == 0)
-	if a.welcomed == 0 || to.habits().Busy+from.habits().Busy > 0 {
-		return never
-	}
-	if maySleep {
+	if maySleep && a.Keepalive > 0 {
 		limit = a.expiry() + from.pingedFor()
 	}
 	hubKeepsPinging := isMQTT(a.Dialect) && a.Keepalive > 0
@@ -453,7 +450,7 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	if off := from.machine.offAt; off != 0 && isProbed {
 		limit = min(limit, max(0, off-began)+deadHostTime)
 	}
-	return limit
+	return limit + to.habits().Busy
 }
 
 // pingedFor returns how long a hub may go on pinging for a client that has fallen silent.
@@ -472,10 +469,16 @@ func (t *trial) lastPDU(p *party) (at time.Duration) {
 // checkReset checks that a host learns that its connection has ended with a gateway, even if it only listens.
 func (l *timeline) checkReset(p *party) {
 	all := l.endings(p)
-	if p.conn == nil || len(all) != 1 || l.SpareHub && all[0].effect == breaks || l.mayUsePacketMode(p.attempt) || p.welcomed == 0 || p.welcomed > all[0].from {
+	if p.conn == nil || len(all) == 0 || l.mayUsePacketMode(p.attempt) || p.welcomed == 0 || p.welcomed > all[0].from {
 		return
 	}
 	stop := all[0]
+	if stop.effect == breaks && slices.ContainsFunc(all, func(d disturbance) bool { return d.gateway != stop.gateway && d.name != "move" }) {
+		return // Neither gateway remembers the connection.
+	}
+	if l.SpareHub && stop.effect == breaks && p.role == serverRole && p.usesUpstream() {
+		return // The next hub cannot reset a connection that the previous one has made from its own address.
+	}
 	if other := p.peer().endedAt; other < stop.from || l.meetsFailure(p.attempt, p.endedAt) {
 		return
 	}

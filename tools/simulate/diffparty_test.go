@@ -57,10 +57,10 @@ type party struct {
 	pings, replies  int  // These count the answers that the party waits for.
 	closing         bool // The party has queued its last pdu.
 
-	endedAt time.Duration
-	why     string // why describes an end that was not planned.
-	err     error  // err is the error of the read that has ended the party.
-	timeout error  // timeout is set if a write has reported that TCP gave up.
+	endedAt  time.Duration
+	why      string // why describes an end that was not planned.
+	err      error  // err is the error of the read that has ended the party.
+	writeErr error  // writeErr is set if a write has reported a reset, or that TCP gave up.
 	// waitedSince is set if the party has timed out. It is when the thing that it waited for was sent or due.
 	waitedSince time.Duration
 	wasLeft     bool     // wasLeft is set if the other end had ended first, or had begun to.
@@ -192,11 +192,11 @@ func (p *party) write() {
 	}
 }
 
-// writeBytes writes to the connection. A socket reports a timeout only once, so it is kept for the reader.
+// writeBytes writes to the connection. A socket reports a reset or a timeout only once, so it is kept for the reader.
 func (p *party) writeBytes(b []byte) error {
 	_, err := p.stream.Write(b)
-	if hasTCPGivenUp(err) {
-		p.locked(func() { p.timeout = err })
+	if hasTCPGivenUp(err) || errors.Is(err, syscall.ECONNRESET) {
+		p.locked(func() { p.writeErr = err })
 	}
 	return err
 }
@@ -426,7 +426,7 @@ func (p *party) fail(err error) {
 	if err == io.EOF && tcp.EndpointState(p.conn.ep.State()) == tcp.StateError {
 		time.Sleep(time.Microsecond) // The writer has taken the error, and records it meanwhile.
 	}
-	p.locked(func() { err = cmp.Or(p.timeout, err) })
+	p.locked(func() { err = cmp.Or(p.writeErr, err) })
 	p.stop(explain(err), func() { p.err = err })
 }
 

@@ -69,8 +69,9 @@ type siteEvent struct {
 // A drop is a packet that a site's link has lost.
 type drop struct {
 	siteEvent
-	isTCP   bool
-	segment segmentID // segment is zero unless the packet had TCP data.
+	isTCP       bool
+	isHandshake bool      // isHandshake is set for a QUIC packet with a long header.
+	segment     segmentID // segment is zero unless the packet had TCP data.
 }
 
 // A move is a site's change from one hub to another.
@@ -94,8 +95,8 @@ type segmentID struct {
 	sequence uint32
 }
 
-// A duplicate is a segment that TCP has sent again although the link has not lost it.
-type duplicate struct {
+// A passage is a packet that a site's link has carried.
+type passage struct {
 	span // span is its time on the link.
 	site int
 	size int
@@ -111,9 +112,10 @@ type record struct {
 	fallbacks []siteEvent
 	drops     []drop // drops has the packets that links have lost. The world's mutex guards it.
 
-	// The world's mutex also guards the segments that links have accepted, and the duplicates among them.
-	segments   map[segmentID]time.Duration // The values are the times of their first arrival.
-	duplicates []duplicate
+	// The world's mutex also guards the remaining fields.
+	passages   []passage
+	segments   map[segmentID]time.Duration // segments has the time at which each has first arrived.
+	duplicates []passage                   // duplicates has those that TCP has sent again although the link has not lost them.
 }
 
 // idOf returns the zero value for a segment without data.
@@ -127,22 +129,26 @@ func idOf(s *site, packet header.IPv4) segmentID {
 
 // noteDrop records a packet that a site's link has lost.
 func (t *trial) noteDrop(s *site, packet *transit) {
-	d := drop{siteEvent: siteEvent{s.number, s.w.now()}, isTCP: packet.tcp}
+	d := drop{siteEvent: siteEvent{s.number, s.w.now()}, isTCP: packet.tcp, isHandshake: !packet.tcp && packet.data[0]&0x80 != 0}
 	if packet.tcp && !s.w.plan.plain { // A plain link carries the hosts' own packets.
 		d.segment = idOf(s, packet.data)
 	}
 	t.drops = append(t.drops, d)
 }
 
-// noteSegment records a packet of the TLS transport that a site's link delivers after a delay.
-func (t *trial) noteSegment(s *site, packet header.IPv4, delay time.Duration) {
-	id, now := idOf(s, packet), s.w.now()
-	switch {
+// notePassage records a packet that a site's link delivers after a delay.
+func (t *trial) notePassage(s *site, packet *transit, delay time.Duration) {
+	p := passage{span{s.w.now(), s.w.now() + delay}, s.number, packet.size()}
+	t.passages = append(t.passages, p)
+	if !packet.tcp {
+		return
+	}
+	switch id := idOf(s, packet.data); {
 	case id == segmentID{}:
 	case t.segments[id] != 0:
-		t.duplicates = append(t.duplicates, duplicate{span{now, now + delay}, s.number, len(packet)})
+		t.duplicates = append(t.duplicates, p)
 	default:
-		t.segments[id] = now + delay
+		t.segments[id] = p.to
 	}
 }
 

@@ -14,7 +14,9 @@ import (
 const (
 	// drainLimit is how long a gateway that stops may deliver what waits.
 	drainLimit = 30 * sec
-	// failoverLimit is how long a site may take to replace a hub that has failed, once it has something to send.
+	// probePause is how long the gateways may take to try again after a short outage.
+	probePause = 3 * sec
+	// failoverLimit is how long a site may take to replace a hub that has failed.
 	failoverLimit = 60 * sec
 	// settingsRetry is how long a site keeps its previous settings if it has restarted while it was trying new ones.
 	settingsRetry = 5 * minute
@@ -53,6 +55,8 @@ func (d disturbance) overlaps(from, to time.Duration) bool {
 type timeline struct {
 	*trial
 	site         int
+	evidence     []*event        // evidence is empty while the trial runs.
+	carried      []passage       // carried has the packets that the links have accepted so far.
 	disturbances []disturbance   // They are sorted by their beginning.
 	retries      []time.Duration // These are the times at which the site tries settings again, in order.
 	// New connections may use packet mode during shortOfMemory and splitMayBeOff, and must do so during splitIsOff.
@@ -61,7 +65,7 @@ type timeline struct {
 
 // timelineOf returns the timeline of a site once the trial has ended.
 func (t *trial) timelineOf(site int) *timeline {
-	l := t.disturbancesOf(site)
+	l := t.disturbancesOf(site, t.events)
 	for _, f := range t.w.past {
 		if f.name == "memory-limit" && (f.site == site || t.isHub(f.site)) { // A site remembers a hub's refusal for a minute.
 			reported := l.resume(f.end(), l.latency()) + l.latency() + l.congestion(f.at, f.end())
@@ -71,13 +75,13 @@ func (t *trial) timelineOf(site int) *timeline {
 	return l
 }
 
-// disturbancesOf returns a timeline with the disturbances so far.
-func (t *trial) disturbancesOf(site int) *timeline {
-	l := &timeline{trial: t, site: site}
+// disturbancesOf returns a timeline with the disturbances so far. Each ends as soon as the evidence shows that it has.
+func (t *trial) disturbancesOf(site int, evidence []*event) *timeline {
+	l := &timeline{trial: t, site: site, evidence: evidence}
 	var past []fault
 	var drops []drop
 	var moves []move
-	t.w.locked(func() { past, drops = slices.Clone(t.w.past), slices.Clone(t.drops) })
+	t.w.locked(func() { past, drops, l.carried = slices.Clone(t.w.past), slices.Clone(t.drops), t.passages })
 	t.locked(func() {
 		moves = slices.Clone(t.moves)
 		for _, f := range t.fallbacks {
@@ -87,7 +91,7 @@ func (t *trial) disturbancesOf(site int) *timeline {
 		}
 	})
 	slices.SortFunc(past, func(a, b fault) int { return cmp.Compare(a.at, b.at) })
-	l.addDrops(drops, past)
+	l.addDrops(drops)
 	for _, f := range past {
 		if f.site == site || t.isHub(f.site) {
 			l.addFault(f, past, l.usesHub(f, moves))
@@ -116,40 +120,44 @@ func (t *trial) latency() time.Duration {
 
 // reconnectTime is how long the gateways may take to carry traffic again once they have a path.
 func (t *trial) reconnectTime() time.Duration {
-	return 3*sec + 10*t.Link.RTT() + t.Link.TransmissionTime(10e3)
+	return probePause + 10*t.Link.RTT() + t.Link.TransmissionTime(10e3)
 }
 
-// addDrops allows a few round trips for the repair of each loss. If the repair is lost too, its timer doubles.
-func (l *timeline) addDrops(drops []drop, faults []fault) {
+// addDrops allows a few round trips, with the queue that the link then had, for the repair of each loss. If the repair is lost too, its timer doubles.
+func (l *timeline) addDrops(drops []drop) {
 	var previous time.Duration
 	for _, drop := range drops {
 		if drop.site != l.site {
 			continue
 		}
-		repair := 2*sec + 10*l.Link.RTT() + l.Link.TransmissionTime(2*l.Link.Queue)
-		if drop.isTCP {
-			repair += l.timeoutAfterOutages(drop.at, faults)
-			l.w.locked(func() { repair = max(repair, l.segments[drop.segment]-drop.at) }) // The kernel decides when it repeats a segment.
+		repair := sec + 5*l.Link.RTT() + 2*l.occupancy(l.carried, drop.at, drop.at)
+		switch {
+		case drop.isHandshake: // Its timeout is a multiple of the time that the first flights have taken.
+			repair += 2 * l.reconnectTime()
+		case drop.isTCP: // The kernel decides when it repeats a segment.
+			l.w.locked(func() { repair = max(repair, l.segments[drop.segment]-drop.at) })
 		}
+		recovered := l.recovered(drop.at)
 		if n := len(l.disturbances); n > 0 && drop.at < l.disturbances[n-1].to {
 			d := &l.disturbances[n-1]
-			d.to = max(d.to, drop.at+repair+2*(drop.at-previous))
+			d.to = max(d.to, min(drop.at+repair+2*(drop.at-previous), recovered))
 		} else {
-			l.disturbances = append(l.disturbances, disturbance{from: drop.at, to: drop.at + repair, name: "loss", isDrop: true})
+			l.disturbances = append(l.disturbances, disturbance{from: drop.at, to: min(drop.at+repair, recovered), name: "loss", isDrop: true})
 		}
 		previous = drop.at
 	}
 }
 
-// timeoutAfterOutages returns how much the outages until a time may have added to the retransmission timeout of the TLS
-// transport. The kernel can take a stall, or a handshake across an outage, for a round trip. It may then wait three
-// times as long (RFC 6298 section 2.2).
-func (l *timeline) timeoutAfterOutages(at time.Duration, faults []fault) (timeout time.Duration) {
-	for _, f := range faults {
-		isOnPath := f.site == l.site || l.isHub(f.site)
-		timeout = max(timeout, onlyIf(f.cuts && isOnPath && f.at <= at, 3*f.length))
+// recovered returns when a pdu that was sent after a time had crossed in each direction, or never. A lane is
+// ordered, so nothing from before that time can still wait for a repair.
+func (l *timeline) recovered(after time.Duration) time.Duration {
+	first := [2]time.Duration{never, never}
+	for _, e := range l.evidence {
+		if from := e.sender; from.Site == l.site && !e.isEnd() && e.began > after && e.ended != 0 {
+			first[from.role] = min(first[from.role], e.ended)
+		}
 	}
-	return timeout
+	return max(first[clientRole], first[serverRole])
 }
 
 // addFault adds a fault of the site or a hub. The faults before it have been added.
@@ -160,10 +168,8 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		l.add(d)
 		return
 	case "datagrams-blocked", "datagrams-mangled":
-	case "heavy-loss":
-		d.to += f.length + 20*sec // A handshake that survives it has backed off for as long.
 	case "address-change":
-		d.to = f.at + 30*sec // An idle site notices only through its keepalive.
+		d.to = f.at
 	case "udp-blocked", "tcp-blocked":
 		d.to = f.at + 30*sec
 	case "kill":
@@ -183,7 +189,7 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 			answerTime += onlyIf(earlier.name == stall.name, earlier.restarted-earlier.from)
 		}
 	}
-	d.to += l.reconnectTime() + (d.to-outageBegan)/4
+	d.to += l.reconnectTime() + max((d.to-outageBegan)/4-probePause, 0)
 	if outageBegan < f.at { // The fault may have interrupted a handshake, whose timeout depends on its first answer.
 		answerTime += onlyIf(f.kind == stall, f.length)
 		timeout := max(24*answerTime, 5*sec)
@@ -193,7 +199,10 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 	}
 	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
 	if l.isHub(f.site) && l.SpareHub && isAlone {
-		d.to = min(d.to, l.nextUse(f.at)+failoverLimit+l.reconnectTime())
+		d.to = min(d.to, f.at+failoverLimit+l.reconnectTime())
+	}
+	if d.effect == delays && !slices.Contains(l.Carriers, "tls") { // A handshake from the outage may still replace a TCP connection.
+		d.to = min(d.to, l.recovered(f.end()))
 	}
 	switch {
 	case f.site == l.site || isInUse:
@@ -202,23 +211,6 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		d.effect = delays
 		l.add(d)
 	}
-}
-
-// nextUse returns when one of the site's hosts first sends something from a time on. An idle site may not notice
-// a failure before that. Without such a host, it returns the given time.
-func (l *timeline) nextUse(from time.Duration) time.Duration {
-	next := never
-	l.locked(func() {
-		for _, e := range l.events {
-			if e.sender.Site == l.site && e.began >= from {
-				next = min(next, e.began)
-			}
-		}
-	})
-	if next == never {
-		return from
-	}
-	return next
 }
 
 // usesHub reports whether a fault has hit a hub while the site used it.
@@ -332,8 +324,14 @@ func (l *timeline) underWay(from, to time.Duration) (all []*event) {
 
 // congestion returns how long the pdus that were under way between two times may occupy the link.
 func (l *timeline) congestion(from, to time.Duration) time.Duration {
+	transmission, roundTrips := l.demand(from, to)
+	return transmission + roundTrips
+}
+
+// demand returns the two parts of the congestion: the time to transmit the pdus, and that to open windows for them.
+func (l *timeline) demand(from, to time.Duration) (transmission, roundTrips time.Duration) {
 	const perRoundTrip = 8000 // This is the least that a connection's credit and a congestion window allow.
-	const headers = 52        // A short pdu may have a packet to itself, as it does over plain TCP.
+	const headers = 2 * 52    // A short pdu may have a packet and an ACK to itself, as it does over plain TCP.
 	var bytes, onLink int
 	for _, e := range l.underWay(from, to) {
 		if e.size > 0 {
@@ -341,19 +339,24 @@ func (l *timeline) congestion(from, to time.Duration) time.Duration {
 			onLink += max(e.size*3/2, e.size+headers)
 		}
 	}
-	return l.Link.TransmissionTime(onLink) + time.Duration(bytes/perRoundTrip)*l.Link.RTT()
+	return l.Link.TransmissionTime(onLink), time.Duration(bytes/perRoundTrip) * l.Link.RTT()
+}
+
+// occupancy returns how long the link has taken to transmit those of the packets that were on it between two times.
+func (l *timeline) occupancy(packets []passage, from, to time.Duration) time.Duration {
+	var bytes int
+	for _, p := range packets {
+		if p.site == l.site && p.overlaps(from, to) {
+			bytes += p.size
+		}
+	}
+	return l.Link.TransmissionTime(bytes)
 }
 
 // duplication returns how long the duplicates that were under way between two times have occupied the link. If a
 // burst outlasts TCP's timeout on a slow link, TCP sends it again, and later data or its ACKs queue behind the copies.
 func (l *timeline) duplication(from, to time.Duration) time.Duration {
-	var bytes int
-	for _, d := range l.duplicates {
-		if d.site == l.site && d.overlaps(from, to) {
-			bytes += d.size
-		}
-	}
-	return l.Link.TransmissionTime(bytes)
+	return l.occupancy(l.duplicates, from, to)
 }
 
 // window returns the longest time for which a gateway may hold an event.
@@ -375,8 +378,10 @@ func (l *timeline) window(e *event) (longest time.Duration) {
 }
 
 // deadline returns by when something must have crossed that was due at from. It was under way until to.
+// It may wait for other pdus only for as long as the link has really been busy, and that counts only up to twice their need.
 func (l *timeline) deadline(a *attempt, from, to time.Duration) time.Duration {
-	takes := l.latency() + l.congestion(from, to) + l.duplication(from, to)
+	transmission, roundTrips := l.demand(from, to)
+	takes := l.latency() + roundTrips + min(2*transmission+l.duplication(from, to), l.occupancy(l.carried, from, to))
 	if l.mayUsePacketMode(a) {
 		return l.resumeTCP(from, takes) + takes
 	}

@@ -57,7 +57,7 @@ func (t *trial) splitPlan() *plan {
 	p := t.basePlan()
 	p.split, p.draining = new(config.Split), drainLimit
 	p.configure, p.prepare, p.logged = t.configure, t.prepare, t.followHub
-	p.carried = t.noteSegment
+	p.carried = t.notePassage
 	if t.Metered {
 		p.profile = config.ProfileMetered
 	}
@@ -65,17 +65,15 @@ func (t *trial) splitPlan() *plan {
 	if t.SpareHub {
 		p.moreGateways = append(p.moreGateways, true)
 	}
-	for _, f := range t.Faults {
-		p.faults = append(p.faults, t.faultOf(f))
-	}
 	return p
 }
 
 func (t *trial) basePlan() *plan {
-	return &plan{
-		seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, script: t.run,
-		dropped: t.noteDrop,
+	p := &plan{seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, script: t.run, dropped: t.noteDrop}
+	for _, f := range t.Faults {
+		p.faults = append(p.faults, t.faultOf(f))
 	}
+	return p
 }
 
 func (t *trial) run(w *world) {
@@ -152,7 +150,7 @@ func (t *trial) awaitRecovery(site int) {
 	}
 	t.poll(never, func() bool { return read(t.w, &t.w.pending) == 0 })
 	var last time.Duration
-	for _, d := range t.disturbancesOf(site).disturbances {
+	for _, d := range t.disturbancesOf(site, nil).disturbances {
 		last = max(last, d.to)
 	}
 	for _, s := range t.Servers {

@@ -61,15 +61,18 @@
 //   - Bytes arrive once, in order and in time. Only the other host confirms a message.
 //   - What a gateway has acknowledged arrives, unless a listed cause ends the connection.
 //   - A clean close after a goodbye means delivery. A clean stop loses nothing that fits its time.
-//   - Only the other host closes a connection that starts like TLS.
+//   - A close arrives as a close, and a reset as a reset. Only the other host closes a connection that starts like TLS.
 //   - No connection fails or ends, and so no will is published, without a listed cause. Each end is noticed.
 //   - No server sees more attempts to connect than the clients have made.
 //   - A hub presents only the identity of the client's own site.
 //   - After the last fault, every client is served at its first try, in the configured mode.
 //
-// The time to recover from a fault is 3 s, ten round trips, the link time of 10 kB and a quarter of the outage.
-// difftimeline_test.go has the other bounds. If nothing has failed and no packet was lost, the test also
-// compares the run with one over plain TCP. TestKeptScenarios runs the scenarios that have found a fault.
+// The time to recover from a fault is ten round trips, the link time of 10 kB, and 3 s or a quarter of the outage.
+// It ends earlier once later messages have crossed. difftimeline_test.go has the other bounds.
+//
+// A single site without faults, or with outages and policers, also runs over plain TCP. A session that is unharmed
+// there must have no will and lose no message. If no packet was lost, the test compares the times too.
+// TestKeptScenarios runs the scenarios that have found a fault, or that need one of the invariants' exceptions.
 //
 // # Adoption
 //

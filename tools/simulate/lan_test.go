@@ -132,6 +132,11 @@ type sendProgress struct {
 	first, acked seqnum.Value
 	steps        []ackStep
 	sawFIN       bool // sawFIN is set once the other TCP has sent a FIN.
+
+	// The own TCP has acknowledged the other one's bytes from peerFirst to peerNext. Both are zero until its first ACK.
+	peerFirst, peerNext seqnum.Value
+	ending              header.TCPFlags // ending is the FIN or the reset that the own TCP has sent first, at endingAt.
+	endingAt            time.Duration
 }
 
 type ackStep struct {
@@ -150,6 +155,23 @@ func (p *sendProgress) follow(segment header.TCP) {
 		p.acked, p.steps = ack, append(p.steps, ackStep{p.lan.site.w.now(), int(p.first.Size(ack))})
 	}
 }
+
+// followOwn notes a segment of the own TCP. It may be called on nil.
+func (p *sendProgress) followOwn(segment header.TCP) {
+	if p == nil {
+		return
+	}
+	if ending := segment.Flags() & (header.TCPFlagFin | header.TCPFlagRst); ending != 0 && p.ending == 0 {
+		p.ending, p.endingAt = ending, p.lan.site.w.now()
+	}
+	if flags := segment.Flags(); flags.Contains(header.TCPFlagAck) && !flags.Contains(header.TCPFlagRst) {
+		p.peerNext = seqnum.Value(segment.AckNumber())
+		p.peerFirst = cmp.Or(p.peerFirst, p.peerNext)
+	}
+}
+
+// received returns how many bytes the own TCP has acknowledged. It is called after the run.
+func (p *sendProgress) received() int { return int(p.peerFirst.Size(p.peerNext)) }
 
 func (p *sendProgress) hasFIN() bool {
 	p.lan.mu.Lock()
@@ -211,9 +233,13 @@ func (m *machine) transmit(packet []byte) {
 	if m.off {
 		return
 	}
-	if from, to, segment := dissect(packet); segment != nil && segment.Flags().Contains(header.TCPFlagSyn) {
-		first := seqnum.Value(segment.SequenceNumber()).Add(1)
-		m.progress[[2]netip.AddrPort{from, to}] = &sendProgress{lan: l, first: first, acked: first}
+	if from, to, segment := dissect(packet); segment != nil {
+		path := [2]netip.AddrPort{from, to}
+		if segment.Flags().Contains(header.TCPFlagSyn) {
+			first := seqnum.Value(segment.SequenceNumber()).Add(1)
+			m.progress[path] = &sendProgress{lan: l, first: first, acked: first}
+		}
+		m.progress[path].followOwn(segment)
 	}
 	l.up.Send(lanLink, len(packet), func() { l.forward(packet) })
 }

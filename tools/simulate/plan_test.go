@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip/header"
-
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/tools/simulate/links"
@@ -40,8 +38,8 @@ type plan struct {
 	logged       func(*site)                  // logged, if set, is called when a gateway has logged something.
 	// dropped, if set, is called with the world's mutex held when a site's link loses a packet by chance or overflows.
 	dropped func(*site, *transit)
-	// carried, if set, is called likewise when a site's link accepts a gateway's TCP packet, which it borrows.
-	carried func(s *site, packet header.IPv4, delay time.Duration)
+	// carried, if set, is called likewise when a site's link accepts a packet, which it borrows.
+	carried func(s *site, packet *transit, delay time.Duration)
 	// billed, if set, is called likewise for each packet that is sent towards a link.
 	billed func(*transit)
 

@@ -193,8 +193,8 @@ func (u *uplink) sendLocked(t *transit) {
 	enter := func() {
 		if delay, err := line.Send(u.linkLocked(), t.size(), t.deliver); err == nil {
 			t.trace(delay.Round(ms).String())
-			if t.tcp && w.plan.carried != nil {
-				w.plan.carried(owner, t.data, delay)
+			if w.plan.carried != nil {
+				w.plan.carried(owner, t, delay)
 			}
 		} else {
 			t.trace("lost")
