@@ -37,6 +37,28 @@ func TestLoansLeaveRoomForConfiguredPeers(t *testing.T) {
 	}
 }
 
+// Nor must they borrow the memory for the devices of the last.
+func TestLoansLeaveRoomForConnections(t *testing.T) {
+	const limit, connections = 1 << 30 / 10 * 9, 16 * 96 << 10
+	admit := func(peers int, extra func(*Budget) int) (admitted int, lent int64) {
+		l := &ProcessBudget{limit: limit}
+		l.SetPeers(peers)
+		for admitted < peers && connect(t, l, extra) != nil && l.Connections().Reserve(connections) {
+			admitted++
+		}
+		return admitted, l.lent
+	}
+	room, _ := admit(1000, func(*Budget) int { return 0 })
+	// The first few sites still borrow, because each newcomer lowers the average until its devices have connected.
+	peers := room * 19 / 20
+	if admitted, _ := admit(peers, greedy); admitted != peers {
+		t.Errorf("%d of %d sites are admitted", admitted, peers)
+	}
+	if _, lent := admit(room/2, greedy); lent <= maxLoan {
+		t.Errorf("a half-empty hub has lent only %d bytes", lent)
+	}
+}
+
 func TestLoansLeaveRoomForAddedPeers(t *testing.T) {
 	l := &ProcessBudget{limit: 1 << 30}
 	first := connect(t, l, greedy)
