@@ -455,7 +455,7 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 
 // pingedFor returns how long a hub may go on pinging for a client that has fallen silent.
 func (p *party) pingedFor() time.Duration {
-	return min(max(p.Keepalive, p.longestSilence)+1500*ms, p.Keepalive*3/2)
+	return min(max(punctualUntil(p.Keepalive), p.longestSilence+1500*ms), p.Keepalive*3/2)
 }
 
 // lastPDU returns when a party last sent something other than a ping or its answer.

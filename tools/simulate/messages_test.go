@@ -200,7 +200,7 @@ func (p *splitPlan) judgeIntactLocked(w *world, c *connection) {
 	}
 	due, pingedFor := c.endedAt, time.Duration(0)
 	if c.ending == goesSilent { // The hub pings until the client is overdue.
-		due, pingedFor = c.lastSent+c.keepalive*3/2, c.keepalive+1500*ms
+		due, pingedFor = c.lastSent+c.keepalive*3/2, punctualUntil(c.keepalive)
 	}
 	switch {
 	case c.ending == disconnects && c.cause != nil, c.closedAt != 0 && c.closedAt < due:
@@ -230,4 +230,12 @@ func (p *splitPlan) judgeBrokenLocked(w *world, c *connection, f fault) {
 	if c.closedAt == 0 || c.closedAt > due+p.slack {
 		w.findLocked(missingWill, "%v, which the client ended at %v (%v): closed at %v", c, c.endedAt, c.failure, c.closedAt)
 	}
+}
+
+// punctualUntil returns the silence after which a client that has never been late is overdue.
+func punctualUntil(keepalive time.Duration) time.Duration {
+	if keepalive > 10*sec {
+		return keepalive + 5500*ms
+	}
+	return keepalive + 1500*ms
 }

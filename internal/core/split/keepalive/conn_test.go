@@ -70,14 +70,14 @@ func TestHandshakes(t *testing.T) {
 		local            bool
 		silence          time.Duration
 	}{
-		"3.1":               {packet(0x10, v31+"\x02\x00\x3c"+clientID), connack, true, keepalive60 + pingSlack},
-		"3.1.1":             {connect, connack, true, keepalive60 + pingSlack},
-		"a bridge":          {packet(0x10, "\x00\x04MQTT\x84\x02\x00\x3c"+clientID), connack, true, keepalive60 + pingSlack},
-		"5":                 {connect5, "\x20\x03\x00\x00\x00", true, keepalive60 + pingSlack},
+		"3.1":               {packet(0x10, v31+"\x02\x00\x3c"+clientID), connack, true, keepalive60 + longPingSlack},
+		"3.1.1":             {connect, connack, true, keepalive60 + longPingSlack},
+		"a bridge":          {packet(0x10, "\x00\x04MQTT\x84\x02\x00\x3c"+clientID), connack, true, keepalive60 + longPingSlack},
+		"5":                 {connect5, "\x20\x03\x00\x00\x00", true, keepalive60 + longPingSlack},
 		"Server Keep Alive": {connect5, "\x20\x06\x00\x00\x03\x13\x00\x0a", true, 10*time.Second + pingSlack},
-		"AUTH first":        {connect5, "\xf0\x00\x20\x03\x00\x00\x00", true, keepalive60 + pingSlack},
+		"AUTH first":        {connect5, "\xf0\x00\x20\x03\x00\x00\x00", true, keepalive60 + longPingSlack},
 		"no keepalive":      {packet(0x10, v311+"\x02\x00\x00"+clientID), connack, true, minSilence},
-		"the longest":       {longest, connack, true, keepalive60 + pingSlack},
+		"the longest":       {longest, connack, true, keepalive60 + longPingSlack},
 		"too long":          {tooLong, connack, false, Never},
 		"refused":           {connect, "\x20\x02\x00\x05", false, Never},
 		"unanswered":        {connect, "", false, Never},

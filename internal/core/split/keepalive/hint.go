@@ -27,6 +27,8 @@ const (
 	minSilence = 30 * time.Second
 	// pingSlack is how late a punctual client may ping. Many check their keepalive once a second.
 	pingSlack = 1500 * time.Millisecond
+	// longPingSlack applies instead to a keepalive above shortKeepalive, which Paho's Go client checks only every 5 s.
+	longPingSlack, shortKeepalive = 5500 * time.Millisecond, 10 * time.Second
 
 	// stallTime is how long a broker may leave a ping unanswered before the client's pings go
 	// unanswered too. Its gateway then sends hintStalled, and 0 once it has heard the broker again.
@@ -97,7 +99,11 @@ func (c *Conn) silentAt() time.Duration {
 	case c.interval == 0:
 		return c.heard + max(minSilence, c.longest*3/2)
 	}
-	return c.heard + min(max(c.interval, c.longest)+pingSlack, c.interval*3/2)
+	punctual := c.interval + pingSlack
+	if c.interval > shortKeepalive {
+		punctual = c.interval + longPingSlack
+	}
+	return c.heard + min(max(punctual, c.longest+pingSlack), c.interval*3/2)
 }
 
 // updatePace changes the reported pace if it is far from the truth. It returns when the broker's gateway

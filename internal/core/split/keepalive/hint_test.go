@@ -172,3 +172,12 @@ func TestLateClientIsReportedAsSilent(t *testing.T) {
 		}
 	}
 }
+
+func TestPunctualClientMayCheckItsKeepaliveRarely(t *testing.T) {
+	for keepalive, want := range map[uint16]time.Duration{10: 10*sec + pingSlack, 11: 11*sec + longPingSlack} {
+		site, _ := handshake(connectWith(keepalive), connack)
+		if got := site.silentAt(); got != want {
+			t.Errorf("with a keepalive of %d s, the client is overdue after %v, want %v", keepalive, got, want)
+		}
+	}
+}
