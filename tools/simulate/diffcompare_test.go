@@ -76,17 +76,30 @@ func (t *trial) compareHarm(plain *trial) {
 		return i >= 0 && (plain.attempts[i].start-v.start).Abs() <= l.latency() && plain.harm(v) == nil
 	}
 	for _, a := range t.attempts {
-		if p := t.harm(a.visit); p != nil && isUnharmed(a.visit) && !l.isIdleForAWindow(p) {
+		if p := t.harm(a.visit); p != nil && isUnharmed(a.visit) && !l.explainsHarm(p) {
 			t.w.find(worseThanPlain, "the %v gives up in %v", p.role, p.attempt)
 		}
 	}
 	for _, e := range t.events {
 		to := e.observer()
 		isLost := !e.isEnd() && e.ended == 0 && hasArrived[e.what] && to.conn != nil && to.why != "" && !to.closing
-		if isLost && isUnharmed(e.sender.visit) && !l.isIdleForAWindow(to) {
+		if isLost && isUnharmed(e.sender.visit) && !l.explainsHarm(t.harm(e.sender.visit)) {
 			t.w.find(worseThanPlain, "%v; it arrives over plain TCP", e)
 		}
 	}
+}
+
+// explainsHarm reports whether the manual lists the reason why a party, which may be nil, has given up. If the site
+// accepts a connection during an outage, the client's timeout for the welcome runs in place of that for connecting.
+func (l *timeline) explainsHarm(p *party) bool {
+	if p == nil {
+		return false
+	}
+	isDuringOutage := slices.ContainsFunc(l.Faults, func(f faultSpec) bool {
+		return f.isOutage() && f.At <= p.connected+l.latency() && p.connected <= l.resume(f.At, 0)
+	})
+	wasAcceptedAtOnce := p.connected != 0 && p.connected-p.began < l.Link.RTT()
+	return wasAcceptedAtOnce && isDuringOutage && p.welcomed == 0 || l.isIdleForAWindow(p)
 }
 
 // compareTimes checks that whatever the hosts observed over a plain link they observe in split mode too, and no later.

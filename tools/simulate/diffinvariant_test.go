@@ -437,7 +437,8 @@ func (l *timeline) silenceLimit(e *event, began time.Duration) time.Duration {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
 	limit, maySleep := never, isMQTT(a.Dialect) && from.role == clientRole && (a.Keepalive > 0 || a.welcomed == 0)
 	if maySleep && a.Keepalive > 0 {
-		limit = a.expiry() + from.pingedFor()
+		reported := l.resume(began+from.pingedFor(), l.latency()) // The hub pings until the site's report has crossed.
+		limit = reported - began + a.expiry()
 	}
 	hubKeepsPinging := isMQTT(a.Dialect) && a.Keepalive > 0
 	if from.role == clientRole && a.IdleCut > 0 && !hubKeepsPinging {

@@ -69,7 +69,6 @@ type siteEvent struct {
 // A drop is a packet that a site's link has lost.
 type drop struct {
 	siteEvent
-	isTCP       bool
 	isHandshake bool      // isHandshake is set for a QUIC packet with a long header.
 	segment     segmentID // segment is zero unless the packet had TCP data.
 }
@@ -95,6 +94,11 @@ type segmentID struct {
 	sequence uint32
 }
 
+// connection returns the same value for all segments of a connection, in either direction.
+func (id segmentID) connection() segmentID {
+	return segmentID{site: id.site, from: min(id.from, id.to), to: max(id.from, id.to)}
+}
+
 // A passage is a packet that a site's link has carried.
 type passage struct {
 	span // span is its time on the link.
@@ -115,6 +119,7 @@ type record struct {
 	// The world's mutex also guards the remaining fields.
 	passages   []passage
 	segments   map[segmentID]time.Duration // segments has the time at which each has first arrived.
+	resets     map[segmentID]time.Duration // resets has the time of each connection's last reset.
 	duplicates []passage                   // duplicates has those that TCP has sent again although the link has not lost them.
 }
 
@@ -129,7 +134,7 @@ func idOf(s *site, packet header.IPv4) segmentID {
 
 // noteDrop records a packet that a site's link has lost.
 func (t *trial) noteDrop(s *site, packet *transit) {
-	d := drop{siteEvent: siteEvent{s.number, s.w.now()}, isTCP: packet.tcp, isHandshake: !packet.tcp && packet.data[0]&0x80 != 0}
+	d := drop{siteEvent: siteEvent{s.number, s.w.now()}, isHandshake: !packet.tcp && packet.data[0]&0x80 != 0}
 	if packet.tcp && !s.w.plan.plain { // A plain link carries the hosts' own packets.
 		d.segment = idOf(s, packet.data)
 	}
@@ -143,7 +148,10 @@ func (t *trial) notePassage(s *site, packet *transit, delay time.Duration) {
 	if !packet.tcp {
 		return
 	}
+	segment := header.TCP(header.IPv4(packet.data).Payload())
 	switch id := idOf(s, packet.data); {
+	case segment.Flags().Contains(header.TCPFlagRst):
+		t.resets[segmentID{site: s.number, from: segment.SourcePort(), to: segment.DestinationPort()}.connection()] = p.to
 	case id == segmentID{}:
 	case t.segments[id] != 0:
 		t.duplicates = append(t.duplicates, p)

@@ -134,8 +134,8 @@ func (l *timeline) addDrops(drops []drop) {
 		switch {
 		case drop.isHandshake: // Its timeout is a multiple of the time that the first flights have taken.
 			repair += 2 * l.reconnectTime()
-		case drop.isTCP: // The kernel decides when it repeats a segment.
-			l.w.locked(func() { repair = max(repair, l.segments[drop.segment]-drop.at) })
+		case drop.segment != segmentID{}:
+			repair = max(repair, l.repaired(drop.segment)-drop.at)
 		}
 		recovered := l.recovered(drop.at)
 		if n := len(l.disturbances); n > 0 && drop.at < l.disturbances[n-1].to {
@@ -146,6 +146,13 @@ func (l *timeline) addDrops(drops []drop) {
 		}
 		previous = drop.at
 	}
+}
+
+// repaired returns when the kernel's repetition of a lost segment arrived. If that took so long that the gateways gave
+// the connection up, it returns by when they had a new one.
+func (l *timeline) repaired(id segmentID) (at time.Duration) {
+	l.w.locked(func() { at = cmp.Or(l.segments[id], l.resets[id.connection()]+l.reconnectTime()) })
+	return at
 }
 
 // recovered returns when a pdu that was sent after a time had crossed in each direction, or never. A lane is

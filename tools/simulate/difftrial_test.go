@@ -36,7 +36,7 @@ const aftermath = 4 * minute
 func newTrial(t testing.TB, c *scenario) *trial {
 	return &trial{
 		scenario: c, test: t, lans: map[int]*lan{}, settings: settings{windows: c.Windows},
-		record: record{segments: map[segmentID]time.Duration{}},
+		record: record{segments: map[segmentID]time.Duration{}, resets: map[segmentID]time.Duration{}},
 	}
 }
 
