@@ -117,6 +117,7 @@ type receiveHalf struct {
 	owed      bool          // owed is set while a new limit has not been sent.
 	exhausted time.Duration // exhausted is when half of the window was last used up, or 0.
 	tunedAt   int64         // tunedAt is the value of limit at that time.
+	tunedFrom int64         // tunedFrom is the value of consumed at that time.
 }
 
 // Key returns the stream's addresses.
@@ -266,13 +267,16 @@ func (s *Stream) Consume(now time.Duration, n int) {
 		h.owed = true
 		s.session.submit(now, s, 0, Delivery{Kind: Reply})
 	case left <= h.window*3/4:
+		if h.consumed-h.tunedFrom >= h.window/2 { // Other frames have returned the credit in quarters.
+			s.tuneWindow(now)
+		}
 		h.owed = true
 		s.session.enqueue(s)
 	}
 }
 
 // tuneWindow doubles the receive window if half of it was used up in less than two round trips, and halves it if that
-// took much longer. At most half of the window is outstanding at this point, so halving it revokes no credit.
+// took much longer. It halves the window only if at most half of it is outstanding, so that no credit is revoked.
 func (s *Stream) tuneWindow(now time.Duration) {
 	const minInterval, shrinkFactor = 100 * time.Millisecond, 32
 	h := &s.in
@@ -284,11 +288,11 @@ func (s *Stream) tuneWindow(now time.Duration) {
 	case h.exhausted == 0:
 	case lasted < interval && h.window < MaxWindow && s.grow(h.window):
 		h.window *= 2
-	case lasted > shrinkFactor*interval && h.window > InitialWindow:
+	case lasted > shrinkFactor*interval && h.window > InitialWindow && h.limit-h.consumed <= h.window/2:
 		h.window /= 2
 		s.shrink(h.window)
 	}
-	h.exhausted, h.tunedAt = now, h.limit
+	h.exhausted, h.tunedAt, h.tunedFrom = now, h.limit, h.consumed
 }
 
 func (s *Stream) grow(n int64) bool {

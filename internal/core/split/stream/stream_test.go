@@ -117,6 +117,24 @@ func TestWindowFollowsTheRate(t *testing.T) {
 	}
 }
 
+// Frames in the other direction return the credit so early that half of it is never used up.
+func TestWindowGrowsBesideOtherTraffic(t *testing.T) {
+	for interval, want := range map[time.Duration]int64{100*ms - 1: 2 * InitialWindow, 100 * ms: InitialWindow} {
+		p := newPair(t)
+		client, server := p.connect(1)
+		for range 4 {
+			client.Write(p.now, make([]byte, InitialWindow/4), prompt)
+			p.pass(p.site)
+			p.now += interval
+			p.read(server)
+			p.pass(p.hub)
+		}
+		if server.in.window != want {
+			t.Errorf("with a quarter of the window every %v, it is %d bytes, want %d", interval, server.in.window, want)
+		}
+	}
+}
+
 // The server's last bytes, such as a TLS close_notify, travel in a frame that nothing acknowledges.
 func TestClosedStreamReservesMemoryOnlyForALargeBuffer(t *testing.T) {
 	p := newPair(t)
