@@ -57,7 +57,7 @@ func TestBenchLinks(t *testing.T) {
 // downloadRounds is how often each of links.Downloads is measured, each time in labs of its own.
 const downloadRounds = 3
 
-// selectLinkCells returns the matrix, followed by the rounds of each download with the first load.
+// selectLinkCells returns the matrix, followed by the throttled links and the rounds of each download with the first load.
 func selectLinkCells(t *testing.T) (cells []*linkCell) {
 	loads := slices.DeleteFunc(slices.Clone(links.Loads), func(l links.Load) bool { return !matchesWhole(t, *linksLoads, l.Name) })
 	for _, profile := range links.Profiles {
@@ -65,6 +65,11 @@ func selectLinkCells(t *testing.T) (cells []*linkCell) {
 			if matchesWhole(t, *linksProfiles, profile.Name) && (i > 0 || !slices.Contains(links.Downloads, profile)) {
 				cells = append(cells, &linkCell{profile: profile, load: load})
 			}
+		}
+	}
+	for _, profile := range links.Throttled {
+		if matchesWhole(t, *linksProfiles, profile.Name) && len(loads) > 0 {
+			cells = append(cells, &linkCell{profile: profile, load: loads[0]})
 		}
 	}
 	for _, profile := range links.Downloads {

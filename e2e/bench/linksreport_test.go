@@ -68,7 +68,7 @@ func (c *linkCell) misses() (missed []string) {
 	if !c.profile.Download && c.sheaf.BytesPerHour() > budget {
 		missed = append(missed, "bytes")
 	}
-	if slices.Contains(links.Downloads, c.profile) && c.downloadRatio() < links.DownloadTarget {
+	if slices.Contains(slices.Concat(links.Downloads, links.Throttled), c.profile) && c.downloadRatio() < links.DownloadTarget {
 		missed = append(missed, "download")
 	}
 	return missed

@@ -59,6 +59,7 @@ func (r *linkRun) start() {
 	r.endRelay = r.lab.CountingRelay(lab.Link{
 		Delay: link.Delay, Jitter: link.Jitter, Loss: link.Loss, Rate: link.Rate, Backlog: link.TransmissionTime(link.Queue),
 		Uplink: r.profile.Uplink, Outages: r.profile.Outages(r.warmup, r.warmup+r.duration), OutageLength: r.profile.Outage,
+		Policer: link.Policer,
 	})
 	r.began = time.Now()
 	switch r.way {

@@ -33,6 +33,7 @@ type Link struct {
 	Jitter       time.Duration   // Jitter is the maximum extra delay. Frames stay in order.
 	Outages      []time.Duration // Outages lists when the link goes down, from the relay's start.
 	OutageLength time.Duration
+	Policer      netem.Policer
 }
 
 const maxLate = 100 * time.Millisecond
@@ -43,7 +44,7 @@ type LinkCounts struct{ Carried, Lost, Full, Filtered, Thin, OutageBytes int64 }
 // model returns the link's parameters for the emulator.
 func (w *Link) model() netem.Link {
 	queue := int(math.Round(w.Backlog.Seconds() * float64(w.Rate) / 8))
-	return netem.Link{Delay: w.Delay, Jitter: w.Jitter, Rate: w.Rate, Queue: queue, Loss: w.Loss}
+	return netem.Link{Delay: w.Delay, Jitter: w.Jitter, Rate: w.Rate, Queue: queue, Loss: w.Loss, Policer: w.Policer}
 }
 
 func relay(w Link) (*LinkCounts, error) {

@@ -21,6 +21,16 @@ type Link struct {
 	Rate   int           // Rate is in bits of IP packets per second. Zero means unlimited.
 	Queue  int           // Queue is the size of the tail-drop buffer in bytes. Zero means unlimited.
 	Loss   float64       // Loss is the probability that a packet is lost.
+
+	// Policer drops packets before they enter the buffer, as the operator of a throttled SIM does.
+	Policer Policer
+}
+
+// A Policer is a token bucket that drops the packets which exceed it, and delays none. The zero value
+// drops nothing.
+type Policer struct {
+	Rate  int // Rate is in bits of IP packets per second.
+	Burst int // Burst is the size of the bucket in bytes.
 }
 
 // RTT returns the longest round trip of the unloaded link, without transmission time and Tail.
@@ -59,6 +69,9 @@ func (l Link) String() string {
 	}
 	if l.Loss > 0 {
 		s += fmt.Sprintf(", %.2g %% loss", 100*l.Loss)
+	}
+	if l.Policer.Rate > 0 {
+		s += fmt.Sprintf(", policed to %g kbit/s", float64(l.Policer.Rate)/1000)
 	}
 	return s
 }

@@ -104,3 +104,16 @@ func TestRelayCountsAndRebinds(t *testing.T) {
 		t.Errorf("counted %d packets and %d bytes, want 4 and 128", packets, bytes)
 	}
 }
+
+func TestPolicerDropsWithoutDelay(t *testing.T) {
+	q, link := NewQueue(seeded()), Link{Delay: ms, Policer: Policer{Rate: 8000, Burst: 2000}}
+	for i, c := range []struct {
+		at   time.Duration
+		size int
+		want error
+	}{{0, 2001, ErrFull}, {0, 2000, nil}, {100 * ms, 101, ErrFull}, {100 * ms, 100, nil}, {time.Hour, 2001, ErrFull}} {
+		if delay, err := q.Send(link, time.Unix(1, 0).Add(c.at), c.size); err != c.want || err == nil && delay != ms {
+			t.Errorf("packet %d: got %v after %v, want %v", i, err, delay, c.want)
+		}
+	}
+}

@@ -11,8 +11,8 @@ import (
 )
 
 // A Link describes each direction of a symmetric link that keeps packets in order. Its fields are
-// the one-way Delay, the maximum Jitter, the Rate in bits per second, the Queue in bytes, and the
-// probability of Loss.
+// the one-way Delay, the maximum Jitter, the Rate in bits per second, the Queue in bytes, the
+// probability of Loss, and a Policer with a Rate and a Burst.
 type Link = netem.Link
 
 // A Profile is a link together with the conditions on it.
@@ -44,6 +44,17 @@ var Downloads = []Profile{
 	geoBulk,
 	{Name: "thin64", Link: broadband, Uplink: 64e3, Download: true},
 	{Name: "thin24", Link: broadband, Uplink: 24e3, Download: true},
+}
+
+// Throttled lists the links of a SIM that has used up its quota. A download must reach [DownloadTarget] on them too.
+var Throttled = []Profile{
+	{Name: "throttled16", Link: throttled(16e3), Download: true},
+	{Name: "throttled64", Link: throttled(64e3), Download: true},
+}
+
+// throttled returns a cellular link with a policer, whose bucket holds one second and 4 kB.
+func throttled(rate int) Link {
+	return Link{Delay: 35 * ms, Rate: 5e6, Queue: 190e3, Policer: netem.Policer{Rate: rate, Burst: rate/8 + 4096}}
 }
 
 // DownloadTarget is the lowest acceptable rate of a download, relative to plain forwarding.
