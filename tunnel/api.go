@@ -110,6 +110,10 @@ type Volume = socket.Volume
 //	Pace     int     // the rate at which to fill the window, in bytes per second
 //	Silent   bool    // The peer has stopped answering.
 //
+//	Policed   bool // The path drops whatever exceeds a rate.
+//	Receiving bool // Large packets are arriving from the peer.
+//	Repairing bool // A lost part of a transfer holds up the lane. Only Lane.Path sets it.
+//
 //	Timeout() time.Duration
 //	ReceiptInterval() time.Duration
 //	TransmitTime(bytes int) time.Duration

@@ -140,7 +140,14 @@ func (l *Lane) RemoteAddr() net.Addr { return l.conn.RemoteAddr() }
 func (l *Lane) RTT() time.Duration { return l.conn.path().RTT }
 
 // Path returns the current estimates for the lane's connection. It makes no system call.
-func (l *Lane) Path() Path { return pathOf(l.conn) }
+func (l *Lane) Path() Path {
+	path := pathOf(l.conn)
+	if s, ok := l.stream.(*quicStream); ok {
+		t := s.transfer.Load()
+		path.Repairing = t != nil && t.Repairing()
+	}
+	return path
+}
 
 // PathChanged receives a token when Path.Silent changes and, over QUIC, when an
 // acknowledgement arrives. The lanes of a class share the channel.

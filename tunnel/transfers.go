@@ -58,6 +58,7 @@ func (c *quicConn) receiveTransfer(class uint8, packet []byte) {
 		k := t.Receive(packet)
 		if k == transfer.Data {
 			c.peer.activity.dataArrived()
+			c.monitor.ReceivedChunk(len(packet))
 		}
 		c.classify(socket.Received, k, len(packet))
 	}

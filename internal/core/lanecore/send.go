@@ -34,6 +34,7 @@ func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	e.packetsBlocked = e.takePackets(now, g)
 	e.segmentsBlocked = false
 	if e.wantsSegments(now) {
+		e.sendSparseSegments(now, g)
 		e.segmentsBlocked = e.takeSegments(now, g)
 	}
 
@@ -115,6 +116,19 @@ func (e *End) wantsSegments(now time.Duration) bool {
 	frameAt, _ := e.FrameDue()
 	leavesAnyway := min(frameAt, e.channel.answerAt()) <= now
 	return leavesAnyway || e.streams.Deadline() <= now
+}
+
+// sendSparseSegments gives sparse streams a frame of their own behind a policer. In a transfer's frame they
+// would wait for its packets, which leave up to a second apart and are often lost.
+func (e *End) sendSparseSegments(now time.Duration, g grant) {
+	if !e.path.Policed || !g.admitsBacklog() {
+		return
+	}
+	g.sparseOnly = true
+	hasBacklog := e.takeSegments(now, g)
+	if hasBacklog && e.framer.segments > 0 {
+		e.flush(now, aggregate.FlushFull)
+	}
 }
 
 // takeSegments moves the segments that wait into frames. It reports whether some had to stay behind

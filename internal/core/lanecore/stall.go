@@ -54,7 +54,8 @@ func (t *StallTimer) Check(now time.Duration, p tunnel.Path) bool {
 	switch {
 	case p.Silent:
 		t.score = 0
-	case p.InFlight > 0:
+	case p.Repairing: // The awaited data cannot have been read yet.
+	case p.InFlight > 0, p.Receiving:
 		t.score++
 	default:
 		t.score += busyDiscount

@@ -32,6 +32,9 @@ const (
 type backoff struct {
 	excess int // excess is by how many bytes the recent losses exceed one in heavyLoss.
 
+	policed      bool // policed is set if the last round ended before policedUntil.
+	repeated     bool // repeated is set if its loss was heavy although a policer was already assumed.
+	severe       bool // severe is set once repeated loss has taken three quarters of a round, as no queue does.
 	policedUntil time.Time
 	policedShare float64 // policedShare is a third of the window that got through the policer.
 
@@ -40,22 +43,35 @@ type backoff struct {
 	reno       float64   // reno is the window that NewReno would have reached.
 }
 
+// expire forgets a policer that has caused no heavy loss for policerMemory.
+func (b *backoff) expire(now time.Time) {
+	b.policed = now.Before(b.policedUntil)
+	b.severe = b.severe && b.policed
+}
+
 // congested reports whether the losses of a round mean congestion. The argument
 // used is the round's bytes in flight.
 func (b *backoff) congested(now time.Time, r round, used float64) bool {
 	b.excess = max(b.excess+r.lost-r.bytes/heavyLoss, 0)
-	if b.excess > lossMargin {
-		b.excess, b.policedUntil, b.policedShare = 0, now.Add(policerMemory), used*r.delivered()/3
+	isHeavy := b.excess > lossMargin
+	b.repeated = isHeavy && b.policed
+	if isHeavy {
+		b.excess, b.policed = 0, true
+		b.severe = b.severe || b.repeated && r.lost > max(3*r.bytes, lossMargin)
+		b.policedUntil, b.policedShare = now.Add(policerMemory), used*r.delivered()/3
 		return true
 	}
-	policed := now.Before(b.policedUntil) && used > b.policedShare
-	return r.lost > 0 && (r.lostInQueue || policed)
+	return r.lost > 0 && (r.lostInQueue || b.policed && used > b.policedShare)
 }
 
 // reduce returns the new window after congestion with used bytes in flight.
 func (b *backoff) reduce(now time.Time, r round, used float64) float64 {
 	b.reduced, b.peak = now, used*max(r.delivered(), 0.5)
 	b.from = max(b.peak*cubicBeta, used/2)
+	if b.repeated {
+		// Halving has not helped. A throttled SIM has a hundredth of its former rate.
+		b.from = min(b.from, max(used*r.delivered(), fullPacket))
+	}
 	b.reno = b.from
 	return b.from
 }
@@ -66,7 +82,7 @@ func (b *backoff) ceiling(now time.Time, size float64) float64 {
 		return maxWindow
 	}
 	b.reno += cubicAlpha * fullPacket
-	if now.Before(b.policedUntil) {
+	if b.policed {
 		// A policer drops TCP's bursts and spares paced packets, so this window sees fewer losses
 		// than a TCP flow beside it. It makes up for that by growing no faster than NewReno. A TCP flow
 		// of a few packets waits for a timeout after most losses, and grows more slowly still.

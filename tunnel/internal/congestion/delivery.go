@@ -8,6 +8,7 @@ type SentDatagram struct {
 	sent        time.Time
 	size, ahead int
 	delivered   int64
+	train       train
 }
 
 // Sent returns when the datagram left, or the zero time for the zero value.
@@ -41,7 +42,7 @@ type Delivery struct {
 
 // RecordDatagram records a datagram whose IP packet has the given size.
 func (e *Estimator) RecordDatagram(now time.Time, size int) SentDatagram {
-	f := SentDatagram{now, size, e.ahead(now), e.delivered}
+	f := SentDatagram{now, size, e.ahead(now), e.delivered, e.train.add(now, size, e.path)}
 	e.path.InFlight += size
 	return f
 }
@@ -73,9 +74,11 @@ func (e *Estimator) RecordDelivery(now time.Time, d Delivery) {
 		r, rtt := &e.window.round, e.forward(now, d.RTT)
 		r.paced, r.most, r.wait = true, max(r.most, rtt), d.ReturnQueue+e.path.ReceiptInterval()
 		r.excess = max(r.excess, rtt-e.path.MinRTT)
-		e.window.arrived(now, record{Packet: Packet{Size: f.size}, sent: f.sent, ahead: f.ahead}, rtt)
-		e.rate.add(int(e.delivered-f.delivered), f.size, now.Sub(f.sent))
-		e.path.Rate = e.rate.estimate(e.path.MinRTT)
+		newest := record{Packet: Packet{Size: f.size}, sent: f.sent, ahead: f.ahead, train: f.train}
+		e.rate.add(newest, int(e.delivered-f.delivered), now.Sub(f.sent))
+		e.capacity = e.rate.estimate(e.path.MinRTT)
+		e.window.arrived(now, newest, rtt)
+		e.window.slowStart(d.Arrived.bytes, e.capacity)
 		e.publishWindow()
 	}
 }

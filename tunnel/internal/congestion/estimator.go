@@ -51,6 +51,7 @@ type record struct {
 	sent      time.Time
 	delivered int64     // The estimator's count of delivered bytes when the packet was sent.
 	ahead     int       // The bytes that were in flight when it was sent.
+	train     train     // The train that ends with this packet.
 	missed    time.Time // When the window counted the packet as lost, or zero.
 	overtaken bool      // A later packet was acknowledged, so this one is lost or reordered.
 }
@@ -66,6 +67,8 @@ type Estimator struct {
 	moved       time.Time // Packets that were sent before this time took another path.
 	delivered   int64
 	rate        rateFilter
+	capacity    int // capacity is the latest estimate of rate.
+	train       train
 	window      window
 	lossSamples int // The number of packets in the loss average, up to lossWindow.
 
@@ -112,10 +115,12 @@ func (e *Estimator) Sent(now time.Time, p Packet) {
 		e.removeFromFlight(&e.history[0])
 		e.history = e.history[1:]
 	}
-	e.history = append(e.history, record{Packet: p, sent: now, delivered: e.delivered, ahead: e.ahead(now)})
+	r := record{Packet: p, sent: now, delivered: e.delivered, ahead: e.ahead(now)}
 	if !p.Withheld {
+		r.train = e.train.add(now, p.Size, e.path)
 		e.path.InFlight += p.Size
 	}
+	e.history = append(e.history, r)
 	if e.awaiting.IsZero() {
 		e.awaiting = now
 	}
@@ -178,8 +183,14 @@ func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 }
 
 func (e *Estimator) publishWindow() {
-	e.path.Window = e.window.limit(e.path.Rate)
-	e.path.Pace = e.window.pace(e.path)
+	p := &e.path
+	p.Window = e.window.limit(e.capacity)
+	p.Pace = e.window.pace(*p)
+	p.Rate, p.Policed = e.capacity, e.window.isPoliced()
+	if p.Policed {
+		// A policer passes single packets at the speed of the link, so the samples do not show its rate.
+		p.Rate = min(p.Rate, p.Pace)
+	}
 }
 
 // discard removes history[from:to] by moving the shorter side.
@@ -223,8 +234,8 @@ func (e *Estimator) arrived(now time.Time, r record, ack Ack) {
 		rtt -= delay
 	}
 	e.sample(now, rtt)
-	e.rate.add(int(e.delivered-r.delivered), r.Size, rtt)
-	e.path.Rate = e.rate.estimate(e.path.MinRTT)
+	e.rate.add(r, int(e.delivered-r.delivered), rtt)
+	e.capacity = e.rate.estimate(e.path.MinRTT)
 }
 
 // sample updates the round-trip estimates as in RFC 9002 section 5.3.

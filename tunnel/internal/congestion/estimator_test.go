@@ -116,3 +116,20 @@ func TestQueueOfUntrackedDatagramsIsNotTheBaseDelay(t *testing.T) {
 		t.Errorf("a timeout later, the base is %v", x.window.base)
 	}
 }
+
+// The later packets of a burst wait for the earlier ones, which does not make the link any slower.
+func TestRateOfABurst(t *testing.T) {
+	const rtt, rate = time.Second, 40_000
+	var x exchange
+	x.round(rtt, 50)
+	for range 8 {
+		x.send(1000)
+	}
+	for n := int64(1); n <= 8; n++ {
+		arrival := x.now.Add(1 + rtt + Path{Rate: rate}.TransmitTime(int(n)*1000))
+		x.Acked(arrival, Ack{Largest: n + 1, Covers: func(int64) bool { return true }})
+	}
+	if got := x.Path().Rate; math.Abs(float64(got-rate)) > 1 {
+		t.Errorf("the rate is %d, want %d", got, rate)
+	}
+}

@@ -29,6 +29,12 @@ type Path struct {
 	Pace int
 	// Silent reports that the peer has stopped answering. Its lanes stay open.
 	Silent bool
+	// Policed reports that the path has lately dropped whatever exceeded a rate. Rate is then at most Pace.
+	Policed bool
+	// Receiving reports that large packets are arriving from the peer. Its answers may wait behind them.
+	Receiving bool
+	// Repairing reports that a lost part of a transfer holds up the lane, in either direction.
+	Repairing bool
 }
 
 const (

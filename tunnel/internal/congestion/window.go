@@ -19,6 +19,9 @@ const (
 	// minWindow is less than a packet, since one packet per round trip can exceed
 	// a policer's rate. Pacing enforces such a window.
 	minWindow = fullPacket / 8
+	// On a short path even that exceeds a throttled SIM's rate. The window may then fall to minRate, in bytes
+	// per second, but not below tinyWindow, from which policedGrowth still adds a byte.
+	minRate, tinyWindow = 1600, 16
 	// maxWindow is as much as the history can hold.
 	maxWindow = maxPackets * fullPacket
 	// targetDelay is how long a standing queue at the bottleneck may be. It keeps the link
@@ -61,6 +64,7 @@ type window struct {
 	shortest time.Duration // shortest is the least round trip of the path.
 	backoff  backoff
 	shrunk   bool // shrunk is set if the last round's losses reduced the size.
+	hasQueue bool // hasQueue is set if the last round was self-clocked.
 	round    round
 
 	jitter   time.Duration    // jitter is the mean difference between unloaded round trips.
@@ -90,10 +94,13 @@ type round struct {
 // delivered returns the fraction of the round's bytes that arrived. It leaves out one lost packet,
 // which would be most of a small round.
 func (r round) delivered() float64 {
-	return float64(r.bytes) / float64(max(r.bytes+max(r.lost-fullPacket, 0), 1))
+	if r.lost <= fullPacket {
+		return 1
+	}
+	return float64(r.bytes) / float64(r.bytes+r.lost-fullPacket)
 }
 
-// limit returns the value of Path.Window. Until traffic has filled the window, its size
+// limit returns the value of Path.Window. Until traffic uses the window, its size
 // follows the estimated rate in bytes per second.
 func (w *window) limit(rate int) int {
 	if !w.tested && rate > 0 {
@@ -142,6 +149,28 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	}
 }
 
+// slowStart grows the window with each receipt of a transfer that has not met the link's limit yet (RFC 5681
+// section 3.1). A round's samples describe the window of the round before, so the steps at the end of each
+// round would double it only in every second one. A passing queue shows that the rate, in bytes per second,
+// is the link's capacity.
+func (w *window) slowStart(acked, rate int) {
+	r := w.round
+	hasMetLimit := w.caution > 0 || w.gentle > 0 || w.draining || r.lost > 0 || !w.backoff.reduced.IsZero()
+	if hasMetLimit || r.samples == 0 || r.least >= w.base+w.target()/2 {
+		return
+	}
+	size := float64(min(w.size+acked, 2*r.peak, maxWindow))
+	if w.hintsAtQueue(r) {
+		size = min(size, float64(rate)*w.base.Seconds())
+	}
+	if int(size) > w.size {
+		w.size, w.tested = int(size), true
+	}
+}
+
+// target returns how long a standing queue may be.
+func (w *window) target() time.Duration { return max(targetDelay, w.noise()) }
+
 // noise returns how far jitter alone can move a round trip from the base.
 func (w *window) noise() time.Duration { return 3 * w.jitter }
 
@@ -172,6 +201,8 @@ func (w *window) adjust(now time.Time, r round) {
 		w.jitter = min(w.jitter, r.excess/2)
 	}
 	w.base = min(w.base, mean+w.noise())
+	w.backoff.expire(now)
+	w.hasQueue = w.selfClocked(r)
 	w.sinceDrain++
 	if w.draining && w.sinceDrain > drainRounds {
 		w.base, w.draining = r.least, false
@@ -187,7 +218,7 @@ func (w *window) adjust(now time.Time, r round) {
 	capacity := max(rate, w.lastRate)
 	w.rate, w.lastRate = w.rate+(rate-w.rate)/4, rate
 	w.tested, w.bestRate = true, max(w.bestRate, w.rate)
-	target := max(targetDelay, w.noise())
+	target := w.target()
 	if w.shrunk { // This round's packets were sent before the reduction.
 		w.shrunk = false
 		return
@@ -239,7 +270,7 @@ func (w *window) adjust(now time.Time, r round) {
 
 // shrink reduces the window after congestion.
 func (w *window) shrink(now time.Time, r round, used float64) {
-	least := minWindow
+	least := min(max(int(minRate*w.base.Seconds()), tinyWindow), minWindow)
 	if w.selfClocked(r) {
 		least = min(w.size, queuedWindow)
 	}
@@ -253,8 +284,17 @@ func (w *window) shrink(now time.Time, r round, used float64) {
 
 // selfClocked reports whether the bottleneck has a queue, from any flow.
 // Queueing delay then slows even the smallest window, whereas a policer adds no
-// delay.
-func (w *window) selfClocked(r round) bool { return r.least > w.shortest*5/4 }
+// delay. Another flow's queue also looks like jitter, so jitter is allowed for only after losses that no queue causes.
+func (w *window) selfClocked(r round) bool {
+	limit := w.shortest * 5 / 4
+	if w.backoff.severe {
+		limit += w.noise()
+	}
+	return r.least > limit
+}
+
+// isPoliced reports whether heavy loss has lately come from a bottleneck without a queue.
+func (w *window) isPoliced() bool { return w.backoff.policed && !w.hasQueue }
 
 // queued reports whether a round trip shows a queue at which CoDel would drop packets.
 func (w *window) queued(rtt time.Duration) bool {
@@ -279,14 +319,18 @@ func (w *window) restart(now time.Time) {
 // first sign of a queue suspends the doubling, as in HyStart++ (RFC 9406), because a step shows only
 // in the round after next.
 func (w *window) pacedGrowth(r round, used float64) float64 {
-	idle := w.base + w.noise()
-	queued := r.most > idle+targetDelay/2 && r.sum/time.Duration(r.samples) > idle+targetDelay/4
-	if queued && used > initialWindow/2 { // A smaller window fits in one QUIC burst.
+	if w.hintsAtQueue(r) && used > initialWindow/2 { // A smaller window fits in one QUIC burst.
 		w.gentle = max(w.gentle, hintRounds+1)
 	}
 	w.gentle = max(w.gentle-1, 0)
 	if w.gentle > 0 {
 		return used * 5 / 4
 	}
-	return 2 * used
+	return used + min(used, float64(r.bytes)) // A round may consist of a single packet (RFC 3465).
+}
+
+// hintsAtQueue reports whether some of a transfer's round trips show a queue.
+func (w *window) hintsAtQueue(r round) bool {
+	idle := w.base + w.noise()
+	return r.most > idle+targetDelay/2 && r.sum/time.Duration(r.samples) > idle+targetDelay/4
 }

@@ -63,7 +63,7 @@ func (g *gate) withholds(now time.Time, path congestion.Path, size int, needed b
 		if first {
 			g.decide(now, path)
 		}
-		large := size > socket.MaxPayload/2
+		large := size > largePacket
 		// quic-go repeats a lone packet twice and tracks only the second copy.
 		duplicate := first && g.lone && large
 		surplus := first && !large && g.timeouts > pairedTimeouts

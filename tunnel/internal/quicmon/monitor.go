@@ -26,6 +26,14 @@ import (
 // small packets that would give the estimator its evidence.
 const maxReleases = 6
 
+const (
+	// A packet of more than largePacket bytes is probably part of a backlog.
+	largePacket = socket.MaxPayload / 2
+	// receivingTime is how long the peer counts as sending that backlog. A full packet takes as long on the
+	// slowest supported link.
+	receivingTime = 2 * time.Second
+)
+
 // Events is a set of things that happened on a connection.
 type Events uint8
 
@@ -64,6 +72,7 @@ type Monitor struct {
 	estimator  congestion.Estimator
 	gate       gate
 	heard      time.Time
+	heardLarge time.Time // When the last large packet with a lane's bytes arrived.
 	pinged     time.Time
 	released   time.Time
 	releases   int // This many packets were released since the last acknowledgement.
@@ -88,7 +97,9 @@ func (m *Monitor) Snapshot() Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := &m.estimator
-	return Snapshot{e.Path(), e.Awaiting(), m.heard, e.Sampled(), e.BlackHole() || m.releases > maxReleases}
+	path := e.Path()
+	path.Receiving = time.Since(m.heardLarge) < receivingTime
+	return Snapshot{path, e.Awaiting(), m.heard, e.Sampled(), e.BlackHole() || m.releases > maxReleases}
 }
 
 // Estimates returns the path, and the size of quic-go's congestion window.
@@ -128,6 +139,15 @@ func (m *Monitor) RecordDelivery(now time.Time, d congestion.Delivery) {
 	m.mu.Unlock()
 	if report != nil {
 		report(Acked)
+	}
+}
+
+// ReceivedChunk records that a new chunk of the given size has arrived outside QUIC.
+func (m *Monitor) ReceivedChunk(size int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if size > largePacket {
+		m.heardLarge = time.Now()
 	}
 }
 
@@ -249,6 +269,9 @@ func (m *Monitor) received(now time.Time, e *qlog.PacketReceived) Events {
 		events |= Advanced
 	}
 	m.heard = now
+	if e.Raw.Length > largePacket && slices.ContainsFunc(e.Frames, isFrame[qlog.StreamFrame]) {
+		m.heardLarge = now
+	}
 	if m.gate.suspended {
 		m.estimator.Outage(now)
 	}
@@ -283,7 +306,7 @@ func spaceOf(h qlog.PacketHeader) int {
 	return 2
 }
 
-func isFrame[F qlog.AckFrame | qlog.DatagramFrame | qlog.PathChallengeFrame](f qlog.Frame) bool {
+func isFrame[F qlog.AckFrame | qlog.DatagramFrame | qlog.PathChallengeFrame | qlog.StreamFrame](f qlog.Frame) bool {
 	_, ok := f.Frame.(*F)
 	return ok
 }

@@ -149,3 +149,27 @@ func TestWindowStartsAgainOnANewPath(t *testing.T) {
 		})
 	}
 }
+
+func TestReceivingFollowsLargePackets(t *testing.T) {
+	for name, receive := range map[string]func(*Monitor, int){
+		"chunk": (*Monitor).ReceivedChunk,
+		"stream": func(m *Monitor, size int) {
+			m.RecordEvent(qlog.PacketReceived{Raw: qlog.RawInfo{Length: size}, Frames: []qlog.Frame{{Frame: &qlog.StreamFrame{}}}})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newSender().Monitor
+			for _, c := range []struct {
+				size  int
+				after time.Duration
+				want  bool
+			}{{largePacket, 0, false}, {largePacket + 1, receivingTime - 1, true}, {largePacket + 1, receivingTime, false}} {
+				receive(m, c.size)
+				time.Sleep(c.after)
+				if got := m.Snapshot().Path.Receiving; got != c.want {
+					t.Errorf("%v after a %s of %d bytes, receiving is %v", c.after, name, c.size, got)
+				}
+			}
+		})
+	}
+}

@@ -14,11 +14,12 @@
 // A chunk that a receipt shows to be lost is sent again. When receipts stop, one chunk is repeated
 // on the stream. QUIC and the tunnel's state machine therefore deal with outages, address changes
 // and MTU black holes, as they do for small writes. If the stream works and datagrams do not, the
-// stream takes over for a while.
+// stream takes over for a while. A [marker] keeps a policer from being mistaken for that.
 //
 // # Limitations
 //
 //   - Each direction buffers at most 4 MiB, which limits the rate to that much per round trip.
 //   - The window ignores light loss on a path without a queue. It takes more than 10 % for congestion, even
 //     if that loss is random, and is then no faster than TCP.
+//   - When a policer begins, later writes wait until it has let through all that was in flight.
 package transfer

@@ -96,6 +96,13 @@ func (r *reader) addChunk(offset int64, b []byte) Kind {
 	return Data
 }
 
+func (r *reader) hasGap() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	held := r.in.held
+	return len(held) > 0 && held[len(held)-1].from > r.in.read
+}
+
 // schedule starts the timer if a receipt is owed. The caller holds mu.
 func (r *reader) schedule() {
 	if !r.in.owed || r.scheduled || r.stopped {

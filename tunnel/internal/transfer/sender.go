@@ -30,6 +30,7 @@ type chunk struct {
 	span
 	datagram congestion.SentDatagram
 	state    chunkState
+	markers  uint8 // markers counts the bytes at its end that have served as markers.
 }
 
 type chunkState uint8
@@ -69,6 +70,7 @@ type sender struct {
 	// overtaker is the send time of the newest acknowledged chunk. Chunks sent
 	// before it count as lost at lossAt, if that is set.
 	overtaker, lossAt time.Time
+	lostUntil         int64 // lostUntil is the end of the last chunk that was ever lost.
 
 	progress  time.Time // progress is when the timeout last started.
 	probed    time.Time // probed is when the unanswered probe was sent, or zero.
@@ -76,6 +78,7 @@ type sender struct {
 	probeSent time.Time // probeSent is when the last probe was sent, answered or not.
 	pause     time.Duration
 	paused    time.Time // paused is when the pause ends.
+	marker    marker
 	returns   returnPath
 }
 
@@ -147,12 +150,15 @@ func (s *sender) ready(p congestion.Path) bool {
 
 // nextChunk returns the next chunk that is due, and counts it as sent.
 func (s *sender) nextChunk(now time.Time, p congestion.Path) (_ span, again, ok bool) {
+	if m, ok := s.marker.take(now, s.path, s.chunks); ok {
+		return m, true, true
+	}
 	if !s.ready(p) || s.paced.After(now.Add(burstTime)) {
 		return span{}, false, false
 	}
 	c := &s.chunks[s.next]
 	size := s.headers + overhead + c.len()
-	if s.waiting == len(s.chunks) {
+	if s.inFlight == 0 {
 		s.progress = now
 	}
 	if now.After(s.paced) {
@@ -194,6 +200,11 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 		}
 		s.settle(c)
 		s.progress, s.probed, s.probes, s.pause = now, time.Time{}, 0, 0
+		s.marker.chunkArrived()
+	}
+	if sent, ok := s.marker.answeredBy(r); ok {
+		d.Newest, d.RTT = sent, max(now.Sub(sent.Sent())-r.delay, time.Microsecond)
+		s.progress, s.probed = now, time.Time{}
 	}
 
 	var overtaken time.Time // Chunks that were sent before this time are lost.
@@ -220,6 +231,9 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 	s.path.RecordDelivery(now, d)
 }
 
+// isRepairing reports whether a chunk that was lost has not arrived yet.
+func (s *sender) isRepairing() bool { return len(s.chunks) > 0 && s.chunks[0].from < s.lostUntil }
+
 // wasSentBefore reports whether the chunk is in flight and was sent before the given time.
 func (c chunk) wasSentBefore(t time.Time) bool {
 	return c.state == inFlight && c.datagram.Sent().Before(t)
@@ -232,6 +246,7 @@ func (s *sender) lose(d *congestion.Delivery, before time.Time, below int64) {
 		c := &s.chunks[i]
 		if c.from < below && c.wasSentBefore(before) {
 			d.Lost.Add(c.datagram)
+			s.lostUntil = max(s.lostUntil, c.to)
 			s.inFlight -= c.len()
 			c.state, s.waiting, s.next = waiting, s.waiting+1, min(s.next, i)
 		}
@@ -266,12 +281,20 @@ func (s *sender) expiry(p congestion.Path) time.Time {
 	if !s.lossAt.IsZero() {
 		return s.lossAt
 	}
-	return s.progress.Add(p.Timeout() + p.ReceiptInterval() + p.TransmitTime(2*maxChunk))
+	since := s.progress
+	if s.inFlight == 0 && s.paced.After(since) {
+		since = s.paced // No receipt is due before the next chunk has left.
+	}
+	if !p.Policed { // A policer delays nothing that it passes.
+		since = since.Add(p.TransmitTime(2 * maxChunk))
+	}
+	return since.Add(p.Timeout() + p.ReceiptInterval())
 }
 
 // expire retransmits chunks that later ones have overtaken. If a receipt is
-// overdue, it sends a probe, unless QUIC is still trying to deliver the
-// previous one.
+// overdue, it sends a marker and a probe, unless QUIC is still trying to deliver the
+// previous probe. Behind a policer the marker goes alone, because QUIC would
+// repeat the probe without any pacing.
 func (s *sender) expire(now time.Time) {
 	s.progress = now
 	if !s.lossAt.IsZero() {
@@ -282,6 +305,12 @@ func (s *sender) expire(now time.Time) {
 		return
 	}
 	if !s.probed.IsZero() && !s.path.AckedSince(s.probed) {
+		return
+	}
+	p, _ := s.path.Estimates()
+	isPoliced := s.marker.suspectsPolicer(p)
+	hasMarker := s.marker.place(s.chunks)
+	if isPoliced && hasMarker {
 		return
 	}
 	s.probes++

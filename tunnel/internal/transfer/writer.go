@@ -88,8 +88,9 @@ func (w *writer) accept(now time.Time, p []byte, starved *time.Time) int {
 	asRecord, asChunks := w.out.room()
 	usable := !w.cfg.StreamOnly && path.Pace > 0 && !now.Before(w.out.paused)
 	bulky := len(p) > smallWrite || len(w.out.chunks) > 0
-	// QUIC sends at least two packets in a round trip, so only chunks can keep to a smaller window.
-	exceedsQUIC := path.InFlight+len(p) > min(quicWindow, transferFlight) || path.Window < socket.MaxPayload
+	// QUIC sends at least two packets in a round trip, so only chunks can keep to a smaller window or to
+	// a policer's rate.
+	exceedsQUIC := path.InFlight+len(p) > min(quicWindow, transferFlight) || path.Window < socket.MaxPayload || path.Policed
 	transfer := usable && bulky && exceedsQUIC
 	if transfer && asChunks > 0 {
 		n := int(min(int64(len(p)), asChunks))
@@ -272,6 +273,12 @@ func (w *writer) receive(r receipt) {
 	w.out.receive(time.Now(), r, path)
 	w.schedule()
 	w.wake()
+}
+
+func (w *writer) isRepairing() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.out.isRepairing()
 }
 
 func (w *writer) close(finish func()) {
