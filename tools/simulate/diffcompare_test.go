@@ -3,7 +3,6 @@
 package simulate
 
 import (
-	"math/bits"
 	"slices"
 	"time"
 )
@@ -138,7 +137,7 @@ func (l *timeline) allowance(e *event) time.Duration {
 	// The messages that are under way together share the link in another order, and reach a slow reader closer
 	// together.
 	bytes := l.backlog(e.began, e.until())
-	most += l.Link.TransmissionTime(bytes*5/4) + time.Duration(l.extraRoundTrips(bytes))*l.Link.RTT()
+	most += l.Link.TransmissionTime(bytes * 5 / 4)
 	most += l.duplication(e.began, e.until())
 	if e.readyAt > e.began || e.ended == 0 {
 		most += max(e.readyAt, onlyIf(e.ended == 0, e.observer().readyAt), e.began) - e.began
@@ -146,15 +145,4 @@ func (l *timeline) allowance(e *event) time.Duration {
 	// A host that falls silent is noticed up to a minute later. A broker's keepalive runs from the hub's last ping.
 	a := e.sender.attempt
 	return most + onlyIf(e.category == death, max(minute, onlyIf(isMQTT(a.Dialect), a.parties[clientRole].pingedFor())))
-}
-
-// extraRoundTrips returns how many more round trips than over a plain link a burst may take. A connection's credit
-// doubles with each one, as a TCP window does. On a slow link, the congestion window takes the time that a full
-// packet needs for a queue, and hardly grows at first.
-func (l *timeline) extraRoundTrips(bytes int) int {
-	const firstWindow, shortQueue = 5000, 12 * ms
-	if l.Link.TransmissionTime(linkMTU) > shortQueue {
-		return bytes / firstWindow
-	}
-	return bits.Len(uint(bytes / firstWindow))
 }
