@@ -61,7 +61,8 @@
 //
 //	part                  scenarios
 //	metered, packet       load, idle, crash, restart, full
-//	sitetls, hubtls       load, records, crash
+//	sitetls, hubtls       load, crash
+//	bigtls                records
 //	limited               pause30, pause5, pause120, crash
 //	large                 load, pause5, pause120, crash
 //	nat                   crash

@@ -80,9 +80,9 @@ func fleetSetups() []fleetSetup {
 		load, {"idle", (*fleetBench).measureIdle}, crash, {"restart", (*fleetBench).measureRestarts}, {"full", (*fleetBench).measureFull},
 	}
 	short, medium, long := pauseScenario(5*time.Second), pauseScenario(30*time.Second), pauseScenario(2*time.Minute)
-	withTLS := []fleetScenario{
-		{"load", (*fleetBench).measureTLSMemory}, {"records", (*fleetBench).measureLargestRecords}, {"crash", (*fleetBench).measureReturn},
-	}
+	withTLS := []fleetScenario{{"load", (*fleetBench).measureTLSMemory}, {"crash", (*fleetBench).measureReturn}}
+	// Large messages also enlarge each site's codec, for which a full hub has no room.
+	records := []fleetScenario{{"records", (*fleetBench).measureLargestRecords}}
 	n := *fleetSites
 	return []fleetSetup{
 		{name: "metered", title: "metered sites", load: meteredSites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
@@ -90,6 +90,7 @@ func fleetSetups() []fleetSetup {
 		{name: "nat", title: "sites behind one NAT address", load: busySites, size: n, gibibytes: 1, oneAddress: true, scenarios: []fleetScenario{crash}},
 		{name: "sitetls", title: "sites that end TLS", load: tlsSites(tlsAtSites), size: *fleetTLS, gibibytes: 1, scenarios: withTLS},
 		{name: "hubtls", title: "sites whose hub ends TLS", load: tlsSites(tlsAtHub), size: *fleetTLS * 2 / 5, gibibytes: 1, scenarios: withTLS},
+		{name: "bigtls", title: "sites that end TLS", load: tlsSites(tlsAtSites), size: *fleetTLS / 5, gibibytes: 1, scenarios: records},
 		{name: "limited", title: "sites, limited hub", load: sparseSites, size: 2 * n, gibibytes: 5, cpuPercent: 25, scenarios: []fleetScenario{medium, short, long, crash}},
 		{name: "large", title: "sites of one device", load: sparseSites, size: *fleetLarge, gibibytes: 6, scenarios: []fleetScenario{load, short, long, crash}},
 	}
