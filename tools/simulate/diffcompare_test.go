@@ -94,11 +94,12 @@ func (l *timeline) explainsHarm(p *party) bool {
 	if p == nil {
 		return false
 	}
-	isDuringOutage := slices.ContainsFunc(l.Faults, func(f faultSpec) bool {
-		return f.isOutage() && f.At <= p.connected+l.latency() && p.connected <= l.resume(f.At, 0)
+	wasAcceptedAtOnce := p.connected-p.began < l.Link.RTT()
+	isAcceptedEarlier := slices.ContainsFunc(l.Faults, func(f faultSpec) bool {
+		isDuringOutage := f.isOutage() && f.At <= p.connected+l.latency() && p.connected <= l.resume(f.At, 0)
+		return isDuringOutage && (wasAcceptedAtOnce || p.began < f.At) // The control's outage begins earlier, and holds that SYN.
 	})
-	wasAcceptedAtOnce := p.connected != 0 && p.connected-p.began < l.Link.RTT()
-	return wasAcceptedAtOnce && isDuringOutage && p.welcomed == 0 || l.isIdleForAWindow(p)
+	return p.connected != 0 && p.welcomed == 0 && isAcceptedEarlier || l.isIdleForAWindow(p)
 }
 
 // compareTimes checks that whatever the hosts observed over a plain link they observe in split mode too, and no later.

@@ -300,7 +300,9 @@ func (l *timeline) explainsLoss(e *event) bool {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
 	isSlow := to.habits().ReadPause+to.habits().Busy > 0
 	if to.conn == nil {
-		hasGivenUp := from.why != "" && !from.closing // The hello may then be dropped.
+		// A hello may be dropped if its client has given up, or has sent no more and then reset the connection.
+		isAlone := isMQTT(a.Dialect) && e.offset == int(from.conn.written.Load()) && e.offset == e.size
+		hasGivenUp := from.why != "" && !from.closing || isAlone && a.Ending == aborts
 		return hasGivenUp || l.meetsFailure(a, l.due(e, e.began)) || l.lacksMemory(a) || len(l.meets(a.began, l.due(e, e.began), closes)) > 0 ||
 			l.isHeldUp(a, a.began, a.began+helloTimeout)
 	}
@@ -474,7 +476,10 @@ func (l *timeline) checkReset(p *party) {
 		return
 	}
 	stop := all[0]
-	if stop.effect == breaks && slices.ContainsFunc(all, func(d disturbance) bool { return d.gateway != stop.gateway && d.name != "move" }) {
+	replacesOther := func(d disturbance) bool {
+		return d.gateway != stop.gateway && (d.name != "move" || stop.gateway == l.site)
+	}
+	if stop.effect == breaks && slices.ContainsFunc(all, replacesOther) {
 		return // Neither gateway remembers the connection.
 	}
 	if l.SpareHub && stop.effect == breaks && p.role == serverRole && p.usesUpstream() {
