@@ -175,6 +175,8 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		l.add(d)
 		return
 	case "datagrams-blocked", "datagrams-mangled":
+	case "heavy-loss":
+		d.to += f.length // A handshake that survives it has backed off for as long.
 	case "address-change":
 		d.to = f.at
 	case "udp-blocked", "tcp-blocked":
