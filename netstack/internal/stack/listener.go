@@ -214,7 +214,7 @@ func (s *Stack) followsReset(h *ip.Header) bool {
 }
 
 // noteReset enters an endpoint into resetting, unless it is nil.
-func (s *Stack) noteReset(ep any) {
+func (s *Stack) noteReset(ep stack.TransportEndpoint) {
 	if ep == nil {
 		return
 	}
