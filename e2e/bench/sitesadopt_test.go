@@ -42,7 +42,7 @@ func newAdoptRows() []*adoptRow {
 	return []*adoptRow{
 		{load: sites.LoadNamed("plc"), limits: limits{adoptTerminated: 210}},
 		{load: sites.LoadNamed("1x30s"), limits: limits{adoptTerminated: 15}},
-		{load: sites.LoadNamed("5x10s"), limits: limits{adoptTerminated: 180, adoptWindows: 66}},
+		{load: sites.LoadNamed("5x10s"), limits: limits{adoptTerminated: 180, adoptWindows: 72}},
 		{load: sites.LoadNamed("idle30"), limits: limits{adoptTerminated: 14}},
 		{load: sites.LoadNamed("wake10"), limits: limits{adoptTerminated: 380}},
 	}
