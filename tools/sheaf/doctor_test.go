@@ -33,11 +33,12 @@ func doctorOn(t *testing.T, path string, code int, want ...string) {
 
 // TestDoctorPeers examines a pair before, while and after it runs.
 func TestDoctorPeers(t *testing.T) {
-	p := clitest.NewPair(t, "127.0.0.1:1")
+	server := echo(t)
+	p := clitest.NewPair(t, server)
 	broken := filepath.Join(filepath.Dir(p.Clients), "none.toml")
 	doctorOn(t, broken, cli.ExitFailing, "FAIL configuration", "no such file", "-c FILE")
 	doctorOn(t, p.Clients, cli.ExitFailing, "ok configuration", "ok control no gateway is running", "ok key", "FAIL peer broker cannot be reached", "fix: start the peer's gateway", "1 failure and ")
-	doctorOn(t, p.Broker, cli.ExitOK, "skip peer clients initiates the connection", "ok listen "+p.Listen+" is free", "warn terminate cannot connect to server 127.0.0.1:1")
+	doctorOn(t, clitest.Edited(t, p.Broker, server, "127.0.0.1:1"), cli.ExitOK, "skip peer clients initiates the connection", "ok listen "+p.Listen+" is free", "warn terminate cannot connect to server 127.0.0.1:1")
 
 	stop, _, stderr := started(t, p.Broker)
 	doctorOn(t, p.Broker, cli.ExitOK, "a gateway is running", "warn peer clients has not connected")

@@ -15,7 +15,7 @@ import (
 
 // emptyHub returns a pair whose hub has no peers, and a peer directory that does not exist yet.
 func emptyHub(t *testing.T) (p *clitest.Pair, peers string) {
-	p = clitest.NewPair(t, "127.0.0.1:1")
+	p = clitest.NewPair(t, echo(t))
 	top, rest, _ := strings.Cut(clitest.ReadText(t, p.Broker), "[[peer]]")
 	_, tables, _ := strings.Cut(rest, "[terminate]")
 	clitest.WriteText(t, p.Broker, top+"peers_dir = 'peers'\n[terminate]"+tables)
