@@ -26,7 +26,7 @@ func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Ad
 	fix = "if the broker has moved, correct the peer's allowed and reach lists"
 	switch {
 	case e.Access.isAdopted(server):
-		fix = fmt.Sprintf(`if the broker has moved, give its old entry back on the hub with "sheaf set adopt-=", and run there: sudo sheaf set 'adopt+=%v'`, successor)
+		fix = fmt.Sprintf(`if the broker has moved, give its old entry back on the hub with "sheaf set adopt-=ENTRY", and run there: sudo sheaf set 'adopt+=%v'`, successor)
 	case e.Access.Role != settings.RoleNone:
 		fix = fmt.Sprintf("if the broker has moved, run on the hub: sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)
 	}
