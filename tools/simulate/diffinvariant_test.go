@@ -316,6 +316,8 @@ func (l *timeline) explainsLoss(e *event) bool {
 		return !l.keepsOrder(a, a.successor) || to.habits().Busy > 0 || isSlow && (!a.Ending.waits() || a.usesUpstream())
 	case errors.Is(to.err, syscall.ECONNRESET) && (to.progress.received() >= l.bytesUpTo(e) || l.mayUsePacketMode(a)):
 		return true // A reset discards what the host has not read.
+	case errors.Is(to.err, syscall.ECONNRESET) && to.isSlowUpstream():
+		return true
 	}
 	return len(l.endings(to)) > 0 && !l.isDrained(e)
 }
@@ -377,7 +379,13 @@ func (l *timeline) explainsReset(p *party) bool {
 	// A host that has closed answers further bytes with a reset, and then never repeats a FIN that has not got through.
 	isLost := other.progress.acknowledgedBy(never) <= int(other.conn.written.Load())
 	hasGivenUp := p.role == serverRole && isMQTT(p.Dialect) && p.welcomed == 0 && other.waitedSince != 0
-	return isLost || hasGivenUp
+	return isLost || hasGivenUp || p.isSlowUpstream()
+}
+
+// isSlowUpstream reports whether the party is an upstream's server that reads slowly, and whose client has ended first.
+// If it then sends, the hub's relay resets it at once, and discards what it has not taken.
+func (p *party) isSlowUpstream() bool {
+	return p.role == serverRole && p.usesUpstream() && p.wasLeft && p.habits().ReadPause+p.habits().Busy > 0
 }
 
 // checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
