@@ -101,10 +101,11 @@ func (e *Estimator) BlackHole() bool { return e.stuckRounds >= blackHoleRounds }
 // Outage excludes the packets sent up to now from the loss statistics.
 func (e *Estimator) Outage(now time.Time) { e.outageEnd = now }
 
-// Moved reports that packets take another path from now on. The window starts again, and ignores
-// the packets that were sent before. The other estimates follow the new samples.
+// Moved reports that packets take another path from now on. The window and the rate start again, and
+// ignore the packets that were sent before. The other estimates follow the new samples.
 func (e *Estimator) Moved(now time.Time) {
 	e.moved, e.outageEnd = now, now
+	e.rate = rateFilter{} // The old path's rate would let the window outgrow a slower one.
 	e.window.restart(now)
 	e.publishWindow()
 }

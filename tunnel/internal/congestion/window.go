@@ -319,7 +319,10 @@ func (w *window) restart(now time.Time) {
 // first sign of a queue suspends the doubling, as in HyStart++ (RFC 9406), because a step shows only
 // in the round after next.
 func (w *window) pacedGrowth(r round, used float64) float64 {
-	if w.hintsAtQueue(r) && used > initialWindow/2 { // A smaller window fits in one QUIC burst.
+	// A small window fits in one QUIC burst, which queues on any link. That burst doubles the mean
+	// round trip only if it is more than the path holds.
+	isTooLarge := used > initialWindow/2 || r.sum/time.Duration(r.samples) > 2*(w.base+w.noise())
+	if w.hintsAtQueue(r) && isTooLarge {
 		w.gentle = max(w.gentle, hintRounds+1)
 	}
 	w.gentle = max(w.gentle-1, 0)
