@@ -158,13 +158,19 @@ func (p *splitPlan) breaks(f fault, c *connection) bool {
 
 // inTime reports whether something that was due at one time happened soon enough at another.
 func (p *splitPlan) inTime(due, at time.Duration) bool {
+	due = p.afterFaults(due)
+	p.worst = max(p.worst, at-due)
+	return at <= due+p.slack
+}
+
+// afterFaults postpones a time to the end of the faults that can hold up what is sent then.
+func (p *splitPlan) afterFaults(due time.Duration) time.Duration {
 	for _, f := range p.past {
 		if (p.cuts(f) || f.name == "slow-reader") && f.at <= due+p.slack {
 			due = max(due, f.end())
 		}
 	}
-	p.worst = max(p.worst, at-due)
-	return at <= due+p.slack
+	return due
 }
 
 // allowance returns how long a device's message may be held, and how long its loss may stay unnoticed.
@@ -199,8 +205,9 @@ func (p *splitPlan) judgeIntactLocked(w *world, c *connection) {
 		}
 	}
 	due, pingedFor := c.endedAt, time.Duration(0)
-	if c.ending == goesSilent { // The hub pings until the client is overdue.
-		due, pingedFor = c.lastSent+c.keepalive*3/2, punctualUntil(c.keepalive)
+	if c.ending == goesSilent { // The hub pings until it hears that the client is overdue.
+		due = c.lastSent + c.keepalive*3/2
+		pingedFor = p.afterFaults(c.lastSent+punctualUntil(c.keepalive)) - c.lastSent
 	}
 	switch {
 	case c.ending == disconnects && c.cause != nil, c.closedAt != 0 && c.closedAt < due:
