@@ -19,6 +19,9 @@ const (
 	minKeepalive = time.Second
 	// maxKeepalive is about the longest that Linux accepts. The state machine always pings sooner.
 	maxKeepalive = 9 * time.Hour
+	// receivingTime is how long the peer counts as sending a backlog after a large segment. Behind a policer,
+	// the next one may need several retransmission timeouts.
+	receivingTime = 10 * time.Second
 )
 
 // A tcpMonitor observes a TCP connection by polling the kernel's counters. The kernel's keepalive is
@@ -56,7 +59,9 @@ func (m *tcpMonitor) postponeKeepalive() { m.setKeepalive(maxKeepalive, maxKeepa
 func (m *tcpMonitor) path() Path {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.last.Path
+	path := m.last.Path
+	path.Receiving = time.Since(m.tcp.LastLargeRead()) < receivingTime
+	return path
 }
 
 // writing is called before each write. Only the first one after an observation makes a

@@ -12,17 +12,19 @@ import (
 	"sheaf/tools/simulate/links"
 )
 
-// A throttleCase is a file that crosses a policed link in split mode, beside two small messages a second.
+// A throttleCase is a file that crosses a policed link in split mode, beside two small messages a second in the
+// same direction. Readings at QoS 1 travel the other way, so their acknowledgements wait behind the file.
 type throttleCase struct {
-	link links.Link
-	down bool
+	link      links.Link
+	transport string
+	down      bool
 	// after is how long after the start of the transfer the policer begins. Until then the link carries
 	// about 100 kB a second.
 	after time.Duration
 }
 
 func (c throttleCase) String() string {
-	return fmt.Sprintf("%dk/%v/down=%v/after=%v", c.link.Policer.Rate/1000, c.link.RTT(), c.down, c.after)
+	return fmt.Sprintf("%s/%dk/%v/down=%v/after=%v", c.transport, c.link.Policer.Rate/1000, c.link.RTT(), c.down, c.after)
 }
 
 func TestTargetThrottledSIM(t *testing.T) {
@@ -31,7 +33,10 @@ func TestTargetThrottledSIM(t *testing.T) {
 		slower, near, uneven := profile.Link, profile.Link, profile.Link
 		slower.Rate, near.Delay, uneven.Jitter = 1e6, 10*ms, 30*ms
 		for _, down := range []bool{true, false} {
-			cases = append(cases, []throttleCase{{profile.Link, down, 0}, {slower, down, 2 * sec}, {near, down, 0}, {uneven, down, 0}}...)
+			cases = append(cases,
+				throttleCase{profile.Link, "quic", down, 0}, throttleCase{slower, "quic", down, 2 * sec},
+				throttleCase{near, "quic", down, 0}, throttleCase{uneven, "quic", down, 0},
+				throttleCase{profile.Link, "tls", down, 0}, throttleCase{slower, "tls", down, 2 * sec})
 		}
 	}
 	s := newSimulator(t)
@@ -57,9 +62,12 @@ func (c throttleCase) check(t *testing.T, s *simulator, seed uint64) {
 	link.Policer = netem.Policer{}
 	size := 150e3 + int(c.after.Seconds()*100e3)
 	p := &splitPlan{plan: scripted(seed, link), windows: defaultWindows, slack: 10 * minute}
+	p.carriers = []string{c.transport}
+	end := start + policed.TransmissionTime(200e3)
 	p.devices = []device{
 		steadyDevice(device{name: "file", down: c.down, noise: size, every: start - 5*sec}, start+ms),
-		steadyDevice(device{name: "command", down: c.down, topic: urgentTopic, every: sec / 2}, start+policed.TransmissionTime(200e3)),
+		steadyDevice(device{name: "command", down: c.down, topic: urgentTopic, every: sec / 2}, end),
+		steadyDevice(device{name: "reading", down: !c.down, qos: 1, topic: urgentTopic, every: 3 * sec}, end),
 	}
 	p.devices[0].keepalive = 10 * minute
 	var took time.Duration
@@ -87,5 +95,6 @@ func (c throttleCase) check(t *testing.T, s *simulator, seed uint64) {
 	command, flightTime := p.of("command")[0], policed.TransmissionTime(maxFlight)
 	settled, _ := slices.BinarySearch(command.sentAt, start+c.after+flightTime)
 	atMost(t, "seconds for one of the first messages", longest(command.sentAt, command.receivedAt).Seconds(), flightTime.Seconds())
-	atMost(t, "seconds for a later message", longest(command.sentAt[settled:], command.receivedAt[settled:]).Seconds(), 3)
+	laterLimit := map[string]float64{"quic": 3, "tls": 7}[c.transport] // The kernel's TCP keeps more in flight.
+	atMost(t, "seconds for a later message", longest(command.sentAt[settled:], command.receivedAt[settled:]).Seconds(), laterLimit)
 }

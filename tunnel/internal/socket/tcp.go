@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"sheaf/internal/base/linksize"
 )
@@ -31,6 +32,8 @@ type TCP struct {
 	meter           *Meter
 	ip              uint64 // The size of an IP header.
 	bytes, segments [2]atomic.Uint64
+	opened          time.Time
+	largeRead       atomic.Int64 // This is how long after opened the last large read returned, or 0.
 
 	// The meter's mutex guards the following fields.
 	account     *Account // It is the connection's own until the peer is known.
@@ -41,7 +44,7 @@ type TCP struct {
 
 // AcceptedTCP starts counting a connection from a listener.
 func (m *Meter) AcceptedTCP(conn TCPConn) *TCP {
-	c := &TCP{TCPConn: conn, meter: m, account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
+	c := &TCP{TCPConn: conn, meter: m, opened: time.Now(), account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
 	c.counted.Received = 1
 	syn := Volume{Packets: 1, Bytes: c.ip + tcpSYN}.as(Handshakes)
 	m.mu.Lock()
@@ -103,7 +106,19 @@ func (c *TCP) Establish() {
 func (c *TCP) Read(b []byte) (int, error) {
 	n, err := c.TCPConn.Read(b)
 	c.moved(Received, n)
+	if n > MaxSegment/2 {
+		c.largeRead.Store(int64(max(time.Since(c.opened), 1)))
+	}
 	return n, err
+}
+
+// LastLargeRead returns when Read last returned more than half a segment, or the zero time.
+func (c *TCP) LastLargeRead() time.Time {
+	age := c.largeRead.Load()
+	if age == 0 {
+		return time.Time{}
+	}
+	return c.opened.Add(time.Duration(age))
 }
 
 // Write implements net.Conn.
