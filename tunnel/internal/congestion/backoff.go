@@ -43,10 +43,16 @@ type backoff struct {
 	reno       float64   // reno is the window that NewReno would have reached.
 }
 
-// expire forgets a policer that has caused no heavy loss for policerMemory.
-func (b *backoff) expire(now time.Time) {
+// expire forgets a policer that has caused no heavy loss for policerMemory. It reports, once, that the
+// policer may have been lifted, because it has caused no congestion at all for that long.
+func (b *backoff) expire(now time.Time) (mayBeLifted bool) {
 	b.policed = now.Before(b.policedUntil)
 	b.severe = b.severe && b.policed
+	mayBeLifted = !b.policedUntil.IsZero() && now.Sub(b.reduced) > policerMemory
+	if mayBeLifted {
+		b.policedUntil = time.Time{}
+	}
+	return mayBeLifted
 }
 
 // congested reports whether the losses of a round mean congestion. The argument

@@ -201,7 +201,9 @@ func (w *window) adjust(now time.Time, r round) {
 		w.jitter = min(w.jitter, r.excess/2)
 	}
 	w.base = min(w.base, mean+w.noise())
-	w.backoff.expire(now)
+	if w.backoff.expire(now) {
+		w.size = max(w.size, queuedWindow) // A smaller window would need seconds to find the link's rate.
+	}
 	w.hasQueue = w.selfClocked(r)
 	w.sinceDrain++
 	if w.draining && w.sinceDrain > drainRounds {

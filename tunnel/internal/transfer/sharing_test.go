@@ -115,3 +115,30 @@ func TestMoveToASlowPathLosesLittle(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+// A window that suits a throttled SIM must not slow down a burst once the throttle has been lifted.
+func TestWindowRecoversFromAPolicer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const burst = 20e3
+		link := netem.Link{Delay: 50 * ms}
+		a, b := newPair(t, link, link, 1)
+		a.locked(func() { a.shared = policer(netem.Link{Rate: 16e3}) })
+		took := func() time.Duration {
+			began := time.Now()
+			go func() { _ = a.writeFrames(noise(burst)) }()
+			if _, err := io.CopyN(io.Discard, b, burst); err != nil {
+				t.Fatal(err)
+			}
+			return time.Since(began)
+		}
+		for range 3 {
+			took()
+		}
+		a.locked(func() { a.shared = nil })
+		time.Sleep(time.Minute + time.Second)
+		if d := took(); d > 1500*ms {
+			t.Errorf("the burst took %v", d)
+		}
+		time.Sleep(time.Minute)
+	})
+}
