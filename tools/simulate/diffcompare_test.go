@@ -137,8 +137,14 @@ func (l *timeline) allowance(e *event) time.Duration {
 	most := l.window(e) + 100*ms + l.Link.RTT() + l.Link.TransmissionTime(500) + onlyIf(e.isEnd(), 250*ms)
 	// The messages that are under way together share the link in another order, and reach a slow reader closer
 	// together.
-	bytes := l.backlog(e.began, e.until())
-	most += l.Link.TransmissionTime(bytes * 5 / 4)
+	bytes := l.backlog(e.began, e.until()) * 5 / 4
+	for _, other := range l.underWay(e.began, e.until()) {
+		// The gateway never holds an urgent message, so each of its two writes may have a packet to itself.
+		if h := other.sender.habits(); other.size > 0 && h.Urgent && h.WriteGap > 0 {
+			bytes += 2 * tcpHeaders
+		}
+	}
+	most += l.Link.TransmissionTime(bytes)
 	most += l.duplication(e.began, e.until())
 	if e.readyAt > e.began || e.ended == 0 {
 		most += max(e.readyAt, onlyIf(e.ended == 0, e.observer().readyAt), e.began) - e.began

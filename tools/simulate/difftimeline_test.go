@@ -22,6 +22,9 @@ const (
 	settingsRetry = 5 * minute
 )
 
+// tcpHeaders is the size of a packet's IPv4 and TCP headers, with timestamps.
+const tcpHeaders = 52
+
 // An effect is what a disturbance may do to the connections that it meets.
 type effect int
 
@@ -339,8 +342,8 @@ func (l *timeline) congestion(from, to time.Duration) time.Duration {
 
 // demand returns the two parts of the congestion: the time to transmit the pdus, and that to open windows for them.
 func (l *timeline) demand(from, to time.Duration) (transmission, roundTrips time.Duration) {
-	const perRoundTrip = 8000 // This is the least that a connection's credit and a congestion window allow.
-	const headers = 2 * 52    // A short pdu may have a packet and an ACK to itself, as it does over plain TCP.
+	const perRoundTrip = 8000      // This is the least that a connection's credit and a congestion window allow.
+	const headers = 2 * tcpHeaders // A short pdu may have a packet and an ACK to itself, as it does over plain TCP.
 	var bytes, onLink int
 	for _, e := range l.underWay(from, to) {
 		if e.size > 0 {
