@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -99,7 +100,20 @@ func (l *timeline) explainsHarm(p *party) bool {
 		isDuringOutage := f.isOutage() && f.At <= p.connected+l.latency() && p.connected <= l.resume(f.At, 0)
 		return isDuringOutage && (wasAcceptedAtOnce || p.began < f.At) // The control's outage begins earlier, and holds that SYN.
 	})
-	return p.connected != 0 && p.welcomed == 0 && isAcceptedEarlier || l.isIdleForAWindow(p)
+	return p.connected != 0 && p.welcomed == 0 && isAcceptedEarlier || l.isIdleForAWindow(p) || l.waitsBehindABurst(p)
+}
+
+// waitsBehindABurst reports whether a party has given up while a policer was passing the pdus of other connections, which
+// needed at least half of the time that the party has waited. A lane is ordered, so nothing overtakes what has been lost.
+func (l *timeline) waitsBehindABurst(p *party) bool {
+	from := cmp.Or(p.waitedSince, p.began)
+	var bytes int
+	for _, e := range l.underWay(from, p.endedAt) {
+		if e.sender.attempt != p.attempt {
+			bytes += e.size
+		}
+	}
+	return l.policedTime(bytes, from, p.endedAt) >= (p.endedAt-from)/2
 }
 
 // compareTimes checks that whatever the hosts observed over a plain link they observe in split mode too, and no later.

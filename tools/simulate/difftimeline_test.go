@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"sheaf/tools/simulate/links"
 )
 
 // This file says how long the gateways may take. All bounds follow from the scenario, and from what the
@@ -20,6 +22,8 @@ const (
 	failoverLimit = 60 * sec
 	// settingsRetry is how long a site keeps its previous settings if it has restarted while it was trying new ones.
 	settingsRetry = 5 * minute
+	// policerMemory is how long a gateway may keep to a policer's rate after the last loss.
+	policerMemory = minute
 )
 
 // tcpHeaders is the size of a packet's IPv4 and TCP headers, with timestamps.
@@ -371,6 +375,19 @@ func (l *timeline) duplication(from, to time.Duration) time.Duration {
 	return l.occupancy(l.duplicates, from, to)
 }
 
+// policedTime returns how long a policer needs for so many bytes if it has dropped a packet between two times, or else zero.
+func (l *timeline) policedTime(bytes int, from, to time.Duration) time.Duration {
+	for _, f := range l.Faults {
+		isItsDrop := func(d drop) bool {
+			return d.site == l.site && max(from, f.At) <= d.at && d.at <= min(to, f.At+f.Length)
+		}
+		if f.Kind == "policer" && slices.ContainsFunc(l.drops, isItsDrop) {
+			return links.Link{Rate: f.Rate}.TransmissionTime(bytes)
+		}
+	}
+	return 0
+}
+
 // window returns the longest time for which a gateway may hold an event.
 func (l *timeline) window(e *event) (longest time.Duration) {
 	all := []windowSpec{l.Windows}
@@ -394,6 +411,7 @@ func (l *timeline) window(e *event) (longest time.Duration) {
 func (l *timeline) deadline(a *attempt, from, to time.Duration) time.Duration {
 	transmission, roundTrips := l.demand(from, to)
 	takes := l.latency() + roundTrips + min(2*transmission+l.duplication(from, to), l.occupancy(l.carried, from, to))
+	takes += l.policedTime(l.backlog(from, to), from-policerMemory, from)
 	if l.mayUsePacketMode(a) {
 		return l.resumeTCP(from, takes) + takes
 	}
