@@ -4,6 +4,7 @@ package netstack
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/netip"
 
@@ -26,11 +27,16 @@ func (s *Stack) Intercept(owner func(client netip.Addr) string, find func(client
 }
 
 // RelayRequest is like [Stack.Intercept] for one request that has not come through the stack, and shares its limits.
-// The listener is the result of Intercept. RelayRequest returns when the connection has ended.
+// It refuses the request unless the listener is a result of Intercept, and otherwise returns when the connection has ended.
 //
 // Deprecated: Only sheaf itself needs this.
 func RelayRequest(listener io.Closer, r Request, i *Interception) {
-	listener.(*Terminator).intercept(r, i)
+	t, ok := listener.(*Terminator)
+	if !ok {
+		r.Refuse(errors.ErrUnsupported)
+		return
+	}
+	t.intercept(r, i)
 }
 
 // intercept relays one connection until it ends.
