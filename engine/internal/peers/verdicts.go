@@ -124,7 +124,8 @@ func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split) 
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
 	}
 	savings := verdict.Savings{Period: p.usage.Period(now, p.reading()), Peer: p.Name, Role: p.Settings.Role(), TLS: p.tlsServer()}
-	return slices.Concat(reachability.Judge(), mode.Judge(), savings.Judge(), reachability.Bypass.Judge())
+	reached := reachability.Judge()
+	return slices.Concat(reached, mode.Judge(), savings.Judge(), reachability.JudgeBypass(reached))
 }
 
 // probes returns the paths to the servers that clients use, and to those that the configuration names.

@@ -26,6 +26,9 @@ type Bypass struct {
 	// Adopts is set if the site has adopted servers. Paths is then nil if its release does not report them.
 	Adopts bool
 	Paths  *status.Paths
+
+	// isDirectExplained is set if another verdict names the cause of the devices on the direct path.
+	isDirectExplained bool
 }
 
 // An Obstacle keeps a site from adopting any server.
@@ -77,11 +80,11 @@ func (e *Bypass) Judge() []status.Verdict {
 	var expected string
 	hasDirect := e.Paths != nil && e.Paths.Direct > 0
 	switch {
-	case hasDirect && e.Site != "":
+	case hasDirect && e.Site != "" && !e.isDirectExplained:
 		a.no("remove the cause if it lasts; the devices return by themselves once the tunnel has worked for some minutes, or at once with this",
 			"%s", e.describeDirect())
 		a.list[0].Command = "sudo sheaf set --site " + usertext.ShellQuote(e.Site) + " --reconnect"
-	case hasDirect: // A site warns of that for each server.
+	case hasDirect: // A site warns of that for each server, and a hub of the server that it cannot reach.
 		expected = e.describeDirect()
 	}
 	for _, b := range e.Found {

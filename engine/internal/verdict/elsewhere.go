@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/settings"
+	"sheaf/engine/status"
 )
 
 // This file explains a broker's failure by what its clients do elsewhere: on the direct path, or at another address.
@@ -31,6 +32,19 @@ func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Ad
 		fix = fmt.Sprintf("if the broker has moved, run on the hub: sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)
 	}
 	return fmt.Sprintf("; its clients now try %v, so it seems to have moved", successor), fix, true
+}
+
+// JudgeBypass returns the verdicts on the connections beside the tunnel, given the result of Judge. If that reports an
+// adopted server, the devices on the direct path are a consequence, and no problem of their own.
+func (e Reachability) JudgeBypass(verdicts []status.Verdict) []status.Verdict {
+	if e.Bypass == nil {
+		return nil
+	}
+	bypass := *e.Bypass
+	bypass.isDirectExplained = slices.ContainsFunc(verdicts, func(v status.Verdict) bool {
+		return v.Server.IsValid() && e.Access.isAdopted(v.Server)
+	})
+	return bypass.Judge()
 }
 
 // findSuccessor returns another address with the server's port at which its clients have tried since they last tried

@@ -74,10 +74,12 @@ func TestBrokerThatWorksElsewhere(t *testing.T) {
 	const plain = `no [^;]* refused \| start the server`
 	moved := netip.AddrPortFrom(broker.Addr().Next(), broker.Port())
 	e := atHub(attemptAt(broker, monitor.Refused, 0))
-	e.Bypass = &Bypass{Paths: &status.Paths{Direct: 2}}
+	e.Bypass = &Bypass{Site: "pump", Paths: &status.Paths{Direct: 2}}
 	wantVerdicts(t, "another server is adopted", e.Judge(), plain)
+	wantVerdicts(t, "direct devices for another cause", e.JudgeBypass(e.Judge()), "no 2 devices on the direct path")
 	e.Access.Adopted = []netip.AddrPort{broker}
 	wantVerdicts(t, "a ban", e.Judge(), `no .*although 2 devices .* directly \| .*bans or limits the hub's address`)
+	wantVerdicts(t, "direct devices because of a ban", e.JudgeBypass(e.Judge()), "unknown 2 devices on the direct path")
 	e.Attempts, e.Logins.Clients = nil, []logins.Client{login(logins.Closed, logins.Unencrypted, mqttPort)}
 	wantVerdicts(t, "a ban after the handshake", e.Judge(), `no .* hung up .* \| .*bans or limits`)
 
