@@ -72,3 +72,15 @@ func TestLongDeferralIsNotExtended(t *testing.T) {
 		}
 	}
 }
+
+// The kernel repeats a SYN after pauses that double, so a handshake from an outage may wait long after its end.
+func TestRepeatedSYNDoesNotProlongALostHandshake(t *testing.T) {
+	s := connectedScript(t, tcp, 100*ms).run(time.Minute)
+	s.Disconnected(s.clock, Reset)
+	s.seen.Wanted = true
+	s.run(10*sec).want(Handshake, tcp, 1, 1)
+	s.Reached(s.clock, tcp, s.clock.Add(-7*sec))
+	s.run(100*ms).want(Probe, tcp, 1, 1)
+	s.Reached(s.clock, tcp, s.clock.Add(-100*ms))
+	s.run(sec).want(Expire, tcp, 1, 1).want(Handshake, tcp, 1, 1)
+}
