@@ -83,7 +83,7 @@ func (t *trial) compareHarm(plain *trial) {
 	for _, e := range t.events {
 		to := e.observer()
 		isLost := !e.isEnd() && e.ended == 0 && hasArrived[e.what] && to.conn != nil && to.why != "" && !to.closing
-		if isLost && isUnharmed(e.sender.visit) && !l.explainsHarm(t.harm(e.sender.visit)) {
+		if isLost && isUnharmed(e.sender.visit) && !l.explainsHarm(t.harm(e.sender.visit)) && !l.explainsHarm(to) {
 			t.w.find(worseThanPlain, "%v; it arrives over plain TCP", e)
 		}
 	}
@@ -98,9 +98,11 @@ func (l *timeline) explainsHarm(p *party) bool {
 	wasAcceptedAtOnce := p.connected-p.began < l.Link.RTT()
 	isAcceptedEarlier := slices.ContainsFunc(l.Faults, func(f faultSpec) bool {
 		isDuringOutage := f.isOutage() && f.At <= p.connected+l.latency() && p.connected <= l.resume(f.At, 0)
-		return isDuringOutage && (wasAcceptedAtOnce || p.began < f.At) // The control's outage begins earlier, and holds that SYN.
+		isHeldInControl := p.began < f.At // The control's outage begins earlier, and holds that SYN.
+		return isDuringOutage && (wasAcceptedAtOnce || isHeldInControl)
 	})
-	return p.connected != 0 && p.welcomed == 0 && isAcceptedEarlier || l.isIdleForAWindow(p) || l.waitsBehindABurst(p)
+	isBeforeWelcome := p.welcomed == 0 || p.welcomed > p.endedAt
+	return p.connected != 0 && isBeforeWelcome && isAcceptedEarlier || l.isIdleForAWindow(p) || l.waitsBehindABurst(p)
 }
 
 // waitsBehindABurst reports whether a party has given up while a policer was passing the pdus of other connections, which
