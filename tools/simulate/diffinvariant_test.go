@@ -92,8 +92,8 @@ func (l *timeline) explainsDialError(a *attempt) bool {
 	switch {
 	case l.lacksMemory(a) && a.usesUpstream():
 		return true
-	case !timedOut && slices.ContainsFunc(l.shortOfMemory, func(s span) bool { return a.began < s.from && s.from <= failedAt }):
-		return true // The memory has run out while the SYN waited.
+	case !timedOut && l.runsOutOfMemory(a, failedAt):
+		return true
 	case slices.ContainsFunc(l.meets(a.began, failedAt, closes), func(d disturbance) bool { return a.began < d.restarted }):
 		return true // An attempt ends with its gateway, as a connection does.
 	case !timedOut: // After a hub has announced its stop, a site refuses new connections until it has a hub again.
@@ -102,6 +102,17 @@ func (l *timeline) explainsDialError(a *attempt) bool {
 	// The client repeats its SYN at intervals that double.
 	resumed := max(l.resume(a.began, l.latency()), l.heldUntil(a))
 	return l.isHeldUp(a, a.began, failedAt) || resumed > a.began && l.deadline(a, 2*resumed-a.began+sec, failedAt) > failedAt
+}
+
+// runsOutOfMemory reports whether the memory may have run out while the attempt's SYN waited. Either a shortage has
+// begun, or another attempt has taken the last room.
+func (l *timeline) runsOutOfMemory(a *attempt, failedAt time.Duration) bool {
+	hasTakenRoom := slices.ContainsFunc(l.attempts, func(b *attempt) bool {
+		return b.Site == a.Site && a.began < b.connected && b.connected <= failedAt
+	})
+	return slices.ContainsFunc(l.shortOfMemory, func(s span) bool {
+		return s.from <= failedAt && (a.began < s.from || hasTakenRoom && failedAt <= s.to)
+	})
 }
 
 // meetsFailure reports whether the attempt's server was out of service before a time, and after the attempt began.
