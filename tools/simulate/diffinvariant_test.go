@@ -200,9 +200,19 @@ func (l *timeline) checkEnd(p *party) {
 	followsTimeout := hasTCPGivenUp(other.err) && other.endedAt-other.habits().Busy <= p.endedAt && l.explainsTimeout(other)
 	foundNoRoom := p.accepted == 0 && p.err != nil && l.lacksMemory(p.attempt)
 	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || foundNoRoom
-	if !isExplained && !followsTimeout {
+	if !isExplained && !followsTimeout && !l.timesOutUnnoticed(other, p.endedAt) {
 		l.w.find(broken, "%v", p.attempt)
 	}
+}
+
+// timesOutUnnoticed reports whether an outage has outlasted the TCP keepalives of a busy host in packet mode, whose
+// connection was then taken over before its program learnt of that.
+func (l *timeline) timesOutUnnoticed(p *party, by time.Duration) bool {
+	h := p.habits()
+	if p.why != takenOver || h.Busy == 0 || h.TCPKeepalive == 0 || !l.mayUsePacketMode(p.attempt) {
+		return false
+	}
+	return slices.ContainsFunc(l.meets(p.connected, by, delays), func(d disturbance) bool { return d.to-d.from >= 3*h.TCPKeepalive })
 }
 
 // endings returns the disturbances that can have ended a party's connection.
