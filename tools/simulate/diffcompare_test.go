@@ -161,7 +161,10 @@ func (l *timeline) allowance(e *event) time.Duration {
 		}
 	}
 	most += l.Link.TransmissionTime(bytes)
-	most += l.duplication(e.began, e.until())
+	if duplication := l.duplication(e.began, e.until()); duplication > 0 {
+		_, roundTrips := l.demand(e.began, e.until()) // The timeout behind the duplicates has also closed TCP's window.
+		most += duplication + roundTrips
+	}
 	if e.readyAt > e.began || e.ended == 0 {
 		most += max(e.readyAt, onlyIf(e.ended == 0, e.observer().readyAt), e.began) - e.began
 	}
