@@ -55,11 +55,11 @@ func (l *settingsLab) addHost(name string, n int) *userhost.Host {
 // awaitState waits until "sheaf peer list" shows a state of a site's settings.
 func (l *settingsLab) awaitState(hub *userhost.Host, site, state string) {
 	l.T.Helper()
+	// Two spaces end a cell. The column of problems appears after that of the settings if any site has one.
+	row := regexp.MustCompile(`(?m)^ *` + site + ` .* ` + regexp.QuoteMeta(state) + `(  |$)`)
 	lab.Eventually(l.T, lab.HangGuard, func() string {
-		for line := range strings.Lines(hub.Sh("sheaf peer list " + site)) {
-			if words := strings.Fields(line); len(words) > 0 && words[0] == site && words[len(words)-1] == state {
-				return ""
-			}
+		if row.MatchString(hub.Sh("sheaf peer list " + site)) {
+			return ""
 		}
 		return site + " is not " + state + ":\n" + hub.Sh("sheaf peer list")
 	})

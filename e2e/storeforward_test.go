@@ -79,7 +79,7 @@ func testBridgeFaults(t *testing.T, release mosquittoRelease) {
 	}
 	plant.Sh("service mosquitto reload")
 	hub.StopGateway()
-	plant.AwaitOutput("sheaf doctor", "FAIL +peer.*start with: hub is down")
+	plant.AwaitOutput("sheaf doctor", "(?s)FAIL +peer.*start with: hub is down")
 	plant.WantOutput("sheaf doctor", "skip +bridge [^\n]*waits for the tunnel")
 	publish("after a reload")
 	hub.StartGateway("sheaf up")

@@ -178,11 +178,11 @@ func (l twinLab) wantDirect(devices int) {
 		paths := l.Hub.Status().Peers[0].Paths
 		return lab.MissingUnless(paths != nil && paths.Direct == devices && paths.DirectWhy != "", fmt.Sprintf("the hub has the paths %+v", paths))
 	})
-	l.Hub.WantOutput("sheaf status", twins.SiteName+": "+count+`: \w.*--reconnect`)
+	l.Hub.WantOutput("sheaf status", fmt.Sprintf(`%s: (%s: \w|[^\n]*although %d devices).*--reconnect`, twins.SiteName, count, devices))
 	l.Hub.WantOutput("sheaf peer list", count)
-	l.Hub.WantOutput("sheaf doctor", `warn +bypass +`+count)
 	l.Gateway.WantOutput("sheaf status", count)
 	// The direct path is a fault of its own only if no other finding explains it.
+	l.Hub.WantOutput("sheaf doctor", `(warn +bypass|warn +reachability.*skip +bypass) +`+count)
 	l.Gateway.WantOutput("sheaf doctor", `(warn +adoption|warn +reachability.*skip +adoption) [^\n]*`+count)
 }
 
