@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/hostconns"
@@ -162,6 +163,9 @@ func (s *steering) link() steer.Link {
 	link.Link = pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
 		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(),
+	}
+	if t.Connected {
+		link.UpSince = p.Clock.Now() - time.Since(t.Since)
 	}
 	if t.Remote != nil {
 		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())

@@ -30,3 +30,17 @@ func TestConnectionsStayWhileTheHubIsHeard(t *testing.T) {
 		old.wantOpen()
 	})
 }
+
+// The link returns for long enough to answer the probe and one lane. A second gap then covers the tunnel's grace period.
+func TestGapBetweenTheProbesTestsResetsNothing(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.change(func() { w.link.Down = true })
+		time.Sleep(outageGrace + 2*sec)
+		w.change(func() { w.link.UpSince = w.clock() })
+		time.Sleep(10 * sec)
+		w.change(func() { w.link.Down = false })
+		time.Sleep(minute)
+		old.wantOpen()
+	})
+}

@@ -81,11 +81,20 @@ func (s *Server) probe(ctx context.Context, c conditions) bool {
 	switch {
 	case !awaitClose(leg):
 		return false
-	case c.isSlow(s.now() - began):
+	case c.isSlow(s.now() - began), s.hasHubReturned():
 		s.searchHub()
 		return sleep(ctx, recoveryTime)
 	}
 	return true
+}
+
+// hasHubReturned reports whether the hub's host has begun to answer again during the outage. The cause is then a gap,
+// and a further one may have taken the tunnel's grace period.
+func (s *Server) hasHubReturned() bool {
+	s.observe()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.link.UpSince > s.history.since
 }
 
 // awaitClose reports whether the server closes or resets a connection, or goes on sending.

@@ -28,6 +28,9 @@ type Link struct {
 	RTT            time.Duration
 	// Heard is when the hub last showed that it is alive.
 	Heard time.Duration
+	// UpSince is since when the hub's host has been answering on any connection, or zero if it is not. Over TCP, that
+	// can be well before the tunnel carries messages again.
+	UpSince time.Duration
 }
 
 // PlausibleRTT returns the round trip for a [Link]. The smoothed one takes a stall for a round trip, and would make the
