@@ -105,6 +105,7 @@ func (r round) delivered() float64 {
 func (w *window) limit(rate int) int {
 	if !w.tested && rate > 0 {
 		w.size = int(min(float64(rate)*(w.base+targetDelay).Seconds()+fullPacket, initialWindow))
+		w.lastRate = float64(rate) // The first round starts on an empty path, so its own rate understates the link's.
 	}
 	if w.draining {
 		return smallPacket
