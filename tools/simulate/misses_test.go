@@ -42,7 +42,7 @@ var knownMisses = []miss{
 	{"TestTargetOutage/nat/10m0s/from-site", "extra bytes", 10, 1700},
 	{"TestTargetOutage/nat/10m0s/from-hub", "extra bytes", 10, 1700},
 	{"TestTargetOutage/iridium/5s/from-site", "extra bytes", 30, 2500},
-	{"TestTargetOutage/iridium/5s/from-hub", "extra bytes", always, 2500},
+	{"TestTargetOutage/iridium/5s/from-hub", "extra bytes", 15, 2500},
 	{"TestTargetOutage/iridium/20s/from-site", "extra bytes", 200, 2500},
 	{"TestTargetOutage/iridium/20s/from-hub", "extra bytes", 1, 2500},
 	{"TestTargetOutage/iridium/2m0s/from-site", "extra bytes", 2, 2500},
