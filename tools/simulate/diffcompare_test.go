@@ -110,8 +110,10 @@ func (l *timeline) explainsHarm(p *party) bool {
 func (l *timeline) waitsBehindABurst(p *party) bool {
 	from := cmp.Or(p.waitedSince, p.began)
 	var bytes int
-	for _, e := range l.underWay(from, p.endedAt) {
-		if e.sender.attempt != p.attempt {
+	for _, e := range l.events {
+		// The gateways still carry a pdu whose reader has gone.
+		isUnderWay := e.began <= p.endedAt && from <= e.until()+onlyIf(e.ended == 0, policerMemory)
+		if isUnderWay && e.sender.attempt != p.attempt {
 			bytes += e.size
 		}
 	}
