@@ -213,6 +213,9 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		timeout += onlyIf(f.length < timeout, 2*f.length)
 		d.to = max(d.to, f.at+min(timeout, 3*minute)+l.reconnectTime())
 	}
+	if slices.Contains(l.Carriers, "tls") {
+		d.to = max(d.to, min(f.end()+l.recentStall(f.at), l.recovered(f.end())))
+	}
 	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
 	if l.isHub(f.site) && l.SpareHub && isAlone {
 		d.to = min(d.to, f.at+failoverLimit+l.reconnectTime())
@@ -227,6 +230,17 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		d.effect = delays
 		l.add(d)
 	}
+}
+
+// recentStall returns the length of a stall that has ended within a minute before a time, or zero. TCP takes a stall for
+// a round trip, so its timeout is about as long until enough new samples have arrived.
+func (l *timeline) recentStall(at time.Duration) (length time.Duration) {
+	for _, d := range l.meets(at-minute, at, delays) {
+		if d.name == stall.name && d.restarted <= at {
+			length = max(length, d.restarted-d.from)
+		}
+	}
+	return length
 }
 
 // usesHub reports whether a fault has hit a hub while the site used it.
