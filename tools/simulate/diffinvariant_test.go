@@ -400,7 +400,11 @@ func (l *timeline) explainsReset(p *party) bool {
 	// A host that has closed answers further bytes with a reset, and then never repeats a FIN that has not got through.
 	isLost := other.progress.acknowledgedBy(never) <= int(other.conn.written.Load())
 	hasGivenUp := p.role == serverRole && isMQTT(p.Dialect) && p.welcomed == 0 && other.waitedSince != 0
-	return isLost || hasGivenUp || p.isSlowUpstream()
+	// The previous wire version sends a FIN when a gateway stops, so one that follows a flush is passed on as a reset.
+	mayLookLikeAStop := len(l.OldWire) > 0 && p.posesAsTLS() && slices.ContainsFunc(l.attempts, func(earlier *attempt) bool {
+		return earlier.serial < p.serial && earlier.addrs == p.addrs && p.endedAt < p.began+2*l.latency() // Reused ports cause a flush.
+	})
+	return isLost || hasGivenUp || mayLookLikeAStop || p.isSlowUpstream()
 }
 
 // isSlowUpstream reports whether the party is an upstream's server that reads slowly, and whose client has ended first.
