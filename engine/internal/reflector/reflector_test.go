@@ -359,6 +359,22 @@ func TestFirewallRefusesNoClient(t *testing.T) {
 	}
 }
 
+// The kernel rejects packets for a new IPv6 address until it has added the address's route in the background.
+func TestOneRejectionDoesNotBlockTheListener(t *testing.T) {
+	runHost(t, ipv6, func(h *testHost) {
+		h.locked(func() { h.firewall = rejects })
+		h.familyOf(h.broker.Addr()).doubt()
+		synctest.Wait()
+		h.locked(func() { h.firewall = accepts })
+		for range 2 {
+			if !h.CanAccept(h.broker.Addr()) {
+				t.Fatal("the listener counts as blocked")
+			}
+			time.Sleep(2 * synInterval)
+		}
+	})
+}
+
 func TestRateLimitOnlyDelaysAClient(t *testing.T) {
 	runHost(t, ipv4, func(h *testHost) {
 		h.locked(func() { h.firewall = drops })
