@@ -83,7 +83,8 @@ func (t *trial) compareHarm(plain *trial) {
 	for _, e := range t.events {
 		to := e.observer()
 		isLost := !e.isEnd() && e.ended == 0 && hasArrived[e.what] && to.conn != nil && to.why != "" && !to.closing
-		if isLost && isUnharmed(e.sender.visit) && !l.explainsHarm(t.harm(e.sender.visit)) && !l.explainsHarm(to) {
+		isUnreadAtTakeover := to.why == takenOver && e.sender.Ending == aborts && to.habits().ReadPause+to.habits().Busy > 0
+		if isLost && !isUnreadAtTakeover && isUnharmed(e.sender.visit) && !l.explainsHarm(t.harm(e.sender.visit)) && !l.explainsHarm(to) {
 			t.w.find(worseThanPlain, "%v; it arrives over plain TCP", e)
 		}
 	}

@@ -199,7 +199,8 @@ func (l *timeline) checkEnd(p *party) {
 	other := p.peer()
 	followsTimeout := hasTCPGivenUp(other.err) && other.endedAt-other.habits().Busy <= p.endedAt && l.explainsTimeout(other)
 	foundNoRoom := p.accepted == 0 && p.err != nil && l.lacksMemory(p.attempt)
-	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || foundNoRoom
+	missedHello := p.accepted == 0 && p.endedAt >= p.began+helloTimeout && l.isHeldUp(p.attempt, p.began, p.began+helloTimeout)
+	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || foundNoRoom || missedHello
 	if !isExplained && !followsTimeout && !l.timesOutUnnoticed(other, p.endedAt) {
 		l.w.find(broken, "%v", p.attempt)
 	}
@@ -321,9 +322,10 @@ func (l *timeline) explainsLoss(e *event) bool {
 	from, to, a := e.sender, e.observer(), e.sender.attempt
 	isSlow := to.habits().ReadPause+to.habits().Busy > 0
 	if to.conn == nil {
-		// A hello may be dropped if its client has given up, or has sent no more and then reset the connection.
+		// A hello may be dropped if its client has given up. If it has sent no more, a reset counts as that, and so
+		// does any end during an outage.
 		isAlone := isMQTT(a.Dialect) && e.offset == int(from.conn.written.Load()) && e.offset == e.size
-		hasGivenUp := from.why != "" && !from.closing || isAlone && a.Ending == aborts
+		hasGivenUp := from.why != "" && !from.closing || isAlone && (a.Ending == aborts || l.isDisturbed(from.endedAt, from.endedAt))
 		return hasGivenUp || l.meetsFailure(a, l.due(e, e.began)) || l.lacksMemory(a) || len(l.meets(a.began, l.due(e, e.began), closes)) > 0 ||
 			l.isHeldUp(a, a.began, a.began+helloTimeout)
 	}
