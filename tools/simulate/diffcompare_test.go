@@ -164,9 +164,16 @@ func (l *timeline) allowance(e *event) time.Duration {
 		}
 	}
 	most += l.Link.TransmissionTime(bytes)
-	if duplication := l.duplication(e.began, e.until()); duplication > 0 {
-		_, roundTrips := l.demand(e.began, e.until()) // The timeout behind the duplicates has also closed TCP's window.
-		most += duplication + roundTrips
+	most += l.duplication(e.began, e.until())
+	burstBegan := e.began
+	for _, other := range l.underWay(e.began, e.until()) {
+		if other.size > 0 {
+			burstBegan = min(burstBegan, other.began)
+		}
+	}
+	if l.duplication(burstBegan, e.until()) > 0 { // The timeout behind the duplicates has also closed TCP's window.
+		_, roundTrips := l.demand(e.began, e.until())
+		most += roundTrips
 	}
 	if e.readyAt > e.began || e.ended == 0 {
 		most += max(e.readyAt, onlyIf(e.ended == 0, e.observer().readyAt), e.began) - e.began

@@ -214,7 +214,7 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		d.to = max(d.to, f.at+min(timeout, 3*minute)+l.reconnectTime())
 	}
 	if slices.Contains(l.Carriers, "tls") {
-		d.to = max(d.to, min(f.end()+l.recentStall(f.at), l.recovered(f.end())))
+		d.to = max(d.to, min(f.end()+2*l.recentStall(f.at), l.recovered(f.end())))
 	}
 	isAlone := !slices.ContainsFunc(all, func(o fault) bool { return o != f && o.at < d.to && f.at < o.end()+failoverLimit })
 	if l.isHub(f.site) && l.SpareHub && isAlone {
@@ -233,7 +233,7 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 }
 
 // recentStall returns the length of a stall that has ended within a minute before a time, or zero. TCP takes a stall for
-// a round trip, so its timeout is about as long until enough new samples have arrived.
+// a round trip, so its timeout is up to twice as long until enough new samples have arrived.
 func (l *timeline) recentStall(at time.Duration) (length time.Duration) {
 	for _, d := range l.meets(at-minute, at, delays) {
 		if d.name == stall.name && d.restarted <= at {
