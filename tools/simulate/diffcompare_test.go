@@ -143,11 +143,23 @@ func (t *trial) compareTimes(plain *trial) {
 			took = max(took, a.expiry()) // The hub answers the broker's TCP keepalives, because the client may be asleep.
 		}
 		limit := took + l.allowance(e)
-		began := max(e.began, l.heldUntil(e.sender.attempt), onlyIf(e.isEnd(), l.lastPDU(e.sender)))
+		began := max(e.began, l.heldUntil(e.sender.attempt), l.predecessorEnd(e), onlyIf(e.isEnd(), l.lastPDU(e.sender)))
 		if e.until()-began > limit {
 			t.w.find(worseThanPlain, "%v; plain TCP took %v, which allows %v", e, want.ended-want.began, limit)
 		}
 	}
+}
+
+// predecessorEnd returns when the server has noticed the end of the connection whose ports the event's sender has reused, or
+// zero. The old connection's reset follows its last bytes by 250 ms, and the new one waits for it.
+func (l *timeline) predecessorEnd(e *event) (at time.Duration) {
+	a := e.sender.attempt
+	for _, earlier := range l.attempts {
+		if endedAt := earlier.parties[serverRole].endedAt; earlier.serial < a.serial && earlier.addrs == a.addrs && endedAt <= a.accepted {
+			at = max(at, min(endedAt, a.began+l.latency()))
+		}
+	}
+	return at
 }
 
 // allowance returns how much longer than over a plain link an event may take.
