@@ -429,7 +429,8 @@ func (l *timeline) checkClose(p *party) {
 	}
 	own := slices.DeleteFunc(slices.Clone(l.events), func(e *event) bool { return e.sender != p || e.isEnd() })
 	bye, closedAt := own[len(own)-1], p.endedAt-2*ms
-	if bye.ended == 0 && bye.writtenAt != 0 && p.progress.acknowledgedBy(closedAt) >= bye.offset && server.waitedSince == 0 {
+	crossesTheClose := len(stops) > 0 && server.endedAt <= bye.began
+	if bye.ended == 0 && bye.writtenAt != 0 && !crossesTheClose && p.progress.acknowledgedBy(closedAt) >= bye.offset && server.waitedSince == 0 {
 		l.w.find(falseClose, "%v", bye)
 	}
 }
