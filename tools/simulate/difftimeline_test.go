@@ -185,7 +185,7 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 	case "heavy-loss":
 		d.to += f.length // A handshake that survives it has backed off for as long.
 	case "address-change":
-		d.to = f.at
+		d.to = l.idleUntil(f.at)
 	case "udp-blocked", "tcp-blocked":
 		d.to = f.at + 30*sec
 	case "kill":
@@ -230,6 +230,18 @@ func (l *timeline) addFault(f fault, all []fault, isInUse bool) {
 		d.effect = delays
 		l.add(d)
 	}
+}
+
+// idleUntil returns when a client next sends after a time, but at most idleLimit later. Without evidence it returns that
+// time itself. A site learns of a new NAT mapping only by sending.
+func (l *timeline) idleUntil(from time.Duration) time.Duration {
+	const idleLimit = 200 * sec
+	for _, e := range l.evidence {
+		if e.sender.Site == l.site && e.sender.role == clientRole && e.began >= from {
+			return min(e.began, from+idleLimit)
+		}
+	}
+	return from
 }
 
 // recentStall returns the length of a stall that has ended within a minute before a time, or zero. TCP takes a stall for
