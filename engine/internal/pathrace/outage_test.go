@@ -44,3 +44,15 @@ func TestGapBetweenTheProbesTestsResetsNothing(t *testing.T) {
 		old.wantOpen()
 	})
 }
+
+// The link returns just before the probe's first SYN is repeated, and the tunnel's own attempt meets a second gap.
+func TestOneRepeatedSYNShowsAGap(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.change(func() { w.link.Down, w.gapEnd = true, w.clock()+outageGrace+graceTrips*rtt+sec })
+		time.Sleep(outageGrace + 15*sec)
+		w.change(func() { w.link.Down = false })
+		time.Sleep(minute)
+		old.wantOpen()
+	})
+}

@@ -70,7 +70,8 @@ func (s *Server) probe(ctx context.Context, c conditions) bool {
 	defer leg.Close()
 	defer context.AfterFunc(ctx, leg.Reset)()
 	pause := c.grace()
-	if c.isSlow(s.now() - began) {
+	mayHaveRepeatedSYN := s.now()-began >= max(synRepeat, 2*c.rtt)
+	if mayHaveRepeatedSYN {
 		pause = recoveryTime
 	}
 	if !sleep(ctx, pause) {
