@@ -106,15 +106,15 @@ func (l *timeline) explainsHarm(p *party) bool {
 	return p.connected != 0 && isBeforeWelcome && isAcceptedEarlier || l.isIdleForAWindow(p) || l.waitsBehindABurst(p)
 }
 
-// waitsBehindABurst reports whether a party has given up while a policer was passing the pdus of other connections, which
-// needed at least half of the time that the party has waited. A lane is ordered, so nothing overtakes what has been lost.
+// waitsBehindABurst reports whether a party has given up while a policer was passing a burst that needed at least
+// half of the time that the party has waited. A lane is ordered, so nothing overtakes what has been lost.
 func (l *timeline) waitsBehindABurst(p *party) bool {
 	from := cmp.Or(p.waitedSince, p.began)
 	var bytes int
 	for _, e := range l.events {
 		// The gateways still carry a pdu whose reader has gone.
 		isUnderWay := e.began <= p.endedAt && from <= e.until()+onlyIf(e.ended == 0, policerMemory)
-		if isUnderWay && e.sender.attempt != p.attempt {
+		if isUnderWay {
 			bytes += e.size
 		}
 	}
