@@ -118,7 +118,7 @@ func (l *timeline) waitsBehindABurst(p *party) bool {
 			bytes += e.size
 		}
 	}
-	return l.policedTime(bytes, from-policerMemory, p.endedAt) >= (p.endedAt-from)/2
+	return l.policedTime(bytes, p.endedAt) >= (p.endedAt-from)/2
 }
 
 // compareTimes checks that whatever the hosts observed over a plain link they observe in split mode too, and no later.

@@ -22,7 +22,7 @@ const (
 	failoverLimit = 60 * sec
 	// settingsRetry is how long a site keeps its previous settings if it has restarted while it was trying new ones.
 	settingsRetry = 5 * minute
-	// policerMemory is how long a gateway may keep to a policer's rate after the last loss.
+	// policerMemory is how long a gateway may keep to a policer's rate after its end.
 	policerMemory = minute
 )
 
@@ -401,13 +401,13 @@ func (l *timeline) duplication(from, to time.Duration) time.Duration {
 	return l.occupancy(l.duplicates, from, to)
 }
 
-// policedTime returns how long a policer needs for so many bytes if it has dropped a packet between two times, or else zero.
-func (l *timeline) policedTime(bytes int, from, to time.Duration) time.Duration {
+// policedTime returns how long a policer needs for so many bytes, if it has dropped a packet by a time and may still be
+// remembered. Otherwise it returns zero.
+func (l *timeline) policedTime(bytes int, at time.Duration) time.Duration {
 	for _, f := range l.Faults {
-		isItsDrop := func(d drop) bool {
-			return d.site == l.site && max(from, f.At) <= d.at && d.at <= min(to, f.At+f.Length)
-		}
-		if f.Kind == "policer" && slices.ContainsFunc(l.drops, isItsDrop) {
+		end := f.At + f.Length
+		isItsDrop := func(d drop) bool { return d.site == l.site && f.At <= d.at && d.at <= min(at, end) }
+		if f.Kind == "policer" && at <= end+policerMemory && slices.ContainsFunc(l.drops, isItsDrop) {
 			return links.Link{Rate: f.Rate}.TransmissionTime(bytes)
 		}
 	}
@@ -437,7 +437,7 @@ func (l *timeline) window(e *event) (longest time.Duration) {
 func (l *timeline) deadline(a *attempt, from, to time.Duration) time.Duration {
 	transmission, roundTrips := l.demand(from, to)
 	takes := l.latency() + roundTrips + min(2*transmission+l.duplication(from, to), l.occupancy(l.carried, from, to))
-	takes += l.policedTime(l.backlog(from, to), from-policerMemory, from)
+	takes += l.policedTime(l.backlog(from, to), from)
 	if l.mayUsePacketMode(a) {
 		return l.resumeTCP(from, takes) + takes
 	}
