@@ -56,3 +56,17 @@ func TestOneRepeatedSYNShowsAGap(t *testing.T) {
 		old.wantOpen()
 	})
 }
+
+// A gap takes the probe's FIN, and ends before its first repetition.
+func TestOneRepeatedFINShowsAGap(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.change(func() { w.link.Down = true })
+		time.Sleep(outageGrace + grace + 2*graceTrips*rtt)
+		w.change(func() { w.gapEnd = w.clock() + rtt + sec })
+		time.Sleep(10 * sec)
+		w.change(func() { w.link.Down = false })
+		time.Sleep(minute)
+		old.wantOpen()
+	})
+}

@@ -70,8 +70,7 @@ func (s *Server) probe(ctx context.Context, c conditions) bool {
 	defer leg.Close()
 	defer context.AfterFunc(ctx, leg.Reset)()
 	pause := c.grace()
-	mayHaveRepeatedSYN := s.now()-began >= max(synRepeat, 2*c.rtt)
-	if mayHaveRepeatedSYN {
+	if c.mayHaveMetGap(s.now() - began) {
 		pause = recoveryTime
 	}
 	if !sleep(ctx, pause) {
@@ -82,7 +81,7 @@ func (s *Server) probe(ctx context.Context, c conditions) bool {
 	switch {
 	case !awaitClose(leg):
 		return false
-	case c.isSlow(s.now() - began), s.hasHubReturned():
+	case c.mayHaveMetGap(s.now() - began), s.hasHubReturned():
 		s.searchHub()
 		return sleep(ctx, recoveryTime)
 	}

@@ -45,8 +45,12 @@ type conditions struct {
 
 func (c conditions) grace() time.Duration { return grace + graceTrips*c.rtt }
 
-// isSlow reports whether an exchange on the direct path must have needed a retransmission.
+// isSlow reports whether an exchange has taken longer than a link without loss can explain.
 func (c conditions) isSlow(took time.Duration) bool { return took >= synRepeat+2*c.rtt }
+
+// mayHaveMetGap reports whether an exchange has taken long enough for one retransmission. A race, whose client is
+// waiting, needs the certainty of isSlow. A probe can reset all connections, so this doubt is enough to delay it.
+func (c conditions) mayHaveMetGap(took time.Duration) bool { return took >= max(synRepeat, 2*c.rtt) }
 
 // An attemptState says how far the attempt on one path has got.
 type attemptState uint8

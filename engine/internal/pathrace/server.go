@@ -28,8 +28,8 @@ type Link struct {
 	RTT            time.Duration
 	// Heard is when the hub last showed that it is alive.
 	Heard time.Duration
-	// UpSince is since when the hub's host has been answering on any connection, or zero if it is not. Over TCP, that
-	// can be well before the tunnel carries messages again.
+	// UpSince is when the hub's host began to answer, or zero while no connection to the hub works. Over TCP, the
+	// tunnel can still be Down for a while, because each lane has a connection of its own.
 	UpSince time.Duration
 }
 
