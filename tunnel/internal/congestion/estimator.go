@@ -185,7 +185,8 @@ func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 
 func (e *Estimator) publishWindow() {
 	p := &e.path
-	p.Window = e.window.limit(e.capacity)
+	e.window.followEstimate(e.capacity)
+	p.Window = e.window.limit()
 	p.Pace = e.window.pace(*p)
 	p.Rate, p.Policed = e.capacity, e.window.isPoliced()
 	if p.Policed {

@@ -100,13 +100,17 @@ func (r round) delivered() float64 {
 	return float64(r.bytes) / float64(r.bytes+r.lost-fullPacket)
 }
 
-// limit returns the value of Path.Window. Until traffic uses the window, its size
-// follows the estimated rate in bytes per second.
-func (w *window) limit(rate int) int {
+// followEstimate takes the size and the rate from the estimated capacity, in bytes per second, until traffic has
+// used the window. The first round starts on an empty path, so its own rate understates the link's.
+func (w *window) followEstimate(rate int) {
 	if !w.tested && rate > 0 {
 		w.size = int(min(float64(rate)*(w.base+targetDelay).Seconds()+fullPacket, initialWindow))
-		w.lastRate = float64(rate) // The first round starts on an empty path, so its own rate understates the link's.
+		w.lastRate = float64(rate)
 	}
+}
+
+// limit returns the value of Path.Window.
+func (w *window) limit() int {
 	if w.draining {
 		return smallPacket
 	}

@@ -67,3 +67,30 @@ func TestWindowFillsTheLinkButNotItsBuffer(t *testing.T) {
 		}
 	}
 }
+
+// A first burst leaves the link idle for a round trip, and then builds a queue.
+func TestFirstRoundDoesNotUnderstateTheLink(t *testing.T) {
+	const rate, rtt = 32_000, 600 * time.Millisecond
+	start := time.Unix(1, 0)
+	w := window{base: rtt, shortest: rtt}
+	w.followEstimate(rate)
+	before, queued := w.limit(), rtt+4*targetDelay
+	w.adjust(start.Add(3*rtt), round{start: start, paced: true, samples: 1, bytes: before, peak: before, least: queued, most: queued, sum: queued})
+	if after := w.limit(); after < before*9/10 {
+		t.Errorf("the window fell from %d to %d bytes", before, after)
+	}
+}
+
+func TestWindowReopensAfterAPolicer(t *testing.T) {
+	const rtt = 100 * time.Millisecond
+	for quiet, reopens := range map[time.Duration]bool{policerMemory: false, policerMemory + 1: true} {
+		now := time.Unix(1, 0)
+		w := window{size: minWindow, tested: true, gentle: gentleRounds, base: rtt, shortest: rtt}
+		heavyLoss := round{start: now, paced: true, samples: 1, lost: 2 * lossMargin, peak: minWindow, least: rtt, sum: rtt}
+		w.adjust(now, heavyLoss)
+		w.adjust(now.Add(quiet), round{start: now, samples: 1, least: rtt, sum: rtt})
+		if size := w.limit(); (size >= queuedWindow) != reopens {
+			t.Errorf("%v after the last loss, the window has %d bytes", quiet, size)
+		}
+	}
+}
