@@ -32,6 +32,16 @@ func (*pipeRequest) Addrs() (client, server netip.AddrPort) {
 func (r *pipeRequest) Accept() (Stream, error) { return r.stream, nil }
 func (r *pipeRequest) Refuse(error)            { r.isRefused = true }
 
+func TestRelayRequestRefusesForAnotherListener(t *testing.T) {
+	for _, listener := range []io.Closer{nil, io.NopCloser(nil)} {
+		var r pipeRequest
+		RelayRequest(listener, &r, new(Interception))
+		if !r.isRefused {
+			t.Errorf("the request for a listener of type %T was not refused", listener)
+		}
+	}
+}
+
 // A corkedConn collects what is written after cork, so that many records can arrive together.
 type corkedConn struct {
 	net.Conn

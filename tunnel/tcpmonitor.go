@@ -20,7 +20,8 @@ const (
 	// maxKeepalive is about the longest that Linux accepts. The state machine always pings sooner.
 	maxKeepalive = 9 * time.Hour
 	// receivingTime is how long the peer counts as sending a backlog after a large segment. Behind a policer,
-	// the next one may need several retransmission timeouts.
+	// the next segment may need several retransmission timeouts. A long round trip needs no allowance here,
+	// because a lane's stall time grows with it.
 	receivingTime = 10 * time.Second
 )
 

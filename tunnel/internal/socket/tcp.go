@@ -33,7 +33,7 @@ type TCP struct {
 	ip              uint64 // The size of an IP header.
 	bytes, segments [2]atomic.Uint64
 	opened          time.Time
-	largeRead       atomic.Int64 // This is how long after opened the last large read returned, or 0.
+	largeRead       atomic.Int64 // largeRead is the connection's age at the last large read, or 0.
 
 	// The meter's mutex guards the following fields.
 	account     *Account // It is the connection's own until the peer is known.
