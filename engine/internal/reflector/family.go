@@ -174,18 +174,19 @@ func (r *Reflector) test(f *family, tries int) bool {
 	case <-f.verdicts: // That was an earlier SYN's.
 	default:
 	}
-	wasRejected := false
+	// The kernel also rejects packets for an IPv6 address that it has only just been given, so a test with
+	// several SYNs ignores its first rejection.
+	ignoresRejection := tries > 1
 	for range tries {
 		r.cfg.Write([][]byte{tcpsegment.Append(nil, addressOf(t.aliasEnd()), addressOf(t.socket), &header.TCPFields{
 			SrcPort: t.alias, DstPort: t.socket.Port(), SeqNum: t.isn, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn, WindowSize: 1 << 10,
 		})})
 		select {
 		case isAnswered := <-f.verdicts:
-			if isAnswered || wasRejected || tries == 1 {
+			if isAnswered || !ignoresRejection {
 				return isAnswered
 			}
-			// The kernel also rejects packets for an IPv6 address that it has only just been given.
-			wasRejected = true
+			ignoresRejection = false
 			r.sleep(synInterval)
 		case <-time.After(synInterval):
 		case <-r.ctx.Done():

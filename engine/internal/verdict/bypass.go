@@ -84,7 +84,7 @@ func (e *Bypass) Judge() []status.Verdict {
 		a.no("remove the cause if it lasts; the devices return by themselves once the tunnel has worked for some minutes, or at once with this",
 			"%s", e.describeDirect())
 		a.list[0].Command = "sudo sheaf set --site " + usertext.ShellQuote(e.Site) + " --reconnect"
-	case hasDirect: // A site warns of that for each server, and a hub of the server that it cannot reach.
+	case hasDirect: // Another verdict names the cause: the site's on adoption, or the hub's on the server.
 		expected = e.describeDirect()
 	}
 	for _, b := range e.Found {
