@@ -194,6 +194,7 @@ func (t *Table) record(now time.Duration, c *conn, r Result, code uint8) {
 	}
 	was := cl.Result
 	cl.Result, cl.Code, cl.Transport, cl.At = r, code, c.transport, now
+	cl.IsSilent = !c.fromClient.hasBytes
 	cl.touch(now)
 	if r.Failed() {
 		cl.NoCertificate = c.noCertificate

@@ -29,6 +29,7 @@ type flow struct {
 	first seqnum.Value // first is the sequence number of the first byte, if start is startAtSYN.
 	next  seqnum.Value // next follows the highest sequence number so far, unless start is startUnknown.
 
+	hasBytes    bool
 	hasMessages bool // hasMessages is set once the flow has carried MQTT that is not part of a login.
 	isClosed    bool
 	// header holds the last bytes before the body of the CONNECT or CONNACK, which may arrive in pieces.
@@ -159,6 +160,7 @@ func (t *Table) follow(now time.Duration, c *conn, p *Packet) {
 // readPayload follows the bytes of a packet, of which the first has the sequence number seq.
 func (t *Table) readPayload(now time.Duration, c *conn, from host, p *Packet, seq seqnum.Value) {
 	f := c.flowOf(from)
+	f.hasBytes = true
 	isNew := !seq.LessThan(f.next)
 	if from == theClient {
 		t.readClient(now, c, p, isNew)

@@ -57,7 +57,9 @@ type Login struct {
 	Result    Result
 	Code      uint8 // Code is the reason of Refused.
 	Transport Transport
-	At        time.Duration
+	// IsSilent is set if none of the client's bytes came before the result. Unencrypted is then only an assumption.
+	IsSilent bool
+	At       time.Duration
 	// NoCertificate says why the hub had no certificate for a broker that asked for one, and then failed the login.
 	NoCertificate string
 	// Acknowledged counts the messages that the broker has accepted.

@@ -58,6 +58,15 @@ func TestOtherClientsShowThatAPortHasTLS(t *testing.T) {
 	r.want("no .* probably expects TLS.* turn TLS on")
 }
 
+func TestSilentClientIsNotSaidToLackTLS(t *testing.T) {
+	r := newRig(t, framing{})
+	c := r.dial(1)
+	c.client.raw(clientHello)
+	c.broker.raw(serverHello)
+	r.dial(2).broker.close()
+	r.want("no .* hung up on 10.1.0.2 .* without a reply[^;]* check the broker's log")
+}
+
 func TestConnackInPieces(t *testing.T) {
 	for _, level := range []byte{4, 5} {
 		r := newRig(t, framing{})

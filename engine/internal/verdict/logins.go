@@ -121,7 +121,7 @@ func (e Reachability) explainLogin(c *logins.Client) problem {
 		p.reason, p.fix = p.reason+"; the client uses TLS, which that port probably does not", fixAvoidTLS+"; otherwise "+p.fix
 	case c.Transport == logins.TLS && !hasTLS:
 		p.reason += "; the client uses TLS, which that port may not"
-	case c.Transport == logins.Unencrypted && hasTLS && !hasPlain:
+	case c.Transport == logins.Unencrypted && !c.IsSilent && hasTLS && !hasPlain:
 		p.reason, p.fix = p.reason+"; that port probably expects TLS, which the client does not use", fixUseTLS+"; otherwise "+p.fix
 	}
 	return p
