@@ -77,7 +77,7 @@ func TestTwinsAtLength(t *testing.T) {
 			l.Adopt()
 			l.Broker.TurnHubAway()
 			l.startInTime()
-			l.wantDirect(twins.Devices)
+			l.wantDirect(twins.Devices, serverFails)
 			l.WakeMeters()
 			l.reconnect(l.Gateway.Sh, fmt.Sprintf("Returning %d devices", twins.Devices+1)) // A sleeping meter counts too.
 		}},
@@ -89,7 +89,7 @@ func TestTwinsAtLength(t *testing.T) {
 			if direct < twins.Devices-2 {
 				l.T.Errorf("the limit has turned away only %d devices", direct)
 			}
-			l.wantDirect(direct)
+			l.wantDirect(direct, serverFails)
 			l.WakeMeters()
 			l.Compare("calm at the limit", func() { time.Sleep(time.Minute) }).WantNoWorse(0)
 		}},
@@ -167,8 +167,16 @@ func (l twinLab) wantTunnel() {
 	l.WantTLSEnded()
 }
 
-// wantDirect checks that so many devices use the direct path, and that both gateways say so.
-func (l twinLab) wantDirect(devices int) {
+// A directCause says why devices use the direct path.
+type directCause int
+
+const (
+	serverFails     directCause = iota // The server turns the hub away.
+	tunnelHasFailed                    // The tunnel works again, but the devices have not returned yet.
+)
+
+// wantDirect checks that so many devices use the direct path, and that both gateways give one finding for the cause.
+func (l twinLab) wantDirect(devices int, cause directCause) {
 	l.T.Helper()
 	if _, direct := l.Paths(); direct != devices {
 		l.T.Fatalf("%d devices use the direct path, want %d", direct, devices)
@@ -178,12 +186,18 @@ func (l twinLab) wantDirect(devices int) {
 		paths := l.Hub.Status().Peers[0].Paths
 		return lab.MissingUnless(paths != nil && paths.Direct == devices && paths.DirectWhy != "", fmt.Sprintf("the hub has the paths %+v", paths))
 	})
-	l.Hub.WantOutput("sheaf status", fmt.Sprintf(`%s: (%s: \w|[^\n]*although %d devices).*--reconnect`, twins.SiteName, count, devices))
 	l.Hub.WantOutput("sheaf peer list", count)
 	l.Gateway.WantOutput("sheaf status", count)
-	// The direct path is a fault of its own only if no other finding explains it.
-	l.Hub.WantOutput("sheaf doctor", `(warn +bypass|warn +reachability.*skip +bypass) +`+count)
-	l.Gateway.WantOutput("sheaf doctor", `(warn +adoption|warn +reachability.*skip +adoption) [^\n]*`+count)
+	switch cause {
+	case serverFails: // The direct path is then a consequence, and no fault of its own.
+		l.Hub.WantOutput("sheaf status", fmt.Sprintf(`%s: [^\n]*although %d devices.*--reconnect`, twins.SiteName, devices))
+		l.Hub.WantOutput("sheaf doctor", `warn +reachability.*skip +bypass +`+count)
+		l.Gateway.WantOutput("sheaf doctor", `warn +reachability.*skip +adoption [^\n]*`+count)
+	case tunnelHasFailed:
+		l.Hub.WantOutput("sheaf status", fmt.Sprintf(`%s: %s: \w.*--reconnect`, twins.SiteName, count))
+		l.Hub.WantOutput("sheaf doctor", `warn +bypass +`+count)
+		l.Gateway.WantOutput("sheaf doctor", `warn +adoption [^\n]*`+count)
+	}
 }
 
 func (l twinLab) rideOutGap() {
@@ -198,7 +212,7 @@ func (l twinLab) restartHub() {
 
 func (l twinLab) banHub() {
 	l.Compare("ban", l.Broker.BanHub).WantNoWorse(twins.Devices)
-	l.wantDirect(twins.Devices)
+	l.wantDirect(twins.Devices, serverFails)
 	l.WakeMeters()
 }
 
@@ -263,7 +277,7 @@ func (l twinLab) returnAfterHubCrash() {
 	l.Compare("hub crash", func() { l.Crash(l.Hub) }).WantNoWorse(twins.Devices)
 	l.Compare("return", func() {
 		l.Hub.StartGateway("exec sheaf up")
-		l.wantDirect(twins.Devices)
+		l.wantDirect(twins.Devices, tunnelHasFailed)
 		l.awaitTunnel(6 * time.Minute)
 	}).WantNoWorse(twins.Devices)
 }

@@ -40,6 +40,8 @@ type problem struct {
 	fix                     string
 	at                      time.Duration
 	clients                 []string
+	// worksElsewhere is set if the server admits the clients on another path or at another address.
+	worksElsewhere bool
 }
 
 func (p *problem) text(now time.Duration) string {
@@ -65,7 +67,7 @@ func (e Reachability) problemOf(c *logins.Client) (p problem) {
 		p = e.explainLogin(c)
 		p.at = c.At
 		if clause, fix, ok := e.explainElsewhere(c.Server, []netip.Addr{c.Address}); ok && (c.Result == logins.Closed || c.Result == logins.Unanswered) {
-			p.reason, p.fix = p.reason+clause, fix
+			p.reason, p.fix, p.worksElsewhere = p.reason+clause, fix, true
 		}
 		if c.NoCertificate != "" && (c.Result == logins.Refused || c.Result == logins.Closed) {
 			p.reason += "; the hub presented no identity, because " + c.NoCertificate
@@ -183,6 +185,9 @@ func (e Reachability) judgeLogins(a *answers) {
 	}
 	for _, p := range all[:min(len(all), maxNamed)] {
 		a.no(p.fix, "%s", p.text(e.Now))
+		if p.worksElsewhere {
+			a.list[len(a.list)-1].Server = p.server
+		}
 	}
 	if more := len(all) - maxNamed; more > 0 {
 		a.no("", "brokers have caused clients %s", count(more, "more problem"))

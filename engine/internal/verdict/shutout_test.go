@@ -82,6 +82,7 @@ func TestBrokerThatWorksElsewhere(t *testing.T) {
 	wantVerdicts(t, "direct devices because of a ban", e.JudgeBypass(e.Judge()), "unknown 2 devices on the direct path")
 	e.Attempts, e.Logins.Clients = nil, []logins.Client{login(logins.Closed, logins.Unencrypted, mqttPort)}
 	wantVerdicts(t, "a ban after the handshake", e.Judge(), `no .* hung up .* \| .*bans or limits`)
+	wantVerdicts(t, "direct devices because of that ban", e.JudgeBypass(e.Judge()), "unknown 2 devices on the direct path")
 
 	e = atHub(attemptAt(broker, monitor.Refused, 1), attemptAt(moved, monitor.OutOfReach, 2))
 	wantVerdicts(t, "a move", e.Judge(), `no .*seems to have moved \| .*'reach-=10.2.0.10:1883' 'reach\+=10.2.0.11:1883'`, "no .*outside")
