@@ -106,19 +106,21 @@ func (l *timeline) explainsHarm(p *party) bool {
 	return p.connected != 0 && isBeforeWelcome && isAcceptedEarlier || l.isIdleForAWindow(p) || l.waitsBehindABurst(p)
 }
 
-// waitsBehindABurst reports whether a party has given up while a policer was passing a burst that needed at least
-// half of the time that the party has waited. A lane is ordered, so nothing overtakes what has been lost.
+// waitsBehindABurst reports whether a party has given up while the burst that first met a policer needed at least
+// half of the time that the party has waited. A lane is ordered, so nothing overtakes what has been lost. Later
+// bursts are paced, and are no excuse.
 func (l *timeline) waitsBehindABurst(p *party) bool {
+	policer, firstDrop := l.policerAt(p.endedAt)
 	from := cmp.Or(p.waitedSince, p.began)
 	var bytes int
 	for _, e := range l.events {
 		// The gateways still carry a pdu whose reader has gone.
 		isUnderWay := e.began <= p.endedAt && from <= e.until()+onlyIf(e.ended == 0, policerMemory)
-		if isUnderWay {
+		if isUnderWay && e.began <= firstDrop+l.latency() {
 			bytes += e.size
 		}
 	}
-	return l.policedTime(bytes, p.endedAt) >= (p.endedAt-from)/2
+	return policer.TransmissionTime(bytes) >= (p.endedAt-from)/2
 }
 
 // compareTimes checks that whatever the hosts observed over a plain link they observe in split mode too, and no later.

@@ -199,12 +199,20 @@ func (l *timeline) checkEnd(p *party) {
 	other := p.peer()
 	followsTimeout := hasTCPGivenUp(other.err) && other.endedAt-other.habits().Busy <= p.endedAt && l.explainsTimeout(other)
 	foundNoRoom := p.accepted == 0 && p.err != nil && l.lacksMemory(p.attempt)
-	missedHello := p.accepted == 0 && p.endedAt >= p.began+helloTimeout && l.isHeldUp(p.attempt, p.began, p.began+helloTimeout)
-	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || foundNoRoom || missedHello
+	isExplained := l.meetsFailure(p.attempt, p.endedAt) || len(l.endings(p)) > 0 || l.explainsTimeout(p) || foundNoRoom || l.hasMissedHello(p)
 	if !isExplained && !followsTimeout && !l.timesOutUnnoticed(other, p.endedAt) {
 		l.w.find(broken, "%v", p.attempt)
 	}
 }
+
+// hasMissedHello reports whether a server has closed a party's connection because its hello was held up.
+func (l *timeline) hasMissedHello(p *party) bool {
+	isItsTimeout := func(at time.Duration) bool { return p.began+helloTimeout <= at && at <= p.endedAt }
+	return p.accepted == 0 && slices.ContainsFunc(p.server.helloTimeouts, isItsTimeout) && l.holdsUpHello(p.attempt)
+}
+
+// holdsUpHello reports whether an attempt's hello may have been delayed for longer than a server waits.
+func (l *timeline) holdsUpHello(a *attempt) bool { return l.isHeldUp(a, a.began, a.began+helloTimeout) }
 
 // timesOutUnnoticed reports whether an outage has outlasted the TCP keepalives of a busy host in packet mode, whose
 // connection was then taken over before its program learnt of that.
@@ -327,7 +335,7 @@ func (l *timeline) explainsLoss(e *event) bool {
 		isAlone := isMQTT(a.Dialect) && e.offset == int(from.conn.written.Load()) && e.offset == e.size
 		hasGivenUp := from.why != "" && !from.closing || isAlone && (a.Ending == aborts || l.isDisturbed(from.endedAt, from.endedAt))
 		return hasGivenUp || l.meetsFailure(a, l.due(e, e.began)) || l.lacksMemory(a) || len(l.meets(a.began, l.due(e, e.began), closes)) > 0 ||
-			l.isHeldUp(a, a.began, a.began+helloTimeout)
+			l.holdsUpHello(a)
 	}
 	switch {
 	case to.why == "", l.meetsFailure(a, to.endedAt): // The reader has left.

@@ -19,6 +19,7 @@ import (
 type station struct {
 	*trial
 	serverSpec
+	helloTimeouts []time.Duration // These are the times at which it has closed a connection that brought no hello.
 }
 
 // isDown reports whether the server accepts no TCP connection at any time between the two given ones.
@@ -125,6 +126,7 @@ func (d *daemon) serve(conn *tcpConn, port uint16, greeting string) {
 	} else {
 		conn.Write([]byte(greeting))
 	}
+	helloDue := d.w.now() + helloTimeout
 	conn.SetReadDeadline(time.Now().Add(helloTimeout))
 	reader := bufio.NewReaderSize(stream, 128)
 	a, err := d.readHello(reader, netip.MustParseAddrPort(conn.RemoteAddr().String()))
@@ -135,6 +137,9 @@ func (d *daemon) serve(conn *tcpConn, port uint16, greeting string) {
 	switch {
 	case d.frozen:
 	case err != nil:
+		if d.w.now() >= helloDue {
+			d.helloTimeouts = append(d.helloTimeouts, helloDue)
+		}
 		go conn.Close()
 	case a == nil:
 		d.w.find(wrongMessage, "%v got a hello from %v that no client sent, or got it twice", d.Addr, conn.RemoteAddr())

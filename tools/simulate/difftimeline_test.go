@@ -401,17 +401,17 @@ func (l *timeline) duplication(from, to time.Duration) time.Duration {
 	return l.occupancy(l.duplicates, from, to)
 }
 
-// policedTime returns how long a policer needs for so many bytes, if it has dropped a packet by a time and may still be
-// remembered. Otherwise it returns zero.
-func (l *timeline) policedTime(bytes int, at time.Duration) time.Duration {
+// policerAt returns a policer that has dropped a packet by a time and may still be remembered, and the time of its
+// first drop. Without such a policer, the link has no rate limit.
+func (l *timeline) policerAt(at time.Duration) (policer links.Link, firstDrop time.Duration) {
 	for _, f := range l.Faults {
 		end := f.At + f.Length
-		isItsDrop := func(d drop) bool { return d.site == l.site && f.At <= d.at && d.at <= min(at, end) }
-		if f.Kind == "policer" && at <= end+policerMemory && slices.ContainsFunc(l.drops, isItsDrop) {
-			return links.Link{Rate: f.Rate}.TransmissionTime(bytes)
+		first := slices.IndexFunc(l.drops, func(d drop) bool { return d.site == l.site && f.At <= d.at && d.at <= min(at, end) })
+		if f.Kind == "policer" && at <= end+policerMemory && first >= 0 {
+			return links.Link{Rate: f.Rate}, l.drops[first].at
 		}
 	}
-	return 0
+	return links.Link{}, 0
 }
 
 // window returns the longest time for which a gateway may hold an event.
@@ -437,7 +437,8 @@ func (l *timeline) window(e *event) (longest time.Duration) {
 func (l *timeline) deadline(a *attempt, from, to time.Duration) time.Duration {
 	transmission, roundTrips := l.demand(from, to)
 	takes := l.latency() + roundTrips + min(2*transmission+l.duplication(from, to), l.occupancy(l.carried, from, to))
-	takes += l.policedTime(l.backlog(from, to), from)
+	policer, _ := l.policerAt(from)
+	takes += policer.TransmissionTime(l.backlog(from, to))
 	if l.mayUsePacketMode(a) {
 		return l.resumeTCP(from, takes) + takes
 	}

@@ -83,7 +83,7 @@ func (t *trial) run(w *world) {
 	ctx, stopServers := context.WithCancel(w.ctx)
 	var servers, clients sync.WaitGroup
 	for _, spec := range t.Servers {
-		s := &station{t, spec}
+		s := &station{trial: t, serverSpec: spec}
 		t.stations = append(t.stations, s)
 		servers.Go(func() { s.run(ctx) })
 	}
