@@ -24,8 +24,11 @@ func (d *doctor) checkSteering(ctx context.Context) {
 	for i := range d.running.Steering {
 		s := &d.running.Steering[i]
 		text := view.DescribeSteering(d.running, s)
+		followsOutage := !s.Tunnel && !s.Problem && isTunnelDown(d.running)
+		isOnlyBypassed := !s.Tunnel || s.Direct > 0 && !s.Problem
+		followsServer := isOnlyBypassed && isReportedDown(d.running, s.Server)
 		switch blocked := d.blockedSubnet(rules, s); {
-		case !s.Tunnel && blocked == nil && (isTunnelDown(d.running) && !s.Problem || isReportedDown(d.running, s.Server)):
+		case blocked == nil && (followsOutage || followsServer):
 			d.skip("adoption", "%s", text) // The cause has a finding of its own.
 		case s.Problem:
 			d.warn("adoption", fmt.Sprintf("remove the cause, or run on the hub: sudo sheaf set --site NAME adopt-=HOST:%d", s.Server.Port()), "%s", text)

@@ -44,6 +44,27 @@ func TestSteeringFindings(t *testing.T) {
 	}
 }
 
+// A broker that limits the hub's connections lets some devices use the tunnel.
+func TestDirectDevicesOfAReportedServerAreNoFault(t *testing.T) {
+	for _, test := range []struct {
+		steering status.Steering
+		want     string
+	}{
+		{status.Steering{Direct: 2, Problem: true}, "skip"},
+		{status.Steering{Direct: 2, Tunnel: true}, "skip"},
+		{status.Steering{Direct: 2, Tunnel: true, Problem: true, Why: "a subnet is left out"}, "warn"},
+	} {
+		var out strings.Builder
+		test.steering.Server = adoptedServer
+		running := &engine.Status{Steering: []status.Steering{test.steering}, Peers: []status.Peer{{Verdicts: []status.Verdict{{Server: adoptedServer}}}}}
+		d := &doctor{host: newFakeHost(t).host, cfg: new(engine.Config), out: &out, running: running}
+		d.checkSteering(t.Context())
+		if got := out.String(); !strings.HasPrefix(got, test.want) {
+			t.Errorf("%+v: got %q, want %s", test.steering, got, test.want)
+		}
+	}
+}
+
 func TestUnreadFirewallIsNotPassed(t *testing.T) {
 	var out strings.Builder
 	h := newFakeHost(t)
