@@ -2,6 +2,7 @@
 package released
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -31,7 +32,7 @@ func Checkout(t *testing.T, commit string) string {
 
 // extract creates dir with all files of a commit, or not at all.
 func extract(commit, dir string) error {
-	partial := fmt.Sprint(dir, ".", os.Getpid())
+	partial := dir + "." + rand.Text()
 	if err := os.MkdirAll(partial, 0o755); err != nil {
 		return err
 	}
@@ -41,7 +42,7 @@ func extract(commit, dir string) error {
 		return fmt.Errorf("extracting %s: %w: %s", commit, err, out)
 	}
 	err := os.Rename(partial, dir)
-	if errors.Is(err, fs.ErrExist) { // Another run has been faster.
+	if errors.Is(err, fs.ErrExist) { // Another test has been faster.
 		return nil
 	}
 	return err
