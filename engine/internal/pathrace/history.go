@@ -55,8 +55,9 @@ func (c Cause) String() string { return causeTexts[c] }
 
 // A device holds what is remembered about one client address.
 type device struct {
-	// lost is why its last attempt has failed, if its next one is to prefer the direct path.
-	lost Cause
+	// lost is why its last attempt has failed, if its next one is to prefer the direct path, and lostAt is when.
+	lost   Cause
+	lostAt time.Duration
 	// Its connections prefer the direct path until avoidUntil, and are not reset until heldUntil.
 	avoidUntil, heldUntil time.Duration
 	// hold is the length of its last such time.
@@ -276,9 +277,22 @@ func (h *history) fail(now time.Duration, a answer) {
 
 // lose makes a client's next attempt prefer the direct path.
 func (h *history) lose(now time.Duration, client netip.Addr, cause Cause) {
-	h.device(now, client).lost = h.explain(cause)
+	d := h.device(now, client)
+	d.lost, d.lostAt = h.explain(cause), now
 	if h.down && h.firstLossAt == 0 {
 		h.firstLossAt = now
+	}
+}
+
+// failedOnBothPaths records that the server is down. The tunnel is then not to blame for the connections that the
+// server has just closed or refused.
+func (h *history) failedOnBothPaths(now time.Duration) {
+	h.serverDownAt = now
+	for _, d := range h.devices {
+		isServersDoing := d.lost == CauseClosed || d.lost == CauseRefused
+		if isServersDoing && now-d.lostAt < raceTime {
+			d.lost = CauseNone
+		}
 	}
 }
 

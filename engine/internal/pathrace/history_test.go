@@ -65,3 +65,24 @@ func TestOutageExplainsASilence(t *testing.T) {
 		t.Errorf("the direct path is preferred: %v, because %v", r.prefersDirect, h.cause)
 	}
 }
+
+func TestStoppedServerExplainsALostAttempt(t *testing.T) {
+	client := netip.MustParseAddr("10.1.0.1")
+	for _, test := range []struct {
+		cause         Cause
+		downAfter     time.Duration
+		prefersDirect bool
+	}{
+		{CauseClosed, raceTime - 1, false},
+		{CauseRefused, 0, false},
+		{CauseClosed, raceTime, true},
+		{CauseSilent, 0, true},
+	} {
+		var h history
+		h.lose(sec, client, test.cause)
+		h.failedOnBothPaths(sec + test.downAfter)
+		if r, _ := h.begin(minute, client); r.prefersDirect != test.prefersDirect {
+			t.Errorf("%+v: got %v", test, r.prefersDirect)
+		}
+	}
+}

@@ -211,7 +211,7 @@ func (s *Server) noteStaleLogin(now time.Duration) {
 func (s *Server) noteServerDown() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.history.serverDownAt = s.now()
+	s.history.failedOnBothPaths(s.now())
 }
 
 func (s *Server) lose(client netip.Addr, cause Cause) {
