@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -90,7 +91,10 @@ func (d *doctor) checkControl(ctx context.Context) {
 		d.fail("control", "set control to a shorter path", "%s exceeds the limit of %d bytes for a socket path", path, maxSocketPath)
 		return
 	}
-	s, err := engine.NewClient(path).SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
+	client := engine.NewClient(path)
+	s, err := awaitFirstAttempts(cmp.Or(d.timeout, DefaultTimeout), func() (engine.Status, error) {
+		return client.SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
+	})
 	switch {
 	case err == nil:
 		d.running = &s
