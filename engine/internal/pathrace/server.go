@@ -29,7 +29,7 @@ type Link struct {
 	// Heard is when the hub last showed that it is alive.
 	Heard time.Duration
 	// UpSince is when the hub's host began to answer, or zero while no connection to the hub works. Over TCP, the
-	// tunnel can still be Down for a while, because each lane has a connection of its own.
+	// tunnel can stay Down for a while longer, until the connections of all its lanes work.
 	UpSince time.Duration
 }
 

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -92,7 +91,7 @@ func (d *doctor) checkControl(ctx context.Context) {
 		return
 	}
 	client := engine.NewClient(path)
-	s, err := awaitFirstAttempts(cmp.Or(d.timeout, DefaultTimeout), func() (engine.Status, error) {
+	s, err := awaitStartup(d.timeout, func() (engine.Status, error) {
 		return client.SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
 	})
 	switch {

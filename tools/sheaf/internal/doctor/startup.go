@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,33 +9,26 @@ import (
 )
 
 const (
-	// startupInterval is how often doctor asks a gateway that has just started for its status.
+	// startupTime is how long a gateway that has just started gets to reach its peers. It covers a
+	// handshake on a satellite link that loses its first packets.
+	startupTime = 15 * time.Second
+	// startupInterval is how often doctor asks for the status meanwhile.
 	startupInterval = 300 * time.Millisecond
-	// The lanes of a new connection get laneTime and laneTrips round trips to open.
-	laneTime, laneTrips = 2 * time.Second, 4
 )
 
-// awaitFirstAttempts returns a gateway's status once its first attempt to reach each peer has a result. Until then,
-// nothing shows whether a peer is down. It waits only while the gateway's uptime is less than the timeout.
-func awaitFirstAttempts(timeout time.Duration, query func() (engine.Status, error)) (engine.Status, error) {
+// awaitStartup returns a gateway's status once it has reached its peers, knows why it cannot, or has run for
+// startupTime. A shorter timeout replaces that time, unless it is zero.
+func awaitStartup(timeout time.Duration, query func() (engine.Status, error)) (engine.Status, error) {
 	s, err := query()
-	deadline := time.Now().Add(timeout - s.Uptime)
-	for err == nil && isConnecting(&s) && time.Now().Before(deadline) {
+	deadline := time.Now().Add(min(startupTime-s.Uptime, cmp.Or(timeout, startupTime)))
+	for err == nil && slices.ContainsFunc(s.Peers, mayBeConnecting) && time.Now().Before(deadline) {
 		time.Sleep(startupInterval)
 		s, err = query()
 	}
 	return s, err
 }
 
-// isConnecting reports whether a peer is being dialed for the first time, or has only just connected.
-func isConnecting(s *engine.Status) bool {
-	return slices.ContainsFunc(s.Peers, func(p engine.PeerStatus) bool {
-		switch {
-		case p.Endpoint == "", p.Standby(), p.Up, p.Cause != "":
-			return false
-		case p.Connected:
-			return s.Since.Add(s.Uptime).Sub(p.Since) < laneTime+laneTrips*p.RTT
-		}
-		return p.Attempts == 0 && p.Error == ""
-	})
+// mayBeConnecting reports whether a peer that this gateway dials is down for no known cause.
+func mayBeConnecting(p engine.PeerStatus) bool {
+	return p.Endpoint != "" && !p.Up && !p.Standby() && p.Cause == ""
 }

@@ -9,33 +9,28 @@ import (
 	"sheaf/tunnel"
 )
 
-func TestDoctorAwaitsTheFirstAttempt(t *testing.T) {
-	const hub, attempt, timeout = "192.0.2.1:4747", 5 * startupInterval, 100 * startupInterval
-	dialling := engine.PeerStatus{Endpoint: hub}
-	connected := engine.PeerStatus{Endpoint: hub, Connected: true, Error: "no epoch", RTT: time.Second}
-	const lanesDue = laneTime + laneTrips*time.Second
+func TestDoctorAwaitsTheStartup(t *testing.T) {
+	const hub, handshake = "192.0.2.1:4747", 5 * startupInterval
+	dialling := engine.PeerStatus{Endpoint: hub, Attempts: 1, Error: "no answer"}
 	for name, test := range map[string]struct {
-		uptime        time.Duration
-		before, after engine.PeerStatus
-		want          time.Duration
+		uptime, timeout time.Duration
+		before, after   engine.PeerStatus
+		want            time.Duration
 	}{
-		"it succeeds":        {0, dialling, engine.PeerStatus{Endpoint: hub, Up: true}, attempt},
-		"it fails":           {0, dialling, engine.PeerStatus{Endpoint: hub, Error: "refused"}, attempt},
-		"it hangs":           {0, dialling, dialling, timeout},
-		"before the timeout": {timeout - 1, dialling, dialling, startupInterval},
-		"at the timeout":     {timeout, dialling, dialling, 0},
-		"lanes are opening":  {lanesDue - 1, connected, connected, startupInterval},
-		"lanes are overdue":  {lanesDue, connected, connected, 0},
-		"another version":    {0, engine.PeerStatus{Endpoint: hub, Connected: true, Cause: engine.CauseNewer}, dialling, 0},
-		"it has failed":      {0, engine.PeerStatus{Endpoint: hub, Attempts: 1}, dialling, 0},
-		"a standby":          {0, engine.PeerStatus{Endpoint: hub, State: string(tunnel.StateStandby)}, dialling, 0},
-		"the peer dials":     {0, engine.PeerStatus{}, dialling, 0},
+		"the hub answers":   {0, 0, dialling, engine.PeerStatus{Endpoint: hub, Up: true}, handshake},
+		"the hub refuses":   {0, 0, dialling, engine.PeerStatus{Endpoint: hub, Cause: engine.CauseRefused}, handshake},
+		"the hub is silent": {0, DefaultTimeout, dialling, dialling, startupTime},
+		"a short timeout":   {0, 2 * startupInterval, dialling, dialling, 2 * startupInterval},
+		"before the bound":  {startupTime - 1, 0, dialling, dialling, startupInterval},
+		"at the bound":      {startupTime, 0, dialling, dialling, 0},
+		"a standby":         {0, 0, engine.PeerStatus{Endpoint: hub, State: string(tunnel.StateStandby)}, dialling, 0},
+		"the peer dials":    {0, 0, engine.PeerStatus{}, dialling, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			s, err := awaitFirstAttempts(timeout, func() (engine.Status, error) {
+			s, err := awaitStartup(test.timeout, func() (engine.Status, error) {
 				peer := test.before
-				if time.Since(began) >= attempt {
+				if time.Since(began) >= handshake {
 					peer = test.after
 				}
 				return engine.Status{Uptime: test.uptime + time.Since(began), Peers: []engine.PeerStatus{peer}}, nil
