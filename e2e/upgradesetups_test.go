@@ -27,6 +27,7 @@ const commit050 = "0b31ef2"
 
 // forEachOrder runs a test with the hub upgraded first, and with the site upgraded first.
 func forEachOrder(t *testing.T, commit, number string, test func(*testing.T, upgradePlan)) {
+	lab.Require(t)
 	full := programs{buildRelease(t, commit), lab.Sheaf(t)}
 	lab.ParallelUnlimited(t) // A first build would take the CPUs from the parallel tests for minutes.
 	for name, hubFirst := range map[string]bool{"hub first": true, "site first": false} {
