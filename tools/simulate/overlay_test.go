@@ -146,6 +146,9 @@ func runSeeded() error {
 	return err
 }
 
+// cpus is the number of processes that can simulate at the same time. Each uses only one thread.
+var cpus = runtime.GOMAXPROCS(0)
+
 // TestMain runs the tests on the stock runtime, unless EXACT is set.
 func TestMain(m *testing.M) {
 	if exact || os.Getenv("EXACT") == "" {
