@@ -15,6 +15,11 @@ const hopLimit = 64
 // probeSequence is the sequence number of AppendSYN. Its value is arbitrary.
 const probeSequence = 0x73686566
 
+// probeAcknowledgement is the acknowledgement number of its SYN-ACK, which must not seem to answer a SYN. Linux's
+// connection tracking would otherwise take it for a new handshake, and the connection's own segments for invalid.
+// That rules out the number after probeSequence, and zero, which a new entry has in place of a SYN's.
+const probeAcknowledgement = probeSequence - 1
+
 // AppendSYN appends a SYN, or a SYN-ACK if ack is set, with a fixed sequence number and a window of zero.
 // A host that already has the connection answers either with the sequence number that a reset needs
 // (RFC 5961 section 4.2).
@@ -22,6 +27,7 @@ func AppendSYN(dst []byte, from, to netip.AddrPort, ack bool) []byte {
 	fields := header.TCPFields{SrcPort: from.Port(), DstPort: to.Port(), SeqNum: probeSequence, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagSyn}
 	if ack {
 		fields.Flags |= header.TCPFlagAck
+		fields.AckNum = probeAcknowledgement
 	}
 	return Append(dst, tcpip.AddrFromSlice(from.Addr().AsSlice()), tcpip.AddrFromSlice(to.Addr().AsSlice()), &fields)
 }
