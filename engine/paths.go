@@ -3,8 +3,8 @@ package engine
 import "sheaf/engine/status"
 
 // SetFirewallFault records why the check of [Gateway.SetForwardCheck] cannot read the host's firewall, or nil if it
-// can. The site passes the reason on to its hubs, and goes on adopting servers. SetFirewallFault never blocks, so the
-// check itself may call it.
+// can. The site passes the reason on to its hubs, and goes on adopting servers for as long as their devices come
+// through. SetFirewallFault never blocks, so the check itself may call it.
 func (g *Gateway) SetFirewallFault(err error) {
 	var fault string
 	if err != nil {
@@ -20,6 +20,11 @@ func (g *Gateway) SetFirewallFault(err error) {
 	if g.site != nil {
 		g.site.Wake()
 	}
+}
+
+func (g *Gateway) isFirewallUnread() bool {
+	fault := g.firewallFault.Load()
+	return fault != nil && *fault != ""
 }
 
 // Paths implements [settings.Gateway].

@@ -73,6 +73,9 @@ func (g *Gateway) openSteering() {
 	}
 	if tun := g.local.tun; tun != nil {
 		cfg.Connections, cfg.Untranslate, cfg.Untrack = listConnections, hostconns.Untranslate, hostconns.Untrack
+		cfg.LastForwarded, cfg.Unwatch, cfg.IsFirewallUnread = hostconns.LastForwarded, hostconns.Unwatch, g.isFirewallUnread
+		cfg.Probe = g.Probe
+		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) } // The interface fails only when it is closed.
 		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
 	}
 	s.Site = steer.New(cfg)

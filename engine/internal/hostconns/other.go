@@ -2,7 +2,10 @@
 
 package hostconns
 
-import "errors"
+import (
+	"errors"
+	"net/netip"
+)
 
 // Sockets is not supported on this system.
 func Sockets(func(Conn)) error { return errors.ErrUnsupported }
@@ -18,3 +21,9 @@ func Untranslate(Conn) error { return errors.ErrUnsupported }
 
 // Untrack is not supported on this system.
 func Untrack(Conn) error { return errors.ErrUnsupported }
+
+// LastForwarded is not supported on this system.
+func LastForwarded(netip.Prefix, netip.AddrPort) (int64, error) { return 0, errors.ErrUnsupported }
+
+// Unwatch does nothing on this system.
+func Unwatch(netip.Prefix, netip.AddrPort) {}

@@ -18,8 +18,8 @@
 //   - While leaving, the gateway resets the connections that it has carried (flows.go). The host's rules stay a
 //     little longer, because strict rp_filter would drop the resets otherwise.
 //
-// plan.go lists the servers and subnets that a site cannot adopt, and handshakes.go finds those that its firewall
-// strands. Their path is left alone.
+// plan.go lists the servers and subnets that a site cannot adopt, and their path is left alone. A subnet is also given
+// back for a while (stranding.go) if the firewall drops its packets (arrivals.go) or the replies (handshakes.go).
 //
 // # Limitations
 //

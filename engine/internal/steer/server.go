@@ -78,6 +78,9 @@ type server struct {
 	terminates bool
 	// crowdedAt is when a connection could last not be terminated for lack of memory.
 	crowdedAt time.Duration
+	// watches is changed only by the holder of the site's lock. newcomers has the clients of the SYNs since its last step.
+	watches   []*watch
+	newcomers []netip.Addr
 	// isClosing is set once the gateway stops, and takes no new connection.
 	isClosing bool
 }
@@ -103,6 +106,8 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 		return Taken, s.clearAttempt(client)
 	}
 	s.tried = now
+	s.noteArrival(now, client.Addr(), false)
+	s.noteNewcomer(client.Addr())
 	if how != handleProbe {
 		s.noteHandling(how == handleTerminated)
 	}
@@ -128,8 +133,10 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 		if isAck && !isReset {
 			reply = netstack.AppendReset(nil, s.address, client, segment.AckNumber())
 		}
+		s.noteArrival(now, client.Addr(), reply != nil)
 		return Taken, reply
 	}
+	s.noteArrival(now, client.Addr(), false)
 	// A segment with bytes or a FIN may be a retransmission, but a bare ACK answers something.
 	isBareAck := flags == header.TCPFlagAck && int(segment.DataOffset()) == len(segment)
 	if isBareAck || isAck && !isReset && known && !before.established {

@@ -55,6 +55,15 @@ type Config struct {
 	Untranslate func(hostconns.Conn) error
 	// Untrack makes the host forget a connection. It may be nil.
 	Untrack func(hostconns.Conn) error
+	// LastForwarded and Unwatch are those of package hostconns, and IsFirewallUnread reports whether the gateway
+	// cannot read the host's firewall. If LastForwarded is nil, none of them is called.
+	LastForwarded    func(from netip.Prefix, server netip.AddrPort) (int64, error)
+	Unwatch          func(from netip.Prefix, server netip.AddrPort)
+	IsFirewallUnread func() bool
+	// Probe blocks while the gateway is stuck, and ToHost is like ToClient but works even then. They may be nil only
+	// together with LastForwarded.
+	Probe  func()
+	ToHost func(packet []byte)
 	// Orphaned lists the servers that an earlier run was steering when it was killed.
 	Orphaned []netip.AddrPort
 
@@ -280,6 +289,7 @@ func (s *Site) step() (deadline time.Duration) {
 		deadline = min(deadline, s.checkHandshakes(now, v))
 		deadline = min(deadline, s.decide(now, v, &link))
 		deadline = min(deadline, s.advance(now, v, link.RTT))
+		deadline = min(deadline, s.checkArrivals(now, v))
 		deadline = min(deadline, s.countDirect(now, v))
 		if v.retired != 0 && !s.stopped {
 			deadline = min(deadline, s.expire(now, v))

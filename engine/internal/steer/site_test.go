@@ -66,6 +66,7 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 			Untranslate: func(hostconns.Conn) error { return map[bool]error{true: errors.ErrUnsupported}[s.lacksCtnetlink] },
 			Link:        s.currentLink, Ping: func(context.Context) error { return nil },
 			ToClient: s.notePacket, Reset: s.noteReset,
+			Probe:     func() {},
 			OnProblem: func() {}, OnDirect: func(netip.AddrPort) {},
 		})
 		ctx, cancel := context.WithCancel(t.Context())

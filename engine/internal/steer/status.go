@@ -33,6 +33,9 @@ func (s *Site) status() (all []status.Steering) {
 			Server: address, Tunnel: v.selector.tunnel || v.plan.Routed, Since: start.Add(v.changed),
 			From: v.plan.Sources, Why: v.plan.Why, Problem: v.plan.Problem,
 		}
+		if at := v.nextTry(s.now()); at != never {
+			t.Return = start.Add(at)
+		}
 		if len(v.plan.Sources) > 0 && !t.Tunnel {
 			t.Why = s.why(v)
 			t.Problem = !s.down && (v.selector.cause == causeHost || v.selector.cause == causeUnreachable)

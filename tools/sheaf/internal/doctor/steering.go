@@ -30,6 +30,8 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		switch blocked := d.blockedSubnet(rules, s); {
 		case blocked == nil && (followsOutage || followsServer):
 			d.skip("adoption", "%s", text) // The cause has a finding of its own.
+		case s.Problem && s.Tunnel && !s.Return.IsZero(): // The gateway has given a subnet back.
+			d.warn("adoption", fmt.Sprintf("run %s, and the firewall commands that it prints; then run: %s", d.command("join --refresh"), d.command("set --reconnect")), "%s", text)
 		case s.Problem:
 			d.warn("adoption", fmt.Sprintf("remove the cause, or run on the hub: sudo sheaf set --site NAME adopt-=HOST:%d", s.Server.Port()), "%s", text)
 		case blocked != nil: // The gateway cannot read every kind of firewall.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
@@ -20,6 +21,7 @@ func forwardChain(rules string) string {
 func TestSteeringFindings(t *testing.T) {
 	from := []netip.Prefix{netip.MustParsePrefix("10.99.0.2/32"), adoptedLAN}
 	tunnel := status.Steering{Server: adoptedServer, Tunnel: true, From: from}
+	givenBack := status.Steering{Server: adoptedServer, Tunnel: true, From: from[:1], Why: "x", Problem: true, Return: time.Time{}.Add(time.Hour)}
 	for _, test := range []struct {
 		steering          status.Steering
 		slim              bool
@@ -30,6 +32,8 @@ func TestSteeringFindings(t *testing.T) {
 		{steering: status.Steering{Server: adoptedServer, From: from, Why: "the tunnel is down"}, want: "warn adoption 192.0.2.2:8883 uses the direct path, because the tunnel is down", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, Why: "x", Problem: true}, want: "adopt-=", omit: "ok"},
 		{steering: status.Steering{Server: adoptedServer, Tunnel: true, From: from, Direct: 2, DirectWhy: "a ban"}, want: "; 2 devices on the direct path: a ban", omit: "ok"},
+		{steering: givenBack, want: "next try in 1 h", omit: "ok"},
+		{steering: givenBack, want: "join --refresh", omit: "ok"},
 		{steering: tunnel, slim: true, want: "ok adoption", omit: "warn"},
 	} {
 		var out strings.Builder

@@ -73,6 +73,9 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 		if peers, err = c.awaitSites(ctx, peers); err != nil {
 			return false, err
 		}
+		if peers, err = c.awaitDevices(ctx, peers, keys, c.peers); err != nil {
+			return false, err
+		}
 		complete = c.writeSites(peers, keys) && complete
 	}
 	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setkeys.IsSent))

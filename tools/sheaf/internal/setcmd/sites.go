@@ -21,6 +21,8 @@ const (
 	// absence is how long a site may be down before it counts as offline. New settings can make it
 	// connect again.
 	absence = 10 * time.Second
+	// trialTime is how long a site usually takes to notice that its firewall drops the devices that it has just reset.
+	trialTime = 10 * time.Second
 	// maxNames limits the sites that one line names.
 	maxNames = 10
 )
@@ -67,6 +69,23 @@ func (c *command) awaitSites(ctx context.Context, peers []engine.PeerSummary) (_
 		}
 		time.Sleep(pollInterval)
 	}
+}
+
+// A peerLister returns the current state of the sites.
+type peerLister func(context.Context) ([]engine.PeerSummary, error)
+
+// awaitDevices gives the sites that cannot read their firewall the time to find out whether it blocks their devices.
+// It takes the sites as they are once they have answered, and returns them.
+func (c *command) awaitDevices(ctx context.Context, peers []engine.PeerSummary, keys []string, list peerLister) (_ []engine.PeerSummary, err error) {
+	isOnTrial := func(p engine.PeerSummary) bool {
+		text, _ := c.outcome(&p, keys)
+		return text == inEffectText && firewallLimits(&p, keys) != nil
+	}
+	for end := time.Now().Add(min(trialTime, c.timeout)); err == nil && slices.ContainsFunc(peers, isOnTrial) && time.Now().Before(end); {
+		time.Sleep(pollInterval)
+		peers, err = list(ctx)
+	}
+	return peers, err
 }
 
 // outcome says what a site has made of its settings, and whether that is as it should be. Only the

@@ -1,8 +1,11 @@
 package setcmd
 
 import (
+	"context"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sheaf/engine"
@@ -55,6 +58,36 @@ func TestUnreadFirewallLimitsAdoption(t *testing.T) {
 		if complete := c.writeSites(peers, []string{key}); !complete || out.String() != want {
 			t.Errorf("%s: got %q, %v", key, out.String(), complete)
 		}
+	}
+}
+
+func TestSiteWithAnUnreadFirewallGetsTimeToFail(t *testing.T) {
+	const never = time.Hour
+	for _, test := range []struct {
+		key, fault      string
+		failsAt, waited time.Duration
+	}{
+		{"adopt", "no nft", 4 * time.Second, 4 * time.Second},
+		{"adopt", "no nft", never, trialTime},
+		{"adopt", "", never, 0},
+		{"quiet", "no nft", never, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			list := func(context.Context) ([]engine.PeerSummary, error) {
+				settings := &status.Settings{State: status.SettingsCurrent}
+				if time.Since(start) >= test.failsAt {
+					settings.Local, settings.Why = []string{"adopt"}, "cannot adopt B"
+				}
+				return []engine.PeerSummary{{State: status.ConditionUp, Settings: settings, Paths: &status.Paths{FirewallFault: test.fault}}}, nil
+			}
+			c, keys := command{out: io.Discard, cfg: new(engine.Config), timeout: defaultTimeout}, []string{test.key}
+			peers, _ := list(t.Context())
+			peers, err := c.awaitDevices(t.Context(), peers, keys, list)
+			if complete := c.writeSites(peers, keys); err != nil || time.Since(start) != test.waited || complete != (test.failsAt == never) {
+				t.Errorf("%+v: after %v, complete is %v: %v", test, time.Since(start), complete, err)
+			}
+		})
 	}
 }
 

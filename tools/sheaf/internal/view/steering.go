@@ -37,13 +37,16 @@ func describeNewConnections(s *engine.Status, t *status.Steering) string {
 	case t.Tunnel && len(t.From) == 0:
 		return fmt.Sprintf("%v uses the tunnel, because %s", t.Server, t.Why)
 	case t.Tunnel && t.Why != "":
-		return fmt.Sprintf("%v uses the tunnel only from %s, because %s", t.Server, display.List(t.From), t.Why)
+		return fmt.Sprintf("%v uses the tunnel only from %s, because %s%s", t.Server, display.List(t.From), t.Why, describeNextTry(s, t))
 	case t.Tunnel:
 		return fmt.Sprintf("%v uses the tunnel, from %s", t.Server, display.List(t.From))
 	}
-	text := fmt.Sprintf("%v uses the direct path, because %s", t.Server, t.Why)
+	return fmt.Sprintf("%v uses the direct path, because %s%s", t.Server, t.Why, describeNextTry(s, t))
+}
+
+func describeNextTry(s *engine.Status, t *status.Steering) string {
 	if wait := t.Return.Sub(timeOf(s)).Round(time.Second); wait > 0 {
-		text += "; next try in " + display.Duration(wait)
+		return "; next try in " + display.Duration(wait)
 	}
-	return text
+	return ""
 }
