@@ -156,7 +156,7 @@ func (b *adoptedBroker) talk(c *acceptedConn) endReason {
 	if t.Broker.TLS != noTLS {
 		c.stream = tls.Server(c.mqttConn, t.certificate.server)
 	}
-	first, err := packets.ReadPacket(c.stream)
+	first, err := c.readPacket()
 	if err != nil {
 		return reasonOf(err)
 	}
@@ -185,7 +185,7 @@ func (b *adoptedBroker) logIn(c *acceptedConn, first packets.ControlPacket) (acc
 			return
 		}
 		a := t.attempts[serial]
-		s := &brokerSession{attempt: a, from: c.from, isDirect: b.isDirect(c.from), began: b.w.now()}
+		s := &brokerSession{attempt: a, conn: c.mqttConn, from: c.from, isDirect: b.isDirect(c.from), began: b.w.now()}
 		for _, other := range b.conns {
 			if other.session != nil && other.session.attempt.device == a.device {
 				previous, other.session.successor = other, s

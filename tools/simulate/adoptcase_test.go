@@ -41,6 +41,7 @@ const (
 	noTLS            tlsUse = ""
 	tlsPassedThrough tlsUse = "passed through"
 	tlsEndsAtHub     tlsUse = "ends at the hub"
+	tlsEndsAtSite    tlsUse = "ends at the site" // In packet mode it ends at the hub.
 )
 
 func (b brokerSpec) address() netip.AddrPort {
@@ -55,7 +56,9 @@ func (b brokerSpec) address() netip.AddrPort {
 }
 
 // isRelayed reports whether the hub connects to the broker from a socket of its own.
-func (b brokerSpec) isRelayed() bool { return !b.OnHub || b.TLS == tlsEndsAtHub }
+func (b brokerSpec) isRelayed() bool {
+	return !b.OnHub || b.TLS == tlsEndsAtHub || b.TLS == tlsEndsAtSite
+}
 
 // An incident is a fault of an adoptionCase.
 type incident struct {
@@ -87,6 +90,18 @@ const (
 	brokerLimitsHub  incidentKind = "broker limits the hub's connections"
 )
 
+// isShared reports whether the fault also affects a site without gateways.
+func (k incidentKind) isShared() bool { return k == coverageGap || k == brokerRestarts }
+
+func (k incidentKind) isBan() bool {
+	return k == brokerRefusesHub || k == brokerDropsHub || k == brokerClosesHub || k == brokerIgnoresHub || k == brokerLimitsHub
+}
+
+func (k incidentKind) stopsSite() bool { return k == siteCrashes || k == siteRestarts }
+
+// hitsOnlyTunnel reports whether the fault interrupts the tunnel while the direct path works.
+func (k incidentKind) hitsOnlyTunnel() bool { return !k.isShared() && !k.isBan() }
+
 // A deviceSpec describes a client. Each has a will and a clean session.
 type deviceSpec struct {
 	Kind deviceKind
@@ -116,7 +131,12 @@ const (
 // isHasty reports whether the device closes its connection without having read an answer.
 func (d *deviceSpec) isHasty() bool { return d.Kind == sleepingDevice && d.Pipelines && d.QoS == 0 }
 
-// horizon returns the time until which the two runs are compared.
+// handshakeTime is how long a device may take from its SYN to the CONNACK without gateways.
+func (c *adoptionCase) handshakeTime() time.Duration {
+	return 500*ms + 5*c.Link.RTT() + c.Link.TransmissionTime(maxClients*2*linkMTU)
+}
+
+// horizon returns the time until which the devices send at their own pace.
 func (c *adoptionCase) horizon() time.Duration {
 	last := firstSession
 	for _, f := range c.Faults {

@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"sync/atomic"
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
@@ -25,21 +25,19 @@ type mqttConn struct {
 	*tcpConn
 	stream   net.Conn // stream is the mqttConn itself, or TLS on top of it.
 	progress *sendProgress
-	sawEOF   atomic.Bool
+
+	// sent and got are owned, and have the bytes of the packets without the pings. The writer and the reader each own one.
+	sent, got []byte
+	writes    []write
 }
+
+// A write records how many bytes had been sent after it, and how many the socket had then taken.
+type write struct{ sent, offset int }
 
 func newMQTTConn(m *machine, local netip.AddrPort, conn *tcpConn) *mqttConn {
 	c := &mqttConn{tcpConn: conn, progress: m.progressOf(local, netip.MustParseAddrPort(conn.RemoteAddr().String()))}
 	c.stream = c
 	return c
-}
-
-func (c *mqttConn) Read(b []byte) (int, error) {
-	n, err := c.tcpConn.Read(b)
-	if err == io.EOF {
-		c.sawEOF.Store(true)
-	}
-	return n, err
 }
 
 // sawBareFIN reports whether TLS has read up to a FIN, which it does not do after a close_notify. A reset can also
@@ -54,7 +52,47 @@ func (c *mqttConn) send(all ...packets.ControlPacket) {
 	for _, p := range all {
 		b = append(b, mqttclient.Encode(p)...)
 	}
-	_, _ = c.stream.Write(b)
+	if !isPing(all[0]) {
+		c.sent = append(c.sent, b...)
+	}
+	if _, err := c.stream.Write(b); err == nil {
+		c.writes = append(c.writes, write{len(c.sent), int(c.written.Load())})
+	}
+}
+
+// isPing reports whether a packet is one that a gateway may add or remove.
+func isPing(p packets.ControlPacket) bool {
+	switch p.(type) {
+	case *packets.PingreqPacket, *packets.PingrespPacket:
+		return true
+	}
+	return false
+}
+
+func (c *mqttConn) readPacket() (packets.ControlPacket, error) {
+	var raw bytes.Buffer
+	p, err := packets.ReadPacket(io.TeeReader(c.stream, &raw))
+	if err == nil && !isPing(p) {
+		c.got = append(c.got, raw.Bytes()...)
+	}
+	return p, err
+}
+
+// acknowledged returns how many bytes of sent the other TCP has acknowledged. It is called after the run.
+func (c *mqttConn) acknowledged() (bytes int) {
+	offset := c.progress.acknowledgedBy(never)
+	for _, w := range c.writes {
+		if w.offset <= offset {
+			bytes = w.sent
+		}
+	}
+	return bytes
+}
+
+// misses reports whether bytes that were acknowledged to a sender have not arrived. It is called after the run.
+func (c *mqttConn) misses(sender *mqttConn) bool {
+	due := sender.acknowledged()
+	return len(c.got) < due && !c.progress.hasLeftUnread(c.tcpConn, due)
 }
 
 // A reception is a packet, or the error that has ended a connection.
@@ -68,7 +106,7 @@ func (c *mqttConn) receive(ctx context.Context) <-chan reception {
 	received := make(chan reception)
 	go func() {
 		for {
-			packet, err := packets.ReadPacket(c.stream)
+			packet, err := c.readPacket()
 			select {
 			case received <- reception{packet, err}:
 			case <-ctx.Done():

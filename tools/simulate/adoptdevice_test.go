@@ -48,7 +48,7 @@ func (d *adoptedDevice) run(ctx context.Context) {
 	}
 	d.w.sleepUntil(d.Begin)
 	for pause := time.Duration(0); sleep(ctx, pause); {
-		if a := d.try(ctx, pause); a.served == 0 && d.BacksOff {
+		if a := d.try(ctx); a.served == 0 && d.BacksOff {
 			pause = min(max(2*pause, d.Retry), longestBackoff)
 		} else {
 			pause = d.Retry
@@ -67,17 +67,17 @@ func (d *adoptedDevice) wake(ctx context.Context) {
 		d.boot()
 	}
 	for n, pause := 0, time.Duration(0); n < d.Tries && sleep(ctx, pause); n, pause = n+1, d.Retry {
-		if d.try(ctx, pause).served != 0 {
+		if d.try(ctx).served != 0 {
 			return
 		}
 	}
 }
 
 // try makes one attempt, and returns when its connection has ended.
-func (d *adoptedDevice) try(ctx context.Context, pause time.Duration) *deviceAttempt {
+func (d *adoptedDevice) try(ctx context.Context) *deviceAttempt {
 	t := d.trial
 	a := &deviceAttempt{
-		device: d.number, pause: pause, began: d.w.now(), sent: map[int]time.Duration{}, arrived: map[int]time.Duration{},
+		device: d.number, began: d.w.now(), sent: map[int]time.Duration{}, arrived: map[int]time.Duration{},
 		from: netip.AddrPortFrom(d.machine.addrs[0], firstPortOf(d.number)+uint16(d.dials%portsPerDevice)),
 	}
 	d.dials++
@@ -105,8 +105,8 @@ func (d *adoptedDevice) use(ctx context.Context, a *deviceAttempt) connectionEnd
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	d.w.note("device %d, attempt %d: connected", d.number, a.serial)
-	d.trial.locked(func() { a.hasConnected = true })
 	c := newMQTTConn(d.machine, a.from, conn)
+	d.trial.locked(func() { a.conn = c })
 	_ = c.SetReadDeadline(deadline)
 	err = d.logIn(c, a)
 	switch {
@@ -166,7 +166,7 @@ func (d *adoptedDevice) connectPacket(a *deviceAttempt) packets.ControlPacket {
 
 // expect reads a packet, which must have the given type.
 func (d *adoptedDevice) expect(c *mqttConn, a *deviceAttempt, packetType byte) error {
-	got, err := packets.ReadPacket(c.stream)
+	got, err := c.readPacket()
 	if want := packets.NewControlPacket(packetType); err == nil && fmt.Sprintf("%T", got) != fmt.Sprintf("%T", want) {
 		d.w.find(wrongMessage, "%v instead of a %T on %v", got, want, a)
 	}

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine"
 	"sheaf/engine/status"
 )
 
@@ -39,15 +38,10 @@ func runKeyless(t *testing.T, faults []incident, check func(twinResult)) {
 			t.Run(fmt.Sprintf("%s,resumes=%v", tls.VersionName(version), resumes), func(t *testing.T) {
 				c := &adoptionCase{
 					Link: newLink(100*ms, 1e6), Carriers: []string{"quic", "tls"}, Split: true, Metered: true,
-					Broker: brokerSpec{TLS: tlsEndsAtHub}, Devices: keylessDevices, Faults: faults,
+					Broker: brokerSpec{TLS: tlsEndsAtSite}, Devices: keylessDevices, Faults: faults,
 				}
-				r := &keylessRun{twinResult: twinResult{t, newAdoptionTrial(t, c), newAdoptionTrial(t, c)}, version: version, resumes: resumes}
-				findings := s.run(t, r.signingPlan()).findings
-				for p, what := range s.run(t, r.control.controlPlan(r.adopted.events())).findings {
-					findings[p+" in the control"] = what
-				}
-				r.adopted.checkInvariants(&r.control.adoptionRecord)
-				reportFindings(t, c, findings, fmt.Sprintf("make simulate RUN=%s TRACE=1", t.Name()))
+				r := &keylessRun{twinResult: twinResult{T: t, adopted: newAdoptionTrial(t, c)}, version: version, resumes: resumes}
+				s.judge(t, r.adopted, r.signingPlan(), replayOf(t))
 				r.wantEndedAtSite()
 				r.wantNothingLost()
 				check(r.twinResult)
@@ -56,7 +50,7 @@ func runKeyless(t *testing.T, faults []incident, check func(twinResult)) {
 	}
 }
 
-// A keylessRun is a twinResult whose hub may sign.
+// A keylessRun is a twinResult whose hub may sign. It has no control.
 type keylessRun struct {
 	twinResult
 	version uint16
@@ -81,12 +75,6 @@ func (r *keylessRun) signingPlan() *plan {
 		client.VerifyConnection = func(s tls.ConnectionState) error {
 			r.hasResumed.CompareAndSwap(false, s.DidResume)
 			return nil
-		}
-	}
-	p.configure = func(s *site, c *engine.Config) {
-		t.configure(s, c)
-		if s.isHub {
-			c.Adoptions[0].Sign = new(true) // The certificate has a name, but the hub adopts an address.
 		}
 	}
 	p.script = func(w *world) {

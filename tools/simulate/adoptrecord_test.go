@@ -52,9 +52,8 @@ type deviceAttempt struct {
 	connectionEnd
 	serial, device int
 	from           netip.AddrPort
-	pause          time.Duration // pause is how long the device had waited since its previous attempt.
 	began          time.Duration
-	hasConnected   bool // hasConnected is set once its SYN has been accepted.
+	conn           *mqttConn // conn is nil until its SYN has been accepted.
 	// served is when the device has got its CONNACK, or when a sleeper has done all that it wanted.
 	served time.Duration
 	// sent and arrived have the times of the messages by their numbers.
@@ -70,6 +69,7 @@ func (a *deviceAttempt) String() string {
 type brokerSession struct {
 	connectionEnd
 	attempt   *deviceAttempt
+	conn      *mqttConn
 	from      netip.AddrPort
 	isDirect  bool
 	began     time.Duration
@@ -122,16 +122,6 @@ func (r *adoptionRecord) willsOf(device int) (all []*brokerSession) {
 	for _, s := range r.sessionsOf(device) {
 		if s.hasWill() {
 			all = append(all, s)
-		}
-	}
-	return all
-}
-
-// returnsOf returns when a device's direct connections were reset that were old enough for a return to the tunnel.
-func (r *adoptionRecord) returnsOf(device int) (all []time.Duration) {
-	for _, s := range r.sessionsOf(device) {
-		if a := s.attempt; s.isDirect && a.reason == endedByNetwork && a.ended >= a.began+returnDelay {
-			all = append(all, a.ended)
 		}
 	}
 	return all

@@ -26,8 +26,8 @@ type siteRouter struct {
 	kernel *host // kernel has the router's own sockets.
 	// toServer takes ownership of a packet at the far end of the direct path.
 	toServer func(packet []byte)
-	// onRules is called when a gateway has installed its rules, or has removed them.
-	onRules func(p *process, areInstalled bool)
+	// onInstall is called when a gateway has installed its rules for a server.
+	onInstall func()
 }
 
 // Each device has its own range of ports, below those of the router's sockets. The NAT thereby needs no table.
@@ -35,14 +35,24 @@ const portsPerDevice = 3000
 
 func firstPortOf(device int) uint16 { return uint16(1+device) * portsPerDevice }
 
-func newSiteRouter(s *site, ipv6 bool) *siteRouter {
-	r := &siteRouter{site: s, public: netip.MustParseAddr("198.51.100.1")}
+// publicAddr returns the address at which a server sees the direct path.
+func publicAddr(ipv6 bool) netip.Addr {
 	if ipv6 {
-		r.public = netip.MustParseAddr("2001:db8::1")
+		return netip.MustParseAddr("2001:db8::1")
 	}
+	return netip.MustParseAddr("198.51.100.1")
+}
+
+// relayAddr returns the address from which the hub relays.
+func relayAddr(ipv6 bool) netip.Addr { return lanAddr(1, 101, ipv6) }
+
+// newSiteRouter adds the direct path between the network of a site and that of its hub.
+func newSiteRouter(devices, centre *lan, ipv6 bool) *siteRouter {
+	s := devices.site
+	r := &siteRouter{site: s, public: publicAddr(ipv6), toServer: centre.receive}
 	r.kernel = newHost(r.sendDirectly, r.public)
 	r.kernel.actLikeLinux(s.w.plan.link)
-	s.router = r
+	s.router, devices.route, centre.route = r, r.fromDevice, r.fromCentre
 	return r
 }
 
@@ -59,9 +69,21 @@ func (p *process) Steer(server netip.AddrPort, sources []netip.Prefix, _ bool) e
 		p.steered[server] = sources
 	})
 	if r := p.site.router; r != nil && hasChanged {
-		r.onRules(p, len(sources) > 0)
+		r.noteRules(p, len(sources) > 0)
 	}
 	return nil
+}
+
+// noteRules learns that a gateway has installed its rules, or has removed them.
+func (r *siteRouter) noteRules(p *process, areInstalled bool) {
+	w := r.site.w
+	w.note("RULES installed: %v", areInstalled)
+	switch {
+	case areInstalled:
+		r.onInstall()
+	case !read(w, &p.stopping):
+		w.find(rulesRemoved, "the gateway still runs")
+	}
 }
 
 // steers reports whether the rules of a running gateway select a connection.
@@ -98,9 +120,14 @@ func (r *siteRouter) sendDirectly(packet []byte) {
 	r.site.uplink.sendBesideTunnel(packet, r.toServer)
 }
 
-// fromServer takes ownership of a packet that enters the direct path at its far end.
-func (r *siteRouter) fromServer(packet []byte) {
-	r.site.other().uplink.sendBesideTunnel(packet, r.receiveDirectly)
+// fromCentre takes ownership of a packet that leaves the hub's network.
+func (r *siteRouter) fromCentre(packet []byte) {
+	hub := r.site.other()
+	if _, to, _ := dissect(packet); to.Addr() == r.public {
+		hub.uplink.sendBesideTunnel(packet, r.receiveDirectly)
+	} else {
+		hub.toGateway(packet)
+	}
 }
 
 func (r *siteRouter) receiveDirectly(packet []byte) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// These tests run chosen cases of adoption. Beside the invariants, they check the exact paths, wills and losses.
+// These tests run chosen cases of adoption. Beside safety and recovery, they check the exact paths, wills and losses.
 
 var (
 	steadyPublisher  = deviceSpec{Kind: publishingDevice, Begin: firstSession, Every: 5 * sec, Timeout: 30 * sec, Retry: sec, BacksOff: true, Keepalive: minute}
@@ -33,7 +33,9 @@ func runTwins(t *testing.T, devices []deviceSpec, faults []incident, check func(
 	} {
 		c.Link, c.Carriers, c.Metered, c.Devices, c.Faults = newLink(100*ms, 1e6), []string{"quic", "tls"}, true, devices, faults
 		t.Run(fmt.Sprintf("split=%v,tls=%s", c.Split, c.Broker.TLS), func(t *testing.T) {
-			adopted, control := s.checkAdoption(t, &c, fmt.Sprintf("make simulate RUN=%s TRACE=1", t.Name()))
+			adopted, control := newAdoptionTrial(t, &c), newAdoptionTrial(t, &c)
+			s.judge(t, adopted, adopted.adoptedPlan(), replayOf(t))
+			s.check(t, control.controlPlan(adopted.events()))
 			check(twinResult{t, adopted, control})
 		})
 	}

@@ -57,7 +57,7 @@ func (t *adoptionTrial) controlPlan(happened []adoptionEvent) *plan {
 	p.plain = true
 	for _, e := range happened {
 		if e.kind.isShared() {
-			p.faults = append(p.faults, t.faultOf(incident{Kind: e.kind, At: e.from, Length: e.length()}))
+			p.faults = append(p.faults, t.faultOf(incident{Kind: e.kind, At: e.from, Length: e.to - e.from}))
 		}
 	}
 	return p
@@ -117,38 +117,39 @@ func (t *adoptionTrial) setUp(w *world) {
 	w.note("RUN without gateways: %v", w.plan.plain)
 	t.w = w
 	if t.Broker.TLS != noTLS {
-		t.issueCertificate()
+		t.certificate = newBrokerCertificate(t.test, w.dir)
 	}
 	devices, centre := newLAN(w.sites[0]), newLAN(w.sites[1])
-	t.router = newSiteRouter(w.sites[0], t.Broker.IPv6)
-	t.router.toServer, t.router.onRules = centre.receive, t.noteRules
+	t.router = newSiteRouter(devices, centre, t.Broker.IPv6)
+	t.router.onInstall = func() { t.locked(func() { t.installations = append(t.installations, w.now()) }) }
 	t.broker.w, t.broker.machine = w, centre.boot(t.Broker.address().Addr())
-	w.sites[1].lanHost = centre.boot(t.hubAddr())
-	devices.route, centre.route, centre.admits = t.router.fromDevice, t.fromCentre, t.broker.admits
+	w.sites[1].lanHost = centre.boot(relayAddr(t.Broker.IPv6))
+	centre.admits = t.broker.admits
 	t.broker.start()
 }
 
-// hubAddr returns the address from which the hub relays.
-func (t *adoptionTrial) hubAddr() netip.Addr { return lanAddr(1, 100, t.Broker.IPv6) }
-
-func (t *adoptionTrial) issueCertificate() {
-	ca := certtest.NewCA(t.test, "CA")
-	leaf := ca.Issue(t.test, certtest.Leaf{Name: brokerName, Hosts: []string{brokerName}, Until: time.Now().AddDate(1, 0, 0)})
-	c, curves := &t.certificate, []tls.CurveID{tls.X25519}
-	c.file, c.keyFile = certtest.Write(t.test, t.w.dir, "broker", leaf)
+func newBrokerCertificate(t testing.TB, dir string) (c brokerCertificate) {
+	ca := certtest.NewCA(t, "CA")
+	leaf := ca.Issue(t, certtest.Leaf{Name: brokerName, Hosts: []string{brokerName}, Until: time.Now().AddDate(1, 0, 0)})
+	curves := []tls.CurveID{tls.X25519}
+	c.file, c.keyFile = certtest.Write(t, dir, "broker", leaf)
 	c.server = &tls.Config{Certificates: []tls.Certificate{leaf}, CurvePreferences: curves}
 	// The CA would expire during a long run.
 	issued := time.Now()
 	c.client = &tls.Config{ServerName: brokerName, RootCAs: ca.Pool(), CurvePreferences: curves, Time: func() time.Time { return issued }}
+	return c
 }
 
-// fromCentre takes ownership of a packet that leaves the hub's network.
-func (t *adoptionTrial) fromCentre(packet []byte) {
-	if _, to, _ := dissect(packet); to.Addr() == t.router.public {
-		t.router.fromServer(packet)
-	} else {
-		t.w.sites[1].toGateway(packet)
+// adoptions returns the hub's [[adoption]] table for a server, if it needs one.
+func (c *brokerCertificate) adoptions(server netip.AddrPort, use tlsUse) []config.Adoption {
+	table := config.Adoption{Server: server.String(), Certificate: c.file, PrivateKey: c.keyFile}
+	switch use {
+	case tlsEndsAtSite:
+		table.Sign = new(true) // The certificate has a name, but the hub adopts an address.
+	case noTLS, tlsPassedThrough:
+		return nil
 	}
+	return []config.Adoption{table}
 }
 
 func (t *adoptionTrial) configure(s *site, c *engine.Config) {
@@ -159,41 +160,46 @@ func (t *adoptionTrial) configure(s *site, c *engine.Config) {
 		c.SettingsFrom, c.Peers[0].Allowed = c.Peers[0].Name, subnets(2) // The site has no route to the broker.
 		return
 	}
-	server := t.Broker.address().String()
-	c.Sites = &config.Sites{Adopt: []string{server}}
+	server := t.Broker.address()
+	c.Sites = &config.Sites{Adopt: []string{server.String()}}
 	c.TUN = &config.TUN{Address: engine.Prefixes{{Prefix: netip.MustParsePrefix("10.99.0.1/24")}}}
-	if t.Broker.TLS == tlsEndsAtHub {
-		c.Adoptions = []config.Adoption{{Server: server, Certificate: t.certificate.file, PrivateKey: t.certificate.keyFile}}
-	}
+	c.Adoptions = t.certificate.adoptions(server, t.Broker.TLS)
 }
 
 func (t *adoptionTrial) prepare(s *site, g *engine.Gateway) {
 	if s.isHub && t.Broker.OnHub {
-		addOwnAddress(s, g, t.Broker.address().Addr())
+		addOwnAddresses(s, g, t.Broker.address().Addr())
 	}
 	if s.isHub && t.OldHub {
 		limitWireVersion(g)
 	}
 }
 
-// addOwnAddress tells a gateway that its host has an address. Without a TUN interface it does not ask the kernel.
-func addOwnAddress(s *site, g *engine.Gateway, own netip.Addr) {
+// addOwnAddresses tells a gateway that its host has some addresses. Without a TUN interface it does not ask the kernel.
+func addOwnAddresses(s *site, g *engine.Gateway, own ...netip.Addr) {
 	router := field(reflect.ValueOf(g), "router").Elem().Interface().(interface {
 		SetLocal(cfg *engine.Config, host netstack.HostNetworks, forwarding bool)
 	})
-	router.SetLocal(s.config(), netstack.HostNetworks{Own: []netip.Prefix{netip.PrefixFrom(own, own.BitLen())}}, true)
+	var host netstack.HostNetworks
+	for _, a := range own {
+		host.Own = append(host.Own, netip.PrefixFrom(a, a.BitLen()))
+	}
+	router.SetLocal(s.config(), host, true)
 	must(g.Reload(s.config()))
 }
 
-// noteRules records that the site's gateway has installed its rules, or has removed them.
-func (t *adoptionTrial) noteRules(p *process, isInstalled bool) {
-	t.w.note("RULES installed: %v", isInstalled)
-	switch {
-	case isInstalled:
-		t.locked(func() { t.installations = append(t.installations, t.w.now()) })
-	case !read(t.w, &p.stopping):
-		t.w.find(rulesRemoved, "the gateway still runs")
+// An adoptionEvent is a fault as it has happened.
+type adoptionEvent struct {
+	span
+	kind incidentKind
+}
+
+// events returns the faults of a run that has ended.
+func (t *adoptionTrial) events() (all []adoptionEvent) {
+	for _, f := range t.w.past {
+		all = append(all, adoptionEvent{span{f.at, f.end()}, incidentKind(f.name)})
 	}
+	return all
 }
 
 func newAdoptionTrial(test testing.TB, c *adoptionCase) *adoptionTrial {
@@ -227,7 +233,7 @@ func (t *adoptionTrial) run(w *world) {
 	t.broker.stop(endedByEndOfTest)
 	stop()
 	running.Wait()
-	time.Sleep(2 * t.latency())
+	w.checkRelease(func() bool { return true })
 	for _, d := range devices {
 		d.machine.powerOff()
 	}

@@ -14,90 +14,104 @@ import (
 	"testing"
 )
 
-// TestDifferential compares sheaf with plain TCP. Each seed has a scenario in each of two families. With KEEP=NAME,
-// the scenarios are stored for TestKeptScenarios.
+// TestDifferential checks safety and recovery. Each seed has a scenario in each of three families, and with KEEP=NAME
+// that is stored for TestKeptScenarios. A scenario of a fleet passes through these stages:
+//
+//  1. diffgen, difftrait and difffleet generate it (diffcase), and diffadoption turns it into an adopted fleet.
+//  2. difftrial runs it, with the gateways of diffgateway and diffupstream.
+//  3. The hosts (diffclient, diffserver, diffparty and diffdialect) record what they observe (diffrecord).
+//  4. diffrecovery gives every client one more session after the last fault.
+//  5. diffsafety judges the record, with the failures that diffcause finds.
+//
+// A case of adoption passes through the files whose names begin with adopt in the same way.
 func TestDifferential(t *testing.T) {
-	t.Run("fleet", testFleets)
-	t.Run("adoption", testAdoptions)
+	t.Run("fleet", func(t *testing.T) { runSeeds(t, 100, generate, keptScenarios, (*simulator).checkScenario) })
+	t.Run("adopted-fleet", func(t *testing.T) { runSeeds(t, 50, generateAdoptedFleet, keptScenarios, (*simulator).checkScenario) })
+	t.Run("adoption", func(t *testing.T) { runSeeds(t, 50, generateAdoption, keptAdoptions, (*simulator).checkAdoption) })
 }
 
-// testFleets checks that split mode does no harm to a fleet. Each seed passes through these stages:
-//
-//  1. diffgen, difftrait and difffleet generate a scenario (diffcase): the gateways, their faults, and the hosts.
-//  2. difftrial runs it, with the gateways of diffgateway and diffupstream. After the last fault, and the time
-//     that is allowed for recovery, every client has one more session.
-//  3. The hosts (diffclient, diffserver, diffparty and diffdialect) record what they observe (diffrecord).
-//  4. diffinvariant judges that record, with the bounds of difftimeline.
-//  5. If a plain link can have the same faults, diffcompare also compares it with a run over such a link.
-func testFleets(t *testing.T) {
-	s, compared := newSimulator(t), 0
-	all := seeds(t, 100)
+const keptScenarios, keptAdoptions = "testdata/scenarios", "testdata/scenarios/adoption"
+
+// runSeeds checks the scenarios of a family. It stores them in dir if KEEP is set.
+func runSeeds[S scenario | adoptionCase, T any](t *testing.T, count uint64, generate func(uint64) *S, dir string, check func(*simulator, *testing.T, *S, string) T) {
+	s, all := newSimulator(t), seeds(t, count)
 	for _, seed := range all {
 		c := generate(seed)
 		if name := os.Getenv("KEEP"); name != "" {
-			store(t, c, filepath.Join(keptScenarios, name+".json"))
+			store(t, c, filepath.Join(dir, name+".json"))
 		}
-		if s.checkScenario(t, c, replayCommand(t, seed)) {
-			compared++
-		}
+		check(s, t, c, replayCommand(t, seed))
 	}
-	t.Logf("seeds %d to %d have run, and %d were also compared with plain TCP", all[0], all[len(all)-1], compared)
+	t.Logf("seeds %d to %d have run", all[0], all[len(all)-1])
 }
-
-const keptScenarios = "testdata/scenarios"
 
 // TestKeptScenarios runs the scenarios that have found a fault. They are stored, because the scenario of a seed
 // changes with the generator.
 func TestKeptScenarios(t *testing.T) {
 	s := newSimulator(t)
-	runKept(t, keptScenarios, func(t *testing.T, c *scenario, replay string) { s.checkScenario(t, c, replay) })
-	runKept(t, keptAdoptions, func(t *testing.T, c *adoptionCase, replay string) { s.checkAdoption(t, c, replay) })
+	runKept(t, keptScenarios, func(t *testing.T, c *scenario) { s.checkScenario(t, c, replayOf(t)) })
+	runKept(t, keptAdoptions, func(t *testing.T, c *adoptionCase) { s.checkAdoption(t, c, replayOf(t)) })
 }
 
 // runKept runs each scenario of a folder as a subtest.
-func runKept[S scenario | adoptionCase](t *testing.T, dir string, check func(t *testing.T, s *S, replay string)) {
+func runKept[S scenario | adoptionCase](t *testing.T, dir string, check func(t *testing.T, s *S)) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if len(files) == 0 {
 		t.Fatal("no scenarios in", dir, err)
 	}
 	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".json"), func(t *testing.T) {
-			check(t, load[S](t, file), fmt.Sprintf("make simulate RUN=%s TRACE=1", t.Name()))
-		})
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".json"), func(t *testing.T) { check(t, load[S](t, file)) })
 	}
 }
 
-// checkScenario fails the test with the findings of a scenario. It reports whether that was compared with plain TCP.
-func (s *simulator) checkScenario(t *testing.T, c *scenario, replay string) (compared bool) {
+// replayOf returns the command that repeats a test without a seed.
+func replayOf(t *testing.T) string { return fmt.Sprintf("make simulate RUN=%s TRACE=1", t.Name()) }
+
+func (s *simulator) checkScenario(t *testing.T, c *scenario, replay string) *trial {
+	t.Helper()
+	run := newTrial(t, c)
+	s.judge(t, run, run.splitPlan(), replay)
+	return run
+}
+
+func (s *simulator) checkAdoption(t *testing.T, c *adoptionCase, replay string) *adoptionTrial {
+	t.Helper()
+	run := newAdoptionTrial(t, c)
+	s.judge(t, run, run.adoptedPlan(), replay)
+	return run
+}
+
+// A judgedRun is a run of a scenario that can judge its own record.
+type judgedRun interface {
+	fmt.Stringer
+	checkSafety()
+	checkRecovery()
+}
+
+// judge simulates the plan of a run with gateways, and fails the test with the findings.
+func (s *simulator) judge(t *testing.T, run judgedRun, p *plan, replay string) {
 	t.Helper()
 	_ = os.WriteFile(os.Getenv(replayFile), []byte(replay), 0o600)
 	defer os.Remove(os.Getenv(replayFile))
-	split := newTrial(t, c)
-	findings := s.run(t, split.splitPlan()).findings
-	split.checkInvariants()
-	compared = c.isComparable()
-	if compared {
-		plain := newTrial(t, split.control())
-		maps.Copy(findings, s.run(t, plain.plainPlan()).findings)
-		split.compareHarm(plain)
-		if split.isUndisturbed() && plain.isUndisturbed() {
-			split.compareTimes(plain)
-		}
-	}
-	reportFindings(t, c, findings, replay)
-	return compared
-}
-
-// reportFindings fails the test if a scenario has any findings.
-func reportFindings(t *testing.T, c fmt.Stringer, findings map[promise]string, replay string) {
-	t.Helper()
+	findings := s.run(t, p).findings
+	run.checkSafety()
+	run.checkRecovery()
 	var found string
 	for _, promise := range slices.Sorted(maps.Keys(findings)) {
-		found += fmt.Sprintf("FINDING %s: %s\n", promise, findings[promise])
+		found += fmt.Sprintf("%s: %s: %s\n", promise.check(), promise, findings[promise])
 	}
 	if found != "" {
-		t.Errorf("%v\n%srepeat with: %s", c, found, replay)
+		t.Errorf("%v\n%srepeat with: %s", run, found, replay)
 	}
+}
+
+// check returns the name of the check to which a promise belongs.
+func (p promise) check() string {
+	switch p {
+	case unserved, unnoticed, unsettled, staysDirect:
+		return "RECOVERY"
+	}
+	return "SAFETY"
 }
 
 func store[S scenario | adoptionCase](t *testing.T, s *S, path string) {

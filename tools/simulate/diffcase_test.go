@@ -21,9 +21,10 @@ type scenario struct {
 	Carriers []string
 	Windows  windowSpec
 	fleetSpec
-	Faults  []faultSpec
-	Servers []serverSpec
-	Clients []clientSpec
+	Adoption *adoptionSpec `json:",omitempty"` // Adoption is nil if the sites have routes to the servers.
+	Faults   []faultSpec
+	Servers  []serverSpec
+	Clients  []clientSpec
 }
 
 // A windowSpec has the keys window and confirm_window of split mode. Zero selects their defaults.
@@ -89,6 +90,8 @@ type clientSpec struct {
 	Leniency                    time.Duration // Leniency is how much longer than 1.5 keepalives a broker waits.
 	IdleCut                     time.Duration // IdleCut is the idle timeout of a load balancer in front of the servers.
 
+	Abandons *abandonment `json:",omitempty"`
+
 	Ends [2]habits // Ends is indexed by role.
 }
 
@@ -139,6 +142,8 @@ const (
 	// burstMessage is the size of the payloads in a burst.
 	burstMessage = 1000
 	maxClients   = 4
+	// drainLimit is how long a gateway that stops may deliver what waits.
+	drainLimit = 30 * sec
 	// never is later than the end of any simulation. A few such values can be added.
 	never = 1000 * time.Hour
 )
@@ -146,6 +151,9 @@ const (
 func (s *scenario) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v, queue %d, %v, %+v, %+v", s.Seed, s.Link, s.Link.Queue, s.Carriers, s.Windows, s.fleetSpec)
+	if s.Adoption != nil {
+		fmt.Fprintf(&b, ", adopted: %+v", *s.Adoption)
+	}
 	for _, f := range s.Faults {
 		fmt.Fprintf(&b, "\n\t%+v", f)
 	}
@@ -154,6 +162,9 @@ func (s *scenario) String() string {
 	}
 	for i, client := range s.Clients {
 		fmt.Fprintf(&b, "\n\tclient %d: %+v", i, client)
+		if client.Abandons != nil {
+			fmt.Fprintf(&b, ", abandons handshakes: %+v", *client.Abandons)
+		}
 	}
 	return b.String()
 }

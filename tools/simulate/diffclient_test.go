@@ -4,11 +4,12 @@ package simulate
 
 import (
 	"bufio"
-	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
-	"slices"
+	"sync"
 	"time"
 )
 
@@ -19,6 +20,8 @@ type actor struct {
 	number int
 	device *machine
 	port   uint16 // port is the last source port. It counts from the same number after each boot, as in lwIP.
+
+	abandoning sync.WaitGroup // abandoning has the handshakes that the client is about to give up.
 }
 
 // A visit is one session of a client. It needs several attempts if connections fail.
@@ -40,6 +43,8 @@ type attempt struct {
 	addrs     [2]netip.AddrPort // addrs and parties are indexed by role.
 	parties   [2]*party
 	dialErr   error
+	hello     []byte   // hello is owned, and is nil until the client has sent it.
+	isDirect  bool     // isDirect is set if an adopted server has got the hello on the direct path.
 	successor *attempt // successor is the attempt that has taken the session over at the broker, or nil.
 
 	sequence uint32 // sequence is that of the client's SYN, which it has sent synsSent times.
@@ -78,6 +83,9 @@ func (c *actor) boot() {
 		c.device.powerOff()
 	}
 	c.device, c.port = c.lans[c.Site].boot(lanAddr(c.Site, c.number, false), lanAddr(c.Site, c.number, true)), 4096
+	if c.Adoption != nil {
+		c.port = firstPortOf(c.number)
+	}
 }
 
 // run returns after the client's last session. The client's machine stays on.
@@ -88,31 +96,26 @@ func (c *actor) run() {
 		if i == 0 || c.Reboots || fallsSilent {
 			c.boot()
 		}
-		c.visit(i, c.clientSpec)
+		c.newVisit(i, c.clientSpec).run()
 		time.Sleep(c.Pause)
 	}
 	if fallsSilent {
-		c.poll(lastSilence, func() bool { return !c.anyRuns(func(a *attempt) bool { return a.actor == c }) })
+		c.w.pollFor(lastSilence, func() bool { return !c.anyRuns(func(a *attempt) bool { return a.actor == c }) })
 		c.boot()
 	}
-	if len(c.Faults) > 0 || slices.ContainsFunc(c.stations, func(s *station) bool { return s.At > 0 }) {
-		c.awaitRecovery(c.Site)
-		c.visit(c.Sessions, c.checkup())
-	}
+	c.abandoning.Wait()
 }
 
-// checkup returns the behaviour of the client's session after the last fault. It has only one try.
-func (c *actor) checkup() *clientSpec {
-	exchange := habits{Count: 1, Size: minMessage, QoS: 1, Urgent: true}
-	return &clientSpec{
-		Site: c.Site, Dialect: c.Dialect, Servers: c.clientSpec.Servers, Will: c.Will, DialTimeout: c.DialTimeout, WelcomeTimeout: c.WelcomeTimeout,
-		Ending: saysByeAndWaits, Ends: [2]habits{clientRole: exchange},
-	}
+func (c *actor) newVisit(index int, spec *clientSpec) *visit {
+	return &visit{trial: c.trial, clientSpec: spec, actor: c, index: index, start: c.w.now()}
 }
 
-func (c *actor) visit(index int, spec *clientSpec) {
-	v := &visit{trial: c.trial, clientSpec: spec, actor: c, index: index, start: c.w.now()}
-	for n, pause := 1, v.Retry; !v.try() && pause > 0 && c.w.now() < v.start+v.Length+persistence; n++ {
+// run returns when the session has ended as planned, or the client has given it up.
+func (v *visit) run() {
+	if v.Abandons != nil {
+		v.abandonHandshake()
+	}
+	for n, pause := 1, v.Retry; !v.try() && pause > 0 && v.w.now() < v.start+v.Length+persistence; n++ {
 		time.Sleep(pause)
 		if n >= eagerAttempts {
 			pause = min(2*pause, longestRetry)
@@ -137,16 +140,14 @@ func (v *visit) try() (concluded bool) {
 func (v *visit) newAttempt(s *station) *attempt {
 	v.port++
 	a := &attempt{visit: v, server: s, began: v.w.now()}
-	a.addrs = [2]netip.AddrPort{netip.AddrPortFrom(lanAddr(v.Site, v.number, s.Addr.Is6()), v.port), netip.AddrPortFrom(s.Addr, v.Dialect.port())}
+	a.addrs = [2]netip.AddrPort{netip.AddrPortFrom(lanAddr(v.Site, v.number, s.Addr.Is6()), v.port), netip.AddrPortFrom(s.Addr, v.portOf(v.Dialect.protocol))}
 	a.parties = [2]*party{{attempt: a, role: clientRole}, {attempt: a, role: serverRole}}
 	v.locked(func() { a.serial, v.attempts = len(v.attempts), append(v.attempts, a) })
 	return a
 }
 
 func (a *attempt) dial() bool {
-	ctx, cancel := context.WithTimeout(a.w.ctx, a.DialTimeout)
-	defer cancel()
-	conn, err := a.device.dialFrom(ctx, a.addrs[clientRole].Port(), a.addrs[serverRole])
+	conn, err := a.device.dialWithin(a.w.ctx, a.DialTimeout, a.addrs[clientRole].Port(), a.addrs[serverRole])
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.w.note("client %d, attempt %d: dialled %v at %v: %v", a.number, a.serial, a.addrs, a.began, err)
@@ -155,9 +156,15 @@ func (a *attempt) dial() bool {
 		return false
 	}
 	a.connected = a.w.now()
-	a.parties[clientRole].openLocked(a.device, a.addrs[clientRole], conn, conn, bufio.NewReaderSize(conn, 16))
+	var stream net.Conn = conn
+	if a.usesTLS() {
+		stream = tls.Client(conn, a.certificate.client)
+	}
+	a.parties[clientRole].openLocked(a.device, a.addrs[clientRole], conn, stream, bufio.NewReaderSize(stream, 16))
 	return true
 }
+
+const givenUp = "is given up"
 
 // runClient returns when the client's end of the connection has ended.
 func (p *party) runClient() {
@@ -167,9 +174,9 @@ func (p *party) runClient() {
 		}
 		return never
 	}, func() { p.timeOut("is given up before the welcome", p.connected) })
-	go p.expire(func() time.Duration { return max(p.start+p.Length, p.connected) + watchdog }, func() { p.timeOut("is given up", p.w.now()-watchdog) })
+	go p.expire(func() time.Duration { return max(p.start+p.Length, p.connected) + watchdog }, func() { p.timeOut(givenUp, p.w.now()-watchdog) })
 	go func() {
-		if _, err := io.ReadFull(p.reader, make([]byte, len(p.Dialect.greeting()))); err != nil {
+		if err := p.awaitServer(); err != nil {
 			p.fail(err)
 			return
 		}
@@ -181,6 +188,19 @@ func (p *party) runClient() {
 	}()
 	<-p.ctx.Done()
 	time.Sleep(time.Microsecond) // The socket is closed meanwhile.
+}
+
+// awaitServer returns once the client may send its hello.
+func (p *party) awaitServer() error {
+	if secured, ok := p.stream.(*tls.Conn); ok {
+		return secured.Handshake()
+	}
+	got := make([]byte, len(p.Dialect.greeting()))
+	_, err := io.ReadFull(p.reader, got)
+	if err == nil && string(got) != p.Dialect.greeting() {
+		return p.corrupt()
+	}
+	return err
 }
 
 func (p *party) welcomedLocked() {

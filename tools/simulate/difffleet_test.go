@@ -25,7 +25,7 @@ func (f *fleetSpec) isHub(gateway int) bool { return slices.Contains(f.hubNumber
 func (g *generator) chooseFleet() {
 	// Small scenarios find as many faults in a second as large ones, and are easier to trace.
 	g.Clients = g.Clients[:min(len(g.Clients), oneOf(g.Rand, 1, 2, 2, maxClients))]
-	switch g.IntN(6) { // Two of these cases can be compared with plain TCP.
+	switch g.IntN(6) { // Two of these cases have only what a plain link can have too.
 	case 0:
 		g.Faults = nil
 		return
@@ -103,7 +103,7 @@ func (g *generator) addFault() {
 	case "drain":
 		f.Gateway = oneOf(g.Rand, g.hubNumbers()...)
 	case "hub-lost":
-		f.Kind, f.Gateway, f.Length = oneOf(g.Rand, "kill", "blackout"), oneOf(g.Rand, g.hubNumbers()...), failoverLimit+30*sec
+		f.Kind, f.Gateway, f.Length = oneOf(g.Rand, "kill", "blackout"), oneOf(g.Rand, g.hubNumbers()...), 90*sec
 	}
 	g.Faults = append(g.Faults, f)
 }

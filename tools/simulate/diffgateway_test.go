@@ -4,7 +4,6 @@ package simulate
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"net/netip"
 	"reflect"
@@ -14,7 +13,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/internal/base/connmem"
 	"sheaf/internal/testbed/netem"
@@ -34,6 +32,9 @@ type settings struct {
 func (t *trial) configure(s *site, c *engine.Config) {
 	var set settings
 	t.locked(func() { set = t.settings })
+	if t.Adoption != nil && !t.Adoption.Split {
+		set.splitOff = true
+	}
 	duration := func(d time.Duration) engine.Duration { return engine.Duration{Duration: d, Set: d > 0} }
 	table := &config.Split{
 		Urgent: []string{"alarm/#", "alarm.>"}, Heartbeat: duration(set.heartbeat),
@@ -56,6 +57,9 @@ func (t *trial) configure(s *site, c *engine.Config) {
 	case t.Managed:
 		c.Split, c.SettingsFrom = new(config.Split), cmp.Or(c.Peers[0].Group, c.Peers[0].Name)
 	}
+	if t.Adoption != nil {
+		t.adopt(s, c)
+	}
 }
 
 func (t *trial) peerTable(s *site) engine.Peer {
@@ -75,8 +79,14 @@ func peersOf(g *engine.Gateway) iter.Seq2[reflect.Value, reflect.Value] {
 }
 
 func (t *trial) prepare(s *site, g *engine.Gateway) {
-	t.noteFallback(s, g)
 	t.followHub(s)
+	if s.isHub && t.Adoption != nil && t.Adoption.OnHub {
+		var own []netip.Addr
+		for _, server := range t.Servers {
+			own = append(own, server.Addr)
+		}
+		addOwnAddresses(s, g, own...)
+	}
 	if slices.Contains(t.OldWire, s.number) {
 		limitWireVersion(g)
 	}
@@ -88,14 +98,6 @@ func limitWireVersion(g *engine.Gateway) {
 		for _, lane := range field(p, "Lanes").Elem().Seq2() {
 			field(lane, "Hello").Interface().(*wire.Hello).Max = wire.Version - 1
 		}
-	}
-}
-
-// noteFallback records if a site starts with its previous settings, because it was trying new ones when it stopped.
-func (t *trial) noteFallback(s *site, g *engine.Gateway) {
-	own := field(reflect.ValueOf(g), "site").Elem().Interface().(interface{ Status() *status.Settings }).Status()
-	if own != nil && own.State == status.SettingsFellBack {
-		t.locked(func() { t.fallbacks = append(t.fallbacks, siteEvent{s.number, s.w.now()}) })
 	}
 }
 
@@ -233,7 +235,7 @@ func (t *trial) followHub(s *site) {
 		t.locked(func() {
 			if previous := t.hubOf[s.number]; previous != nil && previous != hub {
 				s.w.note("ROUTE to the %s through the %s", s.name, name)
-				t.moves = append(t.moves, move{siteEvent{s.number, s.w.now() - ms}, previous.number})
+				t.moves = append(t.moves, move{s.number, previous.number, s.w.now() - ms})
 			}
 			t.hubOf[s.number] = hub
 		})
@@ -244,16 +246,4 @@ func (t *trial) followHub(s *site) {
 func (t *trial) hubFor(client netip.Addr) (hub *site) {
 	t.locked(func() { hub = cmp.Or(t.hubOf[siteOf(client)], t.w.sites[1]) })
 	return hub
-}
-
-// splitConnections describes the split connections that the gateways still have, or returns "".
-func (t *trial) splitConnections() (found string) {
-	for _, s := range t.w.gateways() {
-		for _, p := range s.running().Status().Peers {
-			if p.Up && p.Split != nil && p.Split.Connections > 0 {
-				found += fmt.Sprintf("the %s has %d with the %s; ", s.name, p.Split.Connections, p.Name)
-			}
-		}
-	}
-	return found
 }

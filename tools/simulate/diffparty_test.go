@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -50,9 +51,6 @@ type party struct {
 	written int
 
 	heardAt, sentAt time.Duration
-	readyAt         time.Duration // readyAt is the end of the party's last pause in reading.
-	longestSilence  time.Duration // longestSilence is the longest time between two of its pdus.
-	longestPause    time.Duration // longestPause belongs to the reader.
 	published       int
 	pings, replies  int  // These count the answers that the party waits for.
 	closing         bool // The party has queued its last pdu.
@@ -62,9 +60,10 @@ type party struct {
 	err      error  // err is the error of the read that has ended the party.
 	writeErr error  // writeErr is set if a write has reported a reset, or that TCP gave up.
 	// waitedSince is set if the party has timed out. It is when the thing that it waited for was sent or due.
-	waitedSince time.Duration
-	wasLeft     bool     // wasLeft is set if the other end had ended first, or had begun to.
-	awaits      []*event // awaits holds the expectations that its end will meet.
+	waitedSince  time.Duration
+	wasLeft      bool     // wasLeft is set if the other end had ended first, or had begun to.
+	hasOutlasted bool     // hasOutlasted is set if the party was still running at the end of the trial.
+	awaits       []*event // awaits holds the expectations that its end will meet.
 }
 
 // An outgoing is a pdu that one party has queued, and the other has not yet read.
@@ -135,10 +134,12 @@ func (p *party) sendLocked(u pdu, delay time.Duration) {
 		o.event = p.expectLocked(o.category(), fmt.Sprintf("the %v's %s %d arrives", p.role, verbNames[u.verb], u.seq))
 		o.event.began, o.event.size = o.due, len(o.bytes)
 	}
+	if u.verb == hello {
+		p.hello = o.bytes
+	}
 	if !p.isMQTTPing(o.bytes[0]) {
 		p.unread = append(p.unread, o)
 	}
-	p.longestSilence = max(p.longestSilence, o.due-p.sentAt)
 	p.sentAt, p.bytes = o.due, p.bytes+len(o.bytes)
 	if u.verb == publish {
 		p.sentAt += p.habits().WriteGap
@@ -230,21 +231,10 @@ func (p *party) read() error {
 			return io.EOF
 		}
 		if pause := p.habits().ReadPause + onlyIf(want.seq == 0, p.habits().Busy); want.verb == publish && pause > 0 {
-			p.pause(pause)
+			sleep(p.ctx, pause)
 		}
 	}
 	return net.ErrClosed
-}
-
-// pause stops reading for a while. If small segments fill the socket's memory meanwhile, TCP drops further ones, and
-// their sender's timeout grows as long as the pause.
-func (p *party) pause(length time.Duration) {
-	p.locked(func() { p.readyAt = max(p.readyAt, p.w.now()+length) })
-	sleep(p.ctx, length)
-	if p.conn.ep.Stats().(*tcp.Stats).ReceiveErrors.SegmentQueueDropped.Value() > 0 {
-		p.longestPause = max(p.longestPause, length)
-		p.locked(func() { p.readyAt = p.w.now() + p.longestPause + sec })
-	}
 }
 
 // next returns the pdu that must come next if it begins with the given byte, or nil.
@@ -390,6 +380,9 @@ func (p *party) conclude() {
 	switch {
 	case ended, p.Ending == freezes, p.Ending == awaitsClose:
 	case waits:
+		if secured, ok := p.stream.(*tls.Conn); ok {
+			_ = secured.CloseWrite() // The reader notices if the connection has failed.
+		}
 		p.conn.CloseWrite()
 	case p.Ending == aborts:
 		p.conn.ep.Abort()

@@ -22,10 +22,8 @@ type station struct {
 	helloTimeouts []time.Duration // These are the times at which it has closed a connection that brought no hello.
 }
 
-// isDown reports whether the server accepts no TCP connection at any time between the two given ones.
-func (s *station) isDown(from, to time.Duration) bool {
-	return s.Failure != "" && s.Failure != processHangs && s.At <= from && to <= s.End
-}
+// serverProtocols are those that each server speaks.
+var serverProtocols = []protocol{mqttDialect{}, natsDialect{}, opaqueDialect{}}
 
 // run returns when the trial's servers are stopped.
 func (s *station) run(ctx context.Context) {
@@ -67,10 +65,10 @@ type daemon struct {
 func (s *station) start(m *machine) *daemon {
 	d := &daemon{station: s, machine: m}
 	own := func(c io.Closer) { s.locked(func() { d.sockets = append(d.sockets, c) }) }
-	for _, speaks := range []protocol{mqttDialect{}, natsDialect{}, opaqueDialect{}} {
-		port := speaks.port()
+	for _, speaks := range serverProtocols {
+		port := s.portOf(speaks)
 		if s.Upstream && speaks == (mqttDialect{}) {
-			port = upstreamPort
+			port = tlsPort
 		}
 		l := m.listen(port, own)
 		own(l)
@@ -121,7 +119,7 @@ func (d *daemon) serve(conn *tcpConn, port uint16, greeting string) {
 		return
 	}
 	var stream net.Conn = conn
-	if port == upstreamPort {
+	if port == tlsPort {
 		stream = tls.Server(conn, d.serverTLS)
 	} else {
 		conn.Write([]byte(greeting))
@@ -129,7 +127,8 @@ func (d *daemon) serve(conn *tcpConn, port uint16, greeting string) {
 	helloDue := d.w.now() + helloTimeout
 	conn.SetReadDeadline(time.Now().Add(helloTimeout))
 	reader := bufio.NewReaderSize(stream, 128)
-	a, err := d.readHello(reader, netip.MustParseAddrPort(conn.RemoteAddr().String()))
+	from := netip.MustParseAddrPort(conn.RemoteAddr().String())
+	a, err := d.readHello(reader, from)
 	conn.SetReadDeadline(time.Time{})
 
 	d.mu.Lock()
@@ -142,10 +141,20 @@ func (d *daemon) serve(conn *tcpConn, port uint16, greeting string) {
 		}
 		go conn.Close()
 	case a == nil:
-		d.w.find(wrongMessage, "%v got a hello from %v that no client sent, or got it twice", d.Addr, conn.RemoteAddr())
+		d.w.find(wrongMessage, "%v got a hello from %v that no client sent, or got it twice", d.Addr, from)
+	case a.isDirect && from.Addr() == publicAddr(from.Addr().Is6()):
+		d.w.find(wrongMessage, "%v got the hello of %v twice on the direct path", d.Addr, a)
+	case a.isDirect: // The site has given up this copy in the tunnel.
+		go conn.Close()
 	default:
-		if secured, ok := stream.(*tls.Conn); ok {
-			a.checkIdentity(secured)
+		if a.accepted != 0 {
+			a.forgetServerLocked()
+		}
+		a.isDirect = from.Addr() == publicAddr(from.Addr().Is6())
+		if a.usesUpstream() {
+			a.checkIdentity(stream.(*tls.Conn))
+		} else {
+			a.checkSource(from)
 		}
 		p := a.parties[serverRole]
 		p.openLocked(d.machine, netip.AddrPortFrom(d.Addr, port), conn, stream, reader)
@@ -163,10 +172,10 @@ func (d *daemon) readHello(reader *bufio.Reader, from netip.AddrPort) (*attempt,
 		var shortest *attempt
 		d.locked(func() {
 			for _, a := range d.attempts {
-				unread := a.parties[clientRole].unread
-				isCandidate := a.server == d.station && (a.addrs[clientRole] == from || a.usesUpstream()) && a.accepted == 0 && len(unread) > 0
-				if isCandidate && bytes.HasPrefix(unread[0].bytes, got) && (shortest == nil || len(unread[0].bytes) < n) {
-					shortest, n = a, len(unread[0].bytes)
+				isFromClient := a.addrs[clientRole] == from || a.usesUpstream() || a.Adoption != nil
+				isCandidate := a.server == d.station && isFromClient && (a.accepted == 0 || a.mayRepeat())
+				if isCandidate && bytes.HasPrefix(a.hello, got) && (shortest == nil || len(a.hello) < n) {
+					shortest, n = a, len(a.hello)
 				}
 			}
 		})
@@ -182,9 +191,11 @@ const takenOver, cutAsIdle = "is taken over", "is cut for being idle"
 // acceptLocked welcomes a client whose hello has arrived.
 func (d *daemon) acceptLocked(p *party) {
 	client := p.peer()
+	if p.accepted == 0 {
+		p.meetLocked(client.unread[0].event)
+		client.unread = client.unread[1:]
+	}
 	p.accepted = d.w.now()
-	p.meetLocked(client.unread[0].event)
-	client.unread = client.unread[1:]
 	for _, old := range d.parties {
 		// A broker drops a client's previous connection (MQTT 3.1.1 section 3.1.4).
 		if old.actor == p.actor && old.endedAt == 0 && isMQTT(p.Dialect) {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"sheaf/engine/config"
 )
@@ -18,10 +17,11 @@ type trial struct {
 	*scenario
 	test testing.TB
 
-	w         *world
-	lans      map[int]*lan // lans has that of each site, and that of the hubs as number 1.
-	stations  []*station
-	serverTLS *tls.Config // serverTLS is nil unless a server is an upstream.
+	w           *world
+	lans        map[int]*lan // lans has that of each site, and that of the hubs as number 1.
+	stations    []*station
+	serverTLS   *tls.Config       // serverTLS is nil unless a server speaks TLS.
+	certificate brokerCertificate // certificate is that of adopted servers.
 
 	// mu guards the remaining fields and the hosts' programs. It is not held during calls into TCP or a gateway.
 	mu       sync.Mutex
@@ -30,14 +30,8 @@ type trial struct {
 	record
 }
 
-// aftermath is how long the gateways may keep a connection after the last session.
-const aftermath = 4 * minute
-
 func newTrial(t testing.TB, c *scenario) *trial {
-	return &trial{
-		scenario: c, test: t, lans: map[int]*lan{}, settings: settings{windows: c.Windows},
-		record: record{segments: map[segmentID]time.Duration{}, resets: map[segmentID]time.Duration{}},
-	}
+	return &trial{scenario: c, test: t, lans: map[int]*lan{}, settings: settings{windows: c.Windows}}
 }
 
 func (t *trial) locked(f func()) {
@@ -57,7 +51,9 @@ func (t *trial) splitPlan() *plan {
 	p := t.basePlan()
 	p.split, p.draining = new(config.Split), drainLimit
 	p.configure, p.prepare, p.logged = t.configure, t.prepare, t.followHub
-	p.carried = t.notePassage
+	if t.Adoption != nil {
+		p.adopts, p.setUp = true, t.setUpAdoption
+	}
 	if t.Metered {
 		p.profile = config.ProfileMetered
 	}
@@ -69,7 +65,7 @@ func (t *trial) splitPlan() *plan {
 }
 
 func (t *trial) basePlan() *plan {
-	p := &plan{seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, script: t.run, dropped: t.noteDrop}
+	p := &plan{seed: t.Seed, link: t.Link, carriers: t.Carriers, ownBroker: true, script: t.run}
 	for _, f := range t.Faults {
 		p.faults = append(p.faults, t.faultOf(f))
 	}
@@ -77,9 +73,11 @@ func (t *trial) basePlan() *plan {
 }
 
 func (t *trial) run(w *world) {
-	t.w = w
 	w.note("RUN with the plain link: %v", w.plan.plain)
-	t.connectLANs()
+	if t.w == nil {
+		t.w = w
+		t.connectLANs()
+	}
 	ctx, stopServers := context.WithCancel(w.ctx)
 	var servers, clients sync.WaitGroup
 	for _, spec := range t.Servers {
@@ -94,12 +92,13 @@ func (t *trial) run(w *world) {
 		clients.Go(c.run)
 	}
 	clients.Wait()
-	t.poll(aftermath, func() bool { return !t.anyRuns(func(*attempt) bool { return true }) })
+	t.awaitCalm()
+	if !w.plan.plain {
+		t.checkUp(actors)
+	}
 	keepsConnections := slices.ContainsFunc(t.Servers, func(s serverSpec) bool { return s.Failure == processHangs && s.End >= never })
-	// A hub that its site has left during an outage notices that only when the site's keepalive is overdue.
-	const longestKeepalive = 450 * sec
-	if !keepsConnections && !t.poll(aftermath+onlyIf(t.SpareHub, longestKeepalive), func() bool { return t.splitConnections() == "" }) {
-		w.find(leftover, "split connections: %s", t.splitConnections())
+	if !keepsConnections {
+		w.checkRelease(t.areServersDone)
 	}
 	t.finish()
 	stopServers()
@@ -118,21 +117,11 @@ func (t *trial) connectLANs() {
 	centre.onSYN, centre.gatewayFor = t.noteServerSYN, t.hubFor
 	for _, n := range t.hubNumbers() {
 		var own *machine
-		if t.serverTLS != nil {
+		if t.serverTLS != nil || t.Adoption != nil {
 			own = centre.boot(lanAddr(1, 100+n, false), lanAddr(1, 100+n, true))
 		}
 		t.w.locked(func() { t.w.sites[n].lan, t.w.sites[n].lanHost = centre, own })
 	}
-}
-
-// poll waits until done reports true, and reports false if that takes longer than limit.
-func (t *trial) poll(limit time.Duration, done func() bool) bool {
-	for begin := t.w.now(); !done(); time.Sleep(max(250*ms, (t.w.now()-begin)/8)) {
-		if t.w.now()-begin > limit {
-			return false
-		}
-	}
-	return true
 }
 
 // anyRuns reports whether a server still has the connection of an attempt that matches.
@@ -143,22 +132,6 @@ func (t *trial) anyRuns(match func(*attempt) bool) (found bool) {
 	return found
 }
 
-// awaitRecovery returns when the last fault is over, and the time has passed that a site has to recover from it.
-func (t *trial) awaitRecovery(site int) {
-	for _, f := range t.Faults {
-		t.w.sleepUntil(f.At + f.Length)
-	}
-	t.poll(never, func() bool { return read(t.w, &t.w.pending) == 0 })
-	var last time.Duration
-	for _, d := range t.disturbancesOf(site, nil).disturbances {
-		last = max(last, d.to)
-	}
-	for _, s := range t.Servers {
-		last = max(last, onlyIf(s.End < never, s.End+sec))
-	}
-	t.w.sleepUntil(last)
-}
-
 // finish stops the programs that still run, which have then waited for as long as they could.
 func (t *trial) finish() {
 	t.mu.Lock()
@@ -166,7 +139,7 @@ func (t *trial) finish() {
 	for _, a := range t.attempts {
 		if p := a.parties[serverRole]; p.conn != nil {
 			p.awaits = nil
-			p.endLocked()
+			p.hasOutlasted = p.endLocked()
 		}
 	}
 }

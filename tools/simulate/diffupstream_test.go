@@ -16,8 +16,8 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// upstreamPort is where a server speaks MQTT over TLS.
-const upstreamPort = 8883
+// tlsPort is where a server speaks MQTT over TLS.
+const tlsPort = 8883
 
 // addUpstreams gives a hub an [[upstream]] table for each server that needs one.
 func (t *trial) addUpstreams(w *world, c *engine.Config) {
@@ -25,7 +25,7 @@ func (t *trial) addUpstreams(w *world, c *engine.Config) {
 		if s.Upstream {
 			c.Upstreams = append(c.Upstreams, config.Upstream{
 				Servers: []string{netip.AddrPortFrom(s.Addr, mqttDialect{}.port()).String()},
-				To:      netip.AddrPortFrom(s.Addr, upstreamPort).String(), ServerName: brokerName, CA: filepath.Join(w.dir, "ca.crt"),
+				To:      netip.AddrPortFrom(s.Addr, tlsPort).String(), ServerName: brokerName, CA: filepath.Join(w.dir, "ca.crt"),
 			})
 		}
 	}

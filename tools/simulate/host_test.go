@@ -249,11 +249,21 @@ type tcpConn struct {
 	state    *tcpState
 	closed   atomic.Bool
 	written  atomic.Int64
+	consumed atomic.Int64 // consumed counts the bytes that have been read.
+	sawEOF   atomic.Bool
 	deadline atomic.Pointer[time.Time] // deadline is that for writes.
 }
 
-func (c *tcpConn) Read(b []byte) (int, error) { return c.result(c.TCPConn.Read(b)) }
-func (c *tcpConn) RemoteAddr() net.Addr       { return c.remote }
+func (c *tcpConn) RemoteAddr() net.Addr { return c.remote }
+
+func (c *tcpConn) Read(b []byte) (int, error) {
+	n, err := c.result(c.TCPConn.Read(b))
+	c.consumed.Add(int64(n))
+	if err == io.EOF {
+		c.sawEOF.Store(true)
+	}
+	return n, err
+}
 
 func (c *tcpConn) Write(b []byte) (int, error) {
 	n, err := c.TCPConn.Write(b)

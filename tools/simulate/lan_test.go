@@ -128,10 +128,11 @@ type machine struct {
 
 // A sendProgress tracks how many bytes the other TCP has acknowledged, as SIOCOUTQ does on Linux.
 type sendProgress struct {
-	lan          *lan
-	first, acked seqnum.Value
-	steps        []ackStep
-	sawFIN       bool // sawFIN is set once the other TCP has sent a FIN.
+	lan           *lan
+	first, acked  seqnum.Value
+	steps         []ackStep
+	sawFIN        bool // sawFIN is set once the other TCP has sent a FIN.
+	sawEarlyReset bool // sawEarlyReset is set if it has sent a reset while ending was zero.
 
 	// The own TCP has acknowledged the other one's bytes from peerFirst to peerNext. Both are zero until its first ACK.
 	peerFirst, peerNext seqnum.Value
@@ -150,6 +151,9 @@ func (p *sendProgress) follow(segment header.TCP) {
 	ack := seqnum.Value(segment.AckNumber())
 	if p != nil && segment.Flags().Contains(header.TCPFlagFin) {
 		p.sawFIN = true
+	}
+	if p != nil && segment.Flags().Contains(header.TCPFlagRst) && p.ending == 0 && len(p.steps) > 0 {
+		p.sawEarlyReset = true
 	}
 	if p != nil && segment.Flags().Contains(header.TCPFlagAck) && ack.InWindow(p.acked.Add(1), plausible) {
 		p.acked, p.steps = ack, append(p.steps, ackStep{p.lan.site.w.now(), int(p.first.Size(ack))})
@@ -170,8 +174,22 @@ func (p *sendProgress) followOwn(segment header.TCP) {
 	}
 }
 
-// received returns how many bytes the own TCP has acknowledged. It is called after the run.
-func (p *sendProgress) received() int { return int(p.peerFirst.Size(p.peerNext)) }
+// hasLeftUnread reports whether the own TCP has received at least so many bytes, of which its program has not read all.
+// A reset discards those, as it does without gateways. It is called after the run.
+func (p *sendProgress) hasLeftUnread(c *tcpConn, bytes int) bool {
+	received := int(p.peerFirst.Size(p.peerNext))
+	if p.sawFIN {
+		received--
+	}
+	return received >= bytes && received > int(c.consumed.Load())
+}
+
+// wasResetWhileOpen reports whether the other TCP has sent a reset before the own one had ended the connection.
+func (p *sendProgress) wasResetWhileOpen() bool {
+	p.lan.mu.Lock()
+	defer p.lan.mu.Unlock()
+	return p.sawEarlyReset
+}
 
 func (p *sendProgress) hasFIN() bool {
 	p.lan.mu.Lock()
@@ -265,4 +283,11 @@ func (m *machine) dialFrom(ctx context.Context, port uint16, to netip.AddrPort) 
 		return nil, err
 	}
 	return conn.(*tcpConn), nil
+}
+
+// dialWithin is like dialFrom, and gives up after a timeout.
+func (m *machine) dialWithin(ctx context.Context, timeout time.Duration, port uint16, to netip.AddrPort) (*tcpConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return m.dialFrom(ctx, port, to)
 }

@@ -38,8 +38,6 @@ type plan struct {
 	logged       func(*site)                  // logged, if set, is called when a gateway has logged something.
 	// dropped, if set, is called with the world's mutex held when a site's link loses a packet by chance or overflows.
 	dropped func(*site, *transit)
-	// carried, if set, is called likewise when a site's link accepts a packet, which it borrows.
-	carried func(s *site, packet *transit, delay time.Duration)
 	// billed, if set, is called likewise for each packet that is sent towards a link.
 	billed func(*transit)
 
@@ -68,6 +66,8 @@ const (
 	minute = time.Minute
 	// shortest is the minimum duration of a simulation.
 	shortest = 60 * sec
+	// aftermath is how long the gateways may keep a connection after a script's last session.
+	aftermath = 4 * minute
 	// connected is the time by which the gateways have connected if there are no faults.
 	connected = 5 * sec
 )

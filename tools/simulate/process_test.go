@@ -99,6 +99,16 @@ func (p *process) own(socket io.Closer) {
 	}
 }
 
+// openConnections returns the remote addresses of the TCP sockets that the process has not closed.
+func (p *process) openConnections() (remotes []netip.AddrPort) {
+	for _, s := range read(p.site.w, &p.sockets) {
+		if c, ok := s.(*tcpConn); ok && !c.closed.Load() {
+			remotes = append(remotes, netip.MustParseAddrPort(c.remote.String()))
+		}
+	}
+	return remotes
+}
+
 func (p *process) ListenUDP(_, address string) (tunnel.UDPConn, error) {
 	u, port := p.site.uplink, gatewayPort
 	p.site.w.mu.Lock()

@@ -188,8 +188,11 @@ func (s *site) stop(kill bool) {
 	}
 	select {
 	case <-p.exited:
+		if open := p.openConnections(); len(open) > 0 {
+			s.w.find(leftover, "%s has stopped without closing its connections to %v", s.name, open)
+		}
 	case <-time.After(limit):
-		s.w.find(leftover, "%s has not stopped within %v", s.name, limit)
+		s.w.find(slowStop, "%s has not stopped within %v", s.name, limit)
 	}
 }
 

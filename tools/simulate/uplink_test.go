@@ -193,9 +193,6 @@ func (u *uplink) sendLocked(t *transit) {
 	enter := func() {
 		if delay, err := line.Send(u.linkLocked(), t.size(), t.deliver); err == nil {
 			t.trace(delay.Round(ms).String())
-			if w.plan.carried != nil {
-				w.plan.carried(owner, t, delay)
-			}
 		} else {
 			t.trace("lost")
 			noteDrop()

@@ -33,6 +33,7 @@ const (
 	blame        promise = "a gateway's fault"
 	noticed      promise = "a mild fault was noticed"
 	unsettled    promise = "not as before the faults"
+	slowStop     promise = "a gateway does not stop"
 	leftover     promise = "something goes on running"
 )
 

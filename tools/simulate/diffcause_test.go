@@ -1,0 +1,168 @@
+//go:build linux
+
+package simulate
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// This file finds the failures that a connection of a fleet has met. It compares times only to put events in order.
+// Where it matters whether the gateways had recovered, the evidence is that later messages have crossed.
+
+// A span is the time from one moment to another.
+type span struct{ from, to time.Duration }
+
+func (s span) overlaps(from, to time.Duration) bool { return s.from <= to && from <= s.to }
+
+// A stop is the end of a gateway, or of its part in a site's connections.
+type stop struct {
+	span         // span lasts until the gateway has been replaced.
+	isClean bool // A clean stop first delivers what waits.
+	isMove  bool // The site has changed to another hub.
+	gateway int
+}
+
+// faultsOf returns the faults that have hit a site or a hub. A change of the settings concerns all sites.
+func (t *trial) faultsOf(site int) (all []fault) {
+	for _, f := range t.w.past {
+		if f.site == site || t.isHub(f.site) || f.name == "split-off" || f.name == "set-heartbeat" {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// stopsOf returns the stops that concern a site, sorted by their beginning.
+func (t *trial) stopsOf(site int) (all []stop) {
+	for _, f := range t.faultsOf(site) {
+		switch f.name {
+		case "kill":
+			all = append(all, stop{span: span{f.at, f.end()}, gateway: f.site})
+		case "restart", "drain":
+			all = append(all, stop{span: span{f.at, f.end()}, isClean: true, gateway: f.site})
+		case "split-off": // A site that restarts meanwhile tries the setting again much later.
+			all = append(all, stop{span: span{f.at, never}, isClean: true, gateway: 1})
+		}
+	}
+	for _, m := range t.moves {
+		if m.site == site {
+			all = append(all, stop{span: span{m.at, m.at}, isMove: true, gateway: m.from})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b stop) int { return cmp.Compare(a.from, b.from) })
+	return all
+}
+
+// recovered returns when a pdu that was sent after a time had crossed a site's tunnel in each direction, or never.
+func (t *trial) recovered(site int, after time.Duration) time.Duration {
+	first := [2]time.Duration{never, never}
+	for _, e := range t.events {
+		if from := e.sender; from.Site == site && !from.isDirect && !e.isEnd() && e.began > after && e.ended != 0 {
+			first[from.role] = min(first[from.role], e.ended)
+		}
+	}
+	return max(first[clientRole], first[serverRole])
+}
+
+// lifetime returns the time from the client's SYN until the party has ended.
+func (p *party) lifetime() span { return span{p.began, cmp.Or(p.endedAt, never)} }
+
+// stops returns the stops that can have ended the party's connection.
+func (p *party) stops() []stop {
+	if p.accepted != 0 && p.usesPacketMode() {
+		return nil
+	}
+	return slices.DeleteFunc(p.stopsOf(p.Site), func(s stop) bool {
+		if p.accepted == 0 { // The site need not have known of the stop yet.
+			s.to = p.recovered(p.Site, s.to)
+		}
+		isUnrelated := p.isDirect && s.gateway != p.Site
+		return isUnrelated || !p.lifetime().overlaps(s.from, s.to)
+	})
+}
+
+// meetsFault reports whether the gateways had not yet recovered from a matching fault during some part of a span.
+func (a *attempt) meetsFault(during span, matches func(fault) bool) bool {
+	return slices.ContainsFunc(a.faultsOf(a.Site), func(f fault) bool {
+		return matches(f) && during.overlaps(f.at, a.recovered(a.Site, f.end()))
+	})
+}
+
+func anyFault(fault) bool { return true }
+
+// follows reports whether a fault of a kind had begun by the time that the attempt's server accepted it, if it did.
+func (a *attempt) follows(kind string) bool {
+	return slices.ContainsFunc(a.faultsOf(a.Site), func(f fault) bool { return f.name == kind && f.at <= cmp.Or(a.accepted, never) })
+}
+
+// meetsFailure reports whether the attempt's server was out of service before a time, and after the attempt began.
+func (a *attempt) meetsFailure(until time.Duration) bool {
+	return a.server.Failure != "" && a.server.At <= until && a.began <= a.server.End+lanLink.RTT()
+}
+
+// mayLackRoom reports whether a gateway without memory may have turned the attempt away.
+func (a *attempt) mayLackRoom() bool { return a.accepted == 0 && a.follows("memory-limit") }
+
+// hasMissedHello reports whether the attempt's server may have closed it, because the link has held up its hello.
+func (a *attempt) hasMissedHello() bool {
+	return a.accepted == 0 && slices.ContainsFunc(a.server.helloTimeouts, func(at time.Duration) bool { return at > a.began })
+}
+
+// usesPacketMode reports whether the client's own SYN has reached the server. It does not count if the server has then
+// accepted a gateway's SYN instead, because the mode changed before the client repeated it.
+func (a *attempt) usesPacketMode() (isOwn bool) {
+	for _, s := range a.syns {
+		switch {
+		case s.from.Port() != a.addrs[clientRole].Port() || s.to != a.addrs[serverRole]:
+		case s.sequence == a.sequence:
+			isOwn = true
+		case s.from == a.addrs[clientRole] && !s.isBare && s.at <= a.accepted:
+			isOwn = false
+		}
+	}
+	return isOwn
+}
+
+// mayUsePacketMode is like usesPacketMode, and also covers the attempts of which a server sees no SYN.
+func (a *attempt) mayUsePacketMode() bool {
+	switch {
+	case a.Adoption != nil: // The hosts' own packets cross the link only while the site has no rules.
+		return a.usesPacketMode() || a.accepted == 0 && a.meetsInstallation(never)
+	case a.usesUpstream(), a.accepted == 0:
+		return a.follows("memory-limit") || a.follows("split-off")
+	}
+	return a.usesPacketMode()
+}
+
+// isSplit reports whether both ends of the attempt's connection are certainly those of split mode.
+func (a *attempt) isSplit() bool {
+	if a.Adoption != nil {
+		return a.Adoption.Split && !a.isDirect && !a.follows("memory-limit") && !a.follows("split-off")
+	}
+	return !a.mayUsePacketMode()
+}
+
+// meetsInstallation reports whether a site has installed its rules for adoption after the attempt began, and by a time.
+func (a *attempt) meetsInstallation(until time.Duration) bool {
+	return slices.ContainsFunc(a.installations, func(at time.Duration) bool { return a.began <= at && at <= until })
+}
+
+// mayChangePath reports whether a site may have reset an adopted connection to move its device to the other path.
+// docs/routing.md lists those resets under "The path of a connection".
+func (p *party) mayChangePath() bool {
+	if p.Adoption == nil {
+		return false
+	}
+	life, client := p.lifetime(), p.parties[clientRole]
+	if p.isDirect {
+		isReturn := client.progress != nil && client.progress.wasResetWhileOpen()
+		return isReturn || p.meetsInstallation(life.to)
+	}
+	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
+	return isUnanswered || p.meetsInstallation(life.to) || p.meetsFault(life, hitsOnlyTunnel)
+}
+
+// hitsOnlyTunnel reports whether a fault can interrupt the tunnel while the direct path works.
+func hitsOnlyTunnel(f fault) bool { return f.process || f.blocks != "" || f.name == "address-change" }
