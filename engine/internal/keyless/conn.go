@@ -34,6 +34,8 @@ type Stream interface {
 	netstack.Stream
 	// Ask takes ownership of a question, and returns the answer. It fails if the stream ends first.
 	Ask(question []byte) (answer []byte, err error)
+	// Err returns the error of TryRead once the stream has been reset, and nil before that. It consumes no bytes.
+	Err() error
 	// Interrupt makes the current or the next call of WaitRead return.
 	Interrupt()
 	// Handshaken is called after the device's handshake, with the sizes of its two directions.
@@ -161,8 +163,17 @@ func (c *Conn) begin(first byte) {
 	c.enter(passing)
 }
 
-// advance lets the handshake or the session consume the device's bytes.
+// advance lets the handshake or the session consume the device's bytes. A failure resets the stream, which ends the
+// other direction too.
 func (c *Conn) advance() error {
+	err := c.consume()
+	if err != nil {
+		c.Reset()
+	}
+	return err
+}
+
+func (c *Conn) consume() error {
 	if c.current() != decrypting && c.err == nil {
 		if _, needsMore := c.resume(); needsMore {
 			return nil
@@ -300,18 +311,26 @@ func (c *Conn) TryRead(b []byte) (int, error) {
 	case passing:
 		return c.Stream.TryRead(b)
 	case negotiating:
-		return 0, netstack.ErrWouldBlock
+		return 0, c.whyUnreadable()
 	}
 	if n := c.transport.take(b); n > 0 {
 		return n, nil
 	}
 	if state == handshaking {
-		return 0, netstack.ErrWouldBlock
+		return 0, c.whyUnreadable()
 	}
 	if err := c.encrypt(b); err != nil {
 		return 0, err
 	}
 	return c.transport.take(b), nil
+}
+
+// whyUnreadable returns the error of TryRead while the stream's bytes must wait for the handshake.
+func (c *Conn) whyUnreadable() error {
+	if err := c.Err(); err != nil {
+		return err
+	}
+	return netstack.ErrWouldBlock
 }
 
 // encrypt makes records of the stream's next bytes, or a close_notify of its end. It reads them into scratch.

@@ -218,6 +218,34 @@ func TestStalledHandshakeEnds(t *testing.T) {
 	})
 }
 
+// The relay waits for both directions, and the gateway's stop waits for the relay.
+func TestAbandonedHandshakeEndsTheReader(t *testing.T) {
+	for name, abandon := range map[string]func(c *Conn, hub *keylesstest.End){
+		"the device closes":       func(c *Conn, _ *keylesstest.End) { _ = c.CloseWrite() },
+		"the device resets":       func(c *Conn, _ *keylesstest.End) { c.Reset() },
+		"the device sends a flaw": func(c *Conn, _ *keylesstest.End) { _ = c.Send([]byte("\x63\x03\x03\x00\x01x")) },
+		"the device falls silent": func(*Conn, *keylesstest.End) { time.Sleep(handshakeTimeout) },
+		"the hub resets":          func(_ *Conn, hub *keylesstest.End) { hub.Reset() },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			c, hub := r.connect()
+			defer c.Close()
+			go r.approve(hub)
+			_ = c.Send(clientHello())
+			abandon(c, hub)
+			synctest.Wait()
+			var err error
+			for err == nil {
+				_, err = c.TryRead(make([]byte, 1<<10))
+			}
+			if !errors.Is(err, net.ErrClosed) {
+				t.Errorf("%s: the reader gets %v", name, err)
+			}
+		})
+	}
+}
+
 func TestEachMessageHasRecordsOfItsOwn(t *testing.T) {
 	const overhead = 8 + 16 // AES-GCM's nonce and tag.
 	r := newRig(t)

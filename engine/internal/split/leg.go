@@ -99,10 +99,25 @@ func (l Leg) TryRead(b []byte) (int, error) {
 	}
 	l.peer.mu.Lock()
 	defer l.peer.mu.Unlock()
-	if outcome := l.stream.Outcome(); outcome != stream.Connected {
-		return 0, errorOf(outcome)
+	return 0, l.explain(err)
+}
+
+// Err returns the error of TryRead once the leg has been aborted, and nil before that.
+func (l Leg) Err() error {
+	l.peer.mu.Lock()
+	defer l.peer.mu.Unlock()
+	if !l.core.IsAborted() {
+		return nil
 	}
-	return 0, err
+	return l.explain(net.ErrClosed)
+}
+
+// explain replaces the error of a stream that has not reached the server. The caller holds the peer's lock.
+func (l Leg) explain(err error) error {
+	if outcome := l.stream.Outcome(); outcome != stream.Connected {
+		return errorOf(outcome)
+	}
+	return err
 }
 
 // Unacknowledged returns how many bytes the peer is not known to have.

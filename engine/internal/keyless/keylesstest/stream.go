@@ -76,6 +76,16 @@ func (e *End) TryRead(b []byte) (int, error) {
 	return 0, netstack.ErrWouldBlock
 }
 
+// Err returns the error of TryRead after a reset, and otherwise nil.
+func (e *End) Err() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isReset {
+		return net.ErrClosed
+	}
+	return nil
+}
+
 // WaitRead implements [netstack.Stream].
 func (e *End) WaitRead() error {
 	<-e.readable
