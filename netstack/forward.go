@@ -263,6 +263,8 @@ func (s *watchedStream) WaitRead() error     { return s.note(s.Stream.WaitRead()
 func (s *watchedStream) Send(b []byte) error { return s.note(s.Stream.Send(b)) }
 func (s *watchedStream) CloseWrite() error   { return s.note(s.Stream.CloseWrite()) }
 
+func (s *watchedStream) Flush() { relay.Flush(s.Stream) }
+
 func (s *watchedStream) Reset() {
 	s.decided.Store(true)
 	s.Stream.Reset()

@@ -27,6 +27,9 @@ func (e *clientEnd) Send(b []byte) error {
 	return err
 }
 
+// Flush implements flusher.
+func (e *clientEnd) Flush() { flush(e.Stream) }
+
 // Reset implements [netstack.Stream]. It blocks for up to answerTime.
 func (e *clientEnd) Reset() {
 	if sentAt := time.Duration(e.sentAt.Load()); sentAt != 0 {

@@ -23,6 +23,16 @@ type TunnelLeg interface {
 // An attacher is a leg that follows the state of the client's connection once it has been chosen.
 type attacher interface{ Attach(client netstack.Stream) }
 
+// A flusher is a connection whose reset would discard the bytes that are on their way. Flush waits for them.
+type flusher interface{ Flush() }
+
+// flush waits until a reset of the stream would discard nothing.
+func flush(s netstack.Stream) {
+	if f, ok := s.(flusher); ok {
+		f.Flush()
+	}
+}
+
 // A leg is one attempt's connection to the server. The race's goroutine owns it until the race has ended.
 type leg struct {
 	// stream is nil until the dial has succeeded.

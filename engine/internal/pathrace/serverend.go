@@ -139,13 +139,26 @@ func (e *serverEnd) CloseWrite() error {
 	return stream.CloseWrite()
 }
 
+// Flush implements flusher. The relay calls it once the client's connection has broken.
+func (e *serverEnd) Flush() {
+	e.noteBreak()
+	if stream, err := e.awaitLeg(); err == nil {
+		flush(stream)
+	}
+}
+
+// noteBreak tells the race that the client is gone.
+func (e *serverEnd) noteBreak() {
+	c := e.conn
+	c.hasClientEnded.Store(true)
+	c.post(c.events, func(time.Duration) { c.race.client = clientBroken })
+}
+
 // Reset implements [netstack.Stream]. The leg is reset after the bytes that the race still holds.
 func (e *serverEnd) Reset() {
-	c := e.conn
 	e.breaking.Do(func() {
-		c.hasClientEnded.Store(true)
+		e.noteBreak()
 		close(e.broken)
-		c.post(c.events, func(time.Duration) { c.race.client = clientBroken })
 	})
 	if isClosed(e.settled) {
 		e.abort()

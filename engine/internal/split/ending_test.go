@@ -54,7 +54,7 @@ func TestHostThatNeverReadsIsReset(t *testing.T) {
 }
 
 func TestDrainWaitsForTheHostsACK(t *testing.T) {
-	for backlog, want := range map[int64]time.Duration{3: 12 * sec, 100: maxDrain} {
+	for backlog, want := range map[int64]time.Duration{3: 12 * sec, 100: MaxDrain} {
 		bubble(t, func(t *testing.T, l *link) {
 			client, server := l.connect(tlsRecord)
 			socket := attachSocket(client.conn)
@@ -88,52 +88,43 @@ func TestDrainWaitsForASlowLink(t *testing.T) {
 	})
 }
 
-// The host has reset its connection while the stack still held bytes that it had acknowledged.
-func TestFailedWriteWaitsForTheHostsLastBytes(t *testing.T) {
-	for fin, want := range map[bool]error{false: nil, true: io.EOF} {
+// The host has gone while its stack still holds bytes, and the other host goes on writing but does not read them.
+func TestBytesOfABrokenHostWaitOnlyWhileTheyMove(t *testing.T) {
+	for isLinkDown, want := range map[bool]bool{false: true, true: false} {
 		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.clients.open(l.nextClient(), broker, false)
-			server := l.newHost(<-l.hub.accepted, false)
-			l.site.hostCloses(client.stream.Key().Local, broker, !fin)
-			failed := make(chan struct{})
-			go func() {
-				client.awaitHostEOF()
-				close(failed)
-			}()
-			backlog := strings.Repeat("x", 4*stream.InitialWindow)
-			l.slowDown(10 * sec)
-			if err := client.Send([]byte(backlog)); err != nil {
-				t.Fatal(err)
+			client := l.open()
+			socket := attachSocket(client.conn)
+			server := <-l.hub.accepted
+			_ = server.Send([]byte("x"))
+			time.Sleep(sec)
+			socket.ended.Store(true)
+			if isLinkDown {
+				l.down()
 			}
-			select {
-			case <-failed:
-				t.Fatal("the write has failed before the last bytes were read")
-			default:
+			go client.Send(make([]byte, 4*stream.InitialWindow))
+			for range (conncore.CheckInterval+conncore.ResetStallTimeout)/sec - 2 {
+				_ = server.Send([]byte("x"))
+				time.Sleep(sec)
 			}
-			_ = client.CloseWrite()
-			<-failed
-			time.Sleep(10 * time.Minute)
-			server.want(backlog, want)
+			isEarly := socket.reset.Load()
+			time.Sleep(2 * sec)
+			if isEarly || socket.reset.Load() != want {
+				t.Errorf("with the link down %v, the reset comes early: %v, and in time: %v", isLinkDown, isEarly, socket.reset.Load())
+			}
 		})
 	}
 }
 
-// Both hosts are gone, and each gateway has more of their bytes than the other has given it credit for.
-func TestFailedWritesAtBothEndsDoNotWaitForEachOther(t *testing.T) {
-	for size, want := range map[int]int{conncore.MaxDiscarded: 2, 2 * (conncore.MaxDiscarded + stream.MaxWindow): 0} {
-		bubble(t, func(t *testing.T, l *link) {
-			client := l.site.clients.open(l.nextClient(), broker, false)
-			sent := make(chan error, 2)
-			for _, c := range []*conn{client, <-l.hub.accepted} {
-				go c.awaitHostEOF()
-				go func() { sent <- c.Send(make([]byte, size)) }()
-			}
-			time.Sleep(conncore.ResetStallTimeout / 2)
-			if len(sent) != want {
-				t.Errorf("%d of the gateways have got rid of %d bytes", len(sent), size)
-			}
-		})
-	}
+func TestLegShowsItsResetWithoutARead(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(tlsRecord)
+		before := Leg{client.conn}.Err()
+		server.Reset()
+		time.Sleep(sec)
+		if after := (Leg{client.conn}).Err(); before != nil || after != net.ErrClosed {
+			t.Errorf("the error is %v before the reset, and %v after it", before, after)
+		}
+	})
 }
 
 func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
@@ -250,7 +241,7 @@ func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
 }
 
 func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
-	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainStallTimeout, 2 * sec: 2 * sec * drainTrips, 10 * sec: maxDrain} {
+	for rtt, want := range map[time.Duration]time.Duration{2 * delay: drainStallTimeout, 2 * sec: 2 * sec * drainTrips, 10 * sec: MaxDrain} {
 		bubble(t, func(t *testing.T, l *link) {
 			client := l.site.clients.open(l.nextClient(), broker, false)
 			l.newHost(<-l.hub.accepted, false).send("x")
@@ -260,7 +251,7 @@ func TestDrainTimeoutFollowsTheRoundTrip(t *testing.T) {
 			now := client.lock()
 			defer client.unlock()
 			l.site.link.RTT = rtt
-			d := drain{peer: l.site.Peer, limit: now + maxDrain, progress: make(map[*conn]int64)}
+			d := drain{peer: l.site.Peer, limit: now + MaxDrain, progress: make(map[*conn]int64)}
 			d.followBacklog(now, 0)
 			if got := d.deadline - now; got != want {
 				t.Errorf("with a round trip of %v, a backlog gets %v, want %v", rtt, got, want)

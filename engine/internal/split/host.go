@@ -3,7 +3,6 @@ package split
 import (
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"sheaf/internal/core/split/conncore"
@@ -31,8 +30,6 @@ type hostState interface {
 	// Watch calls a function once in another goroutine, at the latest when the last outstanding byte is acknowledged.
 	// If the gateway sees the host's packets, Watch also calls it when the connection ends.
 	Watch(func())
-	// OnWriteError sets a function that a failed write calls before it returns.
-	OnWriteError(func())
 	SetKeepAliveConfig(net.KeepAliveConfig) error
 }
 
@@ -47,7 +44,6 @@ const (
 
 // attach sets the host's connection. From then on, an abort of c also resets that connection.
 func (c *conn) attach(host hostConn) {
-	host.OnWriteError(c.awaitHostEOF)
 	c.lock()
 	defer c.unlock()
 	c.host = host
@@ -83,19 +79,6 @@ func (c *conn) readHost() (s conncore.HostState) {
 	return s
 }
 
-// awaitHostEOF is called when a write to the host has failed. The relay is about to reset the connection,
-// so awaitHostEOF blocks until the relay has read the bytes that the host sent before the failure.
-func (c *conn) awaitHostEOF() {
-	c.lock()
-	defer c.unlock()
-	c.core.WriteFailed()
-	for c.core.ExpectsInput() {
-		c.unlock()
-		<-c.readable
-		c.lock()
-	}
-}
-
 // hostCloses records that a host at this end has sent a FIN or a reset to one behind the peer.
 func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
 	p.mu.Lock()
@@ -120,8 +103,7 @@ const minSocketPoll, maxSocketPoll = 10 * time.Millisecond, time.Second
 // A socket is a hostConn in the kernel.
 type socket struct {
 	*net.TCPConn
-	end          *netstack.Socket // end is the socket as the relay uses it.
-	onWriteError atomic.Pointer[func()]
+	end *netstack.Socket // end is the socket as the relay uses it.
 
 	// The peer's lock guards these fields of Watch.
 	poll     *time.Timer
@@ -154,20 +136,4 @@ func (s *socket) Watch(f func()) {
 	if s.backlog > 0 {
 		s.poll = time.AfterFunc(s.interval, f)
 	}
-}
-
-func (s *socket) OnWriteError(f func()) { s.onWriteError.Store(&f) }
-
-func (s *socket) Write(b []byte) (int, error) {
-	n, err := s.TCPConn.Write(b)
-	return n, s.checkWrite(err)
-}
-
-func (s *socket) CloseWrite() error { return s.checkWrite(s.TCPConn.CloseWrite()) }
-
-func (s *socket) checkWrite(err error) error {
-	if f := s.onWriteError.Load(); err != nil && f != nil {
-		(*f)()
-	}
-	return err
 }

@@ -305,7 +305,6 @@ func attachSocket(c *conn) *fakeSocket {
 
 func (s *fakeSocket) Reset()              { s.reset.Store(true) }
 func (s *fakeSocket) Unacknowledged() int { return int(s.backlog.Load()) }
-func (s *fakeSocket) OnWriteError(func()) {}
 
 func (s *fakeSocket) SendKeepalive()           {}
 func (s *fakeSocket) SegmentsReceived() uint64 { return 0 }

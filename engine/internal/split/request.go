@@ -73,7 +73,7 @@ func (r *Request) Watch(c net.Conn) net.Conn {
 }
 
 // Reserve reserves nothing, because the stream has its memory. The caller must call ready after any handshakes, and
-// before it relays. Only then does the stream follow its host, because a failed write waits for the relay to read.
+// before it relays. Only then does the stream follow its host, because a handshake may replace the socket.
 func (r *Request) Reserve() (ready func(), ok bool) {
 	return func() {
 		c := r.conn
@@ -104,5 +104,4 @@ func (opaqueHost) SegmentsReceived() uint64                     { return 0 }
 func (opaqueHost) Silence() time.Duration                       { return 0 }
 func (opaqueHost) SendKeepalive()                               {}
 func (opaqueHost) Watch(func())                                 {}
-func (opaqueHost) OnWriteError(func())                          {}
 func (opaqueHost) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }

@@ -1,44 +1,22 @@
 package relay
 
-import (
-	"time"
-
-	"golang.org/x/sys/unix"
-)
-
-const (
-	// The kernel does not signal acknowledgements, so Flush polls at an interval that doubles between these bounds.
-	minFlushPoll, maxFlushPoll = time.Millisecond, time.Second
-	// flushStallTimeout is how long the bytes may fail to move. A slow reader opens its window in large steps.
-	flushStallTimeout = 2 * time.Minute
-)
+import "golang.org/x/sys/unix"
 
 // Flush implements [End].
-func (e *Socket) Flush() {
-	backlog, movedAt := e.backlog(), time.Now()
-	for pause := minFlushPoll; backlog > 0 && time.Since(movedAt) < flushStallTimeout; pause = min(2*pause, maxFlushPoll) {
-		select {
-		case <-time.After(pause):
-		case <-e.closed:
-			return
-		}
-		if left := e.backlog(); left != backlog {
-			backlog, movedAt = left, time.Now()
-		}
-	}
-}
+func (e *Socket) Flush() { AwaitDelivery(e.backlog, nil, e.closed) }
 
-// backlog returns how many bytes a reset would discard. Only TCP discards any, and only until the connection has ended.
-func (e *Socket) backlog() (bytes int) {
+// backlog returns what a reset would discard. Only TCP discards any bytes, and only until the connection has ended.
+func (e *Socket) backlog() (b Backlog) {
 	if e.raw == nil {
-		return 0
+		return b
 	}
 	// These calls fail only for a socket that is closed or is not TCP.
 	_ = e.raw.Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err == nil && info.State != unix.BPF_TCP_CLOSE {
-			bytes, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+			b.Bytes, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+			b.Retransmits = info.Retransmits > 0
 		}
 	})
-	return bytes
+	return b
 }

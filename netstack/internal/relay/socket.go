@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 )
 
@@ -55,7 +56,7 @@ func (e *Socket) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	case e.err == nil && e.n > 0:
 		return c, e.n, nil
 	case e.err == nil:
-		e.err = io.EOF
+		e.err = EndOfFile(e)
 	}
 	memory.Put(c)
 	return nil, 0, e.err
@@ -69,7 +70,7 @@ func (e *Socket) Send(b []byte) error {
 	return err
 }
 
-// CloseWrite implements [End]. It fails if the connection cannot half-close, which makes [Splice]
+// CloseWrite implements [End]. It resets a connection that cannot half-close, which makes [Splice]
 // end both directions.
 func (e *Socket) CloseWrite() error {
 	if c, ok := e.Conn.(interface{ CloseWrite() error }); ok {
@@ -79,7 +80,17 @@ func (e *Socket) CloseWrite() error {
 		}
 		return err
 	}
+	e.Reset()
 	return net.ErrClosed
+}
+
+// EndOfFile returns the error for a read of the socket that has found an end of file. The kernel reports a reset only
+// once, so after a Send has taken it, the read cannot tell it from a FIN.
+func EndOfFile(e *Socket) error {
+	if e.isSending.Load() && e.isDisconnected() {
+		return system.ECONNRESET
+	}
+	return io.EOF
 }
 
 // Reset implements [End].

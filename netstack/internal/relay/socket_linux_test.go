@@ -42,7 +42,7 @@ func newMemory() *budget.Budget { return budget.New(1<<20, 1<<20) }
 // fillWindow sends more bytes than a host that does not read can acknowledge, and returns them.
 func fillWindow(t *testing.T, socket *Socket) (sent []byte) {
 	t.Helper()
-	for block := bytes.Repeat([]byte("x"), 1<<10); socket.backlog() < 64<<10; sent = append(sent, block...) {
+	for block := bytes.Repeat([]byte("x"), 1<<10); socket.backlog().Bytes < 64<<10; sent = append(sent, block...) {
 		if err := socket.Send(block); err != nil {
 			t.Fatal(err)
 		}

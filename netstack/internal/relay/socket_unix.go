@@ -44,19 +44,15 @@ func (e *Socket) tryRead(fd uintptr) bool {
 			e.got = nil
 			return false
 		}
-		if e.n == 0 && e.hasSendTakenReset(fd) {
-			e.err = unix.ECONNRESET
-		}
 		return true
 	}
 }
 
-// hasSendTakenReset reports whether an end of file stands for a reset. The kernel reports a reset only once, to a
-// read or a write.
-func (e *Socket) hasSendTakenReset(fd uintptr) bool {
-	if !e.isSending.Load() {
-		return false
+// isDisconnected reports whether the kernel has ended the connection.
+func (e *Socket) isDisconnected() bool {
+	var err error
+	if e.raw != nil {
+		_ = e.raw.Control(func(fd uintptr) { _, err = unix.Getpeername(int(fd)) }) // It fails only after a close.
 	}
-	_, err := unix.Getpeername(int(fd))
 	return err == unix.ENOTCONN
 }

@@ -18,3 +18,6 @@ func NewSocket(c net.Conn) *Socket {
 	e.setLinger(lingerReset)
 	return e
 }
+
+// isDisconnected reports false, because Windows reports a reset to every read.
+func (e *Socket) isDisconnected() bool { return false }

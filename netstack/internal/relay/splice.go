@@ -4,9 +4,14 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"sheaf/netstack/internal/budget"
 )
+
+// maxDiscarded bounds the bytes that are read and dropped for an end that has broken. It covers what the stacks on
+// the way can have acknowledged. Beyond it, the other host is still sending, and its bytes may cost money.
+const maxDiscarded = 2 << 20
 
 // An End is one of the two connections that [Splice] joins.
 type End interface {
@@ -14,39 +19,118 @@ type End interface {
 	// budget. The error is io.EOF after a half-close. Any other error means that the connection broke.
 	Receive(*budget.Budget) (*budget.Chunk, int, error)
 
-	// Flush waits until a Reset would discard none of the bytes that were sent, or until they have stopped moving.
-	Flush()
-
+	Flusher
 	Sender
 }
 
-// Splice copies bytes between a and b until both have half-closed. If either breaks, both are
-// reset, after the bytes that have been read from the broken one. It closes both before it returns.
+// Splice copies bytes between a and b until both have half-closed. If either breaks, both are reset, after the other
+// has been given all bytes that had arrived from the broken one. It closes both before it returns.
 func Splice(a, b End, memory *budget.Budget) {
-	var back sync.WaitGroup
-	back.Go(func() { copyOneWay(a, b, memory) })
-	copyOneWay(b, a, memory)
-	back.Wait()
+	forth, back := newDirection(b, a, memory), newDirection(a, b, memory)
+	var running sync.WaitGroup
+	running.Go(func() { back.run(forth) })
+	forth.run(back)
+	running.Wait()
 	a.Close()
 	b.Close()
 }
 
-func copyOneWay(dst, src End, memory *budget.Budget) {
+// A direction is one half of a splice.
+type direction struct {
+	dst, src End
+	memory   *budget.Budget
+	// moved gets a token for each chunk that dst has taken.
+	moved chan struct{}
+	// ended is closed once nothing more will be sent to dst.
+	ended chan struct{}
+}
+
+func newDirection(dst, src End, memory *budget.Budget) *direction {
+	return &direction{dst: dst, src: src, memory: memory, moved: make(chan struct{}, 1), ended: make(chan struct{})}
+}
+
+// run copies the direction's bytes, and passes on how they end.
+func (d *direction) run(reverse *direction) {
+	readErr, writeErr := d.copy()
+	close(d.ended)
+	switch {
+	case readErr != nil:
+		d.dst.Flush()
+		d.reset()
+	case writeErr != nil:
+		d.resetAfter(reverse)
+	}
+}
+
+// copy returns once src has half-closed and dst has been told, or either has failed.
+func (d *direction) copy() (readErr, writeErr error) {
 	for {
-		c, n, err := src.Receive(memory)
-		switch {
-		case err == nil:
-			err = dst.Send(c.Bytes[:n])
-			memory.Put(c)
-		case !errors.Is(err, io.EOF):
-			dst.Flush()
-		case dst.CloseWrite() == nil:
-			return
+		c, n, err := d.src.Receive(d.memory)
+		if errors.Is(err, io.EOF) {
+			return nil, d.dst.CloseWrite()
 		}
 		if err != nil {
-			dst.Reset()
-			src.Reset()
+			return err, nil
+		}
+		err = d.dst.Send(c.Bytes[:n])
+		d.memory.Put(c)
+		if err != nil {
+			return nil, err
+		}
+		select {
+		case d.moved <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (d *direction) reset() {
+	d.dst.Reset()
+	d.src.Reset()
+}
+
+// resetAfter follows a failed write. The broken end may still hold bytes that have been acknowledged to its host, so
+// the reset waits until the reverse direction has delivered them.
+func (d *direction) resetAfter(reverse *direction) {
+	overflow := make(chan struct{})
+	var discarding sync.WaitGroup
+	discarding.Go(func() { d.discard(overflow) })
+	if reverse.awaitEnd(overflow) {
+		d.src.Flush()
+	}
+	d.reset()
+	discarding.Wait()
+}
+
+// discard drops the bytes of src, whose host might not read while its own write is blocked. It closes overflow if it
+// stops at maxDiscarded.
+func (d *direction) discard(overflow chan<- struct{}) {
+	for total := 0; total < maxDiscarded; {
+		c, n, err := d.src.Receive(d.memory)
+		if err != nil {
 			return
+		}
+		d.memory.Put(c)
+		total += n
+	}
+	close(overflow)
+}
+
+// awaitEnd waits until the direction has ended. After an overflow, the receiver may be waiting for the relay itself,
+// so awaitEnd then reports false as soon as the bytes have stalled.
+func (d *direction) awaitEnd(overflow <-chan struct{}) bool {
+	select {
+	case <-d.ended:
+		return true
+	case <-overflow:
+	}
+	for {
+		select {
+		case <-d.ended:
+			return true
+		case <-d.moved:
+		case <-time.After(stallTimeout):
+			return false
 		}
 	}
 }

@@ -22,7 +22,8 @@ type Stream interface {
 	Sender
 }
 
-// A Sender holds the methods that [Stream] and [End] share.
+// A Sender holds the methods that [Stream] and [End] share. If Send or CloseWrite fails, the connection has broken:
+// reading yields the bytes that had arrived, and then ends. One that fails for a reason of its own must reset itself.
 type Sender interface {
 	// Send writes all of b, and waits while the receiver is behind. b is borrowed until it returns.
 	Send(b []byte) error
@@ -86,5 +87,5 @@ func (e StreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	}
 }
 
-// Flush implements [End]. It returns at once, because a stream decides itself whether its reset follows its bytes.
-func (StreamEnd) Flush() {}
+// Flush implements [End].
+func (e StreamEnd) Flush() { Flush(e.Stream) }

@@ -45,8 +45,7 @@ type conn struct {
 	reader bytes.Reader  // Send reuses reader to avoid an allocation.
 	broken chan struct{} // Reset closes broken.
 
-	onWriteError atomic.Pointer[func()]
-	watcher      atomic.Pointer[func()] // watcher is the function that Watch has set, until it is called.
+	watcher atomic.Pointer[func()] // watcher is the function that Watch has set, until it is called.
 
 	ending  sync.Mutex // ending guards aborted and closed.
 	aborted bool
@@ -155,7 +154,7 @@ func (c *conn) Send(b []byte) error {
 	n, err := c.ep.Write(&c.reader, tcpip.WriteOptions{})
 	c.reader.Reset(nil) // Otherwise an idle connection would keep its last chunk in memory.
 	if err != nil {
-		return c.writeError(err)
+		return stackError(err)
 	}
 	if n > 0 {
 		c.account.wrote(n)
@@ -186,20 +185,20 @@ func (c *conn) callWatcher() {
 
 func (c *conn) CloseWrite() error {
 	if err := c.ep.Shutdown(tcpip.ShutdownWrite); err != nil {
-		return c.writeError(err)
+		return stackError(err)
 	}
 	return nil
 }
 
-// OnWriteError sets a function that Send and CloseWrite call before they report that the other side
-// has broken the connection. While it blocks, the bytes that arrived earlier can still be read.
-func (c *conn) OnWriteError(f func()) { c.onWriteError.Store(&f) }
+// Flush implements relay.Flusher.
+func (c *conn) Flush() { relay.AwaitDelivery(c.backlog, c.writable, c.broken) }
 
-func (c *conn) writeError(err tcpip.Error) error {
-	if f := c.onWriteError.Load(); f != nil {
-		(*f)()
+func (c *conn) backlog() relay.Backlog {
+	retransmits, ended := c.Health()
+	if ended {
+		return relay.Backlog{}
 	}
-	return stackError(err)
+	return relay.Backlog{Bytes: c.Unacknowledged(), Retransmits: retransmits}
 }
 
 // Unacknowledged returns how many of the bytes that Send has taken the other side has not acknowledged.

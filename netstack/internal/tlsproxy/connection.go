@@ -199,6 +199,8 @@ func (s watchedStream) TryRead(b []byte) (int, error) {
 	return n, err
 }
 
+func (s watchedStream) Flush() { relay.Flush(s.Stream) }
+
 // AwaitRemoteTLS waits for the client's handshake with another gateway, if there is one. A NATS client
 // gets its INFO line meanwhile, because it would not start that handshake otherwise.
 func (c *Connection) AwaitRemoteTLS(ctx context.Context, client relay.Stream) (err error) {
@@ -279,7 +281,7 @@ func (c *Connection) begin(ctx context.Context, session *Session) (relay.End, er
 			return nil, err
 		}
 	}
-	server := &upstreamEnd{End: c.socket, upstream: c.upstream, reacted: make(chan struct{})}
+	server := &upstreamEnd{End: c.socket, upstream: c.upstream}
 	end := &infoEnd{End: server, clientTLS: session != nil, drop: c.greeted}
 	if c.upstream.TLS == nil {
 		if expectsTLS(c.unread) {

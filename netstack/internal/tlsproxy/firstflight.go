@@ -96,6 +96,8 @@ func (s *replayedStream) TryRead(b []byte) (int, error) {
 	return n, nil
 }
 
+func (s *replayedStream) Flush() { relay.Flush(s.Stream) }
+
 func (s *replayedStream) WaitRead() error {
 	if len(s.unread) > 0 {
 		return nil

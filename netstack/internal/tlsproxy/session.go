@@ -80,6 +80,9 @@ func (s *Session) CloseWrite() error {
 	return s.Stream.CloseWrite()
 }
 
+// Flush implements relay.Flusher.
+func (s *Session) Flush() { relay.Flush(s.Stream) }
+
 // Close implements relay.Stream.
 func (s *Session) Close() {
 	s.Stream.Close()

@@ -31,20 +31,18 @@ func describeClose(err error) error {
 // TLS 1.3 server rejects a client certificate only afterwards.
 type upstreamEnd struct {
 	relay.End
-	upstream *Upstream
-	reacted  chan struct{} // It is closed when the first Receive returns.
-	aborted  atomic.Bool
-	waiting  atomic.Bool // The client has sent data, and has not closed its side.
+	upstream   *Upstream
+	hasReacted bool // hasReacted is set by the first Receive.
+	aborted    atomic.Bool
+	waiting    atomic.Bool // The client has sent data, and has not closed its side.
 }
 
 func (e *upstreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	c, n, err := e.receive(memory)
-	select {
-	case <-e.reacted:
+	if e.hasReacted {
 		return c, n, err
-	default:
-		defer close(e.reacted)
 	}
+	e.hasReacted = true
 	switch outcome := describeClose(err); {
 	case e.aborted.Load():
 	case err == nil && e.upstream.TLS == nil && expectsTLS(c.Bytes[:n]):
@@ -58,26 +56,23 @@ func (e *upstreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error)
 // receive discards the server's data if the connection may no longer be used.
 func (e *upstreamEnd) receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	c, n, err := e.End.Receive(memory)
-	if err != nil {
+	verdict := e.upstream.check()
+	if verdict == nil {
 		return c, n, err
 	}
-	if err := e.upstream.check(); err != nil {
+	if err == nil {
 		memory.Put(c)
-		return nil, 0, err
 	}
-	return c, n, nil
+	return nil, 0, verdict
 }
 
 func (e *upstreamEnd) Send(b []byte) error {
 	if err := e.upstream.check(); err != nil {
+		e.Reset()
 		return err
 	}
 	e.waiting.Store(true)
-	err := e.End.Send(b)
-	if err != nil {
-		<-e.reacted // The connection is broken, but an alert with the reason may still be unread.
-	}
-	return err
+	return e.End.Send(b)
 }
 
 func (e *upstreamEnd) CloseWrite() error {
@@ -111,7 +106,7 @@ type tlsSocketEnd struct {
 }
 
 func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSocketEnd {
-	e := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: raw}}
+	e := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: raw, socket: socket}}
 	e.conn = tls.Client(&e.transport, cfg)
 	return e
 }
@@ -147,6 +142,7 @@ func (e *tlsSocketEnd) CloseWrite() error {
 // A pausableConn fails reads with a temporary error while it is paused.
 type pausableConn struct {
 	net.Conn
+	socket *relay.Socket // socket is the end for the connection below Conn.
 	paused bool
 	// limit applies once isRelaying is set. A handshake's records are small.
 	limit      tlsrecord.ReadLimit
@@ -162,7 +158,17 @@ func (c *pausableConn) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b)
 	c.limit.Advance(b[:n])
+	if err == io.EOF {
+		err = relay.EndOfFile(c.socket)
+	}
 	return n, err
+}
+
+func (c *pausableConn) Write(b []byte) (int, error) {
+	if err := c.socket.Send(b); err != nil {
+		return 0, err
+	}
+	return len(b), nil
 }
 
 // SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the

@@ -36,7 +36,7 @@
 //	               Read returns io.EOF                                    Read           next Read
 //	outputOpen --+---------------------> outputEnded       acknowledged ------> writing -----------> written
 //	             '---------------------> outputBroken           ^                                       |
-//	               WriteFailed                                  '----------- HostReported --------------'
+//	               the host has gone                            '----------- HostReported --------------'
 //
 // What an event does is in conn.go, and the deadlines, including those for a reset, are in step.go.
 // The packages beside this one make the other decisions: stream for delivery and credit, hold for the windows,

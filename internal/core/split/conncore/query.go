@@ -30,9 +30,6 @@ func (c *Conn) isEnding() bool {
 	return c.phase != aborted && (c.phase != relaying || c.out.state == outputBroken || c.isDisplaced)
 }
 
-// ExpectsInput reports whether the host may have sent bytes that Write has yet to get.
-func (c *Conn) ExpectsInput() bool { return c.in.state != inputEnded && c.phase != aborted }
-
 // AwaitsConnack reports whether an MQTT client has sent its CONNECT and nothing else.
 func (c *Conn) AwaitsConnack() bool { return c.mqtt.OnlyConnect() }
 
@@ -111,5 +108,8 @@ func (c *Conn) Backlog(now time.Duration) (atHost, atStream bool) {
 
 // Progress returns a number that changes while the host or the stream takes bytes.
 func (c *Conn) Progress() int64 {
+	if c.out.state == outputBroken { // The driver drops what it reads.
+		return c.stream.Written()
+	}
 	return c.host.given - int64(c.host.Unacknowledged) + c.stream.Written()
 }

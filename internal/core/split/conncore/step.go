@@ -15,9 +15,6 @@ const (
 	// ResetStallTimeout is how long the bytes before a reset may fail to move. A slow reader opens its
 	// receive window in large steps.
 	ResetStallTimeout = 2 * time.Minute
-	// MaxDiscarded bounds the bytes that are dropped for a host whose connection has broken. It covers what the
-	// peer's stack can have acknowledged. Beyond it, the other host is still sending, and gets no more credit.
-	MaxDiscarded = connorder.MaxLeadOfClient
 	// quietTime is how long Write must not have been blocked before the host counts as having no backlog.
 	quietTime = 50 * time.Millisecond
 )
@@ -207,9 +204,6 @@ func (c *Conn) stepKeepalive(now time.Duration) {
 
 // stepEnding resets the host once the bytes before the reset have arrived, or have stopped moving.
 func (c *Conn) stepEnding(now time.Duration) {
-	if c.out.state == outputBroken {
-		c.discard(now)
-	}
 	if c.phase == relaying && c.stream.Unacknowledged() > 0 {
 		c.stall = stall{} // The link is slow or down, which is not the fault of the other host.
 		return
@@ -238,17 +232,6 @@ func (c *Conn) stepEnding(now time.Duration) {
 	}
 	c.enter(now, aborted)
 	c.actions.ResetHost = true
-}
-
-// discard drops the bytes that the host can no longer get, and returns their credit. If the other host is gone
-// too, each gateway's reset would otherwise wait behind bytes that the other never takes.
-func (c *Conn) discard(now time.Duration) {
-	data, _ := c.stream.Peek()
-	if n := min(len(data), MaxDiscarded-c.out.discarded); n > 0 {
-		c.stream.Consume(now, n)
-		c.out.discarded += n
-		c.out.followed = 0
-	}
 }
 
 // lingerEnd returns the earliest time for the host's reset. After a shutdown, the host gets a moment
