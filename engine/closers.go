@@ -13,9 +13,11 @@ type closers []func() error
 func (c *closers) push(f func() error) { *c = append(*c, f) }
 
 // close calls the functions in reverse order and empties the stack.
-func (c *closers) close() (all error) {
+func (c *closers) close(stop *shutdown) (all error) {
 	for _, f := range slices.Backward(*c) {
-		if err := f(); !isClosed(err) {
+		var err error
+		isDone := stop.step("releasing a resource", func() { err = f() })
+		if isDone && !isClosed(err) {
 			all = errors.Join(all, err)
 		}
 	}

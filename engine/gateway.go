@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,22 +127,15 @@ func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*G
 	return g, nil
 }
 
-// Run carries packets until ctx ends or the port fails.
+// Run carries packets until ctx ends or the port fails. If a step of the stop hangs, Run goes on without it, and
+// returns an error.
 func (g *Gateway) Run(ctx context.Context) error {
 	if err := g.tunnel.Start(); err != nil {
 		return err
 	}
 	// Split mode needs the lanes and the ports to deliver what it holds, so they stop after it.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopSplit, stopSteering, stopSite := g.startSplit(), g.startSteering(), g.startSite()
-	stop := func() {
-		stopSite()
-		g.steering.site().Close()
-		stopSplit()
-		stopSteering()
-		cancel()
-	}
-	defer context.AfterFunc(ctx, stop)()
+	closeSplit, stopSteering, stopSite := g.startSplit(), g.startSteering(), g.startSite()
 	var parts sync.WaitGroup
 	g.peers.Start(running)
 	parts.Go(func() { g.roster.Watch(running) })
@@ -161,30 +155,43 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.names.Run(running) })
 	parts.Go(func() { g.resets.Run(running) })
 
-	// The ports close before the tunnel, so that the resets of local connections are still read.
-	portsClosed := make(chan struct{})
-	context.AfterFunc(running, func() {
-		defer close(portsClosed)
-		g.local.closePorts()
-	})
 	inputs := g.local.inputs()
 	for _, in := range inputs[1:] {
 		parts.Go(func() { _ = g.outbound.run(in) }) // These ports fail only when they are closed.
 	}
-	err := g.outbound.run(inputs[0])
+	portFailed := make(chan error, 1)
+	parts.Go(func() { portFailed <- g.outbound.run(inputs[0]) })
+	var err error
+	select {
+	case <-ctx.Done():
+	case err = <-portFailed:
+	}
 	if ctx.Err() != nil && isClosed(err) {
 		err = nil
 	}
-	stop()
-	<-portsClosed
-	_ = g.tunnel.Close()
-	parts.Wait()
-	g.peers.Wait()
-	return err
+
+	// The drain needs the rules, because the devices' acknowledgements would otherwise take the direct path. The rules
+	// go right after it, so that nothing that hangs later can keep the devices from that path.
+	stop := shutdown{log: g.log}
+	stop.step("stopping the site's settings", stopSite)
+	stop.step("refusing new connections", g.steering.site().Close)
+	stop.stepWithin("delivering the waiting messages", split.MaxDrain+stepTimeout, g.drainSplit)
+	stop.step("removing the rules for adopted servers", stopSteering)
+	stop.step("closing the split connections", closeSplit)
+	cancel()
+	// The ports close before the tunnel, so that the resets of local connections are still read.
+	stop.step("closing the ports", g.local.closePorts)
+	stop.step("closing the tunnel", func() { _ = g.tunnel.Close() })
+	stop.step("stopping the gateway's tasks", parts.Wait)
+	stop.step("stopping the lanes", g.peers.Wait)
+	return cmp.Or(err, stop.err)
 }
 
 // Close releases everything that New acquired. It may be called more than once.
-func (g *Gateway) Close() error { return errors.Join(g.local.close(), g.closers.close()) }
+func (g *Gateway) Close() error {
+	stop := shutdown{log: g.log}
+	return errors.Join(g.local.closers.close(&stop), g.closers.close(&stop), stop.err)
+}
 
 // Addr returns the address on which the gateway listens for peers, or nil.
 func (g *Gateway) Addr() net.Addr { return g.tunnel.Addr() }

@@ -287,6 +287,3 @@ func (l *localSide) closePorts() {
 		_ = in.port.Close()
 	}
 }
-
-// close releases everything that open acquired.
-func (l *localSide) close() error { return l.closers.close() }

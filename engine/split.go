@@ -104,10 +104,9 @@ func (g *Gateway) splitPeer(server netip.Addr) *split.Peer {
 	return nil
 }
 
-// startSplit passes the proxy's packets to the hosts, and returns the function that ends that. It first
-// sends the messages that wait and closes the connections. A second caller waits for the first.
+// startSplit passes the proxy's packets to the hosts, and returns the function that closes the proxy and ends that.
 func (g *Gateway) startSplit() (stop func()) {
-	stopping, stopped := make(chan struct{}), make(chan struct{})
+	stopping := make(chan struct{})
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		select {
@@ -123,20 +122,18 @@ func (g *Gateway) startSplit() (stop func()) {
 			_ = readPort(g.split, g.split.MTU(), func(packets [][]byte) { _ = g.local.write(packets) })
 		}
 	})
-	go func() {
-		defer close(stopped)
-		<-stopping
-		var peers []*split.Peer
-		for _, p := range g.peers.Active() {
-			peers = append(peers, p.Split)
-		}
-		g.split.Drain(peers)
+	return func() {
+		close(stopping)
 		_ = g.split.Close()
 		reader.Wait()
-	}()
-	begin := sync.OnceFunc(func() { close(stopping) })
-	return func() {
-		begin()
-		<-stopped
 	}
+}
+
+// drainSplit sends the messages that wait, and closes the split connections gracefully.
+func (g *Gateway) drainSplit() {
+	var peers []*split.Peer
+	for _, p := range g.peers.Active() {
+		peers = append(peers, p.Split)
+	}
+	g.split.Drain(peers)
 }
