@@ -80,7 +80,7 @@ func (d *doctor) transit() (t transit) {
 // guessTransit covers the prefixes of the peers that may reach any network on this side. A tunnel to
 // a whole subnet usually connects two LANs, and a host in several networks is usually a router.
 func (d *doctor) guessTransit(t *transit, allowed []engine.Prefix) {
-	hasHostAddress := slices.ContainsFunc(d.cfg.TUN.Address, engine.Prefix.IsSingleIP)
+	hasHostAddress := slices.ContainsFunc(d.tunnelAddresses(), engine.Prefix.IsSingleIP)
 	for _, a := range allowed {
 		if d.isGatewayAddress(a.Prefix) || hasHostAddress && a.IsSingleIP() {
 			continue
@@ -93,6 +93,14 @@ func (d *doctor) guessTransit(t *transit, allowed []engine.Prefix) {
 			t.addVersionOf(a.Prefix)
 		}
 	}
+}
+
+// tunnelAddresses returns the addresses of the TUN interface. A gateway in userspace mode has none.
+func (d *doctor) tunnelAddresses() []engine.Prefix {
+	if d.cfg.TUN == nil {
+		return nil
+	}
+	return d.cfg.TUN.Address
 }
 
 // ownAddresses returns the host's addresses outside the tunnel, if they could be read.
@@ -112,7 +120,7 @@ func (d *doctor) isMultihomed() bool {
 
 // isGatewayAddress reports whether p is an address of this host, or lies in the tunnel's own subnet.
 func (d *doctor) isGatewayAddress(p netip.Prefix) bool {
-	inTunnel := slices.ContainsFunc(d.cfg.TUN.Address, func(t engine.Prefix) bool { return t.Contains(p.Addr()) && t.Bits() <= p.Bits() })
+	inTunnel := slices.ContainsFunc(d.tunnelAddresses(), func(t engine.Prefix) bool { return t.Contains(p.Addr()) && t.Bits() <= p.Bits() })
 	own := slices.ContainsFunc(d.ownAddresses(), func(a netEntry) bool { return a.prefix.Addr() == p.Addr() })
 	return inTunnel || own && p.IsSingleIP()
 }
@@ -165,7 +173,7 @@ func (d *doctor) checkForwarding() {
 	if t.v6 {
 		check("net.ipv6.conf.all.forwarding", "; if the host relies on router advertisements, first set accept_ra to 2 on that interface")
 	}
-	for _, a := range d.cfg.TUN.Address {
+	for _, a := range d.tunnelAddresses() {
 		if !a.Addr().Is6() {
 			continue
 		}

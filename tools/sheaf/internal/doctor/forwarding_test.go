@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -44,5 +45,16 @@ func TestForwardingDependsOnThisSide(t *testing.T) {
 		if !strings.HasPrefix(forwarding, test.forwarding) || firewall != test.firewall {
 			t.Errorf("%s: got %q and %q, want %q and %q", name, forwarding, firewall, test.forwarding, test.firewall)
 		}
+	}
+}
+
+func TestUserspaceListenerIsCheckedAgainstTheFirewall(t *testing.T) {
+	x := &trial{T: t, fakeHost: newFakeHost(t)}
+	tunTable := regexp.MustCompile(`(?m)^\[tun\]\n(?:[^\[\n].*\n|\n)*`)
+	x.config = tunTable.ReplaceAllString(x.config, "") + "\n[terminate]\nprefixes = ['10.77.0.0/24']\n"
+	x.top(`listen = ":4747"`)
+	x.outputs["nft list ruleset"] = nftChain("input", "drop")
+	if got := strings.Join(x.findings("input chains"), " "); !strings.Contains(got, "drops connections to UDP and TCP port 4747") {
+		t.Errorf("got %q", got)
 	}
 }
