@@ -2,6 +2,8 @@ package brokercert
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"fmt"
 	"net"
 	"net/netip"
@@ -22,20 +24,52 @@ func CheckNames(leaf *x509.Certificate, servers []string) error {
 	return nil
 }
 
-// namesOf returns what a client may accept a certificate for. The common name counts only if there is no DNS name
-// or address (RFC 2818 section 3.1).
+// namesOf returns what any common TLS client may accept a certificate for.
 func namesOf(leaf *x509.Certificate) []string {
 	names := slices.Clone(leaf.DNSNames)
 	for _, address := range leaf.IPAddresses {
 		names = append(names, address.String())
 	}
-	if len(names) == 0 && leaf.Subject.CommonName != "" {
-		names = append(names, leaf.Subject.CommonName)
-	}
 	for _, uri := range leaf.URIs {
 		names = append(names, uri.String())
 	}
+	// Some releases of mbedTLS compare the host with alternative names of every type.
+	for _, mailbox := range leaf.EmailAddresses {
+		if !strings.Contains(mailbox, "@") {
+			names = append(names, mailbox)
+		}
+	}
+	// Only a DNS name makes every client ignore the common name (RFC 2818 section 3.1). OpenSSL, Python, Java and
+	// libmosquitto use it beside an address.
+	if len(leaf.DNSNames) > 0 {
+		return names
+	}
+	for _, name := range commonNames(leaf.Subject) {
+		describesAddress := len(leaf.IPAddresses) > 0 && isDescription(name)
+		if name != "" && !describesAddress {
+			names = append(names, name)
+		}
+	}
 	return names
+}
+
+// commonNames returns all common names of a subject. OpenSSL and mbedTLS try each, and crypto/x509 keeps the last.
+func commonNames(subject pkix.Name) []string {
+	commonName := asn1.ObjectIdentifier{2, 5, 4, 3}
+	names := []string{subject.CommonName}
+	for _, attribute := range subject.Names {
+		if attribute.Type.Equal(commonName) {
+			names = append(names, fmt.Sprint(attribute.Value))
+		}
+	}
+	return names
+}
+
+// isDescription reports whether a common name has several words, as no host's name does. A client that is written
+// in C may stop reading at a NUL.
+func isDescription(name string) bool {
+	name, _, _ = strings.Cut(name, "\x00")
+	return len(strings.Fields(name)) > 1
 }
 
 func hasHost(server, name string) bool {

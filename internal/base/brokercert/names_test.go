@@ -1,11 +1,16 @@
 package brokercert
 
 import (
+	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"net"
 	"net/url"
+	"strings"
 	"testing"
+
+	"sheaf/netstack/certtest"
 )
 
 func TestCheckNames(t *testing.T) {
@@ -28,6 +33,50 @@ func TestCheckNames(t *testing.T) {
 	} {
 		if err := CheckNames(&c.leaf, servers); (err == nil) != c.isNarrow {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// The certificates are encoded and parsed, because crypto/x509 fills in a subject differently than a literal does.
+func TestCheckNamesCountsWhatClientsAccept(t *testing.T) {
+	const own, other = "mqtt.example.net", "www.example.net"
+	servers, address := []string{own + ":8883", "192.0.2.3:8883"}, []net.IP{net.ParseIP("192.0.2.3")}
+	key := certtest.NewKey(t)
+	for name, c := range map[string]struct {
+		commonNames []string
+		leaf        x509.Certificate
+		further     string
+	}{
+		"a common name beside an address":  {[]string{other}, x509.Certificate{IPAddresses: address}, other},
+		"a single label beside an address": {[]string{"broker"}, x509.Certificate{IPAddresses: address}, "broker"},
+		"a wildcard beside an address":     {[]string{"*.example.net"}, x509.Certificate{IPAddresses: address}, "*.example.net"},
+		"another address as a common name": {[]string{"192.0.2.4"}, x509.Certificate{IPAddresses: address}, "192.0.2.4"},
+		"the adopted name and address":     {[]string{own, "192.0.2.3"}, x509.Certificate{IPAddresses: address}, ""},
+		"a description beside an address":  {[]string{"Plant Broker"}, x509.Certificate{IPAddresses: address}, ""},
+		"only a description":               {[]string{"Plant Broker"}, x509.Certificate{}, "Plant Broker"},
+		"a name before a NUL":              {[]string{other + "\x00 x"}, x509.Certificate{IPAddresses: address}, other},
+		"the first of two common names":    {[]string{other, own}, x509.Certificate{}, other},
+		"the second of three":              {[]string{own, other, own}, x509.Certificate{IPAddresses: address}, other},
+		"common names beside a DNS name":   {[]string{other, "broker"}, x509.Certificate{DNSNames: []string{own}}, ""},
+		"a common name beside a mailbox":   {[]string{other}, x509.Certificate{EmailAddresses: []string{"ops@example.net"}}, other},
+		"a mailbox":                        {nil, x509.Certificate{IPAddresses: address, EmailAddresses: []string{"ops@example.net"}}, ""},
+		"a host in the place of a mailbox": {nil, x509.Certificate{DNSNames: []string{own}, EmailAddresses: []string{other}}, other},
+	} {
+		for _, value := range c.commonNames {
+			attribute := pkix.AttributeTypeAndValue{Type: asn1.ObjectIdentifier{2, 5, 4, 3}, Value: value}
+			c.leaf.Subject.ExtraNames = append(c.leaf.Subject.ExtraNames, attribute)
+		}
+		der, err := x509.CreateCertificate(rand.Reader, &c.leaf, &c.leaf, key.Public(), key)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		leaf, err := x509.ParseCertificate(der)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		err = CheckNames(leaf, servers)
+		if (err == nil) != (c.further == "") || err != nil && !strings.Contains(err.Error(), c.further) {
+			t.Errorf("%s: %v, want the further name %q", name, err, c.further)
 		}
 	}
 }
