@@ -232,6 +232,18 @@ func TestBroadCertificateStaysAtTheHub(t *testing.T) {
 	r.wantReason("sign = false")
 }
 
+// A grant that has ended is still listed for a minute.
+func TestHubStopsSigningForANameThatWasGivenBack(t *testing.T) {
+	const second = "192.0.2.4"
+	r, _ := newSiteRig(t)
+	r.adopt(0, broker.String(), second+":8883")
+	r.renew(certtest.Leaf{Hosts: []string{second}})
+	r.want("with both addresses adopted", r.client(), "site", 2, 1)
+	r.adopt(0, broker.String())
+	r.want("after one was given back", r.client(), "hub", 1, 1)
+	r.wantReason(`also valid for "` + second)
+}
+
 func TestHelloThatTheSiteCannotServePassesUntouched(t *testing.T) {
 	r, own := newSiteRig(t)
 	r.want("at first", r.client(), "site", 2, 1)

@@ -94,3 +94,20 @@ func TestWindowReopensAfterAPolicer(t *testing.T) {
 		}
 	}
 }
+
+// The other signs of a limit pass after some rounds, and CUBIC alone must then set the growth.
+func TestSlowStartEndsForGoodAtCongestion(t *testing.T) {
+	const rtt, size, rate = 100 * time.Millisecond, 10 * fullPacket, 1e6
+	for _, hasBackedOff := range []bool{false, true} {
+		w := window{size: size, base: rtt, shortest: rtt, round: round{samples: 1, peak: size, least: rtt, most: rtt, sum: rtt}}
+		want := size + fullPacket
+		if hasBackedOff {
+			w.backoff.reduce(time.Unix(1, 0), round{bytes: size, lost: fullPacket}, size)
+			want = size
+		}
+		w.slowStart(fullPacket, rate)
+		if w.limit() != want {
+			t.Errorf("after congestion: %v; a receipt makes the window %d bytes, want %d", hasBackedOff, w.limit(), want)
+		}
+	}
+}

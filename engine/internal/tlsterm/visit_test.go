@@ -1,0 +1,92 @@
+package tlsterm
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"sheaf/engine/internal/keyless"
+	"sheaf/internal/base/brokercert"
+	"sheaf/netstack/certtest"
+)
+
+const (
+	adoptedName = "mqtt.example.net"
+	adopted     = adoptedName + ":8883"
+)
+
+// certificateVerify is what a TLS 1.3 server signs.
+var certificateVerify = strings.Repeat(" ", 64) + "TLS 1.3, server CertificateVerify\x00" + strings.Repeat("h", 32)
+
+// A signingTrial is a visit from a site that has adopted only one name.
+type signingTrial struct {
+	*visit
+	t *testing.T
+	// atBroker is what the broker presents, and meetings counts the hub's handshakes with it.
+	atBroker tls.Certificate
+	meetings int
+}
+
+func newSigningTrial(t *testing.T, atHub, atBroker tls.Certificate) *signingTrial {
+	var files brokercert.Files
+	files.Certificate, files.PrivateKey = certtest.Write(t, t.TempDir(), "broker", atHub)
+	s := NewStandIn(adopted, files, io.Discard, slog.New(slog.DiscardHandler))
+	d := &Device{Site: new(Site), CheckSigning: func(leaf *x509.Certificate) error { return brokercert.CheckNames(leaf, []string{adopted}) }}
+	return &signingTrial{visit: &visit{StandIn: s, device: d, generation: s.currentGeneration()}, t: t, atBroker: atBroker}
+}
+
+// want asks for a signature with a certificate, and checks the verdict and the number of the broker's handshakes so far.
+func (s *signingTrial) want(when string, expected tls.Certificate, name, message string, verdict keyless.Verdict, meetings int) {
+	s.t.Helper()
+	const sha256 = 4
+	question, err := keyless.AppendQuestion(nil, &keyless.Question{
+		Offer: keyless.Offer{ServerName: name, HasTLS13: true}, Chain: keyless.IDOf(expected.Certificate),
+		ToSign: keyless.ToSign{Message: []byte(message), Hash: sha256},
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	answer, why := s.judge(question, func(*tls.Config) (tls.ConnectionState, error) {
+		s.meetings++
+		return tls.ConnectionState{PeerCertificates: []*x509.Certificate{s.atBroker.Leaf}}, nil
+	})
+	isSigned := len(answer.Signature) > 0
+	if answer.Verdict != verdict || isSigned != (verdict == keyless.Approved) || s.meetings != meetings {
+		s.t.Errorf("%s: verdict %v (%v) after %d handshakes, want %v after %d; signed: %v", when, answer.Verdict, why, s.meetings, verdict, meetings, isSigned)
+	}
+}
+
+func TestHubSignsOnlyForAdoptedNames(t *testing.T) {
+	ca, key := certtest.NewCA(t, "CA"), certtest.NewKey(t)
+	narrow := ca.Issue(t, certtest.Leaf{Hosts: []string{adoptedName}, Key: key})
+	broad := ca.Issue(t, certtest.Leaf{Hosts: []string{adoptedName, "www.example.net"}, Key: key})
+	newSigningTrial(t, narrow, narrow).want("with one name", narrow, adoptedName, certificateVerify, keyless.Approved, 1)
+	newSigningTrial(t, broad, broad).want("with a further name", broad, adoptedName, certificateVerify, keyless.Refused, 0)
+
+	renewed := newSigningTrial(t, narrow, broad)
+	renewed.want("once the broker has a further name", narrow, adoptedName, certificateVerify, keyless.Corrected, 1)
+	renewed.want("with the corrected chain", broad, adoptedName, certificateVerify, keyless.Refused, 1)
+	renewed.want("with the earlier chain", narrow, adoptedName, certificateVerify, keyless.Refused, 1)
+}
+
+func TestBrokerSeesNoQuestionThatIsNotApproved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := certtest.NewCA(t, "CA")
+		own, earlier := ca.Issue(t, certtest.Leaf{Hosts: []string{adoptedName}}), ca.Issue(t, certtest.Leaf{Hosts: []string{adoptedName}})
+		s := newSigningTrial(t, own, own)
+		s.want("for another name", own, "www.example.net", certificateVerify, keyless.Declined, 0)
+		s.want("with another chain", earlier, adoptedName, certificateVerify, keyless.Corrected, 0)
+		s.want("for another message", own, adoptedName, "a document", keyless.Declined, 0)
+		for range signatureBurst - 1 {
+			s.device.Site.takeSignature()
+		}
+		s.want("at the limit", own, adoptedName, certificateVerify, keyless.Approved, 1)
+		next := newSigningTrial(t, own, own)
+		next.device.Site = s.device.Site
+		next.want("past the limit", own, adoptedName, certificateVerify, keyless.Declined, 0)
+	})
+}
