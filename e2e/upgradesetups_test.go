@@ -23,7 +23,7 @@ type upgradePlan struct {
 // programs has the paths of one gateway's program in both releases.
 type programs struct{ previous, current string }
 
-const commit050 = "0b31ef2"
+const commit050, commit060 = "0b31ef2", "da02fac1"
 
 // forEachOrder runs a test with the hub upgraded first, and with the site upgraded first.
 func forEachOrder(t *testing.T, commit, number string, test func(*testing.T, upgradePlan)) {
@@ -179,6 +179,36 @@ func testUpgradeWhileAdopted(t *testing.T, r upgradePlan) {
 		l.hub.WantOutput("sheaf set split.enabled=true", "In effect.*exit 0")
 	})
 	r.rollBack(l.hub, func(*userhost.Host) {}, func(*userhost.Host) { wantEndAtHub() })
+}
+
+// Release 0.6.0 has adopted the broker. The device's TLS ends at the site with every pair of releases, and with either build.
+func TestUpgradeAndRollBackWithSignedTLS(t *testing.T) {
+	lab.Require(t)
+	slim := programs{buildRelease(t, commit060, "slim"), lab.SlimSheaf(t)}
+	forEachOrder(t, commit060, "0.6.0", func(t *testing.T, r upgradePlan) {
+		lab.ParallelUnlimited(t)
+		t.Run("full", func(t *testing.T) { testUpgradeWithSignedTLS(t, r) })
+		withSlimSite := r
+		withSlimSite.site = slim
+		t.Run("slim", func(t *testing.T) { testUpgradeWithSignedTLS(t, withSlimSite) })
+	})
+}
+
+func testUpgradeWithSignedTLS(t *testing.T, r upgradePlan) {
+	l, dial, files := r.startWithTLSBroker(t)
+	l.hub.WantOutput("sheaf set --site plant adopt+="+tlsBrokerOnHub+files, "In effect.*exit 0")
+	wantSigned := func(*userhost.Host) {
+		t.Helper()
+		before := l.hub.Status().Adopted[0].TLSAtSites
+		l.awaitSource(dial, hubAddress)
+		if a := l.hub.Status().Adopted[0]; a.TLSAtSites == before {
+			t.Errorf("no further TLS has ended at the site: %+v", a)
+		}
+		wantDoctors(l.hub, "ok +adoption")
+	}
+	wantSigned(nil)
+	r.upgrade(l.hub, func(h *userhost.Host, _ bool) { wantSigned(h) })
+	r.rollBack(l.hub, func(*userhost.Host) {}, wantSigned)
 }
 
 // A slim site of release 0.5.0 has the NAT rules that its join and its doctor have printed. With every pair of releases,

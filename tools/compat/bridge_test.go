@@ -1,44 +1,80 @@
 package compat
 
 import (
+	"bufio"
 	"fmt"
+	"io"
+	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"sheaf/internal/base/mqttpacket"
+	"sheaf/netstack/porttest"
 )
+
+const bridgeFile = "etc/mosquitto/conf.d/sheaf-bridge.conf"
 
 // keptOptions are the starts of the lines that decide where a bridge connects, what it forwards and which queue it uses.
 var keptOptions = []string{"connection ", "address ", "remote_", "local_clientid ", "topic ", "bridge_max_packet_size "}
 
-// checkBridge requires next to take over the mosquitto file that old has written, with all its values.
-// Each command sees a directory of the test as /etc.
-func checkBridge(t *testing.T, old, next *build) []string {
-	if !old.wire10 {
-		return nil
-	}
-	const file = "etc/mosquitto/conf.d/sheaf-bridge.conf"
-	p := newPair(t, old, next, "quic")
-	writeFile(t, p.dir, "etc/mosquitto/mosquitto.conf", "include_dir /etc/mosquitto/conf.d\n")
+// A bridgePair is a pair whose site has mosquitto's files, and a script that only reports mosquitto's release.
+type bridgePair struct{ *pair }
+
+func newBridgePair(t *testing.T, old, next *build) bridgePair {
+	p := bridgePair{newPair(t, old, next, "quic")}
+	writeFile(t, p.dir, "etc/passwd", "mosquitto:x:0:0::/:/bin/false\n")
+	writeFile(t, p.dir, "etc/mosquitto/mosquitto.conf", "listener 1883\npersistence_location /etc/mosquitto/\ninclude_dir /etc/mosquitto/conf.d\n")
 	must(t, os.Mkdir(p.path("etc/mosquitto/conf.d"), 0o700))
-	withOwnEtc := func(command ...string) (string, error) {
-		launcher := []string{"--map-root-user", "--mount", "sh", "-c", `mount --bind etc /etc && exec "$@"`, "sh"}
-		return run(t.Context(), p.dir, "unshare", append(launcher, command...)...)
-	}
-	if _, err := withOwnEtc("true"); err != nil {
+	must(t, os.Chmod(writeFile(t, p.dir, "etc/mosquitto/bin/mosquitto", "#!/bin/sh\necho mosquitto version 2.0.18\n"), 0o700))
+	if _, err := p.confine(t, "true"); err != nil {
 		t.Skipf("needs user namespaces: %v", err)
 	}
-	written, err := withOwnEtc(old.program, "bridge", "-c", "site.toml", "--client-id", "depot", "--user", "site",
-		"--password-file", writeFile(t, p.dir, "password", "secret\n"), "--out", "site/#", "--in", "cmd/all/#", "--max-size", "64KiB")
-	must(t, err)
-	if !strings.Contains(written, `"sheaf bridge" (version 1,`) {
-		t.Fatalf("the file does not have format 1:\n%s", written)
+	return p
+}
+
+// confine runs a command that sees a directory of the test as /etc, and none of the host's services or processes.
+func (p bridgePair) confine(t *testing.T, command ...string) (string, error) {
+	const script = `mount -t tmpfs none /run && mount --bind etc /etc && mount -t tmpfs none /proc && PATH=/etc/mosquitto/bin:$PATH exec "$@"`
+	return run(t.Context(), p.dir, "unshare", append([]string{"--map-root-user", "--mount", "sh", "-c", script, "sh"}, command...)...)
+}
+
+// bridge runs the first "sheaf bridge" of a site, and returns its output.
+func (p bridgePair) bridge(t *testing.T, b *build, flags ...string) (string, error) {
+	command := []string{
+		b.program, "bridge", "-c", "site.toml", "--client-id", "depot", "--user", "site",
+		"--password-file", writeFile(t, p.dir, "password", "secret\n"), "--out", "site/#", "--in", "cmd/all/#", "--max-size", "64KiB",
 	}
-	writeFile(t, p.dir, file, written)
+	return p.confine(t, append(command, flags...)...)
+}
+
+// checkBridge requires next to take over the mosquitto file that old has written, with all its values.
+// From format 2, old must also take over the file of next.
+func checkBridge(t *testing.T, old, next *build) []string {
+	switch {
+	case old.wire11:
+		return slices.Concat(takeOverBridge(t, "upgrade", old, next, 2), takeOverBridge(t, "rollback", next, old, 2))
+	case old.wire10:
+		return takeOverBridge(t, "upgrade", old, next, 1)
+	}
+	return nil
+}
+
+func takeOverBridge(t *testing.T, step string, writer, reader *build, format int) []string {
+	p := newBridgePair(t, writer, reader)
+	written, err := p.bridge(t, writer)
+	must(t, err)
+	if !strings.Contains(written, fmt.Sprintf(`"sheaf bridge" (version %d,`, format)) {
+		t.Fatalf("the file does not have format %d:\n%s", format, written)
+	}
+	writeFile(t, p.dir, bridgeFile, written)
 
 	var breaks report
-	repeated, err := withOwnEtc(next.program, "bridge", "-c", "site.toml")
-	breaks.add("repeating the command", err)
+	repeated, err := p.confine(t, reader.program, "bridge", "-c", "site.toml")
+	breaks.add(step+": repeating the command", err)
 	for _, start := range keptOptions {
 		lines := slices.DeleteFunc(strings.Split(written, "\n"), func(line string) bool { return !strings.HasPrefix(line, start) })
 		if len(lines) == 0 {
@@ -46,9 +82,70 @@ func checkBridge(t *testing.T, old, next *build) []string {
 		}
 		for _, line := range lines {
 			if !strings.Contains(repeated, "\n"+line+"\n") {
-				breaks.add(line, fmt.Errorf("it is missing from:\n%s", repeated))
+				breaks.add(step+": "+line, fmt.Errorf("it is missing from:\n%s", repeated))
 			}
 		}
 	}
 	return breaks
+}
+
+var recordedPort = regexp.MustCompile(`"port": \d+`)
+
+// checkBridgeRelay requires each build's site to relay the bridge that the other build has installed, to that build's hub.
+func checkBridgeRelay(t *testing.T, old, next *build) []string {
+	if !old.wire11 {
+		return nil
+	}
+	var breaks report
+	for _, m := range []mix{{"upgrade", old, next}, {"rollback", next, old}} {
+		p := newBridgePair(t, old, next)
+		p.edit(t, "hub", p.server, server(t, nil, acceptAndEcho))
+		if _, err := p.bridge(t, m.hub, "--install"); err == nil || !strings.Contains(err.Error(), "no working service") {
+			t.Fatalf("the installation should end before mosquitto's restart: %v", err)
+		}
+		p.requireFormat(t, "site.bridge", 1)
+		// The command has chosen its first port, which another program may have.
+		relay := porttest.Free(t)
+		_, port, _ := net.SplitHostPort(relay)
+		writeFile(t, p.dir, "site.bridge", recordedPort.ReplaceAllString(readFile(t, p.path("site.bridge")), `"port": `+port))
+
+		hub, site := p.start(t, m.hub, "hub"), p.start(t, m.site, "site")
+		must(t, site.awaitPeer(t))
+		breaks.add(m.name+": a message", publishAsBridge(relay))
+		repeated, err := p.confine(t, m.site.program, "bridge", "-c", "site.toml")
+		if err == nil && !strings.Contains(repeated, "\naddress "+p.entry+"\n") {
+			err = fmt.Errorf("the central broker is missing from:\n%s", repeated)
+		}
+		breaks.add(m.name+": the installed file", err)
+		site.stop()
+		hub.stop()
+	}
+	return breaks
+}
+
+// acceptAndEcho serves an MQTT client by accepting its login, and sending back whatever follows.
+func acceptAndEcho(c net.Conn) {
+	r := bufio.NewReader(c)
+	if _, err := mqttpacket.Read(r, mqttpacket.CONNECT); err == nil {
+		c.Write(mqttpacket.Append(nil, mqttpacket.CONNACK, 0, 0, 0))
+		io.Copy(c, r)
+	}
+}
+
+// publishAsBridge logs in through a gateway's relay, and checks that a message returns unchanged.
+func publishAsBridge(relay string) error {
+	const connect = "\x10\x11\x00\x04MQTT\x04\x00\x00\x1e\x00\x05depot"
+	c, err := net.DialTimeout("tcp", relay, hangGuard)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(hangGuard))
+	if _, err := io.WriteString(c, connect); err != nil {
+		return err
+	}
+	if _, err := mqttpacket.Read(bufio.NewReader(c), mqttpacket.CONNACK); err != nil {
+		return err
+	}
+	return echo(c, []byte("21.5"))
 }

@@ -35,6 +35,8 @@ type release struct {
 	wire9 bool
 	// wire10 marks a release with strict identities and the command "bridge".
 	wire10 bool
+	// wire11 marks a release that stores the facts of a join in a file, and whose gateway relays the bridge.
+	wire11 bool
 }
 
 var releases = []release{
@@ -45,6 +47,7 @@ var releases = []release{
 	{commit: "03b5272", version: "0.3.0", enrols: true, wire7: true, wire8: true},
 	{commit: "b2455ea", version: "0.4.0", enrols: true, wire7: true, wire8: true, wire9: true},
 	{commit: "0b31ef2", version: "0.5.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true},
+	{commit: "da02fac1", version: "0.6.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true},
 }
 
 // A package manager upgrades only to a higher version.
@@ -75,6 +78,7 @@ var checks = []check{
 	{"settings", checkSettings}, {"split", checkSplit}, {"transfers", checkTransfers},
 	{"refusal", checkRefusal}, {"set", checkSet}, {"identities", checkIdentities}, {"note", checkJoinNote},
 	{"stop", checkStop}, {"strict", checkStrictIdentities}, {"tls-site", checkTLSSite}, {"bridge", checkBridge},
+	{"facts", checkJoinFacts}, {"relay", checkBridgeRelay},
 }
 
 // A report collects the result of a check.

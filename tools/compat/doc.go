@@ -36,7 +36,12 @@
 //	tls-site  the peer file of a site that has joined with --tls, across an upgrade
 //	bridge    the file that "sheaf bridge" writes for mosquitto, across an upgrade (this needs user namespaces)
 //
-// Adoption needs a router, so the upgrade tests in e2e check it.
+// These checks apply to releases from 0.6.0:
+//
+//	facts  the file with the facts of a join, across an upgrade and a rollback
+//	relay  the gateway's record of a bridge, and the bridge's traffic, across both (this needs user namespaces)
+//
+// Adoption needs a router, so the upgrade tests in e2e check it, together with signed handshakes.
 //
 // Separate tests check that split mode and site settings do not disturb a release that has neither.
 //

@@ -213,3 +213,38 @@ func checkJoinNote(t *testing.T, old, next *build) []string {
 	breaks.add("the file after that", difference(written, readFile(t, f.path("depot/sheaf.toml"))))
 	return breaks
 }
+
+var commentLine = regexp.MustCompile(`(?m)^#.*\n`)
+
+// checkJoinFacts requires each build to recognise a site that the other build has joined, by its stored facts alone.
+// The configuration loses its comments, which repeat those facts.
+func checkJoinFacts(t *testing.T, old, next *build) []string {
+	if !old.wire11 {
+		return nil
+	}
+	var breaks report
+	f := newFleet(t, old, next)
+	f.start(t, old, "hub")
+	joinOld, joinNext := f.joiner(t, old), f.joiner(t, next)
+	for i, step := range []struct {
+		name         string
+		join, repeat func(dir string) error
+	}{{"upgrade", joinOld, joinNext}, {"rollback", joinNext, joinOld}} {
+		subnet := fmt.Sprintf("192.168.%d.0/24", 78+i)
+		config, stored := step.name+"/sheaf.toml", step.name+"/sheaf.join"
+		f.token = f.command(t, old, "invite", step.name, "--subnet", subnet, "--reach", "10.2.0.10:1883")
+		must(t, step.join(step.name))
+		f.requireFormat(t, stored, 1)
+		writeFile(t, f.dir, config, commentLine.ReplaceAllString(readFile(t, f.path(config)), ""))
+
+		facts, err := configedit.ReadJoinFacts(f.path(config))
+		breaks.add(step.name+": reading the file", err)
+		got := fmt.Sprint(facts.Name, facts.Invited().LANs, facts.Invited().Brokers)
+		breaks.add(step.name+": the facts", difference(step.name+"["+subnet+"] [10.2.0.10:1883]", got))
+		breaks.add(step.name+": repeating the join", step.repeat(step.name))
+		repeated, err := configedit.ReadJoinFacts(f.path(config))
+		breaks.add(step.name+": reading the file after that", err)
+		breaks.add(step.name+": the facts after that", difference(fmt.Sprint(facts.Invited()), fmt.Sprint(repeated.Invited())))
+	}
+	return breaks
+}
