@@ -3,6 +3,7 @@ package pathrace
 import (
 	"bytes"
 	"errors"
+	"strings"
 
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
@@ -41,7 +42,7 @@ var greetingScanners = [...]struct {
 }{
 	{scanClientHello, greetingHello},
 	{scanAMQPHeader, greetingHello},
-	{scanHTTPRequest, greetingHello},
+	{scanWebSocketUpgrade, greetingHello},
 	{scanMQTTConnect, greetingLogin},
 	{scanSTOMPConnect, greetingLogin},
 }
@@ -114,12 +115,28 @@ func scanAMQPHeader(b []byte) int {
 	return min(headerLength, len(b))
 }
 
-// scanHTTPRequest accepts a GET, which opens a WebSocket and may be repeated (RFC 9110 section 9.2.2).
-func scanHTTPRequest(b []byte) int {
+// scanWebSocketUpgrade accepts the request that opens a WebSocket (RFC 6455 section 4.1). Any other GET may carry a
+// reading in its URL, and a server may take its time for the answer.
+func scanWebSocketUpgrade(b []byte) (length int) {
 	if !startsLike(b, "GET /") {
 		return 0
 	}
-	return lengthThrough(b, "\r\n\r\n")
+	isUpgrade := false
+	for line := range bytes.Lines(b) {
+		isFirst, text := length == 0, strings.ToLower(strings.TrimSpace(string(line)))
+		length += len(line)
+		protocols, isUpgradeField := strings.CutPrefix(text, "upgrade:")
+		switch {
+		case line[len(line)-1] != '\n':
+		case isFirst && !strings.HasSuffix(text, " http/1.1"), text == "" && !isUpgrade:
+			return 0
+		case text == "":
+			return length
+		case isUpgradeField && strings.Contains(protocols, "websocket"):
+			isUpgrade = true
+		}
+	}
+	return length
 }
 
 // scanSTOMPConnect accepts the frame that opens a session, and the empty lines that may follow any frame.

@@ -13,6 +13,7 @@ var greetings = map[string]greeting{
 	"\x10\x80\x01\x00\x04MQTT" + strings.Repeat("x", 122):              greetingLogin,
 	"AMQP\x00\x00\x09\x01":                                             greetingHello,
 	"GET /mqtt HTTP/1.1\r\nHost: broker\r\nUpgrade: websocket\r\n\r\n": greetingHello,
+	"GET / HTTP/1.1\nupgrade:WebSocket\nHost: broker\n\n":              greetingHello,
 	"CONNECT\naccept-version:1.2\n\n\x00\n":                            greetingLogin,
 	"STOMP\r\n\r\n\x00":                                                greetingLogin,
 }
@@ -34,6 +35,23 @@ func TestGreetings(t *testing.T) {
 	for _, text := range []string{publish, "*1\r\n$4\r\nPING\r\n", "POST / HTTP/1.1\r\n\r\n", "CONNECT {}\r\n", "\x10\x02hi", "\x10\xff\xff\xff\xff\x01", "\x16\x09\x09\x00\x04abcd"} {
 		if got := classify([]byte(text)); got != greetingOpaque {
 			t.Errorf("%q is %d, want it opaque", text, got)
+		}
+	}
+}
+
+// A GET may deliver a reading, and its answer may be a long poll.
+func TestOnlyAWebSocketUpgradeIsRepeated(t *testing.T) {
+	for _, request := range []string{
+		"GET /update?field1=21.5 HTTP/1.1\r\nHost: broker\r\n\r\n",
+		"GET /update HTTP/1.1\nHost: broker\n\n",
+		"GET /update HTTP/1.1\r\nUpgrade: h2c\r\n\r\n",
+		"GET /upgrade:websocket HTTP/1.1\r\nX-Upgrade: websocket\r\n\r\n",
+		"GET /update HTTP/1.1\r\nContent-Length: 20\r\n\r\nUpgrade: websocket\r\n",
+		"GET /update HTTP/1.0\r\n",
+		"GET /update\r\n",
+	} {
+		if got := classify([]byte(request)); got != greetingOpaque {
+			t.Errorf("%q is %d, want it opaque", request, got)
 		}
 	}
 }
