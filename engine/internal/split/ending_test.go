@@ -165,6 +165,39 @@ func TestHostThatAcknowledgesNothingIsReset(t *testing.T) {
 	}
 }
 
+// With TLS, or between two writes, the backlog of a connection does not grow by the bytes that it has been given.
+func TestFurtherBytesDoNotKeepADeadHostAlive(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(strings.Replace(connect, "\x1e", "\x00", 1))
+		socket := attachSocket(server.conn)
+		socket.heardAt.Store(new(time.Now()))
+		socket.retransmits.Store(true)
+		for range conncore.SilenceLimit/sec + 1 {
+			socket.backlog.Add(int64(len(publish0)) + 22)
+			_ = client.Send([]byte(publish0))
+			time.Sleep(sec)
+		}
+		if !socket.reset.Load() {
+			t.Error("the dead host still has its connection")
+		}
+	})
+}
+
+// An old kernel shows a host's segments only by their age.
+func TestHostThatIsHeardDuringRetransmissionsLives(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(strings.Replace(connect, "\x1e", "\x00", 1))
+		socket := attachSocket(server.conn)
+		socket.backlog.Store(2)
+		socket.retransmits.Store(true)
+		for range 20 {
+			socket.heardAt.Store(new(time.Now().Add(-ms)))
+			time.Sleep(10 * sec)
+		}
+		client.want("", nil)
+	})
+}
+
 // A host's one-minute timeout starts at its last segment, and not when it is sent the
 // bytes that it fails to acknowledge.
 func TestBytesDoNotRestartAHostsSilence(t *testing.T) {

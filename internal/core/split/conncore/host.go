@@ -83,8 +83,12 @@ func (h *host) isUnheard(now time.Duration) bool {
 
 // checkSilence follows a reading that shows retransmissions, and reports whether the host counts as dead. One
 // reading never suffices, because the host's answer may be waiting for a gateway that has been suspended.
-func (h *host) checkSilence(now time.Duration, progress int64) (isDead bool) {
-	unanswered := h.silence.lasted(now, progress+int64(h.Segments))
+// Only the host's own segments count, because its connection takes further bytes for it whether it lives or not.
+func (h *host) checkSilence(now time.Duration) (isDead bool) {
+	unanswered := h.silence.lasted(now, int64(h.Segments))
+	if h.Silence != 0 { // Linux before 4.2 does not count the segments.
+		unanswered = min(unanswered, h.Silence)
+	}
 	h.checkBy(now + max(SilenceLimit-h.Silence, UnheardTime))
 	return unanswered >= DeadHostTime || unanswered >= UnheardTime && h.Silence >= SilenceLimit
 }
