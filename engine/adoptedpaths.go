@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"time"
@@ -31,8 +30,6 @@ type directPort interface {
 // outlasts a gap of a quarter of an hour.
 var directKeepalive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: time.Minute, Count: 15}
 
-var errStaleLogin = fmt.Errorf("a device has logged in on the direct path instead: %w", tunnel.ReasonClosed)
-
 // pathsTo returns the ways to a server, or false if the gateway cannot end the connections to it.
 func (g *Gateway) pathsTo(server netip.AddrPort) (pathrace.Config, bool) {
 	port, canDial := g.local.main.(directPort)
@@ -57,7 +54,8 @@ func (g *Gateway) pathsTo(server netip.AddrPort) (pathrace.Config, bool) {
 			}
 			return g.split.SocketStream(c), nil
 		},
-		Splice: g.split.Splice, SearchHub: g.steering.searchHub, DiscardUnsent: g.steering.discardUnsent,
+		DiscardUnsent: func(client netip.Addr) { g.steering.discardUnsent(client, server) },
+		Splice:        g.split.Splice, SearchHub: g.steering.searchHub,
 	}, true
 }
 
@@ -96,16 +94,15 @@ func (s *steering) searchHub() {
 	}
 }
 
-// discardUnsent drops all that waits for the hub in use: in its streams, in the frames of its epoch, and in its queue.
-func (s *steering) discardUnsent() {
-	hub := s.hub()
-	if hub == nil {
-		return
+// discardUnsent drops what a client's reset connections to a server have waiting for any hub: in their streams, in the
+// queue and in the frames of the epoch. The other connections send their part of the last two again.
+func (s *steering) discardUnsent(client netip.Addr, server netip.AddrPort) {
+	for _, hub := range *s.hubs.Load() {
+		messages := hub.Lanes[tunnel.ClassMessages]
+		hub.Split.DiscardReset(client, server)
+		messages.Queue.Clear()
+		messages.Renew()
 	}
-	messages := hub.Lanes[tunnel.ClassMessages]
-	messages.Queue.Clear()
-	hub.Split.Discard(errStaleLogin)
-	messages.Renew()
 }
 
 // carryPacketLegs sends the packets of the connections that the site opens in packet mode, until their stack is closed.

@@ -76,7 +76,7 @@ func (g *Gateway) openSteering() {
 		cfg.LastForwarded, cfg.Unwatch, cfg.IsFirewallUnread = hostconns.LastForwarded, hostconns.Unwatch, g.isFirewallUnread
 		cfg.Probe = g.Probe
 		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) } // The interface fails only when it is closed.
-		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
+		cfg.Orphaned, _ = tun.Unsteered()                                    // Removing those rules reports the same error.
 	}
 	s.Site = steer.New(cfg)
 	g.steering, g.outbound.steering, g.inbound.steering = s, s, s

@@ -32,6 +32,7 @@ type event func(now time.Duration)
 type conn struct {
 	server *Server
 	client netip.AddrPort
+	began  time.Duration
 	// ctx ends when the gateway resets the connection.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -79,9 +80,9 @@ const (
 	pathEnded // The gateway has reset the connection.
 )
 
-func newConn(ctx context.Context, s *Server, client netip.AddrPort) *conn {
+func newConn(ctx context.Context, s *Server, client netip.AddrPort, now time.Duration) *conn {
 	c := &conn{
-		server: s, client: client, events: make(chan event), input: make(chan event), admission: make(chan error, 1),
+		server: s, client: client, began: now, events: make(chan event), input: make(chan event), admission: make(chan error, 1),
 		superseded: make(chan struct{}, 1), decided: make(chan struct{}),
 	}
 	c.ctx, c.cancel = context.WithCancel(ctx)
@@ -225,7 +226,7 @@ func (c *conn) dialTunnel(now time.Duration) {
 	// A login that waits in a stalled hub could later displace the session on the direct path. Only a hello is
 	// therefore sent before the hub has confirmed the connection, and only on the first attempt.
 	isOptimistic := c.race.tunnel.state == attemptUnused && !c.race.prefersDirect && c.server.expectsHello()
-	c.dropTunnel(now)
+	c.dropTunnel()
 	c.race.beginTunnel(now)
 	c.tunnel = c.dial(&c.race.tunnel, &c.tunnelErr, func(ctx context.Context) (netstack.Stream, error) {
 		return c.server.cfg.DialTunnel(ctx, c.client, isOptimistic)
@@ -306,10 +307,10 @@ func (c *conn) take(now time.Duration, l *leg) (b []byte, eof bool) {
 }
 
 // dropTunnel discards the tunnel leg, if there is one.
-func (c *conn) dropTunnel(now time.Duration) {
+func (c *conn) dropTunnel() {
 	l := c.tunnel
-	if c.race.greeting != greetingHello && c.hasUndeliveredBytes() {
-		c.server.noteStaleLogin(now)
+	if c.race.greeting != greetingHello && c.race.tunnel.isOpen() { // A late hello does no harm.
+		c.resetTunnelLeg(l)
 	}
 	c.tunnel = nil
 	l.discard()
@@ -386,7 +387,7 @@ func (c *conn) decide(chosen *leg, refusal error) {
 	if chosen != nil && chosen == c.tunnel {
 		way, result.cause = pathTunnel, CauseNone
 	} else {
-		c.dropTunnel(now)
+		c.dropTunnel()
 	}
 	if chosen != c.direct {
 		c.direct.discard()

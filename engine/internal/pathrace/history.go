@@ -22,6 +22,8 @@ const (
 	maxAnswerTime = 20 * time.Second
 	// countTime is how long a device without a connection still counts as being on the direct path.
 	countTime = 15 * time.Minute
+	// leftoverTime is how long a tunnel that is down keeps the bytes of its streams.
+	leftoverTime = 15 * time.Minute
 	// maxDevices bounds the devices that are remembered. At the bound, those without a running time are forgotten,
 	// and a further one is not remembered.
 	maxDevices = 4096
@@ -66,13 +68,16 @@ type device struct {
 	returnedAt time.Duration
 	// directAt is when it last had a direct connection, unless it has used the tunnel since.
 	directAt time.Duration
-	// greetedAt is when the server last answered it through the tunnel before it had logged in, as happens with TLS.
-	greetedAt time.Duration
+	// landedAt is when it last made one.
+	landedAt time.Duration
+	// leftAt is when it last left bytes in the tunnel, or zero. leftoverBegan is when their connection began.
+	leftAt, leftoverBegan time.Duration
 }
 
 func (d *device) isIdle(now time.Duration) bool {
 	isRecent := func(t, lifetime time.Duration) bool { return t != 0 && now-t < lifetime }
-	return d.lost == CauseNone && now >= d.heldUntil && !isRecent(d.returnedAt, relapseTime) && !isRecent(d.directAt, countTime)
+	hasRecentEvent := isRecent(d.returnedAt, relapseTime) || isRecent(d.directAt, countTime) || isRecent(d.leftAt, leftoverTime)
+	return d.lost == CauseNone && now >= d.heldUntil && !hasRecentEvent
 }
 
 func (d *device) leaveAlone(now time.Duration) {
@@ -195,13 +200,16 @@ func (h *history) answeredInTunnel(a answer) {
 	h.answerTime, h.expectsHello = min(h.answerTime, a.took), a.greeting == greetingHello
 	if d := h.devices[a.client]; d != nil {
 		d.directAt = 0
+		if a.began >= d.leftAt { // The tunnel has carried later bytes.
+			d.leftAt = 0
+		}
 	}
 }
 
 // landed records that a client's connection has taken the direct path. The cause is that of an [answer].
 func (h *history) landed(now time.Duration, client netip.Addr, cause Cause) {
 	d := h.device(now, client)
-	d.directAt = now
+	d.directAt, d.landedAt = now, now
 	if d.returnedAt != 0 && now-d.returnedAt < relapseTime {
 		d.leaveAlone(now)
 	}
@@ -210,16 +218,28 @@ func (h *history) landed(now time.Duration, client netip.Addr, cause Cause) {
 	}
 }
 
-// takeLateLogin reports whether the hub has fallen silent so soon after a client's handshake that the login may
-// still be in the tunnel. It does so only once for each handshake.
-func (h *history) takeLateLogin(client netip.Addr, c conditions) bool {
+// hasLandedSince reports whether a client has connected directly since the given time.
+func (h *history) hasLandedSince(client netip.Addr, since time.Duration) bool {
 	d := h.devices[client]
-	if d == nil || d.greetedAt == 0 {
-		return false
+	return d != nil && d.landedAt >= since
+}
+
+// leave records that a client has left bytes in the tunnel, on a connection that began at the given time.
+func (h *history) leave(now time.Duration, client netip.Addr, began time.Duration) {
+	d := h.device(now, client)
+	d.leftAt, d.leftoverBegan = now, began
+}
+
+// takeStale returns the clients that have connected directly after the bytes that they have left in the tunnel, and
+// forgets those bytes.
+func (h *history) takeStale() (clients []netip.Addr) {
+	for client, d := range h.devices {
+		if d.leftAt != 0 && d.landedAt >= d.leftoverBegan {
+			d.leftAt = 0
+			clients = append(clients, client)
+		}
 	}
-	isLate := !c.isSlow(c.heard - d.greetedAt)
-	d.greetedAt = 0
-	return isLate
+	return clients
 }
 
 // explain returns the cause of a failure, which is the outage if there is one and the server has said nothing.
@@ -326,6 +346,6 @@ func (h *history) returned(now time.Duration, client netip.Addr) {
 func (h *history) hurry(now time.Duration) {
 	h.failures, h.avoidUntil, h.nextTrial, h.trialWait, h.hurriedAt = 0, 0, 0, 0, now
 	for _, d := range h.devices {
-		*d = device{directAt: d.directAt}
+		*d = device{directAt: d.directAt, landedAt: d.landedAt, leftAt: d.leftAt, leftoverBegan: d.leftoverBegan}
 	}
 }

@@ -3,6 +3,7 @@ package pathrace
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"sheaf/internal/base/system"
@@ -46,6 +47,9 @@ type leg struct {
 	askedAt time.Duration
 	// written is closed when the last write has returned. It is nil before the first.
 	written chan struct{}
+
+	// isReset is set by the first reset of a tunnel leg, which any goroutine may cause.
+	isReset atomic.Bool
 
 	// replied is closed once reply or err is set.
 	replied chan struct{}

@@ -59,8 +59,8 @@ type Config struct {
 
 	// SearchHub makes the tunnel look for the hub at once, because the link has been seen to work.
 	SearchHub func()
-	// DiscardUnsent makes the tunnel drop everything that the hub has not received.
-	DiscardUnsent func()
+	// DiscardUnsent makes the tunnel drop what the hub has not received from a client's legs that have been reset.
+	DiscardUnsent func(client netip.Addr)
 	// OnAccept is called before a client is sent its SYN-ACK.
 	OnAccept func(client netip.AddrPort)
 	// OnChange asks for a call of [Server.Step]. It must not block.
@@ -75,8 +75,6 @@ type Server struct {
 	history history
 	link    Link
 	conns   map[*conn]struct{}
-	// staleLoginAt is when a login was last abandoned that the tunnel may still deliver, or zero.
-	staleLoginAt time.Duration
 	// probedOutage is the beginning of the last outage that has had its probe. stopProbe is nil unless that is running.
 	probedOutage time.Duration
 	stopProbe    context.CancelFunc
@@ -94,8 +92,8 @@ func (s *Server) now() time.Duration { return s.cfg.Clock() }
 // Serve answers a client's request, and relays the connection until it or ctx ends.
 func (s *Server) Serve(ctx context.Context, r netstack.Request) {
 	client, _ := r.Addrs()
-	c := newConn(ctx, s, client)
 	now, _ := s.observe()
+	c := newConn(ctx, s, client, now)
 	s.mu.Lock()
 	if s.isClosed {
 		c.cancel()
@@ -165,7 +163,7 @@ func (s *Server) expectsHello() bool {
 	return s.history.expectsHello
 }
 
-// place records the path that a connection has chosen. A direct one must not be displaced by an abandoned login.
+// place records the path that a connection has chosen.
 func (s *Server) place(c *conn, way path, cause Cause) {
 	s.mu.Lock()
 	if c.path == pathUndecided {
@@ -174,38 +172,11 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 	if c.path == pathDirect {
 		s.history.landed(c.placedAt, c.client.Addr(), cause)
 	}
-	if way == pathTunnel && c.race.greeting <= greetingHello {
-		s.history.device(c.placedAt, c.client.Addr()).greetedAt = s.now()
-	}
-	hasLateLogin := way == pathDirect && s.history.takeLateLogin(c.client.Addr(), s.history.conditions(s.link))
-	mustDiscard := way == pathDirect && s.history.down && (hasLateLogin || s.staleLoginAt > s.link.Heard)
-	if mustDiscard {
-		s.staleLoginAt = 0
-		s.resetClosed(c.client.Addr())
-	}
 	s.mu.Unlock()
-	if mustDiscard {
-		s.cfg.DiscardUnsent()
-	}
 	if way == pathDirect {
+		s.discardStale()
 		s.cfg.OnChange()
 	}
-}
-
-// resetClosed resets the connections in the tunnel that a client has closed. A leg in packet mode would otherwise send
-// the discarded bytes again. The caller holds mu.
-func (s *Server) resetClosed(client netip.Addr) {
-	for c := range s.conns {
-		if c.path == pathTunnel && c.client.Addr() == client && c.hasClientEnded.Load() {
-			c.reset()
-		}
-	}
-}
-
-func (s *Server) noteStaleLogin(now time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.staleLoginAt = now
 }
 
 func (s *Server) noteServerDown() {
@@ -244,6 +215,7 @@ func (s *Server) noteAnswer(way path, a answer) {
 // step is due unless the tunnel's state changes or Config.OnChange is called.
 func (s *Server) Step() (needsPing bool, deadline time.Duration) {
 	now, _ := s.observe()
+	s.discardStale()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.history.down && !s.isClosed {

@@ -367,35 +367,6 @@ func TestAnnouncedRestartCostsOneReconnect(t *testing.T) {
 	}
 }
 
-func TestAbandonedLoginIsDiscarded(t *testing.T) {
-	for first, want := range map[string]string{login: "T D discard D:login", hello: "T D D:hello", login + publish: "T D D discard D:login+publish"} {
-		runWorld(t, func(w *world) {
-			w.change(func() { w.tunnel = stalls })
-			c := w.dial(1, first)
-			time.Sleep(sec)
-			w.change(func() { w.link.Down = true })
-			if c.next() == "reset" {
-				w.dial(1, first).next()
-			}
-			w.wantLog(want)
-		})
-	}
-}
-
-func TestLoginAfterAHandshakeIsDiscarded(t *testing.T) {
-	for heardFor, want := range map[time.Duration]string{0: "D discard D:hello", 2 * sec: "D D:hello"} {
-		runWorld(t, func(w *world) {
-			c := w.dial(1, hello).want("T", 2*rtt)
-			w.wantLog("T T:hello")
-			time.Sleep(heardFor)
-			w.change(func() { w.link.Heard, w.link.Down = w.clock(), true })
-			c.Reset()
-			w.dial(1, hello).next()
-			w.wantLog(want)
-		})
-	}
-}
-
 func TestDevicesReturnAfterOneHasGotThrough(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })

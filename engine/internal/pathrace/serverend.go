@@ -36,8 +36,13 @@ func (e *serverEnd) settle() {
 
 // abort resets the chosen leg, as soon as there is one.
 func (e *serverEnd) abort() {
-	<-e.conn.decided
-	if l := e.conn.chosen; l != nil {
+	c := e.conn
+	<-c.decided
+	switch l := c.chosen; {
+	case l == nil:
+	case l == c.tunnel:
+		c.resetTunnelLeg(l)
+	default:
 		l.stream.Reset()
 	}
 }

@@ -33,9 +33,8 @@ type pipeEnd struct {
 	readable chan struct{}
 	bytes    []byte
 	err      error
-	// unacknowledged reports how much of what this end has sent is still on its way. It may be nil.
-	unacknowledged func(sent int) int
-	sent           int
+	// lost counts the bytes of this end that a stalled tunnel holds.
+	lost int
 }
 
 func newPipe() (a, b *pipeEnd) {
@@ -77,7 +76,7 @@ func (p *pipeEnd) Send(b []byte) error {
 	if p.other.err != nil {
 		return system.EPIPE
 	}
-	p.other.bytes, p.sent = append(p.other.bytes, b...), p.sent+len(b)
+	p.other.bytes = append(p.other.bytes, b...)
 	p.other.signal()
 	return nil
 }
@@ -110,9 +109,28 @@ func (p *pipeEnd) Close() { _ = p.CloseWrite() }
 
 func (p *pipeEnd) Unacknowledged() int {
 	p.mu.Lock()
-	sent := p.sent
-	p.mu.Unlock()
-	return p.unacknowledged(sent)
+	defer p.mu.Unlock()
+	return p.lost
+}
+
+// Flush waits while a stalled tunnel holds bytes of this end.
+func (p *pipeEnd) Flush() {
+	for p.Unacknowledged() > 0 && !p.isReset() {
+		time.Sleep(sec)
+	}
+}
+
+func (p *pipeEnd) isReset() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return errors.Is(p.err, system.ECONNRESET)
+}
+
+// lose records that bytes which this end has read have not reached the broker.
+func (p *pipeEnd) lose(bytes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.other.lost += bytes
 }
 
 // A behaviour says what the server does with the connections on one path.
@@ -142,6 +160,9 @@ type world struct {
 	tunnel, direct behaviour
 	thinkTime      time.Duration
 	link           Link
+	// isStalled makes the tunnel hold the further bytes of the connections that it has.
+	isStalled bool
+	lastLeg   *pipeEnd
 	// gapEnd is when the link returns.
 	gapEnd time.Duration
 	log    []string
@@ -156,7 +177,7 @@ func runWorld(t *testing.T, test func(*world)) {
 		w.Server = New(Config{
 			Clock: w.clock, Log: slog.New(slog.DiscardHandler), Link: w.currentLink, DialTunnel: w.openTunnel, Splice: splice,
 			DialDirect: func(ctx context.Context) (netstack.Stream, error) { return w.open(ctx, "D", &w.direct) },
-			SearchHub:  func() {}, DiscardUnsent: func() { w.note("discard") }, OnChange: w.wake,
+			SearchHub:  func() {}, DiscardUnsent: func(netip.Addr) { w.note("discard") }, OnChange: w.wake,
 			OnAccept: func(netip.AddrPort) {},
 		})
 		w.running.Go(w.stepServer)
@@ -266,7 +287,6 @@ func (w *world) openTunnel(ctx context.Context, _ netip.AddrPort, isOptimistic b
 // openOptimistically returns a leg at once, and connects it later.
 func (w *world) openOptimistically() TunnelLeg {
 	near, far := newPipe()
-	near.unacknowledged = func(int) int { return 0 }
 	w.running.Go(func() {
 		how, err := w.connect(w.ctx, "T", &w.tunnel)
 		if err != nil {
@@ -284,7 +304,9 @@ func (w *world) open(ctx context.Context, letter string, path *behaviour) (Tunne
 		return nil, err
 	}
 	near, far := newPipe()
-	near.unacknowledged = func(sent int) int { return map[bool]int{true: sent}[how == stalls] }
+	w.mu.Lock()
+	w.lastLeg = near
+	w.mu.Unlock()
 	w.running.Go(func() { w.serveBroker(far, letter, how) })
 	return near, nil
 }
@@ -320,17 +342,21 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 	}
 	for b := make([]byte, 4*maxGreeting); ; {
 		n, err := read(c, b)
-		if err != nil {
+		w.mu.Lock()
+		thinkTime, isStalled := w.thinkTime, w.isStalled && letter == "T"
+		w.mu.Unlock()
+		switch {
+		case err != nil && isStalled:
+			return
+		case err != nil:
 			w.awaitLink(w.ctx)
 			c.Close()
 			return
+		case isStalled, how == stalls:
+			c.lose(n)
+			continue
 		}
-		if how != stalls {
-			w.note("%s:%s", letter, b[:n])
-		}
-		w.mu.Lock()
-		thinkTime := w.thinkTime
-		w.mu.Unlock()
+		w.note("%s:%s", letter, b[:n])
 		if how == answers && sleep(w.ctx, rtt+thinkTime) {
 			_ = c.Send([]byte(letter))
 		}
@@ -349,6 +375,7 @@ func splice(a, b netstack.Stream) {
 				return
 			}
 			if err != nil {
+				flush(dst)
 				dst.Reset()
 				src.Reset()
 				return

@@ -130,12 +130,14 @@ func (l Leg) Unacknowledged() int {
 // Attach makes the stream follow its client's connection, which must be one of the proxy's stack.
 func (l Leg) Attach(client netstack.Stream) { l.attach(client.(hostConn)) }
 
-// Discard resets all streams without sending what they still hold, and ends the epoch. The peer may be nil.
-func (p *Peer) Discard(reason error) {
+// DiscardReset drops the bytes that the reset streams from a client to a server have yet to deliver. The frames that
+// are under way still hold some of them until the epoch ends. The peer may be nil.
+func (p *Peer) DiscardReset(client netip.Addr, server netip.AddrPort) {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.abortEpoch(reason)
+	p.link.Session.DiscardReset(func(key stream.Key) bool { return key.Local.Addr() == client && p.remoteOf(key) == server })
+	p.update(p.now())
 }

@@ -98,6 +98,16 @@ func (ss *Session) Backlog() (bytes int) {
 	return bytes
 }
 
+// DiscardReset drops the unacknowledged bytes of the selected streams that this end has opened and reset. If the peer
+// lacks any of those bytes, it finds a gap before the reset, which resets the stream as well (SPEC.md 16.2).
+func (ss *Session) DiscardReset(selects func(Key) bool) {
+	for key, s := range ss.streams {
+		if s.opener && s.out.rst && selects(key) {
+			s.skipToReset()
+		}
+	}
+}
+
 // Settled reports whether the peer has acknowledged everything.
 func (ss *Session) Settled() bool {
 	return ss.idle() && ss.inFlight.first() == nil && ss.timer.answered()

@@ -209,6 +209,16 @@ func (s *Stream) ResetWrite(now time.Duration, d Delivery) {
 	s.notify()
 }
 
+// skipToReset gives up all positions before the reset.
+func (s *Stream) skipToReset() {
+	if s.serial == 0 { // The peer has not heard of the stream.
+		s.detach()
+	} else {
+		s.acknowledge(s.out.end() - 1)
+	}
+	s.settle()
+}
+
 // Close records that the caller has finished with the stream. The written bytes are still delivered.
 // The stream is reset if CloseWrite was not called, if received bytes are unread, or if more arrive later.
 func (s *Stream) Close(now time.Duration, d Delivery) {

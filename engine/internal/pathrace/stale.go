@@ -1,0 +1,61 @@
+package pathrace
+
+import (
+	"net/netip"
+	"time"
+)
+
+// This file keeps a device's old bytes from arriving behind its newer ones. A stale reading would replace the current
+// one, and a stale login would take over the session.
+//
+// Bytes are discarded only once the device has connected directly while the tunnel is down. Until then, the tunnel may
+// still return and deliver them in order.
+
+// resetTunnelLeg resets a leg of the connection, and remembers whether that leaves bytes in the tunnel.
+func (c *conn) resetTunnelLeg(l *leg) {
+	if l.isReset.Swap(true) {
+		return
+	}
+	hasBytes := l.stream.(TunnelLeg).Unacknowledged() > 0
+	l.stream.Reset()
+	if hasBytes {
+		c.server.noteLeftover(c.client.Addr(), c.began)
+	}
+}
+
+// noteLeftover records that the tunnel may still deliver bytes of a client's connection that began at the given time.
+func (s *Server) noteLeftover(client netip.Addr, began time.Duration) {
+	s.mu.Lock()
+	s.history.leave(s.now(), client, began)
+	s.mu.Unlock()
+	s.discardStale()
+}
+
+// discardStale drops the bytes that the devices on the direct path have left in a tunnel that is down. It resets their
+// closed connections first, which would go on delivering.
+func (s *Server) discardStale() {
+	superseded, clients := s.takeStale()
+	for _, c := range superseded {
+		c.resetTunnelLeg(c.chosen)
+		c.cancel()
+	}
+	for _, client := range clients {
+		s.cfg.DiscardUnsent(client)
+	}
+}
+
+// takeStale returns the work of discardStale, each item only once.
+func (s *Server) takeStale() (superseded []*conn, clients []netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.history.down {
+		return nil, nil
+	}
+	for c := range s.conns {
+		if c.path == pathTunnel && c.hasClientEnded.Load() && s.history.hasLandedSince(c.client.Addr(), c.began) {
+			c.path = pathEnded
+			superseded = append(superseded, c)
+		}
+	}
+	return superseded, s.history.takeStale()
+}
