@@ -35,6 +35,7 @@ import (
 // kernel.
 type host struct {
 	stack  *stack.Stack
+	queues workQueues
 	link   *channel.Endpoint
 	send   func(packet []byte) // send takes ownership of the packet, and does not block.
 	states tcpStates           // states is kept up to date only for a gateway's kernel.
@@ -72,6 +73,7 @@ func newHost(send func([]byte), addrs ...netip.Addr) *host {
 		must(h.stack.AddProtocolAddress(1, address, stack.AddressProperties{}))
 	}
 	h.stack.SetRouteTable([]tcpip.Route{{Destination: header.IPv4EmptySubnet, NIC: 1}, {Destination: header.IPv6EmptySubnet, NIC: 1}})
+	h.queues = workQueuesOf(h.stack)
 	h.stack.Pause()
 	return h
 }
@@ -82,7 +84,7 @@ func newHost(send func([]byte), addrs ...netip.Addr) *host {
 func (h *host) runTCP() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.closed {
+	if !h.closed && h.queues.haveWork() {
 		h.stack.Resume()
 		h.stack.Pause() // Pause first drains the workers' queues.
 	}

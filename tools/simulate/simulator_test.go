@@ -42,9 +42,20 @@ func newSimulator(t *testing.T) *simulator {
 	return &s
 }
 
+// stateDir returns a folder for the gateways' files. It is in memory if possible, because a gateway waits for the disk
+// whenever it saves one, which it does many times in each real second.
+func stateDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "simulate")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
+}
+
 // run simulates a plan.
 func (s *simulator) run(t *testing.T, p *plan) (o outcome) {
-	w := &world{plan: p, link: p.link, dir: t.TempDir(), keys: s.keys, sessions: slices.Clone(p.sessions), digest: xxhash.New()}
+	w := &world{plan: p, link: p.link, dir: stateDir(t), keys: s.keys, sessions: slices.Clone(p.sessions), digest: xxhash.New()}
 	w.findings = map[promise]string{}
 	defer time.AfterFunc(10*time.Minute, func() {
 		debug.SetTraceback("all")

@@ -148,11 +148,8 @@ func (s *site) start() {
 	if prepare := s.w.plan.prepare; prepare != nil {
 		prepare(s, g)
 	}
-	if len(cfg.Upstreams) > 0 && !exact {
-		p.pollStacks(ctx, g)
-	}
-	if s.w.plan.adopts && !exact {
-		go p.runAdoptionStacks(ctx, g)
+	if hasUpstreams := len(cfg.Upstreams) > 0; (hasUpstreams || s.w.plan.adopts) && !exact {
+		p.pollStacks(ctx, g, hasUpstreams)
 	}
 	if s.w.plan.split != nil && !exact {
 		go runSplitStack(ctx, g, p.traffic)

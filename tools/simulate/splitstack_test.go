@@ -6,9 +6,13 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 
 	"sheaf/engine"
 	"sheaf/netstack"
@@ -19,6 +23,7 @@ import (
 // gateway does not export the stack, and the simulator finds it by reflection.
 type splitStack struct {
 	tcp    interface{ PauseTCP() (resume func()) }
+	queues workQueues
 	mu     *sync.Mutex // While mu is held, the stack cannot begin to close.
 	closed *atomic.Bool
 }
@@ -35,8 +40,41 @@ func field(v reflect.Value, name string) reflect.Value {
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer())
 }
 
+// workQueues are the queues in which a stack's sockets wait for its TCP workers. gVisor does not export them.
+type workQueues []workQueue
+
+type workQueue struct {
+	mu   sync.Locker
+	head **tcp.Endpoint
+}
+
+func workQueuesOf(s *stack.Stack) (all workQueues) {
+	dispatcher := field(reflect.ValueOf(s.TransportProtocolInstance(tcp.ProtocolNumber)), "dispatcher")
+	for _, worker := range field(dispatcher, "processors").Elem().Seq2() {
+		queue := field(worker, "epQ")
+		all = append(all, workQueue{field(queue, "mu").Interface().(sync.Locker), field(field(queue, "list"), "head").Interface().(**tcp.Endpoint)})
+	}
+	return all
+}
+
+// haveWork reports whether a socket waits. To ask costs far less than to resume and pause the workers.
+func (all workQueues) haveWork() bool {
+	return slices.ContainsFunc(all, func(q workQueue) bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		return *q.head != nil
+	})
+}
+
 // runSplitStack runs the stack of a gateway, which exists once split mode has been turned on.
 func runSplitStack(ctx context.Context, g *engine.Gateway, traffic <-chan struct{}) {
+	if s, ok := awaitSplitStack(ctx, g); ok {
+		s.run(ctx, traffic)
+	}
+}
+
+// awaitSplitStack reports false if the gateway stops without split mode.
+func awaitSplitStack(ctx context.Context, g *engine.Gateway) (s splitStack, ok bool) {
 	owner := field(reflect.ValueOf(g), "split")
 	proxy := owner.Elem().Interface().(interface {
 		Started() <-chan struct{}
@@ -46,29 +84,37 @@ func runSplitStack(ctx context.Context, g *engine.Gateway, traffic <-chan struct
 	case <-proxy.Started():
 	case <-ctx.Done():
 	}
-	if proxy.HasStarted() {
-		stackOf(owner).run(ctx, traffic)
+	if !proxy.HasStarted() {
+		return s, false
 	}
+	return stackOf(owner), true
 }
 
 // stackOf returns the stack that owner embeds.
 func stackOf(owner reflect.Value) splitStack {
-	stack := field(owner, "Stack")
+	outer := field(owner, "Stack")
+	inner := field(outer, "ip").Elem()
 	return splitStack{
-		tcp:    field(stack, "ip").Elem().Interface().(interface{ PauseTCP() func() }),
-		mu:     field(stack, "mu").Interface().(*sync.Mutex),
-		closed: field(stack, "closed").Interface().(*atomic.Bool),
+		tcp:    inner.Interface().(interface{ PauseTCP() func() }),
+		queues: workQueuesOf(field(inner, "stack").Elem().Interface().(*stack.Stack)),
+		mu:     field(outer, "mu").Interface().(*sync.Mutex),
+		closed: field(outer, "closed").Interface().(*atomic.Bool),
 	}
 }
 
 // run lets the workers process their queues after each signal on traffic. Once ctx is cancelled it
 // polls, because the stack can finish closing only after its workers have been resumed for good.
 func (s splitStack) run(ctx context.Context, traffic <-chan struct{}) {
-	resume := func() {}
+	var resume func()
 	step := func() (open bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		resume()
+		if resume != nil {
+			if !s.closed.Load() && !s.queues.haveWork() {
+				return true
+			}
+			resume()
+		}
 		if s.closed.Load() {
 			return false
 		}
@@ -91,51 +137,93 @@ func (s splitStack) run(ctx context.Context, traffic <-chan struct{}) {
 	}
 }
 
-// pollStacks runs the stack of a gateway's upstreams. No port sees the packets between that stack and the one
-// of split mode, so both are woken at intervals.
-func (p *process) pollStacks(ctx context.Context, g *engine.Gateway) {
-	polls := make(chan struct{}, 1)
-	go stackOf(field(field(reflect.ValueOf(g), "local"), "tlsStack")).run(ctx, polls)
-	go func() {
-		for sleep(ctx, 20*ms) {
-			p.noteTraffic()
-			wake(polls)
-		}
-	}()
+// A stackPoller runs the stacks of a gateway that has several. No port sees the packets between them, so it looks for
+// work at intervals, which are short after any activity.
+type stackPoller struct {
+	mu     sync.Mutex
+	stacks []polledStack
 }
 
-// runAdoptionStacks runs the stack in which a hub relays, and that with which a site dials in packet mode. No port sees
-// their packets either. All stacks are therefore woken at intervals, which are short after any activity.
-func (p *process) runAdoptionStacks(ctx context.Context, g *engine.Gateway) {
-	owners := []reflect.Value{field(reflect.ValueOf(g), "adoption").Elem()}
-	if p.site.router != nil {
-		owners = append(owners, field(field(reflect.ValueOf(g), "steering"), "packets").Elem())
+type polledStack struct {
+	splitStack
+	poll chan<- struct{}
+}
+
+// pollStacks runs the stack of a gateway's upstreams, the one in which a hub relays, and the one with which a site
+// dials in packet mode. It also wakes the stack of split mode.
+func (p *process) pollStacks(ctx context.Context, g *engine.Gateway, hasUpstreams bool) {
+	poller, gateway, longest := new(stackPoller), reflect.ValueOf(g), 100*ms
+	go func() {
+		if s, ok := awaitSplitStack(ctx, g); ok {
+			poller.watch(s, p.traffic)
+		}
+	}()
+	if hasUpstreams {
+		longest = 20 * ms
+		go poller.run(ctx, stackOf(field(field(gateway, "local"), "tlsStack")))
 	}
-	polls := []chan struct{}{p.traffic}
-	for _, owner := range owners {
-		poll := make(chan struct{}, 1)
-		polls = append(polls, poll)
-		go func() {
-			if stack := owner.Interface().(interface{ AwaitStack() *netstack.Stack }).AwaitStack(); stack != nil {
-				stackOf(reflect.ValueOf(&struct{ Stack *netstack.Stack }{stack})).run(ctx, poll)
-			}
-		}()
+	if p.site.w.plan.adopts {
+		go poller.awaitAndRun(ctx, field(gateway, "adoption").Elem())
 	}
-	const shortest, longest = 20 * time.Microsecond, 100 * ms
-	for pause := shortest; ; {
+	if p.site.w.plan.adopts && p.site.router != nil {
+		go poller.awaitAndRun(ctx, field(field(gateway, "steering"), "packets").Elem())
+	}
+	go poller.poll(ctx, p.activity, longest)
+}
+
+func (p *stackPoller) watch(s splitStack, poll chan<- struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stacks = append(p.stacks, polledStack{s, poll})
+}
+
+func (p *stackPoller) run(ctx context.Context, s splitStack) {
+	poll := make(chan struct{}, 1)
+	p.watch(s, poll)
+	s.run(ctx, poll)
+}
+
+// awaitAndRun runs a stack that its owner opens on demand.
+func (p *stackPoller) awaitAndRun(ctx context.Context, owner reflect.Value) {
+	if s := owner.Interface().(interface{ AwaitStack() *netstack.Stack }).AwaitStack(); s != nil {
+		p.run(ctx, stackOf(reflect.ValueOf(&struct{ Stack *netstack.Stack }{s})))
+	}
+}
+
+func (p *stackPoller) poll(ctx context.Context, activity <-chan struct{}, longest time.Duration) {
+	const shortest = 20 * time.Microsecond
+	timer := time.NewTimer(shortest)
+	defer timer.Stop()
+	for pause := shortest; ; timer.Reset(pause) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-p.activity:
+		case <-activity:
 			time.Sleep(shortest)
 			pause = shortest
-		case <-time.After(pause):
+		case <-timer.C:
 			pause = min(3*pause, longest)
 		}
-		for _, poll := range polls {
-			wake(poll)
+		if p.wakeBusyStacks() {
+			pause = shortest
 		}
 	}
+}
+
+// wakeBusyStacks wakes the stacks that have work or are closing, and reports whether one has work.
+func (p *stackPoller) wakeBusyStacks() (hasWork bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.stacks {
+		switch {
+		case s.closed.Load():
+			wake(s.poll)
+		case s.queues.haveWork():
+			wake(s.poll)
+			hasWork = true
+		}
+	}
+	return hasWork
 }
 
 // noteTraffic signals that the gateway has exchanged packets with its hosts.
