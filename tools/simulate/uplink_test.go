@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go/testutils/simnet"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
@@ -55,6 +56,9 @@ func newUplink(ctx context.Context, s *site) *uplink {
 		u.up, u.down, u.nat = line(1), line(2), plan.nat
 	}
 	u.kernel = newHost(plan.sender(u.sendTCP), addr)
+	// As on Linux, the timeout stays 200 ms above the round trip. gVisor's would sink to the round trip of a steady
+	// link, and each segment would then be sent twice.
+	u.kernel.configure(new(tcpip.TCPMinRTOOption(plan.link.RTT() + 200*ms)))
 	return u
 }
 
