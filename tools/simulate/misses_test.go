@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -78,7 +79,7 @@ var knownMisses = []miss{
 func (m miss) staleAfter() int { return max(20*m.oneIn, 1) }
 
 // metInARow counts for each known miss that has been measured how often it has met its target
-// since it last missed. The tests do not run in parallel.
+// since it last missed. The tests of one process do not run in parallel.
 var metInARow = map[miss]int{}
 
 // judge records a figure of a known miss, and returns what is wrong with it.
@@ -117,19 +118,27 @@ func atMost(t *testing.T, figure string, got, target float64) {
 }
 
 // checkMissesExist returns the exit code for a run of the tests that has ended with the given one.
-// If all tests have run, each known miss must have been measured.
+// If a test has run in full, each of its known misses must have been measured.
 func checkMissesExist(code int) int {
-	filtered := func(name string) bool { return flag.Lookup(name).Value.String() != "" }
-	if code != 0 || len(metInARow) == 0 || testing.Short() || slices.ContainsFunc([]string{"test.run", "test.skip"}, filtered) {
-		return code
-	}
-	for _, m := range knownMisses {
-		if _, ok := metInARow[m]; !ok {
-			fmt.Fprintf(os.Stderr, "FAIL: knownMisses lists %q of %s, which no test measures\n", m.figure, m.cell)
-			code = 1
-		}
+	isSet := func(name string) bool { return flag.Lookup(name).Value.String() != "" }
+	haveAllRun := len(metInARow) > 0 && !slices.ContainsFunc([]string{"test.run", "test.skip"}, isSet)
+	if code == 0 && !areMissesMeasured(func(test string) bool { return haveAllRun || test == os.Getenv(workerTest) }) {
+		return 1
 	}
 	return code
+}
+
+// areMissesMeasured reports whether this process has measured the known misses of the selected top-level tests.
+func areMissesMeasured(isSelected func(test string) bool) bool {
+	are := true
+	for _, m := range knownMisses {
+		test, _, _ := strings.Cut(m.cell, "/")
+		if _, ok := metInARow[m]; !ok && isSelected(test) && !testing.Short() {
+			fmt.Fprintf(os.Stderr, "FAIL: knownMisses lists %q of %s, which no test measures\n", m.figure, m.cell)
+			are = false
+		}
+	}
+	return are
 }
 
 func TestKnownMissMustStillMiss(t *testing.T) {

@@ -5,6 +5,7 @@ package simulate
 import (
 	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -146,12 +147,13 @@ func runSeeded() error {
 	return err
 }
 
-// cpus is the number of processes that can simulate at the same time. Each uses only one thread.
-var cpus = runtime.GOMAXPROCS(0)
-
 // TestMain runs the tests on the stock runtime, unless EXACT is set.
 func TestMain(m *testing.M) {
 	if exact || os.Getenv("EXACT") == "" {
+		flag.Parse()
+		if shouldUseWorkers() {
+			os.Exit(runAllInWorkers())
+		}
 		// The seeded runtime requires one thread, and the stock runtime is fastest with one.
 		runtime.GOMAXPROCS(1)
 		if os.Getenv("GOGC") == "" {

@@ -7,8 +7,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -18,10 +18,11 @@ import (
 var (
 	checksQuality  = flag.Bool("quality", false, "run TestQuality")
 	recordsQuality = flag.Bool("quality.record", false, "run TestQuality on the generators' scenarios, and store its figures")
+	tracedCase     = flag.String("quality.case", "", "make TestQuality run only this stored scenario, such as fleet-12")
 )
 
 // qualitySeeds is the number of seeds of each generator whose scenarios are recorded.
-const qualitySeeds = 300
+const qualitySeeds = 250
 
 // TestQuality checks that no class of scenarios has become worse since the last release. It has these stages:
 //
@@ -42,6 +43,10 @@ func TestQuality(t *testing.T) {
 	} else {
 		stored = loadBaseline(t, baselineFile)
 	}
+	if *tracedCase != "" {
+		showCase(t, stored, *tracedCase)
+		return
+	}
 	if share := os.Getenv(qualityShare); share != "" {
 		measureShare(t, stored.Cases, share)
 		return
@@ -61,6 +66,17 @@ func TestQuality(t *testing.T) {
 	}
 }
 
+// showCase runs one scenario in this process, so that it can be traced.
+func showCase(t *testing.T, stored baseline, name string) {
+	i := slices.IndexFunc(stored.Cases, func(c qualityCase) bool { return c.name() == name })
+	if i < 0 {
+		t.Fatalf("%s has no scenario %q", baselineFile, name)
+	}
+	c := stored.Cases[i]
+	now := newSimulator(t).measureCase(t, c)
+	fmt.Printf("%v\ncontrol: %+v\n%s: %+v\nnow: %+v\n", c, now.Control, stored.Release, c.Sheaf, now.Sheaf)
+}
+
 // qualityShare is an environment variable that makes a process a worker of TestQuality. It names a folder. The
 // workers claim a case by creating a file there, which then takes the case's measurement.
 const qualityShare = "SIMULATE_QUALITY"
@@ -73,8 +89,8 @@ func measureInWorkers(t *testing.T, cases int) []measurement {
 	var workers sync.WaitGroup
 	for range cpus {
 		workers.Go(func() {
-			worker := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestQuality$", "-quality", fmt.Sprint("-quality.record=", *recordsQuality))
-			worker.Env = append(os.Environ(), qualityShare+"="+dir)
+			worker := workerCommand(t.Name(), "-quality", fmt.Sprint("-quality.record=", *recordsQuality))
+			worker.Env = append(worker.Env, qualityShare+"="+dir)
 			if out, err := worker.CombinedOutput(); err != nil {
 				t.Errorf("a worker has failed: %v\n%s", err, out)
 			}

@@ -36,10 +36,20 @@ type qualityCase struct {
 }
 
 func (c qualityCase) name() string {
-	if c.Fleet != nil {
-		return fmt.Sprint("fleet ", c.Fleet.Seed)
+	switch {
+	case c.Fleet == nil:
+		return fmt.Sprint("adoption-", c.Adoption.Seed)
+	case c.Fleet.Adoption != nil:
+		return fmt.Sprint("adopted-fleet-", c.Fleet.Seed)
 	}
-	return fmt.Sprint("adoption ", c.Adoption.Seed)
+	return fmt.Sprint("fleet-", c.Fleet.Seed)
+}
+
+func (c qualityCase) String() string {
+	if c.Fleet != nil {
+		return c.Fleet.String()
+	}
+	return c.Adoption.String()
 }
 
 // generateBaseline returns the scenarios of the generators' first seeds, without figures.
@@ -47,6 +57,7 @@ func generateBaseline(seeds uint64) baseline {
 	b := baseline{Format: baselineFormat}
 	for seed := range seeds {
 		b.Cases = append(b.Cases, qualityCase{Fleet: generate(seed)}, qualityCase{Adoption: generateAdoption(seed)})
+		b.Cases = append(b.Cases, qualityCase{Fleet: generateAdoptedFleet(seed)})
 	}
 	return b
 }

@@ -34,10 +34,19 @@ var qualityClasses = []qualityClass{
 	adoptionClass("with TLS", func(c *adoptionCase) bool { return c.Broker.TLS != noTLS }),
 	adoptionClass("over QUIC", func(c *adoptionCase) bool { return c.Carriers[0] == "quic" }),
 	adoptionClass("over TCP", func(c *adoptionCase) bool { return c.Carriers[0] == "tls" }),
+
+	adoptedFleetClass("all", func(*scenario) bool { return true }),
+	adoptedFleetClass("no fault", func(s *scenario) bool { return len(s.Faults) == 0 && s.Link.Loss == 0 }),
+	adoptedFleetClass("packet mode", func(s *scenario) bool { return !s.Adoption.Split }),
+	adoptedFleetClass("TLS ends at the site", func(s *scenario) bool { return s.Adoption.TLS == tlsEndsAtSite }),
 }
 
 func fleetClass(name string, has func(*scenario) bool) qualityClass {
-	return qualityClass{"fleet: " + name, func(c qualityCase) bool { return c.Fleet != nil && has(c.Fleet) }}
+	return qualityClass{"fleet: " + name, func(c qualityCase) bool { return c.Fleet != nil && c.Fleet.Adoption == nil && has(c.Fleet) }}
+}
+
+func adoptedFleetClass(name string, has func(*scenario) bool) qualityClass {
+	return qualityClass{"adopted fleet: " + name, func(c qualityCase) bool { return c.Fleet != nil && c.Fleet.Adoption != nil && has(c.Fleet) }}
 }
 
 func adoptionClass(name string, has func(*adoptionCase) bool) qualityClass {

@@ -39,20 +39,35 @@ type scorecard struct {
 	delays []time.Duration
 }
 
-// countBytes makes a plan count the bytes that are sent until the given time.
-func (card *scorecard) countBytes(p *plan, until time.Duration) *plan {
+// A billedPacket is a packet that was sent towards a link.
+type billedPacket struct {
+	at        time.Duration
+	size      int
+	isDropped bool
+}
+
+// runBilled simulates a plan, and returns its packets.
+func (s *simulator) runBilled(t *testing.T, p *plan) (all []billedPacket) {
 	p.billed = func(packet *transit) {
-		switch now := packet.from.site.w.now(); {
-		case now > until:
-		case now < setUpTime:
-			card.SetUpBytes += packet.size()
-		case packet.copies == 0:
-			card.DroppedBytes += packet.size()
+		all = append(all, billedPacket{packet.from.site.w.now(), packet.size(), packet.copies == 0})
+	}
+	s.run(t, p)
+	return all
+}
+
+// addPackets adds those that were sent before the given time.
+func (card *scorecard) addPackets(packets []billedPacket, end time.Duration) {
+	for _, p := range packets {
+		switch {
+		case p.at >= end:
+		case p.at < setUpTime:
+			card.SetUpBytes += p.size
+		case p.isDropped:
+			card.DroppedBytes += p.size
 		default:
-			card.Bytes += packet.size()
+			card.Bytes += p.size
 		}
 	}
-	return p
 }
 
 func (card *scorecard) result() figures {
@@ -70,8 +85,8 @@ func (card *scorecard) result() figures {
 func (s *simulator) measureAdoption(t *testing.T, c *adoptionCase) measurement {
 	var with, without scorecard
 	adopted, control := newAdoptionTrial(t, c), newAdoptionTrial(t, c)
-	s.run(t, with.countBytes(adopted.adoptedPlan(), c.horizon()))
-	s.run(t, without.countBytes(control.controlPlan(adopted.events()), c.horizon()))
+	with.addPackets(s.runBilled(t, adopted.adoptedPlan()), c.horizon())
+	without.addPackets(s.runBilled(t, control.controlPlan(adopted.events())), c.horizon())
 	with.addDevices(adopted)
 	without.addDevices(control)
 	return measurement{with.result(), without.result()}
@@ -100,14 +115,30 @@ func (card *scorecard) addDevices(t *adoptionTrial) {
 func (s *simulator) measureFleet(t *testing.T, c *scenario) measurement {
 	var with, without scorecard
 	split := newTrial(t, c)
-	s.run(t, with.countBytes(split.splitPlan(), c.plannedEnd()))
+	packets := s.runBilled(t, split.splitPlan())
+	with.addPackets(packets, min(c.plannedEnd(), split.firstCheckUp()))
 	with.addSessions(split, c.longestWindows())
 	for _, site := range c.siteNumbers() {
 		control := newTrial(t, c.siteWithoutGateways(site))
-		s.run(t, without.countBytes(control.plainPlan(), c.plannedEnd()))
+		plan := control.plainPlan()
+		if c.Adoption != nil {
+			plan.setUp = control.setUpAdoption
+		}
+		without.addPackets(s.runBilled(t, plan), c.plannedEnd())
 		without.addSessions(control, c.longestWindows())
 	}
 	return measurement{with.result(), without.result()}
+}
+
+// isPlanned reports whether a session is one of the scenario, and not a check-up, which the control does not have.
+func (v *visit) isPlanned() bool { return v.index < v.actor.Sessions }
+
+// firstCheckUp returns when the check-ups have begun, or never.
+func (t *trial) firstCheckUp() time.Duration {
+	if i := slices.IndexFunc(t.attempts, func(a *attempt) bool { return !a.isPlanned() }); i >= 0 {
+		return t.attempts[i].began
+	}
+	return never
 }
 
 // plannedEnd returns a time by which undisturbed clients have ended their sessions.
@@ -138,6 +169,7 @@ func (f faultSpec) affectsPlainLink() bool {
 // siteWithoutGateways returns the control for one site: its clients, the servers, and the faults of its link.
 func (s *scenario) siteWithoutGateways(site int) *scenario {
 	c := &scenario{Seed: s.Seed, Link: s.Link, Carriers: s.Carriers, fleetSpec: fleetSpec{Sites: 1}}
+	c.Adoption = s.Adoption
 	for _, server := range s.Servers {
 		server.Upstream = false
 		c.Servers = append(c.Servers, server)
@@ -167,7 +199,6 @@ func (s *scenario) siteWithoutGateways(site int) *scenario {
 // addSessions adds the sessions that the scenario plans. The delays include that of each login. They leave out the
 // messages that a configured window may hold, because the user has asked for that delay.
 func (card *scorecard) addSessions(t *trial, windows windowSpec) {
-	isPlanned := func(v *visit) bool { return v.index < v.actor.Sessions }
 	for _, c := range t.Clients {
 		card.Lost += c.Sessions * (c.Ends[clientRole].Count + c.Ends[serverRole].Count)
 		if c.Ending == halfCloses && !isMQTT(c.Dialect) { // The server answers the close with a further message.
@@ -177,7 +208,7 @@ func (card *scorecard) addSessions(t *trial, windows windowSpec) {
 	hasArrived := map[string]bool{}
 	for _, e := range t.events {
 		isMessage := strings.Contains(e.what, "'s "+verbNames[publish]+" ")
-		if !isMessage || e.ended == 0 || !isPlanned(e.sender.visit) || hasArrived[e.what] {
+		if !isMessage || e.ended == 0 || !e.sender.isPlanned() || hasArrived[e.what] {
 			continue
 		}
 		hasArrived[e.what] = true
@@ -189,7 +220,7 @@ func (card *scorecard) addSessions(t *trial, windows windowSpec) {
 	}
 	hasLoggedIn := map[*visit]bool{}
 	for _, a := range t.attempts {
-		if !isPlanned(a.visit) {
+		if !a.isPlanned() {
 			continue
 		}
 		if a.welcomed != 0 && !hasLoggedIn[a.visit] {
