@@ -70,13 +70,18 @@ type device struct {
 	directAt time.Duration
 	// landedAt is when it last made one.
 	landedAt time.Duration
-	// leftAt is when it last left bytes in the tunnel, or zero. leftoverBegan is when their connection began.
-	leftAt, leftoverBegan time.Duration
+	leftover leftover
+}
+
+// A leftover stands for the last bytes that a device has left in the tunnel. Its zero value stands for none.
+type leftover struct {
+	// began is when their connection began, and at when it was reset.
+	began, at time.Duration
 }
 
 func (d *device) isIdle(now time.Duration) bool {
 	isRecent := func(t, lifetime time.Duration) bool { return t != 0 && now-t < lifetime }
-	hasRecentEvent := isRecent(d.returnedAt, relapseTime) || isRecent(d.directAt, countTime) || isRecent(d.leftAt, leftoverTime)
+	hasRecentEvent := isRecent(d.returnedAt, relapseTime) || isRecent(d.directAt, countTime) || isRecent(d.leftover.at, leftoverTime)
 	return d.lost == CauseNone && now >= d.heldUntil && !hasRecentEvent
 }
 
@@ -200,8 +205,8 @@ func (h *history) answeredInTunnel(a answer) {
 	h.answerTime, h.expectsHello = min(h.answerTime, a.took), a.greeting == greetingHello
 	if d := h.devices[a.client]; d != nil {
 		d.directAt = 0
-		if a.began >= d.leftAt { // The tunnel has carried later bytes.
-			d.leftAt = 0
+		if a.began >= d.leftover.at { // The tunnel has carried later bytes.
+			d.leftover = leftover{}
 		}
 	}
 }
@@ -226,16 +231,15 @@ func (h *history) hasLandedSince(client netip.Addr, since time.Duration) bool {
 
 // leave records that a client has left bytes in the tunnel, on a connection that began at the given time.
 func (h *history) leave(now time.Duration, client netip.Addr, began time.Duration) {
-	d := h.device(now, client)
-	d.leftAt, d.leftoverBegan = now, began
+	h.device(now, client).leftover = leftover{began: began, at: now}
 }
 
 // takeStale returns the clients that have connected directly after the bytes that they have left in the tunnel, and
 // forgets those bytes.
 func (h *history) takeStale() (clients []netip.Addr) {
 	for client, d := range h.devices {
-		if d.leftAt != 0 && d.landedAt >= d.leftoverBegan {
-			d.leftAt = 0
+		if d.leftover.at != 0 && d.landedAt >= d.leftover.began {
+			d.leftover = leftover{}
 			clients = append(clients, client)
 		}
 	}
@@ -346,6 +350,6 @@ func (h *history) returned(now time.Duration, client netip.Addr) {
 func (h *history) hurry(now time.Duration) {
 	h.failures, h.avoidUntil, h.nextTrial, h.trialWait, h.hurriedAt = 0, 0, 0, 0, now
 	for _, d := range h.devices {
-		*d = device{directAt: d.directAt, landedAt: d.landedAt, leftAt: d.leftAt, leftoverBegan: d.leftoverBegan}
+		*d = device{directAt: d.directAt, landedAt: d.landedAt, leftover: d.leftover}
 	}
 }

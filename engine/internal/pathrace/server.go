@@ -3,7 +3,6 @@ package pathrace
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -248,7 +247,7 @@ func (s *Server) returnOne(now time.Duration) (needsPing bool, deadline time.Dur
 	var next *conn
 	deadline = never
 	for c := range s.conns {
-		if c.path != pathDirect {
+		if c.path != pathDirect || c.hasClientEnded.Load() { // A reset would only cut off its last bytes.
 			continue
 		}
 		if due := max(s.history.returnTime(c.client.Addr(), c.placedAt), s.nextReturn); due < deadline {
@@ -273,16 +272,24 @@ func (c *conn) reset() {
 	c.cancel()
 }
 
-// Reset resets the connections of all clients except those that keep selects, and forgets those clients.
+// Reset resets the connections of all clients except those that keep selects, and forgets those clients. They may
+// connect directly from now on, without the gateway.
 func (s *Server) Reset(keep func(client netip.Addr) bool) {
+	now, _ := s.observe()
+	defer s.discardStale()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
 		if !keep(c.client.Addr()) {
+			s.history.device(now, c.client.Addr())
 			c.reset()
 		}
 	}
-	maps.DeleteFunc(s.history.devices, func(client netip.Addr, _ *device) bool { return !keep(client) })
+	for client, d := range s.history.devices {
+		if !keep(client) {
+			*d = device{landedAt: now, leftover: d.leftover}
+		}
+	}
 }
 
 // Reconnect forgets all failures, and makes the next steps return the direct connections to the tunnel.

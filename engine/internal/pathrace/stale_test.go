@@ -1,6 +1,7 @@
 package pathrace
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,5 +104,30 @@ func TestResetOfADeviceWaitsForItsLeg(t *testing.T) {
 		if !leg.isReset() {
 			t.Error("the leg is not reset after it has delivered the bytes")
 		}
+	})
+}
+
+func TestOldBytesAreDiscardedWhenTheHostTakesTheDevicesBack(t *testing.T) {
+	for isDown, want := range map[bool]string{true: "discard", false: ""} {
+		runWorld(t, func(w *world) {
+			w.stall(publish)
+			w.change(func() { w.link.Down = isDown })
+			w.Reset(func(netip.Addr) bool { return false })
+			w.wantLog(want)
+		})
+	}
+}
+
+// The device has closed, and the server has yet to take its upload.
+func TestClosedConnectionIsNotReturnedToTheTunnel(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.link.Down = true })
+		c := w.dial(1, login)
+		c.next()
+		w.change(func() { w.link.Down, w.thinkTime = false, time.Hour })
+		_ = c.Send([]byte(publish))
+		c.Close()
+		time.Sleep(2 * returnDelay)
+		c.wantOpen()
 	})
 }
