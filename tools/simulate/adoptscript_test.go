@@ -51,7 +51,7 @@ func (r twinResult) wantPaths(device int, want string) {
 
 func (r twinResult) paths(device int) (all string) {
 	for _, a := range r.adopted.attemptsOf(device) {
-		if a.served == 0 {
+		if a.served == 0 || len(a.sessions) == 0 {
 			all += "-"
 		} else {
 			all += a.sessions[len(a.sessions)-1].path()
@@ -77,6 +77,18 @@ func (r twinResult) wantLikeControl(device, moreWills int) {
 	}
 }
 
+// wantSilenceWithin checks the longest time in which no message of a device has arrived, until the horizon.
+func (r twinResult) wantSilenceWithin(device int, limit time.Duration) {
+	r.Helper()
+	last := r.adopted.Devices[device].Begin
+	for _, at := range slices.Sorted(maps.Values(r.adopted.arrivalsOf(device))) {
+		if at < r.adopted.horizon() && at-last > limit {
+			r.Errorf("device %d has been silent from %v to %v, want at most %v", device, last, at, limit)
+		}
+		last = at
+	}
+}
+
 func TestTwinsOutlastGaps(t *testing.T) {
 	var gaps []incident
 	for i := range time.Duration(5) {
@@ -86,6 +98,7 @@ func TestTwinsOutlastGaps(t *testing.T) {
 		for device := range 2 {
 			r.wantPaths(device, "T")
 			r.wantLikeControl(device, 0)
+			r.wantSilenceWithin(device, 2*gaps[0].Length+steadyPublisher.Every) // TCP's backoff can double a gap.
 		}
 	})
 }
@@ -123,12 +136,20 @@ func TestTwinsConnectAfterAHubCrash(t *testing.T) {
 		if got := r.paths(0); got[:4] != "TDDD" {
 			r.Errorf("the meter has used the paths %s", got)
 		}
+		r.wantSilenceWithin(0, sleepingMeter.Every+10*sec)
 	})
 }
 
 func TestTwinsLeaveABlockedTunnel(t *testing.T) {
 	block := incident{Kind: tunnelBlocked, At: minute, Length: 2 * minute}
-	runTwins(t, []deviceSpec{steadyPublisher}, []incident{block}, func(r twinResult) { r.wantPaths(0, "TDT") })
+	runTwins(t, []deviceSpec{steadyPublisher}, []incident{block}, func(r twinResult) {
+		r.wantPaths(0, "TDT")
+		limit := 30 * sec
+		if r.adopted.Split { // Messages at QoS 0 can hide the outage for a minute.
+			limit += minute
+		}
+		r.wantSilenceWithin(0, limit)
+	})
 }
 
 func TestTwinsReconnectOnceForAHubRestart(t *testing.T) {
@@ -140,5 +161,6 @@ func TestTwinsReconnectOnceForAHubRestart(t *testing.T) {
 		}
 		r.wantPaths(0, want)
 		r.wantPaths(1, want)
+		r.wantSilenceWithin(0, restart.Length+2*steadyPublisher.Every+5*sec)
 	})
 }

@@ -33,7 +33,7 @@ func TestDifferential(t *testing.T) {
 const keptScenarios, keptAdoptions = "testdata/scenarios", "testdata/scenarios/adoption"
 
 // runSeeds checks the scenarios of a family. It stores them in dir if KEEP is set.
-func runSeeds[S scenario | adoptionCase, T any](t *testing.T, count uint64, generate func(uint64) *S, dir string, check func(*simulator, *testing.T, *S, string) T) {
+func runSeeds[S scenario | adoptionCase, Run any](t *testing.T, count uint64, generate func(uint64) *S, dir string, check func(*simulator, *testing.T, *S, string) Run) {
 	s, all := newSimulator(t), seeds(t, count)
 	for _, seed := range all {
 		c := generate(seed)
@@ -49,18 +49,29 @@ func runSeeds[S scenario | adoptionCase, T any](t *testing.T, count uint64, gene
 // changes with the generator.
 func TestKeptScenarios(t *testing.T) {
 	s := newSimulator(t)
-	runKept(t, keptScenarios, func(t *testing.T, c *scenario) { s.checkScenario(t, c, replayOf(t)) })
-	runKept(t, keptAdoptions, func(t *testing.T, c *adoptionCase) { s.checkAdoption(t, c, replayOf(t)) })
+	runKept(t, keptScenarios, fleetBounds, s.checkScenario)
+	runKept(t, keptAdoptions, adoptionBounds, s.checkAdoption)
 }
 
-// runKept runs each scenario of a folder as a subtest.
-func runKept[S scenario | adoptionCase](t *testing.T, dir string, check func(t *testing.T, s *S)) {
+// runKept runs each scenario of a folder as a subtest, with its bound if it has one.
+func runKept[S scenario | adoptionCase, Run any](t *testing.T, dir string, bounds map[string]func(*testing.T, Run), check func(*testing.T, *S, string) Run) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if len(files) == 0 {
 		t.Fatal("no scenarios in", dir, err)
 	}
+	for name := range bounds {
+		if !slices.Contains(files, filepath.Join(dir, name+".json")) {
+			t.Errorf("the bound %s has no scenario", name)
+		}
+	}
 	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".json"), func(t *testing.T) { check(t, load[S](t, file)) })
+		name := strings.TrimSuffix(filepath.Base(file), ".json")
+		t.Run(name, func(t *testing.T) {
+			run := check(t, load[S](t, file), replayOf(t))
+			if bound := bounds[name]; bound != nil {
+				bound(t, run)
+			}
+		})
 	}
 }
 

@@ -24,10 +24,13 @@ type stop struct {
 	gateway int
 }
 
-// faultsOf returns the faults that have hit a site or a hub. A change of the settings concerns all sites.
+// faultsOf returns the faults that have hit a site or a hub. A change of the settings counts only if it begins a new
+// epoch, and then for all sites.
 func (t *trial) faultsOf(site int) (all []fault) {
 	for _, f := range t.w.past {
-		if f.site == site || t.isHub(f.site) || f.name == "split-off" || f.name == "set-heartbeat" {
+		switch {
+		case f.name == "reload", f.name == "set-windows":
+		case f.site == site, t.isHub(f.site), f.name == "split-off", f.name == "set-heartbeat":
 			all = append(all, f)
 		}
 	}
