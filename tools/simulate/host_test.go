@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -312,6 +313,28 @@ func (c *tcpConn) result(n int, err error) (int, error) {
 func (c *tcpConn) Close() error {
 	c.closed.Store(true)
 	return c.TCPConn.Close()
+}
+
+// Unacknowledged stands for SIOCOUTQ, which gVisor lacks. A FIN counts as one byte.
+func (c *tcpConn) Unacknowledged() int {
+	queue := field(reflect.ValueOf(c.ep), "sndQueueInfo")
+	mu := field(queue, "sndQueueMu").Interface().(sync.Locker)
+	mu.Lock()
+	bytes := int(field(queue, "SndBufUsed").Elem().Int())
+	mu.Unlock()
+	switch tcp.EndpointState(c.ep.State()) {
+	case tcp.StateFinWait1, tcp.StateClosing, tcp.StateLastAck:
+		bytes++
+	}
+	return bytes
+}
+
+// Health reports whether TCP is retransmitting, and whether the connection has ended.
+func (c *tcpConn) Health() (retransmits, ended bool) {
+	var info tcpip.TCPInfoOption
+	must(c.ep.GetSockOpt(&info))
+	state := tcp.EndpointState(info.State)
+	return info.CcState == tcpip.RTORecovery, c.closed.Load() || state == tcp.StateClose || state == tcp.StateError
 }
 
 func (c *tcpConn) SetLinger(seconds int) error {

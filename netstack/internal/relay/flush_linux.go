@@ -8,6 +8,7 @@ func (e *Socket) Flush() { AwaitDelivery(e.backlog, nil, e.closed) }
 // backlog returns what a reset would discard. Only TCP discards any bytes, and only until the connection has ended.
 func (e *Socket) backlog() (b Backlog) {
 	if e.raw == nil {
+		b, _ = e.reportedBacklog()
 		return b
 	}
 	// These calls fail only for a socket that is closed or is not TCP.

@@ -32,6 +32,27 @@ type Socket struct {
 	err    error
 }
 
+// A reportingConn is a TCP connection without a descriptor, which answers for itself what the kernel would be asked.
+type reportingConn interface {
+	// Unacknowledged returns how many written bytes the other side has not acknowledged.
+	Unacknowledged() int
+	// Health reports whether TCP is retransmitting, and whether the connection has ended.
+	Health() (retransmits, ended bool)
+}
+
+// reportedBacklog returns the backlog of a connection without a descriptor, and whether it is known to have ended.
+func (e *Socket) reportedBacklog() (b Backlog, ended bool) {
+	c, ok := e.Conn.(reportingConn)
+	if !ok {
+		return b, false
+	}
+	b.Retransmits, ended = c.Health()
+	if !ended {
+		b.Bytes = c.Unacknowledged()
+	}
+	return b, ended
+}
+
 // Receive implements [End].
 func (e *Socket) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	if e.raw == nil {
@@ -42,6 +63,9 @@ func (e *Socket) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 		n, err := e.Conn.Read(c.Bytes)
 		if n == 0 && err != nil {
 			memory.Put(c)
+			if err == io.EOF {
+				err = EndOfFile(e)
+			}
 			return nil, 0, err
 		}
 		return c, n, nil // The next Read repeats any error.

@@ -50,9 +50,11 @@ func (e *Socket) tryRead(fd uintptr) bool {
 
 // isDisconnected reports whether the kernel has ended the connection.
 func (e *Socket) isDisconnected() bool {
-	var err error
-	if e.raw != nil {
-		_ = e.raw.Control(func(fd uintptr) { _, err = unix.Getpeername(int(fd)) }) // It fails only after a close.
+	if e.raw == nil {
+		_, ended := e.reportedBacklog()
+		return ended
 	}
+	var err error
+	_ = e.raw.Control(func(fd uintptr) { _, err = unix.Getpeername(int(fd)) }) // It fails only after a close.
 	return err == unix.ENOTCONN
 }
