@@ -148,7 +148,7 @@ simulate: ## Simulate faults with exact replay until Ctrl-C, or SEEDS seeds from
 simulate-exact:
 	@$(MAKE) simulate RUN=.
 
-simulate-new: ## Check the invariants of split mode and adoption on 1,000 new seeds, or on SEEDS of them
+simulate-new: ## Check the safety and recovery of split mode and adoption on 1,000 new seeds, or on SEEDS of them
 	@$(MAKE) simulate RUN=TestDifferential SEED=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ') SEEDS=$(or $(SEEDS),1000)
 
 fuzz: ## Run every fuzz target for FUZZTIME

@@ -15,7 +15,7 @@
 //	SEED, SEEDS  the first seed and the number of seeds
 //	MESSAGES     the deliveries in each cell of the link matrix (default 300)
 //	SITES        the size of the fleet in TestTargetBusyHub (default 300)
-//	KEEP         the name under which TestDifferential stores the scenarios of its seed
+//	KEEP         the name under which TestDifferential stores the scenario of its seed
 //	TRACE        1 prints faults and logs, 2 adds link packets, 3 adds the hosts' packets
 //
 // # What runs
@@ -52,46 +52,51 @@
 // a will is published without a reason, late or never. Only a gateway that stops, or an outage of
 // more than half a heartbeat, may break a connection.
 //
-// # Fleets
+// # Generated scenarios
 //
-// TestDifferential/fleet generates up to three sites and two hubs, with clients and servers of several protocols.
-// It adds faults of links, gateways and servers, changes of settings, a memory limit, upstreams with TLS and
-// identities, and a gateway with the previous wire version. Every failure of it is a bug. Its invariants are:
+// Each seed of TestDifferential gives a scenario in each of three families:
 //
-//   - Bytes arrive once, in order and in time. Only the other host confirms a message.
-//   - What a gateway has acknowledged arrives, unless a listed cause ends the connection.
-//   - A clean close after a goodbye means delivery. A clean stop loses nothing that fits its time.
-//   - A close arrives as a close, and a reset as a reset. Only the other host closes a connection that starts like TLS.
-//   - No connection fails or ends, and so no will is published, without a listed cause. Each end is noticed.
-//   - No server sees more attempts to connect than the clients have made.
-//   - A hub presents only the identity of the client's own site.
-//   - After the last fault, every client is served at its first try, in the configured mode.
+//   - A fleet has up to three sites and two hubs, with clients and servers of several protocols. It has faults of links,
+//     gateways and servers, changes of settings, a memory limit, upstreams with TLS and identities, and a gateway with
+//     the previous wire version.
+//   - An adopted fleet has the same clients and faults at one site, whose hub adopts their servers. It runs in split
+//     or packet mode. MQTT may use TLS, which passes through or ends at either gateway. Some clients abandon their
+//     handshakes, or close behind a backlog while their server writes.
+//   - A case of adoption has devices that keep reconnecting to one broker. The faults are gaps, a blocked or stalled
+//     tunnel, stops and crashes of either gateway, restarts of the broker, and a broker that turns the hub away.
 //
-// The time to recover from a fault is ten round trips, the link time of 10 kB, and 3 s or a quarter of the outage.
-// It ends earlier once later messages have crossed. difftimeline_test.go has the other bounds.
+// The direct path of an adopted site shares its link. Each scenario runs once, and must pass the next two checks.
 //
-// A single site without faults, or with outages and policers, also runs over plain TCP. A session that is unharmed
-// there must have no will and lose no message. If no packet was lost, the test compares the times too.
-// TestKeptScenarios runs the scenarios that have found a fault, or that need one of the invariants' exceptions.
+// # Safety
 //
-// # Adoption
+// Safety has no bound on the time of a delivery, so chance cannot make it fail. Each exception is a sentence of the manual.
 //
-// TestDifferential/adoption generates a site whose devices use an adopted broker, in split and packet mode, with and
-// without TLS. The direct path shares the site's link. The faults are gaps, a blocked or stalled tunnel, stops and
-// crashes of either gateway, restarts of the broker, and a broker that turns the hub away. Each case also runs without
-// gateways, as the control. The invariants are:
+//   - Each host reads exactly the bytes that the other one has written, once and in order, apart from MQTT's pings.
+//     Only the other host can therefore confirm a message.
+//   - The bytes that TCP has acknowledged arrive, unless a gateway or a host has failed or has given the connection up.
+//     A clean stop of split mode is no failure.
+//   - A close arrives as a close, and a reset as a reset. A clean close after a goodbye means delivery. A TLS host sees
+//     a FIN without a close_notify only if its peer has closed.
+//   - A gateway refuses or ends a connection only after a failure, or to move an adopted device to its other path.
+//   - A client's connections reach the server in order, and no abandoned attempt displaces a session. A server that is
+//     not adopted sees no more attempts than the clients have made.
+//   - A server sees only the address and the identity that belong to its client.
+//   - A gateway keeps no connection that its hosts have ended. It stops within the time that the manual states, and leaves
+//     no open socket and no goroutine.
 //
-//   - A message that arrives in the control arrives with gateways too, unless it is due during a stated silence.
-//   - Each will has a listed event of its own. A gap resets no connection.
-//   - An attempt to connect succeeds if either path works, unless the device is too impatient or has sent more than a
-//     greeting. Its next attempt then succeeds.
-//   - Nothing arrives more often than it was sent, and no abandoned attempt displaces a session.
-//   - A TLS host sees a FIN without a close_notify only if its peer has closed.
-//   - A device uses the direct path only for a cause, and is back in the tunnel in the end.
+// # Recovery
 //
-// adoptbounds_test.go and adoptsilence_test.go state the times, and adoptwill_test.go lists the events. The tests
-// named TestTwins check the exact paths and wills of chosen cases. Those named TestAdopt cover a gateway that cannot
-// dial directly, such as a slim build whose firewall blocks the reflector's port.
+// Within 15 minutes of the last fault or session, every client is served again, and each host that only listens
+// has learnt that its connection has ended. In a case of adoption, every device also returns to the tunnel in the end.
+//
+// # Kept scenarios
+//
+// TestKeptScenarios runs the stored scenarios that have found a fault, or that need an exception of the two checks.
+// If the fault only cost time, an attempt or a will, the scenario has a bound of its own in keptbounds_test.go.
+//
+// The tests named TestTwins check the exact paths, wills and silences of chosen cases of adoption, beside a run without
+// gateways. Those named TestAdopt cover a gateway that cannot dial directly, such as a slim build whose firewall blocks
+// the reflector's port.
 //
 // # Bills
 //
@@ -115,5 +120,5 @@
 // overlay build. Functions started by [time.AfterFunc] are not affected by sigstop or clock-jump.
 // gVisor's TCP does not delay ACKs, so outside the months the baseline sends more bytes than Linux
 // would. There is no TUN interface, guest or connection tracking at a site, and the tunnel uses IPv4.
-// The link of an adopted site loses no packets by chance.
+// In a case of adoption, the link loses no packets by chance.
 package simulate

@@ -22,10 +22,10 @@ var fleetBounds = map[string]func(*testing.T, *trial){
 	"window-beyond-the-share":             deliversWithin(10 * sec), // The gateway dropped segments inside its window for 21 s.
 
 	// A stall counted as a round trip, and delayed each later repair by seconds.
-	"slow-repair-1": answersWithin(3 * sec),
-	"slow-repair-2": answersWithin(3 * sec),
-	"slow-repair-3": answersWithin(3 * sec),
-	"slow-repair-4": answersWithin(3 * sec),
+	"slow-repair-1": answersWithin(2 * sec),
+	"slow-repair-2": answersWithin(2 * sec),
+	"slow-repair-3": answersWithin(2 * sec),
+	"slow-repair-4": answersWithin(2 * sec),
 
 	"frozen-client-without-keepalive": noticesDeathWithin(90 * sec), // The hub's pings kept the connection for 3 minutes.
 	"ping-to-dead-server":             noticesDeathWithin(70 * sec), // A ping restarted the wait, which then took 87 s.
