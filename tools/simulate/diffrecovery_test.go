@@ -71,12 +71,16 @@ func (c *actor) checkUp() {
 	}
 }
 
-// uninformedServer returns a server's party that still runs although it must learn of its client's end, or nil.
+// uninformedServer returns a server's party that has yet to get its client's last bytes or to learn of its end, or nil.
 func (t *trial) uninformedServer() *party {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, a := range t.attempts {
-		if p := a.parties[serverRole]; p.isRunning() && p.mustLearnOfEnd() {
+		p := a.parties[serverRole]
+		if p.endedAt != 0 {
+			continue
+		}
+		if owed, _ := p.peer().undelivered(); owed != nil && !p.mayMiss() || p.isRunning() && p.mustLearnOfEnd() {
 			return p
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // These are the promises of safety, beside wrongMessage, lost and broken. No check of them has a bound on time.
-// Each exception is a sentence of docs/split.md, docs/routing.md or docs/hubs.md.
+// Each exception is a sentence of the manual, mostly of docs/split.md and docs/routing.md.
 const (
 	falseRefusal    promise = "connecting is refused without a cause"
 	falseClose      promise = "a clean close without delivery"
@@ -85,27 +85,29 @@ func keepsOrder(first, second *attempt) bool {
 
 // checkDelivery checks that the other host gets the bytes of a party that its TCP has seen acknowledged.
 func (p *party) checkDelivery() {
-	if p.conn == nil {
+	first, acknowledged := p.undelivered()
+	to := p.peer()
+	if first == nil || to.conn != nil && to.progress.hasLeftUnread(to.conn, acknowledged) {
 		return
 	}
-	var last *event // last is the last pdu that was acknowledged.
-	var acknowledged, arrived int
+	if !to.mayMiss() {
+		p.w.find(lost, "%d bytes were acknowledged, but %v", acknowledged, first)
+	}
+}
+
+// undelivered returns the first acknowledged pdu of the party that has not arrived, or nil, and the bytes of all
+// acknowledged ones.
+func (p *party) undelivered() (first *event, acknowledged int) {
 	for _, e := range p.pdus() {
 		if e.writtenAt == 0 || e.offset > p.progress.acknowledgedBy(never) {
 			break
 		}
-		last, acknowledged = e, acknowledged+e.size
-		if e.ended != 0 {
-			arrived += e.size
+		acknowledged += e.size
+		if e.ended == 0 && first == nil {
+			first = e
 		}
 	}
-	to := p.peer()
-	if arrived == acknowledged || to.conn != nil && to.progress.hasLeftUnread(to.conn, acknowledged) {
-		return
-	}
-	if !to.mayMiss() {
-		p.w.find(lost, "%d of %d acknowledged bytes have arrived: %v", arrived, acknowledged, last)
-	}
+	return first, acknowledged
 }
 
 // pdus returns the events of what the party has sent, in order.
@@ -132,7 +134,7 @@ func (p *party) mayMiss() bool {
 
 // hasLeft reports whether the party has stopped reading by its own decision, or by that of its TCP.
 func (p *party) hasLeft() bool {
-	return p.why == "" && !p.hasOutlasted || p.waitedSince != 0 || hasTCPGivenUp(p.err)
+	return p.endedAt != 0 && p.why == "" && !p.hasOutlasted || p.waitedSince != 0 || hasTCPGivenUp(p.err)
 }
 
 // isHelloAbandoned reports whether the client has given the attempt up before the welcome. If it has sent no more than
@@ -207,7 +209,8 @@ func (p *party) mayMissFIN() bool {
 	mayLookLikeAStop := len(p.OldWire) > 0 && p.carriesTLS() && slices.ContainsFunc(p.attempts, func(earlier *attempt) bool {
 		return earlier.serial < p.serial && earlier.addrs == p.addrs // Reused ports cause a flush.
 	})
-	return isLost || hasGivenUp || mayLookLikeAStop || p.mayChangePath()
+	isInsideRecord := p.isDecrypted() && slices.ContainsFunc(other.pdus(), func(e *event) bool { return e.writtenAt == 0 })
+	return isLost || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath()
 }
 
 // checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
