@@ -10,11 +10,11 @@
 //  1. [Hub.Assign] gives a [Site] a grant for each address of its entries. The site's settings list the same.
 //  2. The inbound path admits the packets that a grant covers. If the server is at one of the hub's own addresses and
 //     has no certificate, they go to the host as they are. Otherwise [Hub.Divert] takes them into a TCP/IP stack.
+//     A stream of split mode needs no stack, and goes to [Hub.RelayStream].
 //  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs
 //     no forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure
 //     and uses the direct path.
-//  4. With a certificate, a [tlsterm.StandIn] decrypts in between, or signs for a site that does. A stream of split
-//     mode then needs no stack, and goes to [Hub.RelayStream].
+//  4. With a certificate, a [tlsterm.StandIn] decrypts in between, or signs for a site that does.
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
 //

@@ -353,6 +353,18 @@ func TestPacketsToTheHubItselfPassAsTheyAre(t *testing.T) {
 	}
 }
 
+// A stack in between would go on answering for a server that has died.
+func TestStreamToAnotherHostBypassesTheStack(t *testing.T) {
+	own := netip.MustParseAddrPort("192.0.2.2:1883")
+	r := newIdleRig(t, &config.Config{TUN: new(config.TUN)})
+	r.adopt(0, broker.String(), own.String())
+	for server, want := range map[netip.AddrPort]bool{broker: true, own: false} {
+		if got := r.TakesStream(netip.AddrPortFrom(device, 40000), server); got != want {
+			t.Errorf("the hub relays a stream to %v itself: %v", server, got)
+		}
+	}
+}
+
 func TestRelayDialsOnceAndEndsWithTheGrant(t *testing.T) {
 	r := newRig(t, new(config.Config))
 	r.adopt(0, broker.String())

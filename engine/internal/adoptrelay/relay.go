@@ -115,10 +115,11 @@ type Stream interface {
 	Watch(net.Conn) net.Conn
 }
 
-// TakesStream reports whether the hub relays a client's stream to a server itself, because it has that server's key.
+// TakesStream reports whether the hub relays a client's stream to a server itself. The stream then follows the state of
+// the server's own connection, which a stack in between would hide.
 func (h *Hub) TakesStream(client, server netip.AddrPort) bool {
 	g := h.grantFor(client, server)
-	return g != nil && !g.hasEnded() && g.target.Load().standIn != nil
+	return g != nil && !g.hasEnded() && g.target.Load().isRelayed
 }
 
 // RelayStream relays a stream that TakesStream has accepted, until it ends.
