@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/reflector"
+	"sheaf/internal/base/system"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -24,7 +25,7 @@ func (g *Gateway) newReflector() *reflector.Reflector {
 		return nil
 	}
 	return reflector.New(reflector.Config{
-		Port: config.ReflectorPort, Log: g.log,
+		Port: config.ReflectorPort, Log: g.log, HasDescriptors: system.HasDescriptors,
 		Write: func(packets [][]byte) { _ = g.local.write(packets) }, // The port fails only when it is closed.
 		Listen: func(at netip.AddrPort) (net.Listener, error) {
 			listener := net.ListenConfig{KeepAlive: -1}

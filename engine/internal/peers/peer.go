@@ -148,9 +148,10 @@ func (p *Peer) Fault() error {
 	return nil
 }
 
-// Probe blocks while the peer's connection or one of its lanes is stuck.
+// Probe blocks while the peer's connection, its split connections or one of its lanes is stuck.
 func (p *Peer) Probe() {
 	p.Tunnel.Status()
+	p.Split.Health()
 	for _, l := range p.Lanes {
 		l.Probe()
 	}

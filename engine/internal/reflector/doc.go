@@ -12,7 +12,7 @@
 // foreign address, the gateway connects a socket to a new alias.
 //
 // The firewall must accept the listening port from the interface. The reflector tests that with SYNs of its own, and
-// takes no client while they get no answer.
+// takes no client while they get no answer, or while the process is short of file descriptors.
 //
 // # Limitations
 //

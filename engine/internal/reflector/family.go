@@ -10,6 +10,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/internal/base/system"
 	"sheaf/internal/base/tcpsegment"
 	"sheaf/netstack"
 )
@@ -58,7 +59,7 @@ func (r *Reflector) Open(e Endpoint) error {
 // CanAccept reports whether the clients of a server can be given to the kernel. The reflector may be nil.
 func (r *Reflector) CanAccept(server netip.Addr) bool {
 	f := r.familyOf(server)
-	return f != nil && !f.isBlocked.Load()
+	return f != nil && !f.isBlocked.Load() && r.hasDescriptors()
 }
 
 // IsBlocked reports whether the firewall keeps the clients of a server from the listener. The reflector may be nil.
@@ -71,6 +72,9 @@ func (r *Reflector) IsBlocked(server netip.Addr) bool {
 func (r *Reflector) accept(f *family) {
 	for r.ctx.Err() == nil {
 		c, err := f.listener.Accept()
+		if system.LacksDescriptors(err) {
+			r.turnAway(f)
+		}
 		if err != nil {
 			r.sleep(acceptPause)
 			continue

@@ -39,7 +39,8 @@ type flow struct {
 	inward, outward closing
 	isReset         bool
 	lastSeen        time.Time
-	isn             uint32
+	// isn and kernelISN are the initial sequence numbers of a client and of the listener.
+	isn, kernelISN uint32
 	// abandon ends the request of a client that has given up. It is nil unless the flow is a request.
 	abandon context.CancelFunc
 	// accepted passes the socket to the request.

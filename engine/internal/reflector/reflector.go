@@ -45,6 +45,8 @@ type Config struct {
 	// Listen and Dial open the host's sockets.
 	Listen func(netip.AddrPort) (net.Listener, error)
 	Dial   func(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error)
+	// HasDescriptors reports whether the process can open n further sockets.
+	HasDescriptors func(n int) bool
 }
 
 // Sockets turns the host's connections into streams, within a limit on their memory.
@@ -71,6 +73,9 @@ type Reflector struct {
 	sweptAt time.Time
 	// pending counts the requests that have not been answered.
 	pending int
+	// isStarved is set if the file descriptors were short at countedAt.
+	isStarved bool
+	countedAt time.Time
 	// emptied is closed when the last flow has gone. It is nil unless Close waits for that.
 	emptied chan struct{}
 }
@@ -192,6 +197,9 @@ func (r *Reflector) turnOutward(h *ip.Header, socket netip.AddrPort, alias uint1
 	}
 	if f.state <= flowAccepting && !r.followAnswer(f, flags) || segment == nil {
 		return nil, false
+	}
+	if flags.Contains(header.TCPFlagSyn) {
+		f.kernelISN = segment.SequenceNumber()
 	}
 	f.lastSeen = time.Now()
 	follow(segment, &f.outward, &f.inward)

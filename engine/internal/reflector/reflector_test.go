@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,7 +93,9 @@ type testHost struct {
 	alias    netip.AddrPort
 	reserved int
 	isFull   bool
-	dial     func(alias netip.AddrPort) error
+	// spare is the number of file descriptors that are left, unless it is nil.
+	spare *int
+	dial  func(alias netip.AddrPort) error
 }
 
 func runHost(t *testing.T, a addresses, test func(*testHost)) {
@@ -100,7 +103,8 @@ func runHost(t *testing.T, a addresses, test func(*testHost)) {
 		h := &testHost{addresses: a, t: t, requests: make(chan netstack.Request, 2*maxPending), accepted: make(chan net.Conn, 1), closed: make(chan struct{})}
 		h.Reflector = New(Config{
 			Port: 4749, Write: h.write, Log: slog.New(slog.DiscardHandler),
-			Listen: func(netip.AddrPort) (net.Listener, error) { return listener{h}, nil },
+			HasDescriptors: h.hasDescriptors,
+			Listen:         func(netip.AddrPort) (net.Listener, error) { return listener{h}, nil },
 			Dial: func(_ context.Context, _ netip.Addr, alias netip.AddrPort) (net.Conn, error) {
 				return nil, h.dial(alias)
 			},
@@ -120,6 +124,9 @@ type listener struct{ *testHost }
 func (l listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
+		if !l.hasDescriptors(1) {
+			return nil, syscall.EMFILE
+		}
 		return c, nil
 	case <-l.closed:
 		return nil, net.ErrClosed

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"sheaf/engine/internal/reflector"
+	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
 
@@ -25,7 +26,7 @@ func (k kernelStack) Splice(a, b netstack.Stream) { k.relay.SpliceStreams(a, b) 
 // Dial implements hostStack. A connection that the kernel cannot make is left to packet mode, like one without memory.
 func (k kernelStack) Dial(ctx context.Context, source, server netip.AddrPort) (netstack.Stream, error) {
 	stream, err := k.Side.Dial(ctx, source, server)
-	if errors.Is(err, reflector.ErrNoAddress) {
+	if errors.Is(err, reflector.ErrNoAddress) || system.LacksDescriptors(err) {
 		err = errors.Join(err, netstack.ErrFull)
 	}
 	return stream, err

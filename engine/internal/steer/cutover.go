@@ -200,7 +200,7 @@ func (s *Site) prompt(v *server) {
 
 // steer gives the host the rules of the applied plan. After a failure, the selector falls back.
 func (s *Site) steer(v *server, allOwn bool) {
-	err := s.cfg.Steer(v.address, v.applied.Sources, allOwn)
+	err := s.setRules(v.address, v.applied.Sources, allOwn)
 	switch {
 	case err == nil:
 	case v.phase.carries():

@@ -20,9 +20,11 @@
 //
 // plan.go lists the servers and subnets that a site cannot adopt, and their path is left alone. A subnet is also given
 // back for a while (stranding.go) if the firewall drops its packets (arrivals.go) or the replies (handshakes.go).
+// All are given back while the gateway is stuck (watchdog.go).
 //
 // # Limitations
 //
+//   - A process that is frozen as a whole keeps its rules.
 //   - If the kernel does not track connections, another host's direct connection is reset only when that host next sends.
 //   - A gateway that is killed resets nothing. Its next start does that.
 package steer

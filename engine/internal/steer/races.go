@@ -3,8 +3,10 @@ package steer
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"sheaf/engine/internal/pathrace"
+	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
 
@@ -21,6 +23,15 @@ func (s *Site) newRaces(v *server) *pathrace.Server {
 	}
 	cfg.Clock, cfg.Log, cfg.OnAccept, cfg.OnChange = s.now, s.cfg.Log.With("server", v.address), v.answer, s.Wake
 	cfg.Link = func() pathrace.Link { return s.link().Link }
+	dialDirect := cfg.DialDirect
+	cfg.DialDirect = func(ctx context.Context) (netstack.Stream, error) {
+		stream, err := dialDirect(ctx)
+		if system.LacksDescriptors(err) {
+			v.starvedAt.Store(int64(s.now()))
+			s.Wake()
+		}
+		return stream, err
+	}
 	return pathrace.New(cfg)
 }
 
@@ -74,9 +85,13 @@ func (s *Site) promptLegs() {
 	}
 }
 
-// checkCrowding gives a server back to the host if a device needs the direct path, and the gateway has no memory to
-// take it there. The caller holds mu.
-func (s *Site) checkCrowding(v *server) {
+// checkResources gives a server back to the host if a device needs the direct path, and the gateway has no file
+// descriptor or no memory to take it there. The caller holds mu.
+func (s *Site) checkResources(v *server) {
+	if time.Duration(v.starvedAt.Load()) > v.selector.entered {
+		v.hostFault = "the site's gateway has no file descriptors left"
+		return
+	}
 	v.mu.Lock()
 	crowdedAt := v.crowdedAt
 	v.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -25,8 +26,13 @@ func (s *testSite) enablePaths() {
 			DialTunnel: func(context.Context, netip.AddrPort, bool) (pathrace.TunnelLeg, error) {
 				return nil, netstack.ErrNoAnswer
 			},
-			DialDirect: func(context.Context) (netstack.Stream, error) { return new(greeter), nil },
-			Splice:     func(a, b netstack.Stream) { b.Close() }, SearchHub: func() {},
+			DialDirect: func(context.Context) (netstack.Stream, error) {
+				if s.isStarved.Load() {
+					return nil, syscall.EMFILE
+				}
+				return new(greeter), nil
+			},
+			Splice: func(a, b netstack.Stream) { b.Close() }, SearchHub: func() {},
 		}, true
 	}
 	s.Configure(newSurvey(broker))
@@ -130,6 +136,22 @@ func TestFullSiteStrandsNoDevice(t *testing.T) {
 		s.want(sec, "R101>192.0.2.2 R501>10.1.0.10")
 		s.send(device, syn, 200, 0, ToHub)
 		s.want(sec, "R201>192.0.2.2 R0>10.1.0.10 rules:0")
+	})
+}
+
+func TestSiteWithoutDescriptorsStrandsNoDevice(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		s.isStarved.Store(true)
+		s.send(device, syn, 100, 0, ToStack)
+		s.want(time.Minute, "") // The tunnel needs no descriptor.
+		s.setDown(true)
+		s.Serve(s.t.Context(), request{})
+		s.want(sec, "R101>192.0.2.2 R0>10.1.0.10 rules:0")
+		s.setDown(false)
+		s.want(sec, "")
+		s.wantProblem("no file descriptors")
+		s.want(minHoldDown+sec, "rules:2 rules:2")
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -31,6 +32,8 @@ type server struct {
 	address netip.AddrPort
 	// races is nil unless the gateway can end the connections, and choose the path for each.
 	races *pathrace.Server
+	// starvedAt is when a direct connection last failed for lack of file descriptors.
+	starvedAt atomic.Int64
 
 	// The site's lock guards this group.
 	plan     Plan

@@ -104,6 +104,9 @@ type Site struct {
 	// answered is when the hub last answered a ping, and pinging is set while one runs.
 	answered atomic.Int64
 	pinging  atomic.Bool
+	health   atomicHealth
+	// rulesMu serialises the calls of Config.Steer by the steps and the watchdog.
+	rulesMu sync.Mutex
 
 	// mu serialises the steps. It is taken before the lock of the outbound path, which is taken before a server's.
 	mu sync.Mutex
@@ -160,7 +163,7 @@ func (s *Site) Configure(survey Survey) {
 func (s *Site) replan() {
 	survey := s.survey
 	survey.Blocked = func(subnet netip.Prefix, server netip.AddrPort) error {
-		return cmp.Or(s.survey.Blocked(subnet, server), s.whyStranded(subnet, server))
+		return cmp.Or(s.whyStuck(), s.survey.Blocked(subnet, server), s.whyStranded(subnet, server))
 	}
 	now, plans, servers := s.now(), survey.plans(s.remote), map[netip.AddrPort]*server{}
 	for address, v := range *s.servers.Load() {
@@ -235,6 +238,13 @@ func (s *Site) Close() {
 func (s *Site) Run(ctx context.Context) {
 	defer s.pings.Wait()
 	defer s.Close()
+	if s.cfg.Probe != nil {
+		var watchdog sync.WaitGroup
+		ended := make(chan struct{})
+		watchdog.Go(func() { s.runWatchdog(ended) })
+		defer watchdog.Wait()
+		defer close(ended)
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for done := ctx.Done(); ; {
@@ -266,6 +276,7 @@ func (s *Site) step() (deadline time.Duration) {
 	if len(*s.servers.Load()) == 0 {
 		return never
 	}
+	s.followHealth()
 	link := s.link()
 	if remote := cmp.Or(link.Remote, s.remote); remote != s.remote || s.now() >= s.replanAt {
 		s.remote = remote
@@ -363,7 +374,7 @@ func (s *Site) observe(v *server, link *Link) observation {
 		v.hostFault = fmt.Sprintf("a NAT rule changes the devices' address to %v, which the hub does not accept", foreign)
 	}
 	if s.terminates(v) { // The races deal with the tunnel's failures, so the rules stay.
-		s.checkCrowding(v)
+		s.checkResources(v)
 		o = observation{served: o.served}
 	}
 	o.hostFault = v.hostFault != ""

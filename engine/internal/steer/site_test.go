@@ -41,6 +41,9 @@ type testSite struct {
 	lacksCtnetlink bool
 	isBlocked      atomic.Bool
 	isFull         atomic.Bool
+	isStarved      atomic.Bool
+	// stall is open while the gateway is stuck.
+	stall chan struct{}
 }
 
 func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
@@ -66,7 +69,7 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 			Untranslate: func(hostconns.Conn) error { return map[bool]error{true: errors.ErrUnsupported}[s.lacksCtnetlink] },
 			Link:        s.currentLink, Ping: func(context.Context) error { return nil },
 			ToClient: s.notePacket, Reset: s.noteReset,
-			Probe:     func() {},
+			Probe: s.probe, ToHost: s.notePacket,
 			OnProblem: func() {}, OnDirect: func(netip.AddrPort) {},
 		})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -125,6 +128,7 @@ func (s *testSite) currentLink() Link {
 
 // noteReset passes the client's reset back to the site, as the gateway does.
 func (s *testSite) noteReset(c conntrack.Conn) {
+	s.probe()
 	s.note("R%d>%v R%d>%v", c.RemoteExpects, c.Remote.Addr(), c.LocalExpects, c.Local.Addr())
 	s.Route(s.now(), parsed(c.Local, header.TCPFlagRst, c.RemoteExpects, 0))
 }
