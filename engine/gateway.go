@@ -67,14 +67,15 @@ type Gateway struct {
 	names  *namewatch.Watcher
 	bypass *bypass.Pacer
 
-	split     *split.Proxy
-	reflector *reflector.Reflector // reflector is nil unless the slim build has a TUN interface.
-	resets    *conntrack.Pacer[*peers.Peer]
-	protocols *parsers.Registry
-	bindings  atomic.Pointer[[]string] // bindings is the protocols key in effect.
-	site      *settings.Site           // site is nil without settings_from.
-	steering  *steering
-	bridge    *bridge.Server // bridge is nil unless the gateway has a configuration file, and uses the host's network.
+	split      *split.Proxy
+	reflector  *reflector.Reflector // reflector is nil unless the slim build has a TUN interface.
+	reflection reflection
+	resets     *conntrack.Pacer[*peers.Peer]
+	protocols  *parsers.Registry
+	bindings   atomic.Pointer[[]string] // bindings is the protocols key in effect.
+	site       *settings.Site           // site is nil without settings_from.
+	steering   *steering
+	bridge     *bridge.Server // bridge is nil unless the gateway has a configuration file, and uses the host's network.
 	// firewallFault is nil until SetFirewallFault is called.
 	firewallFault atomic.Pointer[string]
 	// timing holds the delays that a reload or the hub has set.

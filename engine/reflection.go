@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"sheaf/engine/config"
@@ -24,6 +25,7 @@ func (g *Gateway) newReflector() *reflector.Reflector {
 	if netstack.HasStack || g.cfg.TUN == nil || g.local.main != nil {
 		return nil
 	}
+	g.reflection.neighbours = neighbourAddresses(g.key.Fingerprint())
 	return reflector.New(reflector.Config{
 		Port: config.ReflectorPort, Log: g.log, HasDescriptors: system.HasDescriptors,
 		Write: func(packets [][]byte) { _ = g.local.write(packets) }, // The port fails only when it is closed.
@@ -39,25 +41,78 @@ func (g *Gateway) newReflector() *reflector.Reflector {
 	})
 }
 
-// openReflector opens the reflector for each IP version of the TUN interface. It does nothing before that exists.
+// A reflection records for which IP versions the reflector is needed and has been opened.
+type reflection struct {
+	// neighbours does not follow a change of the gateway's key.
+	neighbours [2]netip.Addr
+
+	mu sync.Mutex // mu guards the fields below.
+	// subnets has the prefixes whose hosts use the tunnel, and opened the neighbour addresses that have been tried.
+	subnets []netip.Prefix
+	opened  []netip.Addr
+}
+
+// reflectSubnets makes the reflector serve the IP versions of a configuration's subnets.
+func (g *Gateway) reflectSubnets(cfg *Config) {
+	if g.reflector == nil {
+		return
+	}
+	g.reflection.mu.Lock()
+	g.reflection.subnets = tunnelledSubnets(cfg)
+	g.reflection.mu.Unlock()
+	if g.split.HasStarted() {
+		g.openReflector()
+	}
+}
+
+// tunnelledSubnets returns the peers' subnets, and the site's own whose connections to adopted servers use the tunnel.
+func tunnelledSubnets(cfg *Config) []netip.Prefix {
+	subnets := slices.Clone(cfg.AdoptedFrom)
+	for i := range cfg.Peers {
+		subnets = append(subnets, config.List(cfg.Peers[i].Allowed)...)
+	}
+	return subnets
+}
+
+// openReflector opens the reflector for each IP version that still needs that. It does nothing before the TUN
+// interface exists.
 func (g *Gateway) openReflector() {
 	if g.reflector == nil || g.local.tun == nil {
 		return
 	}
+	g.reflection.mu.Lock()
+	defer g.reflection.mu.Unlock()
 	addresses := config.List(g.cfg.TUN.Address)
-	for _, neighbour := range neighbourAddresses(g.key.Fingerprint()) {
-		i := slices.IndexFunc(addresses, func(own netip.Prefix) bool { return own.Addr().Is4() == neighbour.Is4() })
-		if i < 0 {
+	for _, e := range reflectorEndpoints(g.reflection.neighbours, addresses, g.reflection.subnets) {
+		if slices.Contains(g.reflection.opened, e.Neighbour) {
 			continue
 		}
-		err := g.local.tun.AddNeighbour(neighbour)
+		g.reflection.opened = append(g.reflection.opened, e.Neighbour)
+		err := g.local.tun.AddNeighbour(e.Neighbour)
+		if err == nil && !slices.ContainsFunc(addresses, func(p netip.Prefix) bool { return p.Addr() == e.Own }) {
+			err = g.local.tun.AddLocalAddress(e.Own)
+		}
 		if err == nil {
-			err = g.reflector.Open(reflector.Endpoint{Own: addresses[i].Addr(), Neighbour: neighbour})
+			err = g.reflector.Open(e)
 		}
 		if err != nil {
 			g.log.Warn("cannot end the clients' connections, so they use packet mode", "err", err)
 		}
 	}
+}
+
+// reflectorEndpoints returns an endpoint for each IP version of the interface's addresses and the subnets. If the
+// interface has no address of a version, the listener gets the one after the neighbour's.
+func reflectorEndpoints(neighbours [2]netip.Addr, addresses, subnets []netip.Prefix) (all []reflector.Endpoint) {
+	for _, neighbour := range neighbours {
+		hasVersion := func(p netip.Prefix) bool { return p.Addr().Is4() == neighbour.Is4() }
+		if i := slices.IndexFunc(addresses, hasVersion); i >= 0 {
+			all = append(all, reflector.Endpoint{Own: addresses[i].Addr(), Neighbour: neighbour})
+		} else if slices.ContainsFunc(subnets, hasVersion) {
+			all = append(all, reflector.Endpoint{Own: neighbour.Next(), Neighbour: neighbour})
+		}
+	}
+	return all
 }
 
 // neighbourAddresses returns an IPv4 and an IPv6 address that no host has. They depend on the key, so that several

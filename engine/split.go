@@ -70,6 +70,7 @@ func (g *Gateway) configureSplit(cfg *Config, ports split.Ports) error {
 	if err := g.split.Configure(options); err != nil {
 		return fmt.Errorf("[split]: %w", err)
 	}
+	g.reflectSubnets(cfg)
 	for _, p := range g.peers.All() {
 		p.RenewSplit()
 	}

@@ -10,3 +10,12 @@ var shared = netip.MustParsePrefix("100.64.0.0/10")
 func IsPublic(a netip.Addr) bool {
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a.Unmap())
 }
+
+// MapRange returns a private range in which a hub can give a site's subnet another prefix. It serves as an example in
+// advice, and holds 256 IPv4 subnets of the usual size.
+func MapRange(subnet netip.Prefix) netip.Prefix {
+	if subnet.Addr().Is4() {
+		return netip.MustParsePrefix("10.128.0.0/16")
+	}
+	return netip.MustParsePrefix("fd73:6865::/32")
+}

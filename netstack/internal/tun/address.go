@@ -5,8 +5,10 @@ package tun
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
+	"os"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -63,11 +65,44 @@ func (t *Interface) subnet(a netip.Prefix) route {
 	return r
 }
 
-func (t *Interface) addAddress(a netip.Prefix) error {
+// AddLocalAddress gives the interface an address for sockets that bind to it. The host does not prefer it as the source
+// of other connections. [Interface.Keep] restores it.
+func (t *Interface) AddLocalAddress(a netip.Addr) error {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
+	}
+	if err := t.addLocalAddress(a); err != nil {
+		return err
+	}
+	t.locals = append(t.locals, a)
+	return nil
+}
+
+// addLocalAddress limits an IPv4 address to the host, and deprecates an IPv6 address (RFC 6724 section 5, rule 3).
+func (t *Interface) addLocalAddress(a netip.Addr) error {
+	p := netip.PrefixFrom(a, a.BitLen())
+	address := netlinkAddress(p)
+	if a.Is4() {
+		address.Scope = unix.RT_SCOPE_HOST
+	} else {
+		address.ValidLft, address.PreferedLft = math.MaxInt32, 0
+	}
+	return t.putAddress(p, address)
+}
+
+func (t *Interface) addAddress(a netip.Prefix) error { return t.putAddress(a, netlinkAddress(a)) }
+
+func netlinkAddress(a netip.Prefix) *netlink.Addr {
 	address := &netlink.Addr{IPNet: &net.IPNet{IP: a.Addr().AsSlice(), Mask: net.CIDRMask(a.Bits(), a.Addr().BitLen())}}
 	if a.Addr().Is6() {
 		address.Flags = unix.IFA_F_NODAD // The link has no other host, so the address is usable at once.
 	}
+	return address
+}
+
+func (t *Interface) putAddress(a netip.Prefix, address *netlink.Addr) error {
 	err := t.handle.AddrAdd(t.link, address)
 	switch {
 	case err == nil:

@@ -255,6 +255,11 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 			subnets = append(subnets, t.subnet(a))
 		}
 	}
+	for _, a := range t.locals {
+		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IP.Equal(a.AsSlice()) }) {
+			faults = append(faults, Fault{What: fmt.Sprintf("address %s is missing", a), repair: func() error { return t.addLocalAddress(a) }})
+		}
+	}
 	if t.exempt.err != nil {
 		faults = append(faults, Fault{What: t.exempt.err.Error()})
 	}

@@ -55,14 +55,16 @@ type Interface struct {
 	routes  map[netip.Prefix]routeState
 	// neighbours holds the routes of AddNeighbour.
 	neighbours []route
-	held       map[netip.Prefix]bool // The prefixes given to Refuse keep a fallback route even if they are not added.
-	kernel     *routeSocket
-	host       hostRoutes
-	exempt     exemptions
-	bypass     bypass
-	closed     bool
-	steered    map[netip.AddrPort]steered
-	steers     map[int]bool // steers marks the address families in which CanSteer has succeeded.
+	// locals holds the addresses of AddLocalAddress.
+	locals  []netip.Addr
+	held    map[netip.Prefix]bool // The prefixes given to Refuse keep a fallback route even if they are not added.
+	kernel  *routeSocket
+	host    hostRoutes
+	exempt  exemptions
+	bypass  bypass
+	closed  bool
+	steered map[netip.AddrPort]steered
+	steers  map[int]bool // steers marks the address families in which CanSteer has succeeded.
 	// steeringRoutes holds the routes of the steering table. It is nil until a server has been steered.
 	steeringRoutes map[netip.Prefix]route
 

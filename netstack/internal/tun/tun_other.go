@@ -26,6 +26,7 @@ type linuxDevice interface {
 	Write(packets [][]byte) error
 	AddRoute(netip.Prefix) error
 	AddNeighbour(netip.Addr) error
+	AddLocalAddress(netip.Addr) error
 	SetInstalled(p netip.Prefix, installed bool) error
 	DelRoute(netip.Prefix) error
 	Select(wanted func(netip.Prefix) bool) error

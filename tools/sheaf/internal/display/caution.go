@@ -1,6 +1,12 @@
 package display
 
-import "time"
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"sheaf/internal/base/addrscope"
+)
 
 // ConfirmWindowCaution returns the sentences that accompany a long confirm_window, or nil for a short
 // one. Telegraf and the Go clients of Redis and JetStream wait 5 s for a reply.
@@ -12,4 +18,13 @@ func ConfirmWindowCaution(window time.Duration) []string {
 		"With a confirm_window of 5 s or more, common clients time out, and then repeat or lose messages.",
 		"Store and forward gets about the same bill safely; see docs/store-and-forward.md.",
 	}
+}
+
+// PublicSubnetCaution returns the line that accompanies a site's subnet, as the hub sees it, or "" for a private one.
+func PublicSubnetCaution(atHub netip.Prefix) string {
+	if !addrscope.IsPublic(atHub.Addr()) {
+		return ""
+	}
+	return fmt.Sprintf("Devices in %v can now reach this host only through the tunnel, unless the site has NAT. "+
+		"To keep their direct path, use --map %v instead.\n", atHub, addrscope.MapRange(atHub))
 }

@@ -6,19 +6,44 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/base/addrscope"
 	"sheaf/internal/base/brokercert"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/display"
 )
 
 // checkAdoption examines the paths to adopted servers, at this site and at this hub's sites.
 func (d *doctor) checkAdoption(ctx context.Context) {
 	d.checkSteering(ctx)
 	d.checkSiteFirewalls()
+	d.checkDirectReplies()
+}
+
+// checkDirectReplies warns of the sites' public subnets that have no map. This host routes its packets for them into the
+// tunnel, so an adopted server here cannot answer their direct connections.
+func (d *doctor) checkDirectReplies() {
+	servers := d.adoptedOnHost()
+	for i := range d.cfg.Peers {
+		p := &d.cfg.Peers[i]
+		for _, subnet := range config.List(p.Allowed) {
+			j := slices.IndexFunc(servers, func(s netip.AddrPort) bool { return s.Addr().Is4() == subnet.Addr().Is4() })
+			isMapped := slices.Contains(slices.Collect(maps.Values(p.Map)), subnet.String())
+			if j < 0 || p.Endpoint != "" || isMapped || !addrscope.IsPublic(subnet.Addr()) {
+				continue
+			}
+			arguments := fmt.Sprint(display.ShellQuote(p.Name), " ", subnet)
+			add := fmt.Sprintf("peer add-subnet %s --map %v", arguments, addrscope.MapRange(subnet))
+			d.warn("adoption", fmt.Sprintf("run: %s && %s", d.command("peer remove-subnet "+arguments), d.command(add)),
+				"unless %s has NAT, its devices in %v cannot reach %v while the tunnel is down, because that subnet has no map", p.Name, subnet, servers[j])
+		}
+	}
 }
 
 // checkAdoptedServers reports what the running hub knows of the servers that it has adopted. The peers' checks

@@ -85,3 +85,17 @@ func TestUnreadFirewallIsNotPassed(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestPublicSubnetWithoutAMapHasNoDirectPath(t *testing.T) {
+	var out strings.Builder
+	site := func(name, subnet string) engine.Peer {
+		return engine.Peer{Name: name, Allowed: engine.Prefixes{{Prefix: netip.MustParsePrefix(subnet)}}}
+	}
+	cfg := &engine.Config{Peers: []engine.Peer{site("pump", "2001:db8:1::/64"), site("mill", "fd73:6865::/64"), site("well", "203.0.113.0/28")}}
+	running := &engine.Status{Adopted: []status.AdoptedServer{{OnHost: []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::2]:8883")}}}}
+	d := &doctor{host: newFakeHost(t).host, cfg: cfg, out: &out, running: running}
+	d.checkAdoption(t.Context())
+	if got := out.String(); d.warnings != 1 || !strings.Contains(got, "add-subnet pump 2001:db8:1::/64 --map fd73:6865::/32") {
+		t.Error(got)
+	}
+}

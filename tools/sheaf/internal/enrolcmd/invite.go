@@ -152,6 +152,9 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 	}
 	fmt.Fprintf(w, "\nThis token lets %s join at %s until %s. Keep it secret.\nOn the site, run: sudo sheaf join TOKEN\n",
 		display.Count(uint64(c.terms.Uses), "site"), token.Endpoint, c.terms.Expires.Format(timeLayout))
+	for _, atHub := range c.terms.HubPrefixes() {
+		fmt.Fprint(w, display.PublicSubnetCaution(atHub))
+	}
 	c.host.WriteRoutes(w, c.host.HubLANs(setkeys.AccessOf(cfg, nil).Routes(), config.List(cfg.Enrol.Pool)), c.terms.HubPrefixes())
 	return nil
 }

@@ -27,7 +27,9 @@ func newAddSubnet(gateway *cli.Gateway) *cobra.Command {
 a new site. Run this on the hub. The change is saved, and the site stays connected.
 
 If several sites have the same LAN, use --map. The hub then sees this site's LAN as a
-free prefix of the same size in that range. All sites can share one range.
+free prefix of the same size in that range. All sites can share one range. Also use
+--map for a LAN without NAT, as is usual with IPv6. Its devices could otherwise not
+reach this host while the tunnel is down.
 
 Afterwards, "sheaf join --refresh" on the site sets up its forwarding and firewall.`,
 		Example: `  sudo sheaf peer add-subnet plant-7 10.1.0.0/16
@@ -104,6 +106,7 @@ func (e *subnetEdit) add(mapRange netip.Prefix) error {
 		return err
 	}
 	w := e.cmd.OutOrStdout()
+	fmt.Fprint(w, display.PublicSubnetCaution(s.AtHub))
 	fmt.Fprintln(w, "On the site, run: sudo sheaf join --refresh")
 	if enrol := e.cfg.Enrol; enrol != nil {
 		host.WriteRoutes(w, host.HubLANs(e.file.Access().Routes(), config.List(enrol.Pool)), []netip.Prefix{cmp.Or(mapRange, s.AtHub)})
