@@ -276,9 +276,8 @@ func (s *Site) step() (deadline time.Duration) {
 	if len(*s.servers.Load()) == 0 {
 		return never
 	}
-	s.followHealth()
 	link := s.link()
-	if remote := cmp.Or(link.Remote, s.remote); remote != s.remote || s.now() >= s.replanAt {
+	if remote := cmp.Or(link.Remote, s.remote); remote != s.remote || s.now() >= s.replanAt || s.whyStuck() != nil {
 		s.remote = remote
 		s.replan()
 	}
@@ -307,6 +306,7 @@ func (s *Site) step() (deadline time.Duration) {
 		}
 	}
 	s.orphaned = nil
+	s.finishRecovery()
 	s.publishSummary()
 	return deadline
 }

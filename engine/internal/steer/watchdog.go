@@ -127,17 +127,16 @@ func (s *Site) whyStuck() error {
 	return errStuck
 }
 
-// followHealth makes the plans follow the watchdog. The servers enter the tunnel again only after all have left it,
-// because the devices have connected directly meanwhile. The caller holds mu.
-func (s *Site) followHealth() {
-	if s.health.load() == healthy {
-		return
-	}
-	s.replanAt = 0
+// finishRecovery lets the servers enter the tunnel again once the gateway works and all have left it. The devices have
+// connected directly meanwhile, and only entering resets them. The caller holds mu.
+func (s *Site) finishRecovery() {
 	for _, v := range *s.servers.Load() {
 		if v.phase != phaseDirect {
 			return
 		}
 	}
-	s.health.change(recovering, healthy)
+	if s.health.change(recovering, healthy) {
+		s.replanAt = 0
+		s.Wake()
+	}
 }

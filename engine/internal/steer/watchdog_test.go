@@ -33,10 +33,10 @@ func TestStuckGatewayGivesTheDevicesTheirDirectPath(t *testing.T) {
 		release := s.stick()
 		s.want(stuckTime, "R501>10.1.0.10 rules:0")
 		s.want(time.Hour, "")
+		s.connectDirectly(1)
 		release()
 		s.want(sec, "R101>192.0.2.2 R501>10.1.0.10 rules:0")
-		s.connectDirectly(1)
-		s.want(pollInterval+handshakeTime+3*roundTime, "rules:2 SA>10.1.0.10 SA>10.1.0.10 SA>10.1.0.10 rules:2")
+		s.want(handshakeTime+3*roundTime, "rules:2 SA>10.1.0.10 SA>10.1.0.10 SA>10.1.0.10 rules:2")
 		s.wantProblem("")
 	})
 }
