@@ -43,7 +43,7 @@ type Broker struct {
 func startBroker(n *lab.Node, s Setup) *Broker {
 	l := n.Lab
 	b := &Broker{node: n, ca: certtest.NewCA(l.T, "CA")}
-	leaf := certtest.Leaf{Name: lab.ServerName, Hosts: []string{brokerAddress.Addr().String()}, Until: time.Now().AddDate(1, 0, 0)}
+	leaf := certtest.Leaf{Hosts: []string{brokerAddress.Addr().String()}, Until: time.Now().AddDate(1, 0, 0)}
 	if s.TLSAtHub {
 		leaf.Hosts = append(leaf.Hosts, lab.ServerName)
 	}
