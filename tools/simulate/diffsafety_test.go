@@ -83,6 +83,17 @@ func keepsOrder(first, second *attempt) bool {
 	return first.isSplit() && second.isSplit() && !meetsStop
 }
 
+// awaitsUpload reports whether an adopted site must hold the second attempt until the first has delivered its bytes.
+// It must if the client had ended the first, unless a fault has stopped those bytes.
+func awaitsUpload(first, second *attempt) bool {
+	end := first.parties[clientRole].progress
+	hasEnded := end.ending != 0 && end.endingAt <= second.began
+	isDisturbed := first.meetsFault(span{first.began, second.accepted}, func(f fault) bool {
+		return !first.isDirect || !f.process || f.site == first.Site // The direct path does not need the hub.
+	})
+	return first.Adoption != nil && !first.mayUsePacketMode() && hasEnded && !isDisturbed
+}
+
 // checkDelivery checks that the other host gets the bytes of a party that its TCP has seen acknowledged.
 func (p *party) checkDelivery() {
 	first, acknowledged := p.undelivered()
@@ -125,9 +136,9 @@ func (p *party) mayMiss() bool {
 	case p.hasLeft():
 		return true
 	case p.why == takenOver:
-		// A new connection waits for the previous one only in split mode, and only while the server reads.
+		// A new connection does not wait for the previous one in routed packet mode, nor for a server that does not read.
 		isSlow := p.habits().Busy > 0 || p.habits().ReadPause > 0 && (!p.Ending.waits() || p.isRelayed())
-		return isSlow || !keepsOrder(p.attempt, p.successor)
+		return isSlow || !keepsOrder(p.attempt, p.successor) && !awaitsUpload(p.attempt, p.successor)
 	}
 	return len(p.stops()) > 0 && !p.missesDrainedBytes()
 }

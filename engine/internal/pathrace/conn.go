@@ -64,10 +64,15 @@ type conn struct {
 	workers sync.WaitGroup
 	// hasClientEnded is set once the client has closed or reset its connection.
 	hasClientEnded atomic.Bool
+	// ending is the client's connection, if that can show its end earlier.
+	ending atomic.Pointer[endingHost]
+	// carrying is the leg that has been chosen, or that has been given more than a greeting. It is nil without one.
+	carrying atomic.Pointer[leg]
 
-	// The server's lock guards the path, and the time when it was chosen.
+	// The server's lock guards the path, the time when it was chosen, and the upload.
 	path     path
 	placedAt time.Duration
+	upload   upload
 }
 
 // A path says which way a connection takes.
@@ -115,6 +120,9 @@ func (c *conn) serve(r netstack.Request) {
 	defer context.AfterFunc(c.ctx, client.Reset)()
 	if k, ok := host.(keepaliveSetter); ok {
 		_ = k.SetKeepAliveConfig(deviceKeepalive) // It fails only if the connection has ended.
+	}
+	if e, ok := host.(endingHost); ok {
+		c.ending.Store(&e)
 	}
 	isInTime := c.post(c.events, func(now time.Duration) { c.race.client, c.race.acceptedAt, c.host = clientOpen, now, host })
 	if !isInTime {
@@ -287,6 +295,9 @@ func (c *conn) feedTunnel(now time.Duration) {
 		return
 	}
 	c.race.tunnel.hasBytes = l.given > 0
+	if !c.race.greeting.isRepeatable() {
+		c.carrying.Store(l)
+	}
 	written := make(chan struct{})
 	l.written = written
 	c.workers.Go(func() {
@@ -313,6 +324,7 @@ func (c *conn) dropTunnel() {
 		c.resetTunnelLeg(l)
 	}
 	c.tunnel = nil
+	c.carrying.Store(nil)
 	l.discard()
 }
 
@@ -393,6 +405,7 @@ func (c *conn) decide(chosen *leg, refusal error) {
 		c.direct.discard()
 	}
 	c.chosen = chosen
+	c.carrying.Store(chosen)
 	c.attach(c.host)
 	if chosen != nil {
 		c.server.place(c, way, result.cause)

@@ -66,21 +66,24 @@ func (k kernelSockets) Wrap(c net.Conn, closed func()) netstack.Stream {
 type socketStream struct {
 	netstack.Stream
 	hostState
-	end    *netstack.Socket
+	socket *socket
 	closed func()
 }
 
 // streamOf takes ownership of a socket, which is reset if the proxy is closed first. It calls closed after its Close.
 func (x *Proxy) streamOf(s *socket, closed func()) *socketStream {
 	stop := context.AfterFunc(x.ctx, s.Reset)
-	return &socketStream{Stream: x.sockets.Stream(s.end), hostState: s, end: s.end, closed: sync.OnceFunc(func() {
+	return &socketStream{Stream: x.sockets.Stream(s.end), hostState: s, socket: s, closed: sync.OnceFunc(func() {
 		stop()
 		closed()
 	})}
 }
 
 // Flush lets the relay deliver the bytes that a reset would discard.
-func (s *socketStream) Flush() { s.end.Flush() }
+func (s *socketStream) Flush() { s.socket.end.Flush() }
+
+// HasPeerEnded reports whether the host has sent a FIN or a reset, even if bytes before that are still unread.
+func (s *socketStream) HasPeerEnded() bool { return s.socket.hasPeerEnded() }
 
 // Close implements [netstack.Stream].
 func (s *socketStream) Close() {

@@ -53,6 +53,15 @@ func (s *socket) Health() (retransmits, ended bool) {
 	return info.Retransmits > 0, info.State == unix.BPF_TCP_CLOSE
 }
 
+// hasPeerEnded reports whether the host has sent a FIN or a reset, or the socket is closed.
+func (s *socket) hasPeerEnded() bool {
+	info := s.info()
+	if info == nil {
+		return true
+	}
+	return info.State != unix.BPF_TCP_ESTABLISHED && info.State != unix.BPF_TCP_FIN_WAIT1 && info.State != unix.BPF_TCP_FIN_WAIT2
+}
+
 // SegmentsReceived implements hostConn.
 func (s *socket) SegmentsReceived() uint64 {
 	info := s.info()

@@ -19,6 +19,9 @@ func (s *socket) Unacknowledged() int { return 0 }
 // Health implements hostConn. Only Linux reports it.
 func (s *socket) Health() (retransmits, ended bool) { return false, false }
 
+// hasPeerEnded reports false, because only Linux is asked.
+func (s *socket) hasPeerEnded() bool { return false }
+
 // SegmentsReceived implements hostConn. Only Linux reports it.
 func (s *socket) SegmentsReceived() uint64 { return 0 }
 

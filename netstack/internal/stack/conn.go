@@ -215,6 +215,15 @@ func (c *conn) Health() (retransmits, ended bool) {
 	return retransmits, err != nil || state == tcp.StateClose || state == tcp.StateError
 }
 
+// HasPeerEnded reports whether the other side has sent a FIN or a reset, even if bytes before that are still unread.
+func (c *conn) HasPeerEnded() bool {
+	switch tcp.EndpointState(c.ep.State()) {
+	case tcp.StateCloseWait, tcp.StateLastAck, tcp.StateClosing, tcp.StateTimeWait, tcp.StateClose, tcp.StateError:
+		return true
+	}
+	return false
+}
+
 // SegmentsReceived counts all segments from the other side, even those that acknowledge nothing new.
 func (c *conn) SegmentsReceived() uint64 { return c.ep.Stats().(*tcp.Stats).SegmentsReceived.Value() }
 

@@ -1,0 +1,106 @@
+package pathrace
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/netstack"
+)
+
+// This file keeps a client's new connection behind the upload of its previous one. The site has acknowledged those bytes,
+// so the client has closed early. A broker would drop them when the new connection takes the session over.
+
+const (
+	// uploadPoll is how often a waiting client looks at the uploads.
+	uploadPoll = 20 * time.Millisecond
+	// A client stops waiting for an upload that has stood still for between minStall and maxStall.
+	minStall, maxStall = 5 * time.Second, 30 * time.Second
+	// slowestLink is in bytes per second. The repair of a lost segment waits in the link's queue, behind the other bytes.
+	slowestLink = 2000
+)
+
+// An endingHost is a client's connection that shows its FIN or its reset before the bytes ahead of that have been read.
+type endingHost interface{ HasPeerEnded() bool }
+
+// A countingLeg is a leg that knows how many of its bytes may still be on their way.
+type countingLeg interface{ Unacknowledged() int }
+
+// An upload is the last reading of how many bytes a connection's leg holds, and when that number last changed.
+type upload struct {
+	held    int
+	movedAt time.Duration
+}
+
+func (u upload) hasStalled(now time.Duration) bool {
+	queueTime := time.Duration(u.held) * time.Second / slowestLink
+	return now-u.movedAt >= min(max(queueTime, minStall), maxStall)
+}
+
+// awaitUploads returns once the connections that a request's client has ended have delivered their bytes, or those have
+// stalled. It reports false if the client has given the request up meanwhile.
+func (s *Server) awaitUploads(ctx context.Context, r netstack.Request) bool {
+	client, _ := r.Addrs()
+	if r, ok := r.(abandonable); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = r.WhileWanted(ctx)
+		defer cancel()
+	}
+	for slices.ContainsFunc(s.deliveringConns(client.Addr()), (*conn).isUploading) {
+		if !sleep(ctx, uploadPoll) {
+			return false
+		}
+	}
+	return true
+}
+
+// isUploading reports whether the client has ended the connection, and its bytes are still moving towards the server.
+func (c *conn) isUploading() bool {
+	l := c.carrying.Load()
+	if l == nil {
+		return false
+	}
+	if _, isSplit := l.stream.(attacher); isSplit { // Split mode keeps the order itself.
+		return false
+	}
+	// The relay notices the client's end only after it has passed all bytes to the leg.
+	isRelayed := c.hasClientEnded.Load()
+	if !isRelayed && !c.hasHostEnded() {
+		return false
+	}
+	held := 0
+	if counting, ok := l.stream.(countingLeg); ok {
+		held = counting.Unacknowledged()
+	}
+	if isRelayed && held == 0 {
+		return false
+	}
+	s, now := c.server, c.server.now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if held != c.upload.held || c.upload.movedAt == 0 {
+		c.upload = upload{held, now}
+	}
+	return !c.upload.hasStalled(now)
+}
+
+// deliveringConns returns a client's connections whose path is not known to be down.
+func (s *Server) deliveringConns(client netip.Addr) (all []*conn) {
+	s.observe()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		works := c.path == pathDirect || c.path != pathEnded && !s.history.down
+		if c.client.Addr() == client && works && !s.isClosed {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// hasHostEnded reports whether the client's TCP has sent its FIN or a reset.
+func (c *conn) hasHostEnded() bool {
+	host := c.ending.Load()
+	return host != nil && (*host).HasPeerEnded()
+}

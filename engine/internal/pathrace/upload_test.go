@@ -1,0 +1,72 @@
+package pathrace
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// leaveUpload lets device 1 log in, and makes its leg hold 100 bytes. It returns the device's connection and that leg.
+func (w *world) leaveUpload(path string, after time.Duration) (*client, *pipeEnd) {
+	w.t.Helper()
+	c := w.dial(1, login).want(path, after)
+	w.change(func() { w.thinkTime = time.Hour }) // The broker is busy with the upload, and so does not close.
+	_ = c.Send([]byte(publish))
+	synctest.Wait()
+	w.change(func() { w.thinkTime = 0 })
+	leg := w.lastLeg
+	leg.other.lose(100)
+	return c, leg
+}
+
+func TestNewConnectionWaitsForTheUploadOfTheClosedOne(t *testing.T) {
+	for path, after := range map[string]time.Duration{"T": 2 * rtt, "D": 3 * rtt} {
+		runWorld(t, func(w *world) {
+			if path == "D" {
+				w.change(func() { w.tunnel = refuses })
+			}
+			c, leg := w.leaveUpload(path, after)
+			c.Close()
+			synctest.Wait()
+			w.dial(2, login).want(path, 2*rtt)
+			w.running.Go(func() {
+				for range 4 {
+					time.Sleep(minStall - uploadPoll*3/2)
+					leg.other.lose(-25)
+				}
+			})
+			time.Sleep(ms)
+			w.dial(1, login).want(path, 4*minStall-6*uploadPoll+2*rtt)
+		})
+	}
+}
+
+// An impatient client would never connect if each of its attempts had to see the stall for itself.
+func TestStalledUploadHoldsUpOnlyOneAttempt(t *testing.T) {
+	for bytes, stall := range map[int]time.Duration{100: minStall, 20_000: 10 * sec, 60_000: maxStall, 1 << 20: maxStall} {
+		runWorld(t, func(w *world) {
+			c, leg := w.leaveUpload("T", 2*rtt)
+			leg.other.lose(bytes - 100)
+			c.Close()
+			synctest.Wait()
+			w.dial(1, login).want("T", stall+2*rtt)
+			w.dial(1, login).want("T", 2*rtt)
+		})
+	}
+}
+
+func TestUploadInADeadTunnelHoldsUpNothing(t *testing.T) {
+	runWorld(t, func(w *world) {
+		c, _ := w.leaveUpload("T", 2*rtt)
+		c.Close()
+		w.change(func() { w.link.Down = true })
+		w.dial(1, login).want("D", 2*rtt+grace+graceTrips*rtt)
+	})
+}
+
+func TestOpenConnectionHoldsUpNoOther(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.leaveUpload("T", 2*rtt)
+		w.dial(1, login).want("T", 2*rtt)
+	})
+}
