@@ -103,7 +103,7 @@ func (t *adoptionTrial) mayBreak(s *brokerSession) bool {
 		return true
 	case s.isDirect:
 		isInstalled := slices.ContainsFunc(t.installations, func(at time.Duration) bool { return life.overlaps(at, at) })
-		return isInstalled || a.conn.progress.wasResetWhileOpen()
+		return isInstalled || isReturn(a.conn.progress, s.conn.progress)
 	case a.served == 0 || len(a.sessions) > 1:
 		return t.meets(life, func(incidentKind) bool { return true })
 	}

@@ -99,14 +99,20 @@ type judgedRun interface {
 	checkRecovery()
 }
 
-// judge simulates the plan of a run with gateways, and fails the test with the findings.
+// findingsOf simulates the plan of a run with gateways, and returns what the two checks find.
+func (s *simulator) findingsOf(t *testing.T, run judgedRun, p *plan) map[promise]string {
+	findings := s.run(t, p).findings
+	run.checkSafety() // The checks add to the same map.
+	run.checkRecovery()
+	return findings
+}
+
+// judge fails the test with the findings of a run.
 func (s *simulator) judge(t *testing.T, run judgedRun, p *plan, replay string) {
 	t.Helper()
 	_ = os.WriteFile(os.Getenv(replayFile), []byte(replay), 0o600)
 	defer os.Remove(os.Getenv(replayFile))
-	findings := s.run(t, p).findings
-	run.checkSafety()
-	run.checkRecovery()
+	findings := s.findingsOf(t, run, p)
 	var found string
 	for _, promise := range slices.Sorted(maps.Keys(findings)) {
 		found += fmt.Sprintf("%s: %s: %s\n", promise.check(), promise, findings[promise])

@@ -158,10 +158,9 @@ func (p *party) mayChangePath() bool {
 	if p.Adoption == nil {
 		return false
 	}
-	life, client := p.lifetime(), p.parties[clientRole]
+	life := p.lifetime()
 	if p.isDirect {
-		isReturn := client.progress != nil && client.progress.wasResetWhileOpen()
-		return isReturn || p.meetsInstallation(life.to)
+		return isReturn(p.parties[clientRole].progress, p.parties[serverRole].progress) || p.meetsInstallation(life.to)
 	}
 	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
 	return isUnanswered || p.meetsInstallation(life.to) || p.meetsFault(life, hitsOnlyTunnel)
@@ -169,3 +168,10 @@ func (p *party) mayChangePath() bool {
 
 // hitsOnlyTunnel reports whether a fault can interrupt the tunnel while the direct path works.
 func hitsOnlyTunnel(f fault) bool { return f.process || f.blocks != "" || f.name == "address-change" }
+
+// isReturn reports whether a direct connection has ended as it does when the site returns its device to the tunnel. The
+// device then gets a reset before either host has ended the connection.
+func isReturn(device, server *sendProgress) bool {
+	resetAt := device.resetBeforeEnding()
+	return resetAt != 0 && (server.resetBeforeEnding() != 0 || !server.hasEndedBy(resetAt))
+}

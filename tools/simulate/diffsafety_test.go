@@ -129,18 +129,20 @@ func (p *party) pdus() []*event {
 // mayMiss reports whether the manual lists a cause why a party has not got all bytes that were acknowledged to its peer.
 func (p *party) mayMiss() bool {
 	switch {
-	case p.meetsFailure(p.lifetime().to), p.mayChangePath():
+	case p.meetsFailure(p.lifetime().to):
 		return true
 	case p.conn == nil:
-		return p.isHelloAbandoned() || p.mayLackRoom() || p.hasMissedHello() || len(p.stops()) > 0
+		return p.isHelloAbandoned() || p.mayLackRoom() || p.hasMissedHello() || len(p.stops()) > 0 || p.mayChangePath()
 	case p.hasLeft():
 		return true
 	case p.why == takenOver:
 		// A new connection does not wait for the previous one in routed packet mode, nor for a server that does not read.
 		isSlow := p.habits().Busy > 0 || p.habits().ReadPause > 0 && (!p.Ending.waits() || p.isRelayed())
-		return isSlow || !keepsOrder(p.attempt, p.successor) && !awaitsUpload(p.attempt, p.successor)
+		return isSlow || !keepsOrder(p.attempt, p.successor) && !awaitsUpload(p.attempt, p.successor) || p.mayChangePath()
+	case len(p.stops()) > 0:
+		return !p.missesDrainedBytes()
 	}
-	return len(p.stops()) > 0 && !p.missesDrainedBytes()
+	return p.mayChangePath()
 }
 
 // hasLeft reports whether the party has stopped reading by its own decision, or by that of its TCP.

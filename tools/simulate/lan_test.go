@@ -128,11 +128,11 @@ type machine struct {
 
 // A sendProgress tracks how many bytes the other TCP has acknowledged, as SIOCOUTQ does on Linux.
 type sendProgress struct {
-	lan           *lan
-	first, acked  seqnum.Value
-	steps         []ackStep
-	sawFIN        bool // sawFIN is set once the other TCP has sent a FIN.
-	sawEarlyReset bool // sawEarlyReset is set if it has sent a reset while ending was zero.
+	lan          *lan
+	first, acked seqnum.Value
+	steps        []ackStep
+	sawFIN       bool          // sawFIN is set once the other TCP has sent a FIN.
+	resetAt      time.Duration // resetAt is when it has first sent a reset while ending was zero.
 
 	// The own TCP has acknowledged the other one's bytes from peerFirst to peerNext. Both are zero until its first ACK.
 	peerFirst, peerNext seqnum.Value
@@ -153,7 +153,7 @@ func (p *sendProgress) follow(segment header.TCP) {
 		p.sawFIN = true
 	}
 	if p != nil && segment.Flags().Contains(header.TCPFlagRst) && p.ending == 0 && len(p.steps) > 0 {
-		p.sawEarlyReset = true
+		p.resetAt = cmp.Or(p.resetAt, p.lan.site.w.now())
 	}
 	if p != nil && segment.Flags().Contains(header.TCPFlagAck) && ack.InWindow(p.acked.Add(1), plausible) {
 		p.acked, p.steps = ack, append(p.steps, ackStep{p.lan.site.w.now(), int(p.first.Size(ack))})
@@ -184,11 +184,18 @@ func (p *sendProgress) hasLeftUnread(c *tcpConn, bytes int) bool {
 	return received >= bytes && received > int(c.consumed.Load())
 }
 
-// wasResetWhileOpen reports whether the other TCP has sent a reset before the own one had ended the connection.
-func (p *sendProgress) wasResetWhileOpen() bool {
+// resetBeforeEnding returns when the other TCP has reset a connection that the own one had not ended, or zero.
+func (p *sendProgress) resetBeforeEnding() time.Duration {
 	p.lan.mu.Lock()
 	defer p.lan.mu.Unlock()
-	return p.sawEarlyReset
+	return p.resetAt
+}
+
+// hasEndedBy reports whether the own TCP had sent a FIN or a reset by a time.
+func (p *sendProgress) hasEndedBy(at time.Duration) bool {
+	p.lan.mu.Lock()
+	defer p.lan.mu.Unlock()
+	return p.ending != 0 && p.endingAt <= at
 }
 
 func (p *sendProgress) hasFIN() bool {
