@@ -157,6 +157,22 @@ func TestSplitSegmentsPerMessageOverTCP(t *testing.T) {
 	}
 }
 
+// A site that is connected must not pay much more than without gateways, even in the worst case for them: the transport is
+// TCP, and TLS hides the messages. Each then costs its own packets and a second TLS record.
+func TestHiddenMessagesOverTCPNeedNoReport(t *testing.T) {
+	s := newSimulator(t)
+	for _, kind := range []deviceKind{publishingDevice, subscribingDevice} {
+		t.Run(string(kind), func(t *testing.T) {
+			m := s.measureAdoption(t, &adoptionCase{
+				Link: newLink(600*ms, 1e6), Carriers: []string{"tls"}, Split: true, Broker: brokerSpec{TLS: tlsPassedThrough},
+				Devices: []deviceSpec{{Kind: kind, Begin: firstSession, Every: 5 * sec, Timeout: 30 * sec, Retry: sec, Keepalive: minute}},
+				Faults:  []incident{{Kind: brokerRestarts, At: 10 * minute, Length: sec}}, // The fault sets the length of the run.
+			})
+			atMost(t, "bytes relative to the control", float64(m.Sheaf.Bytes)/float64(m.Control.Bytes), 1.3)
+		})
+	}
+}
+
 // In packet mode over TCP, an alarm waits for the link's queue and a frame or two, but not for an upload.
 func TestAlarmOvertakesAnUploadOverTCP(t *testing.T) {
 	const rtt = 100 * ms

@@ -81,7 +81,7 @@ func (ss *Session) SetExtended(extended bool) {
 func (ss *Session) Extended() bool { return ss.extended }
 
 // SetReliable says whether the transport of the current epoch repairs losses by itself. One-way bytes
-// then ask for no acknowledgement.
+// then ask for no acknowledgement, and replies ask less often.
 func (ss *Session) SetReliable(reliable bool) { ss.timer.reliable = reliable }
 
 // Len returns the number of streams, including those that only wait for an acknowledgement.
@@ -210,6 +210,7 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	}
 	if len(g.payload) > 0 {
 		ss.bursts.replies.received()
+		ss.timer.received(now, ss.rtt)
 	}
 	expected := s.in.next
 	if !s.receive(g) {

@@ -170,6 +170,10 @@ func (s *Stream) Write(now time.Duration, b []byte, d Delivery) int {
 	for want := min(h.limit-h.released(), int64(h.data.len()+len(b)), MaxWindow); h.capacity < want && s.grow(h.capacity); {
 		h.capacity *= 2
 	}
+	// The first bytes always ask. If their client gives up, the gateway must know whether the link is to blame.
+	if d.Kind == Reply && s.Acknowledged() > 0 && !s.session.timer.isWorthAsking(now) {
+		d.Kind = OneWay
+	}
 	n := min(len(b), s.Room())
 	if n > 0 {
 		h.data.write(b[:n])

@@ -26,7 +26,7 @@ const (
 	// expected soon, because the next frame reveals a loss at no cost.
 	OneWay Kind = iota + 1
 	// Reply marks bytes that a host waits for. Their frame asks for an acknowledgement, unless it answers the peer's
-	// request for one. In that case, the peer notices a loss.
+	// request for one. In that case, the peer notices a loss. A reliable transport loses nothing, and such frames ask less often there.
 	Reply
 	// Request marks bytes that the host at the other end will answer. Their frame always asks for an acknowledgement,
 	// because that answer can carry it.
@@ -40,6 +40,8 @@ const (
 	// Without a heartbeat, frequent frames of one-way bytes ask for an acknowledgement after minUnasked, so that an
 	// outage is noticed. If unaskedReveals times their reveal time is longer, that limit applies instead.
 	minUnasked, unaskedReveals = time.Minute, 3
+	// answerTime is how soon a host must answer for its bytes to carry the acknowledgement. A lane waits that long by default.
+	answerTime = 500 * time.Millisecond
 	// gapWeight is the inverse of the weight of a new sample in the mean gap between frames.
 	gapWeight = 4
 )
@@ -95,6 +97,8 @@ type frameTimer struct {
 	content, coded int64
 	// meanGap is a moving average of the time between frames with segments, or Never.
 	meanGap, sentAt time.Duration
+	// wasAnswered is set if bytes of the peer's hosts have closely followed the last such frame.
+	wasAnswered bool
 
 	// unconfirmed is the latest frame that carried one-way bytes without asking for an acknowledgement.
 	// If no frame asks for one by revealAt, a heartbeat is sent to do so.
@@ -138,6 +142,18 @@ func (t *frameTimer) add(now time.Duration, size int, d Delivery) {
 	if int64(t.bytes)*min(t.coded, t.content) > linksize.FullBatch*t.content {
 		t.due = min(t.due, now+t.burst)
 	}
+}
+
+// isWorthAsking reports whether a host's bytes of the kind Reply need an acknowledgement. On a reliable transport, that
+// reveals only a peer that has stalled. It is then worth its own packets only after a long silence, and otherwise only
+// if an answer will probably carry it.
+func (t *frameTimer) isWorthAsking(now time.Duration) bool {
+	return !t.reliable || t.wasAnswered || now-max(t.heardAt, t.askedAt) >= minUnasked
+}
+
+// received records that bytes of the peer's hosts have arrived.
+func (t *frameTimer) received(now, rtt time.Duration) {
+	t.wasAnswered = t.wasAnswered || now-t.sentAt <= rtt+answerTime
 }
 
 // flush makes a frame due at once, which asks the peer to send its waiting bytes and an acknowledgement.
@@ -221,7 +237,7 @@ func (t *frameTimer) flushed(now time.Duration, frame uint64, size int, answers,
 	case mayBeLost:
 		t.unconfirmed, t.revealAt = frame, now+reveal
 	}
-	t.filled, t.payload, t.sentAt = false, 0, now
+	t.filled, t.payload, t.sentAt, t.wasAnswered = false, 0, now, false
 	if idle && !t.flushes {
 		t.clear()
 	}

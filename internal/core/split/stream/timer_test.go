@@ -152,6 +152,61 @@ func TestReliableTransportNeedsNoConfirmation(t *testing.T) {
 	}
 }
 
+// Bytes that the gateway cannot read are all sent as replies. Over TCP, an acknowledgement that no answer carries
+// costs two packets, and could reveal no loss.
+func TestReliableTransportAsksForRepliesOnlyIfThatIsFree(t *testing.T) {
+	const messages = 60
+	for name, test := range map[string]struct {
+		every       time.Duration
+		answerAfter time.Duration
+		want        int // want is the number of messages that ask.
+	}{
+		"one way, the peer is still tested each minute": {10 * time.Second, Never, messages / 6},
+		"sparse messages each test the peer":            {minUnasked, Never, messages},
+		"the answer carries the acknowledgement":        {10 * time.Second, answerTime, messages},
+		"a late answer would not":                       {10 * time.Second, answerTime + 1, 0},
+	} {
+		p := newPair(t)
+		client, server := p.connect(1)
+		p.site.SetReliable(true)
+		p.hub.SetReliable(true)
+		asks := 0
+		for i := range 2 * messages {
+			next := p.now + test.every
+			client.Write(p.now, []byte("m"), prompt)
+			if p.pass(p.site).asks && i >= messages { // The first half is for learning.
+				asks++
+			}
+			if test.answerAfter != Never {
+				p.now += p.site.rtt + test.answerAfter
+				server.Write(p.now, []byte("a"), prompt)
+			}
+			p.run(next - p.now)
+		}
+		if asks != test.want {
+			t.Errorf("%s: %d messages ask, want %d", name, asks, test.want)
+		}
+	}
+}
+
+// The first bytes decide whether the link is to blame for a failed login, and an end forgets a stream only when its FIN
+// is acknowledged.
+func TestReliableTransportAsksForTheFirstBytesAndTheClose(t *testing.T) {
+	p := newPair(t)
+	client, _ := p.connect(1)
+	p.site.SetReliable(true)
+	for i, want := range []bool{true, false, true} {
+		p.run(time.Second)
+		client.Write(p.now, []byte("m"), prompt)
+		if i == 2 {
+			client.CloseWrite(p.now, prompt)
+		}
+		if asks := p.pass(p.site).asks; asks != want {
+			t.Errorf("frame %d asks: %v", i, asks)
+		}
+	}
+}
+
 func TestLateReplyAsks(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)
