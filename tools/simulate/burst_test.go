@@ -42,3 +42,20 @@ func TestTargetBurst(t *testing.T) {
 		}
 	}
 }
+
+// In packet mode, an adopted site sends a device's bytes with a TCP stack of its own. That must send each segment of a
+// burst once, although the link's queue delays the acknowledgements.
+func TestAdoptedBurstIsSentOnce(t *testing.T) {
+	client := clientSpec{
+		Dialect: dialect{mqttDialect{}}, Servers: []int{0}, DialTimeout: minute, WelcomeTimeout: minute, Pipelines: true,
+		Sessions: 4, Begin: firstSession, Length: 3 * sec, Pause: sec, Ending: saysBye, Flushes: true,
+		Ends: [2]habits{clientRole: {Count: 32, Size: burstMessage, QoS: 1}},
+	}
+	c := &scenario{
+		Link: newLink(100*ms, 256e3), Carriers: []string{"quic"}, fleetSpec: fleetSpec{Sites: 1, Managed: true},
+		Servers: []serverSpec{{Addr: lanAddr(1, 0, true)}}, Clients: []clientSpec{client},
+	}
+	c.Adoption = &adoptionSpec{TLS: tlsPassedThrough}
+	m := newSimulator(t).measureFleet(t, c)
+	atMost(t, "bytes relative to the control", float64(m.Sheaf.Bytes)/float64(m.Control.Bytes), 1)
+}
