@@ -90,7 +90,7 @@ check: lab-core packagers ## Run what CI runs: test-full, race, compat and the c
 	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
 
 check-all: lab sdks packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact simulate-new vuln vet-slim' 'test-packages-rest test-cross'
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact simulate-new quality vuln vet-slim' 'test-packages-rest test-cross'
 
 ##@ Run one kind of check
 
@@ -150,6 +150,11 @@ simulate-exact:
 
 simulate-new: ## Check the safety and recovery of split mode and adoption on 1,000 new seeds, or on SEEDS of them
 	@$(MAKE) simulate RUN=TestDifferential SEED=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ') SEEDS=$(or $(SEEDS),1000)
+
+.PHONY: quality
+QUALITY_TEST = cd tools/simulate && TRACE=$(TRACE) $(GO) test -v -timeout 0 -run '^TestQuality$$' -args
+quality: ## Compare delay, wills, losses and bytes in 750 scenarios with the last release; CASE=fleet-12 runs one
+	$(QUALITY_TEST) -quality -quality.case '$(CASE)'
 
 fuzz: ## Run every fuzz target for FUZZTIME
 	@FUZZTIME=$(FUZZTIME) GO=$(GO) ./tools/fuzz.sh
@@ -219,6 +224,10 @@ bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other 
 .PHONY: api
 api: ## Regenerate testdata/api.txt, the list of public Go names
 	$(GO) test ./internal/repotest -count=1 -run TestPublicAPIIsListed -api
+
+.PHONY: quality-record
+quality-record: ## Store the working tree's figures for `make quality`, at a release
+	$(QUALITY_TEST) -quality.record
 
 notices: ## Regenerate THIRD_PARTY_NOTICES
 	$(GO) test ./internal/repotest -count=1 -run TestThirdPartyNotices -notices

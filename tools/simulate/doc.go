@@ -9,6 +9,9 @@
 //	make simulate SEED=28 SEEDS=1 TRACE=1    one mix, with its faults and logs
 //	make simulate RUN=.                      all tests, with exact replay
 //	make simulate-new                        1,000 new seeds of TestDifferential
+//	make quality                             the comparison with the last release
+//
+// Without -run, each top-level test runs in a process of its own, and one process runs on each CPU.
 //
 // These environment variables apply to both forms:
 //
@@ -97,6 +100,14 @@
 // The tests named TestTwins check the exact paths, wills and silences of chosen cases of adoption, beside a run without
 // gateways. Those named TestAdopt cover a gateway that cannot dial directly, such as a slim build whose firewall blocks
 // the reflector's port.
+//
+// # Quality
+//
+// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator, with gateways and without them. It
+// measures delay, wills, lost messages and bytes, and compares each scenario with its figures in the last release,
+// which testdata/quality.json.gz holds. One run is chaotic, so only classes of scenarios are judged, with a signed-rank
+// test. It overlooks a change that affects fewer than 14 scenarios of a class, or that is below 5 % of their delay or
+// 3 % of their bytes. Such a regression needs a scripted test.
 //
 // # Bills
 //

@@ -13,6 +13,9 @@ type qualityClass struct {
 var qualityClasses = []qualityClass{
 	fleetClass("all", func(*scenario) bool { return true }),
 	fleetClass("no fault", func(s *scenario) bool { return len(s.Faults) == 0 && s.Link.Loss == 0 }),
+	fleetClass("faults as in the control", func(s *scenario) bool {
+		return len(s.Faults) > 0 && !s.SpareHub && !slices.ContainsFunc(s.Faults, func(f faultSpec) bool { return !f.affectsPlainLink() })
+	}),
 	fleetClass("loss or policer", func(s *scenario) bool {
 		return s.Link.Loss > 0 || s.hasFaultOf("loss", "bursts", "corruption", "heavy-loss", "policer")
 	}),
@@ -23,6 +26,9 @@ var qualityClasses = []qualityClass{
 	fleetClass("over TCP", func(s *scenario) bool { return s.Carriers[0] == "tls" }),
 
 	adoptionClass("all", func(*adoptionCase) bool { return true }),
+	adoptionClass("faults as in the control", func(c *adoptionCase) bool {
+		return !slices.ContainsFunc(c.Faults, func(f incident) bool { return !f.Kind.isShared() })
+	}),
 	adoptionClass("gap", func(c *adoptionCase) bool { return c.hasIncidentOf(coverageGap) }),
 	adoptionClass("tunnel fails", func(c *adoptionCase) bool { return c.hasIncidentOf(tunnelBlocked, tunnelStalls, hubFreezes) }),
 	adoptionClass("gateway stops", func(c *adoptionCase) bool { return c.hasIncidentOf(hubCrashes, hubRestarts, siteCrashes, siteRestarts) }),
