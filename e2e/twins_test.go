@@ -114,6 +114,17 @@ func TestTwinsAtLength(t *testing.T) {
 			l.Gateway.Sh("iptables-legacy -P FORWARD DROP")
 			l.Gateway.WantOutput("sheaf doctor", "adoption [^\n]*chain FORWARD of iptables-legacy -t filter does not forward")
 		}},
+		{name: "unread firewall that drops", run: func(l twinLab) {
+			l.Gateway.Sh("iptables-legacy -P FORWARD DROP; iptables-legacy -A FORWARD ! -o sheaf0 -j ACCEPT")
+			l.Adopt()
+			l.Compare("start", func() {
+				l.StartDevices()
+				l.Hub.AwaitOutput("sheaf status", "do not reach the gateway")
+			})
+			l.WakeMeters()
+			l.Gateway.Sh("iptables-legacy -P FORWARD ACCEPT; sheaf set --reconnect")
+			l.awaitTunnel(lab.HangGuard)
+		}},
 		{name: "firewall without nft", run: func(l twinLab) {
 			l.Gateway.Sh("rm $(command -v nft)")
 			l.adoptUnchecked("nftables has forward chains, but nft is not installed")

@@ -75,8 +75,9 @@ func (g *Gateway) openSteering() {
 		cfg.Connections, cfg.Untranslate, cfg.Untrack = listConnections, hostconns.Untranslate, hostconns.Untrack
 		cfg.LastForwarded, cfg.Unwatch, cfg.IsFirewallUnread = hostconns.LastForwarded, hostconns.Unwatch, g.isFirewallUnread
 		cfg.Probe = g.Probe
-		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) } // The interface fails only when it is closed.
-		cfg.Orphaned, _ = tun.Unsteered()                                    // Removing those rules reports the same error.
+		// The interface fails only when it is closed.
+		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) }
+		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
 	}
 	s.Site = steer.New(cfg)
 	g.steering, g.outbound.steering, g.inbound.steering = s, s, s

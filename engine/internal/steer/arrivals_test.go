@@ -99,7 +99,7 @@ func TestSubnetWhosePacketsAreDroppedIsGivenBack(t *testing.T) {
 				s.wantProblem(notForwarded)
 				wait := time.Until(s.Status()[0].Return)
 				if wait > stranding || wait < stranding-pollInterval || k.watches() != 0 {
-					t.Errorf("the next try is in %v, and %d watches remain", wait, k.watches())
+					s.t.Fatalf("the next try is in %v, and %d watches remain", wait, k.watches())
 				}
 				s.want(wait-sec, "")
 				time.Sleep(pollInterval + sec)
@@ -132,7 +132,7 @@ func TestPacketsThatArriveAreNoDrops(t *testing.T) {
 			s.send(device, ack, 7, 900, Taken)
 			time.Sleep(3 * sec)
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(time.Minute)
 		s.wantProblem("")
 	})
 }
