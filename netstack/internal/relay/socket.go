@@ -21,7 +21,7 @@ type Socket struct {
 	raw     syscall.RawConn       // raw is nil if the descriptor cannot be polled.
 	poll    func(fd uintptr) bool // poll is stored so that Receive does not allocate a closure.
 	closing sync.Once
-	closed  chan struct{} // Reset and Close close it. It is nil if raw is.
+	closed  chan struct{} // Reset and Close close it.
 	// isSending is set during Send, and stays set if that fails.
 	isSending atomic.Bool
 
@@ -127,9 +127,7 @@ func (e *Socket) close(linger int) {
 	e.closing.Do(func() {
 		e.setLinger(linger)
 		e.Conn.Close()
-		if e.closed != nil {
-			close(e.closed)
-		}
+		close(e.closed)
 	})
 }
 

@@ -11,14 +11,13 @@ import (
 
 // NewSocket returns the end for c, which it owns from now on.
 func NewSocket(c net.Conn) *Socket {
-	e := &Socket{Conn: c}
+	e := &Socket{Conn: c, closed: make(chan struct{})}
 	e.setLinger(lingerReset)
 	if c, ok := c.(syscall.Conn); ok {
 		e.raw, _ = c.SyscallConn()
 	}
 	if e.raw != nil {
 		_ = e.raw.Control(readUrgentInLine)
-		e.closed = make(chan struct{})
 	}
 	e.poll = e.tryRead
 	return e

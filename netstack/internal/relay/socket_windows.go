@@ -14,7 +14,7 @@ func NewSocket(c net.Conn) *Socket {
 			_ = raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(syscall.Handle(fd), syscall.SOL_SOCKET, oobInline, 1) })
 		}
 	}
-	e := &Socket{Conn: c}
+	e := &Socket{Conn: c, closed: make(chan struct{})}
 	e.setLinger(lingerReset)
 	return e
 }
