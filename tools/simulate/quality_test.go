@@ -51,7 +51,7 @@ func TestQuality(t *testing.T) {
 		measureShare(t, stored.Cases, share)
 		return
 	}
-	now := measureInWorkers(t, len(stored.Cases))
+	now := measureInWorkers(t, stored.Cases)
 	if *recordsQuality {
 		stored.Release = version.Number
 		for i := range now {
@@ -83,8 +83,8 @@ const qualityShare = "SIMULATE_QUALITY"
 
 func measurementFile(dir string, index int) string { return filepath.Join(dir, fmt.Sprint(index)) }
 
-// measureInWorkers measures the given number of cases in one process for each CPU.
-func measureInWorkers(t *testing.T, cases int) []measurement {
+// measureInWorkers measures the cases in one process for each CPU.
+func measureInWorkers(t *testing.T, cases []qualityCase) []measurement {
 	dir := t.TempDir()
 	var workers sync.WaitGroup
 	for range cpus {
@@ -97,14 +97,14 @@ func measureInWorkers(t *testing.T, cases int) []measurement {
 		})
 	}
 	workers.Wait()
-	all := make([]measurement, cases)
+	all := make([]measurement, len(cases))
 	for i := range all {
 		text, err := os.ReadFile(measurementFile(dir, i))
 		if err == nil {
 			err = json.Unmarshal(text, &all[i])
 		}
 		if err != nil {
-			t.Fatalf("case %d has no figures: %v", i, err)
+			t.Fatalf("%s has no figures: %v", cases[i].name(), err)
 		}
 	}
 	return all
@@ -119,7 +119,6 @@ func measureShare(t *testing.T, cases []qualityCase, dir string) {
 			continue
 		}
 		must(err)
-		fmt.Println("measuring", c.name()) // The output is shown only if the worker fails.
 		must(json.NewEncoder(file).Encode(s.measureCase(t, c)))
 		must(file.Close())
 	}
