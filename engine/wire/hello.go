@@ -30,7 +30,7 @@ type Hello struct {
 // that has thin datagrams (SPEC.md section 11).
 const (
 	MinVersion  = 4
-	Version     = 11
+	Version     = 12
 	ThinVersion = 5
 )
 

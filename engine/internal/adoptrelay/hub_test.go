@@ -37,7 +37,8 @@ type rig struct {
 	t       *testing.T
 	site    Site
 	devices *netstack.Stack
-	dials   atomic.Int32
+	// dials counts the hub's connections to servers, and writes its writes to them.
+	dials, writes atomic.Int32
 
 	mu      sync.Mutex
 	dns     map[string]string
@@ -143,7 +144,21 @@ func (r *rig) dial(context.Context, string) (net.Conn, error) {
 			serve(c)
 		}
 	}()
-	return net.Dial("tcp", l.Addr().String())
+	c, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
+	if err != nil {
+		return nil, err
+	}
+	return countingConn{c, &r.writes}, nil
+}
+
+type countingConn struct {
+	*net.TCPConn
+	writes *atomic.Int32
+}
+
+func (c countingConn) Write(b []byte) (int, error) {
+	c.writes.Add(1)
+	return c.TCPConn.Write(b)
 }
 
 // adopt replaces the site's list, as a reload does.

@@ -36,6 +36,8 @@ func (hubEnd) Watch(c net.Conn) net.Conn          { return c }
 type siteRig struct {
 	*tlsRig
 	server *keyless.Server
+	// isOld makes the site speak wire version 11.
+	isOld bool
 }
 
 func newSiteRig(t *testing.T) (*siteRig, tls.Certificate) {
@@ -57,7 +59,7 @@ func (r *siteRig) renew(leaf certtest.Leaf) tls.Certificate {
 	c := r.ca.Issue(r.t, leaf)
 	certtest.Write(r.t, r.dir, "broker", c)
 	r.standIns()[0].Poll()
-	r.listen(&tls.Config{Certificates: []tls.Certificate{c}})
+	r.listen(&tls.Config{Certificates: []tls.Certificate{c}, SessionTicketsDisabled: true})
 	return c
 }
 
@@ -68,6 +70,7 @@ func (r *siteRig) client() *tls.Config {
 // open returns the site's end of a new stream, and a channel that is closed when the hub has finished with it.
 func (r *siteRig) open() (site *keylesstest.End, hub hubEnd, done <-chan struct{}) {
 	site, hub.End = keylesstest.NewStream()
+	site.IsOld = r.isOld
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -78,6 +81,15 @@ func (r *siteRig) open() (site *keylesstest.End, hub hubEnd, done <-chan struct{
 		<-ended
 	})
 	return site, hub, ended
+}
+
+// dialSite is like open, and also returns a device's connection that the site relays to the stream.
+func (r *siteRig) dialSite() (near net.Conn, site *keylesstest.End, hub hubEnd, done <-chan struct{}) {
+	site, hub, done = r.open()
+	near, far := loopbackPair(r.t)
+	sockets := netstack.NewSocketRelay(1 << 30)
+	go sockets.Splice(netstack.NewSocket(far), r.server.NewConn(site, netip.AddrPortFrom(device, 40000)))
+	return near, site, hub, done
 }
 
 // A visit describes one device's connection.
@@ -92,10 +104,7 @@ type visit struct {
 func (r *siteRig) visit(cfg *tls.Config, greeting int) (v visit) {
 	const text = "the device's message"
 	opened, dials := r.status().TLSServers[0].Stats.Opened, r.dials.Load()
-	site, hub, done := r.open()
-	near, far := loopbackPair(r.t)
-	sockets := netstack.NewSocketRelay(1 << 30)
-	go sockets.Splice(netstack.NewSocket(far), r.server.NewConn(site, netip.AddrPortFrom(device, 40000)))
+	near, site, hub, done := r.dialSite()
 	_, err := io.ReadFull(near, make([]byte, greeting))
 	secured := tls.Client(near, cfg)
 	err = errors.Join(err, exchange(secured, text))
@@ -104,6 +113,9 @@ func (r *siteRig) visit(cfg *tls.Config, greeting int) (v visit) {
 	<-done
 	var carried string
 	carried, v.questions = hub.Received()
+	if site.HasReported() {
+		v.questions--
+	}
 	v.dials = int(r.dials.Load() - dials)
 	switch {
 	case err != nil:
@@ -156,9 +168,16 @@ func TestSiteEndsTLSWithOneQuestion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, _ := newSiteRig(t)
+	r, own := newSiteRig(t)
+	r.listen(&tls.Config{Certificates: []tls.Certificate{own}})
+	for _, version := range tlsVersions { // The gateways learn that the broker sends tickets.
+		cfg := r.client()
+		cfg.MaxVersion = version
+		r.wantEnd("at first", cfg, "site")
+		r.wantEnd("at first", cfg, "site")
+	}
 	for _, key := range []crypto.Signer{rsaKey, certtest.NewKey(t), ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))} {
-		r.renew(certtest.Leaf{Key: key})
+		r.listen(&tls.Config{Certificates: []tls.Certificate{r.renew(certtest.Leaf{Key: key})}})
 		r.want("after a renewal", r.client(), "site", 2, 1)
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 			when, cfg := fmt.Sprintf("%T, %s", key, tls.VersionName(version)), r.client()
@@ -169,7 +188,7 @@ func TestSiteEndsTLSWithOneQuestion(t *testing.T) {
 			}
 		}
 	}
-	if got := r.status().Adopted[0].TLSAtSites; got != 15 || r.site.CrossingTLS() != "" || r.server.Stats().Resumed != 6 {
+	if got := r.status().Adopted[0].TLSAtSites; got != 19 || r.site.CrossingTLS() != "" || r.server.Stats().Resumed != 6 {
 		t.Errorf("the hub counts %d connections and says %q, and the site counts %+v", got, r.site.CrossingTLS(), r.server.Stats())
 	}
 }
@@ -182,7 +201,7 @@ func TestSiteSelectsTheBrokersProtocol(t *testing.T) {
 		atBroker  string
 		questions int
 	}{{"mqtt", 3}, {"mqtt", 1}, {"h2", 2}, {"", 2}, {"", 1}} {
-		r.listen(&tls.Config{Certificates: []tls.Certificate{own}, NextProtos: strings.Fields(step.atBroker)})
+		r.listen(&tls.Config{Certificates: []tls.Certificate{own}, NextProtos: strings.Fields(step.atBroker), SessionTicketsDisabled: true})
 		if state := r.want(step.atBroker, cfg, "site", step.questions, 1); state.NegotiatedProtocol != step.atBroker {
 			t.Errorf("the device gets %q, not %q", state.NegotiatedProtocol, step.atBroker)
 		}
@@ -210,24 +229,25 @@ func TestDeviceAlwaysSeesTheBrokersCertificate(t *testing.T) {
 	r.wantReason("another certificate")
 }
 
+func (r *siteRig) setSign(sign *bool) {
+	next := *r.current
+	next.Adoptions = []config.Adoption{next.Adoptions[0]}
+	next.Adoptions[0].Sign = sign
+	r.Configure(&next)
+	r.Settle(r.t.Context())
+	r.restartSite()
+}
+
 func TestBroadCertificateStaysAtTheHub(t *testing.T) {
 	r, _ := newSiteRig(t)
-	setSign := func(sign *bool) {
-		next := *r.current
-		next.Adoptions = []config.Adoption{next.Adoptions[0]}
-		next.Adoptions[0].Sign = sign
-		r.Configure(&next)
-		r.Settle(t.Context())
-		r.restartSite()
-	}
 	r.renew(certtest.Leaf{Hosts: []string{"*.example.net"}})
 	r.want("with a wildcard", r.client(), "hub", 1, 1)
 	r.want("after the refusal", r.client(), "hub", 0, 1)
 	r.wantReason(`also valid for "*.example.net"`)
-	setSign(new(true))
+	r.setSign(new(true))
 	r.want("with sign = true", r.client(), "site", 2, 1)
 	r.renew(certtest.Leaf{})
-	setSign(new(false))
+	r.setSign(new(false))
 	r.want("with sign = false", r.client(), "hub", 1, 1)
 	r.wantReason("sign = false")
 }

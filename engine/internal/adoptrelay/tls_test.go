@@ -42,6 +42,7 @@ func (r *tlsRig) listen(cfg *tls.Config) {
 }
 
 // try connects a device, and says whether the connection was "decrypted" by the hub, stayed "encrypted" or "failed".
+// The outcome ends in " twice" if the hub has dialled the broker a second time.
 func (r *tlsRig) try(cfg *tls.Config) (outcome string, state tls.ConnectionState) {
 	r.t.Helper()
 	opened, dials := r.status().TLSServers[0].Stats.Opened, r.dials.Load()
@@ -51,16 +52,22 @@ func (r *tlsRig) try(cfg *tls.Config) (outcome string, state tls.ConnectionState
 	}
 	secured := tls.Client(c, cfg)
 	err = exchange(secured, "hello")
-	if n := r.dials.Load() - dials; n != 1 {
-		r.t.Errorf("one client has caused %d dials", n)
-	}
 	switch {
 	case err != nil:
-		return "failed", state
+		outcome = "failed"
 	case r.status().TLSServers[0].Stats.Opened > opened:
-		return "decrypted", secured.ConnectionState()
+		outcome = "decrypted"
+	default:
+		outcome = "encrypted"
 	}
-	return "encrypted", secured.ConnectionState()
+	switch n := r.dials.Load() - dials; n {
+	case 1:
+	case 2:
+		outcome += " twice"
+	default:
+		r.t.Errorf("one client has caused %d dials", n)
+	}
+	return outcome, secured.ConnectionState()
 }
 
 func (r *tlsRig) want(when string, outcomes ...string) {
@@ -122,11 +129,11 @@ func TestBrokerKeepsItsRules(t *testing.T) {
 	if name := <-names; name != brokerName {
 		t.Errorf("the broker is asked for %q", name)
 	}
-	if got, _ := r.try(&tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}); got != "failed" {
+	if got, _ := r.try(&tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}); got != "failed twice" {
 		t.Errorf("a version that the broker refuses is %s", got)
 	}
 	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequestClientCert})
-	r.want("once the broker asks for certificates", "failed", "encrypted")
+	r.want("once the broker asks for certificates", "encrypted twice", "encrypted")
 	r.wantFault("asks for client certificates")
 
 	r.listen(&tls.Config{Certificates: []tls.Certificate{own}})
@@ -227,13 +234,13 @@ func TestRenewals(t *testing.T) {
 
 	atHub(next)
 	atBroker(issue(r.ca, brokerName))
-	r.want("with a valid successor whose key the hub lacks", "failed", "encrypted")
+	r.want("with a valid successor whose key the hub lacks", "encrypted twice", "encrypted")
 	r.wantFault("another certificate")
 
 	for _, impostor := range []tls.Certificate{issue(r.ca, "www.example.net"), issue(certtest.NewCA(t, "CA"), brokerName)} {
 		r.standIns()[0].Retry()
 		atBroker(impostor)
-		r.want("with an impostor", "failed")
+		r.want("with an impostor", "failed twice")
 	}
 
 	atBroker(next)

@@ -41,17 +41,27 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	a.conn.beginNegotiation()
 	q := &a.question
 	q.Offer = OfferOf(hello)
-	a.chain, q.Protocol = a.conn.server.expectation(&q.Offer)
+	chain, expected := a.conn.server.expectation(&q.Offer)
+	a.chain, q.Protocol = chain, expected.protocol
+	if a.conn.CanImitate() {
+		q.Manner = &expected.manner
+	} else { // An older hub says nothing about it.
+		expected.manner = Manner{SendsTickets: true}
+	}
 	if a.chain == nil {
 		_, _ = a.ask() // The verdict says whether another attempt follows.
 		return nil, errUnservable
 	}
 	q.Chain = a.chain.id
 	certificate := tls.Certificate{Certificate: a.chain.der, Leaf: a.chain.leaf, PrivateKey: a}
-	if !tlshello.CanAnswer(*hello, &certificate) || !tlshello.ChainFits(a.chain.der, a.conn.recordLimit()) {
+	if !expected.manner.CanAnswer(hello, &certificate) || !tlshello.ChainFits(a.chain.der, a.conn.recordLimit()) {
 		return nil, errUnservable
 	}
+	if err := a.conn.takeTurn(); err != nil {
+		return nil, err
+	}
 	cfg := a.config()
+	expected.manner.Apply(cfg, hello)
 	cfg.Certificates, cfg.DynamicRecordSizingDisabled = []tls.Certificate{certificate}, true
 	cfg.WrapSession, cfg.UnwrapSession = a.chain.tickets.EncryptTicket, a.chain.tickets.DecryptTicket
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
@@ -64,16 +74,21 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	return cfg, nil
 }
 
+// extensionStatusRequest asks for a stapled OCSP answer (RFC 6066 section 8).
+const extensionStatusRequest = 5
+
 // OfferOf returns what a ClientHello asks of the broker.
 func OfferOf(hello *tls.ClientHelloInfo) Offer {
 	return Offer{
 		ServerName: hello.ServerName, Protocols: slices.Clone(hello.SupportedProtos),
-		HasTLS13: slices.Contains(hello.SupportedVersions, tls.VersionTLS13),
+		HasTLS13:    slices.Contains(hello.SupportedVersions, tls.VersionTLS13),
+		WantsStaple: slices.Contains(hello.Extensions, extensionStatusRequest),
 	}
 }
 
 // ask sends the question, and returns the signature if the hub approves.
 func (a *attempt) ask() (signature []byte, err error) {
+	a.conn.endTurn()
 	question, err := AppendQuestion(nil, &a.question)
 	if err != nil || len(question) > stream.MaxQuestion {
 		return nil, errUnservable

@@ -22,6 +22,9 @@ import (
 const (
 	// handshakeTimeout is how long a device may take for its handshake after the hub's approval.
 	handshakeTimeout = 30 * time.Second
+	// reportDelay is how long the site waits for a device's first bytes, which tell the hub for free that its handshake
+	// has ended.
+	reportDelay = 250 * time.Millisecond
 	// maxBacklog bounds the records for a device that does not read them, in bytes. Only its own key updates can
 	// cause that many.
 	maxBacklog = 128 << 10
@@ -34,6 +37,10 @@ type Stream interface {
 	netstack.Stream
 	// Ask takes ownership of a question, and returns the answer. It fails if the stream ends first.
 	Ask(question []byte) (answer []byte, err error)
+	// CanImitate reports whether the hub understands a [Manner]. Only then is ReportHandshake called, which tells the
+	// hub that the device's handshake has ended, unless bytes have done so.
+	CanImitate() bool
+	ReportHandshake()
 	// Err returns the error of TryRead once the stream has been reset, and nil before that. It consumes no bytes.
 	Err() error
 	// Interrupt makes the current or the next call of WaitRead return.
@@ -93,6 +100,8 @@ type Conn struct {
 
 	timeout    *time.Timer // timeout runs in the state handshaking.
 	isTimedOut atomic.Bool
+	// isComputing is set while the handshake waits for its turn, or has it.
+	isComputing atomic.Bool
 }
 
 // NewConn takes ownership of a client's new stream to the server.
@@ -115,6 +124,23 @@ func (c *Conn) enter(next state) {
 }
 
 func (c *Conn) beginNegotiation() { c.enter(negotiating) }
+
+// takeTurn waits until the handshake may compute. It fails if the connection has been reset meanwhile.
+func (c *Conn) takeTurn() error {
+	c.isComputing.Store(true)
+	c.server.turns <- struct{}{}
+	return c.Err()
+}
+
+// endTurn lets the next handshake compute, if this one has the turn.
+func (c *Conn) endTurn() {
+	if c.isComputing.Swap(false) {
+		<-c.server.turns
+	}
+}
+
+// IsComputing reports whether the device is waiting for the site's CPU, and not for the tunnel.
+func (c *Conn) IsComputing() bool { return c.isComputing.Load() }
 
 func (c *Conn) recordLimit() int { return tlshello.RecordLimit(c.flight) }
 
@@ -200,6 +226,7 @@ func (c *Conn) handshake(yield func(struct{}) bool) {
 		c.transport = &transport{unread: c.flight, await: func() error { return c.awaitDevice(a, yield) }}
 		c.session = tls.Server(c.transport, a.config())
 		err := c.session.Handshake()
+		c.endTurn()
 		if a.verdict == Approved {
 			c.finish(err)
 			return
@@ -256,6 +283,9 @@ func (c *Conn) finish(err error) {
 		c.server.resumed.Add(1)
 	}
 	c.Handshaken(c.transport.read, c.transport.totalWritten(), &state)
+	if c.CanImitate() {
+		time.AfterFunc(reportDelay, c.ReportHandshake)
+	}
 	c.enter(decrypting)
 }
 

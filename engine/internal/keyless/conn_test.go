@@ -29,6 +29,7 @@ type rig struct {
 	own      tls.Certificate
 	reserved int
 	isFull   bool
+	isOld    bool // isOld gives the hub wire version 11.
 	failure  error
 }
 
@@ -50,6 +51,7 @@ func (r *rig) reserve() (release func(), ok bool) {
 
 func (r *rig) connect() (*Conn, *keylesstest.End) {
 	site, hub := keylesstest.NewStream()
+	site.IsOld = r.isOld
 	return r.NewConn(site, netip.AddrPort{}), hub
 }
 
@@ -294,8 +296,8 @@ func TestProtocolChoicesAreBounded(t *testing.T) {
 	for i := 1; i <= maxOffers+1; i++ {
 		name := strings.Repeat("p", i)
 		_ = r.correct(&Offer{Protocols: []string{name}}, &Answer{Protocol: name})
-		if want := (i-1)%maxOffers + 1; len(r.protocols) != want {
-			t.Errorf("%d of %d choices are kept, want %d", len(r.protocols), i, want)
+		if want := (i-1)%maxOffers + 1; len(r.choices) != want {
+			t.Errorf("%d of %d choices are kept, want %d", len(r.choices), i, want)
 		}
 	}
 }

@@ -25,6 +25,8 @@ type Offer struct {
 	ServerName string
 	Protocols  []string // Protocols lists the ALPN names.
 	HasTLS13   bool
+	// WantsStaple is set if the device asks for a stapled OCSP answer. A question has it only together with a Manner.
+	WantsStaple bool
 }
 
 // A Question asks the hub to approve a site's handshake with a device.
@@ -33,6 +35,9 @@ type Question struct {
 	// Chain and Protocol are what the site has answered the offer with. Protocol is empty or one of Protocols.
 	Chain    ChainID
 	Protocol string
+	// Manner is how the site has answered, and is nil before wire version 12. A site that states it also reports the
+	// end of the device's handshake.
+	Manner *Manner
 	// ToSign is zero if the handshake needs no signature.
 	ToSign ToSign
 }
@@ -43,8 +48,28 @@ const (
 	flagPSS
 	// flagVerify marks a CertificateVerify, which is sent without its fixed prefix.
 	flagVerify
-	unknownFlags = ^uint8(flagTLS13 | flagPSS | flagVerify)
+	// The flags after flagManner need that one.
+	flagManner
+	flagStopsAtTLS12
+	flagTickets
+	flagStaple
+	mannerFlags  = flagStopsAtTLS12 | flagTickets
+	unknownFlags = ^uint8(flagTLS13 | flagPSS | flagVerify | flagManner | mannerFlags | flagStaple)
 )
+
+func (m Manner) flags() (flags uint8) {
+	if m.StopsAtTLS12 {
+		flags |= flagStopsAtTLS12
+	}
+	if m.SendsTickets {
+		flags |= flagTickets
+	}
+	return flags
+}
+
+func mannerOf(flags uint8) *Manner {
+	return &Manner{StopsAtTLS12: flags&flagStopsAtTLS12 != 0, SendsTickets: flags&flagTickets != 0}
+}
 
 // AppendQuestion appends a question. It fails if a field is too long for its length.
 func AppendQuestion(dst []byte, q *Question) ([]byte, error) {
@@ -54,6 +79,12 @@ func AppendQuestion(dst []byte, q *Question) ([]byte, error) {
 	}
 	if q.ToSign.IsPSS {
 		flags |= flagPSS
+	}
+	if q.Manner != nil {
+		flags |= flagManner | q.Manner.flags()
+	}
+	if q.Manner != nil && q.WantsStaple {
+		flags |= flagStaple
 	}
 	message, isVerify := cutVerifyPrefix(q.ToSign.Message)
 	if isVerify {
@@ -84,7 +115,8 @@ func ParseQuestion(b []byte) (*Question, error) {
 	s := cryptobyte.String(b)
 	isComplete := s.ReadUint8(&flags) && s.CopyBytes(q.Chain[:]) && s.ReadUint8LengthPrefixed(&serverName) &&
 		s.ReadUint8LengthPrefixed(&protocols) && s.ReadUint8(&chosen) && s.ReadUint8(&hash)
-	if !isComplete || flags&unknownFlags != 0 {
+	lacksManner := flags&flagManner == 0 && flags&(mannerFlags|flagStaple) != 0
+	if !isComplete || flags&unknownFlags != 0 || lacksManner {
 		return nil, ErrMalformed
 	}
 	for !protocols.Empty() {
@@ -101,6 +133,9 @@ func ParseQuestion(b []byte) (*Question, error) {
 		q.Protocol = q.Protocols[chosen-1]
 	}
 	q.ServerName, q.HasTLS13 = string(serverName), flags&flagTLS13 != 0
+	if flags&flagManner != 0 {
+		q.Manner, q.WantsStaple = mannerOf(flags), flags&flagStaple != 0
+	}
 	q.ToSign = ToSign{Hash: HashAlgorithm(hash), IsPSS: flags&flagPSS != 0}
 	if flags&flagVerify != 0 {
 		q.ToSign.Message = []byte(verifyPrefix)
@@ -120,9 +155,12 @@ const (
 	Declined
 	// Approved means that the stream now carries the decrypted bytes.
 	Approved
-	// Corrected means that the site should ask again, with the answer's protocol and chain.
+	// Corrected means that the site should ask again, with the answer's protocol, chain and manner.
 	Corrected
 )
+
+// correctedManner takes the place of Corrected on the wire if the answer has a manner.
+const correctedManner = Corrected + 1
 
 // An Answer is the hub's reply to a [Question].
 type Answer struct {
@@ -132,6 +170,8 @@ type Answer struct {
 	// Protocol and Chain go with Corrected. Chain is empty if the site has the right one.
 	Protocol string
 	Chain    [][]byte
+	// Manner goes with Corrected if the question has had one.
+	Manner *Manner
 }
 
 // AppendAnswer appends an answer. It fails if a field is too long for its length.
@@ -140,7 +180,12 @@ func AppendAnswer(dst []byte, a *Answer) ([]byte, error) {
 		return dst, nil
 	}
 	b := cryptobyte.NewBuilder(dst)
-	b.AddUint8(uint8(a.Verdict))
+	if a.Verdict == Corrected && a.Manner != nil {
+		b.AddUint8(uint8(correctedManner))
+		b.AddUint8(a.Manner.flags())
+	} else {
+		b.AddUint8(uint8(a.Verdict))
+	}
 	switch a.Verdict {
 	case Approved:
 		b.AddBytes(a.Signature)
@@ -166,17 +211,22 @@ func ParseAnswer(b []byte) (*Answer, error) {
 		a.Signature = rest
 		return a, nil
 	case Corrected:
-		return parseCorrection(rest)
+		return parseCorrection(rest, nil)
+	case correctedManner:
+		var flags uint8
+		if rest.ReadUint8(&flags) && flags&^mannerFlags == 0 {
+			return parseCorrection(rest, mannerOf(flags))
+		}
 	}
 	return nil, ErrMalformed
 }
 
-func parseCorrection(s cryptobyte.String) (*Answer, error) {
+func parseCorrection(s cryptobyte.String, manner *Manner) (*Answer, error) {
 	var field cryptobyte.String
 	if !s.ReadUint8LengthPrefixed(&field) {
 		return nil, ErrMalformed
 	}
-	a := &Answer{Verdict: Corrected, Protocol: string(field)}
+	a := &Answer{Verdict: Corrected, Protocol: string(field), Manner: manner}
 	for !s.Empty() {
 		if !s.ReadUint16LengthPrefixed(&field) {
 			return nil, ErrMalformed

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/netip"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,7 @@ import (
 const (
 	// refusalTime is how long a site asks nothing after its hub has refused. A question costs a round trip.
 	refusalTime = 2 * time.Minute
-	// maxOffers bounds the lists of ALPN names for which the broker's choice is kept. At the bound, all are forgotten.
+	// maxOffers bounds the offers for which the broker's choices are kept. At the bound, all are forgotten.
 	maxOffers = 16
 )
 
@@ -33,12 +34,21 @@ type Server struct {
 	cfg                     Config
 	active                  atomic.Int64
 	opened, resumed, failed atomic.Uint64
+	// turns has a token for each handshake that is computing its first flight. If they all shared a slow CPU, they
+	// would finish together, after their devices' timeouts.
+	turns chan struct{}
 
 	mu    sync.Mutex // mu guards the fields below.
 	chain *chain     // chain is nil until the hub has sent one.
-	// protocols has the broker's choice for each list of ALPN names, unless that is none.
-	protocols    map[string]string
+	// choices has the broker's for each offer, unless that is the zero value.
+	choices      map[string]choice
 	refusedUntil time.Time
+}
+
+// A choice is what the broker answers an offer with, apart from its chain.
+type choice struct {
+	protocol string
+	manner   Manner
 }
 
 // A chain is the broker's certificates. It is immutable.
@@ -51,7 +61,9 @@ type chain struct {
 }
 
 // NewServer returns a Server that knows nothing yet.
-func NewServer(cfg Config) *Server { return &Server{cfg: cfg, protocols: map[string]string{}} }
+func NewServer(cfg Config) *Server {
+	return &Server{cfg: cfg, turns: make(chan struct{}, runtime.GOMAXPROCS(0)), choices: map[string]choice{}}
+}
 
 // Stats returns the counters of the handshakes that the hub has approved.
 func (s *Server) Stats() netstack.TLSFrontStats {
@@ -59,13 +71,13 @@ func (s *Server) Stats() netstack.TLSFrontStats {
 }
 
 // expectation returns what the broker is expected to answer an offer with. The chain may be nil.
-func (s *Server) expectation(o *Offer) (_ *chain, protocol string) {
+func (s *Server) expectation(o *Offer) (*chain, choice) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.chain, s.protocols[keyOf(o)]
+	return s.chain, s.choices[keyOf(o)]
 }
 
-func keyOf(o *Offer) string { return fmt.Sprintf("%q", o.Protocols) }
+func keyOf(o *Offer) string { return fmt.Sprintf("%q %v", o.Protocols, o.HasTLS13) }
 
 // correct applies a correction for an offer.
 func (s *Server) correct(o *Offer, a *Answer) error {
@@ -81,14 +93,18 @@ func (s *Server) correct(o *Offer, a *Answer) error {
 		}
 		s.chain = &chain{id: id, der: a.Chain, leaf: leaf, tickets: new(tls.Config)}
 	}
-	delete(s.protocols, keyOf(o))
-	if a.Protocol == "" {
+	next := choice{protocol: a.Protocol}
+	if a.Manner != nil {
+		next.manner = *a.Manner
+	}
+	delete(s.choices, keyOf(o))
+	if next == (choice{}) {
 		return nil
 	}
-	if len(s.protocols) == maxOffers {
-		clear(s.protocols)
+	if len(s.choices) == maxOffers {
+		clear(s.choices)
 	}
-	s.protocols[keyOf(o)] = a.Protocol
+	s.choices[keyOf(o)] = next
 	return nil
 }
 

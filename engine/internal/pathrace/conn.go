@@ -178,6 +178,9 @@ func (c *conn) run() {
 	defer timer.Stop()
 	for {
 		now, conditions := c.server.observe()
+		if c.tunnel.isComputing() {
+			c.race.computedAt = now
+		}
 		a, deadline := c.race.step(now, conditions)
 		switch a {
 		case dialTunnel:

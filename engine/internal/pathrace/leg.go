@@ -24,6 +24,18 @@ type TunnelLeg interface {
 // An attacher is a leg that follows the state of the client's connection once it has been chosen.
 type attacher interface{ Attach(client netstack.Stream) }
 
+// A computingLeg is a leg that can wait for the site's own CPU. Its silence then says nothing about the tunnel.
+type computingLeg interface{ IsComputing() bool }
+
+// isComputing reports whether the leg is doing so. It may be nil.
+func (l *leg) isComputing() bool {
+	if l == nil {
+		return false
+	}
+	c, ok := l.stream.(computingLeg)
+	return ok && c.IsComputing()
+}
+
 // A flusher is a connection whose reset would discard the bytes that are on their way. Flush waits for them.
 type flusher interface{ Flush() }
 

@@ -464,3 +464,17 @@ func TestStallIsNoRoundTrip(t *testing.T) {
 		}
 	}
 }
+
+// The site's CPU is busy with other devices' handshakes.
+func TestWaitForTheSitesCPUIsNoFailureOfTheTunnel(t *testing.T) {
+	const queue = 20 * sec
+	runWorld(t, func(w *world) {
+		w.change(func() { w.queueTime, w.thinkTime = queue, queue })
+		impatient := w.dial(1, hello)
+		time.Sleep(5 * sec)
+		impatient.Close()
+		time.Sleep(sec)
+		w.dial(1, hello).want("T", queue+2*rtt)
+		w.wantLog("T T:hello T T:hello")
+	})
+}

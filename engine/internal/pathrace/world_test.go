@@ -35,6 +35,8 @@ type pipeEnd struct {
 	err      error
 	// lost counts the bytes of this end that a stalled tunnel holds.
 	lost int
+	// computesUntil is when this end stops waiting for the site's CPU.
+	computesUntil time.Time
 }
 
 func newPipe() (a, b *pipeEnd) {
@@ -113,6 +115,8 @@ func (p *pipeEnd) Unacknowledged() int {
 	return p.lost
 }
 
+func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
+
 // Flush waits while a stalled tunnel holds bytes of this end.
 func (p *pipeEnd) Flush() {
 	for p.Unacknowledged() > 0 && !p.isReset() {
@@ -159,7 +163,9 @@ type world struct {
 	mu             sync.Mutex
 	tunnel, direct behaviour
 	thinkTime      time.Duration
-	link           Link
+	// queueTime is how long a new leg waits for the site's CPU.
+	queueTime time.Duration
+	link      Link
 	// isStalled makes the tunnel hold the further bytes of the connections that it has.
 	isStalled bool
 	lastLeg   *pipeEnd
@@ -305,7 +311,7 @@ func (w *world) open(ctx context.Context, letter string, path *behaviour) (Tunne
 	}
 	near, far := newPipe()
 	w.mu.Lock()
-	w.lastLeg = near
+	w.lastLeg, near.computesUntil = near, time.Now().Add(w.queueTime)
 	w.mu.Unlock()
 	w.running.Go(func() { w.serveBroker(far, letter, how) })
 	return near, nil

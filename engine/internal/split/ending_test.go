@@ -127,6 +127,26 @@ func TestLegShowsItsResetWithoutARead(t *testing.T) {
 	})
 }
 
+// A report behind the stream's bytes would make the hub reset it.
+func TestHandshakeIsReportedOnlyBeforeTheFirstByte(t *testing.T) {
+	for text, want := range map[string]bool{"": true, tlsRecord: false} {
+		bubble(t, func(t *testing.T, l *link) {
+			client := l.open()
+			client.send(text)
+			time.Sleep(sec)
+			Leg{client.conn}.ReportHandshake()
+			time.Sleep(sec)
+			client.lock()
+			_, isReported := client.stream.Take() // This hub declines whatever it is asked.
+			client.unlock()
+			client.want("", nil)
+			if isReported != want {
+				t.Errorf("after %q, the handshake is reported: %v", text, isReported)
+			}
+		})
+	}
+}
+
 func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
 	silenceLimit := func(s *fakeSocket) time.Duration {
 		config := s.keepalive.Load()

@@ -11,14 +11,20 @@ import (
 
 // This file carries the questions that a site asks before a stream's first byte, and its hub's answers.
 
-// exchangeVersion is the first wire version that has them (SPEC.md 16.8).
-const exchangeVersion = 11
+// exchangeVersion is the first wire version that has them (SPEC.md 16.8), and mannerVersion the first in which they
+// describe more of the server than its chain and its protocol.
+const exchangeVersion, mannerVersion = 11, 12
 
 // CanAsk reports whether the peer understands questions.
-func (c *conn) CanAsk() bool {
+func (c *conn) CanAsk() bool { return c.peerVersion() >= exchangeVersion }
+
+// CanImitate reports whether the peer understands those that state a manner.
+func (l Leg) CanImitate() bool { return l.peerVersion() >= mannerVersion }
+
+func (c *conn) peerVersion() uint8 {
 	c.peer.mu.Lock()
 	defer c.peer.mu.Unlock()
-	return c.peer.version >= exchangeVersion
+	return c.peer.version
 }
 
 // CanAsk reports whether the peer is new enough to ask questions.
@@ -42,6 +48,15 @@ func (l Leg) Ask(question []byte) (answer []byte, err error) {
 			return nil, stream.ErrReset
 		}
 		p.await(context.Background(), l.stepped.next())
+	}
+}
+
+// ReportHandshake sends the empty message that follows an approval, unless the stream's bytes or its end have gone first.
+func (l Leg) ReportHandshake() {
+	now := l.lock()
+	defer l.unlock()
+	if l.stream.IsSilent() {
+		l.stream.Post(now, nil, l.peer.proxy.policy().Prompt())
 	}
 }
 

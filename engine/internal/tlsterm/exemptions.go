@@ -52,13 +52,6 @@ func (e *exemptions) reason(client netip.Addr, generation int) error {
 	return e.wholeSite
 }
 
-func (e *exemptions) addSite(generation int, why error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.expire(generation)
-	e.wholeSite, e.until = why, time.Now().Add(exemptionTime)
-}
-
 // count records the result of an attempt to decrypt a client's connection.
 func (e *exemptions) count(client netip.Addr, generation int, err error) {
 	e.mu.Lock()

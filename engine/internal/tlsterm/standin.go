@@ -37,6 +37,7 @@ type StandIn struct {
 	*handshakes
 	front    *netstack.TLSFront
 	outcomes outcomes
+	habits   habits
 	host     string
 	Files    brokercert.Files
 	// base has the settings that all certificates share, and the keys of the session tickets.
@@ -51,9 +52,6 @@ type StandIn struct {
 	fault, lastErr error
 	// generation ends all exemptions when it changes.
 	generation int
-	// refusal is why the broker last made a site's connections exempt, at refusedAt.
-	refusal   error
-	refusedAt time.Time
 }
 
 // NewStandIn reads the files for a HOST:PORT. If they are unusable, nothing is decrypted until that changes.
@@ -107,7 +105,7 @@ func (s *StandIn) Poll() {
 func (s *StandIn) use(pair *brokercert.Pair) {
 	s.pair, s.pairs = pair, append(s.pairs[max(0, len(s.pairs)+1-maxPairs):], pair)
 	s.present(pair.Certificate)
-	s.generation, s.refusal = s.generation+1, nil
+	s.renew()
 	s.log.Info("read the certificate of an adopted server", "server", s.server, "certificate_until", pair.Leaf.NotAfter, "copy", pair.IsCopy)
 }
 
@@ -122,7 +120,13 @@ func (s *StandIn) present(certificate tls.Certificate) {
 func (s *StandIn) Retry() {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
-	s.generation, s.refusal = s.generation+1, nil
+	s.renew()
+}
+
+// renew forgets what has kept connections encrypted. The caller holds filesMu.
+func (s *StandIn) renew() {
+	s.generation++
+	s.habits.forgetObstacles()
 }
 
 func (s *StandIn) currentGeneration() int {
@@ -143,14 +147,6 @@ func (s *StandIn) obstacle(d *Device) error {
 		return errExpired
 	}
 	return d.Site.exempt.reason(d.Address, generation)
-}
-
-// exemptSite leaves a site's connections encrypted for a while, because of what the broker does.
-func (s *StandIn) exemptSite(site *Site, why error) {
-	s.filesMu.Lock()
-	defer s.filesMu.Unlock()
-	s.refusal, s.refusedAt = why, time.Now()
-	site.exempt.addSite(s.generation, why)
 }
 
 // servesName reports whether a client asks for this broker. Other names may belong to other servers at the same port.
@@ -178,11 +174,11 @@ func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {
 
 // encryptedBecause returns why connections stay encrypted although there is a certificate. The caller holds filesMu.
 func (s *StandIn) encryptedBecause() error {
-	switch {
+	switch last := s.habits.lastObstacle(); {
 	case s.pair != nil && time.Now().After(s.pair.Leaf.NotAfter):
 		return fmt.Errorf("connections stay encrypted, because the hub's certificate expired on %s", s.pair.Leaf.NotAfter.UTC().Format(time.DateTime))
-	case s.refusal != nil && time.Since(s.refusedAt) < exemptionTime:
-		return fmt.Errorf("connections stay encrypted, because %w", s.refusal)
+	case time.Since(last.at) < exemptionTime:
+		return fmt.Errorf("connections stay encrypted, because %w", last.why)
 	}
 	return nil
 }

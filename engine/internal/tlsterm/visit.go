@@ -7,9 +7,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"sync/atomic"
+	"time"
 
 	"sheaf/engine/internal/keyless"
-	"sheaf/internal/base/tlshello"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 )
@@ -18,6 +19,7 @@ import (
 var (
 	errAsksForCertificate = errors.New("the broker asks for client certificates")
 	errOtherName          = errors.New("the device asks for another server name")
+	errStaples            = errors.New("the broker staples an OCSP answer, which the device asks for")
 	errNoCommonSuite      = errors.New("the device shares no TLS version, cipher suite or signature scheme with the hub")
 )
 
@@ -31,6 +33,14 @@ var (
 	errLongChain       = errors.New("the broker's chain is too long to send to a site")
 )
 
+const (
+	// maxHold is how long the hub's last flight waits for the end of the device's handshake at its site. It ends before
+	// the time for the relay's set-up does, so that a gap in the link leaves the decision to the broker.
+	maxHold = 20 * time.Second
+	// A broker that has sent no ticket within ticketTime of the handshake sends none.
+	ticketTime = maxHold + 10*time.Second
+)
+
 var errSiteHandshake = errors.New("the device's handshake with its site has failed")
 
 // A visit is one device's connection to a [StandIn]. The goroutine that relays the connection owns it.
@@ -42,25 +52,39 @@ type visit struct {
 	// whyAtHub is why the site has not ended the TLS.
 	whyAtHub error
 
-	// These describe the hub's own handshake with the broker. certificate is nil before that has succeeded.
+	// hello is nil unless the hub answers the device itself.
+	hello *tls.ClientHelloInfo
+	// offer is what the hub has last asked of the broker, and failure why that handshake was of no use.
+	offer   keyless.Offer
+	failure error
+
+	// These describe the broker's answer. certificate is nil before the hub has accepted one.
 	certificate *tls.Certificate
 	protocol    string
-	isApproved  bool
+	version     uint16
+	manner      keyless.Manner
+	metAt       time.Time
+	// hasTicket is set by the goroutine that reads from the broker.
+	hasTicket atomic.Bool
+
+	// isApproved is set once the site may answer the device, and isReported if it then reports the handshake's end.
+	isApproved, isReported bool
 }
 
 // Prepare makes an interception decrypt a device's connection if it can, at the device's site or else at the hub.
 func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
 	v := &visit{StandIn: s, device: d, generation: s.currentGeneration()}
 	if d.Asker != nil && d.Asker.CanAsk() {
-		i.Delegate, i.Ended = v.answerSite, v.end
+		i.Delegate = v.answerSite
 	}
+	i.Ended = v.end
 	if err := s.obstacle(d); err != nil {
 		i.Passed = func(error) { s.outcomes.stayedEncrypted(d, err) }
 		return
 	}
-	i.Front, i.ToServer, i.ToClient = s.front, v.toServer, s.imitate
+	i.Front, i.ToServer, i.ToClient = s.front, v.toServer, v.toClient
 	i.ServerFailed, i.ClientDone = v.serverFailed, v.clientDone
-	i.Passed = func(why error) { s.outcomes.stayedEncrypted(d, why) }
+	i.Passed = func(why error) { s.outcomes.stayedEncrypted(d, cmp.Or(v.failure, why)) }
 }
 
 // toServer returns the settings with which the hub repeats a device's request to the broker, or nil if it cannot
@@ -68,14 +92,40 @@ func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
 func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 	offer := keyless.OfferOf(hello)
 	err := v.checkOffer(&offer)
-	if err == nil && !tlshello.CanAnswer(*hello, v.presented()) {
+	if err == nil && !v.habits.manner(&offer).CanAnswer(hello, v.presented()) {
 		err = errNoCommonSuite
 	}
 	if err != nil {
 		v.outcomes.stayedEncrypted(v.device, err)
 		return nil
 	}
+	v.hello = hello
 	return v.brokerConfig(&offer)
+}
+
+// toClient returns the settings with which the hub answers the device as the broker has answered the hub.
+func (v *visit) toClient(state *tls.ConnectionState) (*tls.Config, error) {
+	shared, err := v.learn(state)
+	if err != nil {
+		return nil, err
+	}
+	if !v.manner.CanAnswer(v.hello, v.certificate) {
+		return nil, errNoCommonSuite
+	}
+	own := shared.Clone()
+	v.manner.Apply(own, v.hello)
+	return own, nil
+}
+
+// learn records the broker's answer to the hub, and returns the settings that present the same certificates.
+func (v *visit) learn(state *tls.ConnectionState) (*tls.Config, error) {
+	shared, err := v.imitate(state)
+	if err != nil {
+		return nil, err
+	}
+	v.certificate, v.protocol, v.version = &shared.Certificates[0], state.NegotiatedProtocol, state.Version
+	v.manner, v.metAt = v.habits.noteVersion(&v.offer, state.Version), time.Now()
+	return shared, nil
 }
 
 // checkOffer returns why a connection must stay encrypted, or nil.
@@ -86,15 +136,16 @@ func (v *visit) checkOffer(o *keyless.Offer) error {
 	if !v.servesName(o.ServerName) {
 		return errOtherName
 	}
-	return nil
+	return v.habits.obstacleFor(o)
 }
 
 func (v *visit) brokerConfig(o *keyless.Offer) *tls.Config {
+	v.offer, v.certificate, v.failure = *o, nil, nil
 	cfg := &tls.Config{
 		ServerName: o.ServerName, NextProtos: o.Protocols, DynamicRecordSizingDisabled: true,
 		MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12, InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, errAsksForCertificate },
-		VerifyConnection:     v.verifyBroker,
+		VerifyConnection:     v.verifyBroker, ClientSessionCache: ticketWatch(v.noteTicket),
 	}
 	if o.HasTLS13 { // A broker that insists on it must still refuse other clients.
 		cfg.MaxVersion = tls.VersionTLS13
@@ -102,24 +153,37 @@ func (v *visit) brokerConfig(o *keyless.Offer) *tls.Config {
 	return cfg
 }
 
-// verifyBroker accepts a broker for whose certificate the hub has the key.
+// verifyBroker accepts a broker that the hub can stand in for.
 func (v *visit) verifyBroker(state tls.ConnectionState) error {
+	if v.offer.WantsStaple && len(state.OCSPResponse) > 0 {
+		return errStaples
+	}
 	_, err := v.keyFor(&state)
 	return err
 }
 
+// noteTicket is called for each session ticket of the broker, which follows the hub's last flight.
+func (v *visit) noteTicket() {
+	v.hasTicket.Store(true)
+	v.habits.noteTickets(v.version, true)
+}
+
+// serverFailed records why the hub's own handshake was of no use. That never counts against the device or its site.
 func (v *visit) serverFailed(err error) {
+	v.failure = errBrokerHandshake
 	if errors.Is(err, net.ErrClosed) { // The gateway has reset the connection.
 		return
 	}
 	v.warn.Do(func() { v.log.Warn("TLS handshake with an adopted server failed", "server", v.server, "err", err) })
-	for _, lasting := range []error{errAsksForCertificate, errOtherCertificate} {
+	for _, lasting := range []error{errAsksForCertificate, errOtherCertificate, errStaples} {
 		if errors.Is(err, lasting) {
-			v.exemptSite(v.device.Site, lasting)
-			return
+			v.failure = lasting
+			v.habits.noteObstacle(&v.offer, lasting)
 		}
 	}
-	v.count(err)
+	if errors.Is(err, errNoCommonSuite) {
+		v.failure = errNoCommonSuite
+	}
 }
 
 func (v *visit) clientDone(err error) {
@@ -164,10 +228,21 @@ func (v *visit) answerSite(ctx context.Context, secure func(*tls.Config) (tls.Co
 		if answer.Verdict == keyless.Approved {
 			v.isApproved = true
 			v.outcomes.endedAtSite(v.device)
+			v.awaitDevice(ctx)
 			return true, nil
 		}
 		isOpen = answer.Verdict == keyless.Corrected
 	}
+}
+
+// awaitDevice returns once the device's handshake has ended at its site, which the first bytes show too.
+func (v *visit) awaitDevice(ctx context.Context) {
+	if !v.isReported {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxHold)
+	defer cancel()
+	_, _ = v.device.Asker.NextQuestion(ctx) // The relay finds a broken stream again.
 }
 
 // judge answers a question, and says why if it declines or refuses. It calls secure only for a question that it would
@@ -199,6 +274,7 @@ func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState
 			return correction, nil
 		}
 	}
+	v.isReported = q.Manner != nil
 	approval := &keyless.Answer{Verdict: keyless.Approved}
 	if q.ToSign.IsZero() {
 		return approval, nil
@@ -209,16 +285,22 @@ func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState
 	return approval, nil
 }
 
-// correct returns a correction if a question expects another chain, or another protocol than the broker has chosen.
+// correct returns a correction if a question expects another chain, or other choices than the broker has made.
 func (v *visit) correct(q *keyless.Question, certificate *tls.Certificate) *keyless.Answer {
 	correction := &keyless.Answer{Verdict: keyless.Corrected, Protocol: q.Protocol}
-	if v.certificate != nil {
-		correction.Protocol = v.protocol
+	manner := v.habits.manner(&q.Offer)
+	hasMet := v.certificate != nil
+	if hasMet {
+		correction.Protocol, manner = v.protocol, v.manner
 	}
 	if q.Chain != keyless.IDOf(certificate.Certificate) {
 		correction.Chain = certificate.Certificate
 	}
-	if correction.Chain == nil && correction.Protocol == q.Protocol {
+	if q.Manner != nil {
+		correction.Manner = &manner
+	}
+	hasOtherManner := hasMet && q.Manner != nil && *q.Manner != manner
+	if correction.Chain == nil && correction.Protocol == q.Protocol && !hasOtherManner {
 		return nil
 	}
 	return correction
@@ -241,20 +323,22 @@ func (v *visit) admitSignature(q *keyless.Question, certificate *tls.Certificate
 // meetBroker performs the hub's own handshake.
 func (v *visit) meetBroker(o *keyless.Offer, secure func(*tls.Config) (tls.ConnectionState, error)) error {
 	state, err := secure(v.brokerConfig(o))
-	var own *tls.Config
 	if err == nil {
-		own, err = v.imitate(&state)
+		_, err = v.learn(&state)
 	}
 	if err != nil {
 		v.serverFailed(err)
 		return errBrokerHandshake
 	}
-	v.certificate, v.protocol = &own.Certificates[0], state.NegotiatedProtocol
 	return nil
 }
 
 // end is called when the connection has ended. A site resets the stream if the device's handshake has failed.
 func (v *visit) end() {
+	hasHandshake := v.certificate != nil && v.failure == nil
+	if hasHandshake && !v.hasTicket.Load() && time.Since(v.metAt) >= ticketTime {
+		v.habits.noteTickets(v.version, false)
+	}
 	switch {
 	case !v.isApproved:
 	case v.device.Asker.IsAbandoned():

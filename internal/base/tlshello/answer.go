@@ -22,6 +22,23 @@ func CanAnswer(hello tls.ClientHelloInfo, certificate *tls.Certificate) bool {
 	return !slices.Contains(hello.SupportedVersions, tls.VersionTLS13) || intersect(hello.CipherSuites, suites13) && intersect(hello.SupportedCurves, curves)
 }
 
+// curvesByCost groups the curves of TLS 1.2. On a 32-bit router, P-521 costs over ten times as much as P-256.
+var curvesByCost = [][]tls.CurveID{{tls.X25519, tls.CurveP256}, {tls.CurveP384}}
+
+// CheapCurves returns the curves to allow a client, or nil for all. In TLS 1.2, crypto/tls takes the client's first
+// one, and mbedTLS 2 lists the largest first. In TLS 1.3, any other than the client's choice would cost a round trip.
+func CheapCurves(hello tls.ClientHelloInfo) []tls.CurveID {
+	if slices.Contains(hello.SupportedVersions, tls.VersionTLS13) {
+		return nil
+	}
+	for _, group := range curvesByCost {
+		if intersect(hello.SupportedCurves, group) {
+			return group
+		}
+	}
+	return nil
+}
+
 func intersect[T comparable](a, b []T) bool {
 	return slices.ContainsFunc(a, func(v T) bool { return slices.Contains(b, v) })
 }

@@ -313,7 +313,7 @@ func (c *Connection) handshake(ctx context.Context, client UpstreamClient) (nats
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	raw := natsinfo.NewConn(c.socket.Conn, c.unread)
+	raw := natsinfo.NewConn(connOf(c.socket), c.unread)
 	c.secured, c.unread = newTLSSocketEnd(c.socket, raw, cfg), nil
 	err = c.secured.conn.HandshakeContext(ctx)
 	return natsinfo.TakeInfo(raw), err

@@ -15,8 +15,8 @@ import (
 )
 
 // An Interception relays one connection to the server that its client asked for. Unlike an [Upstream], it
-// changes no byte, so it works for every client that could reach the server directly. It dials once, unless Delegate
-// has used that connection in vain.
+// changes no byte, so it works for every client that could reach the server directly. It dials a second time if
+// its own TLS handshake has used the first connection in vain.
 type Interception struct {
 	// Context resets the connection when it ends.
 	Context context.Context
@@ -30,8 +30,9 @@ type Interception struct {
 	Admit func(*tls.ClientHelloInfo) error
 
 	// Delegate lets another gateway terminate the client's TLS, and may be nil. It is called before the client is
-	// read, and may call secure once, for the gateway's own handshake with the server. It reports whether the client's
-	// stream now carries the decrypted bytes. An error means that the client has sent nothing.
+	// read, and may call secure once, for the gateway's own handshake with the server. The last flight of that handshake
+	// waits until Delegate returns. It reports whether the client's stream now carries the decrypted bytes.
+	// An error means that the client has sent nothing.
 	Delegate func(ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error)) (isDecrypted bool, err error)
 	// Passed learns why a connection stays encrypted, unless ToServer has decided that. The reason is nil without a
 	// Front. Ended is called when a relayed connection has ended. Both may be nil.
@@ -45,7 +46,8 @@ type Interception struct {
 	ToServer func(*tls.ClientHelloInfo) *tls.Config
 	// ToClient returns the settings for the client's handshake, given the server's. If it is nil, they are the Front's.
 	ToClient func(*tls.ConnectionState) (*tls.Config, error)
-	// ServerFailed is called if that handshake fails. Otherwise ClientDone gets the result of the client's.
+	// ServerFailed is called if the server's handshake or ToClient fails. The connection then stays encrypted, unless
+	// the server has been dialled twice. Otherwise ClientDone gets the result of the client's.
 	ServerFailed, ClientDone func(error)
 }
 
@@ -74,9 +76,10 @@ func Intercept(ctx context.Context, i *Interception, client relay.Stream, server
 // An interceptor sets up one connection.
 type interceptor struct {
 	*Interception
-	client   relay.Stream
-	server   *relay.Socket
-	from, to netip.AddrPort
+	client       relay.Stream
+	server       *relay.Socket
+	from, to     netip.AddrPort
+	hasRedialled bool
 	// hasAlerted is set if the client's handshake has failed. A reset could overtake the alert that gives the reason.
 	hasAlerted bool
 }
@@ -99,54 +102,64 @@ func (p *interceptor) run(ctx context.Context) (_ Ends, err error) {
 		p.client, toServer = p.readHello(ctx, p.Front.cfg.Config(), p.client, p.server)
 	}
 	if toServer == nil {
-		return Ends{Client: relay.StreamEnd{Stream: p.client}, Server: p.server}, nil
+		return p.untouched(), nil
 	}
 	return p.terminate(ctx, toServer)
+}
+
+func (p *interceptor) untouched() Ends {
+	return Ends{Client: relay.StreamEnd{Stream: p.client}, Server: p.server}
 }
 
 // delegate returns the server's end if another gateway has terminated the client's TLS. Otherwise it leaves a socket
 // on which nothing has been sent.
 func (p *interceptor) delegate(ctx context.Context) (secured *tlsSocketEnd, err error) {
+	var handshake *heldHandshake
 	stopGreeting := sync.OnceFunc(passGreeting(p.client, p.server.Conn))
-	isDecrypted, err := p.Delegate(ctx, func(cfg *tls.Config) (tls.ConnectionState, error) {
+	isDecrypted, err := p.Delegate(ctx, func(cfg *tls.Config) (_ tls.ConnectionState, err error) {
 		stopGreeting()
-		secured = newTLSSocketEnd(p.server, p.server.Conn, cfg)
-		err := secured.conn.HandshakeContext(ctx)
-		return secured.conn.ConnectionState(), err
+		handshake, err = beginHandshake(ctx, p.server, cfg)
+		return handshake.state, err
 	})
 	stopGreeting()
-	switch {
-	case isDecrypted:
-		return secured, nil
-	case secured == nil:
+	if handshake == nil {
 		return nil, nil
-	case err != nil:
+	}
+	if isDecrypted {
+		return handshake.finish()
+	}
+	handshake.stop()
+	if err != nil {
 		return nil, err
 	}
+	return nil, p.redial(ctx)
+}
+
+// redial replaces a socket that the gateway's own handshake has used.
+func (p *interceptor) redial(ctx context.Context) error {
 	p.server.Reset()
 	conn, err := p.Dial(ctx)
 	if err == nil {
-		p.server = relay.NewSocket(conn)
+		p.server, p.hasRedialled = relay.NewSocket(conn), true
 	}
-	return nil, err
+	return err
 }
 
-// terminate performs both handshakes. The server's comes first, so that the client gets the ALPN protocol that the
-// server has chosen.
+// terminate performs both handshakes. The server's begins first, so that the client gets the server's choices, and
+// ends last.
 func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends, error) {
-	secured := newTLSSocketEnd(p.server, p.server.Conn, toServer)
-	err := secured.conn.HandshakeContext(ctx)
-	state, own := secured.conn.ConnectionState(), p.Front.cfg.Config()
+	handshake, err := beginHandshake(ctx, p.server, toServer)
+	defer handshake.stop()
+	own := p.Front.cfg.Config()
 	if err == nil && p.ToClient != nil {
-		own, err = p.ToClient(&state)
+		own, err = p.ToClient(&handshake.state)
 	}
 	if err != nil {
-		p.ServerFailed(err)
-		return Ends{}, err
+		return p.passAfter(ctx, err)
 	}
-	if state.NegotiatedProtocol != "" {
+	if protocol := handshake.state.NegotiatedProtocol; protocol != "" {
 		own = own.Clone()
-		own.NextProtos = []string{state.NegotiatedProtocol}
+		own.NextProtos = []string{protocol}
 	}
 	session, err := p.Front.accept(ctx, own, &streamConn{stream: p.client, client: p.from, server: p.to, handshaking: true})
 	p.ClientDone(err)
@@ -154,7 +167,19 @@ func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends
 		p.hasAlerted = true
 		return Ends{}, err
 	}
-	return Ends{Client: relay.StreamEnd{Stream: session}, Server: secured, Sessions: 2}, nil
+	p.client = session
+	secured, err := handshake.finish()
+	return Ends{Client: relay.StreamEnd{Stream: session}, Server: secured, Sessions: 2}, err
+}
+
+// passAfter leaves a connection encrypted after the gateway's own handshake has failed. The client has got nothing yet.
+func (p *interceptor) passAfter(ctx context.Context, failure error) (Ends, error) {
+	p.ServerFailed(failure)
+	if p.hasRedialled || p.redial(ctx) != nil {
+		return Ends{}, failure
+	}
+	p.pass(failure)
+	return p.untouched(), nil
 }
 
 func (i *Interception) pass(reason error) {

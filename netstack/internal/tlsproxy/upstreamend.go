@@ -106,7 +106,7 @@ type tlsSocketEnd struct {
 }
 
 func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSocketEnd {
-	e := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: raw, socket: socket}}
+	e := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: raw}}
 	e.conn = tls.Client(&e.transport, cfg)
 	return e
 }
@@ -142,7 +142,6 @@ func (e *tlsSocketEnd) CloseWrite() error {
 // A pausableConn fails reads with a temporary error while it is paused.
 type pausableConn struct {
 	net.Conn
-	socket *relay.Socket // socket is the end for the connection below Conn.
 	paused bool
 	// limit applies once isRelaying is set. A handshake's records are small.
 	limit      tlsrecord.ReadLimit
@@ -158,19 +157,32 @@ func (c *pausableConn) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b)
 	c.limit.Advance(b[:n])
+	return n, err
+}
+
+// SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the
+// data that is queued for a slow server would be lost in a reset.
+func (c *pausableConn) SetWriteDeadline(time.Time) error { return nil }
+
+// A socketConn is a socket's connection whose reads do not take a reset for an end of file.
+type socketConn struct {
+	net.Conn
+	socket *relay.Socket
+}
+
+func connOf(socket *relay.Socket) net.Conn { return socketConn{socket.Conn, socket} }
+
+func (c socketConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
 	if err == io.EOF {
 		err = relay.EndOfFile(c.socket)
 	}
 	return n, err
 }
 
-func (c *pausableConn) Write(b []byte) (int, error) {
+func (c socketConn) Write(b []byte) (int, error) {
 	if err := c.socket.Send(b); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
-
-// SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the
-// data that is queued for a slow server would be lost in a reset.
-func (c *pausableConn) SetWriteDeadline(time.Time) error { return nil }

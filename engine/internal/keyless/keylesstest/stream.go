@@ -20,9 +20,13 @@ type link struct {
 
 // An End is one end of a stream. It has the methods that the site and the hub need.
 type End struct {
+	// IsOld makes the other end seem to have wire version 11.
+	IsOld bool
+
 	*link
-	peer     *End
-	readable chan struct{}
+	peer        *End
+	readable    chan struct{}
+	hasReported bool
 
 	// These fields describe what the peer has sent.
 	received    []byte
@@ -171,6 +175,25 @@ func (e *End) IsAbandoned() bool {
 
 // CanAsk reports true.
 func (e *End) CanAsk() bool { return true }
+
+// CanImitate reports true, unless IsOld is set.
+func (e *End) CanImitate() bool { return !e.IsOld }
+
+// ReportHandshake sends an empty message, unless bytes or an end have been sent.
+func (e *End) ReportHandshake() {
+	e.change(func() {
+		if to := e.peer; len(to.received) == 0 && !to.hasEOF && !e.isReset {
+			to.messages, e.hasReported = append(to.messages, []byte{}), true
+		}
+	})
+}
+
+// HasReported reports whether ReportHandshake has sent its message.
+func (e *End) HasReported() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.hasReported
+}
 
 // Handshaken does nothing.
 func (e *End) Handshaken(int, int, *tls.ConnectionState) {}

@@ -54,6 +54,9 @@ func (s *Stream) Take() (message []byte, ok bool) {
 // UnacknowledgedPost returns the size of a posted message that the peer is not known to have.
 func (s *Stream) UnacknowledgedPost() int { return len(s.exchange.own) }
 
+// IsSilent reports whether this end has neither written a byte nor ended the stream.
+func (s *Stream) IsSilent() bool { return s.out.end() == 1 && !s.detached }
+
 // HasReceived reports whether any of the peer's bytes have arrived.
 func (s *Stream) HasReceived() bool { return s.in.consumed > 0 || s.in.data.len() > 0 }
 
@@ -82,7 +85,8 @@ func (s *Stream) receivePost(g *Segment) bool {
 	}
 	isInTurn := e.sent == e.received+1 && len(g.payload) <= MaxAnswer
 	if !s.opener {
-		isInTurn = e.sent == e.received && e.received < MaxQuestions && len(g.payload) <= MaxQuestion && s.in.next == 1
+		isReport := e.received == MaxQuestions && len(g.payload) == 0 // It may follow the last question.
+		isInTurn = e.sent == e.received && (e.received < MaxQuestions || isReport) && len(g.payload) <= MaxQuestion && s.in.next == 1
 	}
 	if !isInTurn || g.credit != e.received+1 || g.seq+uint32(len(g.payload)) != s.peerISN+1 {
 		return false

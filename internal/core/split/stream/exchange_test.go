@@ -73,7 +73,12 @@ func TestExchangeIsBounded(t *testing.T) {
 		run  func(p *pair, client, server *Stream)
 		want error
 	}{
-		"at the bounds":     {rounds(MaxQuestions, MaxQuestion, MaxAnswer), nil},
+		"at the bounds": {rounds(MaxQuestions, MaxQuestion, MaxAnswer), nil},
+		"a report after the last round": {func(p *pair, client, server *Stream) {
+			rounds(MaxQuestions, 1, 1)(p, client, server)
+			client.Post(p.now, nil, prompt)
+		}, nil},
+		"a second report":   {rounds(MaxQuestions+2, 0, 0), ErrReset},
 		"a further round":   {rounds(MaxQuestions+1, 1, 1), ErrReset},
 		"a longer question": {rounds(1, MaxQuestion+1, 1), ErrReset},
 		"a longer answer":   {rounds(1, 1, MaxAnswer+1), ErrReset},

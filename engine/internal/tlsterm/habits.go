@@ -1,0 +1,122 @@
+package tlsterm
+
+import (
+	"crypto/tls"
+	"fmt"
+	"sync"
+	"time"
+
+	"sheaf/engine/internal/keyless"
+)
+
+const (
+	// obstacleTime is how long the hub relies on what the broker has answered to an offer. Finding it out again costs
+	// the broker a second connection, and the device nothing.
+	obstacleTime = time.Minute
+	// maxObstacles bounds the offers for which that is remembered. At the bound, all are forgotten.
+	maxObstacles = 64
+)
+
+// habits holds what the hub's own handshakes have shown about a broker. Nothing in it depends on a device or a site.
+// The zero value knows nothing, and is safe for concurrent use.
+type habits struct {
+	mu           sync.Mutex
+	stopsAtTLS12 bool
+	// These say whether the broker sends session tickets, which it does only after the hub has had to answer a device.
+	sendsTickets12, sendsTickets13 bool
+	obstacles                      map[string]obstacle
+	// last is the latest of the obstacles, unless they have been forgotten on purpose.
+	last obstacle
+}
+
+// An obstacle is an answer of the broker that the hub cannot imitate.
+type obstacle struct {
+	why error
+	at  time.Time
+}
+
+// manner returns how the broker is expected to answer an offer.
+func (h *habits) manner(o *keyless.Offer) keyless.Manner {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mannerWith(o, o.HasTLS13 && !h.stopsAtTLS12)
+}
+
+// noteVersion records the version with which the broker has answered an offer, and returns the manner that follows.
+func (h *habits) noteVersion(o *keyless.Offer, version uint16) keyless.Manner {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	isTLS13 := version == tls.VersionTLS13
+	if o.HasTLS13 {
+		h.stopsAtTLS12 = !isTLS13
+	}
+	return h.mannerWith(o, isTLS13)
+}
+
+// mannerWith returns the manner for a known version. The caller holds mu.
+func (h *habits) mannerWith(o *keyless.Offer, isTLS13 bool) keyless.Manner {
+	if isTLS13 {
+		return keyless.Manner{SendsTickets: h.sendsTickets13}
+	}
+	return keyless.Manner{StopsAtTLS12: o.HasTLS13, SendsTickets: h.sendsTickets12}
+}
+
+func (h *habits) noteTickets(version uint16, isSent bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if version == tls.VersionTLS13 {
+		h.sendsTickets13 = isSent
+	} else {
+		h.sendsTickets12 = isSent
+	}
+}
+
+func offerKey(o *keyless.Offer) string {
+	return fmt.Sprintf("%q %q %v %v", o.ServerName, o.Protocols, o.HasTLS13, o.WantsStaple)
+}
+
+// noteObstacle records why the hub cannot imitate the broker's answer to an offer. Other offers may get another answer.
+func (h *habits) noteObstacle(o *keyless.Offer, why error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.obstacles == nil || len(h.obstacles) == maxObstacles {
+		h.obstacles = map[string]obstacle{}
+	}
+	h.last = obstacle{why: why, at: time.Now()}
+	h.obstacles[offerKey(o)] = h.last
+}
+
+// obstacleFor returns why the hub could not imitate the broker's last answer to an offer, if that was recent.
+func (h *habits) obstacleFor(o *keyless.Offer) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if found := h.obstacles[offerKey(o)]; time.Since(found.at) < obstacleTime {
+		return found.why
+	}
+	return nil
+}
+
+func (h *habits) lastObstacle() obstacle {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.last
+}
+
+func (h *habits) forgetObstacles() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.obstacles, h.last = nil, obstacle{}
+}
+
+// A ticketWatch is a [tls.ClientSessionCache] that keeps no session, and calls its function for each ticket.
+type ticketWatch func()
+
+// Get implements [tls.ClientSessionCache].
+func (ticketWatch) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
+
+// Put implements [tls.ClientSessionCache].
+func (w ticketWatch) Put(_ string, session *tls.ClientSessionState) {
+	if session != nil {
+		w()
+	}
+}
