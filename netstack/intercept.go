@@ -45,6 +45,9 @@ func (t *Terminator) intercept(r Request, i *Interception) {
 		r.Refuse(system.ECONNREFUSED)
 		return
 	}
+	if i.Ended != nil {
+		defer i.Ended()
+	}
 	var tlsCost int64
 	if i.Front != nil {
 		tlsCost = 2 * budget.TLSCost
@@ -70,9 +73,6 @@ func (t *Terminator) intercept(r Request, i *Interception) {
 		ends.Server.Reset()
 	})()
 	t.group.Splice(ends.Client, ends.Server)
-	if i.Ended != nil {
-		i.Ended()
-	}
 }
 
 // setUpInterception dials the server before it answers the request, so that the client sees a failure.

@@ -261,6 +261,7 @@ func (h *Hub) await(ctx context.Context, lookups <-chan time.Time) (due bool) {
 		case <-poll:
 			for _, s := range h.standIns() {
 				s.Poll()
+				s.EndDetours()
 			}
 		case <-lookups:
 			return true

@@ -36,8 +36,8 @@ func (hubEnd) Watch(c net.Conn) net.Conn          { return c }
 type siteRig struct {
 	*tlsRig
 	server *keyless.Server
-	// isOld makes the site speak wire version 11.
-	isOld bool
+	// isOld makes the site speak wire version 11, and isFull leaves it no memory for TLS.
+	isOld, isFull bool
 }
 
 func newSiteRig(t *testing.T) (*siteRig, tls.Certificate) {
@@ -49,7 +49,7 @@ func newSiteRig(t *testing.T) (*siteRig, tls.Certificate) {
 
 func (r *siteRig) restartSite() {
 	r.server = keyless.NewServer(keyless.Config{
-		Reserve: func() (func(), bool) { return func() {}, true }, Failed: func(netip.AddrPort, error) {},
+		Reserve: func() (func(), bool) { return func() {}, !r.isFull }, Failed: func(netip.AddrPort, error) {},
 	})
 }
 

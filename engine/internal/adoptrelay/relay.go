@@ -163,7 +163,7 @@ func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *
 	if t.standIn != nil {
 		t.standIn.Prepare(i, &tlsterm.Device{
 			Address: client.Addr(), Site: &g.tls, Asker: asker,
-			CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(t, leaf) },
+			CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(g.target.Load(), leaf) },
 		})
 	}
 	return i

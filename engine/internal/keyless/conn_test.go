@@ -184,7 +184,7 @@ func TestSiteDoesNotAskInVain(t *testing.T) {
 		want("without memory", clientHello(), 0)
 		r.isFull = false
 		want("at first", clientHello(), 1)
-		time.Sleep(refusalTime - time.Nanosecond)
+		time.Sleep(RefusalTime - time.Nanosecond)
 		want("after a refusal", clientHello(), 0)
 		time.Sleep(time.Nanosecond)
 		want("later", clientHello(), 1)

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// refusalTime is how long a site asks nothing after its hub has refused. A question costs a round trip.
-	refusalTime = 2 * time.Minute
+	// RefusalTime is how long a site asks nothing after its hub has refused. A question costs a round trip.
+	RefusalTime = 2 * time.Minute
 	// maxOffers bounds the offers for which the broker's choices are kept. At the bound, all are forgotten.
 	maxOffers = 16
 )
@@ -111,7 +111,7 @@ func (s *Server) correct(o *Offer, a *Answer) error {
 func (s *Server) noteRefusal() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refusedUntil = time.Now().Add(refusalTime)
+	s.refusedUntil = time.Now().Add(RefusalTime)
 }
 
 func (s *Server) isRefused() bool {

@@ -11,6 +11,12 @@ import (
 
 var errOtherCertificate = errors.New("the broker presents another certificate than the hub has")
 
+// An unknownKeyError is errOtherCertificate with that certificate.
+type unknownKeyError struct{ leaf *x509.Certificate }
+
+func (unknownKeyError) Error() string { return errOtherCertificate.Error() }
+func (unknownKeyError) Unwrap() error { return errOtherCertificate }
+
 // keyFor returns the hub's key for the certificate that a broker presents.
 //
 // Around a renewal, the hub or the broker has the new key before the other. The hub therefore reads its files again
@@ -23,9 +29,21 @@ func (s *StandIn) keyFor(state *tls.ConnectionState) (crypto.PrivateKey, error) 
 		key = s.findKey(leaf)
 	}
 	if key == nil {
-		return nil, errOtherCertificate
+		return nil, unknownKeyError{leaf}
 	}
 	return key, nil
+}
+
+// isCured reports whether the hub's files have removed a reason why a connection has stayed encrypted.
+func (s *StandIn) isCured(why error) bool {
+	if unknown, ok := errors.AsType[unknownKeyError](why); ok {
+		return s.findKey(unknown.leaf) != nil
+	}
+	return isCurable(why) && s.checkFiles() == nil
+}
+
+func isCurable(why error) bool {
+	return errors.Is(why, errOtherCertificate) || why == errUnreadable || why == errExpired
 }
 
 func (s *StandIn) findKey(leaf *x509.Certificate) crypto.PrivateKey {

@@ -5,13 +5,19 @@ import (
 	"crypto/x509"
 	"net/netip"
 	"sync"
+	"time"
 
 	"golang.org/x/time/rate"
+
+	"sheaf/engine/internal/keyless"
 )
 
 // The hub signs signatureBurst handshakes at once for each site and server, and then signatureRate a second. There is
 // no limit that the sites share, so none can use up another's.
 const signatureBurst, signatureRate = 500, 5
+
+// refusalDelay is how long a refusal may take to reach its site.
+const refusalDelay = 15 * time.Second
 
 // A Device is the client of one connection to an adopted server.
 type Device struct {
@@ -42,6 +48,21 @@ type Site struct {
 	mu         sync.Mutex    // mu guards the fields below.
 	signatures *rate.Limiter // signatures is nil before the first.
 	crossing   string
+	// refusedAt is when the hub last told the site to stop asking, because it may not sign.
+	refusedAt time.Time
+}
+
+func (s *Site) noteRefusal() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusedAt = time.Now()
+}
+
+// isAsking reports whether the site asks for signatures again after the last refusal.
+func (s *Site) isAsking() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.refusedAt) >= keyless.RefusalTime+refusalDelay
 }
 
 // takeSignature reports whether the site may have another signature now.

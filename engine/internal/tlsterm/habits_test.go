@@ -39,7 +39,7 @@ func TestObstaclesAreBounded(t *testing.T) {
 func TestBrokerThatStopsSendingTicketsIsNoticed(t *testing.T) {
 	for lasted, want := range map[time.Duration]bool{ticketTime - time.Nanosecond: true, ticketTime: false} {
 		synctest.Test(t, func(t *testing.T) {
-			v := &visit{StandIn: new(StandIn), certificate: new(tls.Certificate), version: tls.VersionTLS12, metAt: time.Now()}
+			v := &visit{StandIn: new(StandIn), certificate: new(tls.Certificate), version: tls.VersionTLS12, metAt: time.Now(), reset: func() {}}
 			v.habits.noteTickets(tls.VersionTLS12, true)
 			time.Sleep(lasted)
 			v.end()

@@ -19,7 +19,7 @@ import (
 	"sheaf/netstack"
 )
 
-// PollInterval is how often [StandIn.Poll] should be called.
+// PollInterval is how often [StandIn.Poll] and [StandIn.EndDetours] should be called.
 const PollInterval = 2 * time.Second
 
 // maxPairs limits the keys that the hub keeps. A broker may still use a replaced one, because it has not been reloaded.
@@ -38,6 +38,7 @@ type StandIn struct {
 	front    *netstack.TLSFront
 	outcomes outcomes
 	habits   habits
+	detours  detours
 	host     string
 	Files    brokercert.Files
 	// base has the settings that all certificates share, and the keys of the session tickets.
@@ -101,6 +102,13 @@ func (s *StandIn) Poll() {
 	}
 }
 
+// EndDetours resets some of the connections that would now be cheaper.
+func (s *StandIn) EndDetours() {
+	if n := s.detours.resetSome(); n > 0 {
+		s.log.Info("resetting connections to an adopted server, because they can now save more", "server", s.server, "connections", n)
+	}
+}
+
 // use makes a pair the current one. The caller holds filesMu.
 func (s *StandIn) use(pair *brokercert.Pair) {
 	s.pair, s.pairs = pair, append(s.pairs[max(0, len(s.pairs)+1-maxPairs):], pair)
@@ -135,18 +143,25 @@ func (s *StandIn) currentGeneration() int {
 	return s.generation
 }
 
-// obstacle returns why a device's connections stay encrypted whatever it sends, or nil.
-func (s *StandIn) obstacle(d *Device) error {
+// checkFiles returns why the hub's certificate is of no use, or nil.
+func (s *StandIn) checkFiles() error {
 	s.filesMu.Lock()
-	pair, generation := s.pair, s.generation
-	s.filesMu.Unlock()
+	defer s.filesMu.Unlock()
 	switch {
-	case pair == nil:
+	case s.pair == nil:
 		return errUnreadable
-	case time.Now().After(pair.Leaf.NotAfter):
+	case time.Now().After(s.pair.Leaf.NotAfter):
 		return errExpired
 	}
-	return d.Site.exempt.reason(d.Address, generation)
+	return nil
+}
+
+// obstacle returns why a device's connections stay encrypted whatever it sends, or nil.
+func (s *StandIn) obstacle(d *Device) error {
+	if err := s.checkFiles(); err != nil {
+		return err
+	}
+	return d.Site.exempt.reason(d.Address, s.currentGeneration())
 }
 
 // servesName reports whether a client asks for this broker. Other names may belong to other servers at the same port.

@@ -3,7 +3,6 @@ package tlsterm
 import (
 	"cmp"
 	"context"
-	"crypto"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"sheaf/engine/internal/keyless"
-	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 )
 
@@ -51,6 +49,9 @@ type visit struct {
 	generation int
 	// whyAtHub is why the site has not ended the TLS.
 	whyAtHub error
+	// reset resets the connection, and detour is nil unless that may become worthwhile.
+	reset  context.CancelFunc
+	detour *detour
 
 	// hello is nil unless the hub answers the device itself.
 	hello *tls.ClientHelloInfo
@@ -77,14 +78,27 @@ func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
 	if d.Asker != nil && d.Asker.CanAsk() {
 		i.Delegate = v.answerSite
 	}
+	i.Context, v.reset = context.WithCancel(i.Context)
 	i.Ended = v.end
 	if err := s.obstacle(d); err != nil {
-		i.Passed = func(error) { s.outcomes.stayedEncrypted(d, err) }
+		i.Passed = func(error) { v.stayEncrypted(err) }
 		return
 	}
 	i.Front, i.ToServer, i.ToClient = s.front, v.toServer, v.toClient
 	i.ServerFailed, i.ClientDone = v.serverFailed, v.clientDone
-	i.Passed = func(why error) { s.outcomes.stayedEncrypted(d, cmp.Or(v.failure, why)) }
+	i.Passed = func(why error) { v.stayEncrypted(cmp.Or(v.failure, why)) }
+}
+
+func (v *visit) stayEncrypted(why error) {
+	v.outcomes.stayedEncrypted(v.device, why)
+	if isCurable(why) {
+		v.noteDetour(func() bool { return v.isCured(why) })
+	}
+}
+
+func (v *visit) noteDetour(isOver func() bool) {
+	v.detour = &detour{site: v.device.Site, isOver: isOver, reset: v.reset}
+	v.detours.add(v.detour)
 }
 
 // toServer returns the settings with which the hub repeats a device's request to the broker, or nil if it cannot
@@ -96,7 +110,7 @@ func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 		err = errNoCommonSuite
 	}
 	if err != nil {
-		v.outcomes.stayedEncrypted(v.device, err)
+		v.stayEncrypted(err)
 		return nil
 	}
 	v.hello = hello
@@ -136,7 +150,10 @@ func (v *visit) checkOffer(o *keyless.Offer) error {
 	if !v.servesName(o.ServerName) {
 		return errOtherName
 	}
-	return v.habits.obstacleFor(o)
+	if err := v.habits.obstacleFor(o); !v.isCured(err) {
+		return err
+	}
+	return nil
 }
 
 func (v *visit) brokerConfig(o *keyless.Offer) *tls.Config {
@@ -175,22 +192,30 @@ func (v *visit) serverFailed(err error) {
 		return
 	}
 	v.warn.Do(func() { v.log.Warn("TLS handshake with an adopted server failed", "server", v.server, "err", err) })
-	for _, lasting := range []error{errAsksForCertificate, errOtherCertificate, errStaples} {
-		if errors.Is(err, lasting) {
-			v.failure = lasting
-			v.habits.noteObstacle(&v.offer, lasting)
-		}
-	}
-	if errors.Is(err, errNoCommonSuite) {
-		v.failure = errNoCommonSuite
+	switch {
+	case errors.Is(err, errAsksForCertificate), errors.Is(err, errOtherCertificate), errors.Is(err, errStaples):
+		v.failure = err
+		v.habits.noteObstacle(&v.offer, err)
+	case errors.Is(err, errNoCommonSuite):
+		v.failure = err
 	}
 }
 
 func (v *visit) clientDone(err error) {
 	v.count(err)
-	if err == nil {
-		v.outcomes.endedAtHub(v.device, v.explainTermination())
+	if err != nil {
+		return
 	}
+	v.outcomes.endedAtHub(v.device, v.explainTermination())
+	canAsk := v.device.Asker != nil && v.device.Asker.CanAsk()
+	if canAsk && !v.wouldEndAtSite() {
+		v.noteDetour(v.wouldEndAtSite)
+	}
+}
+
+// wouldEndAtSite reports whether the site would ask for a signature now, and get it.
+func (v *visit) wouldEndAtSite() bool {
+	return v.device.Site.isAsking() && v.device.CheckSigning(v.presented().Leaf) == nil
 }
 
 // count records the result of an attempt to decrypt the connection.
@@ -208,133 +233,10 @@ func (v *visit) explainTermination() error {
 	}
 }
 
-// answerSite is [netstack.Interception.Delegate]. It approves at most one handshake, and so signs at most once.
-func (v *visit) answerSite(ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error)) (isDecrypted bool, err error) {
-	isOpen := true
-	for {
-		text, err := v.device.Asker.NextQuestion(ctx)
-		if text == nil {
-			return false, err
-		}
-		answer := &keyless.Answer{Verdict: keyless.Declined}
-		if isOpen {
-			answer, v.whyAtHub = v.judge(text, secure)
-		}
-		reply, err := keyless.AppendAnswer(nil, answer)
-		if err != nil || len(reply) > stream.MaxAnswer {
-			answer, reply, v.whyAtHub = &keyless.Answer{Verdict: keyless.Refused}, nil, errLongChain
-		}
-		v.device.Asker.Answer(reply)
-		if answer.Verdict == keyless.Approved {
-			v.isApproved = true
-			v.outcomes.endedAtSite(v.device)
-			v.awaitDevice(ctx)
-			return true, nil
-		}
-		isOpen = answer.Verdict == keyless.Corrected
-	}
-}
-
-// awaitDevice returns once the device's handshake has ended at its site, which the first bytes show too.
-func (v *visit) awaitDevice(ctx context.Context) {
-	if !v.isReported {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxHold)
-	defer cancel()
-	_, _ = v.device.Asker.NextQuestion(ctx) // The relay finds a broken stream again.
-}
-
-// judge answers a question, and says why if it declines or refuses. It calls secure only for a question that it would
-// otherwise approve, and at most once for the connection.
-func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState, error)) (*keyless.Answer, error) {
-	declined := &keyless.Answer{Verdict: keyless.Declined}
-	q, err := keyless.ParseQuestion(text)
-	if err == nil {
-		err = v.checkOffer(&q.Offer)
-	}
-	if err != nil {
-		return declined, err
-	}
-	certificate := cmp.Or(v.certificate, v.presented())
-	if err := v.device.CheckSigning(certificate.Leaf); err != nil {
-		return &keyless.Answer{Verdict: keyless.Refused}, err
-	}
-	if correction := v.correct(q, certificate); correction != nil {
-		return correction, nil
-	}
-	if err := v.admitSignature(q, certificate); err != nil {
-		return declined, err
-	}
-	if v.certificate == nil {
-		if err := v.meetBroker(&q.Offer, secure); err != nil {
-			return declined, err
-		}
-		if correction := v.correct(q, v.certificate); correction != nil {
-			return correction, nil
-		}
-	}
-	v.isReported = q.Manner != nil
-	approval := &keyless.Answer{Verdict: keyless.Approved}
-	if q.ToSign.IsZero() {
-		return approval, nil
-	}
-	if approval.Signature, err = q.ToSign.Sign(v.certificate.PrivateKey.(crypto.Signer)); err != nil {
-		return declined, err
-	}
-	return approval, nil
-}
-
-// correct returns a correction if a question expects another chain, or other choices than the broker has made.
-func (v *visit) correct(q *keyless.Question, certificate *tls.Certificate) *keyless.Answer {
-	correction := &keyless.Answer{Verdict: keyless.Corrected, Protocol: q.Protocol}
-	manner := v.habits.manner(&q.Offer)
-	hasMet := v.certificate != nil
-	if hasMet {
-		correction.Protocol, manner = v.protocol, v.manner
-	}
-	if q.Chain != keyless.IDOf(certificate.Certificate) {
-		correction.Chain = certificate.Certificate
-	}
-	if q.Manner != nil {
-		correction.Manner = &manner
-	}
-	hasOtherManner := hasMet && q.Manner != nil && *q.Manner != manner
-	if correction.Chain == nil && correction.Protocol == q.Protocol && !hasOtherManner {
-		return nil
-	}
-	return correction
-}
-
-// admitSignature returns why a question's message must not be signed, or nil.
-func (v *visit) admitSignature(q *keyless.Question, certificate *tls.Certificate) error {
-	if q.ToSign.IsZero() {
-		return nil
-	}
-	if err := q.ToSign.Check(certificate.Leaf.PublicKey); err != nil {
-		return err
-	}
-	if !v.device.Site.takeSignature() {
-		return errSignatureLimit
-	}
-	return nil
-}
-
-// meetBroker performs the hub's own handshake.
-func (v *visit) meetBroker(o *keyless.Offer, secure func(*tls.Config) (tls.ConnectionState, error)) error {
-	state, err := secure(v.brokerConfig(o))
-	if err == nil {
-		_, err = v.learn(&state)
-	}
-	if err != nil {
-		v.serverFailed(err)
-		return errBrokerHandshake
-	}
-	return nil
-}
-
 // end is called when the connection has ended. A site resets the stream if the device's handshake has failed.
 func (v *visit) end() {
+	v.reset()
+	v.detours.remove(v.detour)
 	hasHandshake := v.certificate != nil && v.failure == nil
 	if hasHandshake && !v.hasTicket.Load() && time.Since(v.metAt) >= ticketTime {
 		v.habits.noteTickets(v.version, false)

@@ -35,7 +35,7 @@ type Interception struct {
 	// An error means that the client has sent nothing.
 	Delegate func(ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error)) (isDecrypted bool, err error)
 	// Passed learns why a connection stays encrypted, unless ToServer has decided that. The reason is nil without a
-	// Front. Ended is called when a relayed connection has ended. Both may be nil.
+	// Front. Ended is called last, even if the connection was never set up. Both may be nil.
 	Passed func(reason error)
 	Ended  func()
 

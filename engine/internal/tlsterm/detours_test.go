@@ -1,0 +1,49 @@
+package tlsterm
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/engine/internal/keyless"
+)
+
+func TestDetoursEndInBatchesAndOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		sites, each int
+		want        [3]int
+	}{
+		"at a site's bound":   {1, maxSiteResets, [3]int{maxSiteResets}},
+		"past a site's bound": {1, maxSiteResets + 1, [3]int{maxSiteResets, 1}},
+		"past the hub's":      {maxResets + 1, 1, [3]int{maxResets, 1}},
+	} {
+		var s detours
+		isOver, resets := false, 0
+		for range c.sites {
+			site := new(Site)
+			for range c.each {
+				s.add(&detour{site: site, isOver: func() bool { return isOver }, reset: func() { resets++ }})
+			}
+		}
+		early := s.resetSome()
+		isOver = true
+		got := [3]int{s.resetSome(), s.resetSome(), s.resetSome()}
+		if early != 0 || got != c.want || resets != c.sites*c.each {
+			t.Errorf("%s: %d resets come early, and then %v, want %v; %d in all", name, early, got, c.want, resets)
+		}
+	}
+}
+
+// A device that was reset earlier would only come back to the hub.
+func TestDetourOutlastsTheSitesPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Site
+		s.noteRefusal()
+		time.Sleep(keyless.RefusalTime + refusalDelay - time.Nanosecond)
+		before := s.isAsking()
+		time.Sleep(time.Nanosecond)
+		if before || !s.isAsking() {
+			t.Errorf("the site asks before the end of its pause: %v, and at it: %v", before, s.isAsking())
+		}
+	})
+}
