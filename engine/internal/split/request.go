@@ -87,7 +87,7 @@ func (r *Request) Reserve() (ready func(), ok bool) {
 	}, true
 }
 
-// IsAbandoned reports whether the peer has reset the stream without a byte.
+// IsAbandoned reports whether the peer has reset the stream without a byte, although it had the last answer.
 func (r *Request) IsAbandoned() bool {
 	r.conn.peer.mu.Lock()
 	defer r.conn.peer.mu.Unlock()

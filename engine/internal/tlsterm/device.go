@@ -36,7 +36,7 @@ type Asker interface {
 	// NextQuestion returns nil once the stream's bytes have begun, and an error if it has ended without any.
 	NextQuestion(context.Context) ([]byte, error)
 	Answer([]byte)
-	// IsAbandoned reports whether the site has reset the stream without a byte.
+	// IsAbandoned reports whether the site has reset the stream without a byte, although it had the last answer.
 	IsAbandoned() bool
 }
 

@@ -60,7 +60,7 @@ func (s *Stream) IsSilent() bool { return s.out.end() == 1 && !s.detached }
 // HasReceived reports whether any of the peer's bytes have arrived.
 func (s *Stream) HasReceived() bool { return s.in.consumed > 0 || s.in.data.len() > 0 }
 
-// WasAbandoned reports whether the peer's reset was the first thing to follow its SYN.
+// WasAbandoned reports whether the peer has reset the stream without a byte, although it had this end's last answer.
 func (s *Stream) WasAbandoned() bool { return s.in.isAbandoned }
 
 func (s *Stream) owesPost() bool { return s.exchange.state == postOwed && !s.out.rst && !s.detached }

@@ -122,3 +122,23 @@ func TestOnlyAResetWithoutBytesAbandonsAStream(t *testing.T) {
 		}
 	}
 }
+
+// The device has given up in a gap, so it has got no byte, and its handshake has not failed.
+func TestResetBeforeTheAnswerHasArrivedAbandonsNothing(t *testing.T) {
+	for _, hasArrived := range []bool{false, true} {
+		p := newPair(t)
+		client, server := p.connectNow()
+		client.Post(p.now, []byte("question"), prompt)
+		p.settle()
+		server.Post(p.now, []byte("approval"), prompt)
+		p.send(p.hub, 9, false)
+		if hasArrived {
+			p.receive(p.site)
+		}
+		client.Reset(p.now, prompt)
+		p.pass(p.site)
+		if server.WasAbandoned() != hasArrived {
+			t.Errorf("the answer has arrived: %v, and the stream counts as abandoned: %v", hasArrived, server.WasAbandoned())
+		}
+	}
+}

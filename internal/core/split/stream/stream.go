@@ -400,7 +400,7 @@ func (s *Stream) receive(g *Segment) bool {
 			s.outcome = NoRoom
 		}
 		s.noteRejection()
-		in.rst, in.isAbandoned = true, in.next == 1
+		in.rst, in.isAbandoned = true, in.next == 1 && s.exchange.state == postDone
 		s.detach()
 	case g.flags&flagSYN != 0:
 		in.next++
