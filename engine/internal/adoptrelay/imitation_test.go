@@ -128,6 +128,35 @@ func TestBrokersHandshakeEndsAfterTheDevices(t *testing.T) {
 	})
 }
 
+// A deafConn fails all reads after its first write, as a broker does whose timer for the handshake has run out.
+type deafConn struct {
+	net.Conn
+	hasWritten bool
+}
+
+func (c *deafConn) Write(b []byte) (int, error) {
+	c.hasWritten = true
+	return c.Conn.Write(b)
+}
+
+func (c *deafConn) Read(b []byte) (int, error) {
+	if c.hasWritten {
+		return 0, io.EOF
+	}
+	return c.Conn.Read(b)
+}
+
+func TestDeviceIsResetIfTheBrokerGivesItsHandshakeUp(t *testing.T) {
+	atBothEnds(t, func(r *siteRig, own tls.Certificate, _ string) {
+		cfg := &tls.Config{Certificates: []tls.Certificate{own}, MaxVersion: tls.VersionTLS12}
+		r.change(func() { r.serve = func(c net.Conn) { _ = tls.Server(&deafConn{Conn: c}, cfg).Handshake() } })
+		r.wantEnd("after the broker's flight", r.client(), "failed")
+		if stats := r.status().TLSServers[0].Stats; stats.Active != 0 {
+			r.t.Errorf("the hub counts %+v", stats)
+		}
+	})
+}
+
 func TestBrokerMaySpeakFirstAfterTheHandshake(t *testing.T) {
 	const info = "INFO {}\r\n"
 	atBothEnds(t, func(r *siteRig, own tls.Certificate, end string) {

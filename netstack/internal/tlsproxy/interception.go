@@ -167,9 +167,12 @@ func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends
 		p.hasAlerted = true
 		return Ends{}, err
 	}
-	p.client = session
 	secured, err := handshake.finish()
-	return Ends{Client: relay.StreamEnd{Stream: session}, Server: secured, Sessions: 2}, err
+	if err != nil {
+		p.Front.active.Add(-1)
+		return Ends{}, err
+	}
+	return Ends{Client: relay.StreamEnd{Stream: session}, Server: secured, Sessions: 2}, nil
 }
 
 // passAfter leaves a connection encrypted after the gateway's own handshake has failed. The client has got nothing yet.
