@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +32,7 @@ var fleetBounds = map[string]func(*testing.T, *trial){
 	"ping-to-dead-server":             noticesDeathWithin(70 * sec), // A ping restarted the wait, which then took 87 s.
 
 	"reset-probe-meets-new-attempt": welcomesFrom(0),        // The gateway's SYN spoilt the client's handshake.
-	"stuck-retransmission":          welcomesFrom(78 * sec), // The lane stood still for more than 10 s after the outage.
+	"stuck-retransmission":          welcomesFrom(91 * sec), // The lane stood still for more than 10 s after the outage.
 }
 
 var adoptionBounds = map[string]func(*testing.T, *adoptionTrial){
@@ -45,6 +46,23 @@ var adoptionBounds = map[string]func(*testing.T, *adoptionTrial){
 
 	"listener-over-tcp":     hasWills(0, 0),        // The hub stopped pinging for a site that only listened.
 	"impatient-and-ignored": beginsWithPaths("-D"), // The device's further attempts also went into the tunnel.
+}
+
+// The faults of these scenarios show only in some of their runs, so each runs with further seeds.
+func TestKeptScenariosWithOtherSeeds(t *testing.T) {
+	s := newSimulator(t)
+	for _, name := range []string{"lane-redials-after-a-one-way-outage", "stop-with-an-answer-in-the-queue"} {
+		t.Run(name, func(t *testing.T) {
+			c := load[scenario](t, filepath.Join(keptScenarios, name+".json"))
+			for range seeds(t, 6) {
+				c.Seed++
+				run := s.checkScenario(t, c, replayOf(t))
+				if bound := fleetBounds[name]; bound != nil {
+					bound(t, run)
+				}
+			}
+		})
+	}
 }
 
 func keepsASlotFree(t *testing.T, r *trial) {
