@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -91,34 +90,42 @@ func TestBridgeWithExpiredMessages(t *testing.T) {
 	})
 }
 
-// TestStalledBridgeShows stalls the bridge by giving it the settings of sheaf 0.5.0, and then with that release's file.
-func TestStalledBridgeShows(t *testing.T) {
-	s := newBridgedSite(t, "")
-	if !strings.Contains(s.plant.Sh("mosquitto -h || true"), "version 2.0.11") {
-		t.Skip("needs mosquitto 2.0.11, which stalls")
-	}
-	centre := s.listen("site/n")
-	s.install("", "ok +bridge.*exit 0")
-	s.plant.Sh("cp " + bridgeFile + " /run/current; sed -i '/^bridge_protocol_version/d; s/^notifications true/notifications false/' " + bridgeFile)
-	restartWithRetainedMessages(s.local)
-	time.Sleep(pastConnecting)
-	publish(s.local, "-t site/n -m first")
-	s.plant.WantOutput("sheaf doctor", "FAIL +bridge [^\n]*(stalled|does not send).*exit 1")
-	s.hub.AwaitOutput("sheaf doctor", "warn [^\n]*the bridge at plant-7 is stalled")
-	s.hub.WantOutput("sheaf status", "the bridge at plant-7 is stalled")
-	s.plant.Sh("cp /run/current " + bridgeFile)
-	s.install("", "Restarted mosquitto.*ok +bridge.*exit 0")
-	centre.Want("first")
-	s.hub.AwaitOutput("sheaf doctor | grep -c 'the bridge at'", "^0")
-
+// stall restarts the site's broker with a bridge that connects, but sends nothing of its queue. Only some releases of
+// mosquitto do that by themselves. The bridge therefore runs under another local identifier and without its outgoing
+// filter, while the session of its own identifier collects the messages. The file is restored afterwards.
+func (s *bridgedSite) stall() {
+	const detach = `sed -i -e '0,/^local_clientid .*/s//&.detached/' -e '0,/^topic # out 1$/{//d}' `
 	s.plant.AwaitOutput("sheaf doctor", "bridge .*its queue is empty")
-	s.plant.Sh("rm /etc/sheaf/sheaf.bridge; cp e2e/testdata/bridge-0.5.0.conf " + bridgeFile)
-	s.plant.Sh("service mosquitto restart")
+	s.plant.Sh("cp " + bridgeFile + " /run/intact && " + detach + bridgeFile + " && service mosquitto restart")
 	s.plant.AwaitOutput("sheaf doctor", "bridge .*is connected")
-	publish(s.local, "-t site/n -m second")
-	s.plant.AwaitOutput("sheaf doctor", "(?s)warn +mosquitto [^\n]*sheaf 0.5.0.*FAIL +bridge [^\n]*stalled")
-	s.plant.WantOutput("sheaf bridge --install", "ok +bridge.*exit 0")
-	centre.Want("second")
+	s.plant.Sh("cp /run/intact " + bridgeFile)
+}
+
+// TestStalledBridgeShows stalls a bridge that passes through the gateway, and then one with the file of sheaf 0.5.0.
+func TestStalledBridgeShows(t *testing.T) {
+	forEachMosquitto(t, func(t *testing.T, release mosquittoRelease) {
+		s := newBridgedSite(t, release)
+		centre := s.listen("site/n")
+		s.install("", "ok +bridge.*exit 0")
+		s.stall()
+		time.Sleep(pastConnecting)
+		publish(s.local, "-t site/n -m first")
+		s.plant.WantOutput("sheaf doctor", "FAIL +bridge [^\n]*(stalled|does not send).*exit 1")
+		s.hub.AwaitOutput("sheaf doctor", "warn [^\n]*the bridge at plant-7 is stalled")
+		s.hub.WantOutput("sheaf status", "the bridge at plant-7 is stalled")
+		s.install("", "Restarted mosquitto.*ok +bridge.*exit 0")
+		centre.Want("first")
+		s.hub.AwaitOutput("sheaf doctor | grep -c 'the bridge at'", "^0")
+
+		s.plant.AwaitOutput("sheaf doctor", "bridge .*its queue is empty")
+		s.plant.Sh("rm /etc/sheaf/sheaf.bridge; cp e2e/testdata/bridge-0.5.0.conf " + bridgeFile)
+		s.plant.Sh("service mosquitto restart")
+		s.stall()
+		publish(s.local, "-t site/n -m second")
+		s.plant.AwaitOutput("sheaf doctor", "(?s)warn +mosquitto [^\n]*sheaf 0.5.0.*FAIL +bridge [^\n]*stalled")
+		s.plant.WantOutput("sheaf bridge --install", "ok +bridge.*exit 0")
+		centre.Want("second")
+	})
 }
 
 func TestBridgeOnAFullDisk(t *testing.T) {
