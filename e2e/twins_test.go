@@ -24,34 +24,34 @@ type twinCase struct {
 type twinLab struct{ *twins.Lab }
 
 func runTwins(t *testing.T, cases []twinCase) {
+	lab.Require(t)
+	lab.SlimSheaf(t) // A first build would take the CPUs from the parallel tests.
 	lab.ParallelUnlimited(t)
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) { c.run(twinLab{twins.New(t, c.setup)}) })
 	}
 }
 
-// TestTwins compares an adopted site with one that has no gateway, in the commonest events.
+// TestTwins compares an adopted site with one that has no gateway, in the commonest events. The typical site is a
+// router with the slim build, which ends its devices' TLS.
 func TestTwins(t *testing.T) {
+	typical := twins.Setup{Slim: true}
+	ban := func(l twinLab) {
+		l.startInTunnel()
+		l.banHub()
+	}
 	runTwins(t, []twinCase{
-		{name: "gap", run: func(l twinLab) {
+		{name: "gap", setup: typical, run: func(l twinLab) {
 			l.startInTunnel()
 			l.rideOutGap()
 		}},
-		{name: "hub restart", run: func(l twinLab) {
+		{name: "hub restart", setup: typical, run: func(l twinLab) {
 			l.startInTunnel()
 			l.restartHub()
 		}},
-		{name: "ban", run: func(l twinLab) {
-			l.startInTunnel()
-			l.banHub()
-		}},
-		{name: "meter after a hub crash", run: func(l twinLab) {
-			l.Adopt()
-			l.WakeMeters()
-			l.Crash(l.Hub)
-			l.WakeMeters()
-			l.WakeMeters()
-		}},
+		{name: "ban", setup: typical, run: ban},
+		{name: "meter after a hub crash", setup: typical, run: twinLab.wakeAfterHubCrash},
+		{name: "ban with the full build", run: ban},
 	})
 }
 
@@ -62,6 +62,8 @@ func TestTwinsAtLength(t *testing.T) {
 		{name: "return after a hub crash", run: twinLab.returnAfterHubCrash},
 		{name: "packet mode", setup: twins.Setup{PacketMode: true}, run: twinLab.meetCommonEvents},
 		{name: "TLS at the hub", setup: twins.Setup{TLSAtHub: true}, run: twinLab.meetCommonEvents},
+		{name: "full build", run: twinLab.meetCommonEvents},
+		{name: "meter after a hub crash", run: twinLab.wakeAfterHubCrash},
 		{name: "slim", setup: twins.Setup{Slim: true}, run: twinLab.meetCommonEvents},
 		{name: "slim in packet mode", setup: twins.Setup{Slim: true, PacketMode: true}, run: twinLab.meetCommonEvents},
 		{name: "slim with legacy iptables", setup: twins.Setup{Slim: true, LegacyFirewall: true}, run: func(l twinLab) {
@@ -224,6 +226,14 @@ func (l twinLab) restartHub() {
 func (l twinLab) banHub() {
 	l.Compare("ban", l.Broker.BanHub).WantNoWorse(twins.Devices)
 	l.wantDirect(twins.Devices, serverFails)
+	l.WakeMeters()
+}
+
+func (l twinLab) wakeAfterHubCrash() {
+	l.Adopt()
+	l.WakeMeters()
+	l.Crash(l.Hub)
+	l.WakeMeters()
 	l.WakeMeters()
 }
 
