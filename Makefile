@@ -22,7 +22,9 @@ BENCH     ?= -page docs/benchmarks.md
 PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 INSTALL   := tools/apt-install.sh
-LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
+# The targets skip go test's own vet pass, which would analyse every dependency again after lint.
+GO_TEST    = $(GO) run ./tools/gotest -vet=off
+LAB_TEST   = E2E=1 $(GO_TEST) -count=1 -v
 # The packages run one at a time, because each can fill the CPUs.
 E2E_TEST   = $(LAB_TEST) -p 1 ./e2e ./e2e/tls ./e2e/vm ./e2e/bench
 
@@ -32,14 +34,15 @@ SHARED_FLAGS := -trimpath -gcflags=all=-dwarf=false
 USER_FLAGS   := $(filter-out $(SHARED_FLAGS),$(shell $(GO) -C / env GOFLAGS 2>/dev/null))
 export GOFLAGS := $(SHARED_FLAGS) $(USER_FLAGS)
 export CGO_ENABLED := 0
-# The packages are the same whether make or a packager runs their script.
-packages test-packages test-packages-core test-packages-rest test-cross: export GOFLAGS := $(USER_FLAGS)
+# The packages are the same whether make or a packager runs their script. Only test-packages-core builds them with
+# the shared flags, which spares CI a second compilation. The flags affect only debugging information, which the packages lack.
+packages test-packages test-packages-rest test-cross: export GOFLAGS := $(USER_FLAGS)
 
 # Property tests draw the same cases in every run. With RAPID_SEED=0 they draw new ones.
 export RAPID_SEED ?= 1
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
-CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|PageInBrowser)$$
+CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$$
 VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
@@ -82,15 +85,19 @@ preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a ke
 
 ##@ Check before a commit or a release
 
-# This target and test-full skip go test's own vet pass, because lint has run all of go vet.
 test: lint ## Run the linters and the tests that need no lab, with samples of the wide sweeps
-	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -short $(PACKAGES)
+	CAPTURES=$(CAPTURES) $(GO_TEST) -short $(PACKAGES)
 
-check: lab-core packagers ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
+check: lab-core packagers compile ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
 	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
 
-check-all: lab sdks packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
+check-all: lab sdks packagers kubernetes-tools compile ## Run every check that `make check` leaves out, and print a summary (root)
 	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact simulate-new quality vuln vet-slim' 'test-packages-rest test-cross'
+
+# The checks run two lists of steps at once. Go's build cache has no locks, so both would compile whatever it lacks.
+.PHONY: compile
+compile:
+	$(GO) build $(PACKAGES)
 
 ##@ Run one kind of check
 
@@ -107,13 +114,13 @@ vet-slim:
 	$(GO) vet -tags slim $(PACKAGES)
 
 test-full: lint ## Run `make test` with every case of the sweeps
-	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -timeout 20m $(PACKAGES)
+	CAPTURES=$(CAPTURES) $(GO_TEST) -timeout 20m $(PACKAGES)
 
 race: ## Test the concurrent packages with the race detector
-	CGO_ENABLED=1 $(GO) run ./tools/gotest -vet=off -race $(CONCURRENT)
+	CGO_ENABLED=1 $(GO_TEST) -race $(CONCURRENT)
 
 compat: ## Check compatibility with the released commits (needs the git history)
-	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m
+	COMPAT=1 $(GO_TEST) ./tools/compat -count=1 -timeout 30m
 
 e2e: lab sdks ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
 	$(E2E_TEST) -timeout 55m $(E2EFLAGS)

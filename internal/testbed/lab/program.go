@@ -49,7 +49,8 @@ func (b *programBuild) build() (err error) {
 		return err
 	}
 	b.path = filepath.Join(b.dir, "sheaf")
-	_, err = Download(exec.Command("go", "build", "-tags="+b.tags, "-o", b.path, "sheaf/tools/sheaf"))
+	// Unlike "go build", "go run" keeps the program in the build cache, so the test packages share one link.
+	_, err = Download(exec.Command("go", "run", "-tags="+b.tags, "-exec", "install -m 755 -t '"+b.dir+"'", "sheaf/tools/sheaf"))
 	return err
 }
 
