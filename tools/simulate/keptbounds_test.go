@@ -4,6 +4,7 @@ package simulate
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,10 +42,10 @@ var adoptionBounds = map[string]func(*testing.T, *adoptionTrial){
 	"stall-lengthens-the-round-trip": returnsWithin(10 * minute),
 
 	// The site reset a device during a gap.
-	"gap-after-a-silent-server":                 hasWills(1, 0),
-	"second-gap-hides-between-the-probes-tests": hasWills(0, 1), // The hub's restart causes one.
+	"gap-after-a-silent-server":                 outlastsGaps,
+	"second-gap-hides-between-the-probes-tests": outlastsGaps,
 
-	"listener-over-tcp":     hasWills(0, 0),        // The hub stopped pinging for a site that only listened.
+	"listener-over-tcp":     hasNoWill,             // The hub stopped pinging for a site that only listened.
 	"impatient-and-ignored": beginsWithPaths("-D"), // The device's further attempts also went into the tunnel.
 }
 
@@ -140,12 +141,19 @@ func returnsWithin(limit time.Duration) func(*testing.T, *adoptionTrial) {
 	}
 }
 
-// hasWills bounds the wills of a device.
-func hasWills(device, most int) func(*testing.T, *adoptionTrial) {
-	return func(t *testing.T, r *adoptionTrial) {
-		if wills := r.willsOf(device); len(wills) > most {
-			t.Errorf("device %d has had the wills of %v, want at most %d", device, wills, most)
+// outlastsGaps requires that no connection in the tunnel is reset once the first gap has begun.
+func outlastsGaps(t *testing.T, r *adoptionTrial) {
+	gap := r.Faults[slices.IndexFunc(r.Faults, func(f incident) bool { return f.Kind == coverageGap })]
+	for _, s := range r.sessions {
+		if end := s.firstEnd(); !s.isDirect && end.reason == endedByNetwork && end.ended >= gap.At {
+			t.Errorf("the site has reset %v", s)
 		}
+	}
+}
+
+func hasNoWill(t *testing.T, r *adoptionTrial) {
+	if wills := r.willsOf(0); len(wills) > 0 {
+		t.Errorf("the device has had the wills of %v", wills)
 	}
 }
 
