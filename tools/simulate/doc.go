@@ -107,7 +107,8 @@
 // measures delay, wills, lost messages and bytes, and compares each scenario with its figures in the last release,
 // which testdata/quality.json.gz holds. One run is chaotic, so only classes of scenarios are judged, with a signed-rank
 // test. It overlooks a change that affects fewer than 14 scenarios of a class, or that is below 5 % of their delay or
-// 3 % of their bytes. Such a regression needs a scripted test.
+// 3 % of their bytes. Such a regression needs a scripted test. More delay or bytes do not count against a scenario in
+// which more messages arrive.
 //
 // # Bills
 //

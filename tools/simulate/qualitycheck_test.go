@@ -26,21 +26,24 @@ func TestQualityClassesAreLargeEnough(t *testing.T) {
 }
 
 func TestQualityTrend(t *testing.T) {
-	figure := qualityFigure{share: 0.05, amount: 10}
+	figure := qualityFigure{of: func(f figures) float64 { return float64(f.Bytes) }, share: 0.05, amount: 10, isPriceOfDelivery: true}
 	for _, c := range []struct {
-		scenarios        int
-		value, reference float64
-		want             trend
+		scenarios      int
+		run, reference figures
+		want           trend
 	}{
-		{14, 2000, 1000, trendWorse},
-		{13, 2000, 1000, noTrend},
-		{14, 1000, 2000, trendBetter},
-		{99, 1050, 1000, noTrend},
-		{99, 1051, 1000, trendWorse},
-		{99, 10, 0, noTrend},
-		{99, 11, 0, trendWorse},
+		{14, figures{Bytes: 2000}, figures{Bytes: 1000}, trendWorse},
+		{13, figures{Bytes: 2000}, figures{Bytes: 1000}, noTrend},
+		{14, figures{Bytes: 1000}, figures{Bytes: 2000}, trendBetter},
+		{99, figures{Bytes: 1050}, figures{Bytes: 1000}, noTrend},
+		{99, figures{Bytes: 1051}, figures{Bytes: 1000}, trendWorse},
+		{99, figures{Bytes: 10}, figures{}, noTrend},
+		{99, figures{Bytes: 11}, figures{}, trendWorse},
+		{99, figures{Bytes: 2000}, figures{Bytes: 1000, Lost: 1}, noTrend},
+		{99, figures{Bytes: 1000, Lost: 1}, figures{Bytes: 2000}, noTrend},
+		{99, figures{Bytes: 2000, Lost: 1}, figures{Bytes: 1000}, trendWorse},
 	} {
-		got := figure.pair(slices.Repeat([]float64{c.value}, c.scenarios), slices.Repeat([]float64{c.reference}, c.scenarios))
+		got := figure.pair(slices.Repeat([]figures{c.run}, c.scenarios), slices.Repeat([]figures{c.reference}, c.scenarios))
 		if got.trend != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}

@@ -11,8 +11,8 @@ import (
 	"text/tabwriter"
 )
 
-// significance is the chance below which a change is not put down to noise. It is small because the table has about
-// a hundred rows. Fourteen scenarios that are worse reach it, if none is better.
+// significance is the chance below which a change is not put down to noise. It is small because the table has more
+// than a hundred rows. Fourteen scenarios that are worse reach it, if none is better.
 const significance = 1e-4
 
 // A qualityFigure is a figure that the table compares.
@@ -22,15 +22,17 @@ type qualityFigure struct {
 	summarise func([]float64) float64
 	// Two values count as equal if they differ by at most this share of the smaller one, or by at most this amount.
 	share, amount float64
+	// isPriceOfDelivery is set if the figure grows when more messages arrive.
+	isPriceOfDelivery bool
 }
 
 var qualityFigures = []qualityFigure{
-	{"delay in ms (median)", func(f figures) float64 { return f.Delay * 1000 }, medianOf, 0.05, 5},
-	{"wills (sum)", func(f figures) float64 { return float64(f.Wills) }, sumOf, 0, 0},
-	{"lost messages (sum)", func(f figures) float64 { return float64(f.Lost) }, sumOf, 0, 0},
-	{"bytes after set-up (median)", func(f figures) float64 { return float64(f.Bytes) }, medianOf, 0.03, 100},
-	{"bytes of set-up (median)", func(f figures) float64 { return float64(f.SetUpBytes) }, medianOf, 0.03, 100},
-	{"bytes that faults drop (sum)", func(f figures) float64 { return float64(f.DroppedBytes) }, sumOf, 0.03, 100},
+	{"delay in ms (median)", func(f figures) float64 { return f.Delay * 1000 }, medianOf, 0.05, 5, true},
+	{"wills (sum)", func(f figures) float64 { return float64(f.Wills) }, sumOf, 0, 0, false},
+	{"lost messages (sum)", func(f figures) float64 { return float64(f.Lost) }, sumOf, 0, 0, false},
+	{"bytes after set-up (median)", func(f figures) float64 { return float64(f.Bytes) }, medianOf, 0.03, 100, true},
+	{"bytes of set-up (median)", func(f figures) float64 { return float64(f.SetUpBytes) }, medianOf, 0.03, 100, false},
+	{"bytes that faults drop (sum)", func(f figures) float64 { return float64(f.DroppedBytes) }, sumOf, 0.03, 100, true},
 }
 
 func sumOf(values []float64) (sum float64) {
@@ -45,13 +47,25 @@ func medianOf(values []float64) float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-// change returns by how much a value is worse than its reference. It is relative, so that large scenarios do not
-// outweigh small ones, and lies between -1 and 1.
-func (f qualityFigure) change(value, reference float64) float64 {
-	if math.Abs(value-reference) <= max(f.share*min(value, reference), f.amount) {
+func (f qualityFigure) summary(runs []figures) float64 {
+	var values []float64
+	for _, run := range runs {
+		values = append(values, f.of(run))
+	}
+	return f.summarise(values)
+}
+
+// change returns by how much the figure of a run is worse than that of a reference run. It is relative, so that large
+// scenarios do not outweigh small ones, and lies between -1 and 1.
+func (f qualityFigure) change(run, reference figures) float64 {
+	is, was := f.of(run), f.of(reference)
+	isSmall := math.Abs(is-was) <= max(f.share*min(is, was), f.amount)
+	// To lose messages is no saving, and to deliver them is no waste.
+	followsDelivery := f.isPriceOfDelivery && cmp.Compare(is, was) == cmp.Compare(reference.Lost, run.Lost)
+	if isSmall || followsDelivery {
 		return 0
 	}
-	return (value - reference) / (value + reference + 1)
+	return (is - was) / (is + was + 1)
 }
 
 // A trend is the result of comparing a figure in all scenarios of a class.
@@ -63,17 +77,17 @@ const (
 	trendBetter trend = "better"
 )
 
-// A pairing compares the values of a figure with their references, scenario by scenario.
+// A pairing compares a figure in some runs with that in their references, scenario by scenario.
 type pairing struct {
 	changes       []float64
 	worse, better int
 	trend         trend
 }
 
-func (f qualityFigure) pair(values, references []float64) (p pairing) {
+func (f qualityFigure) pair(runs, references []figures) (p pairing) {
 	var opposite []float64
-	for i := range values {
-		change := f.change(values[i], references[i])
+	for i := range runs {
+		change := f.change(runs[i], references[i])
 		p.changes, opposite = append(p.changes, change), append(opposite, -change)
 		switch {
 		case change > 0:
@@ -91,13 +105,13 @@ func (f qualityFigure) pair(values, references []float64) (p pairing) {
 	return p
 }
 
-// A qualityRow has one figure of one class. Each of its slices has a value for each scenario.
+// A qualityRow has one figure of one class. Each of its slices has an element for each scenario.
 type qualityRow struct {
 	figure qualityFigure
 	class  string
 	names  []string
 
-	now, release, control, releaseControl []float64
+	now, release, control, releaseControl []figures
 
 	withRelease, withControl pairing
 	// ofControls compares the control with that of the release. No gateway takes part in either.
@@ -119,8 +133,8 @@ func newQualityTable(stored baseline, now []measurement) qualityTable {
 			for i, c := range stored.Cases {
 				if class.has(c) {
 					r.names = append(r.names, c.name())
-					r.now, r.control = append(r.now, f.of(now[i].Sheaf)), append(r.control, f.of(now[i].Control))
-					r.release, r.releaseControl = append(r.release, f.of(c.Sheaf)), append(r.releaseControl, f.of(c.Control))
+					r.now, r.control = append(r.now, now[i].Sheaf), append(r.control, now[i].Control)
+					r.release, r.releaseControl = append(r.release, c.Sheaf), append(r.releaseControl, c.Control)
 				}
 			}
 			if len(r.names) == 0 {
@@ -141,7 +155,7 @@ func (t qualityTable) String() string {
 		if i == 0 || r.figure.name != t.rows[i-1].figure.name {
 			fmt.Fprintf(w, "\n%s\tscenarios\tcontrol\t%s\tnow\tagainst the control\tagainst %[2]s\n", r.figure.name, t.release)
 		}
-		summary := r.figure.summarise
+		summary := r.figure.summary
 		fmt.Fprintf(w, "  %s\t%d\t%.0f\t%.0f\t%.0f\t%s\t%s\n", r.class, len(r.names),
 			summary(r.control), summary(r.release), summary(r.now), strings.ToLower(r.withControl.String()), r.withRelease)
 	}
@@ -178,7 +192,7 @@ func (r qualityRow) worstScenarios() string {
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(r.withRelease.changes[b], r.withRelease.changes[a]) })
 	var worst []string
 	for _, i := range order[:3] {
-		worst = append(worst, fmt.Sprintf("%s (from %.0f to %.0f)", r.names[i], r.release[i], r.now[i]))
+		worst = append(worst, fmt.Sprintf("%s (from %.0f to %.0f)", r.names[i], r.figure.of(r.release[i]), r.figure.of(r.now[i])))
 	}
 	return strings.Join(worst, ", ")
 }
