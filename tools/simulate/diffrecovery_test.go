@@ -152,3 +152,12 @@ func (t *trial) areServersDone() bool {
 	isOff := slices.ContainsFunc(t.Servers, func(s serverSpec) bool { return s.Failure == powerFails && s.At > 0 })
 	return !isOff && !t.anyRuns(func(*attempt) bool { return true })
 }
+
+// hasStuckServer reports whether a server that does not read has hung or died for good. A hub keeps the connection of
+// the first kind, and TCP takes up to half an hour to notice the second.
+func (t *trial) hasStuckServer() bool {
+	pauses := slices.ContainsFunc(t.Clients, func(c clientSpec) bool { return c.Ends[serverRole].Busy > 0 })
+	return slices.ContainsFunc(t.Servers, func(s serverSpec) bool {
+		return s.End >= never && (s.Failure == processHangs || s.Failure == powerFails && s.At > 0 && pauses)
+	})
+}

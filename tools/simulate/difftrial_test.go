@@ -96,8 +96,7 @@ func (t *trial) run(w *world) {
 	if !w.plan.plain {
 		t.checkUp(actors)
 	}
-	keepsConnections := slices.ContainsFunc(t.Servers, func(s serverSpec) bool { return s.Failure == processHangs && s.End >= never })
-	if !keepsConnections {
+	if !t.hasStuckServer() {
 		w.checkRelease(t.areServersDone)
 	}
 	t.finish()
