@@ -163,7 +163,7 @@ func (t *transit) drop(lost bool) bool {
 func (t *transit) flip() bool {
 	b := t.data
 	if t.tcp {
-		b = header.IPv4(b).Payload()
+		b = networkHeader(b).Payload()
 	}
 	b[t.from.random.IntN(len(b))] ^= 1 << t.from.random.IntN(8)
 	return true
@@ -173,7 +173,7 @@ func (t *transit) flip() bool {
 func (t *transit) swap() bool {
 	b := t.data
 	if t.tcp {
-		segment := header.TCP(header.IPv4(b).Payload())
+		segment := header.TCP(networkHeader(b).Payload())
 		b = segment[min(int(segment.DataOffset()), len(segment)):]
 	}
 	if len(b) < 3 {
