@@ -120,16 +120,18 @@ func (w *world) checkRelease(areServersDone func() bool) {
 	var found string
 	var isIdle bool
 	isReleased := func() bool {
-		found, isIdle = "", areServersDone()
-		countsSockets := isIdle
+		areDone := areServersDone()
+		found, isIdle = "", areDone
 		for _, s := range w.gateways() {
+			countsSockets := areDone
 			for _, p := range s.running().Status().Peers {
 				switch {
-				case p.Split == nil || p.Split.Connections == 0:
-				case p.Up:
-					found += fmt.Sprintf("the %s has %d split connections with the %s; ", s.name, p.Split.Connections, p.Name)
-				default: // They wait for the end of what may be an outage.
+				case p.Split == nil:
+				case !p.Up: // Its connections and their resets wait for the end of what may be an outage.
 					isIdle = false
+					countsSockets = countsSockets && p.Split.Connections == 0
+				case p.Split.Connections > 0:
+					found += fmt.Sprintf("the %s has %d split connections with the %s; ", s.name, p.Split.Connections, p.Name)
 				}
 			}
 			for _, remote := range read(w, &s.process).openConnections() {
