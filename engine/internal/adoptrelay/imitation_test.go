@@ -93,6 +93,20 @@ func TestDeviceGetsTicketsOnlyIfTheBrokerSendsThem(t *testing.T) {
 	})
 }
 
+func TestFirstDeviceAfterTheHubsStartGetsItsTicket(t *testing.T) {
+	atBothEnds(t, func(r *siteRig, own tls.Certificate, end string) {
+		r.listen(&tls.Config{Certificates: []tls.Certificate{own}})
+		for _, version := range tlsVersions {
+			cfg, tickets := r.client(), new(ticketCounter)
+			cfg.MaxVersion, cfg.ClientSessionCache = version, tickets
+			r.wantEnd(tls.VersionName(version), cfg, end)
+			if tickets.Load() == 0 {
+				r.t.Errorf("%s: the device gets no ticket", tls.VersionName(version))
+			}
+		}
+	})
+}
+
 func TestDeviceGetsTheBrokersStaple(t *testing.T) {
 	atBothEnds(t, func(r *siteRig, own tls.Certificate, _ string) {
 		own.OCSPStaple = []byte("good")
@@ -113,9 +127,10 @@ func TestBrokersHandshakeEndsAfterTheDevices(t *testing.T) {
 	atBothEnds(t, func(r *siteRig, _ tls.Certificate, end string) {
 		for _, version := range tlsVersions {
 			flights := make(chan int, 1)
-			r.writes.Store(0)
 			cfg := r.client()
 			cfg.MaxVersion = version
+			r.wantEnd("while the hub looks for a ticket", cfg, end)
+			r.writes.Store(0)
 			cfg.VerifyConnection = func(tls.ConnectionState) error {
 				flights <- int(r.writes.Load())
 				return nil
@@ -147,8 +162,10 @@ func (c *deafConn) Read(b []byte) (int, error) {
 }
 
 func TestDeviceIsResetIfTheBrokerGivesItsHandshakeUp(t *testing.T) {
-	atBothEnds(t, func(r *siteRig, own tls.Certificate, _ string) {
+	atBothEnds(t, func(r *siteRig, own tls.Certificate, end string) {
 		cfg := &tls.Config{Certificates: []tls.Certificate{own}, MaxVersion: tls.VersionTLS12}
+		r.listen(cfg)
+		r.wantEnd("while the hub looks for a ticket", r.client(), end)
 		r.change(func() { r.serve = func(c net.Conn) { _ = tls.Server(&deafConn{Conn: c}, cfg).Handshake() } })
 		r.wantEnd("after the broker's flight", r.client(), "failed")
 		if stats := r.status().TLSServers[0].Stats; stats.Active != 0 {
@@ -162,20 +179,22 @@ func TestBrokerMaySpeakFirstAfterTheHandshake(t *testing.T) {
 	atBothEnds(t, func(r *siteRig, own tls.Certificate, end string) {
 		r.change(func() {
 			r.serve = func(c net.Conn) {
-				secured := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{own}})
+				secured := tls.Server(c, &tls.Config{Certificates: []tls.Certificate{own}, SessionTicketsDisabled: true})
 				_, _ = io.WriteString(secured, info)
 				echo(secured)
 			}
 		})
-		near, site, _, done := r.dialSite()
-		secured := tls.Client(near, r.client())
-		got := make([]byte, len(info))
-		_, err := io.ReadFull(secured, got)
-		if string(got) != info || err != nil || site.HasReported() != (end == "site") {
-			r.t.Errorf("the device gets %q and %v, after a report: %v", got, err, site.HasReported())
+		for _, when := range []string{"while the hub looks for a ticket", "later"} {
+			near, site, _, done := r.dialSite()
+			secured := tls.Client(near, r.client())
+			got := make([]byte, len(info))
+			_, err := io.ReadFull(secured, got)
+			if string(got) != info || err != nil || site.HasReported() != (end == "site") {
+				r.t.Errorf("%s, the device gets %q and %v, after a report: %v", when, got, err, site.HasReported())
+			}
+			secured.Close()
+			<-done
 		}
-		secured.Close()
-		<-done
 	})
 }
 

@@ -174,7 +174,6 @@ func TestSiteEndsTLSWithOneQuestion(t *testing.T) {
 		cfg := r.client()
 		cfg.MaxVersion = version
 		r.wantEnd("at first", cfg, "site")
-		r.wantEnd("at first", cfg, "site")
 	}
 	for _, key := range []crypto.Signer{rsaKey, certtest.NewKey(t), ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))} {
 		r.listen(&tls.Config{Certificates: []tls.Certificate{r.renew(certtest.Leaf{Key: key})}})
@@ -188,7 +187,7 @@ func TestSiteEndsTLSWithOneQuestion(t *testing.T) {
 			}
 		}
 	}
-	if got := r.status().Adopted[0].TLSAtSites; got != 19 || r.site.CrossingTLS() != "" || r.server.Stats().Resumed != 6 {
+	if got := r.status().Adopted[0].TLSAtSites; got != 17 || r.site.CrossingTLS() != "" || r.server.Stats().Resumed != 6 {
 		t.Errorf("the hub counts %d connections and says %q, and the site counts %+v", got, r.site.CrossingTLS(), r.server.Stats())
 	}
 }
@@ -219,7 +218,7 @@ func TestDeviceAlwaysSeesTheBrokersCertificate(t *testing.T) {
 			t.Errorf("%s, the device sees another certificate", when)
 		}
 	}
-	wantLeaf("at first", first, "site", 2, 1)
+	wantLeaf("at first", first, "site", 3, 1) // The site also learns that this broker sends tickets.
 	second := r.renew(certtest.Leaf{})
 	wantLeaf("before the broker's reload", first, "site", 3, 1)
 	wantLeaf("after it", second, "site", 2, 1)

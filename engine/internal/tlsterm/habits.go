@@ -22,9 +22,9 @@ const (
 type habits struct {
 	mu           sync.Mutex
 	stopsAtTLS12 bool
-	// These say whether the broker sends session tickets, which it does only after the hub has had to answer a device.
-	sendsTickets12, sendsTickets13 bool
-	obstacles                      map[string]obstacle
+	// sendsTickets has the versions of TLS for which that is known.
+	sendsTickets map[uint16]bool
+	obstacles    map[string]obstacle
 	// last is the latest of the obstacles, unless they have been forgotten on purpose.
 	last obstacle
 }
@@ -56,19 +56,25 @@ func (h *habits) noteVersion(o *keyless.Offer, version uint16) keyless.Manner {
 // mannerWith returns the manner for a known version. The caller holds mu.
 func (h *habits) mannerWith(o *keyless.Offer, isTLS13 bool) keyless.Manner {
 	if isTLS13 {
-		return keyless.Manner{SendsTickets: h.sendsTickets13}
+		return keyless.Manner{SendsTickets: h.sendsTickets[tls.VersionTLS13]}
 	}
-	return keyless.Manner{StopsAtTLS12: o.HasTLS13, SendsTickets: h.sendsTickets12}
+	return keyless.Manner{StopsAtTLS12: o.HasTLS13, SendsTickets: h.sendsTickets[tls.VersionTLS12]}
 }
 
 func (h *habits) noteTickets(version uint16, isSent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if version == tls.VersionTLS13 {
-		h.sendsTickets13 = isSent
-	} else {
-		h.sendsTickets12 = isSent
+	if h.sendsTickets == nil {
+		h.sendsTickets = map[uint16]bool{}
 	}
+	h.sendsTickets[version] = isSent
+}
+
+func (h *habits) knowsTickets(version uint16) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_, isKnown := h.sendsTickets[version]
+	return isKnown
 }
 
 func offerKey(o *keyless.Offer) string {
@@ -108,8 +114,8 @@ func (h *habits) forgetObstacles() {
 	h.obstacles, h.last = nil, obstacle{}
 }
 
-// A ticketWatch is a [tls.ClientSessionCache] that keeps no session, and calls its function for each ticket.
-type ticketWatch func()
+// A ticketWatch is the session cache of a visit's handshake. It keeps no session, and notes whether there was a ticket.
+type ticketWatch struct{ *visit }
 
 // Get implements [tls.ClientSessionCache].
 func (ticketWatch) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
@@ -117,6 +123,10 @@ func (ticketWatch) Get(string) (*tls.ClientSessionState, bool) { return nil, fal
 // Put implements [tls.ClientSessionCache].
 func (w ticketWatch) Put(_ string, session *tls.ClientSessionState) {
 	if session != nil {
-		w()
+		w.hasTicket.Store(true)
+		w.habits.noteTickets(w.version, true)
 	}
 }
+
+// NeedsAnswer makes the first handshake with a broker run to its end before the device is answered.
+func (w ticketWatch) NeedsAnswer() bool { return !w.habits.knowsTickets(w.version) }

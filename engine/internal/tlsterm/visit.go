@@ -53,7 +53,7 @@ type visit struct {
 	reset  context.CancelFunc
 	detour *detour
 
-	// hello is nil unless the hub answers the device itself.
+	// hello is set from toServer until toClient.
 	hello *tls.ClientHelloInfo
 	// offer is what the hub has last asked of the broker, and failure why that handshake was of no use.
 	offer   keyless.Offer
@@ -123,11 +123,13 @@ func (v *visit) toClient(state *tls.ConnectionState) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !v.manner.CanAnswer(v.hello, v.certificate) {
+	hello := v.hello
+	v.hello = nil // It holds on to the device's first flight.
+	if !v.manner.CanAnswer(hello, v.certificate) {
 		return nil, errNoCommonSuite
 	}
 	own := shared.Clone()
-	v.manner.Apply(own, v.hello)
+	v.manner.Apply(own, hello)
 	return own, nil
 }
 
@@ -137,7 +139,10 @@ func (v *visit) learn(state *tls.ConnectionState) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	v.certificate, v.protocol, v.version = &shared.Certificates[0], state.NegotiatedProtocol, state.Version
+	if !v.habits.knowsTickets(v.version) { // The handshake has waited for a ticket in vain.
+		v.habits.noteTickets(v.version, false)
+	}
+	v.certificate, v.protocol = &shared.Certificates[0], state.NegotiatedProtocol
 	v.manner, v.metAt = v.habits.noteVersion(&v.offer, state.Version), time.Now()
 	return shared, nil
 }
@@ -162,7 +167,7 @@ func (v *visit) brokerConfig(o *keyless.Offer) *tls.Config {
 		ServerName: o.ServerName, NextProtos: o.Protocols, DynamicRecordSizingDisabled: true,
 		MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12, InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, errAsksForCertificate },
-		VerifyConnection:     v.verifyBroker, ClientSessionCache: ticketWatch(v.noteTicket),
+		VerifyConnection:     v.verifyBroker, ClientSessionCache: ticketWatch{v},
 	}
 	if o.HasTLS13 { // A broker that insists on it must still refuse other clients.
 		cfg.MaxVersion = tls.VersionTLS13
@@ -172,17 +177,12 @@ func (v *visit) brokerConfig(o *keyless.Offer) *tls.Config {
 
 // verifyBroker accepts a broker that the hub can stand in for.
 func (v *visit) verifyBroker(state tls.ConnectionState) error {
+	v.version = state.Version
 	if v.offer.WantsStaple && len(state.OCSPResponse) > 0 {
 		return errStaples
 	}
 	_, err := v.keyFor(&state)
 	return err
-}
-
-// noteTicket is called for each session ticket of the broker, which follows the hub's last flight.
-func (v *visit) noteTicket() {
-	v.hasTicket.Store(true)
-	v.habits.noteTickets(v.version, true)
 }
 
 // serverFailed records why the hub's own handshake was of no use. That never counts against the device or its site.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"iter"
 	"net"
+	"time"
 
 	"sheaf/netstack/internal/relay"
 )
@@ -22,12 +23,18 @@ type heldHandshake struct {
 	resume func() (struct{}, bool)
 	stop   func()
 	err    error
+
+	awaitsTicket bool
 }
 
 // beginHandshake runs a handshake up to the last flight. The caller must call finish or stop, even after an error.
 func beginHandshake(ctx context.Context, server *relay.Socket, cfg *tls.Config) (*heldHandshake, error) {
 	h := &heldHandshake{conn: heldConn{Conn: connOf(server)}}
 	own := cfg.Clone()
+	survey, _ := cfg.ClientSessionCache.(ticketSurvey)
+	if survey != nil {
+		own.ClientSessionCache = interruptingCache{survey, h}
+	}
 	own.VerifyConnection = func(state tls.ConnectionState) error {
 		h.state, h.conn.isHolding = state, true
 		if cfg.VerifyConnection == nil {
@@ -40,11 +47,52 @@ func beginHandshake(ctx context.Context, server *relay.Socket, cfg *tls.Config) 
 		h.conn.pause = yield
 		h.err = h.end.conn.HandshakeContext(ctx)
 	})
+	began := time.Now()
 	h.resume()
-	if h.err != nil {
+	switch {
+	case h.err != nil:
 		_ = h.conn.release() // These bytes are an alert, which only serves the server's log.
+	case survey != nil && survey.NeedsAnswer():
+		return h, h.awaitTicket(2*time.Since(began) + ticketDelay)
 	}
 	return h, h.err
+}
+
+// ticketDelay is how long a server may take to make a session ticket.
+const ticketDelay = 100 * time.Millisecond
+
+// A ticketSurvey is a session cache whose owner must know whether the server sends tickets before it answers the client.
+// A ticket follows the last flight, so a handshake is not held back while NeedsAnswer reports true.
+type ticketSurvey interface {
+	tls.ClientSessionCache
+	NeedsAnswer() bool
+}
+
+// An interruptingCache ends the wait of awaitTicket.
+type interruptingCache struct {
+	tls.ClientSessionCache
+	handshake *heldHandshake
+}
+
+func (c interruptingCache) Put(key string, session *tls.ClientSessionState) {
+	c.ClientSessionCache.Put(key, session)
+	if h := c.handshake; h.awaitsTicket {
+		h.conn.SetReadDeadline(time.Now())
+	}
+}
+
+// awaitTicket completes the handshake. In TLS 1.3 it then reads until a ticket or data has come, or the time is up.
+func (h *heldHandshake) awaitTicket(limit time.Duration) error {
+	end, err := h.finish()
+	if err != nil || h.state.Version != tls.VersionTLS13 {
+		return err
+	}
+	h.awaitsTicket = true
+	h.conn.SetReadDeadline(time.Now().Add(limit))
+	_ = end.readFirst() // crypto/tls repeats any error but a timeout.
+	h.conn.SetReadDeadline(time.Time{})
+	h.awaitsTicket = false
+	return nil
 }
 
 // finish sends the last flight, and completes the handshake.

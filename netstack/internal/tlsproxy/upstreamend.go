@@ -103,6 +103,7 @@ type tlsSocketEnd struct {
 	conn      *tls.Conn
 	transport pausableConn
 	first     [1]byte
+	hasFirst  bool // hasFirst is set if first has been read ahead of Receive.
 }
 
 func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSocketEnd {
@@ -114,15 +115,26 @@ func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSo
 // Receive returns at most one record, because a client may be unable to hold two that have been joined. It first
 // waits for a single byte, so that an idle connection holds no chunk.
 func (e *tlsSocketEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
-	e.transport.paused, e.transport.isRelaying = false, true
-	if _, err := io.ReadFull(e.conn, e.first[:]); err != nil {
+	if err := e.readFirst(); err != nil {
 		return nil, 0, err
 	}
+	e.hasFirst = false
 	e.transport.paused = true
 	c := memory.Chunk()
 	c.Bytes[0] = e.first[0]
 	n, _ := e.conn.Read(c.Bytes[1:]) // crypto/tls repeats a permanent error on the next call.
 	return c, 1 + n, nil
+}
+
+// readFirst waits for the next byte, unless that has been read.
+func (e *tlsSocketEnd) readFirst() error {
+	if e.hasFirst {
+		return nil
+	}
+	e.transport.paused, e.transport.isRelaying = false, true
+	_, err := io.ReadFull(e.conn, e.first[:])
+	e.hasFirst = err == nil
+	return err
 }
 
 func (e *tlsSocketEnd) Send(b []byte) error {
