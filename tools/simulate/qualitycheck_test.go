@@ -63,9 +63,9 @@ func noisyMeasurements(r *rand.Rand, cases int) (all []measurement) {
 }
 
 func TestQualityTableFailsOnlyForARegression(t *testing.T) {
-	r, stored := rand.New(rand.NewPCG(1, 1)), generateBaseline(100)
+	stored := generateBaseline(qualitySeeds)
 	stored.Release = "1.2.3"
-	for i, m := range noisyMeasurements(r, len(stored.Cases)) {
+	for i, m := range noisyMeasurements(rand.New(rand.NewPCG(1, 1)), len(stored.Cases)) {
 		stored.Cases[i].measurement = m
 	}
 	for name, c := range map[string]struct {
@@ -82,7 +82,7 @@ func TestQualityTableFailsOnlyForARegression(t *testing.T) {
 		"dropped bytes":   {func(m *measurement) { m.Sheaf.DroppedBytes *= 2 }, "adoption: over TCP, bytes that faults drop"},
 		"another control": {func(m *measurement) { m.Control.Bytes /= 2 }, "the control has changed"},
 	} {
-		now := noisyMeasurements(r, len(stored.Cases))
+		now := noisyMeasurements(rand.New(rand.NewPCG(2, 2)), len(stored.Cases))
 		for i, scenario := range stored.Cases {
 			if scenario.Adoption != nil && scenario.Adoption.Carriers[0] == "tls" {
 				c.change(&now[i])
