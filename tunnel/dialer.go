@@ -247,6 +247,7 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 		default:
 			conn, err = p.t.meter.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
 		}
+		var parked parkedConn
 		p.event(search, func(now time.Time) {
 			switch {
 			case err == nil && a.Op == liveness.QueryKey:
@@ -255,7 +256,8 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 				if p.machine.Reached(now, a.Transport, sent) {
 					d.endpoint.Promote(to)
 					if conn != nil {
-						d.probed, conn = park(search, conn, p.t.cfg.DialTimeout), nil
+						parked = park(conn)
+						d.probed = parked
 					}
 				}
 			case a.Op == liveness.QueryKey:
@@ -265,6 +267,9 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 				d.failed(carrier, errNoAnswer)
 			}
 		})
+		if parked != nil { // The tunnel's Close waits for this goroutine, and so for the reset.
+			conn = parked.reclaim(search, p.t.cfg.DialTimeout)
+		}
 		if conn != nil {
 			conn.Reset()
 		}
@@ -455,27 +460,30 @@ func (d *dialer) token(own Fingerprint) admission.Token {
 	return admission.NewToken(own, d.peer.cfg.Load().Fingerprints[0])
 }
 
-// A parkedConn is a TCP connection that is reset unless a handshake claims it
-// in time.
-type parkedConn struct {
-	conn *socket.TCP
-	keep func() bool
-}
+// A parkedConn holds a probe's TCP connection, which a handshake may claim. It may be nil.
+type parkedConn chan *socket.TCP
 
-// park keeps conn until ctx ends or the timeout has passed.
-func park(ctx context.Context, conn *socket.TCP, timeout time.Duration) parkedConn {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	stop := context.AfterFunc(ctx, conn.Reset)
-	return parkedConn{conn, func() bool {
-		defer cancel()
-		return stop()
-	}}
+func park(conn *socket.TCP) parkedConn {
+	p := make(parkedConn, 1)
+	p <- conn
+	return p
 }
 
 // take returns the connection, or nil if it is gone.
 func (p parkedConn) take() *socket.TCP {
-	if p.conn == nil || !p.keep() {
+	select {
+	case conn := <-p:
+		return conn
+	default:
 		return nil
 	}
-	return p.conn
+}
+
+// reclaim is like take, once ctx has ended or the timeout has passed.
+func (p parkedConn) reclaim(ctx context.Context, timeout time.Duration) *socket.TCP {
+	select {
+	case <-ctx.Done():
+	case <-time.After(timeout):
+	}
+	return p.take()
 }
