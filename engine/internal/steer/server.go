@@ -132,7 +132,10 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	before, known := s.flows.flows[client]
 	isReset, isAck := flags.Contains(header.TCPFlagRst), flags.Contains(header.TCPFlagAck)
 	mayPass := s.selects(client.Addr()) && (isReset || s.phase.carries())
-	if !mayPass || !s.flows.update(now, client, segment) {
+	// A reset may answer a segment of a connection from before the gateway's start, which its server would go on repeating.
+	mayAnswerServer := isReset && !s.terminates
+	isTracked := mayPass && s.flows.update(now, client, segment)
+	if !isTracked && !(mayPass && mayAnswerServer) {
 		if isAck && !isReset {
 			reply = netstack.AppendReset(nil, s.address, client, segment.AckNumber())
 		}

@@ -287,6 +287,18 @@ func TestOrphansAreResetWithoutAHub(t *testing.T) {
 	})
 }
 
+// After a crash of the gateway, a server may go on sending to a client that has forgotten the connection.
+func TestResetOfAnUnknownConnectionReachesItsServer(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.Configure(newSurvey(broker))
+		s.want(sec, "rules:2 rules:2")
+		if !s.IsForHost(broker, device, fin|ack) {
+			t.Error("the server's FIN does not reach the client")
+		}
+		s.send(device, header.TCPFlagRst, 101, 0, ToHub)
+	})
+}
+
 func TestHostFaults(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.open()
