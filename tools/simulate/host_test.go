@@ -39,7 +39,7 @@ type host struct {
 	queues workQueues
 	link   *channel.Endpoint
 	send   func(packet []byte) // send takes ownership of the packet, and does not block.
-	states tcpStates           // states is kept up to date only for a gateway's kernel.
+	states tcpStates           // states follows the sent segments only for a gateway's kernel.
 
 	sendMu sync.Mutex // sendMu keeps outgoing packets in order.
 	mu     sync.Mutex // mu serialises runTCP and close.
@@ -254,7 +254,8 @@ type tcpConn struct {
 	written  atomic.Int64
 	consumed atomic.Int64 // consumed counts the bytes that have been read.
 	sawEOF   atomic.Bool
-	deadline atomic.Pointer[time.Time] // deadline is that for writes.
+	deadline atomic.Pointer[time.Time]  // deadline is that for writes.
+	poll     atomic.Pointer[time.Timer] // poll is the timer of Watch.
 }
 
 func (c *tcpConn) RemoteAddr() net.Addr { return c.remote }
@@ -335,6 +336,24 @@ func (c *tcpConn) Health() (retransmits, ended bool) {
 	must(c.ep.GetSockOpt(&info))
 	state := tcp.EndpointState(info.State)
 	return info.CcState == tcpip.RTORecovery, c.closed.Load() || state == tcp.StateClose || state == tcp.StateError
+}
+
+// SegmentsReceived, Silence, SendKeepalive and Watch let a hub follow a server as it does through a socket of Linux.
+func (c *tcpConn) SegmentsReceived() uint64 {
+	return c.ep.Stats().(*tcp.Stats).SegmentsReceived.Value()
+}
+func (c *tcpConn) Silence() time.Duration { return c.state.silence() }
+func (c *tcpConn) SendKeepalive()         {}
+
+// Watch calls f after a while if bytes are unacknowledged, as the gateway does when it polls a socket.
+func (c *tcpConn) Watch(f func()) {
+	var next *time.Timer
+	if c.Unacknowledged() > 0 {
+		next = time.AfterFunc(min(max(c.Silence(), 10*ms), sec), f)
+	}
+	if previous := c.poll.Swap(next); previous != nil {
+		previous.Stop()
+	}
 }
 
 func (c *tcpConn) SetLinger(seconds int) error {

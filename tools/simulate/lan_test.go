@@ -61,6 +61,9 @@ func (l *lan) receive(packet []byte) {
 			m.progress[[2]netip.AddrPort{to, from}].follow(segment)
 		}
 		l.mu.Unlock()
+		if m != nil && segment != nil {
+			m.states.receivedIntact(segment)
+		}
 		if m != nil {
 			m.receive(packet)
 			l.site.noteActivity()

@@ -67,7 +67,13 @@ func (t *tcpStates) sent(segment header.TCP) {
 func (t *tcpStates) received(ip header.IPv4) {
 	segment := header.TCP(ip.Payload())
 	pseudo := header.PseudoHeaderChecksum(header.TCPProtocolNumber, ip.SourceAddress(), ip.DestinationAddress(), uint16(len(segment)))
-	if checksum.Checksum(segment, pseudo) != 0xffff || !segment.Flags().Contains(header.TCPFlagAck) {
+	if checksum.Checksum(segment, pseudo) == 0xffff {
+		t.receivedIntact(segment)
+	}
+}
+
+func (t *tcpStates) receivedIntact(segment header.TCP) {
+	if !segment.Flags().Contains(header.TCPFlagAck) {
 		return
 	}
 	s := t.get(segment.DestinationPort(), segment.SourcePort())
@@ -91,6 +97,13 @@ func (s *tcpState) inFlight() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return uint64(len(s.unacked))
+}
+
+// silence returns the age of the last segment that has been received.
+func (s *tcpState) silence() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.heard)
 }
 
 // setKeepaliveIdle sets TCP_KEEPIDLE, and counts the time for which the peer has been quiet.

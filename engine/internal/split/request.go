@@ -60,11 +60,14 @@ func (r *Request) WhileWanted(ctx context.Context) (context.Context, context.Can
 // Watch makes a new socket the stream's host, and returns the connection to use in its place.
 func (r *Request) Watch(c net.Conn) net.Conn {
 	var host hostConn
-	if tcp, ok := c.(*net.TCPConn); ok {
-		s := newSocket(tcp)
+	switch conn := c.(type) {
+	case *net.TCPConn:
+		s := newSocket(conn)
 		host, c = s, s
-	} else {
-		host = opaqueHost{netstack.NewSocket(c)}
+	case hostState:
+		host = foreignHost{conn, netstack.NewSocket(c)}
+	default:
+		host = foreignHost{unknownState{}, netstack.NewSocket(c)}
 	}
 	r.conn.peer.mu.Lock()
 	defer r.conn.peer.mu.Unlock()
@@ -94,14 +97,21 @@ func (r *Request) IsAbandoned() bool {
 	return r.conn.stream.WasAbandoned()
 }
 
-// An opaqueHost is a connection of a network other than the kernel's, which does not show its state.
-type opaqueHost struct{ end *netstack.Socket }
+// A foreignHost is a connection of a network other than the kernel's.
+type foreignHost struct {
+	hostState
+	end *netstack.Socket
+}
 
-func (h opaqueHost) Reset()                                     { h.end.Reset() }
-func (opaqueHost) Unacknowledged() int                          { return 0 }
-func (opaqueHost) Health() (retransmits, ended bool)            { return false, false }
-func (opaqueHost) SegmentsReceived() uint64                     { return 0 }
-func (opaqueHost) Silence() time.Duration                       { return 0 }
-func (opaqueHost) SendKeepalive()                               {}
-func (opaqueHost) Watch(func())                                 {}
-func (opaqueHost) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }
+func (h foreignHost) Reset() { h.end.Reset() }
+
+// unknownState is the state of a connection that does not show its own.
+type unknownState struct{}
+
+func (unknownState) Unacknowledged() int                          { return 0 }
+func (unknownState) Health() (retransmits, ended bool)            { return false, false }
+func (unknownState) SegmentsReceived() uint64                     { return 0 }
+func (unknownState) Silence() time.Duration                       { return 0 }
+func (unknownState) SendKeepalive()                               {}
+func (unknownState) Watch(func())                                 {}
+func (unknownState) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }
