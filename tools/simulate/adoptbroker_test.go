@@ -32,8 +32,9 @@ type adoptedBroker struct {
 // An acceptedConn is a connection that the broker has accepted and not yet closed.
 type acceptedConn struct {
 	*mqttConn
-	from    netip.AddrPort
-	session *brokerSession // session is nil until the CONNECT has arrived.
+	from     netip.AddrPort
+	accepted time.Duration
+	session  *brokerSession // session is nil until the CONNECT has arrived.
 }
 
 func (b *adoptedBroker) isDirect(from netip.AddrPort) bool {
@@ -49,7 +50,7 @@ func (b *adoptedBroker) start() {
 			if err != nil {
 				return
 			}
-			c := &acceptedConn{mqttConn: newMQTTConn(b.machine, b.trial.Broker.address(), conn.(*tcpConn))}
+			c := &acceptedConn{mqttConn: newMQTTConn(b.machine, b.trial.Broker.address(), conn.(*tcpConn)), accepted: b.w.now()}
 			c.from = netip.MustParseAddrPort(conn.RemoteAddr().String())
 			b.trial.locked(func() { b.conns = append(b.conns, c) })
 			go b.serve(c)
@@ -124,7 +125,7 @@ func (b *adoptedBroker) end(c *acceptedConn, reason endReason) {
 		}
 		b.conns = slices.Delete(b.conns, i, i+1)
 		if c.session == nil {
-			t.anonymousCloses = append(t.anonymousCloses, b.w.now())
+			t.anonymous = append(t.anonymous, span{c.accepted, b.w.now()})
 			return
 		}
 		c.session.connectionEnd = connectionEnd{b.w.now(), reason, sawBareFIN}

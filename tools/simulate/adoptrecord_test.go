@@ -12,8 +12,8 @@ import (
 type adoptionRecord struct {
 	attempts []*deviceAttempt
 	sessions []*brokerSession
-	// anonymousCloses has the times at which the broker has closed a connection before it had read a CONNECT.
-	anonymousCloses []time.Duration
+	// anonymous has the lifetimes of the connections that the broker has closed before it had read a CONNECT.
+	anonymous []span
 	// installations has the time at which each run of the site's gateway has installed its rules.
 	installations []time.Duration
 	// stopped is when the hosts have sent their last messages.

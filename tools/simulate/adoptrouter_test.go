@@ -81,9 +81,19 @@ func (r *siteRouter) noteRules(p *process, areInstalled bool) {
 	switch {
 	case areInstalled:
 		r.onInstall()
-	case !read(w, &p.stopping):
+	case !read(w, &p.stopping) && !r.hasLackedMemory():
 		w.find(rulesRemoved, "the gateway still runs")
 	}
+}
+
+// hasLackedMemory reports whether the gateway has been out of memory. If a device then needs the direct path, the
+// gateway cannot take it there, and gives the server back to its host.
+func (r *siteRouter) hasLackedMemory() bool {
+	w := r.site.w
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isLimit := func(f fault) bool { return f.name == "memory-limit" && f.site == r.site.number }
+	return slices.ContainsFunc(w.past, isLimit) || slices.ContainsFunc(w.active, func(f *fault) bool { return isLimit(*f) })
 }
 
 // steers reports whether the rules of a running gateway select a connection.

@@ -58,7 +58,7 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 	if len(a.sessions) == 0 {
 		// The site may drop the login of a device that has given up. A hasty device has not, because it awaits no answer.
 		isRefused := t.meets(span{a.began, never}, func(k incidentKind) bool { return k != coverageGap })
-		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused {
+		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused && !t.hasHandshakeExpired(a) {
 			t.w.find(lost, "none of %d acknowledged bytes has arrived in %v", a.conn.acknowledged(), a)
 		}
 		return
@@ -70,6 +70,22 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 	if a.reason == endedByNetwork && len(a.sessions) == 1 && a.conn.misses(s.conn) && !t.mayBreak(s) {
 		t.w.find(lost, "the device has %d of %d acknowledged bytes in %v", len(a.conn.got), s.conn.acknowledged(), s)
 	}
+}
+
+// hubHandshakeLimit is the time that docs/tls.md gives a handshake with a gateway.
+const hubHandshakeLimit = 30 * sec
+
+// hasHandshakeExpired reports whether a gap has held an attempt's TLS handshake up for longer than the broker waits, or
+// the hub if that ends it.
+func (t *adoptionTrial) hasHandshakeExpired(a *deviceAttempt) bool {
+	limit := helloTimeout
+	if t.Broker.TLS == tlsEndsAtHub || t.Broker.TLS == tlsEndsAtSite && !t.Split {
+		limit = hubHandshakeLimit
+	}
+	return t.Broker.TLS != noTLS && slices.ContainsFunc(t.anonymous, func(s span) bool {
+		isOwn := a.began <= s.from && s.from <= a.ended
+		return isOwn && s.to-s.from >= limit-lanLink.RTT() && t.meets(s, func(k incidentKind) bool { return k == coverageGap })
+	})
 }
 
 // meets reports whether a matching fault has happened during a span. A fault counts until the tunnel has served a
@@ -154,7 +170,7 @@ func (t *adoptionTrial) wasHeldUp(s *brokerSession) bool {
 // brokerHasClosed reports whether the broker may have closed the connection of an attempt before the device did.
 func (t *adoptionTrial) brokerHasClosed(a *deviceAttempt) bool {
 	isDuring := func(at time.Duration) bool { return a.began <= at && at <= a.ended }
-	if a.served == 0 && slices.ContainsFunc(t.anonymousCloses, isDuring) {
+	if a.served == 0 && slices.ContainsFunc(t.anonymous, func(s span) bool { return isDuring(s.to) }) {
 		return true
 	}
 	return slices.ContainsFunc(a.sessions, func(s *brokerSession) bool { return isDuring(s.ended) })
