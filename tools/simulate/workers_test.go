@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -95,17 +96,18 @@ func (p *workerPool) run(tests []string) bool {
 	dir, err := os.MkdirTemp("", "simulate")
 	must(err)
 	defer os.RemoveAll(dir)
-	queue := make(chan string)
+	queue := make(chan int)
 	var workers sync.WaitGroup
 	for range cpus {
 		workers.Go(func() {
-			for test := range queue {
-				p.runTest(test, filepath.Join(dir, test))
+			for i := range queue {
+				// Each run has a log of its own, also if two runs of one test overlap.
+				p.runTest(tests[i], filepath.Join(dir, strconv.Itoa(i)))
 			}
 		})
 	}
-	for _, test := range tests {
-		queue <- test
+	for i := range tests {
+		queue <- i
 	}
 	close(queue)
 	workers.Wait()
