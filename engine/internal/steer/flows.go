@@ -59,10 +59,11 @@ func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment heade
 	return f
 }
 
-// answer records that a client has been sent a SYN-ACK.
-func (t *flowTable) answer(client netip.AddrPort) {
-	if f, known := t.flows[client]; known {
-		f.answered = true
+// answer records that a client has been sent a SYN-ACK. The first one decides where the connection ends, because the
+// gateway may have taken one SYN and have passed its repetition on.
+func (t *flowTable) answer(client netip.AddrPort, isOwn bool) {
+	if f, known := t.flows[client]; known && !f.answered && !f.established {
+		f.answered, f.terminated = true, isOwn
 		t.flows[client] = f
 	}
 }

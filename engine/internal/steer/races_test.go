@@ -139,6 +139,18 @@ func TestFullSiteStrandsNoDevice(t *testing.T) {
 	})
 }
 
+// The site would otherwise reset the connection in an outage, although it has the direct path.
+func TestConnectionEndsInTheGatewayThatAnswersItsFirstSYN(t *testing.T) {
+	runSite(t, nil, func(s *testSite) {
+		s.enablePaths()
+		s.send(device, syn, 100, 0, ToStack)
+		s.isFull.Store(true)
+		s.send(device, syn, 100, 0, ToHub)
+		s.server(broker).answer(device)
+		s.send(device, ack, 101, 501, ToStack)
+	})
+}
+
 func TestSiteWithoutDescriptorsStrandsNoDevice(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.enablePaths()

@@ -59,7 +59,7 @@ func (s *Site) IsForHost(address, client netip.AddrPort, flags header.TCPFlags) 
 	}
 	isForHost := v.exchangesPackets(client)
 	if isForHost && flags.Contains(header.TCPFlagSyn|header.TCPFlagAck) {
-		v.answer(client)
+		v.passAnswer(client)
 	}
 	return isForHost
 }

@@ -167,11 +167,18 @@ func verdictOf(terminated bool) Verdict {
 	return ToHub
 }
 
-// answer records that a client has been sent a SYN-ACK.
+// answer records that the gateway sends a client its SYN-ACK.
 func (s *server) answer(client netip.AddrPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.flows.answer(client)
+	s.flows.answer(client, true)
+}
+
+// passAnswer records that a client is sent the server's own SYN-ACK.
+func (s *server) passAnswer(client netip.AddrPort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.flows.answer(client, false)
 }
 
 // exchangesPackets reports whether the server's packets for a client are meant for that host.
