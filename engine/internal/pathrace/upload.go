@@ -31,10 +31,12 @@ type countingLeg interface{ Unacknowledged() int }
 type upload struct {
 	held    int
 	movedAt time.Duration
+	// most is the highest reading. The time that so many bytes have queued still sets TCP's timeout for the last ones.
+	most int
 }
 
 func (u upload) hasStalled(now time.Duration) bool {
-	queueTime := time.Duration(u.held) * time.Second / slowestLink
+	queueTime := time.Duration(u.most) * time.Second / slowestLink
 	return now-u.movedAt >= min(max(queueTime, minStall), maxStall)
 }
 
@@ -80,7 +82,7 @@ func (c *conn) isUploading() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if held != c.upload.held || c.upload.movedAt == 0 {
-		c.upload = upload{held, now}
+		c.upload = upload{held: held, movedAt: now, most: max(c.upload.most, held)}
 	}
 	return !c.upload.hasStalled(now)
 }
