@@ -58,7 +58,7 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 	if len(a.sessions) == 0 {
 		// The site may drop the login of a device that has given up. A hasty device has not, because it awaits no answer.
 		isRefused := t.meets(span{a.began, never}, func(k incidentKind) bool { return k != coverageGap })
-		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused && !t.hasHandshakeExpired(a) {
+		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused && !t.hasLoginExpired(a) {
 			t.w.find(lost, "none of %d acknowledged bytes has arrived in %v", a.conn.acknowledged(), a)
 		}
 		return
@@ -75,14 +75,14 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 // hubHandshakeLimit is the time that docs/tls.md gives a handshake with a gateway.
 const hubHandshakeLimit = 30 * sec
 
-// hasHandshakeExpired reports whether a gap has held an attempt's TLS handshake up for longer than the broker waits, or
-// the hub if that ends it.
-func (t *adoptionTrial) hasHandshakeExpired(a *deviceAttempt) bool {
+// hasLoginExpired reports whether a gap has held an attempt's login up for longer than the broker waits, or the hub if
+// that ends its TLS or its TCP.
+func (t *adoptionTrial) hasLoginExpired(a *deviceAttempt) bool {
 	limit := helloTimeout
-	if t.Broker.TLS == tlsEndsAtHub || t.Broker.TLS == tlsEndsAtSite && !t.Split {
+	if t.Broker.TLS == tlsEndsAtHub || t.Broker.isRelayed() && !t.Split {
 		limit = hubHandshakeLimit
 	}
-	return t.Broker.TLS != noTLS && slices.ContainsFunc(t.anonymous, func(s span) bool {
+	return slices.ContainsFunc(t.anonymous, func(s span) bool {
 		isOwn := a.began <= s.from && s.from <= a.ended
 		return isOwn && s.to-s.from >= limit-lanLink.RTT() && t.meets(s, func(k incidentKind) bool { return k == coverageGap })
 	})

@@ -142,7 +142,7 @@ func (a *attempt) mayUsePacketMode() bool {
 // isSplit reports whether both ends of the attempt's connection are certainly those of split mode.
 func (a *attempt) isSplit() bool {
 	if a.Adoption != nil {
-		return a.Adoption.Split && !a.isDirect && !a.follows("memory-limit") && !a.follows("split-off")
+		return a.Adoption.Split && !a.isDirect && !a.usesPacketMode() && !a.follows("memory-limit") && !a.follows("split-off")
 	}
 	return !a.mayUsePacketMode()
 }
@@ -163,7 +163,17 @@ func (p *party) mayChangePath() bool {
 		return isReturn(p.parties[clientRole].progress, p.parties[serverRole].progress) || p.meetsInstallation(life.to)
 	}
 	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
-	return isUnanswered || p.meetsInstallation(life.to) || p.meetsFault(life, hitsOnlyTunnel)
+	return isUnanswered || p.meetsInstallation(life.to) || p.meetsFault(life, hitsOnlyTunnel) || p.mayBeDiscarded()
+}
+
+// mayBeDiscarded reports whether the party's client has gone on directly during a fault of the link. The site then drops
+// what this connection has waiting in a tunnel that is down.
+func (p *party) mayBeDiscarded() bool {
+	return slices.ContainsFunc(p.attempts, func(later *attempt) bool {
+		isSuccessor := later.actor == p.actor && later.serial > p.serial && later.server == p.server
+		return isSuccessor && later.isDirect && later.began <= p.lifetime().to &&
+			p.meetsFault(span{later.began, later.accepted}, func(f fault) bool { return f.cuts })
+	})
 }
 
 // hitsOnlyTunnel reports whether a fault can interrupt the tunnel while the direct path works.

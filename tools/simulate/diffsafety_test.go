@@ -185,11 +185,11 @@ func (p *party) checkBreak() {
 	if p.err == nil || p.wasLeft || p.closing {
 		return
 	}
-	// Only in packet mode do TCP's own timeouts depend on the link. A busy host learns of one late, or never.
+	// Only in packet mode and on the direct path do TCP's own timeouts depend on the link. A busy host learns of one late, or never.
 	mayTimeOut := hasTCPGivenUp(p.err) || hasTCPGivenUp(other.err) || other.habits().Busy > 0 && other.habits().TCPKeepalive > 0
 	switch {
 	case p.meetsFailure(p.endedAt), len(p.stops()) > 0, p.mayChangePath(), p.mayLackRoom(), p.hasMissedHello():
-	case mayTimeOut && p.mayUsePacketMode():
+	case mayTimeOut && (p.mayUsePacketMode() || p.isDirect):
 	default:
 		p.w.find(broken, "%v", p.attempt)
 	}
