@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/greeting"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -209,7 +210,7 @@ func (c *conn) run() {
 // await runs the next event, or waits for the timer. It reports false if the gateway has reset the connection.
 func (c *conn) await(timer <-chan time.Time) bool {
 	input := c.input
-	if len(c.held) >= maxGreeting {
+	if len(c.held) >= greeting.MaxLength {
 		input = nil
 	}
 	select {
@@ -298,7 +299,7 @@ func (c *conn) feedTunnel(now time.Duration) {
 		return
 	}
 	c.race.tunnel.hasBytes = l.given > 0
-	if !c.race.greeting.isRepeatable() {
+	if !c.race.greeting.IsRepeatable() {
 		c.carrying.Store(l)
 	}
 	written := make(chan struct{})
@@ -323,7 +324,7 @@ func (c *conn) take(now time.Duration, l *leg) (b []byte, eof bool) {
 // dropTunnel discards the tunnel leg, if there is one.
 func (c *conn) dropTunnel() {
 	l := c.tunnel
-	if c.race.greeting != greetingHello && c.race.tunnel.isOpen() { // A late hello does no harm.
+	if c.race.greeting != greeting.Hello && c.race.tunnel.isOpen() { // A late hello does no harm.
 		c.resetTunnelLeg(l)
 	}
 	c.tunnel = nil

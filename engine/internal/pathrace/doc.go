@@ -14,7 +14,6 @@
 // dead, nothing is decided and nothing is reset.
 //
 //	race.go      decides on one connection
-//	greeting.go  says which bytes may be repeated
 //	history.go   remembers failures, and decides when the devices return to the tunnel
 //	conn.go      runs a race on real connections
 //	clientend.go lets a client answer its last bytes before it is reset
@@ -23,7 +22,7 @@
 //	upload.go    holds a new connection until the client's previous one has delivered its bytes
 //	probe.go     tests the direct path during an outage
 //
-// The first three have no goroutine, clock or I/O.
+// The first two have no goroutine, clock or I/O.
 //
 // # Limitations
 //

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"net/netip"
 	"time"
+
+	"sheaf/engine/internal/greeting"
 )
 
 const (
@@ -115,7 +117,7 @@ type history struct {
 
 	serverDownAt time.Duration
 	answerTime   time.Duration
-	// expectsHello is set if the last client that the tunnel has served began with a greetingHello.
+	// expectsHello is set if the last client that the tunnel has served began with a greeting.Hello.
 	expectsHello bool
 
 	devices map[netip.Addr]*device
@@ -191,7 +193,7 @@ func (h *history) begin(now time.Duration, client netip.Addr) (r race, lost Caus
 // An answer describes a connection whose server has sent its first bytes.
 type answer struct {
 	client   netip.Addr
-	greeting greeting
+	greeting greeting.Kind
 	// began is when the client has sent its SYN, and took how long the server has needed.
 	began, took time.Duration
 	// cause is why the tunnel has failed this client. It is CauseNone if the tunnel was not tried, or has worked.
@@ -202,7 +204,7 @@ type answer struct {
 
 func (h *history) answeredInTunnel(a answer) {
 	h.failures, h.avoidUntil, h.nextTrial, h.trialWait, h.serverDownAt = 0, 0, 0, 0, 0
-	h.answerTime, h.expectsHello = min(h.answerTime, a.took), a.greeting == greetingHello
+	h.answerTime, h.expectsHello = min(h.answerTime, a.took), a.greeting == greeting.Hello
 	if d := h.devices[a.client]; d != nil {
 		d.directAt = 0
 		if a.began >= d.leftover.at { // The tunnel has carried later bytes.

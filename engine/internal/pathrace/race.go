@@ -3,6 +3,8 @@ package pathrace
 import (
 	"math"
 	"time"
+
+	"sheaf/engine/internal/greeting"
 )
 
 // never is a time that does not come.
@@ -115,7 +117,7 @@ type race struct {
 
 	tunnel, direct attempt
 	client         clientState
-	greeting       greeting
+	greeting       greeting.Kind
 	// isSuperseded is set if the client has begun another connection after its FIN.
 	isSuperseded bool
 	// These are the times of the client's handshake, of its first bytes and of its FIN.
@@ -152,19 +154,19 @@ func at(now, due time.Duration, a action, deadline time.Duration) (action, time.
 }
 
 // hasClientLeft reports whether the client has gone, and has sent nothing that must still be delivered.
-func (r *race) hasClientLeft() bool { return r.greeting.isRepeatable() && r.hasClientGivenUp() }
+func (r *race) hasClientLeft() bool { return r.greeting.IsRepeatable() && r.hasClientGivenUp() }
 
 func (r *race) hasClientGivenUp() bool {
-	hasClosedLate := r.client == clientClosed && r.greeting != greetingNone && r.closedAt-r.greetedAt >= giveUpTime
-	hasLoggedInAgain := r.isSuperseded && (r.greeting == greetingLogin || r.greeting == greetingPipelined)
+	hasClosedLate := r.client == clientClosed && r.greeting != greeting.None && r.closedAt-r.greetedAt >= giveUpTime
+	hasLoggedInAgain := r.isSuperseded && (r.greeting == greeting.Login || r.greeting == greeting.Pipelined)
 	return hasClosedLate || hasLoggedInAgain || r.client == clientBroken
 }
 
 // needsAnswer reports whether the server's silence would be a failure that the client can be saved from.
-func (r *race) needsAnswer() bool { return r.greeting != greetingOpaque && r.client != clientBroken }
+func (r *race) needsAnswer() bool { return r.greeting != greeting.Opaque && r.client != clientBroken }
 
 // isRepeatable reports whether another leg may be given the client's bytes.
-func (r *race) isRepeatable() bool { return !r.tunnel.hasBytes || r.greeting.isRepeatable() }
+func (r *race) isRepeatable() bool { return !r.tunnel.hasBytes || r.greeting.IsRepeatable() }
 
 func (r *race) nextTunnelDial() time.Duration {
 	switch r.tunnel.state {
@@ -232,7 +234,7 @@ func (r *race) graceEnd(c conditions) time.Duration {
 }
 
 func (r *race) afterGrace() action {
-	isQuiet := r.greeting == greetingNone && r.direct.state != attemptAnswered
+	isQuiet := r.greeting == greeting.None && r.direct.state != attemptAnswered
 	switch {
 	case isQuiet && r.tunnel.isOpen(): // The server waits for the client on both paths.
 		return useTunnel

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/engine/internal/greeting"
 )
 
 // These are the times at the tests' round trip.
@@ -65,7 +67,7 @@ func TestQuietConnectionsStayInTheTunnel(t *testing.T) {
 }
 
 func TestHeldBytesAreBounded(t *testing.T) {
-	for size, want := range map[int]string{maxGreeting - 1: "D", maxGreeting: "closed"} {
+	for size, want := range map[int]string{greeting.MaxLength - 1: "D", greeting.MaxLength: "closed"} {
 		runWorld(t, func(w *world) {
 			w.change(func() { w.tunnel = closes })
 			const header = "GET /"

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/engine/internal/greeting"
 	"sheaf/netstack"
 )
 
@@ -125,7 +126,7 @@ func (e *serverEnd) hold(b []byte) bool {
 			c.race.greetedAt = now
 		}
 		c.held = append(c.held, b...)
-		c.race.greeting = classify(c.held)
+		c.race.greeting = greeting.Classify(c.held)
 	})
 }
 

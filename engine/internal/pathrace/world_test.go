@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/engine/internal/greeting"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -346,7 +347,7 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 		c.Close()
 		return
 	}
-	for b := make([]byte, 4*maxGreeting); ; {
+	for b := make([]byte, 4*greeting.MaxLength); ; {
 		n, err := read(c, b)
 		w.mu.Lock()
 		thinkTime, isStalled := w.thinkTime, w.isStalled && letter == "T"
@@ -372,7 +373,7 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 // splice is like the stack's.
 func splice(a, b netstack.Stream) {
 	copyOneWay := func(dst, src netstack.Stream) {
-		for buf := make([]byte, 2*maxGreeting); ; {
+		for buf := make([]byte, 2*greeting.MaxLength); ; {
 			n, err := read(src, buf)
 			switch {
 			case err == nil:

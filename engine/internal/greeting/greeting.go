@@ -1,4 +1,5 @@
-package pathrace
+// Package greeting recognises what a client of a pub-sub protocol sends before the server's first bytes.
+package greeting
 
 import (
 	"bytes"
@@ -10,60 +11,60 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// maxGreeting bounds the bytes that are kept for a second leg. A client that has sent as many is not read any
-// further until its path is chosen, and its bytes count as opaque.
-const maxGreeting = 16 << 10
+// MaxLength bounds the bytes that a caller has to keep. A client's bytes count as opaque once it has sent as many.
+const MaxLength = 16 << 10
 
-// A greeting says what a client has sent before the server's first bytes. An incomplete one counts like the whole.
-type greeting uint8
+// A Kind says what a client has sent before the server's first bytes. An incomplete one counts like the whole.
+type Kind uint8
 
+// These are the kinds.
 const (
-	greetingNone greeting = iota
-	// greetingHello changes nothing at the server, as a ClientHello or the header of AMQP does not.
-	greetingHello
-	// greetingLogin opens a session, as a CONNECT does. It may be repeated, but must not arrive after its repetition.
-	greetingLogin
-	// greetingPipelined is one of those two and further bytes. The server must answer, and nothing may be repeated.
-	greetingPipelined
-	// greetingOpaque is anything else. The server may never answer it.
-	greetingOpaque
+	None Kind = iota
+	// Hello changes nothing at the server, as a ClientHello or the header of AMQP does not.
+	Hello
+	// Login opens a session, as a CONNECT does. It may be repeated, but must not arrive after its repetition.
+	Login
+	// Pipelined is one of those two and further bytes. The server must answer, and nothing may be repeated.
+	Pipelined
+	// Opaque is anything else. The server may never answer it.
+	Opaque
 )
 
-// isRepeatable reports whether a server may get the bytes twice.
-func (g greeting) isRepeatable() bool { return g <= greetingLogin }
+// IsRepeatable reports whether a server may get the bytes twice.
+func (k Kind) IsRepeatable() bool { return k <= Login }
 
-// A greetingScanner returns the length of a protocol's greeting at the start of b. That is len(b) if the
+// A scanner returns the length of a protocol's greeting at the start of b. That is len(b) if the
 // greeting is incomplete, and zero if b starts with something else.
-type greetingScanner func(b []byte) int
+type scanner func(b []byte) int
 
-var greetingScanners = [...]struct {
-	scan greetingScanner
-	kind greeting
+var scanners = [...]struct {
+	scan scanner
+	kind Kind
 }{
-	{scanClientHello, greetingHello},
-	{scanAMQPHeader, greetingHello},
-	{scanWebSocketUpgrade, greetingHello},
-	{scanMQTTConnect, greetingLogin},
-	{scanSTOMPConnect, greetingLogin},
+	{scanClientHello, Hello},
+	{scanAMQPHeader, Hello},
+	{scanWebSocketUpgrade, Hello},
+	{scanMQTTConnect, Login},
+	{scanSTOMPConnect, Login},
 }
 
-// classify returns the kind of a client's first bytes, which are borrowed for the call.
-func classify(b []byte) greeting {
+// Classify returns the kind of a client's first bytes, which are borrowed for the call.
+func Classify(b []byte) Kind {
 	switch {
 	case len(b) == 0:
-		return greetingNone
-	case len(b) >= maxGreeting:
-		return greetingOpaque
+		return None
+	case len(b) >= MaxLength:
+		return Opaque
 	}
-	for _, s := range greetingScanners {
+	for _, s := range scanners {
 		switch n := s.scan(b); {
 		case n == len(b):
 			return s.kind
 		case n > 0:
-			return greetingPipelined
+			return Pipelined
 		}
 	}
-	return greetingOpaque
+	return Opaque
 }
 
 // scanClientHello accepts the handshake records of a client's first flight. Early data has another type (RFC 8446
