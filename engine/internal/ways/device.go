@@ -1,0 +1,174 @@
+package ways
+
+import "time"
+
+// FirstPause is how long a device stays on a costlier way before its first trial.
+const FirstPause = 3 * time.Minute
+
+// pauses precede the trials of one device. The second still catches a fault that passes, and the first four take more
+// than a day together with the fifth.
+var pauses = [...]time.Duration{FirstPause, 6 * time.Minute, time.Hour, 8 * time.Hour, 24 * time.Hour}
+
+const (
+	// A trial has failed if the device is back on a costlier way within relapseTime. After a success, that is true only
+	// within returnTime, in which another program at the same address may have had that success.
+	relapseTime, returnTime = 30 * time.Minute, 2 * time.Minute
+	// afterFlap is the least index into pauses for a device that a further outage has diverted within relapseTime.
+	afterFlap = 2
+	// A stuck device searches again after minRest, which doubles up to maxRest.
+	minRest, maxRest = 30 * time.Second, time.Hour
+	// memory is how long a device is remembered after its last attempt or the end of its pause, if room is needed.
+	memory = relapseTime
+)
+
+// A state says how a device's next connection is chosen. The package comment has the diagram.
+type state uint8
+
+const (
+	settled state = iota
+	searching
+	stuck
+	onTrial
+)
+
+// A device holds what is remembered about one client address.
+type device struct {
+	state state
+	// home is the way that it normally takes, and candidate the one that a search or a trial tries.
+	home, candidate Way
+	// failure is the outcome that has begun its last search.
+	failure Outcome
+	// failures counts the failed attempts in this state.
+	failures int
+	// judgedAt is when an attempt last changed the fields above. Attempts that began earlier say nothing new.
+	judgedAt time.Duration
+
+	// pause is an index into pauses, and trialAt is when that pause ends. triedAt is when the last trial began, until
+	// it has failed.
+	pause            int
+	trialAt, triedAt time.Duration
+
+	// rest is the time between its searches, and is zero until one has failed. searchAt is when the next may begin.
+	rest, searchAt time.Duration
+}
+
+func (d *device) enter(now time.Duration, next state) {
+	d.state, d.failures, d.judgedAt = next, 0, now
+}
+
+// way returns the way for the device's next connection.
+func (d *device) way() Way {
+	if d.state == searching || d.state == onTrial {
+		return d.candidate
+	}
+	return d.home
+}
+
+// beginTrial records that the device is about to try the cheapest way.
+func (d *device) beginTrial(now time.Duration, l Ladder) {
+	d.triedAt = now
+	if d.state == settled {
+		d.candidate = l.First
+		d.enter(now, onTrial)
+	}
+}
+
+// hasWorked reports whether an outcome makes an attempt a success. TLS can hide that a device has got in. On such a
+// way, it is enough to get past the handshake that has failed on the way which the device has left.
+func (d *device) hasWorked(l Ladder, taken Way, o Outcome) bool {
+	if o == Used || o == Unclear && d.state == onTrial {
+		return true
+	}
+	hasLeft := d.state == searching || d.home != l.First
+	return hasLeft && taken >= Encrypted && d.failure == NoHandshake && o > NoHandshake
+}
+
+// settle makes a way the device's home.
+func (d *device) settle(now time.Duration, l Ladder, home Way) {
+	switch {
+	case home == l.First:
+	case d.state == onTrial, d.home == l.First:
+		d.beginPause(now, d.isRelapse(now, l))
+	case home > d.home: // The way that it has left now may soon work again.
+		d.trialAt = 0
+		d.beginPause(now, false)
+	}
+	d.home, d.rest = home, 0
+	d.enter(now, settled)
+}
+
+// isRelapse reports whether a device that lands on a costlier way now has failed a trial.
+func (d *device) isRelapse(now time.Duration, l Ladder) bool {
+	if d.state == onTrial {
+		return d.home != l.First || d.wasTriedWithin(now, relapseTime)
+	}
+	return d.wasTriedWithin(now, returnTime)
+}
+
+func (d *device) wasTriedWithin(now, period time.Duration) bool {
+	return d.triedAt != 0 && now-d.triedAt < period
+}
+
+// beginPause sets the time of the next trial. Only a relapse makes the pause longer than the first.
+func (d *device) beginPause(now time.Duration, isRelapse bool) {
+	switch {
+	case isRelapse:
+		d.pause = min(d.pause+1, len(pauses)-1)
+	case now < d.trialAt: // It is still waiting for an earlier reason.
+		return
+	default:
+		d.pause = 0
+	}
+	d.trialAt, d.triedAt = now+pauses[d.pause], 0
+}
+
+// fail records a failed attempt on a way, which may be costlier than the one that was chosen.
+func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome) {
+	d.failures++
+	d.judgedAt = now
+	switch {
+	case d.state == searching:
+		d.searchOn(now, l, taken)
+	case d.state == onTrial && d.home != l.First:
+		if d.failures >= l.TrialPatience {
+			d.tryOn(now, taken)
+		}
+	case d.state == stuck && now < d.searchAt:
+		d.failure = o
+	case d.state == stuck, d.failures >= l.Patience:
+		d.failure, d.candidate = o, d.home
+		d.searchOn(now, l, taken)
+	}
+}
+
+// tryOn continues a trial with the next way that is cheaper than the device's home.
+func (d *device) tryOn(now time.Duration, taken Way) {
+	d.candidate = max(d.candidate, taken) + 1
+	if d.candidate < d.home {
+		d.enter(now, onTrial)
+		return
+	}
+	d.beginPause(now, true)
+	d.enter(now, settled)
+}
+
+// searchOn chooses the way after the candidate. It leaves out those that have led to the way just taken.
+func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
+	next := l.after(d.candidate)
+	for next != d.home && d.candidate < next && next <= taken {
+		next = l.after(next)
+	}
+	d.candidate = next
+	if next != d.home {
+		d.enter(now, searching)
+		return
+	}
+	d.rest = min(max(2*d.rest, minRest), maxRest)
+	d.searchAt = now + d.rest
+	d.enter(now, stuck)
+}
+
+// isIdle reports whether nothing is lost if the device is forgotten.
+func (d *device) isIdle(now time.Duration) bool {
+	return now-max(d.judgedAt, d.triedAt, d.trialAt) >= memory
+}

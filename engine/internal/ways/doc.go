@@ -1,0 +1,31 @@
+// Package ways keeps each device on the cheapest way to an adopted server that works for it. It has no goroutine, clock
+// or I/O. All times must be positive.
+//
+// The hub has a [Ledger] for each site and server, which chooses where the TLS ends. The site has one for each server,
+// which chooses between the tunnel and the direct path. Both follow three rules:
+//
+//  1. A connection has worked if the device could use it. Package dialogue finds that out.
+//  2. A way has failed a device only if another one works for it.
+//  3. Every way but the cheapest is temporary.
+//
+// A device has a home, which is the way that it normally takes, and is in one of four states:
+//
+//	         attempts fail in a row              all other ways fail too
+//	settled -----------------------> searching ------------------------> stuck
+//	^  |  ^                            |   ^                              | |
+//	|  |  '----------------------------'   '------------------------------' |
+//	|  |     a way works, and is its home       a failure after a pause     |
+//	|  |                                                                    |
+//	|  '---> onTrial: after a pause, it tries the cheaper ways again        |
+//	|           |                                                           |
+//	'-----------'-----------------------------------------------------------'
+//	  the trial works or fails                              its home works
+//
+// A connection can also be diverted from the way that the ledger has chosen, for example by an outage. That costs the
+// device no attempt, so its home stays, and only the connection itself is reset after a pause.
+//
+// # Limitations
+//
+//   - Devices that share an address share what is remembered about them.
+//   - Nothing is stored, so a device that cannot use the cheapest way loses some attempts after each restart.
+package ways

@@ -1,0 +1,311 @@
+package ways
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const sec, minute, hour, day = time.Second, time.Minute, time.Hour, 24 * time.Hour
+
+func address(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}) }
+
+// A fate gives the outcome of a device's attempts on each way.
+type fate [Direct + 1]Outcome
+
+var (
+	healthy      = fate{Used, Used, Used, Used}
+	incompatible = fate{NoLogin, NoLogin, Used, Used}
+	turnedAway   = fate{NoLogin, NoLogin, NoLogin, Used}
+	lockedOut    = fate{NoHandshake, NoHandshake, NoHandshake, NoHandshake}
+)
+
+// A tunnel joins the ledgers of a site and its hub, as the gateways do.
+type tunnel struct {
+	now       time.Duration
+	site, hub Ledger
+}
+
+func newTunnel() *tunnel {
+	return &tunnel{now: hour, site: Ledger{Ladder: Site}, hub: Ledger{Ladder: Hub}}
+}
+
+// attempt makes one connection, which takes a second.
+func (w *tunnel) attempt(client netip.Addr, f fate) (_ Way, hasWorked bool) {
+	outer := w.site.Choose(w.now, client)
+	way := Direct
+	if outer.Way != Direct {
+		inner := w.hub.Choose(w.now, client)
+		way = inner.Way
+		w.hub.Report(w.now+sec, inner, way, f[way])
+	}
+	w.now += sec
+	w.site.Report(w.now, outer, outer.Way, f[way])
+	return way, f[way] >= Unclear
+}
+
+// attempts returns a letter for the way of each of n attempts.
+func (w *tunnel) attempts(n int, f fate) string {
+	var ways strings.Builder
+	for range n {
+		way, _ := w.attempt(address(1), f)
+		ways.WriteByte("SHED"[way])
+	}
+	return ways.String()
+}
+
+// A resident is a device that stays connected, and connects again at once after a reset or a failure.
+type resident struct {
+	client      netip.Addr
+	isConnected bool
+	way         Way
+	since       time.Duration
+	resets      []time.Duration
+}
+
+// step lets a second pass for a resident.
+func (w *tunnel) step(r *resident, f fate) {
+	if !r.isConnected {
+		r.since = w.now
+		r.way, r.isConnected = w.attempt(r.client, f)
+		return
+	}
+	w.now += sec
+	ledger := &w.hub
+	if r.way == Direct {
+		ledger = &w.site
+	}
+	if r.way != AtSite && w.now >= ledger.ReturnTime(w.now, r.client, r.since) {
+		ledger.Return(w.now, r.client)
+		r.isConnected, r.resets = false, append(r.resets, w.now)
+	}
+}
+
+func (w *tunnel) run(length time.Duration, r *resident, f fate) {
+	for end := w.now + length; w.now < end; {
+		w.step(r, f)
+	}
+}
+
+func TestSearch(t *testing.T) {
+	for name, c := range map[string]struct {
+		fate fate
+		want string
+	}{
+		"all ways work":                 {healthy, "SSSSSSSS"},
+		"only the site fails":           {fate{NoHandshake, Used, Used, Used}, "SSHHHHHH"},
+		"the gateways fail differently": {fate{NoHandshake, NoLogin, Used, Used}, "SSHEEEEE"},
+		"both gateways fail":            {incompatible, "SSHEEEEE"},
+		"the hub is turned away":        {turnedAway, "SSHEDDDD"},
+		"no way works":                  {lockedOut, "SSHEDSSS"},
+		"the device gets no byte":       {fate{}, "SSSSSSSS"},
+		"the server stops meanwhile":    {fate{NoLogin, Unserved}, "SSHSSD"},
+		"TLS hides a refusal":           {fate{NoLogin, NoLogin, Unclear, Unclear}, "SSHESDSS"},
+		"TLS hides a success":           {fate{NoHandshake, NoHandshake, Unclear, Unclear}, "SSHEEEEE"},
+		"TLS hides every short visit":   {fate{Unclear, Unclear, Unclear, Unclear}, "SSSSSSSS"},
+		"the server stops at the login": {fate{NoLogin, NoLogin, NoLogin, NoLogin}, "SSHEDSSS"},
+	} {
+		if got := newTunnel().attempts(len(c.want), c.fate); got != c.want {
+			t.Errorf("%s: the device takes %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestSuccessForgivesAFailure(t *testing.T) {
+	w := newTunnel()
+	for range 10 {
+		if got := w.attempts(1, lockedOut) + w.attempts(1, healthy); got != "SS" {
+			t.Fatalf("the device takes %s", got)
+		}
+	}
+}
+
+func TestSimultaneousAttemptsCountOnce(t *testing.T) {
+	l := Ledger{Ladder: Hub}
+	a := l.Choose(hour, address(1))
+	for range 10 {
+		l.Report(hour+sec, a, AtSite, NoHandshake)
+	}
+	if got := l.Choose(hour+minute, address(1)).Way; got != AtSite {
+		t.Errorf("the next attempt takes way %d", got)
+	}
+}
+
+func TestOneDeviceDecidesForNoOther(t *testing.T) {
+	w := newTunnel()
+	for i := range 200 {
+		for range 5 {
+			w.attempt(address(2+i), turnedAway)
+		}
+	}
+	if got := w.attempts(1, healthy); got != "S" {
+		t.Errorf("a healthy device takes %s", got)
+	}
+}
+
+func TestSearchSkipsTheWaysThatAnObstacleHasJoined(t *testing.T) {
+	l, now := Ledger{Ladder: Hub}, hour
+	for _, want := range []Way{AtSite, AtSite, Encrypted, AtSite} {
+		a := l.Choose(now, address(1))
+		if a.Way != want {
+			t.Fatalf("the attempt takes way %d, want %d", a.Way, want)
+		}
+		now += sec
+		l.Report(now, a, max(a.Way, AtHub), NoLogin)
+	}
+}
+
+func TestDeviceThatCannotUseACheaperWayIsRarelyDisturbed(t *testing.T) {
+	for f, want := range map[fate]Way{incompatible: Encrypted, turnedAway: Direct} {
+		w, r := newTunnel(), &resident{client: address(1)}
+		for i, resets := range []int{4, 1, 1} {
+			r.resets = nil
+			w.run(day, r, f)
+			if len(r.resets) != resets || r.way != want {
+				t.Errorf("on day %d it is reset at %v, and takes way %d; want %d resets and way %d", i+1, r.resets, r.way, resets, want)
+			}
+		}
+	}
+}
+
+func TestSuccessClearsThePauses(t *testing.T) {
+	w, r := newTunnel(), &resident{client: address(1)}
+	w.run(hour, r, incompatible)
+	w.run(hour, r, healthy)
+	r.isConnected = false
+	w.run(minute, r, incompatible)
+	w.run(FirstPause, r, healthy)
+	if r.way != AtSite {
+		t.Errorf("it takes way %d after the resets at %v", r.way, r.resets)
+	}
+}
+
+// After any passing fault, each kind of device is back on its cheapest way within ten minutes.
+func TestRecovery(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for range 2000 {
+		own := []fate{healthy, {NoHandshake, Used, Used, Used}, incompatible, turnedAway}[random.IntN(4)]
+		fault := own
+		for way := range random.IntN(len(fault)) + 1 {
+			fault[way] = min(own[way], Outcome(random.IntN(int(Unclear))))
+		}
+		w, r := newTunnel(), &resident{client: address(1)}
+		before, length := time.Duration(random.IntN(7200))*sec, time.Duration(random.IntN(240))*sec
+		w.run(before, r, own)
+		r.isConnected = false
+		w.run(length, r, fault)
+		w.run(10*minute, r, own)
+		for i := 0; !r.isConnected && i < 10; i++ { // A trial may be under way.
+			w.step(r, own)
+		}
+		if want := Way(slices.Index(own[:], Used)); !r.isConnected || r.way != want {
+			t.Fatalf("with %v, and %v for %v after %v, it takes way %d, want %d", own, fault, length, before, r.way, want)
+		}
+	}
+}
+
+func TestFlappingTunnelIsLeftAlone(t *testing.T) {
+	l, client, now := Ledger{Ladder: Site}, address(1), hour
+	for _, c := range []struct{ uptime, want time.Duration }{
+		{relapseTime - 1, hour}, {minute, 8 * hour}, {minute, day}, {minute, day}, {relapseTime, FirstPause},
+	} {
+		l.Return(now, client)
+		l.Report(now+sec, l.Choose(now, client), Encrypted, Used)
+		now += c.uptime
+		l.Divert(now, client, true)
+		if got := l.ReturnTime(now, client, now) - now; got != c.want {
+			t.Errorf("after %v in the tunnel, it is left alone for %v, want %v", c.uptime, got, c.want)
+		}
+		now += c.want
+	}
+}
+
+func TestOneDeviceTriesFirst(t *testing.T) {
+	for outcome, want := range map[Outcome]int{Used: 2, NoLogin: 1} {
+		l, now := Ledger{Ladder: Site}, hour+FirstPause
+		// resetDue resets the given devices if they are due, and counts them.
+		resetDue := func(devices ...int) (n int) {
+			for _, i := range devices {
+				if now >= l.ReturnTime(now, address(i), hour) {
+					l.Return(now, address(i))
+					n++
+				}
+			}
+			return n
+		}
+		for i := range 3 {
+			l.Displace(hour, address(i))
+		}
+		first := resetDue(0, 1, 2)
+		for range Site.TrialPatience {
+			now += sec
+			l.Report(now, l.Choose(now, address(0)), Encrypted, outcome)
+		}
+		if next := resetDue(1, 2); first != 1 || next != want {
+			t.Errorf("with outcome %d, %d go first and %d next, want 1 and %d", outcome, first, next, want)
+		}
+	}
+}
+
+func TestBlameSpreadsWithTheSecondDevice(t *testing.T) {
+	l := Ledger{Ladder: Site}
+	l.Blame(hour, address(1), hour-sec)
+	if !l.Avoids(hour, address(1)) || l.Avoids(hour, address(0)) {
+		t.Error("the first failure does not apply to exactly its own device")
+	}
+	for i := range 10 {
+		l.Blame(hour, address(i), hour-sec)
+	}
+	if !l.Avoids(hour+minAvoidance-1, address(20)) || l.Avoids(hour+minAvoidance, address(20)) {
+		t.Errorf("simultaneous failures do not count as one for all: %+v", l.streak)
+	}
+}
+
+func TestHurry(t *testing.T) {
+	w, r := newTunnel(), &resident{client: address(1)}
+	w.run(day, r, incompatible)
+	w.hub.Hurry(w.now)
+	w.run(2*sec, r, healthy)
+	if !r.isConnected || r.way != AtSite {
+		t.Errorf("it takes way %d", r.way)
+	}
+}
+
+func TestLockouts(t *testing.T) {
+	w := newTunnel()
+	w.attempts(3, lockedOut)
+	early := w.hub.Lockouts(w.now, minute)
+	w.attempts(1, lockedOut)
+	all, late := w.hub.Lockouts(w.now+minute-1, minute), w.hub.Lockouts(w.now+minute, minute)
+	w.attempts(1, healthy)
+	w.site.Hurry(w.now)
+	w.attempts(1, healthy)
+	want := []Lockout{{Client: address(1), Failure: NoHandshake, Age: minute - 1}}
+	if after := w.hub.Lockouts(w.now, minute); len(early)+len(late)+len(after) > 0 || !slices.Equal(all, want) {
+		t.Errorf("the lockouts are %v, then %v, then %v, and %v after a success", early, all, late, after)
+	}
+}
+
+func TestStuckDeviceSearchesEverMoreRarely(t *testing.T) {
+	w := newTunnel()
+	if n := strings.Count(w.attempts(int(day/sec), lockedOut), "D"); n != 30 {
+		t.Errorf("it has tried the direct path %d times in a day", n)
+	}
+}
+
+func TestDevicesAreBounded(t *testing.T) {
+	l := Ledger{Ladder: Site}
+	for i := range MaxDevices + 1 {
+		l.Displace(hour, address(i))
+	}
+	if l.Choose(hour, address(MaxDevices-1)).Way != Direct || l.Choose(hour, address(MaxDevices)).Way == Direct {
+		t.Errorf("%d devices are remembered", len(l.devices))
+	}
+	l.Displace(day, address(MaxDevices))
+	if len(l.devices) != 1 {
+		t.Errorf("%d devices are remembered a day later", len(l.devices))
+	}
+}

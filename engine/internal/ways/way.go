@@ -1,0 +1,57 @@
+package ways
+
+// A Way is how a connection reaches an adopted server. Each costs more than the one before.
+type Way uint8
+
+// These are the ways.
+const (
+	AtSite    Way = iota // The site decrypts the connection.
+	AtHub                // The hub decrypts it.
+	Encrypted            // It crosses the tunnel as it is.
+	Direct               // It passes beside the tunnel.
+)
+
+// An Outcome says what a device has got out of a connection.
+type Outcome uint8
+
+// These are the outcomes.
+const (
+	// Unserved says nothing about the way: the device has got no byte, or the link has failed.
+	Unserved Outcome = iota
+	// NoHandshake means that the device's TLS handshake has failed.
+	NoHandshake
+	// NoLogin means that the server has turned the device away or ignored it, or that the device has broken off.
+	NoLogin
+	// Unclear means that the device has left after an answer that TLS hides. That may have been a refusal.
+	Unclear
+	// Used means that the device could use the connection.
+	Used
+)
+
+// A Ladder lists the ways between which one gateway chooses.
+type Ladder struct {
+	First, Last Way
+	// Patience is how many attempts in a row must fail before a device tries the other ways, and TrialPatience how many
+	// before a trial gives a way up.
+	Patience, TrialPatience int
+}
+
+// These are the ladders. A site does not see which way the hub takes, so Encrypted stands for the whole tunnel there.
+var (
+	// Hub chooses where the TLS ends. One failure may be the link's.
+	Hub = Ladder{First: AtSite, Last: Encrypted, Patience: 2, TrialPatience: 1}
+	// Site chooses the path. It lets the hub try all its ways, or finish a trial of its own, before a device leaves the
+	// tunnel.
+	Site = Ladder{
+		First: Encrypted, Last: Direct,
+		Patience: Hub.Patience + int(Hub.Last-Hub.First), TrialPatience: Hub.TrialPatience + int(Hub.Last-Hub.First),
+	}
+)
+
+// after returns the way that a search tries next. The first follows the last.
+func (l Ladder) after(w Way) Way {
+	if w >= l.Last {
+		return l.First
+	}
+	return w + 1
+}
