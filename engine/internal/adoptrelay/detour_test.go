@@ -4,10 +4,13 @@ package adoptrelay
 
 import (
 	"crypto/tls"
+	"errors"
 	"io"
 	"testing"
 	"time"
 
+	"sheaf/engine/config"
+	"sheaf/engine/internal/ways"
 	"sheaf/netstack/certtest"
 )
 
@@ -62,4 +65,67 @@ func TestPermissionToSignResetsWhatEndsAtTheHub(t *testing.T) {
 	r.wantResetBy(func() { r.setSign(new(true)) })
 	r.isFull = false
 	r.wantEnd("afterwards", r.client(), "site")
+}
+
+func TestOtherFilesResetWhatTheEarlierOnesHadLeftEncrypted(t *testing.T) {
+	r, _ := newSiteRig(t)
+	next := r.ca.Issue(t, certtest.Leaf{Hosts: []string{broker.Addr().String()}})
+	r.listen(&tls.Config{Certificates: []tls.Certificate{next}})
+	r.wantResetBy(func() {
+		r.wantWays("encrypted 1")
+		table := config.Adoption{Server: broker.String()}
+		table.Certificate, table.PrivateKey = certtest.Write(t, r.dir, "other", next)
+		r.Configure(&config.Config{Adoptions: []config.Adoption{table}})
+	})
+	r.wantEnd("afterwards", r.client(), "site")
+}
+
+// A reload does not show that the broker has changed, but the operator's request does.
+func TestReconnectResetsWhatTheBrokerHadKeptEncrypted(t *testing.T) {
+	r, own := newSiteRig(t)
+	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequestClientCert})
+	r.wantResetBy(func() {
+		r.standIns()[0].Retry()
+		r.standIns()[0].EndDetours()
+		r.listen(&tls.Config{Certificates: []tls.Certificate{own}})
+		if n := r.site.Reconnect(); n != 1 {
+			t.Errorf("%d connections are to be reset", n)
+		}
+	})
+	r.wantEnd("afterwards", r.client(), "site")
+}
+
+func TestDeviceWhoseHelloRulesOutACheaperWayIsNeverReset(t *testing.T) {
+	r, own := newSiteRig(t)
+	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS10})
+	old, stranger := r.client(), &tls.Config{ServerName: "www.example.net", InsecureSkipVerify: true}
+	old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
+	for _, cfg := range []*tls.Config{old, stranger} {
+		near, _, _, _ := r.dialSite()
+		secured := tls.Client(near, cfg)
+		defer secured.Close()
+		before := exchange(secured, "hello")
+		n := r.site.Reconnect()
+		r.standIns()[0].EndDetours()
+		if err := errors.Join(before, exchange(secured, "hello")); n != 0 || err != nil {
+			t.Errorf("%d connections are to be reset: %v", n, err)
+		}
+	}
+	r.wantWays("encrypted 1, encrypted 1")
+}
+
+// The device's handshake succeeds, but it leaves as soon as the broker has accepted its login.
+func TestDeviceThatBreaksOffAtEachLoginTriesTheNextWay(t *testing.T) {
+	const login = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
+	r, _ := newSiteRig(t)
+	for range ways.Hub.Patience {
+		near, _, _, done := r.dialSite()
+		secured := tls.Client(near, r.client())
+		if err := exchange(secured, login); err != nil {
+			t.Fatal(err)
+		}
+		secured.Close()
+		<-done
+	}
+	r.wantEnd("afterwards", r.client(), "hub")
 }

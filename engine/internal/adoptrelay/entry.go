@@ -123,8 +123,10 @@ func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
 		e.standIn = nil
 	case !netstack.HasStack:
 		e.faults = append(e.faults, "its TLS stays encrypted, because the slim build has no TLS server; install the full build on the hub")
-	case e.standIn == nil || e.standIn.Files != files:
+	case e.standIn == nil:
 		e.standIn = tlsterm.NewStandIn(e.server, files, h.cfg.KeyLog, h.cfg.Log)
+	default:
+		e.standIn.SetFiles(files)
 	}
 }
 

@@ -18,6 +18,8 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/keyless"
 	"sheaf/engine/internal/keyless/keylesstest"
+	"sheaf/engine/internal/ways"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/netstack/certtest"
 )
@@ -153,6 +155,21 @@ func (r *siteRig) want(when string, cfg *tls.Config, outcome string, questions, 
 		r.t.Errorf("%s: %s after %d questions and %d dials, want %s after %d and %d", when, v.outcome, v.questions, v.dials, outcome, questions, dials)
 	}
 	return v.state
+}
+
+// wantWays checks the number of devices on each way, and that each way but the cheapest has a reason and a cure.
+func (r *siteRig) wantWays(want string) {
+	r.t.Helper()
+	var got []string
+	for _, c := range r.site.Ways() {
+		got = append(got, fmt.Sprint(c.Way, " ", c.Devices))
+		if isExplained := c.Why != "" && c.Cure != ""; isExplained == (c.Way == status.WayAtSite) {
+			r.t.Errorf("the count is %+v", c)
+		}
+	}
+	if strings.Join(got, ", ") != want {
+		r.t.Errorf("the ways are %q, want %q", got, want)
+	}
 }
 
 func (r *siteRig) wantReason(want string) {
@@ -303,11 +320,27 @@ func TestDeviceThatFailsAtItsSiteStaysEncrypted(t *testing.T) {
 			r.want("with another CA", distrustful, "failed", 1, 1)
 		}
 	}
-	fail(2)
+	fail(1)
 	r.want("below the limit", r.client(), "site", 1, 1)
+	fail(2)
+	r.want("at the limit", r.client(), "hub", 1, 1)
+	r.wantReason("does not get in if the site ends its TLS")
+	r.wantWays("hub 1")
+
+	r.standIns()[0].Retry()
 	fail(3)
-	r.want("at the limit", r.client(), "encrypted", 1, 1)
-	r.wantReason("last handshakes have failed")
+	r.want("after a failure at the hub", r.client(), "encrypted", 1, 1)
+	r.wantReason("does not get in if a gateway ends its TLS")
+	r.wantWays("encrypted 1")
+
+	r.standIns()[0].Retry()
+	fail(4)
+	r.wantWays("")
+	if all := r.site.Lockouts()[broker]; len(all) != 1 || all[0].Failure != ways.NoHandshake {
+		t.Errorf("after failures on all ways, the lockouts are %v", all)
+	}
+	r.want("after failures on all ways", r.client(), "site", 1, 1)
+	r.wantWays("site 1")
 }
 
 // verify is what a TLS 1.3 server signs.

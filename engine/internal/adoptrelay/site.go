@@ -3,7 +3,6 @@ package adoptrelay
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -14,6 +13,8 @@ import (
 
 	"sheaf/engine/internal/layer4"
 	"sheaf/engine/internal/tlsterm"
+	"sheaf/engine/internal/ways"
+	"sheaf/engine/status"
 	"sheaf/internal/base/brokercert"
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers/ip"
@@ -184,15 +185,13 @@ func (s *Site) Entry(server netip.AddrPort) (name string, hasKeys bool) {
 	return "", false
 }
 
-var errSigningOff = errors.New("sign = false is set in [[adoption]]")
-
 // checkSigning returns why the site must get no signature for a target's certificate, or nil.
 func (s *Site) checkSigning(t *target, leaf *x509.Certificate) error {
 	switch t.signing {
 	case signAlways:
 		return nil
 	case signNever:
-		return errSigningOff
+		return tlsterm.ErrSigningOff
 	}
 	var servers []string
 	for _, g := range s.all() {
@@ -201,6 +200,43 @@ func (s *Site) checkSigning(t *target, leaf *x509.Certificate) error {
 		}
 	}
 	return brokercert.CheckNames(leaf, servers)
+}
+
+// Ways counts the site's devices on each way through the tunnel, for the servers whose certificate the hub has.
+func (s *Site) Ways() (all []status.WayCount) {
+	for _, g := range s.all() {
+		if t := g.target.Load(); t.standIn != nil && !g.hasEnded() {
+			all = append(all, g.tls.Ways(t.entry.server)...)
+		}
+	}
+	return all
+}
+
+// Lockouts returns the site's devices that have lately failed on every way through the tunnel, by server.
+func (s *Site) Lockouts() map[netip.AddrPort][]ways.Lockout {
+	var all map[netip.AddrPort][]ways.Lockout
+	for _, g := range s.all() {
+		list := g.tls.Lockouts()
+		if len(list) == 0 || g.hasEnded() {
+			continue
+		}
+		if all == nil {
+			all = map[netip.AddrPort][]ways.Lockout{}
+		}
+		all[g.server] = list
+	}
+	return all
+}
+
+// Reconnect makes the site's devices try the cheapest way through the tunnel. It returns how many connections will be
+// reset for that.
+func (s *Site) Reconnect() (connections int) {
+	for _, g := range s.all() {
+		if t := g.target.Load(); t.standIn != nil && !g.hasEnded() {
+			connections += t.standIn.Reconnect(&g.tls)
+		}
+	}
+	return connections
 }
 
 // CrossingTLS says why the TLS of the site's devices crosses the link to an adopted server for which the hub has

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/dialogue"
+	"sheaf/engine/internal/ways"
 	"sheaf/internal/base/system"
 	"sheaf/internal/base/tlshello"
 	"sheaf/internal/base/tlsrecord"
@@ -77,6 +79,8 @@ type Conn struct {
 	Stream
 	server *Server
 	client netip.AddrPort
+	// watcher is set before the first bytes.
+	watcher *dialogue.Watcher
 
 	// mu guards state. It is held while the stream is read in the state greeting.
 	mu    sync.Mutex
@@ -106,8 +110,11 @@ type Conn struct {
 
 // NewConn takes ownership of a client's new stream to the server.
 func (s *Server) NewConn(to Stream, client netip.AddrPort) *Conn {
-	return &Conn{Stream: to, server: s, client: client}
+	return &Conn{Stream: to, server: s, client: client, watcher: dialogue.NewWatcher(func(ways.Outcome) {})}
 }
+
+// ShowContent makes the connection show its plaintext to a watcher. It must be called before any bytes pass.
+func (c *Conn) ShowContent(w *dialogue.Watcher) { c.watcher = w }
 
 func (c *Conn) current() state {
 	c.mu.Lock()
@@ -286,6 +293,7 @@ func (c *Conn) finish(err error) {
 	if c.CanImitate() {
 		time.AfterFunc(reportDelay, c.ReportHandshake)
 	}
+	c.watcher.Decrypt()
 	c.enter(decrypting)
 }
 
@@ -314,6 +322,7 @@ func (c *Conn) decrypt() error {
 		case c.transport.backlog() > maxBacklog:
 			return errBacklog
 		case n > 0:
+			c.watcher.ClientSent(dialogue.Content, buffer[:n])
 			if err := c.Stream.Send(buffer[:n]); err != nil {
 				return err
 			}
@@ -321,6 +330,7 @@ func (c *Conn) decrypt() error {
 			return nil
 		case err == io.EOF:
 			c.err = io.EOF
+			c.watcher.ClientEnded()
 			return c.Stream.CloseWrite()
 		default:
 			return err
@@ -366,7 +376,9 @@ func (c *Conn) whyUnreadable() error {
 // encrypt makes records of the stream's next bytes, or a close_notify of its end. It reads them into scratch.
 func (c *Conn) encrypt(scratch []byte) error {
 	n, err := c.Stream.TryRead(scratch)
+	c.watcher.ServerSent(dialogue.Content, scratch[:n])
 	if err == io.EOF && !c.hasSentEOF {
+		c.watcher.ServerEnded()
 		c.hasSentEOF = true
 		return c.session.CloseWrite()
 	}

@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/dialogue"
 	"sheaf/engine/internal/greeting"
+	"sheaf/engine/internal/ways"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -34,14 +36,15 @@ type conn struct {
 	server *Server
 	client netip.AddrPort
 	began  time.Duration
+	plan   plan
+	// watcher finds out whether the client can use the connection.
+	watcher *dialogue.Watcher
 	// ctx ends when the gateway resets the connection.
 	ctx    context.Context
 	cancel context.CancelFunc
 
 	// The race's goroutine owns this group.
-	race race
-	// lost is why the client's previous attempt has failed, if this one prefers the direct path for that reason.
-	lost           Cause
+	race           race
 	tunnel, direct *leg
 	// tunnelErr and directErr are why the last attempt on each path has ended.
 	tunnelErr, directErr error
@@ -70,10 +73,12 @@ type conn struct {
 	// carrying is the leg that has been chosen, or that has been given more than a greeting. It is nil without one.
 	carrying atomic.Pointer[leg]
 
-	// The server's lock guards the path, the time when it was chosen, and the upload.
+	// The server's lock guards the fields below.
 	path     path
 	placedAt time.Duration
-	upload   upload
+	// isSearching is set if the client is only trying the direct path, until it has got in.
+	isSearching bool
+	upload      upload
 }
 
 // A path says which way a connection takes.
@@ -92,12 +97,14 @@ func newConn(ctx context.Context, s *Server, client netip.AddrPort, now time.Dur
 		superseded: make(chan struct{}, 1), decided: make(chan struct{}),
 	}
 	c.ctx, c.cancel = context.WithCancel(ctx)
+	c.watcher = dialogue.NewWatcher(func(o ways.Outcome) { s.noteOutcome(c, o) })
 	return c
 }
 
 // serve answers the client's SYN when the race says so, and relays the connection until it ends.
 func (c *conn) serve(r netstack.Request) {
 	defer c.cancel()
+	defer c.watcher.ServerEnded()
 	end := newServerEnd(c)
 	c.workers.Go(func() {
 		c.run()
@@ -117,7 +124,7 @@ func (c *conn) serve(r netstack.Request) {
 		end.Close()
 		return
 	}
-	client := &clientEnd{Stream: host, clock: c.server.now}
+	client := &clientEnd{Stream: c.watcher.Watch(host, dialogue.Wire), clock: c.server.now}
 	defer context.AfterFunc(c.ctx, client.Reset)()
 	if k, ok := host.(keepaliveSetter); ok {
 		_ = k.SetKeepAliveConfig(deviceKeepalive) // It fails only if the connection has ended.
@@ -272,6 +279,9 @@ func (c *conn) dial(a *attempt, failure *error, open func(context.Context) (nets
 			c.post(c.events, fail(err))
 			return
 		}
+		if d, ok := stream.(decryptingLeg); ok {
+			d.ShowContent(c.watcher)
+		}
 		isInTime := c.post(c.events, func(now time.Duration) { a.state, a.ended, l.stream, l.askedAt = attemptConnected, now, stream, now })
 		if !isInTime {
 			stream.Reset()
@@ -371,13 +381,25 @@ func (c *conn) hasUndeliveredBytes() bool {
 	return c.race.tunnel.isOpen() && c.tunnel.stream.(TunnelLeg).Unacknowledged() > 0
 }
 
+// isCutOff reports whether the gateway has reset the connection, or the link may have kept the server from answering.
+func (c *conn) isCutOff(link conditions) bool {
+	if c.ctx.Err() != nil || link.down || link.upSince > c.began {
+		return true
+	}
+	if l := c.carrying.Load(); l != nil {
+		counting, ok := l.stream.(countingLeg)
+		return ok && counting.Unacknowledged() > 0 && c.watcher.HasGivenUp()
+	}
+	return false
+}
+
 // cause returns why the tunnel has not served the client.
 func (c *conn) cause() Cause {
 	switch {
 	case c.isInconclusive:
 		return CauseNone
 	case c.race.prefersDirect:
-		return c.lost
+		return c.plan.lost
 	case c.race.tunnel.state == attemptFailed:
 		return causeOf(c.tunnelErr)
 	}
@@ -399,7 +421,7 @@ func (c *conn) refusal() error {
 // leg is chosen, refusal is the answer to a SYN that has had none.
 func (c *conn) decide(chosen *leg, refusal error) {
 	now, way := c.server.now(), pathDirect
-	result := answer{client: c.client.Addr(), began: c.race.began, cause: c.cause(), wasLost: c.lost != CauseNone}
+	result := answer{client: c.client.Addr(), began: c.race.began, cause: c.cause(), wasLost: c.plan.lost != CauseNone}
 	if chosen != nil && chosen == c.tunnel {
 		way, result.cause = pathTunnel, CauseNone
 	} else {

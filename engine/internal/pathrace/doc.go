@@ -9,12 +9,15 @@
 // The tunnel has a head start, as the preferred address has in RFC 8305. If the server's first bytes do not come that
 // way, the direct leg gets the device's bytes instead. Bytes are repeated only if they are a mere greeting.
 //
+// First bytes do not show that a device can use its connection, because they may be a gateway's own handshake. Package
+// dialogue therefore follows each connection further, and a device that keeps failing tries the direct path too.
+//
 // A direct leg that connects shows that the link works, but not that the tunnel has failed, because the link may have
 // returned only a moment ago. Each decision against the tunnel therefore follows a grace period. While both paths are
 // dead, nothing is decided and nothing is reset.
 //
 //	race.go      decides on one connection
-//	history.go   remembers failures, and decides when the devices return to the tunnel
+//	history.go   weighs the races' failures, and asks package ways when the devices return to the tunnel
 //	conn.go      runs a race on real connections
 //	clientend.go lets a client answer its last bytes before it is reset
 //	server.go    holds the connections to one server, and resets those that have a better path

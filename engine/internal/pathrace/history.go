@@ -1,34 +1,27 @@
 package pathrace
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"time"
 
 	"sheaf/engine/internal/greeting"
+	"sheaf/engine/internal/ways"
 )
 
 const (
-	// After a failure, new connections prefer the direct path. The time doubles with each further failure.
-	minAvoidance, maxAvoidance = time.Minute, 15 * time.Minute
-	// returnDelay is how long the tunnel must have been without a failure before a direct connection is reset, and
-	// minUptime how long it must have been up.
-	returnDelay, minUptime = 3 * time.Minute, 30 * time.Second
-	// A device that is back on the direct path within relapseTime of such a reset is left alone for minHold.
-	relapseTime, minHold = 30 * time.Minute, time.Hour
-	// Each failed return multiplies the next wait by backoffFactor, up to maxHold.
-	backoffFactor, maxHold = 4, 24 * time.Hour
+	// minUptime is how long the tunnel must have been up before a direct connection is reset.
+	minUptime = 30 * time.Second
 	// serverDownTime is how long after a failure on both paths the server may still be starting.
 	serverDownTime = 5 * time.Minute
 	// maxAnswerTime bounds what a slow server adds to the tunnel's head start.
 	maxAnswerTime = 20 * time.Second
-	// countTime is how long a device without a connection still counts as being on the direct path.
-	countTime = 15 * time.Minute
 	// leftoverTime is how long a tunnel that is down keeps the bytes of its streams.
 	leftoverTime = 15 * time.Minute
 	// maxDevices bounds the devices that are remembered. At the bound, those without a running time are forgotten,
 	// and a further one is not remembered.
-	maxDevices = 4096
+	maxDevices = ways.MaxDevices
 )
 
 // A Cause says why a connection has not used the tunnel.
@@ -43,6 +36,8 @@ const (
 	CauseUnreachable       // The hub has no route to the server.
 	CauseClosed            // The server has accepted the connection, and closed it without a byte.
 	CauseFull              // The site has no memory for the tunnel's leg.
+	CauseHandshake         // The device's TLS handshakes fail through the tunnel.
+	CauseLogin             // The device does not get in through the tunnel, although it gets an answer.
 )
 
 var causeTexts = [...]string{
@@ -52,6 +47,8 @@ var causeTexts = [...]string{
 	CauseUnreachable: "connections through the tunnel cannot reach it",
 	CauseClosed:      "connections through the tunnel are closed without an answer",
 	CauseFull:        "the site has no memory for more connections through the tunnel",
+	CauseHandshake:   "TLS handshakes through the tunnel fail",
+	CauseLogin:       "logins through the tunnel fail",
 }
 
 // String returns a clause that can follow "because".
@@ -62,17 +59,13 @@ type device struct {
 	// lost is why its last attempt has failed, if its next one is to prefer the direct path, and lostAt is when.
 	lost   Cause
 	lostAt time.Duration
-	// Its connections prefer the direct path until avoidUntil, and are not reset until heldUntil.
-	avoidUntil, heldUntil time.Duration
-	// hold is the length of its last such time.
-	hold time.Duration
-	// returnedAt is when its direct connection was reset, until it has landed on that path again.
-	returnedAt time.Duration
 	// directAt is when it last had a direct connection, unless it has used the tunnel since.
 	directAt time.Duration
 	// landedAt is when it last made one.
 	landedAt time.Duration
-	leftover leftover
+	// displaced is why its attempts have last failed in the tunnel, at a cost to the device.
+	displaced Cause
+	leftover  leftover
 }
 
 // A leftover stands for the last bytes that a device has left in the tunnel. Its zero value stands for none.
@@ -83,22 +76,20 @@ type leftover struct {
 
 func (d *device) isIdle(now time.Duration) bool {
 	isRecent := func(t, lifetime time.Duration) bool { return t != 0 && now-t < lifetime }
-	hasRecentEvent := isRecent(d.returnedAt, relapseTime) || isRecent(d.directAt, countTime) || isRecent(d.leftover.at, leftoverTime)
-	return d.lost == CauseNone && now >= d.heldUntil && !hasRecentEvent
+	hasRecentEvent := isRecent(d.directAt, ways.CountTime) || isRecent(d.leftover.at, leftoverTime)
+	return d.lost == CauseNone && !hasRecentEvent
 }
 
-func (d *device) leaveAlone(now time.Duration) {
-	d.hold = min(max(backoffFactor*d.hold, minHold), maxHold)
-	d.heldUntil, d.returnedAt = now+d.hold, 0
-}
-
-// A history holds what the connections to one server have shown. All times must be positive.
+// A history holds what the connections to one server have shown. It weighs the evidence of the races, and leaves the
+// consequences to its ledger. All times must be positive.
 type history struct {
 	// down is the tunnel's state, and since when that last changed. announced is set if the hub has announced its stop.
 	down, announced bool
 	since           time.Duration
 	// isBypassed is set once the direct path has been shown to work during the current outage.
 	isBypassed bool
+	// bypassedUntil is when the last such outage ended.
+	bypassedUntil time.Duration
 	// firstLossAt is when the current outage first cost a client an attempt, or zero.
 	firstLossAt time.Duration
 
@@ -106,21 +97,22 @@ type history struct {
 	cause    Cause
 	failedAt time.Duration
 	// failedSince is when the last connection began that a running tunnel has failed, or zero if that is not known.
-	failedSince time.Duration
-	// failures counts those other than outages since the server last answered through the tunnel.
-	failures   int
-	avoidUntil time.Duration
-	// While there are failures, one device at a time tries to return. trialWait is the last pause before nextTrial.
-	nextTrial, trialWait time.Duration
-	// hurriedAt is when the devices were asked to return at once. It is zero again after the next failure.
-	hurriedAt time.Duration
-
+	failedSince  time.Duration
 	serverDownAt time.Duration
 	answerTime   time.Duration
 	// expectsHello is set if the last client that the tunnel has served began with a greeting.Hello.
 	expectsHello bool
 
 	devices map[netip.Addr]*device
+	ledger  ways.Ledger
+}
+
+func newHistory() history { return history{ledger: ways.Ledger{Ladder: ways.Site}} }
+
+// failures counts the failures of a running tunnel since the server last answered through it.
+func (h *history) failures() int {
+	n, _ := h.ledger.Blamed()
+	return n
 }
 
 // observe follows the state of the tunnel.
@@ -131,14 +123,15 @@ func (h *history) observe(now time.Duration, link Link) {
 	}
 	h.down, h.since, h.firstLossAt = link.Down, now, 0
 	if link.Down {
-		explainsSilence := h.cause == CauseSilent && h.failures == 1 && now-h.failedAt < raceTime && link.Heard <= h.failedSince
+		explainsSilence := h.cause == CauseSilent && h.failures() == 1 && now-h.failedAt < raceTime && link.Heard <= h.failedSince
 		if explainsSilence {
-			h.cause, h.failures, h.avoidUntil, h.isBypassed = CauseOutage, 0, 0, true
+			h.cause, h.isBypassed = CauseOutage, true
+			h.ledger.Acquit()
 		}
 		return
 	}
 	if h.isBypassed {
-		h.failedAt, h.isBypassed = now, false
+		h.failedAt, h.bypassedUntil, h.isBypassed = now, now, false
 	}
 	for _, d := range h.devices {
 		if d.lost == CauseOutage || d.lost == CauseSilent {
@@ -176,18 +169,35 @@ func (h *history) device(now time.Duration, client netip.Addr) *device {
 	return d
 }
 
-// avoidsTunnel reports whether the new connections of all devices prefer the direct path.
-func (h *history) avoidsTunnel(now time.Duration) bool { return h.isBypassed || now < h.avoidUntil }
+// avoidsTunnel reports whether the failures of earlier connections make a client's new ones prefer the direct path.
+func (h *history) avoidsTunnel(now time.Duration, client netip.Addr) bool {
+	return h.isBypassed || h.ledger.Avoids(now, client)
+}
 
-// begin returns the race for a client's new connection. If that prefers the direct path because the client's last
-// attempt has failed, lost is the cause.
-func (h *history) begin(now time.Duration, client netip.Addr) (r race, lost Cause) {
-	r = race{began: now, prefersDirect: h.avoidsTunnel(now), mayRetry: h.serverDownAt != 0 && now-h.serverDownAt < serverDownTime}
+// A plan says how a client's new connection begins.
+type plan struct {
+	// attempt has the ledger's choice. It is zero if the race prefers the direct path for another reason.
+	attempt ways.Attempt
+	// lost is why the client's previous attempt has failed, if that is this reason.
+	lost Cause
+}
+
+// isChosen reports whether the ledger has chosen the path that a connection has taken.
+func (p plan) isChosen(taken path) bool {
+	return p.attempt.Client.IsValid() && (p.attempt.Way == ways.Direct) == (taken == pathDirect)
+}
+
+// begin returns the race and the plan for a client's new connection.
+func (h *history) begin(now time.Duration, client netip.Addr) (r race, p plan) {
+	r = race{began: now, mayRetry: h.serverDownAt != 0 && now-h.serverDownAt < serverDownTime}
 	if d := h.devices[client]; d != nil {
-		lost, d.lost = d.lost, CauseNone
-		r.prefersDirect = r.prefersDirect || lost != CauseNone || now < d.avoidUntil
+		p.lost, d.lost = d.lost, CauseNone
 	}
-	return r, lost
+	if p.lost == CauseNone && !h.avoidsTunnel(now, client) {
+		p.attempt = h.ledger.Choose(now, client)
+	}
+	r.prefersDirect = !p.isChosen(pathTunnel)
+	return r, p
 }
 
 // An answer describes a connection whose server has sent its first bytes.
@@ -203,7 +213,8 @@ type answer struct {
 }
 
 func (h *history) answeredInTunnel(a answer) {
-	h.failures, h.avoidUntil, h.nextTrial, h.trialWait, h.serverDownAt = 0, 0, 0, 0, 0
+	h.ledger.Acquit()
+	h.serverDownAt = 0
 	h.answerTime, h.expectsHello = min(h.answerTime, a.took), a.greeting == greeting.Hello
 	if d := h.devices[a.client]; d != nil {
 		d.directAt = 0
@@ -213,16 +224,42 @@ func (h *history) answeredInTunnel(a answer) {
 	}
 }
 
-// landed records that a client's connection has taken the direct path. The cause is that of an [answer].
-func (h *history) landed(now time.Duration, client netip.Addr, cause Cause) {
+// landed records that a client's connection has taken the direct path. The cause is that of an [answer]. The device of
+// a search counts as being on that path only once it has got in.
+func (h *history) landed(now time.Duration, client netip.Addr, p plan, cause Cause) {
 	d := h.device(now, client)
-	d.directAt, d.landedAt = now, now
-	if d.returnedAt != 0 && now-d.returnedAt < relapseTime {
-		d.leaveAlone(now)
+	d.landedAt = now
+	if !p.attempt.IsSearch {
+		d.directAt = now
 	}
-	if cause != CauseNone && h.failures == 0 {
+	if !p.isChosen(pathDirect) {
+		h.ledger.Divert(now, client, h.down)
+	}
+	if cause != CauseNone && h.failures() == 0 {
 		h.cause = h.explain(cause)
 	}
+}
+
+// judged records what a device has got out of a connection that has had a path, and reports whether that has worked.
+func (h *history) judged(now time.Duration, p plan, taken path, o ways.Outcome) bool {
+	way := ways.Site.First
+	switch {
+	case taken == pathDirect && !p.isChosen(pathDirect), !p.attempt.Client.IsValid():
+		return o == ways.Used
+	case taken == pathDirect:
+		way = ways.Direct
+	}
+	hasWorked := h.ledger.Report(now, p.attempt, way, o)
+	switch client := p.attempt.Client; {
+	case way == ways.Direct && hasWorked:
+		d := h.device(now, client)
+		d.directAt, h.cause = now, cmp.Or(d.displaced, h.cause)
+	case way != ways.Direct && o == ways.NoHandshake:
+		h.device(now, client).displaced = CauseHandshake
+	case way != ways.Direct && o == ways.NoLogin:
+		h.device(now, client).displaced = CauseLogin
+	}
+	return hasWorked
 }
 
 // hasLandedSince reports whether a client has connected directly since the given time.
@@ -269,36 +306,28 @@ func (h *history) answeredDirectly(now time.Duration, a answer) {
 	case cause == CauseNone, cause == CauseOutage, isSlowOnBothPaths:
 	default:
 		h.fail(now, a)
-		if d := h.device(now, a.client); a.wasLost && now >= d.avoidUntil {
-			d.leaveAlone(now)
-			d.avoidUntil = d.heldUntil
+		if a.wasLost {
+			h.device(now, a.client).displaced = a.cause
+			h.ledger.Displace(now, a.client)
 		}
 	}
 }
 
 // bypass records that the direct path works while the tunnel is down.
 func (h *history) bypass(now time.Duration) {
-	h.isBypassed, h.hurriedAt, h.failedAt = true, 0, now
-	if h.failures == 0 {
+	h.isBypassed, h.failedAt = true, now
+	if h.failures() == 0 {
 		h.cause = CauseOutage
 	}
 }
 
-// fail records a failure of a tunnel that is up. Those of connections that began before the tunnel was to be tried
-// again count as one.
+// fail records a failure of a tunnel that is up.
 func (h *history) fail(now time.Duration, a answer) {
-	if h.failures == 0 || a.began >= h.avoidUntil {
-		h.failures++
-	}
-	h.failedSince = a.began
+	h.ledger.Blame(now, a.client, a.began)
+	h.cause, h.failedAt, h.failedSince = a.cause, now, a.began
 	if a.wasLost {
 		h.failedSince = 0
 	}
-	avoidance := minAvoidance
-	for i := 1; i < h.failures && avoidance < maxAvoidance; i++ {
-		avoidance *= 2
-	}
-	h.cause, h.failedAt, h.avoidUntil, h.hurriedAt = a.cause, now, now+min(avoidance, maxAvoidance), 0
 }
 
 // lose makes a client's next attempt prefer the direct path.
@@ -323,35 +352,28 @@ func (h *history) failedOnBothPaths(now time.Duration) {
 }
 
 // returnTime returns when a client's direct connection, which was made at landedAt, may be reset.
-func (h *history) returnTime(client netip.Addr, landedAt time.Duration) time.Duration {
+func (h *history) returnTime(now time.Duration, client netip.Addr, landedAt time.Duration) time.Duration {
+	at := h.ledger.ReturnTime(now, client, landedAt)
 	switch {
 	case h.down:
 		return never
-	case landedAt <= h.hurriedAt:
-		return h.hurriedAt
+	case h.ledger.IsHurried(landedAt):
+		return at
 	}
-	at := max(max(h.failedAt, landedAt)+returnDelay, h.since+minUptime, h.avoidUntil, h.nextTrial)
-	if d := h.devices[client]; d != nil {
-		at = max(at, d.heldUntil)
-	}
-	return at
+	return max(at, h.bypassedUntil+ways.FirstPause, h.since+minUptime)
 }
 
-// returned records that a client's direct connection has been reset. If the server has not answered through the
-// tunnel since its failure, the other clients wait until it does, or for the next trial.
+// returned records that a client's direct connection has been reset.
 func (h *history) returned(now time.Duration, client netip.Addr) {
 	d := h.device(now, client)
-	d.lost, d.directAt, d.returnedAt = CauseNone, 0, now
-	if h.failures > 0 {
-		h.trialWait = min(backoffFactor*max(h.trialWait, returnDelay), maxHold)
-		h.nextTrial = now + h.trialWait
-	}
+	d.lost, d.directAt = CauseNone, 0
+	h.ledger.Return(now, client)
 }
 
 // hurry forgets all failures, so that the devices return at once.
 func (h *history) hurry(now time.Duration) {
-	h.failures, h.avoidUntil, h.nextTrial, h.trialWait, h.hurriedAt = 0, 0, 0, 0, now
+	h.ledger.Hurry(now)
 	for _, d := range h.devices {
-		*d = device{directAt: d.directAt, landedAt: d.landedAt, leftover: d.leftover}
+		d.lost = CauseNone
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/dialogue"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -23,6 +24,9 @@ type TunnelLeg interface {
 
 // An attacher is a leg that follows the state of the client's connection once it has been chosen.
 type attacher interface{ Attach(client netstack.Stream) }
+
+// A decryptingLeg is a leg that may end the client's TLS. It then shows the watcher what that has hidden.
+type decryptingLeg interface{ ShowContent(*dialogue.Watcher) }
 
 // A computingLeg is a leg that can wait for the site's own CPU. Its silence then says nothing about the tunnel.
 type computingLeg interface{ IsComputing() bool }

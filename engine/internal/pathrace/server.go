@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/engine/internal/ways"
 	"sheaf/netstack"
 )
 
@@ -78,13 +79,17 @@ type Server struct {
 	probedOutage time.Duration
 	stopProbe    context.CancelFunc
 	nextReturn   time.Duration
-	isClosed     bool
+	// isReturning is set while a direct connection waits for its reset, whose time an outcome can change.
+	isReturning bool
+	isClosed    bool
 
 	probes sync.WaitGroup
 }
 
 // New returns a Server without connections.
-func New(cfg Config) *Server { return &Server{cfg: cfg, conns: map[*conn]struct{}{}} }
+func New(cfg Config) *Server {
+	return &Server{cfg: cfg, history: newHistory(), conns: map[*conn]struct{}{}}
+}
 
 func (s *Server) now() time.Duration { return s.cfg.Clock() }
 
@@ -101,7 +106,7 @@ func (s *Server) Serve(ctx context.Context, r netstack.Request) {
 	if s.isClosed {
 		c.cancel()
 	}
-	c.race, c.lost = s.history.begin(now, client.Addr())
+	c.race, c.plan = s.history.begin(now, client.Addr())
 	s.supersede(client.Addr())
 	s.conns[c] = struct{}{}
 	s.mu.Unlock()
@@ -170,14 +175,33 @@ func (s *Server) expectsHello() bool {
 func (s *Server) place(c *conn, way path, cause Cause) {
 	s.mu.Lock()
 	if c.path == pathUndecided {
-		c.path, c.placedAt = way, s.now()
+		c.path, c.placedAt, c.isSearching = way, s.now(), c.plan.attempt.IsSearch
 	}
 	if c.path == pathDirect {
-		s.history.landed(c.placedAt, c.client.Addr(), cause)
+		s.history.landed(c.placedAt, c.client.Addr(), c.plan, cause)
 	}
 	s.mu.Unlock()
 	if way == pathDirect {
 		s.discardStale()
+		s.cfg.OnChange()
+	}
+}
+
+// noteOutcome records what a device has got out of a connection. Nothing counts that the link or the gateway has caused.
+func (s *Server) noteOutcome(c *conn, o ways.Outcome) {
+	now, conditions := s.observe()
+	if o != ways.Used && c.isCutOff(conditions) {
+		o = ways.Unserved
+	}
+	s.mu.Lock()
+	if c.path == pathUndecided {
+		o = ways.Unserved
+	}
+	hasWorked := s.history.judged(now, c.plan, c.path, o)
+	c.isSearching = c.isSearching && !hasWorked
+	needsStep := hasWorked && c.plan.attempt.IsSearch || s.isReturning
+	s.mu.Unlock()
+	if needsStep {
 		s.cfg.OnChange()
 	}
 }
@@ -198,13 +222,13 @@ func (s *Server) lose(client netip.Addr, cause Cause) {
 func (s *Server) noteAnswer(way path, a answer) {
 	s.mu.Lock()
 	now, h := s.now(), &s.history
-	wasFailing, wasAvoided := h.failures > 0, h.avoidsTunnel(now)
+	wasFailing, wasAvoided := h.failures() > 0, h.avoidsTunnel(now, a.client)
 	if way == pathTunnel {
 		h.answeredInTunnel(a)
 	} else {
 		h.answeredDirectly(now, a)
 	}
-	isAvoided, cause := h.avoidsTunnel(now), h.cause
+	isAvoided, cause := h.avoidsTunnel(now, a.client), h.cause
 	s.mu.Unlock()
 	if isAvoided && !wasAvoided {
 		s.cfg.Log.Warn("new connections to an adopted server use the direct path", "why", cause)
@@ -254,10 +278,12 @@ func (s *Server) returnOne(now time.Duration) (needsPing bool, deadline time.Dur
 		if c.path != pathDirect || c.hasClientEnded.Load() { // A reset would only cut off its last bytes.
 			continue
 		}
-		if due := max(s.history.returnTime(c.client.Addr(), c.placedAt), s.nextReturn); due < deadline {
+		due := max(s.history.returnTime(now, c.client.Addr(), c.placedAt), s.nextReturn)
+		if due < deadline || due == deadline && next != nil && s.trialsOf(c) < s.trialsOf(next) {
 			next, deadline = c, due
 		}
 	}
+	s.isReturning = next != nil
 	switch {
 	case now < deadline:
 		return false, deadline
@@ -269,6 +295,8 @@ func (s *Server) returnOne(now time.Duration) (needsPing bool, deadline time.Dur
 	s.nextReturn = now + returnInterval
 	return false, s.nextReturn
 }
+
+func (s *Server) trialsOf(c *conn) int { return s.history.ledger.Trials(c.client.Addr()) }
 
 // reset resets a connection at both hosts. The caller holds the server's lock.
 func (c *conn) reset() {
@@ -289,6 +317,7 @@ func (s *Server) Reset(keep func(client netip.Addr) bool) {
 			c.reset()
 		}
 	}
+	s.history.ledger.Forget(keep)
 	for client, d := range s.history.devices {
 		if !keep(client) {
 			*d = device{landedAt: now, leftover: d.leftover}
@@ -335,19 +364,20 @@ func (s *Server) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, h := s.now(), &s.history
-	t := Status{Down: h.down, IsBypassed: h.isBypassed, Cause: h.cause, Since: max(h.since, h.failedAt), Retry: h.avoidUntil}
+	failures, avoidUntil := h.ledger.Blamed()
+	t := Status{Down: h.down, IsBypassed: h.isBypassed, Cause: h.cause, Since: max(h.since, h.failedAt), Retry: avoidUntil}
 	isConnected := map[netip.Addr]bool{}
 	for c := range s.conns {
-		if c.path == pathDirect {
+		if c.path == pathDirect && !c.isSearching {
 			t.Direct++
 			isConnected[c.client.Addr()] = true
 		}
 	}
 	for client, d := range h.devices {
-		if d.directAt != 0 && now-d.directAt < countTime && !isConnected[client] {
+		if d.directAt != 0 && now-d.directAt < ways.CountTime && !isConnected[client] {
 			t.Direct++
 		}
 	}
-	t.IsFailing = !h.down && h.failures > 0 && (t.Direct > 0 || now < h.avoidUntil)
+	t.IsFailing = !h.down && failures > 0 && (t.Direct > 0 || now < avoidUntil)
 	return t
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/greeting"
+	"sheaf/engine/internal/ways"
 )
 
 // These are the times at the tests' round trip.
@@ -138,7 +139,9 @@ func TestHelloDoesNotWaitForTheHub(t *testing.T) {
 func TestFailureIsRemembered(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })
-		for _, avoidance := range []time.Duration{minute, 2 * minute, 4 * minute, 8 * minute, maxAvoidance, maxAvoidance} {
+		w.dial(3, login).want("D", 3*rtt).Reset()
+		w.wantLog("T! D D:login")
+		for _, avoidance := range []time.Duration{minute, 2 * minute, 4 * minute, 8 * minute, 15 * minute, 15 * minute} {
 			w.dial(1, login).want("D", 3*rtt).Reset()
 			time.Sleep(avoidance - sec)
 			w.dial(2, login).want("D", 2*rtt).Reset()
@@ -150,7 +153,7 @@ func TestFailureIsRemembered(t *testing.T) {
 		}
 		w.change(func() { w.tunnel = answers })
 		w.dial(1, login).want("T", 2*rtt)
-		time.Sleep(countTime)
+		time.Sleep(ways.CountTime)
 		if s := w.Status(); s.IsFailing || s.Direct != 0 {
 			t.Errorf("the status is still %+v", s)
 		}
@@ -162,7 +165,7 @@ func TestFailureIsRememberedForAServerThatSpeaksFirst(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.direct = drops, greets })
 		w.dial(1, "").want("D", afterSilence)
-		w.dial(2, "").want("D", rtt)
+		w.dial(1, "").want("D", rtt)
 	})
 }
 
@@ -176,7 +179,7 @@ func TestDevicesThatFailTogetherCountOnce(t *testing.T) {
 			w.dial(device, login+publish).want("D", 2*rtt)
 		}
 		w.change(func() { w.tunnel = answers })
-		time.Sleep(minAvoidance)
+		time.Sleep(minute)
 		w.dial(3, login).want("T", 2*rtt)
 	})
 }
@@ -186,7 +189,7 @@ func TestTunnelServesWhileOnlyItWorks(t *testing.T) {
 		w.change(func() { w.tunnel = refuses })
 		w.dial(1, login).want("D", 3*rtt)
 		w.change(func() { w.tunnel, w.direct = answers, drops })
-		w.dial(2, login).want("T", tunnelsHeadStart+2*rtt)
+		w.dial(1, login).want("T", tunnelsHeadStart+2*rtt)
 	})
 }
 
@@ -195,10 +198,15 @@ func TestResetDeviceGoesDirectlyNextTime(t *testing.T) {
 		w.change(func() { w.tunnel = closes })
 		w.dial(1, login+publish).want("reset", 2*rtt)
 		w.wantLog("T")
-		for range 3 {
-			time.Sleep(20 * minute)
+		time.Sleep(20 * minute)
+		for _, pause := range []time.Duration{3 * minute, 6 * minute, time.Hour} {
 			w.dial(1, login+publish).want("D", 2*rtt).Reset()
-			w.wantLog("D D:login+publish")
+			time.Sleep(pause - sec)
+			w.dial(1, login+publish).want("D", 2*rtt).Reset()
+			w.wantLog("D D:login+publish D D:login+publish")
+			time.Sleep(sec)
+			w.dial(1, login+publish).want("reset", 2*rtt)
+			w.wantLog("T")
 		}
 	})
 }
@@ -351,7 +359,7 @@ func TestOutageMovesDevicesOnlyToAPathThatWorks(t *testing.T) {
 		w.change(func() { w.link.Down = false })
 		w.dial(2, login).want("T", 2*rtt)
 		moved.began = w.clock() - 2*rtt
-		moved.want("reset", returnDelay)
+		moved.want("reset", ways.FirstPause)
 	})
 }
 
@@ -372,10 +380,13 @@ func TestAnnouncedRestartCostsOneReconnect(t *testing.T) {
 func TestDevicesReturnAfterOneHasGotThrough(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })
-		open := map[*client]bool{w.dial(1, login).want("D", 3*rtt): true}
+		open := map[*client]bool{}
+		for _, c := range []*client{w.dial(1, login), w.dial(2, login)} {
+			open[c.want("D", 3*rtt)] = true
+		}
 		failedAt := w.clock()
-		for device := range byte(3) {
-			open[w.dial(2+device, login).want("D", 2*rtt)] = true
+		for device := range byte(2) {
+			open[w.dial(3+device, login).want("D", 2*rtt)] = true
 		}
 		// takeReset returns the one client that has been reset since the last call.
 		takeReset := func() (reset *client) {
@@ -393,7 +404,7 @@ func TestDevicesReturnAfterOneHasGotThrough(t *testing.T) {
 			}
 			return reset
 		}
-		time.Sleep(failedAt + returnDelay - ms - w.clock())
+		time.Sleep(failedAt + ways.FirstPause - ms - w.clock())
 		if takeReset() != nil {
 			t.Fatal("a client has been reset early")
 		}
@@ -401,7 +412,7 @@ func TestDevicesReturnAfterOneHasGotThrough(t *testing.T) {
 		relapsed := w.dial(takeReset().address.Addr().As4()[3], login).want("D", 3*rtt)
 
 		w.change(func() { w.tunnel = answers })
-		time.Sleep(backoffFactor*returnDelay - sec)
+		time.Sleep(2*ways.FirstPause - sec)
 		if takeReset() != nil {
 			t.Fatal("the second trial is early")
 		}
@@ -413,14 +424,14 @@ func TestDevicesReturnAfterOneHasGotThrough(t *testing.T) {
 				t.Error("the others do not follow")
 			}
 		}
-		relapsed.want("reset", 2*rtt+minHold)
+		relapsed.want("reset", 2*ways.FirstPause+3*returnInterval)
 	})
 }
 
 func TestReconnectReturnsAllAtOnce(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })
-		a, b := w.dial(1, login).want("D", 3*rtt), w.dial(2, login).want("D", 2*rtt)
+		a, b := w.dial(1, login).want("D", 3*rtt), w.dial(2, login).want("D", 3*rtt)
 		w.Reconnect()
 		w.change(func() { w.tunnel = answers })
 		began := w.clock()

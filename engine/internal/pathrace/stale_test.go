@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sheaf/engine/internal/ways"
 )
 
 func TestAbandonedLoginIsDiscarded(t *testing.T) {
@@ -127,7 +129,7 @@ func TestClosedConnectionIsNotReturnedToTheTunnel(t *testing.T) {
 		w.change(func() { w.link.Down, w.thinkTime = false, time.Hour })
 		_ = c.Send([]byte(publish))
 		c.Close()
-		time.Sleep(2 * returnDelay)
+		time.Sleep(2 * ways.FirstPause)
 		c.wantOpen()
 	})
 }

@@ -28,7 +28,7 @@ func TestNewConnectionWaitsForTheUploadOfTheClosedOne(t *testing.T) {
 			c, leg := w.leaveUpload(path, after)
 			c.Close()
 			synctest.Wait()
-			w.dial(2, login).want(path, 2*rtt)
+			w.dial(2, login).want(path, after)
 			w.running.Go(func() {
 				for range 4 {
 					time.Sleep(minStall - uploadPoll*3/2)

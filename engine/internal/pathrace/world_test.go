@@ -25,6 +25,7 @@ const (
 	hello   = "\x16\x03\x01\x00\x04\x01\x00\x00\x00"
 	login   = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
 	publish = "\x30\x04\x00\x01tx"
+	refusal = "\x20\x02\x00\x05"
 )
 
 // A pipeEnd is one end of a connection without delay.
@@ -150,6 +151,8 @@ const (
 	ignores
 	// stalls stands for a tunnel that fails right after the server has accepted.
 	stalls
+	// turnsAway answers with a CONNACK that refuses the login, and closes.
+	turnsAway
 )
 
 // A world has one Server between fake devices and a fake broker. Its log has what the broker has seen.
@@ -364,6 +367,11 @@ func (w *world) serveBroker(c *pipeEnd, letter string, how behaviour) {
 			continue
 		}
 		w.note("%s:%s", letter, b[:n])
+		if how == turnsAway && sleep(w.ctx, rtt) {
+			_ = c.Send([]byte(refusal))
+			c.Close()
+			return
+		}
 		if how == answers && sleep(w.ctx, rtt+thinkTime) {
 			_ = c.Send([]byte(letter))
 		}

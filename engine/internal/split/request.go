@@ -115,3 +115,10 @@ func (unknownState) Silence() time.Duration                       { return 0 }
 func (unknownState) SendKeepalive()                               {}
 func (unknownState) Watch(func())                                 {}
 func (unknownState) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }
+
+// HasDelivered reports whether any of the server's bytes have reached the peer.
+func (r *Request) HasDelivered() bool {
+	r.conn.peer.mu.Lock()
+	defer r.conn.peer.mu.Unlock()
+	return r.conn.stream.HasDelivered()
+}

@@ -9,8 +9,6 @@ import (
 	"slices"
 )
 
-var errOtherCertificate = errors.New("the broker presents another certificate than the hub has")
-
 // An unknownKeyError is errOtherCertificate with that certificate.
 type unknownKeyError struct{ leaf *x509.Certificate }
 
@@ -34,16 +32,10 @@ func (s *StandIn) keyFor(state *tls.ConnectionState) (crypto.PrivateKey, error) 
 	return key, nil
 }
 
-// isCured reports whether the hub's files have removed a reason why a connection has stayed encrypted.
+// isCured reports whether the hub has got the key whose lack was an obstacle.
 func (s *StandIn) isCured(why error) bool {
-	if unknown, ok := errors.AsType[unknownKeyError](why); ok {
-		return s.findKey(unknown.leaf) != nil
-	}
-	return isCurable(why) && s.checkFiles() == nil
-}
-
-func isCurable(why error) bool {
-	return errors.Is(why, errOtherCertificate) || why == errUnreadable || why == errExpired
+	unknown, ok := errors.AsType[unknownKeyError](why)
+	return ok && s.findKey(unknown.leaf) != nil
 }
 
 func (s *StandIn) findKey(leaf *x509.Certificate) crypto.PrivateKey {

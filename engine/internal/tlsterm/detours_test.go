@@ -1,6 +1,7 @@
 package tlsterm
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,20 +18,26 @@ func TestDetoursEndInBatchesAndOnce(t *testing.T) {
 		"past a site's bound": {1, maxSiteResets + 1, [3]int{maxSiteResets, 1}},
 		"past the hub's":      {maxResets + 1, 1, [3]int{maxResets, 1}},
 	} {
-		var s detours
-		isOver, resets := false, 0
-		for range c.sites {
-			site := new(Site)
-			for range c.each {
-				s.add(&detour{site: site, isOver: func() bool { return isOver }, reset: func() { resets++ }})
+		synctest.Test(t, func(t *testing.T) {
+			var s detours
+			isOver, resets := false, 0
+			for range c.sites {
+				site := new(Site)
+				for range c.each {
+					attempt := site.roll.choose(netip.IPv4Unspecified(), time.Time{})
+					s.add(&detour{site: site, attempt: attempt, isOver: func() bool { return isOver }, reset: func() { resets++ }})
+				}
 			}
-		}
-		early := s.resetSome()
-		isOver = true
-		got := [3]int{s.resetSome(), s.resetSome(), s.resetSome()}
-		if early != 0 || got != c.want || resets != c.sites*c.each {
-			t.Errorf("%s: %d resets come early, and then %v, want %v; %d in all", name, early, got, c.want, resets)
-		}
+			time.Sleep(time.Hour)
+			early := s.resetSome(time.Time{})
+			time.Sleep(time.Second)
+			isOver = true
+			renewal := time.Now()
+			got := [3]int{s.resetSome(renewal), s.resetSome(renewal), s.resetSome(renewal)}
+			if early != 0 || got != c.want || resets != c.sites*c.each {
+				t.Errorf("%s: %d resets come early, and then %v, want %v; %d in all", name, early, got, c.want, resets)
+			}
+		})
 	}
 }
 

@@ -38,12 +38,14 @@ type Asker interface {
 	Answer([]byte)
 	// IsAbandoned reports whether the site has reset the stream without a byte, although it had the last answer.
 	IsAbandoned() bool
+	// HasDelivered reports whether any of the hub's bytes have reached the site.
+	HasDelivered() bool
 }
 
 // A Site holds what the hub remembers of one site's connections to one server. The zero value is ready for use, and
 // is safe for concurrent use.
 type Site struct {
-	exempt exemptions
+	roll roll
 
 	mu         sync.Mutex    // mu guards the fields below.
 	signatures *rate.Limiter // signatures is nil before the first.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sheaf/engine/internal/ways"
 )
 
 func TestEachSiteHasItsOwnLimitOfSignatures(t *testing.T) {
@@ -28,7 +30,7 @@ func TestEachSiteHasItsOwnLimitOfSignatures(t *testing.T) {
 func TestReasonsAreBounded(t *testing.T) {
 	var o outcomes
 	for i := range maxReasons + 2 {
-		o.endedAtHub(&Device{Site: new(Site)}, errors.New(strconv.Itoa(i)))
+		o.add(&Device{Site: new(Site)}, ways.AtHub, errors.New(strconv.Itoa(i)))
 	}
 	if len(o.atHub) != maxReasons+1 || o.atHub[otherReason] != 2 {
 		t.Error(o.atHub)

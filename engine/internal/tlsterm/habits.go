@@ -25,6 +25,8 @@ type habits struct {
 	// sendsTickets has the versions of TLS for which that is known.
 	sendsTickets map[uint16]bool
 	obstacles    map[string]obstacle
+	// imitatedAt says for which offers the hub could imitate the broker's last answer, and when.
+	imitatedAt map[string]time.Time
 	// last is the latest of the obstacles, unless they have been forgotten on purpose.
 	last obstacle
 }
@@ -90,6 +92,24 @@ func (h *habits) noteObstacle(o *keyless.Offer, why error) {
 	}
 	h.last = obstacle{why: why, at: time.Now()}
 	h.obstacles[offerKey(o)] = h.last
+	delete(h.imitatedAt, offerKey(o))
+}
+
+// noteSuccess records that the hub can imitate the broker's answer to an offer.
+func (h *habits) noteSuccess(o *keyless.Offer) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.imitatedAt == nil || len(h.imitatedAt) == maxObstacles {
+		h.imitatedAt = map[string]time.Time{}
+	}
+	h.imitatedAt[offerKey(o)] = time.Now()
+}
+
+// canImitate reports whether the broker's last answer to an offer has shown that an obstacle is gone.
+func (h *habits) canImitate(o *keyless.Offer) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !h.imitatedAt[offerKey(o)].IsZero()
 }
 
 // obstacleFor returns why the hub could not imitate the broker's last answer to an offer, if that was recent.
@@ -108,10 +128,11 @@ func (h *habits) lastObstacle() obstacle {
 	return h.last
 }
 
-func (h *habits) forgetObstacles() {
+// forget drops what may have kept connections encrypted, because the broker may have changed.
+func (h *habits) forget() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.obstacles, h.last = nil, obstacle{}
+	h.obstacles, h.last, h.stopsAtTLS12 = nil, obstacle{}, false
 }
 
 // A ticketWatch is the session cache of a visit's handshake. It keeps no session, and notes whether there was a ticket.

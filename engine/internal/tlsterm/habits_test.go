@@ -39,7 +39,8 @@ func TestObstaclesAreBounded(t *testing.T) {
 func TestBrokerThatStopsSendingTicketsIsNoticed(t *testing.T) {
 	for lasted, want := range map[time.Duration]bool{ticketTime - time.Nanosecond: true, ticketTime: false} {
 		synctest.Test(t, func(t *testing.T) {
-			v := &visit{StandIn: new(StandIn), certificate: new(tls.Certificate), version: tls.VersionTLS12, metAt: time.Now(), reset: func() {}}
+			v := new(StandIn).newVisit(t.Context(), &Device{Site: new(Site)})
+			v.certificate, v.version, v.metAt = new(tls.Certificate), tls.VersionTLS12, time.Now()
 			v.habits.noteTickets(tls.VersionTLS12, true)
 			time.Sleep(lasted)
 			v.end()

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 
+	"sheaf/engine/internal/ways"
 	"sheaf/engine/status"
 )
 
@@ -20,21 +21,21 @@ type outcomes struct {
 	atHub, encrypted map[string]uint64
 }
 
-func (o *outcomes) endedAtSite(d *Device) {
-	d.Site.setCrossing("")
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.atSites++
-}
-
-func (o *outcomes) endedAtHub(d *Device, why error) {
-	d.Site.setCrossing(AtHub(why))
-	o.count(&o.atHub, why)
-}
-
-func (o *outcomes) stayedEncrypted(d *Device, why error) {
-	d.Site.setCrossing("stays encrypted, because " + why.Error())
-	o.count(&o.encrypted, why)
+// add counts a connection. The reason is nil for the cheapest way.
+func (o *outcomes) add(d *Device, way ways.Way, why error) {
+	switch way {
+	case ways.AtSite:
+		d.Site.setCrossing("")
+		o.mu.Lock()
+		o.atSites++
+		o.mu.Unlock()
+	case ways.AtHub:
+		d.Site.setCrossing(AtHub(why))
+		o.count(&o.atHub, why)
+	default:
+		d.Site.setCrossing("stays encrypted, because " + why.Error())
+		o.count(&o.encrypted, why)
+	}
 }
 
 // AtHub returns the clause for TLS that ends at the hub, as [Site.Crossing] does.

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 
 	"sheaf/engine/internal/keyless"
+	"sheaf/engine/internal/ways"
 	"sheaf/internal/core/split/stream"
 )
 
@@ -31,7 +32,7 @@ func (v *visit) answerSite(ctx context.Context, secure func(*tls.Config) (tls.Co
 		v.device.Asker.Answer(reply)
 		if answer.Verdict == keyless.Approved {
 			v.isApproved = true
-			v.outcomes.endedAtSite(v.device)
+			v.take(ways.AtSite, nil)
 			v.awaitDevice(ctx)
 			return true, nil
 		}
@@ -46,7 +47,8 @@ func (v *visit) awaitDevice(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxHold)
 	defer cancel()
-	_, _ = v.device.Asker.NextQuestion(ctx) // The relay finds a broken stream again.
+	_, err := v.device.Asker.NextQuestion(ctx) // The relay finds a broken stream again.
+	v.hasFinished = err == nil
 }
 
 // judge answers a question, and says why if it declines or refuses. It calls secure only for a question that it would
@@ -61,9 +63,12 @@ func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState
 		return declined, err
 	}
 	certificate := cmp.Or(v.certificate, v.presented())
-	if err := v.device.CheckSigning(certificate.Leaf); err != nil {
+	if err := v.checkSigning(certificate); err != nil {
 		v.device.Site.noteRefusal()
 		return &keyless.Answer{Verdict: keyless.Refused}, err
+	}
+	if v.attempt.Way != ways.AtSite {
+		return declined, errFailsAtSite
 	}
 	if correction := v.correct(q, certificate); correction != nil {
 		return correction, nil

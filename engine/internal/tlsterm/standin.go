@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -22,13 +21,11 @@ import (
 // PollInterval is how often [StandIn.Poll] and [StandIn.EndDetours] should be called.
 const PollInterval = 2 * time.Second
 
+// faultTime is how long the status names an answer of the broker that has kept a connection encrypted.
+const faultTime = 6 * time.Hour
+
 // maxPairs limits the keys that the hub keeps. A broker may still use a replaced one, because it has not been reloaded.
 const maxPairs = 5
-
-var (
-	errUnreadable = errors.New("the hub cannot read its certificate")
-	errExpired    = errors.New("the hub's certificate has expired")
-)
 
 // A StandIn terminates TLS with an adopted broker's own key, or signs for a site that does, and connects to that
 // broker's TLS listener. Its clients could reach the broker without it. Whenever it cannot serve one as the broker
@@ -40,24 +37,24 @@ type StandIn struct {
 	habits   habits
 	detours  detours
 	host     string
-	Files    brokercert.Files
 	// base has the settings that all certificates share, and the keys of the session tickets.
 	base *tls.Config
 
-	filesMu sync.Mutex         // filesMu guards the fields below.
+	filesMu sync.Mutex // filesMu guards the fields below.
+	files   brokercert.Files
 	pair    *brokercert.Pair   // pair is nil until the files have been read.
 	pairs   []*brokercert.Pair // pairs has it and those that it has replaced.
 	// config presents the chain that the broker was last seen with, or that of a newer pair. It is nil if pair is.
 	config *tls.Config
 	// fault is why the files could not be read twice in a row, and lastErr the result of the last attempt.
 	fault, lastErr error
-	// generation ends all exemptions when it changes.
-	generation int
+	// renewedAt is when the devices' failures were last to be forgotten.
+	renewedAt time.Time
 }
 
 // NewStandIn reads the files for a HOST:PORT. If they are unusable, nothing is decrypted until that changes.
 func NewStandIn(server string, files brokercert.Files, keyLog io.Writer, log *slog.Logger) *StandIn {
-	s := &StandIn{Files: files}
+	s := &StandIn{files: files}
 	s.host, _, _ = net.SplitHostPort(server)
 	s.base = &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: credentials.Suites, KeyLogWriter: keyLog, DynamicRecordSizingDisabled: true}
 	s.handshakes = newHandshakes(server, log)
@@ -83,11 +80,24 @@ func (s *StandIn) Leaf() *x509.Certificate {
 	return nil
 }
 
+// SetFiles replaces the files. The keys from the earlier ones are forgotten, and the open connections stay.
+func (s *StandIn) SetFiles(files brokercert.Files) {
+	s.filesMu.Lock()
+	isNew := files != s.files
+	if isNew {
+		s.files, s.pair, s.pairs, s.fault, s.lastErr = files, nil, nil, nil, nil
+	}
+	s.filesMu.Unlock()
+	if isNew {
+		s.Poll()
+	}
+}
+
 // Poll reads the files again. Invalid ones leave the previous certificate in use.
 func (s *StandIn) Poll() {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
-	pair, err := s.Files.Read(s.pair)
+	pair, err := s.files.Read(s.pair)
 	// A renewal cannot replace both files at once, so one failure proves nothing.
 	isLasting := err != nil && (s.lastErr != nil || s.pair == nil)
 	if isLasting && s.fault == nil {
@@ -104,8 +114,8 @@ func (s *StandIn) Poll() {
 
 // EndDetours resets some of the connections that would now be cheaper.
 func (s *StandIn) EndDetours() {
-	if n := s.detours.resetSome(); n > 0 {
-		s.log.Info("resetting connections to an adopted server, because they can now save more", "server", s.server, "connections", n)
+	if n := s.detours.resetSome(s.lastRenewal()); n > 0 {
+		s.log.Info("resetting connections to an adopted server, so that they try a cheaper way", "server", s.server, "connections", n)
 	}
 }
 
@@ -124,23 +134,29 @@ func (s *StandIn) present(certificate tls.Certificate) {
 	s.config.WrapSession, s.config.UnwrapSession = s.base.EncryptTicket, s.base.DecryptTicket
 }
 
-// Retry ends all exemptions.
+// Retry makes all devices try the cheapest way again, because the configuration has changed.
 func (s *StandIn) Retry() {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	s.renew()
 }
 
-// renew forgets what has kept connections encrypted. The caller holds filesMu.
-func (s *StandIn) renew() {
-	s.generation++
-	s.habits.forgetObstacles()
+// Reconnect makes the devices of one site try the cheapest way again, and returns how many connections will be reset.
+func (s *StandIn) Reconnect(site *Site) int {
+	s.habits.forget()
+	return s.detours.hurry(site)
 }
 
-func (s *StandIn) currentGeneration() int {
+// renew forgets what has kept connections encrypted. The caller holds filesMu.
+func (s *StandIn) renew() {
+	s.renewedAt = time.Now()
+	s.habits.forget()
+}
+
+func (s *StandIn) lastRenewal() time.Time {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
-	return s.generation
+	return s.renewedAt
 }
 
 // checkFiles returns why the hub's certificate is of no use, or nil.
@@ -154,14 +170,6 @@ func (s *StandIn) checkFiles() error {
 		return errExpired
 	}
 	return nil
-}
-
-// obstacle returns why a device's connections stay encrypted whatever it sends, or nil.
-func (s *StandIn) obstacle(d *Device) error {
-	if err := s.checkFiles(); err != nil {
-		return err
-	}
-	return d.Site.exempt.reason(d.Address, s.currentGeneration())
 }
 
 // servesName reports whether a client asks for this broker. Other names may belong to other servers at the same port.
@@ -192,7 +200,7 @@ func (s *StandIn) encryptedBecause() error {
 	switch last := s.habits.lastObstacle(); {
 	case s.pair != nil && time.Now().After(s.pair.Leaf.NotAfter):
 		return fmt.Errorf("connections stay encrypted, because the hub's certificate expired on %s", s.pair.Leaf.NotAfter.UTC().Format(time.DateTime))
-	case time.Since(last.at) < exemptionTime:
+	case time.Since(last.at) < faultTime:
 		return fmt.Errorf("connections stay encrypted, because %w", last.why)
 	}
 	return nil

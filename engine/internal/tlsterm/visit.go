@@ -9,26 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/dialogue"
 	"sheaf/engine/internal/keyless"
+	"sheaf/engine/internal/ways"
 	"sheaf/netstack"
-)
-
-// These say why a connection stays encrypted.
-var (
-	errAsksForCertificate = errors.New("the broker asks for client certificates")
-	errOtherName          = errors.New("the device asks for another server name")
-	errStaples            = errors.New("the broker staples an OCSP answer, which the device asks for")
-	errNoCommonSuite      = errors.New("the device shares no TLS version, cipher suite or signature scheme with the hub")
-)
-
-// These say why its TLS ends at the hub.
-var (
-	errPacketMode      = errors.New("the connection uses packet mode")
-	errOlderSite       = errors.New("the site runs a release before 0.6.0")
-	errNotAsked        = errors.New("the site has no memory for it, or cannot answer the device at once")
-	errSignatureLimit  = errors.New("the site has reached its limit of signatures")
-	errBrokerHandshake = errors.New("the hub's first handshake with the broker has failed")
-	errLongChain       = errors.New("the broker's chain is too long to send to a site")
 )
 
 const (
@@ -39,19 +23,24 @@ const (
 	ticketTime = maxHold + 10*time.Second
 )
 
-var errSiteHandshake = errors.New("the device's handshake with its site has failed")
-
 // A visit is one device's connection to a [StandIn]. The goroutine that relays the connection owns it.
 type visit struct {
 	*StandIn
 	device *Device
-	// generation is that of the StandIn when the connection began.
-	generation int
+	// attempt has the cheapest way that the device's earlier connections permit.
+	attempt ways.Attempt
+	began   time.Time
+	watcher *dialogue.Watcher
 	// whyAtHub is why the site has not ended the TLS.
 	whyAtHub error
-	// reset resets the connection, and detour is nil unless that may become worthwhile.
-	reset  context.CancelFunc
+	// ctx ends when the gateway resets the connection.
+	ctx   context.Context
+	reset context.CancelFunc
+	// place is nil until the connection has its way, and detour unless a reset may become worthwhile.
+	place  *place
 	detour *detour
+	// hasWorked is set by the goroutine that has seen the outcome.
+	hasWorked atomic.Bool
 
 	// hello is set from toServer until toClient.
 	hello *tls.ClientHelloInfo
@@ -70,35 +59,44 @@ type visit struct {
 
 	// isApproved is set once the site may answer the device, and isReported if it then reports the handshake's end.
 	isApproved, isReported bool
+	// hasFinished is set once the site has done so.
+	hasFinished bool
+	// needsRetry is set if the device's handshake with the hub has had a HelloRetryRequest.
+	needsRetry bool
 }
 
 // Prepare makes an interception decrypt a device's connection if it can, at the device's site or else at the hub.
 func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
-	v := &visit{StandIn: s, device: d, generation: s.currentGeneration()}
+	v := s.newVisit(i.Context, d)
 	if d.Asker != nil && d.Asker.CanAsk() {
 		i.Delegate = v.answerSite
 	}
-	i.Context, v.reset = context.WithCancel(i.Context)
-	i.Ended = v.end
-	if err := s.obstacle(d); err != nil {
-		i.Passed = func(error) { v.stayEncrypted(err) }
+	i.Context, i.Watch, i.Ended = v.ctx, v.watch, v.end
+	if err := v.obstacle(); err != nil {
+		i.Passed = func(error) { v.take(ways.Encrypted, err) }
 		return
 	}
 	i.Front, i.ToServer, i.ToClient = s.front, v.toServer, v.toClient
 	i.ServerFailed, i.ClientDone = v.serverFailed, v.clientDone
-	i.Passed = func(why error) { v.stayEncrypted(cmp.Or(v.failure, why)) }
+	i.Passed = func(why error) { v.take(ways.Encrypted, cmp.Or(v.failure, why)) }
 }
 
-func (v *visit) stayEncrypted(why error) {
-	v.outcomes.stayedEncrypted(v.device, why)
-	if isCurable(why) {
-		v.noteDetour(func() bool { return v.isCured(why) })
+func (s *StandIn) newVisit(ctx context.Context, d *Device) *visit {
+	v := &visit{StandIn: s, device: d, began: time.Now(), attempt: d.Site.roll.choose(d.Address, s.lastRenewal())}
+	v.ctx, v.reset = context.WithCancel(ctx)
+	v.watcher = dialogue.NewWatcher(v.noteOutcome)
+	return v
+}
+
+// obstacle returns why the connection stays encrypted whatever the device sends, or nil.
+func (v *visit) obstacle() error {
+	if err := v.checkFiles(); err != nil {
+		return err
 	}
-}
-
-func (v *visit) noteDetour(isOver func() bool) {
-	v.detour = &detour{site: v.device.Site, isOver: isOver, reset: v.reset}
-	v.detours.add(v.detour)
+	if v.attempt.Way == ways.Encrypted {
+		return errFailsDecrypted
+	}
+	return nil
 }
 
 // toServer returns the settings with which the hub repeats a device's request to the broker, or nil if it cannot
@@ -110,7 +108,7 @@ func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 		err = errNoCommonSuite
 	}
 	if err != nil {
-		v.stayEncrypted(err)
+		v.take(ways.Encrypted, err)
 		return nil
 	}
 	v.hello = hello
@@ -130,6 +128,10 @@ func (v *visit) toClient(state *tls.ConnectionState) (*tls.Config, error) {
 	}
 	own := shared.Clone()
 	v.manner.Apply(own, hello)
+	own.VerifyConnection = func(state tls.ConnectionState) error {
+		v.needsRetry = state.HelloRetryRequest
+		return nil
+	}
 	return own, nil
 }
 
@@ -142,6 +144,7 @@ func (v *visit) learn(state *tls.ConnectionState) (*tls.Config, error) {
 	if !v.habits.knowsTickets(v.version) { // The handshake has waited for a ticket in vain.
 		v.habits.noteTickets(v.version, false)
 	}
+	v.habits.noteSuccess(&v.offer)
 	v.certificate, v.protocol = &shared.Certificates[0], state.NegotiatedProtocol
 	v.manner, v.metAt = v.habits.noteVersion(&v.offer, state.Version), time.Now()
 	return shared, nil
@@ -149,13 +152,14 @@ func (v *visit) learn(state *tls.ConnectionState) (*tls.Config, error) {
 
 // checkOffer returns why a connection must stay encrypted, or nil.
 func (v *visit) checkOffer(o *keyless.Offer) error {
-	if err := v.obstacle(v.device); err != nil {
+	if err := v.obstacle(); err != nil {
 		return err
 	}
 	if !v.servesName(o.ServerName) {
-		return errOtherName
+		return otherNameError{o.ServerName}
 	}
-	if err := v.habits.obstacleFor(o); !v.isCured(err) {
+	if err := v.habits.obstacleFor(o); err != nil && !v.isCured(err) {
+		v.offer = *o
 		return err
 	}
 	return nil
@@ -202,24 +206,25 @@ func (v *visit) serverFailed(err error) {
 }
 
 func (v *visit) clientDone(err error) {
-	v.count(err)
 	if err != nil {
+		v.watcher.Conclude(ways.NoHandshake)
 		return
 	}
-	v.outcomes.endedAtHub(v.device, v.explainTermination())
-	canAsk := v.device.Asker != nil && v.device.Asker.CanAsk()
-	if canAsk && !v.wouldEndAtSite() {
-		v.noteDetour(v.wouldEndAtSite)
-	}
+	v.take(ways.AtHub, v.explainTermination())
 }
 
 // wouldEndAtSite reports whether the site would ask for a signature now, and get it.
 func (v *visit) wouldEndAtSite() bool {
-	return v.device.Site.isAsking() && v.device.CheckSigning(v.presented().Leaf) == nil
+	return v.device.Site.isAsking() && v.checkSigning(v.presented()) == nil
 }
 
-// count records the result of an attempt to decrypt the connection.
-func (v *visit) count(err error) { v.device.Site.exempt.count(v.device.Address, v.generation, err) }
+// checkSigning returns why the site gets no signature for a certificate, or nil.
+func (v *visit) checkSigning(certificate *tls.Certificate) error {
+	if err := v.device.CheckSigning(certificate.Leaf); err != nil {
+		return signingError{err}
+	}
+	return nil
+}
 
 // explainTermination returns why the TLS has ended at the hub and not at the site.
 func (v *visit) explainTermination() error {
@@ -228,24 +233,20 @@ func (v *visit) explainTermination() error {
 		return errPacketMode
 	case !d.Asker.CanAsk():
 		return errOlderSite
+	case v.needsRetry:
+		return errNeedsRetry
 	default:
-		return cmp.Or(v.whyAtHub, d.CheckSigning(v.presented().Leaf), errNotAsked)
+		return cmp.Or[error](v.checkSigning(v.presented()), v.whyAtHub, errNotAsked)
 	}
 }
 
-// end is called when the connection has ended. A site resets the stream if the device's handshake has failed.
+// end is called when the connection has ended.
 func (v *visit) end() {
+	v.watcher.ServerEnded()
 	v.reset()
-	v.detours.remove(v.detour)
+	v.leave()
 	hasHandshake := v.certificate != nil && v.failure == nil
 	if hasHandshake && !v.hasTicket.Load() && time.Since(v.metAt) >= ticketTime {
 		v.habits.noteTickets(v.version, false)
-	}
-	switch {
-	case !v.isApproved:
-	case v.device.Asker.IsAbandoned():
-		v.count(errSiteHandshake)
-	default:
-		v.count(nil)
 	}
 }

@@ -36,7 +36,7 @@ func newSigningTrial(t *testing.T, atHub, atBroker tls.Certificate) *signingTria
 	files.Certificate, files.PrivateKey = certtest.Write(t, t.TempDir(), "broker", atHub)
 	s := NewStandIn(adopted, files, io.Discard, slog.New(slog.DiscardHandler))
 	d := &Device{Site: new(Site), CheckSigning: func(leaf *x509.Certificate) error { return brokercert.CheckNames(leaf, []string{adopted}) }}
-	return &signingTrial{visit: &visit{StandIn: s, device: d, generation: s.currentGeneration()}, t: t, atBroker: atBroker}
+	return &signingTrial{visit: s.newVisit(t.Context(), d), t: t, atBroker: atBroker}
 }
 
 // want asks for a signature with a certificate, and checks the verdict and the number of the broker's handshakes so far.

@@ -38,6 +38,8 @@ type Interception struct {
 	// Front. Ended is called last, even if the connection was never set up. Both may be nil.
 	Passed func(reason error)
 	Ended  func()
+	// Watch returns the stream to relay in place of the client's, once the handshakes have ended. It may be nil.
+	Watch func(client relay.Stream, isDecrypted bool) relay.Stream
 
 	// Front terminates the client's TLS. If it is nil, the fields below are not used.
 	Front *Server
@@ -91,8 +93,12 @@ func (p *interceptor) run(ctx context.Context) (_ Ends, err error) {
 		}
 	}
 	if p.Delegate != nil {
-		if secured, err := p.delegate(ctx); secured != nil || err != nil {
-			return Ends{Client: relay.StreamEnd{Stream: p.client}, Server: secured, Sessions: 1}, err
+		secured, err := p.delegate(ctx)
+		if err != nil {
+			return Ends{}, err
+		}
+		if secured != nil {
+			return Ends{Client: p.clientEnd(p.client, true), Server: secured, Sessions: 1}, nil
 		}
 	}
 	var toServer *tls.Config
@@ -108,7 +114,14 @@ func (p *interceptor) run(ctx context.Context) (_ Ends, err error) {
 }
 
 func (p *interceptor) untouched() Ends {
-	return Ends{Client: relay.StreamEnd{Stream: p.client}, Server: p.server}
+	return Ends{Client: p.clientEnd(p.client, false), Server: p.server}
+}
+
+func (i *Interception) clientEnd(client relay.Stream, isDecrypted bool) relay.End {
+	if i.Watch != nil {
+		client = i.Watch(client, isDecrypted)
+	}
+	return relay.StreamEnd{Stream: client}
 }
 
 // delegate returns the server's end if another gateway has terminated the client's TLS. Otherwise it leaves a socket
@@ -172,7 +185,7 @@ func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends
 		p.Front.active.Add(-1)
 		return Ends{}, err
 	}
-	return Ends{Client: relay.StreamEnd{Stream: session}, Server: secured, Sessions: 2}, nil
+	return Ends{Client: p.clientEnd(session, true), Server: secured, Sessions: 2}, nil
 }
 
 // passAfter leaves a connection encrypted after the gateway's own handshake has failed. The client has got nothing yet.

@@ -173,6 +173,9 @@ func (e *End) IsAbandoned() bool {
 	return e.isAbandoned
 }
 
+// HasDelivered reports true, because the link loses nothing.
+func (e *End) HasDelivered() bool { return true }
+
 // CanAsk reports true.
 func (e *End) CanAsk() bool { return true }
 

@@ -63,6 +63,9 @@ func (s *Stream) HasReceived() bool { return s.in.consumed > 0 || s.in.data.len(
 // WasAbandoned reports whether the peer has reset the stream without a byte, although it had this end's last answer.
 func (s *Stream) WasAbandoned() bool { return s.in.isAbandoned }
 
+// HasDelivered reports whether the peer has acknowledged any of this end's bytes, or the end of them.
+func (s *Stream) HasDelivered() bool { return s.out.acked > 1 }
+
 func (s *Stream) owesPost() bool { return s.exchange.state == postOwed && !s.out.rst && !s.detached }
 
 // postSegment returns the segment with this end's message. Like that of a [ClientTLS], its payload ends just

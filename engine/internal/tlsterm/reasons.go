@@ -1,0 +1,127 @@
+package tlsterm
+
+import (
+	"errors"
+
+	"sheaf/engine/internal/ways"
+)
+
+// A prospect says when a connection that has taken a costlier way for a reason is reset.
+type prospect uint8
+
+const (
+	// final reasons lie in the device's ClientHello, or last as long as the connection.
+	final prospect = iota
+	// doubtful reasons may have passed, which only a trial can show.
+	doubtful
+	// The remaining prospects wait until the hub knows that the reason has ended.
+	awaitsFiles
+	awaitsName
+	awaitsSigning
+	awaitsBroker
+)
+
+// A reason says why a connection has not taken the cheapest way. Its text is a clause that can follow "because".
+type reason struct {
+	text, cure string
+	prospect   prospect
+	// isIntended is set if the operator has chosen it.
+	isIntended bool
+}
+
+func (r *reason) Error() string { return r.text }
+
+const (
+	cureByTrial  = `the devices try a cheaper way by themselves after a pause, or at once after "sheaf set --reconnect"`
+	cureByClient = "change the TLS settings of these devices; see docs/tls.md"
+)
+
+// These say why a connection stays encrypted.
+var (
+	errUnreadable = &reason{
+		text: "the hub cannot read its certificate", prospect: awaitsFiles,
+		cure: `correct the files that "sheaf doctor" names, or adopt the server again with --certificate and --key`,
+	}
+	errExpired = &reason{
+		text: "the hub's certificate has expired", prospect: awaitsFiles,
+		cure: "renew the certificate, and check the hub's clock",
+	}
+	errOtherCertificate = &reason{
+		text: "the broker presents another certificate than the hub has", prospect: awaitsBroker,
+		cure: "adopt the server again with the certificate and key that the broker presents to these devices",
+	}
+	errAsksForCertificate = &reason{
+		text: "the broker asks for client certificates", prospect: awaitsBroker,
+		cure: "docs/tls.md has the set-ups for client certificates",
+	}
+	errStaples = &reason{
+		text: "the broker staples an OCSP answer, which the device asks for", prospect: awaitsBroker,
+		cure: "turn OCSP stapling off at the broker, unless the devices require it",
+	}
+	errOtherName = &reason{
+		text: "the device asks for another server name", prospect: awaitsName,
+		cure: "if that name is the broker's, add it to the certificate",
+	}
+	errNoCommonSuite   = &reason{text: "the device shares no TLS version, cipher suite or signature scheme with the hub", cure: cureByClient}
+	errBrokerHandshake = &reason{text: "the hub's first handshake with the broker has failed", prospect: doubtful, cure: cureByTrial}
+	errFailsDecrypted  = &reason{text: "the device does not get in if a gateway ends its TLS", prospect: doubtful, cure: cureByTrial}
+)
+
+// These say why its TLS ends at the hub.
+var (
+	errPacketMode = &reason{
+		text: "the connection uses packet mode", isIntended: true,
+		cure: "turn on split mode; see docs/split.md",
+	}
+	// ErrSigningOff is the result of [Device.CheckSigning] if the operator has turned signing off.
+	ErrSigningOff error = &reason{
+		text: "sign = false is set in [[adoption]]", prospect: awaitsSigning, isIntended: true,
+		cure: "remove that key, and reload",
+	}
+	errFurtherNames = &reason{
+		prospect: awaitsSigning,
+		cure:     "use a certificate that has only the adopted name, or set sign = true in [[adoption]] and reload; see SECURITY.md",
+	}
+	errOlderSite      = &reason{text: "the site runs a release before 0.6.0", cure: "upgrade sheaf on the site"}
+	errLongChain      = &reason{text: "the broker's chain is too long to send to a site", cure: "give the broker a shorter chain"}
+	errNeedsRetry     = &reason{text: "the device's first key share does not fit, so it needs a HelloRetryRequest", cure: cureByClient}
+	errNotAsked       = &reason{text: "the site has no memory for it, or cannot answer the device at once", prospect: doubtful, cure: cureByTrial}
+	errSignatureLimit = &reason{text: "the site has reached its limit of signatures", prospect: doubtful, cure: cureByTrial}
+	errFailsAtSite    = &reason{text: "the device does not get in if the site ends its TLS", prospect: doubtful, cure: cureByTrial}
+)
+
+// An otherNameError is errOtherName with that name.
+type otherNameError struct{ name string }
+
+func (otherNameError) Error() string { return errOtherName.Error() }
+func (otherNameError) Unwrap() error { return errOtherName }
+
+// A signingError is a result of [Device.CheckSigning]. Unless that is a reason, it names what else the certificate is
+// valid for.
+type signingError struct{ error }
+
+func (e signingError) Unwrap() []error { return []error{e.error, errFurtherNames} }
+
+// reasonOf returns what is known about an error. Any other one is about what the device has sent.
+func reasonOf(why error) *reason {
+	if r, ok := errors.AsType[*reason](why); ok {
+		return r
+	}
+	return &reason{cure: cureByClient}
+}
+
+// A place is a way with the reason for it.
+type place struct {
+	way        ways.Way
+	why, cure  string
+	isIntended bool
+}
+
+// placeOf returns a connection's place. The reason is nil for the cheapest way.
+func placeOf(way ways.Way, why error) place {
+	if why == nil {
+		return place{way: way}
+	}
+	r := reasonOf(why)
+	return place{way: way, why: why.Error(), cure: r.cure, isIntended: r.isIntended}
+}

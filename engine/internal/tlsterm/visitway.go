@@ -1,0 +1,96 @@
+package tlsterm
+
+import (
+	"errors"
+	"time"
+
+	"sheaf/engine/internal/dialogue"
+	"sheaf/engine/internal/ways"
+	"sheaf/netstack"
+)
+
+// This file has the part of a visit that accounts for its way, and for what the device gets out of it.
+
+// maxShortVisit is the longest connection after which a device is expected to come back by the same way.
+const maxShortVisit = 2 * time.Minute
+
+// take records the way that the connection has taken, and why. The reason is nil for the cheapest way.
+func (v *visit) take(way ways.Way, why error) {
+	if way != ways.Encrypted {
+		v.watcher.Decrypt()
+	}
+	v.place = new(placeOf(way, why))
+	v.outcomes.add(v.device, way, why)
+	prospect := final
+	if why != nil {
+		prospect = reasonOf(why).prospect
+	}
+	mayPassSoon := prospect == doubtful || prospect == awaitsBroker
+	v.device.Site.roll.enter(v.device.Address, *v.place, mayPassSoon && way > v.attempt.Way)
+	if prospect != final {
+		v.detour = &detour{site: v.device.Site, attempt: v.attempt, prospect: prospect, isOver: v.testFor(way, why), reset: v.reset}
+		v.detours.add(v.detour)
+	}
+}
+
+// testFor returns the function that reports whether a new connection might take a cheaper way.
+func (v *visit) testFor(way ways.Way, why error) func() bool {
+	if way == ways.AtHub {
+		return v.wouldEndAtSite
+	}
+	offer, prospect := v.offer, reasonOf(why).prospect
+	other, _ := errors.AsType[otherNameError](why)
+	return func() bool {
+		switch {
+		case v.checkFiles() != nil:
+			return false
+		case prospect == awaitsName:
+			return v.servesName(other.name)
+		case prospect == awaitsBroker:
+			return v.isCured(why) || v.habits.canImitate(&offer)
+		}
+		return true
+	}
+}
+
+// watch is [netstack.Interception.Watch].
+func (v *visit) watch(client netstack.Stream, isDecrypted bool) netstack.Stream {
+	if isDecrypted {
+		return v.watcher.Watch(client, dialogue.Content)
+	}
+	return v.watcher.Watch(client, dialogue.Wire)
+}
+
+// noteOutcome records what the device has got out of the connection. The set-up has ended by then, or is its caller.
+func (v *visit) noteOutcome(o ways.Outcome) {
+	taken := ways.AtHub // Only a handshake with the hub can fail before the connection has a place.
+	if v.place != nil {
+		taken = v.place.way
+	}
+	o = v.correctOutcome(o)
+	hasWorked := v.device.Site.roll.report(v.attempt, taken, o)
+	v.hasWorked.Store(hasWorked || o == ways.Unclear)
+}
+
+// correctOutcome adds what the site's stream shows to what the bytes have shown.
+func (v *visit) correctOutcome(o ways.Outcome) ways.Outcome {
+	site := v.device.Asker
+	mayBeInHandshake := v.isApproved && !v.hasFinished && !v.watcher.HasSpoken()
+	switch {
+	case o == ways.Used:
+		return o
+	case v.ctx.Err() != nil:
+		return ways.Unserved
+	case mayBeInHandshake && site.IsAbandoned():
+		return ways.NoHandshake
+	case mayBeInHandshake, o == ways.NoHandshake && site != nil && !site.HasDelivered():
+		return ways.Unserved
+	}
+	return o
+}
+
+// leave ends the effect of take.
+func (v *visit) leave() {
+	v.detours.remove(v.detour)
+	v.device.Site.roll.leave(v.device.Address, v.place, v.hasWorked.Load() && time.Since(v.began) <= maxShortVisit)
+}

@@ -1,0 +1,42 @@
+package status
+
+// A Way says how a device's connection reaches an adopted server.
+type Way string
+
+// These are the ways. Each costs more than the one before.
+const (
+	WayAtSite    Way = "site"      // The site decrypts the connection.
+	WayAtHub     Way = "hub"       // The hub decrypts it.
+	WayEncrypted Way = "encrypted" // It crosses the tunnel as it is.
+	WayDirect    Way = "direct"    // It passes beside the tunnel.
+)
+
+// Phrase returns the words that follow a number of devices.
+func (w Way) Phrase() string {
+	switch w {
+	case WayAtSite:
+		return "decrypted at the site"
+	case WayAtHub:
+		return "decrypted at the hub"
+	case WayEncrypted:
+		return "encrypted through the tunnel"
+	case WayDirect:
+		return "on the direct path"
+	}
+	return string(w)
+}
+
+// WayCount counts the devices of a site that take one way for one reason. Each open connection counts as a device, and
+// so does an address that has paid a short visit in the last 15 minutes.
+type WayCount struct {
+	Way     Way `json:"way"`
+	Devices int `json:"devices"`
+	// Server is the entry of the adopt key. It is empty for the direct path, which the site reports for all servers.
+	Server string `json:"server,omitempty"`
+	// Why is a clause that can follow "because", and Cure says what would move the devices to a cheaper way. Both are
+	// empty for the cheapest way.
+	Why  string `json:"why,omitempty"`
+	Cure string `json:"cure,omitempty"`
+	// IsIntended is set if the operator's own settings permit no cheaper way.
+	IsIntended bool `json:"intended,omitempty"`
+}
