@@ -11,7 +11,6 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/adoptrelay"
 	"sheaf/engine/internal/hostconns"
-	"sheaf/engine/internal/split"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -43,15 +42,7 @@ func (g *Gateway) openAdoption(network tunnel.Network) {
 		Owner: g.router.ShareOf, IsOwn: g.router.IsOwn, Changed: g.reassignAdopted, Log: g.log,
 	})
 	g.closers.push(g.adoption.Close)
-	g.local.adoption, g.peers.Adoption = g.adoption, g.adoption
-}
-
-// interceptStream is [split.Config.Intercept].
-func (g *Gateway) interceptStream(client, server netip.AddrPort) func(*split.Request) {
-	if !netstack.HasStack || !g.adoption.TakesStream(client, server) {
-		return nil
-	}
-	return func(r *split.Request) { g.adoption.RelayStream(r) }
+	g.local.adoption = g.adoption
 }
 
 // relayStackConfig describes a stack whose connections to adopted servers cross the tunnel.

@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/probe"
-	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
 	"sheaf/internal/base/system"
@@ -158,7 +158,7 @@ func (c *rehearsal) redirect() error {
 	if c.cfg.Split == nil || c.cfg.Split.Redirect == 0 {
 		return nil
 	}
-	l, err := split.ListenRedirected(uint16(c.cfg.Split.Redirect))
+	l, err := hosttcp.ListenRedirected(uint16(c.cfg.Split.Redirect))
 	if err != nil {
 		return c.unlessOwn(fmt.Errorf("[split]: %w", err))
 	}

@@ -21,12 +21,12 @@ import (
 	"sheaf/engine/internal/bypass"
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/enrol"
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/namewatch"
 	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/reflector"
 	"sheaf/engine/internal/refusal"
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/routes"
@@ -67,9 +67,9 @@ type Gateway struct {
 	names  *namewatch.Watcher
 	bypass *bypass.Pacer
 
+	hosts      *hosttcp.Terminator
+	reflection *hosttcp.Reflection // reflection is nil unless the slim build has a TUN interface.
 	split      *split.Proxy
-	reflector  *reflector.Reflector // reflector is nil unless the slim build has a TUN interface.
-	reflection reflection
 	resets     *conntrack.Pacer[*peers.Peer]
 	protocols  *parsers.Registry
 	bindings   atomic.Pointer[[]string] // bindings is the protocols key in effect.
@@ -136,7 +136,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 	// Split mode needs the lanes and the ports to deliver what it holds, so they stop after it.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	closeSplit, stopSteering, stopSite := g.startSplit(), g.startSteering(), g.startSite()
+	closeHosts, stopSteering, stopSite := g.startTerminator(), g.startSteering(), g.startSite()
 	var parts sync.WaitGroup
 	g.peers.Start(running)
 	parts.Go(func() { g.roster.Watch(running) })
@@ -178,7 +178,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	stop.step("refusing new connections", g.steering.site().Close)
 	stop.stepWithin("delivering the waiting messages", split.MaxDrain+stepTimeout, g.drainSplit)
 	stop.step("removing the rules for adopted servers", stopSteering)
-	stop.step("closing the split connections", closeSplit)
+	stop.step("closing the split connections", closeHosts)
 	cancel()
 	// The ports close before the tunnel, so that the resets of local connections are still read.
 	stop.step("closing the ports", g.local.closePorts)

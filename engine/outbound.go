@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/peers"
@@ -34,6 +35,7 @@ type outbound struct {
 	clock  peers.Clock
 	router *routes.Router
 	local  *localSide
+	hosts  *hosttcp.Terminator
 	split  *split.Proxy
 	// reflector is nil unless the kernel ends the connections of split mode.
 	reflector *reflector.Reflector
@@ -189,7 +191,7 @@ func (o *outbound) reflect(now time.Duration, h *ip.Header) *lane.Lane {
 // laneOfLeg is selectLane for a packet that the site has sent to an adopted server. An outage causes no ICMP error,
 // because the client's connection is another one.
 func (o *outbound) laneOfLeg(now time.Duration, h *ip.Header) *lane.Lane {
-	hub := o.steering.hub()
+	hub := o.steering.hubs.InUse()
 	if hub == nil {
 		return nil
 	}
@@ -221,10 +223,11 @@ func (o *outbound) nextHop(now time.Duration, h *ip.Header, route *peers.Route) 
 		case steer.Taken:
 			return nil
 		case steer.ToStack:
-			o.split.Terminate(h, o.steering.hubStreams())
+			o.split.NoteClose(h, streamsOf(o.steering.hubs.InUse()))
+			o.hosts.Input([][]byte{h.Packet})
 			return nil
 		case steer.ToHub:
-			p = o.steering.hub()
+			p = o.steering.hubs.InUse()
 		}
 	}
 	if p == nil {
@@ -253,7 +256,7 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 		if _, unreachable := p.Lanes[tunnel.ClassMessages].Admit(now, h); unreachable {
 			o.reject(now, h, &p.ICMPReserve)
 		} else if verdict == split.Open {
-			o.split.Input([][]byte{h.Packet})
+			o.hosts.Input([][]byte{h.Packet})
 		}
 	}
 	return true

@@ -74,8 +74,8 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.local.open(g.tlsServers, g.key.Fingerprint()); err != nil {
 		return err
 	}
-	if g.split.HasStarted() {
-		g.openReflector()
+	if g.local.tun != nil {
+		g.reflection.SetInterface(g.local.tun, config.List(g.cfg.TUN.Address))
 	}
 	if g.host, err = newHostWatcher(g.cfg, g.local.tun, g.router, network == nil); err != nil {
 		return err
@@ -192,12 +192,13 @@ func (g *Gateway) buildDataPath(network tunnel.Network) error {
 	g.router = routes.NewRouter(registry)
 	g.protocols = protocols
 	g.outbound = newOutbound(g.clock, g.router, g.local)
+	g.openAdoption(network)
 	if err := g.openSplit(); err != nil {
 		return err
 	}
-	g.outbound.split, g.outbound.reflector = g.split, g.reflector
+	g.outbound.hosts, g.outbound.split, g.outbound.reflector = g.hosts, g.split, g.reflection.Reflector()
 	g.resets = conntrack.NewPacer(g.resetOne)
-	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, split: g.split, reflector: g.reflector, log: g.log}
+	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, split: g.split, reflector: g.reflection.Reflector(), log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{
 		cfg: g.cfg, codec: codec, timing: &g.timing, rules: advice.NewRules(codec.Registry), clock: g.clock, log: g.log, memory: &g.memory,
@@ -205,7 +206,7 @@ func (g *Gateway) buildDataPath(network tunnel.Network) error {
 	}
 	rand.Read(factory.instance[:])
 	g.peers = peers.NewSet(registry, &g.memory, factory.newPeer, g.log)
-	g.openAdoption(network)
+	g.peers.Adoption = g.adoption
 	return g.configureBrokers(g.cfg)
 }
 

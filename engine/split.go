@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/hosttcp"
+	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/internal/core/binding"
@@ -17,23 +19,33 @@ import (
 	"sheaf/parsers"
 )
 
-// openSplit creates the proxy of split mode, which opens nothing until that is turned on.
+// openSplit creates the terminator of the hosts' connections and the proxy of split mode. They open nothing until split
+// mode is turned on or a server is adopted.
 func (g *Gateway) openSplit() error {
 	terminated := make(map[netip.AddrPort]split.Termination)
 	g.tlsServers.EachAtSite(func(server netip.AddrPort, t tlsterm.SiteTermination) { terminated[server] = split.Termination(t) })
 	if !netstack.HasStack && len(terminated) > 0 {
 		return errors.New("[[tls]]: the slim build has no TLS server; install the full build")
 	}
-	g.reflector = g.newReflector()
-	g.split = split.New(split.Config{
-		TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Pool: g.memory.Connections(), Route: g.splitPeer,
-		Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect), NoStack: !netstack.HasStack,
-		Reflector: g.reflector, OpenReflector: g.openReflector,
-		Adopted: g.splitHub, ServeAdopted: g.serveAdopted, Intercept: g.interceptStream,
-		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
-		Write: func(packets [][]byte) { _ = g.local.write(packets) },
+	write := func(packets [][]byte) { _ = g.local.write(packets) } // The port fails only when it is closed.
+	if !netstack.HasStack && g.cfg.TUN != nil && g.local.main == nil {
+		g.reflection = hosttcp.NewReflection(g.key.Fingerprint(), write, g.log)
+	}
+	forStreams, forHosts := split.ShareMemory(g.cfg.Memory.Connections)
+	g.hosts = hosttcp.New(hosttcp.Config{
+		Reflection: g.reflection, Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect),
+		MTU: config.MTU(g.cfg), Memory: forHosts, Pool: g.memory.Connections(), IsOwn: g.router.IsOwn, Log: g.log,
 	})
-	g.closers.push(g.split.Close)
+	g.closers.push(g.hosts.Close)
+	cfg := split.Config{
+		Hosts: g.hosts, Router: splitRouter{g}, TLS: terminated, Memory: forStreams, Pool: g.memory.Connections(),
+		Write: write, Clock: g.clock.Now, Log: g.log,
+	}
+	if netstack.HasStack {
+		cfg.Interceptor = g.adoption
+	}
+	g.split = split.New(cfg)
+	g.hosts.Handlers.Carrier = g.split
 	return nil
 }
 
@@ -70,7 +82,7 @@ func (g *Gateway) configureSplit(cfg *Config, ports split.Ports) error {
 	if err := g.split.Configure(options); err != nil {
 		return fmt.Errorf("[split]: %w", err)
 	}
-	g.reflectSubnets(cfg)
+	g.reflection.Configure(cfg)
 	for _, p := range g.peers.All() {
 		p.RenewSplit()
 	}
@@ -97,35 +109,46 @@ func splitOptions(cfg *Config, protocols *parsers.Registry) (_ *split.Options, e
 	}, err
 }
 
-// splitPeer returns the split connections of a server's next hop, or nil.
-func (g *Gateway) splitPeer(server netip.Addr) *split.Peer {
-	if route := g.peers.ByAddr(server); route != nil && route.NextHop != nil {
+// A splitRouter is a gateway as a [split.Router].
+type splitRouter struct{ gateway *Gateway }
+
+// PeerOf returns the split connections of a server's next hop, or else those of the hub that has adopted it, or nil.
+func (r splitRouter) PeerOf(server netip.AddrPort) *split.Peer {
+	if route := r.gateway.peers.ByAddr(server.Addr()); route != nil && route.NextHop != nil {
 		return route.NextHop.Split
 	}
-	return nil
+	return streamsOf(r.gateway.steering.hubFor(server))
 }
 
-// startSplit passes the proxy's packets to the hosts, and returns the function that closes the proxy and ends that.
-func (g *Gateway) startSplit() (stop func()) {
+// streamsOf returns the split connections of a peer, or nil if that is nil.
+func streamsOf(p *peers.Peer) *split.Peer {
+	if p == nil {
+		return nil
+	}
+	return p.Split
+}
+
+// startTerminator passes the terminator's packets to the hosts, and returns the function that closes it and ends that.
+func (g *Gateway) startTerminator() (stop func()) {
 	stopping := make(chan struct{})
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		select {
-		case <-g.split.Started():
+		case <-g.hosts.Started():
 		case <-stopping:
 		}
-		if !g.split.HasStarted() {
+		if !g.hosts.HasStarted() {
 			return
 		}
-		reader.Go(g.split.AcceptRedirected)
+		reader.Go(g.hosts.AcceptRedirected)
 		if netstack.HasStack {
 			// The port fails only when it is closed, and like any router the gateway drops what a link rejects.
-			_ = readPort(g.split, g.split.MTU(), func(packets [][]byte) { _ = g.local.write(packets) })
+			_ = readPort(g.hosts.Stack(), g.hosts.MTU(), func(packets [][]byte) { _ = g.local.write(packets) })
 		}
 	})
 	return func() {
 		close(stopping)
-		_ = g.split.Close()
+		_ = g.hosts.Close()
 		reader.Wait()
 	}
 }

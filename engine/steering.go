@@ -7,30 +7,23 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/layer4"
+	"sheaf/engine/internal/legs"
 	"sheaf/engine/internal/packetleg"
-	"sheaf/engine/internal/pathrace"
 	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/reflector"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/settings"
-	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/steer"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/parsers/ip"
-	"sheaf/tunnel"
 )
 
 // steering connects a site's adopted servers to its hubs and its host. It is nil at a gateway without settings_from.
 type steering struct {
 	*steer.Site
-	// hubs lists the peers that settings_from names.
-	hubs atomic.Pointer[[]*peers.Peer]
+	hubs legs.Hubs
 	// packets opens the connections through the tunnel in packet mode.
 	packets *packetleg.Dialer
 	// keyless has the servers whose TLS the hub can sign for.
@@ -41,14 +34,11 @@ type steering struct {
 
 // A steeringPort is a port whose host can send it the connections to single servers, as a TUN interface is.
 type steeringPort interface {
+	steer.Rules
 	CanSteer(server netip.Addr) error
-	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
 }
 
-var (
-	errNoSteeringPort = errors.New("the site's gateway has no [tun] table")
-	errNoHub          = errors.New("the site has no hub")
-)
+var errNoSteeringPort = errors.New("the site's gateway has no [tun] table")
 
 // openSteering prepares a site for adopted servers. It must be called before the rules of an earlier run are removed.
 func (g *Gateway) openSteering() {
@@ -56,30 +46,34 @@ func (g *Gateway) openSteering() {
 		return
 	}
 	s := &steering{packets: packetleg.New(g.relayStackConfig())}
-	s.keyless.Reserve, s.keyless.Log = g.split.ReserveTLS, g.log
-	if g.reflector != nil {
-		s.packets = packetleg.InKernel(g.reflector.NewSide(reflector.SideConfig{Sockets: g.split.Sockets()}))
+	s.keyless.Reserve, s.keyless.Log = g.hosts.ReserveTLS, g.log
+	if side := g.hosts.NewDialingSide(); side != nil {
+		s.packets = packetleg.InKernel(side)
 	}
 	g.closers.push(s.packets.Close)
-	s.hubs.Store(new([]*peers.Peer))
 	cfg := steer.Config{
-		Clock: g.clock.Now, Log: g.log, IsOwn: g.router.IsOwn, Link: s.link, Ping: s.ping, OnProblem: g.site.Wake, OnDirect: s.forget,
+		Clock: g.clock.Now, Log: g.log, IsOwn: g.router.IsOwn, Hub: &s.hubs, Reset: g.resetConnection, OnProblem: g.site.Wake,
 		ToClient: func(packet []byte) { _ = g.local.write([][]byte{packet}) }, // The port fails only when it is closed.
-		Reset:    g.resetConnection, Paths: g.pathsTo, CanAccept: g.split.CanAccept, HasRoom: g.split.HasRoom, IsProbe: g.isProbe,
-		PromptLeg: s.packets.Prompt,
 	}
 	if port, ok := g.local.main.(steeringPort); ok {
-		cfg.Steer = port.Steer
+		cfg.Rules = port
+	}
+	if port, ok := g.local.main.(legs.DirectPort); ok && g.hosts.TakesPackets() {
+		cfg.Paths = &steer.Paths{
+			Terminator: g.hosts, Streams: g.split,
+			Tunnel: legs.Tunnel{Hubs: &s.hubs, Keyless: &s.keyless, Packets: s.packets},
+			Direct: legs.Direct{Port: port, Hosts: g.hosts},
+		}
 	}
 	if tun := g.local.tun; tun != nil {
-		cfg.Connections, cfg.Untranslate, cfg.Untrack = listConnections, hostconns.Untranslate, hostconns.Untrack
-		cfg.LastForwarded, cfg.Unwatch, cfg.IsFirewallUnread = hostconns.LastForwarded, hostconns.Unwatch, g.isFirewallUnread
-		cfg.Probe = g.Probe
+		cfg.Conns, cfg.Forwards = steer.Kernel{}, steer.Kernel{}
+		cfg.IsFirewallUnread, cfg.Probe = g.isFirewallUnread, g.Probe
 		// The interface fails only when it is closed.
 		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) }
 		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
 	}
 	s.Site = steer.New(cfg)
+	g.hosts.Handlers.Chooser = s.Site
 	g.steering, g.outbound.steering, g.inbound.steering = s, s, s
 }
 
@@ -92,12 +86,6 @@ func (g *Gateway) SetForwardCheck(check func(tunnel string, subnet netip.Prefix,
 	}
 }
 
-// listConnections lists what the kernel knows. Either source may be missing, and the other then has to do.
-func listConnections(yield func(hostconns.Conn)) {
-	_ = hostconns.Tracked(yield)
-	_ = hostconns.Sockets(yield)
-}
-
 // site returns nil if s is nil.
 func (s *steering) site() *steer.Site {
 	if s == nil {
@@ -106,38 +94,12 @@ func (s *steering) site() *steer.Site {
 	return s.Site
 }
 
-// hub returns the hub in use, or nil.
-func (s *steering) hub() *peers.Peer {
-	for _, p := range *s.hubs.Load() {
-		if !p.Role.Spare.Load() {
-			return p
-		}
-	}
-	return nil
-}
-
-// hubStreams returns the split connections of the hub in use, or nil.
-func (s *steering) hubStreams() *split.Peer {
-	if p := s.hub(); p != nil {
-		return p.Split
-	}
-	return nil
-}
-
 // hubFor returns the hub through which new connections reach a server, or nil. The receiver may be nil.
 func (s *steering) hubFor(server netip.AddrPort) *peers.Peer {
 	if !s.site().Carries(server) {
 		return nil
 	}
-	return s.hub()
-}
-
-// splitHub returns the split connections of the hub through which new connections reach a server, or nil.
-func (g *Gateway) splitHub(server netip.AddrPort) *split.Peer {
-	if p := g.steering.hubFor(server); p != nil {
-		return p.Split
-	}
-	return nil
+	return s.hubs.InUse()
 }
 
 // allows reports whether a packet from a peer is an adopted server's segment, or an ICMP error about a segment for
@@ -148,43 +110,7 @@ func (s *steering) allows(p *peers.Peer, h *ip.Header) bool {
 }
 
 // isHub reports whether a peer is one that settings_from names. The receiver may be nil.
-func (s *steering) isHub(p *peers.Peer) bool { return s != nil && slices.Contains(*s.hubs.Load(), p) }
-
-// forget removes what the hubs' verdicts know about a server that the tunnel no longer leads to.
-func (s *steering) forget(server netip.AddrPort) {
-	for _, p := range *s.hubs.Load() {
-		p.Attempts.ForgetServer(server)
-	}
-}
-
-func (s *steering) link() steer.Link {
-	p := s.hub()
-	if p == nil {
-		return steer.Link{Link: pathrace.Link{Down: true}}
-	}
-	t, fault, messages := p.Tunnel.Status(), p.Fault(), p.Lanes[tunnel.ClassMessages]
-	link := steer.Link{Since: t.Since, Attempts: p.Attempts.Recent(p.Clock.Now())}
-	link.Link = pathrace.Link{
-		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
-		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(),
-	}
-	if t.Connected {
-		link.UpSince = p.Clock.Now() - time.Since(t.Since)
-	}
-	if t.Remote != nil {
-		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())
-	}
-	return link
-}
-
-func (s *steering) ping(ctx context.Context) error {
-	p := s.hub()
-	if p == nil {
-		return errNoHub
-	}
-	_, err := p.Lanes[tunnel.ClassMessages].Ping(ctx)
-	return err
-}
+func (s *steering) isHub(p *peers.Peer) bool { return s != nil && s.hubs.Has(p) }
 
 // startSteering steers the adopted servers, and returns the function that gives them back and waits for that.
 func (g *Gateway) startSteering() (stop func()) {
@@ -210,7 +136,7 @@ func (g siteGateway) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) 
 			selected = append(selected, p)
 		}
 	}
-	g.steering.hubs.Store(&selected)
+	g.steering.hubs.Set(selected)
 	survey := steer.Survey{
 		Subnets: cfg.AdoptedFrom, Addresses: host.Addresses, LANs: host.LANs, Unsupported: g.cannotSteer,
 		RouteOf: func(a netip.Addr) (peer string, isHub bool) {

@@ -75,24 +75,27 @@ func runSplitStack(ctx context.Context, g *engine.Gateway, traffic <-chan struct
 
 // awaitSplitStack reports false if the gateway stops without split mode.
 func awaitSplitStack(ctx context.Context, g *engine.Gateway) (s splitStack, ok bool) {
-	owner := field(reflect.ValueOf(g), "split")
-	proxy := owner.Elem().Interface().(interface {
+	ownerName, stackName := "hosts", "stack"
+	if _, ok := reflect.TypeFor[engine.Gateway]().FieldByName(ownerName); !ok { // make quality-record runs in release 0.6.0.
+		ownerName, stackName = "split", "Stack"
+	}
+	owner := field(reflect.ValueOf(g), ownerName)
+	terminator := owner.Elem().Interface().(interface {
 		Started() <-chan struct{}
 		HasStarted() bool
 	})
 	select {
-	case <-proxy.Started():
+	case <-terminator.Started():
 	case <-ctx.Done():
 	}
-	if !proxy.HasStarted() {
+	if !terminator.HasStarted() {
 		return s, false
 	}
-	return stackOf(owner), true
+	return stackOf(field(owner, stackName)), true
 }
 
-// stackOf returns the stack that owner embeds.
-func stackOf(owner reflect.Value) splitStack {
-	outer := field(owner, "Stack")
+// stackOf returns the parts of a [netstack.Stack].
+func stackOf(outer reflect.Value) splitStack {
 	inner := field(outer, "ip").Elem()
 	return splitStack{
 		tcp:    inner.Interface().(interface{ PauseTCP() func() }),
@@ -160,7 +163,7 @@ func (p *process) pollStacks(ctx context.Context, g *engine.Gateway, hasUpstream
 	}()
 	if hasUpstreams {
 		longest = 20 * ms
-		go poller.run(ctx, stackOf(field(field(gateway, "local"), "tlsStack")))
+		go poller.run(ctx, stackOf(field(field(field(gateway, "local"), "tlsStack"), "Stack")))
 	}
 	if p.site.w.plan.adopts {
 		go poller.awaitAndRun(ctx, field(gateway, "adoption").Elem())
@@ -186,7 +189,7 @@ func (p *stackPoller) run(ctx context.Context, s splitStack) {
 // awaitAndRun runs a stack that its owner opens on demand.
 func (p *stackPoller) awaitAndRun(ctx context.Context, owner reflect.Value) {
 	if s := owner.Interface().(interface{ AwaitStack() *netstack.Stack }).AwaitStack(); s != nil {
-		p.run(ctx, stackOf(reflect.ValueOf(&struct{ Stack *netstack.Stack }{s})))
+		p.run(ctx, stackOf(reflect.ValueOf(s)))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"sheaf/engine/internal/layer4"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -121,6 +122,9 @@ func (h *Hub) TakesStream(client, server netip.AddrPort) bool {
 	g := h.grantFor(client, server)
 	return g != nil && !g.hasEnded() && g.target.Load().isRelayed
 }
+
+// Relay implements [split.Interceptor].
+func (h *Hub) Relay(r *split.Request) { h.RelayStream(r) }
 
 // RelayStream relays a stream that TakesStream has accepted, until it ends.
 func (h *Hub) RelayStream(s Stream) {

@@ -117,7 +117,7 @@ func (c *conn) serve(r netstack.Request) {
 		end.Close()
 		return
 	}
-	c.server.cfg.OnAccept(c.client)
+	c.server.cfg.Stepper.OnAccept(c.client)
 	host, err := r.Accept()
 	if err != nil {
 		end.Reset()
@@ -136,7 +136,7 @@ func (c *conn) serve(r netstack.Request) {
 	if !isInTime {
 		c.attach(host)
 	}
-	c.server.cfg.Splice(client, end)
+	c.server.cfg.Splicer.Splice(client, end)
 }
 
 // An abandonable request notices that its client has given the attempt up, or has begun another from the same port.
@@ -248,7 +248,7 @@ func (c *conn) dialTunnel(now time.Duration) {
 	c.dropTunnel()
 	c.race.beginTunnel(now)
 	c.tunnel = c.dial(&c.race.tunnel, &c.tunnelErr, func(ctx context.Context) (netstack.Stream, error) {
-		return c.server.cfg.DialTunnel(ctx, c.client, isOptimistic)
+		return c.server.cfg.Tunnel.Dial(ctx, c.client, c.server.cfg.Address, isOptimistic)
 	})
 }
 

@@ -52,7 +52,7 @@ func (s *Server) noteProbe(outage time.Duration) {
 	s.mu.Unlock()
 	if isCurrent {
 		s.cfg.Log.Warn("resetting the connections to an adopted server, because the tunnel is down and the direct path works")
-		s.cfg.OnChange()
+		s.cfg.Stepper.Wake()
 	}
 }
 

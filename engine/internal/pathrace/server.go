@@ -43,28 +43,47 @@ func PlausibleRTT(smoothed, shortest time.Duration) time.Duration {
 	return min(smoothed, factor*shortest+queueing)
 }
 
-// Config connects a Server to its gateway. Its functions are called without a lock.
+// A Tunnel opens the legs through the hub in use.
+type Tunnel interface {
+	// Dial connects a client to a server. It returns [netstack.ErrNoAnswer] if the tunnel cannot carry the attempt now.
+	// If isOptimistic is set, it need not wait until the server has accepted.
+	Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (TunnelLeg, error)
+	// SearchHub makes the tunnel look for the hub at once, because the link has been seen to work.
+	SearchHub()
+	// DiscardUnsent makes the tunnel drop what the hub has not received from a client's legs that have been reset.
+	DiscardUnsent(client netip.Addr, server netip.AddrPort)
+}
+
+// A Dialer opens the legs on the direct path.
+type Dialer interface {
+	Dial(ctx context.Context, server netip.AddrPort) (netstack.Stream, error)
+}
+
+// A Splicer relays between two streams until they have ended, and closes both.
+type Splicer interface {
+	Splice(a, b netstack.Stream)
+}
+
+// A Stepper calls [Server.Step], and observes the tunnel and the clients' handshakes.
+type Stepper interface {
+	Link() Link
+	// OnAccept is called before a client is sent its SYN-ACK.
+	OnAccept(client netip.AddrPort)
+	// Wake asks for a step. It must not block.
+	Wake()
+}
+
+// Config connects a Server to its gateway, whose parts it calls without a lock.
 type Config struct {
+	Address netip.AddrPort
 	// Clock must return positive times.
 	Clock func() time.Duration
 	Log   *slog.Logger
-	Link  func() Link
 
-	// DialTunnel connects a client to the server through the tunnel. It returns [netstack.ErrNoAnswer] if the tunnel
-	// cannot carry the attempt now. If isOptimistic is set, it need not wait until the server has accepted.
-	DialTunnel func(ctx context.Context, client netip.AddrPort, isOptimistic bool) (TunnelLeg, error)
-	DialDirect func(context.Context) (netstack.Stream, error)
-	// Splice relays between two streams until they have ended, and closes both.
-	Splice func(a, b netstack.Stream)
-
-	// SearchHub makes the tunnel look for the hub at once, because the link has been seen to work.
-	SearchHub func()
-	// DiscardUnsent makes the tunnel drop what the hub has not received from a client's legs that have been reset.
-	DiscardUnsent func(client netip.Addr)
-	// OnAccept is called before a client is sent its SYN-ACK.
-	OnAccept func(client netip.AddrPort)
-	// OnChange asks for a call of [Server.Step]. It must not block.
-	OnChange func()
+	Tunnel  Tunnel
+	Direct  Dialer
+	Splicer Splicer
+	Stepper Stepper
 }
 
 // A Server holds a site's connections to one adopted server. It is safe for concurrent use.
@@ -136,7 +155,7 @@ func (s *Server) supersede(client netip.Addr) {
 
 // observe reads the state of the tunnel, and returns the time and the conditions for a race.
 func (s *Server) observe() (time.Duration, conditions) {
-	link := s.cfg.Link()
+	link := s.cfg.Stepper.Link()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
@@ -147,7 +166,7 @@ func (s *Server) observe() (time.Duration, conditions) {
 
 // dialDirect opens a direct leg. Its success shows that the link works, which a tunnel that is down may not know yet.
 func (s *Server) dialDirect(ctx context.Context) (netstack.Stream, error) {
-	stream, err := s.cfg.DialDirect(ctx)
+	stream, err := s.cfg.Direct.Dial(ctx, s.cfg.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +180,7 @@ func (s *Server) searchHub() {
 	isUseful := s.history.down && !s.history.isBypassed
 	s.mu.Unlock()
 	if isUseful {
-		s.cfg.SearchHub()
+		s.cfg.Tunnel.SearchHub()
 	}
 }
 
@@ -183,7 +202,7 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 	s.mu.Unlock()
 	if way == pathDirect {
 		s.discardStale()
-		s.cfg.OnChange()
+		s.cfg.Stepper.Wake()
 	}
 }
 
@@ -202,7 +221,7 @@ func (s *Server) noteOutcome(c *conn, o ways.Outcome) {
 	needsStep := hasWorked && c.plan.attempt.IsSearch || s.isReturning
 	s.mu.Unlock()
 	if needsStep {
-		s.cfg.OnChange()
+		s.cfg.Stepper.Wake()
 	}
 }
 
@@ -234,12 +253,12 @@ func (s *Server) noteAnswer(way path, a answer) {
 		s.cfg.Log.Warn("new connections to an adopted server use the direct path", "why", cause)
 	}
 	if wasFailing || way == pathDirect {
-		s.cfg.OnChange()
+		s.cfg.Stepper.Wake()
 	}
 }
 
 // Step resets the connections that have a better path. It returns whether the hub should be pinged, and when the next
-// step is due unless the tunnel's state changes or Config.OnChange is called.
+// step is due unless the tunnel's state changes or [Stepper.Wake] is called.
 func (s *Server) Step() (needsPing bool, deadline time.Duration) {
 	now, _ := s.observe()
 	s.discardStale()

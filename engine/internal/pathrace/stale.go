@@ -40,7 +40,7 @@ func (s *Server) discardStale() {
 		c.cancel()
 	}
 	for _, client := range clients {
-		s.cfg.DiscardUnsent(client)
+		s.cfg.Tunnel.DiscardUnsent(client, s.cfg.Address)
 	}
 }
 

@@ -184,12 +184,8 @@ func runWorld(t *testing.T, test func(*world)) {
 		w := &world{t: t, start: time.Now().Add(-time.Hour), woken: make(chan struct{}, 1), link: Link{RTT: rtt}}
 		ctx, cancel := context.WithCancel(t.Context())
 		w.ctx = ctx
-		w.Server = New(Config{
-			Clock: w.clock, Log: slog.New(slog.DiscardHandler), Link: w.currentLink, DialTunnel: w.openTunnel, Splice: splice,
-			DialDirect: func(ctx context.Context) (netstack.Stream, error) { return w.open(ctx, "D", &w.direct) },
-			SearchHub:  func() {}, DiscardUnsent: func(netip.Addr) { w.note("discard") }, OnChange: w.wake,
-			OnAccept: func(netip.AddrPort) {},
-		})
+		g := gateway{w}
+		w.Server = New(Config{Clock: w.clock, Log: slog.New(slog.DiscardHandler), Tunnel: g, Direct: directPath{w}, Splicer: g, Stepper: g})
 		w.running.Go(w.stepServer)
 		defer w.running.Wait()
 		defer w.Close()

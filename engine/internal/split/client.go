@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/internal/base/system"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
@@ -13,18 +14,15 @@ import (
 
 var errNoStream = errors.New("split mode cannot carry another connection")
 
-// serveClient answers a client's SYN as its server would, and relays the connection.
-func (x *Proxy) serveClient(r netstack.Request) {
-	if x.cfg.ServeAdopted != nil && x.cfg.ServeAdopted(x.ctx, r) {
-		return
-	}
+// Serve implements [hosttcp.Carrier]. It answers a client's SYN as its server would, and relays the connection.
+func (x *Proxy) Serve(r netstack.Request) {
 	client, server := r.Addrs()
 	syn := stream.Key{Local: client, Remote: server}
 	termination, terminates := x.cfg.TLS[server]
 	if terminates {
 		server = termination.To
 	}
-	p := x.peerOf(server)
+	p := x.cfg.Router.PeerOf(server)
 	if p == nil {
 		r.Refuse(system.EHOSTUNREACH)
 		return
@@ -33,7 +31,7 @@ func (x *Proxy) serveClient(r netstack.Request) {
 		x.terminateClient(r, termination, func() *conn { return p.clients.open(client, server, true) })
 		return
 	}
-	ctx, cancel := whileWanted(x.ctx, r)
+	ctx, cancel := whileWanted(x.hosts.Context(), r)
 	x.consulting.Store(syn, nil)
 	asked, err := p.clients.consult(ctx, request{client: client, server: server, terminatesTLS: terminates})
 	x.consulting.Delete(syn)
@@ -93,12 +91,12 @@ func (x *Proxy) terminateClient(r netstack.Request, t Termination, open func() *
 		return attached(c, host)
 	}
 	var encrypted func(netstack.Stream) (netstack.Stream, error)
-	if p := x.peerOf(server); t.Passthrough && p != nil {
+	if p := x.cfg.Router.PeerOf(server); t.Passthrough && p != nil {
 		encrypted = func(host netstack.Stream) (netstack.Stream, error) {
 			return attached(p.clients.open(client, server, false), host)
 		}
 	}
-	x.ServeOrPassTLS(x.ctx, r, t.Front, decrypted, encrypted)
+	x.hosts.Stack().ServeOrPassTLS(x.hosts.Context(), r, t.Front, decrypted, encrypted)
 	if c != nil && c.wasRejected() {
 		t.Rejected(client)
 	}
@@ -109,6 +107,6 @@ func attached(c *conn, host netstack.Stream) (netstack.Stream, error) {
 	if c == nil {
 		return nil, errNoStream
 	}
-	c.attach(host.(hostConn))
+	c.attach(host.(hosttcp.Conn))
 	return c, nil
 }

@@ -81,8 +81,7 @@ func (goneClient) Refuse(error)                             {}
 
 func TestServerIsReleasedIfTheClientHasGivenUp(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
-		l.site.proxy.cfg.Route = func(netip.Addr) *Peer { return l.site.Peer }
-		l.site.proxy.serveClient(goneClient(l.nextClient()))
+		l.site.proxy.Serve(goneClient(l.nextClient()))
 		server := l.newHost(<-l.hub.accepted, false)
 		time.Sleep(sec)
 		server.want("", net.ErrClosed)
@@ -243,7 +242,6 @@ func TestRequestForProbesIsDeclined(t *testing.T) {
 func TestRepeatOfAPendingSYNDoesNotCross(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		x, client := l.site.proxy, l.nextClient()
-		x.cfg.Route = func(netip.Addr) *Peer { return l.site.Peer }
 		repeat := func() Verdict {
 			synctest.Wait()
 			var h ip.Header
@@ -253,7 +251,7 @@ func TestRepeatOfAPendingSYNDoesNotCross(t *testing.T) {
 			return x.Divert(l.now(), &h, l.site.Peer)
 		}
 		l.hub.dialsSlowly = true
-		go x.serveClient(goneClient(client))
+		go x.Serve(goneClient(client))
 		server := <-l.hub.accepted
 		x.enabled.Store(false)
 		pending := repeat()

@@ -4,6 +4,7 @@ import (
 	"net"
 	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/monitor"
 	"sheaf/internal/base/timerwheel"
 	"sheaf/internal/core/split/conncore"
@@ -18,7 +19,7 @@ type conn struct {
 	side   keepalive.Host
 	stream *stream.Stream
 	core   *conncore.Conn
-	host   hostConn // host is nil until the connection is relayed.
+	host   hosttcp.Conn // host is nil until the connection is relayed.
 
 	readable, writable chan struct{}
 	timer              *timerwheel.Timer

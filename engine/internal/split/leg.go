@@ -6,61 +6,16 @@ import (
 	"net"
 	"net/netip"
 
-	"sheaf/engine/internal/layer4"
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
-	"sheaf/parsers/ip"
 )
 
-// This file serves a site that chooses the path for each connection to an adopted server. Such a connection ends in
-// the proxy's stack in either mode, and a stream is only one of its ways to the server.
-
-// spareMemory is what the stack must have left for a further connection to be ended in it. It covers the connections
-// whose handshakes are under way, and their second stack in packet mode.
-const spareMemory = 512 << 10
+// This file serves a site that chooses the path for each connection to an adopted server. A stream is only one of that
+// connection's ways to the server.
 
 // ErrPacketMode means that split mode does not carry a connection, and that packet mode must.
 var ErrPacketMode = errors.New("split mode does not carry the connection")
-
-// Start opens the stack for [Config.ServeAdopted], even if split mode is off.
-func (x *Proxy) Start() error {
-	if x.cfg.NoStack && x.cfg.Reflector == nil {
-		return errors.ErrUnsupported
-	}
-	return x.ensureStarted()
-}
-
-// TerminatesTLS reports whether the proxy terminates the TLS of a server's clients.
-func (x *Proxy) TerminatesTLS(server netip.AddrPort) bool {
-	_, terminates := x.cfg.TLS[server]
-	return terminates
-}
-
-// HasRoom reports whether the stack can take a further connection. The proxy must have been started.
-func (x *Proxy) HasRoom() bool {
-	if x.Stack == nil { // The streams run out of memory before the sockets do.
-		return !x.IsFull()
-	}
-	memory := x.Stats().Memory
-	return !x.IsFull() && memory.Limit-memory.Held >= min(spareMemory, memory.Limit/4)
-}
-
-// ReserveTLS reserves the memory of one TLS session until release is called, and reports whether there was room. The
-// proxy must have been started.
-func (x *Proxy) ReserveTLS() (release func(), ok bool) { return x.sockets.AdmitTLS() }
-
-// Terminate gives a client's segment to the stack. The packet is borrowed, and the peer of its server may be nil.
-func (x *Proxy) Terminate(h *ip.Header, p *Peer) {
-	if client, server, ok := layer4.ConnectionOf(h); ok {
-		x.noteFlags(h, p, client, server)
-	}
-	x.Input([][]byte{h.Packet})
-}
-
-// SocketStream returns a stream for a connection of the host, which it owns from now on. The proxy must have been started.
-func (x *Proxy) SocketStream(c net.Conn) netstack.Stream {
-	return x.sockets.Stream(netstack.NewSocket(c))
-}
 
 // A Leg is a stream to a server, opened for a client that may yet take another path.
 type Leg struct{ *conn }
@@ -127,8 +82,8 @@ func (l Leg) Unacknowledged() int {
 	return l.stream.Unacknowledged() + l.stream.UnacknowledgedPost()
 }
 
-// Attach makes the stream follow its client's connection, which must be one of the proxy's stack.
-func (l Leg) Attach(client netstack.Stream) { l.attach(client.(hostConn)) }
+// Attach makes the stream follow its client's connection, which must be a [hosttcp.Conn].
+func (l Leg) Attach(client netstack.Stream) { l.attach(client.(hosttcp.Conn)) }
 
 // DiscardReset drops the bytes that the reset streams from a client to a server have yet to deliver. The frames that
 // are under way still hold some of them until the epoch ends. The peer may be nil.

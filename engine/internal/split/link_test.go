@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/wire"
 	"sheaf/internal/core/split/hold"
@@ -37,6 +38,9 @@ type gateway struct {
 	// dialsSlowly leaves it to the test to connect or fail the accepted conns.
 	dialsSlowly bool
 }
+
+// PeerOf implements [Router].
+func (g *gateway) PeerOf(netip.AddrPort) *Peer { return g.Peer }
 
 // A link joins two gateways with a lane that loses nothing until its epoch ends.
 type link struct {
@@ -72,12 +76,11 @@ func bubble(t *testing.T, test func(*testing.T, *link)) {
 func (l *link) now() time.Duration { return time.Since(l.start) }
 
 func (l *link) newGateway(window time.Duration) *gateway {
+	g := &gateway{accepted: make(chan *conn, 100)}
 	policy := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: window, Burst: burst}, builtin.Registry())
-	x := newProxy(Config{Clock: l.now, Log: slog.New(slog.DiscardHandler)}, 1<<30)
+	x := New(Config{Hosts: l.startHosts(hosttcp.Config{NoStack: true}), Router: g, Memory: 1 << 30, Clock: l.now, Log: slog.New(slog.DiscardHandler)})
 	x.options.Store(&Options{Policy: policy, Heartbeat: time.Minute})
 	x.enabled.Store(true)
-	close(x.started)
-	g := &gateway{accepted: make(chan *conn, 100)}
 	x.connect = func(c *conn, _, _ netip.AddrPort) {
 		if !g.dialsSlowly {
 			c.connected()
@@ -87,6 +90,14 @@ func (l *link) newGateway(window time.Duration) *gateway {
 	g.Peer = x.NewPeer(PeerConfig{PrefixMap: func() *prefixmap.Map { return nil }, Wake: func() {}, IsDown: func() bool { return false }})
 	g.SetMemory(1 << 30)
 	return g
+}
+
+func (l *link) startHosts(cfg hosttcp.Config) *hosttcp.Terminator {
+	hosts := hosttcp.New(cfg)
+	if err := hosts.Start(); err != nil {
+		l.t.Fatal(err)
+	}
+	return hosts
 }
 
 // A frame is in flight until the time at.
@@ -287,7 +298,7 @@ func (l *link) nextClient() netip.AddrPort {
 	return netip.AddrPortFrom(netip.MustParseAddr("10.1.0.7"), l.port)
 }
 
-// A fakeSocket is a hostConn whose state the test sets.
+// A fakeSocket is a [hosttcp.Conn] whose state the test sets.
 type fakeSocket struct {
 	backlog            atomic.Int64
 	reset              atomic.Bool

@@ -29,13 +29,13 @@ type lostConns struct {
 // add queues a connection that the peer has reported. The caller holds mu.
 func (l *lostConns) add(key stream.Key) {
 	x := l.proxy
-	if x.hosts == nil || len(l.queue) >= maxLost { // The kernel has closed the redirected connections.
+	if !x.hosts.TakesPackets() || len(l.queue) >= maxLost { // The kernel has closed the redirected connections.
 		return
 	}
 	l.queue = append(l.queue, key)
 	l.halfOpen.add(stream.Key{Local: key.Local, Remote: l.remoteOf(key)})
 	if !l.isRunning {
-		l.isRunning = x.start(l.run)
+		l.isRunning = x.hosts.Go(l.run)
 	}
 }
 
@@ -59,7 +59,7 @@ func (l *lostConns) run() {
 func (l *lostConns) next() (key stream.Key, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.queue) == 0 || l.proxy.ctx.Err() != nil {
+	if len(l.queue) == 0 || l.proxy.hosts.Context().Err() != nil {
 		l.queue, l.isRunning = nil, false
 		return stream.Key{}, false
 	}
@@ -71,9 +71,9 @@ func (l *lostConns) next() (key stream.Key, ok bool) {
 func (l *lostConns) startReset(from, host netip.AddrPort) {
 	x, key := l.proxy, stream.Key{Local: host, Remote: from}
 	x.resets.slots <- struct{}{}
-	started := x.start(func() {
+	started := x.hosts.Go(func() {
 		defer func() { <-x.resets.slots }()
-		answered := x.resets.reset(x.ctx, key, func() bool { return x.isInUse(key) })
+		answered := x.resets.reset(x.hosts.Context(), key, func() bool { return x.isInUse(key) })
 		if answered {
 			l.mu.Lock()
 			defer l.mu.Unlock()
@@ -96,7 +96,7 @@ func (l *lostConns) resetPredecessors(client netip.Addr, server netip.AddrPort) 
 	keys, done := l.halfOpen.beginReset(path)
 	l.mu.Unlock()
 	if len(keys) > 0 {
-		x.resets.resetNow(x.ctx, keys, x.isInUse)
+		x.resets.resetNow(x.hosts.Context(), keys, x.isInUse)
 		l.mu.Lock()
 		l.halfOpen.endReset(path)
 		l.mu.Unlock()

@@ -4,14 +4,16 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/internal/core/split/stream"
-	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 func TestLostConnectionsAreBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		p, x := l.hub.Peer, l.hub.proxy
-		x.hosts = new(netstack.Stack) // A reset that started would panic.
+		// A reset that started would panic, because the proxy cannot write.
+		x.hosts = l.startHosts(hosttcp.Config{NoStack: true, Reflection: hosttcp.NewReflection(tunnel.Fingerprint{}, nil, x.cfg.Log)})
 		for range maxAttempts {
 			x.resets.slots <- struct{}{}
 		}
@@ -29,8 +31,8 @@ func TestLostConnectionsAreBounded(t *testing.T) {
 		if p.lost.halfOpen.size != maxLost {
 			t.Errorf("%d connections count as half-open", p.lost.halfOpen.size)
 		}
-		x.cancel()
+		go x.hosts.Close()
+		synctest.Wait()
 		<-x.resets.slots
-		x.relays.Wait()
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/internal/core/split/hold"
 	"sheaf/netstack"
@@ -46,12 +47,12 @@ func idleMemory(b *testing.B, gateways bool) (heap, stacks float64) {
 	if gateways {
 		l := &link{start: time.Now().Add(-sec)}
 		l.site, l.hub = l.newStackGateway(b), l.newStackGateway(b)
-		defer l.site.proxy.Close()
-		defer l.hub.proxy.Close()
+		defer l.site.proxy.hosts.Close()
+		defer l.hub.proxy.hosts.Close()
 		l.up()
 		defer l.down()
-		join(clients, l.site.proxy.Stack)
-		join(servers, l.hub.proxy.Stack)
+		join(clients, l.site.proxy.hosts.Stack())
+		join(servers, l.hub.proxy.hosts.Stack())
 	} else {
 		join(clients, servers)
 	}
@@ -90,7 +91,10 @@ func idleMemory(b *testing.B, gateways bool) (heap, stacks float64) {
 
 func (l *link) newStackGateway(b *testing.B) *gateway {
 	g := new(gateway)
-	x := New(Config{Route: func(netip.Addr) *Peer { return g.Peer }, Clock: l.now, Log: slog.New(slog.DiscardHandler)})
+	forStreams, forHosts := ShareMemory(0)
+	hosts := hosttcp.New(hosttcp.Config{Memory: forHosts})
+	x := New(Config{Hosts: hosts, Router: g, Memory: forStreams, Clock: l.now, Log: slog.New(slog.DiscardHandler)})
+	hosts.Handlers.Carrier = x
 	err := x.Configure(&Options{Policy: hold.NewPolicy(hold.Settings{Burst: burst}, builtin.Registry()), Heartbeat: time.Minute})
 	check(b, err)
 	g.Peer = x.NewPeer(PeerConfig{PrefixMap: func() *prefixmap.Map { return nil }, Wake: func() {}})

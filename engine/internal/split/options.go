@@ -27,41 +27,10 @@ type Options struct {
 func (x *Proxy) Configure(o *Options) (err error) {
 	x.options.Store(o)
 	if !o.OnRequest {
-		err = x.ensureStarted()
+		err = x.hosts.Start()
 	}
 	x.enabled.Store(!o.OnRequest && err == nil)
 	return err
-}
-
-// ensureStarted calls openHostSide the first time that split mode is turned on.
-func (x *Proxy) ensureStarted() error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.HasStarted() || x.ctx.Err() != nil {
-		return x.ctx.Err()
-	}
-	if err := x.openHostSide(); err != nil {
-		return err
-	}
-	close(x.started)
-	return nil
-}
-
-// Started returns a channel that is closed when split mode is first turned on.
-// The proxy cannot be used as a port before that.
-func (x *Proxy) Started() <-chan struct{} { return x.started }
-
-// HasStarted reports whether split mode has ever been on. The proxy may be nil.
-func (x *Proxy) HasStarted() bool {
-	if x == nil {
-		return false
-	}
-	select {
-	case <-x.started:
-		return true
-	default:
-		return false
-	}
 }
 
 func (x *Proxy) policy() *hold.Policy { return x.options.Load().Policy }

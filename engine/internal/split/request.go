@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/netstack"
 )
 
@@ -15,17 +15,26 @@ type Request struct {
 	conn           *conn
 	client, server netip.AddrPort
 	// host is the latest socket to the server, or nil. The peer's lock guards it.
-	host hostConn
+	host hosttcp.Conn
 }
 
-// intercept calls serve once the request has a dial slot.
-func (x *Proxy) intercept(r *Request, serve func(*Request)) {
+// An Interceptor connects some of the peers' streams to their servers, in place of the proxy. Its methods are called
+// without a lock.
+type Interceptor interface {
+	// TakesStream reports whether the stream between a client and a server is one of them.
+	TakesStream(client, server netip.AddrPort) bool
+	// Relay connects such a stream, and relays it until it ends.
+	Relay(*Request)
+}
+
+// intercept passes a request to the interceptor once it has a dial slot.
+func (x *Proxy) intercept(r *Request) {
 	if err := r.conn.dialInSlot(func(context.Context) error { return nil }); err != nil {
 		r.Refuse(err)
 		return
 	}
-	defer context.AfterFunc(x.ctx, r.reset)()
-	serve(r)
+	defer context.AfterFunc(x.hosts.Context(), r.reset)()
+	x.cfg.Interceptor.Relay(r)
 }
 
 func (r *Request) reset() {
@@ -59,16 +68,7 @@ func (r *Request) WhileWanted(ctx context.Context) (context.Context, context.Can
 
 // Watch makes a new socket the stream's host, and returns the connection to use in its place.
 func (r *Request) Watch(c net.Conn) net.Conn {
-	var host hostConn
-	switch conn := c.(type) {
-	case *net.TCPConn:
-		s := newSocket(conn)
-		host, c = s, s
-	case hostState:
-		host = foreignHost{conn, netstack.NewSocket(c)}
-	default:
-		host = foreignHost{unknownState{}, netstack.NewSocket(c)}
-	}
+	host, c := hosttcp.Follow(c)
 	r.conn.peer.mu.Lock()
 	defer r.conn.peer.mu.Unlock()
 	r.host = host
@@ -96,25 +96,6 @@ func (r *Request) IsAbandoned() bool {
 	defer r.conn.peer.mu.Unlock()
 	return r.conn.stream.WasAbandoned()
 }
-
-// A foreignHost is a connection of a network other than the kernel's.
-type foreignHost struct {
-	hostState
-	end *netstack.Socket
-}
-
-func (h foreignHost) Reset() { h.end.Reset() }
-
-// unknownState is the state of a connection that does not show its own.
-type unknownState struct{}
-
-func (unknownState) Unacknowledged() int                          { return 0 }
-func (unknownState) Health() (retransmits, ended bool)            { return false, false }
-func (unknownState) SegmentsReceived() uint64                     { return 0 }
-func (unknownState) Silence() time.Duration                       { return 0 }
-func (unknownState) SendKeepalive()                               {}
-func (unknownState) Watch(func())                                 {}
-func (unknownState) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }
 
 // HasDelivered reports whether any of the server's bytes have reached the peer.
 func (r *Request) HasDelivered() bool {

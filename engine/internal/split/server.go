@@ -34,7 +34,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 		p.portQueues = make(map[stream.Key][]*conn)
 	}
 	p.portQueues[key] = append(p.portQueues[key], c)
-	if p.isDraining() || !x.start(func() { x.serveStream(c, client, key.Local) }) {
+	if p.isDraining() || !x.hosts.Go(func() { x.serveStream(c, client, key.Local) }) {
 		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then reach a running gateway.
 		c.close(now)
 	}
@@ -42,14 +42,23 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 
 // serveStream relays a stream that the peer has opened, or fails it.
 func (x *Proxy) serveStream(c *conn, client, server netip.AddrPort) {
-	if x.cfg.Intercept != nil {
-		if serve := x.cfg.Intercept(client, server); serve != nil {
-			x.intercept(&Request{conn: c, client: client, server: server}, serve)
-			return
-		}
+	if i := x.cfg.Interceptor; i != nil && i.TakesStream(client, server) {
+		x.intercept(&Request{conn: c, client: client, server: server})
+		return
 	}
 	c.endQuestions()
 	x.connect(c, client, server)
+}
+
+// connectHost connects a stream from its client's address, or else from the host's own.
+func (x *Proxy) connectHost(c *conn, client, server netip.AddrPort) {
+	// Servers have seen the address of a slim gateway that has a redirect port, and may have no route to the clients.
+	keepsOwnAddress := !x.hosts.HasStack() && x.hosts.HasRedirectPort() && x.mayDialFromHost(server)
+	if keepsOwnAddress || !x.hosts.TakesPackets() {
+		x.connectSocket(c, client, server)
+	} else {
+		x.connectServer(c, client, server)
+	}
 }
 
 func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
@@ -127,7 +136,7 @@ func (x *Proxy) claimPorts(key stream.Key, c *conn) bool {
 
 // dialInSlot waits for the connection's slot and calls dial, whose context also ends if c is aborted.
 func (c *conn) dialInSlot(dial func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(c.peer.proxy.ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(c.peer.proxy.hosts.Context(), dialTimeout)
 	defer cancel()
 	c.cancelOnAbort(cancel)
 	c.peer.mu.Lock()

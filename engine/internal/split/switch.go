@@ -20,7 +20,7 @@ type peerSwitch struct {
 func (p *Peer) Request(on bool, heartbeat time.Duration) (err error) {
 	p.on.siteHeartbeat.Store(int64(heartbeat))
 	if on {
-		err = p.proxy.ensureStarted()
+		err = p.proxy.hosts.Start()
 	}
 	p.on.requested.Store(on && err == nil)
 	return err

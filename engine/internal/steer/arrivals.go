@@ -83,7 +83,7 @@ func (s *server) noteNewcomer(client netip.Addr) {
 // checkArrivals stops steering a subnet whose packets do not reach the gateway. It returns when it must be called
 // again. The caller holds the site's lock.
 func (s *Site) checkArrivals(now time.Duration, v *server) (deadline time.Duration) {
-	if s.cfg.LastForwarded == nil {
+	if s.cfg.Forwards == nil {
 		return never
 	}
 	s.updateWatches(now, v)
@@ -188,13 +188,13 @@ func (s *Site) credit(v *server, client netip.Addr) {
 func (s *Site) endWatch(v *server, w *watch) {
 	if w.state != watchPassed {
 		w.state = watchPassed
-		s.cfg.Unwatch(w.prefix, v.address)
+		s.cfg.Forwards.Unwatch(w.prefix, v.address)
 	}
 }
 
 // poll asks the kernel about a watch, and reports whether its packets are lost.
 func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
-	forwarded, err := s.cfg.LastForwarded(w.prefix, v.address)
+	forwarded, err := s.cfg.Forwards.LastForwarded(w.prefix, v.address)
 	v.mu.Lock()
 	hasArrived, resetAt := w.hasArrived, w.resetAt
 	w.hasArrived = false
@@ -246,10 +246,10 @@ func (s *Site) askWitnesses(v *server, w *watch) {
 
 // isMasqueraded reports whether a connection from a prefix has come through with the gateway's tunnel address.
 func (s *Site) isMasqueraded(v *server, from netip.Prefix) (found bool) {
-	if s.cfg.Connections == nil {
+	if s.cfg.Conns == nil {
 		return false
 	}
-	s.cfg.Connections(func(c hostconns.Conn) {
+	s.cfg.Conns.List(func(c hostconns.Conn) {
 		translated := netip.PrefixFrom(c.Translated.Addr(), c.Translated.Addr().BitLen())
 		found = found || c.Server == v.address && from.Contains(c.Client.Addr()) && slices.Contains(v.applied.Sources, translated)
 	})

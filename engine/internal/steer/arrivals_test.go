@@ -25,13 +25,13 @@ func (s *testSite) watchPackets(isFirewallUnread bool, err error) *testKernel {
 	k := &testKernel{forwarded: map[netip.Prefix]int64{}, err: err}
 	s.Site.mu.Lock()
 	s.cfg.IsOwn = func(a netip.Addr) bool { return a.String() == "10.99.0.2" }
-	s.cfg.LastForwarded, s.cfg.Unwatch, s.cfg.IsFirewallUnread = k.lastForwarded, k.unwatch, func() bool { return isFirewallUnread }
+	s.cfg.Forwards, s.cfg.IsFirewallUnread = k, func() bool { return isFirewallUnread }
 	s.Site.mu.Unlock()
 	s.Configure(newSurvey(broker))
 	return k
 }
 
-func (k *testKernel) lastForwarded(from netip.Prefix, _ netip.AddrPort) (int64, error) {
+func (k *testKernel) LastForwarded(from netip.Prefix, _ netip.AddrPort) (int64, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last := k.forwarded[from]
@@ -39,7 +39,7 @@ func (k *testKernel) lastForwarded(from netip.Prefix, _ netip.AddrPort) (int64, 
 	return last, k.err
 }
 
-func (k *testKernel) unwatch(from netip.Prefix, _ netip.AddrPort) {
+func (k *testKernel) Unwatch(from netip.Prefix, _ netip.AddrPort) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.forwarded, from)

@@ -69,7 +69,7 @@ func (s *Site) followPhase(now time.Duration, v *server) (deadline time.Duration
 		s.steer(v, false)
 		s.untrackAttempts(v)
 		v.enter(phaseDirect, nil)
-		s.cfg.OnDirect(v.address)
+		s.cfg.Hub.Forget(v.address)
 		return never
 	}
 	return v.due
@@ -133,8 +133,8 @@ func (s *Site) resetMatching(v *server, matches func(client netip.Addr, f flow) 
 // tracked them without NAT, so they would leave with a private source. A reset does not end that if the host drops it.
 func (s *Site) untrackAttempts(v *server) {
 	for _, c := range v.attempts {
-		if s.cfg.Untrack != nil && !contains(v.applied.Sources, c.Local.Addr()) {
-			_ = s.cfg.Untrack(hostconns.Conn{Client: c.Local, Server: c.Remote}) // The host may not track the connection.
+		if s.cfg.Conns != nil && !contains(v.applied.Sources, c.Local.Addr()) {
+			_ = s.cfg.Conns.Untrack(hostconns.Conn{Client: c.Local, Server: c.Remote}) // The host may not track the connection.
 		}
 	}
 	v.attempts = nil
@@ -151,7 +151,7 @@ func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Co
 			continue
 		}
 		hasOwn = hasOwn || !selected
-		if c.Translated.IsValid() && s.cfg.Untranslate(c) == nil {
+		if c.Translated.IsValid() && s.cfg.Conns.Untranslate(c) == nil {
 			c.Translated = netip.AddrPort{}
 		}
 		v.stale, v.rounds = append(v.stale, c), promptRounds
@@ -164,11 +164,11 @@ func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Co
 // connectionsTo returns up to maxFlows open connections to a server, each once. It leaves out those that a NAT rule
 // has redirected elsewhere.
 func (s *Site) connectionsTo(server netip.AddrPort) (conns []hostconns.Conn) {
-	if s.cfg.Connections == nil {
+	if s.cfg.Conns == nil {
 		return nil
 	}
 	seen := map[netip.AddrPort]bool{}
-	s.cfg.Connections(func(c hostconns.Conn) {
+	s.cfg.Conns.List(func(c hostconns.Conn) {
 		if c.Server != server || c.Closed || seen[c.Client] || len(seen) == maxFlows {
 			return
 		}

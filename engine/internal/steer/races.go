@@ -12,40 +12,94 @@ import (
 
 // This file hands the connections to package pathrace, where the gateway can end them.
 
+// A Terminator ends the clients' connections in the gateway, and passes their requests to [Site.Serve].
+type Terminator interface {
+	pathrace.Splicer
+	// Start must have succeeded before another method is called.
+	Start() error
+	// CanAccept reports whether it can end the connections to a server at present, and HasRoom whether it has the memory
+	// for a further one.
+	CanAccept(server netip.Addr) bool
+	HasRoom() bool
+	// IsGateway reports whether a client is the gateway itself, which tests the tunnel.
+	IsGateway(client netip.AddrPort) bool
+}
+
+// A Tunnel opens the legs through the hub in use.
+type Tunnel interface {
+	pathrace.Tunnel
+	// Prompt makes a client's leg send the hub an ACK, if that leg uses packet mode.
+	Prompt(client, server netip.AddrPort)
+}
+
+// Streams is the gateway's split mode.
+type Streams interface {
+	// IsFull reports whether there is no memory for a further stream.
+	IsFull() bool
+	// TerminatesTLS reports whether a [[tls]] table of the site serves the clients of a server.
+	TerminatesTLS(server netip.AddrPort) bool
+}
+
+// Paths has the stages that a connection passes if the site chooses its path.
+type Paths struct {
+	Terminator Terminator
+	Tunnel     Tunnel
+	Direct     pathrace.Dialer
+	Streams    Streams
+}
+
 // newRaces returns the races of a new server, or nil if its selector must choose one path for all connections.
 func (s *Site) newRaces(v *server) *pathrace.Server {
-	if s.cfg.Paths == nil {
+	paths, log := s.cfg.Paths, s.cfg.Log.With("server", v.address)
+	if paths == nil || paths.Streams.TerminatesTLS(v.address) {
 		return nil
 	}
-	cfg, ok := s.cfg.Paths(v.address)
-	if !ok {
+	if err := paths.Terminator.Start(); err != nil {
+		log.Warn("cannot end the connections to an adopted server, so all of them take the same path", "err", err)
 		return nil
 	}
-	cfg.Clock, cfg.Log, cfg.OnAccept, cfg.OnChange = s.now, s.cfg.Log.With("server", v.address), v.answer, s.Wake
-	cfg.Link = func() pathrace.Link { return s.link().Link }
-	dialDirect := cfg.DialDirect
-	cfg.DialDirect = func(ctx context.Context) (netstack.Stream, error) {
-		stream, err := dialDirect(ctx)
-		if system.LacksDescriptors(err) {
-			v.starvedAt.Store(int64(s.now()))
-			s.Wake()
-		}
-		return stream, err
+	o := raceObserver{s, v}
+	return pathrace.New(pathrace.Config{Address: v.address, Clock: s.now, Log: log, Tunnel: paths.Tunnel, Direct: o, Splicer: paths.Terminator, Stepper: o})
+}
+
+// A raceObserver records what the races of one server show about the host.
+type raceObserver struct {
+	site   *Site
+	server *server
+}
+
+// Link implements [pathrace.Stepper].
+func (o raceObserver) Link() pathrace.Link { return o.site.link().Link }
+
+// OnAccept implements [pathrace.Stepper].
+func (o raceObserver) OnAccept(client netip.AddrPort) { o.server.answer(client) }
+
+// Wake implements [pathrace.Stepper].
+func (o raceObserver) Wake() { o.site.Wake() }
+
+// Dial implements [pathrace.Dialer], and notices when the gateway has no file descriptors left.
+func (o raceObserver) Dial(ctx context.Context, server netip.AddrPort) (netstack.Stream, error) {
+	stream, err := o.site.cfg.Paths.Direct.Dial(ctx, server)
+	if system.LacksDescriptors(err) {
+		o.server.starvedAt.Store(int64(o.site.now()))
+		o.site.Wake()
 	}
-	return pathrace.New(cfg)
+	return stream, err
 }
 
 // terminates reports whether the gateway can end a server's new connections at present.
-func (s *Site) terminates(v *server) bool { return v.races != nil && s.cfg.CanAccept(v.address.Addr()) }
+func (s *Site) terminates(v *server) bool {
+	return v.races != nil && s.cfg.Paths.Terminator.CanAccept(v.address.Addr())
+}
 
 // handlingOf decides on a client's new connection.
 func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
-	switch {
+	switch paths := s.cfg.Paths; {
 	case !s.terminates(v):
 		return handleAsPackets
-	case s.cfg.IsProbe(client):
+	case paths.Terminator.IsGateway(client):
 		return handleProbe
-	case !s.cfg.HasRoom():
+	case paths.Streams.IsFull(), !paths.Terminator.HasRoom():
 		return handleCrowded
 	}
 	return handleTerminated
@@ -80,7 +134,7 @@ func (s *Site) promptLegs() {
 	for _, v := range *s.servers.Load() {
 		flows, _ := v.connections(func(_ netip.Addr, f flow) bool { return f.terminated && f.established })
 		for _, c := range flows {
-			s.cfg.PromptLeg(c.Local, c.Remote)
+			s.cfg.Paths.Tunnel.Prompt(c.Local, c.Remote)
 		}
 	}
 }

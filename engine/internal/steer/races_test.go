@@ -11,33 +11,53 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/pathrace"
 	"sheaf/netstack"
 )
 
 // enablePaths lets the gateway end connections. The tunnel never carries one, and the direct path answers at once.
 func (s *testSite) enablePaths() {
-	s.cfg.CanAccept = func(netip.Addr) bool { return !s.isBlocked.Load() }
-	s.cfg.HasRoom = func() bool { return !s.isFull.Load() }
-	s.cfg.IsProbe = func(client netip.AddrPort) bool { return client.Port() == 12000 }
-	s.cfg.Paths = func(netip.AddrPort) (pathrace.Config, bool) {
-		return pathrace.Config{
-			DialTunnel: func(context.Context, netip.AddrPort, bool) (pathrace.TunnelLeg, error) {
-				return nil, netstack.ErrNoAnswer
-			},
-			DialDirect: func(context.Context) (netstack.Stream, error) {
-				if s.isStarved.Load() {
-					return nil, syscall.EMFILE
-				}
-				return new(greeter), nil
-			},
-			Splice: func(a, b netstack.Stream) { b.Close() }, SearchHub: func() {},
-		}, true
-	}
+	s.cfg.Paths = &Paths{Terminator: testTerminator{s}, Tunnel: deadTunnel{s}, Direct: directPath{s}, Streams: idleStreams{}}
 	s.Configure(newSurvey(broker))
 	s.want(sec, "rules:2 rules:2")
 }
+
+type testTerminator struct{ site *testSite }
+
+func (testTerminator) Start() error                         { return nil }
+func (t testTerminator) CanAccept(netip.Addr) bool          { return !t.site.isBlocked.Load() }
+func (t testTerminator) HasRoom() bool                      { return !t.site.isFull.Load() }
+func (testTerminator) IsGateway(client netip.AddrPort) bool { return client.Port() == 12000 }
+func (testTerminator) Splice(_, b netstack.Stream)          { b.Close() }
+
+type deadTunnel struct{ site *testSite }
+
+func (deadTunnel) Dial(context.Context, netip.AddrPort, netip.AddrPort, bool) (pathrace.TunnelLeg, error) {
+	return nil, netstack.ErrNoAnswer
+}
+
+func (deadTunnel) SearchHub()                               {}
+func (deadTunnel) DiscardUnsent(netip.Addr, netip.AddrPort) {}
+
+func (t deadTunnel) Prompt(client, _ netip.AddrPort) {
+	if t.site.notesPrompts {
+		t.site.note("prompt:%v", client)
+	}
+}
+
+type directPath struct{ site *testSite }
+
+func (d directPath) Dial(context.Context, netip.AddrPort) (netstack.Stream, error) {
+	if d.site.isStarved.Load() {
+		return nil, syscall.EMFILE
+	}
+	return new(greeter), nil
+}
+
+type idleStreams struct{}
+
+func (idleStreams) IsFull() bool                      { return false }
+func (idleStreams) TerminatesTLS(netip.AddrPort) bool { return false }
 
 // A greeter is a connection that yields one byte, and then ends.
 type greeter struct{ hasGreeted bool }
@@ -264,10 +284,7 @@ func TestWaitingDeviceGetsTheDirectPathsNAT(t *testing.T) {
 		},
 	} {
 		runSite(t, nil, func(s *testSite) {
-			s.cfg.Untrack = func(c hostconns.Conn) error {
-				s.note("untrack:%v", c.Client)
-				return nil
-			}
+			s.notesUntrack = true
 			s.enablePaths()
 			event(s)
 			s.want(witnessTime+sec, want)
@@ -277,7 +294,7 @@ func TestWaitingDeviceGetsTheDirectPathsNAT(t *testing.T) {
 
 func TestIdleLegsArePromptedWhenTheHubReturns(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
-		s.cfg.PromptLeg = func(client, _ netip.AddrPort) { s.note("prompt:%v", client) }
+		s.notesPrompts = true
 		s.enablePaths()
 		s.send(device, syn, 100, 0, ToStack)
 		s.send(device, ack, 101, 501, ToStack)

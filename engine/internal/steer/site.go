@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -12,10 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/monitor"
-	"sheaf/engine/internal/pathrace"
 	"sheaf/tunnel"
 )
 
@@ -30,69 +27,6 @@ const (
 	countInterval = 15 * time.Second
 )
 
-// A Link describes the tunnel to the hub in use.
-type Link struct {
-	pathrace.Link
-	// Remote is the hub's outer address, or zero without a connection.
-	Remote netip.AddrPort
-	// Since is when the connection to the hub last changed its state.
-	Since time.Time
-	// Attempts has the recent results of the clients' attempts to connect.
-	Attempts []monitor.Attempt
-}
-
-// Config connects a Site to its gateway.
-type Config struct {
-	Clock func() time.Duration
-	Log   *slog.Logger
-	IsOwn func(netip.Addr) bool
-
-	// Steer makes the host send the gateway the connections from the sources to a server, or ends that if there are
-	// no sources. With allOwn it also sends the host's own packets, whatever their source.
-	Steer func(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
-	// Connections lists the connections that the host knows, and Untranslate ends the NAT of one. Both may be nil.
-	Connections func(yield func(hostconns.Conn))
-	Untranslate func(hostconns.Conn) error
-	// Untrack makes the host forget a connection. It may be nil.
-	Untrack func(hostconns.Conn) error
-	// LastForwarded and Unwatch are those of package hostconns, and IsFirewallUnread reports whether the gateway
-	// cannot read the host's firewall. If LastForwarded is nil, none of them is called.
-	LastForwarded    func(from netip.Prefix, server netip.AddrPort) (int64, error)
-	Unwatch          func(from netip.Prefix, server netip.AddrPort)
-	IsFirewallUnread func() bool
-	// Probe blocks while the gateway is stuck, and ToHost is like ToClient but works even then. They may be nil only
-	// together with LastForwarded.
-	Probe  func()
-	ToHost func(packet []byte)
-	// Orphaned lists the servers that an earlier run was steering when it was killed.
-	Orphaned []netip.AddrPort
-
-	Link func() Link
-	// Ping returns once the hub in use has answered, or has failed to.
-	Ping func(context.Context) error
-	// ToClient delivers a packet to the host, and borrows it.
-	ToClient func(packet []byte)
-	// Reset resets a connection at both its ends. It passes the client's reset to [Site.Route].
-	Reset func(conntrack.Conn)
-
-	// Paths returns the ways to a server, or false if the gateway cannot end its connections. The site sets the fields
-	// Clock, Log, Link, OnAccept and OnChange. Paths may be nil.
-	Paths func(server netip.AddrPort) (pathrace.Config, bool)
-	// CanAccept reports whether the gateway can end the connections to a server at present, HasRoom whether it has
-	// the memory for a further one, and IsProbe whether a client is the gateway itself, which tests the tunnel. They
-	// are called only for a server that has paths.
-	CanAccept func(server netip.Addr) bool
-	HasRoom   func() bool
-	IsProbe   func(client netip.AddrPort) bool
-	// PromptLeg makes a client's tunnel leg send the hub an ACK, if that leg uses packet mode.
-	PromptLeg func(client, server netip.AddrPort)
-
-	// OnProblem is called when the result of [Site.Problem] or [Site.Direct] has changed. It must not block.
-	OnProblem func()
-	// OnDirect is called once the last connection to a server has left the tunnel.
-	OnDirect func(server netip.AddrPort)
-}
-
 // A Site steers the connections to a site's adopted servers. Its methods are safe for concurrent use, and those of
 // the packet path take no lock unless a packet belongs to such a server.
 type Site struct {
@@ -105,7 +39,7 @@ type Site struct {
 	answered atomic.Int64
 	pinging  atomic.Bool
 	health   atomicHealth
-	// rulesMu serialises the calls of Config.Steer by the steps and the watchdog.
+	// rulesMu serialises the calls of [Rules.Steer] by the steps and the watchdog.
 	rulesMu sync.Mutex
 
 	// mu serialises the steps. It is taken before the lock of the outbound path, which is taken before a server's.
@@ -335,7 +269,7 @@ func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.D
 
 // link returns the state of the tunnel. The answer to a ping shows that the hub is alive, although it is no frame.
 func (s *Site) link() Link {
-	link := s.cfg.Link()
+	link := s.cfg.Hub.Link()
 	link.Heard = max(link.Heard, time.Duration(s.answered.Load()))
 	return link
 }
@@ -343,7 +277,7 @@ func (s *Site) link() Link {
 func (s *Site) ping(ctx context.Context) {
 	defer s.Wake()
 	defer s.pinging.Store(false)
-	if s.cfg.Ping(ctx) == nil {
+	if s.cfg.Hub.Ping(ctx) == nil {
 		s.answered.Store(int64(s.now()))
 	}
 }

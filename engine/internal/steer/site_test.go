@@ -42,6 +42,8 @@ type testSite struct {
 	isBlocked      atomic.Bool
 	isFull         atomic.Bool
 	isStarved      atomic.Bool
+	// notesUntrack and notesPrompts add those calls to the log.
+	notesUntrack, notesPrompts bool
 	// stall is open while the gateway is stuck.
 	stall chan struct{}
 }
@@ -52,25 +54,10 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 		s.Site = New(Config{
 			Clock: func() time.Duration { return time.Since(start) }, Log: slog.New(slog.DiscardHandler), Orphaned: orphaned,
 			IsOwn: func(a netip.Addr) bool { return a.String() == "198.51.100.2" },
-			Steer: func(_ netip.AddrPort, sources []netip.Prefix, allOwn bool) error {
-				s.note("rules:%d%s", len(sources), map[bool]string{true: "+own"}[allOwn])
-				s.mu.Lock()
-				defer s.mu.Unlock()
-				return s.steerErr
-			},
-			Connections: func(yield func(hostconns.Conn)) {
-				s.mu.Lock()
-				conns := s.conns
-				s.mu.Unlock()
-				for _, c := range conns {
-					yield(c)
-				}
-			},
-			Untranslate: func(hostconns.Conn) error { return map[bool]error{true: errors.ErrUnsupported}[s.lacksCtnetlink] },
-			Link:        s.currentLink, Ping: func(context.Context) error { return nil },
+			Hub:   testHub{s}, Rules: testHost{s}, Conns: testHost{s},
 			ToClient: s.notePacket, Reset: s.noteReset,
 			Probe: s.probe, ToHost: s.notePacket,
-			OnProblem: func() {}, OnDirect: func(netip.AddrPort) {},
+			OnProblem: func() {},
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -88,6 +75,43 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 		time.Sleep(time.Millisecond)
 		test(s)
 	})
+}
+
+// A testHub answers every ping.
+type testHub struct{ site *testSite }
+
+func (h testHub) Link() Link               { return h.site.currentLink() }
+func (testHub) Ping(context.Context) error { return nil }
+func (testHub) Forget(netip.AddrPort)      {}
+
+// A testHost has the rules and the connections of a testSite.
+type testHost struct{ site *testSite }
+
+func (h testHost) Steer(_ netip.AddrPort, sources []netip.Prefix, allOwn bool) error {
+	h.site.note("rules:%d%s", len(sources), map[bool]string{true: "+own"}[allOwn])
+	h.site.mu.Lock()
+	defer h.site.mu.Unlock()
+	return h.site.steerErr
+}
+
+func (h testHost) List(yield func(hostconns.Conn)) {
+	h.site.mu.Lock()
+	conns := h.site.conns
+	h.site.mu.Unlock()
+	for _, c := range conns {
+		yield(c)
+	}
+}
+
+func (h testHost) Untranslate(hostconns.Conn) error {
+	return map[bool]error{true: errors.ErrUnsupported}[h.site.lacksCtnetlink]
+}
+
+func (h testHost) Untrack(c hostconns.Conn) error {
+	if h.site.notesUntrack {
+		h.site.note("untrack:%v", c.Client)
+	}
+	return nil
 }
 
 func tracked(client netip.AddrPort, translated string) hostconns.Conn {

@@ -116,7 +116,7 @@ func (s *Site) setRules(server netip.AddrPort, sources []netip.Prefix, allOwn bo
 	if s.whyStuck() != nil {
 		sources, allOwn = nil, false
 	}
-	return s.cfg.Steer(server, sources, allOwn)
+	return s.cfg.Rules.Steer(server, sources, allOwn)
 }
 
 // whyStuck returns why no subnet is steered at present, or nil.

@@ -1,4 +1,4 @@
-package split
+package hosttcp
 
 import (
 	"io"
@@ -24,7 +24,7 @@ func TestSocketShowsACloseBehindUnreadBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer accepted.Close()
-	s := &socketStream{socket: newSocket(accepted.(*net.TCPConn))}
+	s := &socketStream{socket: NewSocket(accepted.(*net.TCPConn))}
 	if _, err := io.WriteString(host, "upload"); err != nil {
 		t.Fatal(err)
 	}

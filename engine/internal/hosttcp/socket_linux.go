@@ -1,4 +1,4 @@
-package split
+package hosttcp
 
 import (
 	"encoding/binary"
@@ -35,8 +35,8 @@ func originalDestination(c *net.TCPConn, is4 bool) (server netip.AddrPort, err e
 	return server, errors.Join(closed, err)
 }
 
-// Unacknowledged implements hostConn.
-func (s *socket) Unacknowledged() (bytes int) {
+// Unacknowledged implements [State].
+func (s *Socket) Unacknowledged() (bytes int) {
 	if raw, err := s.SyscallConn(); err == nil {
 		// Both calls fail only if the socket is closed, and then nothing is left to wait for.
 		_ = raw.Control(func(fd uintptr) { bytes, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) })
@@ -44,8 +44,8 @@ func (s *socket) Unacknowledged() (bytes int) {
 	return bytes
 }
 
-// Health implements hostConn.
-func (s *socket) Health() (retransmits, ended bool) {
+// Health implements [State].
+func (s *Socket) Health() (retransmits, ended bool) {
 	info := s.info()
 	if info == nil { // The socket is closed.
 		return false, true
@@ -54,7 +54,7 @@ func (s *socket) Health() (retransmits, ended bool) {
 }
 
 // hasPeerEnded reports whether the host has sent a FIN or a reset, or the socket is closed.
-func (s *socket) hasPeerEnded() bool {
+func (s *Socket) hasPeerEnded() bool {
 	info := s.info()
 	if info == nil {
 		return true
@@ -62,8 +62,8 @@ func (s *socket) hasPeerEnded() bool {
 	return info.State != unix.BPF_TCP_ESTABLISHED && info.State != unix.BPF_TCP_FIN_WAIT1 && info.State != unix.BPF_TCP_FIN_WAIT2
 }
 
-// SegmentsReceived implements hostConn.
-func (s *socket) SegmentsReceived() uint64 {
+// SegmentsReceived implements [State].
+func (s *Socket) SegmentsReceived() uint64 {
 	info := s.info()
 	if info == nil {
 		return 0
@@ -71,8 +71,8 @@ func (s *socket) SegmentsReceived() uint64 {
 	return uint64(info.Segs_in)
 }
 
-// Silence implements hostConn. The kernel's keepalive measures the same time.
-func (s *socket) Silence() time.Duration {
+// Silence implements [State]. The kernel's keepalive measures the same time.
+func (s *Socket) Silence() time.Duration {
 	info := s.info()
 	if info == nil {
 		return 0
@@ -81,7 +81,7 @@ func (s *socket) Silence() time.Duration {
 }
 
 // info returns the kernel's state of the connection, or nil if the socket is closed.
-func (s *socket) info() (info *unix.TCPInfo) {
+func (s *Socket) info() (info *unix.TCPInfo) {
 	if raw, err := s.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { info, _ = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
 	}

@@ -1,4 +1,4 @@
-package engine
+package hosttcp
 
 import (
 	"fmt"
@@ -18,9 +18,9 @@ func TestReflectorServesEachIPVersionInUse(t *testing.T) {
 		{"fd99::2/128", "fd01::/64", "fd02::/64", own6},
 		{"fd99::2/128", "10.1.0.0/24", "fd02::/64", "{169.254.20.2 169.254.20.1} " + own6},
 	} {
-		cfg := &Config{
+		cfg := &config.Config{
 			AdoptedFrom: []netip.Prefix{netip.MustParsePrefix(test.adoptedFrom)},
-			Peers:       []config.Peer{{Allowed: Prefixes{{Prefix: netip.MustParsePrefix(test.allowed)}}}},
+			Peers:       []config.Peer{{Allowed: config.Prefixes{{Prefix: netip.MustParsePrefix(test.allowed)}}}},
 		}
 		got := reflectorEndpoints(neighbours, []netip.Prefix{netip.MustParsePrefix(test.address)}, tunnelledSubnets(cfg))
 		if fmt.Sprint(got) != "["+test.want+"]" {

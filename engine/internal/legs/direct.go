@@ -1,0 +1,39 @@
+package legs
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/hosttcp"
+	"sheaf/netstack"
+)
+
+// directKeepalive replaces a device's own TCP keepalives, which end in the gateway. It keeps a NAT's mapping open, and
+// outlasts a gap of a quarter of an hour.
+var directKeepalive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: time.Minute, Count: 15}
+
+// A DirectPort is a port whose host lets the gateway itself connect to a steered server.
+type DirectPort interface {
+	DialDirect(ctx context.Context, server netip.AddrPort) (net.Conn, error)
+}
+
+// Direct opens the legs on the direct path, from the address of the site's host.
+type Direct struct {
+	Port DirectPort
+	// Hosts accounts for the memory of the sockets.
+	Hosts *hosttcp.Terminator
+}
+
+// Dial implements [pathrace.Dialer].
+func (d Direct) Dial(ctx context.Context, server netip.AddrPort) (netstack.Stream, error) {
+	c, err := d.Port.DialDirect(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	if tcp, ok := c.(*net.TCPConn); ok {
+		_ = tcp.SetKeepAliveConfig(directKeepalive) // It fails only if the connection has ended.
+	}
+	return d.Hosts.Sockets().Stream(netstack.NewSocket(c)), nil
+}

@@ -1,0 +1,64 @@
+package legs
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+
+	"sheaf/engine/internal/packetleg"
+	"sheaf/engine/internal/pathrace"
+	"sheaf/engine/internal/split"
+	"sheaf/engine/internal/tlsterm"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// A Tunnel opens the legs through the hub in use. It is safe for concurrent use.
+type Tunnel struct {
+	Hubs *Hubs
+	// Keyless has the servers whose TLS the hub can sign for.
+	Keyless *tlsterm.KeylessServers
+	// Packets opens the legs in packet mode.
+	Packets *packetleg.Dialer
+}
+
+// Dial connects a client to a server through the hub in use, in split mode if that carries the connection.
+func (t Tunnel) Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (pathrace.TunnelLeg, error) {
+	hub := t.Hubs.InUse()
+	if hub == nil || hub.Lanes[tunnel.ClassMessages].WakeIfDown() {
+		return nil, netstack.ErrNoAnswer
+	}
+	leg, err := hub.Split.Dial(ctx, client, server, isOptimistic)
+	if signed := t.Keyless.Find(server); signed != nil && err == nil && leg.CanAsk() {
+		return signed.NewConn(leg, client), nil
+	}
+	if !errors.Is(err, split.ErrPacketMode) {
+		return leg, err
+	}
+	stream, err := t.Packets.Dial(ctx, client, server)
+	if err != nil {
+		return nil, err
+	}
+	return stream.(pathrace.TunnelLeg), nil
+}
+
+// SearchHub implements [pathrace.Tunnel].
+func (t Tunnel) SearchHub() {
+	if hub := t.Hubs.InUse(); hub != nil {
+		hub.Tunnel.Search()
+	}
+}
+
+// DiscardUnsent drops what a client's reset connections to a server have waiting for any hub: in their streams, in the
+// queue and in the frames of the epoch. The other connections send their part of the last two again.
+func (t Tunnel) DiscardUnsent(client netip.Addr, server netip.AddrPort) {
+	for _, hub := range t.Hubs.all() {
+		messages := hub.Lanes[tunnel.ClassMessages]
+		hub.Split.DiscardReset(client, server)
+		messages.Queue.Clear()
+		messages.Renew()
+	}
+}
+
+// Prompt implements [steer.Tunnel].
+func (t Tunnel) Prompt(client, server netip.AddrPort) { t.Packets.Prompt(client, server) }

@@ -1,0 +1,29 @@
+package pathrace
+
+import (
+	"context"
+	"net/netip"
+
+	"sheaf/netstack"
+)
+
+// A gateway is a world as its server's [Tunnel], [Splicer] and [Stepper].
+type gateway struct{ w *world }
+
+func (g gateway) Dial(ctx context.Context, client, _ netip.AddrPort, isOptimistic bool) (TunnelLeg, error) {
+	return g.w.openTunnel(ctx, client, isOptimistic)
+}
+
+func (g gateway) SearchHub()                               {}
+func (g gateway) DiscardUnsent(netip.Addr, netip.AddrPort) { g.w.note("discard") }
+func (g gateway) Splice(a, b netstack.Stream)              { splice(a, b) }
+func (g gateway) Link() Link                               { return g.w.currentLink() }
+func (g gateway) OnAccept(netip.AddrPort)                  {}
+func (g gateway) Wake()                                    { g.w.wake() }
+
+// A directPath is a world as its server's [Dialer].
+type directPath struct{ w *world }
+
+func (d directPath) Dial(ctx context.Context, _ netip.AddrPort) (netstack.Stream, error) {
+	return d.w.open(ctx, "D", &d.w.direct)
+}
