@@ -18,8 +18,8 @@ const (
 	agreementPoll    = 20 * time.Millisecond
 )
 
-// reconnect begins to reset the connections that were open before split mode, and those that are on the direct path
-// to an adopted server. It acts on the named peer or on all.
+// reconnect begins to reset the connections that were open before split mode, and those that take a costlier way
+// to an adopted server than they might. It acts on the named peer or on all.
 func (g *Gateway) reconnect(ctx context.Context, name string) (r status.Reconnection, err error) {
 	selected := g.peers.Active()
 	if name != "" {
@@ -32,6 +32,7 @@ func (g *Gateway) reconnect(ctx context.Context, name string) (r status.Reconnec
 	awaitAgreement(ctx, selected)
 	marked := map[*peers.Peer]int{}
 	for _, p := range selected {
+		r.Detours += p.Adopted.Reconnect()
 		if n := p.MarkPacketMode(); n > 0 {
 			marked[p] = n
 		}

@@ -7,6 +7,7 @@ function showLink(p, now) {
   $("link").dataset.state = p.up ? "up" : standby ? "standby" : "down";
   document.title = "sheaf: " + state;
   showSplit(p.split);
+  showWays(p.ways);
   showSettings(p.settings);
   $("address-row").hidden = !p.addresses;
   put({
@@ -36,6 +37,18 @@ function showSplit(split) {
     "split-note": split.why ?? remaining ?? (split.pings_sent > split.pings_answered ?
       `pings sent in the clients' place: ${number(split.pings_sent)}` : `pings answered locally: ${number(split.pings_answered)}`),
   });
+}
+
+const wayPhrases = {
+  plain: "in the tunnel without TLS", site: "decrypted at the site", hub: "decrypted at the hub",
+  encrypted: "encrypted through the tunnel", direct: "on the direct path",
+};
+
+function showWays(ways) {
+  $("ways-row").hidden = !ways;
+  if (!ways) return;
+  const line = w => `${number(w.devices)} ${wayPhrases[w.way] ?? w.way}${w.why ? ", because " + w.why : ""}.${w.cure ? ` To save more: ${w.cure}.` : ""}`;
+  put({ ways: number(ways.reduce((sum, w) => sum + w.devices, 0)), "ways-note": ways.map(line).join("\n") });
 }
 
 // settingsNotes explains the states of the settings that a hub has for a site.

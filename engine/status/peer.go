@@ -86,6 +86,8 @@ type Peer struct {
 	Settings *Settings `json:"settings,omitempty"`
 	// Paths is nil unless the peer is a connected site that has adopted servers and runs release 0.6.0 or later.
 	Paths *Paths `json:"paths,omitempty"`
+	// Ways counts the devices of a connected site on each way to its adopted servers.
+	Ways []WayCount `json:"ways,omitempty"`
 	// Verdicts answers each [Question] while the peer is up.
 	Verdicts []Verdict `json:"verdicts,omitempty"`
 	// Servers lists the servers at either end for which a [Trial] would update the verdicts.

@@ -26,6 +26,8 @@ type Reconnection struct {
 	Connections int `json:"connections"`
 	// Duration is about how long that takes.
 	Duration time.Duration `json:"duration_ns"`
+	// Detours counts the connections that a hub resets so that their TLS ends nearer to the device.
+	Detours int `json:"detours,omitempty"`
 	// Direct is nil unless the gateway, or one of the selected sites, has adopted servers.
 	Direct *DirectReturn `json:"direct,omitempty"`
 }

@@ -23,6 +23,15 @@ type Steering struct {
 	// Direct counts the devices that are on the direct path, and DirectWhy is the latest reason.
 	Direct    int    `json:"direct,omitempty"`
 	DirectWhy string `json:"direct_why,omitempty"`
+	// LockedOut lists the devices that have lately failed on both paths.
+	LockedOut []LockedOutDevice `json:"locked_out,omitempty"`
+}
+
+// LockedOutDevice is a device for which no way to an adopted server works.
+type LockedOutDevice struct {
+	Address netip.Addr `json:"address"`
+	// IsInHandshake is set if its TLS handshakes fail, and not its logins.
+	IsInHandshake bool `json:"in_handshake,omitempty"`
 }
 
 // Paths is what a site has told its hub about the paths to the adopted servers. A site that keeps changing reports

@@ -30,8 +30,9 @@ type PeerSummary struct {
 	PreviousKey bool `json:"previous_key,omitempty"`
 	// Settings is nil unless this gateway has settings for the peer.
 	Settings *Settings `json:"settings,omitempty"`
-	// Paths is as in [Peer].
-	Paths *Paths `json:"paths,omitempty"`
+	// Paths and Ways are as in [Peer].
+	Paths *Paths     `json:"paths,omitempty"`
+	Ways  []WayCount `json:"ways,omitempty"`
 	// PacketMode is as in [Split].
 	PacketMode int `json:"packet_mode_connections,omitempty"`
 	// CrossingTLS says why the TLS of the peer's devices crosses the link, so that split mode cannot batch their messages.

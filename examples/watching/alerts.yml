@@ -31,6 +31,14 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} has a problem with {{ $labels.question }}. Run sheaf doctor."
 
+      # The window keeps the alert pending while the devices are reset to try a cheaper way.
+      - alert: SheafSavingLost
+        expr: max_over_time(sheaf_peer_saving_lost[5m]) == 1
+        for: 60m
+        labels: {severity: warning}
+        annotations:
+          summary: "Most devices of {{ $labels.peer }} take a costlier way than they should. Run sheaf doctor."
+
       - alert: SheafDeviceBroken
         expr: sheaf_device_faults > 0
         for: 2m

@@ -51,6 +51,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'sheaf_peer_saving_lost{instance="bad",peer="p"}', values: '1x8 stale 1x60'}
+      - {series: 'sheaf_peer_saving_lost{instance="good",peer="p"}', values: '1x50 stale'}
+    alert_rule_test:
+      - alertname: SheafSavingLost
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, peer: p}
+            exp_annotations: {summary: "Most devices of p take a costlier way than they should. Run sheaf doctor."}
+
+  - interval: 1m
+    input_series:
       - {series: 'sheaf_device_faults{instance="bad"}', values: '1x9'}
       - {series: 'sheaf_device_faults{instance="good"}', values: '0x9'}
     alert_rule_test:

@@ -47,6 +47,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	out.gateway(&s)
 	rows := c.source.PeerSummaries()
 	out.peerStates(rows, c.summary)
+	out.ways(rows, c.summary)
 	out.bills(rows, s.Bills, c.summary)
 	var peers []status.Peer
 	if c.summary {
@@ -258,6 +259,28 @@ func (out scrape) peerStates(peers []status.PeerSummary, withStandby bool) {
 	for _, state := range status.PeerStates {
 		out.gauge(peerCount, float64(counts[state]), state)
 	}
+}
+
+// ways reports the devices on each way. In summary mode, only a site with a detour has series of its own.
+func (out scrape) ways(peers []status.PeerSummary, summary bool) {
+	report := func(peer string, counts []status.WayCount) {
+		for _, c := range status.SumWays(counts) {
+			out.gauge(peerDevices, float64(c.Devices), peer, string(c.Way), c.Why)
+		}
+	}
+	var rest []status.WayCount
+	for i := range peers {
+		p := &peers[i]
+		if status.HasLostSaving(p.Ways) {
+			out.gauge(peerSavingLost, 1, p.Name)
+		}
+		if summary && !slices.ContainsFunc(p.Ways, status.WayCount.IsDetour) {
+			rest = append(rest, p.Ways...)
+			continue
+		}
+		report(p.Name, p.Ways)
+	}
+	report("", rest)
 }
 
 // counters reports what can be summed over peers.

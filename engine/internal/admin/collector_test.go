@@ -125,6 +125,25 @@ func TestOnlyPeersWithAProblemHaveItsSeries(t *testing.T) {
 	}
 }
 
+func TestSummaryNamesOnlyTheSitesWithADetour(t *testing.T) {
+	atSite, direct := status.WayCount{Way: status.WayAtSite, Devices: 2}, status.WayCount{Way: status.WayDirect, Devices: 3, Why: "of a ban"}
+	source := rowReporter{&fixedReporter{status: status.Gateway{Peers: []status.Peer{{Name: "a"}}}}, []status.PeerSummary{
+		{Name: "a", Ways: []status.WayCount{atSite}}, {Name: "b", Ways: []status.WayCount{atSite}}, {Name: "c", Ways: []status.WayCount{atSite, direct}},
+	}}
+	ofC := []string{
+		`sheaf_peer_devices{peer="c",reason="",way="site"} 2`, `sheaf_peer_devices{peer="c",reason="of a ban",way="direct"} 3`, `sheaf_peer_saving_lost{peer="c"} 1`,
+	}
+	for summary, others := range map[bool][]string{
+		false: {`sheaf_peer_devices{peer="a",reason="",way="site"} 2`, `sheaf_peer_devices{peer="b",reason="",way="site"} 2`},
+		true:  {`sheaf_peer_devices{peer="",reason="",way="site"} 4`},
+	} {
+		got := regexp.MustCompile(`(?m)^sheaf_peer_(devices|saving).*`).FindAllString(get(metricsHandler(source, summary)), -1)
+		if !slices.Equal(got, append(others, ofC...)) {
+			t.Errorf("got\n%s", strings.Join(got, "\n"))
+		}
+	}
+}
+
 func TestSummaryHasTheBillsOfTheMostExpensivePeers(t *testing.T) {
 	for _, n := range []int{maxSiteBills, maxSiteBills + 1} {
 		source := new(fixedReporter)

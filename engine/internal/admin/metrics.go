@@ -56,6 +56,8 @@ var (
 var (
 	peerUp           = metric("peer_up", "1 if the peer is connected and all its lanes are up.", "peer")
 	peerFailing      = metric("peer_failing", "1 while the peer is up but none of its clients gets in, also in summary mode.", "peer")
+	peerDevices      = metric("peer_devices", "Devices of a site by their way to the adopted servers: plain, site, hub, encrypted or direct.", "peer", "way", "reason")
+	peerSavingLost   = metric("peer_saving_lost", "1 while most of a site's devices take a costlier way than its settings permit, also in summary mode.", "peer")
 	peerProblem      = metric("peer_problem", "1 while the answer to one of doctor's four questions is no, also in summary mode.", "peer", "question")
 	peerDown         = metric("peer_down", "1 while the peer is down, labelled with the cause.", "peer", "cause")
 	peerClock        = metric("peer_clock_offset_seconds", "The peer's clock minus this gateway's clock.", "peer")

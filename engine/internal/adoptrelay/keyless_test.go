@@ -161,7 +161,7 @@ func (r *siteRig) want(when string, cfg *tls.Config, outcome string, questions, 
 func (r *siteRig) wantWays(want string) {
 	r.t.Helper()
 	var got []string
-	for _, c := range r.site.Ways() {
+	for _, c := range status.SumWays(r.site.Ways()) {
 		got = append(got, fmt.Sprint(c.Way, " ", c.Devices))
 		if isExplained := c.Why != "" && c.Cure != ""; isExplained == (c.Way == status.WayAtSite) {
 			r.t.Errorf("the count is %+v", c)

@@ -202,11 +202,17 @@ func (s *Site) checkSigning(t *target, leaf *x509.Certificate) error {
 	return brokercert.CheckNames(leaf, servers)
 }
 
+// StandsIn reports whether the hub has the certificate of one of the site's servers.
+func (s *Site) StandsIn(server netip.AddrPort) bool {
+	t := s.targetOf(server)
+	return t != nil && t.standIn != nil
+}
+
 // Ways counts the site's devices on each way through the tunnel, for the servers whose certificate the hub has.
 func (s *Site) Ways() (all []status.WayCount) {
 	for _, g := range s.all() {
-		if t := g.target.Load(); t.standIn != nil && !g.hasEnded() {
-			all = append(all, g.tls.Ways(t.entry.server)...)
+		if s.StandsIn(g.server) {
+			all = append(all, g.tls.Ways()...)
 		}
 	}
 	return all

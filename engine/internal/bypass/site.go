@@ -117,6 +117,9 @@ func (s *Site) Evidence(gaps Gaps, obstacle verdict.Obstacle) *verdict.Bypass {
 		if !e.Adopts {
 			e.Adopts, e.Paths = true, new(status.Paths)
 		}
+		for _, d := range a.LockedOut {
+			e.Lockouts = append(e.Lockouts, verdict.Lockout{Server: a.Server, Client: d.Address, IsInHandshake: d.IsInHandshake})
+		}
 		e.Paths.Direct += a.Direct
 		e.Paths.DirectWhy = cmp.Or(e.Paths.DirectWhy, a.DirectWhy)
 	}

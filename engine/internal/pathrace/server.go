@@ -378,6 +378,13 @@ type Status struct {
 	Since, Retry time.Duration
 }
 
+// Lockouts returns the devices that have failed on both paths, if their last attempt is younger than maxAge.
+func (s *Server) Lockouts(maxAge time.Duration) []ways.Lockout {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.history.ledger.Lockouts(s.now(), maxAge)
+}
+
 // Status returns the current state.
 func (s *Server) Status() Status {
 	s.mu.Lock()

@@ -51,7 +51,9 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	}
 	row.CrossingTLS = p.crossingTLS()
 	if s.Up {
-		addProblems(&row, p.verdicts(p.reachability(), split))
+		reachability := p.reachability()
+		row.Ways = p.ways(reachability.Logins)
+		addProblems(&row, p.verdicts(reachability, split, row.Ways))
 	}
 	row.Warning = cmp.Or(row.Warning, s.EndpointFault)
 	if s.About != nil {
@@ -237,7 +239,8 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 		p.Attempts.Report(p.Clock.Now(), &s.Symptoms)
 		if s.Up {
 			reachability := p.reachability()
-			s.Verdicts, s.Clients, s.Servers = p.verdicts(reachability, s.Split), reachability.Clients(), p.servers()
+			s.Ways = p.ways(reachability.Logins)
+			s.Verdicts, s.Clients, s.Servers = p.verdicts(reachability, s.Split, s.Ways), reachability.Clients(), p.servers()
 		}
 		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
 			s.Symptoms.Clones = []string{link.Remote.String(), link.Rival.String()}

@@ -102,6 +102,11 @@ func (p *Peer) reachability() verdict.Reachability {
 	e := verdict.Reachability{
 		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), Bypass: p.bypassEvidence(),
 	}
+	e.Lockouts = p.lockouts(e.Bypass)
+	if e.Bypass != nil {
+		own := *e.Bypass
+		own.Lockouts, e.Bypass = e.Lockouts, &own
+	}
 	e.Access = verdict.Access{
 		Peer: p.Name, Role: p.Settings.Role(), IsBroker: p.Attempts.IsBroker, IsBehindPeer: p.isBehindPeer,
 		Named: p.expectations().named, Adopted: p.expectations().adopted,
@@ -116,14 +121,14 @@ func (p *Peer) reachability() verdict.Reachability {
 	return e
 }
 
-// verdicts judges a peer that is up, given the results of reachability and splitStatus.
-func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split) []status.Verdict {
+// verdicts judges a peer that is up, given the results of reachability, splitStatus and ways.
+func (p *Peer) verdicts(reachability verdict.Reachability, split *status.Split, ways []status.WayCount) []status.Verdict {
 	now := p.Clock.Now()
 	mode := verdict.Mode{Split: split, Health: p.Split.Health()}
 	if split != nil && split.Active {
 		mode.Here, mode.There = p.PacketMode.Missed(now, mode.Health.LastOpened, p.covers)
 	}
-	savings := verdict.Savings{Period: p.usage.Period(now, p.reading()), Peer: p.Name, Role: p.Settings.Role(), TLS: p.tlsServer()}
+	savings := verdict.Savings{Period: p.usage.Period(now, p.reading()), Peer: p.Name, Role: p.Settings.Role(), TLS: p.tlsServer(), Ways: ways}
 	reached := reachability.Judge()
 	return slices.Concat(reached, mode.Judge(), savings.Judge(), reachability.JudgeBypass(reached))
 }

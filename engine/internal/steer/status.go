@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/pathrace"
+	"sheaf/engine/internal/ways"
 	"sheaf/engine/status"
 	"sheaf/internal/store/sitekeys"
 )
@@ -48,9 +49,18 @@ func (s *Site) status() (all []status.Steering) {
 		}
 		if v.races != nil && v.selector.tunnel {
 			addRaces(&t, v.races.Status(), start)
+			t.LockedOut = lockedOut(v.races)
 		}
 		all = append(all, t)
 	}
+	return all
+}
+
+func lockedOut(races *pathrace.Server) (all []status.LockedOutDevice) {
+	for _, l := range races.Lockouts(status.Recent) {
+		all = append(all, status.LockedOutDevice{Address: l.Client, IsInHandshake: l.Failure == ways.NoHandshake})
+	}
+	slices.SortFunc(all, func(a, b status.LockedOutDevice) int { return a.Address.Compare(b.Address) })
 	return all
 }
 

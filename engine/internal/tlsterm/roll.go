@@ -1,10 +1,7 @@
 package tlsterm
 
 import (
-	"cmp"
-	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -97,16 +94,12 @@ func (r *roll) noteReturn(client netip.Addr) {
 
 var statusWays = [...]status.Way{ways.AtSite: status.WayAtSite, ways.AtHub: status.WayAtHub, ways.Encrypted: status.WayEncrypted}
 
-// Ways counts the site's devices on each way to a server with the given name, from the cheapest way on.
-func (s *Site) Ways(server string) (all []status.WayCount) {
+// Ways counts the site's devices on each way, in no order.
+func (s *Site) Ways() (all []status.WayCount) {
 	now := s.roll.lock()
-	counts := s.roll.census.Count(now)
-	s.roll.mu.Unlock()
-	byCost := func(a, b place) int { return cmp.Or(cmp.Compare(a.way, b.way), cmp.Compare(a.why, b.why)) }
-	for _, p := range slices.SortedFunc(maps.Keys(counts), byCost) {
-		all = append(all, status.WayCount{
-			Way: statusWays[p.way], Devices: counts[p], Server: server, Why: p.why, Cure: p.cure, IsIntended: p.isIntended,
-		})
+	defer s.roll.mu.Unlock()
+	for p, devices := range s.roll.census.Count(now) {
+		all = append(all, status.WayCount{Way: statusWays[p.way], Devices: devices, Why: p.why, Cure: p.cure, IsIntended: p.isIntended})
 	}
 	return all
 }

@@ -26,6 +26,8 @@ type Bypass struct {
 	// Adopts is set if the site has adopted servers. Paths is then nil if its release does not report them.
 	Adopts bool
 	Paths  *status.Paths
+	// Lockouts has the devices that have also tried the direct path in vain.
+	Lockouts []Lockout
 
 	// isDirectExplained is set if another verdict names the cause of the devices on the direct path.
 	isDirectExplained bool
@@ -92,6 +94,8 @@ func (e *Bypass) Judge() []status.Verdict {
 		case e.Obstacle == Declined:
 			expected = seen + ", because the site declines adoption"
 		case hasDirect && (b.Cause == DirectPath || b.Cause == NotSteered): // The site's own account explains these.
+		case e.isSearch(b):
+			expected = seen + ", because devices that do not get in also try the direct path"
 		case b.Cause == DirectPath:
 			expected = seen + ", on the adopted server's direct path: " + b.Why
 		case b.Cause == UnknownLAN:
@@ -203,8 +207,16 @@ func subnetArguments(lan string) string {
 	return lan
 }
 
+// isSearch reports whether connections beside the tunnel are only the attempts of devices that are locked out.
+func (e *Bypass) isSearch(b Bypassing) bool {
+	isAdopted := b.Cause == NotSteered || b.Cause == DirectPath
+	return isAdopted && len(e.Lockouts) > 0 && e.Paths != nil && e.Paths.Direct == 0
+}
+
 // Any reports whether connections pass beside the tunnel. The evidence may be nil.
-func (e *Bypass) Any() bool { return e != nil && len(e.Found) > 0 }
+func (e *Bypass) Any() bool {
+	return e != nil && slices.ContainsFunc(e.Found, func(b Bypassing) bool { return !e.isSearch(b) })
+}
 
 // direct returns how many devices of the site use an adopted server's direct path. The evidence may be nil.
 func (e *Bypass) direct() int {

@@ -30,6 +30,8 @@ type Savings struct {
 	Peer string
 	Role settings.Role
 	TLS  TLSServer
+	// Ways counts the devices of a site that has adopted servers.
+	Ways []status.WayCount
 }
 
 // A TLSServer is the server with the most data that stays encrypted.
@@ -46,8 +48,8 @@ type TLSServer struct {
 	IsPassthrough bool
 }
 
-// Judge returns the verdict. Keepalives alone never cause a "no", because an idle site has nothing to save.
-func (e Savings) Judge() []status.Verdict {
+// judgeBytes returns the verdict on the link's bytes. Keepalives alone never cause a "no", because an idle site has nothing to save.
+func (e Savings) judgeBytes() []status.Verdict {
 	const carried = "in the last %s the link carried %.3g%% of the bytes that it would without sheaf"
 	a := answers{question: status.QuestionSavings}
 	plain, link := float64(e.Plain), float64(e.Link)

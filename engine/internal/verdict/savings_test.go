@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/settings"
+	"sheaf/engine/status"
 )
 
 func TestBoundsOfSavings(t *testing.T) {
@@ -84,5 +85,24 @@ func TestPassthroughIsNotToBeDecrypted(t *testing.T) {
 		e := encryptedSavings(1e5, link, 8e4, 8e4)
 		e.TLS.IsPassthrough = true
 		wantVerdicts(t, want, e.Judge(), want)
+	}
+}
+
+func TestWaysExplainALostSaving(t *testing.T) {
+	atSite := status.WayCount{Way: status.WayAtSite, Devices: 5}
+	detour := func(way status.Way, devices int, isIntended bool) status.WayCount {
+		return status.WayCount{Way: way, Devices: devices, Why: "of a reason", Cure: "a cure", IsIntended: isIntended}
+	}
+	for name, c := range map[string]struct {
+		other status.WayCount
+		want  string
+	}{
+		"half":     {detour(status.WayEncrypted, 5, false), `yes .*; 5 devices are decrypted at the site; 5 devices are encrypted through the tunnel, because of a reason \(a cure\)`},
+		"most":     {detour(status.WayAtHub, 6, false), `no 6 devices are decrypted at the hub, because of a reason; 5 devices are decrypted at the site \| a cure`},
+		"intended": {detour(status.WayAtHub, 6, true), `yes .*; 6 devices are decrypted at the hub, because of a reason \|`},
+		"direct":   {detour(status.WayDirect, 6, false), `yes .*; 6 devices are on the direct path, because of a reason \|`},
+	} {
+		e := Savings{Period: monitor.Period{Reading: monitor.Reading{Plain: 1e6, Link: 1e5}, Length: time.Hour}, Ways: []status.WayCount{atSite, c.other}}
+		wantVerdicts(t, name, e.Judge(), c.want)
 	}
 }

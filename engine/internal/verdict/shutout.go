@@ -11,7 +11,7 @@ import (
 
 // isShutOut reports whether clients have tried to use a broker, and none is known to get in on any path.
 func (e Reachability) isShutOut() bool {
-	hasFailed := slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
+	hasFailed := len(e.Lockouts) > 0 || slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
 		slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Result.Failed() })
 	if !hasFailed || e.Logins.IsPartial || e.Bypass.Any() || e.Bypass.direct() > 0 {
 		return false
@@ -25,13 +25,16 @@ func (e Reachability) isFailureAtBroker(a monitor.Attempt) bool {
 
 // mayBeIn reports whether a client is connected, or has got in and has been heard since its server was last down.
 func (e Reachability) mayBeIn(c logins.Client) bool {
-	return c.IsConnected || !c.Result.Failed() && !e.hasFailedSince(c.Server, c.HeardAt)
+	return c.IsConnected || !c.Result.Failed() && !e.isLockedOut(c.Address, c.Server) && !e.hasFailedSince(c.Server, c.HeardAt)
 }
 
 // isUnfollowedSuccess reports whether a client has connected to a server without a known login, and nothing shows that
 // the server has failed since.
 func (e Reachability) isUnfollowedSuccess(a monitor.Attempt) bool {
 	isFollowed := func(c logins.Client) bool { return c.Address == a.Client && c.Server == a.Server }
+	if e.isLockedOut(a.Client, a.Server) {
+		return false
+	}
 	return isClientSuccess(a) && e.Access.isBroker(a.Server) && !slices.ContainsFunc(e.Logins.Clients, isFollowed) && !e.hasFailedSince(a.Server, a.At)
 }
 

@@ -36,6 +36,13 @@ func TestSiteFailsOnlyIfNoClientGetsIn(t *testing.T) {
 		e.Logins.Clients = clients
 		return e
 	}
+	lockedOut := func(clients ...logins.Client) Reachability {
+		e := with(atHub(attemptAt(broker, monitor.Connected, failedAt)), clients...)
+		e.Lockouts = []Lockout{{Server: broker, Client: device.Addr(), IsInHandshake: true}}
+		e.Bypass = &Bypass{Paths: new(status.Paths), Lockouts: e.Lockouts, Found: []Bypassing{{Cause: NotSteered}}}
+		return e
+	}
+	hidden := login(logins.Unseen, logins.TLS, mqttPort)
 	direct, partial := atHub(refused), atHub(refused)
 	direct.Bypass, partial.Logins.IsPartial = &Bypass{Paths: &status.Paths{Direct: 1}}, true
 	for name, c := range map[string]struct {
@@ -51,6 +58,9 @@ func TestSiteFailsOnlyIfNoClientGetsIn(t *testing.T) {
 		"another protocol's client connects": {atHub(refused, attempt(device.Addr().Next(), monitor.Connected, failedAt)), false},
 		"only a probe has failed":            {atHub(attempt(netip.Addr{}, monitor.Refused, 0)), false},
 		"only a scan has failed":             {atHub(attemptAt(netip.AddrPortFrom(broker.Addr(), 22), monitor.Refused, 0)), false},
+		"the only device's TLS fails":        {lockedOut(), true},
+		"it has also failed encrypted":       {lockedOut(hidden), true},
+		"another device's TLS works":         {lockedOut(other(logins.Accepted, 0, true)), false},
 		"devices connect directly":           {direct, false},
 		"some clients are not followed":      {partial, false},
 	} {

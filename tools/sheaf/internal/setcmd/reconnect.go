@@ -17,6 +17,9 @@ func writeReconnection(w io.Writer, r status.Reconnection) {
 		fmt.Fprintf(w, "Resetting %s within about %s. The clients use split mode when they connect again.\n",
 			display.Count(uint64(r.Connections), "connection"), display.Duration(max(r.Duration, time.Second)))
 	}
+	if r.Detours > 0 {
+		fmt.Fprintf(w, "Resetting %s whose TLS crosses the link, so that the devices try a cheaper way.\n", display.Count(uint64(r.Detours), "connection"))
+	}
 	if r.Direct != nil {
 		writeDirectReturn(w, r.Direct)
 	}

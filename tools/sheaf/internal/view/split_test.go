@@ -30,3 +30,21 @@ func TestOnlyANoIsAWarning(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestSummaryCountsTheDevicesOnEachWay(t *testing.T) {
+	site := func(why string) engine.PeerStatus {
+		return engine.PeerStatus{Name: "plant", Up: true, Ways: []status.WayCount{
+			{Way: status.WayAtSite, Devices: 14}, {Way: status.WayEncrypted, Devices: 1, Why: why, Cure: "renew it"},
+		}}
+	}
+	clitest.WantWords(t, summary(site("it has expired"), site("it has expired")),
+		"devices 28 decrypted at the site 2 encrypted through the tunnel, because it has expired to save more: renew it")
+	var fleet []engine.PeerStatus
+	for i := range maxWays {
+		if text := summary(append(fleet, site(""))...); i < maxWays-1 && strings.Contains(text, "further") {
+			t.Error(text)
+		}
+		fleet = append(fleet, site(strings.Repeat("x", i+1)))
+	}
+	clitest.WantWords(t, summary(fleet...), "and 1 further reason")
+}

@@ -38,6 +38,7 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 	}
 	writeSettings(w, "hub settings", s.Settings)
 	writeSteering(w, s)
+	writeWays(w, peers)
 	writeTotals(w, all, rates)
 	writeMonthField(w, s, peers, len(v.Peers) > 0)
 	writeGuestsField(w, s)

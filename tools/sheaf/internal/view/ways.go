@@ -1,0 +1,37 @@
+package view
+
+import (
+	"fmt"
+	"io"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// maxWays limits the lines about the ways of a whole fleet, whose sites can each give another reason.
+const maxWays = 8
+
+// writeWays writes how many devices of the peers take each way to the adopted servers, with the reason and the cure.
+func writeWays(w io.Writer, peers []engine.PeerStatus) {
+	var all []status.WayCount
+	for i := range peers {
+		all = append(all, peers[i].Ways...)
+	}
+	all = status.SumWays(all)
+	label := "devices"
+	for _, c := range all[:min(len(all), maxWays)] {
+		text := fmt.Sprint(display.Number(uint64(c.Devices)), " ", c.Way.Phrase())
+		if c.Why != "" {
+			text += ", because " + c.Why
+		}
+		writeField(w, label, text)
+		if c.Cure != "" {
+			writeField(w, "", "  to save more: "+c.Cure)
+		}
+		label = ""
+	}
+	if more := len(all) - maxWays; more > 0 {
+		writeField(w, "", fmt.Sprintf("and %s; name a site to see only its own", display.Count(uint64(more), "further reason")))
+	}
+}
