@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/status"
 	"sheaf/internal/testbed/lab"
 	"sheaf/tunnel"
 )
@@ -62,6 +64,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.shows("Over budget:", "Top topics from the peer", uplinkTopic, "Top topics to the peer", hostileTopic, "Top devices", l.Clients().Host4.String())
 	_, _ = l.Clients().LAN.Try("mosquitto_pub", "-h", l.Broker().Host4.String(), "-p", "1884", "-t", "x", "-n") // Nothing listens there.
 	b.shows("Warning: 10.1.0.10 could not reach 10.2.0.10:1884", "Fix: start the server")
+	pageCountsWays(b)
 	pageUnfolds(b)
 	lab.Eventually(t, lab.HangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
@@ -299,4 +302,21 @@ func pageIsRead(b *browser, wants ...string) {
 			b.t.Errorf("there is a %s without a name", role)
 		}
 	}
+}
+
+// pageCountsWays adds the ways of an adopted site to the status that the page gets. A site can choose their reasons.
+func pageCountsWays(b *browser) {
+	ways, err := json.Marshal([]status.WayCount{
+		{Way: status.WayAtSite, Devices: 28}, {Way: status.WayDirect, Devices: 2, Why: hostileTopic, Cure: "wait"},
+	})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.eval(fmt.Sprintf(`(real => { window.fetch = async (...request) => {
+		const s = await (await real(...request)).json();
+		window.fetch = window.hasSeenWays ? real : window.fetch;
+		return Response.json({ ...s, peers: s.peers.map(p => ({ ...p, ways: %s })) });
+	} })(window.fetch)`, ways), nil)
+	b.shows("Devices 30", "28 decrypted at the site.", "2 on the direct path, because "+hostileTopic+". To save more: wait.")
+	b.eval("window.hasSeenWays = true", nil)
 }
