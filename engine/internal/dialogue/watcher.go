@@ -50,8 +50,8 @@ func (w *Watcher) follow(event func(d *dialogue, now time.Duration)) {
 		w.timer = time.AfterFunc(d.deadline()-now, func() { w.Conclude(ways.Used) })
 	}
 	isNews, outcome := d.stage == judged && !w.isDone.Swap(true), d.outcome
-	if isNews && w.timer != nil {
-		w.timer.Stop()
+	if isNews {
+		w.stopTimer()
 	}
 	w.mu.Unlock()
 	if isNews {
@@ -59,9 +59,18 @@ func (w *Watcher) follow(event func(d *dialogue, now time.Duration)) {
 	}
 }
 
+// stopTimer stops the timer, if there is one. The caller holds mu.
+func (w *Watcher) stopTimer() {
+	if w.timer != nil {
+		w.timer.Stop()
+		w.timer = nil
+	}
+}
+
 // Decrypt makes the watcher follow the content, because a gateway has completed the client's handshake.
 func (w *Watcher) Decrypt() {
 	w.follow(func(d *dialogue, _ time.Duration) {
+		w.stopTimer() // The end of the handshake may have looked like an answer.
 		w.layer = Content
 		d.decrypt()
 	})

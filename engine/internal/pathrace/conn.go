@@ -78,7 +78,9 @@ type conn struct {
 	placedAt time.Duration
 	// isSearching is set if the client is only trying the direct path, until it has got in.
 	isSearching bool
-	upload      upload
+	// hasLeftEarly is set if the client has finished its visit before it had a path. The server's answer makes that a success.
+	hasLeftEarly bool
+	upload       upload
 }
 
 // A path says which way a connection takes.
@@ -455,7 +457,7 @@ func (c *conn) report(way path, result answer) {
 	result.took = max(l.repliedAt-l.askedAt, 0) // A server that speaks first has not waited to be asked.
 	switch {
 	case l.err == nil:
-		c.server.noteAnswer(way, result)
+		c.server.noteAnswer(c, way, result)
 	case c.hasClientEnded.Load(), c.ctx.Err() != nil, result.took >= raceTime:
 	case way == pathTunnel:
 		c.server.lose(result.client, causeOf(l.err))

@@ -214,6 +214,7 @@ func (s *Server) noteOutcome(c *conn, o ways.Outcome) {
 	}
 	s.mu.Lock()
 	if c.path == pathUndecided {
+		c.hasLeftEarly = o == ways.Used
 		o = ways.Unserved
 	}
 	hasWorked := s.history.judged(now, c.plan, c.path, o)
@@ -238,7 +239,7 @@ func (s *Server) lose(client netip.Addr, cause Cause) {
 }
 
 // noteAnswer records that the server has sent its first bytes on a path.
-func (s *Server) noteAnswer(way path, a answer) {
+func (s *Server) noteAnswer(c *conn, way path, a answer) {
 	s.mu.Lock()
 	now, h := s.now(), &s.history
 	wasFailing, wasAvoided := h.failures() > 0, h.avoidsTunnel(now, a.client)
@@ -246,6 +247,9 @@ func (s *Server) noteAnswer(way path, a answer) {
 		h.answeredInTunnel(a)
 	} else {
 		h.answeredDirectly(now, a)
+	}
+	if c.hasLeftEarly {
+		h.judged(now, c.plan, way, ways.Used)
 	}
 	isAvoided, cause := h.avoidsTunnel(now, a.client), h.cause
 	s.mu.Unlock()

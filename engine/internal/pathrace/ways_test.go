@@ -67,6 +67,20 @@ func TestMeterThatLeavesAtOnceKeepsTheTunnel(t *testing.T) {
 	})
 }
 
+func TestMetersSuccessForgivesItsFailures(t *testing.T) {
+	runWorld(t, func(w *world) {
+		for range 2 {
+			w.change(func() { w.tunnel = turnsAway })
+			w.turnAway(1, ways.Site.Patience-1)
+			w.change(func() { w.tunnel = answers })
+			c := w.dial(1, login+publish)
+			<-c.answered
+			_ = c.CloseWrite()
+			c.want("T", 2*rtt)
+		}
+	})
+}
+
 func TestOneDevicesFailureDecidesForNoOther(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = refuses })

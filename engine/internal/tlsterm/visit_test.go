@@ -1,6 +1,7 @@
 package tlsterm
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
@@ -8,8 +9,10 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"sheaf/engine/internal/keyless"
+	"sheaf/engine/internal/ways"
 	"sheaf/internal/base/brokercert"
 	"sheaf/netstack/certtest"
 )
@@ -89,4 +92,53 @@ func TestBrokerSeesNoQuestionThatIsNotApproved(t *testing.T) {
 		next.device.Site = s.device.Site
 		next.want("past the limit", own, adoptedName, certificateVerify, keyless.Declined, 0)
 	})
+}
+
+// A silentSite never reports the end of its device's handshake.
+type silentSite struct{ Asker }
+
+func (silentSite) NextQuestion(ctx context.Context) ([]byte, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestHubHoldsItsLastFlightOnlyForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := new(StandIn).newVisit(t.Context(), &Device{Site: new(Site), Asker: silentSite{}})
+		v.isReported = true
+		v.awaitDevice(t.Context())
+		if held := time.Since(v.began); held != maxHold || v.hasFinished {
+			t.Errorf("the hub has waited for %v, and takes the handshake for finished: %v", held, v.hasFinished)
+		}
+	})
+}
+
+// A streamEnd says how far a site's stream has got.
+type streamEnd struct {
+	Asker
+	isAbandoned, hasDelivered bool
+}
+
+func (s streamEnd) IsAbandoned() bool  { return s.isAbandoned }
+func (s streamEnd) HasDelivered() bool { return s.hasDelivered }
+
+func TestAttemptInWhichTheDeviceGotNoByteDoesNotCount(t *testing.T) {
+	for name, c := range map[string]struct {
+		isApproved bool
+		site       streamEnd
+		seen, want ways.Outcome
+	}{
+		"the site has had the approval":  {true, streamEnd{isAbandoned: true}, ways.NoLogin, ways.NoHandshake},
+		"a gap has taken the approval":   {true, streamEnd{}, ways.NoLogin, ways.Unserved},
+		"the site has had a ServerHello": {false, streamEnd{hasDelivered: true}, ways.NoHandshake, ways.NoHandshake},
+		"a gap has taken that":           {false, streamEnd{}, ways.NoHandshake, ways.Unserved},
+	} {
+		v := new(StandIn).newVisit(t.Context(), &Device{Site: new(Site), Asker: c.site})
+		v.isApproved = c.isApproved
+		got := v.correctOutcome(c.seen)
+		v.reset()
+		if afterReset := v.correctOutcome(c.seen); got != c.want || afterReset != ways.Unserved {
+			t.Errorf("%s: the outcome is %d, want %d; after the hub's own reset it is %d", name, got, c.want, afterReset)
+		}
+	}
 }
