@@ -5,12 +5,14 @@
 //	 (TLS only)     the client   the server   the client speaks again, or
 //	                logs in      answers      stays: the connection is used
 //
-// A connection that ends earlier has failed, unless the client has sent more than a login, and has left by itself.
+// A connection that ends earlier has failed, unless the client has sent its message with its login, awaits no
+// acknowledgement, and has left by itself.
 // The gateway's own TLS handshake is no answer from the broker.
 //
 // # Limitations
 //
 //   - In encrypted TLS 1.3, a session ticket looks like an answer, and a refusal like an acceptance.
+//   - A client that leaves before any answer counts as having got in, although the server may drop its message.
 //   - Any answer counts as success in a protocol whose login package greeting does not know, such as that of NATS.
 package dialogue
 
@@ -19,7 +21,6 @@ import (
 
 	"sheaf/engine/internal/greeting"
 	"sheaf/engine/internal/ways"
-	"sheaf/parsers/mqtt"
 	"sheaf/parsers/tls"
 )
 
@@ -141,21 +142,11 @@ func (d *dialogue) serverSent(now time.Duration, b []byte) {
 		d.stage, d.answeredAt = answered, now
 	case d.kind != greeting.Opaque && isRefusal(b):
 		d.conclude(ways.NoLogin)
-	case d.kind.IsRepeatable():
+	case !d.hasSentAll():
 		d.stage, d.answeredAt, d.login = answered, now, nil
 	default:
 		d.conclude(ways.Used)
 	}
-}
-
-// isRefusal reports whether b begins with a CONNACK whose reason code is not 0 (MQTT 5.0 section 3.2).
-func isRefusal(b []byte) bool {
-	const continues = 0x80
-	code := 3
-	if len(b) > 1 && b[1]&continues != 0 {
-		code++
-	}
-	return len(b) > code && b[0] == byte(mqtt.CONNACK)<<4 && b[code] != 0
 }
 
 // deadline returns when the client will have stayed for long enough. It is valid in the stage answered.
@@ -166,12 +157,12 @@ func (d *dialogue) deadline() time.Duration {
 	return d.answeredAt + stayTime
 }
 
-// hasSentMore reports whether the client has sent more than a login before the server's answer.
-func (d *dialogue) hasSentMore() bool {
+// hasSentAll reports whether the client has sent all that a short visit needs before the server's answer.
+func (d *dialogue) hasSentAll() bool {
 	if d.isHidden {
 		return d.messages > 1 || d.notices > 1
 	}
-	return !d.kind.IsRepeatable()
+	return !d.kind.IsRepeatable() && !awaitsBroker(d.login)
 }
 
 // clientEnded follows the client's FIN or reset.
@@ -181,9 +172,9 @@ func (d *dialogue) clientEnded(now time.Duration) {
 	switch {
 	case d.stage == asked && d.kind == greeting.Opaque: // The server may never answer.
 		d.conclude(ways.Used)
-	case d.stage == asked && !hasWaited && (d.isHidden || d.hasSentMore()): // One record may hold a whole visit.
+	case d.stage == asked && !hasWaited && (d.isHidden || d.hasSentAll()): // One record may hold a whole visit.
 		d.conclude(ways.Used)
-	case d.stage == answered && d.isHidden && d.hasSentMore() && !hasWaited:
+	case d.stage == answered && d.isHidden && d.hasSentAll() && !hasWaited:
 		d.conclude(ways.Used)
 	case d.stage == answered && d.isHidden && now-d.answeredAt < giveUpTime:
 		d.conclude(ways.Unclear)

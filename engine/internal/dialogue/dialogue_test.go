@@ -17,6 +17,7 @@ import (
 // messages holds the bytes for which the scripts have a name.
 var messages = map[string]string{
 	"CONNECT": "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00", "PUBLISH": "\x30\x04\x00\x01tx", "DISCONNECT": "\xe0\x00",
+	"SUBSCRIBE": "\x82\x06\x00\x01\x00\x01t\x00", "PUBLISH1": "\x32\x06\x00\x01t\x00\x01x",
 	"CONNACK": "\x20\x02\x00\x00", "REFUSAL": "\x20\x02\x00\x05", "REFUSAL5": "\x20\x80\x01\x00\x8a",
 	"POST": "POST / HTTP/1.1\r\n\r\n", "INFO": "INFO {}\r\n",
 	"TOKEN": "\x10\xff\x7f\x00\x04MQTT" + strings.Repeat("x", maxLogin-1-9), "x": "x",
@@ -83,26 +84,31 @@ func TestScripts(t *testing.T) {
 		"> CONNECT, < end": ways.Unserved,
 		"> hello, > end":   ways.Unserved,
 
-		"> CONNECT, < CONNACK, > PUBLISH":       ways.Used,
-		"> CONNECT, < CONNACK, 9.999s":          open,
-		"> CONNECT, < CONNACK, 10s":             ways.Used,
-		"> CONNECT, < CONNACK, > end":           ways.NoLogin,
-		"> CONNECT, < CONNACK, < end":           ways.NoLogin,
-		"> CONNECT, < REFUSAL, > DISCONNECT":    ways.NoLogin,
-		"> CONNECT, > PUBLISH, < REFUSAL5":      ways.NoLogin,
-		"> CONNECT, > PUBLISH, < CONNACK":       ways.Used,
-		"> POST, < REFUSAL":                     ways.Used,
-		"> POST, 1h, > end":                     ways.Used,
-		ended + "> CONNECT, < end":              ways.NoLogin,
-		ended + "> CONNECT, > end":              ways.NoLogin,
-		ended + "> CONNECT, 1h":                 open,
-		ended + "> end":                         ways.NoLogin,
-		ended + "> TOKEN, > end":                ways.NoLogin,
-		ended + "> TOKEN, > x, > end":           ways.Used,
-		ended + "> CONNECT, > PUBLISH, < end":   ways.NoLogin,
-		ended + "> CONNECT, > PUBLISH, > end":   ways.Used,
-		ended + "> CONNECT, > x, 1.999s, > end": ways.Used,
-		ended + "> CONNECT, > x, 2s, > end":     ways.NoLogin,
+		"> CONNECT, < CONNACK, > PUBLISH":                    ways.Used,
+		"> CONNECT, < CONNACK, 9.999s":                       open,
+		"> CONNECT, < CONNACK, 10s":                          ways.Used,
+		"> CONNECT, < CONNACK, > end":                        ways.NoLogin,
+		"> CONNECT, < CONNACK, < end":                        ways.NoLogin,
+		"> CONNECT, < REFUSAL, > DISCONNECT":                 ways.NoLogin,
+		"> CONNECT, > PUBLISH, < REFUSAL5":                   ways.NoLogin,
+		"> CONNECT, > PUBLISH, < CONNACK":                    ways.Used,
+		"> CONNECT, > SUBSCRIBE, < CONNACK, > end":           ways.NoLogin,
+		"> CONNECT, > PUBLISH1, < CONNACK, > end":            ways.NoLogin,
+		"> CONNECT, > PUBLISH1, < CONNACK, 10s":              ways.Used,
+		ended + "> CONNECT, > PUBLISH, > SUBSCRIBE, > end":   ways.NoLogin,
+		ended + "> CONNECT, > PUBLISH1, > DISCONNECT, > end": ways.Used,
+		"> POST, < REFUSAL":                                  ways.Used,
+		"> POST, 1h, > end":                                  ways.Used,
+		ended + "> CONNECT, < end":                           ways.NoLogin,
+		ended + "> CONNECT, > end":                           ways.NoLogin,
+		ended + "> CONNECT, 1h":                              open,
+		ended + "> end":                                      ways.NoLogin,
+		ended + "> TOKEN, > end":                             ways.NoLogin,
+		ended + "> TOKEN, > x, > end":                        ways.Used,
+		ended + "> CONNECT, > PUBLISH, < end":                ways.NoLogin,
+		ended + "> CONNECT, > PUBLISH, > end":                ways.Used,
+		ended + "> CONNECT, > PUBLISH, 1.999s, > end":        ways.Used,
+		ended + "> CONNECT, > PUBLISH, 2s, > end":            ways.NoLogin,
 
 		"> hello, < flight, > alert, > end":        ways.NoHandshake,
 		"> hello, < flight, > short, > end":        ways.NoHandshake,
@@ -181,6 +187,17 @@ func FuzzRecordScanner(f *testing.F) {
 		at := min(int(cut), len(b))
 		if whole, split := kindsOf(b), kindsOf(b[:at], b[at:]); !slices.Equal(whole, split) {
 			t.Errorf("the records are %v, and %v if split at %d", whole, split, at)
+		}
+	})
+}
+
+// Only MQTT can await the broker, and nothing after a DISCONNECT counts.
+func FuzzAwaitsBroker(f *testing.F) {
+	f.Add([]byte(messages["CONNECT"] + messages["PUBLISH"] + messages["SUBSCRIBE"]))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		visit := messages["CONNECT"] + messages["PUBLISH1"] + messages["DISCONNECT"]
+		if awaitsBroker(append([]byte(visit), b...)) || awaitsBroker(b) && b[0]>>4 != 1 {
+			t.Errorf("%q is taken for a client that means to stay", b)
 		}
 	})
 }
