@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -82,7 +83,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	}
 	g.closers.push(g.host.close)
 	if network == nil {
-		g.bridge = bridge.Open(g.own.BridgePath(), g.log)
+		g.bridge = bridge.Open(g.own.BridgePath(), retainedPath(g.own), g.log)
 		g.closers.push(g.bridge.Close)
 	}
 	g.openGuard()
@@ -259,4 +260,14 @@ func (g *Gateway) configureBilling(cfg *Config) error {
 		day = *cfg.BillingDay
 	}
 	return g.peers.Bills.Configure(billing.Config{Day: day, Tariff: cfg.Tariff(), BillsFile: config.BillsPath(cfg), MonthFile: cfg.MonthPath()}, time.Now())
+}
+
+// retainedPath returns the file in which the gateway remembers the retained messages of its bridge, or "" for none.
+// It must outlast a reboot, as mosquitto's copies of them do.
+func retainedPath(cfg *Config) string {
+	beside := config.StatePath(cfg, tunnel.Fingerprint{})
+	if beside == "" {
+		return ""
+	}
+	return filepath.Join(flash.Dir(filepath.Dir(beside)), strings.TrimSuffix(filepath.Base(cfg.BridgePath()), ".bridge")+".retained")
 }

@@ -1,18 +1,28 @@
 package bridge
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"sheaf/engine/status"
 )
 
 const (
-	// stallTime is how long a connected bridge may leave a message unsent, without the tunnel's delays.
-	stallTime = 20 * time.Second
+	// graceTime is how long a message may wait beyond the tunnel's delays. Those count as at least as much again.
+	graceTime = 10 * time.Second
 	// absenceTime covers a failed attempt of mosquitto to connect, and its longest pause. It also covers two pings.
 	absenceTime = 90 * time.Second
-	// copyLag is how much later than its acknowledgement the copy of a message may arrive.
+	// copyLag is how much later than the message itself its copy may arrive.
 	copyLag = 2 * time.Second
+	// maxWaiting limits the messages that are followed. Later ones are left out until there is room.
+	maxWaiting = 1 << 15
+
+	// queueingFactor is the mean round trip, in fastest ones, from which the link or the broker limits the rate.
+	queueingFactor = 4
+	// A limit that would do carries twice the devices' rate, and the waiting messages within drainTime. It is a multiple of limitStep.
+	drainTime = time.Minute
+	limitStep = 50
 )
 
 // A Connection is what is known about the bridge's connection to the central broker.
@@ -23,74 +33,148 @@ const (
 	Unseen Connection = iota // The gateway cannot see whether there is one.
 	Down
 	Idle // The broker has accepted it, and no message awaits an acknowledgement.
-	Busy // A message awaits its acknowledgement. Package logins reports those that are overdue.
+	Busy // A message awaits its acknowledgement, and there is room for more.
+	Full // Messages may be waiting for room among those in flight.
 )
 
 // Evidence is a sample of what the gateway has seen of the bridge's connection.
 type Evidence struct {
 	Connection Connection
-	// Answers changes whenever the central broker acknowledges a message.
+	// Answers counts the central broker's acknowledgements on a connection that is not relayed.
 	Answers uint64
 	// IsTunnelUp is false during an outage, which explains a bridge that is down.
 	IsTunnelUp bool
-	// Delay is how long the tunnel may hold a message back.
+	// Delay is how long the tunnel may hold back a message, and again its acknowledgement.
 	Delay time.Duration
+
+	// These are zero unless the connection is relayed.
+	load     load
+	inflight status.BridgeInflight
 }
 
-// A judge decides whether a bridge delivers what the site's broker has accepted.
+// An arrival is a message that the site's broker has accepted. Its fingerprint is 0 if it stands for unknown ones.
+type arrival struct {
+	message fingerprint
+	at      time.Time
+}
+
+// A judge decides by the age of the oldest waiting message whether a bridge delivers. It cannot see mosquitto's queue,
+// so it keeps a model of it. A message leaves the model when it or a later one is answered. Those that mosquitto has
+// dropped or let expire leave it when the connection shows that the queue is empty.
 type judge struct {
 	// heardAt is when the site's broker was last known to run, and excusedAt when the bridge last had no need to connect.
 	heardAt, excusedAt time.Time
-	// firstDue and lastDue are when the broker accepted the first and the last message that no progress has followed.
-	firstDue, lastDue time.Time
-	// progressAt is the last sample that showed a message on its way, or no connection on which to send one.
+	// watchedSince is when the watch has connected, or zero.
+	watchedSince time.Time
+	// blockedAt is the last sample at which the bridge could not deliver. The wait before that is not its fault.
+	blockedAt time.Time
+	// progressAt is when a message was last known to be on its way.
 	progressAt time.Time
-	droppedAt  time.Time
-
-	answers, dropped uint64
+	waiting    []arrival
+	// overflowAt is when a message was last left out of waiting.
+	overflowAt time.Time
+	answers    uint64
 }
 
-func newJudge(now time.Time) judge { return judge{heardAt: now, excusedAt: now} }
+func newJudge(now time.Time) judge { return judge{heardAt: now, excusedAt: now, blockedAt: now} }
 
-// hear records a packet on the watch connection.
-func (j *judge) hear(now time.Time, isDue bool) {
-	j.heardAt = now
-	if !isDue {
-		return
+// accept records a message that the bridge must forward.
+func (j *judge) accept(now time.Time, message fingerprint) {
+	if len(j.waiting) < maxWaiting {
+		j.waiting = append(j.waiting, arrival{message, now})
+	} else {
+		j.overflowAt = now
 	}
-	if j.firstDue.IsZero() {
-		j.firstDue = now
-	}
-	j.lastDue = now
 }
 
-// sample takes the next evidence, with the number of messages that were dropped, and returns the bridge's condition.
-func (j *judge) sample(now time.Time, e Evidence, dropped uint64) status.BridgeCondition {
-	if e.Connection != Idle || e.Answers != j.answers || dropped != j.dropped {
+// connect records a new relayed connection. mosquitto may have stored messages that the gateway has not seen.
+func (j *judge) connect(now time.Time) {
+	j.blockedAt, j.progressAt = now, now
+	j.accept(now, 0)
+}
+
+// settle records that a message has left the queue.
+func (j *judge) settle(now time.Time, message fingerprint) {
+	j.progressAt = now
+	if message != 0 {
+		j.waiting = j.waiting[1+slices.IndexFunc(j.waiting, func(a arrival) bool { return a.message == message }):]
+	}
+}
+
+// forget removes the messages that have arrived up to a time.
+func (j *judge) forget(until time.Time) {
+	for len(j.waiting) > 0 && !j.waiting[0].at.After(until) {
+		j.waiting = j.waiting[1:]
+	}
+	if len(j.waiting) == 0 {
+		j.waiting = nil
+	}
+}
+
+// follow brings the model of the queue up to date.
+func (j *judge) follow(now time.Time, e Evidence, patience time.Duration) {
+	if e.Answers != j.answers {
+		j.waiting = j.waiting[min(e.Answers-j.answers, uint64(len(j.waiting))):]
+		j.answers, j.progressAt = e.Answers, now
+	}
+	if e.Connection != Idle {
 		j.progressAt = now
 	}
-	if dropped != j.dropped {
-		j.droppedAt = now
+	switch e.Connection {
+	case Unseen:
+		j.forget(now.Add(-patience))
+	case Idle:
+		j.forget(j.progressAt.Add(copyLag))
+	case Busy:
+		j.forget(e.load.oldest.Add(-copyLag))
 	}
-	j.answers, j.dropped = e.Answers, dropped
 	if e.Connection != Down || !e.IsTunnelUp {
 		j.excusedAt = now
 	}
-	switch explained := j.progressAt.Add(copyLag); {
-	case !j.lastDue.After(explained):
-		j.firstDue = time.Time{}
-	case !j.firstDue.IsZero() && !j.firstDue.After(explained):
-		j.firstDue = j.lastDue
+	if e.Connection < Idle || !e.IsTunnelUp {
+		j.blockedAt = now
 	}
+}
+
+// sample takes the next evidence, and returns the fields of the status that follow from it.
+func (j *judge) sample(now time.Time, e Evidence) (b status.Bridge) {
+	patience := graceTime + max(graceTime, 2*e.Delay)
+	j.follow(now, e, patience)
+	oldest := e.load.oldest
+	if len(j.waiting) > 0 && (oldest.IsZero() || j.waiting[0].at.Before(oldest)) {
+		oldest = j.waiting[0].at
+	}
+	hasSeenAll := !j.watchedSince.IsZero() && now.Sub(j.watchedSince) >= patience && now.Sub(j.overflowAt) >= patience
+	switch {
+	case e.Connection != Unseen && !oldest.IsZero():
+		b.Waiting = now.Sub(oldest)
+	case e.Connection == Unseen && hasSeenAll:
+		b.AcceptedIn = patience
+	}
+	isOverdue := min(b.Waiting, now.Sub(j.blockedAt)) >= patience
 	switch {
 	case e.Connection < Idle && now.Sub(j.heardAt) >= absenceTime:
-		return status.BridgeSilent
+		b.Condition = status.BridgeSilent
 	case now.Sub(j.excusedAt) >= absenceTime:
-		return status.BridgeDisconnected
-	case !j.firstDue.IsZero() && now.Sub(j.firstDue) >= stallTime+e.Delay:
-		return status.BridgeStalled
-	case !j.droppedAt.IsZero() && now.Sub(j.droppedAt) < status.Recent:
-		return status.BridgeDropping
+		b.Condition = status.BridgeDisconnected
+	case isOverdue && e.Connection == Idle:
+		b.Condition = status.BridgeStalled
+	case isOverdue:
+		b.Condition, b.Inflight.Needed = status.BridgeBehind, j.neededLimit(e)
 	}
-	return ""
+	return b
+}
+
+// neededLimit returns a limit on messages in flight with which the bridge would keep up, or 0 if that limit is not the cause.
+func (j *judge) neededLimit(e Evidence) uint16 {
+	if e.Connection != Full || e.inflight.Limit == 0 || e.load.mean >= queueingFactor*e.load.fastest {
+		return 0
+	}
+	needed := 2 * float64(e.inflight.Limit)
+	if n := len(j.waiting); n > 0 {
+		span := max(j.waiting[n-1].at.Sub(j.waiting[0].at), graceTime)
+		rate := 2*float64(n)/span.Seconds() + float64(n)/drainTime.Seconds()
+		needed = max(needed, rate*e.load.mean.Seconds())
+	}
+	return uint16(min(math.Ceil(needed/limitStep)*limitStep, math.MaxUint16))
 }

@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"bytes"
-	"context"
 	"sync/atomic"
 	"time"
 
@@ -12,8 +11,6 @@ import (
 const (
 	// longestQueue is more than the recipe's limit on messages.
 	longestQueue = 1 << 17
-	// siteInflight is how many messages mosquitto takes from its queue at once, unless the central broker permits fewer.
-	siteInflight = 20
 	// A batch of prompts is small, because each one that is not needed puts further messages in flight.
 	promptBatch    = 25
 	promptInterval = 10 * time.Millisecond
@@ -23,16 +20,21 @@ const (
 // when it gets an acknowledgement. If all that it takes have expired, it sends nothing, and so gets none. While nothing is in
 // flight, the prompter therefore sends it a PUBCOMP. That belongs to QoS 2, so it cannot release one of the bridge's
 // messages at QoS 1, even if that has the same identifier. The link never sees it.
+//
+// If mosquitto 2.0.12 or earlier gets a prompt while its flight is full, its next message overtakes the queue. A ping
+// therefore precedes each batch, and its answer shows that no message is still on its way to the relay.
 type prompter struct {
 	// owed is the number of prompts that may still be needed to reach the end of the queue.
 	owed atomic.Int32
 	// lastID is the packet identifier that the central broker has answered last.
 	lastID atomic.Uint32
 	wake   chan struct{}
+	// pongs reports for the answer to a ping whether nothing has followed it.
+	pongs chan bool
 }
 
 func newPrompter(window int) *prompter {
-	p := &prompter{wake: make(chan struct{}, 1)}
+	p := &prompter{wake: make(chan struct{}, 1), pongs: make(chan bool, 1)}
 	p.lastID.Store(0xffff)
 	p.owe(longestQueue / int32(min(window, siteInflight)))
 	return p
@@ -52,26 +54,52 @@ func (p *prompter) owe(n int32) {
 	}
 }
 
-// run sends prompts to the site's broker until ctx ends.
-func (p *prompter) run(ctx context.Context, site *side, isIdle func() bool) error {
+// hearAnswer records that a message has been answered. It does nothing if p is nil.
+func (p *prompter) hearAnswer(id uint16) {
+	if p != nil {
+		p.lastID.Store(uint32(id))
+		p.owe(0)
+	}
+}
+
+// hearPong records a PINGRESP of the site's broker. It does nothing if p is nil.
+func (p *prompter) hearPong(isLast bool) {
+	if p == nil {
+		return
+	}
+	select {
+	case p.pongs <- isLast:
+	default:
+	}
+}
+
+// run sends prompts to the site's broker until ended is closed.
+func (p *prompter) run(ended <-chan struct{}, site *side, isIdle func() bool) {
 	for {
 		select {
 		case <-time.After(promptInterval):
-		case <-ctx.Done():
-			return nil
+		case <-ended:
+			return
 		}
-		if n := min(p.owed.Load(), promptBatch); n > 0 && isIdle() {
-			id := p.lastID.Load()
-			p.owed.Add(-n)
-			if err := site.send(bytes.Repeat(mqttpacket.Append(nil, mqttpacket.PUBCOMP, 0, byte(id>>8), byte(id)), int(n))); err != nil {
-				return err
-			}
-			continue
+		wake := p.wake
+		if p.owed.Load() > 0 && isIdle() {
+			site.send(mqttpacket.Append(nil, mqttpacket.PINGREQ, 0))
+			wake = nil
 		}
 		select {
-		case <-p.wake:
-		case <-ctx.Done():
-			return nil
+		case isLast := <-p.pongs:
+			if isLast && isIdle() {
+				p.prompt(site)
+			}
+		case <-wake:
+		case <-ended:
+			return
 		}
 	}
+}
+
+func (p *prompter) prompt(site *side) {
+	n, id := min(p.owed.Load(), promptBatch), p.lastID.Load()
+	p.owed.Add(-n)
+	site.send(bytes.Repeat(mqttpacket.Append(nil, mqttpacket.PUBCOMP, 0, byte(id>>8), byte(id)), int(n)))
 }

@@ -1,299 +1,296 @@
 package bridge
 
 import (
-	"bufio"
 	"cmp"
-	"context"
-	"math"
+	"encoding/binary"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/status"
 	"sheaf/internal/base/mqttpacket"
 	"sheaf/internal/store/bridgerecord"
 )
 
-const (
-	// loginTimeout limits the wait for the central broker's CONNACK. mosquitto gives up at about the same time.
-	loginTimeout = time.Minute
-	// reassureInterval is less than half of the recipe's keepalive.
-	reassureInterval = 10 * time.Second
-
-	// mosquitto refuses a large message with codeTooLarge, for which other brokers close the connection,
-	// because a PUBACK cannot have that code (MQTT 5.0 section 3.4.2.1).
-	codeTooLarge, codeImplementation = 0x95, 0x83
-)
-
-// A side is the connection to one of the two brokers.
-type side struct {
-	conn net.Conn
-	r    *bufio.Reader
-	// mu keeps the packets of the two goroutines apart.
-	mu sync.Mutex
-	w  *bufio.Writer
-}
-
-func newSide(conn net.Conn) *side {
-	return &side{conn: conn, r: bufio.NewReader(conn), w: bufio.NewWriter(conn)}
-}
-
-// send writes a packet, and everything before it.
-func (s *side) send(packet []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, _ = s.w.Write(packet) // Flush returns the error too.
-	return s.w.Flush()
-}
-
-// pass copies the packet whose header has been read from another side. It may wait in the buffer.
-func (s *side) pass(h mqttpacket.Header, from *side) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, _ = s.w.Write(mqttpacket.AppendHeader(s.w.AvailableBuffer(), h)) // The next write returns the error too.
-	for left := h.Length; left > 0; {
-		if from.r.Buffered() == 0 {
-			if err := s.w.Flush(); err != nil {
-				return err
-			}
-		}
-		part, err := from.r.Peek(min(left, max(from.r.Buffered(), 1)))
-		if err != nil {
-			return err
-		}
-		if _, err := s.w.Write(part); err != nil {
-			return err
-		}
-		left -= len(part)
-		_, _ = from.r.Discard(len(part)) // These bytes are in the buffer.
-	}
-	return nil
-}
-
-// next reads the next header. Before it may have to wait, it sends what it has passed to the other side.
-func (s *side) next(other *side) (mqttpacket.Header, error) {
-	const shortestHeader, longestHeader = 2, 5
-	start, _ := s.r.Peek(min(s.r.Buffered(), longestHeader)) // These bytes are in the buffer.
-	if len(start) < shortestHeader || len(start) < longestHeader && start[1] >= 0x80 {
-		if err := other.send(nil); err != nil {
-			return mqttpacket.Header{}, err
-		}
-	}
-	return mqttpacket.ReadHeader(s.r)
-}
-
-// counters holds the totals of all relayed connections.
-type counters struct{ answers, dropped atomic.Uint64 }
-
-// A relay carries one connection of the bridge. It changes these things, and passes everything else on as it is:
+// This file moves the packets of one connection. requests.go decides what happens to each message and subscription.
 //
-//   - It asks the central broker to keep the session. mosquitto 2.0 cannot do that in MQTT 5, so the commands
-//     of an outage would be lost.
-//   - It keeps to the central broker's limit on messages in flight, which mosquitto 2.0.12 and earlier exceed.
-//   - In MQTT 5, it refuses a message that the receiving broker would refuse for its size. Such a message would block
-//     its queue, or keep its place among those in flight for ever. MQTT 3.1.1 has no way to refuse one.
-//   - In MQTT 5, it prompts mosquitto 2.0, which stalls on expired messages. From mosquitto 2.1 it withholds the
-//     acknowledgement of the state, at which that release deletes any queued message with the same identifier.
-type relay struct {
-	limits       bridgerecord.Relay
-	counters     *counters
-	site, centre *side
-	isLevel5     bool
-	maxMessage   int // maxMessage is the size of the largest packet that the central broker accepts.
+//	          +-- readSite --> backlog --> forward --+
+//	mosquitto |       `-- acknowledgements, pings ---+--> central broker
+//	          +<----------- readCentre --------------+
 
-	// inflight has an item for each message that awaits the central broker's acknowledgement.
-	inflight chan struct{}
-	// isWaiting is set while inflight is full, and the site's broker has more to send.
-	isWaiting atomic.Bool
+// reassureInterval is less than half of the shortest keepalive that mosquitto can ask for.
+const reassureInterval = 2 * time.Second
+
+// A receiver is one of the two brokers, as the destination of the other's messages.
+type receiver struct {
+	*side
+	flight *flight
+	blame  *blame
+	// maxPacket is the size of the largest packet that it accepts, or 0.
+	maxPacket   int
+	lacksRetain bool
+	// isWary means that it has ended a recent connection because of a packet.
+	isWary bool
+}
+
+// An observer learns what becomes of the messages.
+type observer interface {
+	// settled reports that a message no longer waits in the site's queue.
+	settled(message fingerprint)
+	// refused reports what a broker does not accept. isDropped says whether a message is lost.
+	refused(refusal status.BridgeRefusal, isDropped bool)
+}
+
+// A memory is what the relay keeps from one connection to the next.
+type memory struct {
+	retained               *retainedLog
+	siteBlame, centreBlame blame
+}
+
+// A relay carries one connection of the bridge. The package comment lists what it changes.
+type relay struct {
+	*memory
+	record       *bridgerecord.Record
+	observer     observer
+	site, centre receiver
+	backlog      *backlog
+	queue        *side // queue reads and writes the backlog. Each packet there follows the time of its arrival.
+	// backlogged counts the packets that readSite has begun to read, and forward has not finished.
+	backlogged atomic.Int64
+
+	// These are set by login.
+	level       uint8
+	terms       terms
+	inflight    status.BridgeInflight
+	connectedAt time.Time
+	// firstCrossing is the serial number in retained at which this connection has begun.
+	firstCrossing uint64
 	// prompter is nil unless the site's broker needs one.
 	prompter *prompter
-	// withholdsAck is set until the first acknowledgement, if that must not reach the site's broker.
-	withholdsAck bool
+
+	// expectsState is set until mosquitto 2.1 has sent its state. It belongs to forward.
+	expectsState bool
+	// returned holds the topics on which a device's own message has come back. It belongs to readCentre.
+	returned map[fingerprint]bool
+	// hasCaughtUp is set once both brokers have sent the retained messages that they repeat on a new connection.
+	hasCaughtUp atomic.Bool
 }
 
-// login passes on the CONNECT and its answer, and reports whether the central broker has accepted it.
-func (r *relay) login(c mqttpacket.Connect) (bool, error) {
-	r.isLevel5 = c.Level == mqttpacket.Level5
-	isRelease21 := c.Properties.Number(mqttpacket.TopicAliasMaximum) > 0 // Earlier bridges have no topic aliases.
-	r.withholdsAck = isRelease21 && c.Flags&mqttpacket.FlagWill != 0     // A bridge with a will begins with its state.
-	c.Properties = c.Properties.Without(mqttpacket.TopicAliasMaximum)    // A dropped message could define an alias.
-	if c.Properties.Number(mqttpacket.ReceiveMaximum) == 0 {             // mosquitto sends 0 for no limit, which MQTT forbids.
-		c.Properties = c.Properties.Without(mqttpacket.ReceiveMaximum)
-	}
-	if c.Flags&mqttpacket.FlagClean == 0 && c.Properties.Number(mqttpacket.SessionExpiry) == 0 {
-		c.Properties = append(c.Properties.Without(mqttpacket.SessionExpiry), mqttpacket.KeepSession())
-	}
-	r.centre.conn.SetDeadline(time.Now().Add(loginTimeout))
-	defer r.centre.conn.SetDeadline(time.Time{})
-	if err := r.centre.send(mqttpacket.AppendConnect(nil, c)); err != nil {
-		return false, err
-	}
-	body, err := mqttpacket.Read(r.centre.r, mqttpacket.CONNACK)
-	if err != nil || len(body) < 2 {
-		return false, cmp.Or(err, mqttpacket.ErrMalformed)
-	}
-	var properties mqttpacket.Properties
-	if r.isLevel5 && len(body) > 2 { // A broker without MQTT 5 refuses in its own format.
-		if properties, _, err = mqttpacket.ParseProperties(body[2:]); err != nil {
-			return false, err
-		}
-		body = mqttpacket.AppendProperties(body[:2:2], properties.Without(mqttpacket.MaximumPacketSize, mqttpacket.TopicAliasMaximum))
-	}
-	r.maxMessage = int(min(properties.Number(mqttpacket.MaximumPacketSize), math.MaxInt32))
-	window := min(cmp.Or(uint32(r.limits.MaxInflight), math.MaxUint16), cmp.Or(properties.Number(mqttpacket.ReceiveMaximum), math.MaxUint16))
-	r.inflight = make(chan struct{}, window)
-	if r.isLevel5 && !isRelease21 {
-		r.prompter = newPrompter(int(window))
-	}
-	return body[1] == 0, r.site.send(mqttpacket.Append(nil, mqttpacket.CONNACK, 0, body...))
+// newRelay returns a relay between two connections. site has read the CONNECT from the first.
+func newRelay(record *bridgerecord.Record, m *memory, o observer, site *side, centre net.Conn) *relay {
+	r := &relay{memory: m, record: record, observer: o, backlog: newBacklog(), returned: map[fingerprint]bool{}}
+	r.site = receiver{side: site, blame: &m.siteBlame}
+	r.centre = receiver{side: newSide(centre), blame: &m.centreBlame}
+	r.queue = newSide(r.backlog)
+	r.site.feeds, r.queue.feeds, r.centre.feeds = r.queue, r.centre.side, r.site.side
+	return r
 }
 
-// run carries packets until either broker closes its connection, or ctx ends.
-func (r *relay) run(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	context.AfterFunc(ctx, func() {
-		r.site.conn.Close()
-		r.centre.conn.Close()
-	})
+func (r *relay) isLevel5() bool { return r.level == mqttpacket.Level5 }
+
+func (r *relay) isIdle() bool {
+	return r.backlogged.Load() == 0 && r.centre.flight.load().oldest.IsZero()
+}
+
+// run carries packets until either connection ends. The function stop must close both. The brokers log the cause.
+func (r *relay) run(stop func()) {
+	ended := make(chan struct{})
+	endBacklog := func() {
+		r.backlog.close()
+		r.centre.flight.close()
+	}
 	var all sync.WaitGroup
-	start := func(part func() error) {
-		all.Go(func() {
-			defer cancel()
-			_ = part() // The brokers log why a connection has ended.
-		})
-	}
-	start(func() error { return r.carryMessages(ctx) })
-	start(r.carryCommands)
+	all.Go(func() {
+		_ = r.readSite()
+		r.queue.send(nil)
+		endBacklog() // What need not wait still goes out, such as a DISCONNECT.
+	})
+	all.Go(func() {
+		_ = r.forward()
+		r.centre.send(nil)
+		stop()
+	})
 	if r.prompter != nil {
-		start(func() error { return r.prompter.run(ctx, r.site, r.isIdle) })
+		all.Go(func() { r.prompter.run(ended, r.site.side, r.isIdle) })
 	}
+	_ = r.readCentre()
+	r.site.send(nil)
+	stop()
+	endBacklog()
+	close(ended)
 	all.Wait()
 }
 
-func (r *relay) isIdle() bool { return len(r.inflight) == 0 }
-
-// carryMessages carries the site's packets to the central broker.
-func (r *relay) carryMessages(ctx context.Context) error {
+// readSite sorts the site's packets. Those that the central broker waits for overtake the others.
+func (r *relay) readSite() error {
 	for {
-		h, err := r.site.next(r.centre)
+		h, err := mqttpacket.ReadHeader(r.site.r)
+		if err != nil {
+			return err
+		}
+		var packet []byte
+		switch h.Type {
+		case mqttpacket.PUBACK, mqttpacket.PUBREC, mqttpacket.PUBCOMP:
+			packet, err = r.readAnswer(&r.site, h)
+		case mqttpacket.PINGREQ, mqttpacket.PUBREL:
+			packet, err = readPacket(r.site.side, h)
+		case mqttpacket.PINGRESP:
+			_, err = r.site.r.Discard(h.Length)
+			r.prompter.hearPong(r.site.r.Buffered() == 0)
+		case mqttpacket.DISCONNECT:
+			// After a failure, the central broker must publish the will, which most DISCONNECTs would prevent.
+			if code := r.readDisconnect(&r.site, h); code < mqttpacket.FirstFailure {
+				r.queue.send(mqttpacket.Append(r.appendTime(nil), mqttpacket.DISCONNECT, 0, appendCode(nil, code)...))
+			}
+			return nil
+		default:
+			r.backlogged.Add(1)
+			if isUnqueued(h) {
+				r.queue.send(nil)
+				r.backlog.admit(h.Size())
+			}
+			err = r.site.pass(mqttpacket.AppendHeader(r.appendTime(nil), h), h.Length)
+		}
+		if err != nil {
+			return err
+		}
+		if packet != nil {
+			r.centre.send(packet)
+		}
+	}
+}
+
+func isUnqueued(h mqttpacket.Header) bool { return h.Type == mqttpacket.PUBLISH && h.QoS() == 0 }
+
+func (r *relay) appendTime(dst []byte) []byte {
+	return binary.AppendUvarint(dst, uint64(time.Since(r.connectedAt)))
+}
+
+// forward sends the backlog to the central broker.
+func (r *relay) forward() error {
+	for {
+		arrival, err := binary.ReadUvarint(r.queue.r)
+		if err != nil {
+			return err
+		}
+		h, err := mqttpacket.ReadHeader(r.queue.r)
+		if isUnqueued(h) {
+			r.backlog.release(h.Size())
+		}
 		switch {
 		case err != nil:
-		case isOversized(h, r.maxMessage):
-			err = r.drop(h, r.site, r.centre)
-		case h.Type == mqttpacket.PUBLISH && h.QoS() > 0:
-			if err = r.awaitRoom(ctx); err == nil {
-				err = r.centre.pass(h, r.site)
-			}
-		case h.Type == mqttpacket.PUBACK:
-			err = r.passAck(h)
+		case h.Type == mqttpacket.PUBLISH:
+			err = r.forwardMessage(h, r.connectedAt.Add(time.Duration(arrival)))
+		case h.Type == mqttpacket.SUBSCRIBE && r.isLevel5():
+			err = r.forwardSubscription(h)
 		default:
-			err = r.centre.pass(h, r.site)
+			err = r.queue.pass(mqttpacket.AppendHeader(nil, h), h.Length)
 		}
 		if err != nil {
 			return err
 		}
+		r.backlogged.Add(-1)
+		r.prompter.owe(0)
 	}
 }
 
-// awaitRoom waits until another message may be in flight, and counts it.
-func (r *relay) awaitRoom(ctx context.Context) error {
-	if len(r.inflight) == cap(r.inflight) {
-		if err := r.centre.send(nil); err != nil {
-			return err
-		}
-		r.isWaiting.Store(true)
-		defer r.isWaiting.Store(false)
-	}
-	select {
-	case r.inflight <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// passAck passes on the site's acknowledgement of a command.
-func (r *relay) passAck(h mqttpacket.Header) error {
-	const codeAt = 2
-	if h.Length > codeAt {
-		start, err := r.site.r.Peek(codeAt + 1)
-		if err != nil {
-			return err
-		}
-		if start[codeAt] == codeTooLarge {
-			r.counters.dropped.Add(1)
-			start[codeAt] = codeImplementation
-		}
-	}
-	return r.centre.pass(h, r.site)
-}
-
-// carryCommands carries the central broker's packets to the site.
-func (r *relay) carryCommands() error {
+// readCentre carries the central broker's packets to the site.
+func (r *relay) readCentre() error {
 	for reassuredAt := time.Now(); ; {
-		h, err := r.centre.next(r.site)
+		h, err := mqttpacket.ReadHeader(r.centre.r)
 		if err != nil {
 			return err
 		}
-		// mosquitto's ping waits behind its backlog, so it gets an answer for as long as the central broker sends.
-		if r.isWaiting.Load() && time.Since(reassuredAt) >= reassureInterval {
+		// mosquitto's ping cannot pass a full backlog, so it gets an answer for as long as the central broker sends.
+		if time.Since(reassuredAt) >= reassureInterval && r.backlog.isFull() {
 			reassuredAt = time.Now()
-			if err := r.site.send(mqttpacket.Append(nil, mqttpacket.PINGRESP, 0)); err != nil {
-				return err
-			}
+			r.site.send(mqttpacket.Append(nil, mqttpacket.PINGRESP, 0))
 		}
-		switch {
-		case h.Type == mqttpacket.PUBACK, h.Type == mqttpacket.PUBCOMP:
-			err = r.passAnswer(h)
-		case r.isLevel5 && isOversized(h, r.limits.MaxCommand):
-			err = r.drop(h, r.centre, r.site)
+		var packet []byte
+		switch h.Type {
+		case mqttpacket.PUBLISH:
+			err = r.passCommand(h)
+		case mqttpacket.PUBACK, mqttpacket.PUBREC, mqttpacket.PUBCOMP, mqttpacket.SUBACK:
+			packet, err = r.readAnswer(&r.centre, h)
+		case mqttpacket.DISCONNECT: // mosquitto would take it for an orderly end, and would keep 1 as its state.
+			r.readDisconnect(&r.centre, h)
+			return nil
 		default:
-			err = r.site.pass(h, r.centre)
+			err = r.centre.pass(mqttpacket.AppendHeader(nil, h), h.Length)
 		}
-		if err != nil {
+		if err = cmp.Or(err, r.centre.pass(packet, 0)); err != nil {
 			return err
 		}
 	}
 }
 
-// passAnswer passes on the central broker's acknowledgement of a message.
-func (r *relay) passAnswer(h mqttpacket.Header) (err error) {
-	if id, _ := r.centre.r.Peek(min(h.Length, 2)); len(id) == 2 && r.prompter != nil { // The next read returns the error.
-		r.prompter.lastID.Store(uint32(id[0])<<8 | uint32(id[1]))
-	}
-	if r.withholdsAck {
-		r.withholdsAck = false
-		_, err = r.centre.r.Discard(h.Length)
-	} else {
-		err = r.site.pass(h, r.centre)
-	}
-	r.counters.answers.Add(1)
-	select {
-	case <-r.inflight:
-	default: // It belongs to an earlier connection.
-	}
-	r.prompter.owe(0)
-	return err
+func readPacket(from *side, h mqttpacket.Header) ([]byte, error) {
+	body, err := mqttpacket.ReadBody(from.r, h)
+	return mqttpacket.Append(nil, h.Type, h.Flags, body...), err
 }
 
-// isOversized reports whether a packet is a message above a limit, unless that is 0. The recipe uses no QoS 2.
-func isOversized(h mqttpacket.Header, limit int) bool {
-	return h.Type == mqttpacket.PUBLISH && h.QoS() < 2 && limit > 0 && h.Size() > limit
+// readDisconnect returns the reason code of a DISCONNECT, and draws the conclusions from it.
+func (r *relay) readDisconnect(from *receiver, h mqttpacket.Header) (code uint8) {
+	if body, _ := mqttpacket.ReadBody(from.r, h); len(body) > 0 { // The connection ends in any case.
+		code = body[0]
+	}
+	from.blame.hear(time.Now(), code, from.flight.unanswered())
+	return code
 }
 
-// drop discards the message whose header has been read, and tells its sender in MQTT 5 that it has failed.
-func (r *relay) drop(h mqttpacket.Header, from, to *side) error {
-	if err := to.send(nil); err != nil { // The message may take minutes to arrive.
-		return err
+// readAnswer reads a broker's answer to a request, and returns the packet for the other broker, or nil.
+func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) {
+	body, err := mqttpacket.ReadBody(from.r, h)
+	if err != nil || len(body) < 2 {
+		return nil, cmp.Or(err, mqttpacket.ErrMalformed)
 	}
-	_, ack, err := mqttpacket.SkipPublish(from.r, h)
-	if err != nil {
-		return err
+	var code uint8
+	if len(body) > 2 {
+		code = body[2]
 	}
-	r.counters.dropped.Add(1)
-	if ack == nil {
-		return nil
+	q := request{id: binary.BigEndian.Uint16(body)}
+	if h.Type == mqttpacket.PUBREC && code < mqttpacket.FirstFailure { // The exchange goes on.
+		return appendAnswer(nil, h.Type, q, code), nil
 	}
-	return from.send(mqttpacket.Append(nil, mqttpacket.PUBACK, 0, append(ack, codeImplementation)...))
+	settled, isKnown := from.flight.settle(q.id, h.Type == mqttpacket.SUBACK)
+	if isKnown {
+		q = settled
+		from.blame.clear(q.key)
+	}
+	switch {
+	case h.Type == mqttpacket.SUBACK:
+		return mqttpacket.Append(nil, h.Type, h.Flags, body...), nil
+	case h.Type == mqttpacket.PUBCOMP:
+		code = 0 // Its only other code says that the exchange has already ended.
+	case code >= mqttpacket.FirstFailure && (code == codeTooLarge || from == &r.site): // Package logins reports the others.
+		r.report(from, q, code, true)
+	}
+	if from == &r.centre {
+		r.observer.settled(q.message)
+		r.prompter.hearAnswer(q.id)
+	}
+	return appendAnswer(nil, h.Type, q, code), nil
+}
+
+// appendAnswer appends the answer to a message in the plainest form that says whether it has failed. mosquitto sends codes
+// that an answer cannot have, such as codeTooLarge, and some of its releases close the connection at them (section 3.4.2.1).
+// It appends nothing for the state of mosquitto 2.1, which would delete any queued message with the same identifier.
+func appendAnswer(dst []byte, t mqttpacket.Type, q request, code uint8) []byte {
+	if q.isState {
+		return dst
+	}
+	body := binary.BigEndian.AppendUint16(nil, q.id)
+	if code >= mqttpacket.FirstFailure {
+		body = append(body, codeImplementation)
+	}
+	return mqttpacket.Append(dst, t, 0, body...)
+}
+
+// appendCode appends a reason code, unless it is the one for success, which may be left out.
+func appendCode(dst []byte, code uint8) []byte {
+	if code == 0 {
+		return dst
+	}
+	return append(dst, code)
 }

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"reflect"
@@ -19,6 +20,8 @@ const (
 	maxGreeting     = 8
 	greetingTimeout = 10 * time.Second
 	dialTimeout     = 30 * time.Second
+	// loginTimeout limits the wait for the central broker's CONNACK. mosquitto gives up at about the same time.
+	loginTimeout = time.Minute
 	// acceptPause is the wait after a failure to accept, such as a lack of descriptors.
 	acceptPause = time.Second
 	// ownTopics matches what mosquitto publishes about its bridges, which is no device's message.
@@ -30,7 +33,7 @@ const (
 type Server struct {
 	path     string
 	log      *slog.Logger
-	counters counters
+	retained *retainedLog
 	workers  sync.WaitGroup
 
 	mu       sync.Mutex
@@ -41,18 +44,24 @@ type Server struct {
 	// A new connection replaces the previous one of its kind, which mosquitto has given up.
 	stopRelay, stopWatch context.CancelFunc
 	// upstream is the relay's connection to the central broker, and relay is set once that has accepted the bridge.
-	upstream  net.Conn
-	relay     *relay
-	judge     judge
-	condition status.BridgeCondition
+	upstream net.Conn
+	relay    *relay
+	memory   *memory
+	// saveErr is why the log of retained messages is not in its file.
+	saveErr error
+	judge   judge
+	// judged is the judge's last result.
+	judged   status.Bridge
+	refusals refusals
 }
 
 // Open begins to serve the bridge in a file, which need not exist. It returns nil if the path is empty.
-func Open(path string, log *slog.Logger) *Server {
+// The gateway must be able to write retainedPath, which is "" if it has no place for that file.
+func Open(path, retainedPath string, log *slog.Logger) *Server {
 	if path == "" {
 		return nil
 	}
-	s := &Server{path: path, log: log}
+	s := &Server{path: path, log: log, retained: openRetainedLog(retainedPath)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refresh()
@@ -69,6 +78,7 @@ func (s *Server) Close() error {
 	s.stopServing()
 	s.mu.Unlock()
 	s.workers.Wait()
+	s.retained.close()
 	return nil
 }
 
@@ -78,6 +88,9 @@ func (s *Server) refresh() {
 	if err == nil && !s.isClosed && !reflect.DeepEqual(record, s.record) {
 		s.stopServing()
 		err = s.listen(record)
+		if record == nil {
+			_ = s.retained.remove() // A file that stays does no harm.
+		}
 	}
 	if err != nil && s.fault == nil {
 		s.log.Warn("cannot serve the bridge of sheaf bridge", "err", err)
@@ -89,7 +102,20 @@ func (s *Server) stopServing() {
 	if s.stop != nil {
 		s.stop()
 	}
-	s.record, s.stop, s.upstream, s.relay, s.condition = nil, nil, nil, nil, ""
+	s.record, s.stop, s.upstream, s.relay, s.judged = nil, nil, nil, nil, status.Bridge{}
+	s.refusals = refusals{dropped: s.refusals.dropped}
+}
+
+// save writes the log of retained messages. The caller holds mu.
+func (s *Server) save() {
+	if s.record == nil || s.record.Relay == nil {
+		return
+	}
+	err := s.retained.save()
+	if err != nil && s.saveErr == nil {
+		s.log.Warn("cannot store which retained commands the bridge has received", "err", err)
+	}
+	s.saveErr = err
 }
 
 func (s *Server) listen(record *bridgerecord.Record) error {
@@ -101,8 +127,8 @@ func (s *Server) listen(record *bridgerecord.Record) error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.record, s.judge = record, newJudge(time.Now())
-	s.judge.dropped = s.counters.dropped.Load()
+	s.record, s.judge, s.memory = record, newJudge(time.Now()), &memory{retained: s.retained}
+	s.save()
 	s.stop = func() {
 		cancel()
 		listener.Close()
@@ -137,24 +163,27 @@ func (s *Server) serve(ctx context.Context, conn net.Conn, record *bridgerecord.
 	defer cancel()
 	context.AfterFunc(ctx, func() { conn.Close() })
 	site := newSide(conn)
+	conn.SetDeadline(time.Now().Add(greetingTimeout))
 	connect, err := readConnect(site)
+	conn.SetDeadline(time.Time{})
 	<-greeting
 	switch {
 	case err != nil:
 	case connect.ClientID == bridgerecord.WatchID:
 		s.replace(&s.stopWatch, cancel)
-		_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), s.hear) // The judge notices a lasting failure.
+		s.watch(ctx, site, record)
 	case record.Relay != nil:
 		s.replace(&s.stopRelay, cancel)
-		if err := s.carry(ctx, site, connect, record); err != nil {
+		for err = errWill; errors.Is(err, errWill); {
+			err = s.carry(ctx, cancel, site, &connect, record)
+		}
+		if err != nil {
 			s.log.Debug("the bridge cannot connect", "broker", record.Broker, "err", err)
 		}
 	}
 }
 
 func readConnect(site *side) (mqttpacket.Connect, error) {
-	site.conn.SetDeadline(time.Now().Add(greetingTimeout))
-	defer site.conn.SetDeadline(time.Time{})
 	body, err := mqttpacket.Read(site.r, mqttpacket.CONNECT)
 	if err != nil {
 		return mqttpacket.Connect{}, err
@@ -170,42 +199,73 @@ func (s *Server) replace(field *context.CancelFunc, stop context.CancelFunc) {
 		(*field)()
 	}
 	*field = stop
-	if s.condition != status.BridgeDropping { // It describes the previous connection.
-		s.condition = ""
-	}
+	s.judged = status.Bridge{} // It describes the previous connection.
 }
 
-func (s *Server) hear(isDue bool) {
+// watch serves the watch connection, until it or ctx ends.
+func (s *Server) watch(ctx context.Context, site *side, record *bridgerecord.Record) {
+	setSince := func(since time.Time) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if ctx.Err() == nil {
+			s.judge.watchedSince = since
+		}
+	}
+	setSince(time.Now())
+	defer setSince(time.Time{})
+	_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), s.hear) // The judge notices a lasting failure.
+}
+
+func (s *Server) hear(due fingerprint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.judge.hear(time.Now(), isDue)
-	if isDue && s.relay != nil { // The message may expire while it waits for its turn.
+	s.judge.heardAt = time.Now()
+	if due == 0 {
+		return
+	}
+	s.judge.accept(s.judge.heardAt, due)
+	if s.relay != nil { // The message may expire while it waits for its turn.
 		s.relay.prompter.owe(1)
 	}
 }
 
-// carry relays a connection of the bridge, until it or ctx ends.
-func (s *Server) carry(ctx context.Context, site *side, connect mqttpacket.Connect, record *bridgerecord.Record) error {
+func (s *Server) settled(message fingerprint) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.judge.settle(time.Now(), message)
+}
+
+func (s *Server) refused(refusal status.BridgeRefusal, isDropped bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusals.add(time.Now(), refusal, isDropped)
+}
+
+// carry relays a connection of the bridge, until it or ctx ends. The function stop ends ctx.
+func (s *Server) carry(ctx context.Context, stop func(), site *side, connect *mqttpacket.Connect, record *bridgerecord.Record) error {
 	dialling, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := dial.TCP(dialling, record.Broker)
 	if err != nil {
 		return err
 	}
+	defer conn.Close()
 	context.AfterFunc(ctx, func() { conn.Close() })
 	_ = conn.(*net.TCPConn).SetKeepAlive(false) // The bridge has pings, and in packet mode each probe would be billed.
 	s.mu.Lock()
 	if ctx.Err() == nil {
 		s.upstream, s.relay = conn, nil
 	}
+	r := newRelay(record, s.memory, s, site, conn)
 	s.mu.Unlock()
 	defer s.update(conn, nil, nil)
-	r := &relay{limits: *record.Relay, counters: &s.counters, site: site, centre: newSide(conn)}
+	conn.SetDeadline(time.Now().Add(loginTimeout))
 	if isAccepted, err := r.login(connect); err != nil || !isAccepted {
 		return err
 	}
+	conn.SetDeadline(time.Time{})
 	s.update(conn, conn, r)
-	r.run(ctx)
+	r.run(stop)
 	return nil
 }
 
@@ -213,43 +273,42 @@ func (s *Server) carry(ctx context.Context, site *side, connect mqttpacket.Conne
 func (s *Server) update(own, upstream net.Conn, r *relay) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.upstream == own {
-		s.upstream, s.relay = upstream, r
+	if s.upstream != own {
+		return
+	}
+	s.upstream, s.relay, s.refusals.standing = upstream, r, status.BridgeRefusal{}
+	if r != nil {
+		s.judge.connect(time.Now())
 	}
 }
 
-// Poll applies the stored record, and returns the bridge's condition. It must be called every few seconds.
+// Poll applies the stored record, and judges the bridge. It must be called every few seconds.
 // gather returns what the rest of the gateway knows of a client. It need not look for one whose identifier is empty.
-func (s *Server) Poll(gather func(clientID string) Evidence) status.BridgeCondition {
+func (s *Server) Poll(gather func(clientID string) Evidence) status.Bridge {
 	if s == nil {
-		return ""
+		return status.Bridge{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refresh()
-	switch {
+	s.save()
+	switch now := time.Now(); {
 	case s.record == nil && s.fault != nil:
-		s.condition = status.BridgeSilent
+		s.judged = status.Bridge{Condition: status.BridgeSilent}
 	case s.record == nil:
-		s.condition = ""
+		s.judged = status.Bridge{}
 	case s.record.Relay == nil:
-		s.condition = s.judge.sample(time.Now(), gather(s.record.ClientID), s.counters.dropped.Load())
+		s.judged = s.judge.sample(now, gather(s.record.ClientID))
 	default:
 		e := gather("")
-		e.Connection, e.Answers = s.connection(), s.counters.answers.Load()
-		s.condition = s.judge.sample(time.Now(), e, s.counters.dropped.Load())
+		e.Connection = Down
+		if s.relay != nil {
+			e.Connection, e.load = s.relay.evidence(now)
+			e.inflight = s.relay.inflight
+		}
+		s.judged = s.judge.sample(now, e)
 	}
-	return s.condition
-}
-
-func (s *Server) connection() Connection {
-	switch {
-	case s.relay == nil:
-		return Down
-	case !s.relay.isIdle():
-		return Busy
-	}
-	return Idle
+	return s.status()
 }
 
 // Status applies the stored record, so that the command which has written it need not wait. It returns nil if there is none.
@@ -263,9 +322,26 @@ func (s *Server) Status() *status.Bridge {
 	if s.record == nil && s.fault == nil {
 		return nil
 	}
-	b := &status.Bridge{Relaying: s.upstream != nil, Condition: s.condition, Dropped: s.counters.dropped.Load()}
+	return new(s.status())
+}
+
+// status completes the judge's last result. The caller holds mu.
+func (s *Server) status() status.Bridge {
+	b := s.judged
+	b.Relaying, b.Dropped = s.upstream != nil, s.refusals.dropped
+	if b.Condition == "" {
+		b.Condition, b.Refusal = s.refusals.condition(time.Now())
+	}
+	if b.AcceptedIn != 0 {
+		b.Accepted = len(s.judge.waiting)
+	}
+	if s.relay != nil {
+		b.Inflight.Limit, b.Inflight.IsCentral = s.relay.inflight.Limit, s.relay.inflight.IsCentral
+	} else {
+		b.Inflight = status.BridgeInflight{}
+	}
 	if s.record != nil {
-		b.Port = s.record.Port
+		b.Port, b.GuardsCommands = s.record.Port, s.record.Relay != nil && s.saveErr == nil
 	}
 	if s.fault != nil {
 		b.Fault = s.fault.Error()

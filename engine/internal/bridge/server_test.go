@@ -30,18 +30,19 @@ func listen(t *testing.T) net.Listener {
 
 func TestServerFollowsItsRecord(t *testing.T) {
 	path, centre, squatter := filepath.Join(t.TempDir(), "sheaf.bridge"), listen(t), listen(t)
-	s := Open(path, slog.New(slog.DiscardHandler))
+	retainedPath := filepath.Join(t.TempDir(), "sheaf.retained")
+	s := Open(path, retainedPath, slog.New(slog.DiscardHandler))
 	defer s.Close()
 	if b := s.Status(); b != nil {
 		t.Fatalf("without a record, got %+v", b)
 	}
 	record := &bridgerecord.Record{Port: uint16(squatter.Addr().(*net.TCPAddr).Port), Broker: centre.Addr().String(), Relay: new(bridgerecord.Relay)}
 	must(t, bridgerecord.Write(path, record))
-	if c := s.Poll(nil); c != status.BridgeSilent || !strings.Contains(s.Status().Fault, "listen") {
+	if c := s.Poll(nil).Condition; c != status.BridgeSilent || !strings.Contains(s.Status().Fault, "listen") {
 		t.Errorf("with its port in use, got %+v", s.Status())
 	}
 	squatter.Close()
-	if b := s.Status(); *b != (status.Bridge{Port: record.Port}) {
+	if b := s.Status(); *b != (status.Bridge{Port: record.Port, GuardsCommands: true}) {
 		t.Fatalf("got %+v", b)
 	}
 	dial := func() net.Conn {
@@ -83,8 +84,58 @@ func TestServerFollowsItsRecord(t *testing.T) {
 		t.Errorf("with a damaged record, got %+v", b)
 	}
 	must(t, bridgerecord.Write(path, nil))
-	if c := s.Poll(nil); c != "" || s.Status() != nil {
+	if c := s.Poll(nil).Condition; c != "" || s.Status() != nil {
 		t.Errorf("after the removal, got %+v", s.Status())
 	}
 	wantClosed(second)
+	if _, err := os.Stat(retainedPath); err == nil {
+		t.Error("the log of retained messages is left behind")
+	}
+}
+
+func TestServerGuardsCommandsOnlyWithItsFile(t *testing.T) {
+	path, obstacle := filepath.Join(t.TempDir(), "sheaf.bridge"), filepath.Join(t.TempDir(), "state")
+	must(t, os.WriteFile(obstacle, nil, 0o600))
+	for retainedPath, isGuardedLater := range map[string]bool{"": false, filepath.Join(obstacle, "sheaf.retained"): true} {
+		s := &Server{path: path, log: slog.New(slog.DiscardHandler), retained: openRetainedLog(retainedPath)}
+		s.record = &bridgerecord.Record{Relay: new(bridgerecord.Relay)}
+		s.save()
+		if s.status().GuardsCommands {
+			t.Errorf("%q: the commands count as guarded", retainedPath)
+		}
+		if isGuardedLater {
+			must(t, os.Remove(obstacle))
+		}
+		s.save()
+		if s.status().GuardsCommands != isGuardedLater {
+			t.Errorf("%q: got %v", retainedPath, s.saveErr)
+		}
+		s.Close()
+	}
+}
+
+func TestServerRepeatsALoginWithAPlainerWill(t *testing.T) {
+	centre := listen(t)
+	record := &bridgerecord.Record{Broker: centre.Addr().String(), Relay: new(bridgerecord.Relay)}
+	s := &Server{log: slog.New(slog.DiscardHandler), memory: &memory{retained: openRetainedLog("")}}
+	site, conn := net.Pipe()
+	defer site.Close()
+	greeting := make(chan struct{}, 1)
+	greeting <- struct{}{}
+	go s.serve(t.Context(), conn, record, greeting)
+	_, err := site.Write(mqttpacket.AppendConnect(nil, mqttpacket.Connect{Level: mqttpacket.Level5, Flags: mqttpacket.FlagWill}))
+	must(t, err)
+	for _, attempt := range []struct{ flags, code uint8 }{{0x2c, codeNoRetain}, {0x0c, codeNoQoS}, {0x04, codeNoQoS}} {
+		upstream, err := centre.Accept()
+		must(t, err)
+		defer upstream.Close()
+		if c, err := readConnect(newSide(upstream)); err != nil || c.Flags != attempt.flags {
+			t.Errorf("got %+v and %v, want the flags %#x", c, err, attempt.flags)
+		}
+		_, err = upstream.Write(mqttpacket.Append(nil, mqttpacket.CONNACK, 0, 0, attempt.code, 0))
+		must(t, err)
+	}
+	if got, _ := io.ReadAll(site); string(got) != "\x20\x03\x00\x9b\x00" {
+		t.Errorf("got %q", got)
+	}
 }

@@ -31,7 +31,9 @@ func (s *Set) BridgeEvidence(clientID string) (e bridge.Evidence) {
 		for _, c := range p.Logins.Report(p.Clock.Now()).Clients {
 			if c.IsConnected && c.ID == logins.CutID(clientID) {
 				e.Connection, e.Answers = bridge.Idle, c.Acknowledged
-				if c.IsAwaiting || c.Denial.Code != 0 { // A refused message is not counted, and has its own verdict.
+				if c.Denial.Code != 0 { // A refused message is not counted, and has its own verdict.
+					e.Connection = bridge.Unseen
+				} else if c.IsAwaiting {
 					e.Connection = bridge.Busy
 				}
 			}
@@ -40,9 +42,9 @@ func (s *Set) BridgeEvidence(clientID string) (e bridge.Evidence) {
 	return e
 }
 
-// ReportBridge gives the condition of this site's bridge to its hubs.
-func (s *Set) ReportBridge(c status.BridgeCondition) {
+// ReportBridge gives the status of this site's bridge to its hubs.
+func (s *Set) ReportBridge(b status.Bridge) {
 	for _, p := range s.hubs() {
-		p.Settings.ReportBridge(c)
+		p.Settings.ReportBridge(b)
 	}
 }

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -8,45 +9,90 @@ import (
 	"sheaf/engine/wire"
 )
 
-// bridgeVersion is the first wire version in which a site reports on its bridge.
-const bridgeVersion = 11
+const (
+	// bridgeVersion is the first wire version in which a site reports on its bridge.
+	bridgeVersion = 11
+	// behindVersion is the first with the conditions after firstConditions, and with the central broker's limit.
+	behindVersion, firstConditions = 12, 5
+	// limitNoteSize is the length of a body that has that limit.
+	limitNoteSize = 5
+)
 
 // bridgeConditions lists the conditions by their numbers on the wire.
-var bridgeConditions = []status.BridgeCondition{"", status.BridgeStalled, status.BridgeDisconnected, status.BridgeSilent, status.BridgeDropping}
+var bridgeConditions = []status.BridgeCondition{
+	"", status.BridgeStalled, status.BridgeDisconnected, status.BridgeSilent, status.BridgeDropping, status.BridgeBehind, status.BridgeRefused,
+}
 
-// bridgeNotes holds the conditions of the bridges at both ends of a link. An epoch starts without either.
-type bridgeNotes struct{ own, written, heard status.BridgeCondition }
+// A bridgeNote is what a hub learns of a bridge. Its limit is zero unless the central broker's is the cause of the condition.
+type bridgeNote struct {
+	condition status.BridgeCondition
+	limit     status.BridgeInflight
+}
+
+// noteOn returns as much of a bridge's status as a wire version can carry.
+func noteOn(b status.Bridge, version uint8) bridgeNote {
+	switch {
+	case version < behindVersion && b.Condition == status.BridgeBehind:
+		return bridgeNote{condition: status.BridgeStalled}
+	case version < behindVersion && b.Condition == status.BridgeRefused:
+		return bridgeNote{}
+	case b.Condition == status.BridgeBehind && b.Inflight.IsCentral && b.Inflight.Needed != 0:
+		return bridgeNote{b.Condition, b.Inflight}
+	}
+	return bridgeNote{condition: b.Condition}
+}
+
+// bridgeNotes holds the reports on the bridges at both ends of a link. An epoch starts without either.
+type bridgeNotes struct {
+	own            status.Bridge
+	written, heard bridgeNote
+}
 
 func (b *bridgeNotes) append(dst []byte, version uint8) []byte {
-	if b.own == b.written || version < bridgeVersion {
+	n := noteOn(b.own, version)
+	if n == b.written || version < bridgeVersion {
 		return dst
 	}
-	b.written = b.own
-	return wire.AppendNote(dst, wire.Note{Kind: wire.NoteBridge, Body: []byte{byte(slices.Index(bridgeConditions, b.own))}})
+	b.written = n
+	body := []byte{byte(slices.Index(bridgeConditions, n.condition))}
+	if n.limit.IsCentral {
+		body = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(body, n.limit.Limit), n.limit.Needed)
+	}
+	return wire.AppendNote(dst, wire.Note{Kind: wire.NoteBridge, Body: body})
 }
 
 // receive takes the body of a note from an untrusted peer. The error matches [wire.ErrFrame].
-func (b *bridgeNotes) receive(body []byte) error {
-	if len(body) != 1 || int(body[0]) >= len(bridgeConditions) {
+func (b *bridgeNotes) receive(body []byte, version uint8) error {
+	known := bridgeConditions
+	if version < behindVersion {
+		known = known[:firstConditions]
+	}
+	switch isKnown := len(body) > 0 && int(body[0]) < len(known); {
+	case isKnown && len(body) == 1:
+		b.heard = bridgeNote{condition: known[body[0]]}
+	case isKnown && len(body) == limitNoteSize && known[body[0]] == status.BridgeBehind:
+		limit := status.BridgeInflight{Limit: binary.BigEndian.Uint16(body[1:]), IsCentral: true, Needed: binary.BigEndian.Uint16(body[3:])}
+		b.heard = bridgeNote{status.BridgeBehind, limit}
+	default:
 		return fmt.Errorf("%w: invalid report on a bridge", wire.ErrFrame)
 	}
-	b.heard = bridgeConditions[body[0]]
 	return nil
 }
 
-// ReportBridge sets the condition of this gateway's bridge. The peer is sent each change.
-func (l *Link) ReportBridge(c status.BridgeCondition) {
+// ReportBridge sets the status of this gateway's bridge. The peer is sent each change of its condition.
+func (l *Link) ReportBridge(b status.Bridge) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c != l.bridge.own {
-		l.bridge.own = c
+	hasChanged := noteOn(b, behindVersion) != noteOn(l.bridge.own, behindVersion)
+	l.bridge.own = b
+	if hasChanged {
 		call(l.wakeWriter)
 	}
 }
 
-// Bridges returns the conditions of this gateway's bridge and of the peer's.
-func (l *Link) Bridges() (own, peer status.BridgeCondition) {
+// Bridges returns the status of this gateway's bridge, and what is known of the peer's.
+func (l *Link) Bridges() (own, peer status.Bridge) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.bridge.own, l.bridge.heard
+	return l.bridge.own, status.Bridge{Condition: l.bridge.heard.condition, Inflight: l.bridge.heard.limit}
 }

@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
@@ -14,30 +15,42 @@ func TestBridgeNotes(t *testing.T) {
 		hub.Begin(version, func() {})
 		site.Begin(version, func() {})
 	}
-	want := func(c status.BridgeCondition, bytes int) {
+	want := func(b status.Bridge, bytes int) {
 		t.Helper()
 		n := carry(t, &site, &hub)
-		if _, got := hub.Bridges(); got != c || n != bytes {
-			t.Errorf("got %q in %d bytes, want %q in %d", got, n, c, bytes)
+		if _, got := hub.Bridges(); got != b || n != bytes {
+			t.Errorf("got %+v in %d bytes, want %+v in %d", got, n, b, bytes)
 		}
 	}
-	begin(bridgeVersion)
-	want("", 0)
+	refuse := func(bodies ...[]byte) {
+		t.Helper()
+		for _, body := range bodies {
+			if err := hub.Receive(wire.Note{Kind: wire.NoteBridge, Body: body}); !errors.Is(err, wire.ErrFrame) {
+				t.Errorf("%v: got %v", body, err)
+			}
+		}
+	}
+	var fine status.Bridge
+	begin(behindVersion)
+	want(fine, 0)
 	for _, c := range bridgeConditions[1:] {
-		site.ReportBridge(c)
-		want(c, 5)
-		site.ReportBridge(c)
-		want(c, 0)
+		site.ReportBridge(status.Bridge{Condition: c, Inflight: status.BridgeInflight{Limit: 20, Needed: 50}})
+		want(status.Bridge{Condition: c}, 5)
+		site.ReportBridge(status.Bridge{Condition: c, Waiting: time.Minute})
+		want(status.Bridge{Condition: c}, 0)
 	}
+	limited := status.Bridge{Condition: status.BridgeBehind, Inflight: status.BridgeInflight{Limit: 20, IsCentral: true, Needed: 300}}
+	site.ReportBridge(limited)
+	want(limited, 9)
+	refuse(nil, []byte{0, 0}, []byte{byte(len(bridgeConditions))}, []byte{1, 0, 20, 0, 50}, []byte{5, 0, 20, 0}, []byte{5, 0, 20, 0, 50, 0})
+
 	begin(bridgeVersion - 1)
-	want("", 0)
+	want(fine, 0)
 	begin(bridgeVersion)
-	want(status.BridgeDropping, 5)
-	site.ReportBridge("")
-	want("", 5)
-	for _, body := range [][]byte{nil, {0, 0}, {byte(len(bridgeConditions))}} {
-		if err := hub.Receive(wire.Note{Kind: wire.NoteBridge, Body: body}); !errors.Is(err, wire.ErrFrame) {
-			t.Errorf("%v: got %v", body, err)
-		}
-	}
+	want(status.Bridge{Condition: status.BridgeStalled}, 5)
+	site.ReportBridge(status.Bridge{Condition: status.BridgeDropping})
+	want(status.Bridge{Condition: status.BridgeDropping}, 5)
+	site.ReportBridge(status.Bridge{Condition: status.BridgeRefused})
+	want(fine, 5)
+	refuse([]byte{firstConditions}, []byte{5, 0, 20, 0, 50})
 }

@@ -221,7 +221,7 @@ func (l *Link) Receive(n wire.Note) error {
 	defer l.mu.Unlock()
 	switch {
 	case n.Kind == wire.NoteBridge && l.version >= bridgeVersion:
-		return l.bridge.receive(n.Body)
+		return l.bridge.receive(n.Body, l.version)
 	case n.Kind == wire.NoteReport:
 		r, err := parseReport(n.Body, l.version)
 		if err != nil {

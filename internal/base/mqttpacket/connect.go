@@ -4,10 +4,12 @@ import "encoding/binary"
 
 // These are flags of a CONNECT (section 3.1.2.3).
 const (
-	FlagClean    = 0x02
-	FlagWill     = 0x04 | 0x08 | 0x20 // The will is retained, and has QoS 1.
-	FlagPassword = 0x40
-	FlagUser     = 0x80
+	FlagClean      = 0x02
+	FlagWillQoS1   = 0x08
+	FlagWillRetain = 0x20
+	FlagWill       = 0x04 | FlagWillQoS1 | FlagWillRetain
+	FlagPassword   = 0x40
+	FlagUser       = 0x80
 )
 
 // A Connect is the body of a CONNECT (section 3.1). Its slices are borrowed.

@@ -27,3 +27,21 @@ func Covers(filter, other string) bool {
 func AnyCovers(filters []string, other string) bool {
 	return slices.ContainsFunc(filters, func(filter string) bool { return Covers(filter, other) })
 }
+
+// Overlap reports whether some topic matches both filters.
+func Overlap(a, b string) bool {
+	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {
+		return false
+	}
+	x, y := strings.Split(a, "/"), strings.Split(b, "/")
+	for ; len(x) > 0 && len(y) > 0; x, y = x[1:], y[1:] {
+		switch {
+		case x[0] == "#", y[0] == "#":
+			return true
+		case x[0] != y[0] && x[0] != "+" && y[0] != "+":
+			return false
+		}
+	}
+	rest := append(x, y...)
+	return len(rest) == 0 || rest[0] == "#"
+}

@@ -21,6 +21,8 @@ const (
 	CONNACK    Type = 2
 	PUBLISH    Type = 3
 	PUBACK     Type = 4
+	PUBREC     Type = 5
+	PUBREL     Type = 6
 	PUBCOMP    Type = 7
 	SUBSCRIBE  Type = 8
 	SUBACK     Type = 9
@@ -44,6 +46,13 @@ const (
 // ErrMalformed reports bytes that are not the expected packet.
 var ErrMalformed = errors.New("malformed MQTT packet")
 
+// These are the flags of a PUBLISH (section 3.3.1).
+const (
+	FlagRetain = 0x01
+	FlagsQoS   = 0x06
+	FlagDup    = 0x08
+)
+
 // A Header is the fixed header of a packet (section 2.1.1).
 type Header struct {
 	Type   Type
@@ -55,7 +64,7 @@ type Header struct {
 func (h Header) QoS() uint8 { return h.Flags >> 1 & 3 }
 
 // IsRetained returns the retain flag of a PUBLISH.
-func (h Header) IsRetained() bool { return h.Flags&1 != 0 }
+func (h Header) IsRetained() bool { return h.Flags&FlagRetain != 0 }
 
 // Size returns the length of the whole packet.
 func (h Header) Size() int {
@@ -118,29 +127,4 @@ func Read(r *bufio.Reader, want Type) ([]byte, error) {
 		return nil, fmt.Errorf("%w: its type is %d instead of %d", ErrMalformed, h.Type, want)
 	}
 	return ReadBody(r, h)
-}
-
-// SkipPublish reads the body of a PUBLISH (section 3.3) without keeping its payload. The identifier is nil at QoS 0.
-func SkipPublish(r *bufio.Reader, h Header) (topic string, id []byte, err error) {
-	prefix, err := r.Peek(min(2, h.Length))
-	if err != nil || len(prefix) < 2 {
-		return "", nil, errors.Join(ErrMalformed, err)
-	}
-	topicEnd := 2 + int(binary.BigEndian.Uint16(prefix))
-	end := topicEnd
-	if h.QoS() > 0 {
-		end += 2
-	}
-	if end > h.Length {
-		return "", nil, ErrMalformed
-	}
-	start, err := ReadBody(r, Header{Length: end})
-	if err != nil {
-		return "", nil, err
-	}
-	if end > topicEnd {
-		id = start[topicEnd:]
-	}
-	_, err = r.Discard(h.Length - end)
-	return string(start[2:topicEnd]), id, err
 }

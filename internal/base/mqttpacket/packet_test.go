@@ -3,6 +3,7 @@ package mqttpacket
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"reflect"
 	"strings"
@@ -55,15 +56,47 @@ func TestCovers(t *testing.T) {
 	}
 }
 
+func TestOverlap(t *testing.T) {
+	for pair, want := range map[string]bool{
+		"a/+/c a/b/#": true, "+/b a/+": true, "a a/#": true, "a/+ +/+/#": true, "$a/+ $a/b": true, "# a": true,
+		"a/+/c a/b/d": false, "a/+ a": false, "a/+ +/+/+/#": false, "# $a/#": false, "+/b $a/b": false, "a/# b/#": false,
+	} {
+		if a, b, _ := strings.Cut(pair, " "); Overlap(a, b) != want || Overlap(b, a) != want {
+			t.Errorf("%s: want %v", pair, want)
+		}
+	}
+}
+
+func TestReadPublishHoldsOnlyTheStart(t *testing.T) {
+	const prefix = 3 // This is the length of the length of a long list of properties.
+	for _, c := range []struct{ properties, payload, unread int }{
+		{200, 0, 0}, {200, PayloadStart, 0}, {200, PayloadStart + 1, 1}, {MaxControl - prefix, 1, 0}, {MaxControl - prefix + 1, 1, MaxControl + 2},
+	} {
+		body := append(binary.AppendUvarint([]byte{0, 1, 't', 0, 7}, uint64(c.properties)), make([]byte, c.properties+c.payload)...)
+		packet := Append(nil, PUBLISH, 2, body...)
+		p, err := ReadPublish(reader(body), Header{PUBLISH, 2, len(body)}, Level5)
+		if err != nil || p.Topic != "t" || p.ID != 7 || p.Unread != c.unread || !bytes.Equal(AppendPublish(nil, p), packet[:len(packet)-c.unread]) {
+			t.Errorf("%+v: got %v, and %d unread bytes", c, err, p.Unread)
+		}
+	}
+	for _, body := range []string{"", "\x00", "\x00\x02t", "\x00\x01t\x00", "\x00\x01t\x00\x07", "\x00\x01t\x00\x07\x80", "\x00\x01t\x00\x07\x01"} {
+		if _, err := ReadPublish(reader([]byte(body+"next packet")), Header{PUBLISH, 2, len(body)}, Level5); !errors.Is(err, ErrMalformed) {
+			t.Errorf("%q: got %v", body, err)
+		}
+	}
+}
+
 // What has been parsed means the same after it has been written again.
 func FuzzPacket(f *testing.F) {
 	f.Add(Append(nil, CONNECT, 0, []byte(bridgeConnect)...))
-	f.Add(Append(nil, PUBLISH, 2, 0, 1, 't', 0, 7, 'x'))
+	f.Add(Append(nil, PUBLISH, 2, 0, 1, 't', 0, 7, 0, 'x'))
+	f.Add(Append(nil, SUBSCRIBE, 2, 0, 7, 0, 0, 1, 't', 1))
 	f.Fuzz(func(t *testing.T, packet []byte) {
+		_, _ = ParseSubscribe(packet[min(2, len(packet)):])
 		r := reader(packet)
 		if h, err := ReadHeader(r); err == nil {
-			if topic, id, err := SkipPublish(r, h); err == nil && 2+len(topic)+len(id) > h.Length {
-				t.Errorf("%q and %q are not within %+v", topic, id, h)
+			if p, err := ReadPublish(r, h, Level5); err == nil && (p.Unread < 0 || len(AppendPublish(nil, p))+p.Unread != h.Size()) {
+				t.Errorf("%+v does not have the size of %+v", p, h)
 			}
 		}
 		body, _ := Read(reader(packet), CONNECT)

@@ -10,13 +10,19 @@ type PropertyID uint8
 
 // These are the properties that sheaf reads or changes.
 const (
-	SessionExpiry     PropertyID = 0x11
-	ReceiveMaximum    PropertyID = 0x21
-	TopicAliasMaximum PropertyID = 0x22
-	MaximumPacketSize PropertyID = 0x27
+	MessageExpiry      PropertyID = 0x02
+	SessionExpiry      PropertyID = 0x11
+	ServerKeepalive    PropertyID = 0x13
+	ReceiveMaximum     PropertyID = 0x21
+	TopicAliasMaximum  PropertyID = 0x22
+	MaximumQoS         PropertyID = 0x24
+	RetainAvailable    PropertyID = 0x25
+	MaximumPacketSize  PropertyID = 0x27
+	WildcardsAvailable PropertyID = 0x28
+	SharingAvailable   PropertyID = 0x2a
 )
 
-// A Property is one of the properties of a CONNECT or a CONNACK. Its value is borrowed.
+// A Property is one of the properties of a CONNECT, a CONNACK or a PUBLISH. Its value is borrowed.
 type Property struct {
 	ID    PropertyID
 	Value []byte
@@ -28,15 +34,26 @@ func KeepSession() Property { return Property{SessionExpiry, []byte{0xff, 0xff, 
 // Properties holds the properties of a packet in their order.
 type Properties []Property
 
+// Value returns the value of a property, or nil if it is absent.
+func (all Properties) Value(id PropertyID) []byte {
+	for _, p := range all {
+		if p.ID == id {
+			return p.Value
+		}
+	}
+	return nil
+}
+
 // Number returns the value of a property that is an integer, or 0 if it is absent.
 func (all Properties) Number(id PropertyID) (n uint32) {
-	if i := slices.IndexFunc(all, func(p Property) bool { return p.ID == id }); i >= 0 {
-		for _, b := range all[i].Value {
-			n = n<<8 | uint32(b)
-		}
+	for _, b := range all.Value(id) {
+		n = n<<8 | uint32(b)
 	}
 	return n
 }
+
+// IsZero reports whether a property is present, and has the value 0. That is how a server turns a feature off.
+func (all Properties) IsZero(id PropertyID) bool { return all.Value(id) != nil && all.Number(id) == 0 }
 
 // Without returns a copy that lacks some properties.
 func (all Properties) Without(ids ...PropertyID) Properties {
@@ -61,16 +78,17 @@ func ParseProperties(b []byte) (all Properties, n int, err error) {
 	return all, end, nil
 }
 
-// valueLen returns the length of the value that b begins with, or 0 if neither a CONNECT nor a CONNACK can have it.
+// valueLen returns the length of the value that b begins with, or 0 for an unknown property. A subscription
+// identifier counts as unknown, because a bridge asks for none.
 func valueLen(id PropertyID, b []byte) int {
 	switch id {
-	case 0x17, 0x19, 0x24, 0x25, 0x28, 0x29, 0x2a:
+	case 0x01, 0x17, 0x19, MaximumQoS, RetainAvailable, WildcardsAvailable, 0x29, SharingAvailable:
 		return 1
-	case 0x13, ReceiveMaximum, TopicAliasMaximum:
+	case ServerKeepalive, ReceiveMaximum, TopicAliasMaximum, 0x23:
 		return 2
-	case SessionExpiry, MaximumPacketSize:
+	case MessageExpiry, SessionExpiry, MaximumPacketSize:
 		return 4
-	case 0x12, 0x15, 0x16, 0x1a, 0x1c, 0x1f:
+	case 0x03, 0x08, 0x09, 0x12, 0x15, 0x16, 0x1a, 0x1c, 0x1f:
 		return stringLen(b)
 	case 0x26: // A user property has a name and a value.
 		name := stringLen(b)

@@ -1,0 +1,101 @@
+package bridge
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"sheaf/engine/status"
+)
+
+// These are reason codes (MQTT 5.0 section 2.4).
+const (
+	codeImplementation = 0x83
+	codeVersion        = 0x84
+	codeTooLarge       = 0x95
+	codeNoRetain       = 0x9a
+	codeNoQoS          = 0x9b
+	codeNoSharing      = 0x9e
+	codeNoWildcards    = 0xa2
+)
+
+// maxCulprits limits the requests that are known to end a connection. The oldest one is forgotten.
+const maxCulprits = 64
+
+// blamesPacket reports whether the code of a DISCONNECT objects to one packet (section 3.14.2.1). The other codes
+// are about the broker, the session or the rate, so a later attempt may succeed.
+func blamesPacket(code uint8) bool {
+	const malformed, protocol, unauthorized, badFilter, badTopic, badAlias, badPayload, noIdentifiers = 0x81, 0x82, 0x87, 0x8f, 0x90, 0x94, 0x99, 0xa1
+	switch code {
+	case malformed, protocol, codeImplementation, unauthorized, badFilter, badTopic, badAlias, codeTooLarge, badPayload,
+		codeNoRetain, codeNoQoS, codeNoSharing, noIdentifiers, codeNoWildcards:
+		return true
+	}
+	return false
+}
+
+// A culprit is a request at which a broker has ended the connection.
+type culprit struct {
+	key  fingerprint
+	code uint8
+	at   time.Time
+}
+
+// A blame finds the request at which one broker ends every connection. Its sender repeats it first on the next one, so it
+// would stop all others for ever. The unanswered requests of such a connection become suspects, which are then sent one at
+// a time. A suspect that ends a connection again is refused for as long as that is [status.Recent].
+type blame struct {
+	mu       sync.Mutex
+	suspects map[fingerprint]bool
+	culprits []culprit
+	// endedAt is when the broker last objected to a packet, and noRetainAt is when that was for its retain flag.
+	endedAt, noRetainAt time.Time
+}
+
+// hear takes the code of a DISCONNECT, and the requests that were unanswered.
+func (b *blame) hear(now time.Time, code uint8, unanswered []request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !blamesPacket(code) {
+		return
+	}
+	if code == codeNoRetain && !isRecent(b.noRetainAt, now) { // The messages can do without the flag.
+		b.noRetainAt = now
+		return
+	}
+	b.endedAt, b.suspects = now, map[fingerprint]bool{}
+	if len(unanswered) > 0 && unanswered[0].isAlone {
+		b.culprits = append(b.culprits, culprit{unanswered[0].key, code, now})
+		b.culprits = b.culprits[max(len(b.culprits)-maxCulprits, 0):]
+		return
+	}
+	for _, q := range unanswered {
+		b.suspects[q.key] = true
+	}
+}
+
+// recall returns what the broker has recently objected to.
+func (b *blame) recall(now time.Time) (retain, packet bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return isRecent(b.noRetainAt, now), isRecent(b.endedAt, now)
+}
+
+// judge returns the code with which a request must be refused, or else whether it is a suspect.
+func (b *blame) judge(now time.Time, key fingerprint) (code uint8, isSuspect bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if i := slices.IndexFunc(b.culprits, func(c culprit) bool { return c.key == key && isRecent(c.at, now) }); i >= 0 {
+		return b.culprits[i].code, false
+	}
+	return 0, b.suspects[key]
+}
+
+// clear records that the broker has answered a request.
+func (b *blame) clear(key fingerprint) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.suspects, key)
+}
+
+func isRecent(at, now time.Time) bool { return !at.IsZero() && now.Sub(at) < status.Recent }

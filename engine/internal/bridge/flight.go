@@ -1,0 +1,158 @@
+package bridge
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxRequests is the number of packet identifiers.
+	maxRequests = 1<<16 - 1
+	// roundTripWeight is the inverse of the weight of one answer in the mean round trip.
+	roundTripWeight = 16
+)
+
+// A request is a message or a subscription that awaits its answer.
+type request struct {
+	id             uint16
+	isSubscription bool
+	// isState marks the message with which mosquitto 2.1 reports its state.
+	isState bool
+	// isAlone means that nothing else may be sent before its answer.
+	isAlone bool
+	// message identifies the topic and the payload. key also depends on the properties, which may be what a broker objects to.
+	message, key fingerprint
+	topic        string // topic holds at most maxTopic bytes.
+	sentAt       time.Time
+}
+
+// A flight holds the requests that one broker has yet to answer, oldest first. One goroutine adds them.
+type flight struct {
+	// window limits the messages. With as many as saturation, further ones may be waiting in mosquitto's queue.
+	window, saturation int
+
+	mu       sync.Mutex
+	changed  sync.Cond
+	requests []request
+	messages int
+	isClosed bool
+	// fullAt is when the flight was last seen to be saturated.
+	fullAt time.Time
+	// fastest and mean describe the round trips.
+	fastest, mean time.Duration
+}
+
+func newFlight(window, saturation int, roundTrip time.Duration) *flight {
+	f := &flight{window: window, saturation: saturation, fastest: roundTrip, mean: roundTrip}
+	f.changed.L = &f.mu
+	return f
+}
+
+// hasRoom reports whether a request may be sent. The caller holds mu.
+func (f *flight) hasRoom(q request) bool {
+	if len(f.requests) > 0 && (q.isAlone || f.requests[0].isAlone) {
+		return false
+	}
+	return q.id == 0 || q.isSubscription || f.messages < f.window
+}
+
+// await waits until a request may be sent, and calls beforeWaiting first if it must. It reports false if the flight is closed instead.
+func (f *flight) await(q request, beforeWaiting func()) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.hasRoom(q) {
+		f.mu.Unlock()
+		beforeWaiting()
+		f.mu.Lock()
+	}
+	for !f.hasRoom(q) && !f.isClosed {
+		f.changed.Wait()
+	}
+	return f.hasRoom(q)
+}
+
+// close ends all waits.
+func (f *flight) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.isClosed = true
+	f.changed.Broadcast()
+}
+
+// add records a request that is being sent. Beyond the number of packet identifiers, the oldest one is forgotten.
+func (f *flight) add(q request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.requests) == maxRequests {
+		f.remove(0)
+	}
+	q.sentAt = time.Now()
+	f.requests = append(f.requests, q)
+	if !q.isSubscription {
+		f.messages++
+	}
+}
+
+// settle removes the request that has been answered. It reports false if that belongs to an earlier connection.
+func (f *flight) settle(id uint16, isSubscription bool) (request, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	i := slices.IndexFunc(f.requests, func(q request) bool { return q.id == id && q.isSubscription == isSubscription })
+	if i < 0 {
+		return request{}, false
+	}
+	q, now := f.requests[i], time.Now()
+	f.noteSaturation(now)
+	f.remove(i)
+	f.fastest = min(f.fastest, now.Sub(q.sentAt))
+	f.mean += (now.Sub(q.sentAt) - f.mean) / roundTripWeight
+	f.changed.Broadcast()
+	return q, true
+}
+
+func (f *flight) remove(i int) {
+	if !f.requests[i].isSubscription {
+		f.messages--
+	}
+	copy(f.requests[1:], f.requests[:i]) // Most answers are for the first request.
+	f.requests = f.requests[1:]
+}
+
+func (f *flight) noteSaturation(now time.Time) {
+	if f.messages >= f.saturation || len(f.requests) > 0 && f.requests[0].isAlone {
+		f.fullAt = now
+	}
+}
+
+// unanswered returns a copy of the requests.
+func (f *flight) unanswered() []request {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.requests)
+}
+
+// A load is a sample of a flight.
+type load struct {
+	// oldest is when the oldest message was sent. It is zero if none is in flight.
+	oldest, fullAt time.Time
+	fastest, mean  time.Duration
+}
+
+func (f *flight) load() load {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.noteSaturation(time.Now())
+	l := load{fullAt: f.fullAt, fastest: f.fastest, mean: f.mean}
+	if i := slices.IndexFunc(f.requests, func(q request) bool { return !q.isSubscription }); i >= 0 {
+		l.oldest = f.requests[i].sentAt
+	}
+	return l
+}
+
+// hasSuspect reports whether the oldest request is a suspect.
+func (f *flight) hasSuspect() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.requests) > 0 && f.requests[0].isAlone
+}

@@ -1,0 +1,225 @@
+package bridge
+
+import (
+	"encoding/binary"
+	"io"
+	"strings"
+	"time"
+
+	"sheaf/engine/status"
+	"sheaf/internal/base/mqttpacket"
+)
+
+// This file decides what the relay does with each message and subscription. Sections are those of MQTT 5.0.
+
+const (
+	// maxTopic limits the topics in reports.
+	maxTopic = 80
+	// catchUpTime is how long the flight must have had room before mosquitto's queue is taken to hold no repeated message.
+	catchUpTime = time.Minute
+)
+
+func newRequest(p mqttpacket.Publish) request {
+	message := fingerprintOf(p)
+	return request{id: p.ID, message: message, key: message + fingerprint(len(p.Properties)), topic: cutTopic(p.Topic)}
+}
+
+func cutTopic(topic string) string { return strings.Clone(topic[:min(len(topic), maxTopic)]) }
+
+// forwardMessage handles a message of the site, which has waited in the backlog since its arrival.
+func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
+	p, err := mqttpacket.ReadPublish(r.queue.r, h, r.level)
+	if err != nil {
+		return err
+	}
+	q := newRequest(p)
+	q.isState, r.expectsState = r.expectsState, false
+	if r.isReturning(p, q, fromCentre) { // The central broker has had this message, so this answer confirms nothing new.
+		return r.discardMessage(p, q, 0)
+	}
+	if code := r.object(&r.centre, p, &q); code != 0 {
+		return r.discardMessage(p, q, code)
+	}
+	if !r.centre.flight.await(q, func() { r.centre.send(nil) }) {
+		return io.ErrClosedPipe
+	}
+	hasExpired := age(p, time.Since(arrival))
+	if hasExpired {
+		return r.discardMessage(p, q, codeImplementation)
+	}
+	if h.IsRetained() && mqttpacket.AnyCovers(r.record.In, p.Topic) {
+		r.retained.note(p, q.message, fromSite)
+	}
+	if !r.terms.lacksQoS1 || h.QoS() == 0 {
+		return r.centre.take(r.queue, p, q)
+	}
+	// The message crosses at QoS 0. Nothing confirms it, so mosquitto gets a failure, at which it deletes the message too.
+	r.report(&r.centre, q, codeNoQoS, false)
+	p.Flags &^= mqttpacket.FlagsQoS | mqttpacket.FlagDup
+	if err := r.centre.take(r.queue, p, q); err != nil {
+		return err
+	}
+	if !r.centre.send(nil) {
+		return io.ErrClosedPipe
+	}
+	r.answerSite(h, q, codeNoQoS)
+	return nil
+}
+
+// passCommand handles a message of the central broker. It never waits for the site's answers, which may be behind a full backlog.
+// A suspect need not be alone there, because mosquitto answers each packet before it reads the next.
+func (r *relay) passCommand(h mqttpacket.Header) error {
+	p, err := mqttpacket.ReadPublish(r.centre.r, h, r.level)
+	if err != nil {
+		return err
+	}
+	q := newRequest(p)
+	if code := r.object(&r.site, p, &q); code != 0 {
+		if _, err := r.centre.r.Discard(p.Unread); err != nil {
+			return err
+		}
+		answer(r.centre.side, h, q, code)
+		return nil
+	}
+	// The subscription brings a device's own retained message back, where it must not replace a newer one.
+	switch topic := topicOf(p); {
+	case r.isReturning(p, q, fromSite) && !r.returned[topic]:
+		r.returned[topic] = true
+		p.Flags &^= mqttpacket.FlagRetain
+	case h.IsRetained():
+		r.retained.note(p, q.message, fromCentre)
+	}
+	return r.site.take(r.centre.side, p, q)
+}
+
+// isReturning reports whether a retained message is a broker's repetition of one that has come from origin on an earlier connection.
+func (r *relay) isReturning(p mqttpacket.Publish, q request, origin origin) bool {
+	return p.Header().IsRetained() && !r.hasCaughtUp.Load() && r.retained.hasCome(q.message, origin, r.firstCrossing)
+}
+
+// object returns the reason code with which a message must be refused, or 0. It marks the request if that is a suspect.
+func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
+	now := time.Now()
+	code, isSuspect := to.blame.judge(now, q.key)
+	switch h := p.Header(); {
+	case to.maxPacket > 0 && h.Size() > to.maxPacket:
+		code = codeTooLarge
+	case h.QoS() == 0 && to.isWary && (now.Sub(r.connectedAt) < replayTime || to.flight.hasSuspect()):
+		// Such a message has no answer, so the blame for it would fall on another. If it is retained, each connection repeats it.
+		return codeImplementation
+	}
+	if code != 0 {
+		r.report(to, *q, code, true)
+	}
+	q.isAlone = isSuspect
+	return code
+}
+
+// take gives a broker a message, whose unread bytes come from the side that feeds it.
+func (to *receiver) take(from *side, p mqttpacket.Publish, q request) error {
+	if to.lacksRetain {
+		p.Flags &^= mqttpacket.FlagRetain
+	}
+	if p.Header().QoS() > 0 {
+		to.flight.add(q)
+	}
+	return from.pass(mqttpacket.AppendPublish(nil, p), p.Unread)
+}
+
+// age takes the time that a message has waited off its expiry interval, and reports whether it has expired (section 3.3.2.3.3).
+func age(p mqttpacket.Publish, waited time.Duration) bool {
+	seconds := uint32(waited / time.Second)
+	if seconds == 0 {
+		return false
+	}
+	properties, _, _ := mqttpacket.ParseProperties(p.Properties) // The central broker judges a list that cannot be read.
+	interval := properties.Number(mqttpacket.MessageExpiry)
+	if interval > seconds {
+		binary.BigEndian.PutUint32(properties.Value(mqttpacket.MessageExpiry), interval-seconds)
+	}
+	return interval != 0 && interval <= seconds
+}
+
+// discardMessage skips a message of the site, and answers it with a code.
+func (r *relay) discardMessage(p mqttpacket.Publish, q request, code uint8) error {
+	if _, err := r.queue.r.Discard(p.Unread); err != nil {
+		return err
+	}
+	r.answerSite(p.Header(), q, code)
+	return nil
+}
+
+func (r *relay) answerSite(h mqttpacket.Header, q request, code uint8) {
+	if h.QoS() > 0 {
+		r.observer.settled(q.message)
+		r.prompter.hearAnswer(q.id)
+	}
+	answer(r.site.side, h, q, code)
+}
+
+// answer sends the answer that a message's QoS calls for.
+func answer(sender *side, h mqttpacket.Header, q request, code uint8) {
+	switch h.QoS() {
+	case 0:
+	case 1:
+		sender.send(appendAnswer(nil, mqttpacket.PUBACK, q, code))
+	default:
+		sender.send(appendAnswer(nil, mqttpacket.PUBREC, q, codeImplementation)) // Only a failure ends the exchange here.
+	}
+}
+
+// forwardSubscription handles a SUBSCRIBE of MQTT 5. The relay refuses one at which the central broker would close the connection.
+func (r *relay) forwardSubscription(h mqttpacket.Header) error {
+	body, err := mqttpacket.ReadBody(r.queue.r, h)
+	if err != nil {
+		return err
+	}
+	s, err := mqttpacket.ParseSubscribe(body)
+	if err != nil { // It is not mosquitto's, so the central broker judges it.
+		return r.queue.pass(mqttpacket.Append(nil, h.Type, h.Flags, body...), 0)
+	}
+	q := request{id: s.ID, isSubscription: true, key: sum([]byte(s.Filter)), topic: cutTopic(s.Filter)}
+	code, isSuspect := r.centre.blame.judge(time.Now(), q.key)
+	isShared := strings.HasPrefix(s.Filter, "$share/")
+	switch {
+	case isShared && r.terms.lacksSharing:
+		code = codeNoSharing
+	case strings.ContainsAny(s.Filter, "+#") && r.terms.lacksWildcards:
+		code = codeNoWildcards
+	case r.centre.maxPacket > 0 && h.Size() > r.centre.maxPacket:
+		code = codeTooLarge
+	case isShared: // mosquitto sets this option on every filter, but it is a protocol error here (section 3.8.3.1).
+		*s.Options &^= mqttpacket.NoLocal
+	}
+	if code != 0 {
+		const noProperties = 0
+		r.report(&r.centre, q, code, false)
+		r.site.send(mqttpacket.Append(nil, mqttpacket.SUBACK, 0, body[0], body[1], noProperties, codeImplementation))
+		return nil
+	}
+	q.isAlone = isSuspect
+	if !r.centre.flight.await(q, func() { r.centre.send(nil) }) {
+		return io.ErrClosedPipe
+	}
+	r.centre.flight.add(q)
+	return r.queue.pass(mqttpacket.Append(nil, h.Type, h.Flags, body...), 0)
+}
+
+func (r *relay) report(by *receiver, q request, code uint8, isDropped bool) {
+	r.observer.refused(status.BridgeRefusal{Code: code, Topic: q.topic, IsCommand: by == &r.site, IsSubscription: q.isSubscription}, isDropped)
+}
+
+// evidence returns the state of the connection. It must be called every few seconds.
+func (r *relay) evidence(now time.Time) (Connection, load) {
+	l := r.centre.flight.load()
+	if now.Sub(r.connectedAt) >= catchUpTime && now.Sub(l.fullAt) >= catchUpTime && r.backlogged.Load() == 0 {
+		r.hasCaughtUp.Store(true)
+	}
+	switch {
+	case now.Sub(l.fullAt) < copyLag:
+		return Full, l
+	case !l.oldest.IsZero():
+		return Busy, l
+	}
+	return Idle, l
+}
