@@ -66,7 +66,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/privilege": "engine netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
-	"tools/sheaf/internal/bridgecmd": "internal/store/bridgerecord internal/store/configedit internal/store/siteidentity tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup tools/sheaf/internal/mosquitto engine engine/config",
+	"tools/sheaf/internal/bridgecmd": "internal/store/bridgerecord internal/store/configedit internal/store/siteidentity tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup tools/sheaf/internal/mosquitto engine engine/config engine/status",
 	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine engine/config tunnel internal/store/setkeys",
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/store/setkeys engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine engine/status",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/store/configedit internal/store/setkeys engine engine/config engine/status tunnel",

@@ -53,7 +53,8 @@ and can save its queue. If mosquitto does not start, its earlier configuration i
 Unless mosquitto has listeners or access rules already, it gets a listener with a password
 for the user "device", which clients on this host then need too. Other options in
 mosquitto's own files stay in effect. Unless the bridge has TLS, it passes through the
-gateway, which lets it use MQTT 5.
+gateway, which lets it use MQTT 5. If a long round trip would make the bridge slow, the
+command names the limit on messages in flight that would do.
 
 When you repeat the command, the queue is kept, and so are the values that you leave out.
 It overwrites no file that it did not write, or that you have edited. It does not restart a

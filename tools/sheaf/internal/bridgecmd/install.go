@@ -1,24 +1,21 @@
 package bridgecmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"sheaf/engine/status"
 	"sheaf/internal/base/mqttpacket"
 	"sheaf/internal/store/bridgerecord"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
@@ -54,6 +51,9 @@ func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto
 		if in.check.Record != nil {
 			plan.Setting.GatewayPort = in.check.Record.Port
 		}
+		// A gateway that relays no bridge yet says what it can do once it has the record.
+		isRelaying := s.status.Bridge != nil && in.check.Record != nil && in.check.Record.Relay != nil
+		plan.Setting.GatewayGuards = !isRelaying || s.status.Bridge.GuardsCommands
 	}
 	outcome, err := in.run(ctx, devicePassword)
 	c.warnOfLimits(in.recipe, plan.Setting)
@@ -67,6 +67,7 @@ func (c *command) installRecipe(s *site, plan *hostsetup.BridgePlan, r mosquitto
 	if _, err := c.host.FindBroker(plan.File); !isOtherFile(err) {
 		fmt.Fprintln(w, plan.Devices())
 		describe(w, in.recipe, plan.Setting)
+		in.describeRate(ctx, w)
 	}
 	fmt.Fprint(w, "\nChecking the bridge:\n")
 	if err = outcome.Report(w); err != nil && outcome.IsStoring() {
@@ -104,10 +105,16 @@ func (in *installer) ensure(ctx context.Context, devicePassword string) (doctor.
 		}
 	}
 	change := hostsetup.BridgeChange{Recipe: in.recipe, DevicePassword: devicePassword}
-	if in.plan.Previous.Address != "" {
+	if in.plan.Previous.Address != "" || in.plan.HasQueue(in.recipe.Queue()) {
+		wasGuarded := in.plan.Previous.Address != "" && in.check.Record != nil && in.check.Record.Relay != nil && !in.plan.RenamesCommands()
 		change.Tidy = func(db hostsetup.Database) error {
-			if err := db.Prune(in.pruning()); err != nil {
-				in.warn("the site's copies of retained commands were not checked for topics that no longer come in: %v", err)
+			pruning := in.pruning()
+			// The gateway knows only the copies that it has relayed. The central broker sends the commands again when the bridge connects.
+			if in.recipe.IsGuarded(in.plan.Setting) && !wasGuarded {
+				pruning.IsWanted = func(string) bool { return false }
+			}
+			if err := db.Prune(pruning); err != nil {
+				in.warn("the site's outdated copies of retained commands were not deleted, so the bridge may send them back: %v", err)
 			}
 			return nil
 		}
@@ -194,8 +201,12 @@ func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*brid
 	if record == nil {
 		return nil, err
 	}
+	var served *status.Bridge
 	if err == nil {
-		err = in.site.checkServesBridge(ctx)
+		served, err = in.site.servedBridge(ctx)
+	}
+	if served != nil && record.Relay != nil {
+		in.plan.Setting.GatewayGuards = served.GuardsCommands
 	}
 	if err == nil {
 		return record, nil
@@ -211,35 +222,4 @@ func (in *installer) tellGateway(ctx context.Context, r mosquitto.Recipe) (*brid
 func isOtherFile(err error) bool {
 	_, is := errors.AsType[*hostsetup.OtherFileError](err)
 	return is
-}
-
-// describe says what the bridge forwards.
-func describe(w io.Writer, r mosquitto.Recipe, s mosquitto.Setting) {
-	out, in := r.Topics()
-	fmt.Fprintf(w, "The bridge sends %s to %s, and receives %s.\n", strings.Join(out, ", "), r.Address, cmp.Or(strings.Join(in, ", "), "nothing"))
-	if len(r.Retired) > 0 {
-		fmt.Fprintf(w, "The removal of %s is not finished. Repeat this command while the bridge is connected.\n", strings.Join(r.Retired, ", "))
-	}
-	if slices.Contains(out, "#") {
-		fmt.Fprintln(w, "The filter # matches no topic that begins with $. Those go out only if --out names them.")
-	}
-	fmt.Fprintf(w, "Messages above %s are dropped.\n", display.Size(float64(r.MaxPayload())))
-	const withoutMQTT5 = "messages lose their properties and their expiry, and its refusals are not seen."
-	switch {
-	case r.Refused.MQTT5:
-		fmt.Fprintln(w, "The central broker does not accept MQTT 5, so "+withoutMQTT5)
-	case !r.UsesMQTT5(s):
-		fmt.Fprintln(w, "The bridge uses MQTT 3.1.1 with the central broker, so "+withoutMQTT5)
-	}
-	switch {
-	case r.ReportsState(s):
-		fmt.Fprintf(w, "The central broker retains 1 on %s while the bridge is connected, and otherwise 0.\n", r.StateTopic())
-	case r.Refused.State:
-		fmt.Fprintf(w, "The central broker refuses %s, so it does not show when this site goes dark. Permit that topic, and repeat this command.\n", r.StateTopic())
-	}
-	for _, name := range []string{"autosave_interval", "max_queued_messages", "max_queued_bytes", "message_size_limit", "max_packet_size", "max_inflight_messages"} {
-		if s.Own.Has(name) {
-			fmt.Fprintf(w, "mosquitto's own files set %s to %s, which stays in effect.\n", name, s.Own.Get(name))
-		}
-	}
 }

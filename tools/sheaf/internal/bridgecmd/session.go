@@ -100,8 +100,10 @@ func (c *command) tlsConfig(r mosquitto.Recipe) (*tls.Config, error) {
 }
 
 func (s *session) login(flags uint8) error {
-	const keepalive = 30
-	r := s.recipe
+	r, keepalive := s.recipe, uint16(30)
+	if flags&mqttpacket.FlagClean != 0 { // In MQTT 3.1.1, mosquitto refuses a keepalive above its max_keepalive.
+		keepalive = 10
+	}
 	c := mqttpacket.Connect{Level: s.level, Flags: flags, Keepalive: keepalive, ClientID: r.Identifier(), Properties: mqttpacket.Properties{mqttpacket.KeepSession()}}
 	if flags&mqttpacket.FlagWill != 0 {
 		c.Rest = mqttpacket.AppendString(mqttpacket.AppendString(s.appendNoProperties(nil), r.StateTopic()), "0")

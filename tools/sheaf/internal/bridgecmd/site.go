@@ -15,6 +15,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/store/bridgerecord"
 	"sheaf/internal/store/configedit"
@@ -256,18 +257,21 @@ func (s *site) onlyBroker(hasCertificate bool) (string, error) {
 // hasControl reports whether commands can ask the gateway about a bridge that it serves.
 func (s *site) hasControl() bool { return s.cfg.Control != "off" && s.cfg.BridgePath() != "" }
 
-// checkServesBridge returns why the gateway does not serve the bridge in its record. One that is not running will do so later.
-func (s *site) checkServesBridge(ctx context.Context) error {
+// servedBridge returns the gateway's status of the bridge in its record, or why it does not serve that. A gateway that
+// is not running will do so later, and both results are then nil.
+func (s *site) servedBridge(ctx context.Context) (*status.Bridge, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	switch status, err := s.gateway.Status(ctx); {
+	gateway, err := s.gateway.Status(ctx)
+	switch {
 	case err != nil:
-	case status.Bridge == nil:
-		return errors.New("the running gateway is of an older release, or has another configuration; restart it, and repeat this command")
-	case status.Bridge.Fault != "":
-		return errors.New(status.Bridge.Fault)
+		return nil, nil
+	case gateway.Bridge == nil:
+		return nil, errors.New("the running gateway is of an older release, or has another configuration; restart it, and repeat this command")
+	case gateway.Bridge.Fault != "":
+		return nil, errors.New(gateway.Bridge.Fault)
 	}
-	return nil
+	return gateway.Bridge, nil
 }
 
 // bridgeCheck returns the check for the bridge that is installed now.

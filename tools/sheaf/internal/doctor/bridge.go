@@ -57,7 +57,11 @@ func (d *doctor) checkBridges(ctx context.Context) {
 	}
 	for _, b := range bridges {
 		_, client := bridgeClient(b, d.running)
-		d.reportBridge(judgeDelivery(judgeBridge(b, d.running, status.Recent), examineQueue(ctx, h, b, client)))
+		served := servedBridge(b, d.running)
+		d.reportBridge(judgeDelivery(judgeBridge(b, d.running, status.Recent), examineQueue(ctx, h, b, client, served)))
+		if problem, fix := judgeGuard(b, served); problem != "" {
+			d.warn("mosquitto", fix+d.command("bridge --install"), "%s", problem)
+		}
 	}
 	release := h.MosquittoRelease(ctx)
 	if hazard, has := hostsetup.ReloadHazard(release); has {
@@ -65,6 +69,27 @@ func (d *doctor) checkBridges(ctx context.Context) {
 	} else if release.Major == 0 {
 		d.skip("mosquitto", "its release was not checked, because the program was not found")
 	}
+}
+
+// servedBridge returns the gateway's status of a bridge. It is zero unless the gateway serves that one. s can be nil.
+func servedBridge(b hostsetup.Bridge, s *engine.Status) status.Bridge {
+	if s == nil || s.Bridge == nil || b.Name != mosquitto.BridgeName {
+		return status.Bridge{}
+	}
+	return *s.Bridge
+}
+
+// judgeGuard checks that either the gateway or the file protects the retained commands, and not both. A command completes the fix.
+func judgeGuard(b hostsetup.Bridge, served status.Bridge) (problem, fix string) {
+	switch {
+	case !b.IsRelayed || served.Port == 0:
+	case served.GuardsCommands && b.RenamesCommands():
+		return b.File + " renames what devices publish on the topics of the commands, which this release no longer needs", "run: "
+	case !served.GuardsCommands && b.ReturnsCommands():
+		return "the gateway does not store which retained commands the bridge has received, so after its restart an old one can replace a newer one",
+			"make room in the gateway's state directory, which its log names, or run: "
+	}
+	return "", ""
 }
 
 func (d *doctor) reportBridge(f bridgeFinding) {
@@ -87,10 +112,7 @@ func judgeBridge(b hostsetup.Bridge, s *engine.Status, maxAge time.Duration) bri
 		return bridgeFinding{state, fmt.Sprintf("%s to %s ", b.ID, strings.Join(b.Brokers, ", ")) + fmt.Sprintf(format, args...), fix}
 	}
 	const down = "is not connected"
-	var served status.Bridge // This stays zero unless the gateway serves this bridge.
-	if s != nil && s.Bridge != nil && b.Name == mosquitto.BridgeName {
-		served = *s.Bridge
-	}
+	served := servedBridge(b, s)
 	if b.IsRelayed && s != nil && !served.Relaying {
 		b.Local = netip.AddrPort{}
 	}
@@ -118,9 +140,11 @@ func judgeBridge(b hostsetup.Bridge, s *engine.Status, maxAge time.Duration) bri
 		return finding(bridgeFailing, fixStall, "is connected, but does not send the messages that the site's broker has accepted")
 	case c.Connected && c.Unacknowledged > 0:
 		return finding(bridgeRejected, c.Fix, "is connected, but its messages are not acknowledged: %s", c.Problem)
+	case served.Problem != "" && (served.Refusal.Code != 0 || served.Condition == status.BridgeBehind):
+		return finding(bridgeImpaired, served.Fix, "is connected, but %s", served.Problem)
 	case c.Connected && c.Problem != "":
 		return finding(bridgeImpaired, c.Fix, "is connected, but: %s", c.Problem)
-	case c.Connected && served.Condition == status.BridgeDropping:
+	case c.Connected && served.Condition == status.BridgeDropping: // The running gateway is of release 0.6.0.
 		return finding(bridgeImpaired, "send smaller messages, or raise the limits of both brokers", "is connected, but has dropped a message for its size")
 	case c.Connected:
 		return finding(bridgeAccepted, "", "is connected, and the broker has accepted it")

@@ -9,6 +9,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tools/sheaf/internal/mosquitto"
 )
 
 func TestJudgeBridge(t *testing.T) {
@@ -19,6 +20,7 @@ func TestJudgeBridge(t *testing.T) {
 		bridge *hostsetup.Bridge
 		peer   *status.Peer
 		client *status.Client
+		served *status.Bridge
 	}
 	for name, c := range map[string]struct {
 		change func(world)
@@ -43,6 +45,13 @@ func TestJudgeBridge(t *testing.T) {
 		"pending":        {func(w world) { w.client.Login, w.client.Connected = status.LoginPending, false }, bridgeWaiting, "waiting"},
 		"other client":   {func(w world) { w.client.ID = "" }, bridgeUnseen, "does not see"},
 		"other server":   {func(w world) { w.client.Server = own }, bridgeUnseen, "does not see"},
+		"behind": {func(w world) {
+			*w.served = status.Bridge{Condition: status.BridgeBehind, Problem: "is behind"}
+		}, bridgeImpaired, "but is behind"},
+		"too large": {func(w world) {
+			w.client.Problem = "refused a message"
+			*w.served = status.Bridge{Condition: status.BridgeDropping, Problem: "has dropped one", Refusal: status.BridgeRefusal{Code: 0x95}}
+		}, bridgeImpaired, "but has dropped one"},
 		"closed early": {func(w world) {
 			w.bridge.Local = netip.AddrPort{}
 			*w.client = status.Client{Address: own.Addr(), Server: server, Login: status.LoginClosed, Problem: "it hangs up"}
@@ -50,10 +59,25 @@ func TestJudgeBridge(t *testing.T) {
 	} {
 		b := hostsetup.Bridge{ID: "plant-7", Servers: []netip.AddrPort{server}, IsRunning: true, Local: own}
 		s := &engine.Status{Device: "sheaf0", Addresses: []netip.Addr{own.Addr()}, Peers: []status.Peer{{Up: true, Clients: []status.Client{accepted}}}}
-		s.Uptime = longestPause
-		c.change(world{&b, &s.Peers[0], &s.Peers[0].Clients[0]})
+		s.Uptime, s.Bridge, b.Name = longestPause, new(status.Bridge), mosquitto.BridgeName
+		c.change(world{&b, &s.Peers[0], &s.Peers[0].Clients[0], s.Bridge})
 		if got := judgeBridge(b, s, time.Minute); got.state != c.state || !strings.Contains(got.text, c.text) {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestJudgeGuard(t *testing.T) {
+	all := mosquitto.Options{{Name: "topic", Value: "# out 1"}, {Name: "topic", Value: "cmd/# in 1"}}
+	renaming := append(mosquitto.Options{{Name: "topic", Value: `cmd/# out 1 "" sheaf/copy/`}}, all...)
+	for _, c := range []struct {
+		options   mosquitto.Options
+		isGuarded bool
+		want      string
+	}{{all, true, ""}, {renaming, false, ""}, {all[1:], false, ""}, {renaming, true, "renames"}, {all, false, "can replace"}} {
+		b := hostsetup.Bridge{Bridge: mosquitto.Bridge{Options: c.options}, IsRelayed: true}
+		if got, _ := judgeGuard(b, status.Bridge{Port: 1, GuardsCommands: c.isGuarded}); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -39,6 +39,7 @@ const (
 type BridgeOutcome struct {
 	bridge hostsetup.Bridge
 	client status.Client
+	served status.Bridge
 	// connection is the finding without the queue.
 	connection, finding bridgeFinding
 	isStored            bool
@@ -91,6 +92,7 @@ func (c BridgeCheck) connection(ctx context.Context) (o BridgeOutcome) {
 	}
 	o.connection = judgeBridge(o.bridge, &s, sinceRestart)
 	_, o.client = bridgeClient(o.bridge, &s)
+	o.served = servedBridge(o.bridge, &s)
 	if o.client.Connected && o.client.Age > sinceRestart && o.connection.state != bridgeDown {
 		o.connection = bridgeFinding{state: bridgeWaiting, text: o.bridge.ID + " is waiting for the broker's answer"}
 	}
@@ -101,7 +103,7 @@ func (c BridgeCheck) connection(ctx context.Context) (o BridgeOutcome) {
 func (c BridgeCheck) complete(ctx context.Context, o BridgeOutcome) BridgeOutcome {
 	o.finding = o.connection
 	if o.bridge.File != "" {
-		e := examineQueue(ctx, c.Host, o.bridge, o.client)
+		e := examineQueue(ctx, c.Host, o.bridge, o.client, o.served)
 		o.finding, o.isStored = judgeDelivery(o.connection, e), e.err == nil && e.last.IsStored
 	}
 	return o

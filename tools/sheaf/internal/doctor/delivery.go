@@ -18,6 +18,8 @@ const (
 	fixStall = `run "sheaf bridge --install", which restarts mosquitto and keeps its queue`
 	// secondLook is the wait before a queue is read again. A connected bridge sends within milliseconds.
 	secondLook = 3 * time.Second
+	// countSlack covers the messages that arrive between the gateway's count and the look at the queue.
+	countSlack = 100
 )
 
 // queueEvidence is what the running mosquitto has shown of a bridge's queue.
@@ -28,6 +30,9 @@ type queueEvidence struct {
 	// isAnswered means that the gateway has seen the central broker acknowledge the bridge's messages.
 	isAnswered bool
 	isFull     bool
+	// accepted counts the messages that the site's broker has accepted in the last acceptedIn, unless that is 0.
+	accepted   int
+	acceptedIn time.Duration
 }
 
 // hasMoved reports whether the first message has left the queue between the two looks.
@@ -36,13 +41,19 @@ func (e queueEvidence) hasMoved() bool { return e.first.First != e.last.First }
 // isOnItsWay reports whether messages are in flight to a broker that acknowledges. The gateway reports overdue ones.
 func (e queueEvidence) isOnItsWay() bool { return e.last.InFlight > 0 && e.isAnswered }
 
-// examineQueue reads a bridge's queue, given the gateway's record of its connection.
-func examineQueue(ctx context.Context, h *hostsetup.Host, b hostsetup.Bridge, c status.Client) (e queueEvidence) {
+// isBehind reports whether the queue has more messages than have arrived recently, so that its oldest is overdue.
+func (e queueEvidence) isBehind() bool {
+	return e.acceptedIn > 0 && min(e.first.Length-e.first.Retained, e.last.Length-e.last.Retained) > e.accepted+countSlack
+}
+
+// examineQueue reads a bridge's queue, given the gateway's records of its connection.
+func examineQueue(ctx context.Context, h *hostsetup.Host, b hostsetup.Bridge, c status.Client, served status.Bridge) (e queueEvidence) {
 	broker, err := h.FindBroker(b.File)
 	if err != nil {
 		return queueEvidence{err: err}
 	}
 	e.isAnswered = c.Connected && c.Acknowledged > 0
+	e.accepted, e.acceptedIn = served.Accepted, served.AcceptedIn
 	e.first, e.err = broker.SaveQueue(ctx, b.QueueID)
 	e.last = e.first
 	if e.err == nil && e.first.Length > 0 && b.Local.IsValid() && !e.isOnItsWay() {
@@ -76,6 +87,9 @@ func judgeDelivery(f bridgeFinding, e queueEvidence) bridgeFinding {
 		f.text += "; its delivery and its queue were not checked: " + e.err.Error()
 	case !e.last.IsStored:
 		f.text += "; its delivery was not checked, because mosquitto stores no session for it"
+	case e.isBehind() && (e.hasMoved() || e.last.InFlight > 0): // Otherwise it is stalled.
+		return bridgeFinding{bridgeImpaired, f.text + "; it is behind: the oldest of its " + length + " has waited more than " + display.Duration(e.acceptedIn),
+			"unless it is catching up after an outage, send less, or raise max_inflight_messages in both brokers, which limits the messages per round trip"}
 	case e.hasMoved(), e.isOnItsWay():
 		f.state, f.text = bridgeDelivering, f.text+"; it is delivering its queue, which can be saved"
 	case e.last.Length == 0 && f.state == bridgeAccepted:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/tools/sheaf/internal/hostsetup"
 	"sheaf/tools/sheaf/internal/mosquitto"
@@ -14,6 +15,8 @@ func TestJudgeDelivery(t *testing.T) {
 	waiting := mosquitto.Queue{IsStored: true, Length: 120, First: mosquitto.MessageID{1}}
 	sent := waiting
 	sent.InFlight = 20
+	repeating := sent
+	repeating.Retained = 20
 	for name, c := range map[string]struct {
 		connection bridgeState
 		evidence   queueEvidence
@@ -24,6 +27,9 @@ func TestJudgeDelivery(t *testing.T) {
 		"empty behind TLS":  {bridgeUnseen, queueEvidence{first: empty, last: empty}, bridgeUnseen, "is empty"},
 		"moving behind TLS": {bridgeUnseen, queueEvidence{first: sent, last: empty}, bridgeDelivering, "is delivering"},
 		"on its way":        {bridgeAccepted, queueEvidence{first: sent, last: sent, isAnswered: true}, bridgeDelivering, "is delivering"},
+		"behind with TLS":   {bridgeUnseen, queueEvidence{first: sent, last: sent, accepted: 19, acceptedIn: time.Minute}, bridgeImpaired, "is behind"},
+		"in time with TLS":  {bridgeUnseen, queueEvidence{first: sent, last: sent, accepted: 20, acceptedIn: time.Minute}, bridgeUnseen, "not checked"},
+		"only repeating":    {bridgeUnseen, queueEvidence{first: repeating, last: repeating, acceptedIn: time.Minute}, bridgeUnseen, "not checked"},
 		"never answered":    {bridgeAccepted, queueEvidence{first: sent, last: sent}, bridgeAccepted, "not checked"},
 		"stalled":           {bridgeAccepted, queueEvidence{first: waiting, last: waiting, isAnswered: true}, bridgeFailing, "stalled"},
 		"stalled with TLS":  {bridgeUnseen, queueEvidence{first: waiting, last: waiting}, bridgeFailing, "120 messages"},

@@ -98,6 +98,17 @@ func (p *BridgePlan) ReportsState() bool {
 	return slices.ContainsFunc(p.config.Options, func(o mosquitto.Option) bool { return o.File == p.File && o.Name == "notification_topic" })
 }
 
+// RenamesCommands reports whether the installed bridge sends the topics of its commands under other names.
+func (p *BridgePlan) RenamesCommands() bool {
+	return slices.ContainsFunc(p.config.Options.Bridges(), func(b mosquitto.Bridge) bool { return b.File == p.File && b.RenamesCommands() })
+}
+
+// HasQueue reports whether mosquitto's last save has the session of a bridge, whose file may be gone.
+func (p *BridgePlan) HasQueue(queueID string) bool {
+	q, _ := p.database().Queue(queueID) // A database that cannot be read cannot be tidied either.
+	return q.IsStored
+}
+
 // database returns the database of a service, which runs in the root directory.
 func (p *BridgePlan) database() Database {
 	return Database{host: p.host, path: path.Join("/", p.config.Options.Database())}

@@ -61,7 +61,9 @@ type Queue struct {
 	// Length counts the messages. InFlight counts those that have been sent, and Copies those that the bridge itself
 	// has brought to the site, and repeats.
 	Length, InFlight, Copies int
-	First                    MessageID
+	// Retained counts those with the retain flag, which the bridge may only be repeating.
+	Retained int
+	First    MessageID
 	// Bytes is the size of their payloads. It is too low if the database has more than maxCopies messages.
 	Bytes int64
 }
@@ -88,7 +90,7 @@ type chunk struct {
 	message MessageID
 	size    uint32 // size is that of a message's payload.
 	// These describe a queued message.
-	isOutgoing, isInFlight bool
+	isOutgoing, isInFlight, isRetained bool
 }
 
 // parseChunk parses the start of a chunk. The fixed parts end with padding that depends on the processor.
@@ -113,6 +115,7 @@ func parseChunk(kind uint32, b []byte) (c chunk, err error) {
 		if err == nil {
 			qos, state, direction := b[12], b[13], b[15]
 			c.isOutgoing = direction == directionOut && qos > 0
+			c.isRetained = b[14]>>4 != 0 // The other half of this byte is the DUP flag.
 			c.isInFlight = state == awaitsPUBACK || state == awaitsPUBREC || state == awaitsPUBCOMP
 		}
 	case chunkRetained:
@@ -205,6 +208,9 @@ func ReadQueue(database io.Reader, queueID string) (q Queue, err error) {
 			q.Bytes += int64(sizes[c.message])
 			if c.isInFlight {
 				q.InFlight++
+			}
+			if c.isRetained {
+				q.Retained++
 			}
 			if copies[c.message] {
 				q.Copies++

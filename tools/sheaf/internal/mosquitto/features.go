@@ -3,8 +3,10 @@ package mosquitto
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 
+	"sheaf/internal/base/mqttpacket"
 	"sheaf/internal/store/bridgerecord"
 )
 
@@ -28,7 +30,35 @@ func (r Recipe) IsRelayed(s Setting) bool { return s.GatewayPort != 0 && !r.TLS 
 func (r Recipe) UsesMQTT5(s Setting) bool {
 	_, in := r.Topics()
 	keepsLimits := s.Release.Major != 0 && !s.Release.OutrunsInflightLimit() && !s.hasOwnInflight()
-	return !r.Managed && !r.Refused.MQTT5 && (r.IsRelayed(s) || len(in) == 0 && keepsLimits)
+	return !r.Managed && !r.Refused.MQTT5 && r.Overlapping() == nil && (r.IsRelayed(s) || len(in) == 0 && keepsLimits)
+}
+
+// Overlapping returns two filters of one direction that a topic can both match, or nil. In MQTT 5, mosquitto would
+// send such a message once for each filter.
+func (r Recipe) Overlapping() []string {
+	out, _ := r.Topics()
+	for _, filters := range [][]string{out, r.Arriving()} {
+		for i, a := range filters {
+			if k := slices.IndexFunc(filters[:i], func(b string) bool { return mqttpacket.Overlap(a, b) }); k >= 0 {
+				return []string{filters[k], a}
+			}
+		}
+	}
+	return nil
+}
+
+// IsGuarded reports whether the gateway keeps the site's copies of retained commands from returning to the central broker.
+func (r Recipe) IsGuarded(s Setting) bool { return r.IsRelayed(s) && s.GatewayGuards }
+
+// Renamed returns the filters whose topics go out below [CopyPrefix]. mosquitto does not return a command when it arrives,
+// but it sends all matching retained messages whenever it connects. A filter cannot exclude topics or retained messages,
+// so without the gateway only renaming keeps an old command from replacing a newer one.
+func (r Recipe) Renamed(s Setting) []string {
+	out, in := r.Topics()
+	if r.IsGuarded(s) || !slices.Contains(out, "#") {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Concat(in, r.Retired), func(filter string) bool { return !mqttpacket.Covers("#", filter) })
 }
 
 // ReportsState reports whether the bridge publishes on [Recipe.StateTopic]. A managed broker may forbid the topic,
@@ -67,6 +97,30 @@ func (r Recipe) BlocksOnLargeCommand(s Setting) bool {
 }
 
 func (s Setting) hasOwnInflight() bool { return s.Own.Has("max_inflight_messages") }
+
+// An Inflight is a limit on the messages that a bridge has in flight.
+type Inflight struct {
+	Limit int
+	// IsCentral is true if the central broker sets it, and false if the site does.
+	IsCentral bool
+}
+
+// ExpectedInflight returns the limit with a central mosquitto that has its defaults. It is zero if there is none, or if
+// it serves a managed broker's quota.
+func (r Recipe) ExpectedInflight(s Setting) Inflight {
+	own := s.Own.number("max_inflight_messages")
+	switch isOutrun := s.Release.OutrunsInflightLimit(); {
+	case r.Managed, isOutrun && !r.IsRelayed(s):
+		return Inflight{}
+	case r.UsesMQTT5(s) && (own == 0 || own >= defaultInflight):
+		return Inflight{Limit: defaultInflight, IsCentral: true}
+	case s.hasOwnInflight():
+		return Inflight{Limit: own}
+	case isOutrun && !r.stallsAtLimit(s):
+		return Inflight{}
+	}
+	return Inflight{Limit: defaultInflight}
+}
 
 // Arriving returns filters for the topics on which commands arrive. Those of a shared subscription lack its prefix.
 func (r Recipe) Arriving() (filters []string) {

@@ -17,6 +17,11 @@ func TestFeatures(t *testing.T) {
 	}{
 		"relayed":           {Recipe{}, Setting{Release: debian, GatewayPort: port}, "MQTT5 state relay{0 2000000}"},
 		"own limits":        {Recipe{}, Setting{Release: debian, GatewayPort: port, Own: append(ownSize, ownInflight...)}, "MQTT5 state relay{7 5000}"},
+		"guarded":           {Recipe{Retired: []string{"a"}}, Setting{Release: debian, GatewayPort: port, GatewayGuards: true}, "MQTT5 state keeps-names relay{0 2000000}"},
+		"guarded, TLS":      {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port, GatewayGuards: true}, "state"},
+		"overlap out":       {Recipe{Out: []string{"a/+/c", "x", "a/b/#"}}, Setting{Release: newer, GatewayPort: port}, "state relay{0 2000000}"},
+		"overlap in":        {Recipe{In: []string{"$share/g/+/b", "a/+"}}, Setting{Release: newer, GatewayPort: port}, "state relay{0 2000000}"},
+		"no overlap":        {Recipe{Out: []string{"#", "$a/#"}, In: []string{"a/+", "b/+"}}, Setting{Release: newer, GatewayPort: port}, "MQTT5 state relay{0 2000000}"},
 		"printed":           {Recipe{}, Setting{Release: newer}, "state"},
 		"TLS":               {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port}, "state"},
 		"TLS, own size":     {Recipe{TLS: true}, Setting{Release: newer, Own: ownSize}, "state blocks"},
@@ -42,6 +47,7 @@ func TestFeatures(t *testing.T) {
 		}
 		add("MQTT5", options.Get("bridge_protocol_version") == "mqttv50")
 		add("state", options.Get("notification_topic") == "sheaf/state/s")
+		add("keeps-names", options.Bridges()[0].ReturnsCommands())
 		add("singly", r.SendsSingly(s))
 		add("stalls", r.CanStall(s))
 		add("outruns", r.OutrunsQuota(s))
@@ -52,6 +58,26 @@ func TestFeatures(t *testing.T) {
 		}
 		if got := strings.Join(got, " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestExpectedInflight(t *testing.T) {
+	debian, newer := Release{2, 0, 11}, Release{2, 0, 20}
+	const port = 18830
+	for name, c := range map[string]struct {
+		recipe  Recipe
+		setting Setting
+		want    Inflight
+	}{
+		"relayed":     {Recipe{}, Setting{Release: debian, GatewayPort: port}, Inflight{20, true}},
+		"lower own":   {Recipe{}, Setting{Release: debian, GatewayPort: port, Own: parse("", "max_inflight_messages 7")}, Inflight{7, false}},
+		"TLS":         {Recipe{TLS: true}, Setting{Release: newer, GatewayPort: port}, Inflight{20, false}},
+		"TLS, Debian": {Recipe{TLS: true}, Setting{Release: debian, GatewayPort: port}, Inflight{}},
+		"managed":     {Recipe{Managed: true}, Setting{Release: newer, GatewayPort: port}, Inflight{}},
+	} {
+		if got := c.recipe.ExpectedInflight(c.setting); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const (
 	DevicePasswordFile = "/etc/mosquitto/devices.passwd"
 	DeviceUser         = "device"
 
-	// CopyPrefix is put before the topics of commands that the site sends to the central broker.
+	// CopyPrefix is put before the topics on which the site's copy of a retained message could replace a newer one.
 	CopyPrefix = "sheaf/copy/"
 	// StatePrefix is followed by the client identifier in the topic that says whether the bridge is connected.
 	StatePrefix = "sheaf/state/"
@@ -162,6 +162,8 @@ type Setting struct {
 	CABundle string
 	// GatewayPort is the port on the loopback address at which the gateway serves the bridge, or 0 if it does not.
 	GatewayPort uint16
+	// GatewayGuards means that the gateway's relay keeps the site's copies of retained commands from returning.
+	GatewayGuards bool
 }
 
 // NeedsListener reports whether a broker with these options has neither listeners nor access rules of its own.

@@ -19,7 +19,7 @@ func TestRecipeIsReadBack(t *testing.T) {
 		},
 	} {
 		r.QueueID = "local.old"
-		for _, s := range []Setting{{Port: Port}, {GatewayPort: 18830}} {
+		for _, s := range []Setting{{Port: Port}, {GatewayPort: 18830}, {GatewayPort: 18830, GatewayGuards: true}} {
 			got, err := ParseRecipe(r.Render(s))
 			if r.Check() != nil || err != nil || !reflect.DeepEqual(got, r) {
 				t.Errorf("%s: got %+v, %v, %v", name, got, err, r.Check())

@@ -22,6 +22,7 @@ const (
 	recipeVersion = 2
 	// retiredEnding makes the line of a filter match nothing at the site. mosquitto unsubscribes from what only goes out.
 	retiredEnding = ` out 0 sheaf/retired/ ""`
+	renamedEnding = ` out 1 "" ` + CopyPrefix
 	refusedMQTT5  = "# Refused: MQTT 5\n"
 	refusedState  = "# Refused: the state\n"
 )
@@ -78,7 +79,7 @@ func (r Recipe) Render(s Setting) string {
 	r.renderQueue(t, s)
 	r.renderConnection(t, s)
 	r.renderState(t, s)
-	r.renderTopics(t)
+	r.renderTopics(t, s)
 	r.renderWatch(t, s)
 	return fmt.Sprintf("# Written by \"sheaf bridge\" (version %d, checksum %s).\n%s", recipeVersion, checksum(t.String()), t.String())
 }
@@ -179,15 +180,12 @@ func (r Recipe) renderState(t *recipeText, s Setting) {
 	}
 }
 
-// renderTopics writes the topic lines. mosquitto does not return a command when it arrives, but it sends all matching
-// retained messages whenever it connects. A filter cannot exclude topics, so the commands are renamed on their way out.
-func (r Recipe) renderTopics(t *recipeText) {
+func (r Recipe) renderTopics(t *recipeText, s Setting) {
 	out, in := r.Topics()
-	renamed := slices.DeleteFunc(slices.Concat(in, r.Retired), func(filter string) bool { return !mqttpacket.Covers("#", filter) })
-	if slices.Contains(out, "#") && len(renamed) > 0 {
+	if renamed := r.Renamed(s); len(renamed) > 0 {
 		t.line("# The bridge repeats retained messages when it connects. An old command must not replace a newer one.")
 		for _, filter := range renamed {
-			t.line(`topic %s out 1 "" %s`, filter, CopyPrefix)
+			t.line("topic %s%s", filter, renamedEnding)
 		}
 	}
 	if len(r.Retired) > 0 {
@@ -282,4 +280,13 @@ func (all Options) filters(ending string) []string {
 		}
 	}
 	return filters
+}
+
+// RenamesCommands reports whether a bridge sends the topics of its commands below [CopyPrefix].
+func (b Bridge) RenamesCommands() bool { return len(b.Options.filters(renamedEnding)) > 0 }
+
+// ReturnsCommands reports whether a bridge sends everything, and so the site's copies of retained commands under their own topics.
+func (b Bridge) ReturnsCommands() bool {
+	isCovered := func(filter string) bool { return mqttpacket.Covers("#", filter) }
+	return slices.Contains(b.Options.filters(" out 1"), "#") && slices.ContainsFunc(b.Options.filters(" in 1"), isCovered) && !b.RenamesCommands()
 }
