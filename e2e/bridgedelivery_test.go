@@ -22,9 +22,13 @@ type bridgedSite struct {
 }
 
 func newBridgedSite(t *testing.T, release mosquittoRelease) *bridgedSite {
+	return newMixedSite(t, release, release)
+}
+
+func newMixedSite(t *testing.T, site, central mosquittoRelease) *bridgedSite {
 	plant, hub := installedGateways(t)
-	release.install(plant)
-	release.install(hub)
+	site.install(plant)
+	central.install(hub)
 	hub.RestartMosquitto()
 	followNewBrokerPage(plant, hub)
 	plant.UseMosquittoService()

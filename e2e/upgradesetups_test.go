@@ -244,10 +244,14 @@ func TestUpgradeAndRollBackWithSlimSite(t *testing.T) {
 	})
 }
 
-// Release 0.5.0 has installed a bridge. It delivers with every pair of releases, and the messages that it has
+// An earlier release has installed a bridge. It delivers with every pair of releases, and the messages that it has
 // queued outlast the steps of docs/upgrading.md in both directions.
 func TestUpgradeAndRollBackWithBridge(t *testing.T) {
 	forEachOrder(t, commit050, "0.5.0", testUpgradeWithBridge)
+}
+
+func TestUpgradeAndRollBackWithRelayedBridge(t *testing.T) {
+	forEachOrder(t, commit060, "0.6.0", testUpgradeWithBridge)
 }
 
 func testUpgradeWithBridge(t *testing.T, r upgradePlan) {
@@ -296,15 +300,21 @@ func testUpgradeWithBridge(t *testing.T, r upgradePlan) {
 		plant.AwaitOutput("sheaf doctor", "(?s)ok +bridge.*no problems found")
 	}
 	wantDelivery(publish())
+	isRelayed := r.previousNumber == "0.6.0"
 	r.upgrade(hub, func(upgraded *userhost.Host, _ bool) {
 		wantDelivery(publish())
-		if upgraded == plant {
-			plant.WantOutput("sheaf doctor", "written by sheaf 0.5.0.*sheaf bridge --install")
-			installWithQueue("sheaf bridge --install")
+		if upgraded != plant {
+			return
 		}
+		if isRelayed {
+			plant.WantOutput("sheaf doctor", "renames what devices publish.*sheaf bridge --install")
+		} else {
+			plant.WantOutput("sheaf doctor", "written by sheaf 0.5.0.*sheaf bridge --install")
+		}
+		installWithQueue("sheaf bridge --install")
 	})
 	r.rollBack(hub, func(h *userhost.Host) {
-		if h == plant {
+		if h == plant && !isRelayed {
 			plant.Sh(uninstall)
 		}
 	}, func(returned *userhost.Host) {
@@ -313,6 +323,43 @@ func testUpgradeWithBridge(t *testing.T, r upgradePlan) {
 		}
 		wantDelivery(publish())
 	})
+}
+
+// The site is upgraded during an outage. Its broker has a queue, and a copy of a command that the new gateway has never seen.
+func TestUpgradeOfABridgeDuringAnOutage(t *testing.T) {
+	lab.Require(t)
+	previous := map[string]string{"0.5.0": buildRelease(t, commit050), "0.6.0": buildRelease(t, commit060)}
+	lab.ParallelUnlimited(t)
+	for number, program := range previous {
+		t.Run(number, func(t *testing.T) {
+			forEachMosquitto(t, func(t *testing.T, release mosquittoRelease) {
+				const valve = "cmd/plant-7/valve"
+				s := newBridgedSite(t, release)
+				changeRelease(s.plant, program, number)
+				s.install("", "ok +bridge.*exit 0")
+				publish(s.central, "-r -m old -t "+valve)
+				awaitRetained(s.local, valve, "old")
+				s.hub.StopGateway()
+				s.plant.Sh("service mosquitto restart")
+				s.plant.AwaitOutput("ss -ltn", ":1883 ")
+				publish(s.central, "-r -m new -t "+valve)
+				centre, backlog := s.listen("site/n"), lab.Numbered("stored", 500)
+				s.local.Connect("sensor", nil).Send("site/n", 1, backlog...)
+
+				changeRelease(s.plant, lab.Sheaf(t), version.Number)
+				s.plant.WantOutput("sheaf bridge --install", "Restarted mosquitto")
+				s.hub.StartGateway("sheaf up")
+				if got := centre.TakeAtLeast(len(backlog), userhost.CommandTimeout); !slices.Equal(got, backlog) {
+					t.Errorf("the %d messages that have arrived are not those that were stored, in order", len(got))
+				}
+				s.plant.AwaitOutput("sheaf doctor", "ok +bridge .*its queue is empty")
+				awaitRetained(s.central, valve, "new")
+				awaitRetained(s.local, valve, "new")
+				publish(s.local, "-r -m done -t "+valve+"/reply")
+				awaitRetained(s.central, valve+"/reply", "done")
+			})
+		})
+	}
 }
 
 // A site has joined with --tls, and its devices have identities. After the upgrade it gets passthrough and
