@@ -40,13 +40,13 @@ type Ladder struct {
 var (
 	// Hub chooses where the TLS ends. One failure may be the link's.
 	Hub = Ladder{First: AtSite, Last: Encrypted, Patience: 2, TrialPatience: 1}
-	// Site chooses the path. It lets the hub try all its ways, or finish a trial of its own, before a device leaves the
-	// tunnel.
-	Site = Ladder{
-		First: Encrypted, Last: Direct,
-		Patience: Hub.Patience + int(Hub.Last-Hub.First), TrialPatience: Hub.TrialPatience + int(Hub.Last-Hub.First),
-	}
+	// Site chooses the path. It lets the hub try all its ways before a device leaves the tunnel. That applies to a trial
+	// too, because a restart or a renewal may have made the hub forget the device.
+	Site = Ladder{First: Encrypted, Last: Direct, Patience: hubSearch, TrialPatience: hubSearch}
 )
+
+// hubSearch is how many attempts the hub needs to try all its ways.
+var hubSearch = Hub.Patience + int(Hub.Last-Hub.First)
 
 // after returns the way that a search tries next. The first follows the last.
 func (l Ladder) after(w Way) Way {
