@@ -104,6 +104,9 @@ func (v *visit) obstacle() error {
 func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 	offer := keyless.OfferOf(hello)
 	err := v.checkOffer(&offer)
+	if err == nil && v.failure != errBrokerHandshake { // The question of a site of 0.6.0 has only a part of the offer.
+		err = v.failure
+	}
 	if err == nil && !v.habits.manner(&offer).CanAnswer(hello, v.presented()) {
 		err = errNoCommonSuite
 	}
