@@ -11,6 +11,10 @@ import (
 // with a handshake, and a site may be a small router.
 const maxResets, maxSiteResets = 200, 8
 
+// minLifetime is how long a connection is never reset. A meter's visit ends by itself before that, and a reset would
+// only cost it a reading or a will.
+const minLifetime = 10 * time.Second
+
 // testInterval is how often a lasting reason is tested, unless there is a renewal.
 const testInterval = 10 * time.Second
 

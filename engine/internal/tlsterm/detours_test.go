@@ -41,6 +41,22 @@ func TestDetoursEndInBatchesAndOnce(t *testing.T) {
 	}
 }
 
+func TestRenewalSparesAShortVisit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s detours
+		site := new(Site)
+		attempt := site.roll.choose(netip.IPv4Unspecified(), time.Time{})
+		s.add(&detour{site: site, attempt: attempt, isOver: func() bool { return true }, reset: func() {}})
+		time.Sleep(minLifetime - time.Nanosecond)
+		renewal := time.Now()
+		early := s.resetSome(renewal)
+		time.Sleep(time.Nanosecond)
+		if due := s.resetSome(renewal); early != 0 || due != 1 {
+			t.Errorf("%d resets come before the end of the least lifetime, and %d at it", early, due)
+		}
+	})
+}
+
 // A device that was reset earlier would only come back to the hub.
 func TestDetourOutlastsTheSitesPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

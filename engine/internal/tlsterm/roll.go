@@ -83,7 +83,7 @@ func (r *roll) isDue(a ways.Attempt, renewal time.Time) bool {
 	now := r.lock()
 	defer r.mu.Unlock()
 	r.follow(renewal)
-	return now >= r.ledger.ReturnTime(now, a.Client, a.Began)
+	return now >= max(r.ledger.ReturnTime(now, a.Client, a.Began), a.Began+minLifetime)
 }
 
 func (r *roll) noteReturn(client netip.Addr) {
