@@ -183,6 +183,14 @@ func (d *dialogue) clientEnded(now time.Duration) {
 	}
 }
 
+// serverClosed follows the server's FIN. If that may answer a hidden DISCONNECT, the client's closing alert is still on
+// its way, and decides.
+func (d *dialogue) serverClosed(time.Duration) {
+	if d.stage != answered || d.notices == 0 {
+		d.fail()
+	}
+}
+
 // fail ends a dialogue in which the client has not got in.
 func (d *dialogue) fail() {
 	switch {

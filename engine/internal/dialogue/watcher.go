@@ -148,7 +148,7 @@ func (s *watchedStream) Send(b []byte) error {
 
 // CloseWrite implements [netstack.Stream].
 func (s *watchedStream) CloseWrite() error {
-	s.watcher.ServerEnded()
+	s.watcher.follow((*dialogue).serverClosed)
 	return s.Stream.CloseWrite()
 }
 
