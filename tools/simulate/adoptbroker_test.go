@@ -4,7 +4,6 @@ package simulate
 
 import (
 	"context"
-	"crypto/tls"
 	"io"
 	"net/netip"
 	"slices"
@@ -27,6 +26,8 @@ type adoptedBroker struct {
 	listener *tcpListener // listener is nil while the broker does not run.
 	conns    []*acceptedConn
 	bans     []*incident
+	// resumesAt is when a broker that is busy or has stalled goes on.
+	resumesAt time.Duration
 }
 
 // An acceptedConn is a connection that the broker has accepted and not yet closed.
@@ -34,6 +35,7 @@ type acceptedConn struct {
 	*mqttConn
 	from     netip.AddrPort
 	accepted time.Duration
+	hello    helloRandom
 	session  *brokerSession // session is nil until the CONNECT has arrived.
 }
 
@@ -67,6 +69,39 @@ func (b *adoptedBroker) stop(reason endReason) {
 	for _, c := range conns {
 		b.end(c, reason)
 	}
+}
+
+// restart closes the broker's connections, and listens again at once.
+func (b *adoptedBroker) restart() {
+	b.stop(endedByExit)
+	b.start()
+}
+
+// stall makes the broker do nothing for a while. Its kernel still accepts connections and bytes.
+func (b *adoptedBroker) stall(length time.Duration) {
+	b.trial.locked(func() { b.resumesAt = b.w.now() + length })
+}
+
+// awaitResumption returns once the broker works, and reports whether it had stalled.
+func (b *adoptedBroker) awaitResumption() bool {
+	var left time.Duration
+	b.trial.locked(func() { left = b.resumesAt - b.w.now() })
+	if left > 0 {
+		time.Sleep(left)
+	}
+	return left > 0
+}
+
+// turnsAway reports whether a proxy closes a connection after its TLS handshake.
+func (b *adoptedBroker) turnsAway(c *acceptedConn) bool {
+	t := b.trial
+	if t.isDuring(brokerRestartsBehindTLSProxy) || b.banOf(c.from) == proxyTurnsHubAway {
+		return true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	others := slices.DeleteFunc(slices.Clone(b.conns), func(other *acceptedConn) bool { return other.session == nil || other.session.isDirect })
+	return t.Broker.TurnsHubAway && !b.isDirect(c.from) && len(others) >= t.Broker.Room
 }
 
 // ban makes the broker treat the connections through the tunnel as an incident says, until lift is called.
@@ -136,11 +171,12 @@ func (b *adoptedBroker) end(c *acceptedConn, reason endReason) {
 
 func (b *adoptedBroker) serve(c *acceptedConn) {
 	b.w.note("broker: accepts %v", c.from)
+	b.awaitResumption()
 	_ = c.SetReadDeadline(time.Now().Add(helloTimeout))
-	switch b.banOf(c.from) {
-	case brokerClosesHub:
+	switch ban := b.banOf(c.from); {
+	case ban == brokerClosesHub, b.trial.isDuring(brokerRestartsBehindProxy):
 		b.end(c, endedByNetwork)
-	case brokerIgnoresHub:
+	case ban == brokerIgnoresHub:
 		_, err := io.Copy(io.Discard, c)
 		b.end(c, reasonOf(err))
 	default:
@@ -155,12 +191,20 @@ func (b *adoptedBroker) talk(c *acceptedConn) endReason {
 		_, _ = io.WriteString(c, banner)
 	}
 	if t.Broker.TLS != noTLS {
-		c.stream = tls.Server(c.mqttConn, t.certificate.server)
+		secured := b.secure(c)
+		c.stream = secured
+		if err := secured.Handshake(); err != nil {
+			return reasonOf(err)
+		}
+		if b.turnsAway(c) {
+			return endedByNetwork
+		}
 	}
 	first, err := c.readPacket()
 	if err != nil {
 		return reasonOf(err)
 	}
+	b.awaitResumption()
 	if !b.logIn(c, first) {
 		return endedByNetwork
 	}
@@ -186,7 +230,7 @@ func (b *adoptedBroker) logIn(c *acceptedConn, first packets.ControlPacket) (acc
 			return
 		}
 		a := t.attempts[serial]
-		s := &brokerSession{attempt: a, conn: c.mqttConn, from: c.from, isDirect: b.isDirect(c.from), began: b.w.now()}
+		s := &brokerSession{attempt: a, conn: c.mqttConn, from: c.from, isDirect: b.isDirect(c.from), hello: c.hello, began: b.w.now()}
 		for _, other := range b.conns {
 			if other.session != nil && other.session.attempt.device == a.device {
 				previous, other.session.successor = other, s
@@ -220,6 +264,7 @@ func (b *adoptedBroker) converse(c *acceptedConn) endReason {
 		case <-ctx.Done():
 			return endedByEndOfTest
 		case r := <-received:
+			b.awaitResumption()
 			if r.err != nil {
 				return endedByNetwork
 			}
@@ -228,6 +273,10 @@ func (b *adoptedBroker) converse(c *acceptedConn) endReason {
 				return endedByBye
 			}
 		case <-time.After(min(expiry, messageDue) - b.w.now()):
+			if b.awaitResumption() {
+				heardAt = b.w.now()
+				continue
+			}
 			if b.w.now() >= expiry {
 				return endedByTimeout
 			}

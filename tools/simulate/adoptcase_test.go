@@ -5,6 +5,7 @@ package simulate
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,11 @@ type adoptionCase struct {
 	Broker   brokerSpec
 	Faults   []incident
 	Devices  []deviceSpec
+	// Watch is how long the case goes on after the ways of its devices have been inspected. If it is zero, they are not.
+	Watch time.Duration `json:",omitzero"`
 }
+
+func (c *adoptionCase) judgesWays() bool { return c.Watch > 0 }
 
 // A brokerSpec describes the adopted server, which speaks MQTT 3.1.1.
 type brokerSpec struct {
@@ -32,6 +37,14 @@ type brokerSpec struct {
 	OnHub       bool // The broker has an address of the hub's host. Otherwise the hub relays to it.
 	TLS         tlsUse
 	SpeaksFirst bool // The broker sends a banner before TLS and MQTT.
+
+	// The remaining fields need a case whose ways are judged.
+	StopsAtTLS12, SendsNoTickets bool `json:",omitzero"`
+	// HasDefaultCertificate gives a client without the broker's name a certificate whose key the hub lacks.
+	HasDefaultCertificate bool `json:",omitzero"`
+	// TurnsHubAway closes the connections through the tunnel after their TLS handshake, unless fewer than Room are logged in.
+	TurnsHubAway bool `json:",omitzero"`
+	Room         int  `json:",omitzero"`
 }
 
 // A tlsUse says whether the devices use TLS, and what the hub does with it.
@@ -56,9 +69,10 @@ func (b brokerSpec) address() netip.AddrPort {
 }
 
 // isRelayed reports whether the hub connects to the broker from a socket of its own.
-func (b brokerSpec) isRelayed() bool {
-	return !b.OnHub || b.TLS == tlsEndsAtHub || b.TLS == tlsEndsAtSite
-}
+func (b brokerSpec) isRelayed() bool { return !b.OnHub || b.isDecryptable() }
+
+// isDecryptable reports whether the hub has the broker's certificate.
+func (b brokerSpec) isDecryptable() bool { return b.TLS == tlsEndsAtHub || b.TLS == tlsEndsAtSite }
 
 // An incident is a fault of an adoptionCase.
 type incident struct {
@@ -70,9 +84,25 @@ type incident struct {
 type incidentKind string
 
 const (
-	// These two kinds also affect the site without gateways.
-	coverageGap    incidentKind = "gap"
-	brokerRestarts incidentKind = "broker restarts"
+	// These kinds also affect the site without gateways.
+	coverageGap                  incidentKind = "gap"
+	downlinkGap                  incidentKind = "gap in the downlink"
+	brokerRestarts               incidentKind = "broker restarts"
+	brokerRestartsBehindProxy    incidentKind = "broker restarts behind a proxy"     // The proxy accepts and closes meanwhile.
+	brokerRestartsBehindTLSProxy incidentKind = "broker restarts behind a TLS proxy" // It closes after the handshake.
+	brokerRestartsBusy           incidentKind = "broker restarts and is busy"        // It answers only when the fault ends.
+	brokerStalls                 incidentKind = "broker stalls"
+	deviceClocksAreWrong         incidentKind = "devices' clocks are wrong" // They take every certificate for not yet valid.
+
+	// The broker's certificate and key change at one host when these kinds begin, and at the other when they end.
+	hubRenewsFirst        incidentKind = "hub renews first"
+	brokerRenewsFirst     incidentKind = "broker renews first"
+	brokerRestartsRenewed incidentKind = "broker restarts with a new certificate"
+	// Both renew only when this kind ends. The devices' clocks are behind, so only the hub sees an expired certificate.
+	certificateExpires incidentKind = "certificate expires"
+	// The clock is 20 years ahead, and that of the other gateway behind. On the stock runtime these kinds do nothing.
+	hubClockIsWrong  incidentKind = "hub's clock is wrong"
+	siteClockIsWrong incidentKind = "site's clock is wrong"
 
 	tunnelBlocked incidentKind = "tunnel is blocked"
 	tunnelStalls  incidentKind = "tunnel stalls" // Its packets arrive when the stall ends.
@@ -83,24 +113,40 @@ const (
 	siteRestarts  incidentKind = "site restarts"
 
 	// These kinds affect the new connections that come through the tunnel.
-	brokerRefusesHub incidentKind = "broker refuses the hub"
-	brokerDropsHub   incidentKind = "broker drops the hub's SYNs"
-	brokerClosesHub  incidentKind = "broker accepts the hub and closes"
-	brokerIgnoresHub incidentKind = "broker accepts the hub and ignores it"
-	brokerLimitsHub  incidentKind = "broker limits the hub's connections"
+	brokerRefusesHub  incidentKind = "broker refuses the hub"
+	brokerDropsHub    incidentKind = "broker drops the hub's SYNs"
+	brokerClosesHub   incidentKind = "broker accepts the hub and closes"
+	brokerIgnoresHub  incidentKind = "broker accepts the hub and ignores it"
+	brokerLimitsHub   incidentKind = "broker limits the hub's connections"
+	proxyTurnsHubAway incidentKind = "proxy closes the hub's connections after the handshake"
 )
 
 // isShared reports whether the fault also affects a site without gateways.
-func (k incidentKind) isShared() bool { return k == coverageGap || k == brokerRestarts }
+func (k incidentKind) isShared() bool {
+	return k.isGap() || k.stopsBroker() || k == deviceClocksAreWrong
+}
+
+func (k incidentKind) isGap() bool { return k == coverageGap || k == downlinkGap }
+
+func (k incidentKind) restartsBroker() bool {
+	return slices.Contains([]incidentKind{brokerRestarts, brokerRestartsBehindProxy, brokerRestartsBehindTLSProxy, brokerRestartsBusy, brokerRestartsRenewed}, k)
+}
+
+func (k incidentKind) stopsBroker() bool { return k.restartsBroker() || k == brokerStalls }
 
 func (k incidentKind) isBan() bool {
-	return k == brokerRefusesHub || k == brokerDropsHub || k == brokerClosesHub || k == brokerIgnoresHub || k == brokerLimitsHub
+	return slices.Contains([]incidentKind{brokerRefusesHub, brokerDropsHub, brokerClosesHub, brokerIgnoresHub, brokerLimitsHub, proxyTurnsHubAway}, k)
 }
+
+// mayRefuse reports whether the fault can keep a connection from the broker although the link works.
+func (k incidentKind) mayRefuse() bool { return k.stopsBroker() || k.isBan() || k.hitsOnlyTunnel() }
 
 func (k incidentKind) stopsSite() bool { return k == siteCrashes || k == siteRestarts }
 
 // hitsOnlyTunnel reports whether the fault interrupts the tunnel while the direct path works.
-func (k incidentKind) hitsOnlyTunnel() bool { return !k.isShared() && !k.isBan() }
+func (k incidentKind) hitsOnlyTunnel() bool {
+	return k.stopsSite() || slices.Contains([]incidentKind{tunnelBlocked, tunnelStalls, hubFreezes, hubCrashes, hubRestarts}, k)
+}
 
 // A deviceSpec describes a client. Each has a will and a clean session.
 type deviceSpec struct {
@@ -118,6 +164,7 @@ type deviceSpec struct {
 	Keepalive time.Duration // Keepalive is also how long the device waits for the answer to a ping.
 	Tries     int           // Tries is the most attempts that a sleeper makes for a message.
 	Reboots   bool          // A sleeper boots for each message, and so reuses its ports.
+	Firmware  firmware      `json:",omitzero"` // Firmware needs a case whose ways are judged.
 }
 
 type deviceKind string

@@ -121,6 +121,9 @@ func (c *mqttConn) receive(ctx context.Context) <-chan reception {
 }
 
 func reasonOf(err error) endReason {
+	if errors.Is(err, errFirmware) {
+		return endedByFirmware
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
 		return endedByTimeout
 	}

@@ -18,13 +18,14 @@ import (
 // An adoptedDevice is a device in one run. Only its own goroutine uses its fields.
 type adoptedDevice struct {
 	*deviceSpec
-	trial   *adoptionTrial
-	w       *world
-	number  int
-	machine *machine
-	dials   int   // dials counts the attempts since the device has booted.
-	next    int   // next is the number of the next message that is due.
-	unacked []int // unacked lists the messages that await their PUBACK.
+	trial        *adoptionTrial
+	w            *world
+	number       int
+	machine      *machine
+	dials        int   // dials counts the attempts since the device has booted.
+	next         int   // next is the number of the next message that is due.
+	unacked      []int // unacked lists the messages that await their PUBACK.
+	sessionCache tls.ClientSessionCache
 }
 
 // longestBackoff is Paho's longest pause between two attempts.
@@ -108,11 +109,15 @@ func (d *adoptedDevice) use(ctx context.Context, a *deviceAttempt) connectionEnd
 	c := newMQTTConn(d.machine, a.from, conn)
 	d.trial.locked(func() { a.conn = c })
 	_ = c.SetReadDeadline(deadline)
+	isInspected := d.trial.isInspecting()
 	err = d.logIn(c, a)
+	if err == nil && (isInspected || !d.isHasty()) {
+		err = d.awaitWelcome(c, a)
+	}
 	switch {
 	case err != nil:
 	case d.Kind == sleepingDevice:
-		err = d.report(c, a)
+		err = d.report(c, a, isInspected)
 	default:
 		err = d.converse(ctx, c, a)
 	}
@@ -123,7 +128,7 @@ func (d *adoptedDevice) use(ctx context.Context, a *deviceAttempt) connectionEnd
 	return connectionEnd{reason: endedByBye}
 }
 
-// logIn returns once the broker has accepted the device.
+// logIn returns once the device has sent its CONNECT.
 func (d *adoptedDevice) logIn(c *mqttConn, a *deviceAttempt) error {
 	if d.trial.Broker.SpeaksFirst {
 		got := make([]byte, len(banner))
@@ -135,7 +140,7 @@ func (d *adoptedDevice) logIn(c *mqttConn, a *deviceAttempt) error {
 		}
 	}
 	if d.trial.Broker.TLS != noTLS {
-		secured := tls.Client(c, d.trial.certificate.client)
+		secured := d.secure(c, a)
 		c.stream = secured
 		if err := secured.Handshake(); err != nil {
 			return err
@@ -149,10 +154,15 @@ func (d *adoptedDevice) logIn(c *mqttConn, a *deviceAttempt) error {
 		flight = append(flight, d.trial.publication(a, birth, 0))
 	}
 	c.send(flight...)
-	if d.isHasty() {
-		return nil
+	return nil
+}
+
+// awaitWelcome returns once the broker has accepted the device.
+func (d *adoptedDevice) awaitWelcome(c *mqttConn, a *deviceAttempt) error {
+	if err := d.expect(c, a, packets.Connack); err != nil {
+		return err
 	}
-	return d.expect(c, a, packets.Connack)
+	return d.checkFirstRecords(a)
 }
 
 func (d *adoptedDevice) connectPacket(a *deviceAttempt) packets.ControlPacket {
@@ -177,8 +187,8 @@ func (d *adoptedDevice) noteServed(a *deviceAttempt) {
 	d.trial.locked(func() { a.served = d.w.now() })
 }
 
-// report delivers a sleeper's message, and disconnects.
-func (d *adoptedDevice) report(c *mqttConn, a *deviceAttempt) error {
+// report delivers a sleeper's message, and disconnects. For an inspection it also pings.
+func (d *adoptedDevice) report(c *mqttConn, a *deviceAttempt, isInspected bool) error {
 	if !d.Pipelines {
 		c.send(d.trial.publication(a, d.next, d.QoS))
 	}
@@ -187,6 +197,15 @@ func (d *adoptedDevice) report(c *mqttConn, a *deviceAttempt) error {
 		if err := d.expect(c, a, packets.Puback); err != nil {
 			return err
 		}
+	}
+	if isInspected {
+		pingedAt := d.w.now()
+		_ = c.SetReadDeadline(time.Now().Add(d.Keepalive))
+		c.send(packets.NewControlPacket(packets.Pingreq))
+		if err := d.expect(c, a, packets.Pingresp); err != nil {
+			return err
+		}
+		d.trial.notePong(a, pingedAt)
 	}
 	d.noteServed(a)
 	c.send(packets.NewControlPacket(packets.Disconnect))
@@ -208,7 +227,11 @@ func (d *adoptedDevice) converse(ctx context.Context, c *mqttConn, a *deviceAtte
 	}
 	received := c.receive(ctx)
 	sentAt, heardAt, pongDue := d.w.now(), d.w.now(), never
-	for {
+	ping := func() {
+		sentAt, pongDue = d.w.now(), d.w.now()+d.Keepalive
+		c.send(packets.NewControlPacket(packets.Pingreq))
+	}
+	for inspection := d.trial.inspection; ; {
 		pingDue, messageDue := min(sentAt, heardAt)+d.Keepalive, never
 		if pongDue != never {
 			pingDue = never
@@ -219,12 +242,18 @@ func (d *adoptedDevice) converse(ctx context.Context, c *mqttConn, a *deviceAtte
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
+		case <-inspection:
+			inspection = nil
+			if pongDue == never {
+				ping()
+			}
 		case r := <-received:
 			if r.err != nil {
 				return r.err
 			}
 			heardAt = d.w.now()
 			if d.handle(a, r.packet) {
+				d.trial.notePong(a, pongDue-d.Keepalive)
 				pongDue = never
 			}
 		case <-time.After(min(pingDue, pongDue, messageDue) - d.w.now()):
@@ -233,8 +262,7 @@ func (d *adoptedDevice) converse(ctx context.Context, c *mqttConn, a *deviceAtte
 			case sentAt >= pongDue:
 				return context.DeadlineExceeded
 			case sentAt >= pingDue:
-				pongDue = sentAt + d.Keepalive
-				c.send(packets.NewControlPacket(packets.Pingreq))
+				ping()
 			default:
 				d.publish(c, a)
 			}

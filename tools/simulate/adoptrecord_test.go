@@ -14,6 +14,8 @@ type adoptionRecord struct {
 	sessions []*brokerSession
 	// anonymous has the lifetimes of the connections that the broker has closed before it had read a CONNECT.
 	anonymous []span
+	// hellos has the ClientHellos that have reached the broker.
+	hellos map[helloRandom]bool
 	// installations has the time at which each run of the site's gateway has installed its rules.
 	installations []time.Duration
 	// stopped is when the hosts have sent their last messages.
@@ -28,6 +30,7 @@ const (
 	endedByTimeout   endReason = "its own timeout"
 	endedByNetwork   endReason = "a close, a reset or a refusal"
 	endedByTakeover  endReason = "a takeover"
+	endedByFirmware  endReason = "its firmware"
 	endedByExit      endReason = "its exit"
 	endedByEndOfTest endReason = "the end of the run"
 )
@@ -59,6 +62,14 @@ type deviceAttempt struct {
 	// sent and arrived have the times of the messages by their numbers.
 	sent, arrived map[int]time.Duration
 	sessions      []*brokerSession // There are two if the site has repeated the CONNECT.
+
+	// These describe its TLS. Only the device's goroutine uses version and hasTicket.
+	hello     helloRandom
+	version   uint16
+	hasTicket bool
+	// isAnsweredLocally is set if a ping was answered sooner than the link allows, and isInspected if one was answered
+	// after the inspection began.
+	isAnsweredLocally, isInspected bool
 }
 
 func (a *deviceAttempt) String() string {
@@ -72,6 +83,7 @@ type brokerSession struct {
 	conn      *mqttConn
 	from      netip.AddrPort
 	isDirect  bool
+	hello     helloRandom
 	began     time.Duration
 	successor *brokerSession // successor is the session that has taken this one over, or nil.
 }

@@ -57,7 +57,7 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 	}
 	if len(a.sessions) == 0 {
 		// The site may drop the login of a device that has given up. A hasty device has not, because it awaits no answer.
-		isRefused := t.meets(span{a.began, never}, func(k incidentKind) bool { return k != coverageGap })
+		isRefused := t.meets(span{a.began, never}, incidentKind.mayRefuse) || t.hidesItsFailure(&t.Devices[a.device])
 		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused && !t.hasLoginExpired(a) {
 			t.w.find(lost, "none of %d acknowledged bytes has arrived in %v", a.conn.acknowledged(), a)
 		}
@@ -84,7 +84,7 @@ func (t *adoptionTrial) hasLoginExpired(a *deviceAttempt) bool {
 	}
 	return slices.ContainsFunc(t.anonymous, func(s span) bool {
 		isOwn := a.began <= s.from && s.from <= a.ended
-		return isOwn && s.to-s.from >= limit-lanLink.RTT() && t.meets(s, func(k incidentKind) bool { return k == coverageGap })
+		return isOwn && s.to-s.from >= limit-lanLink.RTT() && t.meets(s, incidentKind.isGap)
 	})
 }
 
@@ -109,17 +109,19 @@ func (t *adoptionTrial) recovered(after time.Duration) time.Duration {
 	return first
 }
 
-// mayBreak reports whether a gateway or the broker has failed under a session, or the site may have reset it to move its
-// device to the other path.
+// mayBreak reports whether a gateway or the broker has failed under a session, or a gateway may have reset it to move its
+// device to another way.
 func (t *adoptionTrial) mayBreak(s *brokerSession) bool {
 	a := s.attempt
 	life := span{a.began, max(a.ended, s.ended)}
 	switch {
-	case t.meets(life, func(k incidentKind) bool { return k == brokerRestarts || k.stopsSite() }):
+	case t.meets(life, func(k incidentKind) bool { return k.stopsBroker() || k.stopsSite() }):
 		return true
 	case s.isDirect:
 		isInstalled := slices.ContainsFunc(t.installations, func(at time.Duration) bool { return life.overlaps(at, at) })
 		return isInstalled || isReturn(a.conn.progress, s.conn.progress)
+	case a.way() > t.bestWay() && (isReturn(a.conn.progress, s.conn.progress) || s.conn.progress.resetBeforeEnding() != 0):
+		return true
 	case a.served == 0 || len(a.sessions) > 1:
 		return t.meets(life, func(incidentKind) bool { return true })
 	}
@@ -156,14 +158,15 @@ func (s *brokerSession) isDisplaced() bool {
 }
 
 // wasHeldUp reports whether a session's CONNECT has waited where the site cannot take it back: in a frozen hub, in a
-// stalled link, or for the end of a gap on the direct path, as it does without gateways.
+// stalled link, or as it does without gateways, in a busy broker or for the end of a gap on the direct path.
 func (t *adoptionTrial) wasHeldUp(s *brokerSession) bool {
 	return slices.ContainsFunc(t.events(), func(e adoptionEvent) bool {
 		holds := e.kind == hubFreezes || e.kind == tunnelStalls
 		if s.isDirect {
-			holds = e.kind == coverageGap
+			holds = e.kind.isGap()
 		}
-		return holds && e.overlaps(s.attempt.began, s.began)
+		isBrokerBusy := e.kind == brokerStalls || e.kind == brokerRestartsBusy
+		return (holds || isBrokerBusy) && e.overlaps(s.attempt.began, s.began)
 	})
 }
 
@@ -176,23 +179,33 @@ func (t *adoptionTrial) brokerHasClosed(a *deviceAttempt) bool {
 	return slices.ContainsFunc(a.sessions, func(s *brokerSession) bool { return isDuring(s.ended) })
 }
 
-// checkRecovery checks that each device is served again after the last fault, and that it ends up in the tunnel.
+// checkRecovery checks that each device is served again after the last fault, and that it ends up in the tunnel or on
+// its cheapest way.
 func (t *adoptionTrial) checkRecovery() {
+	if t.judgesWays() {
+		t.checkWays()
+		return
+	}
 	calm := t.w.lastFault()
 	for device := range t.Devices {
-		served := never
-		for _, a := range t.attemptsOf(device) {
-			for n, at := range a.arrived {
-				if a.sent[n] >= calm {
-					served = min(served, at)
-				}
-			}
-		}
-		if served > calm+recoveryDeadline {
+		if t.firstDelivery(device, calm) > calm+recoveryDeadline {
 			t.w.find(unserved, "device %d, after %v", device, calm)
 		}
 		if !t.isInTunnel(device) {
 			t.w.find(staysDirect, "device %d, until %v", device, t.stopped)
 		}
 	}
+}
+
+// firstDelivery returns when a message of a device or for it has first arrived that was sent since a time, or never.
+func (t *adoptionTrial) firstDelivery(device int, since time.Duration) time.Duration {
+	first := never
+	for _, a := range t.attemptsOf(device) {
+		for n, at := range a.arrived {
+			if a.sent[n] >= since {
+				first = min(first, at)
+			}
+		}
+	}
+	return first
 }

@@ -28,6 +28,9 @@ type adoptionTrial struct {
 	router      *siteRouter
 	broker      *adoptedBroker
 	certificate brokerCertificate
+	leaves      renewableCertificate
+	// inspection is closed when the devices are to show their ways. It is nil unless the case judges those.
+	inspection chan struct{}
 
 	// mu guards the remaining fields. It is not held during calls into TCP or a gateway.
 	mu sync.Mutex
@@ -84,6 +87,12 @@ func (t *adoptionTrial) faultOf(f incident) fault {
 	switch f.Kind {
 	case coverageGap:
 		k = *kindNamed("blackout")
+	case downlinkGap:
+		k.packet = func(_ *fault, p *transit) bool { return p.drop(p.from.site.isHub) }
+	case hubClockIsWrong:
+		k = *kindNamed("clock-jump")
+	case siteClockIsWrong:
+		k, gateway = *kindNamed("clock-jump"), 0
 	case tunnelBlocked:
 		k.packet = func(_ *fault, p *transit) bool { return p.drop(!p.direct) }
 	case tunnelStalls, hubFreezes:
@@ -101,15 +110,53 @@ func (t *adoptionTrial) faultOf(f incident) fault {
 		k, gateway = *kindNamed("restart"), 0
 	case brokerRestarts:
 		k.process = true // Two of them must not overlap.
-		k.begin = func(*fault, *site) func() {
-			t.broker.stop(endedByExit)
-			return t.broker.start
-		}
+		fallthrough
 	default:
-		k.begin = func(*fault, *site) func() { return t.broker.ban(&f) }
+		k.begin = func(*fault, *site) func() { return t.beginAtHosts(&f) }
 	}
 	k.name = string(f.Kind)
 	return fault{&k, f.At, f.Length, gateway, 1}
+}
+
+// beginAtHosts begins an incident of the broker or the devices, and returns what ends it, or nil.
+func (t *adoptionTrial) beginAtHosts(f *incident) (end func()) {
+	switch b := t.broker; f.Kind {
+	case brokerRestarts:
+		b.stop(endedByExit)
+		return b.start
+	case brokerRestartsBehindProxy, brokerRestartsBehindTLSProxy:
+		b.restart()
+	case brokerRestartsBusy:
+		b.stall(f.Length)
+		b.restart()
+	case brokerStalls:
+		b.stall(f.Length)
+	case deviceClocksAreWrong:
+	case hubRenewsFirst:
+		t.renewAtHub()
+		return t.renewAtBroker
+	case brokerRenewsFirst:
+		t.renewAtBroker()
+		return t.renewAtHub
+	case brokerRestartsRenewed:
+		t.renewAtBroker()
+		b.restart()
+		return t.renewAtHub
+	case certificateExpires:
+		return func() {
+			t.renewAtHub()
+			t.renewAtBroker()
+		}
+	default:
+		return b.ban(f)
+	}
+	return nil
+}
+
+// isDuring reports whether a fault of a kind is going on.
+func (t *adoptionTrial) isDuring(k incidentKind) (isActive bool) {
+	t.w.locked(func() { isActive = slices.ContainsFunc(t.w.active, func(f *fault) bool { return f.name == string(k) }) })
+	return isActive
 }
 
 // setUp creates the networks at both ends, and starts the broker.
@@ -118,6 +165,12 @@ func (t *adoptionTrial) setUp(w *world) {
 	t.w = w
 	if t.Broker.TLS != noTLS {
 		t.certificate = newBrokerCertificate(t.test, w.dir)
+	}
+	if t.judgesWays() {
+		t.inspection = make(chan struct{})
+	}
+	if t.judgesWays() && t.Broker.TLS != noTLS {
+		t.setUpTLS()
 	}
 	devices, centre := newLAN(w.sites[0]), newLAN(w.sites[1])
 	t.router = newSiteRouter(devices, centre, t.Broker.IPv6)
@@ -204,7 +257,7 @@ func (t *adoptionTrial) events() (all []adoptionEvent) {
 
 func newAdoptionTrial(test testing.TB, c *adoptionCase) *adoptionTrial {
 	t := &adoptionTrial{adoptionCase: c, test: test}
-	t.broker = &adoptedBroker{trial: t}
+	t.broker, t.hellos = &adoptedBroker{trial: t}, map[helloRandom]bool{}
 	return t
 }
 
@@ -220,13 +273,15 @@ func (t *adoptionTrial) run(w *world) {
 	var running sync.WaitGroup
 	var devices []*adoptedDevice
 	for i := range t.Devices {
-		d := &adoptedDevice{deviceSpec: &t.Devices[i], trial: t, w: w, number: i}
+		d := &adoptedDevice{deviceSpec: &t.Devices[i], trial: t, w: w, number: i, sessionCache: tls.NewLRUClientSessionCache(1)}
 		devices = append(devices, d)
 		running.Go(func() { d.run(ctx) })
 	}
 	w.sleepUntil(t.horizon())
-	for read(w, &w.pending) > 0 || !w.plan.plain && !t.areAllInTunnel() && w.now() < t.horizon()+longestRun {
-		time.Sleep(5 * sec)
+	if t.judgesWays() {
+		t.inspect()
+	} else {
+		t.awaitReturn()
 	}
 	t.locked(func() { t.stopped = w.now() })
 	time.Sleep(lastDelivery)
@@ -238,6 +293,14 @@ func (t *adoptionTrial) run(w *world) {
 		d.machine.powerOff()
 	}
 	t.broker.machine.powerOff()
+}
+
+// awaitReturn returns once the faults are over, and the devices are back in the tunnel.
+func (t *adoptionTrial) awaitReturn() {
+	w := t.w
+	for read(w, &w.pending) > 0 || !w.plan.plain && !t.areAllInTunnel() && w.now() < t.horizon()+longestRun {
+		time.Sleep(5 * sec)
+	}
 }
 
 // dueUnlessStopped is like due, but returns never once the hosts have sent their last messages.

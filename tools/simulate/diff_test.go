@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// TestDifferential checks safety and recovery. Each seed has a scenario in each of three families, and with KEEP=NAME
+// TestDifferential checks safety and recovery. Each seed has a scenario in each of four families, and with KEEP=NAME
 // that is stored for TestKeptScenarios. A scenario of a fleet passes through these stages:
 //
 //  1. diffgen, difftrait and difffleet generate it (diffcase), and diffadoption turns it into an adopted fleet.
@@ -28,6 +28,7 @@ func TestDifferential(t *testing.T) {
 	t.Run("fleet", func(t *testing.T) { runSeeds(t, 100, generate, keptScenarios, (*simulator).checkScenario) })
 	t.Run("adopted-fleet", func(t *testing.T) { runSeeds(t, 50, generateAdoptedFleet, keptScenarios, (*simulator).checkScenario) })
 	t.Run("adoption", func(t *testing.T) { runSeeds(t, 50, generateAdoption, keptAdoptions, (*simulator).checkAdoption) })
+	t.Run("ways", func(t *testing.T) { runSeeds(t, 15, generateWays, keptAdoptions, (*simulator).checkAdoption) })
 }
 
 const keptScenarios, keptAdoptions = "testdata/scenarios", "testdata/scenarios/adoption"
@@ -125,7 +126,7 @@ func (s *simulator) judge(t *testing.T, run judgedRun, p *plan, replay string) {
 // check returns the name of the check to which a promise belongs.
 func (p promise) check() string {
 	switch p {
-	case unserved, unnoticed, unsettled, staysDirect:
+	case unserved, unnoticed, unsettled, staysDirect, staysExpensive, disturbed:
 		return "RECOVERY"
 	}
 	return "SAFETY"

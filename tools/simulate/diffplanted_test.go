@@ -10,6 +10,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine"
 	"sheaf/netstack"
 )
 
@@ -113,4 +114,30 @@ func TestPlantedFaultsOfAdoption(t *testing.T) {
 		})
 		wantFinding(t, s.findingsOf(t, run, p), want)
 	}
+}
+
+// The check of the ways detects a hub that does not sign or does not decrypt, and a reset of a device that saves.
+func TestPlantedFaultsOfTheWays(t *testing.T) {
+	s := newSimulator(t)
+	c := &adoptionCase{
+		Link: newLink(100*ms, 1e6), Carriers: []string{"quic"}, Split: true, Watch: minute,
+		Broker: brokerSpec{TLS: tlsEndsAtSite}, Devices: []deviceSpec{steadySubscriber},
+	}
+	for _, use := range []tlsUse{tlsEndsAtHub, tlsPassedThrough} {
+		run := newAdoptionTrial(t, c)
+		p := run.adoptedPlan()
+		p.configure = func(s *site, cfg *engine.Config) {
+			run.configure(s, cfg)
+			if s.isHub {
+				cfg.Adoptions = run.certificate.adoptions(c.Broker.address(), use)
+			}
+		}
+		wantFinding(t, s.findingsOf(t, run, p), staysExpensive)
+	}
+	run := newAdoptionTrial(t, c)
+	p := run.adoptedPlan()
+	p.bug = plantAt(0, resetsInsteadOf(func(segment header.TCP) bool {
+		return len(segment.Payload()) > 0 && run.w.now() > returnDeadline+minute
+	}))
+	wantFinding(t, s.findingsOf(t, run, p), disturbed)
 }

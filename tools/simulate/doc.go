@@ -57,7 +57,7 @@
 //
 // # Generated scenarios
 //
-// Each seed of TestDifferential gives a scenario in each of three families:
+// Each seed of TestDifferential gives a scenario in each of four families:
 //
 //   - A fleet has up to three sites and two hubs, with clients and servers of several protocols. It has faults of links,
 //     gateways and servers, changes of settings, a memory limit, upstreams with TLS and identities, and a gateway with
@@ -67,6 +67,9 @@
 //     handshakes, or close behind a backlog while their server writes.
 //   - A case of adoption has devices that keep reconnecting to one broker. The faults are gaps, a blocked or stalled
 //     tunnel, stops and crashes of either gateway, restarts of the broker, and a broker that turns the hub away.
+//   - A case of ways is a case of adoption with a single passing fault. That may also be a renewal of the certificate, a
+//     stalled or busy broker, a restart behind a proxy, or a wrong clock. Its devices and its broker have peculiarities
+//     of TLS, of which some rule the cheaper ways out.
 //
 // The direct path of an adopted site shares its link. Each scenario runs once, and must pass the next two checks.
 //
@@ -92,6 +95,11 @@
 // Within 15 minutes of the last fault or session, every client is served again, and each host that only listens
 // has learnt that its connection has ended. In a case of adoption, every device also returns to the tunnel in the end.
 //
+// In a case of ways, every device is on the cheapest way that works for it 10 minutes after the fault. The hosts show
+// that way: by the address that the broker sees, by whose ClientHello it gets, and by how soon a ping is answered. The
+// gateways then leave the device alone, apart from four trials of a cheaper way on the first day and one on each
+// further day. The tests named TestWays run chosen cases.
+//
 // # Kept scenarios
 //
 // TestKeptScenarios runs the stored scenarios that have found a fault, or that need an exception of the two checks.
@@ -103,7 +111,7 @@
 //
 // # Quality
 //
-// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator, with gateways and without them. It
+// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but that of ways, with gateways and without them. It
 // measures delay, wills, lost messages and bytes, and compares each scenario with its figures in the last release,
 // which testdata/quality.json.gz holds. One run is chaotic, so only classes of scenarios are judged, with a signed-rank
 // test. It overlooks a change that affects fewer than 14 scenarios of a class, or that is below 5 % of their delay or
@@ -123,7 +131,7 @@
 // jitter. `make simulate` rebuilds the tests with a runtime overlay in which the seed decides
 // those too (overlay_test.go). With the same code, Go version and CPU type, a seed then gives the
 // same packets at the same nanoseconds. The first such build takes a minute or two. The faults
-// sigstop and clock-jump need the overlay.
+// sigstop and clock-jump need the overlay, and so does a gateway's wrong clock in a case of ways.
 //
 // # Limitations
 //

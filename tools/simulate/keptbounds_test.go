@@ -45,6 +45,8 @@ var adoptionBounds = map[string]func(*testing.T, *adoptionTrial){
 	"gap-after-a-silent-server":                 outlastsGaps,
 	"second-gap-hides-between-the-probes-tests": outlastsGaps,
 
+	"renewal-during-a-meters-visit": hasNoWill, // The hub reset a connection that was about to end.
+
 	"listener-over-tcp":     hasNoWill,             // The hub stopped pinging for a site that only listened.
 	"impatient-and-ignored": beginsWithPaths("-D"), // The device's further attempts also went into the tunnel.
 }

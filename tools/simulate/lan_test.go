@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -287,7 +288,10 @@ func (m *machine) acknowledged(local, remote netip.AddrPort) int {
 // dialFrom connects from a given port.
 func (m *machine) dialFrom(ctx context.Context, port uint16, to netip.AddrPort) (*tcpConn, error) {
 	ep, queue := m.socket(to.Addr())
-	must(ep.Bind(tcpip.FullAddress{Port: port}))
+	if ep.Bind(tcpip.FullAddress{Port: port}) != nil { // A device has used up its ports since an earlier connection.
+		ep.Close()
+		return nil, syscall.EADDRINUSE
+	}
 	conn, err := m.connect(ctx, ep, queue, to)
 	if err != nil {
 		return nil, err
