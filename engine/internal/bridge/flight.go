@@ -13,7 +13,7 @@ const (
 	roundTripWeight = 16
 )
 
-// A request is a message or a subscription that awaits its answer.
+// A request is a message or a change of a subscription that awaits its answer.
 type request struct {
 	id             uint16
 	isSubscription bool

@@ -182,7 +182,7 @@ func (r *relay) forward() error {
 		case err != nil:
 		case h.Type == mqttpacket.PUBLISH:
 			err = r.forwardMessage(h, r.connectedAt.Add(time.Duration(arrival)))
-		case h.Type == mqttpacket.SUBSCRIBE && r.isLevel5():
+		case (h.Type == mqttpacket.SUBSCRIBE || h.Type == mqttpacket.UNSUBSCRIBE) && r.isLevel5():
 			err = r.forwardSubscription(h)
 		default:
 			err = r.queue.pass(mqttpacket.AppendHeader(nil, h), h.Length)
@@ -211,7 +211,7 @@ func (r *relay) readCentre() error {
 		switch h.Type {
 		case mqttpacket.PUBLISH:
 			err = r.passCommand(h)
-		case mqttpacket.PUBACK, mqttpacket.PUBREC, mqttpacket.PUBCOMP, mqttpacket.SUBACK:
+		case mqttpacket.PUBACK, mqttpacket.PUBREC, mqttpacket.PUBCOMP, mqttpacket.SUBACK, mqttpacket.UNSUBACK:
 			packet, err = r.readAnswer(&r.centre, h)
 		case mqttpacket.DISCONNECT: // mosquitto would take it for an orderly end, and would keep 1 as its state.
 			r.readDisconnect(&r.centre, h)
@@ -253,13 +253,14 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 	if h.Type == mqttpacket.PUBREC && code < mqttpacket.FirstFailure { // The exchange goes on.
 		return appendAnswer(nil, h.Type, q, code), nil
 	}
-	settled, isKnown := from.flight.settle(q.id, h.Type == mqttpacket.SUBACK)
+	isSubscription := h.Type == mqttpacket.SUBACK || h.Type == mqttpacket.UNSUBACK
+	settled, isKnown := from.flight.settle(q.id, isSubscription)
 	if isKnown {
 		q = settled
 		from.blame.clear(q.key)
 	}
 	switch {
-	case h.Type == mqttpacket.SUBACK:
+	case isSubscription:
 		return mqttpacket.Append(nil, h.Type, h.Flags, body...), nil
 	case h.Type == mqttpacket.PUBCOMP:
 		code = 0 // Its only other code says that the exchange has already ended.

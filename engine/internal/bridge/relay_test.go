@@ -293,6 +293,23 @@ func TestFilterThatEndsConnectionsIsRefused(t *testing.T) {
 	})
 }
 
+// mosquitto unsubscribes from the topics that go out while a filter is being removed.
+func TestUnsubscribingGetsNoMessageBlamed(t *testing.T) {
+	unsubscribe := packet(mqttpacket.UNSUBSCRIBE, 2, number(1)+list("")+text("#"))
+	withRig(t, noLimits, func(g *rig) {
+		for range 2 {
+			g.connect("")
+			g.site.send(unsubscribe, message(2, 9))
+			g.centre.send(disconnect(codeNoWildcards))
+		}
+		g.connect("")
+		g.site.send(unsubscribe, message(2, 9))
+		g.site.want(packet(mqttpacket.UNSUBACK, 0, number(1)+list("")+"\x83"))
+		g.centre.want(message(2, 9))
+		g.wantRefusal("", status.BridgeRefusal{})
+	})
+}
+
 // Each connection repeats a retained message, and at QoS 0 it is never among the unanswered ones.
 func TestMessageAtQoS0GetsNoOtherBlamed(t *testing.T) {
 	poison := publish(qos0|retain, 0, "bad", list(""))

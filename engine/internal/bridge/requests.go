@@ -168,17 +168,18 @@ func answer(sender *side, h mqttpacket.Header, q request, code uint8) {
 	}
 }
 
-// forwardSubscription handles a SUBSCRIBE of MQTT 5. The relay refuses one at which the central broker would close the connection.
+// forwardSubscription handles a SUBSCRIBE or an UNSUBSCRIBE of MQTT 5. The relay refuses one at which the central broker
+// would close the connection.
 func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 	body, err := mqttpacket.ReadBody(r.queue.r, h)
 	if err != nil {
 		return err
 	}
-	s, err := mqttpacket.ParseSubscribe(body)
+	s, err := mqttpacket.ParseSubscribe(h.Type, body)
 	if err != nil { // It is not mosquitto's, so the central broker judges it.
 		return r.queue.pass(mqttpacket.Append(nil, h.Type, h.Flags, body...), 0)
 	}
-	q := request{id: s.ID, isSubscription: true, key: sum([]byte(s.Filter)), topic: cutTopic(s.Filter)}
+	q := request{id: s.ID, isSubscription: true, key: sum([]byte(s.Filter)) + fingerprint(h.Type), topic: cutTopic(s.Filter)}
 	code, isSuspect := r.centre.blame.judge(time.Now(), q.key)
 	isShared := strings.HasPrefix(s.Filter, "$share/")
 	switch {
@@ -188,13 +189,17 @@ func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 		code = codeNoWildcards
 	case r.centre.maxPacket > 0 && h.Size() > r.centre.maxPacket:
 		code = codeTooLarge
-	case isShared: // mosquitto sets this option on every filter, but it is a protocol error here (section 3.8.3.1).
+	case isShared && s.Options != nil: // mosquitto sets this option on every filter, but it is a protocol error here (section 3.8.3.1).
 		*s.Options &^= mqttpacket.NoLocal
 	}
 	if code != 0 {
 		const noProperties = 0
-		r.report(&r.centre, q, code, false)
-		r.site.send(mqttpacket.Append(nil, mqttpacket.SUBACK, 0, body[0], body[1], noProperties, codeImplementation))
+		answer := mqttpacket.UNSUBACK
+		if h.Type == mqttpacket.SUBSCRIBE {
+			answer = mqttpacket.SUBACK
+			r.report(&r.centre, q, code, false)
+		}
+		r.site.send(mqttpacket.Append(nil, answer, 0, body[0], body[1], noProperties, codeImplementation))
 		return nil
 	}
 	q.isAlone = isSuspect

@@ -17,19 +17,21 @@ type Type uint8
 
 // These are the types that sheaf looks at.
 const (
-	CONNECT    Type = 1
-	CONNACK    Type = 2
-	PUBLISH    Type = 3
-	PUBACK     Type = 4
-	PUBREC     Type = 5
-	PUBREL     Type = 6
-	PUBCOMP    Type = 7
-	SUBSCRIBE  Type = 8
-	SUBACK     Type = 9
-	PINGREQ    Type = 12
-	PINGRESP   Type = 13
-	DISCONNECT Type = 14
-	AUTH       Type = 15
+	CONNECT     Type = 1
+	CONNACK     Type = 2
+	PUBLISH     Type = 3
+	PUBACK      Type = 4
+	PUBREC      Type = 5
+	PUBREL      Type = 6
+	PUBCOMP     Type = 7
+	SUBSCRIBE   Type = 8
+	SUBACK      Type = 9
+	UNSUBSCRIBE Type = 10
+	UNSUBACK    Type = 11
+	PINGREQ     Type = 12
+	PINGRESP    Type = 13
+	DISCONNECT  Type = 14
+	AUTH        Type = 15
 )
 
 const (

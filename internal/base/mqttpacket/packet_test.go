@@ -92,7 +92,7 @@ func FuzzPacket(f *testing.F) {
 	f.Add(Append(nil, PUBLISH, 2, 0, 1, 't', 0, 7, 0, 'x'))
 	f.Add(Append(nil, SUBSCRIBE, 2, 0, 7, 0, 0, 1, 't', 1))
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		_, _ = ParseSubscribe(packet[min(2, len(packet)):])
+		_, _ = ParseSubscribe(SUBSCRIBE, packet[min(2, len(packet)):])
 		r := reader(packet)
 		if h, err := ReadHeader(r); err == nil {
 			if p, err := ReadPublish(r, h, Level5); err == nil && (p.Unread < 0 || len(AppendPublish(nil, p))+p.Unread != h.Size()) {
