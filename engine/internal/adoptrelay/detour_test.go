@@ -6,15 +6,17 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"sync"
 	"testing"
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/ways"
 	"sheaf/netstack/certtest"
 )
 
-// wantResetBy checks that a device's connection lasts until cure is called, and is reset by the next poll.
+// wantResetBy checks that a device's connection lasts until cure is called, and is then reset.
 func (r *siteRig) wantResetBy(cure func()) {
 	r.t.Helper()
 	near, _, _, done := r.dialSite()
@@ -27,15 +29,40 @@ func (r *siteRig) wantResetBy(cure func()) {
 		r.standIns()[0].EndDetours()
 	}
 	cure()
-	r.standIns()[0].EndDetours()
+	r.pollUntil(done)
 	if _, err := io.ReadAll(secured); err == nil {
 		r.t.Error("the device gets a close instead of a reset")
 	}
-	<-done
+}
+
+// pollUntil ends the detours as the hub does.
+func (r *siteRig) pollUntil(done <-chan struct{}) {
+	for {
+		r.standIns()[0].EndDetours()
+		select {
+		case <-done:
+			return
+		case <-time.After(tlsterm.PollInterval / 10):
+		}
+	}
+}
+
+// The hub spares a connection's first seconds. The cases wait for that together, however few CPUs there are.
+func TestCuresResetDetours(t *testing.T) {
+	var all sync.WaitGroup
+	for name, test := range map[string]func(*testing.T){
+		"Renewal":                testRenewalResetsWhatItHadLeftEncrypted,
+		"RenewalOfAnExpiredCopy": testRenewalOfAnExpiredCopyResetsWhatItHadLeftEncrypted,
+		"PermissionToSign":       testPermissionToSignResetsWhatEndsAtTheHub,
+		"Reconnect":              testReconnectResetsWhatTheBrokerHadKeptEncrypted,
+	} {
+		all.Go(func() { t.Run(name, test) })
+	}
+	all.Wait()
 }
 
 // The broker restarts with a renewed certificate before the hub can read its key.
-func TestRenewalResetsWhatItHadLeftEncrypted(t *testing.T) {
+func testRenewalResetsWhatItHadLeftEncrypted(t *testing.T) {
 	r, _ := newSiteRig(t)
 	next := r.ca.Issue(t, certtest.Leaf{Hosts: []string{broker.Addr().String()}})
 	r.listen(&tls.Config{Certificates: []tls.Certificate{next}})
@@ -46,7 +73,7 @@ func TestRenewalResetsWhatItHadLeftEncrypted(t *testing.T) {
 	r.wantEnd("afterwards", r.client(), "site")
 }
 
-func TestRenewalOfAnExpiredCopyResetsWhatItHadLeftEncrypted(t *testing.T) {
+func testRenewalOfAnExpiredCopyResetsWhatItHadLeftEncrypted(t *testing.T) {
 	r, own := newSiteRig(t)
 	certtest.Write(t, r.dir, "broker", r.ca.Issue(t, certtest.Leaf{Hosts: []string{brokerName}, Until: time.Now().Add(-time.Minute)}))
 	r.standIns()[0].Poll()
@@ -58,7 +85,7 @@ func TestRenewalOfAnExpiredCopyResetsWhatItHadLeftEncrypted(t *testing.T) {
 }
 
 // A site without memory does not ask, so it has no pause that the test would have to wait for.
-func TestPermissionToSignResetsWhatEndsAtTheHub(t *testing.T) {
+func testPermissionToSignResetsWhatEndsAtTheHub(t *testing.T) {
 	r, _ := newSiteRig(t)
 	r.renew(certtest.Leaf{Hosts: []string{"*.example.net"}})
 	r.isFull = true
@@ -81,7 +108,7 @@ func TestOtherFilesResetWhatTheEarlierOnesHadLeftEncrypted(t *testing.T) {
 }
 
 // A reload does not show that the broker has changed, but the operator's request does.
-func TestReconnectResetsWhatTheBrokerHadKeptEncrypted(t *testing.T) {
+func testReconnectResetsWhatTheBrokerHadKeptEncrypted(t *testing.T) {
 	r, own := newSiteRig(t)
 	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequestClientCert})
 	r.wantResetBy(func() {
