@@ -59,8 +59,8 @@ func (d *doctor) checkBridges(ctx context.Context) {
 		_, client := bridgeClient(b, d.running)
 		served := servedBridge(b, d.running)
 		d.reportBridge(judgeDelivery(judgeBridge(b, d.running, status.Recent), examineQueue(ctx, h, b, client, served)))
-		if problem, fix := judgeGuard(b, served); problem != "" {
-			d.warn("mosquitto", fix+d.command("bridge --install"), "%s", problem)
+		if problem, fix := judgeGuard(b, served, d.command("bridge --install")); problem != "" {
+			d.warn("mosquitto", fix, "%s", problem)
 		}
 	}
 	release := h.MosquittoRelease(ctx)
@@ -79,15 +79,19 @@ func servedBridge(b hostsetup.Bridge, s *engine.Status) status.Bridge {
 	return *s.Bridge
 }
 
-// judgeGuard checks that either the gateway or the file protects the retained commands, and not both. A command completes the fix.
-func judgeGuard(b hostsetup.Bridge, served status.Bridge) (problem, fix string) {
-	switch {
+// judgeGuard checks that either the gateway or the file protects the retained commands, and not both. install is the command that writes the file.
+func judgeGuard(b hostsetup.Bridge, served status.Bridge, install string) (problem, fix string) {
+	switch hidesCopies := b.Options.Get("bridge_outgoing_retain") == "false"; {
 	case !b.IsRelayed || served.Port == 0:
+	case hidesCopies && b.ReturnsCommands():
+		return b.File + ` has "bridge_outgoing_retain false", so each connection sends the retained commands back as new ones`,
+			`for each filter that comes in, add a line like this below "connection sheaf", and restart mosquitto: topic FILTER out 1 "" ` + mosquitto.CopyPrefix
+	case hidesCopies:
 	case served.GuardsCommands && b.RenamesCommands():
-		return b.File + " renames what devices publish on the topics of the commands, which this release no longer needs", "run: "
+		return b.File + " renames what devices publish on the topics of the commands, which this release no longer needs", "run: " + install
 	case !served.GuardsCommands && b.ReturnsCommands():
 		return "the gateway does not store which retained commands the bridge has received, so after its restart an old one can replace a newer one",
-			"make room in the gateway's state directory, which its log names, or run: "
+			"make room in the gateway's state directory, which its log names, or run: " + install
 	}
 	return "", ""
 }

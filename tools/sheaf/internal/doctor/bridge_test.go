@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -70,13 +71,17 @@ func TestJudgeBridge(t *testing.T) {
 func TestJudgeGuard(t *testing.T) {
 	all := mosquitto.Options{{Name: "topic", Value: "# out 1"}, {Name: "topic", Value: "cmd/# in 1"}}
 	renaming := append(mosquitto.Options{{Name: "topic", Value: `cmd/# out 1 "" sheaf/copy/`}}, all...)
+	unflagged := mosquitto.Options{{Name: "bridge_outgoing_retain", Value: "false"}}
 	for _, c := range []struct {
 		options   mosquitto.Options
 		isGuarded bool
 		want      string
-	}{{all, true, ""}, {renaming, false, ""}, {all[1:], false, ""}, {renaming, true, "renames"}, {all, false, "can replace"}} {
+	}{
+		{slices.Concat(all, unflagged), true, "as new ones"}, {slices.Concat(renaming, unflagged), true, ""},
+		{all, true, ""}, {renaming, false, ""}, {all[1:], false, ""}, {renaming, true, "renames"}, {all, false, "can replace"},
+	} {
 		b := hostsetup.Bridge{Bridge: mosquitto.Bridge{Options: c.options}, IsRelayed: true}
-		if got, _ := judgeGuard(b, status.Bridge{Port: 1, GuardsCommands: c.isGuarded}); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got, _ := judgeGuard(b, status.Bridge{Port: 1, GuardsCommands: c.isGuarded}, "install"); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
