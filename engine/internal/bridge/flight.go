@@ -17,7 +17,7 @@ const (
 type request struct {
 	id             uint16
 	isSubscription bool
-	// isState marks the message with which mosquitto 2.1 reports its state.
+	// isState marks the message with which mosquitto reports its state in MQTT 5.
 	isState bool
 	// isAlone means that nothing else may be sent before its answer.
 	isAlone bool

@@ -32,7 +32,9 @@ func (r *relay) login(connect *mqttpacket.Connect) (bool, error) {
 	c := *connect
 	r.level = c.Level
 	isRelease21 := c.Properties.Number(mqttpacket.TopicAliasMaximum) > 0 // Earlier bridges have no topic aliases.
-	r.expectsState = isRelease21 && c.Flags&mqttpacket.FlagWill != 0     // A bridge with a will begins with its state.
+	// The probes of sheaf bridge have neither property. A bridge with a will begins with its state.
+	isMosquitto := c.Properties.Value(mqttpacket.ReceiveMaximum) != nil || isRelease21
+	r.expectsState = isMosquitto && c.Flags&mqttpacket.FlagWill != 0
 	// A dropped message could define an alias. mosquitto takes any number of commands at QoS 1, so the central broker's
 	// own limit on messages in flight applies, as in MQTT 3.1.1.
 	c.Properties = c.Properties.Without(mqttpacket.TopicAliasMaximum, mqttpacket.ReceiveMaximum)

@@ -69,7 +69,7 @@ type relay struct {
 	// prompter is nil unless the site's broker needs one.
 	prompter *prompter
 
-	// expectsState is set until mosquitto 2.1 has sent its state. It belongs to forward.
+	// expectsState is set until mosquitto has sent its state. It belongs to forward.
 	expectsState bool
 	// returned holds the topics on which a device's own message has come back. It belongs to readCentre.
 	returned map[fingerprint]bool
@@ -276,7 +276,8 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 
 // appendAnswer appends the answer to a message in the plainest form that says whether it has failed. mosquitto sends codes
 // that an answer cannot have, such as codeTooLarge, and some of its releases close the connection at them (section 3.4.2.1).
-// It appends nothing for the state of mosquitto 2.1, which would delete any queued message with the same identifier.
+// It appends nothing for the state, which mosquitto does not count as in flight. At that answer, 2.1 would delete any
+// queued message with the same identifier, and 2.0.12 and earlier would let the next new message overtake the queue.
 func appendAnswer(dst []byte, t mqttpacket.Type, q request, code uint8) []byte {
 	if q.isState {
 		return dst

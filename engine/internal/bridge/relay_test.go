@@ -390,15 +390,19 @@ func TestRelayPromptsOnlyWhileNothingIsInFlight(t *testing.T) {
 	})
 }
 
-func TestRelayWithholdsTheStatesAckFromRelease21(t *testing.T) {
-	withRig(t, noLimits, func(g *rig) {
-		g.dial(strings.Replace(connect21, "\x05\x00", "\x05\x2c", 1))
-		g.centre.send(connack(""))
-		g.site.take()
-		g.site.send(message(7, 9), message(8, 9))
-		g.centre.send(ack(7), ack(8))
-		g.site.want(ack(8))
-	})
+// mosquitto needs that answer in MQTT 3.1.1, and so does the probe of sheaf bridge.
+func TestRelayWithholdsTheStatesAck(t *testing.T) {
+	const probe = "\x00\x04MQTT\x05\x00\x00\x1e\x00\x00\x02id"
+	for connect, want := range map[string]string{connect5: ack(8), connect21: ack(8), connect311: ack(7) + ack(8), probe: ack(7) + ack(8)} {
+		withRig(t, noLimits, func(g *rig) {
+			g.dial(connect[:7] + "\x2c" + connect[8:]) // These flags stand for the will.
+			g.centre.send(connack(""))
+			g.site.take()
+			g.site.send(message(7, 9), message(8, 9))
+			g.centre.send(ack(7), ack(8))
+			g.site.want(want)
+		})
+	}
 }
 
 // A broker that gets a DISCONNECT publishes no will, and so keeps 1 as the bridge's state.
