@@ -6,6 +6,7 @@ package control
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,7 +38,6 @@ const reloadTimeout = 2 * time.Minute
 // Client talks to a running gateway through its control socket.
 type Client struct {
 	path string
-	http http.Client
 }
 
 // ErrControl reports that the control socket cannot be opened or trusted.
@@ -52,12 +52,7 @@ var defaultSockets = []string{config.DefaultControl, config.FallbackControl, "/r
 // NewClient returns a Client for the socket at path. The current and the former default path
 // stand in for each other, so that older gateways and older scripts keep working.
 func NewClient(path string) *Client {
-	return &Client{path: path, http: http.Client{
-		// A Client is never closed, so it keeps no connection.
-		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return dialWithFallback(ctx, path, defaultSockets)
-		}},
-	}}
+	return &Client{path: path}
 }
 
 // dialWithFallback connects to path. If nothing listens there and path is one of the equivalent
@@ -207,20 +202,16 @@ func (c *Client) roundTrip(ctx context.Context, method, path string, in, out any
 	if err != nil {
 		return err
 	}
-	resp, err := c.http.Do(req)
+	conn, err := dialWithFallback(ctx, c.path, defaultSockets)
 	if err != nil {
-		if errors.Is(err, ErrControl) {
-			return errors.Unwrap(err)
-		}
-		if errors.Is(err, os.ErrPermission) {
-			return fmt.Errorf("%w %s: only the user that runs the gateway may use it: %w", ErrControl, c.path, os.ErrPermission)
-		}
-		if os.IsTimeout(err) {
-			return fmt.Errorf("%w %s: the gateway did not respond in time; check whether its process is suspended", ErrControl, c.path)
-		}
-		return fmt.Errorf("%w at %s (%v)", ErrNotRunning, c.path, errors.Unwrap(err))
+		return c.explain(ctx, err)
 	}
-	defer resp.Body.Close()
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	resp, err := exchange(conn, req)
+	if err != nil {
+		return c.explain(ctx, err)
+	}
 	if resp.StatusCode == http.StatusNotFound {
 		return errors.New("the running gateway is older than this command: restart it to finish the upgrade")
 	}
@@ -230,7 +221,34 @@ func (c *Client) roundTrip(ctx context.Context, method, path string, in, out any
 	if out == nil {
 		return nil
 	}
-	return json.NewDecoder(resp.Body).Decode(out)
+	if err := json.NewDecoder(resp.Body).Decode(out); err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	return nil
+}
+
+// exchange makes the only request on a connection. An [http.Client] would add the code for proxies, TLS and
+// connection pools to the slim build.
+func exchange(conn net.Conn, req *http.Request) (*http.Response, error) {
+	req.Close = true
+	if err := req.Write(conn); err != nil {
+		return nil, err
+	}
+	return http.ReadResponse(bufio.NewReader(conn), req)
+}
+
+// explain returns the error for a request that has had no response.
+func (c *Client) explain(ctx context.Context, err error) error {
+	err = cmp.Or(ctx.Err(), err)
+	switch {
+	case errors.Is(err, ErrControl):
+		return err
+	case errors.Is(err, os.ErrPermission):
+		return fmt.Errorf("%w %s: only the user that runs the gateway may use it: %w", ErrControl, c.path, os.ErrPermission)
+	case os.IsTimeout(err):
+		return fmt.Errorf("%w %s: the gateway did not respond in time; check whether its process is suspended", ErrControl, c.path)
+	}
+	return fmt.Errorf("%w at %s (%v)", ErrNotRunning, c.path, err)
 }
 
 func firstLine(r io.Reader) string {
