@@ -144,14 +144,10 @@ func (c *rehearsal) userspace() error {
 
 // tlsStack fails if TLS is to be terminated in a build without a TCP/IP stack.
 func (c *rehearsal) tlsStack() error {
-	if len(c.cfg.Upstreams) == 0 && !slices.ContainsFunc(c.cfg.TLS, func(t TLS) bool { return t.Certificate != "" }) {
+	if netstack.HasStack {
 		return nil
 	}
-	s, err := netstack.NewStack(netstack.StackConfig{Memory: c.cfg.Memory.Connections})
-	if err != nil {
-		return fmt.Errorf("[[tls]]: %w", err)
-	}
-	return s.Close()
+	return refuseTLSServers(c.cfg)
 }
 
 func (c *rehearsal) redirect() error {

@@ -37,6 +37,7 @@ import (
 	"sheaf/engine/internal/trial"
 	"sheaf/engine/logs"
 	"sheaf/internal/store/siteidentity"
+	"sheaf/netstack"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )
@@ -145,7 +146,9 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.guard.Run(running, g.hasBadPeerFile) })
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
-	parts.Go(func() { g.tlsServers.Watch(running) })
+	if netstack.HasStack {
+		parts.Go(func() { g.tlsServers.Watch(running) })
+	}
 	parts.Go(func() { g.adoption.Run(running) })
 	parts.Go(g.carryAdopted)
 	parts.Go(g.carryPacketLegs)
@@ -267,7 +270,7 @@ var errNoGuests = fmt.Errorf("%w: the gateway's configuration has no [vm] table"
 
 // Ports returns the status of the VM ports.
 func (g *Gateway) Ports() ([]PortStatus, error) {
-	if g.local.guests == nil {
+	if !g.local.hasGuests() {
 		return nil, errNoGuests
 	}
 	return g.local.guests.Status().Ports, nil
@@ -275,7 +278,7 @@ func (g *Gateway) Ports() ([]PortStatus, error) {
 
 // AddPort adds a VM port until the next reload. Adding an identical port again does nothing.
 func (g *Gateway) AddPort(p VMPort) error {
-	if g.local.guests == nil {
+	if !g.local.hasGuests() {
 		return errNoGuests
 	}
 	return g.local.guests.AddPort(p)
@@ -283,7 +286,7 @@ func (g *Gateway) AddPort(p VMPort) error {
 
 // DelPort removes a VM port. A configured port returns at the next reload, or when its file changes.
 func (g *Gateway) DelPort(name string) error {
-	if g.local.guests == nil {
+	if !g.local.hasGuests() {
 		return errNoGuests
 	}
 	return g.local.guests.DelPort(name)

@@ -175,7 +175,7 @@ func (in *inbound) noteRejection(now time.Duration, p *peers.Peer, h *ip.Header)
 
 // sourceAllowed enforces the peer's allowed setting.
 func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bool {
-	if h.Version == 0 || in.reflector.IsNeighbour(src) || in.local.guests != nil && in.local.guests.Spoofed(src) {
+	if h.Version == 0 || in.reflector.IsNeighbour(src) || in.local.hasGuests() && in.local.guests.Spoofed(src) {
 		return false
 	}
 	return in.router.BelongsTo(src, p) || in.isRelatedError(p, h) || in.steering.allows(p, h)

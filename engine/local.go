@@ -82,6 +82,9 @@ func newLocalSide(cfg *Config, port Port, log *slog.Logger) *localSide {
 	return l
 }
 
+// hasGuests reports whether the gateway has VM ports. It is constant in the slim build, which thereby leaves out their code.
+func (l *localSide) hasGuests() bool { return netstack.HasStack && l.guests != nil }
+
 // open creates the configured ports.
 func (l *localSide) open(servers tlsterm.Servers, own tunnel.Fingerprint) error {
 	switch {
@@ -120,7 +123,7 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 
 // openTLSStack serves the TLS servers and upstreams beside the TUN interface, or the port that replaces it.
 func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
-	if l.cfg.TUN == nil || servers.Empty() {
+	if !netstack.HasStack || l.cfg.TUN == nil || servers.Empty() {
 		return nil
 	}
 	stack := netstack.StackConfig{MTU: l.cfg.TUN.MTU, Memory: l.cfg.Memory.Connections, Pool: l.pool}
@@ -132,7 +135,7 @@ func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
 }
 
 func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
-	if l.stack, err = userspace.NewStack(l.cfg, l.pool, &l.prober, l.log); err != nil {
+	if l.stack, err = userspace.NewStack(l.cfg, l.pool, &l.prober, l.log); err != nil || !netstack.HasStack {
 		return err
 	}
 	l.main = l.stack.Stack
@@ -141,7 +144,7 @@ func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
 		return err
 	}
 	var source userspace.GuestSource
-	if l.guests != nil {
+	if l.hasGuests() {
 		source = l.guests.VsockSource
 	}
 	return l.stack.Start(servers.TerminateConfig(), source)
@@ -150,6 +153,9 @@ func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
 func (l *localSide) openGuests(host vm.Host) (err error) {
 	if l.cfg.VM == nil {
 		return nil
+	}
+	if !netstack.HasStack {
+		return vm.Supported()
 	}
 	if l.guests, err = vm.Open(l.cfg, host); err != nil {
 		return err
@@ -177,7 +183,7 @@ func (l *localSide) inputs() []input {
 		return []input{{l.main, fromGuests}}
 	}
 	all := []input{{l.main, fromHost}}
-	if l.guests != nil {
+	if l.hasGuests() {
 		all = append(all, input{l.guests.Router(), fromGuests})
 	}
 	if l.tlsStack != nil {
@@ -193,14 +199,14 @@ func (l *localSide) write(packets [][]byte) (err error) {
 	if l.tlsStack != nil {
 		packets = l.tlsStack.Divert(packets)
 	}
-	if l.tun != nil && l.guests == nil && len(packets) > 0 {
+	if l.tun != nil && !l.hasGuests() && len(packets) > 0 {
 		l.writeMu.RLock()
 		defer l.writeMu.RUnlock()
 		return l.tun.Write(packets)
 	}
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
-	if l.guests != nil && !l.guestsOnly {
+	if l.hasGuests() && !l.guestsOnly {
 		packets, err = l.guests.Divert(packets)
 	}
 	if len(packets) == 0 {
@@ -227,7 +233,7 @@ func (l *localSide) maintain(ctx context.Context) {
 		watchers.Go(func() { l.tun.Keep(l.logRepair) })
 		watchers.Go(func() { l.tun.WatchPolicy(ctx, l.logDetours) })
 	}
-	if l.guests != nil {
+	if l.hasGuests() {
 		watchers.Go(func() { l.guests.Watch(ctx) })
 	}
 	watchers.Wait()
@@ -275,7 +281,7 @@ func (l *localSide) report(s *Status) {
 	if stack := l.relayStack(); stack != nil {
 		s.Stack = new(stack.Stats())
 	}
-	if l.guests != nil {
+	if l.hasGuests() {
 		s.Guests = l.guests.Status()
 	}
 }

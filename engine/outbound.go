@@ -146,7 +146,7 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		return o.reflect(now, &h)
 	}
 	route := o.router.PeerRoute(dst)
-	if guests := o.local.guests; guests != nil {
+	if guests := o.local.guests; o.local.hasGuests() {
 		if from == fromGuests && route != nil && o.router.Locate(dst).Route == nil {
 			route = nil // A network at this end lies inside the peer's prefix.
 		}

@@ -99,7 +99,7 @@ func (g *Gateway) resetOne(p *peers.Peer) bool {
 // with an ACK (RFC 5961 section 3.2), and the other end then resets it.
 func (g *Gateway) resetConnection(c conntrack.Conn) {
 	from := fromHost
-	if guests := g.local.guests; guests != nil && guests.Spoofed(c.Local.Addr()) {
+	if g.local.hasGuests() && g.local.guests.Spoofed(c.Local.Addr()) {
 		from = fromGuests
 	}
 	g.outbound.route(from, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))

@@ -62,7 +62,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	g.enrolment.Configure(cfg)
 	g.peers.SetTunnelNetworks(g.ownAddresses(), cfg.Enrol)
 	g.guard.Configure(cfg.Enrol)
-	if g.local.guests != nil && cfg.VM != nil {
+	if g.local.hasGuests() && cfg.VM != nil {
 		err = errors.Join(err, g.local.guests.Reload(cfg.VM.Ports))
 	}
 	if len(restart) > 0 {

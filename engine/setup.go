@@ -32,6 +32,7 @@ import (
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/underlay"
 	"sheaf/internal/store/siteidentity"
+	"sheaf/netstack"
 	"sheaf/tunnel"
 )
 
@@ -142,8 +143,19 @@ func (g *Gateway) openTLS(network tunnel.Network) (err error) {
 	owner := func(a netip.Addr) string { return g.router.ShareOf(a) } // The router does not exist yet.
 	g.tlsKeys.ShareAmong(owner)
 	g.identities = siteidentity.NewSweeper(siteidentity.StoreOf(g.cfg), g.roster, g.log)
+	if !netstack.HasStack {
+		return refuseTLSServers(g.cfg)
+	}
 	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Origin: g.originOf, Network: network, Log: g.log})
 	return err
+}
+
+// refuseTLSServers fails if a configuration makes the gateway terminate or open TLS, which the slim build cannot do.
+func refuseTLSServers(cfg *Config) error {
+	if len(cfg.Upstreams) > 0 || slices.ContainsFunc(cfg.TLS, func(t TLS) bool { return t.Certificate != "" }) {
+		return errors.New("[[tls]]: the slim build has no TLS server and no [[upstream]]; install the full build")
+	}
+	return nil
 }
 
 // originOf says which site has opened a connection that is being accepted.

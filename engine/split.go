@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -24,9 +23,6 @@ import (
 func (g *Gateway) openSplit() error {
 	terminated := make(map[netip.AddrPort]split.Termination)
 	g.tlsServers.EachAtSite(func(server netip.AddrPort, t tlsterm.SiteTermination) { terminated[server] = split.Termination(t) })
-	if !netstack.HasStack && len(terminated) > 0 {
-		return errors.New("[[tls]]: the slim build has no TLS server; install the full build")
-	}
 	write := func(packets [][]byte) { _ = g.local.write(packets) } // The port fails only when it is closed.
 	if !netstack.HasStack && g.cfg.TUN != nil && g.local.main == nil {
 		g.reflection = hosttcp.NewReflection(g.key.Fingerprint(), write, g.log)
@@ -37,14 +33,10 @@ func (g *Gateway) openSplit() error {
 		MTU: config.MTU(g.cfg), Memory: forHosts, Pool: g.memory.Connections(), IsOwn: g.router.IsOwn, Log: g.log,
 	})
 	g.closers.push(g.hosts.Close)
-	cfg := split.Config{
-		Hosts: g.hosts, Router: splitRouter{g}, TLS: terminated, Memory: forStreams, Pool: g.memory.Connections(),
+	g.split = split.New(split.Config{
+		Hosts: g.hosts, Router: splitRouter{g}, Interceptor: g.adoption, TLS: terminated, Memory: forStreams, Pool: g.memory.Connections(),
 		Write: write, Clock: g.clock.Now, Log: g.log,
-	}
-	if netstack.HasStack {
-		cfg.Interceptor = g.adoption
-	}
-	g.split = split.New(cfg)
+	})
 	g.hosts.Handlers.Carrier = g.split
 	return nil
 }

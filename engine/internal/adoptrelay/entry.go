@@ -68,6 +68,13 @@ func signingOf(table config.Adoption) signing {
 	return signNever
 }
 
+// hasStandIn reports whether the entry has a certificate. It is constant in the slim build, which thereby leaves out the
+// hub's side of TLS.
+func (e *entry) hasStandIn() bool { return netstack.HasStack && e.standIn != nil }
+
+// hasStandIn is like [entry.hasStandIn].
+func (t *target) hasStandIn() bool { return netstack.HasStack && t.standIn != nil }
+
 func newEntry(server string) *entry {
 	host, service, _ := net.SplitHostPort(server) // The configuration has been validated.
 	port, _ := strconv.ParseUint(service, 10, 16)

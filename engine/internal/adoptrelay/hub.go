@@ -94,7 +94,7 @@ func (h *Hub) Configure(cfg *config.Config) {
 	h.current = cfg
 	for _, e := range h.entries {
 		h.isStale, e.isCut = h.update(e) || h.isStale, false
-		if e.standIn != nil {
+		if e.hasStandIn() {
 			e.standIn.Poll()
 			e.standIn.Retry()
 		}
@@ -259,6 +259,9 @@ func (h *Hub) await(ctx context.Context, lookups <-chan time.Time) (due bool) {
 		}
 		select {
 		case <-poll:
+			if !netstack.HasStack {
+				continue
+			}
 			for _, s := range h.standIns() {
 				s.Poll()
 				s.EndDetours()
@@ -283,7 +286,7 @@ func (h *Hub) standIns() (all []*tlsterm.StandIn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, e := range h.entries {
-		if e.standIn != nil {
+		if e.hasStandIn() {
 			all = append(all, e.standIn)
 		}
 	}
@@ -297,7 +300,7 @@ func (h *Hub) Report(s *status.Gateway) {
 	for _, server := range slices.Sorted(maps.Keys(h.entries)) {
 		e := h.entries[server]
 		out := e.status()
-		if e.standIn != nil {
+		if e.hasStandIn() {
 			var tls status.TLSServer
 			tls, out.UsesCopy = e.standIn.Status()
 			e.standIn.Report(&out)

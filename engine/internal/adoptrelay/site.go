@@ -238,7 +238,7 @@ func (s *Site) Lockouts() map[netip.AddrPort][]ways.Lockout {
 // reset for that.
 func (s *Site) Reconnect() (connections int) {
 	for _, g := range s.all() {
-		if t := g.target.Load(); t.standIn != nil && !g.hasEnded() {
+		if t := g.target.Load(); t.hasStandIn() && !g.hasEnded() {
 			connections += t.standIn.Reconnect(&g.tls)
 		}
 	}
@@ -261,7 +261,7 @@ func (s *Site) crossing(g *grant) string {
 	switch {
 	case !t.hasKeys:
 		return ""
-	case t.standIn == nil:
+	case !t.hasStandIn():
 		return "crosses the link, because a [[tls]] table serves it"
 	}
 	if leaf := t.standIn.Leaf(); leaf != nil {

@@ -27,7 +27,7 @@ func (x *Proxy) Serve(r netstack.Request) {
 		r.Refuse(system.EHOSTUNREACH)
 		return
 	}
-	if termination.Passthrough { // The server cannot be asked yet, because the ClientHello decides which stream to open.
+	if netstack.HasStack && termination.Passthrough { // The server cannot be asked yet, because the ClientHello decides which stream to open.
 		x.terminateClient(r, termination, func() *conn { return p.clients.open(client, server, true) })
 		return
 	}
@@ -48,7 +48,7 @@ func (x *Proxy) Serve(r netstack.Request) {
 		}
 		return c
 	}
-	if terminates {
+	if netstack.HasStack && terminates {
 		x.terminateClient(r, termination, open)
 	} else {
 		x.relayClient(r, open)

@@ -47,7 +47,7 @@ type Config struct {
 	// all streams.
 	Hosts  *hosttcp.Terminator
 	Router Router
-	// Interceptor may be nil.
+	// Interceptor may be nil. The slim build does not call it.
 	Interceptor Interceptor
 	// TLS lists the servers whose clients' TLS this gateway terminates.
 	TLS map[netip.AddrPort]Termination

@@ -42,7 +42,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 
 // serveStream relays a stream that the peer has opened, or fails it.
 func (x *Proxy) serveStream(c *conn, client, server netip.AddrPort) {
-	if i := x.cfg.Interceptor; i != nil && i.TakesStream(client, server) {
+	if i := x.cfg.Interceptor; netstack.HasStack && i != nil && i.TakesStream(client, server) {
 		x.intercept(&Request{conn: c, client: client, server: server})
 		return
 	}
