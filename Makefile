@@ -206,8 +206,8 @@ bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and s
 
 .PHONY: bench-bills
 BILLS ?= .
-bench-bills: ## Simulate the monthly bytes of small sites on a lossy cellular link; BILLS selects (6 minutes)
-	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchBills$$/($(BILLS))' -args -bills -bills.page ../../docs/benchmarks.md
+bench-bills: ## Simulate the monthly bytes of small sites on a lossy cellular link; BILLS selects (12 minutes)
+	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchBills/($(BILLS))' -args -bills -bills.page ../../docs/benchmarks.md
 
 .PHONY: bench-links
 LINKS ?= -links.page ../../docs/benchmarks.md
