@@ -33,6 +33,8 @@ const (
 	bridgeProbation = 10 * time.Second
 	// bridgeSettling is how long an accepted connection must last, so that its state and its subscriptions have had their answers.
 	bridgeSettling = 2 * time.Second
+	// relayRetry is how long the relay may take to log in again with a plainer will. mosquitto's own pause is longer.
+	relayRetry = 4 * time.Second
 )
 
 // A BridgeOutcome is the result of a BridgeCheck.
@@ -132,6 +134,8 @@ func (c BridgeCheck) Await(ctx context.Context) BridgeOutcome {
 		switch o.connection.state {
 		case bridgeDown, bridgeWaiting:
 			isOpen = true
+		case bridgeRejected:
+			isOpen = o.bridge.IsRelayed && o.client.Login == status.LoginRefused && o.client.Age < relayRetry
 		case bridgeUnseen:
 			isOpen = time.Since(since) < bridgeProbation
 		case bridgeAccepted:
