@@ -122,7 +122,8 @@
 //
 // TestBenchMonths prices whole days of the sites and conditions in internal/testbed/sites, and compares
 // their first minutes with a live run. `make bench-sites` runs both. TestBenchBills (`make bench-bills`) prices
-// days on a lossy cellular link, also with the settings that the manual recommends.
+// days on a lossy cellular link, also with the settings that the manual recommends. TestBenchBillsOfAdoptedSites adds
+// days of TLS devices with gaps, a renewal and restarts of their broker.
 //
 // # Exact replay
 //
