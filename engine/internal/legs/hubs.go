@@ -57,17 +57,31 @@ func (h *Hubs) Link() steer.Link {
 	if p == nil {
 		return steer.Link{Link: pathrace.Link{Down: true}}
 	}
-	t, fault, messages := p.Tunnel.Status(), p.Fault(), p.Lanes[tunnel.ClassMessages]
-	link := steer.Link{Since: t.Since, Attempts: p.Attempts.Recent(p.Clock.Now())}
-	link.Link = pathrace.Link{
+	t := p.Tunnel.Status()
+	link := steer.Link{Link: stateOf(p, &t), Since: t.Since, Attempts: p.Attempts.Recent(p.Clock.Now())}
+	if t.Remote != nil {
+		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())
+	}
+	return link
+}
+
+// State implements [steer.Hub].
+func (h *Hubs) State() pathrace.Link {
+	p := h.InUse()
+	if p == nil {
+		return pathrace.Link{Down: true}
+	}
+	return stateOf(p, new(p.Tunnel.Status()))
+}
+
+func stateOf(p *peers.Peer, t *tunnel.PeerStatus) pathrace.Link {
+	fault, messages := p.Fault(), p.Lanes[tunnel.ClassMessages]
+	link := pathrace.Link{
 		Down: fault != nil, Shutdown: errors.Is(fault, tunnel.ReasonShutdown) && len(p.Equivalents()) == 1,
 		RTT: pathrace.PlausibleRTT(t.RTT, messages.MinRTT()), Heard: messages.LastHeard(),
 	}
 	if t.Connected {
 		link.UpSince = p.Clock.Now() - time.Since(t.Since)
-	}
-	if t.Remote != nil {
-		link.Remote, _ = netip.ParseAddrPort(t.Remote.String())
 	}
 	return link
 }

@@ -26,6 +26,8 @@ type Link struct {
 // A Hub is whichever of the site's hubs is in use.
 type Hub interface {
 	Link() Link
+	// State returns only the part of the link that the races need. Each of them asks at every event, so it must be cheap.
+	State() pathrace.Link
 	// Ping returns once the hub has answered, or has failed to.
 	Ping(context.Context) error
 	// Forget is called once the last connection to a server has left the tunnel.

@@ -69,7 +69,7 @@ type raceObserver struct {
 }
 
 // Link implements [pathrace.Stepper].
-func (o raceObserver) Link() pathrace.Link { return o.site.link().Link }
+func (o raceObserver) Link() pathrace.Link { return o.site.withAnswer(o.site.cfg.Hub.State()) }
 
 // OnAccept implements [pathrace.Stepper].
 func (o raceObserver) OnAccept(client netip.AddrPort) { o.server.answer(client) }

@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/pathrace"
 	"sheaf/tunnel"
 )
 
@@ -267,9 +268,15 @@ func (s *Site) decide(now time.Duration, v *server, link *Link) (deadline time.D
 	return d.deadline
 }
 
-// link returns the state of the tunnel. The answer to a ping shows that the hub is alive, although it is no frame.
+// link returns the state of the tunnel.
 func (s *Site) link() Link {
 	link := s.cfg.Hub.Link()
+	link.Link = s.withAnswer(link.Link)
+	return link
+}
+
+// withAnswer adds the last answer to a ping, which shows that the hub is alive although it is no frame.
+func (s *Site) withAnswer(link pathrace.Link) pathrace.Link {
 	link.Heard = max(link.Heard, time.Duration(s.answered.Load()))
 	return link
 }

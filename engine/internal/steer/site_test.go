@@ -19,6 +19,7 @@ import (
 
 	"sheaf/engine/internal/conntrack"
 	"sheaf/engine/internal/hostconns"
+	"sheaf/engine/internal/pathrace"
 	"sheaf/internal/base/tcpsegment"
 	"sheaf/parsers/ip"
 )
@@ -81,6 +82,7 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 type testHub struct{ site *testSite }
 
 func (h testHub) Link() Link               { return h.site.currentLink() }
+func (h testHub) State() pathrace.Link     { return h.Link().Link }
 func (testHub) Ping(context.Context) error { return nil }
 func (testHub) Forget(netip.AddrPort)      {}
 
