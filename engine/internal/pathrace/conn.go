@@ -72,6 +72,8 @@ type conn struct {
 	ending atomic.Pointer[endingHost]
 	// carrying is the leg that has been chosen, or that has been given more than a greeting. It is nil without one.
 	carrying atomic.Pointer[leg]
+	// holdsUpload is set while the race holds more than a greeting, for which the direct leg is ready.
+	holdsUpload atomic.Bool
 
 	// The server's lock guards the fields below.
 	path     path
@@ -208,6 +210,7 @@ func (c *conn) run() {
 			c.admit(nil)
 		}
 		c.feedTunnel(now)
+		c.holdsUpload.Store(c.race.direct.isOpen() && !c.race.tunnel.hasBytes && !c.race.greeting.IsRepeatable())
 		timer.Reset(min(deadline-now, pollInterval))
 		if !c.await(timer.C) {
 			c.decide(nil, netstack.ErrNoAnswer)

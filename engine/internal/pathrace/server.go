@@ -114,11 +114,14 @@ func (s *Server) now() time.Duration { return s.cfg.Clock() }
 
 // Serve answers a client's request, and relays the connection until it or ctx ends.
 func (s *Server) Serve(ctx context.Context, r netstack.Request) {
+	client, _ := r.Addrs()
+	s.mu.Lock()
+	s.supersede(client.Addr()) // A race that holds the client's upload must end first.
+	s.mu.Unlock()
 	if !s.awaitUploads(ctx, r) {
 		r.Refuse(netstack.ErrNoAnswer)
 		return
 	}
-	client, _ := r.Addrs()
 	now, _ := s.observe()
 	c := newConn(ctx, s, client, now)
 	s.mu.Lock()

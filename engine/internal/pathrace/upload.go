@@ -60,8 +60,8 @@ func (s *Server) awaitUploads(ctx context.Context, r netstack.Request) bool {
 // isUploading reports whether the client has ended the connection, and its bytes are still moving towards the server.
 func (c *conn) isUploading() bool {
 	l := c.carrying.Load()
-	if l == nil {
-		return false
+	if l == nil { // The end of the race bounds this wait.
+		return c.holdsUpload.Load() && (c.hasClientEnded.Load() || c.hasHostEnded())
 	}
 	if _, isSplit := l.stream.(attacher); isSplit { // Split mode keeps the order itself.
 		return false
@@ -93,7 +93,7 @@ func (s *Server) deliveringConns(client netip.Addr) (all []*conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		works := c.path == pathDirect || c.path != pathEnded && !s.history.down
+		works := c.path == pathDirect || c.path == pathUndecided && c.holdsUpload.Load() || c.path != pathEnded && !s.history.down
 		if c.client.Addr() == client && works && !s.isClosed {
 			all = append(all, c)
 		}
