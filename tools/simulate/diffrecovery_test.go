@@ -80,7 +80,8 @@ func (t *trial) uninformedServer() *party {
 		if p.endedAt != 0 {
 			continue
 		}
-		if owed, _ := p.peer().undelivered(); owed != nil && !p.mayMiss() || p.isRunning() && p.mustLearnOfEnd() {
+		failsLater := a.server.Failure != "" && a.server.At > t.w.now() // That excuses nothing if the run ends earlier.
+		if owed, _ := p.peer().undelivered(); owed != nil && (!p.mayMiss() || failsLater && p.isRunning()) || p.isRunning() && p.mustLearnOfEnd() {
 			return p
 		}
 	}

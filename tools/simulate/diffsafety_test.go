@@ -187,9 +187,10 @@ func (p *party) checkBreak() {
 	}
 	// Only in packet mode and on the direct path do TCP's own timeouts depend on the link. A busy host learns of one late, or never.
 	mayTimeOut := hasTCPGivenUp(p.err) || hasTCPGivenUp(other.err) || other.habits().Busy > 0 && other.habits().TCPKeepalive > 0
+	crossesTheLink := p.mayUsePacketMode() || p.isDirect || p.Adoption != nil && !p.isSplit() && !p.isRelayed()
 	switch {
 	case p.meetsFailure(p.endedAt), len(p.stops()) > 0, p.mayChangePath(), p.mayLackRoom(), p.hasMissedHello():
-	case mayTimeOut && (p.mayUsePacketMode() || p.isDirect):
+	case mayTimeOut && crossesTheLink:
 	default:
 		p.w.find(broken, "%v", p.attempt)
 	}
