@@ -164,7 +164,8 @@ func (p *party) missesDrainedBytes() bool {
 	first := stops[0]
 	isAlone := !slices.ContainsFunc(stops[1:], func(s stop) bool { return !s.isMove })
 	canDrain := first.isClean && isAlone && p.isSplit() && p.accepted <= first.from && p.Link.Loss == 0 && p.habits().Busy == 0
-	if !canDrain || p.endedAt >= first.from+drainLimit {
+	isConnecting := p.Adoption != nil && p.role == clientRole && p.welcomed == 0 // It has no path yet, and must try again.
+	if !canDrain || isConnecting || p.endedAt >= first.from+drainLimit {
 		return false
 	}
 	from := p.peer()
@@ -187,7 +188,8 @@ func (p *party) checkBreak() {
 	}
 	// Only in packet mode and on the direct path do TCP's own timeouts depend on the link. A busy host learns of one late, or never.
 	mayTimeOut := hasTCPGivenUp(p.err) || hasTCPGivenUp(other.err) || other.habits().Busy > 0 && other.habits().TCPKeepalive > 0
-	crossesTheLink := p.mayUsePacketMode() || p.isDirect || p.Adoption != nil && !p.isSplit() && !p.isRelayed()
+	mayBeAdoptedAsPackets := p.Adoption != nil && (!p.isSplit() && !p.isRelayed() || p.follows("memory-limit"))
+	crossesTheLink := p.mayUsePacketMode() || p.isDirect || mayBeAdoptedAsPackets
 	switch {
 	case p.meetsFailure(p.endedAt), len(p.stops()) > 0, p.mayChangePath(), p.mayLackRoom(), p.hasMissedHello():
 	case mayTimeOut && crossesTheLink:
