@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,6 +75,19 @@ func wantDoctors(hub *userhost.Host, finding string) {
 	for _, h := range []*userhost.Host{hub, hub.Peer} {
 		h.WantOutput("sheaf doctor", finding+".*no problems found")
 	}
+}
+
+// wantAdoptionAcross050 checks doctor at gateways that each run release 0.5.0 or this one, after a device has connected.
+// Only a new hub with an old site has a warning, because that site cannot end the device's TLS.
+func wantAdoptionAcross050(hub *userhost.Host) {
+	hub.Lab.T.Helper()
+	isOld := func(h *userhost.Host) bool { return strings.Contains(h.Sh("sheaf version"), "sheaf 0.5.0") }
+	if isOld(hub) || !isOld(hub.Peer) {
+		wantDoctors(hub, "ok +adoption")
+		return
+	}
+	hub.WantOutput("sheaf doctor", "ok +adoption.*no failures, 1 warning.*the site runs a release before 0.6.0")
+	hub.Peer.WantOutput("sheaf doctor", "ok +adoption.*no problems found")
 }
 
 // The hub adopts its broker as soon as it has been upgraded. The device moves into the tunnel once the site
@@ -164,7 +178,7 @@ func testUpgradeWhileAdopted(t *testing.T, r upgradePlan) {
 	wantEndAtHub := func() {
 		t.Helper()
 		wantDecrypted()
-		wantDoctors(l.hub, "ok +adoption")
+		wantAdoptionAcross050(l.hub)
 	}
 	wantEndAtHub()
 	r.upgrade(l.hub, func(_ *userhost.Host, isLast bool) {
@@ -230,7 +244,7 @@ func TestUpgradeAndRollBackWithSlimSite(t *testing.T) {
 				t.Error("the connection did not use split mode")
 			}
 			l.site.WantOutput("sheaf version", "slim")
-			wantDoctors(l.hub, "ok +adoption")
+			wantAdoptionAcross050(l.hub)
 		}
 		wantMessage(nil)
 		r.upgrade(l.hub, func(h *userhost.Host, _ bool) { wantMessage(h) })
