@@ -4,8 +4,12 @@ package simulate
 
 import (
 	"cmp"
+	"errors"
 	"slices"
+	"syscall"
 	"time"
+
+	"sheaf/internal/core/split/conncore"
 )
 
 // This file finds the failures that a connection of a fleet has met. It compares times only to put events in order.
@@ -107,6 +111,14 @@ func (a *attempt) meetsFailure(until time.Duration) bool {
 
 // mayLackRoom reports whether a gateway without memory may have turned the attempt away.
 func (a *attempt) mayLackRoom() bool { return a.accepted == 0 && a.follows("memory-limit") }
+
+// mayHaveDroppedBytes reports whether the hub may have taken the attempt's server for dead. A simulated server that does
+// not read drops small segments without closing its window, and the hub's socket cannot probe it meanwhile.
+func (a *attempt) mayHaveDroppedBytes() bool {
+	client, server := a.parties[clientRole], a.parties[serverRole]
+	isAtRisk := a.Adoption != nil && a.isRelayed() && !a.isDirect && server.habits().Busy > 0 && client.habits().WriteGap > 0
+	return isAtRisk && errors.Is(server.err, syscall.ECONNRESET) && server.endedAt-a.accepted >= conncore.SilenceLimit
+}
 
 // hasMissedHello reports whether the attempt's server may have closed it, because the link has held up its hello.
 func (a *attempt) hasMissedHello() bool {

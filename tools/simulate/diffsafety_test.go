@@ -129,7 +129,7 @@ func (p *party) pdus() []*event {
 // mayMiss reports whether the manual lists a cause why a party has not got all bytes that were acknowledged to its peer.
 func (p *party) mayMiss() bool {
 	switch {
-	case p.meetsFailure(p.lifetime().to):
+	case p.meetsFailure(p.lifetime().to), p.mayHaveDroppedBytes():
 		return true
 	case p.conn == nil:
 		return p.isHelloAbandoned() || p.mayLackRoom() || p.hasMissedHello() || len(p.stops()) > 0 || p.mayChangePath()
@@ -191,7 +191,7 @@ func (p *party) checkBreak() {
 	mayBeAdoptedAsPackets := p.Adoption != nil && (!p.isSplit() && !p.isRelayed() || p.follows("memory-limit"))
 	crossesTheLink := p.mayUsePacketMode() || p.isDirect || mayBeAdoptedAsPackets
 	switch {
-	case p.meetsFailure(p.endedAt), len(p.stops()) > 0, p.mayChangePath(), p.mayLackRoom(), p.hasMissedHello():
+	case p.meetsFailure(p.endedAt), len(p.stops()) > 0, p.mayChangePath(), p.mayLackRoom(), p.hasMissedHello(), p.mayHaveDroppedBytes():
 	case mayTimeOut && crossesTheLink:
 	default:
 		p.w.find(broken, "%v", p.attempt)
@@ -226,7 +226,7 @@ func (p *party) mayMissFIN() bool {
 		return earlier.serial < p.serial && earlier.addrs == p.addrs // Reused ports cause a flush.
 	})
 	isInsideRecord := p.isDecrypted() && slices.ContainsFunc(other.pdus(), func(e *event) bool { return e.writtenAt == 0 })
-	return isLost || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath()
+	return isLost || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath() || p.mayHaveDroppedBytes()
 }
 
 // checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
