@@ -61,7 +61,7 @@ type device struct {
 	lostAt time.Duration
 	// directAt is when it last had a direct connection, unless it has used the tunnel since.
 	directAt time.Duration
-	// landedAt is when it last made one.
+	// landedAt is when the latest of those began. A race can end after that of a later connection.
 	landedAt time.Duration
 	// displaced is why its attempts have last failed in the tunnel, at a cost to the device.
 	displaced Cause
@@ -226,9 +226,9 @@ func (h *history) answeredInTunnel(a answer) {
 
 // landed records that a client's connection has taken the direct path. The cause is that of an [answer]. The device of
 // a search counts as being on that path only once it has got in.
-func (h *history) landed(now time.Duration, client netip.Addr, p plan, cause Cause) {
+func (h *history) landed(now, began time.Duration, client netip.Addr, p plan, cause Cause) {
 	d := h.device(now, client)
-	d.landedAt = now
+	d.landedAt = max(d.landedAt, began)
 	if !p.attempt.IsSearch {
 		d.directAt = now
 	}

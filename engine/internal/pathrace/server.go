@@ -200,7 +200,7 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 		c.path, c.placedAt, c.isSearching = way, s.now(), c.plan.attempt.IsSearch
 	}
 	if c.path == pathDirect {
-		s.history.landed(c.placedAt, c.client.Addr(), c.plan, cause)
+		s.history.landed(c.placedAt, c.began, c.client.Addr(), c.plan, cause)
 	}
 	s.mu.Unlock()
 	if way == pathDirect {

@@ -133,3 +133,23 @@ func TestClosedConnectionIsNotReturnedToTheTunnel(t *testing.T) {
 		c.wantOpen()
 	})
 }
+
+// The device's earlier attempt takes the direct path only after its later one has begun.
+func TestEarlierDirectConnectionDiscardsNothing(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = drops })
+		earlier := w.dial(1, login)
+		time.Sleep(sec)
+		w.change(func() { w.tunnel = answers })
+		later := w.dial(1, hello).want("T", 2*rtt)
+		earlier.want("D", afterSilence+rtt).Reset()
+		w.wantLog("T T:hello D D:login")
+		w.change(func() { w.isStalled = true })
+		_ = later.Send([]byte(publish))
+		synctest.Wait()
+		later.Close()
+		synctest.Wait()
+		w.change(func() { w.link.Heard, w.link.Down = w.clock(), true })
+		w.wantLog("")
+	})
+}
