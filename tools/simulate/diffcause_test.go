@@ -34,7 +34,7 @@ func (t *trial) faultsOf(site int) (all []fault) {
 	for _, f := range t.w.past {
 		switch {
 		case f.name == "reload", f.name == "set-windows":
-		case f.site == site, t.isHub(f.site), f.name == "split-off", f.name == "set-heartbeat":
+		case f.site == site, t.isHub(f.site), beginsEpoch(f):
 			all = append(all, f)
 		}
 	}
@@ -175,8 +175,19 @@ func (p *party) mayChangePath() bool {
 		return isReturn(p.parties[clientRole].progress, p.parties[serverRole].progress) || p.meetsInstallation(life.to)
 	}
 	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
-	return isUnanswered || p.meetsInstallation(life.to) || p.meetsFault(life, hitsOnlyTunnel) || p.mayBeDiscarded()
+	return isUnanswered || p.meetsInstallation(life.to) || p.meetsFault(life, hitsOnlyTunnel) || p.mayBeDiscarded() || p.hasSlowEpoch()
 }
+
+// hasSlowEpoch reports whether a new epoch has taken so long that a client has connected directly meanwhile. On a slow
+// link, the site cannot tell that from a blocked tunnel.
+func (p *party) hasSlowEpoch() bool {
+	return slices.ContainsFunc(p.attempts, func(other *attempt) bool {
+		waited := span{other.began, other.accepted}
+		return other.isDirect && other.server == p.server && p.lifetime().overlaps(waited.from, waited.to) && p.meetsFault(waited, beginsEpoch)
+	})
+}
+
+func beginsEpoch(f fault) bool { return f.name == "split-off" || f.name == "set-heartbeat" }
 
 // mayBeDiscarded reports whether the party's client has gone on directly during a fault of the link. The site then drops
 // what this connection has waiting in a tunnel that is down.
