@@ -125,9 +125,9 @@ func testReconnectResetsWhatTheBrokerHadKeptEncrypted(t *testing.T) {
 func TestDeviceWhoseHelloRulesOutACheaperWayIsNeverReset(t *testing.T) {
 	r, own := newSiteRig(t)
 	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS10})
-	old, stranger := r.client(), &tls.Config{ServerName: "www.example.net", InsecureSkipVerify: true}
+	old, otherName := r.client(), &tls.Config{ServerName: "www.example.net", InsecureSkipVerify: true}
 	old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
-	for _, cfg := range []*tls.Config{old, stranger} {
+	for _, cfg := range []*tls.Config{old, otherName} {
 		near, _, _, _ := r.dialSite()
 		secured := tls.Client(near, cfg)
 		defer secured.Close()
