@@ -3,6 +3,7 @@
 package adoptrelay
 
 import (
+	"context"
 	"crypto"
 	"crypto/ed25519"
 	"crypto/rsa"
@@ -32,6 +33,7 @@ func (hubEnd) Addrs() (client, server netip.AddrPort) {
 }
 func (e hubEnd) Accept() (netstack.Stream, error) { return e.End, nil }
 func (e hubEnd) Refuse(error)                     { e.Reset() }
+func (hubEnd) Context() context.Context           { return context.Background() }
 func (hubEnd) Watch(c net.Conn) net.Conn          { return c }
 
 // A siteRig is a tlsRig whose site ends TLS. The broker's certificate has only its address.

@@ -112,6 +112,8 @@ func (h *Hub) grantFor(client, server netip.AddrPort) *grant {
 type Stream interface {
 	netstack.Request
 	tlsterm.Asker
+	// Context ends when the gateway stops waiting for the stream.
+	Context() context.Context
 	// Watch learns of each socket to the server, and returns the connection to use in its place.
 	Watch(net.Conn) net.Conn
 }
@@ -131,6 +133,11 @@ func (h *Hub) RelayStream(s Stream) {
 	client, server := s.Addrs()
 	i := h.interceptFor(client, server, s)
 	if i != nil {
+		// A reset of the stream does not interrupt the hub's second attempt to connect to the server.
+		var cancel context.CancelFunc
+		i.Context, cancel = context.WithCancel(i.Context)
+		defer cancel()
+		defer context.AfterFunc(s.Context(), cancel)()
 		dial := i.Dial
 		i.Dial = func(ctx context.Context) (net.Conn, error) {
 			c, err := dial(ctx)

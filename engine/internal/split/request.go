@@ -47,6 +47,9 @@ func (r *Request) reset() {
 	}
 }
 
+// Context returns a context that ends when the gateway closes its split connections.
+func (r *Request) Context() context.Context { return r.conn.peer.proxy.hosts.Context() }
+
 // Addrs implements [netstack.Request].
 func (r *Request) Addrs() (client, server netip.AddrPort) { return r.client, r.server }
 
