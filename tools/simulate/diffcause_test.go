@@ -117,7 +117,10 @@ func (a *attempt) mayLackRoom() bool { return a.accepted == 0 && a.follows("memo
 func (a *attempt) mayHaveDroppedBytes() bool {
 	client, server := a.parties[clientRole], a.parties[serverRole]
 	isAtRisk := a.Adoption != nil && a.isRelayed() && !a.isDirect && server.habits().Busy > 0 && client.habits().WriteGap > 0
-	return isAtRisk && errors.Is(server.err, syscall.ECONNRESET) && server.endedAt-a.accepted >= conncore.SilenceLimit
+	isResetLate := func(p *party) bool {
+		return errors.Is(p.err, syscall.ECONNRESET) && p.endedAt-a.accepted >= conncore.SilenceLimit
+	}
+	return isAtRisk && (isResetLate(server) || isResetLate(client))
 }
 
 // hasMissedHello reports whether the attempt's server may have closed it, because the link has held up its hello.

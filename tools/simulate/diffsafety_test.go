@@ -226,7 +226,9 @@ func (p *party) mayMissFIN() bool {
 		return earlier.serial < p.serial && earlier.addrs == p.addrs // Reused ports cause a flush.
 	})
 	isInsideRecord := p.isDecrypted() && slices.ContainsFunc(other.pdus(), func(e *event) bool { return e.writtenAt == 0 })
-	return isLost || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath() || p.mayHaveDroppedBytes()
+	// A relay's socket that has had such a reset no longer shows whether a FIN came before it.
+	hasProvokedReset := p.isRelayed() && slices.ContainsFunc(p.pdus(), func(e *event) bool { return e.writtenAt != 0 && e.ended == 0 })
+	return isLost || hasProvokedReset || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath() || p.mayHaveDroppedBytes()
 }
 
 // checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
