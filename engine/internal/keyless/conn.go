@@ -27,6 +27,9 @@ const (
 	// reportDelay is how long the site waits for a device's first bytes, which tell the hub for free that its handshake
 	// has ended.
 	reportDelay = 250 * time.Millisecond
+	// maxQueueTime is how long a handshake waits for the site's CPU. A longer queue would serve only devices that are
+	// about to give up, so the hub then ends the TLS, and moves the device to the site later.
+	maxQueueTime = 2 * time.Second
 	// maxBacklog bounds the records for a device that does not read them, in bytes. Only its own key updates can
 	// cause that many.
 	maxBacklog = 128 << 10
@@ -132,11 +135,19 @@ func (c *Conn) enter(next state) {
 
 func (c *Conn) beginNegotiation() { c.enter(negotiating) }
 
-// takeTurn waits until the handshake may compute. It fails if the connection has been reset meanwhile.
+// takeTurn waits until the handshake may compute. It fails if the connection has been reset meanwhile, or if the hub
+// must take the handshake over.
 func (c *Conn) takeTurn() error {
 	c.isComputing.Store(true)
-	c.server.turns <- struct{}{}
-	return c.Err()
+	timer := time.NewTimer(maxQueueTime)
+	defer timer.Stop()
+	select {
+	case c.server.turns <- struct{}{}:
+		return c.Err()
+	case <-timer.C:
+		c.isComputing.Store(false)
+		return errUnservable
+	}
 }
 
 // endTurn lets the next handshake compute, if this one has the turn.

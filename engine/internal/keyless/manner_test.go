@@ -65,6 +65,22 @@ func TestHandshakesTakeTurns(t *testing.T) {
 	})
 }
 
+func TestHandshakeThatGetsNoTurnIsLeftToTheHub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.turns = make(chan struct{}, 1)
+		r.turns <- struct{}{}
+		conn, hub := r.connect()
+		defer conn.Close()
+		hello, began := clientHello(), time.Now()
+		err := conn.Send(hello)
+		got, questions := hub.Received()
+		if waited := time.Since(began); err != nil || waited != maxQueueTime || got != string(hello) || questions != 0 || conn.IsComputing() || len(r.turns) != 1 {
+			t.Errorf("after %v, the hub has %d bytes and %d questions: %v", waited, len(got), questions, err)
+		}
+	})
+}
+
 func TestOnlyASilentDevicesHandshakeIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		silence time.Duration
