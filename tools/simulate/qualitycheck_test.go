@@ -100,7 +100,7 @@ func TestQualityFiguresOfAFleet(t *testing.T) {
 	s, link := newSimulator(t), newLink(100*ms, 10e6)
 	client := clientSpec{
 		Dialect: dialect{mqttDialect{}}, Servers: []int{0}, DialTimeout: 5 * sec, WelcomeTimeout: 5 * sec, Sessions: 1, Begin: firstSession,
-		Length: messages * 10 * sec, Pause: sec, Ending: saysBye, Keepalive: 20 * sec, Ping: 10 * sec, PongWithin: 5 * sec,
+		Length: messages * 10 * sec, Pause: sec, Ending: saysBye, Keepalive: 20 * sec, Ping: 10 * sec, PongWithin: 5 * sec, PingsWhenBusy: true,
 		Ends: [2]habits{clientRole: {Count: messages, Size: minMessage, Every: 10 * sec}},
 	}
 	c := &scenario{
