@@ -16,13 +16,17 @@ type Adoption struct {
 	// Certificate and PrivateKey are the broker's own files, with which the hub terminates TLS.
 	Certificate string `toml:"certificate"`
 	PrivateKey  string `toml:"private_key"`
+	// ClientCA and ClientCAKey are the files of the CA that has issued the devices' certificates. The hub signs its
+	// copies of those certificates with that key.
+	ClientCA    string `toml:"client_ca"`
+	ClientCAKey string `toml:"client_ca_key"`
 	// To is the ADDR:PORT to which a NAT leads the devices, if it does not lead the hub there too.
 	To string `toml:"to"`
 	// Sign says whether the hub signs for sites that end the devices' TLS. If it is nil, the hub does so unless the
 	// certificate is valid for more than the site has adopted.
 	Sign *bool `toml:"sign"`
 
-	// Copy is where root's commands keep a copy of the two files. It is empty unless the table was read from a file.
+	// Copy is where root's commands keep a copy of the broker's two files. It is empty unless the table was read from a file.
 	Copy string `toml:"-"`
 }
 
@@ -45,6 +49,10 @@ func (c *Config) checkAdoptions() error {
 			err = errors.New("private_key is missing: set it to the path of the certificate's key")
 		case a.Certificate == "" && a.PrivateKey != "":
 			err = errors.New("private_key needs certificate, the broker's certificate that it belongs to")
+		case (a.ClientCA == "") != (a.ClientCAKey == ""):
+			err = errors.New("client_ca and client_ca_key belong together: set both to the files of the devices' CA")
+		case a.ClientCA != "" && a.Certificate == "":
+			err = errors.New("client_ca needs certificate and private_key, the broker's own files")
 		case a.Certificate != "" && t != nil && t.Certificate != "":
 			err = fmt.Errorf("server %s already has a certificate in a [[tls]] table: remove one of the two", server)
 		}

@@ -50,7 +50,7 @@ func (c *Config) resolvePaths(file string) {
 		a := &c.Adoptions[i]
 		server, _ := brokeraddr.Canonical(a.Server) // This was validated earlier.
 		a.Copy = brokercert.CopiesFor(file).Path(server)
-		paths = append(paths, &a.Certificate, &a.PrivateKey)
+		paths = append(paths, &a.Certificate, &a.PrivateKey, &a.ClientCA, &a.ClientCAKey)
 	}
 	if c.Enrol != nil {
 		paths = append(paths, &c.Enrol.Directory)

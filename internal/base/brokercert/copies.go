@@ -38,6 +38,14 @@ func (c Copies) Path(server string) string {
 	return filepath.Join(string(c), strings.NewReplacer(":", "_", "[", "", "]", "").Replace(server)+copySuffix)
 }
 
+// CACopyBeside returns the file for the CA of a server's devices, given the server's own. It is empty if that is.
+func CACopyBeside(path string) string {
+	if path == "" {
+		return ""
+	}
+	return strings.TrimSuffix(path, copySuffix) + ".client-ca" + copySuffix
+}
+
 // WriteCopy makes the copy hold a pair, and reports whether it has changed.
 func (f Files) WriteCopy(p *Pair) (changed bool, err error) {
 	text, err := p.encode()

@@ -34,6 +34,14 @@ func CertificateFiles(a config.Adoption) brokercert.Files {
 	return brokercert.Files{Certificate: a.Certificate, PrivateKey: a.PrivateKey, Copy: a.Copy}
 }
 
+// ClientCAFiles returns the files of the devices' CA in an [[adoption]] table. They are zero if it names none.
+func ClientCAFiles(a config.Adoption) brokercert.Files {
+	if a.ClientCA == "" {
+		return brokercert.Files{}
+	}
+	return brokercert.Files{Certificate: a.ClientCA, PrivateKey: a.ClientCAKey, Copy: brokercert.CACopyBeside(a.Copy)}
+}
+
 // PublicHost returns the name or address at which the sites dial a hub, or "" if its configuration does not say.
 func PublicHost(hub *config.Config) string {
 	var endpoint string
@@ -47,11 +55,14 @@ func PublicHost(hub *config.Config) string {
 	return host
 }
 
-// Certificates returns the files of all [[adoption]] tables that have a certificate.
+// Certificates returns the files of the brokers and of the devices' CAs in all [[adoption]] tables.
 func Certificates(hub *config.Config) (all []brokercert.Files) {
 	for _, a := range hub.Adoptions {
 		if a.Certificate != "" {
 			all = append(all, CertificateFiles(a))
+		}
+		if a.ClientCA != "" {
+			all = append(all, ClientCAFiles(a))
 		}
 	}
 	return all
