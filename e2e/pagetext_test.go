@@ -13,7 +13,7 @@ import (
 // guides lists the pages whose commands TestPages runs, in order. The first sets up the hosts
 // for the others. The packaging tests cover installation.
 var guides = []string{
-	"docs/routing.md#Manual set-up", "docs/routing.md", "docs/tuning.md", "docs/monitoring.md",
+	"docs/routing.md#Manual set-up", "docs/routing.md", "docs/adoption.md", "docs/tuning.md", "docs/monitoring.md",
 	"docs/troubleshooting.md", "docs/replay.md", "docs/vm.md",
 }
 

@@ -18,7 +18,7 @@ const (
 )
 
 // checkSafety judges a run with gateways that has ended. The findings go to its world. No check has a bound on time, and
-// each exception is a sentence of docs/routing.md.
+// each exception is a sentence of docs/adoption.md.
 func (t *adoptionTrial) checkSafety() {
 	for _, a := range t.attempts {
 		t.checkBytes(a)

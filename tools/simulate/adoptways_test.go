@@ -82,7 +82,7 @@ func (c *adoptionCase) cheapestWay(d *deviceSpec) (_ adoptedWay, needsTrials boo
 	return best, false
 }
 
-// hidesItsFailure reports whether a device fails on a cheaper way just as a working meter ends its visit. docs/routing.md
+// hidesItsFailure reports whether a device fails on a cheaper way just as a working meter ends its visit. docs/adoption.md
 // lists that under "Limits of adoption".
 func (c *adoptionCase) hidesItsFailure(d *deviceSpec) bool {
 	if c.Broker.TurnsHubAway && d.isHasty() {

@@ -168,7 +168,7 @@ func (a *attempt) meetsInstallation(until time.Duration) bool {
 }
 
 // mayChangePath reports whether a site may have reset an adopted connection to move its device to the other path.
-// docs/routing.md lists those resets under "The path of a connection".
+// docs/adoption.md lists those resets under "If the tunnel fails".
 func (p *party) mayChangePath() bool {
 	if p.Adoption == nil {
 		return false
