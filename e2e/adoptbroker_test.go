@@ -262,7 +262,7 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 		}
 	}
 
-	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8884"+flags, "asks its clients for certificates.*nothing has changed.*exit 2")
+	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8884"+flags, "requires client certificates.*nothing has changed.*exit 2")
 	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8883", "saves little.*--certificate FILE --key FILE.*In effect.*exit 0")
 	l.hub.Sh("nft insert rule inet closed input iifname sheaf0 tcp dport 8883 accept")
 	l.awaitSource(dial, mappedDevice)

@@ -29,6 +29,21 @@ func adoptionIndex(hub *config.Config, server string) int {
 	})
 }
 
+// IsForAdoption reports whether a change is about an [[adoption]] table. [File.Change] does not take those.
+func (c Change) IsForAdoption() bool { return c.Key == KeySign || c.Key == KeyClientCA }
+
+// EditAdoption makes such a change in a table.
+func (c Change) EditAdoption(table *config.Adoption) {
+	switch {
+	case c.Key == KeyClientCA:
+		table.ClientCA, table.ClientCAKey = "", ""
+	case c.Removes():
+		table.Sign = nil
+	default:
+		table.Sign = new(c.value == "true")
+	}
+}
+
 // CertificateFiles returns the files of an [[adoption]] table.
 func CertificateFiles(a config.Adoption) brokercert.Files {
 	return brokercert.Files{Certificate: a.Certificate, PrivateKey: a.PrivateKey, Copy: a.Copy}
@@ -102,7 +117,8 @@ func (f *File) UpdateAdoptions(path string, tables []config.Adoption, peers []co
 			return err
 		}
 		if a.Certificate != "" {
-			f.ForgottenCertificates = append(f.ForgottenCertificates, server)
+			a.Server = server
+			f.Forgotten = append(f.Forgotten, a)
 		}
 	}
 	f.ChangesAdoptions = hub.text != before
@@ -128,14 +144,22 @@ func (f *File) putAdoption(table config.Adoption) error {
 		})
 	}
 	path, old := fmt.Sprint("adoption.", i), AdoptionOf(f.loaded, table.Server)
-	if table.Certificate != old.Certificate || table.PrivateKey != old.PrivateKey {
-		e.setIn(path, "certificate", strconv.Quote(table.Certificate))
-		e.setIn(path, "private_key", strconv.Quote(table.PrivateKey))
+	put := func(key, value, before string) {
+		if value == "" {
+			e.unset(path + "." + key)
+		} else if value != before { // An unchanged path may be relative in the text.
+			e.setIn(path, key, strconv.Quote(value))
+		}
 	}
-	if table.To == "" {
-		e.unset(path + ".to")
-	} else if table.To != old.To {
-		e.setIn(path, "to", strconv.Quote(table.To))
+	put("certificate", table.Certificate, old.Certificate)
+	put("private_key", table.PrivateKey, old.PrivateKey)
+	put(KeyClientCA, table.ClientCA, old.ClientCA)
+	put("client_ca_key", table.ClientCAKey, old.ClientCAKey)
+	put("to", table.To, old.To)
+	if table.Sign == nil {
+		e.unset(path + "." + KeySign)
+	} else if old.Sign == nil || *old.Sign != *table.Sign {
+		e.setIn(path, KeySign, strconv.FormatBool(*table.Sign))
 	}
 	return f.accept(e)
 }

@@ -29,10 +29,10 @@ type File struct {
 	IsPeerFile bool
 	// ChangedSites names the sites whose own settings have changed with the fleet's. See [File.IncludeSites].
 	ChangedSites []string
-	// ChangesAdoptions is set if the change includes the hub's [[adoption]] tables, and ForgottenCertificates names the
-	// servers whose tables with a certificate it removes.
-	ChangesAdoptions      bool
-	ForgottenCertificates []string
+	// ChangesAdoptions is set if the change includes the hub's [[adoption]] tables, and Forgotten has the tables with a
+	// certificate that it removes.
+	ChangesAdoptions bool
+	Forgotten        []config.Adoption
 
 	scope Scope
 	// loaded is the configuration as it was read, with its paths resolved.

@@ -48,6 +48,13 @@ var unsentKeys = []sitekeys.Key{
 	{Name: KeyPage},
 }
 
+// These keys belong to the [[adoption]] tables of the servers that the same command adopts.
+const (
+	KeySign = "sign"
+	// KeyClientCA can only be removed, because flags set it.
+	KeyClientCA = "client_ca"
+)
+
 // keys has the names that the command accepts, in the order in which settings are shown. The keys of the hubs
 // are not listed, because they contain a hub's name.
 var keys = func() []sitekeys.Key {
@@ -81,7 +88,7 @@ func Names() (names []string) {
 	for _, k := range keys {
 		names = append(names, k.Name)
 	}
-	return append(names, "hub.endpoint", "hub.fingerprint")
+	return append(names, "hub.endpoint", "hub.fingerprint", KeySign)
 }
 
 // Table returns the first part of a key, which is how a site names what it keeps its own value of.
@@ -130,6 +137,8 @@ func ParseSet(argument string) (Change, error) {
 		return c, err
 	case c.Key == sitekeys.Split:
 		c.Key, kind = sitekeys.SplitEnabled, sitekeys.Switch
+	case c.Key == KeyClientCA:
+		return c, errors.New("name the devices' CA with --client-ca FILE --client-ca-key FILE, or remove it with --unset client_ca")
 	case c.Key == sitekeys.Hubs && c.field == "":
 		return c, fmt.Errorf("%q: expected hub.endpoint, hub.NAME.endpoint or hub.NAME.fingerprint", name)
 	}
@@ -180,8 +189,10 @@ func parseKey(spelling string) (Change, sitekeys.Kind, error) {
 	}
 	name := strings.ReplaceAll(usertext.Keyword(strings.Join(parts, ".")), "-", "_")
 	switch name {
-	case sitekeys.Split:
+	case sitekeys.Split, KeySign:
 		return Change{Key: name}, sitekeys.Switch, nil
+	case KeyClientCA, "client_ca_key":
+		return Change{Key: KeyClientCA}, sitekeys.Text, nil
 	case "protocol":
 		name = sitekeys.Protocols
 	case "page":

@@ -104,12 +104,17 @@ func handshake(ctx context.Context, c net.Conn, settings credentials.ClientConfi
 	if err := secured.HandshakeContext(ctx); err != nil {
 		return asked, err
 	}
-	// A TLS 1.3 server rejects a client certificate after the client's handshake has ended.
+	return asked, awaitRefusal(secured)
+}
+
+// awaitRefusal returns an error if a server sends an alert or hangs up soon after the handshake. A TLS 1.3 server
+// rejects a client certificate only after the client's handshake has ended.
+func awaitRefusal(c *tls.Conn) error {
 	c.SetDeadline(time.Now().Add(replyWait))
-	if _, err := io.ReadFull(secured, make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		return asked, err
+	if _, err := io.ReadFull(c, make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
 	}
-	return asked, nil
+	return nil
 }
 
 // RequiresTLS reports whether the server at c answers a ClientHello with a certificate or an alert,

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"time"
 
@@ -17,11 +18,24 @@ import (
 // A Listener describes how a server has answered a ClientHello.
 type Listener struct {
 	// Chain is empty unless the server has presented certificates. They have not been verified.
-	Chain              []*x509.Certificate
-	AsksForCertificate bool
-	// Err is why the handshake has failed.
+	Chain []*x509.Certificate
+	// Request says whether it wants a certificate from its clients.
+	Request Request
+	// Authorities has the subjects of the CAs that it has listed in that request, in DER.
+	Authorities [][]byte
+	// Err is why the handshake has failed, unless that was for lack of a client certificate.
 	Err error
 }
+
+// A Request says whether a listener wants client certificates.
+type Request int
+
+// These are the kinds of requests.
+const (
+	NoRequest Request = iota
+	Optional          // It asks for a certificate, but keeps a client that has none.
+	Required          // It refuses a client that has none.
+)
 
 // Inspect starts TLS on c, with a server name that may be empty. It presents no certificate and sends no data.
 // Unless TLS is expected, it waits only briefly, because many servers without TLS stay silent.
@@ -36,27 +50,48 @@ func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool
 			l.Chain = state.PeerCertificates
 			return nil
 		},
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			l.AsksForCertificate = true
+		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			l.Request, l.Authorities = Optional, request.AcceptableCAs
 			return new(tls.Certificate), nil
 		},
 	})
 	defer secured.Close()
 	l.Err = secured.HandshakeContext(ctx)
+	if l.Request == NoRequest || ctx.Err() != nil || errors.Is(l.Err, os.ErrDeadlineExceeded) {
+		return l
+	}
+	if l.Err != nil || awaitRefusal(secured) != nil {
+		l.Request, l.Err = Required, nil
+	}
 	return l
+}
+
+// Lists reports whether the listener has named a CA, or one of its issuers, among those that it accepts. A listener that
+// names none may accept any. The CA's chain may have its issuers in any order.
+func (l Listener) Lists(ca *tls.Certificate) bool {
+	var bundle []*x509.Certificate
+	for _, der := range ca.Certificate {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			bundle = append(bundle, c)
+		}
+	}
+	names := map[string]bool{string(ca.Leaf.RawSubject): true}
+	for range bundle { // Each round finds the next issuer.
+		for _, c := range bundle {
+			if names[string(c.RawSubject)] {
+				names[string(c.RawIssuer)] = true
+			}
+		}
+	}
+	return len(l.Authorities) == 0 || slices.ContainsFunc(l.Authorities, func(name []byte) bool { return names[string(name)] })
 }
 
 // SpeaksTLS reports whether the server has answered with certificates or with an alert.
 func (l Listener) SpeaksTLS() bool { return len(l.Chain) > 0 || isAlert(l.Err) }
 
-// ErrAsksForCertificate reports that a listener's clients can log in with a certificate, which a hub cannot pass on.
-var ErrAsksForCertificate = errors.New("it asks its clients for certificates")
-
 // CheckStandIn returns why a hub with the given certificate could not take the listener's place for its clients.
 func (l Listener) CheckStandIn(own *tls.Certificate) error {
 	switch {
-	case l.AsksForCertificate:
-		return ErrAsksForCertificate
 	case !l.SpeaksTLS():
 		return fmt.Errorf("it does not answer with TLS (%v)", l.Err)
 	case l.Err != nil:

@@ -21,8 +21,8 @@ import (
 type adoptee struct {
 	// table is the [[adoption]] table that it needs.
 	table config.Adoption
-	// pair is nil unless the command names a certificate.
-	pair *brokercert.Pair
+	// pair is nil unless the command names a certificate, and ca unless it names the devices' CA.
+	pair, ca *brokercert.Pair
 	// addresses lists those of its name.
 	addresses []netip.Addr
 	// onHost lists the addresses at which the devices' packets must pass this host's firewall.
@@ -35,6 +35,11 @@ type adoptee struct {
 
 func (a *adoptee) note(format string, args ...any) {
 	a.notes = append(a.notes, display.OneLine(fmt.Sprintf(format, args...)))
+}
+
+// noteCommand adds a command that adopts the server again, with further arguments.
+func (c *command) noteCommand(a *adoptee, arguments string) {
+	a.notes = append(a.notes, "  "+c.commandLine(display.ShellQuote("adopt+="+a.table.Server)+" "+arguments))
 }
 
 func adoptedBy(changes []setkeys.Change) (servers []string) {
@@ -75,7 +80,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	if err := c.network.checkProvider(ctx, host); err != nil {
 		return nil, err
 	}
-	if err := c.readCertificate(a); err != nil {
+	if err := c.fillTable(a); err != nil {
 		return nil, err
 	}
 	a.addresses, err = c.network.resolve(ctx, host)
@@ -126,8 +131,12 @@ func (c *command) writeAdoption(earlier []string) {
 			fmt.Fprintln(c.out, note)
 		}
 	}
-	for _, server := range c.file.ForgottenCertificates {
-		fmt.Fprintf(c.out, "No site adopts %s any more, so the hub has forgotten its certificate.\n", server)
+	for _, table := range c.file.Forgotten {
+		what := "its certificate"
+		if table.ClientCA != "" {
+			what += " and the key of its devices' CA"
+		}
+		fmt.Fprintf(c.out, "No site adopts %s any more, so the hub has forgotten %s.\n", table.Server, what)
 	}
 }
 

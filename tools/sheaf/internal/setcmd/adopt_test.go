@@ -152,14 +152,17 @@ func TestBroadCertificateKeepsTerminationAtTheHub(t *testing.T) {
 	}
 	h.set(flagsFor("192.0.2.3")+adopt, 0, atSites)
 	for _, other := range []string{"*.example.net", "www.example.net", "192.0.2.4"} {
-		h.set(flagsFor(other)+adopt, 0, "The hub terminates TLS", `also valid for "`+other+`"`, "crosses the link", "sign = true")
+		h.set(flagsFor(other)+adopt, 0, "The hub terminates TLS", `also valid for "`+other+`"`, "crosses the link", "sudo sheaf set adopt+=mqtt.example.net:8883 sign=true -c ")
 	}
-	text := strings.Replace(clitest.ReadText(t, h.path), "[[adoption]]", "[[adoption]]\nsign = true", 1)
-	if err := os.WriteFile(h.path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	h.set(adopt+" sign=true", 0, atSites, `although the certificate is also valid for "192.0.2.4"`)
 	h.set(flagsFor("*.example.net")+adopt, 0, atSites)
 	clitest.WantWords(t, h.files(), "sign = true")
+	h.set(flagsFor()+adopt+" sign=off", 0, "The hub terminates TLS", "--unset sign")
+	clitest.WantWords(t, h.files(), "sign = false")
+	h.set(adopt+" --unset sign", 0, atSites)
+	if files := h.files(); strings.Contains(files, "sign =") {
+		t.Error(files)
+	}
 }
 
 func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
@@ -170,7 +173,6 @@ func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 	chain := own
 	chain.Certificate = slices.Concat(own.Certificate, other.Certificate)
 	for port, cfg := range []*tls.Config{
-		1: {ClientAuth: tls.RequireAnyClientCert}, 2: {ClientAuth: tls.RequestClientCert}, 3: {ClientAuth: tls.RequestClientCert, MaxVersion: tls.VersionTLS12},
 		4: {Certificates: []tls.Certificate{other}}, 5: {Certificates: []tls.Certificate{chain}}, 6: nil, 8883: {},
 	} {
 		if cfg != nil && cfg.Certificates == nil {
@@ -184,13 +186,14 @@ func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 	flags, before := h.flags("own", own), h.files()
 	h.flags("other", other)
 	for line, want := range map[string]string{
-		flags + adopt + "1": "asks its clients for certificates",
-		flags + adopt + "2": "asks its clients for certificates",
-		flags + adopt + "3": "asks its clients for certificates",
-		flags + adopt + "4": "name the broker's own files",
-		flags + adopt + "5": "fullchain.pem",
-		flags + adopt + "6": "does not answer with TLS",
-		flags + adopt + "7": "cannot check the certificate",
+		adopt + "8883 sign=true":  "has no certificate",
+		adopt + "8883 sign=maybe": "expected true or false",
+		adopt + "8883 sign+=true": "apply only to",
+		"sign=true":               "needs adopt+=",
+		flags + adopt + "4":       "name the broker's own files",
+		flags + adopt + "5":       "fullchain.pem",
+		flags + adopt + "6":       "does not answer with TLS",
+		flags + adopt + "7":       "cannot check the certificate",
 		strings.Replace(flags, "own.key", "other.key", 1) + adopt + "8883":   "other.key does not match the certificate",
 		strings.Replace(flags, "own.key", "missing.key", 1) + adopt + "8883": "missing.key",
 		h.flags("expired", ca.Issue(t, leaf)) + adopt + "8883":               "expired",
@@ -205,7 +208,6 @@ func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 			t.Fatalf("%s leaves:\n%s", line, after)
 		}
 	}
-	h.set(adopt+"2", 0, "saves little", "cannot terminate TLS")
 	h.set(adopt+"7 adopt+=slow.example.net:1883", 0, "cannot connect to mqtt.example.net:7", "the DNS does not answer")
 }
 

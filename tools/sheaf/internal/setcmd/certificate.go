@@ -2,6 +2,7 @@ package setcmd
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -23,40 +24,78 @@ import (
 // hasRelay is false in the slim build, which ends no adopted connection.
 const hasRelay = netstack.HasStack
 
-// checkCertificateFlags returns an error if the flags make no sense with the changes.
-func (c *command) checkCertificateFlags(changes []setkeys.Change, given bool) error {
-	switch {
-	case !given:
+const brokerFlags = "--certificate FILE --key FILE"
+
+// pairFlags holds two flags that name a certificate and its key.
+type pairFlags struct{ certificate, key string }
+
+func (f pairFlags) isComplete() bool { return f.certificate != "" && f.key != "" }
+
+// absolute returns both paths. Links stay as they are, because a renewal changes where they lead.
+func (f pairFlags) absolute() (certificate, key string, _ error) {
+	certificate, certificateErr := filepath.Abs(f.certificate)
+	key, keyErr := filepath.Abs(f.key)
+	return certificate, key, errors.Join(certificateErr, keyErr)
+}
+
+// checkCertificateFlags returns an error if the flags and the keys of [[adoption]] tables make no sense with the changes.
+func (c *command) checkCertificateFlags(changes []setkeys.Change, isGiven func(flag string) bool) error {
+	namesBroker, namesCA := isGiven("certificate") || isGiven("key"), isGiven("client-ca") || isGiven("client-ca-key")
+	switch adopts := len(adoptedBy(changes)) > 0; {
+	case !namesBroker && !namesCA && c.tableChanges == nil:
 		return nil
-	case c.certificate == "" || c.key == "":
+	case !hasRelay:
+		return errors.New("the slim build has no TLS server; install the full build on the hub, or adopt the broker without its certificate")
+	case namesBroker && !c.broker.isComplete():
 		return errors.New("--certificate and --key belong together, and each needs a FILE; name the same file twice if it holds both")
-	case len(adoptedBy(changes)) == 0:
+	case namesCA && !c.clientCA.isComplete():
+		return errors.New("--client-ca and --client-ca-key belong together, and each needs a FILE; name the same file twice if it holds both")
+	case namesCA && !namesBroker:
+		return errors.New("--client-ca and --client-ca-key need --certificate and --key, the broker's own files")
+	case namesCA && isNamed(c.tableChanges, setkeys.KeyClientCA):
+		return errors.New("choose either --client-ca or --unset client_ca")
+	case namesBroker && !adopts:
 		return errors.New("--certificate and --key need adopt+=HOST:PORT, the broker that they belong to")
+	case !adopts:
+		return fmt.Errorf("%s needs adopt+=HOST:PORT in the same command, the broker that it belongs to", c.tableChanges[0].Key)
 	}
 	return nil
 }
 
-// readCertificate reads the files that the flags name, if any, and enters them in the adoptee's table.
-func (c *command) readCertificate(a *adoptee) (err error) {
-	if c.certificate == "" {
+// fillTable enters the command's flags and keys in the adoptee's table, and reads the files that the flags name.
+func (c *command) fillTable(a *adoptee) error {
+	if !hasRelay {
 		return nil
 	}
-	if !hasRelay {
-		return errors.New("the slim build has no TLS server; install the full build on the hub, or leave out --certificate and --key")
-	}
-	// Links stay as they are, because a renewal changes where they lead.
-	certificate, certificateErr := filepath.Abs(c.certificate)
-	key, keyErr := filepath.Abs(c.key)
-	if err := errors.Join(certificateErr, keyErr); err != nil {
+	if err := c.readCertificate(a); err != nil {
 		return err
 	}
-	a.table.Certificate, a.table.PrivateKey = certificate, key
+	hadCA := a.table.ClientCA != ""
+	for _, change := range c.tableChanges {
+		change.EditAdoption(&a.table)
+	}
+	if hadCA && a.table.ClientCA == "" {
+		a.note("The hub has forgotten the key of the devices' CA for %s, and has deleted its own copy.", a.table.Server)
+	}
+	if a.table.Certificate == "" && a.table.Sign != nil && isNamed(c.tableChanges, setkeys.KeySign) {
+		return fmt.Errorf("the hub has no certificate for %s, so it cannot sign; add %s", a.table.Server, brokerFlags)
+	}
+	return c.readClientCA(a)
+}
+
+func (c *command) readCertificate(a *adoptee) (err error) {
+	if !c.broker.isComplete() {
+		return nil
+	}
+	if a.table.Certificate, a.table.PrivateKey, err = c.broker.absolute(); err != nil {
+		return err
+	}
 	a.table.Copy = brokercert.CopiesFor(c.gateway.ConfigPath()).Path(a.table.Server)
 	if a.pair, err = setkeys.CertificateFiles(a.table).ReadOriginal(nil); err != nil {
 		return fmt.Errorf("--certificate and --key: %w", err)
 	}
 	if until := a.pair.Leaf.NotAfter; time.Now().After(until) {
-		return fmt.Errorf("%s expired on %s; renew it first", certificate, until.UTC().Format(time.DateTime))
+		return fmt.Errorf("%s expired on %s; renew it first", a.table.Certificate, until.UTC().Format(time.DateTime))
 	}
 	return nil
 }
@@ -76,38 +115,62 @@ func serverName(host string, pair *brokercert.Pair) string {
 
 // checkListener notes what becomes of a server's TLS. An error means that the hub cannot terminate it.
 func (c *command) checkListener(a *adoptee, l brokercheck.Listener) error {
-	server := a.table.Server
-	if a.pair == nil {
-		if l.SpeaksTLS() && a.table.Certificate == "" {
-			c.noteEncrypted(a, l)
-		}
+	if a.table.Certificate == "" || !hasRelay {
+		c.noteEncrypted(a, l)
 		return nil
 	}
-	switch err := l.CheckStandIn(&a.pair.Certificate); {
-	case errors.Is(err, brokercheck.ErrAsksForCertificate):
-		return fmt.Errorf("%s asks its clients for certificates, which a hub that terminates TLS cannot present in their place. "+
-			"You can adopt it without --certificate and --key, which saves only about a tenth, and add a key log to save more (docs/tls.md), "+
-			"or terminate TLS at the sites, for which the devices must trust a further CA, and the hub needs their keys (see Site identities in docs/tls.md)", server)
-	case err != nil:
-		return fmt.Errorf("the hub cannot terminate TLS for %s, because %w", server, err)
+	if a.pair == nil {
+		c.noteKeptCertificate(a, l)
+		return nil
 	}
-	c.noteTermination(a)
+	if err := l.CheckStandIn(&a.pair.Certificate); err != nil {
+		return fmt.Errorf("the hub cannot terminate TLS for %s, because %w", a.table.Server, err)
+	}
+	if l.Request == brokercheck.Required && a.table.ClientCA == "" {
+		return errNeedsClientCA(a.table.Server)
+	}
+	c.noteTermination(a, a.pair.Leaf)
+	c.noteClientCertificates(a, l)
 	return nil
 }
 
+// noteKeptCertificate says what becomes of a server's TLS with the files that an earlier command has named.
+func (c *command) noteKeptCertificate(a *adoptee, l brokercheck.Listener) {
+	pair, err := setkeys.CertificateFiles(a.table).Read(nil)
+	if err != nil {
+		a.note("Warning: the hub keeps the certificate %s for %s, which this command cannot use: %v.", a.table.Certificate, a.table.Server, err)
+		return
+	}
+	if l.Request != brokercheck.Required || a.table.ClientCA != "" {
+		c.noteTermination(a, pair.Leaf)
+	}
+	c.noteClientCertificates(a, l)
+}
+
 // noteTermination says which gateway will end the devices' TLS.
-func (c *command) noteTermination(a *adoptee) {
-	server, broad := a.table.Server, brokercert.CheckNames(a.pair.Leaf, c.adoptedServers(a))
+func (c *command) noteTermination(a *adoptee, leaf *x509.Certificate) {
+	server, broad := a.table.Server, brokercert.CheckNames(leaf, c.adoptedServers(a))
 	if *cmp.Or(a.table.Sign, new(broad == nil)) {
 		a.note("In split mode, each site terminates TLS for %s, and the hub signs its handshakes. The key stays on the hub.", server)
+		if broad != nil {
+			a.note("Because of sign=true, it does so although %v, which a stolen router could pose as (SECURITY.md).", broad)
+		}
 		return
 	}
 	a.note("The hub terminates TLS for %s, and connects to that same listener. The key stays on the hub.", server)
-	if a.table.Sign == nil {
+	if a.table.Sign != nil {
+		a.note("It signs no handshakes for the sites, because sign is false.")
+	} else {
 		a.note("It signs no handshakes for the sites, because %v, which a stolen router could then pose as.", broad)
 	}
 	a.note("Every ping and handshake therefore crosses the link, and windows hold no messages. Idle devices can cost over 30 times as much.")
-	a.note("To end TLS at the sites, use a certificate with only the adopted names, or set sign = true in its [[adoption]] table (docs/tls.md).")
+	if a.table.Sign != nil {
+		a.note("To let the hub decide by the certificate's names, run:")
+		c.noteCommand(a, "--unset sign")
+		return
+	}
+	a.note("To end TLS at the sites, use a certificate with only the adopted names, or accept that risk (SECURITY.md) and run:")
+	c.noteCommand(a, "sign=true")
 }
 
 // adoptedServers returns what the command's scope adopts, and the adoptee's addresses, each as HOST:PORT.
@@ -119,26 +182,36 @@ func (c *command) adoptedServers(a *adoptee) []string {
 	return servers
 }
 
+// noteEncrypted advises the flags for a listener with TLS whose certificate the hub does not have.
 func (c *command) noteEncrypted(a *adoptee, l brokercheck.Listener) {
-	if setkeys.HasTLSTable(c.cfg, a.table.Server) {
+	if !l.SpeaksTLS() || a.table.Certificate != "" || setkeys.HasTLSTable(c.cfg, a.table.Server) {
 		return
 	}
 	a.note("%s uses TLS, which cannot be compressed, so sheaf saves little: only about a tenth, on TCP/IP headers and ACKs.", a.table.Server)
-	if l.AsksForCertificate {
-		a.note("It asks its clients for certificates, so the hub cannot terminate TLS. A key log saves more (docs/tls.md).")
+	if l.Request == brokercheck.Required {
+		a.note("It requires client certificates. To save almost as much as without TLS, name the broker's own files and those of the devices' CA:")
+		c.noteCommand(a, brokerFlags+" "+clientCAFlags)
+		a.note("The CA's key lets the hub pose as any device. If it must stay offline, use a key log or site identities (docs/tls.md).")
 		return
 	}
 	a.note("To save almost as much as without TLS, name the broker's own certificate and key:")
-	a.notes = append(a.notes, "  "+c.commandLine(display.ShellQuote("adopt+="+a.table.Server)+" --certificate FILE --key FILE"))
+	c.noteCommand(a, brokerFlags)
+	if l.Request == brokercheck.Optional {
+		a.note("It also accepts client certificates. If your devices present one, add %s.", clientCAFlags)
+	}
 }
 
-// writeCopies gives the gateway a copy of each certificate, in case it cannot read the original.
+// writeCopies gives the gateway a copy of each certificate and key, in case it cannot read the originals.
 func (c *command) writeCopies() error {
 	for _, a := range c.adoptees {
-		if a.pair == nil {
-			continue
+		var err error
+		if a.pair != nil {
+			_, err = setkeys.CertificateFiles(a.table).WriteCopy(a.pair)
 		}
-		if _, err := setkeys.CertificateFiles(a.table).WriteCopy(a.pair); err != nil {
+		if a.ca != nil && err == nil {
+			_, err = setkeys.ClientCAFiles(a.table).WriteCopy(a.ca)
+		}
+		if err != nil {
 			return fmt.Errorf("cannot store a copy of the certificate: %w", err)
 		}
 	}

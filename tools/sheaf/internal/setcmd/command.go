@@ -31,9 +31,11 @@ type command struct {
 	unset     []string
 	reconnect bool
 	timeout   time.Duration
-	// certificate and key name the files of the brokers that the command adopts.
-	certificate, key string
-	network          network
+	// broker names the files of the brokers that the command adopts, and clientCA those of their devices' CA.
+	broker, clientCA pairFlags
+	// tableChanges has the changes to the [[adoption]] tables of those brokers.
+	tableChanges []setkeys.Change
+	network      network
 
 	// The fields below are set while the command runs. client is nil unless a gateway is running.
 	out, errs io.Writer
@@ -69,6 +71,8 @@ changes. Without arguments, set shows the settings and where each comes from.
                          to the list; -= removes one, and --unset protocols all
   adopt                  adopt+=HOST:PORT moves the connections of existing devices to that
                          broker into the tunnel; adopt-= gives them back
+  sign                   with adopt+=: true lets the sites terminate TLS although the broker's
+                         certificate has further names; false keeps TLS termination at the hub
   reach                  reach+= lets the sites reach a further subnet or ADDR:PORT, and
                          gives them a route to it; reach-= takes that back
   routes                 all that the sites route to the hub; += and -= change one entry
@@ -86,8 +90,14 @@ changes. Without arguments, set shows the settings and where each comes from.
 With --local, and always on a gateway that does not listen, set changes the gateway's
 own keys instead. A site's own keys win against those from its hub.
 
-adopt+= connects to the broker once, as a test. If the devices use TLS, --certificate and
---key let the hub decrypt it with the broker's own files. Without them, TLS saves little.
+adopt+= connects to the broker once, as a test. If the devices use TLS, name the broker's own
+files with --certificate and --key. Each site then terminates TLS, and the hub signs its
+handshakes, so the key stays on the hub. Without these files, TLS saves little.
+
+If the devices log in with certificates, add --client-ca and --client-ca-key. The hub then
+presents a copy of each device's certificate, which it signs with the CA's key. That key
+lets the hub pose as any device. A later adopt+= keeps the files that it does not name.
+To make the hub forget the CA, add --unset client_ca to it.
 
 Clients that were connected before split mode covered them stay in packet mode.
 --reconnect resets their connections, four a second at each site, so that they connect
@@ -101,6 +111,8 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
   sudo sheaf set profile=metered split.enabled=true --reconnect
   sudo sheaf set --site plant-7 adopt+=mqtt.example.net:1883
   sudo sheaf set adopt+=mqtt.example.net:8883 --certificate fullchain.pem --key privkey.pem
+  sudo sheaf set adopt+=mqtt.example.net:8883 --certificate server.crt --key server.key \
+      --client-ca ca.crt --client-ca-key ca.key
   sudo sheaf set reach+=10.3.0.0/24
   sudo sheaf set protocols=mqtt@11883 --reconnect
   sudo sheaf set --site plant-7 split.window=10s 'split.urgent=alarm/#'
@@ -116,13 +128,15 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
 	f.BoolVar(&c.scope.Local, "local", false, "for this gateway itself, and not for its sites")
 	f.StringSliceVar(&c.unset, "unset", nil, "remove `KEY`, or all keys of split or hub; may be repeated")
 	f.BoolVar(&c.reconnect, "reconnect", false, "reset the connections that are in packet mode or on the direct path")
-	f.StringVar(&c.certificate, "certificate", "", "with adopt+=, terminate TLS with the broker's own certificate chain in `FILE`")
-	f.StringVar(&c.key, "key", "", "the private key of that certificate, in `FILE`")
+	f.StringVar(&c.broker.certificate, "certificate", "", "with adopt+=, terminate TLS with the broker's own certificate chain in `FILE`")
+	f.StringVar(&c.broker.key, "key", "", "the private key of that certificate, in `FILE`")
+	f.StringVar(&c.clientCA.certificate, "client-ca", "", "with --certificate, the certificate of the CA that has issued the devices' certificates, in `FILE`")
+	f.StringVar(&c.clientCA.key, "client-ca-key", "", "the private key of that CA, in `FILE`")
 	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "how long to wait for the next site's answer")
 	c.gateway.AddFlags(f)
 	// These calls fail only for an unknown flag.
 	_ = cmd.RegisterFlagCompletionFunc("site", c.gateway.CompletePeers)
-	_ = cmd.RegisterFlagCompletionFunc("unset", cobra.FixedCompletions(setkeys.Names(), cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("unset", cobra.FixedCompletions(append(setkeys.Names(), setkeys.KeyClientCA), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -139,7 +153,7 @@ func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ c
 func (c *command) run(cmd *cobra.Command, args []string) error {
 	changes, err := c.parse(args)
 	if err == nil {
-		err = c.checkCertificateFlags(changes, cmd.Flags().Changed("certificate") || cmd.Flags().Changed("key"))
+		err = c.checkCertificateFlags(changes, cmd.Flags().Changed)
 	}
 	if err != nil {
 		return cli.UsageError(cmd, err)
@@ -183,7 +197,7 @@ func (c *command) chooseSite(name string) error {
 	return nil
 }
 
-// parse returns the removals, followed by the new values.
+// parse returns the removals, followed by the new values. It puts the changes to [[adoption]] tables aside.
 func (c *command) parse(args []string) (changes []setkeys.Change, err error) {
 	if c.scope.Site != "" && c.scope.Local {
 		return nil, errors.New("choose either --site or --local")
@@ -197,7 +211,11 @@ func (c *command) parse(args []string) (changes []setkeys.Change, err error) {
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, change)
+		if change.IsForAdoption() {
+			c.tableChanges = append(c.tableChanges, change)
+		} else {
+			changes = append(changes, change)
+		}
 	}
 	return changes, nil
 }
