@@ -112,7 +112,7 @@ type Volume = socket.Volume
 //
 //	Policed   bool // The path drops whatever exceeds a rate.
 //	Receiving bool // Large packets are arriving from the peer.
-//	Repairing bool // A lost part of a transfer holds up the lane. Only Lane.Path sets it.
+//	Repairing bool // A lost or overdue part of a transfer holds up the lane. Only Lane.Path sets it.
 //
 //	Timeout() time.Duration
 //	ReceiptInterval() time.Duration

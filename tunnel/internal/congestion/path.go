@@ -33,7 +33,7 @@ type Path struct {
 	Policed bool
 	// Receiving reports that large packets are arriving from the peer. Its answers may wait behind them.
 	Receiving bool
-	// Repairing reports that a lost part of a transfer holds up the lane, in either direction.
+	// Repairing reports that a lost or overdue part of a transfer holds up the lane, in either direction.
 	Repairing bool
 }
 

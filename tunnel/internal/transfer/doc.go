@@ -14,7 +14,8 @@
 // A chunk that a receipt shows to be lost is sent again. When receipts stop, one chunk is repeated
 // on the stream. QUIC and the tunnel's state machine therefore deal with outages, address changes
 // and MTU black holes, as they do for small writes. If the stream works and datagrams do not, the
-// stream takes over for a while. A [marker] keeps a policer from being mistaken for that.
+// stream takes over for a while. A [marker] keeps a policer from being mistaken for that, and a
+// [notice] keeps a slow transfer from being mistaken for a lane that has stalled.
 //
 // # Limitations
 //

@@ -40,13 +40,25 @@ const (
 func (m *marker) place(chunks []chunk) bool {
 	m.state, m.missing = noMarker, true
 	for i := range slices.Backward(chunks) {
-		if c := &chunks[i]; c.state == inFlight && int(c.markers) < min(c.len()-1, math.MaxUint8) {
-			c.markers++
-			m.state, m.offset = markerDue, c.to-int64(c.markers)
+		if chunks[i].state != inFlight {
+			continue
+		}
+		if offset, ok := chunks[i].takeSpareByte(); ok {
+			m.state, m.offset = markerDue, offset
 			break
 		}
 	}
 	return m.state == markerDue
+}
+
+// takeSpareByte returns the offset of a byte that is not the chunk's first, and has not been sent alone yet. The reader
+// does not answer a marker whose byte it has.
+func (c *chunk) takeSpareByte() (offset int64, ok bool) {
+	if int(c.markers) >= min(c.len()-1, math.MaxUint8) {
+		return 0, false
+	}
+	c.markers++
+	return c.to - int64(c.markers), true
 }
 
 // take returns the marker if it is due, and counts it as sent. It adds nothing to the bytes in flight.

@@ -30,7 +30,7 @@ type chunk struct {
 	span
 	datagram congestion.SentDatagram
 	state    chunkState
-	markers  uint8 // markers counts the bytes at its end that have served as markers.
+	markers  uint8 // markers counts the bytes at its end that have served as markers or notices.
 }
 
 type chunkState uint8
@@ -79,6 +79,7 @@ type sender struct {
 	pause     time.Duration
 	paused    time.Time // paused is when the pause ends.
 	marker    marker
+	notice    notice
 	returns   returnPath
 }
 
@@ -126,6 +127,7 @@ func (s *sender) wrote(n int) {
 func (s *sender) addChunks(now time.Time, b []byte) {
 	if len(s.chunks) == 0 {
 		s.progress = now
+		s.notice.postpone(now, 0)
 		s.data.release(s.written, true)
 	}
 	s.data.write(s.written, b)
@@ -201,6 +203,7 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 		s.settle(c)
 		s.progress, s.probed, s.probes, s.pause = now, time.Time{}, 0, 0
 		s.marker.chunkArrived()
+		s.notice.postpone(now, c.len())
 	}
 	if sent, ok := s.marker.answeredBy(r); ok {
 		d.Newest, d.RTT = sent, max(now.Sub(sent.Sent())-r.delay, time.Microsecond)
@@ -231,8 +234,18 @@ func (s *sender) receive(now time.Time, r receipt, p congestion.Path) {
 	s.path.RecordDelivery(now, d)
 }
 
-// isRepairing reports whether a chunk that was lost has not arrived yet.
-func (s *sender) isRepairing() bool { return len(s.chunks) > 0 && s.chunks[0].from < s.lostUntil }
+// isRepairing reports whether a chunk that was lost, or has needed a notice, has not arrived yet.
+func (s *sender) isRepairing() bool {
+	return len(s.chunks) > 0 && s.chunks[0].from < s.lostUntil || s.notice.covers(s.chunks)
+}
+
+// sendNotice adds a notice to the records, if one is due.
+func (s *sender) sendNotice(now time.Time, p congestion.Path) {
+	if b, ok := s.notice.take(now, s.chunks, p); ok {
+		s.records = s.data.appendSpan(appendRecord(s.records, record{span: b}, s.cursor), b)
+		s.cursor = b.to
+	}
+}
 
 // wasSentBefore reports whether the chunk is in flight and was sent before the given time.
 func (c chunk) wasSentBefore(t time.Time) bool {

@@ -125,7 +125,7 @@ func (s *Stream) open(c *datagram.Cipher, packet []byte, number int64) bool {
 	return err == nil
 }
 
-// Repairing reports whether a lost chunk holds up either direction.
+// Repairing reports whether a lost or overdue chunk holds up either direction.
 func (s *Stream) Repairing() bool { return s.reader.hasGap() || s.writer.isRepairing() }
 
 // Close moves what has not arrived to the QUIC stream, and calls finish once that has taken all

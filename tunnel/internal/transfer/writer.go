@@ -204,6 +204,7 @@ func (w *writer) send() {
 		if len(w.out.chunks) > 0 && !now.Before(w.out.expiry(path)) {
 			w.out.expire(now)
 		}
+		w.out.sendNotice(now, path)
 		w.offerRecords()
 		datagrams, kind := w.seal(buf[:0], now, path)
 		if len(datagrams) == 0 {
@@ -246,7 +247,8 @@ func (w *writer) seal(dst []byte, now time.Time, path congestion.Path) ([]byte, 
 // schedule sets the timer for the next call of send. The caller holds mu.
 func (w *writer) schedule() {
 	var wait time.Duration
-	switch path, _ := w.cfg.Path.Estimates(); {
+	path, _ := w.cfg.Path.Estimates()
+	switch {
 	case w.out.ready(path):
 		wait = time.Until(w.out.paced) - burstTime/2
 	case len(w.out.chunks) > 0:
@@ -258,6 +260,9 @@ func (w *writer) schedule() {
 			w.timer.Stop()
 		}
 		return
+	}
+	if at, ok := w.out.notice.dueAt(w.out.chunks, path); ok {
+		wait = min(wait, time.Until(at))
 	}
 	if w.timer == nil {
 		w.timer = time.AfterFunc(wait, w.send)
