@@ -2,6 +2,7 @@ package adoptrelay
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -9,17 +10,19 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/status"
+	"sheaf/internal/base/brokercert"
 	"sheaf/internal/store/setkeys"
 	"sheaf/netstack"
 )
 
-// An entry is one HOST:PORT of the adopt keys. The hub's lock guards all but its outcomes.
+// An entry is one HOST:PORT of the adopt keys. The hub's lock guards all but its outcomes and certified.
 type entry struct {
 	server, host string
 	port         uint16
@@ -32,6 +35,14 @@ type entry struct {
 	// isCut is set if a site has had no room for one of the targets since the last reload.
 	isCut    bool
 	outcomes outcomes
+	// certified is nil unless signing may depend on where the certificate's name resolves to.
+	certified atomic.Pointer[resolvedName]
+}
+
+// A resolvedName is a host name with its addresses.
+type resolvedName struct {
+	name      string
+	addresses []netip.Addr
 }
 
 // A target is one address of an entry, and says how the hub serves it. It is immutable.
@@ -95,6 +106,7 @@ func (h *Hub) update(e *entry) (changed bool) {
 	table := setkeys.AdoptionOf(h.current, e.server)
 	e.faults = nil
 	h.updateStandIn(e, table)
+	e.certified.Store(h.resolveSoleName(e))
 	addresses, err := h.addressesOf(e.host)
 	if err != nil && len(addresses) > 0 {
 		e.faults = append(e.faults, fmt.Sprintf("the sites keep its last addresses, because the hub cannot resolve it: %v", err))
@@ -135,6 +147,30 @@ func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
 	default:
 		e.standIn.SetFiles(files)
 	}
+}
+
+// resolveSoleName returns the only name of an entry's certificate with its known addresses, or nil if the hub has no
+// need of them. The caller holds mu.
+func (h *Hub) resolveSoleName(e *entry) *resolvedName {
+	if !e.hasStandIn() || setkeys.AdoptionOf(h.current, e.server).Sign != nil {
+		return nil
+	}
+	leaf := e.standIn.Leaf()
+	if leaf == nil {
+		return nil
+	}
+	name := brokercert.SoleName(leaf)
+	addresses, _ := h.names.Addresses(name) // The last addresses stay while the DNS fails, as those of a server do.
+	return &resolvedName{name, addresses}
+}
+
+// soleAddresses returns the addresses of a certificate's only name. A renewal may have changed that name since the
+// last look-up.
+func (e *entry) soleAddresses(leaf *x509.Certificate) []netip.Addr {
+	if r := e.certified.Load(); r != nil && r.name == brokercert.SoleName(leaf) {
+		return r.addresses
+	}
+	return nil
 }
 
 // targetFor decides how one address of an entry is served. The caller holds mu.

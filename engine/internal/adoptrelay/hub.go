@@ -193,6 +193,9 @@ func (h *Hub) hosts() (all []string) {
 	defer h.mu.Unlock()
 	for _, e := range h.entries {
 		all = append(all, e.host)
+		if r := h.resolveSoleName(e); r != nil {
+			all = append(all, r.name)
+		}
 		if setkeys.AdoptionOf(h.current, e.server).To != "" {
 			all = append(all, setkeys.PublicHost(h.current))
 		}

@@ -199,7 +199,7 @@ func (s *Site) checkSigning(t *target, leaf *x509.Certificate) error {
 			servers = append(servers, g.target.Load().entry.server, g.server.String())
 		}
 	}
-	return brokercert.CheckNames(leaf, servers)
+	return brokercert.CheckNames(leaf, servers, t.entry.soleAddresses(leaf))
 }
 
 // StandsIn reports whether the hub has the certificate of one of the site's servers.

@@ -76,11 +76,11 @@ var (
 	// ErrSigningOff is the result of [Device.CheckSigning] if the operator has turned signing off.
 	ErrSigningOff error = &reason{
 		text: "sign = false is set in [[adoption]]", prospect: awaitsSigning, isIntended: true,
-		cure: "remove that key, and reload",
+		cure: `repeat the "sheaf set" command that adopted the server, with --unset sign`,
 	}
 	errFurtherNames = &reason{
 		prospect: awaitsSigning,
-		cure:     "use a certificate that has only the adopted name, or set sign = true in [[adoption]] and reload; see SECURITY.md",
+		cure:     `use a certificate that has only the adopted name, or repeat the "sheaf set" command that adopted the server, with sign=true; see SECURITY.md`,
 	}
 	errOlderSite      = &reason{text: "the site runs a release before 0.6.0", cure: "upgrade sheaf on the site"}
 	errLongChain      = &reason{text: "the broker's chain is too long to send to a site", cure: "give the broker a shorter chain"}

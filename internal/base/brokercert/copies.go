@@ -46,14 +46,18 @@ func CACopyBeside(path string) string {
 	return strings.TrimSuffix(path, copySuffix) + ".client-ca" + copySuffix
 }
 
+// CopyHolds reports whether the copy can be read, and holds a pair.
+func (f Files) CopyHolds(p *Pair) bool {
+	text, encodeErr := p.encode()
+	old, readErr := readFile(f.Copy)
+	return encodeErr == nil && readErr == nil && bytes.Equal(old, text)
+}
+
 // WriteCopy makes the copy hold a pair, and reports whether it has changed.
 func (f Files) WriteCopy(p *Pair) (changed bool, err error) {
 	text, err := p.encode()
-	if err != nil {
+	if err != nil || f.CopyHolds(p) {
 		return false, err
-	}
-	if old, err := readFile(f.Copy); err == nil && bytes.Equal(old, text) {
-		return false, nil
 	}
 	dir := filepath.Dir(f.Copy)
 	reader, err := readerOf(filepath.Dir(dir))

@@ -6,6 +6,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"net"
+	"net/netip"
 	"net/url"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ func TestCheckNames(t *testing.T) {
 		"a further address":          {x509.Certificate{DNSNames: hosts, IPAddresses: []net.IP{net.ParseIP("192.0.2.4")}}, false},
 		"a URI":                      {x509.Certificate{DNSNames: hosts, URIs: []*url.URL{{Scheme: "spiffe", Host: "example.net"}}}, false},
 	} {
-		if err := CheckNames(&c.leaf, servers); (err == nil) != c.isNarrow {
+		if err := CheckNames(&c.leaf, servers, nil); (err == nil) != c.isNarrow {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -74,9 +75,63 @@ func TestCheckNamesCountsWhatClientsAccept(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		err = CheckNames(leaf, servers)
+		err = CheckNames(leaf, servers, nil)
 		if (err == nil) != (c.further == "") || err != nil && !strings.Contains(err.Error(), c.further) {
 			t.Errorf("%s: %v, want the further name %q", name, err, c.further)
+		}
+	}
+}
+
+func TestLoopbackNamesDoNotCount(t *testing.T) {
+	const own = "mqtt.example.net"
+	for name, isLoopback := range map[string]bool{
+		"localhost": true, "LocalHost.": true, "broker.localhost": true, "*.localhost": true, "localhost.localdomain": true,
+		"ip6-localhost": true, "localhost6.localdomain6": true, "127.0.0.1": true, "127.255.1.1": true, "::1": true,
+		"::ffff:127.0.0.1": true, "0.0.0.0": true,
+
+		"localhost.example.net": false, "notlocalhost": false, "*localhost": false, "*.localdomain": false, "broker.local": false,
+		"host.docker.internal": false, "127.0.0.1.example.net": false, "www.example.net\x00.localhost": false, "*": false,
+		"128.0.0.1": false, "10.0.0.1": false, "169.254.0.1": false, "fe80::1": false,
+	} {
+		leaves := []x509.Certificate{{DNSNames: []string{own, name}}, {Subject: pkix.Name{CommonName: name}}}
+		if address := net.ParseIP(name); address != nil {
+			leaves = append(leaves, x509.Certificate{DNSNames: []string{own}, IPAddresses: []net.IP{address}})
+		}
+		for i := range leaves {
+			if err := CheckNames(&leaves[i], []string{own + ":8883"}, nil); (err == nil) != isLoopback {
+				t.Errorf("%q in certificate %d: %v", name, i, err)
+			}
+		}
+	}
+}
+
+func TestSoleNameCountsAsAdoptedWithItsAddress(t *testing.T) {
+	const own = "mqtt.example.net"
+	adopted, other := netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("2001:db8::3")
+	servers, addresses := []string{"192.0.2.3:8883"}, []net.IP{adopted.AsSlice()}
+	for name, c := range map[string]struct {
+		leaf     x509.Certificate
+		sole     string
+		isNarrow bool
+	}{
+		"one name":                        {x509.Certificate{DNSNames: []string{own}}, own, true},
+		"only a common name":              {x509.Certificate{Subject: pkix.Name{CommonName: own}}, own, true},
+		"spelled twice, with loopback":    {x509.Certificate{DNSNames: []string{"localhost", "MQTT.example.net.", own}}, own, true},
+		"with the adopted address":        {x509.Certificate{DNSNames: []string{own}, IPAddresses: addresses}, own, true},
+		"with another address":            {x509.Certificate{DNSNames: []string{own}, IPAddresses: []net.IP{other.AsSlice()}}, own, false},
+		"with a web site":                 {x509.Certificate{DNSNames: []string{own, "www.example.net"}}, "", false},
+		"with a wildcard":                 {x509.Certificate{DNSNames: []string{own, "*.example.net"}}, "", false},
+		"only a wildcard":                 {x509.Certificate{DNSNames: []string{"*.example.net"}}, "", false},
+		"a common name beside an address": {x509.Certificate{Subject: pkix.Name{CommonName: own}, IPAddresses: addresses}, "", false},
+	} {
+		if sole := SoleName(&c.leaf); sole != c.sole {
+			t.Errorf("%s: the sole name is %q", name, sole)
+		}
+		if err := CheckNames(&c.leaf, servers, []netip.Addr{other, adopted}); (err == nil) != c.isNarrow {
+			t.Errorf("%s: %v", name, err)
+		}
+		if CheckNames(&c.leaf, servers, []netip.Addr{other}) == nil {
+			t.Errorf("%s: it passes although it resolves to another address", name)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (l *Lab) Port() string {
 func (l *Lab) StartBroker(h *userhost.Host) (*lab.Process, userhost.BrokerAccess) {
 	config := "user root\nallow_anonymous true\nlistener " + l.Port() + "\n"
 	if l.setup.Traffic == SendsOverTLS {
-		certificate, key := certtest.Write(l.T, l.Dir, "broker", l.CA.Issue(l.T, certtest.Leaf{Hosts: []string{"broker.test"}, Until: time.Now().AddDate(1, 0, 0)}))
+		certificate, key := certtest.Write(l.T, l.Dir, "broker", l.CA.Issue(l.T, certtest.Leaf{Hosts: []string{"www.broker.test", "broker.test"}, Until: time.Now().AddDate(1, 0, 0)}))
 		config += fmt.Sprintf("certfile %s\nkeyfile %s\n", certificate, key)
 		l.certificateFlags = " --certificate " + certificate + " --key " + key
 	}

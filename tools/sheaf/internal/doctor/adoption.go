@@ -2,20 +2,15 @@ package doctor
 
 import (
 	"context"
-	"crypto/x509"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net/netip"
 	"slices"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
-	"sheaf/engine/status"
 	"sheaf/internal/base/addrscope"
-	"sheaf/internal/base/brokercert"
-	"sheaf/internal/store/setkeys"
+	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -48,7 +43,7 @@ func (d *doctor) checkDirectReplies() {
 
 // checkAdoptedServers reports what the running hub knows of the servers that it has adopted. The peers' checks
 // connect to them.
-func (d *doctor) checkAdoptedServers() {
+func (d *doctor) checkAdoptedServers(ctx context.Context) {
 	if !d.isRunning() {
 		return
 	}
@@ -62,8 +57,9 @@ func (d *doctor) checkAdoptedServers() {
 				"%s: %s", a.Server, fault)
 		}
 		isOwn := func(s engine.TLSServerStatus) bool { return slices.Equal(s.Servers, []string{a.Server}) }
-		if j := slices.IndexFunc(d.running.TLSServers, isOwn); a.TLS && j >= 0 {
-			d.checkAdoptedCertificate(a, &d.running.TLSServers[j])
+		if j := slices.IndexFunc(d.running.TLSServers, isOwn); netstack.HasStack && a.TLS && j >= 0 {
+			d.checkAdoptedCertificate(ctx, a, &d.running.TLSServers[j])
+			d.checkClientCA(a)
 		}
 	}
 }
@@ -93,40 +89,4 @@ func (d *doctor) adoptedOnHost() (all []netip.AddrPort) {
 		all = append(all, d.running.Adopted[i].OnHost...)
 	}
 	return all
-}
-
-// checkAdoptedCertificate checks that the hub uses the broker's current certificate.
-func (d *doctor) checkAdoptedCertificate(a *status.AdoptedServer, s *engine.TLSServerStatus) {
-	files := setkeys.CertificateFiles(setkeys.AdoptionOf(d.cfg, a.Server))
-	switch pair, err := files.ReadOriginal(nil); {
-	case s.Fault != "":
-		d.warn("adoption", `repeat the "sheaf set" command that adopted it, with --certificate and --key, which tests the files and the broker`, "%s: %s", a.Server, s.Fault)
-	case files.Certificate == "":
-		d.warn("adoption", "run: "+d.command("reload"), "%s: the running gateway has a certificate that the configuration no longer names", a.Server)
-	case errors.Is(err, fs.ErrPermission):
-		d.warnUnchecked("adoption", "run as root", "%s: this user has no permission to read the certificate or key: %v", a.Server, err)
-	case err != nil:
-		d.warn("adoption", "correct the file; the gateway keeps its previous certificate", "%s: %v", a.Server, err)
-	case a.UsesCopy && !pair.Leaf.NotAfter.Equal(s.Until):
-		d.warn("adoption", `start sheaf-certificates.service, or keep "sheaf up --certificates" running`,
-			"%s: %s has been renewed, but the gateway's copy has not", a.Server, files.Certificate)
-	default:
-		d.checkExpiry("adoption", a.Server+": "+files.Certificate, s.Until)
-		d.checkSigning(a, pair.Leaf)
-	}
-}
-
-// checkSigning warns if a certificate's further names keep the devices' TLS from ending at the sites.
-func (d *doctor) checkSigning(a *status.AdoptedServer, leaf *x509.Certificate) {
-	var servers []string
-	for i := range d.running.Adopted {
-		servers = append(servers, d.running.Adopted[i].Server)
-		for _, address := range d.running.Adopted[i].Addresses {
-			servers = append(servers, address.String())
-		}
-	}
-	if err := brokercert.CheckNames(leaf, servers); err != nil && setkeys.AdoptionOf(d.cfg, a.Server).Sign == nil {
-		d.warn("adoption", "use a certificate with only the adopted names, or decide with sign = true or false in [[adoption]]; see docs/tls.md",
-			"%s: TLS ends at the hub, so all pings and handshakes cross the link, because %v", a.Server, err)
-	}
 }

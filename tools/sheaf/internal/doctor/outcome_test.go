@@ -72,7 +72,7 @@ func TestBanIsOneFaultAtTheHub(t *testing.T) {
 		var out strings.Builder
 		site.Verdicts = verdicts
 		d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{site}, Adopted: []status.AdoptedServer{adopted}}}
-		d.checkAdoptedServers()
+		d.checkAdoptedServers(t.Context())
 		d.checkSettings()
 		if d.warnings != warnings {
 			t.Errorf("with %d verdicts:\n%s", len(verdicts), &out)

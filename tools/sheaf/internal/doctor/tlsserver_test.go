@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"sheaf/engine"
-	"sheaf/engine/config"
 	"sheaf/engine/status"
 	"sheaf/netstack/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -112,21 +111,4 @@ func TestFailedHandshakes(t *testing.T) {
 	clitest.WantWords(t, check(), "warn TLS server 10.2.0.10:8883: 10 of 10 handshakes have failed", "10.1.0.7", "add the CA")
 	server.Failure.Reason = "backend refused"
 	clitest.WantWords(t, check(), "10.1.0.7 completed its handshake", "sheaf identity list")
-}
-
-func TestFurtherNamesWarnUntilTheOperatorDecides(t *testing.T) {
-	adopted := status.AdoptedServer{Server: "mqtt.example.net:8883", Addresses: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.3:8883")}}
-	for _, c := range []struct {
-		other    string
-		sign     *bool
-		warnings uint64
-	}{{"192.0.2.3", nil, 0}, {"*.example.net", nil, 1}, {"*.example.net", new(true), 0}, {"*.example.net", new(false), 0}} {
-		var out bytes.Buffer
-		d := &doctor{out: &out, running: &engine.Status{Adopted: []status.AdoptedServer{adopted}}}
-		d.cfg = &engine.Config{Adoptions: []config.Adoption{{Server: adopted.Server, Sign: c.sign}}}
-		d.checkSigning(&adopted, certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{Hosts: []string{"mqtt.example.net", c.other}}).Leaf)
-		if d.warnings != c.warnings {
-			t.Errorf("%+v: %s", c, &out)
-		}
-	}
 }

@@ -19,7 +19,7 @@ var upstreamTerms = brokercheck.Terms{
 
 // checkUpstreams connects to each [[upstream]], and reports the running gateway's failures with those and with adopted servers.
 func (d *doctor) checkUpstreams(ctx context.Context) {
-	d.checkAdoptedServers()
+	d.checkAdoptedServers(ctx)
 	for i := range d.cfg.Upstreams {
 		u := &d.cfg.Upstreams[i]
 		switch client, err := d.cfg.OpenUpstream(i); {

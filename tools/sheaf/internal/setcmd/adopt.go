@@ -7,10 +7,12 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/engine/status"
+	"sheaf/internal/base/addrscope"
 	"sheaf/internal/base/brokercert"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/brokercheck"
@@ -89,6 +91,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	}
 	var conn *connection
 	if err == nil {
+		c.noteAddresses(a, host)
 		conn, err = c.network.connect(ctx, c.cfg, a.table, a.addresses)
 	}
 	switch {
@@ -112,7 +115,20 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 	} else if hasRelay {
 		a.note("%s sees the devices at the hub's address %v, which its access rules must not trust more than theirs.", server, conn.from)
 	}
-	return a, c.checkListener(a, brokercheck.Inspect(ctx, conn, serverName(host, a.pair), a.pair != nil))
+	return a, c.checkListener(ctx, a, brokercheck.Inspect(ctx, conn, serverName(host, a.pair), a.pair != nil))
+}
+
+// noteAddresses names the addresses of a server's host name. An office's DNS may give the hub others than the devices get.
+func (c *command) noteAddresses(a *adoptee, host string) {
+	if _, err := netip.ParseAddr(host); err == nil {
+		return
+	}
+	a.note("The hub resolves %s to %s. The sites adopt only the connections that go there.", host, display.List(a.addresses))
+	if slices.ContainsFunc(a.addresses, addrscope.IsPublic) {
+		return
+	}
+	a.note("Warning: %s has only private addresses here. Devices that get another address for it stay beside the tunnel, and save nothing.", host)
+	a.note("In that case, repeat this command with the address that they dial: adopt+=ADDRESS%s", strings.TrimPrefix(a.table.Server, host))
 }
 
 // writeAdoption says what a change of the adopted servers does to the devices.

@@ -56,12 +56,18 @@ routes = "10.99.0.1"
 	return h
 }
 
-func (h *testHub) lookup(_ context.Context, _, host string) ([]netip.Addr, error) {
-	address := map[string]string{"mqtt.example.net": "192.0.2.3", "gw.example.net": "192.0.2.2", "self.example.net": "127.0.1.1"}[host]
-	if address == "" {
+func (h *testHub) lookup(_ context.Context, _, host string) (all []netip.Addr, _ error) {
+	addresses := map[string]string{
+		"mqtt.example.net": "192.0.2.3", "www.example.net": "192.0.2.3", "gw.example.net": "192.0.2.2", "self.example.net": "127.0.1.1",
+		"office.example.net": "fd00::9 172.31.0.9", "carrier.example.net": "100.64.0.9", "both.example.net": "172.31.0.9 2001:db8::9",
+	}[host]
+	if addresses == "" {
 		return nil, &net.DNSError{Err: "no answer", IsNotFound: host != "slow.example.net"}
 	}
-	return []netip.Addr{netip.MustParseAddr(address)}, nil
+	for address := range strings.FieldsSeq(addresses) {
+		all = append(all, netip.MustParseAddr(address))
+	}
+	return all, nil
 }
 
 // dial connects to a new listener on loopback.
@@ -150,7 +156,7 @@ func TestBroadCertificateKeepsTerminationAtTheHub(t *testing.T) {
 		h.listeners["192.0.2.3:8883"] = &tls.Config{Certificates: []tls.Certificate{own}}
 		return h.flags("own", own)
 	}
-	h.set(flagsFor("192.0.2.3")+adopt, 0, atSites)
+	h.set(flagsFor("192.0.2.3", "localhost", "127.0.0.1", "::1")+adopt, 0, atSites)
 	for _, other := range []string{"*.example.net", "www.example.net", "192.0.2.4"} {
 		h.set(flagsFor(other)+adopt, 0, "The hub terminates TLS", `also valid for "`+other+`"`, "crosses the link", "sudo sheaf set adopt+=mqtt.example.net:8883 sign=true -c ")
 	}
@@ -162,6 +168,33 @@ func TestBroadCertificateKeepsTerminationAtTheHub(t *testing.T) {
 	h.set(adopt+" --unset sign", 0, atSites)
 	if files := h.files(); strings.Contains(files, "sign =") {
 		t.Error(files)
+	}
+}
+
+func TestAdoptedAddressStandsForTheCertificatesOnlyName(t *testing.T) {
+	h, ca := newTestHub(t), certtest.NewCA(t, "CA")
+	for name, want := range map[string]string{"mqtt.example.net": "each site terminates TLS", "gw.example.net": "sign=true", "slow.example.net": "sign=true"} {
+		own := ca.Issue(t, certtest.Leaf{Hosts: []string{name}})
+		h.listeners["192.0.2.3:8883"] = &tls.Config{Certificates: []tls.Certificate{own}}
+		h.set(h.flags("own", own)+"adopt+=192.0.2.3:8883", 0, want)
+	}
+}
+
+func TestSetNamesTheAddressesAndWarnsOfPrivateOnes(t *testing.T) {
+	h := newTestHub(t)
+	for host, c := range map[string]struct {
+		addresses []string
+		warns     bool
+	}{
+		"mqtt.example.net":    {[]string{"192.0.2.3"}, false},
+		"both.example.net":    {[]string{"172.31.0.9", "2001:db8::9"}, false},
+		"office.example.net":  {[]string{"172.31.0.9", "fd00::9"}, true},
+		"carrier.example.net": {[]string{"100.64.0.9"}, true},
+		"172.31.0.9":          {nil, false},
+	} {
+		if out := h.set("adopt+="+host+":1883", 0, c.addresses...); strings.Contains(out, "only private addresses") != c.warns {
+			t.Errorf("%s:\n%s", host, out)
+		}
 	}
 }
 

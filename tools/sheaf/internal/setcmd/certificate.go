@@ -2,6 +2,7 @@ package setcmd
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -114,13 +115,13 @@ func serverName(host string, pair *brokercert.Pair) string {
 }
 
 // checkListener notes what becomes of a server's TLS. An error means that the hub cannot terminate it.
-func (c *command) checkListener(a *adoptee, l brokercheck.Listener) error {
+func (c *command) checkListener(ctx context.Context, a *adoptee, l brokercheck.Listener) error {
 	if a.table.Certificate == "" || !hasRelay {
 		c.noteEncrypted(a, l)
 		return nil
 	}
 	if a.pair == nil {
-		c.noteKeptCertificate(a, l)
+		c.noteKeptCertificate(ctx, a, l)
 		return nil
 	}
 	if err := l.CheckStandIn(&a.pair.Certificate); err != nil {
@@ -129,27 +130,31 @@ func (c *command) checkListener(a *adoptee, l brokercheck.Listener) error {
 	if l.Request == brokercheck.Required && a.table.ClientCA == "" {
 		return errNeedsClientCA(a.table.Server)
 	}
-	c.noteTermination(a, a.pair.Leaf)
+	c.noteTermination(ctx, a, a.pair.Leaf)
 	c.noteClientCertificates(a, l)
 	return nil
 }
 
 // noteKeptCertificate says what becomes of a server's TLS with the files that an earlier command has named.
-func (c *command) noteKeptCertificate(a *adoptee, l brokercheck.Listener) {
+func (c *command) noteKeptCertificate(ctx context.Context, a *adoptee, l brokercheck.Listener) {
 	pair, err := setkeys.CertificateFiles(a.table).Read(nil)
 	if err != nil {
 		a.note("Warning: the hub keeps the certificate %s for %s, which this command cannot use: %v.", a.table.Certificate, a.table.Server, err)
 		return
 	}
 	if l.Request != brokercheck.Required || a.table.ClientCA != "" {
-		c.noteTermination(a, pair.Leaf)
+		c.noteTermination(ctx, a, pair.Leaf)
 	}
 	c.noteClientCertificates(a, l)
 }
 
 // noteTermination says which gateway will end the devices' TLS.
-func (c *command) noteTermination(a *adoptee, leaf *x509.Certificate) {
-	server, broad := a.table.Server, brokercert.CheckNames(leaf, c.adoptedServers(a))
+func (c *command) noteTermination(ctx context.Context, a *adoptee, leaf *x509.Certificate) {
+	var soleAddresses []netip.Addr
+	if name := brokercert.SoleName(leaf); name != "" {
+		soleAddresses, _ = c.network.resolve(ctx, name) // Without addresses, the name counts as a further one.
+	}
+	server, broad := a.table.Server, brokercert.CheckNames(leaf, c.adoptedServers(a), soleAddresses)
 	if *cmp.Or(a.table.Sign, new(broad == nil)) {
 		a.note("In split mode, each site terminates TLS for %s, and the hub signs its handshakes. The key stays on the hub.", server)
 		if broad != nil {
@@ -231,6 +236,10 @@ func (c *command) pruneCopies() {
 }
 
 func (c *command) writeCopyNote(a *adoptee) {
-	fmt.Fprintf(c.out, "The gateway cannot read %s, so it uses a copy. The packaged service renews that copy.\n", display.Escape(a.table.PrivateKey))
+	keys := a.table.PrivateKey
+	if a.table.ClientCAKey != "" {
+		keys += " or " + a.table.ClientCAKey
+	}
+	fmt.Fprintf(c.out, "The gateway cannot read %s, so it uses a copy. The packaged service renews that copy.\n", display.Escape(keys))
 	fmt.Fprintf(c.out, "Without that service, keep this running beside the gateway:\n  sudo sheaf up --certificates -c %s\n", display.ShellQuote(c.gateway.ConfigPath()))
 }

@@ -66,7 +66,8 @@ func (n network) resolve(ctx context.Context, host string) ([]netip.Addr, error)
 	if len(remote) == 0 {
 		return nil, fmt.Errorf("%s resolves to %v on this host, which no device can dial; correct /etc/hosts, or adopt the address that the devices dial", host, found)
 	}
-	return remote, nil
+	slices.SortFunc(remote, netip.Addr.Compare) // NAT is a matter of IPv4, whose addresses this puts first.
+	return slices.Compact(remote), nil
 }
 
 // checkProvider refuses the name of a cloud broker, and any alias for one.
@@ -118,8 +119,7 @@ func (n network) connect(ctx context.Context, hub *config.Config, table config.A
 	if host := setkeys.PublicHost(hub); host != "" {
 		s.public, _ = n.resolve(ctx, host) // Without it, no address counts as the hub's.
 	}
-	// NAT is a matter of IPv4, whose addresses this puts first.
-	for _, a := range slices.SortedFunc(slices.Values(addresses), netip.Addr.Compare) {
+	for _, a := range addresses {
 		if c := s.tryAddress(ctx, netip.AddrPortFrom(a, s.port)); c != nil {
 			return c, nil
 		}

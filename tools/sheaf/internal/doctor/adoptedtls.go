@@ -1,0 +1,114 @@
+package doctor
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/base/brokercert"
+	"sheaf/internal/base/clientcert"
+	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// This file checks the certificates and keys with which a hub stands in for an adopted server.
+
+const fixStaleCopy = `start sheaf-certificates.service, or keep "sheaf up --certificates" running`
+
+// checkAdoptedCertificate checks that the hub uses the broker's current certificate.
+func (d *doctor) checkAdoptedCertificate(ctx context.Context, a *status.AdoptedServer, s *engine.TLSServerStatus) {
+	files := setkeys.CertificateFiles(setkeys.AdoptionOf(d.cfg, a.Server))
+	switch pair, err := files.ReadOriginal(nil); {
+	case s.Fault != "":
+		d.warn("adoption", `repeat the "sheaf set" command that adopted it, with --certificate and --key, which tests the files and the broker`, "%s: %s", a.Server, s.Fault)
+	case files.Certificate == "":
+		d.warn("adoption", "run: "+d.command("reload"), "%s: the running gateway has a certificate that the configuration no longer names", a.Server)
+	case errors.Is(err, fs.ErrPermission):
+		d.warnUnchecked("adoption", "run as root", "%s: this user has no permission to read the certificate or key: %v", a.Server, err)
+	case err != nil:
+		d.warn("adoption", "correct the file; the gateway keeps its previous certificate", "%s: %v", a.Server, err)
+	case a.UsesCopy && !pair.Leaf.NotAfter.Equal(s.Until):
+		d.warn("adoption", fixStaleCopy, "%s: %s has been renewed, but the gateway's copy has not", a.Server, files.Certificate)
+	default:
+		d.checkExpiry("adoption", a.Server+": "+files.Certificate, s.Until)
+		d.checkSigning(ctx, a, pair.Leaf)
+	}
+}
+
+// checkClientCA checks that the hub can sign copies of the devices' certificates with their current CA.
+func (d *doctor) checkClientCA(a *status.AdoptedServer) {
+	files := setkeys.ClientCAFiles(setkeys.AdoptionOf(d.cfg, a.Server))
+	if files.Certificate == "" {
+		return
+	}
+	ca, err := files.ReadOriginal(nil)
+	if err == nil {
+		_, err = clientcert.NewAuthority(&ca.Certificate)
+	}
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		d.warnUnchecked("adoption", "run as root", "%s: this user has no permission to read the devices' CA or its key: %v", a.Server, err)
+	case errors.Is(err, fs.ErrNotExist):
+		d.warn("adoption", "restore the file, or make the hub forget the CA and delete its copy of the key: "+d.adoptAgain(a.Server, "--unset client_ca"),
+			"%s: a file of the devices' CA is missing: %v", a.Server, err)
+	case err != nil:
+		d.warn("adoption", "correct the file; the gateway keeps its previous CA, if it has one", "%s: the devices' CA cannot be used: %v", a.Server, err)
+	case a.UsesCopy && !files.CopyHolds(ca):
+		d.warn("adoption", fixStaleCopy, "%s: the devices' CA %s has changed, but the gateway's copy has not", a.Server, files.Certificate)
+	default:
+		d.checkExpiry("adoption", a.Server+": the devices' CA "+files.Certificate, ca.Leaf.NotAfter)
+	}
+}
+
+// checkSigning warns if a certificate's further names keep the devices' TLS from ending at the sites.
+func (d *doctor) checkSigning(ctx context.Context, a *status.AdoptedServer, leaf *x509.Certificate) {
+	var servers []string
+	for i := range d.running.Adopted {
+		servers = append(servers, d.running.Adopted[i].Server)
+		for _, address := range d.running.Adopted[i].Addresses {
+			servers = append(servers, address.String())
+		}
+	}
+	if setkeys.AdoptionOf(d.cfg, a.Server).Sign != nil || brokercert.CheckNames(leaf, servers, nil) == nil {
+		return
+	}
+	addresses, err := d.soleAddresses(ctx, leaf)
+	if err != nil {
+		d.warnUnchecked("adoption", "check this host's DNS", "%s: the hub signs for the sites only if the certificate's name resolves to that address: %v", a.Server, err)
+	} else if err := brokercert.CheckNames(leaf, servers, addresses); err != nil {
+		d.warn("adoption", "use a certificate with only the adopted names, or read SECURITY.md and decide with sign=true or sign=false: "+d.adoptAgain(a.Server, "sign=true"),
+			"%s: TLS ends at the hub, so all pings and handshakes cross the link, because %v", a.Server, err)
+	}
+}
+
+// soleAddresses looks up a certificate's only name, if it has one. It fails only if the DNS has not answered.
+func (d *doctor) soleAddresses(ctx context.Context, leaf *x509.Certificate) ([]netip.Addr, error) {
+	name := brokercert.SoleName(leaf)
+	if name == "" || d.host.lookUp == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	addresses, err := d.host.lookUp(ctx, "ip", name)
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
+		return nil, nil
+	}
+	return addresses, err
+}
+
+// adoptAgain returns a command that changes a server's [[adoption]] table, and adopts it for no further site.
+func (d *doctor) adoptAgain(server, arguments string) string {
+	command := "set"
+	i := slices.IndexFunc(d.cfg.Peers, func(p engine.Peer) bool { return slices.Contains(setkeys.Adopted(d.cfg, p.Site), server) })
+	if i >= 0 && !slices.Contains(setkeys.Adopted(d.cfg, nil), server) {
+		command += " --site " + display.ShellQuote(d.cfg.Peers[i].Name)
+	}
+	return d.command(fmt.Sprint(command, " ", display.ShellQuote("adopt+="+server), " ", arguments))
+}
