@@ -1,7 +1,11 @@
 // Package sheaf is the root of a tunnel that reduces the bandwidth of pub-sub traffic on slow
-// or metered links. One gateway merges similar packets into frames, and the other rebuilds them
-// byte for byte. This package contains no code. The command is in tools/sheaf, README.md introduces
-// it, and docs/architecture.md describes its design.
+// or metered links. One gateway merges similar messages and sends only what it cannot predict, and
+// the other rebuilds them. In packet mode, routed packets arrive byte for byte. In split mode, and for
+// an adopted or a cloud broker, a gateway ends the TCP connections, and only their data is preserved.
+// docs/guarantees.md compares the set-ups.
+//
+// This package contains no code. The command is in tools/sheaf, README.md introduces it, and
+// docs/architecture.md describes its design.
 //
 // # Packages for other programs
 //

@@ -19,7 +19,7 @@ import (
 const (
 	// A probe must know its port before it connects. These ports lie below the ephemeral ones of
 	// Linux (32768) and of the gateway's own stack (16000), so no client takes one meanwhile.
-	// The firewall rule in docs/split.md names them.
+	// A router's redirect rule must leave them out, so doctor and an error of package hosttcp name them.
 	firstPort, ports = 12000, 3000
 	// attempts is how many ports a probe tries if they are in use.
 	attempts = 8

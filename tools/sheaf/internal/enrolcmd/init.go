@@ -41,9 +41,15 @@ func newInit(host func() *hostsetup.Host) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Set up a hub that sites can join",
-		Long: `Create the key and configuration of a hub, the gateway on the broker's side. Sites
-can reach what --broker and --subnet name, and nothing else.
+		Long: `Create the key and configuration of a hub, the gateway on the broker's side.
 Add sites with "sheaf invite". An existing key is used, and no file is overwritten.
+
+If your devices already dial your own broker, leave out --broker and --subnet. After a
+site has joined, "sheaf set adopt+=HOST:PORT" moves its devices into the tunnel, without
+a change to them or to the broker. docs/existing-fleet.md has the steps.
+
+For a new broker or a cloud broker, name it with --broker, or its LAN with --subnet.
+Sites can reach what these flags name, and nothing else until you permit or adopt it.
 
 --broker takes a port of this host, an address in its LAN, or a name or URL such as
 mqtts://NAME, amqps://NAME or nats://NAME. The hub itself connects to a broker that has
@@ -57,7 +63,8 @@ asks unless --metered, --split or --yes is given.
 init offers to enable IP forwarding and the service, and prints the firewall rules,
 broker settings and LAN routes that remain. Without a terminal and without --yes, it
 only prints them.`,
-		Example: `  sudo sheaf init --metered --broker --endpoint gw.example.net
+		Example: `  sudo sheaf init --metered --endpoint gw.example.net
+  sudo sheaf init --metered --broker --endpoint gw.example.net
   sudo sheaf init --metered --broker mqtts://broker.example.com --endpoint gw.example.net
   sudo sheaf init --broker=1883,8883 --yes
   sudo sheaf init --subnet 10.2.0.0/24 --endpoint gw.example.net`,
