@@ -19,6 +19,8 @@ const (
 	minStall, maxStall = 5 * time.Second, 30 * time.Second
 	// slowestLink is in bytes per second. The repair of a lost segment waits in the link's queue, behind the other bytes.
 	slowestLink = 2000
+	// repairTimeouts allows for two retransmissions, of which the second waits twice as long, and for the answer.
+	repairTimeouts = 4
 )
 
 // An endingHost is a client's connection that shows its FIN or its reset before the bytes ahead of that have been read.
@@ -27,17 +29,22 @@ type endingHost interface{ HasPeerEnded() bool }
 // A countingLeg is a leg that knows how many of its bytes may still be on their way.
 type countingLeg interface{ Unacknowledged() int }
 
+// A timedLeg is a TCP connection that shows its retransmission timeout, without any backoff.
+type timedLeg interface{ RetransmissionTimeout() time.Duration }
+
 // An upload is the last reading of how many bytes a connection's leg holds, and when that number last changed.
 type upload struct {
 	held    int
 	movedAt time.Duration
-	// most is the highest reading. The time that so many bytes have queued still sets TCP's timeout for the last ones.
+	// most is the highest reading. TCP may not have measured yet how long so many bytes wait in the link's queue.
 	most int
 }
 
-func (u upload) hasStalled(now time.Duration) bool {
+// hasStalled reports whether TCP has had its chance to move the upload. A queue that has drained long ago, or that other
+// connections have built, can still determine its timeout. That is 0 if it is unknown.
+func (u upload) hasStalled(now, timeout time.Duration) bool {
 	queueTime := time.Duration(u.most) * time.Second / slowestLink
-	return now-u.movedAt >= min(max(queueTime, minStall), maxStall)
+	return now-u.movedAt >= min(max(queueTime, repairTimeouts*timeout, minStall), maxStall)
 }
 
 // awaitUploads returns once the connections that a request's client has ended have delivered their bytes, or those have
@@ -78,13 +85,17 @@ func (c *conn) isUploading() bool {
 	if isRelayed && held == 0 {
 		return false
 	}
+	var timeout time.Duration
+	if timed, ok := l.stream.(timedLeg); ok {
+		timeout = timed.RetransmissionTimeout()
+	}
 	s, now := c.server, c.server.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if held != c.upload.held || c.upload.movedAt == 0 {
 		c.upload = upload{held: held, movedAt: now, most: max(c.upload.most, held)}
 	}
-	return !c.upload.hasStalled(now)
+	return !c.upload.hasStalled(now, timeout)
 }
 
 // deliveringConns returns a client's connections whose path is not known to be down.

@@ -55,6 +55,21 @@ func TestStalledUploadHoldsUpOnlyOneAttempt(t *testing.T) {
 	}
 }
 
+// The few bytes that are left say nothing about the queue that has made TCP so patient.
+func TestUploadHasNotStalledBeforeTCPRepeatsIt(t *testing.T) {
+	for timeout, stall := range map[time.Duration]time.Duration{minStall / repairTimeouts: minStall, 3 * sec: 12 * sec, 8 * sec: maxStall} {
+		runWorld(t, func(w *world) {
+			c, leg := w.leaveUpload("T", 2*rtt)
+			leg.mu.Lock()
+			leg.timeout = timeout
+			leg.mu.Unlock()
+			c.Close()
+			synctest.Wait()
+			w.dial(1, login).want("T", stall+2*rtt)
+		})
+	}
+}
+
 func TestUploadInADeadTunnelHoldsUpNothing(t *testing.T) {
 	runWorld(t, func(w *world) {
 		c, _ := w.leaveUpload("T", 2*rtt)

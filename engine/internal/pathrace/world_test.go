@@ -37,6 +37,8 @@ type pipeEnd struct {
 	err      error
 	// lost counts the bytes of this end that a stalled tunnel holds.
 	lost int
+	// timeout is the retransmission timeout that this end shows.
+	timeout time.Duration
 	// computesUntil is when this end stops waiting for the site's CPU.
 	computesUntil time.Time
 }
@@ -115,6 +117,12 @@ func (p *pipeEnd) Unacknowledged() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lost
+}
+
+func (p *pipeEnd) RetransmissionTimeout() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.timeout
 }
 
 func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
