@@ -60,16 +60,8 @@ func (p *Peer) offerSplit() error {
 // RenewSplit starts a new epoch if this gateway's offer of split mode has changed. If split mode is now
 // off, the connections first end in good order, in the background.
 func (p *Peer) RenewSplit() {
-	lane := p.Lanes[tunnel.ClassMessages]
-	switch {
-	case !p.Split.UpdateOffer():
-	case p.Split.Enabled():
-		lane.Renew()
-	default:
-		go func() {
-			p.Split.Drain()
-			lane.Renew()
-		}()
+	if p.Split.UpdateOffer() {
+		p.Split.RenewOffer(p.Lanes[tunnel.ClassMessages].Renew)
 	}
 }
 

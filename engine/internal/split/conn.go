@@ -27,6 +27,9 @@ type conn struct {
 	queued             bool      // queued is set while the connection is in Peer.woken.
 	stepped            broadcast // stepped fires after each step.
 
+	// lateReset resets a host that was attached only after the abort. It is nil otherwise.
+	lateReset *timerwheel.Timer
+
 	cancelDial func()    // cancelDial is set while the server's end connects.
 	slot       *dialSlot // slot is the dial slot at the server's end, until the server has answered.
 	// awaitsOutcome is set while the client's end can still learn whether the server has accepted.
@@ -210,6 +213,9 @@ func (c *conn) close(now time.Duration) {
 	delete(c.peer.conns, c.stream)
 	if c.timer != nil {
 		c.timer.Stop()
+	}
+	if c.lateReset != nil {
+		c.lateReset.Stop()
 	}
 	c.peer.clients.unblocked.send()
 }

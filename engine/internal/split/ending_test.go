@@ -76,6 +76,40 @@ func TestDrainWaitsForTheHostsACK(t *testing.T) {
 	}
 }
 
+// Split mode is turned off and on again, and the second change must not cut the drain of the first short.
+func TestNewOfferWaitsForTheDrain(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(unknownProtocol)
+		backlog := strings.Repeat("x", 2*stream.InitialWindow)
+		l.slowDown(500 * ms)
+		go client.Send([]byte(backlog))
+		synctest.Wait()
+		renewed := make(chan struct{})
+		for _, on := range []bool{false, true} {
+			l.site.proxy.enabled.Store(on)
+			l.site.RenewOffer(func() { close(renewed) })
+		}
+		<-renewed
+		l.down()
+		server.want(backlog, io.EOF)
+	})
+}
+
+// The relay of such a connection flushes the host, which takes a quarter of an hour if that is dead.
+func TestHostThatIsAttachedAfterTheAbortIsReset(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client := l.open()
+		client.Reset()
+		socket := attachSocket(client.conn)
+		time.Sleep(conncore.ResetStallTimeout - sec)
+		isEarly := socket.reset.Load()
+		time.Sleep(2 * sec)
+		if isEarly || !socket.reset.Load() {
+			t.Errorf("the host was reset early: %v, and in the end: %v", isEarly, socket.reset.Load())
+		}
+	})
+}
+
 func TestDrainWaitsForASlowLink(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		client, server := l.connect(unknownProtocol)

@@ -22,8 +22,16 @@ const (
 func (c *conn) attach(host hosttcp.Conn) {
 	c.lock()
 	defer c.unlock()
+	if isClosed := c.peer.conns[c.stream] != c; isClosed || host == nil {
+		return
+	}
 	c.host = host
 	c.configureKeepalive()
+	if c.core.IsAborted() {
+		// The relay first delivers what a handshake has read ahead. The core follows no host any more, so without this
+		// limit a dead one would hold the stream until TCP gives up.
+		c.lateReset = c.peer.proxy.timers.AfterFunc(conncore.ResetStallTimeout, func() { go host.Reset() })
+	}
 }
 
 // configureKeepalive sets the TCP keepalive of the host's connection. A host that may sleep gets keepalives too,

@@ -65,6 +65,8 @@ type Peer struct {
 	woken      []*conn   // woken has the connections that need a step. It is empty while mu is free.
 	changed    broadcast // changed fires when a drain or awaitClientTLS may be able to continue.
 	counts     status.SplitCounters
+	// afterDrains is called when the last drain ends. It may be nil.
+	afterDrains func()
 
 	clients    admission
 	lost       lostConns

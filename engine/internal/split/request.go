@@ -85,11 +85,9 @@ func (r *Request) Reserve() (ready func(), ok bool) {
 		c := r.conn
 		c.endQuestions()
 		c.peer.mu.Lock()
-		host, isAborted := r.host, c.core.IsAborted()
+		host := r.host
 		c.peer.mu.Unlock()
-		if !isAborted {
-			c.attach(host)
-		}
+		c.attach(host)
 	}, true
 }
 
