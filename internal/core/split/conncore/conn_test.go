@@ -153,6 +153,18 @@ func TestScripts(t *testing.T) {
 			1.1s broker gets PUBLISH DISCONNECT
 			1.1s broker gets EOF
 			1.2s client gets EOF`},
+		"the close of a peer that stops does not confirm a goodbye that it has crossed": {script: session + `
+			1s broker flushes
+			1.2s broker loses its gateway
+			1.2s broker gets EOF
+			1.25s client sends DISCONNECT
+			1.3s client gets RESET
+			1.3s end`},
+		"a broker's own close that crosses a goodbye stays a close": {script: session + `
+			1.2s broker closes
+			1.25s client sends DISCONNECT
+			1.3s client gets EOF
+			1.3s end`},
 		"the broker's close does not confirm bytes that a stop has dropped": {script: session + `
 			1s broker sends PUBLISH
 			1s client stalls

@@ -73,11 +73,11 @@ func (l *Link) isAlive(now time.Duration) bool {
 	return l.Agreed && now < l.Session.LastHeard()+l.Heartbeat*3/2
 }
 
-// mayBeClosingAll reports whether a FIN that arrives now may be that of an older peer which stops. Such a peer
+// mayBeClosingAll reports whether a FIN that arrives now may be that of a peer which stops. Such a peer
 // flushes a round trip before its FINs, and again after the last one. At other times, flushes are rare.
 func (l *Link) mayBeClosingAll(now time.Duration) bool {
 	flushedAt := l.Session.Arrivals().FlushedAt
-	return l.PeerClosesTLS && flushedAt != 0 && now <= flushedAt+l.ReplyTime()
+	return flushedAt != 0 && now <= flushedAt+l.ReplyTime()
 }
 
 // HeartbeatInterval returns how long the peer may be silent before it is asked, or 0 for no limit.

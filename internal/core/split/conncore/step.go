@@ -97,11 +97,18 @@ func (c *Conn) stepStream(now time.Duration) {
 func (c *Conn) followPeerEnd(now time.Duration) {
 	switch {
 	case c.out.peer != peerOpen || !c.stream.PeerClosed():
-	case c.link.mayBeClosingAll(now) && c.mayBeTLS():
+	case c.link.mayBeClosingAll(now) && c.wouldMisreadStop():
 		c.out.peer = peerStopping
 	default:
 		c.out.peer, c.out.peerEndedAt = peerEnded, now
 	}
+}
+
+// wouldMisreadStop reports whether the FIN of a peer that stops would tell the host something false. TLS would take it
+// for an attack, and a client whose goodbye has not crossed yet would take it for proof of delivery.
+func (c *Conn) wouldMisreadStop() bool {
+	crossesGoodbye := c.side == keepalive.Client && c.mqtt.Left() && c.stream.Unacknowledged() > 0
+	return crossesGoodbye || c.link.PeerClosesTLS && c.mayBeTLS()
 }
 
 // A server is what the client's end has noted about the other host.
