@@ -22,16 +22,17 @@ const minStackMTU = 1280
 
 // openAdoption creates the relay for adopted servers, which opens nothing until a site has one. The network may be nil.
 func (g *Gateway) openAdoption(network tunnel.Network) {
-	var file string
+	var file, proofs string
 	if bills := config.BillsPath(g.cfg); bills != "" { // Like the bills, the addresses outlast a change of key.
-		file = strings.TrimSuffix(bills, ".bills") + ".adopted"
+		stem := strings.TrimSuffix(bills, ".bills")
+		file, proofs = stem+".adopted", stem+".proofs"
 	}
 	var keyLog io.Writer
 	if g.cfg.Listen != "" && netstack.HasStack {
 		keyLog = g.tlsKeys.Writer()
 	}
 	g.adoption = adoptrelay.New(adoptrelay.Config{
-		Start: g.cfg, File: file, Network: serverNetwork(network), KeyLog: keyLog,
+		Start: g.cfg, File: file, Proofs: proofs, Network: serverNetwork(network), KeyLog: keyLog,
 		Stack: g.relayStackConfig(),
 		SiteOf: func(client netip.Addr) *adoptrelay.Site {
 			if p := g.router.SoleSource(client); p != nil {

@@ -93,8 +93,6 @@ func (t *Terminator) setUpInterception(ctx context.Context, r Request, i *Interc
 		socket.Reset()
 		return tlsproxy.Ends{}, err
 	}
-	handshakes, cancel := context.WithTimeoutCause(ctx, t.cfg.Limits.Handshake, system.ETIMEDOUT)
-	defer cancel()
 	from, to := r.Addrs()
-	return tlsproxy.Intercept(handshakes, i, stream, socket, from, to)
+	return tlsproxy.Intercept(ctx, i, tlsproxy.Accepted{Client: stream, Server: socket, From: from, To: to, Timeout: t.cfg.Limits.Handshake})
 }

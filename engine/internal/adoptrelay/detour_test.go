@@ -110,7 +110,7 @@ func TestOtherFilesResetWhatTheEarlierOnesHadLeftEncrypted(t *testing.T) {
 // A reload does not show that the broker has changed, but the operator's request does.
 func testReconnectResetsWhatTheBrokerHadKeptEncrypted(t *testing.T) {
 	r, own := newSiteRig(t)
-	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequestClientCert})
+	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAnyClientCert})
 	r.wantResetBy(func() {
 		r.standIns()[0].Retry()
 		r.standIns()[0].EndDetours()

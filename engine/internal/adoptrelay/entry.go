@@ -147,6 +147,9 @@ func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
 	default:
 		e.standIn.SetFiles(files)
 	}
+	if e.hasStandIn() {
+		e.standIn.SetClientCA(setkeys.ClientCAFiles(table))
+	}
 }
 
 // resolveSoleName returns the only name of an entry's certificate with its known addresses, or nil if the hub has no

@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/hostnames"
+	"sheaf/engine/internal/proofs"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/status"
@@ -35,10 +36,10 @@ type Network struct {
 type Config struct {
 	// Start is the configuration at start-up, whose [[tls]], [[upstream]] and [terminate] tables are in effect.
 	Start *config.Config
-	// File stores the addresses of names. It may be empty.
-	File    string
-	Network Network
-	Stack   netstack.StackConfig
+	// File stores the addresses of names, and the directory Proofs the proofs of client certificates. Both may be empty.
+	File, Proofs string
+	Network      Network
+	Stack        netstack.StackConfig
 	// KeyLog receives the session keys of the connections that the hub decrypts.
 	KeyLog io.Writer
 
@@ -58,6 +59,8 @@ type Hub struct {
 	cfg   Config
 	names *hostnames.Table
 	relay relay
+	// proofs is nil in the slim build.
+	proofs *proofs.Store
 	// added is signalled when an entry comes or goes.
 	added chan struct{}
 
@@ -77,6 +80,9 @@ type Hub struct {
 func New(cfg Config) *Hub {
 	h := &Hub{cfg: cfg, current: cfg.Start, entries: map[string]*entry{}, added: make(chan struct{}, 1)}
 	h.relay.started = make(chan struct{})
+	if netstack.HasStack {
+		h.proofs = proofs.NewStore(cfg.Proofs, cfg.Log)
+	}
 	var err error
 	if h.names, err = hostnames.Open(cfg.File, cfg.Network.Lookup); err != nil {
 		cfg.Log.Warn("starting without the stored addresses of the adopted servers", "err", err)
@@ -98,6 +104,14 @@ func (h *Hub) Configure(cfg *config.Config) {
 			e.standIn.Poll()
 			e.standIn.Retry()
 		}
+	}
+}
+
+// Identify tells the hub the fingerprints of a site's tunnel keys, or none if the site has been removed. It must precede
+// [Hub.Assign]. What the site has proved under other keys ends.
+func (h *Hub) Identify(s *Site, keys []string) {
+	if netstack.HasStack {
+		s.proofs.Store(h.proofs.Follow(s.proofs.Load(), keys))
 	}
 }
 
@@ -240,6 +254,9 @@ func (h *Hub) updateAll() (changed bool) {
 
 // Run follows the names and the certificates until ctx ends. It sets no timer while there are none to follow.
 func (h *Hub) Run(ctx context.Context) {
+	if netstack.HasStack {
+		h.proofs.Sweep()
+	}
 	var lookups <-chan time.Time
 	for isDue := func(string) bool { return true }; ctx.Err() == nil; {
 		h.refresh(ctx, isDue)
@@ -269,6 +286,7 @@ func (h *Hub) await(ctx context.Context, lookups <-chan time.Time) (due bool) {
 				s.Poll()
 				s.EndDetours()
 			}
+			h.proofs.Save()
 		case <-lookups:
 			return true
 		case <-h.added:

@@ -66,6 +66,7 @@ func newHub(t *testing.T, cfg *config.Config) *rig {
 			r.sent, r.changes = r.Assign(&r.site, r.listed, 0), r.changes+1
 		},
 	})
+	r.Identify(&r.site, []string{"the site's key"})
 	return r
 }
 

@@ -36,12 +36,27 @@ func (e hubEnd) Refuse(error)                     { e.Reset() }
 func (hubEnd) Context() context.Context           { return context.Background() }
 func (hubEnd) Watch(c net.Conn) net.Conn          { return c }
 
+// A forgingEnd is a stream as the site gets it.
+type forgingEnd struct {
+	*keylesstest.End
+	forge func(report []byte) []byte
+}
+
+func (e forgingEnd) ReportHandshake(report []byte) {
+	if e.forge != nil {
+		report = e.forge(report)
+	}
+	e.End.ReportHandshake(report)
+}
+
 // A siteRig is a tlsRig whose site ends TLS. The broker's certificate has only its address.
 type siteRig struct {
 	*tlsRig
 	server *keyless.Server
 	// isOld makes the site speak wire version 11, and isFull leaves it no memory for TLS.
 	isOld, isFull bool
+	// forge replaces the site's report of a handshake, and may be nil.
+	forge func(report []byte) []byte
 }
 
 func newSiteRig(t *testing.T) (*siteRig, tls.Certificate) {
@@ -68,7 +83,7 @@ func (r *siteRig) renew(leaf certtest.Leaf) tls.Certificate {
 }
 
 func (r *siteRig) client() *tls.Config {
-	return &tls.Config{ServerName: broker.Addr().String(), RootCAs: r.ca.Pool()}
+	return &tls.Config{ServerName: broker.Addr().String(), RootCAs: r.ca.Pool(), Certificates: r.identity}
 }
 
 // open returns the site's end of a new stream, and a channel that is closed when the hub has finished with it.
@@ -92,7 +107,7 @@ func (r *siteRig) dialSite() (near net.Conn, site *keylesstest.End, hub hubEnd, 
 	site, hub, done = r.open()
 	near, far := loopbackPair(r.t)
 	sockets := netstack.NewSocketRelay(1 << 30)
-	go sockets.Splice(netstack.NewSocket(far), r.server.NewConn(site, netip.AddrPortFrom(device, 40000)))
+	go sockets.Splice(netstack.NewSocket(far), r.server.NewConn(forgingEnd{site, r.forge}, netip.AddrPortFrom(device, 40000)))
 	return near, site, hub, done
 }
 
@@ -293,8 +308,8 @@ func TestHelloThatTheSiteCannotServePassesUntouched(t *testing.T) {
 	other.ServerName = "www.example.net"
 	r.want("with another name", other, "encrypted", 1, 1)
 	r.wantReason("another server name")
-	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequestClientCert})
-	r.want("once the broker asks for certificates", r.client(), "encrypted", 1, 2)
+	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAnyClientCert})
+	r.want("once the broker requires certificates", r.client(), "encrypted", 1, 2)
 	r.wantReason("client certificates")
 }
 

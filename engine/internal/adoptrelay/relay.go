@@ -64,6 +64,9 @@ func (h *Hub) Close() error {
 	if stack == nil {
 		return nil
 	}
+	if netstack.HasStack {
+		defer h.proofs.Save()
+	}
 	return stack.Close()
 }
 
@@ -171,9 +174,9 @@ func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *
 			}
 		},
 	}
-	if t.standIn != nil {
+	if proved := g.site.proofs.Load(); t.standIn != nil && proved != nil {
 		t.standIn.Prepare(i, &tlsterm.Device{
-			Address: client.Addr(), Site: &g.tls, Asker: asker,
+			Address: client.Addr(), Site: &g.tls, Proofs: proved, Asker: asker,
 			CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(g.target.Load(), leaf) },
 		})
 	}

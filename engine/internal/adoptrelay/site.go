@@ -12,6 +12,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/layer4"
+	"sheaf/engine/internal/proofs"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/ways"
 	"sheaf/engine/status"
@@ -31,6 +32,8 @@ type Site struct {
 	grants atomic.Pointer[[]*grant]
 	// entries is guarded by the hub's lock.
 	entries []*entry
+	// proofs is nil after the site's removal, and in the slim build.
+	proofs atomic.Pointer[proofs.Site]
 }
 
 // A grant lets one site connect to one address.

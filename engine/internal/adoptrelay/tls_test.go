@@ -23,10 +23,13 @@ type tlsRig struct {
 	*rig
 	ca  *certtest.CA
 	dir string
+	// identity is what the device presents if it is asked.
+	identity []tls.Certificate
 }
 
 func newTLSRig(t *testing.T) (*tlsRig, tls.Certificate) {
 	r := &tlsRig{ca: certtest.NewCA(t, "CA"), dir: t.TempDir()}
+	r.identity = []tls.Certificate{r.ca.Issue(t, certtest.Leaf{})}
 	first := r.ca.Issue(t, certtest.Leaf{Hosts: []string{brokerName}})
 	table := config.Adoption{Server: broker.String()}
 	table.Certificate, table.PrivateKey = certtest.Write(t, r.dir, "broker", first)
@@ -73,7 +76,7 @@ func (r *tlsRig) try(cfg *tls.Config) (outcome string, state tls.ConnectionState
 func (r *tlsRig) want(when string, outcomes ...string) {
 	r.t.Helper()
 	for i, want := range outcomes {
-		if got, _ := r.try(&tls.Config{ServerName: brokerName, RootCAs: r.ca.Pool()}); got != want {
+		if got, _ := r.try(&tls.Config{ServerName: brokerName, RootCAs: r.ca.Pool(), Certificates: r.identity}); got != want {
 			r.t.Errorf("%s, connection %d is %s, not %s", when, i+1, got, want)
 		}
 	}
@@ -132,9 +135,9 @@ func TestBrokerKeepsItsRules(t *testing.T) {
 	if got, _ := r.try(&tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}); got != "failed twice" {
 		t.Errorf("a version that the broker refuses is %s", got)
 	}
-	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequestClientCert})
-	r.want("once the broker asks for certificates", "encrypted twice", "encrypted")
-	r.wantFault("asks for client certificates")
+	r.listen(&tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAnyClientCert})
+	r.want("once the broker requires certificates", "encrypted twice", "encrypted")
+	r.wantFault("requires client certificates")
 
 	r.listen(&tls.Config{Certificates: []tls.Certificate{own}})
 	r.Configure(new(*r.current))

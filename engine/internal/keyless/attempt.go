@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"sheaf/engine/credentials"
+	"sheaf/internal/base/clientcert"
 	"sheaf/internal/base/tlshello"
 	"sheaf/internal/core/split/stream"
 )
@@ -61,9 +62,9 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		return nil, err
 	}
 	cfg := a.config()
-	expected.manner.Apply(cfg, hello)
+	expected.manner.Apply(cfg, hello, expected.authorities)
 	cfg.Certificates, cfg.DynamicRecordSizingDisabled = []tls.Certificate{certificate}, true
-	cfg.WrapSession, cfg.UnwrapSession = a.chain.tickets.EncryptTicket, a.chain.tickets.DecryptTicket
+	expected.manner.UseTickets(cfg, a.chain.tickets, func(clientcert.ID) bool { return true }) // The hub checks the report.
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		a.isResumed = state.DidResume
 		return nil

@@ -33,9 +33,14 @@ const (
 	// maxBacklog bounds the records for a device that does not read them, in bytes. Only its own key updates can
 	// cause that many.
 	maxBacklog = 128 << 10
+	// maxHandshake bounds what a device sends in its handshake, in bytes. crypto/tls would keep a chain of 256 kB.
+	maxHandshake = 2 * tlshello.MaxFlight
 )
 
-var errBacklog = errors.New("the device does not read the answers to its key updates")
+var (
+	errBacklog       = errors.New("the device does not read the answers to its key updates")
+	errLongHandshake = errors.New("the device's handshake is too long")
+)
 
 // A Stream leads to the broker through the hub.
 type Stream interface {
@@ -43,9 +48,10 @@ type Stream interface {
 	// Ask takes ownership of a question, and returns the answer. It fails if the stream ends first.
 	Ask(question []byte) (answer []byte, err error)
 	// CanImitate reports whether the hub understands a [Manner]. Only then is ReportHandshake called, which tells the
-	// hub that the device's handshake has ended, unless bytes have done so.
+	// hub that the device's handshake has ended, unless bytes have done so. It takes ownership of an encoded [Report],
+	// which is nil unless the device was asked for a certificate.
 	CanImitate() bool
-	ReportHandshake()
+	ReportHandshake(report []byte)
 	// Err returns the error of TryRead once the stream has been reset, and nil before that. It consumes no bytes.
 	Err() error
 	// Interrupt makes the current or the next call of WaitRead return.
@@ -99,6 +105,7 @@ type Conn struct {
 	resume  func() (struct{}, bool)
 	stop    func() // stop is nil unless the coroutine has been started.
 	release func() // release is nil unless memory is reserved.
+	report  func() // report sends the [Report] once. It is nil unless one must precede the stream's first byte.
 	err     error  // err is the result of the handshake, and then io.EOF after the device's close_notify.
 
 	// The goroutine that calls TryRead owns these.
@@ -246,7 +253,7 @@ func (c *Conn) handshake(yield func(struct{}) bool) {
 		err := c.session.Handshake()
 		c.endTurn()
 		if a.verdict == Approved {
-			c.finish(err)
+			c.finish(a, err)
 			return
 		}
 		if a.verdict != Corrected {
@@ -263,6 +270,8 @@ func (c *Conn) awaitDevice(a *attempt, yield func(struct{}) bool) error {
 	switch state := c.current(); {
 	case state == greeting && len(c.flight) >= tlshello.MaxFlight:
 		return errUnservable
+	case state == handshaking && c.transport.read > maxHandshake:
+		return errLongHandshake
 	case state == negotiating:
 		if err := a.approve(); err != nil {
 			return err
@@ -283,7 +292,7 @@ func (c *Conn) expire() {
 }
 
 // finish records the result of a handshake that the hub has approved.
-func (c *Conn) finish(err error) {
+func (c *Conn) finish(a *attempt, err error) {
 	if c.timeout != nil {
 		c.timeout.Stop()
 	}
@@ -301,11 +310,31 @@ func (c *Conn) finish(err error) {
 		c.server.resumed.Add(1)
 	}
 	c.Handshaken(c.transport.read, c.transport.totalWritten(), &state)
-	if c.CanImitate() {
-		time.AfterFunc(reportDelay, c.ReportHandshake)
-	}
+	c.planReport(a.question.Manner, &state)
 	c.watcher.Decrypt()
 	c.enter(decrypting)
+}
+
+// planReport tells the hub of the handshake's end, unless the device's first bytes soon do. A [Report] is always sent,
+// and waits only so that it can share a frame with those bytes.
+func (c *Conn) planReport(manner *Manner, state *tls.ConnectionState) {
+	switch {
+	case manner == nil:
+	case manner.AsksForCertificate:
+		report := AppendReport(nil, ReportOf(state.PeerCertificates))
+		c.report = sync.OnceFunc(func() { c.ReportHandshake(report) })
+		time.AfterFunc(reportDelay, c.report)
+	default:
+		time.AfterFunc(reportDelay, func() { c.ReportHandshake(nil) })
+	}
+}
+
+// sendReport sends the [Report] if one is due.
+func (c *Conn) sendReport() {
+	if c.report != nil {
+		c.report()
+		c.report = nil
+	}
 }
 
 // explain names the cause of a failed handshake. The result is never io.EOF itself.
@@ -334,6 +363,7 @@ func (c *Conn) decrypt() error {
 			return errBacklog
 		case n > 0:
 			c.watcher.ClientSent(dialogue.Content, buffer[:n])
+			c.sendReport()
 			if err := c.Stream.Send(buffer[:n]); err != nil {
 				return err
 			}
@@ -342,6 +372,7 @@ func (c *Conn) decrypt() error {
 		case err == io.EOF:
 			c.err = io.EOF
 			c.watcher.ClientEnded()
+			c.sendReport()
 			return c.Stream.CloseWrite()
 		default:
 			return err

@@ -12,6 +12,7 @@
 //  4. Only after an approval does the device get a byte. In every other case its ClientHello goes into the stream
 //     untouched, or takes another path.
 //  5. The hub completes its own handshake once the device has, so the broker's timers run as they would directly.
+//     If the broker asks for a client certificate, so does the site, and its [Report] says which one it has got.
 //
 // SPEC.md section 16.8 defines the messages, and SECURITY.md says what a site can do with signatures.
 //

@@ -13,6 +13,9 @@ type Manner struct {
 	// StopsAtTLS12 is set if the broker answers an offer of TLS 1.3 with TLS 1.2.
 	StopsAtTLS12 bool
 	SendsTickets bool
+	// AsksForCertificate is set if the broker asks for a client certificate, and Authorities identifies the CAs that it names.
+	AsksForCertificate bool
+	Authorities        NameID
 }
 
 // narrow returns a ClientHello without the versions that the broker would not choose.
@@ -30,8 +33,12 @@ func (m Manner) CanAnswer(hello *tls.ClientHelloInfo, certificate *tls.Certifica
 	return len(narrowed.SupportedVersions) > 0 && tlshello.CanAnswer(narrowed, certificate)
 }
 
-// Apply makes a server's settings answer a ClientHello in this manner, and with a cheap curve.
-func (m Manner) Apply(cfg *tls.Config, hello *tls.ClientHelloInfo) {
+// Apply makes a server's settings answer a ClientHello in this manner, and with a cheap curve. A device's certificate
+// is optional, and only its key is checked, because the broker decides on both.
+func (m Manner) Apply(cfg *tls.Config, hello *tls.ClientHelloInfo, names Authorities) {
+	if m.AsksForCertificate {
+		cfg.ClientAuth, cfg.ClientCAs = tls.RequestClientCert, names.pool()
+	}
 	if m.StopsAtTLS12 {
 		cfg.MaxVersion = tls.VersionTLS12
 	}

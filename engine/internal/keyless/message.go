@@ -53,8 +53,8 @@ const (
 	flagStopsAtTLS12
 	flagTickets
 	flagStaple
-	mannerFlags  = flagStopsAtTLS12 | flagTickets
-	unknownFlags = ^uint8(flagTLS13 | flagPSS | flagVerify | flagManner | mannerFlags | flagStaple)
+	flagAsks
+	mannerFlags = flagStopsAtTLS12 | flagTickets | flagAsks
 )
 
 func (m Manner) flags() (flags uint8) {
@@ -64,11 +64,14 @@ func (m Manner) flags() (flags uint8) {
 	if m.SendsTickets {
 		flags |= flagTickets
 	}
+	if m.AsksForCertificate {
+		flags |= flagAsks
+	}
 	return flags
 }
 
 func mannerOf(flags uint8) *Manner {
-	return &Manner{StopsAtTLS12: flags&flagStopsAtTLS12 != 0, SendsTickets: flags&flagTickets != 0}
+	return &Manner{StopsAtTLS12: flags&flagStopsAtTLS12 != 0, SendsTickets: flags&flagTickets != 0, AsksForCertificate: flags&flagAsks != 0}
 }
 
 // AppendQuestion appends a question. It fails if a field is too long for its length.
@@ -101,6 +104,9 @@ func AppendQuestion(dst []byte, q *Question) ([]byte, error) {
 	})
 	b.AddUint8(uint8(slices.Index(q.Protocols, q.Protocol) + 1))
 	b.AddUint8(uint8(q.ToSign.Hash))
+	if flags&flagAsks != 0 {
+		b.AddBytes(q.Manner.Authorities[:])
+	}
 	b.AddBytes(message)
 	return b.Bytes()
 }
@@ -116,7 +122,7 @@ func ParseQuestion(b []byte) (*Question, error) {
 	isComplete := s.ReadUint8(&flags) && s.CopyBytes(q.Chain[:]) && s.ReadUint8LengthPrefixed(&serverName) &&
 		s.ReadUint8LengthPrefixed(&protocols) && s.ReadUint8(&chosen) && s.ReadUint8(&hash)
 	lacksManner := flags&flagManner == 0 && flags&(mannerFlags|flagStaple) != 0
-	if !isComplete || flags&unknownFlags != 0 || lacksManner {
+	if !isComplete || lacksManner {
 		return nil, ErrMalformed
 	}
 	for !protocols.Empty() {
@@ -135,6 +141,9 @@ func ParseQuestion(b []byte) (*Question, error) {
 	q.ServerName, q.HasTLS13 = string(serverName), flags&flagTLS13 != 0
 	if flags&flagManner != 0 {
 		q.Manner, q.WantsStaple = mannerOf(flags), flags&flagStaple != 0
+	}
+	if flags&flagAsks != 0 && !s.CopyBytes(q.Manner.Authorities[:]) {
+		return nil, ErrMalformed
 	}
 	q.ToSign = ToSign{Hash: HashAlgorithm(hash), IsPSS: flags&flagPSS != 0}
 	if flags&flagVerify != 0 {
@@ -170,8 +179,9 @@ type Answer struct {
 	// Protocol and Chain go with Corrected. Chain is empty if the site has the right one.
 	Protocol string
 	Chain    [][]byte
-	// Manner goes with Corrected if the question has had one.
-	Manner *Manner
+	// Manner goes with Corrected if the question has had one. Authorities has the names that the manner identifies.
+	Manner      *Manner
+	Authorities Authorities
 }
 
 // AppendAnswer appends an answer. It fails if a field is too long for its length.
@@ -183,6 +193,9 @@ func AppendAnswer(dst []byte, a *Answer) ([]byte, error) {
 	if a.Verdict == Corrected && a.Manner != nil {
 		b.AddUint8(uint8(correctedManner))
 		b.AddUint8(a.Manner.flags())
+		if a.Manner.AsksForCertificate {
+			b.AddUint16LengthPrefixed(func(b *cryptobyte.Builder) { addList(b, a.Authorities) })
+		}
 	} else {
 		b.AddUint8(uint8(a.Verdict))
 	}
@@ -191,9 +204,7 @@ func AppendAnswer(dst []byte, a *Answer) ([]byte, error) {
 		b.AddBytes(a.Signature)
 	case Corrected:
 		addString(b, a.Protocol)
-		for _, der := range a.Chain {
-			b.AddUint16LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(der) })
-		}
+		addList(b, a.Chain)
 	}
 	return b.Bytes()
 }
@@ -221,21 +232,47 @@ func ParseAnswer(b []byte) (*Answer, error) {
 	return nil, ErrMalformed
 }
 
-func parseCorrection(s cryptobyte.String, manner *Manner) (*Answer, error) {
+func addString(b *cryptobyte.Builder, s string) {
+	b.AddUint8LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes([]byte(s)) })
+}
+
+func parseCorrection(s cryptobyte.String, manner *Manner) (_ *Answer, err error) {
+	a := &Answer{Verdict: Corrected, Manner: manner}
 	var field cryptobyte.String
+	if manner != nil && manner.AsksForCertificate {
+		if !s.ReadUint16LengthPrefixed(&field) || len(field) > maxAuthorities {
+			return nil, ErrMalformed
+		}
+		if a.Authorities, err = parseList(field); err != nil {
+			return nil, err
+		}
+		manner.Authorities = a.Authorities.ID()
+	}
 	if !s.ReadUint8LengthPrefixed(&field) {
 		return nil, ErrMalformed
 	}
-	a := &Answer{Verdict: Corrected, Protocol: string(field), Manner: manner}
-	for !s.Empty() {
-		if !s.ReadUint16LengthPrefixed(&field) {
-			return nil, ErrMalformed
-		}
-		a.Chain = append(a.Chain, field)
+	a.Protocol = string(field)
+	if a.Chain, err = parseList(s); err != nil {
+		return nil, err
 	}
 	return a, nil
 }
 
-func addString(b *cryptobyte.Builder, s string) {
-	b.AddUint8LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes([]byte(s)) })
+// addList adds DER values, each after its length.
+func addList(b *cryptobyte.Builder, list [][]byte) {
+	for _, der := range list {
+		b.AddUint16LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(der) })
+	}
+}
+
+// parseList parses all of s. The result borrows it.
+func parseList(s cryptobyte.String) (list [][]byte, _ error) {
+	for !s.Empty() {
+		var der cryptobyte.String
+		if !s.ReadUint16LengthPrefixed(&der) {
+			return nil, ErrMalformed
+		}
+		list = append(list, der)
+	}
+	return list, nil
 }

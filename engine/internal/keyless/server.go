@@ -47,8 +47,9 @@ type Server struct {
 
 // A choice is what the broker answers an offer with, apart from its chain.
 type choice struct {
-	protocol string
-	manner   Manner
+	protocol    string
+	manner      Manner
+	authorities Authorities
 }
 
 // A chain is the broker's certificates. It is immutable.
@@ -93,12 +94,12 @@ func (s *Server) correct(o *Offer, a *Answer) error {
 		}
 		s.chain = &chain{id: id, der: a.Chain, leaf: leaf, tickets: new(tls.Config)}
 	}
-	next := choice{protocol: a.Protocol}
+	next := choice{protocol: a.Protocol, authorities: a.Authorities}
 	if a.Manner != nil {
 		next.manner = *a.Manner
 	}
 	delete(s.choices, keyOf(o))
-	if next == (choice{}) {
+	if next.protocol == "" && next.manner == (Manner{}) {
 		return nil
 	}
 	if len(s.choices) == maxOffers {

@@ -20,6 +20,7 @@ func (s *Set) siteTable(cfg *config.Config, table *config.Peer, p *Peer, delay t
 		return table.Site
 	}
 	decrypted := p.Adopted.DecryptsAny()
+	s.Adoption.Identify(&p.Adopted, table.Fingerprint)
 	adopted := s.Adoption.Assign(&p.Adopted, setkeys.Adopted(cfg, table.Site), delay)
 	if !decrypted && p.Adopted.DecryptsAny() {
 		p.OfferDecryption()

@@ -99,6 +99,7 @@ func (s *Set) remove(name string) {
 	s.Bills.Remove(name)
 	if s.Adoption != nil {
 		s.Adoption.Assign(&p.Adopted, nil, 0)
+		s.Adoption.Identify(&p.Adopted, nil)
 	}
 	s.log.Info("peer removed", "peer", name)
 }

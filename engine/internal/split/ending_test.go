@@ -168,7 +168,7 @@ func TestHandshakeIsReportedOnlyBeforeTheFirstByte(t *testing.T) {
 			client := l.open()
 			client.send(text)
 			time.Sleep(sec)
-			Leg{client.conn}.ReportHandshake()
+			Leg{client.conn}.ReportHandshake(nil)
 			time.Sleep(sec)
 			client.lock()
 			_, isReported := client.stream.Take() // This hub declines whatever it is asked.

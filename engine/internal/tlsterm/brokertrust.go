@@ -7,6 +7,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"slices"
+
+	"sheaf/internal/base/clientcert"
 )
 
 // An unknownKeyError is errOtherCertificate with that certificate.
@@ -34,6 +36,9 @@ func (s *StandIn) keyFor(state *tls.ConnectionState) (crypto.PrivateKey, error) 
 
 // isCured reports whether the hub has got the key whose lack was an obstacle.
 func (s *StandIn) isCured(why error) bool {
+	if errors.Is(why, errAsksForCertificate) {
+		return s.ca.current() != nil
+	}
 	unknown, ok := errors.AsType[unknownKeyError](why)
 	return ok && s.findKey(unknown.leaf) != nil
 }
@@ -56,10 +61,7 @@ func (s *StandIn) imitate(state *tls.ConnectionState) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	certificate := tls.Certificate{Leaf: state.PeerCertificates[0], PrivateKey: key}
-	for _, c := range state.PeerCertificates {
-		certificate.Certificate = append(certificate.Certificate, c.Raw)
-	}
+	certificate := tls.Certificate{Certificate: clientcert.DER(state.PeerCertificates), Leaf: state.PeerCertificates[0], PrivateKey: key}
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	if !slices.EqualFunc(s.config.Certificates[0].Certificate, certificate.Certificate, bytes.Equal) {

@@ -43,6 +43,9 @@ func (d *detour) isDue(renewal time.Time) bool {
 		d.testedAt = time.Now()
 		return false
 	}
+	if d.prospect == awaitsProof { // Nothing has failed, so there is no reason for a pause.
+		return d.site.roll.hasLasted(d.attempt)
+	}
 	return d.site.roll.isDue(d.attempt, renewal)
 }
 
@@ -80,7 +83,9 @@ func (s *detours) resetSome(renewal time.Time) (total int) {
 			continue
 		}
 		delete(s.all, d)
-		d.site.roll.noteReturn(d.attempt.Client)
+		if d.prospect != awaitsProof {
+			d.site.roll.noteReturn(d.attempt.Client)
+		}
 		d.reset()
 		bySite[d.site]++
 		total++

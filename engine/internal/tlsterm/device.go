@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"sheaf/engine/internal/keyless"
+	"sheaf/engine/internal/proofs"
 )
 
 // The hub signs signatureBurst handshakes at once for each site and server, and then signatureRate a second. There is
@@ -23,6 +24,8 @@ const refusalDelay = 15 * time.Second
 type Device struct {
 	Address netip.Addr
 	Site    *Site
+	// Proofs has the client certificates that have been proved through the site.
+	Proofs *proofs.Site
 	// Asker is nil if the connection uses packet mode.
 	Asker Asker
 	// CheckSigning returns why the device's site must get no signature for a certificate, or nil.

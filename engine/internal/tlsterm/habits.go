@@ -25,8 +25,9 @@ type habits struct {
 	// sendsTickets has the versions of TLS for which that is known.
 	sendsTickets map[uint16]bool
 	obstacles    map[string]obstacle
-	// imitatedAt says for which offers the hub could imitate the broker's last answer, and when.
-	imitatedAt map[string]time.Time
+	// answers has the offers for which the hub could imitate the broker's last answer, each with the request in that answer.
+	// A hub without a client CA can imitate a request only if the broker does not insist on it.
+	answers map[string]request
 	// last is the latest of the obstacles, unless they have been forgotten on purpose.
 	last obstacle
 }
@@ -92,24 +93,39 @@ func (h *habits) noteObstacle(o *keyless.Offer, why error) {
 	}
 	h.last = obstacle{why: why, at: time.Now()}
 	h.obstacles[offerKey(o)] = h.last
-	delete(h.imitatedAt, offerKey(o))
+	delete(h.answers, offerKey(o))
 }
 
 // noteSuccess records that the hub can imitate the broker's answer to an offer.
-func (h *habits) noteSuccess(o *keyless.Offer) {
+func (h *habits) noteSuccess(o *keyless.Offer, r request) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.imitatedAt == nil || len(h.imitatedAt) == maxObstacles {
-		h.imitatedAt = map[string]time.Time{}
+	if h.answers == nil || len(h.answers) == maxObstacles {
+		h.answers = map[string]request{}
 	}
-	h.imitatedAt[offerKey(o)] = time.Now()
+	h.answers[offerKey(o)] = r
+}
+
+// lastRequest returns the request in the broker's last answer to an offer, and reports whether the hub could imitate
+// that answer.
+func (h *habits) lastRequest(o *keyless.Offer) (_ request, canImitate bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	last, canImitate := h.answers[offerKey(o)]
+	return last, canImitate
 }
 
 // canImitate reports whether the broker's last answer to an offer has shown that an obstacle is gone.
 func (h *habits) canImitate(o *keyless.Offer) bool {
+	_, canImitate := h.lastRequest(o)
+	return canImitate
+}
+
+// forgetAnswers makes the hub find out again which answers it can imitate.
+func (h *habits) forgetAnswers() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return !h.imitatedAt[offerKey(o)].IsZero()
+	h.answers = nil
 }
 
 // obstacleFor returns why the hub could not imitate the broker's last answer to an offer, if that was recent.
@@ -149,5 +165,9 @@ func (w ticketWatch) Put(_ string, session *tls.ClientSessionState) {
 	}
 }
 
-// NeedsAnswer makes the first handshake with a broker run to its end before the device is answered.
-func (w ticketWatch) NeedsAnswer() bool { return !w.habits.knowsTickets(w.version) }
+// NeedsAnswer makes the first handshake with a broker run to its end before the device is answered, unless its last
+// flight may have to carry a copy of the device's certificate.
+func (w ticketWatch) NeedsAnswer() bool {
+	mayCopy := w.request.isMade && w.authority != nil
+	return !mayCopy && !w.habits.knowsTickets(w.version) || w.triesWithoutCertificate()
+}

@@ -19,6 +19,7 @@ const (
 	awaitsName
 	awaitsSigning
 	awaitsBroker
+	awaitsProof
 )
 
 // A reason says why a connection has not taken the cheapest way. Its text is a clause that can follow "because".
@@ -33,6 +34,7 @@ func (r *reason) Error() string { return r.text }
 
 const (
 	cureByTrial  = `the devices try a cheaper way by themselves after a pause, or at once after "sheaf set --reconnect"`
+	cureByCA     = "adopt the server again with --client-ca and --client-ca-key; see docs/tls.md"
 	cureByClient = "change the TLS settings of these devices; see docs/tls.md"
 )
 
@@ -51,8 +53,18 @@ var (
 		cure: "adopt the server again with the certificate and key that the broker presents to these devices",
 	}
 	errAsksForCertificate = &reason{
-		text: "the broker asks for client certificates", prospect: awaitsBroker,
-		cure: "docs/tls.md has the set-ups for client certificates",
+		text: "the broker requires client certificates", prospect: awaitsBroker, cure: cureByCA,
+	}
+	errHasCertificate = &reason{
+		text: "the device presents a client certificate, and the hub has no CA to copy it with", prospect: doubtful, cure: cureByCA,
+	}
+	errNoCopy = &reason{
+		text: "the hub cannot copy the device's certificate", prospect: doubtful,
+		cure: `the hub's log says why; give the device a valid certificate from the client CA, and run "sheaf set --reconnect"`,
+	}
+	errCopyRefused = &reason{
+		text: "the device's certificate was out of date, or the broker has refused its copy", prospect: doubtful,
+		cure: "if that lasts, check the hub's clock, and that the broker identifies a certificate by its name and not by its hash",
 	}
 	errStaples = &reason{
 		text: "the broker staples an OCSP answer, which the device asks for", prospect: awaitsBroker,
@@ -82,6 +94,11 @@ var (
 		prospect: awaitsSigning,
 		cure:     `use a certificate that has only the adopted name, or repeat the "sheaf set" command that adopted the server, with sign=true; see SECURITY.md`,
 	}
+	errUnproved = &reason{
+		text: "the hub has yet to see the device prove its client certificate", prospect: awaitsProof, isIntended: true,
+		cure: "the device moves to its site within a minute",
+	}
+	errSiteCannotAsk  = &reason{text: "the site runs a release before 0.7.0, which cannot ask for client certificates", cure: "upgrade sheaf on the site"}
 	errOlderSite      = &reason{text: "the site runs a release before 0.6.0", cure: "upgrade sheaf on the site"}
 	errLongChain      = &reason{text: "the broker's chain is too long to send to a site", cure: "give the broker a shorter chain"}
 	errNeedsRetry     = &reason{text: "the device's first key share does not fit, so it needs a HelloRetryRequest", cure: cureByClient}

@@ -86,6 +86,13 @@ func (r *roll) isDue(a ways.Attempt, renewal time.Time) bool {
 	return now >= max(r.ledger.ReturnTime(now, a.Client, a.Began), a.Began+minLifetime)
 }
 
+// hasLasted reports whether an attempt's connection is old enough to be reset.
+func (r *roll) hasLasted(a ways.Attempt) bool {
+	now := r.lock()
+	defer r.mu.Unlock()
+	return now >= a.Began+minLifetime
+}
+
 func (r *roll) noteReturn(client netip.Addr) {
 	now := r.lock()
 	defer r.mu.Unlock()

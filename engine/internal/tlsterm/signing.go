@@ -45,10 +45,17 @@ func (v *visit) awaitDevice(ctx context.Context) {
 	if !v.isReported {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxHold)
+	limit := maxHold
+	if v.request.isMade {
+		ctx, limit = v.ctx, maxReportWait
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	_, err := v.device.Asker.NextQuestion(ctx) // The relay finds a broken stream again.
+	text, err := v.device.Asker.NextQuestion(ctx) // The relay finds a broken stream again.
 	v.hasFinished = err == nil
+	if report, err := keyless.ParseReport(text); err == nil && v.request.isMade {
+		v.presentation = &presentation{Report: report}
+	}
 }
 
 // judge answers a question, and says why if it declines or refuses. It calls secure only for a question that it would
@@ -70,6 +77,9 @@ func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState
 	if v.attempt.Way != ways.AtSite {
 		return declined, errFailsAtSite
 	}
+	if err := v.checkRequest(q); err != nil {
+		return declined, err
+	}
 	if correction := v.correct(q, certificate); correction != nil {
 		return correction, nil
 	}
@@ -78,6 +88,9 @@ func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState
 	}
 	if v.certificate == nil {
 		if err := v.meetBroker(&q.Offer, secure); err != nil {
+			return declined, err
+		}
+		if err := v.checkRequest(q); err != nil {
 			return declined, err
 		}
 		if correction := v.correct(q, v.certificate); correction != nil {
@@ -98,7 +111,8 @@ func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState
 // correct returns a correction if a question expects another chain, or other choices than the broker has made.
 func (v *visit) correct(q *keyless.Question, certificate *tls.Certificate) *keyless.Answer {
 	correction := &keyless.Answer{Verdict: keyless.Corrected, Protocol: q.Protocol}
-	manner := v.habits.manner(&q.Offer)
+	request := v.expectedRequest(&q.Offer)
+	manner := request.addTo(v.habits.manner(&q.Offer))
 	hasMet := v.certificate != nil
 	if hasMet {
 		correction.Protocol, manner = v.protocol, v.manner
@@ -107,7 +121,7 @@ func (v *visit) correct(q *keyless.Question, certificate *tls.Certificate) *keyl
 		correction.Chain = certificate.Certificate
 	}
 	if q.Manner != nil {
-		correction.Manner = &manner
+		correction.Manner, correction.Authorities = &manner, request.authorities
 	}
 	hasOtherManner := hasMet && q.Manner != nil && *q.Manner != manner
 	if correction.Chain == nil && correction.Protocol == q.Protocol && !hasOtherManner {

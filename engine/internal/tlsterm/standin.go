@@ -36,6 +36,7 @@ type StandIn struct {
 	outcomes outcomes
 	habits   habits
 	detours  detours
+	ca       clientCA
 	host     string
 	// base has the settings that all certificates share, and the keys of the session tickets.
 	base *tls.Config
@@ -46,8 +47,7 @@ type StandIn struct {
 	pairs   []*brokercert.Pair // pairs has it and those that it has replaced.
 	// config presents the chain that the broker was last seen with, or that of a newer pair. It is nil if pair is.
 	config *tls.Config
-	// fault is why the files could not be read twice in a row, and lastErr the result of the last attempt.
-	fault, lastErr error
+	reads  readFaults
 	// renewedAt is when the devices' failures were last to be forgotten.
 	renewedAt time.Time
 }
@@ -85,7 +85,7 @@ func (s *StandIn) SetFiles(files brokercert.Files) {
 	s.filesMu.Lock()
 	isNew := files != s.files
 	if isNew {
-		s.files, s.pair, s.pairs, s.fault, s.lastErr = files, nil, nil, nil, nil
+		s.files, s.pair, s.pairs, s.reads = files, nil, nil, readFaults{}
 	}
 	s.filesMu.Unlock()
 	if isNew {
@@ -93,22 +93,36 @@ func (s *StandIn) SetFiles(files brokercert.Files) {
 	}
 }
 
+// SetClientCA replaces the files of the CA that has issued the devices' certificates. They are zero if there is none.
+func (s *StandIn) SetClientCA(files brokercert.Files) {
+	if s.ca.setFiles(files) {
+		s.habits.forgetAnswers()
+		s.pollClientCA()
+	}
+}
+
 // Poll reads the files again. Invalid ones leave the previous certificate in use.
 func (s *StandIn) Poll() {
+	s.pollClientCA()
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	pair, err := s.files.Read(s.pair)
-	// A renewal cannot replace both files at once, so one failure proves nothing.
-	isLasting := err != nil && (s.lastErr != nil || s.pair == nil)
-	if isLasting && s.fault == nil {
-		s.log.Error("cannot read the certificate of an adopted server", "server", s.server, "err", err)
-	}
-	s.fault, s.lastErr = nil, err
-	if isLasting {
-		s.fault = err
+	if fault := s.reads.note(err, s.pair != nil); fault != nil {
+		s.log.Error("cannot read the certificate of an adopted server", "server", s.server, "err", fault)
 	}
 	if err == nil && pair != s.pair {
 		s.use(pair)
+	}
+}
+
+func (s *StandIn) pollClientCA() {
+	isNew, fault := s.ca.poll()
+	if fault != nil {
+		s.log.Error("cannot read the client CA of an adopted server", "server", s.server, "err", fault)
+	}
+	if isNew {
+		s.Retry()
+		s.log.Info("read the client CA of an adopted server", "server", s.server)
 	}
 }
 
@@ -131,7 +145,6 @@ func (s *StandIn) use(pair *brokercert.Pair) {
 func (s *StandIn) present(certificate tls.Certificate) {
 	s.config = s.base.Clone()
 	s.config.Certificates = []tls.Certificate{certificate}
-	s.config.WrapSession, s.config.UnwrapSession = s.base.EncryptTicket, s.base.DecryptTicket
 }
 
 // Retry makes all devices try the cheapest way again, because the configuration has changed.
@@ -181,15 +194,16 @@ func (s *StandIn) servesName(name string) bool {
 // Report adds where the connections' TLS has ended to a status.
 func (s *StandIn) Report(out *status.AdoptedServer) { s.outcomes.report(out) }
 
-// Status returns the counters, and whether the certificate comes from the copy.
+// Status returns the counters, and whether the certificate or the client CA comes from the copy.
 func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
 	out := status.TLSServer{Servers: []string{s.server}, To: s.server}
+	isCopy, caFault := s.ca.status()
 	if s.pair != nil {
-		out.Until, isCopy = s.pair.Leaf.NotAfter, s.pair.IsCopy
+		out.Until, isCopy = s.pair.Leaf.NotAfter, isCopy || s.pair.IsCopy
 	}
-	if err := cmp.Or(s.fault, s.encryptedBecause()); err != nil {
+	if err := cmp.Or(s.reads.lasting, caFault, s.encryptedBecause()); err != nil {
 		out.Fault = err.Error()
 	}
 	return s.report(out), isCopy

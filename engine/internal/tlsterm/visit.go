@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/internal/dialogue"
 	"sheaf/engine/internal/keyless"
 	"sheaf/engine/internal/ways"
+	"sheaf/internal/base/clientcert"
 	"sheaf/netstack"
 )
 
@@ -19,6 +20,8 @@ const (
 	// maxHold is how long the hub's last flight waits for the end of the device's handshake at its site. It ends before
 	// the time for the relay's set-up does, so that a gap in the link leaves the decision to the broker.
 	maxHold = 20 * time.Second
+	// maxReportWait replaces it if that flight needs the site's report. The broker's own timeout normally ends earlier.
+	maxReportWait = 5 * time.Minute
 	// A broker that has sent no ticket within ticketTime of the handshake sends none.
 	ticketTime = maxHold + 10*time.Second
 )
@@ -30,7 +33,9 @@ type visit struct {
 	// attempt has the cheapest way that the device's earlier connections permit.
 	attempt ways.Attempt
 	began   time.Time
-	watcher *dialogue.Watcher
+	// authority is nil if the hub has no client CA.
+	authority *clientcert.Authority
+	watcher   *dialogue.Watcher
 	// whyAtHub is why the site has not ended the TLS.
 	whyAtHub error
 	// ctx ends when the gateway resets the connection.
@@ -53,6 +58,7 @@ type visit struct {
 	protocol    string
 	version     uint16
 	manner      keyless.Manner
+	request     request
 	metAt       time.Time
 	// hasTicket is set by the goroutine that reads from the broker.
 	hasTicket atomic.Bool
@@ -63,6 +69,10 @@ type visit struct {
 	hasFinished bool
 	// needsRetry is set if the device's handshake with the hub has had a HelloRetryRequest.
 	needsRetry bool
+	// presentation is set between the device's handshake and the hub's last flight, if the broker has made a request.
+	presentation *presentation
+	// blamesCopy is set if that flight has a copy of the device's certificate, and nothing else would explain a refusal.
+	blamesCopy bool
 }
 
 // Prepare makes an interception decrypt a device's connection if it can, at the device's site or else at the hub.
@@ -78,11 +88,13 @@ func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
 	}
 	i.Front, i.ToServer, i.ToClient = s.front, v.toServer, v.toClient
 	i.ServerFailed, i.ClientDone = v.serverFailed, v.clientDone
+	i.ServerAsked, i.ClientCertificate = v.noteRequest, v.certificateForBroker
 	i.Passed = func(why error) { v.take(ways.Encrypted, cmp.Or(v.failure, why)) }
 }
 
 func (s *StandIn) newVisit(ctx context.Context, d *Device) *visit {
 	v := &visit{StandIn: s, device: d, began: time.Now(), attempt: d.Site.roll.choose(d.Address, s.lastRenewal())}
+	v.authority = s.ca.current()
 	v.ctx, v.reset = context.WithCancel(ctx)
 	v.watcher = dialogue.NewWatcher(v.noteOutcome)
 	return v
@@ -93,10 +105,17 @@ func (v *visit) obstacle() error {
 	if err := v.checkFiles(); err != nil {
 		return err
 	}
-	if v.attempt.Way == ways.Encrypted {
+	switch {
+	case v.attempt.Way != ways.Encrypted:
+		return nil
+	case v.attempt.Failure == ways.Refused:
+		return errCopyRefused
+	case v.attempt.Failure != ways.Unfit:
 		return errFailsDecrypted
+	case v.authority == nil:
+		return errHasCertificate
 	}
-	return nil
+	return errNoCopy
 }
 
 // toServer returns the settings with which the hub repeats a device's request to the broker, or nil if it cannot
@@ -130,9 +149,13 @@ func (v *visit) toClient(state *tls.ConnectionState) (*tls.Config, error) {
 		return nil, errNoCommonSuite
 	}
 	own := shared.Clone()
-	v.manner.Apply(own, hello)
+	v.manner.Apply(own, hello, v.request.authorities)
+	v.manner.UseTickets(own, v.base, v.mayResume)
 	own.VerifyConnection = func(state tls.ConnectionState) error {
 		v.needsRetry = state.HelloRetryRequest
+		if v.request.isMade { // The key is checked later, and the presentation is used only if the handshake succeeds.
+			v.presentation = presentationOf(&state)
+		}
 		return nil
 	}
 	return own, nil
@@ -147,9 +170,9 @@ func (v *visit) learn(state *tls.ConnectionState) (*tls.Config, error) {
 	if !v.habits.knowsTickets(v.version) { // The handshake has waited for a ticket in vain.
 		v.habits.noteTickets(v.version, false)
 	}
-	v.habits.noteSuccess(&v.offer)
+	v.habits.noteSuccess(&v.offer, v.request)
 	v.certificate, v.protocol = &shared.Certificates[0], state.NegotiatedProtocol
-	v.manner, v.metAt = v.habits.noteVersion(&v.offer, state.Version), time.Now()
+	v.manner, v.metAt = v.request.addTo(v.habits.noteVersion(&v.offer, state.Version)), time.Now()
 	return shared, nil
 }
 
@@ -169,12 +192,11 @@ func (v *visit) checkOffer(o *keyless.Offer) error {
 }
 
 func (v *visit) brokerConfig(o *keyless.Offer) *tls.Config {
-	v.offer, v.certificate, v.failure = *o, nil, nil
+	v.offer, v.certificate, v.request, v.failure = *o, nil, request{}, nil
 	cfg := &tls.Config{
 		ServerName: o.ServerName, NextProtos: o.Protocols, DynamicRecordSizingDisabled: true,
 		MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12, InsecureSkipVerify: true,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, errAsksForCertificate },
-		VerifyConnection:     v.verifyBroker, ClientSessionCache: ticketWatch{v},
+		VerifyConnection: v.verifyBroker, ClientSessionCache: ticketWatch{v},
 	}
 	if o.HasTLS13 { // A broker that insists on it must still refuse other clients.
 		cfg.MaxVersion = tls.VersionTLS13
@@ -199,6 +221,9 @@ func (v *visit) serverFailed(err error) {
 		return
 	}
 	v.warn.Do(func() { v.log.Warn("TLS handshake with an adopted server failed", "server", v.server, "err", err) })
+	if v.certificate == nil && v.request.isMade && v.authority == nil { // The hub has presented no certificate.
+		err = errAsksForCertificate
+	}
 	switch {
 	case errors.Is(err, errAsksForCertificate), errors.Is(err, errOtherCertificate), errors.Is(err, errStaples):
 		v.failure = err
@@ -209,11 +234,14 @@ func (v *visit) serverFailed(err error) {
 }
 
 func (v *visit) clientDone(err error) {
-	if err != nil {
+	switch {
+	case err == nil:
+		v.take(ways.AtHub, v.explainTermination())
+	case v.request.isMade && isAboutCertificate(err):
+		v.rejectCertificate(err)
+	default:
 		v.watcher.Conclude(ways.NoHandshake)
-		return
 	}
-	v.take(ways.AtHub, v.explainTermination())
 }
 
 // wouldEndAtSite reports whether the site would ask for a signature now, and get it.

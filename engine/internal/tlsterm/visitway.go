@@ -35,6 +35,9 @@ func (v *visit) take(way ways.Way, why error) {
 
 // testFor returns the function that reports whether a new connection might take a cheaper way.
 func (v *visit) testFor(way ways.Way, why error) func() bool {
+	if why == errUnproved {
+		return func() bool { return v.wouldEndAtSite() && !v.needsProof() }
+	}
 	if way == ways.AtHub {
 		return v.wouldEndAtSite
 	}
@@ -77,7 +80,7 @@ func (v *visit) correctOutcome(o ways.Outcome) ways.Outcome {
 	site := v.device.Asker
 	mayBeInHandshake := v.isApproved && !v.hasFinished && !v.watcher.HasSpoken()
 	switch {
-	case o == ways.Used:
+	case o == ways.Used, o == ways.Refused, o == ways.Unfit:
 		return o
 	case v.ctx.Err() != nil:
 		return ways.Unserved
@@ -85,6 +88,8 @@ func (v *visit) correctOutcome(o ways.Outcome) ways.Outcome {
 		return ways.NoHandshake
 	case mayBeInHandshake, o == ways.NoHandshake && site != nil && !site.HasDelivered():
 		return ways.Unserved
+	case o == ways.NoLogin && v.blamesCopy && !v.watcher.HasGivenUp():
+		return ways.Refused
 	}
 	return o
 }

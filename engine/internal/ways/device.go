@@ -74,13 +74,14 @@ func (d *device) beginTrial(now time.Duration, l Ladder) {
 }
 
 // hasWorked reports whether an outcome makes an attempt a success. TLS can hide that a device has got in. On such a
-// way, it is enough to get past the handshake that has failed on the way which the device has left.
+// way, it is enough to get past the handshake, or the refusal of a copy, that has made the device leave its way.
 func (d *device) hasWorked(l Ladder, taken Way, o Outcome) bool {
 	if o == Used || o == Unclear && d.state == onTrial {
 		return true
 	}
 	hasLeft := d.state == searching || d.home != l.First
-	return hasLeft && taken >= Encrypted && d.failure == NoHandshake && o > NoHandshake
+	hasGotFurther := d.failure == NoHandshake && o > NoHandshake || d.failure == Refused && o == Unclear
+	return hasLeft && taken >= Encrypted && hasGotFurther
 }
 
 // settle makes a way the device's home.
@@ -126,6 +127,9 @@ func (d *device) beginPause(now time.Duration, isRelapse bool) {
 func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome) {
 	d.failures++
 	d.judgedAt = now
+	if o == Refused {
+		taken = l.Last - 1
+	}
 	switch {
 	case d.state == searching:
 		d.searchOn(now, l, taken)
@@ -135,10 +139,23 @@ func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome) {
 		}
 	case d.state == stuck && now < d.searchAt:
 		d.failure = o
-	case d.state == stuck, d.failures >= l.Patience:
+	case d.state == stuck, d.failures >= l.Patience, o == Refused:
 		d.failure, d.candidate = o, d.home
 		d.searchOn(now, l, taken)
 	}
+}
+
+// bar moves a device to the last way. A certificate rarely changes and each trial costs an attempt, so the longest pause
+// follows. If the last way has failed the device too, its certificate is the likely cause, and may soon be replaced.
+func (d *device) bar(now time.Duration, l Ladder) {
+	if d.state == searching && d.home == l.Last {
+		d.pause, d.trialAt = 0, now
+		d.searchOn(now, l, l.Last-1)
+		return
+	}
+	d.failure, d.home, d.pause = Unfit, l.Last, len(pauses)-1
+	d.trialAt, d.triedAt = now+pauses[d.pause], 0
+	d.enter(now, settled)
 }
 
 // tryOn continues a trial with the next way that is cheaper than the device's home.

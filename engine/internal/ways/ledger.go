@@ -36,6 +36,8 @@ type Attempt struct {
 	Way Way
 	// IsSearch is set if the device only tries that way, because its own has failed.
 	IsSearch bool
+	// Failure is the outcome with which the device has last left a way.
+	Failure Outcome
 }
 
 // device returns the record of a client. At the bound, that may be one that is not kept.
@@ -66,7 +68,7 @@ func (l *Ledger) Choose(now time.Duration, client netip.Addr) Attempt {
 	if d.state == settled && d.home != l.Ladder.First && now >= d.trialAt {
 		d.beginTrial(now, l.Ladder)
 	}
-	a.Way = d.way()
+	a.Way, a.Failure = d.way(), d.failure
 	a.IsSearch = d.state == searching
 	return a
 }
@@ -74,17 +76,20 @@ func (l *Ledger) Choose(now time.Duration, client netip.Addr) Attempt {
 // Report records the outcome of an attempt, and the way that it has taken. It returns whether the attempt has worked.
 func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool {
 	known := l.devices[a.Client]
-	if known == nil && o != NoHandshake && o != NoLogin {
+	if known == nil && !o.isFailure() {
 		return o == Used
 	}
 	d := l.device(now, a.Client)
-	if a.Began < max(d.judgedAt, l.hurriedAt) {
+	isNews := a.Began >= d.judgedAt || o == Unfit && d.way() != l.Ladder.Last // Another device may share the address.
+	if !isNews || a.Began < l.hurriedAt {
 		return o == Used
 	}
 	wasOnTrial, hasWorked := d.state == onTrial && d.home != l.Ladder.First, d.hasWorked(l.Ladder, taken, o)
 	switch {
 	case hasWorked:
 		d.settle(now, l.Ladder, min(a.Way, taken))
+	case o == Unfit:
+		d.bar(now, l.Ladder)
 	case o == Unserved && d.state == searching: // The server or the link is down, which explains the failures too.
 		d.enter(now, settled)
 	case o == Unserved, o == Unclear && d.state != searching:

@@ -20,6 +20,7 @@ var (
 	healthy      = fate{Used, Used, Used, Used}
 	incompatible = fate{NoLogin, NoLogin, Used, Used}
 	turnedAway   = fate{NoLogin, NoLogin, NoLogin, Used}
+	foreign      = fate{Unfit, Unfit, Used, Used}
 	lockedOut    = fate{NoHandshake, NoHandshake, NoHandshake, NoHandshake}
 )
 
@@ -43,7 +44,11 @@ func (w *tunnel) attempt(client netip.Addr, f fate) (_ Way, hasWorked bool) {
 		w.hub.Report(w.now+sec, inner, way, f[way])
 	}
 	w.now += sec
-	w.site.Report(w.now, outer, outer.Way, f[way])
+	seen := f[way]
+	if seen == Refused || seen == Unfit { // A site does not know why.
+		seen = NoLogin
+	}
+	w.site.Report(w.now, outer, outer.Way, seen)
 	return way, f[way] >= Unclear
 }
 
@@ -95,18 +100,23 @@ func TestSearch(t *testing.T) {
 		fate fate
 		want string
 	}{
-		"all ways work":                 {healthy, "SSSSSSSS"},
-		"only the site fails":           {fate{NoHandshake, Used, Used, Used}, "SSHHHHHH"},
-		"the gateways fail differently": {fate{NoHandshake, NoLogin, Used, Used}, "SSHEEEEE"},
-		"both gateways fail":            {incompatible, "SSHEEEEE"},
-		"the hub is turned away":        {turnedAway, "SSHEDDDD"},
-		"no way works":                  {lockedOut, "SSHEDSSS"},
-		"the device gets no byte":       {fate{}, "SSSSSSSS"},
-		"the server stops meanwhile":    {fate{NoLogin, Unserved}, "SSHSSD"},
-		"TLS hides a refusal":           {fate{NoLogin, NoLogin, Unclear, Unclear}, "SSHESDSS"},
-		"TLS hides a success":           {fate{NoHandshake, NoHandshake, Unclear, Unclear}, "SSHEEEEE"},
-		"TLS hides every short visit":   {fate{Unclear, Unclear, Unclear, Unclear}, "SSSSSSSS"},
-		"the server stops at the login": {fate{NoLogin, NoLogin, NoLogin, NoLogin}, "SSHEDSSS"},
+		"all ways work":                     {healthy, "SSSSSSSS"},
+		"only the site fails":               {fate{NoHandshake, Used, Used, Used}, "SSHHHHHH"},
+		"the gateways fail differently":     {fate{NoHandshake, NoLogin, Used, Used}, "SSHEEEEE"},
+		"both gateways fail":                {incompatible, "SSHEEEEE"},
+		"the hub is turned away":            {turnedAway, "SSHEDDDD"},
+		"the broker refuses the copy":       {fate{Refused, Refused, Used, Used}, "SEEEEEEE"},
+		"TLS hides that the original works": {fate{Refused, Refused, Unclear, Unclear}, "SEEEEEEE"},
+		"the certificate is revoked":        {fate{Refused, Refused, NoLogin, NoLogin}, "SESSDSSS"},
+		"the certificate is foreign":        {foreign, "SEEEEEEE"},
+		"the broker refuses that too":       {fate{Unfit, Unfit, NoLogin, NoLogin}, "SEESDEEE"},
+		"no way works":                      {lockedOut, "SSHEDSSS"},
+		"the device gets no byte":           {fate{}, "SSSSSSSS"},
+		"the server stops meanwhile":        {fate{NoLogin, Unserved}, "SSHSSD"},
+		"TLS hides a refusal":               {fate{NoLogin, NoLogin, Unclear, Unclear}, "SSHESDSS"},
+		"TLS hides a success":               {fate{NoHandshake, NoHandshake, Unclear, Unclear}, "SSHEEEEE"},
+		"TLS hides every short visit":       {fate{Unclear, Unclear, Unclear, Unclear}, "SSSSSSSS"},
+		"the server stops at the login":     {fate{NoLogin, NoLogin, NoLogin, NoLogin}, "SSHEDSSS"},
 	} {
 		if got := newTunnel().attempts(len(c.want), c.fate); got != c.want {
 			t.Errorf("%s: the device takes %s, want %s", name, got, c.want)
@@ -171,6 +181,36 @@ func TestDeviceThatCannotUseACheaperWayIsRarelyDisturbed(t *testing.T) {
 	}
 }
 
+func TestForeignCertificateIsTriedOnceADay(t *testing.T) {
+	w, r := newTunnel(), &resident{client: address(1)}
+	w.run(2*day+hour, r, foreign)
+	if len(r.resets) != 2 || r.resets[0] < hour+day || r.way != Encrypted {
+		t.Errorf("it takes way %d after the resets at %v", r.way, r.resets)
+	}
+}
+
+func TestCorrectedCertificateSoonSavesAgain(t *testing.T) {
+	for _, fault := range []fate{{Unfit, Unfit, NoLogin, NoLogin}, {Refused, Refused, NoLogin, NoLogin}, {Refused, Refused, Used, Used}} {
+		w, r := newTunnel(), &resident{client: address(1)}
+		w.run(minute, r, fault)
+		w.run(10*minute, r, healthy)
+		if r.way != AtSite {
+			t.Errorf("after %v, it takes way %d", fault, r.way)
+		}
+	}
+}
+
+// Another device at the same address may have been judged while the attempt was under way.
+func TestUnfitCountsAlthoughItIsLate(t *testing.T) {
+	l, client := Ledger{Ladder: Hub}, address(1)
+	first, second := l.Choose(hour, client), l.Choose(hour, client)
+	l.Report(hour+sec, first, AtSite, NoLogin)
+	l.Report(hour+2*sec, second, AtSite, Unfit)
+	if next := l.Choose(hour+3*sec, client); next.Way != Encrypted || next.Failure != Unfit {
+		t.Errorf("the next attempt is %+v", next)
+	}
+}
+
 func TestSuccessClearsThePauses(t *testing.T) {
 	w, r := newTunnel(), &resident{client: address(1)}
 	w.run(hour, r, incompatible)
@@ -190,7 +230,7 @@ func TestRecovery(t *testing.T) {
 		own := []fate{healthy, {NoHandshake, Used, Used, Used}, incompatible, turnedAway}[random.IntN(4)]
 		fault := own
 		for way := range random.IntN(len(fault)) + 1 {
-			fault[way] = min(own[way], Outcome(random.IntN(int(Unclear))))
+			fault[way] = min(own[way], Outcome(random.IntN(int(NoLogin)+1)))
 		}
 		w, r := newTunnel(), &resident{client: address(1)}
 		before, length := time.Duration(random.IntN(7200))*sec, time.Duration(random.IntN(240))*sec

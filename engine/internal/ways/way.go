@@ -22,11 +22,18 @@ const (
 	NoHandshake
 	// NoLogin means that the server has turned the device away or ignored it, or that the device has broken off.
 	NoLogin
+	// Refused means that the copy of the device's certificate has not got it in, or that the certificate is out of date.
+	// That is the same on all ways before the last, so the device tries the last at once.
+	Refused
+	// Unfit means that only the last way can serve the device, because the hub will never copy its certificate.
+	Unfit
 	// Unclear means that the device has left after an answer that TLS hides. That may have been a refusal.
 	Unclear
 	// Used means that the device could use the connection.
 	Used
 )
+
+func (o Outcome) isFailure() bool { return o >= NoHandshake && o <= Unfit }
 
 // A Ladder lists the ways between which one gateway chooses.
 type Ladder struct {

@@ -3,8 +3,10 @@ package tlsproxy
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"iter"
 	"net"
+	"os"
 	"time"
 
 	"sheaf/netstack/internal/relay"
@@ -12,12 +14,16 @@ import (
 
 // A heldHandshake is the gateway's handshake with a server, which pauses before the gateway's last flight. The server
 // has shown its certificate and its choices by then. It starts its timer for the client's login only after that
-// flight, so the flight waits for as long as the client's own handshake takes.
+// flight, so the flight waits for as long as the client's own handshake takes. The flight's certificate is chosen
+// only then.
 type heldHandshake struct {
 	end  *tlsSocketEnd
 	conn heldConn
 	// state is what the server has chosen.
 	state tls.ConnectionState
+	// isAsked is set if the server has asked for a certificate, which the handshake then waits for.
+	isAsked     bool
+	certificate *tls.Certificate
 
 	// crypto/tls runs as a coroutine, because in TLS 1.2 it goes on to read the server's answer to that flight.
 	resume func() (struct{}, bool)
@@ -28,7 +34,8 @@ type heldHandshake struct {
 }
 
 // beginHandshake runs a handshake up to the last flight. The caller must call finish or stop, even after an error.
-func beginHandshake(ctx context.Context, server *relay.Socket, cfg *tls.Config) (*heldHandshake, error) {
+// If asked is nil, the settings answer a request for a certificate.
+func beginHandshake(ctx context.Context, server *relay.Socket, cfg *tls.Config, asked func(*tls.CertificateRequestInfo)) (*heldHandshake, error) {
 	h := &heldHandshake{conn: heldConn{Conn: connOf(server)}}
 	own := cfg.Clone()
 	survey, _ := cfg.ClientSessionCache.(ticketSurvey)
@@ -42,27 +49,52 @@ func beginHandshake(ctx context.Context, server *relay.Socket, cfg *tls.Config) 
 		}
 		return cfg.VerifyConnection(state)
 	}
+	if asked != nil {
+		own.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			asked(request)
+			return h.awaitCertificate()
+		}
+	}
 	h.end = newTLSSocketEnd(server, &h.conn, own)
 	h.resume, h.stop = iter.Pull(func(yield func(struct{}) bool) {
 		h.conn.pause = yield
-		h.err = h.end.conn.HandshakeContext(ctx)
+		h.err = h.end.conn.Handshake()
 	})
 	began := time.Now()
-	h.resume()
+	h.advance(ctx)
 	switch {
 	case h.err != nil:
 		_ = h.conn.release() // These bytes are an alert, which only serves the server's log.
 	case survey != nil && survey.NeedsAnswer():
-		return h, h.awaitTicket(2*time.Since(began) + ticketDelay)
+		return h, h.awaitTicket(ctx, 2*time.Since(began)+ticketDelay)
 	}
 	return h, h.err
+}
+
+// advance runs the handshake until it pauses or ends. The end of ctx interrupts it, but does not affect a pause.
+func (h *heldHandshake) advance(ctx context.Context) {
+	stop := context.AfterFunc(ctx, h.end.Socket.Reset)
+	h.resume()
+	if !stop() {
+		h.err = ctx.Err()
+	}
+}
+
+// awaitCertificate pauses the handshake until finish has the certificate.
+func (h *heldHandshake) awaitCertificate() (*tls.Certificate, error) {
+	h.isAsked = true
+	if !h.conn.pause(struct{}{}) {
+		return nil, net.ErrClosed
+	}
+	return h.certificate, nil
 }
 
 // ticketDelay is how long a server may take to make a session ticket.
 const ticketDelay = 100 * time.Millisecond
 
 // A ticketSurvey is a session cache whose owner must know whether the server sends tickets before it answers the client.
-// A ticket follows the last flight, so a handshake is not held back while NeedsAnswer reports true.
+// A ticket follows the last flight, so a handshake is not held back while NeedsAnswer reports true. It then presents no
+// certificate, and fails if the server requires one.
 type ticketSurvey interface {
 	tls.ClientSessionCache
 	NeedsAnswer() bool
@@ -82,26 +114,30 @@ func (c interruptingCache) Put(key string, session *tls.ClientSessionState) {
 }
 
 // awaitTicket completes the handshake. In TLS 1.3 it then reads until a ticket or data has come, or the time is up.
-func (h *heldHandshake) awaitTicket(limit time.Duration) error {
-	end, err := h.finish()
+func (h *heldHandshake) awaitTicket(ctx context.Context, limit time.Duration) error {
+	end, err := h.finish(ctx, new(tls.Certificate))
 	if err != nil || h.state.Version != tls.VersionTLS13 {
 		return err
 	}
 	h.awaitsTicket = true
 	h.conn.SetReadDeadline(time.Now().Add(limit))
-	_ = end.readFirst() // crypto/tls repeats any error but a timeout.
+	err = end.readFirst()
 	h.conn.SetReadDeadline(time.Time{})
 	h.awaitsTicket = false
-	return nil
+	if h.isAsked && !errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
+	}
+	return nil // crypto/tls repeats any error but a timeout.
 }
 
-// finish sends the last flight, and completes the handshake.
-func (h *heldHandshake) finish() (*tlsSocketEnd, error) {
+// finish sends the last flight, and completes the handshake. The certificate is used if the server has asked for one.
+func (h *heldHandshake) finish(ctx context.Context, certificate *tls.Certificate) (*tlsSocketEnd, error) {
 	defer h.stop()
+	h.certificate = certificate
 	if err := h.conn.release(); err != nil {
 		return nil, err
 	}
-	h.resume()
+	h.advance(ctx)
 	return h.end, h.err
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -51,6 +52,12 @@ type Interception struct {
 	// ServerFailed is called if the server's handshake or ToClient fails. The connection then stays encrypted, unless
 	// the server has been dialled twice. Otherwise ClientDone gets the result of the client's.
 	ServerFailed, ClientDone func(error)
+
+	// ServerAsked learns that the server asks the gateway for a certificate. ClientCertificate is then called after the
+	// client's handshake, and returns the one to present, which may be empty. Its error resets the connection before the
+	// server gets any of the client's bytes. If both are nil, the settings for the handshake answer the request.
+	ServerAsked       func(*tls.CertificateRequestInfo)
+	ClientCertificate func() (*tls.Certificate, error)
 }
 
 // Ends are the two ends of an intercepted connection.
@@ -60,16 +67,24 @@ type Ends struct {
 	Sessions int
 }
 
-// Intercept returns the two ends to splice for an accepted client and the socket to its server. After an
-// error, it has closed the client and reset the server. The context limits the handshakes.
-func Intercept(ctx context.Context, i *Interception, client relay.Stream, server *relay.Socket, from, to netip.AddrPort) (Ends, error) {
-	p := &interceptor{Interception: i, client: client, server: server, from: from, to: to}
+// An Accepted is a client that has been accepted, with the socket to its server.
+type Accepted struct {
+	Client   relay.Stream
+	Server   *relay.Socket
+	From, To netip.AddrPort
+	// Timeout limits the handshakes. It starts again after a client's handshake with another gateway.
+	Timeout time.Duration
+}
+
+// Intercept returns the two ends to splice. After an error, it has closed the client and reset the server.
+func Intercept(ctx context.Context, i *Interception, a Accepted) (Ends, error) {
+	p := &interceptor{Interception: i, client: a.Client, server: a.Server, from: a.From, to: a.To, timeout: a.Timeout}
 	ends, err := p.run(ctx)
 	if err != nil {
 		if !p.hasAlerted {
-			client.Reset()
+			a.Client.Reset()
 		}
-		client.Close()
+		a.Client.Close()
 		p.server.Reset()
 	}
 	return ends, err
@@ -81,24 +96,32 @@ type interceptor struct {
 	client       relay.Stream
 	server       *relay.Socket
 	from, to     netip.AddrPort
+	timeout      time.Duration
 	hasRedialled bool
 	// hasAlerted is set if the client's handshake has failed. A reset could overtake the alert that gives the reason.
 	hasAlerted bool
 }
 
-func (p *interceptor) run(ctx context.Context) (_ Ends, err error) {
+// limit returns a context for handshakes that begin now.
+func (p *interceptor) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, p.timeout, system.ETIMEDOUT)
+}
+
+func (p *interceptor) run(unlimited context.Context) (_ Ends, err error) {
+	ctx, cancel := p.limit(unlimited)
+	defer cancel()
 	if p.Admit != nil {
 		if p.client, err = p.admit(ctx, p.client); err != nil {
 			return Ends{}, err
 		}
 	}
 	if p.Delegate != nil {
-		secured, err := p.delegate(ctx)
+		handshake, err := p.delegate(ctx)
 		if err != nil {
 			return Ends{}, err
 		}
-		if secured != nil {
-			return Ends{Client: p.clientEnd(p.client, true), Server: secured, Sessions: 1}, nil
+		if handshake != nil {
+			return p.finishDelegated(unlimited, handshake)
 		}
 	}
 	var toServer *tls.Config
@@ -124,14 +147,13 @@ func (i *Interception) clientEnd(client relay.Stream, isDecrypted bool) relay.En
 	return relay.StreamEnd{Stream: client}
 }
 
-// delegate returns the server's end if another gateway has terminated the client's TLS. Otherwise it leaves a socket
-// on which nothing has been sent.
-func (p *interceptor) delegate(ctx context.Context) (secured *tlsSocketEnd, err error) {
-	var handshake *heldHandshake
+// delegate returns the held handshake with the server if another gateway has terminated the client's TLS. Otherwise it
+// leaves a socket on which nothing has been sent.
+func (p *interceptor) delegate(ctx context.Context) (handshake *heldHandshake, err error) {
 	stopGreeting := sync.OnceFunc(passGreeting(p.client, p.server.Conn))
 	isDecrypted, err := p.Delegate(ctx, func(cfg *tls.Config) (_ tls.ConnectionState, err error) {
 		stopGreeting()
-		handshake, err = beginHandshake(ctx, p.server, cfg)
+		handshake, err = beginHandshake(ctx, p.server, cfg, p.ServerAsked)
 		return handshake.state, err
 	})
 	stopGreeting()
@@ -139,13 +161,36 @@ func (p *interceptor) delegate(ctx context.Context) (secured *tlsSocketEnd, err 
 		return nil, nil
 	}
 	if isDecrypted {
-		return handshake.finish()
+		return handshake, nil
 	}
 	handshake.stop()
 	if err != nil {
 		return nil, err
 	}
 	return nil, p.redial(ctx)
+}
+
+// finishDelegated returns the ends for a client whose handshake with another gateway has ended.
+func (p *interceptor) finishDelegated(ctx context.Context, handshake *heldHandshake) (Ends, error) {
+	ctx, cancel := p.limit(ctx)
+	defer cancel()
+	secured, err := p.finish(ctx, handshake)
+	if err != nil {
+		return Ends{}, err
+	}
+	return Ends{Client: p.clientEnd(p.client, true), Server: secured, Sessions: 1}, nil
+}
+
+// finish completes the handshake with the server, once the client's has ended.
+func (p *interceptor) finish(ctx context.Context, handshake *heldHandshake) (_ *tlsSocketEnd, err error) {
+	defer handshake.stop()
+	var certificate *tls.Certificate
+	if handshake.isAsked {
+		if certificate, err = p.ClientCertificate(); err != nil {
+			return nil, err
+		}
+	}
+	return handshake.finish(ctx, certificate)
 }
 
 // redial replaces a socket that the gateway's own handshake has used.
@@ -161,7 +206,7 @@ func (p *interceptor) redial(ctx context.Context) error {
 // terminate performs both handshakes. The server's begins first, so that the client gets the server's choices, and
 // ends last.
 func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends, error) {
-	handshake, err := beginHandshake(ctx, p.server, toServer)
+	handshake, err := beginHandshake(ctx, p.server, toServer, p.ServerAsked)
 	defer handshake.stop()
 	own := p.Front.cfg.Config()
 	if err == nil && p.ToClient != nil {
@@ -180,7 +225,7 @@ func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends
 		p.hasAlerted = true
 		return Ends{}, err
 	}
-	secured, err := handshake.finish()
+	secured, err := p.finish(ctx, handshake)
 	if err != nil {
 		p.Front.active.Add(-1)
 		return Ends{}, err

@@ -182,11 +182,11 @@ func (e *End) CanAsk() bool { return true }
 // CanImitate reports true, unless IsOld is set.
 func (e *End) CanImitate() bool { return !e.IsOld }
 
-// ReportHandshake sends an empty message, unless bytes or an end have been sent.
-func (e *End) ReportHandshake() {
+// ReportHandshake sends a message, unless bytes or an end have been sent.
+func (e *End) ReportHandshake(report []byte) {
 	e.change(func() {
 		if to := e.peer; len(to.received) == 0 && !to.hasEOF && !e.isReset {
-			to.messages, e.hasReported = append(to.messages, []byte{}), true
+			to.messages, e.hasReported = append(to.messages, append([]byte{}, report...)), true
 		}
 	})
 }

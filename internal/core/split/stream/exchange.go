@@ -10,6 +10,8 @@ const (
 	MaxQuestions = 3
 	MaxQuestion  = 1 << 10
 	MaxAnswer    = 16 << 10
+	// maxReport applies to the message that may follow the last question.
+	maxReport = 20
 )
 
 // An exchange holds the questions that the opener asks before the stream's first byte, and the other end's answers.
@@ -88,7 +90,7 @@ func (s *Stream) receivePost(g *Segment) bool {
 	}
 	isInTurn := e.sent == e.received+1 && len(g.payload) <= MaxAnswer
 	if !s.opener {
-		isReport := e.received == MaxQuestions && len(g.payload) == 0 // It may follow the last question.
+		isReport := e.received == MaxQuestions && len(g.payload) <= maxReport
 		isInTurn = e.sent == e.received && (e.received < MaxQuestions || isReport) && len(g.payload) <= MaxQuestion && s.in.next == 1
 	}
 	if !isInTurn || g.credit != e.received+1 || g.seq+uint32(len(g.payload)) != s.peerISN+1 {

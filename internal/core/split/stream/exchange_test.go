@@ -50,6 +50,23 @@ func TestExchangeSurvivesTheLossOfAnySegment(t *testing.T) {
 	}
 }
 
+// The hub cannot log in at the broker without the report, and resets a stream whose bytes have overtaken it.
+func TestReportPrecedesTheBytesAfterAnyLoss(t *testing.T) {
+	for delivered := range 3 {
+		p := newPair(t)
+		client, server := p.connectNow()
+		client.Post(p.now, []byte("report"), prompt)
+		client.Write(p.now, []byte("login"), prompt)
+		p.send(p.site, delivered, false)
+		p.receive(p.hub)
+		p.send(p.site, 10, false)
+		p.newEpoch()
+		p.settle()
+		p.wantMessage(server, "report")
+		p.wantRead(server, "login", nil)
+	}
+}
+
 func TestQuestionSharesTheFrameOfTheSYN(t *testing.T) {
 	p := newPair(t)
 	client, _ := p.site.Open(p.now, keyOf(1000), prompt)
@@ -76,10 +93,10 @@ func TestExchangeIsBounded(t *testing.T) {
 		"at the bounds": {rounds(MaxQuestions, MaxQuestion, MaxAnswer), nil},
 		"a report after the last round": {func(p *pair, client, server *Stream) {
 			rounds(MaxQuestions, 1, 1)(p, client, server)
-			client.Post(p.now, nil, prompt)
+			client.Post(p.now, make([]byte, maxReport), prompt)
 		}, nil},
 		"a second report":   {rounds(MaxQuestions+2, 0, 0), ErrReset},
-		"a further round":   {rounds(MaxQuestions+1, 1, 1), ErrReset},
+		"a further round":   {rounds(MaxQuestions+1, maxReport+1, 1), ErrReset},
 		"a longer question": {rounds(1, MaxQuestion+1, 1), ErrReset},
 		"a longer answer":   {rounds(1, 1, MaxAnswer+1), ErrReset},
 		"an unasked answer": {func(p *pair, _, server *Stream) { server.Post(p.now, nil, prompt) }, ErrReset},

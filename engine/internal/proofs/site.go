@@ -1,0 +1,264 @@
+package proofs
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"sheaf/internal/base/clientcert"
+)
+
+// These bound one site. At each bound but the first, the entry that was used longest ago is evicted.
+const (
+	// maxChain is the size of the longest chain that is kept, and maxBytes that of all chains.
+	maxChain, maxBytes = 16 << 10, 4 << 20
+	// A chain counts as at least minCost bytes, which bounds their number.
+	minCost    = 1 << 10
+	maxClients = 4096
+	maxAwaited = 64
+)
+
+const (
+	// SettleTime is how long the hub goes on to end a client's connections after it has learnt something new about that
+	// client. Devices behind one NAT share an address, and tend to connect together.
+	SettleTime = 10 * time.Second
+	// awaitTime is how long it does so for a certificate that the site has reported, until that is proved. A meter may
+	// connect only once a day.
+	awaitTime = 25 * time.Hour
+)
+
+// ErrLongChain means that a chain is too long to be kept.
+var ErrLongChain = errors.New("its chain is longer than 16 kB")
+
+// A Client stands for the devices at one address that connect to one server.
+type Client struct {
+	Server  string     `json:"server"`
+	Address netip.Addr `json:"address"`
+}
+
+// A Site holds the proofs of one site. It is safe for concurrent use.
+type Site struct {
+	store *Store
+	name  string
+
+	mu sync.Mutex // mu guards the fields below.
+	// The maps are nil until the file has been read.
+	chains  map[clientcert.ID]*proof
+	clients map[Client]*acquaintance
+	awaited map[clientcert.ID]*claim
+	bytes   int
+	// uses counts the uses of entries, which orders them.
+	uses       uint64
+	hasChanges bool
+	hasEnded   bool
+}
+
+// A usage says when an entry was last used, as a value of Site.uses.
+type usage struct{ lastUse uint64 }
+
+func (u *usage) order() uint64 { return u.lastUse }
+
+// A proof is a chain whose key has been proved. Its certificates are owned and immutable.
+type proof struct {
+	usage
+	chain [][]byte
+}
+
+// An acquaintance is a client whose handshake the hub has seen.
+type acquaintance struct {
+	usage
+	settlesAt time.Time
+}
+
+// A claim is a site's report of a chain that has no proof.
+type claim struct {
+	usage
+	client Client
+	until  time.Time
+}
+
+// lock takes the lock, and reads the file for the first caller.
+func (s *Site) lock() {
+	s.mu.Lock()
+	if s.chains != nil {
+		return
+	}
+	s.reset()
+	r := s.store.load(s.name)
+	for _, chain := range r.Chains {
+		_, _ = s.add(chain) // A chain that is too long is proved again.
+	}
+	for _, c := range r.Clients {
+		s.meet(c)
+	}
+	s.hasChanges = false
+}
+
+// reset forgets everything. The caller holds mu.
+func (s *Site) reset() {
+	s.chains, s.clients, s.awaited = map[clientcert.ID]*proof{}, map[Client]*acquaintance{}, map[clientcert.ID]*claim{}
+	s.bytes, s.hasChanges = 0, false
+}
+
+// end makes the site forget its proofs, and take no further ones.
+func (s *Site) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reset()
+	s.hasEnded = true
+}
+
+// use returns the usage of an entry that is used now. The caller holds mu.
+func (s *Site) use() usage {
+	s.uses++
+	return usage{lastUse: s.uses}
+}
+
+// Find returns a proved chain, which must not be modified, or nil.
+func (s *Site) Find(id clientcert.ID) [][]byte {
+	s.lock()
+	defer s.mu.Unlock()
+	p := s.chains[id]
+	if p == nil {
+		return nil
+	}
+	p.usage = s.use()
+	return p.chain
+}
+
+// Prove records that a client has completed a full handshake with the hub, with a chain that is empty if the client has
+// presented none. The chain is borrowed for the call.
+func (s *Site) Prove(c Client, chain [][]byte) error {
+	s.lock()
+	defer s.mu.Unlock()
+	if s.hasEnded {
+		return nil
+	}
+	delete(s.awaited, clientcert.IDOf(chain))
+	isNew, err := s.add(chain)
+	if err == nil && (isNew || s.clients[c] == nil) {
+		s.meet(c).settlesAt = time.Now().Add(SettleTime)
+	}
+	return err
+}
+
+// add keeps a chain, and reports whether it is new. The caller holds mu.
+func (s *Site) add(chain [][]byte) (isNew bool, err error) {
+	id, cost := clientcert.IDOf(chain), costOf(chain)
+	switch {
+	case len(chain) == 0, s.chains[id] != nil:
+		return false, nil
+	case cost > maxChain:
+		return false, ErrLongChain
+	}
+	for s.bytes+cost > maxBytes {
+		oldest := oldestIn(s.chains)
+		s.bytes -= costOf(s.chains[oldest].chain)
+		delete(s.chains, oldest)
+	}
+	p := &proof{usage: s.use()}
+	for _, der := range chain {
+		p.chain = append(p.chain, slices.Clone(der))
+	}
+	s.chains[id], s.bytes, s.hasChanges = p, s.bytes+cost, true
+	return true, nil
+}
+
+func costOf(chain [][]byte) (bytes int) {
+	for _, der := range chain {
+		bytes += len(der)
+	}
+	return max(bytes, minCost)
+}
+
+// meet returns the entry of a client, which it adds if necessary. The caller holds mu.
+func (s *Site) meet(c Client) *acquaintance {
+	if s.clients[c] == nil {
+		if len(s.clients) == maxClients {
+			delete(s.clients, oldestIn(s.clients))
+		}
+		s.clients[c], s.hasChanges = &acquaintance{usage: s.use()}, true
+	}
+	return s.clients[c]
+}
+
+// Await records that the site has reported a chain for which Find has nothing, such as a renewed one.
+func (s *Site) Await(c Client, id clientcert.ID) {
+	s.lock()
+	defer s.mu.Unlock()
+	if s.clients[c] != nil {
+		delete(s.clients, c)
+		s.hasChanges = true
+	}
+	if s.awaited[id] == nil && len(s.awaited) == maxAwaited {
+		delete(s.awaited, oldestIn(s.awaited))
+	}
+	s.awaited[id] = &claim{usage: s.use(), client: c, until: time.Now().Add(awaitTime)}
+}
+
+// Dismiss ends the effect of Await for a chain that the hub has seen, and will not copy.
+func (s *Site) Dismiss(id clientcert.ID) {
+	s.lock()
+	defer s.mu.Unlock()
+	delete(s.awaited, id)
+}
+
+// Expects reports whether a client's next certificate is likely to have a proof, so that its site may end its TLS.
+func (s *Site) Expects(c Client) bool {
+	s.lock()
+	defer s.mu.Unlock()
+	known, now := s.clients[c], time.Now()
+	if known == nil || now.Before(known.settlesAt) {
+		return false
+	}
+	known.usage = s.use()
+	for _, awaited := range s.awaited {
+		if awaited.client == c && now.Before(awaited.until) {
+			return false
+		}
+	}
+	return true
+}
+
+// takeChanges returns the site's record, or nil if its file is up to date.
+func (s *Site) takeChanges() *record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.hasChanges {
+		return nil
+	}
+	s.hasChanges = false
+	r := &record{Version: recordVersion, Clients: byUse(s.clients)}
+	for _, id := range byUse(s.chains) {
+		r.Chains = append(r.Chains, s.chains[id].chain)
+	}
+	return r
+}
+
+// keepChanges undoes takeChanges.
+func (s *Site) keepChanges() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hasChanges = true
+}
+
+// An entry has a usage.
+type entry interface{ order() uint64 }
+
+// byUse returns the keys of a table, beginning with the one that was used longest ago.
+func byUse[K comparable, V entry](table map[K]V) []K {
+	return slices.SortedFunc(maps.Keys(table), comparing(table))
+}
+
+// oldestIn returns the first of those keys. The table must not be empty.
+func oldestIn[K comparable, V entry](table map[K]V) K {
+	return slices.MinFunc(slices.Collect(maps.Keys(table)), comparing(table))
+}
+
+func comparing[K comparable, V entry](table map[K]V) func(a, b K) int {
+	return func(a, b K) int { return cmp.Compare(table[a].order(), table[b].order()) }
+}
