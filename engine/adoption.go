@@ -51,6 +51,11 @@ func (g *Gateway) relayStackConfig() netstack.StackConfig {
 	return netstack.StackConfig{MTU: max(config.MTU(g.cfg), minStackMTU), Memory: g.cfg.Memory.Connections, Pool: g.local.pool}
 }
 
+// A resolver is a network that has a DNS of its own.
+type resolver interface {
+	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
+}
+
 // serverNetwork returns the given network, or the host's if that is nil.
 func serverNetwork(network tunnel.Network) adoptrelay.Network {
 	n := adoptrelay.Network{Lookup: net.DefaultResolver.LookupNetIP, Source: tunnel.HostNetwork{}.Source}
@@ -60,6 +65,9 @@ func serverNetwork(network tunnel.Network) adoptrelay.Network {
 	if network != nil {
 		n.Source = network.Source
 		n.Dial = func(ctx context.Context, address string) (net.Conn, error) { return network.DialTCP(ctx, address, 0) }
+	}
+	if r, ok := network.(resolver); ok {
+		n.Lookup = r.LookupNetIP
 	}
 	return n
 }

@@ -155,10 +155,13 @@ const (
 	dnsAttempts, dnsTimeout = 2, 5 * sec
 )
 
-// LookupNetIP resolves the hub's name at a server on the far side of the link.
+// LookupNetIP resolves the hub's name at a server on the far side of the link. No other name exists.
 func (p *process) LookupNetIP(ctx context.Context, _, name string) ([]netip.Addr, error) {
 	if addr, err := netip.ParseAddr(name); err == nil {
 		return []netip.Addr{addr}, nil
+	}
+	if name != hubName {
+		return nil, &net.DNSError{Name: name, Err: "no such host", IsNotFound: true}
 	}
 	w := p.site.w
 	for range dnsAttempts {
