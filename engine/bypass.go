@@ -54,6 +54,7 @@ func (g *Gateway) scanHost() time.Duration {
 	var finders []func(hostconns.Conn)
 	if len(hubs) > 0 {
 		site.LANs, _ = underlay.LANs()
+		site.Containers = underlay.Containers()
 		finders = append(finders, site.Find)
 	}
 	if len(members) > 0 {

@@ -40,6 +40,7 @@ func describeHost(routes bool) func() settings.Host {
 			return host
 		}
 		host.LANs, host.Routers = underlay.LANs()
+		host.Containers = underlay.Containers()
 		all, _ := net.InterfaceAddrs() // Adding a route checks for the worst conflicts again.
 		for _, a := range all {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {

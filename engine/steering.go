@@ -148,6 +148,10 @@ func (g siteGateway) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) 
 		Blocked: func(subnet netip.Prefix, server netip.AddrPort) error {
 			return g.blocksSubnet(selected, subnet, server)
 		},
+		Dropped: g.firewallDrops,
+	}
+	if !g.hosts.HasRedirectPort() { // A redirected connection would keep the container's address.
+		survey.Containers = host.Containers
 	}
 	for _, s := range cfg.Adopted {
 		survey.Servers = append(survey.Servers, steer.Plan{Server: s.Server, TLS: s.TLS})
@@ -190,6 +194,11 @@ func (g *Gateway) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server n
 			return fmt.Errorf("the site's reach setting for %s does not include %v", hub.Name, subnet)
 		}
 	}
+	return g.firewallDrops(subnet, server)
+}
+
+// firewallDrops returns why the host's firewall would not forward a subnet's connections to an adopted server, or nil.
+func (g *Gateway) firewallDrops(subnet netip.Prefix, server netip.AddrPort) error {
 	if check := g.steering.forwardCheck; check != nil && g.local.tun != nil {
 		return check(g.local.tun.Name(), subnet, server)
 	}

@@ -74,7 +74,7 @@ func siteWith(connections string) *Site {
 	return &Site{
 		Host: hostWith("198.51.100.2 10.1.0.1 10.99.0.2", connections), Forwards: true,
 		Hubs: []netip.AddrPort{addrPort("192.0.2.2:8883")}, LANs: []netip.Prefix{prefix("10.1.0.0/24"), prefix("2001:db8:1::/64")},
-		IsTunnelled: func(a netip.Addr) bool { return a == addr("10.99.0.1") },
+		IsTunnelled: func(a netip.Addr) bool { return a == addr("10.99.0.1") }, Containers: []netip.Prefix{prefix("172.18.0.0/16")},
 	}
 }
 
@@ -86,6 +86,11 @@ func TestSite(t *testing.T) {
 			path.Server, path.From = addrPort("192.0.2.2:1883"), s.Subnets
 			s.Adopted = []status.Steering{path}
 		}
+	}
+	const container = "172.18.0.2 192.0.2.2:1883"
+	steerContainers := func(s *Site) {
+		adopt(status.Steering{Tunnel: true})(s)
+		s.Adopted[0].From = slices.Concat(s.Subnets, s.Containers)
 	}
 	fails := func(func(hostconns.Conn)) error { return errors.New("no access") }
 	for name, test := range map[string]struct {
@@ -110,6 +115,9 @@ func TestSite(t *testing.T) {
 		"adopted":                   {connections: device, change: adopt(status.Steering{Tunnel: true}), want: "yes"},
 		"after an outage":           {connections: device, change: adopt(status.Steering{Why: "it was down"}), want: "unknown|direct path: it was down"},
 		"an unknown LAN":            {connections: "10.1.0.99 192.0.2.2:1883", change: adopt(status.Steering{Tunnel: true}), want: "no|sudo sheaf peer add-subnet NAME 10.1.0.0/24|!adopt+="},
+		"a container":               {connections: container, want: "no|1 connection from|adopt+=|!add-subnet"},
+		"an adopted container":      {connections: container, change: steerContainers, want: "yes"},
+		"a container left out":      {connections: container, change: adopt(status.Steering{Tunnel: true}), want: "no|add-subnet NAME"},
 		"declined":                  {connections: device, obstacle: verdict.Declined, want: "unknown|declines"},
 		"an old hub":                {connections: device, obstacle: verdict.PeerTooOld, want: "no|upgrade sheaf on the hub"},
 		"userspace":                 {connections: device, obstacle: verdict.Userspace, want: "no|[[forward]]|!adopt+="},

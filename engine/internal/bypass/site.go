@@ -22,6 +22,8 @@ type Site struct {
 	Hubs []netip.AddrPort
 	// LANs holds the networks that the host reaches without its default routers.
 	LANs []netip.Prefix
+	// Containers holds those of the host's own containers.
+	Containers []netip.Prefix
 	// IsTunnelled reports whether an address is in a peer's subnets.
 	IsTunnelled func(netip.Addr) bool
 	// Forwards is set if the host routes packets for others.
@@ -44,7 +46,10 @@ func (s *Site) Find(c hostconns.Conn) {
 		return
 	}
 	b := verdict.Bypassing{Server: c.Server, Adopt: c.Server.String(), IsHub: s.isHub(c.Server.Addr())}
-	if !s.IsOwn(client) && !contains(s.Subnets, client) {
+	// A site needs no subnet for its containers, unless it has had to leave them out.
+	isLeftOut := adopted >= 0 && len(s.Adopted[adopted].From) > 0 && !contains(s.Adopted[adopted].From, client)
+	countsAsOwn := s.IsOwn(client) || contains(s.Containers, client) && !isLeftOut
+	if !countsAsOwn && !contains(s.Subnets, client) {
 		b.LAN = "PREFIX"
 		if lan := s.lanOf(client); lan.IsValid() {
 			b.LAN = lan.String()

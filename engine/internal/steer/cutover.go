@@ -86,17 +86,21 @@ func (s *Site) enterTunnel(now time.Duration, v *server) {
 	default:
 		s.reset(v, v.plan)
 	}
+	// A network of containers that comes or goes must not disturb the other connections on the direct path.
+	earlier := v.applied
+	onlyContainers := v.phase == phaseTunnel && v.plan.TLS == earlier.TLS && slices.Equal(v.plan.subnets(), earlier.subnets())
+	isAffected := func(c hostconns.Conn) bool { return !onlyContainers || contains(v.plan.Containers, c.Client.Addr()) }
 	v.applied = v.plan
-	v.enter(phaseEntering, v.plan.Sources)
+	v.enter(phaseEntering, v.plan.subnets())
 	s.steer(v, false)
 	s.untrackAttempts(v)
-	s.findStale(now, v, func(hostconns.Conn) bool { return true })
+	s.findStale(now, v, isAffected)
 }
 
 // leaveTunnel resets the connections. If some may be unknown, their clients are prompted.
 func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 	v.changed = now
-	v.enter(phaseLeaving, v.applied.Sources)
+	v.enter(phaseLeaving, v.applied.subnets())
 	incomplete := s.reset(v, Plan{})
 	v.stale, v.rounds = nil, 0
 	if unknown || incomplete {
@@ -147,7 +151,7 @@ func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Co
 	for _, c := range s.connectionsTo(v.address) {
 		client := c.Client.Addr()
 		selected := contains(v.applied.Sources, client)
-		if !matches(c) || v.knows(c.Client) || !selected && !s.cfg.IsOwn(client) {
+		if !matches(c) || v.knows(c) || !selected && !s.cfg.IsOwn(client) {
 			continue
 		}
 		hasOwn = hasOwn || !selected
@@ -185,7 +189,7 @@ func (s *Site) connectionsTo(server netip.AddrPort) (conns []hostconns.Conn) {
 func (s *Site) prompt(v *server) {
 	isFirst := v.rounds == promptRounds
 	for _, c := range v.stale {
-		if v.knows(c.Client) { // The client has connected again from the same port.
+		if v.knows(c) { // The client has connected again from the same port.
 			continue
 		}
 		if c.Translated.IsValid() {

@@ -20,7 +20,7 @@
 //
 // plan.go lists the servers and subnets that a site cannot adopt, and their path is left alone. A subnet is also given
 // back for a while (stranding.go) if the firewall drops its packets (arrivals.go) or the replies (handshakes.go).
-// All are given back while the gateway is stuck (watchdog.go).
+// containers.go adds the networks of the host's own containers. All are given back while the gateway is stuck (watchdog.go).
 //
 // # Limitations
 //

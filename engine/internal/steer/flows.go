@@ -28,6 +28,8 @@ type flow struct {
 	established, closed bool
 	// answered is set once the client has been sent a SYN-ACK.
 	answered bool
+	// repeats counts the SYNs that it has sent since then, up to stuckRepeats.
+	repeats uint8
 	// terminated is set if the connection ends in the gateway, which chooses its path.
 	terminated bool
 }
@@ -51,6 +53,9 @@ func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment heade
 	hasLostStack := f.terminated && !f.established && !terminated
 	if !isRepeated || hasLostStack {
 		f = flow{next: next, terminated: terminated}
+	}
+	if f.answered && !f.established {
+		f.repeats = min(f.repeats+1, stuckRepeats)
 	}
 	f.seen = now
 	if known || t.makeRoom(now) {

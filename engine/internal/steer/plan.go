@@ -10,6 +10,8 @@ import (
 // for every packet that it routes. Further servers are not adopted.
 const maxRules = 256
 
+var errTooManyRules = fmt.Errorf("the site's servers and subnets need more than %d policy rules", maxRules)
+
 // A Plan says what a site does about one adopted server.
 type Plan struct {
 	Server netip.AddrPort
@@ -17,6 +19,8 @@ type Plan struct {
 	TLS bool
 	// Sources lists the subnets whose connections are steered. Without any, the server's path is left alone.
 	Sources []netip.Prefix
+	// Containers lists those of the sources that the host must masquerade, because the hub does not know them.
+	Containers []netip.Prefix
 	// Why is the reason for leaving out some or all of the site's subnets. Problem is set if devices may therefore
 	// miss the tunnel.
 	Why     string
@@ -34,6 +38,8 @@ type Survey struct {
 	// Addresses lists the addresses of the host, and LANs the networks that it reaches without its default routers.
 	Addresses []netip.Addr
 	LANs      []netip.Prefix
+	// Containers lists the networks of the host's own containers.
+	Containers []netip.Prefix
 	// Endpoints lists the addresses and ports at which the gateway reaches its peers.
 	Endpoints []netip.AddrPort
 
@@ -41,8 +47,9 @@ type Survey struct {
 	RouteOf func(netip.Addr) (peer string, isHub bool)
 	// Unsupported returns why the host cannot steer the connections to an address, or nil.
 	Unsupported func(netip.Addr) error
-	// Blocked returns why a subnet's connections to a server would fail in the tunnel, or nil.
-	Blocked func(subnet netip.Prefix, server netip.AddrPort) error
+	// Blocked returns why a subnet's connections to a server would fail in the tunnel, or nil. Dropped is like it for a
+	// network of containers, of which only the host's firewall knows.
+	Blocked, Dropped func(subnet netip.Prefix, server netip.AddrPort) error
 }
 
 // plans decides on each server. The hub's outer address counts as an endpoint, in case the configuration has a name.
@@ -54,9 +61,12 @@ func (s Survey) plans(remote netip.AddrPort) []Plan {
 		s.complete(p)
 		if rules+len(p.Sources) > maxRules {
 			p.Sources = nil
-			p.decline(fmt.Sprintf("the site's servers and subnets need more than %d policy rules", maxRules))
+			p.decline(errTooManyRules.Error())
 		}
 		rules += len(p.Sources)
+	}
+	for i := range plans {
+		rules += s.addContainers(&plans[i], maxRules-rules)
 	}
 	return plans
 }

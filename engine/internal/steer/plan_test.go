@@ -22,6 +22,7 @@ func newSurvey(servers ...netip.AddrPort) Survey {
 		},
 		Unsupported: func(netip.Addr) error { return nil },
 		Blocked:     func(netip.Prefix, netip.AddrPort) error { return nil },
+		Dropped:     func(netip.Prefix, netip.AddrPort) error { return nil },
 	}
 	for _, server := range servers {
 		s.Servers = append(s.Servers, Plan{Server: server})

@@ -69,12 +69,15 @@ type server struct {
 	// mu guards the fields below, which the packet path uses. Only the holder of the site's lock changes phase and sources.
 	mu      sync.Mutex
 	phase   phase
-	sources []netip.Prefix
+	sources []netip.Prefix // sources leaves out the containers, whose packets must come with another address.
 	flows   flowTable
 	tried   time.Duration
 	// foreign is the source of a SYN that no rule should have selected, and foreignAt its time.
 	foreign   netip.Addr
 	foreignAt time.Duration
+	// refused is the source of a SYN that the hub would not accept, and stuck that of a connection whose handshake does
+	// not complete. Each step looks at them, in case a container has sent that SYN.
+	refused, stuck netip.Addr
 	// repeats counts the SYNs that each client has repeated in spite of an answer, since its source last got a packet.
 	repeats map[netip.Addr]int
 	// terminates is set if the gateway could end the last new connection. It stands for the flows that are not known.
@@ -106,6 +109,9 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 		if !selected && s.phase == phaseTunnel {
 			s.foreign, s.foreignAt = client.Addr(), now
 		}
+		if !selected && s.phase.carries() {
+			s.refused = client.Addr()
+		}
 		return Taken, s.clearAttempt(client)
 	}
 	s.tried = now
@@ -120,6 +126,9 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 	f := s.flows.open(now, client, segment, how == handleTerminated)
 	if f.answered && !f.established {
 		s.countRepeat(client.Addr())
+	}
+	if f.repeats >= stuckRepeats {
+		s.stuck = client.Addr()
 	}
 	return verdictOf(f.terminated), nil
 }
@@ -230,12 +239,13 @@ func (s *server) carries() bool {
 	return s.phase.carries()
 }
 
-// knows reports whether a client's connection began in the tunnel.
-func (s *server) knows(client netip.AddrPort) bool {
+// knows reports whether a connection began in the tunnel, where its client may have the address that NAT has given it.
+func (s *server) knows(c hostconns.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, known := s.flows.flows[client]
-	return s.phase.carries() && known
+	_, known := s.flows.flows[c.Client]
+	_, knownAfterNAT := s.flows.flows[c.Translated]
+	return s.phase.carries() && (known || knownAfterNAT)
 }
 
 // connections returns the flows that match.
@@ -256,6 +266,11 @@ func (s *server) observe(o *observation) (foreign netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o.tried, o.served = s.tried, max(o.served, s.flows.served)
+	return s.foreignSource()
+}
+
+// foreignSource returns the result of observe. The caller holds both locks.
+func (s *server) foreignSource() netip.Addr {
 	if s.foreignAt > s.due+queueTime {
 		return s.foreign
 	}

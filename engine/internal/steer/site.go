@@ -100,6 +100,9 @@ func (s *Site) replan() {
 	survey.Blocked = func(subnet netip.Prefix, server netip.AddrPort) error {
 		return cmp.Or(s.whyStuck(), s.survey.Blocked(subnet, server), s.whyStranded(subnet, server))
 	}
+	survey.Dropped = func(network netip.Prefix, server netip.AddrPort) error {
+		return cmp.Or(s.whyStranded(network, server), s.survey.Dropped(network, server))
+	}
 	now, plans, servers := s.now(), survey.plans(s.remote), map[netip.AddrPort]*server{}
 	for address, v := range *s.servers.Load() {
 		servers[address] = v
@@ -231,6 +234,7 @@ func (s *Site) step() (deadline time.Duration) {
 			s.steer(v, false)
 			s.leaveTunnel(now, v, true)
 		}
+		s.checkContainers(v)
 		deadline = min(deadline, s.checkHandshakes(now, v))
 		deadline = min(deadline, s.decide(now, v, &link))
 		deadline = min(deadline, s.advance(now, v, link.RTT))
@@ -332,7 +336,8 @@ func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration
 	if now >= v.countAt {
 		isOther := func(c hostconns.Conn) bool {
 			client := c.Client.Addr()
-			isDevice := contains(s.survey.Subnets, client) || v.phase == phaseDirect && s.cfg.IsOwn(client)
+			isLocal := s.cfg.IsOwn(client) || contains(s.survey.Containers, client)
+			isDevice := contains(s.survey.Subnets, client) || v.phase == phaseDirect && isLocal
 			return !isDevice || contains(v.applied.Sources, client)
 		}
 		v.directDevices, v.countAt = len(slices.DeleteFunc(s.connectionsTo(v.address), isOther)), now+countInterval

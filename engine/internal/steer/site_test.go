@@ -360,7 +360,7 @@ func TestFullTableResetsNoConnection(t *testing.T) {
 		s.send(other(60001), ack|fin, 2, 2, ToHub)
 		time.Sleep(endedTimeout)
 		s.send(other(60002), syn, 1, 0, ToHub)
-		if !s.server(broker).knows(device) || len(s.server(broker).flows.flows) != 2 {
+		if !s.server(broker).knows(tracked(device, "")) || len(s.server(broker).flows.flows) != 2 {
 			t.Error("only the abandoned attempts must make room")
 		}
 	})

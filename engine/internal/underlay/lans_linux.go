@@ -7,6 +7,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/containernet"
 )
 
 // minLANBits is the length below which a route counts as a default route, or a part of one.
@@ -41,6 +43,30 @@ func classify(routes []netlink.Route, isPointToPoint func(link int) bool) (lans 
 	}
 	slices.SortFunc(routers, netip.Addr.Compare)
 	return lans, slices.Compact(routers)
+}
+
+// Containers returns the networks of the host's own containers, in ascending order. What cannot be read is left out.
+func Containers() []netip.Prefix {
+	links, _ := net.Interfaces()
+	links = slices.DeleteFunc(links, func(l net.Interface) bool { return !containernet.IsBridge(l.Name) })
+	if len(links) == 0 {
+		return nil
+	}
+	routes, _ := netlink.RouteList(nil, netlink.FAMILY_ALL) // An interrupted listing is followed by a new event.
+	return attachedNetworks(routes, links)
+}
+
+// attachedNetworks returns the networks that some links reach without a router.
+func attachedNetworks(routes []netlink.Route, links []net.Interface) (networks []netip.Prefix) {
+	for i := range routes {
+		r, p := &routes[i], destination(&routes[i])
+		isOnLink := slices.ContainsFunc(links, func(l net.Interface) bool { return l.Index == r.LinkIndex })
+		if isOnLink && len(routersOf(r)) == 0 && p.Bits() >= minLANBits && p.Addr().IsGlobalUnicast() {
+			networks = append(networks, p)
+		}
+	}
+	slices.SortFunc(networks, netip.Prefix.Compare)
+	return slices.Compact(networks)
 }
 
 // destination returns the invalid prefix, whose length is -1, for a route without one.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 
+	"sheaf/internal/base/containernet"
 	"sheaf/internal/core/binding"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/firewall"
@@ -106,9 +106,6 @@ func (c *forwardChains) judgeServers(p firewall.Packet, servers []netip.AddrPort
 	return v
 }
 
-// containerBridge matches the interfaces that Docker and similar programs open for themselves.
-var containerBridge = regexp.MustCompile(`^(docker|podman|cni|virbr|lx[cd]br|br-[0-9a-f]{12}$)`)
-
 // checkUnnamedLANs covers the IP versions for which the configuration names no LAN. It objects unless one of the networks
 // on this side can use the tunnel. It returns those that can, if others cannot.
 func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Prefix) {
@@ -150,7 +147,7 @@ func (c *forwardChains) checkUnnamedLANs(ctx context.Context) (open []netip.Pref
 func (c *forwardChains) openNetworks(within netip.Prefix) (open []netip.Prefix) {
 	for _, own := range slices.Concat(c.network.Addresses, c.network.Routes) {
 		own.Prefix = own.Prefix.Masked()
-		isLAN := own.Prefix.Addr().IsGlobalUnicast() && !containerBridge.MatchString(own.Interface)
+		isLAN := own.Prefix.Addr().IsGlobalUnicast() && !containernet.IsBridge(own.Interface)
 		isCandidate := isLAN && within.Overlaps(own.Prefix) && !slices.Contains(open, own.Prefix)
 		if isCandidate && c.judge(own.Into(c.tunnelInterface())).Outcome >= firewall.PartlyPassed {
 			open = append(open, own.Prefix)

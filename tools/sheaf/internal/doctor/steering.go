@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"sheaf/engine/status"
+	"sheaf/internal/base/containernet"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -60,5 +61,11 @@ func (d *doctor) steeredLANs(s *status.Steering) []netip.Prefix {
 	if d.cfg.TUN == nil { // The file has changed since the gateway started.
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.From), d.isGatewayAddress)
+	return slices.DeleteFunc(slices.Clone(s.From), func(p netip.Prefix) bool { return d.isGatewayAddress(p) || d.isContainerNetwork(p) })
+}
+
+// isContainerNetwork reports whether a prefix is that of the host's own containers. It may well have no client, and the
+// gateway gives it back if the firewall drops the packets of one.
+func (d *doctor) isContainerNetwork(p netip.Prefix) bool {
+	return d.net != nil && slices.ContainsFunc(d.net.within(p), func(r netEntry) bool { return r.prefix == p && containernet.IsBridge(r.iface) })
 }
