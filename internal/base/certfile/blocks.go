@@ -41,15 +41,16 @@ func findBlocks(file []byte, kind string) ([]*pem.Block, error) {
 		return found, nil
 	case len(others) > 0:
 		return nil, fmt.Errorf("expected a %s, but found %.30q", strings.ToLower(kind), others[0].Type)
-	case isPKCS12(file):
+	case IsPKCS12(file):
 		return nil, errPKCS12
 	}
 	return nil, fmt.Errorf("expected a %s in PEM or DER format", strings.ToLower(kind))
 }
 
-// isPKCS12 recognises the start of a PFX structure (RFC 7292 section 4).
-func isPKCS12(file []byte) bool {
+// IsPKCS12 recognises the start of a PFX structure (RFC 7292 section 4).
+func IsPKCS12(file []byte) bool {
+	const indefinite = "\x30\x80\x02\x01\x03" // NSS and Bouncy Castle write BER, which encoding/asn1 refuses.
 	var pfx struct{ Version int }
 	_, err := asn1.Unmarshal(file, &pfx)
-	return err == nil && pfx.Version == 3
+	return err == nil && pfx.Version == 3 || bytes.HasPrefix(file, []byte(indefinite))
 }

@@ -89,11 +89,27 @@ func (l Listener) Lists(ca *tls.Certificate) bool {
 // SpeaksTLS reports whether the server has answered with certificates or with an alert.
 func (l Listener) SpeaksTLS() bool { return len(l.Chain) > 0 || isAlert(l.Err) }
 
+// HasNoCommonSuite reports whether the server has refused all that the hub can do with a certificate, as a listener for
+// pre-shared keys does. Other alerts may only mean that it wants another server name (RFC 8446 section 6.2).
+func (l Listener) HasNoCommonSuite() bool {
+	const handshakeFailure, protocolVersion, insufficientSecurity, unknownPSKIdentity = 40, 70, 71, 115
+	op, ok := errors.AsType[*net.OpError](l.Err)
+	if !ok || !isAlert(l.Err) || len(l.Chain) > 0 {
+		return false
+	}
+	// crypto/tls exports the type of an alert only for QUIC, but both have the same text.
+	isSent := func(a tls.AlertError) bool { return op.Err.Error() == a.Error() }
+	return slices.ContainsFunc([]tls.AlertError{handshakeFailure, protocolVersion, insufficientSecurity, unknownPSKIdentity}, isSent)
+}
+
 // CheckStandIn returns why a hub with the given certificate could not take the listener's place for its clients.
 func (l Listener) CheckStandIn(own *tls.Certificate) error {
 	switch {
 	case !l.SpeaksTLS():
 		return fmt.Errorf("it does not answer with TLS (%v)", l.Err)
+	case l.HasNoCommonSuite():
+		return fmt.Errorf("it shows no certificate (%v), as with pre-shared keys (PSK); the hub needs one, and TLS 1.2 with ECDHE or TLS 1.3. "+
+			"Adopt it without --certificate and --key, and add a key log to save more (docs/tls.md)", l.Err)
 	case l.Err != nil:
 		return fmt.Errorf("the TLS handshake with it fails (%v); the hub needs TLS 1.2 with ECDHE, or TLS 1.3", l.Err)
 	case !l.Chain[0].Equal(own.Leaf):

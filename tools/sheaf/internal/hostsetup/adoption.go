@@ -67,10 +67,14 @@ func (m *localMosquitto) certificateFlags(at netip.AddrPort) (flags, remark stri
 	switch {
 	case !known && slices.Contains([]uint16{mosquitto.TLSPort, 5671}, at.Port()):
 		return " --certificate FILE --key FILE", " The files below are those of the broker's own certificate."
-	case l.AuthenticatesByTLS():
-		return "", " That listener identifies clients by TLS, so their messages stay encrypted and save little."
-	case l.HasTLS():
-		return " --certificate " + display.ShellQuote(l.Options.Get("certfile")) + " --key " + display.ShellQuote(l.Options.Get("keyfile")), ""
+	case l.Options.Has("psk_hint"):
+		return "", " That listener uses pre-shared keys, so the messages stay encrypted and save little."
+	case !l.HasTLS():
+		return "", ""
 	}
-	return "", ""
+	flags = " --certificate " + display.ShellQuote(l.Options.Get("certfile")) + " --key " + display.ShellQuote(l.Options.Get("keyfile"))
+	if l.AuthenticatesByTLS() {
+		return flags + " --client-ca FILE --client-ca-key FILE", " The last two files below are those of the CA that has issued the devices' certificates."
+	}
+	return flags, ""
 }

@@ -91,7 +91,8 @@ func TestAdoptionOffers(t *testing.T) {
 		{"", "192.0.2.2:8883", "adopt+=192.0.2.2:8883 --certificate FILE --key FILE"},
 		{tls, "", ""},
 		{tls, "0.0.0.0:8884", "adopt+=gw.test:8884 --certificate '/etc/my c.pem' --key /k"},
-		{tls + "require_certificate true\n", "0.0.0.0:8884", "adopt+=gw.test:8884"},
+		{tls + "require_certificate true\n", "0.0.0.0:8884", "adopt+=gw.test:8884 --certificate '/etc/my c.pem' --key /k --client-ca FILE --client-ca-key FILE"},
+		{"listener 8883\npsk_hint plant\n", "0.0.0.0:8883", "adopt+=gw.test:8883"},
 		{"listener 8883 gw.test\n", "192.0.2.2:8883 127.0.0.1:1883", "adopt+=192.0.2.2:8883"},
 	} {
 		h := hostWithBroker(t, test.config, test.sockets)

@@ -198,6 +198,18 @@ func TestSetNamesTheAddressesAndWarnsOfPrivateOnes(t *testing.T) {
 	}
 }
 
+// Without a common cipher suite, a listener sends the same alert as one for pre-shared keys.
+func TestListenerThatShowsNoCertificateGetsNoAdviceOfOne(t *testing.T) {
+	h := newTestHub(t)
+	flags := h.listen(&tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_GCM_SHA256}})
+	if out := h.set(adoptTLS, 0, "saves little", "pre-shared keys", "key log"); strings.Contains(out, "--certificate") {
+		t.Error(out)
+	}
+	h.set(flags+adoptTLS, 2, "pre-shared keys", "without --certificate")
+	h.listeners["192.0.2.3:8883"] = &tls.Config{} // This one does not know the server name.
+	h.set("adopt+=192.0.2.3:8883", 0, brokerFlags)
+}
+
 func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 	h, ca := newTestHub(t), certtest.NewCA(t, "CA")
 	leaf := certtest.Leaf{Hosts: []string{"mqtt.example.net"}}

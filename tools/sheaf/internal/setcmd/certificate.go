@@ -69,19 +69,22 @@ func (c *command) fillTable(a *adoptee) error {
 		return nil
 	}
 	if err := c.readCertificate(a); err != nil {
-		return err
+		return c.explainFiles(a.table.Server, err)
 	}
-	hadCA := a.table.ClientCA != ""
+	caKey := a.table.ClientCAKey
 	for _, change := range c.tableChanges {
 		change.EditAdoption(&a.table)
 	}
-	if hadCA && a.table.ClientCA == "" {
-		a.note("The hub has forgotten the key of the devices' CA for %s, and has deleted its own copy.", a.table.Server)
+	if caKey != "" && a.table.ClientCA == "" {
+		a.note("The hub has forgotten the key of the devices' CA for %s, and has deleted its own copy. It leaves %s alone.", a.table.Server, caKey)
 	}
 	if a.table.Certificate == "" && a.table.Sign != nil && isNamed(c.tableChanges, setkeys.KeySign) {
 		return fmt.Errorf("the hub has no certificate for %s, so it cannot sign; add %s", a.table.Server, brokerFlags)
 	}
-	return c.readClientCA(a)
+	if err := c.readClientCA(a); err != nil {
+		return c.explainFiles(a.table.Server, err)
+	}
+	return nil
 }
 
 func (c *command) readCertificate(a *adoptee) (err error) {
@@ -193,6 +196,11 @@ func (c *command) noteEncrypted(a *adoptee, l brokercheck.Listener) {
 		return
 	}
 	a.note("%s uses TLS, which cannot be compressed, so sheaf saves little: only about a tenth, on TCP/IP headers and ACKs.", a.table.Server)
+	if l.HasNoCommonSuite() {
+		a.note("It has shown the hub no certificate (%v), so the hub cannot terminate its TLS.", l.Err)
+		a.note("It may use pre-shared keys (PSK), or only old TLS versions or ciphers. A key log can still save more (docs/tls.md).")
+		return
+	}
 	if l.Request == brokercheck.Required {
 		a.note("It requires client certificates. To save almost as much as without TLS, name the broker's own files and those of the devices' CA:")
 		c.noteCommand(a, brokerFlags+" "+clientCAFlags)

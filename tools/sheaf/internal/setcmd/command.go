@@ -28,6 +28,7 @@ const defaultTimeout = time.Minute
 type command struct {
 	gateway   cli.Gateway
 	scope     setkeys.Scope
+	arguments []string
 	unset     []string
 	reconnect bool
 	timeout   time.Duration
@@ -120,7 +121,7 @@ saved, but a site has declined it or has not answered in time. It is 2 after an 
   sudo sheaf set http=on
   sudo sheaf set budget=50MB price=4EUR/GB billing_day=15`,
 		ValidArgsFunction: completeKeys,
-		RunE:              func(cmd *cobra.Command, args []string) error { return cli.Explain(c.run(cmd, args)) },
+		RunE:              func(cmd *cobra.Command, args []string) error { return c.explain(c.run(cmd, args)) },
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
@@ -150,7 +151,22 @@ func completeKeys(*cobra.Command, []string, string) (all []cobra.Completion, _ c
 	return all, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 }
 
+// explain adds advice to an error, which may be nil.
+func (c *command) explain(err error) error {
+	if !hasRelay {
+		return cli.Explain(err)
+	}
+	conversion, ok := errors.AsType[*conversionError](err)
+	if !ok {
+		return cli.Explain(err)
+	}
+	fmt.Fprintln(c.errs, "sheaf:", display.OneLine(err.Error()))
+	conversion.writeAdvice(c.errs)
+	return cli.ExitCode(cli.ExitUnusable)
+}
+
 func (c *command) run(cmd *cobra.Command, args []string) error {
+	c.arguments = args
 	changes, err := c.parse(args)
 	if err == nil {
 		err = c.checkCertificateFlags(changes, cmd.Flags().Changed)
