@@ -90,6 +90,10 @@ func (c *forwardCheck) check(tunnel string, subnet netip.Prefix, server netip.Ad
 	if len(c.answers) == maxAnswers {
 		clear(c.answers)
 	}
+	if !slices.ContainsFunc(c.network.Addresses, func(own Segment) bool { return own.Prefix.Overlaps(subnet) }) {
+		c.networkAt = time.Time{} // The subnet may be that of a new bridge for containers.
+		c.followNetwork(time.Now())
+	}
 	answer = c.rules.DropsForwarded(c.network, tunnel, subnet, server)
 	c.answers[q] = answer
 	return answer

@@ -186,3 +186,17 @@ func TestAnswersAreBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestForwardCheckSeesANewBridgeAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for rules, blocks := range map[string]bool{`iifname "docker0" accept`: false, `iifname "lan0" accept`: true} {
+			f := newChangingFirewall(t)
+			f.load(rules)
+			f.blocksAfter(time.Second)
+			f.fakeHost.network.Addresses = append(segments("172.17.0.1/16 docker0"), f.fakeHost.network.Addresses...)
+			if err := f.check("sheaf0", netip.MustParsePrefix("172.17.0.0/16"), broker); (err != nil) != blocks {
+				t.Errorf("%s: %v", rules, err)
+			}
+		}
+	})
+}
