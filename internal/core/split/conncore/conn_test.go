@@ -147,11 +147,27 @@ func TestScripts(t *testing.T) {
 			0s client sends CONNECT PUBLISH DISCONNECT
 			2s client loses its gateway
 			2.25s client gets RESET`},
-		"a gateway that stops closes once they have": {script: session + `
+		"nor those that the peer holds for a slow broker": {script: session + `
+			1s broker stalls
+			1s client sends PUBLISH DISCONNECT
+			2s client loses its gateway
+			2.25s client gets RESET`},
+		"nor does the broker's gateway": {script: session + `
+			1s broker stalls
+			1s client sends PUBLISH DISCONNECT
+			2s broker loses its gateway
+			2.1s client gets RESET`},
+		"nor if the broker's TCP has yet to acknowledge them": {script: session + `
+			1s broker pauses
+			1s client sends PUBLISH DISCONNECT
+			2s broker loses its gateway
+			2.1s client gets RESET`},
+		"a gateway that stops passes on the broker's close": {script: session + `
 			1s client sends PUBLISH DISCONNECT
 			1s client loses its gateway
 			1.1s broker gets PUBLISH DISCONNECT
 			1.1s broker gets EOF
+			1.1s broker closes
 			1.2s client gets EOF`},
 		"the close of a peer that stops does not confirm a goodbye that it has crossed": {script: session + `
 			1s broker flushes

@@ -19,6 +19,7 @@ func TestCleanCloseMeansDelivery(t *testing.T) {
 		for _, link := range []string{"link fails", "link returns"} {
 			for stopAt := range len(test.goodbye) + 1 {
 				w := newWorld(t, 0)
+				w.brokersClose = true
 				do := func(events ...string) {
 					for _, event := range events {
 						words := strings.Fields(event)

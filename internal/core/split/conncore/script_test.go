@@ -59,7 +59,9 @@ type world struct {
 	gateways [2]gateway // gateways is indexed by the side of its hosts.
 	hosts    []*scriptedHost
 	isDown   bool
-	log      []string
+	// brokersClose makes each broker close when it gets its end of file.
+	brokersClose bool
+	log          []string
 }
 
 type gateway struct {
@@ -279,6 +281,9 @@ func (w *world) give(h *scriptedHost, text string) {
 	w.note(h.name + " gets " + text)
 	if text == "PINGREQ" {
 		w.send(h, "PINGRESP")
+	}
+	if text == "EOF" && h.side == keepalive.Broker && w.brokersClose {
+		h.CloseWrite(w.now)
 	}
 }
 
