@@ -189,7 +189,11 @@ func FuzzReissue(f *testing.F) {
 		if err != nil || original.SignatureAlgorithm != x509.ECDSAWithSHA256 {
 			return
 		}
-		copied := must(x509.ParseCertificate(must(reissue(original, a.ownInfo, a.key))))
+		reissued, err := reissue(original, a.ownInfo, a.key)
+		if err == errMalformed { // crypto/x509 ignores what follows the last field.
+			return
+		}
+		copied := must(x509.ParseCertificate(reissued))
 		if !bytes.Equal(copied.RawSubjectPublicKeyInfo, a.ownInfo) || !bytes.Equal(copied.RawSubject, original.RawSubject) {
 			t.Errorf("the copy of %x is %x", der, copied.Raw)
 		}

@@ -5,10 +5,8 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
-
-	"golang.org/x/crypto/cryptobyte"
-	"golang.org/x/crypto/cryptobyte/asn1"
 )
 
 var errMalformed = errors.New("it is malformed")
@@ -30,27 +28,17 @@ func reissue(original *x509.Certificate, keyInfo []byte, issuer crypto.Signer) (
 	if !isKnown {
 		return nil, ErrWeak
 	}
-	// The fields are those of RFC 5280 section 4.1.
-	var fields, algorithm cryptobyte.String
-	signed := cryptobyte.String(original.RawTBSCertificate)
-	if !signed.ReadASN1(&fields, asn1.SEQUENCE) {
+	var fields []asn1.RawValue
+	if _, err := asn1.Unmarshal(original.RawTBSCertificate, &fields); err != nil {
 		return nil, errMalformed
 	}
-	rest := fields
-	isAtKey := rest.SkipOptionalASN1(asn1.Tag(0).Constructed().ContextSpecific()) && rest.SkipASN1(asn1.INTEGER) &&
-		rest.ReadASN1Element(&algorithm, asn1.SEQUENCE) &&
-		rest.SkipASN1(asn1.SEQUENCE) && rest.SkipASN1(asn1.SEQUENCE) && rest.SkipASN1(asn1.SEQUENCE)
-	beforeKey := fields[:len(fields)-len(rest)]
-	if !isAtKey || !rest.SkipASN1(asn1.SEQUENCE) {
-		return nil, errMalformed
+	// These are positions in a TBSCertificate (RFC 5280 section 4.1). crypto/x509 has found those fields.
+	algorithm, key := 1, 5
+	if hasVersion := fields[0].Class == asn1.ClassContextSpecific; hasVersion {
+		algorithm, key = 2, 6
 	}
-	var body cryptobyte.Builder
-	body.AddASN1(asn1.SEQUENCE, func(b *cryptobyte.Builder) {
-		b.AddBytes(beforeKey)
-		b.AddBytes(keyInfo)
-		b.AddBytes(rest)
-	})
-	toSign, err := body.Bytes()
+	fields[key] = asn1.RawValue{FullBytes: keyInfo}
+	toSign, err := asn1.Marshal(fields)
 	if err != nil {
 		return nil, err
 	}
@@ -58,11 +46,11 @@ func reissue(original *x509.Certificate, keyInfo []byte, issuer crypto.Signer) (
 	if err != nil {
 		return nil, err
 	}
-	var whole cryptobyte.Builder
-	whole.AddASN1(asn1.SEQUENCE, func(b *cryptobyte.Builder) {
-		b.AddBytes(toSign)
-		b.AddBytes(algorithm)
-		b.AddASN1BitString(signature)
-	})
-	return whole.Bytes()
+	return asn1.Marshal(certificate{asn1.RawValue{FullBytes: toSign}, fields[algorithm], asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)}})
+}
+
+// A certificate is the outer structure of RFC 5280 section 4.1.
+type certificate struct {
+	Signed, Algorithm asn1.RawValue
+	Signature         asn1.BitString
 }
