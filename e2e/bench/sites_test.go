@@ -81,6 +81,11 @@ func TestBenchSites(t *testing.T) {
 			t.Errorf("%s: %s", row.load.Name, miss)
 		}
 	}
+	for _, row := range adoptRows {
+		if share := row.surcharge(); share > certificateTolerance {
+			t.Errorf("%s: client certificates add %.1f %%", row.load.Name, 100*share)
+		}
+	}
 	table := siteTable(rows)
 	fmt.Printf("MB a month, measured on %s for %.0f s after a warm-up of %.0f s.\n\n%v\n", results.Machine(), sitesDuration.Seconds(), sitesWarmup.Seconds(), table)
 	publishTable(t, table, *sitesPage, "sites")

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net/netip"
@@ -35,16 +36,40 @@ const adoptWindow = 4 * time.Second
 type adoptRow struct {
 	load         sites.Load
 	live, limits [len(adoptWays)]float64
+	// without is set if the devices have client certificates. It is the row of the same load without them.
+	without *adoptRow
+}
+
+// certificateTolerance is the share that client certificates may add to the bill of devices that send readings.
+const certificateTolerance = 0.05
+
+// withCertificates returns a row whose devices have client certificates.
+func (r *adoptRow) withCertificates() *adoptRow {
+	row := &adoptRow{load: r.load, without: r}
+	row.load.Name += "-certificates"
+	row.load.Title += ", with client certificates"
+	row.limits[adoptTerminated] = r.limits[adoptTerminated]
+	return row
+}
+
+// surcharge returns the share that client certificates add to that bill, or zero if it is unknown.
+func (r *adoptRow) surcharge() float64 {
+	if r.without == nil || r.load.Idle || r.live[adoptTerminated] == 0 || r.without.live[adoptTerminated] == 0 {
+		return 0
+	}
+	return r.live[adoptTerminated]/r.without.live[adoptTerminated] - 1
 }
 
 func newAdoptRows() []*adoptRow {
 	type limits = [len(adoptWays)]float64
+	sensors := &adoptRow{load: sites.LoadNamed("5x10s"), limits: limits{adoptTerminated: 180, adoptWindows: 72}}
+	idle := &adoptRow{load: sites.LoadNamed("idle30"), limits: limits{adoptTerminated: 14}}
 	return []*adoptRow{
 		{load: sites.LoadNamed("plc"), limits: limits{adoptTerminated: 210}},
 		{load: sites.LoadNamed("1x30s"), limits: limits{adoptTerminated: 15}},
-		{load: sites.LoadNamed("5x10s"), limits: limits{adoptTerminated: 180, adoptWindows: 72}},
-		{load: sites.LoadNamed("idle30"), limits: limits{adoptTerminated: 14}},
+		sensors, idle,
 		{load: sites.LoadNamed("wake10"), limits: limits{adoptTerminated: 380}},
+		sensors.withCertificates(), idle.withCertificates(),
 	}
 }
 
@@ -79,6 +104,8 @@ type adoptRun struct {
 	way     adoptWay
 	lab     *deployment.Lab
 	clients *siteClients
+	// settings has the TLS settings of each device by its client ID, if it has a certificate.
+	settings map[string]*tls.Config
 }
 
 const adoptedBroker = "192.0.2.2:8883"
@@ -96,20 +123,55 @@ func (r *adoptRun) prepare(t *testing.T) {
 // start starts the broker, and then adds sheaf with the commands that a user would run.
 func (r *adoptRun) start() {
 	l := r.lab
-	chain := l.StartFleet()
+	l.RouteFleet()
+	chain := l.NewRSAChain(deployment.HubName)
+	secure, err := (&lab.Credentials{Authority: chain.Authority}).Config("") // It keeps no sessions, so no device resumes one.
+	l.OrFatal(err)
+	secure.ServerName, secure.CurvePreferences = deployment.HubName, []tls.CurveID{tls.X25519}
+	r.clients.tls = func(id string) *tls.Config { return cmp.Or(r.settings[id], secure) }
+	flags := chain.Flags()
+	if r.row.without == nil {
+		l.StartBrokerWith(l.Hub, chain)
+	} else {
+		l.StartBrokerWith(l.Hub, chain, "cafile "+chain.Authority, "require_certificate true", "use_identity_as_username true")
+		flags += r.certify(l.DevicesCAOf(chain), secure)
+	}
 	switch r.way {
 	case adoptEncrypted:
 		l.AdoptFleet("")
 	case adoptTerminated:
-		l.AdoptFleet(chain.Flags())
+		l.AdoptFleet(flags)
+		r.prove()
 	case adoptWindows:
-		l.AdoptFleet(chain.Flags())
+		l.AdoptFleet(flags)
 		l.Hub.Sh(fmt.Sprintf("sheaf set split.window=%v split.confirm_window=%[1]v", adoptWindow))
 	}
-	secure, err := (&lab.Credentials{Authority: chain.Authority}).Config("") // It keeps no sessions, so no device resumes one.
-	l.OrFatal(err)
-	secure.ServerName, secure.CurvePreferences = deployment.HubName, []tls.CurveID{tls.X25519}
-	r.clients.tls = func(string) *tls.Config { return secure }
+}
+
+// certify gives each device a certificate of its own, and returns the flags with which the hub gets their CA.
+func (r *adoptRun) certify(ca *lab.DevicesCA, shared *tls.Config) (flags string) {
+	r.settings = map[string]*tls.Config{}
+	for i := range r.row.load.Devices + 1 { // The last client trains the compression.
+		own := shared.Clone()
+		own.Certificates = []tls.Certificate{ca.Issue(sites.ClientID(i), time.Now().Add(24*time.Hour))}
+		r.settings[sites.ClientID(i)] = own
+	}
+	return ca.Flags()
+}
+
+// prove makes each certificate's first connection, which ends at the hub and happens once in its life. The hub's
+// restart then shows that the proofs last.
+func (r *adoptRun) prove() {
+	if r.settings == nil {
+		return
+	}
+	for i := range len(r.settings) {
+		client, err := r.clients.connectDevice(i)
+		r.lab.OrFatal(err)
+		client.Disconnect(1000)
+	}
+	r.lab.Hub.StartGateway("sheaf up")
+	r.lab.Plant.AwaitOutput("sheaf status --json", `"tunnel": true`)
 }
 
 func (r *adoptRun) measure(t *testing.T) {

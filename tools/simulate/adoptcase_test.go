@@ -37,6 +37,8 @@ type brokerSpec struct {
 	OnHub       bool // The broker has an address of the hub's host. Otherwise the hub relays to it.
 	TLS         tlsUse
 	SpeaksFirst bool // The broker sends a banner before TLS and MQTT.
+	// RequiresCertificates gives the devices client certificates, and the hub their CA.
+	RequiresCertificates bool `json:",omitzero"`
 
 	// The remaining fields need a case whose ways are judged.
 	StopsAtTLS12, SendsNoTickets bool `json:",omitzero"`

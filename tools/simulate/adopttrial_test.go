@@ -41,6 +41,8 @@ type adoptionTrial struct {
 type brokerCertificate struct {
 	client, server *tls.Config
 	file, keyFile  string
+	// caFile and caKeyFile are empty unless the devices have certificates.
+	caFile, caKeyFile string
 }
 
 func (t *adoptionTrial) locked(f func()) {
@@ -166,6 +168,9 @@ func (t *adoptionTrial) setUp(w *world) {
 	if t.Broker.TLS != noTLS {
 		t.certificate = newBrokerCertificate(t.test, w.dir)
 	}
+	if t.Broker.RequiresCertificates {
+		t.certificate.requireClientCertificates(t.test, w.dir)
+	}
 	if t.judgesWays() {
 		t.inspection = make(chan struct{})
 	}
@@ -195,7 +200,7 @@ func newBrokerCertificate(t testing.TB, dir string) (c brokerCertificate) {
 
 // adoptions returns the hub's [[adoption]] table for a server, if it needs one.
 func (c *brokerCertificate) adoptions(server netip.AddrPort, use tlsUse) []config.Adoption {
-	table := config.Adoption{Server: server.String(), Certificate: c.file, PrivateKey: c.keyFile}
+	table := config.Adoption{Server: server.String(), Certificate: c.file, PrivateKey: c.keyFile, ClientCA: c.caFile, ClientCAKey: c.caKeyFile}
 	switch use {
 	case tlsEndsAtSite:
 		table.Sign = new(true) // The certificate has a name, but the hub adopts an address.

@@ -203,6 +203,37 @@ func TestIncompleteHelloIsBounded(t *testing.T) {
 	}
 }
 
+func TestClientCertificateIsBounded(t *testing.T) {
+	const others = 1 << 10 // This is more than the rest of the handshake.
+	for size, want := range map[int]error{maxHandshake - others: nil, maxHandshake + tlshello.MaxContent: errLongHandshake} {
+		r := newRig(t)
+		_ = r.correct(new(Offer), &Answer{Manner: &Manner{AsksForCertificate: true}})
+		own := r.own
+		for len(slices.Concat(own.Certificate...))+3*len(own.Certificate)+len(r.own.Leaf.Raw) < size {
+			own.Certificate = append(own.Certificate, r.own.Leaf.Raw)
+		}
+		c, hub := r.connect()
+		go r.approve(hub)
+		_ = tls.Client(&slicingConn{deviceConn{site: c}}, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}}).Handshake()
+		c.Close()
+		if !errors.Is(r.failure, want) {
+			t.Errorf("a chain of %d bytes gives %v, want %v", size, r.failure, want)
+		}
+	}
+}
+
+// A slicingConn writes as much at a time as a relay does.
+type slicingConn struct{ deviceConn }
+
+func (s *slicingConn) Write(b []byte) (int, error) {
+	for part := range slices.Chunk(b, 8<<10) {
+		if _, err := s.deviceConn.Write(part); err != nil {
+			return 0, err
+		}
+	}
+	return len(b), nil
+}
+
 func TestStalledHandshakeEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

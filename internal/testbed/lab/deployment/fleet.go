@@ -2,6 +2,7 @@ package deployment
 
 import (
 	"fmt"
+	"strings"
 
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/lab/userhost"
@@ -15,16 +16,28 @@ const HubName = "gw.example.net"
 // StartRSABroker runs mosquitto on a host. It has TLS with a certificate for name on port 8883, and no TLS on 1883.
 func (l *Lab) StartRSABroker(h *userhost.Host, name string) lab.RSAChain {
 	chain := l.NewRSAChain(name)
-	config := fmt.Sprintf("user root\nallow_anonymous true\nset_tcp_nodelay true\nlistener 1883\nlistener 8883\ncertfile %s\nkeyfile %s\n", chain.Certificate, chain.Key)
-	h.Start("echo '" + config + "' >/run/broker.conf && exec mosquitto -c /run/broker.conf").AwaitOutput("running")
+	l.StartBrokerWith(h, chain)
 	return chain
 }
 
-// StartFleet makes the site a router with NAT, whose devices reach a broker on the hub without sheaf.
-func (l *Lab) StartFleet() lab.RSAChain {
+// StartBrokerWith is like StartRSABroker for a given chain. The lines are added to the configuration of the TLS listener.
+func (l *Lab) StartBrokerWith(h *userhost.Host, chain lab.RSAChain, lines ...string) *lab.Process {
+	config := fmt.Sprintf("user root\nallow_anonymous true\nset_tcp_nodelay true\nlistener 1883\nlistener 8883\ncertfile %s\nkeyfile %s\n", chain.Certificate, chain.Key)
+	p := h.Start("echo '" + config + strings.Join(lines, "\n") + "' >/run/broker.conf && exec mosquitto -c /run/broker.conf")
+	p.AwaitOutput("running")
+	return p
+}
+
+// RouteFleet makes the site a router with NAT, whose devices reach the hub's address without sheaf.
+func (l *Lab) RouteFleet() {
 	l.Plant.Sysctl("net.ipv4.ip_forward=1")
 	l.Plant.Run("nft", "table ip nat { chain out { type nat hook postrouting priority 100; oifname wan0 masquerade; }; }")
 	l.Plant.LAN.IP("route add default via 10.1.0.1 congctl cubic")
+}
+
+// StartFleet is like RouteFleet, and also starts a broker on the hub.
+func (l *Lab) StartFleet() lab.RSAChain {
+	l.RouteFleet()
 	return l.StartRSABroker(l.Hub, HubName)
 }
 
