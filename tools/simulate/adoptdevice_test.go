@@ -198,14 +198,14 @@ func (d *adoptedDevice) report(c *mqttConn, a *deviceAttempt, isInspected bool) 
 			return err
 		}
 	}
-	if isInspected {
+	for pings := isInspected; pings; {
 		pingedAt := d.w.now()
 		_ = c.SetReadDeadline(time.Now().Add(d.Keepalive))
 		c.send(packets.NewControlPacket(packets.Pingreq))
 		if err := d.expect(c, a, packets.Pingresp); err != nil {
 			return err
 		}
-		d.trial.notePong(a, pingedAt)
+		pings = d.trial.notePong(a, pingedAt)
 	}
 	d.noteServed(a)
 	c.send(packets.NewControlPacket(packets.Disconnect))
@@ -253,8 +253,11 @@ func (d *adoptedDevice) converse(ctx context.Context, c *mqttConn, a *deviceAtte
 			}
 			heardAt = d.w.now()
 			if d.handle(a, r.packet) {
-				d.trial.notePong(a, pongDue-d.Keepalive)
+				pingsAgain := d.trial.notePong(a, pongDue-d.Keepalive)
 				pongDue = never
+				if pingsAgain {
+					ping()
+				}
 			}
 		case <-time.After(min(pingDue, pongDue, messageDue) - d.w.now()):
 			sentAt = d.w.now()

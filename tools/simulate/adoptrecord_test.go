@@ -67,9 +67,11 @@ type deviceAttempt struct {
 	hello     helloRandom
 	version   uint16
 	hasTicket bool
-	// isAnsweredLocally is set if a ping was answered sooner than the link allows, and isInspected if one was answered
-	// after the inspection began.
+	// isAnsweredLocally is set if a ping was answered sooner than the link allows, and isInspected if the inspection has
+	// got its answers.
 	isAnsweredLocally, isInspected bool
+	// hasInspectionPong is set once a ping has been answered during the inspection.
+	hasInspectionPong bool
 }
 
 func (a *deviceAttempt) String() string {

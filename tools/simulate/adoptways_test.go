@@ -133,12 +133,18 @@ func (t *adoptionTrial) isInspecting() bool {
 	}
 }
 
-// notePong records that a device's ping has been answered.
-func (t *adoptionTrial) notePong(a *deviceAttempt, pingedAt time.Duration) {
+// notePong records that a device's ping has been answered, and reports whether the inspection needs a second ping.
+// A site that doubts the link answers the first one only after a probe, which takes as long as the broker's answer.
+func (t *adoptionTrial) notePong(a *deviceAttempt, pingedAt time.Duration) (pingsAgain bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a.isAnsweredLocally = a.isAnsweredLocally || t.w.now()-pingedAt < t.Link.Delay
-	a.isInspected = t.isInspecting()
+	if !t.isInspecting() {
+		return false
+	}
+	a.isInspected = a.isAnsweredLocally || a.hasInspectionPong
+	a.hasInspectionPong = true
+	return !a.isInspected
 }
 
 // inspected returns the first attempt of a device that has had a ping answered since the inspection began, or nil.
