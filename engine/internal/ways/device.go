@@ -50,6 +50,8 @@ type device struct {
 
 	// rest is the time between its searches, and is zero until one has failed. searchAt is when the next may begin.
 	rest, searchAt time.Duration
+	// hasDroppedSearch is set once dropStaleSearch has ended one of those searches.
+	hasDroppedSearch bool
 }
 
 func (d *device) enter(now time.Duration, next state) {
@@ -94,7 +96,7 @@ func (d *device) settle(now time.Duration, l Ladder, home Way) {
 		d.trialAt = 0
 		d.beginPause(now, false)
 	}
-	d.home, d.rest = home, 0
+	d.home, d.rest, d.hasDroppedSearch = home, 0, false
 	d.enter(now, settled)
 }
 
@@ -183,6 +185,16 @@ func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
 	d.rest = min(max(2*d.rest, minRest), maxRest)
 	d.searchAt = now + d.rest
 	d.enter(now, stuck)
+}
+
+// dropStaleSearch lets a device try its home again if a repeated search has stood still, as it does while the device is
+// on the direct path. All ways have failed before, so the server is the likely cause, and may have recovered since.
+// It does so only once, because a device that rarely connects must still get to try the other ways.
+func (d *device) dropStaleSearch(now time.Duration) {
+	if d.state == searching && d.rest != 0 && !d.hasDroppedSearch && now-d.judgedAt >= FirstPause {
+		d.hasDroppedSearch = true
+		d.enter(now, stuck)
+	}
 }
 
 // isIdle reports whether nothing is lost if the device is forgotten.

@@ -65,6 +65,7 @@ func (l *Ledger) Choose(now time.Duration, client netip.Addr) Attempt {
 	if d == nil {
 		return a
 	}
+	d.dropStaleSearch(now)
 	if d.state == settled && d.home != l.Ladder.First && now >= d.trialAt {
 		d.beginTrial(now, l.Ladder)
 	}

@@ -336,6 +336,31 @@ func TestStuckDeviceSearchesEverMoreRarely(t *testing.T) {
 	}
 }
 
+// The server has been down for so long that a second search has begun, and the device then stays away for a while.
+func TestStaleSearchIsDroppedOnce(t *testing.T) {
+	for away, want := range map[time.Duration][]Way{
+		FirstPause - 1: {AtHub, Encrypted, AtSite},
+		FirstPause:     {AtSite, AtHub, Encrypted},
+	} {
+		l, now := Ledger{Ladder: Hub}, hour
+		failAfter := func(pause time.Duration) Way {
+			now += pause
+			a := l.Choose(now, address(1))
+			l.Report(now, a, a.Way, NoLogin)
+			return a.Way
+		}
+		for range hubSearch {
+			failAfter(sec)
+		}
+		failAfter(minRest)
+		for i, way := range want {
+			if got := failAfter(away); got != way {
+				t.Errorf("with pauses of %v, attempt %d takes way %d, want %d", away, i, got, way)
+			}
+		}
+	}
+}
+
 func TestDevicesAreBounded(t *testing.T) {
 	l := Ledger{Ladder: Site}
 	for i := range MaxDevices + 1 {
