@@ -96,8 +96,8 @@ func (r Request) replacing(command string) string {
 	return fmt.Sprintf("(umask 077 && %s >%s.new && mv %[2]s.new %[2]s)", command, r.Target)
 }
 
-// legacyCiphers has the algorithms that OpenSSL 3 has moved to its legacy provider, as they appear in a file.
-var legacyCiphers = func() (all []string) {
+// legacyCiphers returns the algorithms that OpenSSL 3 has moved to its legacy provider, as they appear in a file.
+func legacyCiphers() (all []string) {
 	const rsadsi, pkcs = "\x2a\x86\x48\x86\xf7\x0d", "\x2a\x86\x48\x86\xf7\x0d\x01"
 	for _, n := range "\x01\x02\x05\x06" { // RC4 and RC2 (RFC 7292 appendix C).
 		all = append(all, "\x06\x0a"+pkcs+"\x0c\x01"+string(n))
@@ -107,7 +107,7 @@ var legacyCiphers = func() (all []string) {
 	}
 	// DES and RC2 also appear in PBES2 (RFC 8018 appendix B.2), and by name in OpenSSL's older PEM form.
 	return append(all, "\x06\x05\x2b\x0e\x03\x02\x07", "\x06\x08"+rsadsi+"\x03\x02", "DEK-Info: DES-CBC", "DEK-Info: RC2", "DEK-Info: BF-")
-}()
+}
 
 // hasLegacyCipher searches instead of parsing, because the algorithms lie inside octet strings, and possibly in BER.
 func hasLegacyCipher(file []byte) bool {
@@ -115,5 +115,5 @@ func hasLegacyCipher(file []byte) bool {
 	for block, rest := pem.Decode(file); block != nil; block, rest = pem.Decode(rest) {
 		content = append(content, block.Bytes...)
 	}
-	return slices.ContainsFunc(legacyCiphers, func(cipher string) bool { return bytes.Contains(content, []byte(cipher)) })
+	return slices.ContainsFunc(legacyCiphers(), func(cipher string) bool { return bytes.Contains(content, []byte(cipher)) })
 }
