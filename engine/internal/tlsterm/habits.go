@@ -17,8 +17,8 @@ const (
 	maxObstacles = 64
 )
 
-// habits holds what the hub's own handshakes have shown about a broker. Nothing in it depends on a device or a site.
-// The zero value knows nothing, and is safe for concurrent use.
+// habits holds what the hub's own handshakes have shown about a broker. A device can at most make the hub find
+// that out again. The zero value knows nothing, and is safe for concurrent use.
 type habits struct {
 	mu           sync.Mutex
 	stopsAtTLS12 bool
