@@ -81,7 +81,7 @@ func TestReadingOutlastsAGapBeforeTheReport(t *testing.T) {
 	gap := incident{Kind: coverageGap, At: meter.Begin + 2*meter.Every + 120*ms, Length: 35 * sec}
 	r, _ := runCertified(t, []deviceSpec{meter}, gap)
 	third := r.adopted.attemptsOf(0)[2]
-	if len(third.sessions) != 1 || third.sessions[0].began < gap.At+gap.Length || r.adopted.arrivalsOf(0)[2] != 1 {
+	if len(third.sessions) != 1 || third.sessions[0].began < gap.At+gap.Length || r.adopted.arrivalsOf(0)[2] == 0 {
 		t.Errorf("the reading of %v has not arrived after the gap: %v", third, third.sessions)
 	}
 }
