@@ -38,7 +38,7 @@ func newSigningTrial(t *testing.T, atHub, atBroker tls.Certificate) *signingTria
 	var files brokercert.Files
 	files.Certificate, files.PrivateKey = certtest.Write(t, t.TempDir(), "broker", atHub)
 	s := NewStandIn(adopted, files, io.Discard, slog.New(slog.DiscardHandler))
-	d := &Device{Site: new(Site), CheckSigning: func(leaf *x509.Certificate) error { return brokercert.CheckNames(leaf, []string{adopted}) }}
+	d := &Device{Site: new(Site), CheckSigning: func(leaf *x509.Certificate) error { return brokercert.CheckNames(leaf, []string{adopted}, nil) }}
 	return &signingTrial{visit: s.newVisit(t.Context(), d), t: t, atBroker: atBroker}
 }
 
