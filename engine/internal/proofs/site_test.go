@@ -136,9 +136,9 @@ func TestWhenASiteMayEndAClientsTLS(t *testing.T) {
 		s, c, renewed := NewStore("", nil).Follow(nil, []string{"a"}), client(1), chain(2, 8)
 		wantAfter := func(what string, wait time.Duration) {
 			t.Helper()
-			time.Sleep(wait - 1)
+			time.Sleep(wait - time.Nanosecond)
 			before := s.Expects(c)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			if before || !s.Expects(c) {
 				t.Errorf("%s: just before %v: %v, and then: %v", what, wait, before, s.Expects(c))
 			}
