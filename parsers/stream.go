@@ -3,6 +3,7 @@ package parsers
 import (
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
+	"sheaf/internal/base/splitmark"
 	"sheaf/parsers/ip"
 )
 
@@ -19,6 +20,7 @@ type Stream struct {
 	started  bool  // next is valid
 	gaveUp   bool  // a scanner was abandoned, so even a configured binding now needs a probe
 	inner    bool  // the stream scans the decrypted content of TLS records
+	split    bool  // the stream belongs to split mode, where a gateway may have terminated its TLS
 }
 
 const (
@@ -74,6 +76,8 @@ func (st *Stream) Scan(reg *Registry, seg *Segment, dst []Span) []Span {
 			return dst
 		}
 		return st.advance(reg, &seg.Key, dst, payload)
+	case splitmark.IsControl(seg.Packet, seg.Flags):
+		return appendOpaque(dst, len(payload))
 	}
 
 	seq := seqnum.Value(seg.Seq)
@@ -102,6 +106,7 @@ func (st *Stream) Scan(reg *Registry, seg *Segment, dst []Span) []Span {
 			st.scanner.Lost()
 		}
 	}
+	st.split = splitmark.IsSegment(seg.Packet)
 	st.next.UpdateForward(seqnum.Size(len(payload)))
 	return st.advance(reg, &seg.Key, dst, payload)
 }
@@ -187,6 +192,12 @@ func (st *Stream) recognise(reg *Registry, key *FlowKey, payload []byte) {
 		fits = reg.protocols[hint].Probe(payload)
 	case st.port.origin == originBound:
 		return
+	}
+	if fits == None && st.split && st.port.origin == originWellKnown && reg.protocols[hint].Encrypted {
+		// A terminated connection keeps its port, and a broker's short answers are recognised only if they are expected.
+		if inside := reg.port(key, true).id; inside != Opaque {
+			hint, fits = inside, reg.protocols[inside].Probe(payload)
+		}
 	}
 	configured := hint != Opaque && st.port.origin == originBound
 	disproved := fits == None && st.gaveUp

@@ -35,7 +35,8 @@ type share struct {
 
 // frame counts a frame. head is the size in bits of the control field's first fields. extra is the number of bytes
 // outside the control field, which includes the compressed literals.
-func (a *account) frame(groups []codec.Group, head float64, extra, literals int) {
+func (a *account) frame(p *pending, head float64, extra, literals int) {
+	groups := p.list
 	a.shares = a.shares[:0]
 	a.stats.Out[PartFrames] += head / 8
 	content := float64(literals)
@@ -47,7 +48,7 @@ func (a *account) frame(groups []codec.Group, head float64, extra, literals int)
 		a.stats.LinkPackets, a.perByte = a.stats.LinkPackets+packets, packets/content
 	}
 	for i := range groups {
-		a.group(&groups[i])
+		a.group(&groups[i], p.groups[i].isControl)
 	}
 	a.stats.Out[PartFrames] += float64(extra - literals)
 	all := 0
@@ -73,7 +74,7 @@ func (a *account) charge(e *EventStats, bytes float64) {
 	e.LinkPackets += bytes * a.perByte
 }
 
-func (a *account) group(g *codec.Group) {
+func (a *account) group(g *codec.Group, isControl bool) {
 	s := a.stats
 	all := g.Cost.Bits / 8
 	a.hits(g)
@@ -107,6 +108,10 @@ func (a *account) group(g *codec.Group) {
 		s.In[PartHeaders] += uint64(headers)
 		s.In[PartTopics] += uint64(before)
 		s.In[PartBodies] += uint64(payload - before)
+	}
+	if isControl {
+		a.share(part, nil, g.Cost.Literals)
+		return
 	}
 	s.countIncompressible(g)
 	// Each span bears its own bytes, and an equal part of those that belong to none.

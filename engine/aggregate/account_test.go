@@ -53,7 +53,7 @@ func TestMessagesCostHeadersTopicsAndBodies(t *testing.T) {
 	g := twoClients(t, m, codectest.Publish("a/b", "0123456789", 0)) // 7 bytes before the body
 	g.Cost = codec.Cost{Bits: 80, Bodies: 56, Topics: 16}
 	a := account{stats: &Stats{}, byEvent: true}
-	a.group(g)
+	a.group(g, false)
 	a.parts(t, [NumParts]uint64{PartHeaders: 80, PartTopics: 14, PartBodies: 20},
 		[NumParts]float64{PartHeaders: 3, PartTopics: 2, PartBodies: 5})
 	a.stats.is(t, EventKey{Protocol: g.Spans[0].Protocol, Name: g.Spans[0].Name, Event: "a/b"}, 2, 114, 10)
@@ -67,12 +67,12 @@ func TestAcknowledgementsAreCountedTogether(t *testing.T) {
 	}
 	bare := &m.pending.list[0]
 	bare.Cost = codec.Cost{Bits: 24}
-	a.group(bare)
+	a.group(bare, false)
 	a.parts(t, [NumParts]uint64{PartAcks: 120}, [NumParts]float64{PartAcks: 3})
 	g := twoClients(t, m, []byte{0x40, 2, 0, 9}) // a PUBACK
 	g.Cost = codec.Cost{Bits: 40, Bodies: 32, Topics: 8, Literals: 4}
 	g.Spans[0].Literals = 4
-	a.frame([]codec.Group{*g}, 0, 4, 4)
+	a.frame(pendingOf(*g), 0, 4, 4)
 	a.parts(t, [NumParts]uint64{PartAcks: 120 + 88}, [NumParts]float64{PartAcks: 3 + 5 + 4})
 }
 
@@ -81,7 +81,7 @@ func TestAcknowledgementsWithAMessageAreNotApart(t *testing.T) {
 	for _, payload := range [][]byte{slices.Concat(puback, message), slices.Concat(message, puback)} {
 		m := newMerger(t, Config{})
 		a := account{stats: &Stats{}, byEvent: true}
-		a.group(twoClients(t, m, payload))
+		a.group(twoClients(t, m, payload), false)
 		if a.stats.In[PartAcks] != 0 || a.stats.In[PartHeaders] != 80 {
 			t.Errorf("%d bytes of acknowledgements, %d of headers", a.stats.In[PartAcks], a.stats.In[PartHeaders])
 		}
@@ -94,7 +94,7 @@ func TestTopicsAreNoMoreThanThePayload(t *testing.T) {
 		g := twoClients(t, newMerger(t, Config{}), codectest.Publish("a/b", "0123456789", 0))
 		g.Spans[0].Split = split
 		a := account{stats: &Stats{}, byEvent: true}
-		a.group(g)
+		a.group(g, false)
 		if got := a.stats.In; got[PartTopics] != topics || got[PartBodies] != 34-topics {
 			t.Errorf("a body behind %d bytes of 17: %d of topics, %d of bodies", split, got[PartTopics], got[PartBodies])
 		}
@@ -108,7 +108,7 @@ func TestPacketsAsTheyAreAreCountedApart(t *testing.T) {
 	g.Cost = codec.Cost{Bits: 16, Bodies: 8, Literals: 30}
 	g.Spans[0].Hit = codec.Unasked
 	a := account{stats: &Stats{}, byEvent: true}
-	a.frame(m.pending.list, 0, 30, 30)
+	a.frame(&m.pending, 0, 30, 30)
 	a.parts(t, [NumParts]uint64{PartVerbatim: 50}, [NumParts]float64{PartVerbatim: 32})
 	if len(a.stats.Messages) > 0 {
 		t.Errorf("%d events", len(a.stats.Messages))
@@ -118,8 +118,8 @@ func TestPacketsAsTheyAreAreCountedApart(t *testing.T) {
 // PartFrames counts what belongs to no group: the head of the control field, and the envelope.
 func TestFramesThemselvesCost(t *testing.T) {
 	a := account{stats: &Stats{}}
-	a.frame(nil, 12, 6, 0)
-	a.frame(nil, 4, 107, 100)
+	a.frame(pendingOf(), 12, 6, 0)
+	a.frame(pendingOf(), 4, 107, 100)
 	a.parts(t, [NumParts]uint64{}, [NumParts]float64{PartFrames: 1.5 + 6 + 0.5 + 7})
 }
 
@@ -138,7 +138,7 @@ func TestLiteralsAreSharedOut(t *testing.T) {
 	for range 2 { // each frame by itself
 		a.stats.Out, a.stats.Messages = [NumParts]float64{}, nil
 		a.templates = nil
-		a.frame(list, 0, 50+9, 50)
+		a.frame(pendingOf(list...), 0, 50+9, 50)
 		for part, want := range map[Part]float64{PartFrames: 9, PartHeaders: 2.5, PartBodies: 22.5, PartVerbatim: 25} {
 			if got := a.stats.Out[part]; !same(got, want) {
 				t.Errorf("%v: %.3f bytes, expected %.3f", part, got, want)
@@ -338,4 +338,9 @@ func TestEventsAreCountedByProtocolNameAndEvent(t *testing.T) {
 			}
 		}
 	}
+}
+
+// pendingOf returns a frame with the given groups of the hosts' segments.
+func pendingOf(list ...codec.Group) *pending {
+	return &pending{list: list, groups: make([]pendingGroup, len(list))}
 }

@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/internal/schedule"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/splitmark"
 	"sheaf/parsers"
 )
 
@@ -43,6 +44,8 @@ func (n groupNumber) index() int { return int(n) - 1 }
 type pendingGroup struct {
 	next   groupNumber // next is the previous group with the same key.
 	timing schedule.Group
+	// isControl is set if the payload is a message between the gateways, which belongs to no protocol or topic.
+	isControl bool
 }
 
 func (p *pending) init() {
@@ -114,7 +117,7 @@ func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 	at.Opened, at.Secrets = shape.opened, shape.secrets
 	at.Domain = key.domain
 	n := groupNumber(len(p.list))
-	p.groups = append(p.groups, pendingGroup{next: p.newest[key]})
+	p.groups = append(p.groups, pendingGroup{next: p.newest[key], isControl: splitmark.IsControl(m.seg.Packet, shape.flags)})
 	if shape.secrets == nil {
 		p.newest[key] = n
 	}

@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/aggregate/internal/schedule"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/splitmark"
 	"sheaf/parsers"
 )
 
@@ -254,7 +255,7 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	waited, longest := m.scheduler.Waits(now)
 	s.Waited += waited
 	s.Longest = max(s.Longest, longest)
-	m.account.frame(p.list, r.Head, size-len(r.Control), len(literals))
+	m.account.frame(p, r.Head, size-len(r.Control), len(literals))
 	m.asked = m.scheduler.NeedsAck()
 	m.scheduler.Flushed(now, m.Content(), size)
 	m.flows.frame++
@@ -289,7 +290,9 @@ func (m *Merger) hear(packets [][]byte) {
 			continue
 		}
 		if f := m.flows.byKey[m.seg.Key.Reverse()]; f != nil {
-			f.stream.Expect(m.cfg.Registry, &f.Key, m.seg.Payload())
+			if !splitmark.IsControl(packet, m.seg.Flags) {
+				f.stream.Expect(m.cfg.Registry, &f.Key, m.seg.Payload())
+			}
 			f.timing.Replied()
 		}
 	}

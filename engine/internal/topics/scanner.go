@@ -5,6 +5,7 @@ import (
 
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/internal/base/splitmark"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
@@ -99,6 +100,9 @@ func (s *Scanner) scan(a *codec.Arrival) {
 	f, spans := s.flow(a.Flow), spanLists.Get().(*[]parsers.Span)
 	s.end = len(a.Payload)
 	switch {
+	case splitmark.IsControl(a.Segment.Packet, a.Segment.Flags): // The payload belongs to no protocol or topic.
+		*spans = append((*spans)[:0], parsers.OpaqueSpan(len(a.Payload)))
+		s.report(a, a.Payload, *spans, false)
 	case !a.Group.Opened:
 		s.scanRange(a, f, spans, 0, len(a.Payload))
 	case len(s.tls.Data()) == 0: // The packet holds a handshake, an alert or a retransmission.

@@ -6,6 +6,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/internal/base/splitmark"
 )
 
 const (
@@ -64,12 +66,7 @@ func (g *Segment) opens() bool { return g.flags&^(flagPSH|flagECE) == flagSYN }
 func (g *Segment) IsLost() bool { return g.flags == flagsLost }
 
 // IsSegment reports whether a valid IP packet has the hop limit of a segment.
-func IsSegment(packet []byte) bool {
-	if packet[0]>>4 == header.IPv6Version {
-		return packet[hopLimit6] == 0
-	}
-	return header.IPv4(packet).TTL() == 0
-}
+func IsSegment(packet []byte) bool { return splitmark.IsSegment(packet) }
 
 // RidesAlong reports whether a packet is a hint, a ClientTLS or a statement, which wait for a frame that is sent anyway.
 func RidesAlong(packet []byte) bool {
