@@ -42,7 +42,7 @@ var layers = map[string]layer{
 
 	"server": layerClients, string(status.QuestionReachability): layerClients,
 
-	"adoption": layerService, "bridge": layerService, string(status.QuestionBypass): layerService,
+	"adoption": layerService, subjectDNS: layerService, "bridge": layerService, string(status.QuestionBypass): layerService,
 	string(status.QuestionSplitMode): layerService, string(status.QuestionSavings): layerService,
 }
 

@@ -235,6 +235,15 @@ var checkCases = map[string]struct {
 		x.status.Strangers = 1
 		x.status.Peers[0].Symptoms.SilentHere = either(x, nil, []engine.SilentHost{{Host: netip.MustParseAddr("10.1.0.9")}})
 	}},
+	"DNS": {"warn DNS no device is connected", func(x *trial) {
+		x.start()
+		x.status.Steering = []status.Steering{{Server: adoptedServer, Tunnel: true}}
+		x.host.lookUp = resolverWith(either(x, nil, errDeadResolver))
+	}},
+	"warnings": {"warn billing the peers' bills: no space left on device", func(x *trial) {
+		x.start()
+		x.status.Bills = &status.Bills{Fault: either(x, "", "no space left on device")}
+	}},
 	"server": {"FAIL server", func(x *trial) {
 		x.start()
 		x.server = Server{"10.2.0.10", 1883}

@@ -98,6 +98,8 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"redirect", usesTUN, func() { d.checkRedirect(ctx) }},
 		{"adoption", valid, func() { d.checkAdoption(ctx) }},
 		{"settings", valid, d.checkSettings},
+		{"DNS", d.isRunning, func() { d.checkDNS(ctx) }},
+		{"warnings", d.isRunning, d.checkWarnings},
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"sheaf/internal/core/hubname"
 )
 
-// checkEndpointName warns if the name of a peer that is up or on standby resolves into the tunnel. Doctor's
-// own look-up is fresher than the gateway's, but the gateway may have another resolver.
+// checkEndpointName warns if the name of a peer that is up or on standby resolves into the tunnel, or not at all.
+// Doctor's own look-up is fresher than the gateway's, but the gateway may have another resolver.
 func (d *doctor) checkEndpointName(p *engine.Peer, s *engine.PeerStatus, found lookup) {
 	name := hubname.Of(p.Endpoint)
 	if name == "" || found == nil {
@@ -20,7 +20,7 @@ func (d *doctor) checkEndpointName(p *engine.Peer, s *engine.PeerStatus, found l
 	if problem := cmp.Or(d.runningTunnel().Problem(name, answers), s.EndpointFault); problem != "" {
 		d.warn("peer", hubname.Fix, "%s: %s", p.Name, problem)
 	} else if err != nil {
-		d.skip("peer", "%s: the addresses of its name were not checked: %v", p.Name, err)
+		d.warn(subjectDNS, fixDNS, "this host cannot look up the name of %s, and devices that share its resolver may not find their server: %v", p.Name, err)
 	}
 }
 

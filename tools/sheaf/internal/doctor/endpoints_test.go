@@ -15,7 +15,7 @@ func TestEndpointName(t *testing.T) {
 		{"10.99.0.1", "", "warn  peer           second: its name gw.test resolves to 10.99.0.1"},
 		{"fd99::1", "", "resolves to fd99::1"},
 		{"192.0.2.3", "its own view", "second: its own view"},
-		{"", "", "skip"},
+		{"", "", "warn  DNS            this host cannot look up the name of second"},
 	} {
 		var out strings.Builder
 		d := &doctor{out: &out, cfg: new(engine.Config), running: &engine.Status{Peers: []engine.PeerStatus{

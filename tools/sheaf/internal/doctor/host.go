@@ -31,7 +31,7 @@ type host struct {
 	detours func(iface string, prefixes []netip.Prefix) (found []netstack.Detour, untested bool, err error)
 	// links opens the connections that test the path to a peer.
 	links pathNetwork
-	// lookUp asks the DNS for the name in a certificate, and whether a portal answers in its place. It may be nil.
+	// lookUp asks the DNS for the name in a certificate, whether it works, and whether a portal answers in its place. It may be nil.
 	lookUp func(ctx context.Context, network, name string) ([]netip.Addr, error)
 	slim   bool // slim is true in the slim build.
 	// hookedChains asks the kernel for the chains of nftables.

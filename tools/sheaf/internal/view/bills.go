@@ -140,5 +140,5 @@ func (l *warnings) addForecast(subject string, forecast, budget uint64, pending 
 	if pending {
 		figure = "at least " + figure
 	}
-	l.add("%s: the month's forecast of %s exceeds the budget of %s", subject, figure, display.Size(float64(budget)))
+	l.add(TopicBudget, "%s: the month's forecast of %s exceeds the budget of %s", subject, figure, display.Size(float64(budget)))
 }

@@ -32,6 +32,6 @@ func MemoryShortage(m status.Memory) (problem, fix string) {
 
 func (l *warnings) addMemory(m status.Memory) {
 	if problem, fix := MemoryShortage(m); problem != "" {
-		*l = append(*l, "memory is full: "+problem+"\n      fix: "+fix)
+		*l = append(*l, Warning{Topic: TopicExamined, Text: "memory is full: " + problem, Fix: fix})
 	}
 }

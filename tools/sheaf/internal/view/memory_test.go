@@ -1,7 +1,6 @@
 package view
 
 import (
-	"strings"
 	"testing"
 
 	"sheaf/engine/status"
@@ -14,9 +13,11 @@ func TestFullMemoryIsAWarning(t *testing.T) {
 		{RefusesSplit: true}:                     "memory is full: new connections use packet mode",
 		{RefusesPeers: true, RefusesSplit: true}: "memory is full: further sites are refused, and new connections use packet mode",
 	} {
-		var l warnings
-		l.addGateway(&status.Gateway{Memory: m})
-		if got, _, _ := strings.Cut(strings.Join(l, ""), "\n"); got != want {
+		var got string
+		for _, w := range Warnings(&status.Gateway{Memory: m}) {
+			got += w.Text
+		}
+		if got != want {
 			t.Errorf("%+v: got %q, want %q", m, got, want)
 		}
 	}

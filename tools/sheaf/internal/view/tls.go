@@ -111,7 +111,7 @@ func opaqueSuites(p *engine.PeerStatus) map[string]uint64 {
 
 // addSuites warns about the cipher suites that keep a peer's connections from being compressed.
 func (l *warnings) addSuites(p *engine.PeerStatus) {
-	l.addFault(p.Name+": cipher suites that stay encrypted", strings.Join(slices.Sorted(maps.Keys(opaqueSuites(p))), ", "))
+	l.addFault(TopicSuites, p.Name+": cipher suites that stay encrypted", strings.Join(slices.Sorted(maps.Keys(opaqueSuites(p))), ", "))
 }
 
 // writeKeys writes the state of the session keys and key logs.
@@ -203,16 +203,16 @@ func writeFailures(w io.Writer, what string, byReason map[string]uint64) {
 // addTLSServer warns about a TLS server's invalid files and failed handshakes.
 func (l *warnings) addTLSServer(s *engine.TLSServerStatus) {
 	subject := "TLS server " + strings.Join(s.Servers, ", ")
-	l.addFault(subject, s.Fault)
+	l.addFault(TopicTLSServer, subject, s.Fault)
 	if f := s.Failure; !f.At.IsZero() {
-		l.add(`%s: the handshake with %s failed (%s); run "sheaf doctor"`, subject, f.Client, f.Reason)
+		l.add(TopicExamined, `%s: the handshake with %s failed (%s); run "sheaf doctor"`, subject, f.Client, f.Reason)
 	}
 }
 
 // addUpstream warns about an upstream's invalid files and failed connections.
 func (l *warnings) addUpstream(u *engine.UpstreamStatus) {
-	l.addFault("upstream "+u.To, u.Fault)
+	l.addFault(TopicUpstream, "upstream "+u.To, u.Fault)
 	if u.Failing {
-		l.addFault("upstream "+u.To, u.LastError+`; run "sheaf doctor"`)
+		l.addFault(TopicExamined, "upstream "+u.To, u.LastError+`; run "sheaf doctor"`)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"strings"
 
 	"sheaf/engine"
@@ -12,84 +13,129 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// warnings is a list of problems. Each has one line, and may have a second with its fix.
-type warnings []string
+// A Warning is a problem that a gateway's status shows. Doctor reports each of them too.
+type Warning struct {
+	Topic Topic
+	Text  string
+	// Cause is the part of Text that the gateway has worded, or is empty.
+	Cause string
+	Fix   string // Fix is empty if the status prints none.
+}
 
-// writeWarnings writes everything that needs the operator's attention. The groups that grow with
-// the number of peers or guests are each cut to v.Top warnings.
-func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, v *Options) {
-	limit := v.Top
-	var all, files, down, degraded, guests warnings
-	all.addGateway(s)
+// A Topic says what a warning is about. It is the subject of doctor's finding.
+type Topic string
+
+// These are the topics of warnings.
+const (
+	// TopicExamined marks a warning whose field one of doctor's own checks reports in more detail.
+	TopicExamined  Topic = "examined"
+	TopicInterface Topic = "interface"
+	TopicPackets   Topic = "packets"
+	TopicPeerFiles Topic = "peer files"
+	TopicBilling   Topic = "billing"
+	TopicBudget    Topic = "budget"
+	TopicTLSServer Topic = "TLS server"
+	TopicUpstream  Topic = "upstream"
+	TopicKeyLog    Topic = "key log"
+	TopicSuites    Topic = "TLS"
+	TopicPeer      Topic = "peer"
+	TopicFallback  Topic = "fallback"
+	TopicTransport Topic = "transport"
+	TopicLimits    Topic = "limits"
+	TopicGuests    Topic = "guests"
+)
+
+type warnings []Warning
+
+// Warnings returns everything in a status that needs the operator's attention.
+func Warnings(s *engine.Status) []Warning {
+	gateway, groups := findWarnings(s, s.Peers, "")
+	return append(gateway, slices.Concat(groups...)...)
+}
+
+// findWarnings returns the warnings about the gateway itself, and the groups that grow with the number of peers
+// or guests. A command in a fix gets the given flags.
+func findWarnings(s *engine.Status, peers []engine.PeerStatus, flags string) (gateway warnings, groups []warnings) {
+	var files, down, degraded, guests warnings
+	gateway.addGateway(s)
 	for _, f := range s.PeerFaults {
-		files.addFault("not applied", f)
+		files.addFault(TopicPeerFiles, "not applied", f)
 	}
 	for i := range peers {
 		p := &peers[i]
 		if !p.Up && !p.Standby() && len(peers) > 1 { // The summary of a single peer already has the reason.
-			down.add("%s is not up: %s", p.Name, Outage(s, p))
+			down.add(TopicExamined, "%s is not up: %s", p.Name, Outage(s, p))
 		}
-		degraded.addVerdicts(p, v.Gateway)
+		degraded.addVerdicts(p, flags)
 		degraded.addPeer(p)
 	}
 	if s.Guests != nil {
 		guests.addGuests(s.Guests)
 	}
-	for _, group := range []warnings{files, down, degraded, guests} {
-		all = append(all, group[:min(len(group), limit)]...)
-		if len(group) > limit {
-			all.add("%d more not shown; increase --top to list them", len(group)-limit)
+	return gateway, []warnings{files, down, degraded, guests}
+}
+
+// writeWarnings writes the warnings, and cuts each of their groups to v.Top.
+func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, v *Options) {
+	all, groups := findWarnings(s, peers, v.Gateway)
+	for _, group := range groups {
+		all = append(all, group[:min(len(group), v.Top)]...)
+		if len(group) > v.Top {
+			all = append(all, Warning{Text: fmt.Sprintf("%d more not shown; increase --top to list them", len(group)-v.Top)})
 		}
 	}
 	if len(all) > 0 {
 		fmt.Fprintln(w)
 	}
-	for _, line := range all {
-		fmt.Fprintln(w, "  warning:", line)
+	for _, warning := range all {
+		fmt.Fprintln(w, "  warning:", display.OneLine(warning.Text))
+		if warning.Fix != "" {
+			fmt.Fprintln(w, "      fix:", display.OneLine(warning.Fix))
+		}
 	}
 }
 
-func (l *warnings) add(format string, args ...any) {
-	*l = append(*l, display.OneLine(fmt.Sprintf(format, args...)))
+func (l *warnings) add(topic Topic, format string, args ...any) {
+	*l = append(*l, Warning{Topic: topic, Text: fmt.Sprintf(format, args...)})
 }
 
 // addFault adds a warning unless fault is empty.
-func (l *warnings) addFault(subject, fault string) {
+func (l *warnings) addFault(topic Topic, subject, fault string) {
 	if fault != "" {
-		l.add("%s: %s", subject, fault)
+		*l = append(*l, Warning{Topic: topic, Text: subject + ": " + fault, Cause: fault})
 	}
 }
 
 // addPackets adds a warning about n packets unless n is zero.
-func (l *warnings) addPackets(subject string, n uint64, outcome string) {
+func (l *warnings) addPackets(topic Topic, subject string, n uint64, outcome string) {
 	if n > 0 {
-		l.add("%s: %s %s", subject, display.Count(n, "packet"), outcome)
+		l.add(topic, "%s: %s %s", subject, display.Count(n, "packet"), outcome)
 	}
 }
 
 func (l *warnings) addGateway(s *engine.Status) {
 	if s.Draining {
-		l.add("this hub is drained and refuses its sites; to end that, run: sheaf drain --undo")
+		l.add(TopicExamined, "this hub is drained and refuses its sites; to end that, run: sheaf drain --undo")
 	}
-	l.addFault("this hub refuses its sites until its health check passes", s.Unhealthy)
+	l.addFault(TopicExamined, "this hub refuses its sites until its health check passes", s.Unhealthy)
 	l.addMemory(s.Memory)
-	l.addFault("this site", SettingsTrouble(s.Settings))
+	l.addFault(TopicExamined, "this site", SettingsTrouble(s.Settings))
 	for _, f := range s.Faults {
-		l.addFault("this host", f)
+		l.addFault(TopicInterface, "this host", f)
 	}
-	l.addPackets("TUN interface", s.Losses.Malformed, "malformed")
-	l.addPackets("TUN interface", s.Losses.Unsplit, "could not be segmented")
-	l.addPackets("TUN interface", s.Losses.Untaken, "rejected by the kernel")
+	l.addPackets(TopicPackets, "TUN interface", s.Losses.Malformed, "malformed")
+	l.addPackets(TopicPackets, "TUN interface", s.Losses.Unsplit, "could not be segmented")
+	l.addPackets(TopicPackets, "TUN interface", s.Losses.Untaken, "rejected by the kernel")
 	if s.Month != nil {
-		l.addFault("monthly usage", s.Month.Fault)
+		l.addFault(TopicBilling, "monthly usage", s.Month.Fault)
 		l.addForecast("monthly usage", s.Month.Forecast.Bytes, s.Month.Tariff.Budget, s.Bills != nil && s.Bills.Current.Pending)
 	}
 	if s.Bills != nil {
-		l.addFault("the peers' bills", s.Bills.Fault)
+		l.addFault(TopicBilling, "the peers' bills", s.Bills.Fault)
 	}
 	for i := range s.Adopted {
 		for _, fault := range s.Adopted[i].Faults {
-			l.addFault("adopted server "+s.Adopted[i].Server, fault)
+			l.addFault(TopicExamined, "adopted server "+s.Adopted[i].Server, fault)
 		}
 	}
 	for i := range s.TLSServers {
@@ -100,7 +146,7 @@ func (l *warnings) addGateway(s *engine.Status) {
 	}
 	if s.Secrets != nil {
 		for _, k := range s.Secrets.KeyLogs {
-			l.addFault("key log "+k.Path, k.Fault)
+			l.addFault(TopicKeyLog, "key log "+k.Path, k.Fault)
 		}
 	}
 }
@@ -111,11 +157,11 @@ func (l *warnings) addVerdicts(p *engine.PeerStatus, gateway string) {
 		if v.Answer != status.AnswerNo {
 			continue
 		}
-		text := display.OneLine(p.Name + ": " + v.Text)
+		w := Warning{Topic: TopicExamined, Text: p.Name + ": " + v.Text}
 		if v.Fix != "" {
-			text += "\n      fix: " + display.OneLine(fixOf(v, gateway))
+			w.Fix = fixOf(v, gateway)
 		}
-		*l = append(*l, text)
+		*l = append(*l, w)
 	}
 }
 
@@ -129,38 +175,38 @@ func fixOf(v status.Verdict, flags string) string {
 
 func (l *warnings) addPeer(p *engine.PeerStatus) {
 	if p.Plain {
-		l.addFault(p.Name, "its traffic bypasses the tunnel, unencrypted")
+		l.addFault(TopicFallback, p.Name, "its traffic bypasses the tunnel, unencrypted")
 	}
 	if p.EndpointFault != "" {
-		*l = append(*l, display.OneLine(p.Name+": "+p.EndpointFault)+"\n      fix: "+hubname.Fix)
+		*l = append(*l, Warning{Topic: TopicPeer, Text: p.Name + ": " + p.EndpointFault, Cause: p.EndpointFault, Fix: hubname.Fix})
 	}
 	if at := p.Symptoms.Clones; len(at) > 0 {
-		l.addFault(p.Name, "its key is cloned: in use at "+strings.Join(at, " and "))
+		l.addFault(TopicExamined, p.Name, "its key is cloned: in use at "+strings.Join(at, " and "))
 	}
 	l.addForecast(p.Name, p.Bill.Forecast, p.Bill.Budget, p.Bill.Pending)
-	l.addFault(p.Name+": not using the preferred transport", p.NotPreferred)
+	l.addFault(TopicTransport, p.Name+": not using the preferred transport", p.NotPreferred)
 	l.addSuites(p)
-	l.addFault(p.Name, SettingsTrouble(p.Settings))
+	l.addFault(TopicExamined, p.Name, SettingsTrouble(p.Settings))
 	if p.Throttled > 0 {
-		l.add("%s: throttled for %.1f s for exceeding its share of CPU time", p.Name, p.Throttled.Seconds())
+		l.add(TopicLimits, "%s: throttled for %.1f s for exceeding its share of CPU time", p.Name, p.Throttled.Seconds())
 	}
 	if n := p.Memory.Ended; n > 0 {
-		l.add("%s: %s ended by the memory limit", p.Name, display.Count(n, "epoch"))
+		l.add(TopicLimits, "%s: %s ended by the memory limit", p.Name, display.Count(n, "epoch"))
 	}
 }
 
 func (l *warnings) addGuests(g *engine.GuestsStatus) {
-	l.addPackets("VM ports", g.Spoofed, "refused: another host used a guest's address")
+	l.addPackets(TopicGuests, "VM ports", g.Spoofed, "refused: another host used a guest's address")
 	for _, f := range g.Faults {
-		l.addFault("VM ports", f)
+		l.addFault(TopicExamined, "VM ports", f)
 	}
 	for i := range g.Ports {
 		p := &g.Ports[i]
-		l.addFault("guest "+p.Name+" was disconnected", p.Link.Fault)
+		l.addFault(TopicExamined, "guest "+p.Name+" was disconnected", p.Link.Fault)
 		drops := p.Losses()
 		maps.DeleteFunc(drops, func(why string, n uint64) bool { return n == 0 || isRoutineDrop(why) })
 		if len(drops) > 0 {
-			l.add("guest %s: dropped packets: %s", p.Name, display.Counts(drops))
+			l.add(TopicGuests, "guest %s: dropped packets: %s", p.Name, display.Counts(drops))
 		}
 	}
 }

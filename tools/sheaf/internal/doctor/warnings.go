@@ -1,0 +1,49 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"sheaf/tools/sheaf/internal/view"
+)
+
+// topicFixes has the fixes for the warnings to which the status gives none.
+var topicFixes = map[view.Topic]string{
+	view.TopicBilling:   "free space on that disk, and check the file's permissions and this host's clock",
+	view.TopicBudget:    "see docs/lower-the-bill.md, or raise the budget",
+	view.TopicTransport: "allow the tunnel's port for UDP, and check that the path passes packets of 1,280 bytes; if TCP is intended, put it first in carrier",
+	view.TopicFallback:  "restore the tunnel to that peer",
+	view.TopicLimits:    `see "Memory" and "CPU" in docs/tuning.md`,
+	view.TopicSuites:    `see "Cipher suites" in docs/tls.md`,
+	view.TopicGuests:    "check the guests' addresses; see docs/vm.md",
+}
+
+// checkWarnings reports the warnings of the running gateway's status that no earlier check has explained.
+func (d *doctor) checkWarnings() {
+	earlier := d.problems
+	all := view.Warnings(d.running)
+	for _, w := range all {
+		explains := func(p problem) bool { return p.explains(w) }
+		if w.Topic != view.TopicExamined && !slices.ContainsFunc(earlier, explains) {
+			d.warn(string(w.Topic), cmp.Or(w.Fix, topicFixes[w.Topic], "see the gateway's log"), "%s", w.Text)
+		}
+	}
+	if len(all) == 0 {
+		d.ok("status", "the gateway's status has no warning")
+	}
+}
+
+// explains reports whether a finding is about the same fault as a warning. Doctor examines the files and the
+// kernel's tables itself, so its words may differ from the gateway's.
+func (p problem) explains(w view.Warning) bool {
+	switch {
+	case w.Cause == "":
+		return false
+	case strings.Contains(p.text, w.Cause):
+		return true
+	case w.Topic == view.TopicInterface:
+		return p.isFailure && slices.Contains([]string{"interface", "address", "routes", "ip rules"}, p.subject)
+	}
+	return p.isFailure && p.subject == string(w.Topic)
+}

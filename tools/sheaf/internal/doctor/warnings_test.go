@@ -1,0 +1,49 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine/status"
+)
+
+func TestWarningsOfTheStatusAreReported(t *testing.T) {
+	for want, spoil := range map[string]func(*status.Gateway){
+		"billing monthly usage: disk full": func(s *status.Gateway) { s.Month = &status.Month{Fault: "disk full"} },
+		"budget hub: the month's forecast": func(s *status.Gateway) { s.Peers[0].Bill.Forecast, s.Peers[0].Bill.Budget = 2, 1 },
+		"transport hub: not using":         func(s *status.Gateway) { s.Peers[0].NotPreferred = "quic: no answer" },
+		"fallback hub: its traffic":        func(s *status.Gateway) { s.Peers[0].Plain = true },
+		"limits hub: throttled":            func(s *status.Gateway) { s.Peers[0].Throttled = time.Second },
+		"limits hub: 1 epoch":              func(s *status.Gateway) { s.Peers[0].Memory.Ended = 1 },
+		"packets TUN interface: 1 packet":  func(s *status.Gateway) { s.Losses.Untaken = 1 },
+		"interface this host: no rule":     func(s *status.Gateway) { s.Faults = []string{"no rule"} },
+		"peer files not applied: overlap":  func(s *status.Gateway) { s.PeerFaults = []string{"overlap"} },
+		"upstream upstream a:1: bad key":   func(s *status.Gateway) { s.Upstreams = []status.Upstream{{To: "a:1", Fault: "bad key"}} },
+		"guests VM ports: 1 packet":        func(s *status.Gateway) { s.Guests = &status.Guests{Spoofed: 1} },
+	} {
+		var out strings.Builder
+		d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{{Name: "hub", Up: true}}}}
+		spoil(d.running)
+		d.checkWarnings()
+		if got := strings.Join(strings.Fields(out.String()), " "); !strings.HasPrefix(got, "warn "+want) || !strings.Contains(got, " fix: ") {
+			t.Errorf("got %q, want a warning %q with a fix", got, want)
+		}
+	}
+}
+
+func TestExplainedWarningsAreNotRepeated(t *testing.T) {
+	var out strings.Builder
+	d := &doctor{out: &out, running: &status.Gateway{
+		Draining: true, Faults: []string{"the route is missing"}, PeerFaults: []string{"a.toml: line 1"},
+		TLSServers: []status.TLSServer{{Fault: "bad key"}}, Bills: &status.Bills{Fault: "disk full"},
+	}}
+	d.fail("routes", "restart", "a subnet has no route")
+	d.fail("peer files", "correct it", "a.toml is invalid")
+	d.warn("adoption", "correct it", "broker:8883: bad key")
+	out.Reset()
+	d.checkWarnings()
+	if got := out.String(); d.warnings != 2 || !strings.Contains(got, "disk full") {
+		t.Errorf("got %q, want only the full disk", got)
+	}
+}
