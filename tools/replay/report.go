@@ -54,6 +54,10 @@ type Report struct {
 	// connection, or if SplitOmitted says that the capture had more than SplitConfig.MaxPackets.
 	Split        []SplitReport `json:"split,omitempty"`
 	SplitOmitted bool          `json:"split_omitted,omitempty"`
+	// Terminated predicts the bytes on the link in split mode if the site terminates TLS, from the sizes and times of the
+	// records. It ranges from typical bodies to ones that do not compress. It is zero without SplitConfig.TerminateTLS,
+	// and if the capture has no TLS data.
+	Terminated Range `json:"-"`
 	// Unsplit is the busiest TCP port that split mode would leave to packet mode, or zero.
 	Unsplit OddPort `json:"-"`
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/thin"
 	"sheaf/internal/core/split/hold"
 	"sheaf/parsers"
@@ -28,6 +29,10 @@ type SplitConfig struct {
 	Heartbeat time.Duration
 	// MaxPackets, unless it is zero, abandons the prediction for a capture with more packets.
 	MaxPackets int
+	// TerminateTLS adds Report.Terminated, for the first of the Windows.
+	TerminateTLS bool
+	// ShortKeepalive, unless it is zero, replaces Link.Keepalive for the high end of that range.
+	ShortKeepalive time.Duration
 }
 
 // SplitWindows are the keys window and confirm_window of [split].
@@ -44,45 +49,65 @@ type SplitReport struct {
 
 // splitTrials runs the capture through split mode once for each setting.
 type splitTrials struct {
-	cfg     SplitConfig
-	capture *splitmodel.Capture
-	models  []*splitmodel.Model
-	links   []splitLink
-	ports   []uint16
-	unsplit map[uint16]uint64 // unsplit counts the TCP bytes that stay in packet mode, by server port.
-	packets int
-	covered bool // covered is set once a packet has been split.
-	decoder parsers.Decoder
-	segment parsers.Segment
+	replay     *Replay
+	cfg        SplitConfig
+	urgent     []hold.Filter
+	capture    *splitmodel.Capture
+	models     []*splitmodel.Model
+	links      []splitLink
+	ports      []uint16
+	unsplit    map[uint16]uint64 // unsplit counts the TCP bytes that stay in packet mode, by server port.
+	packets    int
+	covered    bool // covered is set once a packet has been split.
+	decoder    parsers.Decoder
+	segment    parsers.Segment
+	terminated terminatedTrials
 }
 
 func (r *Replay) newSplitTrials() (*splitTrials, error) {
-	cfg, registry, window := *r.cfg.Split, r.registry(), r.cfg.window()
+	cfg, registry := *r.cfg.Split, r.registry()
 	urgent, err := hold.ParseFilters(cfg.Urgent)
 	if err != nil {
 		return nil, fmt.Errorf("urgent topic %w", err)
 	}
-	t := &splitTrials{cfg: cfg, capture: splitmodel.NewCapture(registry), ports: registry.ServerPorts(), unsplit: make(map[uint16]uint64)}
-	hub := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: min(window, hold.DefaultConfirmWindow), Burst: window}, registry)
+	t := &splitTrials{
+		replay: r, cfg: cfg, urgent: urgent, capture: splitmodel.NewCapture(registry),
+		ports: registry.ServerPorts(), unsplit: make(map[uint16]uint64),
+	}
 	for _, w := range cfg.Windows {
-		site := hold.NewPolicy(hold.Settings{Window: w.Window, ConfirmWindow: w.ConfirmWindow, Burst: window, Urgent: urgent}, registry)
-		link := splitLink{newCarrier(&r.cfg)}
-		model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(cfg.Heartbeat, time.Minute), Link: link}
-		model.FollowClients = cfg.Heartbeat == 0
-		for i := range model.Cores {
-			lane := r.cfg.Lane
-			if r.cfg.Secrets != nil {
-				lane.TLS = r.table(Direction(i))
-			}
-			codec, err := newCodec(lane, tunnel.ClassMessages)
-			if err != nil {
-				return nil, err
-			}
-			model.Cores[i] = r.cfg.core(codec, tunnel.ClassMessages)
+		var tables []*seal.Table
+		if r.cfg.Secrets != nil {
+			tables = []*seal.Table{r.table(Up), r.table(Down)}
 		}
-		t.models, t.links = append(t.models, splitmodel.New(model)), append(t.links, link)
+		model, link, err := t.newModel(w, tables)
+		if err != nil {
+			return nil, err
+		}
+		t.models, t.links = append(t.models, model), append(t.links, link)
 	}
 	return t, nil
+}
+
+// newModel returns two gateways and their link. tables has each end's TLS connections, or is nil without session keys.
+func (t *splitTrials) newModel(w SplitWindows, tables []*seal.Table) (*splitmodel.Model, splitLink, error) {
+	r := t.replay
+	registry, window, link := r.registry(), r.cfg.window(), splitLink{newCarrier(&r.cfg)}
+	hub := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: min(window, hold.DefaultConfirmWindow), Burst: window}, registry)
+	site := hold.NewPolicy(hold.Settings{Window: w.Window, ConfirmWindow: w.ConfirmWindow, Burst: window, Urgent: t.urgent}, registry)
+	model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(t.cfg.Heartbeat, time.Minute), Link: link}
+	model.FollowClients = t.cfg.Heartbeat == 0
+	for i := range model.Cores {
+		lane := r.cfg.Lane
+		if tables != nil {
+			lane.TLS = tables[i]
+		}
+		codec, err := newCodec(lane, tunnel.ClassMessages)
+		if err != nil {
+			return nil, link, err
+		}
+		model.Cores[i] = r.cfg.core(codec, tunnel.ClassMessages)
+	}
+	return splitmodel.New(model), link, nil
 }
 
 // add takes a packet of the given flow, which is borrowed for the call.
@@ -92,20 +117,25 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 		t.unsplit[serverOf(f).Port()] += uint64(len(packet))
 	}
 	if t.abandoned() {
-		t.models, t.links, t.capture = nil, nil, nil
+		t.models, t.links, t.capture, t.terminated = nil, nil, nil, terminatedTrials{}
 		return nil
+	}
+	if t.cfg.TerminateTLS && len(t.cfg.Windows) > 0 {
+		if err := t.addTerminated(at, f, packet); err != nil {
+			return err
+		}
 	}
 	if f.of.class == tunnel.ClassBulk {
 		return nil // carryBulk counts its frame.
 	}
 	from := splitmodel.End(f.dir)
 	var w splitmodel.Write
-	split := t.covers(f) && t.decoder.Decode(packet, &t.segment) == nil && t.segment.TransportLen > 0
+	split := t.decode(f, packet)
 	if split {
 		w, split = t.capture.Add(from, &t.segment)
 	}
 	t.covered = t.covered || split
-	return t.try(func(m *splitmodel.Model) error {
+	return t.try(func(m *splitmodel.Model, _ splitLink) error {
 		if split {
 			return m.Add(at, w)
 		}
@@ -113,13 +143,18 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 	})
 }
 
+// decode decodes a packet of the given flow into t.segment, and reports whether a gateway would split its connection.
+func (t *splitTrials) decode(f *flow, packet []byte) bool {
+	return t.covers(f) && t.decoder.Decode(packet, &t.segment) == nil && t.segment.TransportLen > 0
+}
+
 // carryBulk counts a burst of the main replay's bulk lane, which split mode does not change.
 func (t *splitTrials) carryBulk(d Direction, now time.Duration, b burst) error {
-	err := t.try(func(m *splitmodel.Model) error { return m.Advance(now) })
-	for _, l := range t.links {
+	return t.try(func(m *splitmodel.Model, l splitLink) error {
+		err := m.Advance(now)
 		l.carry(d, now, b)
-	}
-	return err
+		return err
+	})
 }
 
 func (t *splitTrials) abandoned() bool { return t.cfg.MaxPackets > 0 && t.packets > t.cfg.MaxPackets }
@@ -142,16 +177,16 @@ func (t *splitTrials) covers(f *flow) bool {
 
 // finish ends the trials with the capture.
 func (t *splitTrials) finish(end time.Duration) error {
-	err := t.try(func(m *splitmodel.Model) error { return m.Finish(end) })
-	for _, l := range t.links {
-		l.advance(end + l.AckDelay)
+	if err := t.try(func(m *splitmodel.Model, l splitLink) error { return l.finish(m, end) }); err != nil {
+		return err
 	}
-	return err
+	return t.terminated.try(func(trial *terminatedTrial) error { return trial.finish(end) })
 }
 
-func (t *splitTrials) try(step func(*splitmodel.Model) error) error {
+// try applies a step to the trial of each setting.
+func (t *splitTrials) try(step func(*splitmodel.Model, splitLink) error) error {
 	for i, m := range t.models {
-		if err := step(m); err != nil {
+		if err := step(m, t.links[i]); err != nil {
 			return fmt.Errorf("in split mode with a window of %v: %w", t.cfg.Windows[i].Window, err)
 		}
 	}
@@ -170,14 +205,27 @@ func (t *splitTrials) report(p *Report) {
 		return
 	}
 	for i, l := range t.links {
-		result := SplitReport{t.cfg.Windows[i], l.ways[Up]}
-		result.add(&l.ways[Down])
-		p.Split = append(p.Split, result)
+		p.Split = append(p.Split, SplitReport{t.cfg.Windows[i], l.total()})
 	}
+	p.Terminated = t.terminated.result()
 }
 
 // A splitLink is a carrier as a [splitmodel.Link].
 type splitLink struct{ *carrier }
+
+// finish ends the link's model with the capture, and counts the last acknowledgements.
+func (l splitLink) finish(m *splitmodel.Model, end time.Duration) error {
+	err := m.Finish(end)
+	l.advance(end + l.AckDelay)
+	return err
+}
+
+// total returns the sum of both directions.
+func (l splitLink) total() Carried {
+	sum := l.ways[Up]
+	sum.add(&l.ways[Down])
+	return sum
+}
 
 func (l splitLink) Carry(from splitmodel.End, now time.Duration, out *thin.Output, isReport bool) {
 	l.carry(Direction(from), now, burst{Output: out, isReport: isReport})

@@ -23,6 +23,10 @@ type Capture struct {
 	conns    map[stream.Key]*captured
 	spans    []parsers.Span
 	data     []byte
+	// guesser is nil unless the site terminates TLS.
+	guesser       *guesser
+	plaintext     []byte
+	hasTerminated bool
 }
 
 // captured is one TCP connection of the capture.
@@ -32,6 +36,8 @@ type captured struct {
 	// resumed is set if the connection began before the capture.
 	resumed bool
 	isn     uint32
+	isMQTT  bool
+	standIn *standIn // standIn is nil unless the site terminates the connection's TLS.
 }
 
 type capturedWay struct {
@@ -50,19 +56,28 @@ type Write struct {
 	from End
 	data []byte // data is borrowed until the next call to Capture.Add.
 	mqtt bool
+	// exchange, if it is not nil, precedes the data. It is set when a TLS handshake ends at the site.
+	exchange *exchange
 	// after is how many bytes the host had received when it acted. It does not act before they arrive.
 	after    int64
 	fin, rst bool
 }
 
-// crosses reports whether the write has data, a FIN or a reset that must cross the link.
-func (w *Write) crosses() bool { return len(w.data) > 0 || w.fin || w.rst }
+// crosses reports whether the write has something that must cross the link.
+func (w *Write) crosses() bool { return len(w.data) > 0 || w.exchange != nil || w.fin || w.rst }
 
 // NewCapture returns a Capture without connections.
 func NewCapture(registry *parsers.Registry) *Capture {
 	id, _ := registry.Lookup("mqtt")
 	return &Capture{registry: registry, mqtt: id, conns: make(map[stream.Key]*captured)}
 }
+
+// TerminateTLS makes the site terminate all TLS connections, as it does for a broker that was adopted with its
+// certificate. Their plaintext is taken to be MQTT, with the bodies of the given guess.
+func (c *Capture) TerminateTLS(guess Guess) { c.guesser = newGuesser(guess) }
+
+// HasTerminated reports whether a TLS connection has had data after its handshake.
+func (c *Capture) HasTerminated() bool { return c.hasTerminated }
 
 // Add takes a TCP segment that a host at the given end has sent. It reports false if the segment
 // stays in packet mode. Retransmissions, bare ACKs and MQTT's pings yield a Write that does nothing.
@@ -95,14 +110,14 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 		way.started, way.next = true, seq
 	}
 	if end := seq.Add(seqnum.Size(len(payload))); way.next.LessThan(end) && !way.ended {
+		gap := 0
 		if seq.LessThan(way.next) {
 			payload = payload[seq.Size(way.next):]
-		} else if seq != way.next {
-			way.scanner.Lost()
-			way.missing += int64(way.next.Size(seq))
+		} else {
+			gap = int(way.next.Size(seq))
 		}
 		way.next = end
-		c.scan(&w, &seg.Key, payload)
+		c.addNext(&w, seg.Key, gap, payload)
 	} else if n := int64(len(payload)); n > 0 && n <= way.missing && !way.ended {
 		// The retransmission probably fills a gap. Its bytes cost about the same out of order.
 		way.missing -= n
@@ -112,11 +127,54 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 	if closes := w.fin || w.rst; closes && len(w.data) == 0 {
 		w.after = conn.ways[1-from].written
 	}
+	if w.fin && conn.standIn != nil {
+		w.data = conn.standIn.appendFarewell(w.data, from)
+	}
+	way.written += int64(len(w.data))
 	way.ended = way.ended || w.fin
 	if bothEnded := way.ended && conn.ways[1-from].ended; w.rst || bothEnded {
 		delete(c.conns, key)
 	}
 	return w, true
+}
+
+// mqttPort replaces the server's port of a terminated connection, so that scanners recognise its messages even if the
+// CONNECT is not in the capture.
+const mqttPort = 1883
+
+// addNext fills in w for a payload that follows all earlier ones, after a gap of the given length.
+func (c *Capture) addNext(w *Write, key parsers.FlowKey, gap int, payload []byte) {
+	conn := w.conn
+	if c.guesser != nil && conn.standIn == nil && !conn.isMQTT && BeginsWithRecord(payload) {
+		c.terminate(conn, w.from == Site && beginsWithClientHello(payload))
+	}
+	if conn.standIn == nil {
+		if gap > 0 {
+			conn.ways[w.from].scanner.Lost()
+			conn.ways[w.from].missing += int64(gap)
+		}
+		c.scan(w, &key, payload)
+		return
+	}
+	// The stand-in counts a gap at once, so the retransmission that fills it is ignored.
+	c.plaintext = conn.standIn.appendPackets(c.plaintext[:0], w.from, gap, payload)
+	w.exchange, conn.standIn.exchange = conn.standIn.exchange, nil
+	c.hasTerminated = c.hasTerminated || len(c.plaintext) > 0
+	if w.from == Site {
+		key.DstPort = mqttPort
+	} else {
+		key.SrcPort = mqttPort
+	}
+	c.scan(w, &key, c.plaintext)
+}
+
+// terminate replaces the rest of a connection by a stand-in.
+func (c *Capture) terminate(conn *captured, hasHandshake bool) {
+	conn.standIn, conn.resumed = newStandIn(c.guesser, hasHandshake), !hasHandshake
+	conn.key.Remote = netip.AddrPortFrom(conn.key.Remote.Addr(), mqttPort)
+	for i := range conn.ways {
+		conn.ways[i].scanner, conn.ways[i].missing = parsers.Stream{}, 0
+	}
 }
 
 // scan fills in the data of w, without MQTT's pings.
@@ -144,5 +202,5 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 		c.data, way.messages = append(c.data, b...), way.messages || message
 	}
 	w.data = c.data
-	way.written += int64(len(w.data))
+	w.conn.isMQTT = w.conn.isMQTT || w.mqtt
 }

@@ -98,6 +98,14 @@ func (m *Model) Finish(at time.Duration) error {
 	return m.Advance(m.now + m.rtt() + time.Second) // The last frames are acknowledged.
 }
 
+// Idle continues after [Model.Finish] for the given time, in which the open connections carry nothing.
+func (m *Model) Idle(d time.Duration) (end time.Duration, err error) {
+	site := &m.gateways[Site]
+	site.Session.SetHeartbeat(site.HeartbeatInterval())
+	end = m.now + d
+	return end, m.Advance(end)
+}
+
 // drain sends frames without waiting, until the hosts have nothing more to send.
 func (m *Model) drain() error {
 	m.draining = true

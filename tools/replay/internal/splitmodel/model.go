@@ -6,6 +6,9 @@
 // The site's frames take the whole round trip, and the hub's arrive at once. A capture at the site has
 // the broker's replies one round trip after their requests, so they are known when they are needed.
 //
+// A Capture can also terminate TLS without any key. It then replaces each record by an MQTT packet of the same size,
+// and each handshake by the site's question and the hub's signature. A [Guess] supplies the bytes.
+//
 // Limitations: hosts read at once. A host reacts to a reply as soon as it has it, but the times of its
 // messages are those of the capture. MQTT's pings never cross, even on a connection that a gateway
 // would not follow. The hub's pings are due at the same times as the client's.
@@ -76,6 +79,8 @@ type conn struct {
 	captured            *captured
 	hosts               [2]host
 	opened, ready, mqtt bool
+	// answer is owned. It is the hub's reply to the site's question about a TLS handshake, until the site has received it.
+	answer []byte
 }
 
 type host struct {
@@ -148,10 +153,39 @@ func (m *Model) Add(at time.Duration, w Write) error {
 		if m.queued > maxQueued {
 			w.after = 0
 		}
+		if w.exchange != nil {
+			m.ask(c, w.exchange)
+		}
 		c.hosts[w.from].queue = append(c.hosts[w.from].queue, w)
 		m.wake(c)
 	}
 	return nil
+}
+
+// ask sends the site's question about a TLS handshake. The client waits for the answer. A connection that has already
+// carried unencrypted bytes cannot ask.
+func (m *Model) ask(c *conn, e *exchange) {
+	client := &c.hosts[Site]
+	if client.stream == nil || !client.stream.IsSilent() {
+		return
+	}
+	delivery := m.cfg.Policies[Site].Prompt()
+	delivery.Kind = stream.Request
+	client.stream.Post(m.now, e.question, delivery)
+	c.answer = e.answer
+}
+
+// followExchange lets the hub answer a question that has arrived, and the site take that answer.
+func (m *Model) followExchange(c *conn, e End) {
+	s := c.hosts[e].stream
+	switch _, ok := s.Take(); {
+	case !ok:
+	case e == Hub:
+		s.Connect(m.now, m.cfg.Policies[Hub].Prompt())
+		s.Post(m.now, c.answer, m.cfg.Policies[Hub].Prompt())
+	default:
+		c.answer = nil
+	}
 }
 
 // ping gives the site a client's PINGREQ, and lets the hub prepare its own. One probe serves both ends.
@@ -286,6 +320,10 @@ func (m *Model) runHost(c *conn, e End) {
 		h.received += int64(len(b))
 	}
 	broken := h.stream.Err() != nil
+	m.followExchange(c, e)
+	if awaitsAnswer := e == Site && c.answer != nil; awaitsAnswer && !broken && !h.stream.PeerClosed() {
+		return
+	}
 	for ; h.mayAct(broken); h.queue = h.queue[1:] {
 		w := &h.queue[0]
 		if h.rest == nil && len(w.data) > 0 {

@@ -18,6 +18,7 @@ type Capture struct {
 	link                *replay.Replay // link takes the packets if there is no rule, and spool does otherwise.
 	spool               *spool
 	brokers             *brokerFinder
+	gaps                gapMeter
 	packets, unassigned uint64
 	err                 error
 }
@@ -38,6 +39,7 @@ func NewCapture(cfg Config) (*Capture, error) {
 // Add takes the next packet, which is borrowed for the call. If that fails, Finish returns the error.
 func (c *Capture) Add(at time.Duration, client netip.Addr, packet []byte) {
 	c.packets++
+	c.gaps.add(at)
 	c.brokers.Add(client, packet)
 	switch {
 	case c.err != nil:
@@ -60,14 +62,16 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 	if err := cmp.Or(c.err, checkLength(length)); err != nil {
 		return nil, err
 	}
+	// A file begins and ends with a packet, so ten periodic messages span only nine periods.
+	p := period{length: length, unseen: c.gaps.usual(length)}
 	if c.link != nil {
 		usage, err := finish(c.link, length)
 		if err != nil {
 			return nil, err
 		}
-		return c.cfg.newFleet([]Site{{Records: c.packets, Usage: usage}}, length), nil
+		return c.cfg.newFleet([]Site{{Records: c.packets, Usage: usage}}, p), nil
 	}
-	fleet, err := c.cfg.measureFleet(c.spool, length, func(site string) (Usage, error) { return c.measure(site, length) })
+	fleet, err := c.cfg.measureFleet(c.spool, p, func(site string) (Usage, error) { return c.measure(site, length) })
 	if err != nil {
 		return nil, err
 	}

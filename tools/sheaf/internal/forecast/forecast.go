@@ -30,6 +30,9 @@ const (
 	// natTestBytes is what a site spends in a month on testing how long its NAT keeps a UDP mapping. Every
 	// half hour it sends three echo requests of 35 bytes, and the last one gets no reply.
 	natTestBytes = 5 * 35 * uint64(month/(30*time.Minute))
+	// modelError is the share by which the model of split mode may exceed a live link. It lowers the low end of a
+	// range. The high end needs no margin, because it takes the worst case of each unknown.
+	modelError = 0.1
 )
 
 // Config describes the sites and their gateways.
@@ -50,6 +53,9 @@ type Config struct {
 type Usage struct {
 	Without uint64 `json:"bytes_without"`
 	With    uint64 `json:"bytes_with"`
+	// WithCertificate is the usage if the broker is adopted with its certificate, so that the site terminates TLS.
+	// It is zero unless a capture has TLS data that split mode covers.
+	WithCertificate replay.Range `json:"with_certificate,omitzero"`
 }
 
 // A Site is the usage of one link in 30 days.
@@ -72,25 +78,60 @@ type Fleet struct {
 // Median returns the site in the middle of Sites. Of two, it returns the more expensive one.
 func (f *Fleet) Median() Site { return f.Sites[(len(f.Sites)-1)/2] }
 
-// newFleet scales the usage of sites from the length of a recording to a month.
-func (c *Config) newFleet(sites []Site, length time.Duration) *Fleet {
+// A period is the time for which a recording stands.
+type period struct {
+	length time.Duration
+	// unseen is how long the traffic may have paused around the recording. It lowers only the low end of a range.
+	unseen time.Duration
+}
+
+// A gapMeter finds the usual pause in a series of events.
+type gapMeter struct {
+	last    time.Duration
+	squares float64 // squares sums the squares of the seconds between the events.
+}
+
+// add takes the time of the next event, counted from the first.
+func (g *gapMeter) add(at time.Duration) {
+	gap := (at - g.last).Seconds()
+	g.squares += gap * gap
+	g.last = at
+}
+
+// usual returns the mean gap in the given span. Weighting each gap by its length finds the period even if the events
+// come in bursts.
+func (g *gapMeter) usual(span time.Duration) time.Duration {
+	return time.Duration(g.squares / span.Seconds() * float64(time.Second))
+}
+
+// newFleet scales the usage of sites from the period of a recording to a month.
+func (c *Config) newFleet(sites []Site, p period) *Fleet {
 	f := &Fleet{Sites: sites}
-	scale := float64(month) / float64(length)
+	scale, lowScale := float64(month)/float64(p.length), float64(month)/float64(p.length+p.unseen)
+	var fixed uint64
+	if link := c.Replay.Link; link != nil && link.Carrier == tunnel.QUIC && link.Keepalive > 0 {
+		fixed = natTestBytes
+	}
+	hasTLS := slices.ContainsFunc(sites, func(s Site) bool { return s.WithCertificate.High > 0 })
 	for i := range sites {
 		s := &sites[i]
-		s.Usage = Usage{uint64(float64(s.Without) * scale), uint64(float64(s.With) * scale)}
-		if link := c.Replay.Link; link != nil && link.Carrier == tunnel.QUIC && link.Keepalive > 0 {
-			s.With += natTestBytes
+		if hasTLS {
+			r := cmp.Or(s.WithCertificate, replay.Range{Low: s.With, High: s.With})
+			s.WithCertificate.Low = uint64(float64(r.Low)*lowScale*(1-modelError)) + fixed
+			s.WithCertificate.High = uint64(float64(r.High)*scale) + fixed
 		}
+		s.Without, s.With = uint64(float64(s.Without)*scale), uint64(float64(s.With)*scale)+fixed
 		f.Without += s.Without
 		f.With += s.With
+		f.WithCertificate.Low += s.WithCertificate.Low
+		f.WithCertificate.High += s.WithCertificate.High
 	}
 	slices.SortFunc(sites, func(a, b Site) int { return cmp.Or(cmp.Compare(b.With, a.With), cmp.Compare(a.Name, b.Name)) })
 	return f
 }
 
 // measureFleet measures the sites of a spool one after another.
-func (c *Config) measureFleet(s *spool, length time.Duration, measure func(site string) (Usage, error)) (*Fleet, error) {
+func (c *Config) measureFleet(s *spool, p period, measure func(site string) (Usage, error)) (*Fleet, error) {
 	if len(s.sites) == 0 {
 		return nil, errors.New("no traffic belongs to a site")
 	}
@@ -105,7 +146,7 @@ func (c *Config) measureFleet(s *spool, length time.Duration, measure func(site 
 			c.Progress(len(sites), len(s.sites))
 		}
 	}
-	return c.newFleet(sites, length), nil
+	return c.newFleet(sites, p), nil
 }
 
 // checkLength returns an error if a recording cannot be scaled to a month.
@@ -129,7 +170,7 @@ func finish(r *replay.Replay, end time.Duration) (Usage, error) {
 		return Usage{}, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
 	}
 	if len(p.Split) > 0 {
-		return Usage{p.BytesIn, p.Split[0].BytesWire}, nil
+		return Usage{Without: p.BytesIn, With: p.Split[0].BytesWire, WithCertificate: p.Terminated}, nil
 	}
-	return Usage{p.BytesIn, p.BytesWire}, nil
+	return Usage{Without: p.BytesIn, With: p.BytesWire}, nil
 }

@@ -17,12 +17,12 @@ import (
 // Real clients stay connected, so their handshakes must not be scaled to a month. The clients therefore
 // connect in a lead-in before the first message, and the bytes of the lead-in are subtracted.
 type Log struct {
-	cfg         Config
-	spool       *spool
-	start, last time.Time
-	squaredGaps float64 // squaredGaps sums the squares of the seconds between messages.
-	unassigned  uint64
-	err         error
+	cfg        Config
+	spool      *spool
+	start      time.Time
+	gaps       gapMeter
+	unassigned uint64
+	err        error
 }
 
 // NewLog returns a Log without messages. The caller must close it.
@@ -36,11 +36,9 @@ func NewLog(cfg Config) (*Log, error) {
 // Add takes the next message of a [msglog.Reader]. If that fails, Finish returns the error.
 func (l *Log) Add(m msglog.Message) {
 	if l.start.IsZero() {
-		l.start, l.last = m.Time, m.Time
+		l.start = m.Time
 	}
-	gap := m.Time.Sub(l.last).Seconds()
-	l.squaredGaps += gap * gap
-	l.last = m.Time
+	l.gaps.add(m.Time.Sub(l.start))
 	switch site, ok := l.cfg.Rule.siteOfMessage(m); {
 	case !ok:
 		l.unassigned++
@@ -54,10 +52,9 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	if err := cmp.Or(l.err, l.checkRule(), checkLength(span)); err != nil {
 		return nil, err
 	}
-	// Ten periodic messages span only nine periods, so one gap is added. Weighting each gap by its
-	// length finds the period even if the messages come in bursts.
-	length := span + time.Duration(l.squaredGaps/span.Seconds()*float64(time.Second))
-	fleet, err := l.cfg.measureFleet(l.spool, length, func(site string) (Usage, error) { return l.measure(site, length) })
+	// Ten periodic messages span only nine periods, so one gap is added.
+	length := span + l.gaps.usual(span)
+	fleet, err := l.cfg.measureFleet(l.spool, period{length: length}, func(site string) (Usage, error) { return l.measure(site, length) })
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +90,7 @@ func (l *Log) measure(site string, length time.Duration) (Usage, error) {
 	if err != nil {
 		return Usage{}, err
 	}
-	return Usage{total.Without - leadIn.Without, total.With - min(leadIn.With, total.With)}, nil
+	return Usage{Without: total.Without - leadIn.Without, With: total.With - min(leadIn.With, total.With)}, nil
 }
 
 // leadIn returns the length of the lead-in.

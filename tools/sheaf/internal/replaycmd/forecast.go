@@ -49,10 +49,14 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		window, confirmWindow := gateway.SplitWindows()
 		link.Split = all.Split
 		link.Split.Windows = []replay.SplitWindows{{Window: window, ConfirmWindow: confirmWindow}}
+		link.Split.TerminateTLS = true
 	}
 	hasOwnKeepalive := o.given("keepalive") || site.gateway.Keepalive.Set
 	if l := link.Link; l != nil && l.Carrier == tunnel.QUIC && !hasOwnKeepalive {
 		l.Keepalive = settledKeepalive
+		if link.Split != nil { // A gateway begins with this interval, and keeps it behind a forgetful NAT.
+			link.Split.ShortKeepalive = tunnel.DefaultKeepAlive
+		}
 	}
 	cfg := forecast.Config{Replay: link, ClientKeepalive: o.clientKeepalive}
 	if o.live != "" && !o.split {
@@ -125,7 +129,7 @@ func (r *runner) conclude(p *replay.Report, month forecaster) (result, error) {
 	case err == nil:
 		res.Verdict = newVerdict(fleet, p, &r.forecast, r.opts.gateway.Tariff())
 		if capture, ok := month.(*forecast.Capture); ok {
-			res.Verdict.setBroker(capture.Broker(), p)
+			res.Verdict.setBroker(capture.Broker(), p, &r.forecast)
 		}
 	case r.opts.sites != "":
 		return res, r.opts.sitesError(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
+	"sheaf/internal/base/brokeraddr"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/forecast"
@@ -48,12 +49,40 @@ func newVerdict(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config, t
 }
 
 // setBroker records the broker of a capture, which may be nil.
-func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report) {
+func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.Config) {
 	v.broker = b
 	v.isEncrypted = b != nil && b.UsesTLS && !hasSessionKeys(p)
-	if v.isEncrypted {
+	switch {
+	case v.hasRange():
+		if v.isEncrypted {
+			v.Assumptions = append(v.Assumptions, "Without the certificate, TLS stays encrypted.")
+		}
+		v.Assumptions = append(v.Assumptions,
+			"With the certificate, the site terminates the TLS of MQTT clients. Traffic to other ports passes beside the tunnel.",
+			"That range rests on the sizes and times of the TLS records. It runs from typical bodies to ones that do not compress.")
+		if short := cfg.Replay.Split.ShortKeepalive; short > 0 {
+			v.Assumptions = append(v.Assumptions, fmt.Sprintf("Its high end also allows for a keepalive every %d s.", short/time.Second))
+		}
+	case v.isEncrypted:
 		v.Assumptions = append(v.Assumptions, "TLS stays encrypted. To predict the bill with decryption, replay a message log.")
 	}
+}
+
+// hasRange reports whether the verdict shows the month after an adoption with the certificate. A cloud provider does
+// not hand out the key of its certificate.
+func (v *verdict) hasRange() bool {
+	b := v.broker
+	return b != nil && b.UsesTLS && brokeraddr.Provider(b.Name) == "" && v.WithCertificate.High > 0
+}
+
+// formatRange returns the bytes, prices and ratios of both ends of the range.
+func formatRange(u forecast.Usage, tariff bill.Tariff) string {
+	low, high := u.WithCertificate.Low, u.WithCertificate.High
+	text := display.Size(float64(low)) + " to " + display.Size(float64(high))
+	if tariff.Currency != "" {
+		text += ", " + view.Money(tariff.Of(low).Money, tariff) + " to " + view.Money(tariff.Of(high).Money, tariff)
+	}
+	return fmt.Sprintf("%s (%s to %s)", text, display.Ratio(float64(u.Without), float64(low)), display.Ratio(float64(u.Without), float64(high)))
 }
 
 func hasSessionKeys(p *replay.Report) bool { return p.Secrets != nil && p.Secrets.Met > 0 }
@@ -102,9 +131,18 @@ func writeVerdict(w io.Writer, res result, o *options) {
 		scope, format = "The fleet's month", view.Priced
 	}
 	tariff, with := o.gateway.Tariff(), o.settingsLabel()+":"
+	const adopted = "adopted with the certificate:"
+	width := len(with)
+	if v.hasRange() {
+		width = max(width, len(adopted))
+	}
+	row := func(label, figures string) { fmt.Fprintf(w, "  %s %-*s  %s\n", scope, width, label, figures) }
 	fmt.Fprintf(w, "\nVerdict: %s\n", v.answer())
-	fmt.Fprintf(w, "  %s %-*s  %s\n", scope, len(with), "without sheaf:", format(v.Without, tariff))
-	fmt.Fprintf(w, "  %s %s  %s (%s)\n", scope, with, format(v.With, tariff), ratio(v.Usage))
+	row("without sheaf:", format(v.Without, tariff))
+	row(with, fmt.Sprintf("%s (%s)", format(v.With, tariff), ratio(v.Usage)))
+	if v.hasRange() {
+		row(adopted, formatRange(v.Usage, tariff))
+	}
 	fmt.Fprintln(w, "Assumed:")
 	for _, sentence := range v.Assumptions {
 		fmt.Fprintf(w, "  %s\n", sentence)
@@ -116,10 +154,15 @@ func writeVerdict(w io.Writer, res result, o *options) {
 }
 
 func (v *verdict) answer() string {
+	helpsAt := func(bytes uint64) bool { return v.hasRange() && helps(forecast.Usage{Without: v.Without, With: bytes}) }
 	switch {
+	case v.isEncrypted && helpsAt(v.WithCertificate.High):
+		return "sheaf would help if you adopt the broker with its certificate."
 	case v.Helps:
 		return "sheaf would help."
-	case v.isEncrypted:
+	case helpsAt(v.WithCertificate.Low):
+		return "sheaf would help if you adopt the broker with its certificate, and if the messages compress."
+	case v.isEncrypted && !v.hasRange():
 		return "sheaf would not help much unless it decrypts TLS."
 	case v.With > v.Without:
 		return "sheaf would not help. It would add bytes."

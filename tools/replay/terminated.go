@@ -1,0 +1,108 @@
+package replay
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"sheaf/tools/replay/internal/splitmodel"
+)
+
+// A Range bounds a number of bytes.
+type Range struct {
+	Low  uint64 `json:"bytes_low"`
+	High uint64 `json:"bytes_high"`
+}
+
+// terminatedTrials predicts the link after an adoption with the certificate, once for each [splitmodel.Guess].
+type terminatedTrials struct {
+	// trials is empty until the first TLS record, so that a capture without TLS costs no further time.
+	trials []*terminatedTrial
+	// direct counts the bytes that pass beside the tunnel, because they belong to no adopted server.
+	direct uint64
+}
+
+type terminatedTrial struct {
+	capture *splitmodel.Capture
+	model   *splitmodel.Model
+	link    splitLink
+	bytes   uint64 // bytes is set by finish.
+}
+
+// idleTime is long enough for the link of an idle site to show its mean cost.
+const idleTime = time.Hour
+
+// finish ends the trial with a capture of the given length, and sets its bytes. A short capture can fall
+// between two heartbeats, so the result is at least what an idle link costs on average.
+func (t *terminatedTrial) finish(length time.Duration) error {
+	if err := t.link.finish(t.model, length); err != nil {
+		return err
+	}
+	carried := t.link.total().BytesWire
+	end, err := t.model.Idle(idleTime)
+	t.link.advance(end)
+	idle := float64(t.link.total().BytesWire-carried) * float64(length) / float64(idleTime)
+	t.bytes = max(carried, uint64(idle))
+	return err
+}
+
+// addTerminated gives a packet of the given flow, which is borrowed for the call, to the trials with TLS termination.
+func (t *splitTrials) addTerminated(at time.Duration, f *flow, packet []byte) error {
+	all := &t.terminated
+	if !t.decode(f, packet) {
+		all.direct += uint64(len(packet))
+		return nil
+	}
+	if payload := t.segment.Payload(); len(all.trials) == 0 && len(payload) > 0 {
+		if !splitmodel.BeginsWithRecord(payload) {
+			all.direct += uint64(len(packet))
+			return nil
+		}
+		if err := t.startTerminated(); err != nil {
+			return err
+		}
+	}
+	from := splitmodel.End(f.dir)
+	return all.try(func(trial *terminatedTrial) error {
+		if w, ok := trial.capture.Add(from, &t.segment); ok {
+			return trial.model.Add(at, w)
+		}
+		return trial.model.AddPacket(at, from, packet)
+	})
+}
+
+// startTerminated creates the trials with TLS termination. Their gateways have the first of the windows.
+func (t *splitTrials) startTerminated() error {
+	for _, guess := range []splitmodel.Guess{splitmodel.Typical, splitmodel.Incompressible} {
+		model, link, err := t.newModel(t.cfg.Windows[0], nil)
+		if err != nil {
+			return err
+		}
+		if guess == splitmodel.Incompressible {
+			link.Keepalive = cmp.Or(t.cfg.ShortKeepalive, link.Keepalive)
+		}
+		capture := splitmodel.NewCapture(t.replay.registry())
+		capture.TerminateTLS(guess)
+		t.terminated.trials = append(t.terminated.trials, &terminatedTrial{capture: capture, model: model, link: link})
+	}
+	return nil
+}
+
+// try applies a step to each trial.
+func (t *terminatedTrials) try(step func(*terminatedTrial) error) error {
+	for _, trial := range t.trials {
+		if err := step(trial); err != nil {
+			return fmt.Errorf("in split mode with TLS termination: %w", err)
+		}
+	}
+	return nil
+}
+
+// result returns the bytes on the link, or zero if no TLS connection has got past its handshake.
+func (t *terminatedTrials) result() Range {
+	if len(t.trials) == 0 || !t.trials[0].capture.HasTerminated() {
+		return Range{}
+	}
+	typical, incompressible := t.trials[splitmodel.Typical].bytes, t.trials[splitmodel.Incompressible].bytes
+	return Range{Low: t.direct + min(typical, incompressible), High: t.direct + max(typical, incompressible)}
+}
