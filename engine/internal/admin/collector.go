@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/status"
+	"sheaf/internal/core/waycount"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -264,17 +265,17 @@ func (out scrape) peerStates(peers []status.PeerSummary, withStandby bool) {
 // ways reports the devices on each way. In summary mode, only a site with a detour has series of its own.
 func (out scrape) ways(peers []status.PeerSummary, summary bool) {
 	report := func(peer string, counts []status.WayCount) {
-		for _, c := range status.SumWays(counts) {
+		for _, c := range waycount.Sum(counts) {
 			out.gauge(peerDevices, float64(c.Devices), peer, string(c.Way), c.Why)
 		}
 	}
 	var rest []status.WayCount
 	for i := range peers {
 		p := &peers[i]
-		if status.HasLostSaving(p.Ways) {
+		if waycount.HasLostSaving(p.Ways) {
 			out.gauge(peerSavingLost, 1, p.Name)
 		}
-		if summary && !slices.ContainsFunc(p.Ways, status.WayCount.IsDetour) {
+		if summary && !slices.ContainsFunc(p.Ways, waycount.IsDetour) {
 			rest = append(rest, p.Ways...)
 			continue
 		}

@@ -21,6 +21,7 @@ import (
 	"sheaf/engine/internal/keyless/keylesstest"
 	"sheaf/engine/internal/ways"
 	"sheaf/engine/status"
+	"sheaf/internal/core/waycount"
 	"sheaf/netstack"
 	"sheaf/netstack/certtest"
 )
@@ -178,7 +179,7 @@ func (r *siteRig) want(when string, cfg *tls.Config, outcome string, questions, 
 func (r *siteRig) wantWays(want string) {
 	r.t.Helper()
 	var got []string
-	for _, c := range status.SumWays(r.site.Ways()) {
+	for _, c := range waycount.Sum(r.site.Ways()) {
 		got = append(got, fmt.Sprint(c.Way, " ", c.Devices))
 		if isExplained := c.Why != "" && c.Cure != ""; isExplained == (c.Way == status.WayAtSite) {
 			r.t.Errorf("the count is %+v", c)

@@ -9,6 +9,7 @@ import (
 	"sheaf/engine/internal/verdict"
 	"sheaf/engine/internal/ways"
 	"sheaf/engine/status"
+	"sheaf/internal/core/waycount"
 )
 
 // ways counts the devices of a site that is up on each way to its adopted servers, given the report on its clients.
@@ -28,7 +29,7 @@ func (p *Peer) ways(report logins.Report) []status.WayCount {
 			Cure: `remove the cause if it lasts; the devices return by themselves, or at once after "sheaf set --reconnect"`,
 		})
 	}
-	return status.SumWays(all)
+	return waycount.Sum(all)
 }
 
 // wayWithoutCertificate counts a client of an adopted server for which the hub has no certificate.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"sheaf/engine/status"
+	"sheaf/internal/core/waycount"
 )
 
 // This file has the part of the savings that follows from the ways of a site's devices.
@@ -18,11 +19,11 @@ func (e Savings) Judge() []status.Verdict {
 	var others []string
 	for _, w := range e.Ways {
 		// The question on connections beside the tunnel has the direct path.
-		if status.HasLostSaving(e.Ways) && w.IsDetour() && w.Way != status.WayDirect && len(a.list) < maxNamed {
+		if waycount.HasLostSaving(e.Ways) && waycount.IsDetour(w) && w.Way != status.WayDirect && len(a.list) < maxNamed {
 			a.no(w.Cure, "%s", describeWay(w))
 			continue
 		}
-		if w.IsDetour() && w.Way != status.WayDirect {
+		if waycount.IsDetour(w) && w.Way != status.WayDirect {
 			others = append(others, fmt.Sprintf("%s (%s)", describeWay(w), w.Cure))
 			continue
 		}
@@ -42,7 +43,7 @@ func describeWay(w status.WayCount) string {
 	if w.Devices == 1 {
 		verb = "is"
 	}
-	text := fmt.Sprintf("%s %s %s", count(w.Devices, "device"), verb, w.Way.Phrase())
+	text := fmt.Sprintf("%s %s %s", count(w.Devices, "device"), verb, waycount.Phrase(w.Way))
 	if w.Why != "" {
 		text += ", because " + w.Why
 	}

@@ -6,6 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
+	"sheaf/internal/core/waycount"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -18,10 +19,10 @@ func writeWays(w io.Writer, peers []engine.PeerStatus) {
 	for i := range peers {
 		all = append(all, peers[i].Ways...)
 	}
-	all = status.SumWays(all)
+	all = waycount.Sum(all)
 	label := "devices"
 	for _, c := range all[:min(len(all), maxWays)] {
-		text := fmt.Sprint(display.Number(uint64(c.Devices)), " ", c.Way.Phrase())
+		text := fmt.Sprint(display.Number(uint64(c.Devices)), " ", waycount.Phrase(c.Way))
 		if c.Why != "" {
 			text += ", because " + c.Why
 		}
