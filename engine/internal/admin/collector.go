@@ -14,7 +14,7 @@ import (
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/status"
-	"sheaf/internal/core/waycount"
+	"sheaf/internal/waycount"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

@@ -21,7 +21,7 @@ import (
 	"sheaf/engine/internal/keyless/keylesstest"
 	"sheaf/engine/internal/ways"
 	"sheaf/engine/status"
-	"sheaf/internal/core/waycount"
+	"sheaf/internal/waycount"
 	"sheaf/netstack"
 	"sheaf/netstack/certtest"
 )

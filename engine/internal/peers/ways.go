@@ -9,7 +9,7 @@ import (
 	"sheaf/engine/internal/verdict"
 	"sheaf/engine/internal/ways"
 	"sheaf/engine/status"
-	"sheaf/internal/core/waycount"
+	"sheaf/internal/waycount"
 )
 
 // ways counts the devices of a site that is up on each way to its adopted servers, given the report on its clients.

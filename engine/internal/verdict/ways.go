@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"sheaf/engine/status"
-	"sheaf/internal/core/waycount"
+	"sheaf/internal/waycount"
 )
 
 // This file has the part of the savings that follows from the ways of a site's devices.

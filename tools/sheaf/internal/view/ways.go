@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/status"
-	"sheaf/internal/core/waycount"
+	"sheaf/internal/waycount"
 	"sheaf/tools/sheaf/internal/display"
 )
 
