@@ -22,7 +22,7 @@ var signerOptions = map[x509.SignatureAlgorithm]crypto.SignerOpts{
 }
 
 // reissue returns a certificate with another SubjectPublicKeyInfo, signed with the original's algorithm. All other
-// bytes stay as they are. [x509.CreateCertificate] would encode the dates and the issuer anew, and add extensions.
+// bytes stay as they are. [x509.CreateCertificate] would encode the dates and the issuer again, and add extensions.
 func reissue(original *x509.Certificate, keyInfo []byte, issuer crypto.Signer) ([]byte, error) {
 	options, isKnown := signerOptions[original.SignatureAlgorithm]
 	if !isKnown {
