@@ -457,6 +457,7 @@ func (c *conn) decide(chosen *leg, refusal error) {
 func (c *conn) report(way path, result answer) {
 	l := c.chosen
 	<-l.replied
+	result.at = l.repliedAt
 	result.took = max(l.repliedAt-l.askedAt, 0) // A server that speaks first has not waited to be asked.
 	switch {
 	case l.err == nil:

@@ -206,6 +206,8 @@ type answer struct {
 	greeting greeting.Kind
 	// began is when the client has sent its SYN, and took how long the server has needed.
 	began, took time.Duration
+	// at is when the bytes have arrived. Those of a server that speaks first can be much older than the choice of the path.
+	at time.Duration
 	// cause is why the tunnel has failed this client. It is CauseNone if the tunnel was not tried, or has worked.
 	cause Cause
 	// wasLost is set if that failure has cost the client an earlier connection.
@@ -298,6 +300,7 @@ func (h *history) answeredDirectly(now time.Duration, a answer) {
 	h.serverDownAt, h.answerTime = 0, min(a.took, maxAnswerTime)
 	isSlowOnBothPaths := a.cause == CauseSilent && a.took >= headStart
 	switch cause := h.explain(a.cause); {
+	case cause == CauseOutage && a.at < h.since: // An earlier answer does not show that the link works during this outage.
 	case cause == CauseOutage && h.down && a.wasLost && now < h.firstLossAt+grace+recoveryGrace:
 		// The client has not given the tunnel a grace period, and the link may have returned only just before.
 		h.lose(now, a.client, cause)

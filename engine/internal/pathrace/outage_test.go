@@ -70,3 +70,20 @@ func TestOneRepeatedFINShowsAGap(t *testing.T) {
 		old.wantOpen()
 	})
 }
+
+// The link returns for long enough to bring the server's greeting on the direct path, and then has a second gap.
+func TestGreetingFromBeforeAGapResetsNothing(t *testing.T) {
+	runWorld(t, func(w *world) {
+		old := w.dial(1, login).want("T", 2*rtt)
+		w.change(func() { w.tunnel, w.direct = drops, greets })
+		c := w.dial(2, "")
+		time.Sleep(headStart + sec)
+		w.change(func() { w.link.Heard = w.clock() })
+		w.gap(minute, 3*sec)
+		if got := c.next(); got != "D" {
+			t.Errorf("the second device has got %q", got)
+		}
+		time.Sleep(2 * minute)
+		old.wantOpen()
+	})
+}
