@@ -228,7 +228,9 @@ func (p *party) mayMissFIN() bool {
 	isInsideRecord := p.isDecrypted() && slices.ContainsFunc(other.pdus(), func(e *event) bool { return e.writtenAt == 0 })
 	// A relay's socket that has had such a reset no longer shows whether a FIN came before it.
 	hasProvokedReset := p.isRelayed() && slices.ContainsFunc(p.pdus(), func(e *event) bool { return e.writtenAt != 0 && e.ended == 0 })
-	return isLost || hasProvokedReset || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath() || p.mayHaveDroppedBytes()
+	// A site takes a close without an answer for a failure of the tunnel, and resets a client whose bytes it cannot repeat.
+	isUnanswered := p.Adoption != nil && p.role == clientRole && other.conn.written.Load() == 0
+	return isLost || isUnanswered || hasProvokedReset || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath() || p.mayHaveDroppedBytes()
 }
 
 // checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
