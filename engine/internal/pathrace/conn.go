@@ -190,8 +190,9 @@ func (c *conn) run() {
 	defer timer.Stop()
 	for {
 		now, conditions := c.server.observe()
-		if c.tunnel.isComputing() {
-			c.race.computedAt = now
+		isBehindUpload := c.isBehindUpload(conditions)
+		if isBehindUpload || c.tunnel.isComputing() {
+			c.race.queuedAt = now
 		}
 		a, deadline := c.race.step(now, conditions)
 		switch a {
@@ -209,7 +210,9 @@ func (c *conn) run() {
 		if c.race.tunnel.isOpen() || c.race.direct.isOpen() {
 			c.admit(nil)
 		}
-		c.feedTunnel(now)
+		if !isBehindUpload {
+			c.feedTunnel(now)
+		}
 		c.holdsUpload.Store(c.race.direct.isOpen() && !c.race.tunnel.hasBytes && !c.race.greeting.IsRepeatable())
 		timer.Reset(min(deadline-now, pollInterval))
 		if !c.await(timer.C) {

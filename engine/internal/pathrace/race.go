@@ -122,8 +122,8 @@ type race struct {
 	isSuperseded bool
 	// These are the times of the client's handshake, of its first bytes and of its FIN.
 	acceptedAt, greetedAt, closedAt time.Duration
-	// computedAt is when the tunnel's attempt was last seen to wait for the site's CPU.
-	computedAt time.Duration
+	// queuedAt is when the tunnel's attempt was last seen to wait at the site, for its CPU or for an earlier upload.
+	queuedAt time.Duration
 }
 
 // step returns the next action. If that is wait, it also returns when the next step is due without a change.
@@ -186,7 +186,7 @@ func (r *race) end(c conditions) time.Duration {
 // tunnelSilentSince returns since when the tunnel has had all that it needs for an answer.
 func (r *race) tunnelSilentSince() time.Duration {
 	if r.tunnel.isOpen() {
-		return max(r.tunnel.ended, r.acceptedAt, r.greetedAt, r.computedAt)
+		return max(r.tunnel.ended, r.acceptedAt, r.greetedAt, r.queuedAt)
 	}
 	return r.began
 }

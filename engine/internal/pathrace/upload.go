@@ -64,6 +64,17 @@ func (s *Server) awaitUploads(ctx context.Context, r netstack.Request) bool {
 	return true
 }
 
+// isBehindUpload reports whether the tunnel's leg must not have the client's first bytes yet. [Server.awaitUploads] does
+// not wait for a tunnel that is down, but a leg that has connected since then shows that the tunnel delivers.
+func (c *conn) isBehindUpload(link conditions) bool {
+	hasMetOutage := link.down || link.upSince >= c.began
+	if !hasMetOutage || !c.race.tunnel.isOpen() || c.tunnel.given > 0 {
+		return false
+	}
+	isInTunnel := func(other *conn) bool { return other.path == pathTunnel }
+	return slices.ContainsFunc(c.server.connsOf(c.client.Addr(), isInTunnel), (*conn).isUploading)
+}
+
 // isUploading reports whether the client has ended the connection, and its bytes are still moving towards the server.
 func (c *conn) isUploading() bool {
 	l := c.carrying.Load()
@@ -99,13 +110,19 @@ func (c *conn) isUploading() bool {
 }
 
 // deliveringConns returns a client's connections whose path is not known to be down.
-func (s *Server) deliveringConns(client netip.Addr) (all []*conn) {
+func (s *Server) deliveringConns(client netip.Addr) []*conn {
 	s.observe()
+	return s.connsOf(client, func(c *conn) bool {
+		return c.path == pathDirect || c.path == pathUndecided && c.holdsUpload.Load() || c.path != pathEnded && !s.history.down
+	})
+}
+
+// connsOf returns those of a client's connections that keep selects. It calls keep under the server's lock.
+func (s *Server) connsOf(client netip.Addr, keep func(*conn) bool) (all []*conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		works := c.path == pathDirect || c.path == pathUndecided && c.holdsUpload.Load() || c.path != pathEnded && !s.history.down
-		if c.client.Addr() == client && works && !s.isClosed {
+		if c.client.Addr() == client && keep(c) && !s.isClosed {
 			all = append(all, c)
 		}
 	}

@@ -79,6 +79,29 @@ func TestUploadInADeadTunnelHoldsUpNothing(t *testing.T) {
 	})
 }
 
+func TestConnectionWaitsForTheUploadIfTheTunnelReturns(t *testing.T) {
+	runWorld(t, func(w *world) {
+		c, leg := w.leaveUpload("T", 2*rtt)
+		c.Close()
+		w.change(func() { w.link.Down = true })
+		next := w.dial(1, login)
+		time.Sleep(sec)
+		w.change(func() { w.link.Down, w.log = false, nil })
+		for range 4 { // This outlasts the tunnel's grace period.
+			time.Sleep(minStall - sec)
+			leg.other.lose(-20)
+		}
+		w.wantLog("T")
+		leg.other.lose(-20)
+		if got := next.next(); got != "T" {
+			t.Errorf("the connection has got %q", got)
+		}
+		if took := w.clock() - next.began; took > sec+4*(minStall-sec)+pollInterval+rtt {
+			t.Errorf("the connection has waited for %v", took)
+		}
+	})
+}
+
 func TestOpenConnectionHoldsUpNoOther(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.leaveUpload("T", 2*rtt)
