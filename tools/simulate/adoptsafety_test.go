@@ -4,6 +4,7 @@ package simulate
 
 import (
 	"bytes"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -198,12 +199,19 @@ func (t *adoptionTrial) checkRecovery() {
 }
 
 // firstDelivery returns when a message of a device or for it has first arrived that was sent since a time, or never.
+// The time between a subscriber's login and the broker's next message does not count, because no gateway causes it.
 func (t *adoptionTrial) firstDelivery(device int, since time.Duration) time.Duration {
 	first := never
 	for _, a := range t.attemptsOf(device) {
 		for n, at := range a.arrived {
 			if a.sent[n] >= since {
 				first = min(first, at)
+			}
+		}
+		if t.Devices[device].Kind == subscribingDevice && a.served >= since && len(a.sent) > 0 {
+			n := slices.Min(slices.Collect(maps.Keys(a.sent)))
+			if at, ok := a.arrived[n]; ok {
+				first = min(first, a.served+at-a.sent[n])
 			}
 		}
 	}
