@@ -122,6 +122,35 @@ func TestDrainWaitsForASlowLink(t *testing.T) {
 	})
 }
 
+// A tunnel over TCP repeats a lost segment only after several times the delay of the link's queue.
+func TestDrainWaitsLongerBehindAQueue(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(unknownProtocol)
+		backlog := strings.Repeat("x", 8*stream.MaxSegment)
+		l.slowDown(2 * sec)
+		go client.Send([]byte(backlog))
+		synctest.Wait()
+		time.AfterFunc(3*sec, func() { l.slowDown(2 * drainStallTimeout) })
+		time.AfterFunc(5*sec, func() { l.slowDown(0) })
+		l.hub.Drain()
+		server.want(backlog, io.EOF)
+	})
+}
+
+// The client could take a close as proof that its bytes have arrived.
+func TestDrainResetsIfThePeerNeverAnswers(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(unknownProtocol)
+		l.slowDown(2 * MaxDrain)
+		client.send("first")
+		time.Sleep(15 * sec)
+		client.send("held")
+		l.hub.Drain()
+		server.want("first", io.EOF)
+		client.want("", net.ErrClosed)
+	})
+}
+
 // The host has gone while its stack still holds bytes, and the other host goes on writing but does not read them.
 func TestBytesOfABrokenHostWaitOnlyWhileTheyMove(t *testing.T) {
 	for isLinkDown, want := range map[bool]bool{false: true, true: false} {

@@ -149,7 +149,7 @@ func (w *world) act(who string, what []string) {
 	case "resets":
 		h.Reset(w.now)
 	case "loses":
-		h.Stop(w.now, 0)
+		h.Stop(w.now, h.PeerHasMore(0))
 	case "connects":
 	case "has":
 		h.link.PeerClosesTLS = true
