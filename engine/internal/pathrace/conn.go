@@ -191,7 +191,8 @@ func (c *conn) run() {
 	for {
 		now, conditions := c.server.observe()
 		isBehindUpload := c.isBehindUpload(conditions)
-		if isBehindUpload || c.tunnel.isComputing() {
+		hasLeadMoved := c.tunnel.hasLeadMoved()
+		if isBehindUpload || hasLeadMoved || c.tunnel.isComputing() {
 			c.race.queuedAt = now
 		}
 		a, deadline := c.race.step(now, conditions)

@@ -108,3 +108,21 @@ func TestOpenConnectionHoldsUpNoOther(t *testing.T) {
 		w.dial(1, login).want("T", 2*rtt)
 	})
 }
+
+// Split mode holds a new connection back by itself. The direct path would overtake the upload.
+func TestWaitBehindAMovingUploadIsNoFailureOfTheTunnel(t *testing.T) {
+	const upload = 20 * sec
+	runWorld(t, func(w *world) {
+		w.change(func() { w.leadTime, w.thinkTime = upload, upload })
+		w.dial(1, hello).want("T", upload+2*rtt)
+		w.wantLog("T T:hello")
+	})
+}
+
+func TestConnectionFallsBackOnceTheUploadAheadHasStalled(t *testing.T) {
+	const upload = 20 * sec
+	runWorld(t, func(w *world) {
+		w.change(func() { w.leadTime, w.tunnel = upload, ignores })
+		w.dial(1, hello).want("D", rtt+upload+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
+	})
+}

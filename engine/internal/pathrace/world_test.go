@@ -41,6 +41,8 @@ type pipeEnd struct {
 	timeout time.Duration
 	// computesUntil is when this end stops waiting for the site's CPU.
 	computesUntil time.Time
+	// leadMovesUntil is when the bytes that this end waits for stop moving.
+	leadMovesUntil time.Time
 }
 
 func newPipe() (a, b *pipeEnd) {
@@ -127,6 +129,8 @@ func (p *pipeEnd) RetransmissionTimeout() time.Duration {
 
 func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
 
+func (p *pipeEnd) LeadProgress() int64 { return int64(max(time.Until(p.leadMovesUntil), 0)) }
+
 // Flush waits while a stalled tunnel holds bytes of this end.
 func (p *pipeEnd) Flush() {
 	for p.Unacknowledged() > 0 && !p.isReset() {
@@ -177,7 +181,9 @@ type world struct {
 	thinkTime      time.Duration
 	// queueTime is how long a new leg waits for the site's CPU.
 	queueTime time.Duration
-	link      Link
+	// leadTime is how long the bytes move that a new leg waits for.
+	leadTime time.Duration
+	link     Link
 	// isStalled makes the tunnel hold the further bytes of the connections that it has.
 	isStalled bool
 	lastLeg   *pipeEnd
@@ -320,6 +326,7 @@ func (w *world) open(ctx context.Context, letter string, path *behaviour) (Tunne
 	near, far := newPipe()
 	w.mu.Lock()
 	w.lastLeg, near.computesUntil = near, time.Now().Add(w.queueTime)
+	near.leadMovesUntil = time.Now().Add(w.leadTime)
 	w.mu.Unlock()
 	w.running.Go(func() { w.serveBroker(far, letter, how) })
 	return near, nil

@@ -61,6 +61,33 @@ func TestReconnectFollowsABacklogOnASlowLink(t *testing.T) {
 	}
 }
 
+// A short backlog fits into the stream, and a long one keeps the new connection's bytes out of its own stream.
+func TestLegShowsThatItWaitsForAMovingBacklog(t *testing.T) {
+	for _, messages := range []int{3000, 10000} {
+		bubble(t, func(t *testing.T, l *link) {
+			first, _ := l.connect(connect)
+			l.slowDown(500 * ms)
+			go first.Send([]byte(strings.Repeat(publish0, messages)))
+			time.Sleep(100 * ms)
+			leg := Leg{l.open().conn}
+			go leg.Send([]byte(connect))
+			var before int64
+			for range 3 {
+				time.Sleep(sec)
+				progress := leg.LeadProgress()
+				if progress <= before || leg.Unacknowledged() != len(connect) {
+					t.Errorf("%d messages: the lead has gone from %d to %d, and %d bytes wait", messages, before, progress, leg.Unacknowledged())
+				}
+				before = progress
+			}
+			time.Sleep(time.Minute)
+			if leg.LeadProgress() != 0 || leg.Unacknowledged() != 0 {
+				t.Errorf("%d messages: in the end, the lead is at %d, and %d bytes wait", messages, leg.LeadProgress(), leg.Unacknowledged())
+			}
+		})
+	}
+}
+
 func TestStuckPredecessorDelaysAConnectOnlyBriefly(t *testing.T) {
 	const timeout = connorder.PredecessorTimeout + 4*delay
 	bubble(t, func(t *testing.T, l *link) {

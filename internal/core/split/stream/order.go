@@ -8,6 +8,14 @@ func (s *Stream) Follow(leader *Stream) {
 	}
 }
 
+// LeadProgress returns a number that changes while the peer acknowledges the bytes that the stream follows.
+func (s *Stream) LeadProgress() (progress int64) {
+	for ; s.leader != nil && !s.leader.detached && s.leader.out.acked < s.leaderEnd; s = s.leader {
+		progress += s.leader.Acknowledged()
+	}
+	return progress
+}
+
 // ahead returns the stream that may send when it is the turn of s. That is s itself, unless its bytes must wait for
 // those of a leader. A SYN is never sent out of turn, because the peer relies on the order of SYNs.
 func (s *Stream) ahead() *Stream {
