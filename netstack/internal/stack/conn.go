@@ -46,6 +46,7 @@ type conn struct {
 	broken chan struct{} // Reset closes broken.
 
 	watcher atomic.Pointer[func()] // watcher is the function that Watch has set, until it is called.
+	hasFIN  atomic.Bool            // hasFIN is set if the other side's FIN has come before CloseWrite.
 
 	ending  sync.Mutex // ending guards aborted and closed.
 	aborted bool
@@ -129,6 +130,10 @@ func (c *conn) TryRead(b []byte) (int, error) {
 			return 0, system.ECONNRESET
 		}
 		return 0, io.EOF
+	case *tcpip.ErrConnectionReset:
+		if c.hasFIN.Load() { // A reset in LAST-ACK leaves the unread bytes, but makes gVisor forget the FIN behind them.
+			return 0, io.EOF
+		}
 	}
 	return 0, stackError(err)
 }
@@ -184,6 +189,9 @@ func (c *conn) callWatcher() {
 }
 
 func (c *conn) CloseWrite() error {
+	if tcp.EndpointState(c.ep.State()) == tcp.StateCloseWait {
+		c.hasFIN.Store(true)
+	}
 	if err := c.ep.Shutdown(tcpip.ShutdownWrite); err != nil {
 		return stackError(err)
 	}

@@ -1,6 +1,8 @@
 package stack
 
 import (
+	"errors"
+	"io"
 	"testing"
 	"time"
 
@@ -67,5 +69,30 @@ func TestResetThatSendHasTakenIsNoEndOfFile(t *testing.T) {
 	}
 	if _, err := near.TryRead(make([]byte, 1)); err != system.ECONNRESET {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A server that has exited answers the client's last bytes with a reset, while its own are still unread.
+func TestResetInLastACKKeepsTheEndOfFile(t *testing.T) {
+	client, far := newPair(t).connect(t, 1)
+	near := client.(*conn)
+	if err := errors.Join(far.Send([]byte("x")), far.CloseWrite()); err != nil {
+		t.Fatal(err)
+	}
+	for !near.HasPeerEnded() {
+		time.Sleep(time.Millisecond)
+	}
+	// The FIN waits behind the closed window, so it is never acknowledged.
+	if err := errors.Join(near.Send(make([]byte, backlog)), near.CloseWrite()); err != nil {
+		t.Fatal(err)
+	}
+	far.Reset()
+	for tcp.EndpointState(near.ep.State()) == tcp.StateLastAck {
+		time.Sleep(time.Millisecond)
+	}
+	b := make([]byte, 2)
+	n, _ := near.TryRead(b)
+	if _, err := near.TryRead(b); n != 1 || err != io.EOF {
+		t.Errorf("got %d bytes, and then %v", n, err)
 	}
 }
