@@ -74,6 +74,8 @@ type conn struct {
 	carrying atomic.Pointer[leg]
 	// holdsUpload is set while the race holds more than a greeting, for which the direct leg is ready.
 	holdsUpload atomic.Bool
+	// holdsLogin is set while the race holds bytes that no leg has been given, unless those are a harmless hello.
+	holdsLogin atomic.Bool
 
 	// The server's lock guards the fields below.
 	path     path
@@ -215,6 +217,7 @@ func (c *conn) run() {
 			c.feedTunnel(now)
 		}
 		c.holdsUpload.Store(c.race.direct.isOpen() && !c.race.tunnel.hasBytes && !c.race.greeting.IsRepeatable())
+		c.holdsLogin.Store(len(c.held) > 0 && !c.race.tunnel.hasBytes && c.race.greeting != greeting.Hello)
 		timer.Reset(min(deadline-now, pollInterval))
 		if !c.await(timer.C) {
 			c.decide(nil, netstack.ErrNoAnswer)
@@ -440,6 +443,7 @@ func (c *conn) decide(chosen *leg, refusal error) {
 		c.direct.discard()
 	}
 	c.chosen = chosen
+	c.holdsLogin.Store(false)
 	c.carrying.Store(chosen)
 	c.attach(c.host)
 	if chosen != nil {

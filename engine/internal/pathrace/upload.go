@@ -65,11 +65,16 @@ func (s *Server) awaitUploads(ctx context.Context, r netstack.Request) bool {
 }
 
 // isBehindUpload reports whether the tunnel's leg must not have the client's first bytes yet. [Server.awaitUploads] does
-// not wait for a tunnel that is down, but a leg that has connected since then shows that the tunnel delivers.
+// not wait for a tunnel that is down, but a leg that has connected since then shows that the tunnel delivers. The races
+// that have waited for the tunnel reach it in any order, so the leg also waits for the login of an earlier one.
 func (c *conn) isBehindUpload(link conditions) bool {
 	hasMetOutage := link.down || link.upSince >= c.began
 	if !hasMetOutage || !c.race.tunnel.isOpen() || c.tunnel.given > 0 {
 		return false
+	}
+	holdsEarlierLogin := func(other *conn) bool { return other.began < c.began && other.holdsLogin.Load() }
+	if len(c.server.connsOf(c.client.Addr(), holdsEarlierLogin)) > 0 {
+		return true
 	}
 	isInTunnel := func(other *conn) bool { return other.path == pathTunnel }
 	return slices.ContainsFunc(c.server.connsOf(c.client.Addr(), isInTunnel), (*conn).isUploading)

@@ -126,3 +126,19 @@ func TestConnectionFallsBackOnceTheUploadAheadHasStalled(t *testing.T) {
 		w.dial(1, hello).want("D", rtt+upload+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
 	})
 }
+
+// The device has lost power after its first attempt. That login would take the session over if it arrived last.
+func TestLoginsThatWaitForTheTunnelKeepTheirOrder(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.link.Down = true })
+		first := w.dial(1, login+publish)
+		time.Sleep(redialPause / 2)
+		second := w.dial(1, login)
+		time.Sleep(7 * redialPause / 4) // The second race is now the next to dial.
+		w.change(func() { w.link.Down, w.log = false, nil })
+		if got := first.next() + second.next(); got != "TT" {
+			t.Errorf("the connections have got %q", got)
+		}
+		w.wantLog("T T T:login+publish T:login")
+	})
+}
