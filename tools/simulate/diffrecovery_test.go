@@ -48,15 +48,24 @@ func (t *trial) awaitCalm() {
 
 // checkUp checks that the servers learn of the connections that have ended, and that each client is then served again.
 func (t *trial) checkUp(actors []*actor) {
-	var waiting *party
-	if !t.w.poll(func() bool { waiting = t.uninformedServer(); return waiting == nil }) {
-		t.locked(func() { t.w.find(unnoticed, "the server in %v", waiting.attempt) })
-	}
+	t.awaitServers()
 	var clients sync.WaitGroup
 	for _, c := range actors {
 		clients.Go(c.checkUp)
 	}
 	clients.Wait()
+}
+
+// awaitServers waits until the servers have their clients' last bytes, and know of the connections that have ended.
+func (t *trial) awaitServers() {
+	var waiting *party
+	isInformed := func() bool {
+		waiting = t.uninformedServer()
+		return waiting == nil
+	}
+	if !t.w.poll(isInformed) {
+		t.locked(func() { t.w.find(unnoticed, "the server in %v", waiting.attempt) })
+	}
 }
 
 // checkUp repeats a short session with the servers that work, until one of them has confirmed its message.

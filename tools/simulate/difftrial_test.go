@@ -99,6 +99,9 @@ func (t *trial) run(w *world) {
 	if !t.hasStuckServer() {
 		w.checkRelease(t.areServersDone)
 	}
+	if !w.plan.plain { // TCP may have repeated a hello meanwhile, and the bytes behind it are then owed too.
+		t.awaitServers()
+	}
 	t.finish()
 	stopServers()
 	servers.Wait()
