@@ -178,7 +178,16 @@ func (p *party) mayChangePath() bool {
 		return isReturn(p.parties[clientRole].progress, p.parties[serverRole].progress) || p.meetsInstallation(life.to)
 	}
 	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
-	return isUnanswered || p.meetsInstallation(life.to) || p.meetsFault(life, hitsOnlyTunnel) || p.mayBeDiscarded() || p.hasSlowEpoch()
+	isBlocked := p.meetsFault(life, hitsOnlyTunnel) || p.losesTunnelToPolicer()
+	return isUnanswered || isBlocked || p.meetsInstallation(life.to) || p.mayBeDiscarded() || p.hasSlowEpoch()
+}
+
+// losesTunnelToPolicer reports whether the site has lost its tunnel behind a policer during the party's lifetime. A
+// policer can drop all of the tunnel's large packets while it passes the smaller ones of the direct path.
+func (p *party) losesTunnelToPolicer() bool {
+	return slices.ContainsFunc(p.tunnelLosses[p.Site], func(at time.Duration) bool {
+		return p.lifetime().overlaps(at, at) && p.meetsFault(span{at, at}, func(f fault) bool { return f.name == "policer" })
+	})
 }
 
 // hasSlowEpoch reports whether a new epoch has taken so long that a client has connected directly meanwhile. On a slow

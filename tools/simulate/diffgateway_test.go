@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -217,6 +218,14 @@ func limitMemory(f *fault, s *site) (end func()) {
 		pool.Charge(-taken)
 		g.SetLiveMemory(0)
 	}
+}
+
+// followLog records that a gateway has lost its tunnel, and looks for a change of its hub.
+func (t *trial) followLog(s *site, message string) {
+	if message == "peer disconnected" || strings.HasPrefix(message, "peer is not answering") {
+		t.locked(func() { t.tunnelLosses[s.number] = append(t.tunnelLosses[s.number], s.w.now()) })
+	}
+	t.followHub(s)
 }
 
 // followHub routes a site's subnets to the hub that it uses, as the routers behind the hubs do.

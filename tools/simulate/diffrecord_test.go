@@ -79,6 +79,8 @@ type record struct {
 	events   []*event
 	syns     []serverSYN
 	moves    []move
+	// tunnelLosses has the times at which each gateway has reported the loss of its tunnel.
+	tunnelLosses [maxGateways][]time.Duration
 	// installations has the times at which a site has installed its rules for an adopted server.
 	installations []time.Duration
 }

@@ -50,7 +50,7 @@ func (t *trial) plainPlan() *plan {
 func (t *trial) splitPlan() *plan {
 	p := t.basePlan()
 	p.split, p.draining = new(config.Split), drainLimit
-	p.configure, p.prepare, p.logged = t.configure, t.prepare, t.followHub
+	p.configure, p.prepare, p.logged = t.configure, t.prepare, t.followLog
 	if t.Adoption != nil {
 		p.adopts, p.setUp = true, t.setUpAdoption
 	}

@@ -198,7 +198,7 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 	}
 	p.site.w.note("%s", line)
 	if logged := p.site.w.plan.logged; logged != nil {
-		logged(p.site)
+		logged(p.site, r.Message)
 	}
 	for _, err := range []error{
 		engine.ErrPeer, engine.ErrOwn, tunnel.ReasonCorrupt, tunnel.ReasonMalformed, tunnel.ReasonLimit, tunnel.ReasonVersion,
