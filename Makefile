@@ -92,7 +92,7 @@ check: lab-core packagers compile ## Run what CI runs: test-full, race, compat a
 	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
 
 check-all: lab sdks packagers kubernetes-tools compile ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact quality vuln vet-slim' 'test-packages-rest test-cross simulate-new'
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact quality vuln vet-slim' 'simulate-new test-packages-rest test-cross'
 
 # The checks run two lists of steps at once. Go's build cache has no locks, so both would compile whatever it lacks.
 .PHONY: compile
