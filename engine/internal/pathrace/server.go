@@ -210,17 +210,16 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 }
 
 // noteOutcome records what a device has got out of a connection. Nothing counts that the link or the gateway has caused.
+// Such a failure does not end a search either, because it cannot explain the failures that have counted.
 func (s *Server) noteOutcome(c *conn, o ways.Outcome) {
 	now, conditions := s.observe()
-	if o != ways.Used && c.isCutOff(conditions) {
-		o = ways.Unserved
-	}
+	counts := o == ways.Used || !c.isCutOff(conditions)
 	s.mu.Lock()
 	if c.path == pathUndecided {
 		c.hasLeftEarly = o == ways.Used
 		o = ways.Unserved
 	}
-	hasWorked := s.history.judged(now, c.plan, c.path, o)
+	hasWorked := counts && s.history.judged(now, c.plan, c.path, o)
 	c.isSearching = c.isSearching && !hasWorked
 	needsStep := hasWorked && c.plan.attempt.IsSearch || s.isReturning
 	s.mu.Unlock()

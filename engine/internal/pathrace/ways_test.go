@@ -46,6 +46,19 @@ func TestDeviceThatIsTurnedAwayAfterAnAnswerGoesDirectly(t *testing.T) {
 	})
 }
 
+// The attempt that was to try the direct path meets a gap. The device need not fail in the tunnel all over again.
+func TestGapDoesNotEndASearch(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = turnsAway })
+		w.turnAway(1, ways.Site.Patience)
+		w.gap(minute, 3*sec)
+		time.Sleep(5 * sec)
+		w.dial(1, login)
+		time.Sleep(2 * minute)
+		w.dial(1, login).want("D", 2*rtt)
+	})
+}
+
 func TestDeviceThatIsTurnedAwayOnBothPathsKeepsTheTunnel(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.direct = turnsAway, turnsAway })
