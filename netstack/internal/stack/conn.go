@@ -46,7 +46,6 @@ type conn struct {
 	broken chan struct{} // Reset closes broken.
 
 	watcher atomic.Pointer[func()] // watcher is the function that Watch has set, until it is called.
-	hasFIN  atomic.Bool            // hasFIN is set if the other side's FIN has come before CloseWrite.
 
 	ending  sync.Mutex // ending guards aborted and closed.
 	aborted bool
@@ -131,11 +130,19 @@ func (c *conn) TryRead(b []byte) (int, error) {
 		}
 		return 0, io.EOF
 	case *tcpip.ErrConnectionReset:
-		if c.hasFIN.Load() { // A reset in LAST-ACK leaves the unread bytes, but makes gVisor forget the FIN behind them.
+		if c.hasFIN() { // After a reset in LAST-ACK or CLOSING, gVisor delivers the unread bytes, but not the FIN behind them.
 			return 0, io.EOF
 		}
 	}
 	return 0, stackError(err)
+}
+
+// hasFIN reports whether the other side's FIN, and so all of its bytes, have arrived. It is valid until Close.
+func (c *conn) hasFIN() bool {
+	ep := c.ep.(*tcp.Endpoint)
+	ep.LockUser()
+	defer ep.UnlockUser()
+	return ep.RcvClosed
 }
 
 func (c *conn) WaitRead() error {
@@ -189,9 +196,6 @@ func (c *conn) callWatcher() {
 }
 
 func (c *conn) CloseWrite() error {
-	if tcp.EndpointState(c.ep.State()) == tcp.StateCloseWait {
-		c.hasFIN.Store(true)
-	}
 	if err := c.ep.Shutdown(tcpip.ShutdownWrite); err != nil {
 		return stackError(err)
 	}

@@ -73,26 +73,40 @@ func TestResetThatSendHasTakenIsNoEndOfFile(t *testing.T) {
 }
 
 // A server that has exited answers the client's last bytes with a reset, while its own are still unread.
-func TestResetInLastACKKeepsTheEndOfFile(t *testing.T) {
-	client, far := newPair(t).connect(t, 1)
-	near := client.(*conn)
-	if err := errors.Join(far.Send([]byte("x")), far.CloseWrite()); err != nil {
+func TestResetAfterAFINKeepsTheEndOfFile(t *testing.T) {
+	for _, state := range []tcp.EndpointState{tcp.StateCloseWait, tcp.StateLastAck, tcp.StateClosing} {
+		t.Run(state.String(), func(t *testing.T) {
+			client, far := newPair(t).connect(t, 1)
+			near := client.(*conn)
+			if state == tcp.StateClosing {
+				sendAndClose(t, near, backlog) // The FIN waits behind the closed window, so it is never acknowledged.
+			}
+			sendAndClose(t, far, 1)
+			for !near.HasPeerEnded() {
+				time.Sleep(time.Millisecond)
+			}
+			if state == tcp.StateLastAck {
+				sendAndClose(t, near, backlog)
+			}
+			if got := tcp.EndpointState(near.ep.State()); got != state {
+				t.Fatalf("the state is %v", got)
+			}
+			far.Reset()
+			for tcp.EndpointState(near.ep.State()) == state {
+				time.Sleep(time.Millisecond)
+			}
+			b := make([]byte, 2)
+			n, _ := near.TryRead(b)
+			if _, err := near.TryRead(b); n != 1 || err != io.EOF {
+				t.Errorf("got %d bytes, and then %v", n, err)
+			}
+		})
+	}
+}
+
+func sendAndClose(t *testing.T, s relay.Stream, size int) {
+	t.Helper()
+	if err := errors.Join(s.Send(make([]byte, size)), s.CloseWrite()); err != nil {
 		t.Fatal(err)
-	}
-	for !near.HasPeerEnded() {
-		time.Sleep(time.Millisecond)
-	}
-	// The FIN waits behind the closed window, so it is never acknowledged.
-	if err := errors.Join(near.Send(make([]byte, backlog)), near.CloseWrite()); err != nil {
-		t.Fatal(err)
-	}
-	far.Reset()
-	for tcp.EndpointState(near.ep.State()) == tcp.StateLastAck {
-		time.Sleep(time.Millisecond)
-	}
-	b := make([]byte, 2)
-	n, _ := near.TryRead(b)
-	if _, err := near.TryRead(b); n != 1 || err != io.EOF {
-		t.Errorf("got %d bytes, and then %v", n, err)
 	}
 }
