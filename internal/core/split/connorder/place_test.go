@@ -137,7 +137,11 @@ func TestWhoIsTheSameClient(t *testing.T) {
 		"it after a close":                   {"a", true, device, broker, "a", true},
 		"it at another server":               {"a", false, device, otherBroker, "a", false},
 		"another identifier":                 {"a", true, device, broker, "b", false},
-		"no identifier after one":            {"a", true, device, broker, "", false},
+		"a hidden identifier after a close":  {"a", true, device, broker, "", true},
+		"a hidden one without a close":       {"a", false, device, broker, "", false},
+		"a hidden one from another address":  {"a", true, otherDevice, broker, "", false},
+		"an identifier after a hidden one":   {"", true, device, broker, "a", true},
+		"it beside an open hidden one":       {"", false, device, broker, "a", false},
 		"an address with an open connection": {"", false, device, broker, "", false},
 		"an address that has closed one":     {"", true, device, broker, "", true},
 		"that address at another server":     {"", true, device, otherBroker, "", false},
@@ -154,7 +158,8 @@ func TestWhoIsTheSameClient(t *testing.T) {
 					g.t.Errorf("the places are %+v and %+v", old, next)
 				}
 				g.identify(next, test.id, test.id != "")
-				if next.Waits() != test.waits || old.IsAwaited() != test.waits || old.IsSuperseded() != (test.waits && test.id != "") {
+				supersedes := test.waits && test.id != "" && test.id == test.oldID
+				if next.Waits() != test.waits || old.IsAwaited() != test.waits || old.IsSuperseded() != supersedes {
 					g.t.Errorf("the new one waits: %v; the old one is awaited: %v, and superseded: %v", next.Waits(), old.IsAwaited(), old.IsSuperseded())
 				}
 			})
@@ -169,6 +174,47 @@ func TestMQTTClientWithoutIdentifierWaitsOnlyAtTheServer(t *testing.T) {
 			g.t.Errorf("it waits: %v", next.Waits())
 		}
 	})
+}
+
+func TestMQTTClientsWithAndWithoutIdentifierAreUnrelated(t *testing.T) {
+	for _, ids := range [][2]string{{"a", ""}, {"", "a"}} {
+		atBothEnds(t, func(g *gateway) {
+			for _, id := range ids {
+				g.identify(g.open(device, broker), id, true).ClientClosed()
+			}
+			g.wantWaiting("after both have closed")
+		})
+	}
+}
+
+func TestAbandonedHandshakeDoesNotHideAnUpload(t *testing.T) {
+	g := newGateway(t, keepalive.Client)
+	upload, abandoned := g.connect("a"), g.connect("")
+	upload.stream.Write(g.now, make([]byte, 8<<10), stream.Delivery{})
+	upload.ClientClosed()
+	abandoned.ClientClosed()
+	g.connect("")
+	if !upload.IsAwaited() {
+		t.Error("the next connection does not wait for the upload")
+	}
+}
+
+func TestHiddenAndVisibleIdentifiersLeaveNoEntry(t *testing.T) {
+	for seed := range uint64(400) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		g := newGateway(t, keepalive.Host(seed%2))
+		for range 6 {
+			id, from := []string{"", "a", "b"}[random.IntN(3)], []string{device, otherDevice}[random.IntN(2)]
+			g.identify(g.open(from, broker), id, id != "")
+			g.conns[random.IntN(len(g.conns))].ClientClosed()
+		}
+		for _, i := range random.Perm(len(g.conns)) {
+			g.end(g.conns[i])
+		}
+		if g.Len() != 0 {
+			t.Fatalf("seed %d leaves %d entries in the table", seed, g.Len())
+		}
+	}
 }
 
 func TestConnectionWithoutBytesHoldsNobodyUp(t *testing.T) {
