@@ -179,9 +179,11 @@ func (g *Gateway) Run(ctx context.Context) error {
 	stop := shutdown{log: g.log}
 	stop.step("stopping the site's settings", stopSite)
 	stop.step("refusing new connections", g.steering.site().Close)
+	drainEnd := time.Now().Add(split.MaxDrain)
 	stop.stepWithin("delivering the waiting messages", split.MaxDrain+stepTimeout, g.drainSplit)
 	stop.step("removing the rules for adopted servers", stopSteering)
 	stop.step("closing the split connections", closeHosts)
+	stop.stepWithin("delivering the relayed messages", split.MaxDrain+stepTimeout, func() { g.drainRelays(drainEnd) })
 	cancel()
 	// The ports close before the tunnel, so that the resets of local connections are still read.
 	stop.step("closing the ports", g.local.closePorts)

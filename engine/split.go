@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/hosttcp"
@@ -152,4 +153,12 @@ func (g *Gateway) drainSplit() {
 		peers = append(peers, p.Split)
 	}
 	g.split.Drain(peers)
+}
+
+// drainRelays waits for the bytes that split mode has handed to an upstream, a TLS server or userspace mode. The stack of
+// those relays has acknowledged the bytes, so split mode takes them for delivered.
+func (g *Gateway) drainRelays(deadline time.Time) {
+	if stack := g.local.relayStack(); netstack.HasStack && stack != nil && g.hosts.HasStarted() {
+		stack.Drain(deadline)
+	}
 }

@@ -238,7 +238,7 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, generation int) {
 		}
 	}
 	watched := &watchedStream{Stream: far}
-	f.group.Splice(socket, relay.StreamEnd{Stream: watched})
+	f.group.Splice(relay.StreamEnd{Stream: watched}, socket, far.(relay.Origin))
 	if f.cfg.Probe != nil && watched.refused.Load() {
 		f.recheck(ctx, generation)
 	}

@@ -72,7 +72,7 @@ func (t *Terminator) intercept(r Request, i *Interception) {
 		ends.Client.Reset()
 		ends.Server.Reset()
 	})()
-	t.group.Splice(ends.Client, ends.Server)
+	t.splice(r, ends.Client, ends.Server)
 }
 
 // setUpInterception dials the server before it answers the request, so that the client sees a failure.

@@ -169,6 +169,23 @@ func endStats(c *relay.Counters) EndStats {
 	return EndStats{Active: c.Active.Load(), Opened: c.Opened.Load(), Refused: c.Refused.Load(), Failed: c.Failed.Load()}
 }
 
+// Drain waits until the Forwarders and Terminators have delivered the bytes of the connections whose tunnel side has
+// ended, because Close would discard those. It gives up at the deadline, or if no byte has moved for 5 s.
+func (s *Stack) Drain(deadline time.Time) {
+	var groups []*relay.Group
+	s.mu.Lock()
+	for c := range s.open {
+		switch c := c.(type) {
+		case *Forwarder:
+			groups = append(groups, &c.group)
+		case *Terminator:
+			groups = append(groups, &c.group)
+		}
+	}
+	s.mu.Unlock()
+	relay.Drain(groups, deadline)
+}
+
 // Close resets all connections, closes the Forwarders and Terminators, and waits for their
 // goroutines. Further calls do nothing.
 func (s *Stack) Close() error {

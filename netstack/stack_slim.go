@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/netip"
+	"time"
 )
 
 // HasStack reports whether this build has a [Stack].
@@ -38,6 +39,7 @@ type wholeStack interface {
 	Splice(a, b Stream)
 	SetMemory(bytes int64)
 	Stats() StackStats
+	Drain(deadline time.Time)
 	Close() error
 }
 

@@ -148,8 +148,14 @@ func (t *Terminator) serve(r Request) {
 	client, server, err := t.setUp(r)
 	ready()
 	if err == nil {
-		t.group.Splice(client, server)
+		t.splice(r, client, server)
 	}
+}
+
+// splice relays the two ends of an accepted request.
+func (t *Terminator) splice(r Request, client, server relay.End) {
+	origin, _ := r.(relay.Origin) // Only the stack's own requests have one.
+	t.group.Splice(client, server, origin)
 }
 
 // reportLimit reports a request that was not admitted to its upstream, if it has one. To the client,

@@ -26,21 +26,25 @@ type Group struct {
 	running sync.WaitGroup
 }
 
-type pair struct{ a, b End }
+type pair struct {
+	toHost *direction
+	origin Origin
+}
 
-// Splice is like the function [Splice], but resets both ends at once if the group is closed.
-func (g *Group) Splice(a, b End) {
-	p := &pair{a, b}
+// Splice is like the function [Splice], but resets both ends at once if the group is closed. If origin is nil, [Drain]
+// does not wait for the connection.
+func (g *Group) Splice(tunnel, host End, origin Origin) {
+	p := &pair{newDirection(host, tunnel, g.Memory), origin}
 	if !g.add(p) {
-		a.Reset()
-		b.Reset()
-		a.Close()
-		b.Close()
+		tunnel.Reset()
+		host.Reset()
+		tunnel.Close()
+		host.Close()
 		return
 	}
 	g.Counters.Opened.Add(1)
 	g.Counters.Active.Add(1)
-	Splice(a, b, g.Memory)
+	p.toHost.splice()
 	g.Counters.Active.Add(-1)
 	g.mu.Lock()
 	delete(g.pairs, p)
@@ -62,15 +66,20 @@ func (g *Group) add(p *pair) bool {
 	return true
 }
 
+func (g *Group) all() []*pair {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Collect(maps.Keys(g.pairs))
+}
+
 // Close resets the group's connections and waits for them to end.
 func (g *Group) Close() {
 	g.mu.Lock()
 	g.closed = true
-	pairs := slices.Collect(maps.Keys(g.pairs))
 	g.mu.Unlock()
-	for _, p := range pairs {
-		p.a.Reset()
-		p.b.Reset()
+	for _, p := range g.all() {
+		p.toHost.src.Reset()
+		p.toHost.dst.Reset()
 	}
 	g.running.Wait()
 }

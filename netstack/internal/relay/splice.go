@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"sheaf/netstack/internal/budget"
@@ -19,6 +20,9 @@ type End interface {
 	// budget. The error is io.EOF after a half-close. Any other error means that the connection broke.
 	Receive(*budget.Budget) (*budget.Chunk, int, error)
 
+	// backlog returns what a host's socket has yet to deliver. It is zero for any other end.
+	backlog() Backlog
+
 	Flusher
 	Sender
 }
@@ -26,13 +30,7 @@ type End interface {
 // Splice copies bytes between a and b until both have half-closed. If either breaks, both are reset, after the other
 // has been given all bytes that had arrived from the broken one. It closes both before it returns.
 func Splice(a, b End, memory *budget.Budget) {
-	forth, back := newDirection(b, a, memory), newDirection(a, b, memory)
-	var running sync.WaitGroup
-	running.Go(func() { back.run(forth) })
-	forth.run(back)
-	running.Wait()
-	a.Close()
-	b.Close()
+	newDirection(b, a, memory).splice()
 }
 
 // A direction is one half of a splice.
@@ -41,12 +39,25 @@ type direction struct {
 	memory   *budget.Budget
 	// moved gets a token for each chunk that dst has taken.
 	moved chan struct{}
+	// sent counts the bytes of those chunks.
+	sent atomic.Int64
 	// ended is closed once nothing more will be sent to dst.
 	ended chan struct{}
 }
 
 func newDirection(dst, src End, memory *budget.Budget) *direction {
 	return &direction{dst: dst, src: src, memory: memory, moved: make(chan struct{}, 1), ended: make(chan struct{})}
+}
+
+// splice runs the direction and its reverse, and then closes both ends.
+func (d *direction) splice() {
+	back := newDirection(d.src, d.dst, d.memory)
+	var running sync.WaitGroup
+	running.Go(func() { back.run(d) })
+	d.run(back)
+	running.Wait()
+	d.src.Close()
+	d.dst.Close()
 }
 
 // run copies the direction's bytes, and passes on how they end.
@@ -77,10 +88,20 @@ func (d *direction) copy() (readErr, writeErr error) {
 		if err != nil {
 			return nil, err
 		}
+		d.sent.Add(int64(n))
 		select {
 		case d.moved <- struct{}{}:
 		default:
 		}
+	}
+}
+
+func (d *direction) hasEnded() bool {
+	select {
+	case <-d.ended:
+		return true
+	default:
+		return false
 	}
 }
 

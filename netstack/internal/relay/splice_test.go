@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,8 @@ type fakeEnd struct {
 	to      chan string
 	reset   chan struct{}
 	release sync.Once
+
+	unacknowledged atomic.Int32
 
 	mu  sync.Mutex // mu guards log.
 	log []string
@@ -96,6 +99,8 @@ func (e *fakeEnd) Flush() {
 		e.note("flush")
 	}
 }
+
+func (e *fakeEnd) backlog() Backlog { return Backlog{Bytes: int(e.unacknowledged.Load())} }
 
 func (e *fakeEnd) Reset() {
 	e.release.Do(func() {

@@ -89,3 +89,5 @@ func (e StreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 
 // Flush implements [End].
 func (e StreamEnd) Flush() { Flush(e.Stream) }
+
+func (StreamEnd) backlog() Backlog { return Backlog{} }

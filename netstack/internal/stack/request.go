@@ -22,7 +22,8 @@ type Request struct {
 	client   *pendingClient
 	syn      *tcp.ForwarderRequest
 	account  *account
-	reserved bool // The caller of Reserve decides when the client stops being pending.
+	conn     *conn // Accept sets conn.
+	reserved bool  // The caller of Reserve decides when the client stops being pending.
 }
 
 // Addrs implements relay.Request.
@@ -75,8 +76,12 @@ func (r *Request) Accept() (relay.Stream, error) {
 		return nil, stackError(err)
 	}
 	r.account.attach(ep)
-	return s.newConn(ep, queue, r.account), nil
+	r.conn = s.newConn(ep, queue, r.account)
+	return r.conn, nil
 }
+
+// HasPeerEnded implements relay.Origin for a request that has been accepted.
+func (r *Request) HasPeerEnded() bool { return r.conn.HasPeerEnded() }
 
 // handshake creates the endpoint. It gives up if the client is too slow or abandons the attempt.
 func (r *Request) handshake(queue *waiter.Queue) (tcpip.Endpoint, tcpip.Error) {
