@@ -230,13 +230,32 @@ func (p *party) mayMissFIN() bool {
 	hasProvokedReset := p.isRelayed() && slices.ContainsFunc(p.pdus(), func(e *event) bool { return e.writtenAt != 0 && e.ended == 0 })
 	// A site takes a close without an answer for a failure of the tunnel, and resets a client whose bytes it cannot repeat.
 	isUnanswered := p.Adoption != nil && p.role == clientRole && other.conn.written.Load() == 0
-	return isLost || isUnanswered || hasProvokedReset || hasGivenUp || mayLookLikeAStop || isInsideRecord || p.mayChangePath() || p.mayHaveDroppedBytes()
+	return isLost || isUnanswered || hasProvokedReset || hasGivenUp || mayLookLikeAStop || isInsideRecord ||
+		p.hasLostGoodbye() || p.mayChangePath() || p.mayHaveDroppedBytes()
+}
+
+// hasLostGoodbye reports whether a broker has closed during a fault, and has never got its client's DISCONNECT. The hub's
+// probe of the link then makes that close look like its own stop, which the client must not take for proof of delivery.
+func (p *party) hasLostGoodbye() bool {
+	closedAt := p.peer().progress.endingAt
+	isAtRisk := p.role == clientRole && isMQTT(p.Dialect) && p.isSplit() && p.meetsFault(span{closedAt, p.endedAt}, anyFault)
+	if !isAtRisk || !p.waitsAfterGoodbye() {
+		return false
+	}
+	own := p.pdus()
+	bye := own[len(own)-1]
+	return bye.writtenAt != 0 && bye.ended == 0
+}
+
+// waitsAfterGoodbye reports whether the party has said bye, and has then waited for the other host's close.
+func (p *party) waitsAfterGoodbye() bool {
+	return p.closing && (p.Ending == awaitsClose || p.Ending == saysByeAndWaits)
 }
 
 // checkClose checks that a client which says bye and waits gets a clean close only if its messages arrive.
 func (p *party) checkClose() {
 	server := p.peer()
-	waitsForProof := p.closing && (p.Ending == awaitsClose || p.Ending == saysByeAndWaits) && p.err == io.EOF
+	waitsForProof := p.waitsAfterGoodbye() && p.err == io.EOF
 	if !waitsForProof || p.meetsFailure(max(server.endedAt, p.endedAt)) {
 		return
 	}
