@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"time"
 
 	"sheaf/engine/internal/packetleg"
 	"sheaf/engine/internal/pathrace"
@@ -58,6 +59,16 @@ func (t Tunnel) DiscardUnsent(client netip.Addr, server netip.AddrPort) {
 		messages.Queue.Clear()
 		messages.Renew()
 	}
+}
+
+// UploadPause implements [pathrace.Tunnel].
+func (t Tunnel) UploadPause(client netip.Addr, server netip.AddrPort) (time.Duration, bool) {
+	for _, hub := range t.Hubs.all() {
+		if pause, hasUpload := hub.Split.UploadPause(client, server); hasUpload {
+			return pause, true
+		}
+	}
+	return 0, false
 }
 
 // Prompt implements [steer.Tunnel].

@@ -192,6 +192,7 @@ func (c *conn) run() {
 	defer timer.Stop()
 	for {
 		now, conditions := c.server.observe()
+		c.followSplitUpload(now, conditions)
 		isBehindUpload := c.isBehindUpload(conditions)
 		hasLeadMoved := c.tunnel.hasLeadMoved()
 		if isBehindUpload || hasLeadMoved || c.tunnel.isComputing() {

@@ -3,6 +3,7 @@ package pathrace
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"sheaf/netstack"
 )
@@ -12,6 +13,13 @@ type gateway struct{ w *world }
 
 func (g gateway) Dial(ctx context.Context, client, _ netip.AddrPort, isOptimistic bool) (TunnelLeg, error) {
 	return g.w.openTunnel(ctx, client, isOptimistic)
+}
+
+func (g gateway) UploadPause(netip.Addr, netip.AddrPort) (time.Duration, bool) {
+	g.w.mu.Lock()
+	defer g.w.mu.Unlock()
+	now := g.w.clock()
+	return max(0, now-g.w.uploadStop), now < g.w.uploadEnd
 }
 
 func (g gateway) SearchHub()                               {}

@@ -124,6 +124,10 @@ type race struct {
 	acceptedAt, greetedAt, closedAt time.Duration
 	// queuedAt is when the tunnel's attempt was last seen to wait at the site, for its CPU or for an earlier upload.
 	queuedAt time.Duration
+	// hasUploadAhead is set while split mode holds bytes of the client's previous connection, and the tunnel's attempt
+	// is not open. uploadMovedAt is when such bytes were last seen to move.
+	hasUploadAhead bool
+	uploadMovedAt  time.Duration
 }
 
 // step returns the next action. If that is wait, it also returns when the next step is due without a change.
@@ -180,7 +184,7 @@ func (r *race) nextTunnelDial() time.Duration {
 
 // end returns when a race ends in which neither path has connected.
 func (r *race) end(c conditions) time.Duration {
-	return max(r.began+raceTime, c.backBy, c.upSince+grace) + raceTrips*c.rtt
+	return max(r.unblockedAt()+raceTime, c.backBy, c.upSince+grace) + raceTrips*c.rtt
 }
 
 // tunnelSilentSince returns since when the tunnel has had all that it needs for an answer.
@@ -188,8 +192,11 @@ func (r *race) tunnelSilentSince() time.Duration {
 	if r.tunnel.isOpen() {
 		return max(r.tunnel.ended, r.acceptedAt, r.greetedAt, r.queuedAt)
 	}
-	return r.began
+	return r.unblockedAt()
 }
+
+// unblockedAt returns when the race began, or when it last had to wait for a moving upload.
+func (r *race) unblockedAt() time.Duration { return max(r.began, r.uploadMovedAt) }
 
 // stepWhileUnanswered follows the direct path while the tunnel has neither failed nor brought an answer.
 func (r *race) stepWhileUnanswered(now time.Duration, c conditions) (action, time.Duration) {
@@ -269,6 +276,8 @@ func (r *race) stepDirectFirst(now time.Duration, c conditions) (action, time.Du
 		return useDirect, never
 	case r.tunnel.isOpen():
 		return useTunnel, never
+	case r.direct.state == attemptUnused && r.hasUploadAhead:
+		return at(now, r.uploadMovedAt+c.grace(), dialDirect, never)
 	case r.direct.state == attemptUnused:
 		return dialDirect, never
 	case hasDirectFailed && (c.down || r.tunnel.state == attemptFailed), now >= r.end(c):
@@ -276,7 +285,7 @@ func (r *race) stepDirectFirst(now time.Duration, c conditions) (action, time.Du
 	case hasDirectFailed:
 		return at(now, r.nextTunnelDial(), dialTunnel, r.end(c))
 	}
-	return at(now, max(r.nextTunnelDial(), r.began+headStart+headStartTrips*c.rtt), dialTunnel, r.end(c))
+	return at(now, max(r.nextTunnelDial(), r.direct.began+headStart+headStartTrips*c.rtt), dialTunnel, r.end(c))
 }
 
 // beginTunnel records a new attempt through the tunnel.

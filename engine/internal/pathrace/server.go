@@ -52,6 +52,9 @@ type Tunnel interface {
 	SearchHub()
 	// DiscardUnsent makes the tunnel drop what the hub has not received from a client's legs that have been reset.
 	DiscardUnsent(client netip.Addr, server netip.AddrPort)
+	// UploadPause reports whether split mode holds bytes of a connection that the client has ended, and for how long
+	// those have not moved. They can outlast their leg.
+	UploadPause(client netip.Addr, server netip.AddrPort) (pause time.Duration, hasUpload bool)
 }
 
 // A Dialer opens the legs on the direct path.

@@ -80,6 +80,19 @@ func (c *conn) isBehindUpload(link conditions) bool {
 	return slices.ContainsFunc(c.server.connsOf(c.client.Addr(), isInTunnel), (*conn).isUploading)
 }
 
+// followSplitUpload informs the race of an upload in split mode, which only a leg in the tunnel would follow by itself.
+// That leg cannot even open meanwhile if the client has reused its port.
+func (c *conn) followSplitUpload(now time.Duration, link conditions) {
+	c.race.hasUploadAhead = false
+	if link.down || c.race.tunnel.isOpen() {
+		return
+	}
+	cfg := &c.server.cfg
+	if pause, hasUpload := cfg.Tunnel.UploadPause(c.client.Addr(), cfg.Address); hasUpload {
+		c.race.hasUploadAhead, c.race.uploadMovedAt = true, now-pause
+	}
+}
+
 // isUploading reports whether the client has ended the connection, and its bytes are still moving towards the server.
 func (c *conn) isUploading() bool {
 	l := c.carrying.Load()

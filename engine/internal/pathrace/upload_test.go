@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sheaf/engine/internal/ways"
 )
 
 // leaveUpload lets device 1 log in, and makes its leg hold 100 bytes. It returns the device's connection and that leg.
@@ -125,6 +127,33 @@ func TestConnectionFallsBackOnceTheUploadAheadHasStalled(t *testing.T) {
 		w.change(func() { w.leadTime, w.tunnel = upload, ignores })
 		w.dial(1, hello).want("D", rtt+upload+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
 	})
+}
+
+// The tunnel's leg cannot open, because the upload still has the client's port.
+func TestDialBehindASplitUploadKeepsItsHeadStart(t *testing.T) {
+	const upload = 20 * sec
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel, w.uploadStop, w.uploadEnd = drops, w.clock()+upload, never })
+		w.dial(1, login).want("D", upload+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
+	})
+}
+
+func TestDirectPathWaitsForASplitUpload(t *testing.T) {
+	const upload = 20 * sec
+	for name, c := range map[string]struct{ stop, end, wait time.Duration }{
+		"until it ends":         {upload, upload, upload},
+		"until it stalls":       {upload, time.Hour, upload + grace + graceTrips*rtt},
+		"unless it has stalled": {-minute, time.Hour, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWorld(t, func(w *world) {
+				w.change(func() { w.tunnel = turnsAway })
+				w.turnAway(1, ways.Site.Patience)
+				w.change(func() { w.uploadStop, w.uploadEnd = w.clock()+c.stop, w.clock()+c.end })
+				w.dial(1, login).want("D", c.wait+2*rtt)
+			})
+		})
+	}
 }
 
 // The device has lost power after its first attempt. That login would take the session over if it arrived last.

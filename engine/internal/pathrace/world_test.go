@@ -183,7 +183,9 @@ type world struct {
 	queueTime time.Duration
 	// leadTime is how long the bytes move that a new leg waits for.
 	leadTime time.Duration
-	link     Link
+	// Split mode holds an upload until uploadEnd, and its bytes move until uploadStop.
+	uploadStop, uploadEnd time.Duration
+	link                  Link
 	// isStalled makes the tunnel hold the further bytes of the connections that it has.
 	isStalled bool
 	lastLeg   *pipeEnd

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"time"
 
 	"sheaf/engine/internal/hosttcp"
 	"sheaf/internal/core/split/stream"
@@ -91,6 +92,17 @@ func (l Leg) LeadProgress() int64 {
 
 // Attach makes the stream follow its client's connection, which must be a [hosttcp.Conn].
 func (l Leg) Attach(client netstack.Stream) { l.attach(client.(hosttcp.Conn)) }
+
+// UploadPause reports whether a connection that a client has closed still has bytes for a server, and for how long those
+// have not moved. The peer may be nil.
+func (p *Peer) UploadPause(client netip.Addr, server netip.AddrPort) (pause time.Duration, hasUpload bool) {
+	if p == nil {
+		return 0, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.link.Clients.UploadPause(p.now(), client, p.keyOf(netip.AddrPort{}, server).Remote)
+}
 
 // DiscardReset drops the bytes that the reset streams from a client to a server have yet to deliver. The frames that
 // are under way still hold some of them until the epoch ends. The peer may be nil.

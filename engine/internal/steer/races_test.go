@@ -39,6 +39,8 @@ func (deadTunnel) Dial(context.Context, netip.AddrPort, netip.AddrPort, bool) (p
 func (deadTunnel) SearchHub()                               {}
 func (deadTunnel) DiscardUnsent(netip.Addr, netip.AddrPort) {}
 
+func (deadTunnel) UploadPause(netip.Addr, netip.AddrPort) (time.Duration, bool) { return 0, false }
+
 func (t deadTunnel) Prompt(client, _ netip.AddrPort) {
 	if t.site.notesPrompts {
 		t.site.note("prompt:%v", client)

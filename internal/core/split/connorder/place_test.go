@@ -199,6 +199,35 @@ func TestAbandonedHandshakeDoesNotHideAnUpload(t *testing.T) {
 	}
 }
 
+func TestUploadPause(t *testing.T) {
+	for _, id := range []string{"", "a"} {
+		g := newGateway(t, keepalive.Client)
+		c := g.connect(id)
+		want := func(when string, want time.Duration) {
+			pause, hasUpload := g.UploadPause(g.now, netip.MustParseAddr(device), netip.MustParseAddrPort(broker))
+			if pause != want || hasUpload != (want != stream.Never) {
+				t.Errorf("%q, %s: got %v and %v", id, when, pause, hasUpload)
+			}
+		}
+		write := func() { c.stream.Write(g.now, []byte("x"), stream.Delivery{}) }
+		deliver := func() {
+			g.carry()
+			g.site.Heard(g.now, g.frames, rtt)
+		}
+		write()
+		c.ClientClosed()
+		want("before any byte has crossed", stream.Never)
+		for range 2 {
+			deliver()
+			want("without waiting bytes", stream.Never)
+			write()
+			want("after progress", 0)
+			g.sleep(time.Second)
+			want("without progress", time.Second)
+		}
+	}
+}
+
 func TestHiddenAndVisibleIdentifiersLeaveNoEntry(t *testing.T) {
 	for seed := range uint64(400) {
 		random := rand.New(rand.NewPCG(seed, 0))
