@@ -72,7 +72,7 @@ type Accepted struct {
 	Client   relay.Stream
 	Server   *relay.Socket
 	From, To netip.AddrPort
-	// Timeout limits the handshakes. It starts again after a client's handshake with another gateway.
+	// Timeout limits the handshakes. It starts again after the ClientHello, or after a client's handshake with another gateway.
 	Timeout time.Duration
 }
 
@@ -133,7 +133,7 @@ func (p *interceptor) run(unlimited context.Context) (_ Ends, err error) {
 	if toServer == nil {
 		return p.untouched(), nil
 	}
-	return p.terminate(ctx, toServer)
+	return p.terminate(unlimited, toServer)
 }
 
 func (p *interceptor) untouched() Ends {
@@ -206,6 +206,8 @@ func (p *interceptor) redial(ctx context.Context) error {
 // terminate performs both handshakes. The server's begins first, so that the client gets the server's choices, and
 // ends last.
 func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends, error) {
+	ctx, cancel := p.limit(ctx) // The ClientHello may have waited behind the client's earlier upload.
+	defer cancel()
 	handshake, err := beginHandshake(ctx, p.server, toServer, p.ServerAsked)
 	defer handshake.stop()
 	own := p.Front.cfg.Config()
