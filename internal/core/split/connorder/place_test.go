@@ -199,6 +199,23 @@ func TestAbandonedHandshakeDoesNotHideAnUpload(t *testing.T) {
 	}
 }
 
+// The hub has given up an attempt whose bytes were waiting in its stream, behind the upload.
+func TestUploadOutlastsTheAttemptThatFollowedIt(t *testing.T) {
+	for _, id := range []string{"", "a"} {
+		g := newGateway(t, keepalive.Client)
+		upload := g.connect(id)
+		upload.ClientClosed()
+		g.report(upload, Status{State: Ended})
+		attempt := g.connect(id)
+		attempt.ClientClosed()
+		g.end(attempt)
+		g.open(device, broker).Identify(g.now, id, id != "")
+		if !upload.IsAwaited() {
+			t.Errorf("%q: the next connection does not follow the upload", id)
+		}
+	}
+}
+
 func TestUploadPause(t *testing.T) {
 	for _, id := range []string{"", "a"} {
 		g := newGateway(t, keepalive.Client)

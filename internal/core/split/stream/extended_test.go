@@ -169,6 +169,30 @@ func TestFollowerDoesNotOvertake(t *testing.T) {
 	}
 }
 
+func TestFollowerInheritsTheLeaderOfAStreamThatHasGone(t *testing.T) {
+	for _, goesFirst := range []bool{false, true} {
+		p := newPair(t)
+		upload, _ := p.connect(1)
+		abandoned, _ := p.connect(2)
+		follower, _ := p.connect(3)
+		upload.Write(p.now, make([]byte, 3*MaxSegment), prompt)
+		abandoned.Follow(upload)
+		abandoned.Write(p.now, []byte("hello"), prompt)
+		if goesFirst {
+			abandoned.detach()
+		}
+		follower.Follow(abandoned)
+		abandoned.detach()
+		follower.Write(p.now, []byte("hello"), prompt)
+		for follower.Unsent() > 0 {
+			p.send(p.site, 1, false)
+		}
+		if n := upload.Unsent(); n > 0 {
+			t.Errorf("gone first %v: the follower has overtaken %d bytes", goesFirst, n)
+		}
+	}
+}
+
 func TestNewStreamReplacesOneThatThePeerHasWhole(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)

@@ -3,15 +3,26 @@ package stream
 // Follow delays the stream's bytes until leader, an earlier stream of this end, has sent everything that it has now.
 // The order also holds if both are resent in a new epoch. The two streams may still share a frame.
 func (s *Stream) Follow(leader *Stream) {
-	if !s.detached && !leader.detached {
+	if !s.detached {
 		s.leader, s.leaderEnd = leader, leader.out.end()
+		s.skipFinishedLeaders()
+	}
+}
+
+// skipFinishedLeaders replaces a leader that has nothing left to send by its own leader. The peer may have reset it while
+// its bytes were still waiting for that earlier stream.
+func (s *Stream) skipFinishedLeaders() {
+	for s.leader != nil && (s.leader.detached || s.leader.out.acked >= s.leaderEnd) {
+		s.leader, s.leaderEnd = s.leader.leader, s.leader.leaderEnd
 	}
 }
 
 // LeadProgress returns a number that changes while the peer acknowledges the bytes that the stream follows.
 func (s *Stream) LeadProgress() (progress int64) {
-	for ; s.leader != nil && !s.leader.detached && s.leader.out.acked < s.leaderEnd; s = s.leader {
-		progress += s.leader.Acknowledged()
+	s.skipFinishedLeaders()
+	for leader := s.leader; leader != nil; leader = leader.leader {
+		progress += leader.Acknowledged()
+		leader.skipFinishedLeaders()
 	}
 	return progress
 }
@@ -20,12 +31,9 @@ func (s *Stream) LeadProgress() (progress int64) {
 // those of a leader. A SYN is never sent out of turn, because the peer relies on the order of SYNs.
 func (s *Stream) ahead() *Stream {
 	for s.leader != nil && s.out.next > 0 && s.out.next < s.out.end() {
+		s.skipFinishedLeaders()
 		leader := s.leader
-		if leader.detached || leader.out.acked >= s.leaderEnd {
-			s.leader = nil
-			break
-		}
-		if leader.out.next == 0 || leader.out.next >= s.leaderEnd {
+		if leader == nil || leader.out.next == 0 || leader.out.next >= s.leaderEnd {
 			break
 		}
 		s = leader

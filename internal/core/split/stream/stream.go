@@ -439,7 +439,8 @@ func (s *Stream) detach() {
 	if s.detached {
 		return
 	}
-	s.detached, s.out.data, s.leader, s.exchange.own = true, buffer{}, nil, nil
+	s.detached, s.out.data, s.exchange.own = true, buffer{}, nil
+	s.skipFinishedLeaders() // Followers inherit the leader, so this bounds the chain of detached streams that they keep.
 	s.waiting.remove()
 	s.inFlight.remove()
 	s.session.forget(s)
