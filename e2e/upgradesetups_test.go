@@ -431,6 +431,9 @@ func testUpgradeWithCloud(t *testing.T, r upgradePlan, port string) {
 	l.Hub.StartGateway("sheaf up")
 	l.Hub.Sh("sheaf set reach+=" + otherServices)
 	joinAgain := func() {
+		// Through a running gateway, join would probe the broker. If that connection were still closing at the
+		// restart, doctor would report it as a client in packet mode.
+		l.Plant.StopGateway()
 		l.Plant.Enrol("sheaf join --tls")
 		l.Plant.StartGateway("sheaf up")
 		l.Plant.AwaitSplit("plant")
