@@ -96,6 +96,9 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 	}
 	if terr == nil {
 		terr = ep.Connect(via.address(to))
+		if _, isTaken := terr.(*tcpip.ErrBadLocalAddress); isTaken { // An earlier connection has the same ports.
+			terr = new(tcpip.ErrPortInUse)
+		}
 	}
 	if _, started := terr.(*tcpip.ErrConnectStarted); started {
 		local, _ := ep.GetLocalAddress() // This cannot fail for TCP.

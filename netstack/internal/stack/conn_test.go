@@ -3,6 +3,7 @@ package stack
 import (
 	"errors"
 	"io"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -101,6 +102,16 @@ func TestResetAfterAFINKeepsTheEndOfFile(t *testing.T) {
 				t.Errorf("got %d bytes, and then %v", n, err)
 			}
 		})
+	}
+}
+
+// A probe draws its port at random, and tries another one only after this error.
+func TestDialBetweenPortsInUse(t *testing.T) {
+	p := newPair(t)
+	p.connect(t, 1)
+	_, err := p.clients.Dial(t.Context(), netip.MustParseAddrPort("10.1.0.1:1883"), netip.MustParseAddrPort("10.2.0.1:1883"))
+	if err != system.EADDRINUSE {
+		t.Errorf("got %v", err)
 	}
 }
 
