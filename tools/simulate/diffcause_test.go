@@ -118,7 +118,7 @@ func (a *attempt) mayHaveDroppedBytes() bool {
 	client, server := a.parties[clientRole], a.parties[serverRole]
 	isAtRisk := a.Adoption != nil && a.isRelayed() && !a.isDirect && server.habits().Busy > 0 && client.habits().WriteGap > 0
 	isResetLate := func(p *party) bool {
-		return errors.Is(p.err, syscall.ECONNRESET) && p.endedAt-a.accepted >= conncore.SilenceLimit
+		return errors.Is(p.err, syscall.ECONNRESET) && p.endedAt-a.connected >= conncore.SilenceLimit
 	}
 	return isAtRisk && (isResetLate(server) || isResetLate(client))
 }
