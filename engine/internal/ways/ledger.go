@@ -91,8 +91,8 @@ func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool
 		d.settle(now, l.Ladder, min(a.Way, taken))
 	case o == Unfit:
 		d.bar(now, l.Ladder)
-	case o == Unserved && d.state == searching: // The server or the link is down, which explains the failures too.
-		d.enter(now, settled)
+	case o == Unserved && d.state == searching && now-d.judgedAt >= l.Ladder.SearchTimeout:
+		d.enter(now, settled) // The candidate may never answer, or an outage of the server explains the failures too.
 	case o == Unserved, o == Unclear && d.state != searching:
 	default:
 		d.fail(now, l.Ladder, taken, o)

@@ -112,7 +112,8 @@ func TestSearch(t *testing.T) {
 		"the broker refuses that too":       {fate{Unfit, Unfit, NoLogin, NoLogin}, "SEESDEEE"},
 		"no way works":                      {lockedOut, "SSHEDSSS"},
 		"the device gets no byte":           {fate{}, "SSSSSSSS"},
-		"the server stops meanwhile":        {fate{NoLogin, Unserved}, "SSHSSD"},
+		"the server stops meanwhile":        {fate{NoLogin, Unserved}, "SSHHHH"},
+		"the direct path gives no byte":     {fate{NoLogin, NoLogin, NoLogin, Unserved}, "SSHEDS"},
 		"TLS hides a refusal":               {fate{NoLogin, NoLogin, Unclear, Unclear}, "SSHESDSS"},
 		"TLS hides a success":               {fate{NoHandshake, NoHandshake, Unclear, Unclear}, "SSHEEEEE"},
 		"TLS hides every short visit":       {fate{Unclear, Unclear, Unclear, Unclear}, "SSSSSSSS"},
@@ -120,6 +121,31 @@ func TestSearch(t *testing.T) {
 	} {
 		if got := newTunnel().attempts(len(c.want), c.fate); got != c.want {
 			t.Errorf("%s: the device takes %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// The site goes on counting after an outage, so the hub must go on with its search.
+func TestOutageDoesNotEndTheHubsSearch(t *testing.T) {
+	const want = "SSHEEE"
+	for before := range len(want) {
+		w := newTunnel()
+		got := w.attempts(before, incompatible)
+		w.attempts(3, fate{})
+		got += w.attempts(len(want)-before, incompatible)
+		if got != want {
+			t.Errorf("with an outage after %d attempts, the device takes %s, want %s", before, got, want)
+		}
+	}
+}
+
+func TestSearchGivesUpAWayWithoutAnyByte(t *testing.T) {
+	for silence, want := range map[time.Duration]string{Hub.SearchTimeout - 1: "HH", Hub.SearchTimeout: "HS"} {
+		w := newTunnel()
+		w.attempts(Hub.Patience, incompatible)
+		w.now += silence - sec // The next attempt takes the last second.
+		if got := w.attempts(2, fate{}); got != want {
+			t.Errorf("after %v, the device takes %s, want %s", silence, got, want)
 		}
 	}
 }

@@ -1,5 +1,7 @@
 package ways
 
+import "time"
+
 // A Way is how a connection reaches an adopted server. Each costs more than the one before.
 type Way uint8
 
@@ -41,12 +43,15 @@ type Ladder struct {
 	// Patience is how many attempts in a row must fail before a device tries the other ways, and TrialPatience how many
 	// before a trial gives a way up.
 	Patience, TrialPatience int
+	// SearchTimeout is how long a search waits for a way that gives the device no byte. The device then returns home.
+	SearchTimeout time.Duration
 }
 
 // These are the ladders. A site does not see which way the hub takes, so Encrypted stands for the whole tunnel there.
 var (
-	// Hub chooses where the TLS ends. One failure may be the link's.
-	Hub = Ladder{First: AtSite, Last: Encrypted, Patience: 2, TrialPatience: 1}
+	// Hub chooses where the TLS ends. One failure may be the link's. Its ways share the link and the server, so its
+	// search outlasts their outages. If it began again, the site would run out of patience first.
+	Hub = Ladder{First: AtSite, Last: Encrypted, Patience: 2, TrialPatience: 1, SearchTimeout: 10 * time.Minute}
 	// Site chooses the path. It lets the hub try all its ways before a device leaves the tunnel. That applies to a trial
 	// too, because a restart or a renewal may have made the hub forget the device.
 	Site = Ladder{First: Encrypted, Last: Direct, Patience: hubSearch, TrialPatience: hubSearch}
