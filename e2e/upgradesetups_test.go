@@ -432,7 +432,7 @@ func testUpgradeWithCloud(t *testing.T, r upgradePlan, port string) {
 	l.Hub.Sh("sheaf set reach+=" + otherServices)
 	joinAgain := func() {
 		// Through a running gateway, join would probe the broker. If that connection were still closing at the
-		// restart, doctor would report it as a client in packet mode.
+		// restart, the doctor of an older release would report it as a client in packet mode.
 		l.Plant.StopGateway()
 		l.Plant.Enrol("sheaf join --tls")
 		l.Plant.StartGateway("sheaf up")

@@ -22,6 +22,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
+	"sheaf/internal/base/splitmark"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
@@ -141,7 +142,11 @@ func (t *Table) Received(now time.Duration, h *ip.Header) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.openings.syns, key)
-	if _, known := t.conns[key]; known {
+	_, known := t.conns[key]
+	// After a restart, a FIN can be the first segment that the table sees. Its ACK must not count as an open connection.
+	causesACK := b.Flags().Contains(header.TCPFlagFin) && !splitmark.IsSegment(h.Packet)
+	isRecorded := known || causesACK && t.makeRoom(now, false)
+	if isRecorded {
 		t.conns[key] = entry{state: stateClosed, seen: now}
 	}
 }

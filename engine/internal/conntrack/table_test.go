@@ -43,6 +43,7 @@ func TestWhatCounts(t *testing.T) {
 		"passed by split mode":   {[]step{{flags: syn, splitting: true}, {flags: ack}}, 0},
 		"closed here":            {[]step{{flags: ack}, {flags: fin | ack}, {flags: ack}}, 0},
 		"closed there":           {[]step{{flags: ack}, {flags: fin | ack, received: true}, {flags: ack}}, 0},
+		"first seen at its FIN":  {[]step{{flags: fin | ack, received: true}, {flags: ack}}, 0},
 		"reset there":            {[]step{{flags: ack}, {flags: rst, received: true}}, 0},
 		"the same ports again":   {[]step{{flags: rst}, {flags: syn}, {flags: ack}}, 1},
 		"only the peer has sent": {[]step{{flags: ack, received: true}}, 0},
@@ -103,6 +104,21 @@ func TestBounds(t *testing.T) {
 	send(closedTimeout, maxConns, ack)
 	want(idleTimeout-1, maxConns)
 	want(idleTimeout, 1)
+}
+
+func TestUnknownFINsTakeLittleRoom(t *testing.T) {
+	const splitMode, packetMode = 0, 64
+	for hopLimit, want := range map[uint8]int{splitMode: 0, packetMode: maxForOthers} {
+		var table Table
+		for port := range uint16(maxForOthers + 1) {
+			h := tcp(netip.AddrPortFrom(remote.Addr(), port), local, fin|ack, 0, 0, 0)
+			header.IPv4(h.Packet).SetTTL(hopLimit)
+			table.Received(0, h)
+		}
+		if got := len(table.conns); got != want {
+			t.Errorf("with a hop limit of %d, the table has %d entries, want %d", hopLimit, got, want)
+		}
+	}
 }
 
 func TestSentDoesNotAllocate(t *testing.T) {
