@@ -277,7 +277,7 @@ func (r *race) stepDirectFirst(now time.Duration, c conditions) (action, time.Du
 	case r.tunnel.isOpen():
 		return useTunnel, never
 	case r.direct.state == attemptUnused && r.hasUploadAhead:
-		return at(now, r.uploadMovedAt+c.grace(), dialDirect, never)
+		return at(now, r.uploadMovedAt+max(c.grace(), minStall), dialDirect, never)
 	case r.direct.state == attemptUnused:
 		return dialDirect, never
 	case hasDirectFailed && (c.down || r.tunnel.state == attemptFailed), now >= r.end(c):

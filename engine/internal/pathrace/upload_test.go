@@ -142,7 +142,7 @@ func TestDirectPathWaitsForASplitUpload(t *testing.T) {
 	const upload = 20 * sec
 	for name, c := range map[string]struct{ stop, end, wait time.Duration }{
 		"until it ends":         {upload, upload, upload},
-		"until it stalls":       {upload, time.Hour, upload + grace + graceTrips*rtt},
+		"until it stalls":       {upload, time.Hour, upload + minStall},
 		"unless it has stalled": {-minute, time.Hour, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
