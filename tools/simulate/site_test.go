@@ -31,6 +31,7 @@ type site struct {
 	uplink    *uplink
 	packetLog *packetLog // packetLog tracks the packets that the site's hosts send.
 	process   *process   // process is nil while no gateway runs.
+	killed    []*process // killed has the earlier processes that were killed.
 	revoked   bool       // revoked makes the next gateway start without its peer's key.
 }
 
@@ -175,6 +176,7 @@ func (s *site) stop(kill bool) {
 	if kill {
 		p.kill()
 		p.cancel()
+		s.w.locked(func() { s.killed = append(s.killed, p) })
 		return
 	}
 	p.cancel()
@@ -190,6 +192,17 @@ func (s *site) stop(kill bool) {
 		}
 	case <-time.After(limit):
 		s.w.find(slowStop, "%s has not stopped within %v", s.name, limit)
+	}
+}
+
+// awaitKilled waits for the gateways that were killed. Goroutines cannot be killed, so those stop without their sockets.
+func (s *site) awaitKilled() {
+	for _, p := range read(s.w, &s.killed) {
+		select {
+		case <-p.exited:
+		case <-time.After(drainLimit + stopTime):
+			s.w.find(slowStop, "%s has not stopped without its sockets", s.name)
+		}
 	}
 }
 

@@ -288,6 +288,7 @@ func (w *world) run() {
 	w.locked(func() { w.elapsed, w.hash = w.now(), w.digest.Sum64() })
 	closeLink()
 	for _, s := range w.sites {
+		s.awaitKilled()
 		s.uplink.kernel.close()
 		s.hosts.close()
 		if s.lanHost != nil {
