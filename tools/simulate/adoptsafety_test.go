@@ -59,7 +59,8 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 	if len(a.sessions) == 0 {
 		// The site may drop the login of a device that has given up. A hasty device has not, because it awaits no answer.
 		isRefused := t.meets(span{a.began, never}, incidentKind.mayRefuse) || t.hidesItsFailure(&t.Devices[a.device])
-		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused && !t.hasLoginExpired(a) {
+		hasExpired := t.hasLoginExpired(a) || t.hasHandshakeExpired(a)
+		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused && !hasExpired {
 			t.w.find(lost, "none of %d acknowledged bytes has arrived in %v", a.conn.acknowledged(), a)
 		}
 		return
@@ -86,6 +87,21 @@ func (t *adoptionTrial) hasLoginExpired(a *deviceAttempt) bool {
 	return slices.ContainsFunc(t.anonymous, func(s span) bool {
 		isOwn := a.began <= s.from && s.from <= a.ended
 		return isOwn && s.to-s.from >= limit-lanLink.RTT() && t.meets(s, incidentKind.isGap)
+	})
+}
+
+// brokerHandshakeLimit is how long the broker's TCP repeats a SYN-ACK before it forgets the connection.
+const brokerHandshakeLimit = 127 * sec
+
+// hasHandshakeExpired reports whether a gap has begun during an attempt's TCP handshake with the broker itself, and has
+// lasted for longer than the broker's TCP waits. The broker has no record of such a connection.
+func (t *adoptionTrial) hasHandshakeExpired(a *deviceAttempt) bool {
+	if t.Split || t.Broker.isRelayed() {
+		return false
+	}
+	return slices.ContainsFunc(t.events(), func(e adoptionEvent) bool {
+		isDuring := a.began <= e.from && e.from <= a.ended
+		return e.kind.isGap() && isDuring && e.to-a.began >= brokerHandshakeLimit
 	})
 }
 
