@@ -216,13 +216,16 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 // Such a failure does not end a search either, because it cannot explain the failures that have counted.
 func (s *Server) noteOutcome(c *conn, o ways.Outcome) {
 	now, conditions := s.observe()
-	counts := o == ways.Used || !c.isCutOff(conditions)
+	isCutOff := o != ways.Used && c.isCutOff(conditions)
 	s.mu.Lock()
-	if c.path == pathUndecided {
+	switch {
+	case isCutOff:
+		o = ways.CutOff
+	case c.path == pathUndecided:
 		c.hasLeftEarly = o == ways.Used
 		o = ways.Unserved
 	}
-	hasWorked := counts && s.history.judged(now, c.plan, c.path, o)
+	hasWorked := s.history.judged(now, c.plan, c.path, o)
 	c.isSearching = c.isSearching && !hasWorked
 	needsStep := hasWorked && c.plan.attempt.IsSearch || s.isReturning
 	s.mu.Unlock()

@@ -42,6 +42,9 @@ type device struct {
 	failures int
 	// judgedAt is when an attempt last changed the fields above. Attempts that began earlier say nothing new.
 	judgedAt time.Duration
+	// hasMetOutage is set if an outage has cost it an attempt since it was last connected. It may have backed off, so that
+	// each further attempt takes minutes, and a trial therefore ends at its first failure.
+	hasMetOutage bool
 
 	// pause is an index into pauses, and trialAt is when that pause ends. triedAt is when the last trial began, until
 	// it has failed.
@@ -97,6 +100,7 @@ func (d *device) settle(now time.Duration, l Ladder, home Way) {
 		d.beginPause(now, false)
 	}
 	d.home, d.rest, d.hasDroppedSearch = home, 0, false
+	d.hasMetOutage = false
 	d.enter(now, settled)
 }
 
@@ -136,7 +140,7 @@ func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome) {
 	case d.state == searching:
 		d.searchOn(now, l, taken)
 	case d.state == onTrial && d.home != l.First:
-		if d.failures >= l.TrialPatience {
+		if d.failures >= l.TrialPatience || d.hasMetOutage {
 			d.tryOn(now, taken)
 		}
 	case d.state == stuck && now < d.searchAt:
@@ -185,6 +189,13 @@ func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
 	d.rest = min(max(2*d.rest, minRest), maxRest)
 	d.searchAt = now + d.rest
 	d.enter(now, stuck)
+}
+
+// suspendSearch lets a device try its home again, because its candidate has given it no byte. That way may never answer,
+// or an outage of the server may explain the earlier failures too. One more failure starts the next search.
+func (d *device) suspendSearch(now time.Duration, l Ladder) {
+	d.enter(now, settled)
+	d.failures = l.Patience - 1
 }
 
 // dropStaleSearch lets a device try its home again if a repeated search has stood still, as it does while the device is

@@ -92,8 +92,11 @@ func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool
 	case o == Unfit:
 		d.bar(now, l.Ladder)
 	case o == Unserved && d.state == searching && now-d.judgedAt >= l.Ladder.SearchTimeout:
-		d.enter(now, settled) // The candidate may never answer, or an outage of the server explains the failures too.
-	case o == Unserved, o == Unclear && d.state != searching:
+		d.suspendSearch(now, l.Ladder)
+	case o == Unserved, o == CutOff:
+		d.hasMetOutage = true
+	case o == Unclear && d.state != searching:
+		d.hasMetOutage = false
 	default:
 		d.fail(now, l.Ladder, taken, o)
 	}
@@ -176,6 +179,7 @@ func (l *Ledger) Return(now time.Duration, client netip.Addr) {
 	if l.streak.covers(client) {
 		l.streak.noteTrial(now)
 	}
+	d.hasMetOutage = false
 	d.beginTrial(now, l.Ladder)
 }
 

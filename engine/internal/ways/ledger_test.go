@@ -113,7 +113,7 @@ func TestSearch(t *testing.T) {
 		"no way works":                      {lockedOut, "SSHEDSSS"},
 		"the device gets no byte":           {fate{}, "SSSSSSSS"},
 		"the server stops meanwhile":        {fate{NoLogin, Unserved}, "SSHHHH"},
-		"the direct path gives no byte":     {fate{NoLogin, NoLogin, NoLogin, Unserved}, "SSHEDS"},
+		"the direct path gives no byte":     {fate{NoLogin, NoLogin, NoLogin, Unserved}, "SSHEDSD"},
 		"TLS hides a refusal":               {fate{NoLogin, NoLogin, Unclear, Unclear}, "SSHESDSS"},
 		"TLS hides a success":               {fate{NoHandshake, NoHandshake, Unclear, Unclear}, "SSHEEEEE"},
 		"TLS hides every short visit":       {fate{Unclear, Unclear, Unclear, Unclear}, "SSSSSSSS"},
@@ -146,6 +146,24 @@ func TestSearchGivesUpAWayWithoutAnyByte(t *testing.T) {
 		w.now += silence - sec // The next attempt takes the last second.
 		if got := w.attempts(2, fate{}); got != want {
 			t.Errorf("after %v, the device takes %s, want %s", silence, got, want)
+		}
+	}
+}
+
+// A device that has backed off would need many minutes for all the attempts of a trial.
+func TestTrialAfterAnOutageCostsOneAttempt(t *testing.T) {
+	for _, lost := range []Outcome{Unserved, CutOff} {
+		for hasRecovered, want := range map[bool]int{false: 1, true: Site.TrialPatience} {
+			w := newTunnel()
+			w.attempts(Site.Patience+1, turnedAway)
+			w.attempts(1, fate{Direct: lost})
+			if hasRecovered {
+				w.attempts(1, turnedAway)
+			}
+			w.now += FirstPause
+			if got := w.attempts(Site.TrialPatience+1, turnedAway); strings.IndexByte(got, 'D') != want {
+				t.Errorf("after the outcome %d, the device takes %s, want the direct path after %d attempts", lost, got, want)
+			}
 		}
 	}
 }

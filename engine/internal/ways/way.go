@@ -20,6 +20,8 @@ type Outcome uint8
 const (
 	// Unserved says nothing about the way: the device has got no byte, or the link has failed.
 	Unserved Outcome = iota
+	// CutOff is like Unserved, but the link or the gateway is known to be the cause. It never ends a search.
+	CutOff
 	// NoHandshake means that the device's TLS handshake has failed.
 	NoHandshake
 	// NoLogin means that the server has turned the device away or ignored it, or that the device has broken off.
