@@ -193,9 +193,9 @@ func (c *conn) run() {
 	for {
 		now, conditions := c.server.observe()
 		c.followSplitUpload(now, conditions)
-		isBehindUpload := c.isBehindUpload(conditions)
+		c.race.isBehindUpload = c.isBehindUpload(conditions)
 		hasLeadMoved := c.tunnel.hasLeadMoved()
-		if isBehindUpload || hasLeadMoved || c.tunnel.isComputing() {
+		if c.race.isBehindUpload || hasLeadMoved || c.tunnel.isComputing() {
 			c.race.queuedAt = now
 		}
 		a, deadline := c.race.step(now, conditions)
@@ -214,7 +214,7 @@ func (c *conn) run() {
 		if c.race.tunnel.isOpen() || c.race.direct.isOpen() {
 			c.admit(nil)
 		}
-		if !isBehindUpload {
+		if !c.race.isBehindUpload {
 			c.feedTunnel(now)
 		}
 		c.holdsUpload.Store(c.race.direct.isOpen() && !c.race.tunnel.hasBytes && !c.race.greeting.IsRepeatable())

@@ -122,16 +122,40 @@ type race struct {
 	isSuperseded bool
 	// These are the times of the client's handshake, of its first bytes and of its FIN.
 	acceptedAt, greetedAt, closedAt time.Duration
-	// queuedAt is when the tunnel's attempt was last seen to wait at the site, for its CPU or for an earlier upload.
+	// queuedAt is when the race was last seen to wait at the site, for its CPU or for an earlier upload.
 	queuedAt time.Duration
 	// hasUploadAhead is set while split mode holds bytes of the client's previous connection, and the tunnel's attempt
 	// is not open. uploadMovedAt is when such bytes were last seen to move.
 	hasUploadAhead bool
 	uploadMovedAt  time.Duration
+	// isBehindUpload is the last result of [conn.isBehindUpload], which follows the uploads outside split mode.
+	isBehindUpload bool
 }
 
 // step returns the next action. If that is wait, it also returns when the next step is due without a change.
 func (r *race) step(now time.Duration, c conditions) (action, time.Duration) {
+	a, deadline := r.stepPaths(now, c)
+	if a == useTunnel || a == useDirect {
+		return at(now, r.turn(c), a, never)
+	}
+	return a, deadline
+}
+
+// turn returns when the connection may take a path, unless the upload of the client's previous one moves again. A client
+// that has given up does not wait, because its login must not follow its next one.
+func (r *race) turn(c conditions) time.Duration {
+	switch {
+	case r.hasClientGivenUp():
+	case r.isBehindUpload:
+		return never
+	case r.hasUploadAhead:
+		return r.uploadMovedAt + max(c.grace(), minStall)
+	}
+	return r.began
+}
+
+// stepPaths is like step, but may choose a path before the connection's turn.
+func (r *race) stepPaths(now time.Duration, c conditions) (action, time.Duration) {
 	switch {
 	case r.hasClientLeft():
 		return abandon, never
@@ -195,8 +219,8 @@ func (r *race) tunnelSilentSince() time.Duration {
 	return r.unblockedAt()
 }
 
-// unblockedAt returns when the race began, or when it last had to wait for a moving upload.
-func (r *race) unblockedAt() time.Duration { return max(r.began, r.uploadMovedAt) }
+// unblockedAt returns when the race began, or when it last had to wait at the site.
+func (r *race) unblockedAt() time.Duration { return max(r.began, r.uploadMovedAt, r.queuedAt) }
 
 // stepWhileUnanswered follows the direct path while the tunnel has neither failed nor brought an answer.
 func (r *race) stepWhileUnanswered(now time.Duration, c conditions) (action, time.Duration) {
@@ -257,7 +281,7 @@ func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.D
 	case !r.isRepeatable():
 		return resetClient, never
 	case r.direct.state == attemptUnused:
-		return dialDirect, never
+		return at(now, r.turn(c), dialDirect, never)
 	case r.direct.state == attemptFailed:
 		return giveUp, never
 	case r.direct.isOpen() && r.mayRetry:
@@ -276,10 +300,8 @@ func (r *race) stepDirectFirst(now time.Duration, c conditions) (action, time.Du
 		return useDirect, never
 	case r.tunnel.isOpen():
 		return useTunnel, never
-	case r.direct.state == attemptUnused && r.hasUploadAhead:
-		return at(now, r.uploadMovedAt+max(c.grace(), minStall), dialDirect, never)
 	case r.direct.state == attemptUnused:
-		return dialDirect, never
+		return at(now, r.turn(c), dialDirect, never)
 	case hasDirectFailed && (c.down || r.tunnel.state == attemptFailed), now >= r.end(c):
 		return giveUp, never
 	case hasDirectFailed:

@@ -41,10 +41,12 @@ type upload struct {
 }
 
 // hasStalled reports whether TCP has had its chance to move the upload. A queue that has drained long ago, or that other
-// connections have built, can still determine its timeout. That is 0 if it is unknown.
-func (u upload) hasStalled(now, timeout time.Duration) bool {
+// connections have built, can still determine its timeout. That is 0 if it is unknown. TCP may repeat nothing before
+// backoffEnd.
+func (u upload) hasStalled(now, timeout, backoffEnd time.Duration) bool {
 	queueTime := time.Duration(u.most) * time.Second / slowestLink
-	return now-u.movedAt >= min(max(queueTime, repairTimeouts*timeout, minStall), maxStall)
+	due := max(u.movedAt, backoffEnd) + max(queueTime, repairTimeouts*timeout, minStall)
+	return now >= min(due, u.movedAt+maxStall)
 }
 
 // awaitUploads returns once the connections that a request's client has ended have delivered their bytes, or those have
@@ -64,12 +66,13 @@ func (s *Server) awaitUploads(ctx context.Context, r netstack.Request) bool {
 	return true
 }
 
-// isBehindUpload reports whether the tunnel's leg must not have the client's first bytes yet. [Server.awaitUploads] does
-// not wait for a tunnel that is down, but a leg that has connected since then shows that the tunnel delivers. The races
-// that have waited for the tunnel reach it in any order, so the leg also waits for the login of an earlier one.
+// isBehindUpload reports whether no leg may have the client's first bytes yet. [Server.awaitUploads] does not wait for
+// a tunnel that is down, but the tunnel may have returned since then. The races that have waited for the tunnel reach it
+// in any order, so a race also waits for the login of an earlier one.
 func (c *conn) isBehindUpload(link conditions) bool {
 	hasMetOutage := link.down || link.upSince >= c.began
-	if !hasMetOutage || !c.race.tunnel.isOpen() || c.tunnel.given > 0 {
+	isTunnelDelivering := !link.down || c.race.tunnel.isOpen()
+	if !hasMetOutage || !isTunnelDelivering || c.race.tunnel.hasBytes {
 		return false
 	}
 	holdsEarlierLogin := func(other *conn) bool { return other.began < c.began && other.holdsLogin.Load() }
@@ -124,7 +127,7 @@ func (c *conn) isUploading() bool {
 	if held != c.upload.held || c.upload.movedAt == 0 {
 		c.upload = upload{held: held, movedAt: now, most: max(c.upload.most, held)}
 	}
-	return !c.upload.hasStalled(now, timeout)
+	return !c.upload.hasStalled(now, timeout, s.history.backoffEnd(c.began))
 }
 
 // deliveringConns returns a client's connections whose path is not known to be down.

@@ -104,6 +104,48 @@ func TestConnectionWaitsForTheUploadIfTheTunnelReturns(t *testing.T) {
 	})
 }
 
+// The tunnel returns after an outage, and TCP is slow to repeat the upload.
+func TestNoPathOvertakesAnUploadThatHasBackedOff(t *testing.T) {
+	for name, c := range map[string]struct {
+		tunnel       behaviour
+		first, path  string
+		outage, wait time.Duration
+	}{
+		"the tunnel works":        {answers, login, "T", 8 * sec, 8*sec + minStall},
+		"the server refuses it":   {refuses, login, "D", 8 * sec, 8*sec + minStall},
+		"the tunnel cannot open":  {drops, login, "D", 8 * sec, 8*sec + minStall + grace + graceTrips*rtt - pollInterval},
+		"the server speaks first": {greets, "", "T", 8 * sec, 8*sec + minStall},
+		"the outage was long":     {answers, login, "T", minute, maxStall},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWorld(t, func(w *world) {
+				old, _ := w.leaveUpload("T", 2*rtt)
+				old.Close()
+				// The site would reset the upload if its probe of the direct path succeeded.
+				w.change(func() { w.link.Heard, w.link.Down, w.direct = w.clock(), true, refuses })
+				time.Sleep(c.outage - sec)
+				w.change(func() { w.direct = answers })
+				next := w.dial(1, c.first)
+				time.Sleep(sec)
+				w.change(func() { w.link.Down, w.tunnel = false, c.tunnel })
+				returned := w.clock()
+				got := next.next()
+				if took := w.clock() - returned; got != c.path || took < c.wait || took > c.wait+2*pollInterval {
+					t.Errorf("the connection has got %q after %v, want %q after %v", got, took, c.path, c.wait)
+				}
+			})
+		})
+	}
+}
+
+func TestRefusedConnectionWaitsForASplitUpload(t *testing.T) {
+	const upload = 20 * sec
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel, w.uploadStop, w.uploadEnd = refuses, w.clock()+upload, never })
+		w.dial(1, login).want("D", upload+minStall+2*rtt)
+	})
+}
+
 func TestOpenConnectionHoldsUpNoOther(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.leaveUpload("T", 2*rtt)
