@@ -141,6 +141,36 @@ func TestDeviceWhoseHelloRulesOutACheaperWayIsNeverReset(t *testing.T) {
 	r.wantWays("encrypted 1, encrypted 1")
 }
 
+// The expiry is the first reason that the hub finds, but is not the only one.
+func TestRenewalResetsNoDeviceWhoseHelloRulesOutACheaperWay(t *testing.T) {
+	for name, c := range map[string]struct {
+		cfg    *tls.Config
+		resets int
+	}{
+		"an ordinary device": {new(tls.Config), 1},
+		"another name":       {&tls.Config{ServerName: "www.example.net"}, 0},
+		"CBC":                {&tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA}}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, _ := newSiteRig(t)
+			hosts := []string{broker.Addr().String()}
+			r.renew(certtest.Leaf{Hosts: hosts, Until: time.Now().Add(-time.Minute)})
+			near, _, _, _ := r.dialSite()
+			c.cfg.InsecureSkipVerify = true
+			secured := tls.Client(near, c.cfg)
+			defer secured.Close()
+			if err := exchange(secured, "hello"); err != nil {
+				t.Fatal(err)
+			}
+			r.wantReason("expired")
+			r.renew(certtest.Leaf{Hosts: hosts})
+			if n := r.site.Reconnect(); n != c.resets {
+				t.Errorf("%d connections are to be reset, want %d", n, c.resets)
+			}
+		})
+	}
+}
+
 // The device's handshake succeeds, but it leaves as soon as the broker has accepted its login.
 func TestDeviceThatBreaksOffAtEachLoginTriesTheNextWay(t *testing.T) {
 	const login = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"

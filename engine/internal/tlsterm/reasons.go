@@ -16,7 +16,6 @@ const (
 	doubtful
 	// The remaining prospects wait until the hub knows that the reason has ended.
 	awaitsFiles
-	awaitsName
 	awaitsSigning
 	awaitsBroker
 	awaitsProof
@@ -71,7 +70,7 @@ var (
 		cure: "turn OCSP stapling off at the broker, unless the devices require it",
 	}
 	errOtherName = &reason{
-		text: "the device asks for another server name", prospect: awaitsName,
+		text: "the device asks for another server name", prospect: awaitsFiles,
 		cure: "if that name is the broker's, add it to the certificate",
 	}
 	errNoCommonSuite   = &reason{text: "the device shares no TLS version, cipher suite or signature scheme with the hub", cure: cureByClient}
@@ -106,12 +105,6 @@ var (
 	errSignatureLimit = &reason{text: "the site has reached its limit of signatures", prospect: doubtful, cure: cureByTrial}
 	errFailsAtSite    = &reason{text: "the device does not get in if the site ends its TLS", prospect: doubtful, cure: cureByTrial}
 )
-
-// An otherNameError is errOtherName with that name.
-type otherNameError struct{ name string }
-
-func (otherNameError) Error() string { return errOtherName.Error() }
-func (otherNameError) Unwrap() error { return errOtherName }
 
 // A signingError is a result of [Device.CheckSigning]. Unless that is a reason, it names what else the certificate is
 // valid for.

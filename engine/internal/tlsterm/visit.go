@@ -49,6 +49,8 @@ type visit struct {
 
 	// hello is set from toServer until toClient.
 	hello *tls.ClientHelloInfo
+	// unfitHello is the device's hello if the hub could not answer it, whatever other reason has kept it encrypted.
+	unfitHello *tls.ClientHelloInfo
 	// offer is what the hub has last asked of the broker, and failure why that handshake was of no use.
 	offer   keyless.Offer
 	failure error
@@ -82,7 +84,8 @@ func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
 		i.Delegate = v.answerSite
 	}
 	i.Context, i.Watch, i.Ended = v.ctx, v.watch, v.end
-	if err := v.obstacle(); err != nil {
+	// With an expired certificate, the hello still shows whether a renewal would help the device.
+	if err := v.obstacle(); err != nil && err != errExpired {
 		i.Passed = func(error) { v.take(ways.Encrypted, err) }
 		return
 	}
@@ -126,8 +129,10 @@ func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 	if err == nil && v.failure != errBrokerHandshake { // The question of a site of 0.6.0 has only a part of the offer.
 		err = v.failure
 	}
-	if err == nil && !v.habits.manner(&offer).CanAnswer(hello, v.presented()) {
-		err = errNoCommonSuite
+	if !v.canAnswer(hello) {
+		v.unfitHello = new(*hello)
+		v.unfitHello.Conn = nil // It holds on to the buffers of the handshake.
+		err = cmp.Or[error](err, errNoCommonSuite)
 	}
 	if err != nil {
 		v.take(ways.Encrypted, err)
@@ -135,6 +140,12 @@ func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 	}
 	v.hello = hello
 	return v.brokerConfig(&offer)
+}
+
+// canAnswer reports whether the hub's current certificate suits a device's hello.
+func (v *visit) canAnswer(hello *tls.ClientHelloInfo) bool {
+	offer := keyless.OfferOf(hello)
+	return v.servesName(offer.ServerName) && v.habits.manner(&offer).CanAnswer(hello, v.presented())
 }
 
 // toClient returns the settings with which the hub answers the device as the broker has answered the hub.
@@ -182,7 +193,7 @@ func (v *visit) checkOffer(o *keyless.Offer) error {
 		return err
 	}
 	if !v.servesName(o.ServerName) {
-		return otherNameError{o.ServerName}
+		return errOtherName
 	}
 	if err := v.habits.obstacleFor(o); err != nil && !v.isCured(err) {
 		v.offer = *o

@@ -1,7 +1,6 @@
 package tlsterm
 
 import (
-	"errors"
 	"time"
 
 	"sheaf/engine/internal/dialogue"
@@ -42,13 +41,10 @@ func (v *visit) testFor(way ways.Way, why error) func() bool {
 		return v.wouldEndAtSite
 	}
 	offer, prospect := v.offer, reasonOf(why).prospect
-	other, _ := errors.AsType[otherNameError](why)
 	return func() bool {
 		switch {
-		case v.checkFiles() != nil:
+		case v.checkFiles() != nil, v.unfitHello != nil && !v.canAnswer(v.unfitHello):
 			return false
-		case prospect == awaitsName:
-			return v.servesName(other.name)
 		case prospect == awaitsBroker:
 			return v.isCured(why) || v.habits.canImitate(&offer)
 		}
