@@ -14,6 +14,9 @@ import (
 // MaxLength bounds the bytes that a caller has to keep. A client's bytes count as opaque once it has sent as many.
 const MaxLength = 16 << 10
 
+// MinLength is how many bytes identify a greeting. Fewer may just as well be a whole message of another protocol.
+const MinLength = 6
+
 // A Kind says what a client has sent before the server's first bytes. An incomplete one counts like the whole.
 type Kind uint8
 
@@ -70,6 +73,10 @@ func Classify(b []byte) Kind {
 // scanClientHello accepts the handshake records of a client's first flight. Early data has another type (RFC 8446
 // section 4.2.10).
 func scanClientHello(b []byte) (length int) {
+	const typeOffset, clientHello = 5, 1 // RFC 8446 sections 5.1 and 4.
+	if len(b) > typeOffset && b[typeOffset] != clientHello {
+		return 0
+	}
 	for length < len(b) && tls.Name(b[length]) == tls.Handshake {
 		_, n, err := tls.Parse(b[length:])
 		if errors.Is(err, parsers.ErrCut) {

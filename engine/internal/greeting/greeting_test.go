@@ -38,7 +38,7 @@ func TestGreetings(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range []string{publish, "*1\r\n$4\r\nPING\r\n", "POST / HTTP/1.1\r\n\r\n", "CONNECT {}\r\n", "\x10\x02hi", "\x10\xff\xff\xff\xff\x01", "\x16\x09\x09\x00\x04abcd"} {
+	for _, text := range []string{publish, "*1\r\n$4\r\nPING\r\n", "POST / HTTP/1.1\r\n\r\n", "CONNECT {}\r\n", "\x10\x02hi", "\x10\xff\xff\xff\xff\x01", "\x16\x09\x09\x00\x04abcd", "\x16\x03\x01\x00\x0d\x00"} {
 		if got := Classify([]byte(text)); got != Opaque {
 			t.Errorf("%q is %d, want it opaque", text, got)
 		}

@@ -118,6 +118,8 @@ type race struct {
 	tunnel, direct attempt
 	client         clientState
 	greeting       greeting.Kind
+	// isFragment is set while the client has sent some bytes, but too few to identify a greeting.
+	isFragment bool
 	// isSuperseded is set if the client has begun another connection after its FIN.
 	isSuperseded bool
 	// These are the times of the client's handshake, of its first bytes and of its FIN.
@@ -181,8 +183,11 @@ func at(now, due time.Duration, a action, deadline time.Duration) (action, time.
 	return wait, min(due, deadline)
 }
 
+// hasOnlyGreeted reports whether the client's bytes so far are known to hold no message.
+func (r *race) hasOnlyGreeted() bool { return r.greeting.IsRepeatable() && !r.isFragment }
+
 // hasClientLeft reports whether the client has gone, and has sent nothing that must still be delivered.
-func (r *race) hasClientLeft() bool { return r.greeting.IsRepeatable() && r.hasClientGivenUp() }
+func (r *race) hasClientLeft() bool { return r.hasOnlyGreeted() && r.hasClientGivenUp() }
 
 func (r *race) hasClientGivenUp() bool {
 	hasClosedLate := r.client == clientClosed && r.greeting != greeting.None && r.closedAt-r.greetedAt >= giveUpTime
@@ -194,7 +199,7 @@ func (r *race) hasClientGivenUp() bool {
 func (r *race) needsAnswer() bool { return r.greeting != greeting.Opaque && r.client != clientBroken }
 
 // isRepeatable reports whether another leg may be given the client's bytes.
-func (r *race) isRepeatable() bool { return !r.tunnel.hasBytes || r.greeting.IsRepeatable() }
+func (r *race) isRepeatable() bool { return !r.tunnel.hasBytes || r.hasOnlyGreeted() }
 
 func (r *race) nextTunnelDial() time.Duration {
 	switch r.tunnel.state {
@@ -265,7 +270,7 @@ func (r *race) graceEnd(c conditions) time.Duration {
 }
 
 func (r *race) afterGrace() action {
-	isQuiet := r.greeting == greeting.None && r.direct.state != attemptAnswered
+	isQuiet := (r.greeting == greeting.None || r.isFragment) && r.direct.state != attemptAnswered
 	switch {
 	case isQuiet && r.tunnel.isOpen(): // The server waits for the client on both paths.
 		return useTunnel

@@ -491,3 +491,31 @@ func TestWaitForTheSitesCPUIsNoFailureOfTheTunnel(t *testing.T) {
 		w.wantLog("T T:hello T T:hello")
 	})
 }
+
+// A few bytes that begin like a greeting may be a whole message of another protocol.
+func TestFragmentOfAGreetingIsNotRepeated(t *testing.T) {
+	for length, want := range map[int]string{1: "reset", greeting.MinLength - 1: "reset", greeting.MinLength: "D"} {
+		runWorld(t, func(w *world) {
+			w.change(func() { w.tunnel = ignores })
+			c := w.dial(1, hello[:length])
+			time.Sleep(sec)
+			w.mu.Lock()
+			leg := w.lastLeg
+			w.mu.Unlock()
+			leg.other.Reset()
+			if got := c.next(); got != want {
+				t.Errorf("after %d bytes, the client has got %q, want %q", length, got, want)
+			}
+		})
+	}
+}
+
+func TestFragmentOfAGreetingNeedsNoAnswer(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = ignores })
+		c := w.dial(1, hello[:1])
+		time.Sleep(minute)
+		c.wantOpen()
+		w.wantDirect(0, CauseNone)
+	})
+}

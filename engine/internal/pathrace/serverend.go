@@ -127,6 +127,7 @@ func (e *serverEnd) hold(b []byte) bool {
 		}
 		c.held = append(c.held, b...)
 		c.race.greeting = greeting.Classify(c.held)
+		c.race.isFragment = len(c.held) < greeting.MinLength
 	})
 }
 
