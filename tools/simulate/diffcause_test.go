@@ -173,6 +173,9 @@ func (p *party) mayChangePath() bool {
 	if p.Adoption == nil {
 		return false
 	}
+	if p.meetsRelease() {
+		return true
+	}
 	life := p.lifetime()
 	if p.isDirect {
 		return isReturn(p.parties[clientRole].progress, p.parties[serverRole].progress) || p.meetsInstallation(life.to)
@@ -180,6 +183,15 @@ func (p *party) mayChangePath() bool {
 	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
 	isBlocked := p.meetsFault(life, hitsOnlyTunnel) || p.losesTunnelToPolicer()
 	return isUnanswered || isBlocked || p.meetsInstallation(life.to) || p.mayBeDiscarded() || p.hasSlowEpoch()
+}
+
+// meetsRelease reports whether a site without memory has given a server back to its host during the party's lifetime.
+// docs/adoption.md lists the resets that follow under "Limits of adoption".
+func (p *party) meetsRelease() bool {
+	isShortage := func(f fault) bool { return f.name == "memory-limit" && f.site == p.Site }
+	return slices.ContainsFunc(p.releases, func(at time.Duration) bool {
+		return p.lifetime().overlaps(at, at) && p.meetsFault(span{at, at}, isShortage)
+	})
 }
 
 // losesTunnelToPolicer reports whether the site has lost its tunnel behind a policer during the party's lifetime. A

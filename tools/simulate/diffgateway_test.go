@@ -220,10 +220,13 @@ func limitMemory(f *fault, s *site) (end func()) {
 	}
 }
 
-// followLog records that a gateway has lost its tunnel, and looks for a change of its hub.
+// followLog records that a gateway has lost its tunnel or released a server, and looks for a change of its hub.
 func (t *trial) followLog(s *site, message string) {
 	if message == "peer disconnected" || strings.HasPrefix(message, "peer is not answering") {
 		t.locked(func() { t.tunnelLosses[s.number] = append(t.tunnelLosses[s.number], s.w.now()) })
+	}
+	if message == "adopted server now uses the direct path" {
+		t.locked(func() { t.releases = append(t.releases, s.w.now()) })
 	}
 	t.followHub(s)
 }

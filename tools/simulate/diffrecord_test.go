@@ -81,6 +81,8 @@ type record struct {
 	moves    []move
 	// tunnelLosses has the times at which each gateway has reported the loss of its tunnel.
 	tunnelLosses [maxGateways][]time.Duration
+	// releases has the times at which a site has given an adopted server back to its host.
+	releases []time.Duration
 	// installations has the times at which a site has installed its rules for an adopted server.
 	installations []time.Duration
 }
