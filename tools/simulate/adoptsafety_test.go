@@ -86,7 +86,11 @@ func (t *adoptionTrial) hasLoginExpired(a *deviceAttempt) bool {
 	}
 	return slices.ContainsFunc(t.anonymous, func(s span) bool {
 		isOwn := a.began <= s.from && s.from <= a.ended
-		return isOwn && s.to-s.from >= limit-lanLink.RTT() && t.meets(s, incidentKind.isGap)
+		exposed := s
+		if !t.Split { // TCP takes a SYN's wait for a round trip, and is then slow to repeat a segment.
+			exposed.from = a.began
+		}
+		return isOwn && s.to-s.from >= limit-lanLink.RTT() && t.meets(exposed, incidentKind.isGap)
 	})
 }
 
