@@ -39,6 +39,8 @@ type process struct {
 	steered  map[netip.AddrPort][]netip.Prefix // steered holds the sources for each adopted server.
 	stopping bool                              // stopping is set once the gateway has been told to stop.
 	killed   bool                              // After killed is set, the gateway's actions have no effect.
+	// hasFallenBack is set from a return to the previous settings until the gateway next installs its rules.
+	hasFallenBack bool
 }
 
 // deviceQueue is the number of packets that a TUN interface queues.
@@ -197,6 +199,9 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 		line += " " + a.String()
 	}
 	p.site.w.note("%s", line)
+	if r.Message == "returned to the previous settings" {
+		p.site.w.locked(func() { p.hasFallenBack = true })
+	}
 	if logged := p.site.w.plan.logged; logged != nil {
 		logged(p.site, r.Message)
 	}
