@@ -136,6 +136,7 @@ var curedFaults = map[string]func(fixLab){
 			subscriber.AwaitOutput("SUBACK")
 			l.Hub.Sh("sheaf set split.enabled=true")
 			h.Sh(l.command(h, "split mode"))
+			subscriber.AwaitOutputCount("SUBACK", 2, lab.HangGuard) // It would ignore an interrupt while it connects.
 			h.AwaitOutput("sheaf doctor", "ok +split mode +it has 1 connection open")
 			l.Plant.LAN.Finish(subscriber, true)
 		}
