@@ -48,6 +48,7 @@ var releases = []release{
 	{commit: "b2455ea", version: "0.4.0", enrols: true, wire7: true, wire8: true, wire9: true},
 	{commit: "0b31ef2", version: "0.5.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true},
 	{commit: "da02fac1", version: "0.6.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true},
+	{commit: "ed8dd47a", version: "0.7.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true},
 }
 
 // A package manager upgrades only to a higher version.
