@@ -227,6 +227,17 @@ func TestSiteEndsTLSWithOneQuestion(t *testing.T) {
 	}
 }
 
+func TestSitePresentsTheIssuersThatOnlyTheBrokerHas(t *testing.T) {
+	r, own := newSiteRig(t)
+	own.Certificate = append(own.Certificate, r.ca.Certificate.Raw)
+	r.listen(&tls.Config{Certificates: []tls.Certificate{own}})
+	for _, questions := range []int{3, 1} {
+		if state := r.want("with a shorter chain in the file", r.client(), "site", questions, 1); len(state.PeerCertificates) != 2 {
+			t.Errorf("the device gets %d certificates", len(state.PeerCertificates))
+		}
+	}
+}
+
 func TestSiteSelectsTheBrokersProtocol(t *testing.T) {
 	r, own := newSiteRig(t)
 	cfg := r.client()

@@ -51,7 +51,7 @@ func (f Files) ReadOriginal(known *Pair) (*Pair, error) {
 	if known != nil && !known.IsCopy && bytes.Equal(known.text, text) {
 		return known, nil
 	}
-	// A flaw is no reason to refuse the files, because the broker serves with them, and set compares their chain with the broker's.
+	// A flaw is no reason to refuse the files, because the broker serves with them, and set compares their certificate with the broker's.
 	pair, err := certfile.ParsePair(certfile.File{Path: f.Certificate, Content: certificate}, certfile.File{Path: f.PrivateKey, Content: key})
 	if err != nil {
 		return nil, err

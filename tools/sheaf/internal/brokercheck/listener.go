@@ -1,7 +1,6 @@
 package brokercheck
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -103,7 +102,8 @@ func (l Listener) HasNoCommonSuite() bool {
 }
 
 // CheckStandIn returns why a hub with the given certificate could not take the listener's place for its clients.
-func (l Listener) CheckStandIn(own *tls.Certificate) error {
+// The hub needs no intermediate certificates, because it presents the chain that the listener has sent.
+func (l Listener) CheckStandIn(own *x509.Certificate) error {
 	switch {
 	case !l.SpeaksTLS():
 		return fmt.Errorf("it does not answer with TLS (%v)", l.Err)
@@ -112,15 +112,9 @@ func (l Listener) CheckStandIn(own *tls.Certificate) error {
 			"Adopt it without --certificate and --key, and add a key log to save more (docs/tls.md)", l.Err)
 	case l.Err != nil:
 		return fmt.Errorf("the TLS handshake with it fails (%v); the hub needs TLS 1.2 with ECDHE, or TLS 1.3", l.Err)
-	case !l.Chain[0].Equal(own.Leaf):
+	case !l.Chain[0].Equal(own):
 		return fmt.Errorf("it presents %s, but the file holds %s; name the broker's own files, and reload the broker if they have been renewed",
-			describe(l.Chain[0]), describe(own.Leaf))
-	}
-	for _, issuer := range l.Chain[1:] {
-		isRoot := bytes.Equal(issuer.RawIssuer, issuer.RawSubject) // Devices have the root already.
-		if !isRoot && !slices.ContainsFunc(own.Certificate, func(der []byte) bool { return bytes.Equal(der, issuer.Raw) }) {
-			return fmt.Errorf("it also sends the intermediate certificate %q, which the file lacks; name a file with the whole chain, such as fullchain.pem", issuer.Subject)
-		}
+			describe(l.Chain[0]), describe(own))
 	}
 	return nil
 }

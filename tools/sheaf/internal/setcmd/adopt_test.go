@@ -210,15 +210,22 @@ func TestListenerThatShowsNoCertificateGetsNoAdviceOfOne(t *testing.T) {
 	h.set("adopt+=192.0.2.3:8883", 0, brokerFlags)
 }
 
+// mosquitto completes the chain of its certfile from its cafile.
+func TestBrokersOwnFileNeedsNoIntermediate(t *testing.T) {
+	h, listener, root := newTestHub(t), new(tls.Config), newAuthority(t, "Root", nil)
+	flags := h.listen(listener)
+	presented := &listener.Certificates[0]
+	presented.Certificate = append(presented.Certificate, newAuthority(t, "Intermediate", &root).Leaf.Raw)
+	h.set(flags+adoptTLS, 0, "each site terminates TLS")
+}
+
 func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 	h, ca := newTestHub(t), certtest.NewCA(t, "CA")
 	leaf := certtest.Leaf{Hosts: []string{"mqtt.example.net"}}
 	own, other := ca.Issue(t, leaf), ca.Issue(t, leaf)
 	leaf.Until = time.Now().Add(-time.Minute)
-	chain := own
-	chain.Certificate = slices.Concat(own.Certificate, other.Certificate)
 	for port, cfg := range []*tls.Config{
-		4: {Certificates: []tls.Certificate{other}}, 5: {Certificates: []tls.Certificate{chain}}, 6: nil, 8883: {},
+		4: {Certificates: []tls.Certificate{other}}, 6: nil, 8883: {},
 	} {
 		if cfg != nil && cfg.Certificates == nil {
 			cfg.Certificates = []tls.Certificate{own}
@@ -236,7 +243,6 @@ func TestWhatCannotBeAdoptedChangesNothing(t *testing.T) {
 		adopt + "8883 sign+=true": "apply only to",
 		"sign=true":               "needs adopt+=",
 		flags + adopt + "4":       "name the broker's own files",
-		flags + adopt + "5":       "fullchain.pem",
 		flags + adopt + "6":       "does not answer with TLS",
 		flags + adopt + "7":       "cannot check the certificate",
 		strings.Replace(flags, "own.key", "other.key", 1) + adopt + "8883":   "other.key does not match the certificate",

@@ -27,15 +27,28 @@ const hasRelay = netstack.HasStack
 
 const brokerFlags = "--certificate FILE --key FILE"
 
-// pairFlags holds two flags that name a certificate and its key.
-type pairFlags struct{ certificate, key string }
+// A fileFlag names one file. If the flag is repeated, the last file counts.
+type fileFlag struct {
+	path string
+	// ignored lists the other files that the flag has named.
+	ignored []string
+}
 
-func (f pairFlags) isComplete() bool { return f.certificate != "" && f.key != "" }
+func (f *fileFlag) set(path string) error {
+	f.ignored = slices.DeleteFunc(append(f.ignored, f.path), func(other string) bool { return other == "" || other == path })
+	f.path = path
+	return nil
+}
+
+// pairFlags holds two flags that name a certificate and its key.
+type pairFlags struct{ certificate, key fileFlag }
+
+func (f pairFlags) isComplete() bool { return f.certificate.path != "" && f.key.path != "" }
 
 // absolute returns both paths. Links stay as they are, because a renewal changes where they lead.
 func (f pairFlags) absolute() (certificate, key string, _ error) {
-	certificate, certificateErr := filepath.Abs(f.certificate)
-	key, keyErr := filepath.Abs(f.key)
+	certificate, certificateErr := filepath.Abs(f.certificate.path)
+	key, keyErr := filepath.Abs(f.key.path)
 	return certificate, key, errors.Join(certificateErr, keyErr)
 }
 
@@ -94,6 +107,9 @@ func (c *command) readCertificate(a *adoptee) (err error) {
 	if a.table.Certificate, a.table.PrivateKey, err = c.broker.absolute(); err != nil {
 		return err
 	}
+	if f := c.broker.certificate; len(f.ignored) > 0 {
+		a.note("Warning: only the last --certificate counts, so the hub uses %s and ignores %s.", f.path, strings.Join(f.ignored, ", "))
+	}
 	a.table.Copy = brokercert.CopiesFor(c.gateway.ConfigPath()).Path(a.table.Server)
 	if a.pair, err = setkeys.CertificateFiles(a.table).ReadOriginal(nil); err != nil {
 		return fmt.Errorf("--certificate and --key: %w", err)
@@ -127,7 +143,7 @@ func (c *command) checkListener(ctx context.Context, a *adoptee, l brokercheck.L
 		c.noteKeptCertificate(ctx, a, l)
 		return nil
 	}
-	if err := l.CheckStandIn(&a.pair.Certificate); err != nil {
+	if err := l.CheckStandIn(a.pair.Leaf); err != nil {
 		return fmt.Errorf("the hub cannot terminate TLS for %s, because %w", a.table.Server, err)
 	}
 	if l.Request == brokercheck.Required && a.table.ClientCA == "" {

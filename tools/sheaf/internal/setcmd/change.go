@@ -123,7 +123,7 @@ func (c *command) apply(ctx context.Context) (unapplied []string, err error) {
 	if c.client == nil {
 		return nil, nil
 	}
-	if c.file.IsPeerFile && !c.file.ChangesAdoptions && c.broker.certificate == "" { // This spares a large hub from reading all its files.
+	if c.file.IsPeerFile && !c.file.ChangesAdoptions && !c.broker.isComplete() { // This spares a large hub from reading all its files.
 		_, err := c.client.SyncPeer(ctx, c.scope.Site)
 		if inEffect, _ := c.inEffect(ctx); err == nil && c.agreesWithFile(inEffect) {
 			return nil, nil

@@ -2,6 +2,7 @@ package setcmd
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"sheaf/internal/base/brokercert"
@@ -14,13 +15,22 @@ import (
 
 const clientCAFlags = "--client-ca FILE --client-ca-key FILE"
 
+const otherCAsNote = "Devices of other CAs stay encrypted, and save little."
+
 // readClientCA reads the files that the flags name, if any, and enters them in the adoptee's table.
 func (c *command) readClientCA(a *adoptee) (err error) {
 	if !c.clientCA.isComplete() {
 		return nil
 	}
+	earlier := a.table.ClientCA
 	if a.table.ClientCA, a.table.ClientCAKey, err = c.clientCA.absolute(); err != nil {
 		return err
+	}
+	if earlier != "" && earlier != a.table.ClientCA {
+		a.note("Warning: the hub keeps one CA for each server, so %s replaces %s. %s", a.table.ClientCA, earlier, otherCAsNote)
+	}
+	if f := c.clientCA.certificate; len(f.ignored) > 0 {
+		a.note("Warning: only the last --client-ca counts, so the hub uses %s and ignores %s. %s", f.path, strings.Join(f.ignored, ", "), otherCAsNote)
 	}
 	files := setkeys.ClientCAFiles(a.table)
 	if a.ca, err = files.ReadOriginal(nil); err == nil {

@@ -54,9 +54,9 @@ func (c *command) explainFiles(server string, readErr error) error {
 	if len(e.files) == 0 {
 		return readErr
 	}
-	words := append(c.safeArguments(), "--certificate", broker.certificate, "--key", broker.key)
+	words := append(c.safeArguments(), "--certificate", broker.certificate.path, "--key", broker.key.path)
 	if ca.isComplete() {
-		words = append(words, "--client-ca", ca.certificate, "--client-ca-key", ca.key)
+		words = append(words, "--client-ca", ca.certificate.path, "--client-ca-key", ca.key.path)
 	}
 	for i := range words {
 		words[i] = display.ShellQuote(words[i])
@@ -70,20 +70,20 @@ func (e *conversionError) convert(files pairFlags, r keystore.Request, isBroker 
 	if !files.isComplete() {
 		return files, nil
 	}
-	if files.certificate, files.key, err = files.absolute(); err != nil {
+	if files.certificate.path, files.key.path, err = files.absolute(); err != nil {
 		return files, err
 	}
-	r.Source = files.certificate
+	r.Source = files.certificate.path
 	conversion, err := keystore.Convert(r)
 	if err == nil && conversion != nil && !conversion.IsOnlyKey {
 		e.add(r.Source, conversion, isBroker)
-		files.certificate = r.Target
-		if files.key == r.Source {
-			return pairFlags{r.Target, r.Target}, nil
+		files.certificate.path = r.Target
+		if files.key.path == r.Source {
+			return pairFlags{files.certificate, files.certificate}, nil
 		}
 	}
 	if err == nil {
-		r.Source, r.Target = files.key, strings.TrimSuffix(r.Target, ".pem")+".key"
+		r.Source, r.Target = files.key.path, strings.TrimSuffix(r.Target, ".pem")+".key"
 		conversion, err = keystore.Convert(r)
 	}
 	if err != nil {
@@ -91,7 +91,7 @@ func (e *conversionError) convert(files pairFlags, r keystore.Request, isBroker 
 	}
 	if conversion != nil {
 		e.add(r.Source, conversion, isBroker)
-		files.key = r.Target
+		files.key.path = r.Target
 	}
 	return files, nil
 }
