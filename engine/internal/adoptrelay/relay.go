@@ -176,7 +176,7 @@ func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *
 	}
 	if proved := g.site.proofs.Load(); t.standIn != nil && proved != nil {
 		t.standIn.Prepare(i, &tlsterm.Device{
-			Address: client.Addr(), Site: &g.tls, Proofs: proved, Asker: asker,
+			Address: client.Addr(), Dialled: server.Addr(), Site: &g.tls, Proofs: proved, Asker: asker,
 			CheckSigning: func(leaf *x509.Certificate) error { return g.site.checkSigning(g.target.Load(), leaf) },
 		})
 	}

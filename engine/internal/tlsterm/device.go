@@ -23,6 +23,8 @@ const refusalDelay = 15 * time.Second
 // A Device is the client of one connection to an adopted server.
 type Device struct {
 	Address netip.Addr
+	// Dialled is the server's address, as the device knows it.
+	Dialled netip.Addr
 	Site    *Site
 	// Proofs has the client certificates that have been proved through the site.
 	Proofs *proofs.Site

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -186,7 +187,11 @@ func (s *StandIn) checkFiles() error {
 }
 
 // servesName reports whether a client asks for this broker. Other names may belong to other servers at the same port.
-func (s *StandIn) servesName(name string) bool {
+// Some clients, such as libmosquitto, send the address that they have dialled as the name.
+func (s *StandIn) servesName(name string, dialled netip.Addr) bool {
+	if a, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil && a.Unmap() == dialled {
+		return true
+	}
 	leaf := s.presented().Leaf
 	return name == "" || strings.EqualFold(name, s.host) || strings.EqualFold(name, leaf.Subject.CommonName) || leaf.VerifyHostname(name) == nil
 }

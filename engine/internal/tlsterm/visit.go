@@ -145,7 +145,7 @@ func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 // canAnswer reports whether the hub's current certificate suits a device's hello.
 func (v *visit) canAnswer(hello *tls.ClientHelloInfo) bool {
 	offer := keyless.OfferOf(hello)
-	return v.servesName(offer.ServerName) && v.habits.manner(&offer).CanAnswer(hello, v.presented())
+	return v.servesName(offer.ServerName, v.device.Dialled) && v.habits.manner(&offer).CanAnswer(hello, v.presented())
 }
 
 // toClient returns the settings with which the hub answers the device as the broker has answered the hub.
@@ -192,7 +192,7 @@ func (v *visit) checkOffer(o *keyless.Offer) error {
 	if err := v.obstacle(); err != nil {
 		return err
 	}
-	if !v.servesName(o.ServerName) {
+	if !v.servesName(o.ServerName, v.device.Dialled) {
 		return errOtherName
 	}
 	if err := v.habits.obstacleFor(o); err != nil && !v.isCured(err) {

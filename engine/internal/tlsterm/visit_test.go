@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"io"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -140,5 +141,15 @@ func TestAttemptInWhichTheDeviceGotNoByteDoesNotCount(t *testing.T) {
 		if afterReset := v.correctOutcome(c.seen); got != c.want || afterReset != ways.Unserved {
 			t.Errorf("%s: the outcome is %d, want %d; after the hub's own reset it is %d", name, got, c.want, afterReset)
 		}
+	}
+}
+
+func TestDialledAddressCountsAsTheServersName(t *testing.T) {
+	own := certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{Hosts: []string{adoptedName}})
+	for name, dialled := range map[string]string{"192.0.2.3": "192.0.2.3", "2001:DB8:0::3": "2001:db8::3", "[2001:db8::3]": "2001:db8::3"} {
+		s := newSigningTrial(t, own, own)
+		s.device.Dialled = netip.MustParseAddr(dialled)
+		s.want("with another address", own, "192.0.2.4", certificateVerify, keyless.Declined, 0)
+		s.want("with "+name, own, name, certificateVerify, keyless.Approved, 1)
 	}
 }
