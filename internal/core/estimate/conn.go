@@ -25,8 +25,8 @@ const (
 )
 
 // A Conn follows one split connection, and adds to a [Tally] what TCP would have needed beside the
-// payload. Each write takes segments and ACKs. If it answers the other host at once, it carries the
-// ACK that has been counted for that host's write.
+// payload. Each write takes segments and ACKs, unless it joins a [flight]. If it answers the other host
+// at once, it carries the ACK that has been counted for that host's write.
 type Conn struct {
 	tally   *Tally
 	client  tunnel.Direction // client is the direction in which the client sends.
@@ -37,6 +37,30 @@ type Conn struct {
 
 	// hosts is indexed by the direction in which each one sends.
 	hosts [2]host
+	// flight is the local host's latest one. The peer's statements account for those of the other host.
+	flight flight
+	// joined counts the local host's latest bytes that the peer will see as a single write.
+	joined int
+}
+
+// A flight is the writes that a host would have sent together. Nagle's algorithm holds small writes until the
+// earlier ones are acknowledged (RFC 9293 section 3.7.4), which takes a round trip of the link without sheaf.
+type flight struct {
+	leavesAt time.Duration
+	bytes    int
+}
+
+// add takes a write, and returns how many bytes were already waiting in the flight that it joins.
+func (f *flight) add(now time.Duration, bytes int, rtt time.Duration) (waiting int) {
+	switch {
+	case f.bytes == 0:
+		f.leavesAt = now
+	case now >= f.leavesAt:
+		*f = flight{leavesAt: max(now, f.leavesAt+rtt)}
+	}
+	waiting = f.bytes
+	f.bytes += bytes
+	return waiting
 }
 
 // A host is one end of a TCP connection, as far as its ACKs and pings are concerned.
@@ -53,6 +77,8 @@ type host struct {
 // A Write describes bytes that the local host has written.
 type Write struct {
 	Len int
+	// RTT is the round-trip time of the link.
+	RTT time.Duration
 	// Joined is set if the bytes wait together with earlier ones, so that the peer sees a single write.
 	Joined bool
 	// Request is set for an MQTT message that the other host will acknowledge, and Reply for a packet
@@ -153,6 +179,12 @@ func (c *Conn) segments(d tunnel.Direction, bytes int) Volume {
 	return toward(d, n*c.headers, (n+1)/2*c.headers)
 }
 
+// furtherSegments returns what some bytes of the local host add to the segments of the earlier ones that they join.
+func (c *Conn) furtherSegments(earlier, bytes int) Volume {
+	before, after := c.segments(tunnel.Sent, earlier), c.segments(tunnel.Sent, earlier+bytes)
+	return Volume{after[0] - before[0], after[1] - before[1]}
+}
+
 // write returns the cost of a host's write, and records that the other host may answer it in some time.
 func (c *Conn) write(now time.Duration, d tunnel.Direction, bytes int, answerIn time.Duration) Volume {
 	v, h := c.segments(d, bytes), &c.hosts[d]
@@ -178,14 +210,28 @@ func (c *Conn) Sent(now time.Duration, w Write) {
 	if w.Request {
 		answerIn = requestTime
 	}
-	v := c.write(now, tunnel.Sent, w.Len, answerIn)
-	c.count(v)
-	switch {
-	case !w.Joined:
-		c.tally.mirror.guess(now, v)
-	case w.Request: // The reply would have had a segment and an ACK of its own.
+	alone := c.write(now, tunnel.Sent, w.Len, answerIn)
+	c.mirrorGuess(now, w, alone)
+	size := w.Len + c.record
+	if waiting := c.flight.add(now, size, w.RTT); waiting > 0 {
+		c.count(c.furtherSegments(waiting, size))
+		return
+	}
+	c.count(alone)
+	if w.Joined && w.Request { // The reply would have had a segment and an ACK of its own.
 		c.count(toward(tunnel.Sent, c.headers, 0))
 	}
+}
+
+// mirrorGuess makes the peer's guess about a write, given what the write would cost alone.
+func (c *Conn) mirrorGuess(now time.Duration, w Write, alone Volume) {
+	if !w.Joined {
+		c.joined = 0
+		c.tally.mirror.guess(now, alone)
+	} else if further := c.furtherSegments(c.joined, w.Len); further.Sum() > 0 {
+		c.tally.mirror.guess(now, further)
+	}
+	c.joined += w.Len
 }
 
 // Received counts bytes that the local host has been given, which must not be empty.

@@ -14,8 +14,8 @@
 // A [Transport] describes the tunnel's own packets, for advice and replay. It takes their sizes from
 // the packages that define them. All sizes are in bytes, from the IP header on.
 //
-// Limitations: split mode is compared with Linux's TCP with timestamps, on a link without loss. Each
-// write counts as a segment of its own, although Nagle's algorithm might have joined some. TCP
+// Limitations: split mode is compared with Linux's TCP with timestamps, on a link without loss. Every
+// host is taken to use Nagle's algorithm, so the figure is too low for the bursts of one that does not. TCP
 // keepalives that a gateway answers locally are not counted. Where a gateway terminates TLS in packet
 // mode, its own handshake counts, which is shorter than most brokers'.
 //

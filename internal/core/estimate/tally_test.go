@@ -90,7 +90,7 @@ func TestBothEndsCountThePlainPackets(t *testing.T) {
 				}
 				p.frame(&p.broker, &p.client, 40)
 			}
-		}, 301, 4},
+		}, 301, 3},
 		"bulk": {func(p *pair) {
 			p.client.Sent(p.now, Write{Len: 100 * 1448})
 			p.frame(&p.client, &p.broker, 100*1448)
