@@ -75,11 +75,7 @@ func runSplitStack(ctx context.Context, g *engine.Gateway, traffic <-chan struct
 
 // awaitSplitStack reports false if the gateway stops without split mode.
 func awaitSplitStack(ctx context.Context, g *engine.Gateway) (s splitStack, ok bool) {
-	ownerName, stackName := "hosts", "stack"
-	if _, ok := reflect.TypeFor[engine.Gateway]().FieldByName(ownerName); !ok { // make quality-record runs in release 0.6.0.
-		ownerName, stackName = "split", "Stack"
-	}
-	owner := field(reflect.ValueOf(g), ownerName)
+	owner := field(reflect.ValueOf(g), "hosts")
 	terminator := owner.Elem().Interface().(interface {
 		Started() <-chan struct{}
 		HasStarted() bool
@@ -91,7 +87,7 @@ func awaitSplitStack(ctx context.Context, g *engine.Gateway) (s splitStack, ok b
 	if !terminator.HasStarted() {
 		return s, false
 	}
-	return stackOf(field(owner, stackName)), true
+	return stackOf(field(owner, "stack")), true
 }
 
 // stackOf returns the parts of a [netstack.Stack].
