@@ -88,11 +88,11 @@ preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a ke
 test: lint ## Run the linters and the tests that need no lab, with samples of the wide sweeps
 	CAPTURES=$(CAPTURES) $(GO_TEST) -short $(PACKAGES)
 
-check: lab-core packagers compile ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
-	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
+check: lab-core packagers compile ## Run what CI runs: test-full, race, exact replay, compat and the core end-to-end and package tests (root)
+	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race simulate-exact'
 
 check-all: lab sdks packagers kubernetes-tools compile ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact quality vuln vet-slim' 'simulate-new test-packages-rest test-cross'
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short quality vuln vet-slim' 'simulate-new test-packages-rest test-cross'
 
 # The checks run two lists of steps at once. Go's build cache has no locks, so both would compile whatever it lacks.
 .PHONY: compile
@@ -202,12 +202,12 @@ MONTHS ?= .
 bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES and MONTHS select (root, 12 minutes)
 	@$(INSTALL) $(LAB)
 	cd e2e/bench && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES); live=$$?; \
-	cd ../../tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md && exit $$live
+	cd ../../tools/simulate && EXACT=1 $(GO) test -v -timeout 0 -run '^TestBenchMonths$$/$(MONTHS)' -args -months.page ../../docs/benchmarks.md && exit $$live
 
 .PHONY: bench-bills
 BILLS ?= .
 bench-bills: ## Simulate the monthly bytes of small sites on a lossy cellular link; BILLS selects (12 minutes)
-	cd tools/simulate && $(GO) test -v -timeout 0 -run '^TestBenchBills/($(BILLS))' -args -bills -bills.page ../../docs/benchmarks.md
+	cd tools/simulate && EXACT=1 $(GO) test -v -timeout 0 -run '^TestBenchBills/($(BILLS))' -args -bills -bills.page ../../docs/benchmarks.md
 
 .PHONY: bench-links
 LINKS ?= -links.page ../../docs/benchmarks.md

@@ -174,10 +174,11 @@ func (a *adoption) subscribe(ctx context.Context) {
 // awaitPaths waits until the subscriber has had connections on exactly these paths, and the last one is open.
 func (a *adoption) awaitPaths(want string, limit time.Duration) time.Duration {
 	a.t.Helper()
-	took := a.await("the paths "+want, limit, func() bool { return read(a.world, &a.paths) == want && read(a.world, &a.connected) })
+	took := a.await("the paths "+want, limit+recoveryLimit, func() bool { return read(a.world, &a.paths) == want && read(a.world, &a.connected) })
 	if got := read(a.world, &a.paths); got != want {
 		a.t.Errorf("at %v the subscriber has used the paths %s, want %s", a.now(), got, want)
 	}
+	atMost(a.t, "seconds until the paths are "+want, took.Seconds(), limit.Seconds())
 	return took
 }
 

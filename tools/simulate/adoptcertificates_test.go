@@ -59,7 +59,7 @@ func TestProvedDevicesMoveToTheirSiteOnce(t *testing.T) {
 	r.wantPaths(keylessPublisher, "TT")
 	wantMeterServed(r, "TTTT")
 	if second := r.adopted.attemptsOf(keylessPublisher)[1]; second.began > firstSession+30*sec {
-		t.Errorf("the publisher has moved only with %v", second)
+		missTarget(t, "the publisher has moved only with %v", second)
 	}
 	if fmt.Sprint(s.TLSAtHub, s.TLSEncrypted) != "map[the hub has yet to see the device prove its client certificate:2] map[]" {
 		t.Errorf("the hub has counted %+v", s)

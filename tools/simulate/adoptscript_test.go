@@ -83,7 +83,7 @@ func (r twinResult) wantSilenceWithin(device int, limit time.Duration) {
 	last := r.adopted.Devices[device].Begin
 	for _, at := range slices.Sorted(maps.Values(r.adopted.arrivalsOf(device))) {
 		if at < r.adopted.horizon() && at-last > limit {
-			r.Errorf("device %d has been silent from %v to %v, want at most %v", device, last, at, limit)
+			missTarget(r.T, "device %d has been silent from %v to %v, want at most %v", device, last, at, limit)
 		}
 		last = at
 	}

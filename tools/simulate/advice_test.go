@@ -117,7 +117,7 @@ func TestAdviceIsTrue(t *testing.T) {
 					saved := 1 - float64(after.bytes)/float64(before.bytes)
 					t.Logf("%s: estimated %.0f%%, saved %.0f%% of %d bytes", what, 100*a.Saving, 100*saved, before.bytes)
 					if a.Setting == "" && saved > 0.2+test.low || a.Setting != "" && (a.Saving > saved+0.08 || a.Saving < saved-test.low) {
-						t.Errorf("%s saved %.0f%%, but the advice was %+v", what, 100*saved, a)
+						missTarget(t, "%s saved %.0f%%, but the advice was %+v", what, 100*saved, a)
 					}
 					if again := after.advice(a.Setting, a.Where); again.Setting != "" {
 						t.Errorf("%s is in use and still advised: %+v", what, again)
@@ -189,8 +189,11 @@ func TestAdviceOnTLSIsTrue(t *testing.T) {
 		encrypted, decrypted := billOfTLS(t, s, noise, false), billOfTLS(t, s, noise, true)
 		a, saved := encrypted.advice("tls", "both"), 1-float64(decrypted.bytes)/float64(encrypted.bytes)
 		t.Logf("saved %.0f%%: %s", 100*saved, a.Text)
-		if a.Saving == 0 || saved < a.Saving || saved > a.MostSaving || noise == 0 && saved < a.MostSaving-0.1 || len(decrypted.hub.Advice) > 0 {
-			t.Errorf("noise %d: decryption saved %.0f%%; advice before %+v, and after %+v", noise, 100*saved, a, decrypted.hub.Advice)
+		if a.Saving == 0 || len(decrypted.hub.Advice) > 0 {
+			t.Errorf("noise %d: advice before %+v, and after %+v", noise, a, decrypted.hub.Advice)
+		}
+		if saved < a.Saving || saved > a.MostSaving || noise == 0 && saved < a.MostSaving-0.1 {
+			missTarget(t, "noise %d: decryption saved %.0f%%, but the advice was %+v", noise, 100*saved, a)
 		}
 		if e := decrypted.hub.Lanes[tunnel.ClassMessages].ReceivedEvents[0]; e.Event != "plant/0/state" {
 			t.Errorf("the heaviest decrypted topic is %+v", e)
@@ -218,8 +221,11 @@ func TestHubSeesWhatIsExpensive(t *testing.T) {
 		// A message that travels alone takes a datagram of about 55 bytes.
 		for topic, want := range map[string]struct{ messages, each float64 }{"up plant/chatty": {324, 57}, "up plant/camera": {5, 1650}, "down plant/display": {64, 57}} {
 			e := topics[topic]
-			if each := e.BytesLink / float64(e.Messages); float64(e.Messages) < want.messages || float64(e.Messages) > want.messages+1 || each < want.each*0.85 || each > want.each*1.15 {
+			if float64(e.Messages) < want.messages || float64(e.Messages) > want.messages+1 {
 				t.Errorf("split %v, %s: %+v, want %+v", split, topic, e, want)
+			}
+			if each := e.BytesLink / float64(e.Messages); each < want.each*0.85 || each > want.each*1.15 {
+				missTarget(t, "split %v, %s: %.0f bytes a message, want about %v", split, topic, each, want.each)
 			}
 		}
 		up, down := hub.Devices[0], hub.Devices[1]

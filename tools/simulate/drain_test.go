@@ -133,9 +133,10 @@ func TestSteadyTrafficDoesNotDelayACleanStop(t *testing.T) {
 	for _, size := range []int{50, 3000} {
 		c := stopCase{link: newLink(100*ms, 10e6), count: 2000, size: size, every: 20 * ms}
 		forEachStop(t, fmt.Sprint(size, " bytes"), c, func(t *testing.T, _ stopCase, r stopResult) {
-			if r.received < r.acknowledged || r.took > 6*sec {
+			if r.received < r.acknowledged {
 				t.Errorf("%+v", r)
 			}
+			atMost(t, "seconds to stop", r.took.Seconds(), 6)
 		})
 	}
 }
@@ -144,8 +145,9 @@ func TestCleanStopGivesUpOnAnEndlessBacklog(t *testing.T) {
 	c := stopCase{link: newLink(100*ms, 64e3), count: 1000, size: 1000}
 	forEachStop(t, "slow link", c, func(t *testing.T, c stopCase, r stopResult) {
 		isRemote := len(c.stopping) == 1 && c.stopping[0] != c.sender
-		if r.took < 25*sec || r.took > 32*sec || isRemote && r.senderErr == nil {
+		if r.took < 25*sec || isRemote && r.senderErr == nil {
 			t.Errorf("%+v", r)
 		}
+		atMost(t, "seconds to stop", r.took.Seconds(), 32)
 	})
 }

@@ -49,7 +49,7 @@ func plainBytes(t *testing.T, s *simulator, p *plan, devices []device) (shown [2
 			}
 			// Statements correct the total, but do not say which device the bytes belong to.
 			if all := peer.Sent.Bytes + peer.Received.Bytes; math.Abs(float64(ofDevices)/float64(all)-1) > estimateTolerance {
-				t.Errorf("the %s shows %d bytes, and %d for its devices", siteNames[i], all, ofDevices)
+				missTarget(t, "the %s shows %d bytes, and %d for its devices", siteNames[i], all, ofDevices)
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func TestWithoutSheafIsTrue(t *testing.T) {
 				for i, got := range plainBytes(t, s, p, devices) {
 					t.Logf("%s, %s: %+.1f %%", mode, siteNames[i], 100*(got/want-1))
 					if math.Abs(got/want-1) > estimateTolerance {
-						t.Errorf("%s: the %s shows %.0f bytes, and a plain run takes %.0f", mode, siteNames[i], got, want)
+						missTarget(t, "%s: the %s shows %.0f bytes, and a plain run takes %.0f", mode, siteNames[i], got, want)
 					}
 				}
 			}

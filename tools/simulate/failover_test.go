@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"sheaf/engine"
@@ -64,7 +63,7 @@ func TestFailoverEndsOldConnectionsFirst(t *testing.T) {
 		"client gives up": {givesUp: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
 				c, address := newSplitCluster(t), netip.MustParseAddrPort(clusterBroker)
 				greeted := make(chan *tcpConn)
 				listener := c.broker.listen(address.Port(), func(io.Closer) {})

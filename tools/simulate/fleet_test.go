@@ -15,7 +15,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quic-go/quic-go/testutils/simnet"
@@ -158,7 +157,7 @@ func TestTargetBusyHub(t *testing.T) {
 	sites := int(number(t, "SITES", 300))
 	for _, queue := range sample(2, []time.Duration{sec, 2 * sec}) {
 		t.Run(fmt.Sprint("queue-", queue), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
 				rate := sites * bytesPerHandshake / busy
 				times, bytes := crashHub(t, sites, links.Link{Delay: fleetLink.Delay, Rate: 8 * rate, Queue: rate * int(queue/ms) / 1000})
 				t.Logf("%d sites: half are back after %v, nine tenths after %v; %d bytes each", sites, times[sites/2], times[sites*9/10], bytes)

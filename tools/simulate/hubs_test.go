@@ -5,7 +5,6 @@ package simulate
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"sheaf/engine"
@@ -48,13 +47,13 @@ func TestHubFailoverTimes(t *testing.T) {
 	} {
 		for load, unprompted := range map[string]bool{"requests": false, "receiving only": true} {
 			t.Run(test.name+"/"+load, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T) {
 					c := newCluster(t, 40*ms, engine.ProfileDefault)
 					first := c.active()
 					pause := c.exchange(24*sec, unprompted, func() { test.fail(first) })
 					t.Log(pause)
 					if pause > test.target {
-						t.Errorf("traffic paused for %v, want at most %v", pause, test.target)
+						missTarget(t, "traffic paused for %v, want at most %v", pause, test.target)
 					}
 					second := c.active()
 					first.wanDown.Store(false)
@@ -72,14 +71,14 @@ func TestHubFailoverTimes(t *testing.T) {
 
 func TestHubsOnStandbyCostNothing(t *testing.T) {
 	for rtt, most := range map[time.Duration]int64{40 * ms: 0, 600 * ms: 2000, 10 * sec: 2000} {
-		synctest.Test(t, func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) {
 			c := newCluster(t, rtt, engine.ProfileMetered)
 			active := c.active()
 			spent := func() int64 { return c.site.linkBytes.Load() - active.linkBytes.Load() }
 			atStart := spent()
 			time.Sleep(time.Hour)
 			if atStart > most || spent() != atStart {
-				t.Errorf("round trip %v: the other hubs cost %d bytes at the start, and %d later", rtt, atStart, spent()-atStart)
+				missTarget(t, "round trip %v: the other hubs cost %d bytes at the start, and %d later", rtt, atStart, spent()-atStart)
 			}
 			must(active.SetDraining(true))
 			time.Sleep(sec + 6*rtt)
@@ -92,7 +91,7 @@ func TestHubsOnStandbyCostNothing(t *testing.T) {
 
 func TestHubIsKeptThroughOutagesOfTheSite(t *testing.T) {
 	for _, rtt := range []time.Duration{40 * ms, 600 * ms} {
-		synctest.Test(t, func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) {
 			c := newCluster(t, rtt, engine.ProfileMetered)
 			hub := c.active()
 			for outage := 3 * sec; outage < 20*minute; outage *= 2 {
@@ -111,7 +110,7 @@ func TestHubIsKeptThroughOutagesOfTheSite(t *testing.T) {
 }
 
 func TestHubIsReplacedForAnIdleSite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 40*ms, engine.ProfileDefault)
 		first := c.active()
 		first.wanDown.Store(true)
@@ -123,7 +122,7 @@ func TestHubIsReplacedForAnIdleSite(t *testing.T) {
 }
 
 func TestHubsAllUnhealthy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 40*ms, engine.ProfileMetered)
 		for _, h := range c.hubs {
 			h.lanDown.Store(true)
@@ -134,7 +133,7 @@ func TestHubsAllUnhealthy(t *testing.T) {
 		perHub := (c.site.linkBytes.Load() - before) / int64(len(c.hubs))
 		t.Log(before, perHub)
 		if perHub > 25e3 {
-			t.Errorf("waiting costs %d bytes per hub and hour", perHub)
+			missTarget(t, "waiting costs %d bytes per hub and hour", perHub)
 		}
 		c.hubs[1].lanDown.Store(false)
 		time.Sleep(2 * minute)
@@ -146,7 +145,7 @@ func TestHubsAllUnhealthy(t *testing.T) {
 
 // The old hub has nothing to send, so only the end of the site's regular data can alert it.
 func TestHubWithdrawsASiteThatOnlySends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, 40*ms, engine.ProfileDefault)
 		first := c.active()
 		time.AfterFunc(60500*ms, func() { first.wanDown.Store(true) })

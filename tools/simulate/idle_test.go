@@ -77,13 +77,14 @@ func TestIdleCost(t *testing.T) {
 				later := w.megabytesPerDay(2 * time.Hour)
 				t.Logf("%.3f MB a day at first, %.3f later", first, later)
 				if first > c.first || later > c.later {
-					t.Errorf("more than %v and %v", c.first, c.later)
+					missTarget(t, "more than %v and %v", c.first, c.later)
 				}
 				if c.timeout == 0 && read(w, &w.keepalives) != keepalives {
 					t.Errorf("%d keepalives on a path without state", read(w, &w.keepalives)-keepalives)
 				}
-				if took := w.crossing(1); took > oneWay || read(w, &w.sites[1].uplink.quicPort) != port {
-					t.Errorf("the NAT forgot the connection; a packet to the caller took %v", took)
+				atMost(t, "seconds to reach the site", w.crossing(1).Seconds(), oneWay.Seconds())
+				if read(w, &w.sites[1].uplink.quicPort) != port {
+					t.Error("the NAT forgot the connection")
 				}
 			})
 		})
@@ -146,7 +147,7 @@ func TestFaultWhileIdle(t *testing.T) {
 				took := w.crossing(c.from)
 				t.Log(took)
 				if took > c.most {
-					t.Errorf("more than %v", c.most)
+					missTarget(t, "more than %v", c.most)
 				}
 			})
 		})
@@ -171,7 +172,7 @@ func TestVanishedPeer(t *testing.T) {
 					w.watch(within, func() bool { return !s.status().Up })
 					t.Log(w.now() - begin)
 					if w.now()-begin >= within {
-						t.Errorf("not noticed within %v", within)
+						missTarget(t, "not noticed within %v", within)
 					}
 					time.Sleep(within)
 					w.crossing(site)

@@ -71,7 +71,7 @@ func TestKeptScenariosWithOtherSeeds(t *testing.T) {
 func keepsASlotFree(t *testing.T, r *trial) {
 	for _, a := range r.attempts {
 		if a.slotsFullAt != 0 {
-			t.Errorf("a message has found no free slot at %v, in %v", a.slotsFullAt, a)
+			missTarget(t, "a message has found no free slot at %v, in %v", a.slotsFullAt, a)
 		}
 	}
 }
@@ -85,10 +85,10 @@ func eventsWithin(limit time.Duration, since func(r *trial, e *event) time.Durat
 				longest = max(longest, e.until()-from)
 			}
 		}
-		if longest == -never || longest > limit {
-			t.Errorf("the slowest event has taken %v, want at most %v", longest, limit)
+		if longest == -never {
+			t.Error("the bound applies to no event")
 		}
-		t.Logf("the slowest event has taken %v", longest)
+		atMost(t, "seconds for the slowest event", longest.Seconds(), limit.Seconds())
 	}
 }
 
@@ -138,7 +138,7 @@ func welcomesFrom(from time.Duration) func(*testing.T, *trial) {
 func returnsWithin(limit time.Duration) func(*testing.T, *adoptionTrial) {
 	return func(t *testing.T, r *adoptionTrial) {
 		if took := r.stopped - r.w.lastFault(); took > limit {
-			t.Errorf("the devices have returned after %v, want at most %v", took, limit)
+			missTarget(t, "the devices have returned after %v, want at most %v", took, limit)
 		}
 	}
 }

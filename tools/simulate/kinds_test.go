@@ -97,10 +97,10 @@ func TestFault(t *testing.T) {
 				}
 				t.Logf("%s: standstill %v, latest message %v, %d epochs", carriers[0], worst.waited.Round(ms), worst.latest.Round(ms), worst.epochs)
 				if worst.epochs > bound.epochs {
-					t.Errorf("more than %d epochs", bound.epochs)
+					missTarget(t, "more than %d epochs", bound.epochs)
 				}
 				if k.mild && worst.latest > 2*bound.wait {
-					t.Errorf("a message took more than %v", 2*bound.wait)
+					missTarget(t, "a message took more than %v", 2*bound.wait)
 				}
 			}
 			if k.avoided != (struck == 0) {

@@ -24,7 +24,7 @@ type miss struct {
 const always = 0
 
 // knownMisses lists the figures that miss their targets. To check the occasional ones, repeat
-// their tests with -count or SEEDS.
+// their tests with SEEDS.
 var knownMisses = []miss{
 	// The figure includes the headers of the packets that hosts send during the recovery, and
 	// the TCP probes that are under way when the link returns. It reaches 1,310 bytes, and 2,320
@@ -97,23 +97,35 @@ func (m miss) judge(got, target float64) error {
 	return nil
 }
 
-// atMost prints a figure and fails the test if it exceeds its target. A known miss fails if it
+// missTarget reports that bytes, seconds or a similar figure have missed their target. Such figures vary with the order
+// of goroutines, so a miss fails the test only with exact replay.
+func missTarget(t testing.TB, format string, args ...any) {
+	t.Helper()
+	text := fmt.Sprintf(format, args...)
+	if exact {
+		t.Error("MISSED", text)
+	} else {
+		t.Logf("MISSED %s (only exact replay judges targets)", text)
+	}
+}
+
+// atMost prints a figure, and calls missTarget if it exceeds its target. For a known miss, it does so if the figure
 // exceeds its bound, or if it no longer misses.
-func atMost(t *testing.T, figure string, got, target float64) {
+func atMost(t testing.TB, figure string, got, target float64) {
 	t.Helper()
 	line := fmt.Sprintf("%s: %.4g, target %.4g", figure, got, target)
 	i := slices.IndexFunc(knownMisses, func(m miss) bool { return m.cell == t.Name() && m.figure == figure })
 	switch {
 	case i >= 0:
 		if err := knownMisses[i].judge(got, target); err != nil {
-			t.Errorf("%s: %v", line, err)
+			missTarget(t, "%s: %v", line, err)
 		} else {
 			t.Logf("%s (KNOWN MISS, bound %g)", line, knownMisses[i].bound)
 		}
 	case got <= target:
 		t.Log(line)
 	default:
-		t.Error("MISSED", line)
+		missTarget(t, "%s", line)
 	}
 }
 
@@ -139,6 +151,24 @@ func areMissesMeasured(isSelected func(test string) bool) bool {
 		}
 	}
 	return are
+}
+
+// A failureCounter counts a test's errors instead of reporting them.
+type failureCounter struct {
+	testing.TB
+	failures int
+}
+
+func (c *failureCounter) Error(...any) { c.failures++ }
+
+func TestOnlyExactReplayJudgesTargets(t *testing.T) {
+	for got, shouldFail := range map[float64]bool{1000: false, 1001: exact} {
+		counter := &failureCounter{TB: t}
+		atMost(counter, "bytes", got, 1000)
+		if (counter.failures > 0) != shouldFail {
+			t.Errorf("%v of 1000 bytes have caused %d failures", got, counter.failures)
+		}
+	}
 }
 
 func TestKnownMissMustStillMiss(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"sheaf/tools/simulate/links"
@@ -45,7 +44,7 @@ func uploadingSite(t *testing.T) (site *tunnel.Tunnel, from, to *tunnel.Lane) {
 // A message may wait for the link's queue of about 110 ms, and for a few packets more, but not for
 // the bulk data that waits at the sender.
 func TestBulkDoesNotDelayMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		_, from, to := uploadingSite(t)
 		message, delays := make([]byte, 50), make([]time.Duration, 15)
 		for i := range delays {
@@ -59,18 +58,18 @@ func TestBulkDoesNotDelayMessages(t *testing.T) {
 		}
 		slices.Sort(delays)
 		if median := delays[len(delays)/2]; median < 10*ms || median > 500*ms {
-			t.Errorf("the delays are %v, want about that of the link's queue", delays)
+			missTarget(t, "the delays are %v, want about that of the link's queue", delays)
 		}
 	})
 }
 
 func TestBulkDoesNotDelayClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		site, _, _ := uploadingSite(t)
 		began := time.Now()
 		site.Close()
 		if took := time.Since(began); took > 2*sec {
-			t.Errorf("Close took %v", took)
+			missTarget(t, "Close took %v", took)
 		}
 	})
 }

@@ -18,8 +18,9 @@ func TestLostKeepalive(t *testing.T) {
 		port := read(w, &w.sites[1].uplink.quicPort)
 		w.strike("blackout", 0, 10*sec)
 		atMost(t, "bytes for a lost keepalive", w.bytesDuring(span)-calm, 600)
-		if took := w.crossing(1); took > oneWay || read(w, &w.sites[1].uplink.quicPort) == port {
-			t.Errorf("the port is unchanged, or a packet to the site was slow (%v)", took)
+		atMost(t, "seconds to reach the site", w.crossing(1).Seconds(), oneWay.Seconds())
+		if read(w, &w.sites[1].uplink.quicPort) == port {
+			t.Error("the port is unchanged")
 		}
 	})
 }

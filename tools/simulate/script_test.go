@@ -26,7 +26,7 @@ func (w *world) await(what string, limit time.Duration, done func() bool) time.D
 	begin := w.now()
 	for !done() {
 		if w.now()-begin > limit {
-			w.find(standstill, "waited %v for %s", limit, what)
+			w.find(timedOut, "waited %v for %s", limit, what)
 			break
 		}
 		time.Sleep(max(10*ms, (w.now()-begin)/500))

@@ -30,7 +30,7 @@ type managed struct {
 
 // runManaged starts the site with the given top-level keys, and all hubs without settings.
 func runManaged(t *testing.T, keys string, test func(*managed)) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := &managed{&cluster{t: t, delay: 20 * ms, sockets: map[string]simnet.PacketReceiver{}}, filepath.Join(t.TempDir(), "state")}
 		t.Cleanup(func() {
 			time.Sleep(minute)
@@ -122,7 +122,7 @@ func TestSettingsApplyWithinTheEpoch(t *testing.T) {
 		c.send("[sites]\nroutes = ['10.1.0.0/24', '10.3.0.0/24']\nprofile = 'metered'\nquiet = '9ms'\n"+c.list(0), 0)
 		bytes = c.site.linkBytes.Load() - bytes
 		if bytes >= 1000 {
-			t.Errorf("the change cost %d bytes", bytes)
+			missTarget(t, "the change cost %d bytes", bytes)
 		}
 		if local := c.want(0, status.SettingsCurrent).Local; !slices.Equal(local, []string{"quiet"}) {
 			t.Errorf("the site keeps its own %q", local)
@@ -194,9 +194,11 @@ func TestSettingsFallBack(t *testing.T) {
 				c.send("[sites]\nroutes = '10.3.0.0/24'", 0)
 				c.send("[sites]\nroutes = '10.4.0.0/24'\n"+mistake(c), 0)
 				for range 6 {
-					if took := c.latency(); took < 0 || took > 2*c.delay {
-						t.Errorf("a message took %v", took)
+					took := c.latency()
+					if took < 0 {
+						t.Error("a message is lost")
 					}
+					atMost(t, "seconds for a message", took.Seconds(), 2*c.delay.Seconds())
 				}
 				if n := c.site.Status().Peers[0].Lanes[0].Epochs; n != 1 {
 					t.Errorf("the lane has had %d epochs", n)

@@ -68,13 +68,21 @@ func (s *simulator) run(t *testing.T, p *plan) (o outcome) {
 		}
 		o = read(w, &w.outcome)
 	}()
-	cryptotest.SetGlobalRandom(t, p.seed)
-	if exact {
-		sched.seed(p.seed)
-	}
-	synctest.Test(t, func(*testing.T) { w.run() })
+	runWithSeed(t, p.seed, func(*testing.T) { w.run() })
 	return
 }
+
+// runWithSeed runs f in virtual time. With exact replay, the run depends only on the seed, and not on earlier tests.
+func runWithSeed(t *testing.T, seed uint64, f func(*testing.T)) {
+	cryptotest.SetGlobalRandom(t, seed)
+	if exact {
+		sched.seed(seed)
+	}
+	synctest.Test(t, f)
+}
+
+// inVirtualTime runs a test that has no plan, with the seed in SEED.
+func inVirtualTime(t *testing.T, f func(*testing.T)) { runWithSeed(t, number(t, "SEED", 0), f) }
 
 func replayCommand(t *testing.T, seed uint64) string {
 	return fmt.Sprintf("make simulate RUN='^%s$$' SEED=%d SEEDS=1 TRACE=1", t.Name(), seed)
@@ -88,10 +96,16 @@ func (s *simulator) check(t *testing.T, p *plan) outcome {
 	o := s.run(t, p)
 	_ = os.Remove(os.Getenv(replayFile))
 	var found string
+	areAllTargets := true
 	for _, promise := range slices.Sorted(maps.Keys(o.findings)) {
 		found += fmt.Sprintln(promise, o.findings[promise])
+		areAllTargets = areAllTargets && promise.isTarget()
 	}
-	if found != "" {
+	switch {
+	case found == "":
+	case areAllTargets:
+		missTarget(t, "%v\n%srepeat with: %s", p, found, replay)
+	default:
 		t.Errorf("%v\n%srepeat with: %s", p, found, replay)
 	}
 	return o

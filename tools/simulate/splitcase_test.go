@@ -67,7 +67,7 @@ func TestSplitRepairsLossesWithinRoundTrips(t *testing.T) {
 				took := max(longest(c.sentAt, c.receivedAt), longest(c.sentAt, c.ackedAt)-rtt/2) - p.allowance(&d) - rtt/2
 				t.Logf("%d packets lost, repaired after %v", struck, took.Round(ms))
 				if struck < len(p.faults) || took < rtt/2 || took > trips*rtt {
-					t.Errorf("want a loss in each of %d messages that costs at most %d round trips", len(p.faults), trips)
+					missTarget(t, "want a loss in each of %d messages that costs at most %d round trips", len(p.faults), trips)
 				}
 			})
 		})
@@ -96,7 +96,7 @@ func TestSplitUrgentMessageOvertakesATransfer(t *testing.T) {
 					limit += p.link.TransmissionTime(socketBuffer / 2)
 				}
 				if behind < 20*sec || took > limit {
-					t.Errorf("want at least 20 s and at most %v", limit)
+					missTarget(t, "want at least 20 s and at most %v", limit)
 				}
 			})
 		})
@@ -161,9 +161,10 @@ func TestSplitLongOutageFiresTheWills(t *testing.T) {
 			if d.every > 0 {
 				earliest, latest = cut+keepalive, cut+3*keepalive
 			}
-			if c.failure == nil || c.cause == nil || min(c.endedAt, c.closedAt) < earliest || max(c.endedAt, c.closedAt) > latest {
+			if c.failure == nil || c.cause == nil || min(c.endedAt, c.closedAt) < earliest {
 				t.Errorf("%v: the client saw %v at %v, and the broker %v at %v", c, c.failure, c.endedAt, c.cause, c.closedAt)
 			}
+			atMost(t, "seconds until both hosts of "+d.name+" have noticed", (max(c.endedAt, c.closedAt) - cut).Seconds(), (latest - cut).Seconds())
 		}
 	})
 }

@@ -95,7 +95,7 @@ func TestFaultDuringTransfer(t *testing.T) {
 				o := s.check(t, p)
 				t.Logf("standstill %v, %d epochs", o.waited.Round(ms), o.epochs)
 				if o.epochs > bound.epochs {
-					t.Errorf("more than %d epochs", bound.epochs)
+					missTarget(t, "more than %d epochs", bound.epochs)
 				}
 			}
 		})

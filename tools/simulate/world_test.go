@@ -30,12 +30,16 @@ const (
 	twice        promise = "a packet twice"
 	disorder     promise = "a packet out of order"
 	standstill   promise = "a lane stands still"
+	timedOut     promise = "a script waits in vain"
 	blame        promise = "a gateway's fault"
 	noticed      promise = "a mild fault was noticed"
 	unsettled    promise = "not as before the faults"
 	slowStop     promise = "a gateway does not stop"
 	leftover     promise = "something goes on running"
 )
+
+// isTarget reports whether a promise is a bound on seconds, which only exact replay judges.
+func (p promise) isTarget() bool { return p == standstill || p == late }
 
 // An outcome is the result of simulating a plan.
 type outcome struct {
