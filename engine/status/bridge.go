@@ -21,6 +21,7 @@ type Bridge struct {
 	// Inflight is zero unless the gateway relays a connection that the central broker has accepted.
 	Inflight BridgeInflight `json:"inflight,omitzero"`
 	// Dropped counts the messages that were dropped, because the receiving broker has refused them, or would have.
+	// It includes the devices' retained messages that were discarded because they equal an earlier command.
 	Dropped uint64 `json:"dropped"`
 	// Refusal is the cause of [BridgeDropping] or [BridgeRefused].
 	Refusal BridgeRefusal `json:"refusal,omitzero"`

@@ -30,6 +30,6 @@
 //   - MQTT 3.1.1 has no way to refuse a message, and a broker that closes the connection without a reason code blames none.
 //   - A stall is noticed only after the site's broker has accepted another message at QoS 1 or 2.
 //   - Until a new connection has caught up, a device's retained message is taken for a copy if it equals an earlier command
-//     on the same topic.
+//     on the same topic. It then counts as dropped (witness.go).
 //   - Any program on the host can connect to the port. It gains no access, because the relay holds no credentials.
 package bridge

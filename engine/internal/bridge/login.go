@@ -104,6 +104,7 @@ func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
 		r.site.maxPacket = r.record.Relay.MaxCommand
 	}
 	r.connectedAt, r.firstCrossing = time.Now(), r.retained.nextSerial()
+	r.held = r.retained.latest()
 	for _, to := range []*receiver{&r.centre, &r.site} {
 		hasRefusedRetain, hasJustEnded := to.blame.recall(r.connectedAt)
 		to.lacksRetain, to.isWary = to.lacksRetain || hasRefusedRetain, hasJustEnded

@@ -40,11 +40,14 @@ type observer interface {
 	settled(message fingerprint)
 	// refused reports what a broker does not accept. isDropped says whether a message is lost.
 	refused(refusal status.BridgeRefusal, isDropped bool)
+	// mistook reports that a message was discarded as the copy of a command, although it is probably a device's.
+	mistook(topic string)
 }
 
 // A memory is what the relay keeps from one connection to the next.
 type memory struct {
 	retained               *retainedLog
+	witness                *witness
 	siteBlame, centreBlame blame
 }
 
@@ -71,6 +74,8 @@ type relay struct {
 
 	// expectsState is set until mosquitto has sent its state. It belongs to forward.
 	expectsState bool
+	// held has each topic's latest crossing before this connection, until the site replaces it. It belongs to forward.
+	held map[fingerprint]crossing
 	// returned holds the topics on which a device's own message has come back. It belongs to readCentre.
 	returned map[fingerprint]bool
 	// hasCaughtUp is set once both brokers have sent the retained messages that they repeat on a new connection.
@@ -268,6 +273,7 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 		r.report(from, q, code, true)
 	}
 	if from == &r.centre {
+		r.witness.settle(q.message)
 		r.observer.settled(q.message)
 		r.prompter.hearAnswer(q.id)
 	}

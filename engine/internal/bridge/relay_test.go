@@ -431,7 +431,7 @@ func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		site, conn := newBroker(t)
 		var due []bool
-		go watch(newSide(conn), []string{"c/#"}, func(message fingerprint) { due = append(due, message != 0) })
+		go watch(newSide(conn), []string{"c/#"}, new(witness), func(message fingerprint) { due = append(due, message != 0) })
 		retained := publish(qos1|retain, 2, "t", "")
 		site.send(message(1, 9000), retained, publish(qos0, 0, "t", ""), publish(qos1, 3, "c", ""), ping)
 		time.Sleep(replayTime)
@@ -455,7 +455,7 @@ func FuzzRelay(f *testing.F) {
 				g.site.send(fromSite)
 			}
 			watched, conn := newBroker(g.T)
-			go watch(newSide(conn), nil, func(fingerprint) {})
+			go watch(newSide(conn), nil, new(witness), func(fingerprint) {})
 			watched.send(fromSite)
 		})
 	})

@@ -34,8 +34,8 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	}
 	q := newRequest(p)
 	q.isState, r.expectsState = r.expectsState, false
-	if r.isReturning(p, q, fromCentre) { // The central broker has had this message, so this answer confirms nothing new.
-		return r.discardMessage(p, q, 0)
+	if r.isReturning(p, q, fromCentre) {
+		return r.discardCopy(p, q)
 	}
 	if code := r.object(&r.centre, p, &q); code != 0 {
 		return r.discardMessage(p, q, code)
@@ -49,6 +49,7 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	}
 	if h.IsRetained() && mqttpacket.AnyCovers(r.record.In, p.Topic) {
 		r.retained.note(p, q.message, fromSite)
+		delete(r.held, topicOf(p))
 	}
 	if !r.terms.lacksQoS1 || h.QoS() == 0 {
 		return r.centre.take(r.queue, p, q)
@@ -88,6 +89,7 @@ func (r *relay) passCommand(h mqttpacket.Header) error {
 		p.Flags &^= mqttpacket.FlagRetain
 	case h.IsRetained():
 		r.retained.note(p, q.message, fromCentre)
+		r.witness.expect(time.Now(), q.message)
 	}
 	return r.site.take(r.centre.side, p, q)
 }
@@ -138,6 +140,16 @@ func age(p mqttpacket.Publish, waited time.Duration) bool {
 		binary.BigEndian.PutUint32(properties.Value(mqttpacket.MessageExpiry), interval-seconds)
 	}
 	return interval != 0 && interval <= seconds
+}
+
+// discardCopy skips a retained message of the site that equals an earlier command. mosquitto repeats only the message that
+// it holds, so any other counts as dropped, as does one that a device was seen to publish.
+func (r *relay) discardCopy(p mqttpacket.Publish, q request) error {
+	isWitnessed := r.witness.settle(q.message)
+	if isWitnessed || r.held[topicOf(p)].message != q.message {
+		r.observer.mistook(q.topic)
+	}
+	return r.discardMessage(p, q, 0) // The central broker has had this message, so this answer confirms nothing new.
 }
 
 // discardMessage skips a message of the site, and answers it with a code.

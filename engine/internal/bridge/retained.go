@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -109,6 +110,13 @@ func (l *retainedLog) nextSerial() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.serial + 1
+}
+
+// latest returns the latest crossing of each topic, in a map that the caller owns.
+func (l *retainedLog) latest() map[fingerprint]crossing {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.byTopic)
 }
 
 // hasCome reports whether a message was published at an origin, and has first crossed before a serial number.

@@ -13,12 +13,17 @@ import (
 
 // TestRetainedMessages runs scripts on one topic of the commands. ">x" is a retained message of the site that crosses, and
 // "<x" one of the central broker. ">x!" is answered without crossing, and "<x!" loses its retain flag. "=x" is not retained.
+// "~x" appears on the watch, and "dropped" follows each message that counts as dropped.
 func TestRetainedMessages(t *testing.T) {
 	for name, script := range map[string]string{
 		"copy":                  "<old connect >old! <new",
-		"copy in a long queue":  "<old connect <new connect >old! >new!",
+		"copy in a long queue":  "<old connect <new connect >old! dropped >new!",
 		"deleted command":       "<old connect < >old!",
 		"gateway restarts":      "<old restart >old! >reply",
+		"local override":        "<on <off connect >off! >on! dropped",
+		"override and back":     "<on connect >on! >on! >off >on! dropped",
+		"echo in an outage":     "wait <on ~on pause ~on connect >on! dropped >on!",
+		"delivered echo":        "wait <on ~on pause ~on >on answer connect >on!",
 		"reply":                 "<open >done connect >done >other",
 		"not retained":          "<open connect =open",
 		"deletion by a device":  "<open < connect >",
@@ -33,18 +38,27 @@ func TestRetainedMessages(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "state", "sheaf.retained")
 			t.Run(name, func(t *testing.T) {
 				withRig(t, noLimits, func(g *rig) {
+					watched, conn := newBroker(g.T)
+					go g.watch(g.Context(), newSide(conn), g.record)
 					for i, word := range strings.Fields("restart " + script) {
 						id, payload, isChanged := i+1, strings.TrimSuffix(word[1:], "!"), strings.HasSuffix(word, "!")
 						retained, live := publish(qos1|retain, id, "c/valve", login.properties+payload), publish(qos1, id, "c/valve", login.properties+payload)
 						switch {
 						case word == "restart":
-							g.memory = &memory{retained: openRetainedLog(path)}
+							g.memory = &memory{retained: openRetainedLog(path), witness: &g.witness}
 							must(g.T, g.memory.retained.save())
 							g.Cleanup(g.memory.retained.close)
 							fallthrough
 						case word == "connect":
 							g.dial(login.connect)
 							g.centre.send(login.answer)
+						case word == "dropped":
+						case word == "pause":
+							time.Sleep(copyLag)
+						case word == "answer":
+							g.centre.send(ack(id - 1))
+						case word[0] == '~':
+							watched.send(publish(qos1|retain, id, "c/valve", payload))
 						case word == "load":
 							time.Sleep(time.Nanosecond)
 							for n := range int(g.relay.inflight.Limit) {
@@ -73,6 +87,9 @@ func TestRetainedMessages(t *testing.T) {
 						}
 						g.site.take()
 						g.centre.take()
+					}
+					if got, want := g.status().Dropped, strings.Count(script, "dropped"); got != uint64(want) {
+						g.Errorf("%d messages count as dropped, want %d", got, want)
 					}
 				})
 			})
@@ -116,6 +133,16 @@ func TestRetainedLogIsBounded(t *testing.T) {
 	want(lasting, false)
 	if len(l.crossings) != maxCrossings {
 		t.Errorf("got %d crossings", len(l.crossings))
+	}
+}
+
+func TestWitnessIsBounded(t *testing.T) {
+	var w witness
+	for i := range maxCrossings + 1 {
+		w.hear(time.Now(), fingerprint(i))
+		if want := i%maxCrossings + 1; len(w.sightings) != want {
+			t.Fatalf("got %d sightings, want %d", len(w.sightings), want)
+		}
 	}
 }
 

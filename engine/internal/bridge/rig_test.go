@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -95,7 +96,9 @@ type rig struct {
 func withRig(t *testing.T, limits bridgerecord.Relay, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		record := &bridgerecord.Record{In: []string{"c/#"}, Relay: &limits}
-		test(&rig{T: t, Server: &Server{record: record, memory: &memory{retained: openRetainedLog("")}}})
+		s := &Server{record: record, log: slog.New(slog.DiscardHandler)}
+		s.memory = &memory{retained: openRetainedLog(""), witness: &s.witness}
+		test(&rig{T: t, Server: s})
 	})
 }
 

@@ -34,6 +34,7 @@ type Server struct {
 	path     string
 	log      *slog.Logger
 	retained *retainedLog
+	witness  witness
 	workers  sync.WaitGroup
 
 	mu       sync.Mutex
@@ -127,7 +128,7 @@ func (s *Server) listen(record *bridgerecord.Record) error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.record, s.judge, s.memory = record, newJudge(time.Now()), &memory{retained: s.retained}
+	s.record, s.judge, s.memory = record, newJudge(time.Now()), &memory{retained: s.retained, witness: &s.witness}
 	s.save()
 	s.stop = func() {
 		cancel()
@@ -213,7 +214,7 @@ func (s *Server) watch(ctx context.Context, site *side, record *bridgerecord.Rec
 	}
 	setSince(time.Now())
 	defer setSince(time.Time{})
-	_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), s.hear) // The judge notices a lasting failure.
+	_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), &s.witness, s.hear) // The judge notices a lasting failure.
 }
 
 func (s *Server) hear(due fingerprint) {
@@ -239,6 +240,13 @@ func (s *Server) refused(refusal status.BridgeRefusal, isDropped bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refusals.add(time.Now(), refusal, isDropped)
+}
+
+func (s *Server) mistook(topic string) {
+	s.log.Warn("the bridge has dropped a retained message that equals an earlier command", "topic", topic)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusals.dropped++
 }
 
 // carry relays a connection of the bridge, until it or ctx ends. The function stop ends ctx.

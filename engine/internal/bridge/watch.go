@@ -11,7 +11,8 @@ const replayTime = 5 * time.Second
 
 // watch acts as the broker of the watch connection, and discards its messages. It calls heard for every packet. The
 // argument is 0 unless the packet is the copy of a new message at QoS 1 or 2, which has not come in through the bridge.
-func watch(site *side, in []string, heard func(due fingerprint)) error {
+// The witness hears the new retained messages on the topics that come in.
+func watch(site *side, in []string, w *witness, heard func(due fingerprint)) error {
 	connectedAt := time.Now()
 	site.send(mqttpacket.Append(nil, mqttpacket.CONNACK, 0, 0, 0))
 	for {
@@ -30,8 +31,12 @@ func watch(site *side, in []string, heard func(due fingerprint)) error {
 		}
 		var due fingerprint
 		isReplayed := h.IsRetained() && time.Since(connectedAt) < replayTime
-		if p.ID != 0 && !isReplayed && !mqttpacket.AnyCovers(in, p.Topic) {
+		switch {
+		case p.ID == 0 || isReplayed:
+		case !mqttpacket.AnyCovers(in, p.Topic):
 			due = fingerprintOf(p)
+		case h.IsRetained():
+			w.hear(time.Now(), fingerprintOf(p))
 		}
 		heard(due)
 		switch {
