@@ -12,6 +12,9 @@ type Bill struct {
 	// as 2026-12-15. It is empty while the gateway's clock has never been set.
 	Month string `json:"month"`
 	Usage
+	// Rate is what Link would be in 30 days at the average on which Forecast rests. It is zero while Pending is
+	// true, for a month that has ended, and for a peer that has been removed.
+	Rate uint64 `json:"bytes_per_30_days,omitempty"`
 	// Tariff is the peer's price and budget. Either may be missing.
 	bill.Tariff
 	// Cost and ForecastCost are Link and Forecast at the peer's price, or zero without one.

@@ -148,7 +148,7 @@ func TestBillsAndTheirSum(t *testing.T) {
 	h.pass(oneDay)
 	a := status.Bill{
 		Month: "2030-06", Usage: status.Usage{Link: 100, Plain: 300, Saved: 200, Forecast: 200},
-		Tariff: euro, Cost: 200, ForecastCost: 400, OverBudget: true,
+		Rate: 30 * 100, Tariff: euro, Cost: 200, ForecastCost: 400, OverBudget: true,
 	}
 	if b := h.bill("b"); h.bill("a") != a || b.Saved != -6 || b.Forecast != 20 || b.OverBudget {
 		t.Errorf("%+v\n%+v", h.bill("a"), b)
@@ -162,7 +162,7 @@ func TestBillsAndTheirSum(t *testing.T) {
 	// Last month keeps its price.
 	h.pass(oneDay)
 	h.put("a", "1", dollar)
-	a.Forecast, a.ForecastCost, a.OverBudget = 100, 200, false
+	a.Forecast, a.ForecastCost, a.Rate, a.OverBudget = 100, 200, 0, false
 	if is, was := h.BillsOf(h.meters["a"]); was != a || is.Link != 0 || is.Tariff != dollar || h.bill("b").Tariff != dollar || h.Report().Bills.Previous.Link != 110 {
 		t.Errorf("%+v after %+v", is, was)
 	}
@@ -210,7 +210,11 @@ func TestFirstDayContinuesTheRateWithoutSetUp(t *testing.T) {
 	h.send("a", 10*perMinute)
 	h.pass(minBasis - 1)
 	h.wantForecast("a", 1_299_481, true)
+	pending := h.bill("a").Rate
 	h.pass(1)
+	if got := h.bill("a").Rate; pending != 0 || got != 30*24*60*perMinute {
+		t.Errorf("the rate for 30 days is %d, after %d", got, pending)
+	}
 	h.wantForecast("a", setup+30*24*60*perMinute, true)
 
 	// A site that does nothing but reconnect has a forecast after its first day.

@@ -20,17 +20,21 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 		return status.Bill{}
 	}
 	u := status.Usage{Link: c.Link, Plain: c.Plain, Saved: c.saved(), Forecast: c.Link}
+	var perMonth uint64
 	switch {
 	case index == previous || !e.present:
 	case m.Contains(now):
 		more, early := e.Rate.over(m.End.Sub(now))
 		u.Forecast, u.Early = u.Link+more, early
 		u.Pending = early && e.Rate.Age < minBasis
+		if !u.Pending {
+			perMonth, _ = e.Rate.over(30 * oneDay)
+		}
 	default: // The clock is wrong, so the rest of the month is unknown.
 		u.Early, u.Pending = true, true
 	}
 	return status.Bill{
-		Month: m.Name, Usage: u, Tariff: c.Tariff, Cost: c.Of(u.Link).Money, ForecastCost: c.Of(u.Forecast).Money,
+		Month: m.Name, Usage: u, Rate: perMonth, Tariff: c.Tariff, Cost: c.Of(u.Link).Money, ForecastCost: c.Of(u.Forecast).Money,
 		// A removed peer needs no attention, but last month's bill stays as it was.
 		OverBudget: c.Budget > 0 && u.Forecast > c.Budget && (e.present || index == previous),
 	}

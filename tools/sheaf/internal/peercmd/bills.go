@@ -18,7 +18,7 @@ import (
 
 // writeBills writes the bill of each listed peer, and the sum of all bills.
 func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
-	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tforecast", "\tbudget", "")
+	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tforecast", "\tbudget", "\tper 30 days", "")
 	total, early := &list.Bills.Current, false
 	if q.Previous {
 		total = &list.Bills.Previous
@@ -42,13 +42,24 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 		if b.OverBudget {
 			note = "over budget"
 		}
-		t.Add(p.Name, stateOf(p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, forecast, budget, note)
+		t.Add(p.Name, stateOf(p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, forecast, budget, formatRate(b.Rate, b.Early), note)
 	}
 	writeTable(w, t, list)
 	view.WriteFleetBill(w, total, q.Previous)
 	if early {
 		fmt.Fprintln(w, "  * marks an early estimate from less than a day of traffic")
 	}
+}
+
+// formatRate returns the text for the column "per 30 days".
+func formatRate(bytes uint64, isEarly bool) string {
+	switch {
+	case bytes == 0:
+		return "-"
+	case isEarly:
+		return display.Size(float64(bytes)) + "*"
+	}
+	return display.Size(float64(bytes))
 }
 
 const csvHeader = "peer,state,last_seen,month,bytes_link,bytes_plain,bytes_saved,forecast_bytes,forecast_early," +

@@ -11,7 +11,7 @@ import (
 const billedList = `{"at":"2030-06-20T12:00:00Z","states":{"up":1,"removed":1},"matched":2,"peers":[
 {"name":"=A1\n","state":"up","heard":"2030-06-20T13:59:00+02:00",
  "bill":{"month":"2030-06-15","bytes_link":2000000,"bytes_plain":500000,"bytes_saved":-1500000,"forecast_bytes":9000000,"forecast_early":true,
-  "currency":"EUR","price_per_gb":4,"budget_bytes":5000000,"cost":0.008,"forecast_cost":0.036,"over_budget":true},
+  "bytes_per_30_days":8600000,"currency":"EUR","price_per_gb":4,"budget_bytes":5000000,"cost":0.008,"forecast_cost":0.036,"over_budget":true},
  "previous_bill":{"month":"2030-05-15","bytes_link":7,"forecast_bytes":7}},
 {"name":"old","state":"removed","bill":{"month":"2030-06-15"}}],
 "bills":{"current":{"month":"2030-06-15","start":"2030-06-15T00:00:00Z","end":"2030-07-15T00:00:00Z","since":"2030-06-20T09:30:00Z",
@@ -26,13 +26,13 @@ func TestBillOutputs(t *testing.T) {
 	}
 	for previous, want := range map[bool][]string{
 		false: {
-			`=A1\x0a up 1 min 0 s ago 2.0 MB -1.5 MB 0.0080 EUR 9.0 MB* 5.0 MB over budget old removed never 0 B 0 B - 0 B - 2 peers: 1 up, 1 removed`,
+			`=A1\x0a up 1 min 0 s ago 2.0 MB -1.5 MB 0.0080 EUR 9.0 MB* 5.0 MB 8.6 MB* over budget old removed never 0 B 0 B - 0 B - - 2 peers: 1 up, 1 removed`,
 			"all peers: 2.0 MB, 0.0080 EUR; saved -1.6 MB; counted since 2030-06-20 09:30 UTC",
 			"forecast until 2030-07-15: 9.0 MB, 0.036 EUR (early estimate); 1 peer over budget * marks",
 			`currency "'=A1\x0a",up,2030-06-20T11:59:00Z,2030-06-15,2000000,500000,-1500000,9000000,true,5000000,true,4.0,0.008,0.036,EUR`,
 			`"old",removed,,2030-06-15,0,0,0,0,false,,false,,,,`,
 		},
-		true: {"ago 7 B 0 B - - - old", "month 2030-05-15, all peers: 7 B; saved 0 B peer,", "Z,2030-05-15,7,0,0,7,false,,false,,,,"},
+		true: {"ago 7 B 0 B - - - - old", "month 2030-05-15, all peers: 7 B; saved 0 B peer,", "Z,2030-05-15,7,0,0,7,false,,false,,,,"},
 	} {
 		var out strings.Builder
 		writeBills(&out, &list, &engine.PeerQuery{Previous: previous})

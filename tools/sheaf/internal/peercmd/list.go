@@ -39,7 +39,9 @@ behind also finds the sites that have not connected since the hub started.
 
 --bill shows the billing month's figures instead, which survive restarts, and includes
 removed peers that had traffic. The other sort keys imply it, and list first the most
-link bytes (month), bytes saved (saved), cost, forecast, or forecast per budget (budget).`,
+link bytes (month), bytes saved (saved), cost, forecast, or forecast per budget (budget).
+"forecast" is the bill at the end of this month. "per 30 days" is a whole month at the
+recent rate, which you can compare with the verdict of "sheaf replay".`,
 		Example: `  sudo sheaf peer list
   sudo sheaf peer list pump --state down --sort seen
   sudo sheaf peer list --sort bytes --top 20
