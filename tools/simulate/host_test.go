@@ -338,13 +338,6 @@ func (c *tcpConn) Health() (retransmits, ended bool) {
 	return info.CcState == tcpip.RTORecovery, c.closed.Load() || state == tcp.StateClose || state == tcp.StateError
 }
 
-// RetransmissionTimeout returns TCP's timeout without any backoff.
-func (c *tcpConn) RetransmissionTimeout() time.Duration {
-	var info tcpip.TCPInfoOption
-	must(c.ep.GetSockOpt(&info))
-	return info.RTT + 4*info.RTTVar
-}
-
 // SegmentsReceived, Silence, SendKeepalive and Watch let a hub follow a server as it does through a socket of Linux.
 func (c *tcpConn) SegmentsReceived() uint64 {
 	return c.ep.Stats().(*tcp.Stats).SegmentsReceived.Value()

@@ -22,7 +22,7 @@
 //	clientend.go lets a client answer its last bytes before it is reset
 //	server.go    holds the connections to one server, and resets those that have a better path
 //	stale.go     discards what a device on the direct path has left in the tunnel
-//	upload.go    holds a new connection until the client's previous one has delivered its bytes
+//	hold.go      holds a new connection until the client's previous one has delivered its bytes
 //	probe.go     tests the direct path during an outage
 //
 // The first two have no goroutine, clock or I/O.

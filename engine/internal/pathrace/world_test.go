@@ -37,12 +37,8 @@ type pipeEnd struct {
 	err      error
 	// lost counts the bytes of this end that a stalled tunnel holds.
 	lost int
-	// timeout is the retransmission timeout that this end shows.
-	timeout time.Duration
 	// computesUntil is when this end stops waiting for the site's CPU.
 	computesUntil time.Time
-	// leadMovesUntil is when the bytes that this end waits for stop moving.
-	leadMovesUntil time.Time
 }
 
 func newPipe() (a, b *pipeEnd) {
@@ -121,15 +117,7 @@ func (p *pipeEnd) Unacknowledged() int {
 	return p.lost
 }
 
-func (p *pipeEnd) RetransmissionTimeout() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.timeout
-}
-
 func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
-
-func (p *pipeEnd) LeadProgress() int64 { return int64(max(time.Until(p.leadMovesUntil), 0)) }
 
 // Flush waits while a stalled tunnel holds bytes of this end.
 func (p *pipeEnd) Flush() {
@@ -181,14 +169,14 @@ type world struct {
 	thinkTime      time.Duration
 	// queueTime is how long a new leg waits for the site's CPU.
 	queueTime time.Duration
-	// leadTime is how long the bytes move that a new leg waits for.
-	leadTime time.Duration
 	// Split mode holds an upload until uploadEnd, and its bytes move until uploadStop.
 	uploadStop, uploadEnd time.Duration
 	link                  Link
 	// isStalled makes the tunnel hold the further bytes of the connections that it has.
 	isStalled bool
 	lastLeg   *pipeEnd
+	// hasDialled has the clients for which the tunnel has been dialled.
+	hasDialled map[netip.AddrPort]bool
 	// gapEnd is when the link returns.
 	gapEnd time.Duration
 	log    []string
@@ -200,6 +188,7 @@ func runWorld(t *testing.T, test func(*world)) {
 		w := &world{t: t, start: time.Now().Add(-time.Hour), woken: make(chan struct{}, 1), link: Link{RTT: rtt}}
 		ctx, cancel := context.WithCancel(t.Context())
 		w.ctx = ctx
+		w.hasDialled = map[netip.AddrPort]bool{}
 		g := gateway{w}
 		w.Server = New(Config{Clock: w.clock, Log: slog.New(slog.DiscardHandler), Tunnel: g, Direct: directPath{w}, Splicer: g, Stepper: g})
 		w.running.Go(w.stepServer)
@@ -296,7 +285,10 @@ func (w *world) wantLog(want string) {
 	w.log = nil
 }
 
-func (w *world) openTunnel(ctx context.Context, _ netip.AddrPort, isOptimistic bool) (TunnelLeg, error) {
+func (w *world) openTunnel(ctx context.Context, from netip.AddrPort, isOptimistic bool) (TunnelLeg, error) {
+	w.mu.Lock()
+	w.hasDialled[from] = true
+	w.mu.Unlock()
 	if isOptimistic && !w.currentLink().Down {
 		return w.openOptimistically(), nil
 	}
@@ -328,7 +320,6 @@ func (w *world) open(ctx context.Context, letter string, path *behaviour) (Tunne
 	near, far := newPipe()
 	w.mu.Lock()
 	w.lastLeg, near.computesUntil = near, time.Now().Add(w.queueTime)
-	near.leadMovesUntil = time.Now().Add(w.leadTime)
 	w.mu.Unlock()
 	w.running.Go(func() { w.serveBroker(far, letter, how) })
 	return near, nil

@@ -62,7 +62,8 @@ func TestReconnectFollowsABacklogOnASlowLink(t *testing.T) {
 }
 
 // A short backlog fits into the stream, and a long one keeps the new connection's bytes out of its own stream.
-func TestLegShowsThatItWaitsForAMovingBacklog(t *testing.T) {
+// The client has lost power, and so has not closed its first connection.
+func TestBacklogOfASupersededConnectionIsAnUpload(t *testing.T) {
 	for _, messages := range []int{3000, 10000} {
 		bubble(t, func(t *testing.T, l *link) {
 			first, _ := l.connect(connect)
@@ -71,18 +72,17 @@ func TestLegShowsThatItWaitsForAMovingBacklog(t *testing.T) {
 			time.Sleep(100 * ms)
 			leg := Leg{l.open().conn}
 			go leg.Send([]byte(connect))
-			var before int64
+			client := first.stream.Key().Local.Addr()
 			for range 3 {
 				time.Sleep(sec)
-				progress := leg.LeadProgress()
-				if progress <= before || leg.Unacknowledged() != len(connect) {
-					t.Errorf("%d messages: the lead has gone from %d to %d, and %d bytes wait", messages, before, progress, leg.Unacknowledged())
+				pause, hasUpload := l.site.UploadPause(client, broker)
+				if !hasUpload || pause != 0 || leg.Unacknowledged() != len(connect) {
+					t.Errorf("%d messages: the upload (%v) has paused for %v, and %d bytes wait", messages, hasUpload, pause, leg.Unacknowledged())
 				}
-				before = progress
 			}
 			time.Sleep(time.Minute)
-			if leg.LeadProgress() != 0 || leg.Unacknowledged() != 0 {
-				t.Errorf("%d messages: in the end, the lead is at %d, and %d bytes wait", messages, leg.LeadProgress(), leg.Unacknowledged())
+			if _, hasUpload := l.site.UploadPause(client, broker); hasUpload || leg.Unacknowledged() != 0 {
+				t.Errorf("%d messages: in the end, there is an upload (%v), and %d bytes wait", messages, hasUpload, leg.Unacknowledged())
 			}
 		})
 	}

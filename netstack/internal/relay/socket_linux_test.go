@@ -131,16 +131,3 @@ func TestOwnResetDoesNotWaitForTheBacklog(t *testing.T) {
 		t.Errorf("the host gets %d of %d bytes and %v", len(got), len(sent), err)
 	}
 }
-
-// The handshake has measured a round trip.
-func TestSocketShowsItsRetransmissionTimeout(t *testing.T) {
-	socket, _ := connect(t)
-	stream := NewSocketStream(socket, newMemory())
-	if timeout := stream.RetransmissionTimeout(); timeout <= 0 {
-		t.Errorf("the timeout is %v", timeout)
-	}
-	stream.Close()
-	if timeout := stream.RetransmissionTimeout(); timeout != 0 {
-		t.Errorf("the timeout of a closed socket is %v", timeout)
-	}
-}

@@ -33,41 +33,26 @@ func TestNewConnectionWaitsForTheUploadOfTheClosedOne(t *testing.T) {
 			w.dial(2, login).want(path, after)
 			w.running.Go(func() {
 				for range 4 {
-					time.Sleep(minStall - uploadPoll*3/2)
+					time.Sleep(maxStall - uploadPoll*3/2)
 					leg.other.lose(-25)
 				}
 			})
 			time.Sleep(ms)
-			w.dial(1, login).want(path, 4*minStall-6*uploadPoll+2*rtt)
+			w.dial(1, login).want(path, 4*maxStall-6*uploadPoll+2*rtt)
 		})
 	}
 }
 
 // An impatient client would never connect if each of its attempts had to see the stall for itself.
 func TestStalledUploadHoldsUpOnlyOneAttempt(t *testing.T) {
-	for bytes, stall := range map[int]time.Duration{100: minStall, 20_000: 10 * sec, 60_000: maxStall, 1 << 20: maxStall} {
+	for _, bytes := range []int{100, 1 << 20} {
 		runWorld(t, func(w *world) {
 			c, leg := w.leaveUpload("T", 2*rtt)
 			leg.other.lose(bytes - 100)
 			c.Close()
 			synctest.Wait()
-			w.dial(1, login).want("T", stall+2*rtt)
+			w.dial(1, login).want("T", maxStall+2*rtt)
 			w.dial(1, login).want("T", 2*rtt)
-		})
-	}
-}
-
-// The few bytes that are left say nothing about the queue that has made TCP so patient.
-func TestUploadHasNotStalledBeforeTCPRepeatsIt(t *testing.T) {
-	for timeout, stall := range map[time.Duration]time.Duration{minStall / repairTimeouts: minStall, 3 * sec: 12 * sec, 8 * sec: maxStall} {
-		runWorld(t, func(w *world) {
-			c, leg := w.leaveUpload("T", 2*rtt)
-			leg.mu.Lock()
-			leg.timeout = timeout
-			leg.mu.Unlock()
-			c.Close()
-			synctest.Wait()
-			w.dial(1, login).want("T", stall+2*rtt)
 		})
 	}
 }
@@ -90,15 +75,15 @@ func TestConnectionWaitsForTheUploadIfTheTunnelReturns(t *testing.T) {
 		time.Sleep(sec)
 		w.change(func() { w.link.Down, w.log = false, nil })
 		for range 4 { // This outlasts the tunnel's grace period.
-			time.Sleep(minStall - sec)
+			time.Sleep(maxStall - sec)
 			leg.other.lose(-20)
 		}
-		w.wantLog("T")
+		w.wantLog("")
 		leg.other.lose(-20)
 		if got := next.next(); got != "T" {
 			t.Errorf("the connection has got %q", got)
 		}
-		if took := w.clock() - next.began; took > sec+4*(minStall-sec)+pollInterval+rtt {
+		if took := w.clock() - next.began; took > sec+4*(maxStall-sec)+pollInterval+rtt {
 			t.Errorf("the connection has waited for %v", took)
 		}
 	})
@@ -111,10 +96,10 @@ func TestNoPathOvertakesAnUploadThatHasBackedOff(t *testing.T) {
 		first, path  string
 		outage, wait time.Duration
 	}{
-		"the tunnel works":        {answers, login, "T", 8 * sec, 8*sec + minStall},
-		"the server refuses it":   {refuses, login, "D", 8 * sec, 8*sec + minStall},
-		"the tunnel cannot open":  {drops, login, "D", 8 * sec, 8*sec + minStall + grace + graceTrips*rtt - pollInterval},
-		"the server speaks first": {greets, "", "T", 8 * sec, 8*sec + minStall},
+		"the tunnel works":        {answers, login, "T", 8 * sec, maxStall},
+		"the server refuses it":   {refuses, login, "D", 8 * sec, maxStall},
+		"the tunnel cannot open":  {drops, login, "D", 8 * sec, maxStall + grace + graceTrips*rtt - pollInterval},
+		"the server speaks first": {greets, "", "T", 8 * sec, maxStall},
 		"the outage was long":     {answers, login, "T", minute, maxStall},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,7 +127,7 @@ func TestRefusedConnectionWaitsForASplitUpload(t *testing.T) {
 	const upload = 20 * sec
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.uploadStop, w.uploadEnd = refuses, w.clock()+upload, never })
-		w.dial(1, login).want("D", upload+minStall+2*rtt)
+		w.dial(1, login).want("D", upload+maxStall+2*rtt)
 	})
 }
 
@@ -157,7 +142,7 @@ func TestOpenConnectionHoldsUpNoOther(t *testing.T) {
 func TestWaitBehindAMovingUploadIsNoFailureOfTheTunnel(t *testing.T) {
 	const upload = 20 * sec
 	runWorld(t, func(w *world) {
-		w.change(func() { w.leadTime, w.thinkTime = upload, upload })
+		w.change(func() { w.uploadStop, w.uploadEnd, w.thinkTime = w.clock()+upload, w.clock()+upload, upload })
 		w.dial(1, hello).want("T", upload+2*rtt)
 		w.wantLog("T T:hello")
 	})
@@ -166,8 +151,8 @@ func TestWaitBehindAMovingUploadIsNoFailureOfTheTunnel(t *testing.T) {
 func TestConnectionFallsBackOnceTheUploadAheadHasStalled(t *testing.T) {
 	const upload = 20 * sec
 	runWorld(t, func(w *world) {
-		w.change(func() { w.leadTime, w.tunnel = upload, ignores })
-		w.dial(1, hello).want("D", rtt+upload+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
+		w.change(func() { w.tunnel, w.uploadStop, w.uploadEnd = ignores, w.clock()+upload, never })
+		w.dial(1, hello).want("D", upload+maxStall-uploadPoll+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
 	})
 }
 
@@ -176,7 +161,7 @@ func TestDialBehindASplitUploadKeepsItsHeadStart(t *testing.T) {
 	const upload = 20 * sec
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.uploadStop, w.uploadEnd = drops, w.clock()+upload, never })
-		w.dial(1, login).want("D", upload+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
+		w.dial(1, login).want("D", upload+maxStall-uploadPoll+headStart+grace+(headStartTrips+graceTrips+2)*rtt)
 	})
 }
 
@@ -184,7 +169,7 @@ func TestDirectPathWaitsForASplitUpload(t *testing.T) {
 	const upload = 20 * sec
 	for name, c := range map[string]struct{ stop, end, wait time.Duration }{
 		"until it ends":         {upload, upload, upload},
-		"until it stalls":       {upload, time.Hour, upload + minStall},
+		"until it stalls":       {upload, time.Hour, upload + maxStall},
 		"unless it has stalled": {-minute, time.Hour, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -210,6 +195,39 @@ func TestLoginsThatWaitForTheTunnelKeepTheirOrder(t *testing.T) {
 		if got := first.next() + second.next(); got != "TT" {
 			t.Errorf("the connections have got %q", got)
 		}
-		w.wantLog("T T T:login+publish T:login")
+		w.wantLog("T T:login+publish T T:login")
 	})
+}
+
+// The tunnel can return between a race's look at the link and its dial.
+func TestLaterLoginDoesNotDialWhileTheTunnelIsDown(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.link.Down = true })
+		w.dial(1, login)
+		time.Sleep(redialPause)
+		second := w.dial(1, login)
+		time.Sleep(sec)
+		w.change(func() {
+			if w.hasDialled[second.address] {
+				t.Error("the later race has dialled the tunnel")
+			}
+		})
+	})
+}
+
+func TestProgramsOnOneAddressFallBackSideBySide(t *testing.T) {
+	const fallback = grace + (graceTrips+2)*rtt
+	for isDown, after := range map[bool]time.Duration{true: fallback, false: headStart + headStartTrips*rtt + fallback} {
+		runWorld(t, func(w *world) {
+			w.change(func() { w.link.Down, w.tunnel = isDown, drops })
+			var programs []*client
+			for range 5 {
+				programs = append(programs, w.dial(1, login))
+				time.Sleep(ms)
+			}
+			for _, c := range programs {
+				c.want("D", after)
+			}
+		})
+	}
 }
