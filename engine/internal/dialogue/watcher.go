@@ -119,7 +119,7 @@ func (w *Watcher) HasGivenUp() bool {
 	return w.dialogue.hasGivenUp
 }
 
-// Watch returns a client's stream whose bytes and end the watcher follows.
+// Watch returns a client's stream whose bytes and end the watcher follows. The caller flushes the client itself.
 func (w *Watcher) Watch(client netstack.Stream, layer Layer) netstack.Stream {
 	return &watchedStream{Stream: client, watcher: w, layer: layer}
 }
@@ -156,11 +156,4 @@ func (s *watchedStream) CloseWrite() error {
 func (s *watchedStream) Reset() {
 	s.watcher.ServerEnded()
 	s.Stream.Reset()
-}
-
-// Flush waits until a reset of the stream would discard nothing, if the stream can tell.
-func (s *watchedStream) Flush() {
-	if f, ok := s.Stream.(interface{ Flush() }); ok {
-		f.Flush()
-	}
 }

@@ -104,3 +104,8 @@ func (r redirectedRequest) Accept() (netstack.Stream, error) {
 
 // Refuse implements [netstack.Request].
 func (r redirectedRequest) Refuse(error) { r.host.Reset() }
+
+// WhileWanted implements [Request]. The client is connected already, and so has no attempt to give up.
+func (redirectedRequest) WhileWanted(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithCancel(ctx)
+}

@@ -48,12 +48,12 @@ type Config struct {
 type Chooser interface {
 	// Serve answers a client and relays its connection until that or ctx ends. It reports false, and leaves the request
 	// alone, if the site does not choose the path to the client's server.
-	Serve(ctx context.Context, r netstack.Request) bool
+	Serve(ctx context.Context, r Request) bool
 }
 
 // A Carrier serves all other clients. Its Serve methods return when the connection has ended.
 type Carrier interface {
-	Serve(netstack.Request)
+	Serve(Request)
 	// Reaches reports whether a server is behind a peer.
 	Reaches(server netip.AddrPort) bool
 	// ServeRedirected relays a client that the kernel has already accepted. The caller resets it after an error.
@@ -142,14 +142,15 @@ func (t *Terminator) openStack() (err error) {
 }
 
 // serve passes a client's request to the next stage.
-func (t *Terminator) serve(r netstack.Request) {
+func (t *Terminator) serve(request netstack.Request) {
+	r := request.(Request) // The stack and the reflector make no other kind.
 	if !t.offer(r) {
 		t.Handlers.Carrier.Serve(r)
 	}
 }
 
 // offer reports whether the chooser has served a request.
-func (t *Terminator) offer(r netstack.Request) bool {
+func (t *Terminator) offer(r Request) bool {
 	return t.Handlers.Chooser != nil && t.Handlers.Chooser.Serve(t.ctx, r)
 }
 
@@ -205,9 +206,9 @@ func (t *Terminator) HasConnection(local, remote netip.AddrPort) bool {
 	return t.tcp != nil && t.tcp.HasConnection(local, remote)
 }
 
-// Dial connects to a server from a client's address and port. The stream is a [Conn].
-func (t *Terminator) Dial(ctx context.Context, client, server netip.AddrPort) (netstack.Stream, error) {
-	return t.tcp.Dial(ctx, client, server)
+// Dial connects to a server from a client's address and port.
+func (t *Terminator) Dial(ctx context.Context, client, server netip.AddrPort) (Stream, error) {
+	return AsStream(t.tcp.Dial(ctx, client, server))
 }
 
 // Splice copies bytes between two streams until both have half-closed or one breaks, and closes both.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/hosttcp"
+	"sheaf/engine/internal/pathrace"
 	"sheaf/netstack"
 )
 
@@ -27,7 +28,7 @@ type Direct struct {
 }
 
 // Dial implements [pathrace.Dialer].
-func (d Direct) Dial(ctx context.Context, server netip.AddrPort) (netstack.Stream, error) {
+func (d Direct) Dial(ctx context.Context, server netip.AddrPort) (pathrace.Leg, error) {
 	c, err := d.Port.DialDirect(ctx, server)
 	if err != nil {
 		return nil, err
@@ -35,5 +36,6 @@ func (d Direct) Dial(ctx context.Context, server netip.AddrPort) (netstack.Strea
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(directKeepalive) // It fails only if the connection has ended.
 	}
-	return d.Hosts.Sockets().Stream(netstack.NewSocket(c)), nil
+	stream := d.Hosts.Sockets().Stream(netstack.NewSocket(c))
+	return tcpLeg{tcpConn: stream.(tcpConn)}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/packetleg"
 	"sheaf/engine/internal/pathrace"
 	"sheaf/engine/internal/split"
@@ -24,23 +25,23 @@ type Tunnel struct {
 }
 
 // Dial connects a client to a server through the hub in use, in split mode if that carries the connection.
-func (t Tunnel) Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (pathrace.TunnelLeg, error) {
+func (t Tunnel) Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (pathrace.Leg, error) {
 	hub := t.Hubs.InUse()
 	if hub == nil || hub.Lanes[tunnel.ClassMessages].WakeIfDown() {
 		return nil, netstack.ErrNoAnswer
 	}
 	leg, err := hub.Split.Dial(ctx, client, server, isOptimistic)
 	if signed := t.Keyless.Find(server); signed != nil && err == nil && leg.CanAsk() {
-		return signed.NewConn(leg, client), nil
+		return keylessLeg{Conn: signed.NewConn(leg, client)}, nil
 	}
 	if !errors.Is(err, split.ErrPacketMode) {
-		return leg, err
+		return streamLeg{Leg: leg}, err
 	}
-	stream, err := t.Packets.Dial(ctx, client, server)
+	stream, err := hosttcp.AsStream(t.Packets.Dial(ctx, client, server))
 	if err != nil {
 		return nil, err
 	}
-	return stream.(pathrace.TunnelLeg), nil
+	return tcpLeg{tcpConn: stream}, nil
 }
 
 // SearchHub implements [pathrace.Tunnel].

@@ -13,9 +13,10 @@ const answerTime = 200 * time.Millisecond
 // A clientEnd is a client's connection whose reset does not directly follow any bytes. With TLS, libmosquitto
 // connects again if a read meets the reset, but exits for good if a write does, such as that of a PUBACK.
 type clientEnd struct {
-	netstack.Stream
-	clock  func() time.Duration
-	sentAt atomic.Int64 // sentAt is zero until bytes have been sent.
+	netstack.Stream // Stream is host behind its watcher.
+	host            Stream
+	clock           func() time.Duration
+	sentAt          atomic.Int64 // sentAt is zero until bytes have been sent.
 }
 
 // Send implements [netstack.Stream].
@@ -27,8 +28,8 @@ func (e *clientEnd) Send(b []byte) error {
 	return err
 }
 
-// Flush implements flusher.
-func (e *clientEnd) Flush() { flush(e.Stream) }
+// Flush implements [Stream].
+func (e *clientEnd) Flush() { e.host.Flush() }
 
 // Reset implements [netstack.Stream]. It blocks for up to answerTime.
 func (e *clientEnd) Reset() {

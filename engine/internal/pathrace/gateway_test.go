@@ -11,7 +11,7 @@ import (
 // A gateway is a world as its server's [Tunnel], [Splicer] and [Stepper].
 type gateway struct{ w *world }
 
-func (g gateway) Dial(ctx context.Context, client, _ netip.AddrPort, isOptimistic bool) (TunnelLeg, error) {
+func (g gateway) Dial(ctx context.Context, client, _ netip.AddrPort, isOptimistic bool) (Leg, error) {
 	return g.w.openTunnel(ctx, client, isOptimistic)
 }
 
@@ -32,6 +32,6 @@ func (g gateway) Wake()                                    { g.w.wake() }
 // A directPath is a world as its server's [Dialer].
 type directPath struct{ w *world }
 
-func (d directPath) Dial(ctx context.Context, _ netip.AddrPort) (netstack.Stream, error) {
+func (d directPath) Dial(ctx context.Context, _ netip.AddrPort) (Leg, error) {
 	return d.w.open(ctx, "D", &d.w.direct)
 }

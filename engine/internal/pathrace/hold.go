@@ -27,12 +27,6 @@ const (
 
 func (h hold) has(path hold) bool { return h&path != 0 }
 
-// An endingHost is a client's connection that shows its FIN or its reset before the bytes ahead of that have been read.
-type endingHost interface{ HasPeerEnded() bool }
-
-// A countingLeg is a leg that knows how many of its bytes may still be on their way.
-type countingLeg interface{ Unacknowledged() int }
-
 // An upload is the last reading of how many bytes a connection's leg holds, and when that number last changed.
 type upload struct {
 	held    int
@@ -87,18 +81,12 @@ func (c *conn) predecessors() (all []predecessor) {
 // isUploading reports whether the client has ended the connection, and a TCP leg is still delivering its bytes.
 func (c *conn) isUploading() bool {
 	l := c.carrying.Load()
-	if l == nil || !c.isEnding() {
-		return false
-	}
-	if _, isSplit := l.stream.(attacher); isSplit {
+	if l == nil || l.stream.KeepsOrder() || !c.isEnding() {
 		return false
 	}
 	// The relay notices the client's end only after it has passed all bytes to the leg.
 	isRelayed := c.hasClientEnded.Load()
-	held := 0
-	if counting, ok := l.stream.(countingLeg); ok {
-		held = counting.Unacknowledged()
-	}
+	held := l.stream.Unacknowledged()
 	if isRelayed && held == 0 {
 		return false
 	}
@@ -113,6 +101,6 @@ func (c *conn) isUploading() bool {
 
 // isEnding reports whether the client has sent its FIN or a reset, even if the relay has not read that far.
 func (c *conn) isEnding() bool {
-	host := c.ending.Load()
+	host := c.accepted.Load()
 	return c.hasClientEnded.Load() || host != nil && (*host).HasPeerEnded()
 }

@@ -96,7 +96,7 @@ func (e *serverEnd) await(done <-chan struct{}) error {
 }
 
 // awaitLeg returns the chosen leg once it may be written to.
-func (e *serverEnd) awaitLeg() (netstack.Stream, error) {
+func (e *serverEnd) awaitLeg() (Leg, error) {
 	if err := e.await(e.settled); err != nil {
 		return nil, err
 	}
@@ -146,11 +146,11 @@ func (e *serverEnd) CloseWrite() error {
 	return stream.CloseWrite()
 }
 
-// Flush implements flusher. The relay calls it once the client's connection has broken.
+// Flush implements [Stream]. The relay calls it once the client's connection has broken.
 func (e *serverEnd) Flush() {
 	e.noteBreak()
 	if stream, err := e.awaitLeg(); err == nil {
-		flush(stream)
+		stream.Flush()
 	}
 }
 

@@ -16,7 +16,7 @@ func (c *conn) resetTunnelLeg(l *leg) {
 	if l.isReset.Swap(true) {
 		return
 	}
-	hasBytes := l.stream.(TunnelLeg).Unacknowledged() > 0
+	hasBytes := l.stream.Unacknowledged() > 0
 	l.stream.Reset()
 	if hasBytes {
 		c.server.noteLeftover(c.client.Addr(), c.began)

@@ -6,14 +6,18 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"sheaf/engine/internal/dialogue"
 	"sheaf/engine/internal/greeting"
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 )
@@ -30,6 +34,8 @@ const (
 
 // A pipeEnd is one end of a connection without delay.
 type pipeEnd struct {
+	hosttcp.State // The races call only those methods that follow.
+
 	mu       *sync.Mutex
 	other    *pipeEnd
 	readable chan struct{}
@@ -39,6 +45,10 @@ type pipeEnd struct {
 	lost int
 	// computesUntil is when this end stops waiting for the site's CPU.
 	computesUntil time.Time
+	hasUnreadEnd  atomic.Bool
+	// These fields record what the race has set.
+	keepalive net.KeepAliveConfig
+	attached  hosttcp.Conn
 }
 
 func newPipe() (a, b *pipeEnd) {
@@ -118,6 +128,16 @@ func (p *pipeEnd) Unacknowledged() int {
 }
 
 func (p *pipeEnd) IsComputing() bool { return time.Now().Before(p.computesUntil) }
+
+func (p *pipeEnd) HasPeerEnded() bool            { return p.hasUnreadEnd.Load() }
+func (p *pipeEnd) KeepsOrder() bool              { return false }
+func (p *pipeEnd) Attach(client hosttcp.Conn)    { p.attached = client }
+func (p *pipeEnd) ShowContent(*dialogue.Watcher) {}
+
+func (p *pipeEnd) SetKeepAliveConfig(cfg net.KeepAliveConfig) error {
+	p.keepalive = cfg
+	return nil
+}
 
 // Flush waits while a stalled tunnel holds bytes of this end.
 func (p *pipeEnd) Flush() {
@@ -285,7 +305,7 @@ func (w *world) wantLog(want string) {
 	w.log = nil
 }
 
-func (w *world) openTunnel(ctx context.Context, from netip.AddrPort, isOptimistic bool) (TunnelLeg, error) {
+func (w *world) openTunnel(ctx context.Context, from netip.AddrPort, isOptimistic bool) (Leg, error) {
 	w.mu.Lock()
 	w.hasDialled[from] = true
 	w.mu.Unlock()
@@ -299,7 +319,7 @@ func (w *world) openTunnel(ctx context.Context, from netip.AddrPort, isOptimisti
 }
 
 // openOptimistically returns a leg at once, and connects it later.
-func (w *world) openOptimistically() TunnelLeg {
+func (w *world) openOptimistically() Leg {
 	near, far := newPipe()
 	w.running.Go(func() {
 		how, err := w.connect(w.ctx, "T", &w.tunnel)
@@ -312,7 +332,7 @@ func (w *world) openOptimistically() TunnelLeg {
 	return near
 }
 
-func (w *world) open(ctx context.Context, letter string, path *behaviour) (TunnelLeg, error) {
+func (w *world) open(ctx context.Context, letter string, path *behaviour) (Leg, error) {
 	how, err := w.connect(ctx, letter, path)
 	if err != nil {
 		return nil, err
@@ -394,7 +414,7 @@ func splice(a, b netstack.Stream) {
 				return
 			}
 			if err != nil {
-				flush(dst)
+				dst.(Stream).Flush()
 				dst.Reset()
 				src.Reset()
 				return
@@ -447,6 +467,10 @@ func (c *client) Accept() (netstack.Stream, error) {
 		_ = c.Send([]byte(c.first))
 	}
 	return c.other, nil
+}
+
+func (c *client) WhileWanted(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithCancel(ctx)
 }
 
 func (c *client) Refuse(reason error) {

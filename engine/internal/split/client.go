@@ -1,7 +1,6 @@
 package split
 
 import (
-	"context"
 	"errors"
 
 	"sheaf/engine/internal/hosttcp"
@@ -15,7 +14,7 @@ import (
 var errNoStream = errors.New("split mode cannot carry another connection")
 
 // Serve implements [hosttcp.Carrier]. It answers a client's SYN as its server would, and relays the connection.
-func (x *Proxy) Serve(r netstack.Request) {
+func (x *Proxy) Serve(r hosttcp.Request) {
 	client, server := r.Addrs()
 	syn := stream.Key{Local: client, Remote: server}
 	termination, terminates := x.cfg.TLS[server]
@@ -31,7 +30,7 @@ func (x *Proxy) Serve(r netstack.Request) {
 		x.terminateClient(r, termination, func() *conn { return p.clients.open(client, server, true) })
 		return
 	}
-	ctx, cancel := whileWanted(x.hosts.Context(), r)
+	ctx, cancel := r.WhileWanted(x.hosts.Context())
 	x.consulting.Store(syn, nil)
 	asked, err := p.clients.consult(ctx, request{client: client, server: server, terminatesTLS: terminates})
 	x.consulting.Delete(syn)
@@ -58,19 +57,8 @@ func (x *Proxy) Serve(r netstack.Request) {
 	}
 }
 
-// whileWanted returns a context that also ends when the client replaces its attempt by one from the same port.
-func whileWanted(ctx context.Context, r netstack.Request) (context.Context, context.CancelFunc) {
-	type abandonable interface {
-		WhileWanted(context.Context) (context.Context, context.CancelFunc)
-	}
-	if r, ok := r.(abandonable); ok {
-		return r.WhileWanted(ctx)
-	}
-	return context.WithCancel(ctx)
-}
-
-func (x *Proxy) relayClient(r netstack.Request, open func() *conn) {
-	host, err := r.Accept()
+func (x *Proxy) relayClient(r hosttcp.Request, open func() *conn) {
+	host, err := hosttcp.Accept(r)
 	if err != nil {
 		return
 	}

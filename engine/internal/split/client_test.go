@@ -75,6 +75,10 @@ func TestClientSeesWhatItsServerDid(t *testing.T) {
 // A goneClient is the SYN of a client that does not complete its handshake.
 type goneClient netip.AddrPort
 
+func (goneClient) WhileWanted(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithCancel(ctx)
+}
+
 func (c goneClient) Addrs() (client, server netip.AddrPort) { return netip.AddrPort(c), broker }
 func (goneClient) Accept() (netstack.Stream, error)         { return nil, system.ECONNRESET }
 func (goneClient) Refuse(error)                             {}

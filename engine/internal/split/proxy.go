@@ -211,8 +211,8 @@ func (x *Proxy) NoteClose(h *ip.Header, p *Peer) {
 	}
 }
 
-func (x *Proxy) relay(c *conn, host netstack.Stream) {
-	c.attach(host.(hosttcp.Conn))
+func (x *Proxy) relay(c *conn, host hosttcp.Stream) {
+	c.attach(host)
 	defer context.AfterFunc(x.hosts.Context(), c.Reset)()
 	x.hosts.Splice(host, c)
 }

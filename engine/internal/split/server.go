@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/monitor"
 	"sheaf/internal/base/system"
 	"sheaf/internal/core/split/keepalive"
@@ -62,7 +63,7 @@ func (x *Proxy) connectHost(c *conn, client, server netip.AddrPort) {
 }
 
 func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
-	var host netstack.Stream
+	var host hosttcp.Stream
 	err := c.dialInSlot(func(ctx context.Context) (err error) {
 		host, err = x.dial(ctx, c, client, server)
 		return err
@@ -78,7 +79,7 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 }
 
 // dial connects to the server from the client's address. Meanwhile, Opener finds c by these addresses.
-func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort) (netstack.Stream, error) {
+func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort) (hosttcp.Stream, error) {
 	key := stream.Key{Local: server, Remote: client}
 	displace := sync.OnceFunc(c.displacePredecessors)
 	for !c.isNextForPorts() || !x.claimPorts(key, c) {

@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/pathrace"
 	"sheaf/internal/base/system"
-	"sheaf/netstack"
 )
 
 // This file hands the connections to package pathrace, where the gateway can end them.
@@ -78,7 +78,7 @@ func (o raceObserver) OnAccept(client netip.AddrPort) { o.server.answer(client) 
 func (o raceObserver) Wake() { o.site.Wake() }
 
 // Dial implements [pathrace.Dialer], and notices when the gateway has no file descriptors left.
-func (o raceObserver) Dial(ctx context.Context, server netip.AddrPort) (netstack.Stream, error) {
+func (o raceObserver) Dial(ctx context.Context, server netip.AddrPort) (pathrace.Leg, error) {
 	stream, err := o.site.cfg.Paths.Direct.Dial(ctx, server)
 	if system.LacksDescriptors(err) {
 		o.server.starvedAt.Store(int64(o.site.now()))
@@ -107,7 +107,7 @@ func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
 
 // Serve answers a client whose connection ends in the gateway, and relays its connection until that or ctx ends. It reports false
 // if the site does not choose the path to the client's server. The site may be nil.
-func (s *Site) Serve(ctx context.Context, r netstack.Request) bool {
+func (s *Site) Serve(ctx context.Context, r hosttcp.Request) bool {
 	_, address := r.Addrs()
 	v := s.server(address)
 	if v == nil || v.races == nil || !v.carries() {

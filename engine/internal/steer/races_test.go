@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/internal/dialogue"
+	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/pathrace"
 	"sheaf/netstack"
 )
@@ -32,7 +35,7 @@ func (testTerminator) Splice(_, b netstack.Stream)          { b.Close() }
 
 type deadTunnel struct{ site *testSite }
 
-func (deadTunnel) Dial(context.Context, netip.AddrPort, netip.AddrPort, bool) (pathrace.TunnelLeg, error) {
+func (deadTunnel) Dial(context.Context, netip.AddrPort, netip.AddrPort, bool) (pathrace.Leg, error) {
 	return nil, netstack.ErrNoAnswer
 }
 
@@ -49,7 +52,7 @@ func (t deadTunnel) Prompt(client, _ netip.AddrPort) {
 
 type directPath struct{ site *testSite }
 
-func (d directPath) Dial(context.Context, netip.AddrPort) (netstack.Stream, error) {
+func (d directPath) Dial(context.Context, netip.AddrPort) (pathrace.Leg, error) {
 	if d.site.isStarved.Load() {
 		return nil, syscall.EMFILE
 	}
@@ -62,7 +65,10 @@ func (idleStreams) IsFull() bool                      { return false }
 func (idleStreams) TerminatesTLS(netip.AddrPort) bool { return false }
 
 // A greeter is a connection that yields one byte, and then ends.
-type greeter struct{ hasGreeted bool }
+type greeter struct {
+	hosttcp.State // The races call only those methods that follow.
+	hasGreeted    bool
+}
 
 func (g *greeter) TryRead([]byte) (int, error) {
 	if g.hasGreeted {
@@ -78,12 +84,25 @@ func (*greeter) CloseWrite() error { return nil }
 func (*greeter) Reset()            {}
 func (*greeter) Close()            {}
 
+func (*greeter) Flush()                                       {}
+func (*greeter) Unacknowledged() int                          { return 0 }
+func (*greeter) HasPeerEnded() bool                           { return false }
+func (*greeter) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }
+func (*greeter) KeepsOrder() bool                             { return false }
+func (*greeter) Attach(hosttcp.Conn)                          {}
+func (*greeter) ShowContent(*dialogue.Watcher)                {}
+func (*greeter) IsComputing() bool                            { return false }
+
 // A request is that of the device. Its handshake fails with err.
 type request struct{ err error }
 
 func (request) Addrs() (client, server netip.AddrPort) { return device, broker }
 func (r request) Accept() (netstack.Stream, error)     { return new(greeter), r.err }
 func (request) Refuse(error)                           {}
+
+func (request) WhileWanted(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithCancel(ctx)
+}
 
 func (s *testSite) setDown(down bool) {
 	s.mu.Lock()

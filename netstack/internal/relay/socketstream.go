@@ -48,6 +48,9 @@ func (s *SocketStream) WaitRead() error {
 	return nil
 }
 
+// Unacknowledged returns how many of the bytes that Send has taken the other side has not acknowledged.
+func (s *SocketStream) Unacknowledged() int { return s.backlog().Bytes }
+
 // Close implements [Stream].
 func (s *SocketStream) Close() {
 	s.releaseChunk()

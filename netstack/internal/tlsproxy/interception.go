@@ -142,7 +142,7 @@ func (p *interceptor) untouched() Ends {
 
 func (i *Interception) clientEnd(client relay.Stream, isDecrypted bool) relay.End {
 	if i.Watch != nil {
-		client = i.Watch(client, isDecrypted)
+		return watchedEnd{relay.StreamEnd{Stream: i.Watch(client, isDecrypted)}, client}
 	}
 	return relay.StreamEnd{Stream: client}
 }
