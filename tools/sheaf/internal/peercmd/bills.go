@@ -18,7 +18,7 @@ import (
 
 // writeBills writes the bill of each listed peer, and the sum of all bills.
 func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
-	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tforecast", "\tbudget", "\tper 30 days", "")
+	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tper 30 days", "\tforecast", "\tbudget", "")
 	total, early := &list.Bills.Current, false
 	if q.Previous {
 		total = &list.Bills.Previous
@@ -42,7 +42,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 		if b.OverBudget {
 			note = "over budget"
 		}
-		t.Add(p.Name, stateOf(p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, forecast, budget, formatRate(b.Rate, b.Early), note)
+		t.Add(p.Name, stateOf(p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, note)
 	}
 	writeTable(w, t, list)
 	view.WriteFleetBill(w, total, q.Previous)

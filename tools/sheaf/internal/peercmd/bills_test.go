@@ -26,7 +26,7 @@ func TestBillOutputs(t *testing.T) {
 	}
 	for previous, want := range map[bool][]string{
 		false: {
-			`=A1\x0a up 1 min 0 s ago 2.0 MB -1.5 MB 0.0080 EUR 9.0 MB* 5.0 MB 8.6 MB* over budget old removed never 0 B 0 B - 0 B - - 2 peers: 1 up, 1 removed`,
+			`=A1\x0a up 1 min 0 s ago 2.0 MB -1.5 MB 0.0080 EUR 8.6 MB* 9.0 MB* 5.0 MB over budget old removed never 0 B 0 B - - 0 B - 2 peers: 1 up, 1 removed`,
 			"all peers: 2.0 MB, 0.0080 EUR; saved -1.6 MB; counted since 2030-06-20 09:30 UTC",
 			"forecast until 2030-07-15: 9.0 MB, 0.036 EUR (early estimate); 1 peer over budget * marks",
 			`currency "'=A1\x0a",up,2030-06-20T11:59:00Z,2030-06-15,2000000,500000,-1500000,9000000,true,5000000,true,4.0,0.008,0.036,EUR`,
