@@ -140,7 +140,9 @@ func TestTLSFrontBackpressure(t *testing.T) {
 	ft := newTermination(t, func(c *net.TCPConn) {
 		sent, block := 0, make([]byte, 64<<10)
 		for {
-			_ = c.SetWriteDeadline(time.Now().Add(500 * time.Millisecond))
+			if sent > 0 { // On a slow machine, a deadline could pass before the first write.
+				_ = c.SetWriteDeadline(time.Now().Add(500 * time.Millisecond))
+			}
 			n, err := c.Write(block)
 			sent += n
 			if err != nil {

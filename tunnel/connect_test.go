@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -216,12 +217,11 @@ func blackHole(t *testing.T, addr string) net.PacketConn {
 }
 
 func TestFallbackToTLSAndBack(t *testing.T) {
-	p := newPair(t, []Carrier{TLS}, nil)
+	p := newPair(t, []Carrier{TLS}, func(_, b *Config) { b.Listen = porttest.Free(t) })
 	hole := blackHole(t, p.cfgB.Listen)
 	cfg := p.cfgA
 	cfg.Carriers = []Carrier{QUIC, TLS}
 	cfg.FallbackDelay, cfg.RetryPreferred = 200*time.Millisecond, 500*time.Millisecond
-	cfg.DialTimeout = time.Second
 	a := newTunnel(t, cfg).Peer("b")
 	la, lb := openBoth(t, a, p.toA, ClassMessages)
 	ba, bb := openBoth(t, a, p.toA, ClassBulk)
@@ -237,19 +237,33 @@ func TestFallbackToTLSAndBack(t *testing.T) {
 	p.b.Close()
 	p.cfgB.Carriers = []Carrier{QUIC, TLS}
 	b := newTunnel(t, p.cfgB)
-	la, lb = talk(t, a, b.Peer("a"), ClassMessages)
-	say(t, la, lb, "something works")
-	eventually(t, "QUIC again", func() bool {
-		if la.Carrier() == QUIC {
-			return true
+	var ends sync.WaitGroup
+	ends.Go(func() { la = laneOver(t, a, QUIC) })
+	ends.Go(func() { lb = laneOver(t, b.Peer("a"), QUIC) })
+	ends.Wait()
+	if !t.Failed() {
+		say(t, la, lb, "over QUIC")
+	}
+}
+
+// laneOver returns a peer's first lane over a transport. It waits for the end of each other lane, which may come at any time.
+func laneOver(t *testing.T, p *Peer, carrier Carrier) *Lane {
+	deadline := time.Now().Add(testTimeout)
+	ctx, cancel := context.WithDeadline(t.Context(), deadline)
+	defer cancel()
+	for ctx.Err() == nil {
+		l, err := p.Lane(ctx, ClassMessages)
+		if err != nil {
+			break
 		}
-		la.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
-		if _, err := la.Read(make([]byte, 1)); errors.Is(err, ErrReset) {
-			la, lb = talk(t, a, b.Peer("a"), ClassMessages)
+		if l.Carrier() == carrier {
+			return l
 		}
-		return false
-	})
-	say(t, la, lb, "over QUIC")
+		l.SetReadDeadline(deadline)
+		io.Copy(io.Discard, l)
+	}
+	t.Errorf("no lane to %s has used %v: %+v", p.Name(), carrier, p.Status())
+	return nil
 }
 
 func TestMoveToPreferredTransport(t *testing.T) {
@@ -259,7 +273,7 @@ func TestMoveToPreferredTransport(t *testing.T) {
 	carryTCP(t, r, p.cfgB.Listen)
 	cfg := p.cfgA
 	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
-	cfg.FallbackDelay, cfg.RetryPreferred, cfg.DialTimeout = 100*time.Millisecond, 300*time.Millisecond, 500*time.Millisecond
+	cfg.FallbackDelay, cfg.RetryPreferred = 100*time.Millisecond, 300*time.Millisecond
 	a := newTunnel(t, cfg).Peer("b")
 	la, lb := openBoth(t, a, p.toA, ClassMessages)
 	say(t, la, lb, "over TLS")

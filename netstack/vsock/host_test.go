@@ -146,18 +146,23 @@ func TestDialGivesUp(t *testing.T) {
 	if err := h.Plug("meter", PortConfig{CID: testCID, Path: path}); err != nil {
 		t.Fatal(err)
 	}
-	g := newGuest(t, path, testCID, guestSlot) // This guest reads no packets.
+	g := newGuest(t, path, testCID, guestSlot) // This guest answers no packets.
 	waitFor(t, "the guest", func() bool { return h.Ports()[0].Up })
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 20*time.Millisecond, unix.ETIMEDOUT)
-	defer cancel()
-	if _, err := h.Dial(ctx, Addr{Guest: "meter", Port: 1}); !errors.Is(err, unix.ETIMEDOUT) {
-		t.Error(err)
-	}
-	for _, want := range []uint16{opRequest, opReset} {
+	expect := func(want uint16) {
 		if p, _, err := g.receive(); p.op != want || err != nil {
 			t.Errorf("operation %d, %v; want %d", p.op, err, want)
 		}
 	}
+	ctx, cancel := context.WithCancelCause(t.Context())
+	go func() {
+		expect(opRequest)
+		cancel(unix.ETIMEDOUT)
+	}()
+	if _, err := h.Dial(ctx, Addr{Guest: "meter", Port: 1}); !errors.Is(err, unix.ETIMEDOUT) {
+		t.Error(err)
+	}
+	<-ctx.Done()
+	expect(opReset)
 	waitFor(t, "the stream to be gone", func() bool { return h.Ports()[0].Streams == 0 })
 }
 

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -111,16 +110,20 @@ func TestDialUnix(t *testing.T) {
 		"OK wait":                     unix.ETIMEDOUT,
 	} {
 		path := hypervisor(t, answer, asked)
-		ctx, cancel := context.WithTimeoutCause(t.Context(), testTimeout, unix.ETIMEDOUT)
-		if want == unix.ETIMEDOUT {
-			ctx, cancel = context.WithTimeoutCause(t.Context(), 20*time.Millisecond, unix.ETIMEDOUT)
-		}
+		ctx, cancel := context.WithCancelCause(t.Context())
+		request := make(chan string, 1)
+		go func() {
+			request <- <-asked
+			if want == unix.ETIMEDOUT {
+				cancel(unix.ETIMEDOUT)
+			}
+		}()
 		c, err := h.Dial(ctx, Addr{Path: path, Port: 8883})
-		cancel()
+		cancel(nil)
 		if !errors.Is(err, want) {
 			t.Errorf("%q: %v, want %v", answer, err, want)
 		}
-		if line := <-asked; line != "CONNECT 8883\n" {
+		if line := <-request; line != "CONNECT 8883\n" {
 			t.Errorf("asked for %q", line)
 		}
 		if err != nil {
