@@ -113,7 +113,7 @@ var wrongSetUps = []struct {
 	{"failed name", func(c doctorLab) {
 		c.a.ReplaceInConfig("192.0.2.2", "nowhere.invalid")
 		c.start()
-		diagnose(c.a, "FAIL peer gw2.*lookup nowhere.invalid", "correct the endpoint")
+		diagnose(c.a, "FAIL peer gw2.*lookup nowhere.invalid", "check this host's uplink") // No DNS server is within reach.
 	}},
 	{"cloned key", func(c doctorLab) {
 		c.up()
@@ -142,7 +142,7 @@ var wrongSetUps = []struct {
 	{"no route to the peer", func(c doctorLab) {
 		c.a.ReplaceInConfig("192.0.2.2", "198.51.100.2")
 		c.start()
-		diagnose(c.a, "FAIL peer gw2 is down.*unreachable", "ip route get")
+		diagnose(c.a, "FAIL peer gw2 is down: there is no route to 198.51.100.2", "ip route get")
 	}},
 	{"endpoint behind the peer", func(c doctorLab) {
 		c.a.Site.Router.SetHosts("10.2.0.1 broker.example")

@@ -22,6 +22,7 @@ type layer uint8
 const (
 	layerGateway layer = iota // The gateway cannot start, or cannot use its host.
 	layerTunnel
+	layerLAN     // An interface towards the hosts carries no packets.
 	layerPath    // Something between the gateways and the hosts stops the clients.
 	layerClients // These findings say what has happened to the clients, and may know why.
 	layerService // These subjects work only if the clients get through.
@@ -35,6 +36,8 @@ var layers = map[string]layer{
 	"memory": layerGateway,
 
 	"peer files": layerTunnel, "connections": layerTunnel, "peer": layerTunnel,
+
+	subjectLAN: layerLAN,
 
 	"routes": layerPath, "ip rules": layerPath, "forwarding": layerPath, "rp_filter": layerPath, "firewall": layerPath,
 	"redirect": layerPath, "forward": layerPath, "return path": layerPath, "broker": layerPath, "upstream": layerPath,
@@ -55,12 +58,12 @@ func (p *problem) layer() layer {
 
 // findCause returns the problem that is most likely to explain the others. There must be one.
 //
-// That is the failure in the earliest layer. A warning about the path may be intentional, so it precedes the clients'
-// own problems only if a server cannot be reached.
+// That is the failure in the earliest layer, and a LAN that is cut off counts as one. A warning about the path may be
+// intentional, so it precedes the clients' own problems only if a server cannot be reached.
 func findCause(problems []problem, isServerUnreached bool) problem {
 	weight := func(p problem) int {
 		switch l := p.layer(); {
-		case p.isFailure && l != layerClients && l != layerService:
+		case p.isFailure && l != layerClients && l != layerService, l == layerLAN:
 			return 0
 		case isServerUnreached && l == layerPath:
 			return 1

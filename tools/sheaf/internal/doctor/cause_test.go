@@ -18,6 +18,8 @@ func TestOutputEndsWithOneCause(t *testing.T) {
 	}{
 		{"!reachability,!firewall,!bridge", unreached, "firewall"},
 		{"!bridge,!peer,adoption", nil, "peer"},
+		{"!reachability,!firewall,LAN", unreached, "LAN"},
+		{"LAN,!peer", nil, "peer"},
 		{"!peer,!key", nil, "key"},
 		{"!reachability,UDP buffers,broker", unreached, "broker"},
 		{"!reachability,forwarding", nil, "reachability"},

@@ -54,7 +54,7 @@ func (x *trial) top(lines string) { x.config = lines + "\n" + x.config }
 // start makes up a running gateway with its interface and routes.
 func (x *trial) start() {
 	x.status = &engine.Status{Device: "sheaf0", Peers: []engine.PeerStatus{{Name: "datacentre", Up: true, Connected: true, Allowed: []string{"10.2.0.0/24"}}}}
-	x.net.interfaces = append(x.net.interfaces, netInterface{"sheaf0", 1500, true, false})
+	x.net.interfaces = append(x.net.interfaces, netInterface{name: "sheaf0", mtu: 1500, up: true})
 	for _, a := range []string{"10.99.0.1/24", "fd99::1/64"} {
 		x.net.addresses = append(x.net.addresses, netEntry{prefix: netip.MustParsePrefix(a), iface: "sheaf0"})
 	}
@@ -235,10 +235,9 @@ var checkCases = map[string]struct {
 		x.status.Strangers = 1
 		x.status.Peers[0].Symptoms.SilentHere = either(x, nil, []engine.SilentHost{{Host: netip.MustParseAddr("10.1.0.9")}})
 	}},
-	"DNS": {"warn DNS no device is connected", func(x *trial) {
-		x.start()
-		x.status.Steering = []status.Steering{{Server: adoptedServer, Tunnel: true}}
-		x.host.lookUp = resolverWith(either(x, nil, errDeadResolver))
+	"LANs": {"warn LAN eth0 has no carrier", func(x *trial) {
+		x.config += "reach = ['10.1.0.0/16']\n"
+		x.net.interfaceByName("eth0").lacksCarrier = x.broken
 	}},
 	"warnings": {"warn billing the peers' bills: no space left on device", func(x *trial) {
 		x.start()

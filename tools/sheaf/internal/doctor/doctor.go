@@ -68,6 +68,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"driver", mayUseTUN, d.checkDriver},
 		{"capability", mayUseTUN, d.checkCapability},
 		{"network", usesTUN, d.checkNetwork},
+		{"LANs", hasNetwork, d.checkLANs},
 		{"interface name", hasNetwork, d.checkName},
 		{"routes", hasNetwork, d.checkRoutes},
 		{"running interface", hasNetwork, d.checkRunningInterface},
@@ -98,7 +99,6 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"redirect", usesTUN, func() { d.checkRedirect(ctx) }},
 		{"adoption", valid, func() { d.checkAdoption(ctx) }},
 		{"settings", valid, d.checkSettings},
-		{"DNS", d.isRunning, func() { d.checkDNS(ctx) }},
 		{"warnings", d.isRunning, d.checkWarnings},
 	}
 }

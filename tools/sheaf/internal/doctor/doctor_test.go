@@ -50,7 +50,7 @@ type fakeHost struct {
 func newFakeHost(t *testing.T) *fakeHost {
 	t.Helper()
 	p := &fakeHost{dir: t.TempDir(), outputs: map[string]string{}, net: &network{
-		interfaces: []netInterface{{"lo", 65536, true, true}, {"eth0", 1500, true, false}, {"eth1", 9000, false, false}},
+		interfaces: []netInterface{{name: "lo", mtu: 65536, up: true, loopback: true}, {name: "eth0", mtu: 1500, up: true}, {name: "eth1", mtu: 9000}},
 		addresses: []netEntry{
 			{prefix: netip.MustParsePrefix("127.0.0.1/8"), iface: "lo"}, {prefix: netip.MustParsePrefix("10.1.0.1/16"), iface: "eth0"}, {prefix: netip.MustParsePrefix("fe80::1/64"), iface: "eth0"},
 		},
@@ -286,7 +286,7 @@ func TestDoctorHost(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			p := newFakeHost(t)
 			if test.running != nil {
-				p.net.interfaces = append(p.net.interfaces, netInterface{"sheaf7", 1500, true, false})
+				p.net.interfaces = append(p.net.interfaces, netInterface{name: "sheaf7", mtu: 1500, up: true})
 				for _, a := range []string{"10.99.0.1/24", "fd99::1/64"} {
 					p.net.addresses = append(p.net.addresses, netEntry{prefix: netip.MustParsePrefix(a), iface: "sheaf7"})
 				}

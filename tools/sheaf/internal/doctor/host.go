@@ -31,7 +31,7 @@ type host struct {
 	detours func(iface string, prefixes []netip.Prefix) (found []netstack.Detour, untested bool, err error)
 	// links opens the connections that test the path to a peer.
 	links pathNetwork
-	// lookUp asks the DNS for the name in a certificate, whether it works, and whether a portal answers in its place. It may be nil.
+	// lookUp asks the DNS for the name in a certificate, and whether a portal answers in its place. It may be nil.
 	lookUp func(ctx context.Context, network, name string) ([]netip.Addr, error)
 	slim   bool // slim is true in the slim build.
 	// hookedChains asks the kernel for the chains of nftables.
@@ -105,7 +105,8 @@ func (h *host) capable(bit uint) bool {
 type network struct {
 	interfaces []netInterface
 	addresses  []netEntry
-	routes     []netEntry
+	// routes has the main table, and otherRoutes the forwarding routes of the tables that policy rules select.
+	routes, otherRoutes []netEntry
 
 	index *prefixtable.Table[[]netEntry] // index is built from routes on first use.
 }
@@ -131,6 +132,8 @@ type netInterface struct {
 	mtu      int
 	up       bool
 	loopback bool
+	// lacksCarrier is set if nothing is connected to the interface.
+	lacksCarrier bool
 }
 
 // A netEntry is either an interface address with its prefix length, or a route.

@@ -21,7 +21,10 @@ func readNetwork() (*network, error) {
 	for _, l := range links {
 		a := l.Attrs()
 		names[a.Index] = a.Name
-		n.interfaces = append(n.interfaces, netInterface{a.Name, a.MTU, a.RawFlags&unix.IFF_UP != 0, a.RawFlags&unix.IFF_LOOPBACK != 0})
+		n.interfaces = append(n.interfaces, netInterface{
+			name: a.Name, mtu: a.MTU, up: a.RawFlags&unix.IFF_UP != 0, loopback: a.RawFlags&unix.IFF_LOOPBACK != 0,
+			lacksCarrier: a.RawFlags&unix.IFF_LOWER_UP == 0,
+		})
 	}
 	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -37,7 +40,7 @@ func readNetwork() (*network, error) {
 		netlink.FAMILY_V4: netip.PrefixFrom(netip.IPv4Unspecified(), 0),
 		netlink.FAMILY_V6: netip.PrefixFrom(netip.IPv6Unspecified(), 0),
 	} {
-		routes, err := netlink.RouteList(nil, family)
+		routes, err := netlink.RouteListFiltered(family, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return nil, err
 		}
@@ -55,10 +58,16 @@ func readNetwork() (*network, error) {
 					continue
 				}
 			}
-			n.routes = append(n.routes, netEntry{
+			entry := netEntry{
 				prefix: prefix, iface: names[r.LinkIndex], spare: netstack.IsSpare(r), ours: netstack.IsFallback(r),
 				onward: netstack.IsOnward(r), metric: r.Priority,
-			})
+			}
+			switch {
+			case r.Table == unix.RT_TABLE_MAIN:
+				n.routes = append(n.routes, entry)
+			case r.Type == unix.RTN_UNICAST:
+				n.otherRoutes = append(n.otherRoutes, entry)
+			}
 		}
 	}
 	return n, nil

@@ -133,9 +133,21 @@ func (d *doctor) lookUp(ctx context.Context) []lookup {
 func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	addresses, err := found()
 	if err != nil {
-		d.fail("peer", d.fixForCause(p.Endpoint, engine.CauseName), "%s: %v", p.Name, err)
+		d.fail("peer", d.fixForLookup(err, "correct the endpoint, which the DNS servers in /etc/resolv.conf do not know"), "%s: %v", p.Name, err)
 		return false
 	}
+	if !d.checkOutsideTunnel(p, addresses) {
+		return false
+	}
+	fault := d.uplinkFault(addresses...)
+	if fault != "" {
+		d.fail("peer", fixUplink+`, and the route with "ip route get"`, "%s is down: %s", p.Name, fault)
+	}
+	return fault == ""
+}
+
+// checkOutsideTunnel warns of an endpoint inside a peer's subnet. It reports false if that keeps doctor from dialing it.
+func (d *doctor) checkOutsideTunnel(p *engine.Peer, addresses []netip.Addr) bool {
 	if d.net == nil {
 		return true
 	}
@@ -259,11 +271,11 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 	case engine.CauseRoute:
 		return "check the route to the endpoint with \"ip route get\""
 	case engine.CauseName:
-		return "correct the endpoint, or check that the DNS servers in /etc/resolv.conf respond"
+		return fixUnansweredLookup
 	case engine.CauseReplaced:
 		return "if this repeats, another gateway is using this gateway's key: " + fixClonedKey
 	case causeLane:
 		return "check the logs of both gateways, and test for an MTU black hole with ping -M do -s 1400"
 	}
-	return fmt.Sprintf("start the peer's gateway, and allow %s port %s through all firewalls on the path", strings.Join(kinds, " and "), port)
+	return fmt.Sprintf("start the peer's gateway, and allow %s port %s through all firewalls on the path; if the peer runs, %s", strings.Join(kinds, " and "), port, fixUplink)
 }

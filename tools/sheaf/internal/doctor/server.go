@@ -51,7 +51,7 @@ func (d *doctor) checkServer(ctx context.Context) {
 	defer cancel()
 	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", d.server.Host)
 	if err != nil {
-		d.fail("server", "correct the name, or use the server's IP address", "%v", err)
+		d.fail("server", d.fixForLookup(err, "correct the name, or use the server's IP address"), "%v", err)
 		return
 	}
 	for _, a := range addresses[:min(len(addresses), maxServerAddresses)] {

@@ -109,6 +109,11 @@ func TestFailedHandshakes(t *testing.T) {
 	}
 	server.Failure = status.HandshakeFailure{At: time.Now(), Client: netip.MustParseAddr("10.1.0.7"), Reason: "client refused"}
 	clitest.WantWords(t, check(), "warn TLS server 10.2.0.10:8883: 10 of 10 handshakes have failed", "10.1.0.7", "add the CA")
+	for _, server.Failure.Reason = range []string{"closed", "timeout"} {
+		if text := check(); strings.Contains(text, "CA") || !strings.Contains(text, " log ") {
+			t.Errorf("the advice on a handshake without an alert is: %s", text)
+		}
+	}
 	server.Failure.Reason = "backend refused"
 	clitest.WantWords(t, check(), "10.1.0.7 completed its handshake", "sheaf identity list")
 }

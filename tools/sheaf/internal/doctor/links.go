@@ -1,0 +1,141 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+)
+
+// This file has the lowest checks, those of the interfaces and routes that lead to the LANs and to the peers.
+
+const (
+	subjectLAN = "LAN"
+	fixUplink  = "check this host's uplink, such as its modem"
+
+	fixUnansweredLookup = fixUplink + ", and then that the DNS servers in /etc/resolv.conf answer for that name"
+)
+
+// fault says why an interface carries no packets, or returns "". The interface may be nil.
+func (i *netInterface) fault() string {
+	switch {
+	case i == nil:
+		return ""
+	case !i.up:
+		return i.name + " is down"
+	case i.lacksCarrier:
+		return i.name + " has no carrier"
+	}
+	return ""
+}
+
+// commonFault returns the fault of one of the entries' interfaces, or "" if any of them may work.
+func (n *network) commonFault(entries []netEntry) (fault string) {
+	for _, e := range entries {
+		fault = n.interfaceByName(e.iface).fault()
+		if fault == "" {
+			break
+		}
+	}
+	return fault
+}
+
+// exits returns the routes of all tables that forward packets, apart from those into the tunnel.
+func (d *doctor) exits(n *network) []netEntry {
+	return slices.DeleteFunc(slices.Concat(n.routes, n.otherRoutes), func(r netEntry) bool {
+		return r.spare || r.ours || r.iface != "" && r.iface == d.runningInterface()
+	})
+}
+
+// checkLANs checks the interfaces behind which the tunnel has clients or servers. Any other port may be unused.
+func (d *doctor) checkLANs() {
+	// An interface that is down loses its routes, but keeps its IPv4 addresses.
+	entries := slices.Concat(d.ownAddresses(), d.exits(d.net))
+	for _, lan := range d.usedLANs() {
+		toLAN := slices.DeleteFunc(slices.Clone(entries), func(e netEntry) bool { return e.prefix.Bits() == 0 || !e.prefix.Overlaps(lan) })
+		switch fault := d.net.commonFault(toLAN); {
+		case fault != "":
+			d.warn(subjectLAN, "check that interface, its cable, and the power of the switch or device at the other end", "%s, so %v is cut off", fault, lan)
+		case len(toLAN) > 0:
+			d.ok(subjectLAN, "an interface that is up leads to %v", lan)
+		default:
+			d.skip(subjectLAN, "%v was not checked: this host has no address there, and no route of its own for it", lan)
+		}
+	}
+}
+
+// usedLANs returns the networks on this side that the configuration names, or in which the gateway knows of hosts.
+func (d *doctor) usedLANs() []netip.Prefix {
+	lans := d.transit().lans
+	if d.isRunning() {
+		for i := range d.running.Steering {
+			lans = append(lans, d.steeredLANs(&d.running.Steering[i])...)
+		}
+		lans = append(lans, d.lansOfHosts()...)
+	}
+	slices.SortFunc(lans, netip.Prefix.Compare)
+	return slices.DeleteFunc(slices.Compact(lans), func(p netip.Prefix) bool { return p.Bits() == 0 || d.isContainerNetwork(p) })
+}
+
+// lansOfHosts returns the directly connected networks that have one of the running gateway's clients or servers.
+func (d *doctor) lansOfHosts() (lans []netip.Prefix) {
+	var hosts []netip.Addr
+	for i := range d.running.Peers {
+		p := &d.running.Peers[i]
+		for _, server := range p.Servers {
+			hosts = append(hosts, server.Addr())
+		}
+		for _, c := range p.Clients {
+			hosts = append(hosts, c.Address)
+		}
+	}
+	for _, own := range d.ownAddresses() {
+		isNeighbour := func(a netip.Addr) bool { return own.prefix.Contains(a) && a != own.prefix.Addr() && d.peerOf(a) == "" }
+		if slices.ContainsFunc(hosts, isNeighbour) {
+			lans = append(lans, own.prefix.Masked())
+		}
+	}
+	return lans
+}
+
+// uplinkFault says why no packet for any of the addresses can leave this host, or returns "". Without an address, it
+// examines the default routes. It reads the tables itself, because userspace mode needs them for nothing else.
+func (d *doctor) uplinkFault(to ...netip.Addr) string {
+	if slices.ContainsFunc(to, netip.Addr.IsLoopback) {
+		return ""
+	}
+	n, err := d.host.network()
+	if err != nil {
+		return ""
+	}
+	routes := slices.DeleteFunc(slices.Concat(n.addresses, d.exits(n)), func(r netEntry) bool {
+		if len(to) == 0 {
+			return r.prefix.Bits() > 0
+		}
+		return !slices.ContainsFunc(to, func(a netip.Addr) bool { return r.prefix.Contains(a.Unmap().WithZone("")) })
+	})
+	switch {
+	case len(routes) > 0:
+		return n.commonFault(routes)
+	case len(to) == 0:
+		return "there is no default route"
+	}
+	return fmt.Sprint("there is no route to ", to[0].Unmap())
+}
+
+// fixForLookup returns the fix for a failed look-up. That is fixName only if the DNS has said that the name does not exist.
+func (d *doctor) fixForLookup(err error, fixName string) string {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	if !ok || dns.IsNotFound {
+		return fixName
+	}
+	var resolvers []netip.Addr
+	if at, err := netip.ParseAddrPort(dns.Server); err == nil && !at.Addr().IsLoopback() { // A local resolver asks an unknown one.
+		resolvers = append(resolvers, at.Addr())
+	}
+	if fault := d.uplinkFault(resolvers...); fault != "" {
+		return fixUplink + ", because " + fault
+	}
+	return fixUnansweredLookup
+}
