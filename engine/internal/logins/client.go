@@ -228,7 +228,9 @@ func (cl *client) disproves(other *client, was Result) bool {
 	case Refused:
 		wasUnavailable := code == codeUnavailable || code == codeUnavailable5 || code == codeBusy
 		isRenamed := (code == codeBadID || code == codeBadID5) && isSameHost && was == Pending
-		return isAccepted && isSameServer && (wasUnavailable || isRenamed)
+		// A device that has been refused with the gateway's TLS may get in with its own, which hides its identifier.
+		hasLeftWay := isSameHost && other.Transport == Terminated && cl.Transport == TLS && !cl.hasID
+		return isSameServer && (hasLeftWay || isAccepted && (wasUnavailable || isRenamed))
 	case Unanswered, Closed:
 		// Any accepted login shows that a broker no longer hangs. A broker that closes connections may dislike just
 		// one client, so its recovery shows only when it accepts a client whose connection it had closed too.

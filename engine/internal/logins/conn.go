@@ -64,6 +64,8 @@ type conn struct {
 	acks    ackState
 	closing closeState
 
+	handshake handshakeState
+
 	fromClient, fromServer flow
 	client                 *client // client is nil until the connection has shown that it has one.
 
@@ -144,7 +146,10 @@ func (t *Table) follow(now time.Duration, c *conn, p *Packet) {
 		if from == theServer {
 			c.establish()
 		}
-	case c.isSplit && p.has(flagECE): // The payload describes the client's TLS, and is not part of the stream.
+	case c.isSplit && p.has(flagECE|flagCWR): // The payload is about the client's TLS, and is not part of the stream.
+		if c.transport == Unencrypted { // If the hub declines to sign, the client's hello follows and corrects this.
+			c.transport = Terminated
+		}
 		return
 	}
 	c.flowOf(from).notePacket(seq, p.has(parsers.FlagSYN))
@@ -176,18 +181,12 @@ func (t *Table) readPayload(now time.Duration, c *conn, from host, p *Packet, se
 		t.readGreeting(now, c, p)
 	case isFirst:
 		t.readFirstReply(now, c, p)
+	case isNew:
+		t.followHandshake(now, c, from, p.Segment.Payload())
 	}
 	if end := seq.Add(seqnum.Size(len(p.Segment.Payload()))); f.next.LessThan(end) {
 		f.next = end
 	}
-}
-
-// recordType returns the content type if b begins with a TLS record (RFC 8446 section 5.1), and otherwise 0.
-func recordType(b []byte) tls.Name {
-	if len(b) < 2 || b[0] < byte(tls.ChangeCipherSpec) || b[0] > byte(tls.ApplicationData) || b[1] != 3 {
-		return 0
-	}
-	return tls.Name(b[0])
 }
 
 // isUpgrade reports whether a packet begins with WebSocket's opening handshake.
@@ -228,7 +227,9 @@ func (t *Table) readFirstReply(now time.Duration, c *conn, p *Packet) {
 	case !c.login.isPending():
 	case !clientUsesTLS && record != 0:
 		t.settle(now, c, ExpectsTLS, 0)
-	case c.login == loginGreeted && (clientUsesTLS || isUpgrade):
+	case c.login == loginGreeted && clientUsesTLS:
+		t.readServerHello(now, c)
+	case c.login == loginGreeted && isUpgrade:
 		t.settle(now, c, Unseen, 0)
 	case !clientUsesTLS && !isUpgrade && !answersConnect:
 		t.settle(now, c, OtherProtocol, 0)
@@ -278,6 +279,8 @@ func (t *Table) serverLeaves(now time.Duration, c *conn, code uint8) {
 	switch {
 	case c.login.awaitsServer(), t.isTurnedAway(now, c):
 		t.settle(now, c, Closed, 0)
+	case c.awaitsAcceptance(now):
+		t.settle(now, c, Aborted, 0)
 	case c.login == loginAccepted && !isRequested:
 		t.suspectDrop(now, c, code)
 	}

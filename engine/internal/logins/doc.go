@@ -2,7 +2,7 @@
 //
 //  1. The lanes pass each TCP packet to [Table.Observe], with the spans that the codec's parsers have found.
 //     The segments of split mode look like packets, and decrypted TLS and WebSocket frames have the same spans.
-//  2. A conn follows a connection's opening and its end (conn.go, states.go), and its MQTT messages (requests.go, answers.go).
+//  2. A conn follows a connection's opening and its end (conn.go, handshake.go, states.go), and its MQTT messages (requests.go, answers.go).
 //  3. Its results go to a client, which outlives the connection (client.go).
 //  4. [Table.Report] returns the evidence, which package verdict puts into words.
 //
@@ -13,7 +13,8 @@
 //
 // # Limitations
 //
-//   - Only the TCP connection is seen of other protocols, of TLS that stays encrypted, and of compressed WebSocket frames.
+//   - Only the TCP connection is seen of other protocols, and of compressed WebSocket frames. Of TLS that stays
+//     encrypted, the handshake is seen too.
 //   - On a port that is not a broker's, a connection is followed from its CONNECT, so TLS is not noticed there.
 //     Until the parsers recognise the broker's side, its answers are read only if they fill whole segments.
 //   - Clients at one address that send no identifier count as one client.

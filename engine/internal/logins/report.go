@@ -24,6 +24,7 @@ const (
 	ExpectsTLS                     // The server has answered unencrypted bytes with TLS.
 	LacksTLS                       // The server has answered a TLS handshake with something else.
 	HandshakeRefused               // The server has answered a TLS handshake with an alert.
+	Aborted                        // The server has answered the end of an encrypted TLS handshake only with an alert or a close.
 	OtherProtocol                  // The server has answered a CONNECT or a WebSocket upgrade with something else.
 )
 

@@ -31,6 +31,16 @@ func (s loginState) isPending() bool { return s == loginSilent || s.awaitsServer
 // isUnobserved reports whether only later messages can show that the login has succeeded.
 func (s loginState) isUnobserved() bool { return s == loginHidden || s == loginMissed }
 
+// A handshakeState is how far an encrypted TLS handshake has come. It applies while the login is hidden.
+type handshakeState uint8
+
+const (
+	handshakeNone         handshakeState = iota // The server has sent no hello, or has answered the client's second flight.
+	handshakeAwaitsClient                       // The server has begun its first flight.
+	handshakeAwaitsServer                       // The client has begun its second flight.
+	handshakeLeft                               // The client has sent an alert, so a close is not the server's doing.
+)
+
 // A waitState says whether the answer to a login is late. It applies while the login awaits the server.
 type waitState uint8
 

@@ -29,6 +29,8 @@ const (
 
 	// flagECE marks the segments of split mode that announce or describe a client's TLS (SPEC.md, "Client TLS").
 	flagECE = 0x40
+	// flagCWR marks the questions and answers with which a site ends that TLS (SPEC.md, "Signed handshakes").
+	flagCWR = 0x80
 	// flagsEnd has the flags that end a direction. In split mode, both together name a connection of an earlier session.
 	flagsEnd = parsers.FlagFIN | parsers.FlagRST
 )

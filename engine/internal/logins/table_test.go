@@ -16,7 +16,7 @@ import (
 func TestFirstBytes(t *testing.T) {
 	for name, c := range map[string]struct{ client, broker, want string }{
 		"TLS":                 {clientHello, serverHello, "unknown only the TCP connection .* TLS hides"},
-		"TLS closed":          {clientHello, "", "no .* the client uses TLS, which that port probably does not"},
+		"TLS closed":          {clientHello, "", "no .* the client uses TLS, which is unusual on that port"},
 		"TLS gets a CONNACK":  {clientHello, connack(4, 1), "no .* the client uses TLS, which that port does not"},
 		"TLS alert":           {clientHello, "\x15\x03\x03\x00\x02\x02\x28", "no .* refused the TLS handshake"},
 		"CONNECT gets TLS":    {connect(4, "pump"), "\x15\x03\x03\x00\x02\x02\x46", `no .*"pump".* expects TLS`},
@@ -64,7 +64,7 @@ func TestSilentClientIsNotSaidToLackTLS(t *testing.T) {
 	c.client.raw(clientHello)
 	c.broker.raw(serverHello)
 	r.dial(2).broker.close()
-	r.want("no .* hung up on 10.1.0.2 .* without a reply[^;]* check the broker's log")
+	r.want("no .* hung up on 10.1.0.2 .* without a reply[^;]* check that the broker")
 }
 
 func TestConnackInPieces(t *testing.T) {
@@ -219,6 +219,7 @@ func FuzzTable(f *testing.F) {
 	}
 	f.Add([]byte(step(0, connect(5, "a")) + step(1, connack(5, 0)) + step(0, subscribe(5, "t", 1)) + step(1, suback(5, 1, "\x87")) + step(5, "")))
 	f.Add([]byte(step(2, clientHello) + step(3, serverHello) + step(0x40, publish(4, "t", 1)) + step(0x11, puback(1, ""))))
+	f.Add([]byte(step(0, clientHello) + step(1, serverHello) + step(0, finished) + step(1, alert)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := newRig(t, framing{})
 		one, other := r.dial(1), r.dial(1)

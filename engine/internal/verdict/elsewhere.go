@@ -13,11 +13,11 @@ import (
 // This file explains a broker's failure by what its clients do elsewhere: on the direct path, or at another address.
 
 // explainElsewhere returns a clause to add to a broker's failure, and a fix that replaces the usual one. It reports
-// false if nothing shows that the broker works. The clients are those that have failed, and none after a probe.
+// false if they try nothing else. The clients are those that have failed, and none after a probe.
 func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Addr) (clause, fix string, ok bool) {
 	if direct := e.Bypass.direct(); direct > 0 && e.Access.isAdopted(server) {
-		return fmt.Sprintf(", although %s of the site connected to it directly", count(direct, "device")),
-			"if the server is running, it bans or limits the hub's address: exempt that address there, " +
+		return fmt.Sprintf("; the site has %s on the direct path", count(direct, "device")),
+			"check that the broker is running; if its log shows that those devices get in, it bans or limits the hub's address: exempt that address there, " +
 				"and then run on the hub: sudo sheaf set --reconnect", true
 	}
 	successor := e.findSuccessor(server, clients)

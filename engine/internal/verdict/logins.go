@@ -27,7 +27,7 @@ const (
 	fixPermit   = "permit the topic for this client in the broker's access rules, or correct the topic"
 	fixIdentity = `a device that logs in with a certificate needs an identity ("sheaf identity add SITE --certificate FILE --key FILE"), ` +
 		"and with strict_identities it must present that certificate to its site"
-	fixHangingUp = `check the broker's log and its limit on connections, the client's identifier and certificate, and whether the port needs TLS; ` +
+	fixHangingUp = `check that the broker is running, also behind any proxy, and read its log, which may name a limit or a fault of the client; ` +
 		`"sheaf doctor" on the hub tests any upstream`
 )
 
@@ -40,8 +40,8 @@ type problem struct {
 	fix                     string
 	at                      time.Duration
 	clients                 []string
-	// worksElsewhere is set if the server admits the clients on another path or at another address.
-	worksElsewhere bool
+	// isTriedElsewhere is set if the clients try the server on another path or at another address.
+	isTriedElsewhere bool
 }
 
 func (p *problem) text(now time.Duration) string {
@@ -66,8 +66,8 @@ func (e Reachability) problemOf(c *logins.Client) (p problem) {
 	case c.Result.Failed():
 		p = e.explainLogin(c)
 		p.at = c.At
-		if clause, fix, ok := e.explainElsewhere(c.Server, []netip.Addr{c.Address}); ok && (c.Result == logins.Closed || c.Result == logins.Unanswered) {
-			p.reason, p.fix, p.worksElsewhere = p.reason+clause, fix, true
+		if clause, fix, ok := e.explainElsewhere(c.Server, []netip.Addr{c.Address}); ok && isUnexplained(c.Result) {
+			p.reason, p.fix, p.isTriedElsewhere = p.reason+clause, fix, true
 		}
 		if c.NoCertificate != "" && (c.Result == logins.Refused || c.Result == logins.Closed) {
 			p.reason += "; the hub presented no identity, because " + c.NoCertificate
@@ -96,6 +96,11 @@ func (e Reachability) problemOf(c *logins.Client) (p problem) {
 	return p
 }
 
+// isUnexplained reports whether a login has failed without a reason from the broker.
+func isUnexplained(r logins.Result) bool {
+	return r == logins.Closed || r == logins.Unanswered || r == logins.Aborted
+}
+
 func (e Reachability) explainLogin(c *logins.Client) problem {
 	const turnedAway = "turned away"
 	switch c.Result {
@@ -108,6 +113,11 @@ func (e Reachability) explainLogin(c *logins.Client) problem {
 		return problem{action: turnedAway, reason: "the client uses TLS, which that port does not", fix: fixAvoidTLS}
 	case logins.HandshakeRefused:
 		return problem{action: turnedAway, reason: "it refused the TLS handshake", fix: "check the client's TLS version, cipher suites and server name; " + fixReadLog}
+	case logins.Aborted:
+		return problem{
+			action: turnedAway, reason: "it ended the connection during or right after the TLS handshake",
+			fix: "read the broker's log, which shows whether it has missed or refused a client certificate",
+		}
 	case logins.OtherProtocol:
 		return problem{action: turnedAway, reason: "it answered in another protocol", fix: "check the port, and whether the client must use WebSocket there, and with which path"}
 	}
@@ -118,18 +128,24 @@ func (e Reachability) explainLogin(c *logins.Client) problem {
 			fix: "check whether the broker hangs or is overloaded, and that the port is one for MQTT",
 		}
 	}
+	isPlain := c.Transport == logins.Unencrypted && !c.IsSilent
 	switch hasTLS, hasPlain := e.transportsOf(c.Server); {
 	case c.Transport == logins.TLS && hasPlain && !hasTLS:
 		p.reason, p.fix = p.reason+"; the client uses TLS, which that port probably does not", fixAvoidTLS+"; otherwise "+p.fix
-	case c.Transport == logins.TLS && !hasTLS:
-		p.reason += "; the client uses TLS, which that port may not"
-	case c.Transport == logins.Unencrypted && !c.IsSilent && hasTLS && !hasPlain:
+	case isPlain && hasTLS && !hasPlain:
 		p.reason, p.fix = p.reason+"; that port probably expects TLS, which the client does not use", fixUseTLS+"; otherwise "+p.fix
+	case hasTLS, hasPlain:
+	case c.Transport == logins.TLS && c.Server.Port() == mqttPort:
+		p.reason += "; the client uses TLS, which is unusual on that port"
+	case c.Transport == logins.TLS && c.Server.Port() != mqttsPort:
+		p.reason += "; the client uses TLS"
+	case isPlain && c.Server.Port() == mqttsPort:
+		p.reason += "; the client is unencrypted, and a broker usually expects TLS on that port"
 	}
 	return p
 }
 
-// transportsOf reports whether a server takes clients with and without TLS. Its port decides unless other clients show it.
+// transportsOf reports whether a server has been seen to take clients with and without TLS.
 func (e Reachability) transportsOf(server netip.AddrPort) (hasTLS, hasPlain bool) {
 	for i := range e.Logins.Clients {
 		if c := &e.Logins.Clients[i]; c.Server == server {
@@ -137,10 +153,7 @@ func (e Reachability) transportsOf(server netip.AddrPort) (hasTLS, hasPlain bool
 			hasPlain = hasPlain || c.Transport == logins.Unencrypted && (c.Result == logins.Accepted || c.Result == logins.Refused)
 		}
 	}
-	if hasTLS || hasPlain {
-		return hasTLS, hasPlain
-	}
-	return server.Port() == mqttsPort, server.Port() == mqttPort
+	return hasTLS, hasPlain
 }
 
 func explainDrops(d *logins.Drops) problem {
@@ -166,14 +179,14 @@ func explainDrops(d *logins.Drops) problem {
 	return p
 }
 
-// judgeLogins adds the clients' problems.
+// judgeLogins adds the clients' problems, unless the server's port has closed since. That must be repaired first.
 func (e Reachability) judgeLogins(a *answers) {
 	var all []problem
 	for i := range e.Logins.Clients {
 		p := e.problemOf(&e.Logins.Clients[i])
 		k := slices.IndexFunc(all, func(o problem) bool { return o.server == p.server && o.action == p.action && o.reason == p.reason })
 		switch {
-		case p.action == "":
+		case p.action == "", e.isPortClosedSince(p.server, p.at):
 		case k < 0:
 			all = append(all, p)
 		case p.at > all[k].at:
@@ -185,7 +198,7 @@ func (e Reachability) judgeLogins(a *answers) {
 	}
 	for _, p := range all[:min(len(all), maxNamed)] {
 		a.no(p.fix, "%s", p.text(e.Now))
-		if p.worksElsewhere {
+		if p.isTriedElsewhere {
 			a.list[len(a.list)-1].Server = p.server
 		}
 	}

@@ -25,7 +25,12 @@ func (e Reachability) isFailureAtBroker(a monitor.Attempt) bool {
 
 // mayBeIn reports whether a client is connected, or has got in and has been heard since its server was last down.
 func (e Reachability) mayBeIn(c logins.Client) bool {
-	return c.IsConnected || !c.Result.Failed() && !e.isLockedOut(c.Address, c.Server) && !e.hasFailedSince(c.Server, c.HeardAt)
+	// A handshake ends before the client has named itself, so its failure has a record of its own.
+	isLaterAttempt := func(o logins.Client) bool {
+		return o.Result == logins.Aborted && o.Address == c.Address && o.Server == c.Server && o.At > c.HeardAt
+	}
+	hasFailed := c.Result.Failed() || e.isLockedOut(c.Address, c.Server) || slices.ContainsFunc(e.Logins.Clients, isLaterAttempt)
+	return c.IsConnected || !hasFailed && !e.hasFailedSince(c.Server, c.HeardAt)
 }
 
 // isUnfollowedSuccess reports whether a client has connected to a server without a known login, and nothing shows that
@@ -42,6 +47,15 @@ func (e Reachability) isUnfollowedSuccess(a monitor.Attempt) bool {
 func (e Reachability) hasFailedSince(server netip.AddrPort, success time.Duration) bool {
 	return slices.ContainsFunc(e.Attempts, func(a monitor.Attempt) bool {
 		return a.Server == server && a.At > success && isDown(a.Result)
+	})
+}
+
+// isPortClosedSince reports whether a server has been down after the given time, and has accepted no connection since.
+// A probe that gets no answer does not show that, because a firewall may admit only the clients.
+func (e Reachability) isPortClosedSince(server netip.AddrPort, at time.Duration) bool {
+	at = max(at, e.lastSuccess(server).At)
+	return slices.ContainsFunc(e.Attempts, func(a monitor.Attempt) bool {
+		return a.Server == server && a.At > at && isDown(a.Result) && (a.Client.IsValid() || a.Result == monitor.Refused)
 	})
 }
 

@@ -71,6 +71,28 @@ func TestSiteFailsOnlyIfNoClientGetsIn(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLowestFailureIsReported(t *testing.T) {
+	const port, handshake, hangUp = "no .* could not reach", "no the TLS handshakes", "no .* hung up"
+	e := atHub(attemptAt(broker, monitor.Refused, 1))
+	e.Logins.Clients = []logins.Client{login(logins.Closed, logins.TLS, mqttPort)}
+	e.Lockouts = []Lockout{{Server: broker, Client: device.Addr(), IsInHandshake: true}}
+	wantVerdicts(t, "the port has closed", e.Judge(), port)
+	e.Attempts = append(e.Attempts, attempt(netip.Addr{}, monitor.Connected, 2))
+	wantVerdicts(t, "it is open again", e.Judge(), port, handshake, hangUp)
+	e.Attempts = []monitor.Attempt{attempt(netip.Addr{}, monitor.Silent, 1)}
+	wantVerdicts(t, "a firewall drops the probe", e.Judge(), port, handshake, hangUp)
+	e.Attempts, e.Logins.Clients[0].Result = nil, logins.Aborted
+	wantVerdicts(t, "the broker ends the handshakes", e.Judge(), "no .* client certificate")
+}
+
+func TestLockoutBehindTLSIsReported(t *testing.T) {
+	e := judged(login(logins.Unseen, logins.TLS, mqttPort))
+	e.Lockouts = []Lockout{{Server: broker, Client: device.Addr()}}
+	wantVerdicts(t, "TLS hides the login", e.Judge(), "no the connections of 10.1.0.7 .* TLS hides why")
+	e.Logins.Clients = append(e.Logins.Clients, login(logins.Refused, logins.Terminated, mqttPort))
+	wantVerdicts(t, "another way shows it", e.Judge(), "no .* refused the login")
+}
+
 func TestScanLeavesTheBrokerFirst(t *testing.T) {
 	e := atHub()
 	for port := range uint16(maxNamed + 1) {
@@ -88,7 +110,7 @@ func TestBrokerThatWorksElsewhere(t *testing.T) {
 	wantVerdicts(t, "another server is adopted", e.Judge(), plain)
 	wantVerdicts(t, "direct devices for another cause", e.JudgeBypass(e.Judge()), "no 2 devices on the direct path")
 	e.Access.Adopted = []netip.AddrPort{broker}
-	wantVerdicts(t, "a ban", e.Judge(), `no .*although 2 devices .* directly \| .*bans or limits the hub's address`)
+	wantVerdicts(t, "a ban", e.Judge(), `no .*has 2 devices on the direct path \| check that the broker is running; if .*bans or limits the hub's address`)
 	wantVerdicts(t, "direct devices because of a ban", e.JudgeBypass(e.Judge()), "unknown 2 devices on the direct path")
 	e.Attempts, e.Logins.Clients = nil, []logins.Client{login(logins.Closed, logins.Unencrypted, mqttPort)}
 	wantVerdicts(t, "a ban after the handshake", e.Judge(), `no .* hung up .* \| .*bans or limits`)
