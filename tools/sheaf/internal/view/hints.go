@@ -34,15 +34,19 @@ func IsCiphertext(encrypted bool, message string) bool {
 	return encrypted && message == "application_data"
 }
 
-// WriteEncrypted writes a hint if any traffic could not be decrypted.
+// WriteEncrypted writes replay's hint if any traffic could not be decrypted.
 func WriteEncrypted(w io.Writer, e EncryptedShare) {
+	e.write(w, "Adoption or [[tls]] decrypts it. To measure that in replay, add --keylog FILE; see docs/tls.md.")
+}
+
+func (e *EncryptedShare) write(w io.Writer, remedy string) {
 	if e.bytes == 0 {
 		return
 	}
 	slices.Sort(e.protocols)
 	fmt.Fprintf(w, "\n  hint: %.0f%% of the traffic is encrypted (%s), so only its headers and ACKs shrink.\n",
 		100*float64(e.bytes)/float64(e.all), display.Escape(strings.Join(e.protocols, ", ")))
-	fmt.Fprintln(w, "  Provide session keys with [[tls]], or with --keylog FILE in replay; see docs/tls.md.")
+	fmt.Fprintln(w, " ", remedy)
 }
 
 // ProtocolLabel returns a protocol's name for a table, marked if its messages are encrypted.
@@ -105,7 +109,7 @@ func writeHints(w io.Writer, p *engine.PeerStatus, tlsAdvice bool) {
 		for _, e := range events {
 			share.Add(e.Protocol, IsCiphertext(e.Encrypted, e.Message), e.BytesIn)
 		}
-		WriteEncrypted(w, share)
+		share.write(w, "To decrypt it, adopt the broker on the hub with --certificate and --key; see docs/tls.md.")
 	}
 	writeOpaque(w, events)
 }
