@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -74,7 +76,7 @@ func newRouteAdd(gateway *cli.Gateway) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add SUBNET PEER", Short: "Route a subnet to a peer",
 		Long: `Route a subnet to a peer. Without --save, the route lasts until the gateway stops or
-reloads its configuration.`,
+reloads its configuration. The peer's reach list must cover the subnet too.`,
 		Args:              subnetArgs(2, 2, "SUBNET PEER, such as 10.3.0.0/16 plant-7"),
 		ValidArgsFunction: completePeers(gateway),
 		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {
@@ -92,12 +94,31 @@ reloads its configuration.`,
 				}
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is routed to %s\n", r.Prefix, display.Escape(r.Peer))
+			// Without the status or the site's name, the note is only less specific.
+			running, _ := client.SelectStatus(cmd.Context(), engine.Selection{Peers: []string{r.Peer}})
+			joined, _ := configedit.ReadJoinFacts(gateway.ConfigPath())
+			fmt.Fprintln(cmd.ErrOrStderr(), reachNote(r, &running, joined))
 			return err
 		}),
 	}
 	cmd.Flags().StringVar(&save, "save", "", "also add the subnet to the peer in this configuration `FILE`")
 	_ = cmd.MarkFlagFilename("save", "toml") // fails only for a flag that is not there
 	return cmd
+}
+
+// reachNote says how to make a peer accept the packets of a new route. A gateway does not know its peer's reach list.
+func reachNote(r engine.Route, running *engine.Status, joined configedit.JoinFacts) string {
+	note := fmt.Sprintf("%s rejects these packets unless its reach list covers them. ", display.Escape(r.Peer))
+	hasJoined := joined.Name != "" && joined.Key == running.Fingerprint
+	isDialled := slices.ContainsFunc(running.Peers, func(p engine.PeerStatus) bool { return p.Name == r.Peer && p.Endpoint != "" })
+	if !isDialled || !hasJoined && running.Settings == nil {
+		return note + fmt.Sprintf("If it has a reach key for this gateway, add \"%v\" to that, and run there:\n  sudo sheaf reload", r.Prefix)
+	}
+	site := "NAME"
+	if hasJoined {
+		site = display.ShellQuote(joined.Name)
+	}
+	return note + fmt.Sprintf("To permit them, run there:\n  sudo sheaf set --site %s %s", site, display.ShellQuote("reach+="+r.Prefix.String()))
 }
 
 func newRouteDel(gateway *cli.Gateway) *cobra.Command {

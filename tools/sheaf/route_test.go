@@ -2,12 +2,15 @@ package main
 
 import (
 	"encoding/json"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -29,9 +32,9 @@ func TestRoute(t *testing.T) {
 		stderr string // part of it
 	}{
 		{[]string{"list"}, 0, "subnet       peer\n10.2.0.0/24  broker\n", ""},
-		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is routed to broker\n", ""},
-		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is routed to broker\n", ""},
-		{[]string{"add", "10.200.0.1", "broker", "--save", saved}, 0, "10.200.0.1/32 is routed to broker\n", ""},
+		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is routed to broker\n", "unless its reach list covers"},
+		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is routed to broker\n", "unless its reach list covers"},
+		{[]string{"add", "10.200.0.1", "broker", "--save", saved}, 0, "10.200.0.1/32 is routed to broker\n", "unless its reach list covers"},
 		{[]string{"list"}, 0, heading + "10.2.0.0/24    broker\n10.3.0.0/16    broker\n10.200.0.1/32  broker\n", ""},
 		{[]string{"del", "10.3.0.0/16", "clients"}, 2, "", "10.3.0.0/16 is routed to broker, not to clients"},
 		{[]string{"del", "10.3.0.0/16"}, 0, "10.3.0.0/16 is no longer routed to broker\n", ""},
@@ -98,5 +101,18 @@ func TestCompletion(t *testing.T) {
 		if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, want) || got.Stderr != "" {
 			t.Errorf("%s: exit code %d, stderr %q", shell, got.Code, got.Stderr)
 		}
+	}
+}
+
+func TestRouteAddNamesTheCommandForReach(t *testing.T) {
+	route := engine.Route{Prefix: netip.MustParsePrefix("10.3.0.0/24"), Peer: "far"}
+	dialled := []engine.PeerStatus{{Name: "far", Endpoint: "gw.test:4747"}}
+	for want, running := range map[string]*engine.Status{
+		"sudo sheaf set --site plant-7 reach+=10.3.0.0/24": {Fingerprint: "own", Peers: dialled},
+		"sudo sheaf set --site NAME reach+=10.3.0.0/24":    {Settings: new(status.Settings), Peers: dialled},
+		`add "10.3.0.0/24"`: {Peers: dialled},
+		"sudo sheaf reload": {Fingerprint: "own", Peers: []engine.PeerStatus{{Name: "far"}}},
+	} {
+		clitest.WantWords(t, reachNote(route, running, configedit.JoinFacts{Name: "plant-7", Key: "own"}), want)
 	}
 }
