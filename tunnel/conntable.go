@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -133,10 +134,19 @@ func (ct *connTable) forget(c connection, err error) {
 			p.supervisor.deferredBy(time.Now(), d)
 		}
 		if !p.closed {
-			p.t.cfg.Logger.Log(p.ctx, ct.logLevel(), "peer disconnected", "peer", p.name, "err", err)
+			p.t.cfg.Logger.Log(p.ctx, ct.logLevel(), "peer disconnected", "peer", p.name, "err", describeEnd(err))
 		}
 	}
 	p.lanes.broadcast()
+}
+
+// describeEnd says why a connection has ended. The test connections of join and doctor end with the same reason as a
+// gateway that stops, so that reason does not show a shutdown.
+func describeEnd(err error) string {
+	if reset := resetOf(err); reset.Remote && reset.Reason == ReasonShutdown {
+		return "the peer has closed the connection"
+	}
+	return fmt.Sprint(err)
 }
 
 // logLevel keeps the log quiet while the two ends decline each other's lanes. Connections

@@ -43,6 +43,10 @@ func TestDoctorPeers(t *testing.T) {
 	stop, _, stderr := started(t, p.Broker)
 	doctorOn(t, p.Broker, cli.ExitOK, "a gateway is running", "warn peer clients has not connected")
 	doctorOn(t, p.Clients, cli.ExitOK, "ok peer broker answers over quic from "+p.Listen)
+	eventually(t, "the end of the test connection", func() bool { return stderr.Count("peer disconnected") > 0 })
+	if stderr.Count("shutting down")+stderr.Count("epoch ended") > 0 {
+		t.Errorf("a test connection is logged as:\n%s", stderr)
+	}
 	doctorOn(t, clitest.Edited(t, p.Clients, "key =", "carrier = [\"tls\"]\nkey ="), cli.ExitOK, "ok peer broker answers over tls")
 	_, third := clitest.NewKey(t, filepath.Join(filepath.Dir(p.Clients), "third.key")), "third.key"
 	doctorOn(t, clitest.Edited(t, p.Clients, "clients.key", third), cli.ExitFailing, "FAIL peer broker cannot be reached", "fix: in the peer's configuration")

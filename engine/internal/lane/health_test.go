@@ -37,6 +37,25 @@ func TestRestartsAreNoFlaps(t *testing.T) {
 	})
 }
 
+func TestOnlyAFaultyEndIsLogged(t *testing.T) {
+	for cause, want := range map[error]int{
+		tunnel.ReasonClosed: 0,
+		&tunnel.ResetError{Reason: tunnel.ReasonShutdown, Remote: true}: 0,
+		&tunnel.ResetError{Remote: true}:                                0,
+		&tunnel.ResetError{Reason: tunnel.ReasonCorrupt, Remote: true}:  1,
+		&tunnel.ResetError{Err: errors.New("own fault")}:                1,
+		ErrSilent: 1,
+	} {
+		var log logtest.Buffer
+		var l Lane
+		l.Log = log.Logger()
+		l.logEnd(fmt.Errorf("read: %w", cause), 1)
+		if log.Count("epoch ended") != want {
+			t.Errorf("%v: the log has %q", cause, &log)
+		}
+	}
+}
+
 // A lane that stalls again and again is told of once, and is not up although an
 // epoch begins each time.
 func TestLaneThatDoesNotHold(t *testing.T) {

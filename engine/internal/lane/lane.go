@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -312,10 +313,24 @@ func (l *Lane) logEnd(cause error, repeats int) {
 		}
 	case repeats == lanestatus.Flaps:
 		level, message = slog.LevelWarn, "lane is unstable"
-	case repeats > lanestatus.Flaps:
+	case repeats > lanestatus.Flaps, isRoutineEnd(cause):
 		level = slog.LevelDebug
 	}
 	l.Log.Log(context.Background(), level, message, "peer", l.Peer, "lane", l.Class, "why", cause)
+}
+
+// isRoutineEnd reports whether an epoch has ended on purpose or with its connection, whose end the tunnel logs.
+func isRoutineEnd(cause error) bool {
+	reason, _ := errors.AsType[tunnel.Reason](cause)
+	switch reason {
+	case tunnel.ReasonProtocol, tunnel.ReasonVersion, tunnel.ReasonStalled, tunnel.ReasonCorrupt, tunnel.ReasonMalformed,
+		tunnel.ReasonLimit, tunnel.ReasonPath:
+		return false
+	case tunnel.ReasonUnknown: // TCP carries no reason, so the peer logs its own.
+		reset, isReset := errors.AsType[*tunnel.ResetError](cause)
+		return isReset && reset.Remote || errors.Is(cause, io.EOF)
+	}
+	return true
 }
 
 // proposeLimits returns the limits for the next epoch, and applies them to the tables
