@@ -97,6 +97,7 @@ type Gateway struct {
 	reloadMu sync.Mutex
 	reloaded *Config // reloaded is own, as the last reload has changed it.
 	key      tunnel.Key
+	logLevel *slog.LevelVar // logLevel is nil until SetLogLevelVar is called.
 }
 
 // New sets up a gateway: its TUN interface, addresses, routes and sockets. Call [Gateway.Run] to

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 		cfg.HTTP, cfg.HTTPTokenFile = g.reloaded.HTTP, g.reloaded.HTTPTokenFile
 	}
 	g.reloaded = cfg
+	g.configureLog(cfg)
 	err = errors.Join(
 		err,
 		keyErr,
@@ -88,6 +90,21 @@ func (g *Gateway) configureDelays(cfg *Config) error {
 	g.timing.Store(&timing)
 	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
 	return g.configureBrokers(cfg)
+}
+
+// SetLogLevelVar names the variable that holds the level of the gateway's logger. Each later reload that takes effect
+// sets the variable to the configuration's log key.
+func (g *Gateway) SetLogLevelVar(level *slog.LevelVar) {
+	g.reloadMu.Lock()
+	defer g.reloadMu.Unlock()
+	g.logLevel = level
+}
+
+// configureLog applies the log's level. The caller holds reloadMu.
+func (g *Gateway) configureLog(cfg *Config) {
+	if g.logLevel != nil {
+		_ = g.logLevel.UnmarshalText([]byte(cmp.Or(cfg.Log, "info"))) // This was validated earlier.
+	}
 }
 
 // configurePage applies the address of the status page, and reads its token again.

@@ -21,7 +21,7 @@ func NeedRestart(a, b *Config) (keys []string) {
 		c.Memory.Model, c.Memory.History = nil, nil
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		c.PeerBudget, c.BillingDay = bill.Budget{}, nil
-		c.HTTP, c.HTTPTokenFile = "", ""
+		c.HTTP, c.HTTPTokenFile, c.Log = "", "", ""
 		c.Adoptions = nil
 		c.Sites, c.SettingsReplace = nil, nil
 		c.clearSiteKeys()

@@ -57,6 +57,33 @@ func TestReloadReportsResult(t *testing.T) {
 	expectOutput(t, cli.ExitFailing, "bad.toml", reload...)
 }
 
+func TestLogLevelNeedsOnlyAReload(t *testing.T) {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	prepend := prepender(t, p.Broker)
+	prepend("log = 'error'")
+	_, _, log := started(t, p.Broker)
+	run := func(code int, want string, args ...string) {
+		t.Helper()
+		expectOutput(t, code, want, append(args, "-c", p.Broker)...)
+	}
+	logInfo := func(subnet string) { run(cli.ExitOK, "is routed", "route", "add", subnet, "clients") }
+
+	logInfo("10.77.1.0/24")
+	prepend("")
+	run(cli.ExitOK, "reloaded", "reload")
+	logInfo("10.88.1.0/24")
+	run(cli.ExitOK, "The gateway has applied it", "set", "log=WARN")
+	run(cli.ExitUnusable, "expected debug, info, warn or error", "set", "log=loud")
+	run(cli.ExitUnusable, "this gateway's own", "set", "--site", "clients", "log=info")
+	logInfo("10.77.2.0/24")
+	run(cli.ExitOK, "The gateway has applied it", "set", "--unset", "log")
+	logInfo("10.88.2.0/24")
+	eventually(t, "the last line", func() bool { return log.Count("prefix=10.88.2.") > 0 })
+	if log.Count("prefix=10.88.1.") == 0 || log.Count("prefix=10.77.") > 0 {
+		t.Errorf("the log is:\n%s", log)
+	}
+}
+
 func TestUnusableMonthFileOnlyWarns(t *testing.T) {
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	prepend := prepender(t, p.Clients)

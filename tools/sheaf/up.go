@@ -183,10 +183,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	}
 	lines := logs.NewWriter(stderr, logs.Format(cfg.LogFormat))
 	defer lines.Close()
-	log, err := cli.NewLogger(lines, cfg)
-	if err != nil {
-		return err
-	}
+	log, level := cli.NewLogger(lines, cfg)
 	if display.Raw(stderr) == os.Stderr { // where libraries write too: in the same format, and limited
 		slog.SetDefault(slog.New(logs.NewLimiter(log.Handler())))
 	}
@@ -204,6 +201,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 		}
 		return next, err
 	})
+	g.SetLogLevelVar(level)
 	g.SetForwardCheck(firewall.NewForwardCheck(privilege.ForNetworkTool(), g.SetFirewallFault))
 	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {

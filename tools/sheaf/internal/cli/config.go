@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -28,25 +27,25 @@ func LoadConfig(path string) (*engine.Config, error) {
 	if err != nil {
 		return nil, ConfigError(err)
 	}
-	if _, err := NewLogger(io.Discard, cfg); err != nil {
+	if err := checkLogKeys(cfg); err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", path, engine.ErrConfig, err)
 	}
 	return cfg, nil
 }
 
-// NewLogger returns a logger with a configuration's level and format.
-func NewLogger(w io.Writer, cfg *engine.Config) (*slog.Logger, error) {
+// checkLogKeys checks the log's level and format, which a program that embeds a gateway does not use.
+func checkLogKeys(cfg *engine.Config) error {
 	var l slog.Level
 	if level := cfg.Log; level != "" {
 		if err := l.UnmarshalText([]byte(level)); err != nil {
-			return nil, fmt.Errorf("log = %q: expected debug, info, warn or error", level)
+			return fmt.Errorf("log = %q: expected debug, info, warn or error", level)
 		}
 	}
 	format := cmp.Or(logs.Format(cfg.LogFormat), logs.Text)
 	if format != logs.Text && format != logs.JSON {
-		return nil, fmt.Errorf("log_format = %q: expected text or json", format)
+		return fmt.Errorf("log_format = %q: expected text or json", format)
 	}
-	return slog.New(format.Handler(w, l)), nil
+	return nil
 }
 
 // FixNoConfig says what to do if there is no configuration file.
