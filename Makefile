@@ -22,7 +22,7 @@ BENCH     ?= -page docs/benchmarks.md
 PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 INSTALL   := tools/apt-install.sh
-# The targets skip go test's own vet pass, which would analyse every dependency again after lint.
+# The targets skip go test's own vet pass, which would repeat the work of lint.
 GO_TEST    = $(GO) run ./tools/gotest -vet=off
 LAB_TEST   = E2E=1 $(GO_TEST) -count=1 -v
 # The packages run one at a time, because each can fill the CPUs.
@@ -50,9 +50,9 @@ CHECK_LIVE    := e2e-core test-packages-core compat
 # The race detector runs on everything below these folders except the codec, which has no goroutines.
 CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools/checker/... ./tools/demo | grep -Ev '/engine/(aggregate|thin|wire)(/|$$)')
 
-.PHONY: help build passt preload test test-full race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
+.PHONY: help build passt preload test test-full test-long flakes race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 .PHONY: install uninstall packages packagers kubernetes-tools test-packages test-packages-core test-packages-rest
-.PHONY: test-cross compat check check-all fuzz-short simulate-exact simulate-new lab lab-core e2e-core e2e-rest page
+.PHONY: test-cross compat check check-all fuzz-short simulate-exact simulate-fixed simulate-new lab lab-core e2e-core e2e-rest page
 
 ##@ Build and try
 
@@ -85,14 +85,14 @@ preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a ke
 
 ##@ Check before a commit or a release
 
-test: lint ## Run the linters and the tests that need no lab, with samples of the wide sweeps
+test: ## Test every package, without the long cases
 	CAPTURES=$(CAPTURES) $(GO_TEST) -short $(PACKAGES)
 
-check: lab-core packagers compile ## Run what CI runs: test-full, race, exact replay, compat and the core end-to-end and package tests (root)
-	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race simulate-exact'
+check: lab-core packagers compile ## Run what CI runs after `make test`: lint, the long cases, exact replay, race, compat and the core end-to-end and package tests (root)
+	@tools/steps.sh '$(CHECK_LIVE)' 'lint test-long simulate-exact race'
 
-check-all: lab sdks packagers kubernetes-tools compile ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short quality vuln vet-slim' 'simulate-new test-packages-rest test-cross'
+check-all: lab sdks packagers kubernetes-tools compile ## Run every check that CI leaves out, and print a summary (root)
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short quality vuln vet-slim' 'simulate-fixed test-packages-rest test-cross'
 
 # The checks run two lists of steps at once. Go's build cache has no locks, so both would compile whatever it lacks.
 .PHONY: compile
@@ -113,8 +113,19 @@ lint: ## Run gofmt, go vet, staticcheck, and the check for statements in if and 
 vet-slim:
 	$(GO) vet -tags slim $(PACKAGES)
 
-test-full: lint ## Run `make test` with every case of the sweeps
+test-full: lint ## Run the linters, and `make test` with the long cases
 	CAPTURES=$(CAPTURES) $(GO_TEST) -timeout 20m $(PACKAGES)
+
+# Only these packages test more without -short. They ask for that flag themselves, or through a package that they import.
+# The simulator is left to simulate-exact.
+USES_SHORT := testing\.Short\(\)|/(rapid|codectest|parsertest)"
+LONG        = $(addprefix ./,$(sort $(dir $(shell git grep -lE '$(USES_SHORT)' -- '*.go' ':!tools/simulate'))))
+test-long:
+	CAPTURES=$(CAPTURES) $(GO_TEST) -timeout 20m $(LONG)
+
+RUNS ?= 5
+flakes: ## Repeat `make test` RUNS times (5) beside busy CPUs, and list the tests that fail; PACKAGES and RUN select
+	@CAPTURES=$(CAPTURES) GO=$(GO) tools/gotest/flakes.sh '$(RUNS)' -vet=off -short -timeout 30m $(if $(RUN),-run '$(RUN)') $(PACKAGES)
 
 race: ## Test the concurrent packages with the race detector
 	CGO_ENABLED=1 $(GO_TEST) -race $(CONCURRENT)
@@ -152,10 +163,13 @@ test-cross: packagers ## Check the codec's golden vectors on arm64, mipsle and b
 simulate: ## Simulate faults with exact replay until Ctrl-C, or SEEDS seeds from SEED; RUN=. runs all simulator tests
 	cd tools/simulate && EXACT=1 SEED=$(SEED) SEEDS=$(or $(SEEDS),$(if $(RUN),,0)) TRACE=$(TRACE) $(GO) test -v -run '$(or $(RUN),^TestSeeds$$)' -timeout 0
 
-simulate-exact:
-	@$(MAKE) simulate RUN=.
+simulate-exact: ## Run all simulator tests with exact replay, which also judges the targets for bytes and seconds
+	EXACT=1 $(GO_TEST) -count=1 -timeout 40m ./tools/simulate
 
-simulate-new: ## Check the safety and recovery of split mode and adoption on 1,000 new seeds, or on SEEDS of them
+simulate-fixed:
+	@$(MAKE) simulate RUN=TestDifferential SEED=0 SEEDS=1000
+
+simulate-new: ## Search 1,000 new seeds, or SEEDS of them, for faults in the safety and recovery of split mode and adoption
 	@$(MAKE) simulate RUN=TestDifferential SEED=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ') SEEDS=$(or $(SEEDS),1000)
 
 .PHONY: quality

@@ -47,7 +47,7 @@ func TestWaysAfterAFaultOfTheHosts(t *testing.T) {
 	}
 }
 
-// With exact replay, which `make check-all` runs, each case lasts into its third day. That takes a minute.
+// With exact replay, which CI runs, each case lasts into its third day. That takes a minute.
 func TestWaysOfDevicesThatNeedTrials(t *testing.T) {
 	watch := 90 * minute
 	if exact {

@@ -4,11 +4,11 @@
 //
 //	go test ./tools/simulate                 all tests, on the stock Go runtime
 //	go test ./tools/simulate -short          fewer seeds, and a sample of each wide sweep
-//	go test ./tools/simulate -v -run Target  the link targets, with their figures
+//	go test ./tools/simulate -v -run Target  the figures of the link targets
 //	make simulate                            random mixes of faults with exact replay, until Ctrl-C
 //	make simulate SEED=28 SEEDS=1 TRACE=1    one mix, with its faults and logs
-//	make simulate RUN=.                      all tests, with exact replay
-//	make simulate-new                        1,000 new seeds of TestDifferential
+//	make simulate-exact                      all tests and their targets, with exact replay
+//	make simulate-new                        a search in 1,000 new seeds of TestDifferential
 //	make quality                             the comparison with the last release
 //
 // Without -run, each top-level test runs in a process of its own, and one process runs on each CPU.
@@ -45,6 +45,9 @@
 //
 // The tests named TestTarget also compare measured figures with targets. misses_test.go lists
 // the figures that miss their target, each with a bound against regression.
+//
+// Bytes and seconds vary with the order of goroutines, so only exact replay, which CI runs, judges targets. Those
+// include the bounds on a lane's standstill and on a message's delay. The stock runtime logs a miss as MISSED.
 //
 // # Split mode
 //
