@@ -39,7 +39,7 @@ func changeRelease(h *userhost.Host, program, number string) {
 // set up. It upgrades one gateway at a time, uses the new commands, and returns to that release.
 func TestUpgradeAndRollBack(t *testing.T) {
 	lab.ParallelUnlimited(t)
-	for number, commit := range map[string]string{"0.3.0": "03b5272", "0.4.0": "b2455ea", "0.5.0": commit050, "0.6.0": commit060} {
+	for number, commit := range map[string]string{"0.3.0": "03b5272", "0.4.0": "b2455ea", "0.5.0": commit050, "0.6.0": commit060, "0.7.0": commit070} {
 		t.Run(number, func(t *testing.T) { testUpgradeAndRollBack(t, commit, number) })
 	}
 }
