@@ -32,7 +32,7 @@ type certifiedDevice struct {
 // certificates. An intermediate has issued those.
 type certificateLab struct {
 	*deployment.Lab
-	chain   lab.RSAChain
+	chain   lab.Chain
 	ca      *lab.DevicesCA
 	devices []*certifiedDevice
 	// lists has the revocation list of a second CA that the broker trusts.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,12 +33,23 @@ var adoptWays = [...]struct{ name, column string }{
 // adoptWindow is the window that docs/lower-the-bill.md suggests.
 const adoptWindow = 4 * time.Second
 
+// A handshakeKind says how devices set up TLS.
+type handshakeKind int
+
+const (
+	fullRSA handshakeKind = iota
+	fullECDSA
+	resumedRSA
+)
+
 // An adoptRow holds the results and limits of one load, in MB a month. Zero means none.
 type adoptRow struct {
 	load         sites.Load
 	live, limits [len(adoptWays)]float64
 	// without is set if the devices have client certificates. It is the row of the same load without them.
-	without *adoptRow
+	without   *adoptRow
+	protocol  *siteProtocol // protocol is nil for MQTT over TCP.
+	handshake handshakeKind
 }
 
 // certificateTolerance is the share that client certificates may add to the bill of devices that send readings.
@@ -52,6 +64,29 @@ func (r *adoptRow) withCertificates() *adoptRow {
 	return row
 }
 
+// withHandshake returns a row whose devices make another kind of handshake.
+func (r *adoptRow) withHandshake(kind handshakeKind, name, title string, limit float64) *adoptRow {
+	row := &adoptRow{load: r.load, handshake: kind}
+	row.load.Name += "-" + name
+	row.load.Title += ", with " + title
+	row.limits[adoptTerminated] = limit
+	return row
+}
+
+// withProtocol returns a row whose devices speak another protocol.
+func (r *adoptRow) withProtocol(p *siteProtocol) *adoptRow {
+	row := &adoptRow{load: r.load, protocol: p}
+	row.load.Name += "-" + p.name
+	row.load.Title = p.title + ": " + strings.TrimSuffix(r.load.Title, ", QoS 1")
+	return row
+}
+
+// missesIdleShare reports whether idle devices pay more than their protocol's idleShare.
+func (r *adoptRow) missesIdleShare() bool {
+	plain := r.live[adoptPlain]
+	return r.protocol != nil && r.load.Idle && plain > 0 && r.live[adoptWindows] > plain*r.protocol.idleShare
+}
+
 // surcharge returns the share that client certificates add to that bill, or zero if it is unknown.
 func (r *adoptRow) surcharge() float64 {
 	if r.without == nil || r.load.Idle || r.live[adoptTerminated] == 0 || r.without.live[adoptTerminated] == 0 {
@@ -63,22 +98,38 @@ func (r *adoptRow) surcharge() float64 {
 func newAdoptRows() []*adoptRow {
 	type limits = [len(adoptWays)]float64
 	sensors := &adoptRow{load: sites.LoadNamed("5x10s"), limits: limits{adoptTerminated: 180, adoptWindows: 72}}
-	idle := &adoptRow{load: sites.LoadNamed("idle30"), limits: limits{adoptTerminated: 14}}
-	return []*adoptRow{
+	idle := &adoptRow{load: sites.LoadNamed("idle30"), limits: limits{adoptTerminated: 14, adoptWindows: 14}}
+	waking := &adoptRow{load: sites.LoadNamed("wake10"), limits: limits{adoptTerminated: 380}}
+	rows := []*adoptRow{
 		{load: sites.LoadNamed("plc"), limits: limits{adoptTerminated: 210}},
 		{load: sites.LoadNamed("1x30s"), limits: limits{adoptTerminated: 15}},
-		sensors, idle,
-		{load: sites.LoadNamed("wake10"), limits: limits{adoptTerminated: 380}},
+		sensors, idle, waking,
+		waking.withHandshake(fullECDSA, "ecdsa", "an ECDSA certificate", 290),
+		waking.withHandshake(resumedRSA, "resumed", "TLS resumption", 240),
 		sensors.withCertificates(), idle.withCertificates(),
 	}
+	for _, p := range siteProtocols {
+		rows = append(rows, idle.withProtocol(p), sensors.withProtocol(p))
+	}
+	return rows
 }
 
-// measurements returns the runs that the flags select. Windows are measured only where they have a limit.
+// hasColumn reports whether the row is measured over a way.
+func (r *adoptRow) hasColumn(way adoptWay) bool {
+	switch way {
+	case adoptEncrypted:
+		return r.protocol == nil && r.handshake == fullRSA
+	case adoptWindows:
+		return r.protocol != nil || r.limits[way] > 0
+	}
+	return true
+}
+
+// measurements returns the runs that the flags select.
 func (r *adoptRow) measurements(t *testing.T) (all []labMeasurement) {
 	name := "adopt-" + r.load.Name
 	for i, way := range adoptWays {
-		isMeasured := adoptWay(i) != adoptWindows || r.limits[i] > 0
-		if isMeasured && matchesWhole(t, *sitesNames, name) && matchesWhole(t, *sitesWays, way.name) {
+		if r.hasColumn(adoptWay(i)) && matchesWhole(t, *sitesNames, name) && matchesWhole(t, *sitesWays, way.name) {
 			run := &adoptRun{row: r, way: adoptWay(i)}
 			all = append(all, labMeasurement{name + "/" + way.name, run.prepare, run.start, run.measure})
 		}
@@ -104,7 +155,7 @@ type adoptRun struct {
 	way     adoptWay
 	lab     *deployment.Lab
 	clients *siteClients
-	// settings has the TLS settings of each device by its client ID, if it has a certificate.
+	// settings has the TLS settings of each device by its client ID, if it has a certificate or keeps sessions.
 	settings map[string]*tls.Config
 }
 
@@ -114,7 +165,10 @@ func (r *adoptRun) prepare(t *testing.T) {
 	load := r.row.load
 	r.lab = newUsersLab(t, deployment.BrokerOnHub, load)
 	r.lab.Sites[1].LAN, r.lab.Sites[1].Host4 = r.lab.Hub.Node, netip.MustParseAddr("10.2.0.1") // The application runs on the hub.
-	r.clients = &siteClients{lab: r.lab.Lab, load: load, server: netip.MustParseAddrPort(adoptedBroker)}
+	r.clients = &siteClients{lab: r.lab.Lab, load: load, protocol: r.row.protocol, server: netip.MustParseAddrPort(adoptedBroker)}
+	if p := r.row.protocol; p != nil {
+		r.clients.server = netip.AddrPortFrom(r.clients.server.Addr(), p.port)
+	}
 	for i := range load.Devices {
 		r.clients.sources = append(r.clients.sources, siteSource(t, load, i))
 	}
@@ -124,27 +178,48 @@ func (r *adoptRun) prepare(t *testing.T) {
 func (r *adoptRun) start() {
 	l := r.lab
 	l.RouteFleet()
-	chain := l.NewRSAChain(deployment.HubName)
+	newChain := l.NewRSAChain
+	if r.row.handshake == fullECDSA {
+		newChain = l.NewECDSAChain
+	}
+	chain := newChain(deployment.HubName)
 	secure, err := (&lab.Credentials{Authority: chain.Authority}).Config("") // It keeps no sessions, so no device resumes one.
 	l.OrFatal(err)
 	secure.ServerName, secure.CurvePreferences = deployment.HubName, []tls.CurveID{tls.X25519}
 	r.clients.tls = func(id string) *tls.Config { return cmp.Or(r.settings[id], secure) }
-	flags := chain.Flags()
-	if r.row.without == nil {
+	if r.row.handshake == resumedRSA {
+		r.keepSessions(secure)
+	}
+	flags, port := chain.Flags(), r.clients.server.Port()
+	switch {
+	case r.row.protocol != nil:
+		r.row.protocol.startBroker(l, chain, port)
+		l.Hub.AwaitListening(fmt.Sprint(":", port))
+	case r.row.without == nil:
 		l.StartBrokerWith(l.Hub, chain)
-	} else {
+	default:
 		l.StartBrokerWith(l.Hub, chain, "cafile "+chain.Authority, "require_certificate true", "use_identity_as_username true")
 		flags += r.certify(l.DevicesCAOf(chain), secure)
 	}
 	switch r.way {
 	case adoptEncrypted:
-		l.AdoptFleet("")
+		l.AdoptFleetOn(port, "")
 	case adoptTerminated:
-		l.AdoptFleet(flags)
+		l.AdoptFleetOn(port, flags)
 		r.prove()
 	case adoptWindows:
-		l.AdoptFleet(flags)
+		l.AdoptFleetOn(port, flags)
 		l.Hub.Sh(fmt.Sprintf("sheaf set split.window=%v split.confirm_window=%[1]v", adoptWindow))
+	}
+}
+
+// keepSessions lets each device resume its own last TLS session.
+func (r *adoptRun) keepSessions(shared *tls.Config) {
+	r.settings = map[string]*tls.Config{}
+	for i := range r.row.load.Devices {
+		own := shared.Clone()
+		own.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+		r.settings[sites.ClientID(i)] = own
 	}
 }
 
@@ -162,13 +237,13 @@ func (r *adoptRun) certify(ca *lab.DevicesCA, shared *tls.Config) (flags string)
 // prove makes each certificate's first connection, which ends at the hub and happens once in its life. The hub's
 // restart then shows that the proofs last.
 func (r *adoptRun) prove() {
-	if r.settings == nil {
+	if r.row.without == nil {
 		return
 	}
 	for i := range len(r.settings) {
 		client, err := r.clients.connectDevice(i)
 		r.lab.OrFatal(err)
-		client.Disconnect(1000)
+		client.close()
 	}
 	r.lab.Hub.StartGateway("sheaf up")
 	r.lab.Plant.AwaitOutput("sheaf status --json", `"tunnel": true`)

@@ -9,29 +9,28 @@ import (
 	"testing"
 	"time"
 
-	mqtt "github.com/eclipse/paho.mqtt.golang"
-
 	"sheaf/internal/testbed/delivery"
 	"sheaf/internal/testbed/lab"
-	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/internal/testbed/sites"
 )
 
-// siteClients are the Paho clients of a [sites.Load]: the devices, and an application beside the broker.
+// siteClients are the clients of a [sites.Load]: the devices, and an application beside the broker.
 type siteClients struct {
-	lab     *lab.Lab
-	load    sites.Load
-	server  netip.AddrPort                    // server is the address that devices connect to.
-	tls     func(clientID string) *tls.Config // tls is nil unless devices use TLS.
-	sources []sites.Source
-	app     mqtt.Client
-	tracker delivery.Tracker[string] // tracker is keyed by topic.
+	lab      *lab.Lab
+	load     sites.Load
+	protocol *siteProtocol                     // protocol is nil for MQTT over TCP.
+	server   netip.AddrPort                    // server is the address that devices connect to.
+	tls      func(clientID string) *tls.Config // tls is nil unless devices use TLS.
+	sources  []sites.Source
+	app      siteClient
+	tracker  delivery.Tracker[string] // tracker is keyed by topic.
 }
 
 // connect returns a client that does not reconnect.
-func (c *siteClients) connect(at *lab.Site, from netip.Addr, name string, keepalive time.Duration) (mqtt.Client, error) {
+func (c *siteClients) connect(at *lab.Site, from netip.Addr, name string, keepalive time.Duration) (siteClient, error) {
 	server, secure := c.server, c.tls
-	if at == c.lab.Broker() {
+	if at == c.lab.Broker() && c.protocol == nil {
 		server, secure = c.lab.BrokerAddress(), nil
 	}
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -40,26 +39,29 @@ func (c *siteClients) connect(at *lab.Site, from netip.Addr, name string, keepal
 			return nil, err
 		}
 		_ = conn.(*net.TCPConn).SetKeepAlive(false) // Go turns TCP keepalives on, but devices do not.
-		if secure != nil {
-			conn = tls.Client(conn, secure(name))
-		}
 		return conn, nil
 	}
-	return mqttclient.Connect(mqttclient.Options("tcp://"+server.String(), dial, name).SetProtocolVersion(4).SetKeepAlive(keepalive).
-		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { c.tracker.Arrived(m.Payload(), m.Topic()) }).
-		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.tracker.Faultf("%s lost its connection: %v", name, err) }))
+	lost := func(err error) { c.tracker.Faultf("%s lost its connection: %v", name, err) }
+	login := siteLogin{pubsub.Caller{Broker: server, Dial: dial, Name: name, Lost: lost}, keepalive, c.tracker.Arrived}
+	if secure != nil {
+		login.TLS = secure(name)
+	}
+	if c.protocol != nil {
+		return c.protocol.connect(login)
+	}
+	return connectMQTT(login)
 }
 
-func (c *siteClients) connectDevice(i int) (mqtt.Client, error) {
+func (c *siteClients) connectDevice(i int) (siteClient, error) {
 	at := c.lab.Clients()
 	return c.connect(at, at.Host(i), sites.ClientID(i), c.load.Keepalive(i))
 }
 
-// publish sends a message, and waits for its PUBACK if it has one.
-func (c *siteClients) publish(client mqtt.Client, qos byte, next sites.Source) error {
+// publish sends a message, and waits for its acknowledgement if it has one.
+func (c *siteClients) publish(client siteClient, qos byte, next sites.Source) error {
 	topic, body := next()
 	c.tracker.Sent(body, topic)
-	return mqttclient.Wait(client.Publish(topic, qos, false, body), lab.HangGuard)
+	return client.publish(topic, qos, body)()
 }
 
 // train connects the application, and sends as many of the site's messages as a compressor would
@@ -69,14 +71,15 @@ func (c *siteClients) train() {
 	var err error
 	c.app, err = c.connect(l.Broker(), l.Broker().Host4, "app", time.Minute)
 	l.OrFatal(err)
-	l.T.Cleanup(func() { c.app.Disconnect(0) })
-	l.OrFatal(mqttclient.Wait(c.app.SubscribeMultiple(map[string]byte{"site/#": 0, "spBv1.0/#": 0}, nil), lab.HangGuard))
+	l.T.Cleanup(c.app.close)
+	l.OrFatal(c.app.subscribe("site/#", 0))
+	l.OrFatal(c.app.subscribe("spBv1.0/#", 0))
 	if c.load.Idle {
 		return
 	}
 	trainer, err := c.connectDevice(c.load.Devices)
 	l.OrFatal(err)
-	defer trainer.Disconnect(1000)
+	defer trainer.close()
 	for i := range sites.Training {
 		l.OrFatal(c.publish(trainer, 0, c.sources[i%len(c.sources)]))
 		time.Sleep(sites.TrainingInterval)
@@ -111,7 +114,7 @@ func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
 			if err != nil {
 				return err
 			}
-			defer client.Disconnect(1000)
+			defer client.close()
 			return c.publish(client, c.load.QoS, c.sources[i])
 		})
 	}
@@ -120,19 +123,19 @@ func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
 	if err != nil {
 		return err
 	}
-	c.lab.T.Cleanup(func() { client.Disconnect(0) })
+	c.lab.T.Cleanup(client.close)
 	if c.load.Idle {
-		return mqttclient.Wait(client.Subscribe(sites.CommandTopic(i), c.load.QoS, nil), lab.HangGuard)
+		return client.subscribe(sites.CommandTopic(i), c.load.QoS)
 	}
-	// A device does not wait for one PUBACK before it sends the next message.
+	// A device does not wait for one acknowledgement before it sends the next message.
 	var publishing sync.WaitGroup
 	defer publishing.Wait()
 	send := func() error {
 		topic, body := c.sources[i]()
 		c.tracker.Sent(body, topic)
-		token := client.Publish(topic, c.load.QoS, false, body)
+		wait := client.publish(topic, c.load.QoS, body)
 		publishing.Go(func() {
-			if err := mqttclient.Wait(token, lab.HangGuard); err != nil {
+			if err := wait(); err != nil {
 				c.tracker.Faultf("device %d: %v", i, err)
 			}
 		})

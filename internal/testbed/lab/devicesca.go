@@ -13,7 +13,7 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// A DevicesCA issues client certificates with the intermediate of an [RSAChain].
+// A DevicesCA issues client certificates with the intermediate of an [Chain].
 type DevicesCA struct {
 	lab *Lab
 	// Certificate and Key are the paths of the intermediate's PEM files.
@@ -23,7 +23,7 @@ type DevicesCA struct {
 }
 
 // DevicesCAOf returns the intermediate of a chain.
-func (l *Lab) DevicesCAOf(chain RSAChain) *DevicesCA {
+func (l *Lab) DevicesCAOf(chain Chain) *DevicesCA {
 	dir := filepath.Dir(chain.Authority)
 	ca := &DevicesCA{lab: l, Certificate: filepath.Join(dir, "issuer.crt"), Key: filepath.Join(dir, "issuer.key")}
 	var err error

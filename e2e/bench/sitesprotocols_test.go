@@ -1,0 +1,173 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/nats-io/nats.go"
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"sheaf/internal/testbed/lab"
+	"sheaf/internal/testbed/lab/deployment"
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
+)
+
+// A siteProtocol is a broker and a client library that can replace MQTT over TCP in a load.
+type siteProtocol struct {
+	name, title string
+	port        uint16 // port is where the broker on the hub accepts TLS.
+	startBroker func(l *deployment.Lab, chain lab.Chain, port uint16)
+	connect     func(siteLogin) (siteClient, error)
+	// idleShare is the most that idle devices may pay with windows, as a share of their bill without sheaf.
+	idleShare float64
+}
+
+var siteProtocols = []*siteProtocol{
+	{"websocket", "MQTT over WebSocket", 8084, startWebSocketBroker, connectWebSocket, 0.2},
+	{"amqp", "AMQP 0-9-1", 5671, startAMQPBroker, connectAMQP, 0.2},
+	{"nats", "NATS", 4222, startNATSBroker, connectNATS, 1},
+}
+
+// A siteLogin describes a client before it connects.
+type siteLogin struct {
+	pubsub.Caller
+	keepalive time.Duration
+	arrived   func(body []byte, topic string)
+}
+
+// A siteClient is a connection that is not restored when it fails. Its topics and filters are spelt as in MQTT.
+type siteClient interface {
+	// publish sends a message, and returns a function that waits for the acknowledgement, if there is one.
+	publish(topic string, qos byte, body []byte) (wait func() error)
+	subscribe(filter string, qos byte) error
+	close()
+}
+
+func withDots(topic string) string    { return strings.ReplaceAll(topic, "/", ".") }
+func withSlashes(topic string) string { return strings.ReplaceAll(topic, ".", "/") }
+
+type pahoClient struct{ client mqtt.Client }
+
+func startWebSocketBroker(l *deployment.Lab, chain lab.Chain, port uint16) {
+	l.StartBrokerWith(l.Hub, chain, fmt.Sprint("listener ", port), "protocol websockets", "socket_domain ipv4", "certfile "+chain.Certificate, "keyfile "+chain.Key)
+}
+
+func connectMQTT(l siteLogin) (siteClient, error)      { return connectPaho(l, "tcp://") }
+func connectWebSocket(l siteLogin) (siteClient, error) { return connectPaho(l, "ws://") }
+
+func connectPaho(l siteLogin, scheme string) (siteClient, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) { return l.Connect() }
+	client, err := mqttclient.Connect(mqttclient.Options(scheme+l.Broker.String(), dial, l.Name).SetProtocolVersion(4).SetKeepAlive(l.keepalive).
+		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { l.arrived(m.Payload(), m.Topic()) }).
+		SetConnectionLostHandler(func(_ mqtt.Client, err error) { l.Lost(err) }))
+	return pahoClient{client}, err
+}
+
+func (c pahoClient) publish(topic string, qos byte, body []byte) func() error {
+	token := c.client.Publish(topic, qos, false, body)
+	return func() error { return mqttclient.Wait(token, lab.HangGuard) }
+}
+
+func (c pahoClient) subscribe(filter string, qos byte) error {
+	return mqttclient.Wait(c.client.Subscribe(filter, qos, nil), lab.HangGuard)
+}
+
+func (c pahoClient) close() { c.client.Disconnect(1000) }
+
+// An amqpClient uses publisher confirms and consumer acknowledgements in place of QoS 1.
+type amqpClient struct {
+	login   siteLogin
+	conn    *amqp.Connection
+	channel *amqp.Channel
+}
+
+func startAMQPBroker(l *deployment.Lab, chain lab.Chain, port uint16) {
+	l.Broker().StartRabbitMQ(fmt.Sprint("listeners.ssl.1 = 0.0.0.0:", port), "ssl_options.certfile = "+chain.Certificate, "ssl_options.keyfile = "+chain.Key)
+}
+
+func connectAMQP(l siteLogin) (siteClient, error) {
+	config := amqp.Config{Heartbeat: l.keepalive, Dial: func(_, _ string) (net.Conn, error) { return l.Connect() }}
+	conn, err := amqp.DialConfig("amqp://guest:guest@"+l.Broker.String()+"/", config)
+	if err != nil {
+		return nil, err
+	}
+	failures := conn.NotifyClose(make(chan *amqp.Error, 1))
+	go func() {
+		for err := range failures {
+			l.Lost(err)
+		}
+	}()
+	channel, err := conn.Channel()
+	if err != nil {
+		return nil, err
+	}
+	return amqpClient{l, conn, channel}, channel.Confirm(false)
+}
+
+func (c amqpClient) publish(topic string, qos byte, body []byte) func() error {
+	confirmation, err := c.channel.PublishWithDeferredConfirm(pubsub.Exchange, withDots(topic), false, false, amqp.Publishing{Body: body})
+	return func() error {
+		if err == nil && qos > 0 && !confirmation.Wait() {
+			return errors.New("the message was not confirmed")
+		}
+		return err
+	}
+}
+
+func (c amqpClient) subscribe(filter string, qos byte) error {
+	queue, err := c.channel.QueueDeclare("", false, true, true, false, nil)
+	if err != nil {
+		return err
+	}
+	messages, err := c.channel.Consume(queue.Name, "", qos == 0, true, false, false, nil)
+	if err != nil {
+		return err
+	}
+	go func() {
+		for m := range messages {
+			c.login.arrived(m.Body, withSlashes(m.RoutingKey))
+			if qos > 0 {
+				_ = m.Ack(false) // The connection reports its own failure.
+			}
+		}
+	}()
+	return c.channel.QueueBind(queue.Name, withDots(filter), pubsub.Exchange, false, nil)
+}
+
+func (c amqpClient) close() { _ = c.conn.Close() }
+
+// A natsClient uses core NATS, which has no acknowledgements.
+type natsClient struct {
+	login siteLogin
+	conn  *nats.Conn
+}
+
+func startNATSBroker(l *deployment.Lab, chain lab.Chain, port uint16) {
+	l.RequireProgram("nats-server", "nats-server")
+	l.Hub.Start(fmt.Sprintf("exec nats-server --port %d --tls --tlscert %s --tlskey %s", port, chain.Certificate, chain.Key))
+}
+
+func connectNATS(l siteLogin) (siteClient, error) {
+	conn, err := pubsub.ConnectNATS(l.Caller, nats.PingInterval(l.keepalive), nats.NoCallbacksAfterClientClose(),
+		nats.ClosedHandler(func(conn *nats.Conn) { l.Lost(conn.LastError()) }))
+	return natsClient{l, conn}, err
+}
+
+func (c natsClient) publish(topic string, _ byte, body []byte) func() error {
+	err := c.conn.Publish(withDots(topic), body)
+	return func() error { return err }
+}
+
+func (c natsClient) subscribe(filter string, _ byte) error {
+	subject := strings.ReplaceAll(withDots(filter), "#", ">")
+	_, err := c.conn.Subscribe(subject, func(m *nats.Msg) { c.login.arrived(m.Data, withSlashes(m.Subject)) })
+	return errors.Join(err, c.conn.Flush())
+}
+
+func (c natsClient) close() { c.conn.Close() }
