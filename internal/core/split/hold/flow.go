@@ -33,6 +33,7 @@ type Flow struct {
 	// isRedelivery is set while the current message is an MQTT duplicate, as any lost connection causes them.
 	isRedelivery bool
 	slots        slots
+	silence      silence
 	roundTrip    time.Duration
 
 	host       netip.Addr
@@ -60,7 +61,10 @@ func (f *Flow) SetPolicy(p *Policy) { f.policy = p }
 func (f *Flow) SetRoundTrip(rtt time.Duration) { f.roundTrip = rtt }
 
 // SetSentAt gives the flow the result of [stream.Stream.SentAt]. It is called before Delivery and Received.
-func (f *Flow) SetSentAt(at time.Duration) { f.slots.sent(at) }
+func (f *Flow) SetSentAt(at time.Duration) {
+	f.slots.sent(at)
+	f.silence.sent(at)
+}
 
 // Watch makes the flow look for repeated messages, together with the other flows that use r.
 func (f *Flow) Watch(r *Repeats) { f.repeats = r }
@@ -76,6 +80,7 @@ func (f *Flow) TakeRepeated() int {
 // Received records that the host has been given b from the link, which mqtt has already seen. The bytes are borrowed for the call.
 func (f *Flow) Received(now time.Duration, b []byte, mqtt *keepalive.Conn) {
 	f.slots.follow(now, mqtt.InFlight())
+	f.silence.handshake.Received(b)
 	if f.requests != nil {
 		f.requests.scan(now, f.policy, b)
 	}
@@ -97,38 +102,19 @@ func (f *Flow) Received(now time.Duration, b []byte, mqtt *keepalive.Conn) {
 // bytes are still waiting for a frame.
 func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive.Conn) stream.Delivery {
 	p, all := f.policy, stream.Delivery{Wait: stream.Never}
+	f.silence.wrote(b)
 	f.spans = f.scanner.ScanInner(p.registry, &f.key, b, f.spans[:0])
 	for i := range f.spans {
 		span := &f.spans[i]
-		isNATS := span.Protocol == p.nats && span.Protocol != parsers.Opaque
-		if isNATS && f.requests == nil {
-			f.requests = newNATSRequests(f.key)
-		}
-		if span.At == 0 {
-			f.qos = p.qos(span, b[0])
-			f.isRedelivery = f.qos > 0 && b[0]&flagDup != 0
-		}
-		switch {
-		case span.Protocol == parsers.Opaque:
-			f.current = p.Prompt()
-		case span.Front == parsers.FrontCut: // The topic is not known yet. The rest will decide.
-			f.current = stream.Delivery{Wait: max(p.settings.ConfirmWindow, p.settings.Burst), Kind: stream.OneWay}
-		case span.Front.Identifies(span.At):
-			f.current = f.pace(now, p.message(span, b[:span.Len], f.current), mqtt.Limit())
-			if isNATS && f.requests.isReply(now, span, b[:span.Len]) {
-				f.current = stream.Delivery{Wait: min(f.current.Wait, p.settings.Burst), Kind: stream.Reply}
-			}
-		}
-		if f.repeats != nil && p.settings.ConfirmWindow >= keepalive.MinRetry && mqtt.Resent() == 0 {
-			f.watch(now, span, b[:span.Len])
-		}
+		d := f.spanDelivery(now, span, b[:span.Len], mqtt)
 		// The other host waits for the rest of a message that has begun to cross, and no ping fits in.
 		if i == 0 && span.At > unsent {
 			all.Wait = p.settings.Burst
 		}
-		all.Wait, all.Kind = min(all.Wait, f.current.Wait), max(all.Kind, f.current.Kind)
+		all.Wait, all.Kind = min(all.Wait, d.Wait), max(all.Kind, d.Kind)
 		b = b[span.Len:]
 	}
+	all.Wait = min(all.Wait, max(f.silence.maxWait(now, f.roundTrip), p.settings.Burst))
 	f.slots.follow(now, mqtt.InFlight())
 	if all.Kind == stream.Request && mqtt.AtLimit() {
 		all.Wait = min(all.Wait, p.settings.Burst)
@@ -138,6 +124,51 @@ func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive
 		f.spans = nil
 	}
 	return all
+}
+
+// spanDelivery returns the delivery of the flow's next span, whose bytes are b.
+func (f *Flow) spanDelivery(now time.Duration, span *parsers.Span, b []byte, mqtt *keepalive.Conn) stream.Delivery {
+	p := f.policy
+	if r := p.role(span); r == heartbeat || r == ping {
+		return f.keepaliveDelivery(now, r) // It leaves f.current alone, because a heartbeat can interrupt a message.
+	}
+	if span.Class == parsers.ClassUrgent {
+		f.silence.beatAt = now
+	}
+	isNATS := span.Protocol == p.nats && span.Protocol != parsers.Opaque
+	if isNATS && f.requests == nil {
+		f.requests = newNATSRequests(f.key)
+	}
+	if span.At == 0 {
+		f.qos = p.qos(span, b[0])
+		f.isRedelivery = f.qos > 0 && b[0]&flagDup != 0
+	}
+	switch {
+	case span.Protocol == parsers.Opaque:
+		f.current = p.Prompt()
+	case span.Front == parsers.FrontCut: // The topic is not known yet. The rest will decide.
+		f.current = stream.Delivery{Wait: max(p.settings.ConfirmWindow, p.settings.Burst), Kind: stream.OneWay}
+	case span.Front.Identifies(span.At):
+		f.current = f.pace(now, p.message(span, b, f.current), mqtt.Limit())
+		if isNATS && f.requests.isReply(now, span, b) {
+			f.current = stream.Delivery{Wait: min(f.current.Wait, p.settings.Burst), Kind: stream.Reply}
+		}
+	}
+	if f.repeats != nil && p.settings.ConfirmWindow >= keepalive.MinRetry && mqtt.Resent() == 0 {
+		f.watch(now, span, b)
+	}
+	return f.current
+}
+
+// keepaliveDelivery returns the delivery of a heartbeat or a ping. Its kind is Reply, so that a loss is repaired soon,
+// and the peer's heartbeats can travel with the acknowledgement without asking for another.
+func (f *Flow) keepaliveDelivery(now time.Duration, r role) stream.Delivery {
+	limit := maxHeartbeatWait
+	if r == ping {
+		limit = min(f.policy.settings.ConfirmWindow, maxPingWait-2*f.roundTrip)
+	}
+	wait := min(f.silence.beat(now), limit)
+	return stream.Delivery{Wait: max(wait, f.policy.settings.Burst), Kind: stream.Reply}
 }
 
 // maxIdleSpans is the longest list of spans that a flow keeps between calls.

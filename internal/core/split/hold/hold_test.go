@@ -72,10 +72,6 @@ func newMQTTClient(t testing.TB) *client {
 }
 
 func TestDelivery(t *testing.T) {
-	const (
-		amqpPublish = "\x01\x00\x01\x00\x00\x00\x0a\x00\x3c\x00\x28\x00\x00\x00\x01k\x00\xce"
-		amqpBody    = "\x03\x00\x01\x00\x00\x00\x02hi\xce"
-	)
 	for _, test := range []struct {
 		name  string
 		port  uint16

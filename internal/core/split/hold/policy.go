@@ -8,13 +8,16 @@
 //	  if its sender cannot send another meanwhile     a burst
 //	  if that will soon be so (slots.go)              until its reply is just in time
 //	  if its sender may have timed out (repeats.go)   a burst
+//	a heartbeat of AMQP 0-9-1                         a quarter of its interval, and at most 4 s
+//	an MQTT ping inside WebSocket                     a quarter of its interval, ConfirmWindow, and under 3 s
 //	anything else: connects, subscriptions, replies,  a burst
 //	  other protocols' pings, unrecognised bytes
 //	the rest of a message that has begun to cross     a burst
 //	a SYN without data                                25 ms
+//	an MQTT client's FIN after its DISCONNECT         10 s
 //
-// All of these are limits, because a frame takes along whatever waits. The package has no goroutine,
-// clock or I/O.
+// All of these are limits, because a frame takes along whatever waits. A wait also ends before the other host
+// would miss a keepalive (silence.go). The package has no goroutine, clock or I/O.
 package hold
 
 import (
@@ -33,6 +36,8 @@ const (
 	DefaultConfirmWindow = 200 * time.Millisecond
 	// maxBurst is the longest that anything waits for which a host is waiting.
 	maxBurst = 25 * time.Millisecond
+	// goodbyeWait is how long a FIN waits that no host needs. The broker keeps a half-closed socket meanwhile.
+	goodbyeWait = 10 * time.Second
 )
 
 // Settings are a gateway's choices for what it sends.
@@ -53,14 +58,17 @@ const (
 	byQoS          // The first byte of an MQTT PUBLISH shows it.
 	byReplyTo      // A NATS message with a reply subject is a request.
 	continued      // The message is a part of the one before it.
+	heartbeat      // The message is a keepalive that needs no reply.
+	ping           // The message is a keepalive whose sender times the reply, but never uses it as a flush.
 )
 
-// roles lists the messages that carry users' data, by protocol and name.
+// roles lists the messages that may wait, by protocol and name. The heartbeats of AMQP 1.0 and STOMP
+// are left out, because some hosts send them just before the other host's timeout.
 var roles = map[string]map[string]role{
 	"mqtt":    {"PUBLISH": byQoS},
-	"mqtt-ws": {"PUBLISH": confirmed},
+	"mqtt-ws": {"PUBLISH": confirmed, "PINGREQ": ping},
 	"nats":    {"PUB": byReplyTo, "HPUB": byReplyTo, "MSG": byReplyTo, "HMSG": byReplyTo},
-	"amqp":    {"basic.publish": confirmed, "basic.deliver": confirmed, "content-header": continued, "content-body": continued},
+	"amqp":    {"basic.publish": confirmed, "basic.deliver": confirmed, "content-header": continued, "content-body": continued, "heartbeat": heartbeat},
 	"amqp10":  {"transfer": confirmed},
 	"stomp":   {"SEND": confirmed, "MESSAGE": confirmed},
 	"redis":   {"PUBLISH": confirmed, "SPUBLISH": confirmed, "XADD": confirmed, "message": oneWay, "pmessage": oneWay, "smessage": oneWay},
@@ -107,6 +115,11 @@ func (p *Policy) Prompt() stream.Delivery {
 // Open returns the delivery of a SYN. It waits for the client's first bytes, which then share its
 // frame. Only protocols in which the server speaks first pay the whole wait.
 func (p *Policy) Open() stream.Delivery { return stream.Delivery{Wait: maxBurst, Kind: stream.Reply} }
+
+// Goodbye returns the delivery of the FIN that follows an MQTT client's DISCONNECT.
+func (p *Policy) Goodbye() stream.Delivery {
+	return stream.Delivery{Wait: goodbyeWait, Kind: stream.Reply}
+}
 
 // Kind returns the kind of a span whose bytes are b, without regard to the rest of its flow.
 func (p *Policy) Kind(span *parsers.Span, b []byte) stream.Kind {

@@ -181,7 +181,7 @@ func (c *Capture) terminate(conn *captured, hasHandshake bool) {
 //
 // A capture shows a reply directly after its request, but in split mode the request may first wait for a
 // window. The model therefore treats each write as a reaction to all that the other host has sent before
-// it. Pings and messages are exceptions, apart from a connection's first message, which depends on its
+// it. Keepalives and messages are exceptions, apart from a connection's first message, which depends on its
 // handshake.
 func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 	way := &w.conn.ways[w.from]
@@ -195,7 +195,7 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 			continue
 		}
 		message := span.Class == parsers.ClassData && (span.Event != nil || span.At > 0)
-		spontaneous := span.Class == parsers.ClassPing || message && way.messages
+		spontaneous := span.Class == parsers.ClassPing || span.Class == parsers.ClassHeartbeat || message && way.messages
 		if len(c.data) == 0 && !spontaneous {
 			w.after = w.conn.ways[1-w.from].written
 		}
