@@ -12,6 +12,9 @@ const (
 		100ms broker gets CONNECT
 		100ms broker sends CONNACK
 		200ms client gets CONNACK`
+	goodbye = session + `
+		1s client sends DISCONNECT
+		1.1s broker gets DISCONNECT`
 	opaque = `
 		0s client sends BYTES
 		100ms broker gets BYTES`
@@ -29,6 +32,24 @@ func TestScripts(t *testing.T) {
 			5m0.1s client gets BYTES
 			6m0s broker closes
 			6m0.1s client gets EOF`},
+		"a FIN after a DISCONNECT waits": {script: goodbye + `
+			1.1s broker closes
+			1.2s client gets EOF
+			1.3s client closes
+			11.4s broker gets EOF`},
+		"that FIN goes with the next frame": {script: goodbye + `
+			1.1s broker closes
+			1.2s client gets EOF
+			1.3s client closes
+			5s client2 sends CONNECT
+			5.1s broker gets EOF
+			5.1s broker2 gets CONNECT`},
+		"that FIN is soon sent to a broker that does not close": {script: goodbye + `
+			1.15s client closes
+			2s broker gets EOF`},
+		"a FIN without a DISCONNECT does not wait": {script: session + `
+			1s client closes
+			1.1s broker gets EOF`},
 		"a reset lingers after the last bytes": {script: opaque + `
 			1s client sends BYTES
 			1s client resets

@@ -75,6 +75,14 @@ func (p *Pinger) Sending(now time.Duration, bytes int, d stream.Delivery) {
 	}
 }
 
+// FINDelivery returns the delivery of the host's FIN. After a DISCONNECT, the FIN tells the broker nothing new.
+func (p *Pinger) FINDelivery() stream.Delivery {
+	if p.side == keepalive.Client && p.Left() && p.link.Drains == 0 {
+		return p.link.policy().Goodbye()
+	}
+	return p.link.policy().Prompt()
+}
+
 // VerifyLink is called when a ping or an answer is due. If the link is in doubt, that waits for a probe.
 func (p *Pinger) VerifyLink(now time.Duration) {
 	if p.isPeerAlive(now) && p.traffic.InDoubt(now, p.Interval(), p.link.Session.LastHeard(), p.stream.Acknowledged()) {

@@ -49,6 +49,7 @@ func (c *Conn) Step(now time.Duration) Actions {
 	}
 	if c.phase == relaying {
 		c.stepKeepalive(now)
+		c.stepGoodbye(now)
 	}
 	if c.isEnding() {
 		c.stepEnding(now)
@@ -207,6 +208,19 @@ func (c *Conn) stepKeepalive(now time.Duration) {
 		}
 	}
 	c.stepBy(c.mqtt.deadline(now))
+}
+
+// stepGoodbye ends the wait of a client's FIN if the broker does not close in reply to the DISCONNECT. Such a broker
+// leaves the first close to the client, which may be waiting for the second.
+func (c *Conn) stepGoodbye(now time.Duration) {
+	awaitsClose := c.side == keepalive.Client && c.mqtt.Left() && c.in.state == inputEnded && !c.stream.PeerClosed()
+	switch at := c.in.sentAt + c.link.ReplyTime(); {
+	case !awaitsClose:
+	case now < at:
+		c.stepBy(at)
+	default:
+		c.stream.HastenClose(now, c.link.policy().Prompt())
+	}
 }
 
 // stepEnding resets the host once the bytes before the reset have arrived, or have stopped moving.

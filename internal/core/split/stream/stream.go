@@ -194,6 +194,13 @@ func (s *Stream) CloseWrite(now time.Duration, d Delivery) {
 	}
 }
 
+// HastenClose schedules a frame, as d says, if the end of file has not been sent yet.
+func (s *Stream) HastenClose(now time.Duration, d Delivery) {
+	if h := &s.out; !s.detached && h.fin && h.next < h.end() {
+		s.session.submit(now, s, 0, d)
+	}
+}
+
 // Reset discards what has been received, and resets the peer's end after all written bytes.
 func (s *Stream) Reset(now time.Duration, d Delivery) {
 	s.in.data, s.in.rst, s.in.owed = buffer{}, true, false

@@ -342,7 +342,7 @@ func (m *Model) runHost(c *conn, e End) {
 		if w.rst {
 			h.stream.Reset(m.now, m.cfg.Policies[e].Prompt())
 		} else if w.fin {
-			h.stream.CloseWrite(m.now, m.cfg.Policies[e].Prompt())
+			h.stream.CloseWrite(m.now, h.pinger.FINDelivery())
 		}
 		h.done = h.done || w.fin || w.rst
 	}
