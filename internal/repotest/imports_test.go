@@ -205,7 +205,8 @@ var layers = map[string]string{
 	"netstack/vsock":               "netstack/link netstack/vhostuser netstack/virtio",
 
 	"engine/internal/split":         "engine/internal/hosttcp engine/internal/monitor internal/core/estimate engine/internal/layer4 engine/internal/prefixmap engine/status engine/wire internal/core/split/ netstack parsers/ip tunnel engine/internal/probe",
-	"internal/core/split/hold":      "internal/core/split/keepalive internal/core/split/stream parsers parsers/ip",
+	"internal/core/split/hold":      "internal/core/split/idletime internal/core/split/keepalive internal/core/split/stream parsers parsers/ip",
+	"internal/core/split/idletime":  "parsers parsers/",
 	"internal/core/split/keepalive": "parsers/mqtt",
 	"internal/core/split/conncore":  "internal/core/estimate internal/core/split/ tunnel",
 	"internal/core/split/connorder": "internal/core/split/keepalive internal/core/split/stream",
