@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/base/durable"
 	"sheaf/internal/base/mqttpacket"
 )
 
@@ -161,6 +162,26 @@ func TestRetainedLogSurvivesDamage(t *testing.T) {
 		l = openRetainedLog(path)
 		if l.hasCome(7, fromCentre, 1) != isKnown || !l.hasCome(next, fromCentre, 1) {
 			t.Errorf("%q: got %+v", text, l.crossings)
+		}
+	}
+}
+
+// A power cut loses what has not been synced, and each needless sync wears a router's flash.
+func TestRetainedLogIsSyncedOnceAfterAChange(t *testing.T) {
+	l := openRetainedLog(filepath.Join(t.TempDir(), "sheaf.retained"))
+	defer l.close()
+	must(t, l.save())
+	syncs := 0
+	defer func() { durable.Sync = (*os.File).Sync }()
+	durable.Sync = func(*os.File) error {
+		syncs++
+		return nil
+	}
+	noteCommand(l, "valve", "open")
+	for range 2 {
+		must(t, l.save())
+		if syncs != 1 {
+			t.Errorf("the log has been synced %d times", syncs)
 		}
 	}
 }
