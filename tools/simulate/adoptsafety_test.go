@@ -4,6 +4,7 @@ package simulate
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -58,7 +59,7 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 	}
 	if len(a.sessions) == 0 {
 		// The site may drop the login of a device that has given up. A hasty device has not, because it awaits no answer.
-		isRefused := t.meets(span{a.began, never}, incidentKind.mayRefuse) || t.hidesItsFailure(&t.Devices[a.device])
+		isRefused := t.meets(span{a.began, t.overtaken(a)}, incidentKind.mayRefuse) || t.hidesItsFailure(&t.Devices[a.device])
 		hasExpired := t.hasLoginExpired(a) || t.hasHandshakeExpired(a)
 		if a.reason == endedByBye && a.conn.acknowledged() > 0 && !isRefused && !hasExpired {
 			t.w.find(lost, "none of %d acknowledged bytes has arrived in %v", a.conn.acknowledged(), a)
@@ -72,6 +73,17 @@ func (t *adoptionTrial) checkDelivery(a *deviceAttempt) {
 	if a.reason == endedByNetwork && len(a.sessions) == 1 && a.conn.misses(s.conn) && !t.mayBreak(s) {
 		t.w.find(lost, "the device has %d of %d acknowledged bytes in %v", len(a.conn.got), s.conn.acknowledged(), s)
 	}
+}
+
+// overtaken returns when the broker has read the login of a later attempt of the same device, or never. A fault after
+// that time cannot explain the loss of the attempt's bytes.
+func (t *adoptionTrial) overtaken(a *deviceAttempt) time.Duration {
+	for _, s := range t.sessionsOf(a.device) {
+		if s.attempt.serial > a.serial {
+			return s.began
+		}
+	}
+	return never
 }
 
 // hubHandshakeLimit is the time that docs/tls.md gives a handshake with a gateway.
@@ -140,13 +152,24 @@ func (t *adoptionTrial) mayBreak(s *brokerSession) bool {
 		return true
 	case s.isDirect:
 		isInstalled := slices.ContainsFunc(t.installations, func(at time.Duration) bool { return life.overlaps(at, at) })
-		return isInstalled || isReturn(a.conn.progress, s.conn.progress)
-	case a.way() > t.bestWay() && (isReturn(a.conn.progress, s.conn.progress) || s.conn.progress.resetBeforeEnding() != 0):
+		return isInstalled || t.w.isReturnDue(a.began, gatewayReset(a.conn.progress, s.conn.progress))
+	case a.way() > t.bestWay() && t.isMovedByHub(s):
 		return true
 	case a.served == 0 || len(a.sessions) > 1:
 		return t.meets(life, func(incidentKind) bool { return true })
 	}
 	return t.meets(life, incidentKind.hitsOnlyTunnel)
+}
+
+// isMovedByHub reports whether a session on a costlier way has been reset when the hub had a reason to try a cheaper one:
+// the end of the pause, a renewed certificate, or the proof of the device's own certificate.
+func (t *adoptionTrial) isMovedByHub(s *brokerSession) bool {
+	a := s.attempt
+	resetAt := cmp.Or(s.conn.progress.resetBeforeEnding(), gatewayReset(a.conn.progress, s.conn.progress))
+	renews := func(k incidentKind) bool {
+		return slices.Contains([]incidentKind{hubRenewsFirst, brokerRenewsFirst, brokerRestartsRenewed, certificateExpires}, k)
+	}
+	return resetAt != 0 && (resetAt >= a.began+returnPause || t.meets(span{a.began, resetAt}, renews) || t.Broker.RequiresCertificates)
 }
 
 func (t *adoptionTrial) checkSession(s *brokerSession) {

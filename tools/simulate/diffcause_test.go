@@ -49,8 +49,8 @@ func (t *trial) stopsOf(site int) (all []stop) {
 			all = append(all, stop{span: span{f.at, f.end()}, gateway: f.site})
 		case "restart", "drain":
 			all = append(all, stop{span: span{f.at, f.end()}, isClean: true, gateway: f.site})
-		case "split-off": // A site that restarts meanwhile tries the setting again much later.
-			all = append(all, stop{span: span{f.at, never}, isClean: true, gateway: 1})
+		case "split-off":
+			all = append(all, t.endsOfSplitMode(site, f)...)
 		}
 	}
 	for _, m := range t.moves {
@@ -59,6 +59,27 @@ func (t *trial) stopsOf(site int) (all []stop) {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b stop) int { return cmp.Compare(a.from, b.from) })
+	return all
+}
+
+// endsOfSplitMode returns the stops of a fault that turns split mode off. The first lasts until the site has tried that
+// setting, which it does again after a restart. A site can also return to that setting if it cannot confirm the next.
+func (t *trial) endsOfSplitMode(site int, f fault) []stop {
+	if t.Adoption != nil && !t.Adoption.Split {
+		return nil
+	}
+	triedAt := f.at
+	for _, at := range t.settingsTrials[site] {
+		if at >= f.at && (at < f.end() || triedAt == f.at) {
+			triedAt = at
+		}
+	}
+	all := []stop{{span: span{f.at, t.recovered(site, triedAt)}, isClean: true, gateway: 1}}
+	for _, at := range t.settingsReturns[site] {
+		if at > triedAt {
+			all = append(all, stop{span: span{at, t.recovered(site, at)}, isClean: true, gateway: 1})
+		}
+	}
 	return all
 }
 
@@ -178,28 +199,45 @@ func (p *party) mayChangePath() bool {
 	}
 	life := p.lifetime()
 	if p.isDirect {
-		return isReturn(p.parties[clientRole].progress, p.parties[serverRole].progress) || p.meetsInstallation(life.to)
+		resetAt := gatewayReset(p.parties[clientRole].progress, p.parties[serverRole].progress)
+		return p.w.isReturnDue(p.began, resetAt) || p.meetsInstallation(life.to)
 	}
 	isUnanswered := p.welcomed == 0 && (p.Link.Loss > 0 || p.meetsFault(life, anyFault))
-	isBlocked := p.meetsFault(life, hitsOnlyTunnel) || p.losesTunnelToPolicer()
-	return isUnanswered || isBlocked || p.meetsInstallation(life.to) || p.mayBeDiscarded() || p.hasSlowEpoch()
+	return isUnanswered || p.losesOnlyTunnel() || p.meetsInstallation(life.to) || p.mayBeDiscarded() || p.hasSlowEpoch()
 }
 
-// meetsRelease reports whether a site without memory has given a server back to its host during the party's lifetime.
-// docs/adoption.md lists the resets that follow under "Limits of adoption".
+// meetsRelease reports whether a site without memory has given the party's server back to its host during the party's
+// lifetime. docs/adoption.md lists the resets that follow under "Limits of adoption".
 func (p *party) meetsRelease() bool {
 	isShortage := func(f fault) bool { return f.name == "memory-limit" && f.site == p.Site }
-	return slices.ContainsFunc(p.releases, func(at time.Duration) bool {
-		return p.lifetime().overlaps(at, at) && p.meetsFault(span{at, at}, isShortage)
+	return slices.ContainsFunc(p.releases, func(r serverRelease) bool {
+		return r.server == p.addrs[serverRole] && p.lifetime().overlaps(r.at, r.at) && p.meetsFault(span{r.at, r.at}, isShortage)
 	})
 }
 
-// losesTunnelToPolicer reports whether the site has lost its tunnel behind a policer during the party's lifetime. A
-// policer can drop all of the tunnel's large packets while it passes the smaller ones of the direct path.
-func (p *party) losesTunnelToPolicer() bool {
-	return slices.ContainsFunc(p.tunnelLosses[p.Site], func(at time.Duration) bool {
-		return p.lifetime().overlaps(at, at) && p.meetsFault(span{at, at}, func(f fault) bool { return f.name == "policer" })
+// losesOnlyTunnel reports whether the party's connection has ended while the site had lost its tunnel, because of a
+// fault that leaves the direct path alone.
+func (p *party) losesOnlyTunnel() bool {
+	end := p.endingSpan()
+	isDown := slices.ContainsFunc(p.tunnelLosses[p.Site], func(at time.Duration) bool {
+		return end.overlaps(at, p.recovered(p.Site, at))
 	})
+	return isDown && p.meetsFault(end, sparesDirectPath)
+}
+
+// endingSpan returns the time within which a site can have reset the party's connection. The client's TCP sees that at
+// once, unless the client has left.
+func (p *party) endingSpan() span {
+	client := p.parties[clientRole]
+	if client.conn == nil {
+		return p.lifetime()
+	}
+	at := cmp.Or(client.progress.resetBeforeEnding(), client.progress.endingAt, client.endedAt)
+	end := span{at - sec, max(at, p.lifetime().to)} // The site lets a client answer its last bytes first.
+	if client.progress.resetBeforeEnding() != 0 {
+		end.to = at
+	}
+	return end
 }
 
 // hasSlowEpoch reports whether a new epoch has taken so long that a client has connected directly meanwhile. On a slow
@@ -223,12 +261,28 @@ func (p *party) mayBeDiscarded() bool {
 	})
 }
 
-// hitsOnlyTunnel reports whether a fault can interrupt the tunnel while the direct path works.
-func hitsOnlyTunnel(f fault) bool { return f.process || f.blocks != "" || f.name == "address-change" }
+// sparesDirectPath reports whether a fault can interrupt the tunnel while the direct path works. A policer can drop all
+// of the tunnel's large packets while it passes the smaller ones of the direct path.
+func sparesDirectPath(f fault) bool {
+	return f.process || f.blocks != "" || f.name == "address-change" || f.name == "policer"
+}
 
-// isReturn reports whether a direct connection has ended as it does when the site returns its device to the tunnel. The
-// device then gets a reset before either host has ended the connection.
-func isReturn(device, server *sendProgress) bool {
+// gatewayReset returns when a device has got a reset before either host had ended the connection, or zero.
+func gatewayReset(device, server *sendProgress) time.Duration {
 	resetAt := device.resetBeforeEnding()
-	return resetAt != 0 && (server.resetBeforeEnding() != 0 || !server.hasEndedBy(resetAt))
+	return onlyIf(resetAt != 0 && (server.resetBeforeEnding() != 0 || !server.hasEndedBy(resetAt)), resetAt)
+}
+
+// returnPause is how long docs/adoption.md leaves a connection on a costlier way.
+const returnPause = 3 * minute
+
+// isReturnDue reports whether a site may reset a connection at a time, to return its device to the tunnel. The
+// connection must have lasted for returnPause, and the hub must have been reachable lately.
+func (w *world) isReturnDue(began, resetAt time.Duration) bool {
+	const lately = 30 * sec
+	cuts := []string{"kill", "restart", "blackout", string(hubCrashes), string(hubRestarts), string(coverageGap), string(tunnelBlocked)}
+	isHubGone := slices.ContainsFunc(w.past, func(f fault) bool {
+		return slices.Contains(cuts, f.name) && f.at+lately < resetAt && resetAt < f.end()
+	})
+	return resetAt >= began+returnPause && !isHubGone
 }

@@ -5,6 +5,7 @@ package simulate
 import (
 	"cmp"
 	"iter"
+	"log/slog"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -220,13 +221,24 @@ func limitMemory(f *fault, s *site) (end func()) {
 	}
 }
 
-// followLog records that a gateway has lost its tunnel or released a server, and looks for a change of its hub.
-func (t *trial) followLog(s *site, message string) {
-	if message == "peer disconnected" || strings.HasPrefix(message, "peer is not answering") {
-		t.locked(func() { t.tunnelLosses[s.number] = append(t.tunnelLosses[s.number], s.w.now()) })
+// followLog records the events of a gateway that can explain a reset, and looks for a change of its hub.
+func (t *trial) followLog(s *site, r slog.Record) {
+	note := func(times *[maxGateways][]time.Duration) {
+		t.locked(func() { times[s.number] = append(times[s.number], s.w.now()) })
 	}
-	if message == "adopted server now uses the direct path" {
-		t.locked(func() { t.releases = append(t.releases, s.w.now()) })
+	switch {
+	case r.Message == "peer disconnected", strings.HasPrefix(r.Message, "peer is not answering"):
+		note(&t.tunnelLosses)
+	case r.Message == "trying new settings from the hub":
+		note(&t.settingsTrials)
+	case r.Message == "returned to the previous settings":
+		note(&t.settingsReturns)
+	case r.Message == "adopted server now uses the direct path":
+		for a := range r.Attrs {
+			if server, ok := a.Value.Any().(netip.AddrPort); ok {
+				t.locked(func() { t.releases = append(t.releases, serverRelease{server, s.w.now()}) })
+			}
+		}
 	}
 	t.followHub(s)
 }

@@ -141,3 +141,21 @@ func TestPlantedFaultsOfTheWays(t *testing.T) {
 	}))
 	wantFinding(t, s.findingsOf(t, run, p), disturbed)
 }
+
+// The reset of a direct connection is a return to the tunnel only after the pause, and while the hub is there.
+func TestPlantedResetsOnTheDirectPath(t *testing.T) {
+	s := newSimulator(t)
+	for kind, from := range map[incidentKind]time.Duration{brokerRefusesHub: 2 * minute, tunnelBlocked: 5 * minute} {
+		run := newAdoptionTrial(t, &adoptionCase{
+			Link: newLink(100*ms, 1e6), Carriers: []string{"quic"}, Split: true, Devices: []deviceSpec{steadySubscriber},
+			Faults: []incident{{Kind: kind, At: firstSession - sec, Length: from + minute}},
+		})
+		p := run.adoptedPlan()
+		p.bug = plantAt(0, resetsInsteadOf(func(segment header.TCP) bool {
+			now := run.w.now()
+			return carriesMessage(segment) && from < now && now < from+steadySubscriber.Every*3/2
+		}))
+		found := s.findingsOf(t, run, p)
+		wantFinding(t, found, broken)
+	}
+}

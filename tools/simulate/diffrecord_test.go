@@ -65,6 +65,12 @@ type move struct {
 	at         time.Duration
 }
 
+// A serverRelease is the moment at which a site has given an adopted server back to its host.
+type serverRelease struct {
+	server netip.AddrPort
+	at     time.Duration
+}
+
 // A serverSYN is an attempt to connect as a server's firewall sees it. Retransmissions do not count.
 type serverSYN struct {
 	from, to netip.AddrPort
@@ -81,8 +87,9 @@ type record struct {
 	moves    []move
 	// tunnelLosses has the times at which each gateway has reported the loss of its tunnel.
 	tunnelLosses [maxGateways][]time.Duration
-	// releases has the times at which a site has given an adopted server back to its host.
-	releases []time.Duration
+	// settingsTrials has the times at which each site has tried new settings, and settingsReturns when it has undone them.
+	settingsTrials, settingsReturns [maxGateways][]time.Duration
+	releases                        []serverRelease
 	// installations has the times at which a site has installed its rules for an adopted server.
 	installations []time.Duration
 }

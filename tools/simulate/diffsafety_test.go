@@ -83,15 +83,24 @@ func keepsOrder(first, second *attempt) bool {
 	return first.isSplit() && second.isSplit() && !meetsStop
 }
 
+// uploadStallLimit is how long docs/adoption.md lets a new connection wait for an upload that stands still.
+const uploadStallLimit = 30 * sec
+
 // awaitsUpload reports whether an adopted site must hold the second attempt until the first has delivered its bytes.
-// It must if the client had ended the first, unless a fault has stopped those bytes.
+// It must if the client had ended the first, unless the site has stopped waiting for a reason that the manual lists.
 func awaitsUpload(first, second *attempt) bool {
 	end := first.parties[clientRole].progress
 	hasEnded := end.ending != 0 && end.endingAt <= second.began
-	isDisturbed := first.meetsFault(span{first.began, second.accepted}, func(f fault) bool {
-		return !first.isDirect || !f.process || f.site == first.Site // The direct path does not need the hub.
-	})
-	return first.Adoption != nil && !first.mayUsePacketMode() && hasEnded && !isDisturbed
+	if first.Adoption == nil || first.mayUsePacketMode() || !hasEnded {
+		return false
+	}
+	upload, wait := span{end.endingAt, second.accepted}, span{second.began, second.accepted}
+	hitsPath := func(f fault) bool { return !first.isDirect || !f.process } // The direct path does not need the hub.
+	isDiscarded := len(first.parties[serverRole].stops()) > 0
+	hasStalled := upload.to-upload.from >= uploadStallLimit && first.meetsFault(upload, hitsPath)
+	hasFallenBack := second.isDirect && !first.isDirect && first.meetsFault(wait, anyFault)
+	isUnraced := first.meetsFault(span{first.began, second.began}, func(f fault) bool { return f.name == "memory-limit" })
+	return !isDiscarded && !hasStalled && !hasFallenBack && !isUnraced
 }
 
 // checkDelivery checks that the other host gets the bytes of a party that its TCP has seen acknowledged.

@@ -4,6 +4,7 @@ package simulate
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -35,7 +36,7 @@ type plan struct {
 	// of its own. The function configure must then list the peers.
 	moreGateways []bool
 	prepare      func(*site, *engine.Gateway) // prepare, if set, is called before a gateway runs.
-	logged       func(*site, string)          // logged, if set, gets the message of each record that a gateway logs.
+	logged       func(*site, slog.Record)     // logged, if set, gets each record that a gateway logs.
 	// dropped, if set, is called with the world's mutex held when a site's link loses a packet by chance or overflows.
 	dropped func(*site, *transit)
 	// billed, if set, is called likewise for each packet that is sent towards a link.

@@ -39,7 +39,7 @@ type process struct {
 	steered  map[netip.AddrPort][]netip.Prefix // steered holds the sources for each adopted server.
 	stopping bool                              // stopping is set once the gateway has been told to stop.
 	killed   bool                              // After killed is set, the gateway's actions have no effect.
-	// hasFallenBack is set from a return to the previous settings until the gateway next installs its rules.
+	// hasFallenBack is set from a return to settings without adoption until the gateway next installs its rules.
 	hasFallenBack bool
 }
 
@@ -199,11 +199,14 @@ func (p *process) Handle(_ context.Context, r slog.Record) error {
 		line += " " + a.String()
 	}
 	p.site.w.note("%s", line)
-	if r.Message == "returned to the previous settings" {
-		p.site.w.locked(func() { p.hasFallenBack = true })
+	switch r.Message {
+	case "using the hub's settings":
+		p.site.w.locked(func() { p.site.hasSettings = true })
+	case "returned to the previous settings":
+		p.site.w.locked(func() { p.hasFallenBack = !p.site.hasSettings })
 	}
 	if logged := p.site.w.plan.logged; logged != nil {
-		logged(p.site, r.Message)
+		logged(p.site, r)
 	}
 	for _, err := range []error{
 		engine.ErrPeer, engine.ErrOwn, tunnel.ReasonCorrupt, tunnel.ReasonMalformed, tunnel.ReasonLimit, tunnel.ReasonVersion,
