@@ -49,7 +49,7 @@ var layers = map[string]string{
 	"internal/testbed/lab/twins":      "internal/testbed/lab internal/testbed/lab/userhost internal/testbed/mqttclient netstack/certtest",
 	"internal/testbed/lab/userhost":   "engine internal/testbed/lab internal/testbed/mqttclient",
 
-	"tools/":           "internal/store/setkeys internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
+	"tools/":           "internal/store/configedit internal/store/setkeys internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 
