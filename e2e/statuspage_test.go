@@ -66,6 +66,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.shows("Warning: 10.1.0.10 could not reach 10.2.0.10:1884", "Fix: start the server")
 	pageCountsWays(b)
 	pageUnfolds(b)
+	pageUnfoldsTotals(b)
 	lab.Eventually(t, lab.HangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
 		_, site := pageNumbers(broker)
@@ -98,7 +99,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
 	b.shows("Pause Warning: 10.1.0.10 could not reach", "subnets. Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
-	b.press(keyTab + keyEnter + keyTab + keyEnter) // This unfolds the technical details, and the list within them.
+	b.press(keyTab + keyTab + keyEnter + keyTab + keyEnter) // This unfolds the technical details, and the list within them.
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.MustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
 
@@ -118,8 +119,10 @@ func TestPageInBrowserOnNewHub(t *testing.T) {
 
 	b := startBrowser(hub.Node)
 	b.do("/url", jsonObject{"url": pageURL}, nil)
-	b.shows("Forecast - not known yet", "Saved - nothing yet", "Saved today - nothing yet", "Joins and",
+	b.shows("Forecast - not known yet", "Saved - nothing yet", "Saved today - nothing yet",
 		"plant-8 10.99.0.3 down", "plant-7 10.99.0.2 up", "tunnel address 10.99.0.1")
+	pageUnfoldsTotals(b)
+	b.shows("Joins and")
 	pageLooks(b, "new")
 	b.do("/url", jsonObject{"url": pageURL + "#plant-7"}, nil)
 	b.shows("Tunnel address 10.99.0.2", "Forecast - not known yet")
@@ -164,7 +167,7 @@ func pageLoads(b *browser) {
 // pageListsPeers sorts, filters and searches the peer list with the keyboard, and selects gw1.
 func pageListsPeers(b *browser) {
 	b.shows("Version gw3 10.99.0.3 fd00:99::3 down never", "gw1 10.99.0.1 fd00:99::1 up", "s ago", "1 to 2 of 2")
-	b.press(strings.Repeat(keyTab, 4) + "nobody") // The search follows the pause button and the two peers that need attention.
+	b.press(strings.Repeat(keyTab, 5) + "nobody") // The search follows the pause button, the two peers that need attention, and the other totals.
 	b.shows("No peer matches.")
 	b.press(strings.Repeat(keyBackspace, len("nobody")) + keyTab + keyDown)
 	b.shows("Version gw3 10.99.0.3 fd00:99::3 down", "1 to 1 of 1")
@@ -182,6 +185,18 @@ func pageUnfolds(b *browser) {
 		}
 	}
 	b.eval(`document.querySelector("#technical > summary").focus()`, nil)
+	b.press(keyEnter)
+}
+
+// pageUnfoldsTotals checks that the page hides the totals that no carrier bills, and then opens them with the keyboard.
+func pageUnfoldsTotals(b *browser) {
+	b.shows("Other totals", "So far")
+	for _, total := range []string{"for tunnel set-up", "on the peers' bills"} {
+		if b.lacks(total) == "" {
+			b.t.Errorf("the total %q is not folded away", total)
+		}
+	}
+	b.eval(`document.querySelector("#totals > summary").focus()`, nil)
 	b.press(keyEnter)
 }
 
@@ -231,7 +246,7 @@ func pageNumbers(g *lab.Gateway) (fleet, site []string) {
 	}
 	s := g.MustStatus()
 	p := s.Peers[0]
-	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
+	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3", "Without sheaf $1", "With sheaf $2 plus $4")
 	totals := slices.Clone(want)
 	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
 	if s.Saved.Today.Saved() > 0 { // Today's total may be zero just after midnight.

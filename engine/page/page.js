@@ -25,7 +25,7 @@ function restOf(peers, total) {
   const { bytes_unidentified: unidentified, bytes_carried_over: carried } = peers, cost = costsOf(peers, "cost");
   if (!unidentified && !carried && cost === costsOf(total, "cost")) return "";
   return [
-    `On the peers' bills: ${[size(peers.bytes_link), cost].filter(Boolean).join(", ")}.`,
+    `This month, on the peers' bills: ${[size(peers.bytes_link), cost].filter(Boolean).join(", ")}.`,
     unidentified && `Joins and other connection attempts: ${size(unidentified)}.`,
     carried && `Carried over from before the bills began: ${size(carried)}.`,
   ].filter(Boolean).join(" ");
@@ -53,9 +53,9 @@ function showMonth(s, p, ofSite) {
     "bill-forecast-note": bill.forecast_pending ? !fault && "it needs ten minutes of traffic" :
       lines(budget && `${share(bill.forecast_bytes, budget)} of the budget`, bill.forecast_early && "an early estimate, from less than a day of traffic"),
     "bill-saved": savings(bill.bytes_saved, bill),
-    "bill-saved-note": `${size(bill.bytes_link)} including set-up, instead of ${size(bill.bytes_plain)}`,
+    "bill-saved-note": `of ${size(bill.bytes_plain)} without sheaf`,
     today: savings(today.bytes_plain - today.bytes_link, bill),
-    "today-note": lines(`${size(today.bytes_link)} including set-up, instead of ${size(today.bytes_plain)}`, countedSince(today.since, today.name)),
+    "today-note": lines(`of ${size(today.bytes_plain)} without sheaf`, countedSince(today.since, today.name)),
     "bill-rest": !ofSite && restOf(current, bill),
     "bill-warning": lines(budgetWarning(bill), !ofSite && p?.bill?.budget_bytes !== budget && budgetWarning(p?.bill)),
     "bill-fault": lines(...new Set([fault, s.month?.fault])),
