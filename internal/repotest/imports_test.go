@@ -53,15 +53,16 @@ var layers = map[string]string{
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 
-	"tools/replay":                     "tools/replay/internal/splitmodel internal/core/estimate internal/core/lanecore internal/core/split/hold engine/ tunnel parsers parsers/ pcap",
-	"tools/replay/internal/splitmodel": "internal/core/lanecore internal/core/split/ engine/aggregate engine/thin parsers parsers/mqtt",
+	"tools/replay":                     "tools/internal/tlsshape tools/replay/internal/splitmodel internal/core/estimate internal/core/lanecore internal/core/split/hold engine/ tunnel parsers parsers/ pcap",
+	"tools/replay/internal/splitmodel": "tools/internal/tlsshape internal/core/lanecore internal/core/split/ engine/aggregate engine/thin parsers parsers/mqtt",
+	"tools/internal/tlsshape":          "std",
 
 	"tools/replay/msglog/internal/logformat": "",
 
 	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
 
 	"tools/sheaf/internal/doctor":    "internal/store/bridgerecord tools/sheaf/internal/mosquitto tools/sheaf/internal/firewall internal/core/permit internal/core/hubname tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
-	"tools/sheaf/internal/forecast":  "tools/replay tools/replay/msglog parsers parsers/ip parsers/tls tunnel",
+	"tools/sheaf/internal/forecast":  "tools/internal/tlsshape tools/replay tools/replay/msglog parsers parsers/ip parsers/tls tunnel",
 	"tools/sheaf/internal/replaycmd": "internal/store/setkeys internal/store/sitekeys tools/sheaf/internal/forecast internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "internal/waycount internal/core/hubname tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/vsock",

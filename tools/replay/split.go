@@ -31,6 +31,8 @@ type SplitConfig struct {
 	MaxPackets int
 	// TerminateTLS adds Report.Terminated, for the first of the Windows.
 	TerminateTLS bool
+	// IsAdopted, if set, selects the servers for that range, on any port. Otherwise it has those that split mode covers.
+	IsAdopted func(server netip.AddrPort) bool
 	// ShortKeepalive, unless it is zero, replaces Link.Keepalive for the high end of that range.
 	ShortKeepalive time.Duration
 }
@@ -130,7 +132,7 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 	}
 	from := splitmodel.End(f.dir)
 	var w splitmodel.Write
-	split := t.decode(f, packet)
+	split := t.covers(f) && t.decode(packet)
 	if split {
 		w, split = t.capture.Add(from, &t.segment)
 	}
@@ -143,9 +145,9 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 	})
 }
 
-// decode decodes a packet of the given flow into t.segment, and reports whether a gateway would split its connection.
-func (t *splitTrials) decode(f *flow, packet []byte) bool {
-	return t.covers(f) && t.decoder.Decode(packet, &t.segment) == nil && t.segment.TransportLen > 0
+// decode decodes a packet into t.segment, and reports whether it has a transport header.
+func (t *splitTrials) decode(packet []byte) bool {
+	return t.decoder.Decode(packet, &t.segment) == nil && t.segment.TransportLen > 0
 }
 
 // carryBulk counts a burst of the main replay's bulk lane, which split mode does not change.
@@ -193,7 +195,7 @@ func (t *splitTrials) try(step func(*splitmodel.Model, splitLink) error) error {
 	return nil
 }
 
-// report adds the results to p, unless split mode would cover nothing.
+// report adds the results to p. It adds no settings if split mode would cover nothing.
 func (t *splitTrials) report(p *Report) {
 	for _, port := range slices.Sorted(maps.Keys(t.unsplit)) {
 		if bytes := t.unsplit[port]; bytes > p.Unsplit.Bytes {
@@ -201,13 +203,13 @@ func (t *splitTrials) report(p *Report) {
 		}
 	}
 	p.SplitOmitted = t.covered && t.abandoned()
+	p.Terminated = t.terminated.result()
 	if !t.covered {
 		return
 	}
 	for i, l := range t.links {
 		p.Split = append(p.Split, SplitReport{t.cfg.Windows[i], l.total()})
 	}
-	p.Terminated = t.terminated.result()
 }
 
 // A splitLink is a carrier as a [splitmodel.Link].

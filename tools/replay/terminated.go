@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"sheaf/parsers/ip"
+	"sheaf/tools/internal/tlsshape"
 	"sheaf/tools/replay/internal/splitmodel"
 )
 
@@ -49,12 +51,12 @@ func (t *terminatedTrial) finish(length time.Duration) error {
 // addTerminated gives a packet of the given flow, which is borrowed for the call, to the trials with TLS termination.
 func (t *splitTrials) addTerminated(at time.Duration, f *flow, packet []byte) error {
 	all := &t.terminated
-	if !t.decode(f, packet) {
+	if !t.adopts(f) || !t.decode(packet) {
 		all.direct += uint64(len(packet))
 		return nil
 	}
 	if payload := t.segment.Payload(); len(all.trials) == 0 && len(payload) > 0 {
-		if !splitmodel.BeginsWithRecord(payload) {
+		if !tlsshape.BeginsWithRecord(payload) {
 			all.direct += uint64(len(packet))
 			return nil
 		}
@@ -69,6 +71,15 @@ func (t *splitTrials) addTerminated(at time.Duration, f *flow, packet []byte) er
 		}
 		return trial.model.AddPacket(at, from, packet)
 	})
+}
+
+// adopts reports whether the server of a flow is one of those that are adopted.
+func (t *splitTrials) adopts(f *flow) bool {
+	if t.cfg.IsAdopted == nil {
+		return t.covers(f)
+	}
+	isExcluded := len(t.cfg.Servers) > 0 && !t.covers(f)
+	return f.key.Proto == ip.TCP && !isExcluded && t.cfg.IsAdopted(serverOf(f))
 }
 
 // startTerminated creates the trials with TLS termination. Their gateways have the first of the windows.

@@ -8,6 +8,7 @@ import (
 	"sheaf/internal/core/split/stream"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
+	"sheaf/tools/internal/tlsshape"
 )
 
 // maxConnections bounds the connections that are followed. Further ones stay in packet mode, as they
@@ -145,8 +146,8 @@ const mqttPort = 1883
 // addNext fills in w for a payload that follows all earlier ones, after a gap of the given length.
 func (c *Capture) addNext(w *Write, key parsers.FlowKey, gap int, payload []byte) {
 	conn := w.conn
-	if c.guesser != nil && conn.standIn == nil && !conn.isMQTT && BeginsWithRecord(payload) {
-		c.terminate(conn, w.from == Site && beginsWithClientHello(payload))
+	if c.guesser != nil && conn.standIn == nil && !conn.isMQTT && tlsshape.BeginsWithRecord(payload) {
+		c.terminate(conn, w.from == Site && tlsshape.BeginsWithClientHello(payload))
 	}
 	if conn.standIn == nil {
 		if gap > 0 {

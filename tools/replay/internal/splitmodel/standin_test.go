@@ -12,6 +12,7 @@ import (
 
 // recordsOf encodes a flight such as "h300 c1 d53", whose letters stand for handshake, ChangeCipherSpec, alert and data.
 func recordsOf(flight string) (b []byte) {
+	const typeChangeCipherSpec = 20
 	for field := range strings.FieldsSeq(flight) {
 		var kind rune
 		var length int
@@ -96,6 +97,7 @@ func TestStandInCountsGaps(t *testing.T) {
 			t.Errorf("without bytes %d to %d: got %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
+	const maxRecord = 1<<14 + 2048
 	if n := len(newStandIn(newGuesser(Typical), false).appendPackets(nil, Site, 1<<30, nil)); n > maxRecord {
 		t.Errorf("a long gap has become %d bytes", n)
 	}

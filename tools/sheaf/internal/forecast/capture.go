@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"net/netip"
@@ -12,20 +13,40 @@ import (
 // ErrTooManyPackets reports that a capture has exceeded Config.MaxPackets.
 var ErrTooManyPackets = errors.New("the capture has too many packets")
 
-// A Capture makes a forecast from packets.
+// A packet waits until lookahead bytes have followed it, because only later ones show what its server is. Each packet
+// counts packetOverhead bytes more than its length.
+const lookahead, packetOverhead = 8 << 20, 64
+
+// A Capture makes a forecast from the packets that would cross a site's link.
 type Capture struct {
-	cfg                 Config
-	link                *replay.Replay // link takes the packets if there is no rule, and spool does otherwise.
-	spool               *spool
-	brokers             *brokerFinder
-	gaps                gapMeter
-	packets, unassigned uint64
-	err                 error
+	cfg     Config
+	link    *replay.Replay // link takes the packets if there is no rule, and spool does otherwise.
+	spool   *spool
+	network *network
+
+	// waiting has the packets within the lookahead. The first surveyed ones had arrived when the link was last located.
+	waiting                []waitingPacket
+	waitingBytes, surveyed int
+
+	gaps                          gapMeter
+	packets, crossing, unassigned uint64
+	err                           error
+}
+
+type waitingPacket struct {
+	at     time.Duration
+	client netip.Addr
+	data   []byte // data is owned.
 }
 
 // NewCapture returns a Capture without packets. The caller must close it.
 func NewCapture(cfg Config) (*Capture, error) {
-	c := &Capture{cfg: cfg, spool: newSpool(), brokers: newBrokerFinder(cfg.Replay.Lane.Registry.IsServerPort)}
+	network := newNetwork(cfg.Replay.Lane.Registry, cfg.Replay.Broker)
+	if split := cfg.Replay.Split; split != nil {
+		cfg.Replay.Split = new(*split)
+		cfg.Replay.Split.IsAdopted = network.isAdopted
+	}
+	c := &Capture{cfg: cfg, spool: newSpool(), network: network}
 	switch cfg.Rule.kind {
 	case oneLink:
 		c.link, c.err = replay.New(cfg.Replay)
@@ -39,26 +60,56 @@ func NewCapture(cfg Config) (*Capture, error) {
 // Add takes the next packet, which is borrowed for the call. If that fails, Finish returns the error.
 func (c *Capture) Add(at time.Duration, client netip.Addr, packet []byte) {
 	c.packets++
-	c.gaps.add(at)
-	c.brokers.Add(client, packet)
-	switch {
-	case c.err != nil:
-	case c.cfg.MaxPackets > 0 && c.packets > uint64(c.cfg.MaxPackets):
-		c.link, c.err = nil, ErrTooManyPackets
-	case c.link != nil:
-		c.err = c.link.Add(at, packet)
-	default:
-		site, ok := c.cfg.Rule.siteOfAddress(client)
-		if !ok {
-			c.unassigned++
-			return
-		}
-		c.err = c.spool.add(site, at, packet)
+	if c.err == nil && c.cfg.MaxPackets > 0 && c.packets > uint64(c.cfg.MaxPackets) {
+		c.link, c.waiting, c.err = nil, nil, ErrTooManyPackets
 	}
+	if c.err != nil {
+		return
+	}
+	c.network.add(at, parsePacket(client, packet))
+	c.waiting = append(c.waiting, waitingPacket{at, client, bytes.Clone(packet)})
+	c.waitingBytes += len(packet) + packetOverhead
+	c.release(lookahead)
+}
+
+// release replays the oldest packets until at most limit bytes wait.
+func (c *Capture) release(limit int) {
+	for c.err == nil && c.waitingBytes > limit {
+		if c.surveyed == 0 {
+			c.network.locateLink()
+			c.surveyed = len(c.waiting)
+		}
+		p := c.waiting[0]
+		c.waiting[0] = waitingPacket{}
+		c.waiting = c.waiting[1:]
+		c.waitingBytes -= len(p.data) + packetOverhead
+		c.surveyed--
+		c.err = c.carry(p)
+	}
+}
+
+// carry gives a packet to its site's link, unless it stays within the site.
+func (c *Capture) carry(p waitingPacket) error {
+	if parsed := parsePacket(p.client, p.data); !c.network.crosses(parsed.client, parsed.server) {
+		c.network.leaveOut(parsed)
+		return nil
+	}
+	c.crossing++
+	c.gaps.add(p.at)
+	if c.link != nil {
+		return c.link.Add(p.at, p.data)
+	}
+	site, ok := c.cfg.Rule.siteOfAddress(p.client)
+	if !ok {
+		c.unassigned++
+		return nil
+	}
+	return c.spool.add(site, p.at, p.data)
 }
 
 // Finish returns the forecast for a capture of the given length.
 func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
+	c.release(0)
 	if err := cmp.Or(c.err, checkLength(length)); err != nil {
 		return nil, err
 	}
@@ -69,7 +120,7 @@ func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
 		if err != nil {
 			return nil, err
 		}
-		return c.cfg.newFleet([]Site{{Records: c.packets, Usage: usage}}, p), nil
+		return c.cfg.newFleet([]Site{{Records: c.crossing, Usage: usage}}, p), nil
 	}
 	fleet, err := c.cfg.measureFleet(c.spool, p, func(site string) (Usage, error) { return c.measure(site, length) })
 	if err != nil {
@@ -97,8 +148,11 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 	return finish(r, length)
 }
 
-// Broker returns the busiest broker of the capture, or nil.
-func (c *Capture) Broker() *Broker { return c.brokers.Busiest() }
+// Broker returns the busiest broker across the link, or nil. It must be called after Finish.
+func (c *Capture) Broker() *Broker { return c.network.broker() }
+
+// Local returns the traffic that was left out. It must be called after Finish.
+func (c *Capture) Local() LocalTraffic { return c.network.local }
 
 // Close removes the temporary file, if there is one.
 func (c *Capture) Close() { c.spool.close() }

@@ -4,12 +4,14 @@
 //
 // Sites share neither packets nor compression state, so each needs a replay of its own. To bound the
 // memory, the traffic is first grouped by site in a spool, and the sites are then replayed in turn.
-// A capture of a single link needs no spool. A Capture also finds its busiest [Broker].
+// A capture of a single link needs no spool. A Capture also finds its busiest [Broker], and leaves out
+// the [LocalTraffic].
 //
 // # Limits
 //
 //   - Every site is taken to be connected for the whole recording.
 //   - The compression starts without history, so a short recording overstates the bytes with sheaf.
+//   - A server is judged by the packets up to a few MB ahead. What a long capture shows later changes no earlier packet.
 package forecast
 
 import (
@@ -54,7 +56,7 @@ type Usage struct {
 	Without uint64 `json:"bytes_without"`
 	With    uint64 `json:"bytes_with"`
 	// WithCertificate is the usage if the broker is adopted with its certificate, so that the site terminates TLS.
-	// It is zero unless a capture has TLS data that split mode covers.
+	// It is zero unless a capture has TLS records that fit MQTT.
 	WithCertificate replay.Range `json:"with_certificate,omitzero"`
 }
 
@@ -172,5 +174,5 @@ func finish(r *replay.Replay, end time.Duration) (Usage, error) {
 	if len(p.Split) > 0 {
 		return Usage{Without: p.BytesIn, With: p.Split[0].BytesWire, WithCertificate: p.Terminated}, nil
 	}
-	return Usage{Without: p.BytesIn, With: p.BytesWire}, nil
+	return Usage{Without: p.BytesIn, With: p.BytesWire, WithCertificate: p.Terminated}, nil
 }

@@ -70,7 +70,8 @@ needs no root privileges and opens no sockets.
 
 The report ends with a verdict: the bytes of a month without sheaf, and after
 "sheaf init --metered" or with the settings of --config. It recommends the set-up
-that suits the busiest broker of a capture.
+that suits the busiest broker of a capture, and leaves out the traffic that stays
+within the site. The traffic of --broker always counts.
 
 Replay assumes that all traffic crosses one link. If it comes from several sites, use
 --sites to say what names a site:
@@ -98,8 +99,8 @@ packets, including transport headers, ACKs and keepalives, but not tunnel set-up
 ACKs and pings are included, but they do not count as messages. The row of a topic
 includes its share of the overhead, but not the ACKs that hosts send in reply.
 
-TLS is decrypted if the capture includes the ClientHello and the session keys are
-known, either from --keylog or from a pcapng Decryption Secrets Block.
+TLS needs no keys. If its records fit MQTT, on any port, the verdict includes the bill
+after you adopt the broker with its certificate. Otherwise it says how to find out.
 
 --live captures from an interface until you press Ctrl-C. It sends nothing, and
 requires Linux and CAP_NET_RAW.
@@ -127,7 +128,6 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
   sheaf replay --live eth1 --html report.html
   tcpdump -i eth1 -w - tcp port 1884 | sheaf replay --protocol mqtt@1884 -
   mosquitto_sub -t '#' -R -F %j -W 300 | sheaf replay --compare -
-  sheaf replay --keylog /run/keys/broker monday.pcap
   sheaf replay --json *.pcap | jq '.bytes_in / .bytes_wire'`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {

@@ -21,6 +21,8 @@ type result struct {
 	Verdict *verdict `json:"verdict,omitempty"`
 	// NoVerdict says why traffic that was replayed completely has no Verdict.
 	NoVerdict string `json:"no_verdict,omitempty"`
+	// advice has the lines that follow NoVerdict in the text.
+	advice []string
 }
 
 // A forecaster is a *forecast.Log or a *forecast.Capture.
@@ -129,7 +131,7 @@ func (r *runner) conclude(p *replay.Report, month forecaster) (result, error) {
 	case err == nil:
 		res.Verdict = newVerdict(fleet, p, &r.forecast, r.opts.gateway.Tariff())
 		if capture, ok := month.(*forecast.Capture); ok {
-			res.Verdict.setBroker(capture.Broker(), p, &r.forecast)
+			r.qualify(&res, capture)
 		}
 	case r.opts.sites != "":
 		return res, r.opts.sitesError(err)

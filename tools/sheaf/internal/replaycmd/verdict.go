@@ -58,7 +58,7 @@ func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.
 			v.Assumptions = append(v.Assumptions, "Without the certificate, TLS stays encrypted.")
 		}
 		v.Assumptions = append(v.Assumptions,
-			"With the certificate, the site terminates the TLS of MQTT clients. Traffic to other ports passes beside the tunnel.",
+			"With the certificate, the site terminates the TLS of MQTT clients. Other traffic passes beside the tunnel.",
 			"That range rests on the sizes and times of the TLS records. It runs from typical bodies to ones that do not compress.")
 		if short := cfg.Replay.Split.ShortKeepalive; short > 0 {
 			v.Assumptions = append(v.Assumptions, fmt.Sprintf("Its high end also allows for a keepalive every %d s.", short/time.Second))
@@ -72,7 +72,7 @@ func (v *verdict) setBroker(b *forecast.Broker, p *replay.Report, cfg *forecast.
 // not hand out the key of its certificate.
 func (v *verdict) hasRange() bool {
 	b := v.broker
-	return b != nil && b.UsesTLS && brokeraddr.Provider(b.Name) == "" && v.WithCertificate.High > 0
+	return b != nil && b.FitsMQTT && brokeraddr.Provider(b.Name) == "" && v.WithCertificate.High > 0
 }
 
 // formatRange returns the bytes, prices and ratios of both ends of the range.
@@ -123,6 +123,9 @@ func writeVerdict(w io.Writer, res result, o *options) {
 	if v == nil {
 		if res.NoVerdict != "" {
 			fmt.Fprintf(w, "\nNo verdict: %s.\n", res.NoVerdict)
+		}
+		for _, line := range res.advice {
+			fmt.Fprintln(w, line)
 		}
 		return
 	}

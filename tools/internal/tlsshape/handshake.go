@@ -1,4 +1,4 @@
-package splitmodel
+package tlsshape
 
 // These describe the records of a TLS handshake. The sizes are those of the plaintext.
 const (
@@ -42,17 +42,17 @@ func (h *handshake) add(from End, r record) bool {
 		return false
 	case r.kind == typeChangeCipherSpec:
 		h.changedCipher[from] = true
-	case r.kind == typeHandshake && from == Site && h.changedCipher[Site] && r.length > finished12 && r.length <= maxFinished12:
+	case r.kind == typeHandshake && from == Client && h.changedCipher[Client] && r.length > finished12 && r.length <= maxFinished12:
 		// In TLS 1.2, the server finishes first only if it resumes a session (RFC 5246 section 7.3).
-		h.isFull, h.overhead = !h.changedCipher[Hub], r.length-finished12
-	case r.kind == typeData && from == Hub:
+		h.isFull, h.overhead = !h.changedCipher[Server], r.length-finished12
+	case r.kind == typeData && from == Server:
 		h.addFromServer(r)
 	case r.kind == typeData && h.serverReplied: // The client has put its whole flight into one record, or has padded it.
 		h.overhead = overhead13
 		return false
 	case r.kind == typeData:
-		h.encrypted[Site]++
-		if isFinished13(r) || h.encrypted[Site] == maxClientFlight {
+		h.encrypted[Client]++
+		if isFinished13(r) || h.encrypted[Client] == maxClientFlight {
 			h.overhead = overhead13
 		}
 	}
@@ -61,12 +61,12 @@ func (h *handshake) add(from End, r record) bool {
 
 // addFromServer takes an encrypted record of TLS 1.3. Session tickets may follow the Finished message at once.
 func (h *handshake) addFromServer(r record) {
-	h.encrypted[Hub]++
+	h.encrypted[Server]++
 	switch {
-	case h.encrypted[Site] > 0:
+	case h.encrypted[Client] > 0:
 		h.serverReplied = true
 	case h.serverFinished:
-	case isFinished13(r) && h.encrypted[Hub] > 1: // The first record has the EncryptedExtensions.
+	case isFinished13(r) && h.encrypted[Server] > 1: // The first record has the EncryptedExtensions.
 		h.serverFinished = true
 	case r.length-overhead13 >= minCertificate:
 		h.isFull = true

@@ -1,4 +1,4 @@
-package splitmodel
+package tlsshape
 
 import "encoding/binary"
 
@@ -31,8 +31,8 @@ func BeginsWithRecord(b []byte) bool {
 	return isKnownType && isKnownVersion && binary.BigEndian.Uint16(b[3:]) <= maxRecord
 }
 
-// beginsWithClientHello reports whether b begins with a record that has a ClientHello.
-func beginsWithClientHello(b []byte) bool {
+// BeginsWithClientHello reports whether b begins with a record that has a ClientHello.
+func BeginsWithClientHello(b []byte) bool {
 	const clientHello = 1
 	return len(b) > recordHeader && b[0] == typeHandshake && b[recordHeader] == clientHello
 }

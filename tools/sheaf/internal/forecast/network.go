@@ -1,0 +1,124 @@
+package forecast
+
+import (
+	"cmp"
+	"net/netip"
+	"time"
+
+	"sheaf/parsers"
+	"sheaf/parsers/ip"
+	"sheaf/tools/replay"
+)
+
+// LocalTraffic is the part of a capture that stays within its site.
+type LocalTraffic struct {
+	Bytes uint64
+	// Busiest is the server with the most of those bytes. It is invalid if none has had data.
+	Busiest      netip.AddrPort
+	busiestBytes uint64
+}
+
+// A network decides which of a capture's conversations cross the link. Those with remote hosts always do. If no broker
+// is remote, as in a trial on a desk, the link is taken to lie in front of the most distant brokers.
+type network struct {
+	named   replay.Endpoint // named is the broker that the user has given, if any.
+	servers serverTable
+	hops    hopTable
+	// farthest is the distance of the most distant broker. Unless hasBroker is set, it is that of any server.
+	farthest  distance
+	hasBroker bool
+	local     LocalTraffic
+}
+
+func newNetwork(registry *parsers.Registry, named replay.Endpoint) *network {
+	servers := serverTable{registry: registry, all: map[service]*server{}, connections: map[connectionKey]*connection{}}
+	return &network{named: named, servers: servers, hops: hopTable{}}
+}
+
+// add takes the next packet.
+func (n *network) add(at time.Duration, p packet) {
+	n.hops.add(p.sender(), p.ttl)
+	s := n.servers.add(at, p)
+	if s != nil && p.client != s.client && n.hops.between(p.client, s.Addr()) > n.distanceOf(s) {
+		s.client = p.client
+	}
+}
+
+func (n *network) distanceOf(s *server) distance { return n.hops.between(s.client, s.Addr()) }
+
+func (n *network) isNamed(s service) bool {
+	return s.IsValid() && s.Addr() == n.named.Addr && (n.named.Port == 0 || n.named.Port == s.Port())
+}
+
+func (n *network) isBroker(s service) bool { return n.isNamed(s) || n.servers.isBroker(s) }
+
+// locateLink brings the answers of crosses up to date with the packets so far.
+func (n *network) locateLink() {
+	var ofBrokers, ofAll distance
+	n.hasBroker = false
+	for _, s := range n.servers.all {
+		ofAll = max(ofAll, n.distanceOf(s))
+		if n.isBroker(s.service) {
+			n.hasBroker, ofBrokers = true, max(ofBrokers, n.distanceOf(s))
+		}
+	}
+	n.farthest = ofAll
+	if n.hasBroker {
+		n.farthest = ofBrokers
+	}
+}
+
+// crosses reports whether the packets between a client and a server cross the link.
+func (n *network) crosses(client netip.Addr, s service) bool {
+	d := n.hops.between(client, s.Addr())
+	if d == remote || n.isNamed(s) {
+		return true
+	}
+	return d >= n.farthest && (!n.hasBroker || n.isBroker(s))
+}
+
+// leaveOut counts a packet as local traffic.
+func (n *network) leaveOut(p packet) {
+	n.local.Bytes += uint64(p.size)
+	if s := n.servers.all[p.server]; s != nil {
+		s.leftOut += uint64(p.size)
+		if s.leftOut > n.local.busiestBytes {
+			n.local.Busiest, n.local.busiestBytes = s.AddrPort, s.leftOut
+		}
+	}
+}
+
+// isAdopted reports whether a TCP server is a broker whose bill after an adoption can be predicted.
+func (n *network) isAdopted(address netip.AddrPort) bool {
+	at := service{address, ip.TCP}
+	if s := n.servers.all[at]; s != nil && s.usesTLS {
+		return n.servers.fitsMQTT(s)
+	}
+	return n.isBroker(at)
+}
+
+// broker returns the named or else the busiest TCP broker across the link, or nil. If the capture shows no broker and
+// its busiest server uses TLS, that server may be one.
+func (n *network) broker() *Broker {
+	s := cmp.Or(
+		n.busiest(func(s service) bool { return s.proto == ip.TCP && n.isNamed(s) }),
+		n.busiest(func(s service) bool { return !n.hasBroker || s.proto == ip.TCP && n.isBroker(s) }),
+	)
+	if s == nil || !n.hasBroker && !s.usesTLS {
+		return nil
+	}
+	return &Broker{Address: s.AddrPort, Name: s.name, UsesTLS: s.usesTLS, FitsMQTT: n.servers.fitsMQTT(s), IsLocal: n.distanceOf(s) <= sameSubnet}
+}
+
+// busiest returns the eligible server across the link that has the most bytes, or nil.
+func (n *network) busiest(isEligible func(service) bool) (busiest *server) {
+	for _, s := range n.servers.all {
+		if !isEligible(s.service) || !n.crosses(s.client, s.service) {
+			continue
+		}
+		if busiest == nil || cmp.Or(cmp.Compare(s.bytes, busiest.bytes), busiest.Compare(s.AddrPort)) > 0 {
+			busiest = s
+		}
+	}
+	return busiest
+}

@@ -1,0 +1,47 @@
+package replaycmd
+
+import (
+	"fmt"
+
+	"sheaf/internal/base/brokeraddr"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/forecast"
+	"sheaf/tools/sheaf/internal/view"
+)
+
+// qualify adds what a capture shows about its broker and its LAN to the verdict. It withdraws the verdict if that would
+// recommend an adoption whose bill replay cannot predict.
+func (r *runner) qualify(res *result, capture *forecast.Capture) {
+	v, b := res.Verdict, capture.Broker()
+	scope := scopeOf(b, capture.Local(), res.BytesIn)
+	v.Assumptions = append(v.Assumptions, scope...)
+	v.setBroker(b, res.Report, &r.forecast)
+	recommendsCertificate := v.isEncrypted && brokeraddr.Provider(b.Name) == "" && r.opts.path == ""
+	if !recommendsCertificate || b.FitsMQTT {
+		return
+	}
+	res.Verdict = nil
+	res.NoVerdict = fmt.Sprintf("replay cannot tell what sheaf would save, because the TLS records of %s do not show MQTT directly over TLS", b.Server())
+	res.advice = []string{"  A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff())}
+	for _, sentence := range scope {
+		res.advice = append(res.advice, "  "+sentence)
+	}
+	res.advice = append(res.advice,
+		"To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), and compare that month",
+		`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`)
+}
+
+// scopeOf returns the sentences that say which of a capture's bytes count. b may be nil.
+func scopeOf(b *forecast.Broker, local forecast.LocalTraffic, total uint64) (sentences []string) {
+	if b != nil && b.IsLocal {
+		sentences = append(sentences, "The broker is in its clients' LAN, but counts as if it were across the link.")
+	}
+	if local.Bytes == 0 {
+		return sentences
+	}
+	sentence := fmt.Sprintf("Local traffic (%s of %s) is left out", display.Size(float64(local.Bytes)), display.Size(float64(total)))
+	if local.Busiest.IsValid() {
+		sentence += fmt.Sprintf(", such as that of %v. If that is your broker, add --broker", local.Busiest)
+	}
+	return append(sentences, sentence+".")
+}
