@@ -91,33 +91,73 @@ func takeOverBridge(t *testing.T, step string, writer, reader *build, format int
 
 var recordedPort = regexp.MustCompile(`"port": \d+`)
 
+// installBridge installs a bridge to a broker that echoes, and returns the address of the gateway's relay.
+func (p bridgePair) installBridge(t *testing.T, b *build) string {
+	p.edit(t, "hub", p.server, server(t, nil, acceptAndEcho))
+	if _, err := p.bridge(t, b, "--install"); err == nil || !strings.Contains(err.Error(), "no working service") {
+		t.Fatalf("the installation should end before mosquitto's restart: %v", err)
+	}
+	p.requireFormat(t, "site.bridge", 1)
+	// The command has chosen its first port, which another program may have.
+	relay := porttest.Free(t)
+	_, port, _ := net.SplitHostPort(relay)
+	writeFile(t, p.dir, "site.bridge", recordedPort.ReplaceAllString(readFile(t, p.path("site.bridge")), `"port": `+port))
+	return relay
+}
+
 // checkBridgeRelay requires each build's site to relay the bridge that the other build has installed, to that build's hub.
 func checkBridgeRelay(t *testing.T, old, next *build) []string {
 	if !old.wire11 {
 		return nil
 	}
 	var breaks report
-	for _, m := range []mix{{"upgrade", old, next}, {"rollback", next, old}} {
+	for _, h := range handovers(old, next) {
 		p := newBridgePair(t, old, next)
-		p.edit(t, "hub", p.server, server(t, nil, acceptAndEcho))
-		if _, err := p.bridge(t, m.hub, "--install"); err == nil || !strings.Contains(err.Error(), "no working service") {
-			t.Fatalf("the installation should end before mosquitto's restart: %v", err)
-		}
-		p.requireFormat(t, "site.bridge", 1)
-		// The command has chosen its first port, which another program may have.
-		relay := porttest.Free(t)
-		_, port, _ := net.SplitHostPort(relay)
-		writeFile(t, p.dir, "site.bridge", recordedPort.ReplaceAllString(readFile(t, p.path("site.bridge")), `"port": `+port))
-
-		hub, site := p.start(t, m.hub, "hub"), p.start(t, m.site, "site")
+		relay := p.installBridge(t, h.writer)
+		hub, site := p.start(t, h.writer, "hub"), p.start(t, h.reader, "site")
 		must(t, site.awaitPeer(t))
-		breaks.add(m.name+": a message", publishAsBridge(relay))
-		repeated, err := p.confine(t, m.site.program, "bridge", "-c", "site.toml")
+		breaks.add(h.name+": a message", publishAsBridge(relay, reading, reading))
+		repeated, err := p.confine(t, h.reader.program, "bridge", "-c", "site.toml")
 		if err == nil && !strings.Contains(repeated, "\naddress "+p.entry+"\n") {
 			err = fmt.Errorf("the central broker is missing from:\n%s", repeated)
 		}
-		breaks.add(m.name+": the installed file", err)
+		breaks.add(h.name+": the installed file", err)
 		site.stop()
+		hub.stop()
+	}
+	return breaks
+}
+
+// These are MQTT packets. The site's state is on a topic of the bridge's commands.
+const (
+	reading       = "\x30\x0d\x00\x07plant/121.5"
+	retainedState = "\x31\x13\x00\x0dcmd/all/valveopen"
+	liveState     = "\x30\x13\x00\x0dcmd/all/valveopen"
+)
+
+// checkRetained requires each build's relay to know which retained messages the site has published through the other
+// build. When the central broker repeats one on a later connection, the relay clears its retain flag.
+func checkRetained(t *testing.T, old, next *build) []string {
+	if !old.wire12 {
+		return nil
+	}
+	var breaks report
+	for _, h := range handovers(old, next) {
+		p := newBridgePair(t, old, next)
+		p.extend(t, "site", "state_file = \"state\"\n")
+		relay := p.installBridge(t, h.writer)
+		hub := p.start(t, h.writer, "hub")
+		publishState := func(b *build, want string) error {
+			site := p.start(t, b, "site")
+			defer site.stop()
+			must(t, site.awaitPeer(t))
+			return publishAsBridge(relay, retainedState, want)
+		}
+		must(t, publishState(h.writer, retainedState))
+		if stored := readFile(t, p.path("site.retained")); !strings.HasPrefix(stored, "sheaf retained 1\n") {
+			t.Fatalf("the file does not have format 1: %q", stored)
+		}
+		breaks.add(h.name, publishState(h.reader, liveState))
 		hub.stop()
 	}
 	return breaks
@@ -132,8 +172,8 @@ func acceptAndEcho(c net.Conn) {
 	}
 }
 
-// publishAsBridge logs in through a gateway's relay, and checks that a message returns unchanged.
-func publishAsBridge(relay string) error {
+// publishAsBridge logs in through a gateway's relay, sends a packet, and checks the packet that returns.
+func publishAsBridge(relay, packet, want string) error {
 	const connect = "\x10\x11\x00\x04MQTT\x04\x00\x00\x1e\x00\x05depot"
 	c, err := net.DialTimeout("tcp", relay, hangGuard)
 	if err != nil {
@@ -147,5 +187,12 @@ func publishAsBridge(relay string) error {
 	if _, err := mqttpacket.Read(bufio.NewReader(c), mqttpacket.CONNACK); err != nil {
 		return err
 	}
-	return echo(c, []byte("21.5"))
+	if _, err := io.WriteString(c, packet); err != nil {
+		return err
+	}
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(c, got); err != nil {
+		return err
+	}
+	return difference(want, string(got))
 }

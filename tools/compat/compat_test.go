@@ -37,6 +37,8 @@ type release struct {
 	wire10 bool
 	// wire11 marks a release that stores the facts of a join in a file, and whose gateway relays the bridge.
 	wire11 bool
+	// wire12 marks a release that stores the proofs of client certificates, and the origins of the bridge's retained messages.
+	wire12 bool
 }
 
 var releases = []release{
@@ -48,7 +50,7 @@ var releases = []release{
 	{commit: "b2455ea", version: "0.4.0", enrols: true, wire7: true, wire8: true, wire9: true},
 	{commit: "0b31ef2", version: "0.5.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true},
 	{commit: "da02fac1", version: "0.6.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true},
-	{commit: "ed8dd47a", version: "0.7.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true},
+	{commit: "ed8dd47a", version: "0.7.0", enrols: true, wire7: true, wire8: true, wire9: true, wire10: true, wire11: true, wire12: true},
 }
 
 // A package manager upgrades only to a higher version.
@@ -79,7 +81,7 @@ var checks = []check{
 	{"settings", checkSettings}, {"split", checkSplit}, {"transfers", checkTransfers},
 	{"refusal", checkRefusal}, {"set", checkSet}, {"identities", checkIdentities}, {"note", checkJoinNote},
 	{"stop", checkStop}, {"strict", checkStrictIdentities}, {"tls-site", checkTLSSite}, {"bridge", checkBridge},
-	{"facts", checkJoinFacts}, {"relay", checkBridgeRelay},
+	{"facts", checkJoinFacts}, {"relay", checkBridgeRelay}, {"retained", checkRetained}, {"proofs", checkProofs},
 }
 
 // A report collects the result of a check.
@@ -99,6 +101,16 @@ type mix struct {
 }
 
 func mixes(old, next *build) []mix { return []mix{{"old hub", old, next}, {"old site", next, old}} }
+
+// A handover passes the stored files of one build to another.
+type handover struct {
+	name           string
+	writer, reader *build
+}
+
+func handovers(old, next *build) []handover {
+	return []handover{{"upgrade", old, next}, {"rollback", next, old}}
+}
 
 // A set holds facts about a build, each of which users may rely on.
 type set map[string]bool

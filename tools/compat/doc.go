@@ -41,7 +41,12 @@
 //	facts  the file with the facts of a join, across an upgrade and a rollback
 //	relay  the gateway's record of a bridge, and the bridge's traffic, across both (this needs user namespaces)
 //
-// Adoption needs a router, so the upgrade tests in e2e check it, together with signed handshakes.
+// These checks apply to releases from 0.7.0:
+//
+//	retained  the origins of the bridge's retained messages, across an upgrade and a rollback (this needs user namespaces)
+//	proofs    the proofs of client certificates, across both
+//
+// Adoption needs a router, so the upgrade tests in e2e check it, together with signed handshakes and client certificates.
 //
 // Separate tests check that split mode and site settings do not disturb a release that has neither.
 //

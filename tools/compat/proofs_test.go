@@ -1,0 +1,39 @@
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+)
+
+// checkProofs requires each build to find the proof of a client certificate that the other build has stored, after its
+// hub has run. A hub deletes the files that it cannot assign to a site.
+func checkProofs(t *testing.T, old, next *build) []string {
+	if !old.wire12 {
+		return nil
+	}
+	var breaks report
+	programs := map[*build]string{old: compileProofs(t, old), next: compileProofs(t, next)}
+	for _, h := range handovers(old, next) {
+		f := newFleet(t, old, next)
+		_, err := run(t.Context(), f.dir, programs[h.writer], "store", "hub.proofs", f.siteFingerprint)
+		must(t, err)
+		f.requireFormat(t, "hub.proofs/*.json", 1)
+		f.start(t, h.reader, "hub").stop()
+		_, err = run(t.Context(), f.dir, programs[h.reader], "find", "hub.proofs", f.siteFingerprint)
+		breaks.add(h.name, err)
+	}
+	return breaks
+}
+
+// compileProofs builds testdata/proofs as a part of a build's engine, and returns the program's path.
+func compileProofs(t *testing.T, b *build) string {
+	const inEngine = "engine/compat/main.go"
+	source, err := filepath.Abs("testdata/proofs/main.go")
+	must(t, err)
+	dir := t.TempDir()
+	overlay := writeFile(t, dir, "overlay", fmt.Sprintf(`{"Replace": {%q: %q}}`, inEngine, source))
+	program := filepath.Join(dir, "proofs")
+	b.goTool(t, "build", "-ldflags=-s -w", "-overlay="+overlay, "-o", program, "./"+filepath.Dir(inEngine))
+	return program
+}
