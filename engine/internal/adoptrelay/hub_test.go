@@ -138,28 +138,19 @@ func (r *rig) dial(context.Context, string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	shared := new(traffic)
 	go func() {
 		defer l.Close()
 		if c, err := l.Accept(); err == nil {
 			defer c.Close()
-			serve(c)
+			serve(serverSocket{c.(*net.TCPConn), shared})
 		}
 	}()
 	c, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
 	if err != nil {
 		return nil, err
 	}
-	return countingConn{c, &r.writes}, nil
-}
-
-type countingConn struct {
-	*net.TCPConn
-	writes *atomic.Int32
-}
-
-func (c countingConn) Write(b []byte) (int, error) {
-	c.writes.Add(1)
-	return c.TCPConn.Write(b)
+	return &hubSocket{TCPConn: c, traffic: shared, writes: &r.writes}, nil
 }
 
 // adopt replaces the site's list, as a reload does.

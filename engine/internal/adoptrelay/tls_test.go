@@ -258,7 +258,7 @@ func TestBrokersResetIsNoClose(t *testing.T) {
 	r.change(func() {
 		r.serve = func(c net.Conn) {
 			<-connected
-			_ = c.(*net.TCPConn).SetLinger(0)
+			_ = c.(serverSocket).SetLinger(0)
 		}
 	})
 	c, err := r.connect()
