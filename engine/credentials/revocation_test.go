@@ -138,8 +138,9 @@ func TestParseLists(t *testing.T) {
 	one, two := certtest.NewCA(t, "one"), certtest.NewCA(t, "two")
 	authorities := []*x509.Certificate{one.Certificate, two.Certificate}
 	until := time.Now().Add(time.Hour)
+	older := one.Revoke(t, until, 9, 10)
 	newer := one.Revoke(t, until, 9)
-	all, err := parseLists(certtest.PEM("X509 CRL", newer, two.Revoke(t, until, 5), one.Revoke(t, until, 9, 10)), authorities)
+	all, err := parseLists(certtest.PEM("X509 CRL", newer, two.Revoke(t, until, 5), older), authorities)
 	if err != nil || len(all) != 2 {
 		t.Fatalf("%d lists, %v", len(all), err)
 	}
