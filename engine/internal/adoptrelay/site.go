@@ -240,6 +240,9 @@ func (s *Site) Lockouts() map[netip.AddrPort][]ways.Lockout {
 // Reconnect makes the site's devices try the cheapest way through the tunnel. It returns how many connections will be
 // reset for that.
 func (s *Site) Reconnect() (connections int) {
+	if proved := s.proofs.Load(); proved != nil {
+		proved.DismissAll()
+	}
 	for _, g := range s.all() {
 		if t := g.target.Load(); t.hasStandIn() && !g.hasEnded() {
 			connections += t.standIn.Reconnect(&g.tls)

@@ -26,9 +26,11 @@ const (
 	// SettleTime is how long the hub goes on to end a client's connections after it has learnt something new about that
 	// client. Devices behind one NAT share an address, and tend to connect together.
 	SettleTime = 10 * time.Second
-	// awaitTime is how long it does so for a certificate that the site has reported, until that is proved. A meter may
-	// connect only once a day.
-	awaitTime = 25 * time.Hour
+	// It does so for minAwait after the site has reported a certificate without a proof, which may belong to a command
+	// that somebody has run once. After a further report, it waits for awaitFactor times the interval between the two,
+	// up to maxAwait. A meter may connect only once a day.
+	minAwait, maxAwait = time.Minute, 25 * time.Hour
+	awaitFactor        = 3
 )
 
 // ErrLongChain means that a chain is too long to be kept.
@@ -77,8 +79,8 @@ type acquaintance struct {
 // A claim is a site's report of a chain that has no proof.
 type claim struct {
 	usage
-	client Client
-	until  time.Time
+	client    Client
+	at, until time.Time
 }
 
 // lock takes the lock, and reads the file for the first caller.
@@ -197,7 +199,18 @@ func (s *Site) Await(c Client, id clientcert.ID) {
 	if s.awaited[id] == nil && len(s.awaited) == maxAwaited {
 		delete(s.awaited, oldestIn(s.awaited))
 	}
-	s.awaited[id] = &claim{usage: s.use(), client: c, until: time.Now().Add(awaitTime)}
+	now, wait := time.Now(), minAwait
+	if last := s.awaited[id]; last != nil {
+		wait = min(max(awaitFactor*now.Sub(last.at), minAwait), maxAwait)
+	}
+	s.awaited[id] = &claim{usage: s.use(), client: c, at: now, until: now.Add(wait)}
+}
+
+// DismissAll ends the effect of Await for all chains.
+func (s *Site) DismissAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.awaited)
 }
 
 // Dismiss ends the effect of Await for a chain that the hub has seen, and will not copy.

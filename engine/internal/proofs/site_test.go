@@ -150,10 +150,18 @@ func TestWhenASiteMayEndAClientsTLS(t *testing.T) {
 		_ = s.Prove(c, chain(1, 8))
 		wantAfter("a new certificate", SettleTime-time.Second)
 
-		s.Await(c, clientcert.IDOf(renewed))
-		_ = s.Prove(c, chain(1, 8))
-		wantAfter("a reported certificate that stays away", awaitTime)
-		for what, end := range map[string]func(){"proved": func() { _ = s.Prove(c, renewed) }, "dismissed": func() { s.Dismiss(clientcert.IDOf(renewed)) }} {
+		for _, step := range []struct{ pause, want time.Duration }{
+			{0, minAwait}, {time.Hour - minAwait, awaitFactor * time.Hour}, {maxAwait, maxAwait},
+		} {
+			time.Sleep(step.pause)
+			s.Await(c, clientcert.IDOf(renewed))
+			_ = s.Prove(c, chain(1, 8))
+			wantAfter("a reported certificate that stays away", step.want)
+		}
+		for what, end := range map[string]func(){
+			"dismissed with all others": s.DismissAll,
+			"proved":                    func() { _ = s.Prove(c, renewed) }, "dismissed": func() { s.Dismiss(clientcert.IDOf(renewed)) },
+		} {
 			s.Await(c, clientcert.IDOf(renewed))
 			_ = s.Prove(c, nil)
 			end()
