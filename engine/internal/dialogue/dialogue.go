@@ -1,5 +1,6 @@
-// Package dialogue finds out whether a device could use its connection to a broker. It looks only at who has spoken
-// when, so it also works on TLS records, and gives comparable results on every way.
+// Package dialogue finds out whether a device could use its connection to a broker. It looks mainly at who has spoken
+// when, so it also works on TLS records, and gives comparable results on every way. In plaintext, it also reads the
+// server's reply to a login of MQTT, NATS or AMQP.
 //
 //	handshaking --> greeted --> asked --> answered
 //	 (TLS only)     the client   the server   the client speaks again, or
@@ -13,7 +14,7 @@
 //
 //   - In encrypted TLS 1.3, a session ticket looks like an answer, and a refusal like an acceptance.
 //   - A client that leaves before any answer counts as having got in, although the server may drop its message.
-//   - Any answer counts as success in a protocol whose login package greeting does not know, such as that of NATS.
+//   - Any answer counts as success in any other protocol.
 package dialogue
 
 import (
@@ -30,8 +31,8 @@ const (
 	stayTime, hiddenStayTime = 10 * time.Second, 2 * time.Minute
 	// A client that leaves giveUpTime or longer after its login has waited for an answer.
 	giveUpTime = 2 * time.Second
-	// maxLogin bounds the client's bytes that are kept. More count as more than a login.
-	maxLogin = 2 << 10
+	// A client that leaves within hasteTime of its login has not waited for one.
+	hasteTime = 100 * time.Millisecond
 )
 
 // A stage says how far a dialogue has come. The package comment has the diagram.
@@ -59,26 +60,28 @@ type dialogue struct {
 	isHidden bool
 	records  recordScanner
 
-	// login is owned. It has the client's plaintext in the stage asked, and kind says what that is.
-	login []byte
-	kind  greeting.Kind
+	// hasShortAnswer is set if one of the records that have answered the login could hold a refusal.
+	hasShortAnswer bool
+
+	login login
 	// messages counts the client's records after its handshake that are larger than an alert, and notices the others.
 	messages, notices int
 
-	// spokeAt is when the client last sent bytes.
+	// spokeAt is when the client last sent bytes. In the stage greeted, askedAt is when the handshake has ended.
 	askedAt, answeredAt, spokeAt time.Duration
 }
 
 func (d *dialogue) conclude(o ways.Outcome) {
 	if d.stage != judged {
-		d.stage, d.outcome, d.login = judged, o, nil
+		d.stage, d.outcome = judged, o
+		d.login.release()
 	}
 }
 
 // decrypt records that a gateway has completed the client's handshake. The bytes are plaintext from now on.
-func (d *dialogue) decrypt() {
+func (d *dialogue) decrypt(now time.Duration) {
 	if d.stage != judged {
-		*d = dialogue{stage: greeted, isServed: true}
+		*d = dialogue{stage: greeted, isServed: true, spokeAt: now, askedAt: now}
 	}
 }
 
@@ -87,6 +90,7 @@ func (d *dialogue) clientSent(now time.Duration, b []byte) {
 	d.spokeAt = now
 	if d.stage == silent && tls.Name(b[0]) == tls.Handshake {
 		d.stage, d.isHidden = handshaking, true
+		d.login.release()
 	}
 	switch {
 	case d.stage == judged:
@@ -105,18 +109,14 @@ func (d *dialogue) followLogin(now time.Duration, b []byte) {
 	if d.stage != asked {
 		d.stage, d.askedAt = asked, now
 	}
-	d.login = append(d.login, b[:min(len(b), maxLogin-len(d.login))]...)
-	d.kind = greeting.Classify(d.login)
-	if len(d.login) == maxLogin && d.kind != greeting.Opaque {
-		d.kind = greeting.Pipelined
-	}
+	d.login.addRequest(b)
 }
 
 // followRecord follows one of the client's TLS records.
 func (d *dialogue) followRecord(now time.Duration, kind recordKind) {
 	switch {
 	case d.stage == handshaking && kind == recordFinished:
-		d.stage = greeted
+		d.stage, d.askedAt = greeted, now
 	case d.stage == handshaking, d.stage == judged:
 	case kind == recordNotice:
 		d.notices++
@@ -137,13 +137,25 @@ func (d *dialogue) followRecord(now time.Duration, kind recordKind) {
 func (d *dialogue) serverSent(now time.Duration, b []byte) {
 	d.isServed = true
 	switch {
-	case d.stage != asked:
-	case d.isHidden:
-		d.stage, d.answeredAt = answered, now
-	case d.kind != greeting.Opaque && isRefusal(b):
+	case d.isHidden && d.stage == asked:
+		d.stage, d.answeredAt, d.hasShortAnswer = answered, now, hasShortMessage(b)
+	case d.isHidden && d.stage == answered:
+		d.hasShortAnswer = d.hasShortAnswer || hasShortMessage(b)
+	case !d.isHidden && d.stage <= asked:
+		d.followReply(now, d.login.addResponse(b))
+	}
+}
+
+func (d *dialogue) followReply(now time.Duration, r reply) {
+	switch {
+	case r == replyPending:
+	case r == replyDenies:
+		d.conclude(ways.Denied)
+	case r == replyRejects:
 		d.conclude(ways.NoLogin)
 	case !d.hasSentAll():
-		d.stage, d.answeredAt, d.login = answered, now, nil
+		d.stage, d.answeredAt = answered, now
+		d.login.release()
 	default:
 		d.conclude(ways.Used)
 	}
@@ -162,7 +174,7 @@ func (d *dialogue) hasSentAll() bool {
 	if d.isHidden {
 		return d.messages > 1 || d.notices > 1
 	}
-	return !d.kind.IsRepeatable() && !awaitsBroker(d.login)
+	return d.login.isWholeVisit()
 }
 
 // clientEnded follows the client's FIN or reset.
@@ -170,10 +182,16 @@ func (d *dialogue) clientEnded(now time.Duration) {
 	hasWaited := now-d.askedAt >= giveUpTime
 	d.hasGivenUp = now-d.spokeAt >= giveUpTime || hasWaited && d.stage >= asked
 	switch {
-	case d.stage == asked && d.kind == greeting.Opaque: // The server may never answer.
+	case d.stage == greeted && !hasWaited && len(d.login.response) == 0 && !d.records.isAMQP:
+		d.conclude(ways.Unused)
+	case d.stage == asked && d.login.kind == greeting.Opaque: // The server may never answer.
 		d.conclude(ways.Used)
-	case d.stage == asked && !hasWaited && (d.isHidden || d.hasSentAll()): // One record may hold a whole visit.
+	case d.stage == asked && !hasWaited && d.hasSentAll():
 		d.conclude(ways.Used)
+	case d.stage == asked && d.isHidden && now-d.askedAt < hasteTime: // One record may hold a whole visit.
+		d.conclude(ways.Used)
+	case d.stage == asked && d.isHidden && !hasWaited: // It may also hold a login whose time has run out.
+		d.conclude(ways.Unclear)
 	case d.stage == answered && d.isHidden && d.hasSentAll() && !hasWaited:
 		d.conclude(ways.Used)
 	case d.stage == answered && d.isHidden && now-d.answeredAt < giveUpTime:
@@ -185,10 +203,18 @@ func (d *dialogue) clientEnded(now time.Duration) {
 
 // serverClosed follows the server's FIN. If that may answer a hidden DISCONNECT, the client's closing alert is still on
 // its way, and decides.
-func (d *dialogue) serverClosed(time.Duration) {
+func (d *dialogue) serverClosed(now time.Duration) {
 	if d.stage != answered || d.notices == 0 {
-		d.fail()
+		d.serverEnded(now)
 	}
+}
+
+// serverEnded follows any end that is not the client's. A server that hangs up after a short answer has refused the login.
+func (d *dialogue) serverEnded(now time.Duration) {
+	if d.hasShortAnswer && now-d.answeredAt < giveUpTime {
+		d.conclude(ways.Denied)
+	}
+	d.fail()
 }
 
 // fail ends a dialogue in which the client has not got in.

@@ -23,6 +23,25 @@ var messages = map[string]string{
 	"TOKEN": "\x10\xff\x7f\x00\x04MQTT" + strings.Repeat("x", maxLogin-1-9), "x": "x",
 	"hello": record(22, 200), "flight": record(22, 900), "ccs": record(20, 1), "finished12": record(22, 40),
 	"finished": record(23, 53), "data": record(23, 40), "short": record(23, maxNotice), "alert": record(21, 2),
+	"ticket": record(23, maxRefusal+1), "header": record(23, 25), "closeOK": record(23, 29),
+
+	"NATS": "CONNECT {}\r\n", "PING": "PING\r\n", "PONG": "PONG\r\n", "PUB": "PUB t 1\r\nx\r\n",
+	"-ERR": "-ERR 'Authorization Violation'\r\n", "FULL": "-ERR 'maximum connections exceeded'\r\n",
+
+	"AMQP": "AMQP\x00\x00\x09\x01", "Tune": method(30, "\x00\x00\x00\x02\x00\x00\x00\x3c"), "OpenOk": method(41, "\x00"),
+	"Close403": method(50, "\x01\x93\x00\x00\x00\x00\x00"), "Close320": method(50, "\x01\x40\x00\x00\x00\x00\x00"),
+	"AMQP1": "AMQP\x03\x01\x00\x00", "sasl-ok": performative(1, 0x44, "\xc0\x03\x01\x50\x00"), "sasl-auth": performative(1, 0x44, "\xc0\x03\x01\x50\x01"),
+	"open": performative(0, 0x10, "\x45"), "begin": performative(0, 0x11, "\x45"), "close": performative(0, 0x18, "\x45"),
+}
+
+// method returns a frame of the class Connection of AMQP 0-9-1.
+func method(id byte, arguments string) string {
+	return string([]byte{1, 0, 0, 0, 0, 0, byte(4 + len(arguments)), 0, 10, 0, id}) + arguments + "\xce"
+}
+
+// performative returns a frame of AMQP 1.0.
+func performative(kind, code byte, list string) string {
+	return string([]byte{0, 0, 0, byte(11 + len(list)), 2, kind, 0, 0, 0, 0x53, code}) + list
 }
 
 func record(kind byte, length int) string {
@@ -89,7 +108,7 @@ func TestScripts(t *testing.T) {
 		"> CONNECT, < CONNACK, 10s":                          ways.Used,
 		"> CONNECT, < CONNACK, > end":                        ways.NoLogin,
 		"> CONNECT, < CONNACK, < end":                        ways.NoLogin,
-		"> CONNECT, < REFUSAL, > DISCONNECT":                 ways.NoLogin,
+		"> CONNECT, < REFUSAL, > DISCONNECT":                 ways.Denied,
 		"> CONNECT, > PUBLISH, < REFUSAL5":                   ways.NoLogin,
 		"> CONNECT, > PUBLISH, < CONNACK":                    ways.Used,
 		"> CONNECT, > SUBSCRIBE, < CONNACK, > end":           ways.NoLogin,
@@ -102,7 +121,8 @@ func TestScripts(t *testing.T) {
 		ended + "> CONNECT, < end":                           ways.NoLogin,
 		ended + "> CONNECT, > end":                           ways.NoLogin,
 		ended + "> CONNECT, 1h":                              open,
-		ended + "> end":                                      ways.NoLogin,
+		ended + "1.999s, > end":                              ways.Unused,
+		ended + "2s, > end":                                  ways.NoLogin,
 		ended + "> TOKEN, > end":                             ways.NoLogin,
 		ended + "> TOKEN, > x, > end":                        ways.Used,
 		ended + "> CONNECT, > PUBLISH, < end":                ways.NoLogin,
@@ -114,12 +134,40 @@ func TestScripts(t *testing.T) {
 		"> hello, < flight, > short, > end":        ways.NoHandshake,
 		"> hello, < alert, < end":                  ways.NoHandshake,
 		"> hello, < flight, > ccs, > hello, > end": ways.NoHandshake,
-		"< INFO, " + tls13 + "> end":               ways.NoLogin,
+		"< INFO, " + tls13 + "> end":               ways.Unused,
+
+		"< INFO, > NATS, > PING, < PONG, > PUB":  ways.Used,
+		"< INFO, > NATS, > PING, < PONG, > end":  ways.NoLogin,
+		"< INFO, > NATS, > PING, > end":          ways.NoLogin,
+		"< INFO, > NATS, > PING, < INFO, < -ERR": ways.Denied,
+		"< INFO, > NATS, > PUB, < -ERR":          ways.Denied,
+		"< INFO, > NATS, > PING, < FULL":         ways.NoLogin,
+		"< INFO, < FULL":                         ways.NoLogin,
+		"< INFO, > NATS, > PUB, > PING, < PONG":  ways.Used,
+		"< INFO, > NATS, > PUB, 1h, > end":       ways.Used,
+		ended + "< INFO, > end":                  ways.NoLogin,
+
+		"> AMQP, < Tune, > x, < OpenOk, > x":       ways.Used,
+		"> AMQP, < Tune, > x, > end":               ways.NoLogin,
+		"> AMQP, < Tune, > x, < end":               ways.NoLogin,
+		"> AMQP, < Tune, > x, < Close403":          ways.Denied,
+		"> AMQP, < Tune, > x, < Close320":          ways.NoLogin,
+		"> AMQP1, < AMQP1, > x, < sasl-auth":       ways.Denied,
+		"> AMQP1, < sasl-ok, < open, > x, < close": ways.NoLogin,
+		"> AMQP1, < sasl-ok, < open, < begin, > x": ways.Used,
+
+		tls13 + "> header, < ticket, > data, < ticket, > data":           ways.Used,
+		tls13 + "> header, < ticket, > data, < ticket, > closeOK, > end": ways.Unclear,
+		tls13 + "> header, > end":                                        ways.NoLogin,
 
 		tls13 + "> data, < data, decrypt, > CONNECT, 1h": open,
 		tls13 + "> data, < data, > data":                 ways.Used,
 		tls12 + "> data, < data, > data":                 ways.Used,
-		tls13 + "< data, > data, < data, < end":          ways.NoLogin,
+		tls13 + "> data, < ticket, < data, < end":        ways.Denied,
+		tls13 + "> data, < ticket, < short, < end":       ways.NoLogin,
+		tls13 + "> data, < data, 2s, < end":              ways.NoLogin,
+		tls13 + "> data, 99ms, > end":                    ways.Used,
+		tls13 + "> data, 100ms, > end":                   ways.Unclear,
 		tls12 + "> data, < end":                          ways.NoLogin,
 		tls13 + "> data, > end":                          ways.Used,
 		tls13 + "> data, 2s, > end":                      ways.NoLogin,

@@ -13,6 +13,10 @@ const (
 	maxNotice = 2 + 1 + 16
 	// maxFinished is the longest Finished of TLS 1.2. A second ClientHello is longer.
 	maxFinished = 96
+	// A record of TLS 1.3 is overhead13 longer than its content, and one of TLS 1.2 with AES-GCM overhead12.
+	overhead13, overhead12 = 1 + 16, 8 + 16
+	// maxRefusal is the longest record that is taken for a server's refusal. A session ticket is longer.
+	maxRefusal = 64
 )
 
 // A recordKind says what a client's TLS record shows without a key.
@@ -34,6 +38,10 @@ type recordScanner struct {
 	filled, left int
 	// hasChangedCipher is set after a ChangeCipherSpec, and hasFinished after the handshake.
 	hasChangedCipher, hasFinished bool
+	// overhead is known after the handshake.
+	overhead int
+	// hasMessage is set after the first message, and isAMQP if that was as long as the header of AMQP.
+	hasMessage, isAMQP bool
 }
 
 // scan yields the kind of each record whose header ends in b, which is borrowed for the call.
@@ -64,10 +72,35 @@ func (s *recordScanner) classify(name tls.Name, length int) recordKind {
 	case name == tls.Alert, isData && length <= maxNotice:
 		return recordNotice
 	case s.hasFinished && isData:
-		return recordMessage
+		return s.classifyMessage(length - s.overhead)
 	case !s.hasFinished && (isData || s.hasChangedCipher && length <= maxFinished):
-		s.hasFinished = true
+		s.hasFinished, s.overhead = true, overhead12
+		if isData {
+			s.overhead = overhead13
+		}
 		return recordFinished
 	}
 	return recordOther
+}
+
+// classifyMessage leaves out the two messages that a client of AMQP sends around its login even if it is refused.
+func (s *recordScanner) classifyMessage(length int) recordKind {
+	isHeader := !s.hasMessage && length == amqpHeaderLength
+	s.hasMessage, s.isAMQP = true, s.isAMQP || isHeader
+	if isHeader || s.isAMQP && length == amqpCloseOKLength {
+		return recordOther
+	}
+	return recordMessage
+}
+
+// hasShortMessage reports whether a server's records include one that is longer than an alert, and short enough for a refusal.
+func hasShortMessage(b []byte) bool {
+	for len(b) >= headerLength && tls.Name(b[0]) == tls.ApplicationData {
+		length := int(binary.BigEndian.Uint16(b[3:]))
+		if length > maxNotice && length <= maxRefusal {
+			return true
+		}
+		b = b[min(headerLength+length, len(b)):]
+	}
+	return false
 }

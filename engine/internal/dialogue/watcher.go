@@ -29,6 +29,7 @@ type Watcher struct {
 
 	mu       sync.Mutex // mu guards the fields below.
 	dialogue dialogue
+	opening  opening
 	layer    Layer
 	timer    *time.Timer // timer is nil before the server's answer.
 }
@@ -69,10 +70,10 @@ func (w *Watcher) stopTimer() {
 
 // Decrypt makes the watcher follow the content, because a gateway has completed the client's handshake.
 func (w *Watcher) Decrypt() {
-	w.follow(func(d *dialogue, _ time.Duration) {
+	w.follow(func(d *dialogue, now time.Duration) {
 		w.stopTimer() // The end of the handshake may have looked like an answer.
 		w.layer = Content
-		d.decrypt()
+		d.decrypt(now)
 	})
 }
 
@@ -80,6 +81,7 @@ func (w *Watcher) Decrypt() {
 func (w *Watcher) ClientSent(layer Layer, b []byte) {
 	w.follow(func(d *dialogue, now time.Duration) {
 		if layer == w.layer && len(b) > 0 {
+			w.opening.add(b)
 			d.clientSent(now, b)
 		}
 	})
@@ -98,18 +100,25 @@ func (w *Watcher) ServerSent(layer Layer, b []byte) {
 func (w *Watcher) ClientEnded() { w.follow((*dialogue).clientEnded) }
 
 // ServerEnded follows any other end of the connection. It must be called at the latest when that has been released.
-func (w *Watcher) ServerEnded() { w.follow(func(d *dialogue, _ time.Duration) { d.fail() }) }
+func (w *Watcher) ServerEnded() { w.follow((*dialogue).serverEnded) }
 
 // Conclude sets the outcome, unless there is one.
 func (w *Watcher) Conclude(o ways.Outcome) {
 	w.follow(func(d *dialogue, _ time.Duration) { d.conclude(o) })
 }
 
+// Program returns the client's program, once its first bytes have shown that.
+func (w *Watcher) Program() ways.Program {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.opening.program
+}
+
 // HasSpoken reports whether the client has sent any plaintext.
 func (w *Watcher) HasSpoken() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.dialogue.kind != greeting.None
+	return w.dialogue.login.kind != greeting.None
 }
 
 // HasGivenUp reports whether the client has left after waiting for the server.

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"slices"
+	"strings"
 
 	"sheaf/internal/base/clientcert"
 )
@@ -62,6 +63,16 @@ type Report struct {
 	Chain clientcert.ID
 	// Issuer lets the hub recognise a certificate that it need not see, because it would make no copy of it.
 	Issuer NameID
+}
+
+// Unreadable is the report of a certificate on which the site's handshake has failed. Every hub that takes reports finds
+// neither its proof nor its issuer, and so leaves the device's next connection encrypted.
+var Unreadable = Report{Chain: clientcert.ID{1}}
+
+// IsAboutCertificate reports whether a device's handshake has failed because crypto/tls cannot read or check its
+// certificate, as is true of a negative serial number. Those errors have no type.
+func IsAboutCertificate(err error) bool {
+	return strings.Contains(err.Error(), "client certificate") || strings.Contains(err.Error(), "client sent certificate")
 }
 
 // ReportOf describes a device's chain, which may be empty.

@@ -18,6 +18,7 @@
 //
 //	race.go      decides on one connection
 //	history.go   weighs the races' failures, and asks package ways when the devices return to the tunnel
+//	plan.go      says which path a connection tries first, and corrects that once it has shown its program
 //	conn.go      runs a race on real connections
 //	clientend.go lets a client answer its last bytes before it is reset
 //	server.go    holds the connections to one server, and resets those that have a better path
@@ -30,5 +31,5 @@
 // # Limitations
 //
 //   - A direct leg comes from the address of the site's host, and ends with the gateway.
-//   - Devices that share an address share what is remembered about them.
+//   - A server that speaks first makes all programs at an address take the path of the one that needs the costliest.
 package pathrace

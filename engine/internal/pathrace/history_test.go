@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"sheaf/engine/internal/ways"
 )
 
 func deviceNumber(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}) }
@@ -11,7 +13,7 @@ func deviceNumber(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, byte
 func TestDevicesAreBounded(t *testing.T) {
 	h := newHistory()
 	for i := range maxDevices + 1 {
-		h.lose(sec, deviceNumber(i), CauseClosed)
+		h.lose(sec, ways.Client{Address: deviceNumber(i)}, CauseClosed)
 	}
 	if r, _ := h.begin(sec, deviceNumber(maxDevices)); len(h.devices) != maxDevices || r.prefersDirect {
 		t.Fatalf("%d devices are remembered", len(h.devices))
@@ -19,7 +21,7 @@ func TestDevicesAreBounded(t *testing.T) {
 	if r, p := h.begin(sec, deviceNumber(0)); !r.prefersDirect || p.lost != CauseClosed {
 		t.Error("the first device has been forgotten")
 	}
-	h.lose(sec, deviceNumber(maxDevices), CauseClosed)
+	h.lose(sec, ways.Client{Address: deviceNumber(maxDevices)}, CauseClosed)
 	if r, _ := h.begin(sec, deviceNumber(maxDevices)); len(h.devices) != maxDevices || !r.prefersDirect {
 		t.Error("a device with nothing to remember has not made room")
 	}
@@ -27,8 +29,8 @@ func TestDevicesAreBounded(t *testing.T) {
 
 func TestOutageExplainsASilence(t *testing.T) {
 	h := newHistory()
-	h.answeredDirectly(time.Hour, answer{client: deviceNumber(1), cause: CauseSilent})
-	h.lose(time.Hour, deviceNumber(2), CauseSilent)
+	h.answeredDirectly(time.Hour, answer{client: ways.Client{Address: deviceNumber(1)}, cause: CauseSilent})
+	h.lose(time.Hour, ways.Client{Address: deviceNumber(2)}, CauseSilent)
 	h.observe(time.Hour+sec, Link{Down: true})
 	h.observe(time.Hour+5*sec, Link{})
 	if r, _ := h.begin(time.Hour+5*sec, deviceNumber(2)); r.prefersDirect || h.cause != CauseOutage {
@@ -49,7 +51,7 @@ func TestStoppedServerExplainsALostAttempt(t *testing.T) {
 		{CauseSilent, 0, true},
 	} {
 		h := newHistory()
-		h.lose(sec, client, test.cause)
+		h.lose(sec, ways.Client{Address: client}, test.cause)
 		h.failedOnBothPaths(sec + test.downAfter)
 		if r, _ := h.begin(minute, client); r.prefersDirect != test.prefersDirect {
 			t.Errorf("%+v: got %v", test, r.prefersDirect)

@@ -1,6 +1,7 @@
 package pathrace
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -114,6 +115,47 @@ func TestBusyServerCostsTheTunnelOnlyMinutes(t *testing.T) {
 		w.change(func() { w.tunnel = answers })
 		time.Sleep(sec)
 		w.dial(1, login).want("D", 2*rtt).want("reset", 2*rtt+ways.FirstPause)
+		w.dial(1, login).want("T", 2*rtt)
+	})
+}
+
+// otherLogin has another keepalive, so it belongs to another program.
+var otherLogin = strings.Replace(login, "\x3c", "\x0f", 1)
+
+func TestNeighbourDoesNotTakeTheDirectPathOfASearch(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = turnsAway })
+		w.turnAway(1, ways.Site.Patience)
+		w.change(func() { w.tunnel = answers })
+		for range 2 {
+			w.dial(1, otherLogin).want("T", 3*rtt)
+			w.dial(1, login).want("D", 2*rtt)
+			time.Sleep(minute)
+		}
+	})
+}
+
+// The server speaks first, so the neighbour is on the direct path before it has shown its program.
+func TestNeighboursSuccessConfirmsNoSearch(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel, w.direct = turnsAway, greets })
+		w.turnAway(1, ways.Site.Patience)
+		w.change(func() { w.tunnel = answers })
+		neighbour := w.dial(1, "").want("D", rtt)
+		_ = neighbour.Send([]byte(otherLogin + publish))
+		_ = neighbour.CloseWrite()
+		time.Sleep(minute)
+		w.dial(1, otherLogin).want("T", 2*rtt)
+	})
+}
+
+func TestServerThatClosesOnOneProgramMovesNoOther(t *testing.T) {
+	runWorld(t, func(w *world) {
+		w.change(func() { w.tunnel = closes })
+		w.dial(1, "HEAD / HTTP/1.1\r\n\r\n")
+		time.Sleep(sec)
+		w.change(func() { w.tunnel = answers })
+		w.dial(1, login).want("T", 3*rtt)
 		w.dial(1, login).want("T", 2*rtt)
 	})
 }

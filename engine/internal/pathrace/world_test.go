@@ -29,7 +29,7 @@ const (
 	hello   = "\x16\x03\x01\x00\x04\x01\x00\x00\x00"
 	login   = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
 	publish = "\x30\x04\x00\x01tx"
-	refusal = "\x20\x02\x00\x05"
+	refusal = "\x20\x02\x00\x03" // The server is unavailable.
 )
 
 // A pipeEnd is one end of a connection without delay.

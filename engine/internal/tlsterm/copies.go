@@ -3,7 +3,6 @@ package tlsterm
 import (
 	"crypto/tls"
 	"errors"
-	"strings"
 	"time"
 
 	"sheaf/engine/internal/keyless"
@@ -21,9 +20,10 @@ import (
 
 // These errors end a connection whose device has presented a certificate.
 var (
-	errNoAuthority = errors.New("the hub has no client CA")
-	errNoProof     = errors.New("the hub has not seen its key proved through this site")
-	errNoReport    = errors.New("the site has not reported the device's certificate")
+	errNoAuthority      = errors.New("the hub has no client CA")
+	errNoProof          = errors.New("the hub has not seen its key proved through this site")
+	errUnreadableAtSite = errors.New("the site cannot parse or check it")
+	errNoReport         = errors.New("the site has not reported the device's certificate")
 )
 
 // A request is a broker's request for a client certificate. The zero value stands for none.
@@ -134,6 +134,8 @@ func (v *visit) copyPresented() (*tls.Certificate, error) {
 	case v.authority == nil:
 		v.habits.forgetAnswers() // The broker may have begun to require certificates.
 		return nil, errNoAuthority
+	case p.Report == keyless.Unreadable:
+		return nil, errUnreadableAtSite
 	}
 	chain := p.chain
 	if chain == nil || p.isResumed {
@@ -162,7 +164,3 @@ func (v *visit) rejectCertificate(why error) {
 		v.log.Warn("cannot copy a device's certificate, so its TLS stays encrypted", "server", v.server, "client", v.device.Address, "why", why)
 	})
 }
-
-// isAboutCertificate reports whether a device's handshake has failed because crypto/tls cannot read or check its
-// certificate, as is true of a negative serial number. Those errors have no type.
-func isAboutCertificate(err error) bool { return strings.Contains(err.Error(), "client certificate") }

@@ -44,7 +44,7 @@ func (r *roll) hurry() {
 	r.follow(time.Now())
 }
 
-func (r *roll) choose(client netip.Addr, renewal time.Time) ways.Attempt {
+func (r *roll) choose(client ways.Client, renewal time.Time) ways.Attempt {
 	now := r.lock()
 	defer r.mu.Unlock()
 	r.follow(renewal)
@@ -52,10 +52,10 @@ func (r *roll) choose(client netip.Addr, renewal time.Time) ways.Attempt {
 }
 
 // enter counts a connection that has its way. isDiverted is set if that is for a reason which may soon pass.
-func (r *roll) enter(client netip.Addr, p place, isDiverted bool) {
+func (r *roll) enter(client ways.Client, p place, isDiverted bool) {
 	now := r.lock()
 	defer r.mu.Unlock()
-	r.census.Enter(client, p)
+	r.census.Enter(client.Address, p)
 	if isDiverted {
 		r.ledger.Divert(now, client, false)
 	}
@@ -93,7 +93,7 @@ func (r *roll) hasLasted(a ways.Attempt) bool {
 	return now >= a.Began+minLifetime
 }
 
-func (r *roll) noteReturn(client netip.Addr) {
+func (r *roll) noteReturn(client ways.Client) {
 	now := r.lock()
 	defer r.mu.Unlock()
 	r.ledger.Return(now, client)

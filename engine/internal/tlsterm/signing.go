@@ -64,6 +64,7 @@ func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState
 	declined := &keyless.Answer{Verdict: keyless.Declined}
 	q, err := keyless.ParseQuestion(text)
 	if err == nil {
+		v.identify(&q.Offer, nil)
 		err = v.checkOffer(&q.Offer)
 	}
 	if err != nil {

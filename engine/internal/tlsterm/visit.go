@@ -96,7 +96,8 @@ func (s *StandIn) Prepare(i *netstack.Interception, d *Device) {
 }
 
 func (s *StandIn) newVisit(ctx context.Context, d *Device) *visit {
-	v := &visit{StandIn: s, device: d, began: time.Now(), attempt: d.Site.roll.choose(d.Address, s.lastRenewal())}
+	v := &visit{StandIn: s, device: d, began: time.Now()}
+	v.choose(ways.AnyProgram)
 	v.authority = s.ca.current()
 	v.ctx, v.reset = context.WithCancel(ctx)
 	v.watcher = dialogue.NewWatcher(v.noteOutcome)
@@ -125,6 +126,7 @@ func (v *visit) obstacle() error {
 // answer that device itself.
 func (v *visit) toServer(hello *tls.ClientHelloInfo) *tls.Config {
 	offer := keyless.OfferOf(hello)
+	v.identify(&offer, hello)
 	err := v.checkOffer(&offer)
 	if err == nil && v.failure != errBrokerHandshake { // The question of a site of 0.6.0 has only a part of the offer.
 		err = v.failure
@@ -248,7 +250,7 @@ func (v *visit) clientDone(err error) {
 	switch {
 	case err == nil:
 		v.take(ways.AtHub, v.explainTermination())
-	case v.request.isMade && isAboutCertificate(err):
+	case v.request.isMade && keyless.IsAboutCertificate(err):
 		v.rejectCertificate(err)
 	default:
 		v.watcher.Conclude(ways.NoHandshake)

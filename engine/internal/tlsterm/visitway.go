@@ -1,9 +1,11 @@
 package tlsterm
 
 import (
+	"crypto/tls"
 	"time"
 
 	"sheaf/engine/internal/dialogue"
+	"sheaf/engine/internal/keyless"
 	"sheaf/engine/internal/ways"
 	"sheaf/netstack"
 )
@@ -12,6 +14,24 @@ import (
 
 // maxShortVisit is the longest connection after which a device is expected to come back by the same way.
 const maxShortVisit = 2 * time.Minute
+
+// choose looks up the way for a program at the device's address.
+func (v *visit) choose(program ways.Program) {
+	v.attempt = v.device.Site.roll.choose(ways.Client{Address: v.device.Address, Program: program}, v.lastRenewal())
+}
+
+// identify chooses the way for the device's own program. The hello is nil for a site's question, which has only the
+// offer. A program must look the same on all ways, so the whole hello counts only if the site never ends the TLS.
+func (v *visit) identify(offer *keyless.Offer, hello *tls.ClientHelloInfo) {
+	site := v.device.Asker
+	switch {
+	case v.attempt.Client.Program != ways.AnyProgram, v.current() == nil:
+	case site != nil && site.CanAsk() && v.checkSigning(v.presented()) == nil:
+		v.choose(dialogue.ProgramWith(offerKey(offer)))
+	case hello != nil:
+		v.choose(dialogue.ProgramOf(hello))
+	}
+}
 
 // take records the way that the connection has taken, and why. The reason is nil for the cheapest way.
 func (v *visit) take(way ways.Way, why error) {
@@ -25,7 +45,7 @@ func (v *visit) take(way ways.Way, why error) {
 		prospect = reasonOf(why).prospect
 	}
 	mayPassSoon := prospect == doubtful || prospect == awaitsBroker
-	v.device.Site.roll.enter(v.device.Address, *v.place, mayPassSoon && way > v.attempt.Way)
+	v.device.Site.roll.enter(v.attempt.Client, *v.place, mayPassSoon && way > v.attempt.Way)
 	if prospect != final {
 		v.detour = &detour{site: v.device.Site, attempt: v.attempt, prospect: prospect, isOver: v.testFor(way, why), reset: v.reset}
 		v.detours.add(v.detour)
@@ -85,6 +105,8 @@ func (v *visit) correctOutcome(o ways.Outcome) ways.Outcome {
 	case mayBeInHandshake, o == ways.NoHandshake && site != nil && !site.HasDelivered():
 		return ways.Unserved
 	case o == ways.NoLogin && v.blamesCopy && !v.watcher.HasGivenUp():
+		return ways.Refused
+	case o == ways.Denied && v.blamesCopy && !v.attempt.HasWorked: // If a copy has worked, the password is the likelier cause.
 		return ways.Refused
 	}
 	return o

@@ -1,6 +1,9 @@
 package ways
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // FirstPause is how long a device stays on a costlier way before its first trial.
 const FirstPause = 3 * time.Minute
@@ -17,6 +20,8 @@ const (
 	afterFlap = 2
 	// A stuck device searches again after minRest, which doubles up to maxRest.
 	minRest, maxRest = 30 * time.Second, time.Hour
+	// A device is expected back within patienceFactor times the interval between its last two failures, or within minAbsence.
+	patienceFactor, minAbsence = 3, time.Minute
 	// memory is how long a device is remembered after its last attempt or the end of its pause, if room is needed.
 	memory = relapseTime
 )
@@ -31,9 +36,10 @@ const (
 	onTrial
 )
 
-// A device holds what is remembered about one client address.
+// A device holds what is remembered about one client.
 type device struct {
-	state state
+	client Client
+	state  state
 	// home is the way that it normally takes, and candidate the one that a search or a trial tries.
 	home, candidate Way
 	// failure is the outcome that has begun its last search.
@@ -55,10 +61,33 @@ type device struct {
 	rest, searchAt time.Duration
 	// hasDroppedSearch is set once dropStaleSearch has ended one of those searches.
 	hasDroppedSearch bool
+	// hasMissedTurn is set if another program has made the attempt that was chosen for this state.
+	hasMissedTurn bool
+
+	// failedAt is when an attempt has last failed, and absence is how soon after that the device is expected back.
+	failedAt, absence time.Duration
+	// lastWayFailedAt is when the last way has failed, and ownFaultsSince when the device began to fail by its own fault.
+	lastWayFailedAt, ownFaultsSince time.Duration
 }
 
 func (d *device) enter(now time.Duration, next state) {
 	d.state, d.failures, d.judgedAt = next, 0, now
+	d.hasMissedTurn = false
+}
+
+// hasLeft reports whether the device's failures have taken it off the cheapest way.
+func (d *device) hasLeft(l Ladder) bool { return d.state == searching || d.home != l.First }
+
+// advance makes the changes of state that are due before a new connection.
+func (d *device) advance(now time.Duration, l Ladder) {
+	d.dropStaleSearch(now)
+	hasGone := d.state == searching && d.hasMissedTurn && now >= d.failedAt+d.absence
+	if hasGone {
+		d.suspendSearch(now, l)
+	}
+	if d.state == settled && d.home != l.First && now >= d.trialAt {
+		d.beginTrial(now, l)
+	}
 }
 
 // way returns the way for the device's next connection.
@@ -84,9 +113,8 @@ func (d *device) hasWorked(l Ladder, taken Way, o Outcome) bool {
 	if o == Used || o == Unclear && d.state == onTrial {
 		return true
 	}
-	hasLeft := d.state == searching || d.home != l.First
 	hasGotFurther := d.failure == NoHandshake && o > NoHandshake || d.failure == Refused && o == Unclear
-	return hasLeft && taken >= Encrypted && hasGotFurther
+	return d.hasLeft(l) && taken >= Encrypted && hasGotFurther
 }
 
 // settle makes a way the device's home.
@@ -107,13 +135,9 @@ func (d *device) settle(now time.Duration, l Ladder, home Way) {
 // isRelapse reports whether a device that lands on a costlier way now has failed a trial.
 func (d *device) isRelapse(now time.Duration, l Ladder) bool {
 	if d.state == onTrial {
-		return d.home != l.First || d.wasTriedWithin(now, relapseTime)
+		return d.home != l.First || isWithin(now, d.triedAt, relapseTime)
 	}
-	return d.wasTriedWithin(now, returnTime)
-}
-
-func (d *device) wasTriedWithin(now, period time.Duration) bool {
-	return d.triedAt != 0 && now-d.triedAt < period
+	return isWithin(now, d.triedAt, returnTime)
 }
 
 // beginPause sets the time of the next trial. Only a relapse makes the pause longer than the first.
@@ -129,8 +153,28 @@ func (d *device) beginPause(now time.Duration, isRelapse bool) {
 	d.trialAt, d.triedAt = now+pauses[d.pause], 0
 }
 
-// fail records a failed attempt on a way, which may be costlier than the one that was chosen.
-func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome) {
+// noteFailure records the times of a failed attempt.
+func (d *device) noteFailure(now time.Duration, l Ladder, taken Way, o Outcome) {
+	isFresh := d.state == settled && d.failures == 0 && !isWithin(now, d.failedAt, memory)
+	if isFresh {
+		d.ownFaultsSince = 0
+	}
+	if o.isOwnFault() && d.ownFaultsSince == 0 {
+		d.ownFaultsSince = now
+	}
+	if taken == l.Last && d.hasLeft(l) {
+		d.lastWayFailedAt = now
+	}
+	d.absence = minAbsence
+	if d.failedAt != 0 {
+		d.absence = min(max(patienceFactor*(now-d.failedAt), minAbsence), pauses[len(pauses)-1])
+	}
+	d.failedAt = now
+}
+
+// fail follows a failed attempt on a way, which may be costlier than the one that was chosen. If isOutweighed is set,
+// the failure begins no search.
+func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome, isOutweighed bool) {
 	d.failures++
 	d.judgedAt = now
 	if o == Refused {
@@ -143,7 +187,7 @@ func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome) {
 		if d.failures >= l.TrialPatience || d.hasMetOutage {
 			d.tryOn(now, taken)
 		}
-	case d.state == stuck && now < d.searchAt:
+	case d.state == stuck && now < d.searchAt, isOutweighed:
 		d.failure = o
 	case d.state == stuck, d.failures >= l.Patience, o == Refused:
 		d.failure, d.candidate = o, d.home
@@ -153,7 +197,10 @@ func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome) {
 
 // bar moves a device to the last way. A certificate rarely changes and each trial costs an attempt, so the longest pause
 // follows. If the last way has failed the device too, its certificate is the likely cause, and may soon be replaced.
-func (d *device) bar(now time.Duration, l Ladder) {
+//
+// isShared is set if a program that looks the same has used the cheapest way. The pause then lasts only until the
+// certificate is expected back, because it may belong to a command that somebody has run once.
+func (d *device) bar(now time.Duration, l Ladder, isShared bool) {
 	if d.state == searching && d.home == l.Last {
 		d.pause, d.trialAt = 0, now
 		d.searchOn(now, l, l.Last-1)
@@ -161,6 +208,13 @@ func (d *device) bar(now time.Duration, l Ladder) {
 	}
 	d.failure, d.home, d.pause = Unfit, l.Last, len(pauses)-1
 	d.trialAt, d.triedAt = now+pauses[d.pause], 0
+	if isShared {
+		d.pause, _ = slices.BinarySearch(pauses[:], d.absence)
+		d.trialAt = now + pauses[d.pause]
+	}
+	if isShared && d.absence == minAbsence {
+		d.trialAt = now + minAbsence
+	}
 	d.enter(now, settled)
 }
 

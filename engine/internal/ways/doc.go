@@ -2,11 +2,13 @@
 // or I/O. All times must be positive.
 //
 // The hub has a [Ledger] for each site and server, which chooses where the TLS ends. The site has one for each server,
-// which chooses between the tunnel and the direct path. Both follow three rules:
+// which chooses between the tunnel and the direct path. A device is a [Client], which is one program at an address.
+// Both ledgers follow four rules:
 //
 //  1. A connection has worked if the device could use it. Package dialogue finds that out.
 //  2. A way has failed a device only if another one works for it.
 //  3. Every way but the cheapest is temporary.
+//  4. Successes on the cheapest way delay a search that is unlikely to help.
 //
 // A device has a home, which is the way that it normally takes, and is in one of four states:
 //
@@ -26,6 +28,6 @@
 //
 // # Limitations
 //
-//   - Devices that share an address share what is remembered about them.
+//   - Programs that share an address and look alike share what is remembered about them.
 //   - Nothing is stored, so a device that cannot use the cheapest way loses some attempts after each restart.
 package ways

@@ -1,7 +1,6 @@
 package ways
 
 import (
-	"maps"
 	"net/netip"
 	"time"
 )
@@ -20,8 +19,9 @@ const (
 type Ledger struct {
 	Ladder Ladder
 
-	devices map[netip.Addr]*device
-	streak  streak
+	devices   table
+	successes successes
+	streak    streak
 	// followAt is when the devices may follow the one that has begun a trial, or zero if the last trial has failed.
 	followAt time.Duration
 	// hurriedAt is when the devices were asked to return at once.
@@ -30,7 +30,7 @@ type Ledger struct {
 
 // An Attempt is a connection whose way a ledger has chosen.
 type Attempt struct {
-	Client netip.Addr
+	Client Client
 	Began  time.Duration
 	// Way is the cheapest that the connection may take.
 	Way Way
@@ -38,46 +38,65 @@ type Attempt struct {
 	IsSearch bool
 	// Failure is the outcome with which the device has last left a way.
 	Failure Outcome
+	// HasWorked is set if the client is known to have used the cheapest way before.
+	HasWorked bool
 }
 
-// device returns the record of a client. At the bound, that may be one that is not kept.
-func (l *Ledger) device(now time.Duration, client netip.Addr) *device {
-	if d := l.devices[client]; d != nil {
-		return d
+func (l *Ledger) find(client Client) *device { return l.devices.find(client, l.Ladder) }
+
+func (l *Ledger) device(now time.Duration, client Client) *device {
+	return l.devices.obtain(now, client, l.Ladder)
+}
+
+// attempt describes a client's connection, given the present state.
+func (l *Ledger) attempt(began time.Duration, client Client) Attempt {
+	a := Attempt{Client: client, Began: began, Way: l.Ladder.First, HasWorked: l.successes.byClient[client] != 0}
+	if d := l.find(client); d != nil {
+		a.Way, a.Failure, a.IsSearch = d.way(), d.failure, d.state == searching
 	}
-	if l.devices == nil {
-		l.devices = map[netip.Addr]*device{}
-	}
-	if len(l.devices) == MaxDevices {
-		maps.DeleteFunc(l.devices, func(_ netip.Addr, d *device) bool { return d.isIdle(now) })
-	}
-	d := &device{home: l.Ladder.First}
-	if len(l.devices) < MaxDevices {
-		l.devices[client] = d
-	}
-	return d
+	return a
 }
 
 // Choose returns the way for a client's new connection. Once a device's pause has ended, that is its trial.
-func (l *Ledger) Choose(now time.Duration, client netip.Addr) Attempt {
-	a := Attempt{Client: client, Began: now, Way: l.Ladder.First}
-	d := l.devices[client]
-	if d == nil {
+func (l *Ledger) Choose(now time.Duration, client Client) Attempt {
+	if d := l.find(client); d != nil {
+		d.advance(now, l.Ladder)
+	}
+	return l.attempt(now, client)
+}
+
+// Presume is like Choose for a connection whose program is not known yet. It presumes the one that needs the costliest way.
+func (l *Ledger) Presume(now time.Duration, address netip.Addr) Attempt {
+	presumed := l.attempt(now, Client{Address: address})
+	for i, d := range l.devices.byAddress[address] {
+		if a := l.Choose(now, d.client); i == 0 || a.Way > presumed.Way {
+			presumed = a
+		}
+	}
+	return presumed
+}
+
+// Identify corrects the result of Presume, once the connection has shown its program. The way never becomes costlier.
+func (l *Ledger) Identify(a Attempt, program Program) Attempt {
+	if program == AnyProgram || program == a.Client.Program {
 		return a
 	}
-	d.dropStaleSearch(now)
-	if d.state == settled && d.home != l.Ladder.First && now >= d.trialAt {
-		d.beginTrial(now, l.Ladder)
+	own := l.attempt(a.Began, Client{Address: a.Client.Address, Program: program})
+	if d := l.find(a.Client); d != nil && own.Way < a.Way {
+		d.hasMissedTurn = true
 	}
-	a.Way, a.Failure = d.way(), d.failure
-	a.IsSearch = d.state == searching
-	return a
+	own.Way = min(own.Way, a.Way)
+	return own
 }
 
 // Report records the outcome of an attempt, and the way that it has taken. It returns whether the attempt has worked.
 func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool {
-	known := l.devices[a.Client]
-	if known == nil && !o.isFailure() {
+	if o == Used && a.Way == l.Ladder.First && taken != l.Ladder.Last {
+		l.successes.add(now, a.Client)
+	}
+	isIncurable := o.isOwnFault() && !l.Ladder.changesAddress()
+	known := l.find(a.Client)
+	if known == nil && !o.isFailure() || isIncurable && (known == nil || !known.hasLeft(l.Ladder)) {
 		return o == Used
 	}
 	d := l.device(now, a.Client)
@@ -90,7 +109,8 @@ func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool
 	case hasWorked:
 		d.settle(now, l.Ladder, min(a.Way, taken))
 	case o == Unfit:
-		d.bar(now, l.Ladder)
+		d.noteFailure(now, l.Ladder, taken, o)
+		d.bar(now, l.Ladder, a.HasWorked)
 	case o == Unserved && d.state == searching && now-d.judgedAt >= l.Ladder.SearchTimeout:
 		d.suspendSearch(now, l.Ladder)
 	case o == Unserved, o == CutOff:
@@ -98,7 +118,8 @@ func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool
 	case o == Unclear && d.state != searching:
 		d.hasMetOutage = false
 	default:
-		d.fail(now, l.Ladder, taken, o)
+		d.noteFailure(now, l.Ladder, taken, o)
+		d.fail(now, l.Ladder, taken, o, !d.hasLeft(l.Ladder) && l.successes.outweigh(now, d, o))
 	}
 	if wasOnTrial && d.state != onTrial {
 		l.endTrial(now, hasWorked)
@@ -114,7 +135,7 @@ func (l *Ledger) endTrial(now time.Duration, hasWorked bool) {
 }
 
 // Displace records that the last way works for a device, right after the first has cost it an attempt.
-func (l *Ledger) Displace(now time.Duration, client netip.Addr) {
+func (l *Ledger) Displace(now time.Duration, client Client) {
 	d := l.device(now, client)
 	d.failure = NoLogin
 	d.settle(now, l.Ladder, l.Ladder.Last)
@@ -122,12 +143,16 @@ func (l *Ledger) Displace(now time.Duration, client netip.Addr) {
 
 // Divert records that a connection has taken a costlier way than the device's own failures call for. isOutage is set
 // if the cheaper way was down.
-func (l *Ledger) Divert(now time.Duration, client netip.Addr, isOutage bool) {
-	d := l.devices[client]
-	if d == nil {
-		return
+func (l *Ledger) Divert(now time.Duration, client Client, isOutage bool) {
+	for _, d := range l.devices.byAddress[client.Address] {
+		if client.Program == AnyProgram || d == l.find(client) {
+			l.divert(now, d, isOutage)
+		}
 	}
-	isFlap := isOutage && d.wasTriedWithin(now, relapseTime)
+}
+
+func (l *Ledger) divert(now time.Duration, d *device, isOutage bool) {
+	isFlap := isOutage && isWithin(now, d.triedAt, relapseTime)
 	if isFlap {
 		d.pause = max(d.pause, afterFlap-1)
 	}
@@ -143,15 +168,18 @@ func (l *Ledger) Divert(now time.Duration, client netip.Addr, isOutage bool) {
 
 // ReturnTime returns when a client's connection may be reset, which has been on a costlier way since the given time.
 // The caller must call Return if it does so.
-func (l *Ledger) ReturnTime(now time.Duration, client netip.Addr, since time.Duration) time.Duration {
+func (l *Ledger) ReturnTime(now time.Duration, client Client, since time.Duration) time.Duration {
 	if l.IsHurried(since) {
 		return l.hurriedAt
 	}
-	at := since + FirstPause
-	if l.streak.covers(client) {
+	at, d := since+FirstPause, l.find(client)
+	if d != nil && d.failure == Unfit && since < d.trialAt { // That pause can be shorter.
+		at = d.trialAt
+	}
+	if l.streak.covers(client.Address) {
 		at = max(at, l.streak.trialTime())
 	}
-	if d := l.devices[client]; d != nil {
+	if d != nil {
 		at = max(at, d.trialAt)
 		if d.home != l.Ladder.First && now < l.followAt {
 			at = max(at, l.followAt)
@@ -162,21 +190,21 @@ func (l *Ledger) ReturnTime(now time.Duration, client netip.Addr, since time.Dur
 
 // Trials returns how many of a client's trials in a row have failed, up to a bound. If several connections may be reset,
 // the client with the fewest should go first.
-func (l *Ledger) Trials(client netip.Addr) int {
-	if d := l.devices[client]; d != nil {
+func (l *Ledger) Trials(client Client) int {
+	if d := l.find(client); d != nil {
 		return d.pause
 	}
 	return 0
 }
 
 // Return records that a client's connection has been reset, so that the client tries the cheapest way.
-func (l *Ledger) Return(now time.Duration, client netip.Addr) {
+func (l *Ledger) Return(now time.Duration, client Client) {
 	d := l.device(now, client)
 	isPioneer := d.home != l.Ladder.First && (l.followAt == 0 || now >= l.followAt+followTime)
 	if isPioneer {
 		l.followAt = now + pioneerTime
 	}
-	if l.streak.covers(client) {
+	if l.streak.covers(client.Address) {
 		l.streak.noteTrial(now)
 	}
 	d.hasMetOutage = false
@@ -184,7 +212,9 @@ func (l *Ledger) Return(now time.Duration, client netip.Addr) {
 }
 
 // Hurry forgets all failures, because their reason may have ended. The connections so far may be reset at once.
-func (l *Ledger) Hurry(now time.Duration) { *l = Ledger{Ladder: l.Ladder, hurriedAt: now} }
+func (l *Ledger) Hurry(now time.Duration) {
+	*l = Ledger{Ladder: l.Ladder, successes: l.successes, hurriedAt: now}
+}
 
 // IsHurried reports whether Hurry applies to a connection from the given time. A failure ends its effect.
 func (l *Ledger) IsHurried(since time.Duration) bool {
@@ -193,7 +223,7 @@ func (l *Ledger) IsHurried(since time.Duration) bool {
 
 // Forget drops what is known about the clients that keep does not select.
 func (l *Ledger) Forget(keep func(client netip.Addr) bool) {
-	maps.DeleteFunc(l.devices, func(client netip.Addr, _ *device) bool { return !keep(client) })
+	l.devices.remove(func(d *device) bool { return !keep(d.client.Address) })
 }
 
 // Blame records that the first way has given a client no byte, whereas the last has. The attempt began at the given time.
@@ -222,11 +252,14 @@ type Lockout struct {
 	Age     time.Duration
 }
 
-// Lockouts returns those whose last attempt is younger than maxAge, in no order.
+// Lockouts returns those whose last attempt is younger than maxAge, in no order. It lists each address once.
 func (l *Ledger) Lockouts(now, maxAge time.Duration) (all []Lockout) {
-	for client, d := range l.devices {
-		if age := now - d.judgedAt; d.rest != 0 && age < maxAge {
-			all = append(all, Lockout{Client: client, Failure: d.failure, Age: age})
+	for address, devices := range l.devices.byAddress {
+		for _, d := range devices {
+			if age := now - d.judgedAt; d.rest != 0 && age < maxAge && d.failure != Unused {
+				all = append(all, Lockout{Client: address, Failure: d.failure, Age: age})
+				break
+			}
 		}
 	}
 	return all

@@ -13,6 +13,8 @@ const sec, minute, hour, day = time.Second, time.Minute, time.Hour, 24 * time.Ho
 
 func address(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}) }
 
+func clientAt(i int) Client { return Client{Address: address(i), Program: 1} }
+
 // A fate gives the outcome of a device's attempts on each way.
 type fate [Direct + 1]Outcome
 
@@ -35,7 +37,7 @@ func newTunnel() *tunnel {
 }
 
 // attempt makes one connection, which takes a second.
-func (w *tunnel) attempt(client netip.Addr, f fate) (_ Way, hasWorked bool) {
+func (w *tunnel) attempt(client Client, f fate) (_ Way, hasWorked bool) {
 	outer := w.site.Choose(w.now, client)
 	way := Direct
 	if outer.Way != Direct {
@@ -56,7 +58,7 @@ func (w *tunnel) attempt(client netip.Addr, f fate) (_ Way, hasWorked bool) {
 func (w *tunnel) attempts(n int, f fate) string {
 	var ways strings.Builder
 	for range n {
-		way, _ := w.attempt(address(1), f)
+		way, _ := w.attempt(clientAt(1), f)
 		ways.WriteByte("SHED"[way])
 	}
 	return ways.String()
@@ -64,7 +66,7 @@ func (w *tunnel) attempts(n int, f fate) string {
 
 // A resident is a device that stays connected, and connects again at once after a reset or a failure.
 type resident struct {
-	client      netip.Addr
+	client      Client
 	isConnected bool
 	way         Way
 	since       time.Duration
@@ -179,11 +181,11 @@ func TestSuccessForgivesAFailure(t *testing.T) {
 
 func TestSimultaneousAttemptsCountOnce(t *testing.T) {
 	l := Ledger{Ladder: Hub}
-	a := l.Choose(hour, address(1))
+	a := l.Choose(hour, clientAt(1))
 	for range 10 {
 		l.Report(hour+sec, a, AtSite, NoHandshake)
 	}
-	if got := l.Choose(hour+minute, address(1)).Way; got != AtSite {
+	if got := l.Choose(hour+minute, clientAt(1)).Way; got != AtSite {
 		t.Errorf("the next attempt takes way %d", got)
 	}
 }
@@ -192,7 +194,7 @@ func TestOneDeviceDecidesForNoOther(t *testing.T) {
 	w := newTunnel()
 	for i := range 200 {
 		for range 5 {
-			w.attempt(address(2+i), turnedAway)
+			w.attempt(clientAt(2+i), turnedAway)
 		}
 	}
 	if got := w.attempts(1, healthy); got != "S" {
@@ -203,7 +205,7 @@ func TestOneDeviceDecidesForNoOther(t *testing.T) {
 func TestSearchSkipsTheWaysThatAnObstacleHasJoined(t *testing.T) {
 	l, now := Ledger{Ladder: Hub}, hour
 	for _, want := range []Way{AtSite, AtSite, Encrypted, AtSite} {
-		a := l.Choose(now, address(1))
+		a := l.Choose(now, clientAt(1))
 		if a.Way != want {
 			t.Fatalf("the attempt takes way %d, want %d", a.Way, want)
 		}
@@ -214,7 +216,7 @@ func TestSearchSkipsTheWaysThatAnObstacleHasJoined(t *testing.T) {
 
 func TestDeviceThatCannotUseACheaperWayIsRarelyDisturbed(t *testing.T) {
 	for f, want := range map[fate]Way{incompatible: Encrypted, turnedAway: Direct} {
-		w, r := newTunnel(), &resident{client: address(1)}
+		w, r := newTunnel(), &resident{client: clientAt(1)}
 		for i, resets := range []int{4, 1, 1} {
 			r.resets = nil
 			w.run(day, r, f)
@@ -226,7 +228,7 @@ func TestDeviceThatCannotUseACheaperWayIsRarelyDisturbed(t *testing.T) {
 }
 
 func TestForeignCertificateIsTriedOnceADay(t *testing.T) {
-	w, r := newTunnel(), &resident{client: address(1)}
+	w, r := newTunnel(), &resident{client: clientAt(1)}
 	w.run(2*day+hour, r, foreign)
 	if len(r.resets) != 2 || r.resets[0] < hour+day || r.way != Encrypted {
 		t.Errorf("it takes way %d after the resets at %v", r.way, r.resets)
@@ -235,7 +237,7 @@ func TestForeignCertificateIsTriedOnceADay(t *testing.T) {
 
 func TestCorrectedCertificateSoonSavesAgain(t *testing.T) {
 	for _, fault := range []fate{{Unfit, Unfit, NoLogin, NoLogin}, {Refused, Refused, NoLogin, NoLogin}, {Refused, Refused, Used, Used}} {
-		w, r := newTunnel(), &resident{client: address(1)}
+		w, r := newTunnel(), &resident{client: clientAt(1)}
 		w.run(minute, r, fault)
 		w.run(10*minute, r, healthy)
 		if r.way != AtSite {
@@ -246,7 +248,7 @@ func TestCorrectedCertificateSoonSavesAgain(t *testing.T) {
 
 // Another device at the same address may have been judged while the attempt was under way.
 func TestUnfitCountsAlthoughItIsLate(t *testing.T) {
-	l, client := Ledger{Ladder: Hub}, address(1)
+	l, client := Ledger{Ladder: Hub}, clientAt(1)
 	first, second := l.Choose(hour, client), l.Choose(hour, client)
 	l.Report(hour+sec, first, AtSite, NoLogin)
 	l.Report(hour+2*sec, second, AtSite, Unfit)
@@ -256,7 +258,7 @@ func TestUnfitCountsAlthoughItIsLate(t *testing.T) {
 }
 
 func TestSuccessClearsThePauses(t *testing.T) {
-	w, r := newTunnel(), &resident{client: address(1)}
+	w, r := newTunnel(), &resident{client: clientAt(1)}
 	w.run(hour, r, incompatible)
 	w.run(hour, r, healthy)
 	r.isConnected = false
@@ -276,7 +278,7 @@ func TestRecovery(t *testing.T) {
 		for way := range random.IntN(len(fault)) + 1 {
 			fault[way] = min(own[way], Outcome(random.IntN(int(NoLogin)+1)))
 		}
-		w, r := newTunnel(), &resident{client: address(1)}
+		w, r := newTunnel(), &resident{client: clientAt(1)}
 		before, length := time.Duration(random.IntN(7200))*sec, time.Duration(random.IntN(240))*sec
 		w.run(before, r, own)
 		r.isConnected = false
@@ -292,7 +294,7 @@ func TestRecovery(t *testing.T) {
 }
 
 func TestFlappingTunnelIsLeftAlone(t *testing.T) {
-	l, client, now := Ledger{Ladder: Site}, address(1), hour
+	l, client, now := Ledger{Ladder: Site}, clientAt(1), hour
 	for _, c := range []struct{ uptime, want time.Duration }{
 		{relapseTime - 1, hour}, {minute, 8 * hour}, {minute, day}, {minute, day}, {relapseTime, FirstPause},
 	} {
@@ -313,20 +315,20 @@ func TestOneDeviceTriesFirst(t *testing.T) {
 		// resetDue resets the given devices if they are due, and counts them.
 		resetDue := func(devices ...int) (n int) {
 			for _, i := range devices {
-				if now >= l.ReturnTime(now, address(i), hour) {
-					l.Return(now, address(i))
+				if now >= l.ReturnTime(now, clientAt(i), hour) {
+					l.Return(now, clientAt(i))
 					n++
 				}
 			}
 			return n
 		}
 		for i := range 3 {
-			l.Displace(hour, address(i))
+			l.Displace(hour, clientAt(i))
 		}
 		first := resetDue(0, 1, 2)
 		for range Site.TrialPatience {
 			now += sec
-			l.Report(now, l.Choose(now, address(0)), Encrypted, outcome)
+			l.Report(now, l.Choose(now, clientAt(0)), Encrypted, outcome)
 		}
 		if next := resetDue(1, 2); first != 1 || next != want {
 			t.Errorf("with outcome %d, %d go first and %d next, want 1 and %d", outcome, first, next, want)
@@ -348,8 +350,27 @@ func TestBlameSpreadsWithTheSecondDevice(t *testing.T) {
 	}
 }
 
+func TestRepeatedBlameOfOneDeviceDoesNotSpread(t *testing.T) {
+	l := Ledger{Ladder: Site}
+	l.Blame(hour, address(1), hour-sec)
+	l.Blame(2*hour, address(1), 2*hour-sec)
+	if failures, _ := l.Blamed(); failures != 2 || l.Avoids(2*hour, address(0)) {
+		t.Errorf("the streak is %+v", l.streak)
+	}
+}
+
+func TestAttemptFromBeforeHurryDoesNotCount(t *testing.T) {
+	l := Ledger{Ladder: Hub}
+	a := l.Choose(hour, clientAt(1))
+	l.Hurry(hour + sec)
+	l.Report(hour+2*sec, a, AtSite, Unfit)
+	if next := l.Choose(hour+3*sec, clientAt(1)); next.Way != AtSite {
+		t.Errorf("the next attempt is %+v", next)
+	}
+}
+
 func TestHurry(t *testing.T) {
-	w, r := newTunnel(), &resident{client: address(1)}
+	w, r := newTunnel(), &resident{client: clientAt(1)}
 	w.run(day, r, incompatible)
 	w.hub.Hurry(w.now)
 	w.run(2*sec, r, healthy)
@@ -389,7 +410,7 @@ func TestStaleSearchIsDroppedOnce(t *testing.T) {
 		l, now := Ledger{Ladder: Hub}, hour
 		failAfter := func(pause time.Duration) Way {
 			now += pause
-			a := l.Choose(now, address(1))
+			a := l.Choose(now, clientAt(1))
 			l.Report(now, a, a.Way, NoLogin)
 			return a.Way
 		}
@@ -408,13 +429,13 @@ func TestStaleSearchIsDroppedOnce(t *testing.T) {
 func TestDevicesAreBounded(t *testing.T) {
 	l := Ledger{Ladder: Site}
 	for i := range MaxDevices + 1 {
-		l.Displace(hour, address(i))
+		l.Displace(hour, clientAt(i))
 	}
-	if l.Choose(hour, address(MaxDevices-1)).Way != Direct || l.Choose(hour, address(MaxDevices)).Way == Direct {
-		t.Errorf("%d devices are remembered", len(l.devices))
+	if l.Choose(hour, clientAt(MaxDevices-1)).Way != Direct || l.Choose(hour, clientAt(MaxDevices)).Way == Direct {
+		t.Errorf("%d devices are remembered", l.devices.count)
 	}
-	l.Displace(day, address(MaxDevices))
-	if len(l.devices) != 1 {
-		t.Errorf("%d devices are remembered a day later", len(l.devices))
+	l.Displace(day, clientAt(MaxDevices))
+	if l.devices.count != 1 {
+		t.Errorf("%d devices are remembered a day later", l.devices.count)
 	}
 }

@@ -26,6 +26,10 @@ const (
 	NoHandshake
 	// NoLogin means that the server has turned the device away or ignored it, or that the device has broken off.
 	NoLogin
+	// Denied means that the server has refused the device's user name or password.
+	Denied
+	// Unused means that the client has left right after its TLS handshake, as a check of the port does.
+	Unused
 	// Refused means that the copy of the device's certificate has not got it in, or that the certificate is out of date.
 	// That is the same on all ways before the last, so the device tries the last at once.
 	Refused
@@ -38,6 +42,9 @@ const (
 )
 
 func (o Outcome) isFailure() bool { return o >= NoHandshake && o <= Unfit }
+
+// isOwnFault reports whether a failure is likely to be the same on every way.
+func (o Outcome) isOwnFault() bool { return o == Denied || o == Unused }
 
 // A Ladder lists the ways between which one gateway chooses.
 type Ladder struct {
@@ -61,6 +68,10 @@ var (
 
 // hubSearch is how many attempts the hub needs to try all its ways.
 var hubSearch = Hub.Patience + int(Hub.Last-Hub.First)
+
+// changesAddress reports whether the server sees a device at another address on one of the ways. Only then can a search
+// cure what looks like the device's own fault.
+func (l Ladder) changesAddress() bool { return l.Last == Direct }
 
 // after returns the way that a search tries next. The first follows the last.
 func (l Ladder) after(w Way) Way {

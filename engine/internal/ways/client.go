@@ -1,0 +1,85 @@
+package ways
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// maxPrograms bounds the programs that are told apart at one address. Further ones count as AnyProgram, so a client that
+// looks different on each connection still gets its search.
+const maxPrograms = 8
+
+// A Program is a hash of what a client sends alike on all its connections, such as the choices in its ClientHello.
+type Program uint32
+
+// AnyProgram stands for a client that has not shown which program it is. Its way applies to its whole address.
+const AnyProgram Program = 0
+
+// A Client is a program at an address.
+type Client struct {
+	Address netip.Addr
+	Program Program
+}
+
+// A table holds the devices of a ledger. The zero value is empty.
+type table struct {
+	byAddress map[netip.Addr][]*device
+	count     int
+}
+
+func (t *table) exactly(c Client) *device {
+	for _, d := range t.byAddress[c.Address] {
+		if d.client == c {
+			return d
+		}
+	}
+	return nil
+}
+
+// find returns the record that decides on a client's way, or nil.
+func (t *table) find(c Client, l Ladder) *device {
+	own, shared := t.exactly(c), t.exactly(Client{Address: c.Address})
+	switch {
+	case own != nil && own.hasLeft(l):
+		return own
+	case shared != nil && shared.hasLeft(l), own == nil && t.isCrowded(c.Address):
+		return shared
+	}
+	return own
+}
+
+func (t *table) isCrowded(address netip.Addr) bool { return len(t.byAddress[address]) >= maxPrograms }
+
+// obtain is like find, but adds a record if there is none. At the bound, that record is not kept.
+func (t *table) obtain(now time.Duration, c Client, l Ladder) *device {
+	if d := t.find(c, l); d != nil {
+		return d
+	}
+	if t.byAddress == nil {
+		t.byAddress = map[netip.Addr][]*device{}
+	}
+	if t.count == MaxDevices || t.isCrowded(c.Address) {
+		t.remove(func(d *device) bool { return d.isIdle(now) })
+	}
+	if t.isCrowded(c.Address) {
+		c.Program = AnyProgram
+	}
+	d := &device{client: c, home: l.First}
+	if t.count < MaxDevices {
+		t.byAddress[c.Address] = append(t.byAddress[c.Address], d)
+		t.count++
+	}
+	return d
+}
+
+func (t *table) remove(matches func(*device) bool) {
+	for address, all := range t.byAddress {
+		rest := slices.DeleteFunc(all, matches)
+		t.count -= len(all) - len(rest)
+		t.byAddress[address] = rest
+		if len(rest) == 0 {
+			delete(t.byAddress, address)
+		}
+	}
+}
