@@ -288,6 +288,29 @@ func TestOtherCertificatesStayEncryptedAfterOneAttempt(t *testing.T) {
 	})
 }
 
+// libmosquitto never connects again after an alert.
+func TestUnreadableCertificateGetsNoAlert(t *testing.T) {
+	for _, end := range []string{"hub", "site"} {
+		forEachVersion(t, func(r *certificateRig) {
+			if end == "site" {
+				r.settle(r.device("pump"))
+			}
+			odd := issue(r.t, "odd", &r.devicesCA, nil)
+			const serial, negative = "\x02\x01\x05", "\x02\x01\xfb"
+			odd.Certificate[0] = bytes.Replace(odd.Certificate[0], []byte(serial), []byte(negative), 1)
+			near, _, _, done := r.dialSite()
+			err := exchange(tls.Client(near, r.deviceWith(odd)), "hello")
+			near.Close()
+			<-done
+			if err == nil || strings.Contains(err.Error(), "remote error") {
+				r.t.Errorf("at the %s, the device gets %v", end, err)
+			}
+			r.broker(tls.NoClientCert, nil) // The test's broker cannot parse the certificate either.
+			r.wantEnds("after the attempt at the "+end, r.deviceWith(odd), "encrypted")
+		})
+	}
+}
+
 func TestOptionalRequestNeedsNoCA(t *testing.T) {
 	forEachVersion(t, func(r *certificateRig) {
 		r.setCA(nil)

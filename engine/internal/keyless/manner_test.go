@@ -94,6 +94,7 @@ func TestOnlyASilentDevicesHandshakeIsReported(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
 			r.isOld = c.isOld
+			r.hasClientBegun.Store(true)
 			device, raw, _ := r.establish()
 			defer raw.site.Close()
 			time.Sleep(c.silence)
@@ -105,4 +106,23 @@ func TestOnlyASilentDevicesHandshakeIsReported(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReportWaitsOnlyIfClientsSpeakFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for i, c := range []struct{ isPrompt, serverSpeaks bool }{{true, false}, {false, true}, {true, false}, {true, false}} {
+			device, raw, hub := r.establish()
+			synctest.Wait()
+			if got := raw.site.Stream.(*keylesstest.End).HasReported(); got != c.isPrompt {
+				t.Errorf("handshake %d is reported at once: %v", i, got)
+			}
+			if c.serverSpeaks {
+				_ = hub.Send([]byte("INFO"))
+				_, _ = device.Read(make([]byte, 4))
+			}
+			_, _ = device.Write([]byte("login"))
+			raw.site.Close()
+		}
+	})
 }

@@ -37,6 +37,8 @@ type Server struct {
 	// turns has a token for each handshake that is computing its first flight. If they all shared a slow CPU, they
 	// would finish together, after their devices' timeouts.
 	turns chan struct{}
+	// These say who has been seen to speak first after a handshake.
+	hasClientBegun, hasServerBegun atomic.Bool
 
 	mu    sync.Mutex // mu guards the fields below.
 	chain *chain     // chain is nil until the hub has sent one.
@@ -69,6 +71,14 @@ func NewServer(cfg Config) *Server {
 // Stats returns the counters of the handshakes that the hub has approved.
 func (s *Server) Stats() netstack.TLSFrontStats {
 	return netstack.TLSFrontStats{Active: s.active.Load(), Opened: s.opened.Load(), Resumed: s.resumed.Load(), Failed: s.failed.Load()}
+}
+
+// reportWait returns how long the end of a handshake may go unreported. A server that speaks first cannot do so until then.
+func (s *Server) reportWait() time.Duration {
+	if s.hasClientBegun.Load() && !s.hasServerBegun.Load() {
+		return reportDelay
+	}
+	return 0
 }
 
 // expectation returns what the broker is expected to answer an offer with. The chain may be nil.

@@ -30,6 +30,8 @@ type transport struct {
 	records []byte
 	taken   int
 	written int
+	// held counts the last bytes of records, which the handshake has written since it last waited for the device.
+	held int
 }
 
 func (t *transport) Read(b []byte) (int, error) {
@@ -40,6 +42,7 @@ func (t *transport) Read(b []byte) (int, error) {
 		case t.await == nil:
 			return 0, netstack.ErrWouldBlock
 		}
+		t.release()
 		if err := t.await(); err != nil {
 			return 0, err
 		}
@@ -59,14 +62,25 @@ func (t *transport) Write(b []byte) (int, error) {
 	defer t.mu.Unlock()
 	t.records = append(t.records, b...)
 	t.written += len(b)
+	if t.await != nil {
+		t.held += len(b)
+	}
 	return len(b), nil
+}
+
+// release lets the device have what the handshake has written. That never happens to the alert of a failed handshake.
+// The broker might not have objected, and some clients never connect again after an alert.
+func (t *transport) release() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.held = 0
 }
 
 // take moves records to b, and returns the number of bytes.
 func (t *transport) take(b []byte) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := copy(b, t.records[t.taken:])
+	n := copy(b, t.records[t.taken:len(t.records)-t.held])
 	t.taken += n
 	if t.taken < len(t.records) {
 		return n

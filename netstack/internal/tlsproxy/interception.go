@@ -76,14 +76,13 @@ type Accepted struct {
 	Timeout time.Duration
 }
 
-// Intercept returns the two ends to splice. After an error, it has closed the client and reset the server.
+// Intercept returns the two ends to splice. After an error, it has reset the client and the server. The client gets
+// no alert, because the server might not have objected, and some clients never connect again after one.
 func Intercept(ctx context.Context, i *Interception, a Accepted) (Ends, error) {
 	p := &interceptor{Interception: i, client: a.Client, server: a.Server, from: a.From, to: a.To, timeout: a.Timeout}
 	ends, err := p.run(ctx)
 	if err != nil {
-		if !p.hasAlerted {
-			a.Client.Reset()
-		}
+		a.Client.Reset()
 		a.Client.Close()
 		p.server.Reset()
 	}
@@ -98,8 +97,6 @@ type interceptor struct {
 	from, to     netip.AddrPort
 	timeout      time.Duration
 	hasRedialled bool
-	// hasAlerted is set if the client's handshake has failed. A reset could overtake the alert that gives the reason.
-	hasAlerted bool
 }
 
 // limit returns a context for handshakes that begin now.
@@ -221,10 +218,9 @@ func (p *interceptor) terminate(ctx context.Context, toServer *tls.Config) (Ends
 		own = own.Clone()
 		own.NextProtos = []string{protocol}
 	}
-	session, err := p.Front.accept(ctx, own, &streamConn{stream: p.client, client: p.from, server: p.to, handshaking: true})
+	session, err := p.Front.accept(ctx, own, &streamConn{stream: p.client, client: p.from, server: p.to, handshaking: true, isHolding: true})
 	p.ClientDone(err)
 	if err != nil {
-		p.hasAlerted = true
 		return Ends{}, err
 	}
 	secured, err := p.finish(ctx, handshake)

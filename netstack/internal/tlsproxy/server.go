@@ -111,7 +111,11 @@ func (s *Server) accept(ctx context.Context, cfg *tls.Config, raw *streamConn) (
 
 func (s *Server) handshake(ctx context.Context, cfg *tls.Config, raw *streamConn) (*Session, error) {
 	session := &Session{Stream: raw.stream, server: s, conn: tls.Server(raw, cfg), raw: raw}
-	if err := session.conn.HandshakeContext(ctx); err != nil {
+	err := session.conn.HandshakeContext(ctx)
+	if err == nil {
+		err = raw.release()
+	}
+	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		} else if raw.written > 0 && isHangUp(err) {
@@ -129,7 +133,6 @@ func (s *Server) handshake(ctx context.Context, cfg *tls.Config, raw *streamConn
 		leaf = cfg.Certificates[0].Leaf
 	}
 	state := session.conn.ConnectionState()
-	var err error
 	session.proxyHeader, err = tlsProxyHeader(raw.client, raw.server, &state, leaf)
 	return session, err
 }

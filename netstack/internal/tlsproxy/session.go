@@ -98,9 +98,27 @@ type streamConn struct {
 	flight         []byte              // flight is a copy of the first bytes that the handshake has read.
 	read, written  int                 // These count the bytes of the handshake.
 	limit          tlsrecord.ReadLimit // limit applies after the handshake.
+
+	// isHolding keeps what the handshake writes in held, which is owned, until it reads again or has succeeded. The alert
+	// of a failed handshake is therefore never sent.
+	isHolding bool
+	held      []byte
+}
+
+// release sends the bytes that have been held.
+func (c *streamConn) release() error {
+	if len(c.held) == 0 {
+		return nil
+	}
+	held := c.held
+	c.held = nil
+	return c.stream.Send(held)
 }
 
 func (c *streamConn) Read(b []byte) (int, error) {
+	if err := c.release(); err != nil {
+		return 0, err
+	}
 	if !c.handshaking {
 		b = c.limit.Clip(b)
 	}
@@ -122,7 +140,9 @@ func (c *streamConn) Read(b []byte) (int, error) {
 }
 
 func (c *streamConn) Write(b []byte) (int, error) {
-	if err := c.stream.Send(b); err != nil {
+	if c.handshaking && c.isHolding {
+		c.held = append(c.held, b...)
+	} else if err := c.stream.Send(b); err != nil {
 		return 0, err
 	}
 	if c.handshaking {
