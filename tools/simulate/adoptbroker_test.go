@@ -200,6 +200,9 @@ func (b *adoptedBroker) talk(c *acceptedConn) endReason {
 			return endedByNetwork
 		}
 	}
+	if t.Broker.SpeaksFirstInTLS {
+		_, _ = io.WriteString(c.stream, banner)
+	}
 	first, err := c.readPacket()
 	if err != nil {
 		return reasonOf(err)
@@ -209,7 +212,13 @@ func (b *adoptedBroker) talk(c *acceptedConn) endReason {
 		return endedByNetwork
 	}
 	_ = c.SetReadDeadline(time.Time{})
-	c.send(packets.NewControlPacket(packets.Connack))
+	answer := packets.NewControlPacket(packets.Connack).(*packets.ConnackPacket)
+	if t.Devices[c.session.attempt.device].Defect == hasWrongPassword {
+		answer.ReturnCode = packets.ErrRefusedBadUsernameOrPassword
+		c.send(answer)
+		return endedByDenial
+	}
+	c.send(answer)
 	return b.converse(c)
 }
 

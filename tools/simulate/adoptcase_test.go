@@ -27,6 +27,8 @@ type adoptionCase struct {
 	Devices  []deviceSpec
 	// Watch is how long the case goes on after the ways of its devices have been inspected. If it is zero, they are not.
 	Watch time.Duration `json:",omitzero"`
+	// OneHost makes the devices programs on one host, which never reboots.
+	OneHost bool `json:",omitzero"`
 }
 
 func (c *adoptionCase) judgesWays() bool { return c.Watch > 0 }
@@ -42,6 +44,8 @@ type brokerSpec struct {
 
 	// The remaining fields need a case whose ways are judged.
 	StopsAtTLS12, SendsNoTickets bool `json:",omitzero"`
+	// SpeaksFirstInTLS sends the banner after the TLS handshake.
+	SpeaksFirstInTLS bool `json:",omitzero"`
 	// HasDefaultCertificate gives a client without the broker's name a certificate whose key the hub lacks.
 	HasDefaultCertificate bool `json:",omitzero"`
 	// TurnsHubAway closes the connections through the tunnel after their TLS handshake, unless fewer than Room are logged in.
@@ -166,7 +170,11 @@ type deviceSpec struct {
 	Keepalive time.Duration // Keepalive is also how long the device waits for the answer to a ping.
 	Tries     int           // Tries is the most attempts that a sleeper makes for a message.
 	Reboots   bool          // A sleeper boots for each message, and so reuses its ports.
-	Firmware  firmware      `json:",omitzero"` // Firmware needs a case whose ways are judged.
+
+	// The remaining fields need a case whose ways are judged.
+	Firmware firmware `json:",omitzero"`
+	Defect   defect   `json:",omitzero"`
+	Protocol string   `json:",omitzero"` // Protocol is what the device offers by ALPN, which the broker ignores.
 }
 
 type deviceKind string
@@ -203,6 +211,9 @@ func (c *adoptionCase) due(d *deviceSpec, n int) time.Duration {
 func (c *adoptionCase) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v, %v, split: %v, metered: %v, old hub: %v, broker %+v", c.Seed, c.Link, c.Carriers, c.Split, c.Metered, c.OldHub, c.Broker)
+	if c.OneHost {
+		b.WriteString(", on one host")
+	}
 	for _, f := range c.Faults {
 		fmt.Fprintf(&b, "\n\t%+v", f)
 	}

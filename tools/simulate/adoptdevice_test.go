@@ -40,7 +40,6 @@ func (d *adoptedDevice) boot() {
 
 // run returns when ctx has ended. The device's machine stays on.
 func (d *adoptedDevice) run(ctx context.Context) {
-	d.boot()
 	if d.Kind == sleepingDevice {
 		for ; sleep(ctx, d.nextDue()-d.w.now()) && d.nextDue() != never; d.next++ {
 			d.wake(ctx)
@@ -131,18 +130,26 @@ func (d *adoptedDevice) use(ctx context.Context, a *deviceAttempt) connectionEnd
 // logIn returns once the device has sent its CONNECT.
 func (d *adoptedDevice) logIn(c *mqttConn, a *deviceAttempt) error {
 	if d.trial.Broker.SpeaksFirst {
-		got := make([]byte, len(banner))
-		if _, err := io.ReadFull(c, got); err != nil {
+		if err := d.readBanner(c, a); err != nil {
 			return err
-		}
-		if string(got) != banner {
-			d.w.find(wrongMessage, "the banner %q on %v", got, a)
 		}
 	}
 	if d.trial.Broker.TLS != noTLS {
 		secured := d.secure(c, a)
 		c.stream = secured
 		if err := secured.Handshake(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case d.Defect == resetsAtOnce:
+		time.Sleep(10 * ms) // The reset must not discard the end of the handshake.
+		c.ep.Abort()
+		return errFirmware
+	case d.Defect == checksPort:
+		return errFirmware
+	case d.trial.Broker.SpeaksFirstInTLS:
+		if err := d.readBanner(c, a); err != nil {
 			return err
 		}
 	}
@@ -157,10 +164,22 @@ func (d *adoptedDevice) logIn(c *mqttConn, a *deviceAttempt) error {
 	return nil
 }
 
+func (d *adoptedDevice) readBanner(c *mqttConn, a *deviceAttempt) error {
+	got := make([]byte, len(banner))
+	_, err := io.ReadFull(c.stream, got)
+	if err == nil && string(got) != banner {
+		d.w.find(wrongMessage, "the banner %q on %v", got, a)
+	}
+	return err
+}
+
 // awaitWelcome returns once the broker has accepted the device.
 func (d *adoptedDevice) awaitWelcome(c *mqttConn, a *deviceAttempt) error {
 	if err := d.expect(c, a, packets.Connack); err != nil {
 		return err
+	}
+	if d.Defect == hasWrongPassword {
+		return errFirmware
 	}
 	return d.checkFirstRecords(a)
 }

@@ -31,6 +31,7 @@ const (
 	endedByNetwork   endReason = "a close, a reset or a refusal"
 	endedByTakeover  endReason = "a takeover"
 	endedByFirmware  endReason = "its firmware"
+	endedByDenial    endReason = "its refusal of the password"
 	endedByExit      endReason = "its exit"
 	endedByEndOfTest endReason = "the end of the run"
 )

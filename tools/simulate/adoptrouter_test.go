@@ -21,6 +21,9 @@ import (
 //
 // The router does not track connections, so a gateway can reset a direct connection only when its device next sends.
 type siteRouter struct {
+	// hasOneHost is set if all devices have the address of the first.
+	hasOneHost bool
+
 	site   *site
 	public netip.Addr
 	kernel *host // kernel has the router's own sockets.
@@ -149,6 +152,9 @@ func (r *siteRouter) receiveDirectly(packet []byte) {
 		r.kernel.receive(packet)
 		r.site.noteActivity()
 		return
+	}
+	if r.hasOneHost {
+		device = 0
 	}
 	inner := netip.AddrPortFrom(lanAddr(r.site.number, device, r.public.Is6()), to.Port())
 	if segment == nil || r.site.steers(inner, from) {

@@ -4,6 +4,7 @@ package simulate
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net"
 	"slices"
@@ -145,6 +146,12 @@ func (d *adoptedDevice) secure(c *mqttConn, a *deviceAttempt) *tls.Conn {
 	cfg := t.certificate.client.Clone()
 	if t.isDuring(deviceClocksAreWrong) {
 		cfg.Time = func() time.Time { return time.Unix(0, 0) }
+	}
+	if d.Defect == distrustsBroker {
+		cfg.RootCAs = x509.NewCertPool()
+	}
+	if d.Protocol != "" {
+		cfg.NextProtos = []string{d.Protocol}
 	}
 	cfg.VerifyConnection = func(state tls.ConnectionState) error { return d.verify(a, &state) }
 	switch d.Firmware {

@@ -179,6 +179,7 @@ func (t *adoptionTrial) setUp(w *world) {
 	}
 	devices, centre := newLAN(w.sites[0]), newLAN(w.sites[1])
 	t.router = newSiteRouter(devices, centre, t.Broker.IPv6)
+	t.router.hasOneHost = t.OneHost
 	t.router.onInstall = func() { t.locked(func() { t.installations = append(t.installations, w.now()) }) }
 	t.broker.w, t.broker.machine = w, centre.boot(t.Broker.address().Addr())
 	w.sites[1].lanHost = centre.boot(relayAddr(t.Broker.IPv6))
@@ -279,6 +280,11 @@ func (t *adoptionTrial) run(w *world) {
 	var devices []*adoptedDevice
 	for i := range t.Devices {
 		d := &adoptedDevice{deviceSpec: &t.Devices[i], trial: t, w: w, number: i, sessionCache: tls.NewLRUClientSessionCache(1)}
+		if t.OneHost && i > 0 {
+			d.machine = devices[0].machine
+		} else {
+			d.boot()
+		}
 		devices = append(devices, d)
 		running.Go(func() { d.run(ctx) })
 	}

@@ -93,6 +93,12 @@ func (c *adoptionCase) hidesItsFailure(d *deviceSpec) bool {
 	return pipelinesAtQoS0 && breaksOff
 }
 
+// mustGetIn reports whether the gateways promise to find a way for a device.
+func (c *adoptionCase) mustGetIn(device int) bool {
+	d := &c.Devices[device]
+	return d.Defect == "" && !c.hidesItsFailure(d) && !c.isOutweighed(device)
+}
+
 // getsTicketsFromSite reports whether the site sends tickets whatever the broker does, because its hub cannot tell it.
 func (c *adoptionCase) getsTicketsFromSite() bool { return c.OldHub && c.bestWay() == decryptedAtSite }
 
@@ -116,7 +122,7 @@ func (t *adoptionTrial) inspect() {
 		t.locked(func() {
 			isDone = true
 			for device := range t.Devices {
-				isDone = isDone && (t.inspected(device) != nil || t.hidesItsFailure(&t.Devices[device]))
+				isDone = isDone && (t.inspected(device) != nil || !t.mustGetIn(device))
 			}
 		})
 		return isDone
@@ -160,7 +166,7 @@ func (t *adoptionTrial) inspected(device int) *deviceAttempt {
 // checkWays judges the recovery of a case whose ways are judged.
 func (t *adoptionTrial) checkWays() {
 	for device := range t.Devices {
-		if !t.hidesItsFailure(&t.Devices[device]) {
+		if t.mustGetIn(device) {
 			t.checkWay(device)
 			t.checkDisturbances(device)
 		}
@@ -170,11 +176,14 @@ func (t *adoptionTrial) checkWays() {
 // checkWay checks that a device has been served by the inspection, and is then on its cheapest way.
 func (t *adoptionTrial) checkWay(device int) {
 	cheapest, _ := t.cheapestWay(&t.Devices[device])
+	if t.Broker.SpeaksFirst || t.Broker.SpeaksFirstInTLS { // A site answers no pings behind a banner.
+		cheapest = max(cheapest, decryptedAtHub)
+	}
 	deadline := t.calm() + returnDeadline
 	switch a := t.inspected(device); {
 	case a == nil || t.firstDelivery(device, t.w.lastFault()) > deadline:
 		t.w.find(unserved, "device %d, by %v", device, deadline)
-	case a.way() > cheapest:
+	case a.way() > cheapest && !t.hasFailingTwin(device):
 		t.w.find(staysExpensive, "%v, and not %v, in %v", a.way(), cheapest, a)
 	}
 }
@@ -198,6 +207,9 @@ func (t *adoptionTrial) disturbances(device int) (times []time.Duration) {
 
 // checkDisturbances checks that a device is left alone on its cheapest way, apart from the trials that it needs.
 func (t *adoptionTrial) checkDisturbances(device int) {
+	if t.hasFailingTwin(device) {
+		return
+	}
 	d, times := &t.Devices[device], t.disturbances(device)
 	cheapest, needsTrials := t.cheapestWay(d)
 	for i, at := range times {

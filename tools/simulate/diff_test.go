@@ -29,6 +29,7 @@ func TestDifferential(t *testing.T) {
 	t.Run("adopted-fleet", func(t *testing.T) { runSeeds(t, 50, generateAdoptedFleet, keptScenarios, (*simulator).checkScenario) })
 	t.Run("adoption", func(t *testing.T) { runSeeds(t, 50, generateAdoption, keptAdoptions, (*simulator).checkAdoption) })
 	t.Run("ways", func(t *testing.T) { runSeeds(t, 15, generateWays, keptAdoptions, (*simulator).checkAdoption) })
+	t.Run("neighbours", func(t *testing.T) { runSeeds(t, 10, generateNeighbours, keptAdoptions, (*simulator).checkAdoption) })
 }
 
 const keptScenarios, keptAdoptions = "testdata/scenarios", "testdata/scenarios/adoption"

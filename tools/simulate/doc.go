@@ -73,6 +73,8 @@
 //   - A case of ways is a case of adoption with a single passing fault. That may also be a renewal of the certificate, a
 //     stalled or busy broker, a restart behind a proxy, or a wrong clock. Its devices and its broker have peculiarities
 //     of TLS, of which some rule the cheaper ways out.
+//   - A case of neighbours is a case of ways whose devices are programs on one host. One of them is broken, and the broker
+//     may speak first, before or after the TLS handshake.
 //
 // The direct path of an adopted site shares its link. Each scenario runs once, and must pass the next two checks.
 //
@@ -114,7 +116,7 @@
 //
 // # Quality
 //
-// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but that of ways, with gateways and without them. It
+// TestQuality (`make quality`) runs the scenarios of 250 seeds of each generator but those of ways and neighbours, with gateways and without them. It
 // measures delay, wills, lost messages and bytes, and compares each scenario with its figures in the last release,
 // which testdata/quality.json.gz holds. One run is chaotic, so only classes of scenarios are judged, with a signed-rank
 // test. It overlooks a change that affects fewer than 14 scenarios of a class, or that is below 5 % of their delay or
