@@ -252,6 +252,7 @@ func (r *adoptRun) prove() {
 func (r *adoptRun) measure(t *testing.T) {
 	live := measureUsersLab(t, r.lab.Lab, r.clients)
 	r.row.live[r.way] = live
+	t.Logf("%s MB a month", results.Figure(live))
 	if limit := r.row.limits[r.way]; limit > 0 && live > limit {
 		t.Errorf("it costs %.1f MB a month, and the target is %.0f", live, limit)
 	}
