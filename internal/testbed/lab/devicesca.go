@@ -13,7 +13,7 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// A DevicesCA issues client certificates with the intermediate of an [Chain].
+// A DevicesCA issues client certificates with the intermediate of a [Chain].
 type DevicesCA struct {
 	lab *Lab
 	// Certificate and Key are the paths of the intermediate's PEM files.
