@@ -143,3 +143,20 @@ func TestDroppedPacketsAreWatched(t *testing.T) {
 		}
 	})
 }
+
+func TestOriginOfAConnectingClient(t *testing.T) {
+	eachVersion(t, func(t *testing.T, lan *netstack.TUN, device, broker netip.AddrPort) {
+		sh(t, fmt.Sprintf(`echo 1 | tee /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding; ip route add %v dev lan
+			nft 'table inet f { chain c { type nat hook postrouting priority 100; snat ip to 10.1.0.11; snat ip6 to fd01::11; }; }'`, broker.Addr()))
+		must(t, lan.Write([][]byte{tcpsegment.AppendSYN(nil, device, broker, false)}))
+		translated := netip.AddrPortFrom(device.Addr().Next(), device.Port())
+		for end := time.Now().Add(hangGuard); Origin(translated, broker) != device; time.Sleep(time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatalf("the origin is %v", Origin(translated, broker))
+			}
+		}
+		if unknown := netip.AddrPortFrom(translated.Addr(), 1); Origin(unknown, broker) != unknown {
+			t.Errorf("an unknown client has the origin %v", Origin(unknown, broker))
+		}
+	})
+}

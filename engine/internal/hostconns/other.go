@@ -27,3 +27,6 @@ func LastForwarded(netip.Prefix, netip.AddrPort) (int64, error) { return 0, erro
 
 // Unwatch does nothing on this system.
 func Unwatch(netip.Prefix, netip.AddrPort) {}
+
+// Origin returns its first argument.
+func Origin(translated, _ netip.AddrPort) netip.AddrPort { return translated }

@@ -37,7 +37,7 @@ func sysctl(name string) int {
 // Tracked passes each connection in the kernel's connection tracking to yield. It asks over netlink,
 // which needs CAP_NET_ADMIN. OpenWrt lacks that module by default, but root can read the table from /proc.
 func Tracked(yield func(Conn)) error {
-	if sysctl("net/netfilter/nf_conntrack_count") == 0 { // A request would load the kernel's modules.
+	if !isTracking() {
 		return ErrNotTracking
 	}
 	t := readTimeouts()
@@ -47,6 +47,26 @@ func Tracked(yield func(Conn)) error {
 		return fmt.Errorf("reading the kernel's connection tracking: %w", err)
 	}
 	return nil
+}
+
+// isTracking reports whether the kernel tracks any connection. Otherwise a request would only load its modules.
+func isTracking() bool { return sysctl("net/netfilter/nf_conntrack_count") != 0 }
+
+// Origin returns the address that the client of a connection has before this host's NAT, even during the handshake.
+// It returns its first argument if the kernel does not say. It needs ctnetlink and CAP_NET_ADMIN.
+func Origin(translated, server netip.AddrPort) netip.AddrPort {
+	if !isTracking() {
+		return translated
+	}
+	// The kernel finds an entry by either direction, and only that of the replies has the translated address.
+	entries, err := newRequest(nl.IPCTNL_MSG_CT_GET, unix.NLM_F_ACK, Conn{Client: server, Server: translated}).Execute(unix.NETLINK_NETFILTER, 0)
+	if err != nil || len(entries) != 1 {
+		return translated
+	}
+	if c, _ := (timeouts{}).parseMessage(entries[0]); c.Target == server && c.Client.IsValid() {
+		return c.Client
+	}
+	return translated
 }
 
 // timeouts holds the times for which the kernel keeps an entry after its last packet.

@@ -37,6 +37,9 @@ func Untranslate(c Conn) error {
 // Untrack removes the kernel's entry for a connection, so that the NAT rules apply to its next packet as to a first
 // one. It needs ctnetlink and CAP_NET_ADMIN.
 func Untrack(c Conn) error {
+	if !isTracking() {
+		return ErrNotTracking
+	}
 	_, err := newRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, c).Execute(unix.NETLINK_NETFILTER, 0)
 	return err
 }

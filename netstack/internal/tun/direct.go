@@ -20,12 +20,20 @@ import (
 // two further rules let a range of source ports jump over the others. A firewall mark could not do that, because
 // the kernel's reverse path check would not see it.
 
-const (
-	// These source ports lie below the ephemeral ones of Linux, and above those of the gateway's probes.
-	firstDirectPort, lastDirectPort = 15000, 15999
-	// directPortAttempts is how many of them a connection tries if they are in use.
-	directPortAttempts = 16
-)
+// directPorts lie below the ephemeral ports of Linux, and above those of the gateway's probes.
+var directPorts = portRange{15000, 15999}
+
+// directPortAttempts is how many source ports a connection tries if they are in use.
+const directPortAttempts = 16
+
+// directRules describes the rules that the direct connections to one server have needed so far.
+type directRules struct {
+	// spared is the host's address whose directPorts are exempt from steering, if any.
+	spared netip.Addr
+	// sparesLookUps is set if lookUpPort is exempt (exit.go).
+	sparesLookUps bool
+	exits         [maxExits]exit
+}
 
 // DialDirect connects to a server by the host's own routes, even while [Interface.Steer] selects the connections to it.
 func (t *Interface) DialDirect(ctx context.Context, server netip.AddrPort) (net.Conn, error) {
@@ -40,9 +48,12 @@ func (t *Interface) DialDirect(ctx context.Context, server netip.AddrPort) (net.
 	if !isSteered {
 		return dialFrom(ctx, netip.AddrPortFrom(source, 0), server)
 	}
-	var c net.Conn
+	return dialFromRange(ctx, source, directPorts, server)
+}
+
+func dialFromRange(ctx context.Context, source netip.Addr, ports portRange, server netip.AddrPort) (c net.Conn, err error) {
 	for range directPortAttempts {
-		port := firstDirectPort + rand.N[uint16](lastDirectPort-firstDirectPort+1)
+		port := ports.first + rand.N(ports.size())
 		c, err = dialFrom(ctx, netip.AddrPortFrom(source, port), server)
 		if !errors.Is(err, unix.EADDRINUSE) {
 			break
@@ -78,19 +89,45 @@ func (t *Interface) spareSource(server netip.AddrPort, source netip.Addr) (isSte
 	if !slices.ContainsFunc(s.sources, func(from netip.Prefix) bool { return from.Contains(source) }) {
 		return false, nil
 	}
-	if s.spared == source {
+	if s.direct.spared == source {
 		return true, nil
 	}
-	t.steered[server] = s.sparing(source)
-	return true, t.applySteering()
+	s.direct.spared = source
+	return true, t.setDirectRules(server, s.direct)
 }
 
-// sparing returns s with the rules that exempt the direct ports of an address, which replace any earlier ones.
-func (s steered) sparing(source netip.Addr) steered {
+// setDirectRules replaces the direct rules of a steered server.
+func (t *Interface) setDirectRules(server netip.AddrPort, direct directRules) error {
+	t.steered[server] = t.steered[server].with(direct, server)
+	err := t.applySteering()
+	if err != nil {
+		signal(t.failed)
+	}
+	return err
+}
+
+// with returns s with the given direct rules in place of the earlier ones.
+func (s steered) with(direct directRules, server netip.AddrPort) steered {
+	s.direct = direct
 	s.rules = slices.DeleteFunc(slices.Clone(s.rules), func(r steeringRule) bool { return r.action != actionSteer })
-	landing := steeringRule{action: actionLand, table: s.route.table, to: s.route.prefix.Addr()}
-	jump := landing
-	jump.action, jump.from, jump.own = actionJump, netip.PrefixFrom(source, source.BitLen()), true
-	s.rules, s.spared = append(s.rules, landing, jump), source
+	add := func(r steeringRule) {
+		r.table, r.to = s.route.table, server.Addr()
+		s.rules = append(s.rules, r)
+	}
+	only := func(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+	if direct != (directRules{}) {
+		add(steeringRule{action: actionLand})
+	}
+	if direct.spared.IsValid() {
+		add(steeringRule{action: actionJump, from: only(direct.spared), own: true, sourcePorts: directPorts})
+	}
+	if direct.sparesLookUps {
+		add(steeringRule{action: actionJump, sourcePorts: portRange{lookUpPort, lookUpPort}})
+	}
+	for i, e := range direct.exits {
+		if e != (exit{}) {
+			add(steeringRule{action: actionExit, exitTable: e.table, from: only(e.source), own: true, sourcePorts: exitPorts(i), port: server.Port()})
+		}
+	}
 	return s
 }

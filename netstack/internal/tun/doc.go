@@ -5,8 +5,9 @@
 // until [DropFallbacks] removes them. [Interface.Keep] restores what other programs delete.
 // [Interface.Exempt] keeps the tunnel's own packets out of its routes (bypass.go).
 // [Interface.Steer] sends the connections to single servers into it (steering.go), except those of
-// [Interface.DialDirect] (direct.go).
-// [Interface.WatchPolicy] reports other programs' rules that override those routes (policy.go).
+// [Interface.DialDirect] (direct.go) and [Interface.DialDirectFor] (exit.go).
+// [Interface.WatchPolicy] reports other programs' rules that override those routes (policy.go),
+// and [Interface.Overridden] those that override the steering (override.go).
 //
 // With Config.Offload, the kernel may deliver TCP and UDP super-segments and partial checksums.
 // Read turns them into the packets that a network card would send (split.go). Write joins

@@ -63,10 +63,10 @@ type policy struct {
 
 // A flow holds what rules can select on, apart from the destination address.
 type flow struct {
-	from  netip.Addr // from is invalid if the host has yet to choose a source address.
-	in    int        // in is zero for the host's own packets.
-	proto uint8
-	port  uint16
+	from             netip.Addr // from is invalid if the host has yet to choose a source address.
+	in               int        // in is zero for the host's own packets.
+	proto            uint8
+	sourcePort, port uint16
 }
 
 // readPolicy takes a snapshot. Most hosts have no foreign rules, and it then reads nothing else.
@@ -78,7 +78,7 @@ func readPolicy(kernel *routeSocket, handle *netlink.Handle, index int) (*policy
 	}
 	for _, r := range rules {
 		switch table := uint32(r.Table); {
-		case r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6, isSteeringTable(table):
+		case r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6, isSteeringRule(r):
 		case table>>24 == fallbackProtocol:
 			p.hasBypass = true
 		case table != unix.RT_TABLE_LOCAL && table != unix.RT_TABLE_MAIN && table != unix.RT_TABLE_DEFAULT:
@@ -280,6 +280,7 @@ func (s *routeSocket) lookUp(to netip.Addr, f flow) (r route, err error) {
 	m = appendAttribute(m, unix.RTA_DST, to.AsSlice())
 	m = appendAttribute(m, unix.RTA_IP_PROTO, []byte{f.proto})
 	m = appendAttribute(m, unix.RTA_DPORT, binary.BigEndian.AppendUint16(nil, f.port))
+	m = appendAttribute(m, unix.RTA_SPORT, binary.BigEndian.AppendUint16(nil, f.sourcePort))
 	if f.from.IsValid() {
 		m = appendAttribute(m, unix.RTA_SRC, f.from.AsSlice())
 	}

@@ -96,6 +96,16 @@ type routeKey struct {
 
 func (r route) key() routeKey { return routeKey{r.prefix, r.table, r.metric, r.link, r.kind} }
 
+// source returns the address that the host's own packets get on the route, or the zero value.
+func (r route) source() (a netip.Addr) {
+	for kind, value := range attributes([]byte(r.extra)) {
+		if kind == unix.RTA_PREFSRC {
+			a, _ = netip.AddrFromSlice(value)
+		}
+	}
+	return a
+}
+
 func (r route) discards() bool {
 	return r.kind == unix.RTN_UNREACHABLE || r.kind == unix.RTN_BLACKHOLE || r.kind == unix.RTN_PROHIBIT
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/iprule"
 )
 
 // A steeringRule is a policy rule (ip-rule(8)) that sends the packets for one address to a steering table.
@@ -18,11 +20,15 @@ type steeringRule struct {
 	action ruleAction
 	// table also shows whose rule it is if the action needs no table.
 	table uint32
-	to    netip.Addr
+	// exitTable is the table of actionExit.
+	exitTable uint32
+	to        netip.Addr
 	// from is invalid for any source.
 	from netip.Prefix
 	// port is the TCP destination port, or zero for any packet.
 	port uint16
+	// sourcePorts is zero for any source port.
+	sourcePorts portRange
 	// mark is the value of the bits markMask in the firewall mark, or zero for any mark.
 	mark uint32
 	// own limits the rule to the host's own packets.
@@ -31,13 +37,20 @@ type steeringRule struct {
 	findsSource bool
 }
 
+// A portRange includes its first and its last port.
+type portRange struct{ first, last uint16 }
+
+func (r portRange) size() uint16              { return r.last - r.first + 1 }
+func (r portRange) contains(port uint16) bool { return r.first <= port && port <= r.last }
+
 // A ruleAction says what a steeringRule does with its packets.
 type ruleAction uint8
 
 const (
 	actionSteer ruleAction = iota // The rule sends them to its table.
-	actionJump                    // The rule makes those from the direct ports skip the rules that steer.
+	actionJump                    // The rule makes them skip the rules that steer.
 	actionLand                    // The rule does nothing, but the kernel can jump only to a rule that exists.
+	actionExit                    // The rule sends them to one of the host's own tables.
 )
 
 // kernelActions has the kernel's action and the priority for each ruleAction.
@@ -45,15 +58,14 @@ var kernelActions = [...]struct {
 	action   byte
 	priority uint32
 }{
-	actionSteer: {unix.FR_ACT_TO_TBL, steeringPriority},
-	actionJump:  {unix.FR_ACT_GOTO, steeringPriority - 1},
-	actionLand:  {unix.FR_ACT_NOP, steeringPriority + 1},
+	actionSteer: {unix.FR_ACT_TO_TBL, iprule.Priority},
+	actionJump:  {unix.FR_ACT_GOTO, iprule.Priority - 1},
+	actionLand:  {unix.FR_ACT_NOP, iprule.Priority + 1},
+	actionExit:  {unix.FR_ACT_TO_TBL, iprule.Priority - 1},
 }
 
 const (
-	// steeringPriority puts the rules before those of VPNs and multi-WAN managers, which would keep the packets.
-	steeringPriority = 116
-	markMask         = 0xFFFF0000
+	markMask = 0xFFFF0000
 	// sizeofRuleHeader is the size of struct fib_rule_hdr.
 	sizeofRuleHeader = 12
 )
@@ -71,7 +83,12 @@ func (r steeringRule) message() []byte {
 	m := []byte{byte(family(r.to)), byte(r.to.BitLen()), byte(max(r.from.Bits(), 0)), 0, unix.RT_TABLE_UNSPEC, 0, 0, kernel.action}
 	m = binary.NativeEndian.AppendUint32(m, flags)
 	m = appendUint32Attribute(m, unix.FRA_PRIORITY, kernel.priority)
-	m = appendUint32Attribute(m, unix.FRA_TABLE, r.table)
+	if r.action == actionExit { // No interface is in this group, so the attribute only shows whose rule it is.
+		m = appendUint32Attribute(m, unix.FRA_SUPPRESS_IFGROUP, r.table)
+		m = appendUint32Attribute(m, unix.FRA_TABLE, r.exitTable)
+	} else {
+		m = appendUint32Attribute(m, unix.FRA_TABLE, r.table)
+	}
 	m = appendAttribute(m, unix.FRA_DST, r.to.AsSlice())
 	if r.from.IsValid() {
 		m = appendAttribute(m, unix.FRA_SRC, r.from.Addr().AsSlice())
@@ -81,9 +98,11 @@ func (r steeringRule) message() []byte {
 		m = appendAttribute(m, unix.FRA_IP_PROTO, []byte{unix.IPPROTO_TCP})
 		m = appendAttribute(m, unix.FRA_DPORT_RANGE, append(port, port...))
 	}
+	if r.sourcePorts != (portRange{}) {
+		ports := binary.NativeEndian.AppendUint16(nil, r.sourcePorts.first)
+		m = appendAttribute(m, unix.FRA_SPORT_RANGE, binary.NativeEndian.AppendUint16(ports, r.sourcePorts.last))
+	}
 	if r.action == actionJump {
-		ports := binary.NativeEndian.AppendUint16(nil, firstDirectPort)
-		m = appendAttribute(m, unix.FRA_SPORT_RANGE, binary.NativeEndian.AppendUint16(ports, lastDirectPort))
 		m = appendUint32Attribute(m, unix.FRA_GOTO, kernelActions[actionLand].priority)
 	}
 	if r.mark != 0 {
@@ -96,7 +115,7 @@ func (r steeringRule) message() []byte {
 	return m
 }
 
-// parseSteeringRule is the inverse of message. It reports false for a rule that leads to no steering table.
+// parseSteeringRule is the inverse of message. It reports false for the rule of another program.
 func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 	if len(m) < sizeofRuleHeader {
 		return r, false
@@ -104,9 +123,11 @@ func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 	for action, kernel := range kernelActions {
 		if kernel.action == m[7] {
 			r.action = ruleAction(action)
+			break
 		}
 	}
 	r.findsSource = uint32Of(m[8:])&unix.FIB_RULE_FIND_SADDR != 0
+	var group uint32
 	for kind, value := range attributes(m[sizeofRuleHeader:]) {
 		switch kind {
 		case unix.FRA_TABLE:
@@ -120,13 +141,27 @@ func parseSteeringRule(m []byte) (r steeringRule, ok bool) {
 			if len(value) >= 2 {
 				r.port = binary.NativeEndian.Uint16(value)
 			}
+		case unix.FRA_SPORT_RANGE:
+			if len(value) >= 4 {
+				r.sourcePorts = portRange{binary.NativeEndian.Uint16(value), binary.NativeEndian.Uint16(value[2:])}
+			}
+		case unix.FRA_SUPPRESS_IFGROUP:
+			group = uint32Of(value)
 		case unix.FRA_FWMARK:
 			r.mark = uint32Of(value)
 		case unix.FRA_IIFNAME:
 			r.own = true
 		}
 	}
-	return r, isSteeringTable(r.table) && r.to.IsValid()
+	if iprule.IsSteeringTable(group) {
+		r.action, r.table, r.exitTable = actionExit, group, r.table
+	}
+	return r, iprule.IsSteeringTable(r.table) && r.to.IsValid()
+}
+
+// isSteeringRule reports whether a rule that package netlink has listed is a steeringRule.
+func isSteeringRule(r netlink.Rule) bool {
+	return iprule.IsSteeringTable(uint32(r.Table)) || iprule.IsSteeringTable(uint32(r.SuppressIfgroup))
 }
 
 func (s *routeSocket) addRule(r steeringRule) error {

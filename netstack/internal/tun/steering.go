@@ -12,6 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/base/iprule"
 )
 
 // Steering sends the TCP connections to single servers into the interface, and leaves the other ports of their
@@ -21,18 +23,12 @@ import (
 // the routes together with the interface. The rules of a gateway that was killed therefore lead to an empty table,
 // and the packets go on to the host's own routes.
 
-// A table's number is steeringTables plus the interface index, so that a stale one can be recognised.
-const steeringTables = 116 << 24
-
-func isSteeringTable(table uint32) bool { return table>>24 == steeringTables>>24 }
-
 // A steered holds the rules and the route for one server.
 type steered struct {
 	sources []netip.Prefix
 	rules   []steeringRule
 	route   route
-	// spared is the host's address whose direct ports are exempt from the rules, if any (direct.go).
-	spared netip.Addr
+	direct  directRules
 }
 
 var errNoSteering = errors.New("this needs Linux 4.17 or later with policy routing")
@@ -72,14 +68,10 @@ func (t *Interface) Steer(server netip.AddrPort, sources []netip.Prefix, allOwn 
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
-	spared := t.steered[server].spared
+	direct := t.steered[server].direct
 	delete(t.steered, server)
 	if len(sources) > 0 {
-		s := t.planSteering(server, sources, allOwn)
-		if spared.IsValid() {
-			s = s.sparing(spared)
-		}
-		t.steered[server] = s
+		t.steered[server] = t.planSteering(server, sources, allOwn).with(direct, server)
 	}
 	err := t.applySteering()
 	if err != nil {
@@ -89,7 +81,7 @@ func (t *Interface) Steer(server netip.AddrPort, sources []netip.Prefix, allOwn 
 	return t.checkSteered(server)
 }
 
-func (t *Interface) steeringTable() uint32 { return steeringTables + uint32(t.index) }
+func (t *Interface) steeringTable() uint32 { return iprule.Tables + uint32(t.index) }
 
 func (t *Interface) planSteering(server netip.AddrPort, sources []netip.Prefix, allOwn bool) (s steered) {
 	to := server.Addr()
@@ -185,7 +177,7 @@ func (t *Interface) checkSteered(server netip.AddrPort) error {
 	}
 	r, err := t.kernel.lookUp(server.Addr(), flow{proto: unix.IPPROTO_TCP, port: server.Port()})
 	if err == nil && r.link != t.index {
-		return fmt.Errorf("an ip rule with a priority up to %d sends its packets to table %d", steeringPriority, r.table)
+		return fmt.Errorf("%s sends its packets to table %d", iprule.Earlier, r.table)
 	}
 	return nil
 }
@@ -238,7 +230,7 @@ func staleSteeringRules(kernel *routeSocket, handle *netlink.Handle) ([]steering
 	isStale := map[uint32]bool{}
 	for _, r := range rules {
 		if _, known := isStale[r.table]; !known {
-			_, missing := handle.LinkByIndex(int(r.table - steeringTables))
+			_, missing := handle.LinkByIndex(int(r.table - iprule.Tables))
 			isStale[r.table] = errors.As(missing, &netlink.LinkNotFoundError{})
 		}
 	}

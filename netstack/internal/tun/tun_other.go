@@ -36,6 +36,8 @@ type linuxDevice interface {
 	CanSteer(server netip.Addr) error
 	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
 	DialDirect(ctx context.Context, server netip.AddrPort) (net.Conn, error)
+	DialDirectFor(ctx context.Context, client, server netip.AddrPort) (net.Conn, error)
+	Overridden(server netip.AddrPort) ([]netip.Prefix, error)
 	Unsteered() ([]netip.AddrPort, error)
 	Routes() []netip.Prefix
 	Fallbacks() ([]netip.Prefix, error)
