@@ -107,6 +107,7 @@ type network struct {
 	addresses  []netEntry
 	// routes has the main table, and otherRoutes the forwarding routes of the tables that policy rules select.
 	routes, otherRoutes []netEntry
+	markRules           []markRule
 
 	index *prefixtable.Table[[]netEntry] // index is built from routes on first use.
 }

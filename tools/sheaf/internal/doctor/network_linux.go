@@ -7,6 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"sheaf/internal/base/iprule"
 	"sheaf/netstack"
 )
 
@@ -16,7 +17,7 @@ func readNetwork() (*network, error) {
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 		return nil, err
 	}
-	n := &network{}
+	n := &network{markRules: readMarkRules()}
 	names := map[int]string{}
 	for _, l := range links {
 		a := l.Attrs()
@@ -71,4 +72,15 @@ func readNetwork() (*network, error) {
 		}
 	}
 	return n, nil
+}
+
+// readMarkRules returns none if it cannot list the rules, which the check "ip rules" reports.
+func readMarkRules() (found []markRule) {
+	rules, _ := netlink.RuleList(netlink.FAMILY_ALL)
+	for _, r := range rules {
+		if (r.Mark != 0 || r.Mask != nil) && !iprule.IsSteeringTable(uint32(r.Table)) {
+			found = append(found, markRule{priority: r.Priority, isIPv6: r.Family == netlink.FAMILY_V6})
+		}
+	}
+	return found
 }

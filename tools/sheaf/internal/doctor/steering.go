@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"sheaf/engine/status"
 	"sheaf/internal/base/containernet"
+	"sheaf/internal/base/iprule"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -31,6 +33,8 @@ func (d *doctor) checkSteering(ctx context.Context) {
 		switch blocked := d.blockedSubnet(rules, s); {
 		case blocked == nil && (followsOutage || followsServer):
 			d.skip("adoption", "%s", text) // The cause has a finding of its own.
+		case s.Problem && strings.Contains(s.Why, iprule.Earlier):
+			d.warn("adoption", d.ruleOrderFix(ctx, s.Server.Addr()), "%s", text)
 		case s.Problem && s.Tunnel && !s.Return.IsZero(): // The gateway has given a subnet back.
 			d.warn("adoption", fmt.Sprintf("run %s, and the firewall commands that it prints; then run: %s", d.command("join --refresh"), d.command("set --reconnect")), "%s", text)
 		case s.Problem:
@@ -45,6 +49,7 @@ func (d *doctor) checkSteering(ctx context.Context) {
 			d.ok("adoption", "%s", text)
 		}
 	}
+	d.checkMarkRules()
 }
 
 // blockedSubnet returns why the firewall drops the connections from one of the steered subnets, or nil.
