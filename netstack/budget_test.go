@@ -46,6 +46,9 @@ func silent(net.Conn) {}
 // Connections that stall in both directions are opened until one is refused. Their real memory must stay within
 // the limit, and all of it must be released afterwards.
 func TestMemoryOfStalledConnections(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	const limit = 16 << 20
 	for name, tt := range map[string]struct {
 		length int

@@ -82,6 +82,9 @@ func (f *flood) run(pipe net.Conn, secure func(net.Conn) net.Conn) {
 // Streams that stall in both directions are relayed until one is refused. Their real memory must stay within what
 // they have reserved, whatever the sizes of their TLS records.
 func TestMemoryOfStalledStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	// The runtime keeps partly used spans of stacks, which can add 500 kB to the total. Many streams make that small.
 	const streams, largest = 300, 16 << 10
 	// callerCost is what the caller of RelayRequest keeps for a stream, beside its buffers.

@@ -96,6 +96,9 @@ func FuzzExpander(f *testing.F) {
 
 // Even random scripts must get frames accepted and reach many of the decoder's checks.
 func TestFuzzExpanderReaches(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(fuzzGCPercent))
 	const inputs = 1000
 	one, three, reasons := 0, 0, map[string]int{}

@@ -52,6 +52,9 @@ func download(p *pair, port int, stream []byte, devices ...int) int {
 }
 
 func TestImageCrossesOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	for kind, image := range map[string][]byte{"random": randomImage(400_000), "text": textImage(400_000)} {
 		var pieces []byte
 		for piece := range slices.Chunk(image, 4096) {

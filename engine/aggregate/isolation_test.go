@@ -246,6 +246,9 @@ func TestGrant(t *testing.T) {
 
 // Captures of all protocols are rebuilt exactly with isolation and padding, also when the tables are always full.
 func TestIsolatedCaptures(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	recorded, _ := filepath.Glob("../../testdata/recorded/[anr]*.pcap*")
 	for i, name := range append(captures(t), recorded...) {
 		t.Run(filepath.Base(name), func(t *testing.T) {

@@ -76,6 +76,9 @@ func reading(i, round int) []byte {
 
 // Masks cost their keys, four bytes for each message, and little else.
 func TestMasksCostTheirKeys(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	random := rand.New(rand.NewPCG(1, 2))
 	key := func() uint32 { return max(1, random.Uint32()) }
 	ack := func(_, round int) []byte { return []byte{0x40, 2, 0, byte(1 + round)} }

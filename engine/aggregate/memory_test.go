@@ -42,6 +42,9 @@ func wantCounted(t *testing.T, lane **Lane) {
 
 // Whatever a peer sends, a lane holds no more than it reports, and reports no more than its limits allow.
 func TestMemoryIsCountedAsHeld(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	flows := int(gatewayLimits.Flows)
 	for _, tt := range []struct {
 		name   string
@@ -88,6 +91,9 @@ func TestMemoryIsCountedAsHeld(t *testing.T) {
 
 // Ten thousand connections fit within a gateway's limits, and cost no more bytes than without limits.
 func TestTenThousandConnections(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	var bytes [2]int
 	for i, limits := range []wire.Limits{wire.DefaultLimits, gatewayLimits} {
 		p, fan := newPair(t, Config{Limits: limits}), codectest.NewFanout(10_000)
@@ -150,6 +156,9 @@ func TestGroupsGiveUpTheirArrays(t *testing.T) {
 // If TLS connections with unfinished records exceed the memory bound, some stay encrypted and the epoch continues.
 // Closed connections make room for others.
 func TestTLSPastItsBoundIsCarried(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	limits := gatewayLimits
 	limits.Flows = 1 << 11
 	l := newTLSLane(t, Config{Limits: limits}, 1<<11)
@@ -205,6 +214,9 @@ func TestTLSOfEarlierEpochsIsEvicted(t *testing.T) {
 
 // A hub holds two lanes for each site. Their tables must follow use, not the limits or the age.
 func TestLightSiteMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	cfg := Config{Limits: wire.DefaultLimits, Registry: fuzzRegistry, Pool: new(Pool)}
 	for _, tt := range []struct{ messages, limit int }{{0, 40 << 10}, {43_200, 140 << 10}} {
 		p, fan, random := newPair(t, cfg), codectest.NewFanout(5), rand.New(rand.NewPCG(1, 2))

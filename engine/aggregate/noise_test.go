@@ -57,6 +57,9 @@ const contextCost = 24
 
 // TestNoise checks that random payloads of any size cost little more than their size.
 func TestNoise(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	for name, packet := range map[string]func(segment) []byte{"tcp": segment.Packet, "udp": datagram} {
 		for _, size := range []struct{ least, most int }{{1, 11}, {12, 20}, {20, 60}, {60, 140}, {120, 400}, {400, 1400}, {1, 1400}} {
 			for _, each := range []int{1, 20} {
@@ -116,6 +119,9 @@ func TestNoiseMixes(t *testing.T) {
 // TestNoiseBehind checks that a known prefix before random bytes is still compressed, and that bytes which only a
 // model finds random do not grow.
 func TestNoiseBehind(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	source := rand.NewChaCha8([32]byte{6})
 	random := rand.New(source)
 	fill := func(head string, n int) []byte {

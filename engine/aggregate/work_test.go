@@ -52,6 +52,9 @@ func TestWorkIsPaidFor(t *testing.T) {
 
 // The decoder stops as soon as a frame must exceed its budget, and no frame length allows more than MaxWork.
 func TestWorkIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	f := decisions(200, false)
 	if work, err := read(f); !errors.Is(err, ErrLimit) || work > 8<<18+64*len(f.Control)+forge.DecisionsWork {
 		t.Errorf("%d bytes took work of %d: %v", len(f.Control), work, err)

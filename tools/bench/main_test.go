@@ -52,6 +52,9 @@ func TestSizes(t *testing.T) {
 
 // Lanes do not allocate in the steady state, and a pass encodes the frames of its schedule.
 func TestSpeed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	s, err := speedOf("fanout", fanout(t, 300), 2)
 	if err != nil {
 		t.Fatal(err)

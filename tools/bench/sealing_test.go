@@ -178,6 +178,9 @@ func sorted(packets [][]byte) [][]byte {
 
 // Each row is measured and has a target.
 func TestSealing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	// The run must be long enough that the one-time growth of tables does not count per packet.
 	runs, err := sealingRuns(capgen.Config{Clients: 10, Messages: 600})
 	if err != nil {

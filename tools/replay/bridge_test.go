@@ -49,6 +49,9 @@ func TestBridgeSendsAllSegmentsOfAMessage(t *testing.T) {
 }
 
 func TestBridgeOnCaptures(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	cfg := config(0)
 	cfg.Compare = true
 	for name, want := range map[string]uint64{

@@ -13,6 +13,9 @@ import (
 // TestWithoutParsers checks that the codec keeps at least half of its advantage over zstd when it
 // cannot find the boundaries of messages.
 func TestWithoutParsers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	withoutParsers(t, captures(t))
 }
 

@@ -13,6 +13,9 @@ import (
 )
 
 func TestLongerWindowNeverCostsMore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	for _, c := range []struct {
 		clients, burst, qos int
 		interval            float64 // interval is the mean time between bursts, in seconds.

@@ -105,6 +105,7 @@ func TestTwinsOutlastGaps(t *testing.T) {
 
 // A sleeper that has only one try delivers each reading, however the broker turns the hub away.
 func TestTwinsPassABan(t *testing.T) {
+	skipIfShort(t)
 	for _, kind := range []incidentKind{brokerRefusesHub, brokerDropsHub, brokerClosesHub, brokerIgnoresHub} {
 		t.Run(string(kind), func(t *testing.T) {
 			ban := incident{Kind: kind, At: firstSession - sec, Length: 170 * sec}

@@ -49,6 +49,7 @@ func TestWaysAfterAFaultOfTheHosts(t *testing.T) {
 
 // With exact replay, which CI runs, each case lasts into its third day. That takes a minute.
 func TestWaysOfDevicesThatNeedTrials(t *testing.T) {
+	skipIfShort(t)
 	watch := 90 * minute
 	if exact {
 		watch = 60 * time.Hour

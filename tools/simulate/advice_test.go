@@ -184,6 +184,7 @@ func billOfTLS(t *testing.T, s *simulator, noise int, decrypt bool) bill {
 
 // The saving from decryption lies within the advised range, whether the messages compress well or not.
 func TestAdviceOnTLSIsTrue(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, noise := range []int{0, 200} {
 		encrypted, decrypted := billOfTLS(t, s, noise, false), billOfTLS(t, s, noise, true)

@@ -56,8 +56,9 @@ func TestBenchBills(t *testing.T) {
 // Loss and a forgetful NAT add little to a bill. The periods are as short as chance allows, and each limit
 // leaves room for the figure's spread over such periods.
 func TestBillsOnALossyLink(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
-	for _, c := range sample(5, []struct {
+	for _, c := range []struct {
 		bill   string
 		link   sites.Condition
 		length time.Duration
@@ -68,7 +69,7 @@ func TestBillsOnALossyLink(t *testing.T) {
 		{"1x5m", sites.Cellular, 8 * time.Hour, 8.8},
 		{"1x5m-ka", sites.Cellular, 8 * time.Hour, 5.5},
 		{"decade", sites.CellularNAT(120), 8 * time.Hour, 4.1},
-	}) {
+	} {
 		t.Run(c.bill, func(t *testing.T) {
 			site := sites.BillNamed(c.bill).On(c.link)
 			site.Length = c.length

@@ -15,8 +15,9 @@ import (
 
 // Five devices keep trying to reach a broker that is down. Each of their attempts crosses the link.
 func TestSplitBillWhileTheBrokerIsDown(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
-	for _, test := range sample(3, []struct {
+	for _, test := range []struct {
 		name    string
 		failure failure
 		ipv6    bool
@@ -25,7 +26,7 @@ func TestSplitBillWhileTheBrokerIsDown(t *testing.T) {
 		{"refused", processExits, false, 3 * sec},
 		{"refused over IPv6", processExits, true, 3 * sec},
 		{"unanswered", powerFails, false, 6 * sec},
-	}) {
+	} {
 		t.Run(test.name, func(t *testing.T) {
 			broker := netip.AddrPortFrom(lanAddr(1, 0, test.ipv6), 1883)
 			run := func(p *plan) (perDay float64) {

@@ -11,6 +11,7 @@ import (
 // TestTargetBurst sends one large message in split mode over an idle link below 1 Mbit/s, alone and beside small
 // messages that the other host acknowledges.
 func TestTargetBurst(t *testing.T) {
+	skipIfShort(t)
 	const start = minute
 	s := newSimulator(t)
 	for _, c := range []struct {

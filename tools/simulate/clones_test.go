@@ -54,6 +54,7 @@ func TestTargetClones(t *testing.T) {
 // The connected gateway crashes just before the other one asks again, when the hub has not yet
 // missed a keepalive. The other one must not be told to wait for a connection that is dead.
 func TestTargetCloneFindsDeadHolder(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, transport := range []string{"quic", "tls"} {
 		for _, lead := range []time.Duration{10 * sec, minute} {

@@ -92,6 +92,7 @@ func randomLink(r *rand.Rand) links.Link {
 // TestTargetRandomLinks replaces the link with a random one several times, with and without
 // an outage between them.
 func TestTargetRandomLinks(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, seed := range seeds(t, 20) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -113,6 +114,7 @@ func TestTargetRandomLinks(t *testing.T) {
 // TestTargetRisingDelay checks that a longer round trip is not mistaken for an outage or an
 // MTU black hole, and that both gateways report it.
 func TestTargetRisingDelay(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, rtt := range []time.Duration{1500 * ms, 4 * sec, 10 * sec} {
 		for _, size := range []int{0, 2000} {
@@ -138,6 +140,7 @@ func TestTargetRisingDelay(t *testing.T) {
 // TestTargetSmallMTU checks that traffic moves to TCP while the path MTU is too small for QUIC.
 // The checks at the end of every simulation require the return to QUIC.
 func TestTargetSmallMTU(t *testing.T) {
+	skipIfShort(t)
 	const mtu, length = 1200, 3 * minute
 	s := newSimulator(t)
 	for _, router := range []string{"icmp", "silent"} {

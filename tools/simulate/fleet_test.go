@@ -152,10 +152,11 @@ func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duratio
 // TestTargetBusyHub measures how soon the last site returns to a hub that has crashed, and that
 // now needs 15 s for their handshakes. It queues their packets for a while and then drops them.
 func TestTargetBusyHub(t *testing.T) {
+	skipIfShort(t)
 	const bytesPerHandshake, busy = 4500, 15
 	newSimulator(t)
 	sites := int(number(t, "SITES", 300))
-	for _, queue := range sample(2, []time.Duration{sec, 2 * sec}) {
+	for _, queue := range []time.Duration{sec, 2 * sec} {
 		t.Run(fmt.Sprint("queue-", queue), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				rate := sites * bytesPerHandshake / busy

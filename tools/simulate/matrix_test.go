@@ -84,14 +84,11 @@ func (s *simulator) measure(t *testing.T, c cell) (r links.Result) {
 
 // TestTargetMatrix compares sheaf with plain forwarding for every profile and load. A cell lasts
 // for MESSAGES deliveries. A download is expensive to simulate, so it limits the cell's duration.
-// With -short, each profile runs one load.
 func TestTargetMatrix(t *testing.T) {
+	skipIfShort(t)
 	s, messages := newSimulator(t), time.Duration(number(t, "MESSAGES", 300))
-	for i, profile := range sample(2, links.Profiles) {
-		for k, load := range links.Loads {
-			if testing.Short() && k != i%len(links.Loads) {
-				continue
-			}
+	for _, profile := range links.Profiles {
+		for _, load := range links.Loads {
 			t.Run(profile.Name+"/"+load.Name, func(t *testing.T) {
 				duration := messages * min(load.Interval/time.Duration(load.Devices), 12*sec)
 				if profile.Download {
@@ -121,9 +118,10 @@ func TestTargetMatrix(t *testing.T) {
 
 // TestTargetAlarms measures the latency of small messages while large ones fill the link.
 func TestTargetAlarms(t *testing.T) {
+	skipIfShort(t)
 	const start, end = 20 * sec, 80 * sec
 	s, link := newSimulator(t), links.Link{Delay: 40 * ms, Rate: 256e3, Queue: 6400}
-	for _, c := range sample(3, []struct {
+	for _, c := range []struct {
 		name      string
 		link      links.Link
 		class     tunnel.Class
@@ -135,7 +133,7 @@ func TestTargetAlarms(t *testing.T) {
 		{"mqtt-down-4", link, tunnel.ClassMessages, 4, true},
 		{"bulk-down", link, tunnel.ClassBulk, 1, true},
 		{"mqtt-down-64k", newLink(200*ms, 64e3), tunnel.ClassMessages, 1, true},
-	}) {
+	} {
 		t.Run(c.name, func(t *testing.T) {
 			measure := func(plain bool) (r links.Result) {
 				p := scripted(0, c.link)
@@ -162,9 +160,10 @@ func TestTargetAlarms(t *testing.T) {
 // TestTargetMetered checks that the metered profile costs no more than the default one, and
 // that a NAT never delays a command.
 func TestTargetMetered(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	rare := links.Load{Name: "rare-cmd", Devices: 1, Interval: 217 * sec, Commands: true}
-	for _, natTimeout := range sample(2, []time.Duration{0, 30 * sec}) {
+	for _, natTimeout := range []time.Duration{0, 30 * sec} {
 		for _, load := range append([]links.Load{rare}, links.Loads...) {
 			t.Run(fmt.Sprint("nat-", natTimeout, "/", load.Name), func(t *testing.T) {
 				c := cell{profile: links.Profile{Link: newLink(200*ms, 300e3), NATTimeout: natTimeout}, load: load, duration: 2 * minute}
@@ -174,9 +173,6 @@ func TestTargetMetered(t *testing.T) {
 					// The devices answer a fan-out at the same instant, so scheduling decides whether
 					// that takes one frame or two. Only many fan-outs average this out.
 					c.duration = 2000 * load.Interval
-					if testing.Short() {
-						t.Skip("too slow for -short: make test-full")
-					}
 				}
 				standard := s.measure(t, c)
 				c.config = "metered"
@@ -190,14 +186,15 @@ func TestTargetMetered(t *testing.T) {
 
 // TestTargetFastLink holds the bytes per delivery on a fast link within 5 % of release c6558af.
 func TestTargetFastLink(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
-	for _, c := range sample(3, []struct {
+	for _, c := range []struct {
 		load     links.Load
 		released float64
 	}{
 		{links.Load{Name: "fan-out", Devices: 50, Interval: 100 * ms, Commands: true}, 4.02},
 		{links.Load{Name: "telemetry", Devices: 40, Interval: 2 * sec}, 101.4},
-	}) {
+	} {
 		t.Run(c.load.Name, func(t *testing.T) {
 			r := s.measure(t, cell{profile: links.Profile{Link: newLink(20*ms, 100e6)}, load: c.load, duration: 50 * c.load.Interval})
 			atMost(t, "bytes per delivery", float64(r.Bytes)/float64(r.Expected), 1.05*c.released)

@@ -91,11 +91,12 @@ func TestBenchMonths(t *testing.T) {
 	}
 }
 
-// The sites with one device have few enough messages for a whole day in every run of the tests.
+// The sites with one device have few enough messages for a whole day in every run of CI.
 func TestMonthOfOneDevice(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, c := range sites.Cases {
-		if c.Load.Devices > 1 || testing.Short() && c.Load.Interval < minute {
+		if c.Load.Devices > 1 {
 			continue
 		}
 		t.Run(c.Name(), func(t *testing.T) {

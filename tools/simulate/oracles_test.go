@@ -18,6 +18,7 @@ import (
 
 // The simulator detects a planted violation of each promise.
 func TestPlantedBugs(t *testing.T) {
+	skipIfShort(t)
 	// once applies a bug to one long segment after 10 s.
 	once := func(bug func(*site, []byte)) func(*site, []byte) {
 		var done atomic.Bool

@@ -58,6 +58,7 @@ func measureOutage(t *testing.T, sender *site, length time.Duration) {
 // TestTargetInterruptedTransfer checks the recovery from an outage that begins while a transfer
 // fills the congestion window.
 func TestTargetInterruptedTransfer(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, length := range []time.Duration{5 * sec, 20 * sec, 2 * minute, 10 * minute} {
 		for sender, name := range siteNames {
@@ -82,6 +83,7 @@ func TestTargetInterruptedTransfer(t *testing.T) {
 // TestTargetHubAway measures the cost of the first day on which the hub is unusable while the
 // site's hosts keep sending. The second and third hour stand for the rest of the day.
 func TestTargetHubAway(t *testing.T) {
+	skipIfShort(t)
 	const length = 3 * time.Hour
 	s := newSimulator(t)
 	for _, cause := range []string{"unreachable", "stopped", "refuses"} {

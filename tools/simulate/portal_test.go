@@ -43,6 +43,7 @@ func (w *world) servePortal(protocols []string) io.Closer {
 // TestTargetPortal starts a metered site on a network that blocks UDP, and at first answers TCP
 // in the hub's place. It measures how soon traffic flows once the network is open.
 func TestTargetPortal(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for name, protocols := range map[string][]string{"no-alpn": nil, "alert": {"h2"}, "other-key": {"sheaf/1"}} {
 		for _, length := range []time.Duration{20 * sec, 2 * minute, 3 * time.Hour} {
@@ -75,6 +76,7 @@ func TestTargetPortal(t *testing.T) {
 // TestTargetOutageWithoutUDP measures the recovery of a site that can only use TCP, from an
 // outage that began before the site started or after it had connected.
 func TestTargetOutageWithoutUDP(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, begin := range []time.Duration{0, minute} {
 		for length := 16 * sec; length <= 24*sec; length += 2 * sec {

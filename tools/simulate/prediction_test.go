@@ -34,6 +34,7 @@ func predict(t *testing.T, s *simulator, p *plan) *replay.Report {
 // Replay predicts the link's bytes on any port. Messages that are sent at the same moment on different lanes
 // cannot share a frame.
 func TestReplayPredictsBothLanes(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	mqtt := func(class tunnel.Class) session {
 		return session{class: class, begin: connected, every: sec, messages: 100}

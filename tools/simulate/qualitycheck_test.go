@@ -63,6 +63,7 @@ func noisyMeasurements(r *rand.Rand, cases int) (all []measurement) {
 }
 
 func TestQualityTableFailsOnlyForARegression(t *testing.T) {
+	skipIfShort(t)
 	stored := generateBaseline(qualitySeeds)
 	stored.Release = "1.2.3"
 	for i, m := range noisyMeasurements(rand.New(rand.NewPCG(1, 1)), len(stored.Cases)) {

@@ -410,6 +410,7 @@ func TestSettingsAreNotWithdrawnByAnotherHub(t *testing.T) {
 // TestSettingsOnSlowLinks moves the hub and then sends a wrong port. Only loss may make the site fall back
 // from settings that work, and it must then try them again.
 func TestSettingsOnSlowLinks(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, profile := range extremeLinks {
 		if !strings.HasPrefix(profile.Name, "4.8k") {

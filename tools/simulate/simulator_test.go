@@ -111,6 +111,13 @@ func (s *simulator) check(t *testing.T, p *plan) outcome {
 	return o
 }
 
+// skipIfShort leaves a long test to CI.
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make simulate-exact")
+	}
+}
+
 // sample returns the cases of a sweep that a test runs. With -short, they are the first and every nth after it.
 func sample[Case any](n int, cases []Case) (selected []Case) {
 	for i, c := range cases {
@@ -122,10 +129,10 @@ func sample[Case any](n int, cases []Case) (selected []Case) {
 }
 
 // seeds returns the seeds that a test runs: SEEDS of them, by default count, starting at SEED.
-// With -short, the default is a fifth of count, but at least two so that both sites have a turn.
+// With -short, the default is a tenth of count, but at least two so that both sites have a turn.
 func seeds(t *testing.T, count uint64) []uint64 {
 	if testing.Short() {
-		count = min(count, max(2, count/5))
+		count = min(count, max(2, count/10))
 	}
 	var list []uint64
 	for i := range cmp.Or(number(t, "SEEDS", 0), count) {

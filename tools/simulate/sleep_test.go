@@ -12,6 +12,7 @@ import (
 
 // A terminal's link is away for a long time, while both gateways run. It returns with a new address.
 func TestSleepingLink(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, c := range []struct {
 		profile   engine.Profile

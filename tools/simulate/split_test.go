@@ -55,7 +55,7 @@ func adaptToFault(p *splitPlan, k *kind) {
 // and long windows. With -short, a sampled fault runs once for each transport, site and kind of window.
 func TestSplitFault(t *testing.T) {
 	s := newSimulator(t)
-	for n, k := range sample(3, kinds) {
+	for n, k := range sample(6, kinds) {
 		if !k.available() {
 			continue
 		}
@@ -100,7 +100,7 @@ func TestSplitFault(t *testing.T) {
 func TestSplitProfile(t *testing.T) {
 	const begin, unit = minute, 10 * sec
 	s := newSimulator(t)
-	for n, profile := range sample(2, links.Profiles) {
+	for n, profile := range sample(4, links.Profiles) {
 		t.Run(profile.Name, func(t *testing.T) {
 			for i, c := range splitCases {
 				if testing.Short() && i != n%len(splitCases) {

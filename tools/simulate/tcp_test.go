@@ -175,6 +175,7 @@ func TestHiddenMessagesOverTCPNeedNoReport(t *testing.T) {
 
 // In packet mode over TCP, an alarm waits for the link's queue and a frame or two, but not for an upload.
 func TestAlarmOvertakesAnUploadOverTCP(t *testing.T) {
+	skipIfShort(t)
 	const rtt = 100 * ms
 	s := newSimulator(t)
 	for _, rate := range []int{64e3, 200e3, 2e6} {

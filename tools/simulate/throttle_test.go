@@ -28,6 +28,7 @@ func (c throttleCase) String() string {
 }
 
 func TestTargetThrottledSIM(t *testing.T) {
+	skipIfShort(t)
 	var cases []throttleCase
 	for _, profile := range links.Throttled {
 		slower, near, uneven := profile.Link, profile.Link, profile.Link

@@ -13,6 +13,7 @@ import (
 // TestTargetTransfer downloads an image of 3 MB beside alarms in both directions. The baselines are
 // live measurements, because gVisor's TCP is much slower than Linux's on these links.
 func TestTargetTransfer(t *testing.T) {
+	skipIfShort(t)
 	const start, size = 20 * sec, 3e6
 	near := links.Profile{Name: "near-thin24", Link: links.Link{Delay: 20 * ms, Rate: 4e6, Queue: 250e3}, Uplink: 24e3}
 	s := newSimulator(t)
@@ -56,6 +57,7 @@ func TestTargetTransfer(t *testing.T) {
 // On the slowest links one chunk occupies the link for two seconds, and a round trip can be as long
 // as the sender's first pause. Plain forwarding is simulated here too.
 func TestTargetTransferOnSlowLinks(t *testing.T) {
+	skipIfShort(t)
 	const start, size = 200 * sec, 200e3
 	s := newSimulator(t)
 	for _, profile := range extremeLinks[:2] {
@@ -84,6 +86,7 @@ func TestTargetTransferOnSlowLinks(t *testing.T) {
 // A fault in the middle of a transfer keeps within the bounds that it has for light traffic, plus the
 // time to repeat what was in flight.
 func TestFaultDuringTransfer(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, name := range []string{"bursts", "reordering", "blackout", "blackout-one-way", "address-change", "udp-blocked", "datagrams-blocked", "datagrams-mangled", "restart"} {
 		t.Run(name, func(t *testing.T) {

@@ -20,7 +20,7 @@ func replay(t *testing.T, cfg Config, all []codectest.Captured) {
 // with tables so small that they are always full.
 func TestStatesAgree(t *testing.T) {
 	for i, name := range codectest.Captures(t, "../../..") {
-		if testing.Short() && i%3 != 0 {
+		if testing.Short() && i%6 != 0 {
 			continue
 		}
 		t.Run(filepath.Base(name), func(t *testing.T) {

@@ -14,6 +14,9 @@ import (
 // The budget is enforced only for received frames, but a peer also fills the tables for sending
 // by making hosts reply. The default budget has room for both under this attack.
 func TestProvokedRepliesFitTheDefaultBudget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	// This much is left for what a gateway counts in addition: read buffers, larger batches and
 	// the flows of earlier epochs.
 	const reserve = 9 << 20

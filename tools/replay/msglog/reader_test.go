@@ -86,6 +86,9 @@ func TestReadErrorIsNotTheEnd(t *testing.T) {
 }
 
 func TestBounds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	from := func(client string) string { return `{"topic":"a","b64":"","dev":"` + client + "\"}\n" }
 	for _, c := range []struct {
 		limit int

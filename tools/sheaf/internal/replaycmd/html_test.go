@@ -88,6 +88,9 @@ func TestOtherPortExplainsTheMissingSplitMode(t *testing.T) {
 
 // All windows have the secrets that a capture brings.
 func TestHTMLOfTLS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	name := captured("recorded/mqtt-tls13-reconnect-5.pcapng.gz")
 	_, o := replayHTML(t, name)
 	for _, w := range o["survey"].(object)["windows"].([]any) {

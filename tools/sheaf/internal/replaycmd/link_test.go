@@ -14,6 +14,9 @@ import (
 
 // A key of a configuration does what its flag does, and a flag wins over both key and profile.
 func TestReplayConfig(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	wire := func(args ...string) any {
 		objects, got := replayJSON(t, append(args, captured("telemetry-40.pcap.gz"))...)
@@ -78,6 +81,9 @@ func TestReplayLinkErrors(t *testing.T) {
 
 // A hub applies the bindings that it sends to its sites to itself, so a replay of its file must too.
 func TestReplayUsesTheBindingsOfSites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	hub := clitest.Edited(t, p.Clients, "control =", "sites.protocols = ['opaque@1883']\ncontrol =")
 	objects, got := replayJSON(t, "-c", hub, captured("telemetry-40.pcap.gz"))

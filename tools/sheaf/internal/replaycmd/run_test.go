@@ -66,6 +66,9 @@ func TestTestdata(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatal("no captures", err)
 	}
+	if testing.Short() {
+		files = []string{captured("fanout-10-ipv6.pcap.gz")}
+	}
 	for _, window := range []string{"0", "100us", "5ms", "50ms", "1s"} {
 		objects, got := replayJSON(t, append(files, "--window", window)...)
 		if got.Code != cli.ExitOK || got.Stderr != "" || len(objects) != len(files) {

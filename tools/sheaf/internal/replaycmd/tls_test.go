@@ -49,7 +49,11 @@ func opened(o object) float64 {
 // TestTLS holds that captures with secrets are opened, come out identical whatever the
 // window, and take what they are to take.
 func TestTLS(t *testing.T) {
-	for _, tt := range secured {
+	captures := secured
+	if testing.Short() {
+		captures = secured[:2] // These have both versions of TLS.
+	}
+	for _, tt := range captures {
 		for _, window := range []string{"0", "5ms", "1s"} {
 			objects, got := replayJSON(t, "--carrier-overhead", "60", "--window", window, securedFile(tt.name))
 			if got.Code != cli.ExitOK || got.Stderr != "" {
