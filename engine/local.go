@@ -194,8 +194,11 @@ func (l *localSide) inputs() []input {
 
 // write passes each packet to the port that has its destination. The packets are borrowed until it
 // returns, and the slice is overwritten.
-func (l *localSide) write(packets [][]byte) (err error) {
-	packets = l.adoption.Divert(packets)
+func (l *localSide) write(packets [][]byte) error { return l.writeSplit(l.adoption.Divert(packets)) }
+
+// writeSplit is like write for the packets that split mode sends to the hosts. They bypass the relay for adopted
+// servers, whose own connections may be among them.
+func (l *localSide) writeSplit(packets [][]byte) (err error) {
 	if l.tlsStack != nil {
 		packets = l.tlsStack.Divert(packets)
 	}

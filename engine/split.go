@@ -24,7 +24,7 @@ import (
 func (g *Gateway) openSplit() error {
 	terminated := make(map[netip.AddrPort]split.Termination)
 	g.tlsServers.EachAtSite(func(server netip.AddrPort, t tlsterm.SiteTermination) { terminated[server] = split.Termination(t) })
-	write := func(packets [][]byte) { _ = g.local.write(packets) } // The port fails only when it is closed.
+	write := func(packets [][]byte) { _ = g.local.writeSplit(packets) } // The port fails only when it is closed.
 	if !netstack.HasStack && g.cfg.TUN != nil && g.local.main == nil {
 		g.reflection = hosttcp.NewReflection(g.key.Fingerprint(), write, g.log)
 	}
@@ -136,7 +136,7 @@ func (g *Gateway) startTerminator() (stop func()) {
 		reader.Go(g.hosts.AcceptRedirected)
 		if netstack.HasStack {
 			// The port fails only when it is closed, and like any router the gateway drops what a link rejects.
-			_ = readPort(g.hosts.Stack(), g.hosts.MTU(), func(packets [][]byte) { _ = g.local.write(packets) })
+			_ = readPort(g.hosts.Stack(), g.hosts.MTU(), func(packets [][]byte) { _ = g.local.writeSplit(packets) })
 		}
 	})
 	return func() {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -118,6 +119,13 @@ func (s *Stack) BatchSize() int { return stackBatch }
 // stack does not own. A source port of 0 lets the stack choose one.
 func (s *Stack) Dial(ctx context.Context, source, server netip.AddrPort) (Stream, error) {
 	return s.ip.Dial(ctx, source, server)
+}
+
+// DialConn is like [Stack.Dial] for the Dial function of an [Interception], which has reserved the relay's memory.
+//
+// Deprecated: Only sheaf itself needs this.
+func (s *Stack) DialConn(ctx context.Context, source, server netip.AddrPort) (net.Conn, error) {
+	return s.ip.DialConn(ctx, source, server)
 }
 
 // Try opens a TCP connection from one of the stack's addresses and closes it at once.

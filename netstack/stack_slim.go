@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/netip"
 	"time"
 )
@@ -33,6 +34,7 @@ type wholeStack interface {
 	Retry()
 	Listen(ListenConfig) (io.Closer, error)
 	Dial(ctx context.Context, source, server netip.AddrPort) (Stream, error)
+	DialConn(ctx context.Context, source, server netip.AddrPort) (net.Conn, error)
 	HasConnection(local, remote netip.AddrPort) bool
 	ServeTLS(context.Context, Request, *TLSFront, func(Stream) (Stream, error))
 	ServeOrPassTLS(ctx context.Context, r Request, front *TLSFront, open, pass func(Stream) (Stream, error))

@@ -25,6 +25,9 @@ type Adoption struct {
 	// Sign says whether the hub signs for sites that end the devices' TLS. If it is nil, the hub does so unless the
 	// certificate is valid for more than the site has adopted.
 	Sign *bool `toml:"sign"`
+	// DeviceAddresses makes a hub with a certificate connect from each device's own or mapped address, instead of from
+	// the hub's. It applies only in split mode, and only to a broker at one of the hub's own addresses.
+	DeviceAddresses bool `toml:"device_addresses"`
 
 	// Copy is where root's commands keep a copy of the broker's two files. It is empty unless the table was read from a file.
 	Copy string `toml:"-"`

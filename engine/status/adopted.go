@@ -8,9 +8,9 @@ type AdoptedServer struct {
 	Sites  int    `json:"sites"`  // Sites counts the sites that have the entry.
 	// Addresses lists the addresses that those sites get.
 	Addresses []netip.AddrPort `json:"addresses"`
-	// OnHost lists those whose packets the gateway passes to its own host, whose firewall must accept them.
+	// OnHost lists the host's own addresses that get packets from the devices' addresses. Its firewall must accept them.
 	OnHost []netip.AddrPort `json:"on_host,omitempty"`
-	// Connections counts the connections that the hub has relayed to the others.
+	// Connections counts the connections that the hub has relayed.
 	Connections uint64 `json:"connections"`
 	// TLS is set if the hub has a certificate for the server, and UsesCopy if it cannot read the original.
 	TLS      bool `json:"tls,omitempty"`

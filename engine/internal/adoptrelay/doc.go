@@ -13,13 +13,15 @@
 //     A stream of split mode needs no stack, and goes to [Hub.RelayStream].
 //  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs
 //     no forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure
-//     and uses the direct path.
+//     and uses the direct path. With the key device_addresses, a stream to the hub's own host is connected from its
+//     device's address instead, through the stack of split mode and the host's firewall.
 //  4. With a certificate, a [tlsterm.StandIn] decrypts in between, or signs for a site that does.
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
 //
 // # Limitations
 //
-//   - A relayed server sees all devices at one address of the hub, and their connections end with the gateway.
+//   - Without that key, a relayed server sees all devices at one address of the hub.
+//   - Relayed connections end with the gateway.
 //   - The slim build has no stack. It therefore serves only the host's own addresses.
 package adoptrelay

@@ -54,7 +54,9 @@ type target struct {
 	isRelayed bool
 	// isOnHost is set if the server is this host's, and the gateway can pass packets to it.
 	isOnHost bool
-	standIn  *tlsterm.StandIn
+	// dialsAsDevice is set if the relay connects a stream from its device's address, and not from the hub's.
+	dialsAsDevice bool
+	standIn       *tlsterm.StandIn
 	// hasKeys is set if the hub gets the TLS session keys, from the stand-in or from a [[tls]] table.
 	hasKeys bool
 	signing signing
@@ -122,6 +124,7 @@ func (h *Hub) update(e *entry) (changed bool) {
 			skipped = append(skipped, err.Error())
 		} else {
 			t.signing = signingOf(table)
+			t.dialsAsDevice = table.DeviceAddresses && t.hasStandIn() && h.isOnHost(t.backend)
 			targets = append(targets, t)
 		}
 	}
@@ -188,7 +191,7 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	if to.IsValid() && h.isTranslated(e, server.Addr(), to.Addr()) {
 		t.backend = to
 	}
-	t.isOnHost = t.backend == server && h.cfg.Start.TUN != nil && h.cfg.IsOwn(server.Addr())
+	t.isOnHost = t.backend == server && h.isOnHost(server)
 	switch {
 	case t.isOnHost && e.standIn == nil:
 		return t, nil
@@ -202,6 +205,11 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	}
 	t.isRelayed, t.standIn, t.hasKeys = true, e.standIn, hasKeys || e.standIn != nil
 	return t, nil
+}
+
+// isOnHost reports whether a server is this host's, and the gateway can pass packets to it.
+func (h *Hub) isOnHost(server netip.AddrPort) bool {
+	return h.cfg.Start.TUN != nil && h.cfg.IsOwn(server.Addr())
 }
 
 // tablesFor reports whether an [[upstream]] or [[tls]] table ends the connections to a server in the gateway, and
@@ -266,8 +274,8 @@ func (o *outcomes) count(server netip.AddrPort, err error) (isNew bool) {
 func (e *entry) status() status.AdoptedServer {
 	out := status.AdoptedServer{Server: e.server, Sites: e.sites, Addresses: e.addresses(), Faults: slices.Clone(e.faults)}
 	for _, t := range e.targets {
-		if t.isOnHost && !t.isRelayed {
-			out.OnHost = append(out.OnHost, t.server)
+		if t.isOnHost && !t.isRelayed || t.dialsAsDevice {
+			out.OnHost = append(out.OnHost, t.backend)
 		}
 	}
 	if e.isCut {

@@ -37,6 +37,11 @@ func (e hubEnd) Refuse(error)                     { e.Reset() }
 func (hubEnd) Context() context.Context           { return context.Background() }
 func (hubEnd) Watch(c net.Conn) net.Conn          { return c }
 
+// DialAsClient fails, as it does if the server's host has banned the device.
+func (hubEnd) DialAsClient(_ context.Context, server netip.AddrPort) (net.Conn, error) {
+	return nil, fmt.Errorf("%v has banned the device", server)
+}
+
 // A forgingEnd is a stream as the site gets it.
 type forgingEnd struct {
 	*keylesstest.End

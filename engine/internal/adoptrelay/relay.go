@@ -117,6 +117,8 @@ type Stream interface {
 	tlsterm.Asker
 	// Context ends when the gateway stops waiting for the stream.
 	Context() context.Context
+	// DialAsClient connects to a server from the address and port of the stream's client.
+	DialAsClient(ctx context.Context, server netip.AddrPort) (net.Conn, error)
 	// Watch learns of each socket to the server, and returns the connection to use in its place.
 	Watch(net.Conn) net.Conn
 }
@@ -126,6 +128,16 @@ type Stream interface {
 func (h *Hub) TakesStream(client, server netip.AddrPort) bool {
 	g := h.grantFor(client, server)
 	return g != nil && !g.hasEnded() && g.target.Load().isRelayed
+}
+
+// DialsAsClient implements [split.Interceptor].
+func (h *Hub) DialsAsClient(client, server netip.AddrPort) (backend netip.AddrPort, ok bool) {
+	g := h.grantFor(client, server)
+	if g == nil {
+		return backend, false
+	}
+	t := g.target.Load()
+	return t.backend, t.dialsAsDevice
 }
 
 // Relay implements [split.Interceptor].
@@ -142,6 +154,9 @@ func (h *Hub) RelayStream(s Stream) {
 		defer cancel()
 		defer context.AfterFunc(s.Context(), cancel)()
 		dial := i.Dial
+		if backend, ok := h.DialsAsClient(client, server); ok { // A second try from the hub's address would defeat a ban.
+			dial = func(ctx context.Context) (net.Conn, error) { return s.DialAsClient(ctx, backend) }
+		}
 		i.Dial = func(ctx context.Context) (net.Conn, error) {
 			c, err := dial(ctx)
 			if err != nil {

@@ -37,6 +37,9 @@ type conn struct {
 	awaitsOutcome bool
 	// takesQuestions is set at the server's end while a [Request] may still take the peer's questions.
 	takesQuestions bool
+	// mayRedial is set while a [Request] may replace its connection to the server by another between the same ports.
+	// The server's FIN or reset then says nothing about the stream.
+	mayRedial bool
 }
 
 // newConn registers a connection. The caller holds mu.

@@ -68,7 +68,7 @@ func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.conns[p.link.Session.Lookup(p.keyOf(local, remote))]
-	if c == nil {
+	if c == nil || c.mayRedial {
 		return
 	}
 	if reset {

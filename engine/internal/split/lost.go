@@ -32,8 +32,16 @@ func (l *lostConns) add(key stream.Key) {
 	if !x.hosts.TakesPackets() || len(l.queue) >= maxLost { // The kernel has closed the redirected connections.
 		return
 	}
+	remote := l.remoteOf(key)
+	if x.isIntercepted(remote, key.Local) {
+		backend, wasInStack := x.cfg.Interceptor.DialsAsClient(remote, key.Local)
+		if !wasInStack { // The kernel has reset the gateway's socket.
+			return
+		}
+		key.Local = backend
+	}
 	l.queue = append(l.queue, key)
-	l.halfOpen.add(stream.Key{Local: key.Local, Remote: l.remoteOf(key)})
+	l.halfOpen.add(stream.Key{Local: key.Local, Remote: remote})
 	if !l.isRunning {
 		l.isRunning = x.hosts.Go(l.run)
 	}

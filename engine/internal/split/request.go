@@ -9,8 +9,8 @@ import (
 	"sheaf/netstack"
 )
 
-// A Request is a peer's stream that the gateway connects to its server through a socket of its own. It is a
-// [netstack.Request], so the stream passes through no TCP/IP stack.
+// A Request is a peer's stream that the gateway connects to its server through a connection of its own. It is a
+// [netstack.Request], so no TCP/IP stack lies between the stream and that connection.
 type Request struct {
 	conn           *conn
 	client, server netip.AddrPort
@@ -18,13 +18,20 @@ type Request struct {
 	host hosttcp.Conn
 }
 
-// An Interceptor connects some of the peers' streams to their servers, in place of the proxy. Its methods are called
-// without a lock.
+// An Interceptor connects some of the peers' streams to their servers, in place of the proxy. Only Relay may
+// block, because the other methods are also called with a peer's lock.
 type Interceptor interface {
 	// TakesStream reports whether the stream between a client and a server is one of them.
 	TakesStream(client, server netip.AddrPort) bool
+	// DialsAsClient returns the address for which such a stream calls [Request.DialAsClient]. It reports false if the
+	// stream gets a socket of the host instead.
+	DialsAsClient(client, server netip.AddrPort) (backend netip.AddrPort, ok bool)
 	// Relay connects such a stream, and relays it until it ends.
 	Relay(*Request)
+}
+
+func (x *Proxy) isIntercepted(client, server netip.AddrPort) bool {
+	return x.cfg.Interceptor != nil && x.cfg.Interceptor.TakesStream(client, server)
 }
 
 // intercept passes a request to the interceptor once it has a dial slot.
@@ -69,6 +76,25 @@ func (r *Request) WhileWanted(ctx context.Context) (context.Context, context.Can
 	return ctx, cancel
 }
 
+// DialAsClient connects to a server at this end from the client's own address and port.
+func (r *Request) DialAsClient(ctx context.Context, server netip.AddrPort) (net.Conn, error) {
+	p := r.conn.peer
+	p.mu.Lock()
+	r.conn.mayRedial = true
+	p.mu.Unlock()
+	release, err := p.proxy.awaitPorts(ctx, r.conn, r.client, server)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	host, err := p.proxy.hosts.Stack().DialConn(ctx, r.client, server)
+	if err != nil {
+		return nil, err
+	}
+	p.lost.resetPredecessors(r.client.Addr(), server)
+	return host, nil
+}
+
 // Watch makes a new socket the stream's host, and returns the connection to use in its place.
 func (r *Request) Watch(c net.Conn) net.Conn {
 	host, c := hosttcp.Follow(c)
@@ -86,6 +112,7 @@ func (r *Request) Reserve() (ready func(), ok bool) {
 		c.endQuestions()
 		c.peer.mu.Lock()
 		host := r.host
+		c.mayRedial = false
 		c.peer.mu.Unlock()
 		c.attach(host)
 	}, true

@@ -43,7 +43,7 @@ func (p *Peer) accept(now time.Duration, s *stream.Stream) {
 
 // serveStream relays a stream that the peer has opened, or fails it.
 func (x *Proxy) serveStream(c *conn, client, server netip.AddrPort) {
-	if i := x.cfg.Interceptor; netstack.HasStack && i != nil && i.TakesStream(client, server) {
+	if netstack.HasStack && x.isIntercepted(client, server) {
 		x.intercept(&Request{conn: c, client: client, server: server})
 		return
 	}
@@ -78,8 +78,19 @@ func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
 	x.relay(c, host)
 }
 
-// dial connects to the server from the client's address. Meanwhile, Opener finds c by these addresses.
+// dial connects to the server from the client's address.
 func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort) (hosttcp.Stream, error) {
+	release, err := x.awaitPorts(ctx, c, client, server)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return x.hosts.Dial(ctx, client, server)
+}
+
+// awaitPorts waits until c may dial from the client's address and port. Until release is called, Opener finds c by
+// these addresses.
+func (x *Proxy) awaitPorts(ctx context.Context, c *conn, client, server netip.AddrPort) (release func(), _ error) {
 	key := stream.Key{Local: server, Remote: client}
 	displace := sync.OnceFunc(c.displacePredecessors)
 	for !c.isNextForPorts() || !x.claimPorts(key, c) {
@@ -90,8 +101,7 @@ func (x *Proxy) dial(ctx context.Context, c *conn, client, server netip.AddrPort
 			return nil, ctx.Err()
 		}
 	}
-	defer x.dialling.Delete(key)
-	return x.hosts.Dial(ctx, client, server)
+	return func() { x.dialling.Delete(key) }, nil
 }
 
 // isNextForPorts reports whether all earlier streams between c's ports have dialled.

@@ -28,8 +28,10 @@ const (
 	FloorIn  = 2*MinReceive + 6<<10
 	// RelayCost is what any relayed connection needs: its state and goroutines, and a small chunk for each direction.
 	RelayCost = 22<<10 + 6<<10
-	// ConnectionCost is what a TCP connection of the stack needs to make progress, which includes both floors.
-	ConnectionCost = RelayCost + FloorOut + FloorIn
+	// EndpointCost is what a TCP connection of the stack adds to its relay.
+	EndpointCost = FloorOut + FloorIn
+	// ConnectionCost is what such a connection needs to make progress.
+	ConnectionCost = RelayCost + EndpointCost
 	// TLSCost is what crypto/tls adds: keys, deeper goroutine stacks and one incomplete record.
 	TLSCost = 48 << 10
 	// ClosedCost is what a closed connection keeps until TIME-WAIT ends.

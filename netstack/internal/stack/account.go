@@ -71,12 +71,12 @@ type accounts struct {
 	byFlow map[flow]*account
 }
 
-// open reserves the memory for a connection. It returns nil if the budget is full.
-func (t *accounts) open() *account {
-	if !t.budget.Admit(budget.ConnectionCost) {
+// open reserves cost bytes for a connection. It returns nil if the budget is full.
+func (t *accounts) open(cost int64) *account {
+	if !t.budget.Admit(cost) {
 		return nil
 	}
-	return &account{table: t, budget: t.budget, admitted: budget.ConnectionCost, wanted: firstBuffer}
+	return &account{table: t, budget: t.budget, admitted: cost, wanted: firstBuffer}
 }
 
 // hasRoom reports whether a packet fits into its connection's share. Packets that belong to no

@@ -46,7 +46,7 @@ func (r *Request) isAbandoned() bool { return r.client.wanted.Err() != nil }
 // If so, the client counts as pending until ready is called, which must follow Accept or Refuse.
 // This lets the limit on pending clients cover a TLS handshake.
 func (r *Request) Reserve() (ready func(), ok bool) {
-	r.account = r.listener.stack.accounts.open()
+	r.account = r.listener.stack.accounts.open(budget.ConnectionCost)
 	r.reserved = r.account != nil
 	return func() { r.listener.removePending(r.flow) }, r.reserved
 }
@@ -60,7 +60,7 @@ func (r *Request) Accept() (relay.Stream, error) {
 		return nil, system.ECONNRESET
 	}
 	if r.account == nil {
-		r.account = s.accounts.open()
+		r.account = s.accounts.open(budget.ConnectionCost)
 		if r.account == nil {
 			r.Refuse(system.ECONNREFUSED)
 			return nil, budget.ErrFull
