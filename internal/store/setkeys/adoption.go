@@ -30,13 +30,17 @@ func adoptionIndex(hub *config.Config, server string) int {
 }
 
 // IsForAdoption reports whether a change is about an [[adoption]] table. [File.Change] does not take those.
-func (c Change) IsForAdoption() bool { return c.Key == KeySign || c.Key == KeyClientCA }
+func (c Change) IsForAdoption() bool {
+	return c.Key == KeySign || c.Key == KeyClientCA || c.Key == KeyDeviceAddresses
+}
 
 // EditAdoption makes such a change in a table.
 func (c Change) EditAdoption(table *config.Adoption) {
 	switch {
 	case c.Key == KeyClientCA:
 		table.ClientCA, table.ClientCAKey = "", ""
+	case c.Key == KeyDeviceAddresses:
+		table.DeviceAddresses = c.value == "true"
 	case c.Removes():
 		table.Sign = nil
 	default:
@@ -160,6 +164,11 @@ func (f *File) putAdoption(table config.Adoption) error {
 		e.unset(path + "." + KeySign)
 	} else if old.Sign == nil || *old.Sign != *table.Sign {
 		e.setIn(path, KeySign, strconv.FormatBool(*table.Sign))
+	}
+	if !table.DeviceAddresses { // Release 0.7.0 refuses the key, even if it is false.
+		e.unset(path + "." + KeyDeviceAddresses)
+	} else if !old.DeviceAddresses {
+		e.setIn(path, KeyDeviceAddresses, "true")
 	}
 	return f.accept(e)
 }

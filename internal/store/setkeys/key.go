@@ -57,7 +57,8 @@ var unsentKeys = []sitekeys.Key{
 
 // These keys belong to the [[adoption]] tables of the servers that the same command adopts.
 const (
-	KeySign = "sign"
+	KeySign            = "sign"
+	KeyDeviceAddresses = "device_addresses"
 	// KeyClientCA can only be removed, because flags set it.
 	KeyClientCA = "client_ca"
 )
@@ -95,7 +96,7 @@ func Names() (names []string) {
 	for _, k := range keys {
 		names = append(names, k.Name)
 	}
-	return append(names, "hub.endpoint", "hub.fingerprint", KeySign)
+	return append(names, "hub.endpoint", "hub.fingerprint", KeySign, KeyDeviceAddresses)
 }
 
 // Table returns the first part of a key, which is how a site names what it keeps its own value of.
@@ -196,7 +197,7 @@ func parseKey(spelling string) (Change, sitekeys.Kind, error) {
 	}
 	name := strings.ReplaceAll(usertext.Keyword(strings.Join(parts, ".")), "-", "_")
 	switch name {
-	case sitekeys.Split, KeySign:
+	case sitekeys.Split, KeySign, KeyDeviceAddresses:
 		return Change{Key: name}, sitekeys.Switch, nil
 	case KeyClientCA, "client_ca_key":
 		return Change{Key: KeyClientCA}, sitekeys.Text, nil

@@ -95,7 +95,8 @@ const (
 	jump
 	goTo
 	redirect
-	delegate // The verdict is not in the listing, as with a queue.
+	translate // The packet gets another destination.
+	delegate  // The verdict is not in the listing, as with a queue.
 )
 
 // A rule has the same form for nft and iptables.

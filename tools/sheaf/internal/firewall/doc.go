@@ -11,5 +11,6 @@
 //   - A condition that the package does not understand, such as a mark or an ipset, may or may not hold. A
 //     verdict that depends on one says so.
 //   - Rate limits are assumed not to be reached, and reverse path checks to succeed.
-//   - Address translation, chains for bridges and single devices, and policy routing are not followed.
+//   - Chains for bridges and single devices, and policy routing are not followed. Address translation is followed only
+//     for a [ServerPath], whose target must be known.
 package firewall

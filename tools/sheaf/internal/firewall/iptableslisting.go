@@ -15,6 +15,7 @@ var iptablesFields = map[string]field{
 
 var iptablesActions = map[string]action{
 	"ACCEPT": accept, "DROP": drop, "REJECT": drop, "TARPIT": drop, "RETURN": leave, "REDIRECT": redirect, "QUEUE": delegate, "NFQUEUE": delegate,
+	"DNAT": translate,
 }
 
 // parseIptables returns the chains in the output of a program such as iptables-save. program lacks the "-save".

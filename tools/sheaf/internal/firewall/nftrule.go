@@ -30,6 +30,10 @@ func parseNftRule(w words, sets map[string]*namedSet) []rule {
 	p := nftRule{words: w, sets: sets}
 	for {
 		p.skipInert()
+		if p.peek() == "dnat" { // Elsewhere in a rule, this word is a connection's status.
+			p.action = translate
+			return []rule{p.rule}
+		}
 		if _, isAction := nftActions[p.peek()]; isAction || p.peek() == "" {
 			break
 		}

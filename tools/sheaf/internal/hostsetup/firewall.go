@@ -3,6 +3,7 @@ package hostsetup
 import (
 	"cmp"
 	"context"
+	"io"
 	"slices"
 
 	"sheaf/engine/config"
@@ -30,7 +31,13 @@ func (h *Host) needs(g Gateway) firewall.Needs {
 
 // firewall returns the rules that the host's firewall lacks for a gateway.
 func (h *Host) firewall(ctx context.Context, g Gateway) step {
-	missing := h.Firewall.Missing(ctx, h.Firewall.Read(ctx), h.needs(g))
+	return h.firewallStep(h.Firewall.Missing(ctx, h.Firewall.Read(ctx), h.needs(g)))
+}
+
+// WriteRules prints the commands that add some rules to the host's firewall, if there are any.
+func (h *Host) WriteRules(w io.Writer, missing firewall.Commands) { h.firewallStep(missing).write(w) }
+
+func (h *Host) firewallStep(missing firewall.Commands) step {
 	heading := "Open this host's firewall"
 	if len(missing.Unsaved) > 0 {
 		heading += ", and add the rules to its saved configuration"

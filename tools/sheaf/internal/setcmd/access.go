@@ -40,10 +40,7 @@ func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 	if len(added)+len(adopted) == 0 || c.cfg.TUN == nil {
 		return
 	}
-	var tunnel []netip.Prefix
-	for _, own := range c.cfg.TUN.Address {
-		tunnel = append(tunnel, own.Masked())
-	}
+	tunnel := c.tunnelPrefixes()
 	host, remote := hostsetup.Local(), c.sitePrefixes(tunnel)
 	g := hostsetup.Gateway{Tunnel: c.cfg.TUN.Name, Brokers: adopted, Protocols: c.cfg.Bindings(), Remote: remote[:min(len(remote), maxReturnRoutes)]}
 	for _, destination := range added {
@@ -59,6 +56,14 @@ func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 	if len(g.LANs) > 0 && len(remote) > maxReturnRoutes {
 		fmt.Fprintln(c.out, "\nDo the same for the other prefixes in \"sheaf route list\", or for a range that covers them.")
 	}
+}
+
+// tunnelPrefixes returns the networks of the TUN interface.
+func (c *command) tunnelPrefixes() (all []netip.Prefix) {
+	for _, own := range c.cfg.TUN.Address {
+		all = append(all, own.Masked())
+	}
+	return all
 }
 
 // sitePrefixes returns the tunnel's networks, followed by the LANs of the sites in the scope.

@@ -17,6 +17,7 @@ import (
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/firewall"
 )
 
 // An adoptee is a server that the command adopts, with what one connection to it has shown.
@@ -29,6 +30,8 @@ type adoptee struct {
 	addresses []netip.Addr
 	// onHost lists the addresses at which the devices' packets must pass this host's firewall.
 	onHost []netip.AddrPort
+	// obstacle is why this host would drop the relay's connections from the devices' addresses, or nil.
+	obstacle *firewall.Obstacle
 	// isUnreachable is set if the hub could not connect to it.
 	isUnreachable bool
 	// notes holds the sentences for the user.
@@ -41,7 +44,11 @@ func (a *adoptee) note(format string, args ...any) {
 
 // noteCommand adds a command that adopts the server again, with further arguments.
 func (c *command) noteCommand(a *adoptee, arguments string) {
-	a.notes = append(a.notes, "  "+c.commandLine(display.ShellQuote("adopt+="+a.table.Server)+" "+arguments))
+	a.notes = append(a.notes, "  "+c.adoptAgain(a, arguments))
+}
+
+func (c *command) adoptAgain(a *adoptee, arguments string) string {
+	return c.commandLine(display.ShellQuote("adopt+="+a.table.Server) + " " + arguments)
 }
 
 func adoptedBy(changes []setkeys.Change) (servers []string) {
@@ -105,17 +112,14 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 		return a, nil
 	}
 	defer conn.Close()
+	listener := brokercheck.Inspect(ctx, conn, serverName(host, a.pair), a.pair != nil)
 	a.table.To = ""
 	if conn.isBehindNAT {
 		a.table.To = conn.address.String()
 		a.note("%s is behind a NAT, so the hub connects to %v. If the devices reach another listener, correct to in [[adoption]].", server, conn.address)
 	}
-	if conn.from == conn.address.Addr() && !conn.isBehindNAT && a.table.Certificate == "" && c.cfg.TUN != nil {
-		a.onHost = []netip.AddrPort{conn.address}
-	} else if hasRelay {
-		a.note("%s sees the devices at the hub's address %v, which its access rules must not trust more than theirs.", server, conn.from)
-	}
-	return a, c.checkListener(ctx, a, brokercheck.Inspect(ctx, conn, serverName(host, a.pair), a.pair != nil))
+	c.chooseSource(ctx, a, conn)
+	return a, c.checkListener(ctx, a, listener)
 }
 
 // noteAddresses names the addresses of a server's host name. An office's DNS may give the hub others than the devices get.
@@ -194,7 +198,10 @@ func (c *command) confirmAdoption(ctx context.Context, peers []engine.PeerSummar
 		for _, fault := range faults {
 			fmt.Fprintf(c.errs, "sheaf: not applied: %s: %s\n", a.table.Server, display.OneLine(fault))
 		}
-		ok, a.onHost = ok && len(faults) == 0, s.Adopted[i].OnHost
+		ok = ok && len(faults) == 0
+		if !s.Adopted[i].TLS { // With a certificate, chooseSource has checked the firewall.
+			a.onHost = s.Adopted[i].OnHost
+		}
 		if s.Adopted[i].UsesCopy {
 			c.writeCopyNote(a)
 		}

@@ -31,6 +31,8 @@ type testHub struct {
 	listeners map[string]*tls.Config
 	nat       map[netip.AddrPort]netip.AddrPort
 	accepted  []string
+	// ruleset is what nft lists. If it is "?", nft fails.
+	ruleset string
 }
 
 func newTestHub(t *testing.T) *testHub {
@@ -98,7 +100,7 @@ func (h *testHub) set(line string, code int, wants ...string) string {
 	h.t.Helper()
 	root := &cobra.Command{Use: "sheaf"}
 	root.AddCommand(newCommand(network{
-		lookup: h.lookup, dial: h.dial,
+		lookup: h.lookup, dial: h.dial, firewall: h.firewall(),
 		alias: func(_ context.Context, host string) (string, error) {
 			return strings.Replace(host, "iot.example.net", "a1-ats.iot.eu-west-1.amazonaws.com.", 1), nil
 		},

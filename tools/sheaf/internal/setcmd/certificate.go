@@ -94,6 +94,9 @@ func (c *command) fillTable(a *adoptee) error {
 	if a.table.Certificate == "" && a.table.Sign != nil && isNamed(c.tableChanges, setkeys.KeySign) {
 		return fmt.Errorf("the hub has no certificate for %s, so it cannot sign; add %s", a.table.Server, brokerFlags)
 	}
+	if a.table.Certificate == "" && a.table.DeviceAddresses && isNamed(c.tableChanges, setkeys.KeyDeviceAddresses) {
+		return fmt.Errorf("the hub has no certificate for %s, so %s does not apply; add %s", a.table.Server, setkeys.KeyDeviceAddresses, brokerFlags)
+	}
 	if err := c.readClientCA(a); err != nil {
 		return c.explainFiles(a.table.Server, err)
 	}

@@ -80,6 +80,7 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 	}
 	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setkeys.IsSent))
 	c.writeHostSteps(ctx, earlier)
+	c.writeObstacles()
 	return complete, nil
 }
 

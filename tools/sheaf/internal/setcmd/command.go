@@ -74,6 +74,8 @@ changes. Without arguments, set shows the settings and where each comes from.
                          broker into the tunnel; adopt-= gives them back
   sign                   with adopt+=: true lets the sites terminate TLS although the broker's
                          certificate has further names; false keeps TLS termination at the hub
+  device_addresses       with adopt+= and a certificate: true lets a broker on this host see
+                         each device's address; with false, it sees the hub's
   reach                  reach+= lets the sites reach a further subnet or ADDR:PORT, and
                          gives them a route to it; reach-= takes that back
   routes                 all that the sites route to the hub; += and -= change one entry

@@ -15,6 +15,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tunnel"
 )
 
@@ -34,11 +35,13 @@ type network struct {
 	// source returns this host's address for connections to a server, or zero if it has no route there.
 	source     func(server net.Addr) netip.Addr
 	natTargets func(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort
+	firewall   *firewall.Host
 }
 
 var hostNetwork = network{
 	lookup: net.DefaultResolver.LookupNetIP, alias: net.DefaultResolver.LookupCNAME,
 	dial: (&net.Dialer{Timeout: dialTimeout}).DialContext, source: tunnel.HostNetwork{}.Source, natTargets: engine.NATTargets,
+	firewall: firewall.Local(),
 }
 
 // errUnanswered marks a failure of the DNS that says nothing about the name.
@@ -145,8 +148,8 @@ func (s *search) tryAddress(ctx context.Context, server netip.AddrPort) *connect
 }
 
 // forwardedTo returns where this host's own port forwarding leads the devices, unless it has also applied to c, which may be nil.
-func (s *search) forwardedTo(server netip.AddrPort, c *connection) (to netip.AddrPort, ok bool) {
-	targets := s.natTargets(server)
+func (n network) forwardedTo(server netip.AddrPort, c *connection) (to netip.AddrPort, ok bool) {
+	targets := n.natTargets(server)
 	if c != nil {
 		own, _ := netip.ParseAddrPort(c.LocalAddr().String())
 		if targets[own].IsValid() {
