@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -137,7 +138,7 @@ func checkPrefixes(prefixes []netip.Prefix) error {
 func (l Limits) withDefaults() Limits {
 	return Limits{
 		Pending:     positiveOr(l.Pending, defaultPending),
-		Connections: positiveOr(l.Connections, defaultConnections),
+		Connections: positiveOr(l.Connections, math.MaxInt),
 		Sessions:    positiveOr(l.Sessions, defaultSessions),
 		DialTimeout: positiveOr(l.DialTimeout, serverTimeout),
 		Handshake:   positiveOr(l.Handshake, handshakeTimeout),

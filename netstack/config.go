@@ -159,7 +159,8 @@ type Limits struct {
 	// Pending limits the clients that wait for their server or for a handshake. One address may have three
 	// quarters of them. Further SYNs are dropped. The default is 1024.
 	Pending int
-	// Connections limits the open TCP connections. Further clients are refused. The default is 16384.
+	// Connections limits the open TCP connections. Further clients are refused. By default, only the stack's memory
+	// limits them.
 	Connections int
 	// Sessions limits the UDP sessions, which have 128 KiB of buffers each. The datagrams of further sessions are
 	// dropped. The default is 1024.

@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	dialTimeout        = 30 * time.Second
-	defaultConnections = 16384
-	acceptPause        = 50 * time.Millisecond // A failed accept is retried after this time.
-	firstProbe         = 250 * time.Millisecond
-	lastProbe          = 5 * time.Second
+	dialTimeout     = 30 * time.Second
+	defaultForwards = 16384
+	acceptPause     = 50 * time.Millisecond // A failed accept is retried after this time.
+	firstProbe      = 250 * time.Millisecond
+	lastProbe       = 5 * time.Second
 )
 
 // A Forwarder listens on the host and relays each connection through the tunnel to one server.
@@ -62,7 +62,7 @@ func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, err
 	if !s.isSource(cfg.Source, to) {
 		return nil, fmt.Errorf("forward %s: to %s: from %s: %w: the stack needs an address of the same family to connect from", cfg.From, to, cfg.Source, ErrAddress)
 	}
-	cfg.DialTimeout, cfg.Connections = positiveOr(cfg.DialTimeout, dialTimeout), positiveOr(cfg.Connections, defaultConnections)
+	cfg.DialTimeout, cfg.Connections = positiveOr(cfg.DialTimeout, dialTimeout), positiveOr(cfg.Connections, defaultForwards)
 	l, err := cfg.listener(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("forward %s: %w", cfg.From, err)

@@ -4,12 +4,15 @@ package netstack
 
 import (
 	"net"
+	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/internal/base/connmem"
+	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
 )
 
@@ -43,4 +46,30 @@ func TestStalledConnectionsStayWithinThePool(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An idleRequest has only addresses.
+type idleRequest struct{ Request }
+
+func (idleRequest) Addrs() (client, server netip.AddrPort) { return client, server }
+
+func TestOnlyMemoryLimitsTheConnectionsByDefault(t *testing.T) {
+	const room = 50_000
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, room*(budget.RelayCost+budget.TLSCost), TerminateConfig{}, silent)
+		for n := range room + 1 {
+			_, share, ok := r.terminator.admit(idleRequest{}, budget.TLSCost)
+			if ok != (n < room) {
+				t.Fatalf("connection %d is admitted: %v", n+1, ok)
+			}
+			if ok {
+				defer share.release()
+				r.terminals.Active.Add(1)
+			}
+		}
+		if err := r.terminator.limitError(); !strings.Contains(err.Error(), "50000 connections have reserved") {
+			t.Errorf("the error is %v", err)
+		}
+		r.terminals.Active.Store(0)
+	})
 }

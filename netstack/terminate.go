@@ -13,6 +13,7 @@ import (
 	"slices"
 	"sync"
 
+	hostdial "sheaf/internal/base/dial"
 	"sheaf/internal/base/system"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
@@ -82,7 +83,7 @@ func (cfg *TerminateConfig) complete() error {
 		}
 	}
 	if cfg.Dial == nil {
-		var dialer net.Dialer
+		dialer := net.Dialer{Control: hostdial.SpareDescriptors}
 		cfg.Dial = func(ctx context.Context, network string, server netip.AddrPort) (net.Conn, error) {
 			return dialer.DialContext(ctx, network, server.String())
 		}
@@ -169,10 +170,13 @@ func (t *Terminator) reportLimit(r Request) {
 	u.Report(t.limitError())
 }
 
+// limitError names the limit that leaves less room for a connection.
 func (t *Terminator) limitError() error {
 	stats := t.stack.Stats()
-	return fmt.Errorf("%w: %d of %d connections and %d of %d MiB are in use", ErrUpstreamLimit,
-		stats.Terminal.Active, t.cfg.Limits.Connections, stats.Memory.Held>>20, stats.Memory.Limit>>20)
+	if free := int64(t.cfg.Limits.Connections) - stats.Terminal.Active; free < t.stack.memory.Room(budget.ConnectionCost) {
+		return fmt.Errorf("%w: %d of %d connections are in use", ErrUpstreamLimit, stats.Terminal.Active, t.cfg.Limits.Connections)
+	}
+	return fmt.Errorf("%w: %d connections have reserved %d of %d MiB", ErrUpstreamLimit, stats.Terminal.Active, stats.Memory.Held>>20, stats.Memory.Limit>>20)
 }
 
 // tlsCost returns the memory that the TLS sessions of a connection take.

@@ -24,4 +24,6 @@ type AdoptedServer struct {
 	Faults []string `json:"faults,omitempty"`
 	// ConnectionFault repeats the one that is about a failed connection.
 	ConnectionFault string `json:"connection_fault,omitempty"`
+	// LimitFault repeats the one that names a limit of the hub, for which it has lately turned a device away.
+	LimitFault string `json:"limit_fault,omitempty"`
 }

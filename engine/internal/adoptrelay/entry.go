@@ -1,17 +1,13 @@
 package adoptrelay
 
 import (
-	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/settings"
@@ -242,34 +238,6 @@ func (e *entry) addresses() (all []netip.AddrPort) {
 	return all
 }
 
-// outcomes records the hub's attempts to connect for an entry's clients.
-type outcomes struct {
-	mu       sync.Mutex
-	accepted uint64
-	// failure is the last error, unless a connection to failedAt has succeeded since.
-	failure  error
-	failedAt netip.AddrPort
-	when     time.Time
-}
-
-// count records one attempt, and reports whether it is the first of a series of failures.
-func (o *outcomes) count(server netip.AddrPort, err error) (isNew bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	switch {
-	case errors.Is(err, context.Canceled):
-	case err != nil:
-		isNew = o.failure == nil
-		o.failure, o.failedAt, o.when = err, server, time.Now()
-	case server == o.failedAt:
-		o.failure = nil
-		fallthrough
-	default:
-		o.accepted++
-	}
-	return isNew
-}
-
 // status describes an entry. The caller holds the hub's lock.
 func (e *entry) status() status.AdoptedServer {
 	out := status.AdoptedServer{Server: e.server, Sites: e.sites, Addresses: e.addresses(), Faults: slices.Clone(e.faults)}
@@ -281,13 +249,6 @@ func (e *entry) status() status.AdoptedServer {
 	if e.isCut {
 		out.Faults = append(out.Faults, fmt.Sprintf("some of its addresses stay direct, because a site can adopt at most %d", settings.MaxAdopted))
 	}
-	o := &e.outcomes
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	out.Connections = o.accepted
-	if o.failure != nil && slices.Contains(out.Addresses, o.failedAt) {
-		out.ConnectionFault = fmt.Sprintf("the hub's connection failed at %s UTC: %v", o.when.UTC().Format(time.DateTime), o.failure)
-		out.Faults = append(out.Faults, out.ConnectionFault)
-	}
+	e.outcomes.report(&out)
 	return out
 }

@@ -184,8 +184,9 @@ func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *
 		Context: g.ctx,
 		Dial:    func(ctx context.Context) (net.Conn, error) { return h.cfg.Network.Dial(ctx, t.backend.String()) },
 		Report: func(err error) {
-			if t.entry.outcomes.count(server, err) {
-				h.cfg.Log.Warn("cannot connect to an adopted server", "server", t.entry.server, "client", client, "err", err)
+			first := t.entry.outcomes.count(server, err)
+			if first != nil {
+				h.cfg.Log.Warn("cannot connect to an adopted server", "server", t.entry.server, "client", client, "err", first)
 			}
 		},
 	}

@@ -1,5 +1,5 @@
 // Package dial connects to a host that may have several addresses, without waiting for dead ones
-// (RFC 8305).
+// (RFC 8305). It leaves some file descriptors to the rest of the process.
 package dial
 
 import (
@@ -19,7 +19,8 @@ type dialFunc func(ctx context.Context, address string) (net.Conn, error)
 // attemptDelay after the last. net.Dialer would wait for a dead address for up to half its timeout.
 func TCP(ctx context.Context, address string) (net.Conn, error) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
+		dialer := net.Dialer{Control: SpareDescriptors}
+		return dialer.DialContext(ctx, "tcp", address)
 	}
 	host, port, err := net.SplitHostPort(address)
 	if _, notIP := netip.ParseAddr(host); err != nil || host == "" || notIP == nil {

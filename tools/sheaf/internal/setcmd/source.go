@@ -113,6 +113,6 @@ func (c *command) writeObstacles() {
 		}
 		fmt.Fprintf(c.out, "\n%s, because %s.\n", heading, display.OneLine(a.obstacle.Reason))
 		hostsetup.Local().WriteRules(c.out, a.obstacle.Fix)
-		fmt.Fprintf(c.out, "\n%s:\n\n    %s\n", advice, c.adoptAgain(a, change))
+		fmt.Fprintf(c.out, "\n%s:\n  %s\n", advice, c.adoptAgain(a, change))
 	}
 }
