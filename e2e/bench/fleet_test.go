@@ -22,6 +22,8 @@ var (
 	fleetOnly  = flag.String("fleet.only", ".*", "bench-fleet: a regular expression for the parts to run, such as metered or limited/pause30")
 	fleetLarge = flag.Int("fleet.large", 10_000, "bench-fleet: the number of sites of the large hub")
 	fleetTLS   = flag.Int("fleet.tls", 500, "bench-fleet: the number of sites that end the TLS of 16 devices; the hub that ends it has 2/5 as many")
+	fleetCrowd = flag.Int("fleet.crowd", 1000, "bench-fleet: the number of sites with 50 idle TLS devices")
+	fleetHold  = flag.Duration("fleet.hold", 5*time.Minute, "bench-fleet: how long those devices must stay connected")
 	fleetIdle  = flag.Duration("fleet.idle", 2*time.Minute, "bench-fleet: how long idle sites are measured; the Go runtime collects garbage every two minutes")
 	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose data file and tables are updated")
 )
@@ -83,6 +85,7 @@ func fleetSetups() []fleetSetup {
 	withTLS := []fleetScenario{{"load", (*fleetBench).measureTLSMemory}, {"crash", (*fleetBench).measureReturn}}
 	// Large messages also enlarge each site's codec, for which a full hub has no room.
 	records := []fleetScenario{{"records", (*fleetBench).measureLargestRecords}}
+	crowd := []fleetScenario{{"idle", (*fleetBench).measureCrowd}}
 	n := *fleetSites
 	return []fleetSetup{
 		{name: "metered", title: "metered sites", load: meteredSites, size: n, spare: 3 * n / 2, gibibytes: 1, scenarios: ordinary},
@@ -91,6 +94,7 @@ func fleetSetups() []fleetSetup {
 		{name: "sitetls", title: "sites that end TLS", load: tlsSites(tlsAtSites), size: *fleetTLS, gibibytes: 1, scenarios: withTLS},
 		{name: "hubtls", title: "sites whose hub ends TLS", load: tlsSites(tlsAtHub), size: *fleetTLS * 2 / 5, gibibytes: 1, scenarios: withTLS},
 		{name: "bigtls", title: "sites that end TLS", load: tlsSites(tlsAtSites), size: *fleetTLS / 5, gibibytes: 1, scenarios: records},
+		{name: "crowd", title: "sites of 50 TLS devices", load: crowdedSites(), size: *fleetCrowd, gibibytes: 8, scenarios: crowd},
 		{name: "limited", title: "sites, limited hub", load: sparseSites, size: 2 * n, gibibytes: 5, cpuPercent: 25, scenarios: []fleetScenario{medium, short, long, crash}},
 		{name: "large", title: "sites of one device", load: sparseSites, size: *fleetLarge, gibibytes: 6, scenarios: []fleetScenario{load, short, long, crash}},
 	}
@@ -169,7 +173,7 @@ func startFleetBench(t *testing.T, program string, s fleetSetup, table *fleetTab
 		emptyResident: float64(h.Memory()), emptyHeap: h.heap(),
 	}
 	h.startFleet(s.oneAddress)
-	h.connect(s.size, true)
+	h.connect(s.size, !s.load.IsCrowd)
 	b.connectedAt = time.Now()
 	h.cpuPercent = s.cpuPercent
 	h.limitCPU()

@@ -29,6 +29,7 @@ type fleetDevice struct {
 	acknowledged atomic.Int64     // acknowledged counts the readings, which are numbered from 1.
 	unconfirmed  []byte           // unconfirmed is the PUBLISH that awaits its PUBACK.
 	hasEcho      atomic.Bool
+	endTurn      func() // endTurn lets the next device log in.
 
 	mu sync.Mutex // mu guards at.
 	at deviceTimes
@@ -131,6 +132,7 @@ func (d *fleetDevice) serve(c net.Conn) {
 			case *packets.ConnackPacket:
 				awaitsAnswer = false
 				d.setTime(&d.at.connected, time.Now())
+				d.endTurn()
 				if d.unconfirmed != nil {
 					send(d.unconfirmed)
 				}

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -44,6 +45,7 @@ type fleetLoad struct {
 	Keepalive time.Duration // Keepalive is the devices' MQTT keepalive, or 0 for none.
 	RTT       time.Duration // RTT delays the UDP packets that a site sends.
 	TLS       tlsEnd
+	IsCrowd   bool // IsCrowd means that the devices never publish, and that their broker runs on the hub's host.
 }
 
 // readings returns how many readings so many sites take in d.
@@ -75,7 +77,7 @@ func siteLAN(i int) netip.Prefix {
 	return netip.PrefixFrom(fleetAddress(fleetLANs, i<<siteLANBits), 32-siteLANBits)
 }
 
-const siteLANBits = 5
+const siteLANBits = 6
 
 func siteKeyPath(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("site-%d.key", i)) }
 
@@ -172,14 +174,18 @@ type fleet struct {
 	uplink  *netem.Line   // uplink delays the UDP packets of all sites.
 	tls     *tls.Config   // tls is nil if the devices do not use TLS.
 	echo    chan struct{} // The first order with Echo closes it.
+	logins  chan struct{} // logins has an element for each device of a crowd that is logging in for the first time.
 }
 
 func runFleet(args fleetArgs) (struct{}, error) {
 	// Several such processes share the machine with the hub. With more threads, each would spend
 	// a third of its CPU time on waking them.
 	runtime.GOMAXPROCS(1)
+	if args.IsCrowd { // The sites' garbage must leave room for the hub.
+		debug.SetGCPercent(40)
+	}
 	f := &fleet{fleetArgs: args, uplink: netem.NewLine(context.Background(), lab.RandomFor("uplink"), 1<<16)}
-	f.echo = make(chan struct{})
+	f.echo, f.logins = make(chan struct{}), make(chan struct{}, maxCrowdLogins)
 	startEcho := sync.OnceFunc(func() { close(f.echo) })
 	var err error
 	if args.TLS != withoutTLS {
@@ -255,7 +261,7 @@ func (f *fleet) grow(n int) error {
 		f.byLAN.Store(siteLAN(i), s)
 		starting.Go(func() error { return s.start(i) })
 		time.Sleep(startInterval + startInterval*time.Duration(f.First)/halfRateSites)
-		if f.tls != nil {
+		if f.tls != nil && !f.IsCrowd {
 			time.Sleep(time.Duration(f.Devices) * handshakeTime)
 		}
 	}
@@ -329,6 +335,7 @@ func (s *fleetSite) start(i int) error {
 			s.awaitAdoption()
 		}
 		for _, d := range s.devices {
+			d.endTurn = f.awaitTurn()
 			go d.run()
 		}
 	}()

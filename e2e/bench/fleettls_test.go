@@ -50,6 +50,9 @@ func tlsSites(end tlsEnd) fleetLoad {
 // adoptBroker starts a broker with TLS, and makes the running hub adopt it with its certificate.
 func (h *fleetHub) adoptBroker() {
 	broker := netip.AddrPortFrom(h.Site.Host4, 8883)
+	if h.load.IsCrowd {
+		broker = netip.AddrPortFrom(h.Site.WAN4, broker.Port())
+	}
 	leaf := certtest.Leaf{Hosts: []string{broker.Addr().String()}}
 	if h.load.TLS == tlsAtHub { // The hub does not sign for sites if the certificate has a further name.
 		leaf.Hosts = append(leaf.Hosts, "other.example.net")
@@ -57,7 +60,11 @@ func (h *fleetHub) adoptBroker() {
 	ca := certtest.NewCA(h.T, "fleet")
 	issued := ca.Issue(h.T, leaf)
 	certificate, key := certtest.Write(h.T, h.lab.Dir, "broker", issued)
-	h.Site.StartMosquitto(fmt.Sprintf("listener %d %v", broker.Port(), broker.Addr()), "certfile "+certificate, "keyfile "+key)
+	if h.load.IsCrowd {
+		h.startCrowdBrokers(broker, certificate, key)
+	} else {
+		h.Site.StartMosquitto(fmt.Sprintf("listener %d %v", broker.Port(), broker.Addr()), "certfile "+certificate, "keyfile "+key)
+	}
 	h.Site.Router.Run(lab.Sheaf(h.T), "set", "adopt+="+broker.String(), "--certificate", certificate, "--key", key, "-c", h.Config)
 	h.args.Broker, h.args.Certificate = broker, issued.Certificate[0]
 }
