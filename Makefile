@@ -42,7 +42,7 @@ packages test-packages test-packages-rest test-cross: export GOFLAGS := $(USER_F
 export RAPID_SEED ?= 1
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
-CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|PageInBrowser)$$
+CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$$
 VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
@@ -232,7 +232,7 @@ bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (
 .PHONY: bench-fleet
 FLEET ?= -fleet.page ../../docs/benchmarks.md
 PARTS ?= .*
-bench-fleet: ## Measure hubs with 1,000 to 10,000 sites, and their recovery; PARTS selects (root, 45 minutes, 16 GB of memory)
+bench-fleet: ## Measure hubs with 1,000 to 10,000 sites or 50,000 devices, and their recovery; PARTS selects (root, an hour, 16 GB of memory)
 	@$(INSTALL) $(LAB)
 	cd e2e/bench && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 -fleet.only '$(PARTS)' $(FLEET)
 

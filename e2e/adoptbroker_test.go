@@ -251,9 +251,9 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 	l.hub.Sh("chown nobody /etc/letsencrypt/{live,archive}")
 	l.join()
 	dial := "-h gw.example.net -p 8883 --cafile " + caFile
-	wantDecrypted := func() {
+	wantDecrypted := func(source string) {
 		t.Helper()
-		l.awaitSource(dial, "192.0.2.2")
+		l.awaitSource(dial, source)
 		const size = 50_000 // Encrypted, this message would cost at least as many bytes in each direction.
 		before := l.site.Status().Link
 		l.device.Sh(fmt.Sprintf("head -c %d /dev/zero | mosquitto_pub %s -q 1 -r -t big -s && mosquitto_sub %[2]s -t big -C 1 -W 20 >/dev/null", size, dial))
@@ -267,7 +267,7 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 	l.hub.Sh("nft insert rule inet closed input iifname sheaf0 tcp dport 8883 accept")
 	l.awaitSource(dial, mappedDevice)
 	l.hub.WantOutput("sheaf set"+flags+" adopt+=gw.example.net:8883", "terminates TLS.*uses a copy.*In effect.*exit 0")
-	wantDecrypted()
+	wantDecrypted(mappedDevice)
 
 	// The hub gets the new certificate before the broker does. The devices still see the broker's.
 	l.renew(ca, 2)
@@ -276,14 +276,14 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 		return lab.MissingUnless(!strings.Contains(l.hub.Sh("sheaf doctor || true"), "has been renewed"), "the gateway has the old copy")
 	})
 	l.awaitSerial(ca, 1)
-	wantDecrypted()
+	wantDecrypted(mappedDevice)
 	l.OrFatal(l.broker.Cmd.Process.Signal(syscall.SIGHUP))
 	l.broker.AwaitOutput("Reloading config")
 	l.awaitSerial(ca, 2)
-	wantDecrypted()
+	wantDecrypted(mappedDevice)
 	l.hub.Sh("sheaf set split.enabled=false")
 	l.site.AwaitOutput("sheaf status --json", `"off": true`)
-	wantDecrypted()
+	wantDecrypted(hubAddress)
 	l.hub.WantOutput("sheaf doctor", `adoption +gw.example.net:8883: /etc/letsencrypt/live/gw/fullchain.pem expires on`)
 
 	l.hub.WantOutput("sheaf set adopt-=gw.example.net:8883; ls /etc/sheaf", "forgotten its certificate.*\nkey\nsheaf.toml\n")

@@ -76,9 +76,10 @@ func TestExistingFleetGuide(t *testing.T) {
 		wantAt(other, otherAt)
 	}
 
+	const pilotsDevice, othersDevice = "10.128.0.10", "10.128.1.10"
 	step("1. Connect a pilot site", pilot.address, other.address)
-	step("2. Adopt the broker at that site", hubAddress, other.address)
-	step("3. Compare the bills", hubAddress, other.address)
+	step("2. Adopt the broker at that site", pilotsDevice, other.address)
+	step("3. Compare the bills", pilotsDevice, other.address)
 	if servers := pilot.router.Status().TLSServers; len(servers) == 0 || servers[0].Stats.Opened == 0 {
 		t.Error("the pilot site has terminated no TLS")
 	}
@@ -89,6 +90,6 @@ func TestExistingFleetGuide(t *testing.T) {
 			hub.Follow(strings.Replace(in.text, pilot.name, other.name, 1))
 		}
 	}
-	step("4. Roll out", hubAddress, hubAddress)
+	step("4. Roll out", pilotsDevice, othersDevice)
 	step("5. Go back", pilot.address, other.address)
 }

@@ -114,9 +114,9 @@ func (r upgradePlan) startWithTLSBroker(t *testing.T) (l *brokerLab, dial, files
 }
 
 // wantTLSEndsAtSite checks that the device uses the tunnel, and that the hub has signed a handshake for the site.
-func (l *brokerLab) wantTLSEndsAtSite(dial string) {
+func (l *brokerLab) wantTLSEndsAtSite(dial, source string) {
 	l.T.Helper()
-	l.awaitSource(dial, hubAddress)
+	l.awaitSource(dial, source)
 	if a := l.hub.Status().Adopted[0]; a.TLSAtSites == 0 {
 		l.T.Errorf("no TLS has ended at the site: %+v", a)
 	}
@@ -142,7 +142,7 @@ func testUpgradeWithAdoption(t *testing.T, r upgradePlan) {
 			wantDirect()
 		}
 	})
-	l.wantTLSEndsAtSite(dial)
+	l.wantTLSEndsAtSite(dial, mappedDevice)
 	wantDoctors(l.hub, "ok +adoption")
 	l.hub.WantOutput("sheaf set adopt+="+server, "In effect.*exit 0")
 
@@ -183,7 +183,7 @@ func testUpgradeWhileAdopted(t *testing.T, r upgradePlan) {
 	wantEndAtHub()
 	r.upgrade(l.hub, func(_ *userhost.Host, isLast bool) {
 		if isLast {
-			l.wantTLSEndsAtSite(dial)
+			l.wantTLSEndsAtSite(dial, hubAddress)
 			wantDoctors(l.hub, "ok +adoption")
 			return
 		}

@@ -63,6 +63,7 @@
 //	metered, packet       load, idle, crash, restart, full
 //	sitetls, hubtls       load, crash
 //	bigtls                records
+//	crowd                 idle
 //	limited               pause30, pause5, pause120, crash
 //	large                 load, pause5, pause120, crash
 //	nat                   crash

@@ -73,7 +73,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/store/setkeys engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine engine/status",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/store/configedit internal/store/setkeys engine engine/config engine/status tunnel",
 	"tools/sheaf/internal/keystore":  "",
-	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/keystore internal/store/sitekeys netstack tunnel tools/sheaf/internal/brokercheck tools/sheaf/internal/cli tools/sheaf/internal/display internal/store/setkeys engine engine/status tools/sheaf/internal/hostsetup engine/config",
+	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/firewall tools/sheaf/internal/keystore internal/store/sitekeys netstack tunnel tools/sheaf/internal/brokercheck tools/sheaf/internal/cli tools/sheaf/internal/display internal/store/setkeys engine engine/status tools/sheaf/internal/hostsetup engine/config",
 	"tools/sheaf/internal/firewall":  "tools/sheaf/internal/display",
 	"tools/sheaf/internal/hostsetup": "engine/config netstack internal/store/bridgerecord internal/core/binding tools/sheaf/internal/firewall tools/sheaf/internal/display tools/sheaf/internal/mosquitto",
 	"tools/sheaf/internal/mosquitto": "internal/store/bridgerecord std",

@@ -17,7 +17,7 @@ import (
 func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Addr) (clause, fix string, ok bool) {
 	if direct := e.Bypass.direct(); direct > 0 && e.Access.isAdopted(server) {
 		return fmt.Sprintf("; the site has %s on the direct path", count(direct, "device")),
-			"check that the broker is running; if its log shows that those devices get in, it bans or limits the hub's address: exempt that address there, " +
+			"check that the broker is running; if its log shows that those devices get in, it bans or limits the hub's address or their tunnel addresses: exempt those there, " +
 				"and then run on the hub: sudo sheaf set --reconnect", true
 	}
 	successor := e.findSuccessor(server, clients)

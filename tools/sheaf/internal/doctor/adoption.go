@@ -53,6 +53,10 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 			if fault == a.ConnectionFault && isReportedDown(d.running, a.Addresses...) {
 				continue
 			}
+			if fault == a.LimitFault {
+				d.warn("adoption", `raise that limit, or add a hub; see "Size a hub" in docs/tuning.md`, "%s: further devices take a costlier way, because %s", a.Server, fault)
+				continue
+			}
 			d.warn("adoption", `check the broker, and this host's DNS and firewall; then repeat the "sheaf set" command that adopted it, which tests the connection`,
 				"%s: %s", a.Server, fault)
 		}
