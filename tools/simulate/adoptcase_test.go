@@ -39,6 +39,8 @@ type brokerSpec struct {
 	OnHub       bool // The broker has an address of the hub's host. Otherwise the hub relays to it.
 	TLS         tlsUse
 	SpeaksFirst bool // The broker sends a banner before TLS and MQTT.
+	// DeviceAddresses is the key of [[adoption]].
+	DeviceAddresses bool `json:",omitzero"`
 	// RequiresCertificates gives the devices client certificates, and the hub their CA.
 	RequiresCertificates bool `json:",omitzero"`
 
@@ -74,7 +76,7 @@ func (b brokerSpec) address() netip.AddrPort {
 	return netip.AddrPortFrom(lanAddr(1, 0, b.IPv6), port)
 }
 
-// isRelayed reports whether the hub connects to the broker from a socket of its own.
+// isRelayed reports whether the hub connects to the broker itself, instead of passing packets to it.
 func (b brokerSpec) isRelayed() bool { return !b.OnHub || b.isDecryptable() }
 
 // isDecryptable reports whether the hub has the broker's certificate.

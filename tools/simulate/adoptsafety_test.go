@@ -174,7 +174,7 @@ func (t *adoptionTrial) isMovedByHub(s *brokerSession) bool {
 
 func (t *adoptionTrial) checkSession(s *brokerSession) {
 	want := s.attempt.from
-	if t.Broker.isRelayed() {
+	if t.Broker.isRelayed() && !t.Broker.DeviceAddresses {
 		want = netip.AddrPortFrom(relayAddr(t.Broker.IPv6), s.from.Port())
 	}
 	if !s.isDirect && s.from != want {

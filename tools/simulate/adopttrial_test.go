@@ -223,6 +223,7 @@ func (t *adoptionTrial) configure(s *site, c *engine.Config) {
 	c.Sites = &config.Sites{Adopt: []string{server.String()}}
 	c.TUN = &config.TUN{Address: engine.Prefixes{{Prefix: netip.MustParsePrefix("10.99.0.1/24")}}}
 	c.Adoptions = t.certificate.adoptions(server, t.Broker.TLS)
+	setDeviceAddresses(c, t.Broker.DeviceAddresses)
 }
 
 func (t *adoptionTrial) prepare(s *site, g *engine.Gateway) {

@@ -23,6 +23,8 @@ type adoptionSpec struct {
 	Split bool
 	OnHub bool   // The servers have addresses of the hub's host. Otherwise the hub relays to them.
 	TLS   tlsUse // TLS applies to the MQTT clients.
+	// DeviceAddresses is the key of [[adoption]].
+	DeviceAddresses bool `json:",omitzero"`
 }
 
 // An abandonment is a TLS handshake that a client gives up before each session, after it has sent its ClientHello.
@@ -123,6 +125,7 @@ func (t *trial) adopt(s *site, c *engine.Config) {
 			}
 		}
 	}
+	setDeviceAddresses(c, t.Adoption.DeviceAddresses)
 }
 
 // usesTLS reports whether the client itself speaks TLS.
@@ -170,7 +173,7 @@ func (v *visit) abandonHandshake() {
 
 // checkSource checks that a server sees a connection through the tunnel at its own client's address, or at the hub's.
 func (a *attempt) checkSource(from netip.AddrPort) {
-	isHubs := from.Addr() == relayAddr(from.Addr().Is6()) && a.isRelayed()
+	isHubs := from.Addr() == relayAddr(from.Addr().Is6()) && a.isRelayed() && !a.mustKeepAddresses()
 	if from != a.addrs[clientRole] && !a.isDirect && !isHubs {
 		a.w.find(wrongIdentity, "%v comes from %v", a, from)
 	}
