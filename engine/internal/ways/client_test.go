@@ -25,6 +25,17 @@ func TestProgramsAtOneAddressHaveTheirOwnWays(t *testing.T) {
 	}
 }
 
+func TestAddressWithAWorkingProgramIsNotLockedOut(t *testing.T) {
+	for client, want := range map[Client]int{neighbour: 0, clientAt(1): 1, clientAt(2): 1} {
+		w := newTunnel()
+		w.attempt(client, healthy)
+		w.attempts(hubSearch, lockedOut)
+		if got := w.hub.Lockouts(w.now, minute); len(got) != want {
+			t.Errorf("after a success of %v, the lockouts are %v", client, got)
+		}
+	}
+}
+
 func TestClientThatAlwaysLooksDifferentGetsIn(t *testing.T) {
 	w, last := newTunnel(), maxPrograms+Site.Patience
 	for i := range last + 3 {

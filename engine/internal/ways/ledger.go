@@ -2,6 +2,7 @@ package ways
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -252,15 +253,25 @@ type Lockout struct {
 	Age     time.Duration
 }
 
-// Lockouts returns those whose last attempt is younger than maxAge, in no order. It lists each address once.
+// Lockouts returns those whose last attempt is younger than maxAge, in no order. It lists each address once, and
+// none from which another program has got in within that time.
 func (l *Ledger) Lockouts(now, maxAge time.Duration) (all []Lockout) {
 	for address, devices := range l.devices.byAddress {
 		for _, d := range devices {
-			if age := now - d.judgedAt; d.rest != 0 && age < maxAge && d.failure != Unused {
+			if age := now - d.judgedAt; d.rest != 0 && age < maxAge {
 				all = append(all, Lockout{Client: address, Failure: d.failure, Age: age})
 				break
 			}
 		}
 	}
-	return all
+	if len(all) == 0 {
+		return nil
+	}
+	hasNeighbourIn := map[netip.Addr]bool{}
+	for client, at := range l.successes.byClient {
+		if d := l.find(client); isWithin(now, at, maxAge) && (d == nil || d.rest == 0) {
+			hasNeighbourIn[client.Address] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(o Lockout) bool { return hasNeighbourIn[o.Client] })
 }
