@@ -104,7 +104,7 @@ func (e *Bypass) Judge() []status.Verdict {
 				"%s, although the server is adopted, because the hub does not know that LAN", seen)
 		case b.Cause == NotSteered:
 			a.no(fmt.Sprintf(`run "sheaf doctor" on the site; if the hub does not know the clients' LAN, add it with "sheaf peer add-subnet %s PREFIX"; `+
-				"if the clients have another router, give that a route to the server through the site's gateway", usertext.ShellQuote(e.Site)),
+				`if the site's gateway is not the clients' router, see "A gateway beside the router" in docs/existing-fleet.md`, usertext.ShellQuote(e.Site)),
 				"%s, although the server is adopted", seen)
 		default:
 			fix, command := e.adoption(b)

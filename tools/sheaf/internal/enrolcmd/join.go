@@ -123,7 +123,7 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	c.checkForwards(cmd)
 	w := cmd.OutOrStdout()
-	g := hostsetup.Gateway{Config: c.config, Changed: c.changed}
+	g := hostsetup.Gateway{Config: c.config, Changed: c.changed, Hub: c.savedEndpoint()}
 	if len(c.forward) == 0 {
 		g.LANs, g.Remote, g.Tunnel = grant.Subnets, grant.Routes, tunnelName(c.config)
 	}

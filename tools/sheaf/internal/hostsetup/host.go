@@ -121,6 +121,7 @@ type Gateway struct {
 	Tunnel   string           // Tunnel names its TUN interface, unless that is sheaf0.
 	Listen   uint16           // Listen is the port on which it accepts peers, or 0.
 	Endpoint netip.Addr       // Endpoint is the address that peers dial, unless they use a name.
+	Hub      string           // Hub is the endpoint that a site dials.
 	Brokers  []netip.AddrPort // Brokers lists the host's own addresses and ports that peers use.
 	LANs     []netip.Prefix   // LANs lists the networks for which it forwards.
 	Remote   []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
@@ -177,6 +178,9 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 		s.write(w)
 	}
 	h.WriteRoutes(w, g.LANs, g.Remote)
+	for _, s := range h.besideRouter(ctx, g) {
+		s.write(w)
+	}
 	for _, note := range notes {
 		fmt.Fprintf(w, "\n%s.\n", note)
 	}
