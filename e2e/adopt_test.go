@@ -70,6 +70,7 @@ func (l *adoptionLab) mustSet(operator string) {
 type subscriber struct {
 	*lab.MQTTClient
 	topic  string
+	source string // source is the address that the broker sees.
 	direct bool
 }
 
@@ -82,7 +83,7 @@ func (l *adoptionLab) subscribe(h *userhost.Host, from netip.Addr, server netip.
 	c.SubscribeTo(id)
 	l.broker.AwaitOutput(" as " + id + " ")
 	source := regexp.MustCompile(`connected from (\S+):\d+ as ` + id + " ").FindStringSubmatch(l.broker.Log.String())[1]
-	return subscriber{c, id, source == l.uplink.String()}
+	return subscriber{c, id, source, source == l.uplink.String()}
 }
 
 // wantPath connects a device and a program on the gateway, which must both take the given path.
@@ -292,7 +293,7 @@ func TestAdoptedSiteWithOneInterface(t *testing.T) {
 	l.Join(" --subnet "+l.lan+" --map 10.128.0.0/16", "")
 	l.mustSet("+=")
 	l.wantPath(false)
-	l.Hub.Run("nft", "table inet block { chain input { type filter hook input priority 0; tcp dport 1883 iifname sheaf0 tcp flags syn reject with tcp reset; }; }")
+	l.refuseTunnelledClients()
 	l.wantPath(true)
 	l.Plant.WantOutput("ip rule", "115:.* sport 15000-15999 .*goto 117")
 }

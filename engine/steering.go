@@ -62,11 +62,11 @@ func (g *Gateway) openSteering() {
 		cfg.Paths = &steer.Paths{
 			Terminator: g.hosts, Streams: g.split,
 			Tunnel: legs.Tunnel{Hubs: &s.hubs, Keyless: &s.keyless, Packets: s.packets},
-			Direct: legs.Direct{Port: port, Hosts: g.hosts},
+			Direct: legs.Direct{Port: port, TUN: g.local.tun, Hosts: g.hosts},
 		}
 	}
 	if tun := g.local.tun; tun != nil {
-		cfg.Conns, cfg.Forwards = steer.Kernel{}, steer.Kernel{}
+		cfg.Conns, cfg.Forwards, cfg.Overrides = steer.Kernel{}, steer.Kernel{}, tun
 		cfg.IsFirewallUnread, cfg.Probe = g.isFirewallUnread, g.Probe
 		// The interface fails only when it is closed.
 		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) }

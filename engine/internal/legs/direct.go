@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"sheaf/engine/internal/hostconns"
 	"sheaf/engine/internal/hosttcp"
 	"sheaf/engine/internal/pathrace"
 	"sheaf/netstack"
@@ -20,16 +21,18 @@ type DirectPort interface {
 	DialDirect(ctx context.Context, server netip.AddrPort) (net.Conn, error)
 }
 
-// Direct opens the legs on the direct path, from the address of the site's host.
+// Direct opens the legs on the direct path, from an address of the site's host.
 type Direct struct {
 	Port DirectPort
+	// TUN is nil unless the port is a TUN interface, whose host may have another route for each client.
+	TUN *netstack.TUN
 	// Hosts accounts for the memory of the sockets.
 	Hosts *hosttcp.Terminator
 }
 
 // Dial implements [pathrace.Dialer].
-func (d Direct) Dial(ctx context.Context, server netip.AddrPort) (pathrace.Leg, error) {
-	c, err := d.Port.DialDirect(ctx, server)
+func (d Direct) Dial(ctx context.Context, client, server netip.AddrPort) (pathrace.Leg, error) {
+	c, err := d.connect(ctx, client, server)
 	if err != nil {
 		return nil, err
 	}
@@ -38,4 +41,12 @@ func (d Direct) Dial(ctx context.Context, server netip.AddrPort) (pathrace.Leg, 
 	}
 	stream := d.Hosts.Sockets().Stream(netstack.NewSocket(c))
 	return tcpLeg{tcpConn: stream.(tcpConn)}, nil
+}
+
+func (d Direct) connect(ctx context.Context, client, server netip.AddrPort) (net.Conn, error) {
+	if d.TUN == nil {
+		return d.Port.DialDirect(ctx, server)
+	}
+	// The host routes a packet before NAT changes its source, which happens to those of containers.
+	return d.TUN.DialDirectFor(ctx, hostconns.Origin(client, server), server)
 }

@@ -32,6 +32,6 @@ func (g gateway) Wake()                                    { g.w.wake() }
 // A directPath is a world as its server's [Dialer].
 type directPath struct{ w *world }
 
-func (d directPath) Dial(ctx context.Context, _ netip.AddrPort) (Leg, error) {
+func (d directPath) Dial(ctx context.Context, _, _ netip.AddrPort) (Leg, error) {
 	return d.w.open(ctx, "D", &d.w.direct)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/netip"
 	"time"
 
 	"sheaf/internal/base/system"
@@ -20,14 +21,14 @@ const (
 	maxFarewell = 64 << 10
 )
 
-// startProbe begins the one test of the direct path in the current outage. The caller holds mu.
-func (s *Server) startProbe() {
+// startProbe begins the one test of the direct path in the current outage, on a client's route. The caller holds mu.
+func (s *Server) startProbe(client netip.AddrPort) {
 	s.endProbe()
 	ctx, cancel := context.WithCancel(context.Background())
 	outage, c := s.history.since, s.history.conditions(s.link)
 	s.probedOutage, s.stopProbe = outage, cancel
 	s.probes.Go(func() {
-		if s.probe(ctx, c) {
+		if s.probe(ctx, client, c) {
 			s.noteProbe(outage)
 		}
 	})
@@ -58,11 +59,11 @@ func (s *Server) noteProbe(outage time.Duration) {
 
 // probe reports whether the direct path works both before and after a grace period for the tunnel. It makes one
 // connection, and sends no bytes. The handshake is the first test, and the server's answer to a close the second.
-func (s *Server) probe(ctx context.Context, c conditions) bool {
+func (s *Server) probe(ctx context.Context, client netip.AddrPort, c conditions) bool {
 	began := s.now()
-	leg, err := s.dialDirect(ctx)
+	leg, err := s.dialDirect(ctx, client)
 	for errors.Is(err, system.ENETUNREACH) && sleep(ctx, routeInterval) {
-		leg, err = s.dialDirect(ctx)
+		leg, err = s.dialDirect(ctx, client)
 	}
 	if err != nil {
 		return false

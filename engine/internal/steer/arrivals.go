@@ -113,6 +113,7 @@ func (s *Site) updateWatches(now time.Duration, v *server) {
 	var subnets []netip.Prefix
 	if v.phase.carries() {
 		subnets = slices.DeleteFunc(slices.Clone(v.applied.Sources), s.isOwnAddress)
+		subnets = slices.DeleteFunc(subnets, v.isOverridden)
 	}
 	isUnread := s.cfg.IsFirewallUnread()
 
@@ -208,6 +209,7 @@ func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 		isLost = true
 	case forwarded != 0 && forwarded != w.forwarded:
 		w.drops, w.alertUntil = w.drops+1, now+alertTime
+		v.overridesAt = now // The cause may be a new policy rule instead of the firewall.
 	}
 	if err == nil {
 		w.forwarded = forwarded

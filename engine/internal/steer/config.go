@@ -41,6 +41,11 @@ type Rules interface {
 	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
 }
 
+// An OverrideFinder returns the steered clients of a server whose packets another program's policy rule takes.
+type OverrideFinder interface {
+	Overridden(server netip.AddrPort) ([]netip.Prefix, error)
+}
+
 // A ConnTable has the connections that the host knows.
 type ConnTable interface {
 	List(yield func(hostconns.Conn))
@@ -63,9 +68,10 @@ type Config struct {
 
 	Hub   Hub
 	Rules Rules
-	// Conns and Forwards may be nil.
-	Conns    ConnTable
-	Forwards ForwardWatcher
+	// Conns, Forwards and Overrides may be nil.
+	Conns     ConnTable
+	Forwards  ForwardWatcher
+	Overrides OverrideFinder
 	// Paths is nil if the gateway cannot end connections.
 	Paths *Paths
 	// Orphaned lists the servers that an earlier run was steering when it was killed.

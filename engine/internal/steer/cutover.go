@@ -80,7 +80,7 @@ func (s *Site) enterTunnel(now time.Duration, v *server) {
 	switch {
 	case !v.phase.carries():
 		v.changed = now
-		s.cfg.Log.Info("adopted server now uses the tunnel", "server", v.address)
+		s.cfg.Log.Info("adopted server now prefers the tunnel", "server", v.address)
 	case v.plan.TLS != v.applied.TLS:
 		s.reset(v, Plan{})
 	default:
@@ -104,10 +104,7 @@ func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 	incomplete := s.reset(v, Plan{})
 	v.stale, v.rounds = nil, 0
 	if unknown || incomplete {
-		// A connection with NAT is a direct one, and so is one from the host's address on another interface.
-		s.findStale(now, v, func(c hostconns.Conn) bool {
-			return !c.Translated.IsValid() && contains(v.applied.Sources, c.Client.Addr())
-		})
+		s.findStale(now, v, v.applied.mayHaveSteered)
 	}
 	if v.rounds == 0 {
 		v.due = now + roundTime
@@ -155,7 +152,9 @@ func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Co
 			continue
 		}
 		hasOwn = hasOwn || !selected
-		if c.Translated.IsValid() && s.cfg.Conns.Untranslate(c) == nil {
+		// A rule may have masqueraded the host's own connection without changing its address or port.
+		mayHaveNAT := c.Translated.IsValid() || s.cfg.IsOwn(client)
+		if mayHaveNAT && s.cfg.Conns.Untranslate(c) == nil {
 			c.Translated = netip.AddrPort{}
 		}
 		v.stale, v.rounds = append(v.stale, c), promptRounds

@@ -4,8 +4,9 @@
 //
 //	direct ---> entering ---> tunnel ---> leaving ---> direct
 //
-// A server enters once the tunnel is up. The gateway then ends each connection, and package pathrace chooses its
-// path (races.go). The server leaves only when the hub gives it back, the gateway stops, or the host cannot steer it.
+// A server enters when the gateway starts, or else once the tunnel is up (start.go). The gateway then ends each
+// connection, and package pathrace chooses its path (races.go).
+// The server leaves only when the hub gives it back, the gateway stops, or the host cannot steer it.
 //
 // A slim gateway cannot end the connections while its firewall blocks its port. Their packets then enter the tunnel as
 // they are, and the selector (selector.go), a state machine without I/O, makes a server leave while that does not work.
@@ -21,6 +22,7 @@
 // plan.go lists the servers and subnets that a site cannot adopt, and their path is left alone. A subnet is also given
 // back for a while (stranding.go) if the firewall drops its packets (arrivals.go) or the replies (handshakes.go).
 // containers.go adds the networks of the host's own containers. All are given back while the gateway is stuck (watchdog.go).
+// overrides.go reports the clients that another program's policy rule keeps away.
 //
 // # Limitations
 //

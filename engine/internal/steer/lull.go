@@ -39,8 +39,7 @@ func (s *Site) awaitLull(now time.Duration, v *server, rtt time.Duration) (deadl
 	}
 	clients := map[netip.AddrPort]bool{}
 	for _, c := range s.connectionsTo(v.address) {
-		isSelected := contains(v.plan.Sources, c.Client.Addr()) || s.cfg.IsOwn(c.Client.Addr())
-		if !isSelected || v.knows(c) {
+		if !s.wouldSelect(v, c) || v.knows(c) {
 			continue
 		}
 		clients[c.Client] = true

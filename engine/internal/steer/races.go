@@ -78,8 +78,8 @@ func (o raceObserver) OnAccept(client netip.AddrPort) { o.server.answer(client) 
 func (o raceObserver) Wake() { o.site.Wake() }
 
 // Dial implements [pathrace.Dialer], and notices when the gateway has no file descriptors left.
-func (o raceObserver) Dial(ctx context.Context, server netip.AddrPort) (pathrace.Leg, error) {
-	stream, err := o.site.cfg.Paths.Direct.Dial(ctx, server)
+func (o raceObserver) Dial(ctx context.Context, client, server netip.AddrPort) (pathrace.Leg, error) {
+	stream, err := o.site.cfg.Paths.Direct.Dial(ctx, client, server)
 	if system.LacksDescriptors(err) {
 		o.server.starvedAt.Store(int64(o.site.now()))
 		o.site.Wake()

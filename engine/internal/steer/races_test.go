@@ -18,9 +18,13 @@ import (
 	"sheaf/netstack"
 )
 
+func (s *testSite) paths() *Paths {
+	return &Paths{Terminator: testTerminator{s}, Tunnel: deadTunnel{s}, Direct: directPath{s}, Streams: idleStreams{}}
+}
+
 // enablePaths lets the gateway end connections. The tunnel never carries one, and the direct path answers at once.
 func (s *testSite) enablePaths() {
-	s.cfg.Paths = &Paths{Terminator: testTerminator{s}, Tunnel: deadTunnel{s}, Direct: directPath{s}, Streams: idleStreams{}}
+	s.cfg.Paths = s.paths()
 	s.Configure(newSurvey(broker))
 	s.want(sec, "rules:2 rules:2")
 }
@@ -52,7 +56,7 @@ func (t deadTunnel) Prompt(client, _ netip.AddrPort) {
 
 type directPath struct{ site *testSite }
 
-func (d directPath) Dial(context.Context, netip.AddrPort) (pathrace.Leg, error) {
+func (d directPath) Dial(context.Context, netip.AddrPort, netip.AddrPort) (pathrace.Leg, error) {
 	if d.site.isStarved.Load() {
 		return nil, syscall.EMFILE
 	}

@@ -128,14 +128,18 @@ func (s *selector) awaitStability(now time.Duration, o observation) decision {
 	case now < at:
 		return decision{deadline: at}
 	case s.holdDown == 0 || o.heard >= at:
-		s.tunnel, s.entered = true, now
-		s.waiting, s.failing, s.retried = 0, 0, 0
+		s.takeTunnel(now)
 		return decision{deadline: never}
 	case s.pinged < at || now >= s.pinged+pingInterval:
 		s.pinged = now
 		return decision{ping: true, deadline: now + pingInterval}
 	}
 	return decision{deadline: s.pinged + pingInterval}
+}
+
+func (s *selector) takeTunnel(now time.Duration) {
+	s.tunnel, s.entered = true, now
+	s.waiting, s.failing, s.retried = 0, 0, 0
 }
 
 // watchHub pings a hub that stays silent after a device's SYN.

@@ -40,8 +40,8 @@ type server struct {
 	selector selector
 	// retired is when the hub gave the server back, or zero.
 	retired time.Duration
-	// isNew is set until the first step after a running site has been given the server. The operator then waits for
-	// the change, and nothing has made the devices connect at that moment.
+	// isNew makes the next step enter without a lull. Either the gateway has started without a direct connection, or
+	// a running site has been given the server, and nothing has made the devices connect at that moment.
 	isNew bool
 	lull  lullWait
 	// applied is the plan that the host's rules follow.
@@ -58,6 +58,9 @@ type server struct {
 	suspect     netip.Prefix
 	suspectedAt time.Duration
 	stranded    map[netip.Prefix]stranding
+	// overridden lists the clients whose packets another program's rule takes. It is read again at overridesAt.
+	overridden  []netip.Prefix
+	overridesAt time.Duration
 	// attempts lists the handshakes that the last reset has cut short, until the rules no longer select them.
 	attempts []conntrack.Conn
 	// stale lists the connections whose clients are prompted, in the rounds that are left. due is the time of the next

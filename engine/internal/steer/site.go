@@ -57,13 +57,13 @@ type Site struct {
 	remote netip.AddrPort
 	// upSince is Link.Since from the last step at which the tunnel was up.
 	upSince time.Time
-	// orphaned is Config.Orphaned until the first step.
-	orphaned []netip.AddrPort
+	// hasStarted is set after the first step that has had a server.
+	hasStarted bool
 }
 
 // New returns a Site without servers.
 func New(cfg Config) *Site {
-	s := &Site{cfg: cfg, woken: make(chan struct{}, 1), orphaned: cfg.Orphaned, down: true}
+	s := &Site{cfg: cfg, woken: make(chan struct{}, 1), down: true}
 	s.servers.Store(new(map[netip.AddrPort]*server))
 	s.summary.Store(new(summary))
 	return s
@@ -229,22 +229,21 @@ func (s *Site) step() (deadline time.Duration) {
 		s.promptLegs()
 	}
 	for _, v := range *s.servers.Load() {
-		if slices.Contains(s.orphaned, v.address) && len(v.plan.Sources) > 0 {
-			v.applied = v.plan
-			s.steer(v, false)
-			s.leaveTunnel(now, v, true)
+		if !s.hasStarted {
+			s.start(now, v)
 		}
 		s.checkContainers(v)
 		deadline = min(deadline, s.checkHandshakes(now, v))
 		deadline = min(deadline, s.decide(now, v, &link))
 		deadline = min(deadline, s.advance(now, v, link.RTT))
+		deadline = min(deadline, s.checkOverrides(now, v))
 		deadline = min(deadline, s.checkArrivals(now, v))
 		deadline = min(deadline, s.countDirect(now, v))
 		if v.retired != 0 && !s.stopped {
 			deadline = min(deadline, s.expire(now, v))
 		}
 	}
-	s.orphaned = nil
+	s.hasStarted = true
 	s.finishRecovery()
 	s.publishSummary()
 	return deadline
@@ -328,7 +327,7 @@ func (s *Site) observe(v *server, link *Link) observation {
 
 // countDirect counts the devices' connections that the host does not steer, and returns when that is due again.
 func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration) {
-	isLeftOut := v.plan.Problem || len(v.plan.Sources) > 0 && v.phase == phaseDirect
+	isLeftOut := v.plan.Problem || len(v.overridden) > 0 || len(v.plan.Sources) > 0 && v.phase == phaseDirect
 	if !isLeftOut || s.stopped {
 		v.directDevices, v.countAt = 0, 0
 		return never
@@ -338,7 +337,8 @@ func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration
 			client := c.Client.Addr()
 			isLocal := s.cfg.IsOwn(client) || contains(s.survey.Containers, client)
 			isDevice := contains(s.survey.Subnets, client) || v.phase == phaseDirect && isLocal
-			return !isDevice || contains(v.applied.Sources, client)
+			isUnsteered := isDevice && !contains(v.applied.Sources, client)
+			return !isUnsteered && !s.isFrom(v.overridden, c)
 		}
 		v.directDevices, v.countAt = len(slices.DeleteFunc(s.connectionsTo(v.address), isOther)), now+countInterval
 	}

@@ -38,6 +38,7 @@ type testSite struct {
 	log            []string
 	link           Link
 	conns          []hostconns.Conn
+	overridden     []netip.Prefix
 	steerErr       error
 	lacksCtnetlink bool
 	isBlocked      atomic.Bool
@@ -55,7 +56,7 @@ func runSite(t *testing.T, orphaned []netip.AddrPort, test func(*testSite)) {
 		s.Site = New(Config{
 			Clock: func() time.Duration { return time.Since(start) }, Log: slog.New(slog.DiscardHandler), Orphaned: orphaned,
 			IsOwn: func(a netip.Addr) bool { return a.String() == "198.51.100.2" },
-			Hub:   testHub{s}, Rules: testHost{s}, Conns: testHost{s},
+			Hub:   testHub{s}, Rules: testHost{s}, Conns: testHost{s}, Overrides: testHost{s},
 			ToClient: s.notePacket, Reset: s.noteReset,
 			Probe: s.probe, ToHost: s.notePacket,
 			OnProblem: func() {},

@@ -44,6 +44,7 @@ func (s *Site) status() (all []status.Steering) {
 				t.Return = start.Add(at)
 			}
 		}
+		v.addOverrides(&t)
 		if v.directDevices > 0 {
 			t.Direct, t.DirectWhy = v.directDevices, t.Why
 		}
