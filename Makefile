@@ -42,7 +42,7 @@ packages test-packages test-packages-rest test-cross: export GOFLAGS := $(USER_F
 export RAPID_SEED ?= 1
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
-CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|PageInBrowser)$$
+CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|SiteNetworks|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$$
 VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
