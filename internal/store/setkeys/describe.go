@@ -73,7 +73,7 @@ func Describe(hub *config.Config, peer *config.Peer) []status.Setting {
 	}
 	all := resolve(site, fleet)
 	completeAccess(all, AccessOf(hub, peer.Site), peer.Reach)
-	all = slices.DeleteFunc(all, func(s status.Setting) bool { return IsLocal(s.Key) || s.Key == keyStrict && isFleet })
+	all = slices.DeleteFunc(all, func(s status.Setting) bool { return s.Key == KeyPage || s.Key == keyStrict && isFleet })
 	for _, key := range slices.Sorted(maps.Keys(hubs.values)) {
 		if Table(key) == sitekeys.Hubs {
 			all = append(all, status.Setting{Key: key, Value: hubs.values[key], Source: hubs.source})
@@ -109,7 +109,7 @@ func Overrides(peer *config.Peer, key string) bool {
 // with the settings of its hub.
 func DescribeLocal(own, inEffect *config.Config) []status.Setting {
 	local, received := localLayer(SourceLocal, own), localLayer(SourceHub, inEffect)
-	local.values[KeyPage], local.values[keyLog] = own.HTTP, own.Log
+	local.values[KeyPage] = own.HTTP
 	if own.Split != nil && inEffect.Split == nil {
 		delete(local.values, sitekeys.SplitEnabled)
 		received.values[sitekeys.SplitEnabled] = "false"

@@ -39,12 +39,6 @@ const (
 // keyStrict is a key of a site's peer table, and of no other scope.
 const keyStrict = "strict_identities"
 
-// keyLog is the level of the gateway's log.
-const keyLog = "log"
-
-// IsLocal reports whether a key exists only in the local scope.
-func IsLocal(key string) bool { return key == KeyPage || key == keyLog }
-
 // unsentKeys are the keys of the command that no [sites] table has.
 var unsentKeys = []sitekeys.Key{
 	{Name: keyBudget},
@@ -52,7 +46,6 @@ var unsentKeys = []sitekeys.Key{
 	{Name: keyDay, Kind: sitekeys.Number, FleetOnly: true, Default: func(*config.Config) string { return "1" }},
 	{Name: keyStrict, Kind: sitekeys.Switch, Default: func(*config.Config) string { return "false" }},
 	{Name: KeyPage},
-	{Name: keyLog, Default: func(*config.Config) string { return "info" }},
 }
 
 // These keys belong to the [[adoption]] tables of the servers that the same command adopts.
@@ -205,8 +198,6 @@ func parseKey(spelling string) (Change, sitekeys.Kind, error) {
 		name = sitekeys.Protocols
 	case "page":
 		name = KeyPage
-	case "log_level", "log.level":
-		name = keyLog
 	case "peer_budget":
 		name = keyBudget
 	}

@@ -55,7 +55,7 @@ func (d *doctor) checkHandshakes(s *engine.TLSServerStatus) {
 // handshakeRemedy returns the fix for one of the reasons in a TLS server's status.
 func handshakeRemedy(reason string) string {
 	switch reason {
-	case "closed": // A device that loses patience looks like one that rejects the certificate without an alert.
+	case "closed": // A device that times out looks like one that rejects the certificate without an alert.
 		return "the device gave no reason, so read its log if this repeats; that shows whether it has timed out or rejected the certificate"
 	case "client refused":
 		return "add the CA of this gateway's certificate to those that the device trusts, and check the device's clock and the name that it connects to"

@@ -89,7 +89,6 @@ changes. Without arguments, set shows the settings and where each comes from.
   strict_identities      with --site: true reserves each of the site's identities for the
                          device that presents its certificate
   http                   this gateway's status page: on, off, a port or HOST:PORT
-  log                    the level of this gateway's log: debug, info, warn or error
 
 With --local, and always on a gateway that does not listen, set changes the gateway's
 own keys instead. A site's own keys win against those from its hub.
@@ -177,7 +176,7 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return cli.UsageError(cmd, err)
 	}
-	if areLocal(changes) && c.scope.Site == "" {
+	if changesOnlyPage(changes) && c.scope.Site == "" {
 		c.scope.Local = true
 	}
 	ctx := cmd.Context()
@@ -203,11 +202,6 @@ func (c *command) run(cmd *cobra.Command, args []string) error {
 		return cli.ExitCode(cli.ExitFailing)
 	}
 	return err
-}
-
-// areLocal reports whether all changes are to keys that only the gateway itself has, and so need no --local.
-func areLocal(changes []setkeys.Change) bool {
-	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c setkeys.Change) bool { return !setkeys.IsLocal(c.Key) })
 }
 
 func (c *command) chooseSite(name string) error {
@@ -288,10 +282,10 @@ func (c *command) inEffect(ctx context.Context) ([]status.Setting, error) {
 
 // agreesWithFile reports whether the settings in effect are those of the file, apart from a hub's.
 func (c *command) agreesWithFile(inEffect []status.Setting) bool {
+	// A gateway of release 0.3.0 does not report its page.
+	reportsPage := slices.ContainsFunc(inEffect, func(s status.Setting) bool { return s.Key == setkeys.KeyPage })
 	ignored := func(s status.Setting) bool {
-		// A gateway reports its page only from release 0.4.0, and its log's level from 0.8.0.
-		isReported := slices.ContainsFunc(inEffect, func(o status.Setting) bool { return o.Key == s.Key })
-		if setkeys.IsLocal(s.Key) && !isReported {
+		if s.Key == setkeys.KeyPage && !reportsPage {
 			return true
 		}
 		return s.Source == setkeys.SourceDefault || slices.ContainsFunc(inEffect, func(o status.Setting) bool {

@@ -4,12 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/display"
 )
+
+// changesOnlyPage reports whether the changes are about the status page alone, and so need no --local.
+func changesOnlyPage(changes []setkeys.Change) bool {
+	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c setkeys.Change) bool { return c.Key != setkeys.KeyPage })
+}
 
 // checkPage fails if the gateway could not open the page at a new address. That address must not
 // stay in the file, because it would keep the gateway from starting again.
