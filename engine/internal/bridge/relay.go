@@ -76,6 +76,8 @@ type relay struct {
 	expectsState bool
 	// held has each topic's latest crossing before this connection, until the site replaces it. It belongs to forward.
 	held map[fingerprint]crossing
+	// mistaken has the messages in retained that have counted as dropped. It belongs to forward.
+	mistaken map[fingerprint]bool
 	// returned holds the topics on which a device's own message has come back. It belongs to readCentre.
 	returned map[fingerprint]bool
 	// hasCaughtUp is set once both brokers have sent the retained messages that they repeat on a new connection.
@@ -84,7 +86,8 @@ type relay struct {
 
 // newRelay returns a relay between two connections. site has read the CONNECT from the first.
 func newRelay(record *bridgerecord.Record, m *memory, o observer, site *side, centre net.Conn) *relay {
-	r := &relay{memory: m, record: record, observer: o, backlog: newBacklog(), returned: map[fingerprint]bool{}}
+	r := &relay{memory: m, record: record, observer: o, backlog: newBacklog()}
+	r.mistaken, r.returned = map[fingerprint]bool{}, map[fingerprint]bool{}
 	r.site = receiver{side: site, blame: &m.siteBlame}
 	r.centre = receiver{side: newSide(centre), blame: &m.centreBlame}
 	r.queue = newSide(r.backlog)

@@ -143,10 +143,12 @@ func age(p mqttpacket.Publish, waited time.Duration) bool {
 }
 
 // discardCopy skips a retained message of the site that equals an earlier command. mosquitto repeats only the message that
-// it holds, so any other counts as dropped, as does one that a device was seen to publish.
+// it holds, so any other counts as dropped once. A message also counts each time that a device was seen to publish it.
 func (r *relay) discardCopy(p mqttpacket.Publish, q request) error {
 	isWitnessed := r.witness.settle(q.message)
-	if isWitnessed || r.held[topicOf(p)].message != q.message {
+	isRepetition := r.held[topicOf(p)].message == q.message || r.mistaken[q.message]
+	if isWitnessed || !isRepetition {
+		r.mistaken[q.message] = true
 		r.observer.mistook(q.topic)
 	}
 	return r.discardMessage(p, q, 0) // The central broker has had this message, so this answer confirms nothing new.

@@ -21,7 +21,7 @@ func TestRetainedMessages(t *testing.T) {
 		"copy in a long queue":  "<old connect <new connect >old! dropped >new!",
 		"deleted command":       "<old connect < >old!",
 		"gateway restarts":      "<old restart >old! >reply",
-		"local override":        "<on <off connect >off! >on! dropped",
+		"local override":        "<on <off connect >off! >on! dropped >on!",
 		"override and back":     "<on connect >on! >on! >off >on! dropped",
 		"echo in an outage":     "wait <on ~on pause ~on connect >on! dropped >on!",
 		"delivered echo":        "wait <on ~on pause ~on >on answer connect >on!",
