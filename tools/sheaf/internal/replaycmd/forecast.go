@@ -21,8 +21,8 @@ type result struct {
 	Verdict *verdict `json:"verdict,omitempty"`
 	// NoVerdict says why traffic that was replayed completely has no Verdict.
 	NoVerdict string `json:"no_verdict,omitempty"`
-	// advice has the lines that follow NoVerdict in the text.
-	advice []string
+	// undecided has the lines that replace the verdict in the text if replay cannot tell what sheaf would save.
+	undecided []string
 }
 
 // A forecaster is a *forecast.Log or a *forecast.Capture.

@@ -9,8 +9,8 @@ import (
 	"sheaf/tools/sheaf/internal/view"
 )
 
-// qualify adds what a capture shows about its broker and its LAN to the verdict. It withdraws the verdict if that would
-// recommend an adoption whose bill replay cannot predict.
+// qualify adds what a capture shows about its broker and its LAN to the verdict. If the verdict would recommend
+// an adoption whose bill replay cannot predict, it sets the text that says so.
 func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v, b := res.Verdict, capture.Broker()
 	scope := scopeOf(b, capture.Local(), res.BytesIn)
@@ -20,15 +20,22 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	if !recommendsCertificate || b.FitsMQTT {
 		return
 	}
-	res.Verdict = nil
-	res.NoVerdict = fmt.Sprintf("replay cannot tell what sheaf would save, because the TLS records of %s do not show MQTT directly over TLS", b.Server())
-	res.advice = []string{"  A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff())}
+	reason := fmt.Sprintf("the TLS records of %s do not show MQTT directly over TLS", b.Server())
+	doubt := "replay cannot tell what sheaf would save, because " + reason
+	res.undecided = []string{"No verdict: " + doubt + ".", "  A month without sheaf:  " + view.Priced(v.Without, r.opts.gateway.Tariff())}
 	for _, sentence := range scope {
-		res.advice = append(res.advice, "  "+sentence)
+		res.undecided = append(res.undecided, "  "+sentence)
 	}
-	res.advice = append(res.advice,
+	res.undecided = append(res.undecided,
 		"To find out, adopt the broker with its certificate at one site (see docs/existing-fleet.md), and compare that month",
 		`with "per 30 days" in "sheaf peer list --bill". You can also replay a capture of the same clients without TLS.`)
+
+	// The JSON keeps the figures for encrypted traffic. On another port they are those of packet mode, which an adoption would not use.
+	if r.forecast.Replay.Lane.Registry.IsServerPort(b.Address.Port()) {
+		v.Assumptions = append(v.Assumptions, "Replay cannot tell the bill with the certificate, because "+reason+".")
+	} else {
+		res.Verdict, res.NoVerdict = nil, doubt
+	}
 }
 
 // scopeOf returns the sentences that say which of a capture's bytes count. b may be nil.

@@ -89,6 +89,17 @@ func TestNoVerdictForOtherProtocolsInTLS(t *testing.T) {
 	}
 }
 
+func TestJSONKeepsTheEncryptedFiguresOfABrokersPort(t *testing.T) {
+	v := verdictOf(t, exchangeCapture(t, tlsExchange("192.0.2.2:61614", 1, 1)))
+	if v.With == 0 || v.WithCertificate.High != 0 {
+		t.Errorf("got %+v", v.Usage)
+	}
+	clitest.WantWords(t, strings.Join(v.Assumptions, " "), "TLS stays encrypted", "cannot tell")
+	webSocket := exchangeCapture(t, tlsExchange("192.0.2.2:443", 8, 4))
+	clitest.WantWords(t, replayText(t, webSocket, "--json"), `"no_verdict":"replay cannot tell`)
+	verdictOf(t, webSocket, "--protocol", "tls@443")
+}
+
 // Beside an MQTT broker, STOMP's heartbeats must not pass for pings that the site answers.
 func TestRangeCountsOtherProtocolsInFull(t *testing.T) {
 	mqtt := tlsExchange("192.0.2.2:8883", 80, 4)

@@ -16,7 +16,7 @@ import (
 func writeResult(w io.Writer, res result, o *options) {
 	if o.sites == "" {
 		writeReport(w, res.Report, o)
-		if res.Verdict != nil {
+		if res.Verdict != nil && res.undecided == nil {
 			fmt.Fprintf(w, "\n  The tables show a new tunnel with the %s profile, so the verdict can differ.\n", cmp.Or(o.gateway.Profile, "default"))
 		}
 	} else {

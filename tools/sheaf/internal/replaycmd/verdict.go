@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"sheaf/engine/bill"
@@ -119,13 +120,14 @@ func assumptions(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config) 
 
 // writeVerdict writes the answer, the month's figures, the assumptions and the next step.
 func writeVerdict(w io.Writer, res result, o *options) {
+	if res.undecided != nil {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(res.undecided, "\n"))
+		return
+	}
 	v := res.Verdict
 	if v == nil {
 		if res.NoVerdict != "" {
 			fmt.Fprintf(w, "\nNo verdict: %s.\n", res.NoVerdict)
-		}
-		for _, line := range res.advice {
-			fmt.Fprintln(w, line)
 		}
 		return
 	}
