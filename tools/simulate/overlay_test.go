@@ -140,8 +140,12 @@ func runSeeded() error {
 			_ = cmd.Process.Signal(s)
 		}
 	}()
-	err = cmd.Wait()
-	if command, _ := os.ReadFile(replay); err != nil && len(command) > 0 {
+	return withReplay(cmd.Wait(), replay)
+}
+
+// withReplay adds the command in a replay file to the error of a process, if there are both.
+func withReplay(err error, path string) error {
+	if command, _ := os.ReadFile(path); err != nil && len(command) > 0 {
 		return fmt.Errorf("%w; replay: %s", err, command)
 	}
 	return err

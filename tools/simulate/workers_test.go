@@ -33,7 +33,7 @@ const workerTest = "SIMULATE_TEST"
 // shouldUseWorkers reports whether all tests are to run, with only flags that mean the same in several processes.
 func shouldUseWorkers() bool {
 	shareable := []string{"test.v", "test.short", "test.count", "test.timeout", "test.paniconexit0", "test.testlogfile"}
-	should := cpus > 1 && !exact && os.Getenv(workerTest) == ""
+	should := cpus > 1 && os.Getenv(workerTest) == ""
 	flag.Visit(func(f *flag.Flag) { should = should && slices.Contains(shareable, f.Name) })
 	return should
 }
@@ -139,7 +139,10 @@ func (p *workerPool) outputOf(test, logFile string) ([]byte, error) {
 		}
 		args = append(args, fmt.Sprint("-test.timeout=", left))
 	}
-	return workerCommand(test, args...).CombinedOutput()
+	cmd, replay := workerCommand(test, args...), logFile+".replay"
+	cmd.Env = append(cmd.Env, replayFile+"="+replay)
+	out, err := cmd.CombinedOutput()
+	return out, withReplay(err, replay)
 }
 
 // TestWorkerPool runs itself in a worker, which behaves as a variable says.
