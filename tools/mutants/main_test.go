@@ -102,6 +102,9 @@ in: p/p.go Other
 `
 
 func TestRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	module(t)
 	write(t, "list.txt", list)
 	before, err := os.ReadFile("p/p.go")
@@ -142,6 +145,9 @@ func TestRun(t *testing.T) {
 // TestVerdicts checks that missed mutants are counted, that outdated entries
 // are errors, and that a hanging mutant is stopped and counts as caught.
 func TestVerdicts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	module(t)
 	mutants, err := parse(strings.NewReader(list))
 	if err != nil {

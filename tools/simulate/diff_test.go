@@ -66,6 +66,9 @@ func runKept[S scenario | adoptionCase, Run any](t *testing.T, dir string, bound
 			t.Errorf("the bound %s has no scenario", name)
 		}
 	}
+	if dir == keptAdoptions { // These simulate hours.
+		files = sample(6, files)
+	}
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		t.Run(name, func(t *testing.T) {

@@ -71,6 +71,9 @@ func count(t *testing.T, capture []byte) counts {
 // TestRecord records half a second of each kind of workload, and checks that every delivery
 // appears in the capture exactly once.
 func TestRecord(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	const length = 500 * time.Millisecond // ten messages of a fan-out
 	for name, want := range map[string]map[string]int{
 		"mqtt-fanout-10":     {"CONNECT": 10, "PUBLISH": 10 * 10},

@@ -106,6 +106,9 @@ func TestOpenSSLCommandsConvert(t *testing.T) {
 
 // keytool has made these stores. The key in the first has a password of its own.
 func TestKeytoolCommandsConvert(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	for name, passwords := range map[string]string{"keypass.jks": "secret\nkeypass\n", "store.jceks": "secret\n"} {
 		t.Run(name, func(t *testing.T) {
 			source, err := filepath.Abs("testdata/" + name)

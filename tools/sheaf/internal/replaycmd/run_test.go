@@ -177,6 +177,9 @@ func TestStdin(t *testing.T) {
 
 // TestOut holds that the rebuilt packets can be read again, and are the same.
 func TestOut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	in := captured("odd.pcap")
 	for _, name := range []string{"out.pcap", "out.pcap.gz"} {
 		out := filepath.Join(t.TempDir(), name)

@@ -202,6 +202,9 @@ func TestTLSSuiteIsNamed(t *testing.T) {
 
 // However wrong secrets are, all packets come out as they were.
 func TestWrongSecrets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	for _, tt := range secured {
 		capture, keyLog := split(t, securedFile(tt.name))
 		wrong := []byte(string(keyLog))
@@ -239,6 +242,9 @@ func TestSecretsAreNotRevealed(t *testing.T) {
 
 // A key log that cannot be used is a mistake in the command line.
 func TestKeyLogUnusable(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	long := clitest.TempFile(t, "long", nil)
 	if err := os.Truncate(long, maxKeyLog+1); err != nil {
 		t.Fatal(err)
