@@ -38,6 +38,9 @@ export CGO_ENABLED := 0
 # the shared flags, which spares CI a second compilation. The flags affect only debugging information, which the packages lack.
 packages test-packages test-packages-rest test-cross: export GOFLAGS := $(USER_FLAGS)
 
+# Fewer garbage collections save the compiler, the linters and the tests about a third of their CPU time.
+compile lint test test-full test-long flakes simulate-exact compat: export GOGC ?= 400
+
 # Property tests draw the same cases in every run. With RAPID_SEED=0 they draw new ones.
 export RAPID_SEED ?= 1
 
@@ -102,7 +105,6 @@ compile:
 ##@ Run one kind of check
 
 # `go tool staticcheck` would ignore GOFLAGS, and compile the standard library again.
-lint: export GOGC ?= 400
 lint: ## Run gofmt, go vet, staticcheck, and the check for statements in if and switch headers
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	@$(GO) run ./tools/headerlint $$(git ls-files '*.go')
