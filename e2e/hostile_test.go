@@ -31,6 +31,8 @@ type attack struct {
 	seals bool
 	rate  float64       // rate overrides the packet rate limit, whose default a small machine cannot reach.
 	hold  time.Duration // hold is how long an epoch stays open after its last frame.
+	// cores overrides the peer's share of CPU time. The charge for one frame has a cap, so a slow machine cannot exceed the default.
+	cores float64
 	// struck reports whether the gateway's status shows the attack's full effect.
 	struck func(p *engine.PeerStatus) bool
 }
@@ -58,7 +60,7 @@ var attacks = []attack{
 	{name: "TLS records", struck: endedFor("exceed the memory limit"), seals: true, write: func(p *forge.Peer, _ format.Limits) { p.Records(2000, 16000) }},
 	{name: "decisions", struck: endedFor("work of a frame"), write: func(p *forge.Peer, _ format.Limits) { p.Decisions(200, false) }},
 	{
-		name: "decisions paid for", struck: func(p *engine.PeerStatus) bool { return p.Received.Frames > 2 && p.Throttled > 0 },
+		name: "decisions paid for", cores: 0.1, struck: func(p *engine.PeerStatus) bool { return p.Received.Frames > 2 && p.Throttled > 0 },
 		write: func(p *forge.Peer, _ format.Limits) { p.Decisions(codec.MaxWork/forge.DecisionsWork, true) },
 	},
 	{
@@ -175,7 +177,7 @@ func TestHostilePeer(t *testing.T) {
 		t.Run(a.name, func(t *testing.T) {
 			defer func(outer *testing.T) { l.T = outer }(l.T)
 			l.T = t
-			if err := os.WriteFile(gateways[1].Config, fmt.Appendf(config, "[rate]\npackets = %.0f\n", a.rate), 0o600); err != nil {
+			if err := os.WriteFile(gateways[1].Config, fmt.Appendf(config, "[rate]\npackets = %.0f\nprocessor = %.1f\n", a.rate, a.cores), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			runUnderAttack(l, i, gateways[1], gateways[2])
