@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"slices"
+	"testing"
+
+	"sheaf/internal/testbed/lab/userhost"
+)
+
+// Devices have proved their client certificates to a hub of release 0.7.0. With every later pair of releases, their TLS
+// ends at the site without a new proof.
+func TestUpgradeAndRollBackWithClientCertificates(t *testing.T) {
+	forEachOrder(t, commit070, "0.7.0", testUpgradeWithClientCertificates)
+}
+
+func testUpgradeWithClientCertificates(t *testing.T, r upgradePlan) {
+	l := newCertificateLab(t)
+	l.startBroker(l.addDevices()["revoked"])
+	l.devices = slices.DeleteFunc(l.devices, func(d *certifiedDevice) bool { return !d.isCopied })
+	l.Hub.Sh("install " + r.hub.previous + " /usr/bin/sheaf")
+	l.Plant.Sh("install " + r.site.previous + " /usr/bin/sheaf")
+	l.AdoptFleet(l.chain.Flags() + l.ca.Flags())
+	wantServed := func() {
+		t.Helper()
+		const served = "pump: own topic; valve: own topic"
+		if got := l.fates(0); got != served+"; "+served {
+			t.Errorf("the fates are %s", got)
+		}
+	}
+	wantServed()
+	// A hub that has just got a proof goes on ending that device's TLS for some seconds, unless it restarts.
+	l.Hub.StartGateway("sheaf up")
+
+	wantEndAtSite := func(changed *userhost.Host) {
+		t.Helper()
+		l.Plant.AwaitOutput("sheaf status --json", `"tunnel": true`)
+		before := l.Hub.Status().Adopted[0].TLSAtSites
+		wantServed()
+		if s := l.Hub.Status().Adopted[0]; s.TLSAtSites-before != uint64(len(l.devices)) {
+			t.Errorf("after the change at the %s, the site has not ended the TLS of all devices: %+v", changed.Name, s)
+		}
+	}
+	r.upgrade(l.Hub, func(h *userhost.Host, _ bool) { wantEndAtSite(h) })
+	r.rollBack(l.Hub, func(*userhost.Host) {}, wantEndAtSite)
+}
