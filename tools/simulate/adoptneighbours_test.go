@@ -56,7 +56,7 @@ func brokenProgram(d defect) deviceSpec {
 func (c *adoptionCase) hasFailingTwin(device int) bool {
 	return slices.ContainsFunc(c.neighboursOf(device), func(other deviceSpec) bool {
 		_, needsTrials := c.cheapestWay(&other)
-		return (needsTrials || other.Defect != "") && (c.lookAlike(&c.Devices[device], &other) || c.Broker.SpeaksFirst)
+		return (needsTrials || other.Defect != "") && (c.lookTheSame(&c.Devices[device], &other) || c.Broker.SpeaksFirst)
 	})
 }
 
@@ -69,11 +69,11 @@ func (c *adoptionCase) isOutweighed(device int) bool {
 		otherWay, _ := c.cheapestWay(&other)
 		seemsToWork := otherWay < way || c.hidesItsFailure(&other)
 		reconnects := other.Kind == sleepingDevice || c.hidesItsFailure(&other)
-		return seemsToWork && reconnects && c.lookAlike(d, &other)
+		return seemsToWork && reconnects && c.lookTheSame(d, &other)
 	})
 }
 
-func (c *adoptionCase) lookAlike(a, b *deviceSpec) bool {
+func (c *adoptionCase) lookTheSame(a, b *deviceSpec) bool {
 	if c.Broker.TLS == noTLS {
 		return a.Keepalive == b.Keepalive
 	}

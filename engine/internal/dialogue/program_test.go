@@ -29,7 +29,7 @@ func programIn(text string, size int) ways.Program {
 
 func TestPrograms(t *testing.T) {
 	seen := map[ways.Program]bool{ways.AnyProgram: true}
-	for i, alike := range [][]string{
+	for i, group := range [][]string{
 		{helloOf(new(tls.Config)), helloOf(&tls.Config{ClientSessionCache: tls.NewLRUClientSessionCache(1)})},
 		{helloOf(&tls.Config{MaxVersion: tls.VersionTLS12})},
 		{helloOf(&tls.Config{NextProtos: []string{"mqtt"}})},
@@ -39,8 +39,8 @@ func TestPrograms(t *testing.T) {
 		{messages["POST"], "temperature=20"},
 		{messages["hello"]},
 	} {
-		want := programIn(alike[0], tlshello.MaxFlight)
-		for _, text := range alike {
+		want := programIn(group[0], tlshello.MaxFlight)
+		for _, text := range group {
 			if got := programIn(text, 3); got != want || seen[got] {
 				t.Errorf("group %d has the programs %x and %x, and the earlier ones have %v", i, want, got, seen)
 			}

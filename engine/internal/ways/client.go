@@ -10,7 +10,7 @@ import (
 // looks different on each connection still gets its search.
 const maxPrograms = 8
 
-// A Program is a hash of what a client sends alike on all its connections, such as the choices in its ClientHello.
+// A Program is a hash of what a client repeats on all its connections, such as the choices in its ClientHello.
 type Program uint32
 
 // AnyProgram stands for a client that has not shown which program it is. Its way applies to its whole address.

@@ -70,7 +70,7 @@ func TestOwnFaultsBeginASearchLate(t *testing.T) {
 	}
 }
 
-// Two programs look alike. No way helps the one, and the other connects every minute.
+// Two programs look the same. No way helps the one, and the other connects every minute.
 func TestSuccessesOutweighFailures(t *testing.T) {
 	for _, broken := range []fate{lockedOut, {Denied, Denied, Denied, Denied}} {
 		w := newTunnel()

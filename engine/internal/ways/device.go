@@ -20,8 +20,8 @@ const (
 	afterFlap = 2
 	// A stuck device searches again after minRest, which doubles up to maxRest.
 	minRest, maxRest = 30 * time.Second, time.Hour
-	// A device is expected back within patienceFactor times the interval between its last two failures, or within minAbsence.
-	patienceFactor, minAbsence = 3, time.Minute
+	// A device is expected back within absenceFactor times the interval between its last two failures, or within minAbsence.
+	absenceFactor, minAbsence = 3, time.Minute
 	// memory is how long a device is remembered after its last attempt or the end of its pause, if room is needed.
 	memory = relapseTime
 )
@@ -167,7 +167,7 @@ func (d *device) noteFailure(now time.Duration, l Ladder, taken Way, o Outcome) 
 	}
 	d.absence = minAbsence
 	if d.failedAt != 0 {
-		d.absence = min(max(patienceFactor*(now-d.failedAt), minAbsence), pauses[len(pauses)-1])
+		d.absence = min(max(absenceFactor*(now-d.failedAt), minAbsence), pauses[len(pauses)-1])
 	}
 	d.failedAt = now
 }

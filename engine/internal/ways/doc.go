@@ -28,6 +28,6 @@
 //
 // # Limitations
 //
-//   - Programs that share an address and look alike share what is remembered about them.
+//   - Programs that share an address and look the same share what is remembered about them.
 //   - Nothing is stored, so a device that cannot use the cheapest way loses some attempts after each restart.
 package ways

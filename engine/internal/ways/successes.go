@@ -24,7 +24,7 @@ func (s *successes) add(now time.Duration, c Client) {
 	s.byClient[c], s.latest = now, now
 }
 
-// outweigh reports whether a device's failure on the cheapest way must begin no search. Programs that look alike share
+// outweigh reports whether a device's failure on the cheapest way must begin no search. Programs that look the same share
 // a record, so a healthy one would pay for that search.
 func (s *successes) outweigh(now time.Duration, d *device, o Outcome) bool {
 	own := s.byClient[d.client]
