@@ -97,6 +97,8 @@ type connection struct {
 	from    netip.Addr
 	// isBehindNAT is set if address is not one of the server's.
 	isBehindNAT bool
+	// target is where this host's own NAT rules lead the connections to address, or zero.
+	target netip.AddrPort
 }
 
 // A search looks for the listener that the devices reach at a server. It connects to no listener twice.
@@ -183,5 +185,6 @@ func (s *search) try(ctx context.Context, address netip.AddrPort) *connection {
 		s.failure = cmp.Or(s.failure, err)
 		return nil
 	}
-	return &connection{Conn: c, address: address, from: s.source(net.TCPAddrFromAddrPort(address))}
+	target, _ := s.forwardedTo(address, nil) // The kernel may forget the connection as soon as it is closed.
+	return &connection{Conn: c, address: address, target: target, from: s.source(net.TCPAddrFromAddrPort(address))}
 }

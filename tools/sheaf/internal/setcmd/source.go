@@ -75,8 +75,10 @@ func (c *command) pathsTo(a *adoptee, conn *connection) (paths []firewall.Server
 	gateways := c.tunnelPrefixes()
 	lans := c.sitePrefixes(gateways)[len(gateways):]
 	for _, server := range c.network.ownListeners(a.addresses, conn) {
-		path := firewall.ServerPath{Tunnel: cmp.Or(c.cfg.TUN.Name, "sheaf0"), Server: server}
-		path.Target, _ = c.network.forwardedTo(server, nil)
+		path := firewall.ServerPath{Tunnel: cmp.Or(c.cfg.TUN.Name, "sheaf0"), Server: server, Target: conn.target}
+		if server != conn.address {
+			path.Target, _ = c.network.forwardedTo(server, nil)
+		}
 		for _, clients := range [][]netip.Prefix{gateways, lans} {
 			path.Clients = slices.DeleteFunc(slices.Clone(clients), func(p netip.Prefix) bool { return p.Addr().Is4() != server.Addr().Is4() })
 			if len(path.Clients) > 0 || server == conn.address { // A further IP version that no site uses is no obstacle.
