@@ -23,6 +23,7 @@ var (
 	fleetLarge = flag.Int("fleet.large", 10_000, "bench-fleet: the number of sites of the large hub")
 	fleetTLS   = flag.Int("fleet.tls", 500, "bench-fleet: the number of sites that end the TLS of 16 devices; the hub that ends it has 2/5 as many")
 	fleetCrowd = flag.Int("fleet.crowd", 1000, "bench-fleet: the number of sites with 50 idle TLS devices")
+	fleetRamp  = flag.Duration("fleet.ramp", 30*time.Minute, "bench-fleet: the time after which no more of those sites start")
 	fleetHold  = flag.Duration("fleet.hold", 5*time.Minute, "bench-fleet: how long those devices must stay connected")
 	fleetIdle  = flag.Duration("fleet.idle", 2*time.Minute, "bench-fleet: how long idle sites are measured; the Go runtime collects garbage every two minutes")
 	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose data file and tables are updated")
@@ -169,11 +170,16 @@ func startFleetBench(t *testing.T, program string, s fleetSetup, table *fleetTab
 	h.pin()
 	h.startAndWait()
 	b := &fleetBench{
-		fleetHub: h, table: table, prefix: fmt.Sprintf("%d %s: ", s.size, s.title), size: s.size,
+		fleetHub: h, table: table, size: s.size,
 		emptyResident: float64(h.Memory()), emptyHeap: h.heap(),
 	}
 	h.startFleet(s.oneAddress)
-	h.connect(s.size, !s.load.IsCrowd)
+	if s.load.IsCrowd {
+		b.size = h.connectCrowd(s.size)
+	} else {
+		h.connect(s.size, true)
+	}
+	b.prefix = fmt.Sprintf("%d %s: ", b.size, s.title)
 	b.connectedAt = time.Now()
 	h.cpuPercent = s.cpuPercent
 	h.limitCPU()

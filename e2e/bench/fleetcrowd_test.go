@@ -52,6 +52,22 @@ func (h *fleetHub) startCrowdBrokers(server netip.AddrPort, certificate, key str
 	}
 }
 
+// connectCrowd starts up to n sites, and returns how many the machine has connected in time.
+func (h *fleetHub) connectCrowd(n int) (sites int) {
+	for began := time.Now(); sites < n && time.Since(began) < *fleetRamp; {
+		sites = min(sites+h.load.sitesPerProcess(), n)
+		lab.Eventually(h.T, hubHangGuard, func() string {
+			r := h.order(fleetOrder{Sites: sites, Wait: lab.HangGuard})
+			h.T.Logf("after %.0f s: %v; %d split connections in %d MB", time.Since(began).Seconds(), r, r.Split, h.Memory()/1e6)
+			return lab.MissingUnless(r.Ready == sites, fmt.Sprintf("not all of %d sites are ready", sites))
+		})
+	}
+	if sites < n {
+		h.T.Errorf("only %d of %d sites have started within -fleet.ramp", sites, n)
+	}
+	return sites
+}
+
 // measureCrowd measures the hub while the devices only keep their connections alive.
 func (b *fleetBench) measureCrowd() {
 	percent, _ := b.measureCPU(false, 0, *fleetHold)

@@ -215,17 +215,12 @@ func (h *fleetHub) order(o fleetOrder) (r fleetReport) {
 
 // connect runs n sites, and waits until all their devices are connected. One process starts sites at a time.
 func (h *fleetHub) connect(n int, talking bool) (r fleetReport) {
-	wait := lab.HangGuard
-	if h.load.IsCrowd { // Its devices log in after their sites have started.
-		wait = hubHangGuard
-	}
 	for sites := 0; sites < n; {
 		sites = min(sites+h.load.sitesPerProcess(), n)
-		r = h.order(fleetOrder{Sites: sites, Talking: talking, Wait: wait})
+		r = h.order(fleetOrder{Sites: sites, Talking: talking, Wait: lab.HangGuard})
 		if r.Ready < sites {
 			h.T.Fatalf("of %d sites: %v", sites, r)
 		}
-		h.T.Logf("%v; the hub has %d MB", r, h.Memory()/1e6)
 	}
 	if want := n * h.load.Devices; h.load.Metered && r.Split < want {
 		h.T.Errorf("only %d of %d connections use split mode", r.Split, want)
