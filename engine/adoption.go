@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/adoptrelay"
 	"sheaf/engine/internal/hostconns"
-	"sheaf/internal/base/dial"
+	hostdial "sheaf/internal/base/dial"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -59,7 +59,7 @@ type resolver interface {
 
 // serverNetwork returns the given network, or the host's if that is nil.
 func serverNetwork(network tunnel.Network) adoptrelay.Network {
-	n := adoptrelay.Network{Lookup: net.DefaultResolver.LookupNetIP, Dial: dial.TCP, Source: tunnel.HostNetwork{}.Source}
+	n := adoptrelay.Network{Lookup: net.DefaultResolver.LookupNetIP, Dial: hostdial.TCP, Source: tunnel.HostNetwork{}.Source}
 	if network != nil {
 		n.Source = network.Source
 		n.Dial = func(ctx context.Context, address string) (net.Conn, error) { return network.DialTCP(ctx, address, 0) }
