@@ -29,7 +29,7 @@ type siteProtocol struct {
 }
 
 var siteProtocols = []*siteProtocol{
-	{"websocket", "MQTT over WebSocket", 8084, startWebSocketBroker, connectWebSocket, 0.2},
+	{"websocket", "MQTT over WebSocket", 8084, startWebSocketBroker, connectWebSocket, 0.25},
 	{"amqp", "AMQP 0-9-1", 5671, startAMQPBroker, connectAMQP, 0.2},
 	{"nats", "NATS", 4222, startNATSBroker, connectNATS, 1},
 }
