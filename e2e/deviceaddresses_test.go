@@ -1,7 +1,11 @@
 package e2e
 
 import (
+	"crypto/tls"
 	"fmt"
+	"io"
+	"net"
+	"net/netip"
 	"strings"
 	"syscall"
 	"testing"
@@ -9,6 +13,7 @@ import (
 
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/lab/userhost"
+	"sheaf/internal/testbed/mqttclient"
 	"sheaf/netstack/certtest"
 )
 
@@ -120,4 +125,37 @@ func testSourcesOnTheHub(t *testing.T) {
 	l.hub.Sh(adoptOnHub + " device_addresses=true split.enabled=false")
 	l.site.AwaitOutput("sheaf status --json", `"off": true`)
 	l.awaitSource(l.dial, hubAddress)
+}
+
+// The hub has memory for at most 192 devices. The others must get in too, without disturbing those.
+func TestFullHubLeavesDevicesAnotherWay(t *testing.T) {
+	l := &sourceLab{brokerLab: newBrokerLab(t, false)}
+	l.hub.Sh(`printf '[memory]\nprocess = "24 MiB"\n' >>/etc/sheaf/sheaf.toml`)
+	l.join()
+	l.adopt(l.hub, hubAddress)
+	devices := make([]net.Conn, 210)
+	wantAnswer := func(i int, request []byte, want string) {
+		t.Helper()
+		devices[i].SetDeadline(time.Now().Add(lab.HangGuard))
+		_, _ = devices[i].Write(request) // The read reports a broken connection.
+		got := make([]byte, len(want))
+		if _, err := io.ReadFull(devices[i], got); string(got) != want {
+			t.Fatalf("device %d gets %q: %v", i, got, err)
+		}
+	}
+	const connack, puback = "\x20\x02\x00\x00", "\x40\x02\x00\x01"
+	for i := range devices {
+		c, err := l.device.Dial(netip.MustParseAddr("10.1.0.10"))(t.Context(), "tcp", hubAddress+":8883")
+		l.OrFatal(err)
+		defer c.Close()
+		devices[i] = tls.Client(c, &tls.Config{InsecureSkipVerify: true})
+		wantAnswer(i, mqttclient.ConnectPacket(fmt.Sprint("idle-", i), true, time.Hour), connack)
+	}
+	for i := range devices {
+		wantAnswer(i, mqttclient.PublishPacket(1, "x", nil), puback)
+	}
+	const limit = "the hub has reached its memory limit"
+	l.hub.WantOutput("sheaf status", limit)
+	l.hub.WantOutput("sheaf doctor", "costlier way, because "+limit)
+	l.hub.Gateway.AwaitOutput(limit)
 }
