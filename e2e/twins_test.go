@@ -203,7 +203,7 @@ func (l twinLab) wantDirect(devices int, cause directCause) {
 	l.Gateway.WantOutput("sheaf status", count)
 	switch cause {
 	case serverFails: // The direct path is then a consequence, and no fault of its own.
-		l.Hub.WantOutput("sheaf status", fmt.Sprintf(`%s: [^\n]*although %d devices.*--reconnect`, twins.SiteName, devices))
+		l.Hub.WantOutput("sheaf status", fmt.Sprintf(`%s: [^\n]*the site has %d devices on the direct path.*--reconnect`, twins.SiteName, devices))
 		l.Hub.WantOutput("sheaf doctor", `warn +reachability.*skip +bypass +`+count)
 		l.Gateway.WantOutput("sheaf doctor", `warn +reachability.*skip +adoption [^\n]*`+count)
 	case tunnelHasFailed:
