@@ -198,7 +198,7 @@ frames: ## Check that the working tree encodes the same frames as the commit BEF
 MUTANTS ?= -sample 300
 mutants: ## Run mutation tests on the codec, split mode, site identities and the verdicts (15 minutes)
 	$(GO) run ./tools/mutants
-	$(GO) run ./tools/mutants -generate -survivors 40 $(MUTANTS) ./internal/core/split/... ./engine/internal/split ./internal/store/siteidentity ./engine/internal/verdict
+	$(GO) run ./tools/mutants -generate -survivors 40 $(MUTANTS) ./internal/core/split/... ./engine/internal/datapath/split ./internal/store/siteidentity ./engine/internal/health/verdict
 
 soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
 	@$(INSTALL) $(LAB)

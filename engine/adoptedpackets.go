@@ -5,8 +5,8 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/layer4"
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/packet/layer4"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/adoptrelay"
-	"sheaf/engine/internal/hostconns"
+	"sheaf/engine/internal/adoption/adoptrelay"
+	"sheaf/engine/internal/host/hostconns"
 	hostdial "sheaf/internal/base/dial"
 	"sheaf/netstack"
 	"sheaf/tunnel"

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/bypass"
-	"sheaf/engine/internal/hostconns"
-	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/routes"
-	"sheaf/engine/internal/underlay"
-	"sheaf/engine/internal/verdict"
+	"sheaf/engine/internal/health/bypass"
+	"sheaf/engine/internal/health/verdict"
+	"sheaf/engine/internal/host/hostconns"
+	"sheaf/engine/internal/host/underlay"
+	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/internal/routing/routes"
 	"sheaf/engine/status"
 	"sheaf/internal/base/addrscope"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/enrol"
+	"sheaf/engine/internal/fleet/enrol"
 	"sheaf/tunnel"
 )
 

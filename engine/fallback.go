@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/refusal"
+	"sheaf/engine/internal/fleet/refusal"
 	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/tunnel"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/datapath/lane"
 	"sheaf/engine/logs/logtest"
 	"sheaf/netstack/porttest"
 	"sheaf/tunnel"

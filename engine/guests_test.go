@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/packettest"
-	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/routing/routes"
 	"sheaf/engine/logs/logtest"
 	"sheaf/netstack"
 	"sheaf/tunnel"

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/engine/internal/routes"
-	"sheaf/engine/internal/settings"
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/routing/routes"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

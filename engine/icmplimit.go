@@ -7,8 +7,8 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/layer4"
-	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/datapath/limit"
+	"sheaf/engine/internal/packet/layer4"
 	"sheaf/parsers/ip"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
-	"sheaf/engine/internal/packettest"
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/parsers/ip"
 )
 

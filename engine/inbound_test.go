@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/packettest"
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

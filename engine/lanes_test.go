@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/engine/internal/fairqueue"
-	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/datapath/fairqueue"
+	"sheaf/engine/internal/datapath/lane"
 	"sheaf/engine/logs/logtest"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"

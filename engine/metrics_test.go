@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/packettest"
+	"sheaf/engine/internal/packet/packettest"
 	"sheaf/tunnel"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/internal/store/siteidentity/identitytest"
 	"sheaf/netstack/certtest"
 )

@@ -4,8 +4,8 @@ import (
 	"net"
 	"net/netip"
 
-	"sheaf/engine/internal/namewatch"
-	"sheaf/engine/internal/underlay"
+	"sheaf/engine/internal/health/namewatch"
+	"sheaf/engine/internal/host/underlay"
 	"sheaf/internal/core/hubname"
 	"sheaf/tunnel"
 )

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/peerdir"
-	"sheaf/engine/internal/roster"
-	"sheaf/engine/internal/tabledir"
+	"sheaf/engine/internal/fleet/peerdir"
+	"sheaf/engine/internal/host/tabledir"
+	"sheaf/engine/internal/routing/roster"
 	"sheaf/internal/store/configedit"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )

@@ -10,8 +10,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/packettest"
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/netstack"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"

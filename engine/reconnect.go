@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/conntrack"
-	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/observe/conntrack"
+	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/status"
 	"sheaf/netstack"
 )

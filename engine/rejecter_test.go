@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"sheaf/engine/internal/packettest"
+	"sheaf/engine/internal/packet/packettest"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

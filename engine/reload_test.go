@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/packettest"
+	"sheaf/engine/internal/packet/packettest"
 )
 
 // reload has a site take a configuration with some texts replaced, old and new in turn.

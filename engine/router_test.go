@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/lane"
-	"sheaf/engine/internal/packettest"
-	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/datapath/lane"
+	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/internal/routing/routes"
 )
 
 // A sink is a Port that keeps what is written.

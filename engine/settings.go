@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/settings"
-	"sheaf/engine/internal/underlay"
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/host/underlay"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

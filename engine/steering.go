@@ -9,14 +9,14 @@ import (
 	"sync"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/layer4"
-	"sheaf/engine/internal/legs"
-	"sheaf/engine/internal/packetleg"
-	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/routes"
-	"sheaf/engine/internal/settings"
-	"sheaf/engine/internal/steer"
-	"sheaf/engine/internal/tlsterm"
+	"sheaf/engine/internal/adoption/packetleg"
+	"sheaf/engine/internal/adoption/steer"
+	"sheaf/engine/internal/adoption/tlsterm"
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/packet/layer4"
+	"sheaf/engine/internal/routing/legs"
+	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/internal/routing/routes"
 	"sheaf/parsers/ip"
 )
 

@@ -22,9 +22,10 @@ VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 # These packages do little or no work for each packet. Without inlining in them, the slim program is smaller.
 small=()
 for pattern in sheaf/tools/... sheaf/internal/store/... sheaf/pcap sheaf/engine/{config,credentials,keylog,status} \
-	sheaf/engine/internal/{admin,advice,billing,bridge,bypass,enrol,hostconns,hostnames,hubs,monitor,monthfile} \
-	sheaf/engine/internal/{peerdir,roster,routes,settings,sitecert,tabledir,tlsterm,trial,underlay,userspace,verdict,vm} \
-	sheaf/engine/internal/{greeting,keyless,legs,namewatch,pathrace,probe,refusal,ways} sheaf/netstack/internal/tun \
+	sheaf/engine/internal/{admin,billing,billing/monthfile,bridge,health/...} sheaf/engine/internal/routing/{hubs,legs,roster,routes,trial} \
+	sheaf/engine/internal/adoption/{greeting,hostnames,keyless,pathrace,tlsterm,ways} sheaf/engine/internal/datapath/{userspace,vm} \
+	sheaf/engine/internal/fleet/... sheaf/engine/internal/observe/{advice,monitor,probe} \
+	sheaf/engine/internal/host/{hostconns,tabledir,underlay} sheaf/netstack/internal/tun \
 	sheaf/tunnel/internal/identity net net/{http/...,textproto,url} crypto/{tls,x509/...,ecdh,ecdsa,elliptic,rsa,hpke} \
 	crypto/internal/fips140/{ecdh,ecdsa,rsa} compress/... encoding/{json,asn1,csv,pem} fmt log/slog math/big mime/... \
 	os os/exec reflect regexp/... text/... golang.org/x/text/... vendor/golang.org/x/{text/...,net/...,crypto/cryptobyte} \

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/calendar"
-	"sheaf/engine/internal/monthfile"
+	"sheaf/engine/internal/billing/calendar"
+	"sheaf/engine/internal/billing/monthfile"
 )
 
 // ErrDamaged reports that a file has no intact record.

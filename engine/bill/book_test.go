@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/calendar"
-	"sheaf/engine/internal/monthfile"
+	"sheaf/engine/internal/billing/calendar"
+	"sheaf/engine/internal/billing/monthfile"
 	"sheaf/internal/base/durable"
 )
 

@@ -3,7 +3,7 @@ package bill
 import (
 	"time"
 
-	"sheaf/engine/internal/calendar"
+	"sheaf/engine/internal/billing/calendar"
 )
 
 // A Day is the day of the month, from 1 to 31, on which a billing month begins at midnight UTC. A

@@ -3,7 +3,7 @@ package bill
 import (
 	"time"
 
-	"sheaf/engine/internal/monthfile"
+	"sheaf/engine/internal/billing/monthfile"
 )
 
 // A Period holds the bytes of one day or month, in both directions.

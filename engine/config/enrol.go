@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/engine/internal/tabledir"
+	"sheaf/engine/internal/host/tabledir"
 	"sheaf/tunnel"
 )
 

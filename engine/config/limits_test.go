@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/datapath/limit"
 )
 
 func TestMemoryIsChecked(t *testing.T) {

@@ -3,7 +3,7 @@ package config
 import (
 	"io/fs"
 
-	"sheaf/engine/internal/tabledir"
+	"sheaf/engine/internal/host/tabledir"
 )
 
 // This file keeps the released names of code that has moved to internal packages.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/internal/flash"
+	"sheaf/engine/internal/host/flash"
 	"sheaf/internal/base/brokeraddr"
 	"sheaf/internal/base/brokercert"
 	"sheaf/tunnel"

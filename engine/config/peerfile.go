@@ -9,7 +9,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"sheaf/engine/internal/tabledir"
+	"sheaf/engine/internal/host/tabledir"
 	"sheaf/internal/base/usertext"
 )
 

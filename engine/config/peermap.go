@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/engine/internal/prefixmap"
+	"sheaf/engine/internal/datapath/prefixmap"
 )
 
 // PeerMap parses a peer's map key. It returns nil if the peer has none.

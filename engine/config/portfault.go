@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"sheaf/engine/internal/tabledir"
+	"sheaf/engine/internal/host/tabledir"
 	"sheaf/internal/base/system"
 )
 

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/sockowner"
+	"sheaf/engine/internal/admin/sockowner"
 	"sheaf/engine/status"
 )
 

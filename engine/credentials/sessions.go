@@ -6,7 +6,7 @@ import (
 	"crypto/tls"
 	"sync"
 
-	"sheaf/engine/internal/fairshare"
+	"sheaf/internal/base/fairshare"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/fairshare"
+	"sheaf/internal/base/fairshare"
 	"sheaf/parsers"
 )
 

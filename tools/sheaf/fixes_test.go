@@ -18,7 +18,7 @@ import (
 )
 
 // fixPackages lists the packages whose texts doctor prints as fixes.
-var fixPackages = []string{"internal/doctor", "../../engine/internal/verdict", "../../internal/core/permit", "../../internal/core/hubname"}
+var fixPackages = []string{"internal/doctor", "../../engine/internal/health/verdict", "../../internal/core/permit", "../../internal/core/hubname"}
 
 var (
 	// quotedCommand matches a command in a sentence, and finalCommand one that ends it.

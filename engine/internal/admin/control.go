@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/sockowner"
+	"sheaf/engine/internal/admin/sockowner"
 	"sheaf/engine/status"
 	"sheaf/netstack/link"
 )

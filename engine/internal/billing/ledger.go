@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/internal/monthfile"
+	"sheaf/engine/internal/billing/monthfile"
 	"sheaf/engine/status"
 )
 

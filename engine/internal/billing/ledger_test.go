@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/internal/calendar"
+	"sheaf/engine/internal/billing/calendar"
 	"sheaf/engine/status"
 )
 

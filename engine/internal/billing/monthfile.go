@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/internal/calendar"
-	"sheaf/engine/internal/monthfile"
+	"sheaf/engine/internal/billing/calendar"
+	"sheaf/engine/internal/billing/monthfile"
 )
 
 // maxPeersInMonthFile spares a large ledger the encoding of bills that cannot fit in the month file.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/calendar"
+	"sheaf/engine/internal/billing/calendar"
 )
 
 // A gateway has up to two files. The bills file holds the whole sheet, and the month file holds its

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/internal/calendar"
+	"sheaf/engine/internal/billing/calendar"
 )
 
 const (

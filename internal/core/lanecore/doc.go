@@ -2,7 +2,7 @@
 //
 // An [End] has no goroutine, clock, lock or I/O. Its driver passes in the time, the state of the path
 // and the peer's frames, and gets back the bytes to send and the next deadline. Package
-// engine/internal/lane drives it on a connection, and replay drives it on a capture.
+// engine/internal/datapath/lane drives it on a connection, and replay drives it on a capture.
 //
 //	Queue ----.                                            .--> thin datagrams
 //	          +--> pacer --> framer --> Merger --> channel +
@@ -20,7 +20,7 @@
 // [Classify] chooses a packet's lane, and send.go has the order of the steps of a poll. For messages, the
 // Merger's package engine/aggregate/internal/schedule says when a frame is due. The driver has the
 // handshake and the life of an epoch, and dispatches on the records that internal/base/recordtype
-// lists. Package engine/internal/lanestatus has the counters and the health.
+// lists. Package engine/internal/datapath/lanestatus has the counters and the health.
 //
 // Every frame acknowledges the peer's frames that have been decoded. A frame that has no packets and
 // only does that is called a report. All instants are readings of the driver's monotonic clock.

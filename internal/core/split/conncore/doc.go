@@ -1,7 +1,7 @@
 // Package conncore decides what a gateway does with one split connection.
 //
 // A [Conn] has no goroutine, clock, lock or I/O. Its driver passes in an event and calls [Conn.Step], which
-// returns the actions and one deadline. Package engine/internal/split drives it on real connections.
+// returns the actions and one deadline. Package engine/internal/datapath/split drives it on real connections.
 //
 //	host: bytes, FIN, reset, ACKs --.            .--> to the host: bytes, pings, FIN, reset
 //	stream: bytes, outcome, ACKs ---+--> Conn ---+--> to the stream: bytes with their delay, FIN, reset

@@ -11,7 +11,7 @@ import (
 	"os"
 	"reflect"
 
-	"sheaf/engine/internal/proofs"
+	"sheaf/engine/internal/adoption/proofs"
 	"sheaf/internal/base/clientcert"
 )
 

@@ -1,0 +1,332 @@
+package adoptrelay
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/adoption/hostnames"
+	"sheaf/engine/internal/adoption/proofs"
+	"sheaf/engine/internal/adoption/tlsterm"
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/status"
+	"sheaf/internal/store/setkeys"
+	"sheaf/netstack"
+)
+
+// settleTimeout is how long a start or a reload waits for the addresses of a new name.
+const settleTimeout = 3 * time.Second
+
+// Network is how the hub reaches the servers.
+type Network struct {
+	Lookup hostnames.Lookup
+	Dial   func(ctx context.Context, address string) (net.Conn, error)
+	// Source returns the hub's address for connections to a server, or zero if it has no route there.
+	Source func(server net.Addr) netip.Addr
+}
+
+// Config connects a Hub to the rest of the gateway.
+type Config struct {
+	// Start is the configuration at start-up, whose [[tls]], [[upstream]] and [terminate] tables are in effect.
+	Start *config.Config
+	// File stores the addresses of names, and the directory Proofs the proofs of client certificates. Both may be empty.
+	File, Proofs string
+	Network      Network
+	Stack        netstack.StackConfig
+	// KeyLog receives the session keys of the connections that the hub decrypts.
+	KeyLog io.Writer
+
+	// SiteOf returns the only site that can send from an address, or nil.
+	SiteOf func(client netip.Addr) *Site
+	// Owner is [netstack.TerminateConfig.Owner].
+	Owner func(client netip.Addr) string
+	// IsOwn reports whether an address is this host's.
+	IsOwn func(netip.Addr) bool
+	// Changed is called when [Hub.Servers] or the way in which one is served has changed. It must assign all sites again.
+	Changed func()
+	Log     *slog.Logger
+}
+
+// A Hub serves the adopted servers of all sites. It is safe for concurrent use.
+type Hub struct {
+	cfg   Config
+	names *hostnames.Table
+	relay relay
+	// proofs is nil in the slim build.
+	proofs *proofs.Store
+	// added is signalled when an entry comes or goes.
+	added chan struct{}
+
+	// publishMu serialises the calls of cfg.Changed, and guards published. It is taken before the gateway's locks.
+	publishMu sync.Mutex
+	published []netip.AddrPort
+
+	// mu guards the fields below, the entries and the changes of all sites. It is taken after the roster's lock.
+	mu      sync.Mutex
+	current *config.Config
+	entries map[string]*entry
+	// isStale is set if a target has changed since the last call of cfg.Changed.
+	isStale bool
+}
+
+// New returns a hub that adopts nothing yet.
+func New(cfg Config) *Hub {
+	h := &Hub{cfg: cfg, current: cfg.Start, entries: map[string]*entry{}, added: make(chan struct{}, 1)}
+	h.relay.started = make(chan struct{})
+	if netstack.HasStack {
+		h.proofs = proofs.NewStore(cfg.Proofs, cfg.Log)
+	}
+	var err error
+	if h.names, err = hostnames.Open(cfg.File, cfg.Network.Lookup); err != nil {
+		cfg.Log.Warn("starting without the stored addresses of the adopted servers", "err", err)
+	}
+	return h
+}
+
+// Configure applies the [[adoption]] tables of a configuration, unless it is the current one.
+func (h *Hub) Configure(cfg *config.Config) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if cfg == h.current {
+		return
+	}
+	h.current = cfg
+	for _, e := range h.entries {
+		h.isStale, e.isCut = h.update(e) || h.isStale, false
+		if e.hasStandIn() {
+			e.standIn.Poll()
+			e.standIn.Retry()
+		}
+	}
+}
+
+// Identify tells the hub the fingerprints of a site's tunnel keys, or none if the site has been removed. It must precede
+// [Hub.Assign]. What the site has proved under other keys ends.
+func (h *Hub) Identify(s *Site, keys []string) {
+	if netstack.HasStack {
+		s.proofs.Store(h.proofs.Follow(s.proofs.Load(), keys))
+	}
+}
+
+// Assign gives a site the entries of its adopt key, which are in their standard spelling. It returns what the site's
+// settings must list. The servers that it no longer has stay open to it for the delay, which is how long those
+// settings wait for their turn.
+func (h *Hub) Assign(s *Site, servers []string, delay time.Duration) (adopted []config.AdoptedServer) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(servers) == 0 && len(s.entries) == 0 {
+		return nil
+	}
+	previous := s.entries
+	s.entries = nil
+	for _, server := range servers {
+		s.entries = append(s.entries, h.acquire(server))
+	}
+	for _, e := range previous {
+		h.release(e)
+	}
+	targets := targetsOf(s.entries)
+	if len(targets) > settings.MaxAdopted {
+		for _, t := range targets[settings.MaxAdopted:] {
+			t.entry.isCut = true
+		}
+		targets = targets[:settings.MaxAdopted]
+	}
+	h.grant(s, targets, delay)
+	for _, t := range targets {
+		adopted = append(adopted, config.AdoptedServer{Server: t.server, TLS: t.hasKeys})
+	}
+	return adopted
+}
+
+// targetsOf returns one target for each address. Of several entries with the same, one with a certificate wins.
+func targetsOf(entries []*entry) (all []*target) {
+	for _, e := range entries {
+		for _, t := range e.targets {
+			i := slices.IndexFunc(all, func(other *target) bool { return other.server == t.server })
+			if i < 0 {
+				all = append(all, t)
+			} else if all[i].standIn == nil && t.standIn != nil {
+				all[i] = t
+			}
+		}
+	}
+	return all
+}
+
+// acquire returns the entry for a further site. The caller holds mu.
+func (h *Hub) acquire(server string) *entry {
+	e := h.entries[server]
+	if e == nil {
+		e = newEntry(server)
+		h.entries[server] = e
+		h.update(e)
+		h.signal()
+	}
+	e.sites++
+	return e
+}
+
+// release undoes acquire. The caller holds mu.
+func (h *Hub) release(e *entry) {
+	e.sites--
+	if e.sites == 0 {
+		delete(h.entries, e.server)
+		h.signal()
+	}
+}
+
+func (h *Hub) signal() {
+	select {
+	case h.added <- struct{}{}:
+	default:
+	}
+}
+
+// Servers returns the addresses that any site has, in ascending order.
+func (h *Hub) Servers() (all []netip.AddrPort) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, e := range h.entries {
+		all = append(all, e.addresses()...)
+	}
+	slices.SortFunc(all, netip.AddrPort.Compare)
+	return slices.Compact(all)
+}
+
+// hosts returns the names whose addresses are needed.
+func (h *Hub) hosts() (all []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, e := range h.entries {
+		all = append(all, e.host)
+		if r := h.resolveSoleName(e); r != nil {
+			all = append(all, r.name)
+		}
+		if setkeys.AdoptionOf(h.current, e.server).To != "" {
+			all = append(all, setkeys.PublicHost(h.current))
+		}
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(host string) bool { return !isName(host) })
+}
+
+// Settle looks up the names that have no addresses yet, and returns when the sites have been offered the result.
+// It waits only briefly for the DNS. The caller must hold none of the locks that Config.Changed takes.
+func (h *Hub) Settle(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	h.refresh(ctx, h.names.IsNew)
+}
+
+// refresh looks up the names that are due, and passes on what has changed.
+func (h *Hub) refresh(ctx context.Context, isDue func(host string) bool) {
+	h.names.Refresh(ctx, slices.DeleteFunc(h.hosts(), func(host string) bool { return !isDue(host) }))
+	h.publishMu.Lock()
+	defer h.publishMu.Unlock()
+	if err := h.names.Keep(h.hosts()); err != nil {
+		h.cfg.Log.Warn("cannot store the addresses of the adopted servers", "err", err)
+	}
+	changed := h.updateAll()
+	if servers := h.Servers(); changed || !slices.Equal(servers, h.published) {
+		h.published = servers
+		h.cfg.Changed()
+	}
+}
+
+// updateAll updates the entries, and reports whether any target has changed since its last call.
+func (h *Hub) updateAll() (changed bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	changed, h.isStale = h.isStale, false
+	for _, e := range h.entries {
+		changed = h.update(e) || changed
+	}
+	return changed
+}
+
+// Run follows the names and the certificates until ctx ends. It sets no timer while there are none to follow.
+func (h *Hub) Run(ctx context.Context) {
+	if netstack.HasStack {
+		h.proofs.Sweep()
+	}
+	var lookups <-chan time.Time
+	for isDue := func(string) bool { return true }; ctx.Err() == nil; {
+		h.refresh(ctx, isDue)
+		if lookups == nil && !h.isEmpty() {
+			lookups = time.After(hostnames.Interval)
+		}
+		isDue = h.names.IsNew
+		if h.await(ctx, lookups) {
+			lookups, isDue = nil, func(string) bool { return true }
+		}
+	}
+}
+
+// await polls the certificates until ctx ends, the entries change or the look-ups are due, which it reports.
+func (h *Hub) await(ctx context.Context, lookups <-chan time.Time) (due bool) {
+	for {
+		var poll <-chan time.Time
+		if !h.isEmpty() {
+			poll = time.After(tlsterm.PollInterval)
+		}
+		select {
+		case <-poll:
+			if !netstack.HasStack {
+				continue
+			}
+			for _, s := range h.standIns() {
+				s.Poll()
+				s.EndDetours()
+			}
+			h.proofs.Save()
+		case <-lookups:
+			return true
+		case <-h.added:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+func (h *Hub) isEmpty() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.entries) == 0
+}
+
+func (h *Hub) standIns() (all []*tlsterm.StandIn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, e := range h.entries {
+		if e.hasStandIn() {
+			all = append(all, e.standIn)
+		}
+	}
+	return all
+}
+
+// Report adds the entries and their TLS servers to a status.
+func (h *Hub) Report(s *status.Gateway) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, server := range slices.Sorted(maps.Keys(h.entries)) {
+		e := h.entries[server]
+		out := e.status()
+		if e.hasStandIn() {
+			var tls status.TLSServer
+			tls, out.UsesCopy = e.standIn.Status()
+			e.standIn.Report(&out)
+			s.TLSServers, out.TLS = append(s.TLSServers, tls), true
+		}
+		s.Adopted = append(s.Adopted, out)
+	}
+}

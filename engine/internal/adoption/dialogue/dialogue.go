@@ -1,0 +1,230 @@
+// Package dialogue finds out whether a device could use its connection to a broker. It looks mainly at who has spoken
+// when, so it also works on TLS records, and gives comparable results on every way. In plaintext, it also reads the
+// server's reply to a login of MQTT, NATS or AMQP.
+//
+//	handshaking --> greeted --> asked --> answered
+//	 (TLS only)     the client   the server   the client speaks again, or
+//	                logs in      answers      stays: the connection is used
+//
+// A connection that ends earlier has failed, unless the client has sent its message with its login, awaits no
+// acknowledgement, and has left by itself.
+// The gateway's own TLS handshake is no answer from the broker.
+//
+// # Limitations
+//
+//   - In encrypted TLS 1.3, a session ticket looks like an answer, and a refusal like an acceptance.
+//   - A client that leaves before any answer counts as having got in, although the server may drop its message.
+//   - Any answer counts as success in any other protocol.
+package dialogue
+
+import (
+	"time"
+
+	"sheaf/engine/internal/adoption/greeting"
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/parsers/tls"
+)
+
+const (
+	// A client that stays for stayTime after the server's answer has got in. If TLS hides the answer, it must stay for
+	// hiddenStayTime, which is longer than clients wait for one.
+	stayTime, hiddenStayTime = 10 * time.Second, 2 * time.Minute
+	// A client that leaves giveUpTime or longer after its login has waited for an answer.
+	giveUpTime = 2 * time.Second
+	// A client that leaves within hasteTime of its login has not waited for one.
+	hasteTime = 100 * time.Millisecond
+)
+
+// A stage says how far a dialogue has come. The package comment has the diagram.
+type stage uint8
+
+const (
+	silent stage = iota
+	handshaking
+	greeted
+	asked
+	answered
+	judged
+)
+
+// A dialogue follows one connection. It has no clock, and its zero value is a new connection.
+type dialogue struct {
+	stage   stage
+	outcome ways.Outcome // outcome is final in the stage judged.
+	// isServed is set once the client has got a byte.
+	isServed bool
+	// hasGivenUp is set if the client has left after waiting for the server.
+	hasGivenUp bool
+
+	// isHidden is set if the bytes are TLS records, which the scanner follows.
+	isHidden bool
+	records  recordScanner
+
+	// hasShortAnswer is set if one of the records that have answered the login could hold a refusal.
+	hasShortAnswer bool
+
+	login login
+	// messages counts the client's records after its handshake that are larger than an alert, and notices the others.
+	messages, notices int
+
+	// spokeAt is when the client last sent bytes. In the stage greeted, askedAt is when the handshake has ended.
+	askedAt, answeredAt, spokeAt time.Duration
+}
+
+func (d *dialogue) conclude(o ways.Outcome) {
+	if d.stage != judged {
+		d.stage, d.outcome = judged, o
+		d.login.release()
+	}
+}
+
+// decrypt records that a gateway has completed the client's handshake. The bytes are plaintext from now on.
+func (d *dialogue) decrypt(now time.Duration) {
+	if d.stage != judged {
+		*d = dialogue{stage: greeted, isServed: true, spokeAt: now, askedAt: now}
+	}
+}
+
+// clientSent follows bytes of the client, which are borrowed for the call.
+func (d *dialogue) clientSent(now time.Duration, b []byte) {
+	d.spokeAt = now
+	if d.stage == silent && tls.Name(b[0]) == tls.Handshake {
+		d.stage, d.isHidden = handshaking, true
+		d.login.release()
+	}
+	switch {
+	case d.stage == judged:
+	case d.isHidden:
+		for kind := range d.records.scan(b) {
+			d.followRecord(now, kind)
+		}
+	case d.stage == answered:
+		d.conclude(ways.Used)
+	default:
+		d.followLogin(now, b)
+	}
+}
+
+func (d *dialogue) followLogin(now time.Duration, b []byte) {
+	if d.stage != asked {
+		d.stage, d.askedAt = asked, now
+	}
+	d.login.addRequest(b)
+}
+
+// followRecord follows one of the client's TLS records.
+func (d *dialogue) followRecord(now time.Duration, kind recordKind) {
+	switch {
+	case d.stage == handshaking && kind == recordFinished:
+		d.stage, d.askedAt = greeted, now
+	case d.stage == handshaking, d.stage == judged:
+	case kind == recordNotice:
+		d.notices++
+		if d.stage == answered && d.notices > 1 { // A connection has only one closing alert.
+			d.conclude(ways.Used)
+		}
+	case kind != recordMessage:
+	case d.stage == answered:
+		d.conclude(ways.Used)
+	case d.stage == greeted:
+		d.stage, d.askedAt, d.messages = asked, now, 1
+	default:
+		d.messages++
+	}
+}
+
+// serverSent follows bytes for the client, which are borrowed for the call.
+func (d *dialogue) serverSent(now time.Duration, b []byte) {
+	d.isServed = true
+	switch {
+	case d.isHidden && d.stage == asked:
+		d.stage, d.answeredAt, d.hasShortAnswer = answered, now, hasShortMessage(b)
+	case d.isHidden && d.stage == answered:
+		d.hasShortAnswer = d.hasShortAnswer || hasShortMessage(b)
+	case !d.isHidden && d.stage <= asked:
+		d.followReply(now, d.login.addResponse(b))
+	}
+}
+
+func (d *dialogue) followReply(now time.Duration, r reply) {
+	switch {
+	case r == replyPending:
+	case r == replyDenies:
+		d.conclude(ways.Denied)
+	case r == replyRejects:
+		d.conclude(ways.NoLogin)
+	case !d.hasSentAll():
+		d.stage, d.answeredAt = answered, now
+		d.login.release()
+	default:
+		d.conclude(ways.Used)
+	}
+}
+
+// deadline returns when the client will have stayed for long enough. It is valid in the stage answered.
+func (d *dialogue) deadline() time.Duration {
+	if d.isHidden {
+		return d.answeredAt + hiddenStayTime
+	}
+	return d.answeredAt + stayTime
+}
+
+// hasSentAll reports whether the client has sent all that a short visit needs before the server's answer.
+func (d *dialogue) hasSentAll() bool {
+	if d.isHidden {
+		return d.messages > 1 || d.notices > 1
+	}
+	return d.login.isWholeVisit()
+}
+
+// clientEnded follows the client's FIN or reset.
+func (d *dialogue) clientEnded(now time.Duration) {
+	hasWaited := now-d.askedAt >= giveUpTime
+	d.hasGivenUp = now-d.spokeAt >= giveUpTime || hasWaited && d.stage >= asked
+	switch {
+	case d.stage == greeted && !hasWaited && len(d.login.response) == 0 && !d.records.isAMQP:
+		d.conclude(ways.Unused)
+	case d.stage == asked && d.login.kind == greeting.Opaque: // The server may never answer.
+		d.conclude(ways.Used)
+	case d.stage == asked && !hasWaited && d.hasSentAll():
+		d.conclude(ways.Used)
+	case d.stage == asked && d.isHidden && now-d.askedAt < hasteTime: // One record may hold a whole visit.
+		d.conclude(ways.Used)
+	case d.stage == asked && d.isHidden && !hasWaited: // It may also hold a login whose time has run out.
+		d.conclude(ways.Unclear)
+	case d.stage == answered && d.isHidden && d.hasSentAll() && !hasWaited:
+		d.conclude(ways.Used)
+	case d.stage == answered && d.isHidden && now-d.answeredAt < giveUpTime:
+		d.conclude(ways.Unclear)
+	default:
+		d.fail()
+	}
+}
+
+// serverClosed follows the server's FIN. If that may answer a hidden DISCONNECT, the client's closing alert is still on
+// its way, and decides.
+func (d *dialogue) serverClosed(now time.Duration) {
+	if d.stage != answered || d.notices == 0 {
+		d.serverEnded(now)
+	}
+}
+
+// serverEnded follows any end that is not the client's. A server that hangs up after a short answer has refused the login.
+func (d *dialogue) serverEnded(now time.Duration) {
+	if d.hasShortAnswer && now-d.answeredAt < giveUpTime {
+		d.conclude(ways.Denied)
+	}
+	d.fail()
+}
+
+// fail ends a dialogue in which the client has not got in.
+func (d *dialogue) fail() {
+	switch {
+	case !d.isServed, d.stage == silent:
+		d.conclude(ways.Unserved)
+	case d.stage == handshaking:
+		d.conclude(ways.NoHandshake)
+	default:
+		d.conclude(ways.NoLogin)
+	}
+}

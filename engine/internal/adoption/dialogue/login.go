@@ -1,0 +1,70 @@
+package dialogue
+
+import "sheaf/engine/internal/adoption/greeting"
+
+// A reply says what a server has made of a login so far.
+type reply uint8
+
+const (
+	replyPending reply = iota
+	replyAccepts
+	// replyDenies refuses the user name or the password, and replyRejects refuses the client for any other reason.
+	replyDenies
+	replyRejects
+)
+
+// maxLogin and maxReply bound the bytes that are kept. More count as more than a login, and as an acceptance.
+const maxLogin, maxReply = 2 << 10, 8 << 10
+
+// A login holds the plaintext of a connection until the server has decided. Its bytes are owned.
+type login struct {
+	request, response []byte
+	kind              greeting.Kind
+}
+
+// addRequest takes bytes of the client, which are borrowed for the call.
+func (l *login) addRequest(b []byte) {
+	if len(l.request) == 0 {
+		l.response = nil // The server's greeting is no reply.
+	}
+	l.request = appendUpTo(l.request, b, maxLogin)
+	l.kind = greeting.Classify(l.request)
+	if isNATS(l.request) {
+		l.kind = classifyNATS(l.request)
+	}
+	if len(l.request) == maxLogin && l.kind != greeting.Opaque {
+		l.kind = greeting.Pipelined
+	}
+}
+
+// addResponse takes bytes of the server, which are borrowed for the call.
+func (l *login) addResponse(b []byte) reply {
+	l.response = appendUpTo(l.response, b, maxReply)
+	r := replyAccepts
+	switch {
+	case len(l.request) == 0:
+		return judgeNATSGreeting(l.response)
+	case isNATS(l.request):
+		r = judgeNATS(l.response)
+	case isAMQP(l.request):
+		r = judgeAMQP(l.request, l.response)
+	case l.kind != greeting.Opaque:
+		r = judgeMQTT(l.response)
+	}
+	if r == replyPending && len(l.response) == maxReply {
+		return replyAccepts
+	}
+	return r
+}
+
+// isWholeVisit reports whether the client has sent all that a short visit needs before the server's answer.
+func (l *login) isWholeVisit() bool {
+	return !l.kind.IsRepeatable() && !isAMQP(l.request) && !awaitsBroker(l.request)
+}
+
+// release drops the bytes.
+func (l *login) release() { l.request, l.response = nil, nil }
+
+func appendUpTo(dst, b []byte, limit int) []byte {
+	return append(dst, b[:min(len(b), limit-len(dst))]...)
+}

@@ -1,0 +1,76 @@
+package dialogue
+
+import (
+	"encoding/binary"
+
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/parsers/mqtt"
+)
+
+// This file has what the dialogue knows of MQTT.
+
+func isMQTT(request []byte) bool { return request[0] == byte(mqtt.CONNECT)<<4 }
+
+// bodyOf returns what follows the fixed header of the packet at the start of b, or nil.
+func bodyOf(b []byte) []byte {
+	_, n := binary.Uvarint(b[1:])
+	if n <= 0 {
+		return nil
+	}
+	return b[1+n:]
+}
+
+// identifyMQTT tells programs apart by the flags and the keepalive of their CONNECT (MQTT 5.0 section 3.1.2). Libraries
+// change the version and the request for a clean session between attempts.
+func identifyMQTT(request []byte) ways.Program {
+	const cleanStart = 0b10
+	body := bodyOf(request)
+	if len(body) < 2 {
+		return ways.AnyProgram
+	}
+	flags := 2 + int(body[1]) + 1 // The protocol's name and version come first.
+	if len(body) < flags+3 {
+		return ways.AnyProgram
+	}
+	return ProgramWith(string([]byte{body[flags] &^ cleanStart, body[flags+1], body[flags+2]}))
+}
+
+// judgeMQTT reads the reason code of a CONNACK (MQTT 5.0 section 3.2). Any other answer counts as an acceptance.
+func judgeMQTT(response []byte) reply {
+	const badPassword3, notAuthorized3, badPassword5, notAuthorized5 = 4, 5, 0x86, 0x87
+	if response[0] != byte(mqtt.CONNACK)<<4 {
+		return replyAccepts
+	}
+	body := bodyOf(response)
+	if len(body) < 2 {
+		return replyPending
+	}
+	switch body[1] {
+	case 0:
+		return replyAccepts
+	case badPassword3, notAuthorized3, badPassword5, notAuthorized5:
+		return replyDenies
+	}
+	return replyRejects
+}
+
+// awaitsBroker reports whether a client's first bytes ask for an acknowledgement, and lack a DISCONNECT. Such a client
+// means to stay, however much it has sent.
+func awaitsBroker(b []byte) (awaits bool) {
+	const qos = 0b0110 // MQTT 5.0 section 3.3.1.2.
+	login, n, err := mqtt.Parse(b, 0)
+	if err != nil || login.Name != mqtt.CONNECT {
+		return false
+	}
+	for b = b[n:]; len(b) > 0; b = b[n:] {
+		name := mqtt.Name(b[0] >> 4)
+		if name == mqtt.DISCONNECT {
+			return false
+		}
+		awaits = awaits || name != mqtt.PUBLISH || b[0]&qos != 0
+		if _, n, err = mqtt.Parse(b, login.Version); err != nil {
+			break
+		}
+	}
+	return awaits
+}

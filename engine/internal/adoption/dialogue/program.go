@@ -1,0 +1,90 @@
+package dialogue
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net"
+	"slices"
+
+	"sheaf/engine/internal/adoption/greeting"
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/internal/base/tlshello"
+)
+
+// This file tells the programs at one address apart. It uses only what a program repeats on each connection, which is
+// not true of client identifiers and passwords.
+
+// ProgramWith returns the program that has the given traits. It is never [ways.AnyProgram].
+func ProgramWith(traits string) ways.Program {
+	return ways.Program(crc32.ChecksumIEEE([]byte(traits)) | 1)
+}
+
+// ProgramOf returns the program that has sent a ClientHello. The list of extensions changes with resumption.
+func ProgramOf(h *tls.ClientHelloInfo) ways.Program {
+	return ProgramWith(fmt.Sprint(h.ServerName, h.SupportedProtos,
+		choices(h.SupportedVersions), choices(h.CipherSuites), choices(h.SupportedCurves), choices(h.SignatureSchemes)))
+}
+
+// choices returns a list in order, without the random values of RFC 8701.
+func choices[T ~uint16](list []T) []T {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(list)), func(v T) bool { return v&0x0f0f == 0x0a0a })
+}
+
+// An opening follows a client's first bytes until they show its program.
+type opening struct {
+	program ways.Program
+	bytes   []byte // bytes is owned.
+}
+
+// add takes further bytes, which are borrowed for the call.
+func (o *opening) add(b []byte) {
+	if o.program != ways.AnyProgram {
+		return
+	}
+	o.bytes = appendUpTo(o.bytes, b, tlshello.MaxFlight)
+	o.program = identify(o.bytes)
+	if o.program != ways.AnyProgram {
+		o.bytes = nil
+	}
+}
+
+// identify returns the program that has sent some first bytes, or [ways.AnyProgram] if it needs more of them.
+func identify(b []byte) ways.Program {
+	switch {
+	case len(b) < greeting.MinLength:
+		return ways.AnyProgram
+	case b[0] == tlshello.ContentType:
+		return identifyTLS(b)
+	case greeting.Classify(b[:greeting.MinLength]) == greeting.Opaque:
+		return ProgramWith("another protocol")
+	case isMQTT(b):
+		return identifyMQTT(b)
+	}
+	return ProgramWith(string(b[:len("AMQP")]))
+}
+
+func identifyTLS(b []byte) (program ways.Program) {
+	parser := &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		program = ProgramOf(hello)
+		return nil, errors.ErrUnsupported
+	}}
+	err := tls.Server(flightConn{flight: bytes.NewReader(b)}, parser).Handshake()
+	isCut := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	if program != ways.AnyProgram || isCut && len(b) < tlshello.MaxFlight {
+		return program
+	}
+	return ProgramWith("a malformed ClientHello")
+}
+
+// A flightConn lets crypto/tls read a client's first flight, and discards the answer.
+type flightConn struct {
+	net.Conn
+	flight io.Reader
+}
+
+func (c flightConn) Read(b []byte) (int, error)  { return c.flight.Read(b) }
+func (c flightConn) Write(b []byte) (int, error) { return len(b), nil }

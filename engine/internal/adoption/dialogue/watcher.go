@@ -1,0 +1,168 @@
+package dialogue
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/internal/adoption/greeting"
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/netstack"
+)
+
+// A Layer says which bytes of a connection are meant.
+type Layer uint8
+
+// These are the layers.
+const (
+	Wire    Layer = iota // These are the bytes of the client's TCP connection.
+	Content              // These are the bytes inside the TLS that a gateway has ended.
+)
+
+// A Watcher judges one connection. It is safe for concurrent use.
+type Watcher struct {
+	report func(ways.Outcome)
+	began  time.Time
+	// isDone spares the connection's further bytes the lock.
+	isDone atomic.Bool
+
+	mu       sync.Mutex // mu guards the fields below.
+	dialogue dialogue
+	opening  opening
+	layer    Layer
+	timer    *time.Timer // timer is nil before the server's answer.
+}
+
+// NewWatcher returns a Watcher that follows the wire. It calls report once, without a lock.
+func NewWatcher(report func(ways.Outcome)) *Watcher {
+	return &Watcher{report: report, began: time.Now()}
+}
+
+// follow applies an event, and reports the outcome if that has decided it.
+func (w *Watcher) follow(event func(d *dialogue, now time.Duration)) {
+	if w.isDone.Load() {
+		return
+	}
+	w.mu.Lock()
+	d, now := &w.dialogue, time.Since(w.began)
+	event(d, now)
+	if d.stage == answered && w.timer == nil {
+		w.timer = time.AfterFunc(d.deadline()-now, func() { w.Conclude(ways.Used) })
+	}
+	isNews, outcome := d.stage == judged && !w.isDone.Swap(true), d.outcome
+	if isNews {
+		w.stopTimer()
+	}
+	w.mu.Unlock()
+	if isNews {
+		w.report(outcome)
+	}
+}
+
+// stopTimer stops the timer, if there is one. The caller holds mu.
+func (w *Watcher) stopTimer() {
+	if w.timer != nil {
+		w.timer.Stop()
+		w.timer = nil
+	}
+}
+
+// Decrypt makes the watcher follow the content, because a gateway has completed the client's handshake.
+func (w *Watcher) Decrypt() {
+	w.follow(func(d *dialogue, now time.Duration) {
+		w.stopTimer() // The end of the handshake may have looked like an answer.
+		w.layer = Content
+		d.decrypt(now)
+	})
+}
+
+// ClientSent follows the client's bytes, unless they are in the other layer. They are borrowed for the call.
+func (w *Watcher) ClientSent(layer Layer, b []byte) {
+	w.follow(func(d *dialogue, now time.Duration) {
+		if layer == w.layer && len(b) > 0 {
+			w.opening.add(b)
+			d.clientSent(now, b)
+		}
+	})
+}
+
+// ServerSent is like ClientSent for the bytes that the client gets.
+func (w *Watcher) ServerSent(layer Layer, b []byte) {
+	w.follow(func(d *dialogue, now time.Duration) {
+		if layer == w.layer && len(b) > 0 {
+			d.serverSent(now, b)
+		}
+	})
+}
+
+// ClientEnded follows the client's close or reset.
+func (w *Watcher) ClientEnded() { w.follow((*dialogue).clientEnded) }
+
+// ServerEnded follows any other end of the connection. It must be called at the latest when that has been released.
+func (w *Watcher) ServerEnded() { w.follow((*dialogue).serverEnded) }
+
+// Conclude sets the outcome, unless there is one.
+func (w *Watcher) Conclude(o ways.Outcome) {
+	w.follow(func(d *dialogue, _ time.Duration) { d.conclude(o) })
+}
+
+// Program returns the client's program, once its first bytes have shown that.
+func (w *Watcher) Program() ways.Program {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.opening.program
+}
+
+// HasSpoken reports whether the client has sent any plaintext.
+func (w *Watcher) HasSpoken() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.dialogue.login.kind != greeting.None
+}
+
+// HasGivenUp reports whether the client has left after waiting for the server.
+func (w *Watcher) HasGivenUp() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.dialogue.hasGivenUp
+}
+
+// Watch returns a client's stream whose bytes and end the watcher follows. The caller flushes the client itself.
+func (w *Watcher) Watch(client netstack.Stream, layer Layer) netstack.Stream {
+	return &watchedStream{Stream: client, watcher: w, layer: layer}
+}
+
+type watchedStream struct {
+	netstack.Stream
+	watcher *Watcher
+	layer   Layer
+}
+
+// TryRead implements [netstack.Stream].
+func (s *watchedStream) TryRead(b []byte) (int, error) {
+	n, err := s.Stream.TryRead(b)
+	s.watcher.ClientSent(s.layer, b[:n])
+	if err != nil && !errors.Is(err, netstack.ErrWouldBlock) {
+		s.watcher.ClientEnded()
+	}
+	return n, err
+}
+
+// Send implements [netstack.Stream]. The watcher sees the bytes first, because the client's answer could overtake it.
+func (s *watchedStream) Send(b []byte) error {
+	s.watcher.ServerSent(s.layer, b)
+	return s.Stream.Send(b)
+}
+
+// CloseWrite implements [netstack.Stream].
+func (s *watchedStream) CloseWrite() error {
+	s.watcher.follow((*dialogue).serverClosed)
+	return s.Stream.CloseWrite()
+}
+
+// Reset implements [netstack.Stream].
+func (s *watchedStream) Reset() {
+	s.watcher.ServerEnded()
+	s.Stream.Reset()
+}

@@ -1,0 +1,457 @@
+package pathrace
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/internal/adoption/dialogue"
+	"sheaf/engine/internal/adoption/greeting"
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/internal/base/system"
+	"sheaf/netstack"
+)
+
+// pollInterval is how often a race looks at the tunnel while nothing else happens.
+const pollInterval = 500 * time.Millisecond
+
+// deviceKeepalive finds a device that has restarted, and lets one sleep for four hours. It stays on the local network.
+var deviceKeepalive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 2 * time.Minute, Count: 127}
+
+// An event changes a race. It runs in the race's goroutine.
+type event func(now time.Duration)
+
+// A conn is one client's connection. It runs the race in a goroutine of its own, while the client is spliced to a
+// [serverEnd].
+type conn struct {
+	server *Server
+	client netip.AddrPort
+	began  time.Duration
+	// serial orders the connections to the server, even if they began at the same time.
+	serial uint64
+	// plan is changed only by the race's goroutine, under the server's lock.
+	plan plan
+	// watcher finds out whether the client can use the connection.
+	watcher *dialogue.Watcher
+	// ctx ends when the gateway resets the connection.
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	// The race's goroutine owns this group.
+	race           race
+	tunnel, direct *leg
+	// tunnelErr and directErr are why the last attempt on each path has ended.
+	tunnelErr, directErr error
+	// held has the client's bytes so far, and is owned.
+	held       []byte
+	host       hosttcp.Stream // host is nil until the client's handshake is complete.
+	isAdmitted bool
+	// isInconclusive is set if the direct path is used although the tunnel has not failed.
+	isInconclusive bool
+
+	events chan event
+	// input has the events that carry bytes. It is not read while held is full.
+	input chan event
+	// superseded has a token once the client has begun another connection.
+	superseded chan struct{}
+	// admission gets nil if the client's SYN is to be accepted, and otherwise the reason to refuse it.
+	admission chan error
+	// decided is closed once chosen is final. That is nil if the connection has failed.
+	decided chan struct{}
+	chosen  *leg
+	workers sync.WaitGroup
+	// hasClientEnded is set once the client has closed or reset its connection.
+	hasClientEnded atomic.Bool
+	// accepted is the client's connection, for the client's later races. It is nil until the handshake is complete.
+	accepted atomic.Pointer[hosttcp.Stream]
+	// carrying is the leg that has been chosen, or that has been given more than a greeting. It is nil without one.
+	carrying atomic.Pointer[leg]
+	// holdsBytes is set while the race holds bytes that no leg has been given, unless those are a harmless hello.
+	holdsBytes atomic.Bool
+
+	// The server's lock guards the fields below.
+	path     path
+	placedAt time.Duration
+	// isSearching is set if the client is only trying the direct path, until it has got in.
+	isSearching bool
+	// hasLeftEarly is set if the client has finished its visit before it had a path. The server's answer makes that a success.
+	hasLeftEarly bool
+	upload       upload
+}
+
+// A path says which way a connection takes.
+type path uint8
+
+const (
+	pathUndecided path = iota
+	pathTunnel
+	pathDirect
+	pathEnded // The gateway has reset the connection.
+)
+
+func newConn(ctx context.Context, s *Server, client netip.AddrPort, now time.Duration) *conn {
+	c := &conn{
+		server: s, client: client, began: now, events: make(chan event), input: make(chan event), admission: make(chan error, 1),
+		superseded: make(chan struct{}, 1), decided: make(chan struct{}),
+	}
+	c.ctx, c.cancel = context.WithCancel(ctx)
+	c.watcher = dialogue.NewWatcher(func(o ways.Outcome) { s.noteOutcome(c, o) })
+	return c
+}
+
+// serve answers the client's SYN when the race says so, and relays the connection until it ends.
+func (c *conn) serve(r hosttcp.Request) {
+	defer c.cancel()
+	defer c.watcher.ServerEnded()
+	end := newServerEnd(c)
+	c.workers.Go(func() {
+		c.run()
+		end.settle()
+	})
+	defer context.AfterFunc(c.ctx, end.abort)()
+	if err := c.awaitAdmission(r); err != nil {
+		r.Refuse(err)
+		end.Reset()
+		end.Close()
+		return
+	}
+	c.server.cfg.Stepper.OnAccept(c.client)
+	host, err := hosttcp.Accept(r)
+	if err != nil {
+		end.Reset()
+		end.Close()
+		return
+	}
+	client := &clientEnd{Stream: c.watcher.Watch(host, dialogue.Wire), host: host, clock: c.server.now}
+	defer context.AfterFunc(c.ctx, client.Reset)()
+	_ = host.SetKeepAliveConfig(deviceKeepalive) // It fails only if the connection has ended.
+	c.accepted.Store(&host)
+	isInTime := c.post(c.events, func(now time.Duration) { c.race.client, c.race.acceptedAt, c.host = clientOpen, now, host })
+	if !isInTime {
+		c.attach(host)
+	}
+	c.server.cfg.Splicer.Splice(client, end)
+}
+
+// awaitAdmission returns nil once the client's SYN is to be accepted, and otherwise the reason to refuse it.
+func (c *conn) awaitAdmission(r hosttcp.Request) error {
+	wanted, cancel := r.WhileWanted(c.ctx)
+	defer cancel()
+	select {
+	case err := <-c.admission:
+		return err
+	case <-wanted.Done():
+		return netstack.ErrNoAnswer
+	}
+}
+
+// post passes an event to the race, and reports false if that has ended.
+func (c *conn) post(queue chan<- event, e event) bool {
+	select {
+	case queue <- e:
+		return true
+	case <-c.decided:
+		return false
+	}
+}
+
+// attach introduces the client's connection to the chosen leg.
+func (c *conn) attach(host hosttcp.Stream) {
+	if c.chosen != nil && host != nil {
+		c.chosen.stream.Attach(host)
+	}
+}
+
+// run steps the race until it has ended.
+func (c *conn) run() {
+	timer := time.NewTimer(pollInterval)
+	defer timer.Stop()
+	for {
+		now, conditions := c.server.observe()
+		c.checkPresumption(now)
+		c.race.hold = c.hold(conditions)
+		isComputing := c.race.tunnel.isOpen() && c.tunnel.stream.IsComputing()
+		if c.race.hold.has(holdDirect) || isComputing {
+			c.race.queuedAt = now
+		}
+		a, deadline := c.race.step(now, conditions)
+		switch a {
+		case dialTunnel:
+			c.dialTunnel(now)
+			continue
+		case dialDirect:
+			c.dialDirect(now)
+			continue
+		case wait:
+		default:
+			c.finish(now, a, conditions)
+			return
+		}
+		if c.race.tunnel.isOpen() || c.race.direct.isOpen() {
+			c.admit(nil)
+		}
+		if !c.race.hold.has(holdTunnel) {
+			c.feedTunnel(now)
+		}
+		c.holdsBytes.Store(len(c.held) > 0 && !c.race.tunnel.hasBytes && c.race.greeting != greeting.Hello)
+		timer.Reset(min(deadline-now, pollInterval))
+		if !c.await(timer.C) {
+			c.decide(nil, netstack.ErrNoAnswer)
+			return
+		}
+	}
+}
+
+// await runs the next event, or waits for the timer. It reports false if the gateway has reset the connection.
+func (c *conn) await(timer <-chan time.Time) bool {
+	input := c.input
+	if len(c.held) >= greeting.MaxLength {
+		input = nil
+	}
+	select {
+	case e := <-c.events:
+		e(c.server.now())
+	case e := <-input:
+		e(c.server.now())
+	case <-c.superseded:
+		c.race.isSuperseded = c.race.client == clientClosed
+	case <-timer:
+	case <-c.ctx.Done():
+	}
+	return c.ctx.Err() == nil
+}
+
+// admit answers the client's SYN, unless that has been done.
+func (c *conn) admit(err error) {
+	if !c.isAdmitted {
+		c.isAdmitted = true
+		c.admission <- err
+	}
+}
+
+func (c *conn) dialTunnel(now time.Duration) {
+	// A login that waits in a stalled hub could later displace the session on the direct path. Only a hello is
+	// therefore sent before the hub has confirmed the connection, and only on the first attempt.
+	isOptimistic := c.race.tunnel.state == attemptUnused && !c.race.prefersDirect && c.server.expectsHello()
+	c.dropTunnel()
+	c.race.beginTunnel(now)
+	c.tunnel = c.dial(&c.race.tunnel, &c.tunnelErr, func(ctx context.Context) (Leg, error) {
+		return c.server.cfg.Tunnel.Dial(ctx, c.client, c.server.cfg.Address, isOptimistic)
+	})
+}
+
+func (c *conn) dialDirect(now time.Duration) {
+	c.race.direct = attempt{state: attemptDialling, began: now}
+	c.direct = c.dial(&c.race.direct, &c.directErr, func(ctx context.Context) (Leg, error) {
+		return c.server.dialDirect(ctx, c.client)
+	})
+}
+
+// dial starts a leg, whose progress is recorded in a and whose error in failure.
+func (c *conn) dial(a *attempt, failure *error, open func(context.Context) (Leg, error)) *leg {
+	ctx, cancel := context.WithCancel(c.ctx)
+	l := &leg{cancel: cancel, replied: make(chan struct{})}
+	fail := func(err error) event {
+		return func(now time.Duration) {
+			a.state, a.ended, *failure = attemptFailed, now, err
+			if errors.Is(err, netstack.ErrNoAnswer) {
+				a.state = attemptInterrupted
+			}
+			if cause := causeOf(err); cause == CauseRefused || cause == CauseUnreachable { // The bytes have not left the hub.
+				a.hasBytes = false
+			}
+		}
+	}
+	c.workers.Go(func() {
+		defer cancel()
+		stream, err := open(ctx)
+		if err != nil {
+			c.post(c.events, fail(err))
+			return
+		}
+		stream.ShowContent(c.watcher)
+		isInTime := c.post(c.events, func(now time.Duration) { a.state, a.ended, l.stream, l.askedAt = attemptConnected, now, stream, now })
+		if !isInTime {
+			stream.Reset()
+			stream.Close()
+			return
+		}
+		l.readReply(stream, c.server.now)
+		if l.err != nil {
+			c.post(c.events, fail(l.err))
+			return
+		}
+		c.post(c.events, func(time.Duration) { a.state = attemptAnswered })
+	})
+	return l
+}
+
+// feedTunnel passes the client's new bytes to an open tunnel leg. The write can block, so it has its own goroutine.
+func (c *conn) feedTunnel(now time.Duration) {
+	l := c.tunnel
+	if !c.race.tunnel.isOpen() || l.isWriting() {
+		return
+	}
+	b, eof := c.take(now, l)
+	if len(b) == 0 && !eof {
+		return
+	}
+	c.race.tunnel.hasBytes = l.given > 0
+	if !c.race.greeting.IsRepeatable() {
+		c.carrying.Store(l)
+	}
+	written := make(chan struct{})
+	l.written = written
+	c.workers.Go(func() {
+		l.write(b, eof)
+		close(written)
+		c.post(c.events, func(time.Duration) {})
+	})
+}
+
+// take returns what a leg has yet to be given. The bytes are borrowed from held, which only grows.
+func (c *conn) take(now time.Duration, l *leg) (b []byte, eof bool) {
+	b, eof = c.held[l.given:], c.race.client == clientClosed && !l.isClosed
+	if l.given == 0 && len(b) > 0 {
+		l.askedAt = now
+	}
+	l.given, l.isClosed = len(c.held), l.isClosed || eof
+	return b, eof
+}
+
+// dropTunnel discards the tunnel leg, if there is one.
+func (c *conn) dropTunnel() {
+	l := c.tunnel
+	if c.race.greeting != greeting.Hello && c.race.tunnel.isOpen() { // A late hello does no harm.
+		c.resetTunnelLeg(l)
+	}
+	c.tunnel = nil
+	c.carrying.Store(nil)
+	l.discard()
+}
+
+// finish carries out the race's decision.
+func (c *conn) finish(now time.Duration, a action, conditions conditions) {
+	switch a {
+	case useTunnel:
+		c.decide(c.tunnel, nil)
+	case useDirect:
+		c.decide(c.direct, nil)
+	case flushDirectly:
+		c.noteDeparture(now, conditions)
+		c.isInconclusive = true
+		c.decide(c.direct, nil)
+	case resetClient:
+		c.server.lose(c.identity(), c.cause())
+		c.decide(nil, system.ECONNREFUSED)
+	case abandon:
+		c.noteDeparture(now, conditions)
+		c.decide(nil, netstack.ErrNoAnswer)
+	case giveUp:
+		if c.race.tunnel.state == attemptFailed && c.race.direct.state == attemptFailed {
+			c.server.noteServerDown()
+		}
+		c.decide(nil, c.refusal())
+	}
+}
+
+// noteDeparture makes the next attempt of a client that has left prefer the direct path, if the tunnel is to blame.
+// Bytes that a running tunnel has yet to deliver point to the link instead, and could displace that next attempt.
+func (c *conn) noteDeparture(now time.Duration, conditions conditions) {
+	isLinkLate := !conditions.down && c.hasUndeliveredBytes()
+	if !isLinkLate && c.race.hasTunnelLostClient(now, conditions) {
+		c.server.lose(c.identity(), c.cause())
+	}
+}
+
+// hasUndeliveredBytes reports whether bytes of the client may still be on their way through the tunnel.
+func (c *conn) hasUndeliveredBytes() bool {
+	return c.race.tunnel.isOpen() && c.tunnel.stream.Unacknowledged() > 0
+}
+
+// isCutOff reports whether the gateway has reset the connection, or the link may have kept the server from answering.
+func (c *conn) isCutOff(link conditions) bool {
+	if c.ctx.Err() != nil || link.down || link.upSince > c.began {
+		return true
+	}
+	l := c.carrying.Load()
+	return l != nil && l.stream.Unacknowledged() > 0 && c.watcher.HasGivenUp()
+}
+
+// cause returns why the tunnel has not served the client.
+func (c *conn) cause() Cause {
+	switch {
+	case c.isInconclusive:
+		return CauseNone
+	case c.race.prefersDirect:
+		return c.plan.lost
+	case c.race.tunnel.state == attemptFailed:
+		return causeOf(c.tunnelErr)
+	}
+	return CauseSilent
+}
+
+// refusal returns the answer that the client's SYN would have got on the direct path.
+func (c *conn) refusal() error {
+	switch {
+	case c.race.direct.state != attemptFailed, errors.Is(c.directErr, system.ETIMEDOUT):
+		return netstack.ErrNoAnswer
+	case causeOf(c.directErr) == CauseUnreachable:
+		return c.directErr
+	}
+	return system.ECONNREFUSED
+}
+
+// decide ends the race. It discards the other legs, and gives the chosen one what the client has sent so far. If no
+// leg is chosen, refusal is the answer to a SYN that has had none.
+func (c *conn) decide(chosen *leg, refusal error) {
+	now, way := c.server.now(), pathDirect
+	result := answer{began: c.race.began, cause: c.cause(), wasLost: c.plan.lost != CauseNone}
+	if chosen != nil && chosen == c.tunnel {
+		way, result.cause = pathTunnel, CauseNone
+	} else {
+		c.dropTunnel()
+	}
+	if chosen != c.direct {
+		c.direct.discard()
+	}
+	c.chosen = chosen
+	c.carrying.Store(chosen)
+	c.holdsBytes.Store(false)
+	c.attach(c.host)
+	if chosen != nil {
+		c.server.place(c, way, result.cause)
+	}
+	close(c.decided)
+	c.admit(refusal)
+	if chosen == nil {
+		return
+	}
+	b, eof := c.take(now, chosen)
+	result.greeting, c.held = c.race.greeting, nil
+	c.workers.Go(func() { c.report(way, result) })
+	chosen.awaitWrite()
+	chosen.write(b, eof)
+}
+
+// report tells the server what has become of the chosen leg, once that is known.
+func (c *conn) report(way path, result answer) {
+	l := c.chosen
+	<-l.replied
+	result.client, result.at = c.identity(), l.repliedAt
+	result.took = max(l.repliedAt-l.askedAt, 0) // A server that speaks first has not waited to be asked.
+	switch {
+	case l.err == nil:
+		c.server.noteAnswer(c, way, result)
+	case c.hasClientEnded.Load(), c.ctx.Err() != nil, result.took >= raceTime:
+	case way == pathTunnel:
+		c.server.lose(result.client, causeOf(l.err))
+	case result.cause != CauseNone:
+		c.server.noteServerDown()
+	}
+}

@@ -1,0 +1,362 @@
+package pathrace
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/adoption/greeting"
+	"sheaf/engine/internal/adoption/ways"
+)
+
+const (
+	// minUptime is how long the tunnel must have been up before a direct connection is reset.
+	minUptime = 30 * time.Second
+	// serverDownTime is how long after a failure on both paths the server may still be starting.
+	serverDownTime = 5 * time.Minute
+	// maxAnswerTime bounds what a slow server adds to the tunnel's head start.
+	maxAnswerTime = 20 * time.Second
+	// leftoverTime is how long a tunnel that is down keeps the bytes of its streams.
+	leftoverTime = 15 * time.Minute
+	// maxDevices bounds the devices that are remembered. At the bound, those without a running time are forgotten,
+	// and a further one is not remembered.
+	maxDevices = ways.MaxDevices
+)
+
+// A Cause says why a connection has not used the tunnel.
+type Cause uint8
+
+// These are the causes.
+const (
+	CauseNone        Cause = iota
+	CauseOutage            // The tunnel was down.
+	CauseSilent            // The server has not answered through the tunnel.
+	CauseRefused           // The server or the hub has refused the connection.
+	CauseUnreachable       // The hub has no route to the server.
+	CauseClosed            // The server has accepted the connection, and closed it without a byte.
+	CauseFull              // The site has no memory for the tunnel's leg.
+	CauseHandshake         // The device's TLS handshakes fail through the tunnel.
+	CauseLogin             // The device does not get in through the tunnel, although it gets an answer.
+)
+
+var causeTexts = [...]string{
+	CauseOutage:      "the tunnel was down",
+	CauseSilent:      "connections through the tunnel get no answer",
+	CauseRefused:     "connections through the tunnel are refused",
+	CauseUnreachable: "connections through the tunnel cannot reach it",
+	CauseClosed:      "connections through the tunnel are closed without an answer",
+	CauseFull:        "the site has no memory for more connections through the tunnel",
+	CauseHandshake:   "TLS handshakes through the tunnel fail",
+	CauseLogin:       "logins through the tunnel fail",
+}
+
+// String returns a clause that can follow "because".
+func (c Cause) String() string { return causeTexts[c] }
+
+// A device holds what is remembered about one client address.
+type device struct {
+	// lost is why its last attempt has failed, if its next one is to prefer the direct path, and lostAt is when.
+	lost   Cause
+	lostAt time.Duration
+	// lostBy is the program that has made that attempt.
+	lostBy ways.Program
+	// directAt is when it last had a direct connection, unless it has used the tunnel since.
+	directAt time.Duration
+	// landedAt is when the latest of those began. A race can end after that of a later connection.
+	landedAt time.Duration
+	// displaced is why its attempts have last failed in the tunnel, at a cost to the device.
+	displaced Cause
+	leftover  leftover
+}
+
+// A leftover stands for the last bytes that a device has left in the tunnel. Its zero value stands for none.
+type leftover struct {
+	// began is when their connection began, and at when it was reset.
+	began, at time.Duration
+}
+
+func (d *device) isIdle(now time.Duration) bool {
+	isRecent := func(t, lifetime time.Duration) bool { return t != 0 && now-t < lifetime }
+	hasRecentEvent := isRecent(d.directAt, ways.CountTime) || isRecent(d.leftover.at, leftoverTime)
+	return d.lost == CauseNone && !hasRecentEvent
+}
+
+// A history holds what the connections to one server have shown. It weighs the evidence of the races, and leaves the
+// consequences to its ledger. All times must be positive.
+type history struct {
+	// down is the tunnel's state, and since when that last changed. announced is set if the hub has announced its stop.
+	down, announced bool
+	since           time.Duration
+	// isBypassed is set once the direct path has been shown to work during the current outage.
+	isBypassed bool
+	// bypassedUntil is when the last such outage ended.
+	bypassedUntil time.Duration
+	// firstLossAt is when the current outage first cost a client an attempt, or zero.
+	firstLossAt time.Duration
+
+	// cause and failedAt describe the last failure that the direct path did not share.
+	cause    Cause
+	failedAt time.Duration
+	// failedSince is when the last connection began that a running tunnel has failed, or zero if that is not known.
+	failedSince  time.Duration
+	serverDownAt time.Duration
+	answerTime   time.Duration
+	// expectsHello is set if the last client that the tunnel has served began with a greeting.Hello.
+	expectsHello bool
+
+	devices map[netip.Addr]*device
+	ledger  ways.Ledger
+}
+
+func newHistory() history { return history{ledger: ways.Ledger{Ladder: ways.Site}} }
+
+// failures counts the failures of a running tunnel since the server last answered through it.
+func (h *history) failures() int {
+	n, _ := h.ledger.Blamed()
+	return n
+}
+
+// observe follows the state of the tunnel.
+func (h *history) observe(now time.Duration, link Link) {
+	h.announced = link.Down && link.Shutdown
+	if link.Down == h.down {
+		return
+	}
+	h.down, h.since, h.firstLossAt = link.Down, now, 0
+	if link.Down {
+		explainsSilence := h.cause == CauseSilent && h.failures() == 1 && now-h.failedAt < raceTime && link.Heard <= h.failedSince
+		if explainsSilence {
+			h.cause, h.isBypassed = CauseOutage, true
+			h.ledger.Acquit()
+		}
+		return
+	}
+	if h.isBypassed {
+		h.failedAt, h.bypassedUntil, h.isBypassed = now, now, false
+	}
+	for _, d := range h.devices {
+		if d.lost == CauseOutage || d.lost == CauseSilent {
+			d.lost = CauseNone
+		}
+	}
+}
+
+func (h *history) conditions(link Link) conditions {
+	c := conditions{down: h.down, heard: link.Heard, rtt: link.RTT, answerTime: h.answerTime}
+	if !h.down {
+		c.upSince = h.since
+	}
+	if h.announced {
+		c.backBy = h.since + restartTime
+	}
+	return c
+}
+
+// device returns the record of a client. At the bound, that may be one that is not kept.
+func (h *history) device(now time.Duration, client netip.Addr) *device {
+	if d := h.devices[client]; d != nil {
+		return d
+	}
+	if h.devices == nil {
+		h.devices = map[netip.Addr]*device{}
+	}
+	if len(h.devices) == maxDevices {
+		maps.DeleteFunc(h.devices, func(_ netip.Addr, d *device) bool { return d.isIdle(now) })
+	}
+	d := new(device)
+	if len(h.devices) < maxDevices {
+		h.devices[client] = d
+	}
+	return d
+}
+
+// avoidsTunnel reports whether the failures of earlier connections make a client's new ones prefer the direct path.
+func (h *history) avoidsTunnel(now time.Duration, client netip.Addr) bool {
+	return h.isBypassed || h.ledger.Avoids(now, client)
+}
+
+// An answer describes a connection whose server has sent its first bytes.
+type answer struct {
+	client   ways.Client
+	greeting greeting.Kind
+	// began is when the client has sent its SYN, and took how long the server has needed.
+	began, took time.Duration
+	// at is when the bytes have arrived. Those of a server that speaks first can be much older than the choice of the path.
+	at time.Duration
+	// cause is why the tunnel has failed this client. It is CauseNone if the tunnel was not tried, or has worked.
+	cause Cause
+	// wasLost is set if that failure has cost the client an earlier connection.
+	wasLost bool
+}
+
+func (h *history) answeredInTunnel(a answer) {
+	h.ledger.Acquit()
+	h.serverDownAt = 0
+	h.answerTime, h.expectsHello = min(h.answerTime, a.took), a.greeting == greeting.Hello
+	if d := h.devices[a.client.Address]; d != nil {
+		d.directAt = 0
+		if a.began >= d.leftover.at { // The tunnel has carried later bytes.
+			d.leftover = leftover{}
+		}
+	}
+}
+
+// landed records that a client's connection has taken the direct path. The cause is that of an [answer]. The device of
+// a search counts as being on that path only once it has got in.
+func (h *history) landed(now, began time.Duration, client netip.Addr, p plan, cause Cause) {
+	d := h.device(now, client)
+	d.landedAt = max(d.landedAt, began)
+	if !p.attempt.IsSearch {
+		d.directAt = now
+	}
+	if !p.isChosen(pathDirect) {
+		h.ledger.Divert(now, ways.Client{Address: client}, h.down)
+	}
+	if cause != CauseNone && h.failures() == 0 {
+		h.cause = h.explain(cause)
+	}
+}
+
+// judged records what a device has got out of a connection that has had a path, and reports whether that has worked.
+func (h *history) judged(now time.Duration, p plan, program ways.Program, taken path, o ways.Outcome) bool {
+	way := ways.Site.First
+	switch {
+	case taken == pathDirect && !p.isChosen(pathDirect), !p.attempt.Client.Address.IsValid():
+		return o == ways.Used
+	case taken == pathDirect:
+		way = ways.Direct
+	}
+	own := h.ledger.Identify(p.attempt, program)
+	if own.Way < way { // Only the program that has failed can show that the direct path helps.
+		return o == ways.Used
+	}
+	hasWorked := h.ledger.Report(now, own, way, o)
+	switch client := own.Client.Address; {
+	case way == ways.Direct && hasWorked:
+		d := h.device(now, client)
+		d.directAt, h.cause = now, cmp.Or(d.displaced, h.cause)
+	case way != ways.Direct && o == ways.NoHandshake:
+		h.device(now, client).displaced = CauseHandshake
+	case way != ways.Direct && (o == ways.NoLogin || o == ways.Denied || o == ways.Unused):
+		h.device(now, client).displaced = CauseLogin
+	}
+	return hasWorked
+}
+
+// hasLandedSince reports whether a client has connected directly since the given time.
+func (h *history) hasLandedSince(client netip.Addr, since time.Duration) bool {
+	d := h.devices[client]
+	return d != nil && d.landedAt >= since
+}
+
+// leave records that a client has left bytes in the tunnel, on a connection that began at the given time.
+func (h *history) leave(now time.Duration, client netip.Addr, began time.Duration) {
+	h.device(now, client).leftover = leftover{began: began, at: now}
+}
+
+// takeStale returns the clients that have connected directly after the bytes that they have left in the tunnel, and
+// forgets those bytes.
+func (h *history) takeStale() (clients []netip.Addr) {
+	for client, d := range h.devices {
+		if d.leftover.at != 0 && d.landedAt >= d.leftover.began {
+			d.leftover = leftover{}
+			clients = append(clients, client)
+		}
+	}
+	return clients
+}
+
+// explain returns the cause of a failure, which is the outage if there is one and the server has said nothing.
+func (h *history) explain(cause Cause) Cause {
+	if h.down && cause == CauseSilent {
+		return CauseOutage
+	}
+	return cause
+}
+
+// answeredDirectly draws the conclusions from a failure of the tunnel that the direct path has not shared.
+func (h *history) answeredDirectly(now time.Duration, a answer) {
+	h.serverDownAt, h.answerTime = 0, min(a.took, maxAnswerTime)
+	isSlowOnBothPaths := a.cause == CauseSilent && a.took >= headStart
+	switch cause := h.explain(a.cause); {
+	case cause == CauseOutage && a.at < h.since: // An earlier answer does not show that the link works during this outage.
+	case cause == CauseOutage && h.down && a.wasLost && now < h.firstLossAt+grace+recoveryGrace:
+		// The client has not given the tunnel a grace period, and the link may have returned only just before.
+		h.lose(now, a.client, cause)
+	case cause == CauseOutage && h.down:
+		h.bypass(now)
+	case cause == CauseNone, cause == CauseOutage, isSlowOnBothPaths:
+	default:
+		h.fail(now, a)
+		if a.wasLost {
+			h.device(now, a.client.Address).displaced = a.cause
+			h.ledger.Displace(now, a.client)
+		}
+	}
+}
+
+// bypass records that the direct path works while the tunnel is down.
+func (h *history) bypass(now time.Duration) {
+	h.isBypassed, h.failedAt = true, now
+	if h.failures() == 0 {
+		h.cause = CauseOutage
+	}
+}
+
+// fail records a failure of a tunnel that is up.
+func (h *history) fail(now time.Duration, a answer) {
+	h.ledger.Blame(now, a.client.Address, a.began)
+	h.cause, h.failedAt, h.failedSince = a.cause, now, a.began
+	if a.wasLost {
+		h.failedSince = 0
+	}
+}
+
+// lose makes a client's next attempt prefer the direct path.
+func (h *history) lose(now time.Duration, client ways.Client, cause Cause) {
+	d := h.device(now, client.Address)
+	d.lost, d.lostAt, d.lostBy = h.explain(cause), now, client.Program
+	if h.down && h.firstLossAt == 0 {
+		h.firstLossAt = now
+	}
+}
+
+// failedOnBothPaths records that the server is down. The tunnel is then not to blame for the connections that the
+// server has just closed or refused.
+func (h *history) failedOnBothPaths(now time.Duration) {
+	h.serverDownAt = now
+	for _, d := range h.devices {
+		isServersDoing := d.lost == CauseClosed || d.lost == CauseRefused
+		if isServersDoing && now-d.lostAt < raceTime {
+			d.lost = CauseNone
+		}
+	}
+}
+
+// returnTime returns when a client's direct connection, which was made at landedAt, may be reset.
+func (h *history) returnTime(now time.Duration, client ways.Client, landedAt time.Duration) time.Duration {
+	at := h.ledger.ReturnTime(now, client, landedAt)
+	switch {
+	case h.down:
+		return never
+	case h.ledger.IsHurried(landedAt):
+		return at
+	}
+	return max(at, h.bypassedUntil+ways.FirstPause, h.since+minUptime)
+}
+
+// returned records that a client's direct connection has been reset.
+func (h *history) returned(now time.Duration, client ways.Client) {
+	d := h.device(now, client.Address)
+	d.lost, d.directAt = CauseNone, 0
+	h.ledger.Return(now, client)
+}
+
+// hurry forgets all failures, so that the devices return at once.
+func (h *history) hurry(now time.Duration) {
+	h.ledger.Hurry(now)
+	for _, d := range h.devices {
+		d.lost = CauseNone
+	}
+}

@@ -1,0 +1,84 @@
+package pathrace
+
+import (
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/adoption/ways"
+)
+
+// A plan says how a client's new connection begins.
+type plan struct {
+	// attempt has the ledger's choice. It is zero if the race prefers the direct path for another reason.
+	attempt ways.Attempt
+	// lost is why the client's previous attempt has failed, if that is this reason.
+	lost Cause
+	// presumed is the program for which the direct path is preferred, unless that applies to any.
+	presumed ways.Program
+}
+
+// isChosen reports whether the ledger has chosen the path that a connection has taken.
+func (p plan) isChosen(taken path) bool {
+	return p.attempt.Client.Address.IsValid() && (p.attempt.Way == ways.Direct) == (taken == pathDirect)
+}
+
+// begin returns the race and the plan for a client's new connection.
+func (h *history) begin(now time.Duration, client netip.Addr) (r race, p plan) {
+	r = race{began: now, mayRetry: h.serverDownAt != 0 && now-h.serverDownAt < serverDownTime}
+	d := h.devices[client]
+	if d != nil {
+		p.lost, d.lost = d.lost, CauseNone
+	}
+	switch {
+	case h.avoidsTunnel(now, client):
+	case p.lost == CauseClosed: // The server may have objected to what that program has sent.
+		p.presumed = d.lostBy
+	case p.lost == CauseNone:
+		p.attempt = h.ledger.Presume(now, client)
+	}
+	if p.isChosen(pathDirect) {
+		p.presumed = p.attempt.Client.Program
+	}
+	r.prefersDirect, r.awaitsProgram = !p.isChosen(pathTunnel), p.presumed != ways.AnyProgram
+	return r, p
+}
+
+// correct returns the plan for a connection whose first bytes have shown its program.
+func (h *history) correct(now time.Duration, p plan, client ways.Client) plan {
+	switch {
+	case client.Program == p.presumed:
+		return p
+	case p.lost != CauseNone:
+		return plan{attempt: h.ledger.Choose(now, client)}
+	}
+	return plan{attempt: h.ledger.Identify(p.attempt, client.Program)}
+}
+
+// checkPresumption lets a race prefer the tunnel after all, if the direct path was meant for another program.
+func (c *conn) checkPresumption(now time.Duration) {
+	if !c.race.awaitsProgram {
+		return
+	}
+	client := c.identity()
+	if client.Program == ways.AnyProgram {
+		return
+	}
+	s := c.server
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.plan = s.history.correct(now, c.plan, client)
+	c.race.awaitsProgram, c.race.prefersDirect = false, !c.plan.isChosen(pathTunnel)
+}
+
+// identity returns the connection's client, as far as its bytes have shown that.
+func (c *conn) identity() ways.Client {
+	return ways.Client{Address: c.client.Addr(), Program: c.watcher.Program()}
+}
+
+// owner returns the client whose pauses apply to a direct connection. The caller holds the server's lock.
+func (c *conn) owner() ways.Client {
+	if c.plan.isChosen(pathDirect) {
+		return c.plan.attempt.Client
+	}
+	return c.identity()
+}

@@ -1,0 +1,347 @@
+package pathrace
+
+import (
+	"math"
+	"time"
+
+	"sheaf/engine/internal/adoption/greeting"
+)
+
+// never is a time that does not come.
+const never = time.Duration(math.MaxInt64)
+
+const (
+	// The direct path is tried once the tunnel has been silent for headStart and headStartTrips round trips. That
+	// covers a lost SYN, and ends before the 5 s after which many clients give a connection up.
+	headStart, headStartTrips = 2 * time.Second, 3
+	// Once the direct path has connected, the tunnel gets grace and graceTrips round trips, which a new epoch takes.
+	grace, graceTrips = 4 * time.Second, 4
+	// recoveryGrace is added if the direct path was slow too. The link has then just returned.
+	recoveryGrace = 10 * time.Second
+	// synRepeat is when TCP repeats a SYN (RFC 6298 section 2.1). A connection that takes longer is slow.
+	synRepeat = time.Second
+	// restartTime is how long a hub that has announced its stop is waited for.
+	restartTime = 10 * time.Second
+	// A race in which neither path connects ends after raceTime and raceTrips round trips. A client that is still
+	// waiting repeats its SYN, which starts the next one.
+	raceTime, raceTrips = 10 * time.Second, 6
+	// programTime is how long an open direct leg waits for the client to show its program.
+	programTime = time.Second
+	// redialPause follows an attempt that the tunnel could not carry.
+	redialPause = 200 * time.Millisecond
+	// A client that closes at least giveUpTime after its greeting has given up. An earlier close may be a half-close.
+	giveUpTime = 500 * time.Millisecond
+)
+
+// conditions describe the tunnel and the server at the time of a step.
+type conditions struct {
+	down bool
+	// upSince is when a tunnel that is not down came up.
+	upSince time.Duration
+	// heard is when the hub last showed that it is alive.
+	heard time.Duration
+	rtt   time.Duration
+	// backBy is when a hub that has announced its stop should be back, or zero.
+	backBy time.Duration
+	// answerTime is how long the server is known to take for its first bytes.
+	answerTime time.Duration
+}
+
+func (c conditions) grace() time.Duration { return grace + graceTrips*c.rtt }
+
+// isSlow reports whether an exchange has taken longer than a link without loss can explain.
+func (c conditions) isSlow(took time.Duration) bool { return took >= synRepeat+2*c.rtt }
+
+// mayHaveMetGap reports whether an exchange has taken long enough for one retransmission. A race, whose client is
+// waiting, needs the certainty of isSlow. A probe can reset all connections, so this doubt is enough to delay it.
+func (c conditions) mayHaveMetGap(took time.Duration) bool { return took >= max(synRepeat, 2*c.rtt) }
+
+// An attemptState says how far the attempt on one path has got.
+type attemptState uint8
+
+const (
+	attemptUnused attemptState = iota
+	attemptDialling
+	attemptConnected
+	attemptAnswered    // The server's first bytes have arrived.
+	attemptInterrupted // The tunnel could not carry the attempt, which says nothing about the server.
+	attemptFailed
+)
+
+// An attempt is the latest try on one path.
+type attempt struct {
+	state attemptState
+	// began is when it was dialled, and ended when that succeeded or the attempt failed.
+	began, ended time.Duration
+	// hasBytes is set once it has been given bytes of the client.
+	hasBytes bool
+}
+
+func (a *attempt) isOpen() bool { return a.state == attemptConnected || a.state == attemptAnswered }
+
+// A clientState says what the client has done.
+type clientState uint8
+
+const (
+	clientConnecting clientState = iota
+	clientOpen
+	clientClosed // The client has sent its FIN.
+	clientBroken // The client has reset its connection, or has not completed its handshake.
+)
+
+// An action is the next thing that the driver of a race must do. Those from useTunnel on end the race.
+type action uint8
+
+const (
+	wait action = iota
+	dialTunnel
+	dialDirect
+	useTunnel
+	useDirect
+	// flushDirectly uses the direct path for a client that has given up, before the tunnel's grace period has ended.
+	flushDirectly
+	// giveUp refuses or resets the client, because neither path works.
+	giveUp
+	// resetClient does so because its bytes cannot be repeated on the direct path.
+	resetClient
+	// abandon ends a race that the client has left.
+	abandon
+)
+
+// A race chooses the path for one connection. Its driver keeps the fields up to date, and calls step after each change.
+type race struct {
+	began time.Duration
+	// prefersDirect reverses the order of the paths.
+	prefersDirect bool
+	// awaitsProgram is set while the client's first bytes may still show that it needs no such preference.
+	awaitsProgram bool
+	// mayRetry permits a second attempt through the tunnel, because the server has just been down on both paths. It may
+	// have started between the tunnel's attempt and the direct one.
+	mayRetry bool
+
+	tunnel, direct attempt
+	client         clientState
+	greeting       greeting.Kind
+	// isFragment is set while the client has sent some bytes, but too few to identify a greeting.
+	isFragment bool
+	// isSuperseded is set if the client has begun another connection after its FIN.
+	isSuperseded bool
+	// These are the times of the client's handshake, of its first bytes and of its FIN.
+	acceptedAt, greetedAt, closedAt time.Duration
+	// queuedAt is when the race was last seen to wait at the site, for its CPU or for an earlier upload.
+	queuedAt time.Duration
+	// hold is the last result of [conn.hold].
+	hold hold
+}
+
+// step returns the next action. If that is wait, it also returns when the next step is due without a change.
+func (r *race) step(now time.Duration, c conditions) (action, time.Duration) {
+	a, deadline := r.stepPaths(now, c)
+	switch {
+	case r.isHeld(a):
+		return wait, now + uploadPoll
+	case a == wait && r.hold != holdNone:
+		return wait, min(deadline, now+uploadPoll)
+	}
+	return a, deadline
+}
+
+// isHeld reports whether an action must wait for the client's earlier connections. A client that has given up takes any
+// open leg at once, because its login must not follow its next one.
+func (r *race) isHeld(a action) bool {
+	switch a {
+	case dialTunnel: // The hub takes a client's streams in the order in which they were opened.
+		return r.hold.has(holdTunnel)
+	case useTunnel:
+		return r.hold.has(holdTunnel) && !r.hasClientGivenUp()
+	case dialDirect, useDirect:
+		return r.hold.has(holdDirect) && !r.hasClientGivenUp()
+	}
+	return false
+}
+
+// stepPaths is like step, but ignores the hold.
+func (r *race) stepPaths(now time.Duration, c conditions) (action, time.Duration) {
+	switch {
+	case r.hasClientLeft():
+		return abandon, never
+	case r.prefersDirect:
+		return r.stepDirectFirst(now, c)
+	case r.tunnel.state == attemptAnswered, r.tunnel.isOpen() && !r.needsAnswer():
+		return useTunnel, never
+	case r.tunnel.state == attemptFailed, r.tunnel.state == attemptInterrupted && !r.isRepeatable():
+		return r.stepAfterFailure(now, c)
+	}
+	a, deadline := r.stepWhileUnanswered(now, c)
+	if a != wait {
+		return a, never
+	}
+	return at(now, r.nextTunnelDial(), dialTunnel, deadline)
+}
+
+// at returns an action once its time has come. Until then it waits, but not beyond the deadline.
+func at(now, due time.Duration, a action, deadline time.Duration) (action, time.Duration) {
+	if now >= due {
+		return a, never
+	}
+	return wait, min(due, deadline)
+}
+
+// hasOnlyGreeted reports whether the client's bytes so far are known to hold no message.
+func (r *race) hasOnlyGreeted() bool { return r.greeting.IsRepeatable() && !r.isFragment }
+
+// hasClientLeft reports whether the client has gone, and has sent nothing that must still be delivered.
+func (r *race) hasClientLeft() bool { return r.hasOnlyGreeted() && r.hasClientGivenUp() }
+
+func (r *race) hasClientGivenUp() bool {
+	hasClosedLate := r.client == clientClosed && r.greeting != greeting.None && r.closedAt-r.greetedAt >= giveUpTime
+	hasLoggedInAgain := r.isSuperseded && (r.greeting == greeting.Login || r.greeting == greeting.Pipelined)
+	return hasClosedLate || hasLoggedInAgain || r.client == clientBroken
+}
+
+// needsAnswer reports whether the server's silence would be a failure that the client can be saved from.
+func (r *race) needsAnswer() bool { return r.greeting != greeting.Opaque && r.client != clientBroken }
+
+// isRepeatable reports whether another leg may be given the client's bytes.
+func (r *race) isRepeatable() bool { return !r.tunnel.hasBytes || r.hasOnlyGreeted() }
+
+func (r *race) nextTunnelDial() time.Duration {
+	switch r.tunnel.state {
+	case attemptUnused:
+		return r.began
+	case attemptInterrupted:
+		return r.tunnel.ended + redialPause
+	}
+	return never
+}
+
+// end returns when a race ends in which neither path has connected.
+func (r *race) end(c conditions) time.Duration {
+	return max(r.unblockedAt()+raceTime, c.backBy, c.upSince+grace) + raceTrips*c.rtt
+}
+
+// tunnelSilentSince returns since when the tunnel has had all that it needs for an answer.
+func (r *race) tunnelSilentSince() time.Duration {
+	if r.tunnel.isOpen() {
+		return max(r.tunnel.ended, r.acceptedAt, r.greetedAt, r.queuedAt)
+	}
+	return r.unblockedAt()
+}
+
+// unblockedAt returns when the race began, or when it last had to wait at the site.
+func (r *race) unblockedAt() time.Duration { return max(r.began, r.queuedAt) }
+
+// stepWhileUnanswered follows the direct path while the tunnel has neither failed nor brought an answer.
+func (r *race) stepWhileUnanswered(now time.Duration, c conditions) (action, time.Duration) {
+	switch {
+	case r.tunnel.isOpen() && r.client == clientConnecting: // The client's handshake has a timeout of its own.
+		return wait, never
+	case r.direct.state == attemptUnused:
+		return at(now, r.headStartEnd(c), dialDirect, never)
+	case r.direct.isOpen() && r.hasClientGivenUp() && !r.tunnel.hasBytes: // Its login must not follow its next one.
+		return flushDirectly, never
+	case r.direct.isOpen():
+		return at(now, r.graceEnd(c), r.afterGrace(), never)
+	case r.direct.state == attemptFailed && c.down:
+		return at(now, max(r.direct.ended+c.grace(), c.backBy), giveUp, never)
+	case r.direct.state == attemptFailed && r.tunnel.isOpen():
+		return at(now, r.direct.ended+c.grace(), useTunnel, never)
+	case r.tunnel.isOpen():
+		return wait, never
+	}
+	return at(now, r.end(c), giveUp, never)
+}
+
+// headStartEnd returns when the direct path is tried. A tunnel that has failed unannounced gets no head start.
+func (r *race) headStartEnd(c conditions) time.Duration {
+	if c.down && c.backBy == 0 {
+		return r.began
+	}
+	end := r.tunnelSilentSince() + headStart + headStartTrips*c.rtt
+	if r.tunnel.isOpen() {
+		end += c.answerTime * 3 / 2
+	}
+	return end
+}
+
+// graceEnd returns when the tunnel has lost against a direct leg that has connected.
+func (r *race) graceEnd(c conditions) time.Duration {
+	end := max(r.tunnelSilentSince(), r.direct.ended) + c.grace()
+	if c.isSlow(r.direct.ended - r.direct.began) {
+		end += recoveryGrace
+	}
+	return max(end, c.backBy, c.upSince+c.grace())
+}
+
+func (r *race) afterGrace() action {
+	isQuiet := (r.greeting == greeting.None || r.isFragment) && r.direct.state != attemptAnswered
+	switch {
+	case isQuiet && r.tunnel.isOpen(): // The server waits for the client on both paths.
+		return useTunnel
+	case r.isRepeatable():
+		return useDirect
+	}
+	return resetClient
+}
+
+// stepAfterFailure follows the direct path once the server has refused or closed the tunnel's attempt.
+func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.Duration) {
+	switch {
+	case !r.isRepeatable():
+		return resetClient, never
+	case r.direct.state == attemptUnused:
+		return dialDirect, never
+	case r.direct.state == attemptFailed:
+		return giveUp, never
+	case r.direct.isOpen() && r.mayRetry:
+		return dialTunnel, never
+	case r.direct.isOpen():
+		return useDirect, never
+	}
+	return at(now, max(r.end(c), r.direct.began+c.grace()), giveUp, never)
+}
+
+// stepDirectFirst takes whichever path connects first.
+func (r *race) stepDirectFirst(now time.Duration, c conditions) (action, time.Duration) {
+	hasDirectFailed := r.direct.state == attemptFailed
+	mayShowProgram := r.awaitsProgram && r.client <= clientOpen && r.tunnel.state == attemptUnused
+	switch {
+	case r.direct.state == attemptConnected && mayShowProgram:
+		return at(now, r.direct.ended+programTime, useDirect, never)
+	case r.direct.isOpen():
+		return useDirect, never
+	case r.tunnel.isOpen():
+		return useTunnel, never
+	case r.direct.state == attemptUnused:
+		return dialDirect, never
+	case hasDirectFailed && (c.down || r.tunnel.state == attemptFailed), now >= r.end(c):
+		return giveUp, never
+	case hasDirectFailed:
+		return at(now, r.nextTunnelDial(), dialTunnel, r.end(c))
+	}
+	return at(now, max(r.nextTunnelDial(), r.direct.began+headStart+headStartTrips*c.rtt), dialTunnel, r.end(c))
+}
+
+// beginTunnel records a new attempt through the tunnel.
+func (r *race) beginTunnel(now time.Duration) {
+	if r.tunnel.state == attemptFailed {
+		r.mayRetry = false
+	}
+	r.tunnel = attempt{state: attemptDialling, began: now}
+}
+
+// hasTunnelLostClient reports whether a client has left because of the tunnel, and not because of a gap in the link.
+// The tunnel must have had time for an answer. Then either the direct path has connected at once, or the client has
+// not waited for that although the hub was answering.
+func (r *race) hasTunnelLostClient(now time.Duration, c conditions) bool {
+	hasTunnelJustReturned := c.upSince > r.began
+	switch {
+	case r.prefersDirect, r.tunnel.state == attemptAnswered, r.direct.state == attemptFailed, hasTunnelJustReturned:
+		return false
+	case r.tunnel.isOpen() && !c.isSlow(now-r.tunnelSilentSince()):
+		return false
+	case r.direct.isOpen():
+		return !c.isSlow(r.direct.ended - r.direct.began)
+	}
+	return !c.down && c.heard > r.began && c.isSlow(now-r.tunnelSilentSince())
+}

@@ -1,0 +1,421 @@
+package pathrace
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"time"
+
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/netstack"
+)
+
+const (
+	// Connections in the tunnel are reset only once it has been down for outageGrace and graceTrips round trips.
+	outageGrace = 10 * time.Second
+	// returnInterval spaces the resets of direct connections, because each client answers with a handshake.
+	returnInterval = 250 * time.Millisecond
+	// They need a sign of life from the hub that is younger than freshness. An idle tunnel can seem to be up for
+	// minutes after it has failed.
+	freshness = 10 * time.Second
+)
+
+// A Link describes the tunnel to the hub in use.
+type Link struct {
+	// Down is set while the tunnel carries nothing, and Shutdown if the site's only hub has announced that.
+	Down, Shutdown bool
+	RTT            time.Duration
+	// Heard is when the hub last showed that it is alive.
+	Heard time.Duration
+	// UpSince is when the hub's host began to answer, or zero while no connection to the hub works. Over TCP, the
+	// tunnel can stay Down for a while longer, until the connections of all its lanes work.
+	UpSince time.Duration
+}
+
+// PlausibleRTT returns the round trip for a [Link]. The smoothed one takes a stall for a round trip, and would make the
+// devices wait for a multiple of that stall. The shortest round trip is zero if it is not known.
+func PlausibleRTT(smoothed, shortest time.Duration) time.Duration {
+	const factor, queueing = 4, 500 * time.Millisecond
+	if shortest == 0 {
+		return smoothed
+	}
+	return min(smoothed, factor*shortest+queueing)
+}
+
+// A Tunnel opens the legs through the hub in use.
+type Tunnel interface {
+	// Dial connects a client to a server. It returns [netstack.ErrNoAnswer] if the tunnel cannot carry the attempt now.
+	// If isOptimistic is set, it need not wait until the server has accepted.
+	Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (Leg, error)
+	// SearchHub makes the tunnel look for the hub at once, because the link has been seen to work.
+	SearchHub()
+	// DiscardUnsent makes the tunnel drop what the hub has not received from a client's legs that have been reset.
+	DiscardUnsent(client netip.Addr, server netip.AddrPort)
+	// UploadPause reports whether split mode holds bytes of a connection that the client has ended, and for how long
+	// those have not moved. They can outlast their leg.
+	UploadPause(client netip.Addr, server netip.AddrPort) (pause time.Duration, hasUpload bool)
+}
+
+// A Dialer opens the legs on the direct path, whose route can depend on the client.
+type Dialer interface {
+	Dial(ctx context.Context, client, server netip.AddrPort) (Leg, error)
+}
+
+// A Splicer relays between two streams until they have ended, and closes both.
+type Splicer interface {
+	Splice(a, b netstack.Stream)
+}
+
+// The splicer flushes each end before it passes a reset on.
+var _, _ Stream = (*clientEnd)(nil), (*serverEnd)(nil)
+
+// A Stepper calls [Server.Step], and observes the tunnel and the clients' handshakes.
+type Stepper interface {
+	Link() Link
+	// OnAccept is called before a client is sent its SYN-ACK.
+	OnAccept(client netip.AddrPort)
+	// Wake asks for a step. It must not block.
+	Wake()
+}
+
+// Config connects a Server to its gateway, whose parts it calls without a lock.
+type Config struct {
+	Address netip.AddrPort
+	// Clock must return positive times.
+	Clock func() time.Duration
+	Log   *slog.Logger
+
+	Tunnel  Tunnel
+	Direct  Dialer
+	Splicer Splicer
+	Stepper Stepper
+}
+
+// A Server holds a site's connections to one adopted server. It is safe for concurrent use.
+type Server struct {
+	cfg Config
+
+	mu         sync.Mutex // mu guards the fields below.
+	history    history
+	link       Link
+	conns      map[*conn]struct{}
+	lastSerial uint64
+	// probedOutage is the beginning of the last outage that has had its probe. stopProbe is nil unless that is running.
+	probedOutage time.Duration
+	stopProbe    context.CancelFunc
+	nextReturn   time.Duration
+	// isReturning is set while a direct connection waits for its reset, whose time an outcome can change.
+	isReturning bool
+	isClosed    bool
+
+	probes sync.WaitGroup
+}
+
+// New returns a Server without connections.
+func New(cfg Config) *Server {
+	return &Server{cfg: cfg, history: newHistory(), conns: map[*conn]struct{}{}}
+}
+
+func (s *Server) now() time.Duration { return s.cfg.Clock() }
+
+// Serve answers a client's request, and relays the connection until it or ctx ends.
+func (s *Server) Serve(ctx context.Context, r hosttcp.Request) {
+	client, _ := r.Addrs()
+	now, _ := s.observe()
+	c := newConn(ctx, s, client, now)
+	s.mu.Lock()
+	if s.isClosed {
+		c.cancel()
+	}
+	c.race, c.plan = s.history.begin(now, client.Addr())
+	s.supersede(client.Addr())
+	s.lastSerial++
+	c.serial = s.lastSerial
+	s.conns[c] = struct{}{}
+	s.mu.Unlock()
+
+	c.serve(r)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+	if d := s.history.devices[client.Addr()]; d != nil && d.directAt != 0 && c.path == pathDirect {
+		d.directAt = s.now()
+	}
+}
+
+// supersede tells a client's races that it has begun another connection. The caller holds mu.
+func (s *Server) supersede(client netip.Addr) {
+	for c := range s.conns {
+		if c.path != pathUndecided || c.client.Addr() != client {
+			continue
+		}
+		select {
+		case c.superseded <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// observe reads the state of the tunnel, and returns the time and the conditions for a race.
+func (s *Server) observe() (time.Duration, conditions) {
+	link := s.cfg.Stepper.Link()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.now()
+	s.link = link
+	s.history.observe(now, link)
+	return now, s.history.conditions(link)
+}
+
+// dialDirect opens a direct leg. Its success shows that the link works, which a tunnel that is down may not know yet.
+func (s *Server) dialDirect(ctx context.Context, client netip.AddrPort) (Leg, error) {
+	stream, err := s.cfg.Direct.Dial(ctx, client, s.cfg.Address)
+	if err != nil {
+		return nil, err
+	}
+	s.searchHub()
+	return stream, nil
+}
+
+// searchHub makes a tunnel that is down look for the hub, unless the link has worked throughout the outage.
+func (s *Server) searchHub() {
+	s.mu.Lock()
+	isUseful := s.history.down && !s.history.isBypassed
+	s.mu.Unlock()
+	if isUseful {
+		s.cfg.Tunnel.SearchHub()
+	}
+}
+
+func (s *Server) expectsHello() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.history.expectsHello
+}
+
+// place records the path that a connection has chosen.
+func (s *Server) place(c *conn, way path, cause Cause) {
+	s.mu.Lock()
+	if c.path == pathUndecided {
+		c.path, c.placedAt, c.isSearching = way, s.now(), c.plan.attempt.IsSearch
+	}
+	if c.path == pathDirect {
+		s.history.landed(c.placedAt, c.began, c.client.Addr(), c.plan, cause)
+	}
+	s.mu.Unlock()
+	if way == pathDirect {
+		s.discardStale()
+		s.cfg.Stepper.Wake()
+	}
+}
+
+// noteOutcome records what a device has got out of a connection. Nothing counts that the link or the gateway has caused.
+// Such a failure does not end a search either, because it cannot explain the failures that have counted.
+func (s *Server) noteOutcome(c *conn, o ways.Outcome) {
+	now, conditions := s.observe()
+	isCutOff := o != ways.Used && c.isCutOff(conditions)
+	s.mu.Lock()
+	switch {
+	case isCutOff:
+		o = ways.CutOff
+	case c.path == pathUndecided:
+		c.hasLeftEarly = o == ways.Used
+		o = ways.Unserved
+	}
+	hasWorked := s.history.judged(now, c.plan, c.watcher.Program(), c.path, o)
+	c.isSearching = c.isSearching && !hasWorked
+	needsStep := hasWorked && c.plan.attempt.IsSearch || s.isReturning
+	s.mu.Unlock()
+	if needsStep {
+		s.cfg.Stepper.Wake()
+	}
+}
+
+func (s *Server) noteServerDown() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history.failedOnBothPaths(s.now())
+}
+
+func (s *Server) lose(client ways.Client, cause Cause) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history.lose(s.now(), client, cause)
+}
+
+// noteAnswer records that the server has sent its first bytes on a path.
+func (s *Server) noteAnswer(c *conn, way path, a answer) {
+	s.mu.Lock()
+	now, h := s.now(), &s.history
+	wasFailing, wasAvoided := h.failures() > 0, h.avoidsTunnel(now, a.client.Address)
+	if way == pathTunnel {
+		h.answeredInTunnel(a)
+	} else {
+		h.answeredDirectly(now, a)
+	}
+	if c.hasLeftEarly {
+		h.judged(now, c.plan, c.watcher.Program(), way, ways.Used)
+	}
+	isAvoided, cause := h.avoidsTunnel(now, a.client.Address), h.cause
+	s.mu.Unlock()
+	if isAvoided && !wasAvoided {
+		s.cfg.Log.Warn("new connections to an adopted server use the direct path", "why", cause)
+	}
+	if wasFailing || way == pathDirect {
+		s.cfg.Stepper.Wake()
+	}
+}
+
+// Step resets the connections that have a better path. It returns whether the hub should be pinged, and when the next
+// step is due unless the tunnel's state changes or [Stepper.Wake] is called.
+func (s *Server) Step() (needsPing bool, deadline time.Duration) {
+	now, _ := s.observe()
+	s.discardStale()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.history.down && !s.isClosed {
+		return false, s.followOutage(now)
+	}
+	s.endProbe()
+	return s.returnOne(now)
+}
+
+// followOutage resets the connections in the tunnel once the direct path is known to work. The caller holds mu.
+func (s *Server) followOutage(now time.Duration) (deadline time.Duration) {
+	// A hub that is heard still carries messages, although its other lane is down.
+	if due := max(s.history.since, s.link.Heard) + outageGrace + graceTrips*s.link.RTT; now < due {
+		return due
+	}
+	for c := range s.conns {
+		switch {
+		case c.path != pathTunnel:
+		case s.history.isBypassed:
+			c.reset()
+		case s.probedOutage != s.history.since:
+			s.startProbe(c.client)
+		}
+	}
+	return never
+}
+
+// returnOne resets the direct connection whose turn it is. The caller holds mu.
+func (s *Server) returnOne(now time.Duration) (needsPing bool, deadline time.Duration) {
+	var next *conn
+	deadline = never
+	for c := range s.conns {
+		if c.path != pathDirect || c.hasClientEnded.Load() { // A reset would only cut off its last bytes.
+			continue
+		}
+		due := max(s.history.returnTime(now, c.owner(), c.placedAt), s.nextReturn)
+		if due < deadline || due == deadline && next != nil && s.trialsOf(c) < s.trialsOf(next) {
+			next, deadline = c, due
+		}
+	}
+	s.isReturning = next != nil
+	switch {
+	case now < deadline:
+		return false, deadline
+	case now-s.link.Heard > freshness:
+		return true, now + freshness
+	}
+	s.history.returned(now, next.owner())
+	next.reset()
+	s.nextReturn = now + returnInterval
+	return false, s.nextReturn
+}
+
+func (s *Server) trialsOf(c *conn) int { return s.history.ledger.Trials(c.owner()) }
+
+// reset resets a connection at both hosts. The caller holds the server's lock.
+func (c *conn) reset() {
+	c.path = pathEnded
+	c.cancel()
+}
+
+// Reset resets the connections of all clients except those that keep selects, and forgets those clients. They may
+// connect directly from now on, without the gateway.
+func (s *Server) Reset(keep func(client netip.Addr) bool) {
+	now, _ := s.observe()
+	defer s.discardStale()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if !keep(c.client.Addr()) {
+			s.history.device(now, c.client.Addr())
+			c.reset()
+		}
+	}
+	s.history.ledger.Forget(keep)
+	for client, d := range s.history.devices {
+		if !keep(client) {
+			*d = device{landedAt: now, leftover: d.leftover}
+		}
+	}
+}
+
+// Reconnect forgets all failures, and makes the next steps return the direct connections to the tunnel.
+func (s *Server) Reconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.history.hurry(s.now())
+}
+
+// Close ends the races and the probe, and answers no further request. Connections that have their path go on.
+func (s *Server) Close() {
+	s.mu.Lock()
+	s.isClosed = true
+	s.endProbe()
+	for c := range s.conns {
+		if c.path == pathUndecided {
+			c.reset()
+		}
+	}
+	s.mu.Unlock()
+	s.probes.Wait()
+}
+
+// A Status says which paths the connections to a server take.
+type Status struct {
+	// Down is set while the tunnel is, and IsBypassed once the direct path has been shown to work meanwhile.
+	Down, IsBypassed bool
+	// IsFailing is set if the tunnel is up, and has not served a connection since it failed one.
+	IsFailing bool
+	// Direct counts the devices on the direct path, and Cause is the last reason why one has taken it.
+	Direct int
+	Cause  Cause
+	// Since is when the tunnel went down or last failed, and Retry when a new connection will try it first again.
+	Since, Retry time.Duration
+}
+
+// Lockouts returns the devices that have failed on both paths, if their last attempt is younger than maxAge.
+func (s *Server) Lockouts(maxAge time.Duration) []ways.Lockout {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.history.ledger.Lockouts(s.now(), maxAge)
+}
+
+// Status returns the current state.
+func (s *Server) Status() Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, h := s.now(), &s.history
+	failures, avoidUntil := h.ledger.Blamed()
+	t := Status{Down: h.down, IsBypassed: h.isBypassed, Cause: h.cause, Since: max(h.since, h.failedAt), Retry: avoidUntil}
+	isConnected := map[netip.Addr]bool{}
+	for c := range s.conns {
+		if c.path == pathDirect && !c.isSearching {
+			t.Direct++
+			isConnected[c.client.Addr()] = true
+		}
+	}
+	for client, d := range h.devices {
+		if d.directAt != 0 && now-d.directAt < ways.CountTime && !isConnected[client] {
+			t.Direct++
+		}
+	}
+	t.IsFailing = !h.down && failures > 0 && (t.Direct > 0 || now < avoidUntil)
+	return t
+}

@@ -1,0 +1,91 @@
+package steer
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/adoption/pathrace"
+	"sheaf/engine/internal/host/hostconns"
+	"sheaf/engine/internal/observe/conntrack"
+	"sheaf/engine/internal/observe/monitor"
+)
+
+// A Link describes the tunnel to the hub in use.
+type Link struct {
+	pathrace.Link
+	// Remote is the hub's outer address, or zero without a connection.
+	Remote netip.AddrPort
+	// Since is when the connection to the hub last changed its state.
+	Since time.Time
+	// Attempts has the recent results of the clients' attempts to connect.
+	Attempts []monitor.Attempt
+}
+
+// A Hub is whichever of the site's hubs is in use.
+type Hub interface {
+	Link() Link
+	// State returns only the part of the link that the races need. Each of them asks at every event, so it must be cheap.
+	State() pathrace.Link
+	// Ping returns once the hub has answered, or has failed to.
+	Ping(context.Context) error
+	// Forget is called once the last connection to a server has left the tunnel.
+	Forget(server netip.AddrPort)
+}
+
+// Rules are the host's policy rules.
+type Rules interface {
+	// Steer makes the host send the gateway the connections from the sources to a server, or ends that if there are
+	// no sources. With allOwn it also sends the host's own packets, whatever their source.
+	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
+}
+
+// An OverrideFinder returns the steered clients of a server whose packets another program's policy rule takes.
+type OverrideFinder interface {
+	Overridden(server netip.AddrPort) ([]netip.Prefix, error)
+}
+
+// A ConnTable has the connections that the host knows.
+type ConnTable interface {
+	List(yield func(hostconns.Conn))
+	// Untranslate ends the NAT of a connection, and Untrack makes the host forget it.
+	Untranslate(hostconns.Conn) error
+	Untrack(hostconns.Conn) error
+}
+
+// A ForwardWatcher shows whether the host has tried to forward packets. Package hostconns describes its methods.
+type ForwardWatcher interface {
+	LastForwarded(from netip.Prefix, server netip.AddrPort) (int64, error)
+	Unwatch(from netip.Prefix, server netip.AddrPort)
+}
+
+// Config connects a Site to its gateway.
+type Config struct {
+	Clock func() time.Duration
+	Log   *slog.Logger
+	IsOwn func(netip.Addr) bool
+
+	Hub   Hub
+	Rules Rules
+	// Conns, Forwards and Overrides may be nil.
+	Conns     ConnTable
+	Forwards  ForwardWatcher
+	Overrides OverrideFinder
+	// Paths is nil if the gateway cannot end connections.
+	Paths *Paths
+	// Orphaned lists the servers that an earlier run was steering when it was killed.
+	Orphaned []netip.AddrPort
+
+	// IsFirewallUnread reports whether the gateway cannot read the host's firewall. Probe blocks while the gateway is
+	// stuck, and ToHost is like ToClient but works even then. They may be nil only together with Forwards.
+	IsFirewallUnread func() bool
+	Probe            func()
+	ToHost           func(packet []byte)
+	// ToClient delivers a packet to the host, and borrows it.
+	ToClient func(packet []byte)
+	// Reset resets a connection at both its ends. It passes the client's reset to [Site.Route].
+	Reset func(conntrack.Conn)
+	// OnProblem is called when the result of [Site.Problem] or [Site.Direct] has changed. It must not block.
+	OnProblem func()
+}

@@ -1,0 +1,215 @@
+package steer
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/host/hostconns"
+	"sheaf/internal/base/tcpsegment"
+)
+
+// This file moves the connections to a server from one path to the other. Its methods are called with the site's lock held.
+
+const (
+	// A client is prompted in promptRounds rounds, because a packet can be lost on the local network. Linux answers a
+	// prompt only every 500 ms (tcp_invalid_ratelimit).
+	promptRounds = 3
+	// roundTime is also how long the rules outlast the resets. It covers a delayed ACK, and ends before a client
+	// repeats its SYN.
+	roundTime = 600 * time.Millisecond
+	// queueTime is how long the gateway may still read packets that rules have selected before they changed.
+	queueTime = time.Second
+)
+
+// advance brings a server's phase in line with its plan and its selector, and returns when it must be called again.
+func (s *Site) advance(now time.Duration, v *server, rtt time.Duration) (deadline time.Duration) {
+	return min(s.followPlan(now, v, rtt), s.followPhase(now, v))
+}
+
+// followPlan begins a change of phase, and returns when it must be called again.
+func (s *Site) followPlan(now time.Duration, v *server, rtt time.Duration) (deadline time.Duration) {
+	wanted := v.selector.tunnel
+	if wanted && !v.phase.carries() { // The selector has served its hold-down for this fault.
+		v.hostFault = ""
+	}
+	if wanted && v.gainsSources() && !v.isNew {
+		if deadline := s.awaitLull(now, v, rtt); deadline != 0 {
+			return deadline
+		}
+	}
+	v.lull, v.isNew = lullWait{}, false
+	switch carries := v.phase.carries(); {
+	case wanted && (!carries || v.plan.TLS != v.applied.TLS || !slices.Equal(v.plan.Sources, v.applied.Sources)):
+		s.enterTunnel(now, v)
+	case !wanted && carries:
+		s.leaveTunnel(now, v, false)
+	}
+	return never
+}
+
+// followPhase carries out a change of phase, and returns when it must be called again.
+func (s *Site) followPhase(now time.Duration, v *server) (deadline time.Duration) {
+	if v.phase != phaseEntering && v.phase != phaseLeaving {
+		return never
+	}
+	switch {
+	case now < v.due:
+	case v.rounds > 0:
+		s.prompt(v)
+		v.rounds--
+		v.due = now + roundTime
+	case v.phase == phaseEntering:
+		s.steer(v, false)
+		v.stale, v.due = nil, now
+		v.enter(phaseTunnel, nil)
+		return never
+	default:
+		v.stale, v.applied = nil, Plan{}
+		s.steer(v, false)
+		s.untrackAttempts(v)
+		v.enter(phaseDirect, nil)
+		s.cfg.Hub.Forget(v.address)
+		return never
+	}
+	return v.due
+}
+
+// enterTunnel installs the rules of the current plan, and begins to reset the connections that do not fit it.
+func (s *Site) enterTunnel(now time.Duration, v *server) {
+	switch {
+	case !v.phase.carries():
+		v.changed = now
+		s.cfg.Log.Info("adopted server now prefers the tunnel", "server", v.address)
+	case v.plan.TLS != v.applied.TLS:
+		s.reset(v, Plan{})
+	default:
+		s.reset(v, v.plan)
+	}
+	// A network of containers that comes or goes must not disturb the other connections on the direct path.
+	earlier := v.applied
+	onlyContainers := v.phase == phaseTunnel && v.plan.TLS == earlier.TLS && slices.Equal(v.plan.subnets(), earlier.subnets())
+	isAffected := func(c hostconns.Conn) bool { return !onlyContainers || contains(v.plan.Containers, c.Client.Addr()) }
+	v.applied = v.plan
+	v.enter(phaseEntering, v.plan.subnets())
+	s.steer(v, false)
+	s.untrackAttempts(v)
+	s.findStale(now, v, isAffected)
+}
+
+// leaveTunnel resets the connections. If some may be unknown, their clients are prompted.
+func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
+	v.changed = now
+	v.enter(phaseLeaving, v.applied.subnets())
+	incomplete := s.reset(v, Plan{})
+	v.stale, v.rounds = nil, 0
+	if unknown || incomplete {
+		s.findStale(now, v, v.applied.mayHaveSteered)
+	}
+	if v.rounds == 0 {
+		v.due = now + roundTime
+	}
+}
+
+// reset resets the known connections at both their hosts, except those that a plan keeps. It reports whether the
+// tunnel has carried connections that are not known.
+func (s *Site) reset(v *server, keep Plan) (incomplete bool) {
+	v.attempts, _ = v.connections(func(client netip.Addr, f flow) bool { return !f.established && !contains(keep.Sources, client) })
+	if v.races != nil {
+		defer v.races.Reset(func(client netip.Addr) bool { return contains(keep.Sources, client) })
+	}
+	return s.resetMatching(v, func(client netip.Addr, _ flow) bool { return !contains(keep.Sources, client) })
+}
+
+// resetMatching is like reset for the connections that match.
+func (s *Site) resetMatching(v *server, matches func(client netip.Addr, f flow) bool) (incomplete bool) {
+	flows, incomplete := v.connections(matches)
+	for _, c := range flows {
+		s.cfg.Reset(c)
+	}
+	return incomplete
+}
+
+// untrackAttempts lets the repeated SYNs of the clients that are still connecting take the direct path. The host has
+// tracked them without NAT, so they would leave with a private source. A reset does not end that if the host drops it.
+func (s *Site) untrackAttempts(v *server) {
+	for _, c := range v.attempts {
+		if s.cfg.Conns != nil && !contains(v.applied.Sources, c.Local.Addr()) {
+			_ = s.cfg.Conns.Untrack(hostconns.Conn{Client: c.Local, Server: c.Remote}) // The host may not track the connection.
+		}
+	}
+	v.attempts = nil
+}
+
+// findStale schedules prompts for the kernel's connections that match, and that the rules would now select.
+func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Conn) bool) {
+	v.stale, v.rounds, v.due = nil, 0, now
+	hasOwn := false
+	for _, c := range s.connectionsTo(v.address) {
+		client := c.Client.Addr()
+		selected := contains(v.applied.Sources, client)
+		if !matches(c) || v.knows(c) || !selected && !s.cfg.IsOwn(client) {
+			continue
+		}
+		hasOwn = hasOwn || !selected
+		// A rule may have masqueraded the host's own connection without changing its address or port.
+		mayHaveNAT := c.Translated.IsValid() || s.cfg.IsOwn(client)
+		if mayHaveNAT && s.cfg.Conns.Untranslate(c) == nil {
+			c.Translated = netip.AddrPort{}
+		}
+		v.stale, v.rounds = append(v.stale, c), promptRounds
+	}
+	if hasOwn { // The rules leave the host's other addresses alone, but the answers to the prompts come from those.
+		s.steer(v, true)
+	}
+}
+
+// connectionsTo returns up to maxFlows open connections to a server, each once. It leaves out those that a NAT rule
+// has redirected elsewhere.
+func (s *Site) connectionsTo(server netip.AddrPort) (conns []hostconns.Conn) {
+	if s.cfg.Conns == nil {
+		return nil
+	}
+	seen := map[netip.AddrPort]bool{}
+	s.cfg.Conns.List(func(c hostconns.Conn) {
+		if c.Server != server || c.Closed || seen[c.Client] || len(seen) == maxFlows {
+			return
+		}
+		seen[c.Client] = true
+		if c.Target == server {
+			conns = append(conns, c)
+		}
+	})
+	return conns
+}
+
+// prompt makes the clients of the stale connections send an ACK, which has the sequence number for a reset (RFC 5961
+// section 4.2). Connection tracking passes a SYN-ACK if it still has the connection, and may pass only a SYN otherwise.
+func (s *Site) prompt(v *server) {
+	isFirst := v.rounds == promptRounds
+	for _, c := range v.stale {
+		if v.knows(c) { // The client has connected again from the same port.
+			continue
+		}
+		if c.Translated.IsValid() {
+			s.cfg.ToClient(tcpsegment.AppendSYN(nil, c.Server, c.Translated, true))
+		}
+		s.cfg.ToClient(tcpsegment.AppendSYN(nil, c.Server, c.Client, true))
+		if !isFirst && c.Translated.IsValid() {
+			s.cfg.ToClient(tcpsegment.AppendSYN(nil, c.Server, c.Client, false))
+		}
+	}
+}
+
+// steer gives the host the rules of the applied plan. After a failure, the selector falls back.
+func (s *Site) steer(v *server, allOwn bool) {
+	err := s.setRules(v.address, v.applied.Sources, allOwn)
+	switch {
+	case err == nil:
+	case v.phase.carries():
+		v.hostFault = err.Error()
+		s.Wake()
+	default:
+		s.cfg.Log.Error("cannot change the policy rules for an adopted server", "server", v.address, "err", err)
+	}
+}

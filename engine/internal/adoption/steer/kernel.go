@@ -1,0 +1,30 @@
+package steer
+
+import (
+	"net/netip"
+
+	"sheaf/engine/internal/host/hostconns"
+)
+
+// Kernel is the [ConnTable] and the [ForwardWatcher] of this host.
+type Kernel struct{}
+
+// List implements [ConnTable]. Either of its sources may be missing, and the other then has to do.
+func (Kernel) List(yield func(hostconns.Conn)) {
+	_ = hostconns.Tracked(yield)
+	_ = hostconns.Sockets(yield)
+}
+
+// Untranslate implements [ConnTable].
+func (Kernel) Untranslate(c hostconns.Conn) error { return hostconns.Untranslate(c) }
+
+// Untrack implements [ConnTable].
+func (Kernel) Untrack(c hostconns.Conn) error { return hostconns.Untrack(c) }
+
+// LastForwarded implements [ForwardWatcher].
+func (Kernel) LastForwarded(from netip.Prefix, server netip.AddrPort) (int64, error) {
+	return hostconns.LastForwarded(from, server)
+}
+
+// Unwatch implements [ForwardWatcher].
+func (Kernel) Unwatch(from netip.Prefix, server netip.AddrPort) { hostconns.Unwatch(from, server) }

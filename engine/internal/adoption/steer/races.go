@@ -1,0 +1,158 @@
+package steer
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/adoption/pathrace"
+	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/internal/base/system"
+)
+
+// This file hands the connections to package pathrace, where the gateway can end them.
+
+// A Terminator ends the clients' connections in the gateway, and passes their requests to [Site.Serve].
+type Terminator interface {
+	pathrace.Splicer
+	// Start must have succeeded before another method is called.
+	Start() error
+	// CanAccept reports whether it can end the connections to a server at present, and HasRoom whether it has the memory
+	// for a further one.
+	CanAccept(server netip.Addr) bool
+	HasRoom() bool
+	// IsGateway reports whether a client is the gateway itself, which tests the tunnel.
+	IsGateway(client netip.AddrPort) bool
+}
+
+// A Tunnel opens the legs through the hub in use.
+type Tunnel interface {
+	pathrace.Tunnel
+	// Prompt makes a client's leg send the hub an ACK, if that leg uses packet mode.
+	Prompt(client, server netip.AddrPort)
+}
+
+// Streams is the gateway's split mode.
+type Streams interface {
+	// IsFull reports whether there is no memory for a further stream.
+	IsFull() bool
+	// TerminatesTLS reports whether a [[tls]] table of the site serves the clients of a server.
+	TerminatesTLS(server netip.AddrPort) bool
+}
+
+// Paths has the stages that a connection passes if the site chooses its path.
+type Paths struct {
+	Terminator Terminator
+	Tunnel     Tunnel
+	Direct     pathrace.Dialer
+	Streams    Streams
+}
+
+// newRaces returns the races of a new server, or nil if its selector must choose one path for all connections.
+func (s *Site) newRaces(v *server) *pathrace.Server {
+	paths, log := s.cfg.Paths, s.cfg.Log.With("server", v.address)
+	if paths == nil || paths.Streams.TerminatesTLS(v.address) {
+		return nil
+	}
+	if err := paths.Terminator.Start(); err != nil {
+		log.Warn("cannot end the connections to an adopted server, so all of them take the same path", "err", err)
+		return nil
+	}
+	o := raceObserver{s, v}
+	return pathrace.New(pathrace.Config{Address: v.address, Clock: s.now, Log: log, Tunnel: paths.Tunnel, Direct: o, Splicer: paths.Terminator, Stepper: o})
+}
+
+// A raceObserver records what the races of one server show about the host.
+type raceObserver struct {
+	site   *Site
+	server *server
+}
+
+// Link implements [pathrace.Stepper].
+func (o raceObserver) Link() pathrace.Link { return o.site.withAnswer(o.site.cfg.Hub.State()) }
+
+// OnAccept implements [pathrace.Stepper].
+func (o raceObserver) OnAccept(client netip.AddrPort) { o.server.answer(client) }
+
+// Wake implements [pathrace.Stepper].
+func (o raceObserver) Wake() { o.site.Wake() }
+
+// Dial implements [pathrace.Dialer], and notices when the gateway has no file descriptors left.
+func (o raceObserver) Dial(ctx context.Context, client, server netip.AddrPort) (pathrace.Leg, error) {
+	stream, err := o.site.cfg.Paths.Direct.Dial(ctx, client, server)
+	if system.LacksDescriptors(err) {
+		o.server.starvedAt.Store(int64(o.site.now()))
+		o.site.Wake()
+	}
+	return stream, err
+}
+
+// terminates reports whether the gateway can end a server's new connections at present.
+func (s *Site) terminates(v *server) bool {
+	return v.races != nil && s.cfg.Paths.Terminator.CanAccept(v.address.Addr())
+}
+
+// handlingOf decides on a client's new connection.
+func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
+	switch paths := s.cfg.Paths; {
+	case !s.terminates(v):
+		return handleAsPackets
+	case paths.Terminator.IsGateway(client):
+		return handleProbe
+	case paths.Streams.IsFull(), !paths.Terminator.HasRoom():
+		return handleCrowded
+	}
+	return handleTerminated
+}
+
+// Serve answers a client whose connection ends in the gateway, and relays its connection until that or ctx ends. It reports false
+// if the site does not choose the path to the client's server. The site may be nil.
+func (s *Site) Serve(ctx context.Context, r hosttcp.Request) bool {
+	_, address := r.Addrs()
+	v := s.server(address)
+	if v == nil || v.races == nil || !v.carries() {
+		return false
+	}
+	v.races.Serve(ctx, r)
+	return true
+}
+
+// stepRaces resets the connections that have a better path. That includes those whose packets enter the tunnel
+// as they are. The caller holds mu.
+func (s *Site) stepRaces(v *server) (d decision) {
+	d.ping, d.deadline = v.races.Step()
+	if s.down && v.races.Status().IsBypassed {
+		s.resetMatching(v, func(_ netip.Addr, f flow) bool { return !f.terminated })
+	}
+	return d
+}
+
+// promptLegs finds out which connections in packet mode have survived a change of the tunnel. A hub that has restarted
+// has lost those that it relayed, and resets each at its next segment. An idle client would not send one before its
+// keepalive. The caller holds mu.
+func (s *Site) promptLegs() {
+	for _, v := range *s.servers.Load() {
+		flows, _ := v.connections(func(_ netip.Addr, f flow) bool { return f.terminated && f.established })
+		for _, c := range flows {
+			s.cfg.Paths.Tunnel.Prompt(c.Local, c.Remote)
+		}
+	}
+}
+
+// checkResources gives a server back to the host if a device needs the direct path, and the gateway has no file
+// descriptor or no memory to take it there. The caller holds mu.
+func (s *Site) checkResources(v *server) {
+	if time.Duration(v.starvedAt.Load()) > v.selector.entered {
+		v.hostFault = "the site's gateway has no file descriptors left"
+		return
+	}
+	v.mu.Lock()
+	crowdedAt := v.crowdedAt
+	v.mu.Unlock()
+	if crowdedAt <= v.selector.entered {
+		return
+	}
+	if races := v.races.Status(); crowdedAt > races.Since && (races.IsBypassed || races.IsFailing) {
+		v.hostFault = "the site has no memory to connect all its devices directly"
+	}
+}

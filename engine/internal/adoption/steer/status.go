@@ -1,0 +1,150 @@
+package steer
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/adoption/pathrace"
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/engine/status"
+	"sheaf/internal/store/sitekeys"
+)
+
+// Status returns the path to each adopted server, sorted by address. The site may be nil.
+func (s *Site) Status() []status.Steering {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.status()
+}
+
+func (s *Site) status() (all []status.Steering) {
+	servers, start := *s.servers.Load(), time.Now().Add(-s.now())
+	for _, address := range slices.SortedFunc(maps.Keys(servers), netip.AddrPort.Compare) {
+		v := servers[address]
+		if v.retired != 0 {
+			continue
+		}
+		t := status.Steering{
+			Server: address, Tunnel: v.selector.tunnel || v.plan.Routed, Since: start.Add(v.changed),
+			From: v.plan.Sources, Why: v.plan.Why, Problem: v.plan.Problem,
+		}
+		if at := v.nextTry(s.now()); at != never {
+			t.Return = start.Add(at)
+		}
+		if len(v.plan.Sources) > 0 && !t.Tunnel {
+			t.Why = s.why(v)
+			t.Problem = !s.down && (v.selector.cause == causeHost || v.selector.cause == causeUnreachable)
+			if at := v.selector.returnTime(); at != never {
+				t.Return = start.Add(at)
+			}
+		}
+		v.addOverrides(&t)
+		if v.directDevices > 0 {
+			t.Direct, t.DirectWhy = v.directDevices, t.Why
+		}
+		if v.races != nil && v.selector.tunnel {
+			addRaces(&t, v.races.Status(), start)
+			t.LockedOut = lockedOut(v.races)
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+func lockedOut(races *pathrace.Server) (all []status.LockedOutDevice) {
+	for _, l := range races.Lockouts(status.Recent) {
+		all = append(all, status.LockedOutDevice{Address: l.Client, IsInHandshake: l.Failure == ways.NoHandshake})
+	}
+	slices.SortFunc(all, func(a, b status.LockedOutDevice) int { return a.Address.Compare(b.Address) })
+	return all
+}
+
+// addRaces adds what the connections that end in the gateway have chosen. The site's clock began at start.
+func addRaces(t *status.Steering, races pathrace.Status, start time.Time) {
+	why := races.Cause.String()
+	if races.Down {
+		why = whyDown
+	}
+	if races.Direct > 0 {
+		t.Direct += races.Direct
+		t.DirectWhy = why
+	}
+	if !races.Down && !races.IsFailing {
+		return
+	}
+	if t.Problem { // The subnets that are left out need the operator too.
+		why += ", and " + t.Why
+	}
+	t.Tunnel, t.Why, t.Since = false, why, start.Add(races.Since)
+	if races.IsFailing {
+		t.Problem, t.Return = true, start.Add(races.Retry)
+	}
+}
+
+const whyDown = "the tunnel is down"
+
+// why explains why a selector uses the direct path.
+func (s *Site) why(v *server) string {
+	switch cause := v.selector.cause; {
+	case s.down || cause == causeNone:
+		return whyDown
+	case cause == causeHost:
+		return v.hostFault
+	case cause == causeUnreachable:
+		return "connections through the tunnel " + v.failure
+	}
+	return fmt.Sprintf("the tunnel was down, and must first stay up for %v", v.selector.holdDown)
+}
+
+// Problem describes the first server that the site cannot adopt, in words that follow the site's name. It returns ""
+// if there is none, or the site is nil. An outage of the tunnel does not count.
+func (s *Site) Problem() string {
+	if s == nil {
+		return ""
+	}
+	return s.summary.Load().problem
+}
+
+// Direct returns how many devices are on the direct path to any server, and the reason for the server that has the
+// most. It takes no lock, and the site may be nil.
+func (s *Site) Direct() (devices int, why string) {
+	if s == nil {
+		return 0, ""
+	}
+	summary := s.summary.Load()
+	return summary.direct, summary.directWhy
+}
+
+// A summary is what a site reports to its hubs.
+type summary struct {
+	problem   string
+	direct    int
+	directWhy string
+}
+
+// publishSummary updates the results of Problem and Direct. The caller holds mu.
+func (s *Site) publishSummary() {
+	var next summary
+	all, most := s.status(), 0
+	for _, t := range all {
+		next.direct += t.Direct
+		if t.Direct > most {
+			most, next.directWhy = t.Direct, t.DirectWhy
+		}
+	}
+	if problems := slices.DeleteFunc(all, func(t status.Steering) bool { return !t.Problem }); len(problems) > 0 {
+		next.problem = fmt.Sprintf("%s %v: %s", sitekeys.CannotAdopt, problems[0].Server, problems[0].Why)
+		if len(problems) > 1 {
+			next.problem += fmt.Sprintf(" (and %d more)", len(problems)-1)
+		}
+	}
+	if *s.summary.Swap(&next) != next {
+		s.cfg.OnProblem()
+	}
+}

@@ -1,0 +1,52 @@
+package tlsterm
+
+import (
+	"crypto/tls"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/engine/internal/adoption/keyless"
+)
+
+func TestObstacleIsFoundOutAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var h habits
+		offer := new(keyless.Offer)
+		h.noteObstacle(offer, errStaples)
+		time.Sleep(obstacleTime - time.Nanosecond)
+		before := h.obstacleFor(offer)
+		time.Sleep(time.Nanosecond)
+		if after := h.obstacleFor(offer); before != errStaples || after != nil {
+			t.Errorf("the obstacle is %v before its end, and %v at it", before, after)
+		}
+	})
+}
+
+func TestObstaclesAreBounded(t *testing.T) {
+	var h habits
+	for i := 1; i <= maxObstacles+1; i++ {
+		offer := &keyless.Offer{ServerName: fmt.Sprint(i)}
+		h.noteObstacle(offer, errOtherCertificate)
+		if want := (i-1)%maxObstacles + 1; len(h.obstacles) != want || h.obstacleFor(offer) == nil {
+			t.Errorf("%d of %d obstacles are kept, want %d with the latest", len(h.obstacles), i, want)
+		}
+	}
+}
+
+// A connection that ends early may not have read its ticket.
+func TestBrokerThatStopsSendingTicketsIsNoticed(t *testing.T) {
+	for lasted, want := range map[time.Duration]bool{ticketTime - time.Nanosecond: true, ticketTime: false} {
+		synctest.Test(t, func(t *testing.T) {
+			v := new(StandIn).newVisit(t.Context(), &Device{Site: new(Site)})
+			v.certificate, v.version, v.metAt = new(tls.Certificate), tls.VersionTLS12, time.Now()
+			v.habits.noteTickets(tls.VersionTLS12, true)
+			time.Sleep(lasted)
+			v.end()
+			if got := v.habits.manner(new(keyless.Offer)).SendsTickets; got != want {
+				t.Errorf("after a connection of %v without a ticket, the hub sends tickets: %v", lasted, got)
+			}
+		})
+	}
+}

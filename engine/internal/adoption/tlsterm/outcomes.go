@@ -1,0 +1,61 @@
+package tlsterm
+
+import (
+	"maps"
+	"sync"
+
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/engine/status"
+)
+
+// maxReasons bounds the reasons that are counted apart, because some quote the certificate. Further ones share otherReason.
+const (
+	maxReasons  = 32
+	otherReason = "of another cause"
+)
+
+// outcomes counts where the TLS of an adopted server's connections has ended. It is safe for concurrent use.
+type outcomes struct {
+	mu               sync.Mutex
+	atSites          uint64
+	atHub, encrypted map[string]uint64
+}
+
+// add counts a connection. The reason is nil for the cheapest way.
+func (o *outcomes) add(d *Device, way ways.Way, why error) {
+	switch way {
+	case ways.AtSite:
+		d.Site.setCrossing("")
+		o.mu.Lock()
+		o.atSites++
+		o.mu.Unlock()
+	case ways.AtHub:
+		d.Site.setCrossing(AtHub(why))
+		o.count(&o.atHub, why)
+	default:
+		d.Site.setCrossing("stays encrypted, because " + why.Error())
+		o.count(&o.encrypted, why)
+	}
+}
+
+// AtHub returns the clause for TLS that ends at the hub, as [Site.Crossing] does.
+func AtHub(why error) string { return "ends at the hub, because " + why.Error() }
+
+func (o *outcomes) count(byReason *map[string]uint64, why error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if *byReason == nil {
+		*byReason = map[string]uint64{}
+	}
+	reason := why.Error()
+	if (*byReason)[reason] == 0 && len(*byReason) >= maxReasons {
+		reason = otherReason
+	}
+	(*byReason)[reason]++
+}
+
+func (o *outcomes) report(out *status.AdoptedServer) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	out.TLSAtSites, out.TLSAtHub, out.TLSEncrypted = o.atSites, maps.Clone(o.atHub), maps.Clone(o.encrypted)
+}

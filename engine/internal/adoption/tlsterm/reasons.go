@@ -1,0 +1,137 @@
+package tlsterm
+
+import (
+	"errors"
+
+	"sheaf/engine/internal/adoption/ways"
+)
+
+// A prospect says when a connection that has taken a costlier way for a reason is reset.
+type prospect uint8
+
+const (
+	// final reasons lie in the device's ClientHello, or last as long as the connection.
+	final prospect = iota
+	// doubtful reasons may have passed, which only a trial can show.
+	doubtful
+	// The remaining prospects wait until the hub knows that the reason has ended.
+	awaitsFiles
+	awaitsSigning
+	awaitsBroker
+	awaitsProof
+)
+
+// A reason says why a connection has not taken the cheapest way. Its text is a clause that can follow "because".
+type reason struct {
+	text, cure string
+	prospect   prospect
+	// isIntended is set if the operator has chosen it.
+	isIntended bool
+}
+
+func (r *reason) Error() string { return r.text }
+
+const (
+	cureByTrial  = `the devices try a cheaper way by themselves after a pause, or at once after "sheaf set --reconnect"`
+	cureByCA     = "adopt the server again with --client-ca and --client-ca-key; see docs/tls.md"
+	cureByClient = "change the TLS settings of these devices; see docs/tls.md"
+)
+
+// These say why a connection stays encrypted.
+var (
+	errUnreadable = &reason{
+		text: "the hub cannot read its certificate", prospect: awaitsFiles,
+		cure: `correct the files that "sheaf doctor" names, or adopt the server again with --certificate and --key`,
+	}
+	errExpired = &reason{
+		text: "the hub's certificate has expired", prospect: awaitsFiles,
+		cure: "renew the certificate, and check the hub's clock",
+	}
+	errOtherCertificate = &reason{
+		text: "the broker presents another certificate than the hub has", prospect: awaitsBroker,
+		cure: "adopt the server again with the certificate and key that the broker presents to these devices",
+	}
+	errAsksForCertificate = &reason{
+		text: "the broker requires client certificates", prospect: awaitsBroker, cure: cureByCA,
+	}
+	errHasCertificate = &reason{
+		text: "the device presents a client certificate, and the hub has no CA to copy it with", prospect: doubtful, cure: cureByCA,
+	}
+	errNoCopy = &reason{
+		text: "the hub cannot copy the device's certificate", prospect: doubtful,
+		cure: `the hub's log says why; give the device a valid certificate from the client CA, and run "sheaf set --reconnect"`,
+	}
+	errCopyRefused = &reason{
+		text: "the device's certificate was out of date, or the broker has refused its copy", prospect: doubtful,
+		cure: "if that lasts, check the hub's clock, and that the broker identifies a certificate by its name and not by its hash",
+	}
+	errStaples = &reason{
+		text: "the broker staples an OCSP answer, which the device asks for", prospect: awaitsBroker,
+		cure: "turn OCSP stapling off at the broker, unless the devices require it",
+	}
+	errOtherName = &reason{
+		text: "the device asks for another server name", prospect: awaitsFiles,
+		cure: "if that name is the broker's, add it to the certificate",
+	}
+	errNoCommonSuite   = &reason{text: "the device shares no TLS version, cipher suite or signature scheme with the hub", cure: cureByClient}
+	errBrokerHandshake = &reason{text: "the hub's first handshake with the broker has failed", prospect: doubtful, cure: cureByTrial}
+	errFailsDecrypted  = &reason{text: "the device does not get in if a gateway ends its TLS", prospect: doubtful, cure: cureByTrial}
+)
+
+// These say why its TLS ends at the hub.
+var (
+	errPacketMode = &reason{
+		text: "the connection uses packet mode", isIntended: true,
+		cure: "turn on split mode; see docs/split.md",
+	}
+	// ErrSigningOff is the result of [Device.CheckSigning] if the operator has turned signing off.
+	ErrSigningOff error = &reason{
+		text: "sign = false is set in [[adoption]]", prospect: awaitsSigning, isIntended: true,
+		cure: `repeat the "sheaf set" command that adopted the server, with --unset sign`,
+	}
+	errFurtherNames = &reason{
+		prospect: awaitsSigning,
+		cure:     `use a certificate that has only the adopted name, or repeat the "sheaf set" command that adopted the server, with sign=true; see SECURITY.md`,
+	}
+	errUnproved = &reason{
+		text: "the hub has yet to see the device prove its client certificate", prospect: awaitsProof, isIntended: true,
+		cure: "the device moves to its site within a minute",
+	}
+	errSiteCannotAsk  = &reason{text: "the site runs a release before 0.7.0, which cannot ask for client certificates", cure: "upgrade sheaf on the site"}
+	errOlderSite      = &reason{text: "the site runs a release before 0.6.0", cure: "upgrade sheaf on the site"}
+	errLongChain      = &reason{text: "the broker's chain is too long to send to a site", cure: "give the broker a shorter chain"}
+	errNeedsRetry     = &reason{text: "the device's first key share does not fit, so it needs a HelloRetryRequest", cure: cureByClient}
+	errNotAsked       = &reason{text: "the site has no memory for it, or cannot answer the device at once", prospect: doubtful, cure: cureByTrial}
+	errSignatureLimit = &reason{text: "the site has reached its limit of signatures", prospect: doubtful, cure: cureByTrial}
+	errFailsAtSite    = &reason{text: "the device does not get in if the site ends its TLS", prospect: doubtful, cure: cureByTrial}
+)
+
+// A signingError is a result of [Device.CheckSigning]. Unless that is a reason, it names what else the certificate is
+// valid for.
+type signingError struct{ error }
+
+func (e signingError) Unwrap() []error { return []error{e.error, errFurtherNames} }
+
+// reasonOf returns what is known about an error. Any other one is about what the device has sent.
+func reasonOf(why error) *reason {
+	if r, ok := errors.AsType[*reason](why); ok {
+		return r
+	}
+	return &reason{cure: cureByClient}
+}
+
+// A place is a way with the reason for it.
+type place struct {
+	way        ways.Way
+	why, cure  string
+	isIntended bool
+}
+
+// placeOf returns a connection's place. The reason is nil for the cheapest way.
+func placeOf(way ways.Way, why error) place {
+	if why == nil {
+		return place{way: way}
+	}
+	r := reasonOf(why)
+	return place{way: way, why: why.Error(), cure: r.cure, isIntended: r.isIntended}
+}

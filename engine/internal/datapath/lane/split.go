@@ -1,0 +1,79 @@
+package lane
+
+import (
+	"time"
+
+	"sheaf/engine/internal/datapath/split"
+	"sheaf/engine/wire"
+	"sheaf/tunnel"
+)
+
+// splitState is an epoch's part in the negotiation of split mode (SPEC.md 16.1).
+type splitState struct {
+	version uint8  // version is the epoch's wire version.
+	offer   []byte // offer is this end's offer, until the writer has taken it.
+	offered bool   // offered is set if this end makes an offer.
+	awaited bool   // awaited is set until the start of the peer's stream has been read.
+	agreed  bool   // agreed is set once both ends have offered.
+}
+
+// offerSplit prepares an epoch of the given wire version for split mode, before it runs.
+func (e *epoch) offerSplit(version uint8) {
+	l := e.lane
+	e.split.version = version
+	e.split.awaited = version >= wire.SplitVersion && l.Class == tunnel.ClassMessages
+	switch {
+	case !l.Split.Enabled():
+		l.Split.Reset()
+	case e.split.awaited:
+		e.split.offered = true
+		e.split.offer = wire.AppendOffer(nil, l.Split.Offer())
+	default:
+		l.Split.Decline(version)
+	}
+}
+
+// appendOffer appends this end's offer, once. The caller holds mu.
+func (e *epoch) appendOffer(dst []byte) []byte {
+	dst = append(dst, e.split.offer...)
+	e.split.offer = nil
+	return dst
+}
+
+// takeOffer handles the offer with which the peer's stream begins, and returns its length. The caller
+// holds mu.
+func (e *epoch) takeOffer(b []byte) (int, error) {
+	offer, n, err := wire.ParseOffer(b)
+	if err != nil {
+		return 0, err
+	}
+	e.split.awaited = false
+	if l := e.lane; e.split.offered {
+		e.split.agreed = true
+		e.core.BeginSplit(countedStreams{l.Split, l.OnSend}, true)
+		l.Split.Begin(offer, e.split.version, e.wake, e.stream.Reset)
+	}
+	return n, nil
+}
+
+// missOffer records that the peer's stream begins without an offer. The caller holds mu.
+func (e *epoch) missOffer() {
+	e.split.awaited = false
+	if e.split.offered {
+		e.lane.Split.Decline(wire.SplitVersion)
+	}
+}
+
+// countedStreams are the peer's split connections as a lanecore.Streams that reports each segment.
+type countedStreams struct {
+	*split.Peer
+	onSend func(time.Duration, []byte)
+}
+
+func (s countedStreams) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
+	segment := s.Peer.Next(dst, now, frame, sparseOnly)
+	if len(segment) > len(dst) && s.onSend != nil {
+		s.onSend(now, segment[len(dst):])
+	}
+	return segment
+}

@@ -1,0 +1,79 @@
+package lanestatus
+
+import (
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/datapath/topics"
+	"sheaf/engine/status"
+	"sheaf/engine/thin"
+	"sheaf/internal/core/lanecore"
+	"sheaf/tunnel"
+)
+
+// Counters are those of a lane that can be read without waiting for its epoch. The zero value is ready
+// to use, and is safe for concurrent use.
+type Counters struct {
+	Topics topics.Counter // Topics counts the received messages.
+
+	waits     waits
+	lastHeard atomic.Int64
+}
+
+// LastHeard returns when the last frame arrived, or 0 if none has.
+func (c *Counters) LastHeard() time.Duration { return time.Duration(c.lastHeard.Load()) }
+
+// A FrameCounter counts the frames of one epoch. It is not safe for concurrent use.
+type FrameCounter struct {
+	lane     *Counters
+	overhead int
+	received Received
+	link     LinkUsage
+}
+
+// NewFrameCounter returns the counter of an epoch whose transport adds overhead bytes to a small frame.
+func (c *Counters) NewFrameCounter(overhead int) FrameCounter {
+	return FrameCounter{lane: c, overhead: overhead}
+}
+
+// Sent counts a frame that was sent, and how long its packets have waited.
+func (t *FrameCounter) Sent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
+	t.count(tunnel.Sent, f)
+	for _, a := range arrivals {
+		t.lane.waits.add(now-a.At, a.Packets)
+	}
+}
+
+// Received counts a frame that was decoded into packets of the given total size.
+func (t *FrameCounter) Received(now time.Duration, f lanecore.Frame, bytes uint64) {
+	t.count(tunnel.Received, f)
+	t.received.Frames++
+	t.received.BytesFrames += uint64(f.Size)
+	t.received.Packets += uint64(f.Packets)
+	t.received.Bytes += bytes
+	t.lane.lastHeard.Store(int64(now))
+}
+
+// count counts a frame's bytes by their purpose.
+func (t *FrameCounter) count(d tunnel.Direction, f lanecore.Frame) {
+	if f.Packets > 0 {
+		t.link.Bytes[d].Frames += uint64(f.Size)
+		return
+	}
+	n := f.Size + t.overhead
+	if f.Datagram {
+		n -= tunnel.QUIC.Overhead() - thin.Overhead + 1 // A datagram omits the length byte.
+	}
+	t.link.Bytes[d].Reports += uint64(n)
+}
+
+// Totals returns a copy of the tally, together with the counters of the epoch's encoder and datagrams.
+func (t *FrameCounter) Totals(sent *aggregate.Stats, datagrams thin.Stats) *Totals {
+	all := &Totals{Received: t.received, Link: t.link}
+	all.Sent.Accumulate(sent)
+	all.Link.Datagrams = status.Datagrams{Sent: datagrams.Datagrams, Repeated: datagrams.Repeated, Losses: datagrams.Losses}
+	all.Link.Bytes[tunnel.Sent].Repeated = datagrams.BytesRepeated
+	all.Link.Bytes[tunnel.Received].Repeated = datagrams.BytesTwice
+	return all
+}

@@ -1,0 +1,81 @@
+package split
+
+import (
+	"net"
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/internal/core/split/conncore"
+)
+
+// The gateway answers a host's TCP keepalives, so it must send its own to the other host in their place. Those
+// stay on the local network.
+const (
+	keepaliveIdle, keepaliveInterval = 30 * time.Second, 5 * time.Second
+	keepaliveCount                   = 5
+	// maxKeepaliveCount is the most unanswered keepalives that Linux allows.
+	maxKeepaliveCount = 127
+)
+
+// attach sets the host's connection. From then on, an abort of c also resets that connection.
+func (c *conn) attach(host hosttcp.Conn) {
+	c.lock()
+	defer c.unlock()
+	if isClosed := c.peer.conns[c.stream] != c; isClosed || host == nil {
+		return
+	}
+	c.host = host
+	c.configureKeepalive()
+	if c.core.IsAborted() {
+		// The relay first delivers what a handshake has read ahead. The core follows no host any more, so without this
+		// limit a dead one would hold the stream until TCP gives up.
+		c.lateReset = c.peer.proxy.timers.AfterFunc(conncore.ResetStallTimeout, func() { go host.Reset() })
+	}
+}
+
+// configureKeepalive sets the TCP keepalive of the host's connection. A host that may sleep gets keepalives too,
+// because it answers with a reset if it has restarted.
+func (c *conn) configureKeepalive() {
+	if c.host == nil {
+		return
+	}
+	config := net.KeepAliveConfig{Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount}
+	if interval, maySleep := c.core.MaySleep(); maySleep {
+		config.Interval, config.Count = max(keepaliveIdle, 4*interval/maxKeepaliveCount), maxKeepaliveCount
+	}
+	_ = c.host.SetKeepAliveConfig(config) // It fails only if the connection has ended.
+}
+
+// readHost returns the state of the host's connection, and watches it if the core waits for a change.
+func (c *conn) readHost() (s conncore.HostState) {
+	if c.host == nil {
+		return s
+	}
+	if c.core.AwaitsHost() {
+		c.host.Watch(c.tick)
+	}
+	s.Unacknowledged = c.host.Unacknowledged()
+	s.Retransmits, s.Ended = c.host.Health()
+	if s.Retransmits {
+		s.Segments, s.Silence = c.host.SegmentsReceived(), c.host.Silence()
+	}
+	return s
+}
+
+// hostCloses records that a host at this end has sent a FIN or a reset to one behind the peer.
+func (p *Peer) hostCloses(local, remote netip.AddrPort, reset bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c := p.conns[p.link.Session.Lookup(p.keyOf(local, remote))]
+	if c == nil || c.mayRedial {
+		return
+	}
+	if reset {
+		c.core.SawReset()
+	} else {
+		c.core.SawFIN()
+	}
+	c.wake()
+	p.update(p.now())
+}

@@ -1,0 +1,309 @@
+package enrol
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/host/tabledir"
+	"sheaf/internal/base/boundedfile"
+	"sheaf/internal/base/durable"
+	"sheaf/internal/base/statedir"
+	"sheaf/internal/core/binding"
+)
+
+// InitOptions describes a new hub.
+type InitOptions struct {
+	Config string // Config is the path of the file to create.
+	// StateDir is where the gateway may write peers and invitations. If it is empty, they are
+	// kept beside the configuration.
+	StateDir string
+
+	Name, Listen, Endpoint string
+	// Pool holds the tunnel addresses. The hub takes the first host address of each prefix.
+	Pool    []netip.Prefix
+	Subnets []netip.Prefix // Subnets lists the LANs that sites may reach.
+	// Brokers lists single services that sites may reach. A zero address stands for the hub.
+	Brokers []netip.AddrPort
+	Split   bool // Split turns split mode on, also at the sites that join.
+	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
+	Attached []netip.Prefix
+	// Metered selects the metered profile and split mode, at the hub and in the settings for its sites.
+	Metered bool
+	// Upstreams lists the brokers to which the hub relays connections, and which sites may reach.
+	// The fields that name files are ignored.
+	Upstreams []config.Upstream
+	// UpstreamCA holds their CAs in PEM, or nil for the system's. It is stored beside the configuration.
+	UpstreamCA []byte
+}
+
+// Init creates a hub's key and configuration. It keeps an existing key. An existing
+// configuration is an error, unless it is the one that Init would write.
+func Init(o InitOptions) (created bool, err error) {
+	text, err := o.render(o.protocols())
+	if err != nil {
+		return false, err
+	}
+	switch have, err := boundedfile.Read(o.Config, config.MaxFileSize); {
+	case err == nil && (bytes.Equal(have, text) || o.wasWrittenByRelease(have)):
+		return false, o.storeCA()
+	case err == nil:
+		return false, fmt.Errorf("%s exists and is never overwritten: edit it (see docs/enrolment.md), move it away, or choose another file with -c", o.Config)
+	case !errors.Is(err, fs.ErrNotExist):
+		return false, err
+	}
+	if err := cmp.Or(checkDisjoint(o.Pool, o.Attached, "this host"), checkDisjoint(o.Pool, o.Subnets, "--subnet")); err != nil {
+		return false, fmt.Errorf("the tunnel's prefix %w: choose another with --pool", err)
+	}
+	dir, err := openConfigDir(o.Config)
+	if err != nil {
+		return false, err
+	}
+	defer dir.Close()
+	if _, err := dir.ensureKey(); err != nil {
+		return false, err
+	}
+	peers, err := statedir.Ensure(filepath.Join(cmp.Or(o.StateDir, dir.Name()), peersName), 0o755)
+	if err != nil {
+		return false, err
+	}
+	peers.Close()
+	if err := o.storeCA(); err != nil {
+		return false, err
+	}
+	return true, dir.writeConfig(o.Config, text)
+}
+
+// wasWrittenByRelease reports whether an earlier release has written a text for the same options.
+func (o *InitOptions) wasWrittenByRelease(text []byte) bool {
+	earlier := *o
+	earlier.Upstreams = o.brokerUpstreams()
+	until030, _ := earlier.render(nil)
+	until040, _ := earlier.render(o.protocols())
+	return bytes.Equal(text, until030) || bytes.Equal(text, until040)
+}
+
+// brokerUpstreams returns the upstreams without those for a provider's other services.
+func (o *InitOptions) brokerUpstreams() []config.Upstream {
+	return slices.DeleteFunc(slices.Clone(o.Upstreams), func(u config.Upstream) bool { return u.Passthrough })
+}
+
+const (
+	peersName      = "peers"
+	upstreamCAName = "broker-ca.crt"
+)
+
+// storeCA writes the upstreams' CAs beside the configuration, where the service can read them.
+func (o *InitOptions) storeCA() error {
+	if o.UpstreamCA == nil {
+		return nil
+	}
+	path := filepath.Join(filepath.Dir(o.Config), upstreamCAName)
+	switch have, err := boundedfile.Read(path, config.MaxFileSize); {
+	case err == nil && certPool(have).Equal(certPool(o.UpstreamCA)):
+		return nil
+	case err == nil:
+		return fmt.Errorf("%s holds another CA and is never overwritten: move it away", path)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	dir, err := openConfigDir(o.Config)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return durable.CreateIn(dir.Root, upstreamCAName, o.UpstreamCA, durable.Public)
+}
+
+func certPool(pem []byte) *x509.CertPool {
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(pem)
+	return pool
+}
+
+// hubTemplate ends in a required key, so that a truncated file cannot lose reach and stay valid.
+const hubTemplate = `# Written by "sheaf init". docs/configuration.md describes every key.
+key = %q
+listen = %q
+# Each site that joins gets a file in this directory.
+peers_dir = %q
+# Metrics cover the fleet as a whole. Set the metrics key to serve them.
+metrics_detail = "summary"
+#metrics = "127.0.0.1:9474"
+%s
+[tun]
+address = %s
+%s
+[enrol]
+directory = %q
+# Sites know this hub by this name, and dial this address.
+name = %q
+endpoint = %q
+# Sites get their tunnel addresses from the pool.
+pool = %s
+# Newly invited sites may reach these destinations, and send these prefixes through the tunnel.
+reach = %s
+routes = %s
+`
+
+// splitTable turns split mode on, at a hub or a site.
+const splitTable = `
+# The gateways end the hosts' TCP connections, and only messages cross. docs/split.md explains the windows.
+[split]
+#window = "10s"
+`
+
+// sitesTable is followed by protocolsKey, meteredTables or both.
+const sitesTable = `
+# The hub sends these settings to its sites. "sheaf set" shows and changes them.
+[sites]
+`
+
+const protocolsKey = `# Brokers listen on these ports, besides the standard ones. "auto" recognises the protocol from the traffic.
+protocols = %s
+`
+
+// meteredKeys and meteredTables set up the hub and its sites for links that are billed by volume.
+const (
+	meteredKeys = `# The links are billed by volume, so the gateways trade a little delay for fewer bytes.
+profile = "metered"
+`
+	meteredTables = `profile = "metered"
+
+# The gateways end the hosts' TCP connections, and only messages cross. docs/split.md explains the windows.
+[sites.split]
+enabled = true
+`
+)
+
+const upstreamTable = `
+# Clients connect to server without TLS, and the hub relays them to the broker. See docs/cloud.md.
+[[upstream]]
+server = %s
+to = %q
+`
+
+const passthroughTable = `
+# After "sheaf join --tls", devices also come here for HTTPS under the broker's name. The hub does not decrypt that.
+[[upstream]]
+server = %s
+to = %q
+passthrough = true
+`
+
+// renderUpstream returns the text of an [[upstream]] table.
+func (o *InitOptions) renderUpstream(u config.Upstream) string {
+	table := upstreamTable
+	if u.Passthrough {
+		table = passthroughTable
+	}
+	text := fmt.Sprintf(table, tomlList(u.Servers), u.To)
+	if u.Plaintext {
+		return text + "plaintext = true\n"
+	}
+	if u.ServerName != "" {
+		text += fmt.Sprintf("server_name = %q\n", u.ServerName)
+	}
+	if len(u.ALPN) > 0 {
+		text += fmt.Sprintf("alpn = %s\n", tomlList(u.ALPN))
+	}
+	if o.UpstreamCA != nil {
+		text += fmt.Sprintf("ca = %q\n", upstreamCAName)
+	}
+	return text
+}
+
+// services returns the addresses at which sites find the brokers and some upstreams. A zero address stands for the hub.
+func (o *InitOptions) services(upstreams []config.Upstream) []netip.AddrPort {
+	all := slices.Clone(o.Brokers)
+	for _, u := range upstreams {
+		all = append(all, u.Addresses()...)
+	}
+	return all
+}
+
+// protocols returns the bindings for the brokers' ports.
+func (o *InitOptions) protocols() []string {
+	var ports []uint16
+	for _, broker := range o.services(o.brokerUpstreams()) {
+		ports = append(ports, broker.Port())
+	}
+	return binding.Auto(ports)
+}
+
+// render returns the text of a valid configuration.
+func (o *InitOptions) render(protocols []string) ([]byte, error) {
+	if err := cmp.Or(tabledir.CheckName(o.Name), config.CheckPublicEndpoint(o.Endpoint),
+		config.CheckEnrolPrefixes("--pool", o.Pool), config.CheckEnrolPrefixes("--subnet", o.Subnets)); err != nil {
+		return nil, err
+	}
+	var addresses []netip.Prefix
+	var own []netip.Addr
+	for _, pool := range o.Pool {
+		if pool.Addr().BitLen()-pool.Bits() < 2 {
+			return nil, fmt.Errorf("--pool %v has no room for a hub and a site", pool)
+		}
+		a := pool.Addr().Next()
+		own, addresses = append(own, a), append(addresses, netip.PrefixFrom(a, pool.Bits()))
+	}
+	routes, reach := o.access(own)
+	var keys, tables string
+	if o.Split {
+		tables = splitTable
+	}
+	if o.Metered || len(protocols) > 0 {
+		tables += sitesTable
+	}
+	if len(protocols) > 0 {
+		tables += fmt.Sprintf(protocolsKey, tomlList(protocols))
+	}
+	if o.Metered {
+		keys, tables = meteredKeys, tables+meteredTables
+	}
+	for _, u := range o.Upstreams {
+		tables += o.renderUpstream(u)
+	}
+	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), keys, tomlList(addresses), tables,
+		filepath.Join(o.StateDir, "invitations"), o.Name, o.Endpoint, tomlList(o.Pool), tomlList(reach), tomlList(routes))
+	_, err := config.Parse(text)
+	return text, cmp.Or(err, checkNoLoop(routes, o.Endpoint))
+}
+
+// access returns the routes and the reach that give sites the subnets and brokers, and no more.
+func (o *InitOptions) access(own []netip.Addr) (routes []netip.Prefix, reach []string) {
+	routes = slices.Concat(hostPrefixes(own), o.Subnets)
+	for _, subnet := range o.Subnets {
+		reach = append(reach, subnet.String())
+	}
+	for _, broker := range o.services(o.Upstreams) {
+		hosts := own
+		if broker.Addr().IsValid() {
+			hosts = []netip.Addr{broker.Addr()}
+		}
+		for _, a := range hosts {
+			reach = append(reach, netip.AddrPortFrom(a, broker.Port()).String())
+			if !contains(routes, a) {
+				routes = append(routes, hostPrefix(a))
+			}
+		}
+	}
+	return routes, reach
+}
+
+// tomlList formats validated values as an array of strings.
+func tomlList[T string | netip.Prefix](values []T) string {
+	quoted := make([]string, len(values))
+	for i, v := range values {
+		quoted[i] = strconv.Quote(fmt.Sprint(v))
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}

@@ -1,0 +1,91 @@
+package verdict
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/observe/monitor"
+	"sheaf/internal/base/usertext"
+	"sheaf/internal/core/permit"
+	"sheaf/tunnel"
+)
+
+// Access holds what decides the fix for a client that a gateway has refused.
+type Access struct {
+	Peer string
+	Role settings.Role
+	// IsBroker reports whether a port is that of a pub-sub protocol, and IsBehindPeer whether an address is in
+	// the subnets of any peer.
+	IsBroker     func(port uint16) bool
+	IsBehindPeer func(netip.Addr) bool
+	// Named lists the addresses to which devices may resolve the name of a managed broker.
+	Named []netip.Addr
+	// Adopted lists the servers that this hub has adopted for the peer.
+	Adopted []netip.AddrPort
+}
+
+func (e Access) isBroker(server netip.AddrPort) bool {
+	return e.IsBroker != nil && e.IsBroker(server.Port())
+}
+
+// isAdopted reports whether a server that clients have tried is adopted. A site reaches no other without a route.
+func (e Access) isAdopted(server netip.AddrPort) bool {
+	return slices.Contains(e.Adopted, server) || e.Role == settings.RoleHub && !e.IsBehindPeer(server.Addr())
+}
+
+// explain returns the cause and the fix of an attempt that a gateway's settings have stopped, and the command if
+// that runs on this host. It reports false for any other attempt.
+func (e Access) explain(a monitor.Attempt) (why, fix, command string, ok bool) {
+	switch {
+	case a.Result == monitor.NotAllowed:
+		return "the source is outside the peer's subnets", e.admitClient(a.Client), "", true
+	case a.Result == monitor.NoRoute:
+		return "the server is not in the peer's subnets", e.routeServer(a.Server), "", true
+	case a.Result != monitor.OutOfReach:
+		return "", "", "", false
+	case a.Direction == tunnel.Received:
+		why = "the server is outside the peer's reach list"
+	default:
+		why = "the peer rejects it as outside its reach list for this gateway"
+	}
+	fix, command = e.permitServer(a.Path)
+	return why, fix, command, true
+}
+
+func (e Access) admitClient(client netip.Addr) string {
+	switch e.Role {
+	case settings.RoleSite:
+		return fmt.Sprintf("if %v belongs to that site, run with the prefix of its LAN: sudo sheaf peer add-subnet %s PREFIX", client, usertext.ShellQuote(e.Peer))
+	case settings.RoleHub:
+		return fmt.Sprintf("if %v belongs to the hub's side, run on the hub with the prefix of its LAN: sudo sheaf set routes+=PREFIX", client)
+	}
+	return fmt.Sprintf("if %v belongs to that peer, add its subnet to the peer's allowed list, and reload", client)
+}
+
+func (e Access) routeServer(server netip.AddrPort) string {
+	switch {
+	case e.Role == settings.RoleSite:
+		return fmt.Sprintf("if it belongs to that site, run with the prefix of its LAN: sudo sheaf peer add-subnet %s PREFIX", usertext.ShellQuote(e.Peer))
+	case e.Role == settings.RoleHub && e.IsBroker(server.Port()):
+		return "if the clients still need it, run on the hub, with --site NAME for this site alone: sudo sheaf set " + usertext.ShellQuote("reach+="+server.String())
+	}
+	return "if the clients still need it, add its subnet to the peer's allowed list, and reload"
+}
+
+// permitServer offers to open only the ports of brokers. Anything else may be a scan or a stray connection, and the
+// entry for a ping would open every port of its host.
+func (e Access) permitServer(p monitor.Path) (fix, command string) {
+	switch {
+	case !e.IsBroker(p.Server.Port()) && slices.Contains(e.Named, p.Server.Addr()):
+		return `if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`, ""
+	case !e.IsBroker(p.Server.Port()):
+		return "no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/routing.md explains reach", ""
+	case p.Direction == tunnel.Sent:
+		return `run "sheaf doctor" on the peer, which shows how to permit it there`, ""
+	case e.IsBehindPeer(p.Server.Addr()):
+		return `the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/routing.md`, ""
+	}
+	return permit.Fix(p.Server, e.Peer, e.Role == settings.RoleSite)
+}

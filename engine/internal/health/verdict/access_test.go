@@ -1,0 +1,67 @@
+package verdict
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/observe/monitor"
+	"sheaf/tunnel"
+)
+
+var otherSite = netip.MustParseAddrPort("10.5.0.10:1883")
+
+func refusal(role settings.Role, result monitor.Result, d tunnel.Direction, server netip.AddrPort) Reachability {
+	return Reachability{
+		Attempts: []monitor.Attempt{{Path: monitor.Path{Direction: d, Client: device.Addr(), Server: server}, Result: result}},
+		Access: Access{
+			Peer: "far", Role: role,
+			IsBroker:     func(port uint16) bool { return port == broker.Port() },
+			IsBehindPeer: func(a netip.Addr) bool { return a == otherSite.Addr() },
+		},
+	}
+}
+
+func TestFixSuitsTheGatewayThatRefuses(t *testing.T) {
+	const here, there = tunnel.Received, tunnel.Sent
+	const atHub, atSite, byHand = settings.RoleSite, settings.RoleHub, settings.RoleNone
+	for name, c := range map[string]struct {
+		evidence Reachability
+		want     string
+	}{
+		"hub's server at the hub":   {refusal(atHub, monitor.OutOfReach, here, broker), `\| sudo sheaf set --site far reach\+=10.2.0.10:1883$`},
+		"hub's server at a site":    {refusal(atSite, monitor.OutOfReach, there, broker), `\| run "sheaf doctor" on the peer[^:]* \| $`},
+		"site's server at the site": {refusal(atSite, monitor.OutOfReach, here, broker), `reach = \["local", "10.2.0.10:1883"\].* \| sudo sheaf reload$`},
+		"site's server at the hub":  {refusal(atHub, monitor.OutOfReach, there, broker), `\| run "sheaf doctor" on the peer[^:]* \| $`},
+		"no settings":               {refusal(byHand, monitor.OutOfReach, here, broker), `reach of the peer "far".* \| sudo sheaf reload$`},
+		"another site's server":     {refusal(atHub, monitor.OutOfReach, here, otherSite), `add "peers" to the reach of both.* \| $`},
+		"site's unknown client":     {refusal(atHub, monitor.NotAllowed, here, broker), `peer add-subnet far PREFIX \| $`},
+		"hub's unknown client":      {refusal(atSite, monitor.NotAllowed, here, broker), `on the hub.* routes\+=PREFIX \| $`},
+		"lost route at a site":      {refusal(atSite, monitor.NoRoute, there, broker), `on the hub.* reach\+=10.2.0.10:1883 \| $`},
+		"lost route at the hub":     {refusal(atHub, monitor.NoRoute, there, broker), `peer add-subnet far PREFIX \| $`},
+	} {
+		wantVerdicts(t, name, c.evidence.Judge(), "no .*"+c.want)
+	}
+}
+
+func TestStrayConnectionsOpenNothing(t *testing.T) {
+	for _, port := range []uint16{0, 22, 3389, 5432, 50000} {
+		for _, role := range []settings.Role{settings.RoleNone, settings.RoleSite, settings.RoleHub} {
+			for _, d := range []tunnel.Direction{tunnel.Sent, tunnel.Received} {
+				for _, result := range []monitor.Result{monitor.OutOfReach, monitor.NoRoute} {
+					v := refusal(role, result, d, netip.AddrPortFrom(broker.Addr(), port)).Judge()[0]
+					if v.Command != "" || strings.Contains(v.Fix, broker.Addr().String()) {
+						t.Errorf("port %d: got %+v", port, v)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestOtherPortOfABrokersNameLeadsToTheGuide(t *testing.T) {
+	e := refusal(settings.RoleSite, monitor.OutOfReach, tunnel.Received, netip.AddrPortFrom(broker.Addr(), 443))
+	e.Access.Named = []netip.Addr{broker.Addr()}
+	wantVerdicts(t, "HTTPS", e.Judge(), `no .*"Other services" in docs/cloud.md.* \| $`)
+}

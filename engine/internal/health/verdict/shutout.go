@@ -1,0 +1,65 @@
+package verdict
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/observe/logins"
+	"sheaf/engine/internal/observe/monitor"
+)
+
+// isShutOut reports whether clients have tried to use a broker, and none is known to get in on any path.
+func (e Reachability) isShutOut() bool {
+	hasFailed := len(e.Lockouts) > 0 || slices.ContainsFunc(e.Attempts, e.isFailureAtBroker) ||
+		slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Result.Failed() })
+	if !hasFailed || e.Logins.IsPartial || e.Bypass.Any() || e.Bypass.direct() > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(e.Logins.Clients, e.mayBeIn) && !slices.ContainsFunc(e.Attempts, e.isUnfollowedSuccess)
+}
+
+func (e Reachability) isFailureAtBroker(a monitor.Attempt) bool {
+	return a.Client.IsValid() && a.Result.Failed() && e.Access.isBroker(a.Server)
+}
+
+// mayBeIn reports whether a client is connected, or has got in and has been heard since its server was last down.
+func (e Reachability) mayBeIn(c logins.Client) bool {
+	// A handshake ends before the client has named itself, so its failure has a record of its own.
+	isLaterAttempt := func(o logins.Client) bool {
+		return o.Result == logins.Aborted && o.Address == c.Address && o.Server == c.Server && o.At > c.HeardAt
+	}
+	hasFailed := c.Result.Failed() || e.isLockedOut(c.Address, c.Server) || slices.ContainsFunc(e.Logins.Clients, isLaterAttempt)
+	return c.IsConnected || !hasFailed && !e.hasFailedSince(c.Server, c.HeardAt)
+}
+
+// isUnfollowedSuccess reports whether a client has connected to a server without a known login, and nothing shows that
+// the server has failed since.
+func (e Reachability) isUnfollowedSuccess(a monitor.Attempt) bool {
+	isFollowed := func(c logins.Client) bool { return c.Address == a.Client && c.Server == a.Server }
+	if e.isLockedOut(a.Client, a.Server) {
+		return false
+	}
+	return isClientSuccess(a) && e.Access.isBroker(a.Server) && !slices.ContainsFunc(e.Logins.Clients, isFollowed) && !e.hasFailedSince(a.Server, a.At)
+}
+
+// hasFailedSince reports whether a server has been down after a success.
+func (e Reachability) hasFailedSince(server netip.AddrPort, success time.Duration) bool {
+	return slices.ContainsFunc(e.Attempts, func(a monitor.Attempt) bool {
+		return a.Server == server && a.At > success && isDown(a.Result)
+	})
+}
+
+// isPortClosedSince reports whether a server has been down after the given time, and has accepted no connection since.
+// A probe that gets no answer does not show that, because a firewall may admit only the clients.
+func (e Reachability) isPortClosedSince(server netip.AddrPort, at time.Duration) bool {
+	at = max(at, e.lastSuccess(server).At)
+	return slices.ContainsFunc(e.Attempts, func(a monitor.Attempt) bool {
+		return a.Server == server && a.At > at && isDown(a.Result) && (a.Client.IsValid() || a.Result == monitor.Refused)
+	})
+}
+
+// isDown reports whether a result is what a server that does not run would give.
+func isDown(r monitor.Result) bool {
+	return r == monitor.Refused || r == monitor.Silent || r == monitor.Unreachable
+}

@@ -1,0 +1,63 @@
+package conntrack
+
+import (
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/observe/probe"
+	"sheaf/parsers"
+)
+
+// Missed describes the connections that have begun in packet mode although split mode covered them.
+type Missed struct {
+	Count int
+	// Client and Server belong to one of them.
+	Client, Server netip.AddrPort
+}
+
+// A miss is the latest data that such a connection has carried.
+type miss struct {
+	key   parsers.FlowKey
+	entry entry
+}
+
+// missTime is how long a connection counts after its end.
+const missTime = 5 * time.Minute
+
+// noteData records that the local host of a connection in statePassed has sent data. A server may
+// also greet the peer's probe. The caller holds mu.
+func (t *Table) noteData(key parsers.FlowKey, e *entry) {
+	if e.clientIsLocal || !probe.IsOwnPort(key.DstPort) {
+		e.hasData = true
+		t.lastMiss = miss{key, *e}
+	}
+}
+
+// Missed returns the open connections by their clients' end. Those without data, such as probes, do
+// not count. Brief connections are seldom open, so the last one stands for them unless split mode has
+// taken another after it, at lastSplit.
+func (t *Table) Missed(now, lastSplit time.Duration, covered Filter) (here, there Missed) {
+	add := func(key parsers.FlowKey, e entry) {
+		client, server := endpoints(key)
+		if e.state != statePassed || !e.hasData || e.expired(now) || !covered(client, server) {
+			return
+		}
+		m := &here
+		if !e.clientIsLocal {
+			m, client, server = &there, server, client
+		}
+		m.Count++
+		if m.Count == 1 || client.Compare(m.Client) < 0 {
+			m.Client, m.Server = client, server
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key, e := range t.conns {
+		add(key, e)
+	}
+	if last := t.lastMiss; here.Count+there.Count == 0 && last.entry.seen > max(lastSplit, now-missTime) {
+		add(last.key, last.entry)
+	}
+	return here, there
+}

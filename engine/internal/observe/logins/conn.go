@@ -1,0 +1,330 @@
+package logins
+
+import (
+	"math"
+	"net/netip"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
+	"sheaf/engine/internal/observe/probe"
+	"sheaf/internal/core/split/stream"
+	"sheaf/parsers"
+	"sheaf/parsers/mqtt"
+	"sheaf/parsers/tls"
+	"sheaf/tunnel"
+)
+
+// A host is one end of a connection.
+type host uint8
+
+const (
+	theClient host = iota
+	theServer
+)
+
+// A flow is one direction of a connection.
+type flow struct {
+	start flowStart
+	first seqnum.Value // first is the sequence number of the first byte, if start is startAtSYN.
+	next  seqnum.Value // next follows the highest sequence number so far, unless start is startUnknown.
+
+	hasBytes    bool
+	hasMessages bool // hasMessages is set once the flow has carried MQTT that is not part of a login.
+	isClosed    bool
+	// header holds the last bytes before the body of the CONNECT or CONNACK, which may arrive in pieces.
+	header uint64
+}
+
+// notePacket records the sequence number at which a packet's payload begins, or would begin.
+func (f *flow) notePacket(seq seqnum.Value, isSYN bool) {
+	if f.start == startUnknown {
+		f.start, f.next = startMissed, seq
+	}
+	if isSYN {
+		f.start, f.first = startAtSYN, seq
+	}
+}
+
+// beginsAt reports whether the flow's first byte is known to have the given sequence number.
+func (f *flow) beginsAt(seq seqnum.Value) bool { return f.start == startAtSYN && f.first == seq }
+
+// A conn follows one connection. The Table's lock guards it. The types of its states are in states.go.
+type conn struct {
+	key       parsers.FlowKey
+	direction tunnel.Direction // direction is that of the client's packets.
+	isSplit   bool
+	transport Transport
+	level     uint8 // level is the MQTT protocol level, or 0 if it is unknown.
+
+	login   loginState
+	wait    waitState
+	connect connectState
+	server  serverState
+	acks    ackState
+	closing closeState
+
+	handshake handshakeState
+
+	fromClient, fromServer flow
+	client                 *client // client is nil until the connection has shown that it has one.
+
+	askedAt  time.Duration // askedAt is when the wait for the server began.
+	spokeAt  time.Duration // spokeAt is when the client last sent bytes.
+	heardAt  time.Duration // heardAt is the time of the last packet in either direction.
+	closedAt time.Duration // closedAt is when the first host closed the connection.
+
+	noCertificate string // noCertificate is for [Login.NoCertificate].
+
+	// connectBody is owned. It has the body of an incomplete CONNECT, up to the end of the client identifier.
+	connectBody []byte
+	awaited     []request // awaited has the oldest requests without an acknowledgement.
+	// surplus counts the other messages without one. surplusAt is the second in which it last changed.
+	surplus   int
+	surplusAt uint32
+	// current is the packet identifier of the client's last PUBLISH or SUBSCRIBE, or 0 if it has shown none.
+	current uint16
+	drop    drop // drop describes the server's close, while closing is dropSuspected.
+}
+
+// streamKey returns the connection's hosts as they appear on the link.
+func (c *conn) streamKey() stream.Key {
+	return stream.Key{Local: netip.AddrPortFrom(c.key.SrcAddr(), c.key.SrcPort), Remote: netip.AddrPortFrom(c.key.DstAddr(), c.key.DstPort)}
+}
+
+// endpoints returns the same hosts as streamKey, ordered by their roles.
+func (c *conn) endpoints() (client, server netip.AddrPort) {
+	key := c.streamKey()
+	if c.direction == tunnel.Sent {
+		return key.Local, key.Remote
+	}
+	return key.Remote, key.Local
+}
+
+func (c *conn) isConnected() bool { return c.login == loginAccepted && c.closing.isOpen() }
+
+// isEstablished reports whether the server has accepted the TCP connection.
+func (c *conn) isEstablished() bool { return c.server != serverSilent }
+
+// establish records that the server has accepted the TCP connection.
+func (c *conn) establish() {
+	if c.server == serverSilent {
+		c.server = serverConnected
+	}
+}
+
+// isReplacedBy reports whether a packet opens another connection between the same ports.
+func (c *conn) isReplacedBy(p *Packet) bool {
+	isRepeated := c.fromClient.beginsAt(seqnum.Value(p.Segment.Seq + 1))
+	return p.has(parsers.FlagSYN) && !p.has(parsers.FlagACK) && !isRepeated
+}
+
+// flowOf returns the direction in which a host sends.
+func (c *conn) flowOf(sender host) *flow {
+	if sender == theClient {
+		return &c.fromClient
+	}
+	return &c.fromServer
+}
+
+// follow examines a packet of the connection.
+func (t *Table) follow(now time.Duration, c *conn, p *Packet) {
+	from := theClient
+	if p.Direction != c.direction {
+		from = theServer
+	}
+	c.heardAt = now
+	seq := seqnum.Value(p.Segment.Seq)
+	isFromEarlierSession := p.Segment.Flags&flagsEnd == flagsEnd
+	isRefused := p.has(parsers.FlagRST) && !c.isEstablished()
+	switch {
+	case isFromEarlierSession, isRefused:
+		t.remove(now, c) // The gateway's record of TCP handshakes has the failure.
+		return
+	case p.has(parsers.FlagSYN):
+		seq++
+		if from == theServer {
+			c.establish()
+		}
+	case c.isSplit && p.has(flagECE|flagCWR): // The payload is about the client's TLS, and is not part of the stream.
+		if c.transport == Unencrypted { // If the hub declines to sign, the client's hello follows and corrects this.
+			c.transport = Terminated
+		}
+		return
+	}
+	c.flowOf(from).notePacket(seq, p.has(parsers.FlagSYN))
+	if len(p.Payload) > 0 && len(p.Segment.Payload()) > 0 {
+		t.readPayload(now, c, from, p, seq)
+	}
+	if !p.More && p.has(flagsEnd) {
+		c.flowOf(from).isClosed = true
+		t.end(now, c, from, p.has(parsers.FlagRST))
+	}
+}
+
+// readPayload follows the bytes of a packet, of which the first has the sequence number seq.
+func (t *Table) readPayload(now time.Duration, c *conn, from host, p *Packet, seq seqnum.Value) {
+	f := c.flowOf(from)
+	f.hasBytes = true
+	isNew := !seq.LessThan(f.next)
+	if from == theClient {
+		t.readClient(now, c, p, isNew)
+	} else {
+		followsGap := isNew && seq != f.next
+		t.readServer(now, c, p, isNew, followsGap)
+	}
+	if p.More { // The rest is done once, with the packet's last part.
+		return
+	}
+	switch isFirst := isNew && f.beginsAt(seq); {
+	case isFirst && from == theClient:
+		t.readGreeting(now, c, p)
+	case isFirst:
+		t.readFirstReply(now, c, p)
+	case isNew:
+		t.followHandshake(now, c, from, p.Segment.Payload())
+	}
+	if end := seq.Add(seqnum.Size(len(p.Segment.Payload()))); f.next.LessThan(end) {
+		f.next = end
+	}
+}
+
+// isUpgrade reports whether a packet begins with WebSocket's opening handshake.
+func (t *Table) isUpgrade(p *Packet) bool {
+	return len(p.Spans) > 0 && p.Spans[0].Protocol == t.webSocket && t.webSocket != parsers.Opaque
+}
+
+// readGreeting finds out from the client's first bytes which protocol it speaks, unless they were a CONNECT.
+func (t *Table) readGreeting(now time.Duration, c *conn, p *Packet) {
+	if recordType(p.Segment.Payload()) == tls.Handshake {
+		c.transport = TLS
+	}
+	hasCrossedClose := c.login == loginFailed && c.closing.isByServer()
+	switch {
+	case hasCrossedClose && c.transport == TLS:
+		t.settle(now, c, Closed, 0) // The failure is recorded again, because its transport is now known.
+	case c.login != loginSilent:
+	case c.transport == TLS, t.isUpgrade(p):
+		c.login, c.askedAt = loginGreeted, now
+	default:
+		t.settle(now, c, Unseen, 0)
+	}
+}
+
+// readFirstReply finds out whether the server speaks the client's protocol, unless its MQTT has already shown that.
+func (t *Table) readFirstReply(now time.Duration, c *conn, p *Packet) {
+	wire := p.Segment.Payload()
+	record, name := recordType(wire), mqtt.Name(wire[0]>>4)
+	clientUsesTLS, isUpgrade := c.transport == TLS, t.isUpgrade(p)
+	answersConnect := name == mqtt.CONNACK || name == mqtt.AUTH
+	switch {
+	case c.login == loginSilent: // In MQTT, the client speaks first.
+		c.login = loginFailed
+	case clientUsesTLS && record == tls.Alert:
+		t.settle(now, c, HandshakeRefused, 0)
+	case clientUsesTLS && record == 0 && len(wire) > 1:
+		t.settle(now, c, LacksTLS, 0)
+	case !c.login.isPending():
+	case !clientUsesTLS && record != 0:
+		t.settle(now, c, ExpectsTLS, 0)
+	case c.login == loginGreeted && clientUsesTLS:
+		t.readServerHello(now, c)
+	case c.login == loginGreeted && isUpgrade:
+		t.settle(now, c, Unseen, 0)
+	case !clientUsesTLS && !isUpgrade && !answersConnect:
+		t.settle(now, c, OtherProtocol, 0)
+	}
+}
+
+// checkAnswer records the result Unanswered if the client has waited too long for the server. Until the server
+// has accepted the TCP connection, the gateway's record of TCP handshakes describes the failure better.
+func (t *Table) checkAnswer(now time.Duration, c *conn) {
+	until := now
+	if !c.closing.isOpen() {
+		until = c.closedAt
+	}
+	isWaiting := c.login.awaitsServer() && c.isEstablished() && c.wait == waitInTime
+	if isWaiting && until-c.askedAt >= t.answerTimeout() {
+		c.wait = waitOverdue
+		t.record(until, c, Unanswered, 0)
+	}
+}
+
+// end follows a FIN or a reset.
+func (t *Table) end(now time.Duration, c *conn, from host, isReset bool) {
+	switch {
+	case from == theServer:
+		t.serverLeaves(now, c, 0)
+	case c.closing.isOpen():
+		c.closing, c.closedAt = closedByClient, now
+		if n, oldest := t.overdue(now, c); n > 0 {
+			c.client.abandoned, c.client.abandonedAt, c.client.oldestAt = n, now, oldest
+		}
+	case !isReset: // A FIN shows that the client was still there. A host that has slept or restarted sends a reset.
+		t.confirmDrop(now, c)
+	}
+	if isReset || c.fromClient.isClosed && c.fromServer.isClosed {
+		t.remove(now, c)
+	}
+}
+
+// serverLeaves follows the server's close, or its DISCONNECT with the given reason code.
+func (t *Table) serverLeaves(now time.Duration, c *conn, code uint8) {
+	if !c.closing.isOpen() {
+		return
+	}
+	// A broker closes the connection after the client's DISCONNECT, but does not give a reason for that.
+	isRequested := c.closing == clientLeaving && code == 0
+	c.closing, c.closedAt = closedByServer, now
+	switch {
+	case c.login.awaitsServer(), t.isTurnedAway(now, c):
+		t.settle(now, c, Closed, 0)
+	case c.awaitsAcceptance(now):
+		t.settle(now, c, Aborted, 0)
+	case c.login == loginAccepted && !isRequested:
+		t.suspectDrop(now, c, code)
+	}
+}
+
+// isTurnedAway reports whether a server that closes now has given the client no time to speak, as a broker
+// does that is full. The gateway's own probes never speak, so they do not count.
+func (t *Table) isTurnedAway(now time.Duration, c *conn) bool {
+	client, _ := c.endpoints()
+	return c.login == loginSilent && !probe.IsOwnPort(client.Port()) && now-c.askedAt < t.answerTimeout()
+}
+
+// suspectDrop records that the broker has closed an accepted connection unasked. That is no fault if the device has
+// gone to sleep, so it counts at once only if the client has just sent something, or if the reason code is a complaint.
+func (t *Table) suspectDrop(now time.Duration, c *conn, code uint8) {
+	c.closing = dropSuspected
+	c.drop = drop{code: code, unacknowledged: c.publishes(math.MaxUint32), rival: t.rivalOf(c)}
+	if now-c.spokeAt < t.answerTimeout() || isComplaint(code) {
+		t.confirmDrop(now, c)
+	}
+}
+
+// confirmDrop follows a sign that the client is still there. A suspected drop counts if that sign comes soon after the close.
+func (t *Table) confirmDrop(now time.Duration, c *conn) {
+	if c.closing != dropSuspected {
+		return
+	}
+	c.closing = closedByServer
+	if now-c.closedAt < t.answerTimeout() {
+		c.client.addDrop(now, c.drop)
+		t.droppedAt = now
+	}
+}
+
+// rivalOf returns the address of another connection that has since used c's client identifier, if there is one.
+func (t *Table) rivalOf(c *conn) netip.Addr {
+	if c.client.ID == "" {
+		return netip.Addr{}
+	}
+	for _, other := range t.conns {
+		sharesSession := other != c && other.client != nil && other.client.Session == c.client.Session
+		if sharesSession && other.askedAt >= c.askedAt {
+			return other.client.Address
+		}
+	}
+	return netip.Addr{}
+}

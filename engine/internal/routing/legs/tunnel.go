@@ -1,0 +1,76 @@
+package legs
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	"sheaf/engine/internal/adoption/packetleg"
+	"sheaf/engine/internal/adoption/pathrace"
+	"sheaf/engine/internal/adoption/tlsterm"
+	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/engine/internal/datapath/split"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// A Tunnel opens the legs through the hub in use. It is safe for concurrent use.
+type Tunnel struct {
+	Hubs *Hubs
+	// Keyless has the servers whose TLS the hub can sign for.
+	Keyless *tlsterm.KeylessServers
+	// Packets opens the legs in packet mode.
+	Packets *packetleg.Dialer
+}
+
+// Dial connects a client to a server through the hub in use, in split mode if that carries the connection.
+func (t Tunnel) Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (pathrace.Leg, error) {
+	hub := t.Hubs.InUse()
+	if hub == nil || hub.Lanes[tunnel.ClassMessages].WakeIfDown() {
+		return nil, netstack.ErrNoAnswer
+	}
+	leg, err := hub.Split.Dial(ctx, client, server, isOptimistic)
+	if signed := t.Keyless.Find(server); signed != nil && err == nil && leg.CanAsk() {
+		return keylessLeg{Conn: signed.NewConn(leg, client)}, nil
+	}
+	if !errors.Is(err, split.ErrPacketMode) {
+		return streamLeg{Leg: leg}, err
+	}
+	stream, err := hosttcp.AsStream(t.Packets.Dial(ctx, client, server))
+	if err != nil {
+		return nil, err
+	}
+	return tcpLeg{tcpConn: stream}, nil
+}
+
+// SearchHub implements [pathrace.Tunnel].
+func (t Tunnel) SearchHub() {
+	if hub := t.Hubs.InUse(); hub != nil {
+		hub.Tunnel.Search()
+	}
+}
+
+// DiscardUnsent drops what a client's reset connections to a server have waiting for any hub: in their streams, in the
+// queue and in the frames of the epoch. The other connections send their part of the last two again.
+func (t Tunnel) DiscardUnsent(client netip.Addr, server netip.AddrPort) {
+	for _, hub := range t.Hubs.all() {
+		messages := hub.Lanes[tunnel.ClassMessages]
+		hub.Split.DiscardReset(client, server)
+		messages.Queue.Clear()
+		messages.Renew()
+	}
+}
+
+// UploadPause implements [pathrace.Tunnel].
+func (t Tunnel) UploadPause(client netip.Addr, server netip.AddrPort) (time.Duration, bool) {
+	for _, hub := range t.Hubs.all() {
+		if pause, hasUpload := hub.Split.UploadPause(client, server); hasUpload {
+			return pause, true
+		}
+	}
+	return 0, false
+}
+
+// Prompt implements [steer.Tunnel].
+func (t Tunnel) Prompt(client, server netip.AddrPort) { t.Packets.Prompt(client, server) }

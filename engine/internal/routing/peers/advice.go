@@ -1,0 +1,58 @@
+package peers
+
+import (
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/observe/advice"
+	"sheaf/engine/status"
+	"sheaf/internal/base/usertext"
+)
+
+// adviceCommands returns the commands that follow a piece of advice about the named peer.
+func adviceCommands(a *status.Advice, name string, role settings.Role, inSplit bool) (commands []status.Command) {
+	const enable = " split.enabled=true --reconnect"
+	local, peer := "sudo sheaf set --local", "the peer"
+	site := "sudo sheaf set --site " + usertext.ShellQuote(name)
+	if role == settings.RoleHub {
+		peer = "the hub"
+	}
+	switch window := " split.window=" + advice.Window.String(); {
+	case a.Setting == "protocols":
+		return protocolsCommands(a.Value, role, inSplit)
+	case a.Setting != "window" && a.Setting != "split":
+		return nil
+	case a.Setting == "split":
+	case a.Where == "here":
+		commands = append(commands, status.Command{Line: local + window})
+	case role == settings.RoleSite && !inSplit:
+		return []status.Command{{Line: site + window + enable}}
+	case role == settings.RoleSite:
+		commands = append(commands, status.Command{Line: site + window})
+	default:
+		commands = append(commands, status.Command{On: peer, Line: local + window})
+	}
+	switch {
+	case inSplit:
+		return commands
+	case role == settings.RoleSite:
+		return append(commands, status.Command{Line: site + enable})
+	case role == settings.RoleHub:
+		return append(commands, status.Command{On: "the hub, with --site NAME for this site alone", Line: "sudo sheaf set" + enable})
+	}
+	return append(commands, status.Command{On: peer, Line: local + " split.enabled=true"}, status.Command{Line: local + enable})
+}
+
+// protocolsCommands returns the commands that add a binding at both ends of the link to a peer.
+func protocolsCommands(binding string, role settings.Role, inSplit bool) []status.Command {
+	fleet, local := "sudo sheaf set protocols="+binding, "sudo sheaf set --local protocols="+binding
+	var reconnect string
+	if inSplit {
+		reconnect = " --reconnect"
+	}
+	switch role {
+	case settings.RoleSite:
+		return []status.Command{{Line: fleet + reconnect}}
+	case settings.RoleHub:
+		return []status.Command{{On: "the hub", Line: fleet + reconnect}}
+	}
+	return []status.Command{{On: "the peer", Line: local}, {Line: local + reconnect}}
+}

@@ -1,0 +1,108 @@
+package peers
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/health/bypass"
+	"sheaf/engine/internal/health/verdict"
+	"sheaf/engine/status"
+	"sheaf/internal/store/sitekeys"
+)
+
+// These are the times in which a site moves its connections into the tunnel: once it has new settings, once
+// it has connected to a hub that has just started, and at most after an outage. See package steer.
+const (
+	settleAfterChange = 10 * time.Second
+	settleAfterStart  = 2 * time.Minute
+	settleAfterOutage = time.Hour + time.Minute
+)
+
+// SetBypass sets the evidence on the connections that pass beside the tunnel. With nil, there is no verdict on them.
+func (p *Peer) SetBypass(e *verdict.Bypass) { p.bypass.Store(e) }
+
+// bypassEvidence returns the result of the last scan, with what a site has reported since. It may return nil.
+func (p *Peer) bypassEvidence() *verdict.Bypass {
+	scanned := p.bypass.Load()
+	if !p.isAdoptingSite() {
+		return scanned
+	}
+	paths, state := p.Paths(), p.Settings.Status()
+	steersAll := state != nil && !slices.Contains(state.Local, "adopt")
+	if !steersAll && (paths == nil || paths.Direct == 0) { // A site does not count the devices that it leaves alone.
+		return scanned
+	}
+	e := verdict.Bypass{Site: p.Name, Unchecked: "not checked: this host's connections were not examined"}
+	if scanned != nil {
+		e = *scanned
+	}
+	e.Adopts, e.Paths = true, paths
+	return &e
+}
+
+// IsHub reports whether this gateway is the peer's site. Without settings, the end that only dials is the site.
+func (p *Peer) IsHub(cfg *config.Config) bool {
+	role := p.Settings.Role()
+	return role == settings.RoleHub || role == settings.RoleNone && cfg.Listen == ""
+}
+
+// HubObstacle returns what keeps a hub from adopting servers for this site.
+func (p *Peer) HubObstacle() verdict.Obstacle {
+	switch {
+	case p.Settings.Role() != settings.RoleHub:
+		return verdict.NoSettings
+	case !p.Settings.CanAdopt():
+		return verdict.PeerTooOld
+	}
+	return verdict.NoObstacle
+}
+
+// Member describes a connected site with its outer address.
+func (s *Set) Member(p *Peer, outer netip.Addr) *bypass.Member {
+	allowed := s.Allowed(p)
+	m := &bypass.Member{Name: p.Name, Outer: outer, HasNoLAN: len(s.TunnelAddresses(allowed)) == len(allowed), Adopts: p.adopts}
+	state := p.Settings.Status()
+	if state == nil {
+		state = &status.Settings{State: status.SettingsCurrent}
+	}
+	keepsOwn := slices.Contains(state.Local, "adopt")
+	switch {
+	case !p.Settings.CanAdopt():
+		m.Obstacle = verdict.PeerTooOld
+	case p.Settings.Role() != settings.RoleSite:
+		m.Obstacle = verdict.NoSettings
+	case keepsOwn && sitekeys.ParseReasons(state.Why).Adopt == "":
+		m.Obstacle = verdict.Declined
+	case keepsOwn:
+		m.Settled, m.Why = -1, "the site "+state.Why
+	case state.State != status.SettingsCurrent:
+		m.Settled, m.Why = -1, "the site's settings are not current"
+	default:
+		m.Settled, m.Why = p.settled()
+	}
+	return m
+}
+
+// adopts reports whether a site has adopted a server, which this host may know by a private address.
+func (p *Peer) adopts(server netip.AddrPort) bool {
+	return slices.ContainsFunc(p.Adopted.Servers(), func(adopted netip.AddrPort) bool {
+		backend, _ := p.Adopted.Backend(adopted)
+		return adopted == server || backend == server
+	})
+}
+
+// settled returns [bypass.Member.Settled], and the reason for the wait.
+func (p *Peer) settled() (time.Duration, string) {
+	const outage = "the site returns to the tunnel once that has been stable"
+	link, changed := p.Tunnel.Status(), p.expectations().adoptedAt
+	switch {
+	case changed.After(link.Since):
+		return time.Since(changed) - settleAfterChange, "the site is about to move them"
+	case link.LastError == nil:
+		return time.Since(link.Since) - settleAfterStart, outage
+	}
+	return time.Since(link.Since) - settleAfterOutage, outage
+}

@@ -1,0 +1,262 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/config"
+	"sheaf/engine/internal/datapath/lane"
+	"sheaf/engine/internal/datapath/lanestatus"
+	"sheaf/engine/status"
+	"sheaf/internal/core/estimate"
+	"sheaf/tunnel"
+)
+
+// status returns a snapshot without what ReportCounters adds.
+func (p *Peer) status() status.Peer {
+	link := p.Tunnel.Status()
+	s := status.Peer{
+		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.pollHeard(link, p.Tunnel.Usage()),
+	}
+	p.reportLink(&s, link)
+	s.Settings, s.PreviousKey = p.Settings.Status(), link.PreviousKey
+	if s.Up {
+		s.Paths = p.Paths()
+	}
+	if fault := p.endpointFault.Load(); fault != nil {
+		s.EndpointFault = *fault
+	}
+	return s
+}
+
+// Summary returns the peer's row in the peer list. It never waits for a lane.
+func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
+	s := p.status()
+	var t status.Totals
+	p.addTotals(&t)
+	row := status.PeerSummary{
+		Name: s.Name, Fingerprint: s.Fingerprint, State: s.Condition(), Remote: s.Remote, Heard: s.Heard, Allowed: allowed,
+		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
+	}
+	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
+	row.PreviousKey = s.PreviousKey
+	row.Settings, row.Paths = s.Settings, s.Paths
+	split := p.splitStatus()
+	if split != nil {
+		row.PacketMode = split.PacketMode
+	}
+	row.CrossingTLS = p.crossingTLS()
+	if s.Up {
+		reachability := p.reachability()
+		row.Ways = p.ways(reachability.Logins)
+		addProblems(&row, p.verdicts(reachability, split, row.Ways))
+	}
+	row.Warning = cmp.Or(row.Warning, s.EndpointFault)
+	if s.About != nil {
+		row.Version = s.About.Program
+	}
+	return row
+}
+
+// addProblems sums up a peer's verdicts in its row.
+func addProblems(row *status.PeerSummary, verdicts []status.Verdict) {
+	for _, v := range verdicts {
+		if v.Answer != status.AnswerNo {
+			continue
+		}
+		row.Warning, row.IsFailing = cmp.Or(row.Warning, v.Text), row.IsFailing || v.IsFailure
+		if !slices.Contains(row.Problems, v.Question) {
+			row.Problems = append(row.Problems, v.Question)
+		}
+	}
+}
+
+// ReportCounters adds the peer's counters and lanes to s. It stops waiting for busy lanes when
+// timeout is closed.
+func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
+	s.Refusals, s.Throttled, s.Memory = p.Refused.Load(), p.Meter.Throttled(), p.Budget.Status()
+	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
+	var lanes [tunnel.NumClasses]*lanestatus.Snapshot
+	for class, l := range p.Lanes {
+		lanes[class] = l.Snapshot(timeout)
+	}
+	s.Split = p.splitStatus()
+	reportTraffic(s, lanes, p.Tunnel.Usage(), p.plainBytes())
+	chargeTopics(s, lanes)
+	s.Advice = p.Lanes[tunnel.ClassMessages].Advisor.Advice(p.Clock.Now())
+	s.Advice = append(s.Advice, p.Lanes[tunnel.ClassBulk].PortFinder.Advice()...)
+	for i := range s.Advice {
+		if commands := adviceCommands(&s.Advice[i], p.Name, p.Settings.Role(), p.Split.Active()); len(commands) > 0 {
+			s.Advice[i].Commands = &commands
+		}
+	}
+}
+
+// chargeTopics divides the overhead of the frames among the topics, by their shares of the link's
+// packets. A small message that travels alone costs far more than its bytes.
+func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot) {
+	var perPacket [2]float64
+	for d, link := range [...]status.LinkBytes{tunnel.Sent: s.Sent.Link, tunnel.Received: s.Received.Link} {
+		overhead, packets := float64(link.Frames+link.Headers+link.Retransmissions), 0.0
+		for _, l := range lanes {
+			overhead, packets = overhead-l.Content[d].Bytes, packets+l.Content[d].LinkPackets
+		}
+		perPacket[d] = max(overhead, 0) / max(packets, 1)
+	}
+	for i := range s.Lanes {
+		for d, events := range [...][]status.Event{tunnel.Sent: s.Lanes[i].Events, tunnel.Received: s.Lanes[i].ReceivedEvents} {
+			for k := range events {
+				events[k].BytesLink = events[k].BytesOut + events[k].LinkPackets*perPacket[d]
+			}
+		}
+	}
+}
+
+// LinkBytes returns what the link has carried in both directions, without tunnel set-up.
+func (p *Peer) LinkBytes() (n uint64) {
+	for _, volume := range p.Tunnel.Usage() {
+		n += volume.Bytes - min(volume.Kinds[tunnel.Handshakes], volume.Bytes)
+	}
+	return n
+}
+
+// reportTraffic adds the counters of the lanes and the transport to s.
+func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot, usage tunnel.Usage, plain estimate.Volume) {
+	var frames lanestatus.LinkUsage
+	for _, l := range lanes {
+		addLane(s, l)
+		frames.Add(l.Link)
+	}
+	s.Sent.Bytes, s.Received.Bytes = plain[tunnel.Sent], plain[tunnel.Received]
+	setLinkBytes(&s.Sent, usage[tunnel.Sent], frames.Bytes[tunnel.Sent])
+	setLinkBytes(&s.Received, usage[tunnel.Received], frames.Bytes[tunnel.Received])
+	s.Datagrams = frames.Datagrams
+}
+
+// reportLink adds the state of the connection to s, and the reason if the peer is down.
+func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
+	s.Fingerprint, s.Endpoint, s.Dialed = link.Fingerprint.String(), link.Endpoint, link.Dialed
+	s.Connected, s.Since, s.Attempts, s.NotPreferred = link.Connected, link.Since, link.Attempts, link.NotPreferred
+	s.State, s.NextAttempt = string(link.State), link.NextAttempt
+	s.Loss, s.Rate = link.Path.Loss, 8*uint64(link.Path.Rate)
+	if link.Connected {
+		s.Carrier, s.Remote, s.RTT = link.Carrier.String(), link.Remote.String(), link.RTT
+	}
+	err := link.LastError
+	switch mismatch, fault := p.Mismatch.Err(), p.Fault(); {
+	case mismatch != nil && link.Attempts == 0:
+		err = mismatch
+	case link.Connected && fault != nil:
+		err = fault
+	case link.Connected:
+		s.Up = true
+	}
+	if err != nil {
+		s.Error = err.Error()
+	}
+	if g := p.Role.Group.Load(); g != nil {
+		s.Group = g.Name
+	}
+	if !s.Up && !s.Standby() {
+		s.Cause = lane.CauseOf(err)
+	}
+}
+
+// pollHeard updates and returns the time at which the peer was last heard.
+func (p *Peer) pollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
+	var latest time.Duration
+	for _, l := range p.Lanes {
+		latest = max(latest, l.LastHeard())
+	}
+	var lastFrame time.Time
+	if latest > 0 {
+		lastFrame = p.Clock.Start.Add(latest)
+	}
+	return p.bills.Hear(&p.billMeter, p.lastHeard.Poll(link, usage[tunnel.Received].Packets, lastFrame))
+}
+
+// addTotals adds the peer's packet, link and set-up bytes to t, and brings its bill up to date.
+func (p *Peer) addTotals(t *status.Totals) {
+	before := *t
+	t.Plain += p.plainBytes().Sum()
+	for _, volume := range p.Tunnel.Usage() {
+		t.Link += volume.Bytes
+		t.Setup += volume.Kinds[tunnel.Handshakes]
+	}
+	p.bills.Count(&p.billMeter, status.Totals{Plain: t.Plain - before.Plain, Link: t.Link - before.Link, Setup: t.Setup - before.Setup})
+}
+
+func addLane(s *status.Peer, l *lanestatus.Snapshot) {
+	s.Lanes = append(s.Lanes, l.Status)
+	s.Unsaved.Encrypted += l.Sent.Encrypted
+	s.Unsaved.Verbatim += l.Sent.In[aggregate.PartVerbatim]
+	s.Unsaved.Unlike += l.Sent.Unlike
+	s.Sent.Packets += l.Sent.Packets
+	s.Sent.Frames += l.Sent.Frames
+	s.Sent.BytesFrames += l.Sent.BytesFrames
+	s.Received.Packets += l.Received.Packets
+	s.Received.Frames += l.Received.Frames
+	s.Received.BytesFrames += l.Received.BytesFrames
+}
+
+// setLinkBytes combines what the transport and the lanes have counted in one direction.
+func setLinkBytes(t *status.Traffic, transport tunnel.Volume, lanes lanestatus.FrameBytes) {
+	t.BytesWire, t.CarrierPackets = transport.Bytes, transport.Packets
+	rest := transport.Bytes
+	take := func(n uint64) uint64 {
+		n = min(n, rest) // Lanes count what they write, which may never be sent during an outage.
+		rest -= n
+		return n
+	}
+	t.Link = status.LinkBytes{
+		Handshakes:       take(transport.Kinds[tunnel.Handshakes]),
+		Keepalives:       take(transport.Kinds[tunnel.Keepalives]),
+		Acknowledgements: take(transport.Kinds[tunnel.Acknowledgements] + lanes.Reports),
+		Retransmissions:  take(transport.Kinds[tunnel.Retransmissions] + lanes.Repeated),
+		Frames:           take(lanes.Frames),
+		Headers:          take(transport.Bytes),
+	}
+}
+
+// Statuses returns a snapshot of each peer. The [tun] table may be nil.
+// See [status.Selection] for omitUnusedLanes.
+func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) []status.Peer {
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
+	defer cancel()
+	all := make([]status.Peer, len(peers))
+	for i, p := range peers {
+		s := &all[i]
+		*s = p.status()
+		if !omitUnusedLanes || set.isActive(p) {
+			p.ReportCounters(s, ctx.Done())
+		}
+		s.Bill, s.PreviousBill = p.bills.BillsOf(&p.billMeter)
+		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
+		p.Attempts.Report(p.Clock.Now(), &s.Symptoms)
+		if s.Up {
+			reachability := p.reachability()
+			s.Ways = p.ways(reachability.Logins)
+			s.Verdicts, s.Clients, s.Servers = p.verdicts(reachability, s.Split, s.Ways), reachability.Clients(), p.servers()
+		}
+		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
+			s.Symptoms.Clones = []string{link.Remote.String(), link.Rival.String()}
+			slices.Sort(s.Symptoms.Clones)
+		}
+		s.Withdrawn = tun.WithdrawsRoutes() && !p.Role.Tunnelled.Load()
+		s.Plain = tun.Plain() && s.Withdrawn && !p.Role.Spare.Load()
+		allowed := set.Allowed(p)
+		s.Addresses = set.TunnelAddresses(allowed)
+		for _, prefix := range allowed {
+			s.Allowed = append(s.Allowed, prefix.String())
+		}
+	}
+	return all
+}
+
+// snapshotTimeout is how long a report waits in total for lanes that are busy with a frame. Normal
+// frames take a few milliseconds at most, but a peer can send expensive ones.
+const snapshotTimeout = 100 * time.Millisecond

@@ -1,0 +1,63 @@
+package peers
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/internal/adoption/ways"
+	"sheaf/engine/internal/health/verdict"
+	"sheaf/engine/internal/observe/logins"
+	"sheaf/engine/status"
+	"sheaf/internal/waycount"
+)
+
+// ways counts the devices of a site that is up on each way to its adopted servers, given the report on its clients.
+func (p *Peer) ways(report logins.Report) []status.WayCount {
+	if len(p.Adopted.Servers()) == 0 {
+		return nil
+	}
+	all := p.Adopted.Ways()
+	for i := range report.Clients {
+		if c := &report.Clients[i]; !c.Result.Failed() && p.Adopted.Has(c.Server) && !p.Adopted.StandsIn(c.Server) {
+			all = append(all, p.wayWithoutCertificate(c))
+		}
+	}
+	if paths := p.Paths(); paths != nil && paths.Direct > 0 {
+		all = append(all, status.WayCount{
+			Way: status.WayDirect, Devices: paths.Direct, Why: paths.DirectWhy,
+			Cure: `remove the cause if it lasts; the devices return by themselves, or at once after "sheaf set --reconnect"`,
+		})
+	}
+	return waycount.Sum(all)
+}
+
+// wayWithoutCertificate counts a client of an adopted server for which the hub has no certificate.
+func (p *Peer) wayWithoutCertificate(c *logins.Client) status.WayCount {
+	switch {
+	case c.Transport != logins.TLS:
+		return status.WayCount{Way: status.WayWithoutTLS, Devices: 1}
+	case p.Adopted.Decrypts(c.Server):
+		return status.WayCount{Way: status.WayAtHub, Devices: 1, IsIntended: true, Why: "a [[tls]] table serves the broker"}
+	}
+	return status.WayCount{
+		Way: status.WayEncrypted, Devices: 1, IsIntended: true, Why: "the hub has no certificate for the broker",
+		Cure: "adopt the server again with --certificate and --key",
+	}
+}
+
+// lockouts returns the devices for which no way works, as a hub or a site knows them. The evidence may be nil.
+func (p *Peer) lockouts(scanned *verdict.Bypass) (all []verdict.Lockout) {
+	if scanned != nil {
+		all = slices.Clone(scanned.Lockouts)
+	}
+	for server, list := range p.Adopted.Lockouts() {
+		for _, l := range list {
+			all = append(all, verdict.Lockout{Server: server, Client: l.Client, IsInHandshake: l.Failure == ways.NoHandshake})
+		}
+	}
+	slices.SortFunc(all, func(a, b verdict.Lockout) int {
+		return cmp.Or(netip.AddrPort.Compare(a.Server, b.Server), a.Client.Compare(b.Client))
+	})
+	return all
+}
