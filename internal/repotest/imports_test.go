@@ -146,6 +146,16 @@ var layers = map[string]string{
 	"engine/internal/host/flash":         "std",
 	"engine/internal/host/tabledir":      "std",
 
+	// These packages have only the doc comment of their folder.
+	"engine/internal/routing":  "std",
+	"engine/internal/adoption": "std",
+	"engine/internal/health":   "std",
+	"engine/internal/datapath": "std",
+	"engine/internal/fleet":    "std",
+	"engine/internal/observe":  "std",
+	"engine/internal/host":     "std",
+	"engine/internal/packet":   "std",
+
 	"engine/bill":          "std engine/internal/billing/calendar engine/internal/billing/monthfile",
 	"engine/credentials":   "std",
 	"engine/keylog":        "engine/aggregate/seal parsers",
@@ -300,7 +310,7 @@ func TestImportsPointDown(t *testing.T) {
 	}
 }
 
-// levels lists the folders from the bottom up, as docs/architecture.md does. A package belongs to the
+// levels lists the folders from the bottom up, as docs/development/architecture.md does. A package belongs to the
 // longest pattern that matches it. tunnel/wire has only deprecated aliases of the codec's names.
 var levels = []string{
 	"internal/base/",
@@ -311,7 +321,17 @@ var levels = []string{
 	"internal/core/",
 	"engine/bill engine/config engine/status",
 	"internal/store/ internal/waycount",
-	"engine engine/",
+	"engine/",
+	"engine/internal/packet/",
+	"engine/internal/host/",
+	"engine/internal/admin engine/internal/admin/ engine/internal/billing engine/internal/billing/ engine/internal/bridge",
+	"engine/internal/observe/",
+	"engine/internal/fleet/",
+	"engine/internal/datapath/",
+	"engine/internal/health/",
+	"engine/internal/adoption/",
+	"engine/internal/routing/",
+	"engine engine/control",
 }
 
 // levelOf returns a package's index in levels. The tools and the test bed lie above all levels.

@@ -1,0 +1,9 @@
+// Package observe groups the packages that gather evidence about the traffic, and change none of it.
+// The packages in health draw the conclusions.
+//
+//	monitor    counts totals and clients, and records whether clients reach their servers
+//	conntrack  tracks the TCP connections in packet mode
+//	logins     follows what MQTT brokers answer to logins
+//	advice     estimates what other settings would save
+//	probe      makes test connections to a server
+package observe

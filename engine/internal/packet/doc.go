@@ -1,0 +1,5 @@
+// Package packet groups the small packages that read and build IP packets for the other parts of the gateway.
+//
+//	layer4      reads the transport fields that filters and monitors look at
+//	packettest  builds minimal packets for tests
+package packet
