@@ -5,7 +5,7 @@
 // docs/guarantees.md compares the set-ups.
 //
 // This package contains no code. The command is in tools/sheaf, README.md introduces it, and
-// docs/architecture.md describes its design.
+// docs/development/architecture.md describes its design.
 //
 // # Packages for other programs
 //

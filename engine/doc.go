@@ -9,5 +9,5 @@
 //
 // This package holds the wiring and the two packet paths. [Config], [Status] and [Client] are aliases,
 // whose fields and methods are in packages [sheaf/engine/config], [sheaf/engine/status] and
-// [sheaf/engine/control]. docs/architecture.md shows how the parts fit together.
+// [sheaf/engine/control]. docs/development/architecture.md shows how the parts fit together.
 package engine

@@ -33,7 +33,13 @@ func read(t *testing.T, path ...string) string {
 // pages returns the paths of all documentation pages.
 func pages(t *testing.T) []string {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join("docs", "*.md"))
+	var paths []string
+	err := filepath.WalkDir("docs", func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			paths = append(paths, path)
+		}
+		return err
+	})
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}
@@ -182,7 +188,7 @@ func TestDocsSnippets(t *testing.T) {
 
 // TestDocsReferences checks that the tests cited by pages exist, and so do the pages cited by code.
 func TestDocsReferences(t *testing.T) {
-	declaration, pageName := regexp.MustCompile(`(?m)^func (Test\w+)\(`), regexp.MustCompile(`\bdocs/[\w-]+\.md`)
+	declaration, pageName := regexp.MustCompile(`(?m)^func (Test\w+)\(`), regexp.MustCompile(`\bdocs/(?:[\w-]+/)*[\w.-]+\.md`)
 	declared := map[string]bool{}
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if path == "bin" || filepath.Base(path) == "node_modules" {
@@ -216,7 +222,7 @@ func TestDocsReferences(t *testing.T) {
 }
 
 // guide lists the pages that most users follow.
-var guide = []string{"replay.md", "existing-fleet.md", "new-broker.md", "getting-started.md", "cloud.md", "store-and-forward.md", "lower-the-bill.md", "operations.md"}
+var guide = []string{"replay.md", "existing-fleet.md", "route-a-subnet.md", "cloud.md", "store-and-forward.md", "lower-the-bill.md", "operations.md"}
 
 // TestDocsGuideOrder checks that each page of the guide says where it belongs, because a hub can be created only once.
 func TestDocsGuideOrder(t *testing.T) {
