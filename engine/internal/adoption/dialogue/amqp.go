@@ -10,7 +10,7 @@ import (
 	"sheaf/parsers/amqp10"
 )
 
-// This file has what the dialogue knows of AMQP, whose login takes several round trips.
+// This file parses the login of AMQP, which takes several round trips.
 
 // These are the lengths of the protocol header, and of the Connection.CloseOk with which a client answers a refusal.
 const amqpHeaderLength, amqpCloseOKLength = 8, 12
@@ -19,7 +19,8 @@ func isAMQP(request []byte) bool {
 	return len(request) >= amqpHeaderLength && bytes.HasPrefix(request, []byte("AMQP"))
 }
 
-// judgeAMQP reads the server's frames. Bytes that are no frames count as an answer in an unknown protocol.
+// judgeAMQP reads the server's frames. Bytes that cannot be parsed count as an acceptance, like any answer in an unknown
+// protocol.
 func judgeAMQP(request, response []byte) reply {
 	judgeFrame := judgeAMQP09Frame
 	if bytes.HasSuffix(request[:amqpHeaderLength], []byte{1, 0, 0}) {
@@ -42,7 +43,7 @@ func judgeAMQP(request, response []byte) reply {
 
 // judgeAMQP09Frame reads the frame of AMQP 0-9-1 at the start of b.
 func judgeAMQP09Frame(b []byte) (_ reply, length int, _ error) {
-	const accessRefused, notAllowed = 403, 530 // The second one refuses the user a virtual host.
+	const accessRefused, notAllowed = 403, 530 // The code 530 denies the user access to a virtual host.
 	frame, length, err := amqp.Parse(b)
 	field, hasCode := frame.Field("reply-code")
 	switch {
@@ -58,7 +59,7 @@ func judgeAMQP09Frame(b []byte) (_ reply, length int, _ error) {
 }
 
 // judgeAMQP10Frame reads the frame of AMQP 1.0 at the start of b. A server that refuses a connection also sends an open
-// frame first, so only its first session shows an acceptance.
+// frame first, so only a begin frame shows an acceptance.
 func judgeAMQP10Frame(b []byte) (_ reply, length int, _ error) {
 	const saslOK, saslAuth = "\x00", "\x01"
 	frame, length, err := amqp10.Parse(b)

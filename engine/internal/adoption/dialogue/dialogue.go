@@ -1,19 +1,19 @@
-// Package dialogue finds out whether a device could use its connection to a broker. It looks mainly at who has spoken
-// when, so it also works on TLS records, and gives comparable results on every way. In plaintext, it also reads the
-// server's reply to a login of MQTT, NATS or AMQP.
+// Package dialogue determines whether a device could use its connection to a broker. It looks mainly at the order and timing
+// of each side's messages, so it also works on TLS records, and gives comparable results on every way. In plaintext, it also
+// reads the server's reply to a login of MQTT, NATS or AMQP.
 //
 //	handshaking --> greeted --> asked --> answered
 //	 (TLS only)     the client   the server   the client speaks again, or
 //	                logs in      answers      stays: the connection is used
 //
-// A connection that ends earlier has failed, unless the client has sent its message with its login, awaits no
-// acknowledgement, and has left by itself.
-// The gateway's own TLS handshake is no answer from the broker.
+// A connection that ends earlier has failed. The exception is a client that sends its message together with its login,
+// expects no acknowledgement, and closes the connection itself. A TLS handshake with a gateway does not count as an answer
+// from the broker.
 //
 // # Limitations
 //
 //   - In encrypted TLS 1.3, a session ticket looks like an answer, and a refusal like an acceptance.
-//   - A client that leaves before any answer counts as having got in, although the server may drop its message.
+//   - A client that leaves before any answer counts as logged in, although the server may drop its message.
 //   - Any answer counts as success in any other protocol.
 package dialogue
 
@@ -26,13 +26,13 @@ import (
 )
 
 const (
-	// A client that stays for stayTime after the server's answer has got in. If TLS hides the answer, it must stay for
-	// hiddenStayTime, which is longer than clients wait for one.
-	stayTime, hiddenStayTime = 10 * time.Second, 2 * time.Minute
+	// A client that stays connected for stayTime after the server's answer has logged in. If the answer is encrypted, the
+	// client must stay for encryptedStayTime, which is longer than clients wait for an answer.
+	stayTime, encryptedStayTime = 10 * time.Second, 2 * time.Minute
 	// A client that leaves giveUpTime or longer after its login has waited for an answer.
 	giveUpTime = 2 * time.Second
-	// A client that leaves within hasteTime of its login has not waited for one.
-	hasteTime = 100 * time.Millisecond
+	// A client that leaves within noWaitTime of its login has not waited for an answer.
+	noWaitTime = 100 * time.Millisecond
 )
 
 // A stage says how far a dialogue has come. The package comment has the diagram.
@@ -51,23 +51,25 @@ const (
 type dialogue struct {
 	stage   stage
 	outcome ways.Outcome // outcome is final in the stage judged.
-	// isServed is set once the client has got a byte.
+	// isServed is set once the client has been sent a byte.
 	isServed bool
 	// hasGivenUp is set if the client has left after waiting for the server.
 	hasGivenUp bool
 
-	// isHidden is set if the bytes are TLS records, which the scanner follows.
-	isHidden bool
-	records  recordScanner
+	// isEncrypted is set if the bytes are TLS records. The field records then parses the client's record headers.
+	isEncrypted bool
+	records     recordScanner
 
-	// hasShortAnswer is set if one of the records that have answered the login could hold a refusal.
+	// hasShortAnswer is set if a record in the server's answer to the login has a length that fits a refusal.
 	hasShortAnswer bool
 
 	login login
-	// messages counts the client's records after its handshake that are larger than an alert, and notices the others.
+	// messages counts the client's records after its handshake that are larger than an alert. notices counts the smaller
+	// records.
 	messages, notices int
 
-	// spokeAt is when the client last sent bytes. In the stage greeted, askedAt is when the handshake has ended.
+	// askedAt is when the client sent its login, or in the stage greeted, when the TLS handshake ended. answeredAt is when
+	// the server answered, and spokeAt is when the client last sent bytes.
 	askedAt, answeredAt, spokeAt time.Duration
 }
 
@@ -85,16 +87,16 @@ func (d *dialogue) decrypt(now time.Duration) {
 	}
 }
 
-// clientSent follows bytes of the client, which are borrowed for the call.
+// clientSent processes bytes from the client, which are borrowed for the call.
 func (d *dialogue) clientSent(now time.Duration, b []byte) {
 	d.spokeAt = now
 	if d.stage == silent && tls.Name(b[0]) == tls.Handshake {
-		d.stage, d.isHidden = handshaking, true
+		d.stage, d.isEncrypted = handshaking, true
 		d.login.release()
 	}
 	switch {
 	case d.stage == judged:
-	case d.isHidden:
+	case d.isEncrypted:
 		for kind := range d.records.scan(b) {
 			d.followRecord(now, kind)
 		}
@@ -112,7 +114,7 @@ func (d *dialogue) followLogin(now time.Duration, b []byte) {
 	d.login.addRequest(b)
 }
 
-// followRecord follows one of the client's TLS records.
+// followRecord processes one of the client's TLS records.
 func (d *dialogue) followRecord(now time.Duration, kind recordKind) {
 	switch {
 	case d.stage == handshaking && kind == recordFinished:
@@ -133,15 +135,15 @@ func (d *dialogue) followRecord(now time.Duration, kind recordKind) {
 	}
 }
 
-// serverSent follows bytes for the client, which are borrowed for the call.
+// serverSent processes bytes that are sent to the client, which are borrowed for the call.
 func (d *dialogue) serverSent(now time.Duration, b []byte) {
 	d.isServed = true
 	switch {
-	case d.isHidden && d.stage == asked:
+	case d.isEncrypted && d.stage == asked:
 		d.stage, d.answeredAt, d.hasShortAnswer = answered, now, hasShortMessage(b)
-	case d.isHidden && d.stage == answered:
+	case d.isEncrypted && d.stage == answered:
 		d.hasShortAnswer = d.hasShortAnswer || hasShortMessage(b)
-	case !d.isHidden && d.stage <= asked:
+	case !d.isEncrypted && d.stage <= asked:
 		d.followReply(now, d.login.addResponse(b))
 	}
 }
@@ -161,23 +163,25 @@ func (d *dialogue) followReply(now time.Duration, r reply) {
 	}
 }
 
-// deadline returns when the client will have stayed for long enough. It is valid in the stage answered.
+// deadline returns when the client will have stayed connected for long enough to count as logged in. It is valid in the
+// stage answered.
 func (d *dialogue) deadline() time.Duration {
-	if d.isHidden {
-		return d.answeredAt + hiddenStayTime
+	if d.isEncrypted {
+		return d.answeredAt + encryptedStayTime
 	}
 	return d.answeredAt + stayTime
 }
 
-// hasSentAll reports whether the client has sent all that a short visit needs before the server's answer.
+// hasSentAll reports whether the client has sent a whole short session, which is a login and a message, without waiting for
+// the server's answer.
 func (d *dialogue) hasSentAll() bool {
-	if d.isHidden {
+	if d.isEncrypted {
 		return d.messages > 1 || d.notices > 1
 	}
-	return d.login.isWholeVisit()
+	return d.login.isWholeSession()
 }
 
-// clientEnded follows the client's FIN or reset.
+// clientEnded processes the client's FIN or reset.
 func (d *dialogue) clientEnded(now time.Duration) {
 	hasWaited := now-d.askedAt >= giveUpTime
 	d.hasGivenUp = now-d.spokeAt >= giveUpTime || hasWaited && d.stage >= asked
@@ -188,28 +192,29 @@ func (d *dialogue) clientEnded(now time.Duration) {
 		d.conclude(ways.Used)
 	case d.stage == asked && !hasWaited && d.hasSentAll():
 		d.conclude(ways.Used)
-	case d.stage == asked && d.isHidden && now-d.askedAt < hasteTime: // One record may hold a whole visit.
+	case d.stage == asked && d.isEncrypted && now-d.askedAt < noWaitTime:
 		d.conclude(ways.Used)
-	case d.stage == asked && d.isHidden && !hasWaited: // It may also hold a login whose time has run out.
+	case d.stage == asked && d.isEncrypted && !hasWaited: // The record may also be a login that has timed out.
 		d.conclude(ways.Unclear)
-	case d.stage == answered && d.isHidden && d.hasSentAll() && !hasWaited:
+	case d.stage == answered && d.isEncrypted && d.hasSentAll() && !hasWaited:
 		d.conclude(ways.Used)
-	case d.stage == answered && d.isHidden && now-d.answeredAt < giveUpTime:
+	case d.stage == answered && d.isEncrypted && now-d.answeredAt < giveUpTime:
 		d.conclude(ways.Unclear)
 	default:
 		d.fail()
 	}
 }
 
-// serverClosed follows the server's FIN. If that may answer a hidden DISCONNECT, the client's closing alert is still on
-// its way, and decides.
+// serverClosed processes the server's FIN. If the FIN may be the response to an encrypted DISCONNECT, the client's closing
+// alert is still on its way, so the outcome is left open until the client ends the connection.
 func (d *dialogue) serverClosed(now time.Duration) {
 	if d.stage != answered || d.notices == 0 {
 		d.serverEnded(now)
 	}
 }
 
-// serverEnded follows any end that is not the client's. A server that hangs up after a short answer has refused the login.
+// serverEnded processes an end of the connection that the client has not caused. A server that closes the connection soon
+// after a short answer has refused the login.
 func (d *dialogue) serverEnded(now time.Duration) {
 	if d.hasShortAnswer && now-d.answeredAt < giveUpTime {
 		d.conclude(ways.Denied)
@@ -217,7 +222,7 @@ func (d *dialogue) serverEnded(now time.Duration) {
 	d.fail()
 }
 
-// fail ends a dialogue in which the client has not got in.
+// fail ends a dialogue in which the client has not logged in.
 func (d *dialogue) fail() {
 	switch {
 	case !d.isServed, d.stage == silent:

@@ -2,7 +2,7 @@ package dialogue
 
 import "sheaf/engine/internal/adoption/greeting"
 
-// A reply says what a server has made of a login so far.
+// A reply classifies the server's response to a login, as far as the response has arrived.
 type reply uint8
 
 const (
@@ -13,7 +13,8 @@ const (
 	replyRejects
 )
 
-// maxLogin and maxReply bound the bytes that are kept. More count as more than a login, and as an acceptance.
+// maxLogin and maxReply limit the bytes that are kept. A request that reaches maxLogin is assumed to contain more than a
+// login, and a response that reaches maxReply counts as an acceptance.
 const maxLogin, maxReply = 2 << 10, 8 << 10
 
 // A login holds the plaintext of a connection until the server has decided. Its bytes are owned.
@@ -57,8 +58,8 @@ func (l *login) addResponse(b []byte) reply {
 	return r
 }
 
-// isWholeVisit reports whether the client has sent all that a short visit needs before the server's answer.
-func (l *login) isWholeVisit() bool {
+// isWholeSession reports whether the client has sent a login and a message, and expects no acknowledgement from the server.
+func (l *login) isWholeSession() bool {
 	return !l.kind.IsRepeatable() && !isAMQP(l.request) && !awaitsBroker(l.request)
 }
 

@@ -8,7 +8,7 @@ import (
 	"sheaf/engine/internal/adoption/greeting"
 )
 
-// This file has what the dialogue knows of NATS.
+// This file parses the login of NATS.
 
 // isNATS reports whether a client begins with the CONNECT of NATS, and not with that of HTTP or STOMP.
 func isNATS(request []byte) bool {
@@ -28,8 +28,8 @@ func operations(b []byte) iter.Seq2[string, string] {
 	}
 }
 
-// classifyNATS says what a client expects. Libraries send a PING behind their CONNECT, because nothing else makes the
-// server confirm a login.
+// classifyNATS returns the kind of a NATS client's first bytes. Libraries send a PING after their CONNECT, because nothing
+// else makes the server confirm a login.
 func classifyNATS(request []byte) greeting.Kind {
 	var pings, publishes bool
 	for name := range operations(request) {
@@ -67,7 +67,8 @@ func judgeNATSError(line string) reply {
 	return replyRejects
 }
 
-// judgeNATSGreeting reads what a server has sent before its client has spoken. A full server refuses that early.
+// judgeNATSGreeting reads what a server has sent before the client's first bytes. A server that has reached its connection
+// limit sends its refusal at that point.
 func judgeNATSGreeting(response []byte) reply {
 	if bytes.HasPrefix(response, []byte("INFO ")) && judgeNATS(response) == replyRejects {
 		return replyRejects

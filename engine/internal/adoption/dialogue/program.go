@@ -15,26 +15,27 @@ import (
 	"sheaf/internal/base/tlshello"
 )
 
-// This file tells the programs at one address apart. It uses only what a program repeats on each connection, which is
-// not true of client identifiers and passwords.
+// This file distinguishes the programs at one address. It uses only fields that are the same on each of a program's
+// connections. Client identifiers and passwords can change, so they are ignored.
 
 // ProgramWith returns the program that has the given traits. It is never [ways.AnyProgram].
 func ProgramWith(traits string) ways.Program {
 	return ways.Program(crc32.ChecksumIEEE([]byte(traits)) | 1)
 }
 
-// ProgramOf returns the program that has sent a ClientHello. The list of extensions changes with resumption.
+// ProgramOf returns the program that has sent a ClientHello. It ignores the list of extensions, which changes with session
+// resumption.
 func ProgramOf(h *tls.ClientHelloInfo) ways.Program {
 	return ProgramWith(fmt.Sprint(h.ServerName, h.SupportedProtos,
 		choices(h.SupportedVersions), choices(h.CipherSuites), choices(h.SupportedCurves), choices(h.SignatureSchemes)))
 }
 
-// choices returns a list in order, without the random values of RFC 8701.
+// choices returns a sorted copy of a list, without the GREASE values of RFC 8701.
 func choices[T ~uint16](list []T) []T {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(list)), func(v T) bool { return v&0x0f0f == 0x0a0a })
 }
 
-// An opening follows a client's first bytes until they show its program.
+// An opening buffers a client's first bytes until they identify its program.
 type opening struct {
 	program ways.Program
 	bytes   []byte // bytes is owned.
@@ -52,7 +53,7 @@ func (o *opening) add(b []byte) {
 	}
 }
 
-// identify returns the program that has sent some first bytes, or [ways.AnyProgram] if it needs more of them.
+// identify returns the program that begins its connections with b, or [ways.AnyProgram] if more bytes are needed.
 func identify(b []byte) ways.Program {
 	switch {
 	case len(b) < greeting.MinLength:

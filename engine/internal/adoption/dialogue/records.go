@@ -13,13 +13,14 @@ const (
 	maxNotice = 2 + 1 + 16
 	// maxFinished is the longest Finished of TLS 1.2. A second ClientHello is longer.
 	maxFinished = 96
-	// A record of TLS 1.3 is overhead13 longer than its content, and one of TLS 1.2 with AES-GCM overhead12.
+	// overhead13 is the number of bytes that encryption adds to a record in TLS 1.3, and overhead12 is the number in TLS 1.2
+	// with AES-GCM.
 	overhead13, overhead12 = 1 + 16, 8 + 16
 	// maxRefusal is the longest record that is taken for a server's refusal. A session ticket is longer.
 	maxRefusal = 64
 )
 
-// A recordKind says what a client's TLS record shows without a key.
+// A recordKind classifies a client's TLS record by its header, without decrypting it.
 type recordKind uint8
 
 const (
@@ -34,13 +35,13 @@ const (
 // A recordScanner follows the records of a client, however its bytes are split.
 type recordScanner struct {
 	header [headerLength]byte
-	// filled counts the bytes of header, and left those that remain of a record's body.
+	// filled counts the bytes of header that have arrived. left counts the bytes of the current record's body that have not.
 	filled, left int
 	// hasChangedCipher is set after a ChangeCipherSpec, and hasFinished after the handshake.
 	hasChangedCipher, hasFinished bool
 	// overhead is known after the handshake.
 	overhead int
-	// hasMessage is set after the first message, and isAMQP if that was as long as the header of AMQP.
+	// hasMessage is set after the first message. isAMQP is set if that message had the length of AMQP's protocol header.
 	hasMessage, isAMQP bool
 }
 
@@ -63,7 +64,7 @@ func (s *recordScanner) scan(b []byte) iter.Seq[recordKind] {
 	}
 }
 
-// classify follows a record's header. TLS 1.3 disguises the client's Finished and its alerts as application data.
+// classify processes a record's header. TLS 1.3 disguises the client's Finished and its alerts as application data.
 func (s *recordScanner) classify(name tls.Name, length int) recordKind {
 	isData := name == tls.ApplicationData
 	switch {
@@ -83,7 +84,8 @@ func (s *recordScanner) classify(name tls.Name, length int) recordKind {
 	return recordOther
 }
 
-// classifyMessage leaves out the two messages that a client of AMQP sends around its login even if it is refused.
+// classifyMessage returns recordOther for AMQP's protocol header and Connection.CloseOk. A client sends both even if its
+// login is refused, so they do not show a success.
 func (s *recordScanner) classifyMessage(length int) recordKind {
 	isHeader := !s.hasMessage && length == amqpHeaderLength
 	s.hasMessage, s.isAMQP = true, s.isAMQP || isHeader

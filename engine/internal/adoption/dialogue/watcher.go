@@ -11,7 +11,7 @@ import (
 	"sheaf/netstack"
 )
 
-// A Layer says which bytes of a connection are meant.
+// A Layer selects either a connection's TCP payload or the plaintext inside its TLS.
 type Layer uint8
 
 // These are the layers.
@@ -24,7 +24,7 @@ const (
 type Watcher struct {
 	report func(ways.Outcome)
 	began  time.Time
-	// isDone spares the connection's further bytes the lock.
+	// isDone is set once the outcome is known, so that the connection's further bytes take no lock.
 	isDone atomic.Bool
 
 	mu       sync.Mutex // mu guards the fields below.
@@ -34,12 +34,12 @@ type Watcher struct {
 	timer    *time.Timer // timer is nil before the server's answer.
 }
 
-// NewWatcher returns a Watcher that follows the wire. It calls report once, without a lock.
+// NewWatcher returns a Watcher that observes the layer Wire. The Watcher calls report once, without holding a lock.
 func NewWatcher(report func(ways.Outcome)) *Watcher {
 	return &Watcher{report: report, began: time.Now()}
 }
 
-// follow applies an event, and reports the outcome if that has decided it.
+// follow applies an event to the dialogue, and reports the outcome if the event has decided it.
 func (w *Watcher) follow(event func(d *dialogue, now time.Duration)) {
 	if w.isDone.Load() {
 		return
@@ -68,7 +68,7 @@ func (w *Watcher) stopTimer() {
 	}
 }
 
-// Decrypt makes the watcher follow the content, because a gateway has completed the client's handshake.
+// Decrypt switches the watcher to the layer Content, because a gateway has completed the client's TLS handshake.
 func (w *Watcher) Decrypt() {
 	w.follow(func(d *dialogue, now time.Duration) {
 		w.stopTimer() // The end of the handshake may have looked like an answer.
@@ -77,7 +77,8 @@ func (w *Watcher) Decrypt() {
 	})
 }
 
-// ClientSent follows the client's bytes, unless they are in the other layer. They are borrowed for the call.
+// ClientSent processes bytes from the client, which are borrowed for the call. It ignores them unless they belong to the
+// layer that the watcher observes.
 func (w *Watcher) ClientSent(layer Layer, b []byte) {
 	w.follow(func(d *dialogue, now time.Duration) {
 		if layer == w.layer && len(b) > 0 {
@@ -96,18 +97,18 @@ func (w *Watcher) ServerSent(layer Layer, b []byte) {
 	})
 }
 
-// ClientEnded follows the client's close or reset.
+// ClientEnded records the client's close or reset.
 func (w *Watcher) ClientEnded() { w.follow((*dialogue).clientEnded) }
 
-// ServerEnded follows any other end of the connection. It must be called at the latest when that has been released.
+// ServerEnded records any other end of the connection. It must be called at the latest when the connection is released.
 func (w *Watcher) ServerEnded() { w.follow((*dialogue).serverEnded) }
 
-// Conclude sets the outcome, unless there is one.
+// Conclude sets the outcome, unless the connection already has one.
 func (w *Watcher) Conclude(o ways.Outcome) {
 	w.follow(func(d *dialogue, _ time.Duration) { d.conclude(o) })
 }
 
-// Program returns the client's program, once its first bytes have shown that.
+// Program returns the client's program, or [ways.AnyProgram] until the client's first bytes have identified it.
 func (w *Watcher) Program() ways.Program {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -128,7 +129,8 @@ func (w *Watcher) HasGivenUp() bool {
 	return w.dialogue.hasGivenUp
 }
 
-// Watch returns a client's stream whose bytes and end the watcher follows. The caller flushes the client itself.
+// Watch wraps a client's stream, so that the watcher sees its bytes and its end. The wrapper has no Flush method, so the
+// caller must flush the original stream.
 func (w *Watcher) Watch(client netstack.Stream, layer Layer) netstack.Stream {
 	return &watchedStream{Stream: client, watcher: w, layer: layer}
 }
@@ -149,7 +151,8 @@ func (s *watchedStream) TryRead(b []byte) (int, error) {
 	return n, err
 }
 
-// Send implements [netstack.Stream]. The watcher sees the bytes first, because the client's answer could overtake it.
+// Send implements [netstack.Stream]. The watcher sees the bytes before they are sent, because it could otherwise see
+// the client's response first.
 func (s *watchedStream) Send(b []byte) error {
 	s.watcher.ServerSent(s.layer, b)
 	return s.Stream.Send(b)

@@ -17,17 +17,19 @@ const MaxLength = 16 << 10
 // MinLength is how many bytes identify a greeting. Fewer may just as well be a whole message of another protocol.
 const MinLength = 6
 
-// A Kind says what a client has sent before the server's first bytes. An incomplete one counts like the whole.
+// A Kind classifies what a client has sent before the server's first bytes. An incomplete greeting has the same kind as the
+// complete one.
 type Kind uint8
 
 // These are the kinds.
 const (
 	None Kind = iota
-	// Hello changes nothing at the server, as a ClientHello or the header of AMQP does not.
+	// Hello is a greeting that changes no state at the server, such as a ClientHello or AMQP's protocol header.
 	Hello
-	// Login opens a session, as a CONNECT does. It may be repeated, but must not arrive after its repetition.
+	// Login is a greeting that opens a session, such as a CONNECT. It may be sent twice, but the original must not arrive
+	// after the copy.
 	Login
-	// Pipelined is one of those two and further bytes. The server must answer, and nothing may be repeated.
+	// Pipelined is a Hello or a Login followed by further bytes. The server must answer, and nothing may be sent twice.
 	Pipelined
 	// Opaque is anything else. The server may never answer it.
 	Opaque

@@ -1,10 +1,10 @@
 // Package packetleg connects a site's devices to an adopted server in packet mode, after the site has ended their
 // own connections.
 //
-// A TCP/IP stack dials the server from the device's address and port, so the hub and the server see the same
-// addresses as if the device had sent the packets. The stack is a second one, because the first has the same
-// connection in the server's role. It is opened for the first connection, so a site in split mode does not pay for it.
-// In the slim build, the kernel dials instead, through a reflector.
+// A TCP/IP stack dials the server from the device's address and port, so the hub and the server see the same addresses as if
+// the device had sent the packets. The gateway's main stack cannot do this, because it already has a connection between
+// those addresses, in which it plays the server. The package therefore opens a second stack for its first connection, so a
+// site in split mode spends no memory on it. In the slim build, the kernel dials instead, through a reflector.
 package packetleg
 
 import (
@@ -32,7 +32,7 @@ type tcpStack interface {
 
 // A Dialer holds the stack. It is safe for concurrent use.
 type Dialer struct {
-	// kernel replaces the stack unless it is nil.
+	// kernel is used instead of the stack. It is nil unless InKernel has created the Dialer.
 	kernel  *reflector.Side
 	cfg     netstack.StackConfig
 	stack   atomic.Pointer[netstack.Stack]
@@ -53,7 +53,8 @@ func InKernel(side *reflector.Side) *Dialer {
 	return &Dialer{kernel: side, started: make(chan struct{})}
 }
 
-// Uses reports whether the packets of a reflector's side are the Dialer's, which the caller must send to the hub.
+// Uses reports whether the Dialer dials through the given side of a reflector. The caller must send that side's packets to
+// the hub.
 func (d *Dialer) Uses(side *reflector.Side) bool { return side == d.kernel }
 
 // current returns the stack, or nil if it is not open.
@@ -98,8 +99,8 @@ func (d *Dialer) Dial(ctx context.Context, client, server netip.AddrPort) (netst
 	return stack.Dial(ctx, client, server)
 }
 
-// Take consumes a packet from a server to a client if the stack has that connection, and reports whether it has.
-// The packet is borrowed until it returns.
+// Take delivers a packet from a server to a client to the stack, if the stack has that connection. It reports whether it has
+// consumed the packet, which is borrowed for the call.
 func (d *Dialer) Take(server, client netip.AddrPort, packet []byte) bool {
 	stack := d.current()
 	if stack == nil || !stack.HasConnection(client, server) {

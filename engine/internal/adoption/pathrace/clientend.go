@@ -10,10 +10,10 @@ import (
 // answerTime is how long a client has to answer the last bytes before it is reset.
 const answerTime = 200 * time.Millisecond
 
-// A clientEnd is a client's connection whose reset does not directly follow any bytes. With TLS, libmosquitto
-// connects again if a read meets the reset, but exits for good if a write does, such as that of a PUBACK.
+// A clientEnd is a client's connection that delays a reset until answerTime after the last bytes were sent. With TLS,
+// libmosquitto reconnects if a read fails with the reset, but exits if a write does, such as the write of a PUBACK.
 type clientEnd struct {
-	netstack.Stream // Stream is host behind its watcher.
+	netstack.Stream // Stream wraps host, and shows its bytes to the watcher.
 	host            Stream
 	clock           func() time.Duration
 	sentAt          atomic.Int64 // sentAt is zero until bytes have been sent.

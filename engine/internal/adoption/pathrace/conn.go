@@ -20,7 +20,8 @@ import (
 // pollInterval is how often a race looks at the tunnel while nothing else happens.
 const pollInterval = 500 * time.Millisecond
 
-// deviceKeepalive finds a device that has restarted, and lets one sleep for four hours. It stays on the local network.
+// deviceKeepalive detects a device that has restarted, but lets a device sleep for four hours. The probes stay on the local
+// network.
 var deviceKeepalive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 2 * time.Minute, Count: 127}
 
 // An event changes a race. It runs in the race's goroutine.
@@ -42,12 +43,12 @@ type conn struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// The race's goroutine owns this group.
+	// The race's goroutine owns the fields from here to isInconclusive.
 	race           race
 	tunnel, direct *leg
 	// tunnelErr and directErr are why the last attempt on each path has ended.
 	tunnelErr, directErr error
-	// held has the client's bytes so far, and is owned.
+	// held has the bytes that the client has sent so far, and is owned.
 	held       []byte
 	host       hosttcp.Stream // host is nil until the client's handshake is complete.
 	isAdmitted bool
@@ -59,32 +60,34 @@ type conn struct {
 	input chan event
 	// superseded has a token once the client has begun another connection.
 	superseded chan struct{}
-	// admission gets nil if the client's SYN is to be accepted, and otherwise the reason to refuse it.
+	// admission receives nil if the client's SYN is to be accepted, and otherwise the reason to refuse it.
 	admission chan error
-	// decided is closed once chosen is final. That is nil if the connection has failed.
+	// decided is closed once chosen is final. chosen is nil if the connection has failed.
 	decided chan struct{}
 	chosen  *leg
 	workers sync.WaitGroup
 	// hasClientEnded is set once the client has closed or reset its connection.
 	hasClientEnded atomic.Bool
-	// accepted is the client's connection, for the client's later races. It is nil until the handshake is complete.
+	// accepted is the client's connection, which the races of the client's later connections inspect. It is nil until the
+	// handshake is complete.
 	accepted atomic.Pointer[hosttcp.Stream]
 	// carrying is the leg that has been chosen, or that has been given more than a greeting. It is nil without one.
 	carrying atomic.Pointer[leg]
-	// holdsBytes is set while the race holds bytes that no leg has been given, unless those are a harmless hello.
+	// holdsBytes is set while the race holds bytes that no leg has been given. A greeting.Hello does not count.
 	holdsBytes atomic.Bool
 
 	// The server's lock guards the fields below.
 	path     path
 	placedAt time.Duration
-	// isSearching is set if the client is only trying the direct path, until it has got in.
+	// isSearching is set while a search is trying the direct path and the client has not yet logged in.
 	isSearching bool
-	// hasLeftEarly is set if the client has finished its visit before it had a path. The server's answer makes that a success.
+	// hasLeftEarly is set if the client has finished a short session before a path was chosen. The connection counts as a
+	// success once the server answers.
 	hasLeftEarly bool
 	upload       upload
 }
 
-// A path says which way a connection takes.
+// A path says whether a connection uses the tunnel or the direct path.
 type path uint8
 
 const (
@@ -150,7 +153,7 @@ func (c *conn) awaitAdmission(r hosttcp.Request) error {
 	}
 }
 
-// post passes an event to the race, and reports false if that has ended.
+// post passes an event to the race, and reports false if the race has ended.
 func (c *conn) post(queue chan<- event, e event) bool {
 	select {
 	case queue <- e:
@@ -160,7 +163,7 @@ func (c *conn) post(queue chan<- event, e event) bool {
 	}
 }
 
-// attach introduces the client's connection to the chosen leg.
+// attach passes the client's connection to the chosen leg's Attach method.
 func (c *conn) attach(host hosttcp.Stream) {
 	if c.chosen != nil && host != nil {
 		c.chosen.stream.Attach(host)
@@ -252,7 +255,7 @@ func (c *conn) dialDirect(now time.Duration) {
 	})
 }
 
-// dial starts a leg, whose progress is recorded in a and whose error in failure.
+// dial starts a leg. It records the leg's progress in the parameter a, and its error in failure.
 func (c *conn) dial(a *attempt, failure *error, open func(context.Context) (Leg, error)) *leg {
 	ctx, cancel := context.WithCancel(c.ctx)
 	l := &leg{cancel: cancel, replied: make(chan struct{})}
@@ -314,7 +317,7 @@ func (c *conn) feedTunnel(now time.Duration) {
 	})
 }
 
-// take returns what a leg has yet to be given. The bytes are borrowed from held, which only grows.
+// take returns the bytes and the FIN that a leg has not been given yet. The bytes are borrowed from held, which only grows.
 func (c *conn) take(now time.Duration, l *leg) (b []byte, eof bool) {
 	b, eof = c.held[l.given:], c.race.client == clientClosed && !l.isClosed
 	if l.given == 0 && len(b) > 0 {
@@ -360,8 +363,9 @@ func (c *conn) finish(now time.Duration, a action, conditions conditions) {
 	}
 }
 
-// noteDeparture makes the next attempt of a client that has left prefer the direct path, if the tunnel is to blame.
-// Bytes that a running tunnel has yet to deliver point to the link instead, and could displace that next attempt.
+// noteDeparture handles a client that has left before a path was chosen. If the tunnel was the cause, the client's next
+// attempt prefers the direct path. The exception is a running tunnel that still has undelivered bytes of the client. The
+// link is then the likely cause, and the late bytes could take over the next attempt's session.
 func (c *conn) noteDeparture(now time.Duration, conditions conditions) {
 	isLinkLate := !conditions.down && c.hasUndeliveredBytes()
 	if !isLinkLate && c.race.hasTunnelLostClient(now, conditions) {
@@ -407,8 +411,8 @@ func (c *conn) refusal() error {
 	return system.ECONNREFUSED
 }
 
-// decide ends the race. It discards the other legs, and gives the chosen one what the client has sent so far. If no
-// leg is chosen, refusal is the answer to a SYN that has had none.
+// decide ends the race. It discards the other legs, and gives the chosen leg what the client has sent so far. If no leg is
+// chosen and the client's SYN is still unanswered, the SYN is refused with the error refusal.
 func (c *conn) decide(chosen *leg, refusal error) {
 	now, way := c.server.now(), pathDirect
 	result := answer{began: c.race.began, cause: c.cause(), wasLost: c.plan.lost != CauseNone}
@@ -439,7 +443,7 @@ func (c *conn) decide(chosen *leg, refusal error) {
 	chosen.write(b, eof)
 }
 
-// report tells the server what has become of the chosen leg, once that is known.
+// report waits for the chosen leg's first reply or error, and records the result in the Server's history.
 func (c *conn) report(way path, result answer) {
 	l := c.chosen
 	<-l.replied

@@ -6,11 +6,12 @@
 //	device --TCP-- conn +                                                               +-- server
 //	                    '-- direct leg: a socket of the site's host --------------------'
 //
-// The tunnel has a head start, as the preferred address has in RFC 8305. If the server's first bytes do not come that
-// way, the direct leg gets the device's bytes instead. Bytes are repeated only if they are a mere greeting.
+// The tunnel has a head start, as the preferred address has in RFC 8305. If the server's first bytes do not arrive through
+// the tunnel, the direct leg gets the device's bytes instead. Bytes are sent twice only if they are just a greeting.
 //
-// First bytes do not show that a device can use its connection, because they may be a gateway's own handshake. Package
-// dialogue therefore follows each connection further, and a device that keeps failing tries the direct path too.
+// The first bytes that a device receives do not show that it can use its connection, because they may be a gateway's own TLS
+// handshake. Package dialogue therefore watches each connection for longer, and a device that keeps failing tries the direct
+// path too.
 //
 // A direct leg that connects shows that the link works, but not that the tunnel has failed, because the link may have
 // returned only a moment ago. Each decision against the tunnel therefore follows a grace period. While both paths are
@@ -18,7 +19,7 @@
 //
 //	race.go      decides on one connection
 //	history.go   weighs the races' failures, and asks package ways when the devices return to the tunnel
-//	plan.go      says which path a connection tries first, and corrects that once it has shown its program
+//	plan.go      says which path a connection tries first, and corrects the choice once the program is known
 //	conn.go      runs a race on real connections
 //	clientend.go lets a client answer its last bytes before it is reset
 //	server.go    holds the connections to one server, and resets those that have a better path
@@ -26,10 +27,10 @@
 //	hold.go      holds a new connection until the client's previous one has delivered its bytes
 //	probe.go     tests the direct path during an outage
 //
-// The first two have no goroutine, clock or I/O.
+// The code in race.go and history.go has no goroutine, clock or I/O.
 //
 // # Limitations
 //
 //   - A direct leg comes from the address of the site's host, and ends with the gateway.
-//   - A server that speaks first makes all programs at an address take the path of the one that needs the costliest.
+//   - If a server speaks first and one program at an address needs the direct path, all programs there take it.
 package pathrace

@@ -15,12 +15,12 @@ const (
 	minUptime = 30 * time.Second
 	// serverDownTime is how long after a failure on both paths the server may still be starting.
 	serverDownTime = 5 * time.Minute
-	// maxAnswerTime bounds what a slow server adds to the tunnel's head start.
+	// maxAnswerTime limits the server's measured response time, which extends the tunnel's head start.
 	maxAnswerTime = 20 * time.Second
 	// leftoverTime is how long a tunnel that is down keeps the bytes of its streams.
 	leftoverTime = 15 * time.Minute
-	// maxDevices bounds the devices that are remembered. At the bound, those without a running time are forgotten,
-	// and a further one is not remembered.
+	// maxDevices limits the devices that are remembered. At the limit, idle devices are evicted. A device that still does
+	// not fit is not remembered.
 	maxDevices = ways.MaxDevices
 )
 
@@ -37,7 +37,7 @@ const (
 	CauseClosed            // The server has accepted the connection, and closed it without a byte.
 	CauseFull              // The site has no memory for the tunnel's leg.
 	CauseHandshake         // The device's TLS handshakes fail through the tunnel.
-	CauseLogin             // The device does not get in through the tunnel, although it gets an answer.
+	CauseLogin             // The server answers through the tunnel, but the device's login fails.
 )
 
 var causeTexts = [...]string{
@@ -56,23 +56,25 @@ func (c Cause) String() string { return causeTexts[c] }
 
 // A device holds what is remembered about one client address.
 type device struct {
-	// lost is why its last attempt has failed, if its next one is to prefer the direct path, and lostAt is when.
+	// lost is why the device's last attempt failed, and lostAt is when. Unless lost is CauseNone, the device's next attempt
+	// prefers the direct path.
 	lost   Cause
 	lostAt time.Duration
-	// lostBy is the program that has made that attempt.
+	// lostBy is the program that made the failed attempt.
 	lostBy ways.Program
-	// directAt is when it last had a direct connection, unless it has used the tunnel since.
+	// directAt is when the device last had a direct connection. It is zero if the device has used the tunnel since.
 	directAt time.Duration
-	// landedAt is when the latest of those began. A race can end after that of a later connection.
-	landedAt time.Duration
-	// displaced is why its attempts have last failed in the tunnel, at a cost to the device.
+	// wentDirectAt is when the device's newest direct connection began. Races can end out of order, so it holds the maximum.
+	wentDirectAt time.Duration
+	// displaced is the cause of the last failure in the tunnel that cost the device an attempt.
 	displaced Cause
 	leftover  leftover
 }
 
-// A leftover stands for the last bytes that a device has left in the tunnel. Its zero value stands for none.
+// A leftover describes the last reset connection of a device whose bytes may still be in the tunnel. The zero value means
+// that there is none.
 type leftover struct {
-	// began is when their connection began, and at when it was reset.
+	// began is when the connection began, and at is when it was reset.
 	began, at time.Duration
 }
 
@@ -82,23 +84,24 @@ func (d *device) isIdle(now time.Duration) bool {
 	return d.lost == CauseNone && !hasRecentEvent
 }
 
-// A history holds what the connections to one server have shown. It weighs the evidence of the races, and leaves the
-// consequences to its ledger. All times must be positive.
+// A history records the results of the races for one server. It decides which failures count against the tunnel, and its
+// ledger decides when each device changes its path. All times must be positive.
 type history struct {
-	// down is the tunnel's state, and since when that last changed. announced is set if the hub has announced its stop.
+	// down is the tunnel's state, and since is when down last changed. announced is set if the hub has announced its
+	// shutdown.
 	down, announced bool
 	since           time.Duration
 	// isBypassed is set once the direct path has been shown to work during the current outage.
 	isBypassed bool
-	// bypassedUntil is when the last such outage ended.
+	// bypassedUntil is the end of the last outage during which the direct path worked.
 	bypassedUntil time.Duration
 	// firstLossAt is when the current outage first cost a client an attempt, or zero.
 	firstLossAt time.Duration
 
-	// cause and failedAt describe the last failure that the direct path did not share.
+	// cause and failedAt describe the tunnel's last failure at a time when the direct path worked.
 	cause    Cause
 	failedAt time.Duration
-	// failedSince is when the last connection began that a running tunnel has failed, or zero if that is not known.
+	// failedSince is the start of the last connection that failed in a running tunnel, or zero if that time is not known.
 	failedSince  time.Duration
 	serverDownAt time.Duration
 	answerTime   time.Duration
@@ -113,7 +116,7 @@ func newHistory() history { return history{ledger: ways.Ledger{Ladder: ways.Site
 
 // failures counts the failures of a running tunnel since the server last answered through it.
 func (h *history) failures() int {
-	n, _ := h.ledger.Blamed()
+	n, _ := h.ledger.PathFailures()
 	return n
 }
 
@@ -128,7 +131,7 @@ func (h *history) observe(now time.Duration, link Link) {
 		explainsSilence := h.cause == CauseSilent && h.failures() == 1 && now-h.failedAt < raceTime && link.Heard <= h.failedSince
 		if explainsSilence {
 			h.cause, h.isBypassed = CauseOutage, true
-			h.ledger.Acquit()
+			h.ledger.ClearPathFailures()
 		}
 		return
 	}
@@ -153,7 +156,7 @@ func (h *history) conditions(link Link) conditions {
 	return c
 }
 
-// device returns the record of a client. At the bound, that may be one that is not kept.
+// device returns the record of a client. If the table is full, a new record is returned without being stored.
 func (h *history) device(now time.Duration, client netip.Addr) *device {
 	if d := h.devices[client]; d != nil {
 		return d
@@ -180,18 +183,18 @@ func (h *history) avoidsTunnel(now time.Duration, client netip.Addr) bool {
 type answer struct {
 	client   ways.Client
 	greeting greeting.Kind
-	// began is when the client has sent its SYN, and took how long the server has needed.
+	// began is when the client sent its SYN. took is the server's response time.
 	began, took time.Duration
-	// at is when the bytes have arrived. Those of a server that speaks first can be much older than the choice of the path.
+	// at is when the server's first bytes arrived. If the server speaks first, that can be long before the path was chosen.
 	at time.Duration
-	// cause is why the tunnel has failed this client. It is CauseNone if the tunnel was not tried, or has worked.
+	// cause is why the tunnel failed for this client. It is CauseNone if the tunnel was not tried, or has worked.
 	cause Cause
-	// wasLost is set if that failure has cost the client an earlier connection.
+	// wasLost is set if the tunnel's failure has already cost the client an earlier connection.
 	wasLost bool
 }
 
 func (h *history) answeredInTunnel(a answer) {
-	h.ledger.Acquit()
+	h.ledger.ClearPathFailures()
 	h.serverDownAt = 0
 	h.answerTime, h.expectsHello = min(h.answerTime, a.took), a.greeting == greeting.Hello
 	if d := h.devices[a.client.Address]; d != nil {
@@ -202,11 +205,11 @@ func (h *history) answeredInTunnel(a answer) {
 	}
 }
 
-// landed records that a client's connection has taken the direct path. The cause is that of an [answer]. The device of
-// a search counts as being on that path only once it has got in.
-func (h *history) landed(now, began time.Duration, client netip.Addr, p plan, cause Cause) {
+// wentDirect records that a client's connection has taken the direct path. The cause has the same meaning as in an [answer].
+// During a search, a device counts as being on the direct path only once it has logged in.
+func (h *history) wentDirect(now, began time.Duration, client netip.Addr, p plan, cause Cause) {
 	d := h.device(now, client)
-	d.landedAt = max(d.landedAt, began)
+	d.wentDirectAt = max(d.wentDirectAt, began)
 	if !p.attempt.IsSearch {
 		d.directAt = now
 	}
@@ -218,7 +221,7 @@ func (h *history) landed(now, began time.Duration, client netip.Addr, p plan, ca
 	}
 }
 
-// judged records what a device has got out of a connection that has had a path, and reports whether that has worked.
+// judged records the outcome of a connection, and reports whether the connection has worked.
 func (h *history) judged(now time.Duration, p plan, program ways.Program, taken path, o ways.Outcome) bool {
 	way := ways.Site.First
 	switch {
@@ -244,10 +247,10 @@ func (h *history) judged(now time.Duration, p plan, program ways.Program, taken 
 	return hasWorked
 }
 
-// hasLandedSince reports whether a client has connected directly since the given time.
-func (h *history) hasLandedSince(client netip.Addr, since time.Duration) bool {
+// hasGoneDirectSince reports whether a client has connected directly since the given time.
+func (h *history) hasGoneDirectSince(client netip.Addr, since time.Duration) bool {
 	d := h.devices[client]
-	return d != nil && d.landedAt >= since
+	return d != nil && d.wentDirectAt >= since
 }
 
 // leave records that a client has left bytes in the tunnel, on a connection that began at the given time.
@@ -255,11 +258,11 @@ func (h *history) leave(now time.Duration, client netip.Addr, began time.Duratio
 	h.device(now, client).leftover = leftover{began: began, at: now}
 }
 
-// takeStale returns the clients that have connected directly after the bytes that they have left in the tunnel, and
-// forgets those bytes.
+// takeStale returns the clients that have left bytes in the tunnel and have connected directly afterwards. It clears their
+// leftovers.
 func (h *history) takeStale() (clients []netip.Addr) {
 	for client, d := range h.devices {
-		if d.leftover.at != 0 && d.landedAt >= d.leftover.began {
+		if d.leftover.at != 0 && d.wentDirectAt >= d.leftover.began {
 			d.leftover = leftover{}
 			clients = append(clients, client)
 		}
@@ -267,7 +270,7 @@ func (h *history) takeStale() (clients []netip.Addr) {
 	return clients
 }
 
-// explain returns the cause of a failure, which is the outage if there is one and the server has said nothing.
+// explain returns CauseOutage if the server was silent while the tunnel is down, and otherwise the given cause.
 func (h *history) explain(cause Cause) Cause {
 	if h.down && cause == CauseSilent {
 		return CauseOutage
@@ -275,7 +278,8 @@ func (h *history) explain(cause Cause) Cause {
 	return cause
 }
 
-// answeredDirectly draws the conclusions from a failure of the tunnel that the direct path has not shared.
+// answeredDirectly records that the server has answered on the direct path, and decides whether the answer counts against
+// the tunnel.
 func (h *history) answeredDirectly(now time.Duration, a answer) {
 	h.serverDownAt, h.answerTime = 0, min(a.took, maxAnswerTime)
 	isSlowOnBothPaths := a.cause == CauseSilent && a.took >= headStart
@@ -306,7 +310,7 @@ func (h *history) bypass(now time.Duration) {
 
 // fail records a failure of a tunnel that is up.
 func (h *history) fail(now time.Duration, a answer) {
-	h.ledger.Blame(now, a.client.Address, a.began)
+	h.ledger.NotePathFailure(now, a.client.Address, a.began)
 	h.cause, h.failedAt, h.failedSince = a.cause, now, a.began
 	if a.wasLost {
 		h.failedSince = 0
@@ -322,8 +326,8 @@ func (h *history) lose(now time.Duration, client ways.Client, cause Cause) {
 	}
 }
 
-// failedOnBothPaths records that the server is down. The tunnel is then not to blame for the connections that the
-// server has just closed or refused.
+// failedOnBothPaths records that the server is down. The connections that the server has just closed or refused then no
+// longer count against the tunnel.
 func (h *history) failedOnBothPaths(now time.Duration) {
 	h.serverDownAt = now
 	for _, d := range h.devices {
@@ -334,13 +338,13 @@ func (h *history) failedOnBothPaths(now time.Duration) {
 	}
 }
 
-// returnTime returns when a client's direct connection, which was made at landedAt, may be reset.
-func (h *history) returnTime(now time.Duration, client ways.Client, landedAt time.Duration) time.Duration {
-	at := h.ledger.ReturnTime(now, client, landedAt)
+// returnTime returns when a client's direct connection, which was made at wentDirectAt, may be reset.
+func (h *history) returnTime(now time.Duration, client ways.Client, wentDirectAt time.Duration) time.Duration {
+	at := h.ledger.ReturnTime(now, client, wentDirectAt)
 	switch {
 	case h.down:
 		return never
-	case h.ledger.IsHurried(landedAt):
+	case h.ledger.IsHurried(wentDirectAt):
 		return at
 	}
 	return max(at, h.bypassedUntil+ways.FirstPause, h.since+minUptime)

@@ -27,13 +27,14 @@ const (
 
 func (h hold) has(path hold) bool { return h&path != 0 }
 
-// An upload is the last reading of how many bytes a connection's leg holds, and when that number last changed.
+// An upload records the number of unacknowledged bytes in a connection's leg at the last poll, and when that number last
+// changed.
 type upload struct {
 	held    int
 	movedAt time.Duration
 }
 
-// hold returns the paths on which the connection would overtake the bytes of the client's earlier ones. The race asks
+// hold returns the paths on which the connection would overtake bytes of the client's earlier connections. The race calls it
 // before each step.
 func (c *conn) hold(link conditions) (h hold) {
 	cfg := &c.server.cfg
@@ -48,7 +49,7 @@ func (c *conn) hold(link conditions) (h hold) {
 	for _, other := range c.predecessors() {
 		switch {
 		case other.holdsBytes.Load(): // The end of the other race bounds this wait.
-			// Several programs can share the address. While the tunnel fails all of them, they fall back side by side.
+			// Several programs can share the address. If the tunnel fails for all of them, they fall back concurrently.
 			couldUseTunnel := isTunnelUp && c.race.tunnel.state != attemptDialling
 			if couldUseTunnel || other.isEnding() {
 				return holdBoth

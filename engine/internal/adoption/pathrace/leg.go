@@ -22,8 +22,8 @@ type Stream interface {
 	Flush()
 }
 
-// A Leg is a connection to the server, on either path. If the tunnel could not carry it to the server, TryRead returns
-// [netstack.ErrNoAnswer].
+// A Leg is a connection to the server, on either path. If the tunnel could not carry the connection to the server, TryRead
+// returns [netstack.ErrNoAnswer].
 type Leg interface {
 	Stream
 	// Unacknowledged returns how many bytes may still be on their way.
@@ -44,7 +44,8 @@ type leg struct {
 	stream Leg
 	cancel context.CancelFunc
 
-	// given counts the client's bytes that have been passed to stream, and isClosed is set once its FIN has been.
+	// given counts the client's bytes that have been passed to stream. isClosed is set once the client's FIN has been passed
+	// on too.
 	given    int
 	isClosed bool
 	// askedAt is when the leg connected, or was given its first bytes.
@@ -59,7 +60,7 @@ type leg struct {
 	replied chan struct{}
 	reply   []byte // reply is owned.
 	err     error
-	// repliedAt is when that happened.
+	// repliedAt is when reply or err was set.
 	repliedAt time.Duration
 }
 
@@ -94,7 +95,8 @@ func (l *leg) awaitWrite() {
 	}
 }
 
-// write passes bytes to the stream, and then the end of file if there is one. A broken leg shows in its reply.
+// write passes bytes to the stream, and then closes the stream's sending side if eof is set. It ignores errors, because
+// readReply detects a broken leg.
 func (l *leg) write(b []byte, eof bool) {
 	if len(b) > 0 && l.stream.Send(b) != nil {
 		return

@@ -7,13 +7,15 @@ import (
 	"sheaf/engine/internal/adoption/ways"
 )
 
-// A plan says how a client's new connection begins.
+// A plan says which path a client's new connection tries first, and why.
 type plan struct {
 	// attempt has the ledger's choice. It is zero if the race prefers the direct path for another reason.
 	attempt ways.Attempt
-	// lost is why the client's previous attempt has failed, if that is this reason.
+	// lost is why the client's previous attempt failed. It is set only if that failure is the reason for preferring the
+	// direct path.
 	lost Cause
-	// presumed is the program for which the direct path is preferred, unless that applies to any.
+	// presumed is the program for which the direct path is preferred, or AnyProgram if the preference applies to all
+	// programs at the address.
 	presumed ways.Program
 }
 
@@ -43,7 +45,7 @@ func (h *history) begin(now time.Duration, client netip.Addr) (r race, p plan) {
 	return r, p
 }
 
-// correct returns the plan for a connection whose first bytes have shown its program.
+// correct returns the revised plan for a connection whose first bytes have identified its program.
 func (h *history) correct(now time.Duration, p plan, client ways.Client) plan {
 	switch {
 	case client.Program == p.presumed:
@@ -70,12 +72,13 @@ func (c *conn) checkPresumption(now time.Duration) {
 	c.race.awaitsProgram, c.race.prefersDirect = false, !c.plan.isChosen(pathTunnel)
 }
 
-// identity returns the connection's client, as far as its bytes have shown that.
+// identity returns the connection's client. Its program is AnyProgram until the first bytes have identified it.
 func (c *conn) identity() ways.Client {
 	return ways.Client{Address: c.client.Addr(), Program: c.watcher.Program()}
 }
 
-// owner returns the client whose pauses apply to a direct connection. The caller holds the server's lock.
+// owner returns the client whose record in the ledger determines when a direct connection is reset. The caller holds the
+// server's lock.
 func (c *conn) owner() ways.Client {
 	if c.plan.isChosen(pathDirect) {
 		return c.plan.attempt.Client

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// routeInterval is how often a probe is tried while the host has no route. Such a try sends nothing.
+	// routeInterval is how often a probe is retried while the host has no route. Such a retry sends no packet.
 	routeInterval = 5 * time.Second
 	// recoveryTime is how long the tunnel gets once the link has returned, before all its connections are reset. It
 	// covers the longest pause between the probes of a large fleet.
 	recoveryTime = 30 * time.Second
-	// maxFarewell bounds what a probe reads from a server that has been sent its FIN.
-	maxFarewell = 64 << 10
+	// maxProbeRead limits the bytes that a probe reads from a server after the probe has sent its FIN.
+	maxProbeRead = 64 << 10
 )
 
-// startProbe begins the one test of the direct path in the current outage, on a client's route. The caller holds mu.
+// startProbe tests the direct path, using the given client's route. Each outage has only one such test. The caller holds mu.
 func (s *Server) startProbe(client netip.AddrPort) {
 	s.endProbe()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -78,7 +78,7 @@ func (s *Server) probe(ctx context.Context, client netip.AddrPort, c conditions)
 		return false
 	}
 	began = s.now()
-	_ = leg.CloseWrite() // A server that has closed first still shows in the read.
+	_ = leg.CloseWrite() // If the server has closed first, awaitClose still sees that close.
 	switch {
 	case !awaitClose(leg):
 		return false
@@ -89,8 +89,8 @@ func (s *Server) probe(ctx context.Context, client netip.AddrPort, c conditions)
 	return true
 }
 
-// hasHubReturned reports whether the hub's host has begun to answer again during the outage. The cause is then a gap,
-// and a further one may have taken the tunnel's grace period.
+// hasHubReturned reports whether the hub's host has begun to answer again during the outage. The outage was then a gap in
+// the link, and a second gap may have used up the tunnel's grace period.
 func (s *Server) hasHubReturned() bool {
 	s.observe()
 	s.mu.Lock()
@@ -101,7 +101,7 @@ func (s *Server) hasHubReturned() bool {
 // awaitClose reports whether the server closes or resets a connection, or goes on sending.
 func awaitClose(leg netstack.Stream) bool {
 	b := make([]byte, replySize)
-	for total := 0; total < maxFarewell; {
+	for total := 0; total < maxProbeRead; {
 		n, err := read(leg, b)
 		if err != nil {
 			return errors.Is(err, io.EOF) || errors.Is(err, system.ECONNRESET)

@@ -11,23 +11,25 @@ import (
 const never = time.Duration(math.MaxInt64)
 
 const (
-	// The direct path is tried once the tunnel has been silent for headStart and headStartTrips round trips. That
-	// covers a lost SYN, and ends before the 5 s after which many clients give a connection up.
+	// The direct path is tried once the tunnel has been silent for headStart plus headStartTrips round trips. That time
+	// covers a lost SYN, and is shorter than the connect timeout of 5 s that many clients have.
 	headStart, headStartTrips = 2 * time.Second, 3
-	// Once the direct path has connected, the tunnel gets grace and graceTrips round trips, which a new epoch takes.
+	// Once the direct path has connected, the tunnel gets a further grace plus graceTrips round trips to answer. Starting a
+	// new epoch takes that many round trips.
 	grace, graceTrips = 4 * time.Second, 4
-	// recoveryGrace is added if the direct path was slow too. The link has then just returned.
+	// recoveryGrace is added to the grace period if the direct path was slow too, which suggests that the link has just
+	// returned.
 	recoveryGrace = 10 * time.Second
-	// synRepeat is when TCP repeats a SYN (RFC 6298 section 2.1). A connection that takes longer is slow.
+	// synRepeat is TCP's initial retransmission timeout (RFC 6298 section 2.1). A connection that takes longer is slow.
 	synRepeat = time.Second
-	// restartTime is how long a hub that has announced its stop is waited for.
+	// restartTime is how long a race waits for a hub that has announced its shutdown.
 	restartTime = 10 * time.Second
 	// A race in which neither path connects ends after raceTime and raceTrips round trips. A client that is still
 	// waiting repeats its SYN, which starts the next one.
 	raceTime, raceTrips = 10 * time.Second, 6
-	// programTime is how long an open direct leg waits for the client to show its program.
+	// programTime is how long an open direct leg waits for the first bytes that identify the client's program.
 	programTime = time.Second
-	// redialPause follows an attempt that the tunnel could not carry.
+	// redialPause is the delay before the tunnel is dialled again, after it could not carry an attempt.
 	redialPause = 200 * time.Millisecond
 	// A client that closes at least giveUpTime after its greeting has given up. An earlier close may be a half-close.
 	giveUpTime = 500 * time.Millisecond
@@ -52,8 +54,8 @@ func (c conditions) grace() time.Duration { return grace + graceTrips*c.rtt }
 // isSlow reports whether an exchange has taken longer than a link without loss can explain.
 func (c conditions) isSlow(took time.Duration) bool { return took >= synRepeat+2*c.rtt }
 
-// mayHaveMetGap reports whether an exchange has taken long enough for one retransmission. A race, whose client is
-// waiting, needs the certainty of isSlow. A probe can reset all connections, so this doubt is enough to delay it.
+// mayHaveMetGap reports whether an exchange has taken long enough to include a retransmission. A race uses the stricter
+// isSlow, because its client is waiting. A probe uses this weaker test, because its result can reset all connections.
 func (c conditions) mayHaveMetGap(took time.Duration) bool { return took >= max(synRepeat, 2*c.rtt) }
 
 // An attemptState says how far the attempt on one path has got.
@@ -71,9 +73,9 @@ const (
 // An attempt is the latest try on one path.
 type attempt struct {
 	state attemptState
-	// began is when it was dialled, and ended when that succeeded or the attempt failed.
+	// began is when the attempt was dialled. ended is when the dial succeeded or the attempt failed.
 	began, ended time.Duration
-	// hasBytes is set once it has been given bytes of the client.
+	// hasBytes is set once the attempt's leg has been given bytes of the client.
 	hasBytes bool
 }
 
@@ -89,7 +91,7 @@ const (
 	clientBroken // The client has reset its connection, or has not completed its handshake.
 )
 
-// An action is the next thing that the driver of a race must do. Those from useTunnel on end the race.
+// An action is the next thing that the driver of a race must do. useTunnel and all later actions end the race.
 type action uint8
 
 const (
@@ -102,7 +104,7 @@ const (
 	flushDirectly
 	// giveUp refuses or resets the client, because neither path works.
 	giveUp
-	// resetClient does so because its bytes cannot be repeated on the direct path.
+	// resetClient refuses or resets the client, because its bytes cannot be repeated on the direct path.
 	resetClient
 	// abandon ends a race that the client has left.
 	abandon
@@ -113,7 +115,7 @@ type race struct {
 	began time.Duration
 	// prefersDirect reverses the order of the paths.
 	prefersDirect bool
-	// awaitsProgram is set while the client's first bytes may still show that it needs no such preference.
+	// awaitsProgram is set while the client's first bytes may still identify a program that does not need the direct path.
 	awaitsProgram bool
 	// mayRetry permits a second attempt through the tunnel, because the server has just been down on both paths. It may
 	// have started between the tunnel's attempt and the direct one.
@@ -128,13 +130,14 @@ type race struct {
 	isSuperseded bool
 	// These are the times of the client's handshake, of its first bytes and of its FIN.
 	acceptedAt, greetedAt, closedAt time.Duration
-	// queuedAt is when the race was last seen to wait at the site, for its CPU or for an earlier upload.
+	// queuedAt is when the race was last seen waiting for the site's CPU or for an earlier upload.
 	queuedAt time.Duration
 	// hold is the last result of [conn.hold].
 	hold hold
 }
 
-// step returns the next action. If that is wait, it also returns when the next step is due without a change.
+// step returns the next action. If the action is wait, step also returns the time at which it must be called again even if
+// nothing changes.
 func (r *race) step(now time.Duration, c conditions) (action, time.Duration) {
 	a, deadline := r.stepPaths(now, c)
 	switch {
@@ -146,8 +149,8 @@ func (r *race) step(now time.Duration, c conditions) (action, time.Duration) {
 	return a, deadline
 }
 
-// isHeld reports whether an action must wait for the client's earlier connections. A client that has given up takes any
-// open leg at once, because its login must not follow its next one.
+// isHeld reports whether an action must wait for the client's earlier connections. A client that has given up takes any open
+// leg at once, because its login must not arrive after the login of its next connection.
 func (r *race) isHeld(a action) bool {
 	switch a {
 	case dialTunnel: // The hub takes a client's streams in the order in which they were opened.
@@ -199,7 +202,8 @@ func (r *race) hasClientGivenUp() bool {
 	return hasClosedLate || hasLoggedInAgain || r.client == clientBroken
 }
 
-// needsAnswer reports whether the server's silence would be a failure that the client can be saved from.
+// needsAnswer reports whether the race must wait for the server's answer before it chooses the tunnel. It need not wait if
+// the server may never answer the client's bytes, or if the client has gone.
 func (r *race) needsAnswer() bool { return r.greeting != greeting.Opaque && r.client != clientBroken }
 
 // isRepeatable reports whether another leg may be given the client's bytes.
@@ -220,7 +224,7 @@ func (r *race) end(c conditions) time.Duration {
 	return max(r.unblockedAt()+raceTime, c.backBy, c.upSince+grace) + raceTrips*c.rtt
 }
 
-// tunnelSilentSince returns since when the tunnel has had all that it needs for an answer.
+// tunnelSilentSince returns the time from which an answer through the tunnel could be expected.
 func (r *race) tunnelSilentSince() time.Duration {
 	if r.tunnel.isOpen() {
 		return max(r.tunnel.ended, r.acceptedAt, r.greetedAt, r.queuedAt)
@@ -231,14 +235,14 @@ func (r *race) tunnelSilentSince() time.Duration {
 // unblockedAt returns when the race began, or when it last had to wait at the site.
 func (r *race) unblockedAt() time.Duration { return max(r.began, r.queuedAt) }
 
-// stepWhileUnanswered follows the direct path while the tunnel has neither failed nor brought an answer.
+// stepWhileUnanswered manages the direct attempt while the tunnel has neither failed nor brought an answer.
 func (r *race) stepWhileUnanswered(now time.Duration, c conditions) (action, time.Duration) {
 	switch {
 	case r.tunnel.isOpen() && r.client == clientConnecting: // The client's handshake has a timeout of its own.
 		return wait, never
 	case r.direct.state == attemptUnused:
 		return at(now, r.headStartEnd(c), dialDirect, never)
-	case r.direct.isOpen() && r.hasClientGivenUp() && !r.tunnel.hasBytes: // Its login must not follow its next one.
+	case r.direct.isOpen() && r.hasClientGivenUp() && !r.tunnel.hasBytes: // This login must not arrive after the client's next one.
 		return flushDirectly, never
 	case r.direct.isOpen():
 		return at(now, r.graceEnd(c), r.afterGrace(), never)
@@ -252,7 +256,8 @@ func (r *race) stepWhileUnanswered(now time.Duration, c conditions) (action, tim
 	return at(now, r.end(c), giveUp, never)
 }
 
-// headStartEnd returns when the direct path is tried. A tunnel that has failed unannounced gets no head start.
+// headStartEnd returns when the direct path is tried. A tunnel that is down gets no head start, unless the hub has announced
+// its shutdown.
 func (r *race) headStartEnd(c conditions) time.Duration {
 	if c.down && c.backBy == 0 {
 		return r.began
@@ -264,7 +269,7 @@ func (r *race) headStartEnd(c conditions) time.Duration {
 	return end
 }
 
-// graceEnd returns when the tunnel has lost against a direct leg that has connected.
+// graceEnd returns when the race stops waiting for the tunnel, given that the direct leg has connected.
 func (r *race) graceEnd(c conditions) time.Duration {
 	end := max(r.tunnelSilentSince(), r.direct.ended) + c.grace()
 	if c.isSlow(r.direct.ended - r.direct.began) {
@@ -284,7 +289,7 @@ func (r *race) afterGrace() action {
 	return resetClient
 }
 
-// stepAfterFailure follows the direct path once the server has refused or closed the tunnel's attempt.
+// stepAfterFailure manages the direct attempt once the server has refused or closed the tunnel's attempt.
 func (r *race) stepAfterFailure(now time.Duration, c conditions) (action, time.Duration) {
 	switch {
 	case !r.isRepeatable():
@@ -330,9 +335,9 @@ func (r *race) beginTunnel(now time.Duration) {
 	r.tunnel = attempt{state: attemptDialling, began: now}
 }
 
-// hasTunnelLostClient reports whether a client has left because of the tunnel, and not because of a gap in the link.
-// The tunnel must have had time for an answer. Then either the direct path has connected at once, or the client has
-// not waited for that although the hub was answering.
+// hasTunnelLostClient reports whether a client has left because of the tunnel, and not because of a gap in the link. The
+// tunnel must have had time to answer. In addition, the link must be known to work: either the direct leg has connected
+// quickly, or, if it has not connected yet, the hub has been heard since the race began.
 func (r *race) hasTunnelLostClient(now time.Duration, c conditions) bool {
 	hasTunnelJustReturned := c.upSince > r.began
 	switch {

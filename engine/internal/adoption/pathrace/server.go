@@ -17,14 +17,14 @@ const (
 	outageGrace = 10 * time.Second
 	// returnInterval spaces the resets of direct connections, because each client answers with a handshake.
 	returnInterval = 250 * time.Millisecond
-	// They need a sign of life from the hub that is younger than freshness. An idle tunnel can seem to be up for
-	// minutes after it has failed.
+	// Direct connections are reset only if the hub has been heard within freshness, because an idle tunnel can seem to be up
+	// for minutes after it has failed.
 	freshness = 10 * time.Second
 )
 
 // A Link describes the tunnel to the hub in use.
 type Link struct {
-	// Down is set while the tunnel carries nothing, and Shutdown if the site's only hub has announced that.
+	// Down is set while the tunnel carries nothing. Shutdown is set if the site's only hub has announced its shutdown.
 	Down, Shutdown bool
 	RTT            time.Duration
 	// Heard is when the hub last showed that it is alive.
@@ -34,8 +34,8 @@ type Link struct {
 	UpSince time.Duration
 }
 
-// PlausibleRTT returns the round trip for a [Link]. The smoothed one takes a stall for a round trip, and would make the
-// devices wait for a multiple of that stall. The shortest round trip is zero if it is not known.
+// PlausibleRTT returns the round-trip time for a [Link]. A stall inflates the smoothed RTT, and the devices would then wait
+// for a multiple of the stall, so the shortest RTT limits the result. The shortest RTT is zero if it is not known.
 func PlausibleRTT(smoothed, shortest time.Duration) time.Duration {
 	const factor, queueing = 4, 500 * time.Millisecond
 	if shortest == 0 {
@@ -47,14 +47,14 @@ func PlausibleRTT(smoothed, shortest time.Duration) time.Duration {
 // A Tunnel opens the legs through the hub in use.
 type Tunnel interface {
 	// Dial connects a client to a server. It returns [netstack.ErrNoAnswer] if the tunnel cannot carry the attempt now.
-	// If isOptimistic is set, it need not wait until the server has accepted.
+	// If isOptimistic is set, Dial need not wait until the server has accepted.
 	Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (Leg, error)
 	// SearchHub makes the tunnel look for the hub at once, because the link has been seen to work.
 	SearchHub()
 	// DiscardUnsent makes the tunnel drop what the hub has not received from a client's legs that have been reset.
 	DiscardUnsent(client netip.Addr, server netip.AddrPort)
-	// UploadPause reports whether split mode holds bytes of a connection that the client has ended, and for how long
-	// those have not moved. They can outlast their leg.
+	// UploadPause reports whether split mode holds bytes of a connection that the client has ended, and for how long the
+	// delivery of those bytes has made no progress. The bytes can outlast their leg.
 	UploadPause(client netip.Addr, server netip.AddrPort) (pause time.Duration, hasUpload bool)
 }
 
@@ -80,7 +80,7 @@ type Stepper interface {
 	Wake()
 }
 
-// Config connects a Server to its gateway, whose parts it calls without a lock.
+// Config connects a Server to its gateway. The Server holds no lock while it calls the gateway's parts.
 type Config struct {
 	Address netip.AddrPort
 	// Clock must return positive times.
@@ -102,11 +102,13 @@ type Server struct {
 	link       Link
 	conns      map[*conn]struct{}
 	lastSerial uint64
-	// probedOutage is the beginning of the last outage that has had its probe. stopProbe is nil unless that is running.
+	// probedOutage is the start of the last outage for which a probe was started. stopProbe is nil unless a probe is
+	// running.
 	probedOutage time.Duration
 	stopProbe    context.CancelFunc
 	nextReturn   time.Duration
-	// isReturning is set while a direct connection waits for its reset, whose time an outcome can change.
+	// isReturning is set while a direct connection waits for its reset. A new outcome can change the time of the reset, so
+	// it must trigger a step.
 	isReturning bool
 	isClosed    bool
 
@@ -146,7 +148,7 @@ func (s *Server) Serve(ctx context.Context, r hosttcp.Request) {
 	}
 }
 
-// supersede tells a client's races that it has begun another connection. The caller holds mu.
+// supersede notifies a client's undecided races that the client has begun another connection. The caller holds mu.
 func (s *Server) supersede(client netip.Addr) {
 	for c := range s.conns {
 		if c.path != pathUndecided || c.client.Addr() != client {
@@ -170,7 +172,7 @@ func (s *Server) observe() (time.Duration, conditions) {
 	return now, s.history.conditions(link)
 }
 
-// dialDirect opens a direct leg. Its success shows that the link works, which a tunnel that is down may not know yet.
+// dialDirect opens a direct leg. A success shows that the link works, so a tunnel that is down is asked to look for the hub.
 func (s *Server) dialDirect(ctx context.Context, client netip.AddrPort) (Leg, error) {
 	stream, err := s.cfg.Direct.Dial(ctx, client, s.cfg.Address)
 	if err != nil {
@@ -203,7 +205,7 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 		c.path, c.placedAt, c.isSearching = way, s.now(), c.plan.attempt.IsSearch
 	}
 	if c.path == pathDirect {
-		s.history.landed(c.placedAt, c.began, c.client.Addr(), c.plan, cause)
+		s.history.wentDirect(c.placedAt, c.began, c.client.Addr(), c.plan, cause)
 	}
 	s.mu.Unlock()
 	if way == pathDirect {
@@ -212,8 +214,8 @@ func (s *Server) place(c *conn, way path, cause Cause) {
 	}
 }
 
-// noteOutcome records what a device has got out of a connection. Nothing counts that the link or the gateway has caused.
-// Such a failure does not end a search either, because it cannot explain the failures that have counted.
+// noteOutcome records the outcome of a device's connection. A failure that the link or the gateway has caused does not count
+// against the path. Nor does it end a search, because it cannot explain the failures that started the search.
 func (s *Server) noteOutcome(c *conn, o ways.Outcome) {
 	now, conditions := s.observe()
 	isCutOff := o != ways.Used && c.isCutOff(conditions)
@@ -301,7 +303,7 @@ func (s *Server) followOutage(now time.Duration) (deadline time.Duration) {
 	return never
 }
 
-// returnOne resets the direct connection whose turn it is. The caller holds mu.
+// returnOne resets the next direct connection that is due to return to the tunnel. The caller holds mu.
 func (s *Server) returnOne(now time.Duration) (needsPing bool, deadline time.Duration) {
 	var next *conn
 	deadline = never
@@ -351,7 +353,7 @@ func (s *Server) Reset(keep func(client netip.Addr) bool) {
 	s.history.ledger.Forget(keep)
 	for client, d := range s.history.devices {
 		if !keep(client) {
-			*d = device{landedAt: now, leftover: d.leftover}
+			*d = device{wentDirectAt: now, leftover: d.leftover}
 		}
 	}
 }
@@ -363,7 +365,7 @@ func (s *Server) Reconnect() {
 	s.history.hurry(s.now())
 }
 
-// Close ends the races and the probe, and answers no further request. Connections that have their path go on.
+// Close ends the races and the probe, and answers no further request. Connections whose path has been chosen continue.
 func (s *Server) Close() {
 	s.mu.Lock()
 	s.isClosed = true
@@ -379,14 +381,15 @@ func (s *Server) Close() {
 
 // A Status says which paths the connections to a server take.
 type Status struct {
-	// Down is set while the tunnel is, and IsBypassed once the direct path has been shown to work meanwhile.
+	// Down is set while the tunnel is down. IsBypassed is set once the direct path has been shown to work during that
+	// outage.
 	Down, IsBypassed bool
-	// IsFailing is set if the tunnel is up, and has not served a connection since it failed one.
+	// IsFailing is set if the tunnel is up, but a connection has failed in it and none has succeeded since.
 	IsFailing bool
 	// Direct counts the devices on the direct path, and Cause is the last reason why one has taken it.
 	Direct int
 	Cause  Cause
-	// Since is when the tunnel went down or last failed, and Retry when a new connection will try it first again.
+	// Since is when the tunnel went down or last failed. Retry is when new connections will try the tunnel first again.
 	Since, Retry time.Duration
 }
 
@@ -402,7 +405,7 @@ func (s *Server) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, h := s.now(), &s.history
-	failures, avoidUntil := h.ledger.Blamed()
+	failures, avoidUntil := h.ledger.PathFailures()
 	t := Status{Down: h.down, IsBypassed: h.isBypassed, Cause: h.cause, Since: max(h.since, h.failedAt), Retry: avoidUntil}
 	isConnected := map[netip.Addr]bool{}
 	for c := range s.conns {

@@ -10,8 +10,8 @@ import (
 	"sheaf/netstack"
 )
 
-// A serverEnd is the [netstack.Stream] to which a client is spliced. It passes the client's bytes to the race until
-// that has ended, and then stands for the chosen leg.
+// A serverEnd is the [netstack.Stream] to which a client is spliced. It passes the client's bytes to the race until the race
+// has ended, and then forwards all calls to the chosen leg.
 type serverEnd struct {
 	conn *conn
 	// settled is closed once the race has ended, and the chosen leg has been given all that was held.
@@ -27,7 +27,8 @@ func newServerEnd(c *conn) *serverEnd {
 	return &serverEnd{conn: c, settled: make(chan struct{}), broken: make(chan struct{})}
 }
 
-// settle is called when the race has ended. It passes on a reset that had to follow the held bytes.
+// settle is called when the race has ended. If the client has reset its connection meanwhile, settle resets the chosen leg
+// now that the leg has been given the held bytes.
 func (e *serverEnd) settle() {
 	close(e.settled)
 	if isClosed(e.broken) {
@@ -118,7 +119,7 @@ func (e *serverEnd) Send(b []byte) error {
 	return stream.Send(b)
 }
 
-// hold passes owned bytes to the race, and reports false if that has ended.
+// hold passes owned bytes to the race, and reports false if the race has ended.
 func (e *serverEnd) hold(b []byte) bool {
 	c := e.conn
 	return c.post(c.input, func(now time.Duration) {
@@ -154,7 +155,7 @@ func (e *serverEnd) Flush() {
 	}
 }
 
-// noteBreak tells the race that the client is gone.
+// noteBreak notifies the race that the client is gone.
 func (e *serverEnd) noteBreak() {
 	c := e.conn
 	c.hasClientEnded.Store(true)

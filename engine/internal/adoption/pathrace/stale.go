@@ -11,7 +11,7 @@ import (
 // Bytes are discarded only once the device has connected directly while the tunnel is down. Until then, the tunnel may
 // still return and deliver them in order.
 
-// resetTunnelLeg resets a leg of the connection, and remembers whether that leaves bytes in the tunnel.
+// resetTunnelLeg resets a tunnel leg, and records a leftover if some of the leg's bytes are still unacknowledged.
 func (c *conn) resetTunnelLeg(l *leg) {
 	if l.isReset.Swap(true) {
 		return
@@ -31,8 +31,8 @@ func (s *Server) noteLeftover(client netip.Addr, began time.Duration) {
 	s.discardStale()
 }
 
-// discardStale drops the bytes that the devices on the direct path have left in a tunnel that is down. It resets their
-// closed connections first, which would go on delivering.
+// discardStale drops the bytes that devices on the direct path have left in a tunnel that is down. It first resets the
+// tunnel connections that those devices have closed, which would otherwise go on delivering.
 func (s *Server) discardStale() {
 	superseded, clients := s.takeStale()
 	for _, c := range superseded {
@@ -44,7 +44,8 @@ func (s *Server) discardStale() {
 	}
 }
 
-// takeStale returns the work of discardStale, each item only once.
+// takeStale returns the connections that discardStale must reset, and the clients whose bytes it must drop. It returns each
+// of them only once.
 func (s *Server) takeStale() (superseded []*conn, clients []netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,7 +53,7 @@ func (s *Server) takeStale() (superseded []*conn, clients []netip.Addr) {
 		return nil, nil
 	}
 	for c := range s.conns {
-		if c.path == pathTunnel && c.hasClientEnded.Load() && s.history.hasLandedSince(c.client.Addr(), c.began) {
+		if c.path == pathTunnel && c.hasClientEnded.Load() && s.history.hasGoneDirectSince(c.client.Addr(), c.began) {
 			c.path = pathEnded
 			superseded = append(superseded, c)
 		}

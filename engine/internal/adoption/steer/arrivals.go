@@ -11,12 +11,13 @@ import (
 	"sheaf/engine/internal/host/hostconns"
 )
 
-// This file notices that a subnet's packets do not reach the gateway, as happens behind a firewall that does not
-// forward them to the tunnel. The kernel says when it last tried to forward such a packet, so a device that sends
-// nothing is no evidence.
+// This file detects that a subnet's packets do not reach the gateway, as happens behind a firewall that does not forward
+// them to the tunnel. The kernel reports when it last tried to forward such a packet, so a device that sends nothing is not
+// mistaken for a blocked one. Package hostconns gets that time from entries that appear in "ip xfrm policy". The entries
+// only count packets, and expire within 10 minutes if the gateway crashes.
 //
-// A subnet is watched only until its first connection has come through, so that a device that the firewall bars from
-// every path does not count against the others. A site that cannot read its firewall also watches some of the devices
+// A subnet is watched only until its first connection has reached the gateway, so that a device that the firewall blocks on
+// every path does not count against the other devices. A site that cannot read its firewall also watches some of the devices
 // that have had a connection on either path, because the rules may change or may cover only a part of the subnet.
 
 const (
@@ -27,9 +28,9 @@ const (
 	// maxWatchedDevices bounds the watches of single devices for each server. A further device takes the place of one
 	// that has been silent for idleTimeout.
 	maxWatchedDevices = 32
-	// If the kernel cannot watch packets and the firewall cannot be read, the only evidence is that no device has
-	// connected for comebackTime after one was awake to be reset.
-	comebackTime = 30 * time.Second
+	// If the kernel cannot watch packets and the firewall cannot be read, a subnet counts as blocked only if the gateway has
+	// reset one of its devices, and no device has connected within reconnectTime of that reset.
+	reconnectTime = 30 * time.Second
 )
 
 // A watchState says how far a watch has got.
@@ -37,8 +38,8 @@ type watchState uint8
 
 const (
 	watchPolling watchState = iota
-	watchAsking             // Packets were dropped, and the witnesses have been sent a keepalive.
-	watchPassed             // The subnet's devices come through, so the kernel no longer watches it.
+	watchAsking             // Packets were dropped, and the watched connections have been sent keepalives.
+	watchPassed             // The subnet's packets reach the gateway, so the kernel no longer watches them.
 )
 
 // A watch compares the packets that a subnet or a device has sent to a server with those that have arrived.
@@ -56,7 +57,7 @@ type watch struct {
 
 	// The server's lock guards this group. hasArrived is set if a packet has arrived since the last poll.
 	hasArrived bool
-	// arrivedAt is when one last did, and resetAt when one was first answered with a reset.
+	// arrivedAt is when a packet last arrived. resetAt is when the gateway first answered a packet with a reset.
 	arrivedAt, resetAt time.Duration
 }
 
@@ -73,10 +74,10 @@ func (s *server) noteArrival(now time.Duration, client netip.Addr, isReset bool)
 	}
 }
 
-// noteNewcomer records a client whose SYN has come through. The caller holds mu.
-func (s *server) noteNewcomer(client netip.Addr) {
-	if len(s.watches) > 0 && len(s.newcomers) < maxWatchedDevices && !slices.Contains(s.newcomers, client) {
-		s.newcomers = append(s.newcomers, client)
+// noteNewClient records a client whose SYN has reached the gateway. The caller holds mu.
+func (s *server) noteNewClient(client netip.Addr) {
+	if len(s.watches) > 0 && len(s.newClients) < maxWatchedDevices && !slices.Contains(s.newClients, client) {
+		s.newClients = append(s.newClients, client)
 	}
 }
 
@@ -90,7 +91,7 @@ func (s *Site) checkArrivals(now time.Duration, v *server) (deadline time.Durati
 	deadline = never
 	for _, w := range v.watches {
 		if w.state != watchPassed && now >= w.pollAt && s.poll(now, v, w) {
-			s.strandSourcesOf(v, w.prefix)
+			s.suspendSourcesOf(v, w.prefix)
 			return now
 		}
 		if w.state != watchPassed {
@@ -100,15 +101,15 @@ func (s *Site) checkArrivals(now time.Duration, v *server) (deadline time.Durati
 	return deadline
 }
 
-func (s *Site) strandSourcesOf(v *server, lost netip.Prefix) {
+func (s *Site) suspendSourcesOf(v *server, lost netip.Prefix) {
 	for _, source := range v.applied.Sources {
 		if source.Overlaps(lost) && slices.Contains(v.plan.Sources, source) {
-			s.strand(v, source, fmt.Errorf("packets from %v do not reach the gateway, so the site's firewall probably does not forward them to the tunnel", source))
+			s.suspend(v, source, fmt.Errorf("packets from %v do not reach the gateway, so the site's firewall probably does not forward them to the tunnel", source))
 		}
 	}
 }
 
-// updateWatches makes the watches follow the host's rules, and the devices that have had a connection.
+// updateWatches adds and removes watches, so that they match the steered subnets and the devices that have had a connection.
 func (s *Site) updateWatches(now time.Duration, v *server) {
 	var subnets []netip.Prefix
 	if v.phase.carries() {
@@ -130,9 +131,9 @@ func (s *Site) updateWatches(now time.Duration, v *server) {
 			v.watches = append(v.watches, &watch{prefix: subnet, alertUntil: now + alertTime})
 		}
 	}
-	newcomers := v.newcomers
-	v.newcomers = nil
-	known := slices.Clone(newcomers)
+	newClients := v.newClients
+	v.newClients = nil
+	known := slices.Clone(newClients)
 	for _, c := range v.stale[:min(len(v.stale), maxWatchedDevices)] {
 		known = append(known, c.Client.Addr())
 	}
@@ -148,8 +149,8 @@ func (s *Site) updateWatches(now time.Duration, v *server) {
 			s.endWatch(v, w)
 		}
 	}
-	for _, client := range newcomers {
-		s.credit(v, client)
+	for _, client := range newClients {
+		s.confirmArrival(v, client)
 	}
 }
 
@@ -172,9 +173,9 @@ func (s *server) watchDevice(now time.Duration, client netip.Addr) {
 	s.watches = append(s.watches, &watch{prefix: prefix, isDevice: true, arrivedAt: now, alertUntil: now + alertTime})
 }
 
-// credit ends the watch of the subnet from which a SYN has come through. One from the gateway's own address may be
-// any device's after NAT, so it only takes back the drops.
-func (s *Site) credit(v *server, client netip.Addr) {
+// confirmArrival ends the watch of the subnet from which a SYN has reached the gateway. A SYN from the gateway's own address
+// may be any device's SYN after NAT, so such a SYN only clears the counts of drops.
+func (s *Site) confirmArrival(v *server, client netip.Addr) {
 	for _, w := range v.watches {
 		switch {
 		case w.state == watchPassed:
@@ -193,7 +194,7 @@ func (s *Site) endWatch(v *server, w *watch) {
 	}
 }
 
-// poll asks the kernel about a watch, and reports whether its packets are lost.
+// poll reads the kernel's state for a watch, and reports whether the watched packets are being dropped.
 func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 	forwarded, err := s.cfg.Forwards.LastForwarded(w.prefix, v.address)
 	v.mu.Lock()
@@ -202,7 +203,7 @@ func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 	v.mu.Unlock()
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		isLost = !w.isDevice && resetAt != 0 && now-resetAt >= comebackTime && s.cfg.IsFirewallUnread()
+		isLost = !w.isDevice && resetAt != 0 && now-resetAt >= reconnectTime && s.cfg.IsFirewallUnread()
 	case hasArrived:
 		w.state, w.drops = watchPolling, 0
 	case w.state == watchAsking:
@@ -220,12 +221,12 @@ func (s *Site) poll(now time.Duration, v *server, w *watch) (isLost bool) {
 		return false
 	}
 	if w.state == watchPolling && w.drops >= minDrops {
-		s.askWitnesses(v, w)
+		s.sendKeepalives(v, w)
 	}
 	return isLost
 }
 
-// nextPoll returns a multiple of the interval, so that all watches share their steps.
+// nextPoll returns the time of the next poll. The time is a multiple of the interval, so that one step polls all watches.
 func (w *watch) nextPoll(now time.Duration) time.Duration {
 	interval := pollInterval
 	if now < w.alertUntil {
@@ -234,8 +235,8 @@ func (w *watch) nextPoll(now time.Duration) time.Duration {
 	return now.Truncate(interval) + interval
 }
 
-// askWitnesses gives the connections of a watch the time to show that they work.
-func (s *Site) askWitnesses(v *server, w *watch) {
+// sendKeepalives sends TCP keepalives to the clients that a watch covers, and gives them keepaliveTimeout to answer.
+func (s *Site) sendKeepalives(v *server, w *watch) {
 	s.cfg.Probe() // The packets may be waiting for a gateway that is stuck.
 	v.mu.Lock()
 	keepalives := v.keepalives(w.prefix)
@@ -243,7 +244,7 @@ func (s *Site) askWitnesses(v *server, w *watch) {
 	for _, packet := range keepalives {
 		s.cfg.ToClient(packet)
 	}
-	w.state, w.pollAt = watchAsking, s.now()+witnessTime
+	w.state, w.pollAt = watchAsking, s.now()+keepaliveTimeout
 }
 
 // isMasqueraded reports whether a connection from a prefix has come through with the gateway's tunnel address.

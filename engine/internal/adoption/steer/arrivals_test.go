@@ -90,15 +90,15 @@ func TestSubnetWhosePacketsAreDroppedIsGivenBack(t *testing.T) {
 	for _, isFirewallUnread := range []bool{false, true} {
 		runSite(t, nil, func(s *testSite) {
 			k := s.watchPackets(isFirewallUnread, nil)
-			for _, stranding := range []time.Duration{minStranding, 2 * minStranding} {
+			for _, suspension := range []time.Duration{minSuspension, 2 * minSuspension} {
 				s.want(sec, "rules:2 rules:2")
 				k.forward(device, minDrops-1, sec)
 				s.want(time.Hour, "") // The device is asleep.
 				k.forward(device, 1, pollInterval)
-				s.want(witnessTime, "rules:1 rules:1")
+				s.want(keepaliveTimeout, "rules:1 rules:1")
 				s.wantProblem(notForwarded)
 				wait := time.Until(s.Status()[0].Return)
-				if wait > stranding || wait < stranding-pollInterval || k.watches() != 0 {
+				if wait > suspension || wait < suspension-pollInterval || k.watches() != 0 {
 					s.t.Fatalf("the next try is in %v, and %d watches remain", wait, k.watches())
 				}
 				s.want(wait-sec, "")
@@ -167,7 +167,7 @@ func TestChangeOfAnUnreadFirewallIsNoticed(t *testing.T) {
 		k.forward(device, minDrops-1, pollInterval)
 		k.forward(device, 1, alertInterval)
 		s.send(neighbour(0), ack, 101, 501, ToHub)
-		time.Sleep(witnessTime + sec)
+		time.Sleep(keepaliveTimeout + sec)
 		s.wantProblem(notForwarded)
 	})
 }
@@ -216,7 +216,7 @@ func TestKernelWithoutWatches(t *testing.T) {
 				if test.isAwake {
 					s.send(device, ack, 7, 900, Taken)
 				}
-				time.Sleep(comebackTime - sec)
+				time.Sleep(reconnectTime - sec)
 				s.wantProblem("")
 				if test.returns {
 					s.connect(device)

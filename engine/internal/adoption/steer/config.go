@@ -26,7 +26,7 @@ type Link struct {
 // A Hub is whichever of the site's hubs is in use.
 type Hub interface {
 	Link() Link
-	// State returns only the part of the link that the races need. Each of them asks at every event, so it must be cheap.
+	// State returns only the part of the link that the races need. Each race calls it at every event, so it must be cheap.
 	State() pathrace.Link
 	// Ping returns once the hub has answered, or has failed to.
 	Ping(context.Context) error
@@ -36,8 +36,8 @@ type Hub interface {
 
 // Rules are the host's policy rules.
 type Rules interface {
-	// Steer makes the host send the gateway the connections from the sources to a server, or ends that if there are
-	// no sources. With allOwn it also sends the host's own packets, whatever their source.
+	// Steer makes the host route the connections from the sources to a server into the gateway. Without sources, it removes
+	// the server's rules. With allOwn, the rules also select the host's own packets, whatever their source.
 	Steer(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error
 }
 
@@ -46,7 +46,7 @@ type OverrideFinder interface {
 	Overridden(server netip.AddrPort) ([]netip.Prefix, error)
 }
 
-// A ConnTable has the connections that the host knows.
+// A ConnTable lists the connections in the host's connection tracking and socket tables.
 type ConnTable interface {
 	List(yield func(hostconns.Conn))
 	// Untranslate ends the NAT of a connection, and Untrack makes the host forget it.
@@ -77,8 +77,8 @@ type Config struct {
 	// Orphaned lists the servers that an earlier run was steering when it was killed.
 	Orphaned []netip.AddrPort
 
-	// IsFirewallUnread reports whether the gateway cannot read the host's firewall. Probe blocks while the gateway is
-	// stuck, and ToHost is like ToClient but works even then. They may be nil only together with Forwards.
+	// IsFirewallUnread reports whether the gateway cannot read the host's firewall. Probe blocks while the gateway is stuck.
+	// ToHost is like ToClient, but also works while the gateway is stuck. These three may be nil only if Forwards is nil.
 	IsFirewallUnread func() bool
 	Probe            func()
 	ToHost           func(packet []byte)

@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// This file steers the containers on the site's own host. Their runtime masquerades what leaves their bridge, so in the
-// TUN interface they have the gateway's tunnel address, as the host's own programs do. They need only policy rules.
+// This file steers the containers on the site's own host. The container runtime masquerades the packets that leave its
+// bridge, so they reach the TUN interface with the gateway's tunnel address, as those of the host's own programs do.
+// Containers therefore need only policy rules.
 //
-// Many hosts have a bridge without any client. A network that is left out is therefore not a problem of the site, and
-// package bypass reports the connections that it really has.
+// Many hosts have a bridge without any client, so a network that is left out is not reported as a problem. If such a network
+// does have connections to the server, package bypass reports them.
 
-// addContainers adds up to room networks of containers to a plan, and returns their number.
+// addContainers adds container networks to a plan, and returns their number. The parameter room limits that number.
 func (s *Survey) addContainers(p *Plan, room int) int {
 	isTunnelAddress := func(source netip.Prefix) bool {
 		return source.IsSingleIP() && slices.Contains(s.Addresses, source.Addr())
@@ -46,12 +47,13 @@ func (p *Plan) subnets() []netip.Prefix { return p.Sources[:len(p.Sources)-len(p
 func (s *Site) checkContainers(v *server) {
 	suspects, why := v.failingContainers(s.cfg.IsOwn)
 	for _, network := range suspects {
-		s.strand(v, network, fmt.Errorf(why, network))
+		s.suspend(v, network, fmt.Errorf(why, network))
 	}
 }
 
-// failingContainers returns the networks that the clients' SYNs speak against, and a format for the reason. It takes that
-// evidence away from the other sources. After NAT, nothing shows which network a SYN is from, so all are suspects then.
+// failingContainers returns the container networks that cannot use the tunnel, judging by the recent SYNs, and a format
+// string for the reason. It clears that evidence, so that the same SYNs do not count against the site's subnets. After NAT,
+// a SYN does not show which network it is from, so all container networks are returned in that case.
 func (s *server) failingContainers(isOwn func(netip.Addr) bool) (networks []netip.Prefix, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

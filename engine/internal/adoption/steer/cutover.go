@@ -12,13 +12,13 @@ import (
 // This file moves the connections to a server from one path to the other. Its methods are called with the site's lock held.
 
 const (
-	// A client is prompted in promptRounds rounds, because a packet can be lost on the local network. Linux answers a
-	// prompt only every 500 ms (tcp_invalid_ratelimit).
+	// To prompt a client is to send it a segment that makes it answer with an ACK. A client is prompted promptRounds times,
+	// because a packet can be lost on the local network. Linux answers a prompt only every 500 ms (tcp_invalid_ratelimit).
 	promptRounds = 3
-	// roundTime is also how long the rules outlast the resets. It covers a delayed ACK, and ends before a client
-	// repeats its SYN.
+	// roundTime is the time between two rounds, and also how long the rules stay after the resets. It covers a delayed ACK,
+	// and ends before a client repeats its SYN.
 	roundTime = 600 * time.Millisecond
-	// queueTime is how long the gateway may still read packets that rules have selected before they changed.
+	// queueTime is how long after a change of rules the gateway may still read packets that the old rules have selected.
 	queueTime = time.Second
 )
 
@@ -30,7 +30,7 @@ func (s *Site) advance(now time.Duration, v *server, rtt time.Duration) (deadlin
 // followPlan begins a change of phase, and returns when it must be called again.
 func (s *Site) followPlan(now time.Duration, v *server, rtt time.Duration) (deadline time.Duration) {
 	wanted := v.selector.tunnel
-	if wanted && !v.phase.carries() { // The selector has served its hold-down for this fault.
+	if wanted && !v.phase.carries() { // The hold-down for this fault has ended.
 		v.hostFault = ""
 	}
 	if wanted && v.gainsSources() && !v.isNew {
@@ -97,7 +97,8 @@ func (s *Site) enterTunnel(now time.Duration, v *server) {
 	s.findStale(now, v, isAffected)
 }
 
-// leaveTunnel resets the connections. If some may be unknown, their clients are prompted.
+// leaveTunnel resets a server's connections in the tunnel. If the flow table may lack some connections, it also prompts the
+// clients of those that the kernel knows.
 func (s *Site) leaveTunnel(now time.Duration, v *server, unknown bool) {
 	v.changed = now
 	v.enter(phaseLeaving, v.applied.subnets())
@@ -130,8 +131,9 @@ func (s *Site) resetMatching(v *server, matches func(client netip.Addr, f flow) 
 	return incomplete
 }
 
-// untrackAttempts lets the repeated SYNs of the clients that are still connecting take the direct path. The host has
-// tracked them without NAT, so they would leave with a private source. A reset does not end that if the host drops it.
+// untrackAttempts deletes the conntrack entries of the clients that are still connecting, so that their repeated SYNs can
+// take the direct path. The host has tracked those connections without NAT, so the SYNs would leave with a private source
+// address. A reset does not delete the entry if the host drops the reset.
 func (s *Site) untrackAttempts(v *server) {
 	for _, c := range v.attempts {
 		if s.cfg.Conns != nil && !contains(v.applied.Sources, c.Local.Addr()) {
@@ -159,7 +161,7 @@ func (s *Site) findStale(now time.Duration, v *server, matches func(hostconns.Co
 		}
 		v.stale, v.rounds = append(v.stale, c), promptRounds
 	}
-	if hasOwn { // The rules leave the host's other addresses alone, but the answers to the prompts come from those.
+	if hasOwn { // The answers to the prompts come from the host's other addresses, which the rules normally ignore.
 		s.steer(v, true)
 	}
 }
@@ -183,8 +185,9 @@ func (s *Site) connectionsTo(server netip.AddrPort) (conns []hostconns.Conn) {
 	return conns
 }
 
-// prompt makes the clients of the stale connections send an ACK, which has the sequence number for a reset (RFC 5961
-// section 4.2). Connection tracking passes a SYN-ACK if it still has the connection, and may pass only a SYN otherwise.
+// prompt makes the clients of the stale connections send an ACK, which reveals the sequence number for a reset (RFC 5961
+// section 4.2). Connection tracking passes a SYN-ACK if it still has the connection. Otherwise it may pass only a SYN, so
+// later rounds also send a SYN.
 func (s *Site) prompt(v *server) {
 	isFirst := v.rounds == promptRounds
 	for _, c := range v.stale {

@@ -1,4 +1,5 @@
-// Package steer makes a site's host send the gateway the connections to adopted servers, and gives them back.
+// Package steer installs the policy rules with which a site's host routes the connections to adopted servers into the
+// gateway. To give a server or a subnet back means to remove its rules, so that its packets take the host's own routes.
 //
 // A [Site] takes each server through these phases:
 //
@@ -19,10 +20,10 @@
 //   - While leaving, the gateway resets the connections that it has carried (flows.go). The host's rules stay a
 //     little longer, because strict rp_filter would drop the resets otherwise.
 //
-// plan.go lists the servers and subnets that a site cannot adopt, and their path is left alone. A subnet is also given
-// back for a while (stranding.go) if the firewall drops its packets (arrivals.go) or the replies (handshakes.go).
-// containers.go adds the networks of the host's own containers. All are given back while the gateway is stuck (watchdog.go).
-// overrides.go reports the clients that another program's policy rule keeps away.
+// plan.go determines which servers and subnets a site cannot adopt, and their path is left alone. A subnet is also given
+// back for a while (suspension.go) if the firewall drops its packets (arrivals.go) or the replies (handshakes.go).
+// containers.go adds the networks of the host's own containers. All servers are given back while the gateway is stuck
+// (watchdog.go). overrides.go reports the clients whose packets another program's policy rule diverts from the gateway.
 //
 // # Limitations
 //

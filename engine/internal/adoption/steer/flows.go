@@ -14,8 +14,8 @@ import (
 const (
 	// maxFlows bounds the table of one server at about 800 kB.
 	maxFlows = 8192
-	// A full table forgets the connections that have been idle for idleTimeout, or for endedTimeout if the client
-	// has closed them or never completed its handshake. It is searched for them once in each sweepInterval.
+	// A full table evicts the connections that have been idle for idleTimeout, or for endedTimeout if the client has closed
+	// them or never completed its handshake. The table is searched at most once per sweepInterval.
 	idleTimeout, endedTimeout, sweepInterval = time.Hour, 10 * time.Second, time.Second
 )
 
@@ -28,7 +28,7 @@ type flow struct {
 	established, closed bool
 	// answered is set once the client has been sent a SYN-ACK.
 	answered bool
-	// repeats counts the SYNs that it has sent since then, up to stuckRepeats.
+	// repeats counts the SYNs that the client has sent since the SYN-ACK, up to stuckRepeats.
 	repeats uint8
 	// terminated is set if the connection ends in the gateway, which chooses its path.
 	terminated bool
@@ -45,7 +45,7 @@ type flowTable struct {
 	served time.Duration
 }
 
-// open records a client's SYN, and returns its connection. A new one is terminated as the argument says.
+// open records a client's SYN, and returns its flow. The parameter terminated says whether a new flow ends in the gateway.
 func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment header.TCP, terminated bool) flow {
 	next := seqnum.Value(segment.SequenceNumber()).Add(1)
 	f, known := t.flows[client]
@@ -64,8 +64,8 @@ func (t *flowTable) open(now time.Duration, client netip.AddrPort, segment heade
 	return f
 }
 
-// answer records that a client has been sent a SYN-ACK. The first one decides where the connection ends, because the
-// gateway may have taken one SYN and have passed its repetition on.
+// answer records that a client has been sent a SYN-ACK, which is the gateway's own if isOwn is set. The first SYN-ACK
+// determines where the connection ends, because the gateway may have accepted one SYN and forwarded its retransmission.
 func (t *flowTable) answer(client netip.AddrPort, isOwn bool) {
 	if f, known := t.flows[client]; known && !f.answered && !f.established {
 		f.answered, f.terminated = true, isOwn
@@ -73,7 +73,7 @@ func (t *flowTable) answer(client netip.AddrPort, isOwn bool) {
 	}
 }
 
-// latest returns up to n open connections from a subnet, those that were seen last.
+// latest returns the n most recently active open connections from a subnet, or all of them if there are fewer.
 func (t *flowTable) latest(subnet netip.Prefix, n int) (clients []netip.AddrPort) {
 	for client, f := range t.flows {
 		if f.established && !f.closed && subnet.Contains(client.Addr()) {
@@ -101,11 +101,11 @@ func (t *flowTable) update(now time.Duration, client netip.AddrPort, segment hea
 	if flags.Contains(header.TCPFlagFin) {
 		next, f.closed = next.Add(1), true
 	}
-	if f.next.LessThan(next) { // A retransmission does not take it back.
+	if f.next.LessThan(next) { // A retransmission must not lower f.next.
 		f.next = next
 	}
 	acked := seqnum.Value(segment.AckNumber())
-	if f.established && f.acked.Add(1).LessThan(acked) { // One alone may be the server's FIN.
+	if f.established && f.acked.Add(1).LessThan(acked) { // An advance of only one may acknowledge the server's FIN.
 		t.served = now
 	}
 	if !f.established || f.acked.LessThan(acked) {

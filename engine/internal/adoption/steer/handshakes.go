@@ -36,7 +36,7 @@ func (s *server) noteDelivery(client netip.Addr) {
 	maps.DeleteFunc(s.repeats, func(other netip.Addr, _ int) bool { return source.Contains(other) })
 }
 
-// stuckSource returns the first source that has a stuck client, and keepalives for the connections from it.
+// stuckSource returns the first source that has a stuck client, and TCP keepalives for the connections from that source.
 func (s *server) stuckSource() (source netip.Prefix, keepalives [][]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,12 +70,12 @@ func (s *Site) checkHandshakes(now time.Duration, v *server) (deadline time.Dura
 	if !source.IsValid() {
 		return never
 	}
-	if due := v.suspectedAt + witnessTime; now < due {
+	if due := v.suspectedAt + keepaliveTimeout; now < due {
 		return due
 	}
 	v.mu.Lock()
 	v.noteDelivery(source.Addr())
 	v.mu.Unlock()
-	s.strand(v, source, fmt.Errorf("handshakes from %v do not complete, so the site's firewall probably drops the replies from the tunnel", source))
+	s.suspend(v, source, fmt.Errorf("handshakes from %v do not complete, so the site's firewall probably drops the replies from the tunnel", source))
 	return never
 }

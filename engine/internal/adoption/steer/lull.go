@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// After a restart or an outage, the devices connect directly at the very moment when the tunnel returns. Entering it
-// resets them, and libmosquitto exits for good if that happens during its TLS handshake. This file therefore waits
-// for a lull, in which no direct connection is that young.
+// After a restart or an outage, the devices connect directly at the very moment when the tunnel returns. Moving the server
+// into the tunnel resets their connections, and libmosquitto exits if it is reset during its TLS handshake. This file
+// therefore waits for a lull, which is a moment at which no direct connection can still be in its handshakes.
 
 const (
 	// A connection has finished its handshakes after handshakeTime and handshakeTrips round trips.
@@ -20,10 +20,10 @@ const (
 // A lullWait follows the direct connections that a change of rules would reset. The zero value is not waiting.
 type lullWait struct {
 	began time.Duration
-	// clients has the connections of the last listing, and newestAt is when the last of them appeared.
+	// clients has the connections that the kernel listed last time. newestAt is when the newest of them first appeared.
 	clients  map[netip.AddrPort]bool
 	newestAt time.Duration
-	// listAt is when they are listed again.
+	// listAt is when the kernel's connections are listed again.
 	listAt time.Duration
 }
 

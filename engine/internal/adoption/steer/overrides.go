@@ -11,11 +11,11 @@ import (
 	"sheaf/internal/base/iprule"
 )
 
-// This file follows the clients whose packets another program's policy rule takes before the site's own rules. The
+// This file tracks the clients whose packets match another program's policy rule before they reach the site's own rules. The
 // site's rules stay, because they still work for the other clients.
 
-// checkOverrides resets the connections whose path such a rule has changed by coming or going. It returns when it must
-// be called again. The caller holds the site's lock.
+// checkOverrides resets the connections whose path has changed because another program has added or removed such a rule. It
+// returns when it must be called again. The caller holds the site's lock.
 func (s *Site) checkOverrides(now time.Duration, v *server) (deadline time.Duration) {
 	switch {
 	case s.cfg.Overrides == nil || !v.phase.carries():

@@ -19,7 +19,8 @@ type Plan struct {
 	TLS bool
 	// Sources lists the subnets whose connections are steered. Without any, the server's path is left alone.
 	Sources []netip.Prefix
-	// Containers lists those of the sources that the host must masquerade, because the hub does not know them.
+	// Containers lists the sources that are container networks. The host must masquerade them, because the hub does not
+	// accept their addresses.
 	Containers []netip.Prefix
 	// Why is the reason for leaving out some or all of the site's subnets. Problem is set if devices may therefore
 	// miss the tunnel.
@@ -47,12 +48,13 @@ type Survey struct {
 	RouteOf func(netip.Addr) (peer string, isHub bool)
 	// Unsupported returns why the host cannot steer the connections to an address, or nil.
 	Unsupported func(netip.Addr) error
-	// Blocked returns why a subnet's connections to a server would fail in the tunnel, or nil. Dropped is like it for a
-	// network of containers, of which only the host's firewall knows.
+	// Blocked returns why a subnet's connections to a server would fail in the tunnel, or nil. Dropped does the same for a
+	// container network, and checks only the host's firewall.
 	Blocked, Dropped func(subnet netip.Prefix, server netip.AddrPort) error
 }
 
-// plans decides on each server. The hub's outer address counts as an endpoint, in case the configuration has a name.
+// plans returns the plan for each server. The hub's outer address, remote, counts as an endpoint, because the configuration
+// may give the endpoint only as a host name.
 func (s Survey) plans(remote netip.AddrPort) []Plan {
 	s.Endpoints = append(slices.Clip(s.Endpoints), remote)
 	plans, rules := slices.Clone(s.Servers), 0

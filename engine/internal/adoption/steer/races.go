@@ -10,15 +10,15 @@ import (
 	"sheaf/internal/base/system"
 )
 
-// This file hands the connections to package pathrace, where the gateway can end them.
+// This file hands the connections that the gateway can terminate to package pathrace.
 
 // A Terminator ends the clients' connections in the gateway, and passes their requests to [Site.Serve].
 type Terminator interface {
 	pathrace.Splicer
 	// Start must have succeeded before another method is called.
 	Start() error
-	// CanAccept reports whether it can end the connections to a server at present, and HasRoom whether it has the memory
-	// for a further one.
+	// CanAccept reports whether the Terminator can end the connections to a server at present. HasRoom reports whether it
+	// has the memory for another connection.
 	CanAccept(server netip.Addr) bool
 	HasRoom() bool
 	// IsGateway reports whether a client is the gateway itself, which tests the tunnel.
@@ -48,7 +48,8 @@ type Paths struct {
 	Streams    Streams
 }
 
-// newRaces returns the races of a new server, or nil if its selector must choose one path for all connections.
+// newRaces returns the [pathrace.Server] for a newly adopted server, or nil if the selector must choose one path for all its
+// connections.
 func (s *Site) newRaces(v *server) *pathrace.Server {
 	paths, log := s.cfg.Paths, s.cfg.Log.With("server", v.address)
 	if paths == nil || paths.Streams.TerminatesTLS(v.address) {
@@ -92,7 +93,7 @@ func (s *Site) terminates(v *server) bool {
 	return v.races != nil && s.cfg.Paths.Terminator.CanAccept(v.address.Addr())
 }
 
-// handlingOf decides on a client's new connection.
+// handlingOf decides whether the gateway terminates a client's new connection or forwards its packets.
 func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
 	switch paths := s.cfg.Paths; {
 	case !s.terminates(v):
@@ -100,13 +101,13 @@ func (s *Site) handlingOf(v *server, client netip.AddrPort) handling {
 	case paths.Terminator.IsGateway(client):
 		return handleProbe
 	case paths.Streams.IsFull(), !paths.Terminator.HasRoom():
-		return handleCrowded
+		return handleNoMemory
 	}
 	return handleTerminated
 }
 
-// Serve answers a client whose connection ends in the gateway, and relays its connection until that or ctx ends. It reports false
-// if the site does not choose the path to the client's server. The site may be nil.
+// Serve answers a client whose connection ends in the gateway, and relays the connection until the connection or ctx ends.
+// It reports false if the site does not choose the path to the client's server. The site may be nil.
 func (s *Site) Serve(ctx context.Context, r hosttcp.Request) bool {
 	_, address := r.Addrs()
 	v := s.server(address)
@@ -117,8 +118,8 @@ func (s *Site) Serve(ctx context.Context, r hosttcp.Request) bool {
 	return true
 }
 
-// stepRaces resets the connections that have a better path. That includes those whose packets enter the tunnel
-// as they are. The caller holds mu.
+// stepRaces resets the connections that have a better path, including the connections that the gateway forwards as packets
+// instead of terminating them. The caller holds mu.
 func (s *Site) stepRaces(v *server) (d decision) {
 	d.ping, d.deadline = v.races.Step()
 	if s.down && v.races.Status().IsBypassed {
@@ -127,9 +128,9 @@ func (s *Site) stepRaces(v *server) (d decision) {
 	return d
 }
 
-// promptLegs finds out which connections in packet mode have survived a change of the tunnel. A hub that has restarted
-// has lost those that it relayed, and resets each at its next segment. An idle client would not send one before its
-// keepalive. The caller holds mu.
+// promptLegs finds out which connections in packet mode have survived a reconnection of the tunnel. A hub that has restarted
+// has lost the connections that it relayed, and resets each one when it receives its next segment. An idle client would send
+// no segment before its next keepalive. The caller holds mu.
 func (s *Site) promptLegs() {
 	for _, v := range *s.servers.Load() {
 		flows, _ := v.connections(func(_ netip.Addr, f flow) bool { return f.terminated && f.established })
@@ -147,12 +148,12 @@ func (s *Site) checkResources(v *server) {
 		return
 	}
 	v.mu.Lock()
-	crowdedAt := v.crowdedAt
+	noMemoryAt := v.noMemoryAt
 	v.mu.Unlock()
-	if crowdedAt <= v.selector.entered {
+	if noMemoryAt <= v.selector.entered {
 		return
 	}
-	if races := v.races.Status(); crowdedAt > races.Since && (races.IsBypassed || races.IsFailing) {
+	if races := v.races.Status(); noMemoryAt > races.Since && (races.IsBypassed || races.IsFailing) {
 		v.hostFault = "the site has no memory to connect all its devices directly"
 	}
 }

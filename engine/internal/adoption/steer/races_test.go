@@ -234,15 +234,15 @@ func TestSubnetWithoutRepliesIsGivenBack(t *testing.T) {
 				s.Configure(newSurvey(broker))
 				s.want(sec, "rules:2 rules:2")
 			}
-			for _, stranding := range []time.Duration{minStranding, 2 * minStranding} {
+			for _, suspension := range []time.Duration{minSuspension, 2 * minSuspension} {
 				s.repeatSYN(stuckRepeats-1, verdict)
 				s.want(time.Minute, "")
 				s.send(device, syn, 100, 0, verdict)
-				s.want(witnessTime+sec, "R101>192.0.2.2 R0>10.1.0.10 rules:1 rules:1")
+				s.want(keepaliveTimeout+sec, "R101>192.0.2.2 R0>10.1.0.10 rules:1 rules:1")
 				if want := "handshakes from 10.1.0.0/24 do not complete"; !strings.Contains(s.Problem(), want) {
 					t.Errorf("the problem is %q", s.Problem())
 				}
-				s.want(stranding-2*sec, "")
+				s.want(suspension-2*sec, "")
 				s.want(pollInterval+2*sec, "rules:2 rules:2")
 			}
 		})
@@ -252,13 +252,13 @@ func TestSubnetWithoutRepliesIsGivenBack(t *testing.T) {
 func TestOneDeafDeviceCostsTheOthersNothing(t *testing.T) {
 	runSite(t, nil, func(s *testSite) {
 		s.enablePaths()
-		for i := range uint16(maxWitnesses + 1) {
+		for i := range uint16(maxKeepalives + 1) {
 			witness := netip.AddrPortFrom(device.Addr().Next(), i)
 			s.send(witness, syn, 1, 0, ToStack)
 			s.send(witness, ack, 2, 2, ToStack)
 		}
 		s.repeatSYN(stuckRepeats, ToStack)
-		s.want(sec, strings.TrimSpace(strings.Repeat("A>10.1.0.11 ", maxWitnesses)))
+		s.want(sec, strings.TrimSpace(strings.Repeat("A>10.1.0.11 ", maxKeepalives)))
 		s.send(netip.AddrPortFrom(device.Addr().Next(), 0), ack, 2, 2, ToStack)
 		s.want(time.Minute, "")
 	})
@@ -312,7 +312,7 @@ func TestWaitingDeviceGetsTheDirectPathsNAT(t *testing.T) {
 			s.notesUntrack = true
 			s.enablePaths()
 			event(s)
-			s.want(witnessTime+sec, want)
+			s.want(keepaliveTimeout+sec, want)
 		})
 	}
 }

@@ -19,13 +19,13 @@ const (
 	Unrelated Verdict = iota
 	// ToHub sends the packet to the hub in use.
 	ToHub
-	// ToStack gives the packet to the stack whose clients [Site.Serve] gets.
+	// ToStack gives the packet to the gateway's TCP stack, which passes new connections to [Site.Serve].
 	ToStack
 	// Taken means that the site has answered or dropped the packet.
 	Taken
 )
 
-// Route decides on a host's packet, which is borrowed. The site may be nil.
+// Route returns the verdict for a host's packet, which is borrowed. The site may be nil.
 func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
 	if h.Proto != ip.TCP {
 		return Unrelated
@@ -50,8 +50,9 @@ func (s *Site) Route(now time.Duration, h *ip.Header) Verdict {
 	return verdict
 }
 
-// IsForHost reports whether a hub's packet from a server to a client is meant for that host. It is not if the client's
-// connection ends in the gateway, or has ended. The flags are the packet's, and the site may be nil.
+// IsForHost reports whether a packet that the hub has sent from a server to a client must be delivered to the client's host.
+// It reports false if the client's connection ends in the gateway, or has ended. The flags are the packet's, and the site
+// may be nil.
 func (s *Site) IsForHost(address, client netip.AddrPort, flags header.TCPFlags) bool {
 	v := s.server(address)
 	if v == nil || !s.Has(address) {
@@ -67,8 +68,8 @@ func (s *Site) IsForHost(address, client netip.AddrPort, flags header.TCPFlags) 
 // HasServers reports whether any server is adopted or was recently. The site may be nil.
 func (s *Site) HasServers() bool { return s != nil && len(*s.servers.Load()) > 0 }
 
-// Has reports whether the hubs may send from a server's address and port. That does not depend on the current path,
-// because the packets that end a connection come after a fall-back. The site may be nil.
+// Has reports whether the hubs may send from a server's address and port. The answer does not depend on the current path,
+// because the packets that end a connection arrive after a fall-back. The site may be nil.
 func (s *Site) Has(address netip.AddrPort) bool {
 	v := s.server(address)
 	if v == nil {

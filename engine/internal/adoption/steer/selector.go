@@ -9,26 +9,27 @@ import (
 const never = time.Duration(math.MaxInt64)
 
 const (
-	// A fall-back resets connections that would survive a short outage, so the tunnel must have been down for
-	// outageGrace. While a device is trying to connect, connectGrace applies. Both are extended by graceTrips round
-	// trips, which a new epoch takes.
+	// A fall-back resets connections that would survive a short outage, so the tunnel must have been down for outageGrace.
+	// While a device is trying to connect, connectGrace applies instead. Both are extended by graceTrips round trips, which
+	// is the time that starting a new epoch takes.
 	outageGrace, connectGrace = 10 * time.Second, 2 * time.Second
 	graceTrips                = 4
 
-	// pingDelay is how long the hub may be silent after a device's SYN before it is pinged. The keepalives of a
-	// metered link would take minutes to show that it is gone.
+	// pingDelay is how long the hub may be silent after a device's SYN before the site pings it. The keepalives of a metered
+	// link would take minutes to show that the hub is gone.
 	pingDelay = time.Second
 	// pingInterval spaces the pings that must be answered before the devices return.
 	pingInterval = 10 * time.Second
 
-	// A server counts as out of the hub's reach if attempts fail for this long. One that has accepted a connection
-	// through the tunnel gets longer, because it is probably just restarting.
+	// A server counts as unreachable from the hub if attempts have failed for unprovenLimit. A server that has accepted a
+	// connection through the tunnel gets provenLimit, because it is probably just restarting.
 	unprovenLimit, provenLimit = 2 * time.Second, 30 * time.Second
-	// answerTime is how long an attempt may take to succeed, besides graceTrips round trips.
+	// An attempt may take answerTime plus graceTrips round trips to succeed.
 	answerTime = 2 * time.Second
 
-	// After a fall-back, the tunnel must stay up for a hold-down. That starts at minHoldDown, and doubles with each
-	// failure that the hub did not announce. It is minHoldDown again once the tunnel has worked for stableTime.
+	// After a fall-back, the tunnel must stay up for a hold-down time before it is used again. The hold-down starts at
+	// minHoldDown, and doubles with each failure that the hub did not announce. It returns to minHoldDown once the tunnel
+	// has worked for stableTime.
 	minHoldDown, maxHoldDown = 30 * time.Second, time.Hour
 	stableTime               = 10 * time.Minute
 )
@@ -47,13 +48,13 @@ const (
 // An observation is what a selector knows about the tunnel and its server. The times are those of the latest such
 // event, or zero.
 type observation struct {
-	// down is set while the tunnel carries nothing, and shutdown if the hub has announced that.
+	// down is set while the tunnel carries nothing. shutdown is set if the hub has announced its shutdown.
 	down, shutdown bool
 	rtt            time.Duration
 	// heard is when the hub has shown that it is alive.
 	heard time.Duration
-	// tried is when a device has sent a SYN, failed when an attempt has failed, and served when the server has
-	// accepted a connection or sent data.
+	// tried is when a device sent a SYN, and failed is when an attempt failed. served is when the server accepted a
+	// connection or sent data.
 	tried, failed, served time.Duration
 	// hostFault is set if the host does not steer the packets as it should.
 	hostFault bool
@@ -61,30 +62,30 @@ type observation struct {
 
 // A decision is the result of a step.
 type decision struct {
-	// ping asks for a ping of the hub, whose answer counts as heard.
+	// ping asks the site to ping the hub. An answer updates observation.heard.
 	ping bool
 	// deadline is when the next step is due, unless an observation changes earlier.
 	deadline time.Duration
 }
 
-// A selector chooses the path to one server. It has no goroutine, clock or I/O. The zero value uses the direct
-// path, and takes the tunnel as soon as that is up.
+// A selector chooses one path for all connections to a server. It has no goroutine, clock or I/O. The zero value uses the
+// direct path, and switches to the tunnel as soon as the tunnel is up.
 type selector struct {
 	tunnel bool
-	// cause is why the tunnel was last left, and entered when it was last taken.
+	// cause is why the selector last left the tunnel. entered is when it last chose the tunnel.
 	cause   cause
 	entered time.Duration
 
-	// up is the tunnel's state, and since when that last changed or the selector fell back.
+	// up is the tunnel's state. since is when up last changed or the selector last fell back.
 	up    bool
 	since time.Duration
 	// holdDown applies to the current fall-back, and nextHoldDown to the next.
 	holdDown, nextHoldDown time.Duration
 
-	// waiting is the time of the first SYN since the hub was heard, and pinged that of the last ping.
+	// waiting is the time of the first SYN since the hub was last heard. pinged is the time of the last ping.
 	waiting, pinged time.Duration
-	// failing is the time of the first failure since the server has answered. retried is that of the first SYN after
-	// the failures had lasted long enough.
+	// failing is the time of the first failure since the server last answered. retried is the time of the first SYN after
+	// the failures had lasted for unprovenLimit or provenLimit.
 	failing, retried time.Duration
 }
 

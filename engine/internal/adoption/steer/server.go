@@ -40,8 +40,9 @@ type server struct {
 	selector selector
 	// retired is when the hub gave the server back, or zero.
 	retired time.Duration
-	// isNew makes the next step enter without a lull. Either the gateway has started without a direct connection, or
-	// a running site has been given the server, and nothing has made the devices connect at that moment.
+	// isNew makes the next step enter the tunnel without waiting for a lull. It is set if the gateway has started and found
+	// no direct connection, or if a running site has just been given the server. In neither case is a burst of direct
+	// connections likely.
 	isNew bool
 	lull  lullWait
 	// applied is the plan that the host's rules follow.
@@ -50,21 +51,21 @@ type server struct {
 	hostFault, failure string
 	// changed is when the path last changed.
 	changed time.Duration
-	// directDevices counts the connections that the host does not steer, until countAt.
+	// directDevices counts the connections that the host does not steer. They are counted again at countAt.
 	directDevices int
 	countAt       time.Duration
-	// suspect is the source whose handshakes have been stuck since suspectedAt, and stranded has those that were
-	// given up for that reason.
+	// suspect is the source whose handshakes have been stuck since suspectedAt. suspended has the sources that have been
+	// given back because they could not use the tunnel.
 	suspect     netip.Prefix
 	suspectedAt time.Duration
-	stranded    map[netip.Prefix]stranding
-	// overridden lists the clients whose packets another program's rule takes. It is read again at overridesAt.
+	suspended   map[netip.Prefix]suspension
+	// overridden lists the clients whose packets another program's rule diverts. The rules are read again at overridesAt.
 	overridden  []netip.Prefix
 	overridesAt time.Duration
 	// attempts lists the handshakes that the last reset has cut short, until the rules no longer select them.
 	attempts []conntrack.Conn
-	// stale lists the connections whose clients are prompted, in the rounds that are left. due is the time of the next
-	// round, or of the end of the phase.
+	// stale lists the connections whose clients must be prompted, and rounds counts the remaining rounds of prompts. due is
+	// the time of the next round, or of the end of the phase.
 	stale  []hostconns.Conn
 	rounds int
 	due    time.Duration
@@ -72,24 +73,27 @@ type server struct {
 	// mu guards the fields below, which the packet path uses. Only the holder of the site's lock changes phase and sources.
 	mu      sync.Mutex
 	phase   phase
-	sources []netip.Prefix // sources leaves out the containers, whose packets must come with another address.
+	sources []netip.Prefix // sources omits the container networks, whose packets must arrive masqueraded.
 	flows   flowTable
 	tried   time.Duration
-	// foreign is the source of a SYN that no rule should have selected, and foreignAt its time.
+	// foreign is the source address of a SYN that no rule should have selected. foreignAt is when that SYN arrived.
 	foreign   netip.Addr
 	foreignAt time.Duration
-	// refused is the source of a SYN that the hub would not accept, and stuck that of a connection whose handshake does
-	// not complete. Each step looks at them, in case a container has sent that SYN.
+	// refused is the source address of a SYN that the hub would not accept. stuck is the source address of a connection
+	// whose handshake does not complete. Each step checks both, in case a container has sent the SYN.
 	refused, stuck netip.Addr
-	// repeats counts the SYNs that each client has repeated in spite of an answer, since its source last got a packet.
+	// repeats counts the SYNs that each client has repeated although they had been answered. The counts of a subnet are
+	// cleared when any of its clients is seen to receive a packet.
 	repeats map[netip.Addr]int
-	// terminates is set if the gateway could end the last new connection. It stands for the flows that are not known.
+	// terminates is set if the gateway could terminate the last new connection. Flows that are missing from the table are
+	// assumed to be handled in the same way.
 	terminates bool
-	// crowdedAt is when a connection could last not be terminated for lack of memory.
-	crowdedAt time.Duration
-	// watches is changed only by the holder of the site's lock. newcomers has the clients of the SYNs since its last step.
-	watches   []*watch
-	newcomers []netip.Addr
+	// noMemoryAt is the last time at which a lack of memory kept the gateway from terminating a connection.
+	noMemoryAt time.Duration
+	// watches is changed only by the holder of the site's lock. newClients has the clients that have sent a SYN since the
+	// site's last step.
+	watches    []*watch
+	newClients []netip.Addr
 	// isClosing is set once the gateway stops, and takes no new connection.
 	isClosing bool
 }
@@ -98,13 +102,13 @@ type server struct {
 type handling uint8
 
 const (
-	handleAsPackets handling = iota // Its packets enter the tunnel as they are.
-	handleProbe                     // They do so because the gateway tests the tunnel.
-	handleCrowded                   // They do so only for lack of memory.
+	handleAsPackets handling = iota // The connection's packets enter the tunnel unchanged.
+	handleProbe                     // The packets enter unchanged, because the connection is the gateway's own test of the tunnel.
+	handleNoMemory                  // The packets enter unchanged, because the gateway lacks the memory to terminate the connection.
 	handleTerminated
 )
 
-// admitSYN decides on a client's SYN. If it is taken, reply may hold a packet for the client.
+// admitSYN returns the verdict for a client's SYN. If the verdict is Taken, reply may hold a packet for the client.
 func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment header.TCP, how handling) (_ Verdict, reply []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,12 +123,12 @@ func (s *server) admitSYN(now time.Duration, client netip.AddrPort, segment head
 	}
 	s.tried = now
 	s.noteArrival(now, client.Addr(), false)
-	s.noteNewcomer(client.Addr())
+	s.noteNewClient(client.Addr())
 	if how != handleProbe {
 		s.noteHandling(how == handleTerminated)
 	}
-	if how == handleCrowded {
-		s.crowdedAt = now
+	if how == handleNoMemory {
+		s.noMemoryAt = now
 	}
 	f := s.flows.open(now, client, segment, how == handleTerminated)
 	if f.answered && !f.established {
@@ -144,7 +148,8 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	before, known := s.flows.flows[client]
 	isReset, isAck := flags.Contains(header.TCPFlagRst), flags.Contains(header.TCPFlagAck)
 	mayPass := s.selects(client.Addr()) && (isReset || s.phase.carries())
-	// A reset may answer a segment of a connection from before the gateway's start, which its server would go on repeating.
+	// A client's reset may belong to a connection from before the gateway's start. It must reach the server, which would
+	// otherwise keep retransmitting.
 	mayAnswerServer := isReset && !s.terminates
 	isTracked := mayPass && s.flows.update(now, client, segment)
 	if !isTracked && !(mayPass && mayAnswerServer) {
@@ -155,7 +160,7 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 		return Taken, reply
 	}
 	s.noteArrival(now, client.Addr(), false)
-	// A segment with bytes or a FIN may be a retransmission, but a bare ACK answers something.
+	// A segment with bytes or a FIN may be a retransmission, but a bare ACK shows that the client has received a packet.
 	isBareAck := flags == header.TCPFlagAck && int(segment.DataOffset()) == len(segment)
 	if isBareAck || isAck && !isReset && known && !before.established {
 		s.noteDelivery(client.Addr())
@@ -163,8 +168,8 @@ func (s *server) admit(now time.Duration, client netip.AddrPort, segment header.
 	return verdictOf(before.terminated || !known && s.terminates), nil
 }
 
-// noteHandling records whether the gateway ends new connections. If it has ceased to, that explains the handshakes
-// that are stuck. The caller holds mu.
+// noteHandling records whether the gateway terminates new connections. If the gateway has stopped doing so, the change
+// explains the stuck handshakes, so their counts are cleared. The caller holds mu.
 func (s *server) noteHandling(terminates bool) {
 	if s.terminates && !terminates {
 		clear(s.repeats)
@@ -193,7 +198,8 @@ func (s *server) passAnswer(client netip.AddrPort) {
 	s.flows.answer(client, false)
 }
 
-// exchangesPackets reports whether the server's packets for a client are meant for that host.
+// exchangesPackets reports whether the server's packets for a client must be delivered to the client's host, because the
+// connection does not end in the gateway.
 func (s *server) exchangesPackets(client netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -222,7 +228,7 @@ func contains(prefixes []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// enter changes the phase, and the sources unless they are nil.
+// enter changes the phase. It also replaces the sources, unless the argument is nil.
 func (s *server) enter(p phase, sources []netip.Prefix) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -242,7 +248,7 @@ func (s *server) carries() bool {
 	return s.phase.carries()
 }
 
-// knows reports whether a connection began in the tunnel, where its client may have the address that NAT has given it.
+// knows reports whether a connection began in the tunnel. It looks for the client's address both before and after NAT.
 func (s *server) knows(c hostconns.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -263,8 +269,9 @@ func (s *server) connections(matches func(client netip.Addr, f flow) bool) (flow
 	return flows, s.flows.incomplete
 }
 
-// observe adds what the clients' connections show. It returns the source of a SYN that a NAT rule must have changed,
-// if one has come after the rules were final.
+// observe adds the times of the clients' last SYN and of the server's last data to an observation. If a SYN from an
+// unexpected address has arrived since the rules became final, a NAT rule must have changed that address, and observe
+// returns it.
 func (s *server) observe(o *observation) (foreign netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

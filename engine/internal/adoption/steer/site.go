@@ -18,25 +18,26 @@ import (
 )
 
 const (
-	// retirement is how long the hub's late packets are accepted from a server that it has given back.
+	// retirement is how long the site still accepts late packets from a server after the hub has given the server back.
 	retirement = time.Minute
 	// stepInterval is the shortest time between two steps, however many clients connect.
 	stepInterval = 20 * time.Millisecond
-	// pollInterval paces the steps and the plans, because a lane that is unstable and a firewall change without an event.
+	// pollInterval is the longest time between two steps, and between two computations of the plans. Polling is needed
+	// because no event reports an unstable lane or a change of the firewall.
 	pollInterval = 5 * time.Second
-	// countInterval paces the readings of the kernel's connections, with which the devices on the direct path are counted.
+	// countInterval is how often the site reads the kernel's connections to count the devices on the direct path.
 	countInterval = 15 * time.Second
 )
 
-// A Site steers the connections to a site's adopted servers. Its methods are safe for concurrent use, and those of
-// the packet path take no lock unless a packet belongs to such a server.
+// A Site steers the connections to a site's adopted servers. Its methods are safe for concurrent use. The methods on the
+// packet path take no lock unless a packet belongs to an adopted server.
 type Site struct {
 	cfg   Config
 	woken chan struct{}
 	// servers is replaced and never modified.
 	servers atomic.Pointer[map[netip.AddrPort]*server]
 	summary atomic.Pointer[summary]
-	// answered is when the hub last answered a ping, and pinging is set while one runs.
+	// answered is when the hub last answered a ping. pinging is set while a ping is running.
 	answered atomic.Int64
 	pinging  atomic.Bool
 	health   atomicHealth
@@ -80,8 +81,8 @@ func (s *Site) server(address netip.AddrPort) *server {
 	return (*s.servers.Load())[address]
 }
 
-// Configure replaces the servers and the description of the site. If the site runs and the tunnel is up, new
-// connections follow the change when it returns.
+// Configure replaces the servers and the description of the site. If the site is running and the tunnel is up, the change
+// applies to new connections as soon as Configure returns.
 func (s *Site) Configure(survey Survey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,10 +99,10 @@ func (s *Site) Configure(survey Survey) {
 func (s *Site) replan() {
 	survey := s.survey
 	survey.Blocked = func(subnet netip.Prefix, server netip.AddrPort) error {
-		return cmp.Or(s.whyStuck(), s.survey.Blocked(subnet, server), s.whyStranded(subnet, server))
+		return cmp.Or(s.whyStuck(), s.survey.Blocked(subnet, server), s.whySuspended(subnet, server))
 	}
 	survey.Dropped = func(network netip.Prefix, server netip.AddrPort) error {
-		return cmp.Or(s.whyStranded(network, server), s.survey.Dropped(network, server))
+		return cmp.Or(s.whySuspended(network, server), s.survey.Dropped(network, server))
 	}
 	now, plans, servers := s.now(), survey.plans(s.remote), map[netip.AddrPort]*server{}
 	for address, v := range *s.servers.Load() {
@@ -138,7 +139,7 @@ func (s *Site) Wake() {
 	}
 }
 
-// Reconnect returns the devices that are on the direct path to the tunnel, as soon as that is up. The site may be nil.
+// Reconnect moves the devices on the direct path back into the tunnel, as soon as the tunnel is up. The site may be nil.
 func (s *Site) Reconnect() {
 	if s == nil {
 		return
@@ -146,7 +147,7 @@ func (s *Site) Reconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range *s.servers.Load() {
-		v.selector.holdDown, v.selector.nextHoldDown, v.stranded = 0, 0, nil
+		v.selector.holdDown, v.selector.nextHoldDown, v.suspended = 0, 0, nil
 		if v.races != nil {
 			v.races.Reconnect()
 		}
@@ -278,7 +279,8 @@ func (s *Site) link() Link {
 	return link
 }
 
-// withAnswer adds the last answer to a ping, which shows that the hub is alive although it is no frame.
+// withAnswer updates link.Heard with the time of the last answer to a ping. Such an answer is not a frame, but it also shows
+// that the hub is alive.
 func (s *Site) withAnswer(link pathrace.Link) pathrace.Link {
 	link.Heard = max(link.Heard, time.Duration(s.answered.Load()))
 	return link
@@ -325,7 +327,7 @@ func (s *Site) observe(v *server, link *Link) observation {
 	return o
 }
 
-// countDirect counts the devices' connections that the host does not steer, and returns when that is due again.
+// countDirect counts the devices' connections that the host does not steer, and returns when the next count is due.
 func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration) {
 	isLeftOut := v.plan.Problem || len(v.overridden) > 0 || len(v.plan.Sources) > 0 && v.phase == phaseDirect
 	if !isLeftOut || s.stopped {
@@ -345,7 +347,7 @@ func (s *Site) countDirect(now time.Duration, v *server) (deadline time.Duration
 	return v.countAt
 }
 
-// expire forgets a server that was given back long enough ago. Otherwise it returns when that will be.
+// expire forgets a server that was given back at least retirement ago. Otherwise it returns when that time will have passed.
 func (s *Site) expire(now time.Duration, v *server) (deadline time.Duration) {
 	if at := v.retired + retirement; now < at {
 		return at

@@ -10,8 +10,9 @@ import (
 // start prepares a server in the gateway's first step. The caller holds the site's lock.
 //
 // The previous run has reset its devices, which are about to connect again. If they took the direct path, they would be
-// reset a second time. The server therefore enters before the tunnel is up, and the races wait for the hub. However,
-// entering would also reset the devices that are already connected directly, so it then waits for a tunnel that works.
+// reset a second time. The server therefore enters the tunnel before the tunnel is up, and the races wait for the hub.
+// However, entering also resets the devices that are already connected directly. If there are any, the server enters only
+// once the tunnel works.
 func (s *Site) start(now time.Duration, v *server) {
 	if len(v.plan.Sources) == 0 {
 		return

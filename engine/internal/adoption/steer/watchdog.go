@@ -12,8 +12,8 @@ import (
 // This file gives all servers back while the gateway is stuck. The site's steps may then be stuck too, so the watchdog
 // removes the rules itself, and uses neither the site's lock nor the gateway's packet paths.
 
-// The gateway is probed every probeInterval, and is stuck once a probe has missed stuckTicks of those intervals. They
-// are counted, so that a process that was frozen as a whole is not blamed for that time.
+// The gateway is probed every probeInterval, and is stuck once a probe has not returned for stuckTicks intervals. The
+// watchdog counts ticks instead of measuring time, so that a freeze of the whole process does not count.
 const probeInterval, stuckTicks = 2 * time.Second, 4
 
 var errStuck = errors.New("the site's gateway has been stuck")
@@ -24,7 +24,7 @@ type health int32
 const (
 	healthy    health = iota
 	stuck             // A probe has not returned, and the host has no rules.
-	recovering        // It has returned, but the steps have yet to take all servers to their direct path.
+	recovering        // The probe has returned, but the steps have yet to move all servers to the direct path.
 )
 
 // An atomicHealth is safe for concurrent use.
@@ -109,7 +109,7 @@ func (s *Site) resetClients(v *server) {
 	}
 }
 
-// setRules calls Config.Steer, but installs no rule until the site has recovered from being stuck.
+// setRules calls [Rules.Steer], but installs no rule until the site has recovered from being stuck.
 func (s *Site) setRules(server netip.AddrPort, sources []netip.Prefix, allOwn bool) error {
 	s.rulesMu.Lock()
 	defer s.rulesMu.Unlock()
@@ -127,8 +127,8 @@ func (s *Site) whyStuck() error {
 	return errStuck
 }
 
-// finishRecovery lets the servers enter the tunnel again once the gateway works and all have left it. The devices have
-// connected directly meanwhile, and only entering resets them. The caller holds mu.
+// finishRecovery lets the servers enter the tunnel again once the gateway works and all servers have left the tunnel. The
+// devices have connected directly meanwhile, and only the phase of entering resets those connections. The caller holds mu.
 func (s *Site) finishRecovery() {
 	for _, v := range *s.servers.Load() {
 		if v.phase != phaseDirect {

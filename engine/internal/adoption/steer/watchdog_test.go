@@ -74,7 +74,7 @@ func TestStuckGatewayDoesNotBlameTheFirewall(t *testing.T) {
 		release := s.stick()
 		k.forward(device, 6, sec)
 		release()
-		time.Sleep(witnessTime / 2)
+		time.Sleep(keepaliveTimeout / 2)
 		s.send(device, syn, 100, 0, ToHub)
 		s.want(time.Minute, "rules:2 rules:2")
 	})

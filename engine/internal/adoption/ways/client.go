@@ -6,14 +6,16 @@ import (
 	"time"
 )
 
-// maxPrograms bounds the programs that are told apart at one address. Further ones count as AnyProgram, so a client that
-// looks different on each connection still gets its search.
+// maxPrograms limits how many programs are distinguished at one address. Further programs count as AnyProgram, so the other
+// ways are tried even for a client that looks different on each connection.
 const maxPrograms = 8
 
-// A Program is a hash of what a client repeats on all its connections, such as the choices in its ClientHello.
+// A Program identifies client software by a hash of the fields that are the same on all its connections, such as the options
+// in its ClientHello.
 type Program uint32
 
-// AnyProgram stands for a client that has not shown which program it is. Its way applies to its whole address.
+// AnyProgram stands for a client whose program has not been identified. A way that is chosen for AnyProgram applies to all
+// programs at the address.
 const AnyProgram Program = 0
 
 // A Client is a program at an address.
@@ -37,7 +39,7 @@ func (t *table) exactly(c Client) *device {
 	return nil
 }
 
-// find returns the record that decides on a client's way, or nil.
+// find returns the record that determines a client's way, or nil.
 func (t *table) find(c Client, l Ladder) *device {
 	own, shared := t.exactly(c), t.exactly(Client{Address: c.Address})
 	switch {
@@ -51,7 +53,8 @@ func (t *table) find(c Client, l Ladder) *device {
 
 func (t *table) isCrowded(address netip.Addr) bool { return len(t.byAddress[address]) >= maxPrograms }
 
-// obtain is like find, but adds a record if there is none. At the bound, that record is not kept.
+// obtain is like find, but creates a record if there is none. If the table is full, the new record is returned without being
+// stored.
 func (t *table) obtain(now time.Duration, c Client, l Ladder) *device {
 	if d := t.find(c, l); d != nil {
 		return d

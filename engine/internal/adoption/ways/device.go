@@ -8,22 +8,25 @@ import (
 // FirstPause is how long a device stays on a costlier way before its first trial.
 const FirstPause = 3 * time.Minute
 
-// pauses precede the trials of one device. The second still catches a fault that passes, and the first four take more
-// than a day together with the fifth.
+// pauses lists the waiting times before a device's successive trials. The second pause is short, so that a device recovers
+// quickly from a transient fault. The five pauses add up to more than a day, so a device has at most four trials on its
+// first day.
 var pauses = [...]time.Duration{FirstPause, 6 * time.Minute, time.Hour, 8 * time.Hour, 24 * time.Hour}
 
 const (
-	// A trial has failed if the device is back on a costlier way within relapseTime. After a success, that is true only
-	// within returnTime, in which another program at the same address may have had that success.
+	// A trial has failed if the device is back on a costlier way within relapseTime. If the trial has had a successful
+	// connection, the shorter returnTime applies. It covers the case that the success belonged to another program at the
+	// same address.
 	relapseTime, returnTime = 30 * time.Minute, 2 * time.Minute
-	// afterFlap is the least index into pauses for a device that a further outage has diverted within relapseTime.
+	// afterFlap is the lowest index into pauses for a device that another outage diverts within relapseTime of its trial.
 	afterFlap = 2
-	// A stuck device searches again after minRest, which doubles up to maxRest.
-	minRest, maxRest = 30 * time.Second, time.Hour
-	// A device is expected back within absenceFactor times the interval between its last two failures, or within minAbsence.
+	// A stuck device searches again after a backoff that starts at minBackoff and doubles up to maxBackoff.
+	minBackoff, maxBackoff = 30 * time.Second, time.Hour
+	// A device's next attempt is expected within absenceFactor times the interval between its last two failures, or within
+	// minAbsence if that is longer.
 	absenceFactor, minAbsence = 3, time.Minute
-	// memory is how long a device is remembered after its last attempt or the end of its pause, if room is needed.
-	memory = relapseTime
+	// retention is how long a device's record is protected from eviction after its last attempt or the end of its pause.
+	retention = relapseTime
 )
 
 // A state says how a device's next connection is chosen. The package comment has the diagram.
@@ -40,33 +43,36 @@ const (
 type device struct {
 	client Client
 	state  state
-	// home is the way that it normally takes, and candidate the one that a search or a trial tries.
+	// home is the way that the device normally takes. candidate is the way that a search or a trial is trying.
 	home, candidate Way
-	// failure is the outcome that has begun its last search.
+	// failure is the outcome that started the device's last search.
 	failure Outcome
 	// failures counts the failed attempts in this state.
 	failures int
-	// judgedAt is when an attempt last changed the fields above. Attempts that began earlier say nothing new.
+	// judgedAt is when an attempt last changed the fields above. The outcomes of attempts that began earlier are ignored.
 	judgedAt time.Duration
-	// hasMetOutage is set if an outage has cost it an attempt since it was last connected. It may have backed off, so that
-	// each further attempt takes minutes, and a trial therefore ends at its first failure.
+	// hasMetOutage is set if an attempt has failed in an outage since the device was last connected. The device may have
+	// backed off, so that each further attempt takes minutes. A trial therefore ends at its first failure.
 	hasMetOutage bool
 
-	// pause is an index into pauses, and trialAt is when that pause ends. triedAt is when the last trial began, until
-	// it has failed.
+	// pause is an index into pauses, and trialAt is when the current pause ends. triedAt is when the last trial began, or
+	// zero if that trial has failed.
 	pause            int
 	trialAt, triedAt time.Duration
 
-	// rest is the time between its searches, and is zero until one has failed. searchAt is when the next may begin.
-	rest, searchAt time.Duration
-	// hasDroppedSearch is set once dropStaleSearch has ended one of those searches.
+	// backoff is the time between the device's searches. It is zero until a search has failed. searchAt is the earliest time
+	// for the next search.
+	backoff, searchAt time.Duration
+	// hasDroppedSearch is set once dropStaleSearch has ended a repeated search.
 	hasDroppedSearch bool
-	// hasMissedTurn is set if another program has made the attempt that was chosen for this state.
+	// hasMissedTurn is set if the way was chosen for this device in its current state, but the connection turned out to
+	// belong to another program.
 	hasMissedTurn bool
 
-	// failedAt is when an attempt has last failed, and absence is how soon after that the device is expected back.
+	// failedAt is when an attempt last failed. The device's next attempt is expected within absence of failedAt.
 	failedAt, absence time.Duration
-	// lastWayFailedAt is when the last way has failed, and ownFaultsSince when the device began to fail by its own fault.
+	// lastWayFailedAt is when an attempt last failed on the ladder's last way. ownFaultsSince is the time of the first
+	// failure that looked like the device's own fault.
 	lastWayFailedAt, ownFaultsSince time.Duration
 }
 
@@ -107,8 +113,9 @@ func (d *device) beginTrial(now time.Duration, l Ladder) {
 	}
 }
 
-// hasWorked reports whether an outcome makes an attempt a success. TLS can hide that a device has got in. On such a
-// way, it is enough to get past the handshake, or the refusal of a copy, that has made the device leave its way.
+// hasWorked reports whether an outcome counts as a success. TLS can hide whether a login has succeeded. On an encrypted way,
+// it is therefore enough that the device gets past the step that failed on its earlier way: the TLS handshake, or the
+// broker's check of the client certificate.
 func (d *device) hasWorked(l Ladder, taken Way, o Outcome) bool {
 	if o == Used || o == Unclear && d.state == onTrial {
 		return true
@@ -123,16 +130,16 @@ func (d *device) settle(now time.Duration, l Ladder, home Way) {
 	case home == l.First:
 	case d.state == onTrial, d.home == l.First:
 		d.beginPause(now, d.isRelapse(now, l))
-	case home > d.home: // The way that it has left now may soon work again.
+	case home > d.home: // The way that the device has just left may soon work again.
 		d.trialAt = 0
 		d.beginPause(now, false)
 	}
-	d.home, d.rest, d.hasDroppedSearch = home, 0, false
+	d.home, d.backoff, d.hasDroppedSearch = home, 0, false
 	d.hasMetOutage = false
 	d.enter(now, settled)
 }
 
-// isRelapse reports whether a device that lands on a costlier way now has failed a trial.
+// isRelapse reports whether a device that moves to a costlier way now has thereby failed a trial.
 func (d *device) isRelapse(now time.Duration, l Ladder) bool {
 	if d.state == onTrial {
 		return d.home != l.First || isWithin(now, d.triedAt, relapseTime)
@@ -145,7 +152,7 @@ func (d *device) beginPause(now time.Duration, isRelapse bool) {
 	switch {
 	case isRelapse:
 		d.pause = min(d.pause+1, len(pauses)-1)
-	case now < d.trialAt: // It is still waiting for an earlier reason.
+	case now < d.trialAt: // An earlier pause is still running.
 		return
 	default:
 		d.pause = 0
@@ -155,7 +162,7 @@ func (d *device) beginPause(now time.Duration, isRelapse bool) {
 
 // noteFailure records the times of a failed attempt.
 func (d *device) noteFailure(now time.Duration, l Ladder, taken Way, o Outcome) {
-	isFresh := d.state == settled && d.failures == 0 && !isWithin(now, d.failedAt, memory)
+	isFresh := d.state == settled && d.failures == 0 && !isWithin(now, d.failedAt, retention)
 	if isFresh {
 		d.ownFaultsSince = 0
 	}
@@ -172,8 +179,8 @@ func (d *device) noteFailure(now time.Duration, l Ladder, taken Way, o Outcome) 
 	d.failedAt = now
 }
 
-// fail follows a failed attempt on a way, which may be costlier than the one that was chosen. If isOutweighed is set,
-// the failure begins no search.
+// fail updates the state after a failed attempt. The way taken may be costlier than the way that was chosen. If isOutweighed
+// is set, the failure does not start a search.
 func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome, isOutweighed bool) {
 	d.failures++
 	d.judgedAt = now
@@ -184,7 +191,7 @@ func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome, isOutwe
 	case d.state == searching:
 		d.searchOn(now, l, taken)
 	case d.state == onTrial && d.home != l.First:
-		if d.failures >= l.TrialPatience || d.hasMetOutage {
+		if d.failures >= l.TrialFailureLimit || d.hasMetOutage {
 			d.tryOn(now, taken)
 		}
 	case d.state == stuck && now < d.searchAt, isOutweighed:
@@ -195,12 +202,13 @@ func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome, isOutwe
 	}
 }
 
-// bar moves a device to the last way. A certificate rarely changes and each trial costs an attempt, so the longest pause
-// follows. If the last way has failed the device too, its certificate is the likely cause, and may soon be replaced.
+// moveToLastWay moves a device whose certificate cannot be copied to the ladder's last way. Certificates rarely change and
+// each trial costs an attempt, so the longest pause follows. However, if the device has failed on the last way too, the
+// certificate is the likely cause and may soon be replaced, so the search continues.
 //
-// isShared is set if a program that looks the same has used the cheapest way. The pause then lasts only until the
-// certificate is expected back, because it may belong to a command that somebody has run once.
-func (d *device) bar(now time.Duration, l Ladder, isShared bool) {
+// isShared is set if a program that looks the same has used the cheapest way. The certificate may then belong to a command
+// that somebody ran once, so the pause lasts only until the certificate's next use is expected.
+func (d *device) moveToLastWay(now time.Duration, l Ladder, isShared bool) {
 	if d.state == searching && d.home == l.Last {
 		d.pause, d.trialAt = 0, now
 		d.searchOn(now, l, l.Last-1)
@@ -229,7 +237,8 @@ func (d *device) tryOn(now time.Duration, taken Way) {
 	d.enter(now, settled)
 }
 
-// searchOn chooses the way after the candidate. It leaves out those that have led to the way just taken.
+// searchOn advances a search to the next candidate. It skips the ways up to the one that the failed attempt actually took.
+// If no way is left, the device is stuck.
 func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
 	next := l.after(d.candidate)
 	for next != d.home && d.candidate < next && next <= taken {
@@ -240,23 +249,24 @@ func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
 		d.enter(now, searching)
 		return
 	}
-	d.rest = min(max(2*d.rest, minRest), maxRest)
-	d.searchAt = now + d.rest
+	d.backoff = min(max(2*d.backoff, minBackoff), maxBackoff)
+	d.searchAt = now + d.backoff
 	d.enter(now, stuck)
 }
 
-// suspendSearch lets a device try its home again, because its candidate has given it no byte. That way may never answer,
-// or an outage of the server may explain the earlier failures too. One more failure starts the next search.
+// suspendSearch returns a device to its home way, because the device has received no byte on the candidate way. The
+// candidate may never answer, or an outage of the server may explain the earlier failures too. One more failure starts the
+// next search.
 func (d *device) suspendSearch(now time.Duration, l Ladder) {
 	d.enter(now, settled)
 	d.failures = l.Patience - 1
 }
 
-// dropStaleSearch lets a device try its home again if a repeated search has stood still, as it does while the device is
-// on the direct path. All ways have failed before, so the server is the likely cause, and may have recovered since.
-// It does so only once, because a device that rarely connects must still get to try the other ways.
+// dropStaleSearch returns a device to its home way if a repeated search has made no progress, as happens while the device is
+// on the direct path. All ways have failed before, so the server is the likely cause, and it may have recovered since. A
+// search is dropped only once, because a device that rarely connects must still get to try the other ways.
 func (d *device) dropStaleSearch(now time.Duration) {
-	if d.state == searching && d.rest != 0 && !d.hasDroppedSearch && now-d.judgedAt >= FirstPause {
+	if d.state == searching && d.backoff != 0 && !d.hasDroppedSearch && now-d.judgedAt >= FirstPause {
 		d.hasDroppedSearch = true
 		d.enter(now, stuck)
 	}
@@ -264,5 +274,5 @@ func (d *device) dropStaleSearch(now time.Duration) {
 
 // isIdle reports whether nothing is lost if the device is forgotten.
 func (d *device) isIdle(now time.Duration) bool {
-	return now-max(d.judgedAt, d.triedAt, d.trialAt) >= memory
+	return now-max(d.judgedAt, d.triedAt, d.trialAt) >= retention
 }

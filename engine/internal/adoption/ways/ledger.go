@@ -7,25 +7,27 @@ import (
 )
 
 const (
-	// MaxDevices bounds the devices that a ledger remembers. At the bound, the idle ones are forgotten, and a further
-	// one always takes the cheapest way.
+	// MaxDevices limits the devices that a ledger remembers. At the limit, idle devices are evicted. A device that still
+	// does not fit always takes the cheapest way.
 	MaxDevices = 4096
-	// pioneerTime is how long the other devices wait for the result of a trial, unless it works earlier.
-	pioneerTime = 10 * time.Second
+	// firstTrialTime is how long the other devices wait for the result of the first device's trial. A success ends the wait.
+	firstTrialTime = 10 * time.Second
 	// followTime is how long after a trial that has not failed the other devices may follow together.
 	followTime = time.Minute
 )
 
-// A Ledger holds what the connections of one site to one server have shown. Only its Ladder must be set.
+// A Ledger records the outcomes of one site's connections to one server, and chooses the way for each new connection. Only
+// its Ladder must be set.
 type Ledger struct {
 	Ladder Ladder
 
 	devices   table
 	successes successes
 	streak    streak
-	// followAt is when the devices may follow the one that has begun a trial, or zero if the last trial has failed.
+	// followAt is when the other devices may follow the device that has begun a trial. It is zero if the last trial has
+	// failed.
 	followAt time.Duration
-	// hurriedAt is when the devices were asked to return at once.
+	// hurriedAt is when Hurry was last called.
 	hurriedAt time.Duration
 }
 
@@ -33,11 +35,11 @@ type Ledger struct {
 type Attempt struct {
 	Client Client
 	Began  time.Duration
-	// Way is the cheapest that the connection may take.
+	// Way is the cheapest way that the connection may take.
 	Way Way
-	// IsSearch is set if the device only tries that way, because its own has failed.
+	// IsSearch is set if Way is only the candidate of a search, because the device's home way has failed.
 	IsSearch bool
-	// Failure is the outcome with which the device has last left a way.
+	// Failure is the outcome that last made the device leave a way.
 	Failure Outcome
 	// HasWorked is set if the client is known to have used the cheapest way before.
 	HasWorked bool
@@ -58,7 +60,7 @@ func (l *Ledger) attempt(began time.Duration, client Client) Attempt {
 	return a
 }
 
-// Choose returns the way for a client's new connection. Once a device's pause has ended, that is its trial.
+// Choose returns the way for a client's new connection. If the device's pause has ended, the connection is a trial.
 func (l *Ledger) Choose(now time.Duration, client Client) Attempt {
 	if d := l.find(client); d != nil {
 		d.advance(now, l.Ladder)
@@ -66,7 +68,8 @@ func (l *Ledger) Choose(now time.Duration, client Client) Attempt {
 	return l.attempt(now, client)
 }
 
-// Presume is like Choose for a connection whose program is not known yet. It presumes the one that needs the costliest way.
+// Presume is like Choose for a connection whose program is not known yet. Of the programs at the address, it assumes the one
+// that needs the costliest way.
 func (l *Ledger) Presume(now time.Duration, address netip.Addr) Attempt {
 	presumed := l.attempt(now, Client{Address: address})
 	for i, d := range l.devices.byAddress[address] {
@@ -77,7 +80,7 @@ func (l *Ledger) Presume(now time.Duration, address netip.Addr) Attempt {
 	return presumed
 }
 
-// Identify corrects the result of Presume, once the connection has shown its program. The way never becomes costlier.
+// Identify corrects the result of Presume once the connection's program is known. The way never becomes costlier.
 func (l *Ledger) Identify(a Attempt, program Program) Attempt {
 	if program == AnyProgram || program == a.Client.Program {
 		return a
@@ -111,7 +114,7 @@ func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool
 		d.settle(now, l.Ladder, min(a.Way, taken))
 	case o == Unfit:
 		d.noteFailure(now, l.Ladder, taken, o)
-		d.bar(now, l.Ladder, a.HasWorked)
+		d.moveToLastWay(now, l.Ladder, a.HasWorked)
 	case o == Unserved && d.state == searching && now-d.judgedAt >= l.Ladder.SearchTimeout:
 		d.suspendSearch(now, l.Ladder)
 	case o == Unserved, o == CutOff:
@@ -135,7 +138,8 @@ func (l *Ledger) endTrial(now time.Duration, hasWorked bool) {
 	}
 }
 
-// Displace records that the last way works for a device, right after the first has cost it an attempt.
+// Displace makes the last way a device's home. It is called if the last way works right after an attempt on the first way
+// has failed.
 func (l *Ledger) Displace(now time.Duration, client Client) {
 	d := l.device(now, client)
 	d.failure = NoLogin
@@ -167,14 +171,14 @@ func (l *Ledger) divert(now time.Duration, d *device, isOutage bool) {
 	d.enter(now, settled)
 }
 
-// ReturnTime returns when a client's connection may be reset, which has been on a costlier way since the given time.
-// The caller must call Return if it does so.
+// ReturnTime returns the earliest time for resetting a client's connection that has been on a costlier way since the given
+// time. A caller that resets the connection must call Return.
 func (l *Ledger) ReturnTime(now time.Duration, client Client, since time.Duration) time.Duration {
 	if l.IsHurried(since) {
 		return l.hurriedAt
 	}
 	at, d := since+FirstPause, l.find(client)
-	if d != nil && d.failure == Unfit && since < d.trialAt { // That pause can be shorter.
+	if d != nil && d.failure == Unfit && since < d.trialAt { // This pause can be shorter than FirstPause.
 		at = d.trialAt
 	}
 	if l.streak.covers(client.Address) {
@@ -201,9 +205,9 @@ func (l *Ledger) Trials(client Client) int {
 // Return records that a client's connection has been reset, so that the client tries the cheapest way.
 func (l *Ledger) Return(now time.Duration, client Client) {
 	d := l.device(now, client)
-	isPioneer := d.home != l.Ladder.First && (l.followAt == 0 || now >= l.followAt+followTime)
-	if isPioneer {
-		l.followAt = now + pioneerTime
+	isFirstTrial := d.home != l.Ladder.First && (l.followAt == 0 || now >= l.followAt+followTime)
+	if isFirstTrial {
+		l.followAt = now + firstTrialTime
 	}
 	if l.streak.covers(client.Address) {
 		l.streak.noteTrial(now)
@@ -212,12 +216,14 @@ func (l *Ledger) Return(now time.Duration, client Client) {
 	d.beginTrial(now, l.Ladder)
 }
 
-// Hurry forgets all failures, because their reason may have ended. The connections so far may be reset at once.
+// Hurry forgets all failures, because their cause may have ended. The existing connections on costlier ways may then be
+// reset at once.
 func (l *Ledger) Hurry(now time.Duration) {
 	*l = Ledger{Ladder: l.Ladder, successes: l.successes, hurriedAt: now}
 }
 
-// IsHurried reports whether Hurry applies to a connection from the given time. A failure ends its effect.
+// IsHurried reports whether Hurry applies to a connection that began at the given time. NotePathFailure ends the effect of
+// Hurry.
 func (l *Ledger) IsHurried(since time.Duration) bool {
 	return since <= l.hurriedAt && l.streak.failures == 0
 }
@@ -227,20 +233,23 @@ func (l *Ledger) Forget(keep func(client netip.Addr) bool) {
 	l.devices.remove(func(d *device) bool { return !keep(d.client.Address) })
 }
 
-// Blame records that the first way has given a client no byte, whereas the last has. The attempt began at the given time.
-func (l *Ledger) Blame(now time.Duration, client netip.Addr, began time.Duration) {
+// NotePathFailure records that a client has received no byte on the first way, although the server has answered on the last
+// way. The attempt began at the given time.
+func (l *Ledger) NotePathFailure(now time.Duration, client netip.Addr, began time.Duration) {
 	l.streak.add(now, client, began)
 }
 
-// Acquit ends the effect of Blame, because the first way has answered, or something else explains its failures.
-func (l *Ledger) Acquit() { l.streak = streak{} }
+// ClearPathFailures ends the effect of NotePathFailure. It is called when the server has answered on the first way, or when
+// something else explains the failures.
+func (l *Ledger) ClearPathFailures() { l.streak = streak{} }
 
-// Blamed returns how often the first way has been blamed in a row, and when new connections will try it again.
-func (l *Ledger) Blamed() (failures int, until time.Duration) {
+// PathFailures returns the number of consecutive failures of the first way, and when new connections will try that way
+// again.
+func (l *Ledger) PathFailures() (failures int, until time.Duration) {
 	return l.streak.failures, l.streak.avoidUntil
 }
 
-// Avoids reports whether a client's new connections should prefer the last way because of Blame.
+// Avoids reports whether a client's new connections should prefer the last way because of NotePathFailure.
 func (l *Ledger) Avoids(now time.Duration, client netip.Addr) bool {
 	return l.streak.covers(client) && now < l.streak.avoidUntil
 }
@@ -248,17 +257,17 @@ func (l *Ledger) Avoids(now time.Duration, client netip.Addr) bool {
 // A Lockout describes a device for which no way works.
 type Lockout struct {
 	Client netip.Addr
-	// Failure is how its attempts end on its own way, and Age is the time since the last one did.
+	// Failure is the outcome of the device's attempts on its home way. Age is the time since its last failed attempt.
 	Failure Outcome
 	Age     time.Duration
 }
 
-// Lockouts returns those whose last attempt is younger than maxAge, in no order. It lists each address once, and
-// none from which another program has got in within that time.
+// Lockouts returns the locked-out devices whose last attempt is younger than maxAge, in no particular order. It lists each
+// address once, and omits an address from which another program has logged in within maxAge.
 func (l *Ledger) Lockouts(now, maxAge time.Duration) (all []Lockout) {
 	for address, devices := range l.devices.byAddress {
 		for _, d := range devices {
-			if age := now - d.judgedAt; d.rest != 0 && age < maxAge {
+			if age := now - d.judgedAt; d.backoff != 0 && age < maxAge {
 				all = append(all, Lockout{Client: address, Failure: d.failure, Age: age})
 				break
 			}
@@ -269,7 +278,7 @@ func (l *Ledger) Lockouts(now, maxAge time.Duration) (all []Lockout) {
 	}
 	hasNeighbourIn := map[netip.Addr]bool{}
 	for client, at := range l.successes.byClient {
-		if d := l.find(client); isWithin(now, at, maxAge) && (d == nil || d.rest == 0) {
+		if d := l.find(client); isWithin(now, at, maxAge) && (d == nil || d.backoff == 0) {
 			hasNeighbourIn[client.Address] = true
 		}
 	}

@@ -155,7 +155,7 @@ func TestSearchGivesUpAWayWithoutAnyByte(t *testing.T) {
 // A device that has backed off would need many minutes for all the attempts of a trial.
 func TestTrialAfterAnOutageCostsOneAttempt(t *testing.T) {
 	for _, lost := range []Outcome{Unserved, CutOff} {
-		for hasRecovered, want := range map[bool]int{false: 1, true: Site.TrialPatience} {
+		for hasRecovered, want := range map[bool]int{false: 1, true: Site.TrialFailureLimit} {
 			w := newTunnel()
 			w.attempts(Site.Patience+1, turnedAway)
 			w.attempts(1, fate{Direct: lost})
@@ -163,7 +163,7 @@ func TestTrialAfterAnOutageCostsOneAttempt(t *testing.T) {
 				w.attempts(1, turnedAway)
 			}
 			w.now += FirstPause
-			if got := w.attempts(Site.TrialPatience+1, turnedAway); strings.IndexByte(got, 'D') != want {
+			if got := w.attempts(Site.TrialFailureLimit+1, turnedAway); strings.IndexByte(got, 'D') != want {
 				t.Errorf("after the outcome %d, the device takes %s, want the direct path after %d attempts", lost, got, want)
 			}
 		}
@@ -326,7 +326,7 @@ func TestOneDeviceTriesFirst(t *testing.T) {
 			l.Displace(hour, clientAt(i))
 		}
 		first := resetDue(0, 1, 2)
-		for range Site.TrialPatience {
+		for range Site.TrialFailureLimit {
 			now += sec
 			l.Report(now, l.Choose(now, clientAt(0)), Encrypted, outcome)
 		}
@@ -338,12 +338,12 @@ func TestOneDeviceTriesFirst(t *testing.T) {
 
 func TestBlameSpreadsWithTheSecondDevice(t *testing.T) {
 	l := Ledger{Ladder: Site}
-	l.Blame(hour, address(1), hour-sec)
+	l.NotePathFailure(hour, address(1), hour-sec)
 	if !l.Avoids(hour, address(1)) || l.Avoids(hour, address(0)) {
 		t.Error("the first failure does not apply to exactly its own device")
 	}
 	for i := range 10 {
-		l.Blame(hour, address(i), hour-sec)
+		l.NotePathFailure(hour, address(i), hour-sec)
 	}
 	if !l.Avoids(hour+minAvoidance-1, address(20)) || l.Avoids(hour+minAvoidance, address(20)) {
 		t.Errorf("simultaneous failures do not count as one for all: %+v", l.streak)
@@ -352,9 +352,9 @@ func TestBlameSpreadsWithTheSecondDevice(t *testing.T) {
 
 func TestRepeatedBlameOfOneDeviceDoesNotSpread(t *testing.T) {
 	l := Ledger{Ladder: Site}
-	l.Blame(hour, address(1), hour-sec)
-	l.Blame(2*hour, address(1), 2*hour-sec)
-	if failures, _ := l.Blamed(); failures != 2 || l.Avoids(2*hour, address(0)) {
+	l.NotePathFailure(hour, address(1), hour-sec)
+	l.NotePathFailure(2*hour, address(1), 2*hour-sec)
+	if failures, _ := l.PathFailures(); failures != 2 || l.Avoids(2*hour, address(0)) {
 		t.Errorf("the streak is %+v", l.streak)
 	}
 }
@@ -417,7 +417,7 @@ func TestStaleSearchIsDroppedOnce(t *testing.T) {
 		for range hubSearch {
 			failAfter(sec)
 		}
-		failAfter(minRest)
+		failAfter(minBackoff)
 		for i, way := range want {
 			if got := failAfter(away); got != way {
 				t.Errorf("with pauses of %v, attempt %d takes way %d, want %d", away, i, got, way)

@@ -3,16 +3,17 @@ package ways
 import "time"
 
 const (
-	// ownFaultTime is how long a client must keep failing by what looks like its own fault before it searches. Other
-	// clients can show meanwhile that the server does not refuse everybody.
+	// ownFaultTime is how long a client must keep failing, apparently by its own fault, before a search starts. Meanwhile,
+	// other clients can show that the server does not refuse everybody.
 	ownFaultTime = 30 * time.Second
-	// trustTime is how long a success can outweigh failures. It is limited, because every client must get in.
+	// trustTime is how long a success can outweigh failures. The time is limited so that every client eventually tries the
+	// other ways.
 	trustTime = 3 * time.Minute
 )
 
-// successes holds when the cheapest way has last worked. The zero value has none.
+// successes records when the cheapest way last worked, for each client and for any client. The zero value is empty.
 type successes struct {
-	// byClient has at most MaxDevices entries. At the bound, all are forgotten.
+	// byClient has at most MaxDevices entries. It is cleared when another entry does not fit.
 	byClient map[Client]time.Duration
 	latest   time.Duration
 }
@@ -24,11 +25,11 @@ func (s *successes) add(now time.Duration, c Client) {
 	s.byClient[c], s.latest = now, now
 }
 
-// outweigh reports whether a device's failure on the cheapest way must begin no search. Programs that look the same share
-// a record, so a healthy one would pay for that search.
+// outweigh reports whether a device's failure on the cheapest way should be ignored instead of starting a search. Programs
+// that look the same share a record, so a search would also move a healthy program to a costlier way.
 func (s *successes) outweigh(now time.Duration, d *device, o Outcome) bool {
 	own := s.byClient[d.client]
-	isLastWayFutile := isWithin(now, d.lastWayFailedAt, maxRest)
+	isLastWayFutile := isWithin(now, d.lastWayFailedAt, maxBackoff)
 	switch {
 	case isLastWayFutile && isWithin(now, own, trustTime):
 		return true

@@ -44,7 +44,8 @@ func (h *Hubs) InUse() *peers.Peer {
 	return nil
 }
 
-// Forget removes what the hubs' verdicts know about a server that the tunnel no longer leads to.
+// Forget deletes the recorded connection attempts to a server that is no longer reached through the tunnel, so that the
+// hubs' health verdicts ignore them.
 func (h *Hubs) Forget(server netip.AddrPort) {
 	for _, p := range h.all() {
 		p.Attempts.ForgetServer(server)

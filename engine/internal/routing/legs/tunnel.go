@@ -18,13 +18,13 @@ import (
 // A Tunnel opens the legs through the hub in use. It is safe for concurrent use.
 type Tunnel struct {
 	Hubs *Hubs
-	// Keyless has the servers whose TLS the hub can sign for.
+	// Keyless lists the servers whose TLS the site can terminate, with handshakes that the hub signs.
 	Keyless *tlsterm.KeylessServers
 	// Packets opens the legs in packet mode.
 	Packets *packetleg.Dialer
 }
 
-// Dial connects a client to a server through the hub in use, in split mode if that carries the connection.
+// Dial connects a client to a server through the hub in use. It uses split mode if possible, and packet mode otherwise.
 func (t Tunnel) Dial(ctx context.Context, client, server netip.AddrPort, isOptimistic bool) (pathrace.Leg, error) {
 	hub := t.Hubs.InUse()
 	if hub == nil || hub.Lanes[tunnel.ClassMessages].WakeIfDown() {
@@ -51,8 +51,9 @@ func (t Tunnel) SearchHub() {
 	}
 }
 
-// DiscardUnsent drops what a client's reset connections to a server have waiting for any hub: in their streams, in the
-// queue and in the frames of the epoch. The other connections send their part of the last two again.
+// DiscardUnsent drops the bytes of a client's reset connections to a server that are still waiting for any hub. Those bytes
+// can be in the streams, in the lane's queue, and in the frames of the current epoch. The queue and the frames are dropped
+// as a whole, so the other connections retransmit the data that they had there.
 func (t Tunnel) DiscardUnsent(client netip.Addr, server netip.AddrPort) {
 	for _, hub := range t.Hubs.all() {
 		messages := hub.Lanes[tunnel.ClassMessages]
