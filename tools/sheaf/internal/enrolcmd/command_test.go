@@ -78,7 +78,14 @@ func TestInitSpellings(t *testing.T) {
 
 func TestInitWithoutDestinations(t *testing.T) {
 	h := newTestHost(t)
-	h.sheaf("init", 0, "warning", "sites can reach nothing")
+	const nextStep = "Sites can reach no server yet"
+	// It is part of the standard output, unlike a warning.
+	clitest.WantWords(t, h.sheaf("init", 0), nextStep, "sheaf set adopt+=HOST:PORT", "sheaf set reach+=SUBNET")
+	for _, flags := range []string{"--broker", "--subnet 10.2.0.0/24", "--broker mqtts://broker.example.com --no-check"} {
+		if out := newTestHost(t).sheaf("init "+flags, 0); strings.Contains(out, nextStep) {
+			t.Errorf("init %s prints:\n%s", flags, out)
+		}
+	}
 	clitest.WantWords(t, clitest.ReadText(t, h.DefaultConfig()), "reach = []")
 	h.sheaf("invite plant --expires 1.500d", 0, "warning: --expires", "write 1500 or 1.5")
 }

@@ -116,9 +116,6 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	w := cmd.OutOrStdout()
 	c.reportConfig(w, created)
 	c.describe(w, &o)
-	if len(brokers)+len(o.Subnets) == 0 {
-		cmd.PrintErrln(`sheaf: warning: without --broker or --subnet, sites can reach nothing until you run "sheaf set adopt+=HOST:PORT" or "sheaf set reach+=SUBNET"`)
-	}
 	if !created {
 		g.Reload = reloader{config: c.config}.reload
 	}
@@ -294,6 +291,11 @@ func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
 	}
 	if o.Metered {
 		fmt.Fprintf(w, "The hub and its sites use split mode and the metered profile. To see or change that, run: %s\n", c.host.Command("set", c.config))
+	}
+	if len(o.Brokers)+len(o.Upstreams)+len(o.Subnets) == 0 {
+		// This is the next step and not a warning, because every existing fleet begins with such a hub.
+		fmt.Fprintf(w, "Sites can reach no server yet. To adopt a broker, run: %s\nTo route a subnet, run: %s\n",
+			c.host.Command("set adopt+=HOST:PORT", c.config), c.host.Command("set reach+=SUBNET", c.config))
 	}
 	for _, b := range o.Brokers {
 		if !b.Addr().IsValid() {
