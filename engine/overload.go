@@ -15,7 +15,20 @@ const (
 	crowdedRetention = time.Hour
 )
 
-// setUpMemory applies the configured limits.
+// setUpMemory applies the configured limits. A connection that ends in the gateway counts in two of them, and
+// the buffers of a busy one add up to 2 MiB. The figures for sizing a hub in docs/tuning.md derive from these:
+//
+//	connection                                       counts in memory.process  reserves in memory.connections
+//	split mode (and 20 KiB of memory.peer)           56 KiB                    about 100 KiB
+//	  at a hub with an adopted broker's certificate  64 KiB                    76 KiB
+//	    with device_addresses                        88 KiB                    about 100 KiB
+//	  the same if TLS ends at the hub                96 KiB                    124 KiB
+//	    with device_addresses                        120 KiB                   124 KiB
+//	userspace mode                                   43 KiB                    64 KiB, or 192 KiB for a UDP flow
+//	TLS termination or an upstream                   75 KiB, 107 KiB for both  112 KiB
+//
+// Beside the tables that memory.peer bounds, each peer needs tables of the same size for sending, its queues,
+// and up to 6 MiB of QUIC buffers. A transfer adds up to 4 MiB for each lane and direction.
 func (g *Gateway) setUpMemory() {
 	if g.cfg.Memory.Connections == 0 {
 		g.memory.SetDefaultPool(2 * netstack.DefaultMemory) // That is the default for split mode and for the local stack.

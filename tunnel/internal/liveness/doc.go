@@ -65,7 +65,8 @@
 // The initiator keeps the path open, and the listener pings only after the
 // longest interval. Over UDP the initiator tests how long NAT bindings last.
 // A lost binding shortens the interval below the configured one only if it happens twice in a row.
-// Over TCP the interval doubles until a mapping is lost.
+// The interval stays between a quarter of the configured one and 8 times that, or 18 times on a metered link.
+// Over TCP the interval doubles until a mapping is lost, and then stays shorter for a day.
 //
 // # Restarts and address changes
 //

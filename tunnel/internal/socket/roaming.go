@@ -43,6 +43,7 @@ type roamers struct {
 //     can have sent it, so the connection's packets go there from now on.
 //
 // In all other cases quic-go sees a new address and validates it. SECURITY.md has the argument.
+// The gateways spend about 220 bytes on a new port, and about 2 kB on a new IP address.
 type Roamer struct {
 	table   *roamers
 	current atomic.Pointer[net.UDPAddr] // current is the peer's true address. It is nil before Start.
