@@ -135,7 +135,11 @@ func documentedSamples(t *testing.T) map[string]map[string]string {
 		}
 		return fits
 	}
-	for page, text := range repositoryFiles(t, "docs/*.md") {
+	pages := repositoryFiles(t, "docs/*.md")
+	for name, text := range repositoryFiles(t, "docs/development/*.md") {
+		pages["development/"+name] = text
+	}
+	for page, text := range pages {
 		for i, found := range block.FindAllStringSubmatch(text, -1) {
 			name, fragment := fmt.Sprint(page, " block ", i+1), anyFingerprint.ReplaceAllString(found[1], "")
 			withTUN := add(name, fragment, "minimal-broker") || add(name, fragment, "minimal-clients")

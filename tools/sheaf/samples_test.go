@@ -28,6 +28,9 @@ func TestSampleOutput(t *testing.T) {
 	t.Chdir("../..")
 	pages, err := filepath.Glob("docs/*.md")
 	clitest.Must(t, err)
+	forDevelopers, err := filepath.Glob("docs/development/*.md")
+	clitest.Must(t, err)
+	pages = append(pages, forDevelopers...)
 	samples := 0
 	for _, path := range append(pages, "README.md") {
 		page := clitest.ReadText(t, path)

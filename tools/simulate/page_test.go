@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// The page of guarantees lists the bounds that TestFault checks, for every kind of fault.
-func TestGuaranteesHaveTheBounds(t *testing.T) {
-	page, err := os.ReadFile("../../docs/guarantees.md")
+// The manual lists the bounds that TestFault checks, for every kind of fault.
+func TestManualHasTheBounds(t *testing.T) {
+	page, err := os.ReadFile("../../docs/development/benchmarks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +21,7 @@ func TestGuaranteesHaveTheBounds(t *testing.T) {
 		_, row, _ := strings.Cut(string(page), "`"+k.name+"`")
 		row, _, _ = strings.Cut(row, "\n")
 		if !strings.HasSuffix(row, cells) {
-			t.Errorf("docs/guarantees.md: the row for %s must end in %s", k.name, cells)
+			t.Errorf("docs/development/benchmarks.md: the row for %s must end in %s", k.name, cells)
 		}
 	}
 }

@@ -40,6 +40,24 @@ func TestPublishFillsThePage(t *testing.T) {
 	}
 }
 
+func TestPublishFillsThePageBelow(t *testing.T) {
+	const heading = "<!-- from ../data/t.csv -->\n| | x |\n|---|--:|\n"
+	page := writePage(t, "")
+	below := filepath.Join(filepath.Dir(page), "development", filepath.Base(page))
+	if err := os.Mkdir(filepath.Dir(below), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(below, []byte(heading+"| a | 9 |\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := table("a", "x", "1").Publish(page, "t"); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(below); err != nil || string(got) != heading+"| a | 1 |\n" {
+		t.Errorf("the page is\n%s%v", got, err)
+	}
+}
+
 func TestFillJoinsDataFiles(t *testing.T) {
 	page := writePage(t, "")
 	for name, data := range map[string]*Table{"t": table("a", "x", "1", "b", "x", "2"), "u": table("a", "y", "3", "a", "x", "4")} {

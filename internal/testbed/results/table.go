@@ -113,9 +113,9 @@ func Read(path string) (*Table, error) {
 	return t, nil
 }
 
-// Publish stores t in data/NAME.csv beside a page, and refreshes the page's tables. Each row is
-// marked with the commit and the machine, and replaces the whole row of that name. Other rows stay,
-// so that a part of a benchmark can be repeated.
+// Publish stores t in data/NAME.csv beside a page. It refreshes the tables of that page, and of the
+// pages with the same name one folder below. Each row is marked with the commit and the machine, and
+// replaces the whole row of that name. Other rows stay, so that a part of a benchmark can be repeated.
 func (t *Table) Publish(page, name string) error {
 	path := filepath.Join(filepath.Dir(page), "data", name+".csv")
 	stored, err := Read(path)
@@ -129,6 +129,20 @@ func (t *Table) Publish(page, name string) error {
 	if err := os.WriteFile(path, stored.CSV(), 0o644); err != nil {
 		return err
 	}
+	below, err := filepath.Glob(filepath.Join(filepath.Dir(page), "*", filepath.Base(page)))
+	if err != nil {
+		return err
+	}
+	for _, path := range append(below, page) {
+		if err := refresh(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refresh rewrites the tables of a page from their data files.
+func refresh(page string) error {
 	text, err := Fill(page)
 	if err != nil {
 		return err
