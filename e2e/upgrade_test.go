@@ -35,8 +35,8 @@ func changeRelease(h *userhost.Host, program, number string) {
 	h.WantOutput("sheaf version", number)
 }
 
-// TestUpgradeAndRollBack follows docs/upgrading.md on a metered hub and site that an earlier release has
-// set up. It upgrades one gateway at a time, uses the new commands, and returns to that release.
+// TestUpgradeAndRollBack follows docs/upgrading.md and docs/upgrading-before-0.6.md on a metered hub and site that
+// an earlier release has set up. It upgrades one gateway at a time, uses the new commands, and returns to that release.
 func TestUpgradeAndRollBack(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	for number, commit := range map[string]string{"0.3.0": "03b5272", "0.4.0": "b2455ea", "0.5.0": commit050, "0.6.0": commit060, "0.7.0": commit070} {

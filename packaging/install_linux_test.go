@@ -32,6 +32,20 @@ func checkLinks(t *testing.T, dir string) {
 	}
 }
 
+// A page must be installed even if no other links to it, because the messages of an earlier release may name it.
+func TestEveryPageIsInstalled(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir+"/sheaf", "#!/bin/sh\n"+`[ "$1" != man ] || touch "$2/sheaf.8" "$2/sheaf-up.8"`)
+	run(t, "chmod", "+x", dir+"/sheaf")
+	run(t, "env", "-C", "..", "packaging/stage.sh", dir, "/usr", dir+"/sheaf")
+	list := func(root string) string {
+		return run(t, "env", "-C", root, "sh", "-c", "find docs -name '*.md' | sort")
+	}
+	if got, want := list(dir+"/usr/share/doc/sheaf"), list(".."); got != want {
+		t.Errorf("installed:\n%s\nin the source:\n%s", got, want)
+	}
+}
+
 func TestPackagedDocumentation(t *testing.T) {
 	dir := t.TempDir()
 	run(t, "dpkg-deb", "-x", built(t, runtime.GOARCH).deb, dir)

@@ -51,4 +51,5 @@ document() {
 	done < <(shipped "$1")
 }
 document README.md
+document docs # Earlier releases name pages to which no other page links.
 document examples

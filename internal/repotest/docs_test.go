@@ -247,11 +247,12 @@ func TestDocsUseReadersTerms(t *testing.T) {
 		internal = regexp.MustCompile(`(?i)\b(?:lane|epoch|frame|datagram)s?\b`)
 
 		forContributors = []string{"architecture.md", "benchmarks.md", "contributing.md"}
+		onUpgrading     = []string{"upgrading.md", "upgrading-before-0.6.md"}
 	)
 	for _, path := range pages(t) {
 		name, text := filepath.Base(path), hidden.ReplaceAllString(prose(t, path), "")
 		for _, found := range commit.FindAllString(text, -1) {
-			if _, err := strconv.ParseUint(found, 10, 64); err != nil && name != "upgrading.md" {
+			if _, err := strconv.ParseUint(found, 10, 64); err != nil && !slices.Contains(onUpgrading, name) {
 				t.Errorf("%s names the commit %s instead of a version", path, found)
 			}
 		}
@@ -280,7 +281,7 @@ func anchors(page string) []string {
 	return all
 }
 
-// TestDocsLinks checks that every relative link resolves, and that every page is linked from another.
+// TestDocsLinks checks that every relative link resolves, and that every page but a pointer is linked from another.
 func TestDocsLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#:]*)(#[^)]*)?\)`)
 	linked := map[string]bool{"README.md": true}
@@ -299,7 +300,7 @@ func TestDocsLinks(t *testing.T) {
 		}
 	}
 	for _, path := range pages(t) {
-		if !linked[path] {
+		if !linked[path] && !slices.Contains(pointers, filepath.ToSlash(path)) {
 			t.Errorf("no page links to %s", path)
 		}
 	}

@@ -125,7 +125,7 @@ func TestReleases(t *testing.T) {
 	tree := compile(t, release{}, "../..")
 	for _, r := range releases {
 		t.Run(r.commit, func(t *testing.T) {
-			old, accepted := compile(t, r, released.Checkout(t, r.commit)), acceptedBreaks(t, r.commit)
+			old, accepted := compile(t, r, released.Checkout(t, r.commit)), acceptedBreaks(t, r)
 			if out, err := old.sheaf("version"); (err == nil) != (r.version != "") || err == nil && !strings.Contains(out, " "+r.version+",") {
 				t.Errorf("the release is listed with version %q, but prints %q, %v", r.version, out, err)
 			}
@@ -160,20 +160,29 @@ func TestWireVersion4(t *testing.T) {
 // detail separates the stable part of a break, which an accepted list quotes, from its explanation.
 const detail = " -- "
 
+// upgradeGuide returns the text of the pages that the users of a release read before they upgrade.
+func upgradeGuide(t *testing.T, r release) string {
+	guide := readFile(t, "../../docs/upgrading.md")
+	if r.wire11 { // That is 0.6.0 or later.
+		return guide
+	}
+	return guide + readFile(t, "../../docs/upgrading-before-0.6.md")
+}
+
 // acceptedBreaks returns the deliberate breaks of a release by the name of their check.
-func acceptedBreaks(t *testing.T, commit string) map[string]set {
-	guide, section := readFile(t, "../../docs/upgrading.md"), ""
+func acceptedBreaks(t *testing.T, r release) map[string]set {
+	guide, section := upgradeGuide(t, r), ""
 	accepted := map[string]set{}
 	for _, c := range checks {
 		accepted[c.name] = set{}
 	}
-	for line := range strings.Lines(readFile(t, "testdata/"+commit+".accepted")) {
+	for line := range strings.Lines(readFile(t, "testdata/"+r.commit+".accepted")) {
 		switch name, id, _ := strings.Cut(strings.TrimSpace(line), " "); {
 		case name == "" || name == "#":
 		case name == "###":
 			section = id
 			if !strings.Contains(guide, "\n### "+section+"\n") {
-				t.Errorf("docs/upgrading.md has no section %q", section)
+				t.Errorf("the pages on upgrading from %s have no section %q", r.commit, section)
 			}
 		case section == "" || accepted[name] == nil:
 			t.Errorf("%q must name a check and stand below a heading", line)
@@ -186,7 +195,7 @@ func acceptedBreaks(t *testing.T, commit string) map[string]set {
 
 func TestAcceptedBreaksAreDocumented(t *testing.T) {
 	for _, r := range releases {
-		acceptedBreaks(t, r.commit)
+		acceptedBreaks(t, r)
 	}
 }
 
