@@ -148,7 +148,7 @@ func (r *certificateRig) wantEnds(when string, cfg *tls.Config, ends ...string) 
 	return last
 }
 
-// settle proves a device's certificate, and lets the site learn the broker's manner.
+// settle proves a device's certificate, and lets the site learn the broker's profile.
 func (r *certificateRig) settle(cfg *tls.Config) {
 	r.t.Helper()
 	r.wantEnds("at first", cfg, "hub")

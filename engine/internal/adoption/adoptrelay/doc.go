@@ -7,21 +7,21 @@
 //
 // A connection takes these steps:
 //
-//  1. [Hub.Assign] gives a [Site] a grant for each address of its entries. The site's settings list the same.
+//  1. [Hub.Assign] gives a [Site] a grant for each address of its entries. The site's settings list the same addresses.
 //  2. The inbound path admits the packets that a grant covers. If the server is at one of the hub's own addresses and
 //     has no certificate, they go to the host as they are. Otherwise [Hub.Divert] takes them into a TCP/IP stack.
 //     A stream of split mode needs no stack, and goes to [Hub.RelayStream].
-//  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs
-//     no forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure
-//     and uses the direct path. With the key device_addresses, a stream to the hub's own host is connected from its
-//     device's address instead, through the stack of split mode and the host's firewall.
-//  4. With a certificate, a [tlsterm.StandIn] decrypts in between, or signs for a site that does.
+//  3. The hub connects to the server from its own address, and only then answers the device. It thereby needs no
+//     forwarding, no firewall rule and no route back. If that connection fails, the site sees the failure and uses the
+//     direct path. With the key device_addresses, the hub connects to a server on its own host from the device's address
+//     instead. That connection passes through the stack of split mode and the host's firewall.
+//  4. If the hub has the server's certificate, a [tlsterm.StandIn] terminates the TLS, or signs for a site that does.
 //
 // The hub never dials a loopback address, whose listener and clients a broker may trust.
 //
 // # Limitations
 //
-//   - Without that key, a relayed server sees all devices at one address of the hub.
+//   - Without device_addresses, a relayed server sees all devices at one address of the hub.
 //   - Relayed connections end with the gateway.
 //   - The slim build has no stack. It therefore serves only the host's own addresses.
 package adoptrelay

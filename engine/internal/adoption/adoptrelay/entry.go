@@ -18,7 +18,7 @@ import (
 	"sheaf/netstack"
 )
 
-// An entry is one HOST:PORT of the adopt keys. The hub's lock guards all but its outcomes and certified.
+// An entry is one HOST:PORT of the adopt keys. The hub's lock guards all fields except outcomes and certified.
 type entry struct {
 	server, host string
 	port         uint16
@@ -31,7 +31,8 @@ type entry struct {
 	// isCut is set if a site has had no room for one of the targets since the last reload.
 	isCut    bool
 	outcomes outcomes
-	// certified is nil unless signing may depend on where the certificate's name resolves to.
+	// certified holds the addresses of the certificate's only name. It is nil unless the decision to sign may depend on
+	// them.
 	certified atomic.Pointer[resolvedName]
 }
 
@@ -48,7 +49,7 @@ type target struct {
 	server, backend netip.AddrPort
 	// isRelayed is false if the packets go to the gateway's ports like any others.
 	isRelayed bool
-	// isOnHost is set if the server is this host's, and the gateway can pass packets to it.
+	// isOnHost is set if the server runs on this host, and the gateway can pass packets to it.
 	isOnHost bool
 	// dialsAsDevice is set if the relay connects a stream from its device's address, and not from the hub's.
 	dialsAsDevice bool
@@ -151,8 +152,8 @@ func (h *Hub) updateStandIn(e *entry, table config.Adoption) {
 	}
 }
 
-// resolveSoleName returns the only name of an entry's certificate with its known addresses, or nil if the hub has no
-// need of them. The caller holds mu.
+// resolveSoleName returns the only name of an entry's certificate with that name's known addresses. It returns nil if the
+// entry has no certificate, or if the sign key decides. The caller holds mu.
 func (h *Hub) resolveSoleName(e *entry) *resolvedName {
 	if !e.hasStandIn() || setkeys.AdoptionOf(h.current, e.server).Sign != nil {
 		return nil
@@ -162,7 +163,7 @@ func (h *Hub) resolveSoleName(e *entry) *resolvedName {
 		return nil
 	}
 	name := brokercert.SoleName(leaf)
-	addresses, _ := h.names.Addresses(name) // The last addresses stay while the DNS fails, as those of a server do.
+	addresses, _ := h.names.Addresses(name) // As for a server, the last addresses stay valid while the DNS fails.
 	return &resolvedName{name, addresses}
 }
 
@@ -203,7 +204,7 @@ func (h *Hub) targetFor(e *entry, server, to netip.AddrPort) (*target, error) {
 	return t, nil
 }
 
-// isOnHost reports whether a server is this host's, and the gateway can pass packets to it.
+// isOnHost reports whether a server runs on this host, and the gateway can pass packets to it.
 func (h *Hub) isOnHost(server netip.AddrPort) bool {
 	return h.cfg.Start.TUN != nil && h.cfg.IsOwn(server.Addr())
 }
@@ -219,8 +220,8 @@ func tablesFor(cfg *config.Config, server netip.AddrPort) (endsHere, hasKeys boo
 	return slices.ContainsFunc(cfg.Upstreams, func(u config.Upstream) bool { return slices.Contains(u.Addresses(), server) }), false
 }
 
-// isTranslated reports whether an entry's to key applies to one of its addresses. A name may have moved to another
-// host since that key was written, so its address counts only while it is also one of the hub's.
+// isTranslated reports whether an entry's "to" key applies to the address a. A name may have moved to another host since
+// the key was written. For a name, the key therefore applies only while a is the hub's own or public address.
 func (h *Hub) isTranslated(e *entry, a, to netip.Addr) bool {
 	public, _ := h.addressesOf(setkeys.PublicHost(h.current))
 	return !isName(e.host) || a.Is4() == to.Is4() && (h.cfg.IsOwn(a) || slices.Contains(public, a))

@@ -36,7 +36,8 @@ type Network struct {
 type Config struct {
 	// Start is the configuration at start-up, whose [[tls]], [[upstream]] and [terminate] tables are in effect.
 	Start *config.Config
-	// File stores the addresses of names, and the directory Proofs the proofs of client certificates. Both may be empty.
+	// File is the path that stores the addresses of host names. Proofs is the directory that stores the proofs of client
+	// certificates. Either may be empty.
 	File, Proofs string
 	Network      Network
 	Stack        netstack.StackConfig
@@ -47,9 +48,10 @@ type Config struct {
 	SiteOf func(client netip.Addr) *Site
 	// Owner is [netstack.TerminateConfig.Owner].
 	Owner func(client netip.Addr) string
-	// IsOwn reports whether an address is this host's.
+	// IsOwn reports whether an address belongs to this host.
 	IsOwn func(netip.Addr) bool
-	// Changed is called when [Hub.Servers] or the way in which one is served has changed. It must assign all sites again.
+	// Changed is called when the result of [Hub.Servers] has changed, or how the hub serves one of those servers. It must
+	// call [Hub.Assign] for all sites again.
 	Changed func()
 	Log     *slog.Logger
 }
@@ -61,7 +63,7 @@ type Hub struct {
 	relay relay
 	// proofs is nil in the slim build.
 	proofs *proofs.Store
-	// added is signalled when an entry comes or goes.
+	// added is signalled when an entry is added or removed.
 	added chan struct{}
 
 	// publishMu serialises the calls of cfg.Changed, and guards published. It is taken before the gateway's locks.
@@ -107,17 +109,17 @@ func (h *Hub) Configure(cfg *config.Config) {
 	}
 }
 
-// Identify tells the hub the fingerprints of a site's tunnel keys, or none if the site has been removed. It must precede
-// [Hub.Assign]. What the site has proved under other keys ends.
+// Identify sets the fingerprints of a site's tunnel keys. keys is empty if the site has been removed. The proofs that the
+// site has under other keys are deleted. Identify must be called before [Hub.Assign].
 func (h *Hub) Identify(s *Site, keys []string) {
 	if netstack.HasStack {
 		s.proofs.Store(h.proofs.Follow(s.proofs.Load(), keys))
 	}
 }
 
-// Assign gives a site the entries of its adopt key, which are in their standard spelling. It returns what the site's
-// settings must list. The servers that it no longer has stay open to it for the delay, which is how long those
-// settings wait for their turn.
+// Assign gives a site the entries of its adopt key, which must be in their standard spelling. It returns the servers that
+// the site's settings must list. A server that the site no longer adopts stays reachable for the delay, which is how long
+// the hub waits before it sends those settings.
 func (h *Hub) Assign(s *Site, servers []string, delay time.Duration) (adopted []config.AdoptedServer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -146,7 +148,8 @@ func (h *Hub) Assign(s *Site, servers []string, delay time.Duration) (adopted []
 	return adopted
 }
 
-// targetsOf returns one target for each address. Of several entries with the same, one with a certificate wins.
+// targetsOf returns one target for each address. If several entries have the same address, an entry with a certificate
+// wins.
 func targetsOf(entries []*entry) (all []*target) {
 	for _, e := range entries {
 		for _, t := range e.targets {
@@ -161,7 +164,7 @@ func targetsOf(entries []*entry) (all []*target) {
 	return all
 }
 
-// acquire returns the entry for a further site. The caller holds mu.
+// acquire returns a server's entry, which it creates if necessary, and counts one more site for it. The caller holds mu.
 func (h *Hub) acquire(server string) *entry {
 	e := h.entries[server]
 	if e == nil {
@@ -226,7 +229,7 @@ func (h *Hub) Settle(ctx context.Context) {
 	h.refresh(ctx, h.names.IsNew)
 }
 
-// refresh looks up the names that are due, and passes on what has changed.
+// refresh looks up the names that are due, and calls Config.Changed if the servers have changed.
 func (h *Hub) refresh(ctx context.Context, isDue func(host string) bool) {
 	h.names.Refresh(ctx, slices.DeleteFunc(h.hosts(), func(host string) bool { return !isDue(host) }))
 	h.publishMu.Lock()
@@ -252,7 +255,8 @@ func (h *Hub) updateAll() (changed bool) {
 	return changed
 }
 
-// Run follows the names and the certificates until ctx ends. It sets no timer while there are none to follow.
+// Run keeps the names' addresses and the certificates up to date until ctx ends. It sets no timer while no server is
+// adopted.
 func (h *Hub) Run(ctx context.Context) {
 	if netstack.HasStack {
 		h.proofs.Sweep()
@@ -270,7 +274,8 @@ func (h *Hub) Run(ctx context.Context) {
 	}
 }
 
-// await polls the certificates until ctx ends, the entries change or the look-ups are due, which it reports.
+// await polls the certificates until ctx ends, the entries change or the look-ups are due. It reports true in the last
+// case.
 func (h *Hub) await(ctx context.Context, lookups <-chan time.Time) (due bool) {
 	for {
 		var poll <-chan time.Time

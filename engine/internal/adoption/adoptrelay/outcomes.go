@@ -22,8 +22,8 @@ type outcomes struct {
 	failure  error
 	failedAt netip.AddrPort
 	when     time.Time
-	// limit is the last of its own limits that the hub has met. A success does not clear it, because a full hub has room
-	// for one device whenever another leaves.
+	// limit is the last error that one of the hub's own limits has caused. A success does not clear it, because a full hub
+	// has room for one device whenever another leaves.
 	limit   error
 	limitAt time.Time
 }
@@ -41,7 +41,7 @@ func explainLimit(err error) error {
 	return nil
 }
 
-// count records one attempt. It returns the error to log if that is the first of a series of failures.
+// count records one attempt. If the attempt is the first of a series of failures, count returns the error to log.
 func (o *outcomes) count(server netip.AddrPort, err error) (first error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -66,10 +66,10 @@ func (o *outcomes) count(server netip.AddrPort, err error) (first error) {
 	return first
 }
 
-// isFull reports whether the hub has met one of its limits lately. The caller holds mu.
+// isFull reports whether the hub has recently reached one of its limits. The caller holds mu.
 func (o *outcomes) isFull() bool { return time.Since(o.limitAt) < status.Recent }
 
-// report adds the count and the faults to a status that has its addresses.
+// report adds the count and the faults to a status. out.Addresses must be set.
 func (o *outcomes) report(out *status.AdoptedServer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

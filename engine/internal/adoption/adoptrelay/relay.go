@@ -88,8 +88,8 @@ func (h *Hub) Divert(packets [][]byte) [][]byte {
 	return others
 }
 
-// takes reports whether a packet is for the stack. After a give-back, that is true only of its remaining
-// connections, because the site may also reach the server without adoption.
+// takes reports whether a packet is for the stack. After a server has been given back, the stack takes only the packets
+// of its remaining connections, because the site may also reach the server without adoption.
 func (h *Hub) takes(stack *netstack.Stack, header *ip.Header) bool {
 	client, server, _ := layer4.ConnectionOf(header)
 	g := h.grantFor(client, server)
@@ -97,7 +97,7 @@ func (h *Hub) takes(stack *netstack.Stack, header *ip.Header) bool {
 		return false
 	}
 	t := g.target.Load()
-	mayEndHostConnection := t.isOnHost && isReset(header) // The host has those from before the hub had a certificate.
+	mayEndHostConnection := t.isOnHost && isReset(header) // The host still has the connections from before the hub had a certificate.
 	return t.isRelayed && !g.hasEnded() && !mayEndHostConnection || stack.HasConnection(server, client)
 }
 
@@ -119,12 +119,12 @@ type Stream interface {
 	Context() context.Context
 	// DialAsClient connects to a server from the address and port of the stream's client.
 	DialAsClient(ctx context.Context, server netip.AddrPort) (net.Conn, error)
-	// Watch learns of each socket to the server, and returns the connection to use in its place.
+	// Watch is called for each socket to the server, and returns the connection to use in its place.
 	Watch(net.Conn) net.Conn
 }
 
-// TakesStream reports whether the hub relays a client's stream to a server itself. The stream then follows the state of
-// the server's own connection, which a stack in between would hide.
+// TakesStream reports whether the hub relays a client's stream directly to a socket. The stream then reflects the state
+// of the server's own connection, which a TCP/IP stack in between would hide.
 func (h *Hub) TakesStream(client, server netip.AddrPort) bool {
 	g := h.grantFor(client, server)
 	return g != nil && !g.hasEnded() && g.target.Load().isRelayed
@@ -154,7 +154,7 @@ func (h *Hub) RelayStream(s Stream) {
 		defer cancel()
 		defer context.AfterFunc(s.Context(), cancel)()
 		dial := i.Dial
-		if backend, ok := h.DialsAsClient(client, server); ok { // A second try from the hub's address would defeat a ban.
+		if backend, ok := h.DialsAsClient(client, server); ok { // A retry from the hub's address would evade a ban of the device's address.
 			dial = func(ctx context.Context) (net.Conn, error) { return s.DialAsClient(ctx, backend) }
 		}
 		i.Dial = func(ctx context.Context) (net.Conn, error) {
@@ -173,7 +173,7 @@ func (h *Hub) intercept(client, server netip.AddrPort) *netstack.Interception {
 	return h.interceptFor(client, server, nil)
 }
 
-// interceptFor says how a new connection is relayed. The asker is nil unless it is a stream.
+// interceptFor says how a new connection is relayed. asker is nil unless the connection is a stream of split mode.
 func (h *Hub) interceptFor(client, server netip.AddrPort, asker tlsterm.Asker) *netstack.Interception {
 	g := h.grantFor(client, server)
 	if g == nil || g.hasEnded() || !g.target.Load().isRelayed {

@@ -21,8 +21,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// lingerTime is how long the packets to a server that was given back are dropped without a complaint. They are
-// in flight, or come from a site that has yet to apply its new settings.
+// lingerTime is how long the hub silently drops the packets to a server that was given back. Such packets were in flight,
+// or come from a site that has yet to apply its new settings.
 const lingerTime = time.Minute
 
 // A Site holds what one peer may reach through adoption. The zero value has nothing. Its exported methods
@@ -41,7 +41,7 @@ type grant struct {
 	site   *Site
 	server netip.AddrPort
 	target atomic.Pointer[target]
-	// ctx ends with the grant, which resets its connections.
+	// ctx is cancelled when the grant ends, which resets the grant's connections.
 	ctx    context.Context
 	cancel context.CancelFunc
 	// ending is set once the server has been given back. The hub's lock guards it.
@@ -68,7 +68,7 @@ func (s *Site) find(server netip.AddrPort) *grant {
 	return nil
 }
 
-// targetOf returns how the site's connections to a server are served, or nil if it is not adopted.
+// targetOf returns how the site's connections to a server are served, or nil if the site has not adopted that server.
 func (s *Site) targetOf(server netip.AddrPort) *target {
 	if g := s.find(server); g != nil && !g.hasEnded() {
 		return g.target.Load()
@@ -103,7 +103,7 @@ func (s *Site) Decrypts(server netip.AddrPort) bool {
 	return t != nil && t.hasKeys
 }
 
-// DecryptsAny reports whether that is true of any server.
+// DecryptsAny reports whether [Site.Decrypts] is true for any server.
 func (s *Site) DecryptsAny() bool { return slices.ContainsFunc(s.Servers(), s.Decrypts) }
 
 // Permits reports whether a packet belongs to a TCP connection with an adopted server. For a while after
@@ -122,7 +122,7 @@ func isReset(h *ip.Header) bool {
 	return layer4.TCPFlags(h)&(header.TCPFlagRst|header.TCPFlagSyn) == header.TCPFlagRst && !stream.IsSegment(h.Packet)
 }
 
-// HasGivenBack reports whether a packet belongs to a connection with a server that was adopted a moment ago.
+// HasGivenBack reports whether a packet is for a server that the site has given back within the last lingerTime.
 func (s *Site) HasGivenBack(h *ip.Header) bool {
 	_, server, _ := layer4.ConnectionOf(h)
 	g := s.find(server)
@@ -179,8 +179,8 @@ func (h *Hub) endAfter(s *Site, g *grant, delay time.Duration) {
 	g.ending = timer
 }
 
-// Entry returns the item of the adopt key that a server belongs to, or "". It also reports whether the hub gets
-// the server's TLS session keys.
+// Entry returns the item of the adopt key that a server belongs to, or "". It also reports whether the hub gets the
+// server's TLS session keys.
 func (s *Site) Entry(server netip.AddrPort) (name string, hasKeys bool) {
 	if t := s.targetOf(server); t != nil {
 		return t.entry.server, t.hasKeys
@@ -238,7 +238,7 @@ func (s *Site) Lockouts() map[netip.AddrPort][]ways.Lockout {
 }
 
 // Reconnect makes the site's devices try the cheapest way through the tunnel. It returns how many connections will be
-// reset for that.
+// reset.
 func (s *Site) Reconnect() (connections int) {
 	if proved := s.proofs.Load(); proved != nil {
 		proved.DismissAll()
@@ -251,8 +251,8 @@ func (s *Site) Reconnect() (connections int) {
 	return connections
 }
 
-// CrossingTLS says why the TLS of the site's devices crosses the link to an adopted server for which the hub has
-// keys. It returns "" if no such reason is known.
+// CrossingTLS says why the site does not terminate its devices' TLS to an adopted server whose session keys the hub gets.
+// It returns "" if no reason is known.
 func (s *Site) CrossingTLS() string {
 	for _, g := range s.all() {
 		if clause := s.crossing(g); clause != "" && !g.hasEnded() {

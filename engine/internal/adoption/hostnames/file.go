@@ -20,7 +20,7 @@ const (
 	maxFile = 8 << 20
 )
 
-// A file stores the addresses of each name. It exists only while there are any.
+// A file stores the addresses of each name. It exists on disk only while there are addresses to store.
 type file struct {
 	path    string // path is empty if nothing is stored.
 	written map[string][]netip.Addr

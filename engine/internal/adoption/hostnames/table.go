@@ -1,8 +1,8 @@
-// Package hostnames follows the IPv4 and IPv6 addresses of host names.
+// Package hostnames tracks the IPv4 and IPv6 addresses of host names.
 //
-// Only an answer with addresses can take an address away, and only once the address has been missing from
-// the answers for a while. A failing DNS therefore changes nothing, and neither does one that answers with
-// a different part of a name's addresses each time. The addresses are stored, so that also holds at start-up.
+// An address is removed only after it has been missing from successful answers for some minutes. A failing DNS therefore
+// changes nothing, and neither does a DNS server that answers with a different subset of a name's addresses each time.
+// The addresses are stored in a file, so they are also known if the DNS fails at start-up.
 //
 // # Limitations
 //
@@ -57,8 +57,8 @@ type name struct {
 	fault error
 }
 
-// Open returns a table with the addresses that are stored at path, which may be empty. It is usable even
-// after an error, which says why it has none.
+// Open returns a table with the addresses that are stored at path, which may be empty. If the file cannot be read, Open
+// returns the error together with a usable, empty table.
 func Open(path string, lookup Lookup) (*Table, error) {
 	t := &Table{lookup: lookup, file: file{path: path}, names: map[string]*name{}}
 	stored, err := t.file.read()
@@ -80,7 +80,7 @@ func (t *Table) Addresses(host string) ([]netip.Addr, error) {
 	return n.addresses(), n.fault
 }
 
-// IsNew reports whether a name has neither stored addresses nor been looked up.
+// IsNew reports whether a name has no stored addresses and has not been looked up.
 func (t *Table) IsNew(host string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,7 +112,7 @@ type answer struct {
 	err       error
 }
 
-// isDefinite reports whether the answer lists all addresses of its version, which may be none.
+// isDefinite reports whether the answer lists all addresses of its IP version. That list may be empty.
 func (a answer) isDefinite() bool {
 	dns, ok := errors.AsType[*net.DNSError](a.err)
 	return a.err == nil || ok && dns.IsNotFound || errors.As(a.err, new(*net.AddrError))
@@ -168,7 +168,7 @@ func (n *name) addresses() []netip.Addr {
 	return slices.SortedFunc(maps.Keys(n.seen), netip.Addr.Compare)
 }
 
-// Keep forgets all other names, and stores the addresses if they have changed.
+// Keep forgets all names except hosts, and stores the addresses if they have changed.
 func (t *Table) Keep(hosts []string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -24,11 +24,11 @@ var (
 type attempt struct {
 	conn     *Conn
 	question Question
-	// chain is nil until the ClientHello has been read, and if the site has none.
+	// chain is nil until the ClientHello has been read, and stays nil if the site has not received the broker's chain.
 	chain *chain
 	// isResumed is set once crypto/tls has accepted the device's ticket.
 	isResumed bool
-	// verdict is the hub's. It is Declined until there is one.
+	// verdict is the hub's answer to the question. It is Declined until an answer arrives.
 	verdict Verdict
 }
 
@@ -37,7 +37,7 @@ func (a *attempt) config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: credentials.Suites, GetConfigForClient: a.configFor}
 }
 
-// configFor answers a ClientHello as the broker is expected to.
+// configFor returns settings that answer a ClientHello as the broker is expected to answer it.
 func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	a.conn.beginNegotiation()
 	q := &a.question
@@ -45,9 +45,9 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	chain, expected := a.conn.server.expectation(&q.Offer)
 	a.chain, q.Protocol = chain, expected.protocol
 	if a.conn.CanImitate() {
-		q.Manner = &expected.manner
-	} else { // An older hub says nothing about it.
-		expected.manner = Manner{SendsTickets: true}
+		q.Profile = &expected.profile
+	} else { // An older hub does not report the broker's profile.
+		expected.profile = Profile{SendsTickets: true}
 	}
 	if a.chain == nil {
 		_, _ = a.ask() // The verdict says whether another attempt follows.
@@ -55,16 +55,16 @@ func (a *attempt) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}
 	q.Chain = a.chain.id
 	certificate := tls.Certificate{Certificate: a.chain.der, Leaf: a.chain.leaf, PrivateKey: a}
-	if !expected.manner.CanAnswer(hello, &certificate) || !tlshello.ChainFits(a.chain.der, a.conn.recordLimit()) {
+	if !expected.profile.CanAnswer(hello, &certificate) || !tlshello.ChainFits(a.chain.der, a.conn.recordLimit()) {
 		return nil, errUnservable
 	}
 	if err := a.conn.takeTurn(); err != nil {
 		return nil, err
 	}
 	cfg := a.config()
-	expected.manner.Apply(cfg, hello, expected.authorities)
+	expected.profile.Apply(cfg, hello, expected.authorities)
 	cfg.Certificates, cfg.DynamicRecordSizingDisabled = []tls.Certificate{certificate}, true
-	expected.manner.UseTickets(cfg, a.chain.tickets, func(clientcert.ID) bool { return true }) // The hub checks the report.
+	expected.profile.UseTickets(cfg, a.chain.tickets, func(clientcert.ID) bool { return true }) // The hub checks the reported certificate.
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		a.isResumed = state.DidResume
 		return nil
@@ -118,8 +118,8 @@ func (a *attempt) ask() (signature []byte, err error) {
 	return nil, errDeclined
 }
 
-// approve is called once the first flight is complete. It returns nil if that may go to the device. A flight that
-// has neither a signature nor a resumed session is a HelloRetryRequest.
+// approve is called once the site's first flight is complete. It returns nil if the flight may be sent to the device. A
+// flight that has neither a signature nor a resumed session is a HelloRetryRequest.
 func (a *attempt) approve() error {
 	switch {
 	case a.verdict == Approved:

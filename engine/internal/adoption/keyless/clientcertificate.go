@@ -11,15 +11,16 @@ import (
 	"sheaf/internal/base/clientcert"
 )
 
-// This file has what the gateways exchange if the broker asks for client certificates.
+// This file has the messages that the gateways exchange if the broker asks for client certificates.
 
-// maxAuthorities bounds the names that a gateway repeats to a device, in bytes.
+// maxAuthorities limits the total size of the CA names that a gateway repeats to a device, in bytes.
 const maxAuthorities = 2 << 10
 
 // Authorities lists the DER names of the CAs that a broker accepts. A device may select its certificate by them.
 type Authorities [][]byte
 
-// AuthoritiesOf returns those of a broker's request. If they are too many, it returns none, which stands for any.
+// AuthoritiesOf returns the CA names in a broker's CertificateRequest. If they exceed maxAuthorities, it returns an empty
+// list, which permits any CA.
 func AuthoritiesOf(request *tls.CertificateRequestInfo) (names Authorities) {
 	size := 0
 	for _, name := range request.AcceptableCAs {
@@ -61,12 +62,12 @@ func IssuerID(name pkix.Name) NameID {
 // A Report says which certificate a device has presented to its site. It is zero if the device has presented none.
 type Report struct {
 	Chain clientcert.ID
-	// Issuer lets the hub recognise a certificate that it need not see, because it would make no copy of it.
+	// Issuer lets the hub recognise a certificate from another CA, which it would not copy, without seeing that certificate.
 	Issuer NameID
 }
 
-// Unreadable is the report of a certificate on which the site's handshake has failed. Every hub that takes reports finds
-// neither its proof nor its issuer, and so leaves the device's next connection encrypted.
+// Unreadable is the report for a certificate on which the site's handshake has failed. It matches no proof and no issuer,
+// so every hub that accepts reports leaves the device's next connection encrypted.
 var Unreadable = Report{Chain: clientcert.ID{1}}
 
 // IsAboutCertificate reports whether a device's handshake has failed because crypto/tls cannot read or check its
@@ -102,12 +103,12 @@ func ParseReport(b []byte) (r Report, err error) {
 	return Report{Chain: clientcert.ID(b), Issuer: NameID(b[len(r.Chain):])}, nil
 }
 
-// UseTickets makes a server's settings protect session tickets with the keys of other settings. A session is resumed
-// only if it began with the same request for a certificate, and if mayResume accepts the chain that it began with.
-// Otherwise the device makes a full handshake.
-func (m Manner) UseTickets(cfg, keys *tls.Config, mayResume func(clientcert.ID) bool) {
+// UseTickets makes cfg encrypt its session tickets with the ticket keys of keys. A session is resumed only if it began
+// with the same request for a certificate, and if mayResume accepts the chain that it began with. Otherwise the device
+// makes a full handshake.
+func (p Profile) UseTickets(cfg, keys *tls.Config, mayResume func(clientcert.ID) bool) {
 	cfg.WrapSession = func(state tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
-		if m.AsksForCertificate {
+		if p.AsksForCertificate {
 			id := ReportOf(state.PeerCertificates).Chain
 			session.Extra = [][]byte{id[:]}
 		}
@@ -119,7 +120,7 @@ func (m Manner) UseTickets(cfg, keys *tls.Config, mayResume func(clientcert.ID) 
 			return nil, err
 		}
 		wasAsked := len(session.Extra) > 0
-		if wasAsked != m.AsksForCertificate || wasAsked && !mayResume(clientcert.ID(session.Extra[0])) {
+		if wasAsked != p.AsksForCertificate || wasAsked && !mayResume(clientcert.ID(session.Extra[0])) {
 			return nil, nil
 		}
 		return session, nil

@@ -25,11 +25,11 @@ import (
 const (
 	// handshakeTimeout is how long a device may take for its handshake after the hub's approval.
 	handshakeTimeout = 30 * time.Second
-	// maxQueueTime is how long a handshake waits for the site's CPU. A longer queue would serve only devices that are
-	// about to give up, so the hub then ends the TLS, and moves the device to the site later.
+	// maxQueueTime is how long a handshake waits for the site's CPU. After a longer wait, the device would be about to give
+	// up. The hub then terminates the TLS instead, and moves the device to the site some minutes later.
 	maxQueueTime = 2 * time.Second
-	// maxBacklog bounds the records for a device that does not read them, in bytes. Only its own key updates can
-	// cause that many.
+	// maxBacklog limits the records that wait for a device to read them, in bytes. Only the answers to the device's own key
+	// updates can reach this limit.
 	maxBacklog = 128 << 10
 	// maxHandshake bounds what a device sends in its handshake, in bytes. crypto/tls would keep a chain of 256 kB.
 	maxHandshake = 2 * tlshello.MaxFlight
@@ -45,9 +45,9 @@ type Stream interface {
 	netstack.Stream
 	// Ask takes ownership of a question, and returns the answer. It fails if the stream ends first.
 	Ask(question []byte) (answer []byte, err error)
-	// CanImitate reports whether the hub understands a [Manner]. Only then is ReportHandshake called, which tells the
-	// hub that the device's handshake has ended, unless bytes have done so. It takes ownership of an encoded [Report],
-	// which is nil unless the device was asked for a certificate.
+	// CanImitate reports whether the hub understands a [Profile]. ReportHandshake is called only for such a hub. It reports
+	// the end of the device's handshake, unless the device's first data has already shown that. It takes ownership of an
+	// encoded [Report], which is nil unless the device was asked for a certificate.
 	CanImitate() bool
 	ReportHandshake(report []byte)
 	// Err returns the error of TryRead once the stream has been reset, and nil before that. It consumes no bytes.
@@ -56,7 +56,7 @@ type Stream interface {
 	Interrupt()
 	// Handshaken is called after the device's handshake, with the sizes of its two directions.
 	Handshaken(fromClient, toClient int, state *tls.ConnectionState)
-	// Attach and Unacknowledged serve the race between the paths.
+	// Attach and Unacknowledged are used by the race between the tunnel and the direct path.
 	Attach(client hosttcp.Conn)
 	Unacknowledged() int
 }
@@ -68,9 +68,9 @@ type Stream interface {
 type state uint8
 
 const (
-	// greeting lasts until the ClientHello is complete. The server's bytes pass, such as the INFO line of NATS.
+	// greeting lasts until the ClientHello is complete. The server's bytes, such as the INFO line of NATS, pass unchanged.
 	greeting state = iota
-	// negotiating waits for the hub. The device gets nothing.
+	// negotiating waits for the hub's answer. Nothing is sent to the device.
 	negotiating
 	handshaking
 	decrypting
@@ -78,8 +78,8 @@ const (
 	passing
 )
 
-// A Conn stands for the broker's end of one device's connection. It takes and returns the device's TLS records, and
-// exchanges their contents with its stream if the hub approves. Otherwise it exchanges the records themselves.
+// A Conn stands in for the broker's end of one device's connection. It receives and sends the device's TLS records. If
+// the hub approves, the stream carries the decrypted data. Otherwise the stream carries the records unchanged.
 //
 // The handshake is a coroutine of the goroutine that calls Send, so a Conn needs no goroutine of its own.
 type Conn struct {
@@ -103,19 +103,19 @@ type Conn struct {
 	resume  func() (struct{}, bool)
 	stop    func() // stop is nil unless the coroutine has been started.
 	release func() // release is nil unless memory is reserved.
-	report  func() // report sends the [Report] once. It is nil unless one must precede the stream's first byte.
+	report  func() // report sends the [Report] once. It is nil unless a report must precede the stream's first byte.
 	err     error  // err is the result of the handshake, or io.EOF once the device's further bytes are ignored.
 
-	// The goroutine that calls TryRead owns these.
+	// The goroutine that calls TryRead owns these fields.
 	cutter     tlsrecord.Cutter
 	hasSentEOF bool
 
-	// firstMove runs for the first content in either direction, or for a reset before that.
+	// firstMove runs at the first application data in either direction, or at a reset that comes earlier.
 	firstMove sync.Once
 
 	timeout    *time.Timer // timeout runs in the state handshaking.
 	isTimedOut atomic.Bool
-	// isComputing is set while the handshake waits for its turn, or has it.
+	// isComputing is set while the handshake waits for its turn on the CPU, or has that turn.
 	isComputing atomic.Bool
 }
 
@@ -143,8 +143,8 @@ func (c *Conn) enter(next state) {
 
 func (c *Conn) beginNegotiation() { c.enter(negotiating) }
 
-// takeTurn waits until the handshake may compute. It fails if the connection has been reset meanwhile, or if the hub
-// must take the handshake over.
+// takeTurn waits until the handshake may use the CPU. It fails if the connection has been reset meanwhile, or after
+// maxQueueTime, which leaves the handshake to the hub.
 func (c *Conn) takeTurn() error {
 	c.isComputing.Store(true)
 	timer := time.NewTimer(maxQueueTime)
@@ -158,7 +158,7 @@ func (c *Conn) takeTurn() error {
 	}
 }
 
-// endTurn lets the next handshake compute, if this one has the turn.
+// endTurn gives the CPU to the next handshake, if this handshake has the turn.
 func (c *Conn) endTurn() {
 	if c.isComputing.Swap(false) {
 		<-c.server.turns
@@ -170,7 +170,7 @@ func (c *Conn) IsComputing() bool { return c.isComputing.Load() }
 
 func (c *Conn) recordLimit() int { return tlshello.RecordLimit(c.flight) }
 
-// Send implements [netstack.Stream]. It blocks while the hub is asked.
+// Send implements [netstack.Stream]. It blocks while the site waits for the hub's answer.
 func (c *Conn) Send(b []byte) error {
 	if c.current() == greeting && c.stop == nil && len(b) > 0 {
 		c.begin(b[0])
@@ -245,7 +245,8 @@ func (c *Conn) consume() error {
 	return c.decrypt()
 }
 
-// handshake runs attempts until one is approved, or the ClientHello must pass. It yields when it needs more bytes.
+// handshake runs attempts until the hub approves one, or until the connection must pass encrypted. It yields when it
+// needs more bytes.
 func (c *Conn) handshake(yield func(struct{}) bool) {
 	for range stream.MaxQuestions {
 		a := &attempt{conn: c, verdict: Declined}
@@ -315,7 +316,7 @@ func (c *Conn) finish(a *attempt, err error) {
 		c.server.resumed.Add(1)
 	}
 	c.Handshaken(c.transport.read, c.transport.totalWritten(), &state)
-	c.planReport(a.question.Manner, &state)
+	c.planReport(a.question.Profile, &state)
 	c.watcher.Decrypt()
 	c.enter(decrypting)
 }
@@ -368,7 +369,7 @@ func (c *Conn) decrypt() error {
 func (c *Conn) TryRead(b []byte) (int, error) {
 	c.mu.Lock()
 	state := c.state
-	if state == greeting { // The lock keeps the bytes that follow an approval from being taken for a greeting.
+	if state == greeting { // The lock keeps data that follows an approval from being mistaken for the server's greeting.
 		defer c.mu.Unlock()
 		return c.Stream.TryRead(b)
 	}
@@ -399,7 +400,8 @@ func (c *Conn) whyUnreadable() error {
 	return netstack.ErrWouldBlock
 }
 
-// encrypt makes records of the stream's next bytes, or a close_notify of its end. It reads them into scratch.
+// encrypt reads the stream's next bytes into scratch, and writes them as TLS records. At the end of the stream, it writes
+// a close_notify.
 func (c *Conn) encrypt(scratch []byte) error {
 	n, err := c.Stream.TryRead(scratch)
 	if n > 0 {

@@ -207,7 +207,7 @@ func TestClientCertificateIsBounded(t *testing.T) {
 	const others = 1 << 10 // This is more than the rest of the handshake.
 	for size, want := range map[int]error{maxHandshake - others: nil, maxHandshake + tlshello.MaxContent: errLongHandshake} {
 		r := newRig(t)
-		_ = r.correct(new(Offer), &Answer{Manner: &Manner{AsksForCertificate: true}})
+		_ = r.correct(new(Offer), &Answer{Profile: &Profile{AsksForCertificate: true}})
 		own := r.own
 		for len(slices.Concat(own.Certificate...))+3*len(own.Certificate)+len(r.own.Leaf.Raw) < size {
 			own.Certificate = append(own.Certificate, r.own.Leaf.Raw)

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 )
 
-// ErrMalformed means that the peer has sent something that is no question or no answer.
+// ErrMalformed means that the peer has sent an invalid question, answer or report.
 var ErrMalformed = errors.New("malformed message about a TLS handshake")
 
 // A ChainID is the start of the SHA-256 of a chain. The zero value stands for none.
@@ -25,7 +25,8 @@ type Offer struct {
 	ServerName string
 	Protocols  []string // Protocols lists the ALPN names.
 	HasTLS13   bool
-	// WantsStaple is set if the device asks for a stapled OCSP answer. A question has it only together with a Manner.
+	// WantsStaple is set if the device asks for a stapled OCSP answer. A question carries this field only if it has a
+	// Profile.
 	WantsStaple bool
 }
 
@@ -35,9 +36,9 @@ type Question struct {
 	// Chain and Protocol are what the site has answered the offer with. Protocol is empty or one of Protocols.
 	Chain    ChainID
 	Protocol string
-	// Manner is how the site has answered, and is nil before wire version 12. A site that states it also reports the
-	// end of the device's handshake.
-	Manner *Manner
+	// Profile is the profile with which the site has answered. It is nil before wire version 12. A site that sends a profile
+	// also reports the end of the device's handshake.
+	Profile *Profile
 	// ToSign is zero if the handshake needs no signature.
 	ToSign ToSign
 }
@@ -48,30 +49,30 @@ const (
 	flagPSS
 	// flagVerify marks a CertificateVerify, which is sent without its fixed prefix.
 	flagVerify
-	// The flags after flagManner need that one.
-	flagManner
+	// The flags after flagProfile are valid only together with flagProfile.
+	flagProfile
 	flagStopsAtTLS12
 	flagTickets
 	flagStaple
 	flagAsks
-	mannerFlags = flagStopsAtTLS12 | flagTickets | flagAsks
+	profileFlags = flagStopsAtTLS12 | flagTickets | flagAsks
 )
 
-func (m Manner) flags() (flags uint8) {
-	if m.StopsAtTLS12 {
+func (p Profile) flags() (flags uint8) {
+	if p.StopsAtTLS12 {
 		flags |= flagStopsAtTLS12
 	}
-	if m.SendsTickets {
+	if p.SendsTickets {
 		flags |= flagTickets
 	}
-	if m.AsksForCertificate {
+	if p.AsksForCertificate {
 		flags |= flagAsks
 	}
 	return flags
 }
 
-func mannerOf(flags uint8) *Manner {
-	return &Manner{StopsAtTLS12: flags&flagStopsAtTLS12 != 0, SendsTickets: flags&flagTickets != 0, AsksForCertificate: flags&flagAsks != 0}
+func profileOf(flags uint8) *Profile {
+	return &Profile{StopsAtTLS12: flags&flagStopsAtTLS12 != 0, SendsTickets: flags&flagTickets != 0, AsksForCertificate: flags&flagAsks != 0}
 }
 
 // AppendQuestion appends a question. It fails if a field is too long for its length.
@@ -83,10 +84,10 @@ func AppendQuestion(dst []byte, q *Question) ([]byte, error) {
 	if q.ToSign.IsPSS {
 		flags |= flagPSS
 	}
-	if q.Manner != nil {
-		flags |= flagManner | q.Manner.flags()
+	if q.Profile != nil {
+		flags |= flagProfile | q.Profile.flags()
 	}
-	if q.Manner != nil && q.WantsStaple {
+	if q.Profile != nil && q.WantsStaple {
 		flags |= flagStaple
 	}
 	message, isVerify := cutVerifyPrefix(q.ToSign.Message)
@@ -105,7 +106,7 @@ func AppendQuestion(dst []byte, q *Question) ([]byte, error) {
 	b.AddUint8(uint8(slices.Index(q.Protocols, q.Protocol) + 1))
 	b.AddUint8(uint8(q.ToSign.Hash))
 	if flags&flagAsks != 0 {
-		b.AddBytes(q.Manner.Authorities[:])
+		b.AddBytes(q.Profile.Authorities[:])
 	}
 	b.AddBytes(message)
 	return b.Bytes()
@@ -121,8 +122,8 @@ func ParseQuestion(b []byte) (*Question, error) {
 	s := cryptobyte.String(b)
 	isComplete := s.ReadUint8(&flags) && s.CopyBytes(q.Chain[:]) && s.ReadUint8LengthPrefixed(&serverName) &&
 		s.ReadUint8LengthPrefixed(&protocols) && s.ReadUint8(&chosen) && s.ReadUint8(&hash)
-	lacksManner := flags&flagManner == 0 && flags&(mannerFlags|flagStaple) != 0
-	if !isComplete || lacksManner {
+	lacksProfile := flags&flagProfile == 0 && flags&(profileFlags|flagStaple) != 0
+	if !isComplete || lacksProfile {
 		return nil, ErrMalformed
 	}
 	for !protocols.Empty() {
@@ -139,10 +140,10 @@ func ParseQuestion(b []byte) (*Question, error) {
 		q.Protocol = q.Protocols[chosen-1]
 	}
 	q.ServerName, q.HasTLS13 = string(serverName), flags&flagTLS13 != 0
-	if flags&flagManner != 0 {
-		q.Manner, q.WantsStaple = mannerOf(flags), flags&flagStaple != 0
+	if flags&flagProfile != 0 {
+		q.Profile, q.WantsStaple = profileOf(flags), flags&flagStaple != 0
 	}
-	if flags&flagAsks != 0 && !s.CopyBytes(q.Manner.Authorities[:]) {
+	if flags&flagAsks != 0 && !s.CopyBytes(q.Profile.Authorities[:]) {
 		return nil, ErrMalformed
 	}
 	q.ToSign = ToSign{Hash: HashAlgorithm(hash), IsPSS: flags&flagPSS != 0}
@@ -156,20 +157,20 @@ func ParseQuestion(b []byte) (*Question, error) {
 // A Verdict is the kind of an answer.
 type Verdict uint8
 
-// These are the verdicts. All but the first appear on the wire, where that one is the empty answer.
+// These are the verdicts. Refused is encoded as an empty answer, and each of the others as its value.
 const (
 	// Refused means that the hub approves no handshake of this site with this server.
 	Refused Verdict = iota
-	// Declined means that it does not approve this one.
+	// Declined means that the hub does not approve this handshake.
 	Declined
 	// Approved means that the stream now carries the decrypted bytes.
 	Approved
-	// Corrected means that the site should ask again, with the answer's protocol, chain and manner.
+	// Corrected means that the site should ask again, with the answer's protocol, chain and profile.
 	Corrected
 )
 
-// correctedManner takes the place of Corrected on the wire if the answer has a manner.
-const correctedManner = Corrected + 1
+// correctedProfile takes the place of Corrected on the wire if the answer has a profile.
+const correctedProfile = Corrected + 1
 
 // An Answer is the hub's reply to a [Question].
 type Answer struct {
@@ -179,8 +180,9 @@ type Answer struct {
 	// Protocol and Chain go with Corrected. Chain is empty if the site has the right one.
 	Protocol string
 	Chain    [][]byte
-	// Manner goes with Corrected if the question has had one. Authorities has the names that the manner identifies.
-	Manner      *Manner
+	// Profile goes with Corrected if the question has had a profile. Authorities has the CA names that the profile
+	// identifies.
+	Profile     *Profile
 	Authorities Authorities
 }
 
@@ -190,10 +192,10 @@ func AppendAnswer(dst []byte, a *Answer) ([]byte, error) {
 		return dst, nil
 	}
 	b := cryptobyte.NewBuilder(dst)
-	if a.Verdict == Corrected && a.Manner != nil {
-		b.AddUint8(uint8(correctedManner))
-		b.AddUint8(a.Manner.flags())
-		if a.Manner.AsksForCertificate {
+	if a.Verdict == Corrected && a.Profile != nil {
+		b.AddUint8(uint8(correctedProfile))
+		b.AddUint8(a.Profile.flags())
+		if a.Profile.AsksForCertificate {
 			b.AddUint16LengthPrefixed(func(b *cryptobyte.Builder) { addList(b, a.Authorities) })
 		}
 	} else {
@@ -223,10 +225,10 @@ func ParseAnswer(b []byte) (*Answer, error) {
 		return a, nil
 	case Corrected:
 		return parseCorrection(rest, nil)
-	case correctedManner:
+	case correctedProfile:
 		var flags uint8
-		if rest.ReadUint8(&flags) && flags&^mannerFlags == 0 {
-			return parseCorrection(rest, mannerOf(flags))
+		if rest.ReadUint8(&flags) && flags&^profileFlags == 0 {
+			return parseCorrection(rest, profileOf(flags))
 		}
 	}
 	return nil, ErrMalformed
@@ -236,17 +238,17 @@ func addString(b *cryptobyte.Builder, s string) {
 	b.AddUint8LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes([]byte(s)) })
 }
 
-func parseCorrection(s cryptobyte.String, manner *Manner) (_ *Answer, err error) {
-	a := &Answer{Verdict: Corrected, Manner: manner}
+func parseCorrection(s cryptobyte.String, profile *Profile) (_ *Answer, err error) {
+	a := &Answer{Verdict: Corrected, Profile: profile}
 	var field cryptobyte.String
-	if manner != nil && manner.AsksForCertificate {
+	if profile != nil && profile.AsksForCertificate {
 		if !s.ReadUint16LengthPrefixed(&field) || len(field) > maxAuthorities {
 			return nil, ErrMalformed
 		}
 		if a.Authorities, err = parseList(field); err != nil {
 			return nil, err
 		}
-		manner.Authorities = a.Authorities.ID()
+		profile.Authorities = a.Authorities.ID()
 	}
 	if !s.ReadUint8LengthPrefixed(&field) {
 		return nil, ErrMalformed

@@ -29,22 +29,22 @@ func TestQuestionOnTheWire(t *testing.T) {
 	}
 }
 
-func TestMannerOnTheWire(t *testing.T) {
-	manner := &Manner{StopsAtTLS12: true, SendsTickets: true}
-	q := &Question{Offer: Offer{HasTLS13: true, WantsStaple: true}, Chain: ChainID([]byte("12345678")), Manner: manner}
+func TestProfileOnTheWire(t *testing.T) {
+	profile := &Profile{StopsAtTLS12: true, SendsTickets: true}
+	q := &Question{Offer: Offer{HasTLS13: true, WantsStaple: true}, Chain: ChainID([]byte("12345678")), Profile: profile}
 	const rest = "12345678\x00\x00\x00\x00"
 	got, _ := AppendQuestion(nil, q)
 	if parsed, err := ParseQuestion(got); string(got) != "\x79"+rest || !reflect.DeepEqual(parsed, q) {
 		t.Errorf("the question is %q, which parses as %+v, %v", got, parsed, err)
 	}
-	q.Manner = nil
+	q.Profile = nil
 	if got, _ := AppendQuestion(nil, q); string(got) != "\x01"+rest {
 		t.Errorf("the question for an older hub is %q", got)
 	}
 	if _, err := ParseQuestion([]byte("\x20" + rest)); err != ErrMalformed {
-		t.Errorf("a part of a manner gives %v", err)
+		t.Errorf("a part of a profile gives %v", err)
 	}
-	a := &Answer{Verdict: Corrected, Protocol: "p", Manner: manner}
+	a := &Answer{Verdict: Corrected, Protocol: "p", Profile: profile}
 	got, _ = AppendAnswer(nil, a)
 	if parsed, err := ParseAnswer(got); string(got) != "\x04\x30\x01p" || !reflect.DeepEqual(parsed, a) {
 		t.Errorf("the answer is %q, which parses as %+v, %v", got, parsed, err)
@@ -53,13 +53,13 @@ func TestMannerOnTheWire(t *testing.T) {
 
 func TestRequestForACertificateOnTheWire(t *testing.T) {
 	names := Authorities{[]byte("ab"), []byte("c")}
-	manner := &Manner{AsksForCertificate: true, Authorities: names.ID()}
-	q := &Question{Chain: ChainID([]byte("12345678")), Manner: manner, ToSign: ToSign{Message: []byte("m"), Hash: 4}}
+	profile := &Profile{AsksForCertificate: true, Authorities: names.ID()}
+	q := &Question{Chain: ChainID([]byte("12345678")), Profile: profile, ToSign: ToSign{Message: []byte("m"), Hash: 4}}
 	got, _ := AppendQuestion(nil, q)
 	if parsed, err := ParseQuestion(got); string(got) != "\x8812345678\x00\x00\x00\x04\xba\x78\x16\xbfm" || !reflect.DeepEqual(parsed, q) {
 		t.Errorf("the question is %q, which parses as %+v, %v", got, parsed, err)
 	}
-	a := &Answer{Verdict: Corrected, Protocol: "p", Manner: manner, Authorities: names}
+	a := &Answer{Verdict: Corrected, Protocol: "p", Profile: profile, Authorities: names}
 	got, _ = AppendAnswer(nil, a)
 	if parsed, err := ParseAnswer(got); string(got) != "\x04\x80\x00\x07\x00\x02ab\x00\x01c\x01p" || !reflect.DeepEqual(parsed, a) {
 		t.Errorf("the answer is %q, which parses as %+v, %v", got, parsed, err)
@@ -78,7 +78,7 @@ func TestRequestForACertificateOnTheWire(t *testing.T) {
 func TestAuthoritiesAreBounded(t *testing.T) {
 	for size, fits := range map[int]bool{maxAuthorities - 2: true, maxAuthorities - 1: false} {
 		names := Authorities{make([]byte, size)}
-		text, _ := AppendAnswer(nil, &Answer{Verdict: Corrected, Manner: &Manner{AsksForCertificate: true}, Authorities: names})
+		text, _ := AppendAnswer(nil, &Answer{Verdict: Corrected, Profile: &Profile{AsksForCertificate: true}, Authorities: names})
 		_, err := ParseAnswer(text)
 		if kept := AuthoritiesOf(&tls.CertificateRequestInfo{AcceptableCAs: names}); (kept != nil) != fits || (err == nil) != fits {
 			t.Errorf("of a name of %d bytes, the hub keeps %d, and the site says %v", size, len(kept), err)

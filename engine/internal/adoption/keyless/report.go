@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// This file has the part of a Conn that tells the hub how the device's handshake has ended.
+// This file has the methods of Conn that report to the hub how the device's handshake has ended.
 
-// reportDelay is how long the site waits for a device's first bytes, which tell the hub for free that its handshake
-// has ended.
+// reportDelay is how long the site waits for a device's first data before it reports the end of the handshake. That data
+// shows the hub the same without an extra frame.
 const reportDelay = 250 * time.Millisecond
 
-// planReport tells the hub of the handshake's end, unless the device's first bytes soon do. A [Report] is always sent,
-// and waits only so that it can share a frame with those bytes.
-func (c *Conn) planReport(manner *Manner, state *tls.ConnectionState) {
+// planReport schedules the report of the handshake's end, which the device's first data makes unnecessary. A [Report] of
+// a certificate is always sent, and waits only so that it can share a frame with that data.
+func (c *Conn) planReport(profile *Profile, state *tls.ConnectionState) {
 	switch {
-	case manner == nil:
-	case manner.AsksForCertificate:
+	case profile == nil:
+	case profile.AsksForCertificate:
 		report := AppendReport(nil, ReportOf(state.PeerCertificates))
 		c.report = sync.OnceFunc(func() { c.ReportHandshake(report) })
 		time.AfterFunc(c.server.reportWait(), c.report)
@@ -35,16 +35,16 @@ func (c *Conn) sendReport() {
 	}
 }
 
-// reportUnreadable tells the hub that the handshake has failed on the device's certificate. A reset would discard that
-// report, so the connection ignores the device until the hub or the handshake's timeout resets it.
+// reportUnreadable reports to the hub that the handshake has failed on the device's certificate. A reset would discard
+// that report, so the connection ignores the device until the hub or the handshake's timeout resets it.
 func (c *Conn) reportUnreadable() {
 	c.ReportHandshake(AppendReport(nil, Unreadable))
 	c.timeout.Reset(handshakeTimeout)
 	c.err = io.EOF
 }
 
-// Reset implements [netstack.Stream]. The hub takes a bare reset for a failed handshake. A stream without content is
-// therefore closed first if the handshake has succeeded, as it has for a check of the port.
+// Reset implements [netstack.Stream]. The hub treats a reset without any data as a failed handshake. If the handshake has
+// succeeded and no data has followed, as in a health check, Reset therefore closes the stream first.
 func (c *Conn) Reset() {
 	if c.current() == decrypting {
 		c.firstMove.Do(func() { _ = c.Stream.CloseWrite() }) // It fails only if the stream has ended.

@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// RefusalTime is how long a site asks nothing after its hub has refused. A question costs a round trip.
+	// RefusalTime is how long a site sends no questions after its hub has refused one, because each question costs a round
+	// trip.
 	RefusalTime = 2 * time.Minute
-	// maxOffers bounds the offers for which the broker's choices are kept. At the bound, all are forgotten.
+	// maxOffers limits the offers for which the broker's choices are kept. At the limit, all choices are forgotten.
 	maxOffers = 16
 )
 
@@ -34,15 +35,15 @@ type Server struct {
 	cfg                     Config
 	active                  atomic.Int64
 	opened, resumed, failed atomic.Uint64
-	// turns has a token for each handshake that is computing its first flight. If they all shared a slow CPU, they
+	// turns has a token for each handshake that is computing its first flight. If all handshakes shared a slow CPU, they
 	// would finish together, after their devices' timeouts.
 	turns chan struct{}
-	// These say who has been seen to speak first after a handshake.
+	// These fields record whether a client, or the server, has ever sent the first data after a handshake.
 	hasClientBegun, hasServerBegun atomic.Bool
 
 	mu    sync.Mutex // mu guards the fields below.
 	chain *chain     // chain is nil until the hub has sent one.
-	// choices has the broker's for each offer, unless that is the zero value.
+	// choices has the broker's choice for each offer. Zero values are not stored.
 	choices      map[string]choice
 	refusedUntil time.Time
 }
@@ -50,7 +51,7 @@ type Server struct {
 // A choice is what the broker answers an offer with, apart from its chain.
 type choice struct {
 	protocol    string
-	manner      Manner
+	profile     Profile
 	authorities Authorities
 }
 
@@ -73,7 +74,8 @@ func (s *Server) Stats() netstack.TLSFrontStats {
 	return netstack.TLSFrontStats{Active: s.active.Load(), Opened: s.opened.Load(), Resumed: s.resumed.Load(), Failed: s.failed.Load()}
 }
 
-// reportWait returns how long the end of a handshake may go unreported. A server that speaks first cannot do so until then.
+// reportWait returns how long the site may delay the report of a handshake's end. A server that sends first must wait for
+// that report, so there is a delay only if the clients have always sent first.
 func (s *Server) reportWait() time.Duration {
 	if s.hasClientBegun.Load() && !s.hasServerBegun.Load() {
 		return reportDelay
@@ -105,11 +107,11 @@ func (s *Server) correct(o *Offer, a *Answer) error {
 		s.chain = &chain{id: id, der: a.Chain, leaf: leaf, tickets: new(tls.Config)}
 	}
 	next := choice{protocol: a.Protocol, authorities: a.Authorities}
-	if a.Manner != nil {
-		next.manner = *a.Manner
+	if a.Profile != nil {
+		next.profile = *a.Profile
 	}
 	delete(s.choices, keyOf(o))
-	if next.protocol == "" && next.manner == (Manner{}) {
+	if next.protocol == "" && next.profile == (Profile{}) {
 		return nil
 	}
 	if len(s.choices) == maxOffers {

@@ -26,7 +26,7 @@ var (
 // A HashAlgorithm has the values of RFC 5246 section 7.4.1.4.1. It is zero for Ed25519, which takes the whole message.
 type HashAlgorithm uint8
 
-// hashes lists those with which the hub signs.
+// hashes lists the hash algorithms with which the hub signs.
 var hashes = map[HashAlgorithm]crypto.Hash{0: 0, 4: crypto.SHA256, 5: crypto.SHA384, 6: crypto.SHA512}
 
 // ToSign is a message with the algorithm of its signature.
@@ -95,8 +95,9 @@ func cutVerifyPrefix(message []byte) (rest []byte, found bool) {
 // isKeyExchange reports whether a message is what a TLS 1.2 server signs: both randoms, a curve and a point on it
 // (RFC 8422 section 5.4).
 //
-// The site chooses most of those bytes. They must therefore not also be one ASN.1 sequence, as a certificate to be
-// signed is, because a self-signed broker's key is a CA's too.
+// The site chooses most of those bytes. The message must therefore not also parse as one ASN.1 sequence, which is the
+// form of a certificate to be signed. The key of a self-signed broker is a CA's key too, so the site could otherwise
+// obtain a certificate.
 func isKeyExchange(message []byte) bool {
 	const randoms, namedCurve = 2 * 32, 3
 	var (

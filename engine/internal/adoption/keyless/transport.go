@@ -18,7 +18,8 @@ type transport struct {
 	// The goroutine that passes in the device's bytes owns these fields. unread is borrowed from its caller.
 	unread  []byte
 	isEnded bool
-	// await is called if a handshake needs more bytes. Afterwards it is nil, and Read fails with a temporary error instead.
+	// await is called when the handshake needs more bytes. It is nil after the handshake, and Read then fails with a
+	// temporary error instead.
 	await func() error
 	// read counts the bytes that crypto/tls has taken.
 	read int
@@ -26,11 +27,12 @@ type transport struct {
 	limit tlsrecord.ReadLimit
 
 	mu sync.Mutex // mu guards the fields below.
-	// records is owned. The device has yet to get it from the offset taken on.
+	// records is owned. The bytes from the offset taken onwards have yet to be sent to the device.
 	records []byte
 	taken   int
 	written int
-	// held counts the last bytes of records, which the handshake has written since it last waited for the device.
+	// held counts the bytes at the end of records that the handshake has written since it last waited for the device. take
+	// does not return them.
 	held int
 }
 
@@ -68,8 +70,8 @@ func (t *transport) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// release lets the device have what the handshake has written. That never happens to the alert of a failed handshake.
-// The broker might not have objected, and some clients never connect again after an alert.
+// release permits sending what the handshake has written. The alert of a failed handshake is never released, because the
+// broker might have accepted the device, and some clients never connect again after an alert.
 func (t *transport) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

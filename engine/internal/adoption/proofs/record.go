@@ -43,7 +43,8 @@ func parseRecord(text []byte) (r record, err error) {
 	return r, err
 }
 
-// write replaces a file. Whoever could write in its directory could grant proofs, so only the gateway's user may.
+// write replaces a site's file. Whoever can write in the directory can forge proofs, so only the gateway's user has
+// access to it.
 func (r *record) write(path string) error {
 	text, _ := json.Marshal(r) // These types cannot fail.
 	if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {

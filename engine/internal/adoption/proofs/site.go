@@ -12,23 +12,25 @@ import (
 	"sheaf/internal/base/clientcert"
 )
 
-// These bound one site. At each bound but the first, the entry that was used longest ago is evicted.
+// These are the limits for one site. A chain above maxChain is refused. At each other limit, the least recently used
+// entry is evicted.
 const (
-	// maxChain is the size of the longest chain that is kept, and maxBytes that of all chains.
+	// maxChain limits the size of one chain, and maxBytes limits the total size of all chains.
 	maxChain, maxBytes = 16 << 10, 4 << 20
-	// A chain counts as at least minCost bytes, which bounds their number.
+	// A chain counts as at least minCost bytes, which limits the number of chains.
 	minCost    = 1 << 10
 	maxClients = 4096
 	maxAwaited = 64
 )
 
 const (
-	// SettleTime is how long the hub goes on to end a client's connections after it has learnt something new about that
-	// client. Devices behind one NAT share an address, and tend to connect together.
+	// SettleTime is how long the hub keeps terminating a client's connections after it has first seen that client, or a new
+	// certificate from it. Devices behind one NAT share an address, and tend to connect together.
 	SettleTime = 10 * time.Second
-	// It does so for minAwait after the site has reported a certificate without a proof, which may belong to a command
-	// that somebody has run once. After a further report, it waits for awaitFactor times the interval between the two,
-	// up to maxAwait. A meter may connect only once a day.
+	// The hub also terminates a client's connections for minAwait after the site has reported a certificate without a proof.
+	// The time is short, because the certificate may belong to a command that somebody has run once. After a further report,
+	// the time is awaitFactor times the interval between the two reports, up to maxAwait, because a meter may connect only
+	// once a day.
 	minAwait, maxAwait = time.Minute, 25 * time.Hour
 	awaitFactor        = 3
 )
@@ -50,10 +52,10 @@ type Site struct {
 	mu sync.Mutex // mu guards the fields below.
 	// The maps are nil until the file has been read.
 	chains  map[clientcert.ID]*proof
-	clients map[Client]*acquaintance
+	clients map[Client]*knownClient
 	awaited map[clientcert.ID]*claim
 	bytes   int
-	// uses counts the uses of entries, which orders them.
+	// uses is a counter that increases with each use of an entry, and so orders the entries for eviction.
 	uses       uint64
 	hasChanges bool
 	hasEnded   bool
@@ -70,8 +72,8 @@ type proof struct {
 	chain [][]byte
 }
 
-// An acquaintance is a client whose handshake the hub has seen.
-type acquaintance struct {
+// A knownClient is a client that has completed a handshake with the hub.
+type knownClient struct {
 	usage
 	settlesAt time.Time
 }
@@ -83,7 +85,7 @@ type claim struct {
 	at, until time.Time
 }
 
-// lock takes the lock, and reads the file for the first caller.
+// lock locks mu. The first call also loads the site's proofs from its file.
 func (s *Site) lock() {
 	s.mu.Lock()
 	if s.chains != nil {
@@ -95,18 +97,18 @@ func (s *Site) lock() {
 		_, _ = s.add(chain) // A chain that is too long is proved again.
 	}
 	for _, c := range r.Clients {
-		s.meet(c)
+		s.findOrAdd(c)
 	}
 	s.hasChanges = false
 }
 
 // reset forgets everything. The caller holds mu.
 func (s *Site) reset() {
-	s.chains, s.clients, s.awaited = map[clientcert.ID]*proof{}, map[Client]*acquaintance{}, map[clientcert.ID]*claim{}
+	s.chains, s.clients, s.awaited = map[clientcert.ID]*proof{}, map[Client]*knownClient{}, map[clientcert.ID]*claim{}
 	s.bytes, s.hasChanges = 0, false
 }
 
-// end makes the site forget its proofs, and take no further ones.
+// end makes the site forget its proofs, and accept no further ones.
 func (s *Site) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +145,7 @@ func (s *Site) Prove(c Client, chain [][]byte) error {
 	delete(s.awaited, clientcert.IDOf(chain))
 	isNew, err := s.add(chain)
 	if err == nil && (isNew || s.clients[c] == nil) {
-		s.meet(c).settlesAt = time.Now().Add(SettleTime)
+		s.findOrAdd(c).settlesAt = time.Now().Add(SettleTime)
 	}
 	return err
 }
@@ -177,18 +179,19 @@ func costOf(chain [][]byte) (bytes int) {
 	return max(bytes, minCost)
 }
 
-// meet returns the entry of a client, which it adds if necessary. The caller holds mu.
-func (s *Site) meet(c Client) *acquaintance {
+// findOrAdd returns the entry of a client, which it adds if necessary. The caller holds mu.
+func (s *Site) findOrAdd(c Client) *knownClient {
 	if s.clients[c] == nil {
 		if len(s.clients) == maxClients {
 			delete(s.clients, oldestIn(s.clients))
 		}
-		s.clients[c], s.hasChanges = &acquaintance{usage: s.use()}, true
+		s.clients[c], s.hasChanges = &knownClient{usage: s.use()}, true
 	}
 	return s.clients[c]
 }
 
-// Await records that the site has reported a chain for which Find has nothing, such as a renewed one.
+// Await records that the site has reported a chain that has no proof, such as a renewed one. The hub then terminates
+// the client's next connections, so that the device can prove its key.
 func (s *Site) Await(c Client, id clientcert.ID) {
 	s.lock()
 	defer s.mu.Unlock()
@@ -220,7 +223,8 @@ func (s *Site) Dismiss(id clientcert.ID) {
 	delete(s.awaited, id)
 }
 
-// Expects reports whether a client's next certificate is likely to have a proof, so that its site may end its TLS.
+// Expects reports whether a client's next certificate is likely to have a proof, so that the site may terminate the
+// client's TLS.
 func (s *Site) Expects(c Client) bool {
 	s.lock()
 	defer s.mu.Unlock()
@@ -252,14 +256,14 @@ func (s *Site) takeChanges() *record {
 	return r
 }
 
-// keepChanges undoes takeChanges.
+// keepChanges marks the file as out of date again, after the result of takeChanges could not be written.
 func (s *Site) keepChanges() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hasChanges = true
 }
 
-// An entry has a usage.
+// An entry is a value in one of a site's tables. order returns when it was last used.
 type entry interface{ order() uint64 }
 
 // byUse returns the keys of a table, beginning with the one that was used longest ago.
@@ -267,7 +271,7 @@ func byUse[K comparable, V entry](table map[K]V) []K {
 	return slices.SortedFunc(maps.Keys(table), comparing(table))
 }
 
-// oldestIn returns the first of those keys. The table must not be empty.
+// oldestIn returns the key of the least recently used entry. The table must not be empty.
 func oldestIn[K comparable, V entry](table map[K]V) K {
 	return slices.MinFunc(slices.Collect(maps.Keys(table)), comparing(table))
 }

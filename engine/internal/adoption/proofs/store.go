@@ -1,14 +1,14 @@
 // Package proofs remembers the client certificates whose keys a hub has seen proved through each site.
 //
-// A site that ends a device's TLS only reports which certificate the device has presented. Certificates are public, so
-// the hub believes that report only if the same chain has once completed a full handshake with the hub itself, through
-// the same site.
+// A site that terminates a device's TLS only reports which certificate the device has presented. Certificates are public,
+// so the hub believes that report only if the same chain has once completed a full handshake with the hub itself, through
+// the same site. The record of that handshake is a proof.
 //
-// The hub must decide where a handshake ends before it knows the certificate. It therefore also remembers the clients
-// that it has met, and ends the first connection of any other itself.
+// The hub must decide which gateway terminates a connection before it knows the certificate. It therefore also remembers
+// the clients' addresses, and itself terminates the first connection from an unknown address.
 //
-// A site's proofs belong to its tunnel keys, and end when those are removed or changed. To lose them is safe: each
-// device then makes one more connection that ends at the hub.
+// A site's proofs belong to its tunnel keys, and are deleted when those keys are removed or changed. Losing the proofs is
+// safe, because the hub then only terminates one more connection of each device.
 package proofs
 
 import (
@@ -41,13 +41,13 @@ type Store struct {
 	isFailing bool
 }
 
-// NewStore returns a store in a directory, which it creates for the first proof. With an empty name, nothing is stored.
+// NewStore returns a store in a directory, which it creates for the first proof. If dir is empty, nothing is stored.
 func NewStore(dir string, log *slog.Logger) *Store {
 	return &Store{dir: dir, log: log, sites: map[*Site]struct{}{}}
 }
 
-// Follow returns the proofs of the site that has these keys now, or nil if it has none. The previous result may be nil.
-// If that belongs to other keys, its proofs end.
+// Follow returns the proofs of the site that has these tunnel keys, or nil if keys is empty. previous is the last result
+// for the same site, or nil. If previous belongs to other keys, its proofs are deleted.
 func (s *Store) Follow(previous *Site, keys []string) *Site {
 	name := nameFor(keys)
 	if previous != nil && previous.name == name {
@@ -87,7 +87,8 @@ func (s *Store) remove(name string) {
 	}
 }
 
-// Sweep deletes the files of the sites that were removed while the hub was stopped. All sites must have been followed.
+// Sweep deletes the files of the sites that were removed while the hub was stopped. Follow must have been called for all
+// sites.
 func (s *Store) Sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

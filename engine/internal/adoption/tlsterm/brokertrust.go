@@ -11,7 +11,7 @@ import (
 	"sheaf/internal/base/clientcert"
 )
 
-// An unknownKeyError is errOtherCertificate with that certificate.
+// An unknownKeyError wraps errOtherCertificate, and holds the certificate for which the hub has no key.
 type unknownKeyError struct{ leaf *x509.Certificate }
 
 func (unknownKeyError) Error() string { return errOtherCertificate.Error() }
@@ -19,8 +19,8 @@ func (unknownKeyError) Unwrap() error { return errOtherCertificate }
 
 // keyFor returns the hub's key for the certificate that a broker presents.
 //
-// Around a renewal, the hub or the broker has the new key before the other. The hub therefore reads its files again
-// for an unknown key, and also uses the keys that it has had.
+// During a renewal, either the hub or the broker gets the new key first. The hub therefore reads its files again when it
+// sees an unknown key, and also tries its earlier keys.
 func (s *StandIn) keyFor(state *tls.ConnectionState) (crypto.PrivateKey, error) {
 	leaf := state.PeerCertificates[0]
 	key := s.findKey(leaf)
@@ -34,7 +34,7 @@ func (s *StandIn) keyFor(state *tls.ConnectionState) (crypto.PrivateKey, error) 
 	return key, nil
 }
 
-// isCured reports whether the hub has got the key whose lack was an obstacle.
+// isCured reports whether the hub now has the key that it lacked when an error kept a connection encrypted.
 func (s *StandIn) isCured(why error) bool {
 	if errors.Is(why, errAsksForCertificate) {
 		return s.ca.current() != nil
@@ -54,8 +54,8 @@ func (s *StandIn) findKey(leaf *x509.Certificate) crypto.PrivateKey {
 	return nil
 }
 
-// imitate returns the settings with which the hub presents what the broker has presented in a completed handshake. A
-// device that pins a certificate thereby gets the same as without the tunnel. They become the current settings.
+// imitate returns settings that present the chain which the broker has presented in a completed handshake, and makes them
+// the current settings. A device that pins a certificate thereby gets the same one as without the tunnel.
 func (s *StandIn) imitate(state *tls.ConnectionState) (*tls.Config, error) {
 	key, err := s.keyFor(state)
 	if err != nil {

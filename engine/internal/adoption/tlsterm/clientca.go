@@ -8,8 +8,8 @@ import (
 	"sheaf/internal/base/clientcert"
 )
 
-// A clientCA follows the files of the CA that has issued the devices' certificates. The zero value has none, and is
-// safe for concurrent use.
+// A clientCA holds the CA that has issued the devices' certificates, and reloads it from its files. The zero value has no
+// CA. A clientCA is safe for concurrent use.
 type clientCA struct {
 	mu    sync.Mutex
 	files brokercert.Files
@@ -19,8 +19,8 @@ type clientCA struct {
 	reads     readFaults
 }
 
-// setFiles replaces the files, which are zero if there is no CA. It forgets the key from the earlier ones, and reports
-// whether they were others.
+// setFiles replaces the paths of the CA's files, which are zero if there is no CA. If the paths have changed, it forgets
+// the previous CA and reports true.
 func (c *clientCA) setFiles(files brokercert.Files) (isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -31,8 +31,8 @@ func (c *clientCA) setFiles(files brokercert.Files) (isNew bool) {
 	return true
 }
 
-// poll reads the files again, and reports whether they hold a new CA. Invalid ones leave the previous CA in use. The
-// error is set only when a fault begins.
+// poll reads the files again, and reports whether they hold a new CA. Invalid files leave the previous CA in use. The
+// error is set only by the first call that finds a lasting fault.
 func (c *clientCA) poll() (isNew bool, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +47,7 @@ func (c *clientCA) poll() (isNew bool, _ error) {
 	return isNew, c.reads.note(err, c.pair != nil)
 }
 
-// use makes a pair the current CA, if it can be one. The caller holds mu.
+// use makes a certificate and its key the current CA, unless they cannot act as a CA. The caller holds mu.
 func (c *clientCA) use(pair *brokercert.Pair) error {
 	authority, err := clientcert.NewAuthority(&pair.Certificate)
 	if err != nil {
@@ -64,7 +64,8 @@ func (c *clientCA) current() *clientcert.Authority {
 	return c.authority
 }
 
-// status reports whether the CA comes from the copy of its files, and why those cannot be used.
+// status reports whether the CA was read from the stored copy of its files, and returns the fault if the files are
+// unusable.
 func (c *clientCA) status() (isCopy bool, fault error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,14 +75,15 @@ func (c *clientCA) status() (isCopy bool, fault error) {
 	return c.pair != nil && c.pair.IsCopy, fault
 }
 
-// readFaults follows the attempts to read a certificate and its key.
+// readFaults tracks the failures to read a certificate and its key.
 type readFaults struct {
-	// lasting is why the files could not be read twice in a row, and last the result of the last attempt.
+	// lasting is the error if reading has failed twice in a row, or once before any pair was read. last is the result of the
+	// last attempt.
 	lasting, last error
 }
 
-// note records the result of an attempt, and returns it if a lasting fault begins with it. A renewal cannot replace both
-// files at once, so one failure proves nothing while there is an earlier pair.
+// note records the result of an attempt to read the files. It returns the error only when a lasting fault begins. A
+// renewal cannot replace both files at once, so a single failure is ignored if an earlier pair is still in use.
 func (f *readFaults) note(err error, hasPair bool) (begun error) {
 	previous := *f
 	*f = readFaults{last: err}

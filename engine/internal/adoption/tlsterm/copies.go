@@ -11,12 +11,14 @@ import (
 	"sheaf/internal/base/clientcert"
 )
 
-// This file has the part of a visit that serves a broker which asks for client certificates.
+// This file has the methods of deviceConn for a broker that asks for client certificates.
 //
-//  1. The hub's handshake pauses at the broker's request, and the device gets the same request.
-//  2. The hub learns the device's certificate from its own handshake with the device, which is the proof of its key, or
-//     from the site's report, which counts only for a certificate that has a proof.
-//  3. The hub's handshake goes on with a copy of that certificate, or with none if the device has presented none.
+//  1. The hub's handshake pauses at the broker's CertificateRequest, and the device gets the same request.
+//  2. The hub learns the device's certificate in one of two ways. If the hub terminates the device's TLS, that handshake
+//     proves that the device has the key. If the site terminates it, the site reports the certificate, and the hub
+//     accepts the report only if the key was proved earlier.
+//  3. The hub's handshake continues with a copy of the certificate, or with no certificate if the device has presented
+//     none.
 
 // These errors end a connection whose device has presented a certificate.
 var (
@@ -32,16 +34,17 @@ type request struct {
 	authorities keyless.Authorities
 }
 
-// addTo returns a manner that has the request too.
-func (r request) addTo(m keyless.Manner) keyless.Manner {
-	m.AsksForCertificate, m.Authorities = r.isMade, r.authorities.ID()
-	return m
+// addTo returns a profile with this request added.
+func (r request) addTo(profile keyless.Profile) keyless.Profile {
+	profile.AsksForCertificate, profile.Authorities = r.isMade, r.authorities.ID()
+	return profile
 }
 
 // A presentation is what the hub knows of a device's certificate after the device's handshake.
 type presentation struct {
 	keyless.Report
-	// chain is set if the hub has ended that handshake, and isResumed if the device has not used its key in it.
+	// chain is set if the hub has terminated the device's TLS. isResumed is set if the device has resumed a session, and so
+	// has not used its key.
 	chain     [][]byte
 	isResumed bool
 }
@@ -50,89 +53,93 @@ func presentationOf(state *tls.ConnectionState) *presentation {
 	return &presentation{Report: keyless.ReportOf(state.PeerCertificates), chain: clientcert.DER(state.PeerCertificates), isResumed: state.DidResume}
 }
 
-func (v *visit) client() proofs.Client {
-	return proofs.Client{Server: v.server, Address: v.device.Address}
+func (c *deviceConn) client() proofs.Client {
+	return proofs.Client{Server: c.server, Address: c.device.Address}
 }
 
 // noteRequest is [netstack.Interception.ServerAsked].
-func (v *visit) noteRequest(info *tls.CertificateRequestInfo) {
-	v.request = request{isMade: true, authorities: keyless.AuthoritiesOf(info)}
+func (c *deviceConn) noteRequest(info *tls.CertificateRequestInfo) {
+	c.request = request{isMade: true, authorities: keyless.AuthoritiesOf(info)}
 }
 
-// expectedRequest returns the broker's request for an offer. A hub that has a client CA expects one at first.
-func (v *visit) expectedRequest(o *keyless.Offer) request {
-	if v.certificate != nil {
-		return v.request
+// expectedRequest returns the certificate request that the broker has made, or is expected to make, for an offer. Before
+// the broker's first answer, the hub expects a request only if it has a client CA.
+func (c *deviceConn) expectedRequest(o *keyless.Offer) request {
+	if c.certificate != nil {
+		return c.request
 	}
-	if last, isKnown := v.habits.lastRequest(o); isKnown {
+	if last, isKnown := c.profiles.lastRequest(o); isKnown {
 		return last
 	}
-	return request{isMade: v.authority != nil}
+	return request{isMade: c.authority != nil}
 }
 
-// checkRequest returns why the hub must itself ask the device for its certificate, or nil.
-func (v *visit) checkRequest(q *keyless.Question) error {
+// checkRequest returns why the hub, and not the site, must ask the device for its certificate. It returns nil if the site
+// may ask.
+func (c *deviceConn) checkRequest(q *keyless.Question) error {
 	switch {
-	case !v.expectedRequest(&q.Offer).isMade:
+	case !c.expectedRequest(&q.Offer).isMade:
 		return nil
-	case q.Manner == nil:
+	case q.Profile == nil:
 		return errSiteCannotAsk
-	case v.needsProof():
+	case c.needsProof():
 		return errUnproved
 	}
 	return nil
 }
 
-// needsProof reports whether the device may present a certificate that the hub would copy if it had a proof.
-func (v *visit) needsProof() bool {
-	return v.ca.current() != nil && !v.device.Proofs.Expects(v.client())
+// needsProof reports whether the hub has a client CA, and the device is likely to present a certificate whose key the hub
+// has not yet seen proved.
+func (c *deviceConn) needsProof() bool {
+	return c.ca.current() != nil && !c.device.Proofs.Expects(c.client())
 }
 
-// triesWithoutCertificate reports whether the hub must find out if the broker requires a certificate, before it answers
-// the device. Without a client CA, it could then serve no device, and each would lose an attempt to show that.
-func (v *visit) triesWithoutCertificate() bool {
-	last, _ := v.habits.lastRequest(&v.offer)
-	return v.request.isMade && v.authority == nil && !last.isMade
+// triesWithoutCertificate reports whether the hub must find out if the broker requires a certificate before it answers
+// the device. If the broker does, a hub without a client CA can serve no device, and each device would otherwise lose a
+// connection attempt.
+func (c *deviceConn) triesWithoutCertificate() bool {
+	last, _ := c.profiles.lastRequest(&c.offer)
+	return c.request.isMade && c.authority == nil && !last.isMade
 }
 
-// mayResume reports whether a device may resume a session with the hub. All sites share the keys of the tickets, and a
-// site knows the secrets of its own sessions, so a ticket is no proof.
-func (v *visit) mayResume(id clientcert.ID) bool {
-	return id == clientcert.ID{} || v.device.Proofs.Find(id) != nil
+// mayResume reports whether a device may resume a session with the hub. All sites share the hub's ticket keys, and a site
+// knows the secrets of its own sessions, so a ticket does not prove that the device has the certificate's key.
+func (c *deviceConn) mayResume(id clientcert.ID) bool {
+	return id == clientcert.ID{} || c.device.Proofs.Find(id) != nil
 }
 
 // certificateForBroker is [netstack.Interception.ClientCertificate]. It ends the connection unless the broker will see
 // the same identity as it would directly.
-func (v *visit) certificateForBroker() (*tls.Certificate, error) {
-	if v.presentation == nil {
+func (c *deviceConn) certificateForBroker() (*tls.Certificate, error) {
+	if c.presentation == nil {
 		return nil, errNoReport
 	}
-	copied, err := v.copyPresented()
+	copied, err := c.copyPresented()
 	switch {
 	case err == nil:
-		v.blamesCopy = len(copied.Certificate) > 0 && time.Since(v.metAt) < maxHold // The broker may have stopped waiting.
+		c.blamesCopy = len(copied.Certificate) > 0 && time.Since(c.answeredAt) < maxHold // The broker may have stopped waiting.
 	case errors.Is(err, errNoProof):
-		v.device.Proofs.Await(v.client(), v.presentation.Chain)
-		v.watcher.Conclude(ways.Unserved)
-		v.log.Debug("a device's next connection will prove its new certificate", "server", v.server, "client", v.device.Address)
+		c.device.Proofs.Await(c.client(), c.presentation.Chain)
+		c.watcher.Conclude(ways.Unserved)
+		c.log.Debug("a device's next connection will prove its new certificate", "server", c.server, "client", c.device.Address)
 	default:
-		v.device.Proofs.Dismiss(v.presentation.Chain)
-		v.rejectCertificate(err)
+		c.device.Proofs.Dismiss(c.presentation.Chain)
+		c.rejectCertificate(err)
 	}
-	v.presentation = nil
+	c.presentation = nil
 	return copied, err
 }
 
 // copyPresented returns the copy of the device's certificate, which is empty if the device has presented none.
-func (v *visit) copyPresented() (*tls.Certificate, error) {
-	p, site := v.presentation, v.device.Proofs
+func (c *deviceConn) copyPresented() (*tls.Certificate, error) {
+	p, site := c.presentation, c.device.Proofs
 	switch {
-	case p.Report == keyless.Report{} && v.authority == nil:
+	case p.Report == keyless.Report{} && c.authority == nil:
 		return new(tls.Certificate), nil
 	case p.Report == keyless.Report{}:
-		return new(tls.Certificate), site.Prove(v.client(), nil)
-	case v.authority == nil:
-		v.habits.forgetAnswers() // The broker may have begun to require certificates.
+		return new(tls.Certificate), site.Prove(c.client(), nil)
+	case c.authority == nil:
+		c.profiles.forgetAnswers() // The broker may have begun to require certificates.
 		return nil, errNoAuthority
 	case p.Report == keyless.Unreadable:
 		return nil, errUnreadableAtSite
@@ -141,26 +148,27 @@ func (v *visit) copyPresented() (*tls.Certificate, error) {
 	if chain == nil || p.isResumed {
 		chain = site.Find(p.Chain)
 	}
-	if chain == nil && p.Issuer != keyless.IssuerID(v.authority.Certificate().Subject) {
+	if chain == nil && p.Issuer != keyless.IssuerID(c.authority.Certificate().Subject) {
 		return nil, clientcert.ErrOtherIssuer
 	} else if chain == nil {
 		return nil, errNoProof
 	}
-	copied, err := v.authority.Copy(chain)
+	copied, err := c.authority.Copy(chain)
 	if err != nil {
 		return nil, err
 	}
-	return copied, site.Prove(v.client(), chain)
+	return copied, site.Prove(c.client(), chain)
 }
 
-// rejectCertificate makes the device's next connections stay encrypted.
-func (v *visit) rejectCertificate(why error) {
+// rejectCertificate records that the hub cannot copy the device's certificate, so that the device's next connections stay
+// encrypted.
+func (c *deviceConn) rejectCertificate(why error) {
 	outcome := ways.Unfit
 	if errors.Is(why, clientcert.ErrNotValid) { // A clock may be wrong, or a renewal near.
 		outcome = ways.Refused
 	}
-	v.watcher.Conclude(outcome)
-	v.warn.Do(func() {
-		v.log.Warn("cannot copy a device's certificate, so its TLS stays encrypted", "server", v.server, "client", v.device.Address, "why", why)
+	c.watcher.Conclude(outcome)
+	c.warn.Do(func() {
+		c.log.Warn("cannot copy a device's certificate, so its TLS stays encrypted", "server", c.server, "client", c.device.Address, "why", why)
 	})
 }

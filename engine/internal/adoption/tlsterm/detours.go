@@ -7,23 +7,23 @@ import (
 	"sheaf/engine/internal/adoption/ways"
 )
 
-// Each call of [StandIn.EndDetours] resets at most maxResets connections, and maxSiteResets of one site. Every device answers
-// with a handshake, and a site may be a small router.
+// Each call of [StandIn.EndDetours] resets at most maxResets connections in total, and at most maxSiteResets for each
+// site. Every reset causes a new handshake, and a site may be a small router.
 const maxResets, maxSiteResets = 200, 8
 
-// minLifetime is how long a connection is never reset. A meter's visit ends by itself before that, and a reset would
-// only cost it a reading or a will.
+// minLifetime is the age below which a connection is never reset. A meter's short connection ends by itself within this
+// time, and a reset would only lose a reading or publish a will.
 const minLifetime = 10 * time.Second
 
-// testInterval is how often a lasting reason is tested, unless there is a renewal.
+// testInterval is how often the hub checks whether the reason for a detour has ended. A renewal causes a check at once.
 const testInterval = 10 * time.Second
 
-// A detour is a connection that costs more than it should, for a reason that can end. MQTT connections last for weeks,
-// so the device must then be made to connect again.
+// A detour is an open connection that has taken a more expensive way for a temporary reason. MQTT connections last for
+// weeks, so the hub resets the connection when the reason has ended, and the device connects again.
 type detour struct {
-	site     *Site
-	attempt  ways.Attempt
-	prospect prospect
+	site    *Site
+	attempt ways.Attempt
+	policy  resetPolicy
 	// isOver reports whether the reason may have ended.
 	isOver func() bool
 	reset  func()
@@ -43,13 +43,13 @@ func (d *detour) isDue(renewal time.Time) bool {
 		d.testedAt = time.Now()
 		return false
 	}
-	if d.prospect == awaitsProof { // Nothing has failed, so there is no reason for a pause.
-		return d.site.roll.hasLasted(d.attempt)
+	if d.policy == awaitsProof { // Nothing has failed, so there is no reason for a pause.
+		return d.site.tracker.hasLasted(d.attempt)
 	}
-	return d.site.roll.isDue(d.attempt, renewal)
+	return d.site.tracker.isDue(d.attempt, renewal)
 }
 
-// detours holds the open ones to a server. The zero value has none, and is safe for concurrent use.
+// detours holds the open detours to one server. The zero value is empty, and is safe for concurrent use.
 type detours struct {
 	mu  sync.Mutex
 	all map[*detour]struct{}
@@ -83,8 +83,8 @@ func (s *detours) resetSome(renewal time.Time) (total int) {
 			continue
 		}
 		delete(s.all, d)
-		if d.prospect != awaitsProof {
-			d.site.roll.noteReturn(d.attempt.Client)
+		if d.policy != awaitsProof {
+			d.site.tracker.noteReturn(d.attempt.Client)
 		}
 		d.reset()
 		bySite[d.site]++
@@ -93,16 +93,17 @@ func (s *detours) resetSome(renewal time.Time) (total int) {
 	return total
 }
 
-// hurry makes a site's connections due, unless their reason is known to last. It returns their number.
+// hurry makes a site's detours due for a reset, except those whose reason is known to persist. It returns how many are
+// due.
 func (s *detours) hurry(site *Site) (n int) {
-	site.roll.hurry()
+	site.tracker.hurry()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for d := range s.all {
 		if d.site != site {
 			continue
 		}
-		d.testedAt, d.isForced = time.Time{}, d.prospect == awaitsBroker
+		d.testedAt, d.isForced = time.Time{}, d.policy == awaitsBroker
 		if d.isForced || d.isOver() {
 			n++
 		}

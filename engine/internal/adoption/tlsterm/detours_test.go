@@ -24,7 +24,7 @@ func TestDetoursEndInBatchesAndOnce(t *testing.T) {
 			for range c.sites {
 				site := new(Site)
 				for range c.each {
-					attempt := site.roll.choose(ways.Client{}, time.Time{})
+					attempt := site.tracker.choose(ways.Client{}, time.Time{})
 					s.add(&detour{site: site, attempt: attempt, isOver: func() bool { return isOver }, reset: func() { resets++ }})
 				}
 			}
@@ -45,7 +45,7 @@ func TestRenewalSparesAShortVisit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s detours
 		site := new(Site)
-		attempt := site.roll.choose(ways.Client{}, time.Time{})
+		attempt := site.tracker.choose(ways.Client{}, time.Time{})
 		s.add(&detour{site: site, attempt: attempt, isOver: func() bool { return true }, reset: func() {}})
 		time.Sleep(minLifetime - time.Nanosecond)
 		renewal := time.Now()

@@ -13,8 +13,8 @@ import (
 	"sheaf/engine/internal/adoption/proofs"
 )
 
-// The hub signs signatureBurst handshakes at once for each site and server, and then signatureRate a second. There is
-// no limit that the sites share, so none can use up another's.
+// For each site and server, the hub signs a burst of signatureBurst handshakes, and then signatureRate handshakes a
+// second. The sites share no limit, so one site cannot use up another's signatures.
 const signatureBurst, signatureRate = 500, 5
 
 // refusalDelay is how long a refusal may take to reach its site.
@@ -34,14 +34,16 @@ type Device struct {
 	CheckSigning func(*x509.Certificate) error
 }
 
-// An Asker is a site's stream, which may carry questions about the device's handshake before its first byte.
+// An Asker is a site's stream. Before the stream's first byte, the site may send questions about the device's handshake.
 type Asker interface {
-	// CanAsk reports whether the site is new enough for that.
+	// CanAsk reports whether the site's release can send questions.
 	CanAsk() bool
-	// NextQuestion returns nil once the stream's bytes have begun, and an error if it has ended without any.
+	// NextQuestion waits for a question. It returns nil once the stream's data has begun, and an error if the stream has
+	// ended without data.
 	NextQuestion(context.Context) ([]byte, error)
 	Answer([]byte)
-	// IsAbandoned reports whether the site has reset the stream without a byte, although it had the last answer.
+	// IsAbandoned reports whether the site has reset the stream after it received the last answer, and before it sent any
+	// data.
 	IsAbandoned() bool
 	// HasDelivered reports whether any of the hub's bytes have reached the site.
 	HasDelivered() bool
@@ -50,12 +52,12 @@ type Asker interface {
 // A Site holds what the hub remembers of one site's connections to one server. The zero value is ready for use, and
 // is safe for concurrent use.
 type Site struct {
-	roll roll
+	tracker wayTracker
 
 	mu         sync.Mutex    // mu guards the fields below.
-	signatures *rate.Limiter // signatures is nil before the first.
+	signatures *rate.Limiter // signatures is nil before the first signature.
 	crossing   string
-	// refusedAt is when the hub last told the site to stop asking, because it may not sign.
+	// refusedAt is when the hub last refused to sign for the site, which makes the site stop asking for a while.
 	refusedAt time.Time
 }
 
@@ -65,7 +67,7 @@ func (s *Site) noteRefusal() {
 	s.refusedAt = time.Now()
 }
 
-// isAsking reports whether the site asks for signatures again after the last refusal.
+// isAsking reports whether the last refusal has expired at the site, so that the site asks for signatures again.
 func (s *Site) isAsking() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,8 +90,8 @@ func (s *Site) setCrossing(clause string) {
 	s.crossing = clause
 }
 
-// Crossing says why the TLS of the site's latest connection has crossed the link, in a clause whose subject is that
-// TLS. It returns "" if that has ended at the site, or if there has been none.
+// Crossing says why the site has not terminated the TLS of its latest connection. The result completes a sentence that
+// begins "TLS to SERVER". It is "" if the site has terminated the TLS, or has had no connection.
 func (s *Site) Crossing() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -30,14 +30,15 @@ const maxErrorText = 300
 
 // handshakes counts and logs the clients' handshakes with one TLS server.
 type handshakes struct {
-	server string // server names it in the log.
+	server string // server names the server in the log.
 	stats  func() netstack.TLSFrontStats
 	log    *slog.Logger
 
 	warn   rate.Sometimes
 	mu     sync.Mutex
 	failed map[string]uint64 // failed counts handshakes by reason. It is guarded by mu.
-	// lastFailure came after openedBefore successful handshakes. Both are guarded by mu.
+	// lastFailure is the last failed handshake, and openedBefore counts the successful ones before it. Both are guarded by
+	// mu.
 	lastFailure  status.HandshakeFailure
 	openedBefore uint64
 }
@@ -47,7 +48,7 @@ func newHandshakes(server string, log *slog.Logger) *handshakes {
 	return &handshakes{server: server, log: log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
 }
 
-// newFront starts the TLS server whose handshakes are counted. It supplies the Failed function.
+// newFront starts a TLS server whose handshakes s counts. It sets cfg.Failed.
 func (s *handshakes) newFront(cfg netstack.TLSFrontConfig) *netstack.TLSFront {
 	cfg.Failed = s.countFailure
 	front := netstack.NewTLSFront(cfg)
@@ -122,7 +123,7 @@ func failure(err error) string {
 	return failedOther
 }
 
-// report returns out with the counters.
+// report adds the counters to out, and returns the result.
 func (s *handshakes) report(out status.TLSServer) status.TLSServer {
 	s.mu.Lock()
 	defer s.mu.Unlock()

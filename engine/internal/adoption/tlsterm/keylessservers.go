@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/status"
 )
 
-// KeylessServers holds the adopted servers whose TLS a site may end with its hub's signatures. It is safe for
+// KeylessServers holds the adopted servers whose TLS a site may terminate with its hub's signatures. It is safe for
 // concurrent use.
 type KeylessServers struct {
 	// Reserve is [keyless.Config.Reserve].
@@ -27,7 +27,7 @@ type keylessServer struct {
 	*handshakes
 }
 
-// Set replaces the list of servers. Those that stay keep their sessions.
+// Set replaces the list of servers. A server that stays in the list keeps its TLS sessions.
 func (k *KeylessServers) Set(addresses []netip.AddrPort) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -8,13 +8,14 @@ import (
 	"sheaf/engine/status"
 )
 
-// maxReasons bounds the reasons that are counted apart, because some quote the certificate. Further ones share otherReason.
+// maxReasons limits the reasons that are counted separately, because some reasons quote the certificate. Further reasons
+// are counted as otherReason.
 const (
 	maxReasons  = 32
 	otherReason = "of another cause"
 )
 
-// outcomes counts where the TLS of an adopted server's connections has ended. It is safe for concurrent use.
+// outcomes counts the connections to an adopted server by where their TLS was terminated. It is safe for concurrent use.
 type outcomes struct {
 	mu               sync.Mutex
 	atSites          uint64
@@ -38,7 +39,7 @@ func (o *outcomes) add(d *Device, way ways.Way, why error) {
 	}
 }
 
-// AtHub returns the clause for TLS that ends at the hub, as [Site.Crossing] does.
+// AtHub says that the hub terminates the TLS, and why, in the form of [Site.Crossing].
 func AtHub(why error) string { return "ends at the hub, because " + why.Error() }
 
 func (o *outcomes) count(byReason *map[string]uint64, why error) {

@@ -24,8 +24,8 @@ import (
 
 var errNotForBroker = errors.New("only TLS for the broker's name is passed through")
 
-// terminates reports whether a site with passthrough answers a client itself. If the client also offers a protocol
-// that the table lacks, the choice is left to the provider.
+// terminates reports whether a site with passthrough terminates a client's TLS. If the client offers any ALPN protocol
+// that the [[tls]] table lacks, the site passes the connection through, so that the provider chooses the protocol.
 func (s *server) terminates(hello *tls.ClientHelloInfo) bool {
 	cfg := s.credentials.Config()
 	certificate := &cfg.Certificates[0]
@@ -66,8 +66,9 @@ func (u *upstream) countDialFailure(err error) {
 	}
 }
 
-// checkServerName keeps a client from the other servers behind the provider's address. One that sends no name gets the
-// default server there, as it would without the tunnel. The hello is nil if the client has sent something else.
+// checkServerName keeps a client from reaching other servers at the provider's address. A client that sends no server
+// name gets the provider's default server, as it would without the tunnel. The hello is nil if the client has not started
+// with a ClientHello.
 func checkServerName(client netip.Addr, hello *tls.ClientHelloInfo, name string) error {
 	const maxName = 253 // RFC 1035 section 2.3.4.
 	switch {

@@ -6,15 +6,16 @@ import (
 	"sheaf/engine/internal/adoption/ways"
 )
 
-// A prospect says when a connection that has taken a costlier way for a reason is reset.
-type prospect uint8
+// A resetPolicy says when the hub resets a connection that has taken a more expensive way, so that the device tries
+// again.
+type resetPolicy uint8
 
 const (
-	// final reasons lie in the device's ClientHello, or last as long as the connection.
-	final prospect = iota
-	// doubtful reasons may have passed, which only a trial can show.
-	doubtful
-	// The remaining prospects wait until the hub knows that the reason has ended.
+	// neverReset is for a reason that lies in the device's ClientHello, or that lasts as long as the connection.
+	neverReset resetPolicy = iota
+	// resetAfterPause is for a reason that may end without the hub's knowledge, so that only a new connection can show it.
+	resetAfterPause
+	// The remaining policies wait until the hub knows that the reason has ended.
 	awaitsFiles
 	awaitsSigning
 	awaitsBroker
@@ -24,8 +25,8 @@ const (
 // A reason says why a connection has not taken the cheapest way. Its text is a clause that can follow "because".
 type reason struct {
 	text, cure string
-	prospect   prospect
-	// isIntended is set if the operator has chosen it.
+	policy     resetPolicy
+	// isIntended is set if the reason is no fault, for example because the operator has configured it.
 	isIntended bool
 }
 
@@ -37,48 +38,48 @@ const (
 	cureByClient = "change the TLS settings of these devices; see docs/tls.md"
 )
 
-// These say why a connection stays encrypted.
+// These reasons say why a connection stays encrypted.
 var (
 	errUnreadable = &reason{
-		text: "the hub cannot read its certificate", prospect: awaitsFiles,
+		text: "the hub cannot read its certificate", policy: awaitsFiles,
 		cure: `correct the files that "sheaf doctor" names, or adopt the server again with --certificate and --key`,
 	}
 	errExpired = &reason{
-		text: "the hub's certificate has expired", prospect: awaitsFiles,
+		text: "the hub's certificate has expired", policy: awaitsFiles,
 		cure: "renew the certificate, and check the hub's clock",
 	}
 	errOtherCertificate = &reason{
-		text: "the broker presents another certificate than the hub has", prospect: awaitsBroker,
+		text: "the broker presents another certificate than the hub has", policy: awaitsBroker,
 		cure: "adopt the server again with the certificate and key that the broker presents to these devices",
 	}
 	errAsksForCertificate = &reason{
-		text: "the broker requires client certificates", prospect: awaitsBroker, cure: cureByCA,
+		text: "the broker requires client certificates", policy: awaitsBroker, cure: cureByCA,
 	}
 	errHasCertificate = &reason{
-		text: "the device presents a client certificate, and the hub has no CA to copy it with", prospect: doubtful, cure: cureByCA,
+		text: "the device presents a client certificate, and the hub has no CA to copy it with", policy: resetAfterPause, cure: cureByCA,
 	}
 	errNoCopy = &reason{
-		text: "the hub cannot copy the device's certificate", prospect: doubtful,
+		text: "the hub cannot copy the device's certificate", policy: resetAfterPause,
 		cure: `the hub's log says why; give the device a valid certificate from the client CA, and run "sheaf set --reconnect"`,
 	}
 	errCopyRefused = &reason{
-		text: "the device's certificate was out of date, or the broker has refused its copy", prospect: doubtful,
+		text: "the device's certificate was out of date, or the broker has refused its copy", policy: resetAfterPause,
 		cure: "if that lasts, check the hub's clock, and that the broker identifies a certificate by its name and not by its hash",
 	}
 	errStaples = &reason{
-		text: "the broker staples an OCSP answer, which the device asks for", prospect: awaitsBroker,
+		text: "the broker staples an OCSP answer, which the device asks for", policy: awaitsBroker,
 		cure: "turn OCSP stapling off at the broker, unless the devices require it",
 	}
 	errOtherName = &reason{
-		text: "the device asks for another server name", prospect: awaitsFiles,
+		text: "the device asks for another server name", policy: awaitsFiles,
 		cure: "if that name is the broker's, add it to the certificate",
 	}
 	errNoCommonSuite   = &reason{text: "the device shares no TLS version, cipher suite or signature scheme with the hub", cure: cureByClient}
-	errBrokerHandshake = &reason{text: "the hub's first handshake with the broker has failed", prospect: doubtful, cure: cureByTrial}
-	errFailsDecrypted  = &reason{text: "the device does not get in if a gateway ends its TLS", prospect: doubtful, cure: cureByTrial}
+	errBrokerHandshake = &reason{text: "the hub's first handshake with the broker has failed", policy: resetAfterPause, cure: cureByTrial}
+	errFailsDecrypted  = &reason{text: "the device does not get in if a gateway ends its TLS", policy: resetAfterPause, cure: cureByTrial}
 )
 
-// These say why its TLS ends at the hub.
+// These reasons say why the hub, and not the site, terminates a connection's TLS.
 var (
 	errPacketMode = &reason{
 		text: "the connection uses packet mode", isIntended: true,
@@ -86,33 +87,33 @@ var (
 	}
 	// ErrSigningOff is the result of [Device.CheckSigning] if the operator has turned signing off.
 	ErrSigningOff error = &reason{
-		text: "sign = false is set in [[adoption]]", prospect: awaitsSigning, isIntended: true,
+		text: "sign = false is set in [[adoption]]", policy: awaitsSigning, isIntended: true,
 		cure: `repeat the "sheaf set" command that adopted the server, with --unset sign`,
 	}
 	errFurtherNames = &reason{
-		prospect: awaitsSigning,
-		cure:     `use a certificate that has only the adopted name, or repeat the "sheaf set" command that adopted the server, with sign=true; see SECURITY.md`,
+		policy: awaitsSigning,
+		cure:   `use a certificate that has only the adopted name, or repeat the "sheaf set" command that adopted the server, with sign=true; see SECURITY.md`,
 	}
 	errUnproved = &reason{
-		text: "the hub has yet to see the device prove its client certificate", prospect: awaitsProof, isIntended: true,
+		text: "the hub has yet to see the device prove its client certificate", policy: awaitsProof, isIntended: true,
 		cure: "the device moves to its site within a minute",
 	}
 	errSiteCannotAsk  = &reason{text: "the site runs a release before 0.7.0, which cannot ask for client certificates", cure: "upgrade sheaf on the site"}
 	errOlderSite      = &reason{text: "the site runs a release before 0.6.0", cure: "upgrade sheaf on the site"}
 	errLongChain      = &reason{text: "the broker's chain is too long to send to a site", cure: "give the broker a shorter chain"}
 	errNeedsRetry     = &reason{text: "the device's first key share does not fit, so it needs a HelloRetryRequest", cure: cureByClient}
-	errNotAsked       = &reason{text: "the site has no memory for it, or cannot answer the device at once", prospect: doubtful, cure: cureByTrial}
-	errSignatureLimit = &reason{text: "the site has reached its limit of signatures", prospect: doubtful, cure: cureByTrial}
-	errFailsAtSite    = &reason{text: "the device does not get in if the site ends its TLS", prospect: doubtful, cure: cureByTrial}
+	errNotAsked       = &reason{text: "the site has no memory for it, or cannot answer the device at once", policy: resetAfterPause, cure: cureByTrial}
+	errSignatureLimit = &reason{text: "the site has reached its limit of signatures", policy: resetAfterPause, cure: cureByTrial}
+	errFailsAtSite    = &reason{text: "the device does not get in if the site ends its TLS", policy: resetAfterPause, cure: cureByTrial}
 )
 
-// A signingError is a result of [Device.CheckSigning]. Unless that is a reason, it names what else the certificate is
-// valid for.
+// A signingError wraps an error of [Device.CheckSigning]. That error is either a [reason], or names the further hosts for
+// which the certificate is valid.
 type signingError struct{ error }
 
 func (e signingError) Unwrap() []error { return []error{e.error, errFurtherNames} }
 
-// reasonOf returns what is known about an error. Any other one is about what the device has sent.
+// reasonOf returns the reason that an error wraps. An error without one is a fault in what the device has sent.
 func reasonOf(why error) *reason {
 	if r, ok := errors.AsType[*reason](why); ok {
 		return r
@@ -120,18 +121,18 @@ func reasonOf(why error) *reason {
 	return &reason{cure: cureByClient}
 }
 
-// A place is a way with the reason for it.
-type place struct {
+// A placement is the way that a connection has taken, together with the reason.
+type placement struct {
 	way        ways.Way
 	why, cure  string
 	isIntended bool
 }
 
-// placeOf returns a connection's place. The reason is nil for the cheapest way.
-func placeOf(way ways.Way, why error) place {
+// placementOf returns a connection's placement. why is nil for the cheapest way.
+func placementOf(way ways.Way, why error) placement {
 	if why == nil {
-		return place{way: way}
+		return placement{way: way}
 	}
 	r := reasonOf(why)
-	return place{way: way, why: why.Error(), cure: r.cure, isIntended: r.isIntended}
+	return placement{way: way, why: why.Error(), cure: r.cure, isIntended: r.isIntended}
 }

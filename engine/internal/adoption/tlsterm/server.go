@@ -14,7 +14,7 @@ import (
 type server struct {
 	addrs       []netip.AddrPort
 	backend     string
-	remote      netip.AddrPort // remote is the backend if that is behind a peer.
+	remote      netip.AddrPort // remote is the backend's address if the backend is in a peer's subnets.
 	passthrough bool
 	credentials *credentials.Credentials
 	front       *netstack.TLSFront
@@ -28,7 +28,7 @@ func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err
 	}
 	cfg := config.TLSCredentials(t)
 	cfg.Changed = s.logReload
-	if !s.atSite() { // At the site, no record enters the tunnel, and no client is a peer's.
+	if !s.atSite() { // At a site, no TLS record enters the tunnel, and no client belongs to a peer.
 		cfg.KeyLog, cfg.Owner = g.KeyLog(), g.Owner
 	}
 	if s.credentials, err = credentials.Open(cfg); err != nil {

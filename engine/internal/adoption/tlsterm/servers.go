@@ -23,7 +23,7 @@ import (
 type Gateway struct {
 	// KeyLog is called once by each TLS server, which writes its session keys to the result.
 	KeyLog func() io.Writer
-	// Owner names the peer whose share of the connections and sessions a client uses. It may be nil.
+	// Owner returns the peer against whose share of the connections and sessions a client counts. It may be nil.
 	Owner func(client netip.Addr) string
 	// Origin is called once for each connection to an upstream with TLS, before the broker is dialled. It may be nil.
 	Origin func(client, server netip.AddrPort) Origin
@@ -38,8 +38,8 @@ type Origin struct {
 	Site *config.Peer
 	// HasMoved reports whether the address has changed its owner since the client connected. It is set if Site is.
 	HasMoved func() bool
-	// NoCertificate learns why the broker, which has asked for a certificate, gets none. The reason is empty if it gets
-	// one. It is set if Site is.
+	// NoCertificate is called when the broker asks for a certificate. The reason says why the hub presents none, and is
+	// empty if the hub presents one. NoCertificate is set if Site is.
 	NoCertificate func(reason string)
 	// AwaitTLS is [netstack.Upstream.AwaitTLS] for the connection.
 	AwaitTLS func(context.Context) (netstack.UpstreamClient, error)
@@ -108,16 +108,16 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	return all, nil
 }
 
-// A SiteTermination is what split mode needs to terminate TLS for a server behind a peer.
+// A SiteTermination is what split mode needs to terminate TLS for a server in a peer's subnets.
 type SiteTermination struct {
 	Front       *netstack.TLSFront
 	To          netip.AddrPort
 	Passthrough bool
-	// Rejected records a client that the other end has turned away after its handshake here.
+	// Rejected records that the hub or the broker has closed a client's connection after its handshake with the site.
 	Rejected func(client netip.AddrPort)
 }
 
-// EachAtSite calls f for each address behind a peer whose TLS is terminated for split mode.
+// EachAtSite calls f for each server in a peer's subnets whose TLS this gateway terminates in split mode.
 func (all Servers) EachAtSite(f func(server netip.AddrPort, t SiteTermination)) {
 	for _, s := range all.servers {
 		for _, a := range s.addrs {

@@ -11,148 +11,151 @@ import (
 	"sheaf/internal/core/split/stream"
 )
 
-// This file has the part of a visit in which the hub answers a site's questions.
+// This file has the methods of deviceConn with which the hub answers a site's questions about a handshake.
 
 // answerSite is [netstack.Interception.Delegate]. It approves at most one handshake, and so signs at most once.
-func (v *visit) answerSite(ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error)) (isDecrypted bool, err error) {
+func (c *deviceConn) answerSite(ctx context.Context, secure func(*tls.Config) (tls.ConnectionState, error)) (isDecrypted bool, err error) {
 	isOpen := true
 	for {
-		text, err := v.device.Asker.NextQuestion(ctx)
+		text, err := c.device.Asker.NextQuestion(ctx)
 		if text == nil {
 			return false, err
 		}
 		answer := &keyless.Answer{Verdict: keyless.Declined}
 		if isOpen {
-			answer, v.whyAtHub = v.judge(text, secure)
+			answer, c.whyAtHub = c.judge(text, secure)
 		}
 		reply, err := keyless.AppendAnswer(nil, answer)
 		if err != nil || len(reply) > stream.MaxAnswer {
-			answer, reply, v.whyAtHub = &keyless.Answer{Verdict: keyless.Refused}, nil, errLongChain
+			answer, reply, c.whyAtHub = &keyless.Answer{Verdict: keyless.Refused}, nil, errLongChain
 		}
-		v.device.Asker.Answer(reply)
+		c.device.Asker.Answer(reply)
 		if answer.Verdict == keyless.Approved {
-			v.isApproved = true
-			v.take(ways.AtSite, nil)
-			v.awaitDevice(ctx)
+			c.isApproved = true
+			c.take(ways.AtSite, nil)
+			c.awaitDevice(ctx)
 			return true, nil
 		}
 		isOpen = answer.Verdict == keyless.Corrected
 	}
 }
 
-// awaitDevice returns once the device's handshake has ended at its site, which the first bytes show too.
-func (v *visit) awaitDevice(ctx context.Context) {
-	if !v.isReported {
+// awaitDevice waits until the site reports the end of the device's handshake. The stream's first data also counts as that
+// report.
+func (c *deviceConn) awaitDevice(ctx context.Context) {
+	if !c.isReported {
 		return
 	}
 	limit := maxHold
-	if v.request.isMade {
-		ctx, limit = v.ctx, maxReportWait
+	if c.request.isMade {
+		ctx, limit = c.ctx, maxReportWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	text, err := v.device.Asker.NextQuestion(ctx) // The relay finds a broken stream again.
-	v.hasFinished = err == nil
-	if report, err := keyless.ParseReport(text); err == nil && v.request.isMade {
-		v.presentation = &presentation{Report: report}
+	text, err := c.device.Asker.NextQuestion(ctx) // If the stream has broken, the relay gets the same error later.
+	c.hasFinished = err == nil
+	if report, err := keyless.ParseReport(text); err == nil && c.request.isMade {
+		c.presentation = &presentation{Report: report}
 	}
 }
 
-// judge answers a question, and says why if it declines or refuses. It calls secure only for a question that it would
-// otherwise approve, and at most once for the connection.
-func (v *visit) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState, error)) (*keyless.Answer, error) {
+// judge returns the answer to a question, and the reason if that answer declines or refuses. secure performs the hub's
+// handshake with the broker. judge calls it only for a question that has passed all other checks, and at most once for
+// the connection.
+func (c *deviceConn) judge(text []byte, secure func(*tls.Config) (tls.ConnectionState, error)) (*keyless.Answer, error) {
 	declined := &keyless.Answer{Verdict: keyless.Declined}
 	q, err := keyless.ParseQuestion(text)
 	if err == nil {
-		v.identify(&q.Offer, nil)
-		err = v.checkOffer(&q.Offer)
+		c.identify(&q.Offer, nil)
+		err = c.checkOffer(&q.Offer)
 	}
 	if err != nil {
 		return declined, err
 	}
-	certificate := cmp.Or(v.certificate, v.presented())
-	if err := v.checkSigning(certificate); err != nil {
-		v.device.Site.noteRefusal()
+	certificate := cmp.Or(c.certificate, c.presented())
+	if err := c.checkSigning(certificate); err != nil {
+		c.device.Site.noteRefusal()
 		return &keyless.Answer{Verdict: keyless.Refused}, err
 	}
-	if v.attempt.Way != ways.AtSite {
+	if c.attempt.Way != ways.AtSite {
 		return declined, errFailsAtSite
 	}
-	if err := v.checkRequest(q); err != nil {
+	if err := c.checkRequest(q); err != nil {
 		return declined, err
 	}
-	if correction := v.correct(q, certificate); correction != nil {
+	if correction := c.correct(q, certificate); correction != nil {
 		return correction, nil
 	}
-	if err := v.admitSignature(q, certificate); err != nil {
+	if err := c.admitSignature(q, certificate); err != nil {
 		return declined, err
 	}
-	if v.certificate == nil {
-		if err := v.meetBroker(&q.Offer, secure); err != nil {
+	if c.certificate == nil {
+		if err := c.handshakeWithBroker(&q.Offer, secure); err != nil {
 			return declined, err
 		}
-		if err := v.checkRequest(q); err != nil {
+		if err := c.checkRequest(q); err != nil {
 			return declined, err
 		}
-		if correction := v.correct(q, v.certificate); correction != nil {
+		if correction := c.correct(q, c.certificate); correction != nil {
 			return correction, nil
 		}
 	}
-	v.isReported = q.Manner != nil
+	c.isReported = q.Profile != nil
 	approval := &keyless.Answer{Verdict: keyless.Approved}
 	if q.ToSign.IsZero() {
 		return approval, nil
 	}
-	if approval.Signature, err = q.ToSign.Sign(v.certificate.PrivateKey.(crypto.Signer)); err != nil {
+	if approval.Signature, err = q.ToSign.Sign(c.certificate.PrivateKey.(crypto.Signer)); err != nil {
 		return declined, err
 	}
 	return approval, nil
 }
 
-// correct returns a correction if a question expects another chain, or other choices than the broker has made.
-func (v *visit) correct(q *keyless.Question, certificate *tls.Certificate) *keyless.Answer {
+// correct returns a correction if a question expects another chain, ALPN protocol or profile than the broker's. Otherwise
+// it returns nil.
+func (c *deviceConn) correct(q *keyless.Question, certificate *tls.Certificate) *keyless.Answer {
 	correction := &keyless.Answer{Verdict: keyless.Corrected, Protocol: q.Protocol}
-	request := v.expectedRequest(&q.Offer)
-	manner := request.addTo(v.habits.manner(&q.Offer))
-	hasMet := v.certificate != nil
-	if hasMet {
-		correction.Protocol, manner = v.protocol, v.manner
+	request := c.expectedRequest(&q.Offer)
+	profile := request.addTo(c.profiles.expected(&q.Offer))
+	hasAnswer := c.certificate != nil
+	if hasAnswer {
+		correction.Protocol, profile = c.protocol, c.profile
 	}
 	if q.Chain != keyless.IDOf(certificate.Certificate) {
 		correction.Chain = certificate.Certificate
 	}
-	if q.Manner != nil {
-		correction.Manner, correction.Authorities = &manner, request.authorities
+	if q.Profile != nil {
+		correction.Profile, correction.Authorities = &profile, request.authorities
 	}
-	hasOtherManner := hasMet && q.Manner != nil && *q.Manner != manner
-	if correction.Chain == nil && correction.Protocol == q.Protocol && !hasOtherManner {
+	hasOtherProfile := hasAnswer && q.Profile != nil && *q.Profile != profile
+	if correction.Chain == nil && correction.Protocol == q.Protocol && !hasOtherProfile {
 		return nil
 	}
 	return correction
 }
 
 // admitSignature returns why a question's message must not be signed, or nil.
-func (v *visit) admitSignature(q *keyless.Question, certificate *tls.Certificate) error {
+func (c *deviceConn) admitSignature(q *keyless.Question, certificate *tls.Certificate) error {
 	if q.ToSign.IsZero() {
 		return nil
 	}
 	if err := q.ToSign.Check(certificate.Leaf.PublicKey); err != nil {
 		return err
 	}
-	if !v.device.Site.takeSignature() {
+	if !c.device.Site.takeSignature() {
 		return errSignatureLimit
 	}
 	return nil
 }
 
-// meetBroker performs the hub's own handshake.
-func (v *visit) meetBroker(o *keyless.Offer, secure func(*tls.Config) (tls.ConnectionState, error)) error {
-	state, err := secure(v.brokerConfig(o))
+// handshakeWithBroker performs the hub's own handshake with the broker, and records the result.
+func (c *deviceConn) handshakeWithBroker(o *keyless.Offer, secure func(*tls.Config) (tls.ConnectionState, error)) error {
+	state, err := secure(c.brokerConfig(o))
 	if err == nil {
-		_, err = v.learn(&state)
+		_, err = c.learn(&state)
 	}
 	if err != nil {
-		v.serverFailed(err)
+		c.serverFailed(err)
 		return errBrokerHandshake
 	}
 	return nil

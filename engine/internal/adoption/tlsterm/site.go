@@ -11,9 +11,9 @@ var errRejected = errors.New("the hub or the broker closed the connection withou
 
 func (s *server) countRejection(client netip.AddrPort) { s.countFailure(client, errRejected) }
 
-// siteConfig adapts the settings of a TLS server at a site, which stands in for a broker whose
-// requirements it does not know. With anyIssuer, it asks for a certificate and checks only that the client
-// has its key. Without an alpn key, it accepts the client's first protocol.
+// siteConfig adapts the settings of a TLS server at a site, which stands in for a broker whose requirements it does not
+// know. With anyIssuer, the server asks for a certificate, and checks only that the client has the matching key. If the
+// table sets no alpn, the server accepts the client's first protocol other than HTTP/2.
 func siteConfig(base *tls.Config, anyIssuer bool) *tls.Config {
 	// A table with passthrough compares a ClientHello with these settings before it answers.
 	outer := &tls.Config{Certificates: base.Certificates, MinVersion: base.MinVersion, CipherSuites: base.CipherSuites}

@@ -15,21 +15,22 @@ import (
 	"sheaf/netstack"
 )
 
-// errProbe ends the connection with which a gateway has tested the path. It has no certificate to select
-// an identity, which is no failure.
+// errProbe ends a connection with which a gateway has tested the path. A probe has no certificate that could select an
+// identity, so this error does not count as a failure.
 var errProbe = errors.New("a probe has no identity")
 
 var errMoved = errors.New("the address has moved to another site since the client connected")
 
 // A siteClient is one connection to an upstream that may use an identity of the site that opened it.
 //
-// It can do so only while that site owns the client's address. The next owner receives the connection's
-// packets, and could otherwise continue it.
+// The connection may use the identity only while that site owns the client's address. The address's next owner receives
+// the connection's packets, and could otherwise continue the connection.
 type siteClient struct {
 	upstream *upstream
 	address  netip.AddrPort
 	origin   Origin
-	// choice is nil until the broker has asked for a certificate. A greeting's handshake can precede the client's own.
+	// choice is nil until the broker has asked for a certificate. If the hub must fetch the server's greeting, the broker
+	// can ask before the client's own handshake.
 	choice     atomic.Pointer[siteidentity.Choice]
 	mayBeProbe atomic.Bool
 }
@@ -63,8 +64,8 @@ func (c *siteClient) selectIdentity(presented siteidentity.Fingerprint) (*tls.Ce
 	return cmp.Or(choice.Certificate, new(tls.Certificate)), nil
 }
 
-// report implements [netstack.Upstream.Report]. A broker that makes certificates optional completes the handshake
-// without one, so its own reaction does not show that an identity is missing.
+// report implements [netstack.Upstream.Report]. A broker with optional certificates completes the handshake without one,
+// and rejects the client later. Its error does not mention the missing identity, so report adds that cause.
 func (c *siteClient) report(err error) {
 	choice := c.choice.Load()
 	isTurnedAway := err != nil && slices.Contains([]string{failedClosed, failedRejected}, upstreamFailure(err))

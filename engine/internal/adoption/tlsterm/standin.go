@@ -22,20 +22,20 @@ import (
 // PollInterval is how often [StandIn.Poll] and [StandIn.EndDetours] should be called.
 const PollInterval = 2 * time.Second
 
-// faultTime is how long the status names an answer of the broker that has kept a connection encrypted.
+// faultTime is how long the status reports that the broker's answer has kept a connection encrypted.
 const faultTime = 6 * time.Hour
 
-// maxPairs limits the keys that the hub keeps. A broker may still use a replaced one, because it has not been reloaded.
+// maxPairs limits the keys that the hub keeps. A broker that has not been reloaded still uses an earlier key.
 const maxPairs = 5
 
-// A StandIn terminates TLS with an adopted broker's own key, or signs for a site that does, and connects to that
-// broker's TLS listener. Its clients could reach the broker without it. Whenever it cannot serve one as the broker
-// would, it therefore leaves the connection encrypted instead of failing.
+// A StandIn terminates TLS with an adopted broker's own key, or signs for a site that does, and connects to that broker's
+// TLS listener. The clients could also reach the broker directly. If the StandIn cannot serve a client as the broker
+// would, it therefore leaves the connection encrypted instead of failing it.
 type StandIn struct {
 	*handshakes
 	front    *netstack.TLSFront
 	outcomes outcomes
-	habits   habits
+	profiles profileCache
 	detours  detours
 	ca       clientCA
 	host     string
@@ -45,15 +45,18 @@ type StandIn struct {
 	filesMu sync.Mutex // filesMu guards the fields below.
 	files   brokercert.Files
 	pair    *brokercert.Pair   // pair is nil until the files have been read.
-	pairs   []*brokercert.Pair // pairs has it and those that it has replaced.
-	// config presents the chain that the broker was last seen with, or that of a newer pair. It is nil if pair is.
+	pairs   []*brokercert.Pair // pairs holds pair and its predecessors.
+	// config presents the chain that the broker has presented last, or the chain of a pair that was read since. It is nil if
+	// pair is.
 	config *tls.Config
 	reads  readFaults
-	// renewedAt is when the devices' failures were last to be forgotten.
+	// renewedAt is when the certificate or the configuration last changed. The devices' failures before that time no longer
+	// count.
 	renewedAt time.Time
 }
 
-// NewStandIn reads the files for a HOST:PORT. If they are unusable, nothing is decrypted until that changes.
+// NewStandIn reads the certificate and key of the server at HOST:PORT. Connections stay encrypted for as long as the
+// files are unusable.
 func NewStandIn(server string, files brokercert.Files, keyLog io.Writer, log *slog.Logger) *StandIn {
 	s := &StandIn{files: files}
 	s.host, _, _ = net.SplitHostPort(server)
@@ -81,7 +84,8 @@ func (s *StandIn) Leaf() *x509.Certificate {
 	return nil
 }
 
-// SetFiles replaces the files. The keys from the earlier ones are forgotten, and the open connections stay.
+// SetFiles replaces the paths of the certificate and key. The keys from the earlier files are forgotten, and open
+// connections stay open.
 func (s *StandIn) SetFiles(files brokercert.Files) {
 	s.filesMu.Lock()
 	isNew := files != s.files
@@ -94,15 +98,15 @@ func (s *StandIn) SetFiles(files brokercert.Files) {
 	}
 }
 
-// SetClientCA replaces the files of the CA that has issued the devices' certificates. They are zero if there is none.
+// SetClientCA replaces the files of the CA that has issued the devices' certificates. files is zero if there is no CA.
 func (s *StandIn) SetClientCA(files brokercert.Files) {
 	if s.ca.setFiles(files) {
-		s.habits.forgetAnswers()
+		s.profiles.forgetAnswers()
 		s.pollClientCA()
 	}
 }
 
-// Poll reads the files again. Invalid ones leave the previous certificate in use.
+// Poll reads the files again. Invalid files leave the previous certificate in use.
 func (s *StandIn) Poll() {
 	s.pollClientCA()
 	s.filesMu.Lock()
@@ -127,7 +131,7 @@ func (s *StandIn) pollClientCA() {
 	}
 }
 
-// EndDetours resets some of the connections that would now be cheaper.
+// EndDetours resets some of the connections whose devices could now take a cheaper way.
 func (s *StandIn) EndDetours() {
 	if n := s.detours.resetSome(s.lastRenewal()); n > 0 {
 		s.log.Info("resetting connections to an adopted server, so that they try a cheaper way", "server", s.server, "connections", n)
@@ -157,14 +161,14 @@ func (s *StandIn) Retry() {
 
 // Reconnect makes the devices of one site try the cheapest way again, and returns how many connections will be reset.
 func (s *StandIn) Reconnect(site *Site) int {
-	s.habits.forget()
+	s.profiles.forget()
 	return s.detours.hurry(site)
 }
 
 // renew forgets what has kept connections encrypted. The caller holds filesMu.
 func (s *StandIn) renew() {
 	s.renewedAt = time.Now()
-	s.habits.forget()
+	s.profiles.forget()
 }
 
 func (s *StandIn) lastRenewal() time.Time {
@@ -173,7 +177,7 @@ func (s *StandIn) lastRenewal() time.Time {
 	return s.renewedAt
 }
 
-// checkFiles returns why the hub's certificate is of no use, or nil.
+// checkFiles returns an error if the hub's certificate is missing or has expired.
 func (s *StandIn) checkFiles() error {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
@@ -196,10 +200,12 @@ func (s *StandIn) servesName(name string, dialled netip.Addr) bool {
 	return name == "" || strings.EqualFold(name, s.host) || strings.EqualFold(name, leaf.Subject.CommonName) || leaf.VerifyHostname(name) == nil
 }
 
-// Report adds where the connections' TLS has ended to a status.
+// Report adds to a status how many connections were terminated at the sites, were terminated at the hub, or stayed
+// encrypted.
 func (s *StandIn) Report(out *status.AdoptedServer) { s.outcomes.report(out) }
 
-// Status returns the counters, and whether the certificate or the client CA comes from the copy.
+// Status returns the counters, and reports whether the certificate or the client CA was read from the stored copy of its
+// files.
 func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
@@ -216,7 +222,7 @@ func (s *StandIn) Status() (_ status.TLSServer, isCopy bool) {
 
 // encryptedBecause returns why connections stay encrypted although there is a certificate. The caller holds filesMu.
 func (s *StandIn) encryptedBecause() error {
-	switch last := s.habits.lastObstacle(); {
+	switch last := s.profiles.lastObstacle(); {
 	case s.pair != nil && time.Now().After(s.pair.Leaf.NotAfter):
 		return fmt.Errorf("connections stay encrypted, because the hub's certificate expired on %s", s.pair.Leaf.NotAfter.UTC().Format(time.DateTime))
 	case time.Since(last.at) < faultTime:

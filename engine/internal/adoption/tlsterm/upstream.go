@@ -21,11 +21,12 @@ import (
 	"sheaf/netstack"
 )
 
-// clientFirstPorts are those of MQTT and AMQP, whose clients speak first.
+// clientFirstPorts are the ports of MQTT and AMQP, in which the client sends first.
 var clientFirstPorts = []uint16{1883, 8883, 5672, 5671}
 
-// clientFirstDelay is how long a site's client on such a port may take for its handshake before it is taken for one
-// that awaits a greeting. To fetch that can take a connection of its own. NATS clients wait for 2 s.
+// clientFirstDelay is how long the hub waits for the handshake of a site's client on one of clientFirstPorts. It then
+// assumes that the client is waiting for the server's greeting, and may open an extra connection to fetch that greeting.
+// NATS clients give up after 2 s.
 const clientFirstDelay = time.Second
 
 // upstream is the server of an [[upstream]] table, or the unencrypted backend of a [[tls]] table.

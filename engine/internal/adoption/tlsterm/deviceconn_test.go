@@ -26,9 +26,9 @@ const (
 // certificateVerify is what a TLS 1.3 server signs.
 var certificateVerify = strings.Repeat(" ", 64) + "TLS 1.3, server CertificateVerify\x00" + strings.Repeat("h", 32)
 
-// A signingTrial is a visit from a site that has adopted only one name.
+// A signingTrial is a connection from a site that has adopted only one name.
 type signingTrial struct {
-	*visit
+	*deviceConn
 	t *testing.T
 	// atBroker is what the broker presents, and meetings counts the hub's handshakes with it.
 	atBroker tls.Certificate
@@ -40,7 +40,7 @@ func newSigningTrial(t *testing.T, atHub, atBroker tls.Certificate) *signingTria
 	files.Certificate, files.PrivateKey = certtest.Write(t, t.TempDir(), "broker", atHub)
 	s := NewStandIn(adopted, files, io.Discard, slog.New(slog.DiscardHandler))
 	d := &Device{Site: new(Site), CheckSigning: func(leaf *x509.Certificate) error { return brokercert.CheckNames(leaf, []string{adopted}, nil) }}
-	return &signingTrial{visit: s.newVisit(t.Context(), d), t: t, atBroker: atBroker}
+	return &signingTrial{deviceConn: s.newDeviceConn(t.Context(), d), t: t, atBroker: atBroker}
 }
 
 // want asks for a signature with a certificate, and checks the verdict and the number of the broker's handshakes so far.
@@ -105,7 +105,7 @@ func (silentSite) NextQuestion(ctx context.Context) ([]byte, error) {
 
 func TestHubHoldsItsLastFlightOnlyForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := new(StandIn).newVisit(t.Context(), &Device{Site: new(Site), Asker: silentSite{}})
+		v := new(StandIn).newDeviceConn(t.Context(), &Device{Site: new(Site), Asker: silentSite{}})
 		v.isReported = true
 		v.awaitDevice(t.Context())
 		if held := time.Since(v.began); held != maxHold || v.hasFinished {
@@ -134,7 +134,7 @@ func TestAttemptInWhichTheDeviceGotNoByteDoesNotCount(t *testing.T) {
 		"the site has had a ServerHello": {false, streamEnd{hasDelivered: true}, ways.NoHandshake, ways.NoHandshake},
 		"a gap has taken that":           {false, streamEnd{}, ways.NoHandshake, ways.Unserved},
 	} {
-		v := new(StandIn).newVisit(t.Context(), &Device{Site: new(Site), Asker: c.site})
+		v := new(StandIn).newDeviceConn(t.Context(), &Device{Site: new(Site), Asker: c.site})
 		v.isApproved = c.isApproved
 		got := v.correctOutcome(c.seen)
 		v.reset()
