@@ -6,9 +6,11 @@ import (
 )
 
 const (
-	// maxBacklog is more than the recipe's queue takes as packets. At this size, the relay stops reading from the site.
+	// maxBacklog exceeds the size of the full queue that sheaf bridge configures, encoded as packets. At this size, the
+	// relay stops reading from the site.
 	maxBacklog = 32 << 20
-	// maxUnqueued is the same limit for messages at QoS 0. mosquitto's queue does not bound those, and a router has little memory.
+	// maxUnqueued is the corresponding limit for messages at QoS 0. mosquitto's queue does not limit those messages, and a
+	// router has little memory.
 	maxUnqueued = 2 << 20
 	chunkSize   = 32 << 10
 )
@@ -72,7 +74,8 @@ func (b *backlog) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// admit waits until there is room for a message at QoS 0, and counts it until release. What precedes it must have been written.
+// admit waits until there is room for a message at QoS 0, and counts its size until release is called. The caller must
+// first flush all earlier packets to the backlog.
 func (b *backlog) admit(size int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

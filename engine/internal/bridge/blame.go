@@ -19,7 +19,7 @@ const (
 	codeNoWildcards    = 0xa2
 )
 
-// maxCulprits limits the requests that are known to end a connection. The oldest one is forgotten.
+// maxCulprits limits the requests that are known to end a connection. At the limit, the oldest one is forgotten.
 const maxCulprits = 64
 
 // blamesPacket reports whether the code of a DISCONNECT objects to one packet (section 3.14.2.1). The other codes
@@ -34,32 +34,34 @@ func blamesPacket(code uint8) bool {
 	return false
 }
 
-// A culprit is a request at which a broker has ended the connection.
+// A culprit is a request that has made a broker close the connection.
 type culprit struct {
 	key  fingerprint
 	code uint8
 	at   time.Time
 }
 
-// A blame finds the request at which one broker ends every connection. Its sender repeats it first on the next one, so it
-// would stop all others for ever. The unanswered requests of such a connection become suspects, which are then sent one at
-// a time. A suspect that ends a connection again is refused for as long as that is [status.Recent].
+// A blame finds the request that makes one broker close every connection. The sender repeats that request first on each
+// new connection, so it would block all other requests for ever. When the broker closes a connection because of a packet,
+// the unanswered requests become suspects, which the relay then sends one at a time. If a suspect ends a connection
+// again, the relay refuses it for the time [status.Recent].
 type blame struct {
 	mu       sync.Mutex
 	suspects map[fingerprint]bool
 	culprits []culprit
-	// endedAt is when the broker last objected to a packet, and noRetainAt is when that was for its retain flag.
+	// endedAt is when the broker last closed the connection because of a packet, and noRetainAt is when it last did so
+	// because of a retain flag.
 	endedAt, noRetainAt time.Time
 }
 
-// hear takes the code of a DISCONNECT, and the requests that were unanswered.
-func (b *blame) hear(now time.Time, code uint8, unanswered []request) {
+// noteDisconnect records the reason code of a DISCONNECT, and the requests that were unanswered at that time.
+func (b *blame) noteDisconnect(now time.Time, code uint8, unanswered []request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !blamesPacket(code) {
 		return
 	}
-	if code == codeNoRetain && !isRecent(b.noRetainAt, now) { // The messages can do without the flag.
+	if code == codeNoRetain && !isRecent(b.noRetainAt, now) { // The relay can send the messages without the flag.
 		b.noRetainAt = now
 		return
 	}
@@ -74,14 +76,16 @@ func (b *blame) hear(now time.Time, code uint8, unanswered []request) {
 	}
 }
 
-// recall returns what the broker has recently objected to.
+// recall reports whether the broker has recently closed a connection because of a retain flag, or because of another
+// fault in a packet.
 func (b *blame) recall(now time.Time) (retain, packet bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return isRecent(b.noRetainAt, now), isRecent(b.endedAt, now)
 }
 
-// judge returns the code with which a request must be refused, or else whether it is a suspect.
+// judge returns the reason code with which a request must be refused. If that code is 0, it reports whether the request
+// is a suspect.
 func (b *blame) judge(now time.Time, key fingerprint) (code uint8, isSuspect bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -17,19 +17,21 @@ const (
 type request struct {
 	id             uint16
 	isSubscription bool
-	// isState marks the message with which mosquitto reports its state in MQTT 5.
+	// isState marks the message with which mosquitto reports the bridge's connection state in MQTT 5.
 	isState bool
-	// isAlone means that nothing else may be sent before its answer.
+	// isAlone is set for a suspect (see [blame]), which must be the only request in flight.
 	isAlone bool
-	// message identifies the topic and the payload. key also depends on the properties, which may be what a broker objects to.
+	// message identifies the topic and the payload. key also depends on the properties, because a broker may reject a
+	// message for those.
 	message, key fingerprint
 	topic        string // topic holds at most maxTopic bytes.
 	sentAt       time.Time
 }
 
-// A flight holds the requests that one broker has yet to answer, oldest first. One goroutine adds them.
+// A flight holds the requests that one broker has yet to answer, oldest first. Only one goroutine adds requests.
 type flight struct {
-	// window limits the messages. With as many as saturation, further ones may be waiting in mosquitto's queue.
+	// window limits the messages in flight. Once their number reaches saturation, further messages may be waiting in
+	// mosquitto's queue.
 	window, saturation int
 
 	mu       sync.Mutex
@@ -39,7 +41,7 @@ type flight struct {
 	isClosed bool
 	// fullAt is when the flight was last seen to be saturated.
 	fullAt time.Time
-	// fastest and mean describe the round trips.
+	// fastest is the shortest round-trip time, and mean is a moving average.
 	fastest, mean time.Duration
 }
 
@@ -57,7 +59,8 @@ func (f *flight) hasRoom(q request) bool {
 	return q.id == 0 || q.isSubscription || f.messages < f.window
 }
 
-// await waits until a request may be sent, and calls beforeWaiting first if it must. It reports false if the flight is closed instead.
+// await waits until a request may be sent. If it has to wait, it calls beforeWaiting first. It reports false if the
+// flight is closed before there is room.
 func (f *flight) await(q request, beforeWaiting func()) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,7 +97,8 @@ func (f *flight) add(q request) {
 	}
 }
 
-// settle removes the request that has been answered. It reports false if that belongs to an earlier connection.
+// settle removes and returns the request that has been answered. It reports false if the answer is for a request of an
+// earlier connection.
 func (f *flight) settle(id uint16, isSubscription bool) (request, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,7 +136,7 @@ func (f *flight) unanswered() []request {
 	return slices.Clone(f.requests)
 }
 
-// A load is a sample of a flight.
+// A load is a snapshot of a flight's state.
 type load struct {
 	// oldest is when the oldest message was sent. It is zero if none is in flight.
 	oldest, fullAt time.Time

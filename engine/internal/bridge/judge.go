@@ -9,18 +9,22 @@ import (
 )
 
 const (
-	// graceTime is how long a message may wait beyond the tunnel's delays. Those count as at least as much again.
+	// graceTime is how long a message may wait in addition to the tunnel's delay in both directions. That delay counts as at
+	// least graceTime.
 	graceTime = 10 * time.Second
-	// absenceTime covers a failed attempt of mosquitto to connect, and its longest pause. It also covers two pings.
+	// absenceTime is how long mosquitto may be silent or disconnected before the judge reports it. It covers a failed
+	// attempt to connect and mosquitto's longest pause, and also two ping intervals.
 	absenceTime = 90 * time.Second
-	// copyLag is how much later than the message itself its copy may arrive.
+	// copyLag is how much later than on the bridge's connection a message may arrive on the watch connection.
 	copyLag = 2 * time.Second
-	// maxWaiting limits the messages that are followed. Later ones are left out until there is room.
+	// maxWaiting limits the messages that the judge tracks. Further messages are ignored until there is room.
 	maxWaiting = 1 << 15
 
-	// queueingFactor is the mean round trip, in fastest ones, from which the link or the broker limits the rate.
+	// If the mean round trip is queueingFactor times the fastest or more, the bottleneck is the link or the broker, and not
+	// the limit on messages in flight.
 	queueingFactor = 4
-	// A limit that would do carries twice the devices' rate, and the waiting messages within drainTime. It is a multiple of limitStep.
+	// The suggested limit on messages in flight carries twice the devices' rate, and also delivers the waiting messages
+	// within drainTime. It is a multiple of limitStep.
 	drainTime = time.Minute
 	limitStep = 50
 )
@@ -47,26 +51,30 @@ type Evidence struct {
 	// Delay is how long the tunnel may hold back a message, and again its acknowledgement.
 	Delay time.Duration
 
-	// These are zero unless the connection is relayed.
+	// These fields are zero unless the connection is relayed.
 	load     load
 	inflight status.BridgeInflight
 }
 
-// An arrival is a message that the site's broker has accepted. Its fingerprint is 0 if it stands for unknown ones.
+// An arrival is a message that the site's broker has accepted. The fingerprint 0 stands for any stored messages that the
+// gateway has not seen.
 type arrival struct {
 	message fingerprint
 	at      time.Time
 }
 
-// A judge decides by the age of the oldest waiting message whether a bridge delivers. It cannot see mosquitto's queue,
-// so it keeps a model of it. A message leaves the model when it or a later one is answered. Those that mosquitto has
-// dropped or let expire leave it when the connection shows that the queue is empty.
+// A judge decides whether a bridge delivers, by the age of the oldest waiting message. It cannot see mosquitto's queue,
+// so it keeps a model of that queue. A message leaves the model when the central broker acknowledges it or a later
+// message. Messages that mosquitto has dropped or let expire leave the model when the connection shows that the queue is
+// empty.
 type judge struct {
-	// heardAt is when the site's broker was last known to run, and excusedAt when the bridge last had no need to connect.
-	heardAt, excusedAt time.Time
-	// watchedSince is when the watch has connected, or zero.
+	// lastSeenAt is when the site's broker was last known to run. excusedAt is when the bridge was last not known to be
+	// disconnected while the tunnel was up.
+	lastSeenAt, excusedAt time.Time
+	// watchedSince is when the watch connection was opened. It is zero while there is none.
 	watchedSince time.Time
-	// blockedAt is the last sample at which the bridge could not deliver. The wait before that is not its fault.
+	// blockedAt is the time of the last sample at which the bridge had no connection or no tunnel. A message's wait before
+	// that time does not count as overdue.
 	blockedAt time.Time
 	// progressAt is when a message was last known to be on its way.
 	progressAt time.Time
@@ -76,7 +84,7 @@ type judge struct {
 	answers    uint64
 }
 
-func newJudge(now time.Time) judge { return judge{heardAt: now, excusedAt: now, blockedAt: now} }
+func newJudge(now time.Time) judge { return judge{lastSeenAt: now, excusedAt: now, blockedAt: now} }
 
 // accept records a message that the bridge must forward.
 func (j *judge) accept(now time.Time, message fingerprint) {
@@ -112,7 +120,7 @@ func (j *judge) forget(until time.Time) {
 }
 
 // follow brings the model of the queue up to date.
-func (j *judge) follow(now time.Time, e Evidence, patience time.Duration) {
+func (j *judge) follow(now time.Time, e Evidence, maxWait time.Duration) {
 	if e.Answers != j.answers {
 		j.waiting = j.waiting[min(e.Answers-j.answers, uint64(len(j.waiting))):]
 		j.answers, j.progressAt = e.Answers, now
@@ -122,7 +130,7 @@ func (j *judge) follow(now time.Time, e Evidence, patience time.Duration) {
 	}
 	switch e.Connection {
 	case Unseen:
-		j.forget(now.Add(-patience))
+		j.forget(now.Add(-maxWait))
 	case Idle:
 		j.forget(j.progressAt.Add(copyLag))
 	case Busy:
@@ -138,22 +146,22 @@ func (j *judge) follow(now time.Time, e Evidence, patience time.Duration) {
 
 // sample takes the next evidence, and returns the fields of the status that follow from it.
 func (j *judge) sample(now time.Time, e Evidence) (b status.Bridge) {
-	patience := graceTime + max(graceTime, 2*e.Delay)
-	j.follow(now, e, patience)
+	maxWait := graceTime + max(graceTime, 2*e.Delay)
+	j.follow(now, e, maxWait)
 	oldest := e.load.oldest
 	if len(j.waiting) > 0 && (oldest.IsZero() || j.waiting[0].at.Before(oldest)) {
 		oldest = j.waiting[0].at
 	}
-	hasSeenAll := !j.watchedSince.IsZero() && now.Sub(j.watchedSince) >= patience && now.Sub(j.overflowAt) >= patience
+	hasSeenAll := !j.watchedSince.IsZero() && now.Sub(j.watchedSince) >= maxWait && now.Sub(j.overflowAt) >= maxWait
 	switch {
 	case e.Connection != Unseen && !oldest.IsZero():
 		b.Waiting = now.Sub(oldest)
 	case e.Connection == Unseen && hasSeenAll:
-		b.AcceptedIn = patience
+		b.AcceptedIn = maxWait
 	}
-	isOverdue := min(b.Waiting, now.Sub(j.blockedAt)) >= patience
+	isOverdue := min(b.Waiting, now.Sub(j.blockedAt)) >= maxWait
 	switch {
-	case e.Connection < Idle && now.Sub(j.heardAt) >= absenceTime:
+	case e.Connection < Idle && now.Sub(j.lastSeenAt) >= absenceTime:
 		b.Condition = status.BridgeSilent
 	case now.Sub(j.excusedAt) >= absenceTime:
 		b.Condition = status.BridgeDisconnected

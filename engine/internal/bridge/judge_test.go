@@ -54,7 +54,7 @@ func TestJudge(t *testing.T) {
 			for range seconds {
 				now = now.Add(time.Second)
 				if !isMute {
-					j.heardAt = now
+					j.lastSeenAt = now
 				}
 				got = strings.ToUpper(string(j.sample(now, e).Condition))
 			}

@@ -26,17 +26,20 @@ var errWill = errors.New("the central broker refuses the QoS or the retain flag 
 // terms holds the features that the central broker has turned off in its CONNACK (section 3.2.2.3).
 type terms struct{ lacksQoS1, lacksWildcards, lacksSharing bool }
 
-// login passes on the CONNECT and its answer, and reports whether the central broker has accepted it. With errWill, it
-// has taken that feature out of the CONNECT for another attempt. mosquitto would do without the feature until it restarts.
+// login passes on the CONNECT and the CONNACK, and reports whether the central broker has accepted the connection. If the
+// broker refuses the will's QoS or retain flag, login clears that flag in connect and returns errWill, so that the caller
+// tries again. If mosquitto saw that refusal, it would stop using the feature until it restarts.
 func (r *relay) login(connect *mqttpacket.Connect) (bool, error) {
 	c := *connect
 	r.level = c.Level
 	isRelease21 := c.Properties.Number(mqttpacket.TopicAliasMaximum) > 0 // Earlier bridges have no topic aliases.
-	// The probes of sheaf bridge have neither property. A bridge with a will begins with its state.
+	// The probes of sheaf bridge have neither property. If a bridge has a will, its first message reports its connection
+	// state.
 	isMosquitto := c.Properties.Value(mqttpacket.ReceiveMaximum) != nil || isRelease21
 	r.expectsState = isMosquitto && c.Flags&mqttpacket.FlagWill != 0
-	// A dropped message could define an alias. mosquitto takes any number of commands at QoS 1, so the central broker's
-	// own limit on messages in flight applies, as in MQTT 3.1.1.
+	// Topic aliases are turned off, because a dropped message could define one. Receive Maximum is removed, because
+	// mosquitto accepts any number of commands at QoS 1. The central broker's own limit on messages in flight then applies,
+	// as in MQTT 3.1.1.
 	c.Properties = c.Properties.Without(mqttpacket.TopicAliasMaximum, mqttpacket.ReceiveMaximum)
 	if c.Flags&mqttpacket.FlagClean == 0 && c.Properties.Number(mqttpacket.SessionExpiry) == 0 {
 		c.Properties = append(c.Properties.Without(mqttpacket.SessionExpiry), mqttpacket.KeepSession())
@@ -57,7 +60,7 @@ func (r *relay) login(connect *mqttpacket.Connect) (bool, error) {
 	case body[1] == codeNoQoS && c.Flags&mqttpacket.FlagWillQoS1 != 0:
 		connect.Flags &^= mqttpacket.FlagWillQoS1
 		return false, errWill
-	case body[1] == codeVersion: // mosquitto falls back to MQTT 3.1.1 only after the refusal of that version.
+	case body[1] == codeVersion: // mosquitto falls back to MQTT 3.1.1 only if it gets that version's code for this refusal.
 		body = []byte{0, 1}
 	case isAccepted && len(body) > 2:
 		if offered, _, err = mqttpacket.ParseProperties(body[2:]); err != nil {
@@ -75,7 +78,8 @@ func (r *relay) login(connect *mqttpacket.Connect) (bool, error) {
 	return isAccepted, nil
 }
 
-// accept sets the limits of a connection from the properties of its CONNACK, which has taken so long to arrive.
+// accept sets the limits of a connection from the properties of its CONNACK. roundTrip is the time from the CONNECT to
+// the CONNACK.
 func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
 	own, central := r.record.Relay.MaxInflight, uint16(offered.Number(mqttpacket.ReceiveMaximum))
 	switch {
@@ -107,12 +111,13 @@ func (r *relay) accept(offered mqttpacket.Properties, roundTrip time.Duration) {
 	r.held = r.retained.latest()
 	for _, to := range []*receiver{&r.centre, &r.site} {
 		hasRefusedRetain, hasJustEnded := to.blame.recall(r.connectedAt)
-		to.lacksRetain, to.isWary = to.lacksRetain || hasRefusedRetain, hasJustEnded
+		to.lacksRetain, to.hasRejectedPacket = to.lacksRetain || hasRefusedRetain, hasJustEnded
 	}
 }
 
-// siteProperties returns the properties of the CONNACK for mosquitto. The relay keeps to the other limits in its place,
-// because mosquitto would not apply them to the messages that it has already queued, and would keep them until it restarts.
+// siteProperties returns the properties of the CONNACK for mosquitto. The relay enforces the central broker's other
+// limits itself, because mosquitto would not apply them to the messages that it has already queued, and would keep the
+// limits until it restarts.
 func (r *relay) siteProperties(offered mqttpacket.Properties, keepalive uint16) mqttpacket.Properties {
 	all := mqttpacket.Properties{{ID: mqttpacket.ReceiveMaximum, Value: binary.BigEndian.AppendUint16(nil, r.inflight.Limit)}}
 	// With a longer interval or none, mosquitto would notice a dead connection too late.

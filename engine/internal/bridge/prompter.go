@@ -9,17 +9,18 @@ import (
 )
 
 const (
-	// longestQueue is more than the recipe's limit on messages.
+	// longestQueue exceeds the number of messages that sheaf bridge lets mosquitto queue.
 	longestQueue = 1 << 17
 	// A batch of prompts is small, because each one that is not needed puts further messages in flight.
 	promptBatch    = 25
 	promptInterval = 10 * time.Millisecond
 )
 
-// A prompter gets the bridge of mosquitto 2.0 past expired messages. That release takes messages from its queue only
-// when it gets an acknowledgement. If all that it takes have expired, it sends nothing, and so gets none. While nothing is in
-// flight, the prompter therefore sends it a PUBCOMP. That belongs to QoS 2, so it cannot release one of the bridge's
-// messages at QoS 1, even if that has the same identifier. The link never sees it.
+// A prompter keeps the bridge of mosquitto 2.0 from stalling on expired messages. That release takes messages from its
+// queue only when it gets an acknowledgement. If all the messages that it takes have expired, it sends nothing, and so
+// gets no further acknowledgement. While nothing is in flight, the prompter therefore sends mosquitto a PUBCOMP, called a
+// prompt. PUBCOMP belongs to QoS 2, so it cannot release one of the bridge's messages at QoS 1, even if the packet
+// identifiers match. Prompts never cross the link.
 //
 // If mosquitto 2.0.12 or earlier gets a prompt while its flight is full, its next message overtakes the queue. A ping
 // therefore precedes each batch, and its answer shows that no message is still on its way to the relay.
@@ -29,7 +30,7 @@ type prompter struct {
 	// lastID is the packet identifier that the central broker has answered last.
 	lastID atomic.Uint32
 	wake   chan struct{}
-	// pongs reports for the answer to a ping whether nothing has followed it.
+	// pongs gets a value for each PINGRESP, which is true if no packet has followed that PINGRESP.
 	pongs chan bool
 }
 
@@ -40,7 +41,7 @@ func newPrompter(window int) *prompter {
 	return p
 }
 
-// owe adds prompts, and looks whether they are due. It does nothing if p is nil.
+// owe adds n to the prompts that may be needed, and wakes the prompter. It does nothing if p is nil.
 func (p *prompter) owe(n int32) {
 	if p == nil {
 		return
@@ -54,16 +55,16 @@ func (p *prompter) owe(n int32) {
 	}
 }
 
-// hearAnswer records that a message has been answered. It does nothing if p is nil.
-func (p *prompter) hearAnswer(id uint16) {
+// noteAnswer records that a message has been answered. It does nothing if p is nil.
+func (p *prompter) noteAnswer(id uint16) {
 	if p != nil {
 		p.lastID.Store(uint32(id))
 		p.owe(0)
 	}
 }
 
-// hearPong records a PINGRESP of the site's broker. It does nothing if p is nil.
-func (p *prompter) hearPong(isLast bool) {
+// notePong records a PINGRESP of the site's broker. It does nothing if p is nil.
+func (p *prompter) notePong(isLast bool) {
 	if p == nil {
 		return
 	}

@@ -19,22 +19,23 @@ import (
 //	mosquitto |       `-- acknowledgements, pings ---+--> central broker
 //	          +<----------- readCentre --------------+
 
-// reassureInterval is less than half of the shortest keepalive that mosquitto can ask for.
-const reassureInterval = 2 * time.Second
+// localPongInterval is how often the relay sends mosquitto a PINGRESP while the backlog is full. It is less than half of
+// the shortest keepalive that mosquitto can ask for.
+const localPongInterval = 2 * time.Second
 
 // A receiver is one of the two brokers, as the destination of the other's messages.
 type receiver struct {
 	*side
 	flight *flight
 	blame  *blame
-	// maxPacket is the size of the largest packet that it accepts, or 0.
+	// maxPacket is the size of the largest packet that the broker accepts, or 0 if there is no limit.
 	maxPacket   int
 	lacksRetain bool
-	// isWary means that it has ended a recent connection because of a packet.
-	isWary bool
+	// hasRejectedPacket is set if the broker has recently closed a connection because of a packet.
+	hasRejectedPacket bool
 }
 
-// An observer learns what becomes of the messages.
+// An observer is notified of what happens to the messages.
 type observer interface {
 	// settled reports that a message no longer waits in the site's queue.
 	settled(message fingerprint)
@@ -58,33 +59,34 @@ type relay struct {
 	observer     observer
 	site, centre receiver
 	backlog      *backlog
-	queue        *side // queue reads and writes the backlog. Each packet there follows the time of its arrival.
+	queue        *side // queue reads and writes the backlog, where each packet is preceded by its arrival time.
 	// backlogged counts the packets that readSite has begun to read, and forward has not finished.
 	backlogged atomic.Int64
 
-	// These are set by login.
+	// login sets these fields.
 	level       uint8
 	terms       terms
 	inflight    status.BridgeInflight
 	connectedAt time.Time
-	// firstCrossing is the serial number in retained at which this connection has begun.
+	// firstCrossing is the serial number that the first new entry in retained gets during this connection.
 	firstCrossing uint64
 	// prompter is nil unless the site's broker needs one.
 	prompter *prompter
 
-	// expectsState is set until mosquitto has sent its state. It belongs to forward.
+	// expectsState is set until mosquitto has published the bridge's connection state. Only forward uses it.
 	expectsState bool
-	// held has each topic's latest crossing before this connection, until the site replaces it. It belongs to forward.
+	// held has each topic's latest crossing from before this connection, until the site publishes on that topic. Only
+	// forward uses it.
 	held map[fingerprint]crossing
-	// mistaken has the messages in retained that have counted as dropped. It belongs to forward.
+	// mistaken has the messages in retained that have already been counted as dropped. Only forward uses it.
 	mistaken map[fingerprint]bool
-	// returned holds the topics on which a device's own message has come back. It belongs to readCentre.
+	// returned holds the topics on which the central broker has sent a device's own message back. Only readCentre uses it.
 	returned map[fingerprint]bool
 	// hasCaughtUp is set once both brokers have sent the retained messages that they repeat on a new connection.
 	hasCaughtUp atomic.Bool
 }
 
-// newRelay returns a relay between two connections. site has read the CONNECT from the first.
+// newRelay returns a relay between the site's broker and the central broker. The CONNECT has already been read from site.
 func newRelay(record *bridgerecord.Record, m *memory, o observer, site *side, centre net.Conn) *relay {
 	r := &relay{memory: m, record: record, observer: o, backlog: newBacklog()}
 	r.mistaken, r.returned = map[fingerprint]bool{}, map[fingerprint]bool{}
@@ -101,7 +103,8 @@ func (r *relay) isIdle() bool {
 	return r.backlogged.Load() == 0 && r.centre.flight.load().oldest.IsZero()
 }
 
-// run carries packets until either connection ends. The function stop must close both. The brokers log the cause.
+// run carries packets until either connection ends. The function stop must close both connections. run returns no error,
+// because the brokers log the cause.
 func (r *relay) run(stop func()) {
 	ended := make(chan struct{})
 	endBacklog := func() {
@@ -112,7 +115,7 @@ func (r *relay) run(stop func()) {
 	all.Go(func() {
 		_ = r.readSite()
 		r.queue.send(nil)
-		endBacklog() // What need not wait still goes out, such as a DISCONNECT.
+		endBacklog() // Packets that need no room in the flight, such as a DISCONNECT, are still sent.
 	})
 	all.Go(func() {
 		_ = r.forward()
@@ -130,7 +133,8 @@ func (r *relay) run(stop func()) {
 	all.Wait()
 }
 
-// readSite sorts the site's packets. Those that the central broker waits for overtake the others.
+// readSite reads the site's packets. It sends acknowledgements and pings to the central broker at once, and puts the
+// other packets into the backlog.
 func (r *relay) readSite() error {
 	for {
 		h, err := mqttpacket.ReadHeader(r.site.r)
@@ -145,7 +149,7 @@ func (r *relay) readSite() error {
 			packet, err = readPacket(r.site.side, h)
 		case mqttpacket.PINGRESP:
 			_, err = r.site.r.Discard(h.Length)
-			r.prompter.hearPong(r.site.r.Buffered() == 0)
+			r.prompter.notePong(r.site.r.Buffered() == 0)
 		case mqttpacket.DISCONNECT:
 			// After a failure, the central broker must publish the will, which most DISCONNECTs would prevent.
 			if code := r.readDisconnect(&r.site, h); code < mqttpacket.FirstFailure {
@@ -205,14 +209,15 @@ func (r *relay) forward() error {
 
 // readCentre carries the central broker's packets to the site.
 func (r *relay) readCentre() error {
-	for reassuredAt := time.Now(); ; {
+	for lastPongAt := time.Now(); ; {
 		h, err := mqttpacket.ReadHeader(r.centre.r)
 		if err != nil {
 			return err
 		}
-		// mosquitto's ping cannot pass a full backlog, so it gets an answer for as long as the central broker sends.
-		if time.Since(reassuredAt) >= reassureInterval && r.backlog.isFull() {
-			reassuredAt = time.Now()
+		// While the backlog is full, the relay cannot read mosquitto's pings. It therefore sends PINGRESPs itself, for as long
+		// as packets arrive from the central broker.
+		if time.Since(lastPongAt) >= localPongInterval && r.backlog.isFull() {
+			lastPongAt = time.Now()
 			r.site.send(mqttpacket.Append(nil, mqttpacket.PINGRESP, 0))
 		}
 		var packet []byte
@@ -221,7 +226,7 @@ func (r *relay) readCentre() error {
 			err = r.passCommand(h)
 		case mqttpacket.PUBACK, mqttpacket.PUBREC, mqttpacket.PUBCOMP, mqttpacket.SUBACK, mqttpacket.UNSUBACK:
 			packet, err = r.readAnswer(&r.centre, h)
-		case mqttpacket.DISCONNECT: // mosquitto would take it for an orderly end, and would keep 1 as its state.
+		case mqttpacket.DISCONNECT: // If mosquitto got this packet, it would assume an orderly end, and keep reporting the bridge as connected.
 			r.readDisconnect(&r.centre, h)
 			return nil
 		default:
@@ -238,12 +243,12 @@ func readPacket(from *side, h mqttpacket.Header) ([]byte, error) {
 	return mqttpacket.Append(nil, h.Type, h.Flags, body...), err
 }
 
-// readDisconnect returns the reason code of a DISCONNECT, and draws the conclusions from it.
+// readDisconnect returns the reason code of a DISCONNECT, and records it in the broker's blame.
 func (r *relay) readDisconnect(from *receiver, h mqttpacket.Header) (code uint8) {
 	if body, _ := mqttpacket.ReadBody(from.r, h); len(body) > 0 { // The connection ends in any case.
 		code = body[0]
 	}
-	from.blame.hear(time.Now(), code, from.flight.unanswered())
+	from.blame.noteDisconnect(time.Now(), code, from.flight.unanswered())
 	return code
 }
 
@@ -271,22 +276,25 @@ func (r *relay) readAnswer(from *receiver, h mqttpacket.Header) ([]byte, error) 
 	case isSubscription:
 		return mqttpacket.Append(nil, h.Type, h.Flags, body...), nil
 	case h.Type == mqttpacket.PUBCOMP:
-		code = 0 // Its only other code says that the exchange has already ended.
+		code = 0 // The only other code of a PUBCOMP says that the exchange has already ended.
 	case code >= mqttpacket.FirstFailure && (code == codeTooLarge || from == &r.site): // Package logins reports the others.
 		r.report(from, q, code, true)
 	}
 	if from == &r.centre {
 		r.witness.settle(q.message)
 		r.observer.settled(q.message)
-		r.prompter.hearAnswer(q.id)
+		r.prompter.noteAnswer(q.id)
 	}
 	return appendAnswer(nil, h.Type, q, code), nil
 }
 
-// appendAnswer appends the answer to a message in the plainest form that says whether it has failed. mosquitto sends codes
-// that an answer cannot have, such as codeTooLarge, and some of its releases close the connection at them (section 3.4.2.1).
-// It appends nothing for the state, which mosquitto does not count as in flight. At that answer, 2.1 would delete any
-// queued message with the same identifier, and 2.0.12 and earlier would let the next new message overtake the queue.
+// appendAnswer appends the answer to a message, in the simplest form that says whether the message has failed. mosquitto
+// sends codes that are invalid in an answer, such as codeTooLarge, and some of its releases close the connection when
+// they receive one (section 3.4.2.1).
+//
+// The message with the bridge's connection state gets no answer, because mosquitto does not count it as in flight. On
+// such an answer, mosquitto 2.1 would delete any queued message with the same identifier, and 2.0.12 and earlier would
+// let the next new message overtake the queue.
 func appendAnswer(dst []byte, t mqttpacket.Type, q request, code uint8) []byte {
 	if q.isState {
 		return dst

@@ -87,7 +87,7 @@ func TestBacklogHoldsUpNoCommand(t *testing.T) {
 				// Past the bound, the relay stops reading, and answers the ping that it cannot see.
 				g.site.send(c.waiting, ping)
 				g.centre.want()
-				time.Sleep(reassureInterval)
+				time.Sleep(localPongInterval)
 				g.centre.send(message(8, 9))
 				g.site.want(pong, message(8, 9))
 			})
@@ -355,7 +355,7 @@ func TestCulpritsAndRequestsAreBounded(t *testing.T) {
 		if code, _ := b.judge(now, 0); key > 0 && code == 0 {
 			t.Errorf("the first of %d culprits is forgotten", key)
 		}
-		b.hear(now, codeTooLarge, []request{{key: key, isAlone: true}})
+		b.noteDisconnect(now, codeTooLarge, []request{{key: key, isAlone: true}})
 	}
 	if code, _ := b.judge(now, 0); code != 0 {
 		t.Error("too many culprits are kept")

@@ -15,7 +15,8 @@ import (
 const (
 	// maxTopic limits the topics in reports.
 	maxTopic = 80
-	// catchUpTime is how long the flight must have had room before mosquitto's queue is taken to hold no repeated message.
+	// Once the flight has had room for catchUpTime, the relay assumes that mosquitto's queue holds no more repeated retained
+	// messages.
 	catchUpTime = time.Minute
 )
 
@@ -54,7 +55,8 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	if !r.terms.lacksQoS1 || h.QoS() == 0 {
 		return r.centre.take(r.queue, p, q)
 	}
-	// The message crosses at QoS 0. Nothing confirms it, so mosquitto gets a failure, at which it deletes the message too.
+	// The message crosses at QoS 0, so nothing confirms its delivery. mosquitto therefore gets a failure code, which also
+	// makes it delete the message.
 	r.report(&r.centre, q, codeNoQoS, false)
 	p.Flags &^= mqttpacket.FlagsQoS | mqttpacket.FlagDup
 	if err := r.centre.take(r.queue, p, q); err != nil {
@@ -67,8 +69,9 @@ func (r *relay) forwardMessage(h mqttpacket.Header, arrival time.Time) error {
 	return nil
 }
 
-// passCommand handles a message of the central broker. It never waits for the site's answers, which may be behind a full backlog.
-// A suspect need not be alone there, because mosquitto answers each packet before it reads the next.
+// passCommand handles a message from the central broker. It never waits for the site's answers, which may be stuck behind
+// a full backlog. A suspect need not be sent alone in this direction, because mosquitto answers each packet before it
+// reads the next.
 func (r *relay) passCommand(h mqttpacket.Header) error {
 	p, err := mqttpacket.ReadPublish(r.centre.r, h, r.level)
 	if err != nil {
@@ -82,7 +85,8 @@ func (r *relay) passCommand(h mqttpacket.Header) error {
 		answer(r.centre.side, h, q, code)
 		return nil
 	}
-	// The subscription brings a device's own retained message back, where it must not replace a newer one.
+	// The bridge's subscription brings a device's own retained message back to the site, where it must not replace a newer
+	// one.
 	switch topic := topicOf(p); {
 	case r.isReturning(p, q, fromSite) && !r.returned[topic]:
 		r.returned[topic] = true
@@ -94,20 +98,23 @@ func (r *relay) passCommand(h mqttpacket.Header) error {
 	return r.site.take(r.centre.side, p, q)
 }
 
-// isReturning reports whether a retained message is a broker's repetition of one that has come from origin on an earlier connection.
+// isReturning reports whether a broker is repeating a retained message that came from origin during an earlier
+// connection.
 func (r *relay) isReturning(p mqttpacket.Publish, q request, origin origin) bool {
 	return p.Header().IsRetained() && !r.hasCaughtUp.Load() && r.retained.hasCome(q.message, origin, r.firstCrossing)
 }
 
-// object returns the reason code with which a message must be refused, or 0. It marks the request if that is a suspect.
+// object returns the reason code with which a message must be refused, or 0. It sets q.isAlone if the message is a
+// suspect.
 func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
 	now := time.Now()
 	code, isSuspect := to.blame.judge(now, q.key)
 	switch h := p.Header(); {
 	case to.maxPacket > 0 && h.Size() > to.maxPacket:
 		code = codeTooLarge
-	case h.QoS() == 0 && to.isWary && (now.Sub(r.connectedAt) < replayTime || to.flight.hasSuspect()):
-		// Such a message has no answer, so the blame for it would fall on another. If it is retained, each connection repeats it.
+	case h.QoS() == 0 && to.hasRejectedPacket && (now.Sub(r.connectedAt) < replayTime || to.flight.hasSuspect()):
+		// A message at QoS 0 gets no answer, so if it ended the connection, the relay would blame another message. If it is
+		// retained, each new connection repeats it.
 		return codeImplementation
 	}
 	if code != 0 {
@@ -117,7 +124,7 @@ func (r *relay) object(to *receiver, p mqttpacket.Publish, q *request) uint8 {
 	return code
 }
 
-// take gives a broker a message, whose unread bytes come from the side that feeds it.
+// take sends a message to the broker. The rest of the payload is read from the side from.
 func (to *receiver) take(from *side, p mqttpacket.Publish, q request) error {
 	if to.lacksRetain {
 		p.Flags &^= mqttpacket.FlagRetain
@@ -128,13 +135,14 @@ func (to *receiver) take(from *side, p mqttpacket.Publish, q request) error {
 	return from.pass(mqttpacket.AppendPublish(nil, p), p.Unread)
 }
 
-// age takes the time that a message has waited off its expiry interval, and reports whether it has expired (section 3.3.2.3.3).
+// age subtracts the time that a message has waited from its expiry interval, and reports whether the message has expired
+// (section 3.3.2.3.3).
 func age(p mqttpacket.Publish, waited time.Duration) bool {
 	seconds := uint32(waited / time.Second)
 	if seconds == 0 {
 		return false
 	}
-	properties, _, _ := mqttpacket.ParseProperties(p.Properties) // The central broker judges a list that cannot be read.
+	properties, _, _ := mqttpacket.ParseProperties(p.Properties) // A malformed list is left for the central broker to reject.
 	interval := properties.Number(mqttpacket.MessageExpiry)
 	if interval > seconds {
 		binary.BigEndian.PutUint32(properties.Value(mqttpacket.MessageExpiry), interval-seconds)
@@ -142,8 +150,9 @@ func age(p mqttpacket.Publish, waited time.Duration) bool {
 	return interval != 0 && interval <= seconds
 }
 
-// discardCopy skips a retained message of the site that equals an earlier command. mosquitto repeats only the message that
-// it holds, so any other counts as dropped once. A message also counts each time that a device was seen to publish it.
+// discardCopy discards a retained message of the site that equals an earlier command. mosquitto repeats only the latest
+// message of a topic, so any other message is probably a device's, and counts as dropped once. A message also counts as
+// dropped each time that the witness has seen a device publish it.
 func (r *relay) discardCopy(p mqttpacket.Publish, q request) error {
 	isWitnessed := r.witness.settle(q.message)
 	isRepetition := r.held[topicOf(p)].message == q.message || r.mistaken[q.message]
@@ -166,7 +175,7 @@ func (r *relay) discardMessage(p mqttpacket.Publish, q request, code uint8) erro
 func (r *relay) answerSite(h mqttpacket.Header, q request, code uint8) {
 	if h.QoS() > 0 {
 		r.observer.settled(q.message)
-		r.prompter.hearAnswer(q.id)
+		r.prompter.noteAnswer(q.id)
 	}
 	answer(r.site.side, h, q, code)
 }
@@ -182,15 +191,15 @@ func answer(sender *side, h mqttpacket.Header, q request, code uint8) {
 	}
 }
 
-// forwardSubscription handles a SUBSCRIBE or an UNSUBSCRIBE of MQTT 5. The relay refuses one at which the central broker
-// would close the connection.
+// forwardSubscription handles a SUBSCRIBE or an UNSUBSCRIBE of MQTT 5. The relay refuses a request that would make the
+// central broker close the connection.
 func (r *relay) forwardSubscription(h mqttpacket.Header) error {
 	body, err := mqttpacket.ReadBody(r.queue.r, h)
 	if err != nil {
 		return err
 	}
 	s, err := mqttpacket.ParseSubscribe(h.Type, body)
-	if err != nil { // It is not mosquitto's, so the central broker judges it.
+	if err != nil { // mosquitto does not send such a packet, so it is left for the central broker to judge.
 		return r.queue.pass(mqttpacket.Append(nil, h.Type, h.Flags, body...), 0)
 	}
 	q := request{id: s.ID, isSubscription: true, key: sum([]byte(s.Filter)) + fingerprint(h.Type), topic: cutTopic(s.Filter)}

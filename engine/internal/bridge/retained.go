@@ -36,13 +36,14 @@ func sum(b []byte) fingerprint {
 
 func topicOf(p mqttpacket.Publish) fingerprint { return sum([]byte(p.Topic)) }
 
-// fingerprintOf covers the topic, and the payload's length and start. It is the same in all versions of MQTT, and at every QoS.
+// fingerprintOf hashes a message's topic, the length of its payload, and the first 4 kB of that payload. The result is
+// the same in all versions of MQTT, and at every QoS.
 func fingerprintOf(p mqttpacket.Publish) fingerprint {
 	b := binary.BigEndian.AppendUint32(mqttpacket.AppendString(nil, p.Topic), uint32(p.Unread))
 	return sum(append(b, p.Payload...))
 }
 
-// An origin says where a retained message was published. Its numbers are stored.
+// An origin says where a retained message was published. The values are stored in the file, and must not change.
 type origin uint8
 
 const (
@@ -55,14 +56,16 @@ const (
 type crossing struct {
 	origin         origin
 	topic, message fingerprint
-	// serial orders the first crossings of the messages. It is 0 for those from the file.
+	// serial orders the messages by their first crossing. It is 0 for a crossing that was read from the file.
 	serial uint64
 }
 
 // A retainedLog remembers which side has published the retained messages on the topics of the commands. Both brokers
-// repeat their retained messages on each connection, including their copies of the other side's, which may be out of date.
-// Nothing in a packet tells such a copy from a device's message. The site's copies outlast the gateway, so the log has a file.
-// It also holds earlier messages of a topic, because those may still be in mosquitto's queue, or return when that crashes.
+// repeat their retained messages on each connection, including their copies of the other side's messages, which may be
+// out of date. Nothing in a packet distinguishes such a copy from a device's message.
+//
+// The site's copies survive a restart of the gateway, so the log has a file. The log also holds a topic's earlier
+// messages, because they may still be in mosquitto's queue, or reappear after a crash of mosquitto.
 type retainedLog struct {
 	path string // path is "" if the log is only in memory.
 
@@ -71,15 +74,15 @@ type retainedLog struct {
 	byMessage map[fingerprint]crossing
 	byTopic   map[fingerprint]crossing // byTopic has the latest crossing of each topic.
 	serial    uint64
-	// file is nil unless it has all crossings.
+	// file is open only while it contains all crossings, and is nil otherwise.
 	file       *os.File
 	isUnsynced bool
 }
 
-// openRetainedLog reads as much of a file as is valid. The first call of save writes it.
+// openRetainedLog loads the valid part of a log's file. The first call of save writes the file again.
 func openRetainedLog(path string) *retainedLog {
 	l := &retainedLog{path: path}
-	text, _ := boundedfile.Read(path, int64(len(retainedHeader)+2*maxCrossings*crossingSize)) // The commands fill the log again.
+	text, _ := boundedfile.Read(path, int64(len(retainedHeader)+2*maxCrossings*crossingSize)) // After an error, the log is empty until new commands fill it.
 	l.rebuild(parseCrossings(text))
 	return l
 }
@@ -119,7 +122,8 @@ func (l *retainedLog) latest() map[fingerprint]crossing {
 	return maps.Clone(l.byTopic)
 }
 
-// hasCome reports whether a message was published at an origin, and has first crossed before a serial number.
+// hasCome reports whether a message was published at the origin from, and first crossed with a serial number below
+// before.
 func (l *retainedLog) hasCome(message fingerprint, from origin, before uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -155,7 +159,8 @@ func (l *retainedLog) note(p mqttpacket.Publish, message fingerprint, from origi
 	}
 }
 
-// cutBack keeps the messages that are retained now, and then the most recent others.
+// cutBack shrinks the log to maxCrossings entries. It prefers the messages that are retained now, and then the most
+// recent others.
 func (l *retainedLog) cutBack() {
 	var kept []crossing
 	isKept, room := make([]bool, len(l.crossings)), maxCrossings

@@ -140,7 +140,7 @@ func TestRetainedLogIsBounded(t *testing.T) {
 func TestWitnessIsBounded(t *testing.T) {
 	var w witness
 	for i := range maxCrossings + 1 {
-		w.hear(time.Now(), fingerprint(i))
+		w.notePublish(time.Now(), fingerprint(i))
 		if want := i%maxCrossings + 1; len(w.sightings) != want {
 			t.Fatalf("got %d sightings, want %d", len(w.sightings), want)
 		}

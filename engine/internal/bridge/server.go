@@ -42,13 +42,14 @@ type Server struct {
 	record   *bridgerecord.Record // record is nil unless the server listens.
 	fault    error
 	stop     context.CancelFunc // stop ends the listener and its connections.
-	// A new connection replaces the previous one of its kind, which mosquitto has given up.
+	// A new connection replaces the previous one of the same kind, which mosquitto has abandoned. These functions close the
+	// current ones.
 	stopRelay, stopWatch context.CancelFunc
-	// upstream is the relay's connection to the central broker, and relay is set once that has accepted the bridge.
+	// upstream is the relay's connection to the central broker. relay is set once that broker has accepted the bridge.
 	upstream net.Conn
 	relay    *relay
 	memory   *memory
-	// saveErr is why the log of retained messages is not in its file.
+	// saveErr is the error of the last attempt to save the log of retained messages.
 	saveErr error
 	judge   judge
 	// judged is the judge's last result.
@@ -56,8 +57,8 @@ type Server struct {
 	refusals refusals
 }
 
-// Open begins to serve the bridge in a file, which need not exist. It returns nil if the path is empty.
-// The gateway must be able to write retainedPath, which is "" if it has no place for that file.
+// Open starts to serve the bridge that the record at path describes. That file need not exist yet. Open returns nil if
+// path is empty. The gateway must be able to write retainedPath, which is "" if the gateway has no state directory.
 func Open(path, retainedPath string, log *slog.Logger) *Server {
 	if path == "" {
 		return nil
@@ -192,7 +193,8 @@ func readConnect(site *side) (mqttpacket.Connect, error) {
 	return mqttpacket.ParseConnect(body)
 }
 
-// replace ends the connection that a field stands for, and stores the function that ends its successor.
+// replace closes the previous connection by calling the function in field, and stores the function that closes the new
+// connection.
 func (s *Server) replace(field *context.CancelFunc, stop context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +202,7 @@ func (s *Server) replace(field *context.CancelFunc, stop context.CancelFunc) {
 		(*field)()
 	}
 	*field = stop
-	s.judged = status.Bridge{} // It describes the previous connection.
+	s.judged = status.Bridge{} // The result described the previous connection.
 }
 
 // watch serves the watch connection, until it or ctx ends.
@@ -214,17 +216,17 @@ func (s *Server) watch(ctx context.Context, site *side, record *bridgerecord.Rec
 	}
 	setSince(time.Now())
 	defer setSince(time.Time{})
-	_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), &s.witness, s.hear) // The judge notices a lasting failure.
+	_ = watch(site, append([]string{ownTopics, systemTopics}, record.In...), &s.witness, s.noteWatchPacket) // The judge notices a lasting failure.
 }
 
-func (s *Server) hear(due fingerprint) {
+func (s *Server) noteWatchPacket(due fingerprint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.judge.heardAt = time.Now()
+	s.judge.lastSeenAt = time.Now()
 	if due == 0 {
 		return
 	}
-	s.judge.accept(s.judge.heardAt, due)
+	s.judge.accept(s.judge.lastSeenAt, due)
 	if s.relay != nil { // The message may expire while it waits for its turn.
 		s.relay.prompter.owe(1)
 	}
@@ -277,7 +279,7 @@ func (s *Server) carry(ctx context.Context, stop func(), site *side, connect *mq
 	return nil
 }
 
-// update sets the relay's state, unless another connection has replaced own.
+// update sets s.upstream and s.relay, unless a newer connection has replaced the connection own.
 func (s *Server) update(own, upstream net.Conn, r *relay) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -290,8 +292,8 @@ func (s *Server) update(own, upstream net.Conn, r *relay) {
 	}
 }
 
-// Poll applies the stored record, and judges the bridge. It must be called every few seconds.
-// gather returns what the rest of the gateway knows of a client. It need not look for one whose identifier is empty.
+// Poll applies the stored record, and judges the bridge. It must be called every few seconds. gather returns what the
+// rest of the gateway knows about an MQTT client. If clientID is empty, gather need only describe the tunnel.
 func (s *Server) Poll(gather func(clientID string) Evidence) status.Bridge {
 	if s == nil {
 		return status.Bridge{}
@@ -319,7 +321,8 @@ func (s *Server) Poll(gather func(clientID string) Evidence) status.Bridge {
 	return s.status()
 }
 
-// Status applies the stored record, so that the command which has written it need not wait. It returns nil if there is none.
+// Status returns the bridge's status, or nil if there is no bridge. It first applies the stored record, so that the
+// command which has written the record need not wait for the next poll.
 func (s *Server) Status() *status.Bridge {
 	if s == nil {
 		return nil

@@ -6,14 +6,15 @@ import (
 	"sync"
 )
 
-// A side is a stream of packets in both directions. Writing to a failed stream reports nothing, because its reader
-// must still get the packets before the failure, among which may be a DISCONNECT with the cause.
+// A side is a stream of MQTT packets in both directions. A failed write does not end the relay, because the stream's
+// reader must still get the packets that arrived before the failure. One of them may be a DISCONNECT with the cause.
 type side struct {
 	stream io.ReadWriter
 	r      *bufio.Reader
 	// feeds is the side that gets the packets which are read here. It is flushed before each read that may wait.
 	feeds *side
-	// mu keeps the packets of several goroutines apart. Only the reader of the feeding side leaves any in w.
+	// mu keeps the packets of several goroutines from interleaving. Only the goroutine that reads the feeding side leaves
+	// packets unflushed in w.
 	mu sync.Mutex
 	w  *bufio.Writer
 }
@@ -24,7 +25,8 @@ func newSide(stream io.ReadWriter) *side {
 	return s
 }
 
-// Read fills the buffer of r. If the lock is taken, its holder flushes, or is the caller in the middle of a packet.
+// Read fills the buffer of r, after it has flushed the side that s feeds. It skips the flush if that side is locked,
+// because the lock's holder either flushes, or is this goroutine in the middle of a packet.
 func (s *side) Read(b []byte) (int, error) {
 	if s.feeds != nil && s.feeds.mu.TryLock() {
 		_ = s.feeds.w.Flush()
@@ -33,7 +35,7 @@ func (s *side) Read(b []byte) (int, error) {
 	return s.stream.Read(b)
 }
 
-// send writes a packet, and everything before it. It reports whether the stream has taken the bytes.
+// send writes a packet, and flushes it together with all buffered ones. It reports whether the write has succeeded.
 func (s *side) send(packet []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,8 +43,8 @@ func (s *side) send(packet []byte) bool {
 	return s.w.Flush() == nil
 }
 
-// pass gives a packet to the side that s feeds, where it may wait in the buffer. The packet consists of start and
-// the next unread bytes of s. The error is that of reading them.
+// pass writes a packet to the side that s feeds, without flushing it. The packet consists of start and the next unread
+// bytes of s. pass returns only errors from reading those bytes.
 func (s *side) pass(start []byte, unread int) error {
 	to := s.feeds
 	to.mu.Lock()

@@ -6,13 +6,13 @@ import (
 	"sheaf/internal/base/mqttpacket"
 )
 
-// replayTime is how long after it has connected mosquitto may still repeat its retained messages. They are not new.
+// replayTime is how long after connecting mosquitto may still repeat its stored retained messages.
 const replayTime = 5 * time.Second
 
-// watch acts as the broker of the watch connection, and discards its messages. It calls heard for every packet. The
-// argument is 0 unless the packet is the copy of a new message at QoS 1 or 2, which has not come in through the bridge.
-// The witness hears the new retained messages on the topics that come in.
-func watch(site *side, in []string, w *witness, heard func(due fingerprint)) error {
+// watch acts as the broker of the watch connection, and discards the messages. It calls onPacket for every packet. The
+// argument is the fingerprint of a new message at QoS 1 or 2 that the bridge must forward, and 0 for any other packet.
+// New retained messages on the incoming topics, which are listed in in, go to the witness.
+func watch(site *side, in []string, w *witness, onPacket func(due fingerprint)) error {
 	connectedAt := time.Now()
 	site.send(mqttpacket.Append(nil, mqttpacket.CONNACK, 0, 0, 0))
 	for {
@@ -36,9 +36,9 @@ func watch(site *side, in []string, w *witness, heard func(due fingerprint)) err
 		case !mqttpacket.AnyCovers(in, p.Topic):
 			due = fingerprintOf(p)
 		case h.IsRetained():
-			w.hear(time.Now(), fingerprintOf(p))
+			w.notePublish(time.Now(), fingerprintOf(p))
 		}
-		heard(due)
+		onPacket(due)
 		switch {
 		case p.ID != 0:
 			site.send(appendAnswer(nil, mqttpacket.PUBACK, request{id: p.ID}, 0))

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A witness counts the retained messages that devices publish on the topics of the commands. The watch gets those and the
-// commands, but not the copies that mosquitto repeats for the bridge. The zero value is ready for use.
+// A witness counts the retained messages that devices publish on the topics of the commands. The watch connection
+// receives those messages and the commands, but not the copies that mosquitto repeats for the bridge. The zero value is
+// ready for use.
 type witness struct {
 	mu sync.Mutex
 	// sightings is emptied when it would exceed maxCrossings entries.
@@ -26,8 +27,9 @@ func (w *witness) expect(now time.Time, message fingerprint) {
 	w.update(message, func(s *sighting) { s.commandAt = now })
 }
 
-// hear records a new message on the watch.
-func (w *witness) hear(now time.Time, message fingerprint) {
+// notePublish records a new message on the watch connection. It counts as a device's unless the same command has just
+// arrived.
+func (w *witness) notePublish(now time.Time, message fingerprint) {
 	w.update(message, func(s *sighting) {
 		if now.Sub(s.commandAt) >= copyLag {
 			s.waiting++
