@@ -11,9 +11,9 @@ import (
 	"sheaf/netstack/certtest"
 )
 
-// tlsExample returns the first TOML block in a section of the TLS page.
-func tlsExample(t *testing.T, section string) string {
-	m := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(pageSection(lab.RepositoryFile(t, "docs/tls.md"), section))
+// tlsExample returns the first TOML block in a section of a page.
+func tlsExample(t *testing.T, page, section string) string {
+	m := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(pageSection(lab.RepositoryFile(t, page), section))
 	if m == nil {
 		t.Fatalf("the section %q has no example", section)
 	}
@@ -24,12 +24,12 @@ func tlsExample(t *testing.T, section string) string {
 func TestTLSPageAfterNewBroker(t *testing.T) {
 	lab.ParallelUnlimited(t)
 	const overTLS = "-p 8883 --cafile /etc/sheaf/ca.crt"
-	atHub := tlsExample(t, "Terminate TLS in the gateway")
+	atHub := tlsExample(t, "docs/tls.md", "Terminate TLS in the gateway")
 	onlyServer, _, _ := strings.Cut(atHub, "to =")
 	for name, test := range map[string]struct{ hub, site, reach, flags string }{
 		"hub":      {hub: atHub, site: onlyServer, reach: "8883", flags: overTLS},
-		"site":     {site: tlsExample(t, "Terminate TLS at the site"), flags: overTLS},
-		"upstream": {hub: tlsExample(t, "Connect to a managed broker"), flags: "-u site -P " + userhost.BrokerPassword},
+		"site":     {site: tlsExample(t, "docs/tls.md", "Terminate TLS at the site"), flags: overTLS},
+		"upstream": {hub: tlsExample(t, "docs/cloud.md", "Connect to a managed broker"), flags: "-u site -P " + userhost.BrokerPassword},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := deployment.New(t, deployment.Setup{Broker: deployment.BrokerOnHub, Port: deployment.StandardPort, Clients: deployment.ClientsOnGateway, IP: deployment.OverIPv4})

@@ -86,7 +86,7 @@ func (e Savings) judgeBytes() []status.Verdict {
 // decryption returns the fix for TLS that is not decrypted, and the command if that runs on this host.
 func (e Savings) decryption() (fix, command string) {
 	const (
-		others = "docs/tls.md has the set-ups for a managed broker and for pre-shared keys; for any other broker, "
+		others = "docs/cloud.md has the set-up for a managed broker, and docs/tls.md for pre-shared keys; for any other broker, "
 		files  = " --certificate FILE --key FILE"
 	)
 	t := e.TLS

@@ -154,7 +154,7 @@ func (d *doctor) checkBackend(ctx context.Context, t *engine.TLS) {
 	}
 	defer c.Close()
 	if brokercheck.RequiresTLS(ctx, c, t.To) {
-		d.fail("TLS server", `move "to" to an [[upstream]] table, or name an unencrypted listener; see docs/tls.md`,
+		d.fail("TLS server", `move "to" to an [[upstream]] table, or name an unencrypted listener; see docs/cloud.md`,
 			"backend %s expects TLS, but the gateway connects to it without encryption", t.To)
 		return
 	}

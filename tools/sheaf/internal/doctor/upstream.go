@@ -39,7 +39,7 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 	}
 	for _, u := range d.running.Upstreams {
 		if u.Failing {
-			d.warn("upstream", `see "Upstream failures" in docs/tls.md`, "%s: the gateway's connection failed at %s UTC: %s",
+			d.warn("upstream", `see "Upstream failures" in docs/cloud.md`, "%s: the gateway's connection failed at %s UTC: %s",
 				u.To, u.LastFailure.UTC().Format(time.DateTime), u.LastError)
 		}
 	}

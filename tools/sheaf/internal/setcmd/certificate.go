@@ -223,7 +223,7 @@ func (c *command) noteEncrypted(a *adoptee, l brokercheck.Listener) {
 	if l.Request == brokercheck.Required {
 		a.note("It requires client certificates. To save almost as much as without TLS, name the broker's own files and those of the devices' CA:")
 		c.noteCommand(a, brokerFlags+" "+clientCAFlags)
-		a.note("The CA's key lets the hub pose as any device. If it must stay offline, use a key log or site identities (docs/tls.md).")
+		a.note("The CA's key lets the hub pose as any device. If it must stay offline, use a key log (docs/tls.md) or site identities (docs/cloud.md).")
 		return
 	}
 	a.note("To save almost as much as without TLS, name the broker's own certificate and key:")

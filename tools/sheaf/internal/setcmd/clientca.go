@@ -60,7 +60,7 @@ func errNeedsClientCA(server string) error {
 	return fmt.Errorf("%s requires client certificates, and a hub that terminates TLS cannot pass on a device's signature. You have three choices. "+
 		"(1) Add %s with the CA that has issued the devices' certificates, so that the hub presents copies of them; that key lets the hub pose as any device. "+
 		"(2) Adopt it without --certificate and --key, which saves only about a tenth, and add a key log to save more. "+
-		"(3) Use site identities, for which the devices must trust a further CA, and the hub needs their keys. See docs/tls.md", server, clientCAFlags)
+		"(3) Use site identities, for which the devices must trust a further CA, and the hub needs their keys. See docs/tls.md and docs/cloud.md", server, clientCAFlags)
 }
 
 // noteClientCertificates says what becomes of the devices that present a certificate.
