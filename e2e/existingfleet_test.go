@@ -65,10 +65,11 @@ func TestExistingFleetGuide(t *testing.T) {
 		s.subscriber.AwaitOutput(command)
 	}
 	page := lab.RepositoryFile(t, "docs/existing-fleet.md")
-	step := func(heading, pilotAt, otherAt string) {
+	// step runs the commands of a section, and then those to which it links.
+	step := func(heading, pilotAt, otherAt string, linked ...instruction) {
 		t.Helper()
 		section := pageSection(page, heading)
-		output := followSteps(t, map[string][]*userhost.Host{"the hub": {hub}, "the site": {pilot.router}}, instructions(section))
+		output := followSteps(t, map[string][]*userhost.Host{"the hub": {hub}, "the site": {pilot.router}}, append(instructions(section), linked...))
 		if line := firstUnprinted(section, output); line != "" {
 			t.Errorf("%s: the line %q is not in its place in:\n%s", heading, line, output)
 		}
@@ -77,13 +78,14 @@ func TestExistingFleetGuide(t *testing.T) {
 	}
 
 	const pilotsDevice, othersDevice = "10.128.0.10", "10.128.1.10"
-	step("1. Connect a pilot site", pilot.address, other.address)
+	join := pagesInstructions(t, joinSection)
+	step("1. Connect a pilot site", pilot.address, other.address, join...)
 	step("2. Adopt the broker at that site", pilotsDevice, other.address)
 	step("3. Compare the bills", pilotsDevice, other.address)
 	if servers := pilot.router.Status().TLSServers; len(servers) == 0 || servers[0].Stats.Opened == 0 {
 		t.Error("the pilot site has terminated no TLS")
 	}
-	for _, in := range instructions(pageSection(page, "1. Connect a pilot site")) {
+	for _, in := range append(instructions(pageSection(page, "1. Connect a pilot site")), join...) {
 		if in.on == "the site" {
 			other.router.Follow(in.text)
 		} else if strings.Contains(in.text, " invite ") {

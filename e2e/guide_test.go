@@ -51,7 +51,7 @@ func TestGuideOutput(t *testing.T) {
 		}
 	}
 	followSteps(t, hosts, []instruction{{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
-	follow("docs/getting-started.md")
+	follow(subnetPage)
 	followSteps(t, hosts, []instruction{{publishReadings, "a client"}})
 	follow("docs/lower-the-bill.md")
 	follow("docs/store-and-forward.md")

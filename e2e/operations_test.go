@@ -116,7 +116,7 @@ func followSteps(t *testing.T, hosts map[string][]*userhost.Host, steps []instru
 	return output
 }
 
-// operationsLab returns the hosts of the getting-started guide in the state in which it leaves
+// operationsLab returns the hosts of "Route a subnet" in the state in which it leaves
 // them: the site plant-7 is connected to the hub. A command that names no host runs on the hub.
 func operationsLab(t *testing.T) map[string][]*userhost.Host {
 	lab.Parallel(t)

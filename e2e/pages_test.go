@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"sheaf/internal/testbed/lab/userhost"
 )
 
-// guideNetwork builds the network of the getting-started guide, and returns the hosts by their names
+// guideNetwork builds the network of "Route a subnet", and returns the hosts by their names
 // there. The LANs have no routes to each other, forwarding is off, and the firewalls are closed.
 func guideNetwork(l *lab.Lab) map[string][]*userhost.Host {
 	near, far := userhost.NewGateways(l)
@@ -59,18 +60,19 @@ func pagesLab(t *testing.T) *lab.Lab {
 	return l
 }
 
-// followPages is like runPages, and the documented test message must come back from the broker.
+// testMessage is what the documented test prints when its message has come back from the broker.
+const testMessage = "through the tunnel\n"
+
+// followPages runs the commands of pages with runSteps.
 func followPages(t *testing.T, hosts map[string][]*userhost.Host, paths ...string) {
-	if !runPages(t, hosts, paths...) {
-		t.Error("no message came back to the client")
-	}
+	runSteps(t, hosts, pagesInstructions(t, paths...))
 }
 
-// runPages runs the pages' commands in order, as root. Every command must succeed. It reports whether one of
-// them has printed the test message.
-func runPages(t *testing.T, hosts map[string][]*userhost.Host, paths ...string) bool {
+// runSteps runs commands in order, as root, and returns all their output. It skips repeated commands.
+// Every command must succeed, and one of them must print the test message.
+func runSteps(t *testing.T, hosts map[string][]*userhost.Host, steps []instruction) (output string) {
 	done, carried := map[instruction]bool{}, false
-	for _, in := range pagesInstructions(t, paths...) {
+	for _, in := range steps {
 		if hosts[in.on] == nil {
 			t.Fatalf("unknown host %q for %q", in.on, in.text)
 		}
@@ -80,11 +82,15 @@ func runPages(t *testing.T, hosts map[string][]*userhost.Host, paths ...string) 
 		done[in] = true
 		for _, h := range hosts[in.on] {
 			out := h.Follow(in.text)
-			carried = carried || out == "through the tunnel\n"
+			carried = carried || out == testMessage
+			output += out
 			t.Logf("%s$ %.100s\n%.1000s", h.Name, in.text, out)
 		}
 	}
-	return carried
+	if !carried {
+		t.Error("no message came back to the client")
+	}
+	return output
 }
 
 // TestPages follows the guides on hosts that have only the repository. A command that names no
@@ -95,28 +101,53 @@ func TestPages(t *testing.T) {
 
 // TestPagesEnrolment follows the guides that set up the hosts with a token.
 func TestPagesEnrolment(t *testing.T) {
-	followPages(t, guideHosts(pagesLab(t)), "docs/getting-started.md", "docs/enrolment.md", "docs/operations.md", "docs/hubs.md#Drain a hub")
+	followPages(t, guideHosts(pagesLab(t)), subnetPage, "docs/enrolment.md", "docs/operations.md", "docs/hubs.md#Drain a hub")
 }
 
-// TestPagesNewBroker follows the page on which the client and the broker run on the gateways' hosts.
+// TestPagesNewBroker follows the section in which the client and the broker run on the gateways' hosts.
 func TestPagesNewBroker(t *testing.T) {
 	plant, hub := installedGateways(t)
 	hub.RestartMosquitto()
-	followPages(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, "docs/new-broker.md")
+	runSteps(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, newBrokerSteps(t))
 }
 
-// TestPagesReadme follows the README. A client's message must then reach the broker, and its TLS must end at the site.
+// warningLine matches a warning of a command, of doctor or in a gateway's log, but not a statement that there is none.
+var warningLine = regexp.MustCompile(`(?m)^.*(?:[Ww]arning:|^warn |\bWARN\b|\bERROR\b|with a warning).*$`)
+
+func TestWarningLine(t *testing.T) {
+	for line, want := range map[string]bool{
+		"sheaf: warning: the previous copy stays":            true,
+		"Warning: the hub cannot connect":                    true,
+		"warn  forwarding     net.ipv4.ip_forward is 0":      true,
+		"level=WARN msg=dropped":                             true,
+		"1 peer: 1 up; 1 with a warning":                     true,
+		"ok    status   the gateway's status has no warning": false,
+		"no failures, 0 warnings":                            false,
+	} {
+		if got := warningLine.MatchString("first\n" + line + "\nlast\n"); got != want {
+			t.Errorf("%q is a warning: %v, want %v", line, got, want)
+		}
+	}
+}
+
+// TestPagesReadme follows the README, whose commands must print no warning. A TLS client's message must then
+// reach the broker, and its TLS must end at the site.
 func TestPagesReadme(t *testing.T) {
 	near, far := userhost.NewGateways(pagesLab(t))
 	secure := startFleet(near, far)
-	runPages(t, map[string][]*userhost.Host{
-		"": {near}, "the site": {near}, "the hub": {far}, "both hosts": {far, near},
-	}, "README.md")
+	steps := pagesInstructions(t, "README.md")
+	install, _ := cutSteps(t, steps, "sudo install")
+	output := near.Follow(install[len(install)-1].text) // The README says in words that the site needs sheaf too.
+	output += runSteps(t, readmeHosts(near, far), steps)
 	device := connectFleetDevice(near, "device", secure, time.Minute)
 	device.SubscribeTo("hello")
 	device.Send("hello", 1, "through the tunnel")
 	device.Want("through the tunnel")
 	if adopted := far.Status().Adopted; len(adopted) != 1 || adopted[0].TLSAtSites != 1 {
 		t.Errorf("the site has not ended the client's TLS: %+v", adopted)
+	}
+	output += near.Gateway.Log.String() + far.Gateway.Log.String()
+	for _, line := range warningLine.FindAllString(output, -1) {
+		t.Errorf("a command of the README has printed a warning: %s", line)
 	}
 }

@@ -17,6 +17,15 @@ var guides = []string{
 	"docs/troubleshooting.md", "docs/replay.md", "docs/vm.md",
 }
 
+const (
+	subnetPage = "docs/route-a-subnet.md"
+	// brokerOnHub is a section of subnetPage that replaces other steps, so it needs hosts of its own.
+	brokerOnHub = "If the broker runs on the hub"
+	// inviteSection and joinSection have the commands to which other pages link.
+	inviteSection = subnetPage + "#3. Invite the site"
+	joinSection   = subnetPage + "#4. Join"
+)
+
 // An instruction is a command on a page.
 type instruction struct {
 	text string
@@ -64,6 +73,9 @@ func pagesInstructions(t *testing.T, paths ...string) (all []instruction) {
 		}
 		if path == operationsPage {
 			page = withoutTestedSections(t, page)
+		}
+		if part == subnetPage {
+			page = strings.Replace(page, pageSection(page, brokerOnHub), "", 1)
 		}
 		found := instructions(page)
 		if len(found) == 0 {

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -33,11 +32,28 @@ func installedGateways(t *testing.T) (plant, hub *userhost.Host) {
 	return plant, hub
 }
 
+// newBrokerSteps returns the guide's commands for a broker on the hub, including those to which that section links.
+func newBrokerSteps(t *testing.T) []instruction {
+	hub, test := cutSteps(t, pagesInstructions(t, subnetPage+"#"+brokerOnHub), "sheaf up")
+	return slices.Concat(hub, pagesInstructions(t, joinSection), test)
+}
+
 // followNewBrokerPage sets up two hosts that have the program, with mosquitto on the hub.
 func followNewBrokerPage(plant, hub *userhost.Host) {
 	t := hub.Lab.T
-	steps := pagesInstructions(t, "docs/new-broker.md")
-	followSteps(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, steps)
+	followSteps(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, newBrokerSteps(t))
+}
+
+// readmeHosts adds the README's broker in a subnet behind the hub, and returns the hosts by their names there.
+// startFleet must have created the devices' LAN. A command that names no host runs on the hub.
+func readmeHosts(plant, hub *userhost.Host) map[string][]*userhost.Host {
+	hub.LAN = userhost.New(hub.Lab, "broker")
+	addLAN(hub.Node, hub.LAN.Node, "10.2.0.1", "10.2.0.10")
+	// The commands that sheaf prints must provide the forwarding and the way back.
+	hub.Sysctl("net.ipv4.ip_forward=0")
+	hub.LAN.IP("route del default")
+	startListeners(hub.LAN, "listener 1883\nallow_anonymous true\n")
+	return map[string][]*userhost.Host{"": {hub}, "the hub": {hub}, "the site": {plant}, "a device": {plant.LAN}}
 }
 
 // startFleet creates what the README assumes: a LAN behind the site's router, and a broker with TLS on the hub.
@@ -89,9 +105,8 @@ var hubBroker = netip.MustParseAddrPort("127.0.0.1:1883")
 func TestReadmeBill(t *testing.T) {
 	plant, hub := billedGateways(t)
 	secure := startFleet(plant, hub)
-	steps := pagesInstructions(t, "README.md#Move an existing TLS fleet")
-	steps = slices.DeleteFunc(steps, func(in instruction) bool { return strings.HasPrefix(in.text, "make build") })
-	followSteps(t, map[string][]*userhost.Host{"the site": {plant}, "the hub": {hub}}, steps)
+	steps := pagesInstructions(t, "README.md#Bring up a tunnel interface", "README.md#Route a pub-sub subnet", "README.md#Move an existing TLS fleet")
+	followSteps(t, readmeHosts(plant, hub), steps)
 	app := hub.ConnectMQTT("app", hubBroker.Addr(), hubBroker, nil)
 	wantSensorsBill(hub.Lab, "adopt.csv", "adopted with the certificate", app, func(id string, keepalive time.Duration) *lab.MQTTClient {
 		return connectFleetDevice(plant, id, secure, keepalive)

@@ -31,10 +31,10 @@ func TestReplaceHardware(t *testing.T) {
 	hub, old, client := hosts["the hub"][0], hosts["the site"][0], hosts["a client"][0]
 	spare := spareHost(hub.Lab, "spare", 3)
 	spare.Peer = hub
-	hosts["the new hardware"], hosts["the site"] = []*userhost.Host{spare}, []*userhost.Host{spare}
+	hosts["the site"] = []*userhost.Host{spare}
 	const file = "/var/lib/sheaf/peers/plant-7.toml"
-	invite, rest := cutSteps(t, operationSteps(t, "Replace a site's hardware"), "--replace")
-	join, rejoin := cutSteps(t, rest, "sheaf up")
+	invite := operationSteps(t, "Replace a site's hardware")
+	join, rejoin := pagesInstructions(t, joinSection), pagesInstructions(t, inviteSection, joinSection)
 
 	followSteps(t, hosts, invite)
 	client.WantOutput(echoMessage+"10.2.0.10", "returned")
