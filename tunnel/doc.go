@@ -28,7 +28,7 @@
 //
 // An outage does not end a lane. The peer becomes [StateSilent] and is probed with small
 // packets until it answers. Package internal/liveness describes the states and their timers.
-// A QUIC connection also follows its initiator to a new address. SECURITY.md gives the conditions.
+// A QUIC connection also follows its initiator to a new address. The Roamer in internal/socket gives the conditions.
 //
 // # Internal packages
 //

@@ -42,7 +42,11 @@ type roamers struct {
 //  3. quic-go reports an authentic packet with a higher number than all before. Only the candidate
 //     can have sent it, so the connection's packets go there from now on.
 //
-// In all other cases quic-go sees a new address and validates it. SECURITY.md has the argument.
+// A forged packet is not authentic, and a replayed or overtaken one has no higher number. Step 2 keeps
+// a forged packet from being credited with an authentic one that arrives beside it. Keepalives and the
+// datagrams beside QUIC never move a peer. SECURITY.md says what an attacker on the path can still do.
+//
+// In all other cases quic-go sees a new address and validates it (RFC 9000 section 9).
 // The gateways spend about 220 bytes on a new port, and about 2 kB on a new IP address.
 type Roamer struct {
 	table   *roamers
