@@ -43,15 +43,23 @@ func guideNetwork(l *lab.Lab) map[string][]*userhost.Host {
 	}
 }
 
-// pagesLab returns an empty lab for documented commands. It fills the build cache first, so that
-// compiling does not hold up the tests that run in parallel. The Makefile compiles with flags of its own.
-func pagesLab(t *testing.T) *lab.Lab {
+// buildPrograms compiles what "make build" does, with the Makefile's own flags, and writes no file.
+const buildPrograms = "make --eval='warm: ; go build ./tools/sheaf ./tools/demo' warm"
+
+// fillBuildCache runs a build before the test becomes parallel, so that compiling does not hold up
+// other tests. Unlike the lab's hosts, the build can download modules.
+func fillBuildCache(t *testing.T, build string) {
 	lab.Require(t)
-	warm := exec.Command("sh", "-c", "make --eval='warm: ; go build ./tools/sheaf ./tools/demo' warm && go build -o "+os.DevNull+" ./tools/checker")
+	warm := exec.Command("sh", "-c", build)
 	warm.Dir = lab.RepositoryPath(".")
 	if _, err := lab.Download(warm); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// pagesLab returns an empty lab for documented commands.
+func pagesLab(t *testing.T) *lab.Lab {
+	fillBuildCache(t, buildPrograms+" && go build -o "+os.DevNull+" ./tools/checker")
 	lab.Parallel(t)
 	l := lab.New(t, 0)
 	for _, name := range []string{"sudo", "curl", "tshark"} {
@@ -133,12 +141,14 @@ func TestWarningLine(t *testing.T) {
 // TestPagesReadme follows the README, whose commands must print no warning. A TLS client's message must then
 // reach the broker, and its TLS must end at the site.
 func TestPagesReadme(t *testing.T) {
+	fillBuildCache(t, packageToolchain(t)+" "+buildPrograms)
 	near, far := userhost.NewGateways(pagesLab(t))
 	secure := startFleet(near, far)
-	steps := pagesInstructions(t, "README.md")
-	install, _ := cutSteps(t, steps, "sudo install")
-	output := near.Follow(install[len(install)-1].text) // The README says in words that the site needs sheaf too.
-	output += runSteps(t, readmeHosts(near, far), steps)
+	hosts := readmeHosts(near, far)
+	// The site needs the program too, which the README says in words.
+	install, _ := cutSteps(t, pagesInstructions(t, "README.md#Replay a capture"), "sudo install")
+	output := followSteps(t, map[string][]*userhost.Host{"": {near}}, install)
+	output += runSteps(t, hosts, pagesInstructions(t, "README.md"))
 	device := connectFleetDevice(near, "device", secure, time.Minute)
 	device.SubscribeTo("hello")
 	device.Send("hello", 1, "through the tunnel")

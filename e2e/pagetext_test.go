@@ -107,4 +107,12 @@ func TestPagesStaticChecks(t *testing.T) {
 	if !strings.Contains(lab.RepositoryFile(t, "README.md"), "Go "+version+" or newer") {
 		t.Errorf("README does not ask for Go %s", version)
 	}
+	if build := packageToolchain(t) + " make build"; !slices.Contains(all, instruction{text: build}) {
+		t.Errorf("README does not say %q, so its build can warn of an older Go", build)
+	}
+}
+
+// packageToolchain returns the environment variable that selects the Go release of the packages.
+func packageToolchain(t *testing.T) string {
+	return "GOTOOLCHAIN=" + regexp.MustCompile(`(?m)^PACKAGE_GO \?= (\S+)`).FindStringSubmatch(lab.RepositoryFile(t, "Makefile"))[1]
 }

@@ -64,7 +64,9 @@ func startFleet(plant, hub *userhost.Host) *tls.Config {
 	plant.LAN = userhost.New(hub.Lab, "devices")
 	addLAN(plant.Node, plant.LAN.Node, "192.168.1.1", "192.168.1.10")
 	ca := certtest.NewCA(t, "CA")
-	certificate, key := certtest.Write(t, hub.Lab.Dir, "broker", ca.Issue(t, certtest.Leaf{Hosts: []string{name}}))
+	// This is the lifetime at Let's Encrypt. Doctor warns of a certificate that expires soon.
+	leaf := certtest.Leaf{Hosts: []string{name}, Until: time.Now().AddDate(0, 0, 90)}
+	certificate, key := certtest.Write(t, hub.Lab.Dir, "broker", ca.Issue(t, leaf))
 	hub.Sh(fmt.Sprintf("install -D %s %[3]s/fullchain.pem && install -m 600 %[2]s %[3]s/privkey.pem", certificate, key, files))
 	startListeners(hub, "listener 1883 127.0.0.1\nallow_anonymous true\n"+
 		"listener 8883\nallow_anonymous true\ncertfile "+files+"/fullchain.pem\nkeyfile "+files+"/privkey.pem\n")
