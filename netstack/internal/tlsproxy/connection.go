@@ -265,7 +265,7 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 	if !mayTimeOut || !errors.Is(describeClose(err), ErrUpstreamClosed) {
 		return end, err
 	}
-	// The server's patience may have ended during the handshake.
+	// The server's timeout may have expired during the handshake.
 	if err := c.replace(ctx); err != nil {
 		return nil, err
 	}

@@ -175,7 +175,7 @@ func TestRenewalResetsNoDeviceWhoseHelloRulesOutACheaperWay(t *testing.T) {
 func TestDeviceThatBreaksOffAtEachLoginTriesTheNextWay(t *testing.T) {
 	const login = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
 	r, _ := newSiteRig(t)
-	for range ways.Hub.Patience {
+	for range ways.Hub.FailureLimit {
 		near, _, _, done := r.dialSite()
 		secured := tls.Client(near, r.client())
 		if err := exchange(secured, login); err != nil {

@@ -30,7 +30,7 @@ func (w *world) wantDirect(devices int, cause Cause) {
 func TestDeviceThatIsTurnedAwayAfterAnAnswerGoesDirectly(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = turnsAway })
-		w.turnAway(1, ways.Site.Patience)
+		w.turnAway(1, ways.Site.FailureLimit)
 		w.change(func() { w.tunnel = answers })
 		c := w.dial(1, login).want("D", 2*rtt)
 		w.wantDirect(0, CauseNone)
@@ -51,7 +51,7 @@ func TestDeviceThatIsTurnedAwayAfterAnAnswerGoesDirectly(t *testing.T) {
 func TestGapDoesNotEndASearch(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = turnsAway })
-		w.turnAway(1, ways.Site.Patience)
+		w.turnAway(1, ways.Site.FailureLimit)
 		w.gap(minute, 3*sec)
 		time.Sleep(5 * sec)
 		w.dial(1, login)
@@ -63,7 +63,7 @@ func TestGapDoesNotEndASearch(t *testing.T) {
 func TestDeviceThatIsTurnedAwayOnBothPathsKeepsTheTunnel(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.direct = turnsAway, turnsAway })
-		w.turnAway(1, ways.Site.Patience+3)
+		w.turnAway(1, ways.Site.FailureLimit+3)
 		w.wantLog("T T:login T T:login T T:login T T:login D D:login T T:login T T:login")
 		w.wantDirect(0, CauseNone)
 	})
@@ -71,7 +71,7 @@ func TestDeviceThatIsTurnedAwayOnBothPathsKeepsTheTunnel(t *testing.T) {
 
 func TestMeterThatLeavesAtOnceKeepsTheTunnel(t *testing.T) {
 	runWorld(t, func(w *world) {
-		for range 2 * ways.Site.Patience {
+		for range 2 * ways.Site.FailureLimit {
 			c := w.dial(1, login+publish)
 			<-c.answered
 			_ = c.CloseWrite()
@@ -85,7 +85,7 @@ func TestMetersSuccessForgivesItsFailures(t *testing.T) {
 	runWorld(t, func(w *world) {
 		for range 2 {
 			w.change(func() { w.tunnel = turnsAway })
-			w.turnAway(1, ways.Site.Patience-1)
+			w.turnAway(1, ways.Site.FailureLimit-1)
 			w.change(func() { w.tunnel = answers })
 			c := w.dial(1, login+publish)
 			<-c.answered
@@ -125,7 +125,7 @@ var otherLogin = strings.Replace(login, "\x3c", "\x0f", 1)
 func TestNeighbourDoesNotTakeTheDirectPathOfASearch(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = turnsAway })
-		w.turnAway(1, ways.Site.Patience)
+		w.turnAway(1, ways.Site.FailureLimit)
 		w.change(func() { w.tunnel = answers })
 		for range 2 {
 			w.dial(1, otherLogin).want("T", 3*rtt)
@@ -139,7 +139,7 @@ func TestNeighbourDoesNotTakeTheDirectPathOfASearch(t *testing.T) {
 func TestNeighboursSuccessConfirmsNoSearch(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.direct = turnsAway, greets })
-		w.turnAway(1, ways.Site.Patience)
+		w.turnAway(1, ways.Site.FailureLimit)
 		w.change(func() { w.tunnel = answers })
 		neighbour := w.dial(1, "").want("D", rtt)
 		_ = neighbour.Send([]byte(otherLogin + publish))

@@ -37,7 +37,7 @@ func TestAddressWithAWorkingProgramIsNotLockedOut(t *testing.T) {
 }
 
 func TestClientThatAlwaysLooksDifferentGetsIn(t *testing.T) {
-	w, last := newTunnel(), maxPrograms+Site.Patience
+	w, last := newTunnel(), maxPrograms+Site.FailureLimit
 	for i := range last + 3 {
 		if _, hasWorked := w.attempt(Client{Address: address(1), Program: Program(1 + i)}, turnedAway); hasWorked != (i >= last) {
 			t.Errorf("attempt %d has worked: %v", i, hasWorked)
@@ -74,7 +74,7 @@ func TestOwnFaultsBeginASearchLate(t *testing.T) {
 func TestSuccessesOutweighFailures(t *testing.T) {
 	for _, broken := range []fate{lockedOut, {Denied, Denied, Denied, Denied}} {
 		w := newTunnel()
-		w.attempts(Site.Patience+1, broken)
+		w.attempts(Site.FailureLimit+1, broken)
 		for range 30 {
 			if got := w.attempts(1, healthy) + w.attempts(60, broken); strings.Trim(got, "S") != "" {
 				t.Fatalf("with %v, they take %s", broken, got)
@@ -101,7 +101,7 @@ func TestSuccessesAreBounded(t *testing.T) {
 func TestSearchEndsIfOnlyNeighboursConnect(t *testing.T) {
 	for away, want := range map[time.Duration]Way{minAbsence - 1: Direct, minAbsence: Encrypted} {
 		w := newTunnel()
-		w.attempts(Site.Patience, turnedAway)
+		w.attempts(Site.FailureLimit, turnedAway)
 		own := w.site.Identify(w.site.Presume(w.now, address(1)), neighbour.Program)
 		if next := w.site.Presume(w.now+away, address(1)); own.Way != Encrypted || next.Way != want {
 			t.Errorf("the neighbour's way is %d, and after %v, way %d is presumed", own.Way, away, next.Way)

@@ -196,7 +196,7 @@ func (d *device) fail(now time.Duration, l Ladder, taken Way, o Outcome, isOutwe
 		}
 	case d.state == stuck && now < d.searchAt, isOutweighed:
 		d.failure = o
-	case d.state == stuck, d.failures >= l.Patience, o == Refused:
+	case d.state == stuck, d.failures >= l.FailureLimit, o == Refused:
 		d.failure, d.candidate = o, d.home
 		d.searchOn(now, l, taken)
 	}
@@ -259,7 +259,7 @@ func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
 // next search.
 func (d *device) suspendSearch(now time.Duration, l Ladder) {
 	d.enter(now, settled)
-	d.failures = l.Patience - 1
+	d.failures = l.FailureLimit - 1
 }
 
 // dropStaleSearch returns a device to its home way if a repeated search has made no progress, as happens while the device is

@@ -144,7 +144,7 @@ func TestOutageDoesNotEndTheHubsSearch(t *testing.T) {
 func TestSearchGivesUpAWayWithoutAnyByte(t *testing.T) {
 	for silence, want := range map[time.Duration]string{Hub.SearchTimeout - 1: "HH", Hub.SearchTimeout: "HS"} {
 		w := newTunnel()
-		w.attempts(Hub.Patience, incompatible)
+		w.attempts(Hub.FailureLimit, incompatible)
 		w.now += silence - sec // The next attempt takes the last second.
 		if got := w.attempts(2, fate{}); got != want {
 			t.Errorf("after %v, the device takes %s, want %s", silence, got, want)
@@ -157,7 +157,7 @@ func TestTrialAfterAnOutageCostsOneAttempt(t *testing.T) {
 	for _, lost := range []Outcome{Unserved, CutOff} {
 		for hasRecovered, want := range map[bool]int{false: 1, true: Site.TrialFailureLimit} {
 			w := newTunnel()
-			w.attempts(Site.Patience+1, turnedAway)
+			w.attempts(Site.FailureLimit+1, turnedAway)
 			w.attempts(1, fate{Direct: lost})
 			if hasRecovered {
 				w.attempts(1, turnedAway)

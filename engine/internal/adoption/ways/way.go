@@ -49,8 +49,8 @@ func (o Outcome) isOwnFault() bool { return o == Denied || o == Unused }
 // A Ladder lists the ways between which one gateway chooses.
 type Ladder struct {
 	First, Last Way
-	// Patience limits the consecutive failed attempts on a device's home way. At the limit, the device tries the other ways.
-	Patience int
+	// FailureLimit limits the consecutive failed attempts on a device's home way. At the limit, the device tries the other ways.
+	FailureLimit int
 	// TrialFailureLimit is the number of failed attempts after which a trial abandons a way.
 	TrialFailureLimit int
 	// SearchTimeout is how long a search stays on a way on which the device receives no byte. The device then returns to its
@@ -63,14 +63,14 @@ var (
 	// Hub chooses where the TLS ends. It allows two failures, because the link may cause a single one. All its ways use the
 	// same link and server, so a search continues after an outage of either. If the search started over, the site would
 	// reach its own failure limit before the hub had tried every way.
-	Hub = Ladder{First: AtSite, Last: Encrypted, Patience: 2, TrialFailureLimit: 1, SearchTimeout: 10 * time.Minute}
+	Hub = Ladder{First: AtSite, Last: Encrypted, FailureLimit: 2, TrialFailureLimit: 1, SearchTimeout: 10 * time.Minute}
 	// Site chooses the path. It lets the hub try all its ways before a device leaves the tunnel. That applies to a trial
 	// too, because a restart or a renewal may have made the hub forget the device.
-	Site = Ladder{First: Encrypted, Last: Direct, Patience: hubSearch, TrialFailureLimit: hubSearch}
+	Site = Ladder{First: Encrypted, Last: Direct, FailureLimit: hubSearch, TrialFailureLimit: hubSearch}
 )
 
 // hubSearch is how many attempts the hub needs to try all its ways.
-var hubSearch = Hub.Patience + int(Hub.Last-Hub.First)
+var hubSearch = Hub.FailureLimit + int(Hub.Last-Hub.First)
 
 // changesAddress reports whether the server sees a different source address on one of the ways. Only then can a search fix a
 // failure that looks like the device's own fault.

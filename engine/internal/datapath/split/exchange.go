@@ -11,15 +11,15 @@ import (
 
 // This file carries the questions that a site asks before a stream's first byte, and its hub's answers.
 
-// exchangeVersion is the first wire version that has them (SPEC.md 16.8), and mannerVersion the first in which they
+// exchangeVersion is the first wire version that has them (SPEC.md 16.8), and profileVersion the first in which they
 // describe more of the server than its chain and its protocol.
-const exchangeVersion, mannerVersion = 11, 12
+const exchangeVersion, profileVersion = 11, 12
 
 // CanAsk reports whether the peer understands questions.
 func (c *conn) CanAsk() bool { return c.peerVersion() >= exchangeVersion }
 
-// CanImitate reports whether the peer understands those that state a manner.
-func (l Leg) CanImitate() bool { return l.peerVersion() >= mannerVersion }
+// CanImitate reports whether the peer understands those that state a TLS profile.
+func (l Leg) CanImitate() bool { return l.peerVersion() >= profileVersion }
 
 func (c *conn) peerVersion() uint8 {
 	c.peer.mu.Lock()
