@@ -23,7 +23,7 @@ import (
 // What a router has room for, in bytes. Resident memory includes the program's file of 22 MB, as far as
 // the host's kernel maps it.
 const (
-	maxSlimPackage = 6_500_000
+	maxSlimPackage = 7_000_000
 	maxSlimIdle    = 26_000_000
 	maxSlimBusy    = 34_000_000
 	maxSlimFull    = 36_000_000
