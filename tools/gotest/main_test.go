@@ -55,7 +55,7 @@ const summary = `Skipped for 3 reasons:
 func TestSummary(t *testing.T) {
 	module(t, map[string]string{"m_test.go": tests})
 	var out, errs strings.Builder
-	code, err := run([]string{"."}, &out, &errs)
+	code, err := run([]string{"-vet=off", "."}, &out, &errs)
 	if code != 0 || err != nil {
 		t.Errorf("exit code %d, %v: %s", code, err, errs.String())
 	}
@@ -71,7 +71,7 @@ func TestSummary(t *testing.T) {
 func TestVerbose(t *testing.T) {
 	module(t, map[string]string{"m_test.go": tests})
 	var out, errs strings.Builder
-	if code, err := run([]string{"-v", "."}, &out, &errs); code != 0 || err != nil {
+	if code, err := run([]string{"-vet=off", "-v", "."}, &out, &errs); code != 0 || err != nil {
 		t.Errorf("exit code %d, %v: %s", code, err, errs.String())
 	}
 	for _, want := range []string{"unheard", "=== RUN   TestFine", "PASS\n", summary} {
@@ -85,7 +85,7 @@ func TestFailure(t *testing.T) {
 	module(t, map[string]string{"m_test.go": tests})
 	t.Setenv("FAIL", "1")
 	var out, errs strings.Builder
-	code, err := run([]string{"."}, &out, &errs)
+	code, err := run([]string{"-vet=off", "."}, &out, &errs)
 	if code != 1 || err != nil {
 		t.Errorf("exit code %d, %v", code, err)
 	}
@@ -105,7 +105,7 @@ func TestVerboseFailure(t *testing.T) {
 func TestFine(t *testing.T) { t.Log("unheard") }
 func TestWrong(t *testing.T) { for i := 0; i < 16; i++ { t.Errorf("fault %d\nits details", i) } }`})
 	var out, errs strings.Builder
-	if code, err := run([]string{"-v", "."}, &out, &errs); code != 1 || err != nil {
+	if code, err := run([]string{"-vet=off", "-v", "."}, &out, &errs); code != 1 || err != nil {
 		t.Errorf("exit code %d, %v", code, err)
 	}
 	var want strings.Builder
@@ -123,7 +123,7 @@ func TestWrong(t *testing.T) { for i := 0; i < 16; i++ { t.Errorf("fault %d\nits
 func TestPanic(t *testing.T) {
 	module(t, map[string]string{"m_test.go": "package m\nimport \"testing\"\nfunc TestPanics(t *testing.T) { t.Log(\"so far\"); panic(\"at the disco\") }\n"})
 	var out, errs strings.Builder
-	code, err := run([]string{"."}, &out, &errs)
+	code, err := run([]string{"-vet=off", "."}, &out, &errs)
 	if code != 1 || err != nil || !strings.Contains(out.String(), "at the disco") || !strings.Contains(out.String(), "so far") {
 		t.Errorf("exit code %d, %v:\n%s", code, err, out.String())
 	}
@@ -132,7 +132,7 @@ func TestPanic(t *testing.T) {
 func TestBuildFailure(t *testing.T) {
 	module(t, map[string]string{"m_test.go": "package m\n\nfunc f() { nowhere() }\n"})
 	var out, errs strings.Builder
-	code, err := run([]string{"."}, &out, &errs)
+	code, err := run([]string{"-vet=off", "."}, &out, &errs)
 	if code == 0 || err != nil || !strings.Contains(out.String()+errs.String(), "undefined: nowhere") || !strings.Contains(out.String(), "no test skipped") {
 		t.Errorf("exit code %d, %v:\n%s%s", code, err, out.String(), errs.String())
 	}

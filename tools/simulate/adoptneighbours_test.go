@@ -113,8 +113,9 @@ func (t *adoptionTrial) wantUndisturbed(device int) {
 
 // The healthy programs start between the attempts of the broken one.
 func TestBrokenProgramCostsItsNeighboursNothing(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
-	for _, c := range sample(7, []struct {
+	for _, c := range []struct {
 		use      tlsUse
 		defect   defect
 		protocol string
@@ -122,7 +123,7 @@ func TestBrokenProgramCostsItsNeighboursNothing(t *testing.T) {
 		{tlsEndsAtSite, hasWrongPassword, ""}, {tlsEndsAtSite, checksPort, ""}, {tlsEndsAtSite, resetsAtOnce, ""},
 		{tlsEndsAtHub, hasWrongPassword, ""}, {tlsEndsAtSite, distrustsBroker, "other"}, {tlsPassedThrough, hasWrongPassword, ""},
 		{noTLS, hasWrongPassword, ""},
-	}) {
+	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			devices := []deviceSpec{steadyPublisher, steadyPublisher, sleepingMeter, brokenProgram(c.defect)}
 			devices[0].Begin, devices[1].Begin, devices[2].Begin = firstSession+5*sec, firstSession+12*sec, firstSession+25*sec

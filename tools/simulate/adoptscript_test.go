@@ -90,6 +90,7 @@ func (r twinResult) wantSilenceWithin(device int, limit time.Duration) {
 }
 
 func TestTwinsOutlastGaps(t *testing.T) {
+	skipIfShort(t)
 	var gaps []incident
 	for i := range time.Duration(5) {
 		gaps = append(gaps, incident{Kind: coverageGap, At: minute + i*2*minute, Length: 20 * sec})

@@ -34,7 +34,7 @@ func TestWaysAfterAFaultOfTheHosts(t *testing.T) {
 		withFirmware(steadySubscriber, sendsNoName), withFirmware(steadySubscriber, breaksAtLogin),
 	}
 	devices[0].Timeout = 5 * sec
-	for _, kind := range sample(4, []incidentKind{
+	for _, kind := range sample(12, []incidentKind{
 		brokerRestartsRenewed, hubRenewsFirst, brokerRenewsFirst, certificateExpires, deviceClocksAreWrong, hubClockIsWrong, siteClockIsWrong,
 		brokerRestartsBehindProxy, brokerRestartsBusy, brokerRestartsBehindTLSProxy, brokerStalls, proxyTurnsHubAway,
 	}) {

@@ -66,10 +66,7 @@ func runKept[S scenario | adoptionCase, Run any](t *testing.T, dir string, bound
 			t.Errorf("the bound %s has no scenario", name)
 		}
 	}
-	if dir == keptAdoptions { // These simulate hours.
-		files = sample(6, files)
-	}
-	for _, file := range files {
+	for _, file := range sample(8, files) {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		t.Run(name, func(t *testing.T) {
 			run := check(t, load[S](t, file), replayOf(t))

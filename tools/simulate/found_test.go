@@ -10,6 +10,7 @@ import (
 // TestFound keeps the bugs that random seeds have found. Each case is a fixed plan, because the plan of a
 // seed changes with the code.
 func TestFound(t *testing.T) {
+	skipIfShort(t)
 	strike := func(p *plan, kind string, site int, at, length time.Duration) {
 		p.faults = append(p.faults, fault{kindNamed(kind), at, length, site, 1})
 	}

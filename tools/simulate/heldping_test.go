@@ -181,6 +181,7 @@ func (s *pingSite) runClient(ctx context.Context, w *world) error {
 
 // The keepalives of 30 idle clients share packets, and replay predicts what they cost.
 func TestHeldPingsSharePackets(t *testing.T) {
+	skipIfShort(t)
 	const window = 4 * sec
 	s := newSimulator(t)
 	for name, newPair := range pingPairs {
@@ -211,6 +212,7 @@ func TestHeldPingsSharePackets(t *testing.T) {
 }
 
 func TestLongWindowsKeepClientsConnected(t *testing.T) {
+	skipIfShort(t)
 	s := newSimulator(t)
 	for _, c := range []struct {
 		period, rtt time.Duration

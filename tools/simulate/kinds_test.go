@@ -70,7 +70,7 @@ var bounds = map[string][2]bound{
 // and also for 1 s and 5 s if it cuts the path.
 func TestFault(t *testing.T) {
 	s := newSimulator(t)
-	for _, k := range sample(6, kinds) {
+	for _, k := range sample(12, kinds) {
 		if !k.available() {
 			continue
 		}

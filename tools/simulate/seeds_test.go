@@ -32,7 +32,7 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 func TestSeeds(t *testing.T) {
 	count, first := number(t, "SEEDS", fixedSeeds), uint64(1)
 	if testing.Short() {
-		count = number(t, "SEEDS", fixedSeeds/5)
+		count = number(t, "SEEDS", fixedSeeds/10)
 	}
 	if count == 0 {
 		first = uint64(rand.Uint32())

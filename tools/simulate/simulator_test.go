@@ -129,10 +129,10 @@ func sample[Case any](n int, cases []Case) (selected []Case) {
 }
 
 // seeds returns the seeds that a test runs: SEEDS of them, by default count, starting at SEED.
-// With -short, the default is a tenth of count, but at least two so that both sites have a turn.
+// With -short, the default is a twenty-fifth of count, but at least two so that both sites have a turn.
 func seeds(t *testing.T, count uint64) []uint64 {
 	if testing.Short() {
-		count = min(count, max(2, count/10))
+		count = min(count, max(2, count/25))
 	}
 	var list []uint64
 	for i := range cmp.Or(number(t, "SEEDS", 0), count) {

@@ -55,7 +55,7 @@ func adaptToFault(p *splitPlan, k *kind) {
 // and long windows. With -short, a sampled fault runs once for each transport, site and kind of window.
 func TestSplitFault(t *testing.T) {
 	s := newSimulator(t)
-	for n, k := range sample(6, kinds) {
+	for n, k := range sample(12, kinds) {
 		if !k.available() {
 			continue
 		}

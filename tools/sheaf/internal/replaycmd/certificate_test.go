@@ -41,6 +41,7 @@ func rewritten(t *testing.T, capture string, copies func(n int, at time.Duration
 }
 
 func TestRangeContainsTheLiveBills(t *testing.T) {
+	skipIfShort(t)
 	table, err := results.Read("../../../../docs/data/adopt.csv")
 	clitest.Must(t, err)
 	for name, isSensors := range map[string]bool{"5x10s": true, "1x30s": true, "plc": false, "idle30": false, "wake10": false} {

@@ -15,6 +15,7 @@ import (
 // Guests of a capture are named, whether a list of ports or a configuration has their
 // addresses, and their sums fit with those of the capture.
 func TestReplayGuests(t *testing.T) {
+	skipIfShort(t)
 	capture := captured("telemetry-40.pcap.gz")
 	dir := t.TempDir()
 	list := filepath.Join(dir, "ports.json")

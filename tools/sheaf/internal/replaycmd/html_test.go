@@ -88,9 +88,7 @@ func TestOtherPortExplainsTheMissingSplitMode(t *testing.T) {
 
 // All windows have the secrets that a capture brings.
 func TestHTMLOfTLS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short: make test-full")
-	}
+	skipIfShort(t)
 	name := captured("recorded/mqtt-tls13-reconnect-5.pcapng.gz")
 	_, o := replayHTML(t, name)
 	for _, w := range o["survey"].(object)["windows"].([]any) {
@@ -102,6 +100,7 @@ func TestHTMLOfTLS(t *testing.T) {
 }
 
 func TestHTMLOfOddCaptures(t *testing.T) {
+	skipIfShort(t)
 	publish := clitest.MQTTPublish("</bdi><script>\u202e\"&")
 	packet := append([]byte{0x45, 0, 0, byte(40 + len(publish)), 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10,
 		0x90, 0, 0x07, 0x5b, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x18, 1, 0, 0, 0, 0, 0}, publish...)

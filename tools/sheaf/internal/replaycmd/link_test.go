@@ -14,9 +14,7 @@ import (
 
 // A key of a configuration does what its flag does, and a flag wins over both key and profile.
 func TestReplayConfig(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short: make test-full")
-	}
+	skipIfShort(t)
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	wire := func(args ...string) any {
 		objects, got := replayJSON(t, append(args, captured("telemetry-40.pcap.gz"))...)
@@ -81,9 +79,7 @@ func TestReplayLinkErrors(t *testing.T) {
 
 // A hub applies the bindings that it sends to its sites to itself, so a replay of its file must too.
 func TestReplayUsesTheBindingsOfSites(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short: make test-full")
-	}
+	skipIfShort(t)
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	hub := clitest.Edited(t, p.Clients, "control =", "sites.protocols = ['opaque@1883']\ncontrol =")
 	objects, got := replayJSON(t, "-c", hub, captured("telemetry-40.pcap.gz"))

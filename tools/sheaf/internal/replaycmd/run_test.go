@@ -177,9 +177,7 @@ func TestStdin(t *testing.T) {
 
 // TestOut holds that the rebuilt packets can be read again, and are the same.
 func TestOut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short: make test-full")
-	}
+	skipIfShort(t)
 	in := captured("odd.pcap")
 	for _, name := range []string{"out.pcap", "out.pcap.gz"} {
 		out := filepath.Join(t.TempDir(), name)
@@ -314,5 +312,12 @@ func TestHints(t *testing.T) {
 				t.Errorf("%s: no %q in\n%s", tt.name, want, got.Stdout)
 			}
 		}
+	}
+}
+
+// skipIfShort leaves a test that replays large captures to CI.
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
 	}
 }

@@ -122,6 +122,7 @@ func split(t *testing.T, name string) (capture, keyLog []byte) {
 // Secrets from a key log are as good as those that a capture brings, also where they are in
 // several files.
 func TestKeyLogOption(t *testing.T) {
+	skipIfShort(t)
 	name := securedFile("mqtt-tls12-fanout-20-qos1")
 	capture, keyLog := split(t, name)
 	path := clitest.TempFile(t, "packets.pcap", capture)
@@ -147,6 +148,7 @@ func TestKeyLogOption(t *testing.T) {
 
 // What became of TLS is told, with the way to open it where there is one.
 func TestTLSReport(t *testing.T) {
+	skipIfShort(t)
 	name := securedFile("mqtt-tls12-fanout-20-qos1")
 	capture, keyLog := split(t, name)
 	path := clitest.TempFile(t, "packets.pcap", capture)
@@ -202,9 +204,7 @@ func TestTLSSuiteIsNamed(t *testing.T) {
 
 // However wrong secrets are, all packets come out as they were.
 func TestWrongSecrets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short: make test-full")
-	}
+	skipIfShort(t)
 	for _, tt := range secured {
 		capture, keyLog := split(t, securedFile(tt.name))
 		wrong := []byte(string(keyLog))
@@ -242,9 +242,7 @@ func TestSecretsAreNotRevealed(t *testing.T) {
 
 // A key log that cannot be used is a mistake in the command line.
 func TestKeyLogUnusable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short: make test-full")
-	}
+	skipIfShort(t)
 	long := clitest.TempFile(t, "long", nil)
 	if err := os.Truncate(long, maxKeyLog+1); err != nil {
 		t.Fatal(err)
@@ -305,6 +303,7 @@ func TestSharedTLS(t *testing.T) {
 // TestEncryptedInReplay holds what a report says about TLS, for people and for
 // programs.
 func TestEncryptedInReplay(t *testing.T) {
+	skipIfShort(t)
 	got := sheaf(t, nil, "replay", captured("odd.pcap"))
 	for _, want := range []string{
 		`(?m)^  down +tls \(encrypted\) +application_data +6 `,

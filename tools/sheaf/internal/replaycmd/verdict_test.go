@@ -92,6 +92,7 @@ func TestEachSiteHasItsOwnLink(t *testing.T) {
 }
 
 func TestSitesOfACapture(t *testing.T) {
+	skipIfShort(t)
 	capture := clitest.ReadText(t, captured("telemetry-40.pcap.gz"))
 	one, subnet, each := verdictOf(t, capture), verdictOf(t, capture, "--sites", "address/24"), verdictOf(t, capture, "--sites", "address")
 	wantNear(t, "without sheaf", each.Without, one.Without, 0.001)
@@ -102,6 +103,7 @@ func TestSitesOfACapture(t *testing.T) {
 
 // The sites are replayed after the whole capture, and must still find its session keys.
 func TestSitesOfATLSCapture(t *testing.T) {
+	skipIfShort(t)
 	capture := clitest.ReadText(t, captured("recorded/mqtt-tls13-reconnect-5.pcapng.gz"))
 	wantNear(t, "with sheaf", verdictOf(t, capture, "--sites", "address/8").With, verdictOf(t, capture).With, 0.001)
 }
@@ -156,6 +158,7 @@ func TestWindowIsOfferedIfSheafHelpsOnlyWithIt(t *testing.T) {
 }
 
 func TestVerdictHasTheSettingsOfInit(t *testing.T) {
+	skipIfShort(t)
 	hub := filepath.Join(t.TempDir(), "sheaf.toml")
 	_, err := engine.Init(engine.InitOptions{
 		Config: hub, Name: "hub", Listen: ":4747", Endpoint: "gw.example.net:4747", Metered: true,
