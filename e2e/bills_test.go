@@ -25,7 +25,7 @@ func TestOperationsBill(t *testing.T) {
 	followSteps(t, hosts, []instruction{{echoMessage + "10.2.0.10", "a client"}})
 	out := followSteps(t, hosts, operationSteps(t, "Track each site's bill"))
 	for _, want := range []string{
-		`plant-7 +up .* kB .* EUR +- +2\.0 GB`, `forecast until \S+-15: not known yet`, `0 matching`,
+		`plant-7 +up .* kB .* EUR +- +- +2\.0 GB`, `forecast until \S+-15: not known yet`, `0 matching`,
 		`(?m)^"plant-7",up,\S+Z,\d{4}-\d\d-15,[1-9]\d+,[1-9]\d+,-?\d+,\d+,true,2000000000,false,4\.0,0\.\d+,0\.\d+,EUR$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out) {
