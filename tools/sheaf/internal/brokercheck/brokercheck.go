@@ -18,12 +18,8 @@ import (
 	"sheaf/internal/base/natsinfo"
 )
 
-const (
-	// timeout is how long the gateway itself waits for a connection, and for a handshake.
-	timeout = 10 * time.Second
-	// replyWait is how long a server gets to react where silence is the healthy outcome.
-	replyWait = time.Second
-)
+// timeout is how long the gateway itself waits for a connection, and for a handshake.
+const timeout = 10 * time.Second
 
 // An Outcome says how far a connection got.
 type Outcome int
@@ -110,7 +106,8 @@ func handshake(ctx context.Context, c net.Conn, settings credentials.ClientConfi
 // awaitRefusal returns an error if a server sends an alert or hangs up soon after the handshake. A TLS 1.3 server
 // rejects a client certificate only after the client's handshake has ended.
 func awaitRefusal(c *tls.Conn) error {
-	c.SetDeadline(time.Now().Add(replyWait))
+	stop := limitReply(c, time.After)
+	defer stop()
 	if _, err := io.ReadFull(c, make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
@@ -121,7 +118,8 @@ func awaitRefusal(c *tls.Conn) error {
 // and has not announced that it also accepts unencrypted clients.
 func RequiresTLS(ctx context.Context, c net.Conn, address string) bool {
 	host, _, _ := net.SplitHostPort(address)
-	c.SetDeadline(time.Now().Add(replyWait))
+	stop := limitReply(c, time.After)
+	defer stop()
 	raw := &natsinfo.Conn{Conn: c}
 	err := tls.Client(raw, &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
 	return !raw.TLSOptional() && (errors.As(err, new(*tls.CertificateVerificationError)) || isAlert(err))

@@ -39,10 +39,6 @@ const (
 // Inspect starts TLS on c, with a server name that may be empty. It presents no certificate and sends no data.
 // Unless TLS is expected, it waits only briefly, because many servers without TLS stay silent.
 func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool) (l Listener) {
-	c.SetDeadline(time.Now().Add(replyWait))
-	if expectsTLS {
-		c.SetDeadline(time.Now().Add(timeout))
-	}
 	secured := tls.Client(&natsinfo.Conn{Conn: c}, &tls.Config{
 		ServerName: serverName, InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
@@ -55,7 +51,14 @@ func Inspect(ctx context.Context, c net.Conn, serverName string, expectsTLS bool
 		},
 	})
 	defer secured.Close()
-	l.Err = secured.HandshakeContext(ctx)
+	if expectsTLS {
+		c.SetDeadline(time.Now().Add(timeout))
+		l.Err = secured.HandshakeContext(ctx)
+	} else {
+		stop := limitReply(c, time.After)
+		l.Err = secured.HandshakeContext(ctx)
+		stop()
+	}
 	if l.Request == NoRequest || ctx.Err() != nil || errors.Is(l.Err, os.ErrDeadlineExceeded) {
 		return l
 	}
