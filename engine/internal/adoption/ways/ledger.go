@@ -104,6 +104,9 @@ func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool
 		return o == Used
 	}
 	d := l.device(now, a.Client)
+	if o == Used && d.state == settled && min(a.Way, taken) == d.home {
+		d.failures = 0 // The failures are not in a row, even if this attempt began before the last of them.
+	}
 	isNews := a.Began >= d.judgedAt || o == Unfit && d.way() != l.Ladder.Last // Another device may share the address.
 	if !isNews || a.Began < l.hurriedAt {
 		return o == Used

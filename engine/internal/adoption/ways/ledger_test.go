@@ -439,3 +439,19 @@ func TestDevicesAreBounded(t *testing.T) {
 		t.Errorf("%d devices are remembered a day later", l.devices.count)
 	}
 }
+
+// A device opens two connections at once, and abandons one of them. The other one works, so the failures are not in a row.
+func TestSuccessBesideAFailureEndsTheRow(t *testing.T) {
+	for _, taken := range []Way{AtSite, AtHub} { // In packet mode, the TLS ends at the hub whatever the ledger has chosen.
+		w, client := newTunnel(), clientAt(1)
+		for round := range 2 * Hub.FailureLimit {
+			abandoned, used := w.hub.Choose(w.now, client), w.hub.Choose(w.now, client)
+			w.hub.Report(w.now+sec, abandoned, taken, NoHandshake)
+			if next := w.hub.Choose(w.now+sec, client); next.Way != Hub.First {
+				t.Fatalf("after round %d on way %v, the device takes way %v", round, taken, next.Way)
+			}
+			w.hub.Report(w.now+2*sec, used, taken, Used)
+			w.now += 10 * time.Minute
+		}
+	}
+}
