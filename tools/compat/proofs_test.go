@@ -3,6 +3,7 @@ package compat
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -29,9 +30,12 @@ func checkProofs(t *testing.T, old, next *build) []string {
 // compileProofs builds testdata/proofs as a part of a build's engine, and returns the program's path.
 func compileProofs(t *testing.T, b *build) string {
 	const inEngine = "engine/compat/main.go"
-	source, err := filepath.Abs("testdata/proofs/main.go")
-	must(t, err)
+	text := readFile(t, "testdata/proofs/main.go")
+	if b.version == "0.7.0" { // That release has the package in another folder.
+		text = strings.Replace(text, "engine/internal/adoption/proofs", "engine/internal/proofs", 1)
+	}
 	dir := t.TempDir()
+	source := writeFile(t, dir, "main.go", text)
 	overlay := writeFile(t, dir, "overlay", fmt.Sprintf(`{"Replace": {%q: %q}}`, inEngine, source))
 	program := filepath.Join(dir, "proofs")
 	b.goTool(t, "build", "-ldflags=-s -w", "-overlay="+overlay, "-o", program, "./"+filepath.Dir(inEngine))
