@@ -63,6 +63,8 @@ type device struct {
 	// backoff is the time between the device's searches. It is zero until a search has failed. searchAt is the earliest time
 	// for the next search.
 	backoff, searchAt time.Duration
+	// heldUntil is how long a repeated search may stay on the last way.
+	heldUntil time.Duration
 	// hasDroppedSearch is set once dropStaleSearch has ended a repeated search.
 	hasDroppedSearch bool
 	// hasMissedTurn is set if the way was chosen for this device in its current state, but the connection turned out to
@@ -244,7 +246,7 @@ func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
 	for next != d.home && d.candidate < next && next <= taken {
 		next = l.after(next)
 	}
-	d.candidate = next
+	d.candidate, d.heldUntil = next, now+d.backoff
 	if next != d.home {
 		d.enter(now, searching)
 		return
@@ -252,6 +254,15 @@ func (d *device) searchOn(now time.Duration, l Ladder, taken Way) {
 	d.backoff = min(max(2*d.backoff, minBackoff), maxBackoff)
 	d.searchAt = now + d.backoff
 	d.enter(now, stuck)
+}
+
+// holdsLastWay reports whether a search stays on the last way in spite of a failure there. A broken program can make all the
+// attempts of a search, so that a slower program that looks the same never gets the way that it needs. A repeated search
+// therefore stays for as long as the backoff before it. A failure that the server may have caused holds nothing, because
+// all devices would then be on the last way when the server recovers.
+func (d *device) holdsLastWay(now time.Duration, l Ladder, o Outcome) bool {
+	hasBrokenProgram := o == NoHandshake || d.ownFaultsSince != 0
+	return l.MayHoldLast && d.state == searching && d.candidate == l.Last && now < d.heldUntil && hasBrokenProgram
 }
 
 // suspendSearch returns a device to its home way, because the device has received no byte on the candidate way. The
@@ -266,11 +277,14 @@ func (d *device) suspendSearch(now time.Duration, l Ladder) {
 // on the direct path. All ways have failed before, so the server is the likely cause, and it may have recovered since. A
 // search is dropped only once, because a device that rarely connects must still get to try the other ways.
 func (d *device) dropStaleSearch(now time.Duration) {
-	if d.state == searching && d.backoff != 0 && !d.hasDroppedSearch && now-d.judgedAt >= FirstPause {
+	if d.state == searching && d.backoff != 0 && !d.hasDroppedSearch && d.age(now) >= FirstPause {
 		d.hasDroppedSearch = true
 		d.enter(now, stuck)
 	}
 }
+
+// age returns the time since the last attempt that has failed or has changed the state.
+func (d *device) age(now time.Duration) time.Duration { return now - max(d.judgedAt, d.failedAt) }
 
 // isIdle reports whether nothing is lost if the device is forgotten.
 func (d *device) isIdle(now time.Duration) bool {

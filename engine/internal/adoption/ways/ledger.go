@@ -124,6 +124,8 @@ func (l *Ledger) Report(now time.Duration, a Attempt, taken Way, o Outcome) bool
 		d.hasMetOutage = true
 	case o == Unclear && d.state != searching:
 		d.hasMetOutage = false
+	case d.holdsLastWay(now, l.Ladder, o):
+		d.noteFailure(now, l.Ladder, taken, o)
 	default:
 		d.noteFailure(now, l.Ladder, taken, o)
 		d.fail(now, l.Ladder, taken, o, !d.hasLeft(l.Ladder) && l.successes.outweigh(now, d, o))
@@ -270,7 +272,7 @@ type Lockout struct {
 func (l *Ledger) Lockouts(now, maxAge time.Duration) (all []Lockout) {
 	for address, devices := range l.devices.byAddress {
 		for _, d := range devices {
-			if age := now - d.judgedAt; d.backoff != 0 && age < maxAge {
+			if age := d.age(now); d.backoff != 0 && age < maxAge {
 				all = append(all, Lockout{Client: address, Failure: d.failure, Age: age})
 				break
 			}

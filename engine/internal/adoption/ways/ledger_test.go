@@ -455,3 +455,48 @@ func TestSuccessBesideAFailureEndsTheRow(t *testing.T) {
 		}
 	}
 }
+
+// Both programs look the same. The broken one retries so often that it makes all attempts of a search.
+func TestOddProgramGetsInBesideABrokenTwin(t *testing.T) {
+	const brokenEvery, oddEvery = 3 * sec, 2 * minute
+	for name, broken := range map[string]fate{
+		"it distrusts the CA":     lockedOut,
+		"it only checks the port": {Unused, Unused, Unused, Unused},
+		"its password is wrong":   {Denied, Denied, Unclear, Unclear},
+	} {
+		w, hasWorked := newTunnel(), false
+		for end := w.now + 15*minute; !hasWorked && w.now < end; {
+			for next := w.now + oddEvery; w.now < next; w.now += brokenEvery {
+				w.attempt(clientAt(1), broken)
+			}
+			_, hasWorked = w.attempt(clientAt(1), incompatible)
+		}
+		if !hasWorked {
+			t.Errorf("%s: the other program does not get in", name)
+		}
+	}
+}
+
+// If the server refuses everybody, a hold would leave many devices on the last way once the server has recovered.
+func TestRepeatedSearchHoldsTheLastWayOnlyForABrokenProgram(t *testing.T) {
+	for _, c := range []struct {
+		outcome Outcome
+		after   time.Duration
+		want    Way
+	}{
+		{NoHandshake, minBackoff - 1, Encrypted}, {NoHandshake, minBackoff, AtSite}, {NoLogin, sec, AtSite},
+	} {
+		l, now := Ledger{Ladder: Hub}, hour
+		for _, pause := range []time.Duration{sec, sec, sec, sec, minBackoff, sec, c.after} {
+			now += pause
+			a := l.Choose(now, clientAt(1))
+			l.Report(now, a, a.Way, c.outcome)
+		}
+		if got := l.Choose(now, clientAt(1)).Way; got != c.want {
+			t.Errorf("after outcome %d and %v on the last way, the device takes way %d, want %d", c.outcome, c.after, got, c.want)
+		}
+		if all := l.Lockouts(now, sec); len(all) != 1 {
+			t.Errorf("after outcome %d and %v on the last way, the lockouts are %v", c.outcome, c.after, all)
+		}
+	}
+}

@@ -56,6 +56,8 @@ type Ladder struct {
 	// SearchTimeout is how long a search stays on a way on which the device receives no byte. The device then returns to its
 	// home way.
 	SearchTimeout time.Duration
+	// MayHoldLast is set if a repeated search may stay on the last way for a while, although the attempts fail there.
+	MayHoldLast bool
 }
 
 // These are the ladders. A site does not see which way the hub takes, so Encrypted stands for the whole tunnel there.
@@ -63,9 +65,12 @@ var (
 	// Hub chooses where the TLS ends. It allows two failures, because the link may cause a single one. All its ways use the
 	// same link and server, so a search continues after an outage of either. If the search started over, the site would
 	// reach its own failure limit before the hub had tried every way.
-	Hub = Ladder{First: AtSite, Last: Encrypted, FailureLimit: 2, TrialFailureLimit: 1, SearchTimeout: 10 * time.Minute}
+	Hub = Ladder{
+		First: AtSite, Last: Encrypted, FailureLimit: 2, TrialFailureLimit: 1, SearchTimeout: 10 * time.Minute, MayHoldLast: true,
+	}
 	// Site chooses the path. It lets the hub try all its ways before a device leaves the tunnel. That applies to a trial
-	// too, because a restart or a renewal may have made the hub forget the device.
+	// too, because a restart or a renewal may have made the hub forget the device. It never holds the direct path, where a
+	// device's neighbours open needless connections.
 	Site = Ladder{First: Encrypted, Last: Direct, FailureLimit: hubSearch, TrialFailureLimit: hubSearch}
 )
 
