@@ -28,6 +28,9 @@ func TestFullHubSaysWhyAtBothEnds(t *testing.T) {
 
 // A hub without room for split mode leaves further clients to packet mode, reports that, and recovers at once.
 func TestFullHubSplitsNoMore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	_, hub, address := startSplitPair(t, echoServer(t), "quic", "[split]", "[split]\n[memory]\nprocess = '24MiB'")
 	echoes := func(c net.Conn) bool {
 		_ = c.SetDeadline(time.Now().Add(hangGuard))

@@ -34,6 +34,9 @@ func checkLinks(t *testing.T, dir string) {
 
 // A page must be installed even if no other links to it, because the messages of an earlier release may name it.
 func TestEveryPageIsInstalled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	dir := t.TempDir()
 	write(t, dir+"/sheaf", "#!/bin/sh\n"+`[ "$1" != man ] || touch "$2/sheaf.8" "$2/sheaf-up.8"`)
 	run(t, "chmod", "+x", dir+"/sheaf")

@@ -136,6 +136,9 @@ func TestNewPortNeedsNoValidation(t *testing.T) {
 
 // The connection changes its ID after 5,000 to 15,000 packets.
 func TestNewPortOutlastsConnectionIDs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	behindNAT(t, func(t *testing.T, l *natLab) {
 		l.bind(l.a.conn, l.port(1))
 		before := l.capture(l.a, true)

@@ -98,6 +98,9 @@ func TestFramesAreHardlyLonger(t *testing.T) {
 
 // Frames stay within the receiver's length limit, however large the headers and holes are.
 func TestFramesOfLongHeaders(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	r := rand.New(rand.NewPCG(5, 6))
 	long := codectest.IPv6TCP()
 	extension := make([]byte, 160)

@@ -109,6 +109,9 @@ func TestSplitStopsAtMaxPackets(t *testing.T) {
 
 // The model fails if a byte of a capture is left undelivered.
 func TestSplitDeliversEveryCapture(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	covered := 0
 	for _, name := range captures(t) {
 		p := replayFile(t, name, splitConfig(10*time.Second))

@@ -25,6 +25,9 @@ var (
 // TestSampleOutput checks that each console block of the manual shows what its command prints.
 // A line with three dots stands for omitted lines.
 func TestSampleOutput(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	t.Chdir("../..")
 	pages, err := filepath.Glob("docs/*.md")
 	clitest.Must(t, err)

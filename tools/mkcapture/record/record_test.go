@@ -180,6 +180,9 @@ func keyLog(t *testing.T, capture []byte) string {
 
 // A TLS capture has the secrets of each recorded connection, but not those of the clients on the broker's network.
 func TestRecordTLS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	for _, tt := range []struct {
 		name        string
 		length      time.Duration

@@ -98,6 +98,9 @@ func (h *testHub) watch() {
 }
 
 func TestFullPoolIsReusedAfterADay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		h := smallHub(t)
 		h.writeFile("by-hand", peerText(9, `"10.99.0.2"`))
