@@ -115,6 +115,16 @@ func (l *brokerLab) awaitSource(flags, want string) {
 	})
 }
 
+// wantTLSAtSite is like awaitSource, and also checks that a further TLS connection has ended at the site.
+func (l *brokerLab) wantTLSAtSite(flags, source string) {
+	l.T.Helper()
+	before := l.hub.Status().Adopted[0].TLSAtSites
+	l.awaitSource(flags, source)
+	if a := l.hub.Status().Adopted[0]; a.TLSAtSites == before {
+		l.T.Errorf("no further TLS has ended at the site: %+v", a)
+	}
+}
+
 func TestAdoptedBrokerInEachPlace(t *testing.T) {
 	const (
 		open = "listener " + adoptedPort + " %s\nallow_anonymous true\n"

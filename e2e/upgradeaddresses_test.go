@@ -15,20 +15,12 @@ func TestUpgradeAndRollBackWithDeviceAddresses(t *testing.T) {
 func testUpgradeWithDeviceAddresses(t *testing.T, r upgradePlan) {
 	l, dial, files := r.startWithTLSBroker(t)
 	l.hub.WantOutput(adoptOnHub+files, "In effect.*exit 0")
-	wantSignedFrom := func(source string) {
-		t.Helper()
-		before := l.hub.Status().Adopted[0].TLSAtSites
-		l.awaitSource(dial, source)
-		if a := l.hub.Status().Adopted[0]; a.TLSAtSites == before {
-			t.Errorf("no further TLS has ended at the site: %+v", a)
-		}
-	}
-	wantSignedFrom(hubAddress)
-	r.upgrade(l.hub, func(*userhost.Host, bool) { wantSignedFrom(hubAddress) })
+	l.wantTLSAtSite(dial, hubAddress)
+	r.upgrade(l.hub, func(*userhost.Host, bool) { l.wantTLSAtSite(dial, hubAddress) })
 
 	l.hub.WantOutput(adoptOnHub+" device_addresses=true", "exit 0")
 	source := mappedDevice
-	wantSignedFrom(source)
+	l.wantTLSAtSite(dial, source)
 	l.hub.WantOutput(r.hub.previous+" up --check", "device_addresses.*exit [^0]")
 
 	r.rollBack(l.hub, func(h *userhost.Host) {
@@ -36,6 +28,6 @@ func testUpgradeWithDeviceAddresses(t *testing.T, r upgradePlan) {
 			l.hub.WantOutput(adoptOnHub+" device_addresses=false", "exit 0")
 			source = hubAddress
 		}
-	}, func(*userhost.Host) { wantSignedFrom(source) })
+	}, func(*userhost.Host) { l.wantTLSAtSite(dial, source) })
 	wantDoctors(l.hub, "ok +adoption")
 }

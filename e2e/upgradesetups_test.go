@@ -213,11 +213,7 @@ func testUpgradeWithSignedTLS(t *testing.T, r upgradePlan) {
 	l.hub.WantOutput("sheaf set --site plant adopt+="+tlsBrokerOnHub+files, "In effect.*exit 0")
 	wantSigned := func(*userhost.Host) {
 		t.Helper()
-		before := l.hub.Status().Adopted[0].TLSAtSites
-		l.awaitSource(dial, hubAddress)
-		if a := l.hub.Status().Adopted[0]; a.TLSAtSites == before {
-			t.Errorf("no further TLS has ended at the site: %+v", a)
-		}
+		l.wantTLSAtSite(dial, hubAddress)
 		wantDoctors(l.hub, "ok +adoption")
 	}
 	wantSigned(nil)
