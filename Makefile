@@ -22,9 +22,9 @@ BENCH     ?= -page docs/benchmarks.md
 PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 INSTALL   := tools/apt-install.sh
-# The targets skip go test's own vet pass, which would repeat the work of lint. The compiler and the linker
-# collect garbage only near a memory limit, which saves a sixth of the compile time. The tests do not inherit that setting.
-GO_TEST    = $(GO) run ./tools/gotest -vet=off -toolexec='env GOGC=off GOMEMLIMIT=2GiB'
+# The targets skip go test's own vet pass, which would repeat the work of lint. To save CPU time, each compiler and linker
+# uses one CPU, and collects garbage only near a memory limit. Go still runs one of them per CPU. The tests inherit neither setting.
+GO_TEST    = $(GO) run ./tools/gotest -vet=off -toolexec='env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=2GiB'
 LAB_TEST   = E2E=1 $(GO_TEST) -count=1 -v
 # The packages run one at a time, because each can fill the CPUs.
 E2E_TEST   = $(LAB_TEST) -p 1 ./e2e ./e2e/tls ./e2e/vm ./e2e/bench
