@@ -63,7 +63,7 @@ type device struct {
 	// backoff is the time between the device's searches. It is zero until a search has failed. searchAt is the earliest time
 	// for the next search.
 	backoff, searchAt time.Duration
-	// heldUntil is how long a repeated search may stay on the last way.
+	// heldUntil is the time until which a repeated search may stay on the last way.
 	heldUntil time.Duration
 	// hasDroppedSearch is set once dropStaleSearch has ended a repeated search.
 	hasDroppedSearch bool
