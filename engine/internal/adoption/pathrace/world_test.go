@@ -228,8 +228,10 @@ func (w *world) wake() {
 	}
 }
 
-// change runs f under the lock, and lets the server see the result.
+// change runs f under the lock, and lets the server see the result. It first lets the server finish what is due now.
+// Otherwise the scheduler would decide whether a timer that fires at this instant sees the change.
 func (w *world) change(f func()) {
+	synctest.Wait()
 	w.mu.Lock()
 	f()
 	w.mu.Unlock()
