@@ -59,7 +59,7 @@ func startSiteWithIdentities(t *testing.T, ca *certtest.CA, greeting string, ide
 			t.Fatal(err)
 		}
 	}
-	site := start(t, strings.Replace(texts[0], ":1883", ":8883", 1)+fmt.Sprintf(`[split]
+	site := start(t, strings.Replace(texts[0], "10.2.0.10:1883", "10.2.0.10:8883", 1)+fmt.Sprintf(`[split]
 [[tls]]
 server = ["10.2.0.10:8883"]
 to = "10.2.0.10:1883"

@@ -35,7 +35,7 @@ func startSharedPort(t *testing.T, backend, hubTables string) *sharedPort {
 	hubText, _, _ := strings.Cut(texts[1], "map =")
 	keys := fmt.Sprintf("to = %q\nserver_name = 'broker.test'\nca = '%s/ca.crt'\ncertificate = '%[2]s/hub.crt'\nprivate_key = '%[2]s/hub.key'", provider, dir)
 	p.hub, p.address = start(t, hubText+strings.ReplaceAll(hubTables, "PROVIDER", keys)), address
-	p.site = start(t, strings.Replace(texts[0], ":1883", ":443", 1)+fmt.Sprintf(`[split]
+	p.site = start(t, strings.Replace(texts[0], "10.2.0.10:1883", "10.2.0.10:443", 1)+fmt.Sprintf(`[split]
 [[tls]]
 server = ["10.2.0.10:443"]
 to = %q
