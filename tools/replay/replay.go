@@ -43,6 +43,9 @@ type Config struct {
 	// Observe, if set, receives every packet before it is replayed, with the address of the client that
 	// sends or receives it. The packet is borrowed for the call.
 	Observe func(at time.Duration, client netip.Addr, packet []byte)
+	// Flushed, if set, is called after each frame has been decoded and its packets have been compared. An
+	// error ends the replay.
+	Flushed func(at time.Duration, d Direction, why aggregate.Reason) error
 	// Progress, if set, is called every few thousand records.
 	Progress func()
 }
@@ -382,7 +385,10 @@ func (r *Replay) flush(e *end, why aggregate.Reason) error {
 			return err
 		}
 	}
-	return r.check(e, packets)
+	if err := r.check(e, packets); err != nil || r.cfg.Flushed == nil {
+		return err
+	}
+	return r.cfg.Flushed(r.now, dir, why)
 }
 
 // check compares the packets of a frame with those that were sent.

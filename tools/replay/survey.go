@@ -44,7 +44,7 @@ func newSurvey(cfg Config) (*survey, error) {
 	s := &survey{timeline: Timeline{Step: minStep}}
 	chosen := cfg.window()
 	cfg.Survey, cfg.Compare, cfg.Split, cfg.Names, cfg.Rebuilt = false, false, nil, nil, nil
-	cfg.Observe = nil
+	cfg.Observe, cfg.Flushed = nil, nil
 	if cfg.Secrets != nil {
 		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // This hides Forget, because other trials still need the keys.
 	}

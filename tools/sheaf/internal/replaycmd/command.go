@@ -59,8 +59,10 @@ type options struct {
 }
 
 // New returns the replay subcommand.
-func New() *cobra.Command {
-	var o options
+func New() *cobra.Command { return newCommand(new(options)) }
+
+// newCommand returns the replay subcommand, whose flags set o.
+func newCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay {FILE... | --live IFACE}",
 		Short: "Estimate the savings for a packet capture or message log",
@@ -146,7 +148,7 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 			if err := o.load(cmd.ErrOrStderr()); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			r, err := newRunner(&o, args)
+			r, err := newRunner(o, args)
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}

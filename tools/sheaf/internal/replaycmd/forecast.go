@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/tools/replay"
+	"sheaf/tools/replay/msglog"
 	"sheaf/tools/sheaf/internal/forecast"
 	"sheaf/tunnel"
 )
@@ -30,6 +31,15 @@ type forecaster interface {
 	Finish(length time.Duration) (*forecast.Fleet, error)
 	Close()
 }
+
+// noForecast is the forecaster of a replay that needs no verdict.
+type noForecast struct{}
+
+func (noForecast) Finish(time.Duration) (*forecast.Fleet, error) {
+	return nil, errors.New("no forecast was asked for")
+}
+
+func (noForecast) Close() {}
 
 // forecastConfig returns the settings for the verdict. They are those of --config, or else those of
 // "sheaf init --metered". Flags override both.
@@ -81,6 +91,12 @@ func (o *options) sitesError(err error) error {
 // startForecast makes the main replay, whose configuration it adjusts, feed a forecast. in is nil for a
 // live capture.
 func (r *runner) startForecast(main *replay.Config, in *input) (forecaster, error) {
+	if r.framesOnly {
+		if in.log != nil {
+			in.synthesise(r.opts.clientKeepalive, func(msglog.Message) {})
+		}
+		return noForecast{}, nil
+	}
 	cfg := r.forecast
 	cfg.Progress = siteProgress(r.stderr)
 	cfg.Replay.MaxFlows, cfg.Replay.Lane.Limits = main.MaxFlows, main.Lane.Limits

@@ -27,6 +27,8 @@ type runner struct {
 	keyLogs        keyLogs
 	stdin          io.Reader
 	stdout, stderr io.Writer
+	// framesOnly is set by a Player, which needs no forecast, and whose output a progress bar would disturb.
+	framesOnly bool
 }
 
 func newRunner(o *options, files []string) (*runner, error) {
@@ -190,7 +192,10 @@ func (r *runner) replayFile(name string) (res result, err error) {
 		return res, err
 	}
 	defer month.Close()
-	bar := newProgress(r.stderr, name, size)
+	var bar *progress
+	if !r.framesOnly {
+		bar = newProgress(r.stderr, name, size)
+	}
 	defer bar.end()
 	cfg.Progress = func() { bar.at(in.progress(noted.offset)) }
 	var out *rebuiltFile

@@ -1,0 +1,78 @@
+package replaycmd
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine/aggregate"
+	"sheaf/parsers"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/cli"
+)
+
+// frameFlags names the flags of replay that decide how a file is read, or which frames it becomes.
+var frameFlags = []string{
+	"rate", "client-keepalive", "keylog", "broker", "protocol",
+	"config", "profile", "window", "quiet", "ack-wait", "ping-wait", "carrier", "rtt",
+	"similarity", "compress", "isolate", "pad",
+}
+
+// A Player replays a file in packet mode for another command, which gets the frames instead of a report.
+type Player struct {
+	opts options
+	cmd  *cobra.Command
+}
+
+// A Viewer watches the frames of a Player.
+type Viewer interface {
+	// The Observer is shared by both ends of both lanes. Only one frame is under way at a time.
+	aggregate.Observer
+	// Start is called first, with the protocols that the gateways know.
+	Start(*parsers.Registry)
+	// Flushed is called after each frame. An error ends the replay.
+	Flushed(at time.Duration, d replay.Direction, why aggregate.Reason) error
+}
+
+// NewPlayer adds replay's flags for the input and the gateways to a command.
+func NewPlayer(cmd *cobra.Command) *Player {
+	p := &Player{cmd: cmd}
+	flags := newCommand(&p.opts).Flags()
+	for _, name := range frameFlags {
+		cmd.Flags().AddFlag(flags.Lookup(name))
+	}
+	return p
+}
+
+// Play replays a file, and prints replay's warnings about it. It returns the Viewer's error if there is one, and
+// otherwise the result that replay would have.
+func (p *Player) Play(name string, v Viewer) error {
+	o, cmd := &p.opts, p.cmd
+	o.given = cmd.Flags().Changed
+	if err := o.load(cmd.ErrOrStderr()); err != nil {
+		return cli.UsageError(cmd, err)
+	}
+	r, err := newRunner(o, []string{name})
+	if err != nil {
+		return cli.UsageError(cmd, err)
+	}
+	defer r.keyLogs.clear()
+	r.stdin, r.stderr, r.framesOnly = cmd.InOrStdin(), cmd.ErrOrStderr(), true
+	r.cfg.Split, r.cfg.Lane.Observer = nil, v
+	var stopped error
+	r.cfg.Flushed = func(at time.Duration, d replay.Direction, why aggregate.Reason) error {
+		if stopped == nil {
+			stopped = v.Flushed(at, d, why)
+		}
+		return stopped
+	}
+	v.Start(r.cfg.Lane.Registry)
+	report := r.replay(name).Report
+	if stopped != nil {
+		return stopped
+	}
+	r.warn(report)
+	var total summary
+	total.add(report)
+	return total.exitCode()
+}
