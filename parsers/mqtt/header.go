@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"unicode/utf8"
 
+	"sheaf/internal/base/mqttvarint"
 	"sheaf/parsers"
 )
 
@@ -60,11 +61,11 @@ func parseHeader(b []byte, version uint8, hdr *header) fault {
 		return faultFirstByte
 	}
 	hdr.name, hdr.flags = Name(b[0]>>4), b[0]&0x0f
-	length, n := uvarint(b[1:])
+	length, n, err := mqttvarint.Parse(b[1:])
 	switch {
-	case n == 0:
+	case err == mqttvarint.ErrShort:
 		return short
-	case n < 0:
+	case err != nil:
 		return faultLength
 	}
 	hdr.fixed = 1 + n
@@ -217,12 +218,12 @@ func (hdr *header) publish(b []byte, length int, version uint8) fault {
 		return ok
 	}
 	hdr.version = 5
-	properties, n := uvarint(b[hdr.body:])
+	properties, n, err := mqttvarint.Parse(b[hdr.body:])
 	switch {
-	case n < 0 || n == 0 && len(b) == hdr.size:
-		return faultPropertyLength
-	case n == 0:
+	case err == mqttvarint.ErrShort && len(b) < hdr.size:
 		return short
+	case err != nil:
+		return faultPropertyLength
 	}
 	at := hdr.body + n
 	hdr.body = at + properties
@@ -293,24 +294,6 @@ func findAlias(b []byte) uint16 {
 		b = b[n:]
 	}
 	return 0
-}
-
-// uvarint reads a variable byte integer (1.5.5). n is its size, 0 when b ends
-// before it does, and -1 when it is longer than four bytes.
-func uvarint(b []byte) (value, n int) {
-	for i, c := range b {
-		if i == 4 {
-			break
-		}
-		value |= int(c&0x7f) << (7 * i)
-		if c < 0x80 {
-			return value, i + 1
-		}
-	}
-	if len(b) >= 4 {
-		return 0, -1
-	}
-	return 0, 0
 }
 
 // validText reports whether b is UTF-8 without U+0000 [MQTT-1.5.4-1], [MQTT-1.5.4-2]. If cut is true, b may end in

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"encoding/binary"
 
+	"sheaf/internal/base/mqttvarint"
 	"sheaf/parsers"
 )
 
@@ -262,8 +263,8 @@ func (r *reader) properties(kind FieldKind, place Name) {
 	if r.bad != ok {
 		return
 	}
-	length, n := uvarint(r.b[r.at:])
-	if n <= 0 || r.at+n+length > len(r.b) {
+	length, n, err := mqttvarint.Parse(r.b[r.at:])
+	if err != nil || r.at+n+length > len(r.b) {
 		r.bad = faultPropertyLength
 		return
 	}

@@ -1,6 +1,10 @@
 package mqtt
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"sheaf/internal/base/mqttvarint"
+)
 
 const (
 	propSubscriptionID = 0x0b
@@ -84,8 +88,8 @@ func propertySize(b []byte) (int, fault) {
 	case kindUint32:
 		n += 4
 	case kindVarint:
-		_, size := uvarint(b[1:])
-		if size <= 0 {
+		_, size, err := mqttvarint.Parse(b[1:])
+		if err != nil {
 			return 0, faultPropertyLength
 		}
 		n += size

@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"sheaf/internal/base/mqttvarint"
 )
 
 // A Type is the kind of a packet (section 2.1.2).
@@ -95,18 +97,19 @@ func ReadHeader(r *bufio.Reader) (Header, error) {
 	if err != nil {
 		return Header{}, err
 	}
-	h := Header{Type: Type(first >> 4), Flags: first & 0x0f}
-	for shift := 0; shift < 28; shift += 7 {
-		b, err := r.ReadByte()
+	for size := 1; ; size++ { // Peeking further could wait for the next packet.
+		start, err := r.Peek(size)
 		if err != nil {
 			return Header{}, err
 		}
-		h.Length |= int(b&0x7f) << shift
-		if b < 0x80 {
-			return h, nil
+		switch length, n, err := mqttvarint.Parse(start); err {
+		case nil:
+			_, _ = r.Discard(n) // These bytes are in the buffer.
+			return Header{Type: Type(first >> 4), Flags: first & 0x0f, Length: length}, nil
+		case mqttvarint.ErrTooLong:
+			return Header{}, ErrMalformed
 		}
 	}
-	return Header{}, ErrMalformed
 }
 
 // ReadBody reads the body that follows a header, unless it is longer than MaxControl.

@@ -3,6 +3,8 @@ package mqttpacket
 import (
 	"encoding/binary"
 	"slices"
+
+	"sheaf/internal/base/mqttvarint"
 )
 
 // A PropertyID names a property (section 2.2.2.2).
@@ -62,11 +64,11 @@ func (all Properties) Without(ids ...PropertyID) Properties {
 
 // ParseProperties parses the list at the start of b, and returns its length.
 func ParseProperties(b []byte) (all Properties, n int, err error) {
-	length, n := binary.Uvarint(b)
-	if n <= 0 || length > uint64(len(b)-n) {
+	length, n, err := mqttvarint.Parse(b)
+	if err != nil || length > len(b)-n {
 		return nil, 0, ErrMalformed
 	}
-	end := n + int(length)
+	end := n + length
 	for b = b[n:end]; len(b) > 0; {
 		id, rest := PropertyID(b[0]), b[1:]
 		size := valueLen(id, rest)

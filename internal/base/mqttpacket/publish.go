@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/binary"
+
+	"sheaf/internal/base/mqttvarint"
 )
 
 // PayloadStart is how much of a payload [ReadPublish] reads.
@@ -50,15 +52,14 @@ func ReadPublish(r *bufio.Reader, h Header, level uint8) (p Publish, err error) 
 		p.ID = binary.BigEndian.Uint16(read(2))
 	}
 	if level == Level5 && err == nil {
-		const longestLength = 4
-		start, _ := r.Peek(min(p.Unread, longestLength)) // After an error, the length is incomplete, or the next read fails.
-		switch length, n := binary.Uvarint(start); {
-		case n <= 0:
+		start, _ := r.Peek(min(p.Unread, mqttvarint.MaxSize)) // After an error, the length is incomplete, or the next read fails.
+		switch length, n, lengthErr := mqttvarint.Parse(start); {
+		case lengthErr != nil:
 			return p, ErrMalformed
-		case n+int(length) > MaxControl:
+		case n+length > MaxControl:
 			return p, nil
 		default:
-			p.Properties = read(n + int(length))
+			p.Properties = read(n + length)
 		}
 	}
 	p.Payload = read(min(p.Unread, PayloadStart))

@@ -1,9 +1,8 @@
 package dialogue
 
 import (
-	"encoding/binary"
-
 	"sheaf/engine/internal/adoption/ways"
+	"sheaf/internal/base/mqttvarint"
 	"sheaf/parsers/mqtt"
 )
 
@@ -13,8 +12,8 @@ func isMQTT(request []byte) bool { return request[0] == byte(mqtt.CONNECT)<<4 }
 
 // bodyOf returns what follows the fixed header of the packet at the start of b, or nil.
 func bodyOf(b []byte) []byte {
-	_, n := binary.Uvarint(b[1:])
-	if n <= 0 {
+	_, n, err := mqttvarint.Parse(b[1:])
+	if err != nil {
 		return nil
 	}
 	return b[1+n:]

@@ -1,11 +1,11 @@
 package logins
 
 import (
-	"encoding/binary"
 	"math"
 	"slices"
 	"time"
 
+	"sheaf/internal/base/mqttvarint"
 	"sheaf/parsers"
 	"sheaf/parsers/mqtt"
 )
@@ -59,11 +59,11 @@ func messageLen(b []byte) int {
 	if len(b) < 2 {
 		return 0
 	}
-	length, n := binary.Uvarint(b[1:])
-	if n <= 0 || length > uint64(len(b)-1-n) {
+	length, n, err := mqttvarint.Parse(b[1:])
+	if err != nil || length > len(b)-1-n {
 		return 0
 	}
-	return 1 + n + int(length)
+	return 1 + n + length
 }
 
 func areWholeMessages(b []byte) bool {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/internal/base/mqttvarint"
 	"sheaf/parsers/mqtt"
 )
 
@@ -169,9 +170,9 @@ func clientID(body []byte, level uint8) (id []byte, isComplete bool) {
 
 // skipProperties returns what follows a list of properties (section 2.2.2), or nil if b ends before that.
 func skipProperties(b []byte) []byte {
-	length, n := binary.Uvarint(b)
-	if n <= 0 || length > uint64(len(b)-n) {
+	length, n, err := mqttvarint.Parse(b)
+	if err != nil || length > len(b)-n {
 		return nil
 	}
-	return b[n+int(length):]
+	return b[n+length:]
 }
