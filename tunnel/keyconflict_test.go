@@ -9,42 +9,52 @@ import (
 	"time"
 )
 
-// A step is a letter for the instance and digits for the lane's number. With "!" the connection
-// is silent before that lane, and with "~" a long time passes.
 func TestKeyConflict(t *testing.T) {
 	const s = time.Second
-	for steps, want := range map[string]time.Duration{
-		"a1 a2 a5 a6 a7 a8":                 0,
-		"a1 a4 b4 c4 d4 e4 f1":              0,
-		"a1 b1 a5 b5":                       0,
-		"a1 b1 a5 b5 a6":                    5 * s,
-		"a1 b1 a5 b5 a6 b6 a7":              25 * s,
-		"a1 b1 a5 b5 a6 a7 a8 a9":           625 * s,
-		"a1 b1 a5 b5 a6 a7 a8 a9 a10 a11":   maxConflictPause,
-		"a1 b1 a5 b5 a6 c2":                 0,
-		"a1 b1 a5 b5 a6 c5":                 25 * s,
-		"a1 b1 a5 b5 a6 a7! a8":             0,
-		"a1 b1 a5 b5 a6 a7! b6":             25 * s,
-		"a1 b1 a5 b5 a6 a7 a8 a9~ b6":       0,
-		"a1 b1 a5 b5 a6 a7 a8 a9~ b6 a10":   5 * s,
-		"a1 b5~ c5~ d5~ e5~ f5~ g5~ h5~ i5": 0,
+	for _, test := range []struct {
+		name string
+		// events has the lanes that arrive, as PROCESS:NUMBER, and what happens between them.
+		events    string
+		lastWaits time.Duration
+	}{
+		{name: "one process", events: "a:1 a:2 a:5 a:6 a:7 a:8", lastWaits: 0},
+		{name: "restarts", events: "a:1 a:4 b:4 c:4 d:4 e:4 f:1", lastWaits: 0},
+		{name: "both have connected twice", events: "a:1 b:1 a:5 b:5", lastWaits: 0},
+		{name: "the first returns again", events: "a:1 b:1 a:5 b:5 a:6", lastWaits: 5 * s},
+		{name: "it returns a second time", events: "a:1 b:1 a:5 b:5 a:6 b:6 a:7", lastWaits: 25 * s},
+		{name: "its pause grows", events: "a:1 b:1 a:5 b:5 a:6 a:7 a:8 a:9", lastWaits: 625 * s},
+		{name: "the pause has a limit", events: "a:1 b:1 a:5 b:5 a:6 a:7 a:8 a:9 a:10 a:11", lastWaits: maxConflictPause},
+		{name: "a new process gets the connection", events: "a:1 b:1 a:5 b:5 a:6 c:2", lastWaits: 0},
+		{name: "a third one that has been connected waits", events: "a:1 b:1 a:5 b:5 a:6 c:5", lastWaits: 25 * s},
+		{name: "the holder falls silent", events: "a:1 b:1 a:5 b:5 a:6 silence a:7 a:8", lastWaits: 0},
+		{name: "the former holder returns", events: "a:1 b:1 a:5 b:5 a:6 silence a:7 b:6", lastWaits: 25 * s},
+		{name: "the conflict ends by itself", events: "a:1 b:1 a:5 b:5 a:6 a:7 a:8 hour a:9 b:6", lastWaits: 0},
+		{name: "it begins again with a short pause", events: "a:1 b:1 a:5 b:5 a:6 a:7 a:8 hour a:9 b:6 a:10", lastWaits: 5 * s},
+		{name: "rare changes", events: "a:1 hour b:5 hour c:5 hour d:5 hour e:5 hour f:5 hour g:5 hour h:5 i:5", lastWaits: 0},
 	} {
 		var c keyConflict
 		var got time.Duration
+		var isSilent bool
 		now, from := time.Unix(1e9, 0), new(net.UDPAddr)
-		for step := range strings.FieldsSeq(steps) {
-			if strings.HasSuffix(step, "~") {
+		for event := range strings.FieldsSeq(test.events) {
+			switch event {
+			case "hour":
 				now = now.Add(time.Hour)
+				continue
+			case "silence":
+				isSilent = true
+				continue
 			}
-			got = 0
-			number, _ := strconv.Atoi(strings.TrimRight(step[1:], "!~"))
-			err := c.enter(now, header{instance: [8]byte{step[0]}, epoch: uint64(number)}, from, c.holder[0] != 0 && !strings.HasSuffix(step, "!"))
+			process, lane, _ := strings.Cut(event, ":")
+			number, _ := strconv.Atoi(lane)
+			err := c.enter(now, header{instance: [8]byte{process[0]}, epoch: uint64(number)}, from, c.holder[0] != 0 && !isSilent)
+			got, isSilent = 0, false
 			if d, ok := errors.AsType[*Deferral](err); ok {
 				got = d.RetryAfter
 			}
 		}
-		if got != want || (c.rival(now.Add(got*5/4)) != nil) != (want > 0) || c.rival(now.Add(time.Hour)) != nil {
-			t.Errorf("%s: the last must wait %v, want %v; %+v", steps, got, want, c)
+		if want := test.lastWaits; got != want || (c.rival(now.Add(got*5/4)) != nil) != (want > 0) || c.rival(now.Add(time.Hour)) != nil {
+			t.Errorf("%s: the last must wait %v, want %v; %+v", test.name, got, want, c)
 		}
 	}
 }

@@ -11,56 +11,100 @@ import (
 	"sheaf/tunnel"
 )
 
-// A step reads "MILLISECONDS STATES: SELECTED MODES [recheck] [DEADLINE]", with one initial per hub.
+// A step is what the selector sees at one moment, and what it must decide.
+type step struct {
+	at    time.Duration
+	links string // links has the state of each hub.
+
+	selected int
+	modes    string // modes has the mode of each hub.
+	recheck  bool
+	deadline time.Duration
+}
+
+var (
+	linkStates = map[string]linkState{"down": linkDown, "refused": linkRefused, "answered": linkAnswered, "connected": linkConnected, "up": linkUp}
+	modeNames  = map[tunnel.Mode]string{tunnel.ModeActive: "active", tunnel.ModePaused: "paused", tunnel.ModeStandby: "standby"}
+)
+
 func TestSelectorScripts(t *testing.T) {
+	const ms = time.Millisecond
 	for _, test := range []struct {
 		name  string
 		rtt   time.Duration
-		steps []string
+		steps []step
 	}{
-		{"first choice", 0, []string{"0 DDD: 0 ass 1000", "50 ADD: 0 ass", "9000 UDD: 0 ass"}},
-		{"head start", 0, []string{"999 DDD: 0 ass 1000", "1000 DDD: 0 aas 2000", "2000 DDD: 0 aaa"}},
-		{"slow link", 10 * time.Second, []string{"0 UDD: 0 ass", "1000 DDD: 0 aas 22000", "2000 DCD: 0 pas recheck 87000"}},
-		{"move and stay", 0, []string{"0 UDD: 0 ass", "10 DDD: 0 aas 1010", "20 DAD: 0 pas recheck", "30 DUD: 1 sas", "40 UUD: 1 sas", "50 DDD: 1 aas 1050"}},
-		{"own outage", 0, []string{"0 UD: 0 as", "10 DD: 0 aa", "20 DA: 0 pa recheck", "30 UU: 0 as"}},
-		{"both return", 0, []string{"0 DD: 0 as 1000", "1000 DD: 0 aa", "1010 DU: 1 sa", "1020 DD: 1 aa", "1030 UU: 1 sa"}},
-		{"all refuse", 0, []string{"0 RDD: 0 aas 1000", "10 RRD: 0 aaa", "20 RRR: 0 aaa", "30 RRU: 2 ssa"}},
-		{"broken lanes", 0, []string{"0 UD: 0 as", "10 CD: 0 as 5010", "5009 CD: 0 as 5010", "5010 CD: 0 aa", "5020 CU: 1 sa"}},
+		{name: "first choice", steps: []step{
+			{at: 0, links: "down down down", selected: 0, modes: "active standby standby", deadline: 1000 * ms},
+			{at: 50 * ms, links: "answered down down", selected: 0, modes: "active standby standby"},
+			{at: 9000 * ms, links: "up down down", selected: 0, modes: "active standby standby"},
+		}},
+		{name: "head start", steps: []step{
+			{at: 999 * ms, links: "down down down", selected: 0, modes: "active standby standby", deadline: 1000 * ms},
+			{at: 1000 * ms, links: "down down down", selected: 0, modes: "active active standby", deadline: 2000 * ms},
+			{at: 2000 * ms, links: "down down down", selected: 0, modes: "active active active"},
+		}},
+		{name: "slow link", rtt: 10 * time.Second, steps: []step{
+			{at: 0, links: "up down down", selected: 0, modes: "active standby standby"},
+			{at: 1000 * ms, links: "down down down", selected: 0, modes: "active active standby", deadline: 22000 * ms},
+			{at: 2000 * ms, links: "down connected down", selected: 0, modes: "paused active standby", recheck: true, deadline: 87000 * ms},
+		}},
+		{name: "move and stay", steps: []step{
+			{at: 0, links: "up down down", selected: 0, modes: "active standby standby"},
+			{at: 10 * ms, links: "down down down", selected: 0, modes: "active active standby", deadline: 1010 * ms},
+			{at: 20 * ms, links: "down answered down", selected: 0, modes: "paused active standby", recheck: true},
+			{at: 30 * ms, links: "down up down", selected: 1, modes: "standby active standby"},
+			{at: 40 * ms, links: "up up down", selected: 1, modes: "standby active standby"},
+			{at: 50 * ms, links: "down down down", selected: 1, modes: "active active standby", deadline: 1050 * ms},
+		}},
+		{name: "own outage", steps: []step{
+			{at: 0, links: "up down", selected: 0, modes: "active standby"},
+			{at: 10 * ms, links: "down down", selected: 0, modes: "active active"},
+			{at: 20 * ms, links: "down answered", selected: 0, modes: "paused active", recheck: true},
+			{at: 30 * ms, links: "up up", selected: 0, modes: "active standby"},
+		}},
+		{name: "both return", steps: []step{
+			{at: 0, links: "down down", selected: 0, modes: "active standby", deadline: 1000 * ms},
+			{at: 1000 * ms, links: "down down", selected: 0, modes: "active active"},
+			{at: 1010 * ms, links: "down up", selected: 1, modes: "standby active"},
+			{at: 1020 * ms, links: "down down", selected: 1, modes: "active active"},
+			{at: 1030 * ms, links: "up up", selected: 1, modes: "standby active"},
+		}},
+		{name: "all refuse", steps: []step{
+			{at: 0, links: "refused down down", selected: 0, modes: "active active standby", deadline: 1000 * ms},
+			{at: 10 * ms, links: "refused refused down", selected: 0, modes: "active active active"},
+			{at: 20 * ms, links: "refused refused refused", selected: 0, modes: "active active active"},
+			{at: 30 * ms, links: "refused refused up", selected: 2, modes: "standby standby active"},
+		}},
+		{name: "broken lanes", steps: []step{
+			{at: 0, links: "up down", selected: 0, modes: "active standby"},
+			{at: 10 * ms, links: "connected down", selected: 0, modes: "active standby", deadline: 5010 * ms},
+			{at: 5009 * ms, links: "connected down", selected: 0, modes: "active standby", deadline: 5010 * ms},
+			{at: 5010 * ms, links: "connected down", selected: 0, modes: "active active"},
+			{at: 5020 * ms, links: "connected up", selected: 1, modes: "standby active"},
+		}},
 	} {
-		var s *selector
-		for _, step := range test.steps {
-			input, want, _ := strings.Cut(step, ": ")
-			var at int64
-			var states string
-			if _, err := fmt.Sscan(input, &at, &states); err != nil {
-				t.Fatal(err)
-			}
+		start := time.Unix(0, 0)
+		s := newSelector(start, len(strings.Fields(test.steps[0].links)), 0)
+		for _, want := range test.steps {
 			var links []hubLink
-			for _, initial := range states {
-				links = append(links, hubLink{linkState(strings.IndexRune("DRACU", initial)), test.rtt})
+			for state := range strings.FieldsSeq(want.links) {
+				links = append(links, hubLink{linkStates[state], test.rtt})
 			}
-			if s == nil {
-				s = newSelector(time.UnixMilli(0), len(links), 0)
+			decision := s.Step(start.Add(want.at), links)
+			var modes []string
+			for _, mode := range decision.Modes {
+				modes = append(modes, modeNames[mode])
 			}
-			if got := describe(s.Step(time.UnixMilli(at), links)); got != want {
-				t.Errorf("%s: %s: got %q, want %q", test.name, input, got, want)
+			got := step{at: want.at, links: want.links, selected: decision.Selected, modes: strings.Join(modes, " "), recheck: decision.Recheck}
+			if !decision.Deadline.IsZero() {
+				got.deadline = decision.Deadline.Sub(start)
+			}
+			if got != want {
+				t.Errorf("%s:\n got %+v\nwant %+v", test.name, got, want)
 			}
 		}
 	}
-}
-
-func describe(d selection) string {
-	text := fmt.Sprint(d.Selected, " ")
-	for _, mode := range d.Modes {
-		text += string("aps"[mode])
-	}
-	if d.Recheck {
-		text += " recheck"
-	}
-	if !d.Deadline.IsZero() {
-		text += fmt.Sprint(" ", d.Deadline.UnixMilli())
-	}
-	return text
 }
 
 // If all orders are equally common, sites spread evenly over any hubs that remain.
