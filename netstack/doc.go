@@ -1,8 +1,6 @@
 // Package netstack connects a gateway to its local network, through a TUN interface or a userspace
 // TCP/IP stack.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
 //	      hosts                       local clients and servers
 //	        |                                     |
 //	kernel routing table                 sockets of the host
@@ -32,6 +30,8 @@
 //
 // The tunnel side of each connection is a [Stream]. Streams come from
 // [Stack.Dial] and [Stack.Listen].
+//
+// A Stack needs no gateway. The example connects two of them, and relays a connection between them.
 //
 // # Limits
 //

@@ -29,5 +29,5 @@
 //     get the message's key.
 //   - Content body frames of more than 256 MiB, and other frames of more than 1 MiB, are rejected.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package amqp

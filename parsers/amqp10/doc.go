@@ -28,5 +28,5 @@
 //     segment, only a frame with a performative is found.
 //   - Frames of more than 256 MiB are rejected.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package amqp10

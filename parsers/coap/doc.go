@@ -26,5 +26,5 @@
 //   - The key covers the first 256 bytes of a path and its length. A longer path is not reported as a topic.
 //   - On unknown ports, CoAP is recognised only by options that hold text: a path, query or host.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package coap

@@ -10,6 +10,4 @@
 //   - An authentication header is skipped only in IPv6, where it is an extension header. In IPv4 it counts as
 //     payload. It is never verified.
 //   - ESP, mobility, HIP and shim6 headers count as payload.
-//
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package ip

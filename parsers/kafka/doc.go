@@ -32,5 +32,5 @@
 //   - A span that ends before the topic is complete gets a placeholder key. Later spans get the message's key.
 //   - Messages of more than 256 MiB are rejected.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package kafka

@@ -22,5 +22,5 @@
 //     topic alias. If the topic is longer, the properties count as body.
 //   - A span that ends before the topic is complete gets a placeholder key. Later spans get the message's key.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package mqtt

@@ -22,5 +22,5 @@
 //   - On unknown ports, MQTT-SN is recognised only by a CONNECT or a client's REGISTER.
 //   - Version 2.0, which has different fields, and DTLS are not supported.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package mqttsn

@@ -39,5 +39,5 @@
 //     the next segment.
 //     no name until the next segment.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package nats

@@ -28,5 +28,5 @@
 //   - The package does not decrypt TLS. The start of the replication stream after PSYNC is opaque, because its
 //     RDB file is not followed by a line ending.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package resp

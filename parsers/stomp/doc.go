@@ -25,5 +25,5 @@
 //     line is incomplete. Later spans get the frame's key.
 //   - STOMP over WebSocket is not supported, and the package does not decrypt TLS.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package stomp

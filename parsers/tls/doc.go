@@ -27,5 +27,5 @@
 //   - A single header of a record that is longer than its segment could occur by chance, so it is accepted only
 //     on well-known ports.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package tls

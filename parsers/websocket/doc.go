@@ -32,5 +32,5 @@
 //   - A scanner keeps an unmasking buffer as large as the largest masked segment.
 //   - If a segment ends inside a frame header, that span is named after the frame's opcode.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+// Other programs can use [Parse], or [Layer] with gopacket, as its example shows.
 package websocket
