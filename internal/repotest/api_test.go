@@ -138,6 +138,9 @@ func TestAliasesOfInternalTypesAreDocumented(t *testing.T) {
 				return
 			}
 			for _, field := range s.Fields.List {
+				if strings.Contains(field.Doc.Text(), "Deprecated:") { // A released field cannot change its type.
+					continue
+				}
 				ast.Inspect(field.Type, func(n ast.Node) bool {
 					if typ, ok := resolve(f, n); ok && slices.ContainsFunc(field.Names, (*ast.Ident).IsExported) {
 						fieldTypes[typ], dirs = true, append(dirs, typ.dir)
