@@ -13,30 +13,73 @@ import (
 
 // This file and api_linux.go export the parts of the internal packages that users need.
 
+// A TUN is a layer 3 network interface. It is safe for concurrent use. Its main methods are:
+//
+//	Read, Write, BatchSize, Close // They implement engine.Port.
+//	Name() string
+//	Stats() TUNStats
+//	AddRoute(netip.Prefix) error
+//	DelRoute(netip.Prefix) error
+//	Routes() []netip.Prefix
+//	Faults() ([]Fault, error)  // It returns how the interface differs from its configuration.
+//	Restore() ([]Fault, error) // It repairs those faults once.
+//	Keep(report func(Repair))  // It repairs them until the interface is closed.
+//
+// A gateway also uses these:
+//
+//	SetInstalled, Select                    // They install and withdraw standby routes.
+//	Refuse, Release, Fallbacks, SetFallback // They manage the fallback routes.
+//	Exempt, Unexempt, Covers, Looped        // They keep the tunnel's own packets out of the interface.
+//	CanSteer, Steer, Unsteered, Overridden  // They attract the connections to single servers.
+//	DialDirect, DialDirectFor               // They reach such a server by the host's own routes.
+//	AddLocalAddress, AddNeighbour           // They add the addresses at which the kernel ends connections.
+//	WatchPolicy                             // It reports the policy rules that bypass the interface.
+type TUN = tun.Interface
+
+// TUNConfig describes the interface that [OpenTUN] creates. Its fields are:
+//
+//	Name      string         // The default is sheafN.
+//	Addresses []netip.Prefix
+//	MTU       int            // Zero selects DefaultMTU.
+//	Fallback  uint32         // If not zero, each route gets a lasting unreachable route with this metric.
+//	Metric    uint32         // Zero selects the kernel's default, or the best metric with Standby.
+//	Standby   bool           // Routes override the host's own, but only once SetInstalled asks for them.
+//	Offload   bool           // Super-segments are exchanged with the kernel.
+type TUNConfig = tun.Config
+
+// A Host reports this machine's addresses and routes. Its methods are:
+//
+//	Networks() (HostNetworks, error)
+//	Watch(changed func(HostNetworks)) // It returns after Close.
+//	Close() error
+type Host = tun.Host
+
 type (
-	// A TUN is a layer 3 network interface. It is safe for concurrent use.
-	TUN = tun.Interface
-	// TUNConfig describes the interface that [OpenTUN] creates.
-	TUNConfig = tun.Config
-	// TUNStats holds the counters of a [TUN].
+	// TUNStats counts the packets that a [TUN] has Joined into super-segments, those that the kernel has Refused, and
+	// the reads that stayed Unsplit.
 	TUNStats = tun.Stats
-	// A Fault is a difference between a [TUN] and its configuration.
+	// A Fault is a difference between a [TUN] and its configuration. What describes it, and Route is valid if it
+	// concerns a route.
 	Fault = tun.Fault
-	// A Detour describes packets that a policy rule keeps away from the tunnel.
+	// A Detour describes packets that a policy rule keeps away from the tunnel. Its fields are Prefix, To, From, In,
+	// Out, Table and Fix, and String describes them.
 	//
 	// Deprecated: Only sheaf itself needs this.
 	Detour = tun.Detour
-	// A Repair reports what a [TUN] has restored.
+	// A Repair reports what a [TUN] has restored. Mended lists the repaired faults, Err explains the others, and Pause
+	// is the minimum time until the next repair.
 	Repair = tun.Repair
-	// An OverlapError reports a conflict with one of the host's routes.
+	// An OverlapError is the Error for a requested Prefix that conflicts with the host's route to Other. Device and
+	// Metric describe that route, and Onward is true if it could serve as a standby.
 	OverlapError = tun.OverlapError
-	// An Exemption describes packets that must not enter a [TUN].
+	// An Exemption describes packets that must not enter a [TUN], by their IP protocol number Proto and their Local and
+	// Remote addresses and ports.
 	Exemption = tun.Exemption
-	// A TUNPlan describes routes for [CheckTUN].
+	// A TUNPlan lists the Routes for [CheckTUN], and the Optional ones whose failure is only a warning. Replaces may
+	// name an interface that will be gone by then.
 	TUNPlan = tun.Plan
-	// A Host reports this machine's addresses and routes.
-	Host = tun.Host
-	// HostNetworks is a snapshot from a [Host].
+	// HostNetworks is a snapshot from a [Host]. Own lists the local and broadcast addresses, and Routed lists the main
+	// table's destinations without the default routes.
 	HostNetworks = tun.HostNetworks
 	// Unreachable is the reason given in an ICMP destination unreachable message.
 	Unreachable = packet.Unreachable
@@ -56,19 +99,47 @@ type (
 	Stream = relay.Stream
 	// A Request is a client's attempt to connect. Its methods are Addrs, Accept and Refuse.
 	Request = relay.Request
-	// A TLSFront terminates TLS for an unencrypted backend. It may serve several addresses.
+	// A TLSFront terminates TLS for an unencrypted backend. It may serve several addresses. Its method Stats returns
+	// [TLSFrontStats].
 	TLSFront = tlsproxy.Server
-	// TLSFrontConfig describes a [TLSFront] and its backend.
-	TLSFrontConfig = tlsproxy.ServerConfig
-	// An Upstream is a server, given by name, to which a Terminator relays the connections for an address.
-	Upstream = tlsproxy.Upstream
-	// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted.
-	UpstreamClient = tlsproxy.UpstreamClient
-	// An Interception describes how a stack relays one connection to the server that its client asked for.
+	// An Interception describes how a stack relays one connection to the server that its client asked for. Its fields
+	// are Context, Dial, Report, Admit, Delegate, Passed, Ended, Watch, Front, ToServer, ToClient, ServerFailed,
+	// ClientDone, ServerAsked and ClientCertificate.
 	//
 	// Deprecated: Only sheaf itself needs this.
 	Interception = tlsproxy.Interception
 )
+
+// TLSFrontConfig describes a [TLSFront] and its backend. Its fields are:
+//
+//	Config     func() *tls.Config // It returns the settings for the next connection.
+//	To         netip.AddrPort     // This is the backend's address.
+//	Proxy      bool               // Each backend connection starts with a PROXY protocol version 2 header.
+//	Terminates func(*tls.ClientHelloInfo) bool        // If set, it decides which clients are answered.
+//	Failed     func(client netip.AddrPort, err error) // If set, it is called for each failed handshake.
+type TLSFrontConfig = tlsproxy.ServerConfig
+
+// An Upstream is a server, given by name, to which a Terminator relays the connections for an address. Only Address
+// is required. Its main fields are:
+//
+//	Address       string // HOST:PORT, which is resolved for every connection
+//	Dial          func(ctx context.Context, address string) (net.Conn, error)
+//	TLS           func(UpstreamClient) (*tls.Config, error)     // Without it, connections are unencrypted.
+//	ForClient     func(client, server netip.AddrPort) *Upstream // It chooses the Upstream for one connection.
+//	Check         func() error  // It is called before data is relayed, and an error ends the connection.
+//	Report        func(error)   // It gets nil when the server first sends data, or why it never will.
+//	GreetingDelay time.Duration // A TLS client that is silent for this long counts as a NATS client.
+//
+// Intercept and AwaitTLS serve a gateway whose peers take part in the connection.
+type Upstream = tlsproxy.Upstream
+
+// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted. Its fields are:
+//
+//	Certificate *x509.Certificate // the client's verified certificate, or nil
+//	Identity    string            // its first common name
+//	Fingerprint [32]byte          // its SHA-256
+//	Protocol    string            // the result of ALPN
+type UpstreamClient = tlsproxy.UpstreamClient
 
 // ErrFull means that a stack has no memory for another connection.
 var ErrFull = budget.ErrFull

@@ -19,7 +19,7 @@ type Port interface {
 }
 
 // A NATSConn wraps the connection beneath a TLS client, as an [Upstream] does. It hides the INFO
-// line that a NATS server may send before the handshake.
+// line that a NATS server may send before the handshake. Its methods are Read and TLSOptional.
 //
 // Deprecated: Only sheaf itself needs this.
 type NATSConn = natsinfo.Conn
