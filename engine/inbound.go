@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/datapath/prefixmap"
 	"sheaf/engine/internal/datapath/reflector"
 	"sheaf/engine/internal/datapath/split"
+	"sheaf/engine/internal/host/hostconns"
 	"sheaf/engine/internal/observe/monitor"
 	"sheaf/engine/internal/packet/layer4"
 	"sheaf/engine/internal/routing/peers"
@@ -42,6 +43,7 @@ type inbound struct {
 	steering   *steering
 	split      *split.Proxy
 	reflector  *reflector.Reflector
+	udpSockets hostconns.UDPSockets
 }
 
 // deliver handles the packets of one frame. They are borrowed until it returns, and the slice is
@@ -84,17 +86,29 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 func (in *inbound) takeSegments(now time.Duration, p *peers.Peer, packets [][]byte) [][]byte {
 	buf := translationBuffers.Get().(*[]byte)
 	defer translationBuffers.Put(buf)
-	others, bytes := p.Split.Receive(now, packets, func(segment []byte) bool {
+	others, bytes := p.Split.Receive(now, packets, func(segment []byte, isReply bool) bool {
 		one := [][]byte{segment}
 		if m := p.PrefixMap.Load(); m != nil {
 			*buf = appendTranslated((*buf)[:0], m, one)
 		}
-		return len(in.filter(now, p, one)) == 1
+		return isReply && in.acceptReply(now, p, one[0]) || len(in.filter(now, p, one)) == 1
 	})
 	if bytes > 0 {
 		p.Meter.Charge(now, len(packets)-len(others), bytes)
 	}
 	return others
+}
+
+// acceptReply is filter for a segment of a stream that this end has opened, to which reach does not apply. It leaves
+// the segments that it does not accept to filter.
+func (in *inbound) acceptReply(now time.Duration, p *peers.Peer, segment []byte) bool {
+	var h ip.Header
+	_ = h.Parse(segment) // Split mode has parsed it.
+	if !in.sourceAllowed(p, &h, h.Src()) || in.router.Locate(h.Dst()).Zone == routes.ZonePeers {
+		return false
+	}
+	in.noteAccepted(now, p, &h)
+	return true
 }
 
 // isSecondAnswer reports whether a packet would complete a handshake that split mode is answering.
@@ -142,12 +156,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 			message, setting = "packet refused: destination is outside the peer's reach", "reach"
 		default:
 			keep = append(keep, b)
-			in.noteRejection(now, p, &h)
-			if !stream.IsSegment(b) { // Split mode records its own attempts.
-				p.Attempts.Observe(now, tunnel.Received, &h)
-			}
-			p.PacketMode.Received(now, &h)
-			p.CountReceived(now, &h)
+			in.noteAccepted(now, p, &h)
 			continue
 		}
 		p.CountRefused(now, b)
@@ -159,6 +168,17 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 		}
 	}
 	return keep
+}
+
+// noteAccepted records a packet that the peer may send.
+func (in *inbound) noteAccepted(now time.Duration, p *peers.Peer, h *ip.Header) {
+	in.noteRejection(now, p, h)
+	if !stream.IsSegment(h.Packet) { // Split mode records its own attempts and connections.
+		p.Attempts.Observe(now, tunnel.Received, h)
+		p.Outgoing.Received(now, h)
+	}
+	p.PacketMode.Received(now, h)
+	p.CountReceived(now, h)
 }
 
 // noteRejection records a packet if it says that the peer's reach setting has denied another.
@@ -182,7 +202,7 @@ func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bo
 }
 
 // destinationAllowed enforces the peer's reach setting. Adopted servers are always permitted, servers whose TLS the
-// gateway terminates count as local, and the gateway's host may always receive replies to its own requests.
+// gateway terminates count as local, and the hosts at this end may always receive replies to their own requests.
 func (in *inbound) destinationAllowed(now time.Duration, p *peers.Peer, h *ip.Header, dst netip.Addr) bool {
 	reach, at := p.Reach.Load(), in.router.Locate(dst)
 	if at.Within(reach, dst) || reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
@@ -197,7 +217,10 @@ func (in *inbound) destinationAllowed(now time.Duration, p *peers.Peer, h *ip.He
 			return true
 		}
 	}
-	return at.Zone == routes.ZoneGateway && (in.isAuxiliary(p, h) || isReply(now, p, h))
+	if p.Outgoing.IsReply(now, h) || in.isRelatedError(p, h) && p.Outgoing.IsQuotedBy(now, h) {
+		return true
+	}
+	return at.Zone == routes.ZoneGateway && (in.isAuxiliary(p, h) || in.isReplyToHost(now, h))
 }
 
 // isRelatedError reports whether a packet is an ICMP error about a packet that was sent to the peer.
@@ -214,11 +237,13 @@ func (in *inbound) isAuxiliary(p *peers.Peer, h *ip.Header) bool {
 	return request || reply || h.Fragment == ip.Later || in.isRelatedError(p, h)
 }
 
-// isReply reports whether a packet cannot start a conversation with the gateway's host. For TCP that
-// is any segment with ACK or RST, which no listener accepts (RFC 9293 section 3.10.7.2).
-func isReply(now time.Duration, p *peers.Peer, h *ip.Header) bool {
+// isReplyToHost reports whether a packet cannot start a conversation with the gateway's host, whose sockets outlast a
+// restart of the gateway. For TCP that is any segment with ACK or RST, which no listener accepts (RFC 9293 section
+// 3.10.7.2). For UDP it is a datagram for a socket that is connected to its sender.
+func (in *inbound) isReplyToHost(now time.Duration, h *ip.Header) bool {
 	if h.Proto == ip.UDP {
-		return p.UDPFlows.HasReverse(now, h)
+		from, to := h.Ports()
+		return in.local.tun != nil && in.udpSockets.IsConnected(now, netip.AddrPortFrom(h.Dst(), to), netip.AddrPortFrom(h.Src(), from))
 	}
 	return layer4.TCPFlags(h).Intersects(header.TCPFlagAck | header.TCPFlagRst)
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -169,11 +170,21 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	if l == nil {
 		return nil
 	}
-	if h.Proto == ip.UDP && o.router.IsOwn(src) {
-		p.UDPFlows.Add(now, &h)
-	}
+	p.Outgoing.Sent(now, &h, func() bool { return o.awaitsReplies(p, &h) })
 	p.PrefixMap.Load().Outbound(packet)
 	return l
+}
+
+// awaitsReplies reports whether the peer may answer a packet that opens a flow, even if its reach excludes the sender.
+// A datagram from an address within reach may itself be an answer, which must not outlast a change of that setting.
+func (o *outbound) awaitsReplies(p *peers.Peer, h *ip.Header) bool {
+	port, _ := h.Ports()
+	src, reach := netip.AddrPortFrom(h.Src(), port), p.Reach.Load()
+	at := o.router.Locate(src.Addr())
+	if at.Zone == routes.ZonePeers || reach == nil {
+		return false
+	}
+	return h.Proto == ip.TCP || !at.Within(reach, src.Addr()) && !slices.Contains(reach.Services, src)
 }
 
 // reflect is selectLane for a packet of a connection that the kernel ends for the gateway.

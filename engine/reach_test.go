@@ -168,6 +168,64 @@ func TestHostGetsAnswersToDatagrams(t *testing.T) {
 	want(time.Hour, first, false)
 }
 
+// The peer may reach one port of a host, and that host connects to one of the peer's.
+func TestRepliesPassReach(t *testing.T) {
+	g, p := onHost(t, "10.2.0.10:1883")
+	device := netip.MustParseAddrPort("10.1.0.7:1883")
+	packet := func(proto byte, flags header.TCPFlags, src, dst netip.AddrPort) []byte {
+		b := packettest.Set(packettest.TCP(src, dst), 20+header.TCPFlagsOffset, byte(flags))
+		return packettest.Set(b, 9, proto)
+	}
+	for host, isOwnSide := range map[string]bool{"10.2.0.10:40000": true, "10.2.0.11:40000": true, "10.3.0.7:40000": false} {
+		for _, proto := range []byte{ip.TCP, ip.UDP} {
+			client := netip.MustParseAddrPort(host)
+			request, reply := packet(proto, header.TCPFlagSyn, client, device), packet(proto, header.TCPFlagSyn|header.TCPFlagAck, device, client)
+			report := netstack.AppendUnreachable(nil, request, netstack.NoHost, netip.MustParseAddr("10.1.0.1"))
+			stray := packet(proto, header.TCPFlagAck, netip.AddrPortFrom(device.Addr(), 1884), client)
+			isListed := client.Addr() == netip.MustParseAddr("10.2.0.10")
+			if passes(g, 0, p, reply) || passes(g, 0, p, report) != isListed {
+				t.Errorf("%s, protocol %d: a reply passes before its request", host, proto)
+			}
+			g.outbound.selectLane(0, fromHost, request)
+			if passes(g, 0, p, reply) != isOwnSide || passes(g, 0, p, report) != isOwnSide {
+				t.Errorf("%s, protocol %d: that the replies pass is not %v", host, proto, isOwnSide)
+			}
+			if passes(g, 0, p, stray) || passes(g, 0, g.peers.ByName("other"), reply) {
+				t.Errorf("%s, protocol %d: another sender's packet passes", host, proto)
+			}
+		}
+	}
+}
+
+// A server's answers must not keep a flow open after the server has left the peer's reach.
+func TestAnswersOpenNoFlow(t *testing.T) {
+	for _, reach := range []string{"local", "10.2.0.10:1883"} {
+		g, p := onHost(t, reach)
+		request := packettest.UDP("10.1.0.7", "10.2.0.10")
+		answer := packettest.UDP("10.2.0.10", "10.1.0.7")
+		binary.BigEndian.PutUint32(answer[20:], 1883<<16|40000)
+		g.outbound.selectLane(0, fromHost, answer)
+		must(t, p.Configure(&Config{}, &Peer{Reach: []string{}}))
+		if passes(g, 0, p, request) {
+			t.Errorf("reach %s still applies", reach)
+		}
+	}
+}
+
+// The site's reach is empty, so only replies can get to its client.
+func TestClientOutsideReachGetsReplies(t *testing.T) {
+	for _, table := range []string{"", "[split]"} {
+		texts, address := userspaceTexts(t, echoServer(t), "quic")
+		site := strings.Replace(texts[0], "[[peer]]", "[[peer]]\nreach = []", 1)
+		broker, clients := start(t, texts[1]+table), start(t, site+table)
+		waitUp(t, clients, broker)
+		echoAndClose(t, address, []byte("hello"))
+		if p := clients.g.Status().Peers[0]; p.Refused > 0 || table != "" && p.Split.Opened == 0 {
+			t.Errorf("%q: refused %+v, split mode %+v", table, p.Refusals, p.Split)
+		}
+	}
+}
+
 func TestWrongBounds(t *testing.T) {
 	texts, _ := userspaceTexts(t, echoServer(t), "quic")
 	for line, want := range map[string]string{

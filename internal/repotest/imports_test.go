@@ -119,7 +119,7 @@ var layers = map[string]string{
 	"engine/internal/datapath/lanestatus":          "internal/core/lanecore engine/internal/datapath/topics engine/aggregate engine/aggregate/seal engine/status engine/thin parsers tunnel",
 	"engine/internal/observe/advice":               "internal/core/estimate engine/thin engine/status internal/core/split/ parsers parsers/ip tunnel",
 	"engine/internal/datapath/topics":              "engine/internal/observe/monitor engine/aggregate engine/aggregate/codec engine/aggregate/seal parsers parsers/ip",
-	"engine/internal/observe/conntrack":            "engine/internal/observe/probe parsers parsers/ip",
+	"engine/internal/observe/conntrack":            "engine/internal/packet/layer4 engine/internal/observe/probe parsers parsers/ip",
 	"internal/store/setkeys":                       "internal/core/binding internal/store/configedit internal/store/sitekeys engine/bill engine/config engine/status tunnel parsers",
 	"internal/store/bridgerecord":                  "std",
 

@@ -2,7 +2,7 @@
 // The packages in health draw the conclusions.
 //
 //	monitor    counts totals and clients, and records whether clients reach their servers
-//	conntrack  tracks the TCP connections in packet mode
+//	conntrack  tracks the TCP connections in packet mode, and the flows that this end has opened
 //	logins     follows what MQTT brokers answer to logins
 //	advice     estimates what other settings would save
 //	probe      makes test connections to a server

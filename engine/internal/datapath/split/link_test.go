@@ -147,7 +147,7 @@ func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan
 				answerAt = min(answerAt, now+250*ms)
 			}
 			p.Heard(now, f.acked, 2*delay)
-			p.Receive(now, f.segments, func([]byte) bool { return true })
+			p.Receive(now, f.segments, func([]byte, bool) bool { return true })
 		}
 		l.mu.Lock()
 		gap := l.gap

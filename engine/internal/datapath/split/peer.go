@@ -306,7 +306,8 @@ func (p *Peer) endSession() {
 
 // Receive consumes the segments among the packets of one frame. It returns the other packets,
 // reusing the slice, and the size of the segments. A stream is reset unless permit allows its segments.
-func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment []byte) bool) (others [][]byte, bytes int) {
+// See [stream.Session.IsReply] for its second argument.
+func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment []byte, isReply bool) bool) (others [][]byte, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.endEpoch == nil {
@@ -324,7 +325,7 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 		if p.statements.take(now, &g) {
 			continue
 		}
-		permitted := g.IsHeartbeat() || permit(b)
+		permitted := g.IsHeartbeat() || permit(b, p.link.Session.IsReply(&g))
 		if g.IsLost() && permitted {
 			p.lost.add(g.Key)
 		}

@@ -1,6 +1,6 @@
 // Package hostconns lists the TCP connections that the host's kernel knows: those of its own sockets, and
 // those that it forwards, if it tracks them. It keeps none of them in memory. It also tells when the host last tried
-// to forward a packet to a server.
+// to forward a packet to a server, and which UDP sockets are connected.
 //
 // Limitations: it works only on Linux. The kernel tracks connections only while a firewall rule needs
 // that, as one for NAT does.

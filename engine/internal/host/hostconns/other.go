@@ -10,6 +10,8 @@ import (
 // Sockets is not supported on this system.
 func Sockets(func(Conn)) error { return errors.ErrUnsupported }
 
+func connectedUDP(func(Conn)) error { return errors.ErrUnsupported }
+
 // Tracked is not supported on this system.
 func Tracked(func(Conn)) error { return errors.ErrUnsupported }
 

@@ -25,11 +25,11 @@ const (
 // between two of its sockets appears twice. It needs no privileges.
 func Sockets(yield func(Conn)) error {
 	var listening [1 << 16]bool
-	err := dumpSockets(1<<unix.BPF_TCP_LISTEN, func(c Conn) { listening[c.Client.Port()] = true })
+	err := dumpSockets(unix.IPPROTO_TCP, 1<<unix.BPF_TCP_LISTEN, func(c Conn) { listening[c.Client.Port()] = true })
 	if err != nil {
 		return err
 	}
-	return dumpSockets(1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_TIME_WAIT, func(c Conn) {
+	return dumpSockets(unix.IPPROTO_TCP, 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_TIME_WAIT, func(c Conn) {
 		if listening[c.Client.Port()] {
 			c.Client, c.Server = c.Server, c.Client
 		}
@@ -38,11 +38,16 @@ func Sockets(yield func(Conn)) error {
 	})
 }
 
+// connectedUDP passes the addresses of each connected UDP socket to yield. The kernel gives those TCP's state.
+func connectedUDP(yield func(Conn)) error {
+	return dumpSockets(unix.IPPROTO_UDP, 1<<unix.BPF_TCP_ESTABLISHED, yield)
+}
+
 // dumpSockets lists the sockets whose states are in a bit mask, as if they all belonged to clients.
-func dumpSockets(states uint32, yield func(Conn)) error {
+func dumpSockets(protocol byte, states uint32, yield func(Conn)) error {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		request := make([]byte, sizeofDiagRequest)
-		request[0], request[1], request[2] = family, unix.IPPROTO_TCP, 1<<(diagInfo-1)
+		request[0], request[1], request[2] = family, protocol, 1<<(diagInfo-1)
 		binary.NativeEndian.PutUint32(request[4:], states)
 		if _, err := dump(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, parseSocket, yield); err != nil {
 			return fmt.Errorf("listing the sockets: %w", err)

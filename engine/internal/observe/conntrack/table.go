@@ -7,10 +7,13 @@
 // The table looks at the segments that this end sends. Those give the next sequence number of both
 // directions, so one gateway can reset both hosts, whatever release the peer runs.
 //
+// An [Outgoing] has the flows of any protocol that this end's hosts have opened, whose replies pass the peer's reach.
+//
 // # Limitations
 //
-//   - A connection that was open before this gateway started is known from its next segment on.
-//   - A connection that has been silent for an hour is forgotten until its next segment.
+//   - A connection that was open before this gateway started is known to a Table from its next segment on, and
+//     never to an Outgoing.
+//   - A connection that has been silent for an hour is forgotten by a Table until its next segment.
 package conntrack
 
 import (

@@ -48,7 +48,7 @@ type Peer struct {
 	// These fields limit what the peer may do. Reach is nil until Configure is called.
 	Reach    atomic.Pointer[config.Reach]
 	Adopted  adoptrelay.Site
-	UDPFlows UDPFlows
+	Outgoing conntrack.Outgoing
 	Meter    limit.Meter
 	Budget   *limit.Budget
 

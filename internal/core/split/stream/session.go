@@ -226,6 +226,12 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	return nil, nil
 }
 
+// IsReply reports whether a segment can affect nothing but a stream that this end has opened.
+func (ss *Session) IsReply(g *Segment) bool {
+	s := ss.streams[g.Key]
+	return !g.opens() && !g.IsLost() && (s == nil || s.opener)
+}
+
 // Overflows returns how many of the peer's streams were refused because the budget was full.
 func (ss *Session) Overflows() uint64 { return ss.overflows }
 
