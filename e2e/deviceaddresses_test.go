@@ -111,6 +111,11 @@ func testSourcesOnTheHub(t *testing.T) {
 	l.wantOnlySiteTLS()
 	l.hub.WantOutput("sheaf doctor", "no problems found")
 
+	// A source rule sends the broker's replies to the uplink, which no rule of the firewall shows.
+	l.hub.IP("route add default dev wan0 table 100", "rule add from "+hubAddress+" lookup 100")
+	l.hub.WantOutput("sheaf doctor", "warn +broker +device_addresses is on.*device_addresses=false")
+	l.hub.IP("rule del from " + hubAddress + " lookup 100")
+
 	// A banned device falls back to the direct path, and its neighbour stays in the tunnel.
 	l.hub.Sh("nft insert rule inet closed input ip saddr 10.128.0.11 reject")
 	l.awaitSource(l.dial+" -A 10.1.0.11", siteAddress)

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/internal/routing/trial"
 	"sheaf/engine/status"
 	"sheaf/internal/store/setkeys"
 )
@@ -75,4 +77,8 @@ func (c controller) Settings(name string) (status.SettingList, error) {
 
 func (c controller) Reconnect(ctx context.Context, name string) (status.Reconnection, error) {
 	return c.reconnect(ctx, name)
+}
+
+func (c controller) TryTLS(ctx context.Context, client netip.Addr, server netip.AddrPort, serverName string) (Trial, error) {
+	return trial.Handshake(ctx, c.trialParts(), client, server, serverName)
 }

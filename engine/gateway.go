@@ -244,9 +244,14 @@ func (g *Gateway) Ping(ctx context.Context, name string) (Ping, error) {
 // subnets is dialed through the tunnel. A server at this end is dialed directly, and is checked
 // against the reach setting of each peer. A port of CoAP or MQTT-SN also gets that protocol's ping over UDP.
 func (g *Gateway) Try(ctx context.Context, server netip.AddrPort) Trial {
-	parts := trial.Gateway{Config: g.cfg, Router: g.router, Peers: g.peers, Prober: &g.local.prober, Adopted: g.steering.hubFor, Stack: g.local.stack, HasTUN: g.local.tun != nil}
-	parts.Bindings = *g.bindings.Load()
-	return trial.Run(ctx, parts, server)
+	return trial.Run(ctx, g.trialParts(), server)
+}
+
+func (g *Gateway) trialParts() trial.Gateway {
+	return trial.Gateway{
+		Config: g.cfg, Router: g.router, Peers: g.peers, Prober: &g.local.prober, Hosts: g.hosts, Adopted: g.steering.hubFor,
+		Stack: g.local.stack, HasTUN: g.local.tun != nil, Bindings: *g.bindings.Load(),
+	}
 }
 
 // SetDraining starts or ends a drain. A draining hub disconnects and refuses all peers without an

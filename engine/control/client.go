@@ -121,6 +121,16 @@ func (c *Client) Try(ctx context.Context, server netip.AddrPort) (t status.Trial
 	return t, c.roundTrip(ctx, http.MethodPost, "/try?server="+url.QueryEscape(server.String()), nil, &t)
 }
 
+// TryTLS makes the gateway start TLS with a server on its own host, from the address of a client behind a peer. If the
+// client is zero, the gateway uses the host's own address.
+func (c *Client) TryTLS(ctx context.Context, client netip.Addr, server netip.AddrPort, serverName string) (t status.Trial, err error) {
+	values := url.Values{"server": {server.String()}, "name": {serverName}}
+	if client.IsValid() {
+		values.Set("client", client.String())
+	}
+	return t, c.do(ctx, http.MethodPost, "/try/tls?"+values.Encode(), nil, &t)
+}
+
 // SetDraining starts or ends the drain of a hub.
 func (c *Client) SetDraining(ctx context.Context, draining bool) error {
 	return c.do(ctx, http.MethodPut, "/draining", draining, nil)

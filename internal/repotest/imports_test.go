@@ -59,7 +59,7 @@ var layers = map[string]string{
 
 	"tools/replay/msglog/internal/logformat": "",
 
-	"tools/sheaf/internal/brokercheck": "engine engine/credentials",
+	"tools/sheaf/internal/brokercheck": "engine engine/credentials engine/status",
 
 	"tools/sheaf/internal/doctor":    "internal/store/bridgerecord tools/sheaf/internal/mosquitto tools/sheaf/internal/firewall internal/core/permit internal/core/hubname tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
 	"tools/sheaf/internal/forecast":  "tools/internal/tlsshape tools/replay tools/replay/msglog parsers parsers/ip parsers/tls tunnel",
@@ -96,7 +96,7 @@ var layers = map[string]string{
 	"engine/internal/adoption/pathrace":            "engine/internal/datapath/hosttcp engine/internal/adoption/dialogue engine/internal/adoption/greeting engine/internal/adoption/ways netstack",
 	"engine/internal/adoption/steer":               "engine/internal/datapath/hosttcp engine/internal/adoption/ways engine/internal/adoption/pathrace internal/store/sitekeys engine/internal/observe/conntrack engine/internal/host/hostconns engine/internal/observe/monitor engine/status netstack parsers/ip tunnel",
 	"engine/internal/routing/hubs":                 "engine/config engine/internal/routing/peers engine/internal/routing/routes engine/status tunnel",
-	"engine/internal/routing/trial":                "internal/core/binding engine/config engine/internal/routing/peers engine/internal/observe/probe engine/internal/routing/routes engine/status engine/internal/datapath/userspace",
+	"engine/internal/routing/trial":                "internal/core/binding engine/config engine/internal/routing/peers engine/internal/observe/probe engine/internal/routing/routes engine/status engine/internal/datapath/userspace engine/internal/datapath/hosttcp netstack",
 	"engine/internal/observe/probe":                "engine/config",
 	"engine/internal/routing/routes":               "engine/config engine/internal/routing/peers engine/internal/fleet/refusal engine/status netstack",
 	"engine/internal/fleet/refusal":                "engine/config engine/internal/fleet/enrol engine/status",

@@ -27,6 +27,7 @@ type Controller interface {
 	Reporter
 	Ping(ctx context.Context, peer string) (status.Ping, error)
 	Try(ctx context.Context, server netip.AddrPort) status.Trial
+	TryTLS(ctx context.Context, client netip.Addr, server netip.AddrPort, serverName string) (status.Trial, error)
 	// RefreshNames has the gateway look up its peers' names again, if its budget allows.
 	RefreshNames()
 	SetDraining(bool) error
@@ -110,6 +111,7 @@ func controlHandler(g Controller) http.Handler {
 	}))
 	mux.Handle("PUT /draining", command(g.SetDraining))
 	mux.Handle("POST /try", trialHandler(g))
+	mux.Handle("POST /try/tls", tlsTrialHandler(g))
 	mux.Handle("GET /routes", query(func(*http.Request) ([]status.Route, error) { return g.InspectRoutes(), nil }))
 	mux.Handle("PUT /routes", command(g.AddRoute))
 	mux.Handle("DELETE /routes", command(g.DelRoute))

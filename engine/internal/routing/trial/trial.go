@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/datapath/hosttcp"
 	"sheaf/engine/internal/datapath/userspace"
 	"sheaf/engine/internal/observe/probe"
 	"sheaf/engine/internal/routing/peers"
@@ -35,6 +36,7 @@ type Gateway struct {
 	Router *routes.Router
 	Peers  *peers.Set
 	Prober *probe.Prober
+	Hosts  *hosttcp.Terminator
 	// Adopted returns the hub through which new connections reach a server without a route, or nil.
 	Adopted func(server netip.AddrPort) *peers.Peer
 	// Stack is nil unless the gateway runs in userspace mode.

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"sheaf/internal/base/natsinfo"
@@ -35,6 +37,19 @@ const (
 	Optional          // It asks for a certificate, but keeps a client that has none.
 	Required          // It refuses a client that has none.
 )
+
+// ServerName returns the name for which devices ask a host. If they dial an address, its certificate may tell.
+func ServerName(host string, leaf *x509.Certificate) string {
+	if _, err := netip.ParseAddr(host); err != nil {
+		return host
+	}
+	for _, name := range leaf.DNSNames {
+		if !strings.HasPrefix(name, "*") {
+			return name
+		}
+	}
+	return host
+}
 
 // Inspect starts TLS on c, with a server name that may be empty. It presents no certificate and sends no data.
 // Unless TLS is expected, it waits only briefly, because many servers without TLS stay silent.

@@ -15,6 +15,7 @@ import (
 	"sheaf/internal/base/brokercert"
 	"sheaf/internal/base/clientcert"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -64,6 +65,35 @@ func (d *doctor) checkClientCA(a *status.AdoptedServer) {
 		d.warn("adoption", fixStaleCopy, "%s: the devices' CA %s has changed, but the gateway's copy has not", a.Server, files.Certificate)
 	default:
 		d.checkExpiry("adoption", a.Server+": the devices' CA "+files.Certificate, ca.Leaf.NotAfter)
+	}
+}
+
+// checkDeviceAddresses tests whether a server accepts the sites' addresses, if the hub connects from those.
+func (d *doctor) checkDeviceAddresses(ctx context.Context, hub brokercheck.Hub, a *status.AdoptedServer) {
+	table := setkeys.AdoptionOf(d.cfg, a.Server)
+	if !table.DeviceAddresses || len(a.OnHost) == 0 {
+		return
+	}
+	var sites []status.PeerSummary
+	for i := range d.running.Peers {
+		p := &d.running.Peers[i]
+		if len(a.Addresses) > 0 && slices.Contains(p.Servers, a.Addresses[0]) {
+			sites = append(sites, status.PeerSummary{State: p.Condition(), Allowed: subnetsOf(p), Addresses: p.Addresses})
+		}
+	}
+	name, _, _ := net.SplitHostPort(a.Server) // The server has its standard spelling.
+	if pair, err := setkeys.CertificateFiles(table).Read(nil); err == nil {
+		name = brokercheck.ServerName(name, pair.Leaf)
+	}
+	err := brokercheck.TrySources(ctx, hub, sites, a.OnHost, name)
+	switch _, isRefusal := errors.AsType[*brokercheck.SourceError](err); {
+	case isRefusal:
+		fix := "check the firewall, " + brokercheck.SourceSuspects + "; or use the hub's address: " + d.adoptAgain(a.Server, setkeys.KeyDeviceAddresses+"=false")
+		d.warn("broker", fix, "%s is on for %s, but %v", setkeys.KeyDeviceAddresses, a.Server, err)
+	case err != nil:
+		d.skip("broker", "%s was not tested for %s: %v", setkeys.KeyDeviceAddresses, a.Server, err)
+	default:
+		d.ok("broker", "%s completes a TLS handshake from the sites' addresses", a.Server)
 	}
 }
 

@@ -98,3 +98,27 @@ func TestDoctorChecksTheDevicesCA(t *testing.T) {
 	clitest.Must(t, os.Remove(table.ClientCAKey))
 	want(true, "warn adoption", "is missing", "--unset client_ca")
 }
+
+// A pickyHub completes handshakes from its own address, and from others with the given outcome.
+type pickyHub status.Outcome
+
+func (h pickyHub) TryTLS(_ context.Context, client netip.Addr, _ netip.AddrPort, _ string) (status.Trial, error) {
+	if client.IsValid() {
+		return status.Trial{Outcome: status.Outcome(h)}, nil
+	}
+	return status.Trial{Outcome: status.OutcomeConnected}, nil
+}
+
+func TestDeviceAddressesAreTestedWithAHandshake(t *testing.T) {
+	for outcome, want := range map[status.Outcome][]string{
+		status.OutcomeConnected: {"ok broker"},
+		status.OutcomeSilent:    {"warn broker device_addresses is on", "10.128.0.1", "--site plant adopt+=" + adoptedAddress + " device_addresses=false"},
+	} {
+		d, out := newAdoptingHub(t, config.Adoption{Server: adoptedAddress, DeviceAddresses: true})
+		a := &d.running.Adopted[0]
+		a.OnHost = a.Addresses
+		d.running.Peers = []status.Peer{{Up: true, Allowed: []string{"10.5.0.0/24"}}, {Up: true, Allowed: []string{"10.128.0.0/24"}, Servers: a.Addresses}}
+		d.checkDeviceAddresses(t.Context(), pickyHub(outcome), a)
+		clitest.WantWords(t, out.String(), want...)
+	}
+}

@@ -64,6 +64,7 @@ func (d *doctor) checkAdoptedServers(ctx context.Context) {
 		if j := slices.IndexFunc(d.running.TLSServers, isOwn); netstack.HasStack && a.TLS && j >= 0 {
 			d.checkAdoptedCertificate(ctx, a, &d.running.TLSServers[j])
 			d.checkClientCA(a)
+			d.checkDeviceAddresses(ctx, engine.NewClient(d.control()), a)
 		}
 	}
 }

@@ -223,3 +223,13 @@ func (d *doctor) peerRoutes() map[netip.Prefix]bool {
 	}
 	return all
 }
+
+// subnetsOf returns the subnets of a running peer.
+func subnetsOf(p *engine.PeerStatus) (all []netip.Prefix) {
+	for _, text := range p.Allowed {
+		if prefix, err := netip.ParsePrefix(text); err == nil { // The running gateway may have another version.
+			all = append(all, prefix)
+		}
+	}
+	return all
+}

@@ -25,36 +25,33 @@ type Obstacle struct {
 	Fix Commands
 }
 
-// FindObstacle returns nil if no path is closed to all of its clients. The paths have the same tunnel. isCertain is
-// false if a rule that is not understood may still drop the clients.
-func (h *Host) FindObstacle(ctx context.Context, paths []ServerPath) (_ *Obstacle, isCertain bool) {
+// FindObstacle looks for the rules that explain why a connection on one of the paths has failed. It returns nil if the
+// firewall cannot be read, or closes no path to all of its clients. The paths have the same tunnel.
+func (h *Host) FindObstacle(ctx context.Context, paths []ServerPath) *Obstacle {
 	s := h.Read(ctx)
 	n, _ := h.Network() // Without it, a container's interface is unknown.
 	var needs Needs
 	var closed []*Chain
-	isCertain = true
 	for _, path := range paths {
 		dialled, routed := path.packets(n)
-		if err := cmp.Or(s.Unread(Prerouting), s.Unread(routed.Hook)); err != nil {
-			return &Obstacle{Reason: fmt.Sprintf("the firewall cannot be read (%v)", err)}, false
+		if cmp.Or(s.Unread(Prerouting), s.Unread(routed.Hook)) != nil {
+			return nil
 		}
 		if routed.Redirected && !s.translates(dialled) {
-			return &Obstacle{Reason: fmt.Sprintf("no NAT rule leads connections from %s to %v", path.Tunnel, path.Target)}, true
+			return &Obstacle{Reason: fmt.Sprintf("no NAT rule leads connections from %s to %v", path.Tunnel, path.Target)}
 		}
 		for _, c := range s.chains {
-			outcome := c.judgeTranslated(dialled, routed)
-			isCertain = isCertain && outcome != Undecided
-			if outcome < Undecided {
+			if c.judgeTranslated(dialled, routed) < Undecided {
 				closed = append(closed, c)
 				needs.add(routed)
 			}
 		}
 	}
 	if len(closed) == 0 {
-		return nil, isCertain
+		return nil
 	}
 	s.chains = unique(closed)
-	return &Obstacle{Reason: fmt.Sprintf("%v drops connections from %s", closed[0], needs.Tunnel), Fix: h.Missing(ctx, s, needs)}, isCertain
+	return &Obstacle{Reason: fmt.Sprintf("%v drops connections from %s", closed[0], needs.Tunnel), Fix: h.Missing(ctx, s, needs)}
 }
 
 // packets returns a path's packets before and after address translation.

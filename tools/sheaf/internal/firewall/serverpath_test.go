@@ -46,7 +46,7 @@ func TestObstaclesBetweenTunnelAndServer(t *testing.T) {
 		"no rules":                      {want: "open"},
 		"an open port":                  {nft: only(""), want: "open"},
 		"a banned device":               {nft: jail("10.1.0.7"), want: "open"},
-		"an unknown set of bans":        {nft: jail("@banned"), want: "uncertain"},
+		"an unknown set of bans":        {nft: jail("@banned"), want: "open"},
 		"a port for the uplink":         {nft: only(`iifname "wan0"`) + jail("10.1.0.7"), want: opening},
 		"a port for public addresses":   {nft: only("ip saddr 203.0.113.0/24"), want: opening},
 		"a port for an unknown set":     {nft: only("ip saddr @sites"), want: opening},
@@ -61,9 +61,8 @@ func TestObstaclesBetweenTunnelAndServer(t *testing.T) {
 		if c.isTranslated {
 			path.Target = netip.MustParseAddrPort("172.17.0.2:18883")
 		}
-		obstacle, isCertain := h.FindObstacle(t.Context(), []ServerPath{path})
-		got := map[bool]string{true: "open", false: "uncertain"}[isCertain]
-		if obstacle != nil {
+		got := "open"
+		if obstacle := h.FindObstacle(t.Context(), []ServerPath{path}); obstacle != nil {
 			got = fmt.Sprint(obstacle.Reason, obstacle.Fix.Unsaved)
 		}
 		if !strings.Contains(got, c.want) {

@@ -30,7 +30,9 @@ type adoptee struct {
 	addresses []netip.Addr
 	// onHost lists the addresses at which the devices' packets must pass this host's firewall.
 	onHost []netip.AddrPort
-	// obstacle is why this host would drop the relay's connections from the devices' addresses, or nil.
+	// sourceFault is why the server is not known to accept the devices' addresses, or nil.
+	sourceFault error
+	// obstacle is the part of this host's firewall that explains sourceFault, or nil.
 	obstacle *firewall.Obstacle
 	// isUnreachable is set if the hub could not connect to it.
 	isUnreachable bool
@@ -40,6 +42,19 @@ type adoptee struct {
 
 func (a *adoptee) note(format string, args ...any) {
 	a.notes = append(a.notes, display.OneLine(fmt.Sprintf(format, args...)))
+}
+
+// serverName returns the name that a test asks the server for.
+func (a *adoptee) serverName() string {
+	host, _, _ := net.SplitHostPort(a.table.Server) // The server has its standard spelling.
+	pair := a.pair
+	if pair == nil && a.table.Certificate != "" {
+		pair, _ = setkeys.CertificateFiles(a.table).Read(nil) // checkListener reports an error.
+	}
+	if pair == nil {
+		return host
+	}
+	return brokercheck.ServerName(host, pair.Leaf)
 }
 
 // noteCommand adds a command that adopts the server again, with further arguments.
@@ -112,7 +127,7 @@ func (c *command) examine(ctx context.Context, server string) (_ *adoptee, err e
 		return a, nil
 	}
 	defer conn.Close()
-	listener := brokercheck.Inspect(ctx, conn, serverName(host, a.pair), a.pair != nil)
+	listener := brokercheck.Inspect(ctx, conn, a.serverName(), a.pair != nil)
 	a.table.To = ""
 	if conn.isBehindNAT {
 		a.table.To = conn.address.String()
@@ -160,11 +175,14 @@ func (c *command) writeAdoption(earlier []string) {
 	}
 }
 
-// adoptionLimits returns a clause for each adopted server that the hub could not connect to.
+// adoptionLimits returns a clause for each adopted server that the devices cannot reach through the hub.
 func (c *command) adoptionLimits() (reasons []string) {
 	for _, a := range c.adoptees {
 		if a.isUnreachable {
 			reasons = append(reasons, "the hub cannot connect to "+a.table.Server)
+		}
+		if a.table.DeviceAddresses && a.refusesSources() {
+			reasons = append(reasons, a.table.Server+" does not accept the devices' addresses")
 		}
 	}
 	return reasons
@@ -199,7 +217,7 @@ func (c *command) confirmAdoption(ctx context.Context, peers []engine.PeerSummar
 			fmt.Fprintf(c.errs, "sheaf: not applied: %s: %s\n", a.table.Server, display.OneLine(fault))
 		}
 		ok = ok && len(faults) == 0
-		if !s.Adopted[i].TLS { // With a certificate, chooseSource has checked the firewall.
+		if !s.Adopted[i].TLS { // With a certificate, chooseSource has tested the path.
 			a.onHost = s.Adopted[i].OnHost
 		}
 		if s.Adopted[i].UsesCopy {

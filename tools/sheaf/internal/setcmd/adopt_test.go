@@ -33,6 +33,8 @@ type testHub struct {
 	accepted  []string
 	// ruleset is what nft lists. If it is "?", nft fails.
 	ruleset string
+	// sourceFault is the result of the test from the sites' addresses.
+	sourceFault error
 }
 
 func newTestHub(t *testing.T) *testHub {
@@ -100,7 +102,7 @@ func (h *testHub) set(line string, code int, wants ...string) string {
 	h.t.Helper()
 	root := &cobra.Command{Use: "sheaf"}
 	root.AddCommand(newCommand(network{
-		lookup: h.lookup, dial: h.dial, firewall: h.firewall(),
+		lookup: h.lookup, dial: h.dial, firewall: h.firewall(), trySources: h.trySources,
 		alias: func(_ context.Context, host string) (string, error) {
 			return strings.Replace(host, "iot.example.net", "a1-ats.iot.eu-west-1.amazonaws.com.", 1), nil
 		},

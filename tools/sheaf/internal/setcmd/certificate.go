@@ -123,19 +123,6 @@ func (c *command) readCertificate(a *adoptee) (err error) {
 	return nil
 }
 
-// serverName returns the name for which devices ask a host. If they dial an address, the certificate may tell.
-func serverName(host string, pair *brokercert.Pair) string {
-	if _, err := netip.ParseAddr(host); err != nil || pair == nil {
-		return host
-	}
-	for _, name := range pair.Leaf.DNSNames {
-		if !strings.HasPrefix(name, "*") {
-			return name
-		}
-	}
-	return host
-}
-
 // checkListener notes what becomes of a server's TLS. An error means that the hub cannot terminate it.
 func (c *command) checkListener(ctx context.Context, a *adoptee, l brokercheck.Listener) error {
 	if a.table.Certificate == "" || !hasRelay {

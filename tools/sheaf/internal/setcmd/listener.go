@@ -36,12 +36,13 @@ type network struct {
 	source     func(server net.Addr) netip.Addr
 	natTargets func(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort
 	firewall   *firewall.Host
+	trySources func(ctx context.Context, hub *engine.Client, site string, servers []netip.AddrPort, serverName string) error
 }
 
 var hostNetwork = network{
 	lookup: net.DefaultResolver.LookupNetIP, alias: net.DefaultResolver.LookupCNAME,
 	dial: (&net.Dialer{Timeout: dialTimeout}).DialContext, source: tunnel.HostNetwork{}.Source, natTargets: engine.NATTargets,
-	firewall: firewall.Local(),
+	firewall: firewall.Local(), trySources: trySources,
 }
 
 // errUnanswered marks a failure of the DNS that says nothing about the name.

@@ -32,8 +32,13 @@ func (c *command) peers(ctx context.Context) ([]engine.PeerSummary, error) {
 	if c.client == nil {
 		return nil, nil
 	}
-	list, err := c.client.Peers(ctx, engine.PeerQuery{})
-	return slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return c.scope.Site != "" && p.Name != c.scope.Site }), err
+	return listSites(ctx, c.client, c.scope.Site)
+}
+
+// listSites returns the peer with a name, or all if that is empty.
+func listSites(ctx context.Context, hub *engine.Client, name string) ([]engine.PeerSummary, error) {
+	list, err := hub.Peers(ctx, engine.PeerQuery{})
+	return slices.DeleteFunc(list.Peers, func(p engine.PeerSummary) bool { return name != "" && p.Name != name }), err
 }
 
 // awaitSites returns the sites once all that are connected have answered, or none has for the timeout.

@@ -3,12 +3,15 @@ package setcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 
+	"sheaf/engine"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/firewall"
 	"sheaf/tools/sheaf/internal/hostsetup"
@@ -22,7 +25,7 @@ const (
 )
 
 // chooseSource says where a server will see the devices. It turns device_addresses on for a server that gets its first
-// certificate, unless the command names that key or this host would drop such connections.
+// certificate, unless the command names that key or no handshake from the sites' addresses succeeds.
 func (c *command) chooseSource(ctx context.Context, a *adoptee, conn *connection) {
 	isOnHost := conn.from == conn.address.Addr() && c.cfg.TUN != nil
 	switch {
@@ -45,24 +48,44 @@ func (c *command) chooseSourceOnHost(ctx context.Context, a *adoptee, conn *conn
 		a.noteHubAddress(conn)
 		return
 	}
-	var isCertain bool
-	a.obstacle, isCertain = c.network.firewall.FindObstacle(ctx, c.pathsTo(a, conn))
-	if isNew := setkeys.AdoptionOf(c.cfg, a.table.Server).Certificate == ""; isNew && !isChosen {
-		a.table.DeviceAddresses = a.obstacle == nil
+	a.sourceFault = c.network.trySources(ctx, c.client, c.scope.Site, c.network.ownListeners(a.addresses, conn), a.serverName())
+	if a.refusesSources() {
+		a.obstacle = c.network.firewall.FindObstacle(ctx, c.pathsTo(a, conn))
 	}
-	if !a.table.DeviceAddresses {
-		a.noteHubAddress(conn)
-		if a.obstacle == nil {
-			a.note("To let it see each device's own address instead, run:")
-			c.noteCommand(a, useDeviceAddresses)
-		}
+	switch earlier := setkeys.AdoptionOf(c.cfg, a.table.Server); {
+	case isChosen:
+	case earlier.Certificate == "":
+		a.table.DeviceAddresses = a.sourceFault == nil
+	case earlier.DeviceAddresses && !a.refusesSources():
+		a.sourceFault = nil // A test that could not be made is no reason to doubt an earlier choice.
+	}
+	if a.table.DeviceAddresses {
+		a.note("In split mode, %s sees each new connection at its device's own or mapped address. In packet mode, it sees the hub's.", a.table.Server)
 		return
 	}
-	a.note("In split mode, %s sees each new connection at its device's own or mapped address. In packet mode, it sees the hub's.", a.table.Server)
-	if a.obstacle == nil && !isCertain {
-		a.note("This host's firewall has a rule that this command cannot evaluate. If that rule drops those addresses, run:")
-		c.noteCommand(a, useHubAddress)
+	a.noteHubAddress(conn)
+	if a.sourceFault == nil {
+		a.note("To let it see each device's own address instead, run:")
+		c.noteCommand(a, useDeviceAddresses)
 	}
+}
+
+// trySources has a running hub test a server from the addresses of one site, or of all if the name is empty. The hub may be nil.
+func trySources(ctx context.Context, hub *engine.Client, site string, servers []netip.AddrPort, serverName string) error {
+	if hub == nil {
+		return errors.New("no gateway has answered that could test the broker from a site's address")
+	}
+	sites, err := listSites(ctx, hub, site)
+	if err != nil {
+		return err
+	}
+	return brokercheck.TrySources(ctx, hub, sites, servers, serverName)
+}
+
+// refusesSources reports whether the server has accepted the hub's own address, but not that of a site.
+func (a *adoptee) refusesSources() bool {
+	_, ok := errors.AsType[*brokercheck.SourceError](a.sourceFault)
+	return ok
 }
 
 func (a *adoptee) noteHubAddress(conn *connection) {
@@ -104,17 +127,22 @@ func (n network) ownListeners(addresses []netip.Addr, conn *connection) []netip.
 // writeObstacles says what keeps the devices' own addresses from the adopted servers, and how to change that.
 func (c *command) writeObstacles() {
 	for _, a := range c.adoptees {
-		if a.obstacle == nil {
+		if a.sourceFault == nil {
 			continue
 		}
 		heading := "The hub keeps its own address for " + a.table.Server
-		advice, change := "Once that path is open, let the broker see each device's address", useDeviceAddresses
+		advice, change := "Once that has changed, let the broker see each device's address", useDeviceAddresses
 		if a.table.DeviceAddresses {
 			heading = "Warning: the devices may not reach " + a.table.Server + " through the tunnel"
-			advice, change = "If that path stays closed, use the hub's address", useHubAddress
+			advice, change = "If they take the direct path, use the hub's address", useHubAddress
 		}
-		fmt.Fprintf(c.out, "\n%s, because %s.\n", heading, display.OneLine(a.obstacle.Reason))
-		hostsetup.Local().WriteRules(c.out, a.obstacle.Fix)
+		fmt.Fprintf(c.out, "\n%s, because %s.\n", heading, display.OneLine(a.sourceFault.Error()))
+		if a.obstacle != nil {
+			fmt.Fprintf(c.out, "On this host, %s.\n", display.OneLine(a.obstacle.Reason))
+			hostsetup.Local().WriteRules(c.out, a.obstacle.Fix)
+		} else if a.refusesSources() {
+			fmt.Fprintf(c.out, "Check %s.\n", brokercheck.SourceSuspects)
+		}
 		fmt.Fprintf(c.out, "\n%s:\n  %s\n", advice, c.adoptAgain(a, change))
 	}
 }

@@ -5,11 +5,15 @@ package setcmd
 import (
 	"context"
 	"crypto/tls"
+	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"sheaf/engine"
+	"sheaf/engine/config"
+	"sheaf/tools/sheaf/internal/brokercheck"
 	"sheaf/tools/sheaf/internal/firewall"
 )
 
@@ -28,6 +32,10 @@ func (h *testHub) firewall() *firewall.Host {
 			return h.ruleset, nil
 		},
 	}
+}
+
+func (h *testHub) trySources(context.Context, *engine.Client, string, []netip.AddrPort, string) error {
+	return h.sourceFault
 }
 
 const adoptOwn = "adopt+=gw.example.net:8883"
@@ -64,12 +72,36 @@ func TestOnlyANewAdoptionGetsTheDevicesAddresses(t *testing.T) {
 	h.wantKey(true, flags+adoptTLS+" device_addresses=true", "has no effect")
 }
 
-func TestHubKeepsItsAddressUnlessThePathIsOpen(t *testing.T) {
+func TestHubKeepsItsAddressUnlessAHandshakeSucceeds(t *testing.T) {
 	const uplinkOnly = "table inet fw {\nchain in {\ntype filter hook input priority 0; policy drop;\niifname { lo, wan0 } accept\n}\n}\n"
-	for ruleset, want := range map[string]string{uplinkOnly: "nft insert rule inet fw in iifname sheaf0 tcp dport 8883 accept", "?": "cannot be read"} {
+	refusal := &brokercheck.SourceError{Source: netip.MustParseAddr("10.99.0.2")}
+	for _, c := range []struct {
+		fault         error
+		ruleset, want string
+	}{
+		{refusal, uplinkOnly, "nft insert rule inet fw in iifname sheaf0 tcp dport 8883 accept"},
+		{refusal, "", `policy rules ("ip rule")`},
+		{refusal, "?", "not the site's address 10.99.0.2"},
+		{trySources(t.Context(), nil, "", nil, ""), "", "no gateway has answered"},
+	} {
 		h := newTestHub(t)
-		h.ruleset = ruleset
-		h.wantKey(false, h.listenOnHub()+adoptOwn, "keeps its own address", want, adoptOwn+" device_addresses=true")
-		h.wantKey(true, adoptOwn+" device_addresses=true", "Warning: the devices may not reach", want, adoptOwn+" device_addresses=false")
+		h.ruleset, h.sourceFault = c.ruleset, c.fault
+		h.wantKey(false, h.listenOnHub()+adoptOwn, "keeps its own address", c.want, adoptOwn+" device_addresses=true")
+		h.wantKey(true, adoptOwn+" device_addresses=true", "Warning: the devices may not reach", c.want, adoptOwn+" device_addresses=false")
+	}
+}
+
+func TestHandshakeOutweighsAnUnreadableFirewall(t *testing.T) {
+	h := newTestHub(t)
+	h.ruleset = "?"
+	h.wantKey(true, h.listenOnHub()+adoptOwn, "own or mapped address")
+}
+
+func TestRefusedDeviceAddressesAreNotInEffect(t *testing.T) {
+	for isOn, limits := range map[bool]int{false: 0, true: 1} {
+		c := command{adoptees: []*adoptee{{table: config.Adoption{DeviceAddresses: isOn}, sourceFault: new(brokercheck.SourceError)}}}
+		if got := c.adoptionLimits(); len(got) != limits {
+			t.Errorf("device_addresses = %v: %q", isOn, got)
+		}
 	}
 }
