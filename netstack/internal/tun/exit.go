@@ -108,14 +108,15 @@ func (t *Interface) unsteeredRoute(from netip.Addr, in int, server netip.AddrPor
 	return t.kernel.lookUp(server.Addr(), flow{from: from, in: in, proto: unix.IPPROTO_TCP, sourcePort: lookUpPort, port: server.Port()})
 }
 
-// isOwnRoute reports whether [Interface.DialDirect] takes a route.
+// isOwnRoute reports whether [Interface.DialDirect] takes a route, or one of another table with the same link and next hop.
+// Within one table, a route with several next hops counts as the same whichever the kernel picks.
 func (t *Interface) isOwnRoute(r route, server netip.AddrPort) bool {
 	source, err := uplinkAddress(server)
 	if err != nil {
 		return false
 	}
 	own, err := t.unsteeredRoute(source, 0, server)
-	return err == nil && own.table == r.table && own.link == r.link
+	return err == nil && own.link == r.link && (own.table == r.table || own.nextHop() == r.nextHop())
 }
 
 // addExit returns the index of an exit, and adds its rule if it is new. It replaces an exit whose address is gone.

@@ -64,6 +64,11 @@ func TestChoiceOfExit(t *testing.T) {
 		{client: device4, commands: "rule add pref 220 iif lan lookup 52;route del default", source: "10.1.0.1"},
 		{client: device6, commands: "-6 rule add pref 220 iif lan lookup 52", source: "fd01::1"},
 		{client: device6, commands: "-6 rule add pref 220 from fd01::10 lookup 52", source: "fd01::1"},
+		// The host and the device have the same next hop in different tables.
+		{client: device4, commands: "route add default dev vpn table 100;rule add pref 220 from 203.0.113.2 lookup 100"},
+		{client: device4, commands: "rule add pref 220 iif lan lookup 52;route replace default via 203.0.113.9"},
+		{client: device6, commands: "-6 rule add pref 220 iif lan lookup 52;-6 route del default;-6 route add default via fe80::9 dev vpn"},
+		{client: device4, commands: "rule add pref 220 iif lan lookup 52;route replace default via 203.0.113.8", source: "10.1.0.1"},
 		{client: device4, commands: "rule add pref 220 iif lan prohibit", err: unix.EACCES},
 		{client: device6, commands: "-6 rule add pref 220 iif lan prohibit", err: unix.EACCES},
 		{client: device4, commands: "route del default", err: unix.ENETUNREACH},
@@ -74,6 +79,7 @@ func TestChoiceOfExit(t *testing.T) {
 			if test.client == device6 {
 				server = adopted6
 			}
+			ipCommand(t, "route replace default via 203.0.113.9 table 52", "-6 route flush table 52", "-6 route add default via fe80::9 dev vpn table 52")
 			ipCommand(t, strings.FieldsFunc(test.commands, func(r rune) bool { return r == ';' })...)
 			want, _ := netip.ParseAddr(test.source)
 			if source, _, err := d.prepareExit(test.client, server); !errors.Is(err, test.err) || err == nil && source != want {
@@ -86,7 +92,7 @@ func TestChoiceOfExit(t *testing.T) {
 func TestExitsAreBounded(t *testing.T) {
 	d := openSteering(t)
 	prepare := func(table int) error {
-		ipCommand(t, fmt.Sprint("route replace default dev vpn table ", table), "rule flush pref 220", fmt.Sprint("rule add pref 220 iif lan lookup ", table))
+		ipCommand(t, fmt.Sprint("route replace default via 203.0.113.9 table ", table), "rule flush pref 220", fmt.Sprint("rule add pref 220 iif lan lookup ", table))
 		_, _, err := d.prepareExit(device4, adopted4)
 		return err
 	}

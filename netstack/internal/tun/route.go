@@ -106,6 +106,18 @@ func (r route) source() (a netip.Addr) {
 	return a
 }
 
+// nextHop returns the encoded attributes that say where the route sends a packet on its link.
+func (r route) nextHop() string {
+	var hop []byte
+	for kind, value := range attributes([]byte(r.extra)) {
+		switch kind {
+		case unix.RTA_GATEWAY, unix.RTA_VIA, unix.RTA_MULTIPATH, unix.RTA_ENCAP_TYPE, unix.RTA_ENCAP:
+			hop = appendAttribute(hop, kind, value)
+		}
+	}
+	return string(hop)
+}
+
 func (r route) discards() bool {
 	return r.kind == unix.RTN_UNREACHABLE || r.kind == unix.RTN_BLACKHOLE || r.kind == unix.RTN_PROHIBIT
 }
