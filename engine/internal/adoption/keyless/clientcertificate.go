@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"slices"
 	"strings"
 
@@ -51,12 +50,6 @@ func (a Authorities) pool() *x509.CertPool {
 		pool.AddCert(&x509.Certificate{Raw: name, RawSubject: name})
 	}
 	return pool
-}
-
-// IssuerID returns the ID of a CA's name. It hashes the name's text, because one name can have several encodings.
-func IssuerID(name pkix.Name) NameID {
-	sum := sha256.Sum256([]byte(name.String()))
-	return NameID(sum[:])
 }
 
 // A Report says which certificate a device has presented to its site. It is zero if the device has presented none.
