@@ -172,10 +172,10 @@ func TestRenewalResetsNoDeviceWhoseHelloRulesOutACheaperWay(t *testing.T) {
 }
 
 // The device's handshake succeeds, but it leaves as soon as the broker has accepted its login.
-func TestDeviceThatBreaksOffAtEachLoginTriesTheNextWay(t *testing.T) {
+func TestDeviceThatBreaksOffAtEachLoginStaysEncrypted(t *testing.T) {
 	const login = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
 	r, _ := newSiteRig(t)
-	for range ways.Hub.FailureLimit {
+	for range ways.Hub.Limit {
 		near, _, _, done := r.dialSite()
 		secured := tls.Client(near, r.client())
 		if err := exchange(secured, login); err != nil {
@@ -184,5 +184,5 @@ func TestDeviceThatBreaksOffAtEachLoginTriesTheNextWay(t *testing.T) {
 		secured.Close()
 		<-done
 	}
-	r.wantEnd("afterwards", r.client(), "hub")
+	r.wantEnd("afterwards", r.client(), "encrypted")
 }

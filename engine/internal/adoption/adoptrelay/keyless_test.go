@@ -357,18 +357,12 @@ func TestDeviceThatFailsAtItsSiteStaysEncrypted(t *testing.T) {
 	fail(1)
 	r.want("below the limit", r.client(), "site", 1, 1)
 	fail(2)
-	r.want("at the limit", r.client(), "hub", 1, 1)
-	r.wantReason("does not get in if the site ends its TLS")
-	r.wantWays("hub 1")
-
-	r.standIns()[0].Retry()
-	fail(3)
-	r.want("after a failure at the hub", r.client(), "encrypted", 1, 1)
+	r.want("at the limit", r.client(), "encrypted", 1, 1)
 	r.wantReason("does not get in if a gateway ends its TLS")
 	r.wantWays("encrypted 1")
 
 	r.standIns()[0].Retry()
-	fail(4)
+	fail(3)
 	r.wantWays("")
 	if all := r.site.Lockouts()[broker]; len(all) != 1 || all[0].Failure != ways.NoHandshake {
 		t.Errorf("after failures on all ways, the lockouts are %v", all)
@@ -400,6 +394,7 @@ func TestHubDeclinesSignaturesBeyondItsLimit(t *testing.T) {
 	for ; signed < giveUp; signed++ {
 		site, _, done := r.open()
 		verdict := r.ask(site, own, verify).Verdict
+		_ = site.Send([]byte("a message")) // Unused connections would soon stay encrypted.
 		_ = site.CloseWrite()
 		<-done
 		if verdict != keyless.Approved {

@@ -12,8 +12,8 @@ import (
 
 // This file parses the login of AMQP, which takes several round trips.
 
-// These are the lengths of the protocol header, and of the Connection.CloseOk with which a client answers a refusal.
-const amqpHeaderLength, amqpCloseOKLength = 8, 12
+// amqpHeaderLength is the length of the protocol header.
+const amqpHeaderLength = 8
 
 func isAMQP(request []byte) bool {
 	return len(request) >= amqpHeaderLength && bytes.HasPrefix(request, []byte("AMQP"))

@@ -21,9 +21,13 @@ var messages = map[string]string{
 	"CONNACK": "\x20\x02\x00\x00", "REFUSAL": "\x20\x02\x00\x05", "REFUSAL5": "\x20\x80\x01\x00\x8a",
 	"POST": "POST / HTTP/1.1\r\n\r\n", "INFO": "INFO {}\r\n",
 	"TOKEN": "\x10\xff\x7f\x00\x04MQTT" + strings.Repeat("x", maxLogin-1-9), "x": "x",
-	"hello": record(22, 200), "flight": record(22, 900), "ccs": record(20, 1), "finished12": record(22, 40),
-	"finished": record(23, 53), "data": record(23, 40), "short": record(23, maxNotice), "alert": record(21, 2),
-	"ticket": record(23, maxRefusal+1), "header": record(23, 25), "closeOK": record(23, 29),
+	"hello": tlsRecord(22, 200), "flight": tlsRecord(22, 900), "ccs": tlsRecord(20, 1), "finished12": tlsRecord(22, 40),
+	"finished": tlsRecord(23, 53), "data": tlsRecord(23, 40), "short": tlsRecord(23, maxNotice), "alert": tlsRecord(21, 2),
+	"ticket": tlsRecord(23, maxRefusal+1), "header": tlsRecord(23, 25), "closeOK": tlsRecord(23, 29),
+	"long": tlsRecord(23, 54), "DISCONNECT5": tlsRecord(23, maxNotice+2), "ack": tlsRecord(23, maxNotice+3),
+	"DISCONNECT12": tlsRecord(23, 26), "alert12": tlsRecord(21, 26), "header12": tlsRecord(23, 32), "closeOK12": tlsRecord(23, 36),
+	"javaFinished": tlsRecord(23, 69), "javaAlert": tlsRecord(23, 35), "javaHeader": tlsRecord(23, 41), "javaCloseOK": tlsRecord(23, 45),
+	"block": tlsRecord(23, 512+16),
 
 	"NATS": "CONNECT {}\r\n", "PING": "PING\r\n", "PONG": "PONG\r\n", "PUB": "PUB t 1\r\nx\r\n",
 	"-ERR": "-ERR 'Authorization Violation'\r\n", "FULL": "-ERR 'maximum connections exceeded'\r\n",
@@ -44,7 +48,7 @@ func performative(kind, code byte, list string) string {
 	return string([]byte{0, 0, 0, byte(11 + len(list)), 2, kind, 0, 0, 0, 0x53, code}) + list
 }
 
-func record(kind byte, length int) string {
+func tlsRecord(kind byte, length int) string {
 	return string([]byte{kind, 3, 3, byte(length >> 8), byte(length)}) + strings.Repeat("\x00", length)
 }
 
@@ -95,6 +99,7 @@ func TestScripts(t *testing.T) {
 	const (
 		ended = "> hello, < flight, > finished, decrypt, "
 		tls13 = "> hello, < flight, > ccs, > finished, "
+		java  = "> hello, < flight, > ccs, > javaFinished, "
 		tls12 = "> hello, < flight, > hello, > ccs, > finished12, < flight, "
 	)
 	for script, want := range map[string]ways.Outcome{
@@ -156,27 +161,36 @@ func TestScripts(t *testing.T) {
 		"> AMQP1, < sasl-ok, < open, > x, < close": ways.NoLogin,
 		"> AMQP1, < sasl-ok, < open, < begin, > x": ways.Used,
 
-		tls13 + "> header, < ticket, > data, < ticket, > data":           ways.Used,
-		tls13 + "> header, < ticket, > data, < ticket, > closeOK, > end": ways.Unclear,
-		tls13 + "> header, > end":                                        ways.NoLogin,
+		tls13 + "> header, < ticket, > data, < ticket, > long":                          ways.Used,
+		tls13 + "> header, < ticket, > data, < ticket, > data, > closeOK, > data":       ways.Used,
+		tls13 + "> header, < ticket, > data, < ticket, > closeOK, > short, > end":       ways.Unclear,
+		tls12 + "> header12, < ticket, > long, < ticket, > closeOK12, > alert12, > end": ways.Unclear,
+		tls13 + "> header, > end": ways.NoLogin,
 
-		tls13 + "> data, < data, decrypt, > CONNECT, 1h": open,
-		tls13 + "> data, < data, > data":                 ways.Used,
-		tls12 + "> data, < data, > data":                 ways.Used,
-		tls13 + "> data, < ticket, < data, < end":        ways.Denied,
-		tls13 + "> data, < ticket, < short, < end":       ways.NoLogin,
-		tls13 + "> data, < data, 2s, < end":              ways.NoLogin,
-		tls13 + "> data, 99ms, > end":                    ways.Used,
-		tls13 + "> data, 100ms, > end":                   ways.Unclear,
-		tls12 + "> data, < end":                          ways.NoLogin,
-		tls13 + "> data, > end":                          ways.Used,
-		tls13 + "> data, 2s, > end":                      ways.NoLogin,
-		tls13 + "> data, < data, > short, > end":         ways.Unclear,
-		tls13 + "> data, < data, > short, > short":       ways.Used,
-		tls13 + "> data, > data, < data, > end":          ways.Used,
-		tls13 + "> data, < data, 60s, > end":             ways.NoLogin,
-		tls13 + "> data, < data, 119s":                   open,
-		tls13 + "> data, < data, 120s":                   ways.Used,
+		java + "> long, < ticket, 4s, > javaAlert, > javaAlert, > end":                        ways.NoLogin,
+		java + "> long, < data, > long, > javaAlert":                                          ways.Used,
+		java + "> javaHeader, < ticket, > block, < ticket, > javaCloseOK, > javaAlert, > end": ways.Unclear,
+		"> hello, < flight, > block, > block, < ticket, 4s, > block, > block, > end":          ways.NoLogin,
+
+		tls13 + "> data, < data, decrypt, > CONNECT, 1h":           open,
+		tls13 + "> data, < data, > long":                           ways.Used,
+		tls13 + "> data, < data, > finished":                       open,
+		tls13 + "> data, < data, > ack, > short":                   ways.Used,
+		tls13 + "> data, < data, > DISCONNECT5, > short, > end":    ways.Unclear,
+		tls12 + "> data, < data, > long":                           ways.Used,
+		tls12 + "> data, < data, > DISCONNECT12, > alert12, > end": ways.Unclear,
+		tls13 + "> data, < ticket, < data, < end":                  ways.Denied,
+		tls13 + "> data, < ticket, < short, < end":                 ways.NoLogin,
+		tls13 + "> data, < data, 2s, < end":                        ways.NoLogin,
+		tls13 + "> data, 1.999s, > end":                            ways.Unclear,
+		tls12 + "> data, < end":                                    ways.NoLogin,
+		tls13 + "> data, 2s, > end":                                ways.NoLogin,
+		tls13 + "> data, < data, > short, > end":                   ways.Unclear,
+		tls13 + "> data, < data, > short, > short":                 open,
+		tls13 + "> data, > data, < data, > end":                    ways.Unclear,
+		tls13 + "> data, < data, 60s, > end":                       ways.NoLogin,
+		tls13 + "> data, < data, 119s":                             open,
+		tls13 + "> data, < data, 120s":                             ways.Used,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			if got := play(t, script); got != want {
@@ -200,7 +214,9 @@ func (c *tappedConn) Write(b []byte) (int, error) {
 func kindsOf(chunks ...[]byte) (kinds []recordKind) {
 	var s recordScanner
 	for _, b := range chunks {
-		kinds = slices.AppendSeq(kinds, s.scan(b))
+		for r := range s.scan(b) {
+			kinds = append(kinds, r.kind)
+		}
 	}
 	return kinds
 }
@@ -227,7 +243,7 @@ func TestRecordsOfARealClient(t *testing.T) {
 
 // The records do not depend on how the bytes are split.
 func FuzzRecordScanner(f *testing.F) {
-	text := messages["hello"] + messages["ccs"] + record(23, 0) + messages["finished"] + messages["data"]
+	text := messages["hello"] + messages["ccs"] + tlsRecord(23, 0) + messages["finished"] + messages["data"]
 	for _, cut := range []uint16{1, 5, 205, 207, 216} {
 		f.Add([]byte(text), cut)
 	}

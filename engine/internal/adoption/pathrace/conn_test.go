@@ -24,7 +24,7 @@ func TestChosenLegIsAttachedToItsClient(t *testing.T) {
 		runWorld(t, func(w *world) {
 			if path == "D" {
 				w.change(func() { w.tunnel = turnsAway })
-				w.turnAway(1, ways.Site.FailureLimit)
+				w.turnAway(1, ways.Site.Limit)
 			}
 			c := w.dial(1, login).want(path, 2*rtt)
 			if w.lastLeg.attached != c.other {

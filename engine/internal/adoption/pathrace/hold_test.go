@@ -175,7 +175,7 @@ func TestDirectPathWaitsForASplitUpload(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runWorld(t, func(w *world) {
 				w.change(func() { w.tunnel = turnsAway })
-				w.turnAway(1, ways.Site.FailureLimit)
+				w.turnAway(1, ways.Site.Limit)
 				w.change(func() { w.uploadStop, w.uploadEnd = w.clock()+c.stop, w.clock()+c.end })
 				w.dial(1, login).want("D", c.wait+2*rtt)
 			})

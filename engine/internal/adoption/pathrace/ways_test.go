@@ -30,7 +30,7 @@ func (w *world) wantDirect(devices int, cause Cause) {
 func TestDeviceThatIsTurnedAwayAfterAnAnswerGoesDirectly(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = turnsAway })
-		w.turnAway(1, ways.Site.FailureLimit)
+		w.turnAway(1, ways.Site.Limit)
 		w.change(func() { w.tunnel = answers })
 		c := w.dial(1, login).want("D", 2*rtt)
 		w.wantDirect(0, CauseNone)
@@ -41,17 +41,17 @@ func TestDeviceThatIsTurnedAwayAfterAnAnswerGoesDirectly(t *testing.T) {
 		c.began = w.clock()
 		c.want("D", rtt)
 
-		c.want("reset", ways.FirstPause+10*sec-minute-2*rtt)
+		c.want("reset", ways.FirstPause-minute-3*rtt)
 		w.dial(1, login).want("T", 2*rtt)
 		w.wantDirect(0, CauseNone)
 	})
 }
 
 // The attempt that was to try the direct path meets a gap. The device need not fail in the tunnel all over again.
-func TestGapDoesNotEndASearch(t *testing.T) {
+func TestGapDoesNotCloseABreaker(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = turnsAway })
-		w.turnAway(1, ways.Site.FailureLimit)
+		w.turnAway(1, ways.Site.Limit)
 		w.gap(minute, 3*sec)
 		time.Sleep(5 * sec)
 		w.dial(1, login)
@@ -63,15 +63,15 @@ func TestGapDoesNotEndASearch(t *testing.T) {
 func TestDeviceThatIsTurnedAwayOnBothPathsKeepsTheTunnel(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.direct = turnsAway, turnsAway })
-		w.turnAway(1, ways.Site.FailureLimit+3)
-		w.wantLog("T T:login T T:login T T:login T T:login D D:login T T:login T T:login")
+		w.turnAway(1, ways.Site.Limit+3)
+		w.wantLog("T T:login T T:login T T:login D D:login T T:login T T:login")
 		w.wantDirect(0, CauseNone)
 	})
 }
 
 func TestMeterThatLeavesAtOnceKeepsTheTunnel(t *testing.T) {
 	runWorld(t, func(w *world) {
-		for range 2 * ways.Site.FailureLimit {
+		for range 2 * ways.Site.Limit {
 			c := w.dial(1, login+publish)
 			<-c.answered
 			_ = c.CloseWrite()
@@ -85,7 +85,7 @@ func TestMetersSuccessForgivesItsFailures(t *testing.T) {
 	runWorld(t, func(w *world) {
 		for range 2 {
 			w.change(func() { w.tunnel = turnsAway })
-			w.turnAway(1, ways.Site.FailureLimit-1)
+			w.turnAway(1, ways.Site.Limit-1)
 			w.change(func() { w.tunnel = answers })
 			c := w.dial(1, login+publish)
 			<-c.answered
@@ -122,10 +122,10 @@ func TestBusyServerCostsTheTunnelOnlyMinutes(t *testing.T) {
 // otherLogin has another keepalive, so it belongs to another program.
 var otherLogin = strings.Replace(login, "\x3c", "\x0f", 1)
 
-func TestNeighbourDoesNotTakeTheDirectPathOfASearch(t *testing.T) {
+func TestNeighbourDoesNotFollowAnOpenBreaker(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel = turnsAway })
-		w.turnAway(1, ways.Site.FailureLimit)
+		w.turnAway(1, ways.Site.Limit)
 		w.change(func() { w.tunnel = answers })
 		for range 2 {
 			w.dial(1, otherLogin).want("T", 3*rtt)
@@ -136,16 +136,17 @@ func TestNeighbourDoesNotTakeTheDirectPathOfASearch(t *testing.T) {
 }
 
 // The server speaks first, so the neighbour is on the direct path before it has shown its program.
-func TestNeighboursSuccessConfirmsNoSearch(t *testing.T) {
+func TestNeighboursSuccessDoesNotConfirmTheDirectPath(t *testing.T) {
 	runWorld(t, func(w *world) {
 		w.change(func() { w.tunnel, w.direct = turnsAway, greets })
-		w.turnAway(1, ways.Site.FailureLimit)
+		w.turnAway(1, ways.Site.Limit)
 		w.change(func() { w.tunnel = answers })
 		neighbour := w.dial(1, "").want("D", rtt)
 		_ = neighbour.Send([]byte(otherLogin + publish))
 		_ = neighbour.CloseWrite()
 		time.Sleep(minute)
-		w.dial(1, otherLogin).want("T", 2*rtt)
+		w.dial(1, otherLogin).want("T", 3*rtt)
+		w.wantDirect(0, CauseNone)
 	})
 }
 

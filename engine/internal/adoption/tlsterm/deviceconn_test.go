@@ -131,6 +131,7 @@ func TestAttemptInWhichTheDeviceGotNoByteDoesNotCount(t *testing.T) {
 	}{
 		"the site has had the approval":  {true, streamEnd{isAbandoned: true}, ways.NoLogin, ways.NoHandshake},
 		"a gap has taken the approval":   {true, streamEnd{}, ways.NoLogin, ways.Unserved},
+		"the device has closed at once":  {true, streamEnd{}, ways.Unused, ways.Unused},
 		"the site has had a ServerHello": {false, streamEnd{hasDelivered: true}, ways.NoHandshake, ways.NoHandshake},
 		"a gap has taken that":           {false, streamEnd{}, ways.NoHandshake, ways.Unserved},
 	} {

@@ -33,7 +33,7 @@ type tunnel struct {
 }
 
 func newTunnel() *tunnel {
-	return &tunnel{now: hour, site: Ledger{Ladder: Site}, hub: Ledger{Ladder: Hub}}
+	return &tunnel{now: hour, site: Ledger{Policy: Site}, hub: Ledger{Policy: Hub}}
 }
 
 // attempt makes one connection, which takes a second.
@@ -54,14 +54,24 @@ func (w *tunnel) attempt(client Client, f fate) (_ Way, hasWorked bool) {
 	return way, f[way] >= Unclear
 }
 
-// attempts returns a letter for the way of each of n attempts.
-func (w *tunnel) attempts(n int, f fate) string {
-	var ways strings.Builder
+// A series lists the ways of successive attempts.
+type series []Way
+
+func (s series) String() string {
+	var names []string
+	for _, way := range s {
+		names = append(names, [...]string{AtSite: "site", AtHub: "hub", Encrypted: "encrypted", Direct: "direct"}[way])
+	}
+	return strings.Join(names, " ")
+}
+
+// attempts makes n attempts, and returns their ways.
+func (w *tunnel) attempts(n int, f fate) (ways series) {
 	for range n {
 		way, _ := w.attempt(clientAt(1), f)
-		ways.WriteByte("SHED"[way])
+		ways = append(ways, way)
 	}
-	return ways.String()
+	return ways
 }
 
 // A resident is a device that stays connected, and connects again at once after a reset or a failure.
@@ -85,7 +95,7 @@ func (w *tunnel) step(r *resident, f fate) {
 	if r.way == Direct {
 		ledger = &w.site
 	}
-	if r.way != AtSite && w.now >= ledger.ReturnTime(w.now, r.client, r.since) {
+	if r.way != AtSite && w.now >= ledger.ReturnTime(r.client, r.since) {
 		ledger.Return(w.now, r.client)
 		r.isConnected, r.resets = false, append(r.resets, w.now)
 	}
@@ -97,90 +107,101 @@ func (w *tunnel) run(length time.Duration, r *resident, f fate) {
 	}
 }
 
-func TestSearch(t *testing.T) {
+func TestAttemptsInARow(t *testing.T) {
 	for name, c := range map[string]struct {
 		fate fate
 		want string
 	}{
-		"all ways work":                     {healthy, "SSSSSSSS"},
-		"only the site fails":               {fate{NoHandshake, Used, Used, Used}, "SSHHHHHH"},
-		"the gateways fail differently":     {fate{NoHandshake, NoLogin, Used, Used}, "SSHEEEEE"},
-		"both gateways fail":                {incompatible, "SSHEEEEE"},
-		"the hub is turned away":            {turnedAway, "SSHEDDDD"},
-		"the broker refuses the copy":       {fate{Refused, Refused, Used, Used}, "SEEEEEEE"},
-		"TLS hides that the original works": {fate{Refused, Refused, Unclear, Unclear}, "SEEEEEEE"},
-		"the certificate is revoked":        {fate{Refused, Refused, NoLogin, NoLogin}, "SESSDSSS"},
-		"the certificate is foreign":        {foreign, "SEEEEEEE"},
-		"the broker refuses that too":       {fate{Unfit, Unfit, NoLogin, NoLogin}, "SEESDEEE"},
-		"no way works":                      {lockedOut, "SSHEDSSS"},
-		"the device gets no byte":           {fate{}, "SSSSSSSS"},
-		"the server stops meanwhile":        {fate{NoLogin, Unserved}, "SSHHHH"},
-		"the direct path gives no byte":     {fate{NoLogin, NoLogin, NoLogin, Unserved}, "SSHEDSD"},
-		"TLS hides a refusal":               {fate{NoLogin, NoLogin, Unclear, Unclear}, "SSHESDSS"},
-		"TLS hides a success":               {fate{NoHandshake, NoHandshake, Unclear, Unclear}, "SSHEEEEE"},
-		"TLS hides every short visit":       {fate{Unclear, Unclear, Unclear, Unclear}, "SSSSSSSS"},
-		"the server stops at the login":     {fate{NoLogin, NoLogin, NoLogin, NoLogin}, "SSHEDSSS"},
+		"all ways work":                     {healthy, "site site site site site site site site"},
+		"the gateways fail":                 {incompatible, "site site encrypted encrypted encrypted encrypted encrypted encrypted"},
+		"the device rejects the gateways":   {fate{Unused, Unused, Used, Used}, "site site encrypted encrypted encrypted encrypted encrypted encrypted"},
+		"the hub is turned away":            {turnedAway, "site site encrypted direct direct direct direct direct"},
+		"the hub's password is refused":     {deniedAtHub, "site site encrypted direct direct direct direct direct"},
+		"the broker refuses the copy":       {fate{Refused, Refused, Used, Used}, "site encrypted encrypted encrypted encrypted encrypted encrypted encrypted"},
+		"TLS hides that the original works": {fate{Refused, Refused, Unclear, Unclear}, "site encrypted encrypted direct direct direct direct direct"},
+		"the certificate is revoked":        {fate{Refused, Refused, NoLogin, NoLogin}, "site encrypted site direct encrypted site encrypted direct"},
+		"the certificate is foreign":        {foreign, "site encrypted encrypted encrypted encrypted encrypted encrypted encrypted"},
+		"the device's own fault":            {lockedOut, "site site encrypted direct site site site site"},
+		"the server stops at the login":     {fate{NoLogin, NoLogin, NoLogin, NoLogin}, "site site encrypted direct site site encrypted direct"},
+		"the device gets no byte":           {fate{}, "site site site site site site site site"},
+		"the server stops meanwhile":        {fate{NoLogin}, "site site encrypted encrypted encrypted encrypted"},
+		"TLS hides every outcome":           {fate{NoLogin, NoLogin, Unclear, Unclear}, "site site encrypted direct direct direct direct direct"},
 	} {
-		if got := newTunnel().attempts(len(c.want), c.fate); got != c.want {
+		if got := newTunnel().attempts(len(strings.Fields(c.want)), c.fate); got.String() != c.want {
 			t.Errorf("%s: the device takes %s, want %s", name, got, c.want)
 		}
 	}
 }
 
-// The site goes on counting after an outage, so the hub must go on with its search.
-func TestOutageDoesNotEndTheHubsSearch(t *testing.T) {
-	const want = "SSHEEE"
-	for before := range len(want) {
+// The outcomes on the other ways are drawn for each attempt, and so are the pauses between the attempts.
+func TestDeviceThatWorksDirectlyLosesAtMostThreeAttemptsInARow(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	draw := func() Outcome { return NoHandshake + Outcome(random.IntN(int(Used))) }
+	for range 200 {
+		w, lost := newTunnel(), 0
+		for range 200 {
+			w.now += []time.Duration{0, sec, minute, hour}[random.IntN(4)]
+			f := fate{draw(), draw(), draw(), Used}
+			way, _ := w.attempt(clientAt(1), f)
+			lost++
+			if f[way] == Used {
+				lost = 0
+			}
+			if lost > 3 {
+				t.Fatalf("the device has lost %d attempts in a row", lost)
+			}
+		}
+	}
+}
+
+func TestOutageChangesNoBreaker(t *testing.T) {
+	const want, length = "site site encrypted direct direct direct", 6
+	for before := range length {
 		w := newTunnel()
-		got := w.attempts(before, incompatible)
+		got := w.attempts(before, turnedAway)
 		w.attempts(3, fate{})
-		got += w.attempts(len(want)-before, incompatible)
-		if got != want {
+		got = append(got, w.attempts(length-before, turnedAway)...)
+		if got.String() != want {
 			t.Errorf("with an outage after %d attempts, the device takes %s, want %s", before, got, want)
 		}
 	}
 }
 
-func TestSearchGivesUpAWayWithoutAnyByte(t *testing.T) {
-	for silence, want := range map[time.Duration]string{Hub.SearchTimeout - 1: "HH", Hub.SearchTimeout: "HS"} {
+func TestDeviceThatRarelyConnectsGetsItsTurnOnTheFallback(t *testing.T) {
+	for away, want := range map[time.Duration]string{longestPause - 1: "encrypted", longestPause: "site"} {
 		w := newTunnel()
-		w.attempts(Hub.FailureLimit, incompatible)
-		w.now += silence - sec // The next attempt takes the last second.
-		if got := w.attempts(2, fate{}); got != want {
-			t.Errorf("after %v, the device takes %s, want %s", silence, got, want)
+		w.attempts(Hub.Limit, incompatible)
+		w.now += away
+		if got := w.attempts(1, incompatible); got.String() != want {
+			t.Errorf("after %v, the device takes %s, want %s", away, got, want)
 		}
 	}
 }
 
-// A device that has backed off would need many minutes for all the attempts of a trial.
-func TestTrialAfterAnOutageCostsOneAttempt(t *testing.T) {
-	for _, lost := range []Outcome{Unserved, CutOff} {
-		for hasRecovered, want := range map[bool]int{false: 1, true: Site.TrialFailureLimit} {
-			w := newTunnel()
-			w.attempts(Site.FailureLimit+1, turnedAway)
-			w.attempts(1, fate{Direct: lost})
-			if hasRecovered {
-				w.attempts(1, turnedAway)
-			}
-			w.now += FirstPause
-			if got := w.attempts(Site.TrialFailureLimit+1, turnedAway); strings.IndexByte(got, 'D') != want {
-				t.Errorf("after the outcome %d, the device takes %s, want the direct path after %d attempts", lost, got, want)
-			}
-		}
-	}
-}
-
-func TestSuccessForgivesAFailure(t *testing.T) {
+func TestFallbackThatHasWorkedOutlastsOneFailure(t *testing.T) {
 	w := newTunnel()
-	for range 10 {
-		if got := w.attempts(1, lockedOut) + w.attempts(1, healthy); got != "SS" {
-			t.Fatalf("the device takes %s", got)
+	w.attempts(Hub.Limit+1, incompatible)
+	if got := w.attempts(3, fate{NoLogin, NoLogin, NoLogin}); got.String() != "encrypted encrypted site" {
+		t.Errorf("the device takes %s", got)
+	}
+}
+
+func TestSuccessForgivesFailuresThatAreFarApart(t *testing.T) {
+	for interval, want := range map[time.Duration]string{FirstPause: "site site site site site site site site site site", FirstPause - 1: "site site site site site site site encrypted encrypted encrypted"} {
+		w, got := newTunnel(), series{}
+		for range 5 {
+			next := w.now + interval
+			got = slices.Concat(got, w.attempts(1, incompatible), w.attempts(1, healthy))
+			w.now = next
+		}
+		if got.String() != want {
+			t.Errorf("with a failure every %v, the device takes %s, want %s", interval, got, want)
 		}
 	}
 }
 
 func TestSimultaneousAttemptsCountOnce(t *testing.T) {
-	l := Ledger{Ladder: Hub}
+	l := Ledger{Policy: Hub}
 	a := l.Choose(hour, clientAt(1))
 	for range 10 {
 		l.Report(hour+sec, a, AtSite, NoHandshake)
@@ -197,25 +218,13 @@ func TestOneDeviceDecidesForNoOther(t *testing.T) {
 			w.attempt(clientAt(2+i), turnedAway)
 		}
 	}
-	if got := w.attempts(1, healthy); got != "S" {
+	if got := w.attempts(1, healthy); got.String() != "site" {
 		t.Errorf("a healthy device takes %s", got)
 	}
 }
 
-func TestSearchSkipsTheWaysThatAnObstacleHasJoined(t *testing.T) {
-	l, now := Ledger{Ladder: Hub}, hour
-	for _, want := range []Way{AtSite, AtSite, Encrypted, AtSite} {
-		a := l.Choose(now, clientAt(1))
-		if a.Way != want {
-			t.Fatalf("the attempt takes way %d, want %d", a.Way, want)
-		}
-		now += sec
-		l.Report(now, a, max(a.Way, AtHub), NoLogin)
-	}
-}
-
 func TestDeviceThatCannotUseACheaperWayIsRarelyDisturbed(t *testing.T) {
-	for f, want := range map[fate]Way{incompatible: Encrypted, turnedAway: Direct} {
+	for f, want := range map[fate]Way{incompatible: Encrypted, foreign: Encrypted, turnedAway: Direct} {
 		w, r := newTunnel(), &resident{client: clientAt(1)}
 		for i, resets := range []int{4, 1, 1} {
 			r.resets = nil
@@ -224,14 +233,6 @@ func TestDeviceThatCannotUseACheaperWayIsRarelyDisturbed(t *testing.T) {
 				t.Errorf("on day %d it is reset at %v, and takes way %d; want %d resets and way %d", i+1, r.resets, r.way, resets, want)
 			}
 		}
-	}
-}
-
-func TestForeignCertificateIsTriedOnceADay(t *testing.T) {
-	w, r := newTunnel(), &resident{client: clientAt(1)}
-	w.run(2*day+hour, r, foreign)
-	if len(r.resets) != 2 || r.resets[0] < hour+day || r.way != Encrypted {
-		t.Errorf("it takes way %d after the resets at %v", r.way, r.resets)
 	}
 }
 
@@ -248,7 +249,7 @@ func TestCorrectedCertificateSoonSavesAgain(t *testing.T) {
 
 // Another device at the same address may have been judged while the attempt was under way.
 func TestUnfitCountsAlthoughItIsLate(t *testing.T) {
-	l, client := Ledger{Ladder: Hub}, clientAt(1)
+	l, client := Ledger{Policy: Hub}, clientAt(1)
 	first, second := l.Choose(hour, client), l.Choose(hour, client)
 	l.Report(hour+sec, first, AtSite, NoLogin)
 	l.Report(hour+2*sec, second, AtSite, Unfit)
@@ -273,7 +274,7 @@ func TestSuccessClearsThePauses(t *testing.T) {
 func TestRecovery(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 2000 {
-		own := []fate{healthy, {NoHandshake, Used, Used, Used}, incompatible, turnedAway}[random.IntN(4)]
+		own := []fate{healthy, incompatible, turnedAway}[random.IntN(3)]
 		fault := own
 		for way := range random.IntN(len(fault)) + 1 {
 			fault[way] = min(own[way], Outcome(random.IntN(int(NoLogin)+1)))
@@ -294,7 +295,7 @@ func TestRecovery(t *testing.T) {
 }
 
 func TestFlappingTunnelIsLeftAlone(t *testing.T) {
-	l, client, now := Ledger{Ladder: Site}, clientAt(1), hour
+	l, client, now := Ledger{Policy: Site}, clientAt(1), hour
 	for _, c := range []struct{ uptime, want time.Duration }{
 		{relapseTime - 1, hour}, {minute, 8 * hour}, {minute, day}, {minute, day}, {relapseTime, FirstPause},
 	} {
@@ -302,42 +303,15 @@ func TestFlappingTunnelIsLeftAlone(t *testing.T) {
 		l.Report(now+sec, l.Choose(now, client), Encrypted, Used)
 		now += c.uptime
 		l.Divert(now, client, true)
-		if got := l.ReturnTime(now, client, now) - now; got != c.want {
+		if got := l.ReturnTime(client, now) - now; got != c.want {
 			t.Errorf("after %v in the tunnel, it is left alone for %v, want %v", c.uptime, got, c.want)
 		}
 		now += c.want
 	}
 }
 
-func TestOneDeviceTriesFirst(t *testing.T) {
-	for outcome, want := range map[Outcome]int{Used: 2, NoLogin: 1} {
-		l, now := Ledger{Ladder: Site}, hour+FirstPause
-		// resetDue resets the given devices if they are due, and counts them.
-		resetDue := func(devices ...int) (n int) {
-			for _, i := range devices {
-				if now >= l.ReturnTime(now, clientAt(i), hour) {
-					l.Return(now, clientAt(i))
-					n++
-				}
-			}
-			return n
-		}
-		for i := range 3 {
-			l.Displace(hour, clientAt(i))
-		}
-		first := resetDue(0, 1, 2)
-		for range Site.TrialFailureLimit {
-			now += sec
-			l.Report(now, l.Choose(now, clientAt(0)), Encrypted, outcome)
-		}
-		if next := resetDue(1, 2); first != 1 || next != want {
-			t.Errorf("with outcome %d, %d go first and %d next, want 1 and %d", outcome, first, next, want)
-		}
-	}
-}
-
 func TestBlameSpreadsWithTheSecondDevice(t *testing.T) {
-	l := Ledger{Ladder: Site}
+	l := Ledger{Policy: Site}
 	l.NotePathFailure(hour, address(1), hour-sec)
 	if !l.Avoids(hour, address(1)) || l.Avoids(hour, address(0)) {
 		t.Error("the first failure does not apply to exactly its own device")
@@ -351,7 +325,7 @@ func TestBlameSpreadsWithTheSecondDevice(t *testing.T) {
 }
 
 func TestRepeatedBlameOfOneDeviceDoesNotSpread(t *testing.T) {
-	l := Ledger{Ladder: Site}
+	l := Ledger{Policy: Site}
 	l.NotePathFailure(hour, address(1), hour-sec)
 	l.NotePathFailure(2*hour, address(1), 2*hour-sec)
 	if failures, _ := l.PathFailures(); failures != 2 || l.Avoids(2*hour, address(0)) {
@@ -360,7 +334,7 @@ func TestRepeatedBlameOfOneDeviceDoesNotSpread(t *testing.T) {
 }
 
 func TestAttemptFromBeforeHurryDoesNotCount(t *testing.T) {
-	l := Ledger{Ladder: Hub}
+	l := Ledger{Policy: Hub}
 	a := l.Choose(hour, clientAt(1))
 	l.Hurry(hour + sec)
 	l.Report(hour+2*sec, a, AtSite, Unfit)
@@ -381,7 +355,7 @@ func TestHurry(t *testing.T) {
 
 func TestLockouts(t *testing.T) {
 	w := newTunnel()
-	w.attempts(3, lockedOut)
+	w.attempts(Hub.Limit, lockedOut)
 	early := w.hub.Lockouts(w.now, minute)
 	w.attempts(1, lockedOut)
 	all, late := w.hub.Lockouts(w.now+minute-1, minute), w.hub.Lockouts(w.now+minute, minute)
@@ -394,49 +368,30 @@ func TestLockouts(t *testing.T) {
 	}
 }
 
-func TestStuckDeviceSearchesEverMoreRarely(t *testing.T) {
-	w := newTunnel()
-	if n := strings.Count(w.attempts(int(day/sec), lockedOut), "D"); n != 30 {
-		t.Errorf("it has tried the direct path %d times in a day", n)
-	}
-}
-
-// The server has been down for so long that a second search has begun, and the device then stays away for a while.
-func TestStaleSearchIsDroppedOnce(t *testing.T) {
-	for away, want := range map[time.Duration][]Way{
-		FirstPause - 1: {AtHub, Encrypted, AtSite},
-		FirstPause:     {AtSite, AtHub, Encrypted},
-	} {
-		l, now := Ledger{Ladder: Hub}, hour
-		failAfter := func(pause time.Duration) Way {
-			now += pause
-			a := l.Choose(now, clientAt(1))
-			l.Report(now, a, a.Way, NoLogin)
-			return a.Way
+func TestOwnFaultIsExcusedForAWhile(t *testing.T) {
+	for after, want := range map[time.Duration]Way{FirstPause - 1: AtSite, FirstPause: Encrypted} {
+		w := newTunnel()
+		w.attempts(Hub.Limit+1, lockedOut)
+		for now := w.now + after - 1; now <= w.now+after; now++ {
+			w.hub.Report(now+1, w.hub.Choose(now+1, clientAt(1)), AtSite, NoHandshake)
 		}
-		for range hubSearch {
-			failAfter(sec)
-		}
-		failAfter(minBackoff)
-		for i, way := range want {
-			if got := failAfter(away); got != way {
-				t.Errorf("with pauses of %v, attempt %d takes way %d, want %d", away, i, got, way)
-			}
+		if got := w.hub.Choose(w.now+after+1, clientAt(1)).Way; got != want {
+			t.Errorf("after %v, the device takes way %d, want %d", after, got, want)
 		}
 	}
 }
 
 func TestDevicesAreBounded(t *testing.T) {
-	l := Ledger{Ladder: Site}
+	l := Ledger{Policy: Site}
 	for i := range MaxDevices + 1 {
 		l.Displace(hour, clientAt(i))
 	}
 	if l.Choose(hour, clientAt(MaxDevices-1)).Way != Direct || l.Choose(hour, clientAt(MaxDevices)).Way == Direct {
-		t.Errorf("%d devices are remembered", l.devices.count)
+		t.Errorf("%d devices are remembered", l.breakers.count)
 	}
 	l.Displace(day, clientAt(MaxDevices))
-	if l.devices.count != 1 {
-		t.Errorf("%d devices are remembered a day later", l.devices.count)
+	if l.breakers.count != 1 {
+		t.Errorf("%d devices are remembered a day later", l.breakers.count)
 	}
 }
 
@@ -444,59 +399,14 @@ func TestDevicesAreBounded(t *testing.T) {
 func TestSuccessBesideAFailureEndsTheRow(t *testing.T) {
 	for _, taken := range []Way{AtSite, AtHub} { // In packet mode, the TLS ends at the hub whatever the ledger has chosen.
 		w, client := newTunnel(), clientAt(1)
-		for round := range 2 * Hub.FailureLimit {
+		for round := range 2 * Hub.Limit {
 			abandoned, used := w.hub.Choose(w.now, client), w.hub.Choose(w.now, client)
 			w.hub.Report(w.now+sec, abandoned, taken, NoHandshake)
-			if next := w.hub.Choose(w.now+sec, client); next.Way != Hub.First {
+			if next := w.hub.Choose(w.now+sec, client); next.Way != Hub.Cheap {
 				t.Fatalf("after round %d on way %v, the device takes way %v", round, taken, next.Way)
 			}
 			w.hub.Report(w.now+2*sec, used, taken, Used)
 			w.now += 10 * time.Minute
-		}
-	}
-}
-
-// Both programs look the same. The broken one retries so often that it makes all attempts of a search.
-func TestOddProgramGetsInBesideABrokenTwin(t *testing.T) {
-	const brokenEvery, oddEvery = 3 * sec, 2 * minute
-	for name, broken := range map[string]fate{
-		"it distrusts the CA":     lockedOut,
-		"it only checks the port": {Unused, Unused, Unused, Unused},
-		"its password is wrong":   {Denied, Denied, Unclear, Unclear},
-	} {
-		w, hasWorked := newTunnel(), false
-		for end := w.now + 15*minute; !hasWorked && w.now < end; {
-			for next := w.now + oddEvery; w.now < next; w.now += brokenEvery {
-				w.attempt(clientAt(1), broken)
-			}
-			_, hasWorked = w.attempt(clientAt(1), incompatible)
-		}
-		if !hasWorked {
-			t.Errorf("%s: the other program does not get in", name)
-		}
-	}
-}
-
-// If the server refuses everybody, a hold would leave many devices on the last way once the server has recovered.
-func TestRepeatedSearchHoldsTheLastWayOnlyForABrokenProgram(t *testing.T) {
-	for _, c := range []struct {
-		outcome Outcome
-		after   time.Duration
-		want    Way
-	}{
-		{NoHandshake, minBackoff - 1, Encrypted}, {NoHandshake, minBackoff, AtSite}, {NoLogin, sec, AtSite},
-	} {
-		l, now := Ledger{Ladder: Hub}, hour
-		for _, pause := range []time.Duration{sec, sec, sec, sec, minBackoff, sec, c.after} {
-			now += pause
-			a := l.Choose(now, clientAt(1))
-			l.Report(now, a, a.Way, c.outcome)
-		}
-		if got := l.Choose(now, clientAt(1)).Way; got != c.want {
-			t.Errorf("after outcome %d and %v on the last way, the device takes way %d, want %d", c.outcome, c.after, got, c.want)
-		}
-		if all := l.Lockouts(now, sec); len(all) != 1 {
-			t.Errorf("after outcome %d and %v on the last way, the lockouts are %v", c.outcome, c.after, all)
 		}
 	}
 }
