@@ -60,19 +60,6 @@ func (c *adoptionCase) hasFailingTwin(device int) bool {
 	})
 }
 
-// isOutweighed reports whether a device needs a costlier way, while a program with the same ClientHello keeps making new
-// connections on a cheaper one. docs/adoption.md lists that under "Limits of adoption".
-func (c *adoptionCase) isOutweighed(device int) bool {
-	d := &c.Devices[device]
-	way, needsTrials := c.cheapestWay(d)
-	return needsTrials && slices.ContainsFunc(c.neighboursOf(device), func(other deviceSpec) bool {
-		otherWay, _ := c.cheapestWay(&other)
-		seemsToWork := otherWay < way || c.hidesItsFailure(&other)
-		reconnects := other.Kind == sleepingDevice || c.hidesItsFailure(&other)
-		return seemsToWork && reconnects && c.lookTheSame(d, &other)
-	})
-}
-
 func (c *adoptionCase) lookTheSame(a, b *deviceSpec) bool {
 	if c.Broker.TLS == noTLS {
 		return a.Keepalive == b.Keepalive

@@ -96,7 +96,7 @@ func (c *adoptionCase) hidesItsFailure(d *deviceSpec) bool {
 // mustGetIn reports whether the gateways promise to find a way for a device.
 func (c *adoptionCase) mustGetIn(device int) bool {
 	d := &c.Devices[device]
-	return d.Defect == "" && !c.hidesItsFailure(d) && !c.isOutweighed(device)
+	return d.Defect == "" && !c.hidesItsFailure(d)
 }
 
 // getsTicketsFromSite reports whether the site sends tickets whatever the broker does, because its hub cannot tell it.
