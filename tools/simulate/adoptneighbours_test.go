@@ -56,7 +56,8 @@ func brokenProgram(d defect) deviceSpec {
 func (c *adoptionCase) hasFailingTwin(device int) bool {
 	return slices.ContainsFunc(c.neighboursOf(device), func(other deviceSpec) bool {
 		_, needsTrials := c.cheapestWay(&other)
-		return (needsTrials || other.Defect != "") && (c.lookTheSame(&c.Devices[device], &other) || c.Broker.SpeaksFirst)
+		mayMove := needsTrials || other.Defect != "" || c.hidesItsSuccess(&other)
+		return mayMove && (c.lookTheSame(&c.Devices[device], &other) || c.Broker.SpeaksFirst)
 	})
 }
 
@@ -98,7 +99,8 @@ func (t *adoptionTrial) wantUndisturbed(device int) {
 	}
 }
 
-// The healthy programs start between the attempts of the broken one.
+// The healthy programs start between the attempts of the broken one. They may follow a check of the port to a costlier way
+// if it looks the same, so the checks here offer another protocol.
 func TestBrokenProgramCostsItsNeighboursNothing(t *testing.T) {
 	skipIfShort(t)
 	s := newSimulator(t)
@@ -107,7 +109,7 @@ func TestBrokenProgramCostsItsNeighboursNothing(t *testing.T) {
 		defect   defect
 		protocol string
 	}{
-		{tlsEndsAtSite, hasWrongPassword, ""}, {tlsEndsAtSite, checksPort, ""}, {tlsEndsAtSite, resetsAtOnce, ""},
+		{tlsEndsAtSite, hasWrongPassword, ""}, {tlsEndsAtSite, checksPort, "other"}, {tlsEndsAtSite, resetsAtOnce, "other"},
 		{tlsEndsAtHub, hasWrongPassword, ""}, {tlsEndsAtSite, distrustsBroker, "other"}, {tlsPassedThrough, hasWrongPassword, ""},
 		{noTLS, hasWrongPassword, ""},
 	} {

@@ -325,7 +325,8 @@ func (t *adoptionTrial) dueUnlessStopped(d *deviceSpec, n int) time.Duration {
 	return t.due(d, n)
 }
 
-// areAllInTunnel reports whether each device's latest message has used the tunnel, and was sent after the horizon.
+// areAllInTunnel reports whether each device's latest message has used the tunnel, and was sent after the horizon. A device
+// that hides its success may have used either path.
 func (t *adoptionTrial) areAllInTunnel() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -344,7 +345,7 @@ func (t *adoptionTrial) isInTunnel(device int) bool {
 		}
 		for n := range s.attempt.arrived {
 			if n != birth && s.attempt.sent[n] > t.horizon() {
-				return !s.isDirect
+				return !s.isDirect || t.hidesItsSuccess(&t.Devices[device])
 			}
 		}
 		break

@@ -77,7 +77,7 @@ func (c *adoptionCase) cheapestWay(d *deviceSpec) (_ adoptedWay, needsTrials boo
 	case d.Firmware == knowsOnlyCBC, d.Firmware == sendsOtherName, d.Firmware == sendsNoName && c.Broker.HasDefaultCertificate:
 		return unchangedInTunnel, false
 	case d.Firmware == failsOnTickets && c.getsTicketsFromSite():
-		return decryptedAtHub, true
+		return unchangedInTunnel, true
 	}
 	return best, false
 }
@@ -91,6 +91,18 @@ func (c *adoptionCase) hidesItsFailure(d *deviceSpec) bool {
 	pipelinesAtQoS0 := d.Pipelines && (d.Kind != sleepingDevice || d.QoS == 0)
 	breaksOff := d.Firmware == breaksAtLogin && c.Broker.isDecryptable() || d.Firmware == failsOnTickets && c.getsTicketsFromSite()
 	return pipelinesAtQoS0 && breaksOff
+}
+
+// hidesItsSuccess reports whether a device sends its login and its message at once, inside TLS that the site cannot read.
+// docs/adoption.md says that such a device may stay on the direct path.
+func (c *adoptionCase) hidesItsSuccess(d *deviceSpec) bool {
+	way, _ := c.cheapestWay(d)
+	return d.Kind == sleepingDevice && d.Pipelines && c.Broker.TLS != noTLS && way != decryptedAtSite
+}
+
+// mayLoseSaving reports whether the manual promises a device only that it gets in.
+func (c *adoptionCase) mayLoseSaving(device int) bool {
+	return c.hidesItsSuccess(&c.Devices[device]) || c.hasFailingTwin(device)
 }
 
 // mustGetIn reports whether the gateways promise to find a way for a device.
@@ -183,7 +195,7 @@ func (t *adoptionTrial) checkWay(device int) {
 	switch a := t.inspected(device); {
 	case a == nil || t.firstDelivery(device, t.w.lastFault()) > deadline:
 		t.w.find(unserved, "device %d, by %v", device, deadline)
-	case a.way() > cheapest && !t.hasFailingTwin(device):
+	case a.way() > cheapest && !t.mayLoseSaving(device):
 		t.w.find(staysExpensive, "%v, and not %v, in %v", a.way(), cheapest, a)
 	}
 }
@@ -207,7 +219,7 @@ func (t *adoptionTrial) disturbances(device int) (times []time.Duration) {
 
 // checkDisturbances checks that a device is left alone on its cheapest way, apart from the trials that it needs.
 func (t *adoptionTrial) checkDisturbances(device int) {
-	if t.hasFailingTwin(device) {
+	if t.mayLoseSaving(device) {
 		return
 	}
 	d, times := &t.Devices[device], t.disturbances(device)
