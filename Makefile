@@ -253,6 +253,10 @@ api: ## Regenerate testdata/api.txt, the list of public Go names
 quality-record: ## Store the working tree's figures for `make quality`, at a release
 	$(QUALITY_TEST) -quality.record
 
+.PHONY: ways-record
+ways-record: ## Regenerate tools/simulate/testdata/ways.txt, the attempts that adoption costs each kind of client
+	cd tools/simulate && EXACT=1 $(GO) test -timeout 0 -run '^TestTableOfWays$$' -args -table.record
+
 notices: ## Regenerate THIRD_PARTY_NOTICES
 	$(GO) test ./internal/repotest -count=1 -run TestThirdPartyNotices -notices
 

@@ -212,6 +212,9 @@ func (b *adoptedBroker) talk(c *acceptedConn) endReason {
 		return endedByNetwork
 	}
 	_ = c.SetReadDeadline(time.Time{})
+	if t.Broker.RefusesTunnel != noRefusal && !b.isDirect(c.from) {
+		return b.refuse(c)
+	}
 	answer := packets.NewControlPacket(packets.Connack).(*packets.ConnackPacket)
 	if t.Devices[c.session.attempt.device].Defect == hasWrongPassword {
 		answer.ReturnCode = packets.ErrRefusedBadUsernameOrPassword
@@ -220,6 +223,21 @@ func (b *adoptedBroker) talk(c *acceptedConn) endReason {
 	}
 	c.send(answer)
 	return b.converse(c)
+}
+
+// refuse turns a login away because of its address.
+func (b *adoptedBroker) refuse(c *acceptedConn) endReason {
+	const lateClose = 3 * sec // RabbitMQ waits that long.
+	how := b.trial.Broker.RefusesTunnel
+	if how == refusesSilently {
+		_, _ = io.Copy(io.Discard, c.stream)
+		return endedByDenial
+	}
+	answer := packets.NewControlPacket(packets.Connack).(*packets.ConnackPacket)
+	answer.ReturnCode = packets.ErrRefusedNotAuthorised
+	c.send(answer)
+	time.Sleep(onlyIf(how == refusesLate, lateClose))
+	return endedByDenial
 }
 
 // logIn begins the session of a CONNECT, which takes over the device's previous one (MQTT 3.1.1 section 3.1.4).

@@ -27,6 +27,8 @@ type adoptionCase struct {
 	Devices  []deviceSpec
 	// Watch is how long the case goes on after the ways of its devices have been inspected. If it is zero, they are not.
 	Watch time.Duration `json:",omitzero"`
+	// InspectAfter replaces returnDeadline as the time between the fault and the inspection.
+	InspectAfter time.Duration `json:",omitzero"`
 	// OneHost makes the devices programs on one host, which never reboots.
 	OneHost bool `json:",omitzero"`
 }
@@ -53,7 +55,19 @@ type brokerSpec struct {
 	// TurnsHubAway closes the connections through the tunnel after their TLS handshake, unless fewer than Room are logged in.
 	TurnsHubAway bool `json:",omitzero"`
 	Room         int  `json:",omitzero"`
+	// RefusesTunnel says how the broker refuses the logins that come through the tunnel.
+	RefusesTunnel refusal `json:",omitzero"`
 }
+
+// A refusal is how a broker treats a login from an address that it does not allow.
+type refusal string
+
+const (
+	noRefusal       refusal = ""
+	refusesAtOnce   refusal = "refuses at once"
+	refusesLate     refusal = "refuses, closes late" // The client leaves first.
+	refusesSilently refusal = "ignores the login"
+)
 
 // A tlsUse says whether the devices use TLS, and what the hub does with it.
 type tlsUse string

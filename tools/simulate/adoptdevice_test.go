@@ -122,6 +122,9 @@ func (d *adoptedDevice) use(ctx context.Context, a *deviceAttempt) connectionEnd
 	}
 	if err != nil {
 		d.w.note("device %d, attempt %d: %v", d.number, a.serial, err)
+		if d.Firmware == closesLikeJava {
+			sendPaddedAlerts(c)
+		}
 		return connectionEnd{reason: reasonOf(err), sawBareFIN: c.sawBareFIN()}
 	}
 	return connectionEnd{reason: endedByBye}
@@ -146,7 +149,7 @@ func (d *adoptedDevice) logIn(c *mqttConn, a *deviceAttempt) error {
 		time.Sleep(10 * ms) // The reset must not discard the end of the handshake.
 		c.ep.Abort()
 		return errFirmware
-	case d.Defect == checksPort:
+	case d.Defect == checksPort, d.Firmware == rejectsAfterHandshake && !d.trial.hasReachedBroker(a):
 		return errFirmware
 	case d.trial.Broker.SpeaksFirstInTLS:
 		if err := d.readBanner(c, a); err != nil {
@@ -175,10 +178,11 @@ func (d *adoptedDevice) readBanner(c *mqttConn, a *deviceAttempt) error {
 
 // awaitWelcome returns once the broker has accepted the device.
 func (d *adoptedDevice) awaitWelcome(c *mqttConn, a *deviceAttempt) error {
-	if err := d.expect(c, a, packets.Connack); err != nil {
+	answer, err := d.expect(c, a, packets.Connack)
+	if err != nil {
 		return err
 	}
-	if d.Defect == hasWrongPassword {
+	if connack, ok := answer.(*packets.ConnackPacket); ok && connack.ReturnCode != packets.Accepted {
 		return errFirmware
 	}
 	return d.checkFirstRecords(a)
@@ -194,12 +198,12 @@ func (d *adoptedDevice) connectPacket(a *deviceAttempt) packets.ControlPacket {
 }
 
 // expect reads a packet, which must have the given type.
-func (d *adoptedDevice) expect(c *mqttConn, a *deviceAttempt, packetType byte) error {
+func (d *adoptedDevice) expect(c *mqttConn, a *deviceAttempt, packetType byte) (packets.ControlPacket, error) {
 	got, err := c.readPacket()
 	if want := packets.NewControlPacket(packetType); err == nil && fmt.Sprintf("%T", got) != fmt.Sprintf("%T", want) {
 		d.w.find(wrongMessage, "%v instead of a %T on %v", got, want, a)
 	}
-	return err
+	return got, err
 }
 
 func (d *adoptedDevice) noteServed(a *deviceAttempt) {
@@ -213,7 +217,7 @@ func (d *adoptedDevice) report(c *mqttConn, a *deviceAttempt, isInspected bool) 
 	}
 	if d.QoS > 0 {
 		_ = c.SetReadDeadline(time.Now().Add(d.Timeout))
-		if err := d.expect(c, a, packets.Puback); err != nil {
+		if _, err := d.expect(c, a, packets.Puback); err != nil {
 			return err
 		}
 	}
@@ -221,7 +225,7 @@ func (d *adoptedDevice) report(c *mqttConn, a *deviceAttempt, isInspected bool) 
 		pingedAt := d.w.now()
 		_ = c.SetReadDeadline(time.Now().Add(d.Keepalive))
 		c.send(packets.NewControlPacket(packets.Pingreq))
-		if err := d.expect(c, a, packets.Pingresp); err != nil {
+		if _, err := d.expect(c, a, packets.Pingresp); err != nil {
 			return err
 		}
 		pings = d.trial.notePong(a, pingedAt)

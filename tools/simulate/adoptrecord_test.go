@@ -31,7 +31,7 @@ const (
 	endedByNetwork   endReason = "a close, a reset or a refusal"
 	endedByTakeover  endReason = "a takeover"
 	endedByFirmware  endReason = "its firmware"
-	endedByDenial    endReason = "its refusal of the password"
+	endedByDenial    endReason = "its refusal of the login"
 	endedByExit      endReason = "its exit"
 	endedByEndOfTest endReason = "the end of the run"
 )

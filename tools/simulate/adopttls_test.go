@@ -25,6 +25,7 @@ const (
 	knowsOnlyTLS12  firmware = "knows only TLS 1.2"
 	pinsCertificate firmware = "pins the broker's certificate"
 	computesSlowly  firmware = "needs seconds to check a certificate"
+	closesLikeJava  firmware = "gives up with two padded alerts"
 	failsOnTickets  firmware = "cannot read a ticket of TLS 1.3" // Its broker sends none.
 
 	// The ClientHello of these devices can keep a gateway from answering. The first two check no certificate.
@@ -33,14 +34,24 @@ const (
 	knowsOnlyCBC   firmware = "knows only a CBC suite"
 
 	// These devices work only with the broker's own TLS library.
-	failsHandshake firmware = "rejects a gateway's handshake"
-	breaksAtLogin  firmware = "cannot read a gateway's records"
+	failsHandshake        firmware = "rejects a gateway's handshake"
+	breaksAtLogin         firmware = "cannot read a gateway's records"
+	rejectsAfterHandshake firmware = "rejects a gateway right after the handshake"
 )
 
 // slowCheck is the time that computesSlowly takes.
 const slowCheck = 7 * sec
 
 var errFirmware = errors.New("the firmware has broken off")
+
+// sendPaddedAlerts sends two records that are as long as the alerts of Java, which pads each record of TLS 1.3. crypto/tls
+// cannot pad, so the records cannot be decrypted. They end the connection as the real alerts would.
+func sendPaddedAlerts(c *mqttConn) {
+	const applicationData, length = 23, 2 + 1 + 16 + 16
+	for range 2 {
+		_, _ = c.tcpConn.Write(append([]byte{applicationData, 3, 3, 0, length}, make([]byte, length)...))
+	}
+}
 
 // A helloTap notes the random number of the ClientHello with which a connection begins. It shows whether the broker
 // has got a device's own handshake, or that of a gateway.

@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -70,9 +71,9 @@ func (c *adoptionCase) bestWay() adoptedWay {
 func (c *adoptionCase) cheapestWay(d *deviceSpec) (_ adoptedWay, needsTrials bool) {
 	best := c.bestWay()
 	switch {
-	case c.Broker.TurnsHubAway:
+	case c.Broker.TurnsHubAway, c.Broker.RefusesTunnel != noRefusal:
 		return directly, true
-	case d.Firmware == failsHandshake, d.Firmware == breaksAtLogin:
+	case d.Firmware == failsHandshake, d.Firmware == breaksAtLogin, d.Firmware == rejectsAfterHandshake:
 		return unchangedInTunnel, best != unchangedInTunnel
 	case d.Firmware == knowsOnlyCBC, d.Firmware == sendsOtherName, d.Firmware == sendsNoName && c.Broker.HasDefaultCertificate:
 		return unchangedInTunnel, false
@@ -123,11 +124,16 @@ func (t *adoptionTrial) calm() time.Duration {
 	return at
 }
 
-// inspect waits for returnDeadline, makes each device send a ping, and then lets the case run for its further time.
+// inspectionTime returns when the devices must show their ways.
+func (t *adoptionTrial) inspectionTime() time.Duration {
+	return t.calm() + cmp.Or(t.InspectAfter, returnDeadline)
+}
+
+// inspect waits for the time of the inspection, makes each device send a ping, and then lets the case run for its further time.
 func (t *adoptionTrial) inspect() {
 	w := t.w
 	w.pollFor(never, func() bool { return read(w, &w.pending) == 0 })
-	w.sleepUntil(t.calm() + returnDeadline)
+	w.sleepUntil(t.inspectionTime())
 	w.note("INSPECTION")
 	close(t.inspection)
 	w.poll(func() (isDone bool) {
@@ -191,7 +197,7 @@ func (t *adoptionTrial) checkWay(device int) {
 	if t.Broker.SpeaksFirst || t.Broker.SpeaksFirstInTLS { // A site answers no pings behind a banner.
 		cheapest = max(cheapest, decryptedAtHub)
 	}
-	deadline := t.calm() + returnDeadline
+	deadline := t.inspectionTime()
 	switch a := t.inspected(device); {
 	case a == nil || t.firstDelivery(device, t.w.lastFault()) > deadline:
 		t.w.find(unserved, "device %d, by %v", device, deadline)

@@ -103,7 +103,8 @@
 // In a case of ways, every device is on the cheapest way that works for it 10 minutes after the fault. The hosts show
 // that way: by the address that the broker sees, by whose ClientHello it gets, and by how soon a ping is answered. The
 // gateways then leave the device alone, apart from four trials of a cheaper way on the first day and one on each
-// further day. The tests named TestWays run chosen cases.
+// further day. The tests named TestWays run chosen cases. TestTableOfWays runs every combination of some clients, brokers
+// and neighbours, and compares the lost attempts and the final ways with testdata/ways.txt.
 //
 // # Kept scenarios
 //
