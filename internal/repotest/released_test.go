@@ -10,6 +10,7 @@ import (
 //
 //	git grep 'docs/[a-z-]*\.md' COMMIT -- ':!*.md' ':!*_test.go'
 var namedPages = map[string][]string{
+	"adoption.md":          {"VPNs and policy rules"},
 	"cloud.md":             {"Other services"},
 	"configuration.md":     nil,
 	"enrolment.md":         nil,
@@ -22,6 +23,7 @@ var namedPages = map[string][]string{
 	"monitoring.md":        nil,
 	"operations.md":        nil,
 	"routing.md":           {"Userspace mode"},
+	"set-ups.md":           nil,
 	"split.md":             {"The slim build"},
 	"store-and-forward.md": nil,
 	"tls.md":               {"Cipher suites", "Site identities", "Upstream failures"},
