@@ -1,7 +1,7 @@
 // Package parsers inspects IP packets. It finds the end of the headers, the packet's flow, and the pub-sub
 // messages in its payload.
 //
-//	packet  -> Decoder.Decode -> Segment   IP is parsed by package ip, TCP and UDP by gopacket
+//	packet  -> Decoder.Decode -> Segment   the IP, TCP and UDP headers, which gopacket decodes
 //	Segment -> Stream.Scan    -> []Span    the messages of one flow, across segment boundaries
 //
 // A Decoder validates a packet. The caller carries invalid packets verbatim. A Stream holds the state of one flow:

@@ -24,6 +24,14 @@ func KeyOf(h *ip.Header) (k FlowKey) {
 
 // set is KeyOf in place. It avoids copying the key right after writing it field by field, which is slow.
 func (k *FlowKey) set(h *ip.Header) {
+	k.setNetwork(h)
+	if h.Fragment == ip.Whole {
+		k.SrcPort, k.DstPort = h.Ports()
+	}
+}
+
+// setNetwork sets all fields but the ports.
+func (k *FlowKey) setNetwork(h *ip.Header) {
 	switch b := h.Packet; h.Version {
 	case 4:
 		copy(k.Src[:], b[12:16])
@@ -33,9 +41,6 @@ func (k *FlowKey) set(h *ip.Header) {
 		copy(k.Dst[:], b[24:40])
 	}
 	k.Version, k.Proto = h.Version, h.Proto
-	if h.Fragment == ip.Whole {
-		k.SrcPort, k.DstPort = h.Ports()
-	}
 }
 
 // Reverse returns the key of the other direction.
