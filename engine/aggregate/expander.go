@@ -6,6 +6,7 @@ import (
 
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/frametrace"
 	"sheaf/parsers"
 )
 
@@ -28,6 +29,8 @@ type Expander struct {
 	broken  error
 
 	literalCost float64 // literalCost is the size of the current frame's literals after and before compression.
+
+	trace *frametrace.Frame // trace is nil unless the Observer is a traceObserver.
 }
 
 // Expand decodes the frame at the start of b, and returns its packets and its length n. The packets are borrowed
@@ -50,6 +53,9 @@ func (x *Expander) Expand(b []byte) (packets [][]byte, n int, err error) {
 	if err != nil {
 		x.broken = err
 		return nil, 0, err
+	}
+	if x.trace != nil {
+		x.traceSizes(b[:n], f)
 	}
 	return x.packets, n, nil
 }

@@ -46,6 +46,9 @@ func NewLane(cfg Config) (*Lane, error) {
 	}
 	l.Expander.decoder = dec
 	l.Expander.merger = &l.Merger
+	if o, ok := cfg.Observer.(traceObserver); ok {
+		l.trace(o, cfg.TLS)
+	}
 	return l, nil
 }
 

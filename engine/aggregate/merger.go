@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/aggregate/internal/schedule"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/frametrace"
 	"sheaf/internal/base/splitmark"
 	"sheaf/parsers"
 )
@@ -32,6 +33,8 @@ type Merger struct {
 	stats     Stats
 	account   account
 	domains   codec.Domain // domains is the last value that newDomain returned.
+
+	trace *frametrace.Frame // trace is nil unless the Observer is a traceObserver.
 
 	seg      parsers.Segment
 	spans    []parsers.Span
@@ -231,6 +234,9 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	r := m.encoder.Encode(codec.Frame{Now: now, Groups: p.list, Reuse: m.reuse, Slack: m.cfg.Window + maxLate - m.late}, m.control[:0], m.bodies[:0])
 	for i := range p.list {
 		clear(p.list[i].Secrets) // The keys are sent only once, so this copy can be wiped.
+	}
+	if m.trace != nil {
+		traceAdvice(m.trace, p.list)
 	}
 	m.control, m.bodies = r.Control, r.Literals
 	literals, coding := m.literals.compress(r.Literals, p.list)

@@ -21,6 +21,8 @@ type Decoder struct {
 	OnArrival func(*Arrival)
 	arrival   Arrival
 	reported  Cost // reported holds the coder's position and its unread literals at the end of the last group.
+
+	recorder *recorder // recorder is nil unless Trace was called.
 }
 
 // A Rebuilt holds the packets of a decoded frame. It is borrowed until the next Decode.
@@ -56,6 +58,9 @@ func (d *Decoder) Decode(control, literals []byte) (Rebuilt, error) {
 
 func (d *Decoder) decode() error {
 	var h head
+	if d.recorder != nil {
+		d.recorder.begin()
+	}
 	before := d.acked
 	d.codeHead(&h)
 	if err := d.sentLog.acknowledge(&d.state, before, h.acked); err != nil {
@@ -63,6 +68,9 @@ func (d *Decoder) decode() error {
 	}
 	if err := d.codePairs(&h); err != nil {
 		return err
+	}
+	if d.recorder != nil {
+		d.recorder.head()
 	}
 	needed := 0
 	d.reported = Cost{Bits: d.coder.Cost(), Literals: len(d.coder.Literals)}
@@ -77,6 +85,9 @@ func (d *Decoder) decode() error {
 		}
 		needed = max(needed, used(g.Spans)+used(g.Values)+used(d.texts)+used(d.holes))
 	}
+	if d.recorder != nil {
+		d.recorder.end()
+	}
 	d.trimScratch(needed)
 	if !h.record {
 		d.items = d.items[:0]
@@ -89,8 +100,11 @@ func (d *Decoder) decodeGroup(g *Group) error {
 	if err := d.codeShape(g); err != nil {
 		return err
 	}
+	if d.recorder != nil {
+		d.recorder.shape()
+	}
 	if g.single {
-		if err := d.codeMember(g, 0); err != nil {
+		if err := d.decodeMembers(g); err != nil {
 			return err
 		}
 	}
@@ -104,11 +118,11 @@ func (d *Decoder) decodeGroup(g *Group) error {
 		return d.buildVerbatim(g)
 	}
 	if !g.single {
-		if err := d.codeMembers(g); err != nil {
+		if err := d.decodeMembers(g); err != nil {
 			return err
 		}
 	}
-	if err := d.codeColumns(g); err != nil {
+	if err := d.decodeColumns(g); err != nil {
 		return err
 	}
 	if err := d.build(g); err != nil {
@@ -116,6 +130,27 @@ func (d *Decoder) decodeGroup(g *Group) error {
 	}
 	d.learn(g)
 	return nil
+}
+
+// decodeMembers reads the flows of a group.
+func (d *Decoder) decodeMembers(g *Group) (err error) {
+	if g.single {
+		err = d.codeMember(g, 0)
+	} else {
+		err = d.codeMembers(g)
+	}
+	if d.recorder != nil {
+		d.recorder.members(g)
+	}
+	return err
+}
+
+// decodeColumns reads the header fields of a group's members, and the contents of their holes.
+func (d *Decoder) decodeColumns(g *Group) error {
+	if d.recorder != nil {
+		return d.recorder.readColumns(g)
+	}
+	return d.codeColumns(g)
 }
 
 // decodeSpans reads the payload of a group.
@@ -132,6 +167,9 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		}
 		s := &g.Spans[i]
 		d.enterTemplate(s, &p)
+		if d.recorder != nil {
+			d.recorder.template(s)
+		}
 		if err := d.codeBody(s, &p); err != nil {
 			return err
 		}
@@ -141,6 +179,9 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		}
 		d.learnHoles(s)
 		meter.end(s)
+		if d.recorder != nil {
+			d.recorder.span(s)
+		}
 		if len(s.Body)+len(s.Holes) == 0 {
 			return invalid("empty span")
 		}

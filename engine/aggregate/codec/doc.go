@@ -46,6 +46,7 @@
 //	choose.go     the Encoder's heuristics, with similar.go, pairs.go, choosemixed.go
 //	              and cpubudget.go
 //	header.go     parsing and rebuilding of headers
+//	trace.go      the record of a frame's parts and their costs, for "sheaf inspect"
 //
 // # Limits
 //

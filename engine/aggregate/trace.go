@@ -1,0 +1,61 @@
+package aggregate
+
+import (
+	"bytes"
+
+	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/wire"
+	"sheaf/internal/base/frametrace"
+)
+
+// A traceObserver is an Observer that also wants a record of each frame. The Merger adds to the record when it
+// writes a frame, and the Expander when it reads one, so a record is complete only if both ends share it.
+type traceObserver interface {
+	Observer
+	Trace() *frametrace.Frame
+}
+
+// trace makes both directions of a new Lane fill in the observer's record. The table may be nil.
+func (l *Lane) trace(o traceObserver, table *seal.Table) {
+	f, x := o.Trace(), &l.Expander
+	l.Merger.trace, x.trace = f, f
+	x.decoder.Trace(f)
+	x.decoder.OnArrival = func(a *codec.Arrival) {
+		if a.Member == 0 && a.Group.Opened {
+			g := &f.Groups[len(f.Groups)-1]
+			for _, data := range table.Data() {
+				end := len(a.Payload) - data.After
+				g.Data = append(g.Data, frametrace.Extent{From: end - data.Len, To: end})
+			}
+		}
+		o.Received(a, x.literalCost)
+	}
+}
+
+// traceAdvice records what the encoder knew about the spans of the groups that it has just encoded.
+func traceAdvice(f *frametrace.Frame, groups []codec.Group) {
+	for i := range groups {
+		spans := groups[i].Spans
+		advice := make([]frametrace.Advice, len(spans))
+		for k := range spans {
+			s := &spans[k]
+			advice[k] = frametrace.Advice{
+				Protocol: uint8(s.Protocol), Name: s.Name, Topic: string(s.Event), Key: s.Key,
+				Continued: s.At > 0, Encrypted: s.Encrypted, Header: min(s.Split, len(s.Body)),
+			}
+			if s.Hit < codec.NumHits {
+				advice[k].Similar = s.Hit.String()
+			}
+		}
+		f.Advice = append(f.Advice, advice)
+	}
+}
+
+// traceSizes records how the bytes b of a decoded frame are divided.
+func (x *Expander) traceSizes(b []byte, f wire.Frame) {
+	t := x.trace
+	t.Padding = len(b) - len(bytes.TrimLeft(b, "\x00"))
+	t.Control, t.Literals, t.LiteralCost = len(f.Control), len(f.Literals), x.literalCost
+	t.Framing = len(b) - t.Padding - t.Control - t.Literals
+}
