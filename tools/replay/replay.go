@@ -400,7 +400,7 @@ func (r *Replay) check(e *end, packets [][]byte) error {
 		case ok && string(sent) == string(p):
 			identical++
 		case ok:
-			r.note("packet %d %s, %s", number, dir, difference(sent, p))
+			r.note("packet %d %s, %s", number, dir, difference(sent, p, r.protocolOf(e, p)))
 		default:
 			r.note("frame %d %s held a packet of %d bytes that was not sent", w.Frames, dir, len(p))
 		}

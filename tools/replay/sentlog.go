@@ -1,7 +1,5 @@
 package replay
 
-import "fmt"
-
 // A sentLog holds the packets of one end that wait for their frame, so that they can be compared
 // with what the other gateway decodes. It compares each flow's packets in the order in which they were
 // sent. The cost of an operation does not depend on the number of flows.
@@ -69,17 +67,4 @@ func (l *sentLog) reset() {
 		l.entries[i].flow.first = 0
 	}
 	l.bytes, l.entries, l.taken = l.bytes[:0], l.entries[:0], 0
-}
-
-// difference describes where two packets differ.
-func difference(sent, rebuilt []byte) string {
-	if len(sent) != len(rebuilt) {
-		return fmt.Sprintf("%d bytes long, came out with %d", len(sent), len(rebuilt))
-	}
-	for i := range sent {
-		if sent[i] != rebuilt[i] {
-			return fmt.Sprintf("%d bytes long, came out with %#02x instead of %#02x at byte %d", len(sent), rebuilt[i], sent[i], i)
-		}
-	}
-	return "came out the same"
 }

@@ -1,0 +1,10 @@
+//go:build !slim
+
+package replay
+
+import "sheaf/tools/internal/dissect"
+
+// differingLayers names the layers in which two packets of a protocol differ.
+func differingLayers(sent, rebuilt []byte, protocol string) []string {
+	return dissect.Differing(sent, rebuilt, protocol)
+}
