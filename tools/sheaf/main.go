@@ -13,6 +13,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/enrolcmd"
 	"sheaf/tools/sheaf/internal/identitycmd"
+	"sheaf/tools/sheaf/internal/inspectcmd"
 	"sheaf/tools/sheaf/internal/peercmd"
 	"sheaf/tools/sheaf/internal/replaycmd"
 	"sheaf/tools/sheaf/internal/rotatecmd"
@@ -45,7 +46,7 @@ A gateway's configuration is /etc/sheaf/sheaf.toml, unless -c or the variable
 SHEAF_CONFIG names another file.`,
 	}
 	// The first three groups follow the manual's guide.
-	addGroup(root, "Find out whether it helps", replaycmd.New(), newDemo())
+	addGroup(root, "Find out whether it helps", replaycmd.New(), inspectcmd.New(), newDemo())
 	addGroup(root, "Set up a hub and its sites", append(enrolcmd.New(runGateway), newUp())...)
 	addGroup(root, "Watch the sites and lower the bill", newStatus(), peercmd.New(), setcmd.New(), bridgecmd.New(), newDoctor())
 	addGroup(root, "Maintain a gateway", newReload(), newDrain(), rotatecmd.New(), identitycmd.New(), newDown())

@@ -1,0 +1,108 @@
+//go:build !slim
+
+package framedesc
+
+import (
+	"net/netip"
+
+	"sheaf/engine/aggregate/codec"
+	"sheaf/internal/base/frametrace"
+	"sheaf/parsers"
+	"sheaf/tools/internal/dissect"
+	"sheaf/tools/replay"
+)
+
+// packet dissects a member of the i-th group of the current frame.
+func (d *Describer) packet(i int, m *member) Packet {
+	r := &d.received[i]
+	p := Packet{Bytes: len(m.packet)}
+	if r.kind != codec.Verbatim {
+		p.From, p.To = endpoint(m.key.SrcAddr(), m.key.SrcPort), endpoint(m.key.DstAddr(), m.key.DstPort)
+	}
+	headers, payload := dissect.Headers(m.packet)
+	p.add(headers, false)
+	switch {
+	case len(m.packet)-len(payload) != m.headers: // The codec has taken other bytes for the payload.
+		p.add(dissect.Messages("", payload, nil), false)
+	case r.opened:
+		p.add(dissect.Messages("tls", payload, nil), false)
+		p.add(d.messages(i, m, d.trace.Groups[i].Data), true)
+	default:
+		p.add(d.messages(i, m, []frametrace.Extent{{To: len(m.payload)}}), false)
+	}
+	return p
+}
+
+func endpoint(addr netip.Addr, port uint16) string {
+	if port == 0 {
+		return addr.String()
+	}
+	return netip.AddrPortFrom(addr, port).String()
+}
+
+// add appends dissected layers to a packet.
+func (p *Packet) add(layers []dissect.Layer, decrypted bool) {
+	for _, l := range layers {
+		out := Layer{Name: l.Name, Bytes: len(l.Data), Summary: l.Summary, Topic: text(l.Topic), Decrypted: decrypted}
+		if l.Name == dissect.Body {
+			out.Summary = text(l.Data)
+		}
+		for _, f := range l.Fields {
+			out.Fields = append(out.Fields, Field{f.Name, replay.EventText(f.Value)})
+		}
+		p.Layers = append(p.Layers, out)
+	}
+}
+
+// A run is a part of a payload that is dissected in one piece, because its spans have the same protocol.
+type run struct {
+	protocol  parsers.ProtocolID
+	continued bool // continued is set if it is the rest of a message from an earlier packet.
+	data      []byte
+	hints     []dissect.Hint
+}
+
+// messages dissects the given parts of a member's payload. The spans of the i-th group say where the messages are.
+func (d *Describer) messages(i int, m *member, parts []frametrace.Extent) (layers []dissect.Layer) {
+	for _, r := range d.runs(i, m, parts) {
+		protocol := d.Registry.Name(r.protocol)
+		if r.continued {
+			layers = append(layers, dissect.Layer{Name: dissect.Title(protocol), Summary: "a later part of a message", Data: r.data})
+		} else {
+			layers = append(layers, dissect.Messages(protocol, r.data, r.hints)...)
+		}
+	}
+	return layers
+}
+
+func (d *Describer) runs(i int, m *member, parts []frametrace.Extent) (runs []run) {
+	from := 0
+	for k, a := range d.trace.Advice[i] {
+		span := frametrace.Extent{From: from, To: from + m.spans[k]}
+		from = span.To
+		data := within(m.payload, span, parts)
+		if len(data) == 0 {
+			continue
+		}
+		id := parsers.ProtocolID(a.Protocol)
+		last := len(runs) - 1
+		if last < 0 || runs[last].protocol != id || runs[last].continued && !a.Continued {
+			runs = append(runs, run{protocol: id, continued: a.Continued})
+			last++
+		}
+		hint := dissect.Hint{Type: d.Registry.MessageName(id, a.Name), Body: len(d.received[i].bodies[k]) - a.Header}
+		runs[last].data = append(runs[last].data, data...)
+		runs[last].hints = append(runs[last].hints, hint)
+	}
+	return runs
+}
+
+// within returns the bytes of a span that lie in any of the parts.
+func within(payload []byte, span frametrace.Extent, parts []frametrace.Extent) (data []byte) {
+	for _, part := range parts {
+		if from, to := max(span.From, part.From), min(span.To, part.To); from < to {
+			data = append(data, payload[from:to]...)
+		}
+	}
+	return data
+}

@@ -1,0 +1,165 @@
+//go:build !slim
+
+// Package inspectcmd implements "sheaf inspect": its flags and its text. Package replaycmd reads the input and runs
+// the gateways, and package sheaf/tools/internal/framedesc describes their frames.
+package inspectcmd
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine/aggregate"
+	"sheaf/parsers"
+	"sheaf/tools/internal/framedesc"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/replaycmd"
+)
+
+// New returns the inspect subcommand.
+func New() *cobra.Command {
+	var (
+		in     inspector
+		topics []string
+		player *replaycmd.Player
+	)
+	cmd := &cobra.Command{
+		Use:   "inspect FILE",
+		Short: "Show the frames that a packet capture or message log becomes",
+		Long: `Run a capture through two gateways in memory, as replay does, and list the frames that
+cross the link in packet mode. Each line has a frame's time and direction, its packets,
+their bytes before and after, and the reason why it was sent. The sizes do not include
+the headers, ACKs and keepalives of the transport, which replay counts.
+
+--frame opens one frame. Its packets are in groups, and for each group it shows what is
+sent once, the list of addresses, and the differences between the packets. The costs
+are measured while the frame is decoded, and add up to its size. The first and the last
+packet of each group are shown layer by layer, and --json has all of them.
+
+--topic lists only the frames that carry a topic. It takes the wildcards of MQTT and
+NATS. With --frame, it hides the other groups.
+
+FILE is anything that replay takes: a pcap or pcapng capture or a message log,
+optionally compressed with gzip or zstd. Use - for standard input. The output shows the
+bodies of messages, and those inside TLS if the session keys are known.
+
+The exit code is 0 if the frames were shown, 1 if a packet was not rebuilt exactly, and
+2 if the command line or the file is invalid, or there is no such frame.`,
+		Example: `  sheaf inspect monday.pcap.gz
+  sheaf inspect --frame 12 monday.pcap.gz
+  sheaf inspect --topic 'plant/+/temp' --profile metered monday.pcap.gz
+  sheaf inspect --json monday.pcap.gz | jq 'select(.bytes_frame > 1000) | .frame'`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return cli.UsageError(cmd, fmt.Errorf("expected one capture or message log, or - for standard input, and got %d", len(args)))
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if cmd.Flags().Changed("frame") && in.Open == 0 {
+				return cli.UsageError(cmd, errors.New("--frame 0: frames are numbered from 1"))
+			}
+			if in.topics, err = newTopicFilter(topics); err != nil {
+				return cli.UsageError(cmd, fmt.Errorf("--topic %w", err))
+			}
+			in.stdout, in.stderr = cmd.OutOrStdout(), cmd.ErrOrStderr()
+			return in.run(player, args[0])
+		},
+	}
+	f := cmd.Flags()
+	f.SortFlags = false
+	f.Uint64Var(&in.Open, "frame", 0, "open the frame with this `NUMBER` in the list")
+	f.StringArrayVar(&topics, "topic", nil, "list only the frames with this `TOPIC`, which may have wildcards; repeatable")
+	f.BoolVar(&in.json, "json", false, "print one line of JSON per frame")
+	player = replaycmd.NewPlayer(cmd)
+	return cmd
+}
+
+// An inspector is one run of "sheaf inspect". It prints each frame as soon as that has been decoded.
+type inspector struct {
+	framedesc.Describer
+	topics         topicFilter
+	json           bool
+	stdout, stderr io.Writer
+
+	all, shown totals
+	out        bytes.Buffer
+}
+
+// errOpened ends the replay once the frame of --frame has been printed.
+var errOpened = errors.New("the frame has been opened")
+
+func (in *inspector) run(player *replaycmd.Player, file string) error {
+	err := player.Play(file, in)
+	switch name := display.Escape(file); {
+	case errors.Is(err, errOpened):
+		return nil
+	case err != nil:
+		return err
+	case in.Open != 0:
+		return fmt.Errorf("--frame %d: %s becomes only %s", in.Open, name, display.Count(in.all.frames, "frame"))
+	case in.all.frames == 0:
+		cli.PrintError(in.stderr, fmt.Errorf("%s: there are no frames, because no packet could be replayed; \"sheaf replay\" says why", name))
+	case in.shown.frames == 0:
+		cli.PrintError(in.stderr, fmt.Errorf("%s: no frame has the topic %s", name, in.topics))
+	case !in.json:
+		in.shown.write(&in.out, in.all.frames)
+	}
+	return in.flush()
+}
+
+// Start implements replaycmd.Viewer.
+func (in *inspector) Start(registry *parsers.Registry) { in.Registry = registry }
+
+// Flushed implements replaycmd.Viewer.
+func (in *inspector) Flushed(at time.Duration, d replay.Direction, why aggregate.Reason) error {
+	f := in.Describe(at, d, why)
+	in.all.add(f)
+	isOpened := f.Number == in.Open
+	isListed := in.Open == 0 && in.topics.selectsFrame(f)
+	if !isOpened && !isListed {
+		return nil
+	}
+	if err := in.write(f); err != nil {
+		return err
+	}
+	in.shown.add(f)
+	if isOpened {
+		return errOpened
+	}
+	return nil
+}
+
+func (in *inspector) write(f *framedesc.Frame) error {
+	switch {
+	case in.json:
+		encoder := json.NewEncoder(&in.out)
+		encoder.SetEscapeHTML(false)
+		if err := encoder.Encode(f); err != nil {
+			return fmt.Errorf("writing frame %d: %w", f.Number, err)
+		}
+	case in.Open != 0:
+		writeFrame(&in.out, f, in.topics)
+	case in.shown.frames == 0:
+		writeHeading(&in.out)
+		fallthrough
+	default:
+		writeLine(&in.out, f, in.topics)
+	}
+	return in.flush()
+}
+
+// flush prints the collected output in one piece, so that no character is divided.
+func (in *inspector) flush() error {
+	if _, err := in.out.WriteTo(in.stdout); err != nil {
+		return fmt.Errorf("writing the frames: %w", err)
+	}
+	return nil
+}
