@@ -55,7 +55,7 @@ func TestSampleOutput(t *testing.T) {
 func sampleOutput(t *testing.T, command string) string {
 	t.Helper()
 	switch {
-	case strings.HasPrefix(command, "sheaf replay "):
+	case strings.HasPrefix(command, "sheaf replay "), strings.HasPrefix(command, "sheaf inspect "):
 		r := sheaf(t, nil, strings.Fields(command)[1:]...)
 		if r.Code != 0 {
 			t.Fatalf("%s: %s", command, r.Stderr)

@@ -79,6 +79,7 @@ The exit code is 0 if the frames were shown, 1 if a packet was not rebuilt exact
 	f.StringArrayVar(&topics, "topic", nil, "list only the frames with this `TOPIC`, which may have wildcards; repeatable")
 	f.BoolVar(&in.json, "json", false, "print one line of JSON per frame")
 	player = replaycmd.NewPlayer(cmd)
+	f.Lookup("profile").Usage = "profile `NAME` for --window, --ack-wait and --ping-wait: default or metered"
 	return cmd
 }
 
