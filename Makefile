@@ -266,6 +266,13 @@ figures: ## Redraw the charts, and refresh the tables in the docs, from the benc
 	gnuplot tools/bench/charts.gp
 	$(GO) test ./internal/repotest -count=1 -run TestDocsFigures -figures
 
+.PHONY: picture
+picture: ## Redraw the README's picture of a frame, from what sheaf inspect says about a recorded capture
+	@mkdir -p bin
+	$(GO) run ./tools/sheaf inspect --json --frame 340 testdata/recorded/mqtt-fanout-100.pcap.gz >bin/frame.json
+	$(GO) run ./tools/sheaf/internal/framepicture <bin/frame.json >bin/frame.svg
+	mv bin/frame.svg docs/images/frame.svg
+
 captures: ## Regenerate the simulated captures in testdata
 	$(GO) run ./tools/mkcapture -dir testdata
 

@@ -56,6 +56,7 @@ func TestSlimRefuses(t *testing.T) {
 		write(t, dir+"/sheaf.toml", fmt.Sprintf("key = 'key'\ncontrol = '%s/sock'\n%s\n%s", dir, line, rest))
 		refuses(word, "up", "-c", dir+"/sheaf.toml")
 	}
+	refuses("inspect", "inspect", "../testdata/fanout-10-ipv6.pcap.gz")
 	for _, flag := range []string{"--html", "--out"} {
 		refuses("sheaf: ", "replay", flag, dir+"/out"+flag, "../testdata/fanout-10-ipv6.pcap.gz")
 	}

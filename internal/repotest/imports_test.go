@@ -53,11 +53,16 @@ var layers = map[string]string{
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 
-	"tools/replay":                     "tools/internal/tlsshape tools/replay/internal/splitmodel internal/core/estimate internal/core/lanecore internal/core/split/hold engine/ tunnel parsers parsers/ pcap",
+	"tools/replay":                     "tools/internal/dissect tools/internal/tlsshape tools/replay/internal/splitmodel internal/core/estimate internal/core/lanecore internal/core/split/hold engine/ tunnel parsers parsers/ pcap",
 	"tools/replay/internal/splitmodel": "tools/internal/tlsshape internal/core/lanecore internal/core/split/ engine/aggregate engine/thin parsers parsers/mqtt",
 	"tools/internal/tlsshape":          "std",
 
 	"tools/replay/msglog/internal/logformat": "",
+
+	"tools/internal/dissect":            "parsers parsers/",
+	"tools/internal/framedesc":          "tools/internal/dissect tools/replay engine/aggregate engine/aggregate/codec parsers parsers/ip",
+	"tools/sheaf/internal/framepicture": "tools/internal/framedesc tools/sheaf/internal/display",
+	"tools/sheaf/internal/inspectcmd":   "tools/internal/dissect tools/internal/framedesc tools/replay tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/replaycmd internal/core/split/hold engine/aggregate parsers",
 
 	"tools/sheaf/internal/brokercheck": "engine engine/credentials engine/status",
 
