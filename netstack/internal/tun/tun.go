@@ -195,6 +195,10 @@ func (t *Interface) open(cfg *Config) error {
 	// A link-local address would only send router solicitations through the tunnel. The call fails
 	// harmlessly on a host without IPv6.
 	_ = t.handle.LinkSetIP6AddrGenMode(t.link, addrGenNone)
+	// The tunnel carries no multicast. DDS and other protocols would choose it over unicast if the interface had the flag.
+	if err := t.handle.LinkSetMulticastOff(t.link); err != nil {
+		return fmt.Errorf("TUN interface %s: turning multicast off: %w", t.name, err)
+	}
 	if err := t.handle.LinkSetUp(t.link); err != nil {
 		return fmt.Errorf("TUN interface %s: setting it up: %w", t.name, err)
 	}

@@ -57,7 +57,7 @@ func TestOpenTUN(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a := link.Attrs(); a.MTU != 1400 || a.Flags&net.FlagUp == 0 || a.TxQLen != queueLength {
+	if a := link.Attrs(); a.MTU != 1400 || a.Flags&(net.FlagUp|net.FlagMulticast) != net.FlagUp || a.TxQLen != queueLength {
 		t.Errorf("MTU %d, flags %s, a queue of %d", a.MTU, a.Flags, a.TxQLen)
 	}
 	var have []string
