@@ -10,9 +10,13 @@ import (
 )
 
 // A Filter selects topics. It is written as in MQTT ("alarm/+/fire", "alarm/#"), or with dots as in
-// NATS and AMQP ("alarm.*.fire", "alarm.>", "alarm.#"). A filter that contains a slash is of the
-// first kind.
+// NATS and AMQP ("alarm.*.fire", "alarm.>", "#.fire"), which may follow a path as in STOMP
+// ("/topic/alarm.>"), or as a pattern of Redis ("alarm:*").
 type Filter struct {
+	text string
+	// isGlob is set if a "*" is only a part of a level. Otherwise a topic consists of the prefix and the levels.
+	isGlob    bool
+	prefix    string
 	separator byte
 	levels    []string
 }
@@ -76,52 +80,121 @@ func parseWords(text string) []Filter {
 	return filters
 }
 
-func (f Filter) equal(other Filter) bool {
-	return f.separator == other.separator && slices.Equal(f.levels, other.levels)
-}
+func (f Filter) equal(other Filter) bool { return f.text == other.text }
 
 func parseFilter(text string) (Filter, error) {
-	f, wildcards := Filter{separator: '.'}, "+#*>"
-	if strings.Contains(text, "/") {
-		f.separator, wildcards = '/', "+#"
-	}
 	if text == "" {
 		return Filter{}, errors.New(`expected a topic or a filter, such as "alarm/#"`)
 	}
-	f.levels = strings.Split(text, string(f.separator))
+	at := strings.LastIndexByte(text, '/') + 1
+	prefix, name := text[:at], text[at:]
+	if prefix == "" {
+		return parseDotted(prefix, name)
+	}
+	// Brokers for STOMP put wildcards with dots after a path. Without a dot or a leading slash, "alarm/*" is a mistake.
+	hasDottedWildcard := strings.Contains(name, ".") && strings.ContainsAny(name, "#*>")
+	selectsAllOfAPath := prefix[0] == '/' && (name == "*" || name == ">")
+	if (hasDottedWildcard || selectsAllOfAPath) && !strings.ContainsAny(prefix, "+#*>") {
+		if f, err := parseDotted(prefix, name); err == nil {
+			return f, nil
+		}
+	}
+	return parseSlashed(text)
+}
+
+func parseSlashed(text string) (Filter, error) {
+	f := Filter{text: text, separator: '/', levels: strings.Split(text, "/")}
 	for i, level := range f.levels {
 		switch {
-		case !strings.ContainsAny(level, wildcards):
-			if level == "*" || level == ">" {
-				return Filter{}, errors.New(`a filter with slashes uses + for one level and # for the rest, as in "alarm/+/fire" and "alarm/#"`)
-			}
-		case len(level) > 1:
-			return Filter{}, errors.New(`a wildcard must be a whole level, as in "alarm/#" or "alarm.>"`)
-		case (level == "#" || level == ">") && i < len(f.levels)-1:
-			return Filter{}, errors.New(level + " must be the last level")
+		case level == "*", level == ">":
+			return Filter{}, errors.New(`a filter with slashes uses + for one level and # for the rest, as in "alarm/+/fire" and "alarm/#"`)
+		case len(level) > 1 && strings.ContainsAny(level, "+#"):
+			return Filter{}, errPartOfALevel
+		case level == "#" && i < len(f.levels)-1:
+			return Filter{}, errors.New("# must be the last level")
+		}
+	}
+	return f, nil
+}
+
+var errPartOfALevel = errors.New(`a wildcard must be a whole level, as in "alarm/#" or "alarm.>"`)
+
+func parseDotted(prefix, name string) (Filter, error) {
+	f := Filter{text: prefix + name, prefix: prefix, separator: '.', levels: strings.Split(name, ".")}
+	for i, level := range f.levels {
+		switch {
+		case level == ">" && i < len(f.levels)-1:
+			return Filter{}, errors.New("> must be the last level")
+		case len(level) == 1, !strings.ContainsAny(level, "+#*>"):
+		case strings.ContainsAny(name, "+#>,; \t"): // A pattern has no other wildcards, and is no list.
+			return Filter{}, errPartOfALevel
+		default:
+			f.isGlob = true
 		}
 	}
 	return f, nil
 }
 
 // Match reports whether the filter selects a topic.
-func (f Filter) Match(topic []byte) bool {
-	more := true
-	for _, level := range f.levels {
-		if level == "#" {
-			return true // It includes the parent level (MQTT 5.0 section 4.7.1.2).
-		}
-		if !more {
-			return false
-		}
-		var name []byte
-		name, topic, more = bytes.Cut(topic, []byte{f.separator})
-		if level == ">" {
+func (f *Filter) Match(topic []byte) bool {
+	if f.isGlob {
+		return matchGlob(f.text, topic)
+	}
+	n := len(f.prefix)
+	return len(topic) >= n && string(topic[:n]) == f.prefix && f.matchLevels(topic[n:])
+}
+
+// matchLevels compares level by level. A "#" first takes no level, which includes the parent (MQTT 5.0 section 4.7.1.2),
+// and takes one more after each mismatch. An offset beyond the topic's length means that no level is left.
+func (f *Filter) matchLevels(topic []byte) bool {
+	levelAt := func(at int) []byte {
+		name, _, _ := bytes.Cut(topic[at:], []byte{f.separator})
+		return name
+	}
+	const none = -1
+	retryLevel, retryAt := none, 0
+	for i, at := 0, 0; ; {
+		hasLevel, hasName := i < len(f.levels), at <= len(topic)
+		switch {
+		case !hasLevel && !hasName, hasLevel && hasName && f.levels[i] == ">":
 			return true
-		}
-		if level != "+" && level != "*" && level != string(name) {
+		case hasLevel && f.levels[i] == "#":
+			i++
+			retryLevel, retryAt = i, at
+		case hasLevel && hasName && matchLevel(f.levels[i], levelAt(at)):
+			i++
+			at += len(levelAt(at)) + 1
+		case retryLevel == none, retryAt > len(topic):
 			return false
+		default:
+			retryAt += len(levelAt(retryAt)) + 1
+			i, at = retryLevel, retryAt
 		}
 	}
-	return !more
+}
+
+func matchLevel(level string, name []byte) bool {
+	return level == "+" || level == "*" || level == string(name)
+}
+
+// matchGlob reports whether a topic fits a pattern in which "*" stands for any bytes, and "?" for one.
+func matchGlob(pattern string, topic []byte) bool {
+	const none = -1
+	retryPattern, retryAt := none, 0
+	for i, at := 0, 0; i < len(pattern) || at < len(topic); {
+		switch {
+		case i < len(pattern) && pattern[i] == '*':
+			i++
+			retryPattern, retryAt = i, at
+		case i < len(pattern) && at < len(topic) && (pattern[i] == '?' || pattern[i] == topic[at]):
+			i++
+			at++
+		case retryPattern == none, retryAt == len(topic):
+			return false
+		default:
+			retryAt++
+			i, at = retryPattern, retryAt
+		}
+	}
+	return true
 }

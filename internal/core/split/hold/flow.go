@@ -25,6 +25,7 @@ type Flow struct {
 
 	// requests is nil unless the host speaks NATS.
 	requests *natsRequests
+	socket   socketType
 
 	hasRequested bool          // hasRequested is set by the host's first confirmed message.
 	answered     time.Duration // answered is when the host has last received something since then, or 0.
@@ -103,6 +104,7 @@ func (f *Flow) Received(now time.Duration, b []byte, mqtt *keepalive.Conn) {
 func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive.Conn) stream.Delivery {
 	p, all := f.policy, stream.Delivery{Wait: stream.Never}
 	f.silence.wrote(b)
+	f.socket.sent(b)
 	f.spans = f.scanner.ScanInner(p.registry, &f.key, b, f.spans[:0])
 	for i := range f.spans {
 		span := &f.spans[i]
@@ -149,7 +151,7 @@ func (f *Flow) spanDelivery(now time.Duration, span *parsers.Span, b []byte, mqt
 	case span.Front == parsers.FrontCut: // The topic is not known yet. The rest will decide.
 		f.current = stream.Delivery{Wait: max(p.settings.ConfirmWindow, p.settings.Burst), Kind: stream.OneWay}
 	case span.Front.Identifies(span.At):
-		f.current = f.pace(now, p.message(span, b, f.current), mqtt.Limit())
+		f.current = f.pace(now, p.message(f.role(span), span, b, f.current), mqtt.Limit())
 		if isNATS && f.requests.isReply(now, span, b) {
 			f.current = stream.Delivery{Wait: min(f.current.Wait, p.settings.Burst), Kind: stream.Reply}
 		}
@@ -158,6 +160,15 @@ func (f *Flow) spanDelivery(now time.Duration, span *parsers.Span, b []byte, mqt
 		f.watch(now, span, b)
 	}
 	return f.current
+}
+
+// role is like [Policy.role], with what the host's handshake has shown.
+func (f *Flow) role(span *parsers.Span) role {
+	r := f.policy.role(span)
+	if r == bySocketType && f.socket.isOneWay {
+		return oneWay
+	}
+	return r
 }
 
 // keepaliveDelivery returns the delivery of a heartbeat or a ping. Its kind is Reply, so that a loss is repaired soon,

@@ -153,6 +153,10 @@ func TestFilters(t *testing.T) {
 		"alarm.>":       {"alarm.a alarm.a.b", "alarm alarms.a"},
 		"a.*.c":         {"a.b.c", "a.c a.b.b.c"},
 		"spBv1.0/+/#":   {"spBv1.0/g/NDEATH/n", "spBv1/0"},
+		"a.#.c.#.d":     {"a.c.d a.c.c.x.d.d", "a.d a.c.d.e"},
+		"*a*b":          {"ab x.a/b.b", "ba aba"},
+		"a/b.*":         {"a/b.* a/b.c", "a/b b.c"},
+		"a/b.x>":        {"a/b.x>", "a/b.xy"},
 		"sensor.temp.#": {"sensor.temp sensor.temp.a.b", "sensor"},
 	} {
 		f, err := parseFilter(text)
@@ -167,7 +171,10 @@ func TestFilters(t *testing.T) {
 			}
 		}
 	}
-	for text, want := range map[string]string{"": "expected a topic", "a/#/b": "last level", "alarm#": "whole level", "alarm/*": "uses +", "a.>.b": "last level"} {
+	for text, want := range map[string]string{
+		"": "expected a topic", "a/#/b": "last level", "alarm#": "whole level", "alarm/*": "uses +", "a.>.b": "last level",
+		"al*.>": "whole level", "a/*/b.*": "uses +",
+	} {
 		if _, err := ParseFilters([]string{text}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
 		}

@@ -2,7 +2,7 @@
 //
 //	what the host sends                               how long it waits
 //	a message on an urgent topic, or on an unknown    not at all
-//	  one if there are urgent topics
+//	  one if there are urgent topics (topic.go)
 //	a message that its sender does not wait for       Window
 //	a message that awaits a reply, or may do so       ConfirmWindow
 //	  if its sender cannot send another meanwhile     a burst
@@ -52,14 +52,15 @@ type Settings struct {
 type role uint8
 
 const (
-	other     role = iota
-	oneWay         // The sender never waits.
-	confirmed      // The sender may wait, and the message does not show whether it does.
-	byQoS          // The first byte of an MQTT PUBLISH shows it.
-	byReplyTo      // A NATS message with a reply subject is a request.
-	continued      // The message is a part of the one before it.
-	heartbeat      // The message is a keepalive that needs no reply.
-	ping           // The message is a keepalive whose sender times the reply, but never uses it as a flush.
+	other        role = iota
+	oneWay            // The sender never waits.
+	confirmed         // The sender may wait, and the message does not show whether it does.
+	byQoS             // The first byte of an MQTT PUBLISH shows it.
+	byReplyTo         // A NATS message with a reply subject is a request.
+	bySocketType      // The handshake of a ZeroMQ host shows it.
+	continued         // The message is a part of the one before it.
+	heartbeat         // The message is a keepalive that needs no reply.
+	ping              // The message is a keepalive whose sender times the reply, but never uses it as a flush.
 )
 
 // roles lists the messages that may wait, by protocol and name. The heartbeats of AMQP 1.0 and STOMP
@@ -73,16 +74,17 @@ var roles = map[string]map[string]role{
 	"stomp":   {"SEND": confirmed, "MESSAGE": confirmed},
 	"redis":   {"PUBLISH": confirmed, "SPUBLISH": confirmed, "XADD": confirmed, "message": oneWay, "pmessage": oneWay, "smessage": oneWay},
 	"kafka":   {"Produce": confirmed},
-	"zmtp":    {"MESSAGE": confirmed},
+	"zmtp":    {"MESSAGE": bySocketType},
 }
 
 // A Policy applies Settings to the protocols of a registry. It is immutable.
 type Policy struct {
-	settings  Settings
-	registry  *parsers.Registry
-	roles     [][]role // roles is indexed by protocol and name.
-	nats      parsers.ProtocolID
-	mqttPorts []uint16
+	settings            Settings
+	registry            *parsers.Registry
+	roles               [][]role  // roles is indexed by protocol and name.
+	matchers            []matcher // matchers is indexed by protocol.
+	nats, amqp10, kafka parsers.ProtocolID
+	mqttPorts           []uint16
 }
 
 // NewPolicy returns the policy for the given settings.
@@ -90,6 +92,8 @@ func NewPolicy(s Settings, registry *parsers.Registry) *Policy {
 	s.Burst = min(s.Burst, maxBurst)
 	p := &Policy{settings: s, registry: registry}
 	p.nats, _ = registry.Lookup("nats")
+	p.amqp10, _ = registry.Lookup("amqp10")
+	p.kafka, _ = registry.Lookup("kafka")
 	for id, protocol := range registry.Names() {
 		description := registry.Protocol(parsers.ProtocolID(id))
 		if protocol == "mqtt" || protocol == "mqtt-ws" {
@@ -100,6 +104,11 @@ func NewPolicy(s Settings, registry *parsers.Registry) *Policy {
 			list = append(list, roles[protocol][name])
 		}
 		p.roles = append(p.roles, list)
+		match := matchers[protocol]
+		if match == nil {
+			match = (*Filter).Match
+		}
+		p.matchers = append(p.matchers, match)
 	}
 	return p
 }
@@ -123,17 +132,17 @@ func (p *Policy) Goodbye() stream.Delivery {
 
 // Kind returns the kind of a span whose bytes are b, without regard to the rest of its flow.
 func (p *Policy) Kind(span *parsers.Span, b []byte) stream.Kind {
-	return p.message(span, b, stream.Delivery{Kind: stream.Request}).Kind
+	return p.message(p.role(span), span, b, stream.Delivery{Kind: stream.Request}).Kind
 }
 
-// message returns the delivery of the message that span identifies. Its bytes are b.
-func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery) stream.Delivery {
-	switch r := p.role(span); {
+// message returns the delivery of the message that span identifies, which has the role r. Its bytes are b.
+func (p *Policy) message(r role, span *parsers.Span, b []byte, previous stream.Delivery) stream.Delivery {
+	switch {
 	case r == continued:
 		return previous
 	case r == other, span.Class != parsers.ClassData:
 		return p.Prompt()
-	case p.mayBeUrgent(span.Event):
+	case p.mayBeUrgent(span, b):
 		return stream.Delivery{Kind: stream.Request}
 	case r == byReplyTo && isSystemSubject(span.Event):
 		return p.Prompt()
@@ -160,15 +169,6 @@ func (p *Policy) qos(span *parsers.Span, first byte) uint8 {
 
 // These select the QoS and the mark of a duplicate in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1).
 const maskQoS, flagDup = 0x06, 0x08
-
-// mayBeUrgent reports whether a topic is urgent. A scanner gives no topic for an alias that it does
-// not remember, and may cut off a long one. Such a message may be an alarm too.
-func (p *Policy) mayBeUrgent(topic []byte) bool {
-	if len(topic) == 0 || len(topic) >= parsers.MaxKeyEvent {
-		return len(p.settings.Urgent) > 0
-	}
-	return slices.ContainsFunc(p.settings.Urgent, func(f Filter) bool { return f.Match(topic) })
-}
 
 // IsMQTTPort reports whether MQTT brokers usually listen on a port, with or without TLS or WebSocket, or whether its
 // binding allows for one.

@@ -1,0 +1,148 @@
+package hold
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"testing"
+
+	"sheaf/internal/core/split/stream"
+)
+
+func withLength(size int, text string) string {
+	return string(binary.BigEndian.AppendUint32(nil, uint32(len(text)))[4-size:]) + text
+}
+
+// A published is a message with what its client sends before it.
+type published struct {
+	port           uint16
+	login, message string
+}
+
+func viaAMQP(exchange, key string) published {
+	method := "\x00\x3c\x00\x28\x00\x00" + withLength(1, exchange) + withLength(1, key) + "\x00"
+	return published{5672, "AMQP\x00\x00\x09\x01", "\x01\x00\x01" + withLength(4, method) + "\xce"}
+}
+
+// viaAMQP10 attaches a link to an address, unless that is empty, and sends a transfer.
+func viaAMQP10(address string) published {
+	frame := func(descriptor byte, count int, fields string) string {
+		body := "\x02\x00\x00\x00\x00\x53" + string(descriptor) + "\xc0" + withLength(1, string(byte(count))+fields)
+		return string(binary.BigEndian.AppendUint32(nil, uint32(4+len(body)))) + body
+	}
+	target := "\x00\x53\x29\x45"
+	if address != "" {
+		target = "\x00\x53\x29\xc0" + withLength(1, "\x01\xa1"+withLength(1, address))
+	}
+	attach := frame(0x12, 7, "\xa1\x01l\x43\x42\x40\x40\x40"+target)
+	return published{5672, "AMQP\x00\x01\x00\x00" + attach, frame(0x14, 3, "\x43\x43\xa0\x01t")}
+}
+
+func viaSTOMP(destination string) published {
+	return published{61613, "STOMP\n\n\x00", "SEND\ndestination:" + destination + "\n\non\x00"}
+}
+
+func viaRedis(channel string) published {
+	return published{6379, "", fmt.Sprintf("*3\r\n$7\r\nPUBLISH\r\n$%d\r\n%s\r\n$1\r\nx\r\n", len(channel), channel)}
+}
+
+func viaNATS(subject string) published {
+	return published{4222, "", "PUB " + subject + " r 1\r\nx\r\n"}
+}
+
+// viaKafka sends a Produce request with the given number of topics, of which only the first is there.
+func viaKafka(version, topics byte, topic string) published {
+	request := "\x00\x00\x00" + string(version) + "\x00\x00\x00\x01" + withLength(2, "plc")
+	const acksAndTimeout = "\x00\x01\x00\x00\x75\x30"
+	switch {
+	case version >= 13:
+		request += "\x00\x00" + acksAndTimeout + string(topics+1) + topic
+	case version >= 9:
+		request += "\x00\x00" + acksAndTimeout + string(topics+1) + string(binary.AppendUvarint(nil, uint64(len(topic)+1))) + topic
+	default:
+		request += "\xff\xff" + acksAndTimeout + "\x00\x00\x00" + string(topics) + withLength(2, topic)
+	}
+	return published{9092, "", withLength(4, request+strings.Repeat("\x00", 80))}
+}
+
+func viaZeroMQ(topic string) published {
+	return published{5556, zeroMQGreeting + zeroMQCommand("READY", "Socket-Type", "DEALER"), "\x01" + withLength(1, topic) + "\x00\x02on"}
+}
+
+func TestUrgentTopicsOfEachProtocol(t *testing.T) {
+	for _, test := range []struct {
+		filter       string
+		urgent, held []published
+	}{
+		{"alarm.#", []published{
+			viaAMQP("amq.topic", "alarm.fire"), viaAMQP("", "alarm"), viaAMQP("a/b", "alarm.fire"), viaAMQP("alarm", ""),
+			viaSTOMP("/topic/alarm.fire"), viaSTOMP("/exchange/amq.topic/alarm.a.b"), viaSTOMP("alarm.fire"),
+			viaAMQP10("topic://alarm.fire"), viaAMQP10(""),
+		}, []published{
+			viaAMQP("amq.topic", "reading.alarm"), viaAMQP("alarm", "reading"), viaSTOMP("/topic/alarms.fire"), viaAMQP10("reading"), viaNATS("a/alarm"),
+		}},
+		{"#.fire", []published{viaAMQP("x", "a.b.fire"), viaAMQP("x", "fire")}, []published{viaAMQP("x", "a.fire.b")}},
+		{"amq.topic/alarm.#", []published{viaAMQP("amq.topic", "alarm.a.b")}, []published{viaAMQP("other", "alarm.a")}},
+		{"amq.topic/#", []published{viaAMQP("amq.topic", "reading")}, []published{viaAMQP("other", "reading")}},
+		{"/topic/alarm.>", []published{viaSTOMP("/topic/alarm.fire")}, []published{viaSTOMP("/queue/alarm.fire")}},
+		{"/topic/*", []published{viaSTOMP("/topic/fire")}, []published{viaSTOMP("/topic/a.b")}},
+		{"alarm/#", []published{viaSTOMP("/topic/alarm/fire"), viaAMQP("x", "alarm/fire")}, []published{viaSTOMP("/topic/alarms")}},
+		{"alarm:*", []published{viaRedis("alarm:fire:1")}, []published{viaRedis("reading:alarm:1")}},
+		{"alarm.*", []published{viaRedis("alarm.a.b"), viaNATS("alarm.a")}, []published{viaNATS("alarm.a.b")}},
+		{"h?llo", []published{viaRedis("hallo")}, []published{viaRedis("hllo"), viaNATS("hallo")}},
+		{"alarm", []published{viaZeroMQ("alarms/1")}, []published{viaZeroMQ("alar"), viaNATS("alarms")}},
+		{"alarms", []published{
+			viaKafka(7, 1, "alarms"), viaKafka(12, 1, "alarms"), viaKafka(13, 1, "sixteen-byte-id."), viaKafka(7, 2, "levels"), viaKafka(12, 2, "levels"),
+		}, []published{viaKafka(7, 1, "levels"), viaKafka(12, 1, "levels"), viaKafka(12, 1, strings.Repeat("x", 200))}},
+	} {
+		filters, err := ParseFilters([]string{test.filter})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for want, messages := range map[stream.Delivery][]published{urgent: test.urgent, confirm: test.held} {
+			for _, m := range messages {
+				if got := deliveryOf(t, m, filters); got != want {
+					t.Errorf("%s and %q: %+v, want %+v", test.filter, m, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestUnknownTopicWaitsWithoutFilters(t *testing.T) {
+	for _, m := range []published{viaAMQP10(""), viaKafka(13, 1, "sixteen-byte-id."), viaKafka(12, 2, "levels")} {
+		if got := deliveryOf(t, m, nil); got != confirm {
+			t.Errorf("%q: %+v", m, got)
+		}
+	}
+}
+
+func deliveryOf(t *testing.T, m published, filters []Filter) stream.Delivery {
+	c := newClient(t, m.port)
+	settings := c.flow.policy.settings
+	settings.Urgent = filters
+	c.flow.SetPolicy(NewPolicy(settings, c.flow.policy.registry))
+	if m.login != "" {
+		c.send(m.login)
+	}
+	return c.send(m.message)
+}
+
+func FuzzFilter(f *testing.F) {
+	f.Add("a.#.*.#.c", "a.b.c.c")
+	f.Add("/topic/a*?", "/topic/abc")
+	f.Fuzz(func(t *testing.T, text, topic string) {
+		filters, _ := ParseFilters([]string{text})
+		for i := range filters {
+			filter := &filters[i]
+			for protocol, match := range matchers {
+				if !match(filter, []byte(topic)) && filter.Match([]byte(topic)) {
+					t.Errorf("%q selects %q, except in %s", filter.text, topic, protocol)
+				}
+			}
+			if !filter.Match([]byte(filter.text)) {
+				t.Errorf("%q does not select its own text", filter.text)
+			}
+		}
+	})
+}
