@@ -30,7 +30,7 @@ type Hello struct {
 // that has thin datagrams (SPEC.md section 11).
 const (
 	MinVersion  = 4
-	Version     = 12
+	Version     = 13
 	ThinVersion = 5
 )
 

@@ -1,4 +1,4 @@
--- A Wireshark dissector for the traffic between two sheaf gateways, wire versions 4 to 12.
+-- A Wireshark dissector for the traffic between two sheaf gateways, wire versions 4 to 13.
 -- docs/troubleshooting.md explains its use. Section numbers refer to engine/wire/SPEC.md.
 --
 --   TCP  plain ---------------------------> lane: opening, hello, then frames and the records between them
@@ -53,6 +53,8 @@ field("bytes", "offer.session", "Session")
 field("uint16", "offer.heartbeat", "Heartbeat, in seconds")
 field("uint8", "note.kind", "Kind", base.DEC, { [0] = "hash", [1] = "settings", [2] = "report" })
 field("bytes", "note.body", "Body")
+field("uint32", "stamp.time", "Time, in units of 200 ms")
+field("uint32", "stamp.max_age", "Maximum age, in units of 200 ms")
 field("uint8", "request", "Request", base.DEC, { [7] = "acknowledge the next frame", [9] = "check the other connection" })
 field("uint8", "thin.class", "Class", base.DEC, { [0] = "messages", [1] = "bulk" }, 0x20)
 field("bool", "thin.asks", "Acknowledgement requested", 8, nil, 0x01)
@@ -168,6 +170,13 @@ local function next_unit(b)
 		return { "Note", { 1 }, { 1, "note.kind" }, { 2 }, { b:range(2, 2):uint(), "note.body" } }
 	elseif first == 7 or first == 9 then -- section 19
 		return { first == 7 and "Ask" or "Recheck", { 1, "request" } }
+	elseif first == 11 then -- section 21
+		local time, k = varint(b, 1)
+		local age, n
+		if time then age, n = varint(b, 1 + k) end
+		if not age then return b:len() > 20 and garbage(b) or nil end
+		if time >= 2 ^ 32 or age >= 2 ^ 32 then return garbage(b) end
+		return { "Stamp", { 1 }, { k, "stamp.time", value = time }, { n, "stamp.max_age", value = age } }
 	end
 	local mark = ({ "mark.skip", "mark.lack" })[first] -- section 11.2
 	local v, k = varint(b, mark and 1 or 0)

@@ -16,6 +16,8 @@
 //   - The channel decides when the peer is owed an acknowledgement, and whether the peer has stalled.
 //     It lets package thin choose between a datagram and the stream.
 //   - The lag decides how much CPU time the codec may spend on a frame.
+//   - The stamper decides when the stream needs the time, and the expiry decides from the peer's stamps
+//     which packets an outage has made too old to deliver.
 //
 // [Classify] chooses a packet's lane, and send.go has the order of the steps of a poll. For messages, the
 // Merger's package engine/aggregate/internal/schedule says when a frame is due. The driver has the
@@ -30,5 +32,10 @@
 //   - The records that are not frames, such as echoes, belong to the driver. An End only puts them
 //     ahead of a poll's frames.
 //   - The driver decodes the peer's frames itself, because it must meter and deliver them.
+//   - A packet's age counts from when its frame was written to the stream, and leaves out the path's
+//     shortest delay. It is understated by 0.7 s for each hour since the previous stamp, because the
+//     two clocks may have drifted apart.
+//   - A lost datagram that asks for no acknowledgement, such as one with only CoAP's ACKs, is repaired
+//     when the next frame is sent. Its age counts from then.
 //   - The package imports tunnel only for its plain data types, such as [tunnel.Path].
 package lanecore

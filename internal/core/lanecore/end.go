@@ -34,6 +34,10 @@ type Config struct {
 	// for it (SPEC.md 19).
 	Reliable bool
 
+	// MaxAge is the age at which the Queue drops packets on a fast path. If it is set, both ends stamp their streams, and
+	// [End.Expire] drops what an outage has delayed (SPEC.md 21). Began is then the start of the epoch.
+	MaxAge, Began time.Duration
+
 	// OnFrame, if set, is called for each frame that this end sends. The arrivals say when its packets
 	// were queued, and are borrowed for the call.
 	OnFrame func(now time.Duration, f Frame, arrivals []Arrival)
@@ -79,7 +83,8 @@ type Frame struct {
 //
 // The driver calls [End.Poll] at the [End.Deadline], and whenever the Queue, the Streams or the path
 // have changed. It calls [End.Skip] before each frame on the peer's stream, [End.Receive] for each of
-// the peer's datagrams, [End.Next] after either, and [End.Decoded] for each frame that it has decoded.
+// the peer's datagrams, [End.Next] after either, and [End.Decoded] and then [End.Expire] for each frame
+// that it has decoded.
 type End struct {
 	cfg  Config
 	path tunnel.Path
@@ -89,6 +94,8 @@ type End struct {
 	framer  framer
 	channel channel
 	lag     lag
+	stamper stamper
+	expiry  expiry
 
 	streams Streams // streams is nil in packet mode.
 	segment []byte  // segment is the buffer for Streams.Next.
@@ -106,6 +113,8 @@ type End struct {
 func New(cfg Config) *End {
 	e := &End{cfg: cfg, path: cfg.Path, pacer: pacer{class: cfg.Class}, framer: framer{merger: &cfg.Codec.Merger}}
 	e.channel = newChannel(&e.cfg, &e.path)
+	e.stamper = stamper{began: cfg.Began}
+	e.expiry = expiry{clock: newPeerClock(cfg.Began), heardAt: cfg.Began}
 	return e
 }
 
@@ -132,7 +141,16 @@ func (e *End) SetPath(now time.Duration, path tunnel.Path, acked bool) {
 	wasSilent := e.path.Silent
 	e.path = path
 	e.channel.pathChanged(now, wasSilent)
+	if wasSilent && !path.Silent {
+		e.stamper.outageEnded(e.channel.acked)
+	}
 }
+
+// hasStamps reports whether the epoch has stamps.
+func (e *End) hasStamps() bool { return e.cfg.MaxAge > 0 }
+
+// maxAge returns the age at which the Queue drops packets on the present path.
+func (e *End) maxAge() time.Duration { return max(e.cfg.MaxAge, ExchangeTime(e.Path())) }
 
 // PostponeStall restarts the wait for an acknowledgement that has a reason to be late.
 func (e *End) PostponeStall(now time.Duration) { e.channel.postponeStall(now) }

@@ -32,10 +32,11 @@ type framer struct {
 	frame           []byte // frame is the buffer that encode returns.
 
 	// These fields describe the packets that have been collected.
-	bytes    int
-	segments int // segments counts those that belong to split mode.
-	arrivals []Arrival
-	latest   time.Duration // latest is the latest arrival time in any frame so far.
+	bytes         int
+	segments      int // segments counts those that belong to split mode.
+	hasPerishable bool
+	arrivals      []Arrival
+	latest        time.Duration // latest is the latest arrival time in any frame so far.
 
 	sentAt     time.Duration // sentAt is when the last frame was built.
 	unanswered int           // unanswered is the size of the peer's frames since then.
@@ -58,6 +59,7 @@ func (f *framer) add(arrived time.Duration, packet []byte) error {
 		return err
 	}
 	f.bytes += len(packet)
+	f.hasPerishable = f.hasPerishable || isPerishable(packet)
 	if last := len(f.arrivals) - 1; last >= 0 && f.arrivals[last].At == arrived {
 		f.arrivals[last].Packets++
 	} else {
@@ -126,6 +128,6 @@ func (f *framer) sent(now time.Duration) {
 	if f.bytes >= smallFrame {
 		f.incompressible = len(f.frame) > f.bytes/2
 	}
-	f.bytes, f.segments, f.arrivals = 0, 0, f.arrivals[:0]
+	f.bytes, f.segments, f.hasPerishable, f.arrivals = 0, 0, false, f.arrivals[:0]
 	f.sentAt, f.unanswered = now, 0
 }

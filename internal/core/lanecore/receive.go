@@ -1,6 +1,7 @@
 package lanecore
 
 import (
+	"slices"
 	"time"
 
 	"sheaf/engine/thin"
@@ -9,9 +10,17 @@ import (
 )
 
 // Skip examines the next bytes of the peer's stream, which are borrowed and must not be empty. It returns
-// 0 if they begin the next frame. Otherwise it returns the length of a mark or of a duplicate frame to
-// discard. The errors are those of [thin.End.Skip].
+// 0 if they begin the next frame. Otherwise it returns the length of a mark, a stamp or a duplicate frame
+// to discard. The errors are those of [thin.End.Skip].
 func (e *End) Skip(now time.Duration, b []byte) (int, error) {
+	e.expiry.heard(now, e.maxAge())
+	if e.hasStamps() && b[0] == recordtype.Stamp {
+		s, n, err := parseStamp(b)
+		if err == nil {
+			e.expiry.stamped(now, s)
+		}
+		return n, err
+	}
 	if r := e.channel.requests; r != nil && b[0] == recordtype.Ask {
 		r.peerAsks = true
 		return 1, nil
@@ -23,7 +32,13 @@ func (e *End) Skip(now time.Duration, b []byte) (int, error) {
 }
 
 // Receive takes ownership of one of the peer's datagrams. It needs Config.Datagrams.
-func (e *End) Receive(now time.Duration, d thin.Datagram) { e.channel.thin.Receive(now, d) }
+func (e *End) Receive(now time.Duration, d thin.Datagram) {
+	e.expiry.heard(now, e.maxAge())
+	if ahead := d.Number - e.Expected(); ahead < thin.Window { // A late datagram wraps around.
+		e.expiry.arrivals[d.Number%thin.Window] = now
+	}
+	e.channel.thin.Receive(now, d)
+}
 
 // Next returns the peer's next frame if it has arrived in a datagram, or nil. The frame is borrowed until
 // the next call.
@@ -45,6 +60,27 @@ func (e *End) Decoded(now time.Duration, f Frame) (reportDue bool) {
 		e.streams.Heard(now, acked, e.path.RTT)
 	}
 	return e.channel.received(now, f, acked)
+}
+
+// Expire returns the packets of the frame that was just decoded, without those that are too old to deliver. It reuses
+// the slice, and also returns the size of the packets that it has removed.
+func (e *End) Expire(now time.Duration, f Frame, packets [][]byte) (fresh [][]byte, expiredBytes int) {
+	if !e.hasStamps() || !slices.ContainsFunc(packets, isPerishable) {
+		return packets, 0
+	}
+	sentAt := e.expiry.sentAt(now, e.channel.decoded, f.Datagram)
+	if !e.expiry.isExpired(now, sentAt, e.maxAge()) {
+		return packets, 0
+	}
+	fresh = packets[:0]
+	for _, p := range packets {
+		if isPerishable(p) {
+			expiredBytes += len(p)
+		} else {
+			fresh = append(fresh, p)
+		}
+	}
+	return fresh, expiredBytes
 }
 
 // noteTransfer keeps the bulk lane on the stream while its hosts acknowledge a transfer. The sender stands
@@ -92,6 +128,8 @@ func (e *End) decode(now time.Duration, b []byte, datagram bool, use func(packet
 	if err != nil {
 		return 0, err
 	}
-	e.Decoded(now, Frame{Size: n, Packets: len(packets), Datagram: datagram})
+	f := Frame{Size: n, Packets: len(packets), Datagram: datagram}
+	e.Decoded(now, f)
+	packets, _ = e.Expire(now, f, packets)
 	return n, use(packets)
 }

@@ -1,6 +1,7 @@
 package lanecore
 
 import (
+	"slices"
 	"time"
 
 	"sheaf/engine/aggregate"
@@ -20,6 +21,7 @@ const maxSegmentBytes = 4 << 20
 //  3. Take the segments of split mode, if a frame is going to leave.
 //  4. Send the frame that is due.
 //  5. Send a report, if the peer is still owed an acknowledgement.
+//  6. Put a stamp ahead of the frames on the stream, if they need one.
 //
 // A poll does a bounded amount of work. The driver polls again if it has written to the stream.
 func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
@@ -46,8 +48,17 @@ func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	if e.AckDue() <= now {
 		e.flush(now, aggregate.FlushAck)
 	}
+	e.insertStamp(now, len(records))
 	e.pacer.wrote(e.path, len(e.out.Stream))
 	return &e.out, nil
+}
+
+// insertStamp puts a stamp into the stream's output, at the offset where the frames begin, if one is needed.
+func (e *End) insertStamp(now time.Duration, offset int) {
+	if at, ok := e.stamper.next(now, len(e.out.Stream) > offset, e.channel.acked); ok {
+		var buf [maxStampLen]byte
+		e.out.Stream = slices.Insert(e.out.Stream, offset, appendStamp(buf[:0], stamp{at, e.maxAge()})...)
+	}
 }
 
 // Add puts a packet, which is borrowed for the call, into the next frame. It serves drivers that have
@@ -170,6 +181,9 @@ func (e *End) flush(now time.Duration, why aggregate.Reason) {
 	f.Size = len(data)
 	if now < e.transferUntil {
 		e.channel.useStream()
+	}
+	if e.hasStamps() && e.framer.hasPerishable {
+		e.stamper.sent(now, e.framer.frames())
 	}
 	f.Datagram = e.channel.send(&e.out, now, outgoing{data, e.framer.frames(), f.Packets, e.request(now, f)})
 	if e.cfg.OnFrame != nil {

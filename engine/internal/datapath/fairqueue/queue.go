@@ -68,6 +68,9 @@ func (q *Queue) SetMaxAge(age time.Duration) {
 	q.maxAge = max(q.minAge, age)
 }
 
+// MinAge returns the maximum age that was given to New.
+func (q *Queue) MinAge() time.Duration { return q.minAge }
+
 // Ready receives a token after each Put.
 func (q *Queue) Ready() <-chan struct{} { return q.ready }
 

@@ -35,6 +35,8 @@ func TestRecordsBeforeAFrame(t *testing.T) {
 		"an offer before version 7": {wire.SplitVersion - 1, tunnel.ClassMessages, offer, false},
 		"an echo before version 5":  {wire.EchoVersion - 1, tunnel.ClassMessages, request, false},
 		"a note on the bulk lane":   {wire.Version, tunnel.ClassBulk, wire.AppendNote(nil, wire.Note{}), false},
+		"a stamp":                   {wire.Version, tunnel.ClassBulk, []byte{recordtype.Stamp, 0, 3}, true},
+		"a stamp before version 13": {stampVersion - 1, tunnel.ClassBulk, []byte{recordtype.Stamp, 0, 3}, false},
 		"a mark without datagrams":  {wire.Version, tunnel.ClassMessages, []byte{recordtype.Lack, 1}, false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -20,6 +20,9 @@ import (
 // and tell each other of a failed connection (SPEC.md section 19).
 const tcpVersion = 8
 
+// stampVersion is the first wire version that has stamps (SPEC.md section 21).
+const stampVersion = 13
+
 // An epoch is the lifetime of the compression state that both ends of a lane share. Its core decides
 // what to send and when. Up to three goroutines drive the core: the writer, the stream reader and the
 // datagram reader.
@@ -68,10 +71,14 @@ func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config, version uint
 	if e.codec, err = aggregate.NewLane(cfg); err != nil {
 		return nil, err
 	}
+	var maxAge time.Duration
+	if version >= stampVersion {
+		maxAge = l.Queue.MinAge()
+	}
 	e.core = lanecore.New(lanecore.Config{
 		Codec: e.codec, Queue: &coreQueue{queue: l.Queue, onSend: l.OnSend}, Class: l.Class, Path: s.Path(), Stall: l.Stall,
 		Datagrams: d != nil, StreamOnly: l.StreamOnly, Padded: cfg.Pad != 0, Reliable: e.overTCP,
-		Repeats: version >= repeatVersion,
+		Repeats: version >= repeatVersion, MaxAge: maxAge, Began: l.Clock(),
 		OnFrame: e.countSent, Stopwatch: l.Clock,
 	})
 	return e, nil

@@ -47,6 +47,8 @@ type Lane struct {
 	grace    atomic.Int64 // grace is the stall time of the path as last observed.
 	// offersTLS is set once the lane's Hello accepts decrypted TLS.
 	offersTLS atomic.Bool
+	// expired and expiredBytes count the peer's packets that have arrived too late.
+	expired, expiredBytes atomic.Uint64
 
 	mu      sync.Mutex        // mu is taken after epoch.mu.
 	totals  lanestatus.Totals // totals covers the epochs that have ended.

@@ -93,8 +93,8 @@ func TestFramesWaitForTheirShare(t *testing.T) {
 			}
 		}, wirePair(time.Millisecond, 1<<20))
 		defer b.stop()
-		for _, text := range []string{"one", "two"} {
-			b.send(0, text)
+		for i, text := range []string{"one", "two"} {
+			b.ends[0].Enqueue(b.clock(0), tcpSegment(uint32(3*i), text)) // A datagram's stamp would take a share too.
 			time.Sleep(50 * time.Millisecond)
 		}
 		if got := b.received(1); len(got) != 1 {

@@ -18,7 +18,7 @@ func headerOf(packet []byte) *ip.Header {
 }
 
 // An outage keeps the epoch and adds nothing to the stream, whether the writer is waiting
-// for an acknowledgement or for room.
+// for an acknowledgement or for room. The datagrams that were in flight expire.
 func TestOutageKeepsTheEpoch(t *testing.T) {
 	for _, window := range []int{1 << 16, 1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -53,8 +53,11 @@ func TestOutageKeepsTheEpoch(t *testing.T) {
 			w[0].out.setCut(false)
 			w[0].setPath(tunnel.Path{})
 			time.Sleep(time.Minute)
-			if s, got := l.Snapshot(nil), b.received(1); len(got) != 3 || s.Sent.Frames != 3 || !s.Status.Up || ups.Load() != 3 {
+			if s, got := l.Snapshot(nil), b.received(1); len(got) != 1 || s.Sent.Frames != 3 || !s.Status.Up || ups.Load() != 3 {
 				t.Errorf("%q arrived in %d frames, fault %q, %d calls of OnUp", got, s.Sent.Frames, s.Status.Fault, ups.Load())
+			}
+			if s := b.ends[1].Snapshot(nil).Status; s.Dropped != 2 || s.DroppedBytes != 2*uint64(len(udpPacket(0, 1, "in flight"))) {
+				t.Errorf("%d packets of %d bytes count as too old", s.Dropped, s.DroppedBytes)
 			}
 		})
 	}

@@ -133,5 +133,15 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	if e.datagrams != nil {
 		e.datagrams.Expect(e.core.Expected())
 	}
-	return packets, n, nil
+	return e.dropExpired(now, frame, packets), n, nil
+}
+
+// dropExpired removes and counts the packets of a frame that an outage has made too old. The caller holds mu.
+func (e *epoch) dropExpired(now time.Duration, f lanecore.Frame, packets [][]byte) [][]byte {
+	fresh, bytes := e.core.Expire(now, f, packets)
+	if bytes > 0 {
+		e.lane.expired.Add(uint64(len(packets) - len(fresh)))
+		e.lane.expiredBytes.Add(uint64(bytes))
+	}
+	return fresh
 }

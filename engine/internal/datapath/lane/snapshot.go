@@ -17,6 +17,8 @@ func (l *Lane) source(timeout <-chan struct{}) lanestatus.Source {
 		Totals: func(visit func(lanestatus.Totals)) { l.visitTotals(timeout, visit) },
 	}
 	s.Dropped, s.DroppedBytes = l.Queue.Drops()
+	s.Dropped += l.expired.Load()
+	s.DroppedBytes += l.expiredBytes.Load()
 	return s
 }
 

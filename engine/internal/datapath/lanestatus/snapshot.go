@@ -21,7 +21,7 @@ type Source struct {
 	// Totals passes the parts of the lane's totals to visit. Their maps are borrowed until visit returns,
 	// and must not be modified.
 	Totals func(visit func(Totals))
-	// Dropped and DroppedBytes count the packets that the lane's queue has dropped.
+	// Dropped and DroppedBytes count the packets that the lane's queue has dropped, and the peer's that came too late.
 	Dropped, DroppedBytes uint64
 }
 
