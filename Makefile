@@ -46,7 +46,7 @@ compile lint test test-full test-long flakes simulate-exact compat: export GOGC 
 export RAPID_SEED ?= 1
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
-CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|SiteNetworks|PageInBrowser)$$
+CORE_E2E      := ^Test(Isolation|Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|ReadOnlyCommands|TUNIsRepaired|Fallback|Twins|TLSExact|TLSClientOutlivesGateways|TLSTermination|ClientCertificates|BrokerSeesEachDevice|GuestsHost|BrokerRecipe|BridgeBesideTheTunnel|OrdinarySetups|ContainersAreAdoptedLikeTheHostsPrograms|SiteNetworks|DDS|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$$
 VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
@@ -307,7 +307,7 @@ $(SDKS)/node_modules/.package-lock.json: $(SDKS)/package-lock.json
 	cd $(SDKS) && npm ci --ignore-scripts --no-audit --no-fund
 
 lab-core:
-	@$(INSTALL) $(LAB) sudo python3 qemu-system-x86 $(BROWSER_PACKAGES)
+	@$(INSTALL) $(LAB) cyclonedds-tools sudo python3 qemu-system-x86 $(BROWSER_PACKAGES)
 
 # The tests start their own brokers in their own namespaces, and ignore Debian's services.
 lab: lab-core newer-mosquitto

@@ -73,7 +73,7 @@ func TestDissectorFields(t *testing.T) {
 	lane = format.AppendFrame(append(lane, 1, 0xac, 2, 0, 0, 0), format.Frame{Digest: 0xf1020304, Control: make([]byte, 200), Literals: []byte{0xab}, Coding: 3})
 	lane = format.AppendEcho(format.AppendFrame(append(lane, 2, 5), format.Frame{}), format.Echo{ID: 7})
 	lane = format.AppendOffer(lane, format.Offer{Heartbeat: time.Minute})
-	lane = format.AppendNote(append(lane, 7, 9), format.Note{Kind: format.NoteReport, Body: []byte{0xef}})
+	lane = format.AppendNote(append(lane, 7, 9, 11, 0x96, 1, 3), format.Note{Kind: format.NoteReport, Body: []byte{0xef}})
 	sizes := []int{1, 2, 3, 7, 50, 100, 1000}
 	for _, size := range sizes {
 		tcp := layers.TCP{SrcPort: layers.TCPPort(50000 + size), DstPort: 4747, ACK: true, Window: 9999}
@@ -95,7 +95,7 @@ func TestDissectorFields(t *testing.T) {
 		"frame.length": "208 4", "frame.digest": "0xf1020304 0x00000000", "frame.size": "200", "frame.coding": "3", "frame.literals": "ab",
 		"mark.skip": "300", "mark.lack": "5", "signal.type": "0x20 0x21 0x22 0x23", "signal.delay": "8 8",
 		"thin.class": "0 1", "thin.counter": "42 43", "thin.sealed": "cd ce",
-		"offer.heartbeat": "60", "note.kind": "2", "note.body": "ef", "request": "7 9",
+		"offer.heartbeat": "60", "note.kind": "2", "note.body": "ef", "request": "7 9", "stamp.time": "150", "stamp.max_age": "3",
 	}
 	fields := []string{"malformed"}
 	for f := range want {

@@ -12,7 +12,7 @@ type Lane struct {
 	// Ended explains why the last epoch ended. Ends lists the last eight, newest first.
 	Ended string     `json:"ended,omitempty"`
 	Ends  []EpochEnd `json:"ends,omitempty"`
-	// Dropped counts the packets that the queue dropped.
+	// Dropped counts the packets that the queue dropped, and the peer's that an outage had made too old.
 	Dropped      uint64 `json:"dropped"`
 	DroppedBytes uint64 `json:"dropped_bytes"`
 	// Evicted counts the flow contexts that were evicted.

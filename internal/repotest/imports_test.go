@@ -220,7 +220,7 @@ var layers = map[string]string{
 	"netstack/vsock":               "netstack/link netstack/vhostuser netstack/virtio",
 
 	"engine/internal/datapath/split": "engine/internal/datapath/hosttcp engine/internal/observe/monitor internal/core/estimate engine/internal/packet/layer4 engine/internal/datapath/prefixmap engine/status engine/wire internal/core/split/ netstack parsers/ip tunnel engine/internal/observe/probe",
-	"internal/core/split/hold":       "internal/core/split/idletime internal/core/split/keepalive internal/core/split/stream parsers parsers/ip",
+	"internal/core/split/hold":       "internal/core/split/idletime internal/core/split/keepalive internal/core/split/stream parsers parsers/ip parsers/zmtp",
 	"internal/core/split/idletime":   "parsers parsers/",
 	"internal/core/split/keepalive":  "parsers/mqtt",
 	"internal/core/split/conncore":   "internal/core/estimate internal/core/split/ tunnel",

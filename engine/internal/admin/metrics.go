@@ -95,7 +95,7 @@ var (
 var (
 	laneUp       = metric("lane_up", "1 if an epoch is running and the lane is not flapping.", "peer", "lane")
 	laneEpochs   = metric("epochs_total", "Epochs started.", "peer", "lane")
-	laneDropped  = metric("dropped_packets_total", "Packets dropped by the send queue.", "peer", "lane")
+	laneDropped  = metric("dropped_packets_total", "Packets dropped by the send queue, or received too late after an outage.", "peer", "lane")
 	laneVerbatim = metric("verbatim_packets_total", "Packets sent without merging.", "peer", "lane")
 	laneContexts = metric("contexts_total", "Flow contexts announced to the peer.", "peer", "lane")
 	laneWait     = metric("wait_seconds", "Time that sent packets waited for their frame.", "peer", "lane")

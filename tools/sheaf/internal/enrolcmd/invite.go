@@ -41,7 +41,8 @@ pins this hub's key and fixes the site's name and subnets. Keep it secret. The h
 stores only its hash, so it cannot be printed again.
 
 With --uses, the sites are named NAME-1, NAME-2 and so on. If they have a subnet,
---map must name a range in which each site's copy of it gets its own prefix.
+--map must name a range in which each site's copy of it gets its own prefix. DDS and
+OPC UA send their own addresses, so they need a setting under a map: see docs/routing.md.
 
 With --replace, new hardware takes over the peer NAME with its addresses and settings.
 The peer's key works until the token is used, and is revoked then.
