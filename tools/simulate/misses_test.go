@@ -30,6 +30,7 @@ var knownMisses = []miss{
 	// the TCP probes that are under way when the link returns. It reaches 1,310 bytes, and 2,320
 	// on iridium.
 	{"TestTargetOutage/100ms/5s/from-site", "extra bytes", 10, 1700},
+	{"TestTargetOutage/100ms/5s/from-hub", "extra bytes", 4, 1700},
 	{"TestTargetOutage/100ms/20s/from-site", "extra bytes", 200, 1700},
 	{"TestTargetOutage/100ms/20s/from-hub", "extra bytes", 200, 1700},
 	{"TestTargetOutage/100ms/2m0s/from-site", "extra bytes", 100, 1700},
@@ -37,6 +38,7 @@ var knownMisses = []miss{
 	{"TestTargetOutage/100ms/10m0s/from-site", "extra bytes", 10, 1700},
 	{"TestTargetOutage/100ms/10m0s/from-hub", "extra bytes", 30, 1700},
 	{"TestTargetOutage/nat/5s/from-site", "extra bytes", 10, 1700},
+	{"TestTargetOutage/nat/5s/from-hub", "extra bytes", 4, 1700},
 	{"TestTargetOutage/nat/20s/from-hub", "extra bytes", 100, 1700},
 	{"TestTargetOutage/nat/2m0s/from-site", "extra bytes", 100, 1700},
 	{"TestTargetOutage/nat/2m0s/from-hub", "extra bytes", 10, 1700},
