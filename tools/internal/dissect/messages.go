@@ -97,7 +97,7 @@ func (r *reading) readBody(p protocol, m *message, body []byte) {
 
 // fail appends a layer for the bytes that could not be decoded.
 func (r *reading) fail(p protocol, data []byte, err error) {
-	l := Layer{Name: p.layer.String(), Summary: "the start of a message that continues", Data: data}
+	l := Layer{Name: p.layer.String(), Summary: "(continues in a later packet)", Data: data}
 	if !errors.Is(err, parsers.ErrCut) {
 		l.Summary = "not decoded: " + err.Error()
 		r.score--

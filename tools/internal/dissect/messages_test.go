@@ -72,7 +72,7 @@ func TestMessages(t *testing.T) {
 func TestMessagesThatCannotBeDecoded(t *testing.T) {
 	for _, s := range []struct{ protocol, data, want string }{
 		{"opaque", "abc", "payload abc"},
-		{"mqtt", "\xc0\x00\x30\x7f\x00\x01a", "MQTT PINGREQ | MQTT the start of a message that continues"},
+		{"mqtt", "\xc0\x00\x30\x7f\x00\x01a", "MQTT PINGREQ | MQTT (continues in a later packet)"},
 		{"mqtt", "\x00\x00", "MQTT not decoded: "},
 	} {
 		if got := format(Messages(s.protocol, []byte(s.data), nil)); !strings.HasPrefix(got, s.want) {

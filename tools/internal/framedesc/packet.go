@@ -25,12 +25,28 @@ func (d *Describer) packet(i int, m *member) Packet {
 	case len(m.packet)-len(payload) != m.headers: // The codec has taken other bytes for the payload.
 		p.add(dissect.Messages("", payload, nil), false)
 	case r.opened:
-		p.add(dissect.Messages("tls", payload, nil), false)
+		p.add(d.records(payload), false)
 		p.add(d.messages(i, m, d.trace.Groups[i].Data), true)
 	default:
 		p.add(d.messages(i, m, []frametrace.Extent{{To: len(m.payload)}}), false)
 	}
 	return p
+}
+
+// records dissects the TLS records of a payload that the gateways have decrypted. Its spans describe the plaintext,
+// so they do not say whether it begins with a record.
+func (d *Describer) records(payload []byte) []dissect.Layer {
+	const protocol = "tls"
+	id, _ := d.Registry.Lookup(protocol)
+	if d.Registry.Protocol(id).Probe(payload) == parsers.None {
+		return laterPart(protocol, payload)
+	}
+	return dissect.Messages(protocol, payload, nil)
+}
+
+// laterPart returns the layer for bytes that begin inside a message or record.
+func laterPart(protocol string, data []byte) []dissect.Layer {
+	return []dissect.Layer{{Name: dissect.Title(protocol), Summary: "(continued from an earlier packet)", Data: data}}
 }
 
 func endpoint(addr netip.Addr, port uint16) string {
@@ -67,7 +83,7 @@ func (d *Describer) messages(i int, m *member, parts []frametrace.Extent) (layer
 	for _, r := range d.runs(i, m, parts) {
 		protocol := d.Registry.Name(r.protocol)
 		if r.continued {
-			layers = append(layers, dissect.Layer{Name: dissect.Title(protocol), Summary: "a later part of a message", Data: r.data})
+			layers = append(layers, laterPart(protocol, r.data)...)
 		} else {
 			layers = append(layers, dissect.Messages(protocol, r.data, r.hints)...)
 		}

@@ -169,6 +169,29 @@ func TestOpenedFrame(t *testing.T) {
 	}
 }
 
+func TestRecordsThatCrossSegments(t *testing.T) {
+	file := capture(t, "recorded/mqtt-tls13-large-3-lossy.pcapng.gz")
+	largest := slices.MaxFunc(frames(t, "--topic", "#", file), func(a, b framedesc.Frame) int { return a.BytesIn - b.BytesIn })
+	text := inspect(t, "--frame", strconv.FormatUint(largest.Number, 10), file)
+	clitest.WantWords(t, text, "TLS record (continued from an earlier packet)", "decrypted MQTT (continued from an earlier packet)")
+	if strings.Contains(text, "not decoded") {
+		t.Errorf("a valid record counts as malformed:\n%s", text)
+	}
+}
+
+func TestCostsGoToTheirParts(t *testing.T) {
+	file := capture(t, "fanout-10-ipv6.pcap.gz")
+	syn := frames(t, "--frame", "1", file)[0].Groups[0]
+	seq := syn.Differences[slices.IndexFunc(syn.Differences, func(d framedesc.Difference) bool { return d.Field == "sequence number" })]
+	if syn.Addresses.New != 1 || syn.Addresses.Cost < 4 || syn.Shared.Cost > 3 || math.Abs(seq.Cost-4) > 0.2 || seq.Predicted {
+		t.Errorf("the first SYN must pay for its addresses, and four bytes for its sequence number: %+v", syn)
+	}
+	last := frames(t, "--frame", lastFanOut(t, file, 10), file)[0].Groups[0]
+	if last.Addresses.Listed != 10 || last.Addresses.Cost > 0.5 || len(last.Rebuilt) != 10 {
+		t.Errorf("the usual subscribers must cost almost nothing: %+v", last.Addresses)
+	}
+}
+
 // wantColumnToAddUp checks that the last cost in the text of a frame is the sum of the others.
 func wantColumnToAddUp(t *testing.T, text string) {
 	t.Helper()
