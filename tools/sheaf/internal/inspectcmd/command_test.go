@@ -307,11 +307,14 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-func TestOpeningAFrameStopsReading(t *testing.T) {
-	stdin := strings.NewReader(clitest.ReadText(t, capture(t, "recorded/mqtt-fanout-500.pcap.gz")))
-	r := clitest.Run(t, New(), stdin, "--frame", "1", "-")
-	if r.Code != cli.ExitOK || !strings.HasPrefix(r.Stdout, "frame 1, to the broker") || stdin.Len() == 0 {
-		t.Errorf("%d bytes are unread: %+v", stdin.Len(), r)
+func TestOpeningAFrameEndsTheReplay(t *testing.T) {
+	whole := clitest.ReadText(t, capture(t, "odd.pcap"))
+	damaged := whole[:len(whole)-1]
+	list := clitest.Run(t, New(), strings.NewReader(damaged), "-")
+	clitest.WantWords(t, list.Stderr, "the preceding packets were replayed")
+	opened := clitest.Run(t, New(), strings.NewReader(damaged), "--frame", "1", "-")
+	if opened.Code != cli.ExitOK || !strings.HasPrefix(opened.Stdout, "frame 1, ") || opened.Stderr != "" {
+		t.Errorf("the replay has reached the damage: %+v", opened)
 	}
 }
 
