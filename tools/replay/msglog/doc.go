@@ -15,8 +15,9 @@
 //   - QoS 2 is treated as QoS 1.
 //   - A message can be up to 16 MiB long, and a log can have up to 65,536 clients. A log of more than
 //     128 MiB must be roughly in order of time.
-//   - Comment lines and a title are skipped. A JSON log that is cut off yields its complete messages.
-//     Any other invalid message is an error that names its line.
+//   - Comment lines, a title and records about the recording are skipped. A JSON log that is cut off
+//     yields its complete messages. Any other invalid message is an error that names its line.
+//   - If JSON or CSV has no topics, all messages get the same one.
 //   - The hosts resemble Linux with TCP_NODELAY on a LAN. They lose nothing, and no congestion
 //     or receive window limits them. A client writes about 16,000 messages per second at most.
 package msglog

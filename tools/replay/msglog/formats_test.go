@@ -37,11 +37,16 @@ func matches(got, want string) bool {
 }
 
 const (
-	two       = `0 a/b {"v":1,"w":2} | 1500 a/c x y`
-	asColumns = two + " | the lines were read as ..."
-	jsonA     = `{"time":1767600000,"topic":"a/b","payload":{"v":1,"w":2}}`
-	jsonB     = `{"time":1767600001.5,"topic":"a/c","payload":"x y"}`
-	cellA     = `"{""v"":1,""w"":2}"`
+	two         = `0 a/b {"v":1,"w":2} | 1500 a/c x y`
+	asColumns   = two + " | the lines were read as ..."
+	jsonA       = `{"time":1767600000,"topic":"a/b","payload":{"v":1,"w":2}}`
+	jsonB       = `{"time":1767600001.5,"topic":"a/c","payload":"x y"}`
+	skipped     = " | records that are not messages were skipped, the first in line "
+	noTopic     = "the log has no topics..."
+	wholeRecord = " | each whole record was read as a payload..."
+	// shapeSample is how many records the decoder examines to find the first message.
+	shapeSample = 8
+	cellA       = `"{""v"":1,""w"":2}"`
 )
 
 var formats = []struct{ name, text, want string }{
@@ -89,7 +94,16 @@ var formats = []struct{ name, text, want string }{
 	{"stray time", "t,topic,payload\n1e9,a,\n1000086401,b,", "0 a  | 86401000 b  | more than a day passes before the message in line 3..."},
 
 	{"only retained", `{"tst":1,"topic":"a","retain":1,"payload":""}`, "error: line 1: all messages from here on are retained..."},
-	{"only payloads", `{"temp":21.5}`, `error: line 1: "topic" is missing or empty; if the log has only payloads...`},
+	{"only payloads", `{"temp":21.5}`, noTopic + wholeRecord + " | error: line 1: no time..."},
+	{"metadata first", `{"kind":"recording","topic":"#","channel":3}` + "\n" + jsonA + jsonB, two + skipped + "1"},
+	{"metadata with a time and a text", `{"t":1,"message":"started"}` + "\n" + jsonA + jsonB, two + skipped + "1"},
+	{"metadata later", jsonA + "\n{\"seconds\":30}\n" + jsonB + `{"end":true}`, two + skipped + "2"},
+	{"most metadata", strings.Repeat(`{"n":1}`, shapeSample-1) + jsonA + jsonB, two + skipped + "1"},
+	{"too much metadata", strings.Repeat(`{"n":1}`, shapeSample) + jsonA, noTopic + wholeRecord + " | error: line 1: no time..."},
+	{"error after metadata", `{"n":1}` + "\n" + jsonB + "\n\n" + `{"t":1,"payload":""}`, "0 a/c x y" + skipped + `1 | error: line 4: "topic" is missing...`},
+	{"JSON without a topic", `{"t":1e9,"data":"x"}{"t":1000000000.5,"payload":"y","rssi":3}`, "0 data x | 500 data y | " + noTopic},
+	{"measurements", `{"name":"run"}{"t":1e9, "channel":2, "value":[1]}`, `0 data {"t":1e9,"channel":2,"value":[1]}` + skipped + "1 | " + noTopic + wholeRecord},
+	{"CSV without a topic", "time,hex\n1e9,78", "0 data x | " + noTopic},
 	{"cut array", "[" + jsonB + ",\n", "0 a/c x y | the JSON lacks its closing bracket..."},
 	{"cut envelope", `{"messages":[` + jsonB, "0 a/c x y | the JSON lacks its closing bracket..."},
 	{"cut message", jsonB + "\n" + jsonA[:50], "0 a/c x y | the JSON is cut off, so its incomplete end from line 2..."},
@@ -102,11 +116,11 @@ var formats = []struct{ name, text, want string }{
 	{"CSV with comments", "```csv\nt,topic,payload\n# restarted\n1e9,#a,1\n```", "0 #a 1"},
 	{"lines with comments", "# time, place\n1767600000 a/b 1\n// end", "0 a/b 1 | the lines were..."},
 	{"no known column", "when,celsius\nnoon,21\n", `error: line 1: this looks like CSV, but its header "when,celsius" has no topic column...`},
-	{"no topic below a title", "Pumps\nDate/Time;bar;rpm\n1e9;1;2\n1e9;1;2", `error: line 1: this looks like CSV, but its header "Date/Time;bar;rpm" has no topic column...`},
-	{"slash in the header", "Date/Time,bar\n01/02/2026 10:00,1\n01/02/2026 10:01,1", "error: line 1: this looks like CSV..."},
+	{"no topic below a title", "Pumps\nDate/Time;bar;rpm\n1e9;1;2\n1000000000.5;1;2", "0 data 1e9;1;2 | 500 data 1000000000.5;1;2 | the lines above... | " + noTopic + wholeRecord},
+	{"slash in the header", "Date/Time,bar\n01/02/2026 10:00,1\n01/02/2026 10:01,1", "0 data 01/02/2026 10:00,1 | 60000 data ... | " + noTopic + wholeRecord + " | dates such as..."},
 	{"dots in the header", "ip.src,mqtt.len\n10.0.0.1,3\n10.0.0.1,3", "error: line 1: this looks like CSV..."},
 	{"no payload column", "time,topic\n1,a", `error: line 1: this looks like CSV, but its header "time,topic" has no payload column...`},
-	{"unknown columns", "time,sensor,celsius\n1,a,2", "error: line 1: this looks like CSV, but its header..."},
+	{"unknown columns", "time,sensor,celsius\n1e9,a,2", "0 data 1e9,a,2 | " + noTopic + wholeRecord},
 	{"extra cells", "payload,topic,t\n1,2,a,1e9", "error: line 2: the header has 3 columns, but this row has 4..."},
 	{"open quote", "t,topic,payload\n1e9,a,\"x\n", "error: line 2: a quote is never closed..."},
 	{"unnamed QoS", "1767600000 1 a/b x", `the lines were... | error: line 1: found the number "1" in place of the topic...`},

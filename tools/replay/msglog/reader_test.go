@@ -52,7 +52,7 @@ var logs = []struct {
 	{"no time", "a 1", 0, "line 1: no time"},
 	{"cut", "\n\n" + feedLine[:9], 0, "line 3: the JSON is cut off"},
 	{"array of numbers", feedLine + "[1]", 0, "line 2: expected a JSON object"},
-	{"no topic", `{"t":1,"b64":""}`, 0, `line 1: "topic" is missing`},
+	{"no topic", feedLine + `{"t":1,"b64":""}`, 0, `line 2: "topic" is missing`},
 	{"wrong type", `{"topic":1}`, 0, `line 1: "topic" cannot be 1`},
 	{"QoS", `{"topic":"a","qos":3}`, 0, `line 1: "qos" is 3`},
 	{"no payload", `{"t":1,"topic":"a"}`, 0, "line 1: bad payload: expected"},

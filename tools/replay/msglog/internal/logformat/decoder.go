@@ -1,6 +1,6 @@
 // Package logformat recognises the format of a message log and parses its records.
 //
-//	bytes -> text -> JSON, table, nats or lines -> fields -> Record
+//	bytes -> text -> JSON, table, nats or lines -> fields -> messageFilter -> Record
 //
 // The start of the text decides the format. Whatever the text does not state, such as the unit
 // of its times, is reported in a note. A record has at most [MaxRecord] bytes.
@@ -50,9 +50,9 @@ type format interface {
 
 // A Decoder reads the records of a log.
 type Decoder struct {
-	text   *text
-	format format
-	clock  *clock // clock is nil if times are ignored.
+	text     *text
+	messages *messageFilter // messages is nil until the format is known.
+	clock    *clock         // clock is nil if times are ignored.
 }
 
 // NewDecoder returns a Decoder. If timed is set, every record needs a valid time.
@@ -69,21 +69,23 @@ func (d *Decoder) Notes() []string { return slices.Clone(d.text.notes) }
 
 // Next returns the next record, or io.EOF. It must not be called again after an error.
 func (d *Decoder) Next() (r Record, err error) {
-	if d.format == nil {
-		if d.format, _, err = detect(d.text, d.clock != nil); err != nil {
+	if d.messages == nil {
+		format, _, err := detect(d.text, d.clock != nil)
+		if err != nil {
 			return r, fmt.Errorf("line 1: %w", err)
 		}
+		d.messages = newMessageFilter(d.text, format)
 	}
-	f, err := d.format.next()
+	f, line, err := d.messages.next()
 	if err == io.EOF {
 		return r, err
 	} else if err == nil {
 		r, err = f.record(d.text, d.clock)
 	}
 	if err != nil {
-		return r, fmt.Errorf("line %d: %w", d.text.start, err)
+		return r, fmt.Errorf("line %d: %w", line, err)
 	}
-	r.Line = d.text.start
+	r.Line = line
 	return r, nil
 }
 
@@ -135,13 +137,13 @@ func detect(t *text, timed bool) (f format, likely bool, err error) {
 		}
 	}
 	if headerErr != nil {
-		return nil, true, headerErr
+		return tableWithoutTopic(t, lines, headerErr)
 	}
 	layout, likely := detectLines(t, lines)
 	if timed && !layout.readsFirst(lines) {
 		if err := explainTable(lines); err != nil {
 			t.notes = nil // They describe the layout, which is not used.
-			return nil, true, err
+			return tableWithoutTopic(t, lines, err)
 		}
 	}
 	if err := layout.checkColumns(lines, timed); err != nil {

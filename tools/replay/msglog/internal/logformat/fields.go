@@ -117,6 +117,9 @@ type fields struct {
 	spreadsheet bool
 	// untimed is the advice for a record without a time.
 	untimed string
+	// line is where the record begins. whole is its text, and is set only if the record has no topic.
+	line  int
+	whole string
 }
 
 func (f *fields) set(c column, text string) {
@@ -126,6 +129,8 @@ func (f *fields) set(c column, text string) {
 }
 
 func (f *fields) has(r role) bool { return f.values[r].present }
+
+func (f *fields) hasTime() bool { return f.has(roleTime) || f.has(roleDate) }
 
 func (f *fields) hasPayload() bool { return f.has(rolePayload) || f.has(roleBase64) || f.has(roleHex) }
 
@@ -139,7 +144,7 @@ func (f *fields) record(t *text, c *clock) (r Record, err error) {
 		r.Topic = t.restore(r.Topic)
 	}
 	if r.Topic == "" {
-		return r, errors.New(`"topic" is missing or empty; if the log has only payloads, ` + recordJSON)
+		return r, errors.New(`"topic" is missing or empty; give every message a topic, or none`)
 	}
 	if text := f.keyword(roleQoS); text != "" {
 		qos, err := parseNumber(strings.TrimSpace(strings.TrimPrefix(text, "qos")))

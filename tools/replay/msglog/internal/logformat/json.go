@@ -39,6 +39,7 @@ type jsonFormat struct {
 	*text
 	open       []byte // open holds the brackets around the current position.
 	size       int    // size counts the bytes of the current object.
+	members    []byte // members has the text of the current object's members, up to its topic.
 	columns    map[string]column
 	hasMessage bool // hasMessage is set once a complete message has been read.
 	// These describe the output of mosquitto_sub -F %J.
@@ -159,6 +160,7 @@ func (j *jsonFormat) skipBlockComment() error {
 // it has entered a container, or it has read the members that follow one.
 func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
 	var raw fields
+	j.members = j.members[:0]
 	for {
 		c, err := j.inside()
 		if err != nil {
@@ -169,15 +171,19 @@ func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
 			if afterContainer {
 				return nil, nil
 			}
+			if !raw.has(roleTopic) {
+				raw.whole = "{" + strings.TrimSuffix(string(j.members), ",") + "}"
+			}
 			return j.decode(&raw)
 		}
-		col, err := j.key(c)
+		key, err := j.key(c)
 		if err == nil {
 			c, err = j.inside()
 		}
 		if err != nil {
 			return nil, err
 		}
+		col := j.column(key[1 : len(key)-1])
 		if c == '[' && !raw.has(roleTopic) && j.isContainer(col.name) {
 			j.enter(c)
 			return nil, nil
@@ -188,7 +194,13 @@ func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
 				return nil, err
 			}
 		}
+		if col.role == roleTopic && col.rank > 0 && text[0] != '"' { // A "channel" may be the number of an input.
+			col = column{name: col.name}
+		}
 		raw.set(col, text)
+		if !raw.has(roleTopic) {
+			j.members = fmt.Appendf(j.members, "%s:%s,", key, text)
+		}
 		if col.name == "packet" { // This is where "mqttx sub" puts the flags.
 			var flags struct{ QoS, Retain json.RawMessage }
 			if json.Unmarshal([]byte(text), &flags) == nil && flags.QoS != nil && flags.Retain != nil {
@@ -208,23 +220,23 @@ func (j *jsonFormat) inside() (byte, error) {
 	return c, err
 }
 
-// key reads a key that begins with c, and its colon.
-func (j *jsonFormat) key(c byte) (column, error) {
+// key reads a key that begins with c, and its colon. It returns the key with its quotes.
+func (j *jsonFormat) key(c byte) (string, error) {
 	if c != '"' {
-		return column{}, fmt.Errorf("invalid JSON: expected a key in double quotes, not %q", c)
+		return "", fmt.Errorf("invalid JSON: expected a key in double quotes, not %q", c)
 	}
 	key, err := j.value()
 	if err == nil {
 		c, err = j.inside()
 	}
 	if err != nil {
-		return column{}, err
+		return "", err
 	}
 	if c != ':' {
-		return column{}, fmt.Errorf("invalid JSON: expected a colon after %.40q; if a payload has unescaped quotes, %s", key, recordJSON)
+		return "", fmt.Errorf("invalid JSON: expected a colon after %.40q; if a payload has unescaped quotes, %s", key, recordJSON)
 	}
 	j.in.Discard(1)
-	return j.column(key[1 : len(key)-1]), nil
+	return key, nil
 }
 
 func (j *jsonFormat) column(key string) column {

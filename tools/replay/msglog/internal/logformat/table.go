@@ -25,39 +25,74 @@ type table struct {
 	needed     int // needed is the number of cells up to the last one that has a role.
 }
 
-// detectTable looks for a header row. Without one, the error describes a row that came close.
-func detectTable(t *text, lines []string) (*table, error) {
+// A header is a line that may name the columns of a table.
+type header struct {
+	*table
+	names []string
+	found fields // found has the roles of the names.
+}
+
+// headers returns each way to read one of the first lines as a header.
+func headers(t *text, lines []string) (all []*header) {
 	const maxTitleRows = 20
-	var closest error
 	for i, line := range lines[:min(len(lines), maxTitleRows+1)] {
 		for _, separator := range separators {
-			tb := &table{text: t, separator: string(separator), headerLine: i + 1, header: line}
-			names, err := splitRow(line, tb.separator, -1, func() (string, error) { return "", io.EOF })
+			names, err := splitRow(line, string(separator), -1, func() (string, error) { return "", io.EOF })
 			if err != nil || len(names) < 2 || strings.Contains(line, `":`) { // That would be a JSON payload.
 				continue
 			}
-			var found fields
+			h := &header{table: &table{text: t, separator: string(separator), headerLine: i + 1, header: line}, names: names}
 			for _, name := range names {
 				c := parseColumn(strings.TrimSpace(name))
-				tb.columns = append(tb.columns, c)
+				h.columns = append(h.columns, c)
 				if c.role != roleNone {
-					found.set(c, name)
-					tb.needed = len(tb.columns)
+					h.found.set(c, name)
+					h.needed = len(h.columns)
 				}
 			}
-			hasTime := found.has(roleTime) || found.has(roleDate)
-			switch {
-			case found.has(roleTopic) && found.hasPayload():
-				return tb, nil
-			case closest != nil, isFiller(line):
-			case slices.Contains(names, "messages") && slices.Contains(names, "clientId"):
-				closest = errors.New("this looks like the CSV of an older MQTTX, with one row for each connection; export JSON instead")
-			case i == 0 && (hasTime || found.has(roleTopic) || found.hasPayload()) && !strings.Contains(names[0], "/"):
-				closest = missingColumn(line, names)
-			}
+			all = append(all, h)
+		}
+	}
+	return all
+}
+
+var errOldMQTTX = errors.New("this looks like the CSV of an older MQTTX, with one row for each connection; export JSON instead")
+
+// detectTable looks for a header row with a topic and a payload. Without one, the error describes a row that came close.
+func detectTable(t *text, lines []string) (*table, error) {
+	var closest error
+	for _, h := range headers(t, lines) {
+		hasKnownColumn := h.found.hasTime() || h.found.has(roleTopic) || h.found.hasPayload()
+		switch {
+		case h.found.has(roleTopic) && h.found.hasPayload():
+			return h.table, nil
+		case closest != nil, isFiller(h.header):
+		case slices.Contains(h.names, "messages") && slices.Contains(h.names, "clientId"):
+			closest = errOldMQTTX
+		case h.headerLine == 1 && hasKnownColumn && !strings.Contains(h.names[0], "/"):
+			closest = missingColumn(h.header, h.names)
 		}
 	}
 	return nil, closest
+}
+
+// tableWithoutTopic is the last resort of detect for CSV, which would otherwise be refused with the given error. It
+// takes the widest header that has a time or a payload, and no topic.
+func tableWithoutTopic(t *text, lines []string, refusal error) (f format, likely bool, err error) {
+	var widest *table
+	for _, h := range headers(t, lines) {
+		fits := (h.found.hasTime() || h.found.hasPayload()) && !isFiller(h.header)
+		switch {
+		case h.found.has(roleTopic), refusal == errOldMQTTX:
+			return nil, true, refusal
+		case fits && (widest == nil || len(h.columns) > len(widest.columns)):
+			widest = h.table
+		}
+	}
+	if widest == nil {
+		return nil, true, refusal
+	}
+	return widest, true, nil
 }
 
 // explainTable returns an error if the lines are a table, although detectTable has found no header.
@@ -121,6 +156,10 @@ func (tb *table) next() (*fields, error) {
 			if c.role != roleNone {
 				f.set(c, tb.toUTF8(cells[i]))
 			}
+		}
+		if !f.has(roleTopic) {
+			f.whole = tb.toUTF8(strings.Join(cells, tb.separator))
+			f.values[roleNone].present = slices.ContainsFunc(tb.columns, func(c column) bool { return c.role == roleNone })
 		}
 		return f, nil
 	}
