@@ -30,5 +30,5 @@
 //   - With Secrets, all TCP takes the messages lane, and not only that of the decrypted servers.
 //   - The order of packets from different flows is not compared.
 //   - If neither the ports, a SYN nor Config.Broker shows which end of a conversation is the client,
-//     replay guesses.
+//     replay guesses. UDP between two hosts keeps the ends that their first conversation gave them.
 package replay

@@ -56,6 +56,7 @@ type sides struct {
 	flows    map[parsers.FlowKey]*flow
 	servers  map[netip.AddrPort]bool          // servers has the broker's end of each TCP flow.
 	hosts    map[parsers.FlowKey]Direction    // hosts is keyed by addresses alone, for flows without ports.
+	senders  map[netip.Addr]Direction         // senders has the direction in which each host was first seen to send.
 	unknown  map[service]uint64               // unknown counts the bytes of forgotten, unrecognised conversations.
 	classify func(*flow, []byte) tunnel.Class // classify returns the lane for a first packet.
 	guests   *guests                          // guests is nil without Config.Names.
@@ -111,6 +112,7 @@ func (s *sides) forget() {
 	s.flows = make(map[parsers.FlowKey]*flow)
 	s.servers = make(map[netip.AddrPort]bool)
 	s.hosts = make(map[parsers.FlowKey]Direction)
+	s.senders = map[netip.Addr]Direction{s.broker.Addr: Down}
 }
 
 // settle adds the bytes of the unrecognised conversations to their services.
@@ -137,11 +139,10 @@ func (s *sides) flow(packet []byte) *flow {
 // meet creates the state of a new flow and of its reverse.
 func (s *sides) meet(packet []byte, key parsers.FlowKey) *flow {
 	reverse := key.Reverse()
-	hosts := parsers.FlowKey{Src: key.Src, Dst: key.Dst, Version: key.Version}
 	dir, sure := s.judge(packet, key)
 	if sure {
-		s.hosts[hosts], s.hosts[hosts.Reverse()] = dir, 1-dir
-	} else if d, ok := s.hosts[hosts]; ok {
+		s.place(key, dir)
+	} else if d, ok := s.hosts[hostsOf(key)]; ok {
 		dir = d
 	}
 	server := netip.AddrPortFrom(key.DstAddr(), key.DstPort)
@@ -161,6 +162,47 @@ func (s *sides) meet(packet []byte, key parsers.FlowKey) *flow {
 	return f
 }
 
+// hostsOf returns the key of a flow in sides.hosts.
+func hostsOf(key parsers.FlowKey) parsers.FlowKey {
+	return parsers.FlowKey{Src: key.Src, Dst: key.Dst, Version: key.Version}
+}
+
+// place records at which ends of the link a flow's hosts are. Both ends can send to a group.
+func (s *sides) place(key parsers.FlowKey, dir Direction) {
+	hosts := hostsOf(key)
+	s.hosts[hosts], s.hosts[hosts.Reverse()] = dir, 1-dir
+	if !key.DstAddr().IsGlobalUnicast() {
+		return
+	}
+	if _, ok := s.senders[key.SrcAddr()]; !ok {
+		s.senders[key.SrcAddr()] = dir
+	}
+	if _, ok := s.senders[key.DstAddr()]; !ok {
+		s.senders[key.DstAddr()] = 1 - dir
+	}
+}
+
+// byHosts returns the direction of a UDP flow if earlier flows show where its hosts are. Peers such as those of DDS
+// each send from a port of their own to the other's fixed port, so by their ports both would be clients.
+func (s *sides) byHosts(key parsers.FlowKey) (dir Direction, ok bool) {
+	const firstUserPort = 1024 // RFC 6335 section 6
+	if key.Proto != ip.UDP || key.Src == key.Dst {
+		return Up, false
+	}
+	if dir, ok := s.hosts[hostsOf(key)]; ok && !key.DstAddr().IsMulticast() {
+		return dir, true
+	}
+	// A host at either end may use a service such as DNS.
+	if hasServer := min(key.SrcPort, key.DstPort) < firstUserPort || s.known[key.SrcPort] != s.known[key.DstPort]; hasServer {
+		return Up, false
+	}
+	if dir, ok := s.senders[key.SrcAddr()]; ok {
+		return dir, true
+	}
+	dir, ok = s.senders[key.DstAddr()]
+	return 1 - dir, ok
+}
+
 // judge returns the direction of a new flow, and whether there is evidence for it.
 func (s *sides) judge(packet []byte, key parsers.FlowKey) (dir Direction, sure bool) {
 	if s.broker.Addr.IsValid() {
@@ -172,6 +214,9 @@ func (s *sides) judge(packet []byte, key parsers.FlowKey) (dir Direction, sure b
 			s.met = true
 			return Down, true
 		}
+	}
+	if dir, ok := s.byHosts(key); ok {
+		return dir, true
 	}
 	if d, s := s.known[key.DstPort], s.known[key.SrcPort]; d != s {
 		if d {

@@ -1,8 +1,10 @@
 package replay
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"sheaf/parsers/builtin"
@@ -52,6 +54,14 @@ func tcp(src, dst uint16, flags byte, fromBroker bool) []byte {
 	return p
 }
 
+// udpBetween returns a bare IPv4 and UDP header.
+func udpBetween(from, to string) []byte {
+	src, dst := netip.MustParseAddrPort(from), netip.MustParseAddrPort(to)
+	p := slices.Concat([]byte{0x45, 0, 0, 28, 0, 0, 0, 0, 64, ip.UDP, 0, 0}, src.Addr().AsSlice(), dst.Addr().AsSlice())
+	p = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(p, src.Port()), dst.Port())
+	return append(p, 0, 8, 0, 0)
+}
+
 func TestSides(t *testing.T) {
 	fragment := tcp(0, 0, 0, true)
 	fragment[7] = 8 // This sets a fragment offset.
@@ -70,6 +80,14 @@ func TestSides(t *testing.T) {
 		{"broker", "10.1.1.1", [][]byte{tcp(40000, 1883, 16, false), tcp(1883, 40000, 16, true)}, []Direction{Down, Up}},
 		{"broker with port", "10.1.1.1:40000", [][]byte{tcp(40000, 1883, 2, false)}, []Direction{Down}},
 		{"broker with another port", "10.1.1.1:40001", [][]byte{tcp(40000, 1883, 2, false)}, []Direction{Up}},
+		{"peers of DDS", "", [][]byte{udpBetween("10.1.1.1:50001", "10.2.0.10:7410"), udpBetween("10.2.0.10:50002", "10.1.1.1:7410")}, []Direction{Up, Down}},
+		{"a third peer", "", [][]byte{udpBetween("10.1.1.1:50001", "10.2.0.10:7410"), udpBetween("10.2.0.10:50002", "10.1.1.2:7410")}, []Direction{Up, Down}},
+		{"peers after discovery", "", [][]byte{
+			udpBetween("10.2.0.10:50002", "239.255.0.1:7400"), udpBetween("10.1.1.1:50001", "10.2.0.10:7410"), udpBetween("10.2.0.10:50002", "239.255.0.1:7401"),
+		}, []Direction{Up, Up, Down}},
+		{"peers with a broker", "10.2.0.10:7410", [][]byte{udpBetween("10.2.0.10:50002", "10.1.1.1:7410")}, []Direction{Down}},
+		{"peers on loopback", "", [][]byte{udpBetween("127.0.0.1:50001", "127.0.0.1:7410"), udpBetween("127.0.0.1:50002", "127.0.0.1:7412")}, []Direction{Up, Up}},
+		{"a server's own lookup", "", [][]byte{udpBetween("10.1.1.1:50001", "10.2.0.10:53"), udpBetween("10.2.0.10:50002", "192.0.2.1:53")}, []Direction{Up, Up}},
 		{"fragments go with their hosts", "", [][]byte{tcp(40000, 1883, 16, false), fragment}, []Direction{Up, Down}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
