@@ -41,8 +41,8 @@ type OtherEvents struct {
 }
 
 // MessageCounts counts messages. The bytes of a packet are divided among its messages, and those of a
-// frame among its packets. The transport's overhead is divided among the topics of a direction, in
-// proportion to their bytes in frames.
+// frame among its packets. The overhead of a direction is divided among its frames by the link packets
+// that they need, and each frame's part among its topics, as in a gateway's status.
 type MessageCounts struct {
 	Messages     uint64  `json:"messages"`
 	MessagesUp   uint64  `json:"messages_up"`
@@ -85,16 +85,15 @@ func (r *Replay) rows() []Row {
 	var rows []Row
 	reg := r.registry()
 	for d := range r.ways {
-		w := r.Way(Direction(d))
-		// Framing and transport overhead are shared in proportion to the encoded bytes.
-		content := float64(w.BytesFrames) - r.Stats(Direction(d)).Out[aggregate.PartFrames]
-		factor := float64(w.BytesWire) / max(content, 1)
-		for key, s := range r.Stats(Direction(d)).Messages {
+		stats := r.Stats(Direction(d))
+		content := float64(stats.BytesFrames) - stats.Out[aggregate.PartFrames] - stats.Out[aggregate.PartPadding]
+		perPacket := (float64(r.Way(Direction(d)).BytesWire) - content) / max(stats.LinkPackets, 1)
+		for key, s := range stats.Messages {
 			rows = append(rows, Row{
 				Direction: Direction(d), Protocol: reg.Name(key.Protocol),
 				Name: reg.MessageName(key.Protocol, key.Name), Event: key.Event, Rest: key.Rest,
 				Messages: s.Messages, BytesIn: s.BytesIn,
-				BytesFrames: s.BytesOut, BytesWire: s.BytesOut * factor,
+				BytesFrames: s.BytesOut, BytesWire: s.BytesOut + s.LinkPackets*perPacket,
 				opaque: key.Protocol == parsers.Opaque, encrypted: reg.Encrypted(key.Protocol),
 				content: slices.Contains(reg.Protocol(key.Protocol).Content, key.Name),
 			})

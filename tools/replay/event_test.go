@@ -3,9 +3,17 @@ package replay
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"math"
+	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
+
+	"sheaf/engine/aggregate"
+	"sheaf/parsers/builtin"
+	"sheaf/tools/replay/msglog"
 )
 
 func TestEventText(t *testing.T) {
@@ -48,5 +56,35 @@ func TestEventsAreBounded(t *testing.T) {
 	sum := SumRows(rows, func(r *Row) { r.Event = "" })
 	if len(sum) != 2 || sum[0].Messages != 6000 || rows[0].Event == "" {
 		t.Errorf("summed up to %+v", sum)
+	}
+}
+
+// Each tiny message needs a link packet of its own, however few bytes it has in frames.
+func TestTopicBearsTheOverheadOfItsOwnFrames(t *testing.T) {
+	ticks := func(blobSize int) float64 {
+		r, err := New(Config{Lane: aggregate.Config{Registry: builtin.Registry()}, Overhead: 50})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, random := 0, rand.NewChaCha8([32]byte{})
+		_, _, err = r.Run(msglog.NewSynthesiser(func() (msglog.Message, error) {
+			n++
+			m := msglog.Message{Time: time.Unix(int64(n), 0), Topic: "tick", Payload: fmt.Append(nil, n)}
+			if n%20 == 0 {
+				m.Topic, m.Payload = "blob", make([]byte, blobSize)
+				random.Read(m.Payload)
+			}
+			if n > 200 {
+				return m, io.EOF
+			}
+			return m, nil
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Report("", nil).Protocols["mqtt"].Events["tick"].BytesWire
+	}
+	if alone, mixed := ticks(0), ticks(5000); math.Abs(mixed/alone-1) > 0.1 {
+		t.Errorf("the ticks cost %.0f bytes beside empty messages, but %.0f beside large ones", alone, mixed)
 	}
 }
