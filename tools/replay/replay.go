@@ -9,6 +9,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
+	"sheaf/internal/base/system"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )
@@ -46,7 +47,7 @@ type Config struct {
 	// Flushed, if set, is called after each frame has been decoded and its packets have been compared. An
 	// error ends the replay.
 	Flushed func(at time.Duration, d Direction, why aggregate.Reason) error
-	// Progress, if set, is called every few thousand records.
+	// Progress, if set, is called every few records.
 	Progress func()
 }
 
@@ -123,7 +124,8 @@ type Replay struct {
 	copies copies
 	resent resent
 	fault  error
-	// Encode and Decode are the time spent in encoding and in decoding frames.
+	meter  cpuMeter
+	// Encode and Decode are the CPU time spent in encoding and in decoding frames.
 	Encode, Decode time.Duration
 	// Worst describes the first packet that came out different, if there is one.
 	Worst string
@@ -146,7 +148,7 @@ func New(cfg Config) (*Replay, error) {
 		// This hides Forget, because a connection ends at another time in each trial of split mode.
 		cfg.Secrets = struct{ seal.Source }{cfg.Secrets}
 	}
-	r := &Replay{cfg: cfg, link: newCarrier(&cfg), skips: make(map[string]uint64)}
+	r := &Replay{cfg: cfg, link: newCarrier(&cfg), skips: make(map[string]uint64), meter: newCPUMeter(system.CPUTime)}
 	r.sides = newSides(cfg.Lane.Registry, cfg.Broker, r.classify)
 	r.sides.guests = newGuests(cfg.Names)
 	if cfg.Secrets != nil {
@@ -202,7 +204,6 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 		r.cfg.Observe(at, f.client(), packet)
 	}
 	w := &r.ways[f.dir]
-	w.Packets++
 	w.BytesIn += uint64(len(packet))
 	if r.bridge != nil {
 		if err := r.bridge.add(at, f, packet); err != nil {
@@ -210,10 +211,12 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 		}
 	}
 	if r.split != nil {
-		if err := r.split.add(at, f, packet); err != nil {
+		isSplit, err := r.split.add(at, f, packet)
+		if err != nil || isSplit && r.cfg.Split.Only {
 			return err
 		}
 	}
+	w.Packets++
 	if c := (captured{f, r.number, packet}); !r.hold(at, c) {
 		if err := r.merge(at, c); err != nil {
 			return err
@@ -233,7 +236,8 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 	}
 	start := time.Now()
 	err := e.core.Add(at, packet)
-	r.Encode += time.Since(start)
+	end := time.Now()
+	r.countTime(start, end, end)
 	if err != nil {
 		return fmt.Errorf("packet %d: %w", c.number, err)
 	}
@@ -268,6 +272,7 @@ func (r *Replay) parsePayload(packet []byte) bool {
 // Finish sends the packets that still wait.
 func (r *Replay) Finish() error {
 	err := r.advance(1<<62, true)
+	r.settleTime(time.Now())
 	r.now = max(r.now, r.end)
 	r.link.advance(r.now + r.link.AckDelay)
 	for _, v := range r.rivals {
@@ -354,8 +359,7 @@ func (r *Replay) flush(e *end, why aggregate.Reason) error {
 		packets = decoded // The packets stay valid, because no other frame follows.
 		return nil
 	})
-	r.Decode += time.Since(middle)
-	r.Encode += middle.Sub(start)
+	r.countTime(start, middle, time.Now())
 
 	size := m.Stats().BytesFrames - before
 	b := burst{Output: out, extra: r.resend(r.crossed(e)), isReport: e.sentLog.empty()}

@@ -51,7 +51,7 @@ type Report struct {
 	Truncated uint64 `json:"truncated"`
 
 	// Split predicts split mode for each setting of Config.Split. It is empty if split mode would cover no
-	// connection, or if SplitOmitted says that the capture had more than SplitConfig.MaxPackets.
+	// connection, or if SplitOmitted says that the capture exceeded a limit of the SplitConfig.
 	Split        []SplitReport `json:"split,omitempty"`
 	SplitOmitted bool          `json:"split_omitted,omitempty"`
 	// Terminated predicts the bytes on the link in split mode if the site terminates TLS, from the sizes and times of the

@@ -9,7 +9,7 @@ import (
 )
 
 // progressEvery is the number of records between two calls of Config.Progress.
-const progressEvery = 4096
+const progressEvery = 16
 
 // A Source is a capture, such as a *pcap.Reader or a *pcap.Live. If it has the method Span of
 // pcap.Live, that gives its duration, including the silence at both ends. Otherwise it lasts from its

@@ -29,12 +29,18 @@ type SplitConfig struct {
 	Heartbeat time.Duration
 	// MaxPackets, unless it is zero, abandons the prediction for a capture with more packets.
 	MaxPackets int
+	// MaxLargeBytes, unless it is zero, abandons the prediction once large messages have had more bytes, and are most of
+	// the traffic. They take long to compress, and gain little from a window. Their first 2 KiB do not count.
+	MaxLargeBytes int64
 	// TerminateTLS adds Report.Terminated, for the first of the Windows.
 	TerminateTLS bool
 	// IsAdopted, if set, selects the servers for that range, on any port. Otherwise it has those that split mode covers.
 	IsAdopted func(server netip.AddrPort) bool
 	// ShortKeepalive, unless it is zero, replaces Link.Keepalive for the high end of that range.
 	ShortKeepalive time.Duration
+	// Only leaves the connections that are split out of packet mode, for a caller that needs only their Report.Split.
+	// Of the other counters, only BytesIn then includes them.
+	Only bool
 }
 
 // SplitWindows are the keys window and confirm_window of [split].
@@ -60,6 +66,8 @@ type splitTrials struct {
 	ports      []uint16
 	unsplit    map[uint16]uint64 // unsplit counts the TCP bytes that stay in packet mode, by server port.
 	packets    int
+	bytes      int64 // bytes counts the packets of the messages lane.
+	abandoned  bool
 	covered    bool // covered is set once a packet has been split.
 	decoder    parsers.Decoder
 	segment    parsers.Segment
@@ -112,32 +120,34 @@ func (t *splitTrials) newModel(w SplitWindows, tables []*seal.Table) (*splitmode
 	return splitmodel.New(model), link, nil
 }
 
-// add takes a packet of the given flow, which is borrowed for the call.
-func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
+// add takes a packet of the given flow, which is borrowed for the call. It reports whether its connection is split.
+func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) (split bool, err error) {
 	t.packets++
 	if f.key.Proto == ip.TCP && !t.covers(f) {
 		t.unsplit[serverOf(f).Port()] += uint64(len(packet))
 	}
-	if t.abandoned() {
+	t.abandoned = t.abandoned || t.takesTooLong()
+	if t.abandoned {
 		t.models, t.links, t.capture, t.terminated = nil, nil, nil, terminatedTrials{}
-		return nil
+		return false, nil
 	}
 	if t.cfg.TerminateTLS && len(t.cfg.Windows) > 0 {
 		if err := t.addTerminated(at, f, packet); err != nil {
-			return err
+			return false, err
 		}
 	}
 	if f.of.class == tunnel.ClassBulk {
-		return nil // carryBulk counts its frame.
+		return false, nil // carryBulk counts its frame.
 	}
+	t.bytes += int64(len(packet))
 	from := splitmodel.End(f.dir)
 	var w splitmodel.Write
-	split := t.covers(f) && t.decode(packet)
+	split = t.covers(f) && t.decode(packet)
 	if split {
 		w, split = t.capture.Add(from, &t.segment)
 	}
 	t.covered = t.covered || split
-	return t.try(func(m *splitmodel.Model, _ splitLink) error {
+	return split, t.try(func(m *splitmodel.Model, _ splitLink) error {
 		if split {
 			return m.Add(at, w)
 		}
@@ -159,7 +169,13 @@ func (t *splitTrials) carryBulk(d Direction, now time.Duration, b burst) error {
 	})
 }
 
-func (t *splitTrials) abandoned() bool { return t.cfg.MaxPackets > 0 && t.packets > t.cfg.MaxPackets }
+// takesTooLong reports whether the traffic so far exceeds a limit of the SplitConfig.
+func (t *splitTrials) takesTooLong() bool {
+	large := t.capture.LargeBytes()
+	tooMany := t.cfg.MaxPackets > 0 && t.packets > t.cfg.MaxPackets
+	tooLarge := t.cfg.MaxLargeBytes > 0 && large > t.cfg.MaxLargeBytes && 3*large > 2*t.bytes
+	return tooMany || tooLarge
+}
 
 func serverOf(f *flow) netip.AddrPort {
 	if f.dir == Down {
@@ -202,7 +218,7 @@ func (t *splitTrials) report(p *Report) {
 			p.Unsplit = OddPort{Proto: ip.TCP, Port: port, Bytes: bytes}
 		}
 	}
-	p.SplitOmitted = t.covered && t.abandoned()
+	p.SplitOmitted = t.covered && t.abandoned
 	p.Terminated = t.terminated.result()
 	if !t.covered {
 		return

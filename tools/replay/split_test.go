@@ -107,6 +107,54 @@ func TestSplitStopsAtMaxPackets(t *testing.T) {
 	}
 }
 
+// largeMessages replays messages that exceed a small one by 8,000 bytes, each after some small ones.
+func largeMessages(t *testing.T, cfg Config, large, smallEach int) *Report {
+	t.Helper()
+	r, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := 0
+	_, _, err = r.Run(msglog.NewSynthesiser(func() (msglog.Message, error) {
+		if n == large*(1+smallEach) {
+			return msglog.Message{}, io.EOF
+		}
+		m := msglog.Message{Time: time.Unix(int64(n), 0), Topic: "t", Payload: make([]byte, 1000)}
+		if n%(1+smallEach) == smallEach {
+			m.Payload = make([]byte, 8000+2<<10-len("\x30..\x00\x01t"))
+		}
+		n++
+		return m, nil
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.Report("site", nil)
+}
+
+func TestSplitStopsAtLargeMessages(t *testing.T) {
+	for _, c := range []struct {
+		limit     int64
+		smallEach int
+		omitted   bool
+	}{{24000, 0, false}, {23999, 0, true}, {1, 5, false}, {0, 0, false}} {
+		cfg := splitConfig(time.Second)
+		cfg.Split.MaxLargeBytes = c.limit
+		if p := largeMessages(t, cfg, 3, c.smallEach); p.SplitOmitted != c.omitted || (len(p.Split) == 0) != c.omitted {
+			t.Errorf("%+v: %v, %+v", c, p.SplitOmitted, p.Split)
+		}
+	}
+}
+
+func TestOnlySplitModeEncodesOnce(t *testing.T) {
+	cfg := splitConfig(time.Second)
+	both := replaySite(t, cfg, 1)
+	cfg.Split.Only = true
+	if only := replaySite(t, cfg, 1); only.Split[0] != both.Split[0] || only.BytesIn != both.BytesIn || only.Frames > 0 || !only.Exact() {
+		t.Errorf("got %+v and %+v, want %+v", only.Split, only.Counts, both.Split)
+	}
+}
+
 // The model fails if a byte of a capture is left undelivered.
 func TestSplitDeliversEveryCapture(t *testing.T) {
 	if testing.Short() {

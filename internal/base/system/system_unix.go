@@ -5,6 +5,7 @@ package system
 import (
 	"io/fs"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,3 +34,10 @@ func Owner(info fs.FileInfo) (uid, gid int, ok bool) {
 
 // Access returns an error unless the calling thread has the permissions how (Read, Write, Search) on path.
 func Access(path string, how uint32) error { return unix.Access(path, how) }
+
+// CPUTime returns the CPU time that all threads of the process have used.
+func CPUTime() time.Duration {
+	var usage unix.Rusage
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &usage) // It fails only for invalid arguments.
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}

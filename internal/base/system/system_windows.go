@@ -3,6 +3,7 @@ package system
 import (
 	"io/fs"
 	"os"
+	"time"
 
 	"golang.org/x/sys/windows"
 )
@@ -27,4 +28,15 @@ func Owner(fs.FileInfo) (uid, gid int, ok bool) { return 0, 0, false }
 func Access(path string, _ uint32) error {
 	_, err := os.Stat(path)
 	return err
+}
+
+// CPUTime returns the CPU time that all threads of the process have used.
+func CPUTime() time.Duration {
+	const tick = 100 * time.Nanosecond
+	var creation, exit, kernel, user windows.Filetime
+	_ = windows.GetProcessTimes(windows.CurrentProcess(), &creation, &exit, &kernel, &user) // A process may always query itself.
+	ticks := func(t windows.Filetime) time.Duration {
+		return time.Duration(t.HighDateTime)<<32 | time.Duration(t.LowDateTime)
+	}
+	return (ticks(kernel) + ticks(user)) * tick
 }

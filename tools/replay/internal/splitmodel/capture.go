@@ -28,6 +28,7 @@ type Capture struct {
 	guesser       *guesser
 	plaintext     []byte
 	hasTerminated bool
+	large         int64 // large is the result of LargeBytes.
 }
 
 // captured is one TCP connection of the capture.
@@ -79,6 +80,12 @@ func (c *Capture) TerminateTLS(guess Guess) { c.guesser = newGuesser(guess) }
 
 // HasTerminated reports whether a TLS connection has had data after its handshake.
 func (c *Capture) HasTerminated() bool { return c.hasTerminated }
+
+// smallMessage is the size up to which a message is small. A window gains little for a larger one.
+const smallMessage = 2 << 10
+
+// LargeBytes returns by how many bytes the unencrypted messages so far have exceeded the size of a small one.
+func (c *Capture) LargeBytes() int64 { return c.large }
 
 // Add takes a TCP segment that a host at the given end has sent. It reports false if the segment
 // stays in packet mode. Retransmissions, bare ACKs and MQTT's pings yield a Write that does nothing.
@@ -201,6 +208,9 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 			w.after = w.conn.ways[1-w.from].written
 		}
 		c.data, way.messages = append(c.data, b...), way.messages || message
+		if !span.Encrypted {
+			c.large += int64(min(max(span.At+span.Len-smallMessage, 0), span.Len))
+		}
 	}
 	w.data = c.data
 	w.conn.isMQTT = w.conn.isMQTT || w.mqtt
