@@ -19,7 +19,7 @@ import (
 const (
 	ExitOK        = 0
 	ExitDifferent = 1 // A replayed packet differed from the original.
-	ExitFailing   = 1 // A doctor check, a ping or part of a reload failed.
+	ExitFailing   = 1 // A check of doctor or replay, a ping or part of a reload failed.
 	ExitUnusable  = 2 // The command line or a file was invalid.
 )
 
