@@ -30,6 +30,8 @@ type Capture struct {
 
 	gaps                          gapMeter
 	packets, crossing, unassigned uint64
+	replayed                      uint64 // replayed counts the packets that Finish has read from the spool.
+	isSplit                       bool
 	err                           error
 }
 
@@ -46,7 +48,7 @@ func NewCapture(cfg Config) (*Capture, error) {
 		cfg.Replay.Split = new(*split)
 		cfg.Replay.Split.IsAdopted = network.isAdopted
 	}
-	c := &Capture{cfg: cfg, spool: newSpool(), network: network}
+	c := &Capture{cfg: cfg, spool: newSpool(), network: network, gaps: gapMeter{unusual: cfg.Pause}}
 	switch cfg.Rule.kind {
 	case oneLink:
 		c.link, c.err = replay.New(cfg.Replay)
@@ -90,8 +92,7 @@ func (c *Capture) release(limit int) {
 
 // carry gives a packet to its site's link, unless it stays within the site.
 func (c *Capture) carry(p waitingPacket) error {
-	if parsed := parsePacket(p.client, p.data); !c.network.crosses(parsed.client, parsed.server) {
-		c.network.leaveOut(parsed)
+	if !c.network.admit(parsePacket(p.client, p.data)) {
 		return nil
 	}
 	c.crossing++
@@ -109,24 +110,31 @@ func (c *Capture) carry(p waitingPacket) error {
 
 // Finish returns the forecast for a capture of the given length.
 func (c *Capture) Finish(length time.Duration) (*Fleet, error) {
-	c.release(0)
+	for total := c.waitingBytes; c.err == nil && c.waitingBytes > 0; {
+		c.release(c.waitingBytes - 1)
+		if c.link != nil {
+			c.cfg.report(uint64(total-c.waitingBytes), uint64(total))
+		}
+	}
 	if err := cmp.Or(c.err, checkLength(length)); err != nil {
 		return nil, err
 	}
 	// A file begins and ends with a packet, so ten periodic messages span only nine periods.
 	p := period{length: length, unseen: c.gaps.usual(length)}
 	if c.link != nil {
-		usage, err := finish(c.link, length)
+		usage, isSplit, err := finish(c.link, length)
 		if err != nil {
 			return nil, err
 		}
-		return c.cfg.newFleet([]Site{{Records: c.crossing, Usage: usage}}, p), nil
+		fleet := c.cfg.newFleet([]Site{{Records: c.crossing, Usage: usage}}, p)
+		fleet.IsSplit = isSplit
+		return fleet, nil
 	}
 	fleet, err := c.cfg.measureFleet(c.spool, p, func(site string) (Usage, error) { return c.measure(site, length) })
 	if err != nil {
 		return nil, err
 	}
-	fleet.Unassigned = c.unassigned
+	fleet.Unassigned, fleet.IsSplit = c.unassigned, c.isSplit
 	return fleet, nil
 }
 
@@ -144,14 +152,18 @@ func (c *Capture) measure(site string, length time.Duration) (Usage, error) {
 		if err := r.Add(at, packet); err != nil {
 			return Usage{}, err
 		}
+		c.replayed++
+		c.cfg.report(c.replayed, c.spool.records)
 	}
-	return finish(r, length)
+	usage, isSplit, err := finish(r, length)
+	c.isSplit = c.isSplit || isSplit
+	return usage, err
 }
 
 // Broker returns the busiest broker across the link, or nil. It must be called after Finish.
 func (c *Capture) Broker() *Broker { return c.network.broker() }
 
-// Local returns the traffic that was left out. It must be called after Finish.
+// Local returns the traffic that stays within the site. It must be called after Finish.
 func (c *Capture) Local() LocalTraffic { return c.network.local }
 
 // Close removes the temporary file, if there is one.

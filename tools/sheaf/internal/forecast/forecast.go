@@ -47,8 +47,17 @@ type Config struct {
 	ClientKeepalive time.Duration
 	// MaxPackets, unless it is zero, abandons the forecast for a capture with more packets.
 	MaxPackets int
-	// Progress, if set, is called after each site of a fleet.
-	Progress func(done, sites int)
+	// Pause, unless it is zero, is the length of the longest gap in the traffic, and says that this gap is not usual.
+	Pause time.Duration
+	// Progress, if set, is called while Finish works, with the part that is done in any unit.
+	Progress func(done, total uint64)
+}
+
+// report calls Progress if it is set.
+func (c *Config) report(done, total uint64) {
+	if c.Progress != nil {
+		c.Progress(done, total)
+	}
 }
 
 // Usage counts the IP bytes on a link in both directions.
@@ -75,6 +84,10 @@ type Fleet struct {
 	Sites []Site `json:"sites"`
 	// Unassigned counts the messages or packets that were left out because the Rule found no site in them.
 	Unassigned uint64 `json:"unassigned"`
+	// IsSplit is set if some of the traffic would use split mode.
+	IsSplit bool `json:"-"`
+	// Interval is the time that the month has between two repetitions of the recording.
+	Interval time.Duration `json:"-"`
 }
 
 // Median returns the site in the middle of Sites. Of two, it returns the more expensive one.
@@ -89,21 +102,24 @@ type period struct {
 
 // A gapMeter finds the usual pause in a series of events.
 type gapMeter struct {
+	unusual time.Duration // unusual is Config.Pause.
 	last    time.Duration
 	squares float64 // squares sums the squares of the seconds between the events.
 }
 
 // add takes the time of the next event, counted from the first.
 func (g *gapMeter) add(at time.Duration) {
-	gap := (at - g.last).Seconds()
-	g.squares += gap * gap
+	gap := at - g.last
 	g.last = at
+	if g.unusual == 0 || gap < g.unusual {
+		g.squares += gap.Seconds() * gap.Seconds()
+	}
 }
 
 // usual returns the mean gap in the given span. Weighting each gap by its length finds the period even if the events
 // come in bursts.
 func (g *gapMeter) usual(span time.Duration) time.Duration {
-	return time.Duration(g.squares / span.Seconds() * float64(time.Second))
+	return time.Duration(g.squares / max(span-g.unusual, time.Second).Seconds() * float64(time.Second))
 }
 
 // newFleet scales the usage of sites from the period of a recording to a month.
@@ -144,9 +160,6 @@ func (c *Config) measureFleet(s *spool, p period, measure func(site string) (Usa
 			return nil, err
 		}
 		sites = append(sites, Site{name, q.records, usage})
-		if c.Progress != nil {
-			c.Progress(len(sites), len(s.sites))
-		}
 	}
 	return c.newFleet(sites, p), nil
 }
@@ -162,17 +175,18 @@ func checkLength(length time.Duration) error {
 	return nil
 }
 
-// finish ends a replay at the given time, and returns its usage.
-func finish(r *replay.Replay, end time.Duration) (Usage, error) {
+// finish ends a replay at the given time. It returns the usage, and whether split mode has carried some of it.
+func finish(r *replay.Replay, end time.Duration) (u Usage, isSplit bool, err error) {
 	if err := r.FinishAt(end); err != nil {
-		return Usage{}, err
+		return u, false, err
 	}
 	p := r.Report("", nil)
 	if !p.Exact() {
-		return Usage{}, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
+		return u, false, fmt.Errorf("a packet was rebuilt incorrectly: %s", p.Difference)
 	}
+	u = Usage{Without: p.BytesIn, With: p.BytesWire, WithCertificate: p.Terminated}
 	if len(p.Split) > 0 {
-		return Usage{Without: p.BytesIn, With: p.Split[0].BytesWire, WithCertificate: p.Terminated}, nil
+		u.With = p.Split[0].BytesWire
 	}
-	return Usage{Without: p.BytesIn, With: p.BytesWire, WithCertificate: p.Terminated}, nil
+	return u, len(p.Split) > 0, nil
 }

@@ -22,6 +22,8 @@ type Log struct {
 	start      time.Time
 	gaps       gapMeter
 	unassigned uint64
+	replayed   uint64 // replayed counts the messages that Finish has read.
+	isSplit    bool
 	err        error
 }
 
@@ -30,7 +32,7 @@ func NewLog(cfg Config) (*Log, error) {
 	if cfg.Rule.kind == byAddress {
 		return nil, errors.New("a message log has no addresses; use a topic level such as topic:2, or client")
 	}
-	return &Log{cfg: cfg, spool: newSpool()}, nil
+	return &Log{cfg: cfg, spool: newSpool(), gaps: gapMeter{unusual: cfg.Pause}}, nil
 }
 
 // Add takes the next message of a [msglog.Reader]. If that fails, Finish returns the error.
@@ -58,7 +60,7 @@ func (l *Log) Finish(span time.Duration) (*Fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	fleet.Unassigned = l.unassigned
+	fleet.Unassigned, fleet.IsSplit, fleet.Interval = l.unassigned, l.isSplit, length-span
 	return fleet, nil
 }
 
@@ -138,7 +140,9 @@ func (l *Log) replay(clients []client, records *cursor, length time.Duration) (U
 	for {
 		p, err := packets.Next()
 		if err == io.EOF {
-			return finish(r, l.leadIn()+length)
+			usage, isSplit, err := finish(r, l.leadIn()+length)
+			l.isSplit = l.isSplit || isSplit
+			return usage, err
 		}
 		if err != nil {
 			return Usage{}, err
@@ -158,6 +162,8 @@ func (l *Log) readMessage(records *cursor) (msglog.Message, error) {
 	if err != nil {
 		return msglog.Message{}, err
 	}
+	l.replayed++
+	l.cfg.report(l.replayed, l.spool.records)
 	m := parseMessage(record)
 	m.Time = l.start.Add(at)
 	return m, nil

@@ -12,10 +12,14 @@ import (
 
 // LocalTraffic is the part of a capture that stays within its site.
 type LocalTraffic struct {
+	// Bytes counts the packets that were left out.
 	Bytes uint64
 	// Busiest is the server with the most of those bytes. It is invalid if none has had data.
 	Busiest      netip.AddrPort
 	busiestBytes uint64
+	// These count the packets that were taken to cross the link although they do not, because the capture has
+	// nothing more distant. Unrouted has those that no router forwards, and Subnet those within one subnet.
+	Unrouted, Subnet uint64
 }
 
 // A network decides which of a capture's conversations cross the link. Those with remote hosts always do. If no broker
@@ -75,6 +79,23 @@ func (n *network) crosses(client netip.Addr, s service) bool {
 		return true
 	}
 	return d >= n.farthest && (!n.hasBroker || n.isBroker(s))
+}
+
+// admit reports whether a packet crosses the link, and counts it if it is local.
+func (n *network) admit(p packet) bool {
+	// Between two peers of UDP, the port of the broker's protocol may be at the clients' end.
+	atClient := service{netip.AddrPortFrom(p.client, p.clientPort), p.server.proto}
+	if !n.crosses(p.client, p.server) && !(p.server.proto == ip.UDP && n.crosses(p.server.Addr(), atClient)) {
+		n.leaveOut(p)
+		return false
+	}
+	switch n.hops.between(p.client, p.server.Addr()) {
+	case unrouted:
+		n.local.Unrouted += uint64(p.size)
+	case sameSubnet:
+		n.local.Subnet += uint64(p.size)
+	}
+	return true
 }
 
 // leaveOut counts a packet as local traffic.

@@ -23,6 +23,7 @@ const (
 // not grow with the length of the recording.
 type spool struct {
 	sites           map[string]*queue
+	records         uint64
 	buffered, limit int
 	file            *os.File // file is nil until the first spill.
 	size            int64
@@ -51,6 +52,7 @@ func (s *spool) add(site string, at time.Duration, record []byte) error {
 		q = new(queue)
 		s.sites[strings.Clone(site)] = q
 	}
+	s.records++
 	q.records++
 	q.tail = binary.BigEndian.AppendUint64(q.tail, uint64(at))
 	q.tail = binary.BigEndian.AppendUint32(q.tail, uint32(len(record)))

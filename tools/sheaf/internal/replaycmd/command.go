@@ -36,7 +36,7 @@ const (
 // options holds the flags of "sheaf replay".
 type options struct {
 	linkOptions
-	json                   bool
+	json, check, verbose   bool
 	compare, split         bool
 	html, live             string
 	out                    string
@@ -55,7 +55,8 @@ type options struct {
 	sites                  string
 	clientKeepalive        time.Duration
 
-	given func(flag string) bool // given reports whether a flag is on the command line.
+	layout layout
+	given  func(flag string) bool // given reports whether a flag is on the command line.
 }
 
 // New returns the replay subcommand.
@@ -70,10 +71,11 @@ func newCommand(o *options) *cobra.Command {
 for byte, and report how many bytes would have crossed the link. Replaying files
 needs no root privileges and opens no sockets.
 
-The report ends with a verdict: the bytes of a month without sheaf, and after
+The report begins with a verdict: the bytes of a month without sheaf, and after
 "sheaf init --metered" or with the settings of --config. It recommends the set-up
 that suits the busiest broker of a capture, and leaves out the traffic that stays
-within the site. The traffic of --broker always counts.
+within the site. The traffic of --broker always counts. On a terminal, the
+breakdowns by purpose, message type and topic need --verbose.
 
 Replay assumes that all traffic crosses one link. If it comes from several sites, use
 --sites to say what names a site:
@@ -110,6 +112,9 @@ requires Linux and CAP_NET_RAW.
 --html writes a self-contained report with charts. It also tries batching windows
 from 0 to 100 ms, so it takes about eight times as long.
 
+--html and --out never overwrite an input. --html replaces only an HTML page, and
+--out only a capture from an earlier --out.
+
 --guests adds a table of virtual machines. The bytes of a frame are divided among
 its packets in proportion to their sizes.
 
@@ -121,7 +126,11 @@ ROHC), for one zstd stream per direction, flushed with each frame, and for a mod
 of an unencrypted broker bridge that batches and compresses messages.
 
 The exit code is 0 if every readable packet was rebuilt exactly, even in a damaged
-capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
+capture, 1 if one was not, and 2 if the command line or a file is invalid.
+
+--check is for CI. It prints one line for each file, and makes no forecast unless you
+give --budget. The exit code is then also 1 if a file has nothing to replay, or if a
+site's month with sheaf exceeds the budget or cannot be forecast.`,
 		Example: `  sheaf replay monday.pcap.gz
   sheaf replay --sites topic:2 --price "4 EUR/GB" fleet.log
   sheaf replay --window 20ms --ack-wait 100ms --compare monday.pcap
@@ -130,6 +139,7 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
   sheaf replay --live eth1 --html report.html
   tcpdump -i eth1 -w - tcp port 1884 | sheaf replay --protocol mqtt@1884 -
   mosquitto_sub -t '#' -R -F %j -W 300 | sheaf replay --compare -
+  sheaf replay --check --budget "500 MB/month" captures/*.pcap
   sheaf replay --json *.pcap | jq '.bytes_in / .bytes_wire'`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
@@ -152,7 +162,12 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}
+			defer r.keyLogs.clear()
+			if err := o.checkOutputs(args, cmd.InOrStdin()); err != nil {
+				return cli.UsageError(cmd, err)
+			}
 			r.stdin, r.stdout, r.stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+			o.layout = chooseLayout(r.stdout, o.verbose)
 			if o.live != "" {
 				args = []string{o.live}
 			}
@@ -162,13 +177,15 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.BoolVar(&o.json, "json", false, "print one line of JSON per file")
+	f.BoolVar(&o.check, "check", false, "print one line per file, and fail if a packet differs, nothing was replayed or --budget is exceeded")
+	f.BoolVarP(&o.verbose, "verbose", "v", false, "show the breakdowns on a terminal too")
 	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
 	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")
 	f.StringVar(&o.sites, "sites", "", "give each site its own link; the `RULE` that names a site is "+forecast.Rules)
 	f.Var(cli.Duration(&o.clientKeepalive, time.Minute), "client-keepalive", "MQTT keepalive of the clients in a message log; 0 disables their pings")
 	f.BoolVar(&o.compare, "compare", false, "compare with header compression, zstd streams and a compressing bridge; takes longer")
-	f.BoolVar(&o.split, "split", false, "show the table of modes also for a capture of more than 50,000 packets; takes longer")
+	f.BoolVar(&o.split, "split", false, "try every window in the table of modes even with large messages or more than 50,000 packets; takes longer")
 	f.StringVar(&o.out, "out", "", "write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
 	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests, devices and sites")
 	f.Var(cli.Duration(&o.window, 5*time.Millisecond), "window", "maximum batching delay for a message; 0 disables batching")

@@ -22,9 +22,16 @@ type result struct {
 	Verdict *verdict `json:"verdict,omitempty"`
 	// NoVerdict says why traffic that was replayed completely has no Verdict.
 	NoVerdict string `json:"no_verdict,omitempty"`
+	// TimeNotes name the gaps that dominate the input's times, and say how they were treated.
+	TimeNotes []string `json:"time_notes,omitempty"`
+	// Check is nil without --check.
+	Check *check `json:"check,omitempty"`
 	// undecided has the lines that replace the verdict in the text if replay cannot tell what sheaf would save.
 	undecided []string
 }
+
+// hasVerdict reports whether the text and the page show a verdict.
+func (r result) hasVerdict() bool { return r.Verdict != nil && r.undecided == nil }
 
 // A forecaster is a *forecast.Log or a *forecast.Capture.
 type forecaster interface {
@@ -35,9 +42,9 @@ type forecaster interface {
 // noForecast is the forecaster of a replay that needs no verdict.
 type noForecast struct{}
 
-func (noForecast) Finish(time.Duration) (*forecast.Fleet, error) {
-	return nil, errors.New("no forecast was asked for")
-}
+var errNoForecast = errors.New("no forecast was asked for")
+
+func (noForecast) Finish(time.Duration) (*forecast.Fleet, error) { return nil, errNoForecast }
 
 func (noForecast) Close() {}
 
@@ -61,7 +68,7 @@ func (o *options) forecastConfig() (forecast.Config, error) {
 		window, confirmWindow := gateway.SplitWindows()
 		link.Split = all.Split
 		link.Split.Windows = []replay.SplitWindows{{Window: window, ConfirmWindow: confirmWindow}}
-		link.Split.TerminateTLS = true
+		link.Split.TerminateTLS, link.Split.Only = true, true
 	}
 	hasOwnKeepalive := o.given("keepalive") || site.gateway.Keepalive.Set
 	if l := link.Link; l != nil && l.Carrier == tunnel.QUIC && !hasOwnKeepalive {
@@ -90,15 +97,21 @@ func (o *options) sitesError(err error) error {
 
 // startForecast makes the main replay, whose configuration it adjusts, feed a forecast. in is nil for a
 // live capture.
-func (r *runner) startForecast(main *replay.Config, in *input) (forecaster, error) {
-	if r.framesOnly {
-		if in.log != nil {
+func (r *runner) startForecast(main *replay.Config, in *input, bar *progress) (forecaster, error) {
+	if r.opts.check { // It shows no table of modes.
+		main.Split = nil
+	}
+	if r.framesOnly || r.opts.check && !r.opts.hasBudgetCheck() {
+		if in != nil && in.log != nil {
 			in.synthesise(r.opts.clientKeepalive, func(msglog.Message) {})
 		}
 		return noForecast{}, nil
 	}
 	cfg := r.forecast
-	cfg.Progress = siteProgress(r.stderr)
+	cfg.Progress = func(done, total uint64) { bar.at(forecasting, int64(done), int64(total)) }
+	if in != nil {
+		cfg.Pause = in.unusualPause()
+	}
 	cfg.Replay.MaxFlows, cfg.Replay.Lane.Limits = main.MaxFlows, main.Lane.Limits
 	secrets := struct{ seal.Source }{main.Secrets} // This hides Forget, because both replays need the keys.
 	keepalive := cfg.ClientKeepalive
@@ -135,21 +148,21 @@ func withoutServers(cfg *replay.SplitConfig) *replay.SplitConfig {
 	return cfg
 }
 
-// conclude adds the verdict to a report. A failed forecast is an error only with --sites, because the
+// conclude adds the verdict to a result. A failed forecast is an error only with --sites, because the
 // report is useful without it otherwise.
-func (r *runner) conclude(p *replay.Report, month forecaster) (result, error) {
-	res := result{Report: p}
+func (r *runner) conclude(res result, month forecaster) (result, error) {
+	p := res.Report
 	if p.Error != "" || !p.Exact() || p.BytesIn == 0 {
 		return res, nil
 	}
 	fleet, err := month.Finish(time.Duration(p.Seconds * float64(time.Second)))
 	switch {
 	case err == nil:
-		res.Verdict = newVerdict(fleet, p, &r.forecast, r.opts.gateway.Tariff())
+		res.Verdict = newVerdict(fleet, res, &r.forecast, r.opts.gateway.Tariff())
 		if capture, ok := month.(*forecast.Capture); ok {
 			r.qualify(&res, capture)
 		}
-	case r.opts.sites != "":
+	case r.opts.sites != "" && !errors.Is(err, errNoForecast):
 		return res, r.opts.sitesError(err)
 	case errors.Is(err, forecast.ErrTooManyPackets):
 		res.NoVerdict = "a live capture of this size needs --split"

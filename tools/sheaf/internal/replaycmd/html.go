@@ -4,46 +4,26 @@ package replaycmd
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
-	"sheaf/pcap"
+	"sheaf/engine/bill"
 	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )
 
-// checkHTML checks that the report can be written to path, so that a long live capture is not
-// wasted. It leaves the file unchanged.
-func checkHTML(path string) error {
-	info, err := os.Stat(path)
-	if err == nil && !info.Mode().IsRegular() && !info.IsDir() { // The path is a pipe or a device.
-		return nil
-	}
-	absent := errors.Is(err, fs.ErrNotExist)
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
-	if err != nil {
-		return fmt.Errorf("cannot be written: %w", errors.Unwrap(err))
-	}
-	_, err = pcap.NewReader(f)
-	f.Close()
-	switch {
-	case absent:
-		return os.Remove(path)
-	case !errors.Is(err, pcap.ErrFormat):
-		return errors.New("would overwrite a capture; expected the page to write, as in --html report.html monday.pcap")
-	}
-	return nil
-}
-
 // writeHTML writes the HTML report. The report must include a Survey.
 func (r *runner) writeHTML(res result) error {
+	// The file may have appeared since the start, as when --out has named it in another way.
+	if err := cli.CheckOutput(r.opts.html, pageKind); err != nil {
+		return err
+	}
 	var d document
 	d.page(newReportPage(res, r.opts))
 	return os.WriteFile(r.opts.html, d.Bytes(), 0o666)
@@ -97,11 +77,11 @@ type windowRow struct {
 func newReportPage(res result, o *options) *reportPage {
 	p := res.Report
 	var overview, verdict, hints strings.Builder
-	writeOverview(&overview, p)
+	writeOverview(&overview, res)
 	writeVerdict(&verdict, res, o)
 	writeHints(&hints, p)
 	page := &reportPage{
-		Name: display.Escape(p.File), Answer: headline(p), Empty: p.BytesIn == 0,
+		Name: display.Escape(p.File), Answer: headline(res), Empty: p.BytesIn == 0,
 		Verdict:  strings.TrimSpace(verdict.String()),
 		Overview: strings.Split(strings.TrimSpace(overview.String()), "\n"),
 		Trouble:  !p.Exact() || p.Error+p.Damage+dropWarning(p) != "",
@@ -122,37 +102,34 @@ func newReportPage(res result, o *options) *reportPage {
 			Change: fmt.Sprintf("%+.1f%%", 100*(float64(w.BytesWire)/float64(max(p.BytesWire, 1))-1)),
 			Mean:   display.Milliseconds(w.MeanWait), Longest: display.Milliseconds(w.LongestWait),
 		})
-		if w.Chosen {
-			page.Figures = figuresOf(p, w)
-		}
 	}
-	page.Modes, page.ModesNote = modeRowsOf(p), modesNote(p, o)
+	page.Figures = figuresOf(res, o)
+	page.Modes, page.ModesNote = modeRowsOf(res, o), modesNote(p, o)
 	page.Comparisons, page.Rest = comparisonsOf(p, o.events), breakdownOf(p)
 	page.Curves, page.Timelines = windowCharts(p.Survey.Windows), timelineCharts(&p.Survey.Timeline)
 	return page
 }
 
-// headline states in one sentence whether sheaf would help.
-func headline(p *replay.Report) string {
-	in, link := float64(p.BytesIn), float64(p.BytesWire)
+// headline states the verdict in one sentence, with its figure.
+func headline(res result) string {
 	switch {
-	case !p.Exact():
+	case !res.Exact():
 		return "Some packets were rebuilt incorrectly: do not rely on these figures."
-	case in == 0:
+	case res.BytesIn == 0:
 		return "There was nothing to replay."
+	case res.undecided != nil:
+		return res.undecided[0]
+	case res.Verdict == nil:
+		return "No verdict: " + cmp.Or(res.NoVerdict, "the replay did not reach the end of the traffic") + "."
 	}
-	least, text := link, change(in, link)
-	if len(p.Split) > 0 {
-		cheapest := float64(cheapestSplit(p).BytesWire)
-		least, text = min(link, cheapest), text+" in packet mode, and at best "+change(in, cheapest)+" in split mode"
+	v := res.Verdict
+	without := float64(v.Without)
+	saving := change(without, float64(v.With))
+	if v.hasRange() {
+		saving = fmt.Sprintf("between %s and %s with the certificate",
+			change(without, float64(v.WithCertificate.Low)), change(without, float64(v.WithCertificate.High)))
 	}
-	answer := "Yes"
-	if least > in {
-		answer = "No"
-	} else if least > 0.9*in {
-		answer = "Hardly"
-	}
-	return answer + ": the link would carry " + text + "."
+	return fmt.Sprintf("%s The link would carry %s.", v.answer(), saving)
 }
 
 // change says how the bytes with sheaf compare with those without. It never rounds a saving up.
@@ -163,22 +140,28 @@ func change(in, link float64) string {
 	return fmt.Sprintf("%.1f%% fewer bytes", math.Floor(1000*(1-link/in))/10)
 }
 
-// cheapestSplit returns the setting of split mode with the fewest bytes. The report must have one.
-func cheapestSplit(p *replay.Report) replay.SplitReport {
-	return slices.MinFunc(p.Split, func(a, b replay.SplitReport) int { return cmp.Compare(a.BytesWire, b.BytesWire) })
-}
-
-func modeRowsOf(p *replay.Report) (rows []modeRow) {
-	modes, most := modesOf(p), 0.0
-	for _, m := range modes {
-		most = max(most, float64(m.BytesWire))
-	}
-	for _, m := range modes {
-		link := float64(m.BytesWire)
+// modeRowsOf returns the rows of the table of modes. Their bars compare the shares of the bytes that remain.
+func modeRowsOf(res result, o *options) (rows []modeRow) {
+	most := 0.0
+	add := func(m mode, after, month string, without, with float64) {
+		share := with / max(without, 1)
+		most = max(most, share)
 		rows = append(rows, modeRow{
-			Mode: m.name, Window: m.window, ConfirmWindow: m.confirmWindow, After: display.Size(link),
-			Ratio: display.Ratio(float64(p.BytesIn), link), Month: monthOf(p, link), Bar: scaled(link, most, 100),
+			Mode: m.name, Window: m.window, ConfirmWindow: m.confirmWindow, After: after,
+			Ratio: display.Ratio(without, with), Month: month, Bar: share,
 		})
+	}
+	for _, m := range modesOf(res) {
+		link := float64(m.BytesWire)
+		add(m, display.Size(link), monthOf(res.Report, link), float64(res.BytesIn), link)
+	}
+	if v := res.Verdict; res.hasVerdict() {
+		m := v.mode()
+		m.name += " (verdict)"
+		add(m, "-", amount(v.With, o.gateway.Tariff()), float64(v.Without), float64(v.With))
+	}
+	for i := range rows {
+		rows[i].Bar = scaled(rows[i].Bar, most, 100)
 	}
 	return rows
 }
@@ -188,48 +171,43 @@ func monthOf(p *replay.Report, bytes float64) string {
 	switch month, ok := p.Monthly(bytes); {
 	case !ok:
 		return "-"
-	case p.Bill == nil || p.Bill.Tariff.Currency == "":
+	case p.Bill == nil:
 		return display.Size(float64(month))
 	default:
-		return view.Money(p.Bill.Tariff.Of(month).Money, p.Bill.Tariff)
+		return amount(month, p.Bill.Tariff)
 	}
 }
 
-func figuresOf(p *replay.Report, chosen replay.WindowReport) []figure {
-	in, link := float64(p.BytesIn), float64(p.BytesWire)
-	month := figure{"Projected monthly saving", monthOf(p, math.Abs(in-link)), monthOf(p, link) + " instead of " + monthOf(p, in)}
-	if link > in {
-		month.Title = "Projected monthly increase"
+// amount formats bytes as money if a price is set.
+func amount(bytes uint64, tariff bill.Tariff) string {
+	if tariff.Currency == "" {
+		return display.Size(float64(bytes))
 	}
-	if _, ok := p.Monthly(link); !ok {
-		month.Note = "the capture is too short for a projection"
-	} else {
-		month.Note = "extrapolated from " + captureLength(p) + " of traffic: " + month.Note
-		if b := p.Bill; b != nil && b.Tariff.Budget > 0 {
-			month.Note += fmt.Sprintf("; %d%% of the budget of %s", 100*b.Month.Bytes/uint64(b.Tariff.Budget), display.Size(float64(b.Tariff.Budget)))
-		}
+	return view.Money(tariff.Of(bytes).Money, tariff)
+}
+
+// figuresOf returns the figures of the verdict, if there is one.
+func figuresOf(res result, o *options) []figure {
+	if !res.hasVerdict() {
+		return nil
 	}
-	all := []figure{
-		{"Without sheaf", display.Size(in), display.Count(p.Packets-p.Skipped, "packet")},
-		{"With sheaf", display.Size(link), display.Ratio(in, link) + ", in " + display.Count(p.CarrierPackets, "packet")},
-		month,
-		{"Added delay", display.Milliseconds(chosen.MeanWait), "on average; at most " + display.Milliseconds(chosen.LongestWait)},
+	v, tariff := res.Verdict, o.gateway.Tariff()
+	with := figure{"A month " + o.settingsLabel(), display.Size(float64(v.With)), ratio(v.Usage)}
+	if tariff.Budget > 0 {
+		with.Note += fmt.Sprintf("; %d%% of the budget of %s", 100*v.With/uint64(tariff.Budget), display.Size(float64(tariff.Budget)))
 	}
-	if len(p.Split) == 0 {
-		return all
+	all := []figure{{"A month without sheaf", display.Size(float64(v.Without)), "extrapolated from " + captureLength(res.Report) + " of traffic"}, with}
+	if v.hasRange() { // The saving is then a range too.
+		low, high := v.WithCertificate.Low, v.WithCertificate.High
+		return append(all, figure{"A month adopted with the certificate", display.Size(float64(low)) + " to " + display.Size(float64(high)),
+			amount(low, tariff) + " to " + amount(high, tariff) + " instead of " + amount(v.Without, tariff)})
 	}
-	for i := range all[1:] {
-		all[1+i].Note = "packet mode, " + all[1+i].Note
+	difference := figure{"Projected monthly saving", amount(max(v.Without, v.With)-min(v.Without, v.With), tariff),
+		amount(v.With, tariff) + " instead of " + amount(v.Without, tariff)}
+	if v.With > v.Without {
+		difference.Title = "Projected monthly increase"
 	}
-	split := func(title string, s replay.SplitReport) figure {
-		link := float64(s.BytesWire)
-		return figure{title, display.Size(link), fmt.Sprintf("%s, with a window of %v", display.Ratio(in, link), s.Window)}
-	}
-	all = append(all, split("In split mode", p.Split[0]))
-	if best := cheapestSplit(p); best != p.Split[0] {
-		all = append(all, split("In split mode at best", best))
-	}
-	return all
+	return append(all, difference)
 }
 
 // comparisonsOf returns the comparison tables, with at most limit topics and devices.

@@ -38,14 +38,14 @@ func replayHTML(t *testing.T, args ...string) (string, object) {
 
 func TestHTML(t *testing.T) {
 	text, o := replayHTML(t, "--price", "4 EUR/GB", "--profile", "metered", "--events", "3", captured("fanout-20-qos1.pcap.gz"))
-	link, month := display.Size(o["bytes_wire"].(float64)), func(key string) float64 { return 4 * o[key].(float64) / 1e9 * 30 * 86400 / o["seconds"].(float64) }
-	clitest.WantWords(t, text, "Yes: the link", "A month after init --metered", "all 3,480 came out identical", "extrapolated from only 3.7 s of traffic", "Without sheaf 294.2 kB", "With sheaf "+link,
-		fmt.Sprintf("%.2f EUR instead of %.2f EUR", month("bytes_wire"), month("bytes_in")),
+	link, verdict := display.Size(o["bytes_wire"].(float64)), o["verdict"].(object)
+	clitest.WantWords(t, text, "sheaf would help. The link", "A month after init --metered", "all 3,480 came out identical", "extrapolated from only 3.7 s of traffic",
+		fmt.Sprintf("%.2f EUR instead of %.2f EUR", verdict["money_with"], verdict["money_without"]),
 		"up to the broker 1,780", "month mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
 		"current 20 ms: "+link, "20 ms, current setting "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")
 }
 
-// The report has the terminal's table of modes, and its headline covers the best of them.
+// The report has the terminal's table of modes.
 func TestHTMLShowsSplitMode(t *testing.T) {
 	var log []byte
 	for i := range 300 {
@@ -53,13 +53,26 @@ func TestHTMLShowsSplitMode(t *testing.T) {
 	}
 	text, o := replayHTML(t, clitest.TempFile(t, "site.log", log))
 	in := o["bytes_in"].(float64)
-	var link float64
 	for _, s := range o["split"].([]any) {
-		link = s.(object)["bytes_wire"].(float64)
+		link := s.(object)["bytes_wire"].(float64)
 		window := time.Duration(s.(object)["window_ns"].(float64))
 		clitest.WantWords(t, text, fmt.Sprintf("split %v %[1]v %s %s", window, display.Size(link), display.Ratio(in, link)))
 	}
-	clitest.WantWords(t, text, "in packet mode, and at best "+change(in, link)+" in split mode.", "In split mode at best "+display.Size(link))
+	clitest.WantWords(t, text, "split (verdict) 20ms 20ms - ")
+}
+
+// A sparse sensor costs more in packet mode with the default settings, but less after init --metered.
+func TestHTMLFollowsTheVerdict(t *testing.T) {
+	text, o := replayHTML(t, clitest.TempFile(t, "sparse.log", []byte(sensorLog(1, 10, 300))))
+	verdict := o["verdict"].(object)
+	without, with := verdict["bytes_without"].(float64), verdict["bytes_with"].(float64)
+	if o["bytes_wire"].(float64) <= o["bytes_in"].(float64) || strings.Contains(text, "more bytes") || strings.Contains(text, "monthly increase") {
+		t.Errorf("%v bytes became %v in packet mode, and the page says: %s", o["bytes_in"], o["bytes_wire"], text)
+	}
+	clitest.WantWords(t, text, "sheaf would help. The link would carry "+change(without, with), "Projected monthly saving "+display.Size(without-with))
+
+	text, _ = replayHTML(t, "--client-keepalive", "2h", clitest.TempFile(t, "rare.log", []byte(sensorLog(1, 3, 3600))))
+	clitest.WantWords(t, text, "sheaf would not help. It would add bytes. The link would carry", "more bytes", "Projected monthly increase")
 }
 
 func TestOtherPortExplainsTheMissingSplitMode(t *testing.T) {
@@ -105,7 +118,7 @@ func TestHTMLOfOddCaptures(t *testing.T) {
 	packet := append([]byte{0x45, 0, 0, byte(40 + len(publish)), 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10,
 		0x90, 0, 0x07, 0x5b, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x18, 1, 0, 0, 0, 0, 0}, publish...)
 	text, _ := replayHTML(t, clitest.TempFile(t, "<img>\x1b.pcap", classic(101, packet)))
-	clitest.WantWords(t, text, `</bdi><script>\u202e"&`, `<img>\x1b.pcap`, "No: the link", "too short for a projection", "10.1.1.1")
+	clitest.WantWords(t, text, `</bdi><script>\u202e"&`, `<img>\x1b.pcap`, "Would sheaf help? No verdict: the traffic lasts less than a second", "10.1.1.1")
 	text, _ = replayHTML(t, clitest.TempFile(t, "empty.pcap", classic(101)))
 	clitest.WantWords(t, text, "There was nothing to replay")
 	replayHTML(t, captured("odd.pcap"))
@@ -116,7 +129,7 @@ func TestHTMLAndLiveRefuse(t *testing.T) {
 	capture, page := clitest.TempFile(t, "a.pcap", content), filepath.Join(t.TempDir(), "report.html")
 	for want, args := range map[string][]string{
 		"names the page to write":      {"--html", capture},
-		"would overwrite a capture":    {"--html", capture, capture},
+		"would overwrite the input":    {"--html", capture, capture},
 		"not 2":                        {"--html", page, capture, capture},
 		"a separate file":              {"--html", page, "--out", page, capture},
 		"cannot be written":            {"--html", filepath.Join(page, "x"), "--live", "absent0"},

@@ -9,6 +9,7 @@ import (
 	"sheaf/pcap"
 	"sheaf/tools/replay"
 	"sheaf/tools/replay/msglog"
+	"sheaf/tools/sheaf/internal/timegap"
 )
 
 // An input supplies the packets of a capture or a message log.
@@ -17,6 +18,7 @@ type input struct {
 	capture *pcap.Reader   // capture is nil for a message log.
 	log     *msglog.Reader // log is nil for a capture.
 	records int
+	times   *timegap.Timeline // times closes the wrong gaps. It is nil while the times are surveyed.
 }
 
 // sniffLength is the size of a pcap file header, so detection never waits for a first packet.
@@ -24,7 +26,7 @@ const sniffLength = 24
 
 // newInput detects the format of a file. Almost any text resembles the output of
 // "mosquitto_sub -v", so an unlikely log is accepted only if a rate was given.
-func newInput(file io.Reader, rate float64) (*input, error) {
+func newInput(file io.Reader, rate float64, times *timegap.Timeline) (*input, error) {
 	content, err := pcap.Decompress(file)
 	if err != nil {
 		return nil, err
@@ -33,14 +35,14 @@ func newInput(file io.Reader, rate float64) (*input, error) {
 	if _, err := pcap.NewReader(bytes.NewReader(head)); errors.Is(err, pcap.ErrFormat) && len(head) > 0 {
 		if sample, _ := content.Peek(msglog.SampleSize); rate > 0 || msglog.IsLog(sample) {
 			log := msglog.NewReader(content, rate)
-			return &input{log: log}, nil
+			return &input{log: log, times: times}, nil
 		}
 	}
 	capture, err := pcap.NewReader(content)
 	if err != nil {
 		return nil, err
 	}
-	return &input{source: capture, capture: capture}, nil
+	return &input{source: capture, capture: capture, times: times}, nil
 }
 
 // synthesise makes the log's packets the source, and passes each of its messages to observe.
@@ -48,6 +50,8 @@ func (in *input) synthesise(keepalive time.Duration, observe func(msglog.Message
 	packets := msglog.NewSynthesiser(func() (msglog.Message, error) {
 		m, err := in.log.Next()
 		if err == nil {
+			messages, _ := in.log.Counts()
+			m.Time = in.times.At(int(messages), m.Time)
 			observe(m)
 		}
 		return m, err
@@ -59,10 +63,14 @@ func (in *input) synthesise(keepalive time.Duration, observe func(msglog.Message
 // Next implements replay.Source.
 func (in *input) Next() (pcap.Packet, error) {
 	p, err := in.source.Next()
-	if err == nil {
-		in.records++
+	if err != nil {
+		return p, err
 	}
-	return p, err
+	in.records++
+	if in.times != nil && in.capture != nil && p.Skip == pcap.SkipNone {
+		p.Time = in.times.At(in.records, p.Time)
+	}
+	return p, nil
 }
 
 // progress converts the bytes read to the bytes replayed, which are fewer because a log is read

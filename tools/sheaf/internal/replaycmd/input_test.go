@@ -32,6 +32,8 @@ func TestMessageLogs(t *testing.T) {
 		{"bad line", feed + "{x\n", "", 2, "line 3: invalid JSON"},
 		{"interrupted", feed + "{\n", "", 0, "note: the JSON is cut off"},
 		{"no topic column", "when,celsius\nnoon,21\n", "", 2, "has no topic column"},
+		{"no topic", "time,celsius\n1767600000,21\n", "", 0, "note: the log has no topics"},
+		{"metadata", `{"kind":"recording"}` + feed, "", 0, "a log of 2 messages"},
 		{"retained", feed + retained, "", 0, "1 retained message left out"},
 		{"retained in JSON", feed + retained, "--json", 0, `"messages":2,"clients":2,"retained":1}`},
 		{"note", "time;topic;payload\n1767600000000;x/y;1\n", "", 0, "note: the times were read as milliseconds"},

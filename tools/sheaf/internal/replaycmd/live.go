@@ -46,7 +46,9 @@ func (r *runner) listen(name string) (result, error) {
 	cfg.Secrets, cfg.MaxFlows, cfg.Progress = secrets, 2*liveFlows, func() { in.Idle() }
 	cfg.Lane.Limits = wire.DefaultLimits
 	cfg.Lane.Limits.Flows = liveFlows
-	month, err := r.startForecast(&cfg, nil)
+	bar := newProgress(r.stderr, name)
+	defer bar.end()
+	month, err := r.startForecast(&cfg, nil, bar)
 	if err != nil {
 		return result{}, err
 	}
@@ -66,7 +68,8 @@ func (r *runner) listen(name string) (result, error) {
 	_, _, err = replayed.Run(in)
 	report := replayed.Report(name, err)
 	report.Secrets, report.Live = secretsOf(secrets), new(in.Stats())
-	return r.conclude(report, month)
+	line.ClearLine()
+	return r.conclude(result{Report: report}, month)
 }
 
 // A liveCounter shows running totals. It updates one line on a terminal, and otherwise prints a

@@ -103,7 +103,8 @@ func (d *document) modes(rows []modeRow, note string) {
 	d.add("<section>\n<h2>Packet mode and split mode</h2>\n")
 	if len(rows) > 0 {
 		d.add(`<p>Split mode ends TCP in the gateways, so that ACKs and pings stay off the link. A message may then wait for up to the window.
-The sections below describe packet mode.</p>` + "\n")
+Only the verdict's row has the settings and assumptions above. The other rows describe a new tunnel that carries the whole recording,
+and the sections below do so for packet mode.</p>` + "\n")
 		d.beginTable("Modes")
 		d.add("<thead><tr><th>mode<th>window<th>confirm_window<th>with sheaf<th>ratio<th>projected month</thead>\n")
 		for _, r := range rows {

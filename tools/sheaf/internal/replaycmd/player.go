@@ -67,12 +67,13 @@ func (p *Player) Play(name string, v Viewer) error {
 		return stopped
 	}
 	v.Start(r.cfg.Lane.Registry)
-	report := r.replay(name).Report
+	res := r.replay(name)
 	if stopped != nil {
 		return stopped
 	}
-	r.warn(report)
+	r.warn(res.Report)
+	r.warnOfTimes(res)
 	var total summary
-	total.add(report)
+	total.add(res)
 	return total.exitCode()
 }

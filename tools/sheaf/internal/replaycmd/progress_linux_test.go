@@ -29,17 +29,19 @@ func TestProgress(t *testing.T) {
 		defer f.Close()
 		synctest.Test(t, func(t *testing.T) {
 			out := &posing{as: f}
-			bar, line := newProgress(out, "monday.pcap", 1000), newLiveCounter(out)
-			bar.at(100)
+			bar, line := newProgress(out, "monday.pcap"), newLiveCounter(out)
+			bar.at(replaying, 100, 1000)
 			if out.Len() > 0 || line.due() {
 				t.Errorf("%s: progress at once: %q", path, out)
 			}
 			for _, offset := range []int64{400, 500} {
 				time.Sleep(progressAfter)
-				bar.at(offset)
+				bar.at(replaying, offset, 1000)
 			}
+			bar.at(forecasting, 7, 10)
 			bar.end()
-			if strings.Contains(out.String(), "50%") != terminal || line.due() != terminal {
+			showsStages := strings.Contains(out.String(), "replaying monday.pcap  50%") && strings.Contains(out.String(), "forecasting monday.pcap  70%")
+			if showsStages != terminal || line.due() != terminal {
 				t.Errorf("%s: %q", path, out)
 			}
 			time.Sleep(time.Minute)

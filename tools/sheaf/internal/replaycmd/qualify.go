@@ -15,6 +15,7 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 	v, b := res.Verdict, capture.Broker()
 	scope := scopeOf(b, capture.Local(), res.BytesIn)
 	v.Assumptions = append(v.Assumptions, scope...)
+	v.isUnrouted = b == nil && 2*capture.Local().Unrouted > res.BytesIn-capture.Local().Bytes
 	v.setBroker(b, res.Report, &r.forecast)
 	recommendsCertificate := v.isEncrypted && brokeraddr.Provider(b.Name) == "" && r.opts.path == ""
 	if !recommendsCertificate || b.FitsMQTT {
@@ -40,8 +41,16 @@ func (r *runner) qualify(res *result, capture *forecast.Capture) {
 
 // scopeOf returns the sentences that say which of a capture's bytes count. b may be nil.
 func scopeOf(b *forecast.Broker, local forecast.LocalTraffic, total uint64) (sentences []string) {
+	countsAnyway := func(kind string, bytes uint64) {
+		if bytes > 0 {
+			sentences = append(sentences, fmt.Sprintf("%s (%s of %s) would not cross the link, but counts as if it did.", kind, display.Size(float64(bytes)), display.Size(float64(total))))
+		}
+	}
 	if b != nil && b.IsLocal {
 		sentences = append(sentences, "The broker is in its clients' LAN, but counts as if it were across the link.")
+	} else {
+		countsAnyway("Multicast, broadcast, loopback or link-local traffic", local.Unrouted)
+		countsAnyway("Traffic within one LAN", local.Subnet)
 	}
 	if local.Bytes == 0 {
 		return sentences

@@ -106,3 +106,15 @@ func TestRangeCountsOtherProtocolsInFull(t *testing.T) {
 	before, after := verdictOf(t, exchangeCapture(t, mqtt)), verdictOf(t, exchangeCapture(t, mqtt, tlsExchange("192.0.2.2:61614", 1, 1)))
 	wantNear(t, "the heartbeats", after.WithCertificate.High-before.WithCertificate.High, after.Without-before.Without, 0.01)
 }
+
+func TestVerdictNamesTrafficThatNoRouterForwards(t *testing.T) {
+	const unrouted = "would not cross the link, but counts as if it did"
+	for server, wants := range map[string][]string{
+		"239.0.0.1:4840": {"As it is, it stays local.", "Multicast, broadcast", unrouted},
+		"127.0.0.1:4840": {"As it is, it stays local.", "loopback", unrouted},
+		"10.1.0.9:4840":  {"sheaf would help. ", "Traffic within one LAN", unrouted},
+		"192.0.2.2:4840": {"sheaf would help. ", "(--keepalive). Next"},
+	} {
+		clitest.WantWords(t, replayText(t, readings(t, server, steadyTimes(100))), wants...)
+	}
+}

@@ -23,15 +23,8 @@ type rebuiltFile struct {
 	pcap *pcap.Writer
 }
 
-// createRebuilt creates the file, unless it is the one being read.
-func createRebuilt(path string, input io.Reader) (*rebuiltFile, error) {
-	if in, ok := input.(*os.File); ok {
-		was, err := in.Stat()
-		is, missing := os.Stat(path)
-		if err == nil && missing == nil && os.SameFile(was, is) {
-			return nil, fmt.Errorf("--out %s would overwrite the capture being read; expected another file", display.Escape(path))
-		}
-	}
+// createRebuilt creates the file, which checkOutputs has approved.
+func createRebuilt(path string) (*rebuiltFile, error) {
 	f, err := os.Create(path)
 	if err != nil {
 		return nil, fmt.Errorf("--out: %w", err)
@@ -78,9 +71,9 @@ func (o *rebuiltFile) close() error {
 // discard removes a file that was not finished. After close it does nothing.
 func (o *rebuiltFile) discard() {
 	if o.file != nil {
-		info, err := o.file.Stat()
 		o.file.Close()
-		if err == nil && info.Mode().IsRegular() { // Devices and pipes must stay.
+		info, err := os.Lstat(o.path)
+		if err == nil && info.Mode().IsRegular() { // Devices, pipes and links such as /dev/stdout must stay.
 			os.Remove(o.path)
 		}
 		o.file = nil

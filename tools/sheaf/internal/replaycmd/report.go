@@ -12,39 +12,51 @@ import (
 	"sheaf/tools/sheaf/internal/view"
 )
 
-// writeResult writes the text report. The verdict comes last, so that it stays on the screen.
+// writeResult writes the text report. The verdict comes first, and the tables follow.
 func writeResult(w io.Writer, res result, o *options) {
-	if o.sites == "" {
-		writeReport(w, res.Report, o)
-		if res.Verdict != nil && res.undecided == nil {
-			fmt.Fprintf(w, "\n  The tables show a new tunnel with the %s profile, so the verdict can differ.\n", cmp.Or(o.gateway.Profile, "default"))
-		}
-	} else {
-		writeOverview(w, res.Report)
-		writeHints(w, res.Report)
-		writeSites(w, res.Verdict, o)
-	}
+	writeOverview(w, res)
 	writeVerdict(w, res, o)
+	switch {
+	case o.sites != "":
+		writeSites(w, res.Verdict, o)
+		writeHints(w, res.Report)
+	case res.Packets > res.Skipped:
+		writeTables(w, res, o)
+	}
 }
 
-// writeReport writes the tables for traffic that crosses one link.
-func writeReport(w io.Writer, p *replay.Report, o *options) {
-	writeOverview(w, p)
-	if p.Packets == p.Skipped {
-		return
-	}
-	writeDirections(w, p)
-	writeModes(w, p, modesNote(p, o))
+// writeTables writes the tables for traffic that crosses one link. The brief layout has only those that give the
+// totals, and those that a flag has asked for.
+func writeTables(w io.Writer, res result, o *options) {
+	p := res.Report
+	writeDirections(w, p, o.layout)
+	writeModes(w, res, o)
 	writeBill(w, p)
-	writeBreakdown(w, p)
-	up, down := p.Directions.Up.TLS, p.Directions.Down.TLS
-	view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up}, view.TLSRow{Name: "down", TLSReport: down}) // Both directions see every hello.
-	writeKinds(w, p)
-	writeTopics(w, p, o.events)
-	writeReplayedGuests(w, p, o.events)
-	if len(p.Compare) > 0 {
-		writeAlternatives(w, p)
+	if o.layout == full {
+		writeBreakdown(w, p)
+		up, down := p.Directions.Up.TLS, p.Directions.Down.TLS
+		view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up}, view.TLSRow{Name: "down", TLSReport: down}) // Both directions see every hello.
+		writeKinds(w, p)
+		writeTopics(w, p, o.events)
 	}
+	writeReplayedGuests(w, p, o)
+	if len(p.Compare) > 0 {
+		writeAlternatives(w, p, o.layout)
+	}
+	if o.layout == full {
+		writeCounters(w, p)
+	}
+	writeHints(w, p)
+	if res.hasVerdict() {
+		fmt.Fprintf(w, "\n  The tables show a new tunnel with the %s profile, so the verdict can differ.\n", cmp.Or(o.gateway.Profile, "default"))
+	}
+	if o.layout == brief {
+		fmt.Fprintln(w, "\n  --verbose adds the breakdowns by purpose, message type and topic.")
+	}
+}
+
+// writeCounters writes what the overhead consists of, and how the frames were made.
+func writeCounters(w io.Writer, p *replay.Report) {
 	fmt.Fprintln(w)
 	if p.BytesAcks+p.BytesKeepalives > 0 {
 		fmt.Fprintf(w, "  transport overhead includes %s of ACKs and %s of keepalives\n", display.Size(float64(p.BytesAcks)), display.Size(float64(p.BytesKeepalives)))
@@ -59,7 +71,6 @@ func writeReport(w io.Writer, p *replay.Report, o *options) {
 	} else {
 		fmt.Fprintf(w, "  CPU time per packet: %.1f µs to merge, %.1f µs to rebuild\n", p.EncodeNs/1000, p.DecodeNs/1000)
 	}
-	writeHints(w, p)
 }
 
 // timedPackets is the minimum number of packets for reporting CPU time. Allocating tables and
@@ -67,7 +78,8 @@ func writeReport(w io.Writer, p *replay.Report, o *options) {
 const timedPackets = 2000
 
 // writeOverview writes what was replayed, and whether all packets came out identical.
-func writeOverview(w io.Writer, p *replay.Report) {
+func writeOverview(w io.Writer, res result) {
+	p := res.Report
 	replayed := p.Directions.Up.Packets + p.Directions.Down.Packets
 	fmt.Fprintf(w, "%s: %s in %.1f s\n", display.Escape(p.File), display.Count(p.Packets, "packet"), p.Seconds)
 	switch {
@@ -89,6 +101,11 @@ func writeOverview(w io.Writer, p *replay.Report) {
 	for _, note := range p.LogNotes {
 		fmt.Fprintf(w, "  note: %s\n", note)
 	}
+	if !res.hasVerdict() { // A verdict has them among its assumptions.
+		for _, note := range res.TimeNotes {
+			fmt.Fprintf(w, "  assumed: %s\n", note)
+		}
+	}
 	if p.Skipped > 0 {
 		fmt.Fprintf(w, "  %s skipped: %s\n", display.Number(p.Skipped), display.Reasons(p.SkipReasons))
 	}
@@ -100,7 +117,7 @@ func writeOverview(w io.Writer, p *replay.Report) {
 }
 
 // writeDirections writes what went in and what would cross the link.
-func writeDirections(w io.Writer, p *replay.Report) {
+func writeDirections(w io.Writer, p *replay.Report, l layout) {
 	t := display.NewTable("", "\tpackets", "\tmessages", "\twithout sheaf", "\tframes", "\tin frames", "\tlink packets", "\twith sheaf", "\tper message", "\tratio")
 	row := func(name string, c *replay.Counts, packets, messages uint64) {
 		t.Add(name, display.Number(packets), display.Number(messages), display.Size(float64(c.BytesIn)), display.Number(c.Frames),
@@ -111,7 +128,7 @@ func writeDirections(w io.Writer, p *replay.Report) {
 	row("to the broker", &up.Counts, up.Packets, up.EventMessages)
 	row("from the broker", &down.Counts, down.Packets, down.EventMessages)
 	row("both", &p.Counts, up.Packets+down.Packets, up.EventMessages+down.EventMessages)
-	t.Write(w)
+	l.writeTable(w, t, "in frames", "frames", "link packets", "per message", "messages")
 }
 
 // writeBreakdown divides the bytes by purpose. It has no ratios, because transport overhead is a
@@ -189,7 +206,7 @@ func amounts(r *replay.Row) []string {
 }
 
 // writeAlternatives compares sheaf with other compression methods.
-func writeAlternatives(w io.Writer, p *replay.Report) {
+func writeAlternatives(w io.Writer, p *replay.Report, l layout) {
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
 	t := display.NewTable("compared with", "\tbefore overhead", "\tlink packets", "\tlink bytes", "\tper message", "\tratio", "\tsheaf needs")
 	row := func(name string, bytes, packets, wire uint64) {
@@ -200,7 +217,7 @@ func writeAlternatives(w io.Writer, p *replay.Report) {
 	for _, v := range p.Compare {
 		row(strings.Replace(v.Name, "-", " ", 1), v.Bytes, v.CarrierPackets, v.BytesWire)
 	}
-	t.Write(w)
+	l.writeTable(w, t, "before overhead", "link packets", "per message")
 }
 
 // writeHints suggests how to improve the savings or the capture.

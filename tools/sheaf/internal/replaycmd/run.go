@@ -14,6 +14,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/forecast"
+	"sheaf/tools/sheaf/internal/timegap"
 )
 
 // stdinName is the file name that stands for standard input.
@@ -49,6 +50,10 @@ func newRunner(o *options, files []string) (*runner, error) {
 		return nil, errors.New("--sites needs exactly one file; join logs with cat, and captures with mergecap")
 	case o.sites != "" && (o.html != "" || o.compare || o.split || len(o.guests) > 0):
 		return nil, errors.New("--sites cannot be combined with --html, --compare, --split or --guests, which describe one link")
+	case o.check && (o.html != "" || o.compare || o.split || o.verbose || len(o.guests) > 0):
+		return nil, errors.New("--check prints one line, so it cannot be combined with --html, --compare, --split, --verbose or --guests")
+	case o.hasBudgetCheck() && o.gateway.Tariff().Budget <= 0:
+		return nil, fmt.Errorf("--budget %q: --check needs a budget of more than 0 bytes", o.budget)
 	case o.out == stdinName:
 		return nil, errors.New("--out -: expected the name of a file, since the report goes to standard output")
 	case o.out != "" && len(files) > 1:
@@ -59,10 +64,8 @@ func newRunner(o *options, files []string) (*runner, error) {
 		return nil, fmt.Errorf("--html %s: expected the name of a separate file", display.Escape(o.html))
 	case o.html != "" && len(files) > 1:
 		return nil, fmt.Errorf("--html supports one capture, not %d; join them with mergecap", len(files))
-	case o.html != "":
-		if err := checkHTML(o.html); err != nil {
-			return nil, fmt.Errorf("--html %s: %w", display.Escape(o.html), err)
-		}
+	case o.html != "" && slim:
+		return nil, fmt.Errorf("--html %s: %w", display.Escape(o.html), errNoHTML)
 	}
 	month, err := o.forecastConfig()
 	if err != nil {
@@ -80,15 +83,19 @@ func newRunner(o *options, files []string) (*runner, error) {
 
 // run replays the files in order. It continues with the next file after an error.
 func (r *runner) run(files []string) error {
-	defer r.keyLogs.clear()
 	out := new(bytes.Buffer)
 	var total summary
 	for i, name := range files {
 		res := r.replay(name)
 		report := res.Report
-		r.warn(report)
+		if r.opts.check {
+			res.Check = newCheck(res, r.opts)
+			r.warnOfTimes(res)
+		} else {
+			r.warn(report)
+		}
 		r.price(report)
-		total.add(report)
+		total.add(res)
 		if report.Survey != nil { // This comes first, because Ctrl-C may have closed standard output.
 			if err := r.writeHTML(res); err != nil {
 				cli.PrintError(r.stderr, fmt.Errorf("--html: %w", err))
@@ -102,18 +109,20 @@ func (r *runner) run(files []string) error {
 				return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)
 			}
 			out.Write(append(line, '\n'))
+		case r.opts.check:
+			out.WriteString(res.Check.line(name))
 		case report.Error == "" || report.Packets > 0:
 			if i > 0 {
 				out.WriteByte('\n')
 			}
-			writeResult(out, res, r.opts)
+			r.opts.layout.write(out, func(w io.Writer) { writeResult(w, res, r.opts) })
 		}
 		if _, err := out.WriteTo(r.stdout); err != nil {
 			return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)
 		}
 	}
-	if !r.opts.json && len(files) > 1 {
-		total.write(out)
+	if !r.opts.json && !r.opts.check && len(files) > 1 {
+		r.opts.layout.write(out, total.write)
 	}
 	if _, err := out.WriteTo(r.stdout); err != nil {
 		return fmt.Errorf("writing the summary: %w", err)
@@ -146,6 +155,13 @@ func (r *runner) warn(p *replay.Report) {
 	}
 }
 
+// warnOfTimes prints the dominant gaps to standard error, for output that has no room for them.
+func (r *runner) warnOfTimes(res result) {
+	for _, note := range res.TimeNotes {
+		fmt.Fprintf(r.stderr, "sheaf: %s: assumed: %s\n", display.Escape(res.File), note)
+	}
+}
+
 // replay replays a file or an interface and records any error in the report.
 func (r *runner) replay(name string) result {
 	try := r.replayFile
@@ -175,11 +191,33 @@ func (r *runner) replayFile(name string) (res result, err error) {
 	if err != nil {
 		return res, err
 	}
-	defer file.Close()
-	noted := &errorRecorder{r: file}
-	if in, err = newInput(noted, r.opts.rate); err != nil {
-		return res, headerError(err, noted.err)
+	if f, ok := file.(*os.File); ok && name != stdinName {
+		defer f.Close()
 	}
+	var bar *progress
+	if !r.framesOnly {
+		bar = newProgress(r.stderr, name)
+	}
+	defer bar.end()
+
+	var times timegap.Survey
+	start, whole, isRegular := preview(file)
+	if isRegular || !r.framesOnly { // A Player shows the frames of a pipe as they come.
+		read := &countingReader{r: start}
+		in, err = newInput(read, r.opts.rate, nil)
+		if err == nil && (in.log == nil || r.opts.rate == 0) {
+			in.survey(&times, func() { bar.at(reading, in.progress(read.offset), size) })
+		}
+	}
+	read := &countingReader{r: whole}
+	if in, err = newInput(read, r.opts.rate, times.Timeline()); err != nil {
+		return res, headerError(err, read.failure())
+	}
+	return r.replayInput(name, in, read, size, bar)
+}
+
+// replayInput replays an input that reads a file of the given size, and adds the verdict.
+func (r *runner) replayInput(name string, in *input, read *countingReader, size int64, bar *progress) (res result, err error) {
 	secrets := r.keyLogs.store()
 	defer secrets.Close()
 	if in.capture != nil {
@@ -187,20 +225,15 @@ func (r *runner) replayFile(name string) (res result, err error) {
 	}
 	cfg := r.cfg
 	cfg.Secrets = secrets
-	month, err := r.startForecast(&cfg, in)
+	month, err := r.startForecast(&cfg, in, bar)
 	if err != nil {
 		return res, err
 	}
 	defer month.Close()
-	var bar *progress
-	if !r.framesOnly {
-		bar = newProgress(r.stderr, name, size)
-	}
-	defer bar.end()
-	cfg.Progress = func() { bar.at(in.progress(noted.offset)) }
+	cfg.Progress = func() { bar.at(replaying, in.progress(read.offset), size) }
 	var out *rebuiltFile
 	if r.opts.out != "" {
-		if out, err = createRebuilt(r.opts.out, file); err != nil {
+		if out, err = createRebuilt(r.opts.out); err != nil {
 			return res, err
 		}
 		defer out.discard()
@@ -214,17 +247,17 @@ func (r *runner) replayFile(name string) (res result, err error) {
 	report := replayed.Report(name, err)
 	report.Secrets = secretsOf(secrets)
 	in.describe(report)
-	if noted.err != nil {
+	res = result{Report: report, TimeNotes: in.timeNotes()}
+	if err := read.failure(); err != nil {
 		report.Damage = ""
-		return result{Report: report}, fmt.Errorf("reading stopped after packet %d: %w", in.records, noted.err)
+		return res, fmt.Errorf("reading stopped after packet %d: %w", in.records, err)
 	}
 	if report.Error == "" && out != nil {
 		if err := out.close(); err != nil {
-			return result{Report: report}, err
+			return res, err
 		}
 	}
-	bar.end()
-	return r.conclude(report, month)
+	return r.conclude(res, month)
 }
 
 // panicError describes a recovered panic. in is nil if the file header had not been read yet.
@@ -236,10 +269,10 @@ func panicError(in *input, recovered any) error {
 	return fmt.Errorf("internal error at %s: %s; please report it and include this capture", at, display.OneLine(fmt.Sprint(recovered)))
 }
 
-// open opens a file and returns its size, or -1 if the size is unknown.
-func (r *runner) open(name string) (io.ReadCloser, int64, error) {
+// open opens a file and returns its size, or -1 if the size is unknown. Only a named file must be closed.
+func (r *runner) open(name string) (io.Reader, int64, error) {
 	if name == stdinName {
-		return io.NopCloser(r.stdin), -1, nil
+		return r.stdin, -1, nil
 	}
 	f, err := os.Open(name)
 	if err != nil {
@@ -280,32 +313,44 @@ func headerError(err, reading error) error {
 	return fmt.Errorf("%w; expected a whole capture", err)
 }
 
-// An errorRecorder records I/O errors, so that they are not mistaken for a damaged capture.
-type errorRecorder struct {
+// A countingReader counts the bytes that are read. It keeps its first error, so that an I/O error is not mistaken for
+// a damaged capture, and repeats it.
+type countingReader struct {
 	r      io.Reader
 	err    error
-	offset int64 // offset counts the bytes read.
+	offset int64
 }
 
 // Read implements io.Reader.
-func (n *errorRecorder) Read(p []byte) (int, error) {
-	c, err := n.r.Read(p)
-	n.offset += int64(c)
-	if err != nil && !errors.Is(err, io.EOF) {
-		n.err = err
+func (c *countingReader) Read(p []byte) (n int, err error) {
+	if c.err == nil {
+		n, c.err = c.r.Read(p)
 	}
-	return c, err
+	c.offset += int64(n)
+	return n, c.err
+}
+
+// failure returns the error that has ended the reading early, if any.
+func (c *countingReader) failure() error {
+	if errors.Is(c.err, io.EOF) {
+		return nil
+	}
+	return c.err
 }
 
 // A summary holds the totals of several reports.
 type summary struct {
 	files, unusable, different int
+	failed                     int // failed counts the files that have not passed --check.
 	replayed, identical        uint64
 	bytesIn, bytesWire         uint64
 }
 
-func (s *summary) add(p *replay.Report) {
+func (s *summary) add(p result) {
 	s.files++
+	if p.Check != nil && !p.Check.Passed {
+		s.failed++
+	}
 	if p.Error != "" {
 		s.unusable++
 	}
@@ -325,6 +370,8 @@ func (s *summary) exitCode() error {
 		return cli.ExitCode(cli.ExitDifferent)
 	case s.unusable > 0:
 		return cli.ExitCode(cli.ExitUnusable)
+	case s.failed > 0:
+		return cli.ExitCode(cli.ExitFailing)
 	}
 	return nil
 }

@@ -239,7 +239,7 @@ func TestOutSparesItsInput(t *testing.T) {
 	path := clitest.TempFile(t, "in.pcap", short)
 	got := sheaf(t, nil, "replay", "--out", path, path)
 	after, err := os.ReadFile(path)
-	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "would overwrite the capture") || err != nil || !bytes.Equal(after, short) {
+	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "would overwrite the input") || err != nil || !bytes.Equal(after, short) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if got := sheaf(t, nil, "replay", "--out", filepath.Join(path, "x"), path); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "--out") {

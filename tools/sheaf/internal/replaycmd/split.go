@@ -24,6 +24,9 @@ var splitWindows = []time.Duration{0, time.Second, tolerableWindow, 10 * time.Se
 // prediction takes several times as long as the replay, and busy links gain least from it.
 const maxSplitPackets = 50_000
 
+// maxSplitLargeBytes is the same limit for traffic that consists mostly of large messages.
+const maxSplitLargeBytes = 128 << 10
+
 // splitConfig returns the settings of split mode to try: the usual windows, and those of the
 // gateway's [split] table if it has one.
 func (o *options) splitConfig() (*replay.SplitConfig, error) {
@@ -37,7 +40,7 @@ func (o *options) splitConfig() (*replay.SplitConfig, error) {
 	table := o.gateway.Split
 	if table == nil {
 		if !o.split {
-			cfg.MaxPackets = maxSplitPackets
+			cfg.MaxPackets, cfg.MaxLargeBytes = maxSplitPackets, maxSplitLargeBytes
 		}
 		return cfg, nil
 	}
@@ -58,9 +61,9 @@ type mode struct {
 	replay.Carried
 }
 
-// modesOf returns packet mode and the settings of split mode, or nil if that was not predicted.
-func modesOf(p *replay.Report) []mode {
-	if len(p.Split) == 0 {
+// modesOf returns packet mode and the settings of split mode, or nil if there is nothing to compare packet mode with.
+func modesOf(p result) []mode {
+	if len(p.Split) == 0 && !p.hasVerdict() {
 		return nil
 	}
 	modes := []mode{{"packet", "-", "-", p.Carried}}
@@ -68,6 +71,14 @@ func modesOf(p *replay.Report) []mode {
 		modes = append(modes, mode{"split", s.Window.String(), s.ConfirmWindow.String(), s.Carried})
 	}
 	return modes
+}
+
+// mode returns the setting that the verdict is for. It has no bytes, because a forecast counts only months.
+func (v *verdict) mode() mode {
+	if !v.IsSplit {
+		return mode{name: "packet", window: "-", confirmWindow: "-"}
+	}
+	return mode{name: "split", window: v.windows.Window.String(), confirmWindow: v.windows.ConfirmWindow.String()}
 }
 
 // minUncovered is the share of a capture from which a port is mentioned that split mode does not cover.
@@ -124,11 +135,12 @@ func likelyProtocol(p *replay.Report) string {
 	return cmp.Or(name, "NAME")
 }
 
-// writeModes writes packet mode beside split mode, followed by the result of modesNote.
-func writeModes(w io.Writer, p *replay.Report, note string) {
+// writeModes writes packet mode beside split mode and the verdict, followed by the result of modesNote.
+func writeModes(w io.Writer, res result, o *options) {
+	p := res.Report
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
-	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio")
-	for _, m := range modesOf(p) {
+	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio", "")
+	for _, m := range modesOf(res) {
 		link, month := float64(m.BytesWire), "-"
 		if bytes, ok := p.Monthly(link); ok {
 			month = display.Size(float64(bytes))
@@ -136,10 +148,14 @@ func writeModes(w io.Writer, p *replay.Report, note string) {
 		t.Add(m.name, m.window, m.confirmWindow, display.Number(m.CarrierPackets), display.Size(link),
 			display.Average(link, messages), month, display.Ratio(float64(p.BytesIn), link))
 	}
-	if len(t.Rows) > 0 {
-		t.Write(w)
+	if v := res.Verdict; res.hasVerdict() {
+		m := v.mode()
+		t.Add(m.name, m.window, m.confirmWindow, "-", "-", "-", display.Size(float64(v.With)), ratio(v.Usage), "verdict")
 	}
-	if note != "" {
+	if len(t.Rows) > 0 {
+		o.layout.writeTable(w, t, "link packets", "with sheaf", "per message")
+	}
+	if note := modesNote(p, o); note != "" {
 		fmt.Fprintf(w, "\n  %s\n", note)
 	}
 }

@@ -21,6 +21,8 @@ const (
 	minSaving = 0.1
 	// fewRecords is the number of a site's messages or packets below which the cold start of the compression matters.
 	fewRecords = 100
+	// notableInterval is the share of a recording from which the time between its repetitions is mentioned.
+	notableInterval = 0.125
 	// listedSites is how many of the most expensive sites are shown unless --events is given.
 	listedSites = 3
 )
@@ -37,16 +39,22 @@ type verdict struct {
 	MoneyWith    float64       `json:"money_with,omitempty"`
 	Assumptions  []string      `json:"assumptions"`
 
-	broker      *forecast.Broker // broker is nil if the input shows none.
-	isEncrypted bool             // isEncrypted is set if the broker's TLS was not decrypted.
+	broker      *forecast.Broker    // broker is nil if the input shows none.
+	isEncrypted bool                // isEncrypted is set if the broker's TLS was not decrypted.
+	isUnrouted  bool                // isUnrouted is set if no router would forward most of the traffic.
+	windows     replay.SplitWindows // windows applies if the Fleet uses split mode.
 }
 
-func newVerdict(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config, tariff bill.Tariff) *verdict {
-	return &verdict{
+func newVerdict(fleet *forecast.Fleet, res result, cfg *forecast.Config, tariff bill.Tariff) *verdict {
+	v := &verdict{
 		Helps: helps(fleet.Usage), Fleet: fleet, MedianSite: fleet.Median(),
 		MoneyWithout: tariff.Of(fleet.Without).Money, MoneyWith: tariff.Of(fleet.With).Money,
-		Assumptions: assumptions(fleet, p, cfg),
+		Assumptions: assumptions(fleet, res, cfg),
 	}
+	if fleet.IsSplit {
+		v.windows = cfg.Replay.Split.Windows[0]
+	}
+	return v
 }
 
 // setBroker records the broker of a capture, which may be nil.
@@ -93,7 +101,8 @@ func helps(u forecast.Usage) bool { return float64(u.With) <= (1-minSaving)*floa
 func ratio(u forecast.Usage) string { return display.Ratio(float64(u.Without), float64(u.With)) }
 
 // assumptions returns a sentence for each thing that a verdict depends on and the input does not show.
-func assumptions(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config) (all []string) {
+func assumptions(fleet *forecast.Fleet, res result, cfg *forecast.Config) (all []string) {
+	p := res.Report
 	add := func(applies bool, format string, args ...any) {
 		if applies {
 			all = append(all, fmt.Sprintf(format, args...))
@@ -107,6 +116,8 @@ func assumptions(fleet *forecast.Fleet, p *replay.Report, cfg *forecast.Config) 
 	add(cfg.Rule == forecast.Rule{}, "All traffic crosses one link. For several sites, add --sites %s.", rule)
 	add(fleet.Unassigned > 0, "Traffic without a site (%s) crosses no link.", display.Count(fleet.Unassigned, record))
 	add(true, "The whole month is like this recording of %s.", captureLength(p))
+	all = append(all, res.TimeNotes...)
+	add(fleet.Interval.Seconds() > max(notableInterval*p.Seconds, 0.5), "Its usual pause of %s also follows its last message.", display.Duration(fleet.Interval.Round(time.Second)))
 	add(fleet.Median().Records < fewRecords, "The compression stays as it is after so few messages. It usually improves.")
 	add(isLog && p.Synthesised.Clients == 1, "Each site has one client, because the log names no others. Further clients add pings, mostly without sheaf.")
 	add(isLog && cfg.ClientKeepalive > 0, "Clients have a keepalive of %d s, with and without sheaf (--client-keepalive).", cfg.ClientKeepalive/time.Second)
@@ -163,6 +174,8 @@ func (v *verdict) answer() string {
 	switch {
 	case v.isEncrypted && helpsAt(v.WithCertificate.High):
 		return "sheaf would help if you adopt the broker with its certificate."
+	case v.Helps && v.isUnrouted:
+		return "sheaf would help if this traffic went to a host across the link. As it is, it stays local."
 	case v.Helps:
 		return "sheaf would help."
 	case helpsAt(v.WithCertificate.Low):
@@ -249,7 +262,7 @@ func writeSites(w io.Writer, v *verdict, o *options) {
 	}
 	row("median", v.MedianSite.Name, v.MedianSite.Usage)
 	row("fleet", display.Count(uint64(len(v.Sites)), "site"), v.Usage)
-	t.Write(w)
+	o.layout.writeTable(w, t, "ratio")
 
 	var worse, overBudget uint64
 	for _, s := range v.Sites {

@@ -108,10 +108,19 @@ func TestSitesOfATLSCapture(t *testing.T) {
 	wantNear(t, "with sheaf", verdictOf(t, capture, "--sites", "address/8").With, verdictOf(t, capture).With, 0.001)
 }
 
-func TestVerdictEndsTheReport(t *testing.T) {
+// verdictText returns the verdict of a report, up to the empty line before the tables.
+func verdictText(report string) string {
+	_, text, _ := strings.Cut(report, "\nVerdict: ")
+	text, _, _ = strings.Cut(text, "\n\n")
+	return text + "\n"
+}
+
+func TestVerdictBeginsTheReport(t *testing.T) {
 	log := sensorLog(1, 10, 300)
 	v := verdictOf(t, log)
-	_, end, _ := strings.Cut(replayText(t, log, "--price", "1 EUR/MB"), "\nVerdict: ")
+	report := replayText(t, log, "--price", "1 EUR/MB")
+	clitest.WantWords(t, report, "as MQTT from 1 client Verdict: ", fmt.Sprintf("split 20ms 20ms - - - %s %s verdict", display.Size(float64(v.With)), ratio(v.Usage)))
+	end := verdictText(report)
 	priced := func(n uint64) string { return fmt.Sprintf("%s, %.2f EUR", display.Size(float64(n)), float64(n)/1e6) }
 	clitest.WantWords(t, end, "sheaf would help.", "without sheaf: "+priced(v.Without), "after init --metered: "+priced(v.With),
 		"one link", "Each site has one client", "keepalive of 60 s", "sudo sheaf init --metered")
@@ -128,9 +137,9 @@ func TestVerdictEndsTheReport(t *testing.T) {
 func TestVerdictOffersTheShortestWindowThatHelps(t *testing.T) {
 	const command, storing = "sudo sheaf set split.window=4s split.confirm_window=4s", "store and forward saves more"
 	for period, want := range map[int]string{1: command, 6: "10 s late, " + storing, 20: "60 s late, " + storing, 300: ""} {
-		table, end, _ := strings.Cut(replayText(t, sensorLog(1, 60, period)), "\nVerdict: ")
-		clitest.WantWords(t, table, "split 4s 4s", "split 10s 10s")
-		_, offer, _ := strings.Cut(end, "PUBLIC_NAME\n")
+		report := replayText(t, sensorLog(1, 60, period))
+		clitest.WantWords(t, report, "split 4s 4s", "split 10s 10s")
+		_, offer, _ := strings.Cut(verdictText(report), "PUBLIC_NAME\n")
 		if !strings.Contains(offer, want) || (offer == "") != (want == "") || strings.Contains(offer, command) != (want == command) {
 			t.Errorf("a message every %d s: got %q, want %q", period, offer, want)
 		}
@@ -226,4 +235,17 @@ func TestVerdictErrors(t *testing.T) {
 		}
 	}
 	clitest.WantWords(t, replayText(t, sensorLog(1, 1, 1), "--client-keepalive", "65535s"), "No verdict: the traffic lasts less than a second")
+}
+
+// Large messages are compressed once for the report and once for the verdict, unless --split asks for every window.
+func TestLargeMessagesSkipTheWindows(t *testing.T) {
+	var log string
+	for i := range 3 {
+		log += fmt.Sprintf(`{"t":%d,"topic":"a","payload":%q}`, 1790000000+i, strings.Repeat("0123456789", 7000))
+	}
+	var quick, slow result
+	clitest.Must(t, json.Unmarshal([]byte(replayText(t, log, "--json")), &quick), json.Unmarshal([]byte(replayText(t, log, "--json", "--split")), &slow))
+	if !quick.SplitOmitted || len(slow.Split) != len(splitWindows) || quick.Verdict.Usage != slow.Verdict.Usage {
+		t.Errorf("got %+v and %+v, but %+v and %+v with --split", quick.Split, quick.Verdict.Usage, slow.Split, slow.Verdict.Usage)
+	}
 }
