@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/engine/version"
+	"sheaf/tools/sheaf/internal/cli"
 )
 
 // newMan returns the subcommand with which packages get their man pages. Cobra's own
@@ -67,7 +69,18 @@ func writeManPages(folder string, cmd *cobra.Command) error {
 			page += ".SH " + section[0] + "\n" + text + "\n"
 		}
 	}
-	return os.WriteFile(filepath.Join(folder, manName(cmd)+".8"), []byte(page), 0o644)
+	path := filepath.Join(folder, manName(cmd)+".8")
+	if err := cli.CheckOutput(path, cli.OutputKind{Name: "a man page", Matches: isManPage}); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return os.WriteFile(path, []byte(page), 0o644)
+}
+
+// isManPage reports whether a file begins with a title line, as those of writeManPages do.
+func isManPage(file io.Reader) bool {
+	const title = ".TH "
+	head, _ := io.ReadAll(io.LimitReader(file, int64(len(title)))) // An unreadable file matches nothing.
+	return string(head) == title
 }
 
 func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }

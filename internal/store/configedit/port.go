@@ -77,11 +77,7 @@ func AddPort(path string, p *config.VMPort) error {
 // RemovePort removes a port from a port directory or a configuration file, if it is present.
 func RemovePort(path, name string) error {
 	if isDirectory(path) {
-		err := durable.Remove(filepath.Join(path, name+".toml"))
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return err
+		return removePortFile(filepath.Join(path, name+".toml"))
 	}
 	b, cfg, err := readPorts(path)
 	if err != nil {
@@ -143,6 +139,23 @@ func savePortFile(path string, p *config.VMPort) error {
 		return err
 	}
 	return durable.Create(path, []byte(text), durable.Public)
+}
+
+// removePortFile removes a port's own file, if it exists. It spares any other file of that name, such as a
+// configuration in a directory that was taken for the ports'.
+func removePortFile(path string) error {
+	b, err := usertext.ReadFile(path, config.MaxPortFileSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var port struct{ At string }
+	if toml.Unmarshal(b, &port) != nil || port.At == "" {
+		return fmt.Errorf("%s does not describe a port, so it was not removed", path)
+	}
+	return durable.Remove(path)
 }
 
 // withoutPort removes the i-th [[vm.port]] from the text and reports whether it was found.

@@ -3,6 +3,7 @@ package configedit
 import (
 	"net/netip"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -76,5 +77,14 @@ func TestSavePort(t *testing.T) {
 	}
 	if left, _ := os.ReadDir(folder); len(left) != 0 {
 		t.Errorf("left %v", left)
+	}
+}
+
+func TestRemovePortSparesOtherFiles(t *testing.T) {
+	path := guestsConfig(t)
+	before := readText(t, path)
+	err := RemovePort(filepath.Dir(path), strings.TrimSuffix(filepath.Base(path), ".toml"))
+	if err == nil || readText(t, path) != before {
+		t.Errorf("got %v", err)
 	}
 }
