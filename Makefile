@@ -311,4 +311,4 @@ lab-core:
 
 # The tests start their own brokers in their own namespaces, and ignore Debian's services.
 lab: lab-core newer-mosquitto
-	@$(INSTALL) $(OTHERS) $(DEVICE_TLS) curl tshark prometheus
+	@$(INSTALL) $(OTHERS) $(DEVICE_TLS) curl tshark tcpreplay prometheus

@@ -68,7 +68,7 @@ var layers = map[string]string{
 
 	"tools/sheaf/internal/doctor":    "internal/store/bridgerecord tools/sheaf/internal/mosquitto tools/sheaf/internal/firewall internal/core/permit internal/core/hubname tools/sheaf/internal/brokercheck internal/store/siteidentity tools/sheaf/internal/identitycmd internal/core/binding engine/config internal/store/configedit tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack tunnel engine/credentials internal/store/setkeys",
 	"tools/sheaf/internal/forecast":  "tools/internal/tlsshape tools/replay tools/replay/msglog parsers parsers/ip parsers/tls tunnel",
-	"tools/sheaf/internal/replaycmd": "internal/store/setkeys internal/store/sitekeys tools/sheaf/internal/forecast internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
+	"tools/sheaf/internal/replaycmd": "internal/store/setkeys internal/store/sitekeys tools/sheaf/internal/forecast tools/sheaf/internal/timegap internal/core/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "internal/waycount internal/core/hubname tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
@@ -78,6 +78,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/hostsetup internal/store/setkeys engine/config tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine engine/status",
 	"tools/sheaf/internal/rotatecmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/hostsetup internal/store/configedit internal/store/setkeys engine engine/config engine/status tunnel",
 	"tools/sheaf/internal/keystore":  "",
+	"tools/sheaf/internal/timegap":   "std",
 	"tools/sheaf/internal/setcmd":    "tools/sheaf/internal/firewall tools/sheaf/internal/keystore internal/store/sitekeys netstack tunnel tools/sheaf/internal/brokercheck tools/sheaf/internal/cli tools/sheaf/internal/display internal/store/setkeys engine engine/status tools/sheaf/internal/hostsetup engine/config",
 	"tools/sheaf/internal/firewall":  "tools/sheaf/internal/display",
 	"tools/sheaf/internal/hostsetup": "engine/config netstack internal/store/bridgerecord internal/core/binding tools/sheaf/internal/firewall tools/sheaf/internal/display tools/sheaf/internal/mosquitto",
