@@ -10,6 +10,19 @@ import (
 	"sheaf/parsers"
 )
 
+// This file judges which messages are similar. The Encoder has four criteria, and tries them in this order:
+//
+//  1. ByEvent: the messages have the same type and topic. They share a template, so each is predicted from the
+//     previous message of its topic.
+//  2. ByName: they have the same type, such as PUBLISH. The first message of a topic is predicted from a base,
+//     which is the newest template of that type. A base that also has the same length is preferred.
+//  3. ByLength: they have the same length. This finds the base if no template has the same type.
+//  4. ByContent: they have similar bytes. A payload of an unknown protocol has no type or topic, so this
+//     criterion comes first for it, and starts from its first bytes.
+//
+// If a criterion is disabled, the next ones take its place. The Encoder looks each one up by a key, so it never
+// searches through the templates.
+
 // Similarity is a set of criteria by which the Encoder finds similar messages.
 type Similarity uint8
 
@@ -48,11 +61,6 @@ type templateNotes struct {
 	key      uint64
 	baseKeys [3]uint64
 }
-
-// The Encoder finds similar bodies by key, before it codes them. The key covers the protocol, message type and
-// topic, as far as Similarity enables them, so all PUBLISH messages of one topic share a template. The first body
-// of a new template is predicted from a base: the newest template with the same message type and length, or the
-// same type, or the same length. Payloads of unknown protocols are matched by their first bytes.
 
 // Expected predicts how many members an incomplete group will have, from the number of flows that received the
 // last similar messages. It returns 0 if there is no prediction.
@@ -135,7 +143,7 @@ func (e *Encoder) key(s *Span) uint64 {
 	if a == 0 && b == 0 {
 		return s.Key
 	}
-	return hashKey(2, a, b)
+	return hashKey(forNameOrLength, a, b)
 }
 
 // nameKey combines a span's protocol, its message type, and whether it starts the message.
@@ -149,7 +157,7 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 	s.known, s.template, s.base, s.Hit = false, templateNumber{}, templateNumber{}, NoHit
 	s.domain = g.Domain
 	if s.Encrypted { // Only exact repeats can match, so ciphertexts of one message type share a template.
-		s.key = hashKey(8, uint64(s.Protocol)<<8|uint64(s.Name), uint64(min(s.At, 1)))
+		s.key = hashKey(forCiphertext, uint64(s.Protocol)<<8|uint64(s.Name), uint64(min(s.At, 1)))
 		s.template = e.templateOf(s.domain, s.key)
 		s.known = !s.template.none()
 		return
@@ -193,13 +201,13 @@ func (e *Encoder) baseKeys(s *Span) (keys [3]uint64) {
 	}
 	by := e.similarity
 	if by&(ByName|ByLength) == ByName|ByLength {
-		keys[0] = hashKey(3, s.nameKey(), uint64(len(s.Body)))
+		keys[0] = hashKey(forBaseByBoth, s.nameKey(), uint64(len(s.Body)))
 	}
 	if by&ByName != 0 {
-		keys[1] = hashKey(4, s.nameKey(), 0)
+		keys[1] = hashKey(forBaseByName, s.nameKey(), 0)
 	}
 	if by&ByLength != 0 {
-		keys[2] = hashKey(5, 0, uint64(len(s.Body)))
+		keys[2] = hashKey(forBaseByLength, 0, uint64(len(s.Body)))
 	}
 	return keys
 }
@@ -227,7 +235,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 			e.serial++
 			f.serial = e.serial
 		}
-		s.key = hashKey(6, f.serial, 0)
+		s.key = hashKey(forFlow, f.serial, 0)
 		return
 	}
 	head := uint64(0)
@@ -235,7 +243,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		head = head<<8 | uint64(b)
 	}
 	ports := uint64(min(f.Key.SrcPort, f.Key.DstPort))
-	s.key = hashKey(7, ports<<8|uint64(f.Key.Proto), head)
+	s.key = hashKey(forFirstBytes, ports<<8|uint64(f.Key.Proto), head)
 	if s.noise && len(g.Members) == 1 {
 		e.matchNoise(s, own)
 		return
@@ -251,7 +259,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		s.Hit = HitContent
 		return
 	}
-	key := hashKey(6, own, uint64(s.Body[0])<<8|uint64(bits.Len(uint(len(s.Body)))))
+	key := hashKey(forFlow, own, uint64(s.Body[0])<<8|uint64(bits.Len(uint(len(s.Body)))))
 	mine := e.templateOf(s.domain, key)
 	if mine.none() {
 		s.key = key
@@ -271,7 +279,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 // bytes have been seen before, the payload may be a fan-out copy with a per-flow number in it. It then keeps
 // s.key, which selects the template shared by payloads with those first bytes.
 func (e *Encoder) matchNoise(s *Span, flow uint64) {
-	own := hashKey(9, flow, 0)
+	own := hashKey(forFlowsNoise, flow, 0)
 	mine, common := e.templateOf(s.domain, own), e.templateOf(s.domain, s.key)
 	if !common.none() {
 		if t := e.templates.at(common); similar(t.body(0), s.Body) || t.find(s.Body) >= 0 {
@@ -355,10 +363,25 @@ func similar(a, b []byte) bool {
 	return 2*same >= seen
 }
 
-// hashKey hashes two values into a template key. purpose keeps different kinds of keys apart.
-func hashKey(purpose, a, b uint64) uint64 {
+// A keyPurpose says what a key looks up, and keeps different kinds of keys apart. Its value is hashed, so changing it
+// can change the frames.
+type keyPurpose uint64
+
+const (
+	forNameOrLength keyPurpose = 2 // the template of a message type, a length or both, if ByEvent is disabled
+	forBaseByBoth   keyPurpose = 3 // the newest template with a message type and a length
+	forBaseByName   keyPurpose = 4 // the newest template with a message type
+	forBaseByLength keyPurpose = 5 // the newest template with a length
+	forFlow         keyPurpose = 6 // a flow's own template
+	forFirstBytes   keyPurpose = 7 // the template that flows share for a service port and four first bytes
+	forCiphertext   keyPurpose = 8 // the template for the ciphertexts of a message type
+	forFlowsNoise   keyPurpose = 9 // a flow's own template for payloads that look random
+)
+
+// hashKey hashes two values into a template key.
+func hashKey(purpose keyPurpose, a, b uint64) uint64 {
 	var buf [24]byte
-	binary.LittleEndian.PutUint64(buf[:], purpose)
+	binary.LittleEndian.PutUint64(buf[:], uint64(purpose))
 	binary.LittleEndian.PutUint64(buf[8:], a)
 	binary.LittleEndian.PutUint64(buf[16:], b)
 	return xxhash.Sum64(buf[:])

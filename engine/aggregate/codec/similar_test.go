@@ -73,7 +73,7 @@ func TestSimilar(t *testing.T) {
 // Each argument of hashKey affects the result.
 func TestHashKey(t *testing.T) {
 	seen := map[uint64]bool{}
-	for purpose := range uint64(3) {
+	for purpose := range keyPurpose(3) {
 		for a := range uint64(3) {
 			for b := range uint64(3) {
 				seen[hashKey(purpose, a, b)] = true
