@@ -28,7 +28,7 @@ const (
 func (m *Merger) full() bool {
 	p, l, packets := &m.pending, &m.cfg.Limits, m.scheduler.Packets()
 	return packets >= int(l.Packets) || packets >= int(l.Flows) || p.bytes > int(l.Bytes)-wire.MaxPacket ||
-		len(p.store) >= maxStore || len(p.store)+p.overhead >= maxContent || p.work >= codec.FullWork
+		len(p.store) >= maxStore || len(p.store)+p.overhead >= maxContent || p.work >= codec.FullWork || p.sliced
 }
 
 // Content estimates the size of the next frame before compression. Each distinct payload

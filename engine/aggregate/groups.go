@@ -25,6 +25,7 @@ type pending struct {
 	overhead int                      // overhead is the worst-case size of all but the bodies.
 	work     int                      // work is the worst-case decoding work; see codec.MostWork.
 	kept     int                      // kept is the size of the spare arrays beyond the length of list.
+	sliced   bool                     // sliced is set if the large messages fill the model's time slice.
 	digest   wire.Digest
 }
 

@@ -150,6 +150,9 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	}
 	p.work += codec.MostWork(len(packet)-len(seg.Payload())+len(s.secrets), m.spans, len(g.Members) == 0)
 	g.Members = append(g.Members, *mb)
+	if len(g.Members) == 1 {
+		p.sliced = m.encoder.Plan(now, g)
+	}
 	m.schedule(now, f)
 	return f
 }
@@ -213,6 +216,11 @@ func (m *Merger) SetLate(d time.Duration) { m.late = d }
 // Took reports how long the last Flush took. A caller with a real clock calls both Took and SetLate. Otherwise the
 // Merger estimates the times for a server's core.
 func (m *Merger) Took(d time.Duration) { m.encoder.Took(d) }
+
+// SliceUsed returns the share of a time slice that the body model has spent on large messages in the last frame.
+// A frame is full when they fill a slice. After each slice, the caller should send its frames and let the
+// small messages of other flows go first.
+func (m *Merger) SliceUsed() float64 { return m.encoder.SliceUsed() }
 
 // Report is like Flush, but appends a frame even if no packet is pending. Every frame acknowledges the peer's
 // frames, so a report shows the peer that the lane makes progress when traffic flows only one way.

@@ -225,6 +225,7 @@ func halfBits(d int32) int {
 func (e *Encoder) chooseBody(g *Group, s *Span) {
 	s.depth, s.literal = e.templates.at(s.template).find(s.Body), false
 	if s.depth < 0 {
+		e.search.hurried = e.mustHurry(g)
 		s.literal = e.findRepeats(s) || e.chooseLiteral(g, s)
 		e.planCopies(s)
 	}

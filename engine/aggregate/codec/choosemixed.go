@@ -11,8 +11,12 @@ import (
 // This file has the Encoder's choices where the context-mixing model is in use.
 
 const (
-	// bulkAfter is how many bytes of one message are modelled. What follows is a bulk transfer.
+	// bulkAfter is how many bytes of any message are modelled. What follows is a bulk transfer, unless the model
+	// shrinks it to maxBulkCost.
 	bulkAfter = 32 << 10
+	// maxBulkCost is in 256ths of the input. Hexadecimal digits and machine code cost more, and zstd does nearly as
+	// well on them in a hundredth of the time.
+	maxBulkCost = 112
 	// fullSegment is the least payload of a segment that is probably as long as the path allows.
 	fullSegment = 1000
 )
@@ -21,7 +25,7 @@ const (
 // should bypass the model and be sent as literal bytes.
 func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
 	at := g.offset(s)
-	if s.Encrypted || at >= bulkAfter || len(s.Body) > bulkAfter || !e.mayMix(len(s.Body)) {
+	if !g.suitsModel(s, at) || !e.hasTimeFor(s) {
 		return false
 	}
 	header := min(s.Split, len(s.Body))
@@ -29,7 +33,7 @@ func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
 	s.trial = s.noise && matchingBytes(base[min(header, len(base)):], payload) <= len(payload)/8
 	if s.trial && (len(payload) > maxTrial || !e.trials.allow()) {
 		s.format = mix.Raw
-		return header > 0 && len(payload) < fullSegment
+		return header > 0 && len(payload) < fullSegment && e.copyPlan.saving() <= header
 	}
 	s.format = mix.Detect(payload)
 	if at > 0 && header == 0 {
@@ -38,6 +42,21 @@ func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
 		}
 	}
 	return true
+}
+
+// suitsModel reports whether a span at the given offset in its message is worth the model's time. In an unknown
+// protocol, a long run of full segments is probably a download, which should not be slowed down.
+func (g *Group) suitsModel(s *Span, at int) bool {
+	if s.Encrypted || len(s.Body) > bulkAfter {
+		return false
+	}
+	return at < bulkAfter || s.Protocol != parsers.Opaque && len(g.Members) > 0 && g.Members[0].Flow.cost <= maxBulkCost
+}
+
+// noteCost records that the model has coded n bytes of a long message in the given number of bytes.
+func (f *Flow) noteCost(n, coded int) {
+	const memory = 8 // The mean covers about this many segments.
+	f.cost = uint8(((memory-1)*int(f.cost) + min(256*coded/n, 255)) / memory)
 }
 
 // spareBits is the width of a spareClass on the wire.
@@ -109,6 +128,9 @@ func (e *Encoder) findSuspended(g *Group, s *Span) int {
 func (e *Encoder) noteMixed(g *Group, s *Span, p *payloadCoding) {
 	if s.trial && s.format != mix.Raw && e.codedBytes+s.Literals < (len(s.Body)-s.header())*7/8 {
 		e.trials = 0
+	}
+	if s.At > 0 && len(s.Body) >= fullSegment/2 && len(g.Members) > 0 {
+		g.Members[0].Flow.noteCost(len(s.Body), e.codedBytes+s.Literals)
 	}
 	e.sizer.Add(uint32(e.now.Milliseconds()), len(s.Body), e.codedBytes)
 	if p.last {

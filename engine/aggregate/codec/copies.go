@@ -34,18 +34,31 @@ type copyPlan struct {
 	target int          // target is the size to which the history may grow.
 }
 
+// saving estimates how many bytes the copies save.
+func (p *copyPlan) saving() (n int) {
+	for _, c := range p.copies {
+		n += c.Len - copyCost
+	}
+	return n
+}
+
 // A copySearch holds the encoder's state for finding copies in the history.
 type copySearch struct {
 	finder    dedup.Finder
 	sizer     dedup.Sizer
 	maxTarget int           // maxTarget bounds the size that sizer asks for.
 	dense     bool          // dense is set if the current frame is searched for short copies.
+	hurried   bool          // hurried is set if there is no time to search the current body.
+	futile    int           // futile counts the random-looking bytes since short copies last paid, modulo noisePeriod.
 	paidAt    time.Duration // paidAt is when the bytes searched so far will have drained at denseRate.
 }
 
 // admit reports whether n more bytes may be searched for short copies, and charges for them.
-func (c *copySearch) admit(now time.Duration, n int) bool {
-	if !c.dense || c.paidAt >= now+time.Second {
+func (c *copySearch) admit(now time.Duration, n int) bool { return c.dense && c.charge(now, n) }
+
+// charge is like admit, for a frame of any size.
+func (c *copySearch) charge(now time.Duration, n int) bool {
+	if c.hurried || c.paidAt >= now+time.Second {
 		return false
 	}
 	c.paidAt = max(c.paidAt, now) + time.Duration(n)*time.Second/denseRate
@@ -130,6 +143,9 @@ func (e *Encoder) findRepeats(s *Span) bool {
 	}
 	// A repeat is not stored again, so any number of downloads occupy one copy.
 	e.copyPlan = copyPlan{copies: copies, store: novel > len(s.Body)/repeatRatio}
+	if s.noise && e.copyPlan.store && len(s.Body) > maxTrial {
+		e.searchNoise(s)
+	}
 	if len(copies) == 0 || len(s.Body) < minRepeat && s.At == 0 && !s.noise {
 		return false
 	}

@@ -19,3 +19,21 @@ func TestDenseSearchIsLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestFutileSearchOfNoiseBacksOff(t *testing.T) {
+	const size = 1 << 10
+	var c copySearch
+	searched := 0
+	for i := range 2*noisePeriod/size - 1 {
+		if c.admitNoise(time.Duration(i)*time.Second, size) {
+			searched += size
+		}
+	}
+	if want := 2*noiseTrial + size; searched != want {
+		t.Errorf("%d bytes were searched, want %d", searched, want)
+	}
+	c.hurried = true
+	if c.admitNoise(24*time.Hour, size) {
+		t.Error("a body is searched although small messages are late")
+	}
+}

@@ -19,6 +19,8 @@ const (
 	cpuBurst  = 250 * time.Millisecond
 	cpuShare  = 4
 	lateShare = 16
+	// smallReserve is the part of cpuBurst that large messages may not use.
+	smallReserve = cpuBurst / 10
 
 	// peerSlowdown is the inverse of the share of a core in which a peer decodes by default.
 	peerSlowdown = 2
@@ -53,6 +55,12 @@ func (b *cpuBudget) beginFrame(elapsed, slack time.Duration) {
 
 func (b *cpuBudget) allows() bool { return b.slack > 0 || b.debt < cpuBurst }
 
+// covers reports whether large messages may take d more, after some time has elapsed. They leave a part of the burst
+// to small messages, which gain more from the same time.
+func (b *cpuBudget) covers(elapsed, d time.Duration) bool {
+	return b.slack > d || b.debt-elapsed/cpuShare+d < cpuBurst-smallReserve
+}
+
 func (b *cpuBudget) spend(decisions int) {
 	d := time.Duration(decisions) * (decisionTime + b.slower)
 	free := min(d, b.slack)
@@ -62,6 +70,7 @@ func (b *cpuBudget) spend(decisions int) {
 // Took reports how long the last Encode took, from which the Encoder learns the speed of its CPU. Without it the
 // Encoder assumes a server's core at both ends.
 func (e *Encoder) Took(d time.Duration) {
+	e.slicer.took(d, e.coder.Work)
 	b := &e.cpu
 	b.measured = true
 	if b.frame > 0 {

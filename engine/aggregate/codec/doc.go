@@ -43,8 +43,8 @@
 //	state.go      the shared state, with templates.go and views.go
 //	sentlog.go    sent segments that the peer's frames may refer to
 //
-//	choose.go     the Encoder's heuristics, with similar.go, pairs.go, choosemixed.go
-//	              and cpubudget.go
+//	choose.go     the Encoder's heuristics, with similar.go, pairs.go, choosemixed.go,
+//	              noise.go, cpubudget.go and timeslice.go
 //	header.go     parsing and rebuilding of headers
 //	trace.go      the record of a frame's parts and their costs, for "sheaf inspect"
 //

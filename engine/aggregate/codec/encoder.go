@@ -49,6 +49,7 @@ func New(cfg Config) (*Encoder, *Decoder) {
 		byBaseKey: make(map[domainKey]templateNumber), unpaired: make(map[parsers.FlowKey]peerCID),
 	}
 	e.init(cfg.Limits)
+	e.slicer = timeSlicer{decision: decisionTime, density: initialDensity}
 	e.search.maxTarget = cmp.Or(cfg.SendHistory, int(cfg.Limits.History))
 	e.wantPrivate, e.wholeTexts = cfg.Private, cfg.Similarity&ByNothing != 0
 	d := &Decoder{sentLog: sent}
@@ -92,6 +93,7 @@ type Encoder struct {
 	serial    uint64                       // the last value assigned to Flow.serial
 	search    copySearch
 
+	slicer    timeSlicer
 	trials    trials
 	suspended [mix.MaxSuspended]suspension // The newest is first.
 }
@@ -106,6 +108,8 @@ type Flow struct {
 	futile uint8   // consecutive edits that were longer than their bodies, plus bodies that then skipped editing
 
 	streamed uint16 // streamed counts the bytes of its current run of full segments, up to bulkAfter.
+	cost     uint8  // cost is the model's recent output for 256 bytes of its long messages.
+	hadLarge bool   // hadLarge is set once it has sent a large message.
 }
 
 // CID returns the number under which the peer knows the flow, or false if the flow has not been announced.
@@ -184,6 +188,7 @@ func (e *Encoder) Encode(f Frame, control, literals []byte) Result {
 	}
 	e.texts, e.sacks = e.texts[:0], e.sacks[:0]
 	r.Control, r.Literals = e.padForWork(c.Finish(), len(control), f.Groups), c.Literals
+	e.slicer.endFrame()
 	return r
 }
 
@@ -242,8 +247,12 @@ func (e *Encoder) encodeSpans(g *Group) {
 		e.sizer.AddReference(e.coder.Len() - before)
 		e.enterTemplate(s, &p)
 		e.noteTemplate(s)
+		isTimed, work := s.size == sliced && e.hasTimeFor(s), e.coder.Work
 		e.chooseBody(g, s)
 		must(e.codeBody(s, &p))
+		if isTimed {
+			e.slicer.noteSliced(len(s.Body), e.coder.Work-work)
+		}
 		e.indexBody(s)
 		e.noteBody(g, s, &p)
 		e.learnBody(s)

@@ -65,6 +65,7 @@ type Span struct {
 	literal  bool           // whether the body bypasses the model and is sent as literal bytes
 	format   mix.Format     // encoder only: the format in which the model codes the body
 	trial    bool           // encoder only: whether the body looks random, so the model may not shorten it
+	size     spanSize       // encoder only: how the body counts towards the time slice of its frame
 
 	firstHole int32 // the index of its first hole among those of its group
 }

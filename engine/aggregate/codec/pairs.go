@@ -27,6 +27,10 @@ func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 				e.forgetUnpaired(asPeerCID(it.cid))
 			}
 			e.apply(it)
+			if it.payload && it.end-it.begin < fullSegment {
+				connection := it.key.Reverse()
+				e.slicer.noteSmall(e.now, &connection)
+			}
 			if it.fresh && more {
 				more = yield(NewFlow{it.key, asPeerCID(it.cid)})
 			}

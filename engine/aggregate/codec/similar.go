@@ -6,7 +6,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"sheaf/engine/aggregate/model"
 	"sheaf/parsers"
 )
 
@@ -162,7 +161,7 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 		s.known = !s.template.none()
 		return
 	}
-	s.noise = model.Noise(s.Body[min(s.Split, len(s.Body)):])
+	s.noise = s.looksRandom()
 	if s.Protocol != parsers.Opaque && e.similarity&(ByEvent|ByName|ByLength) != 0 {
 		s.key = e.key(s)
 		s.template = e.templateOf(s.domain, s.key)

@@ -12,13 +12,15 @@ const (
 	minLong = 128
 	// wordLen is the shortest copy that saves more than its distance costs. The dense index hashes this many
 	// bytes.
-	wordLen = 8
+	wordLen = 6
+	// loadLen is how many bytes hashWord reads.
+	loadLen = 8
 
 	// The indexes have one entry for this many bytes of history.
 	bytesPerAnchor = 64
-	bytesPerWord   = 8
-	// maxWords keeps the index of words in the CPU's cache.
-	maxWords = 1 << 15
+	bytesPerWord   = 4
+	// maxWords bounds the index of words to 1 MiB, which covers a few large messages.
+	maxWords = 1 << 17
 )
 
 // A Finder searches the encoder's History for repeats. For each body, the encoder calls Long, optionally All, and
@@ -100,7 +102,7 @@ func (f *Finder) searchGap(h *History, body []byte, last Copy) {
 		if from := last.source(at); last.Len > 0 && h.contains(from, minCopy) && h.page(from)[0] == body[at] {
 			best = Copy{At: at, From: from, Len: h.matchForward(body[at:], from)}
 		}
-		if at+wordLen <= len(body) {
+		if at+loadLen <= len(body) {
 			hash := hashWord(body, at)
 			if old := slot(f.words, hash); old.hash == hash {
 				if c := h.extend(body, last.end(), at, h.position(old.pos)); c.Len >= best.Len+wordLen {
@@ -131,7 +133,7 @@ func (f *Finder) Index(h *History, body []byte) {
 		}
 	}
 	// Every other position is enough, because matches are extended backwards.
-	for at := 0; f.dense && at+wordLen <= len(body); at += 2 {
+	for at := 0; f.dense && at+loadLen <= len(body); at += 2 {
 		hash := hashWord(body, at)
 		*slot(f.words, hash) = anchor{start + uint32(at), hash}
 	}
@@ -153,7 +155,7 @@ func (w *window) extend(body []byte, floor, at int, from uint64) Copy {
 
 func hashWord(b []byte, at int) uint32 {
 	// The top bits of the product are the best mixed, and slot uses the low ones.
-	return uint32(bits.ReverseBytes64(load(b, at) * 0x9e3779b97f4a7c15))
+	return uint32(bits.ReverseBytes64(load(b, at) << (64 - 8*wordLen) * 0x9e3779b97f4a7c15))
 }
 
 func slot(table []anchor, hash uint32) *anchor { return &table[hash&uint32(len(table)-1)] }

@@ -1,0 +1,141 @@
+package aggregate
+
+import (
+	"encoding/base64"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/wire"
+)
+
+// A largeSender publishes messages of several segments, and ends a frame whenever it is full.
+type largeSender struct {
+	*pair
+	flow segment
+	// perByte, if set, is the CPU time for each byte of a control field.
+	perByte time.Duration
+
+	frames, control int // These describe the frames of the last message.
+}
+
+func newLargeSender(t *testing.T) *largeSender {
+	return &largeSender{pair: newPair(t, Config{}), flow: segment{Client: 1, Flags: 0x10}}
+}
+
+// publish sends a message after a pause, and returns the size of its frames.
+func (s *largeSender) publish(pause time.Duration, body []byte) int {
+	m, before := &s.ends[0].Merger, s.bytes[0]
+	s.frames, s.control = 0, 0
+	s.now += pause
+	segments := slices.Collect(slices.Chunk(codectest.Publish("large", string(body), 0), 1400))
+	for i, payload := range segments {
+		s.add(0, s.now, toPort(&s.flow, 1883, payload))
+		if _, why, _ := m.Deadline(); why != FlushFull && i < len(segments)-1 {
+			continue
+		}
+		s.flush(0, s.now)
+		f, _, err := wire.ParseFrame(s.frame)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.frames++
+		s.control += len(f.Control)
+		if s.perByte > 0 {
+			m.Took(time.Duration(len(f.Control)) * s.perByte)
+		}
+	}
+	return s.bytes[0] - before
+}
+
+// small sends a small message of a client in direction d.
+func (s *largeSender) small(d, client int) {
+	flow := segment{Client: client, Down: d == 1, Flags: 0x18, Payload: codectest.Publish("small", "1", 0)}
+	s.add(d, s.now, flow.Packet())
+	s.flush(d, s.now)
+}
+
+// readings returns at least n bytes of JSON records.
+func readings(r *rand.Rand, n int) (b []byte) {
+	for len(b) < n {
+		b = fmt.Appendf(b, `{"line":"filling","state":"running","bar":%.2f,"litres":%d}`+"\n", 5+r.NormFloat64()/20, r.IntN(1000))
+	}
+	return b
+}
+
+func TestLargeMessageStaysWithTheModel(t *testing.T) {
+	body, whole, parts := readings(rand.New(rand.NewPCG(1, 1)), 100_000), newLargeSender(t), newLargeSender(t)
+	want := 0
+	for part := range slices.Chunk(body, len(body)/4+1) {
+		want += parts.publish(time.Second, part)
+	}
+	if got := whole.publish(time.Second, body); got > want*11/10 {
+		t.Errorf("one message takes %d bytes, and its quarters %d", got, want)
+	}
+}
+
+func TestEncodedNoiseBypassesTheModel(t *testing.T) {
+	const size = 21_000
+	for name, tt := range map[string]struct {
+		body     string
+		bypasses bool
+	}{
+		"Base64":           {base64.StdEncoding.EncodeToString(randomImage(size)), true},
+		"Base64 for URLs":  {base64.URLEncoding.EncodeToString(randomImage(size)), true},
+		"Base64 of text":   {base64.StdEncoding.EncodeToString(readings(rand.New(rand.NewPCG(1, 1)), size)), false},
+		"a single segment": {base64.StdEncoding.EncodeToString(randomImage(900)), false},
+	} {
+		s := newLargeSender(t)
+		if total := s.publish(time.Second, []byte(tt.body)); s.control < total/4 != tt.bypasses || total > size*103/100 {
+			t.Errorf("%s: %d bytes, of which %d are in the control field", name, total, s.control)
+		}
+	}
+}
+
+// Compressed messages look random, but often share short pieces.
+func TestShortCopiesAreFoundInNoise(t *testing.T) {
+	const pieces, pieceSize = 40, 20
+	s, r := newLargeSender(t), rand.New(rand.NewPCG(1, 1))
+	shared := slices.Collect(slices.Chunk(randomImage(pieces*pieceSize), pieceSize))
+	size := 0
+	for range 10 {
+		r.Shuffle(pieces, func(i, j int) { shared[i], shared[j] = shared[j], shared[i] })
+		size = s.publish(time.Second, slices.Concat(shared...))
+	}
+	if size > pieces*pieceSize/3 {
+		t.Errorf("the last message takes %d bytes", size)
+	}
+}
+
+func TestLargeMessagesAreSlicedOnlyBesideOthers(t *testing.T) {
+	const server, router = 10 * time.Microsecond, time.Millisecond
+	outgoing := func(s *largeSender) { s.small(0, 2) }
+	for name, tt := range map[string]struct {
+		before        func(*largeSender)
+		perByte       time.Duration
+		size          int
+		pause         time.Duration
+		cut, modelled bool
+	}{
+		"alone":                      {func(*largeSender) {}, server, 40_000, time.Second, false, true},
+		"beside another flow":        {outgoing, server, 40_000, time.Second, true, true},
+		"beside the peer's flow":     {func(s *largeSender) { s.small(1, 2) }, server, 40_000, time.Second, true, true},
+		"beside its own replies":     {func(s *largeSender) { s.small(1, 1) }, server, 40_000, time.Second, false, true},
+		"long after another flow":    {outgoing, server, 40_000, time.Hour, false, true},
+		"often on a router":          {outgoing, router, 40_000, time.Second, false, false},
+		"short and rare on a router": {outgoing, router / 4, 4000, time.Minute, false, true},
+	} {
+		s, r, total := newLargeSender(t), rand.New(rand.NewPCG(1, 1)), 0
+		s.perByte = tt.perByte
+		for range 3 {
+			tt.before(s)
+			total = s.publish(tt.pause, readings(r, tt.size))
+		}
+		if s.frames > 1 != tt.cut || s.control > total/2 != tt.modelled {
+			t.Errorf("%s: %d frames have %d bytes, of which %d are in the control field", name, s.frames, total, s.control)
+		}
+	}
+}
