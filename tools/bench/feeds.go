@@ -67,11 +67,11 @@ func (f *Feed) measure(path string) error {
 		return err
 	}
 	for _, w := range feedWindows {
-		setUp, err := replayFeed(messages, 0, w)
+		setUp, err := replayFeed(messages, 0, w, false)
 		if err != nil {
 			return err
 		}
-		whole, err := replayFeed(messages, len(messages), w)
+		whole, err := replayFeed(messages, len(messages), w, w == window)
 		if err != nil {
 			return err
 		}
@@ -164,11 +164,12 @@ func feedPackets(messages []msglog.Message, n int) *msglog.Synthesiser {
 	return packets
 }
 
-func replayFeed(messages []msglog.Message, n int, w time.Duration) (*replay.Report, error) {
+// replayFeed replays the first n messages with the window w. With compare, the report includes the rivals.
+func replayFeed(messages []msglog.Message, n int, w time.Duration, compare bool) (*replay.Report, error) {
 	r, err := replay.New(replay.Config{
 		Lane:    aggregate.Config{Window: w, Registry: builtin.Registry()},
 		Link:    &replay.Link{Carrier: tunnel.QUIC, RTT: 20 * time.Millisecond, Stall: new(engine.Config).StallTime(), Datagrams: true},
-		Compare: w == window && n > 0,
+		Compare: compare,
 	})
 	if err != nil {
 		return nil, err

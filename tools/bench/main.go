@@ -6,12 +6,13 @@
 //
 // It has these sections:
 //
-//	feeds   message log -> replay.Replay       link bytes per message by window, and those of a bridge
-//	sizes   capture -> replay.Replay           link bytes per message, with and without parsers, and with zstd
-//	speed   trace -> schedule -> pass          time and allocations per packet, and those of zstd
-//	sealing trace -> TLS -> schedule -> pass   extra time per TLS record
-//	guests  frames -> rings or a socket        time and allocations per frame, in each direction
-//	flows   capgen -> schedule -> pass         time per packet and memory per flow, by number of flows
+//	feeds    message log -> replay.Replay       link bytes per message by window, and those of a bridge
+//	payloads generator -> replay.Replay         bytes of large messages, and those of zstd
+//	sizes    capture -> replay.Replay           link bytes per message, with and without parsers, and with zstd
+//	speed    trace -> schedule -> pass          time and allocations per packet, and those of zstd
+//	sealing  trace -> TLS -> schedule -> pass   extra time per TLS record
+//	guests   frames -> rings or a socket        time and allocations per frame, in each direction
+//	flows    capgen -> schedule -> pass         time per packet and memory per flow, by number of flows
 //
 // # Method
 //
@@ -97,7 +98,7 @@ type options struct {
 }
 
 // sections lists the measurements in the order in which they run.
-var sections = []string{"feeds", "sizes", "speed", "sealing", "guests", "flows"}
+var sections = []string{"feeds", "payloads", "sizes", "speed", "sealing", "guests", "flows"}
 
 func run(args []string, stdout, stderr io.Writer) error {
 	o, err := parse(args, stderr)
@@ -179,6 +180,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 type Result struct {
 	Captures string    `json:"captures"` // Captures is the origin of the real brokers' captures.
 	Feeds    []Feed    `json:"feeds,omitempty"`
+	Payloads []Payload `json:"payloads,omitempty"`
 	Sizes    []Size    `json:"sizes,omitempty"`
 	Real     []Size    `json:"real_sizes,omitempty"` // Real holds the sizes of those captures.
 	Speed    []Speed   `json:"speed,omitempty"`      // Only the first entry has targets.
@@ -200,6 +202,17 @@ func measure(o options, w io.Writer) (*Result, error) {
 		feedTable(r.Feeds).write(w)
 		if o.page != "" {
 			if err := publishFeeds(o.page, r.Feeds); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if slices.Contains(o.only, "payloads") {
+		if r.Payloads, err = measurePayloads(payloadCount); err != nil {
+			return nil, err
+		}
+		payloadTable(r.Payloads).write(w)
+		if o.page != "" {
+			if err := publishPayloads(o.page, r.Payloads); err != nil {
 				return nil, err
 			}
 		}
@@ -281,7 +294,7 @@ func writeHeap(name string) error {
 // error. A missed time is not, because times depend on the machine.
 func conclude(r *Result, check bool, w io.Writer) error {
 	var soft []string
-	hard := missedFeeds(r.Feeds)
+	hard := slices.Concat(missedFeeds(r.Feeds), missedPayloads(r.Payloads))
 	for _, s := range r.Real {
 		if s.Must > 0 && s.Sheaf > s.Must {
 			hard = append(hard, fmt.Sprintf("size of %s: %.2f B, must %.4g B", s.Name, s.Sheaf, s.Must))

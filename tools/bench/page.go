@@ -34,3 +34,14 @@ func publishFeeds(page string, all []Feed) error {
 	}
 	return t.Publish(page, "feeds")
 }
+
+// publishPayloads stores the sizes of the large messages beside a page.
+func publishPayloads(page string, all []Payload) error {
+	t := &results.Table{}
+	for i := range all {
+		for j, text := range all[i].figures() {
+			t.Set(all[i].Name, payloadColumns[j], text)
+		}
+	}
+	return t.Publish(page, "payloads")
+}
