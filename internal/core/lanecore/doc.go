@@ -18,6 +18,7 @@
 //   - The lag decides how much CPU time the codec may spend on a frame.
 //   - The stamper decides when the stream needs the time, and the expiry decides from the peer's stamps
 //     which packets an outage has made too old to deliver.
+//   - The turns decide when large messages must leave the CPU to sparse flows, at this end and at the peer.
 //
 // [Classify] chooses a packet's lane, and send.go has the order of the steps of a poll. For messages, the
 // Merger's package engine/aggregate/internal/schedule says when a frame is due. The driver has the

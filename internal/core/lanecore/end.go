@@ -96,6 +96,7 @@ type End struct {
 	lag     lag
 	stamper stamper
 	expiry  expiry
+	turns   turns
 
 	streams Streams // streams is nil in packet mode.
 	segment []byte  // segment is the buffer for Streams.Next.
@@ -159,9 +160,11 @@ func (e *End) PostponeStall(now time.Duration) { e.channel.postponeStall(now) }
 func (e *End) Deadline() time.Duration {
 	frameAt, _ := e.FrameDue()
 	at := min(frameAt, e.channel.deadline())
+	segmentsAt := Never
 	if !e.segmentsBlocked {
-		at = min(at, e.segmentsDue())
+		segmentsAt = e.segmentsDue()
 	}
+	at = min(at, e.turns.deadline(segmentsAt))
 	if e.blocked() && !e.path.Silent {
 		at = min(at, e.pacer.retryAt(e.path))
 	}

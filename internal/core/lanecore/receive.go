@@ -50,8 +50,8 @@ func (e *End) Next() ([]byte, error) {
 }
 
 // Decoded records that the codec has decoded the peer's next frame. It reports whether that has made a
-// report due, which may bring the Deadline forward.
-func (e *End) Decoded(now time.Duration, f Frame) (reportDue bool) {
+// report due or has ended a rest, which may bring the Deadline forward.
+func (e *End) Decoded(now time.Duration, f Frame) (needsPoll bool) {
 	acked := e.framer.frames() - e.cfg.Codec.Outstanding()
 	e.framer.unanswered += f.Size
 	e.noteTransfer(now)
@@ -59,7 +59,8 @@ func (e *End) Decoded(now time.Duration, f Frame) (reportDue bool) {
 	if e.streams != nil {
 		e.streams.Heard(now, acked, e.path.RTT)
 	}
-	return e.channel.received(now, f, acked)
+	restEnded := e.noteAcknowledged(now, acked)
+	return e.channel.received(now, f, acked) || restEnded
 }
 
 // Expire returns the packets of the frame that was just decoded, without those that are too old to deliver. It reuses

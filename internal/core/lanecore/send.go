@@ -23,6 +23,7 @@ const maxSegmentBytes = 4 << 20
 //  5. Send a report, if the peer is still owed an acknowledgement.
 //  6. Put a stamp ahead of the frames on the stream, if they need one.
 //
+// Between two turns of large messages, steps 2 and 3 take only sparse flows.
 // A poll does a bounded amount of work. The driver polls again if it has written to the stream.
 func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	if err := e.channel.checkStall(now); err != nil {
@@ -32,12 +33,13 @@ func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 	e.channel.repair(&e.out, now)
 
 	g := e.pacer.grant(now, e.path)
-	e.lag.beginPoll(now, e.blocked(), e.path.RTT)
-	e.packetsBlocked = e.takePackets(now, g)
-	e.segmentsBlocked = false
-	if e.wantsSegments(now) {
-		e.sendSparseSegments(now, g)
-		e.segmentsBlocked = e.takeSegments(now, g)
+	if e.beginPoll(now, g) {
+		e.packetsBlocked = e.takePackets(now, g)
+		e.segmentsBlocked = false
+		if e.wantsSegments(now) {
+			e.sendSparseSegments(now, g)
+			e.segmentsBlocked = e.takeSegments(now, g)
+		}
 	}
 
 	if at, why := e.FrameDue(); at <= now {
@@ -49,6 +51,7 @@ func (e *End) Poll(now time.Duration, records []byte) (*thin.Output, error) {
 		e.flush(now, aggregate.FlushAck)
 	}
 	e.insertStamp(now, len(records))
+	e.turns.endPoll(now)
 	e.pacer.wrote(e.path, len(e.out.Stream))
 	return &e.out, nil
 }
@@ -95,7 +98,7 @@ func (e *End) takePackets(now time.Duration, g grant) (blocked bool) {
 		}
 	}
 	// Stopping after what is queued now lets the driver read under any load.
-	for left := queue.Bytes(); left >= 0 && len(e.out.Stream) < g.bytes; {
+	for left := queue.Bytes(); left >= 0 && len(e.out.Stream) < g.bytes && !e.turns.isOver(); {
 		taken := e.take(now, e.framer.limit(g, len(e.out.Stream)), g.sparseOnly)
 		if taken == 0 {
 			break
@@ -109,6 +112,9 @@ func (e *End) takePackets(now time.Duration, g grant) (blocked bool) {
 // a payload hardly count as content, so a fan-out stays together.
 func (e *End) take(now time.Duration, limit int, sparseOnly bool) (taken int) {
 	budget := max(limit-e.framer.merger.Content(), 1)
+	if !sparseOnly {
+		budget = e.turns.batch(now, budget)
+	}
 	for _, p := range e.cfg.Queue.Take(now, budget, sparseOnly) {
 		taken += len(p.Data)
 		e.fill(now, p, limit)
@@ -148,7 +154,7 @@ func (e *End) takeSegments(now time.Duration, g grant) (blocked bool) {
 	start := len(e.out.Stream)
 	for taken := 0; taken < maxSegmentBytes; {
 		used := len(e.out.Stream) - start
-		if used >= g.bytes {
+		if used >= g.bytes || e.turns.isOver() {
 			break
 		}
 		e.segment = e.streams.Next(e.segment[:0], now, e.framer.frames()+1, g.sparseOnly)
@@ -202,7 +208,8 @@ func (e *End) encode(now time.Duration, why aggregate.Reason) []byte {
 	m.SetLate(e.lag.late(start))
 	data := e.framer.encode(now, why)
 	end := stopwatch()
-	m.Took(end - start)
+	m.Took(e.turns.peer.scale(end, end-start))
+	e.turns.encoded(end, e.framer.frames(), len(data), end-start, m.SliceUsed())
 	e.lag.encoded(end, e.framer.frames())
 	return data
 }

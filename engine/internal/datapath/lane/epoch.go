@@ -36,6 +36,8 @@ type epoch struct {
 	expanding chan struct{}      // expanding is a lock that a reader holds until it has delivered.
 	woken     chan struct{}      // woken makes the writer poll the core.
 
+	decodeTook time.Duration // decodeTook is the time of the last frame. The expanding lock guards it.
+
 	counted  atomic.Pointer[lanestatus.Totals] // counted serves snapshots that cannot wait for mu.
 	counting singleflight.Group
 	buffered atomic.Int64 // buffered is the size of the stream reader's buffers.

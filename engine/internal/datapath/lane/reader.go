@@ -19,6 +19,10 @@ const minRead, maxRead = 2 << 10, 64 << 10
 // worstByteTime is about the CPU time that the decoder's work limit allows for a byte of a frame.
 const worstByteTime = 500 * time.Nanosecond
 
+// After a frame that took longDecode, the readers pause for decodePause. On a single core, the gateway would otherwise
+// send nothing until it has decoded all frames that wait.
+const longDecode, decodePause = 10 * time.Millisecond, time.Millisecond
+
 // readStream decodes and delivers the stream's frames until the stream or ctx ends.
 func (e *epoch) readStream(ctx context.Context) error {
 	var held []byte         // held is the start of an incomplete frame.
@@ -66,7 +70,11 @@ func (e *epoch) readStream(ctx context.Context) error {
 // meanwhile, so flow control slows the peer down. It fails if ctx has ended.
 func (e *epoch) throttle(ctx context.Context) error {
 	l := e.lane
-	if wait := l.Meter.Throttle(l.Clock(), l.Class); wait > 0 {
+	wait := l.Meter.Throttle(l.Clock(), l.Class)
+	if e.decodeTook >= longDecode {
+		wait, e.decodeTook = max(wait, decodePause), 0
+	}
+	if wait > 0 {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -121,13 +129,14 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	now := e.lane.Clock()
 	e.lane.Meter.ChargeCPU(began, now)
 	rawcall.Worked(now - began)
+	e.decodeTook = now - began
 	e.chargeMemory()
 	if err != nil {
 		return packets, n, err
 	}
 	frame := lanecore.Frame{Size: n, Packets: len(packets), Datagram: !streamed}
 	e.countReceived(now, frame, packets)
-	if reportDue := e.core.Decoded(now, frame); reportDue {
+	if needsPoll := e.core.Decoded(now, frame); needsPoll {
 		e.wake()
 	}
 	if e.datagrams != nil {
