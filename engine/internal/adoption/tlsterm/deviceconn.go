@@ -208,7 +208,11 @@ func (c *deviceConn) checkOffer(o *keyless.Offer) error {
 	if !c.servesName(o.ServerName, c.device.Dialled) {
 		return errOtherName
 	}
-	if err := c.profiles.obstacleFor(o); err != nil && !c.isCured(err) {
+	err := c.profiles.obstacleFor(o)
+	if errors.Is(err, errOtherCertificate) { // If the key has arrived, the next poll would reset this connection.
+		c.Poll()
+	}
+	if err != nil && !c.isCured(err) {
 		c.offer = *o
 		return err
 	}
