@@ -21,7 +21,7 @@ type adoptionCase struct {
 	Carriers []string
 	Split    bool
 	Metered  bool
-	OldHub   bool // The hub is limited to the previous wire version.
+	OldHub   bool // The hub is limited to an older wire version.
 	Broker   brokerSpec
 	Faults   []incident
 	Devices  []deviceSpec

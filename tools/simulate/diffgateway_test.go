@@ -94,11 +94,14 @@ func (t *trial) prepare(s *site, g *engine.Gateway) {
 	}
 }
 
-// limitWireVersion limits a gateway to the previous wire version. No key does that.
+// olderWire is the last wire version in which split mode and adoption differ from today's.
+const olderWire = 11
+
+// limitWireVersion limits a gateway to olderWire. No key does that.
 func limitWireVersion(g *engine.Gateway) {
 	for _, p := range peersOf(g) {
 		for _, lane := range field(p, "Lanes").Elem().Seq2() {
-			field(lane, "Hello").Interface().(*wire.Hello).Max = wire.Version - 1
+			field(lane, "Hello").Interface().(*wire.Hello).Max = olderWire
 		}
 	}
 }

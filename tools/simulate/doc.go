@@ -64,7 +64,7 @@
 //
 //   - A fleet has up to three sites and two hubs, with clients and servers of several protocols. It has faults of links,
 //     gateways and servers, changes of settings, a memory limit, upstreams with TLS and identities, and a gateway with
-//     the previous wire version.
+//     an older wire version.
 //   - An adopted fleet has the same clients and faults at one site, whose hub adopts their servers. It runs in split
 //     or packet mode. MQTT may use TLS, which passes through or ends at either gateway. Some clients abandon their
 //     handshakes, or close behind a backlog while their server writes.
