@@ -61,6 +61,16 @@ func (c *adoptionCase) hasFailingTwin(device int) bool {
 	})
 }
 
+// failsLikeABrokenTwin reports whether a device rejects a gateway's handshake, beside two programs that look the same. One
+// rejects every handshake, and the other keeps logging in. docs/adoption.md lists that under "Limits of adoption".
+func (c *adoptionCase) failsLikeABrokenTwin(device int) bool {
+	d := &c.Devices[device]
+	twins := slices.DeleteFunc(c.neighboursOf(device), func(other deviceSpec) bool { return !c.lookTheSame(d, &other) })
+	hasBroken := slices.ContainsFunc(twins, func(other deviceSpec) bool { return other.Defect == distrustsBroker })
+	hasMeter := slices.ContainsFunc(twins, func(other deviceSpec) bool { return other.Kind == sleepingDevice })
+	return d.Firmware == failsHandshake && c.Broker.isDecryptable() && hasBroken && hasMeter
+}
+
 func (c *adoptionCase) lookTheSame(a, b *deviceSpec) bool {
 	if c.Broker.TLS == noTLS {
 		return a.Keepalive == b.Keepalive

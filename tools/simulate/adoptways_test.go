@@ -109,7 +109,7 @@ func (c *adoptionCase) mayLoseSaving(device int) bool {
 // mustGetIn reports whether the gateways promise to find a way for a device.
 func (c *adoptionCase) mustGetIn(device int) bool {
 	d := &c.Devices[device]
-	return d.Defect == "" && !c.hidesItsFailure(d)
+	return d.Defect == "" && !c.hidesItsFailure(d) && !c.failsLikeABrokenTwin(device)
 }
 
 // getsTicketsFromSite reports whether the site sends tickets whatever the broker does, because its hub cannot tell it.
