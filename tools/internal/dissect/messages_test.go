@@ -123,8 +123,8 @@ func FuzzLayers(f *testing.F) {
 	for _, s := range samples {
 		f.Add([]byte(s.data))
 	}
-	for _, p := range pcaptest.Load(f, pcaptest.Own(f)+"/odd.pcap").Packets {
-		f.Add(p.Data[:min(len(p.Data), 200)])
+	for packets := range slices.Chunk(pcaptest.Load(f, pcaptest.Own(f)+"/odd.pcap").Packets, 16) {
+		f.Add(packets[0].Data[:min(len(packets[0].Data), 200)])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if layers, payload := Headers(data); size(layers)+len(payload) != len(data) {

@@ -245,7 +245,7 @@ func TestTopic(t *testing.T) {
 				}
 			}
 		}
-		if got = slices.Compact(got); !slices.Equal(got, want) {
+		if got := slices.Compact(got); !slices.Equal(got, want) {
 			t.Errorf("%s selects %q, want %q", filter, got, want)
 		}
 		if slices.Contains(want, "plant/2/file") && bytes < 5000 {

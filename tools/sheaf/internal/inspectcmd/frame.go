@@ -84,8 +84,8 @@ func fit(text string) string { return display.Shorten(display.Escape(text), text
 // wrap joins items with commas, in as few lines as they fit. It indents the further lines, and skips empty items.
 func wrap(items ...string) (lines []string) {
 	for _, item := range items {
-		last := len(lines) - 1
-		switch item = display.Escape(item); {
+		item = display.Escape(item)
+		switch last := len(lines) - 1; {
 		case item == "":
 		case last < 0:
 			lines = append(lines, item)
