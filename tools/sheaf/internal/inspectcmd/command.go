@@ -107,7 +107,7 @@ func (in *inspector) run(player *replaycmd.Player, file string) error {
 	case in.Open != 0:
 		return fmt.Errorf("--frame %d: %s becomes only %s", in.Open, name, display.Count(in.all.frames, "frame"))
 	case in.all.frames == 0:
-		cli.PrintError(in.stderr, fmt.Errorf("%s: there are no frames, because no packet could be replayed; \"sheaf replay\" says why", name))
+		cli.PrintError(in.stderr, fmt.Errorf("%s: there are no frames, because no packet could be replayed", name))
 	case in.shown.frames == 0:
 		cli.PrintError(in.stderr, fmt.Errorf("%s: no frame has the topic %s", name, in.topics))
 	case !in.json:

@@ -3,6 +3,7 @@
 package inspectcmd
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -316,6 +317,16 @@ func TestOpeningAFrameEndsTheReplay(t *testing.T) {
 	if opened.Code != cli.ExitOK || !strings.HasPrefix(opened.Stdout, "frame 1, ") || opened.Stderr != "" {
 		t.Errorf("the replay has reached the damage: %+v", opened)
 	}
+}
+
+func TestSkippedPacketsAreReported(t *testing.T) {
+	const fileHeader, recordHeader = 24, 16
+	file := []byte(clitest.ReadText(t, capture(t, "odd.pcap")))
+	length := binary.LittleEndian.Uint32(file[fileHeader+8:])
+	file = file[:fileHeader+recordHeader+length-1]
+	binary.LittleEndian.PutUint32(file[fileHeader+8:], length-1) // The only packet now lacks its last byte.
+	r := clitest.Run(t, New(), nil, clitest.TempFile(t, "short.pcap", file))
+	clitest.WantWords(t, r.Stderr, "1 packet skipped: 1 cut short", "there are no frames")
 }
 
 func TestFailingOutput(t *testing.T) {

@@ -1,6 +1,7 @@
 package replaycmd
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,6 +10,7 @@ import (
 	"sheaf/parsers"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
 )
 
 // frameFlags names the flags of replay that decide how a file is read, or which frames it becomes.
@@ -73,6 +75,9 @@ func (p *Player) Play(name string, v Viewer) error {
 	}
 	r.warn(res.Report)
 	r.warnOfTimes(res)
+	if res.Skipped > 0 {
+		cli.PrintError(r.stderr, fmt.Errorf("%s: %s skipped: %s", display.Escape(name), display.Count(res.Skipped, "packet"), display.Reasons(res.SkipReasons)))
+	}
 	var total summary
 	total.add(res)
 	return total.exitCode()
