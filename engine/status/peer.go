@@ -76,6 +76,8 @@ type Peer struct {
 	Devices []Device `json:"devices,omitempty"`
 	// Clients lists up to 64 clients of brokers: first those with a problem, and then the most recently active.
 	Clients []Client `json:"clients,omitempty"`
+	// Reached is a client that has lately got through to its server over TCP, or nil. Its Login is accepted or unseen.
+	Reached *Client `json:"reached,omitempty"`
 	// Advice lists the settings that would cut the link's bytes markedly.
 	Advice []Advice `json:"advice,omitempty"`
 	// Split is nil unless this gateway has offered split mode to the peer.

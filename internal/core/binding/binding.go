@@ -167,3 +167,19 @@ func UDPProtocol(list []string, port uint16) (name string) {
 	}
 	return name
 }
+
+// UDPPorts returns the ports on which a gateway with a valid list expects a pub-sub protocol over UDP.
+func UDPPorts(list []string) (ports []uint16) {
+	for id := range standard.Names() {
+		if p := standard.Protocol(parsers.ProtocolID(id)); p.UDP {
+			ports = append(ports, p.Ports...)
+		}
+	}
+	for _, text := range list {
+		b := parse(text)
+		if id, isProtocol := standard.Lookup(b.Name); b.Name == parsers.Auto || isProtocol && standard.Protocol(id).UDP {
+			ports = append(ports, b.Port)
+		}
+	}
+	return ports
+}

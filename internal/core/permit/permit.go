@@ -3,16 +3,15 @@ package permit
 
 import (
 	"fmt"
-	"net/netip"
 
 	"sheaf/internal/base/usertext"
 )
 
-// Fix returns a sentence, and the command for this host that completes it. isSite is true if this gateway is the
-// peer's hub. The command never applies to other peers.
-func Fix(server netip.AddrPort, peer string, isSite bool) (fix, command string) {
+// Fix returns a sentence, and the command for this host that completes it. The server is an entry for reach, and
+// isSite is true if this gateway is the peer's hub. The command never applies to other peers.
+func Fix(server, peer string, isSite bool) (fix, command string) {
 	if isSite {
-		return "if this site should use that server, run", "sudo sheaf set --site " + usertext.ShellQuote(peer) + " " + usertext.ShellQuote("reach+="+server.String())
+		return "if this site should use that server, run", "sudo sheaf set --site " + usertext.ShellQuote(peer) + " " + usertext.ShellQuote("reach+="+server)
 	}
 	const edit = `if the peer should use that server, add "%v" to reach of the peer %q in this gateway's files (without that key, write reach = ["local", "%[1]v"]), and run`
 	return fmt.Sprintf(edit, server, peer), "sudo sheaf reload"

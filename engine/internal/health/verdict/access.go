@@ -30,6 +30,11 @@ func (e Access) isBroker(server netip.AddrPort) bool {
 	return e.IsBroker != nil && e.IsBroker(server.Port())
 }
 
+// isAtBroker reports whether an attempt is for a pub-sub protocol, as far as its port and transport show that.
+func (e Access) isAtBroker(a monitor.Attempt) bool {
+	return e.isBroker(a.Server) && a.Datagram == monitor.NoForeignDatagram
+}
+
 // isAdopted reports whether a server that clients have tried is adopted. A site reaches no other without a route.
 func (e Access) isAdopted(server netip.AddrPort) bool {
 	return slices.Contains(e.Adopted, server) || e.Role == settings.RoleHub && !e.IsBehindPeer(server.Addr())
@@ -50,7 +55,7 @@ func (e Access) explain(a monitor.Attempt) (why, fix, command string, ok bool) {
 	default:
 		why = "the peer rejects it as outside its reach list for this gateway"
 	}
-	fix, command = e.permitServer(a.Path)
+	fix, command = e.permitServer(a)
 	return why, fix, command, true
 }
 
@@ -74,18 +79,22 @@ func (e Access) routeServer(server netip.AddrPort) string {
 	return "if the clients still need it, add its subnet to the peer's allowed list, and reload"
 }
 
-// permitServer offers to open only the ports of brokers. Anything else may be a scan or a stray connection, and the
-// entry for a ping would open every port of its host.
-func (e Access) permitServer(p monitor.Path) (fix, command string) {
-	switch {
-	case !e.IsBroker(p.Server.Port()) && slices.Contains(e.Named, p.Server.Addr()):
+// permitServer offers to open only the ports of brokers, and the hosts of DDS. Anything else may be a scan or a stray
+// connection, and the entry for a ping would open every port of its host.
+func (e Access) permitServer(a monitor.Attempt) (fix, command string) {
+	isDDS, isSite := a.Datagram == monitor.RTPS, e.Role == settings.RoleSite
+	switch isKnown := isDDS || e.isAtBroker(a); {
+	case !isKnown && slices.Contains(e.Named, a.Server.Addr()):
 		return `if the client wants another service under the broker's name, such as HTTPS, see "Other services" in docs/cloud.md; otherwise leave the port closed`, ""
-	case !e.IsBroker(p.Server.Port()):
+	case !isKnown:
 		return "no broker is known there, so find out why the client tries, and leave it closed unless that is intended; docs/routing.md explains reach", ""
-	case p.Direction == tunnel.Sent:
+	case a.Direction == tunnel.Sent:
 		return `run "sheaf doctor" on the peer, which shows how to permit it there`, ""
-	case e.IsBehindPeer(p.Server.Addr()):
+	case e.IsBehindPeer(a.Server.Addr()) && !isSite:
 		return `the server is behind another peer; if the two should reach each other, add "peers" to the reach of both, and reload; see docs/routing.md`, ""
+	case isDDS:
+		fix, command = permit.Fix(a.Server.Addr().String(), e.Peer, isSite)
+		return "this is DDS (RTPS), whose ports vary, so it needs every port of that address; " + fix, command
 	}
-	return permit.Fix(p.Server, e.Peer, e.Role == settings.RoleSite)
+	return permit.Fix(a.Server.String(), e.Peer, isSite)
 }

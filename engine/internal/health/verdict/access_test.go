@@ -35,7 +35,8 @@ func TestFixSuitsTheGatewayThatRefuses(t *testing.T) {
 		"site's server at the site": {refusal(atSite, monitor.OutOfReach, here, broker), `reach = \["local", "10.2.0.10:1883"\].* \| sudo sheaf reload$`},
 		"site's server at the hub":  {refusal(atHub, monitor.OutOfReach, there, broker), `\| run "sheaf doctor" on the peer[^:]* \| $`},
 		"no settings":               {refusal(byHand, monitor.OutOfReach, here, broker), `reach of the peer "far".* \| sudo sheaf reload$`},
-		"another site's server":     {refusal(atHub, monitor.OutOfReach, here, otherSite), `add "peers" to the reach of both.* \| $`},
+		"another site's server":     {refusal(atHub, monitor.OutOfReach, here, otherSite), `\| sudo sheaf set --site far reach\+=10.5.0.10:1883$`},
+		"another peer's server":     {refusal(byHand, monitor.OutOfReach, here, otherSite), `add "peers" to the reach of both.* \| $`},
 		"site's unknown client":     {refusal(atHub, monitor.NotAllowed, here, broker), `peer add-subnet far PREFIX \| $`},
 		"hub's unknown client":      {refusal(atSite, monitor.NotAllowed, here, broker), `on the hub.* routes\+=PREFIX \| $`},
 		"lost route at a site":      {refusal(atSite, monitor.NoRoute, there, broker), `on the hub.* reach\+=10.2.0.10:1883 \| $`},
@@ -64,4 +65,23 @@ func TestOtherPortOfABrokersNameLeadsToTheGuide(t *testing.T) {
 	e := refusal(settings.RoleSite, monitor.OutOfReach, tunnel.Received, netip.AddrPortFrom(broker.Addr(), 443))
 	e.Access.Named = []netip.Addr{broker.Addr()}
 	wantVerdicts(t, "HTTPS", e.Judge(), `no .*"Other services" in docs/cloud.md.* \| $`)
+}
+
+func TestDatagramIsNotTakenForTheTCPBrokerOfItsPort(t *testing.T) {
+	for kind, want := range map[monitor.ForeignDatagram]string{
+		monitor.UnknownDatagram: `no .*no broker is known there.* \| $`,
+		monitor.RTPS:            `no .*this is DDS.* \| sudo sheaf set --site far reach\+=10.2.0.10$`,
+	} {
+		e := refusal(settings.RoleSite, monitor.OutOfReach, tunnel.Received, broker)
+		e.Attempts[0].Datagram = kind
+		wantVerdicts(t, "UDP", e.Judge(), want)
+		if e.isShutOut() {
+			t.Errorf("a datagram of kind %d counts as a client that does not get in", kind)
+		}
+	}
+}
+
+func TestDDSUnderAMapIsAProblem(t *testing.T) {
+	e := Reachability{Misleading: monitor.MappedHost{Own: netip.MustParseAddr("192.168.1.10"), Mapped: netip.MustParseAddr("10.128.0.10")}}
+	wantVerdicts(t, "DDS", e.Judge(), `no DDS \(RTPS\) at 10.128.0.10 announces its own address 192.168.1.10, which the map .* announce 10.128.0.10`)
 }

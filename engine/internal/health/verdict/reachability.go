@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -27,6 +28,8 @@ type Reachability struct {
 	// Lockouts has the devices for which no way to an adopted server works.
 	Lockouts []Lockout
 	Access   Access
+	// Misleading is a DDS participant behind the peer that announces its address from before the map, or zero.
+	Misleading monitor.MappedHost
 	// OwnBridge and PeerBridge describe the bridges that store and forward at either end.
 	OwnBridge, PeerBridge status.Bridge
 }
@@ -38,7 +41,7 @@ func (e Reachability) Judge() []status.Verdict {
 		return a.Result == monitor.HungUp && e.hasFailedLogin(a.Client, a.Server)
 	}))
 	// A scan of other ports must not push the brokers out of the report.
-	isElsewhere := func(f failure) bool { return !e.Access.isBroker(f.Server) }
+	isElsewhere := func(f failure) bool { return !e.Access.isAtBroker(f.Attempt) }
 	atBrokers := slices.DeleteFunc(slices.Clone(failures), isElsewhere)
 	elsewhere := slices.DeleteFunc(slices.Clone(failures), func(f failure) bool { return !isElsewhere(f) })
 	named := min(len(atBrokers), maxNamed)
@@ -51,6 +54,10 @@ func (e Reachability) Judge() []status.Verdict {
 	e.judgeFailures(&a, elsewhere[:min(len(elsewhere), maxNamed-named)])
 	if more := len(failures) - maxNamed; more > 0 {
 		a.no("", "clients have had at least %s", count(more, "more failure"))
+	}
+	if host := e.Misleading; host.Own.IsValid() {
+		a.no(fmt.Sprintf(`make it announce %v as its external address, or give its LAN addresses that need no map; see "DDS and ROS 2" in docs/routing.md`, host.Mapped),
+			"DDS (RTPS) at %v announces its own address %v, which the map does not translate inside messages, so no replies reach it", host.Mapped, host.Own)
 	}
 	judgeBridge(&a, e.OwnBridge, "this site")
 	judgeBridge(&a, e.PeerBridge, e.Access.Peer)

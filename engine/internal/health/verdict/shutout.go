@@ -20,7 +20,7 @@ func (e Reachability) isShutOut() bool {
 }
 
 func (e Reachability) isFailureAtBroker(a monitor.Attempt) bool {
-	return a.Client.IsValid() && a.Result.Failed() && e.Access.isBroker(a.Server)
+	return a.Client.IsValid() && a.Result.Failed() && e.Access.isAtBroker(a)
 }
 
 // mayBeIn reports whether a client is connected, or has got in and has been heard since its server was last down.
@@ -36,11 +36,13 @@ func (e Reachability) mayBeIn(c logins.Client) bool {
 // isUnfollowedSuccess reports whether a client has connected to a server without a known login, and nothing shows that
 // the server has failed since.
 func (e Reachability) isUnfollowedSuccess(a monitor.Attempt) bool {
-	isFollowed := func(c logins.Client) bool { return c.Address == a.Client && c.Server == a.Server }
-	if e.isLockedOut(a.Client, a.Server) {
-		return false
-	}
-	return isClientSuccess(a) && e.Access.isBroker(a.Server) && !slices.ContainsFunc(e.Logins.Clients, isFollowed) && !e.hasFailedSince(a.Server, a.At)
+	isSuccess := isClientSuccess(a) && e.Access.isBroker(a.Server) && !e.isLockedOut(a.Client, a.Server)
+	return isSuccess && !e.isFollowed(a) && !e.hasFailedSince(a.Server, a.At)
+}
+
+// isFollowed reports whether the logins have a record of an attempt's client and server.
+func (e Reachability) isFollowed(a monitor.Attempt) bool {
+	return slices.ContainsFunc(e.Logins.Clients, func(c logins.Client) bool { return c.Address == a.Client && c.Server == a.Server })
 }
 
 // hasFailedSince reports whether a server has been down after a success.

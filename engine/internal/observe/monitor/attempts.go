@@ -55,11 +55,23 @@ type Path struct {
 	Server netip.AddrPort
 }
 
+// A ForeignDatagram is a datagram that belongs to no broker, even if a broker uses its port for TCP.
+type ForeignDatagram uint8
+
+// These are the kinds of such datagrams.
+const (
+	NoForeignDatagram ForeignDatagram = iota
+	UnknownDatagram
+	RTPS
+)
+
 // An Attempt is the latest result on a path.
 type Attempt struct {
 	Path
 	Result Result
 	At     time.Duration // At is the time of the last try or answer.
+	// Datagram describes the last packet if a gateway has refused it.
+	Datagram ForeignDatagram
 
 	tries uint64        // tries counts the requests since the last success.
 	since time.Duration // since is when Result became Pending.
@@ -80,6 +92,8 @@ type knownBroker struct {
 type Attempts struct {
 	// IsBroker reports whether a port is that of a pub-sub protocol. It may be nil, and must not change.
 	IsBroker func(port uint16) bool
+	// IsUDPBroker is like IsBroker for the protocols that use UDP.
+	IsUDPBroker func(port uint16) bool
 
 	mu        sync.Mutex
 	attempts  []Attempt
@@ -130,7 +144,7 @@ func (t *Attempts) record(now time.Duration, path Path, r Result) *Attempt {
 	if r == Pending {
 		a.tries++
 	}
-	a.At, a.port = now, 0
+	a.At, a.port, a.Datagram = now, 0, NoForeignDatagram
 	return a
 }
 
@@ -147,7 +161,7 @@ func (t *Attempts) add(now time.Duration, path Path) *Attempt {
 	t.attempts = slices.DeleteFunc(t.attempts, func(a Attempt) bool { return now-a.At >= status.Recent })
 	if len(t.attempts) == maxAttempts {
 		weight := func(a Attempt) int {
-			if t.isBroker(a.Server) && a.tries > 0 {
+			if t.isBroker(a.Server) && a.Datagram == NoForeignDatagram && a.tries > 0 {
 				return 1
 			}
 			return 0
@@ -259,7 +273,7 @@ func (t *Attempts) Probes(now time.Duration) (paths []Path) {
 		failing := a.Server.Port() != 0 && (a.Result == Silent || a.Result == Refused || a.Result == Unreachable)
 		// A peer must not be able to aim a probe at a server that it may not reach itself.
 		permitted := a.Direction == tunnel.Sent || !a.Result.Failed()
-		if a.Client.IsValid() && (failing || permitted && t.isBroker(a.Server)) {
+		if a.Client.IsValid() && a.Datagram == NoForeignDatagram && (failing || permitted && t.isBroker(a.Server)) {
 			paths = append(paths, Path{Direction: a.Direction, Server: a.Server})
 		}
 	}

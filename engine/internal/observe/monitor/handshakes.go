@@ -79,7 +79,20 @@ func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, 
 	case isProbe && d == tunnel.Sent:
 		path.Client = netip.Addr{}
 	}
-	t.Record(now, path, why)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.record(now, path, why).Datagram = t.classify(h, server.Port())
+}
+
+// classify says whether a packet for a port is a datagram that belongs to no broker.
+func (t *Attempts) classify(h *ip.Header, port uint16) ForeignDatagram {
+	switch {
+	case rtpsMessage(h) != nil:
+		return RTPS
+	case h.Proto == ip.UDP && t.IsUDPBroker != nil && !t.IsUDPBroker(port):
+		return UnknownDatagram
+	}
+	return NoForeignDatagram
 }
 
 // endsConnection reports whether a packet is a FIN, a reset or an ICMP error about a segment.

@@ -66,6 +66,7 @@ type Peer struct {
 	Symptoms      monitor.Symptoms
 	Attempts      monitor.Attempts
 	Logins        logins.Table
+	locators      monitor.Locators
 	usage         monitor.Usage
 	drops         monitor.Drops
 	lastHeard     monitor.LastHeard

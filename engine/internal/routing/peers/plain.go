@@ -56,6 +56,9 @@ func (p *Peer) CountReceived(now time.Duration, h *ip.Header) {
 	client := monitor.ClientOf(h, h.Dst())
 	p.usage.Count(now, monitor.ServerOf(h, client))
 	p.Devices.Count(client, tunnel.Received, p.carried.add(now, tunnel.Received, h, h.Src()))
+	if m := p.PrefixMap.Load(); m != nil && h.Proto == ip.UDP {
+		p.locators.Observe(now, h, m.Remote(h.Src()))
+	}
 }
 
 // CountRefused counts packets that have crossed the link in vain. Their addresses are not listed as clients.

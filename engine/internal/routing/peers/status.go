@@ -241,6 +241,7 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 			reachability := p.reachability()
 			s.Ways = p.ways(reachability.Logins)
 			s.Verdicts, s.Clients, s.Servers = p.verdicts(reachability, s.Split, s.Ways), reachability.Clients(), p.servers()
+			s.Reached = reachability.Reached()
 		}
 		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
 			s.Symptoms.Clones = []string{link.Remote.String(), link.Rival.String()}

@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/internal/observe/logins"
 	"sheaf/engine/internal/observe/monitor"
 	"sheaf/engine/status"
+	"sheaf/internal/core/binding"
 	"sheaf/tunnel"
 )
 
@@ -30,13 +31,15 @@ type expectations struct {
 	adoptedAt time.Time
 	// named lists the addresses that stand for a managed broker, and passthrough those of them with other ports that stay encrypted.
 	named, passthrough []netip.Addr
+	// udpPorts lists the ports of the brokers that use UDP.
+	udpPorts []uint16
 }
 
 func (p *Peer) expectations() *expectations { return cmp.Or(p.expected.Load(), new(expectations)) }
 
 // configureVerdicts applies a configuration, and forgets the failures that the previous one has caused.
 func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
-	e := &expectations{endpoint: table.Endpoint, window: cfg.Times().Window}
+	e := &expectations{endpoint: table.Endpoint, window: cfg.Times().Window, udpPorts: binding.UDPPorts(cfg.Bindings())}
 	for _, f := range cfg.Forward {
 		server, _ := netip.ParseAddrPort(f.To) // This was validated earlier.
 		if slices.ContainsFunc(table.Allowed, func(subnet config.Prefix) bool { return subnet.Contains(server.Addr()) }) {
@@ -101,6 +104,7 @@ func (p *Peer) reachability() verdict.Reachability {
 	p.updateRoundTrip()
 	e := verdict.Reachability{
 		Now: now, Attempts: p.Attempts.Recent(now), Logins: p.Logins.Report(now), Dropped: p.drops.Recent(), Bypass: p.bypassEvidence(),
+		Misleading: p.locators.Misleading(now),
 	}
 	e.Lockouts = p.lockouts(e.Bypass)
 	if e.Bypass != nil {

@@ -131,7 +131,7 @@ func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
 		say = d.fail
 	}
 	for _, peer := range t.Denied {
-		say("server", d.withCommand(permit.Fix(to, peer, d.isSite(peer))), "%v is outside the reach list of peer %s", to, peer)
+		say("server", d.withCommand(permit.Fix(to.String(), peer, d.isSite(peer))), "%v is outside the reach list of peer %s", to, peer)
 	}
 }
 
