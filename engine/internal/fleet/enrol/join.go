@@ -44,6 +44,8 @@ type JoinOptions struct {
 	// Updated, if set, is called after Join has edited an existing configuration. It gets the path
 	// of a copy of the previous text, and a description of each changed setting.
 	Updated func(previous string, changes []string)
+	// DryRun makes Join only return the current grant of a site that has joined, and write nothing. Token is ignored.
+	DryRun bool
 }
 
 // ErrUnreachable reports that an enrolment ran out of time. Repeating it is safe.
@@ -56,6 +58,10 @@ const minPause, maxPause = time.Second, time.Minute
 // earlier Join at the same hub wrote the configuration, it changes only what the hub now assigns
 // differently, and keeps all other edits.
 func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error) {
+	if o.DryRun {
+		g, err = o.fetchGrant(ctx)
+		return g, false, err
+	}
 	// Local problems come first, so that they do not use up the token.
 	if o.Endpoint != "" {
 		if err := config.CheckPublicEndpoint(o.Endpoint); err != nil {
@@ -108,6 +114,22 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 		return nil, false, fmt.Errorf("the hub enrolled this site as %s, but %w; fix that and repeat the command", g.Name, err)
 	}
 	return g, earlier == nil, nil
+}
+
+// fetchGrant asks the hub what it has for this site now.
+func (o *JoinOptions) fetchGrant(ctx context.Context) (*Grant, error) {
+	cfg, err := config.Load(o.Config)
+	if err != nil {
+		return nil, err
+	}
+	key, err := tunnel.LoadKey(cfg.Key)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.useSavedHub(); err != nil {
+		return nil, err
+	}
+	return o.ask(ctx, key)
 }
 
 // save writes a new configuration for a grant, or updates the earlier one.

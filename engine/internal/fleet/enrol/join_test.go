@@ -293,3 +293,17 @@ func TestServerOfAForward(t *testing.T) {
 		}
 	}
 }
+
+func TestDryRunFetchesTheGrantAndWritesNothing(t *testing.T) {
+	h := newTLSHub(t)
+	o := h.listen(h.server.Handle)
+	_, _, err := Join(t.Context(), o)
+	must(t, err)
+	before := readText(t, o.Config)
+	h.peers[0].Allowed = append(h.peers[0].Allowed, config.Prefix{Prefix: netip.MustParsePrefix("10.7.0.0/24")})
+	g, _, err := Join(t.Context(), JoinOptions{Config: o.Config, DryRun: true})
+	must(t, err)
+	if len(g.Subnets) != 2 || readText(t, o.Config) != before {
+		t.Errorf("got the subnets %v and the file:\n%s", g.Subnets, readText(t, o.Config))
+	}
+}

@@ -178,11 +178,18 @@ func (s *Server) Handle(from netip.Addr, key tunnel.Fingerprint, message []byte)
 	case err != nil:
 		s.log.Error("enrolment failed", "from", from, "err", err)
 		refusal = errInternal
+	case asksForCurrentGrant(message):
+		s.log.Debug("site has asked for its grant", "peer", grant.Name, "from", from)
 	default:
 		s.log.Info("site enrolled", "peer", grant.Name, "from", from, "fingerprint", key.String())
 	}
 	b, _ := json.Marshal(reply{grant, refusal}) // These types cannot fail.
 	return b
+}
+
+func asksForCurrentGrant(message []byte) bool {
+	req, err := parseRequest(message)
+	return err == nil && req.Joined
 }
 
 func (s *Server) serve(from netip.Addr, key tunnel.Fingerprint, message []byte) (*Grant, error) {
