@@ -16,6 +16,8 @@ type Needs struct {
 	// LANs lists the networks that exchange packets with the tunnel. A prefix of length 0 stands for an unknown
 	// network, for which the commands have the word LAN.
 	LANs []netip.Prefix
+	// Sites lists the networks behind the tunnel that exchange packets with others behind it.
+	Sites []netip.Prefix
 	// Reflector is the TCP port to which the gateway itself sends packets through the TUN interface, or 0.
 	Reflector uint16
 }
@@ -66,6 +68,9 @@ func newPlan(needs Needs, n Network) *plan {
 			l.segments = n.Segments(prefix)
 		}
 		p.lans = append(p.lans, l)
+	}
+	for _, prefix := range needs.Sites {
+		p.lans = append(p.lans, lan{prefix, []Segment{{Prefix: prefix, Interface: needs.Tunnel}}})
 	}
 	return p
 }

@@ -140,7 +140,7 @@ func TestFirewallOpensUDPForItsBrokers(t *testing.T) {
 		h := newFakeHost(t, map[string]string{firewall[0]: firewall[1], "/proc/net/udp": socketOn10000})
 		for port, usesUDP := range map[uint16]bool{5683: true, 1884: true, 10000: true, 7000: true, 1883: false, 31883: false} {
 			var out strings.Builder
-			h.WriteSteps(t.Context(), Gateway{Brokers: []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("10.99.0.1"), port)}, Protocols: []string{"coap@7000"}}, &out)
+			h.MissingSteps(t.Context(), Gateway{Brokers: []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("10.99.0.1"), port)}, Protocols: []string{"coap@7000"}}).Write(&out)
 			if strings.Contains(out.String(), fmt.Sprintf(want, port)) != usesUDP {
 				t.Errorf("port %d:\n%s", port, &out)
 			}

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	sysctlFile    = "/etc/sysctl.d/90-sheaf.conf"
+	// SysctlFile keeps the kernel settings that a gateway needs.
+	SysctlFile    = "/etc/sysctl.d/90-sheaf.conf"
 	maxSysctlSize = 64 << 10
 )
 
@@ -71,7 +72,7 @@ func (h *Host) forwarding(lans []netip.Prefix) offer {
 			if err := h.saveSettings(settings); err != nil {
 				return fmt.Sprintf("Enabled IP forwarding, but only until the next reboot: %v. Have this host set %s at boot.", err, strings.Join(lines, " and ")), nil
 			}
-			return "Enabled IP forwarding in " + sysctlFile + ".", nil
+			return "Enabled IP forwarding in " + SysctlFile + ".", nil
 		},
 	}
 }
@@ -79,14 +80,14 @@ func (h *Host) forwarding(lans []netip.Prefix) offer {
 // sysctlCommands returns the commands that apply settings now and at boot.
 func (h *Host) sysctlCommands(settings []setting) (all []string) {
 	for _, s := range settings {
-		all = append(all, fmt.Sprintf("echo %s | %s", display.ShellQuote(s.String()), h.asRoot("tee -a " + sysctlFile)[0]))
+		all = append(all, fmt.Sprintf("echo %s | %s", display.ShellQuote(s.String()), h.asRoot("tee -a " + SysctlFile)[0]))
 	}
-	return append(all, h.asRoot("sysctl -p "+sysctlFile)...)
+	return append(all, h.asRoot("sysctl -p "+SysctlFile)...)
 }
 
-// saveSettings appends the settings that sysctlFile lacks.
+// saveSettings appends the settings that SysctlFile lacks.
 func (h *Host) saveSettings(settings []setting) error {
-	path := h.file(sysctlFile)
+	path := h.file(SysctlFile)
 	have, err := boundedfile.Read(path, maxSysctlSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = durable.MkdirAll(filepath.Dir(path), 0o755)

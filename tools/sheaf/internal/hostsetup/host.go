@@ -124,6 +124,7 @@ type Gateway struct {
 	Hub      string           // Hub is the endpoint that a site dials.
 	Brokers  []netip.AddrPort // Brokers lists the host's own addresses and ports that peers use.
 	LANs     []netip.Prefix   // LANs lists the networks for which it forwards.
+	Sites    []netip.Prefix   // Sites lists the sites' LANs that other sites reach through it.
 	Remote   []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
 	Changed  bool             // Changed means that it may be running with an earlier configuration.
 
@@ -187,14 +188,32 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 	return started, err
 }
 
-// WriteSteps prints the firewall rules, settings and routes that a gateway needs for further LANs and brokers.
-func (h *Host) WriteSteps(ctx context.Context, g Gateway, w io.Writer) {
-	if len(g.LANs) == 0 && len(g.Brokers) == 0 {
-		return
+// Steps is what a running gateway's host still needs for further LANs and brokers.
+type Steps struct{ firewall, forwarding step }
+
+// MissingSteps returns the firewall rules and settings that a gateway lacks for further LANs and brokers.
+func (h *Host) MissingSteps(ctx context.Context, g Gateway) Steps {
+	if len(g.LANs)+len(g.Sites)+len(g.Brokers) == 0 {
+		return Steps{}
 	}
-	h.firewall(ctx, g).write(w)
-	h.forwarding(g.LANs).manual.write(w)
-	h.WriteRoutes(w, g.LANs, g.Remote)
+	return Steps{h.firewall(ctx, g), h.forwarding(slices.Concat(g.LANs, g.Sites)).manual}
+}
+
+// Names names the steps, and is empty if none is missing.
+func (s Steps) Names() (names []string) {
+	if len(s.firewall.commands) > 0 {
+		names = append(names, "the firewall rules")
+	}
+	if len(s.forwarding.commands) > 0 {
+		names = append(names, "the forwarding setting")
+	}
+	return names
+}
+
+// Write prints the commands of the steps.
+func (s Steps) Write(w io.Writer) {
+	s.firewall.write(w)
+	s.forwarding.write(w)
 }
 
 // HubLANs returns those of the sites' routes that lead beyond this host and the pool of tunnel addresses.

@@ -57,7 +57,7 @@ func (h *fakeHost) prepare(t *testing.T, config string, agree bool) (text string
 
 func TestNothingChangesWithoutConsent(t *testing.T) {
 	contents := map[string]string{
-		"/run/systemd/system": "", "systemctl show -P LoadState sheaf": "loaded", sysctlFile: "# mine",
+		"/run/systemd/system": "", "systemctl show -P LoadState sheaf": "loaded", SysctlFile: "# mine",
 		"/proc/sys/net/ipv4/ip_forward": "0\n", "/proc/sys/net/ipv6/conf/all/forwarding": "0\n",
 		"/proc/sys/net/ipv6/conf/wan.1/accept_ra": "1\n", "/proc/sys/net/ipv6/conf/lan/accept_ra": "0\n",
 	}
@@ -71,7 +71,7 @@ func TestNothingChangesWithoutConsent(t *testing.T) {
 		clitest.WriteText(t, h.file("/proc/sys/net/ipv4/ip_forward"), "0")
 		text, started, err = h.prepare(t, h.DefaultConfig(), true)
 		const want = "# mine\nnet/ipv4/ip_forward=1\nnet/ipv6/conf/wan.1/accept_ra=2\nnet/ipv6/conf/all/forwarding=1\n"
-		if got := clitest.ReadText(t, h.file(sysctlFile)); got != want || !started || err != nil || h.sysctl("net/ipv4/ip_forward") != "1" {
+		if got := clitest.ReadText(t, h.file(SysctlFile)); got != want || !started || err != nil || h.sysctl("net/ipv4/ip_forward") != "1" {
 			t.Errorf("started: %v, error: %v, saved:\n%s\n%s", started, err, got, text)
 		}
 	}
@@ -137,7 +137,7 @@ func TestForwardingSurvivesAPowerFailure(t *testing.T) {
 	h := newFakeHost(t, nil)
 	disk := durabletest.Watch(t, h.Root)
 	clitest.Must(t, h.saveSettings([]setting{{"a", "1"}}))
-	if got := durabletest.Content(sysctlFile)(disk.Crash()); !strings.HasSuffix(got, "a=1\n") {
+	if got := durabletest.Content(SysctlFile)(disk.Crash()); !strings.HasSuffix(got, "a=1\n") {
 		t.Errorf("a power failure leaves %s", got)
 	}
 }

@@ -3,6 +3,7 @@ package hostsetup
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -39,6 +40,14 @@ func (h *Host) service(ctx context.Context, g Gateway) offer {
 		manual:   step{"Start the gateway, now and at boot", h.asRoot(commands...)},
 		apply:    func() (string, error) { return report, h.runAll(ctx, commands) },
 	}
+}
+
+// StartCommand returns the command line that starts a gateway that is stopped.
+func (h *Host) StartCommand(ctx context.Context, config string) string {
+	if s := h.findService(ctx, config); s != nil {
+		return strings.Join(h.asRoot(append(s.enable, s.restart)...), " && ")
+	}
+	return h.Command("up", config)
 }
 
 // offerReload offers to update a running service. A restart ends the clients' connections, so it is the last resort.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/display"
@@ -30,21 +29,46 @@ func (c *command) writeLostRoutes(earlier setkeys.Access, changes []setkeys.Chan
 	}
 }
 
-// writeHostSteps prints what the hosts need for the destinations that a change has added or adopted.
-func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
-	added := c.file.Access().NewDestinations(earlier)
-	var adopted []netip.AddrPort
+// remainingSteps holds what else it takes until traffic flows to the destinations that a change has added or adopted.
+type remainingSteps struct {
+	gateway hostsetup.Gateway
+	host    hostsetup.Steps
+	sites   siteToSite
+}
+
+// destinations returns those that the changes have added to reach. A repeated command examines all of them again.
+func (c *command) destinations(earlier setkeys.Access, changes []setkeys.Change) []string {
+	if !c.file.IsChanged() && isNamed(changes, setkeys.KeyReach) {
+		earlier = setkeys.AccessOf(new(config.Config), nil)
+	}
+	return c.file.Access().NewDestinations(earlier)
+}
+
+// findRemainingSteps examines this host and the other sites for the added destinations and the adopted servers.
+func (c *command) findRemainingSteps(ctx context.Context, host *hostsetup.Host, added []string) (r remainingSteps) {
+	g := &r.gateway
 	for _, a := range c.adoptees {
-		adopted = append(adopted, a.onHost...)
+		g.Brokers = append(g.Brokers, a.onHost...)
 	}
-	if len(added)+len(adopted) == 0 || c.cfg.TUN == nil {
-		return
+	if len(added)+len(g.Brokers) == 0 || c.cfg.TUN == nil {
+		return remainingSteps{}
 	}
-	tunnel := c.tunnelPrefixes()
-	host, remote := hostsetup.Local(), c.sitePrefixes(tunnel)
-	g := hostsetup.Gateway{Tunnel: c.cfg.TUN.Name, Brokers: adopted, Protocols: c.cfg.Bindings(), Remote: remote[:min(len(remote), maxReturnRoutes)]}
+	tunnel, members := c.tunnelPrefixes(), c.members()
+	g.Tunnel, g.Protocols, g.Remote = c.cfg.TUN.Name, c.cfg.Bindings(), c.sitePrefixes(tunnel)
 	for _, destination := range added {
-		lans := host.HubLANs([]netip.Prefix{setkeys.RouteTo(destination)}, tunnel)
+		route := setkeys.RouteTo(destination)
+		isForServers := slices.ContainsFunc(slices.Concat(host.Attached, tunnel), route.Overlaps)
+		hasSite := slices.ContainsFunc(members, func(m member) bool { return slices.ContainsFunc(m.lans, route.Overlaps) })
+		for i := range members {
+			if hasSite && (c.scope.Site == "" || c.scope.Site == members[i].name) {
+				r.sites.add(&members[i], route, members, isForServers)
+			}
+		}
+		if hasSite && !isForServers {
+			g.Sites = append(g.Sites, route)
+			continue
+		}
+		lans := host.HubLANs([]netip.Prefix{route}, tunnel)
 		g.LANs = append(g.LANs, lans...)
 		if server, err := netip.ParseAddrPort(destination); err == nil && len(lans) == 0 && !setkeys.IsSiteGateway(c.cfg, destination) {
 			g.Brokers = append(g.Brokers, server)
@@ -52,10 +76,30 @@ func (c *command) writeHostSteps(ctx context.Context, earlier setkeys.Access) {
 	}
 	slices.SortFunc(g.LANs, netip.Prefix.Compare)
 	g.LANs = slices.Compact(g.LANs)
-	host.WriteSteps(ctx, g, c.out)
-	if len(g.LANs) > 0 && len(remote) > maxReturnRoutes {
+	r.host = host.MissingSteps(ctx, *g)
+	return r
+}
+
+// limits returns a clause for each of the steps that keeps a site's traffic from flowing.
+func (r *remainingSteps) limits(site string) (reasons []string) {
+	if names := r.host.Names(); len(names) > 0 {
+		reasons = append(reasons, "this host still needs "+strings.Join(names, " and ")+" below")
+	}
+	if reason := r.sites.limits[site]; reason != "" {
+		reasons = append(reasons, reason)
+	}
+	return reasons
+}
+
+// writeRemainingSteps prints the commands of those steps, and the routes that the LANs need.
+func (c *command) writeRemainingSteps(host *hostsetup.Host) {
+	g := &c.remaining.gateway
+	c.remaining.host.Write(c.out)
+	host.WriteRoutes(c.out, g.LANs, g.Remote[:min(len(g.Remote), maxReturnRoutes)])
+	if len(g.LANs) > 0 && len(g.Remote) > maxReturnRoutes {
 		fmt.Fprintln(c.out, "\nDo the same for the other prefixes in \"sheaf route list\", or for a range that covers them.")
 	}
+	c.writeSiteToSite(&c.remaining.sites)
 }
 
 // tunnelPrefixes returns the networks of the TUN interface.
@@ -69,15 +113,9 @@ func (c *command) tunnelPrefixes() (all []netip.Prefix) {
 // sitePrefixes returns the tunnel's networks, followed by the LANs of the sites in the scope.
 func (c *command) sitePrefixes(tunnel []netip.Prefix) []netip.Prefix {
 	all := slices.Clone(tunnel)
-	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
-	for i := range peers {
-		if c.scope.Site != "" && peers[i].Name != c.scope.Site {
-			continue
-		}
-		for _, p := range config.List(peers[i].Allowed) {
-			if !slices.ContainsFunc(tunnel, p.Overlaps) {
-				all = append(all, p)
-			}
+	for _, m := range c.members() {
+		if c.scope.Site == "" || m.name == c.scope.Site {
+			all = append(all, m.lans...)
 		}
 	}
 	return all

@@ -14,6 +14,7 @@ import (
 	"sheaf/internal/store/setkeys"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
 // change edits the file, applies it and reports the result. It reports false if the change is saved,
@@ -59,7 +60,8 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 	applied := c.checkNotOverruled(shown, changes) && c.agreesWithFile(inEffect) && isServed
 	complete = applied && len(unapplied) == 0
 
-	keys := sentKeys(shown, changes)
+	keys, host, added := sentKeys(shown, changes), hostsetup.Local(), c.destinations(earlier, changes)
+	c.remaining = c.findRemainingSteps(ctx, host, added)
 	switch {
 	case c.client == nil:
 		fmt.Fprintln(c.out, "No gateway answered, so the change takes effect when it next starts or reloads.")
@@ -79,7 +81,10 @@ func (c *command) change(ctx context.Context, changes []setkeys.Change) (complet
 		complete = c.writeSites(peers, keys) && complete
 	}
 	c.writeOverrides(slices.DeleteFunc(keysOf(shown), setkeys.IsSent))
-	c.writeHostSteps(ctx, earlier)
+	if len(added) > 0 {
+		c.writeSitesWithoutLAN(peers)
+	}
+	c.writeRemainingSteps(host)
 	c.writeObstacles()
 	return complete, nil
 }

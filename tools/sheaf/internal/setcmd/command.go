@@ -44,8 +44,9 @@ type command struct {
 	file      *setkeys.File
 	client    *engine.Client
 	// lastUp has the time at which each site was last seen to be connected, while a change was awaited.
-	lastUp   map[string]time.Time
-	adoptees []*adoptee
+	lastUp    map[string]time.Time
+	adoptees  []*adoptee
+	remaining remainingSteps
 	// unlock lets other commands edit the files.
 	unlock func()
 }

@@ -106,7 +106,7 @@ func (c *command) limits(keys []string) map[string][]string {
 	found := map[string][]string{}
 	peers, _ := engine.InspectPeers(c.cfg) // A bad file is not in effect.
 	for i := range peers {
-		found[peers[i].Name] = append(setkeys.Limits(c.cfg, &peers[i], keys), c.adoptionLimits()...)
+		found[peers[i].Name] = slices.Concat(setkeys.Limits(c.cfg, &peers[i], keys), c.adoptionLimits(), c.remaining.limits(peers[i].Name))
 	}
 	return found
 }

@@ -172,7 +172,8 @@ func (c *command) writeSites(peers []engine.PeerSummary, keys []string) (complet
 	for i := range peers {
 		text, ok := c.outcome(&peers[i], keys)
 		if text == inEffectText || text == offlineText {
-			own, reasons := overrides[peers[i].Name], slices.Concat(limits[peers[i].Name], firewallLimits(&peers[i], keys), tlsLimits(&peers[i], keys))
+			p := &peers[i]
+			own, reasons := overrides[p.Name], slices.Concat(limits[p.Name], firewallLimits(p, keys), tlsLimits(p, keys), c.lanLimits(p))
 			if len(reasons) > 0 && text == inEffectText {
 				text = "Accepted"
 			}
@@ -209,6 +210,31 @@ func firewallLimits(p *engine.PeerSummary, keys []string) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf(`the site cannot read its firewall (%s), so run "sudo sheaf doctor" there`, p.Paths.FirewallFault)}
+}
+
+const addSubnet = `"sudo sheaf peer add-subnet NAME PREFIX"`
+
+func hasNoLAN(p *engine.PeerSummary) bool {
+	return len(p.Addresses) > 0 && len(p.Addresses) == len(p.Allowed)
+}
+
+// lanLimits returns a clause if the command adopts a server for a site whose devices the hub would not accept.
+func (c *command) lanLimits(p *engine.PeerSummary) []string {
+	if len(c.adoptees) == 0 || !hasNoLAN(p) {
+		return nil
+	}
+	return []string{"the hub knows no LAN of the site, so only programs on its gateway move until you run " + addSubnet}
+}
+
+// writeSitesWithoutLAN names the sites at which only the gateway itself can use a new destination.
+func (c *command) writeSitesWithoutLAN(peers []engine.PeerSummary) {
+	var names []string
+	for i := range peers {
+		if hasNoLAN(&peers[i]) && c.cfg.Enrol != nil {
+			names = append(names, peers[i].Name)
+		}
+	}
+	writeGroup(c.out, "Only for programs on the gateway, until "+addSubnet+" adds the devices' LAN", names)
 }
 
 // batchingKeys act only on messages that split mode can read.
