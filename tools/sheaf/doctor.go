@@ -33,8 +33,12 @@ With HOST:PORT, the running gateway also opens one TCP connection to that server
 through the tunnel, and doctor says where it fails. On the server's own gateway it
 connects directly, and checks the reach setting of each peer.
 
-Each finding begins with ok, skip, warn or FAIL. The exit code is 0 if no check failed,
-1 if one did, and 2 if the command line is invalid.`,
+Each finding begins with ok, skip, warn or FAIL. On a terminal, the passed checks of the
+host share one line. At the end, doctor says whether it has seen a client get through,
+or else which link between the clients and their server is missing or unchecked.
+
+The exit code is 0 if no check failed, 1 if one did, and 2 if the command line is
+invalid. A gateway that is not running gets only a warning.`,
 		Example: `  sudo sheaf doctor
   sudo sheaf doctor 10.2.0.10:1883
   sheaf doctor -c userspace-clients.toml`,
@@ -55,6 +59,7 @@ Each finding begins with ok, skip, warn or FAIL. The exit code is 0 if no check 
 		},
 	}
 	configFlag(cmd, &o.Config)
+	cmd.Flags().BoolVarP(&o.Verbose, "verbose", "v", false, "list the passed checks of the host on a terminal too")
 	cmd.Flags().BoolVar(&o.All, "all", false, "list every finding instead of summarising similar ones")
 	cmd.Flags().Var(cli.Duration(&o.Timeout, doctor.DefaultTimeout), "timeout", "maximum time to wait for DNS and for the peers")
 	return cmd

@@ -37,7 +37,7 @@ func TestDoctorPeers(t *testing.T) {
 	p := clitest.NewPair(t, server)
 	broken := filepath.Join(filepath.Dir(p.Clients), "none.toml")
 	doctorOn(t, broken, cli.ExitFailing, "FAIL configuration", "no such file", "-c FILE")
-	doctorOn(t, p.Clients, cli.ExitFailing, "ok configuration", "ok control no gateway is running", "ok key", "FAIL peer broker cannot be reached", "fix: start the peer's gateway", "1 failure and ")
+	doctorOn(t, p.Clients, cli.ExitFailing, "ok configuration", "warn gateway no gateway is running", "ok key", "FAIL peer broker cannot be reached", "fix: start the peer's gateway", "1 failure and ")
 	doctorOn(t, clitest.Edited(t, p.Broker, server, "127.0.0.1:1"), cli.ExitOK, "skip peer clients initiates the connection", "ok listen "+p.Listen+" is free", "warn terminate cannot connect to server 127.0.0.1:1")
 
 	stop, _, stderr := started(t, p.Broker)

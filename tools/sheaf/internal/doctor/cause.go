@@ -29,11 +29,14 @@ const (
 	layerOther
 )
 
+// subjectGateway is the subject of the warning that no gateway is running.
+const subjectGateway = "gateway"
+
 // layers has the subjects that are not in layerOther.
 var layers = map[string]layer{
 	"configuration": layerGateway, "control": layerGateway, "key": layerGateway, "driver": layerGateway,
 	"capability": layerGateway, "privileges": layerGateway, "address": layerGateway, "interface": layerGateway,
-	"memory": layerGateway,
+	"memory": layerGateway, subjectGateway: layerGateway,
 
 	"peer files": layerTunnel, "connections": layerTunnel, "peer": layerTunnel,
 
@@ -58,14 +61,14 @@ func (p *problem) layer() layer {
 
 // findCause returns the problem that is most likely to explain the others. There must be one.
 //
-// That is the failure in the earliest layer, and a LAN that is cut off counts as one. A warning about the path may be
-// intentional, so it precedes the clients' own problems only if a server cannot be reached.
+// That is the failure in the earliest layer, and a LAN that is cut off counts as one. A stopped gateway comes next.
+// A warning about the path may be intentional, so it precedes the clients' own problems only if a server cannot be reached.
 func findCause(problems []problem, isServerUnreached bool) problem {
 	weight := func(p problem) int {
 		switch l := p.layer(); {
 		case p.isFailure && l != layerClients && l != layerService, l == layerLAN:
 			return 0
-		case isServerUnreached && l == layerPath:
+		case p.subject == subjectGateway, isServerUnreached && l == layerPath:
 			return 1
 		case p.isFailure:
 			return 2

@@ -99,6 +99,9 @@ var checkCases = map[string]struct {
 	"configuration": {"FAIL configuration", func(x *trial) { x.top(either(x, `log = "info"`, `log = "loud"`)) }},
 	"control": {"FAIL control cannot create", func(x *trial) {
 		x.config = strings.Replace(x.config, "c.sock", either(x, "c.sock", "missing/c.sock"), 1)
+		if !x.broken {
+			x.start()
+		}
 	}},
 	"key": {"FAIL key", func(x *trial) {
 		clitest.Must(x.T, os.Chmod(filepath.Join(x.dir, "key"), either[os.FileMode](x, 0o600, 0o644)))
@@ -234,6 +237,9 @@ var checkCases = map[string]struct {
 		x.start()
 		x.status.Strangers = 1
 		x.status.Peers[0].Symptoms.SilentHere = either(x, nil, []engine.SilentHost{{Host: netip.MustParseAddr("10.1.0.9")}})
+	}},
+	"site's LANs": {"warn LAN the hub does not know 192.168.1.0/24", func(x *trial) {
+		x.joinAsRouter(nil, either(x, []netip.Prefix{siteLAN}, nil))
 	}},
 	"LANs": {"warn LAN eth0 has no carrier", func(x *trial) {
 		x.config += "reach = ['10.1.0.0/16']\n"

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -124,7 +125,12 @@ func (d *doctor) checkControl(ctx context.Context) {
 		d.fail("control", "run as root, or set control to a path in a writable directory", "cannot create the socket in %s: %v", dir, err)
 		return
 	}
-	d.ok("control", "no gateway is running; %s is free", path)
+	if d.cfg == nil { // That has a failure of its own.
+		return
+	}
+	// This is no failure, because doctor also checks a host before the first start.
+	h := d.host.setup()
+	d.warn(subjectGateway, "start it: "+h.StartCommand(ctx, cmp.Or(d.path, h.DefaultConfig())), "no gateway is running, so nothing can use the tunnel")
 }
 
 // checkKey reads the key.

@@ -21,6 +21,9 @@ type doctor struct {
 	path string // path names the configuration file.
 	all  bool   // all disables the limit on similar findings.
 	out  io.Writer
+	// folds replaces the passed checks of the host with one line, and folded counts them.
+	folds  bool
+	folded uint64
 
 	server Server
 
@@ -34,6 +37,7 @@ type doctor struct {
 	key          *tunnel.Key    // key is nil if the key cannot be loaded.
 	net          *network       // net is nil if the kernel's tables cannot be read.
 	running      *engine.Status // running is nil unless a gateway answered.
+	grant        *engine.Grant  // grant is nil unless a site has asked its hub.
 	mayBeRunning bool           // mayBeRunning is true if the control socket gave no clear answer.
 
 	kinds              []findingKind // kinds is ordered by first occurrence.
@@ -68,6 +72,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"driver", mayUseTUN, d.checkDriver},
 		{"capability", mayUseTUN, d.checkCapability},
 		{"network", usesTUN, d.checkNetwork},
+		{"site's LANs", d.isConnectedSite, func() { d.checkSiteLANs(ctx) }},
 		{"LANs", hasNetwork, d.checkLANs},
 		{"interface name", hasNetwork, d.checkName},
 		{"routes", hasNetwork, d.checkRoutes},
@@ -103,8 +108,8 @@ func (d *doctor) checks(ctx context.Context) []check {
 	}
 }
 
-// run performs the checks that apply, and ends with a summary and the likeliest cause. It returns exit code 1 as an error
-// if any of them fails.
+// run performs the checks that apply, and ends with a summary, a conclusion and the likeliest cause. It returns exit code 1
+// as an error if any of them fails.
 func (d *doctor) run(ctx context.Context) error {
 	for _, c := range d.checks(ctx) {
 		if c.applies() {
@@ -125,6 +130,7 @@ func (d *doctor) run(ctx context.Context) error {
 	default:
 		d.printf("\nall checks passed\n")
 	}
+	d.printf("%s\n", display.OneLine(d.conclusion()))
 	d.printCause()
 	if d.err != nil {
 		return fmt.Errorf("writing the findings to standard output: %w", d.err)
@@ -141,9 +147,10 @@ func (d *doctor) isRunning() bool { return d.running != nil }
 
 // Options selects what Run checks and prints.
 type Options struct {
-	Config string // Config is the path of the configuration file.
-	All    bool   // All prints every finding instead of summarising similar ones.
-	Server Server // Server is tested through the tunnel, unless it is zero.
+	Config  string // Config is the path of the configuration file.
+	All     bool   // All prints every finding instead of summarising similar ones.
+	Verbose bool   // Verbose lists the passed checks of the host on a terminal too. All implies it.
+	Server  Server // Server is tested through the tunnel, unless it is zero.
 
 	// Timeout limits the DNS look-ups and test connections. Zero selects DefaultTimeout.
 	Timeout time.Duration
@@ -153,6 +160,7 @@ type Options struct {
 // gateway, or nil if none answered. If a check fails, the error is a [cli.ExitCode].
 func Run(ctx context.Context, o Options, out io.Writer) (*engine.Status, error) {
 	d := &doctor{host: localHost(), path: o.Config, all: o.All, server: o.Server, timeout: o.Timeout, out: out}
+	d.folds = display.NewScreen(out).IsTerminal() && !o.Verbose && !o.All
 	err := d.run(ctx)
 	return d.running, err
 }

@@ -72,6 +72,7 @@ func newFakeHost(t *testing.T) *fakeHost {
 		listener: privilege.ListenerOf,
 		detours:  func(string, []netip.Prefix) ([]netstack.Detour, bool, error) { return nil, false, nil },
 		links:    fakePath{},
+		askHub:   func(context.Context, string) (*engine.Grant, error) { return nil, engine.ErrHubUnreachable },
 
 		hookedChains: func() (map[firewall.Hook][]string, error) { return nil, nil },
 	}
@@ -308,7 +309,7 @@ func TestDoctorHost(t *testing.T) {
 				if failed := strings.HasPrefix(line, "FAIL"); failed != (d.failures > 0) {
 					t.Errorf("%d failures\n%s", d.failures, out)
 				}
-				if test.name == "well" && d.warnings > 0 {
+				if test.name == "well" && d.warnings != 1 { // No gateway is running.
 					t.Errorf("%d warnings\n%s", d.warnings, out)
 				}
 				return

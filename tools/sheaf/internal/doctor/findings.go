@@ -18,7 +18,19 @@ func (d *doctor) printf(format string, args ...any) {
 // maxSimilar limits how many findings of one kind are printed.
 const maxSimilar = 5
 
-const severityFailure = "FAIL"
+// These are the words with which findings begin.
+const (
+	severityPassed  = "ok"
+	severitySkipped = "skip"
+	severityWarning = "warn"
+	severityFailure = "FAIL"
+)
+
+// hostSubjects lists the subjects whose passed checks can be folded into one line.
+var hostSubjects = []string{
+	"control", "key", "clock", "driver", "capability", "network", subjectLAN, "interface", "routes", "ip rules", "fallback",
+	"forwarding", "rp_filter", "MTU", "networkd", "firewall", "redirect", "privileges", "UDP buffers", "listen", "memory", "status",
+}
 
 // A findingKind counts the findings that differ only in names and numbers.
 type findingKind struct {
@@ -48,8 +60,11 @@ func (d *doctor) report(severity, about, fix, format string, args ...any) {
 	}
 }
 
-// reportOmitted prints how many findings report has suppressed.
+// reportOmitted prints how many findings have been folded or suppressed.
 func (d *doctor) reportOmitted() {
+	if d.folded > 0 {
+		d.printFinding(severityPassed, "host", display.Count(d.folded, "check")+" passed (use --verbose to list them)", "")
+	}
 	for _, k := range d.kinds {
 		if k.n > maxSimilar && !d.all {
 			d.printFinding(k.severity, k.subject, fmt.Sprintf("and %d more (use --all to list them), similar to: %s", k.n-maxSimilar, k.first), "")
@@ -67,19 +82,23 @@ func (d *doctor) printFinding(severity, about, what, fix string) {
 
 // ok reports a check that passed.
 func (d *doctor) ok(about, format string, args ...any) {
-	d.report("ok", about, "", format, args...)
+	if d.folds && slices.Contains(hostSubjects, about) {
+		d.folded++
+		return
+	}
+	d.report(severityPassed, about, "", format, args...)
 }
 
 // skip reports a check that could not be made, although nothing is wrong.
 func (d *doctor) skip(about, format string, args ...any) {
 	d.skipped++
-	d.report("skip", about, "", format, args...)
+	d.report(severitySkipped, about, "", format, args...)
 }
 
 // warn reports a possible problem that may be intentional.
 func (d *doctor) warn(about, fix, format string, args ...any) {
 	d.warnings++
-	d.report("warn", about, fix, format, args...)
+	d.report(severityWarning, about, fix, format, args...)
 }
 
 // warnUnchecked is like warn for a check that could not be made. That is never the cause of another finding.

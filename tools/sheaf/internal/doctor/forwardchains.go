@@ -53,7 +53,9 @@ func (c *forwardChains) checkSegment(ctx context.Context, lan netip.Prefix, s fi
 	if s.Interface != "" {
 		between = fmt.Sprintf("between %v on %s and %s", s.Prefix, s.Interface, c.tunnelInterface())
 	}
-	fix := func() string { return c.firewallFix(ctx, c.rules, firewall.Needs{LANs: []netip.Prefix{lan}}) }
+	fix := func() string {
+		return c.fixForLANs(c.firewallFix(ctx, c.rules, firewall.Needs{LANs: []netip.Prefix{lan}}), lan)
+	}
 	switch v := c.judge(s.Into(c.tunnelInterface())); v.Outcome {
 	case firewall.Dropped:
 		c.fail("firewall", fix(), "%v drops forwarded packets %s", v.Chain, between)

@@ -9,6 +9,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/config"
 	"sheaf/internal/store/setkeys"
+	"sheaf/tools/sheaf/internal/hostsetup"
 )
 
 // A transit describes the traffic that this host must forward between the tunnel and other hosts.
@@ -149,7 +150,7 @@ func (d *doctor) checkForwarding() {
 	_, hasJoined := d.joinNote()
 	switch {
 	case t.needed():
-	case hasJoined: // Only the hub knows whether it has added a LAN since.
+	case hasJoined && d.grant == nil: // Only the hub knows whether it has added a LAN since.
 		d.skip("forwarding", `not checked: the site had no LAN when it joined; after "sheaf peer add-subnet" on the hub, run "sheaf join --refresh" here`)
 	case t.unknown:
 		d.skip("forwarding", "not checked: the configuration does not say whether other hosts use the tunnel")
@@ -161,7 +162,8 @@ func (d *doctor) checkForwarding() {
 		case "":
 			d.warn("forwarding", "check that the kernel supports this IP version", "%s does not exist on this host", name)
 		case "0":
-			d.warn("forwarding", fmt.Sprintf("sysctl -w %s=1, and add it to /etc/sysctl.d/sheaf.conf to make it permanent%s", name, more),
+			fix := fmt.Sprintf("sysctl -w %s=1, and add it to %s to make it permanent%s", name, hostsetup.SysctlFile, more)
+			d.warn("forwarding", d.fixForLANs(fix, t.lans...),
 				"%s is 0: only local programs can use the tunnel; packets from other hosts are dropped", name)
 		default:
 			d.ok("forwarding", "%s is %s", name, value)

@@ -7,10 +7,12 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"sheaf/engine"
 	"sheaf/internal/base/prefixtable"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/firewall"
@@ -33,6 +35,8 @@ type host struct {
 	links pathNetwork
 	// lookUp asks the DNS for the name in a certificate, and whether a portal answers in its place. It may be nil.
 	lookUp func(ctx context.Context, network, name string) ([]netip.Addr, error)
+	// askHub fetches the current grant of the site with a configuration file.
+	askHub func(ctx context.Context, config string) (*engine.Grant, error)
 	slim   bool // slim is true in the slim build.
 	// hookedChains asks the kernel for the chains of nftables.
 	hookedChains func() (map[firewall.Hook][]string, error)
@@ -42,7 +46,7 @@ func localHost() *host {
 	f := firewall.Local()
 	return &host{
 		network: readNetwork, now: time.Now, output: f.Run, hookedChains: f.HookedChains, lookUp: net.DefaultResolver.LookupNetIP,
-		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{}, slim: !netstack.HasStack,
+		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{}, askHub: askHub, slim: !netstack.HasStack,
 	}
 }
 
@@ -87,6 +91,20 @@ func (h *host) sysctlNumber(name string) int {
 		return -1
 	}
 	return n
+}
+
+// reversePathDrops returns how many packets reverse-path filtering has dropped, and reports whether that is known.
+func (h *host) reversePathDrops() (n uint64, ok bool) {
+	b, _ := os.ReadFile(h.file("/proc/net/netstat"))
+	lines := strings.Split(string(b), "\n") // Each line of names is followed by one of values.
+	for i := 0; i+1 < len(lines); i += 2 {
+		values := strings.Fields(lines[i+1])
+		if column := slices.Index(strings.Fields(lines[i]), "IPReversePathFilter"); column >= 0 && column < len(values) {
+			n, err := strconv.ParseUint(values[column], 10, 64)
+			return n, err == nil
+		}
+	}
+	return 0, false
 }
 
 // capable reports whether this process has a capability (linux/capability.h).

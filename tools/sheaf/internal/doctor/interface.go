@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"sheaf/internal/base/containernet"
 	"sheaf/internal/base/system"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/display"
@@ -98,16 +99,17 @@ func (d *doctor) checkRoutes() {
 				d.fail("address", "give the tunnel an address of its own", "%v is already assigned to %s", a.Addr(), have.iface)
 			}
 		}
-		if err := d.overlap(a.Masked()); err != nil && (err.Other == err.Prefix || !err.Onward) {
-			d.fail("address", "give the tunnel a subnet that is used nowhere else", "%v: %v", a.Prefix, err)
+		if errs := d.overlaps(a.Masked()); len(errs) > 0 && (errs[0].Other == errs[0].Prefix || !errs[0].Onward) {
+			d.fail("address", "give the tunnel a subnet that is used nowhere else", "%v: %v", a.Prefix, errs[0])
 		}
 	}
 	n := 0
+	var local []netip.Prefix
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		for _, a := range p.Allowed {
 			n++
-			d.checkOverlap(fmt.Sprintf("[[peer]] %q", p.Name), a.Prefix)
+			local = append(local, d.checkOverlap(fmt.Sprintf("[[peer]] %q", p.Name), a.Prefix)...)
 			for _, t := range d.cfg.TUN.Address {
 				if a.Prefix == t.Masked() {
 					d.fail("routes", fmt.Sprintf("set address to %v/%d, or remove %v from allowed", t.Addr(), t.Addr().BitLen(), a.Prefix),
@@ -121,34 +123,75 @@ func (d *doctor) checkRoutes() {
 			}
 		}
 	}
-	if d.failures+d.warnings == before {
-		d.ok("routes", "nothing on this host overlaps the peers' %s", display.Count(uint64(n), "subnet"))
+	subnets := display.Count(uint64(n), "subnet")
+	switch {
+	case d.failures+d.warnings != before:
+	case len(local) > 0:
+		d.ok("routes", "within the peers' %s, this host's own networks stay out of the tunnel, such as %v", subnets, local[0])
+	default:
+		d.ok("routes", "nothing on this host overlaps the peers' %s", subnets)
 	}
 }
 
-// checkOverlap reports a host route that competes with a peer's prefix or takes some of its packets.
-func (d *doctor) checkOverlap(peer string, p netip.Prefix) {
-	const fix = `check "ip route", and list only the peer's subnets in allowed`
+// checkOverlap reports a host route that competes with a peer's prefix or takes some of its packets. It returns the
+// routes that do so on purpose.
+func (d *doctor) checkOverlap(peer string, p netip.Prefix) (intended []netip.Prefix) {
+	fix := `check "ip route"; give the local network other addresses, or list only the peer's subnets in allowed`
+	if d.isEnrolled() {
+		fix = `check "ip route", and give the local network other addresses; for containers, choose another subnet or address pool`
+	}
 	for _, part := range netstack.KernelPrefixes(p) {
-		switch err := d.overlap(part); {
-		case err == nil:
-		case err.Other == part:
-			d.fail("routes", fix, "%s: %v", peer, err)
-		case !d.isSupernet(p):
-			d.warn("routes", fix, "%s: %v", peer, err)
+		for i, err := range d.overlaps(part) {
+			switch server := d.hiddenServer(err.Other); {
+			case err.Other == part:
+				d.fail("routes", fix, "%s: %v", peer, err)
+			case server.IsValid():
+				d.warn("routes", fix, "%s: %v, which hides the server %v", peer, err, server)
+			case d.isSupernet(p):
+				intended = append(intended, err.Other)
+			case i == 0:
+				d.warn("routes", fix, "%s: %v", peer, err)
+			}
 		}
 	}
+	return intended
 }
 
-// isSupernet reports whether p evidently surrounds the host's own networks on purpose.
+// isEnrolled reports whether init or join has set up this gateway, so that it knows the LANs that it serves.
+func (d *doctor) isEnrolled() bool {
+	_, hasJoined := d.joinNote()
+	return hasJoined || d.cfg.Enrol != nil
+}
+
+// hiddenServer returns a server behind a site's hub that lies in one of the host's networks, or zero.
+func (d *doctor) hiddenServer(network netip.Prefix) netip.AddrPort {
+	note, hasJoined := d.joinNote()
+	if !hasJoined || slices.ContainsFunc(note.LANs, network.Overlaps) {
+		return netip.AddrPort{}
+	}
+	servers := note.Brokers
+	if d.isRunning() {
+		servers = append(servers, serversByUse(d.running.Peers)...)
+	}
+	if i := slices.IndexFunc(servers, func(s netip.AddrPort) bool { return network.Contains(s.Addr()) }); i >= 0 {
+		return servers[i]
+	}
+	return netip.AddrPort{}
+}
+
+// isSupernet reports whether p evidently surrounds the host's own networks on purpose. A network of containers is no
+// such evidence, because their runtime chooses it. Nor is one that init or join does not know, apart from the uplink's.
 func (d *doctor) isSupernet(p netip.Prefix) bool {
 	return netstack.IsCatchAll(p) || slices.ContainsFunc(d.net.addresses, func(a netEntry) bool {
-		return a.iface != d.runningInterface() && !a.prefix.IsSingleIP() && covers(p, a.prefix)
+		if a.iface == d.runningInterface() || a.prefix.IsSingleIP() || !covers(p, a.prefix) || containernet.IsBridge(a.iface) {
+			return false
+		}
+		return !d.isEnrolled() || d.isUplink(a.iface) || slices.ContainsFunc(d.transit().lans, a.prefix.Overlaps)
 	})
 }
 
-// overlap describes the least specific host route that takes precedence for any part of p, if any.
-func (d *doctor) overlap(p netip.Prefix) *netstack.OverlapError {
+// overlaps describes the host routes that take precedence for any part of p, beginning with the least specific.
+func (d *doctor) overlaps(p netip.Prefix) (all []*netstack.OverlapError) {
 	for _, r := range d.net.within(p) {
 		other := r.prefix
 		switch {
@@ -157,10 +200,10 @@ func (d *doctor) overlap(p netip.Prefix) *netstack.OverlapError {
 		case other == p && r.onward && d.cfg.TUN.WithdrawsRoutes() && netstack.GivesWay(p, r.metric, uint32(d.cfg.TUN.Metric)):
 		case other.Addr().IsLinkLocalUnicast() || other.Addr().IsMulticast():
 		default:
-			return &netstack.OverlapError{Prefix: p, Other: other, Device: r.iface, Onward: r.onward, Metric: r.metric}
+			all = append(all, &netstack.OverlapError{Prefix: p, Other: other, Device: r.iface, Onward: r.onward, Metric: r.metric})
 		}
 	}
-	return nil
+	return all
 }
 
 // rpFilterStrict is the rp_filter value for strict reverse-path filtering (RFC 3704 section 2.2).
@@ -183,15 +226,20 @@ func (d *doctor) checkReversePath() {
 			return
 		}
 	}
-	switch max(a, b) {
-	case rpFilterStrict:
+	drops, areCounted := d.host.reversePathDrops()
+	switch mode := max(a, b); {
+	case mode == rpFilterStrict && areCounted && drops == 0:
+		d.ok("rp_filter", "strict, but it has dropped no packet")
+	case mode == rpFilterStrict && d.describeSuccess() != "":
+		d.ok("rp_filter", "strict, but a client has got through")
+	case mode == rpFilterStrict:
 		where := all
 		if b == rpFilterStrict {
 			where = device
 		}
 		d.warn("rp_filter", "sysctl -w "+all+"=2 (loose mode, which overrides the per-interface settings)",
 			"%s is 1 (strict): asymmetrically routed packets are dropped, for example from hosts that are also reachable outside the tunnel", where)
-	case -1:
+	case mode < 0:
 		d.warn("rp_filter", "check that /proc/sys is mounted", "cannot read the setting")
 	default:
 		d.ok("rp_filter", "not strict")

@@ -50,10 +50,8 @@ func (d *doctor) exits(n *network) []netEntry {
 
 // checkLANs checks the interfaces behind which the tunnel has clients or servers. Any other port may be unused.
 func (d *doctor) checkLANs() {
-	// An interface that is down loses its routes, but keeps its IPv4 addresses.
-	entries := slices.Concat(d.ownAddresses(), d.exits(d.net))
 	for _, lan := range d.usedLANs() {
-		toLAN := slices.DeleteFunc(slices.Clone(entries), func(e netEntry) bool { return e.prefix.Bits() == 0 || !e.prefix.Overlaps(lan) })
+		toLAN := d.waysTo(lan)
 		switch fault := d.net.commonFault(toLAN); {
 		case fault != "":
 			d.warn(subjectLAN, "check that interface, its cable, and the power of the switch or device at the other end", "%s, so %v is cut off", fault, lan)
@@ -63,6 +61,13 @@ func (d *doctor) checkLANs() {
 			d.skip(subjectLAN, "%v was not checked: this host has no address there, and no route of its own for it", lan)
 		}
 	}
+}
+
+// waysTo returns the host's addresses and routes in a LAN. An interface that is down loses its routes, but keeps its
+// IPv4 addresses.
+func (d *doctor) waysTo(lan netip.Prefix) []netEntry {
+	entries := slices.Concat(d.ownAddresses(), d.exits(d.net))
+	return slices.DeleteFunc(entries, func(e netEntry) bool { return e.prefix.Bits() == 0 || !e.prefix.Overlaps(lan) })
 }
 
 // usedLANs returns the networks on this side that the configuration names, or in which the gateway knows of hosts.

@@ -15,6 +15,9 @@ import (
 // maxProbes limits the servers that one run probes, and with them its cost on the link.
 const maxProbes = 16
 
+// questions lists the gateway's questions in the order of doctor's findings.
+var questions = []status.Question{status.QuestionReachability, status.QuestionBypass, status.QuestionSplitMode, status.QuestionSavings}
+
 // checkOutcome has the running gateway probe its servers, and reports the gateway's verdicts.
 func (d *doctor) checkOutcome(ctx context.Context) {
 	switch {
@@ -26,7 +29,7 @@ func (d *doctor) checkOutcome(ctx context.Context) {
 		d.skip("traffic", "not checked: the running gateway is of an older release, so restart it")
 	default:
 		d.probeServers(ctx)
-		for _, q := range []status.Question{status.QuestionReachability, status.QuestionBypass, status.QuestionSplitMode, status.QuestionSavings} {
+		for _, q := range questions {
 			d.reportVerdicts(q)
 		}
 	}

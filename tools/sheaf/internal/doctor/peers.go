@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/store/configedit"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
@@ -236,6 +237,27 @@ const fixClonedKey = `leave the original gateway and its peer as they are; on th
 // causeLane applies to a connected peer whose lanes are down for an unknown reason.
 const causeLane engine.Cause = "lane"
 
+// fixForInvitedSite returns the fix if a site that has joined with a token and its hub do not know each other's key.
+// Otherwise it returns "".
+func (d *doctor) fixForInvitedSite(why engine.Cause) string {
+	facts, _ := configedit.ReadJoinFacts(d.path) // The check of the configuration reports an error.
+	if facts.Name == "" {
+		return ""
+	}
+	invite := "sudo sheaf invite " + display.ShellQuote(facts.Name)
+	for _, lan := range facts.Invited().LANs {
+		invite += " --subnet " + lan.String()
+	}
+	steps := fmt.Sprintf("it needs a new invitation: run on the hub, with any --map that it had: %s; then run here: %s", invite, d.command("join TOKEN"))
+	switch why {
+	case engine.CauseRefused:
+		return "if the hub has removed or replaced this site, " + steps
+	case engine.CauseKey:
+		return `if the hub has changed its key, set the fingerprint of this [[peer]] to the new one; if the hub was set up again and has lost this site, ` + steps
+	}
+	return ""
+}
+
 // fixForCause says what to do about a peer that is not up.
 func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 	port := cli.PortOf(endpoint)
@@ -252,6 +274,9 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 		if !slices.Contains(kinds, kind) {
 			kinds = append(kinds, kind)
 		}
+	}
+	if fix := d.fixForInvitedSite(why); fix != "" {
+		return fix
 	}
 	switch why {
 	case engine.CauseOlder:

@@ -81,10 +81,15 @@ func (d *doctor) awaitHub(ctx context.Context, started bool) {
 	}
 }
 
-// joinNote returns what join has recorded of the invitation, and reports whether there is a record.
+// joinNote returns what join has recorded of the invitation, and reports whether there is a record. If the hub has
+// been asked, its answer replaces the LANs.
 func (d *doctor) joinNote() (configedit.JoinNote, bool) {
 	facts, _ := configedit.ReadJoinFacts(d.path) // The check of the configuration reports an error.
-	return facts.Invited(), facts.Note != nil
+	note := facts.Invited()
+	if d.grant != nil {
+		note.LANs = d.grant.Subnets
+	}
+	return note, facts.Note != nil
 }
 
 // invitedBrokers returns the brokers of the site's invitation that are still behind a peer.

@@ -34,8 +34,11 @@ func (d *doctor) checkRejectedConnections() {
 	switch calls := display.Count(d.running.Strangers, "connection attempt"); {
 	case c.Fingerprint != "" && !taken:
 		fix := `if "sheaf keygen KEY_FILE" prints this fingerprint on one of your gateways, add it to that [[peer]] table and reload`
-		if listed {
+		switch {
+		case listed:
 			fix = "the configuration already lists this key; reload it: systemctl reload sheaf, or send SIGHUP"
+		case d.cfg.Enrol != nil:
+			fix = "if that is a site that you have removed, stop its gateway, or let it join again with a new invitation: " + d.command("invite NAME")
 		}
 		d.warn("connections", fix, "%s refused; %s used the unknown key %s", calls, c.From, c.Fingerprint)
 	case d.running.Strangers > 0:

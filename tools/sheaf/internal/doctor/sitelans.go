@@ -1,0 +1,153 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine"
+	"sheaf/engine/status"
+	"sheaf/internal/base/addrscope"
+	"sheaf/internal/base/containernet"
+	"sheaf/internal/store/configedit"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// This file compares the networks of a site that has joined with the LANs that its hub has for it.
+
+// askHub fetches a site's current grant in one attempt, and changes nothing at either end.
+func askHub(ctx context.Context, config string) (*engine.Grant, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	g, _, err := engine.Join(ctx, engine.JoinOptions{Config: config, DryRun: true, Retrying: func(error) { cancel() }})
+	return g, err
+}
+
+// isConnectedSite reports whether this is a site in TUN mode that has joined, and that is connected to its first hub.
+func (d *doctor) isConnectedSite() bool {
+	if _, hasJoined := d.joinNote(); !hasJoined || d.net == nil || !d.isRunning() || len(d.cfg.Peers) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(d.running.Peers, func(p status.Peer) bool { return p.Up && p.Name == d.cfg.Peers[0].Name })
+}
+
+// checkSiteLANs asks the hub for the site's LANs, unless those that join has recorded cover all of the host's networks.
+// The later checks use the hub's answer, so they notice a LAN for which "join --refresh" has not been run.
+func (d *doctor) checkSiteLANs(ctx context.Context) {
+	if note, _ := d.joinNote(); len(note.LANs) > 0 && len(d.networksOutside(note.LANs)) == 0 {
+		d.ok(subjectLAN, "this site was set up for %s", display.List(note.LANs))
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
+	defer cancel()
+	grant, err := d.host.askHub(ctx, d.path)
+	if err != nil {
+		d.skip(subjectLAN, "not checked which LANs the hub has for this site: %v", err)
+		return
+	}
+	d.grant = grant
+	unknown := d.networksOutside(grant.Subnets)
+	silent, absent := slices.IndexFunc(unknown, d.hasUnansweredClient), slices.IndexFunc(grant.Subnets, d.isAbsent)
+	const cutOff = "the hub does not know %v on %s, so devices there cannot use the tunnel"
+	switch {
+	case len(unknown) > 0 && absent >= 0:
+		lan, wrong := unknown[max(silent, 0)], grant.Subnets[absent]
+		remove := fmt.Sprintf("sudo sheaf peer remove-subnet %s %v && ", display.ShellQuote(grant.Name), wrong)
+		d.warn(subjectLAN, d.fixUnknownLAN(remove, lan), cutOff+"; it has %v for this site, where this host has no address or route", lan.prefix, lan.iface, wrong)
+	case silent >= 0:
+		d.warn(subjectLAN, d.fixUnknownLAN("", unknown[silent]), cutOff, unknown[silent].prefix, unknown[silent].iface)
+	case len(grant.Subnets) > 0:
+		d.ok(subjectLAN, "the hub has %s for this site", display.List(grant.Subnets))
+	case len(unknown) == 0:
+		d.skip(subjectLAN, `the hub knows no LAN of this site, so only this host can use the tunnel; "sheaf peer add-subnet" on the hub adds one`)
+	case d.routesToHubLAN() && !d.hasSeenAttempts():
+		d.warn(subjectLAN, d.fixUnknownLAN("", unknown[0]), cutOff, unknown[0].prefix, unknown[0].iface)
+	default: // The clients may well run on this host.
+		d.skip(subjectLAN, cutOff+"; %s", unknown[0].prefix, unknown[0].iface, d.fixUnknownLAN("", unknown[0]))
+	}
+}
+
+// fixUnknownLAN returns the commands that add a LAN to this site. The hub's commands begin with first.
+func (d *doctor) fixUnknownLAN(first string, lan netEntry) string {
+	add := fmt.Sprintf("sudo sheaf peer add-subnet %s %v --map %v", display.ShellQuote(d.grant.Name), lan.prefix, addrscope.MapRange(lan.prefix))
+	return fmt.Sprintf("if they should, run on the hub: %s%s; then run here: %s", first, add, d.command("join --refresh"))
+}
+
+// networksOutside returns the attached networks that may have devices, and that overlap none of the LANs. It leaves out
+// the uplinks, the host's containers, and the IP versions that the tunnel does not carry.
+func (d *doctor) networksOutside(lans []netip.Prefix) (found []netEntry) {
+	routed := d.configured()
+	for _, own := range d.ownAddresses() {
+		own.prefix = own.prefix.Masked()
+		isCarried := false
+		for p := range routed {
+			isCarried = isCarried || p.Addr().Is4() == own.prefix.Addr().Is4()
+		}
+		mayHaveDevices := !own.prefix.IsSingleIP() && !containernet.IsBridge(own.iface) && !d.isUplink(own.iface)
+		if isCarried && mayHaveDevices && d.net.interfaceByName(own.iface).fault() == "" && !slices.ContainsFunc(lans, own.prefix.Overlaps) {
+			found = append(found, own)
+		}
+	}
+	return found
+}
+
+// isUplink reports whether an interface has a default route, or the route to a connected peer's outer address.
+func (d *doctor) isUplink(iface string) bool {
+	leadsToPeer := func(p status.Peer) bool {
+		remote, err := netip.ParseAddrPort(p.Remote)
+		return err == nil && d.fallbackRoute(hostPrefix(remote.Addr().Unmap())).iface == iface
+	}
+	isDefault := func(r netEntry) bool { return r.prefix.Bits() == 0 && r.iface == iface }
+	return slices.ContainsFunc(d.exits(d.net), isDefault) || d.isRunning() && slices.ContainsFunc(d.running.Peers, leadsToPeer)
+}
+
+// isAbsent reports whether this host has neither an address nor a route in a LAN, and has carried no packet from there.
+func (d *doctor) isAbsent(lan netip.Prefix) bool {
+	hasSent := func(p status.Peer) bool {
+		return slices.ContainsFunc(p.Devices, func(c status.Device) bool { return lan.Contains(c.Address) && c.BytesSent > 0 })
+	}
+	return len(d.waysTo(lan)) == 0 && !slices.ContainsFunc(d.running.Peers, hasSent)
+}
+
+// hasUnansweredClient reports whether a client in a network has lately got no answer through the tunnel.
+func (d *doctor) hasUnansweredClient(lan netEntry) bool {
+	return slices.ContainsFunc(d.running.Peers, func(p status.Peer) bool {
+		return slices.ContainsFunc(p.Symptoms.SilentThere, func(h status.SilentHost) bool { return lan.prefix.Contains(h.From) })
+	})
+}
+
+// hasSeenAttempts reports whether a client has lately tried to use the tunnel, or a probe has failed.
+func (d *doctor) hasSeenAttempts() bool {
+	isDecided := func(v status.Verdict) bool {
+		return v.Question == status.QuestionReachability && v.Answer != status.AnswerUnknown
+	}
+	return hasVerdict(d.running, isDecided) || slices.ContainsFunc(d.running.Peers, func(p status.Peer) bool { return p.Reached != nil })
+}
+
+// routesToHubLAN reports whether a site routes more to its hub than the hub's one tunnel address of each IP version.
+func (d *doctor) routesToHubLAN() bool {
+	hasAddress := map[int]bool{}
+	for p := range d.configured() {
+		if !p.IsSingleIP() || hasAddress[p.Bits()] {
+			return true
+		}
+		hasAddress[p.Bits()] = true
+	}
+	return false
+}
+
+// fixForLANs replaces a fix if the hub has added one of the LANs since join has set up this host.
+func (d *doctor) fixForLANs(fix string, lans ...netip.Prefix) string {
+	if d.grant == nil {
+		return fix
+	}
+	facts, _ := configedit.ReadJoinFacts(d.path) // The check of the configuration reports an error.
+	for _, lan := range lans {
+		if slices.Contains(d.grant.Subnets, lan) && !slices.Contains(facts.Invited().LANs, lan) {
+			return fmt.Sprintf("the hub has added %v since this host was set up, so run this, and the commands that it prints: %s", lan, d.command("join --refresh"))
+		}
+	}
+	return fix
+}
