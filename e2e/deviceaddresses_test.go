@@ -109,7 +109,9 @@ func testSourcesOnTheHub(t *testing.T) {
 	l.adopt(l.hub, hubAddress)
 	l.awaitSource(l.dial+" -h 2001:db8::2 --insecure", "fd00:1::10")
 	l.wantOnlySiteTLS()
-	l.hub.WantOutput("sheaf doctor", "no problems found")
+	for range 2 { // The first run's handshakes must leave nothing in the tunnel.
+		l.hub.WantOutput("sheaf doctor", "ok +broker [^\n]*TLS handshake.*no problems found")
+	}
 
 	// A source rule sends the broker's replies to the uplink, which no rule of the firewall shows.
 	l.hub.IP("route add default dev wan0 table 100", "rule add from "+hubAddress+" lookup 100")

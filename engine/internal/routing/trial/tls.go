@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -22,6 +23,8 @@ const (
 	handshakeTimeout = 3 * time.Second
 	// lateCloseTime is how long a proxy gets to close a connection whose source it checks only after the handshake.
 	lateCloseTime = 200 * time.Millisecond
+	// closeTimeout is how long a server gets to close a connection after the end of TLS.
+	closeTimeout = time.Second
 )
 
 // Handshake tests whether a TLS server on this host serves a client in a peer's subnets. It connects as the hub's relay
@@ -80,7 +83,7 @@ func shakeHands(ctx context.Context, c net.Conn, serverName string) error {
 			return new(tls.Certificate), nil
 		},
 	})
-	defer secured.Close()
+	defer closeLast(secured)
 	err := secured.HandshakeContext(ctx)
 	switch {
 	case wantsCertificate:
@@ -93,4 +96,14 @@ func shakeHands(ctx context.Context, c net.Conn, serverName string) error {
 		return errLateClose
 	}
 	return nil
+}
+
+// closeLast ends TLS, and lets the server close first. The stack would answer the server's last bytes with a reset and
+// forget the connection, so that the packets after them would enter the tunnel.
+func closeLast(secured *tls.Conn) {
+	c := secured.NetConn()
+	defer c.Close()
+	_ = secured.CloseWrite() // After a failed handshake, the server closes by itself.
+	_ = c.SetReadDeadline(time.Now().Add(closeTimeout))
+	_, _ = io.Copy(io.Discard, c) // However this ends, the test has its result.
 }
