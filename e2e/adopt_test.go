@@ -59,6 +59,12 @@ func (l *adoptionLab) set(operator string) string {
 	return l.Hub.Sh(fmt.Sprintf("sheaf set 'adopt%s%v'; echo exit $?", operator, l.server))
 }
 
+// adoptWithoutLAN adopts the server for a site of which the hub knows no subnet.
+func (l *adoptionLab) adoptWithoutLAN() {
+	l.T.Helper()
+	l.Hub.WantOutput(fmt.Sprintf("sheaf set 'adopt+=%v'", l.server), "Accepted, but the hub knows no LAN of the site.*exit 0")
+}
+
 func (l *adoptionLab) mustSet(operator string) {
 	l.T.Helper()
 	if out := l.set(operator); !strings.Contains(out, "In effect") || !strings.Contains(out, "exit 0") {
@@ -252,7 +258,7 @@ func (l *adoptionLab) killPlant() {
 func TestAdoptionFollowsTheSite(t *testing.T) {
 	l := newAdoptionLab(t, deployment.Setup{IP: deployment.OverIPv4, Build: deployment.FullBuild})
 	l.Join("", "")
-	l.mustSet("+=")
+	l.adoptWithoutLAN()
 	device, program := l.subscribe(l.Plant.LAN, l.device, l.server), l.subscribe(l.Plant, netip.Addr{}, l.server)
 	bound := l.subscribe(l.Plant, l.uplink, l.server)
 	if !device.direct || program.direct || !bound.direct {

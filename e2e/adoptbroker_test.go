@@ -273,7 +273,7 @@ func TestAdoptedTLSFollowsRenewals(t *testing.T) {
 	}
 
 	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8884"+flags, "requires client certificates.*nothing has changed.*exit 2")
-	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8883", "saves little.*--certificate FILE --key FILE.*In effect.*exit 0")
+	l.hub.WantOutput("sheaf set adopt+=gw.example.net:8883", "saves little.*--certificate FILE --key FILE.*Accepted, but this host still needs the firewall rules.*exit 0")
 	l.hub.Sh("nft insert rule inet closed input iifname sheaf0 tcp dport 8883 accept")
 	l.awaitSource(dial, mappedDevice)
 	l.hub.WantOutput("sheaf set"+flags+" adopt+=gw.example.net:8883", "terminates TLS.*uses a copy.*In effect.*exit 0")

@@ -40,7 +40,7 @@ func TestContainersAreAdoptedLikeTheHostsPrograms(t *testing.T) {
 			first := l.addContainer("docker0", 17, true)
 			l.Join("", "")
 			earlier := connect(first, true)
-			l.mustSet("+=")
+			l.adoptWithoutLAN()
 			earlier.WantClosed()
 			clients := []subscriber{connect(first, false), connect(l.Plant, false)}
 

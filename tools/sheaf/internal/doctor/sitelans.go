@@ -71,7 +71,8 @@ func (d *doctor) checkSiteLANs(ctx context.Context) {
 
 // fixUnknownLAN returns the commands that add a LAN to this site. The hub's commands begin with first.
 func (d *doctor) fixUnknownLAN(first string, lan netEntry) string {
-	add := fmt.Sprintf("sudo sheaf peer add-subnet %s %v --map %v", display.ShellQuote(d.grant.Name), lan.prefix, addrscope.MapRange(lan.prefix))
+	add := fmt.Sprintf("sudo sheaf peer add-subnet %s %v", display.ShellQuote(d.grant.Name), lan.prefix)
+	add += " --map " + addrscope.MapRange(lan.prefix).String()
 	return fmt.Sprintf("if they should, run on the hub: %s%s; then run here: %s", first, add, d.command("join --refresh"))
 }
 
