@@ -92,14 +92,20 @@ type knownBroker struct {
 type Attempts struct {
 	// IsBroker reports whether a port is that of a pub-sub protocol. It may be nil, and must not change.
 	IsBroker func(port uint16) bool
-	// IsUDPBroker is like IsBroker for the protocols that use UDP.
-	IsUDPBroker func(port uint16) bool
 
 	mu        sync.Mutex
 	attempts  []Attempt
 	brokers   []knownBroker // brokers has the most recently used one first.
 	roundTrip time.Duration
 	answered  uint64
+	udpPorts  []uint16
+}
+
+// SetUDPPorts sets the ports of the pub-sub protocols that use UDP. It owns the slice.
+func (t *Attempts) SetUDPPorts(ports []uint16) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.udpPorts = ports
 }
 
 // SetRoundTrip sets how long the tunnel may delay a request and its answer.

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -84,12 +85,12 @@ func (t *Attempts) Dropped(now time.Duration, d tunnel.Direction, h *ip.Header, 
 	t.record(now, path, why).Datagram = t.classify(h, server.Port())
 }
 
-// classify says whether a packet for a port is a datagram that belongs to no broker.
+// classify says whether a packet for a port is a datagram that belongs to no broker. The caller holds mu.
 func (t *Attempts) classify(h *ip.Header, port uint16) ForeignDatagram {
 	switch {
 	case rtpsMessage(h) != nil:
 		return RTPS
-	case h.Proto == ip.UDP && t.IsUDPBroker != nil && !t.IsUDPBroker(port):
+	case h.Proto == ip.UDP && !slices.Contains(t.udpPorts, port):
 		return UnknownDatagram
 	}
 	return NoForeignDatagram

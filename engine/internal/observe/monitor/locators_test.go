@@ -57,7 +57,8 @@ func TestDatagramForATCPBrokersPortIsForeign(t *testing.T) {
 		datagram(coapPort, "x"):                    NoForeignDatagram,
 		segment(device, broker, header.TCPFlagSyn): NoForeignDatagram,
 	} {
-		table := Attempts{IsBroker: func(uint16) bool { return true }, IsUDPBroker: func(port uint16) bool { return port == coapPort }}
+		table := Attempts{IsBroker: func(uint16) bool { return true }}
+		table.SetUDPPorts([]uint16{coapPort})
 		table.Dropped(0, tunnel.Sent, packet, OutOfReach)
 		got, probes := table.Recent(0)[0], table.Probes(0)
 		if got.Datagram != want || (len(probes) > 0) != (want == NoForeignDatagram) {

@@ -78,7 +78,6 @@ func (s *Set) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) err
 	if p == nil {
 		p = s.newPeer(name, link)
 		p.bills = s.Bills
-		p.Attempts.IsUDPBroker = func(port uint16) bool { return slices.Contains(p.expectations().udpPorts, port) }
 		p.isBehindPeer = func(a netip.Addr) bool { return s.ByAddr(a) != nil }
 	}
 	return s.Put(name, keys, p)

@@ -31,15 +31,13 @@ type expectations struct {
 	adoptedAt time.Time
 	// named lists the addresses that stand for a managed broker, and passthrough those of them with other ports that stay encrypted.
 	named, passthrough []netip.Addr
-	// udpPorts lists the ports of the brokers that use UDP.
-	udpPorts []uint16
 }
 
 func (p *Peer) expectations() *expectations { return cmp.Or(p.expected.Load(), new(expectations)) }
 
 // configureVerdicts applies a configuration, and forgets the failures that the previous one has caused.
 func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
-	e := &expectations{endpoint: table.Endpoint, window: cfg.Times().Window, udpPorts: binding.UDPPorts(cfg.Bindings())}
+	e := &expectations{endpoint: table.Endpoint, window: cfg.Times().Window}
 	for _, f := range cfg.Forward {
 		server, _ := netip.ParseAddrPort(f.To) // This was validated earlier.
 		if slices.ContainsFunc(table.Allowed, func(subnet config.Prefix) bool { return subnet.Contains(server.Addr()) }) {
@@ -52,6 +50,7 @@ func (p *Peer) configureVerdicts(cfg *config.Config, table *config.Peer) {
 		e.adoptedAt = earlier.adoptedAt
 	}
 	p.expected.Store(e)
+	p.Attempts.SetUDPPorts(binding.UDPPorts(cfg.Bindings()))
 	p.Attempts.Forget(monitor.NoRoute, monitor.NotAllowed, monitor.OutOfReach, monitor.RateLimited)
 }
 
