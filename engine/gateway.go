@@ -91,6 +91,7 @@ type Gateway struct {
 	admin      *admin.Server
 	enrolment  *enrol.Server
 	source     configSource
+	life       lifeCycle
 	closers    closers
 
 	// reloadMu serialises calls to Reload, and guards site and the fields below.
@@ -102,11 +103,12 @@ type Gateway struct {
 
 // New sets up a gateway: its TUN interface, addresses, routes and sockets. Call [Gateway.Run] to
 // carry packets and [Gateway.Close] to release everything. A [logs.Limiter] limits the log rate.
+// A nil logger selects [slog.Default].
 //
 // The configuration may come from a file or a struct literal. If [config.Accept] refuses it, the error
 // wraps [ErrConfig].
 func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
-	limiter := logs.NewLimiter(log.Handler())
+	limiter := logs.NewLimiter(cmp.Or(log, slog.Default()).Handler())
 	g, err := NewOn(cfg, slog.New(limiter), nil, nil)
 	if err != nil {
 		limiter.Flush()
@@ -117,12 +119,18 @@ func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
 }
 
 // NewOn is like [New], but uses the given port instead of the configured one and the given network
-// instead of the host's. Either may be nil. The gateway closes the port. The log rate is not limited.
+// instead of the host's. Either may be nil. The log rate is not limited.
+//
+// The port is closed exactly once: by NewOn if that fails, or else by [Gateway.Run] or [Gateway.Close].
 func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*Gateway, error) {
 	cfg, err := config.Accept(cfg)
 	if err != nil {
+		if port != nil {
+			_ = port.Close() // The configuration's error matters more.
+		}
 		return nil, err
 	}
+	log = cmp.Or(log, slog.Default())
 	g := &Gateway{own: cfg, cfg: cfg, reloaded: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, port, log)}
 	if err := g.setUp(network); err != nil {
 		return nil, errors.Join(err, g.Close())
@@ -131,8 +139,11 @@ func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*G
 }
 
 // Run carries packets until ctx ends or the port fails. If a step of the stop hangs, Run goes on without it, and
-// returns an error.
+// returns an error. A gateway runs only once.
 func (g *Gateway) Run(ctx context.Context) error {
+	if err := g.life.begin(); err != nil {
+		return err
+	}
 	if err := g.tunnel.Start(); err != nil {
 		return err
 	}
@@ -171,8 +182,11 @@ func (g *Gateway) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	case err = <-portFailed:
 	}
-	if ctx.Err() != nil && isClosed(err) {
+	switch {
+	case ctx.Err() != nil && isClosed(err):
 		err = nil
+	case err != nil && g.life.isClosed.Load():
+		err = errClosedDuringRun
 	}
 
 	// The drain needs the rules, because the devices' acknowledgements would otherwise take the direct path. The rules
@@ -194,8 +208,12 @@ func (g *Gateway) Run(ctx context.Context) error {
 	return cmp.Or(err, stop.err)
 }
 
-// Close releases everything that New acquired. It may be called more than once.
+// Close releases everything that New acquired. It may be called more than once, and it ends a [Gateway.Run]
+// without delivering the messages that wait.
 func (g *Gateway) Close() error {
+	g.life.closeMu.Lock()
+	defer g.life.closeMu.Unlock()
+	g.life.isClosed.Store(true)
 	stop := shutdown{log: g.log}
 	return errors.Join(g.local.closers.close(&stop), g.closers.close(&stop), stop.err)
 }

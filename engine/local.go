@@ -63,6 +63,8 @@ type localSide struct {
 	guests     *vm.Network
 	guestsOnly bool
 	closers    closers
+	// closeMain closes main only once, because a caller's port need not tolerate a second Close.
+	closeMain func() error
 
 	// writeMu serialises writes to main and guests. A TUN interface alone takes concurrent writes,
 	// so its writers share the lock, and only probe waits for them.
@@ -76,8 +78,9 @@ type localSide struct {
 func newLocalSide(cfg *Config, port Port, log *slog.Logger) *localSide {
 	l := &localSide{cfg: cfg, log: log, main: port}
 	l.userspaceMode = port == nil && cfg.TUN == nil && (len(cfg.Forward) > 0 || cfg.Terminate != nil)
+	l.closeMain = sync.OnceValue(func() error { return l.main.Close() })
 	if port != nil {
-		l.closers.push(port.Close)
+		l.closers.push(l.closeMain)
 	}
 	return l
 }
@@ -292,7 +295,8 @@ func (l *localSide) report(s *Status) {
 // closePorts ends all reads. Connections that end in this process are reset first.
 func (l *localSide) closePorts() {
 	_ = l.adoption.Close()
-	for _, in := range slices.Backward(l.inputs()) {
+	for _, in := range slices.Backward(l.inputs()[1:]) {
 		_ = in.port.Close()
 	}
+	_ = l.closeMain()
 }
