@@ -5,6 +5,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/adoption/steer"
 	"sheaf/engine/internal/packet/layer4"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/netstack"
@@ -20,14 +21,46 @@ func (g *Gateway) carryPacketLegs() {
 		return
 	}
 	if stack := g.steering.packets.AwaitStack(); stack != nil {
-		_ = g.outbound.run(input{stack, fromPacketLeg}) // The port fails only when it is closed.
+		_ = g.outbound.run(input{stack, fromDetour}) // The port fails only when it is closed.
 	}
 }
 
-// divert consumes the packets from adopted servers that are not for a host. It returns the others in order, reusing
-// the slice. The packets are borrowed until it returns. The receiver may be nil.
+// nextHop implements [detour]. A packet without a route may be for an adopted server.
+func (s *steering) nextHop(now time.Duration, from origin, h ip.Header, route *peers.Route) (*peers.Peer, turn) {
+	if from == fromDetour { // An outage causes no ICMP error, because the client's connection is another one.
+		if hub := s.hubs.InUse(); hub != nil {
+			return hub, asOwn
+		}
+		return nil, consumed
+	}
+	if route != nil {
+		return route.NextHop, onward
+	}
+	switch s.Route(now, &h) {
+	case steer.Taken:
+		return nil, consumed
+	case steer.ToStack:
+		s.split.NoteClose(&h, streamsOf(s.hubs.InUse()))
+		s.hosts.Input([][]byte{h.Packet})
+		return nil, consumed
+	case steer.ToHub:
+		return s.hubs.InUse(), onward
+	}
+	return nil, onward
+}
+
+// maySend implements [detour]. A hub may also send an adopted server's segments, and ICMP errors about segments for one.
+func (s *steering) maySend(p *peers.Peer, h ip.Header, isAllowed bool) bool {
+	if isAllowed {
+		return true
+	}
+	server, _, ok := layer4.ConnectionOf(&h)
+	return ok && s.Has(server) && s.hubs.Has(p)
+}
+
+// divert implements [detour] for the packets from adopted servers.
 func (s *steering) divert(now time.Duration, from *peers.Peer, packets [][]byte) [][]byte {
-	if !s.site().HasServers() || !s.isHub(from) {
+	if !s.HasServers() || !s.hubs.Has(from) {
 		return packets
 	}
 	others := packets[:0]

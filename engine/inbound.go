@@ -12,7 +12,6 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/datapath/prefixmap"
-	"sheaf/engine/internal/datapath/reflector"
 	"sheaf/engine/internal/datapath/split"
 	"sheaf/engine/internal/host/hostconns"
 	"sheaf/engine/internal/observe/monitor"
@@ -31,7 +30,7 @@ import (
 //  2. Split mode takes its segments. The peer's meter drops the other packets if they exceed its rate.
 //  3. If the peer has a map, the sources are translated.
 //  4. filter drops the packets whose source or destination the peer may not use.
-//  5. A site takes the packets of the connections that it has opened to adopted servers.
+//  5. The detour takes the packets of its own connections.
 //  6. deliver writes the rest to the local ports, alternating with other peers.
 type inbound struct {
 	clock      peers.Clock
@@ -40,9 +39,8 @@ type inbound struct {
 	log        *slog.Logger
 	contention contention
 	rejecter   rejecter
-	steering   *steering
+	detour     detour
 	split      *split.Proxy
-	reflector  *reflector.Reflector
 	udpSockets hostconns.UDPSockets
 }
 
@@ -67,7 +65,7 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		defer translationBuffers.Put(buf)
 		*buf = appendTranslated((*buf)[:0], m, packets[:n])
 	}
-	permitted := in.steering.divert(now, p, in.filter(now, p, packets[:n]))
+	permitted := in.detour.divert(now, p, in.filter(now, p, packets[:n]))
 	if class == tunnel.ClassMessages && p.Split.WasEnabled() {
 		permitted = slices.DeleteFunc(permitted, in.isSecondAnswer)
 	}
@@ -195,10 +193,10 @@ func (in *inbound) noteRejection(now time.Duration, p *peers.Peer, h *ip.Header)
 
 // sourceAllowed enforces the peer's allowed setting.
 func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bool {
-	if h.Version == 0 || in.reflector.IsNeighbour(src) || in.local.hasGuests() && in.local.guests.Spoofed(src) {
+	if h.Version == 0 || in.local.hasGuests() && in.local.guests.Spoofed(src) {
 		return false
 	}
-	return in.router.BelongsTo(src, p) || in.isRelatedError(p, h) || in.steering.allows(p, h)
+	return in.detour.maySend(p, *h, in.router.BelongsTo(src, p) || in.isRelatedError(p, h))
 }
 
 // destinationAllowed enforces the peer's reach setting. Adopted servers are always permitted, servers whose TLS the

@@ -8,11 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/engine/internal/adoption/steer"
 	"sheaf/engine/internal/datapath/hosttcp"
 	"sheaf/engine/internal/datapath/lane"
 	"sheaf/engine/internal/datapath/limit"
-	"sheaf/engine/internal/datapath/reflector"
 	"sheaf/engine/internal/datapath/split"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/routes"
@@ -30,18 +28,15 @@ import (
 //  3. route copies the packets into the lanes' queues, locking each queue once per batch.
 //  4. The lane's own goroutine encodes queued packets into frames and writes them to the tunnel.
 //
-// At step 2, a packet between the host and a guest turns around, and split mode takes its own. A packet that cannot be carried is
-// answered with an ICMP error.
+// At step 2, a packet between the host and a guest turns around, and the detour and split mode take their own. A packet
+// that cannot be carried is answered with an ICMP error.
 type outbound struct {
 	clock  peers.Clock
 	router *routes.Router
 	local  *localSide
 	hosts  *hosttcp.Terminator
 	split  *split.Proxy
-	// reflector is nil unless the kernel ends the connections of split mode.
-	reflector *reflector.Reflector
-	// steering is nil unless the gateway is a site that takes settings from its hub.
-	steering *steering
+	detour detour
 	// brokerPorts marks the server ports of pub-sub protocols.
 	brokerPorts atomic.Pointer[[1 << 16]bool]
 
@@ -68,12 +63,12 @@ type origin uint8
 const (
 	fromHost origin = iota // The packet came from the TUN interface or a userspace stack.
 	fromGuests
-	fromPacketLeg // The site has sent it to an adopted server, in a client's place.
+	fromDetour // The detour has sent it on a connection of its own.
 )
 
 // newOutbound returns a path that is ready once setBrokerPorts has been called.
 func newOutbound(c peers.Clock, r *routes.Router, local *localSide) *outbound {
-	return &outbound{clock: c, router: r, local: local, icmpLimit: newICMPLimiter()}
+	return &outbound{clock: c, router: r, local: local, detour: noDetour{}, icmpLimit: newICMPLimiter()}
 }
 
 // setBrokerPorts replaces the server ports of pub-sub protocols. A flow on a port that is added or removed
@@ -139,13 +134,7 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		o.unroutable.Add(1)
 		return nil
 	}
-	if from == fromPacketLeg {
-		return o.laneOfLeg(now, &h)
-	}
 	src, dst := h.Src(), h.Dst()
-	if o.reflector.IsNeighbour(dst) {
-		return o.reflect(now, &h)
-	}
 	route := o.router.PeerRoute(dst)
 	if guests := o.local.guests; o.local.hasGuests() {
 		if from == fromGuests && route != nil && o.router.Locate(dst).Route == nil {
@@ -159,8 +148,15 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 			return nil
 		}
 	}
-	p := o.nextHop(now, &h, route)
-	if p == nil || o.divert(now, &h, p) {
+	p, turn := o.detour.nextHop(now, from, h, route)
+	switch {
+	case turn != onward:
+		return o.follow(now, &h, p, turn)
+	case p == nil:
+		o.unroutable.Add(1)
+		o.reject(now, &h, nil)
+		return nil
+	case o.divert(now, &h, p):
 		return nil
 	}
 	l, unreachable := o.admit(now, &h, p)
@@ -187,27 +183,15 @@ func (o *outbound) awaitsReplies(p *peers.Peer, h *ip.Header) bool {
 	return h.Proto == ip.TCP || !at.Within(reach, src.Addr()) && !slices.Contains(reach.Services, src)
 }
 
-// reflect is selectLane for a packet of a connection that the kernel ends for the gateway.
-func (o *outbound) reflect(now time.Duration, h *ip.Header) *lane.Lane {
-	switch side := o.reflector.Take(h); {
-	case side == nil:
-	case o.steering != nil && o.steering.packets.Uses(side):
-		return o.laneOfLeg(now, h)
-	default:
+// follow is the rest of selectLane for a packet that the detour has turned aside.
+func (o *outbound) follow(now time.Duration, h *ip.Header, p *peers.Peer, turn turn) (l *lane.Lane) {
+	switch turn {
+	case backToHost:
 		o.hairpin = append(o.hairpin, h.Packet)
+	case asOwn:
+		l, _ = o.admit(now, h, p)
+		p.PrefixMap.Load().Outbound(h.Packet)
 	}
-	return nil
-}
-
-// laneOfLeg is selectLane for a packet that the site has sent to an adopted server. An outage causes no ICMP error,
-// because the client's connection is another one.
-func (o *outbound) laneOfLeg(now time.Duration, h *ip.Header) *lane.Lane {
-	hub := o.steering.hubs.InUse()
-	if hub == nil {
-		return nil
-	}
-	l, _ := o.admit(now, h, hub)
-	hub.PrefixMap.Load().Outbound(h.Packet)
 	return l
 }
 
@@ -222,30 +206,6 @@ func (o *outbound) admit(now time.Duration, h *ip.Header, p *peers.Peer) (_ *lan
 	}
 	p.Attempts.Observe(now, tunnel.Sent, h)
 	return l, unreachable
-}
-
-// nextHop returns the peer for a packet, or nil if it has dealt with the packet. A packet without a route may be for
-// an adopted server.
-func (o *outbound) nextHop(now time.Duration, h *ip.Header, route *peers.Route) (p *peers.Peer) {
-	if route != nil {
-		p = route.NextHop
-	} else if o.steering != nil {
-		switch o.steering.Route(now, h) {
-		case steer.Taken:
-			return nil
-		case steer.ToStack:
-			o.split.NoteClose(h, streamsOf(o.steering.hubs.InUse()))
-			o.hosts.Input([][]byte{h.Packet})
-			return nil
-		case steer.ToHub:
-			p = o.steering.hubs.InUse()
-		}
-	}
-	if p == nil {
-		o.unroutable.Add(1)
-		o.reject(now, h, nil)
-	}
-	return p
 }
 
 // divert reports whether split mode has dealt with a packet. While the peer is unreachable, a new

@@ -43,6 +43,7 @@ type peerFactory struct {
 	local   *localSide
 	changes *peers.Changes
 	split   *split.Proxy
+	isHub   func(*peers.Peer) bool
 }
 
 // newPeer returns a peer whose lanes are not running yet.
@@ -127,7 +128,7 @@ func (f *peerFactory) newTLSTable(p *peers.Peer) *seal.Table {
 	isListed := c.Served
 	c.Served = func(server netip.AddrPort) bool { return isListed(server) || p.Adopted.Decrypts(server) }
 	c.Trusted = func(from netip.Addr) bool {
-		isHubsServer := f.tlsKeys.HasAdopted(from) && f.inbound.steering.isHub(p) // No route leads to an adopted server.
+		isHubsServer := f.tlsKeys.HasAdopted(from) && f.isHub(p) // No route leads to an adopted server.
 		return isHubsServer || f.router.BelongsTo(p.PrefixMap.Load().Local(from), p)
 	}
 	return seal.NewTable(c, 0) // The lane sizes the table for each epoch.

@@ -88,7 +88,7 @@ func (g *Gateway) resetOne(p *peers.Peer) bool {
 	g.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", c.Local, "remote", c.Remote)
 	isLeg := g.steering != nil && g.steering.packets.Take(c.Remote, c.Local, netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects))
 	if isLeg { // The relay passes the reset on to the client.
-		g.outbound.route(fromPacketLeg, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
+		g.outbound.route(fromDetour, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
 	} else {
 		g.resetConnection(c)
 	}

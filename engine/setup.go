@@ -89,6 +89,8 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	}
 	g.openGuard()
 	g.openSteering()
+	g.outbound.detour = g.newDetour()
+	g.inbound.detour = g.outbound.detour
 	g.routes = routes.NewEditor(g.cfg, g.peers, g.local.tun, g.guard, g.log)
 	g.failover = hubs.NewFailover(hubs.Config{
 		TUN: g.cfg.TUN, Site: g.key.Fingerprint(), Peers: g.peers, Routes: g.routes, Changes: g.changes, Log: g.log,
@@ -209,13 +211,14 @@ func (g *Gateway) buildDataPath(network tunnel.Network) error {
 	if err := g.openSplit(); err != nil {
 		return err
 	}
-	g.outbound.hosts, g.outbound.split, g.outbound.reflector = g.hosts, g.split, g.reflection.Reflector()
+	g.outbound.hosts, g.outbound.split = g.hosts, g.split
 	g.resets = conntrack.NewPacer(g.resetOne)
-	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, split: g.split, reflector: g.reflection.Reflector(), log: g.log}
+	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, split: g.split, detour: noDetour{}, log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{
 		cfg: g.cfg, codec: codec, timing: &g.timing, rules: advice.NewRules(codec.Registry), clock: g.clock, log: g.log, memory: &g.memory,
 		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes, split: g.split,
+		isHub: func(p *peers.Peer) bool { return g.steering.isHub(p) },
 	}
 	rand.Read(factory.instance[:])
 	g.peers = peers.NewSet(registry, &g.memory, factory.newPeer, g.log)

@@ -12,18 +12,23 @@ import (
 	"sheaf/engine/internal/adoption/packetleg"
 	"sheaf/engine/internal/adoption/steer"
 	"sheaf/engine/internal/adoption/tlsterm"
+	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/engine/internal/datapath/reflector"
+	"sheaf/engine/internal/datapath/split"
 	"sheaf/engine/internal/fleet/settings"
-	"sheaf/engine/internal/packet/layer4"
 	"sheaf/engine/internal/routing/legs"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/routes"
-	"sheaf/parsers/ip"
 )
 
 // steering connects a site's adopted servers to its hubs and its host. It is nil at a gateway without settings_from.
 type steering struct {
 	*steer.Site
-	hubs legs.Hubs
+	hubs  legs.Hubs
+	hosts *hosttcp.Terminator
+	split *split.Proxy
+	// dialing has the connections of packets in the slim build, and is nil otherwise.
+	dialing *reflector.Side
 	// packets opens the connections through the tunnel in packet mode.
 	packets *packetleg.Dialer
 	// keyless has the servers whose TLS the hub can sign for.
@@ -45,10 +50,10 @@ func (g *Gateway) openSteering() {
 	if g.site == nil {
 		return
 	}
-	s := &steering{packets: packetleg.New(g.relayStackConfig())}
+	s := &steering{packets: packetleg.New(g.relayStackConfig()), hosts: g.hosts, split: g.split, dialing: g.hosts.NewDialingSide()}
 	s.keyless.Reserve, s.keyless.Log = g.hosts.ReserveTLS, g.log
-	if side := g.hosts.NewDialingSide(); side != nil {
-		s.packets = packetleg.InKernel(side)
+	if s.dialing != nil {
+		s.packets = packetleg.InKernel(s.dialing)
 	}
 	g.closers.push(s.packets.Close)
 	cfg := steer.Config{
@@ -74,7 +79,19 @@ func (g *Gateway) openSteering() {
 	}
 	s.Site = steer.New(cfg)
 	g.hosts.Handlers.Chooser = s.Site
-	g.steering, g.outbound.steering, g.inbound.steering = s, s, s
+	g.steering = s
+}
+
+// newDetour returns what the packet path must consult beside its routes.
+func (g *Gateway) newDetour() detour {
+	r := &reflecting{detour: noDetour{}, reflector: g.reflection.Reflector()}
+	if g.steering != nil {
+		r.detour, r.dialing = g.steering, g.steering.dialing
+	}
+	if r.reflector == nil {
+		return r.detour
+	}
+	return r
 }
 
 // SetForwardCheck sets a function that says why the host's firewall would drop the connections from a subnet to a server
@@ -100,13 +117,6 @@ func (s *steering) hubFor(server netip.AddrPort) *peers.Peer {
 		return nil
 	}
 	return s.hubs.InUse()
-}
-
-// allows reports whether a packet from a peer is an adopted server's segment, or an ICMP error about a segment for
-// one. The receiver may be nil.
-func (s *steering) allows(p *peers.Peer, h *ip.Header) bool {
-	server, _, ok := layer4.ConnectionOf(h)
-	return ok && s.site().Has(server) && s.isHub(p)
 }
 
 // isHub reports whether a peer is one that settings_from names. The receiver may be nil.

@@ -53,10 +53,6 @@ func InKernel(side *reflector.Side) *Dialer {
 	return &Dialer{kernel: side, started: make(chan struct{})}
 }
 
-// Uses reports whether the Dialer dials through the given side of a reflector. The caller must send that side's packets to
-// the hub.
-func (d *Dialer) Uses(side *reflector.Side) bool { return side == d.kernel }
-
 // current returns the stack, or nil if it is not open.
 func (d *Dialer) current() tcpStack {
 	if d.kernel != nil {
