@@ -31,7 +31,7 @@ func TestBills(t *testing.T) {
 
 			site.stop()
 			hub.stop()
-			totals := hub.g.peers.Totals()
+			totals := hub.g.path.peers.Totals()
 			startWith(t, text, slog.New(slog.DiscardHandler), func(g *Gateway) {
 				s := g.Status()
 				p, sum := s.Peers[0], s.Bills.Current.Link+s.Bills.Previous.Link

@@ -21,25 +21,25 @@ import (
 // This file gathers what package bypass needs to know about the gateway.
 
 // findBypass updates the peers' evidence on the connections that pass beside the tunnel, if that is due.
-func (g *Gateway) findBypass() {
-	if g.bypass != nil {
-		g.bypass.Run(g.scanHost)
+func (r *reporter) findBypass() {
+	if r.bypass != nil {
+		r.bypass.Run(r.scanHost)
 	}
 }
 
 // scanHost returns how long the scan took, without its wait for a reload.
-func (g *Gateway) scanHost() time.Duration {
-	g.reloadMu.Lock()
-	cfg := g.inEffect()
-	g.reloadMu.Unlock()
+func (r *reporter) scanHost() time.Duration {
+	r.live.mu.Lock()
+	cfg := r.live.inEffect()
+	r.live.mu.Unlock()
 	start := time.Now()
 	host := &bypass.Host{
-		IsOwn: hostAddresses(), IsBroker: g.split.IsBrokerPort, Uptime: g.clock.Now(), Sockets: hostconns.Sockets, Tracked: hostconns.Tracked,
+		IsOwn: hostAddresses(), IsBroker: r.termination.split.IsBrokerPort, Uptime: r.clock.Now(), Sockets: hostconns.Sockets, Tracked: hostconns.Tracked,
 	}
 	members := map[*peers.Peer]*bypass.Member{}
-	site, hub := g.bypassAtSite(cfg, host), g.bypassAtHub(cfg, host, members)
+	site, hub := r.bypassAtSite(cfg, host), r.bypassAtHub(cfg, host, members)
 	var hubs []*peers.Peer
-	for _, p := range g.peers.Active() {
+	for _, p := range r.path.peers.Active() {
 		remote := p.Remote()
 		switch {
 		case !remote.IsValid():
@@ -47,7 +47,7 @@ func (g *Gateway) scanHost() time.Duration {
 		case p.IsHub(cfg):
 			hubs, site.Hubs = append(hubs, p), append(site.Hubs, remote)
 		default:
-			members[p] = g.peers.Member(p, remote.Addr())
+			members[p] = r.path.peers.Member(p, remote.Addr())
 			hub.Add(members[p])
 		}
 	}
@@ -82,14 +82,18 @@ func hostAddresses() func(netip.Addr) bool {
 	return func(a netip.Addr) bool { return a.IsLoopback() || own[a] }
 }
 
-func (g *Gateway) bypassAtSite(cfg *Config, host *bypass.Host) *bypass.Site {
+func (r *reporter) bypassAtSite(cfg *Config, host *bypass.Host) *bypass.Site {
+	var adopted []status.Steering
+	if r.site != nil {
+		adopted = r.site.steering.Status()
+	}
 	// The steering follows the configuration a moment later, and a server that was given back has no subnets.
-	adopted := slices.DeleteFunc(g.steering.site().Status(), func(s status.Steering) bool {
+	adopted = slices.DeleteFunc(adopted, func(s status.Steering) bool {
 		return !slices.ContainsFunc(cfg.Adopted, func(a config.AdoptedServer) bool { return a.Server == s.Server })
 	})
 	return &bypass.Site{
 		Host: host, Forwards: cfg.TUN != nil && hostconns.Forwards(), Adopted: adopted, Subnets: cfg.AdoptedFrom,
-		IsTunnelled: func(a netip.Addr) bool { return g.router.Locate(a).Zone == routes.ZonePeers },
+		IsTunnelled: func(a netip.Addr) bool { return r.router.Locate(a).Zone == routes.ZonePeers },
 	}
 }
 
@@ -120,22 +124,22 @@ func reportAtSite(cfg *Config, site *bypass.Site, hubs []*peers.Peer, gaps bypas
 	}
 }
 
-func (g *Gateway) bypassAtHub(cfg *Config, host *bypass.Host, members map[*peers.Peer]*bypass.Member) *bypass.Hub {
+func (r *reporter) bypassAtHub(cfg *Config, host *bypass.Host, members map[*peers.Peer]*bypass.Member) *bypass.Hub {
 	hub := &bypass.Hub{Host: host}
 	if cfg.Enrol != nil {
 		hub.Endpoint, _, _ = net.SplitHostPort(cfg.Enrol.Endpoint)
 	}
-	if a := g.Addr(); a != nil {
+	if a := r.path.tunnel.Addr(); a != nil {
 		listen, _ := netip.ParseAddrPort(a.String())
 		hub.Port = listen.Port()
 	}
 	hub.OwnerOf = func(client netip.Addr, server netip.AddrPort) (*bypass.Member, bool) {
-		route := g.router.Locate(client).Route
+		route := r.router.Locate(client).Route
 		if route == nil || route.NextHop == nil {
 			return nil, false
 		}
 		p, reach := route.NextHop, route.NextHop.Reach.Load()
-		inReach := reach == nil || slices.Contains(reach.Services, server) || g.router.Locate(server.Addr()).Within(reach, server.Addr())
+		inReach := reach == nil || slices.Contains(reach.Services, server) || r.router.Locate(server.Addr()).Within(reach, server.Addr())
 		return members[p], inReach || p.Adopted.Has(server) || !addrscope.IsPublic(server.Addr())
 	}
 	return hub

@@ -94,7 +94,7 @@ func TestControl(t *testing.T) {
 		t.Error("a route that is not there was removed")
 	}
 	st, err := c.Status(ctx)
-	if err != nil || len(st.Peers) != 2 || st.Peers[0].Up || st.Fingerprint != s.g.key.Fingerprint().String() {
+	if err != nil || len(st.Peers) != 2 || st.Peers[0].Up || st.Fingerprint != s.g.live.key.Fingerprint().String() {
 		t.Errorf("status %+v, %v", st, err)
 	}
 
@@ -130,15 +130,15 @@ func TestPrefixes(t *testing.T) {
 	}
 	for dst, want := range map[string]string{"10.1.0.1": "a", "10.1.7.1": "b", "10.4.0.1": ""} {
 		got := ""
-		if p := g.peers.ByAddr(netip.MustParseAddr(dst)); p != nil {
+		if p := g.path.peers.ByAddr(netip.MustParseAddr(dst)); p != nil {
 			got = p.NextHop.Name
 		}
 		if got != want {
 			t.Errorf("%s lies behind %q, expected %q", dst, got, want)
 		}
 	}
-	a := g.peers.ByName("a")
-	g.inbound.deliver(a, tunnel.ClassMessages, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
+	a := g.path.peers.ByName("a")
+	g.path.inbound.deliver(a, tunnel.ClassMessages, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
 	if got := a.Refused.Source.Load(); got != 2 {
 		t.Errorf("%d packets refused", got)
 	}

@@ -29,6 +29,19 @@ const (
 	asOwn                  // The packet is the gateway's own. It goes to the peer, but is never split or answered.
 )
 
+// newDetour returns the detour of a gateway. The site may be nil.
+func newDetour(t *termination, site *siteRole) detour {
+	r := &reflecting{detour: noDetour{}}
+	if site != nil {
+		r.detour, r.dialing = site.steering, site.steering.dialing
+	}
+	if t.reflection == nil {
+		return r.detour
+	}
+	r.reflector = t.reflection.Reflector()
+	return r
+}
+
 // noDetour is the general case, in which the routes decide.
 type noDetour struct{}
 

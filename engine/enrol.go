@@ -7,7 +7,6 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/fleet/enrol"
-	"sheaf/tunnel"
 )
 
 // InitOptions describes a new hub. Its fields are:
@@ -143,41 +142,4 @@ func ParseToken(text string) (Token, error) { return enrol.ParseToken(text) }
 // that it wrote earlier, and keeps local edits. It overwrites no other file.
 func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error) {
 	return enrol.Join(ctx, o)
-}
-
-// openEnrolment creates the enrolment server. It returns nil if the tunnel should not offer it.
-func (g *Gateway) openEnrolment() tunnel.EnrolHandler {
-	g.enrolment = enrol.NewServer(enrolRoster{g}, g.log)
-	if g.cfg.Enrol == nil {
-		return nil
-	}
-	return g.enrolment.Handle
-}
-
-// enrolRoster implements [enrol.Roster].
-type enrolRoster struct{ *Gateway }
-
-func (r enrolRoster) NameOf(key tunnel.Fingerprint) string {
-	if p := r.peers.ByKey(key); p != nil {
-		return p.Name
-	}
-	return ""
-}
-
-func (r enrolRoster) HasName(name string) bool { return r.roster.Lookup(name) != nil }
-
-func (r enrolRoster) FilePeer(name string) (*Peer, error) { return r.roster.FilePeer(name) }
-
-func (r enrolRoster) ReplaceKey(p *Peer, key tunnel.Fingerprint) error {
-	return r.roster.ReplaceKey(p, key)
-}
-
-func (r enrolRoster) Prefixes(yield func(netip.Prefix, string) bool) {
-	for route := range r.peers.Routes {
-		for _, p := range route.Sources {
-			if !yield(route.Prefix, p.Name) {
-				return
-			}
-		}
-	}
 }

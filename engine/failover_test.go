@@ -115,7 +115,7 @@ func TestReloadChangesAGroup(t *testing.T) {
 	wantRoutes := func(want ...string) {
 		t.Helper()
 		var got []string
-		for r := range u.g.peers.Routes {
+		for r := range u.g.path.peers.Routes {
 			got = append(got, fmt.Sprint(r.NextHop.Name, len(r.Sources)))
 		}
 		if !slices.Equal(got, want) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
-	"slices"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/fleet/refusal"
@@ -39,47 +38,6 @@ func subnetsPath(cfg *Config, own tunnel.Fingerprint) string {
 	return ""
 }
 
-// openGuard reads the subnets of the previous run, if the gateway has fallback routes.
-func (g *Gateway) openGuard() {
-	if g.local.tun == nil || !config.Refuses(g.cfg.TUN) {
-		return
-	}
-	var err error
-	if g.guard, err = refusal.Open(subnetsPath(g.cfg, g.key.Fingerprint()), g.log); err != nil {
-		g.log.Warn("cannot read the record of subnets, so those removed before the last reboot are not refused", "err", err)
-	}
-	g.guard.Configure(g.cfg.Enrol)
-	if g.site != nil { // Only the hub may be able to reach this site, so a removal there must be enough.
-		host := describeHost(true)
-		g.guard.SpareLANs(func(p netip.Prefix) bool { return host().Hides(p) })
-	}
-}
-
-// adoptFallbacks hands the fallback routes of an earlier run to the guard, and removes those that
-// are no longer needed. The peers' routes must be installed.
-func (g *Gateway) adoptFallbacks() error {
-	tun := g.local.tun
-	if tun == nil {
-		return nil
-	}
-	var keep []netip.Prefix
-	if g.guard != nil {
-		leftovers, err := tun.Fallbacks()
-		if err != nil {
-			return err
-		}
-		g.guard.Start(tun, tun.Routes(), leftovers)
-		keep = append(tun.Routes(), g.guard.Wanted()...)
-		if g.hasBadPeerFile() { // The guard keeps no default route, but that file may have had one.
-			keep = append(keep, slices.DeleteFunc(leftovers, func(p netip.Prefix) bool { return !refusal.IsDefault(p) })...)
-		}
-	}
-	_, err := netstack.DropFallbacks(FallbackMetric(g.key.Fingerprint()), keep)
-	return err
-}
-
-func (g *Gateway) hasBadPeerFile() bool { return len(g.roster.Faults()) > 0 }
-
 // RefusedSubnet is a subnet without a peer whose packets the host refuses. For its fields, see
 // [status.RefusedSubnet].
 type RefusedSubnet = status.RefusedSubnet
@@ -87,10 +45,10 @@ type RefusedSubnet = status.RefusedSubnet
 // RefusedSubnets returns the subnets that were removed within the last day, the enrolment pool and
 // the invitations' map ranges, sorted by prefix. The list is empty unless the gateway has a TUN
 // interface whose fallback is "refuse".
-func (g *Gateway) RefusedSubnets() []RefusedSubnet { return g.guard.List() }
+func (g *Gateway) RefusedSubnets() []RefusedSubnet { return g.routing.guard.List() }
 
 // ReleaseSubnet lets the packets for a refused subnet follow the host's other routes, unencrypted.
-func (g *Gateway) ReleaseSubnet(p netip.Prefix) error { return g.guard.Release(p) }
+func (g *Gateway) ReleaseSubnet(p netip.Prefix) error { return g.routing.guard.Release(p) }
 
 // Refuse installs the fallback routes of a gateway that is not running yet, so that nothing leaves
 // unencrypted while the host boots. It returns their prefixes, which are the peers' subnets and the

@@ -238,10 +238,10 @@ func TestInvalidFramesAreReportedAtBothEnds(t *testing.T) {
 			var streams [2]<-chan lane.Stream
 			for i := 1; i >= 0; i-- {
 				sites[i] = startWith(t, texts[i], logs[i].Logger(), func(g *Gateway) {
-					for _, l := range g.peers.Sorted()[0].Lanes {
+					for _, l := range g.path.peers.Sorted()[0].Lanes {
 						l.Hello = frugal()
 					}
-					streams[i] = tapStreams(g.peers.Sorted()[0].Lanes[tunnel.ClassBulk])
+					streams[i] = tapStreams(g.path.peers.Sorted()[0].Lanes[tunnel.ClassBulk])
 				})
 			}
 			waitUp(t, sites[:]...)
@@ -266,7 +266,7 @@ func TestConnectionsSurviveAnEpoch(t *testing.T) {
 	var streams []<-chan lane.Stream
 	broker := start(t, texts[1])
 	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
-		for _, l := range g.peers.ByName("broker").Lanes {
+		for _, l := range g.path.peers.ByName("broker").Lanes {
 			streams = append(streams, tapStreams(l))
 		}
 	})

@@ -220,11 +220,11 @@ func TestPortKinds(t *testing.T) {
 		if len(s.Ports) != i+1 {
 			t.Errorf("%s: %d ports", kind, len(s.Ports))
 		}
-		if in := !hypervisor.g.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")); in != (kind == KindVsock) {
+		if in := !hypervisor.g.path.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")); in != (kind == KindVsock) {
 			t.Errorf("%s: in the stack: %v", kind, in)
 		}
 	}
-	source := hypervisor.g.local.guests.VsockSource
+	source := hypervisor.g.path.local.guests.VsockSource
 	if got := source(KindVsock, true); got != netip.MustParseAddr("10.1.0.9") {
 		t.Errorf("source %v", got)
 	}
@@ -239,10 +239,10 @@ func TestPortKinds(t *testing.T) {
 	if left, _ := os.ReadDir(sockets); len(left) != 0 {
 		t.Errorf("left %v", left)
 	}
-	if !hypervisor.g.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")) {
+	if !hypervisor.g.path.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")) {
 		t.Error("still in the stack")
 	}
-	if err := hypervisor.g.local.stack.AddAddress(netip.MustParseAddr("10.1.0.9")); err != nil {
+	if err := hypervisor.g.path.local.stack.AddAddress(netip.MustParseAddr("10.1.0.9")); err != nil {
 		t.Error(err)
 	}
 }

@@ -47,9 +47,9 @@ func TestGuestsAndHost(t *testing.T) {
 				g.cfg.TUN = &TUN{}
 			}
 			addGuests(t, g, tt.host)
-			l := g.outbound.selectLane(0, tt.from, packettest.UDP(tt.src, tt.dst))
-			if got := len(g.outbound.hairpin) == 1; got != tt.crosses || (l != nil) != tt.lane || g.local.guests.Status().Spoofed != tt.spoofed {
-				t.Errorf("crosses %v, lane %v, spoofed %d", got, l != nil, g.local.guests.Status().Spoofed)
+			l := g.path.outbound.selectLane(0, tt.from, packettest.UDP(tt.src, tt.dst))
+			if got := len(g.path.outbound.hairpin) == 1; got != tt.crosses || (l != nil) != tt.lane || g.path.local.guests.Status().Spoofed != tt.spoofed {
+				t.Errorf("crosses %v, lane %v, spoofed %d", got, l != nil, g.path.local.guests.Status().Spoofed)
 			}
 		})
 	}
@@ -64,10 +64,10 @@ func addGuests(t *testing.T, g *Gateway, host bool) {
 	g.cfg.VM = &VM{Address: list("10.1.0.1/24"), Host: host, Ports: []VMPort{
 		{Name: "sensor", At: KindVsock + ":" + filepath.Join(t.TempDir(), "s"), CID: 3, Address: list("10.1.0.9/32")},
 	}}
-	main := g.local.main
+	main := g.path.local.main
 	t.Cleanup(func() { must(t, g.Close()) })
-	must(t, g.local.openUserspace(g.tlsServers))
-	g.local.main, g.routes = main, routes.NewEditor(g.cfg, g.peers, nil, nil, g.log)
+	must(t, g.path.local.openUserspace(g.termination.tlsServers))
+	g.path.local.main, g.routing.editor = main, routes.NewEditor(g.cfg, g.path.peers, nil, nil, g.log)
 }
 
 // What comes out of the tunnel goes to guests or to the host by its destination, in order;
@@ -76,7 +76,7 @@ func TestGuestsBesideAPort(t *testing.T) {
 	g, out := hub(t, map[string]string{"broker": "10.0.0.0/8"})
 	addGuests(t, g, false)
 	about := netstack.AppendUnreachable(nil, packettest.UDP("192.0.2.1", "10.2.0.9"), netstack.NoHost, netip.MustParseAddr("10.1.0.11"))
-	g.inbound.deliver(g.peers.ByName("broker"), tunnel.ClassMessages, [][]byte{
+	g.path.inbound.deliver(g.path.peers.ByName("broker"), tunnel.ClassMessages, [][]byte{
 		packettest.UDP("10.2.0.1", "192.0.2.1"), packettest.UDP("10.2.0.2", "10.1.0.11"), packettest.UDP("10.2.0.3", "10.1.0.12"),
 		packettest.UDP("10.2.0.4", "192.0.2.2"), packettest.UDP("10.1.0.11", "192.0.2.3"), about,
 	})
@@ -85,8 +85,8 @@ func TestGuestsBesideAPort(t *testing.T) {
 		got = append(got, netip.AddrFrom4([4]byte(p[12:16])).String())
 	}
 	// the router answers about guests that are not there, and is not read here
-	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers.ByName("broker").Refused.Source.Load() != 2 || g.local.guests.Status().Spoofed != 2 {
-		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers.ByName("broker").Refused.Source.Load(), g.local.guests.Status().Spoofed)
+	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.path.peers.ByName("broker").Refused.Source.Load() != 2 || g.path.local.guests.Status().Spoofed != 2 {
+		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.path.peers.ByName("broker").Refused.Source.Load(), g.path.local.guests.Status().Spoofed)
 	}
 	if err := g.AddRoute(Route{Prefix: netip.MustParsePrefix("10.1.0.64/26"), Peer: "broker"}); err == nil || !strings.Contains(err.Error(), "is inside the guest network 10.1.0.0/24 of [vm]") {
 		t.Error(err)

@@ -231,10 +231,10 @@ func TestSharedAddressBelongsToNoSite(t *testing.T) {
 func TestPeerWithAnUnusableFileDoesNotCountAsRemoved(t *testing.T) {
 	g := startIdentityHub(t, tls.NoClientCert, "").g
 	certtest.WriteFile(t, filepath.Join(g.cfg.PeersDir, "invalid.toml"), []byte("allowed = ["))
-	if !g.roster.Undecided("invalid") || g.roster.Undecided("removed") {
+	if !g.routing.roster.Undecided("invalid") || g.routing.roster.Undecided("removed") {
 		t.Error("an invalid file is not told from a missing one")
 	}
-	if err := os.RemoveAll(g.cfg.PeersDir); err != nil || !g.roster.Undecided("removed") {
+	if err := os.RemoveAll(g.cfg.PeersDir); err != nil || !g.routing.roster.Undecided("removed") {
 		t.Errorf("a missing directory counts as a removal; %v", err)
 	}
 }

@@ -20,16 +20,16 @@ func TestRate(t *testing.T) {
 	for name, rate := range map[string]Rate{"packets": {Packets: 1000}, "bytes": {Bytes: 28_000}} {
 		synctest.Test(t, func(t *testing.T) {
 			g, out := hub(t, map[string]string{"a": "10.1.0.0/16", "b": "10.3.0.0/16"})
-			for _, p := range g.peers.All() {
+			for _, p := range g.path.peers.All() {
 				if err := p.Configure(&Config{Rate: Rate{Packets: 5000, Burst: Duration{Duration: time.Second, Set: true}}}, &Peer{Rate: rate}); err != nil {
 					t.Fatal(err)
 				}
 			}
 			send := func(peer string, class tunnel.Class, n, want int) {
 				t.Helper()
-				p := g.peers.ByName(peer)
+				p := g.path.peers.ByName(peer)
 				out.packets = nil
-				g.inbound.deliver(p, class, slices.Repeat([][]byte{packettest.UDP(map[string]string{"a": "10.1.0.7", "b": "10.3.0.7"}[peer], "10.2.0.10")}, n))
+				g.path.inbound.deliver(p, class, slices.Repeat([][]byte{packettest.UDP(map[string]string{"a": "10.1.0.7", "b": "10.3.0.7"}[peer], "10.2.0.10")}, n))
 				if refused := p.Refused.Rate.Swap(0); len(out.packets) != want || refused != uint64(n-want) {
 					t.Errorf("%s: %d of %d pass and %d are refused, want %d to pass", name, len(out.packets), n, refused, want)
 				}
@@ -93,10 +93,10 @@ func TestDeliver(t *testing.T) {
 		{"IPv6 about IPv4", append(about("fd01::7", "fd02::10", "fd16::2")[:48:48], packettest.UDP("10.1.0.7", "10.2.0.10")...), false},
 		{"nothing", nil, false},
 	} {
-		p := g.peers.ByName("broker")
+		p := g.path.peers.ByName("broker")
 		out.packets = nil
 		p.Refused.Source.Store(0)
-		g.inbound.deliver(p, tunnel.ClassMessages, [][]byte{tt.packet})
+		g.path.inbound.deliver(p, tunnel.ClassMessages, [][]byte{tt.packet})
 		if ok := len(out.packets) == 1; ok != tt.ok || p.Refused.Source.Load() != map[bool]uint64{true: 0, false: 1}[ok] {
 			t.Errorf("%s: delivered %v, %d refused", tt.name, ok, p.Refused.Source.Load())
 		}
@@ -113,9 +113,9 @@ func (*discard) Write([][]byte) error { return nil }
 
 func TestDeliverDoesNotAllocate(t *testing.T) {
 	g, _ := hub(t, map[string]string{"plant": "10.1.0.0/16"})
-	g.local.main = new(discard)
-	p, packets := g.peers.ByName("plant"), [][]byte{syn(1), syn(2)}
-	if n := testing.AllocsPerRun(100, func() { g.inbound.deliver(p, tunnel.ClassMessages, packets) }); n > 0 {
+	g.path.local.main = new(discard)
+	p, packets := g.path.peers.ByName("plant"), [][]byte{syn(1), syn(2)}
+	if n := testing.AllocsPerRun(100, func() { g.path.inbound.deliver(p, tunnel.ClassMessages, packets) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -123,10 +123,10 @@ func TestDeliverDoesNotAllocate(t *testing.T) {
 func BenchmarkFilter(b *testing.B) {
 	g, _ := hub(b, map[string]string{"plant": "10.1.0.0/16"})
 	g.router.SetLocal(g.cfg, aHost, true)
-	p, packets := g.peers.ByName("plant"), [][]byte{syn(1)}
+	p, packets := g.path.peers.ByName("plant"), [][]byte{syn(1)}
 	b.ReportAllocs()
 	for b.Loop() {
-		if len(g.inbound.filter(0, p, packets)) != 1 {
+		if len(g.path.inbound.filter(0, p, packets)) != 1 {
 			b.Fatal("refused")
 		}
 	}
@@ -134,13 +134,13 @@ func BenchmarkFilter(b *testing.B) {
 
 func TestDeliverTranslatesACopy(t *testing.T) {
 	g, out := hub(t, map[string]string{"a": "10.128.1.0/24", "b": "10.128.2.0/24"})
-	p := g.peers.ByName("a")
+	p := g.path.peers.ByName("a")
 	table := &Peer{Allowed: Prefixes{{Prefix: netip.MustParsePrefix("10.128.1.0/24")}}, Map: map[string]string{"192.168.1.0/24": "10.128.1.0/24"}}
 	if err := p.Configure(new(Config), table); err != nil {
 		t.Fatal(err)
 	}
 	decoded := packettest.UDP("192.168.1.7", "10.2.0.10")
-	g.inbound.deliver(p, tunnel.ClassMessages, [][]byte{decoded, packettest.UDP("192.168.2.7", "10.2.0.10"), packettest.UDP("192.168.1.7", "10.128.2.7")})
+	g.path.inbound.deliver(p, tunnel.ClassMessages, [][]byte{decoded, packettest.UDP("192.168.2.7", "10.2.0.10"), packettest.UDP("192.168.1.7", "10.128.2.7")})
 	if len(out.packets) != 1 || packettest.Header(out.packets[0]).Src().String() != "10.128.1.7" || p.Refused.Load() != (Refusals{Source: 1, Reach: 1}) {
 		t.Errorf("delivered %x, refused %+v", out.packets, p.Refused.Load())
 	}
@@ -156,7 +156,7 @@ func TestSupernetExcludesLocalSources(t *testing.T) {
 		"10.1.1.0": true, "203.0.113.1": true, "fd02::1": true,
 		"10.1.0.255": false, "fd01::1": false, "169.254.0.7": false, "fe80::1": false, "224.0.0.1": false, "::ffff:10.1.0.7": false,
 	} {
-		if got := g.router.BelongsTo(netip.MustParseAddr(source), g.peers.ByName("hub")); got != want {
+		if got := g.router.BelongsTo(netip.MustParseAddr(source), g.path.peers.ByName("hub")); got != want {
 			t.Errorf("%s belongs to the peer: %v", source, got)
 		}
 	}

@@ -75,7 +75,7 @@ func TestVersionsOfGateways(t *testing.T) {
 				run := func(i int, hello wire.Hello) {
 					text := strings.Replace(texts[i], "[[peer]]", "metrics = \""+porttest.Free(t)+"\"\n[[peer]]", 1)
 					sites[i] = startWith(t, text, logs[i].Logger(), func(g *Gateway) {
-						for _, p := range g.peers.All() {
+						for _, p := range g.path.peers.All() {
 							for _, l := range p.Lanes {
 								l.Hello = hello
 								open := l.Open
@@ -213,7 +213,7 @@ func TestStatusOfLanes(t *testing.T) {
 	release := make(chan struct{})
 	broker := start(t, texts[1])
 	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
-		g.peers.ByName("broker").Lanes[tunnel.ClassBulk].OnHello = func([8]byte) { <-release }
+		g.path.peers.ByName("broker").Lanes[tunnel.ClassBulk].OnHello = func([8]byte) { <-release }
 	})
 	waitUp(t, broker)
 	eventually(t, "the messages lane is up", func() bool { return clients.g.Status().Peers[0].Lanes[0].Up })
@@ -230,7 +230,7 @@ func TestShutdownWithAStuckLane(t *testing.T) {
 	stuck := make(chan struct{})
 	start(t, texts[1])
 	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
-		g.peers.ByName("broker").Lanes[tunnel.ClassBulk].OnUp = func() { close(stuck); <-t.Context().Done() }
+		g.path.peers.ByName("broker").Lanes[tunnel.ClassBulk].OnUp = func() { close(stuck); <-t.Context().Done() }
 	})
 	<-stuck
 	if n := clients.g.Status().Peers[0].Lanes[tunnel.ClassBulk].Epochs; n != 1 {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -40,6 +41,39 @@ func (l *lifeCycle) begin() error {
 		return errSecondRun
 	}
 	return nil
+}
+
+// A group is a set of tasks that stop together.
+type group struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// newGroup returns a group whose tasks outlast the parent context.
+func newGroup(parent context.Context) *group {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	return &group{ctx: ctx, cancel: cancel}
+}
+
+// start runs each task in a goroutine of its own.
+func (g *group) start(tasks ...func(context.Context)) {
+	for _, task := range tasks {
+		g.running.Go(func() { task(g.ctx) })
+	}
+}
+
+// stop ends the tasks' context, and waits for them.
+func (g *group) stop() {
+	g.cancel()
+	g.running.Wait()
+}
+
+// runAll runs the tasks concurrently, and waits for them.
+func runAll(ctx context.Context, tasks ...func(context.Context)) {
+	g := group{ctx: ctx}
+	g.start(tasks...)
+	g.running.Wait()
 }
 
 // A step of a stop may take stepTimeout. Once one has hung, the others may be waiting for the same thing, and get

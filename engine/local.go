@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/adoption/adoptrelay"
 	"sheaf/engine/internal/adoption/tlsterm"
 	"sheaf/engine/internal/datapath/userspace"
 	"sheaf/engine/internal/datapath/vm"
 	"sheaf/engine/internal/observe/probe"
-	"sheaf/internal/base/connmem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -44,10 +41,9 @@ type Port interface {
 // localSide is everything at this end of the tunnel that sends and receives packets: one main port,
 // and up to two more beside it. Its fields do not change after open.
 type localSide struct {
-	cfg *Config
-	log *slog.Logger
-	// pool is the memory that the stacks share with split mode.
-	pool *connmem.Pool
+	*env
+	// isGiven is true if the caller's port replaces the configured ones.
+	isGiven bool
 	// userspaceMode is true if open makes a userspace stack the main port.
 	userspaceMode bool
 
@@ -57,8 +53,8 @@ type localSide struct {
 	stack *userspace.Stack
 	// tlsStack terminates TLS in TUN mode. It is nil if no TLS server or upstream is configured.
 	tlsStack *tlsterm.Stack
-	// adoption takes the connections to adopted servers into a stack of its own, which is read apart from the ports.
-	adoption *adoptrelay.Hub
+	// divert consumes the packets for a stack that is read apart from the ports, and returns the others.
+	divert func(packets [][]byte) [][]byte
 	// guests is nil without a [vm] table. If guestsOnly is set, its router is the main port.
 	guests     *vm.Network
 	guestsOnly bool
@@ -75,9 +71,9 @@ type localSide struct {
 }
 
 // newLocalSide takes ownership of port, which replaces all configured ports unless it is nil.
-func newLocalSide(cfg *Config, port Port, log *slog.Logger) *localSide {
-	l := &localSide{cfg: cfg, log: log, main: port}
-	l.userspaceMode = port == nil && cfg.TUN == nil && (len(cfg.Forward) > 0 || cfg.Terminate != nil)
+func newLocalSide(e *env, port Port, divert func(packets [][]byte) [][]byte) *localSide {
+	l := &localSide{env: e, isGiven: port != nil, main: port, divert: divert}
+	l.userspaceMode = port == nil && e.cfg.TUN == nil && (len(e.cfg.Forward) > 0 || e.cfg.Terminate != nil)
 	l.closeMain = sync.OnceValue(func() error { return l.main.Close() })
 	if port != nil {
 		l.closers.push(l.closeMain)
@@ -85,13 +81,16 @@ func newLocalSide(cfg *Config, port Port, log *slog.Logger) *localSide {
 	return l
 }
 
+// opensTUN reports whether open creates a TUN interface.
+func (l *localSide) opensTUN() bool { return !l.isGiven && l.cfg.TUN != nil }
+
 // hasGuests reports whether the gateway has VM ports. It is constant in the slim build, which thereby leaves out their code.
 func (l *localSide) hasGuests() bool { return netstack.HasStack && l.guests != nil }
 
 // open creates the configured ports.
 func (l *localSide) open(servers tlsterm.Servers, own tunnel.Fingerprint) error {
 	switch {
-	case l.main != nil:
+	case l.isGiven:
 		return l.openTLSStack(servers)
 	case l.userspaceMode:
 		return l.openUserspace(servers)
@@ -129,7 +128,7 @@ func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
 	if !netstack.HasStack || l.cfg.TUN == nil || servers.Empty() {
 		return nil
 	}
-	stack := netstack.StackConfig{MTU: l.cfg.TUN.MTU, Memory: l.cfg.Memory.Connections, Pool: l.pool}
+	stack := netstack.StackConfig{MTU: l.cfg.TUN.MTU, Memory: l.cfg.Memory.Connections, Pool: l.memory.Connections()}
 	if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), stack); err != nil {
 		return fmt.Errorf("[[tls]]: %w", err)
 	}
@@ -138,7 +137,7 @@ func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
 }
 
 func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
-	if l.stack, err = userspace.NewStack(l.cfg, l.pool, &l.prober, l.log); err != nil || !netstack.HasStack {
+	if l.stack, err = userspace.NewStack(l.cfg, l.memory.Connections(), &l.prober, l.log); err != nil || !netstack.HasStack {
 		return err
 	}
 	l.main = l.stack.Stack
@@ -197,10 +196,10 @@ func (l *localSide) inputs() []input {
 
 // write passes each packet to the port that has its destination. The packets are borrowed until it
 // returns, and the slice is overwritten.
-func (l *localSide) write(packets [][]byte) error { return l.writeSplit(l.adoption.Divert(packets)) }
+func (l *localSide) write(packets [][]byte) error { return l.writeSplit(l.divert(packets)) }
 
-// writeSplit is like write for the packets that split mode sends to the hosts. They bypass the relay for adopted
-// servers, whose own connections may be among them.
+// writeSplit is like write for the packets that split mode sends to the hosts. They bypass divert,
+// because the connections of its stack may be among them.
 func (l *localSide) writeSplit(packets [][]byte) (err error) {
 	if l.tlsStack != nil {
 		packets = l.tlsStack.Divert(packets)
@@ -294,7 +293,6 @@ func (l *localSide) report(s *Status) {
 
 // closePorts ends all reads. Connections that end in this process are reset first.
 func (l *localSide) closePorts() {
-	_ = l.adoption.Close()
 	for _, in := range slices.Backward(l.inputs()[1:]) {
 		_ = in.port.Close()
 	}

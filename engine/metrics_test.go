@@ -37,7 +37,7 @@ func TestCallsAreShown(t *testing.T) {
 func TestStackIsShown(t *testing.T) {
 	s, socket := lone(t)
 	p := packettest.UDP("10.1.0.1", "10.9.0.1")
-	s.g.inbound.deliver(s.g.peers.ByName("a"), tunnel.ClassMessages, [][]byte{p, p})
+	s.g.path.inbound.deliver(s.g.path.peers.ByName("a"), tunnel.ClassMessages, [][]byte{p, p})
 	st, err := NewClient(socket).Status(t.Context())
 	if err != nil || st.Stack == nil || st.Stack.Stray != 2 || st.Stack.Terminal.Active != 0 {
 		t.Fatalf("status %+v, %v", st.Stack, err)

@@ -46,7 +46,7 @@ func TestMonth(t *testing.T) {
 		}
 	}
 	clients.stop()
-	sent, received := clients.g.tunnel.Total()
+	sent, received := clients.g.path.tunnel.Total()
 	startWith(t, text, slog.New(slog.DiscardHandler), func(g *Gateway) {
 		if m := g.Status().Month; m.Bytes+m.Previous.Bytes != sent+received {
 			t.Errorf("%+v after %d bytes", m, sent+received)

@@ -86,7 +86,7 @@ func (h *identityHub) renumber(site, from, to string) {
 		h.t.Fatal(err)
 	}
 	certtest.WriteFile(h.t, path, []byte(strings.ReplaceAll(string(text), from, to)))
-	if err := h.g.roster.Sync(site); err != nil {
+	if err := h.g.routing.roster.Sync(site); err != nil {
 		h.t.Fatal(err)
 	}
 }
@@ -96,12 +96,12 @@ func TestStreamKeepsItsSiteWhileThePrefixMoves(t *testing.T) {
 	h := startIdentityHub(t, tls.RequestClientCert, "[split]")
 	h.startSite("north")
 	h.startSite("south")
-	north, south, client := h.g.peers.ByName("north"), h.g.peers.ByName("south"), netip.MustParseAddr("10.128.0.5")
+	north, south, client := h.g.path.peers.ByName("north"), h.g.path.peers.ByName("south"), netip.MustParseAddr("10.128.0.5")
 	check := func(step string, owner *peers.Peer) {
-		if h.g.siteOf(client, north.Split) != north {
+		if h.g.termination.siteOf(client, north.Split) != north {
 			t.Errorf("%s, north's stream does not belong to north", step)
 		}
-		if h.g.siteOf(client, nil) != owner {
+		if h.g.termination.siteOf(client, nil) != owner {
 			t.Errorf("%s, a connection in packet mode does not belong to the owner of its address", step)
 		}
 	}
@@ -124,7 +124,7 @@ func TestPrefixMovesWhileTheHubDials(t *testing.T) {
 	identitytest.Give(t, h.store, north, "pump", time.Time{})
 	identitytest.Give(t, h.store, south, "valve", time.Time{})
 
-	streams := h.g.peers.ByName("north").Split
+	streams := h.g.path.peers.ByName("north").Split
 	eventually(t, "north has no connection", func() bool { return streams.Status().Connections == 0 })
 	resume := broker.stall(t)
 	const devices = 40 // The hub dials for 32 devices of a site at once, so the others reach the upstream only after the move.

@@ -66,11 +66,6 @@ const (
 	fromDetour // The detour has sent it on a connection of its own.
 )
 
-// newOutbound returns a path that is ready once setBrokerPorts has been called.
-func newOutbound(c peers.Clock, r *routes.Router, local *localSide) *outbound {
-	return &outbound{clock: c, router: r, local: local, detour: noDetour{}, icmpLimit: newICMPLimiter()}
-}
-
 // setBrokerPorts replaces the server ports of pub-sub protocols. A flow on a port that is added or removed
 // changes its lane, so its next packets may overtake those in flight, as after a change of route.
 func (o *outbound) setBrokerPorts(ports []uint16) {

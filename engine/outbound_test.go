@@ -36,9 +36,9 @@ func TestReadIsSortedByLane(t *testing.T) {
 		port uint16
 		lane *lane.Lane
 	}{
-		{"10.2.0.10", 1883, g.peers.ByName("broker").Lanes[tunnel.ClassMessages]},
-		{"10.2.0.10", 443, g.peers.ByName("broker").Lanes[tunnel.ClassBulk]},
-		{"10.3.0.10", 1883, g.peers.ByName("other").Lanes[tunnel.ClassMessages]},
+		{"10.2.0.10", 1883, g.path.peers.ByName("broker").Lanes[tunnel.ClassMessages]},
+		{"10.2.0.10", 443, g.path.peers.ByName("broker").Lanes[tunnel.ClassBulk]},
+		{"10.3.0.10", 1883, g.path.peers.ByName("other").Lanes[tunnel.ClassMessages]},
 		{"10.9.0.10", 1883, nil},
 	}
 	number := uint32(0)
@@ -55,7 +55,7 @@ func TestReadIsSortedByLane(t *testing.T) {
 			want[k] = append(want[k], number)
 			number++
 		}
-		g.outbound.route(fromHost, packets...)
+		g.path.outbound.route(fromHost, packets...)
 		for k, way := range ways {
 			if way.lane == nil {
 				continue
@@ -71,18 +71,18 @@ func TestReadIsSortedByLane(t *testing.T) {
 			}
 		}
 	}
-	if got := g.outbound.unroutable.Load(); got == 0 {
+	if got := g.path.outbound.unroutable.Load(); got == 0 {
 		t.Error("nothing was unroutable")
 	}
 }
 
 func TestRouteDoesNotAllocate(t *testing.T) {
 	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
-	l := g.peers.ByName("broker").Lanes[tunnel.ClassMessages]
+	l := g.path.peers.ByName("broker").Lanes[tunnel.ClassMessages]
 	packets := [][]byte{syn(1), syn(2), syn(3)}
 	var batch []*fairqueue.Packet
 	if n := testing.AllocsPerRun(100, func() {
-		g.outbound.route(fromHost, packets...)
+		g.path.outbound.route(fromHost, packets...)
 		batch = l.Queue.Take(batch, 0, math.MaxInt, false)
 		l.Queue.Recycle(batch)
 	}); n > 0 {
@@ -109,11 +109,11 @@ func (s *source) Read(bufs [][]byte, sizes []int) (int, error) {
 // No packet is lost or duplicated when two ports are read at once.
 func TestConcurrentInputs(t *testing.T) {
 	g, _ := hub(t, map[string]string{"clients": "10.1.0.0/16"})
-	l := g.peers.ByName("clients").Lanes[tunnel.ClassMessages]
+	l := g.path.peers.ByName("clients").Lanes[tunnel.ClassMessages]
 	var pumps sync.WaitGroup
 	for range 2 {
 		port := &source{left: 2000, packet: packettest.TCP(netip.MustParseAddrPort("10.2.0.10:8883"), netip.MustParseAddrPort("10.1.0.7:40001"))}
-		pumps.Go(func() { _ = g.outbound.run(input{port, fromHost}) })
+		pumps.Go(func() { _ = g.path.outbound.run(input{port, fromHost}) })
 	}
 	pumps.Wait()
 	if got := len(l.Queue.Take(nil, 0, math.MaxInt, false)); got != 4000 {
@@ -173,7 +173,7 @@ func TestClass(t *testing.T) {
 		{"IPv6 later fragment, which looks like a broker's", fragment(9, toBroker...), tunnel.ClassBulk},
 		{"IPv6 extension header cut off", v6(60, options[:7]...), tunnel.ClassBulk},
 	} {
-		if got := g.outbound.classify(packettest.Header(tt.packet)); got != tt.want {
+		if got := g.path.outbound.classify(packettest.Header(tt.packet)); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)
 		}
 	}
@@ -184,18 +184,18 @@ func TestReject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, out := hub(t, nil)
 		for range 20 {
-			g.outbound.route(fromHost, syn(1))
+			g.path.outbound.route(fromHost, syn(1))
 		}
-		g.outbound.route(fromHost, icmpError4())
-		g.outbound.route(fromHost, syn(1)[:19])
-		g.outbound.route(fromHost, nil)
+		g.path.outbound.route(fromHost, icmpError4())
+		g.path.outbound.route(fromHost, syn(1)[:19])
+		g.path.outbound.route(fromHost, nil)
 		var s Status
-		g.outbound.report(&s)
+		g.path.outbound.report(&s)
 		if got := s.Losses; got.Malformed != 2 || got.Reasons()["malformed"] != 2 {
 			t.Errorf("%+v", got)
 		}
-		if len(out.packets) != replyBurst || g.outbound.unroutable.Load() != 21 {
-			t.Errorf("%d answers, %d unroutable", len(out.packets), g.outbound.unroutable.Load())
+		if len(out.packets) != replyBurst || g.path.outbound.unroutable.Load() != 21 {
+			t.Errorf("%d answers, %d unroutable", len(out.packets), g.path.outbound.unroutable.Load())
 		}
 		for _, b := range out.packets {
 			if h := packettest.Header(b); h.Src().String() != "10.2.0.10" || h.Dst().String() != "10.1.0.7" || b[20] != 3 || b[21] != 0 {
@@ -215,9 +215,9 @@ func TestRejectReachesTLSStack(t *testing.T) {
 	}
 	defer stack.Close()
 	g, out := hub(t, nil)
-	g.local.tlsStack = stack
+	g.path.local.tlsStack = stack
 	for want, port := range []uint16{8883, 1883} {
-		g.outbound.route(fromHost, packettest.TCP(netip.AddrPortFrom(server.Addr(), port), client))
+		g.path.outbound.route(fromHost, packettest.TCP(netip.AddrPortFrom(server.Addr(), port), client))
 		if len(out.packets) != want {
 			t.Errorf("from port %d: %d errors went to the main port, want %d", port, len(out.packets), want)
 		}
@@ -230,7 +230,7 @@ func BenchmarkSelectLane(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if g.outbound.selectLane(0, fromHost, packet) == nil {
+				if g.path.outbound.selectLane(0, fromHost, packet) == nil {
 					b.Fatal("not routed")
 				}
 			}

@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"sheaf/engine/internal/datapath/limit"
 	"sheaf/internal/base/connmem"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -15,7 +16,7 @@ const (
 	crowdedRetention = time.Hour
 )
 
-// setUpMemory applies the configured limits. A connection that ends in the gateway counts in two of them, and
+// limitMemory applies the configured limits. A connection that ends in the gateway counts in two of them, and
 // the buffers of a busy one add up to 2 MiB. The figures for sizing a hub in docs/tuning.md derive from these:
 //
 //	connection                                       counts in memory.process  reserves in memory.connections
@@ -29,36 +30,35 @@ const (
 //
 // Beside the tables that memory.peer bounds, each peer needs tables of the same size for sending, its queues,
 // and up to 6 MiB of QUIC buffers. A transfer adds up to 4 MiB for each lane and direction.
-func (g *Gateway) setUpMemory() {
-	if g.cfg.Memory.Connections == 0 {
-		g.memory.SetDefaultPool(2 * netstack.DefaultMemory) // That is the default for split mode and for the local stack.
+func limitMemory(budget *limit.ProcessBudget, cfg Memory) {
+	if cfg.Connections == 0 {
+		budget.SetDefaultPool(2 * netstack.DefaultMemory) // That is the default for split mode and for the local stack.
 	} else {
-		g.memory.SetDefaultPool(connmem.Unlimited) // Both apply the key themselves.
+		budget.SetDefaultPool(connmem.Unlimited) // Both apply the key themselves.
 	}
-	g.memory.SetLimit(g.cfg.Memory.Process)
-	g.local.pool = g.memory.Connections()
+	budget.SetLimit(cfg.Process)
 }
 
 // reserveMemory returns a deferral if there is no memory for a peer that wants to connect.
-func (g *Gateway) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
-	if p := g.peers.ByName(link.Name()); p == nil || p.Budget.Admit() { // The tunnel refuses a removed peer.
+func (p *packetPath) reserveMemory(link *tunnel.Peer) *tunnel.Deferral {
+	if peer := p.peers.ByName(link.Name()); peer == nil || peer.Budget.Admit() { // The tunnel refuses a removed peer.
 		return nil
 	}
-	g.log.Warn("refusing further peers: the memory limit is reached; raise memory.process or add a hub", "limit", g.Memory().Limit)
+	p.log.Warn("refusing further peers: the memory limit is reached; raise memory.process or add a hub", "limit", p.memory.Status().Limit)
 	return &tunnel.Deferral{Reason: tunnel.ReasonFull, RetryAfter: fullRetry}
 }
 
 // reclaimMemory releases the reservations and queue buffers that are no longer used. If memory is
 // short, it also ends the connections of peers that have long been silent.
-func (g *Gateway) reclaimMemory() {
-	g.memory.Expire(g.clock.Now())
-	crowded := g.memory.Crowded()
-	for _, p := range g.peers.Active() {
-		if crowded && isAsleep(p.Tunnel.Status()) {
-			g.log.Info("dropping the connection of a silent peer to make room", "peer", p.Name)
-			p.Tunnel.Reconnect()
+func (p *packetPath) reclaimMemory() {
+	p.memory.Expire(p.clock.Now())
+	crowded := p.memory.Crowded()
+	for _, peer := range p.peers.Active() {
+		if crowded && isAsleep(peer.Tunnel.Status()) {
+			p.log.Info("dropping the connection of a silent peer to make room", "peer", peer.Name)
+			peer.Tunnel.Reconnect()
 		}
-		for _, l := range p.Lanes {
+		for _, l := range peer.Lanes {
 			l.Queue.Trim()
 		}
 	}

@@ -82,7 +82,7 @@ func TestConnectionMemoryFollowsTheProcess(t *testing.T) {
 				t.Errorf("%q: relayed connections get %d of %d bytes, want %d", tables, got, process, want)
 			}
 			// The streams have a fifth of memory.connections.
-			if got := hub.g.hosts.Stack().Stats().Memory.Limit; got > want || got < want/5*4 {
+			if got := hub.g.termination.hosts.Stack().Stats().Memory.Limit; got > want || got < want/5*4 {
 				t.Errorf("%q: split connections get %d of %d bytes, want %d", tables, got, process, want)
 			}
 		}

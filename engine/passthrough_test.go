@@ -119,7 +119,7 @@ func TestSharedPortDecryptsOnlyMQTT(t *testing.T) {
 	if s := p.site.g.Status().TLSServers[0].Stats; s.Opened != 3 || s.Failed != 0 {
 		t.Errorf("the site's handshakes: %+v", s)
 	}
-	if p.site.g.split.IsBrokerPort(443) || p.hub.g.split.IsBrokerPort(443) {
+	if p.site.g.termination.split.IsBrokerPort(443) || p.hub.g.termination.split.IsBrokerPort(443) {
 		t.Error("all HTTPS would count as pub-sub traffic")
 	}
 }

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"log/slog"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -12,14 +11,11 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/datapath/fairqueue"
 	"sheaf/engine/internal/datapath/lane"
-	"sheaf/engine/internal/datapath/limit"
 	"sheaf/engine/internal/datapath/split"
-	"sheaf/engine/internal/datapath/tlskeys"
 	"sheaf/engine/internal/observe/advice"
 	"sheaf/engine/internal/observe/logins"
 	"sheaf/engine/internal/observe/monitor"
 	"sheaf/engine/internal/routing/peers"
-	"sheaf/engine/internal/routing/routes"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
@@ -27,23 +23,19 @@ import (
 
 // peerFactory creates peers, and connects their lanes to the tunnel and to the inbound path.
 type peerFactory struct {
-	cfg    *Config
-	codec  aggregate.Config
-	timing *atomic.Pointer[aggregate.Config]
+	*env
+	codec aggregate.Config
+	// timing holds the delays that a reload or the hub has set.
+	timing atomic.Pointer[aggregate.Config]
 	rules  *advice.Rules
 	// instance is random. It lets peers notice that this gateway has restarted.
 	instance [8]byte
-	clock    peers.Clock
-	log      *slog.Logger
 
-	memory  *limit.ProcessBudget
-	tlsKeys *tlskeys.Keys
-	router  *routes.Router
 	inbound *inbound
 	local   *localSide
 	changes *peers.Changes
 	split   *split.Proxy
-	isHub   func(*peers.Peer) bool
+	openTLS func(*peers.Peer) *seal.Table
 }
 
 // newPeer returns a peer whose lanes are not running yet.
@@ -98,7 +90,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		Hello:      lane.NewHello(f.instance, connectionsEndHere),
 		Self:       lane.Identity{Program: version.Get().Short(), MTU: config.MTU(f.cfg), Wall: time.Now},
 		Codec:      f.codec,
-		Timing:     f.timing,
+		Timing:     &f.timing,
 		StreamOnly: f.cfg.Datagrams != nil && !*f.cfg.Datagrams,
 		Stall:      f.cfg.StallTime(),
 		Mismatch:   &p.Mismatch,
@@ -115,21 +107,6 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	l.Self.Announce, l.Split = true, p.Split
 	l.Advisor, l.Settings = advice.New(f.rules, p.LinkBytes), &p.Settings
 	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
-	l.OpenTLS = func() *seal.Table { return f.newTLSTable(p) }
+	l.OpenTLS = func() *seal.Table { return f.openTLS(p) }
 	return lane.New(l)
-}
-
-// newTLSTable returns the table for a peer's decrypted connections, or nil while there can be none.
-func (f *peerFactory) newTLSTable(p *peers.Peer) *seal.Table {
-	if !f.tlsKeys.HasServers() && !p.Adopted.DecryptsAny() {
-		return nil
-	}
-	c := f.tlsKeys.SealConfig()
-	isListed := c.Served
-	c.Served = func(server netip.AddrPort) bool { return isListed(server) || p.Adopted.Decrypts(server) }
-	c.Trusted = func(from netip.Addr) bool {
-		isHubsServer := f.tlsKeys.HasAdopted(from) && f.isHub(p) // No route leads to an adopted server.
-		return isHubsServer || f.router.BelongsTo(p.PrefixMap.Load().Local(from), p)
-	}
-	return seal.NewTable(c, 0) // The lane sizes the table for each epoch.
 }

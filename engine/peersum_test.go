@@ -20,13 +20,13 @@ func TestSumKeepsTheCountersOfRemovedPeers(t *testing.T) {
 	broker, clients := start(t, texts[1]), start(t, texts[0])
 	waitUp(t, clients, broker)
 	echo(t, dial(t, address))
-	before := broker.g.peers.Sum()
+	before := broker.g.path.peers.Sum()
 	if before.Received.Bytes == 0 || before.Memory.Received == 0 {
 		t.Fatalf("before the removal: %+v", before)
 	}
 	other := newKey(t, filepath.Join(t.TempDir(), "key")).String()
-	broker.mustReload(t, texts[1], `"clients"`, `"heir"`, clients.g.key.Fingerprint().String(), other)
-	after := broker.g.peers.Sum()
+	broker.mustReload(t, texts[1], `"clients"`, `"heir"`, clients.g.live.key.Fingerprint().String(), other)
+	after := broker.g.path.peers.Sum()
 	if after.Received.Bytes < before.Received.Bytes || after.Sent.BytesWire < before.Sent.BytesWire || after.Lanes[0].Epochs != 1 || after.Memory != (PeerMemory{}) {
 		t.Errorf("before: %+v\nafter: %+v", before, after)
 	}
@@ -38,7 +38,7 @@ func TestSumAgreesWithStatus(t *testing.T) {
 	waitUp(t, clients, broker)
 	echo(t, dial(t, address))
 	clients.stop() // The counters stand still from here on.
-	p := clients.g.peers.ByName("broker")
+	p := clients.g.path.peers.ByName("broker")
 	p.Refused.Source.Add(1)
 	p.Refused.Reach.Add(2)
 	p.Refused.Rate.Add(3)

@@ -11,7 +11,7 @@ func TestProbeWaitsWherePacketsWould(t *testing.T) {
 	waitUp(t, clients, broker)
 	echo(t, dial(t, address))
 	g := broker.g
-	for name, stuck := range map[string]sync.Locker{"in": &g.outbound.mu, "out": &g.local.writeMu} {
+	for name, stuck := range map[string]sync.Locker{"in": &g.path.outbound.mu, "out": &g.path.local.writeMu} {
 		stuck.Lock()
 		answered := make(chan struct{})
 		go func() { g.Probe(); close(answered) }()

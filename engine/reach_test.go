@@ -36,7 +36,7 @@ func onHost(t *testing.T, reach string) (*Gateway, *peers.Peer) {
 	t.Helper()
 	g, _ := hub(t, map[string]string{"plant": "10.1.0.0/16 10.99.0.0/24 fd01::/64", "other": "10.3.0.0/16"})
 	g.router.SetLocal(g.cfg, aHost, true)
-	p := g.peers.ByName("plant")
+	p := g.path.peers.ByName("plant")
 	if err := p.Configure(&Config{}, &Peer{Reach: append([]string(nil), strings.Fields(reach)...)}); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func onHost(t *testing.T, reach string) (*Gateway, *peers.Peer) {
 }
 
 func passes(g *Gateway, now time.Duration, p *peers.Peer, packet []byte) bool {
-	return len(g.inbound.filter(now, p, [][]byte{packet})) == 1
+	return len(g.path.inbound.filter(now, p, [][]byte{packet})) == 1
 }
 
 func TestReach(t *testing.T) {
@@ -153,7 +153,7 @@ func TestHostGetsAnswersToDatagrams(t *testing.T) {
 	}
 	const first = 30000
 	ask := func(now time.Duration, port int) {
-		g.outbound.selectLane(now, fromHost, between("10.99.0.2", "10.1.0.7", port, 53))
+		g.path.outbound.selectLane(now, fromHost, between("10.99.0.2", "10.1.0.7", port, 53))
 	}
 	want := func(now time.Duration, port int, ok bool) {
 		t.Helper()
@@ -186,11 +186,11 @@ func TestRepliesPassReach(t *testing.T) {
 			if passes(g, 0, p, reply) || passes(g, 0, p, report) != isListed {
 				t.Errorf("%s, protocol %d: a reply passes before its request", host, proto)
 			}
-			g.outbound.selectLane(0, fromHost, request)
+			g.path.outbound.selectLane(0, fromHost, request)
 			if passes(g, 0, p, reply) != isOwnSide || passes(g, 0, p, report) != isOwnSide {
 				t.Errorf("%s, protocol %d: that the replies pass is not %v", host, proto, isOwnSide)
 			}
-			if passes(g, 0, p, stray) || passes(g, 0, g.peers.ByName("other"), reply) {
+			if passes(g, 0, p, stray) || passes(g, 0, g.path.peers.ByName("other"), reply) {
 				t.Errorf("%s, protocol %d: another sender's packet passes", host, proto)
 			}
 		}
@@ -204,7 +204,7 @@ func TestAnswersOpenNoFlow(t *testing.T) {
 		request := packettest.UDP("10.1.0.7", "10.2.0.10")
 		answer := packettest.UDP("10.2.0.10", "10.1.0.7")
 		binary.BigEndian.PutUint32(answer[20:], 1883<<16|40000)
-		g.outbound.selectLane(0, fromHost, answer)
+		g.path.outbound.selectLane(0, fromHost, answer)
 		must(t, p.Configure(&Config{}, &Peer{Reach: []string{}}))
 		if passes(g, 0, p, request) {
 			t.Errorf("reach %s still applies", reach)

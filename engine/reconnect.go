@@ -18,12 +18,25 @@ const (
 	agreementPoll    = 20 * time.Millisecond
 )
 
+// A reconnector resets connections on request, so that their clients come back on a cheaper way.
+type reconnector struct {
+	path   *packetPath
+	site   *siteRole // site may be nil.
+	resets *conntrack.Pacer[*peers.Peer]
+}
+
+func newReconnector(path *packetPath, site *siteRole) *reconnector {
+	c := &reconnector{path: path, site: site}
+	c.resets = conntrack.NewPacer(c.resetOne)
+	return c
+}
+
 // reconnect begins to reset the connections that were open before split mode, and those that take a costlier way
 // to an adopted server than they might. It acts on the named peer or on all.
-func (g *Gateway) reconnect(ctx context.Context, name string) (r status.Reconnection, err error) {
-	selected := g.peers.Active()
+func (c *reconnector) reconnect(ctx context.Context, name string) (r status.Reconnection, err error) {
+	selected := c.path.peers.Active()
 	if name != "" {
-		p, err := g.peers.Find(name)
+		p, err := c.path.peers.Find(name)
 		if err != nil {
 			return r, err
 		}
@@ -37,25 +50,24 @@ func (g *Gateway) reconnect(ctx context.Context, name string) (r status.Reconnec
 			marked[p] = n
 		}
 	}
-	r.Connections, r.Duration = g.resets.Add(marked)
-	r.Direct = g.returnDirect(name)
+	r.Connections, r.Duration = c.resets.Add(marked)
+	r.Direct = c.returnDirect(name)
 	return r, nil
 }
 
 // returnDirect returns the devices on the direct path to the tunnel, at the named site, or else here and at all sites.
 // Its result is nil if none of them has adopted servers.
-func (g *Gateway) returnDirect(name string) *status.DirectReturn {
+func (c *reconnector) returnDirect(name string) *status.DirectReturn {
 	var r status.DirectReturn
-	for _, p := range g.peers.Sorted() {
+	for _, p := range c.path.peers.Sorted() {
 		if name == "" || p.Name == name {
 			p.RequestReconnect(&r)
 		}
 	}
-	own := g.steering.site()
-	if name == "" && len(own.Status()) > 0 {
-		devices, _ := own.Direct()
+	if name == "" && c.site != nil && len(c.site.steering.Status()) > 0 {
+		devices, _ := c.site.steering.Direct()
 		r.Devices += devices
-		own.Reconnect()
+		c.site.Reconnect()
 	} else if r == (status.DirectReturn{}) {
 		return nil
 	}
@@ -77,31 +89,20 @@ func awaitAgreement(ctx context.Context, all []*peers.Peer) {
 }
 
 // resetOne resets a marked connection of a peer, and reports false if there is none.
-func (g *Gateway) resetOne(p *peers.Peer) bool {
+func (c *reconnector) resetOne(p *peers.Peer) bool {
 	if !p.Split.Active() {
 		return false
 	}
-	c, ok := p.PacketMode.Take(g.clock.Now())
+	conn, ok := p.PacketMode.Take(c.path.clock.Now())
 	if !ok {
 		return false
 	}
-	g.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", c.Local, "remote", c.Remote)
-	isLeg := g.steering != nil && g.steering.packets.Take(c.Remote, c.Local, netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects))
+	c.path.log.Debug("resetting a connection in packet mode", "peer", p.Name, "local", conn.Local, "remote", conn.Remote)
+	isLeg := c.site != nil && c.site.steering.packets.Take(conn.Remote, conn.Local, netstack.AppendReset(nil, conn.Remote, conn.Local, conn.LocalExpects))
 	if isLeg { // The relay passes the reset on to the client.
-		g.outbound.route(fromDetour, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
+		c.path.outbound.route(fromDetour, netstack.AppendReset(nil, conn.Local, conn.Remote, conn.RemoteExpects))
 	} else {
-		g.resetConnection(c)
+		c.path.resetConnection(conn)
 	}
 	return true
-}
-
-// resetConnection resets a host's connection at both its ends. An end that expects another sequence number answers
-// with an ACK (RFC 5961 section 3.2), and the other end then resets it.
-func (g *Gateway) resetConnection(c conntrack.Conn) {
-	from := fromHost
-	if g.local.hasGuests() && g.local.guests.Spoofed(c.Local.Addr()) {
-		from = fromGuests
-	}
-	g.outbound.route(from, netstack.AppendReset(nil, c.Local, c.Remote, c.RemoteExpects))
-	_ = g.local.write([][]byte{netstack.AppendReset(nil, c.Remote, c.Local, c.LocalExpects)}) // The port fails only when it is closed.
 }

@@ -2,14 +2,15 @@ package engine
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 
 	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 
@@ -28,44 +29,49 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	defer g.adoption.Settle(context.Background()) // This runs without the lock.
-	g.reloadMu.Lock()
-	defer g.reloadMu.Unlock()
+	live := g.live
+	defer live.settleAdopted() // This runs without the lock.
+	live.mu.Lock()
+	defer live.mu.Unlock()
 	logWarnings(g.log, cfg)
 	key, keyErr := tunnel.LoadKey(cfg.Key)
 	if keyErr != nil {
-		key, keyErr = g.key, fmt.Errorf("the gateway keeps its current key: %w", keyErr)
+		key, keyErr = live.key, fmt.Errorf("the gateway keeps its current key: %w", keyErr)
 	}
-	restart := config.NeedRestart(g.own, cfg)
+	restart := config.NeedRestart(live.own, cfg)
 	if slices.Contains(restart, "split") {
 		cfg = new(*cfg)
-		cfg.Split = g.reloaded.Split
+		cfg.Split = live.reloaded.Split
 	}
-	applied, err := g.reloadPeers(cfg, key)
+	applied, err := live.reloadPeers(cfg, key)
 	if !applied {
 		return err
 	}
 	pageErr := g.configurePage(cfg)
 	if pageErr != nil {
 		cfg = new(*cfg)
-		cfg.HTTP, cfg.HTTPTokenFile = g.reloaded.HTTP, g.reloaded.HTTPTokenFile
+		cfg.HTTP, cfg.HTTPTokenFile = live.reloaded.HTTP, live.reloaded.HTTPTokenFile
 	}
-	g.reloaded = cfg
-	g.configureLog(cfg)
+	live.reloaded = cfg
+	if live.logLevel != nil {
+		_ = live.logLevel.UnmarshalText([]byte(cmp.Or(cfg.Log, "info"))) // This was validated earlier.
+	}
 	err = errors.Join(
 		err,
 		keyErr,
 		pageErr,
 		config.CheckCredential(g.cfg, cfg),
 		g.setKey(key),
-		g.configureBilling(cfg),
-		g.configureDelays(g.inEffect()),
+		g.account.configure(cfg),
+		live.configureDelays(live.inEffect()),
 	)
-	g.enrolment.Configure(cfg)
-	g.peers.SetTunnelNetworks(g.ownAddresses(), cfg.Enrol)
-	g.guard.Configure(cfg.Enrol)
-	if g.local.hasGuests() && cfg.VM != nil {
-		err = errors.Join(err, g.local.guests.Reload(cfg.VM.Ports))
+	if g.hub != nil {
+		g.hub.enrolment.Configure(cfg)
+	}
+	g.path.peers.SetTunnelNetworks(ownAddresses(g.cfg), cfg.Enrol)
+	g.routing.guard.Configure(cfg.Enrol)
+	if g.path.local.hasGuests() && cfg.VM != nil {
+		err = errors.Join(err, g.path.local.guests.Reload(cfg.VM.Ports))
 	}
 	if len(restart) > 0 {
 		err = errors.Join(err, fmt.Errorf("restart the gateway to change %s", strings.Join(restart, ", ")))
@@ -76,35 +82,12 @@ func (g *Gateway) Reload(cfg *Config) error {
 	return nil
 }
 
-// inEffect returns the reloaded configuration with the hub's settings. The caller holds reloadMu.
-func (g *Gateway) inEffect() *Config {
-	if g.site != nil {
-		return g.site.Config()
-	}
-	return g.reloaded
-}
-
-// configureDelays applies the profile, the batching delays, the protocols and split mode. The caller holds reloadMu.
-func (g *Gateway) configureDelays(cfg *Config) error {
-	timing, _ := config.Lane(cfg, nil) // This was validated earlier.
-	g.timing.Store(&timing)
-	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
-	return g.configureBrokers(cfg)
-}
-
 // SetLogLevelVar names the variable that holds the level of the gateway's logger. Each later reload that takes effect
 // sets the variable to the configuration's log key.
 func (g *Gateway) SetLogLevelVar(level *slog.LevelVar) {
-	g.reloadMu.Lock()
-	defer g.reloadMu.Unlock()
-	g.logLevel = level
-}
-
-// configureLog applies the log's level. The caller holds reloadMu.
-func (g *Gateway) configureLog(cfg *Config) {
-	if g.logLevel != nil {
-		_ = g.logLevel.UnmarshalText([]byte(cmp.Or(cfg.Log, "info"))) // This was validated earlier.
-	}
+	g.live.mu.Lock()
+	defer g.live.mu.Unlock()
+	g.live.logLevel = level
 }
 
 // configurePage applies the address of the status page, and reads its token again.
@@ -116,23 +99,70 @@ func (g *Gateway) configurePage(cfg *Config) error {
 	return g.admin.SetPage(cfg.PageAddress(), token)
 }
 
-// setKey records the tunnel's new key and updates the fallback routes. Their metric and the name of
-// their record depend on it.
+// setKey records the tunnel's new key. The caller holds live.mu.
 func (g *Gateway) setKey(key tunnel.Key) error {
-	if key.Fingerprint() == g.key.Fingerprint() {
+	if key.Fingerprint() == g.live.key.Fingerprint() {
 		return nil
 	}
-	g.key = key
+	g.live.key = key
 	g.log.Info("gateway key changed", "fingerprint", key.Fingerprint())
-	if g.local.tun == nil {
-		return nil
-	}
-	own := key.Fingerprint()
-	return errors.Join(g.local.tun.SetFallback(configuredFallback(g.cfg.TUN, own)), g.guard.Move(subnetsPath(g.cfg, own)))
+	return g.routing.setKey(key.Fingerprint())
 }
 
 func logWarnings(log *slog.Logger, cfg *Config) {
 	for _, warning := range cfg.Warnings() {
 		log.Warn("deprecated configuration", "warning", warning)
 	}
+}
+
+// ReloadResult describes a reload that took effect, wholly or in part. For its fields, see
+// [status.Reload].
+type ReloadResult = status.Reload
+
+// configSource is where a gateway gets its configuration when it is asked to reload.
+type configSource struct {
+	// mu is held from reading a configuration until it is applied, so the newest one wins.
+	mu   sync.Mutex
+	load func() (*Config, error)
+}
+
+// SetConfigSource sets the function from which [Gateway.Reread] gets the configuration.
+func (g *Gateway) SetConfigSource(load func() (*Config, error)) {
+	g.source.mu.Lock()
+	defer g.source.mu.Unlock()
+	g.source.load = load
+}
+
+// Reread gets the configuration from its source, applies it with [Gateway.Reload], and logs the
+// result. It serves [Client.Reload]. After an error, nothing has changed.
+func (g *Gateway) Reread() (ReloadResult, error) {
+	g.source.mu.Lock()
+	defer g.source.mu.Unlock()
+	if g.source.load == nil {
+		return ReloadResult{}, errors.New("this gateway was not started from a configuration file")
+	}
+	cfg, err := g.source.load()
+	if err == nil {
+		err = g.Reload(cfg)
+	}
+	if err != nil && !errors.Is(err, ErrInPart) {
+		g.log.Error("reload failed: peers, keys and routes are unchanged", "err", err)
+		return ReloadResult{}, err
+	}
+	r := ReloadResult{Peers: g.path.peers.Len(), Routes: len(g.Routes()), Warnings: slices.Concat(cfg.Warnings(), g.routing.roster.Warnings())}
+	if err != nil {
+		g.log.Warn("the peers were reloaded, but some settings were not applied", "err", err)
+		r.Unapplied = strings.Split(strings.TrimPrefix(err.Error(), ErrInPart.Error()+": "), "\n")
+	} else {
+		g.log.Info("reloaded", "peers", r.Peers, "routes", r.Routes)
+	}
+	r.Unapplied = append(r.Unapplied, g.routing.roster.Faults()...)
+	ledger := g.path.peers.Bills.Report()
+	if m := ledger.Month; m != nil && m.Fault != "" {
+		r.Warnings = append(r.Warnings, "monthly usage: "+m.Fault)
+	}
+	if fault := ledger.Bills.Fault; fault != "" {
+		r.Warnings = append(r.Warnings, "the peers' bills: "+fault)
+	}
+	return r, nil
 }

@@ -50,7 +50,7 @@ func TestKeyRotation(t *testing.T) {
 			waitUp(t, clients, broker)
 			c := dial(t, address)
 			path := clients.g.cfg.Key
-			old, next := clients.g.key.Fingerprint().String(), newKey(t, path+".next").String()
+			old, next := clients.g.live.key.Fingerprint().String(), newKey(t, path+".next").String()
 			want := func(fingerprint string, epochs uint64) {
 				t.Helper()
 				echo(t, c)
@@ -81,7 +81,7 @@ func TestRevocationComesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := newKey(t, filepath.Join(t.TempDir(), "key"))
-	err := broker.reload(t, "keepalive = \"9s\"\nstall = \"3s\""+texts[1], clients.g.key.Fingerprint().String(), other.String())
+	err := broker.reload(t, "keepalive = \"9s\"\nstall = \"3s\""+texts[1], clients.g.live.key.Fingerprint().String(), other.String())
 	if !errors.Is(err, ErrInPart) || !errors.Is(err, os.ErrNotExist) || !strings.HasSuffix(err.Error(), "restart the gateway to change stall, keepalive") {
 		t.Error(err)
 	}
@@ -94,7 +94,7 @@ func TestPeersComeAndGo(t *testing.T) {
 	waitUp(t, clients, broker)
 	c := dial(t, address)
 	echo(t, c)
-	theirs, other := clients.g.key.Fingerprint().String(), newKey(t, filepath.Join(t.TempDir(), "key")).String()
+	theirs, other := clients.g.live.key.Fingerprint().String(), newKey(t, filepath.Join(t.TempDir(), "key")).String()
 	broker.mustReload(t, texts[1], `"clients"`, `"heir"`, theirs, other)
 	shutOut(t, clients, broker)
 	if got := listed(broker.g.Routes()); got != "[{10.99.0.1/32 heir}]" || len(broker.g.Status().Peers) != 1 {
@@ -103,7 +103,7 @@ func TestPeersComeAndGo(t *testing.T) {
 	broker.mustReload(t, texts[1])
 	waitUp(t, clients, broker)
 	echo(t, c)
-	err := broker.reload(t, texts[1], `"clients"`, `"itself"`, theirs, broker.g.key.Fingerprint().String())
+	err := broker.reload(t, texts[1], `"clients"`, `"itself"`, theirs, broker.g.live.key.Fingerprint().String())
 	if p := broker.g.Status().Peers[0]; err == nil || errors.Is(err, ErrInPart) || p.Name != "clients" || !p.Up {
 		t.Errorf("a reload that fails: %v, and then %s is up: %v", err, p.Name, p.Up)
 	}
@@ -121,7 +121,7 @@ func TestReloadOfRoutesAndBounds(t *testing.T) {
 	if got := listed(s.g.Routes()); got != "[{10.1.7.0/24 b} {10.8.0.0/16 a} {fd00::/16 b}]" {
 		t.Errorf("routes %s", got)
 	}
-	if a := s.g.peers.ByName("a"); !passes(s.g, 0, a, packettest.UDP("10.8.0.1", "10.1.7.1")) || a.Meter.Rate().Packets != 7 {
+	if a := s.g.path.peers.ByName("a"); !passes(s.g, 0, a, packettest.UDP("10.8.0.1", "10.1.7.1")) || a.Meter.Rate().Packets != 7 {
 		t.Errorf("reach %+v, rate %+v", a.Reach.Load(), a.Meter.Rate())
 	}
 }
@@ -145,17 +145,17 @@ func TestOneOrTwoFingerprints(t *testing.T) {
 func TestOneRegistry(t *testing.T) {
 	s, _ := lone(t)
 	g, cfg := s.g, *s.g.cfg
-	a, address := g.peers.ByName("a"), netip.MustParseAddr("10.1.0.1")
-	key := g.tunnel.Peer("b").Status().Fingerprint
+	a, address := g.path.peers.ByName("a"), netip.MustParseAddr("10.1.0.1")
+	key := g.path.tunnel.Peer("b").Status().Fingerprint
 	cfg.Peers = slices.Clone(cfg.Peers)
 	cfg.Peers[0].Fingerprint, cfg.Peers[1].Fingerprint = cfg.Peers[1].Fingerprint, cfg.Peers[0].Fingerprint
 	must(t, g.Reload(&cfg))
-	if g.peers.ByKey(key) != a || g.peers.ByAddr(address).NextHop != a || g.tunnel.Peer("a") != a.Tunnel {
+	if g.path.peers.ByKey(key) != a || g.path.peers.ByAddr(address).NextHop != a || g.path.tunnel.Peer("a") != a.Tunnel {
 		t.Error("the indexes disagree about peer a")
 	}
 	cfg.Peers = cfg.Peers[1:]
 	must(t, g.Reload(&cfg))
-	if g.peers.ByKey(key) != nil || g.peers.ByAddr(address) != nil || g.tunnel.Peer("a") != nil {
+	if g.path.peers.ByKey(key) != nil || g.path.peers.ByAddr(address) != nil || g.path.tunnel.Peer("a") != nil {
 		t.Error("a removed peer is still found")
 	}
 }

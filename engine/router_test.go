@@ -10,6 +10,7 @@ import (
 	"sheaf/engine/internal/packet/packettest"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/routes"
+	"sheaf/tunnel"
 )
 
 // A sink is a Port that keeps what is written.
@@ -29,13 +30,12 @@ func (s *sink) Write(packets [][]byte) error {
 func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	t.Helper()
 	out, cfg, log := &sink{}, &Config{}, slog.New(slog.DiscardHandler)
-	g := &Gateway{cfg: cfg, reloaded: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, out, log)}
-	must(t, g.openTLS(nil))
-	must(t, g.buildDataPath(nil))
-	g.routes = routes.NewEditor(cfg, g.peers, nil, nil, log)
+	g := &Gateway{parts: parts{env: &env{cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}}}}
+	must(t, g.buildPath(newCurrentConfig(cfg, tunnel.Key{}, false, log), nil, out))
+	g.routing = &routing{editor: routes.NewEditor(cfg, g.path.peers, nil, nil, log)}
 	for name, list := range subnets {
 		p := &peers.Peer{Name: name, Budget: g.memory.NewBudget(), Lanes: [...]*lane.Lane{idleLane(), idleLane()}}
-		must(t, g.peers.Put(name, nil, p))
+		must(t, g.path.peers.Put(name, nil, p))
 		must(t, p.Configure(cfg, &Peer{Reach: []string{"local", "peers"}}))
 		for _, prefix := range prefixList(list) {
 			must(t, g.AddRoute(Route{Prefix: prefix, Peer: name}))
@@ -54,11 +54,11 @@ func must(t testing.TB, err error) {
 // A site with two hubs accepts packets from both, and sends to whichever is the next hop.
 func TestSourcesAndNextHop(t *testing.T) {
 	g, _ := hub(t, map[string]string{"a": "", "b": "", "c": "10.2.0.0/16"})
-	a, b, c := g.peers.ByName("a"), g.peers.ByName("b"), g.peers.ByName("c")
+	a, b, c := g.path.peers.ByName("a"), g.path.peers.ByName("b"), g.path.peers.ByName("c")
 	incoming := packettest.UDP("10.2.0.10", "10.1.0.7")
 	for next, want := range map[*peers.Peer]*lane.Lane{a: a.Lanes[0], b: b.Lanes[0], nil: nil} {
-		must(t, g.peers.SetRoute(peers.Route{Prefix: netip.MustParsePrefix("10.2.0.0/24"), NextHop: next, Sources: []*peers.Peer{a, b}}))
-		if g.outbound.selectLane(0, fromHost, syn(1)) != want {
+		must(t, g.path.peers.SetRoute(peers.Route{Prefix: netip.MustParsePrefix("10.2.0.0/24"), NextHop: next, Sources: []*peers.Peer{a, b}}))
+		if g.path.outbound.selectLane(0, fromHost, syn(1)) != want {
 			t.Errorf("wrong lane with routes %v", g.Routes())
 		}
 		if !passes(g, 0, a, incoming) || !passes(g, 0, b, incoming) || passes(g, 0, c, incoming) {

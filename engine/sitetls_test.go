@@ -145,7 +145,7 @@ func TestSettingsDoNotCutOffASiteThatTerminatesTLS(t *testing.T) {
 		isSplit := func(p *PeerStatus) bool { return p.Split != nil && p.Split.Active }
 		awaitSite(t, s.clients, s.broker, isSplit)
 		for _, split := range []*config.SiteSplit{{Enabled: new(false)}, nil} {
-			cfg := *s.broker.g.own
+			cfg := *s.broker.g.live.own
 			cfg.Sites = &config.Sites{Split: split}
 			if err := s.broker.g.Reload(&cfg); err != nil {
 				t.Fatal(err)
@@ -162,10 +162,10 @@ func TestSiteCannotTurnSplitModeOnAtAPacketModeHub(t *testing.T) {
 	s, _ := startSiteTLS(t, echoServer(t), "[sites]\nprofile = 'metered'")
 	awaitSite(t, s.clients, s.broker, func(*PeerStatus) bool { return true })
 	hub := s.broker.g
-	if err := hub.Reload(hub.own); err != nil { // This decides on the offer again, now that the site has reported.
+	if err := hub.Reload(hub.live.own); err != nil { // This decides on the offer again, now that the site has reported.
 		t.Fatal(err)
 	}
-	if site := hub.peers.Active()[0]; !site.Settings.NeedsSplit() || site.Split.Enabled() {
+	if site := hub.path.peers.Active()[0]; !site.Settings.NeedsSplit() || site.Split.Enabled() {
 		t.Errorf("the site needs split mode: %v; the hub offers it: %v", site.Settings.NeedsSplit(), site.Split.Enabled())
 	}
 }

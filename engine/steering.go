@@ -6,35 +6,38 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/adoption/packetleg"
 	"sheaf/engine/internal/adoption/steer"
 	"sheaf/engine/internal/adoption/tlsterm"
-	"sheaf/engine/internal/datapath/hosttcp"
 	"sheaf/engine/internal/datapath/reflector"
-	"sheaf/engine/internal/datapath/split"
 	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/packet/layer4"
 	"sheaf/engine/internal/routing/legs"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/routes"
+	"sheaf/netstack"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
 )
 
-// steering connects a site's adopted servers to its hubs and its host. It is nil at a gateway without settings_from.
+// steering connects a site's adopted servers to its hubs and its host. It is the site's [detour].
 type steering struct {
 	*steer.Site
-	hubs  legs.Hubs
-	hosts *hosttcp.Terminator
-	split *split.Proxy
-	// dialing has the connections of packets in the slim build, and is nil otherwise.
-	dialing *reflector.Side
-	// packets opens the connections through the tunnel in packet mode.
+	path        *packetPath
+	termination *termination
+	hubs        *legs.Hubs
+	firewall    *firewall
+	// packets opens the connections through the tunnel in packet mode. In the slim build it does so through dialing,
+	// which is otherwise nil.
 	packets *packetleg.Dialer
+	dialing *reflector.Side
 	// keyless has the servers whose TLS the hub can sign for.
 	keyless tlsterm.KeylessServers
-	// forwardCheck may be nil. It does not change once the gateway runs.
-	forwardCheck func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error
 }
 
 // A steeringPort is a port whose host can send it the connections to single servers, as a TUN interface is.
@@ -45,126 +48,86 @@ type steeringPort interface {
 
 var errNoSteeringPort = errors.New("the site's gateway has no [tun] table")
 
-// openSteering prepares a site for adopted servers. It must be called before the rules of an earlier run are removed.
-func (g *Gateway) openSteering() {
-	if g.site == nil {
-		return
+// newSteering returns a steering that calls onProblem, which must not block, when its problems or paths have changed.
+func newSteering(path *packetPath, t *termination, hubs *legs.Hubs, firewall *firewall, onProblem func()) *steering {
+	local := path.local
+	s := &steering{
+		path: path, termination: t, hubs: hubs, firewall: firewall,
+		packets: packetleg.New(relayStackConfig(path.env)), dialing: t.hosts.NewDialingSide(),
+		keyless: tlsterm.KeylessServers{Reserve: t.hosts.ReserveTLS, Log: path.log},
 	}
-	s := &steering{packets: packetleg.New(g.relayStackConfig()), hosts: g.hosts, split: g.split, dialing: g.hosts.NewDialingSide()}
-	s.keyless.Reserve, s.keyless.Log = g.hosts.ReserveTLS, g.log
 	if s.dialing != nil {
 		s.packets = packetleg.InKernel(s.dialing)
 	}
-	g.closers.push(s.packets.Close)
 	cfg := steer.Config{
-		Clock: g.clock.Now, Log: g.log, IsOwn: g.router.IsOwn, Hub: &s.hubs, Reset: g.resetConnection, OnProblem: g.site.Wake,
-		ToClient: func(packet []byte) { _ = g.local.write([][]byte{packet}) }, // The port fails only when it is closed.
+		Clock: path.clock.Now, Log: path.log, IsOwn: path.router.IsOwn, Hub: hubs, Reset: path.resetConnection, OnProblem: onProblem,
+		ToClient: func(packet []byte) { _ = local.write([][]byte{packet}) }, // The port fails only when it is closed.
 	}
-	if port, ok := g.local.main.(steeringPort); ok {
+	if port, ok := local.main.(steeringPort); ok {
 		cfg.Rules = port
 	}
-	if port, ok := g.local.main.(legs.DirectPort); ok && g.hosts.TakesPackets() {
+	if port, ok := local.main.(legs.DirectPort); ok && t.hosts.TakesPackets() {
 		cfg.Paths = &steer.Paths{
-			Terminator: g.hosts, Streams: g.split,
-			Tunnel: legs.Tunnel{Hubs: &s.hubs, Keyless: &s.keyless, Packets: s.packets},
-			Direct: legs.Direct{Port: port, TUN: g.local.tun, Hosts: g.hosts},
+			Terminator: t.hosts, Streams: t.split,
+			Tunnel: legs.Tunnel{Hubs: hubs, Keyless: &s.keyless, Packets: s.packets},
+			Direct: legs.Direct{Port: port, TUN: local.tun, Hosts: t.hosts},
 		}
 	}
-	if tun := g.local.tun; tun != nil {
+	if tun := local.tun; tun != nil {
 		cfg.Conns, cfg.Forwards, cfg.Overrides = steer.Kernel{}, steer.Kernel{}, tun
-		cfg.IsFirewallUnread, cfg.Probe = g.isFirewallUnread, g.Probe
+		cfg.IsFirewallUnread, cfg.Probe = firewall.isUnread, path.probe
 		// The interface fails only when it is closed.
 		cfg.ToHost = func(packet []byte) { _ = tun.Write([][]byte{packet}) }
 		cfg.Orphaned, _ = tun.Unsteered() // Removing those rules reports the same error.
 	}
 	s.Site = steer.New(cfg)
-	g.hosts.Handlers.Chooser = s.Site
-	g.steering = s
+	return s
 }
 
-// newDetour returns what the packet path must consult beside its routes.
-func (g *Gateway) newDetour() detour {
-	r := &reflecting{detour: noDetour{}, reflector: g.reflection.Reflector()}
-	if g.steering != nil {
-		r.detour, r.dialing = g.steering, g.steering.dialing
-	}
-	if r.reflector == nil {
-		return r.detour
-	}
-	return r
+// run steers the adopted servers until ctx ends, and then gives them back.
+func (s *steering) run(ctx context.Context) {
+	s.Run(ctx)
+	_ = s.packets.Close() // Gateway.Close reports the error.
 }
 
-// SetForwardCheck sets a function that says why the host's firewall would drop the connections from a subnet to a server
-// behind the named TUN interface, or returns nil. A site leaves such connections to an adopted server on their direct
-// path. SetForwardCheck must be called before [Gateway.Run], and the function is not called concurrently.
-func (g *Gateway) SetForwardCheck(check func(tunnel string, subnet netip.Prefix, server netip.AddrPort) error) {
-	if g.steering != nil {
-		g.steering.forwardCheck = check
-	}
-}
+// carryLegs sends the packets of the connections that the site opens in packet mode, until run has closed their stack.
+func (s *steering) carryLegs(context.Context) { s.path.carry(s.packets.AwaitStack(), fromDetour) }
 
-// site returns nil if s is nil.
-func (s *steering) site() *steer.Site {
-	if s == nil {
-		return nil
-	}
-	return s.Site
-}
-
-// hubFor returns the hub through which new connections reach a server, or nil. The receiver may be nil.
+// hubFor returns the hub through which new connections reach a server, or nil.
 func (s *steering) hubFor(server netip.AddrPort) *peers.Peer {
-	if !s.site().Carries(server) {
+	if !s.Carries(server) {
 		return nil
 	}
 	return s.hubs.InUse()
 }
 
-// isHub reports whether a peer is one that settings_from names. The receiver may be nil.
-func (s *steering) isHub(p *peers.Peer) bool { return s != nil && s.hubs.Has(p) }
-
-// startSteering steers the adopted servers, and returns the function that gives them back and waits for that.
-func (g *Gateway) startSteering() (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var site sync.WaitGroup
-	if g.steering != nil {
-		site.Go(func() { g.steering.Run(ctx) })
-	}
-	return func() {
-		cancel()
-		site.Wait()
-		if g.steering != nil {
-			_ = g.steering.packets.Close() // Gateway.Close reports the error.
-		}
-	}
-}
-
-// Adopt implements [settings.Gateway].
-func (g siteGateway) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) (problem string) {
+// adopt moves the connections to the adopted servers of a configuration to its hubs. It returns why it cannot, or "".
+func (s *steering) adopt(cfg *Config, hubs []config.Peer, host settings.Host) (problem string) {
 	var selected []*peers.Peer
 	for i := range hubs {
-		if p := g.peers.ByName(hubs[i].Name); p != nil {
+		if p := s.path.peers.ByName(hubs[i].Name); p != nil {
 			selected = append(selected, p)
 		}
 	}
-	g.steering.hubs.Set(selected)
+	s.hubs.Set(selected)
 	survey := steer.Survey{
-		Subnets: cfg.AdoptedFrom, Addresses: host.Addresses, LANs: host.LANs, Unsupported: g.cannotSteer,
+		Subnets: cfg.AdoptedFrom, Addresses: host.Addresses, LANs: host.LANs, Unsupported: s.cannotSteer,
 		RouteOf: func(a netip.Addr) (peer string, isHub bool) {
-			if route := g.router.PeerRoute(a); route != nil && route.NextHop != nil {
+			if route := s.path.router.PeerRoute(a); route != nil && route.NextHop != nil {
 				return route.NextHop.Name, slices.Contains(selected, route.NextHop)
 			}
 			return "", false
 		},
 		Blocked: func(subnet netip.Prefix, server netip.AddrPort) error {
-			return g.blocksSubnet(selected, subnet, server)
+			return s.blocksSubnet(selected, subnet, server)
 		},
-		Dropped: g.firewallDrops,
+		Dropped: s.firewallDrops,
 	}
-	if !g.hosts.HasRedirectPort() { // A redirected connection would keep the container's address.
+	if !s.termination.hosts.HasRedirectPort() { // A redirected connection would keep the container's address.
 		survey.Containers = host.Containers
 	}
-	for _, s := range cfg.Adopted {
-		survey.Servers = append(survey.Servers, steer.Plan{Server: s.Server, TLS: s.TLS})
+	for _, a := range cfg.Adopted {
+		survey.Servers = append(survey.Servers, steer.Plan{Server: a.Server, TLS: a.TLS})
 	}
 	for i := range cfg.Peers {
 		if a, err := netip.ParseAddrPort(cfg.Peers[i].Endpoint); err == nil {
@@ -172,14 +135,14 @@ func (g siteGateway) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) 
 		}
 	}
 	_, withKeys := adoptedAtHub(cfg)
-	g.steering.keyless.Set(withKeys)
-	g.steering.Configure(survey)
-	return g.steering.Problem()
+	s.keyless.Set(withKeys)
+	s.Configure(survey)
+	return s.Problem()
 }
 
 // cannotSteer returns why the host cannot send the gateway its connections to an address, or nil.
-func (g *Gateway) cannotSteer(server netip.Addr) error {
-	port, ok := g.local.main.(steeringPort)
+func (s *steering) cannotSteer(server netip.Addr) error {
+	port, ok := s.path.local.main.(steeringPort)
 	if !ok {
 		return errNoSteeringPort
 	}
@@ -187,12 +150,12 @@ func (g *Gateway) cannotSteer(server netip.Addr) error {
 }
 
 // blocksSubnet returns why the gateway or the firewall would drop the packets between a subnet and an adopted server, or nil.
-func (g *Gateway) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server netip.AddrPort) error {
+func (s *steering) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server netip.AddrPort) error {
 	a := subnet.Addr()
-	if g.cfg.VM != nil && slices.ContainsFunc(config.GuestNetworks(g.cfg.VM), subnet.Overlaps) {
+	if s.path.cfg.VM != nil && slices.ContainsFunc(config.GuestNetworks(s.path.cfg.VM), subnet.Overlaps) {
 		return fmt.Errorf("the guests in %v reach it through the host", subnet)
 	}
-	zone := g.router.Locate(a).Zone
+	zone := s.path.router.Locate(a).Zone
 	if subnet.IsSingleIP() && zone == routes.ZoneGateway { // The host always gets the replies to its own connections.
 		return nil
 	}
@@ -204,13 +167,81 @@ func (g *Gateway) blocksSubnet(hubs []*peers.Peer, subnet netip.Prefix, server n
 			return fmt.Errorf("the site's reach setting for %s does not include %v", hub.Name, subnet)
 		}
 	}
-	return g.firewallDrops(subnet, server)
+	return s.firewallDrops(subnet, server)
 }
 
 // firewallDrops returns why the host's firewall would not forward a subnet's connections to an adopted server, or nil.
-func (g *Gateway) firewallDrops(subnet netip.Prefix, server netip.AddrPort) error {
-	if check := g.steering.forwardCheck; check != nil && g.local.tun != nil {
-		return check(g.local.tun.Name(), subnet, server)
+func (s *steering) firewallDrops(subnet netip.Prefix, server netip.AddrPort) error {
+	if check := s.firewall.check; check != nil && s.path.local.tun != nil {
+		return check(s.path.local.tun.Name(), subnet, server)
 	}
 	return nil
+}
+
+// nextHop implements [detour]. A packet without a route may be for an adopted server.
+func (s *steering) nextHop(now time.Duration, from origin, h ip.Header, route *peers.Route) (*peers.Peer, turn) {
+	if from == fromDetour { // An outage causes no ICMP error, because the client's connection is another one.
+		if hub := s.hubs.InUse(); hub != nil {
+			return hub, asOwn
+		}
+		return nil, consumed
+	}
+	if route != nil {
+		return route.NextHop, onward
+	}
+	switch s.Route(now, &h) {
+	case steer.Taken:
+		return nil, consumed
+	case steer.ToStack:
+		s.termination.split.NoteClose(&h, streamsOf(s.hubs.InUse()))
+		s.termination.hosts.Input([][]byte{h.Packet})
+		return nil, consumed
+	case steer.ToHub:
+		return s.hubs.InUse(), onward
+	}
+	return nil, onward
+}
+
+// maySend implements [detour]. A hub may also send an adopted server's segments, and ICMP errors about segments for one.
+func (s *steering) maySend(p *peers.Peer, h ip.Header, isAllowed bool) bool {
+	if isAllowed {
+		return true
+	}
+	server, _, ok := layer4.ConnectionOf(&h)
+	return ok && s.Has(server) && s.hubs.Has(p)
+}
+
+// divert implements [detour] for the packets from adopted servers.
+func (s *steering) divert(now time.Duration, from *peers.Peer, packets [][]byte) [][]byte {
+	if !s.HasServers() || !s.hubs.Has(from) {
+		return packets
+	}
+	others := packets[:0]
+	var h ip.Header
+	for _, packet := range packets {
+		if h.Parse(packet) != nil || !s.take(now, from, &h) {
+			others = append(others, packet)
+		}
+	}
+	return others
+}
+
+// take reports whether it has consumed a hub's packet. A segment for a connection that has ended gets a reset.
+func (s *steering) take(now time.Duration, hub *peers.Peer, h *ip.Header) bool {
+	server, client, ok := layer4.ConnectionOf(h)
+	if !ok {
+		return false
+	}
+	if s.packets.Take(server, client, h.Packet) {
+		return true
+	}
+	flags := layer4.TCPFlags(h)
+	if s.IsForHost(server, client, flags) {
+		return false
+	}
+	if flags.Contains(header.TCPFlagAck) && !flags.Contains(header.TCPFlagRst) {
+		reset := netstack.AppendReset(nil, client, server, header.TCP(h.Payload()).AckNumber())
+		hub.Lanes[tunnel.ClassMessages].Enqueue(now, reset)
+	}
+	return true
 }

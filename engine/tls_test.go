@@ -207,7 +207,7 @@ keylog = %q
 			}
 		}
 	}
-	source := s.g.tlsKeys.SealConfig().Secrets
+	source := s.g.live.decryption.keys.SealConfig().Secrets
 	if !bytes.Equal(source.Secrets(&random).Master, master) {
 		t.Error("the gateway has no secrets to hide")
 	}

@@ -50,10 +50,7 @@ type Config struct {
 	Owner func(client netip.Addr) string
 	// IsOwn reports whether an address belongs to this host.
 	IsOwn func(netip.Addr) bool
-	// Changed is called when the result of [Hub.Servers] has changed, or how the hub serves one of those servers. It must
-	// call [Hub.Assign] for all sites again.
-	Changed func()
-	Log     *slog.Logger
+	Log   *slog.Logger
 }
 
 // A Hub serves the adopted servers of all sites. It is safe for concurrent use.
@@ -66,7 +63,7 @@ type Hub struct {
 	// added is signalled when an entry is added or removed.
 	added chan struct{}
 
-	// publishMu serialises the calls of cfg.Changed, and guards published. It is taken before the gateway's locks.
+	// publishMu serialises the calls of a Listener, and guards published. It is taken before the gateway's locks.
 	publishMu sync.Mutex
 	published []netip.AddrPort
 
@@ -74,7 +71,7 @@ type Hub struct {
 	mu      sync.Mutex
 	current *config.Config
 	entries map[string]*entry
-	// isStale is set if a target has changed since the last call of cfg.Changed.
+	// isStale is set if a target has changed since the last call of a Listener.
 	isStale bool
 }
 
@@ -221,16 +218,20 @@ func (h *Hub) hosts() (all []string) {
 	return slices.DeleteFunc(slices.Compact(all), func(host string) bool { return !isName(host) })
 }
 
+// A Listener is called when the result of [Hub.Servers] has changed, or how the hub serves one of those servers. It must
+// call [Hub.Assign] for all sites again.
+type Listener func()
+
 // Settle looks up the names that have no addresses yet, and returns when the sites have been offered the result.
-// It waits only briefly for the DNS. The caller must hold none of the locks that Config.Changed takes.
-func (h *Hub) Settle(ctx context.Context) {
+// It waits only briefly for the DNS. The caller must hold none of the locks that the listener takes.
+func (h *Hub) Settle(ctx context.Context, listener Listener) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	h.refresh(ctx, h.names.IsNew)
+	h.refresh(ctx, h.names.IsNew, listener)
 }
 
-// refresh looks up the names that are due, and calls Config.Changed if the servers have changed.
-func (h *Hub) refresh(ctx context.Context, isDue func(host string) bool) {
+// refresh looks up the names that are due, and calls the listener if the servers have changed.
+func (h *Hub) refresh(ctx context.Context, isDue func(host string) bool, listener Listener) {
 	h.names.Refresh(ctx, slices.DeleteFunc(h.hosts(), func(host string) bool { return !isDue(host) }))
 	h.publishMu.Lock()
 	defer h.publishMu.Unlock()
@@ -240,7 +241,7 @@ func (h *Hub) refresh(ctx context.Context, isDue func(host string) bool) {
 	changed := h.updateAll()
 	if servers := h.Servers(); changed || !slices.Equal(servers, h.published) {
 		h.published = servers
-		h.cfg.Changed()
+		listener()
 	}
 }
 
@@ -257,13 +258,13 @@ func (h *Hub) updateAll() (changed bool) {
 
 // Run keeps the names' addresses and the certificates up to date until ctx ends. It sets no timer while no server is
 // adopted.
-func (h *Hub) Run(ctx context.Context) {
+func (h *Hub) Run(ctx context.Context, listener Listener) {
 	if netstack.HasStack {
 		h.proofs.Sweep()
 	}
 	var lookups <-chan time.Time
 	for isDue := func(string) bool { return true }; ctx.Err() == nil; {
-		h.refresh(ctx, isDue)
+		h.refresh(ctx, isDue, listener)
 		if lookups == nil && !h.isEmpty() {
 			lookups = time.After(hostnames.Interval)
 		}

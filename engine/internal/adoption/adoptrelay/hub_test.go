@@ -60,14 +60,18 @@ func newHub(t *testing.T, cfg *config.Config) *rig {
 		}},
 		SiteOf: func(client netip.Addr) *Site { return map[netip.Addr]*Site{device: &r.site}[client] },
 		IsOwn:  func(a netip.Addr) bool { return a.String() == "192.0.2.2" },
-		Changed: func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.sent, r.changes = r.Assign(&r.site, r.listed, 0), r.changes+1
-		},
 	})
 	r.Identify(&r.site, []string{"the site's key"})
 	return r
+}
+
+func (r *rig) Run(ctx context.Context)    { r.Hub.Run(ctx, r.reassign) }
+func (r *rig) Settle(ctx context.Context) { r.Hub.Settle(ctx, r.reassign) }
+
+func (r *rig) reassign() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sent, r.changes = r.Assign(&r.site, r.listed, 0), r.changes+1
 }
 
 // newIdleRig returns a rig that carries no packets. Virtual time cannot pass beside a real stack.

@@ -16,12 +16,12 @@ import (
 // siteTable returns the site table for a peer's settings, which is nil if the fleet's table says all. It first
 // lets the peer reach its adopted servers. Its settings will wait for the delay.
 func (s *Set) siteTable(cfg *config.Config, table *config.Peer, p *Peer, delay time.Duration) *config.Sites {
-	if s.Adoption == nil {
+	if s.adoption == nil {
 		return table.Site
 	}
 	decrypted := p.Adopted.DecryptsAny()
-	s.Adoption.Identify(&p.Adopted, table.Fingerprint)
-	adopted := s.Adoption.Assign(&p.Adopted, setkeys.Adopted(cfg, table.Site), delay)
+	s.adoption.Identify(&p.Adopted, table.Fingerprint)
+	adopted := s.adoption.Assign(&p.Adopted, setkeys.Adopted(cfg, table.Site), delay)
 	if !decrypted && p.Adopted.DecryptsAny() {
 		p.OfferDecryption()
 	}

@@ -30,6 +30,8 @@ type (
 	Registry = registry.Registry[tunnel.Fingerprint, *Peer]
 	// Route leads a prefix to a peer.
 	Route = registry.Route[*Peer]
+	// A Factory creates a peer whose lanes are not running yet.
+	Factory func(name string, link *tunnel.Peer) *Peer
 )
 
 // Set runs the lanes of the peers in the gateway's registry.
@@ -37,13 +39,12 @@ type Set struct {
 	*Registry
 	// Bills has a bill for each configured peer. Every look at a peer's totals updates it.
 	Bills *billing.Ledger
-	// Adoption serves the peers' adopted servers. It may be nil, and must be set before Configure is called.
-	Adoption *adoptrelay.Hub
 
-	memory  *limit.ProcessBudget
-	newPeer func(name string, link *tunnel.Peer) *Peer
-	log     *slog.Logger
-	lanes   sync.WaitGroup
+	// adoption serves the peers' adopted servers. It may be nil.
+	adoption *adoptrelay.Hub
+	memory   *limit.ProcessBudget
+	log      *slog.Logger
+	lanes    sync.WaitGroup
 	// tunnelNetworks holds the networks of the tunnel addresses.
 	tunnelNetworks atomic.Pointer[[]netip.Prefix]
 
@@ -67,16 +68,17 @@ type Set struct {
 	removed status.Totals
 }
 
-// NewSet returns a set that keeps its peers in r, creates them with newPeer, and reports their number to memory.
-func NewSet(r *Registry, memory *limit.ProcessBudget, newPeer func(name string, link *tunnel.Peer) *Peer, log *slog.Logger) *Set {
-	return &Set{Registry: r, Bills: billing.NewLedger(log), memory: memory, newPeer: newPeer, log: log}
+// NewSet returns a set that keeps its peers in r, and reports their number to memory. The relay for their adopted
+// servers may be nil.
+func NewSet(r *Registry, memory *limit.ProcessBudget, adoption *adoptrelay.Hub, log *slog.Logger) *Set {
+	return &Set{Registry: r, Bills: billing.NewLedger(log), memory: memory, adoption: adoption, log: log}
 }
 
 // put registers a peer or replaces its keys. A new peer carries nothing until it is configured.
-func (s *Set) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
+func (s *Set) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer, newPeer Factory) error {
 	p := s.ByName(name)
 	if p == nil {
-		p = s.newPeer(name, link)
+		p = newPeer(name, link)
 		p.bills = s.Bills
 		p.isBehindPeer = func(a netip.Addr) bool { return s.ByAddr(a) != nil }
 	}
@@ -97,9 +99,9 @@ func (s *Set) remove(name string) {
 	s.leaving = append(s.leaving, p)
 	p.addTotals(&s.removed)
 	s.Bills.Remove(name)
-	if s.Adoption != nil {
-		s.Adoption.Assign(&p.Adopted, nil, 0)
-		s.Adoption.Identify(&p.Adopted, nil)
+	if s.adoption != nil {
+		s.adoption.Assign(&p.Adopted, nil, 0)
+		s.adoption.Identify(&p.Adopted, nil)
 	}
 	s.log.Info("peer removed", "peer", name)
 }
@@ -112,8 +114,8 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	defer s.mu.Unlock()
 	s.memory.SetPeers(s.Len())
 	s.registerBills(cfg, peers)
-	if s.Adoption != nil {
-		s.Adoption.Configure(cfg)
+	if s.adoption != nil {
+		s.adoption.Configure(cfg)
 	}
 	var rollout settings.Rollout
 	fleet := settings.Encode(cfg.Sites, setkeys.WithRoutes(cfg, nil))
@@ -287,12 +289,15 @@ func (s *Set) Ready() (err error) {
 }
 
 // ForTunnel presents the set as a [tunnel.Registry], so that the tunnel has no list of its own.
-func (s *Set) ForTunnel() tunnel.Registry { return tunnelView{s} }
+func (s *Set) ForTunnel(newPeer Factory) tunnel.Registry { return tunnelView{s, newPeer} }
 
-type tunnelView struct{ set *Set }
+type tunnelView struct {
+	set     *Set
+	newPeer Factory
+}
 
 func (v tunnelView) Put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
-	return v.set.put(name, keys, link)
+	return v.set.put(name, keys, link, v.newPeer)
 }
 
 func (v tunnelView) Remove(name string)                        { v.set.remove(name) }

@@ -16,19 +16,20 @@ func TestRemovedPeerIsReleased(t *testing.T) {
 	var memory limit.ProcessBudget
 	memory.SetLimit(640 << 10) // This has room for one peer.
 	log := slog.New(slog.DiscardHandler)
-	s := NewSet(new(Registry), &memory, func(name string, link *tunnel.Peer) *Peer {
+	s := NewSet(new(Registry), &memory, nil, log)
+	newPeer := func(name string, link *tunnel.Peer) *Peer {
 		p := &Peer{Name: name, Tunnel: link, Budget: memory.NewBudget()}
 		for i := range p.Lanes {
 			p.Lanes[i] = lane.New(lane.Config{Queue: fairqueue.New(1<<10, time.Hour)})
 		}
 		return p
-	}, log)
+	}
 	key, err := tunnel.GenerateKey()
 	if err != nil {
 		t.Fatal(err)
 	}
 	tables := []config.Peer{{Name: "a", Fingerprint: config.Fingerprints{tunnel.Fingerprint{1}.String()}}, {Name: "b", Fingerprint: config.Fingerprints{tunnel.Fingerprint{2}.String()}}}
-	tun, err := tunnel.New(tunnel.Config{Key: key, Listen: "127.0.0.1:0", Peers: config.TunnelPeers(tables), Registry: s.ForTunnel(), Logger: log, Paused: true})
+	tun, err := tunnel.New(tunnel.Config{Key: key, Listen: "127.0.0.1:0", Peers: config.TunnelPeers(tables), Registry: s.ForTunnel(newPeer), Logger: log, Paused: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,79 @@
+package engine
+
+import (
+	"context"
+	"net/netip"
+
+	"sheaf/engine/internal/fleet/enrol"
+	"sheaf/engine/internal/routing/hubs"
+	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/internal/routing/roster"
+	"sheaf/internal/store/siteidentity"
+	"sheaf/tunnel"
+)
+
+// hubRole is what only a hub does: it enrols sites, keeps their identities, and sends them to other hubs while it is
+// drained or unhealthy. It holds no resource once Run has returned.
+type hubRole struct {
+	path       *packetPath
+	drainer    *hubs.Drainer
+	enrolment  *enrol.Server
+	identities *siteidentity.Sweeper
+}
+
+func newHubRole(path *packetPath, roster *roster.Roster) *hubRole {
+	return &hubRole{
+		path:       path,
+		drainer:    hubs.NewDrainer(path.cfg.Health, path.network, path.peers, path.log),
+		enrolment:  enrol.NewServer(enrolRoster{roster, path.peers}, path.log),
+		identities: siteidentity.NewSweeper(siteidentity.StoreOf(path.cfg), roster, path.log),
+	}
+}
+
+// Run follows the leases, the identities and the health check until ctx ends.
+func (h *hubRole) Run(ctx context.Context) {
+	runAll(ctx, h.enrolment.Watch, h.identities.Run, h.drainer.Watch)
+}
+
+// admit decides whether a peer may connect now. It returns nil to accept the peer.
+func (h *hubRole) admit(link *tunnel.Peer) *tunnel.Deferral {
+	if d := h.drainer.Admit(link); d != nil {
+		return d
+	}
+	return h.path.reserveMemory(link)
+}
+
+// enrolHandler returns nil if the tunnel should not offer enrolment.
+func (h *hubRole) enrolHandler() tunnel.EnrolHandler {
+	if h.path.cfg.Enrol == nil {
+		return nil
+	}
+	return h.enrolment.Handle
+}
+
+// enrolRoster implements [enrol.Roster].
+type enrolRoster struct {
+	*roster.Roster
+	peers *peers.Set
+}
+
+func (r enrolRoster) NameOf(key tunnel.Fingerprint) string {
+	if p := r.peers.ByKey(key); p != nil {
+		return p.Name
+	}
+	return ""
+}
+
+func (r enrolRoster) AddPeer(p Peer) error { return r.Add(&p) }
+
+func (r enrolRoster) HasName(name string) bool { return r.Lookup(name) != nil }
+
+func (r enrolRoster) Prefixes(yield func(netip.Prefix, string) bool) {
+	for route := range r.peers.Routes {
+		for _, p := range route.Sources {
+			if !yield(route.Prefix, p.Name) {
+				return
+			}
+		}
+	}
+}

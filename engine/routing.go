@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/fleet/refusal"
+	"sheaf/engine/internal/routing/hubs"
+	"sheaf/engine/internal/routing/roster"
+	"sheaf/engine/internal/routing/routes"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// routing keeps the router and the host's routes in step with the configured peers, their state and the host's networks.
+type routing struct {
+	*env
+	path     *packetPath
+	site     *siteRole // site may be nil.
+	roster   *roster.Roster
+	editor   *routes.Editor
+	failover *hubs.Failover
+	guard    *refusal.Guard // guard is nil unless the gateway has fallback routes.
+
+	// host is nil if the host is not being watched. needsHost is true if packets can reach addresses that only the host
+	// knows about. Otherwise it is watched only for the tunnel's sake.
+	host      *netstack.Host
+	needsHost bool
+}
+
+// newRouting needs the open ports. It gives the router its first view of this end, and installs no route yet.
+func newRouting(path *packetPath, roster *roster.Roster, site *siteRole) (*routing, error) {
+	r := &routing{env: path.env, path: path, site: site, roster: roster}
+	if err := r.openHost(); err != nil {
+		return nil, err
+	}
+	r.openGuard()
+	r.editor = routes.NewEditor(r.cfg, path.peers, path.local.tun, r.guard, r.log)
+	cfg := hubs.Config{TUN: r.cfg.TUN, Site: r.startKey.Fingerprint(), Peers: path.peers, Routes: r.editor, Changes: path.changes, Log: r.log}
+	if site != nil {
+		cfg.OnChange = site.steering.Wake
+	}
+	r.failover = hubs.NewFailover(cfg)
+	return r, nil
+}
+
+func (r *routing) openHost() (err error) {
+	tun := r.path.local.tun
+	r.needsHost = tun != nil || r.cfg.Terminate != nil && slices.ContainsFunc(r.cfg.Terminate.Prefixes, func(p Prefix) bool { return !p.IsSingleIP() })
+	var networks netstack.HostNetworks
+	switch {
+	case r.needsHost:
+		if r.host, err = netstack.OpenHost(tun); err != nil {
+			return err
+		}
+		if networks, err = r.host.Networks(); err != nil {
+			return errors.Join(err, r.Close())
+		}
+	case r.network == nil:
+		r.host, _ = netstack.OpenHost(nil) // Where netlink is forbidden, the tunnel relies on keepalives.
+	}
+	r.router.SetLocal(r.cfg, networks, tun != nil)
+	return nil
+}
+
+// openGuard reads the subnets of the previous run, if the gateway has fallback routes.
+func (r *routing) openGuard() {
+	if r.path.local.tun == nil || !config.Refuses(r.cfg.TUN) {
+		return
+	}
+	var err error
+	if r.guard, err = refusal.Open(subnetsPath(r.cfg, r.startKey.Fingerprint()), r.log); err != nil {
+		r.log.Warn("cannot read the record of subnets, so those removed before the last reboot are not refused", "err", err)
+	}
+	r.guard.Configure(r.cfg.Enrol)
+	if r.site != nil { // Only the hub may be able to reach this site, so a removal there must be enough.
+		host := describeHost(true)
+		r.guard.SpareLANs(func(p netip.Prefix) bool { return host().Hides(p) })
+	}
+}
+
+// install applies the peers and their routes. A route from the hub that the host now rejects must not keep a site
+// from starting, because only the hub can withdraw it.
+func (r *routing) install() error {
+	err := r.roster.Start(r.path.tunnel, r.path.peers, r.editor, r.failover)
+	if r.site != nil {
+		r.site.settings.Start(r.site)
+		if err != nil && r.site.settings.Status() != nil {
+			r.log.Error("cannot install all routes", "err", err)
+			err = nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	r.path.peers.SetTunnelNetworks(ownAddresses(r.cfg), r.cfg.Enrol)
+	for _, warning := range append(config.RoutingWarnings(r.cfg, r.roster.All()), r.editor.Faults()...) {
+		r.log.Warn("some packets will not use the tunnel", "why", warning)
+	}
+	return r.adoptFallbacks()
+}
+
+// adoptFallbacks hands the fallback routes of an earlier run to the guard, and removes those that
+// are no longer needed. The peers' routes must be installed.
+func (r *routing) adoptFallbacks() error {
+	tun := r.path.local.tun
+	if tun == nil {
+		return nil
+	}
+	var keep []netip.Prefix
+	if r.guard != nil {
+		leftovers, err := tun.Fallbacks()
+		if err != nil {
+			return err
+		}
+		r.guard.Start(tun, tun.Routes(), leftovers)
+		keep = append(tun.Routes(), r.guard.Wanted()...)
+		if r.hasBadPeerFile() { // The guard keeps no default route, but that file may have had one.
+			keep = append(keep, slices.DeleteFunc(leftovers, func(p netip.Prefix) bool { return !refusal.IsDefault(p) })...)
+		}
+	}
+	_, err := netstack.DropFallbacks(FallbackMetric(r.startKey.Fingerprint()), keep)
+	return err
+}
+
+func (r *routing) hasBadPeerFile() bool { return len(r.roster.Faults()) > 0 }
+
+// Run follows the peer files, the hubs and the host until ctx ends.
+func (r *routing) Run(ctx context.Context) {
+	runAll(ctx, r.roster.Watch, r.failover.Run, r.watchHost, func(ctx context.Context) { r.guard.Run(ctx, r.hasBadPeerFile) })
+}
+
+// watchHost informs the router, the tunnel and the site of each change, until ctx ends.
+func (r *routing) watchHost(ctx context.Context) {
+	if r.host == nil {
+		return
+	}
+	defer context.AfterFunc(ctx, func() { _ = r.Close() })()
+	var own []netip.Prefix
+	r.host.Watch(func(networks netstack.HostNetworks) {
+		if r.needsHost {
+			r.router.SetLocal(r.cfg, networks, r.path.local.tun != nil)
+		}
+		if r.site != nil {
+			r.site.settings.HostChanged()
+		}
+		r.path.tunnel.NetworkChanged()
+		if !slices.Equal(own, networks.Own) {
+			own = slices.Clone(networks.Own)
+			r.path.tunnel.AddressesChanged()
+		}
+	})
+}
+
+// Close stops watching the host.
+func (r *routing) Close() error {
+	if r.host == nil {
+		return nil
+	}
+	return r.host.Close()
+}
+
+// setKey updates the fallback routes, whose metric and record depend on the gateway's key.
+func (r *routing) setKey(own tunnel.Fingerprint) error {
+	tun := r.path.local.tun
+	if tun == nil {
+		return nil
+	}
+	return errors.Join(tun.SetFallback(configuredFallback(r.cfg.TUN, own)), r.guard.Move(subnetsPath(r.cfg, own)))
+}
+
+// ownAddresses returns the gateway's tunnel addresses with their prefix lengths.
+func ownAddresses(cfg *Config) []netip.Prefix {
+	if cfg.TUN != nil {
+		return config.List(cfg.TUN.Address)
+	}
+	return config.List(cfg.Address)
+}

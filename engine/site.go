@@ -1,0 +1,125 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/fleet/settings"
+	"sheaf/engine/internal/host/underlay"
+	"sheaf/engine/status"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// siteRole is what only a site does: it follows its hub's settings, and steers the devices of adopted servers into the
+// tunnel. It implements [settings.Gateway], whose methods are called under live.mu, except for Verify.
+type siteRole struct {
+	settings *settings.Site
+	steering *steering
+	live     *liveConfig
+	path     *packetPath
+}
+
+// newSiteRole needs the open ports. It must be called before the rules of an earlier run are removed.
+func newSiteRole(live *liveConfig, firewall *firewall) *siteRole {
+	steering := newSteering(live.path, live.termination, &live.decryption.hubs, firewall, live.fromHub.Wake)
+	return &siteRole{settings: live.fromHub, steering: steering, live: live, path: live.path}
+}
+
+// Run follows the hub's settings until ctx ends. The steering runs by itself, because it stops later.
+func (s *siteRole) Run(ctx context.Context) { s.settings.Run(ctx, &s.live.mu) }
+
+// Close resets the connections that the site has opened in packet mode.
+func (s *siteRole) Close() error { return s.steering.packets.Close() }
+
+func (s *siteRole) Hub(name string) (*settings.Link, *tunnel.Peer) {
+	if p := s.path.peers.ByName(name); p != nil {
+		return &p.Settings, p.Tunnel
+	}
+	return nil, nil
+}
+
+func (s *siteRole) Verify(ctx context.Context, hub *config.Peer) error {
+	return s.path.tunnel.Verify(ctx, config.TunnelPeer(hub))
+}
+
+func (s *siteRole) Apply(cfg *Config) (err error) {
+	if !reflect.DeepEqual(cfg.Peers, s.settings.Config().Peers) { // A reload would undo "sheaf route add".
+		if err := displacedPeerFile(s.settings.Config(), cfg); err != nil {
+			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
+		}
+		var applied bool
+		applied, err = s.live.roster.Reload(cfg, s.live.key)
+		if !applied {
+			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
+		}
+	}
+	return errors.Join(err, s.live.configureDelays(cfg))
+}
+
+// displacedPeerFile returns the fault of a peer file that only the next configuration conflicts with. A
+// reload would let the hubs' tables win against it.
+func displacedPeerFile(current, next *Config) error {
+	_, known := InspectPeers(current)
+	_, faults := InspectPeers(next)
+	for _, fault := range faults {
+		if !slices.ContainsFunc(known, func(err error) bool { return err.Error() == fault.Error() }) {
+			return fault
+		}
+	}
+	return nil
+}
+
+func (s *siteRole) Adopt(cfg *Config, hubs []config.Peer, host settings.Host) (problem string) {
+	return s.steering.adopt(cfg, hubs, host)
+}
+
+func (s *siteRole) Paths(cfg *Config) (p status.Paths) {
+	p.Direct, p.DirectWhy = s.steering.Direct()
+	if len(cfg.Adopted) > 0 {
+		p.FirewallFault = s.steering.firewall.currentFault()
+	}
+	return p
+}
+
+func (s *siteRole) Reconnect() { s.steering.Reconnect() }
+
+// WithHubSettings returns the configuration with which a site would start: its own, with the settings
+// that it has stored from its hub. Without settings_from, or after an error, that is cfg itself.
+func WithHubSettings(cfg *Config) (*Config, error) {
+	if cfg.SettingsFrom == "" {
+		return cfg, nil
+	}
+	site, err := settings.Open(config.Normalize(cfg), describeHost(cfg.TUN != nil), slog.New(slog.DiscardHandler))
+	if err != nil {
+		return cfg, err
+	}
+	return site.Config(), nil
+}
+
+// describeHost returns a function that describes this machine. Its networks matter only if the gateway
+// installs routes.
+func describeHost(routes bool) func() settings.Host {
+	return func() settings.Host {
+		host := settings.Host{HasStack: netstack.HasStack}
+		if !routes {
+			return host
+		}
+		host.LANs, host.Routers = underlay.LANs()
+		host.Containers = underlay.Containers()
+		all, _ := net.InterfaceAddrs() // Adding a route checks for the worst conflicts again.
+		for _, a := range all {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				host.Addresses = append(host.Addresses, p.Addr())
+			}
+		}
+		return host
+	}
+}

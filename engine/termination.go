@@ -1,0 +1,213 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/adoption/tlsterm"
+	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/engine/internal/datapath/split"
+	"sheaf/engine/internal/datapath/tlskeys"
+	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/internal/routing/roster"
+	"sheaf/internal/core/split/hold"
+	"sheaf/netstack"
+	"sheaf/parsers"
+)
+
+// termination ends the hosts' connections in the gateway, for split mode and for the [[tls]] and [[upstream]] tables.
+// Split mode opens nothing until it is turned on or a server is adopted.
+type termination struct {
+	*env
+	local  *localSide
+	peers  *peers.Set
+	roster *roster.Roster
+
+	tlsServers tlsterm.Servers
+	hosts      *hosttcp.Terminator
+	reflection *hosttcp.Reflection // reflection is nil unless the slim build has a TUN interface.
+	split      *split.Proxy
+	// hubFor returns the hub that has adopted a server, or nil.
+	hubFor func(server netip.AddrPort) *peers.Peer
+}
+
+func noHub(netip.AddrPort) *peers.Peer { return nil }
+
+func newTermination(local *localSide, set *peers.Set, roster *roster.Roster, relay split.Interceptor, keys *tlskeys.Keys) (_ *termination, err error) {
+	t := &termination{env: local.env, local: local, peers: set, roster: roster, hubFor: noHub}
+	if netstack.HasStack {
+		t.tlsServers, err = tlsterm.Open(t.cfg, tlsterm.Gateway{KeyLog: keys.Writer, Owner: t.router.ShareOf, Origin: t.originOf, Network: t.network, Log: t.log})
+	} else {
+		err = refuseTLSServers(t.cfg)
+	}
+	if err != nil {
+		return nil, err
+	}
+	terminated := make(map[netip.AddrPort]split.Termination)
+	t.tlsServers.EachAtSite(func(server netip.AddrPort, at tlsterm.SiteTermination) { terminated[server] = split.Termination(at) })
+	if !netstack.HasStack && local.opensTUN() {
+		t.reflection = hosttcp.NewReflection(t.startKey.Fingerprint(), t.write, t.log)
+	}
+	forStreams, forHosts := split.ShareMemory(t.cfg.Memory.Connections)
+	t.hosts = hosttcp.New(hosttcp.Config{
+		Reflection: t.reflection, Redirect: uint16(cmp.Or(t.cfg.Split, new(config.Split)).Redirect),
+		MTU: config.MTU(t.cfg), Memory: forHosts, Pool: t.memory.Connections(), IsOwn: t.router.IsOwn, Log: t.log,
+	})
+	t.split = split.New(split.Config{
+		Hosts: t.hosts, Router: t, Interceptor: relay, TLS: terminated, Memory: forStreams, Pool: t.memory.Connections(),
+		Write: t.write, Clock: t.clock.Now, Log: t.log,
+	})
+	t.hosts.Handlers.Carrier = t.split
+	return t, nil
+}
+
+// refuseTLSServers fails if a configuration makes the gateway terminate or open TLS, which the slim build cannot do.
+func refuseTLSServers(cfg *Config) error {
+	if len(cfg.Upstreams) > 0 || slices.ContainsFunc(cfg.TLS, func(t TLS) bool { return t.Certificate != "" }) {
+		return errors.New("[[tls]]: the slim build has no TLS server and no [[upstream]]; install the full build")
+	}
+	return nil
+}
+
+// start serves the hosts until the group stops, which resets their connections. The site chooses the paths to its adopted
+// servers, and may be nil.
+func (t *termination) start(tasks *group, site *siteRole) {
+	if site != nil {
+		t.hosts.Handlers.Chooser, t.hubFor = site.steering, site.steering.hubFor
+	}
+	tasks.start(func(ctx context.Context) {
+		<-ctx.Done()
+		_ = t.Close()
+	})
+	tasks.start(func(ctx context.Context) {
+		if netstack.HasStack {
+			t.tlsServers.Watch(ctx)
+		}
+	})
+	tasks.start(func(ctx context.Context) {
+		select {
+		case <-t.hosts.Started():
+		case <-ctx.Done():
+		}
+		if !t.hosts.HasStarted() {
+			return
+		}
+		tasks.start(func(context.Context) { t.hosts.AcceptRedirected() })
+		if netstack.HasStack {
+			_ = readPort(t.hosts.Stack(), t.hosts.MTU(), t.write) // The port fails only when it is closed.
+		}
+	})
+}
+
+// Close resets the connections of split mode.
+func (t *termination) Close() error { return t.hosts.Close() }
+
+// write passes packets to the hosts. Like any router, the gateway drops what a link rejects.
+func (t *termination) write(packets [][]byte) { _ = t.local.writeSplit(packets) }
+
+// configure applies a [split] table, or its absence, to the proxy.
+func (t *termination) configure(cfg *Config, ports split.Ports) error {
+	options, err := splitOptions(cfg, t.protocols)
+	if err != nil {
+		return err
+	}
+	options.Ports = ports
+	if err := t.split.Configure(options); err != nil {
+		return fmt.Errorf("[split]: %w", err)
+	}
+	t.reflection.Configure(cfg)
+	for _, p := range t.peers.All() {
+		p.RenewSplit()
+	}
+	return nil
+}
+
+// splitOptions gives a gateway without a [split] table the defaults, for the sites whose settings turn
+// split mode on.
+func splitOptions(cfg *Config, protocols *parsers.Registry) (_ *split.Options, err error) {
+	onRequest := cfg.Split == nil
+	if cfg.Split == nil {
+		cfg = new(*cfg)
+		cfg.Split = new(config.Split)
+	}
+	settings := hold.Settings{Burst: cfg.Times().Window}
+	settings.Window, settings.ConfirmWindow = cfg.SplitWindows()
+	if settings.Urgent, err = hold.ParseFilters(cfg.Split.Urgent); err != nil {
+		return nil, fmt.Errorf("[split]: urgent = %w", err)
+	}
+	servers, err := config.SplitServers(cfg.Split)
+	return &split.Options{
+		Policy: hold.NewPolicy(settings, protocols), Servers: servers, OnRequest: onRequest,
+		Heartbeat: cfg.SplitHeartbeat(), FollowClients: cfg.Split.Heartbeat.Duration == 0,
+	}, err
+}
+
+// PeerOf returns the split connections of a server's next hop, or else those of the hub that has adopted it, or nil.
+func (t *termination) PeerOf(server netip.AddrPort) *split.Peer {
+	if route := t.peers.ByAddr(server.Addr()); route != nil && route.NextHop != nil {
+		return route.NextHop.Split
+	}
+	return streamsOf(t.hubFor(server))
+}
+
+// streamsOf returns the split connections of a peer, or nil if that is nil.
+func streamsOf(p *peers.Peer) *split.Peer {
+	if p == nil {
+		return nil
+	}
+	return p.Split
+}
+
+// originOf says which site has opened a connection that is being accepted.
+func (t *termination) originOf(client, server netip.AddrPort) tlsterm.Origin {
+	opener, awaitTLS := t.split.Opener(client, server)
+	site := t.siteOf(client.Addr(), opener)
+	return tlsterm.Origin{
+		Site: t.roster.Settings(site), AwaitTLS: awaitTLS,
+		HasMoved: func() bool { return t.router.SoleSource(client.Addr()) != site },
+		NoCertificate: func(reason string) {
+			remote := netip.AddrPortFrom(site.PrefixMap.Load().Remote(client.Addr()), client.Port())
+			site.Logins.SetNoCertificate(remote, server, reason)
+		},
+	}
+}
+
+// siteOf returns the peer whose identities apply to a client, or nil if several peers share the address.
+// opener is nil in packet mode. A split connection belongs to the peer of its stream, even if that peer has lost
+// the address while the stream waited for its turn to dial.
+func (t *termination) siteOf(client netip.Addr, opener *split.Peer) *peers.Peer {
+	if opener == nil {
+		return t.router.SoleSource(client)
+	}
+	site := t.peers.ByName(opener.Name())
+	if site == nil || site.Split != opener {
+		return nil // The peer has been removed, which resets its streams.
+	}
+	if route := t.router.Locate(client).Route; route.Allows(site) && len(route.Sources) > 1 {
+		return nil
+	}
+	return site
+}
+
+// drain sends the messages that wait, and closes the split connections gracefully.
+func (t *termination) drain() {
+	var peers []*split.Peer
+	for _, p := range t.peers.Active() {
+		peers = append(peers, p.Split)
+	}
+	t.split.Drain(peers)
+}
+
+// drainRelays waits for the bytes that split mode has handed to an upstream, a TLS server or userspace mode. The stack of
+// those relays has acknowledged the bytes, so split mode takes them for delivered.
+func (t *termination) drainRelays(deadline time.Time) {
+	if stack := t.local.relayStack(); netstack.HasStack && stack != nil && t.hosts.HasStarted() {
+		stack.Drain(deadline)
+	}
+}
