@@ -2,11 +2,9 @@ package engine
 
 import (
 	"context"
-	"net/netip"
 
 	"sheaf/engine/internal/fleet/enrol"
 	"sheaf/engine/internal/routing/hubs"
-	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/roster"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"
@@ -25,7 +23,7 @@ func newHubRole(path *packetPath, roster *roster.Roster) *hubRole {
 	return &hubRole{
 		path:       path,
 		drainer:    hubs.NewDrainer(path.cfg.Health, path.network, path.peers, path.log),
-		enrolment:  enrol.NewServer(enrolRoster{roster, path.peers}, path.log),
+		enrolment:  enrol.NewServer(roster, path.log),
 		identities: siteidentity.NewSweeper(siteidentity.StoreOf(path.cfg), roster, path.log),
 	}
 }
@@ -49,31 +47,4 @@ func (h *hubRole) enrolHandler() tunnel.EnrolHandler {
 		return nil
 	}
 	return h.enrolment.Handle
-}
-
-// enrolRoster implements [enrol.Roster].
-type enrolRoster struct {
-	*roster.Roster
-	peers *peers.Set
-}
-
-func (r enrolRoster) NameOf(key tunnel.Fingerprint) string {
-	if p := r.peers.ByKey(key); p != nil {
-		return p.Name
-	}
-	return ""
-}
-
-func (r enrolRoster) AddPeer(p Peer) error { return r.Add(&p) }
-
-func (r enrolRoster) HasName(name string) bool { return r.Lookup(name) != nil }
-
-func (r enrolRoster) Prefixes(yield func(netip.Prefix, string) bool) {
-	for route := range r.peers.Routes {
-		for _, p := range route.Sources {
-			if !yield(route.Prefix, p.Name) {
-				return
-			}
-		}
-	}
 }

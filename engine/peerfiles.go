@@ -23,7 +23,7 @@ var ErrNoPeersDir = peerdir.ErrNone
 // AddPeer writes a peer's file to the peer directory and applies it. Adding an identical peer again
 // does nothing. If the file exists with other settings, the error matches [io/fs.ErrExist]. After
 // any error, the directory and the peers are as they were.
-func (g *Gateway) AddPeer(p Peer) error { return g.routing.roster.Add(&p) }
+func (g *Gateway) AddPeer(p Peer) error { return g.routing.roster.AddPeer(p) }
 
 // SavePeer is like [Gateway.AddPeer], but is called from outside the gateway's process. It writes the
 // file itself, because the gateway may have no write access to the directory. It reports whether a

@@ -3,6 +3,7 @@ package roster
 import (
 	"errors"
 	"io/fs"
+	"net/netip"
 	"os"
 
 	"sheaf/engine/config"
@@ -34,4 +35,26 @@ func (r *Roster) Undecided(name string) bool {
 	_, dirErr := os.Stat(r.path)
 	_, fileErr := os.Lstat(tabledir.Path(r.path, name))
 	return dirErr != nil || !errors.Is(fileErr, fs.ErrNotExist)
+}
+
+// NameOf returns the name of the peer that has a key, or "".
+func (r *Roster) NameOf(key tunnel.Fingerprint) string {
+	if p := r.peers.ByKey(key); p != nil {
+		return p.Name
+	}
+	return ""
+}
+
+// HasName reports whether a table or a file defines a peer.
+func (r *Roster) HasName(name string) bool { return r.Lookup(name) != nil }
+
+// Prefixes yields each prefix that is in effect, with the name of each peer that may send from it.
+func (r *Roster) Prefixes(yield func(netip.Prefix, string) bool) {
+	for route := range r.peers.Routes {
+		for _, p := range route.Sources {
+			if !yield(route.Prefix, p.Name) {
+				return
+			}
+		}
+	}
 }

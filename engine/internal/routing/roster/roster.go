@@ -209,11 +209,11 @@ func (r *Roster) Warnings() []string {
 	return r.dir.Warnings()
 }
 
-// Add writes a peer's file and applies it.
-func (r *Roster) Add(p *config.Peer) error {
+// AddPeer writes a peer's file and applies it.
+func (r *Roster) AddPeer(p config.Peer) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.dir.Create(p, r.syncLocked)
+	return r.dir.Create(&p, r.syncLocked)
 }
 
 // FilePeer reads the file of a peer and returns its settings, which must not be modified. They are
