@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/datapath/hosttcp"
+	"sheaf/engine/internal/datapath/icmplimit"
 	"sheaf/engine/internal/datapath/lane"
 	"sheaf/engine/internal/datapath/limit"
 	"sheaf/engine/internal/datapath/split"
@@ -47,7 +48,7 @@ type outbound struct {
 	batch lane.Batch
 	// hairpin borrows the packets of the current batch that stay on this host.
 	hairpin   [][]byte
-	icmpLimit *icmpLimiter
+	icmpLimit *icmplimit.Limiter
 	icmpBuf   []byte
 }
 
@@ -237,7 +238,7 @@ func (o *outbound) classify(h *ip.Header) tunnel.Class {
 // reject answers a packet with ICMP "no route". The error uses the packet's destination as its
 // source, because the kernel drops incoming packets that have one of its own addresses.
 func (o *outbound) reject(now time.Duration, h *ip.Header, reserve *limit.Bucket) {
-	if !o.icmpLimit.allowWith(now, h, reserve) {
+	if !o.icmpLimit.Allow(now, h, reserve) {
 		return
 	}
 	if b := netstack.AppendUnreachable(o.icmpBuf[:0], h.Packet, netstack.NoRoute, h.Dst()); b != nil {

@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine/internal/adoption/tlsterm"
 	"sheaf/engine/internal/datapath/fairqueue"
+	"sheaf/engine/internal/datapath/icmplimit"
 	"sheaf/engine/internal/datapath/lane"
 	"sheaf/engine/internal/packet/packettest"
 	"sheaf/netstack"
@@ -194,7 +195,7 @@ func TestReject(t *testing.T) {
 		if got := s.Losses; got.Malformed != 2 || got.Reasons()["malformed"] != 2 {
 			t.Errorf("%+v", got)
 		}
-		if len(out.packets) != replyBurst || g.path.outbound.unroutable.Load() != 21 {
+		if len(out.packets) != icmplimit.FlowBurst || g.path.outbound.unroutable.Load() != 21 {
 			t.Errorf("%d answers, %d unroutable", len(out.packets), g.path.outbound.unroutable.Load())
 		}
 		for _, b := range out.packets {
@@ -236,4 +237,18 @@ func BenchmarkSelectLane(b *testing.B) {
 			}
 		})
 	}
+}
+
+// syn returns a packet of one of many flows.
+func syn(flow int) []byte {
+	p := packettest.UDP("10.1.0.7", "10.2.0.10")
+	p[9] = ip.TCP
+	binary.BigEndian.PutUint16(p[20:], uint16(flow))
+	return p
+}
+
+func icmpError4() []byte {
+	p := packettest.UDP("10.1.0.7", "10.2.0.10")
+	p[9], p[20] = ip.ICMP, 3
+	return p
 }

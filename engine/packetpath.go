@@ -9,6 +9,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/config"
+	"sheaf/engine/internal/datapath/icmplimit"
 	"sheaf/engine/internal/host/underlay"
 	"sheaf/engine/internal/observe/advice"
 	"sheaf/engine/internal/observe/conntrack"
@@ -48,7 +49,7 @@ func newPacketPath(local *localSide, set *peers.Set, t *termination, openTLS fun
 	codec.Pool = aggregate.NewPool(new(sync.Mutex), runtime.GOMAXPROCS(0))
 	p := &packetPath{
 		env: e, local: local, peers: set, changes: peers.NewChanges(),
-		outbound: &outbound{clock: e.clock, router: e.router, local: local, hosts: t.hosts, split: t.split, detour: noDetour{}, icmpLimit: newICMPLimiter()},
+		outbound: &outbound{clock: e.clock, router: e.router, local: local, hosts: t.hosts, split: t.split, detour: noDetour{}, icmpLimit: icmplimit.New()},
 		inbound:  &inbound{clock: e.clock, router: e.router, local: local, split: t.split, detour: noDetour{}, log: e.log},
 	}
 	p.factory = &peerFactory{

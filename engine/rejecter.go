@@ -6,6 +6,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/datapath/icmplimit"
 	"sheaf/engine/internal/packet/layer4"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/netstack"
@@ -18,7 +19,7 @@ import (
 type rejecter struct {
 	mu sync.Mutex
 	// limit is nil until the first packet is rejected.
-	limit *icmpLimiter
+	limit *icmplimit.Limiter
 	buf   []byte
 }
 
@@ -28,9 +29,9 @@ func (r *rejecter) reject(now time.Duration, p *peers.Peer, h *ip.Header) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.limit == nil {
-		r.limit = newICMPLimiter()
+		r.limit = icmplimit.New()
 	}
-	if layer4.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.allowWith(now, h, &p.RejectReserve) {
+	if layer4.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.Allow(now, h, &p.RejectReserve) {
 		return
 	}
 	report, reset := netstack.AppendRejection(r.buf[:0], h.Packet)

@@ -147,6 +147,7 @@ var layers = map[string]string{
 	"engine/internal/host/hostconns":     "",
 	"engine/internal/datapath/fairqueue": "parsers/ip",
 	"engine/internal/datapath/prefixmap": "parsers/ip",
+	"engine/internal/datapath/icmplimit": "engine/internal/datapath/limit engine/internal/packet/layer4 parsers/ip",
 	"engine/internal/packet/layer4":      "netstack parsers/ip",
 	"engine/internal/packet/packettest":  "parsers/ip",
 	"engine/internal/host/flash":         "std",

@@ -8,6 +8,7 @@
 //	tlskeys     collects the session keys with which a lane decrypts TLS
 //	prefixmap   translates a peer's subnets
 //	limit       bounds what one peer can cost
+//	icmplimit   bounds the ICMP errors with which packets are answered
 //	lanestatus  counts what a lane does
 //	topics      counts the topics that a lane receives
 //

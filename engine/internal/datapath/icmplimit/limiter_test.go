@@ -1,4 +1,4 @@
-package engine
+package icmplimit
 
 import (
 	"encoding/binary"
@@ -7,8 +7,8 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/datapath/limit"
 	"sheaf/engine/internal/packet/packettest"
-	"sheaf/engine/internal/routing/peers"
 	"sheaf/parsers/ip"
 )
 
@@ -21,27 +21,29 @@ func syn(flow int) []byte {
 }
 
 func TestRepliesToOneFlow(t *testing.T) {
-	for _, p := range [][]byte{syn(1), packettest.UDP("10.1.0.7", "10.2.0.10"), packettest.UDP("fd01::7", "fd02::10"), icmp4("10.1.0.7", "10.2.0.10")} {
-		r, n, h := newICMPLimiter(), 0, packettest.Header(p)
+	ping := packettest.UDP("10.1.0.7", "10.2.0.10")
+	ping[9], ping[20] = ip.ICMP, 8
+	for _, p := range [][]byte{syn(1), packettest.UDP("10.1.0.7", "10.2.0.10"), packettest.UDP("fd01::7", "fd02::10"), ping} {
+		r, n, h := New(), 0, packettest.Header(p)
 		now := 5 * time.Second
 		for range 1000 {
-			if r.allow(now, h) {
+			if r.Allow(now, h, nil) {
 				n++
 			}
 		}
-		if n != replyBurst {
+		if n != FlowBurst {
 			t.Errorf("%d answers at once", n)
 		}
-		if r.allow(now+replyEvery-1, h) || !r.allow(now+replyEvery, h) || r.allow(now+replyEvery, h) {
+		if r.Allow(now+replyEvery-1, h, nil) || !r.Allow(now+replyEvery, h, nil) || r.Allow(now+replyEvery, h, nil) {
 			t.Error("not one more after 100 ms")
 		}
 		n = 0
 		for i := range 10_000 { // a packet each millisecond
-			if r.allow(now+2*replyEvery+time.Duration(i)*time.Millisecond, h) {
+			if r.Allow(now+2*replyEvery+time.Duration(i)*time.Millisecond, h, nil) {
 				n++
 			}
 		}
-		if n < 99 || n > 100+replyBurst {
+		if n < 99 || n > 100+FlowBurst {
 			t.Errorf("%d answers in 10 s", n)
 		}
 	}
@@ -49,13 +51,13 @@ func TestRepliesToOneFlow(t *testing.T) {
 
 // All clients of a link that ended are told, and told again when they try again.
 func TestRepliesToMany(t *testing.T) {
-	r := newICMPLimiter()
+	r := New()
 	const clients = 2000
 	for round := range 5 {
 		now := time.Duration(round) * time.Second
 		n := 0
 		for c := range clients {
-			if r.allow(now, packettest.Header(syn(c))) {
+			if r.Allow(now, packettest.Header(syn(c)), nil) {
 				n++
 			}
 		}
@@ -68,11 +70,11 @@ func TestRepliesToMany(t *testing.T) {
 // However many flows there are, no more is answered than the bound, and they take
 // no more memory.
 func TestRepliesToAll(t *testing.T) {
-	r := newICMPLimiter()
+	r := New()
 	n := 0
 	flood := func(now time.Duration) {
 		for c := range 1 << 16 {
-			if r.allow(now, packettest.Header(syn(c))) {
+			if r.Allow(now, packettest.Header(syn(c)), nil) {
 				n++
 			}
 		}
@@ -86,22 +88,9 @@ func TestRepliesToAll(t *testing.T) {
 		t.Errorf("%d answers after half a second, want %d", n, want)
 	}
 	h := packettest.Header(syn(1))
-	if allocs := testing.AllocsPerRun(1000, func() { r.allow(time.Hour, h) }); allocs > 0 {
+	if allocs := testing.AllocsPerRun(1000, func() { r.Allow(time.Hour, h, nil) }); allocs > 0 {
 		t.Errorf("%v allocations", allocs)
 	}
-}
-
-// icmp4 returns a ping, and icmpError4 an error.
-func icmp4(src, dst string) []byte {
-	p := packettest.UDP(src, dst)
-	p[9], p[20] = ip.ICMP, 8
-	return p
-}
-
-func icmpError4() []byte {
-	p := icmp4("10.1.0.7", "10.2.0.10")
-	p[20] = 3
-	return p
 }
 
 // A server forgets a half-open connection if one of its segments is answered with an error.
@@ -120,18 +109,18 @@ func TestNoReplyToHalfOpenConnections(t *testing.T) {
 		segment.Encode(&header.TCPFields{DataOffset: header.TCPMinimumSize, Flags: c.flags})
 		p := append(syn(1)[:header.IPv4MinimumSize], segment...)
 		header.IPv4(p).SetTotalLength(uint16(len(p)))
-		if got := newICMPLimiter().allow(0, packettest.Header(p)); got != c.want {
+		if got := New().Allow(0, packettest.Header(p), nil); got != c.want {
 			t.Errorf("flags %v with %d bytes: answered = %v", c.flags, c.payload, got)
 		}
 	}
 }
 
 func TestOneSiteCannotUseUpTheErrorsOfAnother(t *testing.T) {
-	r := newICMPLimiter()
-	var flooded, quiet peers.Peer
-	answered := func(p *peers.Peer, packets int) (n int) {
+	r := New()
+	var flooded, quiet limit.Bucket
+	answered := func(reserve *limit.Bucket, packets int) (n int) {
 		for c := range packets {
-			if r.allowWith(0, packettest.Header(syn(c)), &p.ICMPReserve) {
+			if r.Allow(0, packettest.Header(syn(c)), reserve) {
 				n++
 			}
 		}

@@ -1,4 +1,5 @@
-package engine
+// Package icmplimit limits the rate of ICMP errors (RFC 1812 section 4.3.2.8, RFC 4443 section 2.4 (f)).
+package icmplimit
 
 import (
 	"encoding/binary"
@@ -16,7 +17,7 @@ import (
 // get 10,000 a second, so that thousands of clients learn of an outage at once.
 const (
 	replyEvery    = 100 * time.Millisecond
-	replyBurst    = 10
+	FlowBurst     = 10
 	allReplyEvery = 100 * time.Microsecond
 	allReplyBurst = 10_000
 	replyFlows    = 1 << 13 // Flows whose hashes collide share a bucket.
@@ -25,21 +26,19 @@ const (
 	reserveEvery, reserveBurst = 100 * time.Millisecond, 100
 )
 
-// icmpLimiter limits the rate of ICMP errors (RFC 1812 section 4.3.2.8, RFC 4443 section 2.4 (f)).
-// It is not safe for concurrent use.
-type icmpLimiter struct {
+// A Limiter decides which packets are answered. It is not safe for concurrent use.
+type Limiter struct {
 	all   limit.Bucket
 	flows [replyFlows]limit.Bucket
 	seed  maphash.Seed // The random seed prevents deliberate collisions.
 }
 
-func newICMPLimiter() *icmpLimiter { return &icmpLimiter{seed: maphash.MakeSeed()} }
+// New returns a Limiter that has answered nothing yet.
+func New() *Limiter { return &Limiter{seed: maphash.MakeSeed()} }
 
-// allow reports whether a packet may be answered with an error, and charges for the answer.
-func (l *icmpLimiter) allow(now time.Duration, h *ip.Header) bool { return l.allowWith(now, h, nil) }
-
-// allowWith is like allow, but falls back on a peer's reserve, which may be nil.
-func (l *icmpLimiter) allowWith(now time.Duration, h *ip.Header, reserve *limit.Bucket) bool {
+// Allow reports whether a packet may be answered with an error, and charges for the answer. It falls back on a peer's
+// reserve, which may be nil.
+func (l *Limiter) Allow(now time.Duration, h *ip.Header, reserve *limit.Bucket) bool {
 	// An error about a SYN-ACK makes the server forget the connection (RFC 5461 section 4), although
 	// the client may have received an earlier copy. Its next segment would then be reset.
 	// The same holds for a bare ACK, with which a server may answer a repeated SYN.
@@ -49,7 +48,7 @@ func (l *icmpLimiter) allowWith(now time.Duration, h *ip.Header, reserve *limit.
 	}
 	flow := &l.flows[l.hash(h)%replyFlows]
 	before := *flow
-	if !flow.Take(now, replyEvery, replyBurst) {
+	if !flow.Take(now, replyEvery, FlowBurst) {
 		return false
 	}
 	if l.all.Take(now, allReplyEvery, allReplyBurst) || reserve != nil && reserve.Take(now, reserveEvery, reserveBurst) {
@@ -60,7 +59,7 @@ func (l *icmpLimiter) allowWith(now time.Duration, h *ip.Header, reserve *limit.
 }
 
 // hash hashes a packet's addresses, protocol and ports.
-func (l *icmpLimiter) hash(h *ip.Header) uint64 {
+func (l *Limiter) hash(h *ip.Header) uint64 {
 	var key [16 + 16 + 4 + 1]byte
 	src, dst := h.Src().As16(), h.Dst().As16()
 	copy(key[:], src[:])
