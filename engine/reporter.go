@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/health/verdict"
 	"sheaf/engine/internal/host/flash"
 	"sheaf/engine/internal/observe/monitor"
+	"sheaf/engine/internal/routing/hostscan"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/internal/core/hubname"
 	"sheaf/tunnel"
@@ -98,6 +99,29 @@ func (r *reporter) Close() error {
 		return nil
 	}
 	return r.bridge.Close()
+}
+
+// findBypass updates the peers' evidence on the connections that pass beside the tunnel, if that is due.
+func (r *reporter) findBypass() {
+	if r.bypass != nil {
+		r.bypass.Run(r.scanHost)
+	}
+}
+
+// scanHost returns how long the scan took, without its wait for a reload.
+func (r *reporter) scanHost() time.Duration {
+	g := hostscan.Gateway{Router: r.router, Peers: r.path.peers, Listen: r.path.tunnel.Addr(), IsBroker: r.termination.split.IsBrokerPort}
+	r.live.mu.Lock()
+	g.Config, g.Uptime = r.live.inEffect(), r.clock.Now()
+	r.live.mu.Unlock()
+	start := time.Now()
+	if r.site != nil {
+		g.Steering = r.site.steering.Status()
+	}
+	if !hostscan.Run(g) {
+		return 0
+	}
+	return time.Since(start)
 }
 
 // overview returns a snapshot without peers.

@@ -102,6 +102,7 @@ var layers = map[string]string{
 	"engine/internal/adoption/pathrace":            "engine/internal/datapath/hosttcp engine/internal/adoption/dialogue engine/internal/adoption/greeting engine/internal/adoption/ways netstack",
 	"engine/internal/adoption/steer":               "engine/internal/datapath/hosttcp engine/internal/adoption/ways engine/internal/adoption/pathrace internal/store/sitekeys engine/internal/observe/conntrack engine/internal/host/hostconns engine/internal/observe/monitor engine/status netstack parsers/ip tunnel",
 	"engine/internal/routing/hubs":                 "engine/config engine/internal/routing/peers engine/internal/routing/routes engine/status tunnel",
+	"engine/internal/routing/hostscan":             "engine/config engine/internal/health/ engine/internal/host/ engine/internal/routing/peers engine/internal/routing/routes engine/status",
 	"engine/internal/routing/trial":                "internal/core/binding engine/config engine/internal/routing/peers engine/internal/observe/probe engine/internal/routing/routes engine/status engine/internal/datapath/userspace engine/internal/datapath/hosttcp netstack",
 	"engine/internal/observe/probe":                "engine/config",
 	"engine/internal/routing/routes":               "engine/config engine/internal/routing/peers engine/internal/fleet/refusal engine/status netstack",

@@ -1,4 +1,6 @@
-package engine
+// Package hostscan gives each peer its evidence on the connections that pass beside the tunnel. It describes the gateway
+// and its host to package bypass, which finds them.
+package hostscan
 
 import (
 	"cmp"
@@ -18,28 +20,29 @@ import (
 	"sheaf/internal/base/addrscope"
 )
 
-// This file gathers what package bypass needs to know about the gateway.
-
-// findBypass updates the peers' evidence on the connections that pass beside the tunnel, if that is due.
-func (r *reporter) findBypass() {
-	if r.bypass != nil {
-		r.bypass.Run(r.scanHost)
-	}
+// Gateway is what a scan needs to know about the gateway.
+type Gateway struct {
+	Config *config.Config // Config is the configuration in effect.
+	Router *routes.Router
+	Peers  *peers.Set
+	// Listen is nil unless the gateway listens for peers.
+	Listen   net.Addr
+	Uptime   time.Duration
+	IsBroker func(port uint16) bool
+	// Steering describes a site's adopted servers. Run overwrites it.
+	Steering []status.Steering
 }
 
-// scanHost returns how long the scan took, without its wait for a reload.
-func (r *reporter) scanHost() time.Duration {
-	r.live.mu.Lock()
-	cfg := r.live.inEffect()
-	r.live.mu.Unlock()
-	start := time.Now()
+// Run updates the peers' evidence. It reports false if no peer is connected, so that it has not read the host's tables.
+func Run(g Gateway) (hasScanned bool) {
+	cfg := g.Config
 	host := &bypass.Host{
-		IsOwn: hostAddresses(), IsBroker: r.termination.split.IsBrokerPort, Uptime: r.clock.Now(), Sockets: hostconns.Sockets, Tracked: hostconns.Tracked,
+		IsOwn: hostAddresses(), IsBroker: g.IsBroker, Uptime: g.Uptime, Sockets: hostconns.Sockets, Tracked: hostconns.Tracked,
 	}
 	members := map[*peers.Peer]*bypass.Member{}
-	site, hub := r.bypassAtSite(cfg, host), r.bypassAtHub(cfg, host, members)
+	site, hub := g.asSite(host), g.asHub(host, members)
 	var hubs []*peers.Peer
-	for _, p := range r.path.peers.Active() {
+	for _, p := range g.Peers.Active() {
 		remote := p.Remote()
 		switch {
 		case !remote.IsValid():
@@ -47,7 +50,7 @@ func (r *reporter) scanHost() time.Duration {
 		case p.IsHub(cfg):
 			hubs, site.Hubs = append(hubs, p), append(site.Hubs, remote)
 		default:
-			members[p] = r.path.peers.Member(p, remote.Addr())
+			members[p] = g.Peers.Member(p, remote.Addr())
 			hub.Add(members[p])
 		}
 	}
@@ -61,14 +64,14 @@ func (r *reporter) scanHost() time.Duration {
 		finders = append(finders, hub.Find)
 	}
 	if len(finders) == 0 {
-		return 0
+		return false
 	}
 	gaps := bypass.Scan(host, finders...)
 	for p, m := range members {
 		p.SetBypass(hub.Evidence(m, gaps))
 	}
 	reportAtSite(cfg, site, hubs, gaps)
-	return time.Since(start)
+	return true
 }
 
 // hostAddresses returns a function that reports whether an address is one of the host's present ones.
@@ -82,24 +85,21 @@ func hostAddresses() func(netip.Addr) bool {
 	return func(a netip.Addr) bool { return a.IsLoopback() || own[a] }
 }
 
-func (r *reporter) bypassAtSite(cfg *Config, host *bypass.Host) *bypass.Site {
-	var adopted []status.Steering
-	if r.site != nil {
-		adopted = r.site.steering.Status()
-	}
+func (g Gateway) asSite(host *bypass.Host) *bypass.Site {
+	cfg := g.Config
 	// The steering follows the configuration a moment later, and a server that was given back has no subnets.
-	adopted = slices.DeleteFunc(adopted, func(s status.Steering) bool {
+	adopted := slices.DeleteFunc(g.Steering, func(s status.Steering) bool {
 		return !slices.ContainsFunc(cfg.Adopted, func(a config.AdoptedServer) bool { return a.Server == s.Server })
 	})
 	return &bypass.Site{
 		Host: host, Forwards: cfg.TUN != nil && hostconns.Forwards(), Adopted: adopted, Subnets: cfg.AdoptedFrom,
-		IsTunnelled: func(a netip.Addr) bool { return r.router.Locate(a).Zone == routes.ZonePeers },
+		IsTunnelled: func(a netip.Addr) bool { return g.Router.Locate(a).Zone == routes.ZonePeers },
 	}
 }
 
 // reportAtSite gives a site's evidence to one of its hubs, so that each problem is shown once. That is
 // a selected hub from which the site takes settings, if there is one.
-func reportAtSite(cfg *Config, site *bypass.Site, hubs []*peers.Peer, gaps bypass.Gaps) {
+func reportAtSite(cfg *config.Config, site *bypass.Site, hubs []*peers.Peer, gaps bypass.Gaps) {
 	rank := func(p *peers.Peer) (n int) {
 		if p.Role.Spare.Load() {
 			n++
@@ -124,22 +124,22 @@ func reportAtSite(cfg *Config, site *bypass.Site, hubs []*peers.Peer, gaps bypas
 	}
 }
 
-func (r *reporter) bypassAtHub(cfg *Config, host *bypass.Host, members map[*peers.Peer]*bypass.Member) *bypass.Hub {
+func (g Gateway) asHub(host *bypass.Host, members map[*peers.Peer]*bypass.Member) *bypass.Hub {
 	hub := &bypass.Hub{Host: host}
-	if cfg.Enrol != nil {
-		hub.Endpoint, _, _ = net.SplitHostPort(cfg.Enrol.Endpoint)
+	if table := g.Config.Enrol; table != nil {
+		hub.Endpoint, _, _ = net.SplitHostPort(table.Endpoint)
 	}
-	if a := r.path.tunnel.Addr(); a != nil {
-		listen, _ := netip.ParseAddrPort(a.String())
+	if g.Listen != nil {
+		listen, _ := netip.ParseAddrPort(g.Listen.String())
 		hub.Port = listen.Port()
 	}
 	hub.OwnerOf = func(client netip.Addr, server netip.AddrPort) (*bypass.Member, bool) {
-		route := r.router.Locate(client).Route
+		route := g.Router.Locate(client).Route
 		if route == nil || route.NextHop == nil {
 			return nil, false
 		}
 		p, reach := route.NextHop, route.NextHop.Reach.Load()
-		inReach := reach == nil || slices.Contains(reach.Services, server) || r.router.Locate(server.Addr()).Within(reach, server.Addr())
+		inReach := reach == nil || slices.Contains(reach.Services, server) || g.Router.Locate(server.Addr()).Within(reach, server.Addr())
 		return members[p], inReach || p.Adopted.Has(server) || !addrscope.IsPublic(server.Addr())
 	}
 	return hub
