@@ -8,7 +8,10 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine/internal/admin"
@@ -16,6 +19,7 @@ import (
 	"sheaf/engine/internal/datapath/split"
 	"sheaf/engine/internal/routing/trial"
 	"sheaf/engine/logs"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/tunnel"
 )
 
@@ -28,8 +32,11 @@ type Gateway struct {
 	admin       *admin.Server
 	firewall    firewall
 	source      configSource
-	life        lifeCycle
-	closers     closers
+
+	hasRun, isClosed atomic.Bool
+	// closeMu serialises calls to Close, and guards closers.
+	closeMu sync.Mutex
+	closers lifecycle.Closers
 }
 
 // parts has the parts that do the gateway's work, in the order of their creation.
@@ -78,80 +85,96 @@ func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*G
 	return nil, errors.Join(err, g.Close())
 }
 
+// An orderError says that Run and Close were called in the wrong order. It matches [os.ErrClosed].
+type orderError string
+
+func (e orderError) Error() string { return string(e) }
+func (e orderError) Unwrap() error { return os.ErrClosed }
+
+const (
+	errRunAfterClose   orderError = "engine: Run was called after Close; create a new gateway"
+	errSecondRun       orderError = "engine: Run was called twice, but a gateway runs only once; create a new one"
+	errClosedDuringRun orderError = "engine: Close was called during Run; end Run's context first"
+)
+
 // Run carries packets until ctx ends or the port fails. If a step of the stop hangs, Run goes on without it, and
 // returns an error. A gateway runs only once.
 func (g *Gateway) Run(ctx context.Context) error {
-	if err := g.life.begin(); err != nil {
-		return err
+	if g.isClosed.Load() {
+		return errRunAfterClose
+	}
+	if g.hasRun.Swap(true) {
+		return errSecondRun
 	}
 	// Each group stops at its own step below.
-	hosts, steering, settings, others := newGroup(ctx), newGroup(ctx), newGroup(ctx), newGroup(ctx)
+	hosts, others := lifecycle.NewGroup(ctx), lifecycle.NewGroup(ctx)
+	steering, settings := lifecycle.NewGroup(ctx), lifecycle.NewGroup(ctx)
 	g.termination.start(hosts, g.site)
 	portFailed, err := g.path.start(others, newDetour(g.termination, g.site))
 	if err != nil {
-		hosts.stop()
+		hosts.Stop()
 		return err
 	}
 	if g.site != nil {
-		steering.start(g.site.steering.run)
-		settings.start(g.site.Run)
-		others.start(g.site.steering.carryLegs)
+		steering.Start(g.site.steering.run)
+		settings.Start(g.site.Run)
+		others.Start(g.site.steering.carryLegs)
 	}
 	if g.hub != nil {
-		others.start(g.hub.Run)
+		others.Start(g.hub.Run)
 	}
-	others.start(g.routing.Run, g.live.followAdopted, g.reporter.Run, g.reconnector.resets.Run)
-	others.start(func(context.Context) { g.path.carry(g.relay.AwaitStack(), fromHost) })
-	others.start(func(ctx context.Context) { g.admin.Serve(ctx, controller{g}) })
+	others.Start(g.routing.Run, g.live.followAdopted, g.reporter.Run, g.reconnector.resets.Run)
+	others.Start(func(context.Context) { g.path.carry(g.relay.AwaitStack(), fromHost) })
+	others.Start(func(ctx context.Context) { g.admin.Serve(ctx, controller{g}) })
 
 	select {
 	case <-ctx.Done():
 	case err = <-portFailed:
 	}
 	switch {
-	case ctx.Err() != nil && isClosed(err):
+	case ctx.Err() != nil && lifecycle.IsClosed(err):
 		err = nil
-	case err != nil && g.life.isClosed.Load():
+	case err != nil && g.isClosed.Load():
 		err = errClosedDuringRun
 	}
 
 	// The drain needs the rules, because the devices' acknowledgements would otherwise take the direct path. The rules
 	// go right after it, so that nothing that hangs later can keep the devices from that path.
-	stop := shutdown{log: g.log}
+	stop := lifecycle.Shutdown{Log: g.log}
 	if g.site != nil {
-		stop.step("stopping the site's settings", settings.stop)
-		stop.step("refusing new connections", g.site.steering.Close)
+		stop.Step("stopping the site's settings", settings.Stop)
+		stop.Step("refusing new connections", g.site.steering.Close)
 	}
 	drainEnd := time.Now().Add(split.MaxDrain)
-	stop.stepWithin("delivering the waiting messages", split.MaxDrain+stepTimeout, g.termination.drain)
-	stop.step("removing the rules for adopted servers", steering.stop)
-	stop.step("closing the split connections", hosts.stop)
-	stop.stepWithin("delivering the relayed messages", split.MaxDrain+stepTimeout, func() { g.termination.drainRelays(drainEnd) })
+	stop.StepWithin("delivering the waiting messages", split.MaxDrain+lifecycle.StepTimeout, g.termination.drain)
+	stop.Step("removing the rules for adopted servers", steering.Stop)
+	stop.Step("closing the split connections", hosts.Stop)
+	stop.StepWithin("delivering the relayed messages", split.MaxDrain+lifecycle.StepTimeout, func() { g.termination.drainRelays(drainEnd) })
 	// Split mode needed the lanes and the ports to deliver what it held. The ports close before the tunnel, so that the
 	// resets of local connections are still read.
-	others.cancel()
-	stop.step("closing the ports", func() {
+	others.Cancel()
+	stop.Step("closing the ports", func() {
 		_ = g.relay.Close()
 		g.path.local.closePorts()
 	})
-	stop.step("closing the tunnel", func() { _ = g.path.Close() })
-	stop.step("stopping the gateway's tasks", others.stop)
-	stop.step("stopping the lanes", g.path.peers.Wait)
-	return cmp.Or(err, stop.err)
+	stop.Step("closing the tunnel", func() { _ = g.path.Close() })
+	stop.Step("stopping the gateway's tasks", others.Stop)
+	stop.Step("stopping the lanes", g.path.peers.Wait)
+	return cmp.Or(err, stop.Err)
 }
 
 // Close releases everything that New acquired. It may be called more than once, and it ends a [Gateway.Run]
 // without delivering the messages that wait.
 func (g *Gateway) Close() error {
-	g.life.closeMu.Lock()
-	defer g.life.closeMu.Unlock()
-	g.life.isClosed.Store(true)
-	stop := shutdown{log: g.log}
+	g.closeMu.Lock()
+	defer g.closeMu.Unlock()
+	g.isClosed.Store(true)
+	stop := lifecycle.Shutdown{Log: g.log}
 	var portErr error
 	if g.path != nil {
-		portErr = g.path.local.closers.close(&stop)
+		portErr = g.path.local.closers.Close(&stop)
 	}
-	return errors.Join(portErr, g.closers.close(&stop), stop.err)
+	return errors.Join(portErr, g.closers.Close(&stop), stop.Err)
 }
 
 // Addr returns the address on which the gateway listens for peers, or nil.

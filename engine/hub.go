@@ -6,6 +6,7 @@ import (
 	"sheaf/engine/internal/fleet/enrol"
 	"sheaf/engine/internal/routing/hubs"
 	"sheaf/engine/internal/routing/roster"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/store/siteidentity"
 	"sheaf/tunnel"
 )
@@ -30,7 +31,7 @@ func newHubRole(path *packetPath, roster *roster.Roster) *hubRole {
 
 // Run follows the leases, the identities and the health check until ctx ends.
 func (h *hubRole) Run(ctx context.Context) {
-	runAll(ctx, h.enrolment.Watch, h.identities.Run, h.drainer.Watch)
+	lifecycle.RunAll(ctx, h.enrolment.Watch, h.identities.Run, h.drainer.Watch)
 }
 
 // admit decides whether a peer may connect now. It returns nil to accept the peer.

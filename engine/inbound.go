@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/packet/layer4"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/routes"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -70,7 +71,7 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 		permitted = slices.DeleteFunc(permitted, in.isSecondAnswer)
 	}
 	for chunk := range slices.Chunk(permitted, in.contention.quantum(now, p)) {
-		if err := in.local.write(chunk); err != nil && !isClosed(err) {
+		if err := in.local.write(chunk); err != nil && !lifecycle.IsClosed(err) {
 			in.log.Warn("packets not delivered", "peer", p.Name, "packets", len(chunk), "err", err)
 		}
 		if len(chunk) == sharedQuantum {

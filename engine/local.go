@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/internal/datapath/userspace"
 	"sheaf/engine/internal/datapath/vm"
 	"sheaf/engine/internal/observe/probe"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -58,7 +59,7 @@ type localSide struct {
 	// guests is nil without a [vm] table. If guestsOnly is set, its router is the main port.
 	guests     *vm.Network
 	guestsOnly bool
-	closers    closers
+	closers    lifecycle.Closers
 	// closeMain closes main only once, because a caller's port need not tolerate a second Close.
 	closeMain func() error
 
@@ -76,7 +77,7 @@ func newLocalSide(e *env, port Port, divert func(packets [][]byte) [][]byte) *lo
 	l.userspaceMode = port == nil && e.cfg.TUN == nil && (len(e.cfg.Forward) > 0 || e.cfg.Terminate != nil)
 	l.closeMain = sync.OnceValue(func() error { return l.main.Close() })
 	if port != nil {
-		l.closers.push(l.closeMain)
+		l.closers.Push(l.closeMain)
 	}
 	return l
 }
@@ -116,7 +117,7 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 		return err
 	}
 	l.main = l.tun
-	l.closers.push(l.tun.Close)
+	l.closers.Push(l.tun.Close)
 	if err := l.openTLSStack(servers); err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (l *localSide) openTLSStack(servers tlsterm.Servers) (err error) {
 	if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), stack); err != nil {
 		return fmt.Errorf("[[tls]]: %w", err)
 	}
-	l.closers.push(l.tlsStack.Close)
+	l.closers.Push(l.tlsStack.Close)
 	return nil
 }
 
@@ -141,7 +142,7 @@ func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
 		return err
 	}
 	l.main = l.stack.Stack
-	l.closers.push(l.stack.Close)
+	l.closers.Push(l.stack.Close)
 	if err := l.openGuests(vm.Host{Stack: l.stack.Stack, Vsock: l.stack.Vsock, Log: l.log}); err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func (l *localSide) openGuests(host vm.Host) (err error) {
 	if l.guests, err = vm.Open(l.cfg, host); err != nil {
 		return err
 	}
-	l.closers.push(l.guests.Close)
+	l.closers.Push(l.guests.Close)
 	if l.main == nil {
 		l.main, l.guestsOnly = l.guests.Router(), true
 	}

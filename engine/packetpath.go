@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/observe/advice"
 	"sheaf/engine/internal/observe/conntrack"
 	"sheaf/engine/internal/routing/peers"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -86,18 +87,18 @@ func (p *packetPath) allowDials() {
 }
 
 // start carries packets until the ports are closed and the group has stopped. The channel gets the main port's error.
-func (p *packetPath) start(tasks *group, d detour) (portFailed <-chan error, err error) {
+func (p *packetPath) start(tasks *lifecycle.Group, d detour) (portFailed <-chan error, err error) {
 	p.outbound.detour, p.inbound.detour = d, d
 	if err := p.tunnel.Start(); err != nil {
 		return nil, err
 	}
-	p.peers.Start(tasks.ctx)
-	tasks.start(p.local.maintain)
+	p.peers.Start(tasks.Context())
+	tasks.Start(p.local.maintain)
 	inputs, failed := p.local.inputs(), make(chan error, 1)
 	for _, in := range inputs[1:] {
-		tasks.start(func(context.Context) { _ = p.outbound.run(in) }) // These ports fail only when they are closed.
+		tasks.Start(func(context.Context) { _ = p.outbound.run(in) }) // These ports fail only when they are closed.
 	}
-	tasks.start(func(context.Context) { failed <- p.outbound.run(inputs[0]) })
+	tasks.Start(func(context.Context) { failed <- p.outbound.run(inputs[0]) })
 	return failed, nil
 }
 

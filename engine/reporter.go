@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/internal/observe/monitor"
 	"sheaf/engine/internal/routing/hostscan"
 	"sheaf/engine/internal/routing/peers"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/core/hubname"
 	"sheaf/tunnel"
 )
@@ -65,7 +66,7 @@ func retainedPath(cfg *Config) string {
 // Run updates the figures that depend on time, until ctx ends.
 func (r *reporter) Run(ctx context.Context) {
 	if r.names != nil {
-		runAll(ctx, r.sample, r.names.Run)
+		lifecycle.RunAll(ctx, r.sample, r.names.Run)
 	} else {
 		r.sample(ctx)
 	}

@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/internal/routing/hubs"
 	"sheaf/engine/internal/routing/roster"
 	"sheaf/engine/internal/routing/routes"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -130,7 +131,7 @@ func (r *routing) hasBadPeerFile() bool { return len(r.roster.Faults()) > 0 }
 
 // Run follows the peer files, the hubs and the host until ctx ends.
 func (r *routing) Run(ctx context.Context) {
-	runAll(ctx, r.roster.Watch, r.failover.Run, r.watchHost, func(ctx context.Context) { r.guard.Run(ctx, r.hasBadPeerFile) })
+	lifecycle.RunAll(ctx, r.roster.Watch, r.failover.Run, r.watchHost, func(ctx context.Context) { r.guard.Run(ctx, r.hasBadPeerFile) })
 }
 
 // watchHost informs the router, the tunnel and the site of each change, until ctx ends.

@@ -52,7 +52,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel
 	if g.admin, err = openAdmin(g.cfg, log); err != nil {
 		return err
 	}
-	g.closers.push(g.admin.Close)
+	g.closers.Push(g.admin.Close)
 
 	// 3. The packet path is built, and its tunnel gets its sockets.
 	if err := g.buildPath(current, roster, port); err != nil {
@@ -67,9 +67,9 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel
 	if err := g.path.listen(gate); err != nil {
 		return err
 	}
-	g.closers.push(g.path.Close)
+	g.closers.Push(g.path.Close)
 	g.account = newAccount(g.path)
-	g.closers.push(g.account.Close)
+	g.closers.Push(g.account.Close)
 	if err := g.account.configure(g.cfg); err != nil {
 		return err
 	}
@@ -83,12 +83,12 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel
 	}
 	if current.fromHub != nil {
 		g.site = newSiteRole(g.live, &g.firewall)
-		g.closers.push(g.site.Close)
+		g.closers.Push(g.site.Close)
 	}
 	if g.routing, err = newRouting(g.path, roster, g.site); err != nil {
 		return err
 	}
-	g.closers.push(g.routing.Close)
+	g.closers.Push(g.routing.Close)
 	if err := g.routing.install(); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel
 
 	// 5. The parts that only watch the others, or serve a command, come last.
 	g.reporter = newReporter(g.parts)
-	g.closers.push(g.reporter.Close)
+	g.closers.Push(g.reporter.Close)
 	g.reconnector = newReconnector(g.path, g.site)
 	return nil
 }
@@ -116,15 +116,15 @@ func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port 
 	if err != nil {
 		return err
 	}
-	g.closers.push(decryption.keys.Close)
+	g.closers.Push(decryption.keys.Close)
 	g.relay = newRelay(g.env, decryption.keys)
-	g.closers.push(g.relay.Close)
+	g.closers.Push(g.relay.Close)
 	set := peers.NewSet(registry, &g.memory, g.relay, g.log)
 	local := newLocalSide(g.env, port, g.relay.Divert)
 	if g.termination, err = newTermination(local, set, roster, g.relay, decryption.keys); err != nil {
 		return err
 	}
-	g.closers.push(g.termination.Close)
+	g.closers.Push(g.termination.Close)
 	if g.path, err = newPacketPath(local, set, g.termination, decryption.newTable); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/internal/datapath/tlskeys"
 	"sheaf/engine/internal/routing/peers"
 	"sheaf/engine/internal/routing/roster"
+	"sheaf/internal/base/lifecycle"
 	"sheaf/internal/core/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers"
@@ -77,20 +78,20 @@ func refuseTLSServers(cfg *Config) error {
 
 // start serves the hosts until the group stops, which resets their connections. The site chooses the paths to its adopted
 // servers, and may be nil.
-func (t *termination) start(tasks *group, site *siteRole) {
+func (t *termination) start(tasks *lifecycle.Group, site *siteRole) {
 	if site != nil {
 		t.hosts.Handlers.Chooser, t.hubFor = site.steering, site.steering.hubFor
 	}
-	tasks.start(func(ctx context.Context) {
+	tasks.Start(func(ctx context.Context) {
 		<-ctx.Done()
 		_ = t.Close()
 	})
-	tasks.start(func(ctx context.Context) {
+	tasks.Start(func(ctx context.Context) {
 		if netstack.HasStack {
 			t.tlsServers.Watch(ctx)
 		}
 	})
-	tasks.start(func(ctx context.Context) {
+	tasks.Start(func(ctx context.Context) {
 		select {
 		case <-t.hosts.Started():
 		case <-ctx.Done():
@@ -98,7 +99,7 @@ func (t *termination) start(tasks *group, site *siteRole) {
 		if !t.hosts.HasStarted() {
 			return
 		}
-		tasks.start(func(context.Context) { t.hosts.AcceptRedirected() })
+		tasks.Start(func(context.Context) { t.hosts.AcceptRedirected() })
 		if netstack.HasStack {
 			_ = readPort(t.hosts.Stack(), t.hosts.MTU(), t.write) // The port fails only when it is closed.
 		}
