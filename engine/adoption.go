@@ -1,9 +1,7 @@
 package engine
 
 import (
-	"context"
 	"io"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,9 +10,7 @@ import (
 	"sheaf/engine/internal/adoption/adoptrelay"
 	"sheaf/engine/internal/datapath/tlskeys"
 	"sheaf/engine/internal/host/hostconns"
-	hostdial "sheaf/internal/base/dial"
 	"sheaf/netstack"
-	"sheaf/tunnel"
 )
 
 // minStackMTU is the minimum for IPv6 (RFC 8200 section 5). Segments respect a client's smaller MSS.
@@ -33,7 +29,7 @@ func newRelay(e *env, keys *tlskeys.Keys) *adoptrelay.Hub {
 		keyLog = keys.Writer()
 	}
 	return adoptrelay.New(adoptrelay.Config{
-		Start: e.cfg, File: file, Proofs: proofs, Network: serverNetwork(e.network), KeyLog: keyLog,
+		Start: e.cfg, File: file, Proofs: proofs, Network: adoptrelay.NetworkOf(e.network), KeyLog: keyLog,
 		Stack: relayStackConfig(e),
 		SiteOf: func(client netip.Addr) *adoptrelay.Site {
 			if p := e.router.SoleSource(client); p != nil {
@@ -48,24 +44,6 @@ func newRelay(e *env, keys *tlskeys.Keys) *adoptrelay.Hub {
 // relayStackConfig describes a stack whose connections to adopted servers cross the tunnel.
 func relayStackConfig(e *env) netstack.StackConfig {
 	return netstack.StackConfig{MTU: max(config.MTU(e.cfg), minStackMTU), Memory: e.cfg.Memory.Connections, Pool: e.memory.Connections()}
-}
-
-// A resolver is a network that has a DNS of its own.
-type resolver interface {
-	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
-}
-
-// serverNetwork returns the given network, or the host's if that is nil.
-func serverNetwork(network tunnel.Network) adoptrelay.Network {
-	n := adoptrelay.Network{Lookup: net.DefaultResolver.LookupNetIP, Dial: hostdial.TCP, Source: tunnel.HostNetwork{}.Source}
-	if network != nil {
-		n.Source = network.Source
-		n.Dial = func(ctx context.Context, address string) (net.Conn, error) { return network.DialTCP(ctx, address, 0) }
-	}
-	if r, ok := network.(resolver); ok {
-		n.Lookup = r.LookupNetIP
-	}
-	return n
 }
 
 // NATTargets returns where this host's NAT rules have led the recent connections to a server, by client. It needs

@@ -115,7 +115,7 @@ var layers = map[string]string{
 	"engine/internal/adoption/keyless/keylesstest": "engine/internal/datapath/hosttcp netstack",
 	"engine/internal/adoption/keyless":             "engine/internal/datapath/hosttcp engine/internal/adoption/dialogue engine/internal/adoption/ways engine/credentials internal/core/split/stream netstack",
 	"engine/internal/adoption/tlsterm":             "engine/internal/adoption/proofs engine/internal/adoption/dialogue engine/internal/adoption/ways engine/internal/adoption/keyless internal/core/split/stream engine/internal/packet/layer4 engine/internal/observe/probe internal/store/siteidentity engine/config engine/status engine/credentials netstack parsers/ip tunnel",
-	"engine/internal/adoption/adoptrelay":          "engine/internal/adoption/proofs engine/internal/adoption/ways engine/config internal/core/split/stream engine/internal/packet/layer4 engine/internal/adoption/hostnames engine/internal/fleet/settings engine/internal/datapath/split engine/internal/adoption/tlsterm engine/status internal/store/setkeys netstack parsers/ip",
+	"engine/internal/adoption/adoptrelay":          "engine/internal/adoption/proofs engine/internal/adoption/ways engine/config internal/core/split/stream engine/internal/packet/layer4 engine/internal/adoption/hostnames engine/internal/fleet/settings engine/internal/datapath/split engine/internal/adoption/tlsterm engine/status internal/store/setkeys netstack parsers/ip tunnel",
 	"engine/internal/adoption/proofs":              "",
 	"engine/internal/adoption/hostnames":           "internal/store/configedit",
 	"engine/internal/datapath/tlskeys":             "engine/config engine/status engine/aggregate/seal engine/keylog parsers",

@@ -5,7 +5,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -23,14 +22,6 @@ import (
 
 // settleTimeout is how long a start or a reload waits for the addresses of a new name.
 const settleTimeout = 3 * time.Second
-
-// Network is how the hub reaches the servers.
-type Network struct {
-	Lookup hostnames.Lookup
-	Dial   func(ctx context.Context, address string) (net.Conn, error)
-	// Source returns the hub's address for connections to a server, or zero if it has no route there.
-	Source func(server net.Addr) netip.Addr
-}
 
 // Config connects a Hub to the rest of the gateway.
 type Config struct {
