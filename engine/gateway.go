@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/internal/routing/trial"
 	"sheaf/engine/logs"
 	"sheaf/internal/base/lifecycle"
+	"sheaf/netstack"
 	"sheaf/tunnel"
 )
 
@@ -82,7 +83,10 @@ func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*G
 	if port != nil && g.path == nil { // Otherwise the packet path has taken the port.
 		_ = port.Close()
 	}
-	return nil, errors.Join(err, g.Close())
+	if g.env != nil {
+		err = errors.Join(err, g.Close())
+	}
+	return nil, err
 }
 
 // An orderError says that Run and Close were called in the wrong order. It matches [os.ErrClosed].
@@ -122,6 +126,9 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 	if g.hub != nil {
 		others.Start(g.hub.Run)
+	}
+	if netstack.HasStack {
+		others.Start(g.termination.tlsServers.Watch)
 	}
 	others.Start(g.routing.Run, g.live.followAdopted, g.reporter.Run, g.reconnector.resets.Run)
 	others.Start(func(context.Context) { g.path.carry(g.relay.AwaitStack(), fromHost) })

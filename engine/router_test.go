@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"testing"
-	"time"
 
 	"sheaf/engine/internal/datapath/lane"
 	"sheaf/engine/internal/packet/packettest"
@@ -30,7 +29,9 @@ func (s *sink) Write(packets [][]byte) error {
 func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	t.Helper()
 	out, cfg, log := &sink{}, &Config{}, slog.New(slog.DiscardHandler)
-	g := &Gateway{parts: parts{env: &env{cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}}}}
+	e, err := newEnv(cfg, tunnel.Key{}, log, nil)
+	must(t, err)
+	g := &Gateway{parts: parts{env: e}}
 	must(t, g.buildPath(newCurrentConfig(cfg, tunnel.Key{}, false, log), nil, out))
 	g.routing = &routing{editor: routes.NewEditor(cfg, g.path.peers, nil, nil, log)}
 	for name, list := range subnets {

@@ -24,26 +24,36 @@ type env struct {
 	// network is nil if the gateway uses the host's.
 	network   tunnel.Network
 	memory    limit.ProcessBudget
+	registry  *peers.Registry
 	router    *routes.Router
 	protocols *parsers.Registry
+}
+
+func newEnv(cfg *Config, key tunnel.Key, log *slog.Logger, network tunnel.Network) (_ *env, err error) {
+	e := &env{cfg: cfg, startKey: key, log: log, clock: peers.Clock{Start: time.Now()}, network: network, registry: new(peers.Registry)}
+	e.router = routes.NewRouter(e.registry)
+	limitMemory(&e.memory, cfg.Memory)
+	e.protocols, err = config.Registry(cfg)
+	return e, err
 }
 
 // setUp creates the gateway's parts, each from those before it, and Close releases them in reverse. Everything that a
 // configuration mistake can break comes first. Changes to the host's network come last, because other programs notice them.
 func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (err error) {
-	g.env = &env{log: log, clock: peers.Clock{Start: time.Now()}, network: network}
-
 	// 1. The configuration, the key and the peer files are read.
 	if cfg, err = config.Accept(cfg); err != nil {
 		return err
 	}
 	logWarnings(log, cfg)
-	if g.startKey, err = tunnel.LoadKey(cfg.Key); err != nil {
+	key, err := tunnel.LoadKey(cfg.Key)
+	if err != nil {
 		return err
 	}
-	current := newCurrentConfig(cfg, g.startKey, port == nil, log)
-	g.cfg = current.inEffect()
-	roster, err := roster.New(g.cfg, g.startKey.Fingerprint(), log)
+	current := newCurrentConfig(cfg, key, port == nil, log)
+	if g.env, err = newEnv(current.inEffect(), key, log, network); err != nil {
+		return err
+	}
+	roster, err := roster.New(g.cfg, key.Fingerprint(), log)
 	if err != nil {
 		return err
 	}
@@ -75,11 +85,11 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel
 	}
 
 	// 4. The host gets the ports and the routes.
-	if err := g.path.local.open(g.termination.tlsServers, g.startKey.Fingerprint()); err != nil {
+	if err := g.path.local.open(g.termination.tlsServers, key.Fingerprint()); err != nil {
 		return err
 	}
-	if tun := g.path.local.tun; tun != nil {
-		g.termination.reflection.SetInterface(tun, config.List(g.cfg.TUN.Address))
+	if g.termination.reflection != nil {
+		g.termination.reflection.SetInterface(g.path.local.tun, config.List(g.cfg.TUN.Address))
 	}
 	if current.fromHub != nil {
 		g.site = newSiteRole(g.live, &g.firewall)
@@ -106,12 +116,6 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel
 
 // buildPath creates the parts that packets pass through, without the tunnel's sockets and the ports.
 func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port Port) (err error) {
-	registry := new(peers.Registry)
-	g.router = routes.NewRouter(registry)
-	limitMemory(&g.memory, g.cfg.Memory)
-	if g.protocols, err = config.Registry(g.cfg); err != nil {
-		return err
-	}
 	decryption, err := newDecryption(g.env)
 	if err != nil {
 		return err
@@ -119,7 +123,7 @@ func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port 
 	g.closers.Push(decryption.keys.Close)
 	g.relay = newRelay(g.env, decryption.keys)
 	g.closers.Push(g.relay.Close)
-	set := peers.NewSet(registry, &g.memory, g.relay, g.log)
+	set := peers.NewSet(g.registry, &g.memory, g.relay, g.log)
 	local := newLocalSide(g.env, port, g.relay.Divert)
 	if g.termination, err = newTermination(local, set, roster, g.relay, decryption.keys); err != nil {
 		return err

@@ -87,11 +87,6 @@ func (t *termination) start(tasks *lifecycle.Group, site *siteRole) {
 		_ = t.Close()
 	})
 	tasks.Start(func(ctx context.Context) {
-		if netstack.HasStack {
-			t.tlsServers.Watch(ctx)
-		}
-	})
-	tasks.Start(func(ctx context.Context) {
 		select {
 		case <-t.hosts.Started():
 		case <-ctx.Done():
