@@ -51,14 +51,7 @@ func relayStackConfig(e *env) netstack.StackConfig {
 //
 // Deprecated: Only sheaf itself needs this.
 func NATTargets(server netip.AddrPort) map[netip.AddrPort]netip.AddrPort {
-	const maxClients = 1 << 16
-	targets := map[netip.AddrPort]netip.AddrPort{}
-	_ = hostconns.Tracked(func(c hostconns.Conn) { // A kernel that tracks nothing has no NAT rule either.
-		if c.Server == server && c.Target != server && len(targets) < maxClients {
-			targets[c.Client] = c.Target
-		}
-	})
-	return targets
+	return hostconns.NATTargets(server)
 }
 
 // adoptedAtHub returns the servers that this gateway's hub has adopted for it, and those of them whose TLS that hub decrypts.
