@@ -1,13 +1,20 @@
 // Package engine is the sheaf gateway. It reads IP packets from a [Port], sends each one to the
 // peer that has a route for its destination, and writes the packets that peers send to the port.
 //
-//	outbound.go   port -> route -> lane: queue, encode -> tunnel
-//	inbound.go    tunnel -> lane: decode -> rate, source and reach checks -> port
-//
 // Load a configuration with [LoadConfig], create a [Gateway] with [New], and call [Gateway.Run].
-// A [Client] controls a gateway that runs in another process.
+// A [Client] controls a gateway that runs in another process. [Config], [Status] and [Client] are aliases, whose fields
+// and methods are in packages [sheaf/engine/config], [sheaf/engine/status] and [sheaf/engine/control].
 //
-// This package holds the wiring and the two packet paths. [Config], [Status] and [Client] are aliases,
-// whose fields and methods are in packages [sheaf/engine/config], [sheaf/engine/status] and
-// [sheaf/engine/control]. docs/development/architecture.md shows how the parts fit together.
+// # Reading the source
+//
+// A Gateway creates its parts in setup.go, and starts and stops them in gateway.go. Packet mode needs only the first.
+//
+//	packetpath.go   carries packets, along outbound.go and inbound.go, between the ports of local.go and the peers
+//	routing.go      keeps the routes in step with the peers and the host
+//	termination.go  ends connections in the gateway, for split mode and TLS
+//	hub.go          enrols the sites, and sends them to other hubs
+//	site.go         follows the hub's settings, and steers adopted servers through the detour of detour.go
+//	reporter.go     assembles the status, and counts the month's bytes
+//
+// docs/development/architecture.md shows how the parts fit together.
 package engine

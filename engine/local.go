@@ -64,7 +64,7 @@ type localSide struct {
 	closeMain func() error
 
 	// writeMu serialises writes to main and guests. A TUN interface alone takes concurrent writes,
-	// so its writers share the lock, and only probe waits for them.
+	// so its writers share the lock, and only a probe waits for them.
 	writeMu sync.RWMutex
 
 	// prober knows the connections with which this end tests servers.
@@ -220,9 +220,6 @@ func (l *localSide) writeSplit(packets [][]byte) (err error) {
 	}
 	return errors.Join(err, l.main.Write(packets))
 }
-
-// probe blocks while a write is stuck.
-func (l *localSide) probe() { _ = l.write(nil) }
 
 // laneUp makes the userspace stack retry at once whatever was waiting for the tunnel.
 func (l *localSide) laneUp() {

@@ -247,9 +247,6 @@ func (o *outbound) reject(now time.Duration, h *ip.Header, reserve *limit.Bucket
 	}
 }
 
-// probe blocks while a batch is stuck.
-func (o *outbound) probe() { o.route(fromHost) }
-
 // report adds the counts of dropped packets to s.
 func (o *outbound) report(s *Status) {
 	s.Unroutable, s.Losses.Malformed = o.unroutable.Load(), o.malformed.Load()

@@ -121,8 +121,8 @@ func (p *packetPath) configureDelays(cfg *Config) {
 
 // probe takes and releases every lock on a packet's path.
 func (p *packetPath) probe() {
-	p.outbound.probe()
-	p.local.probe()
+	p.outbound.route(fromHost)
+	_ = p.local.write(nil)
 	for _, peer := range p.peers.Active() {
 		peer.Probe()
 	}
