@@ -43,7 +43,7 @@ type Gateway struct {
 // parts has the parts that do the gateway's work, in the order of their creation.
 type parts struct {
 	*env
-	relay       *adoptrelay.Hub
+	adoption    *adoptrelay.Hub
 	termination *termination
 	path        *packetPath
 	live        *liveConfig
@@ -131,7 +131,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 		others.Start(g.termination.tlsServers.Watch)
 	}
 	others.Start(g.routing.Run, g.live.followAdopted, g.reporter.Run, g.reconnector.resets.Run)
-	others.Start(func(context.Context) { g.path.carry(g.relay.AwaitStack(), fromHost) })
+	others.Start(func(context.Context) { g.path.carry(g.adoption.AwaitStack(), fromHost) })
 	others.Start(func(ctx context.Context) { g.admin.Serve(ctx, controller{g}) })
 
 	select {
@@ -161,7 +161,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	// resets of local connections are still read.
 	others.Cancel()
 	stop.Step("closing the ports", func() {
-		_ = g.relay.Close()
+		_ = g.adoption.Close()
 		g.path.local.closePorts()
 	})
 	stop.Step("closing the tunnel", func() { _ = g.path.Close() })

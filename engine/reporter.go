@@ -159,7 +159,7 @@ func (r *reporter) overview() Status {
 	}
 	r.path.local.report(&s)
 	r.path.outbound.report(&s)
-	r.relay.Report(&s)
+	r.adoption.Report(&s)
 	if a := t.Addr(); a != nil {
 		s.Listen = a.String()
 	}

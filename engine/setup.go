@@ -121,18 +121,18 @@ func (g *Gateway) buildPath(current *currentConfig, roster *roster.Roster, port 
 		return err
 	}
 	g.closers.Push(decryption.keys.Close)
-	g.relay = newRelay(g.env, decryption.keys)
-	g.closers.Push(g.relay.Close)
-	set := peers.NewSet(g.registry, &g.memory, g.relay, g.log)
-	local := newLocalSide(g.env, port, g.relay.Divert)
-	if g.termination, err = newTermination(local, set, roster, g.relay, decryption.keys); err != nil {
+	g.adoption = newRelay(g.env, decryption.keys)
+	g.closers.Push(g.adoption.Close)
+	set := peers.NewSet(g.registry, &g.memory, g.adoption, g.log)
+	local := newLocalSide(g.env, port, g.adoption.Divert)
+	if g.termination, err = newTermination(local, set, roster, g.adoption, decryption.keys); err != nil {
 		return err
 	}
 	g.closers.Push(g.termination.Close)
 	if g.path, err = newPacketPath(local, set, g.termination, decryption.newTable); err != nil {
 		return err
 	}
-	g.live = &liveConfig{currentConfig: current, roster: roster, decryption: decryption, relay: g.relay, termination: g.termination, path: g.path}
+	g.live = &liveConfig{currentConfig: current, roster: roster, decryption: decryption, relay: g.adoption, termination: g.termination, path: g.path}
 	return g.live.configureBrokers(g.cfg)
 }
 

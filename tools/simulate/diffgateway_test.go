@@ -77,7 +77,7 @@ func (t *trial) peerTable(s *site) engine.Peer {
 
 // peersOf returns a gateway's peers, which it does not export.
 func peersOf(g *engine.Gateway) iter.Seq2[reflect.Value, reflect.Value] {
-	return field(reflect.ValueOf(g), "peers").Elem().MethodByName("All").Call(nil)[0].Seq2()
+	return partOf(g, "path", "peers").Elem().MethodByName("All").Call(nil)[0].Seq2()
 }
 
 func (t *trial) prepare(s *site, g *engine.Gateway) {
@@ -215,7 +215,7 @@ func limitMemory(f *fault, s *site) (end func()) {
 	}
 	g.SetMemoryLimit(limit)
 	g.SetLiveMemory(limit)
-	pool := field(field(reflect.ValueOf(g), "local"), "pool").Elem().Interface().(*connmem.Pool)
+	pool := field(partOf(g, "memory"), "connections").Interface().(*connmem.Pool)
 	taken := max(0, pool.StreamRoom()*2/3-int64(f.at/ms%2)*56<<10)
 	pool.Charge(taken)
 	return func() {

@@ -40,6 +40,19 @@ func field(v reflect.Value, name string) reflect.Value {
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer())
 }
 
+// partOf returns a pointer to the field of a gateway that has the given path. Release 0.8.0, whose quality this
+// simulator also records, has the path's last field in the gateway itself.
+func partOf(g *engine.Gateway, path ...string) reflect.Value {
+	v := reflect.ValueOf(g)
+	if _, isNested := v.Type().Elem().FieldByName("parts"); !isNested {
+		path = path[len(path)-1:]
+	}
+	for _, name := range path {
+		v = field(v, name)
+	}
+	return v
+}
+
 // workQueues are the queues in which a stack's sockets wait for its TCP workers. gVisor does not export them.
 type workQueues []workQueue
 
@@ -75,7 +88,7 @@ func runSplitStack(ctx context.Context, g *engine.Gateway, traffic <-chan struct
 
 // awaitSplitStack reports false if the gateway stops without split mode.
 func awaitSplitStack(ctx context.Context, g *engine.Gateway) (s splitStack, ok bool) {
-	owner := field(reflect.ValueOf(g), "hosts")
+	owner := partOf(g, "termination", "hosts")
 	terminator := owner.Elem().Interface().(interface {
 		Started() <-chan struct{}
 		HasStarted() bool
@@ -151,7 +164,7 @@ type polledStack struct {
 // pollStacks runs the stack of a gateway's upstreams, the one in which a hub relays, and the one with which a site
 // dials in packet mode. It also wakes the stack of split mode.
 func (p *process) pollStacks(ctx context.Context, g *engine.Gateway, hasUpstreams bool) {
-	poller, gateway, longest := new(stackPoller), reflect.ValueOf(g), 100*ms
+	poller, longest := new(stackPoller), 100*ms
 	go func() {
 		if s, ok := awaitSplitStack(ctx, g); ok {
 			poller.watch(s, p.traffic)
@@ -159,13 +172,13 @@ func (p *process) pollStacks(ctx context.Context, g *engine.Gateway, hasUpstream
 	}()
 	if hasUpstreams {
 		longest = 20 * ms
-		go poller.run(ctx, stackOf(field(field(field(gateway, "local"), "tlsStack"), "Stack")))
+		go poller.run(ctx, stackOf(field(field(partOf(g, "path", "local"), "tlsStack"), "Stack")))
 	}
 	if p.site.w.plan.adopts {
-		go poller.awaitAndRun(ctx, field(gateway, "adoption").Elem())
+		go poller.awaitAndRun(ctx, partOf(g, "adoption").Elem())
 	}
 	if p.site.w.plan.adopts && p.site.router != nil {
-		go poller.awaitAndRun(ctx, field(field(gateway, "steering"), "packets").Elem())
+		go poller.awaitAndRun(ctx, field(partOf(g, "site", "steering"), "packets").Elem())
 	}
 	go poller.poll(ctx, p.activity, longest)
 }
