@@ -67,6 +67,7 @@ type Token = enrol.Token
 //	Network  tunnel.Network // The default is the host's network.
 //	Retrying func(error)    // If set, it gets the error of each attempt that will be repeated.
 //	Updated  func(previous string, changes []string) // If set, it is told of edits to an existing file, and of its copy.
+//	DryRun   bool           // It only returns the current grant of a site that has joined.
 type JoinOptions = enrol.JoinOptions
 
 // Grant is what a hub has given to a site. Its fields are:
