@@ -139,3 +139,15 @@ func TestLargeMessagesAreSlicedOnlyBesideOthers(t *testing.T) {
 		}
 	}
 }
+
+// A repeated segment takes too little time to show the speed of the CPU.
+func TestRepeatIsNotCutAtEachSegment(t *testing.T) {
+	s, body := newLargeSender(t), readings(rand.New(rand.NewPCG(1, 1)), 60_000)
+	s.publish(time.Second, body)
+	s.small(0, 2)
+	s.perByte = time.Microsecond
+	s.publish(time.Second, body)
+	if s.frames > 10 {
+		t.Errorf("the message takes %d frames", s.frames)
+	}
+}

@@ -113,6 +113,12 @@ func (t *timeSlicer) plan(now time.Duration, connection *parsers.FlowKey, at, n 
 	return sliced
 }
 
+// needsTiming reports whether a shared lane's frame has just enough work to measure the CPU for the first time. It
+// should not take more, because the CPU may be far slower than assumed.
+func (t *timeSlicer) needsTiming() bool {
+	return !t.measured && t.next.slice < loneSlice && t.next.planned >= 2*minTimedWork*t.decision
+}
+
 // spent returns the time that the model has taken for the sliced spans of a frame.
 func (t *timeSlicer) spent(u sliceUse) time.Duration { return time.Duration(u.work) * t.decision }
 
@@ -159,9 +165,7 @@ func (e *Encoder) Plan(now time.Duration, g *Group) (full bool) {
 			s.size = t.plan(now, &f.Key, at, len(s.Body))
 		}
 		if s.size == sliced {
-			// A caller with a clock times the first segment by itself, because the CPU may be far slower than assumed.
-			needsTiming := e.cpu.measured && !t.measured && t.next.slice < loneSlice
-			full = needsTiming || t.next.planned+t.predict(len(s.Body)) > t.next.slice
+			full = e.cpu.measured && t.needsTiming() || t.next.planned+t.predict(len(s.Body)) > t.next.slice
 		}
 	}
 	if full && !e.cpu.covers(now-e.now, t.next.planned) {
