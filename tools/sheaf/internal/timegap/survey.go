@@ -9,6 +9,7 @@
 //   - The time goes back by more than a minute.
 //   - A few gaps of most of an hour separate stray records from the recording, and are longer than it.
 //   - A gap lasts hours, and is ten times as long as the rest of the recording.
+//   - A gap is longer than the month that is forecast.
 //
 // Any other dominant gap may be a real pause, so it stays, and the Timeline only reports it.
 //
@@ -39,6 +40,8 @@ const (
 	// loneGap is the longest silence that is believed if it happens once, and repeatedGap if it happens several
 	// times, as with a daily upload.
 	loneGap, repeatedGap = 3 * time.Hour, 36 * time.Hour
+	// maxGap is never believed, whatever else the recording has.
+	maxGap = 32 * 24 * time.Hour
 )
 
 // A Gap is the step from one record's time to the next one's.
@@ -148,6 +151,9 @@ func (s *Survey) standOut(n int) bool {
 
 // wrongGaps returns how many of the longest gaps cannot be traffic.
 func (s *Survey) wrongGaps() int {
+	if len(s.longest) > 0 && s.longest[0].Length() > maxGap {
+		return 1
+	}
 	rest, believed := s.seconds, loneGap
 	for n := 1; n <= min(maxGaps, len(s.longest)); n++ {
 		gap := s.longest[n-1].Length()

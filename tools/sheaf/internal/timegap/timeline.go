@@ -67,6 +67,8 @@ func (t *Timeline) closes(g Gap) bool {
 	switch {
 	case len(t.met) == maxClosed:
 		return false
+	case g.position >= t.surveyed && g.Length() > maxGap:
+		return true
 	case slices.ContainsFunc(t.closed, func(c Gap) bool { return c.From.Equal(g.From) && c.To.Equal(g.To) }):
 		return true
 	}

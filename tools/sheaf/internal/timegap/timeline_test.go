@@ -42,9 +42,11 @@ func TestGaps(t *testing.T) {
 		pause  time.Duration
 	}{
 		"steady":                 {steady(100), 0, 0},
-		"two records":            {[]time.Duration{40 * day}, 0, 0},
-		"too few other steps":    {around(minSteps-1, 0, 40*day), 0, 0},
-		"enough other steps":     {around(minSteps, 0, 40*day), 1, 0},
+		"two records":            {[]time.Duration{maxGap}, 0, 0},
+		"more than a month":      {[]time.Duration{maxGap + 1}, 1, 0},
+		"several years":          {around(2, 0, 400*day, 900*day, 50*day), 3, 0},
+		"too few other steps":    {around(minSteps-1, 0, 9*day), 0, 0},
+		"enough other steps":     {around(minSteps, 0, 9*day), 1, 0},
 		"clock set at the start": {around(0, 100, 90*day), 1, 0},
 		"late stray":             {around(100, 0, strayGap+1), 1, 0},
 		"late ping":              {around(100, 0, strayGap), 0, strayGap},
@@ -62,7 +64,7 @@ func TestGaps(t *testing.T) {
 		"step and pause":         {slices.Concat(around(50, 50, 9*day), around(0, 50, 5*time.Minute)), 1, 5 * time.Minute},
 		"step back":              {around(100, 100, -minGap), 1, 0},
 		"one early time":         {around(100, 100, -10*time.Minute, 10*time.Minute+2*time.Second), 2, 0},
-		"one late time":          {around(100, 100, 40*day, -40*day), 2, 0},
+		"one late time":          {around(100, 100, 9*day, -9*day), 2, 0},
 		"two clocks":             {slices.Repeat([]time.Duration{time.Hour, -time.Hour}, maxGaps+1), 0, 0},
 	} {
 		line, times := replay(c.steps, len(c.steps)+1)
@@ -100,6 +102,9 @@ func TestGapBeyondTheSurvey(t *testing.T) {
 		if line, _ := replay(around(100, 100, gap), 50); len(line.Closed()) != want {
 			t.Errorf("%v: closed %v", gap, line.Closed())
 		}
+	}
+	if line, _ := replay([]time.Duration{maxGap, maxGap + 1}, 0); len(line.Closed()) != 1 {
+		t.Errorf("closed %v", line.Closed())
 	}
 	if line, _ := replay(around(100, 0, slices.Repeat([]time.Duration{day}, 100)...), 50); len(line.Closed()) != 4*maxGaps {
 		t.Errorf("%d gaps are remembered", len(line.Closed()))
