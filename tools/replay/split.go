@@ -72,6 +72,14 @@ type splitTrials struct {
 	decoder    parsers.Decoder
 	segment    parsers.Segment
 	terminated terminatedTrials
+	// postponed has the writes that wait while the trials are likely to be abandoned. MaxLargeBytes bounds it.
+	postponed []timedWrite
+}
+
+// A timedWrite is a write that owns its data.
+type timedWrite struct {
+	at time.Duration
+	splitmodel.Write
 }
 
 func (r *Replay) newSplitTrials() (*splitTrials, error) {
@@ -128,7 +136,7 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) (split bool,
 	}
 	t.abandoned = t.abandoned || t.takesTooLong()
 	if t.abandoned {
-		t.models, t.links, t.capture, t.terminated = nil, nil, nil, terminatedTrials{}
+		t.models, t.links, t.capture, t.postponed, t.terminated = nil, nil, nil, nil, terminatedTrials{}
 		return false, nil
 	}
 	if t.cfg.TerminateTLS && len(t.cfg.Windows) > 0 {
@@ -147,6 +155,10 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) (split bool,
 		w, split = t.capture.Add(from, &t.segment)
 	}
 	t.covered = t.covered || split
+	if split && t.isMostlyLarge() {
+		t.postponed = append(t.postponed, timedWrite{at, w.Clone()})
+		return true, nil
+	}
 	return split, t.try(func(m *splitmodel.Model, _ splitLink) error {
 		if split {
 			return m.Add(at, w)
@@ -171,10 +183,13 @@ func (t *splitTrials) carryBulk(d Direction, now time.Duration, b burst) error {
 
 // takesTooLong reports whether the traffic so far exceeds a limit of the SplitConfig.
 func (t *splitTrials) takesTooLong() bool {
-	large := t.capture.LargeBytes()
 	tooMany := t.cfg.MaxPackets > 0 && t.packets > t.cfg.MaxPackets
-	tooLarge := t.cfg.MaxLargeBytes > 0 && large > t.cfg.MaxLargeBytes && 3*large > 2*t.bytes
-	return tooMany || tooLarge
+	return tooMany || t.isMostlyLarge() && t.capture.LargeBytes() > t.cfg.MaxLargeBytes
+}
+
+// isMostlyLarge reports whether MaxLargeBytes applies to the traffic so far.
+func (t *splitTrials) isMostlyLarge() bool {
+	return t.cfg.MaxLargeBytes > 0 && 3*t.capture.LargeBytes() > 2*t.bytes
 }
 
 func serverOf(f *flow) netip.AddrPort {
@@ -201,8 +216,15 @@ func (t *splitTrials) finish(end time.Duration) error {
 	return t.terminated.try(func(trial *terminatedTrial) error { return trial.finish(end) })
 }
 
-// try applies a step to the trial of each setting.
+// try applies the postponed writes and then a step to the trial of each setting.
 func (t *splitTrials) try(step func(*splitmodel.Model, splitLink) error) error {
+	postponed := t.postponed
+	t.postponed = nil
+	for _, w := range postponed {
+		if err := t.try(func(m *splitmodel.Model, _ splitLink) error { return m.Add(w.at, w.Write) }); err != nil {
+			return err
+		}
+	}
 	for i, m := range t.models {
 		if err := step(m, t.links[i]); err != nil {
 			return fmt.Errorf("in split mode with a window of %v: %w", t.cfg.Windows[i].Window, err)

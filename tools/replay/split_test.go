@@ -146,6 +146,16 @@ func TestSplitStopsAtLargeMessages(t *testing.T) {
 	}
 }
 
+// The trials of large messages wait until the limit is known to hold, which must not change their result.
+func TestPostponedTrialsGiveTheSameResult(t *testing.T) {
+	cfg := splitConfig(time.Second)
+	want := largeMessages(t, cfg, 3, 1).Split
+	cfg.Split.MaxLargeBytes = 1 << 20
+	if got := largeMessages(t, cfg, 3, 1).Split; len(got) != 1 || got[0] != want[0] {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestOnlySplitModeEncodesOnce(t *testing.T) {
 	cfg := splitConfig(time.Second)
 	both := replaySite(t, cfg, 1)

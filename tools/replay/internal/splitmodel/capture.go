@@ -1,6 +1,7 @@
 package splitmodel
 
 import (
+	"bytes"
 	"net/netip"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
@@ -63,6 +64,12 @@ type Write struct {
 	// after is how many bytes the host had received when it acted. It does not act before they arrive.
 	after    int64
 	fin, rst bool
+}
+
+// Clone returns a copy of the write that owns its data.
+func (w Write) Clone() Write {
+	w.data = bytes.Clone(w.data)
+	return w
 }
 
 // crosses reports whether the write has something that must cross the link.
