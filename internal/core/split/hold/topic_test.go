@@ -102,7 +102,7 @@ func TestUrgentTopicsOfEachProtocol(t *testing.T) {
 		for want, messages := range map[stream.Delivery][]published{urgent: test.urgent, confirm: test.held} {
 			for _, m := range messages {
 				if got := deliveryOf(t, m, filters); got != want {
-					t.Errorf("%s and %q: %+v, want %+v", test.filter, m, got, want)
+					t.Errorf("%s and %q: %+v, want %+v", test.filter, m.login+m.message, got, want)
 				}
 			}
 		}
@@ -112,7 +112,7 @@ func TestUrgentTopicsOfEachProtocol(t *testing.T) {
 func TestUnknownTopicWaitsWithoutFilters(t *testing.T) {
 	for _, m := range []published{viaAMQP10(""), viaKafka(13, 1, "sixteen-byte-id."), viaKafka(12, 2, "levels")} {
 		if got := deliveryOf(t, m, nil); got != confirm {
-			t.Errorf("%q: %+v", m, got)
+			t.Errorf("%q: %+v", m.message, got)
 		}
 	}
 }
