@@ -116,9 +116,11 @@ var curedFaults = map[string]func(fixLab){
 	},
 	"unknown LAN of the site": func(l fixLab) {
 		l.Plant.IP("addr add 10.3.0.1/24 dev lan0")
+		l.Plant.LAN.IP("addr add 10.3.0.10/24 dev eth0")
 		l.wantFailure(l.Plant, "-h 10.99.0.1 -A 10.3.0.1")
 		l.Hub.Sh(strings.Replace(l.command(l.Hub, "reachability"), "PREFIX", "10.3.0.0/24", 1))
 		l.wantSuccess(l.Plant, "-h 10.99.0.1 -A 10.3.0.1")
+		l.Plant.Enrol(l.command(l.Plant, "firewall") + " --yes") // The LAN's other hosts need forwarding rules.
 		l.wantCured()
 	},
 	"unknown LAN of the hub": func(l fixLab) {
