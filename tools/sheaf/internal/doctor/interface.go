@@ -136,13 +136,9 @@ func (d *doctor) checkRoutes() {
 // checkOverlap reports a host route that competes with a peer's prefix or takes some of its packets. It returns the
 // routes that do so on purpose.
 func (d *doctor) checkOverlap(peer string, p netip.Prefix) (intended []netip.Prefix) {
-	fix := `check "ip route"; give the local network other addresses, or list only the peer's subnets in allowed`
-	if d.isEnrolled() {
-		fix = `check "ip route", and give the local network other addresses; for containers, choose another subnet or address pool`
-	}
 	for _, part := range netstack.KernelPrefixes(p) {
 		for i, err := range d.overlaps(part) {
-			switch server := d.hiddenServer(err.Other); {
+			switch server, fix := d.hiddenServer(err.Other), d.fixOverlap(); {
 			case err.Other == part:
 				d.fail("routes", fix, "%s: %v", peer, err)
 			case server.IsValid():
@@ -155,6 +151,13 @@ func (d *doctor) checkOverlap(peer string, p netip.Prefix) (intended []netip.Pre
 		}
 	}
 	return intended
+}
+
+func (d *doctor) fixOverlap() string {
+	if d.isEnrolled() {
+		return `check "ip route", and give the local network other addresses; for containers, choose another subnet or address pool`
+	}
+	return `check "ip route"; give the local network other addresses, or list only the peer's subnets in allowed`
 }
 
 // isEnrolled reports whether init or join has set up this gateway, so that it knows the LANs that it serves.
