@@ -145,8 +145,10 @@ func TestNeighboursSuccessDoesNotConfirmTheDirectPath(t *testing.T) {
 		_ = neighbour.Send([]byte(otherLogin + publish))
 		_ = neighbour.CloseWrite()
 		time.Sleep(minute)
-		w.dial(1, otherLogin).want("T", 3*rtt)
 		w.wantDirect(0, CauseNone)
+		w.change(func() { w.direct = turnsAway })
+		w.turnAway(1, 1) // A confirmed path would outlast one failure.
+		w.dial(1, login).want("T", 2*rtt)
 	})
 }
 
