@@ -28,7 +28,7 @@ var readOnlyCommands = []string{
 }
 
 // otherCommands always change something, or read no configuration.
-var otherCommands = strings.Fields("init join reload drain rotate-key down keygen replay demo version help completion")
+var otherCommands = strings.Fields("init join reload drain rotate-key down keygen replay inspect demo version help completion")
 
 // The samples name these two gateways by their fingerprints. The listener is at gw.example.net.
 var (
