@@ -78,14 +78,19 @@ func TestExistingFleetGuide(t *testing.T) {
 	}
 
 	const pilotsDevice, othersDevice = "10.128.0.10", "10.128.1.10"
-	join := pagesInstructions(t, joinSection)
-	step("1. Connect a pilot site", pilot.address, other.address, join...)
+	const leftOut = "--subnet 10.2.0.0/24"
+	if !strings.Contains(page, "leave out `"+leftOut+"`") {
+		t.Fatalf("the page no longer leaves %s out of the quick start", leftOut)
+	}
+	setUp := pagesInstructions(t, createSection, inviteSection, joinSection)
+	setUp[0].text = strings.Replace(setUp[0].text, leftOut, "", 1)
+	step("1. Connect a pilot site", pilot.address, other.address, setUp...)
 	step("2. Adopt the broker at that site", pilotsDevice, other.address)
 	step("3. Compare the bills", pilotsDevice, other.address)
 	if servers := pilot.router.Status().TLSServers; len(servers) == 0 || servers[0].Stats.Opened == 0 {
 		t.Error("the pilot site has terminated no TLS")
 	}
-	for _, in := range append(instructions(pageSection(page, "1. Connect a pilot site")), join...) {
+	for _, in := range setUp {
 		if in.on == "the site" {
 			other.router.Follow(in.text)
 		} else if strings.Contains(in.text, " invite ") {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"sheaf/internal/testbed/lab"
 	"sheaf/internal/testbed/lab/userhost"
 )
@@ -18,13 +19,18 @@ var (
 	varying = regexp.MustCompile(`-?\d[\d.,]*( [kMG]?B\b( \(estimated\))?| min \d+ s\b| min\b| s\b)?`)
 )
 
-// publishReadings gives the site some traffic to report.
-const publishReadings = `for i in $(seq 1000); do echo "{\"temperature\":21.$((i*7%10)),\"seq\":$i}"; done | mosquitto_pub -h 10.2.0.10 -q 1 -t site/plant-7/sensor-1 -l`
+// publishReadings gives the site some traffic to report. It names its source address, because the one
+// device has an address in both of the site's LANs, and the guide removes the second.
+const publishReadings = `for i in $(seq 1000); do echo "{\"temperature\":21.$((i*7%10)),\"seq\":$i}"; done | mosquitto_pub -A 192.168.1.10 -h 10.2.0.10 -q 1 -t site/plant-7/sensor-1 -l`
 
-// guideHosts returns the hosts of guideNetwork, with the second LAN that the guide adds on each side.
-func guideHosts(l *lab.Lab) map[string][]*userhost.Host {
-	hosts := guideNetwork(l)
-	for name, network := range map[string]string{"the site": "192.168.1", "the hub": "10.3.0"} {
+// quickStartHosts returns the hosts of "Getting started", with the LANs that "Route a subnet" adds.
+func quickStartHosts(l *lab.Lab) map[string][]*userhost.Host {
+	return withSecondLANs(twoLANs(l, "192.168.1", 24), "192.168.2")
+}
+
+// withSecondLANs gives each side of twoLANs a further /24. The site's begins with the three bytes in atSite.
+func withSecondLANs(hosts map[string][]*userhost.Host, atSite string) map[string][]*userhost.Host {
+	for name, network := range map[string]string{"the site": atSite, "the hub": "10.3.0"} {
 		gateway := hosts[name][0]
 		gateway.IP("addr add " + network + ".1/24 dev lan0")
 		gateway.LAN.IP("addr add " + network + ".10/24 dev eth0")
@@ -35,7 +41,7 @@ func guideHosts(l *lab.Lab) map[string][]*userhost.Host {
 // TestGuideOutput follows the sections of the guide that show output, and checks that their commands print it.
 func TestGuideOutput(t *testing.T) {
 	lab.Parallel(t)
-	hosts := guideHosts(lab.New(t, 0))
+	hosts := quickStartHosts(lab.New(t, 0))
 	hosts[""] = hosts["the hub"]
 	follow := func(path string) {
 		page := lab.RepositoryFile(t, path)
@@ -51,12 +57,52 @@ func TestGuideOutput(t *testing.T) {
 		}
 	}
 	followSteps(t, hosts, []instruction{{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
+	follow(startPage)
 	follow(subnetPage)
-	followSteps(t, hosts, []instruction{{publishReadings, "a client"}})
+	followSteps(t, hosts, []instruction{{publishReadings, "a device"}})
 	follow("docs/lower-the-bill.md")
 	follow("docs/store-and-forward.md")
 	follow(operationsPage)
 	follow("docs/hubs.md")
+}
+
+// hostState prints everything that the quick start may change on a host. The host's overlays lie in /run, so that
+// directory has each file that was written. A character device there marks a deleted file.
+const hostState = `nft -s list ruleset; ip -4 route show table all; ip -4 rule; ip -6 rule; ip -6 route show table all type unreachable
+	ip -brief -4 address; sysctl net.ipv4.ip_forward net.ipv4.ip_nonlocal_bind net.ipv6.conf.all.forwarding
+	find /run -iname '*sheaf*' ! -type c | sort`
+
+// TestGuideRemove checks that the last section of the quick start leaves each host as it was before the first.
+// The site is a router that has forwarded before, and must still do so.
+func TestGuideRemove(t *testing.T) {
+	lab.Parallel(t)
+	hosts := quickStartHosts(lab.New(t, 0))
+	hosts["the site"][0].Sysctl("net.ipv4.ip_forward=1")
+	states := func() map[string]string {
+		all := map[string]string{}
+		for _, name := range []string{"the hub", "the site", "a device", "the broker"} {
+			all[name] = hosts[name][0].Sh(hostState)
+		}
+		return all
+	}
+	before := states()
+	_, setUp := cutSteps(t, pagesInstructions(t, startPage), "make build")
+	followSteps(t, hosts, []instruction{{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"}})
+	runSteps(t, hosts, setUp)
+
+	// The hosts have no systemd, and Follow would start a gateway again after "sheaf down".
+	_, remove := cutSteps(t, separateSteps(t, startPage), "systemctl disable")
+	for _, h := range hosts["both gateways"] {
+		h.StopGateway()
+	}
+	for _, in := range remove {
+		for _, h := range hosts[in.on] {
+			h.Sh(in.text)
+		}
+	}
+	if diff := cmp.Diff(before, states()); diff != "" {
+		t.Errorf("the hosts have changed (-before +after):\n%s", diff)
+	}
 }
 
 // firstUnprinted returns the first line of a text's output blocks that output lacks, or "" if it has

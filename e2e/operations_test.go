@@ -116,8 +116,11 @@ func followSteps(t *testing.T, hosts map[string][]*userhost.Host, steps []instru
 	return output
 }
 
-// operationsLab returns the hosts of "Route a subnet" in the state in which it leaves
-// them: the site plant-7 is connected to the hub. A command that names no host runs on the hub.
+// invitePlant invites the site of guideNetwork.
+var invitePlant = instruction{"sheaf invite plant-7 --subnet 10.1.0.0/16", "the hub"}
+
+// operationsLab returns the hosts of guideNetwork, with the site plant-7 connected to the hub.
+// A command that names no host runs on the hub.
 func operationsLab(t *testing.T) map[string][]*userhost.Host {
 	lab.Parallel(t)
 	hosts := guideNetwork(lab.New(t, 0))
@@ -126,7 +129,7 @@ func operationsLab(t *testing.T) map[string][]*userhost.Host {
 		{"install " + lab.Sheaf(t) + " /usr/bin/sheaf", "both gateways"},
 		{"sheaf init --endpoint gw.example.net --subnet 10.2.0.0/24 --yes", "the hub"},
 		{"sheaf up", "the hub"},
-		{"sheaf invite plant-7 --subnet 10.1.0.0/16", "the hub"},
+		invitePlant,
 		{"sheaf join TOKEN --yes", "the site"},
 		{"sheaf up", "the site"},
 	})

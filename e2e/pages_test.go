@@ -13,19 +13,24 @@ import (
 	"sheaf/internal/testbed/lab/userhost"
 )
 
-// guideNetwork builds the network of "Route a subnet", and returns the hosts by their names
-// there. The LANs have no routes to each other, forwarding is off, and the firewalls are closed.
-func guideNetwork(l *lab.Lab) map[string][]*userhost.Host {
+// guideNetwork builds the network of "Manual set-up" with twoLANs.
+func guideNetwork(l *lab.Lab) map[string][]*userhost.Host { return twoLANs(l, "10.1.0", 16) }
+
+// twoLANs builds two gateways with a LAN each, and returns the hosts by their names in the manual. The arguments
+// are the first three bytes and the prefix length of the devices' LAN. The LANs have no routes to each other,
+// forwarding is off, and the firewalls are closed.
+func twoLANs(l *lab.Lab, network string, bits int) map[string][]*userhost.Host {
 	near, far := userhost.NewGateways(l)
 	client, broker := userhost.New(l, "client"), userhost.New(l, "broker")
-	for i, s := range []struct {
+	for _, s := range []struct {
 		gw, lan *userhost.Host
+		network string
 		bits    int
-	}{{near, client, 16}, {far, broker, 24}} {
+	}{{near, client, network, bits}, {far, broker, "10.2.0", 24}} {
 		s.gw.LAN = s.lan
 		s.gw.IP("link add lan0 type veth peer name eth0 netns "+s.lan.Namespace, "link set lan0 up",
-			fmt.Sprintf("addr add 10.%d.0.1/%d dev lan0", i+1, s.bits))
-		s.lan.IP("link set eth0 up", fmt.Sprintf("addr add 10.%d.0.10/%d dev eth0", i+1, s.bits))
+			fmt.Sprintf("addr add %s.1/%d dev lan0", s.network, s.bits))
+		s.lan.IP("link set eth0 up", fmt.Sprintf("addr add %s.10/%d dev eth0", s.network, s.bits))
 		s.gw.Run("nft", `table inet filter {
 			chain input { type filter hook input priority 0; policy drop; ct state established,related accept; iifname != wan0 accept; }
 			chain forward { type filter hook forward priority 0; policy drop; ct status dnat accept; }
@@ -39,7 +44,7 @@ func guideNetwork(l *lab.Lab) map[string][]*userhost.Host {
 	(&lab.Site{LAN: broker.Node, Host4: netip.MustParseAddr("10.2.0.10"), Host6: netip.IPv6Loopback()}).StartMosquitto()
 	return map[string][]*userhost.Host{
 		"": {near}, "the clients' gateway": {near}, "the broker's gateway": {far}, "both gateways": {far, near},
-		"a client": {client}, "the broker": {broker}, "the site": {near}, "the hub": {far},
+		"a client": {client}, "a device": {client}, "the broker": {broker}, "the site": {near}, "the hub": {far},
 	}
 }
 
@@ -109,7 +114,7 @@ func TestPages(t *testing.T) {
 
 // TestPagesEnrolment follows the guides that set up the hosts with a token.
 func TestPagesEnrolment(t *testing.T) {
-	followPages(t, guideHosts(pagesLab(t)), subnetPage, "docs/enrolment.md", "docs/operations.md", "docs/hubs.md#Drain a hub")
+	followPages(t, quickStartHosts(pagesLab(t)), startPage, subnetPage, enrolmentPage, "docs/operations.md", "docs/hubs.md#Drain a hub")
 }
 
 // TestPagesNewBroker follows the section in which the client and the broker run on the gateways' hosts.

@@ -18,13 +18,22 @@ var guides = []string{
 }
 
 const (
-	subnetPage = "docs/route-a-subnet.md"
-	// brokerOnHub is a section of subnetPage that replaces other steps, so it needs hosts of its own.
-	brokerOnHub = "If the broker runs on the hub"
-	// inviteSection and joinSection have the commands to which other pages link.
-	inviteSection = subnetPage + "#3. Invite the site"
-	joinSection   = subnetPage + "#4. Join"
+	startPage     = "docs/getting-started.md"
+	subnetPage    = "docs/route-a-subnet.md"
+	enrolmentPage = "docs/enrolment.md"
+	// These sections have the commands to which other pages link.
+	createSection = startPage + "#2. Create the hub"
+	inviteSection = startPage + "#3. Invite the site"
+	joinSection   = startPage + "#4. Join"
 )
+
+// separateSections maps a page to its section that undoes or replaces other steps, and so needs hosts of its own.
+var separateSections = map[string]string{startPage: "Remove", enrolmentPage: "A broker on the hub"}
+
+// separateSteps returns the commands of a page's separate section.
+func separateSteps(t *testing.T, page string) []instruction {
+	return pagesInstructions(t, page+"#"+separateSections[page])
+}
 
 // An instruction is a command on a page.
 type instruction struct {
@@ -74,8 +83,8 @@ func pagesInstructions(t *testing.T, paths ...string) (all []instruction) {
 		if path == operationsPage {
 			page = withoutTestedSections(t, page)
 		}
-		if part == subnetPage {
-			page = strings.Replace(page, pageSection(page, brokerOnHub), "", 1)
+		if separate, ok := separateSections[part]; ok {
+			page = strings.Replace(page, pageSection(page, separate), "", 1)
 		}
 		found := instructions(page)
 		if len(found) == 0 {

@@ -34,7 +34,8 @@ func TestReplaceHardware(t *testing.T) {
 	hosts["the site"] = []*userhost.Host{spare}
 	const file = "/var/lib/sheaf/peers/plant-7.toml"
 	invite := operationSteps(t, "Replace a site's hardware")
-	join, rejoin := pagesInstructions(t, joinSection), pagesInstructions(t, inviteSection, joinSection)
+	join := pagesInstructions(t, joinSection)
+	rejoin := append([]instruction{invitePlant}, join...)
 
 	followSteps(t, hosts, invite)
 	client.WantOutput(echoMessage+"10.2.0.10", "returned")

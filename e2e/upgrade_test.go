@@ -47,7 +47,7 @@ func TestUpgradeAndRollBack(t *testing.T) {
 func testUpgradeAndRollBack(t *testing.T, lastRelease, lastVersion string) {
 	previous, current := buildRelease(t, lastRelease), lab.Sheaf(t)
 	lab.Parallel(t)
-	hosts := guideHosts(lab.New(t, 0))
+	hosts := withSecondLANs(guideNetwork(lab.New(t, 0)), "192.168.1")
 	hub, plant, client := hosts["the hub"][0], hosts["the site"][0], hosts["a client"][0]
 	followSteps(t, hosts, []instruction{
 		{"install " + previous + " /usr/bin/sheaf", "both gateways"},

@@ -222,11 +222,11 @@ func TestDocsReferences(t *testing.T) {
 }
 
 // guide lists the pages that most users follow.
-var guide = []string{"replay.md", "existing-fleet.md", "route-a-subnet.md", "cloud.md", "store-and-forward.md", "lower-the-bill.md", "operations.md"}
+var guide = []string{"replay.md", "getting-started.md", "existing-fleet.md", "route-a-subnet.md", "cloud.md", "store-and-forward.md", "lower-the-bill.md", "operations.md"}
 
 // TestDocsGuideOrder checks that each page of the guide says where it belongs, because a hub can be created only once.
 func TestDocsGuideOrder(t *testing.T) {
-	place := regexp.MustCompile(`(?m)^This page (comes before|(starts|continues) [^.]*\]\()`)
+	place := regexp.MustCompile(`(?m)^This page (comes before|(starts) |continues [^.]*\]\()`)
 	for _, name := range guide {
 		introduction, _, _ := strings.Cut(read(t, "docs", name), "\n## ")
 		found := place.FindStringSubmatch(introduction)
@@ -235,6 +235,19 @@ func TestDocsGuideOrder(t *testing.T) {
 		} else if createsHub := strings.Contains(read(t, "docs", name), "\nsudo sheaf init "); createsHub != (found[2] == "starts") {
 			t.Errorf("%s says %q, but exactly the pages that run init start a set-up", name, found[0])
 		}
+	}
+}
+
+// TestDocsReadmeSharesQuickStart checks that the README sets up the hosts as the quick start does, so that a reader
+// can change from one to the other.
+func TestDocsReadmeSharesQuickStart(t *testing.T) {
+	setUp := regexp.MustCompile(`(?m)^sudo sheaf (?:init|invite|join)(?: [^ \n]+)+`)
+	want := setUp.FindAllString(read(t, "docs", "getting-started.md"), -1)
+	if len(want) == 0 {
+		t.Fatal("the quick start sets nothing up")
+	}
+	if diff := cmp.Diff(want, setUp.FindAllString(read(t, "README.md"), -1)); diff != "" {
+		t.Errorf("(-quick start +README):\n%s", diff)
 	}
 }
 
@@ -281,7 +294,18 @@ func anchors(page string) []string {
 	return all
 }
 
-// TestDocsLinks checks that every relative link resolves, and that every page but a pointer is linked from another.
+// TestDocsIndex checks that the index lists every page of the manual.
+func TestDocsIndex(t *testing.T) {
+	index := read(t, "docs", "README.md")
+	for _, path := range pages(t) {
+		name, inManual := strings.CutPrefix(filepath.ToSlash(path), "docs/")
+		if inManual && name != "README.md" && !strings.Contains(index, "]("+name+")") {
+			t.Errorf("docs/README.md does not list %s", name)
+		}
+	}
+}
+
+// TestDocsLinks checks that every relative link resolves, and that every page is linked from another.
 func TestDocsLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#:]*)(#[^)]*)?\)`)
 	linked := map[string]bool{"README.md": true}
@@ -300,7 +324,7 @@ func TestDocsLinks(t *testing.T) {
 		}
 	}
 	for _, path := range pages(t) {
-		if !linked[path] && !slices.Contains(pointers, filepath.ToSlash(path)) {
+		if !linked[path] {
 			t.Errorf("no page links to %s", path)
 		}
 	}

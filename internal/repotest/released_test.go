@@ -35,9 +35,6 @@ var namedPages = map[string][]string{
 // removedPages lists the other pages that releases name. Release 0.7.0 already lacked them.
 var removedPages = []string{"commands.md", "kubernetes.md", "manual.md", "metrics.md", "protocols.md", "security.md", "slow-links.md", "watching.md"}
 
-// pointers lists the pages that exist only to lead the users of a release to a subject's new home.
-var pointers = []string{"docs/getting-started.md"}
-
 // TestDocsNamedByReleases checks that the reader of an earlier release's message finds the subject that it names.
 // TestEveryPageIsInstalled checks that the packages have these pages too.
 func TestDocsNamedByReleases(t *testing.T) {
