@@ -75,9 +75,10 @@ func tableCells() (all []tableCell) {
 	return all
 }
 
-// adoptionCase returns the cell's case. Its first device is the client.
+// adoptionCase returns the cell's case. Its first device is the client. Its times keep its attempts from beginning or ending
+// at the same instant as those of its neighbour, where chance would decide their order.
 func (c tableCell) adoptionCase() *adoptionCase {
-	client := deviceSpec{Kind: subscribingDevice, Begin: firstSession + 21*sec, Every: 2 * minute, Timeout: 6 * sec, Retry: 7 * sec, Keepalive: minute}
+	client := deviceSpec{Kind: subscribingDevice, Begin: firstSession + 21400*ms, Every: 2 * minute, Timeout: 6 * sec, Retry: 7300 * ms, Keepalive: minute}
 	if c.client.isMeter {
 		client.Kind, client.Pipelines, client.QoS, client.Every, client.Tries = sleepingDevice, true, 1, minute, 5
 	}
