@@ -113,8 +113,8 @@ func (g *Gateway) Run(ctx context.Context) error {
 	// Each group stops at its own step below.
 	hosts, others := lifecycle.NewGroup(ctx), lifecycle.NewGroup(ctx)
 	steering, settings := lifecycle.NewGroup(ctx), lifecycle.NewGroup(ctx)
-	g.termination.start(hosts, g.site)
-	portFailed, err := g.path.start(others, newDetour(g.termination, g.site))
+	g.termination.start(hosts)
+	portFailed, err := g.path.start(others)
 	if err != nil {
 		hosts.Stop()
 		return err

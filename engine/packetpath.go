@@ -86,9 +86,11 @@ func (p *packetPath) allowDials() {
 	}
 }
 
+// setDetour must be called during the set-up, before another goroutine can use the path.
+func (p *packetPath) setDetour(d detour) { p.outbound.detour, p.inbound.detour = d, d }
+
 // start carries packets until the ports are closed and the group has stopped. The channel gets the main port's error.
-func (p *packetPath) start(tasks *lifecycle.Group, d detour) (portFailed <-chan error, err error) {
-	p.outbound.detour, p.inbound.detour = d, d
+func (p *packetPath) start(tasks *lifecycle.Group) (portFailed <-chan error, err error) {
 	if err := p.tunnel.Start(); err != nil {
 		return nil, err
 	}

@@ -94,7 +94,9 @@ func (g *Gateway) setUp(cfg *Config, log *slog.Logger, port Port, network tunnel
 	if current.fromHub != nil {
 		g.site = newSiteRole(g.live, &g.firewall)
 		g.closers.Push(g.site.Close)
+		g.termination.hosts.Handlers.Chooser, g.termination.hubFor = g.site.steering, g.site.steering.hubFor
 	}
+	g.path.setDetour(newDetour(g.termination, g.site))
 	if g.routing, err = newRouting(g.path, roster, g.site); err != nil {
 		return err
 	}

@@ -76,12 +76,8 @@ func refuseTLSServers(cfg *Config) error {
 	return nil
 }
 
-// start serves the hosts until the group stops, which resets their connections. The site chooses the paths to its adopted
-// servers, and may be nil.
-func (t *termination) start(tasks *lifecycle.Group, site *siteRole) {
-	if site != nil {
-		t.hosts.Handlers.Chooser, t.hubFor = site.steering, site.steering.hubFor
-	}
+// start serves the hosts until the group stops, which resets their connections.
+func (t *termination) start(tasks *lifecycle.Group) {
 	tasks.Start(func(ctx context.Context) {
 		<-ctx.Done()
 		_ = t.Close()
