@@ -144,7 +144,7 @@ var layers = map[string]string{
 	"engine/control":                     "engine/config engine/internal/admin/sockowner engine/status",
 	"engine/internal/admin/sockowner":    "",
 	"engine/internal/health/namewatch":   "internal/core/hubname",
-	"engine/internal/health/bypass":      "engine/internal/host/hostconns engine/internal/health/verdict engine/status",
+	"engine/internal/health/bypass":      "engine/internal/host/hostconns engine/internal/observe/probe engine/internal/health/verdict engine/status",
 	"engine/internal/host/hostconns":     "",
 	"engine/internal/datapath/fairqueue": "parsers/ip",
 	"engine/internal/datapath/prefixmap": "parsers/ip",

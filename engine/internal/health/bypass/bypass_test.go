@@ -203,6 +203,19 @@ func TestHub(t *testing.T) {
 	}
 }
 
+// The broker's sockets outlast the hub's test handshakes, and the adoption may end meanwhile.
+func TestHubsOwnTestsAreNoBypass(t *testing.T) {
+	for port, want := range map[uint16]string{12000: "yes", 11999: "no"} {
+		m := &Member{Name: "plant 7", Outer: addr("198.51.100.2"), Adopts: func(netip.AddrPort) bool { return false }}
+		h, server := hubWith("192.0.2.2 192.0.2.2:22", m), addrPort("192.0.2.2:8883")
+		h.Add(m)
+		for range 8 {
+			h.Find(hostconns.Conn{Client: netip.AddrPortFrom(addr("10.1.0.1"), port), Server: server, Target: server, Closed: true})
+		}
+		wantVerdict(t, fmt.Sprint("port ", port), h.Evidence(m, Gaps{}), want)
+	}
+}
+
 func TestSitesThatShareAnAddress(t *testing.T) {
 	h, members := hubWith("198.51.100.2 192.0.2.2:1883", nil), make([]Member, maxSharing+1)
 	for i := range members {

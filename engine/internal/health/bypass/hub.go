@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/internal/health/verdict"
 	"sheaf/engine/internal/host/hostconns"
+	"sheaf/engine/internal/observe/probe"
 	"sheaf/internal/base/addrscope"
 )
 
@@ -68,6 +69,9 @@ func network(a netip.Addr) netip.Addr { return netip.PrefixFrom(a, 64).Masked().
 // Find examines a connection.
 func (h *Hub) Find(c hostconns.Conn) {
 	if !h.IsOwn(c.Server.Addr()) || h.IsOwn(c.Client.Addr()) || c.Server.Port() == h.Port {
+		return
+	}
+	if c.Closed && probe.IsOwnPort(c.Client.Port()) { // The hub tests its broker from the sites' addresses.
 		return
 	}
 	for _, m := range h.sitesOf(c) {
