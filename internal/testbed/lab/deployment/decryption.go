@@ -18,8 +18,12 @@ func (l *Lab) Decrypt() {
 	if command == nil {
 		l.T.Fatalf("doctor names no command:\n%s", out)
 	}
-	if out := l.Hub.Enrol(command[1] + l.certificateFlags); !strings.Contains(out, "In effect") {
-		l.T.Errorf("the command is not in effect:\n%s", out)
+	want := "In effect"
+	if l.setup.Clients == ClientsOnGateway {
+		want = "Accepted, but the hub knows no LAN of the site"
+	}
+	if out := l.Hub.Enrol(command[1] + l.certificateFlags); !strings.Contains(out, want) {
+		l.T.Errorf("the command does not say %q:\n%s", want, out)
 	}
 	l.chooseSigning(false)
 	l.T.Logf("%d bytes with decryption", l.Measure(l.Route))
