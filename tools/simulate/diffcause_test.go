@@ -189,7 +189,7 @@ func (a *attempt) meetsInstallation(until time.Duration) bool {
 }
 
 // mayChangePath reports whether a site may have reset an adopted connection to move its device to the other path.
-// docs/adoption.md lists those resets under "If the tunnel fails".
+// docs/guarantees.md lists those resets under "Limits of adoption".
 func (p *party) mayChangePath() bool {
 	if p.Adoption == nil {
 		return false
@@ -207,7 +207,7 @@ func (p *party) mayChangePath() bool {
 }
 
 // meetsRelease reports whether a site without memory has given the party's server back to its host during the party's
-// lifetime. docs/adoption.md lists the resets that follow under "Limits of adoption".
+// lifetime. docs/guarantees.md lists the resets that follow under "Limits of adoption".
 func (p *party) meetsRelease() bool {
 	isShortage := func(f fault) bool { return f.name == "memory-limit" && f.site == p.Site }
 	return slices.ContainsFunc(p.releases, func(r serverRelease) bool {
