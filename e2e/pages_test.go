@@ -13,7 +13,7 @@ import (
 	"sheaf/internal/testbed/lab/userhost"
 )
 
-// guideNetwork builds the network of "Manual set-up" with twoLANs.
+// guideNetwork builds twoLANs with the devices in 10.1.0.0/16.
 func guideNetwork(l *lab.Lab) map[string][]*userhost.Host { return twoLANs(l, "10.1.0", 16) }
 
 // twoLANs builds two gateways with a LAN each, and returns the hosts by their names in the manual. The arguments
@@ -43,7 +43,7 @@ func twoLANs(l *lab.Lab, network string, bits int) map[string][]*userhost.Host {
 	}`)
 	(&lab.Site{LAN: broker.Node, Host4: netip.MustParseAddr("10.2.0.10"), Host6: netip.IPv6Loopback()}).StartMosquitto()
 	return map[string][]*userhost.Host{
-		"": {near}, "the clients' gateway": {near}, "the broker's gateway": {far}, "both gateways": {far, near},
+		"": {near}, "both gateways": {far, near},
 		"a client": {client}, "a device": {client}, "the broker": {broker}, "the site": {near}, "the hub": {far},
 	}
 }
@@ -107,9 +107,9 @@ func runSteps(t *testing.T, hosts map[string][]*userhost.Host, steps []instructi
 }
 
 // TestPages follows the guides on hosts that have only the repository. A command that names no
-// host runs on the clients' gateway.
+// host runs on the site.
 func TestPages(t *testing.T) {
-	followPages(t, guideNetwork(pagesLab(t)), guides...)
+	followPages(t, twoLANs(pagesLab(t), "192.168.1", 24), guides...)
 }
 
 // TestPagesEnrolment follows the guides that set up the hosts with a token.

@@ -58,7 +58,7 @@ func (h *Host) Follow(text string) string {
 	case untilInterrupt.MatchString(line):
 		p := h.Start(line)
 		p.AwaitOutput("")
-		h.Run("ping", "-c", "8", "-i", "0.3", "10.1.0.10") // Generate traffic for the command to observe.
+		h.Run("ping", "-c", "8", "-i", "0.3", "192.168.1.10") // Generate traffic for the command to observe.
 		return h.Finish(p, true)
 	case strings.HasPrefix(text, "systemctl reload"):
 		h.StartGateway("exec sheaf up")
