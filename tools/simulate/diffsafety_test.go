@@ -15,7 +15,7 @@ import (
 )
 
 // These are the promises of safety, beside wrongMessage, lost and broken. No check of them has a bound on time.
-// Each exception is a sentence of the manual, mostly of docs/split.md and docs/guarantees.md.
+// Each exception is a sentence of the manual, mostly of docs/guarantees.md.
 const (
 	falseRefusal    promise = "connecting is refused without a cause"
 	falseClose      promise = "a clean close without delivery"
