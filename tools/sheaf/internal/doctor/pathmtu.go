@@ -11,15 +11,22 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/base/linksize"
 	"sheaf/tunnel"
 )
 
-// These are the smallest path MTUs that the transports need. QUIC sends 1,200 bytes of UDP payload
-// (RFC 9000 section 14), and needs 20 bytes more over IPv6.
-const quicMTU, tcpMTU = 1228, 1200
+// These are the smallest path MTUs that the transports need. Each adds the IP header and the transport's own.
+const (
+	quicMTU  = 20 + 8 + linksize.UDPPayload
+	quicMTU6 = 40 + 8 + linksize.UDPPayload
+	tcpMTU   = 40 + 20 + linksize.TCPSegment
+)
+
+// quicPacketSize is QUIC's smallest path MTU as it appears in a fix.
+var quicPacketSize = fmt.Sprintf("%d bytes (%d over IPv6)", quicMTU, quicMTU6)
 
 // These are the TCP segment sizes of the tunnel, and of a packet that fits every path (RFC 9293).
-const fullSegment, smallSegment = tcpMTU - 60, 536
+const fullSegment, smallSegment = linksize.TCPSegment, 536
 
 // probeTimeout limits the connection attempt of a probe. It allows one retransmission.
 const probeTimeout = 3 * time.Second
@@ -38,7 +45,7 @@ func (d *doctor) fixForOutage(ctx context.Context, endpoint string, why engine.C
 	}
 	if why == "" && endpoint != "" {
 		if evidence := d.narrowPath(ctx, endpoint); evidence != "" {
-			return fmt.Sprintf("raise the path MTU to at least %d bytes for QUIC or %d for TCP; %s", quicMTU, tcpMTU, evidence)
+			return fmt.Sprintf("raise the path MTU to at least %s for QUIC or %d for TCP; %s", quicPacketSize, tcpMTU, evidence)
 		}
 	}
 	return d.fixForCause(endpoint, why)

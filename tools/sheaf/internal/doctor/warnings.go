@@ -12,7 +12,7 @@ import (
 var topicFixes = map[view.Topic]string{
 	view.TopicBilling:   "free space on that disk, and check the file's permissions and this host's clock",
 	view.TopicBudget:    "see docs/lower-the-bill.md, or raise the budget",
-	view.TopicTransport: "allow the tunnel's port for UDP, and check that the path passes packets of 1,280 bytes; if TCP is intended, put it first in carrier",
+	view.TopicTransport: "allow the tunnel's port for UDP, and check that the path passes packets of " + quicPacketSize + "; if TCP is intended, put it first in carrier",
 	view.TopicFallback:  "restore the tunnel to that peer",
 	view.TopicLimits:    `see "Memory" and "CPU" in docs/tuning.md`,
 	view.TopicSuites:    `see "Cipher suites" in docs/tls.md`,

@@ -32,6 +32,15 @@ func TestWarningsOfTheStatusAreReported(t *testing.T) {
 	}
 }
 
+func TestFixForTheTransportHasQUICsPathMTU(t *testing.T) {
+	var out strings.Builder
+	d := &doctor{out: &out, running: &status.Gateway{Peers: []status.Peer{{Name: "hub", Up: true, NotPreferred: "quic: no answer"}}}}
+	d.checkWarnings()
+	if got := out.String(); !strings.Contains(got, "packets of 1228 bytes (1248 over IPv6)") {
+		t.Error(got)
+	}
+}
+
 func TestExplainedWarningsAreNotRepeated(t *testing.T) {
 	var out strings.Builder
 	d := &doctor{out: &out, running: &status.Gateway{
