@@ -191,6 +191,25 @@ func TestPeerIsSlowOnlyByItsOwnReport(t *testing.T) {
 	}
 }
 
+func TestSlowdownIsBounded(t *testing.T) {
+	const rtt, work, size = 20 * ms, 10 * ms, 500
+	for measured, want := range map[time.Duration]time.Duration{
+		maxSlowdown - 1: maxSlowdown - 1,
+		maxSlowdown:     maxSlowdown,
+		maxSlowdown + 1: maxSlowdown,
+	} {
+		var p peerSpeed
+		p.sent(0, 1, size, work/2)
+		p.sent(0, 2, size, work/2)
+		p.observe(30*ms, tunnel.Path{RTT: rtt})
+		now := rtt + measured*work
+		p.acknowledged(now, 1, rtt)
+		if got := p.scale(now, work); got != want*work {
+			t.Errorf("a peer that is %d times slower takes %v, want %v", measured, got, want*work)
+		}
+	}
+}
+
 func TestSlowdownIsForgottenOrRefuted(t *testing.T) {
 	p := peerSpeed{slowdown: 8}
 	if got := p.estimate(slowdownHalfLife); got != 4 {

@@ -27,11 +27,14 @@ func (u *UDPSockets) IsConnected(now time.Duration, local, remote netip.AddrPort
 	defer u.mu.Unlock()
 	if now >= u.validUntil {
 		u.connected, u.validUntil = map[Conn]bool{}, now+udpInterval
-		_ = connectedUDP(func(c Conn) {
-			if len(u.connected) < maxUDPSockets {
-				u.connected[c] = true
-			}
-		})
+		_ = connectedUDP(u.add)
 	}
 	return u.connected[Conn{Client: local, Server: remote}]
+}
+
+// add records a socket unless the list is full.
+func (u *UDPSockets) add(c Conn) {
+	if len(u.connected) < maxUDPSockets {
+		u.connected[c] = true
+	}
 }

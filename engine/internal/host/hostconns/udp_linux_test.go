@@ -25,3 +25,17 @@ func TestUDPSockets(t *testing.T) {
 		t.Error("the list is not read again after exactly its interval")
 	}
 }
+
+func TestUDPSocketsAreBounded(t *testing.T) {
+	local := func(n uint16) netip.AddrPort { return netip.AddrPortFrom(client.Addr(), n) }
+	sockets := UDPSockets{connected: map[Conn]bool{}, validUntil: udpInterval}
+	for n := range uint16(maxUDPSockets + 1) {
+		sockets.add(Conn{Client: local(n + 1), Server: server})
+	}
+	if !sockets.IsConnected(0, local(1), server) || !sockets.IsConnected(0, local(maxUDPSockets), server) {
+		t.Error("a socket within the bound counts as unconnected")
+	}
+	if sockets.IsConnected(0, local(maxUDPSockets+1), server) {
+		t.Error("the socket past the bound is listed")
+	}
+}
