@@ -70,7 +70,7 @@ func TestSubnetsAreAddedAndRemoved(t *testing.T) {
 func TestPublicSubnetNeedsAMapForItsDirectPath(t *testing.T) {
 	h := newStoppedHub(t, "")
 	h.addSite(1, "")
-	h.sheaf("invite next --subnet 2001:db8:2::/64", true, "only through the tunnel", "--map fd73:6865::/32")
+	h.sheaf("invite next --subnet 2001:db8:2::/64", true, "only through the tunnel", "--map fd73:6865::/32", "DDS and OPC UA")
 	h.sheaf("peer add-subnet site-1 2001:db8:1::/64", true, "only through the tunnel", "--map fd73:6865::/32")
 	h.sheaf("peer remove-subnet site-1 2001:db8:1::/64", true)
 	h.sheaf("peer add-subnet site-1 2001:db8:1::/64 --map fd73:6865::/32", true, "sees as fd73:6865::/64")

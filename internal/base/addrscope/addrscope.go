@@ -11,6 +11,9 @@ func IsPublic(a netip.Addr) bool {
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a.Unmap())
 }
 
+// MapCaution accompanies all advice to use a map, which does not translate the addresses inside messages.
+const MapCaution = "DDS and OPC UA need a setting under a map, as docs/routing.md explains"
+
 // MapRange returns a private range in which a hub can give a site's subnet another prefix. It serves as an example in
 // advice, and holds 256 IPv4 subnets of the usual size.
 func MapRange(subnet netip.Prefix) netip.Prefix {

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/host/tabledir"
+	"sheaf/internal/base/addrscope"
 	"sheaf/internal/store/setkeys"
 	"sheaf/tunnel"
 )
@@ -58,7 +59,8 @@ func (inv *Invitation) check() error {
 	case len(inv.Reach) > config.MaxEnrolPrefixes:
 		return fmt.Errorf("--reach: expected at most %d entries", config.MaxEnrolPrefixes)
 	case inv.Uses > 1 && len(inv.Subnets) > 0 && len(inv.Map) == 0:
-		return fmt.Errorf("%d sites would all have %v: add --map with a range from which each gets its own prefix", inv.Uses, inv.Subnets[0])
+		return fmt.Errorf("%d sites would all have %v: add --map with a range from which each gets its own prefix; %s",
+			inv.Uses, inv.Subnets[0], addrscope.MapCaution)
 	case len(inv.Map) > 0 && len(inv.Map) != len(inv.Subnets):
 		return errors.New("expected one --map for each --subnet, in the same order")
 	}
@@ -159,7 +161,7 @@ func (inv *Invitation) issue(cfg *config.Config) (Token, error) {
 
 // suggestMap adds the remedy to a conflict between prefixes at the hub.
 func suggestMap(conflict error) error {
-	return fmt.Errorf("%w: choose another subnet, or use --map with a free range", conflict)
+	return fmt.Errorf("%w: choose another subnet, or use --map with a free range; %s", conflict, addrscope.MapCaution)
 }
 
 func (inv *Invitation) checkHub(cfg *config.Config, attached []netip.Prefix) error {

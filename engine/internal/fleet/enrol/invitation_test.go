@@ -47,6 +47,8 @@ func TestInviteChecksTerms(t *testing.T) {
 		"--uses 0":                terms("a", 0, "", ""),
 		"--uses 100001":           terms("a", maxUses+1, "", ""),
 		"add --map":               terms("a", 2, "10.1.0.0/24", ""),
+		"own prefix; DDS and OPC": terms("a", 2, "10.1.0.0/24", ""),
+		"free range; DDS and OPC": terms("a", 1, "10.5.1.0/24", ""),
 		"needs a /15":             terms("a", 257, "10.1.0.0/24", "10.128.0.0/16"),
 		"one --map for each":      terms("a", 1, "", "10.128.0.0/16"),
 		"IP version":              terms("a", 1, "10.1.0.0/24", "fd00::/16"),

@@ -99,8 +99,8 @@ func (e *Bypass) Judge() []status.Verdict {
 		case b.Cause == DirectPath:
 			expected = seen + ", on the adopted server's direct path: " + b.Why
 		case b.Cause == UnknownLAN:
-			a.no("on the hub, with this site's name, and with --map if other sites have the same addresses or this one has no NAT, "+
-				"run: sudo sheaf peer add-subnet NAME "+subnetArguments(b.LAN),
+			a.no("on the hub, with this site's name, and with --map if other sites have the same addresses or this one has no NAT "+
+				"("+addrscope.MapCaution+"), run: sudo sheaf peer add-subnet NAME "+subnetArguments(b.LAN),
 				"%s, although the server is adopted, because the hub does not know that LAN", seen)
 		case b.Cause == NotSteered:
 			a.no(fmt.Sprintf(`run "sheaf doctor" on the site; if the hub does not know the clients' LAN, add it with "sheaf peer add-subnet %s PREFIX"; `+
@@ -194,6 +194,9 @@ func (e *Bypass) preparations(b Bypassing) (steps []string) {
 		steps = append(steps, fmt.Sprintf(`the hub knows no LAN of this site, so clients in one also need "sheaf peer add-subnet %s PREFIX"`, usertext.ShellQuote(e.Site)))
 	case b.LAN != "":
 		steps = append(steps, fmt.Sprintf(`unless the hub knows the clients' LAN, it also needs "sheaf peer add-subnet NAME %s"`, subnetArguments(b.LAN)))
+		if subnetArguments(b.LAN) != b.LAN {
+			steps = append(steps, addrscope.MapCaution)
+		}
 	}
 	return steps
 }

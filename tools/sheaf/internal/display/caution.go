@@ -26,5 +26,5 @@ func PublicSubnetCaution(atHub netip.Prefix) string {
 		return ""
 	}
 	return fmt.Sprintf("Devices in %v can now reach this host only through the tunnel, unless the site has NAT. "+
-		"To keep their direct path, use --map %v instead.\n", atHub, addrscope.MapRange(atHub))
+		"To keep their direct path, use --map %v instead. %s.\n", atHub, addrscope.MapRange(atHub), addrscope.MapCaution)
 }

@@ -35,7 +35,7 @@ func (d *doctor) checkDirectReplies() {
 			}
 			arguments := fmt.Sprint(display.ShellQuote(p.Name), " ", subnet)
 			add := fmt.Sprintf("peer add-subnet %s --map %v", arguments, addrscope.MapRange(subnet))
-			d.warn("adoption", fmt.Sprintf("run: %s && %s", d.command("peer remove-subnet "+arguments), d.command(add)),
+			d.warn("adoption", fmt.Sprintf("add a map (%s): %s && %s", addrscope.MapCaution, d.command("peer remove-subnet "+arguments), d.command(add)),
 				"unless %s has NAT, its devices in %v cannot reach %v while the tunnel is down, because that subnet has no map", p.Name, subnet, servers[j])
 		}
 	}

@@ -73,7 +73,7 @@ func (d *doctor) checkSiteLANs(ctx context.Context) {
 func (d *doctor) fixUnknownLAN(first string, lan netEntry) string {
 	add := fmt.Sprintf("sudo sheaf peer add-subnet %s %v", display.ShellQuote(d.grant.Name), lan.prefix)
 	add += " --map " + addrscope.MapRange(lan.prefix).String()
-	return fmt.Sprintf("if they should, run on the hub: %s%s; then run here: %s", first, add, d.command("join --refresh"))
+	return fmt.Sprintf("if they should, run on the hub (%s): %s%s; then run here: %s", addrscope.MapCaution, first, add, d.command("join --refresh"))
 }
 
 // networksOutside returns the attached networks that may have devices, and that overlap none of the LANs. It leaves out

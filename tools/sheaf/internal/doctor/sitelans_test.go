@@ -70,7 +70,7 @@ func TestSiteComparesItsNetworksWithTheHubsLANs(t *testing.T) {
 		want          []string
 	}{
 		"a complete set-up asks nothing": {own, own, failToAsk, []string{"ok LAN this site was set up for 192.168.1.0/24"}},
-		"add-subnet was skipped":         {nil, nil, nil, []string{"warn LAN the hub does not know 192.168.1.0/24 on lan0", add}},
+		"add-subnet was skipped":         {nil, nil, nil, []string{"warn LAN the hub does not know 192.168.1.0/24 on lan0", add, "DDS and OPC UA"}},
 		"the clients run on the gateway": {nil, nil, ownClient, []string{"skip LAN the hub does not know", add}},
 		"the hub has the wrong LAN":      {other, other, ownClient, []string{"warn LAN", "remove-subnet plant-7 192.168.2.0/24 && " + add}},
 		"a LAN behind another router":    {other, other, routed, []string{"ok LAN the hub has 192.168.2.0/24"}},

@@ -98,4 +98,7 @@ func TestPublicSubnetWithoutAMapHasNoDirectPath(t *testing.T) {
 	if got := out.String(); d.warnings != 1 || !strings.Contains(got, "add-subnet pump 2001:db8:1::/64 --map fd73:6865::/32") {
 		t.Error(got)
 	}
+	if got := out.String(); !strings.Contains(got, "DDS and OPC UA") {
+		t.Errorf("the map is offered without its caution: %s", got)
+	}
 }
