@@ -10,12 +10,16 @@ if [[ $3 != /* ]]; then
 	exit 2
 fi
 
-# script NAME ARGUMENT runs one of the packages' scripts, if this is a system-wide installation.
-# systemd looks for units and users only below these two prefixes.
+# script NAME ARGUMENT runs one of the packages' scripts, if root installs on this host.
 script() {
-	if [[ -z $destdir && $EUID == 0 && ($prefix == /usr || $prefix == /usr/local) ]]; then
+	if [[ -z $destdir && $EUID == 0 ]]; then
 		PATH=$prefix/bin:$PATH sh packaging/scripts/"$1" "${@:2}"
 	fi
+}
+
+# systemd looks for units and users only below these two prefixes.
+is_system_wide() {
+	[[ $prefix == /usr || $prefix == /usr/local ]]
 }
 
 case $action in
@@ -26,14 +30,23 @@ install)
 	fi
 	install -Dm755 -t "$root/bin" bin/sheaf bin/sheaf-demo
 	packaging/stage.sh "$destdir" "$prefix" bin/sheaf
-	# A second argument marks an upgrade, which keeps the permissions of the directory.
-	script postinstall configure "$([[ ! -d /etc/sheaf ]] || echo upgrade)"
+	if is_system_wide; then
+		# A second argument marks an upgrade, which keeps the permissions of the directory.
+		script postinstall configure "$([[ ! -d /etc/sheaf ]] || echo upgrade)"
+	fi
 	;;
 uninstall)
-	script preremove remove
+	if is_system_wide; then
+		script preremove remove
+	elif [[ -x $root/bin/sheaf && ! -e /usr/bin/sheaf && ! -e /usr/local/bin/sheaf ]]; then
+		# If sheaf were also installed system-wide, the routes would belong to that installation.
+		script preremove routes
+	fi
 	rm -rf "$root"/bin/sheaf{,-demo} "$root"/share/doc/sheaf "$root"/share/man/man8/sheaf{,-*}.8.gz \
 		"$root"/share/{bash-completion/completions/sheaf,fish/vendor_completions.d/sheaf.fish,zsh/{vendor-completions,site-functions}/_sheaf} \
 		"$root"/lib/{systemd/{system/sheaf{{,-refuse,-certificates}.service,-certificates.path},networkd.conf.d/50-sheaf.conf},sysusers.d/sheaf.conf}
-	script postremove remove
+	if is_system_wide; then
+		script postremove remove
+	fi
 	;;
 esac
