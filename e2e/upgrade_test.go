@@ -39,7 +39,9 @@ func changeRelease(h *userhost.Host, program, number string) {
 // an earlier release has set up. It upgrades one gateway at a time, uses the new commands, and returns to that release.
 func TestUpgradeAndRollBack(t *testing.T) {
 	lab.ParallelUnlimited(t)
-	for number, commit := range map[string]string{"0.3.0": "03b5272", "0.4.0": "b2455ea", "0.5.0": commit050, "0.6.0": commit060, "0.7.0": commit070} {
+	for number, commit := range map[string]string{
+		"0.3.0": "03b5272", "0.4.0": "b2455ea", "0.5.0": commit050, "0.6.0": commit060, "0.7.0": commit070, "0.8.0": commit080,
+	} {
 		t.Run(number, func(t *testing.T) { testUpgradeAndRollBack(t, commit, number) })
 	}
 }
@@ -93,6 +95,11 @@ func testUpgradeAndRollBack(t *testing.T, lastRelease, lastVersion string) {
 		hub.Sh("sheaf set --unset protocols")
 		hub.Sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
 		hub.Sh("sheaf set routes=10.99.0.1,10.2.0.0/24,10.3.0.0/24 --unset reach")
+	}
+	if lastVersion == "0.8.0" { // That release cannot read the second filter, so the way back removes it.
+		hub.WantOutput("sheaf set 'split.urgent=alarm/#,#.fire'", "In effect.*exit 0")
+		hub.WantOutput(previous+" up --check", "urgent.*exit [^0]")
+		hub.WantOutput("sheaf set 'split.urgent=alarm/#'", "In effect.*exit 0")
 	}
 	replace(plant, previous, lastVersion)
 	replace(hub, previous, lastVersion)

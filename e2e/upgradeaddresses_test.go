@@ -31,3 +31,21 @@ func testUpgradeWithDeviceAddresses(t *testing.T, r upgradePlan) {
 	}, func(*userhost.Host) { l.wantTLSAtSite(dial, source) })
 	wantDoctors(l.hub, "ok +adoption")
 }
+
+// Release 0.8.0 has adopted the broker, which sees each device's address. With every pair of releases it goes on doing so,
+// the device's TLS ends at the site, and doctor has no warning. The way back needs no step.
+func TestUpgradeAndRollBackKeepDeviceAddresses(t *testing.T) {
+	forEachOrder(t, commit080, "0.8.0", func(t *testing.T, r upgradePlan) {
+		l, dial, files := r.startWithTLSBroker(t)
+		l.hub.WantOutput(adoptOnHub+files, "In effect.*exit 0")
+		l.hub.WantOutput(adoptOnHub+" device_addresses=true", "exit 0")
+		wantDeviceAddress := func(*userhost.Host) {
+			t.Helper()
+			l.wantTLSAtSite(dial, mappedDevice)
+			wantDoctors(l.hub, "ok +adoption")
+		}
+		l.wantTLSAtSite(dial, mappedDevice)
+		r.upgrade(l.hub, func(h *userhost.Host, _ bool) { wantDeviceAddress(h) })
+		r.rollBack(l.hub, func(*userhost.Host) {}, wantDeviceAddress)
+	})
+}

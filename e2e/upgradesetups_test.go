@@ -24,7 +24,7 @@ type upgradePlan struct {
 // programs has the paths of one gateway's program in both releases.
 type programs struct{ previous, current string }
 
-const commit050, commit060, commit070 = "0b31ef2", "da02fac1", "ed8dd47a"
+const commit050, commit060, commit070, commit080 = "0b31ef2", "da02fac1", "ed8dd47a", "947bef49"
 
 // forEachOrder runs a test with the hub upgraded first, and with the site upgraded first.
 func forEachOrder(t *testing.T, commit, number string, test func(*testing.T, upgradePlan)) {
