@@ -9,6 +9,7 @@ import (
 
 var (
 	commandLine = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*)  +\S`)
+	aliasesLine = regexp.MustCompile(`(?m)^Aliases:\n  (.*)$`)
 	// The groups are the short name, the long name, the placeholder of a value, and the default.
 	flagLine = regexp.MustCompile(`(?m)^  (?:(-\w),|   ) (--[\w-]+)\S*( \S+)?  .*?( \(default [^:]\S*\))?$`)
 )
@@ -23,7 +24,7 @@ func checkCommands(t *testing.T, old, next *build) []string {
 	return before.missingFrom(after)
 }
 
-// addCommand adds a command, its flags and its subcommands, as its help text lists them.
+// addCommand adds a command, its aliases, its flags and its subcommands, as its help text lists them.
 func (b *build) addCommand(facts set, words ...string) {
 	name := strings.Join(append([]string{"sheaf"}, words...), " ")
 	help, _ := b.sheaf(slices.Concat(words, []string{"--help"})...)
@@ -31,6 +32,20 @@ func (b *build) addCommand(facts set, words ...string) {
 	if !exists {
 		return
 	}
+	addSpelling(facts, name, usage)
+	if m := aliasesLine.FindStringSubmatch(usage); m != nil {
+		parent := strings.TrimSuffix(name, words[len(words)-1])
+		for alias := range strings.SplitSeq(m[1], ", ") {
+			addSpelling(facts, parent+alias, usage)
+		}
+	}
+	for _, m := range commandLine.FindAllStringSubmatch(usage, -1) {
+		b.addCommand(facts, slices.Concat(words, m[1:])...)
+	}
+}
+
+// addSpelling adds one name of a command, and the flags in its help text.
+func addSpelling(facts set, name, usage string) {
 	facts[name] = true
 	for _, m := range flagLine.FindAllStringSubmatch(usage, -1) {
 		flag := m[2]
@@ -42,8 +57,5 @@ func (b *build) addCommand(facts set, words ...string) {
 		if m[1] != "" {
 			facts[name+" "+m[1]+" means "+m[2]] = true
 		}
-	}
-	for _, m := range commandLine.FindAllStringSubmatch(usage, -1) {
-		b.addCommand(facts, slices.Concat(words, m[1:])...)
 	}
 }

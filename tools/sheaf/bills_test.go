@@ -23,7 +23,7 @@ func TestPeerListShowsBills(t *testing.T) {
 	add("007", "--budget", "1 kB", "--price", "2 €/MB")
 	stopSite, _, _ := started(t, p.Clients)
 	eventually(t, "the site", func() bool { return listPeers(t, p.Broker).States["up"] == 1 })
-	peer(cli.ExitOK, "1 peer over budget; see --over-budget", "list")
+	peer(cli.ExitOK, "1 peer with a forecast over budget; see --over-budget", "list")
 	peer(cli.ExitOK, "1.0 kB  over budget", "list", "--over-budget")
 	peer(cli.ExitOK, "\n\"'007\",up,", "list", "--csv")
 	peer(cli.ExitUnusable, "either --json or --csv", "list", "--csv", "--json")

@@ -60,6 +60,7 @@ func writeManPages(folder string, cmd *cobra.Command) error {
 		{"NAME", roff(manName(cmd) + " - " + cmd.Short)},
 		{"SYNOPSIS", roff(cmd.UseLine())},
 		{"DESCRIPTION", roff(cmp.Or(cmd.Long, cmd.Short))},
+		{"ALIASES", roff(strings.Join(cmd.Aliases, ", "))},
 		{"COMMANDS", commands.String()},
 		{"OPTIONS", options.String()},
 		{"EXAMPLES", roff(cmd.Example)},

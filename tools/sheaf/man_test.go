@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestManPagesHaveEveryCommandAndFlag(t *testing.T) {
@@ -44,6 +45,21 @@ func TestSwitchesAreListedWithoutAValue(t *testing.T) {
 		text := sheaf(t, nil, append(strings.Fields(cmd.CommandPath())[1:], "--help")...).Stdout + string(page)
 		if !strings.Contains(text, "--help   ") || strings.Contains(text, "[=true") || strings.Contains(text, "(default false)") {
 			t.Errorf("%s:\n%s", cmd.CommandPath(), text)
+		}
+	}
+}
+
+func TestGroupsShareTheirVerbs(t *testing.T) {
+	folder := t.TempDir()
+	sheaf(t, nil, "man", folder)
+	for _, group := range []string{"peer", "identity", "route", "port"} {
+		for verb, aliases := range map[string][]string{"list": {"ls"}, "remove": {"del", "rm"}} {
+			for _, word := range append(aliases, verb) {
+				expectOutput(t, cli.ExitOK, "Usage:\n  sheaf "+group+" "+verb, group, word, "--help")
+			}
+			expectOutput(t, cli.ExitOK, verb+"\t", "__complete", group, verb[:2])
+			page := clitest.ReadText(t, filepath.Join(folder, "sheaf-"+group+"-"+verb+".8"))
+			clitest.WantWords(t, page, ".SH ALIASES "+strings.Join(aliases, ", "))
 		}
 	}
 }

@@ -32,19 +32,19 @@ disturbing other ports. The gateway needs a [vm] table. Ports can also be define
 		Example: `  sheaf port list
   sheaf port add meter-1 vhost-user:/run/sheaf/meter-1.sock --address 10.1.0.11
   sheaf port add meter-2 stream:/run/sheaf/meter-2.sock --save /etc/sheaf/ports
-  sheaf port del meter-1`,
+  sheaf port remove meter-1`,
 		Args: cobra.ArbitraryArgs,
-		RunE: cli.NeedSubcommand("list, add or del"),
+		RunE: cli.NeedSubcommand("list, add or remove"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newPortList(&gateway), newPortAdd(&gateway), newPortDel(&gateway))
+	cmd.AddCommand(newPortList(&gateway), newPortAdd(&gateway), newPortRemove(&gateway))
 	return cmd
 }
 
 func newPortList(gateway *cli.Gateway) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the VM ports",
+		Use: "list", Aliases: []string{"ls"}, Short: "List the VM ports",
 		Long: `List each port with its state, the guest's addresses, its socket and where it was
 defined. "sheaf status --verbose" shows the packet counters.`,
 		Args: cobra.NoArgs,
@@ -70,8 +70,8 @@ func listPorts(w io.Writer, ports []engine.PortStatus) error {
 		p := &ports[i]
 		t.Add(display.Escape(p.Name), view.PortState(p), display.OrDash(p.MAC), display.OrDash(display.List(p.Addresses)), display.Escape(p.At), display.Escape(p.From))
 	}
-	var b bytes.Buffer
-	t.Write(&b)
+	b := display.NewBuffer(display.Width(w))
+	t.Write(b)
 	_, err := w.Write(bytes.TrimPrefix(b.Bytes(), []byte("\n")))
 	return err
 }
@@ -146,10 +146,10 @@ socket exists when the command returns. Reusing a name continues that port's cou
 	return cmd
 }
 
-func newPortDel(gateway *cli.Gateway) *cobra.Command {
+func newPortRemove(gateway *cli.Gateway) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
-		Use: "del NAME", Short: "Remove a VM port",
+		Use: "remove NAME", Aliases: []string{"del", "rm"}, Short: "Remove a VM port",
 		Long: `Remove a port and its socket, keeping its counters. Without --save, a configured port
 returns when the gateway restarts or reloads its configuration.`,
 		Args:              portArgs(1, "NAME, such as meter-1"),

@@ -43,8 +43,8 @@ func TestPort(t *testing.T) {
 		{[]string{"del"}, 2, "", "0 arguments given: expected NAME"},
 		{[]string{"del", "m9"}, 2, "", `port "m9" does not exist`},
 		{[]string{"del", "m4"}, 0, "removed port m4\n", ""},
-		{[]string{"show"}, 2, "", `unknown command "show": expected list, add or del`},
-		{nil, 2, "", "expected list, add or del"},
+		{[]string{"show"}, 2, "", `unknown command "show": expected list, add or remove`},
+		{nil, 2, "", "expected list, add or remove"},
 		{[]string{"list"}, 0, "  port  state    MAC                addresses  socket", ""},
 	} {
 		got := port(test.args...)

@@ -3,8 +3,10 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,19 +27,19 @@ tunnel, and the peer may send from that subnet. The other gateway needs a matchi
 route for the return path.`,
 		Example: `  sheaf route list
   sheaf route add 10.3.0.0/16 plant-7 --save /etc/sheaf/sheaf.toml
-  sheaf route del 10.3.0.0/16 --save /etc/sheaf/sheaf.toml`,
+  sheaf route remove 10.3.0.0/16 --save /etc/sheaf/sheaf.toml`,
 		Args: cobra.ArbitraryArgs,
-		RunE: cli.NeedSubcommand("list, add, del, refused or release"),
+		RunE: cli.NeedSubcommand("list, add, remove, refused or release"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway), newRouteDel(&gateway), newRouteRefused(&gateway), newRouteRelease(&gateway))
+	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway), newRouteRemove(&gateway), newRouteRefused(&gateway), newRouteRelease(&gateway))
 	return cmd
 }
 
 func newRouteList(gateway *cli.Gateway) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the routes",
+		Use: "list", Aliases: []string{"ls"}, Short: "List the routes",
 		Long: `List each subnet with its peer. A note marks routes that are missing from the host's
 routing table or are overridden by another route.`,
 		Args: cobra.NoArgs,
@@ -49,26 +51,25 @@ routing table or are overridden by another route.`,
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(routes)
 			}
-			width := len("subnet")
-			for _, r := range routes {
-				width = max(width, len(r.Prefix.String()))
-			}
-			out := cmd.OutOrStdout()
-			_, err = fmt.Fprintf(out, "%-*s  peer\n", width, "subnet")
-			for _, r := range routes {
-				line := fmt.Sprintf("%-*s  %s", width, r.Prefix, display.Escape(r.Peer))
-				if r.Fault != "" {
-					line += ", but " + display.Escape(r.Fault)
-				}
-				if err == nil {
-					_, err = fmt.Fprintln(out, line)
-				}
-			}
-			return err
+			return listRoutes(cmd.OutOrStdout(), routes)
 		}),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array of prefix, peer and fault")
 	return cmd
+}
+
+// listRoutes writes a row for each route.
+func listRoutes(w io.Writer, routes []engine.Route) error {
+	t := display.NewTable("subnet", "peer")
+	for _, r := range routes {
+		peer := r.Peer
+		if r.Fault != "" {
+			peer += ", but " + r.Fault
+		}
+		t.Add(r.Prefix.String(), peer)
+	}
+	_, err := fmt.Fprintln(w, strings.Join(t.Lines(display.Width(w)), "\n"))
+	return err
 }
 
 func newRouteAdd(gateway *cli.Gateway) *cobra.Command {
@@ -121,10 +122,10 @@ func reachNote(r engine.Route, running *engine.Status, joined configedit.JoinFac
 	return note + fmt.Sprintf("To permit them, run there:\n  sudo sheaf set --site %s %s", site, display.ShellQuote("reach+="+r.Prefix.String()))
 }
 
-func newRouteDel(gateway *cli.Gateway) *cobra.Command {
+func newRouteRemove(gateway *cli.Gateway) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
-		Use: "del SUBNET [PEER]", Short: "Remove the route for a subnet",
+		Use: "remove SUBNET [PEER]", Aliases: []string{"del", "rm"}, Short: "Remove the route for a subnet",
 		Long: `Remove the route for a subnet. If PEER is given, the route must lead to that peer.
 Without --save, a configured route returns when the gateway restarts or reloads its
 configuration. The subnet's packets are refused for a day; see "sheaf route refused".`,

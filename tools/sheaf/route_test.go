@@ -50,8 +50,8 @@ func TestRoute(t *testing.T) {
 		{[]string{"refused", "--json"}, 0, "[]\n", ""},
 		{[]string{"release", "10.3.0.0/16"}, 2, "", "10.3.0.0/16 is not a refused subnet"},
 		{[]string{"list", "x"}, 2, "", "x"},
-		{[]string{"show"}, 2, "", `unknown command "show": expected list, add, del, refused or release`},
-		{nil, 2, "", "expected list, add, del, refused or release"},
+		{[]string{"show"}, 2, "", `unknown command "show": expected list, add, remove, refused or release`},
+		{nil, 2, "", "expected list, add, remove, refused or release"},
 	} {
 		got := route(test.args...)
 		if got.Code != test.code || got.Stdout != test.stdout || !strings.Contains(got.Stderr, test.stderr) || (test.stderr == "") != (got.Stderr == "") {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -121,10 +120,10 @@ func showStatus(ctx context.Context, client *engine.Client, o *statusOptions, st
 
 // show writes one status.
 func (o *statusOptions) show(to *display.Screen, s, before *engine.Status) error {
-	var b bytes.Buffer
+	b := display.NewBuffer(display.Width(to))
 	if o.json {
 		s.Peers = o.SelectPeers(s)
-		enc := json.NewEncoder(&b)
+		enc := json.NewEncoder(b)
 		if !o.watch {
 			enc.SetIndent("", "  ")
 		}
@@ -134,7 +133,7 @@ func (o *statusOptions) show(to *display.Screen, s, before *engine.Status) error
 		_, err := to.Write(b.Bytes())
 		return err
 	}
-	view.WriteStatus(&b, s, before, &o.Options)
+	view.WriteStatus(b, s, before, &o.Options)
 	if !o.watch {
 		_, err := to.Write(b.Bytes())
 		return err

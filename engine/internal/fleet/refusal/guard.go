@@ -207,7 +207,7 @@ func (g *Guard) release(p netip.Prefix) error {
 	case !ok:
 		return notRefused(p)
 	case s.routed:
-		return fmt.Errorf(`%v is routed into the tunnel: first remove it with "sheaf route del"`, p)
+		return fmt.Errorf(`%v is routed into the tunnel: first remove it with "sheaf route remove"`, p)
 	case s.pool:
 		return fmt.Errorf("%v is the enrolment pool: first remove it from [enrol] and reload", p)
 	case g.invitations.ranges[p] != "":

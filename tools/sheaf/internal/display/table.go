@@ -8,14 +8,18 @@ import (
 )
 
 // A Table holds rows of cells under a heading. A column is right-aligned if its heading starts
-// with a tab.
+// with a tab. On a terminal, the table fits the width.
 type Table struct {
 	heading []string
+	keys    []int // keys has the indexes of the columns that identify a row.
 	Rows    [][]string
 }
 
-// NewTable returns a table with the given column headings.
-func NewTable(heading ...string) *Table { return &Table{heading: heading} }
+// NewTable returns a table with the given column headings. The first column identifies a row.
+func NewTable(heading ...string) *Table { return &Table{heading: heading, keys: []int{0}} }
+
+// SetKeys selects the columns that identify a row, by their indexes. Each part of a divided table repeats them.
+func (t *Table) SetKeys(indexes ...int) { t.keys = indexes }
 
 // Add appends a row. It escapes the cells, so they may hold untrusted text.
 func (t *Table) Add(cells ...string) {
@@ -34,44 +38,16 @@ func (t *Table) AddColumn(heading string, cell func(row int) string) {
 	}
 }
 
-// columnGap precedes each cell.
+// columnGap separates the columns, and indents the table.
 const columnGap = "  "
 
-// widths returns the width of each column, and that of the table.
-func (t *Table) widths() (each []int, total int) {
-	for i, h := range t.heading {
-		width := columns(strings.TrimPrefix(h, "\t"))
-		for _, row := range t.Rows {
-			if i < len(row) {
-				width = max(width, columns(row[i]))
-			}
-		}
-		each = append(each, width)
-		total += len(columnGap) + width
-	}
-	return each, total
-}
-
-// Fit narrows the table to a width. It removes as many of the dispensable columns as necessary, in the given order,
-// and then shortens the cells of the widest column that is aligned to the left.
-func (t *Table) Fit(width int, dispensable ...string) {
-	const minText = 8
+// Abridge removes as many of the dispensable columns as necessary to fit a width, in the given order. They must
+// follow the keys.
+func (t *Table) Abridge(width int, dispensable ...string) {
 	for _, name := range dispensable {
 		i := slices.IndexFunc(t.heading, func(h string) bool { return strings.TrimPrefix(h, "\t") == name })
-		if _, total := t.widths(); total > width && i >= 0 {
+		if i >= 0 && len(columnGap)+t.measure().width() > width {
 			t.removeColumn(i)
-		}
-	}
-	each, total := t.widths()
-	text := 0
-	for i, h := range t.heading {
-		if !strings.HasPrefix(h, "\t") && each[i] > each[text] {
-			text = i
-		}
-	}
-	for _, row := range t.Rows {
-		if total > width && text < len(row) {
-			row[text] = Shorten(row[text], max(each[text]-(total-width), minText))
 		}
 	}
 }
@@ -85,27 +61,60 @@ func (t *Table) removeColumn(i int) {
 	}
 }
 
-// Write writes the table with an empty line before it.
+// Write writes the table, indented and with an empty line before it. It fits the [Width] of w.
 func (t *Table) Write(w io.Writer) {
-	rows := [][]string{make([]string, len(t.heading))}
-	width, _ := t.widths()
-	right := make([]bool, len(t.heading))
-	for i, h := range t.heading {
-		rows[0][i], right[i] = strings.CutPrefix(h, "\t")
-	}
-	rows = append(rows, t.Rows...)
 	fmt.Fprintln(w)
-	for _, row := range rows {
-		var line strings.Builder
-		for i, cell := range row {
-			pad := strings.Repeat(" ", width[i]-columns(cell))
-			if right[i] {
-				cell = pad + cell
-			} else {
-				cell += pad
-			}
-			line.WriteString(columnGap + cell)
-		}
-		fmt.Fprintln(w, strings.TrimRight(line.String(), " "))
+	for _, line := range t.Lines(Width(w) - len(columnGap)) {
+		fmt.Fprintln(w, strings.TrimRight(columnGap+line, " "))
 	}
+}
+
+// Lines returns the heading and the rows, fitted to a width if that is positive.
+func (t *Table) Lines(width int) (lines []string) {
+	titles := make([]string, len(t.heading))
+	for i, heading := range t.heading {
+		titles[i] = strings.TrimPrefix(heading, "\t")
+	}
+	for i, p := range t.fit(width) {
+		if i > 0 {
+			lines = append(lines, "")
+		}
+		lines = p.appendRow(lines, titles)
+		for _, row := range t.Rows {
+			lines = p.appendRow(lines, row)
+		}
+	}
+	return lines
+}
+
+// appendRow appends as many lines as the row's cells in this part need.
+func (p part) appendRow(lines, row []string) []string {
+	wrapped := make([][]string, len(p))
+	height := 1
+	for i, c := range p {
+		wrapped[i] = wrapCell(cellOf(row, c.index), c.width)
+		height = max(height, len(wrapped[i]))
+	}
+	cells := make([]string, len(p))
+	for line := range height {
+		for i, c := range p {
+			text := cellOf(wrapped[i], line)
+			pad := strings.Repeat(" ", max(c.width-columns(text), 0))
+			if c.isRight {
+				cells[i] = pad + text
+			} else {
+				cells[i] = text + pad
+			}
+		}
+		lines = append(lines, strings.TrimRight(strings.Join(cells, columnGap), " "))
+	}
+	return lines
+}
+
+// cellOf returns a cell, or "" if the row is shorter.
+func cellOf(row []string, i int) string {
+	if i < len(row) {
+		return row[i]
+	}
+	return ""
 }

@@ -88,6 +88,7 @@ SHA-256 fingerprint. Keys are never printed.`,
 
 func writeTable(w io.Writer, rows []Row) {
 	t := display.NewTable("site", "id", "state", "expires", "subject")
+	t.SetKeys(0, 1)
 	for _, row := range rows {
 		state := "active"
 		if time.Now().After(row.Expires) {

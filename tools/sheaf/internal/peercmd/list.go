@@ -1,7 +1,6 @@
 package peercmd
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -69,18 +68,18 @@ recent rate, which you can compare with the verdict of "sheaf replay".`,
 			case list.Bills.Fault != "":
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the peers' bills:", display.OneLine(list.Bills.Fault))
 			}
-			var text bytes.Buffer
 			out := cmd.OutOrStdout()
+			text := display.NewBuffer(display.Width(out))
 			switch {
 			case asJSON:
 				return json.NewEncoder(out).Encode(list)
 			case asCSV:
-				writeCSV(&text, &list, &q)
+				writeCSV(text, &list, &q)
 				out = display.Raw(out) // The fields are escaped, and a byte-order mark must not be.
 			case bills:
-				writeBills(&text, &list, &q)
+				writeBills(text, &list, &q)
 			default:
-				writeList(&text, &list)
+				writeList(text, &list)
 			}
 			_, err = text.WriteTo(out)
 			return err
@@ -121,7 +120,7 @@ func writeList(w io.Writer, list *engine.PeerList) {
 	writeSettings(w, list)
 	writeDirect(w, list)
 	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
-		fmt.Fprintf(w, "  %s over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
+		fmt.Fprintf(w, "  %s with a forecast over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
 	}
 }
 

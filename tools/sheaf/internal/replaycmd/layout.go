@@ -1,8 +1,8 @@
 package replaycmd
 
 import (
+	"cmp"
 	"io"
-	"strings"
 
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -13,7 +13,7 @@ type layout int
 const (
 	// full has every table, and lines of any length. Scripts get it, and so does --verbose.
 	full layout = iota
-	// brief leaves out the breakdowns, and fits briefWidth.
+	// brief leaves out the breakdowns, and fits briefWidth or a narrower terminal.
 	brief
 )
 
@@ -33,15 +33,16 @@ func (l layout) write(w io.Writer, compose func(io.Writer)) {
 		compose(w)
 		return
 	}
-	var text strings.Builder
-	compose(&text)
-	io.WriteString(w, display.Wrap(text.String(), briefWidth))
+	width := min(cmp.Or(display.Width(w), briefWidth), briefWidth)
+	text := display.NewBuffer(width)
+	compose(text)
+	io.WriteString(w, display.Wrap(text.String(), width))
 }
 
 // writeTable writes a table. The brief layout may leave out the dispensable columns, in the given order.
 func (l layout) writeTable(w io.Writer, t *display.Table, dispensable ...string) {
 	if l == brief {
-		t.Fit(briefWidth, dispensable...)
+		t.Abridge(display.Width(w), dispensable...)
 	}
 	t.Write(w)
 }

@@ -156,6 +156,7 @@ func writeKinds(w io.Writer, p *replay.Report) {
 		return
 	}
 	t := display.NewTable("by type", "protocol", "message", "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
+	t.SetKeys(0, 1, 2)
 	for i := range kinds {
 		r := &kinds[i]
 		t.Add(append([]string{r.Direction.String(), view.ProtocolLabel(r.Protocol, encryptedBy(p, r)), cmp.Or(r.Name, "-")}, amounts(r)...)...)
@@ -174,6 +175,7 @@ func writeTopics(w io.Writer, p *replay.Report, limit int) {
 	var rest replay.Row
 	more, uncounted := 0, false
 	t := display.NewTable("by topic", "protocol", "message", "topic", "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
+	t.SetKeys(0, 3)
 	for i := range p.Rows {
 		switch r := &p.Rows[i]; {
 		case r.Rest:

@@ -1,7 +1,6 @@
 package replaycmd
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -83,7 +82,7 @@ func newRunner(o *options, files []string) (*runner, error) {
 
 // run replays the files in order. It continues with the next file after an error.
 func (r *runner) run(files []string) error {
-	out := new(bytes.Buffer)
+	out := display.NewBuffer(display.Width(r.stdout))
 	var total summary
 	for i, name := range files {
 		res := r.replay(name)

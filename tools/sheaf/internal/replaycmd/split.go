@@ -140,6 +140,7 @@ func writeModes(w io.Writer, res result, o *options) {
 	p := res.Report
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
 	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio", "")
+	t.SetKeys(0, 1, 2)
 	for _, m := range modesOf(res) {
 		link, month := float64(m.BytesWire), "-"
 		if bytes, ok := p.Monthly(link); ok {

@@ -247,6 +247,7 @@ func writeSites(w io.Writer, v *verdict, o *options) {
 	}
 	tariff := o.gateway.Tariff()
 	t := display.NewTable("in 30 days", "site", "\twithout sheaf", "\twith sheaf", "\tratio")
+	t.SetKeys(1)
 	row := func(label, name string, u forecast.Usage) {
 		name = display.Shorten(display.Escape(name), view.MaxTopicWidth)
 		t.Add(label, name, view.Priced(u.Without, tariff), view.Priced(u.With, tariff), ratio(u))

@@ -56,6 +56,11 @@ func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, e
 		heading = append(heading, "topic")
 	}
 	t := display.NewTable(append(heading, "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")...)
+	if events {
+		t.SetKeys(2)
+	} else {
+		t.SetKeys(0, 1)
+	}
 	row := func(e *engine.EventStatus, cells ...string) {
 		t.Add(append(cells, display.Number(e.Messages), display.Size(float64(e.BytesIn)), display.Size(e.BytesLink),
 			display.Average(e.BytesLink, e.Messages), display.Ratio(float64(e.BytesIn), e.BytesLink))...)
