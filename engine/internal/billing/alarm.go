@@ -86,6 +86,6 @@ func (l *Ledger) logWarnings(all []warning) {
 		l.log.Warn(message, "peer", w.peer, "bytes", w.bill.Link, "forecast", w.bill.Forecast, "budget", w.bill.Budget)
 	}
 	if more := len(all) - maxWarnings; more > 0 {
-		l.log.Warn("more peers are over their monthly budgets; run: sheaf peer list --over-budget", "peers", more)
+		l.log.Warn("more peers' forecasts exceed their monthly budgets; run: sheaf peer list --over-budget", "peers", more)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/internal/base/usertext"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
@@ -26,7 +27,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 	for i := range list.Peers {
 		p := &list.Peers[i]
 		b := q.BillOf(p)
-		cost, forecast, budget, note := "-", "-", "-", ""
+		cost, forecast, budget := "-", "-", "-"
 		if b.Currency != "" {
 			cost = view.Money(b.Cost, b.Tariff)
 		}
@@ -39,16 +40,24 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 		if b.Budget > 0 {
 			budget = display.Size(float64(b.Budget))
 		}
-		if b.OverBudget {
-			note = "over budget"
-		}
-		t.Add(p.Name, stateOf(p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, note)
+		t.Add(p.Name, stateOf(p), lastSeen(list, p), display.Size(float64(b.Link)), view.Saved(b.Usage), cost, formatRate(b.Rate, b.Early), forecast, budget, budgetNote(b))
 	}
 	writeTable(w, t, list)
 	view.WriteFleetBill(w, total, q.Previous)
 	if early {
 		fmt.Fprintln(w, "  * marks an early estimate from less than a day of traffic")
 	}
+}
+
+// budgetNote tells a budget that has been exceeded from one that only the forecast exceeds.
+func budgetNote(b *status.Bill) string {
+	switch {
+	case !b.OverBudget:
+		return ""
+	case b.Link > b.Budget:
+		return "over budget"
+	}
+	return "forecast over budget"
 }
 
 // formatRate returns the text for the column "per 30 days".

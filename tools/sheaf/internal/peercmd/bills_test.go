@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 const billedList = `{"at":"2030-06-20T12:00:00Z","states":{"up":1,"removed":1},"matched":2,"peers":[
@@ -26,9 +27,9 @@ func TestBillOutputs(t *testing.T) {
 	}
 	for previous, want := range map[bool][]string{
 		false: {
-			`=A1\x0a up 1 min 0 s ago 2.0 MB -1.5 MB 0.0080 EUR 8.6 MB* 9.0 MB* 5.0 MB over budget old removed never 0 B 0 B - - 0 B - 2 peers: 1 up, 1 removed`,
+			`=A1\x0a up 1 min 0 s ago 2.0 MB -1.5 MB 0.0080 EUR 8.6 MB* 9.0 MB* 5.0 MB forecast over budget old removed never 0 B 0 B - - 0 B - 2 peers: 1 up, 1 removed`,
 			"all peers: 2.0 MB, 0.0080 EUR; saved -1.6 MB; counted since 2030-06-20 09:30 UTC",
-			"forecast until 2030-07-15: 9.0 MB, 0.036 EUR (early estimate); 1 peer over budget * marks",
+			"forecast until 2030-07-15: 9.0 MB, 0.036 EUR (early estimate); 1 peer with a forecast over budget * marks",
 			`currency "'=A1\x0a",up,2030-06-20T11:59:00Z,2030-06-15,2000000,500000,-1500000,9000000,true,5000000,true,4.0,0.008,0.036,EUR`,
 			`"old",removed,,2030-06-15,0,0,0,0,false,,false,,,,`,
 		},
@@ -43,4 +44,19 @@ func TestBillOutputs(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOnlyAnExceededBudgetIsCalledOver(t *testing.T) {
+	var list engine.PeerList
+	clitest.Must(t, json.Unmarshal([]byte(billedList), &list))
+	for used, want := range map[uint64]string{5_000_000: "5.0 MB forecast over budget old", 5_000_001: "5.0 MB over budget old"} {
+		list.Peers[0].Bill.Link = used
+		var out strings.Builder
+		writeBills(&out, &list, &engine.PeerQuery{})
+		clitest.WantWords(t, out.String(), want)
+	}
+	list.Bills.Previous.OverBudget = 1
+	var ended strings.Builder
+	writeBills(&ended, &list, &engine.PeerQuery{Previous: true})
+	clitest.WantWords(t, ended.String(), "; 1 peer over budget")
 }

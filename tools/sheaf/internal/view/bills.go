@@ -61,8 +61,12 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 	if !ended && !f.End.IsZero() {
 		fmt.Fprintf(w, "\n  forecast until %s: %s", f.End.UTC().Format(time.DateOnly), qualifyForecast(forecast, f.Usage))
 	}
-	if f.OverBudget > 0 {
-		fmt.Fprintf(w, "; %s over budget", display.Count(uint64(f.OverBudget), "peer"))
+	switch over := display.Count(uint64(f.OverBudget), "peer"); {
+	case f.OverBudget == 0:
+	case ended:
+		fmt.Fprintf(w, "; %s over budget", over)
+	default:
+		fmt.Fprintf(w, "; %s with a forecast over budget", over)
 	}
 	fmt.Fprintln(w)
 	writeRest(w, f)
