@@ -39,6 +39,8 @@ func TestEnrolBroker(t *testing.T) {
 
 	join := "sheaf join " + hub.Token
 	branch.WantOutput(join, "unchanged.*10.99.0.1:1883 accepts.*exit 0")
+	branch.WantOutput("sheaf join --refresh", "The gateway is running. Reload it.*exit 0")
+	branch.WantOutput("sheaf join --refresh --yes", "The gateway keeps running.*1883 accepts.*exit 0")
 	branch.WantOutput(join+" -c /etc/second/sheaf.toml", "has been used.*exit 2")
 	hub.Sh("rm /var/lib/sheaf/peers/plant.toml")
 	hub.Gateway.AwaitOutput("peer removed")

@@ -117,7 +117,8 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	c.reportConfig(w, created)
 	c.describe(w, &o)
 	if !created {
-		g.Reload = reloader{config: c.config}.reload
+		r := reloader{config: c.config}
+		g.Reload, g.Running = r.reload, r.isRunning(cmd.Context())
 	}
 	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	c.offerAdoption(w, g.Brokers, o.Endpoint)

@@ -69,7 +69,7 @@ need. A site that has already joined can add this without a token.
 
 With --refresh, a site that has joined asks the hub for its current LANs and routes,
 and sets up this host for them. Use it after "sheaf peer add-subnet" on the hub.
-A running service is reloaded, and restarted only for a change that needs it.
+A running gateway is reloaded, and needs a restart only for some changes.
 
 With --up, join runs the gateway itself, and does not set up the host. This suits a
 container, because the same command works without a token once the site has joined.
@@ -128,7 +128,8 @@ func (c *joinCommand) run(cmd *cobra.Command, args []string) error {
 		g.LANs, g.Remote, g.Tunnel = grant.Subnets, grant.Routes, tunnelName(c.config)
 	}
 	if !c.created {
-		g.Reload = reloader{config: c.config, isChanged: c.changed, hasEnrolled: token.Endpoint != ""}.reload
+		r := reloader{config: c.config, isChanged: c.changed, hasEnrolled: token.Endpoint != ""}
+		g.Reload, g.Running = r.reload, r.isRunning(cmd.Context())
 	}
 	started, err := c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
 	if err != nil {

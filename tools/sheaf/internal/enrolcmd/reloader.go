@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tunnel"
 )
 
 // A reloader updates the running gateway after init or join has been run for an existing configuration.
@@ -17,6 +18,25 @@ type reloader struct {
 	isChanged bool // isChanged is set if the command has changed a setting in the file.
 	// hasEnrolled is set if the site has just presented a token to its hub.
 	hasEnrolled bool
+}
+
+// isRunning reports whether the configuration's gateway answers. Another gateway may have the same control socket, so
+// the keys must match.
+func (r reloader) isRunning(ctx context.Context) bool {
+	cfg, err := cli.LoadConfig(r.config)
+	if err != nil || cfg.Control == "off" {
+		return false
+	}
+	key, err := tunnel.LoadKey(cfg.Key)
+	if err != nil {
+		return false
+	}
+	s, err := controlClient(cfg).SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
+	return err == nil && s.Fingerprint == key.Fingerprint().String()
+}
+
+func controlClient(cfg *engine.Config) *engine.Client {
+	return engine.NewClient(cmp.Or(cfg.Control, engine.DefaultControlPath()))
 }
 
 // reload makes the gateway read its configuration again. An error says why the gateway needs a restart instead.
@@ -30,7 +50,7 @@ func (r reloader) reload(ctx context.Context) error {
 	case cfg.Control == "off":
 		return nil
 	}
-	client := engine.NewClient(cmp.Or(cfg.Control, engine.DefaultControlPath()))
+	client := controlClient(cfg)
 	s, err := client.SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
 	if err != nil {
 		return err

@@ -60,3 +60,19 @@ func TestDamagedPeerFileCausesNoRestart(t *testing.T) {
 	clitest.WriteText(t, filepath.Join(peers, "plant.toml"), "allowed = ")
 	clitest.Must(t, reloader{config: config}.reload(t.Context()))
 }
+
+func TestReloaderRecognisesItsOwnGateway(t *testing.T) {
+	config := clitest.NewPair(t, "127.0.0.1:1").Clients
+	r := reloader{config: config}
+	if r.isRunning(t.Context()) {
+		t.Error("a stopped gateway counts as running")
+	}
+	runGateway(t, config)
+	if !r.isRunning(t.Context()) {
+		t.Error("the running gateway was not found")
+	}
+	clitest.WriteText(t, config, strings.Replace(clitest.ReadText(t, config), "clients.key", "broker.key", 1))
+	if r.isRunning(t.Context()) {
+		t.Error("a gateway with another key counts as this one")
+	}
+}

@@ -127,6 +127,7 @@ type Gateway struct {
 	Sites    []netip.Prefix   // Sites lists the sites' LANs that other sites reach through it.
 	Remote   []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
 	Changed  bool             // Changed means that it may be running with an earlier configuration.
+	Running  bool             // Running means that it has answered at its control socket. It requires Reload.
 
 	// Protocols is its protocols key, which says which of the brokers use UDP.
 	Protocols []string
@@ -139,7 +140,7 @@ type Gateway struct {
 type offer struct {
 	question string
 	manual   step
-	// apply makes the change, and returns a report for the user.
+	// apply makes the change, and returns a report for the user. An [unfinishedError] replaces the manual step.
 	apply func() (string, error)
 }
 
@@ -149,6 +150,11 @@ type step struct {
 	commands []string
 }
 
+// An unfinishedError says that an offer has done what it can, and that a step is left for the user.
+type unfinishedError struct{ step }
+
+func (e unfinishedError) Error() string { return e.heading }
+
 func (s step) write(w io.Writer) {
 	if len(s.commands) > 0 {
 		fmt.Fprintf(w, "\n%s:\n\n    %s\n", s.heading, strings.Join(s.commands, "\n    "))
@@ -156,16 +162,21 @@ func (s step) write(w io.Writer) {
 }
 
 // Prepare makes the changes that agree accepts, and prints the remaining steps, including any
-// that failed. It reports whether the service has been given the configuration, by a start or a reload.
+// that failed. It reports whether the gateway has been given the configuration, by a start or a reload.
 func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question string) bool, w io.Writer) (started bool, err error) {
 	steps := []step{h.firewall(ctx, g)}
 	propose := func(o offer) bool {
 		if o.apply != nil && agree(o.question) {
 			report, failure := o.apply()
-			err = errors.Join(err, failure)
-			if failure == nil {
+			var unfinished unfinishedError
+			switch {
+			case failure == nil:
 				fmt.Fprintln(w, report)
 				return true
+			case errors.As(failure, &unfinished):
+				o.manual = unfinished.step
+			default:
+				err = errors.Join(err, failure)
 			}
 		}
 		steps = append(steps, o.manual)

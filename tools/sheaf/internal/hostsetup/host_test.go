@@ -205,3 +205,28 @@ func TestRunningServiceIsRestartedOnlyIfAReloadIsNotEnough(t *testing.T) {
 		}
 	}
 }
+
+func TestGatewayWithoutServiceIsNotStartedTwice(t *testing.T) {
+	stoppedService := map[string]string{"/run/systemd/system": "", "systemctl show -P LoadState sheaf": "loaded"}
+	for name, c := range map[string]struct {
+		obstacle                       error
+		isChanged, agrees, wantStarted bool
+		want                           string
+	}{
+		"reloaded":            {agrees: true, isChanged: true, wantStarted: true, want: "The gateway keeps running with its connections."},
+		"partly reloaded":     {agrees: true, obstacle: errors.New("tun differs"), want: "not enough (tun differs). Stop it, and start it again: sudo sheaf up"},
+		"no consent":          {want: "only if the reload asks for that: sudo sheaf reload"},
+		"changed, no consent": {isChanged: true, want: "The gateway is running with the previous settings."},
+	} {
+		for _, system := range []map[string]string{nil, stoppedService} {
+			h := newFakeHost(t, system)
+			g := Gateway{Config: h.DefaultConfig(), Running: true, Changed: c.isChanged, Reload: func(context.Context) error { return c.obstacle }}
+			var out strings.Builder
+			started, err := h.Prepare(t.Context(), g, func(string) bool { return c.agrees }, &out)
+			if err != nil || started != c.wantStarted || strings.Contains(h.ran, "restart") || strings.Contains(out.String(), "Start the") {
+				t.Errorf("%s: started: %v, error: %v, ran:\n%s\nprinted:\n%s", name, started, err, h.ran, &out)
+			}
+			clitest.WantWords(t, out.String(), c.want)
+		}
+	}
+}

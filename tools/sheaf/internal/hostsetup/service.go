@@ -20,6 +20,8 @@ type packagedService struct {
 func (h *Host) service(ctx context.Context, g Gateway) offer {
 	s := h.findService(ctx, g.Config)
 	switch {
+	case g.Running && (s == nil || !s.isRunning):
+		return h.offerReloadWithoutService(ctx, g)
 	case s == nil:
 		heading := "Start the gateway, unless it is running"
 		if g.Changed {
@@ -68,6 +70,23 @@ func (h *Host) offerReload(ctx context.Context, s *packagedService, g Gateway) o
 		manual = step{"Restart the gateway, and start it at boot", h.asRoot(append(s.enable, s.restart)...)}
 	}
 	return offer{question: "Reload the sheaf service, and restart it if a change needs that?", manual: manual, apply: apply}
+}
+
+// offerReloadWithoutService offers to update a gateway that the user has started in another way. Only the user can restart it.
+func (h *Host) offerReloadWithoutService(ctx context.Context, g Gateway) offer {
+	up := []string{h.Command("up", g.Config)}
+	apply := func() (string, error) {
+		if obstacle := g.Reload(ctx); obstacle != nil {
+			heading := "The gateway is running, and a reload was not enough (" + display.OneLine(obstacle.Error()) + "). Stop it, and start it again"
+			return "", unfinishedError{step{heading, up}}
+		}
+		return "The gateway keeps running with its connections.", nil
+	}
+	manual := step{"The gateway is running. Reload it, and restart it only if the reload asks for that", []string{h.Command("reload", g.Config)}}
+	if g.Changed {
+		manual = step{"The gateway is running with the previous settings. Stop it, and start it again", up}
+	}
+	return offer{question: "Reload the running gateway?", manual: manual, apply: apply}
 }
 
 // findService returns nil unless a service can run the configuration without displacing another one.
