@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/status"
 	"sheaf/internal/testbed/lab"
 	"sheaf/tunnel"
 )
@@ -73,6 +71,7 @@ func TestPageInBrowser(t *testing.T) {
 		return b.lacks(site...)
 	})
 	pageLooks(b, "site")
+	pageKeepsWordsWhole(b)
 	pageIsRead(b, "RootWebArea:sheaf: gw1 is up", "link:All peers", "region:Link", "term:Last heard", "progressbar:Budget used",
 		"table:Top topics from the peer", "columnheader:Delay p99", "rowheader:messages")
 	var faults []any // These include Content Security Policy violations.
@@ -119,13 +118,13 @@ func TestPageInBrowserOnNewHub(t *testing.T) {
 
 	b := startBrowser(hub.Node)
 	b.do("/url", jsonObject{"url": pageURL}, nil)
-	b.shows("Forecast - not known yet", "Saved - nothing yet", "Saved today - nothing yet",
-		"plant-8 10.99.0.3 down", "plant-7 10.99.0.2 up", "tunnel address 10.99.0.1")
+	b.shows("Forecast - not known yet", "Saved - nothing yet", "plant-8 10.99.0.3 down", "plant-7 10.99.0.2 up", "tunnel address 10.99.0.1")
 	pageUnfoldsTotals(b)
-	b.shows("Joins and")
+	b.shows("Saved today - nothing yet", "Joins and")
 	pageLooks(b, "new")
 	b.do("/url", jsonObject{"url": pageURL + "#plant-7"}, nil)
-	b.shows("Tunnel address 10.99.0.2", "Forecast - not known yet")
+	b.shows("Tunnel address 10.99.0.2 Subnets 10.1.0.0/16 Transport", "Forecast - not known yet")
+	pageNamesForecasts(b)
 }
 
 // pageFollowsFleet shows a hub without peers, and then pages through the peers that it gets.
@@ -153,7 +152,7 @@ func pageFollowsFleet(b *browser, s *lab.Site, hub *lab.Gateway) {
 func pageLoads(b *browser) {
 	var load struct{ Bytes, Milliseconds float64 }
 	b.do("/url", jsonObject{"url": pageURL}, nil)
-	b.shows("Peers up 1 of 2", "Down or failing 1 gw3 never seen", "Over budget by forecast 1 gw1", "Billing month", "Forecast")
+	b.shows("Peers up 1 of 2", "Down or failing 1 gw3 never seen", "Forecast over budget 1 gw1", "Billing month", "Forecast")
 	if b.lacks("Top topics") == "" {
 		b.t.Error("the fleet's view shows a peer's topics")
 	}
@@ -188,10 +187,10 @@ func pageUnfolds(b *browser) {
 	b.press(keyEnter)
 }
 
-// pageUnfoldsTotals checks that the page hides the totals that no carrier bills, and then opens them with the keyboard.
+// pageUnfoldsTotals checks that the page hides all totals and savings but the month's, and then opens them with the keyboard.
 func pageUnfoldsTotals(b *browser) {
-	b.shows("Other totals", "So far")
-	for _, total := range []string{"for tunnel set-up", "on the peers' bills"} {
+	b.shows("Other totals", "So far", "Saved")
+	for _, total := range []string{"Saved today", "Savings ratio", "Cost Ratio", "for tunnel set-up", "on the peers' bills"} {
 		if b.lacks(total) == "" {
 			b.t.Errorf("the total %q is not folded away", total)
 		}
@@ -204,7 +203,7 @@ func pageUnfoldsTotals(b *browser) {
 func pageNavigates(b *browser, hub *lab.Gateway) {
 	b.eval(`document.getElementById("back").focus()`, nil)
 	b.press(keyEnter)
-	b.shows("gw1: 10.1.0.10 could not reach", "Over budget by forecast 1 gw1", "% of 5.0 kB", "Version gw1 10.99.0.1 fd00:99::1 up warning over budget", "gw3 10.99.0.3 fd00:99::3 down") // The order by name has stayed.
+	b.shows("gw1: 10.1.0.10 could not reach", "Forecast over budget 1 gw1", "% of 5.0 kB", "Version gw1 10.99.0.1 fd00:99::1 up warning over budget", "gw3 10.99.0.3 fd00:99::3 down") // The order by name has stayed.
 	lab.Eventually(b.t, lab.HangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
 		fleet, _ := pageNumbers(hub)
@@ -246,11 +245,15 @@ func pageNumbers(g *lab.Gateway) (fleet, site []string) {
 	}
 	s := g.MustStatus()
 	p := s.Peers[0]
-	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3", "Without sheaf $1", "With sheaf $2 plus $4")
-	totals := slices.Clone(want)
-	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
 	if s.Saved.Today.Saved() > 0 { // Today's total may be zero just after midnight.
-		copies(`saved today: #, #; this month: #, #`, "Saved $3 $4", "Saved today $1 $2")
+		copies(`saved today: #, #;`, "Saved today $1 $2")
+	}
+	today := len(want)
+	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3", "Without sheaf $1", "With sheaf $2 plus $4")
+	totals := slices.Clone(want[today:])
+	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
+	if today > 0 {
+		copies(`; this month: #, #`, "Saved $1 $2")
 	}
 	fleet, want = want, append(totals, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
 	for _, topic := range []string{uplinkTopic, "plant/7/temperature"} {
@@ -261,7 +264,6 @@ func pageNumbers(g *lab.Gateway) (fleet, site []string) {
 			want = append(want, fmt.Sprintf("%v %d %.1f kB %.1f kB", d.Address, d.Packets, float64(d.BytesReceived)/1000, float64(d.BytesSent)/1000))
 		}
 	}
-	want = append(want, "Routes "+strings.Join(p.Allowed, " "))
 	if p.About == nil {
 		return fleet, []string{"what the peer has not told yet"}
 	}
@@ -317,21 +319,4 @@ func pageIsRead(b *browser, wants ...string) {
 			b.t.Errorf("there is a %s without a name", role)
 		}
 	}
-}
-
-// pageCountsWays adds the ways of an adopted site to the status that the page gets. A site can choose their reasons.
-func pageCountsWays(b *browser) {
-	ways, err := json.Marshal([]status.WayCount{
-		{Way: status.WayAtSite, Devices: 28}, {Way: status.WayDirect, Devices: 2, Why: hostileTopic, Cure: "wait"},
-	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.eval(fmt.Sprintf(`(real => { window.fetch = async (...request) => {
-		const s = await (await real(...request)).json();
-		window.fetch = window.hasSeenWays ? real : window.fetch;
-		return Response.json({ ...s, peers: s.peers.map(p => ({ ...p, ways: %s })) });
-	} })(window.fetch)`, ways), nil)
-	b.shows("Devices 30", "28 decrypted at the site.", "2 on the direct path, because "+hostileTopic+". To save more: wait.")
-	b.eval("window.hasSeenWays = true", nil)
 }

@@ -3,8 +3,8 @@
 
 const listRows = 25;
 const defaults = { search: "", state: "", over_budget: "", sort: "state", reverse: "", offset: "0" };
-const descending = ["savings", "month", "cost", "forecast", "budget"]; // These keys list the largest value first.
-const overBudget = "over budget"; // The menu of states has this entry too.
+const descending = ["savings", "saved", "month", "cost", "forecast", "budget"]; // These keys list the largest value first.
+const overBudget = "forecast over budget"; // The menu of states has this entry too.
 const attentionRows = 5; // A card names this many peers.
 // These states of a site's settings need no attention.
 const settled = ["current", "unknown", "no-consent", "too-old"];
@@ -35,7 +35,7 @@ function linkTo(element, name) {
   element.firstElementChild.href = peerURL(name);
 }
 
-// showAttention fills the card of the peers that are down or over budget. all is the query that lists them.
+// showAttention fills the card of the peers that are down, or whose forecast is over budget. all is the query that lists them.
 function showAttention(id, count, peers, all, describe) {
   $(id).classList.toggle("alarm", count > 0);
   put({ [id + "-count"]: number(count) });
@@ -90,11 +90,12 @@ function showName(cell, { name, addresses = [] }) {
 
 function showRow(tr, p, now) {
   const bill = p.bill ?? {}, known = !!p.bill?.month, hasForecast = known && !bill.forecast_pending;
-  const badges = [[p.state, p.state], p.failing ? ["failing", "fault"] : p.warning && ["warning", "warning"], bill.over_budget && [overBudget, "warning"],
+  const badges = [[p.state, p.state], p.failing ? ["failing", "fault"] : p.warning && ["warning", "warning"],
+    bill.over_budget && [isUsedUp(bill) ? "over budget" : overBudget, "warning"],
     p.settings && !settled.includes(p.settings.state) && ["settings " + p.settings.state, "warning"]];
   const texts = [ago(p.heard, now), known ? size(bill.bytes_link) : "-", hasForecast ? size(bill.forecast_bytes) : "-",
     hasForecast && bill.budget_bytes ? share(bill.forecast_bytes, bill.budget_bytes) : "-", amount(bill.cost, bill.currency) || "-",
-    Math.max(p.bytes_plain, p.bytes_link) < minRatioBytes ? "-" : ratio(p.bytes_plain, p.bytes_link), p.version ?? "-"];
+    known ? savings(bill.bytes_saved, bill)[0] : "-", p.version ?? "-"];
   fill(tr, i => i ? "td" : "th", [
     cell => showName(cell, p),
     cell => fill(cell, () => "ul", [badges.filter(Boolean)], showBadges),

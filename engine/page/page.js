@@ -41,6 +41,7 @@ function savings(bytes, bill) {
 function showMonth(s, p, ofSite) {
   const bill = ofSite ? p.bill : linkBill(s, p?.bill), { current, fault } = s.bills, { today } = s.saved;
   $("billing").hidden = !bill?.month;
+  $("today-row").hidden = !bill?.month || ofSite;
   if (!bill?.month) return;
   const budget = bill.budget_bytes, day = time => new Date(time).toISOString().slice(0, 10);
   const countedSince = (since, start) => Date.parse(since) - Date.parse(start) > 60e3 && "counted since " + date(since);
@@ -60,21 +61,22 @@ function showMonth(s, p, ofSite) {
     "bill-warning": lines(budgetWarning(bill), !ofSite && p?.bill?.budget_bytes !== budget && budgetWarning(p?.bill)),
     "bill-fault": lines(...new Set([fault, s.month?.fault])),
   });
-  $("today-row").hidden = ofSite;
-  $("today").classList.toggle("gain", today.bytes_plain > today.bytes_link);
   $("bill-saved").classList.toggle("gain", bill.bytes_saved > 0);
   Object.assign($("bill-budget"), { hidden: !budget, value: budget ? bill.bytes_link / budget : 0 });
-  $("bill-budget").classList.toggle("high", !!bill.over_budget || $("bill-budget").value >= 0.8);
+  $("bill-budget").classList.toggle("high", $("bill-budget").value >= 0.8);
 }
 
-function budgetWarning({ over_budget: over, budget_bytes: budget, bytes_link: used, forecast_bytes: forecast, forecast_pending: pending } = {}) {
+// isUsedUp reports whether a budget has been exceeded. A bill's over_budget says only that its forecast exceeds it.
+const isUsedUp = bill => bill.bytes_link > bill.budget_bytes;
+
+function budgetWarning(bill = {}) {
+  const { over_budget: over, budget_bytes: budget, bytes_link: used, forecast_bytes: forecast, forecast_pending: pending } = bill;
   if (!over) return "";
-  if (used > budget) return `Over budget: ${size(used)} of ${size(budget)} have been used.`;
-  return `Over budget: the forecast of ${pending ? "at least " : ""}${size(forecast)} exceeds the budget of ${size(budget)}.`;
+  if (isUsedUp(bill)) return `Over budget: ${size(used)} of ${size(budget)} have been used.`;
+  return `The forecast of ${pending ? "at least " : ""}${size(forecast)} exceeds the budget of ${size(budget)}. So far, ${size(used)} have been used.`;
 }
 
 function showTotals({ plain = 0, link = 0, setup = 0 }, estimated, whose, s) {
-  $("ratio").classList.toggle("gain", plain > link);
   put({
     ratio: Math.max(plain, link) < minRatioBytes ? ["-", "too little traffic so far"] : ratio(plain, link),
     "total-plain": [size(plain), estimated && "estimated"],

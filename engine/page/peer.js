@@ -1,6 +1,12 @@
 
 // These functions show one peer, p. The gateway's time is now.
 
+// subnetsOf returns a peer's prefixes without its tunnel addresses.
+function subnetsOf({ allowed, addresses = [] }) {
+  const own = addresses.map(address => `${address}/${address.includes(":") ? 128 : 32}`);
+  return (allowed ?? []).filter(prefix => !own.includes(prefix));
+}
+
 function showLink(p, now) {
   const standby = !p.connected && p.state === "standby";
   const state = `${p.name} ${p.up ? "is up" : p.connected ? "has a fault" : standby ? "is on standby" : "is down"}`;
@@ -9,10 +15,13 @@ function showLink(p, now) {
   showSplit(p.split);
   showWays(p.ways);
   showSettings(p.settings);
+  const subnets = subnetsOf(p);
   $("address-row").hidden = !p.addresses;
+  $("subnets-row").hidden = !subnets.length;
   put({
     state,
     address: p.addresses?.join(", "),
+    subnets: subnets.join(", "),
     carrier: [p.carrier ?? "none", p.remote ?? p.endpoint],
     since: p.since ? [lasting(now - Date.parse(p.since)), date(p.since)] : "start-up",
     heard: ago(p.heard, now),
@@ -99,9 +108,8 @@ function showTraffic(s, p) {
   put({ refused: p.refused && `Packets refused: ${number(source)} from outside the peer's subnets, ${number(reach)} outside its reach list, ${number(rate)} over its rate limit.` });
 }
 
-function showDetails({ allowed, about }) {
+function showDetails({ about }) {
   const offset = (about?.clock_offset_ns ?? 0) / 1e6, apart = Math.abs(offset);
-  list("routes", allowed ?? []);
   put({
     version: about?.program || "unknown",
     clock: !about ? "unknown" : apart < 1000 ? ["agrees", "within a second"] : `${lasting(apart)} ${offset > 0 ? "ahead" : "behind"}`,

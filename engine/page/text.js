@@ -54,12 +54,37 @@ const printable = text => text.replace(/[^\P{C}\n]/gu, c => `\\u{${c.codePointAt
 
 const $ = id => document.getElementById(id);
 
+// unbreakable matches an IPv4 or IPv6 address with its port or prefix length, a date, or a number with its unit.
+// Each form has a maximum length, so that no text from a peer can widen the page.
+const unbreakable = new RegExp(`(${[
+  /\d{1,3}(?:\.\d{1,3}){3}(?:[:/]\d{1,5})?/,
+  /\[?\b(?:[\da-f]{0,4}:){2,7}[\da-f]{0,4}\]?(?:[:/]\d{1,5})?/,
+  /\d{4}-\d\d-\d\d/,
+  /-?\d(?:[,.]?\d){0,11}(?: (?:[kMGT]?B(?:\/s)?|ms|s|min|h|d|[A-Z]{3})\b)?/,
+].map(form => form.source).join("|")})`);
+const maxUnbroken = 24; // This many characters fit a phone's line.
+
+const create = (tag, className, ...children) => {
+  const element = Object.assign(document.createElement(tag), { className });
+  element.append(...children);
+  return element;
+};
+
+// keepWhole returns an element that no line break divides. A long IPv6 address that is wider than a whole line
+// breaks between its groups.
+function keepWhole(text) {
+  if (text.length <= maxUnbroken) return create("span", "whole", text);
+  return create("span", "groups", ...text.split(/(?<=[\da-f]:)(?=[\da-f])/).flatMap(group => [group, create("wbr", "")]));
+}
+
+const nodesOf = text => text.split(unbreakable).map((part, i) => i % 2 ? keepWhole(part) : part).filter(Boolean);
+
 // write gives an element a text, or [a text, a note beside it].
 function write(element, value) {
   const [text, note] = [value].flat().map(part => printable(part || ""));
   if (element.textContent === (note ? `${text} ${note}` : text)) return;
-  element.textContent = text;
-  if (note) element.append(" ", Object.assign(document.createElement("small"), { textContent: note }));
+  element.replaceChildren(...nodesOf(text));
+  if (note) element.append(" ", create("small", "", ...nodesOf(note)));
 }
 
 function put(values) {
