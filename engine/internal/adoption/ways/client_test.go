@@ -71,6 +71,8 @@ func TestOddProgramGetsInBesideATwin(t *testing.T) {
 		"the twin is healthy":                      {healthy, incompatible},
 		"the twin is healthy, and only it gets in": {healthy, turnedAway},
 		"the twin distrusts the CA":                {lockedOut, fate{Unused, Unused, Used, Used}},
+		"both fail in the handshake":               {lockedOut, fate{NoHandshake, NoHandshake, Used, Used}},
+		"both leave after the handshake":           {fate{Unused, Unused, Unused, Unused}, fate{Unused, Unused, Used, Used}},
 		"the twin only checks the port":            {fate{Unused, Unused, Unused, Unused}, turnedAway},
 		"the twin's password is wrong":             {fate{Denied, Denied, Denied, Denied}, incompatible},
 	} {
@@ -84,6 +86,19 @@ func TestOddProgramGetsInBesideATwin(t *testing.T) {
 		if !hasWorked {
 			t.Errorf("%s: the other program does not get in", name)
 		}
+	}
+}
+
+// A healthy program that looks the same and connects during those minutes follows the broken one.
+func TestFallbackGetsOneExcuseInFour(t *testing.T) {
+	w, got := newTunnel(), series{}
+	for range 2 * turnCycle {
+		w.attempts(Hub.Limit+Site.Limit, lockedOut)
+		got = append(got, w.attempts(1, lockedOut)...)
+		w.now += FirstPause
+	}
+	if got.String() != "site encrypted site site site encrypted site site" {
+		t.Errorf("during its excuses, the broken program takes %s", got)
 	}
 }
 
