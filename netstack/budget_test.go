@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"runtime/metrics"
 	"slices"
 	"sync"
 	"testing"
@@ -22,13 +23,17 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// inUse returns the live bytes of Go's heap and goroutine stacks.
+// inUse returns the live bytes of Go's heap, and an estimate of the goroutine stacks that errs on the high side.
 func inUse() int64 {
-	var m runtime.MemStats
+	// The collector halves a stack of which less than a quarter is used.
+	const stackSizePerUse = 4
 	runtime.GC()
 	runtime.GC() // Only the second collection empties sync.Pools.
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc + m.StackInuse)
+	// The total size of the stacks would include the gaps that ended goroutines have left, which vary by megabytes.
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
+	metrics.Read(samples)
+	heap, usedStack := samples[0].Value.Uint64(), samples[1].Value.Uint64()
+	return int64(heap + stackSizePerUse*usedStack)
 }
 
 // talker returns a server that reads nothing, and writes messages for as long as it can.

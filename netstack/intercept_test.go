@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,16 +80,28 @@ func (f *flood) run(pipe net.Conn, secure func(net.Conn) net.Conn) {
 	io.CopyN(io.Discard, conn, f.reads)
 }
 
+// preallocateGoroutines runs n goroutines at once. The runtime keeps their descriptors for reuse, so the first case of a test
+// does not pay for the goroutines of the test itself.
+func preallocateGoroutines(n int) {
+	var all sync.WaitGroup
+	end := make(chan struct{})
+	for range n {
+		all.Go(func() { <-end })
+	}
+	close(end)
+	all.Wait()
+}
+
 // Streams that stall in both directions are relayed until one is refused. Their real memory must stay within what
 // they have reserved, whatever the sizes of their TLS records.
 func TestMemoryOfStalledStreams(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short: make test-full")
 	}
-	// The runtime keeps partly used spans of stacks, which can add 500 kB to the total. Many streams make that small.
 	const streams, largest = 300, 16 << 10
 	// callerCost is what the caller of RelayRequest keeps for a stream, beside its buffers.
 	const callerCost = 8 << 10
+	preallocateGoroutines(6 * streams) // A stream has two goroutines, and so has each of its floods.
 	certificate := certtest.NewCA(t, "ca").Issue(t, certtest.Leaf{Hosts: []string{"broker"}})
 	certificate.Certificate = append(certificate.Certificate, certificate.Certificate[0], certificate.Certificate[0])
 	for name, tt := range map[string]struct {
