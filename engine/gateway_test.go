@@ -166,6 +166,7 @@ func dial(t testing.TB, address string) net.Conn {
 	}
 }
 
+// waitUp waits until all lanes are up, and every offer of split mode has been answered.
 func waitUp(t testing.TB, sites ...*site) {
 	t.Helper()
 	for deadline := time.Now().Add(hangGuard); ; time.Sleep(20 * time.Millisecond) {
@@ -175,6 +176,9 @@ func waitUp(t testing.TB, sites ...*site) {
 				for _, l := range p.Lanes {
 					up = up && l.Up
 				}
+			}
+			for _, p := range s.g.path.peers.All() {
+				up = up && !p.Split.Undecided()
 			}
 		}
 		if up {

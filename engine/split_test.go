@@ -100,9 +100,6 @@ func TestSplitDoesNotHideThatAServerIsDown(t *testing.T) {
 			t.Fatalf("got %+v, want %s", got, want)
 		}
 	}
-	for !clients.g.Status().Peers[0].Split.Active {
-		time.Sleep(time.Millisecond)
-	}
 	wantOutcome(OutcomeRefused)
 	if c, err := net.Dial("tcp", address); err == nil {
 		c.Close()

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"sheaf/engine/status"
@@ -13,7 +14,12 @@ func TestProbeUpdatesTheVerdict(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer listener.Close()
-	clients, _, _ := startSplitPair(t, listener.Addr(), "quic", "[split]", "[split]")
+	texts, _ := userspaceTexts(t, listener.Addr(), "quic")
+	// A forward would make probes of its own, at times that the test does not control. An unused table takes its place.
+	withoutForward, _, _ := strings.Cut(texts[0], "[[forward]]")
+	hub := start(t, texts[1]+"[split]")
+	clients := start(t, withoutForward+"[terminate]\nprefixes = ['10.1.0.10/32']\n[split]")
+	waitUp(t, clients, hub)
 	broker := netip.MustParseAddrPort("10.2.0.10:1883")
 	probe := func(server netip.AddrPort, want status.Answer) {
 		t.Helper()
