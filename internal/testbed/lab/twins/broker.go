@@ -72,13 +72,14 @@ func numberOf(payload string) int {
 	return n
 }
 
-// repeat calls f with the numbers from 1 at an interval, until the test ends.
+// repeat calls f with the numbers from 1, at each multiple of an interval, until the test ends. All sites thus have the same
+// phases, however long their devices take to start. The phases decide which messages share a frame, and so the bill.
 func repeat(t *testing.T, interval time.Duration, f func(i int)) {
 	go func() {
-		tick := time.Tick(interval)
 		for i := 1; ; i++ {
+			next := time.Now().Truncate(interval).Add(interval)
 			select {
-			case <-tick:
+			case <-time.After(time.Until(next)):
 				f(i)
 			case <-t.Context().Done():
 				return
