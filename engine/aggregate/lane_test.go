@@ -102,6 +102,7 @@ func steady(t *testing.T, payload func(i, round int) []byte) {
 	p := newPair(t, Config{})
 	f := codectest.NewFanout(64)
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // The garbage collector's own allocations must not count.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))  // Neither must the threads that the runtime starts for other CPUs.
 	var packets [2][][]byte
 	round := func() {
 		for d := range packets {
