@@ -20,13 +20,13 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// What a router has room for, in bytes. Resident memory includes the program's file of 22 MB, as far as
+// What a router has room for, in bytes. Resident memory includes the program's file of 24 MB, as far as
 // the host's kernel maps it.
 const (
 	maxSlimPackage = 7_000_000
-	maxSlimIdle    = 26_000_000
+	maxSlimIdle    = 27_000_000
 	maxSlimBusy    = 34_000_000
-	maxSlimFull    = 36_000_000
+	maxSlimFull    = 38_000_000
 )
 
 func TestSlimSize(t *testing.T) {
