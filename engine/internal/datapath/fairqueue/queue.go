@@ -68,6 +68,18 @@ func (q *Queue) SetMaxAge(age time.Duration) {
 	q.maxAge = max(q.minAge, age)
 }
 
+// DropStale drops the packets that are not TCP, and have waited for more than twice the maximum age. The queue otherwise
+// judges a packet only when its flow is next used, by which time the maximum age may have risen.
+func (q *Queue) DropStale(now time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for f := range q.allFlows {
+		for f.head != nil && f.head.tcp == nil && now-f.head.At > 2*q.maxAge {
+			q.drop(q.pop(f))
+		}
+	}
+}
+
 // MinAge returns the maximum age that was given to New.
 func (q *Queue) MinAge() time.Duration { return q.minAge }
 

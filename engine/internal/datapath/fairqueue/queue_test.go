@@ -123,6 +123,27 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
+func TestStalePacketStaysDroppedWhenTheMaxAgeRises(t *testing.T) {
+	udp := with(segment('a', 0, 40), protoAt, ip.UDP)
+	for name, test := range map[string]struct {
+		packet []byte
+		age    time.Duration
+		want   int
+	}{
+		"UDP at the limit":   {udp, 2 * time.Second, 1},
+		"UDP past the limit": {udp, 2*time.Second + 1, 0},
+		"TCP":                {segment('a', 0, retainBytes+1), 3 * time.Second, 1},
+	} {
+		q := newQueue(1 << 20)
+		q.Put(0, test.packet)
+		q.DropStale(test.age)
+		q.SetMaxAge(time.Minute)
+		if got := len(q.Take(nil, test.age, 1, false)); got != test.want {
+			t.Errorf("%s: %d packets, want %d", name, got, test.want)
+		}
+	}
+}
+
 func TestRetransmissionsDoNotPileUp(t *testing.T) {
 	q := newQueue(1 << 20)
 	for now := time.Duration(0); now < time.Hour; now += time.Minute {

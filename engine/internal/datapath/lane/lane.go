@@ -37,9 +37,10 @@ var (
 type Lane struct {
 	Config
 
-	flows  peerFlows // flows belongs to Run.
-	minRTT atomic.Int64
-	staged [][]byte // staged belongs to the Batch that holds the lane.
+	flows    peerFlows // flows belongs to Run.
+	minRTT   atomic.Int64
+	isSilent atomic.Bool // isSilent is set if the peer was silent when the path was last observed.
+	staged   [][]byte    // staged belongs to the Batch that holds the lane.
 
 	health   lanestatus.Health
 	counters lanestatus.Counters
@@ -110,6 +111,11 @@ func (l *Lane) Fault(now time.Duration) error {
 
 // observe adapts the lane to the path of its current epoch.
 func (l *Lane) observe(p tunnel.Path) {
+	// The first round trip after an outage can include the outage, and must not make the packets from before it young again.
+	wasSilent := l.isSilent.Swap(p.Silent)
+	if wasSilent {
+		l.Queue.DropStale(l.Clock())
+	}
 	l.Queue.SetMaxAge(lanecore.ExchangeTime(p))
 	l.minRTT.Store(int64(p.MinRTT))
 	l.grace.Store(int64(lanecore.StallTime(l.Stall, p)))
