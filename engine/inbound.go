@@ -111,6 +111,14 @@ func (in *inbound) acceptReply(now time.Duration, p *peers.Peer, segment []byte)
 	return true
 }
 
+// noteStream records a split connection that a host at this end has opened. The server's last packets, such as a reset
+// or a repeated FIN, cross in packet mode if the peer has forgotten the connection by then. They are replies too.
+func (in *inbound) noteStream(p *peers.Peer, client, server netip.AddrPort, isOpen bool) {
+	if in.router.Locate(client.Addr()).Zone != routes.ZonePeers {
+		p.Outgoing.SetConnection(in.clock.Now(), client, server, isOpen)
+	}
+}
+
 // isSecondAnswer reports whether a packet would complete a handshake that split mode is answering.
 func (in *inbound) isSecondAnswer(packet []byte) bool {
 	var h ip.Header

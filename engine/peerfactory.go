@@ -47,6 +47,7 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p.Split = f.split.NewPeer(split.PeerConfig{
 		Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown, OnAvoided: p.CountAvoided, Attempts: &p.Attempts,
 		ServesSitePorts: func() bool { return p.Settings.Coverage().Servers },
+		OnStream:        func(client, server netip.AddrPort, isOpen bool) { f.inbound.noteStream(p, client, server, isOpen) },
 	})
 	p.Logins.Init(logins.Config{
 		Registry: f.codec.Registry, Clock: f.clock.Now, IsBroker: f.split.IsBrokerPort, HasStream: p.Split.HasStream,

@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/packet/packettest"
 	"sheaf/engine/internal/routing/peers"
+	"sheaf/internal/core/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
@@ -222,6 +223,50 @@ func TestClientOutsideReachGetsReplies(t *testing.T) {
 		echoAndClose(t, address, []byte("hello"))
 		if p := clients.g.Status().Peers[0]; p.Refused > 0 || table != "" && p.Split.Opened == 0 {
 			t.Errorf("%q: refused %+v, split mode %+v", table, p.Refusals, p.Split)
+		}
+	}
+}
+
+// A server may still send when the hub has forgotten its split connection. That packet crosses in packet mode.
+func TestLatePacketsOfSplitConnectionPassReach(t *testing.T) {
+	texts, address := userspaceTexts(t, echoServer(t), "quic")
+	site := strings.Replace(texts[0], "[[peer]]", "[[peer]]\nreach = []", 1)
+	broker, clients := start(t, texts[1]+"[split]"), start(t, site+"[split]")
+	waitUp(t, clients, broker)
+	g, p := clients.g, clients.g.path.peers.All()[0]
+	c := dial(t, address)
+	server := netip.MustParseAddrPort("10.2.0.10:1883")
+	var client netip.AddrPort
+	eventually(t, "the client has a stream", func() bool {
+		for port := range 1 << 16 {
+			client = netip.AddrPortFrom(netip.MustParseAddr("10.99.0.1"), uint16(port))
+			if p.Split.HasStream(stream.Key{Local: client, Remote: server}) {
+				return true
+			}
+		}
+		return false
+	})
+	must(t, c.Close())
+	eventually(t, "the connection ends", func() bool { return p.Split.Status().Connections == 0 })
+	late := packettest.Set(packettest.TCP(server, client), 20+header.TCPFlagsOffset, byte(header.TCPFlagRst))
+	if !passes(g, g.clock.Now(), p, late) {
+		t.Error("the server's reset is refused")
+	}
+	if passes(g, g.clock.Now()+time.Hour, p, late) {
+		t.Error("the server's reset still passes an hour later")
+	}
+}
+
+// The stream of another peer's client opens no way into that peer's subnets.
+func TestSplitConnectionsOpenOnlyThisSide(t *testing.T) {
+	g, p := onHost(t, "10.2.0.10:1883")
+	device := netip.MustParseAddrPort("10.1.0.7:1883")
+	for host, isOwnSide := range map[string]bool{"10.2.0.11:40000": true, "10.3.0.7:40000": false} {
+		client := netip.MustParseAddrPort(host)
+		late := packettest.Set(packettest.TCP(device, client), 20+header.TCPFlagsOffset, byte(header.TCPFlagAck))
+		g.path.inbound.noteStream(p, client, device, true)
+		if passes(g, time.Hour, p, late) != isOwnSide {
+			t.Errorf("%s: that a packet passes is not %v", host, isOwnSide)
 		}
 	}
 }

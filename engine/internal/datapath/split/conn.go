@@ -52,7 +52,16 @@ func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
 	p.conns[s] = c
 	p.counts.Opened++
 	p.lastOpened = p.now()
+	c.reportStream(true)
 	return c
+}
+
+// reportStream calls [PeerConfig.OnStream] at the client's end. The caller holds mu.
+func (c *conn) reportStream(isOpen bool) {
+	if onStream := c.peer.cfg.OnStream; onStream != nil && c.side == keepalive.Client {
+		key := c.stream.Key()
+		onStream(key.Local, c.peer.remoteOf(key), isOpen)
+	}
 }
 
 // lock takes the peer's lock and returns the time.
@@ -213,6 +222,9 @@ func (c *conn) close(now time.Duration) {
 	c.releaseSlot()
 	c.leavePortQueue()
 	c.host = nil
+	if c.peer.conns[c.stream] == c {
+		c.reportStream(false)
+	}
 	delete(c.peer.conns, c.stream)
 	if c.timer != nil {
 		c.timer.Stop()

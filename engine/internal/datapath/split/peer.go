@@ -44,6 +44,9 @@ type PeerConfig struct {
 	ServesSitePorts func() bool
 	// OnAvoided, if set, receives the bytes of a client that split mode has kept off the link. It must not block.
 	OnAvoided func(client netip.Addr, v estimate.Volume)
+	// OnStream, if set, is called when a client at this end gets a stream, and when that is closed. The addresses are
+	// those that this end's hosts see. It must not block.
+	OnStream func(client, server netip.AddrPort, isOpen bool)
 	// Attempts, if set, records whether the clients reach their servers.
 	Attempts *monitor.Attempts
 }

@@ -1,6 +1,7 @@
 package conntrack
 
 import (
+	"net/netip"
 	"sync"
 	"time"
 
@@ -55,6 +56,18 @@ func (o *Outgoing) Received(now time.Duration, h *ip.Header) {
 	}
 }
 
+// SetConnection records that a TCP connection whose packets do not cross the tunnel is open, or has been closed.
+func (o *Outgoing) SetConnection(now time.Duration, client, server netip.AddrPort, isOpen bool) {
+	key := tcpFlow(client, server)
+	if !isOpen {
+		o.close(now, key)
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.established.add(now, key)
+}
+
 // IsReply reports whether a packet from the peer answers a flow, and keeps that flow alive. A TCP segment needs ACK or
 // RST, so that it cannot open a connection between the same ports.
 func (o *Outgoing) IsReply(now time.Duration, h *ip.Header) bool {
@@ -90,6 +103,17 @@ func (o *Outgoing) IsQuotedBy(now time.Duration, h *ip.Header) bool {
 func flowOf(h *ip.Header) parsers.FlowKey {
 	key := parsers.KeyOf(h)
 	key.SrcPort, key.DstPort = h.Ports()
+	return key
+}
+
+// tcpFlow returns what flowOf returns for a segment from src to dst.
+func tcpFlow(src, dst netip.AddrPort) parsers.FlowKey {
+	key := parsers.FlowKey{SrcPort: src.Port(), DstPort: dst.Port(), Proto: ip.TCP, Version: 6}
+	if src.Addr().Is4() {
+		key.Version = 4
+	}
+	copy(key.Src[:], src.Addr().AsSlice())
+	copy(key.Dst[:], dst.Addr().AsSlice())
 	return key
 }
 

@@ -117,3 +117,20 @@ func TestLaterFragmentFollowsAReply(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestConnectionWithoutPackets(t *testing.T) {
+	for from, to := range map[string]string{"10.2.0.10:40000": "10.1.0.7:1883", "[fd02::10]:40000": "[fd01::7]:1883"} {
+		client, server := netip.MustParseAddrPort(from), netip.MustParseAddrPort(to)
+		reset := packettest.Header(packettest.TCP(server, client))
+		header.TCP(reset.Payload()).SetFlags(uint8(header.TCPFlagRst))
+		var flows Outgoing
+		flows.SetConnection(0, client, server, true)
+		if !flows.IsReply(time.Hour, reset) {
+			t.Errorf("%s: the open connection has expired", from)
+		}
+		flows.SetConnection(time.Hour, client, server, false)
+		if !flows.IsReply(time.Hour+briefTime, reset) || flows.IsReply(2*time.Hour, reset) {
+			t.Errorf("%s: the closed connection does not last for a brief time", from)
+		}
+	}
+}
