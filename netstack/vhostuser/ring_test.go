@@ -57,7 +57,8 @@ func TestStopAndResume(t *testing.T) {
 	must(t, g.Plug())
 	r.expect(frame(60, 9)) // This frame arrives without a new kick.
 	r.exchange(g)
-	if s := r.nic.Status(); s.Connects != 2 {
+	// The rings carry frames a moment before the link is reported as up.
+	if s := r.until("up again", func(s link.Status) bool { return s.Up }); s.Connects != 2 {
 		t.Errorf("status %+v", s)
 	}
 }
