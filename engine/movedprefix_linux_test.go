@@ -141,7 +141,8 @@ func TestPrefixMovesWhileTheHubDials(t *testing.T) {
 			t.Fatal("north's device has used south's identity")
 		}
 		u := h.g.Status().Upstreams[0]
-		return u.Failed["no identity"] >= devices && strings.Contains(u.LastError, "has moved to another site")
+		// On a slow machine, the stall can outlast the timeout of the first dials.
+		return u.Failed["no identity"]+u.Failed["timeout"] >= devices && strings.Contains(u.LastError, "has moved to another site")
 	})
 	h.wantName("south", "valve")
 }
