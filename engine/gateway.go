@@ -246,11 +246,11 @@ func (g *Gateway) SetDraining(draining bool) error {
 func (g *Gateway) Routes() []Route { return g.routing.editor.List() }
 
 // AddRoute routes a prefix to a peer and allows the peer to send from it, until the next reload.
-func (g *Gateway) AddRoute(r Route) error { return g.routing.editor.Add(r) }
+func (g *Gateway) AddRoute(r Route) error { return g.routing.changeRoute(r, g.routing.editor.Add) }
 
 // DelRoute removes a route until the next reload. An empty r.Peer matches any peer.
 // The prefix may then be among the [Gateway.RefusedSubnets].
-func (g *Gateway) DelRoute(r Route) error { return g.routing.editor.Remove(r) }
+func (g *Gateway) DelRoute(r Route) error { return g.routing.changeRoute(r, g.routing.editor.Remove) }
 
 var errNoGuests = fmt.Errorf("%w: the gateway's configuration has no [vm] table", ErrPort)
 

@@ -1,13 +1,19 @@
 package engine
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"sheaf/engine/internal/datapath/lane"
 	"sheaf/engine/internal/packet/packettest"
 	"sheaf/engine/internal/routing/peers"
+	"sheaf/engine/internal/routing/roster"
 	"sheaf/engine/internal/routing/routes"
 	"sheaf/tunnel"
 )
@@ -33,7 +39,7 @@ func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	must(t, err)
 	g := &Gateway{parts: parts{env: e}}
 	must(t, g.buildPath(newCurrentConfig(cfg, tunnel.Key{}, false, log), nil, out))
-	g.routing = &routing{editor: routes.NewEditor(cfg, g.path.peers, nil, nil, log)}
+	g.routing = &routing{roster: new(roster.Roster), editor: routes.NewEditor(cfg, g.path.peers, nil, nil, log)}
 	for name, list := range subnets {
 		p := &peers.Peer{Name: name, Budget: g.memory.NewBudget(), Lanes: [...]*lane.Lane{idleLane(), idleLane()}}
 		must(t, g.path.peers.Put(name, nil, p))
@@ -65,5 +71,28 @@ func TestSourcesAndNextHop(t *testing.T) {
 		if !passes(g, 0, a, incoming) || !passes(g, 0, b, incoming) || passes(g, 0, c, incoming) {
 			t.Errorf("wrong sources with routes %v", g.Routes())
 		}
+	}
+}
+
+// The gateway may not have polled a peer's file since its last edit.
+func TestEarlierEditOfPeerFileKeepsChangeOfRoute(t *testing.T) {
+	h := startIdentityHub(t, tls.NoClientCert, "")
+	h.startSite("north")
+	path := filepath.Join(h.g.cfg.PeersDir, "north.toml")
+	route := Route{Prefix: netip.MustParsePrefix("10.7.0.0/24"), Peer: "north"}
+	isRoutedAfter := func(change func(Route) error, from, to string) bool {
+		text, err := os.ReadFile(path)
+		must(t, err)
+		must(t, os.WriteFile(path+".new", []byte(strings.Replace(string(text), from, to, 1)), 0o644))
+		must(t, os.Rename(path+".new", path))
+		must(t, change(route))
+		must(t, h.g.routing.roster.Sync("north"))
+		return slices.Contains(h.g.Routes(), route)
+	}
+	if !isRoutedAfter(h.g.AddRoute, "", "# Plant 7\n") {
+		t.Fatal("the added route is gone")
+	}
+	if isRoutedAfter(h.g.DelRoute, "allowed = [", "allowed = ['10.7.0.0/24', ") {
+		t.Error("the removed route is back")
 	}
 }

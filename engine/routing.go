@@ -83,6 +83,13 @@ func (r *routing) openGuard() {
 	}
 }
 
+// changeRoute adds or removes a route. It first applies the peer's file, because the next poll would otherwise undo the
+// change with an edit that was made before it.
+func (r *routing) changeRoute(route Route, change func(Route) error) error {
+	_ = r.roster.Sync(route.Peer) // The peer may have no file, and a bad file is reported as a fault.
+	return change(route)
+}
+
 // install applies the peers and their routes. A route from the hub that the host now rejects must not keep a site
 // from starting, because only the hub can withdraw it.
 func (r *routing) install() error {
