@@ -15,8 +15,8 @@ import (
 // explainElsewhere returns a clause to add to a broker's failure, and a fix that replaces the usual one. It reports
 // false if they try nothing else. The clients are those that have failed, and none after a probe.
 func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Addr) (clause, fix string, ok bool) {
-	if direct := e.Bypass.direct(); direct > 0 && e.Access.isAdopted(server) {
-		return fmt.Sprintf("; the site has %s on the direct path", count(direct, "device")),
+	if e.hasDirectDevices(server) {
+		return fmt.Sprintf("; the site has %s on the direct path", count(e.Bypass.direct(), "device")),
 			"check that the broker is running; if its log shows that those devices get in, it bans or limits the hub's address or their tunnel addresses: exempt those there, " +
 				"and then run on the hub: sudo sheaf set --reconnect", true
 	}
@@ -32,6 +32,11 @@ func (e Reachability) explainElsewhere(server netip.AddrPort, clients []netip.Ad
 		fix = fmt.Sprintf("if the broker has moved, run on the hub: sudo sheaf set 'reach-=%v' 'reach+=%v'", server, successor)
 	}
 	return fmt.Sprintf("; its clients now try %v, so it seems to have moved", successor), fix, true
+}
+
+// hasDirectDevices reports whether a server is adopted, and the site has devices on the direct path.
+func (e Reachability) hasDirectDevices(server netip.AddrPort) bool {
+	return e.Bypass.direct() > 0 && e.Access.isAdopted(server)
 }
 
 // JudgeBypass returns the verdicts on the connections beside the tunnel, given the result of Judge. If that reports an

@@ -101,7 +101,9 @@ func (e Reachability) explainFailure(f *failure) (why, fix, command string) {
 	othersConnect := e.lastSuccess(f.Server).At > f.At
 	why, fix = f.explain(othersConnect)
 	isServersDoing := isDown(f.Result) || f.Result == monitor.HungUp
-	if !isServersDoing || othersConnect || !e.Access.isBroker(f.Server) {
+	// A broker that limits its connections accepts some devices, and keeps the others on the direct path.
+	hasRecovered := othersConnect && !e.hasDirectDevices(f.Server)
+	if !isServersDoing || hasRecovered || !e.Access.isBroker(f.Server) {
 		return why, fix, ""
 	}
 	if clause, fix, ok := e.explainElsewhere(f.Server, f.clients); ok {

@@ -115,6 +115,9 @@ func TestBrokerThatWorksElsewhere(t *testing.T) {
 	e.Attempts, e.Logins.Clients = nil, []logins.Client{login(logins.Closed, logins.Unencrypted, mqttPort)}
 	wantVerdicts(t, "a ban after the handshake", e.Judge(), `no .* hung up .* \| .*bans or limits`)
 	wantVerdicts(t, "direct devices because of that ban", e.JudgeBypass(e.Judge()), "unknown 2 devices on the direct path")
+	e.Logins.Clients = nil
+	e.Attempts = []monitor.Attempt{attemptAt(broker, monitor.Refused, 1), attempt(device.Addr().Next(), monitor.Connected, 2)}
+	wantVerdicts(t, "a limit that admits others", e.Judge(), `no .*accepted another connection since; the site has 2 devices on the direct path \| .*bans or limits`)
 
 	e = atHub(attemptAt(broker, monitor.Refused, 1), attemptAt(moved, monitor.OutOfReach, 2))
 	wantVerdicts(t, "a move", e.Judge(), `no .*seems to have moved \| .*'reach-=10.2.0.10:1883' 'reach\+=10.2.0.11:1883'`, "no .*outside")
