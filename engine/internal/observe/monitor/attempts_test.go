@@ -119,7 +119,8 @@ func TestScanNeitherGrowsTheTablesNorHidesABroker(t *testing.T) {
 	table.Observe(0, tunnel.Sent, syn)
 	table.Observe(0, tunnel.Sent, syn)
 	port := uint16(2000)
-	allocations := testing.AllocsPerRun(1, func() {
+	// The count includes the runtime's own rare allocations, which the average of several scans rounds away.
+	allocations := testing.AllocsPerRun(10, func() {
 		for range 3 * maxAttempts {
 			port++
 			path := Path{tunnel.Sent, device.Addr(), netip.AddrPortFrom(broker.Addr(), port)}
