@@ -21,6 +21,8 @@ type Ring struct {
 	enabled bool
 	stopped bool
 	fault   bool // set when a guest error has made queue unusable
+	// newlyDisabled is set if the front end has disabled the ring since the last Do or Wait.
+	newlyDisabled bool
 }
 
 // Do calls f with the ring's queue, publishes the buffers that f completed, and interrupts the guest if its driver
@@ -41,6 +43,7 @@ func (r *Ring) do(f func(*virtio.Queue) error) (call *event, err error) {
 	if err := r.alive(); err != nil {
 		return nil, err
 	}
+	r.newlyDisabled = false
 	if !r.enabled {
 		return nil, ErrDisabled
 	}
@@ -72,9 +75,9 @@ func (r *Ring) guarded(f func(*virtio.Queue) error) (interrupt bool, err error) 
 	return r.queue.Publish(), nil
 }
 
-// Wait blocks until the driver may have added buffers since the last Do. It returns ErrStopped if the ring is
-// stopped. While the ring is disabled, Wait keeps waiting and discards whatever the guest sends ("Ring states" in
-// the protocol).
+// Wait blocks until the driver may have added buffers, or the front end has disabled the ring, since the last Do.
+// It returns ErrStopped if the ring is stopped. If the last Do found the ring disabled, Wait keeps waiting and
+// discards whatever the guest sends ("Ring states" in the protocol).
 func (r *Ring) Wait() error {
 	for {
 		w, err := r.arm()
@@ -84,7 +87,7 @@ func (r *Ring) Wait() error {
 		switch {
 		case err != nil:
 			return err
-		case w.more && w.enabled:
+		case w.newlyDisabled, w.more && w.enabled:
 			return nil
 		case w.more:
 			continue
@@ -102,6 +105,7 @@ func (r *Ring) Wait() error {
 type waitState struct {
 	kick, call    *event // Wait signals call, unless it is nil, and then waits on kick.
 	enabled, more bool   // more means that buffers are already available, so Wait must not block.
+	newlyDisabled bool   // newlyDisabled means that Wait must return, so that its caller learns of the change.
 }
 
 // arm asks the driver for a kick. If the ring is disabled, it first discards what the guest has sent.
@@ -111,7 +115,8 @@ func (r *Ring) arm() (w waitState, err error) {
 	if err := r.alive(); err != nil {
 		return waitState{}, err
 	}
-	w = waitState{kick: r.kick, enabled: r.enabled}
+	w = waitState{kick: r.kick, enabled: r.enabled, newlyDisabled: r.newlyDisabled}
+	r.newlyDisabled = false
 	if !r.enabled && r.direction == ToGuest {
 		return w, nil
 	}
@@ -162,6 +167,9 @@ func (r *Ring) stop() (base uint16) {
 func (r *Ring) enable(on bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.enabled && !on {
+		r.newlyDisabled = true
+	}
 	r.enabled = on
 	r.kick.interrupt()
 }

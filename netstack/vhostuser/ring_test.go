@@ -140,6 +140,22 @@ func TestDisabledWakes(t *testing.T) {
 	}
 }
 
+// Wait returns if the ring was disabled after the last Do, because its caller has not yet seen ErrDisabled.
+func TestDisabledBeforeWait(t *testing.T) {
+	r := newRig(t)
+	g := r.guest(vhosttest.Options{})
+	ring, _, err := r.nic.ring(receiveQueue, false)
+	must(t, err)
+	idle := func(*virtio.Queue) error { return nil }
+	must(t, ring.Do(idle))
+	must(t, g.FrontEnd().Acknowledged(vhosttest.SetVringEnable, vhosttest.State(vhosttest.Receive, 0)))
+	within(t, "Wait", func() { err = ring.Wait() })
+	must(t, err)
+	if err := ring.Do(idle); !errors.Is(err, ErrDisabled) {
+		t.Errorf("Do returns %v, want %v", err, ErrDisabled)
+	}
+}
+
 // Running rings switch to a new memory table.
 func TestMemoryMoves(t *testing.T) {
 	r := newRig(t)
