@@ -3,6 +3,7 @@ package relay
 import (
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -44,9 +45,13 @@ func newGoneEnd(last error, held ...string) *fakeEnd {
 	return e
 }
 
+// note logs an event, unless it repeats the last one, or is a flush that has no effect because it follows the reset.
 func (e *fakeEnd) note(event string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if event == "flush" && slices.Contains(e.log, "reset") {
+		return
+	}
 	if !strings.HasSuffix(strings.Join(e.log, " "), event) {
 		e.log = append(e.log, event)
 	}
@@ -92,13 +97,7 @@ func (e *fakeEnd) CloseWrite() error {
 	return nil
 }
 
-func (e *fakeEnd) Flush() {
-	select {
-	case <-e.reset:
-	default:
-		e.note("flush")
-	}
-}
+func (e *fakeEnd) Flush() { e.note("flush") }
 
 func (e *fakeEnd) backlog() Backlog { return Backlog{Bytes: int(e.unacknowledged.Load())} }
 
